@@ -2,10 +2,10 @@ package balancer
 
 import "math/bits"
 
-// boundFloor is how many operations in flight never make a node overloaded for
-// a key. Without it a quiet client, whose average is below one, would send the
-// second of two operations at a time elsewhere, although nobody is busy. Four
-// are a quarter of a node's connections by default.
+// boundFloor is how many operations in flight never make a node overloaded for a key.
+// Without it a quiet client, whose average is below one, would send the second of two
+// operations at a time elsewhere, although no node is busy. Four are a quarter of a
+// node's connections by default.
 const boundFloor = 4
 
 // Affinity sends operations with the same key to the same node: the one for

@@ -4,9 +4,9 @@ package balancer
 type Rule uint8
 
 const (
-	// RuleNone: nobody could be picked.
+	// RuleNone: no candidate could be picked.
 	RuleNone Rule = iota
-	// RuleOnly: nobody else could be picked.
+	// RuleOnly: no other candidate could be picked.
 	RuleOnly
 	// RuleCheaper: of two drawn at random, latency × (in flight + 1) was lower.
 	RuleCheaper

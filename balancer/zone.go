@@ -1,12 +1,12 @@
 package balancer
 
-// Zone takes candidates in the client's own zone, by P2C's two choices, and
-// looks at all zones only when the own one has nobody to spare: its nodes are
-// down or suspected, starting slowly, overloaded (three quarters of their Limit
-// in flight), have refused a connection within the last second, or the one
-// chosen is more than ten times slower than the best of all. Then P2C chooses
-// among all that have room, so that only the excess leaves the zone. It looks at
-// latencies as P2C does. Use it where crossing zones costs time or money.
+// Zone takes candidates in the client's own zone, by P2C's two choices, and looks at
+// all zones only when no node of the own zone can take another operation: its nodes are
+// down or suspected, starting slowly, overloaded (three quarters of their Limit in
+// flight), have refused a connection within the last second, or the one chosen is more
+// than ten times slower than the best of all. Then P2C chooses among all that have
+// room, so that only the excess leaves the zone. It compares latencies as P2C does. Use
+// it if traffic between zones costs time or money.
 type Zone struct{}
 
 // Name returns "zone".

@@ -4,105 +4,110 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"net"
+	"log/slog"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
+	"github.com/cenkalti/backoff/v4"
+
+	"github.com/anywriter/anywriter/internal/retry"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 
-// Attempt is what is kept of an attempt that failed and was followed by another
-// one. It is data about the past: no error unwraps to it, so errors.Is and
-// errors.As never take it for the error that an operation ended with.
-type Attempt struct {
-	// Number counts from 1. Where many attempts were made, only the first two and
-	// the last six are kept, and the numbers show the gap.
-	Number int
-	// Node is the address of the node that it was sent to; empty if none was.
-	Node string
-	// SQLState is the server's code; empty if the server didn't answer.
-	SQLState string
-	// Kind names the sort of failure as EventListener.Retried does, for example
-	// Conflict or Connection; empty if it has no name.
-	Kind string
-	// Outcome is what is known about the attempt's effect.
-	Outcome Outcome
-	// Err is the error that it ended with.
-	Err error
-	// Began is when it was started and Took how long it lasted; Wait is the time
-	// between its end and the next attempt.
-	Began      time.Time
-	Took, Wait time.Duration
+// RetryOptions bound how often and how long RunTx and Retry try. A nil pointer
+// and the zero value mean the defaults.
+type RetryOptions struct {
+	// MaxAttempts bounds the attempts, the first included. 0 means that only the
+	// context's deadline, MaxElapsed and the retry budget do, or thirty attempts
+	// if there is neither a deadline nor MaxElapsed.
+	MaxAttempts int
+	// MaxElapsed is the time from the start after which no further attempt
+	// begins; 0 means no such limit. An attempt that has begun isn't cut short:
+	// that is what the context's deadline and AttemptTimeout are for.
+	MaxElapsed time.Duration
+	// AttemptTimeout bounds each attempt by a deadline of its context; 0 means
+	// that only the caller's context does. If it is over before COMMIT was sent,
+	// the attempt is certainly without effect and another one may follow; if it
+	// is over while COMMIT is under way, the outcome is as unknown as after the
+	// caller's own deadline.
+	AttemptTimeout time.Duration
+	// BackoffBase and BackoffCap bound the waits between attempts: the n-th, from
+	// 0, is drawn from [0, min(BackoffCap, BackoffBase·2ⁿ)]. 0 means retry_base and
+	// retry_cap of the cluster.
+	BackoffBase, BackoffCap time.Duration
+	// OnRetry, if set, is called before the wait for each further attempt, with
+	// the number of the attempt that has failed (from 1), its error, and the wait.
+	OnRetry func(attempt int, err error, wait time.Duration)
 }
 
-// String describes the attempt in one line, without the text of the error,
-// which may show values of the application's.
-func (a Attempt) String() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "attempt %d", a.Number)
-	if a.Node != "" {
-		b.WriteString(" on " + a.Node)
-	}
-	fmt.Fprintf(&b, ": %s; %v after %v, then a wait of %v", a.failure(), a.Outcome, short(a.Took), short(a.Wait))
-	return b.String()
+// retrier holds what all operations of a cluster share about retrying.
+type retrier struct {
+	policy retry.Policy
+	budget *retry.Budget
+	seed   func() uint64
 }
 
-// failure names what went wrong by what is safe to show.
-func (a Attempt) failure() string {
-	var parts []string
-	if a.Kind != "" {
-		parts = append(parts, a.Kind)
-	}
-	if a.SQLState != "" {
-		parts = append(parts, "SQLSTATE "+a.SQLState)
-	} else if cause := plainCause(a.Err); cause != "" {
-		parts = append(parts, cause)
-	}
-	if len(parts) == 0 {
-		return "failed"
-	}
-	return strings.Join(parts, ", ")
+// pacer spaces the attempts of one operation. The backoff is made when the first
+// retry needs it: almost no operation does.
+type pacer struct {
+	policy retry.Policy
+	budget *retry.Budget // nil allows everything
+	seed   func() uint64
+	limit  time.Time // no attempt begins after it; zero means no limit
+	waits  backoff.BackOff
 }
 
-// short rounds a duration for a reader.
-func short(d time.Duration) time.Duration {
-	if d >= 10*time.Millisecond {
-		return d.Round(time.Millisecond)
+// next returns the wait before another attempt, or why there may be none. If atOnce,
+// the first needs no wait: that is a move to another node, where there is no conflict
+// to wait for. It isn't charged to the budget either: when a node dies all operations
+// there move once, and none does so twice.
+func (p *pacer) next(ctx context.Context, now time.Time, atOnce bool) (time.Duration, Stop) {
+	free := atOnce && p.waits == nil
+	d, stop := p.nextUncharged(ctx, now, atOnce)
+	if stop == StopUnknown && !free && !p.budget.Withdraw(now) {
+		return 0, StopBudget
 	}
-	return d.Round(time.Microsecond)
+	return d, stop
 }
 
-// plainCause names the cause of an error that isn't a server's, if it is one
-// whose text can't show anything of the application's.
-func plainCause(err error) string {
-	var errno syscall.Errno
-	var timeout net.Error
+// nextUncharged is next without a look at the budget.
+func (p *pacer) nextUncharged(ctx context.Context, now time.Time, atOnce bool) (time.Duration, Stop) {
+	first := p.waits == nil
+	if first {
+		p.waits = retry.NewBackOff(p.policy, p.seed())
+	}
+
+	d := p.waits.NextBackOff()
+	if first && atOnce && d != backoff.Stop {
+		d = 0
+	}
 	switch {
-	case err == nil:
-		return ""
-	case errors.Is(err, ErrNoNode):
-		return "no node available"
-	case errors.Is(err, ErrKeyQueueFull):
-		return "the key's queue is full"
-	case errors.Is(err, ErrKeyQueueLate):
-		return "the key's turn would come too late"
-	case errors.Is(err, context.Canceled):
-		return "context canceled"
-	case errors.Is(err, context.DeadlineExceeded):
-		return "deadline exceeded"
-	case errors.As(err, &errno):
-		return errno.Error()
-	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		return "the connection ended"
-	case errors.Is(err, net.ErrClosed):
-		return "the connection was closed"
-	case errors.As(err, &timeout) && timeout.Timeout():
-		return "timeout"
+	case ctx.Err() != nil:
+		return 0, StopContext
+	case d == backoff.Stop:
+		return 0, StopAttempts
+	case !retry.FitsContext(ctx, now, d):
+		return 0, StopDeadline
+	case !retry.FitsDeadline(now, d, p.limit):
+		return 0, StopElapsed
 	default:
-		return ""
+		return d, StopUnknown
+	}
+}
+
+// pause waits for d and reports whether the context lasted.
+func pause(ctx context.Context, d time.Duration) bool {
+	if d == 0 {
+		return true
+	}
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return true
+	case <-ctx.Done():
+		return false
 	}
 }
 
@@ -121,46 +126,6 @@ func remember(chain []Attempt, a Attempt) []Attempt {
 		chain = slices.Delete(chain, firstAttempts, firstAttempts+1)
 	}
 	return append(chain, a)
-}
-
-// Stop says why work that had failed wasn't tried again. The zero value is
-// StopUnknown.
-type Stop uint8
-
-const (
-	// StopUnknown: nobody has decided yet.
-	StopUnknown Stop = iota
-	// StopFinal: the error doesn't allow another attempt.
-	StopFinal
-	// StopAttempts: the attempts are used up.
-	StopAttempts
-	// StopElapsed: MaxElapsed leaves no time for the next wait.
-	StopElapsed
-	// StopDeadline: the context's deadline leaves no time for the next wait.
-	StopDeadline
-	// StopBudget: the cluster's retry budget is empty.
-	StopBudget
-	// StopContext: the context was over.
-	StopContext
-	// StopScope: a statement of a transaction or of a session that had been used
-	// isn't tried again by itself.
-	StopScope
-	// StopSession: all attempts are bound to one session (a sql.Conn), and its
-	// server connection is lost.
-	StopSession
-)
-
-// String gives the reason in a few words, fit for a message.
-func (s Stop) String() string {
-	names := [...]string{
-		"undecided", "the last error allows no other attempt", "no attempts are left", "MaxElapsed leaves no time",
-		"the deadline leaves no time", "the retry budget is empty", "the context is over",
-		"what came before it in the session can't be done again", "the session's server connection is lost",
-	}
-	if int(s) < len(names) {
-		return names[s]
-	}
-	return names[StopUnknown]
 }
 
 // RetryError is the error of a RunTx or Retry that made several attempts, or
@@ -248,74 +213,67 @@ func failedAttempt(number int, err error, began, ended time.Time, wait time.Dura
 	return a
 }
 
-// followed books a failed attempt that is followed by another one. Its own
-// chain goes on to the next error.
-func (c *call) followed(err error, began, ended time.Time, wait time.Duration) {
-	switch e := err.(type) {
-	case *OpError:
-		e.Earlier = nil
-	case *OutcomeUnknownError:
-		e.Earlier = nil
+// MarshalJSON is that of OpError.
+func (e *RetryError) MarshalJSON() ([]byte, error) {
+	return errorJSON(e, failedAttempt(e.Attempts, e.Err, time.Time{}, time.Time{}, 0).Node, e.Attempts, e.Earlier)
+}
+
+// LogValue returns the text.
+func (e *RetryError) LogValue() slog.Value { return slog.StringValue(e.Error()) }
+
+// IsRetryable reports whether running the whole transaction (or the autocommit
+// statement) again is safe and may help: the outcome is NotSent or
+// DefinitelyAborted, and the reason was a conflict or a node rather than the
+// statement itself or the caller's context.
+func IsRetryable(err error) bool {
+	var unknown *OutcomeUnknownError
+	var op *OpError
+	var none *NoNodeError
+	var gaveUp *RetryError
+	over := errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
+	if errors.As(err, &none) {
+		over = none.Cause != nil // the nodes' own time may have been over
 	}
-	c.earlier = remember(c.earlier, failedAttempt(c.attempts, err, began, ended, wait))
-}
-
-// withEarlier tells an error that came without an exchange of its own (no node
-// was found) what had been tried before.
-func (c *call) withEarlier(err error) error {
-	if len(c.earlier) == 0 {
-		return err
+	switch {
+	case err == nil, errors.As(err, &unknown), errors.As(err, &gaveUp) && gaveUp.Stop == StopContext:
+		return false
+	case errors.As(err, &op):
+		return !over && op.Outcome.SafeToRepeat() && op.verdict.Retry != sqlstate.RetryNever
+	case none != nil:
+		return !over
+	default:
+		return !over && errors.Is(err, ErrSessionLost)
 	}
-	switch e := err.(type) {
-	case *NoNodeError:
-		e.Attempts, e.Earlier = c.attempts, c.earlier
-	case *OpError:
-		e.Attempts, e.Earlier = c.attempts, c.earlier
+}
+
+// outOfTime reports whether work ended because its context's deadline passed.
+func outOfTime(err error) bool {
+	return errors.Is(err, context.DeadlineExceeded) || verdictOf(err).Kind == sqlstate.Canceled
+}
+
+// abortedError reports a transaction whose connection broke before COMMIT was
+// sent: the server rolls it back.
+func abortedError(first, lost error) error {
+	if first == nil {
+		first = lost
 	}
-	return err
+	e := &OpError{Outcome: DefinitelyAborted, Attempts: 1, Err: fmt.Errorf("%w: %w", ErrTxAborted, first)}
+	inherit(e, first)
+	return e
 }
 
-// Explain explains the statement that ended in the error.
-func (e *OpError) Explain() Explanation { return explained(e.explained, e, e.Attempts, e.Earlier) }
-
-// Explain explains the statement that ended in the error.
-func (e *OutcomeUnknownError) Explain() Explanation {
-	return explained(e.explained, e, e.Attempts, e.Earlier)
-}
-
-// Explain explains the statement for which no node was found.
-func (e *NoNodeError) Explain() Explanation {
-	return explained(e.explained, e, max(e.Attempts, 1), e.Earlier)
-}
-
-// Explain explains the last statement of the last attempt, with the attempts of
-// the whole.
-func (e *RetryError) Explain() Explanation {
-	x, _ := ExplainError(e.Err)
-	x.Attempts, x.Earlier, x.Stop = e.Attempts, e.Earlier, e.Stop
-	return x
-}
-
-// explained completes what was kept with an error.
-func explained(kept *Explanation, err error, attempts int, earlier []Attempt) Explanation {
-	var x Explanation
-	if kept != nil {
-		x = *kept
-	} else {
-		t := trail{scope: scopeUnknown, err: err}
-		x.Result, x.Outcome, x.Reason = t.verdict()
-		x.Node = failedAttempt(attempts, err, time.Time{}, time.Time{}, 0).Node
+// inherit makes an error as retryable as the one that caused it.
+func inherit(e *OpError, cause error) {
+	var op *OpError
+	var none *NoNodeError
+	switch {
+	case errors.As(cause, &none) && none.Cause == nil:
+		e.verdict.Retry = sqlstate.RetryAnyNode
+	case errors.Is(cause, errUnproven):
+		e.verdict.Retry = sqlstate.RetryOtherNode
+	case errors.As(cause, &op):
+		e.Node, e.SQLState, e.verdict.Retry, e.row, e.explained = op.Node, op.SQLState, op.verdict.Retry, op.row, op.explained
 	}
-	x.Attempts, x.Earlier = attempts, earlier
-	return x
 }
 
-// ExplainError explains the statement that ended in an error of the driver's,
-// wrapped or not. It reports false for any other error.
-func ExplainError(err error) (Explanation, bool) {
-	var e interface{ Explain() Explanation }
-	if !errors.As(err, &e) {
-		return Explanation{}, false
-	}
-	return e.Explain(), true
-}
+var errUnproven = errors.New("it was idle, and the server didn't answer on it any more")

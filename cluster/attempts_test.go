@@ -39,7 +39,7 @@ func TestEarlierAttemptsAreNotTheError(t *testing.T) {
 		Err: &pgconn.PgError{Code: "40001", Message: `row "secret"`}, verdict: sqlstate.Verdict{Kind: sqlstate.Conflict},
 	}
 	began := time.Now()
-	c := call{attempts: 1}
+	c := operation{attempts: 1}
 	c.followed(first, began, began.Add(3*time.Millisecond), 1500*time.Microsecond)
 	c.attempts = 2
 	c.followed(&OutcomeUnknownError{Node: "b:2", Err: io.ErrUnexpectedEOF, Earlier: c.earlier}, began, began, 0)
@@ -69,7 +69,7 @@ func TestEarlierAttemptsAreNotTheError(t *testing.T) {
 	}
 	require.Same(t, first, c.earlier[0].Err)
 	untouched := &NoNodeError{}
-	require.Same(t, untouched, (&call{attempts: 1}).withEarlier(untouched))
+	require.Same(t, untouched, (&operation{attempts: 1}).withEarlier(untouched))
 	require.Zero(t, untouched.Attempts)
 }
 

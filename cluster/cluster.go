@@ -2,21 +2,25 @@ package cluster
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"log/slog"
 	"math/rand/v2"
-	"sync"
-	"sync/atomic"
+	"reflect"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/anywriter/anywriter/balancer"
-	"github.com/anywriter/anywriter/cluster/engine"
-	"github.com/anywriter/anywriter/cluster/internal/admission"
+	"github.com/anywriter/anywriter/cluster/internal/checked"
 	"github.com/anywriter/anywriter/cluster/internal/clock"
+	"github.com/anywriter/anywriter/cluster/internal/commitfence"
+	"github.com/anywriter/anywriter/cluster/internal/exchange"
 	"github.com/anywriter/anywriter/cluster/internal/hook"
 	"github.com/anywriter/anywriter/cluster/internal/hotrow"
 	"github.com/anywriter/anywriter/cluster/internal/keyqueue"
-	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/retry"
 )
 
@@ -26,50 +30,15 @@ type Cluster struct {
 	config   Config
 	settings Settings
 	execMode pgx.QueryExecMode
-	mixed    bool            // nodes may belong to different clusters
-	named    *engine.Profile // the one that the configuration names; nil to find it
-	fence    commitFence
-	picker   balancer.Picker
-	seed     uint64
 	clock    clock.Clock
-	monitor  *health.Monitor
-	gate     *admission.Gate // the slots of the nodes, and the queue for them
+	topology *topology.Topology
+	fence    commitfence.Fence
 	retrier  retrier
 	keys     *keyqueue.Queues
 	rows     *hotrow.Memory // nil without conflict_affinity
+	checked  *checked.Texts // texts that Prepare needn't check again
 	events   events
-	hooks    hook.Hooks
-
-	view     atomic.Pointer[view]
-	unserved atomic.Int64 // operations for which no node was found
-	fatal    atomic.Pointer[error]
-
-	settled    atomic.Bool // the first round of probes is over
-	firstRound chan struct{}
-	firstTimer *time.Timer
-
-	closing    chan struct{}
-	closeOnce  sync.Once
-	background tasks // resets, warm-ups
-	context    context.Context
-	cancel     context.CancelFunc
-
-	changing   chan struct{} // has one element while the set of nodes is being changed
-	publishing sync.Mutex    // guards nodes, and serialises building and publishing of views
-	nodes      []*Node       // those of the DSN in its order, then those that come and go
-
-	identities sync.Mutex // guards what servers said about themselves
-	roles      roles
-
-	_        [64]byte      // every operation changes what follows, and none what precedes
-	sequence atomic.Uint64 // numbers the operations
-	_        [64]byte
 }
-
-// firstRoundLimit bounds how long the very first operations wait for all nodes
-// to have answered a probe once: a node that needs longer is in trouble, and
-// the others can go on.
-const firstRoundLimit = 250 * time.Millisecond
 
 // Open starts watching the nodes and connecting to them. It returns at once:
 // what is wrong with the nodes is reported by operations. The context isn't
@@ -79,202 +48,159 @@ func Open(_ context.Context, config Config) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	picker, err := balancer.Parse(config.Settings.Balancer)
-	if err != nil {
-		return nil, err
-	}
 	seed := config.Seed
 	if seed == 0 {
 		seed = rand.Uint64()
 	}
 	c := &Cluster{
-		config: config, settings: config.Settings, execMode: config.execMode(), mixed: config.mixed(),
-		picker: picker, seed: seed, clock: clock.New(), firstRound: make(chan struct{}), closing: make(chan struct{}),
-		changing: make(chan struct{}, 1),
+		config: config, settings: config.Settings, execMode: config.execMode(), clock: clock.New(), checked: checked.New(),
 	}
-	if profile, ok := engine.ByName(config.Settings.Engine); ok {
-		c.named = &profile
-	}
-	if c.fence, err = newCommitFence(config.Settings); err != nil {
+	if c.fence, err = commitfence.New(config.Settings); err != nil {
 		return nil, err
 	}
-	c.fence.on = c.fence.on && !config.readsOnly() // there is nothing to commit
-	c.hooks = hook.Hooks{Before: config.BeforeConnect, After: config.AfterConnect}
+	c.fence.On = c.fence.On && !config.readsOnly() // there is nothing to commit
 	c.events.init(config.Events, config.Logger)
-	c.context, c.cancel = context.WithCancel(context.Background())
+	if c.topology, err = topology.Open(c.topologyConfig(seed)); err != nil {
+		return nil, err
+	}
 	s := config.Settings
-	c.keys = keyqueue.New(s.KeyQueue, c.closing)
+	c.keys = keyqueue.New(s.KeyQueue, c.topology.Context().Done())
 	if s.LearnsConflicts() {
 		c.rows = hotrow.New()
 	}
 	c.retrier = retrier{
 		policy: retry.Policy{Base: s.RetryBase, Cap: s.RetryCap, MaxAttempts: s.RetryMaxAttempts},
 		budget: retry.NewBudget(retry.DefaultBudgetRatio, retry.DefaultBudgetPerSecond, time.Now()),
-		seed:   func() uint64 { return seed + c.sequence.Load() },
-	}
-	if err := c.start(); err != nil {
-		return nil, err
+		seed:   c.topology.Seed,
 	}
 	for _, w := range warnings {
-		c.events.warn(w)
+		c.events.Warn(w)
 	}
 	return c, nil
 }
 
-// start makes the nodes and begins to watch them.
-func (c *Cluster) start() error {
-	c.gate = admission.New(balancer.MaxCandidates, c.settings.MaxConnsPerNode, c.clock.Nanos)
-	watched := make([]health.Node, 0, len(c.config.Nodes))
-	for i, from := range c.config.Nodes {
-		n := newNode(c, i, from)
-		n.position(c.settings, i)
-		c.nodes = append(c.nodes, n)
-		watched = append(watched, n.watch())
+// topologyConfig returns the part of the configuration that concerns the nodes.
+func (c *Cluster) topologyConfig(seed uint64) topology.Config {
+	config := topology.Config{
+		Nodes: c.config.Nodes, Settings: c.settings, Mixed: c.config.mixed(), Seed: seed, Clock: c.clock,
+		Dial: topology.DialFunc(c.config.DialFunc), Events: &c.events,
+		Hooks:    hook.Hooks{Before: c.config.BeforeConnect, After: c.config.AfterConnect},
+		Attach:   func(conn *topology.Conn) topology.Attachment { return exchange.Attach(conn, &c.fence) },
+		Mismatch: func(m topology.Mismatch) error { return (*IdentityError)(&m) },
 	}
-	c.monitor = health.NewMonitor(health.Config{
-		Nodes: watched, ProbeInterval: c.settings.ProbeInterval, OnChange: c.changed, Seed: c.seed,
-	})
-	c.publish()
-	c.firstTimer = time.AfterFunc(firstRoundLimit, c.settle)
-	c.monitor.Start()
-	return nil
-}
-
-// changed is called by the monitor when the report on node i has changed.
-func (c *Cluster) changed(v *health.View, i int) {
-	c.publish()
-	if n, r := c.nodeAt(i), v.Reports[i]; n != nil && n.reported != r.State {
-		n.reported = r.State
-		n.pace(r.State)
-		c.events.state(n, r)
+	if c.fence.On {
+		config.Examine = c.examineFence
+		config.Unfit = func(err error) bool { return errors.As(err, new(*FenceError)) }
 	}
+	return config
 }
 
-// warm opens idle connections to a node that may be dialed again, so that its
-// first operations needn't wait for them. Those that have ended with the node no longer
-// count.
-func (c *Cluster) warm(n *Node) {
-	// Ends when it has looked at the idle connections, without waiting for the node.
-	c.background.start(func() {
-		n.weed()
-		for range c.settings.MinIdle {
-			// Ends when the dial does, at the latest when Close cancels the context.
-			c.background.start(func() {
-				if err := n.pool.Grow(c.context); n.hooks.MayRefresh(err) {
-					_ = n.pool.Grow(c.context) // the prober meets whatever is wrong, too
-				}
-			})
-		}
-	})
+// examineFence returns a *FenceError if the engine or the table of a node doesn't allow a
+// fence. A broken connection or a probe that runs out of time says nothing about that.
+func (c *Cluster) examineFence(ctx context.Context, n *topology.Node, conn *pgconn.PgConn) error {
+	err := c.fence.Examine(ctx, n, conn)
+	if err == nil || conn.IsClosed() || ctx.Err() != nil || commitfence.NodeFault(err) {
+		return err
+	}
+	return &FenceError{Node: n.Addr(), Table: c.fence.Table.String(), Err: err}
 }
-
-// closeGrace is how long Close lets operations that are under way go on before
-// it cuts their connections.
-const closeGrace = 5 * time.Second
-
-// unreadyGrace is how long Close waits for connections on which no session is
-// open yet: the cancel requests among them need a round trip, while a dial that
-// nobody answers would last for the whole of closeGrace.
-const unreadyGrace = 250 * time.Millisecond
-
-// drainLimit is how long Close waits in the end for connections of DialFunc whose own
-// Close takes its time. Those of the system close at once.
-const drainLimit = time.Second
 
 // Close refuses new operations, waits for those under way, and closes all
 // connections. Operations that take longer than five seconds are cut. It
 // returns when every goroutine of the cluster has ended and every lease has
 // been given back; calling it again waits for the same. Only a connection of DialFunc
 // whose Close doesn't return is left behind, after a second and with a warning.
-func (c *Cluster) Close() { c.closeOnce.Do(c.shutDown) }
+func (c *Cluster) Close() { c.topology.Close() }
 
-// shutDown does the work of Close; a second Close waits for it.
-func (c *Cluster) shutDown() {
-	err := ErrClosed
-	c.fatal.Store(&err)
-	c.settle()
-	c.firstTimer.Stop()
-	close(c.closing)
-	overdue := time.AfterFunc(closeGrace, func() {
-		for _, n := range c.roster() {
-			n.sever()
-		}
-	})
-	defer overdue.Stop()
-	unready := time.AfterFunc(unreadyGrace, func() {
-		for _, n := range c.roster() {
-			n.traffic.CutUnready()
-		}
-	})
-	defer unready.Stop()
-	c.cancel()
-	c.monitor.Close()
-	nodes := c.roster()
-	for _, n := range nodes {
-		n.unprobe()
+// Ping returns nil as soon as one node that takes writes answers. It asks the nodes in
+// rounds until the context or acquire_timeout ends; then it returns an error with one
+// line per node. In each round every node has an equal part of the time that is left,
+// and a second at most. If every node refuses the client it fails at once.
+//
+// Unless the application has set acquire_timeout, Ping waits as long as other operations
+// do for a server that is slow to start, for a free connection, and for a busy node.
+func (c *Cluster) Ping(ctx context.Context) error {
+	h := hintsOf(ctx)
+	return publicError(c.topology.Ping(ctx, topology.Request{Node: h.node, Key: h.key}))
+}
+
+// SetNodes replaces the nodes by those of another configuration, make before break:
+// a node that is new, or that is reached in another way than before (another user,
+// password, certificate, database or run-time parameter), is connected to, found
+// well and given min_idle connections while everything goes on as before. Then the
+// nodes are exchanged at once. What runs on those that aren't in the set any more
+// goes on until it ends by itself, while they are watched as before; their idle
+// connections are closed. Nodes that are the same in both sets keep everything.
+//
+// If a new node can't be made ready before ctx ends, or refuses the client, nothing
+// has changed, and the error says which and why. Nodes, weights and zones may
+// differ from the configuration that is in force; other settings may not, nor may the
+// cluster that the nodes belong to, nor the database with a commit fence, which tells
+// of one database only. The functions of the new one (DialFunc, the hooks, Events, Logger) are ignored.
+// Calls are made one after the other. It is safe for concurrent use.
+func (c *Cluster) SetNodes(ctx context.Context, config Config) error {
+	config, warnings, err := config.resolve()
+	if err != nil {
+		return err
 	}
-	c.background.close()
-	closePools(nodes)
-	for _, n := range nodes { // cancel requests of dials that failed
-		n.sever()
+	if err := c.sameButNodes(config); err != nil {
+		return err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), drainLimit)
-	defer cancel()
-	for _, n := range nodes {
-		n.drain(ctx)
+	return c.topology.SetNodes(ctx, config.Nodes, config.Settings, warnings)
+}
+
+// sameButNodes returns an error if more than the nodes differ from the configuration
+// that is in force.
+func (c *Cluster) sameButNodes(next Config) error {
+	was, now := reflect.ValueOf(c.settings), reflect.ValueOf(next.Settings)
+	for i := range was.NumField() {
+		switch name := was.Type().Field(i).Name; name {
+		case "Weights", "Zones":
+		default:
+			if !reflect.DeepEqual(was.Field(i).Interface(), now.Field(i).Interface()) {
+				return fmt.Errorf("anywriter: SetNodes: Settings.%s can't be changed from %v to %v: "+
+					"only nodes, weights and zones can; open another cluster", name, was.Field(i), now.Field(i))
+			}
+		}
+	}
+	if was, now := database(c.config.Nodes[0]), database(next.Nodes[0]); c.fence.On && was != now {
+		return fmt.Errorf("anywriter: SetNodes: with commit_fence=table the database can't be changed from %s to %s: "+
+			"the fence table of one doesn't tell what was committed in the other", was, now)
+	}
+	if was, now := c.execMode, next.execMode(); was != now {
+		return fmt.Errorf("anywriter: SetNodes: default_query_exec_mode can't be changed from %v to %v", was, now)
+	}
+	if c.config.readsOnly() != next.readsOnly() {
+		return errors.New("anywriter: SetNodes: default_transaction_read_only can't be changed")
+	}
+	return nil
+}
+
+// Listen adds a listener. The returned function removes it; one more event may arrive
+// while that function runs.
+func (c *Cluster) Listen(l EventListener) (stop func()) {
+	c.events.change(func(old []*EventListener) []*EventListener { return append(old, &l) })
+	return func() {
+		c.events.change(func(old []*EventListener) []*EventListener {
+			return slices.DeleteFunc(old, func(x *EventListener) bool { return x == &l })
+		})
 	}
 }
 
-func closePools(nodes []*Node) {
-	var all sync.WaitGroup
-	for _, n := range nodes {
-		all.Go(n.pool.Close) // ends when the node's last lease is given back
-	}
-	all.Wait()
-}
+// SetLogger replaces the logger of the configuration; nil switches logging off.
+func (c *Cluster) SetLogger(log *slog.Logger) { c.events.setLogger(log) }
 
 // String names the nodes, without anything that may be secret.
 func (c *Cluster) String() string {
-	return describe(addrs(c.members()))
+	return describe(topology.Addrs(c.topology.Members()))
 }
 
 // GoString is String: no form of printing shows a password.
 func (c *Cluster) GoString() string { return c.String() }
 
-// Leases returns how many server connections are in use.
-func (c *Cluster) Leases() int {
-	leases := 0
-	for _, n := range c.all() {
-		leases += n.pool.Stat().Lent
-	}
-	return leases
-}
+// Node is one address of the cluster: its pool of server connections, its
+// breaker, and what is counted about it. It is safe for concurrent use.
+type Node topology.Node
 
-// tasks are the goroutines that work in the background for a cluster. The zero
-// value is ready.
-type tasks struct {
-	running sync.WaitGroup
-
-	mu     sync.Mutex
-	closed bool
-}
-
-// start runs f in a goroutine, unless the tasks are closed; it reports whether
-// it did.
-func (t *tasks) start(f func()) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.closed {
-		return false
-	}
-	t.running.Go(f) // ends with f, whose caller says what ends that
-	return true
-}
-
-// close refuses new tasks and waits for those that run.
-func (t *tasks) close() {
-	t.mu.Lock()
-	t.closed = true
-	t.mu.Unlock()
-	t.running.Wait()
-}
+// Addr returns the node's address as the DSN names it.
+func (n *Node) Addr() string { return (*topology.Node)(n).Addr() }

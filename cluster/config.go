@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"reflect"
 	"slices"
 	"strings"
 
@@ -18,14 +17,14 @@ import (
 )
 
 // DialFunc opens a connection to one node. It has the signature of
-// net.Dialer.DialContext; a simulated cluster supplies its own. It must be
-// safe for concurrent use and must honour the context. When a node is cut, whoever reads
-// or writes is released by a deadline in the past, or, if the connection knows none, by
-// its Close. Nothing else waits for a Close for longer than a second.
+// net.Dialer.DialContext; a simulated cluster supplies its own. It must be safe for
+// concurrent use and must honour the context. When the driver cuts a node, it ends
+// pending reads and writes by a deadline in the past, or by Close if the connection has
+// no deadlines. The driver waits for a Close for a second at most.
 type DialFunc func(ctx context.Context, network, address string) (net.Conn, error)
 
 // Settings are the values of the driver's own DSN keys; see the table of keys
-// in the README.
+// in docs/configuration.md.
 type Settings = dsn.Settings
 
 // SessionReset says what is undone in a server session before it serves the
@@ -51,13 +50,13 @@ type Config struct {
 	// Nodes are the addresses, each with pgx's configuration for it, which may
 	// be changed before Open. ParseConfig fills it in.
 	Nodes []NodeConfig
-	// Settings override those of the DSNs where they aren't zero; those that
-	// ParseConfig has filled in say with a MinIdle of zero that none is wanted.
+	// Settings override those of the DSNs, except for zero values. After ParseConfig, a
+	// MinIdle of zero counts, too: no idle connections.
 	Settings Settings
-	// DialFunc opens the connections to the nodes, those of the prober and
-	// cancel requests included; nil means TCP or Unix sockets as pgx does it.
-	// With a DialFunc, host names aren't looked up but passed to it. A panic in it, as
-	// in the hooks below, fails the one dial.
+	// DialFunc opens the connections to the nodes, those of the prober and cancel requests
+	// included; nil means TCP or Unix sockets as pgx does it. With a DialFunc the driver
+	// doesn't look host names up; DialFunc gets them as they are. A panic in it, as in the
+	// hooks below, fails the one dial.
 	DialFunc DialFunc
 	// BeforeConnect, if set, is called for every connection to a node, the
 	// prober's included, before it is opened; it may change the password, TLS or
@@ -82,7 +81,8 @@ type Config struct {
 	// Seed makes the driver's random choices repeatable; 0 means to draw one.
 	Seed uint64
 
-	parsed bool // Settings are those of the DSNs, and what was changed since
+	parsed   bool     // Settings came from the DSNs and may have been changed since
+	warnings []string // of the DSNs
 }
 
 // String lists the nodes, without anything that may be secret.
@@ -105,6 +105,9 @@ func describe(nodes []string) string {
 // GoString is String: no form of printing shows a password.
 func (c Config) GoString() string { return c.String() }
 
+// MarshalText returns String, so that JSON and logs show the nodes, too.
+func (c Config) MarshalText() ([]byte, error) { return []byte(c.String()), nil }
+
 // ParseConfig reads data source names. No error shows any text of them except
 // names of keys.
 func ParseConfig(names ...string) (Config, error) {
@@ -115,13 +118,13 @@ func ParseConfig(names ...string) (Config, error) {
 	if err := parsed.Settings.CheckNodes(len(parsed.Nodes)); err != nil {
 		return Config{}, err
 	}
-	return Config{DSNs: names, Nodes: parsed.Nodes, Settings: parsed.Settings, parsed: true}, nil
+	return Config{DSNs: names, Nodes: parsed.Nodes, Settings: parsed.Settings, parsed: true, warnings: parsed.Warnings}, nil
 }
 
 // resolve fills in what Open needs and checks the rest; it also returns what
 // is odd but harmless.
 func (c Config) resolve() (Config, []string, error) {
-	var warnings []string
+	warnings := slices.Clip(c.warnings)
 	base := dsn.DefaultSettings()
 	if len(c.Nodes) == 0 {
 		if len(c.DSNs) == 0 {
@@ -186,6 +189,7 @@ func overlay(base, over Settings) Settings {
 	set(&base.MinIdle, over.MinIdle)
 	base.MinIdle = min(base.MinIdle, base.MaxConnsPerNode)
 	set(&base.AcquireTimeout, over.AcquireTimeout)
+	set(&base.AcquireTimeoutSet, over.AcquireTimeoutSet)
 	set(&base.ProbeInterval, over.ProbeInterval)
 	set(&base.DialTimeout, over.DialTimeout)
 	set(&base.RetryMaxAttempts, over.RetryMaxAttempts)
@@ -193,6 +197,7 @@ func overlay(base, over Settings) Settings {
 	set(&base.RetryCap, over.RetryCap)
 	set(&base.KeyQueue, over.KeyQueue)
 	set(&base.ConflictAffinity, over.ConflictAffinity)
+	set(&base.Prepare, over.Prepare)
 	set(&base.SessionReset, over.SessionReset)
 	set(&base.Engine, over.Engine)
 	set(&base.CommitFence, over.CommitFence)
@@ -209,7 +214,7 @@ func set[T comparable](field *T, value T) {
 	}
 }
 
-// setList is set for lists. It copies them: the caller may change his.
+// setList is set for lists. It copies them, because the caller may change its own.
 func setList[T any](field *[]T, value []T) {
 	if len(value) != 0 {
 		*field = slices.Clone(value)
@@ -233,33 +238,6 @@ func (c *Config) mixed() bool {
 func (c *Config) readsOnly() bool {
 	chosen := c.Nodes[0].Conn.RuntimeParams["default_transaction_read_only"]
 	return chosen != "" && chosen != "off"
-}
-
-// sameButNodes returns an error if more than the nodes differ from the configuration
-// that is in force.
-func (c *Cluster) sameButNodes(next Config) error {
-	was, now := reflect.ValueOf(c.settings), reflect.ValueOf(next.Settings)
-	for i := range was.NumField() {
-		switch name := was.Type().Field(i).Name; name {
-		case "Weights", "Zones":
-		default:
-			if !reflect.DeepEqual(was.Field(i).Interface(), now.Field(i).Interface()) {
-				return fmt.Errorf("anywriter: SetNodes: Settings.%s can't be changed from %v to %v: "+
-					"only nodes, weights and zones can; open another cluster", name, was.Field(i), now.Field(i))
-			}
-		}
-	}
-	if was, now := database(c.config.Nodes[0]), database(next.Nodes[0]); c.fence.on && was != now {
-		return fmt.Errorf("anywriter: SetNodes: with commit_fence=table the database can't be changed from %s to %s: "+
-			"the fence table of one doesn't tell what was committed in the other", was, now)
-	}
-	if was, now := c.execMode, next.execMode(); was != now {
-		return fmt.Errorf("anywriter: SetNodes: default_query_exec_mode can't be changed from %v to %v", was, now)
-	}
-	if c.config.readsOnly() != next.readsOnly() {
-		return errors.New("anywriter: SetNodes: default_transaction_read_only can't be changed")
-	}
-	return nil
 }
 
 // database is the name of the database that a node's connections go to: if none is

@@ -1,7 +1,10 @@
 package cluster_test
 
 import (
+	"encoding/json"
 	"fmt"
+	"log/slog"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -22,4 +25,21 @@ func TestConfigPrintsNoPassword(t *testing.T) {
 		}
 	}
 	require.Contains(t, cfg.String(), "h2:2")
+}
+
+// TestConfigInJSON logs a configuration and its parts as JSON, in which an enumeration is
+// a word.
+func TestConfigInJSON(t *testing.T) {
+	cfg, err := cluster.ParseConfig("postgres://u:SECRET@h1:1,h2:2/db?session_reset=strict")
+	require.NoError(t, err)
+	var log strings.Builder
+	slog.New(slog.NewJSONHandler(&log, nil)).Info("x", "config", cfg, "node", cfg.Nodes[0], "settings", cfg.Settings)
+	require.NotContains(t, log.String(), "SECRET")
+	require.Contains(t, log.String(), `"config":"anywriter configuration of h1:1, h2:2","node":"h1:1"`)
+	require.Contains(t, log.String(), `"SessionReset":"strict"`)
+	text, err := json.Marshal(cfg.Settings)
+	require.NoError(t, err)
+	var read cluster.Settings
+	require.NoError(t, json.Unmarshal(text, &read))
+	require.Equal(t, cfg.Settings, read)
 }

@@ -1,11 +1,13 @@
-// Package cluster is the client's side of a cluster in which every node takes
-// writes: a pool of server connections to each node, their health, the choice
-// of a node for each operation, and the retry of what is certain to be safe.
+// Package cluster is the client's side of a cluster in which every node takes writes: a
+// pool of server connections to each node, their health, the choice of a node for each
+// operation, and further attempts of work that certainly had no effect.
 //
-// It owns nodes and their sockets, the View that operations pick from, leases
-// of server connections, and the Session that runs statements on one. It never
-// returns driver.ErrBadConn, never believes pgx's SafeToRetry, and never runs
-// a write twice that may have been committed: what was sent is known from its
-// own count of the bytes on each socket. It doesn't know database/sql.
-// Open session.go first, then acquire.go, exec.go and judge.go.
+// It owns sessions, their transactions, and the decision what an error means. It never
+// returns driver.ErrBadConn, never relies on pgx's SafeToRetry, and never runs a write
+// twice that may have been committed: it counts the bytes on each socket to know what
+// was sent. It doesn't use database/sql.
+//
+// A statement's way begins in exec.go: lease.go gets a connection from
+// internal/topology, internal/exchange sends the statement, judge.go decides the
+// outcome, and retry.go whether another attempt follows.
 package cluster

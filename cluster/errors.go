@@ -4,36 +4,24 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgconn"
-
+	"github.com/anywriter/anywriter/cluster/internal/errtext"
+	"github.com/anywriter/anywriter/cluster/internal/exchange"
 	"github.com/anywriter/anywriter/cluster/internal/hook"
-	"github.com/anywriter/anywriter/internal/outcome"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/sqlstate"
-)
-
-// Outcome is what is known about a statement or transaction: NotSent,
-// DefinitelyAborted, CommitSent or Committed; the zero value is Unknown,
-// nobody's verdict.
-type Outcome = outcome.Outcome
-
-// The outcomes; see package documentation.
-const (
-	Unknown           = outcome.Unknown
-	NotSent           = outcome.NotSent
-	DefinitelyAborted = outcome.DefinitelyAborted
-	CommitSent        = outcome.CommitSent
-	Committed         = outcome.Committed
 )
 
 var (
 	// ErrClosed is returned by everything after Close.
-	ErrClosed = errors.New("anywriter: the cluster is closed")
+	ErrClosed = topology.ErrClosed
 
 	// ErrNoNode is what errors.Is finds in a *NoNodeError.
-	ErrNoNode = errors.New("anywriter: no node available")
+	ErrNoNode = topology.ErrNoNode
 
 	// ErrSessionLost is returned by statements of a session (a sql.Conn) that
 	// had already run something when its server connection broke. Nothing is
@@ -43,11 +31,7 @@ var (
 
 	// ErrTxAborted is reported when COMMIT was answered with ROLLBACK: an
 	// earlier statement of the transaction had failed.
-	ErrTxAborted = errors.New("anywriter: the transaction was rolled back because a statement in it had failed")
-
-	// errCopyIn: the server would wait for data that nobody can send here.
-	errCopyIn = errors.New("anywriter: COPY … FROM STDIN needs a stream of data: use CopyFrom of the *pgx.Conn " +
-		"that sql.Conn.Raw gives (Session.Conn in package cluster)")
+	ErrTxAborted = exchange.ErrTxAborted
 
 	errTxOver = errors.New("anywriter: the transaction has ended: its COMMIT was sent with the statement marked by WithCommit")
 
@@ -72,21 +56,26 @@ type OpError struct {
 	Outcome Outcome
 	// Attempts is how often the statement was tried, at least 1.
 	Attempts int
-	// Earlier describes the attempts before the last, the oldest first; where
-	// they were many, only the first and the last of them. Neither errors.Is nor
-	// errors.As looks at them.
+	// Earlier describes the attempts before the last, the oldest first; where they were
+	// many, only the first and the last of them. errors.Is and errors.As ignore them.
 	Earlier []Attempt
 	// Err is the cause.
 	Err error
 
 	verdict   sqlstate.Verdict
-	row       string // that a conflict was about, if conflict_affinity is on
+	row       string // the row of a conflict, if conflict_affinity is on
 	explained *Explanation
 }
 
-// Error names the node, the number of attempts if more than one, and the
-// cause.
-func (e *OpError) Error() string { return describeOp(e.Node, e.Attempts, "", e.Err) }
+// Error returns the cause, and after it the node and, if there were several, the number
+// of attempts.
+func (e *OpError) Error() string {
+	text := errtext.Text(e.Err)
+	if e.Node == "" { // the driver itself has refused the statement
+		text = errtext.Prefix + text
+	}
+	return errtext.Sentence(text, e.Node, e.Attempts)
+}
 
 // Unwrap returns the cause.
 func (e *OpError) Unwrap() error { return e.Err }
@@ -119,30 +108,43 @@ type OutcomeUnknownError struct {
 	explained *Explanation
 }
 
-// Error names the node and the cause.
+// Error returns the cause, and after it the node.
 func (e *OutcomeUnknownError) Error() string {
-	return describeOp(e.Node, e.Attempts, "outcome unknown (it may have been committed): ", e.Err)
+	return errtext.Sentence("outcome unknown (it may have been committed): "+errtext.Text(e.Err), e.Node, e.Attempts)
 }
 
 // Unwrap returns the cause.
 func (e *OutcomeUnknownError) Unwrap() error { return e.Err }
 
-// Ambiguous is always true. It lets code that doesn't import this package
-// recognise the case.
+// Ambiguous is always true. Code that doesn't import this package can recognise the
+// error by this method.
 func (e *OutcomeUnknownError) Ambiguous() bool { return true }
 
-func describeOp(node string, attempts int, note string, err error) string {
-	var b strings.Builder
-	b.WriteString("anywriter: ")
-	if node != "" {
-		fmt.Fprintf(&b, "node %s: ", node)
+// MarshalJSON returns an object with the server's Code, Severity and Message, and with
+// what is known of the work.
+func (e *OpError) MarshalJSON() ([]byte, error) { return errorJSON(e, e.Node, e.Attempts, e.Earlier) }
+
+// LogValue returns the text, because slog's JSONHandler would otherwise log the object
+// of MarshalJSON.
+func (e *OpError) LogValue() slog.Value { return slog.StringValue(e.Error()) }
+
+// MarshalJSON is that of OpError.
+func (e *OutcomeUnknownError) MarshalJSON() ([]byte, error) {
+	return errorJSON(e, e.Node, e.Attempts, e.Earlier)
+}
+
+// LogValue returns the text.
+func (e *OutcomeUnknownError) LogValue() slog.Value { return slog.StringValue(e.Error()) }
+
+// errorJSON returns the server's error as an object, with the outcome, the node and the
+// attempts.
+func errorJSON(err error, node string, attempts int, earlier []Attempt) ([]byte, error) {
+	o := errtext.Of(err)
+	o.Outcome, o.Node, o.Attempts = OutcomeOf(err).String(), node, attempts
+	if len(earlier) > 0 {
+		o.Earlier = earlier
 	}
-	if attempts > 1 {
-		fmt.Fprintf(&b, "attempt %d: ", attempts)
-	}
-	b.WriteString(note)
-	b.WriteString(strings.TrimPrefix(err.Error(), "anywriter: "))
-	return b.String()
+	return o.Marshal()
 }
 
 // NodeReason is one node's part of a NoNodeError.
@@ -164,9 +166,9 @@ type NoNodeError struct {
 	// Writes is true if the operation needed a node that takes writes, while there
 	// were nodes that take reads only.
 	Writes bool
-	// Queue is not zero if the operation was turned away at once, because so many
-	// others were waiting for a connection already that it had no hope; Expected is
-	// how long it would have waited.
+	// Queue is not zero if the operation failed at once because the queue was too long: it
+	// is the number of operations that were waiting for a connection. Expected is the
+	// estimated wait.
 	Queue    int
 	Expected time.Duration
 	// Attempts is how often a statement was tried, this search for a node
@@ -176,29 +178,32 @@ type NoNodeError struct {
 	Earlier  []Attempt
 
 	causes    []error
+	denied    error // why a node refuses this client, if one does; waiting doesn't help then
 	explained *Explanation
 }
 
-// Error has one line per node.
+// Error has one line per node. If a node refuses this client, the first line says why.
 func (e *NoNodeError) Error() string {
 	var b strings.Builder
-	b.WriteString("anywriter: ")
-	if e.Attempts > 1 {
-		fmt.Fprintf(&b, "attempt %d: ", e.Attempts)
-	}
 	what := "no node available"
 	if e.Writes {
 		what = "no node that takes writes"
 	}
-	fmt.Fprintf(&b, "%s after %v", what, e.Waited.Round(time.Millisecond))
+	fmt.Fprintf(&b, "%s%s after %v", errtext.Prefix, what, e.Waited.Round(time.Millisecond))
+	if e.Attempts > 1 {
+		fmt.Fprintf(&b, " in attempt %d", e.Attempts)
+	}
 	if e.Cause != nil {
 		fmt.Fprintf(&b, " (%v)", e.Cause)
 	}
 	if e.Queue > 0 {
 		fmt.Fprintf(&b, ": %d operations wait for a connection already, which takes about %v", e.Queue, e.Expected.Round(time.Millisecond))
 	}
+	if e.denied != nil {
+		fmt.Fprintf(&b, ": %s", strings.ReplaceAll(errtext.Text(e.denied), errtext.Prefix, ""))
+	}
 	for _, n := range e.Nodes {
-		fmt.Fprintf(&b, "\n  %s: %s", n.Addr, n.Reason)
+		fmt.Fprintf(&b, "\n  %s: %s", n.Addr, strings.ReplaceAll(n.Reason, errtext.Prefix, ""))
 	}
 	return b.String()
 }
@@ -218,18 +223,6 @@ func (e *NoNodeError) Unwrap() []error {
 	return append([]error{e.Cause}, e.causes...)
 }
 
-// noNode builds the error with one line per node.
-func (c *Cluster) noNode(waited time.Duration, cause error, causes []error) *NoNodeError {
-	e := &NoNodeError{Waited: waited, Cause: cause, causes: append([]error(nil), causes...)}
-	for _, n := range c.members() {
-		e.Nodes = append(e.Nodes, NodeReason{Addr: n.addr, Reason: n.describe()})
-		if denied := n.denied.Load(); denied != nil {
-			e.causes = append(e.causes, *denied)
-		}
-	}
-	return e
-}
-
 // HookError says that BeforeConnect or AfterConnect of the configuration has
 // failed. It unwraps to the hook's own error.
 type HookError = hook.Error
@@ -240,47 +233,15 @@ type HookError = hook.Error
 // must get a new one then.
 func RefusedCredential(ctx context.Context) error { return hook.RefusedCredential(ctx) }
 
-// IdentityError says that two addresses of one DSN belong to different
-// clusters, so that writes to one would never be seen on the other.
-type IdentityError struct {
-	// NodeA and NodeB are the addresses; ClusterA and ClusterB what their
-	// servers say about themselves.
-	NodeA, ClusterA, NodeB, ClusterB string
-}
-
-// Error names both nodes and the way out.
-func (e *IdentityError) Error() string {
-	return fmt.Sprintf("anywriter: node %s belongs to cluster %s, but node %s to cluster %s; "+
-		"if they are meant to be used together, say engine=independent or engine=mesh",
-		e.NodeA, e.ClusterA, e.NodeB, e.ClusterB)
-}
-
-// PanicError is a panic of the application's code (a driver.Valuer, a query
-// rewriter) that was caught so that its connection isn't lost.
-type PanicError struct {
-	While string // what was being done
-	Value any    // what was passed to panic
-}
-
-// Error says what panicked and with what.
-func (e *PanicError) Error() string {
-	return fmt.Sprintf("anywriter: panic while %s: %v", e.While, e.Value)
-}
-
-// Unwrap returns the panic's value if it was an error.
-func (e *PanicError) Unwrap() error {
-	err, _ := e.Value.(error)
-	return err
-}
-
 // OutcomeOf returns what an error says about the statement or transaction that
 // it came from: Committed for nil, Unknown for an error that isn't ours.
 func OutcomeOf(err error) Outcome {
+	if err == nil {
+		return Committed // the variables below are on the heap
+	}
 	var unknown *OutcomeUnknownError
 	var op *OpError
 	switch {
-	case err == nil:
-		return Committed
 	case errors.As(err, &unknown):
 		return CommitSent
 	case errors.As(err, &op):
@@ -292,40 +253,106 @@ func OutcomeOf(err error) Outcome {
 	}
 }
 
-// IsRetryable reports whether running the whole transaction (or the autocommit
-// statement) again is safe and may help: the outcome is NotSent or
-// DefinitelyAborted, and the reason was a conflict or a node rather than the
-// statement itself or the caller's context.
-func IsRetryable(err error) bool {
-	var unknown *OutcomeUnknownError
-	var op *OpError
-	var none *NoNodeError
-	var gaveUp *RetryError
-	over := errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
-	if errors.As(err, &none) {
-		over = none.Cause != nil // the nodes' own time may have been over
-	}
-	switch {
-	case err == nil, errors.As(err, &unknown), errors.As(err, &gaveUp) && gaveUp.Stop == StopContext:
-		return false
-	case errors.As(err, &op):
-		return !over && op.Outcome.SafeToRepeat() && op.verdict.Retry != sqlstate.RetryNever
-	case none != nil:
-		return !over
+// IdentityError says that two addresses of one DSN belong to different clusters, so
+// that writes on one would never appear on the other.
+type IdentityError struct {
+	// NodeA and NodeB are the addresses; ClusterA and ClusterB what their
+	// servers say about themselves.
+	NodeA, ClusterA, NodeB, ClusterB string
+}
+
+// Error names both nodes, and the setting that allows them.
+func (e *IdentityError) Error() string {
+	return fmt.Sprintf("anywriter: the nodes don't belong together: node %s belongs to cluster %s, but node %s to cluster %s; "+
+		"if they are meant to be used together, say engine=independent or engine=mesh",
+		e.NodeA, e.ClusterA, e.NodeB, e.ClusterB)
+}
+
+// PanicError is a panic of the application's code (a driver.Valuer, a query
+// rewriter) that was caught so that its connection isn't lost.
+type PanicError struct {
+	While string // what was being done
+	Value any    // what was passed to panic
+}
+
+// Error names what panicked, and the panic's value.
+func (e *PanicError) Error() string {
+	return fmt.Sprintf("anywriter: panic while %s: %v", e.While, e.Value)
+}
+
+// Unwrap returns the panic's value if it was an error.
+func (e *PanicError) Unwrap() error {
+	err, _ := e.Value.(error)
+	return err
+}
+
+// FenceError says why a node can't be used with commit_fence=table: its engine,
+// or the state of the fence table there.
+type FenceError struct {
+	// Node is the address, Table the qualified name of the fence table.
+	Node, Table string
+	// Err is the reason.
+	Err error
+}
+
+// Error names the table and the reason; errors of operations add the node.
+func (e *FenceError) Error() string {
+	return fmt.Sprintf("anywriter: commit_fence=table can't use the fence table %s: %v", e.Table, e.Err)
+}
+
+// Unwrap returns the reason.
+func (e *FenceError) Unwrap() error { return e.Err }
+
+// publicError turns an error of the topology into the one that applications see.
+func publicError(err error) error {
+	switch e := err.(type) {
+	case *topology.MismatchError:
+		return e.Err
+	case *topology.RefusedError:
+		return &OpError{Node: e.Node, SQLState: pgerr.Code(e.Err), Outcome: NotSent, Attempts: 1, Err: publicError(e.Err)}
+	case *topology.UnavailableError:
+		none := &NoNodeError{
+			Waited: e.Waited, Cause: e.Cause, Writes: e.Writes, Queue: e.Queue, Expected: e.Expected,
+			denied: e.Denied,
+		}
+		for _, cause := range e.Causes {
+			none.causes = append(none.causes, publicError(cause))
+		}
+		for _, n := range e.Nodes {
+			none.Nodes = append(none.Nodes, NodeReason(n))
+		}
+		return none
 	default:
-		return !over && errors.Is(err, ErrSessionLost)
+		return err
 	}
 }
 
-// factsOf extracts from an error what the policy looks at.
-func factsOf(err error) (sqlstate.Facts, *pgconn.PgError) {
-	var pgErr *pgconn.PgError
-	if !errors.As(err, &pgErr) {
-		return sqlstate.Facts{}, nil
+// verdictOf returns the policy's verdict that an error carries.
+func verdictOf(err error) sqlstate.Verdict {
+	var op *OpError
+	var unknown *OutcomeUnknownError
+	switch {
+	case errors.As(err, &unknown):
+		return unknown.verdict
+	case errors.As(err, &op):
+		return op.verdict
+	default:
+		return sqlstate.Verdict{}
 	}
-	severity := pgErr.SeverityUnlocalized
-	if severity == "" {
-		severity = pgErr.Severity
+}
+
+// either returns the first of two errors that isn't nil.
+func either(a, b error) error {
+	if a != nil {
+		return a
 	}
-	return sqlstate.Facts{Code: pgErr.Code, Severity: severity, Message: pgErr.Message}, pgErr
+	return b
+}
+
+// withReason adds a reason, if there is one, to a sentinel.
+func withReason(sentinel, reason error) error {
+	if reason == nil {
+		return sentinel
+	}
+	return fmt.Errorf("%w: %w", sentinel, reason)
 }

@@ -2,56 +2,89 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/anywriter/anywriter/cluster/internal/bundle"
-	"github.com/anywriter/anywriter/cluster/internal/stmtcache"
-	"github.com/anywriter/anywriter/cluster/internal/trace"
+	"github.com/anywriter/anywriter/cluster/internal/exchange"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+	"github.com/anywriter/anywriter/internal/dsn"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
-// call is one statement on its way: what is to be run and how, and afterwards
-// the flush record that says how far it came.
-type call struct {
-	sql   string
-	args  []any
-	mode  pgx.QueryExecMode
-	query bool // the caller wants rows
-
-	info     stmtclass.Info // zero until the text has been looked at
-	begin    string         // BEGIN that travels with the statement
-	cached   bool           // its description was made by an earlier execution
-	inTx     bool           // inside an explicit transaction, by ours or the server's word
-	first    bool           // its first statement
-	commit   bool           // this is COMMIT
-	readOnly bool           // the caller says that it changes nothing
-	last     bool           // the caller says that the transaction ends with it
-	riding   bool           // COMMIT has been sent with it
-	fencedTx bool           // COMMIT of its transaction needs the fence's row, whatever it does itself
-	noFence  bool           // its transaction takes no writes, so the row couldn't be inserted
-	shut     bool           // that may be so, and only the server knows
-	fenced   bool           // a row of the fence has been sent with it
-	fenceID  txID           // and its key
-	flight   flight
-	sent     bool  // the attempt came as far as sending the statement itself
-	started  int64 // by the cluster's clock
-	answered int64 // when the first answer came; 0: not yet
-	attempts int
-	earlier  []Attempt // those before this one
-	scope    scope
-	stop     Stop // why it isn't tried again
-	searched bool // it took the session's connection
-	resolved bool // the commit fence was asked
+// Exec runs a statement and returns its command tag. An autocommit statement
+// is tried again, on another node if need be, when that is certain to be safe.
+// The error is an *OpError, *OutcomeUnknownError, *NoNodeError or one of the
+// package's sentinels.
+func (s *Session) Exec(ctx context.Context, sql string, args []any) (pgconn.CommandTag, error) {
+	o := &s.exec
+	*o = operation{}
+	o.SQL, o.Args = sql, args
+	err := s.run(ctx, o, nil)
+	tag := o.Tag
+	*o = operation{}
+	return tag, err
 }
 
-// prepareCall applies the leading options that pgx accepts among the
+// Query runs a statement and returns its rows, which the caller must close.
+// Errors that come before the first row are handled and reported as by Exec.
+func (s *Session) Query(ctx context.Context, sql string, args []any) (*Rows, error) {
+	r := new(Rows)
+	if err := s.QueryInto(ctx, r, sql, args); err != nil {
+		return nil, err
+	}
+	return r, nil
+}
+
+// QueryInto is Query with memory of the caller's, which may be reused after the Rows
+// are closed. After an error they needn't be closed.
+func (s *Session) QueryInto(ctx context.Context, r *Rows, sql string, args []any) error {
+	*r = Rows{session: s}
+	r.op.SQL, r.op.Args, r.op.Query = sql, args, true
+	return s.run(ctx, &r.op, r)
+}
+
+// run carries a statement out, attempt by attempt. rows is nil if the caller wants none.
+func (s *Session) run(ctx context.Context, o *operation, rows *Rows) error {
+	if err := s.enter(); err != nil {
+		return err
+	}
+	o.Mode = s.cluster.execMode
+	if err := s.takeTurn(ctx, o); err != nil {
+		return s.conclude(o, err)
+	}
+	defer s.ran()
+	if err := s.applyOptions(ctx, o); err != nil {
+		return s.conclude(o, s.refused(o, err))
+	}
+	tries := s.cluster.retrier.start()
+	var unknown *OutcomeUnknownError // an idempotent write's earlier attempt that may have been committed
+	for {
+		err := s.attempt(ctx, o, rows)
+		if err == nil {
+			s.noteUse(o)
+			return nil
+		}
+		o.outdated(err)
+		if !s.again(ctx, o, err, &tries) {
+			if s.lease.Held() && o.Sent {
+				s.noteUse(o)
+			}
+			if !s.lease.Held() && s.lost == nil {
+				s.tx.lose(err)
+			}
+			return s.conclude(o, o.stillUnknown(unknown, o.withEarlier(err)))
+		}
+		unknown = doubtIn(err, unknown)
+	}
+}
+
+// applyOptions applies the leading options that pgx accepts among the
 // arguments.
-func (s *Session) prepareCall(ctx context.Context, c *call) (err error) {
-	if len(c.args) == 0 {
+func (s *Session) applyOptions(ctx context.Context, o *operation) (err error) {
+	if len(o.Args) == 0 {
 		return nil
 	}
 	defer func() {
@@ -59,21 +92,21 @@ func (s *Session) prepareCall(ctx context.Context, c *call) (err error) {
 			err = &PanicError{While: "rewriting a query", Value: v}
 		}
 	}()
-	for len(c.args) > 0 {
-		switch a := c.args[0].(type) {
+	for len(o.Args) > 0 {
+		switch a := o.Args[0].(type) {
 		case pgx.QueryExecMode:
-			c.mode, c.args = a, c.args[1:]
+			o.Mode, o.Args = a, o.Args[1:]
 		case pgx.QueryResultFormats, pgx.QueryResultFormatsByOID:
-			c.args = c.args[1:] // formats are fixed: see resultFormat
+			o.Args = o.Args[1:] // formats are fixed: see package prepared
 		case pgx.QueryRewriter:
-			if err := s.ensureLease(ctx, c); err != nil {
+			if err := s.ensureLease(ctx, o); err != nil {
 				return err
 			}
-			sql, args, err := a.RewriteQuery(ctx, s.lease.phys.conn, c.sql, c.args[1:])
+			sql, args, err := a.RewriteQuery(ctx, s.conn.Pgx, o.SQL, o.Args[1:])
 			if err != nil {
 				return fmt.Errorf("rewrite query: %w", err)
 			}
-			c.sql, c.args, c.info = sql, args, stmtclass.Info{}
+			o.SQL, o.Args, o.Info = sql, args, stmtclass.Info{}
 			return nil
 		default:
 			return nil
@@ -82,262 +115,191 @@ func (s *Session) prepareCall(ctx context.Context, c *call) (err error) {
 	return nil
 }
 
-// send starts the statement on p. Errors of the execution itself are left in
-// r, for preload or drain to find; an error returned here came before the
-// statement could run.
-func (p *physical) send(ctx context.Context, r *Rows) error {
-	c := &r.call
-	c.sent = false
-	entry := p.stmts.Get(c.sql)
-	c.cached = entry != nil && c.caches()
-	if entry != nil && c.mode == pgx.QueryExecModeCacheStatement {
-		c.classified(entry.Info)
-		return p.sendDescribed(p.traced(ctx, r), r, c, entry)
-	}
-	c.classified(c.class())
-	several := len(c.args) == 0 && c.info.Commands > 1
-	if c.info.CopyIn {
-		return errCopyIn
-	}
-	if c.mode == pgx.QueryExecModeSimpleProtocol && !several {
-		return p.sendInterpolated(ctx, r, c)
-	}
-	ctx = p.traced(ctx, r)
-	switch {
-	case several:
-		return p.sendSimple(ctx, r, c)
-	case c.mode == pgx.QueryExecModeExec:
-		return p.sendUndescribed(ctx, r, c)
-	}
-	entry, err := p.lookup(ctx, c, entry)
-	if err != nil {
+// attempt runs the statement once.
+func (s *Session) attempt(ctx context.Context, o *operation, rows *Rows) error {
+	o.attempts++
+	o.Sent, o.Answered, o.Started, o.searched, o.resolved = false, 0, 0, true, false
+	before := s.conn
+	if err := s.ensureLease(ctx, o); err != nil {
 		return err
 	}
-	return p.sendDescribed(ctx, r, c, entry)
-}
-
-// traced tells the configuration's tracer of the statement.
-func (p *physical) traced(ctx context.Context, r *Rows) context.Context {
-	r.span = p.node.tracer.Query(ctx, p.conn, r.call.sql, r.call.args)
-	return r.span.Context(ctx)
-}
-
-// class returns what the text may do, which is looked up once.
-func (c *call) class() stmtclass.Info {
-	if c.info.Class == stmtclass.Unknown {
-		c.info = stmtclass.Classify(c.sql)
+	o.searched = s.conn != before
+	if o.attempts > 1 {
+		o.Exchange = exchange.Exchange{Statement: o.Statement}
 	}
-	return c.info
-}
-
-// classified notes what the text may do. A text that controls the transaction
-// itself, or copies, can't have a COMMIT behind it, nor can one after which nobody
-// knows whether the transaction takes the fence's row. A text that shows a change
-// of data is no read whatever WithReadOnly says.
-func (c *call) classified(info stmtclass.Info) {
-	c.info = info
-	c.readOnly = c.readOnly && !info.Changes
-	c.last = c.last && !info.ControlsTx && !info.Copy
-	if c.last && (c.shut || info.SetsReadOnly) && (c.mayWrite() || c.fencedTx) {
-		c.last = false // whether the fence's row can travel with it must be asked first
+	o.Conn, o.ctx = s.conn, ctx
+	o.Begin, o.FencedTx, o.NoFence, o.Fenced, o.WithCommit = s.tx.unsentBegin(), s.tx.wrote, s.tx.readOnly, false, false
+	hints := hintsOf(ctx)
+	o.ReadOnly, o.Last = hints.readOnly, hints.commit && s.tx.active()
+	if o.Started = s.lease.Ready; !o.searched {
+		o.Started = s.cluster.clock.Nanos()
 	}
-}
-
-// lookup returns the description of the statement for the three modes that
-// need one.
-func (p *physical) lookup(ctx context.Context, c *call, entry *stmtcache.Entry) (*stmtcache.Entry, error) {
-	if c.cached && entry != nil {
-		return entry, nil
-	}
-	named := c.mode == pgx.QueryExecModeCacheStatement && p.stmts.Capacity() > 0
-	entry, err := p.describe(ctx, c.sql, c.begin, named)
-	if err == nil || !p.pc.IsClosed() && p.pc.TxStatus() != 'I' {
-		c.begin = "" // it has travelled, whatever became of the statement
+	// The server's word counts: a statement may have ended the transaction.
+	o.InTx = s.tx.pending() || o.Conn.PG.TxStatus() != 'I'
+	o.First = s.tx.pending()
+	s.noteReadOnly(o)
+	o.scope = s.scopeOf(o)
+	s.open = o
+	err := o.Send(ctx)
+	if o.Begin == "" {
+		s.tx.beginSent()
 	}
 	if err != nil {
+		return s.abort(ctx, o, err)
+	}
+	if !o.Query {
+		o.SkipResults()
+		s.finish(o)
+		return o.Err
+	}
+	rows.readState = readState{}
+	o.Answered = o.Conn.AnsweredAt(o.Started)
+	if !s.used && !o.InTx && o.Info.Class != stmtclass.Read && !o.Several() {
+		err = rows.readAhead()
+	} else {
+		err = rows.preload()
+	}
+	if !o.Done() {
+		s.lease.Answered() // rows have come; reading them may take for ever
+	}
+	return err
+}
+
+// refused wraps an error that came before any attempt.
+func (s *Session) refused(o *operation, err error) error {
+	if _, ours := err.(*NoNodeError); ours || OutcomeOf(err) != Unknown {
+		return err
+	}
+	return &OpError{Node: s.Node(), Outcome: NotSent, Attempts: max(o.attempts, 1), Err: err}
+}
+
+// Ping asks the server of a session in use, or, if it holds no server
+// connection, whether any node answers.
+func (s *Session) Ping(ctx context.Context) error {
+	if !s.lease.Held() && s.lost == nil {
+		return s.cluster.Ping(ctx)
+	}
+	_, err := s.Exec(ctx, "-- ping", nil)
+	return err
+}
+
+// Conn returns the server connection of this session for direct use with pgx,
+// acquiring one and sending a pending BEGIN first. It must not be used after
+// Release. Whatever is done with it, the session's state is undone afterwards.
+func (s *Session) Conn(ctx context.Context) (*pgx.Conn, error) {
+	if err := s.enter(); err != nil {
 		return nil, err
 	}
-	entry.Info = c.info
-	if c.caches() && p.stmts.Capacity() > 0 {
-		p.stmts.Put(c.sql, entry)
+	if err := s.ensureLease(ctx, nil); err != nil {
+		return nil, err
 	}
-	return entry, nil
+	conn := s.conn
+	s.committing() // that may be done on the connection itself
+	s.used, s.bound, s.dirty, s.tx.wrote, conn.Prepared = true, true, true, true, true
+	if !s.tx.pending() {
+		return conn.Pgx, nil
+	}
+	o := &operation{attempts: 1}
+	o.Conn, o.Begin, o.InTx, o.First = conn, s.tx.beginSQL, true, true
+	if err := o.SendBegin(ctx); err != nil {
+		return nil, s.abort(ctx, o, err)
+	}
+	s.tx.beginSent()
+	return conn.Pgx, nil
 }
 
-// sendDescribed runs a statement whose parameter types are known.
-func (p *physical) sendDescribed(ctx context.Context, r *Rows, c *call, e *stmtcache.Entry) error {
-	if err := p.encode(e.Desc, c.args); err != nil {
-		// The types may have changed since the statement was prepared.
-		p.stmts.Drop(c.sql)
-		var panicked *PanicError
-		if !c.mayReplan() || errors.As(err, &panicked) {
-			return err
-		}
-		c.cached = false
-		if e, err = p.lookup(ctx, c, nil); err != nil {
-			return err
-		}
-		return p.sendDescribed(ctx, r, c, e)
-	}
-	formats := e.Formats
-	b := &p.encoder
-	inline := c.mode == pgx.QueryExecModeCacheDescribe
-	p.mark(c)
-	if !p.together(c) {
-		if inline {
-			r.rr = p.pc.ExecParams(ctx, c.sql, b.ParamValues, e.Desc.ParamOIDs, b.ParamFormats, formats)
-		} else {
-			r.rr = p.pc.ExecStatement(ctx, e.Desc, b.ParamValues, b.ParamFormats, formats)
-		}
+// Prepare lets a server check a statement without running it. It returns the server's
+// error, or an error as of Exec if no server is available. Each text is checked only
+// once for the whole cluster. In a transaction an error counts as that of a statement:
+// the transaction has failed.
+//
+// Nothing is checked with prepare=lazy or simple_protocol, for a text of several
+// commands, which can't be prepared, or while the session can't run statements. The
+// execution reports mistakes then.
+func (s *Session) Prepare(ctx context.Context, sql string) error {
+	if s.cluster.settings.Prepare == dsn.PrepareLazy || s.enter() != nil || s.cluster.checked.Has(sql) {
 		return nil
 	}
-	return p.sendTogether(ctx, r, c, func(to *bundle.Bundle) {
-		if inline {
-			to.Params(c.sql, b.ParamValues, e.Desc.ParamOIDs, b.ParamFormats, formats)
-		} else {
-			to.Statement(e.Desc, b.ParamValues, b.ParamFormats, formats)
-		}
-	})
-}
-
-// sendUndescribed runs a statement whose parameter types are taken from Go's.
-func (p *physical) sendUndescribed(ctx context.Context, r *Rows, c *call) error {
-	if err := p.encode(nil, c.args); err != nil {
-		return err
+	o := new(operation)
+	o.SQL, o.Mode = sql, s.cluster.execMode
+	if o.Class().CopyIn {
+		return s.conclude(o, s.refused(o, exchange.ErrCopyIn))
 	}
-	b := &p.encoder
-	p.mark(c)
-	if !p.together(c) {
-		r.rr = p.pc.ExecParams(ctx, c.sql, b.ParamValues, nil, b.ParamFormats, nil)
+	if o.Mode == pgx.QueryExecModeSimpleProtocol || o.Info.Commands != 1 {
 		return nil
 	}
-	return p.sendTogether(ctx, r, c, func(to *bundle.Bundle) {
-		to.Params(c.sql, b.ParamValues, nil, b.ParamFormats, nil)
-	})
-}
-
-// caches reports whether the mode keeps descriptions.
-func (c *call) caches() bool {
-	return c.mode == pgx.QueryExecModeCacheStatement || c.mode == pgx.QueryExecModeCacheDescribe
-}
-
-// mayReplan reports whether the statement may be described anew and run again if
-// it fails because of what its cached description says: nothing has run before
-// it in its transaction.
-func (c *call) mayReplan() bool { return c.cached && (!c.inTx || c.first) }
-
-// together reports whether something must travel with the statement.
-func (p *physical) together(c *call) bool { return c.begin != "" || c.last || p.wantsFence(c) }
-
-// sendTogether sends one statement in one flush with what belongs to it: BEGIN
-// before it, the fence's row and COMMIT behind it. The row comes last, because
-// as long as the statement is at work a resolver then gets in first and need not
-// wait.
-func (p *physical) sendTogether(ctx context.Context, r *Rows, c *call, add func(*bundle.Bundle)) error {
-	b := p.bundle
-	begin := c.begin != ""
-	var span trace.Span
-	if begin {
-		span = p.node.tracer.Query(ctx, p.conn, c.begin, nil)
+	asks := s
+	if !s.lease.Held() {
+		// The first execution chooses the node and begins the transaction, not this check.
+		asks = &Session{cluster: s.cluster, node: s.node, key: keyState{tx: txKey{key: s.key.tx.key}}}
+		defer asks.Release()
 	}
-	b.Start(c.begin)
-	add(b)
-	if p.wantsFence(c) {
-		c.addFence(&p.node.cluster.fence, b)
+	err := asks.check(ctx, o)
+	if err != nil && s.tx.pending() {
+		s.tx.lose(err)
 	}
-	if c.last {
-		c.riding = true
-		b.Command("commit")
-	}
-	if err := b.Send(ctx); err != nil {
-		span.EndCommand("BEGIN", err)
-		return err
-	}
-	if begin {
-		c.begin = ""
-		_, err := b.Tag()
-		span.EndCommand("BEGIN", err)
-		if err != nil {
-			return err
-		}
-	}
-	rr, err := b.Next()
-	if err != nil {
-		return err
-	}
-	r.rr, r.bundle = rr, b // the rest is read by Rows
-	return nil
-}
-
-// sendSimple runs a text of several commands by the simple protocol, the only
-// one that takes them.
-func (p *physical) sendSimple(ctx context.Context, r *Rows, c *call) error {
-	if err := p.beginAlone(ctx, c); err != nil {
-		return err
-	}
-	p.mark(c)
-	r.multi = p.pc.Exec(ctx, c.sql)
-	return nil
-}
-
-// sendInterpolated runs a statement by the simple protocol with the arguments
-// written into its text, which is pgx's own code.
-func (p *physical) sendInterpolated(ctx context.Context, r *Rows, c *call) (err error) {
-	if err := p.beginAlone(ctx, c); err != nil {
-		return err
-	}
-	defer func() {
-		if v := recover(); v != nil {
-			err = &PanicError{While: "encoding arguments", Value: v}
-		}
-	}()
-	p.mark(c)
-	args := append([]any{pgx.QueryExecModeSimpleProtocol}, c.args...)
-	rows, err := p.conn.Query(ctx, c.sql, args...)
-	if err != nil {
-		rows.Close()
-		return err
-	}
-	r.simple = rows
-	return nil
-}
-
-// beginAlone sends a pending BEGIN by itself.
-func (p *physical) beginAlone(ctx context.Context, c *call) error {
-	if c.begin == "" {
-		return nil
-	}
-	span := p.node.tracer.Query(ctx, p.conn, c.begin, nil)
-	_, err := p.command(span.Context(ctx), c.begin)
-	span.EndCommand("BEGIN", err)
-	if err != nil {
-		return err
-	}
-	c.begin = ""
-	return nil
-}
-
-// mark starts the flush record: from here on, bytes sent are the statement's.
-func (p *physical) mark(c *call) {
-	c.flight = p.takeOff()
-	c.sent = true
-}
-
-// command runs BEGIN, COMMIT or ROLLBACK by itself, by the simple protocol, in
-// which it is one message and not five. With an error the tag is that of a command
-// that was complete when the connection broke.
-func (p *physical) command(ctx context.Context, sql string) (tag pgconn.CommandTag, err error) {
-	answers := p.pc.Exec(ctx, sql)
-	if answers.NextResult() {
-		tag, _ = answers.ResultReader().Close() // repeats the error, if any
-	}
-	return tag, answers.Close()
-}
-
-// rollback sends ROLLBACK by itself.
-func (p *physical) rollback(ctx context.Context) error {
-	span := p.node.tracer.Query(ctx, p.conn, "rollback", nil)
-	_, err := p.command(span.Context(ctx), "rollback")
-	span.EndCommand("ROLLBACK", err)
 	return err
+}
+
+// check lets a server check a statement, and another one if the first fails.
+func (s *Session) check(ctx context.Context, o *operation) error {
+	writable := s.cluster.topology.Writable
+	if !writable() {
+		ctx = WithReadOnly(ctx) // any server can check a write
+	}
+	tries := s.cluster.retrier.start()
+	for {
+		err := s.checkOnce(ctx, o)
+		switch {
+		case err == nil:
+			return nil
+		case s.again(ctx, o, err, &tries):
+		case s.mayLag(ctx, o) && writable():
+			s.releaseLease(false)
+			s.toWrite = true
+		default:
+			return s.conclude(o, o.withEarlier(err))
+		}
+	}
+}
+
+// mayLag reports whether a replica may have refused a statement only because a new
+// table hasn't reached it yet.
+func (s *Session) mayLag(ctx context.Context, o *operation) bool {
+	return s.lease.Held() && !s.used && !s.lease.Node.TakesWrites() && hintsOf(ctx).node == "" && s.node == "" &&
+		strings.HasPrefix(pgerr.Code(o.Err), "42")
+}
+
+// checkOnce has the server of the session describe a statement, unless the connection
+// has it already.
+func (s *Session) checkOnce(ctx context.Context, o *operation) error {
+	o.attempts++
+	if err := s.ensureLease(ctx, o); err != nil {
+		return err
+	}
+	conn := s.conn
+	if conn.PG.TxStatus() == 'E' || conn.Stmts.Get(o.SQL) != nil {
+		return nil // the server checks no statement in a failed transaction
+	}
+	o.Started, o.InTx = s.cluster.clock.Nanos(), conn.PG.TxStatus() != 'I'
+	o.Conn = conn
+	entry, err := o.Describe(ctx, nil)
+	if err != nil {
+		o.Info.Dirt = 0 // it hasn't run
+		return s.abort(ctx, o, err)
+	}
+	conn.Heard(o.Started)
+	s.lease.Answered()
+	switch {
+	case !o.Info.DML:
+		if len(entry.Desc.ParamOIDs) == 0 {
+			conn.Stmts.Drop(o.SQL) // it is executed without a description
+		}
+		s.cluster.checked.Add(o.SQL)
+	case !o.InTx && !s.bound:
+		s.cluster.checked.Add(o.SQL)
+	case conn.Stmts.Capacity() > 0: // other sessions may lack the objects that it names
+		conn.Stmts.Put(o.SQL, entry)
+	}
+	return nil
 }

@@ -1,184 +1,19 @@
 package cluster
 
 import (
-	"fmt"
-	"strings"
+	"errors"
 	"time"
 
-	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
-// Explanation says what became of one statement and why: how it was classed,
-// between which nodes the driver could choose, why it took the one, how often it
-// tried, and what is known of the effect. It holds neither the statement's text
-// nor values of its arguments. The zero value explains nothing.
-type Explanation struct {
-	// Class is what the statement may do: Read, Write, Session, Transaction or
-	// Empty; empty if nobody has looked. Why completes "it ...".
-	Class, Why string
-	// Scope says in which kind of transaction it ran.
-	Scope string
-	// Candidates are the nodes as they were when the server connection was
-	// chosen, in the order of the DSN.
-	Candidates []Candidate
-	// Node is the address of the node that the last attempt was sent to, and
-	// Choice says why it was taken; both are empty if no node was found.
-	Node, Choice string
-	// Queued is how long the statement waited for its turn on the key of WithKey,
-	// before the first attempt; 0 if it had no key or nobody was before it.
-	Queued time.Duration
-	// Waited is how long the last attempt waited for a node and a connection, 0 if
-	// the session had one.
-	Waited time.Duration
-	// Attempts is how often the statement was tried; Earlier describes the
-	// attempts before the last, see OpError; Stop says why none followed.
-	Attempts int
-	Earlier  []Attempt
-	Stop     Stop
-	// Result is that of the last attempt: done, running, or what failed. Took is
-	// how long it lasted.
-	Result string
-	Took   time.Duration
-	// Outcome is what is known of the effect; Reason completes "because ...".
-	Outcome Outcome
-	Reason  string
-	// Session is the state in which the statement left the session; empty if no
-	// session was asked.
-	Session string
-}
-
-// Candidate is one node in an Explanation.
-type Candidate struct {
-	// Node is the address.
-	Node string
-	// State and Reason are what was believed of the node.
-	State  health.State
-	Reason health.Reason
-	// Chosen is true for the node that was taken; Note says what the choice made
-	// of any other.
-	Chosen bool
-	Note   string
-	// Compared is true if the balancer looked at its load: Latency and InFlight,
-	// the operations under way.
-	Compared bool
-	Latency  time.Duration
-	InFlight int64
-}
-
-// String gives a line for the statement, for each candidate, for the node, for
-// each attempt, for the outcome and for the session.
-func (x Explanation) String() string {
-	var b strings.Builder
-	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
-	if x.Class != "" {
-		line("statement: %s (it %s), %s", x.Class, x.Why, x.Scope)
-	} else if x.Scope != "" {
-		line("statement: %s", x.Scope)
-	}
-	if x.Queued > 0 {
-		line("key: waited %v for its turn", short(x.Queued))
-	}
-	for _, c := range x.Candidates {
-		line("candidate: %v", c)
-	}
-	if x.Node != "" {
-		line("node: %s, %s; waited %v", x.Node, orDefault(x.Choice, "for a reason that wasn't kept"), short(x.Waited))
-	}
-	for _, a := range x.Earlier {
-		line("%v", a)
-	}
-	if x.Result != "" {
-		line("attempt %d: %s after %v", max(x.Attempts, 1), x.Result, short(x.Took))
-	}
-	if x.Stop != StopUnknown {
-		line("no further attempt: %v", x.Stop)
-	}
-	line("outcome: %v, because %s", x.Outcome, orDefault(x.Reason, "nobody has judged it"))
-	if x.Session != "" {
-		line("session: %s", x.Session)
-	}
-	return strings.TrimSuffix(b.String(), "\n")
-}
-
-func orDefault(s, or string) string {
-	if s == "" {
-		return or
-	}
-	return s
-}
-
-// String describes the candidate in one line.
-func (c Candidate) String() string {
-	var b strings.Builder
-	b.WriteString(c.Node + " " + c.State.String())
-	if c.Reason != health.ReasonNone {
-		b.WriteString(" (" + c.Reason.String() + ")")
-	}
-	if c.Chosen {
-		b.WriteString(", chosen")
-	}
-	if c.Note != "" {
-		b.WriteString(", " + c.Note)
-	}
-	if c.Compared {
-		fmt.Fprintf(&b, ", latency %v, %d in flight", short(c.Latency), c.InFlight)
-	}
-	return b.String()
-}
-
-// trail is what a session remembers of its last exchange with a server, so that
-// it can be explained when somebody asks. It is a plain copy of what is known
-// anyway.
-type trail struct {
-	sql      string
-	info     stmtclass.Info
-	node     *Node
-	scope    scope
-	harmless bool
-	resolved bool // the commit fence was asked
-	searched bool // it took the connection
-	attempts int
-	queued   time.Duration
-	stop     Stop
-	started  int64 // by the cluster's clock
-	ended    int64
-	earlier  []Attempt
-	err      error
-}
-
-// scope says in which kind of transaction a statement ran. The zero value,
-// scopeUnknown, is that of an error that nobody has explained.
-type scope uint8
-
-const (
-	scopeUnknown scope = iota
-	scopeNone          // nothing has run
-	scopeAutocommit
-	scopeUsedSession
-	scopeFirst
-	scopeInside
-	scopeCommit
-)
-
-// String gives the scope in a few words, fit for a message.
-func (s scope) String() string {
-	names := [...]string{
-		"unknown", "none yet", "by itself", "by itself, in a session that had been used", "first in its transaction",
-		"inside a transaction", "COMMIT",
-	}
-	if int(s) < len(names) {
-		return names[s]
-	}
-	return names[scopeUnknown]
-}
-
-func (s *Session) scopeOf(c *call) scope {
+func (s *Session) scopeOf(o *operation) scope {
 	switch {
-	case c.first:
+	case o.First:
 		return scopeFirst
-	case c.inTx || s.inTx:
+	case o.InTx || s.tx.active():
 		return scopeInside
 	case s.used:
 		return scopeUsedSession
@@ -188,13 +23,13 @@ func (s *Session) scopeOf(c *call) scope {
 }
 
 // remember keeps the trail of an exchange that has just ended.
-func (s *Session) remember(c *call, n *Node, ended int64, err error) {
+func (s *Session) remember(o *operation, n *topology.Node, ended int64, err error) {
 	s.last = trail{
-		sql: c.sql, info: c.info, node: n, scope: c.scope, harmless: s.harmless(c), resolved: c.resolved,
-		searched: c.searched, attempts: c.attempts, started: c.started, ended: ended,
-		queued: s.place.queued, earlier: c.earlier, err: err,
+		sql: o.SQL, info: o.Info, node: n, scope: o.scope, harmless: s.harmless(o), resolved: o.resolved,
+		searched: o.searched, attempts: o.attempts, started: o.Started, ended: ended,
+		queued: s.key.queued, earlier: o.earlier, err: err,
 	}
-	if c.commit {
+	if o.Commit {
 		s.last.scope = scopeCommit
 	}
 }
@@ -206,12 +41,11 @@ func (s *Session) Explain() Explanation {
 	if t.scope == scopeUnknown {
 		t.scope = scopeNone
 	}
-	if r := s.open; r != nil {
-		c := &r.call
+	if o := s.open; o != nil {
 		t = trail{
-			sql: c.sql, info: c.info, node: r.phys.node, scope: c.scope,
-			searched: c.searched, attempts: c.attempts, started: c.started, earlier: c.earlier,
-			queued: s.place.queued,
+			sql: o.SQL, info: o.Info, node: o.Conn.Node, scope: o.scope,
+			searched: o.searched, attempts: o.attempts, started: o.Started, earlier: o.earlier,
+			queued: s.key.queued,
 		}
 	}
 	x := s.explain(&t)
@@ -220,7 +54,7 @@ func (s *Session) Explain() Explanation {
 		x.Session = "its server connection is lost"
 	case s.dirty:
 		x.Session = "changed: what was changed is undone before anybody else meets it"
-	case s.lease.held():
+	case s.lease.Held():
 		x.Session = "clean"
 	default:
 		x.Session = "holds no server connection"
@@ -234,26 +68,28 @@ func (s *Session) explain(t *trail) Explanation {
 	if t.info.Class != stmtclass.Unknown {
 		x.Class, x.Why = t.info.Class.String(), t.info.Because(t.sql)
 	}
-	x.Candidates = s.choice.candidates()
+	for _, candidate := range s.choice.Candidates() {
+		x.Candidates = append(x.Candidates, Candidate(candidate))
+	}
 	if t.node != nil {
-		x.Node, x.Choice = t.node.addr, s.choice.reason(t.searched)
+		x.Node, x.Choice = t.node.Addr(), s.choice.Reason(t.searched)
 		if t.searched {
-			x.Waited = time.Duration(t.started - s.choice.began)
+			x.Waited = time.Duration(t.started - s.choice.Began)
 		}
 	}
 	switch {
 	case t.ended == 0:
 	case t.started != 0:
 		x.Took = time.Duration(t.ended - t.started)
-	case s.choice.view != nil: // the search for a node was all
-		x.Took = time.Duration(t.ended - s.choice.began)
+	case s.choice.Made(): // the search for a node was all
+		x.Took = time.Duration(t.ended - s.choice.Began)
 	}
-	x.Result, x.Outcome, x.Reason = t.verdict()
+	x.Result, x.Outcome, x.Reason = t.summary()
 	return x
 }
 
-// verdict says how the exchange ended and what that means.
-func (t *trail) verdict() (result string, out Outcome, reason string) {
+// summary says how the exchange ended and what that means.
+func (t *trail) summary() (result string, out Outcome, reason string) {
 	switch {
 	case t.scope == scopeNone:
 		return "", Unknown, "nothing has run"
@@ -306,12 +142,12 @@ func (t *trail) because(out Outcome) string {
 
 // conclude ends the account of a statement that failed: an error that came
 // without an exchange has left no trail yet.
-func (s *Session) conclude(c *call, err error) error {
-	if c.started == 0 {
-		c.scope = s.scopeOf(c)
-		s.remember(c, nil, s.cluster.clock.Nanos(), err)
+func (s *Session) conclude(o *operation, err error) error {
+	if o.Started == 0 {
+		o.scope = s.scopeOf(o)
+		s.remember(o, nil, s.cluster.clock.Nanos(), err)
 	}
-	s.last.err, s.last.stop = err, c.stop
+	s.last.err, s.last.stop = err, o.stop
 	s.attach(err)
 	return err
 }
@@ -336,4 +172,49 @@ func (s *Session) attach(err error) {
 		*kept = &x
 	}
 	(*kept).Stop = s.last.stop
+}
+
+// Explain explains the statement that ended in the error.
+func (e *OpError) Explain() Explanation { return explained(e.explained, e, e.Attempts, e.Earlier) }
+
+// Explain explains the statement that ended in the error.
+func (e *OutcomeUnknownError) Explain() Explanation {
+	return explained(e.explained, e, e.Attempts, e.Earlier)
+}
+
+// Explain explains the statement for which no node was found.
+func (e *NoNodeError) Explain() Explanation {
+	return explained(e.explained, e, max(e.Attempts, 1), e.Earlier)
+}
+
+// Explain explains the last statement of the last attempt, with the attempts of
+// the whole.
+func (e *RetryError) Explain() Explanation {
+	x, _ := ExplainError(e.Err)
+	x.Attempts, x.Earlier, x.Stop = e.Attempts, e.Earlier, e.Stop
+	return x
+}
+
+// explained completes what was kept with an error.
+func explained(kept *Explanation, err error, attempts int, earlier []Attempt) Explanation {
+	var x Explanation
+	if kept != nil {
+		x = *kept
+	} else {
+		t := trail{scope: scopeUnknown, err: err}
+		x.Result, x.Outcome, x.Reason = t.summary()
+		x.Node = failedAttempt(attempts, err, time.Time{}, time.Time{}, 0).Node
+	}
+	x.Attempts, x.Earlier = attempts, earlier
+	return x
+}
+
+// ExplainError explains the statement that ended in an error of the driver's,
+// wrapped or not. It reports false for any other error.
+func ExplainError(err error) (Explanation, bool) {
+	var e interface{ Explain() Explanation }
+	if !errors.As(err, &e) {
+		return Explanation{}, false
+	}
+	return e.Explain(), true
 }

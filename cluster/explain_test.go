@@ -1,83 +1,13 @@
 package cluster
 
 import (
-	"fmt"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/balancer"
-	"github.com/anywriter/anywriter/cluster/internal/role"
 	"github.com/anywriter/anywriter/health"
 )
-
-// What the choice of a node says of each candidate.
-func TestChoice(t *testing.T) {
-	c := &Cluster{}
-	reports := &health.View{Reports: make([]health.Report, 7)}
-	candidates := make([]balancer.Candidate, 0, 7)
-	v, g := &view{health: reports}, &group{}
-	states := []health.State{health.Up, health.Up, health.Down, health.Up, health.Up, health.Suspect, health.Up}
-	for i, state := range states {
-		n := &Node{index: i, addr: fmt.Sprintf("n%d:1", i)}
-		n.role.Store(&role.Verdict{Role: role.Writer})
-		c.nodes = append(c.nodes, n)
-		reports.Reports[i] = health.Report{State: state}
-		if i == 6 {
-			n.duplicateOf.Store(c.nodes[0])
-			continue // another name of n0
-		}
-		seen := balancer.Candidate{Name: n.addr, State: balancer.State(state), Load: new(balancer.Load), BreakerOpen: i == 3}
-		if i == 4 {
-			seen.State = balancer.Unknown // it refuses this client
-		}
-		candidates = append(candidates, seen)
-		g.nodes = append(g.nodes, n)
-	}
-	v.nodes = c.nodes
-	reports.Reports[2].Reason = health.ReasonFrozen
-	g.picks = balancer.NewView(candidates)
-	require.True(t, g.picks.Panic(), "two of six are well")
-
-	ch := choice{view: v, group: g, index: 0, trace: balancer.Trace{Rule: balancer.RuleFewer, Compared: true}}
-	ch.trace.Drawn = [2]balancer.Drawn{{Index: 0, LatencyMicros: 1500}, {Index: 5, LatencyMicros: 1200, InFlight: 3}}
-	ch.avoid = ch.avoid.With(1)
-	lines := func() []string {
-		var out []string
-		for _, x := range ch.candidates() {
-			out = append(out, x.String())
-		}
-		return out
-	}
-	require.Equal(t, []string{
-		"n0:1 Up, chosen, latency 1.5ms, 0 in flight",
-		"n1:1 Up, left out, an earlier attempt had failed there",
-		"n2:1 Down (frozen), left out",
-		"n3:1 Up, not drawn", // few are well, so its open breaker doesn't count
-		"n4:1 Up, left out, it refuses this client",
-		"n5:1 Suspect, drawn as well, latency 1.2ms, 3 in flight",
-		"n6:1 Up, another name of a node in the list",
-	}, lines())
-	require.Equal(t, "the one of two alike with less in flight; few nodes are well, so doubtful ones count, too", ch.reason(true))
-	require.Equal(t, "which the session has used before", ch.reason(false))
-
-	candidates[1].Load, candidates[5].State, candidates[4].State = &balancer.Load{}, balancer.Up, balancer.Up
-	g.picks = balancer.NewView(candidates)
-	require.False(t, g.picks.Panic())
-	ch = choice{view: v, group: g, index: 1, failed: balancer.Set{}.With(0), trace: balancer.Trace{Rule: balancer.RuleTurn}}
-	require.Equal(t, "its turn", ch.reason(true))
-	require.Equal(t, []string{"left out, it gave no connection", "", "left out", "left out, its breaker is open"},
-		[]string{ch.candidates()[0].Note, ch.candidates()[1].Note, ch.candidates()[2].Note, ch.candidates()[3].Note})
-	ch.renewed = true
-	require.Equal(t, "for a new session where the last one had ended", ch.reason(true))
-	ch.hint = "n1:1"
-	require.Equal(t, "asked for by WithNode", ch.reason(true))
-	require.Equal(t, "not asked for by WithNode", ch.candidates()[0].Note)
-
-	require.Empty(t, (&choice{}).reason(true))
-	require.Nil(t, (&choice{}).candidates())
-}
 
 func TestExplanationString(t *testing.T) {
 	require.Equal(t, "outcome: Unknown, because nobody has judged it", Explanation{}.String())
@@ -103,4 +33,17 @@ session: clean`, x.String())
 		require.NotEmpty(t, s.String())
 	}
 	require.Equal(t, scopeUnknown.String(), scope(99).String())
+}
+
+func TestCandidateString(t *testing.T) {
+	for want, c := range map[string]Candidate{
+		"n:1 Up, chosen, latency 1.5ms, 0 in flight": {State: health.Up, Chosen: true, Compared: true, Latency: 1500 * time.Microsecond},
+		"n:1 Down (frozen), left out":                {State: health.Down, Reason: health.ReasonFrozen, Note: "left out"},
+		"n:1 Suspect, drawn as well, latency 1.2ms, 3 in flight": {
+			State: health.Suspect, Note: "drawn as well", Compared: true, Latency: 1200 * time.Microsecond, InFlight: 3,
+		},
+	} {
+		c.Node = "n:1"
+		require.Equal(t, want, c.String())
+	}
 }

@@ -8,8 +8,6 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
-
-	"github.com/anywriter/anywriter/cluster/engine"
 )
 
 // TestFenceCheckCutShort ends a probe's context in the middle of the fence's
@@ -17,11 +15,8 @@ import (
 // operations as a wrong fence table does.
 func TestFenceCheckCutShort(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openVirtual(t, "postgres://u@a:1/db?sslmode=disable&commit_fence=table&fence_table=a.b", refuse)
+		c := openVirtual(t, "postgres://u@a:1/db?sslmode=disable&commit_fence=table&fence_table=a.b&engine=postgres", refuse)
 		defer c.Close()
-		profile, ok := engine.ByName("postgres")
-		require.True(t, ok)
-		c.nodes[0].profile.Store(&profile)
 		config, err := pgconn.ParseConfig("postgres://u@a:1/db?sslmode=disable")
 		require.NoError(t, err)
 		client, server := net.Pipe()
@@ -34,7 +29,7 @@ func TestFenceCheckCutShort(t *testing.T) {
 
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		err = c.nodes[0].checkFence(ctx, conn)
+		err = c.examineFence(ctx, c.topology.Members()[0], conn)
 		require.ErrorIs(t, err, context.Canceled)
 		require.False(t, conn.IsClosed())
 		var fence *FenceError

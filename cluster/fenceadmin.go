@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/anywriter/anywriter/cluster/internal/commitfence"
+	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/fence"
 )
 
@@ -41,11 +43,11 @@ func InstallFence(ctx context.Context, config Config) error {
 	if err != nil {
 		return err
 	}
-	f, err := newCommitFence(config.Settings)
+	f, err := commitfence.New(config.Settings)
 	if err != nil {
 		return err
 	}
-	if !f.on {
+	if !f.On {
 		return errFenceOff
 	}
 	config.Settings.CommitFence = "off" // it can't be used before it is there
@@ -58,9 +60,9 @@ func InstallFence(ctx context.Context, config Config) error {
 	defer s.Release()
 	// Making what exists already does no harm.
 	ctx = WithIdempotent(ctx)
-	for _, command := range f.table.Install() {
+	for _, command := range f.Table.Install() {
 		if _, err := s.Exec(ctx, command, nil); err != nil {
-			return fmt.Errorf("install fence table %s: %w", f.table, err)
+			return fmt.Errorf("install fence table %s: %w", f.Table, err)
 		}
 		s.Release()
 	}
@@ -82,44 +84,32 @@ type FenceNode struct {
 // CheckFence asks every node, over a connection of its own to each, whether the
 // commit fence can be used there. The result is in the order of the DSN.
 func (c *Cluster) CheckFence(ctx context.Context) ([]FenceNode, error) {
-	if !c.fence.on {
+	if !c.fence.On {
 		return nil, errFenceOff
 	}
-	members := c.members()
+	members := c.topology.Members()
 	out := make([]FenceNode, len(members))
 	var all sync.WaitGroup
 	for i, n := range members {
 		all.Go(func() { // ends when the node has answered or the context is over
-			out[i] = FenceNode{Addr: n.addr, Err: n.checkFenceAlone(ctx)}
-			out[i].Engine, out[i].Autocommit = n.profile.Load().String(), n.implicitTx.Load()
+			out[i] = FenceNode{Addr: n.Addr(), Err: n.Examine(ctx)}
+			if e, ok := out[i].Err.(*topology.RefusedError); ok {
+				out[i].Err = &OpError{Node: e.Node, Outcome: NotSent, Attempts: 1, Err: e.Err}
+			}
+			out[i].Engine, out[i].Autocommit = n.Profile().String(), n.ImplicitTx()
 		})
 	}
 	all.Wait()
 	return out, nil
 }
 
-// checkFenceAlone is checkFence on a new connection.
-func (n *Node) checkFenceAlone(ctx context.Context) error {
-	conn, err := n.hooks.Connect(ctx, n.config, nil)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = conn.Close(ctx) }() // it was ours alone
-	profile, _, err := identify(ctx, conn, n.config.Host, n.cluster.named)
-	if err != nil {
-		return err
-	}
-	n.profile.Store(&profile)
-	return n.checkFence(ctx, conn)
-}
-
 // FenceStatus counts the rows of the fence table. It reads all of it.
 func (c *Cluster) FenceStatus(ctx context.Context) (FenceStatus, error) {
-	if !c.fence.on {
+	if !c.fence.On {
 		return FenceStatus{}, errFenceOff
 	}
-	status := FenceStatus{Table: c.fence.table.String()}
-	rows, marks, oldest := c.fence.table.Count()
+	status := FenceStatus{Table: c.fence.Table.String()}
+	rows, marks, oldest := c.fence.Table.Count()
 	for _, ask := range []struct {
 		sql  string
 		into any
@@ -161,7 +151,7 @@ const purgeSlice = 2000
 // slice, each in a transaction of its own, and may run under load. Younger than
 // MinFenceAge is refused.
 func (c *Cluster) PurgeFence(ctx context.Context, age time.Duration) (int64, error) {
-	if !c.fence.on {
+	if !c.fence.On {
 		return 0, errFenceOff
 	}
 	if age < MinFenceAge {
@@ -190,10 +180,10 @@ func (c *Cluster) PurgeFence(ctx context.Context, age time.Duration) (int64, err
 }
 
 // purge deletes one slice. Doing it twice does no harm.
-func (c *Cluster) purge(ctx context.Context, low, high txID, before time.Time) (int64, error) {
+func (c *Cluster) purge(ctx context.Context, low, high commitfence.ID, before time.Time) (int64, error) {
 	s := c.NewSession()
 	defer s.Release()
-	tag, err := s.Exec(WithIdempotent(ctx), c.fence.table.PurgeSlice(), []any{low.String(), high.String(), before})
+	tag, err := s.Exec(WithIdempotent(ctx), c.fence.Table.PurgeSlice(), []any{low.String(), high.String(), before})
 	if err != nil || tag.String() == TagResolved {
 		return 0, err
 	}
@@ -202,7 +192,7 @@ func (c *Cluster) purge(ctx context.Context, low, high txID, before time.Time) (
 
 // slice returns the bounds, both included, of one of a power of two of equal
 // parts of the range of keys.
-func slice(i, of int) (low, high txID) {
+func slice(i, of int) (low, high commitfence.ID) {
 	shift := 64 - bits.TrailingZeros(uint(of))
 	binary.BigEndian.PutUint64(low[:], uint64(i)<<shift)
 	for k := range high {

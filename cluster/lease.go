@@ -3,242 +3,223 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"errors"
-	"time"
+	"slices"
+
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/balancer"
-	"github.com/anywriter/anywriter/cluster/internal/pool"
-	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/cluster/internal/exchange"
+	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/internal/stmtclass"
 )
-
-// lease is one server connection in use. The zero value holds none.
-type lease struct {
-	node *Node
-	conn *pool.Conn[*physical]
-	phys *physical
-	done func(health.BreakerResult) // owed to the node's breaker; see Node.consent
-
-	entered int64 // when a slot of the node was taken for it, by the cluster's clock; 0 if none was
-	ready   int64 // when it had the connection, by the same
-}
-
-func (l *lease) held() bool { return l.conn != nil }
 
 // ensureLease gets a server connection if the session holds none, or none that
 // will do for a statement and may be changed for another one. nil is a statement
 // of which nothing is known.
-func (s *Session) ensureLease(ctx context.Context, c *call) error {
-	if s.lease.held() {
-		if !s.mustMove(ctx, c) {
+func (s *Session) ensureLease(ctx context.Context, o *operation) error {
+	if s.lease.Held() {
+		stands := s.stands(ctx, o)
+		if stands && !s.mustMove(ctx, o) {
 			return nil
 		}
-		s.lease.release(s.dirty)
-		s.lease = lease{}
+		if !stands && (s.bound || s.dirty || s.tx.started()) {
+			return s.unproven(ctx)
+		}
+		s.releaseLease(s.dirty)
 	}
 	h := hintsOf(ctx)
-	if s.node != "" && h.node == "" {
-		ctx = WithNode(ctx, s.node)
+	node, key := cmp.Or(h.node, s.node), cmp.Or(h.key, s.key.tx.key, s.key.row)
+	// The application's hooks get this context if a connection has to be opened.
+	if node != h.node {
+		ctx = WithNode(ctx, node)
 	}
-	if key := cmp.Or(s.place.tx.key, s.place.row); key != "" && h.key == "" {
+	if key != h.key {
 		ctx = WithKey(ctx, key)
 	}
-	l, err := s.cluster.acquire(ctx, want{session: s, call: c, avoid: s.avoid, wish: s.wish}, &s.choice)
+	s.need = need{op: o, readOnly: h.readOnly}
+	l, err := s.cluster.topology.Acquire(ctx, topology.Request{
+		Node: node, Key: key, Avoid: s.avoid, Renew: s.renew, Reads: (*searching)(s),
+	}, &s.choice)
+	s.need = need{}
 	if err != nil {
-		if errors.Is(err, ErrNoNode) {
-			s.cluster.unserved.Add(1)
-		}
-		return err
+		return publicError(err)
 	}
-	s.lease, s.avoid, s.wish = l, balancer.Set{}, wish{}
-	if s.cluster.events.picked(l.node) {
-		s.lease.ready = s.cluster.clock.Nanos() // the listener's time isn't the node's
-	}
+	s.lease, s.conn = l, exchange.Checkout(l.Conn)
+	s.avoid, s.renew = balancer.Set{}, topology.Renewal{}
 	return nil
 }
 
-// settle reports the node's answer, or its failure, to its breaker.
-func (l *lease) settle(result health.BreakerResult) {
-	if l.done != nil {
-		l.done(result)
-		l.done = nil
-		return
+// searching is a Session while it looks for a node.
+type searching Session
+
+// ReadOK reports whether a node that takes no writes will do.
+func (s *searching) ReadOK() bool { return (*Session)(s).mayRead(s.need.op, s.need.readOnly) }
+
+// mayRead reports whether a statement may run on a node that takes no writes.
+// nil is a statement of which nothing is known; hinted is its WithReadOnly.
+func (s *Session) mayRead(o *operation, hinted bool) bool {
+	switch {
+	case s.toWrite:
+		return false
+	case s.tx.active():
+		return s.tx.readOnly || s.cluster.config.readsOnly()
+	case o == nil:
+		return false
+	case hinted:
+		return true
 	}
-	if result == health.BreakerFailure {
-		l.node.blame()
+	class := o.Class().Class
+	return class == stmtclass.Read || class == stmtclass.Empty
+}
+
+// mustMove reports whether the session's server connection won't do for a
+// statement, and nothing in it would be lost with another one: reads were all
+// that ran there.
+func (s *Session) mustMove(ctx context.Context, o *operation) bool {
+	if s.lease.Node.TakesWrites() || s.bound || s.dirty || s.tx.started() {
+		return false
+	}
+	return !s.mayRead(o, hintsOf(ctx).readOnly)
+}
+
+// stands reports whether the server connection that the session holds will do for a
+// statement of which the outcome would be unknown if it were lost: COMMIT, one that
+// travels with it, or one outside a transaction, which can go on elsewhere. An idle
+// connection is tested, for as long as the context allows, because the session may
+// depend on it.
+func (s *Session) stands(ctx context.Context, o *operation) bool {
+	switch {
+	case o == nil, !s.conn.Stale(), ctx.Err() != nil:
+		return true
+	case s.tx.started() && !o.Commit && !hintsOf(ctx).commit && !o.Class().EndsTx:
+		return true
+	default:
+		return s.conn.Verify(ctx)
 	}
 }
 
-// release gives the connection back to the pool, to be closed if it is broken,
-// busy or inside a transaction. A dirty one is cleaned first, in the background,
-// or closed if that can't be done.
-func (l *lease) release(dirty bool) {
-	node := l.node
-	node.load.End()
-	l.settle(health.BreakerIgnore)
-	if dirty && node.reset != ResetOff && l.phys.reusable() {
-		if !l.phys.loaded {
-			node.cluster.resetInBackground(*l)
-			return
+// unproven gives up a connection that doesn't stand, and returns the session's error.
+func (s *Session) unproven(ctx context.Context) error {
+	s.loseLease(withReason(errUnproven, ctx.Err()))
+	return s.lostError()
+}
+
+// noteUse remembers that a statement has run, and whether it may have left
+// something behind that ties the session to its server connection. What a reset
+// would not undo is not missed either.
+func (s *Session) noteUse(o *operation) {
+	s.used = true
+	read := o.ReadOnly || o.Info.Class == stmtclass.Read || o.Info.Class == stmtclass.Empty
+	if !read || o.Info.Dirties(s.cluster.settings.SessionReset == ResetStrict) {
+		s.bound = true
+	}
+}
+
+// releaseLease gives the server connection back; the checkout goes on.
+func (s *Session) releaseLease(dirty bool) {
+	s.lease.Release(dirty)
+	s.lease, s.conn = topology.Lease{}, nil
+}
+
+// loseLease gives up a broken connection; the session can only go on if
+// nothing depended on it.
+func (s *Session) loseLease(cause error) {
+	if s.used || s.tx.active() {
+		s.lost = cause
+		if s.lost == nil {
+			s.lost = pgconn.ErrConnClosed
 		}
-		l.phys.destroy()
 	}
-	l.giveBack()
+	s.releaseLease(false)
+	s.dirty = false
 }
 
-// reusable reports whether the next one can use the connection as it is, or once
-// its session has been reset.
-func (p *physical) reusable() bool {
-	return !p.pc.IsClosed() && !p.pc.IsBusy() && p.pc.TxStatus() == 'I'
+// Release gives the server connection back and makes the session ready for
+// another checkout. It never blocks and may be called at any time, also twice.
+func (s *Session) Release() {
+	if w := s.ending(); w != nil {
+		how, err := s.tx.ending()
+		s.tx.close() // the server rolls back
+		s.end(w, how, err)
+	}
+	if s.lease.Held() {
+		s.lease.Release(s.dirty)
+	}
+	s.key.leave()
+	*s = Session{cluster: s.cluster}
 }
 
-// giveBack returns the connection to the pool as it is. The last answer's time is
-// recent enough for the pool; the clock is read if none has come.
-func (l *lease) giveBack() {
-	if l.phys.reusable() {
-		now := l.phys.heard
-		if now < l.entered {
-			now = l.node.cluster.clock.Nanos()
+// Break gives the server connection up, because the state of the exchange on
+// it isn't known any more: something has panicked in the middle of it. An open
+// transaction is lost with it.
+func (s *Session) Break(cause error) {
+	s.open = nil
+	s.ran() // whatever was to be read
+	if s.lease.Held() {
+		s.conn.Destroy()
+		s.used = true // whatever it was, it can't be gone on with
+		s.loseLease(cause)
+	}
+}
+
+// Room counts the server connections that the sessions of one caller keep beyond
+// max_conns_per_node; see StepAside. The zero value is ready.
+type Room struct {
+	nodes []*topology.Node
+}
+
+// Close returns these connections to the limit.
+func (r *Room) Close() {
+	for _, n := range r.nodes {
+		n.Widen(-1)
+	}
+	r.nodes = nil
+}
+
+// StepAside is for a caller that can't know when a checkout ends. Called after each
+// call of another method, it keeps an idle session from holding a connection that other
+// sessions need.
+//
+// While half of the node's connections are free, the session keeps its connection.
+// Otherwise, a session that has changed the state of its server session keeps the
+// connection too, but room counts it and max_conns_per_node doesn't. Any other session
+// gives its connection back and gets another one for its next statement. If it has
+// written, that will be one to the same node, and StepAside returns true. Nothing
+// happens during a transaction or while rows are open.
+func (s *Session) StepAside(room *Room) (moved bool) {
+	l, c := &s.lease, s.cluster
+	if !l.Held() || s.tx.active() || s.open != nil {
+		return false
+	}
+	// Idle sessions hold at most half of the slots, since each of them has found no more
+	// than that in use. Working sessions hold the others, and soon free them.
+	if !l.Contended() {
+		return false
+	}
+	if !s.dirty && l.Conn.Reusable() {
+		rest := Session{cluster: c, last: s.last, choice: s.choice} // Explain may still need them
+		if s.bound {
+			rest.node = l.Node.Addr()
 		}
-		l.node.pool.Release(l.conn, now)
-	} else {
-		l.node.pool.Discard(l.conn)
+		s.Release()
+		*s = rest
+		return rest.node != ""
 	}
-	if l.entered != 0 {
-		l.node.cluster.gate.Leave(l.node.index, l.entered)
+	if !slices.Contains(room.nodes, l.Node) {
+		l.Node.Widen(1)
+		room.nodes = append(room.nodes, l.Node)
 	}
+	l.FreeSlot()
+	return false
 }
 
-// acquireBound is how long one node's pool may keep an operation waiting
-// before another node is tried. A pool that has an idle connection answers in
-// a microsecond and a dial on a local network within a millisecond; a node that
-// needs longer is busy or in trouble, and the others are asked. A short
-// acquire_timeout must leave time for them: of that it is a quarter at most. What has
-// been dialed in vain is kept for the next.
-const acquireBound = 100 * time.Millisecond
-
-// acquire gets a connection from the node's pool that was opened at or after
-// since and is alive as far as can be seen without a round trip, by somebody who
-// began to look for one at began. Who is patient waits for a connection in use where
-// the server has no room for another one.
-func (n *Node) acquire(ctx context.Context, since time.Time, began int64, patient bool) (lease, error) {
-	ready := began
-	for {
-		var conn *pool.Conn[*physical]
-		if ctx.Err() == nil {
-			conn = n.pool.Take(began)
-		}
-		if conn == nil {
-			var err error
-			if conn, err = n.await(ctx, began, patient); err != nil {
-				return lease{}, err
-			}
-			ready = n.cluster.clock.Nanos()
-		}
-		phys := conn.Value
-		if phys.gone(began) || phys.born.Before(since) {
-			phys.destroy()
-			n.pool.Discard(conn)
-			ready = n.cluster.clock.Nanos()
-			continue
-		}
-		n.load.Begin()
-		return lease{node: n, conn: conn, phys: phys, ready: ready}, nil
-	}
-}
-
-// tryBound is how long an operation waits that tries whether a node whose dials hang
-// answers again: long enough for one on a local network. What comes later the next
-// one finds.
-const tryBound = 5 * time.Millisecond
-
-// await gets a connection that the pool has to open or to wait for, within
-// acquireBound, or at once an error if others have waited in vain before. Who is
-// patient has no other node.
-func (n *Node) await(ctx context.Context, began int64, patient bool) (*pool.Conn[*physical], error) {
-	bound := min(acquireBound, n.cluster.settings.AcquireTimeout/4)
-	if hang := n.dials.Hang(began); hang != nil {
-		if !n.dials.Try(began, patient, n.pool.Stat().Total >= n.cluster.settings.MaxConnsPerNode) {
-			return nil, hang
-		}
-		bound = min(bound, tryBound)
-	}
-	bounded, cancel := context.WithTimeout(ctx, bound)
-	defer cancel()
-	conn, err := n.obtain(bounded, began, patient)
-	if err != nil && ctx.Err() == nil && dialKind(err) == health.EventProbeTimeout {
-		n.dials.InVain(n.cluster.clock.Nanos())
-	}
-	return conn, err
-}
-
-// obtain gets a connection that the pool has, opens or waits for. If the server
-// refuses the credential, that is refreshed and the dial repeated, once.
-func (n *Node) obtain(ctx context.Context, now int64, patient bool) (*pool.Conn[*physical], error) {
-	conn, err := n.pool.Acquire(ctx, now, patient)
-	if n.hooks.MayRefresh(err) {
-		conn, err = n.pool.Acquire(ctx, now, patient)
-	}
-	return conn, err
-}
-
-// weed closes the node's idle connections that are known to be dead.
-func (n *Node) weed() {
-	now := n.cluster.clock.Nanos()
-	n.pool.Weed(func(p *physical) bool {
-		gone := p.gone(now)
-		if gone {
-			p.destroy()
-		}
-		return gone
-	})
-}
-
-// destroy closes the connection without waiting for the server. pgx must see
-// it as closed, or the pool would keep it.
-func (p *physical) destroy() {
-	if p.sock != nil {
-		p.sock.Reset()
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel() // nobody is there to say goodbye to
-	_ = p.pc.Close(ctx)
-}
-
-// wariness is how many answers after a failure are reported to the breaker one
-// by one. As long as nothing fails the breaker isn't asked at all: it is a
-// mutex and two allocations per operation to learn that it is closed. Ten
-// reported answers per failure keep its share of failures honest enough: one
-// failure in eleven operations or less never opens it.
-const wariness = 10
-
-// consent asks the node's breaker for one more operation. If ok, done (which
-// may be nil) is owed the node's first answer. When most of the cluster is out
-// of the game, an open breaker forbids nothing: a node that fails often is
-// better than none.
-func (n *Node) consent(published health.BreakerState, panicking bool) (done func(health.BreakerResult), ok bool) {
-	if published == health.BreakerClosed && n.wary.Load() <= 0 {
-		return nil, true
-	}
-	report, ok := n.breaker.Allow()
-	if !ok {
-		return nil, panicking
-	}
-	return func(r health.BreakerResult) {
-		switch r {
-		case health.BreakerFailure:
-			n.wary.Store(wariness)
-		case health.BreakerSuccess:
-			n.wary.Add(-1)
-		case health.BreakerIgnore:
-		}
-		report(r)
-	}, true
-}
-
-// blame reports a failure of an operation that hadn't asked for consent.
-func (n *Node) blame() {
-	n.wary.Store(wariness)
-	if report, ok := n.breaker.Allow(); ok {
-		report(health.BreakerFailure)
+// Revive releases a session that has no state to lose if its server connection is gone
+// or dead, so that the next statement may use any node. It is for a caller of StepAside
+// that can't know when a checkout begins, either.
+func (s *Session) Revive() {
+	switch {
+	case s.tx.active(), s.open != nil, s.dirty, s.lost != nil:
+	case !s.lease.Held(), s.conn.Gone(s.cluster.clock.Nanos()):
+		s.Release()
 	}
 }

@@ -3,65 +3,16 @@ package cluster
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
-	"github.com/anywriter/anywriter/internal/retry"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/cluster/internal/exchange"
+	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/sqlstate"
+	"github.com/anywriter/anywriter/internal/stmtclass"
 )
-
-// retrier holds what all operations of a cluster share about retrying.
-type retrier struct {
-	policy retry.Policy
-	budget *retry.Budget
-	seed   func() uint64
-}
-
-// pacer spaces the attempts of one operation. The backoff is made when the first
-// retry needs it: almost no operation does.
-type pacer struct {
-	policy  retry.Policy
-	budget  *retry.Budget // nil allows everything
-	seed    func() uint64
-	limit   time.Time // no attempt begins after it; zero means no limit
-	backoff *retry.FullJitter
-}
-
-// next returns the wait before another attempt, or why there may be none. If
-// atOnce, the first needs no wait: that is a move to another node, where nobody
-// is in the way. It isn't charged to the budget either: when a node dies everybody who
-// is at work there moves once, however many they are, and no operation does it twice.
-func (p *pacer) next(ctx context.Context, now time.Time, atOnce bool) (time.Duration, Stop) {
-	free := atOnce && p.backoff == nil
-	d, stop := p.nextUncharged(ctx, now, atOnce)
-	if stop == StopUnknown && !free && !p.budget.Withdraw(now) {
-		return 0, StopBudget
-	}
-	return d, stop
-}
-
-// nextUncharged is next without a look at the budget.
-func (p *pacer) nextUncharged(ctx context.Context, now time.Time, atOnce bool) (time.Duration, Stop) {
-	if p.backoff == nil {
-		p.backoff = retry.NewBackOff(p.policy, p.seed())
-	}
-	first := p.backoff.Waits() == 0
-	d := p.backoff.NextBackOff()
-	if first && atOnce {
-		d = min(d, 0) // backoff.Stop is negative
-	}
-	switch {
-	case ctx.Err() != nil:
-		return 0, StopContext
-	case d < 0:
-		return 0, StopAttempts
-	case !retry.FitsContext(ctx, now, d):
-		return 0, StopDeadline
-	case !retry.FitsDeadline(now, d, p.limit):
-		return 0, StopElapsed
-	default:
-		return d, StopUnknown
-	}
-}
 
 // tries is one operation's record of its own retries.
 type tries struct {
@@ -76,73 +27,49 @@ func (r *retrier) start() tries {
 	return tries{pacer: pacer{policy: r.policy, budget: r.budget, seed: r.seed}}
 }
 
-// pause waits for d and reports whether the context lasted.
-func pause(ctx context.Context, d time.Duration) bool {
-	if d == 0 {
-		return true
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
-// verdictOf returns the policy's verdict that an error carries.
-func verdictOf(err error) sqlstate.Verdict {
-	var op *OpError
-	var unknown *OutcomeUnknownError
-	switch {
-	case errors.As(err, &unknown):
-		return unknown.verdict
-	case errors.As(err, &op):
-		return op.verdict
-	default:
-		return sqlstate.Verdict{}
-	}
-}
-
 // again decides whether a failed attempt is followed by another one, and gets
 // the session ready for it.
-func (s *Session) again(ctx context.Context, r *Rows, err error, t *tries) bool {
-	verdict, c, ended := verdictOf(err), &r.call, time.Now()
-	began := ended.Add(-s.cluster.clock.Since(c.started)) // by the wall clock, which people read
-	if c.stop = s.mayTryAgain(ctx, c, verdict, err, t); c.stop != StopUnknown {
+func (s *Session) again(ctx context.Context, o *operation, err error, t *tries) bool {
+	verdict, ended := verdictOf(err), time.Now()
+	began := ended.Add(-s.cluster.clock.Since(o.Started)) // by the wall clock, which people read
+	if s.divides(o) {
+		s.divide()
+		o.stop = StopFinal
+		return false
+	}
+	if o.stop = s.mayTryAgain(ctx, o, verdict, err, t); o.stop != StopUnknown {
 		return false
 	}
 	if verdict.Retry == sqlstate.RetrySameSession {
-		if !s.replan(ctx, c) {
-			c.stop = StopFinal
+		if !s.replan(ctx, o) {
+			o.stop = StopFinal
 			return false
 		}
-		c.followed(err, began, ended, 0)
+		o.followed(err, began, ended, 0)
 		return true
 	}
 	var wait time.Duration
-	if wait, c.stop = t.next(ctx, ended, verdict.Retry != sqlstate.RetryAnyNode); c.stop != StopUnknown {
+	if wait, o.stop = t.next(ctx, ended, verdict.Retry != sqlstate.RetryAnyNode); o.stop != StopUnknown {
 		return false
 	}
 	if !pause(ctx, wait) {
-		c.stop = StopContext
+		o.stop = StopContext
 		return false
 	}
-	c.followed(err, began, ended, wait)
-	s.restart(verdict, r.phys.node)
+	o.followed(err, began, ended, wait)
+	s.restart(verdict, o.Conn.Node)
 	s.takeLearned(ctx, rowOf(err))
 	return true
 }
 
 // mayTryAgain says why a failed attempt can't be followed by another one, or
 // StopUnknown if nothing but time and budget stand against it.
-func (s *Session) mayTryAgain(ctx context.Context, c *call, verdict sqlstate.Verdict, err error, t *tries) Stop {
+func (s *Session) mayTryAgain(ctx context.Context, o *operation, verdict sqlstate.Verdict, err error, t *tries) Stop {
 	switch verdict.Retry {
 	case sqlstate.RetrySameSession:
 		// A procedure, or a text of several commands, may have committed before it
 		// met the stale plan.
-		if t.replanned || !s.lease.held() || !OutcomeOf(err).SafeToRepeat() {
+		if t.replanned || !s.lease.Held() || !OutcomeOf(err).SafeToRepeat() {
 			return StopFinal
 		}
 		t.replanned = true
@@ -163,11 +90,11 @@ func (s *Session) mayTryAgain(ctx context.Context, c *call, verdict sqlstate.Ver
 	}
 	if verdict.Kind == sqlstate.NotWritable {
 		// No node is asked twice: what none of them takes is no node's fault.
-		if t.declined++; t.declined >= len(s.cluster.members()) {
+		if t.declined++; t.declined >= len(s.cluster.topology.Members()) {
 			return StopFinal
 		}
 	}
-	if s.repeatable(ctx, c, err) {
+	if s.repeatable(ctx, o, err) {
 		return StopUnknown
 	}
 	if OutcomeOf(err).SafeToRepeat() {
@@ -178,18 +105,18 @@ func (s *Session) mayTryAgain(ctx context.Context, c *call, verdict sqlstate.Ver
 
 // repeatable reports whether running the statement again is certain to apply
 // it at most once and loses nothing that ran before it.
-func (s *Session) repeatable(ctx context.Context, c *call, err error) bool {
+func (s *Session) repeatable(ctx context.Context, o *operation, err error) bool {
 	out := OutcomeOf(err)
 	switch {
 	case s.used && (s.bound || verdictOf(err).Kind != sqlstate.NotWritable):
 		return false // what ran before is bound to this connection
-	case s.inTx:
+	case s.tx.active():
 		// Only a transaction that has done nothing yet may move: not sent, or
 		// turned away by a server that said so.
 		v := verdictOf(err)
 		turnedAway := v.Effect == sqlstate.Undone && (v.Retry == sqlstate.RetryOtherNode || v.Retry == sqlstate.RetryFreshSession)
-		return c.first && (out == NotSent || out == DefinitelyAborted && turnedAway)
-	case c.inTx:
+		return o.First && (out == NotSent || out == DefinitelyAborted && turnedAway)
+	case o.InTx:
 		return false
 	default:
 		return out.SafeToRepeat() || hintsOf(ctx).idempotent
@@ -197,46 +124,129 @@ func (s *Session) repeatable(ctx context.Context, c *call, err error) bool {
 }
 
 // restart makes the session forget the failed attempt.
-func (s *Session) restart(verdict sqlstate.Verdict, node *Node) {
-	node.counters.retries.Add(1)
-	node.cluster.events.retry(node, verdict)
-	if s.lease.held() {
-		s.lease.release(s.dirty)
-		s.lease = lease{}
+func (s *Session) restart(verdict sqlstate.Verdict, node *topology.Node) {
+	node.CountRetry()
+	s.cluster.events.retry(node, verdict)
+	if s.lease.Held() {
+		s.releaseLease(s.dirty)
 	}
-	s.dirty, s.modes, s.lost, s.txErr, s.txDead = false, false, nil, nil, false
-	s.begin = s.beginSQL
+	s.dirty, s.modes, s.lost = false, false, nil
+	s.tx.restart()
 	s.toWrite = s.toWrite || verdict.Kind == sqlstate.NotWritable
 	switch verdict.Retry {
 	case sqlstate.RetryFreshSession, sqlstate.RetryFreshCredential:
-		s.wish = wish{node: node, since: time.Now()}
+		s.renew = topology.Renewal{Node: node, Since: time.Now()}
 	case sqlstate.RetryOtherNode:
-		s.avoid = s.avoid.With(node.index)
+		s.avoid = s.avoid.With(node.Index())
 	}
 }
 
 // replan makes the session ready to run a statement once more whose cached
 // plan the server has refused. A transaction that had just begun begins again.
-func (s *Session) replan(ctx context.Context, c *call) bool {
-	if !c.inTx {
+func (s *Session) replan(ctx context.Context, o *operation) bool {
+	if !o.InTx {
 		return true
 	}
-	if err := s.lease.phys.rollback(ctx); err != nil {
+	if s.conn.PG.TxStatus() == 'T' { // the server hasn't refused it; its result couldn't be read
+		s.tx.recovered()
+		return true
+	}
+	if err := s.conn.Rollback(ctx); err != nil {
 		return false
 	}
-	s.begin, s.txErr = s.beginSQL, nil
+	s.tx.restart()
 	return true
 }
 
-// countRetry keeps the books on a transaction that ended in err and is run
+// outdated checks whether a statement failed because its prepared form or its
+// description is outdated, and prepares for another attempt. It goes by SQLSTATEs
+// alone, because messages may be in any language.
+func (o *operation) outdated(err error) {
+	if op, ours := err.(*OpError); ours && o.Info.Class == stmtclass.Read && errors.Is(op.Err, exchange.ErrReshaped) {
+		op.verdict.Retry = sqlstate.RetrySameSession
+		return
+	}
+	var refusal *pgconn.PgError
+	if !o.Named && !o.Cached || !errors.As(err, &refusal) || refusal.Where != "" {
+		return
+	}
+	switch refusal.Code {
+	case "26000": // unknown prepared statement: it hasn't run, and is sent without a name the next time
+		if o.Named {
+			o.Conn.Preparer.Missing()
+		}
+	case "0A000": // its result has other columns now; or the feature isn't supported, and it fails again
+		o.Conn.Stmts.Drop(o.SQL)
+		if op, ours := err.(*OpError); ours && o.MayReplan() && !o.CommitsInside() {
+			op.verdict.Retry = sqlstate.RetrySameSession
+		}
+	}
+}
+
+// countRetry counts a transaction that ended in err and is run
 // again.
 func (c *Cluster) countRetry(err error) {
 	var op *OpError
 	if !errors.As(err, &op) {
 		return
 	}
-	if n := c.nodeByAddr(op.Node); n != nil {
-		n.counters.retries.Add(1)
+	if n := c.topology.NodeByAddr(op.Node); n != nil {
+		n.CountRetry()
 		c.events.retry(n, op.verdict)
+	}
+}
+
+// divide prevents another attempt of a transaction of which a part was committed.
+func (s *Session) divide() {
+	s.committing()
+	if s.watch != nil {
+		s.watch.divided = true
+	}
+}
+
+// followed records a failed attempt that is followed by another one. Its own
+// chain goes on to the next error.
+func (o *operation) followed(err error, began, ended time.Time, wait time.Duration) {
+	switch e := err.(type) {
+	case *OpError:
+		e.Earlier = nil
+	case *OutcomeUnknownError:
+		e.Earlier = nil
+	}
+	o.earlier = remember(o.earlier, failedAttempt(o.attempts, err, began, ended, wait))
+}
+
+// withEarlier tells an error that came without an exchange of its own (no node
+// was found) what had been tried before.
+func (o *operation) withEarlier(err error) error {
+	if len(o.earlier) == 0 {
+		return err
+	}
+	switch e := err.(type) {
+	case *NoNodeError:
+		e.Attempts, e.Earlier = o.attempts, o.earlier
+	case *OpError:
+		e.Attempts, e.Earlier = o.attempts, o.earlier
+	}
+	return err
+}
+
+// doubtIn returns the doubt that an error expresses, or else the one before. It
+// stands apart so that only a failure allocates what errors.As needs.
+func doubtIn(err error, before *OutcomeUnknownError) *OutcomeUnknownError {
+	doubt := before
+	errors.As(err, &doubt)
+	return doubt
+}
+
+// stillUnknown keeps the doubt about an earlier attempt in the final error.
+// Node and code are those of the attempt in doubt, the cause is the last one's.
+func (o *operation) stillUnknown(doubt *OutcomeUnknownError, last error) error {
+	if doubt == nil || OutcomeOf(last) == CommitSent {
+		return last
+	}
+	return &OutcomeUnknownError{
+		Node: doubt.Node, SQLState: doubt.SQLState, Attempts: o.attempts, Earlier: o.earlier,
+		Err: fmt.Errorf("attempt %d got no final answer; the last one: %w", doubt.Attempts, last),
 	}
 }

@@ -5,61 +5,11 @@ import (
 	"errors"
 	"math"
 	"math/rand/v2"
-	"sync/atomic"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
-	"github.com/anywriter/anywriter/cluster/internal/keyqueue"
 	"github.com/anywriter/anywriter/internal/retry"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
-
-// TxOptions are the properties of a transaction. The zero value is the
-// server's default.
-type TxOptions struct {
-	Isolation pgx.TxIsoLevel
-	ReadOnly  bool
-	// Key is WithKey of the transaction.
-	Key string
-}
-
-func (o TxOptions) sql() string {
-	s := "begin"
-	if o.Isolation != "" {
-		s += " isolation level " + string(o.Isolation)
-	}
-	if o.ReadOnly {
-		s += " read only"
-	}
-	return s
-}
-
-// RetryOptions bound how often and how long RunTx and Retry try. A nil pointer
-// and the zero value mean the defaults.
-type RetryOptions struct {
-	// MaxAttempts bounds the attempts, the first included. 0 means that only the
-	// context's deadline, MaxElapsed and the retry budget do, or thirty attempts
-	// if there is neither a deadline nor MaxElapsed.
-	MaxAttempts int
-	// MaxElapsed is the time from the start after which no further attempt
-	// begins; 0 means no such limit. An attempt that has begun isn't cut short:
-	// that is what the context's deadline and AttemptTimeout are for.
-	MaxElapsed time.Duration
-	// AttemptTimeout bounds each attempt by a deadline of its context; 0 means
-	// that only the caller's context does. If it is over before COMMIT was sent,
-	// the attempt is certainly without effect and another one may follow; if it
-	// is over while COMMIT is under way, the outcome is as unknown as after the
-	// caller's own deadline.
-	AttemptTimeout time.Duration
-	// BackoffBase and BackoffCap bound the waits between attempts: the n-th, from
-	// 0, is drawn from [0, min(BackoffCap, BackoffBase·2ⁿ)]. 0 means retry_base and
-	// retry_cap of the cluster.
-	BackoffBase, BackoffCap time.Duration
-	// OnRetry, if set, is called before the wait for each further attempt, with
-	// the number of the attempt that has failed (from 1), its error, and the wait.
-	OnRetry func(attempt int, err error, wait time.Duration)
-}
 
 // RunOptions are the options of RunTx. A nil pointer and the zero value mean
 // the defaults.
@@ -82,7 +32,7 @@ func RunTx(ctx context.Context, s *Session, opts *RunOptions, fn func(ctx contex
 	if opts == nil {
 		opts = &RunOptions{}
 	}
-	movable := !s.used && !s.lease.held()
+	movable := !s.used && !s.lease.Held()
 	first := true
 	retry := Retry
 	if !opts.ReadOnly { // or it would need no turn on its key
@@ -111,10 +61,10 @@ func (s *Session) runOnce(ctx context.Context, opts TxOptions, movable bool, fn 
 	done := false
 	end := func(commit bool) error {
 		if s.open != nil {
-			_ = s.open.Close() // its error is the transaction's first, if it is one
+			s.finish(s.open) // its error is the transaction's first, if it is one
 		}
 		switch {
-		case s.watch != watch && s.inTx: // fn ended ours and began another
+		case s.watch != watch && s.tx.active(): // fn ended ours and began another
 			return s.Rollback()
 		case s.watch != watch:
 			return nil
@@ -134,12 +84,11 @@ func (s *Session) runOnce(ctx context.Context, opts TxOptions, movable bool, fn 
 	return watch.Verdict(ctx, err, end(err == nil))
 }
 
-// Retry runs fn, and runs it again for as long as it returns an error that
-// IsRetryable accepts, or one that says that only the attempt's own time was
-// over, within the limits of the options. It is for code that leaves
-// transactions to somebody else, an ORM for example: fn must run one whole
-// transaction with the context that it is given, and return its error, wrapped
-// or not.
+// Retry runs fn, and runs it again for as long as it returns an error that IsRetryable
+// accepts, or one that says that only the attempt's own time was over, within the
+// limits of the options. It is for code whose transactions are begun elsewhere, by an
+// ORM for example: fn must run one whole transaction with the context that it is given,
+// and return its error, wrapped or not.
 //
 // The waits and the retry budget are those of the cluster on which a transaction
 // was begun with the context of the attempt. Errors of the driver come back as a
@@ -200,36 +149,6 @@ func retryOn(ctx context.Context, c *Cluster, opts *RetryOptions, fn func(ctx co
 	}
 }
 
-// loop is one call of Retry.
-type loop struct {
-	opts    *RetryOptions
-	watch   TxWatch                 // of transactions that nobody else watches
-	cluster atomic.Pointer[Cluster] // of the first transaction that was begun in it
-	began   time.Time
-	made    int // attempts
-
-	queues bool  // it waits for its turn on the key of the context
-	outer  *loop // the Retry in whose function this one was called
-	turn   atomic.Pointer[keyqueue.Turn]
-	row    atomic.Pointer[string] // that the last conflict was about; see conflict_affinity
-
-	// What was begun with the context of the attempt, RunTx's own apart, and how
-	// often a commit was asked for.
-	begun, commits atomic.Int64
-
-	lost    error // why no attempt can follow in the session
-	pace    pacer
-	earlier []Attempt
-}
-
-// loopOf returns the Retry to which a context belongs, or nil.
-func loopOf(ctx context.Context) *loop {
-	if w, ok := ctx.Value(watchKey{}).(*TxWatch); ok {
-		return w.loop
-	}
-	return nil
-}
-
 // takeTurn waits for the turn on the key of the work, if it has one.
 func (l *loop) takeTurn(ctx context.Context) error {
 	c, h, row := l.cluster.Load(), hintsOf(ctx), l.learnedRow()
@@ -239,7 +158,7 @@ func (l *loop) takeTurn(ctx context.Context) error {
 	} else if row = ""; !l.queues {
 		return nil
 	}
-	if key == "" || h.readOnly || l.placed() {
+	if key == "" || h.readOnly || l.hasTurn() {
 		return nil
 	}
 	turn, err := c.keys.Enter(ctx, key)
@@ -263,27 +182,9 @@ func (l *loop) learn(ctx context.Context, err error) {
 	l.row.Store(&row)
 }
 
-// learnedRow returns the row that the last conflict was about, or "".
-func (l *loop) learnedRow() string {
-	if l == nil || l.row.Load() == nil {
-		return ""
-	}
-	return *l.row.Load()
-}
-
-// leaveKey gives up the turn, if there is one. Whoever keeps the context of the work
-// beyond its end has none any more.
+// leaveKey gives up the turn, if there is one. A context that is kept after the end of
+// the work has no turn any more.
 func (l *loop) leaveKey() { l.turn.Swap(nil).Leave() }
-
-// placed reports whether the work, or what it is a part of, has its turn on a key.
-func (l *loop) placed() bool {
-	for ; l != nil; l = l.outer {
-		if l.turn.Load() != nil {
-			return true
-		}
-	}
-	return false
-}
 
 // attempt runs fn once and reports whether the time of the attempt alone was
 // over when it failed.
@@ -302,8 +203,8 @@ func (l *loop) attempt(ctx context.Context, fn func(context.Context) error) (err
 }
 
 // known adds to the bare error of a context that is over what is known of the
-// transactions that were begun with it: if nobody has asked for a commit, all of
-// them are undone.
+// transactions that were begun with it: if no commit was requested, all of them are
+// undone.
 func (l *loop) known(ctx context.Context, err error) error {
 	over := ctx.Err()
 	if err == nil || over == nil || !errors.Is(err, over) || OutcomeOf(err) != Unknown ||
@@ -331,18 +232,13 @@ func mayRepeat(err error, timedOut bool) bool {
 // be had within acquire_timeout.
 func noNode(err error) bool { return errors.Is(err, ErrNoNode) }
 
-// bounded reports whether the caller has said for how long to try. If not, a
-// cluster without a node is reported after acquire_timeout, as by every other
-// operation: the thirty attempts that a conflict is worth would be half a minute
-// of waiting that nobody has asked for.
+// bounded reports whether the caller has said for how long to try. If not, a cluster
+// without a node is reported after acquire_timeout, as by every other operation: the
+// thirty attempts that a conflict is worth would mean half a minute of waiting that the
+// caller hasn't asked for.
 func (l *loop) bounded(ctx context.Context) bool {
 	_, deadline := ctx.Deadline()
 	return deadline || l.opts.MaxElapsed > 0 || l.opts.MaxAttempts > 0
-}
-
-// outOfTime reports whether work ended because its context's deadline passed.
-func outOfTime(err error) bool {
-	return errors.Is(err, context.DeadlineExceeded) || verdictOf(err).Kind == sqlstate.Canceled
 }
 
 // next returns the wait before the next attempt, or why there is none.
@@ -373,7 +269,7 @@ func (l *loop) pacer(ctx context.Context, c *Cluster) pacer {
 	set(&p.policy.Cap, l.opts.BackoffCap)
 	p.policy.MaxAttempts = retry.DefaultMaxAttempts
 	if _, bounded := ctx.Deadline(); bounded || l.opts.MaxElapsed > 0 {
-		p.policy.MaxAttempts = math.MaxInt // whoever sets a time has said how long to try
+		p.policy.MaxAttempts = math.MaxInt // the time is the limit then
 	}
 	set(&p.policy.MaxAttempts, l.opts.MaxAttempts)
 	if l.opts.MaxElapsed > 0 {

@@ -1,71 +1,11 @@
 package cluster
 
 import (
-	"sync/atomic"
 	"time"
 
-	"github.com/anywriter/anywriter/cluster/internal/histogram"
+	"github.com/anywriter/anywriter/cluster/internal/keyqueue"
 	"github.com/anywriter/anywriter/health"
 )
-
-// counters are what a node counts since Open, but for what every operation changes.
-type counters struct {
-	conflicts, retries, cuts atomic.Int64
-
-	// What the commit fence found out about work whose answer was lost here.
-	foundCommitted, foundAborted, stayedUnknown atomic.Int64
-
-	tallies [8]tally // the node's are their sums
-	next    atomic.Uint32
-}
-
-// tally counts what every operation changes. Each connection has one of its node's:
-// if there were only one, the processors would fetch its cache lines from each other
-// in every operation.
-type tally struct {
-	picks, ops, errors atomic.Int64
-	outcomes           [Committed + 1]atomic.Int64
-	latency            histogram.Histogram
-	_                  [64]byte
-}
-
-// tally returns the one for the next connection.
-func (c *counters) tally() *tally {
-	return &c.tallies[c.next.Add(1)%uint32(len(c.tallies))]
-}
-
-// Outcomes counts what was sent to nodes by how it ended, in the words of OutcomeOf.
-type Outcomes struct {
-	// Committed counts autocommit statements, reads among them, and COMMITs that went
-	// well, those included of which only the commit fence knows. Statements inside a
-	// transaction that went well count nowhere: its end decides.
-	Committed int64
-	// NotSent, DefinitelyAborted and CommitSent count errors, those of statements
-	// inside a transaction included. CommitSent, which is unknown, is what is left of
-	// it after the commit fence, if there is one, was asked.
-	NotSent, DefinitelyAborted, CommitSent int64
-}
-
-// ended counts an outcome.
-func (t *tally) ended(o Outcome) { t.outcomes[o].Add(1) }
-
-// add adds the sums of the tallies, and the quantiles of their latencies.
-func (c *counters) add(s *NodeStats) {
-	var all histogram.Sum
-	for i := range c.tallies {
-		t := &c.tallies[i]
-		s.Picks += t.picks.Load()
-		s.Ops += t.ops.Load()
-		s.Errors += t.errors.Load()
-		s.Outcomes.Committed += t.outcomes[Committed].Load()
-		s.Outcomes.NotSent += t.outcomes[NotSent].Load()
-		s.Outcomes.DefinitelyAborted += t.outcomes[DefinitelyAborted].Load()
-		s.Outcomes.CommitSent += t.outcomes[CommitSent].Load()
-		all.Add(&t.latency)
-	}
-	q := all.Quantiles(0.5, 0.99)
-	s.P50, s.P99 = q[0], q[1]
-}
 
 // Stats is a snapshot of a cluster.
 type Stats struct {
@@ -133,43 +73,41 @@ type NodeStats struct {
 	P50, P99 time.Duration
 }
 
+// Outcomes counts what was sent to nodes by how it ended, in the words of OutcomeOf.
+type Outcomes struct {
+	// Committed counts autocommit statements, reads among them, and COMMITs that went
+	// well, those included of which only the commit fence knows. Statements inside a
+	// transaction that went well count nowhere: its end decides.
+	Committed int64
+	// NotSent, DefinitelyAborted and CommitSent count errors, those of statements
+	// inside a transaction included. CommitSent, which is unknown, is what is left of
+	// it after the commit fence, if there is one, was asked.
+	NotSent, DefinitelyAborted, CommitSent int64
+}
+
+// KeyStats is a snapshot of the queues of WithKey.
+type KeyStats = keyqueue.Stats
+
 // Stats returns a snapshot. It may be called at any time, also after Close.
 func (c *Cluster) Stats() Stats {
-	v := c.monitor.View() // c.view isn't renewed for every figure
+	t := c.topology.Stats()
 	out := Stats{
-		Leases: c.Leases(), Queue: c.gate.Waiting(), NoNode: c.unserved.Load(), Stalls: int64(v.Stalls), LastStall: v.LastStall,
+		Leases: t.Leases, Queue: t.Queue, NoNode: t.NoNode, Stalls: t.Stalls, LastStall: t.LastStall,
 		Keys: c.keys.Stats(), LearnedRows: c.rows.Len(),
 	}
-	for _, n := range c.all() {
-		out.Nodes = append(out.Nodes, n.stats(reportOf(v, n)))
+	for _, n := range t.Nodes {
+		out.Nodes = append(out.Nodes, NodeStats{
+			Addr: n.Addr, Engine: n.Engine, Role: n.Role, State: n.State, Reason: n.Reason, Since: n.Since,
+			Note: n.Note, Breaker: n.Breaker, RoundTrip: n.RoundTrip,
+			InFlight: n.InFlight, Conns: n.Conns, Idle: n.Idle, Sockets: n.Sockets,
+			Picks: n.Picks, Ops: n.Ops, Errors: n.Errors, Conflicts: n.Conflicts, Retries: n.Retries,
+			Outcomes: Outcomes(n.Outcomes), Opened: n.Opened, Cuts: n.Cuts,
+			FoundCommitted: n.FoundCommitted, FoundAborted: n.FoundAborted, StayedUnknown: n.StayedUnknown,
+			P50: n.P50, P99: n.P99,
+		})
 	}
 	return out
 }
 
-func (n *Node) stats(r health.Report) NodeStats {
-	pool := n.pool.Stat()
-	s := NodeStats{
-		Addr: n.addr, State: r.State, Reason: r.Reason, Since: r.Since, Breaker: r.Breaker, RoundTrip: r.RoundTrip,
-		InFlight: int(n.load.InFlight()), Conns: pool.Total, Idle: pool.Idle,
-		Sockets:   n.traffic.Count(),
-		Conflicts: n.counters.conflicts.Load(), Retries: n.counters.retries.Load(),
-		Opened: n.traffic.Opened(), Cuts: n.counters.cuts.Load(),
-		FoundCommitted: n.counters.foundCommitted.Load(), FoundAborted: n.counters.foundAborted.Load(),
-		StayedUnknown: n.counters.stayedUnknown.Load(),
-	}
-	n.counters.add(&s)
-	if note := n.standing().note(); note != "" {
-		s.Note = note
-	} else if d := n.duplicateOf.Load(); d != nil {
-		s.Note = "same server as " + d.addr
-	} else if err := n.denied.Load(); err != nil {
-		s.Note = (*err).Error()
-	} else if why := n.whyReadOnly(); why != "" {
-		s.Note = "takes no writes: " + why
-	} else if hang := n.dials.Hang(n.cluster.clock.Nanos()); hang != nil {
-		s.Note = hang.Error()
-	}
-	s.Role = n.role.Load().Role
-	s.Engine = n.profile.Load().String()
-	return s
-}
+// Leases returns how many server connections are in use.
+func (c *Cluster) Leases() int { return c.topology.Leases() }

@@ -4,13 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
+	"time"
 
+	"github.com/anywriter/anywriter/cluster/internal/keyqueue"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
-// TxWatch follows the transaction that is begun with its context, so that
-// whoever runs somebody else's code in it knows what became of it, whatever
-// that code says. It is what RunTx, here and in package driver, is built on.
+// TxWatch follows the transaction that is begun with its context, so that the caller of
+// a closure learns the transaction's outcome, whatever the closure returns. It is what
+// RunTx, here and in package driver, is built on.
 type TxWatch struct {
 	loop   *loop // nil outside of Retry
 	follow bool  // one transaction is of interest, and not all that are begun
@@ -24,12 +27,13 @@ type TxWatch struct {
 	first   error // the first error of a statement
 	ended   txEnding
 	commit  error             // COMMIT's error
-	lost    error             // why its session can go on no more
+	lost    error             // why its session can't be used any more
 	control stmtclass.Control // the command by which a statement ended it
+	divided bool              // the server has committed a part of it by itself
 }
 
-// txEnding says how a transaction ended. The zero value is an end that nobody
-// has seen.
+// txEnding says how a transaction ended. The zero value is an end that the session
+// hasn't seen.
 type txEnding uint8
 
 const (
@@ -54,68 +58,6 @@ func WatchTx(ctx context.Context) (context.Context, *TxWatch) {
 // its server connection is lost, Retry ends. It must be called before the
 // transaction is begun.
 func (w *TxWatch) Pin() { w.pinned = true }
-
-// watched tells the watch of a context, if there is one, that the session has
-// begun a transaction.
-func (s *Session) watched(ctx context.Context) {
-	w, _ := ctx.Value(watchKey{}).(*TxWatch)
-	if w == nil {
-		return
-	}
-	if w.loop != nil {
-		w.loop.cluster.CompareAndSwap(nil, s.cluster)
-	}
-	switch {
-	case !w.follow:
-		w.loop.begun.Add(1)
-		s.loop = w.loop
-	case !w.begun:
-		w.begun, s.watch = true, w
-	}
-}
-
-// committing tells the Retry whose function has begun the transaction, if that
-// is so, that it may be committed from now on.
-func (s *Session) committing() {
-	if s.loop != nil {
-		s.loop.commits.Add(1)
-		s.loop = nil
-	}
-}
-
-// ending tells the watch, if there is one, what is known of the transaction
-// before it ends.
-func (s *Session) ending() *TxWatch {
-	w := s.watch
-	if w == nil {
-		return nil
-	}
-	w.node, w.first, w.control = s.Node(), s.TxError(), s.control
-	if w.control == stmtclass.ControlNone && s.endedUnseen() {
-		w.control = stmtclass.ControlCommit // it may have been
-	}
-	return w
-}
-
-// endedUnseen reports whether the server is in no transaction although the
-// session has begun one: somebody has ended it on the connection itself.
-func (s *Session) endedUnseen() bool {
-	return s.lease.held() && s.begin == "" && s.txErr == nil && s.over == nil && s.open == nil &&
-		!s.lease.phys.pc.IsClosed() && s.lease.phys.pc.TxStatus() == 'I'
-}
-
-// end says how the transaction ended. It must be deferred by whoever called
-// ending; it does nothing while the transaction is still open.
-func (s *Session) end(w *TxWatch, how txEnding, err error) {
-	if w == nil || s.inTx || s.watch != w {
-		return
-	}
-	if s.lost != nil {
-		w.lost = s.lostError()
-	}
-	w.ended, w.commit, s.watch = how, err, nil
-	close(w.over)
-}
 
 // Wait returns when the transaction has ended, at once if none was begun.
 func (w *TxWatch) Wait() {
@@ -158,6 +100,10 @@ func (w *TxWatch) Verdict(ctx context.Context, closure, end error) error {
 	switch {
 	case !w.begun: // a driver in between kept the context to itself
 		return either(closure, end)
+	case w.divided && closure == nil && w.ended == endCommitted:
+		return nil
+	case w.divided:
+		return &OutcomeUnknownError{Node: w.node, Attempts: 1, Err: withReason(errDivided, either(closure, end))}
 	case w.control == stmtclass.ControlRollback:
 		return w.rolledBack(ctx, closure)
 	case w.control != stmtclass.ControlNone:
@@ -215,8 +161,8 @@ func (w *TxWatch) rolledBack(ctx context.Context, closure error) error {
 	}
 }
 
-// hides reports whether the closure's error keeps quiet about the transaction's,
-// for which another attempt may be made. An error of work outside of the
+// hides reports whether the closure has replaced an error of the transaction that
+// allows another attempt by one that doesn't. An error of work outside of the
 // transaction that may have been committed is never overruled.
 func hides(closure, first error) bool {
 	out := OutcomeOf(closure)
@@ -227,20 +173,68 @@ func hides(closure, first error) bool {
 	return IsRetryable(first) || outOfTime(first) && !outOfTime(closure)
 }
 
+// errDivided explains a transaction of which only a part may have been committed.
+var errDivided = errors.New("the server commits a transaction when a schema change comes in it: what ran before that stands, " +
+	"and what came after it ran by itself")
+
 var errRolledBack = errors.New("it rolled back without returning an error, so nothing was committed")
 
-// either returns the first of two errors that isn't nil.
-func either(a, b error) error {
-	if a != nil {
-		return a
+// ending returns how a TxWatch sees the transaction after a Rollback.
+func (t *transaction) ending() (txEnding, error) {
+	switch {
+	case t.state != txEnded:
+		return endRolledBack, nil
+	case t.result == nil:
+		return endCommitted, nil
+	default:
+		return endCommitFailed, t.result
 	}
-	return b
 }
 
-// withReason adds a reason, if there is one, to a sentinel.
-func withReason(sentinel, reason error) error {
-	if reason == nil {
-		return sentinel
+// loop is one call of Retry.
+type loop struct {
+	opts    *RetryOptions
+	watch   TxWatch                 // of transactions without a watch of their own
+	cluster atomic.Pointer[Cluster] // of the first transaction that was begun in it
+	began   time.Time
+	made    int // attempts
+
+	queues bool  // it waits for its turn on the key of the context
+	outer  *loop // the Retry in whose function this one was called
+	turn   atomic.Pointer[keyqueue.Turn]
+	row    atomic.Pointer[string] // that the last conflict was about; see conflict_affinity
+
+	// What was begun with the context of the attempt, RunTx's own apart, and how
+	// often a commit was asked for.
+	begun, commits atomic.Int64
+
+	lost    error // why no attempt can follow in the session
+	pace    pacer
+	earlier []Attempt
+}
+
+// loopOf returns the Retry to which a context belongs, or nil.
+func loopOf(ctx context.Context) *loop {
+	if w, ok := ctx.Value(watchKey{}).(*TxWatch); ok {
+		return w.loop
 	}
-	return fmt.Errorf("%w: %w", sentinel, reason)
+	return nil
+}
+
+// learnedRow returns the row that the last conflict was about, or "".
+func (l *loop) learnedRow() string {
+	if l == nil || l.row.Load() == nil {
+		return ""
+	}
+	return *l.row.Load()
+}
+
+// hasTurn reports whether the work, or what it is a part of, has its turn on a key.
+func (l *loop) hasTurn() bool {
+	for ; l != nil; l = l.outer {
+		if l.turn.Load() != nil {
+			return true
+		}
+	}
+	return false
 }

@@ -45,6 +45,9 @@ func TestVerdict(t *testing.T) {
 	byText := func(c stmtclass.Control, ended txEnding) func(*TxWatch) {
 		return func(w *TxWatch) { w.control, w.ended = c, ended }
 	}
+	divided := func(ended txEnding) func(*TxWatch) {
+		return func(w *TxWatch) { w.divided, w.ended = true, ended }
+	}
 	for name, c := range map[string]struct {
 		set     func(*TxWatch)
 		over    bool
@@ -81,6 +84,9 @@ func TestVerdict(t *testing.T) {
 		"ended by COMMIT as text":                  {set: byText(stmtclass.ControlCommit, endCommitted), outcome: CommitSent, is: []error{ErrTxEnded}},
 		"ended by COMMIT as text, then a conflict": {set: byText(stmtclass.ControlCommit, endRolledBack), closure: conflict, outcome: CommitSent, is: []error{ErrTxEnded, conflict}},
 		"ended by ROLLBACK as text":                {set: byText(stmtclass.ControlRollback, endCommitted), outcome: DefinitelyAborted, is: []error{ErrTxEnded}},
+		"divided by a schema change, all well":     {set: divided(endCommitted), outcome: Committed},
+		"divided, then a conflict":                 {set: divided(endRolledBack), closure: conflict, outcome: CommitSent, is: []error{errDivided, conflict}},
+		"divided, a statement's error swallowed":   {set: divided(endCommitFailed), end: duplicate, outcome: CommitSent, is: []error{errDivided, duplicate}},
 		"nobody saw the end":                       {set: func(*TxWatch) {}, end: boom, outcome: Unknown, same: boom},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -116,7 +122,7 @@ func TestRetryError(t *testing.T) {
 	require.Equal(t, 1, last.Attempts)
 	require.ErrorIs(t, e, last)
 	require.NotErrorIs(t, e, earlier[0].Err)
-	require.Equal(t, "anywriter: gave up after 3 attempts (no attempts are left): closure: anywriter: node n:1: : m (SQLSTATE 40001)", e.Error())
+	require.Equal(t, "anywriter: gave up after 3 attempts (no attempts are left): closure: : m (SQLSTATE 40001) (node n:1)", e.Error())
 	var unknown *OutcomeUnknownError
 	require.False(t, errors.As(e, &unknown))
 	var none *NoNodeError

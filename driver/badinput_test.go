@@ -3,6 +3,7 @@ package driver_test
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"net"
 	"strings"
@@ -101,7 +102,7 @@ func TestStrangePeer(t *testing.T) {
 			db := openDSN(t, "postgres://u@"+l.Addr().String()+"/db?sslmode=disable&acquire_timeout=400ms")
 			began := time.Now()
 			err = db.Ping()
-			require.ErrorIs(t, err, driver.ErrNoNode)
+			require.Equal(t, answer == "", errors.Is(err, driver.ErrNoNode), "a wrong answer isn't waited for")
 			require.Contains(t, err.Error(), l.Addr().String())
 			if answer == "" {
 				require.ErrorContains(t, err, "accepted a connection, but not answered yet")
@@ -138,6 +139,23 @@ func TestOneServerTwice(t *testing.T) {
 		}
 	}
 	require.Equal(t, 1, used)
+}
+
+// TestOddNamesAreWarnedOf checks that warnings about a data source name are logged,
+// however it is opened.
+func TestOddNamesAreWarnedOf(t *testing.T) {
+	const name = "host=127.0.0.1 port=1 user=u password='p\n'"
+	parsed, err := driver.ParseConfig(name)
+	require.NoError(t, err)
+	for _, cfg := range []driver.Config{parsed, {DSNs: []string{name}}} {
+		var warned []string
+		cfg.Events.Warned = func(message string) { warned = append(warned, message) }
+		cfg.DialFunc = func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }
+		c, err := cluster.Open(t.Context(), cfg)
+		require.NoError(t, err)
+		c.Close()
+		require.Equal(t, []string{"the password ends with a line break, which may come from the file that holds it"}, warned)
+	}
 }
 
 // TestNothingPrintsAPassword prints whatever holds a configuration, in every way.

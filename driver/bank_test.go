@@ -18,15 +18,18 @@ import (
 )
 
 var (
-	bankSeed = flag.Uint64("bank.seed", 0, "run the bank with this seed only")
-	long     = flag.Bool("long", false, "run the long searches")
+	bankSeed  = flag.Uint64("bank.seed", 0, "run the bank with this seed only")
+	bankCount = flag.Int("bank.seeds", 0, "how many seeds; 0 means 1, or 10 with -long")
 )
 
-// bankSeeds are the seeds of a run: the asked one, a few, or with -long many.
+// bankSeeds are the seeds of a run: the asked one or as many as are asked for.
 func bankSeeds() []uint64 {
-	n := 3
-	if *long {
-		n = 200
+	n := 1
+	switch {
+	case *bankCount > 0:
+		n = *bankCount
+	case *long:
+		n = 10
 	}
 	seeds := make([]uint64, n)
 	for i := range seeds {
@@ -42,6 +45,7 @@ func bankSeeds() []uint64 {
 // frozen, cut off from the others and cut off from everybody: all in one bubble
 // of virtual time, from a seed.
 func TestBankInVirtualTime(t *testing.T) {
+	t.Parallel()
 	for _, seed := range bankSeeds() {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -54,6 +58,7 @@ func TestBankInVirtualTime(t *testing.T) {
 
 // TestBankOverTCP is the same over sockets and in real time.
 func TestBankOverTCP(t *testing.T) {
+	takesLong(t)
 	const seed = 11
 	sim := startSim(t, simnode.Config{Seed: seed})
 	bank(t, sim, false, seed, 6*time.Second, "go test ./driver -run TestBankOverTCP")

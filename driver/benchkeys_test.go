@@ -294,6 +294,7 @@ func hotKeysAsked() bool {
 //
 //	go test ./driver -run HotKeys -v
 func TestHotKeys(t *testing.T) {
+	takesLong(t)
 	const trip = 2 * time.Millisecond
 	rounds, d := 1, 100*time.Millisecond
 	if hotKeysAsked() {

@@ -1,8 +1,9 @@
 package driver
 
 import (
+	"context"
 	"database/sql"
-	"errors"
+	"fmt"
 
 	"github.com/anywriter/anywriter/cluster"
 )
@@ -17,12 +18,19 @@ func ParseConfig(names ...string) (Config, error) { return cluster.ParseConfig(n
 // FromDB returns the cluster behind a *sql.DB that was opened with this
 // driver: for statistics, and for use without database/sql. The cluster
 // belongs to the DB: don't close it.
+//
+// Behind a wrapper, for tracing for example, FromDB needs one of the DB's connections,
+// and waits for it for five seconds at most. If the wrapper makes that impossible, call
+// Connector.Cluster before the connector is wrapped.
 func FromDB(db *sql.DB) (*cluster.Cluster, error) {
-	c, ok := db.Driver().(interface {
-		clusterOf() (*cluster.Cluster, error)
-	})
-	if !ok {
-		return nil, errors.New("anywriter: FromDB: this *sql.DB wasn't opened with the anywriter driver")
+	if c, ok := db.Driver().(boundDriver); ok {
+		return c.clusterOf()
 	}
-	return c.clusterOf()
+	ctx, cancel := context.WithTimeout(context.Background(), askTimeout)
+	defer cancel()
+	var found *cluster.Cluster
+	if err := ask(ctx, db, func(c *conn) { found = c.cluster }); err != nil {
+		return nil, fmt.Errorf("anywriter: FromDB: %w", err)
+	}
+	return found, nil
 }

@@ -2,33 +2,31 @@ package driver_test
 
 import (
 	"database/sql"
+	sqldriver "database/sql/driver"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/sqltest"
 )
 
+// TestConformance runs every case on PostgreSQL; sqltest's TestControl does so with pgx.
+// The cases have a cluster together, so each gets server connections that others have
+// used.
 func TestConformance(t *testing.T) {
-	dsn := sharedServer(t)
-	for _, name := range []string{"anywriter", "pgx"} { // pgx is the control
-		sqltest.Run(t, sqltest.Target{
-			Name: name,
-			Open: func(t *testing.T) *sql.DB {
-				own := dsn
-				if name == "anywriter" {
-					// Each case opens the driver anew, and a busy machine may need more
-					// than a second for the server's first answer; pgx waits for ever.
-					own = withParams(dsn, "acquire_timeout=30s")
-				}
-				db, err := sql.Open(name, own)
-				require.NoError(t, err)
-				return db
-			},
-			Capabilities: sqltest.Capabilities{
-				Arrays: true, JSON: true, Serializable: true, RowLocks: true,
-				SessionReset: name == "anywriter", MultipleResults: name == "anywriter",
-			},
-		})
-	}
+	t.Parallel()
+	cfg, err := driver.ParseConfig(withParams(sharedServer(t), "acquire_timeout=30s"))
+	require.NoError(t, err)
+	connector := driver.NewConnector(cfg)
+	t.Cleanup(func() { require.NoError(t, connector.Close()) })
+	sqltest.Run(t, sqltest.Target{
+		Name: driver.Name,
+		Open: func(*testing.T) *sql.DB {
+			return sql.OpenDB(struct{ sqldriver.Connector }{connector}) // which doesn't forward Close
+		},
+		Capabilities: sqltest.Capabilities{
+			Arrays: true, JSON: true, Serializable: true, RowLocks: true, SessionReset: true, MultipleResults: true,
+		},
+	})
 }

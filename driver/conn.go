@@ -9,16 +9,20 @@ import (
 
 // conn is the handle that database/sql pools. It owns no server connection:
 // the first statement of a checkout makes its session take one on a picked
-// node, and IsValid and Close, one of which ends every checkout, give it back.
+// node, and IsValid and Close, one of which ends every checkout, give it back (see
+// bracket for what happens behind a wrapper that doesn't forward IsValid).
 // database/sql lets one goroutine at a time use it.
 type conn struct {
 	cluster *cluster.Cluster
 	session *cluster.Session
-	owned   *Connector // closed with the handle; nil for handles of a sql.DB
+	opener  *Connector // whose cluster is closed when nothing refers to it any more
+	ended   func()     // called by Close; nil for handles of a sql.DB
 	tx      tx         // of the current checkout; database/sql has one at a time
 	args    []any      // memory for the arguments of a call
-	rows    rows       // and for a result, see QueryContext
-	scratch scratch    // and for the values in it
+	rows    rows       // the same for a result; see QueryContext
+	scratch scratch    // the same for its values
+
+	bracket bracket // whether it is told of the end of a checkout
 }
 
 var (
@@ -33,13 +37,21 @@ var (
 	_ driver.Validator          = (*conn)(nil)
 )
 
-// ResetSession does nothing. database/sql doesn't call it on a handle's first
-// checkout and ignores most of its errors, so nothing may depend on it.
-func (c *conn) ResetSession(context.Context) error { return nil }
+// ResetSession is called at the beginning of each checkout but the handle's first. The
+// previous checkout has ended by IsValid, unless a wrapper doesn't forward that.
+func (c *conn) ResetSession(context.Context) error {
+	if c.bracket.hidden {
+		c.begun()
+	}
+	return nil
+}
 
 // IsValid is called when a checkout ends. It gives the server connection back;
 // the handle itself never goes bad.
 func (c *conn) IsValid() bool {
+	if c.bracket.hidden {
+		c.bracket.heard()
+	}
 	c.session.Release()
 	return true
 }
@@ -48,22 +60,12 @@ func (c *conn) IsValid() bool {
 // IsValid.
 func (c *conn) Close() error {
 	c.session.Release()
-	if c.owned != nil {
-		return c.owned.Close()
+	c.bracket.room.Close()
+	if c.ended != nil {
+		c.ended()
+		c.ended = nil // wrappers may close twice
 	}
 	return nil
-}
-
-// Prepare keeps the text; see stmt.
-func (c *conn) Prepare(query string) (driver.Stmt, error) { return &stmt{conn: c, text: query}, nil }
-
-// PrepareContext keeps the text; see stmt. A mistake in it is reported by its
-// first execution.
-func (c *conn) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
-	if err := ctx.Err(); err != nil {
-		return nil, err
-	}
-	return c.Prepare(query)
 }
 
 // guard turns a panic in code of the application that runs inside a call (a
@@ -80,6 +82,12 @@ func (c *conn) guard(while string, err *error) {
 // ExecContext runs a statement.
 func (c *conn) ExecContext(ctx context.Context, query string, named []driver.NamedValue) (_ driver.Result, err error) {
 	defer c.guard("executing a statement", &err)
+	if c.bracket.hidden {
+		if err := c.resume(query); err != nil {
+			return nil, err
+		}
+		defer c.rest(&err)
+	}
 	tag, err := c.session.Exec(ctx, query, c.plain(named))
 	clear(c.args)
 	if err != nil {
@@ -104,6 +112,12 @@ func (committedUnheard) RowsAffected() (int64, error) { return 0, ErrRowsUnknown
 // QueryContext runs a statement that returns rows.
 func (c *conn) QueryContext(ctx context.Context, query string, named []driver.NamedValue) (_ driver.Rows, err error) {
 	defer c.guard("executing a query", &err)
+	if c.bracket.hidden {
+		if err := c.resume(query); err != nil {
+			return nil, err
+		}
+		defer c.rest(&err)
+	}
 	r, values := &c.rows, &c.scratch
 	if r.used { // its rows were all read ahead, or this query is going to fail
 		r, values = new(rows), new(scratch)
@@ -116,6 +130,9 @@ func (c *conn) QueryContext(ctx context.Context, query string, named []driver.Na
 		return nil, err
 	}
 	r.fields = r.rows.Fields()
+	if c.bracket.hidden {
+		return &restingRows{rows: r, conn: c}, nil
+	}
 	return r, nil
 }
 
@@ -123,5 +140,11 @@ func (c *conn) QueryContext(ctx context.Context, query string, named []driver.Na
 // holds a server connection already, if that one does.
 func (c *conn) Ping(ctx context.Context) (err error) {
 	defer c.guard("pinging", &err)
+	if c.asked(ctx) {
+		return nil
+	}
+	if c.bracket.hidden {
+		defer c.rest(&err)
+	}
 	return c.session.Ping(ctx)
 }

@@ -3,6 +3,7 @@ package driver
 import (
 	"context"
 	"database/sql/driver"
+	"runtime"
 	"sync"
 
 	"github.com/anywriter/anywriter/cluster"
@@ -17,6 +18,9 @@ type Connector struct {
 	mu      sync.Mutex
 	cluster *cluster.Cluster
 	closed  bool
+
+	signs signs     // of its handles
+	used  sync.Once // Connect was called
 }
 
 var _ driver.Connector = (*Connector)(nil)
@@ -38,11 +42,20 @@ func (c *Connector) Connect(ctx context.Context) (driver.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &conn{cluster: opened, session: opened.NewSession()}, nil
+	c.used.Do(func() {
+		// A wrapper of this connector may have no Close, so that sql.DB doesn't close it. An
+		// open DB is never garbage, so the cluster is closed in time.
+		runtime.AddCleanup(c, func(cluster *cluster.Cluster) { go cluster.Close() }, opened) // ends within seconds: no lease is left
+	})
+	return &conn{cluster: opened, session: opened.NewSession(), opener: c, bracket: c.signs.bracket()}, nil
 }
 
 // Driver returns a driver that knows this connector.
 func (c *Connector) Driver() driver.Driver { return boundDriver{connector: c} }
+
+// Cluster returns the connector's cluster, which it opens if need be; see FromDB. The
+// cluster belongs to the connector: don't close it.
+func (c *Connector) Cluster() (*cluster.Cluster, error) { return c.open(context.Background()) }
 
 // open opens the cluster once.
 func (c *Connector) open(ctx context.Context) (*cluster.Cluster, error) {
@@ -87,9 +100,7 @@ type boundDriver struct {
 	connector *Connector
 }
 
-func (d boundDriver) clusterOf() (*cluster.Cluster, error) {
-	return d.connector.open(context.Background())
-}
+func (d boundDriver) clusterOf() (*cluster.Cluster, error) { return d.connector.Cluster() }
 
 // String describes the connector.
 func (d boundDriver) String() string { return d.connector.String() }

@@ -93,7 +93,7 @@ func TestKeptPassword(t *testing.T) {
 	}
 	first := hold()
 	asked, refused := v.counts()
-	require.GreaterOrEqual(t, asked, 2, "one connection of the pool, and the prober's")
+	require.GreaterOrEqual(t, asked, 1)
 	require.Zero(t, refused)
 	for i, password := range []string{"second", "third"} {
 		v.rotate(t, server, password)
@@ -161,6 +161,7 @@ func TestRefusedOnce(t *testing.T) {
 // TestSlowBeforeConnect has a token service that takes longer than any silent
 // node is waited for: the node isn't blamed for it.
 func TestSlowBeforeConnect(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		server := &canned{clusterID: "c1", nodeID: "1"}
 		config, err := driver.ParseConfig("postgres://u@one:1/db?sslmode=disable&acquire_timeout=30s&min_idle=0")
@@ -183,7 +184,7 @@ func TestSlowBeforeConnect(t *testing.T) {
 		began := time.Now()
 		_, err = db.Exec("insert")
 		require.NoError(t, err)
-		require.InDelta(t, 8, time.Since(began).Seconds(), 0.5, "the prober's connection, then the pool's")
+		require.InDelta(t, 4, time.Since(began).Seconds(), 0.5, "one login, which the first probe and the statement share")
 		require.NoError(t, db.Close())
 		server.running.Wait()
 	})
@@ -193,6 +194,7 @@ func TestSlowBeforeConnect(t *testing.T) {
 // that nobody sees them fail: the reason is reported all the same, and soon. An
 // old failure is no reason.
 func TestSlowDialsFail(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		server := &canned{clusterID: "c1", nodeID: "1"}
 		config, err := driver.ParseConfig("postgres://u@one:1/db?sslmode=disable&acquire_timeout=30s&min_idle=0")

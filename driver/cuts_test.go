@@ -19,7 +19,7 @@ import (
 
 var (
 	cutSeed  = flag.Uint64("cuts.seed", 1, "seed of the cut matrix")
-	cutCount = flag.Int("cuts.count", 0, "number of cuts per server; 0: 400 on PostgreSQL and 1,600 on the simulator where PostgreSQL is required (in CI), else a quarter, and ten times that with -long")
+	cutCount = flag.Int("cuts.count", 0, "number of cuts per server; 0: 400 on PostgreSQL and 1,600 on the simulator with -long, else a quarter")
 	cutOnly  = flag.Int("cuts.only", -1, "run the cut of this number only")
 )
 
@@ -30,8 +30,11 @@ var (
 // every DB has three nodes: the cut hits the one that carries the work, the
 // others are there to try again on, and one of them is asked what was written.
 func TestCutMatrix(t *testing.T) {
-	t.Run("postgres", func(t *testing.T) { cutMatrix(t, postgresCuts(t)) })
 	t.Run("simulator", func(t *testing.T) { cutMatrix(t, simulatorCuts(t)) })
+	t.Run("postgres", func(t *testing.T) {
+		takesLong(t)
+		cutMatrix(t, postgresCuts(t))
+	})
 }
 
 func cutMatrix(t *testing.T, server *cutServer) {
@@ -275,6 +278,10 @@ func (w *cutWorker) under(p *cutPlan) {
 	w.perform(ctx, r)
 	if p.farewell() {
 		w.closeDB()
+		select { // Terminate has no answer, so the proxy may not have read it yet
+		case <-acted:
+		case <-time.After(200 * time.Millisecond): // no connection was left to send one
+		}
 	}
 	close(over)
 	helpers.Wait()
@@ -306,6 +313,7 @@ func after(event, over <-chan struct{}, d time.Duration, f func()) {
 // harness over pgx's stdlib finds INSERTs that were carried out twice, because
 // pgx calls a lost reply on the simple protocol safe to retry.
 func TestCutMatrixSees(t *testing.T) {
+	takesLong(t)
 	server := postgresCuts(t)
 	server.prepare(t)
 	w := &cutWorker{t: t, server: server, driver: "pgx", ledger: &cutLedger{}}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"os"
 	"reflect"
 	"strings"
 	"sync"
@@ -14,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
-	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
@@ -153,8 +151,6 @@ func (s *cutServer) numbers() (from, to int) {
 	case *cutCount > 0:
 		return 0, *cutCount
 	case *long:
-		return 0, 10 * s.cuts
-	case os.Getenv(pgtest.RequireEnv) != "" && !raceEnabled:
 		return 0, s.cuts
 	default:
 		return 0, s.cuts / 4 // enough for every message

@@ -18,6 +18,7 @@ import (
 // connection: from then on what that node has will do for it, too. When the read
 // began, the nodes were alike.
 func TestReadFindsOutWhileItWaits(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		sim := startSim(t, simnode.Config{InMemory: true})
 		db := openSim(t, sim, true, "max_conns_per_node=1", "acquire_timeout=10s", "read_from=any")
@@ -54,6 +55,7 @@ func TestReadFindsOutWhileItWaits(t *testing.T) {
 // TestSimulatorNodeIsMadeReadOnly: writes leave a node that refuses them at once, the
 // reads of read_from=any stay, and both are back within a probe or two.
 func TestSimulatorNodeIsMadeReadOnly(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		sim := startSim(t, simnode.Config{InMemory: true})
 		db := openSim(t, sim, true, "read_from=any")

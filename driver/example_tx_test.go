@@ -34,9 +34,8 @@ func ExampleRunTx() {
 	// Output: 70 130
 }
 
-// Limits, and a hook that is told of each further attempt. Here somebody else
-// changes the same account through another node, so that the first attempt can't
-// be committed.
+// Limits, and a hook that is told of each further attempt. Here another client changes
+// the same account through another node, so that the first attempt can't be committed.
 func ExampleRunTx_options() {
 	ctx := context.Background()
 	sim, db, stop := openBank(ctx)

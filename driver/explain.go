@@ -1,8 +1,9 @@
 package driver
 
 import (
+	"context"
 	"database/sql"
-	"errors"
+	"fmt"
 
 	"github.com/anywriter/anywriter/cluster"
 )
@@ -16,21 +17,18 @@ type Explanation = cluster.Explanation
 // outcome, and the state of the session. It asks no server and changes nothing.
 // Statements of the *sql.DB itself have no *sql.Conn to ask; their errors are
 // explained by ExplainError.
-func Explain(conn *sql.Conn) (Explanation, error) {
+func Explain(on *sql.Conn) (Explanation, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), askTimeout)
+	defer cancel()
 	var x Explanation
-	err := conn.Raw(func(dc any) error {
-		c, ok := dc.(interface{ Explain() Explanation })
-		if !ok {
-			return errors.New("anywriter: Explain: this *sql.Conn doesn't show a connection of the anywriter driver")
-		}
-		x = c.Explain()
-		return nil
-	})
-	return x, err
+	if err := ask(ctx, on, func(c *conn) { x = c.Explain() }); err != nil {
+		return x, fmt.Errorf("anywriter: Explain: %w", err)
+	}
+	return x, nil
 }
 
-// Explain implements what the function Explain looks for, also behind a driver
-// that wraps this one.
+// Explain is for code that reaches the handle itself, through sql.Conn.Raw and
+// wrappers.
 func (c *conn) Explain() Explanation { return c.session.Explain() }
 
 // ExplainError explains the statement that ended in an error of the driver's,

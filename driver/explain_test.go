@@ -122,7 +122,7 @@ func TestExplainAfterAWait(t *testing.T) {
 		require.True(t, ok)
 		require.Equal(t, []any{health.Down, "left out"}, []any{x.Candidates[2].State, x.Candidates[2].Note}, x.String())
 		undo()
-	}, "max_conns_per_node=1")
+	}, "max_conns_per_node=1", "acquire_timeout=1s")
 }
 
 // Candidates that were left out say why, and so does a hint.
@@ -165,6 +165,7 @@ func TestExplainCandidates(t *testing.T) {
 // node was left out.
 func TestExplainRetriedRead(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, l *ledger) {
+		time.Sleep(time.Second) // the probers' connections are theirs from the second probe on
 		conn, err := l.db.Conn(t.Context())
 		require.NoError(t, err)
 		defer conn.Close()

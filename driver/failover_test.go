@@ -193,6 +193,7 @@ func waitState(t *testing.T, db *sql.DB, node int, states ...health.State) {
 // under load, and brings it back: nothing while it is down, its share after, no
 // safe operation that fails, and nobody waits for long.
 func TestSickServers(t *testing.T) {
+	takesLong(t)
 	checkGoroutines(t)
 	t.Run("killed", func(t *testing.T) { sickServer(t, 0, (*pgtest.Server).Kill, (*pgtest.Server).Restart) })
 	t.Run("frozen", func(t *testing.T) { sickServer(t, 1, (*pgtest.Server).Freeze, (*pgtest.Server).Thaw) })

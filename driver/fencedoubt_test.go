@@ -96,6 +96,7 @@ func unheard(sim *simnode.Sim, node int, aborts bool) simnode.Undo {
 // the fence then finds without effect, is tried again like after a conflict; and
 // what is said when it can't be.
 func TestServerInDoubt(t *testing.T) {
+	t.Parallel()
 	for _, w := range doubtWrites {
 		t.Run(w.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -122,6 +123,7 @@ func TestServerInDoubt(t *testing.T) {
 // TestServerInDoubtGivenUp takes the time for another attempt away: the error tells
 // what the fence has found, and not the server's doubt.
 func TestServerInDoubtGivenUp(t *testing.T) {
+	t.Parallel()
 	for _, w := range doubtWrites {
 		t.Run(w.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -163,6 +165,7 @@ func readCounters(t *testing.T, db *sql.DB) (sum int64) {
 // other answers 40003, of commits that were lost and of commits that weren't: each
 // success counts exactly once, and there is nothing else than success.
 func TestFencedCounterInDoubt(t *testing.T) {
+	t.Parallel()
 	var retried, committed int64
 	for _, seed := range bankSeeds() {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {

@@ -207,6 +207,7 @@ func (l *purgeLoad) check(t *testing.T) {
 // TestPurgeUnderLoad purges a fence table of PostgreSQL while it is written to as
 // fast as that goes and answers to commits are lost.
 func TestPurgeUnderLoad(t *testing.T) {
+	takesLong(t)
 	dsn := sharedServer(t)
 	l := &purgeLoad{truth: openPgx(t), table: "fences.load"}
 	_, err := l.truth.Exec("drop table if exists fenced cascade; drop table if exists fences.load; create table fenced (id int not null)")
@@ -235,6 +236,7 @@ func TestPurgeUnderLoad(t *testing.T) {
 // TestPurgeUnderLoadOnSimulator does the same on three nodes, which lose the
 // answers to commits before and after the commit point.
 func TestPurgeUnderLoadOnSimulator(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		sim := startSim(t, simnode.Config{InMemory: true, Latency: 200 * time.Microsecond})
 		// database/sql closes a statement under the mutex of a handle that somebody

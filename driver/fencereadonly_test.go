@@ -111,6 +111,7 @@ func TestFenceInReadOnlyTransactions(t *testing.T) {
 // TestFenceInReadOnlyTransactionOnSimulator is the same for one of them on the
 // simulator, which has its own SHOW.
 func TestFenceInReadOnlyTransactionOnSimulator(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		sim := startSim(t, simnode.Config{InMemory: true})
 		db := openFenced(t, sim, true, 1, cluster.EventListener{})
@@ -186,7 +187,7 @@ func TestFenceOfReadOnlyRole(t *testing.T) {
 		"drop role if exists shut_role", "create role shut_role login superuser",
 		"alter role shut_role set default_transaction_read_only = on",
 		"create or replace function public.shut_read() returns int language sql as 'select 1'",
-		"drop table if exists shut_role_t", "create table shut_role_t (id int)",
+		"drop table if exists shut_role_t", "create table shut_role_t (id int)", "delete from fences.shutrole",
 	} {
 		_, err := truth.Exec(text)
 		require.NoError(t, err)

@@ -36,6 +36,7 @@ func openFenced(t *testing.T, sim *simnode.Sim, inMemory bool, seed uint64, even
 // TestFenceOnSimulator loses the answers to commits on every node, before and
 // after their commit point.
 func TestFenceOnSimulator(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		sim := startSim(t, simnode.Config{InMemory: true, Latency: 200 * time.Microsecond})
 		db := openFenced(t, sim, true, 1, cluster.EventListener{})
@@ -74,6 +75,7 @@ func TestFenceOnSimulator(t *testing.T) {
 // TestFenceWhenOriginDies kills a node again and again while transactions commit on
 // it: none stays unknown, and each is resolved within half a second.
 func TestFenceWhenOriginDies(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		sim := startSim(t, simnode.Config{InMemory: true, Latency: 500 * time.Microsecond, Jitter: 200 * time.Microsecond})
 		var mu sync.Mutex
@@ -132,6 +134,7 @@ func TestFenceWhenOriginDies(t *testing.T) {
 // TestFencedCounter increments a counter under every kind of fault: it ends at the
 // number of successes exactly, since no outcome stays unknown.
 func TestFencedCounter(t *testing.T) {
+	t.Parallel()
 	for _, seed := range bankSeeds() {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -185,6 +188,7 @@ func (c *silenced) Write(b []byte) (int, error) {
 // TestFenceOnSilentConnection freezes the connections on which the fence is asked
 // first: others are asked within fence_resolve_timeout, and nothing stays unknown.
 func TestFenceOnSilentConnection(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		sim := startSim(t, simnode.Config{InMemory: true, Latency: 200 * time.Microsecond})
 		cfg, err := driver.ParseConfig(withParams(sim.DSN(), "commit_fence=table"))

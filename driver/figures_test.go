@@ -43,6 +43,7 @@ func faultLength() time.Duration {
 // were in flight may have an unknown outcome. In a run of all tests the faults
 // are shorter, and PostgreSQL is left to TestSickServers.
 func TestFigures(t *testing.T) {
+	takesLong(t)
 	lines := []string{
 		"| cluster | fault | operations | safe failures | unknown | writes in flight | longest gap | longest wait |",
 		"|---|---|---|---|---|---|---|---|",

@@ -218,15 +218,11 @@ func TestIdleSessionTimeout(t *testing.T) {
 	require.Empty(t, states)
 }
 
-// A connection that idled for longer than a second is taken again without any
-// message to the server before the statement: pgxpool's ping is off.
-func TestNoPingAfterIdle(t *testing.T) {
+// A connection that was idle for longer than a second is tested by one Sync before its
+// next statement; other connections aren't.
+func TestProofAfterIdle(t *testing.T) {
 	sharedServer(t)
-	cfg, err := faultproxy.TCP(shared.server.Addr())
-	require.NoError(t, err)
-	proxy, err := faultproxy.Start(cfg)
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, proxy.Close()) })
+	proxy := startProxy(t, shared.server.Addr())
 	db := openDSN(t, "postgres://postgres@"+proxy.Addr().String()+"/postgres?sslmode=disable&max_conns_per_node=1&probe_interval=1m&acquire_timeout=10s")
 	require.NoError(t, db.Ping())
 	query := func() int64 {
@@ -236,11 +232,11 @@ func TestNoPingAfterIdle(t *testing.T) {
 		return requests(proxy) - before
 	}
 	query() // prepares it
-	warm := query()
-	idle := time.NewTimer(1200 * time.Millisecond) // the ping's limit is one second
+	require.EqualValues(t, 3, query(), "Bind, Execute, Sync")
+	idle := time.NewTimer(1200 * time.Millisecond)
 	<-idle.C
-	require.Equal(t, warm, query())
-	require.EqualValues(t, 3, warm, "Bind, Execute, Sync")
+	require.EqualValues(t, 4, query(), "Sync, Bind, Execute, Sync")
+	require.EqualValues(t, 3, query())
 }
 
 // requests counts the messages that have gone to the server, but for those that

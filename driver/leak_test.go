@@ -32,7 +32,8 @@ func TestNothingLeaks(t *testing.T) {
 		shared, err := db.Prepare("select $1::int")
 		require.NoError(t, err)
 		var running sync.WaitGroup
-		const workers, rounds = 24, 60
+		const workers = 24
+		rounds := fully(60, 25)
 		for g := range workers {
 			r := rand.New(rand.NewPCG(uint64(g), 7))
 			running.Go(func() { // ends after its rounds

@@ -16,9 +16,9 @@ import (
 	"github.com/anywriter/anywriter/simnode"
 )
 
-// TestListenAfterOpen: who has nothing but a *sql.DB can listen and log, several
-// at once, and stop again.
+// TestListenAfterOpen adds and removes listeners and a logger of an open *sql.DB.
 func TestListenAfterOpen(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		sim := startSim(t, simnode.Config{InMemory: true, Latency: 100 * time.Microsecond})
 		db := openSim(t, sim, true)
@@ -66,6 +66,7 @@ func TestListenAfterOpen(t *testing.T) {
 // TestListenersMayPanic: a listener's panic ends neither an operation nor the watch
 // over the nodes; each function's is logged once, and other listeners are told.
 func TestListenersMayPanic(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		sim := startSim(t, simnode.Config{InMemory: true, Latency: 100 * time.Microsecond})
 		db := openSim(t, sim, true)

@@ -14,6 +14,7 @@ import (
 
 // TestListenersTime: what a listener takes isn't counted as the node's latency.
 func TestListenersTime(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		sim := startSim(t, simnode.Config{Nodes: 1, InMemory: true})
 		cfg := config(t, sim.DSN())

@@ -31,7 +31,7 @@ func TestNoOtherClusterIsJoined(t *testing.T) {
 	err := c.SetNodes(ctx, config(t, patient(green.DSN())))
 	var stranger *cluster.IdentityError
 	require.ErrorAs(t, err, &stranger)
-	require.ErrorContains(t, err, "nothing has changed")
+	require.ErrorContains(t, err, "nothing has changed: the nodes don't belong together")
 	require.NoError(t, ctx.Err(), "nobody waited for it")
 	require.NoError(t, db.PingContext(t.Context()))
 	require.NoError(t, c.SetNodes(ctx, config(t, patient(blue.DSN()))))
@@ -52,6 +52,7 @@ func TestFenceStaysInItsDatabase(t *testing.T) {
 // TestLeavingNodeIsSuperseded: a transaction on a primary that has been taken out of
 // the set isn't acknowledged once another server has been promoted in its place.
 func TestLeavingNodeIsSuperseded(t *testing.T) {
+	takesLong(t)
 	old := pgtest.Start(t, pgtest.Options{})
 	control(t, old, "create table ledger (id int)")
 	promoted := old.Standby(t)
@@ -74,6 +75,7 @@ func TestLeavingNodeIsSuperseded(t *testing.T) {
 // TestReadsShunAFormerPrimary: a server that was made read-only when another one was
 // promoted is never read from, however busy the new primary is.
 func TestReadsShunAFormerPrimary(t *testing.T) {
+	takesLong(t)
 	old := pgtest.Start(t, pgtest.Options{})
 	control(t, old, "create table ledger (id int)")
 	promoted := old.Standby(t)
@@ -96,6 +98,7 @@ func TestReadsShunAFormerPrimary(t *testing.T) {
 // TestRoleOfAFormerSecondName: of two names of one server one counts. When that is
 // taken out, what the server has said counts for the other one at once.
 func TestRoleOfAFormerSecondName(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		sim := startSim(t, simnode.Config{InMemory: true})
 		defer sim.Node(2).SetReadOnly()()
@@ -132,6 +135,7 @@ func aliased(dial cluster.DialFunc, alias, actual string) cluster.DialFunc {
 // TestHintFollowsItsNode: who waits in the queue for a node by WithNode waits for the
 // address, whatever becomes of the way to it meanwhile, and never runs on another node.
 func TestHintFollowsItsNode(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		sim := startSim(t, simnode.Config{InMemory: true})
 		const params = "&max_conns_per_node=1&acquire_timeout=60s"

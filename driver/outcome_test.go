@@ -18,6 +18,7 @@ import (
 // loss "safe to retry", stdlib turns that into driver.ErrBadConn, and
 // database/sql then runs the INSERT a second time.
 func TestLostReply(t *testing.T) {
+	takesLong(t)
 	const rounds = 40
 	truth := openPgx(t)
 	lose := func(name string, wantTwice bool) (twice, errs int) {

@@ -48,6 +48,7 @@ func (h *heard) note(err error) {
 // the simulator knows, with what is counted of the nodes: nothing is missing, and
 // what is there beyond it are the attempts that were tried again.
 func TestOutcomesAddUp(t *testing.T) {
+	t.Parallel()
 	for name, params := range map[string][]string{"no fence": nil, "fence": {"commit_fence=table"}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -108,7 +109,7 @@ func counted(t *testing.T, db *sql.DB) counts {
 // other, and returns what was heard.
 func outcomeLoad(t *testing.T, sim *simnode.Sim, db *sql.DB) heard {
 	t.Helper()
-	const duration = 20 * time.Second
+	duration := time.Duration(fully(20, 10)) * time.Second
 	schedule, err := simnode.NewSchedule(sim, simnode.Plan(duration, len(sim.Nodes()), *outcomeSeed, simnode.AllFaults()...))
 	require.NoError(t, err)
 	var running sync.WaitGroup

@@ -22,10 +22,14 @@ import (
 // cache and changed only in what they open. The set of those that fail must be
 // the one of testdata/pgxsuite/exceptions.txt, which has a reason for each.
 func TestPgxSuite(t *testing.T) {
+	takesLong(t)
 	if os.Getenv(pgtest.RequireEnv) == "" {
 		t.Skipf("pgx's own tests run only with %s set", pgtest.RequireEnv)
 	}
-	plain := sharedServer(t)
+	sharedServer(t)
+	_, err := openPgx(t).Exec("create database pgxsuite") // its tables have names that others use, too
+	require.NoError(t, err)
+	plain := strings.Replace(sharedServer(t), "/postgres?", "/pgxsuite?", 1)
 	source, err := os.ReadFile(filepath.Join(pgxDir(t), "stdlib", "sql_test.go"))
 	if err != nil {
 		t.Skipf("the source of pgx isn't in the module cache: %v", err)
@@ -38,7 +42,9 @@ func TestPgxSuite(t *testing.T) {
 	require.NoError(t, err, "%s", text)
 	cmd := exec.Command("go", "tool", "test2json", binary, "-test.v=test2json", "-test.count=1", "-test.timeout=5m")
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "PGX_TEST_DATABASE="+plain, "ANYWRITER_TEST_DSN="+withParams(plain, "session_reset=off"))
+	// Some tests make a temporary table in one checkout and use it in the next. Only with
+	// one processor is the server connection certain to be the same.
+	cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "PGX_TEST_DATABASE="+plain, "ANYWRITER_TEST_DSN="+withParams(plain, "session_reset=off"))
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, runErr := cmd.Output() // fails, since some tests do

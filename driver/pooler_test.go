@@ -213,6 +213,26 @@ func TestTransactionPooler(t *testing.T) {
 	require.NotEmpty(t, p.names())
 }
 
+// TestDefaultsBehindTransactionPooler has nothing set for a pooler. One is noticed by
+// the process number of its logins, or, where that isn't looked at, when a statement
+// is missing that a flush before had prepared.
+func TestDefaultsBehindTransactionPooler(t *testing.T) {
+	_, dsn := startPooler(t)
+	poolerWork(t, openDSN(t, dsn))
+
+	p, dsn := startPooler(t)
+	db := openDSN(t, withParams(dsn, "engine=dsql", "session_reset=off"))
+	for i := range 20 {
+		for _, text := range []string{"select $1::int", "select $1::int + 0", "select -(-$1::int)"} {
+			var got int
+			require.NoError(t, db.QueryRow(text, i).Scan(&got))
+			require.Equal(t, i, got)
+		}
+	}
+	require.NotEmpty(t, p.names(), "names were tried")
+	require.Less(t, len(p.names()), 30, "and then left alone")
+}
+
 func poolerWork(t *testing.T, db *sql.DB) {
 	ctx := t.Context()
 	_, err := db.ExecContext(ctx, "drop table if exists pooled; create table pooled (id int primary key, v text, at timestamptz, b bytea)")

@@ -3,9 +3,11 @@ package driver_test
 import (
 	"bytes"
 	"database/sql"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -34,26 +36,47 @@ func (s *connSet) add(conn int64) {
 	s.set[conn] = true
 }
 
+func (s *connSet) remove(conn int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.set, conn)
+}
+
 func (s *connSet) has(conn int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.set[conn]
 }
 
-// probeTexts are in the first statement of a prober's connection, on PostgreSQL
-// and on the simulator.
-var probeTexts = [][]byte{[]byte("pg_control_system"), []byte("show simnode.role")}
+// probeTexts are in a prober's statements, on PostgreSQL and on the simulator.
+var probeTexts = []string{"pg_control_system", "pg_is_in_recovery", "pg_control_checkpoint", "show simnode.role"}
 
-// watchProbers makes a proxy note which connections are a prober's. The rule
-// never acts: its Match only looks.
+// A prober examines the fence between the two.
+const (
+	examineText  = "pg_get_userbyid(nspowner)"
+	examinedText = "select aborted from"
+)
+
+// watchProbers makes a proxy note which connections are a prober's. One that has had its
+// first probe may be handed over to the pool. The rule never acts: its Match only looks.
 func watchProbers(proxy *faultproxy.Proxy, into *connSet) {
+	var examining connSet
 	proxy.MustAdd(faultproxy.Rule{
-		Direction: faultproxy.ToServer, Type: 'P', Action: faultproxy.Observe,
+		Direction: faultproxy.ToServer, Action: faultproxy.Observe,
 		Match: func(m faultproxy.Message) bool {
-			for _, text := range probeTexts {
-				if bytes.Contains(m.Body(), text) {
-					into.add(m.Conn)
-				}
+			if m.Type != 'P' && m.Type != 'Q' {
+				return false
+			}
+			has := func(text string) bool { return bytes.Contains(m.Body(), []byte(text)) }
+			switch {
+			case slices.ContainsFunc(probeTexts, has):
+				into.add(m.Conn)
+			case has(examineText):
+				examining.add(m.Conn)
+			case !examining.has(m.Conn):
+				into.remove(m.Conn)
+			case has(examinedText):
+				examining.remove(m.Conn)
 			}
 			return false
 		},
@@ -107,7 +130,21 @@ func throughProxy(t testing.TB, dsn, addr string, params ...string) (*sql.DB, *f
 	proxy := startProxy(t, addr)
 	db := openDSN(t, withParams(strings.Replace(dsn, addr, proxy.Addr().String(), 1), params...))
 	require.NoError(t, db.Ping())
+	seldom := func(param string) bool { return strings.HasPrefix(param, "probe_interval=") }
+	if slices.Contains(params, "commit_fence=table") && !slices.ContainsFunc(params, seldom) {
+		probed(t, db, 2) // the second one examines the fence table on a connection of its own
+	}
 	return db, proxy
+}
+
+// probed returns when the first node has answered some further probes.
+func probed(t testing.TB, db *sql.DB, times int) {
+	t.Helper()
+	took := map[time.Duration]bool{} // no two take the same time
+	require.Eventually(t, func() bool {
+		took[clusterOf(t, db).Stats().Nodes[0].RoundTrip] = true
+		return len(took) > times
+	}, 20*time.Second, time.Millisecond)
 }
 
 // atSync returns a rule that acts at the Sync behind the first message to the

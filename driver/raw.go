@@ -14,7 +14,7 @@ import (
 //	})
 //
 // A type assertion to pgx's *stdlib.Conn can't work; dc also has stdlib's
-// method Conn() *pgx.Conn.
+// method Conn() *pgx.Conn. Behind a wrapper, dc is the wrapper's: use WithPgx there.
 type PgxConn interface {
 	// PgxConn returns the server connection of the checkout, which it takes
 	// first if need be. It must not be used after Raw's function has returned.
@@ -25,12 +25,17 @@ type PgxConn interface {
 var _ PgxConn = (*conn)(nil)
 
 // PgxConn implements PgxConn.
-func (c *conn) PgxConn(ctx context.Context) (*pgx.Conn, error) { return c.session.Conn(ctx) }
+func (c *conn) PgxConn(ctx context.Context) (_ *pgx.Conn, err error) {
+	if c.bracket.hidden {
+		defer c.rest(&err)
+	}
+	return c.session.Conn(ctx)
+}
 
 // Conn is PgxConn with the signature of pgx's stdlib: it returns nil if no
 // server connection can be had within acquire_timeout.
 func (c *conn) Conn() *pgx.Conn {
-	pc, err := c.session.Conn(context.Background())
+	pc, err := c.PgxConn(context.Background())
 	if err != nil {
 		return nil
 	}

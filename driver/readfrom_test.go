@@ -80,6 +80,7 @@ func writeAll(t *testing.T, db *sql.DB, times int) {
 
 // A primary and two standbys under each value of read_from.
 func TestReadFrom(t *testing.T) {
+	takesLong(t)
 	checkGoroutines(t)
 	nodes := []*pgtest.Server{pgtest.Start(t, pgtest.Options{})}
 	control(t, nodes[0], "create table kept (v int)")

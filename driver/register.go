@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"sync"
 )
 
 // Name is the name under which the driver is registered with database/sql.
@@ -29,18 +30,71 @@ func (Driver) OpenConnector(name string) (driver.Connector, error) {
 	return NewConnector(config), nil
 }
 
-// Open opens a handle with a cluster of its own, which the handle's Close
-// ends. database/sql calls OpenConnector instead.
+// Open opens a handle. database/sql calls OpenConnector instead, but wrappers without
+// that method call Open for each handle. All handles of the same name share one
+// cluster, which is closed with the last of them.
 func (d Driver) Open(name string) (driver.Conn, error) {
-	c, err := d.OpenConnector(name)
+	connector, err := named.take(name)
 	if err != nil {
 		return nil, err
 	}
-	connector := c.(*Connector)
 	opened, err := connector.Connect(context.Background())
 	if err != nil {
+		named.leave(name)
 		return nil, err
 	}
-	opened.(*conn).owned = connector
+	opened.(*conn).ended = func() { named.leave(name) }
 	return opened, nil
+}
+
+// named has the connectors of the handles that Driver.Open has opened. It is a package
+// variable because wrappers only have a zero Driver.
+var named names
+
+// names counts the handles that use the connector of a data source name. The zero value
+// is ready.
+type names struct {
+	mu   sync.Mutex
+	open map[string]*shared
+}
+
+type shared struct {
+	*Connector
+	handles int
+}
+
+// take returns the connector of a name for one more handle. The handle must call leave
+// when it is closed.
+func (n *names) take(name string) (*Connector, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	s := n.open[name]
+	if s == nil {
+		config, err := ParseConfig(name)
+		if err != nil {
+			return nil, err
+		}
+		if n.open == nil {
+			n.open = make(map[string]*shared)
+		}
+		s = &shared{Connector: NewConnector(config)}
+		n.open[name] = s
+	}
+	s.handles++
+	return s.Connector, nil
+}
+
+// leave closes the connector of a name when its last handle has left.
+func (n *names) leave(name string) {
+	n.mu.Lock()
+	s := n.open[name]
+	s.handles--
+	last := s.handles == 0
+	if last {
+		delete(n.open, name)
+	}
+	n.mu.Unlock()
+	if last {
+		_ = s.Close() // never fails
+	}
 }

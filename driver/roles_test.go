@@ -254,6 +254,7 @@ const probeInterval = 250 * time.Millisecond
 // writes follow within one probe interval. The old primary comes back, takes
 // writes as it always did, and gets none; not even when the new one dies.
 func TestWritesFollowPromotion(t *testing.T) {
+	takesLong(t)
 	checkGoroutines(t)
 	var late time.Duration
 	for i := range measurements {
@@ -374,6 +375,7 @@ func mustInt(t *testing.T, s string) int {
 // goes on reading only where nothing else does, and gets writes again when it
 // takes them.
 func TestServerIsMadeReadOnly(t *testing.T) {
+	takesLong(t)
 	checkGoroutines(t)
 	nodes, dsn := servers(t, 2)
 	for _, s := range nodes {
@@ -493,10 +495,9 @@ func TestTimelineMayBeSecret(t *testing.T) {
 	plain := strings.Replace(listed([]*pgtest.Server{s}, "probe_interval=10ms"), "postgres@", "plain@", 1)
 	warnings := func() []string {
 		db, log := openRoles(t, plain)
-		for range 20 {
-			_, err := db.Exec("insert into ledger values (1)")
-			require.NoError(t, err)
-		}
+		probed(t, db, 4) // the first doesn't ask for the timeline
+		_, err := db.Exec("insert into ledger values (1)")
+		require.NoError(t, err)
 		log.mu.Lock()
 		defer log.mu.Unlock()
 		return slices.Clone(log.warned)
@@ -537,6 +538,7 @@ func TestRefusalIsAllThatIsKnown(t *testing.T) {
 // A standby is promoted while its primary lives on: the old one is left at once,
 // and what was open there can't be committed any more.
 func TestPromotionBesideALivingPrimary(t *testing.T) {
+	takesLong(t)
 	old := pgtest.Start(t, pgtest.Options{})
 	control(t, old, "create table ledger (id int)")
 	promoted := old.Standby(t)

@@ -114,7 +114,7 @@ func RunTx(ctx context.Context, db Beginner, opts *TxOptions, fn func(ctx contex
 		ctx = WithKey(ctx, opts.Key)
 	}
 	retry := cluster.Retry
-	if c := clusterOf(db); c != nil && !opts.ReadOnly { // or it would need no turn on its key
+	if c := clusterOf(ctx, db); c != nil && !opts.ReadOnly { // read-only transactions take no turn on a key
 		retry = c.Retry
 	}
 	return retry(ctx, opts.retry(), func(ctx context.Context) error {
@@ -122,13 +122,12 @@ func RunTx(ctx context.Context, db Beginner, opts *TxOptions, fn func(ctx contex
 	})
 }
 
-// Retry runs fn, and runs it again for as long as it returns an error that
-// IsRetryable accepts, or one that says that only the attempt's own time was
-// over before COMMIT was sent, within the limits of the options. It is for code
-// that leaves transactions to somebody else, for example an ORM: fn must run one
-// whole transaction, beginning with BeginTx and the context that it is given, and
-// return its error, wrapped or not. What RunTx says about side effects, outcomes
-// and errors holds here too.
+// Retry runs fn, and runs it again for as long as it returns an error that IsRetryable
+// accepts, or one that says that only the attempt's own time was over before COMMIT was
+// sent, within the limits of the options. It is for code whose transactions are begun
+// elsewhere, by an ORM for example: fn must run one whole transaction, beginning with
+// BeginTx and the context that it is given, and return its error, wrapped or not. What
+// RunTx says about side effects, outcomes and errors holds here too.
 func Retry(ctx context.Context, opts *TxOptions, fn func(ctx context.Context) error) error {
 	if opts == nil {
 		opts = &TxOptions{}
@@ -145,26 +144,23 @@ func isConn(db Beginner) bool {
 	return ok
 }
 
-// clusterOf returns the cluster behind a database, or a connection, of this
-// driver's; nil if another driver stands before it.
-func clusterOf(db Beginner) *cluster.Cluster {
-	var c *cluster.Cluster
-	switch db := db.(type) {
-	case interface{ Driver() driver.Driver }: // a *sql.DB, or what embeds one
+// clusterOf returns the cluster behind a database, or a connection, of this driver's;
+// nil if there is none. Behind a wrapper it asks a handle only if the context has a
+// key. Otherwise RunTx finds the cluster in its first attempt.
+func clusterOf(ctx context.Context, db Beginner) (found *cluster.Cluster) {
+	if db, ok := db.(interface{ Driver() driver.Driver }); ok { // a *sql.DB, or what embeds one
 		if bound, ok := db.Driver().(boundDriver); ok {
-			c, _ = bound.clusterOf() // its error is that of BeginTx
+			found, _ = bound.clusterOf() // BeginTx will return the same error
+			return found
 		}
-	case interface {
-		Raw(func(driverConn any) error) error
-	}: // a *sql.Conn
-		_ = db.Raw(func(dc any) error {
-			if own, ok := dc.(*conn); ok {
-				c = own.cluster
-			}
-			return nil
-		})
 	}
-	return c
+	learn := func(c *conn) { found = c.cluster }
+	if cluster.HasKey(ctx) {
+		_ = ask(ctx, db, learn)
+	} else {
+		_, _ = askDirectly(db, learn)
+	}
+	return found
 }
 
 // runOnce makes one attempt of RunTx.

@@ -162,6 +162,8 @@ func TestDeadlockIsRetried(t *testing.T) {
 // The deadline of an attempt cuts a statement short on PostgreSQL, too; the
 // server connection isn't left inside the transaction.
 func TestAttemptTimeoutOnPostgres(t *testing.T) {
+	takesLong(t)
+	t.Parallel()
 	db := open(t)
 	_, err := db.Exec("drop table if exists cut cascade; create table cut (n int)")
 	require.NoError(t, err)

@@ -44,8 +44,12 @@ func openSim(t *testing.T, sim *simnode.Sim, inMemory bool, params ...string) *s
 // machine nodes lose their leases in the middle of commits. Row locks are left out:
 // those of the simulator are of one node, between nodes the conflict shows at COMMIT.
 func TestConformanceOnSimulator(t *testing.T) {
-	can := sqltest.Capabilities{SessionReset: true, MultipleResults: true}
+	t.Parallel()
+	can := sqltest.Capabilities{
+		FullSQL: true, Arrays: true, JSON: true, Serializable: true, SessionReset: true, MultipleResults: true,
+	}
 	t.Run("tcp", func(t *testing.T) {
+		takesLong(t)
 		sim := startSim(t, simnode.Config{})
 		params := append(installFence(t, sim.DSN(), "fences.conformance"), "acquire_timeout=20s", "fence_resolve_timeout=20s")
 		sqltest.Run(t, sqltest.Target{
@@ -95,6 +99,7 @@ func TestOtherClusterIsRefused(t *testing.T) {
 // TestSickNodeGetsNothingThenItsShare kills or freezes a node and brings it back:
 // no traffic while it is down, a third of it ten seconds after.
 func TestSickNodeGetsNothingThenItsShare(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		hurt     func(*simnode.Node) simnode.Undo
 		balancer string
@@ -104,6 +109,9 @@ func TestSickNodeGetsNothingThenItsShare(t *testing.T) {
 		"isolate": {(*simnode.Node).Isolate, "round_robin"},
 	} {
 		t.Run(name+"/"+c.balancer, func(t *testing.T) {
+			if name != "freeze" {
+				takesLong(t)
+			}
 			synctest.Test(t, func(t *testing.T) { sickNode(t, c.hurt, c.balancer) })
 		})
 	}

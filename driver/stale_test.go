@@ -42,9 +42,14 @@ func arguments(arg any) []any {
 // statement of one, nobody notices; later the error comes out once, and the
 // statement works afterwards.
 func TestStaleStatementsHeal(t *testing.T) {
+	t.Parallel()
 	ctx := context.Background()
 	other := openPgx(t)
-	for _, mode := range []string{"cache_statement", "cache_describe"} {
+	modes := []string{"cache_statement"}
+	if *long {
+		modes = append(modes, "cache_describe")
+	}
+	for _, mode := range modes {
 		for _, c := range staleCases {
 			name := fmt.Sprintf("%s, %s", mode, c.name)
 			setUp := func() *sql.DB {

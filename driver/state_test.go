@@ -95,8 +95,13 @@ func show(t *testing.T, db *sql.DB, query string) string {
 // Raw, in each mode of session_reset, and looks what the next user of the server
 // session sees.
 func TestSessionState(t *testing.T) {
+	t.Parallel()
 	prepareStates(t)
-	for _, mode := range strings.Fields(always) {
+	modes := strings.Fields(always)
+	if !*long {
+		modes = modes[:1]
+	}
+	for _, mode := range modes {
 		for name, s := range leftStates {
 			t.Run(mode+"/"+name, func(t *testing.T) {
 				db := open(t, "session_reset="+mode, "max_conns_per_node=1", "min_idle=1", "acquire_timeout=10s")

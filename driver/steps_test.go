@@ -68,6 +68,7 @@ func requireUnknown(t *testing.T, err error, state string) {
 // TestConcurrentIndexInDeadlock ends such a statement by 40P01, for which anything
 // else is tried again: the second attempt would meet the index of the first.
 func TestConcurrentIndexInDeadlock(t *testing.T) {
+	takesLong(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	// The server looks for deadlocks in the session of the index alone.
@@ -141,5 +142,26 @@ func TestOtherStepsThatFail(t *testing.T) {
 		var half bool
 		require.NoError(t, control.QueryRow(left).Scan(&half))
 		require.True(t, half, text)
+	}
+}
+
+// A procedure, a block or a VACUUM that the server refuses for what stands in the text
+// has done nothing, in whatever way the text was sent; one that fails inside may have.
+func TestRefusedBeforeItRan(t *testing.T) {
+	for _, mode := range execModes {
+		db := open(t, "default_query_exec_mode="+mode)
+		_, err := db.Exec("create or replace procedure stepper(int) language plpgsql as 'begin commit; perform 1 / $1; end'")
+		require.NoError(t, err)
+		for text, want := range map[string]driver.Outcome{
+			"call nosuch()": driver.DefinitelyAborted, "call stepper('a')": driver.DefinitelyAborted,
+			"vacuum (nosuch) pg_class": driver.DefinitelyAborted, "do 'rubbish'": driver.DefinitelyAborted,
+			"call stepper(0)": driver.CommitSent, "do 'begin commit; perform nosuch(); end'": driver.CommitSent,
+		} {
+			for range 2 {
+				_, err := db.Exec(text)
+				require.Equal(t, want, driver.OutcomeOf(err), "%s: %s: %v", mode, text, err)
+			}
+		}
+		checkIdle(t, db)
 	}
 }

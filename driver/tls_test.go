@@ -26,16 +26,16 @@ import (
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
-// certificate writes a self-signed certificate for 127.0.0.1 and its key, as
+// certificate writes a self-signed certificate for 127.0.0.1 and names, and its key, as
 // the server's account can read them.
-func certificate(t *testing.T) (cert, key string) {
+func certificate(t *testing.T, names ...string) (cert, key string) {
 	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	require.NoError(t, err)
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "test"},
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, IsCA: true, BasicConstraintsValid: true,
+		DNSNames: names, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, IsCA: true, BasicConstraintsValid: true,
 		KeyUsage: x509.KeyUsageDigitalSignature | x509.KeyUsageCertSign,
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, &private.PublicKey, private)
@@ -88,7 +88,7 @@ func TestTLSModes(t *testing.T) {
 	other, err := sql.Open(driver.Name, strings.Replace(dsn, "127.0.0.1", "localhost", 1)+"sslmode=verify-full&acquire_timeout=300ms&sslrootcert="+cert)
 	require.NoError(t, err)
 	err = other.Ping()
-	require.ErrorIs(t, err, driver.ErrNoNode)
+	require.NotErrorIs(t, err, driver.ErrNoNode, "no waiting cures it")
 	require.ErrorContains(t, err, "certificate")
 	require.NoError(t, other.Close())
 	require.True(t, s.Running())
@@ -128,7 +128,7 @@ func TestTLSFailures(t *testing.T) {
 	// A frozen node is cut: whoever waits on it is free.
 	victim = pid(t, db)
 	go func() { // ends with the cut
-		_, err := db.Exec("select pg_sleep(30)")
+		_, err := db.Exec("insert into secret select 1 from pg_sleep(30)") // which isn't tried again
 		failed <- err
 	}()
 	waitActive(t, control, victim)

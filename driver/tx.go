@@ -29,6 +29,9 @@ func (c *conn) Begin() (driver.Tx, error) {
 // statements costs nothing.
 func (c *conn) BeginTx(ctx context.Context, opts driver.TxOptions) (_ driver.Tx, err error) {
 	defer c.guard("beginning a transaction", &err)
+	if c.asked(ctx) {
+		return nil, errAnswered
+	}
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -66,9 +69,17 @@ func isolation(level sql.IsolationLevel) (pgx.TxIsoLevel, error) {
 // commit, or that nothing had been sent.
 func (t *tx) Commit() (err error) {
 	defer t.conn.guard("committing", &err)
+	if t.conn.bracket.hidden {
+		defer t.conn.rest(&err)
+	}
 	return t.conn.session.Commit(t.ctx)
 }
 
 // Rollback ends the transaction without effect, also after its context has
 // been cancelled.
-func (t *tx) Rollback() error { return t.conn.session.Rollback() }
+func (t *tx) Rollback() (err error) {
+	if t.conn.bracket.hidden {
+		defer t.conn.rest(&err)
+	}
+	return t.conn.session.Rollback()
+}

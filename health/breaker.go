@@ -71,10 +71,10 @@ var (
 	errBreakerIgnore  = errors.New("health: operation says nothing")
 )
 
-// Breaker is a circuit breaker for one node, on sony/gobreaker's two-step
-// breaker. That library leaves the open state only inside Allow or State, so
-// the monitor calls State on every tick and publishes what it returned; nobody
-// has to send an operation to find out. It is safe for concurrent use.
+// Breaker is a circuit breaker for one node, on sony/gobreaker's two-step breaker. That
+// library leaves the open state only inside Allow or State, so the monitor calls State
+// on every tick and publishes what it returned; no operation is needed to find out. It
+// is safe for concurrent use.
 type Breaker struct {
 	two     *gobreaker.TwoStepCircuitBreaker[struct{}]
 	changed atomic.Bool

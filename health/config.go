@@ -15,6 +15,9 @@ const (
 	// maxDownInterval bounds the pause between probes of a node that is down, so
 	// that a repaired node is found within half a second.
 	maxDownInterval = 500 * time.Millisecond
+	// maxHungUpInterval is that bound for a node that ends the prober's sessions after the
+	// login. Each probe costs the server a login, which is negligible every two seconds.
+	maxHungUpInterval = 2 * time.Second
 	// strangerTimeout is how long a node that is down, or of which nothing is known
 	// yet, may be silent during a probe: one lost SYN, or two round trips around the
 	// globe, for a dial and the first answer. What is known of its round trips, if
@@ -37,11 +40,10 @@ const (
 	// stallLimit: when the monitor wakes up that much too late, its process
 	// stood still, and silences are counted from now on.
 	stallLimit = 100 * time.Millisecond
-	// lostProbe is when a probe is given up although the process has stood still
-	// again and again meanwhile, so that no silence counts: its dial, or its answer,
-	// may be lost, and another one's may not. Only time in which the process ran
-	// counts.
-	lostProbe = 2 * Ceiling
+	// yields is how often the monitor goes to the end of the run queue before it cuts a node
+	// off. A probe passes through that queue up to three times before its answer is read,
+	// and the queue keeps its order only roughly. In an idle process they take microseconds.
+	yields = 8
 	// queueLength bounds the events of the data path that wait for the monitor.
 	// More say nothing new.
 	queueLength = 256
@@ -80,7 +82,7 @@ type Node struct {
 	// another name of one: it doesn't count when it is asked how many nodes there are
 	// and how many of them serve. It must not block.
 	Outside func() bool
-	// Pulse is touched by whoever reads the node's sockets; nil means that only
+	// Pulse is touched whenever one of the node's sockets is read; nil means that only
 	// probes prove life.
 	Pulse *Pulse
 	// Breaker is the node's breaker; nil means that there is none.

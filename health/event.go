@@ -29,7 +29,7 @@ const (
 	EventNotReady
 	// EventDrain: 57P01 or 57P02.
 	EventDrain
-	// EventFull: 53300. The node is healthy; whoever dials should slow down.
+	// EventFull: 53300. The node is healthy, but should be dialed less often.
 	EventFull
 	// EventBreakerOpen: the data path's breaker opened.
 	EventBreakerOpen
@@ -40,6 +40,11 @@ const (
 	// EventRole: what the node takes isn't what was believed; it is asked soon,
 	// and as well as before.
 	EventRole
+	// EventBusy: a probe is unanswered, but the node has answered a liveness check.
+	EventBusy
+	// EventNoServer: 08P01, by which a pooler tells a client that it has no server session
+	// for it.
+	EventNoServer
 )
 
 // String returns the name of k.
@@ -47,6 +52,7 @@ func (k Kind) String() string {
 	names := [...]string{
 		"None", "ProbeOK", "ProbeFailed", "ProbeTimeout", "Late", "Frozen", "Refused", "Reset",
 		"DialTimeout", "NotReady", "Drain", "Full", "BreakerOpen", "BreakerClosed", "RampEnd", "Role",
+		"Busy", "NoServer",
 	}
 	if int(k) < len(names) {
 		return names[k]

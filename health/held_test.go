@@ -81,7 +81,7 @@ func TestLostProbeIsGivenUp(t *testing.T) {
 		assert.Equal(t, c.within > 0, w.lost, name)
 		if c.within > 0 {
 			assert.Less(t, now.Sub(began), c.within, name)
-			assert.GreaterOrEqual(t, now.Sub(began), lostProbe, name)
+			assert.GreaterOrEqual(t, now.Sub(began), 2*Ceiling, name)
 		}
 		assert.Equal(t, Up, w.machine.State, name)
 		assert.Positive(t, m.stalls, name)

@@ -1,12 +1,23 @@
 package health
 
-import "time"
+import (
+	"runtime"
+	"time"
+)
 
 // judge decides about a node whose probe is unanswered.
 func (m *Monitor) judge(w *watched, now time.Time) {
 	begun := w.silentSince(m.grace)
 	silent := now.Sub(w.silentSince(time.Time{})) // our own stalls included
+	loggingIn := w.node.Pulse.login.under.Load()
 	switch {
+	case loggingIn && w.unproven():
+		if w.machine.State == Unknown && now.Sub(begun) >= Ceiling {
+			m.step(w, Event{Kind: EventProbeTimeout}, now) // the login goes on
+		}
+		return
+	case loggingIn && now.Sub(begun) < w.node.Pulse.LoginTook():
+		return // a far node is silent for several round trips
 	case w.machine.State == Down && w.machine.cut:
 		if silent >= w.patience() || now.Sub(w.begun()) >= strangerLimit {
 			w.giveUp()
@@ -15,21 +26,57 @@ func (m *Monitor) judge(w *watched, now time.Time) {
 	case w.machine.State == Unknown && silent < strangerTimeout:
 		return
 	}
-	outlook := Outlook{Nodes: m.count(), OthersServing: m.serving(w.index), OtherAnswered: m.answeredSince(w.index, begun)}
-	switch Judge(now.Sub(begun), w.detector, outlook) {
+	outlook := Outlook{
+		Nodes: m.count(), OthersServing: m.serving(w.index), OtherAnswered: m.answeredSince(w.index, begun),
+		Liveness: m.liveness(w, now.Sub(begun), now),
+	}
+	judgement := Judge(now.Sub(begun), w.detector, outlook)
+	switch judgement {
 	case Frozen:
+		if w.answersAfterYield(begun) {
+			m.noticeLife(now) // before the next node is judged by this answer
+			return
+		}
 		m.step(w, Event{Kind: EventFrozen}, now)
 	case Late:
 		m.step(w, Event{Kind: EventLate}, now)
 		if w.node.OnLate != nil {
 			w.node.OnLate(now.Sub(begun))
 		}
+	case Busy:
+		m.step(w, Event{Kind: EventBusy}, now)
+		if w.node.OnLate != nil {
+			w.node.OnLate(now.Sub(w.begun()))
+		}
 	case Wait:
 	}
-	lost := m.awake-w.awake >= lostProbe && now.Sub(w.begun()) >= lostProbe
-	if lost || now.Sub(later(w.begun(), m.grace)) >= Ceiling {
-		w.giveUp() // it lives, but this probe is lost
+	if !loggingIn && !w.lost && m.overdue(w, now) {
+		w.queued++
+		w.giveUp() // the node lives, but this probe is lost
 	}
+}
+
+// answersAfterYield lets the other goroutines of this process run, and reports whether the
+// node has been heard since begun. A goroutine that a timer wakes runs next, but one that
+// the network wakes joins the end of the run queue. So in a process that is short of CPU
+// time the monitor can be punctual while the node's answer lies unread.
+func (w *watched) answersAfterYield(begun time.Time) bool {
+	for range yields {
+		runtime.Gosched()
+		if w.node.Pulse.Last().After(begun) {
+			return true
+		}
+	}
+	return false
+}
+
+// overdue reports whether the probe under way has been unanswered for too long, even if
+// the node lives. A process that stands still again and again counts no silence, so there
+// is another limit for the time in which it ran.
+func (m *Monitor) overdue(w *watched, now time.Time) bool {
+	limit := w.lostAfter()
+	return now.Sub(later(w.begun(), m.grace)) >= limit ||
+		m.awake-w.awake >= 2*limit && now.Sub(w.begun()) >= 2*limit
 }
 
 // serving counts the nodes that are given work, except one.

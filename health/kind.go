@@ -42,8 +42,10 @@ func kindOfState(code string) Kind {
 		return EventDrain
 	case "57P03":
 		return EventNotReady
-	case "53300":
+	case "53300", "53400": // 53400: no further login so soon
 		return EventFull
+	case "08P01":
+		return EventNoServer
 	default:
 		return EventProbeFailed
 	}

@@ -47,11 +47,13 @@ func (m *Monitor) Remove(i int) {
 		w = m.nodes[i]
 		m.nodes[i] = nil
 		w.giveUp()
+		w.checks.end()
 		close(w.removed)
 	})
 	switch {
 	case w != nil:
 		<-w.quiet
+		w.checking.Wait()
 	case m.started.Load(): // i isn't watched, or Close ends all probes
 		select {
 		case <-m.stop:

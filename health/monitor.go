@@ -2,6 +2,7 @@ package health
 
 import (
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -149,6 +150,7 @@ func (m *Monitor) run() {
 func (m *Monitor) end() {
 	for w := range m.all() {
 		w.giveUp()
+		w.checks.end()
 	}
 	close(m.view.Load().superseded)
 }
@@ -165,9 +167,9 @@ func (m *Monitor) noticeStall(now time.Time) {
 	}
 }
 
-// noticeLife grants every node a fresh start when all of them were silent and
-// one speaks again: then the trouble was ours or the network's, and whoever
-// speaks first is no witness against those that come a moment later.
+// noticeLife grants every node a fresh start when all of them were silent and one
+// speaks again: then the trouble was ours or the network's, and the first node to
+// answer is no evidence against those that answer a moment later.
 func (m *Monitor) noticeLife(now time.Time) {
 	newest, usual := m.life, time.Duration(0)
 	for w := range m.all() {
@@ -183,8 +185,12 @@ func (m *Monitor) noticeLife(now time.Time) {
 // handle takes one message.
 func (m *Monitor) handle(msg message, now time.Time) {
 	w := m.nodes[msg.node]
-	if w == nil || msg.probe && msg.from != w {
+	if w == nil || msg.from != nil && msg.from != w {
 		return // of a node that was removed
+	}
+	if msg.check != nil {
+		w.checked(msg, now)
+		return
 	}
 	ev := Event{
 		Kind:      msg.kind,
@@ -202,6 +208,9 @@ func (m *Monitor) handle(msg message, now time.Time) {
 	if msg.probe {
 		w.schedule(now, m.cfg.ProbeInterval, m.rand)
 	}
+	if ev.Kind == EventProbeOK {
+		m.timeCheck(w, now)
+	}
 	m.probeSoon(w, now)
 }
 
@@ -209,12 +218,15 @@ func (m *Monitor) handle(msg message, now time.Time) {
 func (m *Monitor) step(w *watched, ev Event, now time.Time) {
 	before := w.machine.State
 	machine, actions := Step(w.machine, ev, now)
+	m.dirty = m.dirty || machine.Reason != w.machine.Reason
 	w.machine = machine
 	if machine.State != before {
 		m.dirty = true
 		if machine.State == Down {
 			w.falls++
-			w.giveUp()
+			if slices.Contains(actions, ActionCut) {
+				w.giveUp() // its connection is cut
+			}
 		}
 	}
 	for _, a := range actions {
@@ -329,8 +341,8 @@ func (m *Monitor) publish(now time.Time) {
 	}
 }
 
-// act carries out what the machines asked for. It runs after the View was
-// published: whoever loses a socket finds a View without the node.
+// act carries out what the machines asked for. It runs after the View was published: an
+// operation that loses a socket finds a View without the node.
 func (m *Monitor) act() {
 	for _, p := range m.pending {
 		if m.nodes[p.node] == nil {

@@ -127,7 +127,10 @@ type rig struct {
 	log     []string
 }
 
-func newRig(t *testing.T, n int) *rig {
+func newRig(t *testing.T, n int) *rig { return newRigWith(t, n, func(*Pulse) {}) }
+
+// newRigWith is newRig with something done to the pulse of each node.
+func newRigWith(t *testing.T, n int, prepare func(*Pulse)) *rig {
 	r := &rig{t: t}
 	cfg := Config{Seed: 7, OnChange: func(v *View, i int) {
 		r.mu.Lock()
@@ -138,6 +141,7 @@ func newRig(t *testing.T, n int) *rig {
 		f := newFakeNode()
 		f.latency = time.Millisecond
 		p := NewPulse()
+		prepare(p)
 		cfg.Nodes = append(cfg.Nodes, f.watch(string(rune('a'+i)), p))
 		r.nodes = append(r.nodes, f)
 		r.pulses = append(r.pulses, p)

@@ -2,6 +2,7 @@ package health
 
 import (
 	"math"
+	"slices"
 	"time"
 )
 
@@ -22,9 +23,9 @@ const (
 	// SuspectFloor: a probe is never late before that. 150 ms is more than any
 	// healthy round trip inside a region, garbage collection included.
 	SuspectFloor = 150 * time.Millisecond
-	// CutFloor: a node is never cut off before that. With a probe every 250 ms
-	// a frozen node is then cut off after 650 ms at most, so nobody waits 1 s;
-	// a node that answers 200 ms late keeps a wide margin.
+	// CutFloor: a node is never cut off before that. With a probe every 250 ms a frozen
+	// node is then cut off after 650 ms at most, so no operation waits 1 s; a node that
+	// answers 200 ms late keeps a wide margin.
 	CutFloor = 400 * time.Millisecond
 	// Ceiling: after that much silence the node is cut off whatever its history
 	// and its peers.
@@ -93,6 +94,11 @@ func (d Detector) distribution() (mean, deviation float64) {
 	}
 	deviation = math.Sqrt(deviation / max(float64(d.count), 1))
 	return mean, max(deviation, minDeviation.Seconds(), mean/minDeviationShare)
+}
+
+// shortest returns the shortest of the remembered round trips; zero without any.
+func (d Detector) shortest() time.Duration {
+	return slices.Min(d.samples[:max(d.count, 1)])
 }
 
 // Mean returns the mean of the remembered round trips; zero without any.

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// prober runs the probes of one node, one at a time, on a goroutine of its own,
-// so that a node that doesn't answer delays nobody else's probes. When to probe
-// is decided by the monitor.
+// prober runs the probes of one node, one at a time, on a goroutine of its own, so that
+// a node that doesn't answer doesn't delay the probes of others. When to probe is
+// decided by the monitor.
 type prober struct {
 	watched *watched             // of which index and node may be read only
 	stop    <-chan struct{}      // closed when the node is removed
@@ -30,7 +30,7 @@ func (p *prober) run(stop <-chan struct{}, done chan<- message) {
 			err := ask(ctx, node)
 			report := message{
 				node: p.watched.index, from: p.watched, probe: true, kind: KindOf(err),
-				since: begun, roundTrip: time.Since(later(begun, node.Held())), err: err,
+				since: begun, roundTrip: time.Since(later(later(begun, node.Held()), node.Pulse.loggedIn())), err: err,
 			}
 			select {
 			case done <- report:
@@ -65,6 +65,7 @@ type message struct {
 	kind      Kind
 	since     time.Time // when the trouble, or the probe, began
 	probe     bool
+	check     context.Context // of a liveness check; nil: the message isn't about one
 	roundTrip time.Duration
 	err       error
 }

@@ -1,6 +1,8 @@
 package health
 
 import (
+	"cmp"
+	"context"
 	"sync/atomic"
 	"time"
 )
@@ -10,6 +12,8 @@ import (
 type Pulse struct {
 	beats [8]Beat
 	next  atomic.Uint32
+	check *func(context.Context) error // nil: there is no way; a pointer keeps Pulse comparable
+	login login
 }
 
 // Beat is a part of a Pulse, for some of the node's sockets: the Pulse is the newest of
@@ -59,3 +63,57 @@ func (p *Pulse) Last() time.Time {
 	}
 	return p.Base().Add(time.Duration(last - 1))
 }
+
+// CheckBy sets how the node is asked whether it lives while a probe is unanswered: in a
+// way that needs no free session there, by opening a connection and waiting for the first
+// byte. An error means that no byte came. The check must return soon after its context is
+// done; the next may begin meanwhile. Call CheckBy before the node is watched.
+func (p *Pulse) CheckBy(check func(context.Context) error) {
+	p.check = nil
+	if check != nil {
+		p.check = &check
+	}
+}
+
+// login is what is known of the logins for the probes of a node. Times are nanoseconds
+// since the pulse's base.
+type login struct {
+	under atomic.Bool  // one is under way
+	ended atomic.Int64 // when the last one succeeded; 0: none has
+	took  atomic.Int64 // how long that took
+	least atomic.Int64 // how long the fastest took
+}
+
+// Login notes that a connection for probes is being opened. The probe sees to it that
+// this ends in time: a login may take long, and the node isn't given up for its silence
+// meanwhile unless something else is lost with it. The function that is returned must be
+// called when the login has ended, with whether it succeeded.
+func (p *Pulse) Login() (ended func(ok bool)) {
+	began := time.Since(p.Base())
+	p.login.under.Store(true)
+	return func(ok bool) {
+		p.login.under.Store(false)
+		if ok {
+			now := time.Since(p.Base())
+			took := max(int64(now-began), 1)
+			p.login.took.Store(took)
+			p.login.least.Store(min(cmp.Or(p.login.least.Load(), took), took))
+			p.login.ended.Store(int64(now))
+		}
+	}
+}
+
+// loggedIn returns when the last login succeeded; the zero time for never.
+func (p *Pulse) loggedIn() time.Time {
+	if ended := p.login.ended.Load(); ended != 0 {
+		return p.Base().Add(time.Duration(ended))
+	}
+	return time.Time{}
+}
+
+// LoginTook returns how long the fastest successful login took; 0 if there was none. A
+// slower one may have waited for the end of an outage.
+func (p *Pulse) LoginTook() time.Duration { return time.Duration(p.login.least.Load()) }
+
+// lastLoginTook returns how long the last successful login took; 0 if there was none.
+func (p *Pulse) lastLoginTook() time.Duration { return time.Duration(p.login.took.Load()) }

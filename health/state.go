@@ -56,6 +56,12 @@ const (
 	ReasonBreaker
 	// ReasonRecovered: it answers again.
 	ReasonRecovered
+	// ReasonBusy: it is alive, but has no free session for a probe.
+	ReasonBusy
+	// ReasonHangsUp: it lets clients log in, and then ends their sessions.
+	ReasonHangsUp
+	// ReasonNoServer: it is a pooler without a server session for a probe.
+	ReasonNoServer
 )
 
 // String returns the reason in a few words, fit for a message.
@@ -63,6 +69,7 @@ func (r Reason) String() string {
 	names := [...]string{
 		"none", "probe late", "frozen", "connection refused", "connection reset",
 		"probe failed", "not ready", "draining", "breaker open", "recovered",
+		"busy, probes queue there", "ends new sessions", "its pooler has no server for it",
 	}
 	if int(r) < len(names) {
 		return names[r]

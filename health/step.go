@@ -76,6 +76,12 @@ func Step(m Machine, ev Event, now time.Time) (Machine, []Action) {
 		if m.State.Serving() {
 			return m.to(Suspect, ReasonLate, now), nil
 		}
+	case EventBusy:
+		if m.State.Serving() || m.State == Suspect && m.Reason == ReasonLate {
+			return m.to(Suspect, ReasonBusy, now), nil
+		}
+	case EventNoServer:
+		return m.lacksServer(ev, now)
 	case EventFrozen:
 		return m.fall(ReasonFrozen, now, ActionCut)
 	case EventRefused:
@@ -162,6 +168,9 @@ func (m Machine) answered(ev Event, now time.Time) (Machine, []Action) {
 			return m.serve(now), nil
 		}
 	case Down:
+		if m.Reason == ReasonLate && m.servingSince.IsZero() {
+			return m.to(Up, ReasonNone, now), []Action{ActionAllow} // only the login took long
+		}
 		m.count(now)
 		waited := ev.Short || now.Sub(m.firstAnswer) >= m.reentryDelay()
 		if ev.Alone || m.answers >= answersToReturn && waited {
@@ -267,23 +276,55 @@ func (m Machine) broke(ev Event, now time.Time) (Machine, []Action) {
 		m.lastReset = now
 		reason = ReasonReset
 	}
-	if ev.Alive {
-		return m, nil
-	}
 	if ev.Probe {
 		m.failures++
 	}
 	switch {
+	case ev.Alive:
+		return m.hungUp(ev, now)
 	case m.State.Serving():
 		return m.to(Suspect, reason, now), []Action{ActionProbe}
 	case (m.State == Suspect || m.State == Draining) && m.failures >= failedProbes:
-		// Something accepts and hangs up: a proxy in front of a dead server. Only a
-		// node that is down is asked at growing pauses.
+		// Something accepts connections and closes them, such as a proxy in front of a dead
+		// server. As Down it is probed at growing intervals.
 		return m.fall(reason, now, ActionCut)
 	case m.State == Draining, m.State == Suspect && m.failures <= 1:
 		return m, []Action{ActionProbe}
 	case m.State == Unknown && ev.Probe:
 		return m.fall(reason, now, ActionCut)
+	}
+	return m, nil
+}
+
+// hungUp handles a connection that a living node has ended. A single one means nothing.
+// If the node ends the connection of one probe after another, it accepts no sessions
+// and is down; statements that still run there may succeed.
+func (m Machine) hungUp(ev Event, now time.Time) (Machine, []Action) {
+	switch {
+	case !ev.Probe || ev.Kind != EventReset:
+		return m, nil
+	case m.State == Down:
+		return m.to(Down, ReasonHangsUp, now), nil
+	case m.failures >= failedProbes:
+		return m.fall(ReasonHangsUp, now)
+	default:
+		return m, nil
+	}
+}
+
+// lacksServer handles a pooler without a server session for a probe. Other nodes are
+// better. If there is no other node it stays in use, because it may soon have a session
+// for waiting clients.
+func (m Machine) lacksServer(ev Event, now time.Time) (Machine, []Action) {
+	m.answers = 0
+	m.failures++
+	switch {
+	case m.State == Down && m.Reason == ReasonNoServer && ev.Alone && !m.servingSince.IsZero():
+		return m.to(Suspect, ReasonNoServer, now), nil
+	case m.State == Unknown, m.State == Suspect && m.failures >= failedProbes && !ev.Alone:
+		return m.fall(ReasonNoServer, now)
+	case m.State.Serving():
+		return m.to(Suspect, ReasonNoServer, now), nil
 	}
 	return m, nil
 }

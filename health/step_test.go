@@ -14,11 +14,14 @@ type at struct {
 	event Event
 }
 
-func ev(after time.Duration, k Kind) at          { return at{after, Event{Kind: k}} }
-func probe(after time.Duration, k Kind) at       { return at{after, Event{Kind: k, Probe: true}} }
-func alive(after time.Duration, k Kind) at       { return at{after, Event{Kind: k, Alive: true}} }
-func short(after time.Duration, k Kind) at       { return at{after, Event{Kind: k, Short: true}} }
-func alone(after time.Duration, k Kind) at       { return at{after, Event{Kind: k, Alone: true}} }
+func ev(after time.Duration, k Kind) at    { return at{after, Event{Kind: k}} }
+func probe(after time.Duration, k Kind) at { return at{after, Event{Kind: k, Probe: true}} }
+func alive(after time.Duration, k Kind) at { return at{after, Event{Kind: k, Alive: true}} }
+func short(after time.Duration, k Kind) at { return at{after, Event{Kind: k, Short: true}} }
+func alone(after time.Duration, k Kind) at { return at{after, Event{Kind: k, Alone: true}} }
+func gone(after time.Duration) at {
+	return at{after, Event{Kind: EventReset, Probe: true, Alive: true}}
+}
 func (a at) apply(m Machine) (Machine, []Action) { return Step(m, a.event, start.Add(a.after)) }
 
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -57,6 +60,22 @@ func TestStep(t *testing.T) {
 		"broken, then refused":          {append(up, ev(ms, EventReset), ev(2*ms, EventRefused)), Down, ReasonRefused, []Action{ActionCut}},
 		"broken, much later refused":    {append(up, ev(ms, EventReset), ev(2000*ms, EventRefused)), Suspect, ReasonReset, []Action{ActionProbe}},
 		"accepts and hangs up":          {append(up, probe(ms, EventReset), probe(2*ms, EventReset), probe(3*ms, EventReset)), Down, ReasonReset, []Action{ActionCut}},
+		"hangs up after the login":      {[]at{gone(0), gone(ms), gone(2 * ms)}, Down, ReasonHangsUp, nil},
+		"hangs up twice":                {append(up, gone(ms), gone(2*ms)), Up, ReasonNone, nil},
+		"hangs up, answers, hangs up":   {append(up, gone(ms), gone(2*ms), ev(3*ms, EventProbeOK), gone(4*ms)), Up, ReasonNone, nil},
+		"comes to hang up":              {append(up, gone(ms), gone(2*ms), gone(3*ms)), Down, ReasonHangsUp, nil},
+		"down, hangs up":                {append(fallen, gone(20*ms)), Down, ReasonHangsUp, nil},
+		"busy":                          {append(up, ev(ms, EventLate), ev(2*ms, EventBusy)), Suspect, ReasonBusy, nil},
+		"busy and late":                 {append(up, ev(ms, EventBusy), ev(2*ms, EventLate)), Suspect, ReasonBusy, nil},
+		"busy, answers":                 {append(up, ev(ms, EventBusy), ev(2*ms, EventProbeOK)), Up, ReasonNone, nil},
+		"busy, frozen":                  {append(up, ev(ms, EventBusy), ev(2*ms, EventFrozen)), Down, ReasonFrozen, []Action{ActionCut}},
+		"unknown and busy":              {[]at{ev(0, EventBusy)}, Unknown, ReasonNone, nil},
+		"slow to log in":                {[]at{ev(0, EventProbeTimeout), ev(ms, EventProbeOK)}, Up, ReasonNone, []Action{ActionAllow}},
+		"unknown, no server":            {[]at{ev(0, EventNoServer)}, Down, ReasonNoServer, nil},
+		"no server":                     {append(up, ev(ms, EventNoServer), ev(2*ms, EventNoServer)), Suspect, ReasonNoServer, nil},
+		"no server for long":            {append(up, ev(ms, EventNoServer), ev(2*ms, EventNoServer), ev(3*ms, EventNoServer)), Down, ReasonNoServer, nil},
+		"no server, last hope":          {append(up, ev(ms, EventNoServer), ev(2*ms, EventNoServer), alone(3*ms, EventNoServer)), Suspect, ReasonNoServer, nil},
+		"no server, becomes last hope":  {append(up, ev(ms, EventNoServer), ev(2*ms, EventNoServer), ev(3*ms, EventNoServer), alone(4*ms, EventNoServer)), Suspect, ReasonNoServer, nil},
 		"users' broken connections":     {append(up, ev(ms, EventReset), ev(2*ms, EventReset), ev(3*ms, EventReset)), Suspect, ReasonReset, []Action{ActionProbe}},
 		"dial without answer":           {append(up, ev(ms, EventDialTimeout)), Suspect, ReasonLate, []Action{ActionProbe}},
 		"probe failed":                  {append(up, ev(ms, EventProbeFailed)), Suspect, ReasonProbeFailed, nil},
@@ -140,20 +159,22 @@ func TestStepInvariants(t *testing.T) {
 		for range rapid.IntRange(1, 60).Draw(t, "events") {
 			now = now.Add(time.Duration(rapid.IntRange(0, 1500).Draw(t, "gap")) * ms)
 			e := Event{
-				Kind:  Kind(rapid.IntRange(0, int(EventRole)).Draw(t, "kind")),
+				Kind:  Kind(rapid.IntRange(0, int(EventNoServer)).Draw(t, "kind")),
 				Alive: rapid.Bool().Draw(t, "alive"), Alone: rapid.Bool().Draw(t, "alone"), Probe: rapid.Bool().Draw(t, "probe"),
 			}
 			before := m
 			var actions []Action
 			m, actions = Step(m, e, now)
-			if before.State == Down && m.State != Down && (e.Kind != EventProbeOK || m.State != Recovering) {
+			back := m.State == Recovering || m.State == Up && before.servingSince.IsZero()
+			lastHope := e.Kind == EventNoServer && e.Alone && m.State == Suspect
+			if before.State == Down && m.State != Down && (e.Kind != EventProbeOK || !back) && !lastHope {
 				t.Fatalf("left Down by %v for %v", e.Kind, m.State)
 			}
 			if e.Kind == EventFrozen && m.State != Down {
 				t.Fatalf("frozen, but %v", m.State)
 			}
 			if e.Alive && e.Kind != EventFrozen && m.State == Down && before.State != Down &&
-				(e.Kind == EventRefused || e.Kind == EventReset) {
+				(e.Kind == EventRefused || e.Kind == EventReset && m.Reason != ReasonHangsUp) {
 				t.Fatalf("a living node fell by %v", e.Kind)
 			}
 			if m.State != before.State && !m.Since.Equal(now) {
@@ -181,6 +202,11 @@ func TestNames(t *testing.T) {
 		{Reason(99).String(), "none"},
 		{EventRampEnd.String(), "RampEnd"},
 		{EventRole.String(), "Role"},
+		{EventNoServer.String(), "NoServer"},
+		{ReasonNoServer.String(), "its pooler has no server for it"},
+		{Busy.String(), "Busy"},
+		{LivenessLost.String(), "Lost"},
+		{Liveness(99).String(), "Unknown"},
 		{Kind(99).String(), "None"},
 		{ActionForget.String(), "Forget"},
 		{Action(99).String(), "None"},

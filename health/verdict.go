@@ -12,18 +12,22 @@ const (
 	Late
 	// Frozen: cut the node off.
 	Frozen
+	// Busy: the node is alive, but work queues there. Nothing is cut; new work goes to
+	// other nodes.
+	Busy
 )
 
 // String returns the name of j.
 func (j Judgement) String() string {
-	names := [...]string{"Wait", "Late", "Frozen"}
+	names := [...]string{"Wait", "Late", "Frozen", "Busy"}
 	if int(j) < len(names) {
 		return names[j]
 	}
 	return "Wait"
 }
 
-// Outlook is what the other nodes look like while one is silent.
+// Outlook is what else is known while a node is silent, about itself and about the
+// others.
 type Outlook struct {
 	// Nodes is the number of nodes of the cluster, with the silent one if that is one.
 	Nodes int
@@ -32,20 +36,26 @@ type Outlook struct {
 	// OtherAnswered is true if another node sent a byte after the silence began:
 	// then the trouble is the node's, not ours.
 	OtherAnswered bool
+	// Liveness is the result of the silent node's liveness check.
+	Liveness Liveness
 }
 
 // Judge says what a silence of a node means while a probe of it is unanswered.
 // The silence is counted from the probe, from the last byte that the node sent
 // on any socket (proof of life), or from the last moment at which our own
 // process was found to have stood still, whichever is latest. A node is cut off
-// only if another one answered meanwhile and at least half of all would still
-// serve; except after Ceiling, when waiting longer helps nobody, and which is
-// also the only bound in a cluster of one.
+// only if it has left a liveness check unanswered, too, where it can be checked; if
+// another one answered meanwhile; and if at least half of all would still serve. After
+// Ceiling the others no longer matter: no answer is to be expected then, and it is the
+// only bound in a cluster of one.
 func Judge(silence time.Duration, d Detector, o Outlook) Judgement {
+	mute := o.Liveness == LivenessUnknown || o.Liveness == LivenessLost
 	switch {
-	case silence >= Ceiling:
+	case o.Liveness == LivenessProven:
+		return Busy
+	case mute && silence >= Ceiling:
 		return Frozen
-	case silence >= d.CutAfter() && o.OtherAnswered && 2*o.OthersServing >= o.Nodes:
+	case mute && silence >= d.CutAfter() && o.OtherAnswered && 2*o.OthersServing >= o.Nodes:
 		return Frozen
 	case silence >= d.SuspectAfter():
 		return Late

@@ -3,6 +3,7 @@ package health
 import (
 	"context"
 	"math/rand/v2"
+	"sync"
 	"time"
 )
 
@@ -24,7 +25,10 @@ type watched struct {
 	ended    time.Time          // when the last probe ended
 	due      time.Time          // when the next is due
 	misses   int                // probes without success in a row while Down
+	queued   int                // probes in a row that were given up although the node lives
 	hurry    bool
+	checks   checks
+	checking sync.WaitGroup // liveness checks that haven't returned
 
 	probes, cuts, falls uint64
 	lastError           string
@@ -72,7 +76,12 @@ func (w *watched) finish(msg message, now time.Time) Kind {
 		w.misses++
 		return kind
 	}
-	w.misses = 0
+	w.misses, w.queued = 0, 0
+	w.checks.heard(w.node.Pulse.Last())
+	if !w.checks.asked.IsZero() {
+		w.checks.end()
+	}
+	w.checks.asked, w.checks.proven = time.Time{}, time.Time{}
 	if w.machine.State != Down { // what a thawing node takes says nothing about a healthy one
 		w.detector = w.detector.Observe(msg.roundTrip)
 	}
@@ -90,7 +99,11 @@ func (w *watched) schedule(now time.Time, interval time.Duration, r *rand.Rand) 
 	case w.machine.State.Serving():
 		pause = interval - time.Duration(r.Int64N(int64(interval)/5+1))
 	case w.machine.State == Down && w.misses > 0:
-		bound := min(suspectInterval<<min(w.misses, 8), maxDownInterval)
+		longest := maxDownInterval
+		if w.machine.Reason == ReasonHangsUp {
+			longest = maxHungUpInterval
+		}
+		bound := min(suspectInterval<<min(w.misses, 8), longest)
 		pause = bound/2 + time.Duration(r.Int64N(int64(bound)/2+1))
 	}
 	w.due = now.Add(pause)
@@ -104,9 +117,22 @@ func (w *watched) patience() time.Duration {
 	return strangerTimeout
 }
 
-// begun returns when the node itself was first waited for by the probe under
-// way.
-func (w *watched) begun() time.Time { return later(w.sent, w.node.Held()) }
+// begun returns when the node itself was first waited for by the probe under way. The
+// time of its login doesn't count.
+func (w *watched) begun() time.Time {
+	return later(later(w.sent, w.node.Held()), w.node.Pulse.loggedIn())
+}
+
+// unproven reports whether the node certainly runs no statement of this program. Then a
+// probe that has to log in may take longer.
+func (w *watched) unproven() bool {
+	return w.machine.State == Unknown || w.machine.State == Down && (w.machine.cut || w.machine.servingSince.IsZero())
+}
+
+// lostAfter is how long a probe may stay unanswered before another one is sent on a new
+// connection, in case the answer was lost. If probes queue at the node, each may take
+// twice as long as the one before, because a new probe begins at the end of the queue.
+func (w *watched) lostAfter() time.Duration { return Ceiling << min(w.queued, 5) }
 
 // silentSince returns since when the node has been silent: the probe, its last
 // byte, or grace, whichever is latest.

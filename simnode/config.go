@@ -1,6 +1,7 @@
 package simnode
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"time"
@@ -52,6 +53,12 @@ type Config struct {
 	// testing/synctest. Clients dial with Sim.Dial; the addresses in DSN are then
 	// names only.
 	InMemory bool
+	// Postgres is a URL or keyword/value string of a PostgreSQL server (13 or newer). If it
+	// is set, that server stands for the storage: every client has a session of its own
+	// on it, which authenticates the client and runs its SQL. The faults are those of the
+	// nodes in front of it. What concerns caches and storage nodes returns
+	// ErrNotSimulated.
+	Postgres string
 	// Roles maps further roles to their passwords. As soon as one role has a
 	// password, every client authenticates by SCRAM-SHA-256, and a role without one
 	// cannot log in: put "postgres" here too to keep it. DSN has no password.
@@ -95,6 +102,10 @@ func (c Config) validate() error {
 		return fmt.Errorf("simnode: Latency %v and Jitter %v may not be negative", c.Latency, c.Jitter)
 	case c.Port < 0 || c.Port > 0 && c.Port+c.Nodes-1 > 65535:
 		return fmt.Errorf("simnode: ports %d to %d are asked for, allowed are 1 to 65535", c.Port, c.Port+c.Nodes-1)
+	case c.Postgres != "" && len(c.Roles) > 0:
+		return errors.New("simnode: Roles are set together with Postgres, whose server has its own")
+	case c.Postgres != "" && c.Sabotage != 0:
+		return fmt.Errorf("simnode: Sabotage is %v, which needs the simulated storage, not Postgres", c.Sabotage)
 	case c.InMemory && c.Port != 0:
 		return fmt.Errorf("simnode: Port %d is set together with InMemory, which has no listeners", c.Port)
 	}

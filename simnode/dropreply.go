@@ -7,6 +7,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/evlog"
 	"github.com/anywriter/anywriter/simnode/internal/session"
+	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
 
 // CommitPoint says on which side of its commit point a commit loses its reply:
@@ -59,18 +60,43 @@ func (n *Node) DropCommitReply(point CommitPoint, commits int) (Undo, error) {
 	}), nil
 }
 
+// refuse is the point at which RejectCommits acts.
+const refuse CommitPoint = 0xff
+
+// RejectCommits ends the next commits of the node that write something with 40001, as if
+// another transaction had won. commits is how many, 1 and more; Undo lets off those that
+// are left.
+func (n *Node) RejectCommits(commits int) (Undo, error) {
+	if commits < 1 {
+		return nil, fmt.Errorf("simnode: RejectCommits(%d), allowed are 1 and more", commits)
+	}
+	undo := n.drops.add(refuse, commits)
+	n.sim.record(n.String(), "reject", "commits", evlog.F("commits", commits))
+	return sync.OnceFunc(func() {
+		undo()
+		n.sim.record(n.String(), "reject", "no more commits")
+	}), nil
+}
+
+// refusal is the error of a commit that RejectCommits meets.
+func (n *Node) refusal(pid uint32) error {
+	if !n.drops.take(refuse) {
+		return nil
+	}
+	n.sim.record(n.String(), "rejected", "a commit", evlog.F("pid", pid))
+	return sqlerr.Conflict().WithDetail("The commit was rejected by a simulated fault.")
+}
+
+// seed is the node's own for what a fault leaves to chance.
+func (n *Node) seed() uint64 { return n.sim.cfg.Seed<<8 | uint64(n.number) }
+
 // hooks let the sessions of the node's lives ask for the fault.
 func (n *Node) hooks() session.Hooks {
-	cut := func(point CommitPoint, client session.Startup) bool {
-		if !n.drops.take(point) {
-			return false
-		}
-		n.sim.record(n.String(), "cut", "no reply to COMMIT", evlog.F("point", point), evlog.F("pid", client.PID))
-		return true
-	}
 	return session.Hooks{
-		BeforeCommitPoint: func(s session.Startup) bool { return cut(BeforeCommit, s) },
-		AfterCommitPoint:  func(s session.Startup, err error) bool { return err == nil && cut(AfterCommit, s) },
+		Statement:         func(_ session.Startup, sql string) session.Act { return n.strikes.on(sql, n.seed()) },
+		RefuseCommit:      func(s session.Startup) error { return n.refusal(s.PID) },
+		BeforeCommitPoint: func(s session.Startup) bool { return n.cut(BeforeCommit, s.PID) },
+		AfterCommitPoint:  func(s session.Startup, err error) bool { return err == nil && n.cut(AfterCommit, s.PID) },
 	}
 }
 
@@ -97,6 +123,13 @@ func (d *drops) add(point CommitPoint, commits int) (undo func()) {
 		defer d.mu.Unlock()
 		d.calls = slices.DeleteFunc(d.calls, func(c *drop) bool { return c == call })
 	}
+}
+
+// any reports whether a commit would lose its reply.
+func (d *drops) any() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return len(d.calls) > 0
 }
 
 // take counts a commit that has come to a point, and reports whether it loses its

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -40,4 +41,32 @@ func execAt(ctx context.Context, n *simnode.Node, statement string) error {
 	defer conn.Close(ctx)
 	_, err = conn.Exec(ctx, statement)
 	return err
+}
+
+// Chosen statements fail, or wait.
+func ExampleNode_Fail() {
+	ctx := context.Background()
+	sim, err := simnode.Start(ctx, simnode.Config{Nodes: 3})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer sim.Close()
+	if err := execAt(ctx, sim.Node(2), "create table orders (id int primary key)"); err != nil {
+		log.Fatal(err)
+	}
+	sim.Node(2).Fail(simnode.Statements("insert into orders%"), "53100", 1)
+	sim.Node(2).Delay(simnode.Tables("orders").Share(0.1), time.Second, 0)
+
+	fmt.Println(execAt(ctx, sim.Node(2), "insert into orders values (1)"))
+	// Output: ERROR: a simulated fault has ended the statement (SQLSTATE 53100)
+}
+
+// The nodes stand in front of a PostgreSQL server, which runs the SQL.
+func ExampleConfig_postgres() {
+	ctx := context.Background()
+	sim, err := simnode.Start(ctx, simnode.Config{Postgres: "postgres://app:secret@localhost/app"})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer sim.Close()
 }

@@ -2,6 +2,7 @@ package simnode
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -54,11 +55,23 @@ func (s *Sim) setLink(a, b Endpoint, link fabric.Link, kind string) (Undo, error
 		}
 	}
 	where := fmt.Sprintf("%v - %v latency=%v jitter=%v loss=%v", a, b, link.Latency, link.Jitter, link.Loss)
+	if clients := AtClients().addrs; slices.Equal(a.addrs, clients) || slices.Equal(b.addrs, clients) {
+		return s.healable(kind, where, undo), nil // the nodes still hear each other
+	}
 	return s.network(kind, where, undo), nil
 }
 
-// network remembers a network fault for Heal and reports it.
+// network is healable for a fault that may keep nodes from hearing each other.
 func (s *Sim) network(kind, where string, undo func()) Undo {
+	s.troubles.Add(1)
+	return s.healable(kind, where, func() {
+		undo()
+		s.troubles.Add(-1)
+	})
+}
+
+// healable remembers a network fault for Heal and reports it.
+func (s *Sim) healable(kind, where string, undo func()) Undo {
 	s.record("network", kind, where)
 	once := sync.OnceFunc(func() {
 		undo()
@@ -86,6 +99,9 @@ func (s *Sim) Heal() {
 // kept, its leases are forgotten. With four of six running writes go on, with
 // fewer they wait.
 func (s *Sim) StopStorage(n int) (Undo, error) {
+	if s.postgres != nil {
+		return nil, fmt.Errorf("simnode: StopStorage: %w", ErrNotSimulated)
+	}
 	id := message.StorageID(n)
 	if err := s.volume.StopStorage(id); err != nil {
 		return nil, fmt.Errorf("simnode: %w", err)
@@ -96,6 +112,9 @@ func (s *Sim) StopStorage(n int) (Undo, error) {
 
 // StopAZ stops every storage node of an availability zone, 1 to 3.
 func (s *Sim) StopAZ(az int) (Undo, error) {
+	if s.postgres != nil {
+		return nil, fmt.Errorf("simnode: StopAZ: %w", ErrNotSimulated)
+	}
 	if err := s.volume.StopAZ(az); err != nil {
 		return nil, fmt.Errorf("simnode: %w", err)
 	}

@@ -3,6 +3,8 @@ package simnode
 import (
 	"encoding/hex"
 	"fmt"
+
+	"github.com/anywriter/anywriter/internal/word"
 )
 
 // State says what a node's process does.
@@ -29,6 +31,12 @@ func (s State) String() string {
 		return "unknown"
 	}
 }
+
+// MarshalText returns the name of s, for JSON and logs.
+func (s State) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
+
+// UnmarshalText reads a name.
+func (s *State) UnmarshalText(text []byte) error { return word.Read(text, s) }
 
 // Status is how a node stands at one moment.
 type Status struct {
@@ -72,6 +80,9 @@ func (n *Node) Status() Status {
 // that it is of. At equal positions it is equal on all nodes; anything else is a
 // defect of the cluster. The error says that the node is not running.
 func (n *Node) CacheDigest() (digest string, applied uint64, err error) {
+	if n.sim.postgres != nil {
+		return "", 0, fmt.Errorf("simnode: CacheDigest: %w", ErrNotSimulated)
+	}
 	p := n.process.Load()
 	if p == nil {
 		return "", 0, fmt.Errorf("simnode: node %d: %w", n.number, errKilled)

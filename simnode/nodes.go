@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/internal/define"
 	"github.com/anywriter/anywriter/simnode/internal/evlog"
 	"github.com/anywriter/anywriter/simnode/internal/message"
 	"github.com/anywriter/anywriter/simnode/internal/node"
@@ -42,6 +43,7 @@ type Node struct {
 	process  atomic.Pointer[process] // nil while killed
 	frozen   atomic.Bool
 	drops    drops
+	strikes  strikes
 	readOnly atomic.Int32 // how many SetReadOnly are in force
 }
 
@@ -109,8 +111,9 @@ func (n *Node) launch() (*process, error) {
 	}
 	core, err := node.Start(node.Config{
 		ID: message.NodeID(n.number), Members: members, ClusterID: n.sim.clusterID,
-		Fabric: n.sim.fabric, Mode: mode, Log: n.sim.log,
-		Tamper: n.sim.cfg.Sabotage.tamper(n.number == n.sim.cfg.Nodes),
+		Fabric: n.sim.fabric, Mode: mode, Log: n.sim.log, Ledger: &n.sim.ledger,
+		Compile: define.Computed,
+		Tamper:  n.sim.cfg.Sabotage.tamper(n.number == n.sim.cfg.Nodes),
 		// Every life needs a seed of its own, none of them 0.
 		Seed: (n.sim.cfg.Seed+1)<<20 | uint64(n.number)<<12 | n.lives&0xfff | 1<<62,
 	})
@@ -118,7 +121,8 @@ func (n *Node) launch() (*process, error) {
 		return nil, err
 	}
 	sessions, err := session.NewFactory(session.Config{
-		Node: core, Engine: n.sim.engine, Hooks: n.hooks(), Roles: n.sim.roles, Version: version,
+		Node: core, Locks: core.Locks(), Engine: n.sim.engine, Hooks: n.hooks(), Roles: n.sim.roles, Version: version,
+		Ledger:   &n.sim.ledger,
 		ReadOnly: func() bool { return n.readOnly.Load() > 0 },
 	})
 	if err != nil {
@@ -132,9 +136,13 @@ func (n *Node) launch() (*process, error) {
 		}
 		return s, nil
 	}
-	server, err := wire.NewServer(wire.Config{
+	clients := wire.Config{
 		Auth: n.sim.auth, Open: open, Cancel: n.sim.cancels, MaxConnections: n.sim.cfg.MaxConnections, Panicked: n.panicked,
-	})
+	}
+	if n.sim.postgres != nil {
+		clients.Relay = n.relay(core).Serve
+	}
+	server, err := wire.NewServer(clients)
 	if err != nil {
 		core.Close()
 		return nil, err
@@ -274,6 +282,9 @@ func (n *Node) Reset() {
 func (n *Node) SetLag(lag time.Duration) error {
 	if lag < 0 {
 		return fmt.Errorf("simnode: a lag of %v, allowed are 0 and more", lag)
+	}
+	if n.sim.postgres != nil {
+		return fmt.Errorf("simnode: SetLag: %w", ErrNotSimulated)
 	}
 	p := n.process.Load()
 	if p == nil {

@@ -8,19 +8,23 @@ import (
 	"log/slog"
 	"maps"
 	"net"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/anywriter/anywriter/simnode/internal/auth"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/evlog"
 	"github.com/anywriter/anywriter/simnode/internal/fabric"
 	"github.com/anywriter/anywriter/simnode/internal/message"
+	"github.com/anywriter/anywriter/simnode/internal/relay"
 	"github.com/anywriter/anywriter/simnode/internal/segment"
 	"github.com/anywriter/anywriter/simnode/internal/session"
 	"github.com/anywriter/anywriter/simnode/internal/wire"
+	"github.com/anywriter/anywriter/simnode/internal/xact"
 )
 
 // ErrClosed is returned by calls on a cluster that was closed.
@@ -34,11 +38,14 @@ type Sim struct {
 	fabric    *fabric.Fabric
 	volume    *segment.Volume
 	auth      *auth.Store
+	ledger    xact.Ledger
 	cancels   *wire.CancelRegistry
 	engine    *session.SQL
 	roles     []catalog.Role
 	log       *evlog.Log
 	nodes     []*Node
+	postgres  *relay.Server // nil without Config.Postgres
+	troubles  atomic.Int64  // faults of the network that are in force
 
 	over chan struct{} // closed when Close has taken everything down
 
@@ -59,10 +66,15 @@ func Start(ctx context.Context, cfg Config) (*Sim, error) {
 	if ctx.Err() != nil {
 		return nil, fmt.Errorf("simnode: not started: %w", context.Cause(ctx))
 	}
+	server, err := cfg.server(ctx)
+	if err != nil {
+		return nil, err
+	}
 	s, err := build(cfg)
 	if err != nil {
 		return nil, err
 	}
+	s.postgres = server
 	for _, n := range s.nodes {
 		if err := n.start(); err != nil {
 			return nil, errors.Join(err, s.Close())
@@ -97,6 +109,7 @@ func build(cfg Config) (*Sim, error) {
 		log:       evlog.New(0),
 		over:      make(chan struct{}),
 	}
+	store.Created = s.admitCreated
 	members := make([]message.NodeID, cfg.Nodes)
 	for i := range members {
 		members[i] = message.NodeID(i + 1)
@@ -150,13 +163,21 @@ func clusterID() string {
 	return fmt.Sprintf("sim-%x", id)
 }
 
-// DSN is the address list of all nodes, for drivers that take one.
+// DSN is the address list of all nodes, for drivers that take one. With Config.Postgres it
+// has that server's user, password and database.
 func (s *Sim) DSN() string {
 	hosts := make([]string, len(s.nodes))
 	for i, n := range s.nodes {
 		hosts[i] = n.Addr()
 	}
-	return "postgres://postgres@" + strings.Join(hosts, ",") + "/postgres?sslmode=disable"
+	u := url.URL{Scheme: "postgres", User: url.User("postgres"), Host: strings.Join(hosts, ","), Path: "/postgres", RawQuery: "sslmode=disable"}
+	if s.postgres != nil {
+		u.User, u.Path = url.User(s.postgres.User()), "/"+s.postgres.Database()
+		if password := s.postgres.Password(); password != "" {
+			u.User = url.UserPassword(s.postgres.User(), password)
+		}
+	}
+	return u.String()
 }
 
 // Nodes lists the nodes, node 1 first.

@@ -380,12 +380,9 @@ func TestWhatIsNotSupportedSaysSo(t *testing.T) {
 		_, a, _, _ := trio(t, simnode.Config{InMemory: true})
 		exec(t, a, "create table n(id int primary key)")
 		for _, sql := range []string{
-			"select count(*) from n group by id", "select * from n a join n b on true", "create index on n(id)",
-			"alter table n add v int", "with x as (select 1) select * from x", "create view v as select 1",
-			"begin isolation level serializable", "copy n from stdin", "vacuum", "listen x",
-			"select id from n union select 1", "alter schema public rename to p", "grant select on n to postgres",
-			"select row_number() over () from n", "select '{1}'::int[]", "select '{}'::json", "declare c cursor for select 1",
-			"lock table n", "do $$ begin end $$", "create function f() returns int language sql as 'select 1'", "explain select 1",
+			"create subscription s connection 'x' publication p", "select '<a/>'::xml",
+			"create foreign data wrapper w", "create event trigger e on ddl_command_start execute function f()",
+			"alter system set work_mem = '1MB'", "create rule r as on insert to n do nothing",
 		} {
 			_, err := a.PgConn().Exec(context.Background(), sql).ReadAll()
 			require.Error(t, err, sql)
@@ -454,4 +451,20 @@ func TestConflictAtAStatementNamesItsKey(t *testing.T) {
 	require.Equal(t, "40001", conflict.Code)
 	require.Equal(t, "could not serialize access due to concurrent update", conflict.Message)
 	require.Regexp(t, `^Conflict on table "seats", key \(id\)=\(2\): the transaction at LSN \d+ committed it`, conflict.Detail)
+}
+
+func TestTransactionsHaveRisingNumbers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, a, b, c := trio(t, simnode.Config{InMemory: true})
+		exec(t, a, "create table n(id bigint default pg_current_xact_id()::text::bigint, x xid8 default pg_current_xact_id(), who int)")
+		for i := range 9 {
+			exec(t, []*pgx.Conn{a, b, c}[i%3], "insert into n(who) values ($1), ($1)", i)
+		}
+		require.Equal(t, "9|t", value(t, a, "select count(distinct id) || '|' || (array_agg(who order by id) = array_agg(who order by who))::text::char from n where id::text = x::text"))
+		exec(t, a, "begin")
+		require.Equal(t, "t", value(t, a, "select txid_current_if_assigned() is null"))
+		require.Equal(t, "t", value(t, a, "select txid_current() = txid_current()"))
+		require.Equal(t, "t", value(t, a, "select txid_current_if_assigned() = txid_current()"))
+		exec(t, a, "commit")
+	})
 }

@@ -18,7 +18,7 @@ func capabilityCases() []Case {
 				"greatest(1, 3, 2)":                              "3",
 				"least(1, null, -2)":                             "-2",
 				"null is distinct from 1":                        "true",
-				"'2024-01-02'::date < now()":                     "true",
+				"'1999-01-02'::date < now()":                     "true",
 				"'2024-02-29'::date + 1":                         "2024-03-01",
 				"current_user = session_user":                    "true",
 				"now() = transaction_timestamp()":                "true",

@@ -29,7 +29,6 @@ func expressionCases() []Case {
 			"1 <> 1.0":                      "false",
 			"2 >= 3":                        "false",
 			"'a' < 'b'":                     "true",
-			"'B' < 'a'":                     "true",
 			"'a' = 'a '::text":              "false",
 			"true > false":                  "true",
 			"1 between 0 and 1":             "true",
@@ -153,7 +152,7 @@ func texts(want map[string]string) func(*scope) {
 func aggregates(s *scope) {
 	t := s.table("i int, b int8, f float8, n numeric(10,2), t text, at timestamptz")
 	s.exec("insert into " + t + ` values (1, 10, 0.5, 1.10, 'b', '2024-01-01Z'), (2, 20, 1.5, 2.25, 'a', '2024-06-01Z'),
-		(3, 9000000000000000000, 2.5, -0.05, 'c', '2023-01-01Z'), (-1, 9000000000000000000, 0, 0, 'B', null)`)
+		(3, 9000000000000000000, 2.5, -0.05, 'c', '2023-01-01Z'), (-1, 9000000000000000000, 0, 0, 'ab', null)`)
 	for expr, want := range map[string]string{
 		"count(*)":                "4",
 		"count(at)":               "3",
@@ -165,7 +164,7 @@ func aggregates(s *scope) {
 		"avg(f)":                  "1.125",
 		"min(i)":                  "-1",
 		"max(i) - min(i)":         "4",
-		"min(t) || max(t)":        "Bc",
+		"min(t) || max(t)":        "ac",
 		"max(n)":                  "2.25",
 		"sum(i * 2 + 1)":          "14",
 		"count(*) * 100 + sum(i)": "405",

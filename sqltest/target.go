@@ -50,8 +50,8 @@ type Capabilities struct {
 	JSON bool
 	// Serializable: BeginTx with sql.LevelSerializable prevents write skew.
 	Serializable bool
-	// SessionReset: what a sql.Conn has SET is undone before anybody else gets
-	// the server session. Plain pgx doesn't do that.
+	// SessionReset: what a sql.Conn has SET is undone before the server session is used
+	// again. Plain pgx doesn't do that.
 	SessionReset bool
 	// MultipleResults: a query of several statements gives several result sets
 	// through NextResultSet. Plain pgx cannot do that.

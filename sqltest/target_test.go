@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"flag"
 	"os"
 	"os/exec"
 	"sync/atomic"
@@ -20,9 +21,14 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
+var long = flag.Bool("long", false, "run the tests that take long")
+
 // TestControl runs every case through plain pgx on a real PostgreSQL: what that
 // gives defines right.
 func TestControl(t *testing.T) {
+	if !*long {
+		t.Skip("takes long: run it with -long")
+	}
 	server := pgtest.Start(t, pgtest.Options{})
 	var ran atomic.Int64
 	sqltest.Run(t, sqltest.Target{

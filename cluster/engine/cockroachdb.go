@@ -1,13 +1,17 @@
 package engine
 
 // cockroachdb is the profile of CockroachDB. An ambiguous commit is 40003
-// there, which is PostgreSQL's own code for it.
+// there, which is PostgreSQL's own code for it. Identity is refused with 42501
+// where crdb_internal is closed to applications; the server is used without it then.
+//
+// RESET ALL doesn't reset the role. SET SESSION AUTHORIZATION DEFAULT does; CockroachDB
+// knows no other form of that command.
 func cockroachdb() Profile {
 	return Profile{
 		Name:     "cockroachdb",
 		Probe:    "select 1",
 		Identity: "select crdb_internal.cluster_id()::text, crdb_internal.node_id()::text, null::text",
-		Reset:    "reset all",
+		Reset:    "set session authorization default; reset all; discard sequences; discard temp",
 		Fence: Support{
 			Valid: true,
 			Why:   "transactions are serializable across the cluster and a key belongs to one range",
@@ -16,12 +20,22 @@ func cockroachdb() Profile {
 			Valid: true,
 			Why:   "reads of a key see every commit of it that was answered before, within the clock offset limit",
 		},
-		LockTimeout: true,
+		CommitsBeforeSchemaChange: true,
+		LockTimeout:               true,
+		Limits: []string{
+			"A schema change inside a transaction commits the statements before it (`autocommit_before_ddl`, on by default from v25.1 on), so `RunTx` doesn't run such a transaction again.",
+			"`XXA00` means that a transaction was committed, but one of its schema changes failed afterwards.",
+			"`XXUUU` is an error of unknown cause. The driver takes it for an error of the statement and not of the node.",
+			"If applications may not read `crdb_internal` (`allow_unsafe_internals`), the driver can't recognise two names of one node, or nodes of different clusters.",
+		},
 		Sources: []string{
 			"https://www.cockroachlabs.com/docs/stable/transaction-retry-error-reference",
 			"https://www.cockroachlabs.com/docs/stable/common-errors#result-is-ambiguous",
 			"https://www.cockroachlabs.com/docs/stable/architecture/transaction-layer",
 			"https://www.cockroachlabs.com/docs/stable/session-variables",
+			"https://www.cockroachlabs.com/docs/stable/crdb-internal",
+			"https://github.com/cockroachdb/cockroach/blob/master/pkg/sql/pgwire/pgcode/codes.go",
+			"https://github.com/cockroachdb/cockroach/blob/master/pkg/sql/set_session_authorization.go",
 		},
 	}
 }

@@ -9,6 +9,8 @@ import "strings"
 func Detect(parameter func(name string) string, host string) Profile {
 	version := parameter("server_version")
 	switch {
+	case parameter("simnode.storage") == "postgres":
+		return simnodeOverPostgres()
 	case parameter("simnode.version") != "":
 		return simnode()
 	case parameter("crdb_version") != "":
@@ -22,6 +24,15 @@ func Detect(parameter func(name string) string, host string) Profile {
 	default:
 		return Unknown()
 	}
+}
+
+// Expect returns what can be said of a server before it has answered: the profile
+// that its host name shows, or Unknown.
+func Expect(host string) Profile {
+	if isDSQLHost(host) {
+		return dsql()
+	}
+	return Unknown()
 }
 
 // isDSQLHost reports whether a host name is that of an Aurora DSQL endpoint:

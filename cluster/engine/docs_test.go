@@ -3,6 +3,7 @@ package engine
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -10,7 +11,7 @@ import (
 )
 
 // TestDocument holds docs/engines.md to the profiles: on a difference it prints
-// the table that belongs there.
+// what belongs there.
 func TestDocument(t *testing.T) {
 	text, err := os.ReadFile("../../docs/engines.md")
 	require.NoError(t, err)
@@ -18,55 +19,132 @@ func TestDocument(t *testing.T) {
 	require.True(t, found, "docs/engines.md has no <!-- engines --> mark")
 	got, _, found := strings.Cut(rest, "<!-- /engines -->")
 	require.True(t, found, "docs/engines.md has no <!-- /engines --> mark")
-	if want := table(); got != want {
+	for _, p := range All() {
+		for _, source := range p.Sources {
+			require.NotEmpty(t, topics[source], source)
+		}
+	}
+	if want := document(); got != want {
 		t.Errorf("between its marks docs/engines.md should have:\n%s", want)
 	}
 }
 
-// table renders the profiles as Markdown.
-func table() string {
+// document renders the profiles as Markdown.
+func document() string {
 	var b strings.Builder
-	b.WriteString("| engine | found by | probe | roles | conflicts | commit fence | causality | sources |\n|---|---|---|---|---|---|---|---|\n")
+	b.WriteString("| engine | found by | commit fence | reads see every earlier commit |\n|---|---|---|---|\n")
 	for _, p := range All() {
-		conflicts := append([]string{"40001", "40P01"}, p.Dialect.Conflicts...)
-		faults := ""
-		if p.Dialect.FaultsInDoubt {
-			faults = "; 58xxx and XX000 at a commit leave its outcome unknown"
-		}
-		fmt.Fprintf(&b, "| `%s` | %s | `%s` | %s | %s%s | %s | %s | %s |\n", p.Name, foundBy(p.Name), p.Probe, roles(p),
-			strings.Join(conflicts, ", "), faults, support(p.Fence), support(p.Causality), links(p.Sources))
+		fmt.Fprintf(&b, "| [`%s`](#%s) | %s | %s | %s |\n", p.Name, p.Name, foundBy(p.Name), yes(p.Fence), yes(p.Causality))
 	}
-	b.WriteString("\n| engine | what undoes a session's state |\n|---|---|\n")
 	for _, p := range All() {
-		fmt.Fprintf(&b, "| `%s` | `%s` |\n", p.Name, p.Reset)
+		fmt.Fprintf(&b, "\n## %s\n\n", p.Name)
+		fmt.Fprintf(&b, "- Commit fence: %s, because %s.\n", yes(p.Fence), p.Fence.Why)
+		if p.Causality != p.Fence {
+			fmt.Fprintf(&b, "- Reads see every earlier commit: %s, because %s.\n", yes(p.Causality), p.Causality.Why)
+		}
+		fmt.Fprintf(&b, "- Roles: %s.\n- Codes: %s.\n", roles(p), codes(p))
+		if p.SessionLife > 0 {
+			ours := p.ConnLifetime(p.SessionLife)
+			fmt.Fprintf(&b, "- The server ends a session after %.0f minutes. The driver replaces its connection after %.0f to %.0f minutes.\n",
+				p.SessionLife.Minutes(), ours.Minutes(), (ours + ours/5).Minutes())
+		}
+		for _, limit := range p.Limits {
+			fmt.Fprintf(&b, "- %s\n", limit)
+		}
+		fmt.Fprintf(&b, "- Sources: %s.\n- %s\n", links(p), reset(p))
 	}
 	return b.String()
+}
+
+func yes(s Support) string {
+	if s.Valid {
+		return "yes"
+	}
+	return "no"
 }
 
 func roles(p Profile) string {
 	switch {
 	case p.Timeline != "":
-		return "told by the probe, old primaries by their timeline"
+		return "the answer to a probe tells the role, and the timeline tells an old primary from the current one"
 	case p.Roles:
-		return "told by the probe"
+		return "the answer to a probe tells the role"
 	default:
-		return "every node takes writes until it refuses one (25006)"
+		return "the driver sends writes to every node until one refuses them (25006)"
 	}
 }
 
-func support(s Support) string {
-	if s.Valid {
-		return "yes: " + s.Why
+func codes(p Profile) string {
+	text := "40001 and 40P01 are conflicts"
+	if more := p.Dialect.Conflicts; len(more) > 0 {
+		text += ", and so are errors with " + strings.Join(more, " or ") + " in their message"
 	}
-	return "no: " + s.Why
+	if p.Dialect.FaultsInDoubt {
+		text += "; 58xxx and XX000 at a commit leave its outcome unknown"
+	}
+	return text
 }
 
-func links(sources []string) string {
+// reset gives the commands that undo a session's state, one a line.
+func reset(p Profile) string {
+	if p.Reset == postgres().Reset && p.Name != "postgres" {
+		return "Session state is reset as for [`postgres`](#postgres)."
+	}
+	commands, block, _ := strings.Cut(p.Reset, "do $$")
+	text := strings.ReplaceAll(commands, "; ", ";\n  ")
+	if block != "" {
+		text += "do $$" + block
+	}
+	return "Session state is reset with\n\n  ```sql\n  " + text + "\n  ```"
+}
+
+// topics says which claims of a profile each of its sources is for.
+var topics = map[string]string{
+	"https://www.postgresql.org/docs/15/index-unique-checks.html":                 "unique keys",
+	"https://www.postgresql.org/docs/15/protocol-flow.html":                       "commits and errors in the protocol",
+	"https://www.postgresql.org/docs/15/functions-info.html":                      "identity and timeline",
+	"https://www.postgresql.org/docs/15/hot-standby.html":                         "roles",
+	"https://www.postgresql.org/docs/15/mvcc-serialization-failure-handling.html": "codes of conflicts",
+	"https://www.postgresql.org/docs/15/sql-discard.html":                         "session state",
+	"docs/protocol.md": "the protocol",
+	"https://www.cockroachlabs.com/docs/stable/transaction-retry-error-reference":                         "codes of conflicts",
+	"https://www.cockroachlabs.com/docs/stable/common-errors#result-is-ambiguous":                         "unknown outcomes",
+	"https://www.cockroachlabs.com/docs/stable/architecture/transaction-layer":                            "unique keys and reads",
+	"https://www.cockroachlabs.com/docs/stable/session-variables":                                         "`autocommit_before_ddl`",
+	"https://www.cockroachlabs.com/docs/stable/crdb-internal":                                             "`crdb_internal`",
+	"https://github.com/cockroachdb/cockroach/blob/master/pkg/sql/pgwire/pgcode/codes.go":                 "`XXA00` and `XXUUU`",
+	"https://github.com/cockroachdb/cockroach/blob/master/pkg/sql/set_session_authorization.go":           "the reset of the role",
+	"https://docs.yugabyte.com/stable/develop/learn/transactions/transactions-errorcodes-ysql/":           "codes",
+	"https://docs.yugabyte.com/stable/develop/learn/transactions/transactions-retries-ysql/":              "conflicts",
+	"https://docs.yugabyte.com/stable/architecture/transactions/distributed-txns/":                        "unique keys and reads",
+	"https://docs.yugabyte.com/stable/explore/transactions/explicit-locking/":                             "advisory locks",
+	"https://docs.yugabyte.com/stable/api/ysql/the-sql-language/statements/cmd_listen_notify/":            "`LISTEN`",
+	"https://github.com/yugabyte/yugabyte-db/issues/25818":                                                "the identity of a cluster",
+	"https://docs.aws.amazon.com/aurora-dsql/latest/userguide/working-with-concurrency-control.html":      "conflicts, unique keys and reads",
+	"https://docs.aws.amazon.com/aurora-dsql/latest/userguide/working-with-postgresql-compatibility.html": "commands",
+	"https://docs.aws.amazon.com/aurora-dsql/latest/userguide/CHAP_quotas.html":                           "limits on sessions and logins",
+	"https://docs.aws.amazon.com/aurora-dsql/latest/userguide/troubleshooting.html":                       "refused logins",
+	"https://docs.aws.amazon.com/aurora-dsql/latest/userguide/privatelink-managing-clusters.html":         "host names",
+	"https://www.enterprisedb.com/docs/pgd/latest/overview":                                               "the extension",
+	"https://www.enterprisedb.com/docs/pgd/latest/commit-scopes/commit-scopes/":                           "commits",
+	"https://www.enterprisedb.com/docs/pgd/latest/conflict-management/conflicts/":                         "conflicts",
+	"https://github.com/pgEdge/spock/blob/main/docs/managing/read_only.md":                                "`spock.readonly`",
+	"https://github.com/pgEdge/spock/blob/main/docs/conflicts.md":                                         "conflicts",
+	"https://github.com/pgEdge/spock/blob/main/src/spock_readonly.c":                                      "how nodes refuse writes",
+	"https://github.com/pgEdge/spock/blob/v5.0.11/src/spock_readonly.c":                                   "the same in version 5",
+	"https://github.com/2ndQuadrant/pglogical":                                                            "replication and conflicts",
+}
+
+// links gives a profile's own sources, each by the claim that it is for.
+func links(p Profile) string {
 	var out []string
-	for i, s := range sources {
-		out = append(out, fmt.Sprintf("[%d](%s)", i+1, strings.TrimPrefix(s, "docs/")))
+	for _, s := range p.Sources {
+		if p.Name != "postgres" && slices.Contains(postgres().Sources, s) {
+			continue
+		}
+		out = append(out, fmt.Sprintf("[%s](%s)", topics[s], strings.TrimPrefix(s, "docs/")))
 	}
-	return strings.Join(out, " ")
+	return strings.Join(out, ", ")
 }
 
 func foundBy(name string) string {

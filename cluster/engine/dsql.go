@@ -1,16 +1,35 @@
 package engine
 
-import "github.com/anywriter/anywriter/internal/sqlstate"
+import (
+	"time"
+
+	"github.com/anywriter/anywriter/internal/sqlstate"
+)
 
 // dsql is the profile of Amazon Aurora DSQL: optimistic, so nothing ever waits
 // for a lock, and conflicts show at COMMIT as 40001 with OC000 (data) or OC001
 // (schema) in the message. Its endpoints are found by their host names.
+//
+// A login with a token that has expired, or that allows something else, is refused
+// with 28000 or with 08006, which everywhere else is a lost connection.
 func dsql() Profile {
 	return Profile{
-		Name:    "dsql",
-		Probe:   "select 1",
-		Reset:   "reset all",
-		Dialect: sqlstate.Dialect{Conflicts: []string{"OC000", "OC001"}, FaultsInDoubt: true},
+		Name:  "dsql",
+		Probe: "select 1",
+		Reset: "reset all; " + resetRole,
+		Dialect: sqlstate.Dialect{
+			Conflicts:     []string{"OC000", "OC001"},
+			Credentials:   []string{"08006"},
+			FaultsInDoubt: true,
+		},
+		SessionLife: time.Hour,
+		Limits: []string{
+			"An endpoint is a single node, although many servers are behind it ([nodes.md](nodes.md#one-name-for-several-servers)). List one endpoint for each Region.",
+			"A login with an expired token is refused with 28000, or with 08006, which isn't documented. The driver then calls `Config.BeforeConnect` for a new token; the node stays up.",
+			"Logins are limited to 100 a second. After a refusal (53400) the driver waits for less than half a second before it opens another connection to the endpoint.",
+			"The driver recognises Aurora DSQL only by the host name. Set `engine=dsql` if you connect through a tunnel or by another name.",
+			"Whether the server supports `RESET ROLE` isn't documented. If it doesn't, the driver opens a new connection after each session that has left something behind.",
+		},
 		Fence: Support{
 			Valid: true,
 			Why:   "the adjudicators of a commit decide a key once for all endpoints",
@@ -22,6 +41,9 @@ func dsql() Profile {
 		Sources: []string{
 			"https://docs.aws.amazon.com/aurora-dsql/latest/userguide/working-with-concurrency-control.html",
 			"https://docs.aws.amazon.com/aurora-dsql/latest/userguide/working-with-postgresql-compatibility.html",
+			"https://docs.aws.amazon.com/aurora-dsql/latest/userguide/CHAP_quotas.html",
+			"https://docs.aws.amazon.com/aurora-dsql/latest/userguide/troubleshooting.html",
+			"https://docs.aws.amazon.com/aurora-dsql/latest/userguide/privatelink-managing-clusters.html",
 		},
 	}
 }

@@ -3,6 +3,7 @@ package engine
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -28,6 +29,24 @@ func TestDetect(t *testing.T) {
 	} {
 		got := Detect(func(name string) string { return c.reported[name] }, c.host)
 		require.Equal(t, c.want, got.String(), "%v %s", c.reported, c.host)
+	}
+}
+
+func TestExpect(t *testing.T) {
+	require.Equal(t, "dsql", Expect("abc.dsql.us-east-1.on.aws").Name)
+	require.Equal(t, "unknown", Expect("n1").String())
+}
+
+// A server that ends sessions by their age finds none that old, with the fifth of the
+// lifetime that is added by chance.
+func TestConnLifetime(t *testing.T) {
+	require.Equal(t, time.Hour, postgres().ConnLifetime(time.Hour))
+	require.Equal(t, 45*time.Minute, dsql().ConnLifetime(time.Hour))
+	require.Equal(t, time.Minute, dsql().ConnLifetime(time.Minute))
+	for _, p := range All() {
+		if life := p.ConnLifetime(24 * time.Hour); p.SessionLife > 0 {
+			require.Less(t, life+life/5, p.SessionLife, "%v", p)
+		}
 	}
 }
 

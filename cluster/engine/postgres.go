@@ -5,7 +5,7 @@ package engine
 func postgres() Profile {
 	return Profile{
 		Name:     "postgres",
-		Probe:    postgresProbe,
+		Probe:    postgresProbe(""),
 		Roles:    true,
 		Timeline: postgresTimeline,
 		Identity: postgresIdentity("c.system_identifier::pg_catalog.text"),
@@ -19,31 +19,47 @@ func postgres() Profile {
 			Why:   "all writers are one server",
 		},
 		LockTimeout: true,
+		Processes:   true,
+		Limits: []string{
+			"If the client's role may not call `pg_control_system()` and `pg_control_checkpoint()`, the driver can't recognise two names of one server, or an old primary.",
+		},
 		Sources: []string{
 			"https://www.postgresql.org/docs/15/index-unique-checks.html",
 			"https://www.postgresql.org/docs/15/protocol-flow.html",
 			"https://www.postgresql.org/docs/15/functions-info.html",
 			"https://www.postgresql.org/docs/15/hot-standby.html",
 			"https://www.postgresql.org/docs/15/mvcc-serialization-failure-handling.html",
+			"https://www.postgresql.org/docs/15/sql-discard.html",
 		},
 	}
 }
 
 // postgresReset is the part of DISCARD ALL that leaves prepared statements and
 // cached plans alone.
-const postgresReset = "reset all; reset session authorization; close all; unlisten *; " +
+const postgresReset = "reset all; " + resetRole + "; close all; unlisten *; " +
 	"select pg_catalog.pg_advisory_unlock_all(); discard temp; discard sequences"
+
+// resetRole restores the role with which the session began; RESET ALL doesn't. A setting
+// of the user or of the connection may name that role. The second command restores it on
+// servers where the first one sets it to none.
+const resetRole = "reset session authorization; reset role"
 
 // postgresProbe tells a server's role. Transactions that begin as read-only
 // because of the server's configuration are the server's refusal; because of a
 // setting of the connection, the role or the database, they are what the client
 // asked for. The view of the settings, which takes a millisecond, is only read
-// where they differ from what is usual.
-const postgresProbe = "select case when pg_catalog.pg_is_in_recovery() then 'standby' " +
-	"when pg_catalog.current_setting('transaction_read_only') = 'off' then 'writer' " +
-	"when (select s.source from pg_catalog.pg_settings s where s.name = 'default_transaction_read_only') " +
-	"in ('client', 'user', 'database', 'database user', 'session') then 'writer, read-only by choice' " +
-	"else 'read-only' end"
+// where they differ from what is usual. closed is the condition on which an
+// extension refuses writes; empty if there is none.
+func postgresProbe(closed string) string {
+	if closed != "" {
+		closed = "when " + closed + " then 'read-only' "
+	}
+	return "select case when pg_catalog.pg_is_in_recovery() then 'standby' " + closed +
+		"when pg_catalog.current_setting('transaction_read_only') = 'off' then 'writer' " +
+		"when (select s.source from pg_catalog.pg_settings s where s.name = 'default_transaction_read_only') " +
+		"in ('client', 'user', 'database', 'database user', 'session') then 'writer, read-only by choice' " +
+		"else 'read-only' end"
+}
 
 // postgresTimeline asks a primary for its timeline. The control file has that of
 // the last checkpoint, which may be minutes older than a promotion; the name of
@@ -59,11 +75,13 @@ const postgresTimeline = "select greatest(c.timeline_id::pg_catalog.int8, ('x' |
 // The start time has microseconds. Together with the system identifier and the
 // port it tells two servers apart, whatever address or network name leads to
 // them; inet_server_addr() would tell apart two ways to the same server.
+//
+// The first answer of a program waits for this query, which is the first of its session:
+// most of its time goes into what the server looks up in its catalogs for each function and
+// operator, so there are few of them.
 func postgresIdentity(cluster string) string {
-	return "select " + cluster + ", c.system_identifier::pg_catalog.text || '/' || " +
-		"pg_catalog.current_setting('port') || '/' || " +
-		"extract(epoch from pg_catalog.pg_postmaster_start_time())::pg_catalog.text, " +
-		"(select pg_catalog.string_agg(extname, ',') from pg_catalog.pg_extension " +
-		"where extname in ('bdr', 'spock', 'pglogical')) " +
+	return "select " + cluster + ", pg_catalog.concat_ws('/', c.system_identifier, pg_catalog.current_setting('port'), " +
+		"extract(epoch from pg_catalog.pg_postmaster_start_time())), " +
+		"pg_catalog.array_to_string(array(select extname from pg_catalog.pg_extension), ',') " +
 		"from pg_catalog.pg_control_system() c"
 }

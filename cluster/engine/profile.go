@@ -1,6 +1,10 @@
 package engine
 
-import "github.com/anywriter/anywriter/internal/sqlstate"
+import (
+	"time"
+
+	"github.com/anywriter/anywriter/internal/sqlstate"
+)
 
 // Profile is what a client does differently for one kind of server. The zero
 // value is the profile of a server that said nothing about itself: it is asked
@@ -43,8 +47,21 @@ type Profile struct {
 	// Causality tells whether a read on any node sees every commit that was
 	// answered before it began.
 	Causality Support
+	// CommitsBeforeSchemaChange is set if the server may commit an open transaction
+	// before it runs a schema change in it. The schema change and the statements after it
+	// are then in no transaction.
+	CommitsBeforeSchemaChange bool
+	// SessionLife is how long the server lets a session live; 0 if it has no such
+	// limit.
+	SessionLife time.Duration
+	// Processes is set if each session is an operating system process, and the server
+	// sends its process ID at login.
+	Processes bool
 	// LockTimeout is set if the server knows the parameter lock_timeout.
 	LockTimeout bool
+	// Limits are further facts for users of the engine: whole sentences, for
+	// docs/engines.md.
+	Limits []string
 	// Sources are where this profile's facts come from.
 	Sources []string
 }
@@ -64,11 +81,22 @@ func (p Profile) String() string {
 	return p.Name
 }
 
-// Unknown is the profile of a server of which nothing is known.
+// ConnLifetime returns the age at which a connection is replaced, where most is the
+// client's own limit. The pool adds up to a fifth at random, so an idle connection is
+// closed at nine tenths of SessionLife at the latest, before the server ends it.
+func (p Profile) ConnLifetime(most time.Duration) time.Duration {
+	if p.SessionLife == 0 {
+		return most
+	}
+	return min(most, p.SessionLife*3/4)
+}
+
+// Unknown is the profile of an unknown server. Its Reset is PostgreSQL's. If the server
+// refuses that, the connection is closed, so no session state reaches its next user.
 func Unknown() Profile {
 	return Profile{
 		Probe: "select 1",
-		Reset: "reset all",
+		Reset: postgresReset,
 		Fence: Support{Why: "nothing is known about how this server decides a unique key"},
 		Causality: Support{
 			Why: "nothing is known about when a commit becomes visible elsewhere",

@@ -20,6 +20,17 @@ func simnode() Profile {
 			Why:   "in strict mode an answer waits until no node can serve an older state (rules 12 to 15 of the protocol)",
 		},
 		LockTimeout: true,
+		Limits:      []string{"Settings are all that a session can leave behind."},
 		Sources:     []string{"docs/protocol.md"},
 	}
+}
+
+// simnodeOverPostgres is the profile of a simulated cluster whose nodes pass their clients
+// on to one PostgreSQL server. Its sessions are that server's.
+func simnodeOverPostgres() Profile {
+	p := simnode()
+	p.Reset, p.Processes, p.Limits = postgresReset, true, nil
+	p.Fence.Why = "one PostgreSQL server decides every commit"
+	p.Causality.Why = "all nodes read from one PostgreSQL server"
+	return p
 }

@@ -9,7 +9,7 @@ func yugabyte() Profile {
 		Name:     "yugabyte",
 		Probe:    "select 1",
 		Identity: "select universe_uuid::text, host::text, null::text from yb_servers() where host = host(inet_server_addr())",
-		Reset:    "reset all; reset session authorization; close all; discard temp; discard sequences",
+		Reset:    "reset all; " + resetRole + "; close all; discard temp; discard sequences; " + yugabyteUnlock + "; " + yugabyteUnlisten,
 		Dialect:  sqlstate.Dialect{FaultsInDoubt: true},
 		Fence: Support{
 			Valid: true,
@@ -20,10 +20,32 @@ func yugabyte() Profile {
 			Why:   "reads are linearizable by hybrid time unless follower reads are switched on",
 		},
 		LockTimeout: true,
+		Processes:   true,
+		Limits: []string{
+			"Advisory locks exist from 2025.1 on, `LISTEN` from 2025.2.3 on. The driver releases them after a session where the server has them.",
+			"During an upgrade from an older version to 2025.1 or later, new servers have no advisory locks yet. The commands below fail there, and the driver opens a new connection.",
+			"Before 2024.2.3 a server doesn't tell which cluster it belongs to. The driver can't recognise two names of one node, or nodes of different clusters, there.",
+		},
 		Sources: []string{
 			"https://docs.yugabyte.com/stable/develop/learn/transactions/transactions-errorcodes-ysql/",
 			"https://docs.yugabyte.com/stable/develop/learn/transactions/transactions-retries-ysql/",
 			"https://docs.yugabyte.com/stable/architecture/transactions/distributed-txns/",
+			"https://docs.yugabyte.com/stable/explore/transactions/explicit-locking/",
+			"https://docs.yugabyte.com/stable/api/ysql/the-sql-language/statements/cmd_listen_notify/",
+			"https://github.com/yugabyte/yugabyte-db/issues/25818",
 		},
 	}
 }
+
+// yugabyteUnlock releases advisory locks where there are any: from 2025.1 on, and in
+// 2.25 as a preview that a setting switches on. Older servers have the functions too,
+// but they fail, and would take the rest of the reset with them. The server's version
+// is, for example, 15.12-YB-2025.1.0.0-b0 or 11.2-YB-2.20.1.0-b97.
+const yugabyteUnlock = "select pg_catalog.pg_advisory_unlock_all() where " +
+	"pg_catalog.substring(pg_catalog.current_setting('server_version'), '-YB-([0-9]+)')::pg_catalog.int4 >= 2025 " +
+	"or pg_catalog.current_setting('yb_enable_advisory_locks', true) = 'on'"
+
+// yugabyteUnlisten is UNLISTEN for servers that know it: those from 2025.2.3 on, if a
+// setting is on. Other servers refuse the text of the command.
+const yugabyteUnlisten = "do $$ begin if pg_catalog.current_setting('yb_enable_listen_notify', true) = 'on' " +
+	"then execute 'unlisten *'; end if; end $$"

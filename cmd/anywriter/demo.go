@@ -113,7 +113,7 @@ func runDemo(ctx context.Context, args []string, stdout, stderr io.Writer) error
 	return nil
 }
 
-// errInterrupted ends a run that somebody ended before its verdict.
+// errInterrupted is the error of a run that was interrupted before its verdict.
 var errInterrupted = errors.New("interrupted, so there is no verdict")
 
 // run is the demo up to its verdict.

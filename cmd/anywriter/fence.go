@@ -12,8 +12,8 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 )
 
-// dsnVariable is where fence finds the data source name if no flag gives it:
-// a command line can be read by everybody on the machine, an environment can't.
+// dsnVariable is where fence finds the data source name if no flag gives it: every user
+// of the machine can read a command line, but not an environment.
 const dsnVariable = "ANYWRITER_DSN"
 
 const fenceUsage = `usage: anywriter fence <install|status|purge> [flags]
@@ -109,7 +109,7 @@ func fenceStatus(ctx context.Context, c *cluster.Cluster, stdout io.Writer) erro
 		switch {
 		case n.Err != nil:
 			usable = false
-			_, _ = fmt.Fprintf(stdout, "%s (%s): %v\n", n.Addr, n.Engine, n.Err)
+			_, _ = fmt.Fprintf(stdout, "%s (%s): %s\n", n.Addr, n.Engine, textOf(n.Err))
 		case n.Autocommit:
 			_, _ = fmt.Fprintf(stdout, "%s (%s): fences transactions and single statements\n", n.Addr, n.Engine)
 		default:

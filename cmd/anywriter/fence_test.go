@@ -1,6 +1,8 @@
 package main
 
 import (
+	"net"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -14,7 +16,7 @@ func TestFenceCommand(t *testing.T) {
 
 	status, stdout, stderr := command(t, "fence", "status")
 	require.Equal(t, exitFailed, status)
-	require.Contains(t, stdout, server.Addr()+" (postgres): anywriter: commit_fence=table: fence table \"anywriter\".\"fence\": it doesn't exist")
+	require.Contains(t, stdout, server.Addr()+" (postgres): commit_fence=table can't use the fence table \"anywriter\".\"fence\": it doesn't exist")
 	require.Equal(t, "anywriter: the commit fence can't be used on every node\n", stderr)
 
 	for range 2 {
@@ -50,4 +52,18 @@ func TestFenceCommand(t *testing.T) {
 	status, _, stderr = command(t, "fence", "status")
 	require.Equal(t, exitUsage, status)
 	require.Contains(t, stderr, "set ANYWRITER_DSN or --dsn")
+}
+
+// TestFenceCommandWithoutServer reads what is printed where nothing listens any more: the
+// module's name stands before it once.
+func TestFenceCommandWithoutServer(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	require.NoError(t, listener.Close())
+	t.Setenv(dsnVariable, "postgres://u@"+listener.Addr().String()+"/d?sslmode=disable&acquire_timeout=100ms")
+	_, _, stderr := command(t, "fence", "install")
+	require.Contains(t, stderr, "no node available after")
+	require.Equal(t, 1, strings.Count(stderr, "anywriter: "), stderr)
+	_, stdout, _ := command(t, "fence", "status")
+	require.Regexp(t, `^127\.0\.0\.1:\d+ \(unknown\): dial error: `, stdout)
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 )
 
@@ -47,6 +48,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		_, _ = io.WriteString(stderr, usage)
 		return exitUsage
 	}
+	stderr = newRedactor(stderr, args)
 	var err error
 	switch args[0] {
 	case "demo":
@@ -69,10 +71,13 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	case errors.Is(err, errVerdict):
 		return exitFailed
 	default:
-		_, _ = fmt.Fprintln(stderr, "anywriter:", err)
+		_, _ = fmt.Fprintln(stderr, "anywriter:", textOf(err))
 		return exitFailed
 	}
 }
+
+// textOf returns an error's text without the module's name, which stands before it already.
+func textOf(err error) string { return strings.ReplaceAll(err.Error(), "anywriter: ", "") }
 
 // parseFlags parses a command's flags and refuses what is left over.
 func parseFlags(flags *flag.FlagSet, args []string, stderr io.Writer) error {

@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"net/url"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode"
@@ -22,6 +23,7 @@ func runSim(ctx context.Context, args []string, stdout, stderr io.Writer) error 
 	nodes := flags.Int("nodes", 3, fmt.Sprintf("database nodes, 1 to %d", simnode.MaxNodes))
 	port := flags.Int("port", 6432, "TCP port of node 1; the others follow; 0 takes free ports")
 	eventual := flags.Bool("eventual", false, "answer commits before the other nodes' caches have them")
+	postgres := flags.String("postgres", "", "URL of a PostgreSQL server that runs the SQL and stands for the storage")
 	if err := parseFlags(flags, args, stderr); err != nil {
 		return err
 	}
@@ -31,7 +33,7 @@ func runSim(ctx context.Context, args []string, stdout, stderr io.Writer) error 
 	if *port < 0 || *port+*nodes-1 > 65535 {
 		return badUsage(stderr, "--port is %d, allowed are 0 to %d with %d nodes", *port, 65536-*nodes, *nodes)
 	}
-	cfg := simnode.Config{Nodes: *nodes, Port: *port}
+	cfg := simnode.Config{Nodes: *nodes, Port: *port, Postgres: *postgres}
 	if *eventual {
 		cfg.Mode = simnode.Eventual
 	}
@@ -41,7 +43,7 @@ func runSim(ctx context.Context, args []string, stdout, stderr io.Writer) error 
 	if err != nil {
 		return err
 	}
-	printCluster(stdout, sim)
+	printCluster(stdout, sim, *postgres != "")
 	printEvents(ctx, stdout, sim)
 	_, _ = fmt.Fprintln(stdout, "closing the cluster")
 	farewell(sim)
@@ -59,11 +61,24 @@ func farewell(sim *simnode.Sim) {
 	}
 }
 
-func printCluster(w io.Writer, sim *simnode.Sim) {
-	_, _ = fmt.Fprintf(w, "cluster of %d nodes is ready; everything is lost when it ends (Ctrl-C)\n\n", len(sim.Nodes()))
-	_, _ = fmt.Fprintf(w, "  DSN    %s\n", sim.DSN())
+// printCluster says how to reach the nodes. The password of a PostgreSQL server isn't
+// shown.
+func printCluster(w io.Writer, sim *simnode.Sim, postgres bool) {
+	end := "everything is lost when it ends (Ctrl-C)"
+	if postgres {
+		end = "it ends with Ctrl-C; the data stay on the PostgreSQL server, which asks for its users' passwords"
+	}
+	_, _ = fmt.Fprintf(w, "cluster of %d nodes is ready; %s\n\n", len(sim.Nodes()), end)
+	dsn, err := url.Parse(sim.DSN())
+	if err != nil {
+		return // the simulator has made it
+	}
+	dsn.User = url.User(dsn.User.Username())
+	_, _ = fmt.Fprintf(w, "  DSN    %s\n", dsn)
+	dsn.RawQuery = ""
 	for _, n := range sim.Nodes() {
-		_, _ = fmt.Fprintf(w, "  node %d psql \"postgres://postgres@%s/postgres\"\n", n.Number(), n.Addr())
+		dsn.Host = n.Addr()
+		_, _ = fmt.Fprintf(w, "  node %d psql \"%s\"\n", n.Number(), dsn)
 	}
 	_, _ = fmt.Fprintln(w)
 }

@@ -22,12 +22,12 @@ func balanceKeys() []Key {
 	return []Key{
 		nameKey("balancer", []string{
 			"p2c", "least_inflight", "round_robin", byWeight, "random", byZone, "affinity",
-		}, "p2c", "How the node for an operation is picked; see [docs/balancing.md](docs/balancing.md).",
+		}, "p2c", "How a node is chosen for an operation; see [balancing.md](balancing.md).",
 			func(s *Settings) *string { return &s.Balancer }),
 		{
 			Name: "weights", Type: "list of whole numbers", Default: "none",
 			Range: fmt.Sprintf("1 to %d, one for each host", maxWeight),
-			Doc:   "How much of the operations each host gets with balancer=weighted: 3,1,1 gives the first three fifths.",
+			Doc:   "The hosts' shares of the operations with balancer=weighted: with 3,1,1 the first host gets three fifths.",
 			set: func(s *Settings, v string) bool {
 				s.Weights = nil
 				for _, item := range list(v) {
@@ -47,7 +47,7 @@ func balanceKeys() []Key {
 		},
 		{
 			Name: "zone", Type: "zone", Default: "none", Range: "one of zones",
-			Doc: "The zone that the client is in, whose nodes balancer=zone prefers.",
+			Doc: "The program's own zone, whose nodes balancer=zone prefers.",
 			set: func(s *Settings, v string) bool {
 				if s.Zone = v; v == "none" {
 					s.Zone = ""
@@ -59,7 +59,7 @@ func balanceKeys() []Key {
 		},
 		{
 			Name: "zones", Type: "list of names", Default: "none", Range: "one for each host",
-			Doc: "The zone that each host is in.",
+			Doc: "The zone of each host.",
 			set: func(s *Settings, v string) bool {
 				s.Zones = list(v)
 				return badZone(s) == 0

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/anywriter/anywriter/internal/word"
 )
 
 // Config is what a data source name says. It holds passwords: its String
@@ -52,6 +54,9 @@ type Settings struct {
 	MinIdle int
 	// AcquireTimeout is how long an operation waits for a node and a connection.
 	AcquireTimeout time.Duration
+	// AcquireTimeoutSet is true if the application has set AcquireTimeout. A value other
+	// than the default always counts as set.
+	AcquireTimeoutSet bool
 	// ProbeInterval is the time between two probes of a healthy node.
 	ProbeInterval time.Duration
 	// DialTimeout bounds opening one server connection, where the connection's own
@@ -68,6 +73,9 @@ type Settings struct {
 	// ConflictAffinity is on if the rows that conflicts name are learned, else
 	// off (or empty).
 	ConflictAffinity string
+	// Prepare says when a text given to Prepare is checked by a server: eager, at
+	// Prepare, or lazy, at its first execution.
+	Prepare string
 	// SessionReset says how session state is undone: auto, strict or off.
 	SessionReset SessionReset
 	// Engine is the engine profile's name; auto means to find out.
@@ -84,6 +92,22 @@ type Settings struct {
 
 // Fenced reports whether commits are fenced.
 func (s Settings) Fenced() bool { return s.CommitFence == FenceInTable }
+
+// AcquireLimited reports whether the application has set AcquireTimeout. If it hasn't,
+// an operation waits for a free connection for as long as its context allows.
+func (s Settings) AcquireLimited() bool {
+	return s.AcquireTimeoutSet || s.AcquireTimeout != defaultAcquireTimeout
+}
+
+// defaultAcquireTimeout is enough for a failover, and short enough to answer a user
+// when no node is available.
+const defaultAcquireTimeout = time.Second
+
+// The values of prepare.
+const (
+	PrepareEager = "eager"
+	PrepareLazy  = "lazy"
+)
 
 // The values of read_from.
 const (
@@ -127,6 +151,12 @@ func (r SessionReset) String() string {
 	}
 }
 
+// MarshalText gives the value's name.
+func (r SessionReset) MarshalText() ([]byte, error) { return []byte(r.String()), nil }
+
+// UnmarshalText reads the value's name.
+func (r *SessionReset) UnmarshalText(text []byte) error { return word.Read(text, r) }
+
 // String describes c without secrets.
 func (c *Config) String() string {
 	names := make([]string, len(c.Nodes))
@@ -141,6 +171,9 @@ func (c *Config) GoString() string { return c.String() }
 
 // String returns the node's address.
 func (n Node) String() string { return n.Name }
+
+// MarshalText returns the node's address, so that JSON shows nothing else.
+func (n Node) MarshalText() ([]byte, error) { return []byte(n.Name), nil }
 
 // GoString returns the node's address.
 func (n Node) GoString() string { return n.Name }

@@ -1,10 +1,11 @@
 // Package dsn turns a data source name into one connection configuration per
 // node and the driver's own settings.
 //
-// It owns the forms of the name (one URL or keyword/value string with a list of
-// hosts, several of them separated by ";"), the documented table of our own
-// keys (keys.go, balance.go) and the rule for unknown keys (unknown.go). Everything that
-// pgx knows is left to pgx. It never dials, never resolves a host name, and
-// never lets any text of the name into an error, except names of keys. Open
-// keys.go first, then parse.go.
+// It reads the forms of the name (one URL or keyword/value string with a list of
+// hosts, several of them separated by ";") into pairs of a key and a value, refuses
+// what can't be meant (misplaced.go), translates the keys of other tools (foreign.go)
+// and adds what the environment and service files say (complete.go). pgx gets the pairs
+// of one host at a time and knows the rest. The table of our own keys is in keys.go and
+// balance.go. The package never dials, never resolves a host name, and never lets any
+// text of the name into an error, except names of keys. Open parse.go first.
 package dsn

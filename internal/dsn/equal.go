@@ -54,6 +54,7 @@ func sameTLS(a, b *tls.Config) bool {
 		return a == b
 	}
 	return a.ServerName == b.ServerName && a.InsecureSkipVerify == b.InsecureSkipVerify &&
+		a.MinVersion == b.MinVersion && a.MaxVersion == b.MaxVersion &&
 		(a.VerifyPeerCertificate == nil) == (b.VerifyPeerCertificate == nil) &&
 		samePool(a.RootCAs, b.RootCAs) &&
 		slices.EqualFunc(a.Certificates, b.Certificates, func(x, y tls.Certificate) bool {

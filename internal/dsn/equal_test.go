@@ -59,6 +59,7 @@ func TestEqualTLS(t *testing.T) {
 		"certificate":  func(c *tls.Config) { c.Certificates = []tls.Certificate{{Certificate: [][]byte{{1}}}} },
 		"authorities":  func(c *tls.Config) { c.RootCAs = pool },
 		"name":         func(c *tls.Config) { c.ServerName = "other" },
+		"version":      func(c *tls.Config) { c.MinVersion = tls.VersionTLS13 },
 		"verification": func(c *tls.Config) { c.VerifyPeerCertificate = verify },
 	} {
 		a, b := fresh(), fresh()

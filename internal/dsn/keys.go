@@ -40,10 +40,10 @@ func Keys() []Key {
 // poolKeys holds the keys about nodes, connections and health.
 func poolKeys() []Key {
 	return []Key{
-		// Where all nodes take writes the three are the same. Where some don't,
-		// they lag: who hasn't asked for old data mustn't get it.
+		// Where all nodes take writes the three are the same. Where some don't, they lag, so
+		// a program gets old data only if it asks for it.
 		nameKey("read_from", []string{ReadFromWriters, ReadFromAny, ReadFromPreferReplicas}, ReadFromWriters,
-			"Which nodes reads go to: those that take writes, all, or those that take none as long as one of them is well.",
+			"Which nodes get reads: those that take writes, all, or those that take none if one is available; see [roles.md](roles.md#where-reads-go).",
 			func(s *Settings) *string { return &s.ReadFrom }),
 		// 16 connections to each of three nodes are 48 of the 100 that
 		// PostgreSQL allows by default.
@@ -53,30 +53,34 @@ func poolKeys() []Key {
 		// more are dialed.
 		intKey("min_idle", 2, 0, 10000, "Idle connections kept open to each node; at most max_conns_per_node.",
 			func(s *Settings) *int { return &s.MinIdle }),
-		durationKey("acquire_timeout", time.Second, time.Millisecond, time.Hour,
-			"How long an operation waits for a node and a connection before it fails.",
+		chosen(durationKey("acquire_timeout", defaultAcquireTimeout, time.Millisecond, time.Hour,
+			"How long an operation waits for a node and a connection before it fails. If it isn't set, the default limits only the wait while no node is available; for a free connection an operation waits for as long as its context allows.",
 			func(s *Settings) *time.Duration { return &s.AcquireTimeout }),
+			func(s *Settings) *bool { return &s.AcquireTimeoutSet }),
 		// Four probes a second cost a node less than 0.1 % of a core and find a
 		// frozen node within a second.
 		durationKey("probe_interval", 250*time.Millisecond, 10*time.Millisecond, time.Minute,
-			"Time between two probes of a healthy node. A frozen one is found 0.4 s after the next probe, at the earliest.",
+			"Time between two probes of a healthy node. A frozen node is found 0.4 s after the next probe, at the earliest.",
 			func(s *Settings) *time.Duration { return &s.ProbeInterval }),
 		// 10 s is as long as the prober has, too: a dial with TLS and a password takes
 		// eight round trips, and may lose a packet or two.
 		durationKey("dial_timeout", 10*time.Second, time.Millisecond, time.Hour,
-			"How long opening one server connection may take, TLS and login included, where `connect_timeout` isn't given. No operation waits for it that long: others are asked meanwhile.",
+			"How long opening a server connection may take, with TLS and login, unless `connect_timeout` is set. Operations don't wait that long: they use other nodes meanwhile.",
 			func(s *Settings) *time.Duration { return &s.DialTimeout }),
 		nameKey("engine", []string{
 			"auto", "postgres", "simnode", "cockroachdb", "yugabyte", "dsql", "pgd", "spock", "pglogical",
 			"mesh", "independent",
-		}, "auto", "What the servers are; mesh and independent allow different cluster identities.",
+		}, "auto", "The kind of the servers; see [engines.md](engines.md). mesh and independent allow nodes of different clusters.",
 			func(s *Settings) *string { return &s.Engine }),
 	}
 }
 
-// retryKeys holds the keys about attempts and session state.
+// retryKeys holds the keys about statements, attempts and session state.
 func retryKeys() []Key {
 	return []Key{
+		nameKey("prepare", []string{PrepareEager, PrepareLazy}, PrepareEager,
+			"When a server checks a statement that is given to `Prepare`: at once, or at its first execution.",
+			func(s *Settings) *string { return &s.Prepare }),
 		// Thirty attempts wait for about 3 s: longer than a dead node's
 		// reservations live.
 		intKey("retry_max_attempts", 30, 1, 1000, "Attempts of one autocommit statement, the first included; the context's "+
@@ -92,7 +96,7 @@ func retryKeys() []Key {
 			func(s *Settings) *time.Duration { return &s.RetryCap }),
 		{
 			Name: "session_reset", Type: "name", Default: ResetAuto.String(), Range: "auto, strict, off",
-			Doc: "How state left in a server session is undone before it serves somebody else.",
+			Doc: "Which changes of a server session are undone before its next use: those that the statements show (auto), also those that the application's functions may have made (strict), or none (off).",
 			set: func(s *Settings, v string) bool {
 				for _, r := range []SessionReset{ResetAuto, ResetStrict, ResetOff} {
 					if r.String() == v {
@@ -107,16 +111,16 @@ func retryKeys() []Key {
 	}
 }
 
-// hotKeys holds the keys about rows that many want to change at once.
+// hotKeys holds the keys about rows that many transactions change at the same time.
 func hotKeys() []Key {
 	return []Key{
-		// At 10 ms for each, two round trips inside a region, the last of a
-		// thousand waits for ten seconds: longer than anybody should.
+		// At 10 ms for each, two round trips inside a region, the last of a thousand waits
+		// for ten seconds: longer than a caller should wait.
 		intKey("key_queue", 1000, 1, 1_000_000,
-			"How many operations may wait for their turn on one key of WithKey; see [docs/hot-keys.md](docs/hot-keys.md).",
+			"How many operations may wait for their turn on one key of WithKey; see [hot-keys.md](hot-keys.md).",
 			func(s *Settings) *int { return &s.KeyQueue }),
 		nameKey("conflict_affinity", []string{"off", switchedOn}, "off",
-			"Whether the row that a server names in a conflict is the key of the next attempt, and for a while of what begins with the same statement; see [docs/hot-keys.md](docs/hot-keys.md).",
+			"Whether the row that a server names in a conflict becomes the key of the next attempts, and for a while of similar operations; see [hot-keys.md](hot-keys.md).",
 			func(s *Settings) *string { return &s.ConflictAffinity }),
 	}
 }
@@ -125,11 +129,11 @@ func hotKeys() []Key {
 func fenceKeys() []Key {
 	return []Key{
 		nameKey("commit_fence", []string{"off", FenceInTable}, "off",
-			"Whether each transaction that writes leaves a row by which its outcome can be found out if the answer to COMMIT is lost.",
+			"Whether each transaction that writes inserts a row that shows its outcome if the answer to COMMIT is lost; see [transactions.md](transactions.md#the-commit-fence).",
 			func(s *Settings) *string { return &s.CommitFence }),
 		{
 			Name: "fence_table", Type: "qualified name", Default: fence.DefaultTable, Range: "schema.name",
-			Doc: "The table of these rows; `anywriter fence install` makes it.",
+			Doc: "The table of these rows; `anywriter fence install` creates it.",
 			set: func(s *Settings, v string) bool {
 				s.FenceTable = v
 				_, err := fence.ParseTable(v)
@@ -155,7 +159,7 @@ func fenceKeys() []Key {
 		},
 		// 2 s is the longest that a frozen node may stay undetected.
 		durationKey("fence_resolve_timeout", 2*time.Second, time.Millisecond, time.Minute,
-			"How long the driver tries to find out what became of a commit whose answer is lost, whatever the caller's context says.",
+			"How long the driver tries to find the outcome of a commit whose answer is lost, even if the caller's context has ended.",
 			func(s *Settings) *time.Duration { return &s.FenceResolveTimeout }),
 	}
 }
@@ -210,6 +214,16 @@ func durationKey(name string, def, low, high time.Duration, doc string, field fu
 	}
 }
 
+// chosen makes a key also record that it was set.
+func chosen(k Key, field func(*Settings) *bool) Key {
+	set := k.set
+	k.set = func(s *Settings, v string) bool {
+		*field(s) = true
+		return set(s, v)
+	}
+	return k
+}
+
 // parseDuration reads Go's notation, or a plain number of seconds.
 func parseDuration(v string) (time.Duration, bool) {
 	if seconds, err := strconv.ParseFloat(v, 64); err == nil {
@@ -238,6 +252,7 @@ func DefaultSettings() Settings {
 	for _, k := range Keys() {
 		k.set(&s, k.Default)
 	}
+	s.AcquireTimeoutSet = false
 	return s
 }
 

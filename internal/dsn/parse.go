@@ -3,11 +3,10 @@ package dsn
 import (
 	"errors"
 	"fmt"
-	"sort"
-	"strconv"
+	"maps"
+	"os"
+	"slices"
 	"strings"
-
-	"github.com/jackc/pgx/v5"
 )
 
 // maxNodes bounds the hosts of one name, as the balancer's views are bounded.
@@ -30,12 +29,25 @@ func ParseList(names []string) (*Config, error) {
 	}
 	b := builder{given: make(map[string]string)}
 	for _, name := range names {
-		parts, err := split(trimSpace(name))
+		name, err := clean(name)
 		if err != nil {
 			return nil, err
 		}
-		for i, part := range parts {
-			if err := b.add(part, i > 0); err != nil {
+		if err := checkEnvironment(name); err != nil {
+			return nil, err
+		}
+		parts, err := split(name)
+		if err != nil {
+			return nil, err
+		}
+		if (len(parts) > 1 || len(names) > 1) && os.Getenv("PGHOSTADDR") != "" {
+			return nil, errors.New("dsn: PGHOSTADDR gives several names the same address: unset it, or write one name with a list of hosts")
+		}
+		if err := checkParts(parts); err != nil {
+			return nil, err
+		}
+		for _, part := range parts {
+			if err := b.add(part, len(parts) > 1); err != nil {
 				return nil, err
 			}
 		}
@@ -54,42 +66,80 @@ type builder struct {
 	given    map[string]string // our own keys
 }
 
-// add reads one single name. follows says that it stands behind a ";", which may
-// have been meant as a part of a password.
-func (b *builder) add(name string, follows bool) error {
-	all, err := pgx.ParseConfig(name)
+// add reads one data source name. several is set if the text was split at a ";", which
+// may have been intended as something else.
+func (b *builder) add(name string, several bool) error {
+	pairs, err := read(name)
 	if err != nil {
-		return sanitise(err)
-	}
-	if err := differsFromItself(name); err != nil {
 		return err
 	}
-	if err := b.takeKeys(all, follows || mayBeSecret(name)); err != nil {
+	if several && !isURL(name) && !namesHost(pairs) {
+		return errNoHost
+	}
+	if err := checkHosts(pairs); err != nil {
 		return err
 	}
-	if err := b.takeRole(all); err != nil {
+	e, err := complete(pairs)
+	if err != nil {
 		return err
 	}
-	list := hosts(all)
-	if len(list) > maxNodes {
-		return fmt.Errorf("dsn: %d hosts are given, at most %d are possible", len(list), maxNodes)
+	if err := b.takeKeys(e, several); err != nil {
+		return err
 	}
-	for _, host := range list {
-		if strings.ContainsRune(host.name, '@') {
-			// Most likely the rest of a password, so the host is not named.
-			return errors.New("dsn: a host name contains @: write an @ in a user name or password as %40")
-		}
-		single, err := pgx.ParseConfig(withHost(name, host))
+	if err := checkFields(pairs, e.all); err != nil {
+		return err
+	}
+	if err := b.takeRole(e.all); err != nil {
+		return err
+	}
+	hosts, err := e.hosts()
+	if err != nil {
+		return err
+	}
+	if strings.HasSuffix(e.all.Password, "\n") {
+		b.warnings = append(b.warnings, "the password ends with a line break, which may come from the file that holds it")
+	}
+	for _, h := range hosts {
+		config, err := e.connection(h)
 		if err != nil {
-			return sanitise(err)
+			return err
 		}
-		for _, k := range Keys() {
-			delete(single.RuntimeParams, k.Name)
-		}
-		single.ValidateConnect = nil // would ask on each new connection what the prober knows
-		b.addNode(Node{Name: address(single.Host, single.Port), Conn: single})
+		b.addNode(Node{Name: address(config.Host, config.Port), Conn: config})
 	}
 	return nil
+}
+
+// errNoHost is the error for keys after a ";" that name no server.
+var errNoHost = errors.New(`dsn: a ";" separates whole names, and one of them has no host: ` +
+	`the keys of one name are separated by white space, the parameters of a URL by "&", and a ";" in a value must be quoted`)
+
+// checkParts refuses texts of other tools, in which ";" separates keys, and a ";" at
+// the end, which would become the last character of a password.
+func checkParts(parts []string) error {
+	if len(parts) == 1 {
+		return nil
+	}
+	for _, part := range parts {
+		text := strings.ToLower(part)
+		if !isURL(part) && !strings.Contains(text, "host") && !strings.Contains(text, "service") {
+			return errNoHost
+		}
+	}
+	last := strings.TrimRight(parts[len(parts)-1], spaces)
+	if strings.HasSuffix(last, ";") && !strings.HasSuffix(last, `\;`) && !strings.HasSuffix(parts[0], ";") {
+		return errors.New(`dsn: a ";" stands behind the last name: leave it out, or quote the value that it belongs to`)
+	}
+	return nil
+}
+
+// namesHost reports whether the pairs name a server.
+func namesHost(pairs []pair) bool {
+	for _, key := range []string{"host", "hostaddr", "service"} {
+		if value, _ := last(pairs, key); value != "" {
+			return true
+		}
+	}
+	return false
 }
 
 // addNode appends a node unless its address is there already.
@@ -103,33 +153,29 @@ func (b *builder) addNode(n Node) {
 	b.nodes = append(b.nodes, n)
 }
 
-// takeKeys takes our own keys out of what pgx would send to the server, and
-// checks that the server can know the rest. With secret set, an unknown key may
-// be a part of a password.
-func (b *builder) takeKeys(all *pgx.ConnConfig, secret bool) error {
-	own := make(map[string]bool)
-	for _, k := range Keys() {
-		value, found := all.RuntimeParams[k.Name]
-		if !found {
+// takeKeys removes the driver's own keys from the parameters that pgx would send to the
+// server, and checks that the server can know the others. With doubtful set, an unknown
+// key isn't shown.
+func (b *builder) takeKeys(e *entry, doubtful bool) error {
+	for _, p := range e.pairs { // in the order of the name
+		if _, found := e.all.RuntimeParams[p.key]; found && !isOwn(p.key) {
+			if err := checkForeignKey(p.key, doubtful || p.doubtful); err != nil {
+				return err
+			}
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(e.all.RuntimeParams)) { // what a service file adds, too
+		value := e.all.RuntimeParams[key]
+		if !isOwn(key) {
+			if err := checkForeignKey(key, doubtful); err != nil {
+				return err
+			}
 			continue
 		}
-		own[k.Name] = true
-		if before, twice := b.given[k.Name]; twice && before != value {
-			return fmt.Errorf("dsn: %s is given with different values; it holds for the whole cluster", k.Name)
+		if before, twice := b.given[key]; twice && before != value {
+			return fmt.Errorf("dsn: %s is given with different values; it holds for the whole cluster", key)
 		}
-		b.given[k.Name] = value
-	}
-	var rest []string
-	for key := range all.RuntimeParams {
-		if !own[key] {
-			rest = append(rest, key)
-		}
-	}
-	sort.Strings(rest) // the same error for the same name
-	for _, key := range rest {
-		if err := checkForeignKey(key, secret); err != nil {
-			return err
-		}
+		b.given[key] = value
 	}
 	return nil
 }
@@ -153,76 +199,4 @@ func (b *builder) settings() (Settings, error) {
 		s.RetryCap = max(s.RetryCap, s.RetryBase)
 	}
 	return s, s.Validate()
-}
-
-// host is one address of a name.
-type host struct {
-	name string
-	port uint16
-}
-
-// hosts returns the addresses that pgx found, without the repetitions that it
-// makes for TLS and plain attempts.
-func hosts(all *pgx.ConnConfig) []host {
-	list := []host{{all.Host, all.Port}}
-	for _, f := range all.Fallbacks {
-		if h := (host{f.Host, f.Port}); h != list[len(list)-1] {
-			list = append(list, h)
-		}
-	}
-	return list
-}
-
-// withHost returns the same name for one host only, by adding the keys host and
-// port at its end: the last of several values counts in both forms.
-func withHost(name string, h host) string {
-	port := strconv.Itoa(int(h.port))
-	if !isURL(name) {
-		// A single backslash at the end escapes nothing, but it would escape
-		// the space that is added here.
-		if trailing := len(name) - len(strings.TrimRight(name, `\`)); trailing%2 == 1 {
-			name = name[:len(name)-1]
-		}
-		if endsInEmptyValue(name) {
-			name += "''" // or what is added would be the value
-		}
-		return name + " host='" + quoteValue(h.name) + "' port='" + port + "'"
-	}
-	separator := "&"
-	switch query, found := urlQuery(name); {
-	case !found:
-		separator = "?"
-	case query == "" || strings.HasSuffix(query, "&"):
-		separator = ""
-	}
-	return name + separator + "host=" + percentEncode(h.name) + "&port=" + port
-}
-
-// urlQuery returns what follows the "?" that starts the query of a URL. A "?"
-// inside the user or password starts nothing.
-func urlQuery(name string) (string, bool) {
-	_, rest, _ := strings.Cut(name, "://")
-	if i := strings.IndexAny(rest, "@/"); i >= 0 && rest[i] == '@' {
-		rest = rest[i+1:]
-	}
-	_, query, found := strings.Cut(rest, "?")
-	return query, found
-}
-
-// quoteValue escapes a value for single quotes.
-func quoteValue(v string) string {
-	return strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(v)
-}
-
-// percentEncode encodes every byte that isn't a letter or digit.
-func percentEncode(v string) string {
-	var b strings.Builder
-	for i := range len(v) {
-		if c := v[i]; isKeyByte(c) {
-			b.WriteByte(c)
-		} else {
-			fmt.Fprintf(&b, "%%%02X", c)
-		}
-	}
-	return b.String()
 }

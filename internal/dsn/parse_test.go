@@ -100,6 +100,7 @@ func TestParsePasswords(t *testing.T) {
 		"postgres://u:p%3Bq@a,b/db":                     "p;q",
 		"postgres://u:p%40%2F%3F%23%25@a,b":             "p@/?#%",
 		"postgres://u:p?q@a,b/db":                       "p?q",
+		"postgres://u:p;q=r&s,t@a,b/db":                 "p;q=r&s,t", // as net/url writes it
 		"postgres://u:p:q@a,b/db?sslmode=allow":         "p:q",
 		"host=a,b user=u password='p q;host=z'":         "p q;host=z",
 		`host=a,b user=u password='p\'\\q'`:             `p'\q`,
@@ -226,13 +227,13 @@ func TestRoles(t *testing.T) {
 func TestParseSettings(t *testing.T) {
 	clearEnv(t)
 	c, err := Parse("host=a balancer=round_robin weights=7 zone=x zones=x max_conns_per_node=5 min_idle=0 acquire_timeout=2 probe_interval=100ms " +
-		"dial_timeout=1m retry_max_attempts=3 retry_base=1ms retry_cap=0.5 key_queue=9 conflict_affinity=on session_reset=strict engine=mesh " +
+		"dial_timeout=1m prepare=lazy retry_max_attempts=3 retry_base=1ms retry_cap=0.5 key_queue=9 conflict_affinity=on session_reset=strict engine=mesh " +
 		"read_from=any commit_fence=table fence_table=a.b fence_owner=ops fence_resolve_timeout=500ms")
 	require.NoError(t, err)
 	assert.Equal(t, Settings{
-		Balancer: "round_robin", ReadFrom: "any", Weights: []int{7}, Zone: "x", Zones: []string{"x"}, MaxConnsPerNode: 5, MinIdle: 0, AcquireTimeout: 2 * time.Second,
+		Balancer: "round_robin", ReadFrom: "any", Weights: []int{7}, Zone: "x", Zones: []string{"x"}, MaxConnsPerNode: 5, MinIdle: 0, AcquireTimeout: 2 * time.Second, AcquireTimeoutSet: true,
 		ProbeInterval: 100 * time.Millisecond, DialTimeout: time.Minute, RetryMaxAttempts: 3,
-		RetryBase: time.Millisecond, RetryCap: 500 * time.Millisecond, KeyQueue: 9, ConflictAffinity: "on", SessionReset: ResetStrict, Engine: "mesh",
+		RetryBase: time.Millisecond, RetryCap: 500 * time.Millisecond, KeyQueue: 9, ConflictAffinity: "on", Prepare: "lazy", SessionReset: ResetStrict, Engine: "mesh",
 		CommitFence: "table", FenceTable: "a.b", FenceOwner: "ops", FenceResolveTimeout: 500 * time.Millisecond,
 	}, c.Settings)
 	assert.Empty(t, c.Nodes[0].Conn.RuntimeParams, "our keys don't reach the server")
@@ -243,10 +244,15 @@ func TestParseSettings(t *testing.T) {
 	assert.Equal(t, Settings{
 		Balancer: "p2c", ReadFrom: "writers", MaxConnsPerNode: 16, MinIdle: 2, AcquireTimeout: time.Second,
 		ProbeInterval: 250 * time.Millisecond, DialTimeout: 10 * time.Second, RetryMaxAttempts: 30,
-		RetryBase: 2 * time.Millisecond, RetryCap: 250 * time.Millisecond, KeyQueue: 1000, ConflictAffinity: "off", SessionReset: ResetAuto, Engine: "auto",
+		RetryBase: 2 * time.Millisecond, RetryCap: 250 * time.Millisecond, KeyQueue: 1000, ConflictAffinity: "off", Prepare: "eager", SessionReset: ResetAuto, Engine: "auto",
 		CommitFence: "off", FenceTable: "anywriter.fence", FenceResolveTimeout: 2 * time.Second,
 	}, c.Settings)
 	require.NoError(t, c.Settings.Validate())
+	assert.False(t, c.Settings.AcquireLimited())
+
+	c, err = Parse("host=a acquire_timeout=1s")
+	require.NoError(t, err)
+	assert.True(t, c.Settings.AcquireLimited(), "the default's value, but chosen")
 
 	c, err = Parse("host=a max_conns_per_node=1 retry_base=1s")
 	require.NoError(t, err)
@@ -319,83 +325,80 @@ func TestTable(t *testing.T) {
 func TestParseErrors(t *testing.T) {
 	clearEnv(t)
 	for dsn, want := range map[string]string{
-		"postgres://a/db?conflict_affinity=yes":                        "conflict_affinity is unknown; allowed are off, on",
-		"postgres://a/db?key_queue=0":                                  "key_queue must be a whole number from 1 to 1000000",
-		"postgres://a/db?fence_table=fence":                            "fence_table must be a qualified name: schema.name",
-		"postgres://a/db?commit_fence=on":                              "allowed are off, table",
-		"postgres://a/db?fence_resolve_timeout=0":                      "fence_resolve_timeout",
-		"postgres://u:p;q@a/db":                                        "%3B",
-		"postgres://u@a/db;":                                           "%3B",
-		"postgres://u@a/db?application_name=x;y":                       "%3B",
-		"host=a balancr=p2c":                                           "did you mean balancer?",
-		"host=a sslmod=disable":                                        "did you mean sslmode?",
-		"host=a aply_name=x":                                           "nearest known key is",
-		"host=a nonsense_key=x":                                        "unknown key nonsense_key",
-		"postgres://a/db?nonsense_key=x":                               "unknown key nonsense_key",
-		"host=a statement_timout=1":                                    "did you mean statement_timeout?",
-		"host=a balancer=best":                                         "allowed are p2c, least_inflight, round_robin, weighted, random, zone, affinity",
-		"host=a,b weights=3,0":                                         "value 2 of weights isn't a whole number from 1 to 1000",
-		"host=a,b weights=-1,3":                                        "value 1 of weights isn't",
-		"host=a,b weights=1001,3":                                      "value 1 of weights isn't",
-		"host=a,b weights=1,x":                                         "value 2 of weights isn't",
-		"host=a,b weights=1,":                                          "value 2 of weights isn't",
-		"host=a weights=":                                              "value 1 of weights isn't",
-		"host=a,b zones=x,,":                                           "value 2 of zones isn't a name",
-		"host=a zone=''":                                               "zone must be one name",
-		"host=a zone=a,b":                                              "zone must be one name",
-		"host=a weights=1;host=b weights=2":                            "weights is given with different values",
-		"host=a engine=oracle":                                         "allowed are auto, postgres",
-		"host=a session_reset=on":                                      "allowed are auto, strict, off",
-		"host=a max_conns_per_node=0":                                  "whole number from 1 to 10000",
-		"host=a max_conns_per_node=x":                                  "whole number from 1 to 10000",
-		"host=a min_idle=-1":                                           "whole number from 0 to 10000",
-		"host=a max_conns_per_node=2 min_idle=3":                       "min_idle must be at most max_conns_per_node",
-		"host=a retry_base=1s retry_cap=1ms":                           "retry_cap must be at least retry_base",
-		"host=a probe_interval=1ms":                                    "duration from 10ms to 1m0s",
-		"host=a probe_interval=NaN":                                    "duration from",
-		"host=a probe_interval=1e300":                                  "duration from",
-		"host=a acquire_timeout=fast":                                  "duration from",
-		"host=a retry_max_attempts=0":                                  "1 to 1000",
-		"host=a min_idle=1;host=b min_idle=2":                          "min_idle is given with different values",
-		"postgres://a/db?min_idle=1&max_conns_per_node=5&min_idle=2":   "min_idle is given twice with different values",
-		"postgres://a/db?min%5fidle=1&min_idle=%32":                    "min_idle is given twice with different values",
-		"host=a min_idle=1 min_idle = '2'":                             "min_idle is given twice with different values",
-		"host=a;host=b application_name='it\\'s' application_name=its": "application_name is given twice with different values",
-		"host=a dbname=x database=y":                                   "database is given twice with different values",
-		"host=a sslmode=disable sslmode=require":                       "sslmode is given twice with different values",
-		"postgres://a/db?statement_timeout=1&statement_timeout=2":      "statement_timeout is given twice with different values",
-		"host=a discover=dns":                                          "discover can't be used: it isn't available in this version",
-		"host=a read_from=standby":                                     "allowed are writers, any, prefer_replicas",
-		"host=a fence_owner=''":                                        "fence_owner must be a role",
-		"host=a pool_max_conns=3":                                      "use max_conns_per_node",
-		"host=a load_balance_hosts=random":                             "use balancer",
-		"host=a target_session_attrs=standby":                          "allowed are any, read-write",
-		"host=a target_session_attrs=read-only":                        "allowed are any, read-write, primary, prefer-standby",
-		"host=a target_session_attrs=primary read_from=any":            "contradict",
-		"host=a read_from=any;host=b target_session_attrs=primary":     "contradict",
-		"host=a target_session_attrs=primary;host=b read_from=any":     "read_from is given with different values",
-		"host=a target_session_attrs=odd":                              "allowed are any, read-write",
-		"host=a,b port=1,2,3":                                          "number of ports",
-		"host=a port=70000":                                            "1 to 65535",
-		"host=a port=x":                                                "1 to 65535",
-		"host=a sslmode=maybe":                                         "sslmode (disable",
-		"host=a sslrootcert=/no/such/file sslmode=verify-ca":           "doesn't exist",
-		"host=a sslcertmode=x":                                         "sslcertmode",
-		"host=a connect_timeout=x":                                     "connect_timeout",
-		"host=a channel_binding=x":                                     "channel_binding",
-		"host=a require_auth=x":                                        "require_auth",
-		"host=a min_protocol_version=9":                                "min_protocol_version",
-		"host=a max_protocol_version=9":                                "max_protocol_version",
-		"host=a min_protocol_version=3.2 max_protocol_version=3.0":     "at most max_protocol_version",
-		"host=a statement_cache_capacity=x":                            "statement_cache_capacity must",
-		"host=a description_cache_capacity=x":                          "description_cache_capacity must",
-		"host=a default_query_exec_mode=x":                             "simple_protocol",
-		"host=a service=none servicefile=/no/such":                     "service",
-		"host=a password='open":                                        "keyword/value string can't be read",
-		"just words":                                                   "keyword/value string can't be read",
-		"postgres://u:%zz@a/db":                                        "URL can't be read",
-		"host=a\x00b":                                                  "can't be read",
-		"mysql://u:p@a/db":                                             "keyword/value string can't be read",
+		"postgres://a/db?conflict_affinity=yes":                      "conflict_affinity is unknown; allowed are off, on",
+		"postgres://a/db?key_queue=0":                                "key_queue must be a whole number from 1 to 1000000",
+		"postgres://a/db?fence_table=fence":                          "fence_table must be a qualified name: schema.name",
+		"postgres://a/db?commit_fence=on":                            "allowed are off, table",
+		"postgres://a/db?fence_resolve_timeout=0":                    "fence_resolve_timeout",
+		"postgres://u@a/db;":                                         "%3B",
+		"postgres://u@a/db?application_name=x;y":                     "%3B",
+		"host=a balancr=p2c":                                         "did you mean balancer?",
+		"host=a sslmod=disable":                                      "did you mean sslmode?",
+		"host=a aply_name=x":                                         "nearest known key is",
+		"host=a nonsense_key=x":                                      "unknown key nonsense_key",
+		"postgres://a/db?nonsense_key=x":                             "unknown key nonsense_key",
+		"host=a statement_timout=1":                                  "did you mean statement_timeout?",
+		"host=a balancer=best":                                       "allowed are p2c, least_inflight, round_robin, weighted, random, zone, affinity",
+		"host=a,b weights=3,0":                                       "value 2 of weights isn't a whole number from 1 to 1000",
+		"host=a,b weights=-1,3":                                      "value 1 of weights isn't",
+		"host=a,b weights=1001,3":                                    "value 1 of weights isn't",
+		"host=a,b weights=1,x":                                       "value 2 of weights isn't",
+		"host=a,b weights=1,":                                        "value 2 of weights isn't",
+		"host=a weights=":                                            "value 1 of weights isn't",
+		"host=a,b zones=x,,":                                         "value 2 of zones isn't a name",
+		"host=a zone=''":                                             "zone must be one name",
+		"host=a zone=a,b":                                            "zone must be one name",
+		"host=a weights=1;host=b weights=2":                          "weights is given with different values",
+		"host=a engine=oracle":                                       "allowed are auto, postgres",
+		"host=a session_reset=on":                                    "allowed are auto, strict, off",
+		"host=a max_conns_per_node=0":                                "whole number from 1 to 10000",
+		"host=a max_conns_per_node=x":                                "whole number from 1 to 10000",
+		"host=a min_idle=-1":                                         "whole number from 0 to 10000",
+		"host=a max_conns_per_node=2 min_idle=3":                     "min_idle must be at most max_conns_per_node",
+		"host=a retry_base=1s retry_cap=1ms":                         "retry_cap must be at least retry_base",
+		"host=a probe_interval=1ms":                                  "duration from 10ms to 1m0s",
+		"host=a probe_interval=NaN":                                  "duration from",
+		"host=a probe_interval=1e300":                                "duration from",
+		"host=a acquire_timeout=fast":                                "duration from",
+		"host=a retry_max_attempts=0":                                "1 to 1000",
+		"host=a min_idle=1;host=b min_idle=2":                        "min_idle is given with different values",
+		"postgres://a/db?min_idle=1&max_conns_per_node=5&min_idle=2": "min_idle is given twice with different values",
+		"postgres://a/db?min%5fidle=1&min_idle=%32":                  "min_idle is given twice with different values",
+		"host=a min_idle=1 min_idle = '2'":                           "min_idle is given twice with different values",
+		"host=a discover=dns":                                        "discover can't be used: it isn't available in this version",
+		"host=a read_from=standby":                                   "allowed are writers, any, prefer_replicas",
+		"host=a fence_owner=''":                                      "fence_owner must be a role",
+		"host=a pool_max_conns=3":                                    "use max_conns_per_node",
+		"host=a load_balance_hosts=random":                           "use balancer",
+		"host=a target_session_attrs=standby":                        "allowed are any, read-write",
+		"host=a target_session_attrs=read-only":                      "allowed are any, read-write, primary, prefer-standby",
+		"host=a target_session_attrs=primary read_from=any":          "contradict",
+		"host=a read_from=any;host=b target_session_attrs=primary":   "contradict",
+		"host=a target_session_attrs=primary;host=b read_from=any":   "read_from is given with different values",
+		"host=a target_session_attrs=odd":                            "allowed are any, read-write",
+		"host=a,b port=1,2,3":                                        "number of ports",
+		"host=a port=70000":                                          "1 to 65535",
+		"host=a port=x":                                              "1 to 65535",
+		"host=a sslmode=maybe":                                       "allowed are disable, allow",
+		"host=a sslrootcert=/no/such/file sslmode=verify-ca":         "doesn't exist",
+		"host=a sslcertmode=x":                                       "sslcertmode",
+		"host=a connect_timeout=x":                                   "connect_timeout",
+		"host=a channel_binding=x":                                   "channel_binding",
+		"host=a require_auth=x":                                      "require_auth",
+		"host=a min_protocol_version=9":                              "min_protocol_version",
+		"host=a max_protocol_version=9":                              "max_protocol_version",
+		"host=a min_protocol_version=3.2 max_protocol_version=3.0":   "at most max_protocol_version",
+		"host=a statement_cache_capacity=x":                          "statement_cache_capacity must",
+		"host=a description_cache_capacity=x":                        "description_cache_capacity must",
+		"host=a default_query_exec_mode=x":                           "simple_protocol",
+		"host=a service=none servicefile=/no/such":                   "service",
+		"host=a password='open":                                      "keyword/value string can't be read",
+		"just words":                                                 "neither a URL",
+		"postgres://u:%zz@a/db":                                      "the password in the URL",
+		"postgres://%zz@a/db":                                        "the user name in the URL",
+		"postgres://a/db?x=%zz":                                      "the parameters of the URL",
+		"host=a\x00b":                                                "can't be read",
+		"mysql://u:p@a/db":                                           "scheme isn't one of PostgreSQL",
 	} {
 		t.Run(dsn, func(t *testing.T) {
 			_, err := Parse(dsn)
@@ -443,10 +446,6 @@ func TestNoSecretInErrors(t *testing.T) {
 	clearEnv(t)
 	for _, dsn := range []string{
 		"postgres://u:" + marker + "@a:x/db",
-		"postgres://u:" + marker + ";x@a/db",
-		"postgres://u:x;" + marker + "=1@a/db",
-		"postgres://u:123;" + marker + "=1@a/db",
-		"postgres://u:x;balancr=" + marker + "@a/db",
 		"postgres://u:p?" + marker + "=x/y@a/db",
 		"postgres://u:p/" + marker + "@a/db",
 		"postgres://u:p/x?" + marker + "=1@a/db",
@@ -514,7 +513,7 @@ func TestSplit(t *testing.T) {
 		require.NoError(t, err, text)
 		assert.Equal(t, want, got, text)
 	}
-	for _, text := range []string{"postgres://a;", "postgres://a;b", "postgres://a;=", "postgres://u:p;q@a;host=b"} {
+	for _, text := range []string{"postgres://a;", "postgres://a;b", "postgres://a;=", "postgres://u:p;q@a;b"} {
 		_, err := split(text)
 		assert.ErrorIs(t, err, errSemicolon, text)
 	}
@@ -522,7 +521,7 @@ func TestSplit(t *testing.T) {
 
 func TestTooManyHosts(t *testing.T) {
 	clearEnv(t)
-	_, err := Parse("user=u host=" + strings.Repeat("a,b,", maxNodes))
+	_, err := Parse("user=u host=" + strings.Repeat("a,b,", maxNodes) + "c")
 	assert.ErrorContains(t, err, "at most 256 are possible")
 	assert.Equal(t, maxNodes, balancer.MaxCandidates)
 }

@@ -22,6 +22,8 @@ func complaints() []complaint {
 		{"invalid connect_timeout", "the value of connect_timeout must be a whole number of seconds"},
 		{"invalid port", "a port must be a whole number from 1 to 65535 (if the password holds a special character, percent-encode it)"},
 		{"could not match", "the number of ports must be one, or that of the hosts"},
+		{"failed to configure TLS (sslmode is invalid)", "the value of sslmode is unknown; allowed are disable, allow, prefer, require, verify-ca, verify-full, " +
+			"of which require encrypts without a check of the certificate"},
 		{"failed to configure TLS", "TLS can't be configured: check the keys sslmode (disable, allow, prefer, require, verify-ca, verify-full), sslrootcert, sslcert, sslkey, sslpassword, sslsni and sslnegotiation"},
 		{"unknown target_session_attrs", strings.TrimPrefix(errRole.Error(), "dsn: ")},
 		{"invalid min_protocol_version", "the value of min_protocol_version is unknown; allowed are 3.0, 3.2, latest"},

@@ -6,8 +6,8 @@ import (
 )
 
 // errSemicolon is the answer to a ";" inside a URL that separates nothing.
-var errSemicolon = errors.New(`dsn: a literal ";" inside a URL must be written %3B; ` +
-	`a ";" separates names only before "postgres://", "postgresql://" or "key="`)
+var errSemicolon = errors.New(`dsn: a ";" in the URL separates nothing: leave it out, or write %3B if it belongs to a value; ` +
+	`several names are separated by a ";" before "postgres://", "postgresql://" or "key="`)
 
 // split cuts a text into single names at the semicolons that separate them:
 // those outside quotes that stand before "postgres://", "postgresql://" or
@@ -30,15 +30,17 @@ func split(text string) ([]string, error) {
 // endOfName returns where the first name in text ends: at a separator or at the
 // end.
 func endOfName(text string) (int, error) {
-	if isURL(text) {
-		i := strings.IndexByte(text, ';')
+	if _, rest, isURL := cutScheme(text); isURL {
+		// Tools that encode URLs leave a ";" in a user name or password as it is.
+		begin := len(text) - len(rest) + endOfUserinfo(rest) + 1
+		i := strings.IndexByte(text[begin:], ';')
 		if i < 0 {
 			return len(text), nil
 		}
-		if !startsName(text[i+1:]) {
+		if !startsName(text[begin+i+1:]) {
 			return 0, errSemicolon
 		}
-		return i, nil
+		return begin + i, nil
 	}
 	i := 0
 	for i < len(text) {
@@ -79,23 +81,6 @@ func endOfPair(text string, i int) (int, bool) {
 	return min(i, len(text)), false
 }
 
-// endsInEmptyValue reports whether a name of keywords and values ends in a key
-// and its "=" without a value.
-func endsInEmptyValue(name string) bool {
-	for i := 0; i < len(name); {
-		equals := strings.IndexByte(name[i:], '=')
-		if equals >= 0 && trimSpace(name[i+equals+1:]) == "" {
-			return true
-		}
-		next, ended := endOfPair(name, i)
-		if ended {
-			return false
-		}
-		i = next
-	}
-	return false
-}
-
 // endOfQuoted returns the place behind the closing quote.
 func endOfQuoted(text string, i int) int {
 	for i < len(text) && text[i] != '\'' {
@@ -118,10 +103,6 @@ func startsName(text string) bool {
 		i++
 	}
 	return i > 0 && strings.HasPrefix(trimSpace(text[i:]), "=")
-}
-
-func isURL(text string) bool {
-	return strings.HasPrefix(text, "postgres://") || strings.HasPrefix(text, "postgresql://")
 }
 
 func isKeyByte(c byte) bool {

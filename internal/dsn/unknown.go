@@ -2,7 +2,9 @@ package dsn
 
 import (
 	"fmt"
+	"slices"
 	"strings"
+	"sync"
 )
 
 // pgxKeys are the keys that pgx itself understands (version 5.12).
@@ -10,101 +12,92 @@ func pgxKeys() []string {
 	return []string{
 		"host", "port", "database", "dbname", "user", "password", "passfile", "connect_timeout",
 		"sslmode", "sslkey", "sslcert", "sslcertmode", "sslrootcert", "sslnegotiation", "sslpassword",
-		"sslsni", "ssl", "krbspn", "krbsrvname", "target_session_attrs", "service", "servicefile",
+		"sslsni", "krbspn", "krbsrvname", "target_session_attrs", "service", "servicefile",
 		"min_protocol_version", "max_protocol_version", "channel_binding", "require_auth",
 		"statement_cache_capacity", "description_cache_capacity", "default_query_exec_mode",
 	}
 }
 
 // startupKeys are the parameters of the start-up packet that aren't settings.
-func startupKeys() []string { return []string{"options", "replication"} }
+func startupKeys() []string { return []string{"options"} }
 
 // unavailable lists keys that are known but can't be used, with the reason.
 func unavailable() map[string]string {
 	const later = "it isn't available in this version"
-	pool := func(ours string) string { return "it is pgxpool's; use " + ours }
 	return map[string]string{
-		"discover":          later,
-		"conflict_affinity": later,
+		"discover": later,
 
-		"pool_max_conns":                pool("max_conns_per_node"),
-		"pool_min_conns":                pool("min_idle"),
-		"pool_min_idle_conns":           pool("min_idle"),
 		"pool_max_conn_lifetime":        "it is pgxpool's, which is managed per node",
 		"pool_max_conn_lifetime_jitter": "it is pgxpool's, which is managed per node",
 		"pool_max_conn_idle_time":       "it is pgxpool's, which is managed per node",
-		"pool_health_check_period":      pool("probe_interval"),
-		"pool_ping_timeout":             pool("probe_interval"),
 
-		"load_balance_hosts":        "it is libpq's; use balancer",
-		"fallback_application_name": "it is libpq's; use application_name",
-		"hostaddr":                  "it is libpq's; use host",
-		"keepalives":                "it is libpq's; health is probed (probe_interval)",
-		"keepalives_idle":           "it is libpq's; health is probed (probe_interval)",
-		"keepalives_interval":       "it is libpq's; health is probed (probe_interval)",
-		"keepalives_count":          "it is libpq's; health is probed (probe_interval)",
-		"tcp_user_timeout":          "it is libpq's; health is probed (probe_interval)",
-		"gssencmode":                "it is libpq's and not implemented",
-		"gsslib":                    "it is libpq's and not implemented",
-		"gssdelegation":             "it is libpq's and not implemented",
-		"sslcompression":            "it is libpq's and not implemented",
-		"sslcrl":                    "it is libpq's and not implemented",
-		"sslcrldir":                 "it is libpq's and not implemented",
-		"ssl_min_protocol_version":  "as a client's key it is libpq's and not implemented",
-		"ssl_max_protocol_version":  "as a client's key it is libpq's and not implemented",
-		"requiressl":                "it is libpq's; use sslmode",
-		"requirepeer":               "it is libpq's and not implemented",
+		"keepalives":          "it is libpq's; health is probed (probe_interval)",
+		"keepalives_idle":     "it is libpq's; health is probed (probe_interval)",
+		"keepalives_interval": "it is libpq's; health is probed (probe_interval)",
+		"keepalives_count":    "it is libpq's; health is probed (probe_interval)",
+		"tcp_user_timeout":    "it is libpq's; health is probed (probe_interval)",
+		"gssencmode":          "encryption by GSSAPI isn't implemented; allowed are disable and prefer",
+		"gsslib":              "it is libpq's and not implemented",
+		"gssdelegation":       "it is libpq's and not implemented",
+		"sslcompression":      "it isn't implemented; allowed is 0",
+		"sslcrl":              "it is libpq's and not implemented",
+		"sslcrldir":           "it is libpq's and not implemented",
+		"requiressl":          "it is libpq's; use sslmode",
+		"requirepeer":         "it is libpq's and not implemented",
 	}
 }
 
 // checkForeignKey allows a key that isn't ours if pgx or the server can know it.
-// With secret set, a key that is nowhere near a known one isn't shown.
-func checkForeignKey(key string, secret bool) error {
+func checkForeignKey(key string, doubtful bool) error {
 	if why, found := unavailable()[key]; found {
 		return fmt.Errorf("dsn: the key %s can't be used: %s", key, why)
 	}
-	if isServerSetting(strings.ToLower(key)) || isExtensionSetting(key) {
+	if isServerSetting(strings.ToLower(key)) || isExtensionSetting(key) || slices.Contains(startupKeys(), key) {
 		return nil
 	}
-	for _, k := range startupKeys() {
-		if k == key {
-			return nil
-		}
-	}
-	nearest, distance := nearestKey(key)
-	misspelt := distance <= max(2, len(nearest)/4)
-	const hint = "a server setting that isn't in the list of known ones can be passed as options='-c name=value'"
-	switch {
-	case misspelt:
-		return fmt.Errorf("dsn: unknown key %s; did you mean %s? (%s)", key, nearest, hint)
-	case isPlainKey(key) && !secret:
-		return fmt.Errorf("dsn: unknown key %s; the nearest known key is %s (%s)", key, nearest, hint)
-	default:
-		return fmt.Errorf("dsn: unknown key; it isn't shown because it may be a part of a password, "+
-			"which must be quoted (keyword/value) or percent-encoded (URL) if it holds special characters; "+
-			"the nearest known key is %s (%s)", nearest, hint)
-	}
+	return unknownKey(key, doubtful)
 }
 
-// mayBeSecret reports whether a word of the name that was taken for a key could
-// be a part of a password that isn't quoted as it should be.
-func mayBeSecret(name string) bool {
-	if isURL(name) {
-		// A "?" or "/" in a password ends it, and leaves the "@" behind.
-		query, _ := urlQuery(name)
-		return strings.ContainsAny(query, "@:/#")
+// unknownKey is the error for an unknown key. It names the key that was probably
+// intended, found by the word's meaning in other tools or else by its spelling. With
+// doubtful set, a key that isn't a known word may be a part of a password.
+func unknownKey(key string, doubtful bool) error {
+	const hint = "a server setting that isn't in the list of known ones can be passed as options='-c name=value'"
+	if meant, found := meanings()[plainWord(key)]; found {
+		return fmt.Errorf("dsn: unknown key %s; use %s", key, meant)
 	}
-	for rest := strings.ToLower(name); ; {
-		_, after, found := strings.Cut(rest, "password")
-		if !found {
-			return false
-		}
-		value, isKey := strings.CutPrefix(trimSpace(after), "=")
-		if isKey && !strings.HasPrefix(trimSpace(value), "'") {
-			return true
-		}
-		rest = after
+	if tool, found := withoutCounterpart()[plainWord(key)]; found {
+		return fmt.Errorf("dsn: unknown key %s; it is one of %s and has no counterpart here: leave it out", key, tool)
 	}
+	nearest, distance := nearestKey(key)
+	shown := " " + key
+	// A word that differs from a key in one letter is a misspelt key and no secret.
+	if (doubtful || !isPlainKey(key)) && distance > len(nearest)/5 {
+		shown = "; it isn't shown because it may be a part of a password, " +
+			"which must be quoted (keyword/value) or percent-encoded (URL) if it holds special characters"
+	}
+	if distance <= max(2, len(nearest)/4) {
+		return fmt.Errorf("dsn: unknown key%s; did you mean %s? (%s)", shown, nearest, hint)
+	}
+	return fmt.Errorf("dsn: unknown key%s; the nearest known key is %s (%s)", shown, nearest, hint)
+}
+
+// ownNames holds the names of our own keys.
+var ownNames = sync.OnceValue(func() map[string]bool {
+	names := make(map[string]bool)
+	for _, k := range Keys() {
+		names[k.Name] = true
+	}
+	return names
+})
+
+// isOwn reports whether a key is one of our own.
+func isOwn(key string) bool { return ownNames()[key] }
+
+// isKnown reports whether a key is ours, pgx's, or a setting of the server, and so
+// surely no part of a password.
+func isKnown(key string) bool {
+	return isOwn(key) || slices.Contains(pgxKeys(), key) || slices.Contains(startupKeys(), key) || isServerSetting(strings.ToLower(key))
 }
 
 // isPlainKey reports whether key looks like one.

@@ -30,8 +30,8 @@ type Relation struct {
 // Role is an owner.
 type Role struct {
 	Name string
-	// Trusted is true for the session's own role, a superuser, and the owner of
-	// the database: whoever these are can do worse than spoil a fence.
+	// Trusted is true for the session's own role, a superuser, and the owner of the
+	// database: these can do more harm anyway than to change a fence table.
 	Trusted bool
 }
 

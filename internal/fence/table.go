@@ -38,7 +38,7 @@ func ParseTable(s string) (Table, error) {
 	case rest != "":
 		return Table{}, errors.New("the fence table's name has more than schema.name; an identifier with other characters needs double quotes")
 	case strings.HasPrefix(schema, "pg_") || schema == "information_schema":
-		return Table{}, fmt.Errorf("the fence table can't be in schema %s: it must outlive the session and be the same for everybody", schema)
+		return Table{}, fmt.Errorf("the fence table can't be in schema %s: it must outlive the session and be the same for all sessions", schema)
 	}
 	return Table{Schema: schema, Name: name}, nil
 }
@@ -102,9 +102,8 @@ func quote(identifier string) string {
 	return `"` + strings.ReplaceAll(identifier, `"`, `""`) + `"`
 }
 
-// Insert is what the transaction itself runs last: $1 is its id, a uuid. It
-// fails with 23505 if somebody has marked it as aborted, and then nothing of the
-// transaction stays.
+// Insert is what the transaction itself runs last: $1 is its id, a uuid. It fails with
+// 23505 if the transaction was marked as aborted, which undoes the transaction.
 func (t Table) Insert() string {
 	return "insert into " + t.String() + " (id, aborted) values ($1, false)"
 }
@@ -119,6 +118,14 @@ func (t Table) Mark() string {
 // by Mark's own success would be wrong once Mark itself has to be repeated: the
 // second time it finds the mark of the first.
 func (t Table) Ask() string { return "select aborted from " + t.String() + " where id = $1" }
+
+// AskStandby is Ask for PostgreSQL, with two more columns: whether a commit can wait for
+// a standby at all, and whether those of the session that asks do.
+func (t Table) AskStandby() string {
+	return "select aborted, coalesce(pg_catalog.current_setting('synchronous_standby_names', true), '') <> '', " +
+		"coalesce(pg_catalog.current_setting('synchronous_commit', true), 'off') not in ('off', 'local') " +
+		"from " + t.String() + " where id = $1"
+}
 
 // Install returns the commands that make the schema and the table. created_at
 // is the time of the row and not that of the transaction's start: a row's age

@@ -5,8 +5,8 @@ package outcome
 type Outcome uint8
 
 const (
-	// Unknown is the zero value: nobody has judged this work yet. It is not
-	// the verdict "may have been committed"; that one is CommitSent.
+	// Unknown is the zero value: this work hasn't been judged yet. It is not the verdict
+	// "may have been committed"; that one is CommitSent.
 	Unknown Outcome = iota
 	// NotSent means that no byte of the work reached a server. It is always
 	// safe to run it on another node.

@@ -1,6 +1,7 @@
 // Package pgtest runs real PostgreSQL servers for tests: it finds the server
 // binaries, makes one template data folder per process, copies it for each
-// server, and starts, stops, kills, freezes and restarts what it started.
+// server, and starts, stops, kills, freezes and restarts what it started. It puts
+// PgBouncer in front of them where a test asks for it.
 //
 // It owns the processes it starts and the folders it makes, and leaves neither
 // behind, also when the test process itself is killed: a watchdog process waits

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"net"
 	"net/url"
@@ -62,18 +63,26 @@ func Start(t testing.TB, opts Options) *Server {
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
 	s, err := Open(ctx, opts)
-	if errors.Is(err, ErrNotFound) && os.Getenv(RequireEnv) == "" {
+	return lend(t, "PostgreSQL", s, err)
+}
+
+// lend gives a test what was started for it, if err is nil, and has t.Cleanup end it. Where
+// the program isn't installed, the test is skipped with one line, or fails if
+// ANYWRITER_PG_REQUIRE is set.
+func lend[T io.Closer](t testing.TB, name string, started T, err error) T {
+	t.Helper()
+	if (errors.Is(err, ErrNotFound) || errors.Is(err, ErrNoBouncer)) && os.Getenv(RequireEnv) == "" {
 		t.Skip(err)
 	}
 	if err != nil {
-		t.Fatalf("start PostgreSQL: %v", err)
+		t.Fatalf("start %s: %v", name, err)
 	}
 	t.Cleanup(func() {
-		if err := s.Close(); err != nil {
-			t.Errorf("end PostgreSQL: %v", err)
+		if err := started.Close(); err != nil {
+			t.Errorf("end %s: %v", name, err)
 		}
 	})
-	return s
+	return started
 }
 
 // Open starts a server for callers without a test; they must call Close. The

@@ -21,15 +21,7 @@ func (s *Server) Standby(t testing.TB) *Server {
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
 	standby, err := s.OpenStandby(ctx)
-	if err != nil {
-		t.Fatalf("start a standby: %v", err)
-	}
-	t.Cleanup(func() {
-		if err := standby.Close(); err != nil {
-			t.Errorf("end the standby: %v", err)
-		}
-	})
-	return standby
+	return lend(t, "a standby", standby, err)
 }
 
 // OpenStandby is Standby for callers without a test; they must call Close on the

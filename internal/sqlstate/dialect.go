@@ -1,6 +1,9 @@
 package sqlstate
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // Dialect is what the errors of one engine mean where that differs from
 // PostgreSQL. The zero value is PostgreSQL. It is a value: share it freely, and
@@ -9,6 +12,12 @@ type Dialect struct {
 	// Conflicts are codes that mean what 40001 means, as an SQLSTATE or, in
 	// parentheses, in an error's message.
 	Conflicts []string
+	// Credentials are codes with which a server refuses the credential of a login,
+	// beside those of class 28.
+	Credentials []string
+	// ReadOnlyRoutines are the server's routines that refuse a write because the node
+	// takes none, with an error whose code doesn't say so.
+	ReadOnlyRoutines []string
 	// FaultsInDoubt is set if an error of class 58 or XX that answers a commit
 	// (an explicit one, or that of a statement outside a transaction) may also
 	// come after the commit: a time-out between nodes, for example.
@@ -26,6 +35,18 @@ func (d *Dialect) isConflict(f Facts) bool {
 		}
 	}
 	return false
+}
+
+// refusesCredential reports whether a server's answer to a login is about the
+// credential. An error of the network has no code.
+func (d *Dialect) refusesCredential(f Facts) bool {
+	return d != nil && slices.Contains(d.Credentials, f.Code)
+}
+
+// refusesWrites reports whether the routine that has raised an error is one that
+// refuses every write.
+func (d *Dialect) refusesWrites(f Facts) bool {
+	return d != nil && slices.Contains(d.ReadOnlyRoutines, f.Routine)
 }
 
 // faultInDoubt reports whether a fault may hide a commit.

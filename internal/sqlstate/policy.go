@@ -40,9 +40,14 @@ func connectRows() []row {
 			document: "57P03, 08001, 08004 at connect: not sent; other node",
 		},
 		{
-			codes: []string{"53300"}, phase: PhaseConnect,
+			codes: []string{"53300", "53400"}, phase: PhaseConnect,
 			verdict:  Verdict{Kind: NodeFull, Effect: NothingSent, Node: NodeCrowded, Retry: RetryOtherNode, DiscardSession: true},
-			document: "53300 at connect: node full: other node, throttle, not down",
+			document: "53300, 53400 at connect: node full, or dialed too often: other node, throttle, not down",
+		},
+		{
+			when: func(f Facts) bool { return f.Dialect.refusesCredential(f) }, phase: PhaseConnect,
+			verdict:  Verdict{Kind: Auth, Effect: NothingSent, Retry: RetryFreshCredential, DiscardSession: true},
+			document: "the dialect's own codes of a refused credential (DSQL's 08006) at connect: like 28xxx",
 		},
 		{
 			codes: []string{"28"}, phase: PhaseConnect,
@@ -55,9 +60,9 @@ func connectRows() []row {
 			document: "25006: node not writable: leave the write set, probe",
 		},
 		{
-			codes: []string{"", "08", "XXUUU", "58", "XX"}, phase: PhaseConnect,
+			codes: []string{"", "08", "58", "XX"}, phase: PhaseConnect,
 			verdict:  Verdict{Kind: Connection, Effect: NothingSent, Node: NodeSuspect, Retry: RetryOtherNode, DiscardSession: true},
-			document: "other 08xxx, XXUUU, EOF, RST, timeout: by what had been flushed (at connect: nothing)",
+			document: "other 08xxx, EOF, RST, timeout: by what had been flushed (at connect: nothing)",
 		},
 		{
 			phase:    PhaseConnect,
@@ -84,6 +89,11 @@ func transactionRows() []row {
 			codes:    []string{"40003", "08007"},
 			verdict:  Verdict{Kind: InDoubt, Effect: Doubtful, DiscardSession: true},
 			document: "40003, 08007: outcome unknown",
+		},
+		{
+			codes: []string{"XXA00"}, fatal: onlyError,
+			verdict:  Verdict{Kind: SchemaChange, Effect: Done},
+			document: "XXA00 (CockroachDB): committed, but a schema change of the transaction has failed",
 		},
 	}
 }
@@ -139,16 +149,21 @@ func nodeRows() []row {
 			document: "08xxx that a server has raised with severity ERROR where a commit may have been under way: undone here, unknown on foreign servers",
 		},
 		{
-			codes: []string{"", "08", "XXUUU"},
+			codes: []string{"", "08"},
 			verdict: Verdict{
 				Kind: Connection, Effect: ByFlush, Node: NodeSuspect, Retry: RetryOtherNode, DiscardSession: true,
 			},
-			document: "other 08xxx, XXUUU, EOF, RST, timeout: by what had been flushed",
+			document: "other 08xxx, EOF, RST, timeout: by what had been flushed",
 		},
 		{
 			codes: []string{"25006"}, fatal: onlyError,
 			verdict:  Verdict{Kind: NotWritable, Effect: Undone, Node: NodeReadOnly, Retry: RetryOtherNode},
 			document: "25006: node not writable: leave the write set, probe",
+		},
+		{
+			when: func(f Facts) bool { return f.Dialect.refusesWrites(f) }, fatal: onlyError,
+			verdict:  Verdict{Kind: NotWritable, Effect: Undone, Node: NodeReadOnly, Retry: RetryOtherNode},
+			document: "an error of the dialect's own routines that refuse writes (Spock's): like 25006",
 		},
 	}
 }
@@ -200,7 +215,7 @@ func otherRows() []row {
 		{
 			codes: []string{"58", "XX"}, fatal: onlyError,
 			verdict:  Verdict{Kind: ServerFault, Effect: Undone},
-			document: "58xxx, XX000 with severity ERROR: definite abort",
+			document: "58xxx, XXxxx with severity ERROR: definite abort",
 		},
 		{
 			codes: []string{"58", "XX"}, fatal: onlyFatal,
@@ -288,5 +303,8 @@ func isRaised(f Facts) bool { return f.Raised && f.Open && !f.Dialect.faultInDou
 func canReplan(f Facts) bool { return !f.InTx || f.FirstInTx }
 
 // isStalePlan tells the 0A000 of a changed result type from every other
-// "feature not supported". PostgreSQL gives it no code of its own.
-func isStalePlan(f Facts) bool { return strings.HasPrefix(f.Message, "cached plan") }
+// "feature not supported". PostgreSQL gives it no code of its own, and its message
+// may be in any language; other servers name other routines.
+func isStalePlan(f Facts) bool {
+	return f.Routine == "RevalidateCachedQuery" || strings.HasPrefix(f.Message, "cached plan")
+}

@@ -9,7 +9,10 @@ import (
 )
 
 // dsqlLike has everything that a dialect can have.
-var dsqlLike = &Dialect{Conflicts: []string{"OC000", "OC001"}, FaultsInDoubt: true}
+var dsqlLike = &Dialect{
+	Conflicts: []string{"OC000", "OC001"}, FaultsInDoubt: true,
+	Credentials: []string{"08006"}, ReadOnlyRoutines: []string{"refuse_writes"},
+}
 
 func TestClassify(t *testing.T) {
 	const plan = "cached plan must not change result type"
@@ -19,6 +22,7 @@ func TestClassify(t *testing.T) {
 	tx := func(f Facts) Facts { f.InTx = true; return f }
 	first := func(f Facts) Facts { f.InTx, f.FirstInTx = true, true; return f }
 	with := func(f Facts, message string) Facts { f.Message = message; return f }
+	by := func(routine string, f Facts) Facts { f.Routine = routine; return f }
 	own := func(f Facts) Facts { f.OwnCancel = true; return f }
 	commit := func(f Facts) Facts { f.Phase, f.InTx = PhaseCommit, true; return f }
 	spoken := func(f Facts) Facts { f.Dialect = dsqlLike; return f }
@@ -72,11 +76,18 @@ func TestClassify(t *testing.T) {
 		"57P03 ends a session":          {fatal("57P03"), Verdict{Kind: NotReady, Node: NodeNotReady, Retry: RetryOtherNode, DiscardSession: true}},
 		"08006":                         {fatal("08006"), lost},
 		"08000 without severity":        {Facts{Code: "08000", Phase: PhaseStatement}, lost},
-		"XXUUU":                         {fatal("XXUUU"), lost},
+		"XXUUU":                         {fail("XXUUU"), fault},
+		"XXUUU at COMMIT":               {commit(fail("XXUUU")), fault},
+		"XXUUU FATAL":                   {fatal("XXUUU"), fatalFault},
+		"XXA00 at COMMIT":               {commit(fail("XXA00")), Verdict{Kind: SchemaChange, Effect: Done}},
+		"XXA00 in autocommit":           {fail("XXA00"), Verdict{Kind: SchemaChange, Effect: Done}},
 		"EOF":                           {Facts{Phase: PhaseStatement}, lost},
 		"EOF at COMMIT":                 {Facts{Phase: PhaseCommit, InTx: true}, lost},
 		"EOF at connect":                {Facts{Phase: PhaseConnect}, unreached},
 		"08006 at connect":              {connect("08006"), unreached},
+		"08006 of a refused token":      {spoken(connect("08006")), auth},
+		"08006 ends a session of DSQL":  {spoken(fatal("08006")), lost},
+		"EOF at connect to DSQL":        {spoken(Facts{Phase: PhaseConnect}), unreached},
 		"XX000 at connect":              {connect("XX000"), unreached},
 		"08006 of a function":           {Facts{Code: "08006", Severity: "ERROR", Raised: true, Open: true, Block: true, InTx: true}, users},
 		"08006 in a block as text":      {Facts{Code: "08006", Severity: "ERROR", Raised: true, Open: true, Block: true}, users},
@@ -93,6 +104,7 @@ func TestClassify(t *testing.T) {
 		"08P01, an old pooler's":        {fail("08P01"), lost},
 		"08P01, a pooler's":             {fatal("08P01"), lost},
 		"53300 at connect":              {connect("53300"), Verdict{Kind: NodeFull, Effect: NothingSent, Node: NodeCrowded, Retry: RetryOtherNode, DiscardSession: true}},
+		"53400 at connect":              {connect("53400"), Verdict{Kind: NodeFull, Effect: NothingSent, Node: NodeCrowded, Retry: RetryOtherNode, DiscardSession: true}},
 		"53100":                         {fail("53100"), resource},
 		"53200":                         {fail("53200"), resource},
 		"53400":                         {fail("53400"), resource},
@@ -107,7 +119,10 @@ func TestClassify(t *testing.T) {
 		"cached plan":                   {with(fail("0A000"), plan), replan},
 		"cached plan, first":            {first(with(fail("0A000"), plan)), replan},
 		"cached plan, later":            {tx(with(fail("0A000"), plan)), stale},
-		"any other 0A000":               {with(fail("0A000"), "cannot do that"), users},
+		"cached plan, in German":        {by("RevalidateCachedQuery", with(fail("0A000"), "gecachter Plan darf den Ergebnistyp nicht ändern")), replan},
+		"any other 0A000":               {by("ExecInitModifyTable", with(fail("0A000"), "cannot do that")), users},
+		"a write refused without code":  {spoken(by("refuse_writes", tx(fail("XX000")))), readOnly},
+		"the same elsewhere":            {by("refuse_writes", fail("XX000")), fault},
 		"25P02":                         {tx(fail("25P02")), Verdict{Kind: AbortedTx, Effect: Undone}},
 		"58030":                         {fail("58030"), fault},
 		"XX000":                         {fail("XX000"), fault},
@@ -138,7 +153,8 @@ func TestEveryRowIsReached(t *testing.T) {
 	reached := make([]bool, len(policy()))
 	codes := []string{
 		"", "08", "08000", "08001", "08004", "08007", "08P01", "0A000", "23505", "25006", "25P02", "25P03", "25P04", "26000", "28000",
-		"40001", "40003", "40P01", "53100", "53300", "57014", "57P01", "57P03", "57P05", "58030", "OC000", "XX000", "XXUUU",
+		"40001", "40003", "40P01", "53100", "53300", "57014", "57P01", "57P03", "57P05", "58030", "OC000", "XX000", "XXA00",
+		"08006",
 	}
 	for _, code := range codes {
 		for _, severity := range []string{"ERROR", "FATAL"} {
@@ -151,7 +167,7 @@ func TestEveryRowIsReached(t *testing.T) {
 							Open: bits&16 != 0, Raised: bits&32 != 0, Block: bits&64 != 0,
 						}
 						if bits&8 != 0 {
-							f.Dialect = dsqlLike
+							f.Dialect, f.Routine = dsqlLike, []string{"", "refuse_writes"}[bits&1]
 						}
 						for i, r := range policy() {
 							if r.matches(f) {
@@ -178,6 +194,7 @@ func TestEffectsOnTheOutcome(t *testing.T) {
 	}{
 		{Facts{Code: "40001", Severity: "ERROR", Phase: PhaseCommit}, outcome.DefinitelyAborted},
 		{Facts{Code: "40003", Severity: "ERROR", Phase: PhaseCommit}, outcome.CommitSent},
+		{Facts{Code: "XXA00", Severity: "ERROR", Phase: PhaseCommit}, outcome.Committed},
 		{Facts{Code: "57P01", Severity: "FATAL", Phase: PhaseCommit}, outcome.CommitSent},
 		{Facts{Code: "XX000", Severity: "PANIC", Phase: PhaseCommit}, outcome.CommitSent},
 		{Facts{Phase: PhaseCommit}, outcome.CommitSent},
@@ -208,6 +225,8 @@ func TestNames(t *testing.T) {
 		{NothingSent.String(), "NothingSent"},
 		{Undone.String(), "Undone"},
 		{Doubtful.String(), "Doubtful"},
+		{Done.String(), "Done"},
+		{SchemaChange.String(), "SchemaChange"},
 		{ByFlush.String(), "ByFlush"},
 		{NodeGoing.String(), "NodeGoing"},
 		{NodeNotReady.String(), "NodeNotReady"},

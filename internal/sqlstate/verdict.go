@@ -40,8 +40,12 @@ type Facts struct {
 	// counts as ERROR if there is a code.
 	Severity string
 	// Message is the primary message. Only codes that mean several things are
-	// told apart by it (0A000 'cached plan …', codes of a Dialect).
+	// told apart by it (0A000 'cached plan …', codes of a Dialect), and only where
+	// Routine doesn't tell.
 	Message string
+	// Routine is the routine of the server's code that has raised the error, which no
+	// language changes; empty if it isn't known.
+	Routine string
 	// Dialect is the engine's own reading of its errors; nil is PostgreSQL's.
 	Dialect *Dialect
 	// Phase says what the session was doing.
@@ -81,9 +85,10 @@ const (
 	// NotReady is 57P03, 08001 and 08004 while connecting, and 57P03 from a
 	// probe: the node takes no work now.
 	NotReady
-	// Connection is a broken connection: other 08xxx, XXUUU, no SQLSTATE.
+	// Connection is a broken connection: other 08xxx, no SQLSTATE.
 	Connection
-	// NodeFull is 53300 while connecting.
+	// NodeFull is 53300 and 53400 while connecting: no room for another session, or
+	// not so soon.
 	NodeFull
 	// Resource is 53100, 53200, 53400: the statement's own error.
 	Resource
@@ -95,7 +100,7 @@ const (
 	StalePlan
 	// AbortedTx is 25P02: an earlier error is the one to report.
 	AbortedTx
-	// ServerFault is 58xxx and XX000.
+	// ServerFault is 58xxx and XXxxx.
 	ServerFault
 	// Canceled is 57014 caused by our own cancel request.
 	Canceled
@@ -109,6 +114,9 @@ const (
 	// Foreign is an 08xxx that the server has raised itself at a commit: undone
 	// here, but a foreign server may have committed its part.
 	Foreign
+	// SchemaChange is XXA00: the transaction has been committed, but a schema change
+	// of it has failed afterwards.
+	SchemaChange
 )
 
 // String returns the name of k.
@@ -117,6 +125,7 @@ func (k Kind) String() string {
 		"Unclassified", "Conflict", "InDoubt", "Draining", "NotReady", "Connection",
 		"NodeFull", "Resource", "SessionEnded", "NotWritable", "StalePlan", "AbortedTx",
 		"ServerFault", "Canceled", "Auth", "Fatal", "CommitRolledBack", "Foreign",
+		"SchemaChange",
 	}
 	if int(k) < len(names) {
 		return names[k]
@@ -138,6 +147,8 @@ const (
 	Undone
 	// Doubtful: the server itself doesn't know, or not of all that it did.
 	Doubtful
+	// Done: the transaction was committed in spite of the error.
+	Done
 )
 
 // String returns the name of e.
@@ -149,6 +160,8 @@ func (e Effect) String() string {
 		return "Undone"
 	case Doubtful:
 		return "Doubtful"
+	case Done:
+		return "Done"
 	default:
 		return "ByFlush"
 	}
@@ -261,6 +274,8 @@ func (v Verdict) Event() outcome.Event {
 		return outcome.EventAborted
 	case Doubtful:
 		return outcome.EventInDoubt
+	case Done:
+		return outcome.EventConfirmed
 	default:
 		return outcome.EventNone
 	}

@@ -3,7 +3,7 @@
 package stmtclass
 
 // longestFunction is the length in bytes of the longest built-in name.
-const longestFunction = 52
+const longestFunction = 44
 
 // generatedVolatility returns what pg_proc says of the functions with this name.
 func generatedVolatility(name []byte) volatility {
@@ -1965,22 +1965,6 @@ func generatedVolatility(name []byte) volatility {
 		return harmless
 	case
 		"amvalidate",
-		"binary_upgrade_create_empty_extension",
-		"binary_upgrade_set_missing_value",
-		"binary_upgrade_set_next_array_pg_type_oid",
-		"binary_upgrade_set_next_heap_pg_class_oid",
-		"binary_upgrade_set_next_heap_relfilenode",
-		"binary_upgrade_set_next_index_pg_class_oid",
-		"binary_upgrade_set_next_index_relfilenode",
-		"binary_upgrade_set_next_multirange_array_pg_type_oid",
-		"binary_upgrade_set_next_multirange_pg_type_oid",
-		"binary_upgrade_set_next_pg_authid_oid",
-		"binary_upgrade_set_next_pg_enum_oid",
-		"binary_upgrade_set_next_pg_tablespace_oid",
-		"binary_upgrade_set_next_pg_type_oid",
-		"binary_upgrade_set_next_toast_pg_class_oid",
-		"binary_upgrade_set_next_toast_relfilenode",
-		"binary_upgrade_set_record_init_privs",
 		"brin_desummarize_range",
 		"brin_summarize_new_values",
 		"brin_summarize_range",

@@ -18,6 +18,15 @@ var forbidden = []struct {
 }{
 	{"driver/...", []string{"simnode/...", "sqltest/...", "internal/pgtest"}, "an application that imports the driver must not link the simulator"},
 	{"cluster/...", []string{"simnode/...", "sqltest/...", "driver/...", "internal/pgtest"}, "cluster stands below driver and knows no simulator"},
+	{"cluster/internal/...", []string{"cluster"}, "operations stand above their mechanisms"},
+	{"cluster/internal/topology", []string{
+		"cluster/internal/exchange", "cluster/internal/commitfence", "cluster/internal/prepared", "cluster/internal/stmtcache",
+		"cluster/internal/bundle", "internal/stmtclass", "internal/fence", "internal/retry",
+	}, "the topology knows nothing of statements"},
+	{"cluster/internal/exchange", []string{"balancer", "health", "internal/retry"}, "an exchange neither picks a node nor tries again"},
+	{"cluster", []string{
+		"cluster/internal/pool", "cluster/internal/socket", "cluster/internal/dials", "cluster/internal/admission",
+	}, "operations get connections from the topology"},
 	{"health/...", []string{"simnode/...", "sqltest/...", "driver/...", "cluster/...", "balancer/..."}, "health stands below cluster"},
 	{"balancer/...", []string{"..."}, "pickers are pure and import nothing of ours"},
 	{"simnode/...", []string{"driver/...", "cluster/...", "health/...", "balancer/...", "sqltest/..."}, "the simulator is a server and knows no client"},
@@ -46,8 +55,8 @@ var pureAllows = map[string][]string{
 // ownedImports gives the packages that alone may import something.
 var ownedImports = map[string][]string{
 	"database/sql/driver":                 {"driver", "sqltest/availability"}, // the kit needs ErrBadConn only
-	"github.com/pganalyze/pg_query_go/v6": {"simnode/internal/parse"},
-	"github.com/wasilibs/go-pgquery":      {"simnode/internal/parse"},
+	"github.com/pganalyze/pg_query_go/v6": {"simnode/internal/grammar", "simnode/internal/parse"},
+	"github.com/wasilibs/go-pgquery":      {"simnode/internal/grammar"},
 	"github.com/sony/gobreaker/v2":        {"health"},
 	"github.com/xdg-go/scram":             {"simnode/internal/auth"},
 }
@@ -111,9 +120,9 @@ func covers(pattern, pkg string) bool {
 }
 
 // sameTree reports whether both packages stand below one top-level folder, where
-// the rules between folders do not apply. Package simnode itself assembles its
-// internal parts, so only rules that name a part speak inside simnode.
+// the rules between folders do not apply. Packages simnode and cluster assemble their
+// internal parts, so the rules that name a part apply inside them.
 func sameTree(from, to string) bool {
 	top := func(pkg string) string { first, _, _ := strings.Cut(pkg, "/"); return first }
-	return top(from) == top(to) && top(from) != "simnode" && top(from) != "internal"
+	return top(from) == top(to) && top(from) != "simnode" && top(from) != "cluster" && top(from) != "internal"
 }

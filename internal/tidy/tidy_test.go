@@ -46,6 +46,8 @@ func TestPlantedViolations(t *testing.T) {
 		{"arrows", "simnode/internal/certify/x.go", "package certify\nimport _ \"sync\"\n", "the package is pure"},
 		{"arrows", "simnode/internal/certify/x.go", "package certify\nimport \"time\"\nvar x = time.Now\n", "takes the time as a parameter"},
 		{"arrows", "cluster/x.go", "package cluster\nimport _ \"database/sql/driver\"\n", "only driver"},
+		{"arrows", "cluster/x.go", "package cluster\nimport _ \"github.com/anywriter/anywriter/cluster/internal/pool\"\n", "from the topology"},
+		{"arrows", "cluster/internal/topology/x.go", "package topology\nimport _ \"github.com/anywriter/anywriter/internal/stmtclass\"\n", "nothing of statements"},
 		{"size", "p/x.go", "package p\nfunc f() {\n" + strings.Repeat("_ = 0\n", 80) + "}\n", "f has 82 lines"},
 		{"size", "p/x.go", "package p\n" + strings.Repeat("\n", 500), "501 lines"},
 		{"size", "p/x.go", deep, "nests 5 deep"},

@@ -1,6 +1,6 @@
-// Package availability measures what the users of a database see while one of
-// its nodes is sick: which operations fail, how long anybody waits, how long
-// nothing succeeds at all, and whether what was acknowledged is there, once.
+// Package availability measures what the users of a database see while one of its nodes
+// is sick: which operations fail, how long they wait, how long none succeeds, and
+// whether each acknowledged row exists exactly once.
 //
 //	load, err := availability.NewLoad(availability.Config{DB: db})
 //	…

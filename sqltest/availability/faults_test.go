@@ -21,7 +21,8 @@ type fault struct {
 	sim      func(t *testing.T, s *simnode.Sim) (heal func())
 	postgres func(t *testing.T, g *target) (heal func())
 	proxied  bool // postgres needs proxies in front of the servers
-	short    bool // it is on the short list of those that always run in real time
+	short    bool // it is one of the two that stand for all where measuring takes long
+	seldom   bool // it is measured only with -long: others are like it
 	bounds   bounds
 }
 
@@ -68,14 +69,14 @@ func matrix() []fault {
 			postgres: func(_ *testing.T, g *target) func() { return g.proxy[sick].BlackHole(faultproxy.ToServer) },
 		},
 		{
-			name: "black hole from the node", proxied: true,
+			name: "black hole from the node", proxied: true, seldom: true,
 			sim: func(_ *testing.T, s *simnode.Sim) func() {
 				return s.PartitionOneWay([]simnode.Endpoint{simnode.AtNode(sick + 1)}, []simnode.Endpoint{simnode.AtClients()})
 			},
 			postgres: func(_ *testing.T, g *target) func() { return g.proxy[sick].BlackHole(faultproxy.ToClient) },
 		},
 		{
-			name: "RST every 500 ms", proxied: true, bounds: bounds{bursts: 50},
+			name: "RST every 500 ms", proxied: true, seldom: true, bounds: bounds{bursts: 50},
 			sim: func(_ *testing.T, s *simnode.Sim) func() {
 				return every(500*time.Millisecond, s.Node(sick+1).Reset)
 			},
@@ -91,14 +92,14 @@ func matrix() []fault {
 			postgres: func(_ *testing.T, g *target) func() { return g.latency(100 * time.Millisecond) },
 		},
 		{
-			name: "stalls: 300 ms of every second", proxied: true, bounds: bounds{bursts: 20},
+			name: "stalls: 300 ms of every second", proxied: true, seldom: true, bounds: bounds{bursts: 20},
 			sim: func(_ *testing.T, s *simnode.Sim) func() {
 				return stalls(func() func() { return s.Node(sick + 1).Freeze() })
 			},
 			postgres: func(_ *testing.T, g *target) func() { return stalls(g.proxy[sick].Freeze) },
 		},
 		{
-			name: "flapping: 500 ms gone, 500 ms there", proxied: true, bounds: bounds{bursts: 20},
+			name: "flapping: 500 ms gone, 500 ms there", proxied: true, seldom: true, bounds: bounds{bursts: 20},
 			sim: func(_ *testing.T, s *simnode.Sim) func() {
 				return flapping(func() func() { return s.Node(sick + 1).Kill() })
 			},
@@ -111,11 +112,11 @@ func matrix() []fault {
 			},
 		},
 		{
-			name: "graceful restart",
-			sim:  drained, postgres: serverFault((*target).stop, (*target).restart),
+			name: "graceful restart", seldom: true,
+			sim: drained, postgres: serverFault((*target).stop, (*target).restart),
 		},
 		{
-			name: "connection limit", bounds: bounds{noLatency: true, noCuts: true},
+			name: "connection limit", seldom: true, bounds: bounds{noLatency: true, noCuts: true},
 			sim: func(t *testing.T, s *simnode.Sim) func() {
 				undo, err := s.Node(sick + 1).SetMaxConnections(3)
 				require.NoError(t, err)

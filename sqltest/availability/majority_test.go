@@ -76,8 +76,11 @@ func losses() []loss {
 // certainly without effect, but for those in flight at the fault; and writes succeed
 // within a second of the majority's return.
 func TestMajorityLost(t *testing.T) {
-	for _, l := range losses() {
+	for i, l := range losses() {
 		t.Run(l.name, func(t *testing.T) {
+			if i > 0 && !thorough() {
+				t.Skip("takes long: run it with -long")
+			}
 			synctest.Test(t, l.measure)
 		})
 	}
@@ -114,8 +117,9 @@ func (l loss) measure(t *testing.T) {
 }
 
 // readsGoOn reads and writes by every way, as a new client, while there is no majority.
+// Without acquire_timeout a new client would wait for frozen nodes as for slow logins.
 func (g *target) readsGoOn(t *testing.T, readers int) {
-	db := g.open(t)
+	db := g.brief(t)
 	defer func() { assert.NoError(t, db.Close()) }()
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()

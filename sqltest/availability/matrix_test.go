@@ -9,6 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/availability"
 )
 
@@ -110,27 +112,34 @@ func measure(t *testing.T, g *target, who subject, p phases, deadline time.Durat
 }
 
 // TestMatrix hurts one of three nodes in every way that there is, under a load
-// from 16 goroutines, and heals it. In virtual time it does so always; in real
-// time, on the simulator over TCP, two faults stand for the rest, and three servers
-// are hurt only on request:
+// from 16 goroutines, and heals it. The ways that differ most are tried always, in virtual
+// time. With -long all are, also with the commit fence, and two of them over TCP,
+// with and without a PostgreSQL server behind the nodes. Three
+// servers are hurt only on request:
 //
 //	go test ./sqltest/availability -run TestMatrix -matrix.all -v
 //	go test ./sqltest/availability -run TestMatrix -matrix.only 'kill -9' -v
 func TestMatrix(t *testing.T) {
+	most := thorough() || *only != ""
 	t.Run("virtual", func(t *testing.T) {
 		for _, f := range matrix() {
-			if f.sim != nil && (*only == "" || *only == f.name) {
+			if f.sim != nil && (*only == "" || *only == f.name) && (most || !f.seldom) {
 				t.Run(f.name, func(t *testing.T) {
+					beside(t)
 					synctest.Test(t, func(t *testing.T) { onSimulator(t, f, true) })
 				})
 			}
 		}
 	})
+	if !most {
+		return
+	}
 	t.Run("fenced", func(t *testing.T) {
 		for _, f := range matrix() {
 			if f.sim != nil && (*only == "" || *only == f.name) {
 				f.name, f.bounds.fenced = f.name+", commit fence on", true
 				t.Run(f.name, func(t *testing.T) {
+					beside(t)
 					synctest.Test(t, func(t *testing.T) { onSimulator(t, f, true) })
 				})
 			}
@@ -140,6 +149,16 @@ func TestMatrix(t *testing.T) {
 		for _, f := range matrix() {
 			if f.sim != nil && f.inRealTime() {
 				t.Run(f.name, func(t *testing.T) { onSimulator(t, f, false) })
+			}
+		}
+	})
+	t.Run("nodes before PostgreSQL", func(t *testing.T) {
+		for _, f := range matrix() {
+			if f.sim != nil && f.inRealTime() {
+				t.Run(f.name, func(t *testing.T) {
+					g := simTargetOf(t, simnode.Config{Seed: 7, Postgres: pgtest.Start(t, pgtest.Options{}).DSN()}, "")
+					g.repeat(t, f, func() func() { return f.sim(t, g.sim) })
+				})
 			}
 		}
 	})
@@ -154,6 +173,17 @@ func TestMatrix(t *testing.T) {
 			}
 		}
 	})
+}
+
+// thorough reports whether what takes long is wanted.
+func thorough() bool { return *long || *all || *write }
+
+// beside lets a test in virtual time run beside others, unless its figures are written
+// down in their order.
+func beside(t *testing.T) {
+	if !*write {
+		t.Parallel()
+	}
 }
 
 // inRealTime reports whether the fault is wanted in real time.

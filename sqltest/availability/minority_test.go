@@ -89,6 +89,9 @@ func TestAllDown(t *testing.T) {
 		})
 	})
 	t.Run("PostgreSQL", func(t *testing.T) {
+		if !thorough() {
+			t.Skip("takes long: run it with -long")
+		}
 		g := postgresTarget(t, postgresServers(t), false)
 		g.patience = "" // acquire_timeout is the default
 		allDown(t, g, outage{

@@ -89,39 +89,40 @@ func (g *target) report(f fault, who string, r *result) {
 // head says what the tables mean.
 const head = `# Fault matrix
 
-What 16 goroutines see, each with one operation every 5 ms (half autocommit INSERTs
-of a unique row, half point SELECTs, none longer than 2 s, or 4 s where two nodes
-freeze: the second is cut off after 2 s at the earliest), while one node of three
-is sick for %v (a slow one for %v) and then healed. Made by
+How a program fares while one of three nodes fails: with anywriter, with pgx and a list
+of the three hosts, and with pgx and one sql.DB for each node, used in turn. 16
+goroutines begin an operation every 5 ms each: half are INSERTs outside a transaction,
+half read one row. An operation has a deadline of 2 s, or 4 s where two nodes freeze,
+because the driver gives up the second one after 2 s at the earliest. The fault lasts
+%v, a slow node is slow for %v. Made by
 
     go test ./sqltest/availability -run 'TestMatrix|TestTwoOfThree|TestMajorityLost|TestAllDown' -matrix.write -v -timeout 60m
 
-on %s; figures in time of a shared machine of %d cores, so compare the rows of one
-table rather than tables. In virtual time (every 20 ms instead of every 5) no time
-depends on the machine; which of two goroutines goes first at the same moment still
-does, so counts may differ a little from run to run.
+on %s. Client and servers share %d cores, so compare rows of the same table only. In
+virtual time, with an operation every 20 ms, no duration depends on the machine, but
+counts may differ a little from run to run.
 
 - **failed**: operations that ended in an error and certainly had no effect: reads, and
   writes that weren't sent or were refused.
-- **unknown**: writes whose answer was lost. Plain pgx says nothing of the kind; its
-  errors are sorted by what they carry (an SQLSTATE, "safe to retry", no connection).
-- **wrong**: rows written twice, and acknowledged rows that aren't there, read back
-  from the servers afterwards.
-- **gap**: the longest time without any success; **wait**: the longest that a single
-  operation took, from the fault on.
-- **ok/s**: successes per second while the node was sick, of those before; **p99**: of
-  the operations' times, likewise.
-- **share** of the healed node, ten seconds after (of the operations; of a peer's
-  messages); **dials/s**: connections opened to it per second, from the fault on,
-  cancel requests included.
+- **unknown**: writes whose answer was lost. pgx doesn't report that; its errors are
+  classified by their SQLSTATE, by "safe to retry", and by whether there was a connection.
+- **wrong**: rows that were written twice, and acknowledged rows that are missing.
+- **gap**: the longest time without any success. **wait**: the longest time that one
+  operation took. Both from the beginning of the fault.
+- **ok/s**: successes per second during the fault, and before it. **p99**: the 99th
+  percentile of the operations' durations, likewise.
+- **share**: the part of the operations (with pgx, of the messages) that the node gets
+  ten seconds after its return. **dials/s**: connections opened to it per second from the
+  beginning of the fault on, cancel requests included.
 `
 
 // headSlow says what the table of a slow node's first moments means.
 const headSlow = `
 ## A slow node's first %v
 
-The rows above count them in. What was sent to the node before its first slow answer
-takes as long as that; **slow** is how many operations took 100 ms or longer.
+The beginning of the faults in the tables above. Operations that were sent to the node
+before its first slow answer are slow themselves; **slow** is the number of operations
+that took 100 ms or longer.
 
 | nodes | fault | driver | ok/s | p99 | slow |
 |---|---|---|---|---|---|
@@ -131,12 +132,11 @@ takes as long as that; **slow** is how many operations took 100 ms or longer.
 const headLost = `
 ## The simulator without a majority
 
-Its nodes commit by majority and don't evict each other yet: while two of three are
-down for 10 s, the third reads but can't commit. In virtual time; the load is that of
-the table above.
+A commit needs a majority of the nodes: while two of three are down, for 10 s, the
+third one can read but not commit. In virtual time, with the same operations as above.
 
-- **writes in vain**: that ended with an error and certainly had no effect.
-- **writes again**: the first success of a write, from the majority's return on.
+- **writes in vain**: writes that failed and certainly had no effect.
+- **writes again**: the time from the return of the majority to the first successful write.
 
 | fault | driver | reads failed | longest read | writes in vain | unknown | wrong | wait | writes again | share | dials/s |
 |---|---|---|---|---|---|---|---|---|---|---|
@@ -161,7 +161,7 @@ func writeReport(path string) error {
 	for _, l := range reportedLost {
 		b.WriteString(l + "\n")
 	}
-	b.WriteString("\n## All nodes down\n\nOperations one after the other while no node is there, and after some, or all, are back.\n\n" +
+	b.WriteString("\n## All nodes down\n\nOperations one after the other while all nodes are down, and after one or more of them have returned.\n\n" +
 		"| nodes | ErrNoNode after | first success after their return |\n|---|---|---|\n")
 	for _, l := range reportedDown {
 		b.WriteString(l + "\n")

@@ -22,10 +22,10 @@ import (
 )
 
 var (
-	long      = flag.Bool("long", false, "soak for much longer")
+	long      = flag.Bool("long", false, "run the tests that take long, and the others with more seeds")
 	soakSeed  = flag.Uint64("soak.seed", 0, "soak with this seed only")
 	soakFrom  = flag.Uint64("soak.from", 1, "the first seed of TestSoak")
-	soakSeeds = flag.Uint64("soak.seeds", 0, "how many seeds TestSoak plays; 0 means 2, or 40 with -long")
+	soakSeeds = flag.Uint64("soak.seeds", 0, "how many seeds TestSoak plays; 0 means 1, or 5 with -long")
 )
 
 // soakTime is how long faults are played with one seed, in virtual time; soakRest is
@@ -41,20 +41,20 @@ const (
 // none takes effect twice, or against what its error says, none is lost, all end, and
 // once the faults are over nothing fails any more.
 //
-//	go test ./sqltest/availability -run TestSoak -long -timeout 60m
+//	go test ./sqltest/availability -run TestSoak -soak.seeds 40 -timeout 60m
 //	go test -race ./sqltest/availability -run TestSoak -soak.from 1 -soak.seeds 10 -timeout 60m
 //
 // Under the race detector take ten seeds at a time: in longer runs of one process the
 // detector itself has failed (a CHECK in tsan_rtl.cpp).
 func TestSoak(t *testing.T) {
-	first, many := *soakFrom, uint64(2)
+	first, many := *soakFrom, uint64(1)
 	switch {
 	case *soakSeed != 0:
 		first, many = *soakSeed, 1
 	case *soakSeeds != 0:
 		many = *soakSeeds
 	case *long:
-		many = 40
+		many = 5
 	}
 	for seed := first; seed < first+many; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {

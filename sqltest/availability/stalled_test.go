@@ -44,6 +44,9 @@ func TestStalledClientBlamesNobody(t *testing.T) {
 		child(t, dsn)
 		return
 	}
+	if !*long {
+		t.Skip("takes long, and wants the machine for itself: run it with -long")
+	}
 	g := simTarget(t, false, "")
 	t.Run("stopped", func(t *testing.T) {
 		v := whileServersRun(t, g, func(client *os.Process, _ func(string)) {

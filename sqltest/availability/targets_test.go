@@ -43,6 +43,7 @@ type target struct {
 	// whose servers need more than a second for an answer, must not look like a failure.
 	patience string
 	open     func(t *testing.T) *sql.DB // the driver
+	brief    func(t *testing.T) *sql.DB // the same with acquire_timeout=1s; of the simulator only
 	truth    []*sql.DB                  // all databases that hold a part of it
 	sim      *simnode.Sim
 	server   []*pgtest.Server
@@ -68,6 +69,13 @@ func simTarget(t *testing.T, inMemory bool, params string) *target {
 	if inMemory {
 		cfg.Latency = 100 * time.Microsecond // of links between nodes: a commit takes some time
 	}
+	return simTargetOf(t, cfg, params)
+}
+
+// simTargetOf starts a cluster.
+func simTargetOf(t *testing.T, cfg simnode.Config, params string) *target {
+	t.Helper()
+	inMemory := cfg.InMemory
 	sim, err := simnode.Start(context.Background(), cfg)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, sim.Close()) })
@@ -81,8 +89,8 @@ func simTarget(t *testing.T, inMemory bool, params string) *target {
 	} else {
 		out.patience = patience()
 	}
-	config := func() driver.Config {
-		cfg, err := driver.ParseConfig(sim.DSN() + params + out.patience)
+	config := func(more string) driver.Config {
+		cfg, err := driver.ParseConfig(sim.DSN() + params + out.patience + more)
 		require.NoError(t, err)
 		cfg.Seed = 1
 		if inMemory {
@@ -91,14 +99,17 @@ func simTarget(t *testing.T, inMemory bool, params string) *target {
 		return cfg
 	}
 	if params == fenced {
-		require.NoError(t, cluster.InstallFence(context.Background(), config()))
+		require.NoError(t, cluster.InstallFence(context.Background(), config("")))
 	}
-	out.open = func(t *testing.T) *sql.DB {
-		t.Helper()
-		db := sql.OpenDB(driver.NewConnector(config()))
-		db.SetMaxIdleConns(availability.DefaultWorkers)
-		return db
+	opens := func(more string) func(t *testing.T) *sql.DB {
+		return func(t *testing.T) *sql.DB {
+			t.Helper()
+			db := sql.OpenDB(driver.NewConnector(config(more)))
+			db.SetMaxIdleConns(availability.DefaultWorkers)
+			return db
+		}
 	}
+	out.open, out.brief = opens(""), opens("&acquire_timeout=1s")
 	db := out.open(t)
 	require.NoError(t, availability.Setup(context.Background(), db))
 	require.NoError(t, db.Close())
@@ -156,6 +167,7 @@ func postgresTarget(t *testing.T, servers []*pgtest.Server, proxied bool) *targe
 		if proxied {
 			cfg, err := faultproxy.TCP(addr)
 			require.NoError(t, err)
+			cfg.PassEncryption = true // or the proxy would answer for a server that it hides
 			p, err := faultproxy.Start(cfg)
 			require.NoError(t, err)
 			t.Cleanup(func() { require.NoError(t, p.Close()) })

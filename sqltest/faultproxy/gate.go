@@ -2,9 +2,8 @@ package faultproxy
 
 import "sync"
 
-// gate holds back whoever waits at it while it is shut. It may be shut several
-// times at once; it opens when all of these have been undone. The zero value is
-// open.
+// gate holds back its callers while it is shut. It may be shut several times at once;
+// it opens when all of these have been undone. The zero value is open.
 type gate struct {
 	mu    sync.Mutex
 	shuts int

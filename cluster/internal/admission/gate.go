@@ -12,9 +12,9 @@ import (
 // their sum.
 type Class uint32
 
-// A node that has just come back isn't overrun by everybody who waited for it: the
-// queue may take openBurst of its slots at once and openRate more each second. It is
-// the pace at which such a node is dialed, so nobody holds a slot and waits for a
+// A node that has just come back isn't overrun by all waiting operations: the queue may
+// take openBurst of its slots at once and openRate more each second. That is the pace
+// at which such a node is dialed, so no operation holds a slot and waits for a
 // connection.
 const (
 	openBurst = 8
@@ -60,9 +60,9 @@ func New(nodes, capacity int, now func() int64) *Gate {
 	return g
 }
 
-// TryEnter takes a slot of a node for an operation of a class, if one is free and
-// nobody in the queue wants it. The node needn't be open: whoever names a node has his
-// reasons, and may know sooner that it is. Each success needs one Leave.
+// TryEnter takes a slot of a node for an operation of a class, if one is free and no
+// operation in the queue wants it. The node needn't be open: an operation may ask for
+// one node by name. Each success needs one Leave.
 func (g *Gate) TryEnter(node int, class Class) bool {
 	s := &g.nodes[node]
 	if g.waiting.Load() == 0 {

@@ -10,7 +10,7 @@ import (
 const Anywhere = -1
 
 // key is what all in one line of the queue want: a node that is open for a class, any
-// or only one. The lines are one queue: of all that may use a slot it goes to who came
+// or only one. The lines are one queue: of all that may use a slot it goes to the one that came
 // first.
 type key struct {
 	class Class
@@ -29,9 +29,9 @@ type line struct {
 	begun, earlier int64
 }
 
-// period is how long those who are served are counted before anybody is told how long
-// it will take: a second of a queue that is never empty. It is longer if less than all
-// slots have changed hands.
+// period is how long the served operations are counted before there is an estimate of
+// the wait: one second in which the queue is never empty, or longer if not all slots
+// have been reused.
 const period = int64(time.Second)
 
 // Waiter is one place in the queue. Its methods are for one goroutine.
@@ -39,14 +39,14 @@ type Waiter struct {
 	gate    *Gate
 	key     key
 	arrived int64  // when it came, by the gate's clock
-	ticket  uint64 // of those that came at the same time, who queued earlier has a lower one
+	ticket  uint64 // among operations that began at the same time, the one that queued first has the lower one
 	barred  []int  // the nodes that it doesn't want at present
 	granted chan int
 	place   *list.Element // in its line; nil outside the queue
 }
 
 // Join queues for a slot, of one node only or Anywhere, but for some that the caller
-// doesn't want until Retry. The place is that of who came at arrived, which may be a
+// doesn't want until Retry. The place is that of an operation that came at arrived, which may be a
 // while ago. Leave the queue with Quit.
 func (g *Gate) Join(class Class, only int, arrived int64, barred ...int) *Waiter {
 	w := &Waiter{gate: g, key: key{class, only}, arrived: arrived, barred: barred, granted: make(chan int, 1)}
@@ -135,7 +135,7 @@ func (g *Gate) insert(w *Waiter) {
 	g.waiting.Add(1)
 }
 
-// place puts w in its place. Most come last, and who comes back is among the first:
+// place puts w in its place. Most come last, and one that comes back is among the first:
 // it is looked for from both ends.
 func (l *line) place(w *Waiter) *list.Element {
 	first, last := l.waiters.Front(), l.waiters.Back()
@@ -166,7 +166,7 @@ func (g *Gate) remove(w *Waiter) {
 	g.waiting.Add(-1)
 }
 
-// first returns who came first of those that want a slot of a node that is open for
+// first returns the waiter that came first of those that want a slot of a node that is open for
 // some classes, or nil. The caller holds the mutex.
 func (g *Gate) first(node int, open Class) *Waiter {
 	var first *Waiter

@@ -10,9 +10,9 @@ import (
 // errAnswers is an answer that doesn't fit the questions.
 var errAnswers = errors.New("the server's answers don't match what was sent")
 
-// Bundle is the commands that travel together on one server connection, and then
-// their answers. It is used again for as long as the connection lives, and
-// belongs to whoever uses that. Create it with New.
+// Bundle is the commands that travel together on one server connection, and then their
+// answers. It is reused for as long as the connection lives, and only the connection's
+// user may call it. Create it with New.
 //
 // It is a pgconn.Batch and not a pgconn.Pipeline, because a pipeline keeps lists
 // of what was sent: for BEGIN and a statement it makes fifteen allocations, more
@@ -92,6 +92,25 @@ func (b *Bundle) Tag() (pgconn.CommandTag, error) {
 		_ = b.End() // repeats err
 	}
 	return tag, err
+}
+
+// Value reads the next command's answer and returns the first value of its first row,
+// or "".
+func (b *Bundle) Value() (string, error) {
+	answer, err := b.Next()
+	if err != nil {
+		return "", err
+	}
+	result := answer.Read()
+	switch {
+	case result.Err != nil:
+		_ = b.End() // End returns the same error
+		return "", result.Err
+	case len(result.Rows) == 0 || len(result.Rows[0]) == 0:
+		return "", nil
+	default:
+		return string(result.Rows[0][0]), nil
+	}
 }
 
 // End reads what is left of the answers and returns the first error among all of

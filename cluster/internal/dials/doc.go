@@ -1,8 +1,7 @@
-// Package dials watches the opening of connections to one node.
+// Package dials answers whether a node may be dialed now.
 //
-// It owns the knowledge whether new connections hang: a node can answer the prober and
-// all who have a connection already, and leave those without an answer that want a new
-// one. It says who may still wait for one then, and gives up dials that have hung for
-// long, so that there is room for another try. It never dials, knows no pool and
-// doesn't read the clock. All of it is in watch.go.
+// A Governor owns every reason to say no: the node is cut off, too many dials are in
+// progress, it has just come back (pace.go), it has no room for another connection
+// (crowd.go), its dials hang (watch.go), or its breaker is open (breaker.go). Pools and
+// socket sets ask it and keep no such state. It never dials. Open governor.go first.
 package dials

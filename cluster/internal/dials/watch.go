@@ -2,6 +2,7 @@ package dials
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -95,8 +96,8 @@ func (w *Watch) InVain(now int64) {
 	}
 }
 
-// Hang returns an error that says so if dials hang, and nil if they don't: then
-// everybody may wait for one.
+// Hang returns an error that says so if dials hang, and nil if they don't: then every
+// operation may wait for one.
 func (w *Watch) Hang(now int64) error {
 	if w.vain.Load() < limit {
 		return nil
@@ -116,8 +117,19 @@ func (w *Watch) Unanswered(now int64) error {
 	return &unanswered{vain: vain, since: time.Duration(now - w.since), failed: w.failed}
 }
 
-// Try reports whether another dial is due although they hang, which one of those who
-// ask is told; sooner if they are in need, having no other node. Dials that have hung
+// Silence returns the time since an operation first gave up waiting for a dial, if no
+// dial has been answered since; otherwise zero.
+func (w *Watch) Silence(now int64) time.Duration {
+	if w.vain.Load() == 0 {
+		return 0
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return time.Duration(now - w.since)
+}
+
+// Try reports whether another dial is due although they hang, to one caller only;
+// sooner if need says that it has no other node. Dials that have hung
 // for long are given up then, most of all if the pool is full of them.
 func (w *Watch) Try(now int64, need, full bool) bool {
 	w.mu.Lock()
@@ -159,6 +171,12 @@ type unanswered struct {
 	vain   int64
 	since  time.Duration
 	failed error
+}
+
+// IsHang reports whether an error says that dials hang.
+func IsHang(err error) bool {
+	var u *unanswered
+	return errors.As(err, &u)
 }
 
 // Error says what has been waited for, how often, and since when.

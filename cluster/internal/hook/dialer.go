@@ -7,18 +7,27 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/multitracer"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/cluster/internal/syncrep"
+	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 
-// Dialer is what the hooks are to one node. It remembers how they fared last,
-// and what the server said to the last credential: a pool's dial often fails
-// when nobody waits for it any more. The zero value has no hooks. It is safe for
-// concurrent use.
+// Dialer is what the hooks are to one node. It remembers how they fared last, and what
+// the server said to the last credential: a pool's dial often fails after its operation
+// has given up. The zero value has no hooks. It is safe for concurrent use.
 type Dialer struct {
 	Hooks
+	// Engine is the profile of the node's server; nil if it is to be detected by the host
+	// name.
+	Engine *engine.Profile
+	// Login, if set, completes the configuration of each dial after Before.
+	Login func(*pgconn.Config)
+
 	refused       atomic.Pointer[refusal] // nil: the credential was accepted
 	before, after atomic.Pointer[failure] // nil: success
+	limit         limit
 }
 
 // failure is how a hook failed last.
@@ -27,15 +36,19 @@ type failure struct {
 	at  time.Time
 }
 
-// refusal is a server's SQLSTATE 28xxx to a dial.
+// refusal is a server's refusal of a credential.
 type refusal struct {
 	failure
-	told bool // Before had been told of the one before
+	told bool // Before had been told of the previous refusal
 }
 
-// prepare lets Before change the configuration of one dial, and reports whether
-// it was told of a refusal. Where the node is and how it is dialed stays ours.
+// prepare waits if the server has refused logins for coming too fast, and lets Before
+// change the configuration of one dial. It reports whether Before was told of a refused
+// credential. Before can't change the address or the dial function.
 func (d *Dialer) prepare(ctx context.Context, config *pgx.ConnConfig) (told bool, err error) {
+	if err := d.limit.wait(ctx); err != nil {
+		return false, err
+	}
 	if last := d.refused.Load(); last != nil {
 		told, ctx = true, context.WithValue(ctx, refusedKey{}, last.err)
 	}
@@ -43,37 +56,63 @@ func (d *Dialer) prepare(ctx context.Context, config *pgx.ConnConfig) (told bool
 	err = note(&d.before, d.Hooks.BeforeConnect(ctx, config))
 	config.Host, config.Port, config.Fallbacks = ours.Host, ours.Port, ours.Fallbacks
 	config.DialFunc, config.LookupFunc = ours.DialFunc, ours.LookupFunc
+	if d.Login != nil {
+		d.Login(&config.Config)
+	}
+	config.OnNotice = syncrep.Listen(config.OnNotice) // also if Before has set its own
 	return told, err
 }
 
-// answered notes how the server took the credential of a dial.
-func (d *Dialer) answered(told bool, err error) {
+// answered notes how the server took the credential of a dial, and returns the error.
+func (d *Dialer) answered(told bool, err error) error {
+	if err != nil && d.Engine != nil {
+		err = &said{error: err, engine: d.Engine}
+	}
 	switch {
 	case err == nil:
 		d.refused.Store(nil)
+	case codeOf(err) == codeTooSoon:
+		d.limit.note(err)
 	case isCredential(err):
 		d.refused.Store(&refusal{failure: failure{err: err, at: time.Now()}, told: told})
 	}
+	return err
 }
 
-// BeforeConnect is for a pool that dials by itself. What becomes of the dial is
-// heard from pgx's tracing: a pool goes on dialing when nobody waits any more.
-func (d *Dialer) BeforeConnect(ctx context.Context, config *pgx.ConnConfig) error {
+// said is the error of a dial if the configuration names the engine.
+type said struct {
+	error
+	engine *engine.Profile
+}
+
+// Unwrap returns the error itself.
+func (s *said) Unwrap() error { return s.error }
+
+// EngineOf returns the profile by which to interpret a server's answer to a dial, when
+// the server hasn't told its engine yet. For other errors it returns nil.
+func EngineOf(err error) *engine.Profile {
+	var known *said
+	var connect *pgconn.ConnectError
+	switch {
+	case errors.As(err, &known):
+		return known.engine
+	case errors.As(err, &connect):
+		expected := engine.Expect(connect.Config.Host)
+		return &expected
+	default:
+		return nil
+	}
+}
+
+// Prepare prepares one dial for a pool, which dials itself. The caller must pass the
+// result of the dial to ended, which returns it.
+func (d *Dialer) Prepare(ctx context.Context, config *pgx.ConnConfig) (ended func(error) error, err error) {
 	told, err := d.prepare(ctx, config)
-	if err != nil {
-		return err
-	}
-	var tracer multitracer.Tracer
-	if config.Tracer != nil {
-		tracer = *multitracer.New(config.Tracer)
-	}
-	tracer.ConnectTracers = append(tracer.ConnectTracers, &watch{dialer: d, told: told})
-	config.Tracer = &tracer
-	return nil
+	return func(err error) error { return d.answered(told, err) }, err
 }
 
-// AfterConnect prepares a new connection of a pool. It must be left as it was found:
-// what runs in a transaction that the hook has begun would be lost with it.
+// AfterConnect prepares a new connection of a pool. It is an error if the hook leaves a
+// transaction open, because later statements would be lost with it.
 func (d *Dialer) AfterConnect(ctx context.Context, conn *pgx.Conn) error {
 	err := d.Hooks.AfterConnect(ctx, conn)
 	if err == nil && d.After != nil {
@@ -96,48 +135,51 @@ func note(last *atomic.Pointer[failure], err error) error {
 	return err
 }
 
-// watch hears how one dial of a pool ended.
-type watch struct {
-	dialer *Dialer
-	told   bool
-}
-
-// TraceConnectStart does nothing.
-func (w *watch) TraceConnectStart(ctx context.Context, _ pgx.TraceConnectStartData) context.Context {
-	return ctx
-}
-
-// TraceConnectEnd notes the server's answer.
-func (w *watch) TraceConnectEnd(_ context.Context, data pgx.TraceConnectEndData) {
-	w.dialer.answered(w.told, data.Err)
-}
-
-// Connect opens a connection of our own, outside any pool. A refused credential
-// is refreshed once, by asking Before again. The time that Before takes is noted
-// in held, which may be nil.
+// Connect opens a connection of our own, outside any pool. After a refused credential
+// it calls Before and tries again, once. If the server limits logins it waits. held,
+// which may be nil, records the time that Before and this wait take.
 func (d *Dialer) Connect(ctx context.Context, from *pgx.ConnConfig, held *Held) (*pgconn.PgConn, error) {
-	conn, err := d.connect(ctx, from, held)
-	if d.MayRefresh(err) {
-		conn, err = d.connect(ctx, from, held)
+	return d.ConnectBy(ctx, from, held, plain)
+}
+
+// Open opens a connection. It may change the configuration.
+type Open func(context.Context, *pgx.ConnConfig) (*pgconn.PgConn, error)
+
+// plain is pgconn.ConnectConfig.
+func plain(ctx context.Context, config *pgx.ConnConfig) (*pgconn.PgConn, error) {
+	return pgconn.ConnectConfig(ctx, &config.Config)
+}
+
+// ConnectBy is Connect with another function that opens the connection.
+func (d *Dialer) ConnectBy(ctx context.Context, from *pgx.ConnConfig, held *Held, open Open) (*pgconn.PgConn, error) {
+	conn, err := d.connect(ctx, from, held, open)
+	for refreshed := false; err != nil && ctx.Err() == nil; {
+		switch {
+		case codeOf(err) == codeTooSoon:
+		case !refreshed && d.MayRefresh(err):
+			refreshed = true
+		default:
+			return conn, err
+		}
+		conn, err = d.connect(ctx, from, held, open)
 	}
 	return conn, err
 }
 
-func (d *Dialer) connect(ctx context.Context, from *pgx.ConnConfig, held *Held) (*pgconn.PgConn, error) {
+func (d *Dialer) connect(ctx context.Context, from *pgx.ConnConfig, held *Held, open Open) (*pgconn.PgConn, error) {
 	config := from.Copy()
-	if d.Before == nil {
-		held = nil // nothing is waited for
+	if d.Before == nil && !d.limit.pending() {
+		held = nil // there is nothing to wait for
 	}
 	told, err := d.held(ctx, config, held)
 	if err != nil {
 		return nil, err
 	}
-	conn, err := pgconn.ConnectConfig(ctx, &config.Config)
-	d.answered(told, err)
-	return conn, err
+	conn, err := open(ctx, config)
+	return conn, d.answered(told, err)
 }
 
-// held is prepare, with the time that it takes noted also if Before ends the goroutine.
+// held calls prepare and records its duration, even if Before ends the goroutine.
 func (d *Dialer) held(ctx context.Context, config *pgx.ConnConfig, held *Held) (told bool, err error) {
 	held.begin()
 	defer held.end()
@@ -171,12 +213,30 @@ func (d *Dialer) Trouble(since time.Time) error {
 	return nil
 }
 
-// isCredential reports whether a server refused a connection with SQLSTATE
-// 28xxx.
-func isCredential(err error) bool {
-	var connect *pgconn.ConnectError
+// codeTooSoon is the SQLSTATE with which a server refuses logins that come too often.
+const codeTooSoon = "53400"
+
+// isCredential reports whether a server refused a connection because of its
+// credential.
+func isCredential(err error) bool { return answer(err).Kind == sqlstate.Auth }
+
+// answer is what a server's refusal of a connection means in the dialect of its engine;
+// the zero value if it hasn't answered with one.
+func answer(err error) sqlstate.Verdict {
+	code, by := codeOf(err), EngineOf(err)
+	if code == "" || by == nil {
+		return sqlstate.Verdict{}
+	}
+	return sqlstate.Classify(sqlstate.Facts{Code: code, Severity: "FATAL", Phase: sqlstate.PhaseConnect, Dialect: &by.Dialect})
+}
+
+// codeOf returns the SQLSTATE of a server's error, or "".
+func codeOf(err error) string {
 	var pgErr *pgconn.PgError
-	return errors.As(err, &connect) && errors.As(err, &pgErr) && len(pgErr.Code) == 5 && pgErr.Code[:2] == "28"
+	if !errors.As(err, &pgErr) {
+		return ""
+	}
+	return pgErr.Code
 }
 
 // refusedKey is where a context keeps the answer to the last credential.

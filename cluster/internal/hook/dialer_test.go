@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,6 +18,7 @@ import (
 // door is a server in memory that lets clients in by their user's name.
 type door struct {
 	letIn map[string]bool
+	mu    sync.Mutex // guards asked
 	asked []string
 	code  string // of a refusal
 }
@@ -29,7 +31,9 @@ func (d *door) serve(conn net.Conn) {
 		return
 	}
 	user := msg.(*pgproto3.StartupMessage).Parameters["user"]
+	d.mu.Lock()
 	d.asked = append(d.asked, user)
+	d.mu.Unlock()
 	if !d.letIn[user] {
 		backend.Send(&pgproto3.ErrorResponse{Severity: "FATAL", SeverityUnlocalized: "FATAL", Code: d.code, Message: "no"})
 		_ = backend.Flush() // the client may have gone
@@ -116,8 +120,7 @@ func TestConnectRefreshesNothingElse(t *testing.T) {
 	})
 }
 
-// A pool's dials go through the hooks, and what became of them is heard from the
-// tracer that is added beside the application's own.
+// A pool's dials go through the hooks, and what becomes of them is noted.
 func TestPoolHooks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		door := &door{letIn: map[string]bool{"second": true}, code: "28000"}
@@ -133,12 +136,12 @@ func TestPoolHooks(t *testing.T) {
 			},
 			After: func(context.Context, *pgx.Conn) error { return after },
 		}}
-		application := &ends{}
 		dial := func() (*pgx.Conn, error) {
 			config := door.config(t)
-			config.Tracer = application
-			require.NoError(t, d.BeforeConnect(t.Context(), config))
-			return pgx.ConnectConfig(t.Context(), config)
+			ended, err := d.Prepare(t.Context(), config)
+			require.NoError(t, err)
+			conn, err := pgx.ConnectConfig(t.Context(), config)
+			return conn, ended(err)
 		}
 		_, err := dial()
 		require.ErrorContains(t, err, "28000")
@@ -153,7 +156,6 @@ func TestPoolHooks(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, d.Trouble(time.Time{}))
 		require.Equal(t, []bool{false, true, true}, []bool{told[0] != nil, told[1] != nil, told[2] != nil})
-		require.Equal(t, []bool{true, true, false}, application.failed)
 
 		after = boom
 		require.ErrorIs(t, d.AfterConnect(t.Context(), conn), boom)
@@ -164,23 +166,6 @@ func TestPoolHooks(t *testing.T) {
 		require.NoError(t, conn.Close(t.Context()))
 	})
 }
-
-// ends is a tracer of the application's.
-type ends struct{ failed []bool }
-
-func (e *ends) TraceConnectStart(ctx context.Context, _ pgx.TraceConnectStartData) context.Context {
-	return ctx
-}
-
-func (e *ends) TraceConnectEnd(_ context.Context, data pgx.TraceConnectEndData) {
-	e.failed = append(e.failed, data.Err != nil)
-}
-
-func (e *ends) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQueryStartData) context.Context {
-	return ctx
-}
-
-func (e *ends) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
 
 // Only a server's refusal of a dial is about the credential.
 func TestIsCredential(t *testing.T) {

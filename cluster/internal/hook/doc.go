@@ -3,7 +3,7 @@
 // for example to set a fresh password, and the one that prepares the connection
 // after, for example to register types. Dial keeps the one that dials from panicking.
 //
-// It owns the calls, their errors, the second try after a refused credential
-// and what is remembered of that; it keeps no connection. Open hook.go, then
-// dialer.go.
+// It owns the calls, their errors, the second try after a refused credential, the wait
+// where a server limits logins, and what is remembered of these; it keeps no
+// connection. Open hook.go, then dialer.go.
 package hook

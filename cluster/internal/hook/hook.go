@@ -77,9 +77,9 @@ func caught(v any) error {
 	}
 }
 
-// timeout bounds one call of a hook. Nobody's statement waits that long for one
-// node, but a hook that never returned would keep its node's prober from ever
-// asking again. Services that issue tokens answer within a second.
+// timeout bounds one call of a hook. No statement waits that long for one node, but a
+// hook that never returned would keep its node's prober from ever asking again.
+// Services that issue tokens answer within a second.
 const timeout = 10 * time.Second
 
 // guarded turns a panic into an error: most connections are opened by

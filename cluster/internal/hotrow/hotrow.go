@@ -150,8 +150,8 @@ func (m *Memory) Recall(op Op, now time.Time) string {
 	return known.row
 }
 
-// Renew notes that the row is still wanted by several: somebody had to wait for
-// it. What was forgotten meanwhile stays so.
+// Renew notes that several operations still want the row, because one had to wait for
+// it. It has no effect on a row that was forgotten.
 func (m *Memory) Renew(op Op, now time.Time) {
 	if m == nil || op == 0 {
 		return
@@ -163,8 +163,8 @@ func (m *Memory) Renew(op Op, now time.Time) {
 	}
 }
 
-// Len returns how many statements are remembered, those included that nobody has
-// asked for since their time was over.
+// Len returns how many statements are remembered, expired ones included that weren't
+// looked up since.
 func (m *Memory) Len() int {
 	if m == nil {
 		return 0

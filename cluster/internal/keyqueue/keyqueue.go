@@ -31,19 +31,19 @@ type counts struct {
 
 type shard struct {
 	mu    sync.Mutex
-	lines map[string]*line // of the keys that somebody works on
+	lines map[string]*line // of the keys in use
 }
 
 // line is the queue of one key. The shard's lock guards it.
 type line struct {
-	queue  list.List                 // of *Turn: who waits, the oldest first
+	queue  list.List                 // of *Turn: the waiting operations, the oldest first
 	since  time.Time                 // when the one that works now began
 	worked [remembered]time.Duration // how long each of the last worked; a ring
 	count  int                       // how many have worked
 }
 
 // New returns an empty set of queues. In each at most limit operations wait,
-// besides the one that works. When closing is closed all who wait are turned
+// besides the one that works. When closing is closed all waiters are turned
 // away; nil is never.
 func New(limit int, closing <-chan struct{}) *Queues {
 	q := &Queues{limit: limit, closing: closing, seed: maphash.MakeSeed()}
@@ -75,10 +75,10 @@ type Turn struct {
 	waited time.Duration
 }
 
-// Enter waits until nobody who came earlier works on the key, and gives the
-// caller its turn, which must be left. The error is an *Error: the queue is
-// full, the context's deadline would pass before the turn came, the context has
-// ended, or the queues are closed.
+// Enter waits until all earlier operations on the key have ended, and returns the
+// caller's turn, which must be ended by Leave. The error is an *Error: the queue is
+// full, the context's deadline would pass before the turn came, the context has ended,
+// or the queues are closed.
 func (q *Queues) Enter(ctx context.Context, key string) (*Turn, error) {
 	if err := ctx.Err(); err != nil {
 		q.counts.gaveUp.Add(1)
@@ -146,9 +146,9 @@ func (t *Turn) Waited() time.Duration {
 	return t.waited
 }
 
-// Leave ends the turn, or the wait for it, and gives the key to whoever has
-// waited longest. Further calls, and those on nil, do nothing. It reports
-// whether somebody was waiting.
+// Leave ends the turn, or the wait for it, and gives the key to the operation that has
+// waited longest. Further calls, and those on nil, do nothing. It reports whether an
+// operation was waiting.
 func (t *Turn) Leave() bool { return t != nil && t.leave(true) }
 
 // leave is Leave; worked says that the turn was used, if it was granted.
@@ -194,9 +194,9 @@ func (l *line) observe(took time.Duration) {
 	l.count++
 }
 
-// hold returns how long one works: the median of the last, the lower one of two, so
-// that a few slow ones among them delay nobody but those behind them. It is 0 as
-// long as too few have worked.
+// hold returns how long an operation holds the key: the median of the last ones, the
+// lower one of two, so that a few slow ones don't change the estimate. It is 0 while
+// there are too few.
 func (l *line) hold() time.Duration {
 	if l.count < enough {
 		return 0

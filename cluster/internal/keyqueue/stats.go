@@ -4,8 +4,7 @@ import "time"
 
 // Stats is a snapshot of all queues.
 type Stats struct {
-	// Keys is the number of keys that somebody works on, and Waiting how many
-	// operations wait for one.
+	// Keys is the number of keys in use, and Waiting how many operations wait for one.
 	Keys, Waiting int
 	// Entered counts the turns that were taken, of which Waited had to be waited
 	// for, WaitTime in all.

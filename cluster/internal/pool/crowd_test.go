@@ -7,6 +7,14 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/cluster/internal/dials"
+)
+
+// The governor's pauses after a refusal.
+const (
+	crowdPause    = 50 * time.Millisecond
+	maxCrowdPause = 400 * time.Millisecond
 )
 
 var errCrowded = errors.New("no room")
@@ -22,7 +30,7 @@ func (s *server) full(full bool) {
 
 func crowds(c *Config[int]) {
 	c.Max = 10
-	c.Crowded = func(err error) bool { return errors.Is(err, errCrowded) }
+	c.Governor = dials.New(dials.Config{Crowded: func(err error) bool { return errors.Is(err, errCrowded) }})
 }
 
 // A server that has no room for more isn't asked again by everybody: the patient wait

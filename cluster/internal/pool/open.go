@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// open opens a connection for whoever waits for it. Its place is counted already.
-// If nobody waits any more it becomes idle.
+// open opens a connection for a waiting caller. It is already counted in total. If no
+// caller waits any more the connection becomes idle.
 func (p *Pool[T]) open(ctx context.Context) (*Conn[T], error) {
 	type result struct {
 		conn *Conn[T]
@@ -36,7 +36,7 @@ func (p *Pool[T]) open(ctx context.Context) (*Conn[T], error) {
 	}
 }
 
-// errNeverOpened is the error of who waits for an Open that has ended its goroutine.
+// errNeverOpened is the error of a caller that waits for an Open that has ended its goroutine.
 var errNeverOpened = errors.New("opening a connection has ended its goroutine (runtime.Goexit)")
 
 // create opens a connection, which is lent to the caller or put into the pool. Its
@@ -60,14 +60,13 @@ func (p *Pool[T]) create(ctx context.Context, lend bool) (*Conn[T], error) {
 	defer p.mu.Unlock()
 	p.opening--
 	now := p.config.Now()
-	crowded := err != nil && p.config.Crowded != nil && p.config.Crowded(err)
-	p.crowd.note(now, crowded, err)
+	crowded := p.config.Governor.Opened(now, err)
 	switch {
 	case err != nil && p.closed.Load():
 		p.vacate()
 		return nil, ErrClosed
 	case crowded && len(p.conns) > 0:
-		p.total-- // there is no room for whoever waits: those in use are for him
+		p.total-- // the server is full: the caller gets one of the connections in use
 		return nil, err
 	case err != nil:
 		p.vacate()
@@ -83,10 +82,11 @@ func (p *Pool[T]) create(ctx context.Context, lend bool) (*Conn[T], error) {
 }
 
 // Grow opens one more idle connection, if there is room for one and fewer than
-// MinIdle are idle.
+// MinIdle are idle. Before IdleAfter it opens none.
 func (p *Pool[T]) Grow(ctx context.Context) error {
 	p.mu.Lock()
-	if p.closed.Load() || p.crowd.refuses(p.config.Now(), p.opening) != nil || p.total >= p.config.Max || p.idle()+p.opening >= p.config.MinIdle {
+	if p.early || p.closed.Load() || p.config.Governor.MayOpen(p.config.Now(), p.opening) != nil ||
+		p.total >= p.config.Max || p.idle()+p.opening >= p.config.MinIdle {
 		p.mu.Unlock()
 		return nil
 	}

@@ -8,48 +8,53 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/anywriter/anywriter/cluster/internal/dials"
 )
 
 // ErrClosed is the error of a pool after Close.
 var ErrClosed = errors.New("the pool is closed")
 
 // Config says what a pool holds and for how long. Every field is required but
-// MinIdle and AgeJitter.
+// Governor, MinIdle, IdleAfter and AgeJitter.
 type Config[T any] struct {
-	// Open opens a connection, in a goroutine of its own. The context has the
-	// values of whoever wants the connection, but ends only with the pool: one that
-	// nobody waits for any more is kept for the next.
+	// Open opens a connection, in a goroutine of its own. The context has the values of
+	// the caller's, but ends only with the pool: a connection whose caller has given up is
+	// kept for the next one.
 	Open func(context.Context) (T, error)
 	// Close closes a connection, in a goroutine of its own. Until it returns the
 	// connection counts, so it must end by itself.
 	Close func(T)
-	// Crowded reports whether an error of Open says that the server has no room for
-	// another connection; nil means that none does.
-	Crowded func(error) bool
+	// Governor says whether the server may be asked for another connection; nil means
+	// always.
+	Governor *dials.Governor
 	// Max bounds the connections, MinIdle says how many are kept idle if Max leaves
 	// room for them.
 	Max, MinIdle int
+	// IdleAfter is how long after Start the first of MinIdle are opened.
+	IdleAfter time.Duration
 	// MaxAge is when a connection is closed once it is idle, plus up to AgeJitter by
 	// chance, so that those opened together aren't closed together.
 	MaxAge, AgeJitter time.Duration
-	// MaxIdle is how long a connection is kept that nobody uses.
+	// MaxIdle is how long an unused connection is kept.
 	MaxIdle time.Duration
 	// Now counts nanoseconds from any point but 0. All times are read from it.
 	Now func() int64
 }
 
-// Conn is one connection. It belongs to the pool, or to whoever has taken it.
+// Conn is one connection. It belongs to the pool, or to the caller that has taken it.
 type Conn[T any] struct {
 	// Value is what Open returned.
 	Value T
 
 	expires int64        // when it has served long enough
-	idle    atomic.Int64 // when it was last given back; 0 while somebody has it
-	_       [40]byte     // with a pointer for a value it has a cache line to itself
+	idle    atomic.Int64 // when it was last given back; 0 while it is in use
+	shared  bool         // it has a session of a pooler, for which others may wait
+	_       [39]byte     // with a pointer for a value it has a cache line to itself
 }
 
 // claim takes the connection if it is idle, and returns since when it was; 0 if it
-// isn't, or somebody was faster.
+// isn't, or another caller was faster.
 func (c *Conn[T]) claim() (since int64) {
 	if since = c.idle.Load(); since != 0 && !c.idle.CompareAndSwap(since, 0) {
 		return 0
@@ -60,10 +65,9 @@ func (c *Conn[T]) claim() (since int64) {
 // Pool holds connections. Create it with New and begin with Start; its methods
 // are safe for concurrent use.
 //
-// Whoever gives a connection back leaves it with the processor that he runs on, and
-// whoever wants one looks there first. As long as each finds what he has left, neither
-// takes the mutex or writes to memory that another processor needs, and what belongs to
-// the connection is in that processor's caches.
+// Release caches the connection on the current processor; Take looks there first. While
+// Take finds it there, neither takes the mutex nor writes to memory of another
+// processor, and the connection's data is in the processor's caches.
 type Pool[T any] struct {
 	config  Config[T]
 	context context.Context // of what the pool opens
@@ -73,20 +77,29 @@ type Pool[T any] struct {
 	empty   chan struct{}  // closed when the pool is closed and has no connection left
 
 	near   sync.Pool    // of *Conn[T], given back on the same processor; each may be in use again, or closed
-	queued atomic.Int32 // who waits, or is about to; changed by holders of the mutex
+	queued atomic.Int32 // callers that wait, or are about to; changed by holders of the mutex
 	closed atomic.Bool  // the same
+	turn   atomic.Int64 // how often a shared connection is closed
+	next   atomic.Int64 // when the next one is
+	scarce atomic.Int64 // when one last had to wait for its session; 0: none had
 	_      [64]byte     // every use of the mutex changes what follows, and none what precedes
 
 	mu      sync.Mutex // guards the rest
 	conns   []*Conn[T] // that are open, idle or in use
 	total   int        // and with them those that are being opened or closed
 	opening int
-	waiting list.List // of *waiter, in the order in which they came
-	crowd   crowd
+	// deserted counts connections whose caller has given up before they got their session.
+	// The next waiting callers will get them.
+	deserted int
+	early    bool      // it isn't time for idle connections yet
+	waiting  list.List // of *waiter, in the order in which they came
 }
 
 // New returns an empty pool.
 func New[T any](config Config[T]) *Pool[T] {
+	if config.Governor == nil {
+		config.Governor = dials.New(dials.Config{})
+	}
 	p := &Pool[T]{config: config, nudge: make(chan struct{}, 1), empty: make(chan struct{})}
 	p.context, p.cancel = context.WithCancel(context.Background())
 	return p
@@ -95,7 +108,7 @@ func New[T any](config Config[T]) *Pool[T] {
 // Release gives back a connection that may be used again. The time may be a
 // little old: that of its last answer will do.
 func (p *Pool[T]) Release(c *Conn[T], now int64) {
-	if now >= c.expires {
+	if now >= c.expires || c.shared && p.over(now) {
 		p.Discard(c)
 		return
 	}
@@ -119,8 +132,8 @@ func (p *Pool[T]) put(c *Conn[T], now int64) {
 	p.settle(now)
 }
 
-// settle sees to the idle connections that nobody may keep: those who wait get them,
-// and a closed pool closes them. The caller holds the mutex.
+// settle gives idle connections to waiting callers, or closes them if the pool is
+// closed. The caller holds the mutex.
 func (p *Pool[T]) settle(now int64) {
 	if !p.closed.Load() {
 		p.serve(now)
@@ -155,8 +168,8 @@ func (p *Pool[T]) Discard(c *Conn[T]) {
 	p.retire(c)
 }
 
-// Weed closes the idle connections of which gone says that they are dead. While it
-// looks at them nobody gets them.
+// Weed closes the idle connections of which gone says that they are dead. Take doesn't
+// return them meanwhile.
 func (p *Pool[T]) Weed(gone func(T) bool) {
 	p.mu.Lock()
 	looked := p.claimIdle()
@@ -170,8 +183,28 @@ func (p *Pool[T]) Weed(gone func(T) bool) {
 	}
 }
 
-// retire closes a connection that is in use, by whoever has it. The caller holds the
-// mutex.
+// Review asks, in the background and of all at the same time, whether to keep each
+// connection that has been idle since then or longer. The others are closed. Nothing else
+// gets a connection while it is being reviewed. The caller has a connection of the pool.
+func (p *Pool[T]) Review(since int64, keep func(T) bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, c := range p.conns {
+		was := c.idle.Load()
+		if was == 0 || was > since || !c.idle.CompareAndSwap(was, 0) {
+			continue
+		}
+		p.running.Go(func() { // ends with keep
+			if keep(c.Value) {
+				p.Release(c, was)
+			} else {
+				p.Discard(c)
+			}
+		})
+	}
+}
+
+// retire closes a connection that the caller has taken. The caller holds the mutex.
 func (p *Pool[T]) retire(c *Conn[T]) {
 	i := slices.Index(p.conns, c)
 	p.conns = slices.Delete(p.conns, i, i+1)

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// waiter is somebody who waits because all connections are in use.
+// waiter is a caller that waits because all connections are in use.
 type waiter[T any] struct {
 	place   *list.Element // in the queue; nil outside it
 	granted chan *Conn[T] // nil: there is room to open one; closed: with the pool
@@ -19,9 +19,8 @@ type waiter[T any] struct {
 // is taken, so that the others grow old.
 const nearFor = time.Millisecond
 
-// Take returns an idle connection, or nil if there is none for anybody but those who
-// wait: one that this processor has used a moment ago, or else the one that was used
-// last. It never waits.
+// Take returns an idle connection that no waiting caller needs, or nil: one that this
+// processor has used a moment ago, or else the one that was used last. It never waits.
 func (p *Pool[T]) Take(now int64) *Conn[T] {
 	if p.undisputed() {
 		if c := p.takeNear(now); c != nil {
@@ -33,8 +32,8 @@ func (p *Pool[T]) Take(now int64) *Conn[T] {
 	return p.take(now)
 }
 
-// undisputed reports whether idle connections are for whoever comes: nobody waits for
-// one, and the pool isn't closed.
+// undisputed reports whether any caller may take an idle connection: no other caller
+// waits for one, and the pool isn't closed.
 func (p *Pool[T]) undisputed() bool { return p.queued.Load() == 0 && !p.closed.Load() }
 
 // takeNear is Take for what this processor has used a moment ago.
@@ -69,7 +68,7 @@ func (p *Pool[T]) newest(now int64) *Conn[T] {
 		switch {
 		case newest == nil:
 			return nil
-		case !newest.idle.CompareAndSwap(last, 0): // somebody was faster
+		case !newest.idle.CompareAndSwap(last, 0): // another caller was faster
 		case now < newest.expires:
 			return newest
 		default:
@@ -78,7 +77,7 @@ func (p *Pool[T]) newest(now int64) *Conn[T] {
 	}
 }
 
-// serve gives idle connections to those who wait. The caller holds the mutex.
+// serve gives idle connections to waiting callers. The caller holds the mutex.
 func (p *Pool[T]) serve(now int64) {
 	for p.waiting.Len() > 0 {
 		c := p.newest(now)
@@ -89,11 +88,11 @@ func (p *Pool[T]) serve(now int64) {
 	}
 }
 
-// Acquire returns an idle connection or a new one, or waits for one. What it
-// returns must be given to Release or Discard. The error is ErrClosed, the
-// context's, or that of Open. If the server had no room for another connection a
-// moment ago, who is patient waits for one of those in use, if there is any; everybody
-// else is given the server's answer again, and it isn't asked.
+// Acquire returns an idle connection or a new one, or waits for one. What it returns
+// must be given to Release or Discard. The error is ErrClosed, the context's, or that
+// of Open. If the server had no room for another connection a moment ago, it isn't
+// asked again: a patient caller waits for a connection in use, if there is any, and
+// others get the server's last error.
 func (p *Pool[T]) Acquire(ctx context.Context, now int64, patient bool) (*Conn[T], error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -116,20 +115,20 @@ func (p *Pool[T]) request(now int64, patient bool) (*Conn[T], *waiter[T], error)
 	if p.closed.Load() {
 		return nil, nil, ErrClosed
 	}
-	// Whoever gives a connection back makes it idle before he looks for a queue, and
-	// here the queue is announced before idle ones are looked for: one of the two sees
-	// the other.
+	// Release makes a connection idle before it checks for a queue. Here the queue is
+	// announced before the check for idle connections. So one of the two notices the
+	// other.
 	p.queued.Add(1)
 	if c := p.take(now); c != nil {
 		p.queued.Add(-1)
 		return c, nil, nil
 	}
-	refused := p.crowd.refuses(now, p.opening)
+	refused := p.config.Governor.MayOpen(now, p.opening)
 	switch {
 	case refused != nil && !(patient && len(p.conns) > 0):
 		p.queued.Add(-1)
 		return nil, nil, refused
-	case refused == nil && p.total < p.config.Max:
+	case refused == nil && p.total < p.config.Max && p.waiting.Len() >= p.deserted:
 		p.queued.Add(-1)
 		p.total++
 		p.opening++
@@ -184,7 +183,7 @@ func (p *Pool[T]) grant(c *Conn[T]) {
 	w.granted <- c // has room: it is granted once
 }
 
-// dequeue takes somebody out of the queue. The caller holds the mutex.
+// dequeue removes a waiting caller from the queue. The caller holds the mutex.
 func (p *Pool[T]) dequeue(w *waiter[T]) {
 	p.waiting.Remove(w.place)
 	w.place = nil

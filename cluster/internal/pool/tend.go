@@ -7,26 +7,30 @@ import (
 )
 
 const (
-	// tendEvery is how often old connections are looked for. They may live for so
-	// much longer than they should, which is little beside their half hour.
-	tendEvery = time.Minute
-	// refillDelay is how long after the end of a connection MinIdle is seen to.
-	// Those that end together, as when a node is cut off, are replaced together,
-	// and a server that throws everybody out isn't dialed in a loop.
+	// tendEvery is how often the pool looks for old connections, which may therefore live
+	// this much longer than intended.
+	tendEvery = 10 * time.Second
+	// refillDelay is the time between the end of a connection and the opening of another
+	// one for MinIdle. Connections that end together are replaced together, and a server
+	// that ends all sessions isn't dialed in a loop.
 	refillDelay = 500 * time.Millisecond
-	// fillTimeout bounds one attempt to open connections that nobody waits for.
+	// fillTimeout bounds one attempt to open connections in the background.
 	fillTimeout = time.Minute
 )
 
-// Start opens the first MinIdle connections and begins to look after the idle
-// ones. It returns at once, and is called once, before anything else.
+// Start opens the first MinIdle connections after IdleAfter, and begins to look after the
+// idle ones. It returns at once, and is called once, before anything else.
 func (p *Pool[T]) Start() {
+	p.early = p.config.IdleAfter > 0
 	p.running.Go(p.tend) // ends with Close
 }
 
 func (p *Pool[T]) tend() {
 	ticker := time.NewTicker(tendEvery)
 	defer ticker.Stop()
+	if !p.rest() {
+		return
+	}
 	p.fill()
 	for {
 		select {
@@ -45,17 +49,35 @@ func (p *Pool[T]) tend() {
 	}
 }
 
+// rest waits for IdleAfter. It reports whether the pool is still open.
+func (p *Pool[T]) rest() bool {
+	select {
+	case <-p.context.Done():
+		return false
+	case <-time.After(p.config.IdleAfter):
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.early = false
+	return true
+}
+
 // sweep closes the idle connections that are too old or haven't been used for too
 // long.
 func (p *Pool[T]) sweep() {
 	now := p.config.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	spare := p.idle() - p.config.MinIdle
 	for _, c := range slices.Clone(p.conns) {
 		since := c.idle.Load()
-		over := now >= c.expires || now-since > int64(p.config.MaxIdle)
-		if since != 0 && over && c.idle.CompareAndSwap(since, 0) {
+		if since == 0 {
+			continue
+		}
+		over := now >= c.expires || now-since > int64(p.config.MaxIdle) || p.spared(c, now-since, spare)
+		if over && c.idle.CompareAndSwap(since, 0) {
 			p.retire(c)
+			spare--
 		}
 	}
 }

@@ -76,3 +76,51 @@ func TestWeed(t *testing.T) {
 		p.Release(lent, nanos())
 	})
 }
+
+// Review closes the connections that don't prove themselves of those that have been
+// idle for as long as one, all at the same time, and Take returns none meanwhile.
+func TestReview(t *testing.T) {
+	s := &server{}
+	inBubble(t, s, func(c *Config[int]) { c.Max = 8 }, func(t *testing.T, p *Pool[int]) {
+		var all []*Conn[int]
+		for range 6 {
+			all = append(all, acquire(t, p))
+		}
+		for _, c := range all[:5] { // the sixth is in use
+			time.Sleep(time.Second)
+			p.Release(c, nanos())
+		}
+		mine := p.Take(nanos())
+		require.Equal(t, 5, mine.Value, "the one that was used last")
+		p.Review(nanos()-int64(time.Second), func(n int) bool {
+			time.Sleep(time.Minute / 2)
+			return n%2 == 0
+		})
+		p.Release(mine, nanos())
+		require.Equal(t, Stat{Total: 6, Idle: 1, Lent: 5}, p.Stat())
+		time.Sleep(time.Minute/2 + time.Millisecond)
+		synctest.Wait()
+		require.Equal(t, Stat{Total: 4, Idle: 3, Lent: 1}, p.Stat(), "1 and 3 are closed")
+		p.Review(nanos(), func(int) bool { return false })
+		p.Discard(all[5])
+	})
+	require.Zero(t, s.count(), "Close waits for a review")
+}
+
+// Until IdleAfter the pool opens only what is asked for.
+func TestIdleAfter(t *testing.T) {
+	s := &server{}
+	late := func(c *Config[int]) { c.Max, c.MinIdle, c.IdleAfter = 4, 2, time.Second }
+	inBubble(t, s, late, func(t *testing.T, p *Pool[int]) {
+		require.NoError(t, p.Grow(t.Context()))
+		require.Equal(t, Stat{}, p.Stat())
+		lent := acquire(t, p)
+		time.Sleep(time.Second - time.Nanosecond)
+		synctest.Wait()
+		require.Equal(t, Stat{Total: 1, Lent: 1}, p.Stat())
+		time.Sleep(time.Nanosecond)
+		synctest.Wait()
+		require.Equal(t, Stat{Total: 3, Idle: 2, Lent: 1}, p.Stat())
+		p.Release(lent, nanos())
+	})
+}

@@ -103,3 +103,11 @@ func Answered(answer string) (Claim, bool) {
 		return Claim{}, false
 	}
 }
+
+// Reported returns the claim that PostgreSQL makes from version 14 on while a session
+// begins, by the values of its parameters, and whether it is one: a server that takes
+// writes says so without being asked. A pooler may repeat what was true a while ago.
+func Reported(parameter func(name string) string) (Claim, bool) {
+	writes := parameter("in_hot_standby") == "off" && parameter("default_transaction_read_only") == "off"
+	return Claim{Role: Writer}, writes
+}

@@ -14,7 +14,7 @@ func standby(system string) Claim {
 	return Claim{Role: ReadOnly, Reason: ReasonRecovery, System: system}
 }
 
-func TestJudge(t *testing.T) {
+func TestAssign(t *testing.T) {
 	for name, c := range map[string]struct {
 		claims []Claim
 		want   []Role
@@ -43,10 +43,10 @@ func TestJudge(t *testing.T) {
 	} {
 		roles, by := []Role{}, []int(nil)
 		for i := range c.claims {
-			v := Judge(c.claims, i)
+			v := Assign(c.claims, i)
 			roles = append(roles, v.Role)
 			if v.Role != Superseded {
-				require.Equal(t, Verdict{Role: v.Role, Reason: c.claims[i].Reason}, v, name)
+				require.Equal(t, Assignment{Role: v.Role, Reason: c.claims[i].Reason}, v, name)
 				continue
 			}
 			by = append(by, v.By)
@@ -95,4 +95,16 @@ func TestNames(t *testing.T) {
 		require.NotEmpty(t, r.String())
 	}
 	require.Empty(t, Reason(99).String()+ReasonNone.String())
+}
+
+func TestReported(t *testing.T) {
+	for _, c := range []struct {
+		standby, readOnly string
+		want              bool
+	}{{"off", "off", true}, {"on", "off", false}, {"off", "on", false}, {"", "", false}, {"off", "", false}} {
+		_, known := Reported(func(name string) string {
+			return map[string]string{"in_hot_standby": c.standby, "default_transaction_read_only": c.readOnly}[name]
+		})
+		require.Equal(t, c.want, known, "%+v", c)
+	}
 }

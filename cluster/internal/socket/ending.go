@@ -3,16 +3,17 @@ package socket
 import (
 	"context"
 	"errors"
+	"net"
 	"sync"
 	"time"
 )
 
-// closePatience is how long anybody waits for a transport's Close. One to a server
-// that is well returns within a round trip; a user's own transport may take as long as
-// it likes, which is no reason to keep a place in the pool, or a prober.
+// closePatience limits the wait for a transport's Close. With a healthy server it
+// returns within a round trip. A transport of the application's may take longer, but
+// mustn't block a place in the pool, or a prober.
 const closePatience = time.Second
 
-// errSlowClose is the error of a Close that nobody waits for any longer.
+// errSlowClose is the error of a Close that took longer than closePatience.
 var errSlowClose = errors.New("the connection's Close hasn't returned after a second")
 
 // past is a deadline that is over.
@@ -21,7 +22,8 @@ var past = time.Unix(1, 0)
 // ending is the end of a connection. A dial function may return a transport whose
 // methods block, so they are called on a goroutine of their own.
 type ending struct {
-	once    sync.Once
+	mu      sync.Mutex // held while the connection changes its set or begins to end
+	begun   bool
 	done    chan struct{} // closed when the transport's Close has returned
 	err     error         // what it returned
 	limited context.Context
@@ -49,7 +51,7 @@ func (c *Conn) Close() error {
 // Reset ends the connection without waiting for it. Every Read and Write from now on
 // fails with ErrCut, and so do those under way, as soon as the transport heeds a
 // deadline that is over or its Close. It is closed with an RST where it knows one, so
-// that neither side lingers. Whoever waits in Close is released.
+// that neither side lingers. A call of Close that is waiting returns.
 func (c *Conn) Reset() {
 	c.cutByUs.Store(true)
 	c.end()
@@ -58,12 +60,33 @@ func (c *Conn) Reset() {
 
 // end begins to close the transport, once.
 func (c *Conn) end() {
-	c.ending.once.Do(func() {
-		e := &c.ending
-		e.limited, e.relieve = context.WithTimeout(context.Background(), closePatience)
-		c.owner.part(c)
-		go c.shut() // ends with the transport's Close, for which Wait waits
-	})
+	e := &c.ending
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.begun {
+		return
+	}
+	e.begun = true
+	e.limited, e.relieve = context.WithTimeout(context.Background(), closePatience)
+	c.owner.part(c)
+	go c.shut() // ends with the transport's Close, for which Wait waits
+}
+
+// Move moves the connection to another set of the same node, whose Cut applies to it
+// from now on. It fails if that set accepts no connections, or if the connection is
+// being closed.
+func (c *Conn) Move(to *Set) error {
+	c.ending.mu.Lock()
+	defer c.ending.mu.Unlock()
+	if c.ending.begun {
+		return net.ErrClosed
+	}
+	if err := to.add(c); err != nil {
+		return err
+	}
+	c.owner.remove(c)
+	c.owner = to
+	return nil
 }
 
 // shut closes the transport.
@@ -75,7 +98,7 @@ func (c *Conn) shut() {
 		if l, ok := c.Conn.(interface{ SetLinger(sec int) error }); ok {
 			_ = l.SetLinger(0) // best effort: the Close below is what matters
 		}
-		_ = c.Conn.SetDeadline(past) // whoever is in a Read or Write needn't wait for the Close
+		_ = c.Conn.SetDeadline(past) // a pending Read or Write needn't wait for the Close
 	}
 	c.ending.err = c.Conn.Close()
 }
@@ -100,6 +123,13 @@ func (c *Conn) setDeadline(set func(time.Time) error, t time.Time) error {
 		return ErrCut
 	}
 	return err
+}
+
+// remove takes a socket out of the set.
+func (t *Set) remove(c *Conn) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.open, c)
 }
 
 // part takes a socket out of those that are open.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/cluster/internal/dials"
 	"github.com/anywriter/anywriter/health"
 )
 
@@ -41,7 +42,7 @@ func slowPipe(t *testing.T, takes time.Duration, deaf bool) (*Set, *Conn) {
 	t.Cleanup(func() { require.NoError(t, there.Close()) })
 	set := New(func(context.Context, string, string) (net.Conn, error) {
 		return slow{here, takes, deaf}, nil
-	}, 1, health.NewPulse())
+	}, dials.New(dials.Config{Max: 1}), health.NewPulse())
 	conn, err := set.Dial(t.Context(), "tcp", "node")
 	require.NoError(t, err)
 	return set, conn.(*Conn)

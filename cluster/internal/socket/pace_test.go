@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/cluster/internal/dials"
 	"github.com/anywriter/anywriter/health"
 )
 
@@ -22,7 +23,7 @@ func pipes(t *testing.T, maxDials int) *Set {
 		here, there := net.Pipe()
 		t.Cleanup(func() { assert.NoError(t, there.Close()) })
 		return here, nil
-	}, maxDials, health.NewPulse())
+	}, dials.New(dials.Config{Max: maxDials}), health.NewPulse())
 	t.Cleanup(func() { set.Cut() })
 	return set
 }
@@ -40,7 +41,7 @@ func TestPaceOfDials(t *testing.T) {
 		}
 		require.Equal(t, began, time.Now(), "without a bound nobody waits")
 
-		set.Pace(10, 5)
+		set.governor.Pace(10, 5)
 		for range 5 {
 			dial()
 		}
@@ -57,11 +58,11 @@ func TestPaceOfDials(t *testing.T) {
 		}
 		running.Wait()
 		require.Equal(t, 2*time.Second, time.Since(began), "an idle hour grants one burst, no more")
-		set.Pace(10, 5)
+		set.governor.Pace(10, 5)
 		began = time.Now()
 		dial()
 		require.Equal(t, 100*time.Millisecond, time.Since(began), "the same bound grants no burst anew")
-		set.Pace(0, 0)
+		set.governor.Pace(0, 0)
 		dial()
 		require.EqualValues(t, 102, set.Opened())
 	})
@@ -70,7 +71,7 @@ func TestPaceOfDials(t *testing.T) {
 func TestPaceGivesWay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		set := pipes(t, 2)
-		set.Pace(1, 1)
+		set.governor.Pace(1, 1)
 		_, err := set.Dial(t.Context(), "tcp", "node")
 		require.NoError(t, err)
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
@@ -86,7 +87,7 @@ func TestPaceGivesWay(t *testing.T) {
 			cut.Store(err)
 		}()
 		synctest.Wait()
-		set.Refuse(ErrCut)
+		set.governor.Refuse(ErrCut)
 		set.Cut()
 		<-done
 		require.ErrorIs(t, cut.Load().(error), ErrCut, "who waits for a turn is cut like who dials")

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/anywriter/anywriter/cluster/internal/dials"
 	"github.com/anywriter/anywriter/health"
 )
 
@@ -21,7 +22,8 @@ var ErrCut = fmt.Errorf("connection cut because its node was declared down: %w",
 // record: the bytes that left the process, whatever pgx believes.
 type Conn struct {
 	net.Conn
-	owner *Set
+	owner *Set            // guarded by the ending's mutex; it doesn't change any more once that has begun
+	addr  string          // as it was dialed
 	raw   syscall.RawConn // nil where the connection isn't a kernel socket
 	peek  peeker
 	beat  *health.Beat // of the node's Pulse
@@ -31,8 +33,30 @@ type Conn struct {
 	broken  atomic.Bool  // a write failed: later farewell bytes don't count
 	ready   atomic.Bool  // a session is open on it
 	cutByUs atomic.Bool
+	asked   atomic.Bool // it proves itself; see Ask
 	ending  ending
 }
+
+// Ask begins a question whether the connection is alive, with nothing under way on it. Until
+// the function that it returns is called, a failure to read is reported as a timeout: after
+// any other one pgx opens a connection to cancel what the server does, and the place in the
+// pool waits for that.
+func (c *Conn) Ask() (answered func()) {
+	c.asked.Store(true)
+	return func() { c.asked.Store(false) }
+}
+
+// silent is the failure of a connection that was asked. It is a net.Error.
+type silent struct{ error }
+
+// Timeout says yes.
+func (silent) Timeout() bool { return true }
+
+// Temporary says no.
+func (silent) Temporary() bool { return false }
+
+// Unwrap returns the failure itself.
+func (s silent) Unwrap() error { return s.error }
 
 // Read reads from the node and notes the proof of life.
 func (c *Conn) Read(b []byte) (int, error) {
@@ -44,7 +68,10 @@ func (c *Conn) Read(b []byte) (int, error) {
 		c.heard.Store(int64(c.beat.Touch()))
 	}
 	if err != nil && c.cutByUs.Load() {
-		return n, ErrCut
+		err = ErrCut
+	}
+	if err != nil && c.asked.Load() {
+		err = silent{err}
 	}
 	return n, err
 }
@@ -71,6 +98,9 @@ func (c *Conn) Write(b []byte) (int, error) {
 	return n, err
 }
 
+// Address returns the address that was dialed.
+func (c *Conn) Address() string { return c.addr }
+
 // Sent returns the number of bytes written since the dial, without those after
 // a failed write.
 func (c *Conn) Sent() int64 { return c.sent.Load() }
@@ -85,29 +115,27 @@ func (c *Conn) Cut() bool { return c.cutByUs.Load() }
 // Set is every socket of one purpose (traffic, or the prober) to one
 // node, and the dials in progress.
 type Set struct {
-	dialer func(ctx context.Context, network, address string) (net.Conn, error)
-	slots  chan struct{} // one token per dial in progress
-	pulse  *health.Pulse // node-wide: notes every byte that comes in
-	pace   pace
-	opened atomic.Int64
+	dialer   func(ctx context.Context, network, address string) (net.Conn, error)
+	governor *dials.Governor
+	pulse    *health.Pulse // node-wide: notes every byte that comes in
+	opened   atomic.Int64
 
 	mu      sync.Mutex
-	refused error // non-nil: dials fail with it
 	open    map[*Conn]struct{}
 	closing map[*Conn]struct{} // those whose Close hasn't returned
 	dialing map[*context.CancelFunc]struct{}
 }
 
-// New returns an empty set that dials with dialer, maxDials at a time, and
+// New returns an empty set that dials with dialer, when governor allows it, and
 // touches pulse with every byte that comes in.
-func New(dialer func(ctx context.Context, network, address string) (net.Conn, error), maxDials int, pulse *health.Pulse) *Set {
+func New(dialer func(ctx context.Context, network, address string) (net.Conn, error), governor *dials.Governor, pulse *health.Pulse) *Set {
 	return &Set{
-		dialer:  dialer,
-		slots:   make(chan struct{}, maxDials),
-		pulse:   pulse,
-		open:    make(map[*Conn]struct{}),
-		closing: make(map[*Conn]struct{}),
-		dialing: make(map[*context.CancelFunc]struct{}),
+		dialer:   dialer,
+		governor: governor,
+		pulse:    pulse,
+		open:     make(map[*Conn]struct{}),
+		closing:  make(map[*Conn]struct{}),
+		dialing:  make(map[*context.CancelFunc]struct{}),
 	}
 }
 
@@ -120,20 +148,15 @@ func (t *Set) Dial(ctx context.Context, network, address string) (net.Conn, erro
 		return nil, err
 	}
 	defer t.endDial(&cancel)
-	select {
-	case t.slots <- struct{}{}:
-		defer func() { <-t.slots }()
-	case <-ctx.Done():
-		return nil, t.dialError(ctx.Err())
-	}
-	if err := t.pace.wait(ctx); err != nil {
+	if err := t.governor.Enter(ctx); err != nil {
 		return nil, t.dialError(err)
 	}
+	defer t.governor.Leave()
 	conn, err := t.dialer(ctx, network, address)
 	if err != nil {
 		return nil, t.dialError(err)
 	}
-	s := &Conn{Conn: conn, owner: t, beat: t.pulse.Beat(), ending: newEnding()}
+	s := &Conn{Conn: conn, owner: t, addr: address, beat: t.pulse.Beat(), ending: newEnding()}
 	if sc, ok := conn.(syscall.Conn); ok {
 		s.raw, _ = sc.SyscallConn() // nil on error: no peeking then
 	}
@@ -148,8 +171,8 @@ func (t *Set) Dial(ctx context.Context, network, address string) (net.Conn, erro
 func (t *Set) startDial(cancel *context.CancelFunc) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.refused != nil {
-		return t.refused
+	if refusal := t.governor.Refused(); refusal != nil {
+		return refusal
 	}
 	t.dialing[cancel] = struct{}{}
 	return nil
@@ -163,10 +186,8 @@ func (t *Set) endDial(cancel *context.CancelFunc) {
 
 // dialError prefers the reason of a cut over the cancellation it caused.
 func (t *Set) dialError(err error) error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.refused != nil {
-		return t.refused
+	if refusal := t.governor.Refused(); refusal != nil {
+		return refusal
 	}
 	return err
 }
@@ -174,31 +195,13 @@ func (t *Set) dialError(err error) error {
 func (t *Set) add(c *Conn) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.refused != nil {
-		return t.refused
+	if refusal := t.governor.Refused(); refusal != nil {
+		return refusal
 	}
 	t.open[c] = struct{}{}
 	t.opened.Add(1)
 	return nil
 }
-
-// Refuse makes every dial fail with err until Allow is called.
-func (t *Set) Refuse(err error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.refused = err
-}
-
-// Allow ends a refusal.
-func (t *Set) Allow() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.refused = nil
-}
-
-// Pace bounds the dials to so many per second, after a burst that needn't wait;
-// zero per second is no bound. Dials that wait for their turn are dials in progress.
-func (t *Set) Pace(perSecond, burst int) { t.pace.set(perSecond, burst) }
 
 // Opened returns how many sockets were opened since New.
 func (t *Set) Opened() int64 { return t.opened.Load() }
@@ -206,13 +209,13 @@ func (t *Set) Opened() int64 { return t.opened.Load() }
 // Ready notes that a session is open on the connection.
 func (c *Conn) Ready() { c.ready.Store(true) }
 
-// CutUnready ends dials in progress and resets the connections on which no
-// session is open yet: nobody's work is lost with them.
+// CutUnready ends dials in progress and resets the connections on which no session is
+// open yet: no work is lost with them.
 func (t *Set) CutUnready() { t.cut(func(c *Conn) bool { return !c.ready.Load() }) }
 
 // Cut ends every dial in progress and resets every open socket; it returns how
-// many sockets it reset. It waits for none of them; see Reset. Call Refuse first to
-// keep new ones away.
+// many sockets it reset. It waits for none of them; see Reset. Call the governor's
+// Refuse first to keep new ones away.
 func (t *Set) Cut() int { return t.cut(func(*Conn) bool { return true }) }
 
 // cut ends dials in progress and resets the connections that match. It returns how many
@@ -228,15 +231,15 @@ func (t *Set) cut(match func(*Conn) bool) int {
 	open := len(sockets)
 	for s := range t.closing {
 		if match(s) {
-			sockets = append(sockets, s) // somebody may be waiting for it
+			sockets = append(sockets, s) // an operation may be waiting for it
 		}
 	}
-	dials := make([]context.CancelFunc, 0, len(t.dialing))
+	cancels := make([]context.CancelFunc, 0, len(t.dialing))
 	for cancel := range t.dialing {
-		dials = append(dials, *cancel)
+		cancels = append(cancels, *cancel)
 	}
 	t.mu.Unlock()
-	for _, cancel := range dials {
+	for _, cancel := range cancels {
 		cancel()
 	}
 	for _, s := range sockets {

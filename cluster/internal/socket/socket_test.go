@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"github.com/anywriter/anywriter/cluster/internal/dials"
 	"github.com/anywriter/anywriter/health"
 )
 
@@ -23,7 +24,7 @@ func pair(t *testing.T) (*Set, *Conn, net.Conn) {
 	require.NoError(t, err)
 	defer l.Close()
 	var d net.Dialer
-	set := New(d.DialContext, 2, health.NewPulse())
+	set := New(d.DialContext, dials.New(dials.Config{Max: 2}), health.NewPulse())
 	client, err := set.Dial(context.Background(), "tcp", l.Addr().String())
 	require.NoError(t, err)
 	server, err := l.Accept()
@@ -107,7 +108,7 @@ func TestCutEndsEverything(t *testing.T) {
 		read <- err
 	}()
 	refusal := errors.New("refused")
-	set.Refuse(refusal)
+	set.governor.Refuse(refusal)
 	require.Equal(t, 1, set.Cut())
 	err := <-read
 	require.ErrorIs(t, err, ErrCut)
@@ -119,7 +120,7 @@ func TestCutEndsEverything(t *testing.T) {
 	require.ErrorContains(t, err, "reset", "the peer sees an RST")
 	_, err = set.Dial(context.Background(), "tcp", "127.0.0.1:1")
 	require.ErrorIs(t, err, refusal)
-	set.Allow()
+	set.governor.Allow()
 	_, err = set.Dial(context.Background(), "tcp", "127.0.0.1:1")
 	require.NotErrorIs(t, err, refusal)
 }
@@ -135,14 +136,14 @@ func TestCutEndsDials(t *testing.T) {
 		close(dialing)
 		<-release
 		return client, nil
-	}, 1, health.NewPulse())
+	}, dials.New(dials.Config{Max: 1}), health.NewPulse())
 	result := make(chan error, 1)
 	go func() { // ends with the dial
 		_, err := late.Dial(context.Background(), "tcp", "x")
 		result <- err
 	}()
 	<-dialing
-	late.Refuse(refusal)
+	late.governor.Refuse(refusal)
 	late.Cut()
 	close(release)
 	require.ErrorIs(t, <-result, refusal)
@@ -152,7 +153,7 @@ func TestCutEndsDials(t *testing.T) {
 	blocked := New(func(ctx context.Context, _, _ string) (net.Conn, error) {
 		<-ctx.Done()
 		return nil, ctx.Err()
-	}, 1, health.NewPulse())
+	}, dials.New(dials.Config{Max: 1}), health.NewPulse())
 	for range 3 { // one dials, two wait for the slot
 		go func() { // ends with the cut
 			_, err := blocked.Dial(context.Background(), "tcp", "x")
@@ -164,7 +165,7 @@ func TestCutEndsDials(t *testing.T) {
 		defer blocked.mu.Unlock()
 		return len(blocked.dialing) == 3
 	}, 20*time.Second, time.Millisecond)
-	blocked.Refuse(refusal)
+	blocked.governor.Refuse(refusal)
 	blocked.Cut()
 	for range 3 {
 		require.ErrorIs(t, <-result, refusal)
@@ -174,7 +175,7 @@ func TestCutEndsDials(t *testing.T) {
 // What pgx sends after a failed write isn't the statement.
 func TestFarewellDoesNotCount(t *testing.T) {
 	client, server := net.Pipe()
-	set := New(func(context.Context, string, string) (net.Conn, error) { return client, nil }, 1, health.NewPulse())
+	set := New(func(context.Context, string, string) (net.Conn, error) { return client, nil }, dials.New(dials.Config{Max: 1}), health.NewPulse())
 	conn, err := set.Dial(context.Background(), "tcp", "x")
 	require.NoError(t, err)
 	require.NoError(t, conn.SetWriteDeadline(time.Unix(1, 0)))
@@ -214,4 +215,24 @@ func TestCutUnready(t *testing.T) {
 	other.owner.CutUnready()
 	_, err = other.Write([]byte("x"))
 	require.ErrorIs(t, err, ErrCut)
+}
+
+// A connection that has moved is cut with its new set. One whose end has begun, or that the
+// other set doesn't take, stays where it is.
+func TestMove(t *testing.T) {
+	from, conn, _ := pair(t)
+	to, other, _ := pair(t)
+	to.governor.Refuse(net.ErrClosed)
+	require.ErrorIs(t, conn.Move(to), net.ErrClosed)
+	require.Equal(t, []int{1, 1}, []int{from.Count(), to.Count()})
+	to.governor.Allow()
+	require.NoError(t, conn.Move(to))
+	require.Equal(t, []int{0, 2}, []int{from.Count(), to.Count()})
+	require.Zero(t, from.Cut())
+	require.False(t, conn.Cut())
+	require.Equal(t, 2, to.Cut())
+	require.True(t, conn.Cut())
+	require.ErrorIs(t, other.Move(from), net.ErrClosed)
+	require.Zero(t, from.Count())
+	require.Zero(t, to.Wait(t.Context()))
 }

@@ -1,7 +1,8 @@
 package stmtcache
 
 import (
-	"strconv"
+	"crypto/sha256"
+	"encoding/base64"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -14,8 +15,7 @@ import (
 type Cache struct {
 	capacity int
 	entries  map[string]*Entry
-	head     Entry // ring: head.next is the most recently used
-	serial   uint64
+	head     Entry    // ring: head.next is the most recently used
 	stale    []string // names to deallocate with the next prepare
 }
 
@@ -48,17 +48,25 @@ func (c *Cache) Get(sql string) *Entry {
 	return e
 }
 
-// NextName returns a name that no statement of this connection has had. The
-// prefix keeps clear of the names that applications and pgx choose.
-func (c *Cache) NextName() string {
-	c.serial++
-	return "anywriter_" + strconv.FormatUint(c.serial, 36)
+// Name returns the name under which a server keeps a statement. It is a hash of the
+// text, so that a server session never has another statement under this name, whichever
+// client prepared it. Parameter types would matter, too, but none are sent with the
+// text. The prefix keeps clear of the names that applications and pgx choose. The hash
+// has 128 bits, as many as a UUID: the name is sent with every execution, and a longer
+// one costs a transaction another allocation.
+func Name(sql string) string {
+	sum := sha256.Sum256([]byte(sql))
+	return "anywriter_" + base64.RawURLEncoding.EncodeToString(sum[:16])
 }
+
+// Abandon queues the deallocation of a name that isn't in the cache, but may exist on
+// the server.
+func (c *Cache) Abandon(name string) { c.stale = append(c.stale, name) }
 
 // Put adds an entry and queues the deallocation of those that it displaces.
 func (c *Cache) Put(sql string, e *Entry) {
 	if old := c.entries[sql]; old != nil {
-		c.Drop(sql)
+		old.unlink() // the new statement has the same name
 	}
 	c.entries[sql] = e
 	c.pushFront(e)

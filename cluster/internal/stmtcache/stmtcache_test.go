@@ -10,7 +10,7 @@ import (
 )
 
 func add(c *Cache, sql string) string {
-	name := c.NextName()
+	name := Name(sql)
 	c.Put(sql, &Entry{Desc: &pgconn.StatementDescription{Name: name, SQL: sql}})
 	return name
 }
@@ -30,14 +30,21 @@ func TestLeastRecentlyUsedGoes(t *testing.T) {
 	require.Len(t, c.Stale(), 2)
 }
 
-// The cache against a model: what was used last is there, every name that was
-// ever handed out is either in the cache or stale.
+// A name says what it stands for, and fits.
+func TestName(t *testing.T) {
+	require.Equal(t, Name("select 1"), Name("select 1"))
+	require.NotEqual(t, Name("select 1"), Name("select 2"))
+	require.LessOrEqual(t, len(Name("select 1")), 63)
+}
+
+// The cache against a model: what was used last is there, and every other name that
+// the server was given waits for its deallocation.
 func TestCacheModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		capacity := rapid.IntRange(1, 5).Draw(t, "capacity")
 		c := New(capacity)
 		var order []string // most recent last
-		names := map[string]bool{}
+		server := map[string]bool{}
 		touch := func(sql string) {
 			for i, s := range order {
 				if s == sql {
@@ -54,20 +61,23 @@ func TestCacheModel(t *testing.T) {
 			sql := fmt.Sprint("s", n)
 			if e := c.Get(sql); e == nil {
 				require.NotContains(t, order, sql)
-				name := add(c, sql)
-				require.False(t, names[name])
-				names[name] = true
+				for _, name := range c.Stale() {
+					delete(server, name)
+				}
+				c.Deallocated()
+				require.False(t, server[Name(sql)], "the name is free")
+				server[add(c, sql)] = true
 			} else {
 				require.Contains(t, order, sql)
 			}
 			touch(sql)
 		}
 		for _, sql := range order {
-			delete(names, c.Get(sql).Desc.Name)
+			delete(server, c.Get(sql).Desc.Name)
 		}
 		for _, name := range c.Stale() {
-			delete(names, name)
+			delete(server, name)
 		}
-		require.Empty(t, names)
+		require.Empty(t, server)
 	})
 }

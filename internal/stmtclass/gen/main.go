@@ -18,10 +18,11 @@ import (
 
 // query lists every function name of pg_catalog that SQL can call, with
 // whether any function of that name is volatile. Functions that take or return
-// "internal" can't be called from SQL.
+// "internal" can't be called from SQL, those for pg_upgrade in no ordinary server; of
+// the latter minor releases bring new ones.
 const query = `select distinct proname || ':' || bool_or(provolatile = 'v')::text as entry
 from pg_catalog.pg_proc
-where pronamespace = 'pg_catalog'::regnamespace
+where pronamespace = 'pg_catalog'::regnamespace and proname !~ '^binary_upgrade_'
 and not ('internal'::regtype = any(proargtypes)) and prorettype <> 'internal'::regtype
 and prorettype <> 'trigger'::regtype and prorettype <> 'event_trigger'::regtype
 group by proname order by 1`

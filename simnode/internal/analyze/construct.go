@@ -2,18 +2,21 @@ package analyze
 
 import (
 	"github.com/anywriter/anywriter/simnode/internal/ast"
+	"github.com/anywriter/anywriter/simnode/internal/convert"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/tree"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
 // compare builds left name right, which must be boolean, for a construct that is
 // defined by an operator.
-func (s *scope) compare(name, construct string, left, right Expr, where *ast.Op) (*Op, error) {
-	o, err := s.apply(name, left, right, where)
+func (s *scope) compare(name, construct string, left, right tree.Expr, where *ast.Op) (*tree.Call, error) {
+	x, err := s.apply(name, left, right, where)
 	if err != nil {
 		return nil, err
 	}
-	if o.T != types.Bool {
+	o, ok := x.(*tree.Call)
+	if !ok || o.T != types.Bool {
 		return nil, sqlerr.New("42804", "%s requires = operator to yield boolean", construct).At(where.Position())
 	}
 	return o, nil
@@ -22,7 +25,10 @@ func (s *scope) compare(name, construct string, left, right Expr, where *ast.Op)
 // in compares with each element. As in PostgreSQL, the elements without columns are
 // brought to a common type if they have one; the others are compared each with an
 // operator of their own.
-func (s *scope) in(e *ast.In) (Expr, error) {
+func (s *scope) in(e *ast.In) (tree.Expr, error) {
+	if row, ok := e.Arg.(*ast.Row); ok {
+		return s.rowIn(row, e)
+	}
 	arg, err := s.expr(e.Arg)
 	if err != nil {
 		return nil, err
@@ -37,8 +43,8 @@ func (s *scope) in(e *ast.In) (Expr, error) {
 	if arg.Type() == types.Unknown {
 		return s.unknownIn(arg, list, e)
 	}
-	out := &In{Arg: arg, Not: e.Not, Slot: s.slot()}
-	held := &Held{T: arg.Type(), Slot: out.Slot}
+	out := &tree.In{Arg: arg, Not: e.Not, Slot: s.slot()}
+	held := &tree.Held{T: arg.Type(), Slot: out.Slot}
 	for i, x := range list {
 		test, err := s.compare("=", "IN", held, x, &ast.Op{At: e.At, Left: e.Arg, Right: e.List[i]})
 		if err != nil {
@@ -49,10 +55,26 @@ func (s *scope) in(e *ast.In) (Expr, error) {
 	return out, nil
 }
 
+// rowIn is (a, b) IN ((1, 2), …): a comparison for each row.
+func (s *scope) rowIn(row *ast.Row, e *ast.In) (tree.Expr, error) {
+	either := &tree.Logic{Or: true}
+	for _, x := range e.List {
+		test, err := s.op(&ast.Op{At: e.At, Name: "=", Left: row, Right: x})
+		if err != nil {
+			return nil, err
+		}
+		either.Args = append(either.Args, test)
+	}
+	if e.Not {
+		return &tree.Not{Arg: either}, nil
+	}
+	return either, nil
+}
+
 // unknownIn is IN for a literal or parameter, which may have another type in each
 // comparison.
-func (s *scope) unknownIn(arg Expr, list []Expr, e *ast.In) (Expr, error) {
-	either := &Logic{Or: true}
+func (s *scope) unknownIn(arg tree.Expr, list []tree.Expr, e *ast.In) (tree.Expr, error) {
+	either := &tree.Logic{Or: true}
 	for i, x := range list {
 		test, err := s.compare("=", "IN", arg, x, &ast.Op{At: e.At, Left: e.Arg, Right: e.List[i]})
 		if err != nil {
@@ -61,18 +83,18 @@ func (s *scope) unknownIn(arg Expr, list []Expr, e *ast.In) (Expr, error) {
 		either.Args = append(either.Args, test)
 	}
 	if e.Not {
-		return &Not{Arg: either}, nil
+		return &tree.Not{Arg: either}, nil
 	}
 	return either, nil
 }
 
 // unify gives the elements of an IN list that depend on no column a common type with
 // the left side, if there are several and there is such a type.
-func (s *scope) unify(arg Expr, list []Expr, e *ast.In) error {
-	all, places := []Expr{arg}, []ast.Expr{e.Arg}
+func (s *scope) unify(arg tree.Expr, list []tree.Expr, e *ast.In) error {
+	all, places := []tree.Expr{arg}, []ast.Expr{e.Arg}
 	var positions []int
 	for i, x := range list {
-		if !Any(x, isColumn) {
+		if !tree.Any(x, isColumn) {
 			all, places = append(all, x), append(places, e.List[i])
 			positions = append(positions, i)
 		}
@@ -80,26 +102,26 @@ func (s *scope) unify(arg Expr, list []Expr, e *ast.In) error {
 	if len(positions) < 2 {
 		return nil
 	}
-	t, err := commonType("IN", all, places)
-	if err != nil || !allCoerce(all, t) {
+	t, err := s.CommonType("IN", all, places)
+	if err != nil || !s.allCoerce(all, t) {
 		return nil // then each for itself, which may still be fine
 	}
 	for _, i := range positions {
-		if list[i], err = s.toCommon("IN", list[i], t, e.List[i]); err != nil {
+		if list[i], err = s.ToCommon("IN", list[i], t, e.List[i]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func isColumn(e Expr) bool {
-	_, ok := e.(*Column)
+func isColumn(e tree.Expr) bool {
+	_, ok := e.(*tree.Column)
 	return ok
 }
 
-func allCoerce(all []Expr, t types.OID) bool {
+func (s *scope) allCoerce(all []tree.Expr, t types.OID) bool {
 	for _, x := range all {
-		if !canCoerce(x.Type(), t, types.Implicit) {
+		if !s.CanCoerce(x.Type(), t, types.Implicit) {
 			return false
 		}
 	}
@@ -107,7 +129,7 @@ func allCoerce(all []Expr, t types.OID) bool {
 }
 
 // between is defined as two comparisons, each with its own operator.
-func (s *scope) between(e *ast.Between) (Expr, error) {
+func (s *scope) between(e *ast.Between) (tree.Expr, error) {
 	low, err := s.range2(e, e.Low, e.High)
 	if err != nil {
 		return nil, err
@@ -117,71 +139,109 @@ func (s *scope) between(e *ast.Between) (Expr, error) {
 		if err != nil {
 			return nil, err
 		}
-		low = &Logic{Or: true, Args: []Expr{low, swapped}}
-	}
-	if e.Not {
-		return &Not{Arg: low}, nil
+		low = &tree.Logic{Or: !e.Not, Args: []tree.Expr{low, swapped}}
 	}
 	return low, nil
 }
 
-func (s *scope) range2(e *ast.Between, low, high ast.Expr) (Expr, error) {
-	return s.logic(&ast.Logic{At: e.At, Args: []ast.Expr{
-		&ast.Op{At: e.At, Name: ">=", Left: e.Arg, Right: low},
-		&ast.Op{At: e.At, Name: "<=", Left: e.Arg, Right: high},
+func (s *scope) range2(e *ast.Between, low, high ast.Expr) (tree.Expr, error) {
+	lower, upper := ">=", "<="
+	if e.Not {
+		lower, upper = "<", ">"
+	}
+	return s.logic(&ast.Logic{At: e.At, Or: e.Not, Args: []ast.Expr{
+		&ast.Op{At: e.At, Name: lower, Left: e.Arg, Right: low},
+		&ast.Op{At: e.At, Name: upper, Left: e.Arg, Right: high},
 	}})
 }
 
-func (s *scope) distinct(e *ast.Distinct) (Expr, error) {
+// rowDistinct compares two rows field by field.
+func (s *scope) rowDistinct(e *ast.Distinct, l, r *ast.Row) (tree.Expr, error) {
+	left, err := s.rowItems(l)
+	if err != nil {
+		return nil, err
+	}
+	right, err := s.rowItems(r)
+	if err != nil {
+		return nil, err
+	}
+	if len(left) != len(right) {
+		return nil, sqlerr.New("42601", "unequal number of entries in row expressions").At(e.Position())
+	}
+	either := &tree.Logic{Or: true}
+	for i := range left {
+		eq, err := s.compare("=", "IS DISTINCT FROM", left[i], right[i], &ast.Op{At: e.At, Left: l, Right: r})
+		if err != nil {
+			return nil, err
+		}
+		either.Args = append(either.Args, &tree.Distinct{Eq: eq})
+	}
+	if e.Not {
+		return &tree.Not{Arg: either}, nil
+	}
+	return either, nil
+}
+
+func (s *scope) distinct(e *ast.Distinct) (tree.Expr, error) {
+	if l, ok := e.Left.(*ast.Row); ok {
+		if r, ok := e.Right.(*ast.Row); ok {
+			return s.rowDistinct(e, l, r)
+		}
+	}
 	args, err := s.exprs([]ast.Expr{e.Left, e.Right})
 	if err != nil {
 		return nil, err
+	}
+	for i, x := range args { // NULL needs no operator
+		if c, ok := x.(*tree.Const); ok && c.T == types.Unknown && c.Value == nil && args[1-i].Type() != types.Unknown {
+			return &tree.IsNull{Arg: args[1-i], Not: !e.Not}, nil
+		}
 	}
 	eq, err := s.compare("=", "IS DISTINCT FROM", args[0], args[1], &ast.Op{At: e.At, Left: e.Left, Right: e.Right})
 	if err != nil {
 		return nil, err
 	}
-	return &Distinct{Eq: eq, Not: e.Not}, nil
+	return &tree.Distinct{Eq: eq, Not: e.Not}, nil
 }
 
-func (s *scope) nullIf(e *ast.NullIf) (Expr, error) {
+func (s *scope) nullIf(e *ast.NullIf) (tree.Expr, error) {
 	args, err := s.exprs([]ast.Expr{e.Left, e.Right})
 	if err != nil {
 		return nil, err
 	}
 	left := args[0]
 	if left.Type() == types.Unknown {
-		o, err := operator("=", left.Type(), args[1].Type(), e.Position())
+		o, err := s.Operator("=", typesOf(args), e.Position())
 		if err != nil {
 			return nil, err
 		}
-		if left, err = s.argument(left, o.Left, e.Left); err != nil {
+		if left, err = s.Coerce(left, o.Args[0], types.Implicit, ast.Locate(e.Left)); err != nil {
 			return nil, err
 		}
 	}
-	out := &NullIf{Arg: left, Slot: s.slot()}
-	held := &Held{T: left.Type(), Slot: out.Slot}
+	out := &tree.NullIf{Arg: left, Slot: s.slot()}
+	held := &tree.Held{T: left.Type(), Slot: out.Slot}
 	out.Eq, err = s.compare("=", "NULLIF", held, args[1], &ast.Op{At: e.At, Left: e.Left, Right: e.Right})
 	return out, err
 }
 
-func (s *scope) caseExpr(e *ast.Case) (Expr, error) {
-	out := &Case{}
-	var held *Held
+func (s *scope) caseExpr(e *ast.Case) (tree.Expr, error) {
+	out := &tree.Case{}
+	var held *tree.Held
 	if e.Arg != nil {
 		arg, err := s.expr(e.Arg)
 		if err != nil {
 			return nil, err
 		}
 		if arg.Type() == types.Unknown {
-			if arg, err = s.settleUnknown(arg, types.Text, ast.Locate(e.Arg)); err != nil {
+			if arg, err = s.SettleUnknown(arg, types.Text, ast.Locate(e.Arg)); err != nil {
 				return nil, err
 			}
 		}
 		out.Arg, out.Slot = arg, s.slot()
-		held = &Held{T: arg.Type(), Slot: out.Slot}
+		held = &tree.Held{T: arg.Type(), Slot: out.Slot}
 	}
-	var results []Expr
+	var results []tree.Expr
 	var places []ast.Expr
 	for _, w := range e.Whens {
 		cond, err := s.whenCond(held, e, w)
@@ -192,13 +252,13 @@ func (s *scope) caseExpr(e *ast.Case) (Expr, error) {
 		if err != nil {
 			return nil, err
 		}
-		out.Whens = append(out.Whens, When{Cond: cond})
+		out.Whens = append(out.Whens, tree.When{Cond: cond})
 		results, places = append(results, result), append(places, w.Result)
 	}
 	return s.caseResults(out, e, results, places)
 }
 
-func (s *scope) whenCond(held *Held, e *ast.Case, w ast.When) (Expr, error) {
+func (s *scope) whenCond(held *tree.Held, e *ast.Case, w ast.When) (tree.Expr, error) {
 	cond, err := s.expr(w.Cond)
 	if err != nil {
 		return nil, err
@@ -209,12 +269,12 @@ func (s *scope) whenCond(held *Held, e *ast.Case, w ast.When) (Expr, error) {
 			return nil, err
 		}
 	}
-	return s.boolean(cond, "CASE/WHEN", w.Cond)
+	return s.Boolean(cond, "CASE/WHEN", w.Cond)
 }
 
 // caseResults settles the common type. PostgreSQL looks at ELSE first.
-func (s *scope) caseResults(out *Case, e *ast.Case, results []Expr, places []ast.Expr) (Expr, error) {
-	otherwise := Expr(&Const{T: types.Unknown})
+func (s *scope) caseResults(out *tree.Case, e *ast.Case, results []tree.Expr, places []ast.Expr) (tree.Expr, error) {
+	otherwise := tree.Expr(&tree.Const{T: types.Unknown})
 	where := ast.Expr(&ast.Const{})
 	if e.Else != nil {
 		x, err := s.expr(e.Else)
@@ -223,13 +283,47 @@ func (s *scope) caseResults(out *Case, e *ast.Case, results []Expr, places []ast
 		}
 		otherwise, where = x, e.Else
 	}
-	t, all, err := s.common("CASE", append([]Expr{otherwise}, results...), append([]ast.Expr{where}, places...))
+	t, err := s.CommonType("CASE", append([]tree.Expr{otherwise}, results...), append([]ast.Expr{where}, places...))
 	if err != nil {
 		return nil, err
 	}
-	out.T, out.Else = t, all[0]
-	for i := range out.Whens {
-		out.Whens[i].Result = all[i+1]
+	out.T = t
+	if out.Else, err = s.ToCommon("CASE/ELSE", otherwise, t, where); err != nil {
+		return nil, err
+	}
+	for i, x := range results {
+		if out.Whens[i].Result, err = s.ToCommon("CASE/WHEN", x, t, places[i]); err != nil {
+			return nil, err
+		}
 	}
 	return out, nil
+}
+
+func (s *scope) cast(e *ast.Cast) (tree.Expr, error) {
+	to, typmod, err := s.typeName(e.Type)
+	if err != nil {
+		return nil, err
+	}
+	var arg tree.Expr
+	if array, ok := e.Arg.(*ast.Array); ok && s.Values.Elem(s.Values.BaseType(to)) != 0 {
+		arg, err = s.array(array, s.Values.BaseType(to))
+	} else {
+		arg, err = s.expr(e.Arg)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if c, ok := arg.(*tree.Const); ok && c.T == types.Unknown && c.Value != nil && to == types.IntervalOID && typmod >= 0 {
+		v, err := types.ParseInterval(c.Value.(string), typmod) // "interval '1' year"
+		return &tree.Cast{To: to, TypMod: typmod, Arg: &tree.Const{T: to, Value: v}, Explicit: true}, sqlerr.Placed(err, ast.Locate(e.Arg))
+	}
+	if !s.CanCoerce(arg.Type(), to, types.Explicit) {
+		return nil, sqlerr.New("42846", "cannot cast type %s to %s", s.NameOf(arg.Type()), s.NameOf(to)).
+			At(ast.Locate(&ast.Cast{At: e.At, Arg: &ast.Const{}, Type: ast.TypeName{}}))
+	}
+	out, err := s.Coerce(arg, to, types.Explicit, ast.Locate(e.Arg))
+	if err != nil {
+		return nil, err
+	}
+	return convert.CoerceTypMod(out, typmod, true), nil
 }

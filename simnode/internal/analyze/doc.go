@@ -7,6 +7,6 @@
 // (package plan) and evaluates nothing but the text of literals. It reads the
 // catalog through catalog.Reader and has no state.
 //
-// Open analyzer.go first; scope.go resolves columns, coerce.go types, resolve.go
-// overloaded operators and functions.
+// Open analyzer.go first; scope.go resolves columns. Package convert coerces types
+// and chooses among overloaded operators and functions.
 package analyze

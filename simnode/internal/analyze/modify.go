@@ -1,77 +1,160 @@
 package analyze
 
 import (
+	"cmp"
+	"slices"
+
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/privilege"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/tree"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
-func (a *analyzer) insert(n *ast.Insert) (*Insert, error) {
-	t, err := a.target(n.Table)
+// modify analyses INSERT, UPDATE and DELETE; around is nil unless they stand in WITH.
+func (a *analyzer) modify(n ast.Node, around *scope) (tree.Command, error) {
+	s := &scope{analyzer: a, parent: around, query: &tree.Query{}}
+	switch n := n.(type) {
+	case *ast.Insert:
+		return s.insert(n)
+	case *ast.Update:
+		return s.update(n)
+	case *ast.Delete:
+		return s.deleteStmt(n)
+	default:
+		return nil, sqlerr.Unsupported("this command in WITH")
+	}
+}
+
+func (s *scope) insert(n *ast.Insert) (*tree.Insert, error) {
+	if err := s.withClause(n.With); err != nil {
+		return nil, err
+	}
+	t, err := s.target(n.Table, viewInsert)
 	if err != nil {
 		return nil, err
 	}
-	out := &Insert{Table: t}
+	s.written = t
+	t, alias, part, err := s.partTarget(t, n.Alias)
+	if err != nil {
+		return nil, err
+	}
+	o, err := s.openView(t, viewInsert)
+	if err != nil {
+		return nil, err
+	}
+	if o != nil {
+		t = o.shown
+	}
+	if alias != n.Alias {
+		named := *n
+		named.Alias, n = alias, &named
+	}
+	out := &tree.Insert{Table: t, CTEs: s.ctes}
+	if out.Check, out.Part, err = s.checkPart(t, n.Table, part); err != nil {
+		return nil, err
+	}
 	columns, err := insertColumns(t, n.Columns)
 	if err != nil {
 		return nil, err
 	}
-	// Only a list of columns that was written has places to point at.
-	named := n.Columns
+	in := &insertion{scope: s, out: out, columns: columns, named: n.Columns, override: n.Override}
 	switch {
 	case n.Source == nil:
-		row, err := a.insertRow(t, nil, nil, nil, nil, false)
-		if err != nil {
-			return nil, err
-		}
-		out.Rows = [][]Expr{row}
-	case n.Source.Values != nil && n.Source.OrderBy == nil && n.Source.Limit == nil && n.Source.Offset == nil:
-		if err := a.insertValues(out, columns, named, n.Source.Values); err != nil {
-			return nil, err
-		}
+		out.Source = &tree.Query{}
+		out.Project, err = in.row(nil, nil, false)
+	case plainValues(n.Source):
+		err = in.values(n.Source.Values)
 	default:
-		if err := a.insertQuery(out, columns, named, n.Source); err != nil {
-			return nil, err
-		}
+		err = in.query(n.Source)
 	}
-	if err := a.conflict(out, n); err != nil {
+	if err != nil {
 		return nil, err
 	}
-	s := &scope{analyzer: a, clause: "RETURNING", relations: []relation{tableRelation(t, n.Alias)}}
-	out.Returning, out.Columns, err = s.returning(n.Returning)
-	return out, err
+	if o != nil {
+		return out, s.insertThrough(o, out, n)
+	}
+	if err := s.conflict(out, n); err != nil {
+		return nil, err
+	}
+	if out.Returning, out.Columns, err = s.returning(t, n.Alias, n.Returning); err != nil {
+		return nil, err
+	}
+	return out, s.secureInsert(out)
 }
 
-func (s *scope) returning(ts []ast.Target) ([]Expr, []OutputColumn, error) {
+// plainValues reports whether a query is VALUES and nothing more, in which DEFAULT may
+// stand.
+func plainValues(q *ast.Select) bool {
+	return q.Values != nil && q.With == nil && q.OrderBy == nil && q.Limit == nil && q.Offset == nil
+}
+
+// returning analyses RETURNING over the new row of the table, which is relation 0 of a
+// query of its own.
+func (s *scope) returning(t *catalog.Table, alias string, ts []ast.Target) ([]tree.Expr, []tree.OutputColumn, error) {
 	if len(ts) == 0 {
 		return nil, nil, nil
 	}
-	exprs, columns, places, err := s.targets(ts)
+	level := &scope{analyzer: s.analyzer, parent: s.parent, query: &tree.Query{}, ctes: s.ctes}
+	it, err := level.targetItem(t, alias)
+	if err != nil {
+		return nil, nil, err
+	}
+	return level.returningList([]*item{it}, ts)
+}
+
+func (s *scope) returningList(items []*item, ts []ast.Target) ([]tree.Expr, []tree.OutputColumn, error) {
+	if len(ts) == 0 {
+		return nil, nil, nil
+	}
+	inner := s.with("RETURNING", items)
+	exprs, columns, places, err := inner.targets(ts)
 	if err != nil {
 		return nil, nil, err
 	}
 	return exprs, columns, s.settleTargets(exprs, columns, places)
 }
 
+// targetItem adds the table that a statement writes to.
+func (s *scope) targetItem(t *catalog.Table, alias string) (*item, error) {
+	r, err := s.relOf(t)
+	if err != nil {
+		return nil, err
+	}
+	if alias != "" {
+		r.Name = alias
+	}
+	it := s.add(r)
+	s.needRead(it, s.guarded, true)
+	if slices.Contains(s.opened, t) {
+		it.opened, it.oid = t, 0 // a view has no system columns
+		slices.SortStableFunc(it.columns, func(a, b itemColumn) int { return cmp.Compare(a.Attr, b.Attr) })
+	}
+	return it, it.rename(ast.Alias{Name: alias}, 0)
+}
+
 func insertColumns(t *catalog.Table, names []ast.ColumnName) ([]int, error) {
 	var out []int
 	if names == nil {
 		for i := range t.Columns {
-			out = append(out, i)
+			if !t.Columns[i].Hidden {
+				out = append(out, i)
+			}
 		}
+		slices.SortFunc(out, func(a, b int) int { return cmp.Compare(t.Number(a), t.Number(b)) }) // a view has its own order
 		return out, nil
 	}
-	seen := make(map[int]bool)
+	whole, parts := make(map[int]bool), make(map[int]bool)
 	for _, n := range names {
 		i, err := targetColumn(t, n)
 		if err != nil {
 			return nil, err
 		}
-		if seen[i] {
+		if whole[i] || parts[i] && n.Steps == nil {
 			return nil, sqlerr.New("42701", "column \"%s\" specified more than once", n.Name).At(n.Position())
 		}
-		seen[i] = true
+		whole[i], parts[i] = n.Steps == nil, n.Steps != nil
 		out = append(out, i)
 	}
 	return out, nil
@@ -79,96 +162,153 @@ func insertColumns(t *catalog.Table, names []ast.ColumnName) ([]int, error) {
 
 func targetColumn(t *catalog.Table, n ast.ColumnName) (int, error) {
 	i, ok := t.Column(n.Name)
-	if ok && n.Field {
-		return 0, sqlerr.Unsupported("a subscript or field in a target column").At(n.Position())
-	}
 	if !ok {
 		return 0, sqlerr.New("42703", "column \"%s\" of relation \"%s\" does not exist", n.Name, t.Name).At(n.Position())
 	}
 	return i, nil
 }
 
-// insertValues looks at all rows before it coerces any: a parameter that occurs
+// insertion is the analysis of one INSERT.
+type insertion struct {
+	*scope
+	out      *tree.Insert
+	columns  []int // of the table, in the order of the values
+	named    []ast.ColumnName
+	override ast.Override
+	asked    bool // for the privilege
+}
+
+// values looks at all rows before it coerces any: a parameter that occurs
 // twice must come out the same.
-func (a *analyzer) insertValues(out *Insert, columns []int, named []ast.ColumnName, rows [][]ast.Expr) error {
-	s := &scope{analyzer: a, clause: "VALUES"}
-	all := make([][]Expr, len(rows))
+func (in *insertion) values(rows [][]ast.Expr) error {
+	s := in.with("VALUES", nil)
+	s.setting = len(rows) == 1 // a single row is a select list
+	all, places := make([][]tree.Expr, len(rows)), make([][]ast.Expr, len(rows))
 	for r, row := range rows {
-		if len(row) != len(rows[0]) {
+		var err error
+		if all[r], places[r], err = s.valuesRow(row); err != nil {
+			return err
+		}
+		if len(all[r]) != len(all[0]) {
 			return sqlerr.New("42601", "VALUES lists must all be the same length").At(ast.Locate(row[0]))
 		}
-		all[r] = make([]Expr, len(row))
-		for i, e := range row {
-			if _, ok := e.(*ast.Default); ok {
-				continue // nil stands for DEFAULT
-			}
-			var err error
-			if all[r][i], err = s.expr(e); err != nil {
-				return err
-			}
-		}
 	}
-	for r, row := range rows {
-		full, err := a.insertRow(out.Table, columns, named, all[r], row, true)
+	rel := &tree.Rel{Name: "*VALUES*"}
+	for r, row := range places {
+		full, err := in.row(all[r], row, true)
 		if err != nil {
 			return err
 		}
-		out.Rows = append(out.Rows, full)
+		rel.Values = append(rel.Values, full)
 	}
+	if sets := s.query.SetCalls; len(sets) > 0 {
+		s.query.SetCalls = nil
+		in.out.Source = &tree.Query{Targets: rel.Values[0], SetCalls: sets, Columns: in.tableColumns()}
+		return nil
+	}
+	// The rows are complete; what is left is to pass them on.
+	q := &tree.Query{Rels: []*tree.Rel{rel}, From: []tree.FromItem{&tree.RelItem{Rel: 0}}, Columns: in.tableColumns()}
+	rel.Columns = q.Columns
+	for i, c := range q.Columns {
+		q.Targets = append(q.Targets, &tree.Column{T: c.Type, TypMod: c.TypMod, Attr: i})
+	}
+	in.out.Source = q
 	return nil
 }
 
-func (a *analyzer) insertQuery(out *Insert, columns []int, named []ast.ColumnName, n *ast.Select) error {
-	q, err := a.query(n, true)
+// tableColumns are those of a source that gives whole rows of the table.
+func (in *insertion) tableColumns() []tree.OutputColumn {
+	var out []tree.OutputColumn
+	for _, c := range in.out.Table.Columns {
+		out = append(out, tree.OutputColumn{Name: c.Name, Type: c.Type, TypMod: c.TypMod})
+	}
+	return out
+}
+
+func (in *insertion) query(n *ast.Select) error {
+	q, err := in.topQuery(n, true)
 	if err != nil {
 		return err
 	}
-	exprs := make([]Expr, len(q.Columns))
+	exprs := make([]tree.Expr, len(q.Columns))
 	places := make([]ast.Expr, len(q.Columns))
 	for i, c := range q.Columns {
 		places[i] = &ast.Const{}
 		if len(n.Targets) == len(places) { // without a star among them
 			places[i] = n.Targets[i].Expr
 		}
-		exprs[i] = &Column{T: c.Type, TypMod: c.TypMod, Index: i}
-		if c.Type != types.Unknown {
-			continue
+		if c.Type == types.Unknown {
+			// A literal is read as the column it goes to.
+			to := types.Text
+			if i < len(in.columns) {
+				to = in.out.Table.Columns[in.columns[i]].Type
+			}
+			if err := in.settleColumn(q, i, to, places[i]); err != nil {
+				return err
+			}
+			c = q.Columns[i]
 		}
-		// A literal is read as the column it goes to.
-		to := types.Text
-		if i < len(columns) {
-			to = out.Table.Columns[columns[i]].Type
-		}
-		if q.Targets[i], err = a.settleUnknown(q.Targets[i], to, ast.Locate(places[i])); err != nil {
-			return err
-		}
-		exprs[i] = &Column{T: to, TypMod: types.NoTypmod, Index: i}
+		exprs[i] = &tree.Column{T: c.Type, TypMod: c.TypMod, Attr: i}
 	}
-	out.Query = q
-	out.Project, err = a.insertRow(out.Table, columns, named, exprs, places, true)
+	in.out.Source = q
+	in.out.Project, err = in.row(exprs, places, true)
 	return err
 }
 
-// insertRow gives an expression for every column of the table: the given ones for
+// settleColumn gives a query's column of literals a type.
+func (s *scope) settleColumn(q *tree.Query, i int, to types.OID, where ast.Expr) error {
+	if onlyRel(q) != nil {
+		return s.retype(q, i, to, "INSERT")
+	}
+	var err error
+	if q.Targets[i], err = s.SettleUnknown(q.Targets[i], to, ast.Locate(where)); err != nil {
+		return err
+	}
+	q.Columns[i].Type = to
+	return nil
+}
+
+// row gives an expression for every column of the table: the given ones for
 // columns, the defaults for the rest. A nil in exprs means DEFAULT.
-func (a *analyzer) insertRow(
-	t *catalog.Table, columns []int, named []ast.ColumnName, exprs []Expr, places []ast.Expr, checkCount bool,
-) ([]Expr, error) {
+func (in *insertion) row(exprs []tree.Expr, places []ast.Expr, checkCount bool) ([]tree.Expr, error) {
+	t, columns := in.out.Table, in.columns
+	if !in.asked {
+		need := in.needWrite("a")
+		for _, i := range columns[:min(len(exprs), len(columns))] {
+			need.Use(t.Columns[i].Name)
+		}
+		in.asked = true
+	}
 	if checkCount && len(exprs) > len(columns) {
 		return nil, sqlerr.New("42601", "INSERT has more expressions than target columns").
 			At(ast.Locate(places[len(columns)]))
 	}
-	if checkCount && named != nil && len(exprs) < len(columns) {
+	if checkCount && in.named != nil && len(exprs) < len(columns) {
 		return nil, sqlerr.New("42601", "INSERT has more target columns than expressions").
-			At(named[len(exprs)].Position())
+			At(in.named[len(exprs)].Position())
 	}
-	out := make([]Expr, len(t.Columns))
+	out := make([]tree.Expr, len(t.Columns))
 	for i, e := range exprs {
-		if e == nil {
+		if e == nil && (in.named == nil || in.named[i].Steps == nil) {
 			continue
 		}
 		c := t.Columns[columns[i]]
-		x, err := a.assign(e, c.Type, c.TypMod, c.Name, places[i])
+		if skip, err := in.notToBeGiven(&c); err != nil {
+			return nil, err
+		} else if skip {
+			continue
+		}
+		var x tree.Expr
+		var err error
+		if in.named != nil && in.named[i].Steps != nil {
+			before := out[columns[i]]
+			if before == nil {
+				before = &tree.Const{T: c.Type}
+			}
+			x, err = in.part(&c, in.named[i], before, e, places[i])
+		} else {
+			x, err = in.Assign(e, c.Type, c.TypMod, c.Name, places[i])
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -178,7 +318,7 @@ func (a *analyzer) insertRow(
 		if out[i] != nil {
 			continue
 		}
-		x, err := a.defaultOf(t, i)
+		x, err := in.defaultOf(t, i)
 		if err != nil {
 			return nil, err
 		}
@@ -187,185 +327,46 @@ func (a *analyzer) insertRow(
 	return out, nil
 }
 
+// notToBeGiven is 428C9 for a column whose values the table makes itself. skip says that the
+// value is to be passed over.
+func (in *insertion) notToBeGiven(c *catalog.Column) (skip bool, err error) {
+	user := in.override == ast.OverrideUser
+	switch {
+	case c.Generated != "":
+		return false, sqlerr.New("428C9", "cannot insert a non-DEFAULT value into column \"%s\"", c.Name).
+			WithDetail("Column \"%s\" is a generated column.", c.Name)
+	case c.Identity == 'a' && in.override == ast.OverrideNone:
+		return false, sqlerr.New("428C9", "cannot insert a non-DEFAULT value into column \"%s\"", c.Name).
+			WithDetail("Column \"%s\" is an identity column defined as GENERATED ALWAYS.", c.Name).
+			WithHint("Use OVERRIDING SYSTEM VALUE to override.")
+	}
+	return c.Identity != 0 && user, nil
+}
+
 // defaultOf gives the default of a column as an expression; NULL if it has none.
-func (a *analyzer) defaultOf(t *catalog.Table, i int) (Expr, error) {
+func (a *analyzer) defaultOf(t *catalog.Table, i int) (tree.Expr, error) {
 	c := &t.Columns[i]
 	if c.Serial != 0 {
-		return &Nextval{T: c.Type, Sequence: c.Serial}, nil
+		if c.Identity == 0 {
+			a.need(privilege.Need{Sequence: c.Serial, Rights: "Uw"})
+		}
+		return &tree.Nextval{T: c.Type, Sequence: c.Serial}, nil
 	}
-	if c.Default == "" {
-		return &Const{T: c.Type}, nil
+	if c.Generated != "" {
+		return &tree.Const{T: c.Type}, nil
 	}
-	e, err := a.parseDefault(c.Default)
+	text := c.Default
+	if t := a.domain(c.Type); text == "" && t != nil {
+		if text = t.Default; text == "" {
+			return &tree.Cast{To: c.Type, TypMod: types.NoTypmod, Arg: &tree.Const{T: t.Base}}, nil
+		}
+	}
+	if text == "" {
+		return &tree.Const{T: c.Type}, nil
+	}
+	x, err := a.stored(text)
 	if err != nil {
 		return nil, err
 	}
-	s := &scope{analyzer: a, clause: clauseDefault}
-	x, err := s.expr(e)
-	if err != nil {
-		return nil, err
-	}
-	return a.assign(x, c.Type, c.TypMod, c.Name, nil)
-}
-
-func (a *analyzer) parseDefault(text string) (ast.Expr, error) {
-	stmts, err := a.Parse("SELECT " + text)
-	if err != nil {
-		return nil, err
-	}
-	if len(stmts) == 1 {
-		if sel, ok := stmts[0].Node.(*ast.Select); ok && len(sel.Targets) == 1 {
-			return sel.Targets[0].Expr, nil
-		}
-	}
-	return nil, sqlerr.New("XX000", "stored default expression is not an expression: %s", text)
-}
-
-func (a *analyzer) conflict(out *Insert, n *ast.Insert) error {
-	c := n.Conflict
-	if c == nil {
-		return nil
-	}
-	t := out.Table
-	arbiters, err := findArbiters(t, c)
-	if err != nil {
-		return err
-	}
-	out.Conflict = &Conflict{Arbiters: arbiters, Update: c.Update}
-	if !c.Update {
-		return nil
-	}
-	excluded := tableRelation(t, "excluded")
-	excluded.oid, excluded.excluded = 0, true
-	for i := range excluded.columns {
-		excluded.columns[i].TableOID, excluded.columns[i].Attr = 0, 0
-	}
-	target := tableRelation(t, n.Alias)
-	s := &scope{analyzer: a, clause: "UPDATE", relations: []relation{target, excluded}}
-	if out.Conflict.Set, err = s.set(t, c.Set); err != nil {
-		return err
-	}
-	return s.where(&out.Conflict.Where, c.Where)
-}
-
-// findArbiters gives the unique indexes that ON CONFLICT speaks of.
-func findArbiters(t *catalog.Table, c *ast.OnConflict) ([]int, error) {
-	switch {
-	case c.Constraint != "":
-		for i := range t.Indexes {
-			if t.Indexes[i].Name == c.Constraint && t.Indexes[i].Unique {
-				return []int{i}, nil
-			}
-		}
-		return nil, sqlerr.New("42704", "constraint \"%s\" for table \"%s\" does not exist", c.Constraint, t.Name)
-	case c.Columns != nil:
-		return inferArbiters(t, c)
-	case c.Update:
-		return nil, sqlerr.New("42601", "ON CONFLICT DO UPDATE requires inference specification or constraint name").
-			WithHint("For example, ON CONFLICT (column_name).").At(c.Position())
-	default:
-		return nil, nil
-	}
-}
-
-func inferArbiters(t *catalog.Table, c *ast.OnConflict) ([]int, error) {
-	want := make(map[int]bool)
-	for _, n := range c.Columns {
-		i, ok := t.Column(n.Name)
-		if !ok {
-			return nil, sqlerr.New("42703", "column \"%s\" does not exist", n.Name).At(n.Position())
-		}
-		want[i] = true
-	}
-	var out []int
-	for i := range t.Indexes {
-		if t.Indexes[i].Unique && coversExactly(t.Indexes[i].Columns, want) {
-			out = append(out, i)
-		}
-	}
-	if out == nil {
-		return nil, sqlerr.New("42P10", "there is no unique or exclusion constraint matching the ON CONFLICT specification")
-	}
-	return out, nil
-}
-
-func coversExactly(columns []int, want map[int]bool) bool {
-	have := make(map[int]bool)
-	for _, c := range columns {
-		have[c] = true
-		if !want[c] {
-			return false
-		}
-	}
-	return len(have) == len(want)
-}
-
-// set analyses the assignments of UPDATE: all values first, then their coercion, so
-// that a parameter that occurs twice must come out the same.
-func (s *scope) set(t *catalog.Table, as []ast.Assignment) ([]SetColumn, error) {
-	values := make([]Expr, len(as))
-	for n, x := range as {
-		if _, ok := x.Value.(*ast.Default); ok {
-			continue // nil stands for DEFAULT
-		}
-		var err error
-		if values[n], err = s.expr(x.Value); err != nil {
-			return nil, err
-		}
-	}
-	var out []SetColumn
-	seen := make(map[int]bool)
-	for n, x := range as {
-		i, err := targetColumn(t, x.Column)
-		if err != nil {
-			return nil, err
-		}
-		c := &t.Columns[i]
-		if values[n] == nil {
-			values[n], err = s.defaultOf(t, i)
-		} else {
-			values[n], err = s.assign(values[n], c.Type, c.TypMod, c.Name, x.Value)
-		}
-		if err != nil {
-			return nil, err
-		}
-		if seen[i] {
-			return nil, sqlerr.New("42601", "multiple assignments to same column \"%s\"", x.Column.Name)
-		}
-		seen[i] = true
-		out = append(out, SetColumn{Column: i, Value: values[n]})
-	}
-	return out, nil
-}
-
-func (a *analyzer) update(n *ast.Update) (*Update, error) {
-	t, err := a.target(n.Table)
-	if err != nil {
-		return nil, err
-	}
-	out := &Update{Table: t}
-	s := &scope{analyzer: a, clause: "UPDATE", relations: []relation{tableRelation(t, n.Alias)}}
-	if out.Set, err = s.set(t, n.Set); err != nil {
-		return nil, err
-	}
-	if err := s.where(&out.Where, n.Where); err != nil {
-		return nil, err
-	}
-	s.clause = "RETURNING"
-	out.Returning, out.Columns, err = s.returning(n.Returning)
-	return out, err
-}
-
-func (a *analyzer) deleteStmt(n *ast.Delete) (*Delete, error) {
-	t, err := a.target(n.Table)
-	if err != nil {
-		return nil, err
-	}
-	out := &Delete{Table: t}
-	s := &scope{analyzer: a, clause: "RETURNING", relations: []relation{tableRelation(t, n.Alias)}}
-	if err := s.where(&out.Where, n.Where); err != nil {
-		return nil, err
-	}
-	out.Returning, out.Columns, err = s.returning(n.Returning)
-	return out, err
+	return a.Assign(x, c.Type, c.TypMod, c.Name, nil)
 }

@@ -1,159 +1,282 @@
 package analyze
 
 import (
-	"fmt"
-	"strconv"
+	"cmp"
+	"slices"
+	"unicode/utf8"
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/colname"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/tree"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
 // scope is what an expression can refer to, and where it stands.
 type scope struct {
 	*analyzer
-	relations []relation
+	parent *scope      // of the query around this one
+	query  *tree.Query // nil where there is none
+	items  []*item
+	ctes   []*tree.CTE // of this query's WITH
 	// clause names the place for messages about what isn't allowed there.
 	clause string
-	// query collects aggregates; nil where none are allowed.
-	query *Select
-	// aggregate is set inside the argument of an aggregate.
-	aggregate bool
-	// bare is the first column used outside an aggregate.
-	bare *bareColumn
+	// grouping allows aggregates, windowing window functions, setting functions that
+	// return sets.
+	grouping, windowing, setting bool
+	// aggregate and window are set inside the arguments of one.
+	aggregate, window bool
+	windows           []*ast.Window // of WINDOW
+	through           *opening      // the view that UPDATE or DELETE names, nil for a table
 }
 
-type bareColumn struct {
-	name     string
-	position int32
+// item is a name in FROM: of a relation or of a join.
+type item struct {
+	schema  string // "" if hidden by an alias
+	name    string
+	oid     uint32 // of the table; 0 for anything else
+	rel     int    // -1 for a join
+	columns []itemColumn
+	// named says that name.column finds it, open that column alone does.
+	named, open bool
+	// scalar marks a function that gives one value, which the name alone means.
+	scalar bool
+	// opened is the view whose table this is, if a statement writes through one.
+	opened *catalog.Table
 }
 
-// relation is one thing in FROM.
-type relation struct {
-	schema   string // "" if hidden by an alias
-	name     string
-	oid      uint32 // of the table; 0 for anything else
-	columns  []scopeColumn
-	excluded bool
+type itemColumn struct {
+	tree.OutputColumn
+	value  tree.Expr
+	hidden bool   // a star doesn't give it
+	use    func() // notes that it needs SELECT; may be nil
 }
 
-type scopeColumn struct {
-	OutputColumn
-	absent bool // the cluster has no values for it
+// with is s with other names and a clause in which only plain expressions stand.
+func (s *scope) with(clause string, items []*item) *scope {
+	return &scope{analyzer: s.analyzer, parent: s.parent, query: s.query, items: items, ctes: s.ctes, clause: clause}
 }
 
-// tableRelation makes the relation of a table, under its alias if it has one.
-func tableRelation(t *catalog.Table, alias string) relation {
-	r := relation{schema: t.Schema, name: t.Name, oid: t.OID}
-	if alias != "" {
-		r.schema, r.name = "", alias
+// add puts a relation into the query and gives its name.
+func (s *scope) add(r *tree.Rel) *item {
+	s.query.Rels = append(s.query.Rels, r)
+	it := &item{name: r.Name, rel: len(s.query.Rels) - 1, named: true, open: true}
+	if t := cmp.Or(r.Table, r.View); t != nil {
+		it.schema, it.oid = t.Schema, t.OID
 	}
-	for i, c := range t.Columns {
-		r.columns = append(r.columns, scopeColumn{absent: c.Absent, OutputColumn: OutputColumn{
-			Name: c.Name, Type: c.Type, TypMod: c.TypMod, TableOID: t.OID, Attr: int16(i + 1),
-		}})
+	it.scalar = len(r.Calls) == 1 && !r.Calls[0].Spread && !r.Ordinality
+	for i, c := range r.Columns {
+		value := &tree.Column{T: c.Type, TypMod: c.TypMod, Rel: it.rel, Attr: i, Bytes: r.ByBytes(i)}
+		column := itemColumn{OutputColumn: c, value: value}
+		column.hidden = r.Table != nil && r.Table.Columns[i].Hidden
+		it.columns = append(it.columns, column)
 	}
-	return r
+	return it
 }
 
-// rename applies the column aliases of FROM.
-func (r *relation) rename(names []string, position int32) error {
-	if len(names) > len(r.columns) {
+// rename applies the alias of FROM.
+func (it *item) rename(a ast.Alias, position int32) error {
+	if a.Name != "" {
+		it.schema, it.name = "", a.Name
+	}
+	if len(a.Columns) > len(it.columns) {
 		return sqlerr.New("42P10", "table \"%s\" has %d columns available but %d columns specified",
-			r.name, len(r.columns), len(names)).At(position)
+			it.name, len(it.columns), len(a.Columns)).At(position)
 	}
-	for i, n := range names {
-		r.columns[i].Name = n
+	for i, n := range a.Columns {
+		it.columns[i].Name = n
 	}
 	return nil
 }
 
-func (s *scope) column(c *ast.ColumnRef) (Expr, error) {
+func (s *scope) column(c *ast.ColumnRef) (tree.Expr, error) {
+	if s.Variables != nil {
+		return s.columnOrVariable(c)
+	}
+	return s.onlyColumn(c)
+}
+
+func (s *scope) onlyColumn(c *ast.ColumnRef) (tree.Expr, error) {
 	if s.clause == clauseDefault {
 		return nil, sqlerr.New("0A000", "cannot use column reference in DEFAULT expression").At(c.Position())
 	}
-	found := -1
-	var in *relation
-	for i := range s.relations {
-		r := &s.relations[i]
-		if !r.answersTo(c.Schema, c.Table) {
-			continue
+	up := 0
+	for level := s; level != nil; level = level.parent {
+		x, err := level.find(c)
+		s.noteColumn(x)
+		if x != nil || err != nil {
+			return x.at(c.Position(), up), err
 		}
-		n, err := r.find(c)
-		if err != nil {
-			return nil, err
+		up++
+	}
+	if x, err := s.systemColumn(c); x != nil || err != nil {
+		return x, err
+	}
+	if c.Table == "" {
+		if x := s.wholeRow("", c.Name, c.Position()); x != nil {
+			return x, nil
 		}
-		if n < 0 {
-			continue
-		}
-		if in != nil {
-			return nil, sqlerr.New("42702", "column reference \"%s\" is ambiguous", c.Name).At(c.Position())
-		}
-		found, in = n, r
+	} else if x := s.computedField(c); x != nil {
+		return x, nil
 	}
-	if in == nil {
-		return nil, s.noColumn(c)
-	}
-	col := in.columns[found]
-	if col.absent {
-		return nil, in.noValues(col.Name, c.Position())
-	}
-	if !s.aggregate && s.bare == nil {
-		s.bare = &bareColumn{name: in.name + "." + col.Name, position: c.Position()}
-	}
-	return &Column{T: col.Type, TypMod: col.TypMod, Index: found, Excluded: in.excluded}, nil
+	return nil, s.noColumn(c)
 }
 
-// noValues is the error for a column of PostgreSQL's that the cluster has no values
-// for.
-func (r *relation) noValues(column string, position int32) error {
-	return sqlerr.Unsupported(fmt.Sprintf("column %s.%s", r.name, column)).At(position)
-}
-
-func (r *relation) answersTo(schema, table string) bool {
-	if table == "" {
-		return true
+// at gives a column's value where it is written.
+func (c *itemColumn) at(position int32, up int) tree.Expr {
+	if c == nil {
+		return nil
 	}
-	return r.name == table && (schema == "" || schema == r.schema)
+	if plain, ok := c.value.(*tree.Column); ok {
+		out := *plain
+		out.Up, out.At = out.Up+up, position
+		return &out
+	}
+	return tree.Raise(c.value, up)
 }
 
-// find gives the position of the column, -1 if there is none of that name.
-func (r *relation) find(c *ast.ColumnRef) (int, error) {
-	found := -1
-	for i := range r.columns {
-		if r.columns[i].Name != c.Name {
+// find looks for a column at one level.
+func (s *scope) find(c *ast.ColumnRef) (*itemColumn, error) {
+	var found *itemColumn
+	for _, it := range s.items {
+		if c.Table == "" && !it.open || c.Table != "" && !it.answersTo(c.Schema, c.Table) {
 			continue
 		}
-		if found >= 0 {
-			return -1, sqlerr.New("42702", "column reference \"%s\" is ambiguous", c.Name).At(c.Position())
+		for i := range it.columns {
+			if it.columns[i].Name != c.Name {
+				continue
+			}
+			if found != nil {
+				return nil, sqlerr.New("42702", "column reference \"%s\" is ambiguous", c.Name).At(c.Position())
+			}
+			found = &it.columns[i]
 		}
-		found = i
 	}
 	return found, nil
 }
 
-func (s *scope) noColumn(c *ast.ColumnRef) error {
-	switch c.Name {
-	case "ctid", "xmin", "xmax", "cmin", "cmax", "tableoid":
-		if len(s.relations) > 0 {
-			return sqlerr.Unsupported("system column " + c.Name)
-		}
-	}
-	if c.Table == "" {
-		for _, r := range s.relations {
-			if r.name == c.Name {
-				return sqlerr.Unsupported("a whole-row reference")
+func (it *item) answersTo(schema, table string) bool {
+	return it.named && it.name == table && (schema == "" || schema == it.schema)
+}
+
+// named finds what a qualifier means, at this level or around it.
+func (s *scope) named(schema, table string) (it *item, up int) {
+	for level := s; level != nil; level = level.parent {
+		for _, it := range level.items {
+			if it.answersTo(schema, table) {
+				return it, up
 			}
 		}
-		return sqlerr.New("42703", "column \"%s\" does not exist", c.Name).At(c.Position())
+		up++
 	}
-	for _, r := range s.relations {
-		if r.answersTo(c.Schema, c.Table) {
-			return sqlerr.New("42703", "column %s.%s does not exist", c.Table, c.Name).At(c.Position())
+	return nil, 0
+}
+
+// wholeRow is a relation's name used as a value, nil if there is no such relation.
+func (s *scope) wholeRow(schema, table string, position int32) tree.Expr {
+	it, up := s.named(schema, table)
+	if it == nil {
+		return nil
+	}
+	if it.scalar {
+		return it.columns[0].at(position, up)
+	}
+	for i := 0; s.reads == nil && i < len(it.columns); i++ {
+		s.noteColumn(&it.columns[i])
+	}
+	row := it.row(position, up)
+	if r, ok := row.(*tree.Row); ok && it.opened != nil {
+		r.T = it.opened.RowType
+	}
+	if w, ok := row.(*tree.WholeRow); ok && it.oid >= catalog.FirstUserOID {
+		if rel, ok := s.Catalog.RelationByOID(it.oid); ok && rel.Table != nil && rel.Table.RowType != 0 {
+			w.T = rel.Table.RowType
 		}
 	}
+	return row
+}
+
+// row gives all columns as one value.
+func (it *item) row(position int32, up int) tree.Expr {
+	out := &tree.Row{T: types.RecordOID}
+	for i := range it.columns {
+		c := &it.columns[i]
+		if c.hidden {
+			continue
+		}
+		out.Fields = append(out.Fields, types.Field{Name: c.Name, Type: c.Type, TypMod: c.TypMod})
+		out.Items = append(out.Items, c.at(position, up))
+	}
+	if it.rel < 0 || it.opened != nil {
+		return out
+	}
+	return &tree.WholeRow{T: types.RecordOID, Rel: it.rel, Up: up, Fields: out.Fields, At: position}
+}
+
+func (s *scope) noColumn(c *ast.ColumnRef) error {
+	if c.Table == "" {
+		return s.meant(c, sqlerr.New("42703", "column \"%s\" does not exist", c.Name).At(c.Position()))
+	}
+	if it, _ := s.named(c.Schema, c.Table); it != nil {
+		return s.meant(c, sqlerr.New("42703", "column %s.%s does not exist", c.Table, c.Name).At(c.Position()))
+	}
 	return s.noRelation(c.Schema, c.Table, c.Position())
+}
+
+// systemColumn finds a column that every stored table has, nil if the name is no such one.
+func (s *scope) systemColumn(c *ast.ColumnRef) (tree.Expr, error) {
+	column, ok := tree.SystemColumns[c.Name]
+	if !ok {
+		return nil, nil
+	}
+	up := 0
+	for level := s; level != nil; level = level.parent {
+		var found tree.Expr
+		for _, it := range level.items {
+			if c.Table != "" && !it.answersTo(c.Schema, c.Table) || it.rel < 0 || it.oid == 0 {
+				continue
+			}
+			if v := level.query.Rels[it.rel].View; v != nil && v.View != nil {
+				continue // a view has none
+			}
+			if r := level.query.Rels[it.rel]; r.View != nil && r.View.Partition == nil {
+				return s.heirColumn(r, c, it.rel, up)
+			}
+			if found != nil {
+				return nil, sqlerr.New("42702", "column reference \"%s\" is ambiguous", c.Name).At(c.Position())
+			}
+			found = &tree.Column{T: column.T, TypMod: types.NoTypmod, Rel: it.rel, Attr: column.Attr, Up: up, At: c.Position()}
+			if column.Attr == tree.TableOID {
+				row := &tree.Column{T: types.TID, TypMod: types.NoTypmod, Rel: it.rel, Attr: tree.CTID, Up: up, At: c.Position()}
+				parts, err := s.partOIDs(it, up)
+				if err != nil {
+					return nil, err
+				}
+				found = tableOID(it.oid, row, parts)
+			}
+		}
+		switch {
+		case found == nil:
+		case level.clause == InCheck && column.Attr != tree.TableOID:
+			return nil, sqlerr.New("42P10", "system column \"%s\" reference in check constraint is invalid", c.Name).At(c.Position())
+		case column.Absent || slices.Contains(overRow, level.clause):
+			return nil, sqlerr.Unsupported("system column " + c.Name).At(c.Position())
+		default:
+			return found, nil
+		}
+		up++
+	}
+	return nil, nil
+}
+
+// tableOID is the column tableoid of a row that an outer join may lack, and that may be of one
+// of the partitions.
+func tableOID(oid uint32, row tree.Expr, parts []tree.When) tree.Expr {
+	return &tree.Case{
+		T: types.OidOID, Whens: append([]tree.When{{Cond: &tree.IsNull{Arg: row}, Result: &tree.Const{T: types.OidOID}}}, parts...),
+		Else: &tree.Const{T: types.OidOID, Value: oid},
+	}
 }
 
 // noRelation is the error for a name that nothing in FROM answers to, with what was
@@ -163,13 +286,17 @@ func (s *scope) noRelation(schema, name string, position int32) error {
 	if rel, ok := s.Path.Lookup(s.Catalog, schema, name); ok {
 		oid = rel.OID
 	}
-	for _, r := range s.relations {
-		if r.name != name && (r.oid == 0 || r.oid != oid) {
+	if s.query == nil {
+		return sqlerr.New("42P01", "missing FROM-clause entry for table \"%s\"", name).At(position)
+	}
+	for _, r := range s.query.Rels {
+		isTable := r.Table != nil && oid != 0 && r.Table.OID == oid
+		if r.Name != name && !isTable {
 			continue
 		}
 		err := sqlerr.New("42P01", "invalid reference to FROM-clause entry for table \"%s\"", name)
-		if r.name != name {
-			return err.WithHint("Perhaps you meant to reference the table alias \"%s\".", r.name).At(position)
+		if r.Name != name {
+			return err.WithHint("Perhaps you meant to reference the table alias \"%s\".", r.Name).At(position)
 		}
 		return err.WithHint("There is an entry for table \"%s\", but it cannot be referenced from this part of the query.", name).At(position)
 	}
@@ -177,62 +304,78 @@ func (s *scope) noRelation(schema, name string, position int32) error {
 }
 
 // star expands * or t.*.
-func (s *scope) star(e *ast.Star) ([]Expr, []OutputColumn, error) {
-	var exprs []Expr
-	var columns []OutputColumn
+func (s *scope) star(e *ast.Star) ([]tree.Expr, []tree.OutputColumn, error) {
+	from, up := s.items, 0
+	if e.Table != "" {
+		it, level := s.named(e.Schema, e.Table)
+		if it == nil && s.Variables != nil {
+			if es, cs, err := s.variableStar(e); es != nil || err != nil {
+				return es, cs, sqlerr.Placed(err, e.Position())
+			}
+		}
+		if it == nil {
+			return nil, nil, s.noRelation(e.Schema, e.Table, e.Position())
+		}
+		from, up = []*item{it}, level
+	}
+	var exprs []tree.Expr
+	var columns []tree.OutputColumn
 	matched := false
-	for _, r := range s.relations {
-		if !r.answersTo(e.Schema, e.Table) || e.Table == "" && r.excluded {
+	for _, it := range from {
+		if e.Table == "" && !it.open {
 			continue
 		}
 		matched = true
-		for i, c := range r.columns {
-			if c.absent {
-				return nil, nil, r.noValues(c.Name, e.Position())
+		for i := range it.columns {
+			c := &it.columns[i]
+			if c.hidden {
+				continue
 			}
-			exprs = append(exprs, &Column{T: c.Type, TypMod: c.TypMod, Index: i, Excluded: r.excluded})
-			columns = append(columns, c.OutputColumn)
-			if s.bare == nil {
-				s.bare = &bareColumn{name: r.name + "." + c.Name, position: e.Position()}
-			}
+			s.noteColumn(c)
+			exprs, columns = append(exprs, c.at(e.Position(), up)), append(columns, c.OutputColumn)
 		}
 	}
-	if matched {
-		return exprs, columns, nil
-	}
-	if e.Table == "" {
+	if !matched {
 		return nil, nil, sqlerr.New("42601", "SELECT * with no tables specified is not valid").At(e.Position())
 	}
-	return nil, nil, s.noRelation(e.Schema, e.Table, e.Position())
+	return exprs, columns, nil
 }
 
-// param gives parameter n with what is known of its type.
-func (a *analyzer) param(p *ast.Param) (Expr, error) {
-	if p.N < 1 || p.N > len(a.params) {
-		return nil, sqlerr.New("42P02", "there is no parameter $%d", p.N).At(p.Position())
-	}
-	out := &Param{N: p.N, T: a.params[p.N-1]}
-	if out.T == types.Unknown {
-		if a.open == nil {
-			a.open = make(map[*Param]int32)
+// meant adds what was perhaps meant by the name of a column that isn't there: one or two
+// names with the fewest wrong letters, at most three and at most half of them.
+func (s *scope) meant(c *ast.ColumnRef, err *sqlerr.Error) error {
+	const most = 3
+	best := most
+	var found []string
+	for level := s; level != nil; level = level.parent {
+		if level.query == nil {
+			continue
 		}
-		a.open[out] = p.Position()
+		for _, r := range level.query.Rels {
+			apart := 0
+			if c.Table != "" {
+				apart = colname.Distance(c.Table, r.Name)
+			}
+			for _, column := range r.Columns {
+				if column.Name == c.Name && apart == 0 {
+					return err.WithHint("There is a column named \"%s\" in table \"%s\", but it cannot be referenced from this part of the query.", c.Name, r.Name)
+				}
+				letters := colname.Distance(column.Name, c.Name)
+				if letters > utf8.RuneCountInString(c.Name)/2 || letters+apart > best {
+					continue
+				}
+				if letters+apart < best {
+					best, found = letters+apart, nil
+				}
+				found = append(found, r.Name+"."+column.Name)
+			}
+		}
 	}
-	return out, nil
+	switch len(found) {
+	case 1:
+		return err.WithHint("Perhaps you meant to reference the column \"%s\".", found[0])
+	case 2:
+		return err.WithHint("Perhaps you meant to reference the column \"%s\" or the column \"%s\".", found[0], found[1])
+	}
+	return err
 }
-
-// settle gives a parameter its type.
-func (a *analyzer) settle(p *Param, to types.OID, position int32) (Expr, error) {
-	delete(a.open, p)
-	have := &a.params[p.N-1]
-	if *have == types.Unknown {
-		*have = to
-	}
-	if *have != to {
-		return nil, sqlerr.New("42P08", "inconsistent types deduced for parameter $%d", p.N).
-			WithDetail("%s versus %s", nameOf(*have), nameOf(to)).At(position)
-	}
-	return &Param{N: p.N, T: to}, nil
-}
-
-func uintText(n uint32) string { return strconv.FormatUint(uint64(n), 10) }

@@ -1,51 +1,53 @@
 package ast
 
-// CreateTable is CREATE TABLE.
-type CreateTable struct {
-	Table       TableName
-	IfNotExists bool
-	Columns     []ColumnDef
-	Constraints []Constraint // of the table, and those of columns, in the order written
-}
-
-// ColumnDef is one column of CREATE TABLE. Its PRIMARY KEY and UNIQUE stand in
-// CreateTable.Constraints.
-type ColumnDef struct {
-	At
-	Name    string
-	Type    TypeName
-	NotNull bool
-	Null    bool // NULL was written
-	Default Expr
-}
-
-// Constraint is PRIMARY KEY or UNIQUE.
-type Constraint struct {
-	At
-	Name    string // "" if none was given
-	Primary bool
-	Columns []string
-}
-
-// DropTable is DROP TABLE. CASCADE and RESTRICT mean the same here, as nothing
-// can depend on a table.
-type DropTable struct {
-	Tables   []TableName
-	IfExists bool
-}
-
 // Truncate is TRUNCATE.
-type Truncate struct{ Tables []TableName }
+type Truncate struct {
+	Tables  []TableName
+	Only    []TableName // those of Tables whose heirs keep their rows
+	Restart bool        // RESTART IDENTITY
+	Cascade bool
+}
 
 // CreateSchema is CREATE SCHEMA.
 type CreateSchema struct {
 	Name        string
 	IfNotExists bool
+	Owner       *Role // of AUTHORIZATION
+	Elements    []Definition
 }
 
-// DropSchema is DROP SCHEMA.
-type DropSchema struct {
-	Names    []string
-	IfExists bool
-	Cascade  bool
+func (*Truncate) command()     {}
+func (*CreateSchema) command() {}
+
+// Tag implements Definition.
+func (*Truncate) Tag() string { return "TRUNCATE TABLE" }
+
+// Tag implements Definition.
+func (*CreateSchema) Tag() string { return "CREATE SCHEMA" }
+
+// CreateStatistics is CREATE STATISTICS.
+type CreateStatistics struct {
+	Name, Table TableName
+	Kinds       []string
+	Keys        []string // SQL
+	IfNotExists bool
 }
+
+// Publication is CREATE PUBLICATION and ALTER PUBLICATION.
+type Publication struct {
+	Verb               string // CREATE or ALTER
+	Name               string
+	All, Drop, Replace bool // FOR ALL TABLES, DROP TABLE, SET TABLE
+	Tables             []TableName
+	Options            []Option
+}
+
+func (*CreateStatistics) command() {}
+
+// Tag implements Definition.
+func (*CreateStatistics) Tag() string { return "CREATE STATISTICS" }
+
+func (*Publication) command() {}
+
+// Tag implements Definition.
+func (n *Publication) Tag() string { return n.Verb + " PUBLICATION" }

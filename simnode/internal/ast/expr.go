@@ -24,6 +24,7 @@ const (
 	ConstNumber // any other number
 	ConstString
 	ConstBool // "t" or "f"
+	ConstBits // b0110 or x1F
 )
 
 // Const is a literal.
@@ -54,6 +55,7 @@ type Star struct {
 // Op is an operator call. Left is nil for a prefix operator.
 type Op struct {
 	At
+	Schema      string // of OPERATOR(schema.name)
 	Name        string
 	Left, Right Expr
 }
@@ -141,12 +143,171 @@ type When struct {
 	Cond, Result Expr
 }
 
-// Func is a function call, or an aggregate's.
+// Func is a function call, or an aggregate's or a window function's.
 type Func struct {
 	At
 	Schema, Name string
-	Args         []Expr
-	Star         bool // count(*)
+	Args         []Expr // *NamedArg among them
+	Star         bool   // count(*)
+	Variadic     bool   // the last argument is an array for VARIADIC
+	Distinct     bool
+	OrderBy      []SortBy
+	Within       bool // OrderBy is that of WITHIN GROUP
+	Filter       Expr
+	Over         *Window
+	// Syntax is set if it was written in the standard's words, such as EXTRACT(… FROM …).
+	Syntax bool
+}
+
+// NamedArg is name => value.
+type NamedArg struct {
+	At
+	Name string
+	Arg  Expr
+}
+
+// Window is a window, of WINDOW or of OVER. Of OVER name only Ref is set, and Plain.
+type Window struct {
+	At
+	Name      string // that WINDOW gives it
+	Ref       string // the window that it builds on
+	Plain     bool   // OVER name, without parentheses
+	Partition []Expr
+	OrderBy   []SortBy
+	Frame     *WindowFrame // nil: none was written
+}
+
+// FrameMode is what the bounds of a frame count.
+type FrameMode uint8
+
+// The modes.
+const (
+	FrameRange FrameMode = iota
+	FrameRows
+	FrameGroups
+)
+
+// BoundKind says where a frame begins or ends.
+type BoundKind uint8
+
+// The bounds, in their order.
+const (
+	BoundUnboundedPreceding BoundKind = iota
+	BoundPreceding
+	BoundCurrent
+	BoundFollowing
+	BoundUnboundedFollowing
+)
+
+// Exclusion is EXCLUDE of a frame.
+type Exclusion uint8
+
+// The exclusions.
+const (
+	ExcludeNone Exclusion = iota
+	ExcludeCurrent
+	ExcludeGroup
+	ExcludeTies
+)
+
+// WindowFrame is the frame of a window.
+type WindowFrame struct {
+	Mode                   FrameMode
+	Start, End             BoundKind
+	StartOffset, EndOffset Expr
+	Exclude                Exclusion
+}
+
+// AnyAll is op ANY (array) and op ALL (array).
+type AnyAll struct {
+	At
+	Name  string // the operator's
+	Left  Expr
+	Array Expr
+	All   bool
+}
+
+// SubKind says what a subquery in an expression is asked for.
+type SubKind uint8
+
+// The kinds.
+const (
+	SubUnknown SubKind = iota
+	SubScalar
+	SubExists
+	SubAny // IN too
+	SubAll
+	SubArray // ARRAY(…)
+)
+
+// Subquery is a subquery in an expression. Left and Name (the operator's) are those of
+// SubAny and SubAll.
+type Subquery struct {
+	At
+	Kind  SubKind
+	Left  Expr
+	Name  string
+	Query *Select
+}
+
+// Array is ARRAY[…].
+type Array struct {
+	At
+	Items []Expr
+}
+
+// Row is ROW(…) and (a, b).
+type Row struct {
+	At
+	Fields []Expr
+}
+
+// Pick selects from a value: a field or an element of an array.
+type Pick struct {
+	At
+	Arg   Expr
+	Steps []Step
+}
+
+// Step is .name if Name is set (* for all fields), else [Low] or, if Slice is set,
+// [Low:High] with either bound perhaps nil.
+type Step struct {
+	Name      string
+	Low, High Expr
+	Slice     bool
+}
+
+// Collate is COLLATE.
+type Collate struct {
+	At
+	Arg       Expr
+	Collation Name
+}
+
+// GroupingKind is a kind of GroupingSet.
+type GroupingKind uint8
+
+// The kinds.
+const (
+	GroupingEmpty GroupingKind = iota
+	GroupingSimple
+	GroupingRollup
+	GroupingCube
+	GroupingSets
+)
+
+// GroupingSet is (), ROLLUP, CUBE or GROUPING SETS in GROUP BY. Items may be *Row and,
+// in GROUPING SETS, other sets.
+type GroupingSet struct {
+	At
+	Kind  GroupingKind
+	Items []Expr
+}
+
+// Grouping is GROUPING(…).
+type Grouping struct {
+	At
+	Args []Expr
 }
 
 // Value is CURRENT_DATE and the other functions without parentheses. Name is in
@@ -173,25 +334,37 @@ type TypeName struct {
 	At
 	Schema, Name string // pg_catalog and the internal name for the grammar's own spellings
 	Mods         []int32
+	Array        bool   // [] in any number and size
+	SetOf        bool   // SETOF, in the result of a function
+	Of           string // with name%TYPE the column, and Schema and Name are its table's
 }
 
-func (*Const) expr()     {}
-func (*Param) expr()     {}
-func (*ColumnRef) expr() {}
-func (*Star) expr()      {}
-func (*Op) expr()        {}
-func (*Logic) expr()     {}
-func (*Not) expr()       {}
-func (*IsNull) expr()    {}
-func (*IsBool) expr()    {}
-func (*In) expr()        {}
-func (*Between) expr()   {}
-func (*Distinct) expr()  {}
-func (*NullIf) expr()    {}
-func (*Coalesce) expr()  {}
-func (*Extreme) expr()   {}
-func (*Case) expr()      {}
-func (*Func) expr()      {}
-func (*Value) expr()     {}
-func (*Cast) expr()      {}
-func (*Default) expr()   {}
+func (*Const) expr()       {}
+func (*Param) expr()       {}
+func (*ColumnRef) expr()   {}
+func (*Star) expr()        {}
+func (*Op) expr()          {}
+func (*Logic) expr()       {}
+func (*Not) expr()         {}
+func (*IsNull) expr()      {}
+func (*IsBool) expr()      {}
+func (*In) expr()          {}
+func (*Between) expr()     {}
+func (*Distinct) expr()    {}
+func (*NullIf) expr()      {}
+func (*Coalesce) expr()    {}
+func (*Extreme) expr()     {}
+func (*Case) expr()        {}
+func (*Func) expr()        {}
+func (*Value) expr()       {}
+func (*Cast) expr()        {}
+func (*Default) expr()     {}
+func (*NamedArg) expr()    {}
+func (*AnyAll) expr()      {}
+func (*Subquery) expr()    {}
+func (*Array) expr()       {}
+func (*Row) expr()         {}
+func (*Pick) expr()        {}
+func (*Collate) expr()     {}
+func (*GroupingSet) expr() {}
+func (*Grouping) expr()    {}

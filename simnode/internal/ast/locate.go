@@ -26,6 +26,14 @@ func Locate(e Expr) int32 {
 		return leftmost(e.Position(), e.Left, e.Right)
 	case *Func:
 		return leftmost(e.Position(), e.Args...)
+	case *Pick:
+		return Locate(e.Arg)
+	case *Collate:
+		return Locate(e.Arg)
+	case *AnyAll:
+		return leftmost(e.Position(), e.Left)
+	case *Subquery:
+		return leftmost(e.Position(), e.Left)
 	case *Cast:
 		return smaller(smaller(e.Position(), Locate(e.Arg)), e.Type.Position())
 	default:

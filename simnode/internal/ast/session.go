@@ -52,6 +52,7 @@ type Set struct {
 	Name    string   // as written, folded to lower case unless quoted; "" for RESET ALL
 	Values  []string // the values of the list, as text
 	Default bool     // SET … TO DEFAULT
+	Current bool     // SET … FROM CURRENT, in a definition
 	Reset   bool     // RESET: as Default, with its own command tag
 	Modes   TransactionModes
 }

@@ -20,6 +20,13 @@ type Statement struct {
 // package, as Kind says.
 type Node interface{ command() }
 
+// Definition is a command that package define carries out: it is analysed when it runs.
+type Definition interface {
+	Node
+	// Tag is the command tag, by which messages name the command, too.
+	Tag() string
+}
+
 // Kind says what a statement does, so that a session can tell its own commands
 // from the executor's without a type switch.
 type Kind uint8
@@ -27,32 +34,29 @@ type Kind uint8
 // The kinds. Those from KindTransaction on are carried out by the session; the
 // executor never sees them.
 const (
-	KindUnknown      Kind = iota
-	KindSelect            // *Select
-	KindInsert            // *Insert
-	KindUpdate            // *Update
-	KindDelete            // *Delete
-	KindCreateTable       // *CreateTable
-	KindDropTable         // *DropTable
-	KindTruncate          // *Truncate
-	KindCreateSchema      // *CreateSchema
-	KindDropSchema        // *DropSchema
-	KindUnsupported       // *Unsupported: the executor answers with its error
-	KindTransaction       // *Transaction
-	KindSet               // *Set
-	KindShow              // *Show
-	KindPrepare           // *Prepare
-	KindExecute           // *Execute
-	KindDeallocate        // *Deallocate
-	KindDiscard           // *Discard
+	KindUnknown     Kind = iota
+	KindSelect           // *Select
+	KindInsert           // *Insert
+	KindUpdate           // *Update
+	KindDelete           // *Delete
+	KindMerge            // *Merge
+	KindDefinition       // a Definition: DDL and its kin
+	KindUnsupported      // *Unsupported: the executor answers with its error
+	KindTransaction      // *Transaction
+	KindSet              // *Set
+	KindShow             // *Show
+	KindPrepare          // *Prepare
+	KindExecute          // *Execute
+	KindDeallocate       // *Deallocate
+	KindDiscard          // *Discard
+	KindUtility          // a Utility
 )
 
 // String gives the kind as a client would write the command.
 func (k Kind) String() string {
 	names := [...]string{
-		"unknown", "SELECT", "INSERT", "UPDATE", "DELETE", "CREATE TABLE", "DROP TABLE",
-		"TRUNCATE TABLE", "CREATE SCHEMA", "DROP SCHEMA", "unsupported", "transaction", "SET", "SHOW",
-		"PREPARE", "EXECUTE", "DEALLOCATE", "DISCARD",
+		"unknown", "SELECT", "INSERT", "UPDATE", "DELETE", "MERGE", "definition", "unsupported", "transaction", "SET", "SHOW",
+		"PREPARE", "EXECUTE", "DEALLOCATE", "DISCARD", "utility",
 	}
 	if int(k) >= len(names) {
 		return "unknown"
@@ -70,20 +74,16 @@ type Unsupported struct {
 	Err *sqlerr.Error // 0A000 with the feature's name
 }
 
-func (*Unsupported) command()  {}
-func (*Select) command()       {}
-func (*Insert) command()       {}
-func (*Update) command()       {}
-func (*Delete) command()       {}
-func (*CreateTable) command()  {}
-func (*DropTable) command()    {}
-func (*Truncate) command()     {}
-func (*CreateSchema) command() {}
-func (*DropSchema) command()   {}
-func (*Transaction) command()  {}
-func (*Set) command()          {}
-func (*Show) command()         {}
-func (*Prepare) command()      {}
-func (*Execute) command()      {}
-func (*Deallocate) command()   {}
-func (*Discard) command()      {}
+func (*Unsupported) command() {}
+func (*Select) command()      {}
+func (*Insert) command()      {}
+func (*Update) command()      {}
+func (*Delete) command()      {}
+func (*Merge) command()       {}
+func (*Transaction) command() {}
+func (*Set) command()         {}
+func (*Show) command()        {}
+func (*Prepare) command()     {}
+func (*Execute) command()     {}
+func (*Deallocate) command()  {}
+func (*Discard) command()     {}

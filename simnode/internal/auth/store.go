@@ -13,6 +13,10 @@ import (
 // Store holds the roles and databases of a cluster. It is safe for concurrent
 // use; create it with New.
 type Store struct {
+	// Created answers CheckRole for roles that the store lacks, if it knows them. It may be nil, and
+	// must be set before the first use.
+	Created func(role string) (refusal *sqlerr.Error, known bool)
+
 	method     Method
 	iterations int
 	mockKey    []byte // keys the salts shown for unknown roles
@@ -90,11 +94,17 @@ func (s *Store) DropRole(role string) {
 // trust and after a successful SCRAM exchange, never before one.
 func (s *Store) CheckRole(role string) *sqlerr.Error {
 	s.mu.RLock()
-	defer s.mu.RUnlock()
-	if _, ok := s.roles[role]; !ok {
-		return sqlerr.Fatal("28000", "role \"%s\" does not exist", role)
+	_, ok := s.roles[role]
+	s.mu.RUnlock()
+	if ok {
+		return nil
 	}
-	return nil
+	if s.Created != nil {
+		if refusal, known := s.Created(role); known {
+			return refusal
+		}
+	}
+	return sqlerr.Fatal("28000", "role \"%s\" does not exist", role)
 }
 
 // CheckDatabase is nil, or FATAL 3D000 if the database does not exist.

@@ -5,32 +5,36 @@ import (
 
 	"github.com/cockroachdb/apd/v3"
 
+	"github.com/anywriter/anywriter/simnode/internal/span"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
 func addAggregates(r *Registry) {
-	r.aggregate("count", 0, types.Int8, func() Accumulator { return &count{all: true} })
-	r.aggregate("count", types.Any, types.Int8, func() Accumulator { return &count{} })
+	r.aggregate("count", 0, func() Accumulator { return &count{all: true} })
+	r.aggregate("count", types.Any, func() Accumulator { return &count{} })
 	for _, oid := range []types.OID{types.Int2, types.Int4} {
-		r.aggregate("sum", oid, types.Int8, func() Accumulator { return &sumInts{} })
+		r.aggregate("sum", oid, func() Accumulator { return &sumInts{} })
 	}
-	r.aggregate("sum", types.Int8, types.Numeric, func() Accumulator { return &sumNumeric{} })
-	r.aggregate("sum", types.Numeric, types.Numeric, func() Accumulator { return &sumNumeric{} })
-	r.aggregate("sum", types.Float8, types.Float8, func() Accumulator { return &sumFloat{} })
+	r.aggregate("sum", types.Int8, func() Accumulator { return &sumNumeric{} })
+	r.aggregate("sum", types.Numeric, func() Accumulator { return &sumNumeric{} })
+	r.aggregate("sum", types.Float8, func() Accumulator { return &sumFloat{} })
 	for _, oid := range []types.OID{types.Int2, types.Int4, types.Int8, types.Numeric} {
-		r.aggregate("avg", oid, types.Numeric, func() Accumulator { return &sumNumeric{average: true} })
+		r.aggregate("avg", oid, func() Accumulator { return &sumNumeric{average: true} })
 	}
-	r.aggregate("avg", types.Float8, types.Float8, func() Accumulator { return &sumFloat{average: true} })
+	r.aggregate("sum", types.IntervalOID, func() Accumulator { return &sumInterval{} })
+	r.aggregate("avg", types.IntervalOID, func() Accumulator { return &sumInterval{average: true} })
+	r.aggregate("avg", types.Float8, func() Accumulator { return &sumFloat{average: true} })
 	for _, oid := range []types.OID{
 		types.Int2, types.Int4, types.Int8, types.Float8, types.Numeric, types.Text,
-		types.DateOID, types.Timestamptz, types.OidOID,
+		types.DateOID, types.TimestampOID, types.Timestamptz, types.OidOID,
+		types.Time, types.Timetz, types.IntervalOID,
 	} {
-		r.aggregate("min", oid, oid, func() Accumulator { return &extreme{oid: oid, sign: -1} })
-		r.aggregate("max", oid, oid, func() Accumulator { return &extreme{oid: oid, sign: 1} })
+		r.aggregate("min", oid, func() Accumulator { return &extreme{oid: oid, sign: -1} })
+		r.aggregate("max", oid, func() Accumulator { return &extreme{oid: oid, sign: 1} })
 	}
-	r.aggregate("bool_and", types.Bool, types.Bool, func() Accumulator { return &logic{stop: false} })
-	r.aggregate("every", types.Bool, types.Bool, func() Accumulator { return &logic{stop: false} })
-	r.aggregate("bool_or", types.Bool, types.Bool, func() Accumulator { return &logic{stop: true} })
+	r.aggregate("bool_and", types.Bool, func() Accumulator { return &logic{stop: false} })
+	r.aggregate("every", types.Bool, func() Accumulator { return &logic{stop: false} })
+	r.aggregate("bool_or", types.Bool, func() Accumulator { return &logic{stop: true} })
 }
 
 type count struct {
@@ -38,8 +42,8 @@ type count struct {
 	n   int64
 }
 
-func (a *count) Add(d types.Datum) error {
-	if a.all || d != nil {
+func (a *count) Add(args []types.Datum) error {
+	if a.all || args[0] != nil {
 		a.n++
 	}
 	return nil
@@ -49,21 +53,22 @@ func (a *count) Result() (types.Datum, error) { return a.n, nil }
 
 // sumInts is the sum of smallint and integer, which is bigint.
 type sumInts struct {
-	any bool
+	n   int64
 	sum int64
 }
 
-func (a *sumInts) Add(d types.Datum) error {
+func (a *sumInts) Add(args []types.Datum) error {
+	d := args[0]
 	if d == nil {
 		return nil
 	}
 	sum, err := addInts(a.sum, toInt64(d), types.Int8)
-	a.sum, a.any = sum, true
+	a.sum, a.n = sum, a.n+1
 	return err
 }
 
 func (a *sumInts) Result() (types.Datum, error) {
-	if !a.any {
+	if a.n == 0 {
 		return nil, nil
 	}
 	return a.sum, nil
@@ -71,25 +76,20 @@ func (a *sumInts) Result() (types.Datum, error) {
 
 // sumNumeric is the exact sum or average of integers and numerics.
 type sumNumeric struct {
-	average  bool
-	n        int64
-	sum      apd.Decimal
-	nan      bool
-	posInf   bool
-	negInf   bool
-	maxScale int32
+	average bool
+	n       int64
+	sum     apd.Decimal
+	nan     bool
+	posInf  bool
+	negInf  bool
+	widest  widest
 }
 
-func (a *sumNumeric) Add(d types.Datum) error {
-	var v *apd.Decimal
-	switch d := d.(type) {
-	case nil:
+func (a *sumNumeric) Add(args []types.Datum) error {
+	if args[0] == nil {
 		return nil
-	case *apd.Decimal:
-		v = d
-	default:
-		v = types.DecimalFromInt(toInt64(d))
 	}
+	v := asNumeric(args[0])
 	a.n++
 	switch {
 	case isNaN(v):
@@ -99,7 +99,7 @@ func (a *sumNumeric) Add(d types.Datum) error {
 	case v.Form == apd.Infinite:
 		a.posInf = true
 	default:
-		a.maxScale = max(a.maxScale, types.Scale(v))
+		a.widest.add(v)
 		a.sum.Set(plus(&a.sum, v))
 	}
 	return nil
@@ -115,7 +115,7 @@ func (a *sumNumeric) Result() (types.Datum, error) {
 		return types.NumericInf(a.negInf), nil
 	}
 	// The sum shows as many digits as the longest input, also after cancelling.
-	sum := types.RoundDecimal(new(apd.Decimal).Set(&a.sum), a.maxScale)
+	sum := types.RoundDecimal(new(apd.Decimal).Set(&a.sum), a.widest.scale)
 	if a.average {
 		return divide(sum, types.DecimalFromInt(a.n))
 	}
@@ -128,11 +128,12 @@ type sumFloat struct {
 	sum     float64
 }
 
-func (a *sumFloat) Add(d types.Datum) error {
+func (a *sumFloat) Add(args []types.Datum) error {
+	d := args[0]
 	if d == nil {
 		return nil
 	}
-	v := d.(float64)
+	v := float(d)
 	sum := a.sum + v
 	if math.IsInf(sum, 0) && !anyInf(a.sum, v) {
 		return overflow()
@@ -153,6 +154,35 @@ func (a *sumFloat) Result() (types.Datum, error) {
 	}
 }
 
+// sumInterval is the sum or average of intervals.
+type sumInterval struct {
+	average bool
+	n       int64
+	sum     span.Interval
+}
+
+func (a *sumInterval) Add(args []types.Datum) (err error) {
+	if args[0] != nil {
+		a.n++
+		a.sum, err = a.sum.Add(args[0].(span.Interval))
+	}
+	return err
+}
+
+func (a *sumInterval) Result() (types.Datum, error) {
+	if a.n == 0 {
+		return nil, nil
+	}
+	if !a.average {
+		return a.sum, nil
+	}
+	mean, err := a.sum.Div(float64(a.n))
+	if err != nil {
+		return nil, err
+	}
+	return mean, nil
+}
+
 // extreme is min (sign -1) and max (sign 1).
 type extreme struct {
 	oid  types.OID
@@ -160,8 +190,14 @@ type extreme struct {
 	best types.Datum
 }
 
-func (a *extreme) Add(d types.Datum) error {
-	if d != nil && (a.best == nil || types.Compare(d, a.best, a.oid)*a.sign > 0) {
+func (a *extreme) Add(args []types.Datum) error {
+	d := args[0]
+	// Of equal values, such as 1.0 and 1.00, PostgreSQL keeps the last; of character(n) the first.
+	least := 0
+	if a.oid == types.Bpchar {
+		least = 1
+	}
+	if d != nil && (a.best == nil || types.Compare(d, a.best, a.oid)*a.sign >= least) {
 		a.best = d
 	}
 	return nil
@@ -171,22 +207,27 @@ func (a *extreme) Result() (types.Datum, error) { return a.best, nil }
 
 // logic is bool_and and bool_or: once a value equals stop, that is the result.
 type logic struct {
-	stop bool
-	any  bool
-	hit  bool
+	stop    bool
+	n, hits int64
 }
 
-func (a *logic) Add(d types.Datum) error {
-	if d != nil {
-		a.any = true
-		a.hit = a.hit || d.(bool) == a.stop
-	}
+func (a *logic) Add(args []types.Datum) error {
+	a.count(args[0], 1)
 	return nil
 }
 
+func (a *logic) count(d types.Datum, by int64) {
+	if d != nil {
+		a.n += by
+	}
+	if d == a.stop {
+		a.hits += by
+	}
+}
+
 func (a *logic) Result() (types.Datum, error) {
-	if !a.any {
+	if a.n == 0 {
 		return nil, nil
 	}
-	return a.hit == a.stop, nil
+	return (a.hits > 0) == a.stop, nil
 }

@@ -3,8 +3,10 @@ package builtin_test
 import (
 	"context"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,6 +17,7 @@ import (
 
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode/internal/builtin"
+	"github.com/anywriter/anywriter/simnode/internal/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
@@ -47,14 +50,14 @@ var (
 		"abs", "mod", "ceil", "ceiling", "floor", "round", "trunc", "sign", "degrees", "radians", "sqrt", "power", "pow", "scale",
 		"length", "char_length", "octet_length", "bit_length", "ascii", "lower", "upper", "initcap", "reverse", "md5", "quote_ident",
 		"quote_literal", "strpos", "starts_with", "substr", "substring", "btrim", "ltrim", "rtrim", "left", "right", "split_part",
-		"replace", "translate", "repeat", "chr", "lpad", "rpad", "to_hex", "encode", "decode", "to_timestamp", "isfinite",
+		"replace", "translate", "repeat", "chr", "lpad", "rpad", "to_hex", "encode", "decode",
 	}
 )
 
 // TestAgainstPostgreSQL asks a real server for every operator and function on
 // the edges of its argument types, and wants the same text or the same SQLSTATE.
 func TestAgainstPostgreSQL(t *testing.T) {
-	server := pgtest.Start(t, pgtest.Options{})
+	server := pgtest.Start(t, pgtest.Options{}).AmericanEnglish(t)
 	ctx := context.Background()
 	conn, err := pgx.Connect(ctx, server.DSN())
 	require.NoError(t, err)
@@ -64,46 +67,34 @@ func TestAgainstPostgreSQL(t *testing.T) {
 
 	checked := 0
 	for _, name := range operatorNames {
-		for _, op := range builtin.Operators(name) {
-			if known(op.Left) && known(op.Right) {
-				checked += compareOperator(t, conn, op)
-			}
+		for _, op := range pgdata.OperatorsNamed(name) {
+			proc := pgdata.ProcByOID(op.Proc)
+			checked += compareCalls(t, conn, proc, func(args []string) string {
+				return strings.Join(append(args[:len(args)-1:len(args)-1], op.Name, args[len(args)-1]), " ")
+			})
 		}
 	}
 	for _, name := range functionNames {
-		require.NotEmpty(t, builtin.Functions(name), name)
-		for _, fn := range builtin.Functions(name) {
-			checked += compareFunction(t, conn, fn)
+		found := 0
+		for _, proc := range pgdata.ProcsNamed(name) {
+			found += compareCalls(t, conn, proc, func(args []string) string { return name + "(" + strings.Join(args, ", ") + ")" })
 		}
+		require.NotZero(t, found, name)
+		checked += found
 	}
 	require.Greater(t, checked, 5000)
 }
 
-func known(oid types.OID) bool { return oid == 0 || literals[oid] != nil }
-
-func compareOperator(t *testing.T, conn *pgx.Conn, op *builtin.Operator) int {
-	lefts := literals[op.Left]
-	if op.Left == 0 {
-		lefts = []string{""}
+// compareCalls calls a function with the edges of its argument types, and returns how often
+// it did: never one whose code or whose types' values are missing.
+func compareCalls(t *testing.T, conn *pgx.Conn, fn *pgdata.Proc, write func(args []string) string) int {
+	routine, ok := builtin.Bind(fn, builtin.Call{Args: fn.Args, Result: fn.Result})
+	for _, oid := range fn.Args {
+		ok = ok && literals[oid] != nil
 	}
-	n := 0
-	for _, l := range lefts {
-		for _, r := range literals[op.Right] {
-			expr := op.Name + " " + literal(r, op.Right)
-			var left types.Datum
-			if op.Left != 0 {
-				expr = literal(l, op.Left) + " " + expr
-				left = value(t, l, op.Left)
-			}
-			got, err := op.Fn(testContext(), left, value(t, r, op.Right))
-			check(t, conn, expr, got, err, op.Result)
-			n++
-		}
+	if !ok {
+		return 0
 	}
-	return n
-}
-
-func compareFunction(t *testing.T, conn *pgx.Conn, fn *builtin.Function) int {
 	combinations := [][]string{nil}
 	for _, oid := range fn.Args {
 		var longer [][]string
@@ -128,10 +119,38 @@ func compareFunction(t *testing.T, conn *pgx.Conn, fn *builtin.Function) int {
 				continue // gigabytes are allowed there, and refused by ours and theirs at other sizes
 			}
 		}
-		got, err := fn.Fn(testContext(), args)
-		check(t, conn, fn.Name+"("+strings.Join(exprs, ", ")+")", got, err, fn.Result)
+		if fn.Name == "right" && strings.Contains(texts[1], "-2147483648") {
+			continue // minor releases of PostgreSQL 15 differ: older ones return the whole text
+		}
+		got, err := call(routine, args)
+		check(t, conn, write(exprs), got, err, fn.Result)
 	}
 	return len(combinations)
+}
+
+// call runs a routine.
+func call(r *builtin.Routine, args []types.Datum) (types.Datum, error) {
+	switch {
+	case r.Fn != nil:
+		return r.Fn(testContext(), args)
+	case len(args) == 1:
+		return r.Two(testContext(), args[0], nil)
+	default:
+		return r.Two(testContext(), args[0], args[1])
+	}
+}
+
+// routine finds a function by its signature.
+func routine(t require.TestingT, name string, args ...types.OID) *builtin.Routine {
+	for _, p := range pgdata.ProcsNamed(name) {
+		if slices.Equal(p.Args, args) {
+			r, ok := builtin.Bind(p, builtin.Call{Args: args, Result: p.Result})
+			require.True(t, ok)
+			return r
+		}
+	}
+	require.Fail(t, "no function "+name)
+	return nil
 }
 
 func literal(text string, oid types.OID) string {
@@ -181,12 +200,12 @@ func ask(conn *pgx.Conn, expr string) (text, code string) {
 
 // TestLikeAgainstRegexp compares LIKE with the regular expression that it means.
 func TestLikeAgainstRegexp(t *testing.T) {
-	like := builtin.Operators("~~")[0]
+	like := routine(t, "like", types.Text, types.Text)
 	rapid.Check(t, func(t *rapid.T) {
 		s := rapid.StringOfN(rapid.RuneFrom([]rune("abä%")), 0, 8, -1).Draw(t, "s")
 		pattern := rapid.StringOfN(rapid.RuneFrom([]rune("abä%_")), 0, 8, -1).Draw(t, "pattern")
 		expression := "(?s)^" + strings.NewReplacer("%", ".*", "_", ".").Replace(regexp.QuoteMeta(pattern)) + "$"
-		got, err := like.Fn(nil, s, pattern)
+		got, err := call(like, []types.Datum{s, pattern})
 		require.NoError(t, err)
 		require.Equal(t, regexp.MustCompile(expression).MatchString(s), got, "%q ~~ %q", s, pattern)
 	})
@@ -213,16 +232,17 @@ func TestAggregates(t *testing.T) {
 		{"bool_and", types.Bool, []types.Datum{nil}, "NULL"},
 	} {
 		t.Run(fmt.Sprint(c.name, c.arg), func(t *testing.T) {
-			var found *builtin.Aggregate
-			for _, agg := range builtin.Aggregates(c.name) {
-				if agg.Arg == c.arg {
-					found = agg
-				}
+			args := []types.OID{c.arg}
+			if c.arg == 0 {
+				args = nil
 			}
-			require.NotNil(t, found)
-			state := found.New()
+			i := slices.IndexFunc(pgdata.ProcsNamed(c.name), func(p *pgdata.Proc) bool { return slices.Equal(p.Args, args) })
+			found := pgdata.ProcsNamed(c.name)[i]
+			fresh, ok := builtin.BindAggregate(found, builtin.Call{Args: args, Result: found.Result})
+			require.True(t, ok)
+			state := fresh(testContext(), nil)
 			for _, d := range c.in {
-				require.NoError(t, state.Add(d))
+				require.NoError(t, state.Add([]types.Datum{d}))
 			}
 			got, err := state.Result()
 			require.NoError(t, err)
@@ -237,19 +257,25 @@ func TestAggregates(t *testing.T) {
 
 func TestSeries(t *testing.T) {
 	collect := func(args ...types.Datum) []types.Datum {
-		for _, fn := range builtin.Functions("generate_series") {
-			if len(fn.Args) == len(args) && fn.Args[0] == types.Int8 {
-				seq, err := fn.Series(testContext(), args)
-				require.NoError(t, err)
-				var out []types.Datum
-				seq(func(d types.Datum) bool { out = append(out, d); return len(out) < 10 })
-				return out
+		oids := slices.Repeat([]types.OID{types.Int8}, len(args))
+		var out []types.Datum
+		for d, err := range routine(t, "generate_series", oids...).Rows(testContext(), args) {
+			require.NoError(t, err)
+			if out = append(out, d); len(out) == 10 {
+				break
 			}
 		}
-		return nil
+		return out
 	}
 	require.Equal(t, []types.Datum{int64(1), int64(2), int64(3)}, collect(int64(1), int64(3)))
 	require.Equal(t, []types.Datum{int64(3), int64(1)}, collect(int64(3), int64(0), int64(-2)))
 	require.Empty(t, collect(int64(3), int64(1)))
 	require.Equal(t, []types.Datum{int64(9223372036854775806), int64(9223372036854775807)}, collect(int64(9223372036854775806), int64(9223372036854775807)))
+}
+
+// The smallest integer has no negative counterpart of 32 bits.
+func TestRightOfTheSmallestInteger(t *testing.T) {
+	got, err := call(routine(t, "right", types.Text, types.Int4), []types.Datum{"abc", int32(math.MinInt32)})
+	require.NoError(t, err)
+	require.Empty(t, got)
 }

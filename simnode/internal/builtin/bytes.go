@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/anywriter/anywriter/simnode/internal/bitstring"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
@@ -19,6 +20,12 @@ func addBytes(r *Registry) {
 	size := func(_ *Context, args []types.Datum) (types.Datum, error) { return int32(len(args[0].([]byte))), nil }
 	r.pure("length", one, types.Int4, size)
 	r.pure("octet_length", one, types.Int4, size)
+	r.pure("bit_length", one, types.Int4, func(_ *Context, args []types.Datum) (types.Datum, error) {
+		return int32(len(args[0].([]byte)) * 8), nil
+	})
+	r.pure("bit_length", []types.OID{types.Bit}, types.Int4, func(_ *Context, args []types.Datum) (types.Datum, error) {
+		return int32(args[0].(bitstring.Bits).Len), nil
+	})
 	r.pure("md5", one, types.Text, func(_ *Context, args []types.Datum) (types.Datum, error) {
 		sum := md5.Sum(args[0].([]byte))
 		return hex.EncodeToString(sum[:]), nil
@@ -119,7 +126,7 @@ func unknownEncoding(format string) error {
 // randomUUID makes a version 4 UUID (RFC 9562, section 5.4).
 func randomUUID(c *Context) [16]byte {
 	var id [16]byte
-	high, low := c.uint64(), c.uint64()
+	high, low := c.Uint64(), c.Uint64()
 	for i := range 8 {
 		id[i], id[8+i] = byte(high>>(8*i)), byte(low>>(8*i))
 	}

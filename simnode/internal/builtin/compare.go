@@ -3,6 +3,7 @@ package builtin
 import (
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/internal/datetime"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
@@ -23,7 +24,8 @@ var comparisons = []struct {
 func addComparison(r *Registry) {
 	same := []types.OID{
 		types.Float8, types.Numeric, types.Text, types.Name, types.Bool, types.Bytea,
-		types.Timestamptz, types.DateOID, types.UUID, types.OidOID, types.CharOID,
+		types.TimestampOID, types.Timestamptz, types.DateOID, types.UUID, types.OidOID, types.CharOID,
+		types.Time, types.Timetz, types.IntervalOID,
 	}
 	for _, oid := range same {
 		r.comparison(oid, oid, func(_ *Context, a, b types.Datum) int { return types.Compare(a, b, oid) })
@@ -34,15 +36,19 @@ func addComparison(r *Registry) {
 			r.comparison(left, right, func(_ *Context, a, b types.Datum) int { return compareInts(toInt64(a), toInt64(b)) })
 		}
 	}
-	text := func(_ *Context, a, b types.Datum) int { return types.Compare(a, b, types.Text) }
+	text := func(_ *Context, a, b types.Datum) int { return types.Compare(a, b, types.Name) }
 	r.comparison(types.Name, types.Text, text)
 	r.comparison(types.Text, types.Name, text)
-	r.comparison(types.DateOID, types.Timestamptz, func(c *Context, a, b types.Datum) int {
-		return types.Compare(midnight(c, a.(types.Date)), b, types.Timestamptz)
-	})
-	r.comparison(types.Timestamptz, types.DateOID, func(c *Context, a, b types.Datum) int {
-		return types.Compare(a, midnight(c, b.(types.Date)), types.Timestamptz)
-	})
+	times := []types.OID{types.DateOID, types.TimestampOID, types.Timestamptz}
+	for _, left := range times {
+		for _, right := range times {
+			if left != right {
+				r.comparison(left, right, func(c *Context, a, b types.Datum) int {
+					return instant(c, a).Compare(instant(c, b))
+				})
+			}
+		}
+	}
 }
 
 func (r *Registry) comparison(left, right types.OID, compare func(c *Context, a, b types.Datum) int) {
@@ -75,13 +81,29 @@ func toInt64(d types.Datum) int64 {
 	}
 }
 
+// instant is when a date or a timestamp is in the session's time zone.
+func instant(c *Context, d types.Datum) time.Time {
+	switch v := d.(type) {
+	case types.Date:
+		return midnight(c, v)
+	case types.Timestamp:
+		t, err := v.Time(c.location())
+		if err != nil { // out of range there, and in order all the same
+			t = datetime.FromMicros(int64(v))
+		}
+		return t
+	default:
+		return d.(time.Time)
+	}
+}
+
 // midnight is the start of a day in the session's time zone.
 func midnight(c *Context, d types.Date) time.Time {
 	switch d {
-	case types.DateInfinity:
-		return types.Infinity()
-	case types.DateNegInfinity:
-		return types.NegInfinity()
+	case datetime.DateInfinity:
+		return datetime.Infinity()
+	case datetime.DateNegInfinity:
+		return datetime.NegInfinity()
 	}
 	return time.Date(2000, time.January, 1+int(d), 0, 0, 0, 0, c.location()).UTC()
 }

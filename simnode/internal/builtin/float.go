@@ -2,6 +2,7 @@ package builtin
 
 import (
 	"math"
+	"math/bits"
 	"strconv"
 
 	"github.com/cockroachdb/apd/v3"
@@ -159,8 +160,38 @@ func addMath(r *Registry) {
 	}
 	r.pure("pi", nil, types.Float8, func(*Context, []types.Datum) (types.Datum, error) { return math.Pi, nil })
 	r.function(Function{Name: "random", Result: types.Float8, Strict: true, Fn: func(c *Context, _ []types.Datum) (types.Datum, error) {
-		return float64(c.uint64()>>11) / (1 << 53), nil
+		if c.seeded != nil {
+			return float64(c.seeded.next()>>12) / (1 << 52), nil
+		}
+		return float64(c.Uint64()>>11) / (1 << 53), nil
 	}})
+	r.function(Function{Name: "setseed", Args: []types.OID{types.Float8}, Result: types.VoidOID, Strict: true, Fn: setSeed})
+}
+
+// xoroshiro is the state of xoroshiro128** (Blackman and Vigna). PostgreSQL 15 uses it, so a seed
+// gives the same numbers here.
+type xoroshiro [2]uint64
+
+func (x *xoroshiro) next() uint64 {
+	first, mixed := x[0], x[0]^x[1]
+	x[0], x[1] = bits.RotateLeft64(first, 24)^mixed^mixed<<16, bits.RotateLeft64(mixed, 37)
+	return bits.RotateLeft64(first*5, 7) * 9
+}
+
+func setSeed(c *Context, args []types.Datum) (types.Datum, error) {
+	seed := args[0].(float64)
+	if math.IsNaN(seed) || math.Abs(seed) > 1 {
+		return nil, sqlerr.New("22023", "setseed parameter %g is out of allowed range [-1,1]", seed)
+	}
+	c.seeded = new(xoroshiro)
+	state := uint64(int64(seed * (1<<52 - 1)))
+	for i := range c.seeded { // SplitMix64
+		state += 0x9e3779b97f4a7c15
+		z := (state ^ state>>30) * 0xbf58476d1ce4e5b9
+		z = (z ^ z>>27) * 0x94d049bb133111eb
+		c.seeded[i] = z ^ z>>31
+	}
+	return types.Void{}, nil
 }
 
 func signOf(v float64) float64 {

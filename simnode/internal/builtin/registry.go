@@ -4,6 +4,7 @@ import (
 	"iter"
 	"sync"
 
+	"github.com/anywriter/anywriter/simnode/internal/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
@@ -51,23 +52,51 @@ type Function struct {
 	Series func(c *Context, args []types.Datum) (iter.Seq[types.Datum], error)
 }
 
-// Aggregate is a row of pg_aggregate. It is immutable.
+// Aggregate is the code of an aggregate for the types of one call. It is immutable.
 type Aggregate struct {
-	Name string
-	// Arg is 0 for count(*).
-	Arg, Result types.OID
-	// New gives the state of one group.
-	New func() Accumulator
+	// New gives the state of one group. direct are the arguments in the parentheses of an
+	// ordered-set aggregate, which is evaluated once a group.
+	New NewAccumulator
+	// Bind makes New for the types of a call, for aggregates that must know them.
+	Bind func(call Call) NewAccumulator
 }
+
+// NewAccumulator gives the state of one group.
+type NewAccumulator func(c *Context, direct []types.Datum) Accumulator
 
 // Accumulator is the running state of an aggregate over one group. It belongs to
 // one goroutine.
 type Accumulator interface {
-	// Add takes one row's argument. NULLs are passed too; all but count(*) ignore
-	// them. For count(*) the argument is not looked at.
-	Add(d types.Datum) error
+	// Add takes one row's arguments, none for count(*). NULLs are passed too. It must not
+	// keep args.
+	Add(args []types.Datum) error
 	// Result gives the aggregate of what was added so far.
 	Result() (types.Datum, error)
+}
+
+// BindAggregate finds the code of an aggregate for one call. ok is false if the cluster
+// has none.
+func BindAggregate(p *pgdata.Proc, call Call) (NewAccumulator, bool) {
+	if sign := map[string]int{"min": -1, "max": 1}[p.Name]; sign != 0 && call.Bytes {
+		return func(*Context, []types.Datum) Accumulator { return &extreme{oid: types.Name, sign: sign} }, true
+	}
+	for _, a := range shared().aggregates[p.Name] {
+		if a.args != nil && !sameTypes(a.args, p.Args) {
+			continue
+		}
+		if a.Bind != nil {
+			return a.Bind(call), true
+		}
+		return a.New, true
+	}
+	return nil, false
+}
+
+// aggregateOf is an aggregate of the registry; args nil means every signature of its
+// name.
+type aggregateOf struct {
+	args []types.OID
+	Aggregate
 }
 
 // Registry holds the tables by name. It is immutable and safe for concurrent
@@ -75,15 +104,16 @@ type Accumulator interface {
 type Registry struct {
 	operators  map[string][]*Operator
 	functions  map[string][]*Function
-	aggregates map[string][]*Aggregate
+	aggregates map[string][]aggregateOf
 }
 
 // New builds the tables.
 func New() *Registry {
-	r := &Registry{operators: map[string][]*Operator{}, functions: map[string][]*Function{}, aggregates: map[string][]*Aggregate{}}
+	r := &Registry{operators: map[string][]*Operator{}, functions: map[string][]*Function{}, aggregates: map[string][]aggregateOf{}}
 	for _, family := range []func(*Registry){
 		addComparison, addIntegers, addFloats, addNumerics, addMath, addText, addTextFunctions,
-		addBytes, addDates, addClock, addSystem, addSequences, addSeries, addAggregates,
+		addBytes, addSystem, addSequences, addSeries, addAggregates,
+		addFloats4, addCollectors, addStatistics, addOrderedSets,
 	} {
 		family(r)
 	}
@@ -91,18 +121,6 @@ func New() *Registry {
 }
 
 var shared = sync.OnceValue(New)
-
-// Operators lists the operators of that name, such as "+"; nil if there are none.
-// The result must not be changed.
-func Operators(name string) []*Operator { return shared().operators[name] }
-
-// Functions lists the functions of that name, in lower case; nil if there are
-// none. The result must not be changed.
-func Functions(name string) []*Function { return shared().functions[name] }
-
-// Aggregates lists the aggregates of that name; nil if there are none. The result
-// must not be changed.
-func Aggregates(name string) []*Aggregate { return shared().aggregates[name] }
 
 // Names lists the names of all operators, and of all functions and aggregates.
 func Names() (operators, functions []string) {
@@ -134,6 +152,11 @@ func (r *Registry) function(f Function) {
 	r.functions[f.Name] = append(r.functions[f.Name], &f)
 }
 
-func (r *Registry) aggregate(name string, arg, result types.OID, fresh func() Accumulator) {
-	r.aggregates[name] = append(r.aggregates[name], &Aggregate{Name: name, Arg: arg, Result: result, New: fresh})
+// aggregate adds an aggregate of one argument, or of none if arg is 0.
+func (r *Registry) aggregate(name string, arg types.OID, fresh func() Accumulator) {
+	args := []types.OID{arg}
+	if arg == 0 {
+		args = []types.OID{}
+	}
+	r.aggregates[name] = append(r.aggregates[name], aggregateOf{args, Aggregate{New: func(*Context, []types.Datum) Accumulator { return fresh() }}})
 }

@@ -75,8 +75,7 @@ func numericSeries(args []types.Datum) (iter.Seq[types.Datum], error) {
 	}
 	from, to := decimal(args[0]), decimal(args[1])
 	return func(yield func(types.Datum) bool) {
-		scale := max(types.Scale(from), types.Scale(step))
-		for v := types.RoundDecimal(from, scale); v.Cmp(to) != step.Sign(); {
+		for v := from; v.Cmp(to) != step.Sign(); {
 			if !yield(v) {
 				return
 			}

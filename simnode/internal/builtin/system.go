@@ -2,6 +2,7 @@ package builtin
 
 import (
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/privilege"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
@@ -31,7 +32,7 @@ func addSystem(r *Registry) {
 	stable("current_user", types.Name, func(c *Context) (types.Datum, error) { return c.User, nil })
 	stable("session_user", types.Name, func(c *Context) (types.Datum, error) { return c.SessionUser, nil })
 	r.function(Function{Name: "pg_get_userbyid", Args: []types.OID{types.OidOID}, Result: types.Name, Volatility: Stable, Strict: true, Fn: func(c *Context, args []types.Datum) (types.Datum, error) {
-		return catalog.RoleName(c.Roles, args[0].(uint32)), nil
+		return catalog.RoleName(catalog.AllRoles(c.Roles, c.Catalog), args[0].(uint32)), nil
 	}})
 	r.function(Function{Name: "to_regclass", Args: []types.OID{types.Text}, Result: types.RegclassOID, Volatility: Stable, Strict: true, Fn: func(c *Context, args []types.Datum) (types.Datum, error) {
 		if c.Catalog == nil {
@@ -47,12 +48,6 @@ func addSystem(r *Registry) {
 	r.function(Function{Name: "pg_is_in_recovery", Result: types.Bool, Strict: true, Fn: func(*Context, []types.Datum) (types.Datum, error) {
 		return false, nil // every node takes writes
 	}})
-	stable("txid_current", types.Int8, func(c *Context) (types.Datum, error) {
-		if c.TxID == nil {
-			return nil, absent("txid_current")
-		}
-		return asDatum(c.TxID(c.context()))
-	})
 	addSettings(r)
 }
 
@@ -97,8 +92,15 @@ func asDatum(v int64, err error) (types.Datum, error) {
 }
 
 func addSequences(r *Registry) {
+	rights := map[string]string{"nextval": "Uw", "currval": "Ur", "setval": "w"}
 	add := func(name string, args []types.OID, fn func(c *Context, args []types.Datum) (int64, error)) {
 		r.function(Function{Name: name, Args: args, Result: types.Int8, Strict: true, Fn: func(c *Context, args []types.Datum) (types.Datum, error) {
+			if len(args) > 0 {
+				need := privilege.Need{User: c.User, Sequence: args[0].(types.Regclass).OID, Rights: rights[name]}
+				if err := need.Check(c.Catalog); err != nil {
+					return nil, err
+				}
+			}
 			return asDatum(fn(c, args))
 		}})
 	}

@@ -2,6 +2,7 @@ package builtin
 
 import (
 	"strings"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
@@ -35,10 +36,26 @@ func addText(r *Registry) {
 			}
 			return ok != like.negate, nil
 		}
-		r.operator(like.name, types.Text, types.Text, types.Bool, func(_ *Context, a, b types.Datum) (types.Datum, error) {
-			return match(a.(string), b.(string))
-		})
+		if !like.fold {
+			r.operator(like.name, types.Bytea, types.Bytea, types.Bool, func(_ *Context, a, b types.Datum) (types.Datum, error) {
+				return match(characters(a.([]byte)), characters(b.([]byte)))
+			})
+		}
+		for _, left := range []types.OID{types.Text, types.Name, types.Bpchar} {
+			r.operator(like.name, left, types.Text, types.Bool, func(_ *Context, a, b types.Datum) (types.Datum, error) {
+				return match(a.(string), b.(string))
+			})
+		}
 	}
+}
+
+// characters makes one of each byte.
+func characters(b []byte) string {
+	out := make([]rune, len(b))
+	for i, c := range b {
+		out[i] = rune(c)
+	}
+	return string(out)
 }
 
 // matchLike matches a LIKE pattern with the escape character \. It walks both
@@ -132,24 +149,9 @@ func substringText(s string, start int64, count *int64) (types.Datum, error) {
 	return s[from:to], nil
 }
 
-// lower and upper change ASCII letters only: the collation is "C".
-func lower(s string) string { return strings.Map(lowerRune, s) }
+func lower(s string) string { return strings.Map(unicode.ToLower, s) }
 
-func upper(s string) string { return strings.Map(upperRune, s) }
-
-func lowerRune(c rune) rune {
-	if c >= 'A' && c <= 'Z' {
-		return c + 'a' - 'A'
-	}
-	return c
-}
-
-func upperRune(c rune) rune {
-	if c >= 'a' && c <= 'z' {
-		return c + 'A' - 'a'
-	}
-	return c
-}
+func upper(s string) string { return strings.Map(unicode.ToUpper, s) }
 
 // edge gives the byte offset behind n characters for left, counting from the
 // right for a negative n.
@@ -158,4 +160,30 @@ func edge(s string, n int) int {
 		n = max(utf8.RuneCountInString(s)+n, 0)
 	}
 	return runes(s, n)
+}
+
+// inASCII gives the code of a function for the collation "C", in which only ASCII has letters.
+func inASCII(source string, usual Code) Code {
+	if change := map[string]func(string) string{"lower": lower, "upper": upper, "initcap": initcap}[source]; change != nil {
+		return Unary(func(s string) string { return changeASCII(s, change) })
+	}
+	if source != "texticlike" && source != "texticnlike" {
+		return usual
+	}
+	return Code{Two: func(_ *Context, a, b types.Datum) (types.Datum, error) {
+		ok, err := matchLike(changeASCII(a.(string), lower), changeASCII(b.(string), lower))
+		return ok == (source == "texticlike"), err
+	}}
+}
+
+// changeASCII changes each run of ASCII in a text.
+func changeASCII(s string, change func(string) string) string {
+	var out strings.Builder
+	for s != "" {
+		wide := strings.TrimLeftFunc(s, func(c rune) bool { return c < utf8.RuneSelf })
+		rest := strings.TrimLeftFunc(wide, func(c rune) bool { return c >= utf8.RuneSelf })
+		out.WriteString(change(s[:len(s)-len(wide)]) + wide[:len(wide)-len(rest)])
+		s = rest
+	}
+	return out.String()
 }

@@ -3,7 +3,6 @@ package builtin
 import (
 	"crypto/md5"
 	"encoding/hex"
-	"math"
 	"strconv"
 	"strings"
 	"unicode"
@@ -108,9 +107,6 @@ func addTextCuts(r *Registry) {
 			n = max(utf8.RuneCountInString(s)-n, 0)
 		} else {
 			n = -n
-		}
-		if n == math.MaxInt32+1 {
-			n = 0 // PostgreSQL negates in 32 bits, and the smallest integer stays negative
 		}
 		return s[runes(s, n):], nil
 	})
@@ -218,11 +214,11 @@ func initcap(s string) string {
 	inside := false
 	for _, c := range s {
 		if inside {
-			out.WriteRune(lowerRune(c))
+			out.WriteRune(unicode.ToLower(c))
 		} else {
-			out.WriteRune(upperRune(c))
+			out.WriteRune(unicode.ToUpper(c))
 		}
-		inside = c < utf8.RuneSelf && (unicode.IsLetter(c) || unicode.IsDigit(c))
+		inside = unicode.IsLetter(c) || unicode.IsDigit(c)
 	}
 	return out.String()
 }

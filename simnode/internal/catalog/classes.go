@@ -12,6 +12,7 @@ type Classes struct {
 	Reader   Reader
 	Path     Path
 	Database string
+	Roles    []Role
 }
 
 var _ types.Classes = Classes{}
@@ -74,3 +75,6 @@ func (c Classes) find(text string) (rel *Relation, schema, name string, err erro
 	rel, _ = c.Path.Lookup(c.Reader, schema, name)
 	return rel, schema, name, nil
 }
+
+// Relation finds a relation by its OID, one of the catalogs too.
+func (c Classes) Relation(oid uint32) (*Relation, bool) { return relationByOID(c.Reader, oid) }

@@ -51,12 +51,8 @@ func find(r Reader, path Path, schema, name string) (*Relation, error) {
 	if rel, ok := path.Lookup(r, schema, name); ok {
 		return rel, nil
 	}
-	other := isOtherCatalog(schema, name)
 	if schema != "" {
 		name = schema + "." + name
-	}
-	if other {
-		return nil, sqlerr.Unsupported("system catalog " + name)
 	}
 	return nil, sqlerr.New("42P01", "relation \"%s\" does not exist", name)
 }
@@ -64,6 +60,11 @@ func find(r Reader, path Path, schema, name string) (*Relation, error) {
 // Duplicate is 42P07 for a name that is taken.
 func Duplicate(name string) *sqlerr.Error {
 	return sqlerr.New("42P07", "relation \"%s\" already exists", name)
+}
+
+// DuplicateObject is the error for a name that another type, function or extension has.
+func DuplicateObject(rel *Relation) *sqlerr.Error {
+	return sqlerr.New("42710", "%v \"%s\" already exists", rel.Kind, rel.Name)
 }
 
 // ChooseName makes a relation name as PostgreSQL does for constraints and serial
@@ -77,6 +78,19 @@ func ChooseName(r Reader, schema, first, second, label string, taken func(string
 		}
 		name := joinName(first, second, l)
 		if _, exists := r.RelationByName(schema, name); !exists && (taken == nil || !taken(name)) {
+			return name
+		}
+	}
+}
+
+// ChooseConstraintName makes the name of a constraint that isn't an index, as ChooseName does.
+func ChooseConstraintName(first, second, label string, taken func(string) bool) string {
+	for n := 0; ; n++ {
+		l := label
+		if n > 0 {
+			l += strconv.Itoa(n)
+		}
+		if name := joinName(first, second, l); !taken(name) {
 			return name
 		}
 	}

@@ -7,10 +7,35 @@ import (
 
 // Role is a role of the database, as pg_roles shows it.
 type Role struct {
-	OID   uint32
-	Name  string
-	Super bool
-	Login bool
+	OID                                                     uint32
+	Name                                                    string
+	Super                                                   bool
+	Login                                                   bool
+	NoInherit, CreateRole, CreateDB, Replication, BypassRLS bool `json:",omitempty"`
+
+	// Connections and ValidUntil are only shown. Nil and "" mean no limit.
+	Connections *int32 `json:",omitempty"`
+	ValidUntil  string `json:",omitempty"`
+	Comment     string `json:",omitempty"`
+}
+
+// Relation is the role's row in the system table.
+func (r *Role) Relation() *Relation {
+	return &Relation{OID: r.OID, Name: r.Name, Kind: KindRole, Role: r}
+}
+
+// AllRoles gives the roles that the cluster was started with and those that CREATE ROLE has
+// made.
+func AllRoles(first []Role, r Reader) []Role {
+	out := slices.Clone(first)
+	if r != nil {
+		for _, rel := range r.Relations() {
+			if rel.Role != nil {
+				out = append(out, *rel.Role)
+			}
+		}
+	}
+	return out
 }
 
 // Bootstrap is the role that owns what nobody else does.
@@ -22,8 +47,7 @@ const (
 )
 
 // Roles gives the roles of a database: the bootstrap role, those that PostgreSQL 15
-// brings along, and the ones named, in the order of their names. The cluster checks
-// no permissions, so whoever can log in is a superuser, as is_superuser says too.
+// brings along, and the ones named, in the order of their names. Those are superusers.
 func Roles(names []string) []Role {
 	roles := []Role{
 		{OID: bootstrapOID, Name: Bootstrap, Super: true, Login: true},
@@ -60,13 +84,43 @@ func RoleName(roles []Role, oid uint32) string {
 	return fmt.Sprintf("unknown (OID=%d)", oid)
 }
 
-// roleOID finds a role by its name. What has no owner, or one that is no more, is
+// RoleOID finds a role by its name. What has no owner, or one that is no more, is
 // the bootstrap role's.
-func roleOID(roles []Role, name string) uint32 {
+func RoleOID(roles []Role, r Reader, name string) uint32 {
 	for _, r := range roles {
 		if r.Name == name {
 			return r.OID
 		}
 	}
+	if r != nil {
+		if rel, ok := r.RelationByName(Space("", KindRole), name); ok {
+			return rel.OID
+		}
+	}
 	return bootstrapOID
+}
+
+// RolesOf returns a role and those that it is a member of, directly or not. With inherited it
+// stops at roles that have NOINHERIT.
+func RolesOf(r Reader, role uint32, inherited bool) []uint32 {
+	out := []uint32{role}
+	for i := 0; i < len(out); i++ {
+		if rel, ok := r.RelationByOID(out[i]); inherited && ok && rel.Role != nil && rel.Role.NoInherit {
+			continue
+		}
+		for _, oid := range FindEntry(r, ClassMembership, "", out[i]).OIDs {
+			if !slices.Contains(out, oid) {
+				out = append(out, oid)
+			}
+		}
+	}
+	return out
+}
+
+// StoredRole finds a role that CREATE ROLE has made; nil for any other.
+func StoredRole(r Reader, name string) *Role {
+	if rel, ok := r.RelationByName(Space("", KindRole), name); ok {
+		return rel.Role
+	}
+	return nil
 }

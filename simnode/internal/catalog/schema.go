@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
 // Path is the search path of names that come without a schema: the schemas to look
@@ -14,20 +15,27 @@ type Path []string
 
 // schemas gives the schemas to look in.
 func (p Path) schemas() []string {
-	switch {
-	case p == nil:
+	if p == nil {
 		return []string{SchemaCatalog, SchemaPublic}
-	case slices.Contains(p, SchemaCatalog):
-		return p
 	}
-	return append([]string{SchemaCatalog}, p...)
+	temporary, rest := p.implied()
+	listed := temporary == "" || slices.Contains(rest, temporary)
+	switch catalog := slices.Contains(rest, SchemaCatalog); {
+	case catalog && listed:
+		return rest
+	case catalog:
+		return p
+	case listed:
+		return append([]string{SchemaCatalog}, rest...)
+	}
+	return append([]string{temporary, SchemaCatalog}, rest...)
 }
 
 // Lookup finds a relation by its name, in the schema if one is given and otherwise
 // along the path.
 func (p Path) Lookup(r Reader, schema, name string) (*Relation, bool) {
 	if schema != "" {
-		return relationByName(r, schema, name)
+		return relationByName(r, p.schema(schema), name)
 	}
 	for _, schema := range p.schemas() {
 		if rel, ok := relationByName(r, schema, name); ok {
@@ -43,12 +51,28 @@ func (p Path) Creation(r Reader) string {
 	if p == nil {
 		p = Path{SchemaPublic}
 	}
+	_, p = p.implied()
 	for _, schema := range p {
 		if _, ok := FindSchema(r, schema); ok {
 			return schema
 		}
 	}
 	return ""
+}
+
+// Existing lists the schemas of the path that exist, with the implicit one if that is
+// wanted. It is current_schemas().
+func (p Path) Existing(r Reader, implicit bool) []string {
+	all := p.schemas()
+	if !implicit {
+		if _, all = p.implied(); p == nil {
+			all = []string{SchemaPublic}
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(name string) bool {
+		_, ok := FindSchema(r, name)
+		return !ok
+	})
 }
 
 // Shows reports whether the relation's name alone leads to it.
@@ -60,6 +84,21 @@ func (p Path) Shows(r Reader, rel *Relation) bool {
 // Describe names a relation as PostgreSQL's messages about dependencies do: with
 // its kind, and with its schema where the path does not lead to it.
 func (p Path) Describe(r Reader, rel *Relation) string {
+	switch rel.Kind {
+	case KindType:
+		return "type " + p.TypeName(r, rel.Type)
+	case KindArrayType:
+		if elem, ok := r.RelationByOID(rel.ElementOf); ok {
+			return "type " + p.TypeName(r, elem.Type) + "[]"
+		}
+	case KindEntry:
+		if c, oids := (Classes{Reader: r, Path: p}), rel.Entry.OIDs; rel.Entry.Class == ClassCast {
+			return "cast from " + c.TypeName(oids[0], types.NoTypmod) + " to " + c.TypeName(oids[1], types.NoTypmod)
+		}
+		return rel.Name
+	case KindExtension, KindSchema:
+		return rel.Kind.String() + " " + rel.Name // not quoted, as in PostgreSQL
+	}
 	return rel.Kind.String() + " " + p.name(r, rel)
 }
 
@@ -74,8 +113,8 @@ func (p Path) name(r Reader, rel *Relation) string {
 
 // FindSchema finds a schema by its name.
 func FindSchema(r Reader, name string) (*Schema, bool) {
-	if name == SchemaCatalog {
-		return &Schema{OID: schemaCatalogOID, Name: SchemaCatalog}, true
+	if s, ok := systemSchema(name); ok {
+		return s, true
 	}
 	rel, ok := r.RelationByName("", name)
 	if !ok {
@@ -84,9 +123,12 @@ func FindSchema(r Reader, name string) (*Schema, bool) {
 	return rel.Namespace, true
 }
 
-// CheckSchema is 3F000 unless the schema exists.
+// CheckSchema is 3F000 unless the schema exists. pg_temp may always be named.
 func CheckSchema(r Reader, name string) error {
-	if _, ok := FindSchema(r, name); !ok {
+	if _, oid := bound(name); oid != 0 {
+		return nil
+	}
+	if _, ok := FindSchema(r, name); !ok && name != SchemaTemporary {
 		return UndefinedSchema(name)
 	}
 	return nil

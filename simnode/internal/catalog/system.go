@@ -3,6 +3,8 @@ package catalog
 import (
 	"encoding/json"
 	"fmt"
+	"strings"
+	"unicode/utf8"
 
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
@@ -54,7 +56,7 @@ func Relations() *Table {
 // to which nothing was applied yet: the schema public. Like any other schema it can
 // be dropped.
 func Initial() []*Relation {
-	public := &Schema{OID: schemaPublicOID, Name: SchemaPublic, Owner: publicOwner}
+	public := &Schema{OID: schemaPublicOID, Name: SchemaPublic, Owner: publicOwner, ACL: ACL{{Role: Owner, Rights: "UC"}, {Role: Public, Rights: "U"}}}
 	return []*Relation{public.Relation()}
 }
 
@@ -63,8 +65,20 @@ func Initial() []*Relation {
 func EncodeRelation(r *Relation) (types.Row, error) {
 	var body any
 	switch r.Kind {
-	case KindTable:
+	case KindTable, KindView, KindMaterialized, KindPartitioned:
 		body = r.Table
+	case KindType:
+		body = r.Type
+	case KindArrayType:
+		body = r.ElementOf
+	case KindFunctions:
+		body = r.Functions
+	case KindExtension:
+		body = r.Extension
+	case KindEntry:
+		body = r.Entry
+	case KindRole:
+		body = r.Role
 	case KindSequence:
 		body = r.Sequence
 	case KindIndex:
@@ -72,7 +86,7 @@ func EncodeRelation(r *Relation) (types.Row, error) {
 	case KindSchema:
 		body = r.Namespace
 	default:
-		return nil, fmt.Errorf("catalog: relation %q has kind %q, want a table, an index, a sequence or a schema", r.Name, r.Kind)
+		return nil, fmt.Errorf("catalog: relation %q has kind %q, which isn't stored", r.Name, r.Kind)
 	}
 	// JSON: field order is the struct's, so the bytes are deterministic, and a
 	// field added later reads as its zero value from an old log.
@@ -80,7 +94,8 @@ func EncodeRelation(r *Relation) (types.Row, error) {
 	if err != nil {
 		return nil, fmt.Errorf("catalog: encode relation %q: %w", r.Name, err)
 	}
-	return types.Row{r.OID, r.Schema, r.Name, string(rune(r.Kind)), b}, nil
+	space, name := r.Key()
+	return types.Row{r.OID, space, name, string(rune(r.Kind)), b}, nil
 }
 
 // DecodeRelation is the inverse of EncodeRelation.
@@ -88,28 +103,59 @@ func DecodeRelation(row types.Row) (*Relation, error) {
 	if len(row) != colBody+1 {
 		return nil, fmt.Errorf("catalog: relation row has %d columns, want %d", len(row), colBody+1)
 	}
-	r := &Relation{OID: row[colOID].(uint32), Schema: row[colSchema].(string), Name: row[colName].(string)}
-	kind, body := row[colKind].(string), row[colBody].([]byte)
-	var err error
-	switch kind {
-	case string(rune(KindTable)):
-		r.Kind, r.Table = KindTable, new(Table)
-		err = json.Unmarshal(body, r.Table)
+	schema, _, _ := strings.Cut(row[colSchema].(string), "\x00")
+	r := &Relation{OID: row[colOID].(uint32), Schema: schema, Name: row[colName].(string)}
+	kind, _ := utf8.DecodeRuneInString(row[colKind].(string))
+	r.Kind = Kind(kind)
+	to := r.body()
+	if to == nil {
+		return nil, fmt.Errorf("catalog: relation %q has unknown kind %q", r.Name, kind)
+	}
+	err := json.Unmarshal(row[colBody].([]byte), to)
+	if r.Table != nil {
 		r.Table.Seal()
-	case string(rune(KindSequence)):
-		r.Kind, r.Sequence = KindSequence, new(Sequence)
-		err = json.Unmarshal(body, r.Sequence)
-	case string(rune(KindIndex)):
-		r.Kind = KindIndex
-		err = json.Unmarshal(body, &r.IndexOf)
-	case string(rune(KindSchema)):
-		r.Kind, r.Namespace = KindSchema, new(Schema)
-		err = json.Unmarshal(body, r.Namespace)
-	default:
-		err = fmt.Errorf("unknown kind %q", kind)
+	}
+	if r.Functions != nil {
+		r.Functions.seal()
 	}
 	if err != nil {
 		return nil, fmt.Errorf("catalog: relation %q: %w", r.Name, err)
 	}
 	return r, nil
+}
+
+// body makes the descriptor of the relation's kind and gives it to be filled.
+func (r *Relation) body() any {
+	switch r.Kind {
+	case KindTable, KindView, KindMaterialized, KindPartitioned:
+		r.Table = new(Table)
+		return r.Table
+	case KindSequence:
+		r.Sequence = new(Sequence)
+		return r.Sequence
+	case KindIndex:
+		return &r.IndexOf
+	case KindSchema:
+		r.Namespace = new(Schema)
+		return r.Namespace
+	case KindType:
+		r.Type = new(Type)
+		return r.Type
+	case KindArrayType:
+		return &r.ElementOf
+	case KindFunctions:
+		r.Functions = new(Functions)
+		return r.Functions
+	case KindExtension:
+		r.Extension = new(Extension)
+		return r.Extension
+	case KindEntry:
+		r.Entry = new(Entry)
+		return r.Entry
+	case KindRole:
+		r.Role = new(Role)
+		return r.Role
+	default:
+		return nil
+	}
 }

@@ -17,6 +17,10 @@ type Config struct {
 	// for the outcome, and how often it asks again. 0 means 250 ms: at least twice
 	// the vote timeout, so that a living origin has long decided.
 	OrphanAfter time.Duration
+	// PartsAfter is how long a transaction in parts may take from one to the next before
+	// it counts as an orphan. 0 means 5 s: a busy machine must not cost it all the work
+	// that was done.
+	PartsAfter time.Duration
 	// Mutants are deliberate bugs, for tests only.
 	Mutants mutant.Set
 }
@@ -27,6 +31,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.OrphanAfter == 0 {
 		c.OrphanAfter = 250 * time.Millisecond
+	}
+	if c.PartsAfter == 0 {
+		c.PartsAfter = 5 * time.Second
 	}
 	return c
 }
@@ -48,30 +55,34 @@ type Certifier struct {
 	cfg          Config
 	index        index
 	reservations reservations
+	parts        []*parts  // undecided
+	committed    []settled // in parts, above the index's floor, by LSN
 	applied      message.LSN
 }
 
 // New gives a certifier that has seen the empty log.
 func New(cfg Config) *Certifier {
 	cfg = cfg.withDefaults()
-	return &Certifier{cfg: cfg, index: newIndex(cfg.Mutants), reservations: newReservations(cfg.Mutants)}
+	return &Certifier{
+		cfg: cfg, index: newIndex(cfg.Mutants), reservations: newReservations(cfg.Mutants),
+	}
 }
 
 // Propose votes on a transaction and, when it accepts, reserves its keys (rule 4).
 // The caller asks only when the certifier has followed the log to the node's own
 // fence. Repeating a proposal repeats the accept. The slice of keys is kept.
 func (c *Certifier) Propose(p message.Propose, now time.Duration) Verdict {
+	if in := c.partsOf(p.TxID); in != nil {
+		return c.proposeParts(in, p)
+	}
 	if c.reservations.has(p.TxID) {
 		return Verdict{Accept: true}
 	}
-	if v, refused := c.index.check(p.Keys); refused {
+	if v, refused := c.refuses(p.TxID, p.Keys); refused {
 		return v
 	}
 	if c.cfg.Mutants.Has(mutant.NoReservation) {
 		return Verdict{Accept: true}
-	}
-	if v, refused := c.reservations.check(p.Keys); refused {
-		return v
 	}
 	c.reservations.add(p.TxID, p.Keys, now+c.cfg.OrphanAfter)
 	return Verdict{Accept: true}
@@ -83,27 +94,40 @@ func (c *Certifier) Apply(lsn message.LSN, record *message.Record) {
 	c.applied = lsn
 	switch record.Kind {
 	case message.RecordCommit:
+		c.overtaken(lsn, record.TxID, record.Keys)
+		c.settle(record.TxID, lsn)
 		c.index.add(lsn, record)
 		c.reservations.drop(record.TxID)
 	case message.RecordTombstone:
+		c.settle(record.TxID, 0)
 		c.reservations.drop(record.TxID)
 	default: // says nothing about keys
 	}
 	// Pruning a quarter at a time keeps its cost off the path of most commits.
 	if uint64(lsn-c.index.floor) > c.cfg.Horizon+c.cfg.Horizon/4 {
-		c.index.prune(lsn - message.LSN(c.cfg.Horizon))
+		floor := lsn - message.LSN(c.cfg.Horizon)
+		c.index.prune(floor)
+		c.prune(floor)
 	}
 }
 
 // Abort drops the reservation of a transaction whose origin has given it up. Only
-// the origin's own word counts (rule 11): the caller checks who sent it.
-func (c *Certifier) Abort(txid message.TxID) { c.reservations.drop(txid) }
+// the origin's own word counts (rule 11): the caller checks who sent it. One that came
+// in parts waits for the log, which has to drop its rows too.
+func (c *Certifier) Abort(txid message.TxID) {
+	if c.partsOf(txid) == nil {
+		c.reservations.drop(txid)
+	}
+}
 
 // Decided takes in the storage's answer about a transaction (rule 11). A tombstone
 // frees the keys at once; a commit frees them only when it is applied here, since
 // until then the index knows nothing of it.
 func (c *Certifier) Decided(d message.Decided) {
 	early := c.cfg.Mutants.Has(mutant.ResolvedDropBeforeApply)
+	if c.partsOf(d.TxID) != nil {
+		return
+	}
 	if d.Kind == message.RecordTombstone || d.LSN <= c.applied || early {
 		c.reservations.drop(d.TxID)
 	}
@@ -112,7 +136,10 @@ func (c *Certifier) Decided(d message.Decided) {
 // Orphans gives the transactions whose reservation is old enough to ask the
 // storage about; each comes again after OrphanAfter while it is there.
 func (c *Certifier) Orphans(now time.Duration) []message.TxID {
-	list := c.reservations.orphans(now, c.cfg.OrphanAfter)
+	list := c.reservations.orphans(now, c.cfg.OrphanAfter, func(txid message.TxID) bool {
+		p := c.partsOf(txid)
+		return p != nil && now < p.seen+c.cfg.PartsAfter
+	})
 	if c.cfg.Mutants.Has(mutant.OrphanLocalDrop) {
 		for _, txid := range list {
 			c.reservations.drop(txid)

@@ -62,8 +62,8 @@ func verdict(v certify.Verdict) string {
 	}
 }
 
-// The scripts' commands: propose tx=, commit lsn= tx=, record lsn= kind=, abort
-// tx=, decided tx= lsn= | tombstone, orphans at=, state.
+// The scripts' commands: propose tx=, part of=, commit lsn= tx=, record lsn= kind=, abort
+// tx=, decided tx= lsn= | tombstone, orphans at=.
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		c := certify.New(certify.Config{})
@@ -89,6 +89,10 @@ func step(t *testing.T, c **certify.Certifier, now *time.Duration, d *datadriven
 		return verdict((*c).Propose(message.Propose{TxID: tx(id), Keys: keys(t, d.Input)}, *now))
 	case "commit":
 		(*c).Apply(message.LSN(lsn), &message.Record{Kind: message.RecordCommit, TxID: tx(id), Keys: keys(t, d.Input)})
+	case "part":
+		var of string
+		d.ScanArgs(t, "of", &of)
+		(*c).Part(&message.Record{Kind: message.RecordPart, Of: tx(of), Keys: keys(t, d.Input)}, *now)
 	case "tombstone":
 		(*c).Apply(message.LSN(lsn), &message.Record{Kind: message.RecordTombstone, TxID: tx(id)})
 	case "fence":
@@ -118,13 +122,12 @@ func step(t *testing.T, c **certify.Certifier, now *time.Duration, d *datadriven
 
 // Rule 5's table, row against column.
 func TestModesOfReservations(t *testing.T) {
-	modes := []message.Mode{message.ModeWritten, message.ModeLocked, message.ModeShared, message.ModeRead, message.ModePredicate}
+	modes := []message.Mode{message.ModeWritten, message.ModeLocked, message.ModeShared, message.ModePredicate}
 	conflicts := map[message.Mode]string{
-		message.ModeWritten:   "W L KS R PR",
-		message.ModeLocked:    "W L KS",
-		message.ModeShared:    "W L",
-		message.ModeRead:      "W",
-		message.ModePredicate: "W",
+		message.ModeWritten:   "W L KS PR",
+		message.ModeLocked:    "W L KS PR",
+		message.ModeShared:    "W L PR",
+		message.ModePredicate: "W L KS",
 	}
 	for _, held := range modes {
 		for _, asked := range modes {
@@ -141,9 +144,9 @@ func TestModesOfReservations(t *testing.T) {
 // Rule 9's table: what a committed mode refuses to an older base.
 func TestModesOfIndex(t *testing.T) {
 	refused := map[string]bool{
-		"W-W": true, "W-L": true, "W-KS": true, "W-R": true, "W-PR": true,
-		"L-W": true, "L-L": true, "L-KS": true,
-		"KS-W": true, "KS-L": true,
+		"W-W": true, "W-L": true, "W-KS": true, "W-PR": true,
+		"L-W": true, "L-L": true, "L-KS": true, "L-PR": true,
+		"KS-W": true, "KS-L": true, "KS-PR": true,
 	}
 	for committed := message.ModeWritten; committed <= message.ModePredicate; committed++ {
 		for asked := message.ModeWritten; asked <= message.ModePredicate; asked++ {

@@ -14,18 +14,13 @@ type marks struct{ written, locked, shared message.LSN }
 func (m marks) newest() message.LSN { return max(m.written, m.locked, m.shared) }
 
 // conflict gives the LSN, above base, that forbids touching the key in mode; 0 if
-// none does (rule 9). Reads are hurt only by writes, shared touches by writes and
-// locks, writes and locks by everything: a shared commit leaves a mark too, or a
-// parent could be deleted under a child that was inserted meanwhile.
+// none does (rule 9). A shared touch conflicts with writes and locks, any other with
+// everything: a shared commit leaves a mark too, or a parent could be deleted under a
+// child that was inserted meanwhile.
 func (m marks) conflict(mode message.Mode, base message.LSN) message.LSN {
-	var newest message.LSN
-	switch mode {
-	case message.ModeWritten, message.ModeLocked:
-		newest = m.newest()
-	case message.ModeShared:
+	newest := m.newest()
+	if mode == message.ModeShared {
 		newest = max(m.written, m.locked)
-	default:
-		newest = m.written
 	}
 	if newest > base {
 		return newest
@@ -58,19 +53,26 @@ func newIndex(mutants mutant.Set) index {
 func (x *index) add(lsn message.LSN, record *message.Record) {
 	for _, k := range record.Keys {
 		m := x.marks[k.Key]
-		switch {
-		case k.Mode == message.ModeWritten:
-			m.written = lsn
-		case k.Mode == message.ModeLocked && !x.mutants.Has(mutant.ForUpdateNotIndexed):
-			m.locked = lsn
-		case k.Mode == message.ModeShared && !x.mutants.Has(mutant.SharedNotIndexed):
-			m.shared = lsn
-		default:
-			continue // reads leave no trace: serial order is LSN order
+		if m.touch(lsn, k.Mode, x.mutants) {
+			x.marks[k.Key] = m
 		}
-		x.marks[k.Key] = m
 	}
 	x.history = append(x.history, committed{lsn: lsn, txid: record.TxID, keys: record.Keys})
+}
+
+// touch takes in that the key was touched at lsn; false if that leaves no trace.
+func (m *marks) touch(lsn message.LSN, mode message.Mode, mutants mutant.Set) bool {
+	switch {
+	case mode == message.ModeWritten:
+		m.written = lsn
+	case mode == message.ModeLocked && !mutants.Has(mutant.ForUpdateNotIndexed):
+		m.locked = lsn
+	case mode == message.ModeShared && !mutants.Has(mutant.SharedNotIndexed):
+		m.shared = lsn
+	default:
+		return false // reads leave no trace: serial order is LSN order
+	}
+	return true
 }
 
 // prune raises the floor and forgets what is at or below it.

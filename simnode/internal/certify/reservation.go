@@ -8,29 +8,28 @@ import (
 )
 
 // compatible reports whether two open transactions may hold one key in these
-// modes (rule 5): a write goes with nothing, a lock neither with a lock nor with
-// a share.
+// modes (rule 5): only if both share it or both read it as a predicate.
 func compatible(a, b message.Mode, mutants mutant.Set) bool {
-	if a > b {
-		a, b = b, a // the modes stand in the order W, L, KS, R, PR
-	}
-	if b == message.ModeShared && mutants.Has(mutant.SharedCompatible) {
+	if mutants.Has(mutant.SharedCompatible) && (a == message.ModeShared || b == message.ModeShared) {
 		return true
 	}
-	switch a {
-	case message.ModeWritten:
-		return false
-	case message.ModeLocked:
-		return b != message.ModeLocked && b != message.ModeShared
-	default:
-		return true
-	}
+	return a == b && (a == message.ModeShared || a == message.ModePredicate)
 }
 
-// holder is one transaction's claim on a key.
+// holder is one transaction's claim on a key, in a list of them.
 type holder struct {
 	txid message.TxID
 	mode message.Mode
+	next *holder
+}
+
+// all gives the claims of a list; the zero holder is an empty one.
+func (h holder) all(yield func(holder) bool) {
+	for at := &h; at != nil && !at.txid.IsZero(); at = at.next {
+		if !yield(*at) {
+			return
+		}
+	}
 }
 
 // question is the next time at which a reservation counts as an orphan.
@@ -42,7 +41,7 @@ type question struct {
 // reservations are the keys of accepted transactions whose outcome is open.
 type reservations struct {
 	keys    map[message.TxID][]message.KeyRef
-	holders map[message.Key][]holder
+	holders map[message.Key]holder
 	// questions stands in order of due, since every entry is due the same time
 	// after it was put in. Entries of transactions that are gone are skipped.
 	questions []question
@@ -52,7 +51,7 @@ type reservations struct {
 func newReservations(mutants mutant.Set) reservations {
 	return reservations{
 		keys:    make(map[message.TxID][]message.KeyRef),
-		holders: make(map[message.Key][]holder),
+		holders: make(map[message.Key]holder),
 		mutants: mutants,
 	}
 }
@@ -66,7 +65,7 @@ func (r *reservations) has(txid message.TxID) bool {
 // is one.
 func (r *reservations) check(keys []message.KeyRef) (Verdict, bool) {
 	for _, k := range keys {
-		for _, h := range r.holders[k.Key] {
+		for h := range r.holders[k.Key].all {
 			if !compatible(k.Mode, h.mode, r.mutants) {
 				return Verdict{Reason: message.RejectReserved, Key: k.Key, Winner: h.txid}, true
 			}
@@ -77,29 +76,49 @@ func (r *reservations) check(keys []message.KeyRef) (Verdict, bool) {
 
 // add claims the keys for txid, which becomes an orphan at due.
 func (r *reservations) add(txid message.TxID, keys []message.KeyRef, due time.Duration) {
-	r.keys[txid] = keys
 	r.questions = append(r.questions, question{txid: txid, due: due})
+	r.hold(txid, keys)
+}
+
+// hold claims keys for txid, which has none.
+func (r *reservations) hold(txid message.TxID, keys []message.KeyRef) {
+	r.keys[txid] = keys
 	for _, k := range keys {
-		r.holders[k.Key] = append(r.holders[k.Key], holder{txid: txid, mode: k.Mode})
+		h := holder{txid: txid, mode: k.Mode}
+		if others, held := r.holders[k.Key]; held {
+			h.next = new(holder)
+			*h.next = others
+		}
+		r.holders[k.Key] = h
 	}
 }
 
 // drop gives the keys of txid back; unknown transactions are ignored.
 func (r *reservations) drop(txid message.TxID) {
 	for _, k := range r.keys[txid] {
-		rest := r.holders[k.Key][:0]
-		for _, h := range r.holders[k.Key] {
-			if h.txid != txid {
-				rest = append(rest, h)
-			}
-		}
-		if len(rest) == 0 {
-			delete(r.holders, k.Key)
-			continue
-		}
-		r.holders[k.Key] = rest
+		r.release(txid, k.Key)
 	}
 	delete(r.keys, txid)
+}
+
+// release gives one key of txid back.
+func (r *reservations) release(txid message.TxID, key message.Key) {
+	first := r.holders[key]
+	for at := &first; at.next != nil; {
+		if at.next.txid == txid {
+			at.next = at.next.next
+		} else {
+			at = at.next
+		}
+	}
+	switch {
+	case first.txid != txid && !first.txid.IsZero():
+		r.holders[key] = first
+	case first.next != nil:
+		r.holders[key] = *first.next
+	default:
+		delete(r.holders, key)
+	}
 }
 
 // next gives the time of the oldest question that is still open.
@@ -113,8 +132,9 @@ func (r *reservations) next() (time.Duration, bool) {
 	return 0, false
 }
 
-// orphans gives the transactions whose question is due, and asks again later.
-func (r *reservations) orphans(now, again time.Duration) []message.TxID {
+// orphans gives the transactions whose question is due, except those that are alive, and
+// asks again later.
+func (r *reservations) orphans(now, again time.Duration, alive func(message.TxID) bool) []message.TxID {
 	var list []message.TxID
 	for {
 		due, ok := r.next()
@@ -123,6 +143,8 @@ func (r *reservations) orphans(now, again time.Duration) []message.TxID {
 		}
 		txid := r.questions[0].txid
 		r.questions = append(r.questions[1:], question{txid: txid, due: now + again})
-		list = append(list, txid)
+		if !alive(txid) {
+			list = append(list, txid)
+		}
 	}
 }

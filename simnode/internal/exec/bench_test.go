@@ -61,7 +61,7 @@ func BenchmarkPointUpdate(b *testing.B) {
 		if _, err := p.Run(ctx, env, tx, []types.Datum{i}, nil); err != nil {
 			b.Fatal(err)
 		}
-		if err := c.e.commit(tx); err != nil {
+		if err := c.e.commit(tx, nil); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -288,3 +288,19 @@ func TestProgramShared(t *testing.T) {
 	require.False(t, p.Valid(env, tx))
 	tx.Finish()
 }
+
+// A MERGE that has waited for a row looks at it again: at what it has become, or at its
+// absence.
+func TestMergeLooksAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, b := two(t)
+		a.must(t, "begin; update t set a = 5 where id = 1; delete from t where id = 2")
+		p := b.start(t, `merge into t using (values (1), (2)) v (id) on t.id = v.id
+			when matched and a = 5 then update set a = 6 when matched then update set a = -1 when not matched then insert values (v.id, 7)`)
+		require.True(t, p.waiting())
+		a.must(t, "commit")
+		synctest.Wait()
+		require.NoError(t, p.err)
+		require.Equal(t, []types.Row{{int32(6)}, {int32(7)}, {int32(30)}}, a.must(t, "select a from t order by id").rows)
+	})
+}

@@ -7,6 +7,6 @@
 // never talks to other nodes: rows and locks are package mvcc's, conflicts between
 // nodes are found at COMMIT.
 //
-// Open program.go first; compile.go is expressions, scan.go rows, and then there is
-// one file per command.
+// Open program.go first; there is a file for each command. Queries and expressions are in
+// package operator.
 package exec

@@ -11,6 +11,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/define"
 	"github.com/anywriter/anywriter/simnode/internal/exec"
 	"github.com/anywriter/anywriter/simnode/internal/message"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
@@ -26,6 +27,7 @@ type engine struct {
 	store  *mvcc.Store
 	seqs   *sequence.Allocator
 	parser *parse.Parser
+	peer   *mvcc.Store // of another node, which gets the same log; may be nil
 
 	mu    sync.Mutex
 	next  map[uint32]int64 // units handed out per sequence
@@ -35,6 +37,7 @@ type engine struct {
 func newEngine(t testing.TB) *engine {
 	e := &engine{store: mvcc.NewStore(), parser: parse.NewParser(256), next: map[uint32]int64{}, index: map[message.Key]message.LSN{}}
 	e.store.SetIdentity(1, 1)
+	e.store.SetCompile(define.Computed)
 	e.seqs = sequence.NewAllocator(func(_ context.Context, seq uint32, count int64) (int64, error) {
 		e.mu.Lock()
 		defer e.mu.Unlock()
@@ -45,9 +48,24 @@ func newEngine(t testing.TB) *engine {
 	return e
 }
 
+// withPeer adds another node, which gets the same log.
+func (e *engine) withPeer() *engine {
+	e.peer = mvcc.NewStore()
+	e.peer.SetCompile(define.Computed)
+	return e
+}
+
 // commit certifies as one node would and applies.
-func (e *engine) commit(tx *mvcc.Txn) error {
+func (e *engine) commit(tx *mvcc.Txn, env *exec.Env) error {
 	defer tx.Finish()
+	if err := tx.RunDeferred(context.Background()); err != nil {
+		return err
+	}
+	if env != nil {
+		if err := define.EndTransaction(context.Background(), env, tx); err != nil {
+			return err
+		}
+	}
 	if !tx.HasWrites() {
 		return nil
 	}
@@ -65,7 +83,10 @@ func (e *engine) commit(tx *mvcc.Txn) error {
 			e.index[k.Key] = lsn
 		}
 	}
-	return e.store.Apply(lsn, writes)
+	if err := e.store.Apply(lsn, writes); err != nil || e.peer == nil {
+		return err
+	}
+	return e.peer.Apply(lsn, writes)
 }
 
 // client is one session on an engine.
@@ -109,6 +130,19 @@ func (e *engine) client() *client {
 		return c.seq.Currval(s)
 	}
 	c.env.Lastval = c.seq.Lastval
+	c.env.Setval = func(ctx context.Context, name string, value int64, called bool) (int64, error) {
+		s, err := c.sequence(name)
+		if err != nil {
+			return 0, err
+		}
+		if s, err = c.e.seqs.Restart(ctx, s, value, called); err != nil {
+			return 0, err
+		}
+		if called {
+			c.seq.Set(s, value)
+		}
+		return value, c.current.ReplaceSequence(ctx, s)
+	}
 	return c
 }
 
@@ -133,6 +167,11 @@ func (c *client) exec(ctx context.Context, stmt ast.Statement, params []string) 
 	if stmt.Kind == ast.KindTransaction {
 		tag, err := c.control(stmt.Node.(*ast.Transaction))
 		return result{tag: tag}, err
+	}
+	if set, ok := stmt.Node.(*ast.Set); ok && set.Name == "timezone" {
+		loc, err := time.LoadLocation(set.Values[0])
+		c.env.Location = loc
+		return result{tag: "SET"}, err
 	}
 	if stmt.Kind.IsSession() {
 		return result{}, sqlerr.Unsupported("a session command in this test")
@@ -160,11 +199,11 @@ func (c *client) exec(ctx context.Context, stmt ast.Statement, params []string) 
 		tx.Finish()
 		return res, err
 	}
-	return res, c.e.commit(tx)
+	return res, c.e.commit(tx, &c.env)
 }
 
 func (c *client) run(ctx context.Context, tx *mvcc.Txn, stmt ast.Statement, params []string) (result, error) {
-	p, err := exec.Prepare(&c.env, tx, stmt, nil)
+	p, err := define.Prepare(&c.env, tx, stmt, nil)
 	if err != nil {
 		return result{}, err
 	}
@@ -178,7 +217,7 @@ func (c *client) run(ctx context.Context, tx *mvcc.Txn, stmt ast.Statement, para
 			values = append(values, nil)
 			continue
 		}
-		v, err := types.ParseText(res.params[i], types.NoTypmod, s)
+		v, err := types.ParseTextIn(res.params[i], types.NoTypmod, s, types.Env{Types: c.env.Types(tx)})
 		if err != nil {
 			return res, err
 		}
@@ -211,7 +250,7 @@ func (c *client) control(t *ast.Transaction) (string, error) {
 			tx.Finish()
 			return "ROLLBACK", nil
 		}
-		return "COMMIT", c.e.commit(tx)
+		return "COMMIT", c.e.commit(tx, &c.env)
 	case ast.OpSavepoint:
 		c.marks = append(c.marks, savepoint{t.Savepoint, c.tx.Savepoint()})
 		return "SAVEPOINT", nil

@@ -7,6 +7,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/builtin"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/cursor"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/parse"
 	"github.com/anywriter/anywriter/simnode/internal/sequence"
@@ -14,18 +15,66 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
+// Meaning is what the meaning of a statement depends on, and Error an error or a notice.
+type (
+	Meaning = analyze.Context
+	Error   = sqlerr.Error
+)
+
 // Env is what statements see of their session and node. Programs keep no pointer
 // to it; the session may change it between calls.
 type Env struct {
 	builtin.Context
-	// Notice takes NOTICE and WARNING messages. Nil drops them.
-	Notice func(*sqlerr.Error)
 	// Sequences hands out OIDs and blocks of sequence values. Only DDL needs it.
 	Sequences *sequence.Allocator
 	// Parser reads the text of column defaults. Nil parses without a cache.
 	Parser *parse.Parser
-	// classes is kept here so that a statement need not allocate it.
-	classes catalog.Classes
+	// Prepare makes the program of a statement that runs inside another one, and
+	// Triggers runs the functions of triggers. Package define sets both.
+	Prepare  func(env *Env, tx *mvcc.Txn, stmt ast.Statement, params []types.OID) (Statement, error)
+	Triggers Triggers
+	// Replica is session_replication_role = replica: ordinary triggers and foreign keys are off.
+	Replica bool
+	// Host is the session, for the statements of functions. It may be nil.
+	Host Host
+	// Open has the cursors of the session.
+	Open cursor.Set
+	// Variables are the names that a function's statements see beside columns, while one
+	// of them is prepared.
+	Variables analyze.Variables
+	actions   map[string]*Program // of foreign keys, by their text
+	// Refreshed is the materialized view that is computed anew, 0 for none: its name means
+	// its query and not its rows.
+	Refreshed uint32
+	// Temporary is what the session has of temporary relations.
+	Temporary Temporary
+	// classes and userTypes are kept here so that a statement need not allocate them.
+	classes   catalog.Classes
+	userTypes catalog.UserTypes
+	// domains are those whose checks this statement has compiled.
+	domains map[*catalog.Type]*domainChecks
+}
+
+// Host does for a function what only its session can.
+type Host interface {
+	// Utility carries out one of the session's own commands.
+	Utility(ctx context.Context, stmt ast.Statement) (columns []Column, rows []types.Row, tag string, err error)
+	// CheckSetting returns the error that SET would.
+	CheckSetting(name, value string) error
+	// Mark returns a function that undoes all later changes of settings, and releases the
+	// cluster-wide locks that the transaction has taken since.
+	Mark() (undo func())
+	// InBlock reports whether the client controls the transaction, so that no procedure may end it.
+	InBlock() bool
+	// Restart ends the transaction and begins the next. The old one is over after an error too.
+	Restart(ctx context.Context, commit, chain bool) (*mvcc.Txn, error)
+}
+
+// Temporary is what a session has of temporary relations. The zero value has none.
+type Temporary struct {
+	Schema string // their schema, "" until there was one
+	// OnCommit says that there was a table with ON COMMIT DELETE ROWS or DROP.
+	OnCommit bool
 }
 
 // notice sends a NOTICE.
@@ -37,26 +86,85 @@ func (e *Env) notice(n *sqlerr.Error) {
 	e.Notice(n)
 }
 
+// Warn sends a WARNING.
+func (e *Env) Warn(n *sqlerr.Error) {
+	if e.Notice != nil {
+		n.Severity = "WARNING"
+		e.Notice(n)
+	}
+}
+
 // meaning is what the meaning of a statement depends on.
 func (e *Env) meaning(tx *mvcc.Txn) analyze.Context {
-	return analyze.Context{Catalog: tx, Path: e.Path, Values: e.values(tx), Parse: e.parse}
+	return analyze.Context{Catalog: tx, Path: e.Path, Values: e.values(tx), Parse: e.parse, Variables: e.Variables, Refreshed: e.Refreshed, User: e.User}
 }
 
 // enter gives functions what a run knows, until leave is called.
-func (e *Env) enter(ctx context.Context, tx *mvcc.Txn) (leave func()) {
-	before, reader := e.Ctx, e.Catalog
-	e.Ctx, e.Catalog = ctx, tx
-	return func() { e.Ctx, e.Catalog = before, reader }
+func (e *Env) enter(ctx context.Context, tx *mvcc.Txn) outside {
+	if e.Describe == nil {
+		e.Describe, e.Definition = e.describe, e.definition
+		e.LastValue = e.lastValue
+	}
+	before := outside{e, e.Ctx, e.Catalog, e.Context.Values, e.classes}
+	e.Ctx, e.Catalog, e.domains = ctx, tx, nil
+	e.Context.Values = e.values(tx)
+	return before
 }
 
-// values is how values are read and written in a statement that looks at r.
+// lastValue is builtin.Context.LastValue.
+func (e *Env) lastValue(s *catalog.Sequence) (last int64, called bool, err error) {
+	if e.Sequences == nil {
+		return 0, false, sqlerr.Unsupported("the state of a sequence in this context")
+	}
+	last, called, _, err = e.Sequences.Position(e.Ctx, s, false)
+	return last, called, err
+}
+
+// outside is what an Env was before a statement.
+type outside struct {
+	env     *Env
+	ctx     context.Context
+	catalog catalog.Reader
+	values  types.Env
+	classes catalog.Classes
+}
+
+// leave ends the statement.
+func (o *outside) leave() {
+	o.env.Ctx, o.env.Catalog, o.env.Context.Values, o.env.classes = o.ctx, o.catalog, o.values, o.classes
+}
+
+// values is how values are read and written in a statement that looks at r. With nil,
+// relations can't be found, and the types are those of the last statement.
 func (e *Env) values(r catalog.Reader) types.Env {
-	env := types.Env{Location: e.Location, Now: e.TxTime}
+	env := types.Env{Location: e.Location, Now: e.TxTime, Order: e.Times.Order, Times: e.Times}
 	if r != nil {
 		e.classes = e.Classes(r)
 		env.Classes = &e.classes
+		if r != e.userTypes.Reader() {
+			e.domains = nil
+		}
+		e.userTypes.Reset(r, e.Path)
+		if e.userTypes.Check == nil {
+			e.userTypes.Check = e.checkDomain
+		}
+	}
+	if e.userTypes.Reader() != nil {
+		env.Types = &e.userTypes
 	}
 	return env
+}
+
+// Types gives the types that users made, as r sees them, or with nil as the last statement
+// did.
+func (e *Env) Types(r catalog.Reader) types.UserTypes {
+	if r != nil {
+		e.values(r)
+	}
+	if e.userTypes.Reader() == nil {
+		return nil
+	}
+	return &e.userTypes
 }
 
 func (e *Env) parse(text string) ([]ast.Statement, error) {

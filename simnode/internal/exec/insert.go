@@ -1,24 +1,30 @@
 package exec
 
 import (
+	"cmp"
 	"errors"
+	"slices"
 	"strconv"
 
-	"github.com/anywriter/anywriter/simnode/internal/analyze"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/operator"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/tree"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
 // insertCommand is a compiled INSERT.
 type insertCommand struct {
-	table    *catalog.Table
-	rows     [][]eval
-	query    *selectCommand
-	project  []eval
-	conflict *conflict
-	list     []eval
+	ctes      operator.With
+	table     *catalog.Table
+	source    *operator.Query
+	values    []operator.Eval // instead of source: the one whole row of VALUES
+	project   []operator.Eval // nil: the source gives whole rows
+	conflict  *conflict
+	part      *part
+	returning []operator.Eval
+	hooks     *hooks
 }
 
 // conflict is a compiled ON CONFLICT.
@@ -26,105 +32,154 @@ type conflict struct {
 	arbiters []uint32 // OIDs; nil means any unique index
 	update   bool
 	set      []assignment
-	where    eval
+	where    operator.Eval
+	hooks    *hooks // of UPDATE
+	policy   *part
 }
 
-func compileInsert(n *analyze.Insert) *insertCommand {
-	c := &insertCommand{table: n.Table, list: compileReturning(n.Returning)}
-	for _, row := range n.Rows {
-		c.rows = append(c.rows, compileAll(row))
+func (c *compiler) insert(n *tree.Insert) command {
+	out := &insertCommand{table: n.Table, hooks: hooksOf(n.Table, "INSERT", nil)}
+	out.ctes = c.With(n.CTEs)
+	if rels := n.Source.Rels; n.Project == nil && len(rels) == 1 && len(rels[0].Values) == 1 {
+		out.values = c.Exprs(rels[0].Values[0])
+	} else {
+		out.source = c.Query(n.Source)
 	}
-	if n.Query != nil {
-		c.query, c.project = compileSelect(n.Query), compileAll(n.Project)
-	}
+	out.project, out.returning = c.Exprs(n.Project), c.Exprs(n.Returning)
+	out.part = c.part(n.Part, n.Table, n.Check)
 	if n.Conflict == nil {
-		return c
+		return out
 	}
-	c.conflict = &conflict{
-		update: n.Conflict.Update,
-		set:    compileSet(n.Conflict.Set),
-		where:  compileOptional(n.Conflict.Where),
+	out.conflict = &conflict{update: n.Conflict.Update, set: c.set(n.Conflict.Set), where: c.Expr(n.Conflict.Where)}
+	if n.Conflict.Check != nil {
+		out.conflict.policy = c.part(n.Part, n.Table, n.Conflict.Check)
+	}
+	if n.Conflict.Update {
+		out.conflict.hooks = hooksOf(n.Table, "UPDATE", out.conflict.set)
 	}
 	for _, i := range n.Conflict.Arbiters {
-		c.conflict.arbiters = append(c.conflict.arbiters, n.Table.Indexes[i].OID)
+		out.conflict.arbiters = append(out.conflict.arbiters, n.Table.Indexes[i].OID)
 	}
-	return c
+	return out
 }
 
-func (c *insertCommand) run(r *run) (string, error) {
+// insertion is one execution of an INSERT.
+type insertion struct {
+	*insertCommand
+	*operator.Frame // for ON CONFLICT and RETURNING: the table's row, and the one proposed
+	emit            func(types.Row) error
+	// The triggers of INSERT, and those of UPDATE for ON CONFLICT.
+	inserts, updates *firing
+	tx               storing
+}
+
+func (c *insertCommand) run(r *run, around *operator.Frame, emit func(types.Row) error) (string, error) {
+	f := r.NewFrame(around, 1)
+	if err := f.BeginCTEs(c.ctes); err != nil {
+		return "", err
+	}
+	in := &insertion{insertCommand: c, Frame: r.NewFrame(around, 2), emit: emit}
+	in.ShareCTEs(f)
+	in.tx = storing{r.Tx, r}
+	if err := in.begin(); err != nil {
+		return "", err
+	}
 	n := 0
-	put := func(row types.Row) error {
-		done, err := c.one(r, row)
-		if err == nil && done {
+	each := func(row types.Row) (bool, error) {
+		if c.project != nil {
+			f.Rows[0] = row
+			var err error
+			if row, err = operator.EvalRow(c.project, f); err != nil {
+				return false, err
+			}
+		}
+		done, err := in.one(row)
+		if done {
 			n++
 		}
-		return err
+		return true, err
 	}
-	var err error
-	if c.query != nil {
-		err = c.fromQuery(r, put)
-	} else {
-		err = c.fromRows(r, put)
+	once := func() error { return c.source.Rows(&r.Run, f, each) }
+	if c.source == nil { // COPY takes it for each row, and a query costs more than the row
+		inner := r.NewFrame(f, 1)
+		once = func() error {
+			row, err := operator.EvalRow(c.values, inner)
+			if err = cmp.Or(err, inner.Alive()); err == nil {
+				_, err = each(row)
+			}
+			return err
+		}
+	}
+	err := r.fed(once)
+	if err == nil {
+		err = in.done()
 	}
 	return "INSERT 0 " + strconv.Itoa(n), err
 }
 
-func (c *insertCommand) fromRows(r *run, put func(types.Row) error) error {
-	for _, es := range c.rows {
-		row, err := evalRow(es, &r.frame)
-		if err != nil {
-			return err
-		}
-		if err := put(row); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// fromQuery reads the whole query first: it must not see the rows that it adds.
-func (c *insertCommand) fromQuery(r *run, put func(types.Row) error) error {
-	var rows []types.Row
-	err := c.query.query(r, func(row types.Row) error {
-		rows = append(rows, row)
-		return nil
-	})
-	if err != nil {
+// begin fires the triggers before the statement.
+func (in *insertion) begin() (err error) {
+	if in.inserts, err = in.hooks.begin(in.tx.run); err != nil || in.conflict == nil {
 		return err
 	}
-	for _, in := range rows {
-		r.row = in
-		row, err := evalRow(c.project, &r.frame)
-		if err != nil {
-			return err
-		}
-		if err := put(row); err != nil {
-			return err
-		}
+	in.updates, err = in.conflict.hooks.begin(in.tx.run)
+	return err
+}
+
+func (in *insertion) done() error {
+	if err := in.updates.done(); err != nil {
+		return err
 	}
-	return nil
+	return in.inserts.done()
 }
 
 // one inserts a row, or does what ON CONFLICT says. It reports whether a row was
 // inserted or updated.
-func (c *insertCommand) one(r *run, row types.Row) (bool, error) {
-	if err := checkNotNull(c.table, row, r); err != nil {
+func (in *insertion) one(row types.Row) (bool, error) {
+	if in.hooks.replaces() {
+		row, done, err := in.inserts.instead(nil, row)
+		if err != nil || !done {
+			return false, err
+		}
+		return true, give(in.Frame, in.returning, row, in.emit)
+	}
+	if in.table.HasRules() {
+		row = slices.Clone(row) // its source may keep it, and generated columns are set
+	}
+	row, keep, err := in.inserts.before(nil, row)
+	if err != nil || !keep {
+		return false, err
+	}
+	if err := in.part.check(in.Frame, row); err != nil {
+		return false, err
+	}
+	if err := in.tx.run.fit(in.table, row); err != nil {
+		return false, err
+	}
+	if excluded, err := in.excluded(row); err != nil || excluded {
 		return false, err
 	}
 	for {
 		var arbiters []uint32
-		if c.conflict != nil {
-			arbiters = c.conflict.arbiters
+		if in.conflict != nil {
+			arbiters = in.conflict.arbiters
 		}
-		_, err := r.tx.Insert(r.ctx, c.table, row, arbiters...)
+		key, err := in.tx.Insert(in.Ctx, in.table, row, arbiters...)
 		if err == nil {
-			return true, r.returning(c.list, row)
+			in.Keys[0], in.Replaced = key, false
+			if err = in.part.checkView(in.Frame, row); err != nil {
+				return false, err
+			}
+			if err = in.inserts.after(nil, row); err != nil {
+				return false, err
+			}
+			return true, give(in.Frame, in.returning, row, in.emit)
 		}
 		v := (*mvcc.UniqueViolation)(nil)
-		if !errors.As(err, &v) || !c.conflict.covers(v.Index.OID) {
-			return false, r.violation(err)
+		if !errors.As(err, &v) || !in.conflict.covers(v.Index.OID) {
+			return false, in.tx.run.violation(err)
 		}
-		done, again, err := c.resolve(r, v, row)
+		done, again, err := in.resolve(v, row)
 		if err != nil || !again {
 			return done, err
 		}
@@ -146,17 +201,17 @@ func (c *conflict) covers(index uint32) bool {
 
 // resolve does nothing or updates the row that is in the way. again means that it
 // has gone, and the insertion is to be tried once more.
-func (c *insertCommand) resolve(r *run, v *mvcc.UniqueViolation, row types.Row) (done, again bool, err error) {
-	if !c.conflict.update {
-		if r.tx.Isolation() == mvcc.RepeatableRead && !v.Visible && !v.SameCommand {
-			return false, false, r.tx.Conflict(v.Key)
+func (in *insertion) resolve(v *mvcc.UniqueViolation, row types.Row) (done, again bool, err error) {
+	if !in.conflict.update {
+		if in.tx.Isolation() == mvcc.RepeatableRead && !v.Visible && !v.SameCommand {
+			return false, false, in.tx.Conflict(v.Key)
 		}
 		return false, false, nil
 	}
 	if v.SameCommand {
 		return false, false, errTwice()
 	}
-	locked, err := r.tx.LockRow(r.ctx, c.table, v.Key, mvcc.LockOptions{Mode: mvcc.ForUpdate, Wait: mvcc.Block})
+	locked, err := in.tx.LockRow(in.Ctx, in.table, v.Key, mvcc.LockOptions{Mode: mvcc.ForNoKeyUpdate, Wait: mvcc.Block})
 	if err != nil {
 		return false, false, err
 	}
@@ -172,22 +227,52 @@ func (c *insertCommand) resolve(r *run, v *mvcc.UniqueViolation, row types.Row) 
 			existing = locked.Row
 		}
 	}
-	r.row, r.excluded = existing, row
-	ok, err := test(c.conflict.where, &r.frame)
+	in.Rows[0], in.Rows[1] = existing, row
+	ok, err := operator.Test(in.conflict.where, in.Frame)
 	if err != nil || !ok {
 		return false, false, err
 	}
-	next, err := apply(c.conflict.set, &r.frame)
+	next, err := apply(in.conflict.set, in.Frame)
 	if err != nil {
 		return false, false, err
 	}
-	if err := r.update(c.table, v.Key, next); err != nil {
+	next, keep, err := in.updates.before(existing, next)
+	if err == nil && keep {
+		err = in.conflict.policy.check(in.Frame, next)
+	}
+	if err != nil || !keep {
 		return false, false, err
 	}
-	return true, false, r.returning(c.list, next)
+	if err := in.tx.run.update(in.table, v.Key, next); err != nil {
+		return false, false, err
+	}
+	if err := in.updates.after(existing, next); err != nil {
+		return false, false, err
+	}
+	in.Keys[0], in.Replaced = v.Key, true
+	return true, false, give(in.Frame, in.returning, next, in.emit)
 }
 
 func errTwice() error {
 	return sqlerr.New("21000", "ON CONFLICT DO UPDATE command cannot affect row a second time").
 		WithHint("Ensure that no rows proposed for insertion within the same command have duplicate constrained values.")
+}
+
+// excluded reports whether an exclusion constraint that ON CONFLICT speaks of keeps a row out.
+func (in *insertion) excluded(row types.Row) (bool, error) {
+	for i := range in.table.Indexes {
+		ix := &in.table.Indexes[i]
+		if ix.Operators == nil || !in.conflict.covers(ix.OID) {
+			continue
+		}
+		var found types.Row
+		err := in.tx.run.inside(func(r *run) (err error) {
+			_, found, err = r.conflicting(in.table, ix, row, false)
+			return err
+		})
+		if err != nil || found != nil {
+			return true, err
+		}
+	}
+	return false, nil
 }

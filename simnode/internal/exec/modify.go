@@ -5,70 +5,32 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/anywriter/anywriter/simnode/internal/analyze"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/message"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
-	"github.com/anywriter/anywriter/simnode/internal/plan"
+	"github.com/anywriter/anywriter/simnode/internal/operator"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/tree"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
-
-// lockRow locks a row that a scan found and looks at it again if it has changed.
-// It returns the state to work on, which is also in r.row, and whether the row
-// still is one that the statement means.
-func (r *run) lockRow(s *scan, key message.Key, row types.Row, o mvcc.LockOptions) (types.Row, bool, error) {
-	locked, err := r.tx.LockRow(r.ctx, s.table, key, o)
-	if err != nil {
-		return nil, false, err
-	}
-	switch locked.State {
-	case mvcc.Unchanged:
-		r.row = row
-		return row, true, nil
-	case mvcc.Changed:
-		r.row = locked.Row
-		ok, err := test(s.where, &r.frame)
-		return locked.Row, ok, err
-	default: // Gone, SelfModified, Skipped
-		return nil, false, nil
-	}
-}
-
-// target is a row that UPDATE or DELETE found.
-type target struct {
-	key message.Key
-	row types.Row
-}
-
-// targets finds all rows first and changes them then, so that the statement never
-// walks over its own writes.
-func (r *run) targets(s *scan) ([]target, error) {
-	var out []target
-	err := s.rows(r.ctx, r.tx, &r.frame, func(key message.Key, row types.Row) (bool, error) {
-		out = append(out, target{key, row})
-		return true, nil
-	})
-	return out, err
-}
 
 // assignment sets one column.
 type assignment struct {
 	column int
-	value  eval
+	value  operator.Eval
 }
 
-func compileSet(set []analyze.SetColumn) []assignment {
+func (c *compiler) set(set []tree.SetColumn) []assignment {
 	var out []assignment
 	for _, s := range set {
-		out = append(out, assignment{s.Column, compile(s.Value)})
+		out = append(out, assignment{s.Column, c.Expr(s.Value)})
 	}
 	return out
 }
 
-// apply gives the row with the assignments made. The old row is in f.row.
-func apply(set []assignment, f *frame) (types.Row, error) {
-	next := append(types.Row(nil), f.row...)
+// apply gives the row with the assignments made. The old row is the frame's first.
+func apply(set []assignment, f *operator.Frame) (types.Row, error) {
+	next := append(types.Row(nil), f.Rows[0]...)
 	for _, a := range set {
 		d, err := a.value(f)
 		if err != nil {
@@ -79,15 +41,27 @@ func apply(set []assignment, f *frame) (types.Row, error) {
 	return next, nil
 }
 
-// checkNotNull is 23502 if a column that must not be NULL is.
-func checkNotNull(t *catalog.Table, row types.Row, r *run) error {
+// fit completes a new row, which is the caller's to change, and looks at the constraints
+// that concern it alone.
+func (r *run) fit(t *catalog.Table, row types.Row) error {
+	if err := r.generate(t, row); err != nil {
+		return err
+	}
+	if err := r.check(t, row); err != nil {
+		return err
+	}
+	return r.checkRules(t, row)
+}
+
+// check is 23502 if a column that must not be NULL is.
+func (r *run) check(t *catalog.Table, row types.Row) error {
 	for i := range t.Columns {
 		if row[i] != nil || !t.Columns[i].NotNull {
 			continue
 		}
 		err := sqlerr.New("23502", "null value in column \"%s\" of relation \"%s\" violates not-null constraint",
 			t.Columns[i].Name, t.Name).
-			WithDetail("Failing row contains (%s).", rowText(t, row, r))
+			WithDetail("Failing row contains (%s).", r.rowText(t, row))
 		err.Schema, err.Table, err.Column = t.Schema, t.Name, t.Columns[i].Name
 		return err
 	}
@@ -97,7 +71,7 @@ func checkNotNull(t *catalog.Table, row types.Row, r *run) error {
 // maxFieldChars is how much of a value PostgreSQL shows in a failing row.
 const maxFieldChars = 64
 
-func rowText(t *catalog.Table, row types.Row, r *run) string {
+func (r *run) rowText(t *catalog.Table, row types.Row) string {
 	parts := make([]string, len(row))
 	for i, d := range row {
 		if d == nil {
@@ -121,119 +95,183 @@ func (r *run) violation(err error) error {
 	return err
 }
 
-// returning emits the RETURNING list over row.
-func (r *run) returning(list []eval, row types.Row) error {
-	if list == nil {
-		return nil
-	}
-	r.row = row
-	out, err := evalRow(list, &r.frame)
-	if err != nil {
-		return err
-	}
-	return r.emit(out)
-}
-
-func compileReturning(list []analyze.Expr) []eval {
-	if list == nil {
-		return nil
-	}
-	return compileAll(list)
-}
-
-// updateCommand is a compiled UPDATE.
-type updateCommand struct {
-	scan *scan
-	set  []assignment
-	list []eval
-	mode mvcc.LockOptions
-}
-
-func compileUpdate(u *analyze.Update) *updateCommand {
-	return &updateCommand{
-		scan: compileScan(u.Table, plan.Choose(u.Table, u.Where, nil, false), u.Where),
-		set:  compileSet(u.Set),
-		list: compileReturning(u.Returning),
-		mode: mvcc.LockOptions{Mode: mvcc.ForUpdate, Wait: mvcc.Block},
-	}
-}
-
-func (c *updateCommand) run(r *run) (string, error) {
-	found, err := r.targets(c.scan)
-	if err != nil {
-		return "", err
-	}
-	n := 0
-	for _, t := range found {
-		done, err := c.one(r, t)
-		if err != nil {
-			return "", err
-		}
-		if done {
-			n++
-		}
-	}
-	return "UPDATE " + strconv.Itoa(n), nil
-}
-
-func (c *updateCommand) one(r *run, t target) (bool, error) {
-	_, ok, err := r.lockRow(c.scan, t.key, t.row, c.mode)
-	if err != nil || !ok {
-		return false, err
-	}
-	next, err := apply(c.set, &r.frame)
-	if err != nil {
-		return false, err
-	}
-	if err := r.update(c.scan.table, t.key, next); err != nil {
-		return false, err
-	}
-	return true, r.returning(c.list, next)
-}
-
-// update checks and stores a new state of a locked row.
+// update checks and stores a new state of a locked row, whose generated columns it sets.
 func (r *run) update(t *catalog.Table, key message.Key, next types.Row) error {
-	if err := checkNotNull(t, next, r); err != nil {
+	if err := r.fit(t, next); err != nil {
 		return err
 	}
-	_, err := r.tx.Update(r.ctx, t, key, next)
-	return r.violation(err)
+	return r.violation(r.replace(t, key, next))
 }
 
-// deleteCommand is a compiled DELETE.
-type deleteCommand struct {
-	scan *scan
-	list []eval
-}
-
-func compileDelete(d *analyze.Delete) *deleteCommand {
-	return &deleteCommand{
-		scan: compileScan(d.Table, plan.Choose(d.Table, d.Where, nil, false), d.Where),
-		list: compileReturning(d.Returning),
+// give emits a RETURNING list over the table's row.
+func give(f *operator.Frame, list []operator.Eval, row types.Row, emit func(types.Row) error) error {
+	if list == nil {
+		return nil
 	}
+	f.Rows[0] = row
+	out, err := operator.EvalRow(list, f)
+	if err != nil {
+		return err
+	}
+	return emit(out)
 }
 
-func (c *deleteCommand) run(r *run) (string, error) {
-	found, err := r.targets(c.scan)
+// targets are the rows that UPDATE or DELETE looks for: those of relation 0, with what
+// they are joined with.
+type targets struct {
+	query   *operator.Query
+	table   *catalog.Table
+	recheck operator.Eval
+	hooks   *hooks
+	mode    mvcc.LockMode
+}
+
+func (c *compiler) targets(t *catalog.Table, q *tree.Query, mode mvcc.LockMode) targets {
+	return targets{query: c.Query(q), table: t, recheck: c.Conditions(q), mode: mode}
+}
+
+// each finds all rows first and changes them then, so that the statement never
+// walks over its own writes. do is called with a locked row; it reports whether the row
+// counts.
+func (t targets) each(r *run, around *operator.Frame, do func(f *operator.Frame, g *firing) (bool, error)) (int, error) {
+	f, err := t.query.Begin(&r.Run, around)
 	if err != nil {
-		return "", err
+		return 0, err
+	}
+	g, err := t.hooks.begin(r)
+	if err != nil {
+		return 0, err
+	}
+	found, err := t.query.FindAll(f)
+	if err != nil {
+		return 0, err
 	}
 	n := 0
-	for _, t := range found {
-		row, ok, err := r.lockRow(c.scan, t.key, t.row, mvcc.LockOptions{Mode: mvcc.ForUpdate, Wait: mvcc.Block})
+	for i := range found.Count {
+		if err := f.Alive(); err != nil {
+			return 0, err
+		}
+		found.Show(f, i)
+		ok, err := true, error(nil)
+		if !t.hooks.replaces() { // a view has no rows to lock
+			ok, err = f.Lock(t.table, 0, t.recheck, mvcc.LockOptions{Mode: t.mode, Wait: mvcc.Block})
+		}
 		if err != nil {
-			return "", err
+			return 0, err
 		}
 		if !ok {
 			continue
 		}
-		if err := r.tx.Delete(r.ctx, c.scan.table, t.key); err != nil {
-			return "", err
+		if ok, err = do(f, g); err != nil {
+			return 0, err
 		}
-		n++
-		if err := r.returning(c.list, row); err != nil {
-			return "", err
+		if ok {
+			n++
 		}
 	}
-	return "DELETE " + strconv.Itoa(n), nil
+	return n, g.done()
+}
+
+// before fires the triggers before the frame's row is changed, and locks the row again if
+// one of their functions may have changed it.
+func (t targets) before(f *operator.Frame, g *firing, next types.Row) (types.Row, bool, error) {
+	next, keep, err := g.before(f.Rows[0], next)
+	if err == nil && keep && g.changes() {
+		keep, err = f.Lock(t.table, 0, nil, mvcc.LockOptions{Mode: t.mode, Wait: mvcc.Block})
+	}
+	return next, keep, err
+}
+
+// updateCommand is a compiled UPDATE.
+type updateCommand struct {
+	targets
+	queries   []*operator.Subquery // that give several columns at once
+	set       []assignment
+	part      *part
+	returning []operator.Eval
+}
+
+func (c *compiler) update(u *tree.Update) command {
+	out := &updateCommand{targets: c.targets(u.Table, u.Query, mvcc.ForNoKeyUpdate), set: c.set(u.Set), returning: c.Exprs(u.Returning)}
+	out.hooks, out.part = hooksOf(u.Table, "UPDATE", out.set), c.part(u.Part, u.Table, u.Check)
+	for _, q := range u.Rows {
+		out.queries = append(out.queries, c.SubqueryOf(q))
+	}
+	return out
+}
+
+func (c *updateCommand) run(r *run, around *operator.Frame, emit func(types.Row) error) (string, error) {
+	n, err := c.each(r, around, func(f *operator.Frame, g *firing) (bool, error) {
+		for _, q := range c.queries {
+			if err := q.Fill(f); err != nil {
+				return false, err
+			}
+		}
+		next, err := apply(c.set, f)
+		if err != nil {
+			return false, err
+		}
+		if c.hooks.replaces() {
+			next, done, err := g.instead(f.Rows[0], next)
+			if err != nil || !done {
+				return false, err
+			}
+			return true, give(f, c.returning, next, emit)
+		}
+		next, keep, err := c.before(f, g, next)
+		if err != nil || !keep {
+			return false, err
+		}
+		if err := c.part.check(f, next); err != nil {
+			return false, err
+		}
+		if err := r.update(c.table, f.Keys[0], next); err != nil {
+			return false, err
+		}
+		if err := c.part.checkView(f, next); err != nil {
+			return false, err
+		}
+		if err := g.after(f.Rows[0], next); err != nil {
+			return false, err
+		}
+		return true, give(f, c.returning, next, emit)
+	})
+	if n == 1 {
+		return "UPDATE 1", err // without an allocation
+	}
+	return "UPDATE " + strconv.Itoa(n), err
+}
+
+// deleteCommand is a compiled DELETE.
+type deleteCommand struct {
+	targets
+	returning []operator.Eval
+}
+
+func (c *compiler) deleteStmt(d *tree.Delete) command {
+	out := &deleteCommand{c.targets(d.Table, d.Query, mvcc.ForUpdate), c.Exprs(d.Returning)}
+	out.hooks = hooksOf(d.Table, "DELETE", nil)
+	return out
+}
+
+func (c *deleteCommand) run(r *run, around *operator.Frame, emit func(types.Row) error) (string, error) {
+	n, err := c.each(r, around, func(f *operator.Frame, g *firing) (bool, error) {
+		if c.hooks.replaces() {
+			if _, done, err := g.instead(f.Rows[0], nil); err != nil || !done {
+				return false, err
+			}
+			return true, give(f, c.returning, f.Rows[0], emit)
+		}
+		if _, keep, err := c.before(f, g, nil); err != nil || !keep {
+			return false, err
+		}
+		if err := r.remove(c.table, f.Keys[0]); err != nil {
+			return false, err
+		}
+		if err := g.after(f.Rows[0], nil); err != nil {
+			return false, err
+		}
+		return true, give(f, c.returning, f.Rows[0], emit)
+	})
+	return "DELETE " + strconv.Itoa(n), err
 }

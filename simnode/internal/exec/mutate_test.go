@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -29,6 +30,11 @@ func TestMutatedStatements(t *testing.T) {
 	require.NotEmpty(t, texts)
 	c := newEngine(t).client()
 	c.must(t, randomTable)
+	for _, sql := range texts { // the tables that the others use
+		if strings.HasPrefix(sql, "create") {
+			_, _ = c.try(t, sql) // some are meant to fail
+		}
+	}
 	r := rand.New(rand.NewPCG(*seedFlag, 3))
 	succeeded := 0
 	for range *countFlag * 10 {
@@ -45,13 +51,19 @@ func TestMutatedStatements(t *testing.T) {
 			continue
 		}
 		_, err = c.try(t, sql, "1", "2", "3")
-		require.NotEqual(t, "XX000", code(err), "%s (-seed %d)", sql, *seedFlag)
+		if err != nil && hstoreSyntax.MatchString(err.Error()) {
+			continue
+		}
+		require.NotEqual(t, "XX000", code(err), "%s: %v (-seed %d)", sql, err, *seedFlag)
 		if err == nil {
 			succeeded++
 		}
 	}
 	require.Greater(t, succeeded, *countFlag)
 }
+
+// hstoreSyntax matches the errors for a malformed hstore, which PostgreSQL 15 reports as XX000 too.
+var hstoreSyntax = regexp.MustCompile(`Unexpected end of string|Syntax error near ".*" at position`)
 
 // dropsPublic reports whether a text may leave nothing to run statements on.
 func dropsPublic(sql string) bool {

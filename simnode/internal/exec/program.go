@@ -2,84 +2,185 @@ package exec
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strconv"
 
 	"github.com/anywriter/anywriter/simnode/internal/analyze"
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/fold"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/operator"
+	"github.com/anywriter/anywriter/simnode/internal/plan"
+	"github.com/anywriter/anywriter/simnode/internal/privilege"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/tree"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
 // Column describes a column of a result, as RowDescription needs it.
-type Column = analyze.OutputColumn
+type Column = tree.OutputColumn
 
 // Program is a prepared statement: immutable, and safe for concurrent use by
 // sessions with transactions of their own.
 type Program struct {
-	params   []types.OID
-	columns  []Column
-	tables   []*catalog.Table
-	path     catalog.Path // by which the tables were found
-	classes  []uint32     // OIDs of regclass constants
-	slots    int
-	readOnly bool
-	run      runner
-	foldable []analyze.Expr // have constant parts that could fail
+	params    []types.OID
+	columns   []Column
+	tables    []*catalog.Table
+	uses      []mvcc.TableUse
+	path      catalog.Path        // by which the tables were found
+	classes   []uint32            // OIDs of regclass constants
+	functions []*catalog.Function // of users, that it calls
+	user      string              // whose policies apply
+	needs     privilege.Needs
+	slots     int
+	readOnly  bool
+	command   command
+	foldable  []tree.Expr // have constant parts that could fail
+	plain     bool        // one expression that reads no rows
+	traits    tree.Traits
+	sizes     plan.Sizes // that its plans rest on
 }
 
-// runner is a compiled command. It returns the command tag.
-type runner interface {
-	run(r *run) (tag string, err error)
+// Statement is a statement that is ready to run: a *Program, or one of package define.
+type Statement interface {
+	ParamTypes() []types.OID
+	Columns() []Column
+	ReadOnly() bool
+	Valid(env *Env, tx *mvcc.Txn) bool
+	Fold(env *Env, params []types.Datum) error
+	Run(ctx context.Context, env *Env, tx *mvcc.Txn, params []types.Datum, emit func(types.Row) error) (tag string, err error)
 }
 
-// run is one execution of a program.
-type run struct {
-	frame
-	ctx  context.Context
-	env  *Env
-	tx   *mvcc.Txn
-	emit func(types.Row) error
+// command is a compiled command. around is the frame of the query that it stands in, nil
+// for none; emit gets its rows. It returns the command tag.
+type command interface {
+	run(r *run, around *operator.Frame, emit func(types.Row) error) (tag string, err error)
 }
 
 // Prepare analyses, plans and compiles a statement. paramTypes are the types that
 // the client declared; zero or missing ones are worked out. tx is only read: it is
 // where tables are looked up. Errors are *sqlerr.Error.
 func Prepare(env *Env, tx *mvcc.Txn, stmt ast.Statement, paramTypes []types.OID) (*Program, error) {
-	s, err := analyze.Analyze(env.meaning(tx), stmt, paramTypes)
+	meaning := env.meaning(tx)
+	meaning.Inline, meaning.Ctx = true, env.Ctx
+	s, err := analyze.Analyze(meaning, stmt, paramTypes)
 	if err != nil {
 		return nil, err
 	}
-	p := &Program{params: s.Params, tables: s.Tables, path: env.Path, classes: s.Classes, slots: s.Slots}
-	p.foldable = worthFolding(analyze.Expressions(s.Command))
-	switch c := s.Command.(type) {
-	case *analyze.Select:
-		p.columns, p.readOnly = c.Columns, c.Lock == ast.WaitUnknown
-		if p.columns == nil {
-			p.columns = []Column{} // a query of no columns still returns rows
-		}
-		p.run = compileSelect(c)
-	case *analyze.Insert:
-		p.columns, p.run = c.Columns, compileInsert(c)
-	case *analyze.Update:
-		p.columns, p.run = c.Columns, compileUpdate(c)
-	case *analyze.Delete:
-		p.columns, p.run = c.Columns, compileDelete(c)
-	case *analyze.CreateTable:
-		p.run = (*createTable)(c)
-	case *analyze.DropTable:
-		p.run = (*dropTable)(c)
-	case *analyze.Truncate:
-		p.run = (*truncate)(c)
-	case *analyze.CreateSchema:
-		p.run = (*createSchema)(c)
-	case *analyze.DropSchema:
-		p.run = (*dropSchema)(c)
-	default:
-		return nil, sqlerr.New("XX000", "no executor for %T", c)
+	return newCompiler(tx).program(env, tx, s)
+}
+
+// Measured compiles a statement for EXPLAIN ANALYZE. The program is for one run, after which the
+// planner has its plans and their measurements.
+func Measured(env *Env, tx *mvcc.Txn, s *tree.Statement) (*Program, *plan.Planner, error) {
+	c := newCompiler(tx)
+	c.Planner.Actuals = plan.Actuals{}
+	p, err := c.program(env, tx, s)
+	return p, &c.Planner, err
+}
+
+func (c *compiler) program(env *Env, tx *mvcc.Txn, s *tree.Statement) (*Program, error) {
+	p := &Program{params: s.Params, tables: s.Tables, path: env.Path, user: env.User, classes: s.Classes, slots: s.Slots, functions: s.Functions}
+	p.foldable, p.needs = fold.Candidates(s.Command), s.Needs
+	ReadyIndexes(s.Tables, tx)
+	c.Planner.Ctx, c.Planner.Functions = env.Ctx, s.Functions
+	p.command = c.command(s.Command)
+	if c.Err != nil {
+		return nil, c.Err
+	}
+	p.sizes, p.uses = c.Planner.Sizes, usesOf(s)
+	p.columns = described(columnsOf(s.Command), &env.userTypes)
+	if q, ok := s.Command.(*tree.Query); ok {
+		p.readOnly, p.plain, p.traits = readsOnly(q), isPlain(q), tree.TraitsOf(q)
 	}
 	return p, nil
+}
+
+// described gives the columns as a client is told of them: domains as what they are made
+// of.
+func described(columns []Column, users *catalog.UserTypes) []Column {
+	if !slices.ContainsFunc(columns, func(c Column) bool { return c.Type >= catalog.FirstUserOID }) {
+		return columns
+	}
+	out := slices.Clone(columns)
+	for i := range out {
+		if t, ok := users.UserType(out[i].Type); ok && t.Kind == 'd' {
+			out[i].Type, out[i].TypMod = t.Base, t.TypMod
+		}
+	}
+	return out
+}
+
+func columnsOf(c tree.Command) []Column {
+	switch c := c.(type) {
+	case *tree.Query:
+		if c.Columns == nil {
+			return []Column{} // a query of no columns still returns rows
+		}
+		return c.Columns
+	case *tree.Insert:
+		return c.Columns
+	case *tree.Update:
+		return c.Columns
+	case *tree.Delete:
+		return c.Columns
+	}
+	return nil
+}
+
+// readsOnly reports whether a query may run in a read-only transaction.
+func readsOnly(q *tree.Query) bool {
+	return len(q.Locks) == 0 && !slices.ContainsFunc(q.CTEs, func(c *tree.CTE) bool { return c.Command != nil })
+}
+
+// compiler makes code of commands; their expressions and queries are package operator's.
+type compiler struct{ operator.Compiler }
+
+func newCompiler(tx *mvcc.Txn) *compiler {
+	c := &compiler{}
+	c.Planner.DB = tx
+	c.Command = func(n tree.Command) operator.Command {
+		cmd := c.command(n)
+		return func(around *operator.Frame, emit func(types.Row) error) error {
+			_, err := cmd.run(runOf(around), around, emit)
+			return err
+		}
+	}
+	return c
+}
+
+func (c *compiler) command(cmd tree.Command) command {
+	switch cmd := cmd.(type) {
+	case *tree.Query:
+		return &selectCommand{c.Query(cmd)}
+	case *tree.Insert:
+		return c.insert(cmd)
+	case *tree.Update:
+		return c.update(cmd)
+	case *tree.Delete:
+		return c.deleteStmt(cmd)
+	case *tree.Merge:
+		return c.merge(cmd)
+	}
+	c.Fail(fmt.Errorf("exec: no code for %T", cmd))
+	return nil
+}
+
+// selectCommand is a query as a command.
+type selectCommand struct{ query *operator.Query }
+
+func (c *selectCommand) run(r *run, around *operator.Frame, emit func(types.Row) error) (string, error) {
+	n := 0
+	err := c.query.Rows(&r.Run, around, func(row types.Row) (bool, error) {
+		n++
+		return true, emit(row)
+	})
+	if n == 1 {
+		return "SELECT 1", err // without an allocation
+	}
+	return "SELECT " + strconv.Itoa(n), err
 }
 
 // ParamTypes gives the types of the parameters in order.
@@ -92,11 +193,14 @@ func (p *Program) Columns() []Column { return p.columns }
 // false for SELECT … FOR UPDATE.
 func (p *Program) ReadOnly() bool { return p.readOnly }
 
+// Traits gives what a cursor must know; commands that are no queries have none.
+func (p *Program) Traits() tree.Traits { return p.traits }
+
 // Valid reports whether every table that the program uses or names is, for tx, the
-// one that it was prepared with, and the search path too. An invalid program must be prepared
-// again.
+// one that it was prepared with, and the search path too, and whether its plan still suits
+// the sizes of the tables. An invalid program must be prepared again.
 func (p *Program) Valid(env *Env, tx *mvcc.Txn) bool {
-	if !slices.Equal(p.path, env.Path) {
+	if !slices.Equal(p.path, env.Path) || p.user != env.User {
 		return false
 	}
 	for _, t := range p.tables {
@@ -105,12 +209,17 @@ func (p *Program) Valid(env *Env, tx *mvcc.Txn) bool {
 			return false
 		}
 	}
+	for _, f := range p.functions {
+		if !f.Current(tx) {
+			return false
+		}
+	}
 	for _, oid := range p.classes {
 		if _, ok := tx.RelationByOID(oid); !ok {
 			return false
 		}
 	}
-	return true
+	return p.sizes.Hold(tx)
 }
 
 // Run executes the program. params has a value of the right type for each
@@ -123,56 +232,79 @@ func (p *Program) Run(
 	if len(params) != len(p.params) {
 		return "", sqlerr.New("08P01", "statement needs %d parameters, got %d", len(p.params), len(params))
 	}
-	defer env.enter(ctx, tx)()
-	r := &run{ctx: ctx, env: env, tx: tx, emit: emit}
-	r.c, r.values = &env.Context, env.values(tx)
-	if r.params, err = p.closed(params, r.values); err != nil {
+	if err := p.UseTables(ctx, tx); err != nil {
 		return "", err
 	}
-	if p.slots > 0 {
-		r.slots = make([]types.Datum, p.slots)
+	r, before := p.begin(ctx, env, tx)
+	defer before.leave()
+	if r.Params, err = p.closed(params, r.Values); err != nil {
+		return "", err
 	}
-	r.sequence = r
+	if err := p.Fold(env, r.Params); err != nil {
+		return "", err
+	}
+	return p.run(r, emit)
+}
+
+// Feed executes an INSERT whose rows come from outside: it takes its source again with
+// each parameters that next gives, until next returns io.EOF. Call UseTables first.
+func (p *Program) Feed(ctx context.Context, env *Env, tx *mvcc.Txn, next func() ([]types.Datum, error)) (tag string, err error) {
+	r, before := p.begin(ctx, env, tx)
+	defer before.leave()
+	r.feed = next
+	return p.run(r, func(types.Row) error { return nil })
+}
+
+// begin makes the run of a new command.
+func (p *Program) begin(ctx context.Context, env *Env, tx *mvcc.Txn) (r *run, before outside) {
+	before = env.enter(ctx, tx)
+	r = env.newRun(ctx, tx, env.Context.Values, p.slots, &queue{})
+	r.valid = tx.Snapshot() // inside a function the next command has a newer one
 	tx.NextCommand()
-	if err := p.Fold(env, r.params); err != nil {
+	return r, before
+}
+
+func (p *Program) run(r *run, emit func(types.Row) error) (string, error) {
+	if err := p.needs.Check(r.Tx); err != nil {
 		return "", err
 	}
-	mark := tx.Savepoint()
+	mark := r.Tx.Savepoint()
 	for _, t := range p.tables {
-		tx.TouchCatalog(t)
+		r.Tx.TouchCatalogAt(t, r.valid)
 	}
-	tag, err = p.run.run(r)
+	tag, err := p.command.run(r, nil, emit)
+	if err == nil {
+		err = r.complete()
+	}
 	if err != nil {
-		tx.RollbackTo(mark)
+		r.Tx.RollbackTo(mark)
 		return "", err
 	}
 	return tag, nil
 }
 
-// closed looks up what parameters of type regclass stand for.
+// closed looks up what parameters of type regclass and its kin stand for.
 func (p *Program) closed(params []types.Datum, env types.Env) ([]types.Datum, error) {
-	if !slices.Contains(p.params, types.RegclassOID) {
+	if !slices.ContainsFunc(p.params, types.IsObject) {
 		return params, nil
 	}
 	out := slices.Clone(params)
 	for i := range out {
 		var err error
-		if out[i], err = types.CloseRegclass(out[i], env); err != nil {
+		if out[i], err = types.CloseObject(out[i], env); err != nil {
 			return nil, err
 		}
 	}
 	return out, nil
 }
 
-// nextval draws from the sequence of a serial column through the session, so
-// that currval and lastval know of it.
-func (r *run) nextval(ctx context.Context, oid uint32) (int64, error) {
-	rel, ok := r.tx.RelationByOID(oid)
-	if !ok || rel.Sequence == nil {
-		return 0, sqlerr.New("42P01", "relation with OID %d does not exist", oid)
+// Fold raises the errors that PostgreSQL's planner finds by computing constant
+// parts, parameters among them: 1/0 fails even if no row ever asks for it. A
+// session calls it at Bind, before any row is announced; Run does it again. params
+// are as for Run.
+func (p *Program) Fold(env *Env, params []types.Datum) error {
+	if len(p.foldable) == 0 {
+		return nil
 	}
-	if r.env.Nextval == nil {
-		return 0, sqlerr.Unsupported("nextval in this context")
-	}
-	return r.env.Nextval(ctx, quoteIdent(rel.Schema)+"."+quoteIdent(rel.Name))
+	return fold.Check(p.foldable, &env.Context, env.values(nil), params)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -30,12 +31,22 @@ import (
 
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
-		c := newEngine(t).client()
+		e := newEngine(t).withPeer()
+		c := e.client()
+		defer func() { require.Equal(t, e.store.Hash(), e.peer.Hash(), "two nodes differ") }()
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			return script(d, func(sql string, params []string) (result, []string, error) {
 				res, err := c.try(t, sql, params...)
 				notices := c.notices
 				c.notices = nil
+				for i, row := range res.rows {
+					res.rows[i] = slices.Clone(row) // a stored row never changes
+					for k, v := range row {
+						if v != nil {
+							res.rows[i][k] = text(types.FormatText(res.columns[k].Type, v, c.env.Location))
+						}
+					}
+				}
 				return res, notices, err
 			})
 		})
@@ -47,6 +58,7 @@ func TestScriptsOnPostgreSQL(t *testing.T) {
 	if server.Major() != 15 {
 		t.Skipf("the scripts hold the answers of PostgreSQL 15, found %d", server.Major())
 	}
+	server.AmericanEnglish(t)
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		conn, notices := connect(t, server.DSN())
 		_, err := conn.Exec(t.Context(), "drop schema public cascade; create schema public; set timezone to 'UTC'").ReadAll()

@@ -109,7 +109,19 @@ func (f *Fabric) Close() {
 // Attach panics if addr is attached already: two owners of one address are a
 // mistake of the program's. On a closed fabric it does nothing.
 func (f *Fabric) Attach(addr Addr, recv func(from Addr, payload []byte)) (detach func()) {
+	return f.attach(addr, newInbox(recv))
+}
+
+// AttachDirect is Attach for a recv that never waits. A short message that no fault and no
+// other message holds up is given to it on the sender's goroutine, which saves waking
+// another one. Calls of recv still don't overlap.
+func (f *Fabric) AttachDirect(addr Addr, recv func(from Addr, payload []byte)) (detach func()) {
 	in := newInbox(recv)
+	in.direct = true
+	return f.attach(addr, in)
+}
+
+func (f *Fabric) attach(addr Addr, in *inbox) (detach func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.closed {
@@ -132,6 +144,10 @@ func (f *Fabric) Attach(addr Addr, recv func(from Addr, payload []byte)) (detach
 	}
 }
 
+// directBytes is the longest message that is delivered on its sender's goroutine. Decoding a
+// longer one costs more than waking the receiver's.
+const directBytes = 4 << 10
+
 // Send passes payload from one address to another and never blocks. The message
 // is lost if the link loses it, an end is down or nobody is attached. The fabric
 // keeps payload: the caller must not change it afterwards, but may send the same
@@ -143,6 +159,10 @@ func (f *Fabric) Send(from, to Addr, payload []byte) {
 		f.mu.RUnlock()
 		f.link(from, to)
 		f.mu.RLock()
+	} else if in := f.inboxes[to]; in != nil && len(payload) <= directBytes && l.faultless && in.claim() {
+		f.mu.RUnlock()
+		in.deliver(from, payload)
+		return
 	}
 	f.routeLocked(from, to, payload)
 	f.mu.RUnlock()

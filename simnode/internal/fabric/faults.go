@@ -149,6 +149,7 @@ func (f *Fabric) recomputeLocked(l *link) {
 	alone := l.from != l.to && (f.isolated[l.from] > 0 || f.isolated[l.to] > 0)
 	cut := cfg.BlackHole || alone || f.cuts[k] > 0
 	l.set(cfg, cut, cut || f.frozen[l.from] > 0 || f.frozen[l.to] > 0)
+	l.faultless = l.plain.Load() && !l.stalled.Load() && f.down[l.from] == 0 && f.down[l.to] == 0
 }
 
 // releaseHeldLocked sends on what thawed addresses had sent, and drops what

@@ -13,19 +13,21 @@ type envelope struct {
 	seq     uint64 // order of equal arrivals
 }
 
-// inbox delivers the messages of one address from one goroutine. Messages
+// inbox delivers the messages of one address, one at a time. Messages
 // without delay pass through ready, the others wait in later: neither needs a
 // goroutine or a timer of its own.
 type inbox struct {
-	recv func(from Addr, payload []byte)
-	news chan struct{} // capacity 1: something changed
-	done chan struct{} // run has returned
+	recv   func(from Addr, payload []byte)
+	news   chan struct{} // capacity 1: something changed
+	done   chan struct{} // run has returned
+	direct bool          // senders may call recv
 
 	mu      sync.Mutex
 	ready   []envelope
 	head    int        // of ready
 	later   []envelope // heap by (at, seq)
 	seq     uint64
+	busy    bool // recv runs
 	paused  bool
 	stopped bool
 }
@@ -50,6 +52,32 @@ func (in *inbox) push(env envelope) {
 	}
 	in.mu.Unlock()
 	signal(in.news)
+}
+
+// claim reports whether the caller may deliver a message itself. If so, it must.
+func (in *inbox) claim() bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if !in.direct || in.busy || in.paused || in.due() {
+		return false
+	}
+	in.busy = true
+	return true
+}
+
+// due reports whether run has something to do; the mutex is held.
+func (in *inbox) due() bool { return in.stopped || in.head < len(in.ready) || len(in.later) > 0 }
+
+// deliver calls recv after claim or next.
+func (in *inbox) deliver(from Addr, payload []byte) {
+	in.recv(from, payload)
+	in.mu.Lock()
+	in.busy = false
+	due := in.due()
+	in.mu.Unlock()
+	if due {
+		signal(in.news)
+	}
 }
 
 func (in *inbox) setPaused(paused bool) {
@@ -87,7 +115,7 @@ func (in *inbox) run() {
 		case what == nextStop:
 			return
 		case what == nextMessage:
-			in.recv(env.from, env.payload)
+			in.deliver(env.from, env.payload)
 		case wait == 0:
 			<-in.news
 		default:
@@ -124,6 +152,9 @@ const (
 func (in *inbox) next() (env envelope, what nextKind, wait time.Duration) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
+	if in.busy {
+		return env, nextNothing, 0
+	}
 	if in.stopped {
 		return env, nextStop, 0
 	}
@@ -153,6 +184,7 @@ func (in *inbox) next() (env envelope, what nextKind, wait time.Duration) {
 		clear(in.ready[n:])
 		in.ready, in.head = in.ready[:n], 0
 	}
+	in.busy = true
 	return env, nextMessage, 0
 }
 

@@ -53,6 +53,8 @@ type link struct {
 	// cut: messages vanish. stalled: bytes of connections wait (cut, or an end
 	// is frozen).
 	cut, stalled atomic.Bool
+	// faultless: plain, not stalled, and neither end is down. Guarded by Fabric.mu.
+	faultless bool
 
 	mu  sync.Mutex
 	cfg Link

@@ -98,15 +98,28 @@ func (w *wrapped) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (w *wrapped) read(p []byte) (int, error) {
+// turn waits until no other goroutine reads.
+func (w *wrapped) turn() error {
 	select {
 	case w.reading <- struct{}{}:
-		defer func() { <-w.reading }()
-	case <-w.readDeadline.wait():
-		return 0, w.opError("read", os.ErrDeadlineExceeded)
-	case <-w.done:
-		return 0, w.opError("read", net.ErrClosed)
+		return nil
+	default:
 	}
+	select {
+	case w.reading <- struct{}{}:
+		return nil
+	case <-w.readDeadline.wait():
+		return w.opError("read", os.ErrDeadlineExceeded)
+	case <-w.done:
+		return w.opError("read", net.ErrClosed)
+	}
+}
+
+func (w *wrapped) read(p []byte) (int, error) {
+	if err := w.turn(); err != nil {
+		return 0, err
+	}
+	defer func() { <-w.reading }()
 	if len(w.held) == 0 && w.heldErr == nil {
 		n, err := w.Conn.Read(p)
 		if isTimeout(err) || w.in.plain.Load() && !w.in.stalled.Load() {

@@ -27,7 +27,13 @@ func Describe(key message.Key, r catalog.Reader, loc *time.Location) string {
 		return fmt.Sprintf("table with OID %d, key %x", tableOID, tuple)
 	}
 	name := fullName(rel.Schema, rel.Name)
-	ix := rel.Table.Index(indexOID)
+	if key == TableKey(tableOID) {
+		return fmt.Sprintf("the lock of table \"%s\"", name)
+	}
+	if indexOID == 0 { // a granule of SERIALIZABLE
+		return fmt.Sprintf("a part of table \"%s\" that was read", name)
+	}
+	ix := rel.Table.Index(indexOID &^ referred)
 	if ix == nil {
 		return fmt.Sprintf("table \"%s\", row %x", name, tuple)
 	}
@@ -76,11 +82,16 @@ func describeRelation(indexOID uint32, tuple string, r catalog.Reader, loc *time
 func FormatKey(table *catalog.Table, ix *catalog.Index, values []types.Datum, loc *time.Location) string {
 	names := make([]string, len(ix.Columns))
 	texts := make([]string, len(ix.Columns))
+	oids, exprs := Columns(table, ix), ix.Exprs
 	for i, c := range ix.Columns {
-		names[i] = table.Columns[c].Name
+		if c >= 0 {
+			names[i] = catalog.QuoteIdentifier(table.Columns[c].Name)
+		} else {
+			names[i], exprs = catalog.Unbound(exprs[0]), exprs[1:]
+		}
 		texts[i] = "null"
 		if values[i] != nil {
-			texts[i] = types.FormatText(table.Columns[c].Type, values[i], loc)
+			texts[i] = types.FormatText(oids[i], values[i], loc)
 		}
 	}
 	return fmt.Sprintf("(%s)=(%s)", strings.Join(names, ", "), strings.Join(texts, ", "))

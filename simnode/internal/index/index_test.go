@@ -75,6 +75,14 @@ var keyTypes = []types.OID{
 
 func sign(v int) int { return max(-1, min(1, v)) }
 
+// compare orders values as indexes do, which have texts by their bytes.
+func compare(a, b types.Datum, oid types.OID) int {
+	if oid == types.Text || oid == types.Varchar {
+		oid = types.Name
+	}
+	return types.Compare(a, b, oid)
+}
+
 func TestBytesSortAsValues(t *testing.T) {
 	for _, oid := range keyTypes {
 		rapid.Check(t, func(t *rapid.T) {
@@ -83,7 +91,7 @@ func TestBytesSortAsValues(t *testing.T) {
 				b = a
 			}
 			ka, kb := AppendDatum(nil, oid, a), AppendDatum(nil, oid, b)
-			if bytes.Compare(ka, kb) != sign(types.Compare(a, b, oid)) {
+			if bytes.Compare(ka, kb) != sign(compare(a, b, oid)) {
 				t.Fatalf("type %d: %v as %x and %v as %x", oid, a, ka, b, kb)
 			}
 			if len(ka) < len(kb) && bytes.HasPrefix(kb, ka) {
@@ -107,7 +115,7 @@ func TestTuplesSortByColumn(t *testing.T) {
 		copy(b, a[:rapid.IntRange(0, len(a)).Draw(t, "equal")])
 		want := 0
 		for i := range oids {
-			if want = sign(types.Compare(a[i], b[i], oids[i])); want != 0 {
+			if want = sign(compare(a[i], b[i], oids[i])); want != 0 {
 				break
 			}
 		}
@@ -118,7 +126,7 @@ func TestTuplesSortByColumn(t *testing.T) {
 		back, err := DecodeTuple(ka, oids)
 		require.NoError(t, err)
 		for i := range oids {
-			require.Zero(t, types.Compare(a[i], back[i], oids[i]), "column %d: %v came back as %v", i, a[i], back[i])
+			require.Zero(t, compare(a[i], back[i], oids[i]), "column %d: %v came back as %v", i, a[i], back[i])
 		}
 		_, err = DecodeTuple(ka[:len(ka)-1], oids)
 		require.Error(t, err, "a cut tuple")
@@ -148,7 +156,7 @@ func TestRanges(t *testing.T) {
 		}
 		kv := AppendDatum(nil, oid, v)
 		kx := AppendDatum(AppendDatum(nil, oid, x), types.Int4, int32(7)) // a longer tuple
-		order := types.Compare(x, v, oid)
+		order := compare(x, v, oid)
 		require.Equal(t, order == 0, inRange(Prefix(kv), kx))
 		require.Equal(t, order >= 0, inRange(Range{From: kv}, kx))
 		require.Equal(t, order > 0, inRange(Range{From: Successor(kv)}, kx))
@@ -184,7 +192,7 @@ func TestKeys(t *testing.T) {
 	table.Indexes = nil
 	_, ok = RowKey(table, types.Row{"x", int32(5)})
 	require.False(t, ok)
-	tableOID, indexOID, tuple, ok = Split(HiddenKey(16400, [16]byte{1}))
+	tableOID, indexOID, tuple, ok = Split(HiddenKey(16400, []byte{1, 15: 0}))
 	require.True(t, ok)
 	require.Equal(t, tableOID, indexOID)
 	require.Len(t, tuple, 16)
@@ -201,7 +209,7 @@ func FuzzDecodeTuple(f *testing.F) {
 				continue
 			}
 			again, _, err := DecodeDatum(AppendDatum(nil, oid, d), oid)
-			if err != nil || types.Compare(d, again, oid) != 0 {
+			if err != nil || compare(d, again, oid) != 0 {
 				t.Fatalf("type %d: %x gives %v, then %v (%v), rest %x", oid, b, d, again, err, rest)
 			}
 		}
@@ -219,4 +227,21 @@ func BenchmarkRowKey(b *testing.B) {
 	for b.Loop() {
 		RowKey(table, row)
 	}
+}
+
+func TestFields(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		oid := rapid.SampledFrom(keyTypes).Draw(t, "type")
+		f := Field{oid, oid == types.Text || oid == types.Varchar, rapid.Bool().Draw(t, "desc"), rapid.Bool().Draw(t, "nulls first")}
+		a, b := drawDatum(t, oid, "a"), drawDatum(t, oid, "b")
+		want := sign(types.Compare(a, b, oid))
+		if null := a == nil || b == nil; null && f.NullsFirst || !null && f.Desc {
+			want = -want
+		}
+		require.Equal(t, want, bytes.Compare(f.Append(nil, a), f.Append(nil, b)))
+		back, err := DecodeTuple(f.Append(f.Append(nil, a), b), []types.OID{oid, oid})
+		require.NoError(t, err)
+		require.Zero(t, types.Compare(a, back[0], oid))
+		require.Zero(t, types.Compare(b, back[1], oid))
+	})
 }

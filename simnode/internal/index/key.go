@@ -2,6 +2,7 @@ package index
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/message"
@@ -23,6 +24,12 @@ func Key(table, index uint32, tuple []byte) message.Key {
 	return message.Key(append(AppendHeader(buf, table, index), tuple...))
 }
 
+// TableKey stands for a whole table in its locks.
+func TableKey(table uint32) message.Key { return Key(table, 0, nil) }
+
+// Header gives the beginning that all keys of an index have in common.
+func Header(key message.Key) message.Key { return key[:min(len(key), headerSize)] }
+
 // Split takes a key apart; ok is false for a key that is too short to be one.
 func Split(key message.Key) (table, index uint32, tuple string, ok bool) {
 	if len(key) < headerSize {
@@ -32,39 +39,98 @@ func Split(key message.Key) (table, index uint32, tuple string, ok bool) {
 	return binary.BigEndian.Uint32(b), binary.BigEndian.Uint32(b[4:]), string(key[headerSize:]), true
 }
 
+// referred marks the OID of an index in keys that stand for what foreign keys refer to.
+const referred = 1 << 31
+
+// Referred gives the OID that stands in such a key for that of a primary key's index. OIDs
+// are far below it.
+func Referred(index uint32) uint32 { return index | referred }
+
 // RowKey is the key of a row of a table with a primary key. ok is false for a
 // table without one, whose rows have hidden keys (see HiddenKey).
 func RowKey(table *catalog.Table, row types.Row) (key message.Key, ok bool) {
-	primary := table.Primary()
+	primary := table.Clustered()
 	if primary == nil {
 		return "", false
 	}
-	buf := AppendHeader(make([]byte, 0, 64), table.OID, primary.OID)
+	buf := AppendHeader(make([]byte, 0, 64), table.Place(), primary.OID)
 	buf, _ = AppendColumns(buf, table, primary, row)
 	return message.Key(buf), true
 }
 
 // HiddenKey is the key of a row of a table without a primary key; its index OID is
 // the table's own.
-func HiddenKey(table uint32, id [16]byte) message.Key {
-	return Key(table, table, id[:])
+func HiddenKey(table uint32, id []byte) message.Key {
+	return Key(table, table, id)
 }
 
-// AppendColumns appends the tuple of a row in an index. hasNull says that one of
-// its columns is NULL, in which case a unique index does not hold it unique.
+// AppendColumns appends the tuple of a row in an index that has every row under the values
+// of columns. hasNull says that one of them is NULL, in which case a unique index does
+// not hold it unique.
 func AppendColumns(buf []byte, table *catalog.Table, ix *catalog.Index, row types.Row) (tuple []byte, hasNull bool) {
-	for _, c := range ix.Columns {
-		buf = AppendDatum(buf, table.Columns[c].Type, row[c])
+	for i, c := range ix.Columns {
+		buf = fieldOf(table, ix, i, table.Columns[c].Type).Append(buf, row[c])
 		hasNull = hasNull || row[c] == nil
 	}
 	return buf, hasNull
 }
 
-// Columns gives the types of an index's columns.
+// Tuple gives the tuple of a row in any index, "" if the index doesn't keep the row. single
+// says that a unique index holds it unique. The table must be computed (catalog.Table).
+func Tuple(table *catalog.Table, ix *catalog.Index, row types.Row) (tuple string, single bool, err error) {
+	if ix.Plain() {
+		buf, hasNull := AppendColumns(make([]byte, 0, 32), table, ix, row)
+		return string(buf), !hasNull || ix.NullsNotDistinct, nil
+	}
+	if !ix.Sorted() {
+		return "", false, nil
+	}
+	if ix.Where != "" {
+		if ok, err := table.Computed().Holds(ix, row); err != nil || !ok {
+			return "", false, err
+		}
+	}
+	values, err := Values(table, ix, row)
+	if err != nil {
+		return "", false, err
+	}
+	var buf []byte
+	for i, f := range Fields(table, ix) {
+		buf = f.Append(buf, values[i])
+	}
+	return string(buf), !slices.Contains(values, nil) || ix.NullsNotDistinct, nil
+}
+
+// Values gives the values of an index's keys for a row.
+func Values(table *catalog.Table, ix *catalog.Index, row types.Row) ([]types.Datum, error) {
+	var computed []types.Datum
+	if len(ix.Exprs) > 0 {
+		var err error
+		if computed, err = table.Computed().Keys(ix, row); err != nil {
+			return nil, err
+		}
+	}
+	values := make([]types.Datum, len(ix.Columns))
+	for i, c := range ix.Columns {
+		if c >= 0 {
+			values[i] = row[c]
+			continue
+		}
+		values[i], computed = computed[0], computed[1:]
+	}
+	return values, nil
+}
+
+// Columns gives the types of an index's keys.
 func Columns(table *catalog.Table, ix *catalog.Index) []types.OID {
 	oids := make([]types.OID, len(ix.Columns))
+	exprs := ix.Types
 	for i, c := range ix.Columns {
-		oids[i] = table.Columns[c].Type
+		if c >= 0 {
+			oids[i] = table.Columns[c].Type
+			continue
+		}
+		oids[i], exprs = exprs[0], exprs[1:]
 	}
 	return oids
 }

@@ -1,5 +1,7 @@
 package index
 
+import "slices"
+
 // Range is a part of an index: the tuples from From (inclusive) to To (exclusive),
 // both encoded, without the OIDs of a key. A nil From is the beginning, a nil To
 // the end, so the zero value is the whole index, upwards.
@@ -32,3 +34,8 @@ func Successor(prefix []byte) []byte {
 // AppendNulls appends the marker of a NULL column: as To it ends a range before
 // the NULLs of the next column.
 func AppendNulls(prefix []byte) []byte { return append(prefix, markerNull) }
+
+// NotNull is the range of the tuples that have a value behind the encoded columns.
+func NotNull(prefix []byte) Range {
+	return Range{From: append(slices.Clip(prefix), markerValue), To: AppendNulls(slices.Clip(prefix))}
+}

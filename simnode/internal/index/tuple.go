@@ -5,24 +5,31 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strings"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/internal/decimal"
+	"github.com/anywriter/anywriter/simnode/internal/ranges"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 	"github.com/cockroachdb/apd/v3"
 )
 
-// Every column starts with a marker, so that NULL sorts after every value.
+// Every column starts with a marker, so that NULL sorts after every value, or before. The
+// marker of a value has a flag for each option of its Field that a reader must know.
 const (
-	markerValue = 0x01
-	markerNull  = 0xFE
+	markerNullFirst = 0x00
+	markerValue     = 0x01
+	flagCollated    = 0x02
+	flagDesc        = 0x04
+	markerNull      = 0xFE
 )
 
 var errBadTuple = errors.New("index: malformed tuple")
 
 // AppendDatum appends the encoding of one column. Two encodings of one type
-// compare, byte by byte, as types.Compare does; none is a prefix of another, so
-// encodings can be joined. A datum that does not fit its OID is a defect of the
-// caller and panics.
+// compare, byte by byte, as types.Compare does, but texts by their bytes (see Field).
+// None is a prefix of another, so encodings can be joined. A datum that does not fit
+// its OID is a defect of the caller and panics.
 func AppendDatum(buf []byte, oid types.OID, d types.Datum) []byte {
 	if d == nil {
 		return append(buf, markerNull)
@@ -34,6 +41,9 @@ func AppendDatum(buf []byte, oid types.OID, d types.Datum) []byte {
 	case int64:
 		return binary.BigEndian.AppendUint64(buf, uint64(v)^1<<63)
 	case string:
+		if oid == types.Bpchar {
+			v = strings.TrimRight(v, " ")
+		}
 		return appendEscaped(buf, v)
 	case int16:
 		return binary.BigEndian.AppendUint16(buf, uint16(v)^1<<15)
@@ -41,6 +51,8 @@ func AppendDatum(buf []byte, oid types.OID, d types.Datum) []byte {
 		return binary.BigEndian.AppendUint32(buf, v)
 	case types.Date:
 		return binary.BigEndian.AppendUint32(buf, uint32(v)^1<<31)
+	case types.Timestamp:
+		return binary.BigEndian.AppendUint64(buf, uint64(v)^1<<63)
 	case time.Time:
 		return binary.BigEndian.AppendUint64(buf, uint64(types.Micros(v))^1<<63)
 	case float64:
@@ -55,9 +67,71 @@ func AppendDatum(buf []byte, oid types.OID, d types.Datum) []byte {
 	case [16]byte:
 		return append(buf, v[:]...)
 	case *apd.Decimal:
-		return appendNumeric(buf, v)
+		return decimal.AppendKey(buf, v)
+	}
+	return appendOther(buf, oid, d)
+}
+
+// appendOther encodes values that are made of others, and those that know their form.
+func appendOther(buf []byte, oid types.OID, d types.Datum) []byte {
+	switch v := d.(type) {
+	case float32:
+		return binary.BigEndian.AppendUint64(buf, floatBits(float64(v)))
+	case types.Regclass:
+		return binary.BigEndian.AppendUint32(buf, v.OID)
+	case types.Enum:
+		return binary.BigEndian.AppendUint64(buf, floatBits(float64(v.Order)))
+	case *types.Array:
+		for _, item := range v.Items {
+			buf = AppendDatum(append(buf, markerValue), v.Elem, item)
+		}
+		buf = append(buf, 0, byte(len(v.Dims)))
+		for _, dim := range v.Dims {
+			buf = binary.BigEndian.AppendUint32(buf, uint32(dim.Length)^1<<31)
+		}
+		for _, dim := range v.Dims {
+			buf = binary.BigEndian.AppendUint32(buf, uint32(dim.Lower)^1<<31)
+		}
+		return buf
+	case *types.Record:
+		for i, item := range v.Values {
+			buf = AppendDatum(append(buf, markerValue), v.Fields[i].Type, item)
+		}
+		return append(buf, 0)
+	case *ranges.Range:
+		return appendRange(buf, v)
+	case *ranges.Multi:
+		for _, r := range v.Ranges {
+			buf = appendRange(append(buf, 1), r)
+		}
+		return append(buf, 0)
+	case types.Value:
+		return v.AppendKey(buf)
 	}
 	panic(fmt.Sprintf("index: cannot encode %T as type %d", d, oid))
+}
+
+// appendRange puts the empty range first, then goes by the lower bound and the upper one.
+func appendRange(buf []byte, r *ranges.Range) []byte {
+	if r.Empty {
+		return append(buf, 0)
+	}
+	elem := r.Kind.Elem
+	order := func(later bool) byte {
+		if later {
+			return 1
+		}
+		return 0
+	}
+	if buf = append(buf, 1); r.Lower.Value == nil {
+		buf = append(buf, 0)
+	} else {
+		buf = append(AppendDatum(append(buf, 1), elem, r.Lower.Value), order(!r.Lower.Inclusive))
+	}
+	if r.Upper.Value == nil {
+		return append(buf, 2)
+	}
+	return append(AppendDatum(append(buf, 1), elem, r.Upper.Value), order(r.Upper.Inclusive))
 }
 
 // floatBits makes unsigned integers of floats in their order: -0 counts as 0, and
@@ -130,7 +204,7 @@ func DecodeDatum(b []byte, oid types.OID) (d types.Datum, rest []byte, err error
 		return nil, nil, errBadTuple
 	}
 	switch oid {
-	case types.Text, types.Varchar, types.Name, types.Unknown, types.CharOID, types.Bytea:
+	case types.Text, types.Varchar, types.Name, types.Unknown, types.CharOID, types.Bpchar, types.Bytea:
 		value, rest, err := readEscaped(b)
 		if err != nil {
 			return nil, nil, err
@@ -162,6 +236,8 @@ func decodeFixed(b []byte, oid types.OID) (types.Datum, error) {
 		return binary.BigEndian.Uint32(b), nil
 	case types.DateOID:
 		return types.Date(binary.BigEndian.Uint32(b) ^ 1<<31), nil
+	case types.TimestampOID:
+		return types.Timestamp(binary.BigEndian.Uint64(b) ^ 1<<63), nil
 	case types.Timestamptz:
 		return types.FromMicros(int64(binary.BigEndian.Uint64(b) ^ 1<<63)), nil
 	case types.Float8:
@@ -188,7 +264,7 @@ func DecodeTuple(b []byte, oids []types.OID) ([]types.Datum, error) {
 	values := make([]types.Datum, len(oids))
 	var err error
 	for i, oid := range oids {
-		if values[i], b, err = DecodeDatum(b, oid); err != nil {
+		if values[i], b, err = decodeField(b, oid); err != nil {
 			return nil, err
 		}
 	}

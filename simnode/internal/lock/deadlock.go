@@ -1,21 +1,21 @@
 package lock
 
 // blockers calls f for every owner that w waits for: incompatible holders, and the
-// incompatible ones before it in the queue.
+// incompatible ones before it in the queue unless it is an upgrade.
 func blockers(w *waiter, f func(*Owner)) {
 	if w == nil {
 		return
 	}
 	for _, h := range w.entry.holders {
-		if h.owner != w.owner && (w.mode == Exclusive || h.mode == Exclusive) {
+		if h.owner != w.owner && w.mode.Excludes(h.mode) {
 			f(h.owner)
 		}
 	}
 	for _, q := range w.entry.queue {
-		if q == w {
+		if q == w || w.entry.held(w.owner) != Unknown {
 			return
 		}
-		if q.owner != w.owner && (w.mode == Exclusive || q.mode == Exclusive) {
+		if q.owner != w.owner && w.mode.Excludes(q.mode) {
 			f(q.owner)
 		}
 	}

@@ -273,3 +273,35 @@ func TestGivingUpAfterTheGrant(t *testing.T) {
 		require.Zero(t, m.Len())
 	})
 }
+
+// A wait for a waiter that isn't in the way would be one that no deadlock check sees.
+func TestKeySharedPassesWaitingUpdates(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := NewManager()
+		a, b, c, d := m.NewOwner(), m.NewOwner(), m.NewOwner(), m.NewOwner()
+		require.True(t, m.TryAcquire(a, "k", Exclusive))
+		first, second := acquire(t, b, "k", NoKeyExclusive), acquire(t, c, "k", NoKeyExclusive)
+		shares := acquire(t, d, "k", KeyShared)
+		a.Release()
+		require.NoError(t, errors.Join(<-first, <-shares))
+		require.True(t, m.TryAcquire(a, "k", KeyShared))
+		b.Release()
+		require.NoError(t, <-second)
+	})
+}
+
+// An upgrade doesn't queue behind another one that waits for its owner.
+func TestTwoUpgradesAreNoDeadlock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, b, c := owners(NewManager())
+		granted(t, acquire(t, a, "k", KeyShared))
+		granted(t, acquire(t, b, "k", KeyShared))
+		granted(t, acquire(t, c, "k", NoKeyExclusive))
+		update, remove := acquire(t, a, "k", NoKeyExclusive), acquire(t, b, "k", Exclusive)
+		c.Release()
+		granted(t, update)
+		waits(t, remove)
+		a.Release()
+		granted(t, remove)
+	})
+}

@@ -2,34 +2,27 @@ package lock
 
 import (
 	"context"
+	"hash/maphash"
 	"slices"
 	"sync"
 
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
 
-// Mode is how strongly a key is held.
-type Mode uint8
-
-// The modes. Shared holders exclude exclusive ones only.
-const (
-	// Unknown is the zero value: not held.
-	Unknown Mode = iota
-	// Shared allows other shared holders.
-	Shared
-	// Exclusive allows no other holder.
-	Exclusive
-)
-
 // Manager is the lock table. The zero value is not ready; use NewManager. It is
 // safe for concurrent use.
 type Manager struct {
-	mu     sync.Mutex
-	tables map[string]*entry
+	mu      sync.Mutex
+	tables  map[string]*entry
+	listing []*Owner // that have keys without entries (many.go)
+	seed    maphash.Seed
+	spare   []*entry // up to fewLocks free ones: every statement locks its tables
 }
 
 // NewManager makes an empty lock table.
-func NewManager() *Manager { return &Manager{tables: make(map[string]*entry)} }
+func NewManager() *Manager {
+	return &Manager{tables: make(map[string]*entry), seed: maphash.MakeSeed()}
+}
 
 // entry is one key that is held. An entry without holders and waiters is removed.
 type entry struct {
@@ -76,13 +69,16 @@ func (m *Manager) Acquire(ctx context.Context, o *Owner, key string, mode Mode) 
 func (m *Manager) TryAcquire(o *Owner, key string, mode Mode) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.take(o, m.entryOf(key), mode)
+	return m.list(o, key, mode) || m.take(o, m.entryOf(key), mode)
 }
 
 // request takes the lock or queues for it; a nil waiter means that it is held.
 func (m *Manager) request(o *Owner, key string, mode Mode) (*waiter, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if m.list(o, key, mode) {
+		return nil, nil
+	}
 	e := m.entryOf(key)
 	if m.take(o, e, mode) {
 		return nil, nil
@@ -103,10 +99,14 @@ func (m *Manager) request(o *Owner, key string, mode Mode) (*waiter, error) {
 }
 
 func (m *Manager) entryOf(key string) *entry {
-	e := m.tables[key]
+	e := m.find(key)
 	if e == nil {
-		e = &entry{key: key}
-		m.tables[key] = e
+		if last := len(m.spare) - 1; last >= 0 {
+			e, m.spare = m.spare[last], m.spare[:last]
+		} else {
+			e = new(entry)
+		}
+		e.key, m.tables[key] = key, e
 	}
 	return e
 }
@@ -114,12 +114,13 @@ func (m *Manager) entryOf(key string) *entry {
 // take gives the lock if nobody stands against it.
 func (m *Manager) take(o *Owner, e *entry, mode Mode) bool {
 	held := e.held(o)
-	if held >= mode {
+	if held.covers(mode) {
 		return true
 	}
-	// A newcomer does not pass those who wait; an upgrade does, for they wait for
+	// A newcomer does not pass waiters that it would exclude; an upgrade does, for they wait for
 	// its own shared lock anyway.
-	if held == Unknown && len(e.queue) > 0 || !e.compatible(o, mode) {
+	inTheWay := func(w *waiter) bool { return mode.Excludes(w.mode) }
+	if held == Unknown && slices.ContainsFunc(e.queue, inTheWay) || !e.compatible(o, mode) {
 		return false
 	}
 	m.grant(o, e, mode)
@@ -131,13 +132,13 @@ func (m *Manager) grant(o *Owner, e *entry, mode Mode) {
 	for i := range e.holders {
 		if e.holders[i].owner == o {
 			before = e.holders[i].mode
-			e.holders[i].mode = mode
+			e.holders[i].mode = before.with(mode)
 		}
 	}
 	if before == Unknown {
 		e.holders = append(e.holders, holder{o, mode})
 	}
-	o.taken = append(o.taken, acquisition{e, before})
+	o.taken.Push(acquisition{entry: e, before: before})
 }
 
 func (e *entry) held(o *Owner) Mode {
@@ -152,7 +153,7 @@ func (e *entry) held(o *Owner) Mode {
 // compatible reports whether the other holders allow o the mode.
 func (e *entry) compatible(o *Owner, mode Mode) bool {
 	for _, h := range e.holders {
-		if h.owner != o && (mode == Exclusive || h.mode == Exclusive) {
+		if h.owner != o && mode.Excludes(h.mode) {
 			return false
 		}
 	}
@@ -178,20 +179,25 @@ func (m *Manager) remove(w *waiter) {
 	m.wake(w.entry)
 }
 
-// wake grants the lock to as many of the queue's head as it allows.
+// wake grants the lock to the waiters that neither a holder nor one before them excludes. An
+// upgrade waits for holders only.
 func (m *Manager) wake(e *entry) {
-	for len(e.queue) > 0 {
-		w := e.queue[0]
-		if !e.compatible(w.owner, w.mode) {
-			return
+	ahead := Unknown // the modes of those that go on waiting
+	e.queue = slices.DeleteFunc(e.queue, func(w *waiter) bool {
+		if ahead.Excludes(w.mode) && e.held(w.owner) == Unknown || !e.compatible(w.owner, w.mode) {
+			ahead |= w.mode
+			return false
 		}
-		e.queue = e.queue[1:]
 		w.owner.waiting = nil
 		m.grant(w.owner, e, w.mode)
 		close(w.granted)
-	}
+		return true
+	})
 	if len(e.holders) == 0 {
 		delete(m.tables, e.key)
+		if len(m.spare) < fewLocks {
+			m.spare = append(m.spare, e)
+		}
 	}
 }
 
@@ -200,5 +206,13 @@ func (m *Manager) wake(e *entry) {
 func (m *Manager) Len() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return len(m.tables)
+	n := len(m.tables)
+	for _, o := range m.listing {
+		for i := fewLocks; i < o.taken.Len(); i++ {
+			if o.taken.At(i).entry == nil {
+				n++
+			}
+		}
+	}
+	return n
 }

@@ -1,19 +1,27 @@
 package lock
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/internal/stack"
+)
 
 // Owner is a transaction in the lock table. Its methods may be called by one
 // goroutine at a time, and not while it waits in Acquire.
 type Owner struct {
 	manager *Manager
 	// The fields below are guarded by the manager's mutex.
-	taken   []acquisition
+	taken   stack.Of[acquisition]
+	rising  int              // how many keys from fewLocks on are listed in rising order, and need no hash
+	listed  map[uint32]int32 // positions in taken, by the hashes of the other listed keys
 	waiting *waiter
 }
 
 // acquisition is one step of taking locks: the entry and how it was held before.
 type acquisition struct {
-	entry  *entry
+	entry  *entry // nil while the key is only listed
+	key    string // that was listed
+	mode   Mode   // in which it was listed
 	before Mode
 }
 
@@ -21,19 +29,18 @@ type acquisition struct {
 // its beginning.
 type Mark int
 
-// Mark gives the present point.
-func (o *Owner) Mark() Mark {
-	o.manager.mu.Lock()
-	defer o.manager.mu.Unlock()
-	return Mark(len(o.taken))
-}
+// Mark gives the present point. It needs no mutex: others add to taken only while the owner waits.
+func (o *Owner) Mark() Mark { return Mark(o.taken.Len()) }
 
 // ReleaseTo gives back every lock that was taken after the mark, and weakens those
 // that were upgraded after it, as ROLLBACK TO SAVEPOINT does.
 func (o *Owner) ReleaseTo(mark Mark) {
 	o.manager.mu.Lock()
 	defer o.manager.mu.Unlock()
-	for len(o.taken) > int(mark) {
+	if mark <= fewLocks {
+		o.manager.unlist(o)
+	}
+	for o.taken.Len() > int(mark) {
 		o.undoLast(o.manager)
 	}
 }
@@ -45,7 +52,7 @@ func (o *Owner) Release() { o.ReleaseTo(0) }
 func (o *Owner) Holds(key string) Mode {
 	o.manager.mu.Lock()
 	defer o.manager.mu.Unlock()
-	e := o.manager.tables[key]
+	e := o.manager.find(key)
 	if e == nil {
 		return Unknown
 	}
@@ -54,8 +61,15 @@ func (o *Owner) Holds(key string) Mode {
 
 // undoLast takes the newest acquisition back; the manager's mutex is held.
 func (o *Owner) undoLast(m *Manager) {
-	a := o.taken[len(o.taken)-1]
-	o.taken = o.taken[:len(o.taken)-1]
+	a := o.taken.Pop()
+	if o.rising > 0 && o.taken.Len() < fewLocks+o.rising {
+		o.rising--
+	} else if a.key != "" && o.listed != nil {
+		delete(o.listed, m.hash(a.key))
+	}
+	if a.entry == nil {
+		return
+	}
 	if a.before == Unknown {
 		a.entry.holders = slices.DeleteFunc(a.entry.holders, func(h holder) bool { return h.owner == o })
 	} else {

@@ -66,7 +66,11 @@ func (s *stability) advance(t *Tracker, now time.Duration) bool {
 		s.queue[n] = applied{}
 		n++
 	}
-	s.queue = s.queue[n:]
+	if n == len(s.queue) {
+		s.queue = s.queue[:0] // the usual case keeps its array
+	} else {
+		s.queue = s.queue[n:]
+	}
 	return n > 0
 }
 

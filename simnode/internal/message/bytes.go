@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"time"
+	"unsafe"
 )
 
 // writer appends the fields of a message to b.
@@ -74,6 +75,8 @@ func (w *writer) time(v time.Time) {
 type reader struct {
 	b   []byte
 	err error
+	// outline leaves the writes out of a record that ends the message.
+	outline bool
 }
 
 func (r *reader) fail(err error) {
@@ -103,6 +106,10 @@ func (r *reader) bool() bool {
 
 // uint reads a varint that may be at most limit.
 func (r *reader) uint(limit uint64) uint64 {
+	if b := r.b; len(b) > 0 && uint64(b[0]) <= min(limit, 0x7f) { // most numbers are one byte
+		r.b = b[1:]
+		return uint64(b[0])
+	}
 	v, n := binary.Uvarint(r.b)
 	switch {
 	case n == 0:
@@ -186,6 +193,16 @@ func (r *reader) nodes() []NodeID {
 	return v
 }
 
+// key reads a key without copying it: the bytes of a message never change.
+func (r *reader) key() Key { return asKey(r.take(r.count(1))) }
+
+func asKey(b []byte) Key {
+	if len(b) == 0 {
+		return ""
+	}
+	return Key(unsafe.String(&b[0], len(b)))
+}
+
 func (r *reader) keys() []KeyRef {
 	n := r.count(3)
 	if n == 0 {
@@ -193,7 +210,7 @@ func (r *reader) keys() []KeyRef {
 	}
 	v := make([]KeyRef, n)
 	for i := range v {
-		v[i] = KeyRef{Key: Key(r.string()), Mode: r.mode(), Base: r.lsn()}
+		v[i] = KeyRef{Key: r.key(), Mode: r.mode(), Base: r.lsn()}
 	}
 	return v
 }
@@ -208,7 +225,7 @@ func (r *reader) mode() Mode {
 
 func (r *reader) kind() RecordKind {
 	k := RecordKind(r.u8())
-	if r.err == nil && (k == RecordUnknown || k > RecordSequence) {
+	if r.err == nil && (k == RecordUnknown || k > RecordPart) {
 		r.fail(fmt.Errorf("kind %d of a record: %w", k, ErrMalformed))
 	}
 	return k

@@ -67,7 +67,7 @@ func Encode(m Message) []byte {
 
 // sizeHint guesses the encoded size in bytes so that Encode allocates once.
 func sizeHint(m Message) int {
-	const fields = 64 // every message without slices fits
+	const fields = 24 // the numbers of a message fit while they are small
 	switch m := m.(type) {
 	case Propose:
 		return fields + keysSize(m.Keys)
@@ -89,30 +89,32 @@ func sizeHint(m Message) int {
 }
 
 func recordSize(r *Record) int {
-	size := 64 + keysSize(r.Keys) + 8*len(r.Votes) + 3*len(r.Members)
-	for i := range r.Writes {
-		size += 16 + len(r.Writes[i].Key) + len(r.Writes[i].Row)
-	}
-	return size
+	return 32 + keysSize(r.Keys) + writesSize(r.Writes) + len(r.Packed) + 3*len(r.Votes) + 3*len(r.Members)
 }
 
 func keysSize(keys []KeyRef) int {
 	size := 0
 	for i := range keys {
-		size += 16 + len(keys[i].Key)
+		size += 5 + len(keys[i].Key)
 	}
 	return size
 }
 
 // Decode reads one message, which must fill b exactly. It never panics and never
 // allocates more than a small multiple of len(b), whatever b holds. Errors are
-// ErrTruncated, ErrMalformed or ErrVersion, wrapped. Rows in the result alias b:
+// ErrTruncated, ErrMalformed or ErrVersion, wrapped. Keys and rows in the result alias b:
 // b must not be changed afterwards. Empty slices come back nil.
-func Decode(b []byte) (Message, error) {
+func Decode(b []byte) (Message, error) { return decode(b, false) }
+
+// DecodeOutline is Decode for those who keep b and want to know what it is about: an
+// Accept comes without the keys, writes and votes of its record, which are not looked at.
+func DecodeOutline(b []byte) (Message, error) { return decode(b, true) }
+
+func decode(b []byte, outline bool) (Message, error) {
 	if len(b) == 0 {
 		return nil, fmt.Errorf("decode: %w", ErrTruncated)
 	}
-	r := reader{b: b[1:]}
+	r := reader{b: b[1:], outline: outline && tag(b[0]) == tagAccept}
 	m := r.message(tag(b[0]))
 	if m == nil {
 		return nil, fmt.Errorf("decode: first byte %#02x: %w", b[0], ErrVersion)
@@ -134,52 +136,40 @@ func (r *reader) message(t tag) Message {
 	}
 	switch t {
 	case tagPropose:
-		return get[Propose](r)
+		return getPropose(r)
 	case tagVote:
-		return get[Vote](r)
+		return getVote(r)
 	case tagAbort:
-		return get[Abort](r)
+		return getAbort(r)
 	case tagCommitted:
-		return get[Committed](r)
+		return getCommitted(r)
 	case tagApplied:
-		return get[Applied](r)
+		return getApplied(r)
 	case tagAppend:
-		return get[Append](r)
+		return getAppend(r)
 	case tagResolve:
-		return get[Resolve](r)
+		return getResolve(r)
 	case tagDecided:
-		return get[Decided](r)
+		return getDecided(r)
 	case tagFenceRequest:
-		return get[FenceRequest](r)
+		return getFenceRequest(r)
 	case tagFenceReply:
-		return get[FenceReply](r)
+		return getFenceReply(r)
 	case tagFetch:
-		return get[Fetch](r)
+		return getFetch(r)
 	case tagFetchReply:
-		return get[FetchReply](r)
+		return getFetchReply(r)
 	case tagAccept:
-		return get[Accept](r)
+		return getAccept(r)
 	case tagAccepted:
-		return get[Accepted](r)
+		return getAccepted(r)
 	case tagLeaseRequest:
-		return get[LeaseRequest](r)
+		return getLeaseRequest(r)
 	case tagLeaseGrant:
-		return get[LeaseGrant](r)
+		return getLeaseGrant(r)
 	case tagRelease:
-		return get[Release](r)
+		return getRelease(r)
 	default:
 		return nil
 	}
-}
-
-// decodable is the pointer side of a message type.
-type decodable[T any] interface {
-	*T
-	get(r *reader)
-}
-
-func get[T Message, P decodable[T]](r *reader) Message {
-	var m T
-	P(&m).get(r)
-	return m
 }

@@ -30,7 +30,7 @@ func everyMessage() []message.Message {
 		OrigEpoch: 1, PrevOrigEpoch: 1,
 	}
 	return []message.Message{
-		message.Propose{TxID: tx, Keys: commit.Keys},
+		message.Propose{TxID: tx, Keys: commit.Keys, After: 9},
 		message.Vote{TxID: tx, Voter: 3, Inc: 4, ConfigEpoch: 1, Accept: true},
 		message.Vote{TxID: tx, Voter: 3, Inc: 4, ConfigEpoch: 1, Reason: message.RejectCommitted, Key: "k", Winner: tx, WinnerLSN: 9},
 		message.Abort{TxID: tx},
@@ -38,6 +38,7 @@ func everyMessage() []message.Message {
 		message.Applied{Node: 1, Inc: 1, LSN: 3, ConfigEpoch: 1},
 		message.Append{Record: commit},
 		message.Append{Record: message.Record{Kind: message.RecordSequence, TxID: tx, Sequence: 20000, First: -1, Count: 32}},
+		message.Append{Record: message.Record{Kind: message.RecordPart, TxID: tx, Of: message.TxID{Origin: 1, Inc: 1, Seq: 4}, Keys: commit.Keys, Packed: message.Pack(commit.Writes)}},
 		message.Resolve{TxID: tx},
 		message.Decided{TxID: tx, LSN: 4, Kind: message.RecordTombstone, AllHolders: true, Why: "fenced"},
 		message.FenceRequest{Node: 1, Expect: 2, BootID: math.MaxUint64},
@@ -125,7 +126,7 @@ func genTxID(t *rapid.T) message.TxID {
 func genKey(t *rapid.T) message.KeyRef {
 	return message.KeyRef{
 		Key:  message.Key(rapid.SliceOf(rapid.Byte()).Draw(t, "key")),
-		Mode: message.Mode(rapid.IntRange(1, 5).Draw(t, "mode")),
+		Mode: message.Mode(rapid.IntRange(1, int(message.ModePredicate)).Draw(t, "mode")),
 		Base: message.LSN(rapid.Uint64().Draw(t, "base")),
 	}
 }

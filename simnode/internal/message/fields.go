@@ -3,9 +3,13 @@ package message
 // The fields of each message in bytes: put writes what get reads, in the order of
 // the struct. Records stand in record.go.
 
-func (Propose) tag() tag         { return tagPropose }
-func (m Propose) put(w *writer)  { w.txid(m.TxID); w.keys(m.Keys) }
-func (m *Propose) get(r *reader) { m.TxID, m.Keys = r.txid(), r.keys() }
+func (Propose) tag() tag        { return tagPropose }
+func (m Propose) put(w *writer) { w.txid(m.TxID); w.keys(m.Keys); w.lsn(m.After) }
+
+func getPropose(r *reader) (m Propose) {
+	m.TxID, m.Keys, m.After = r.txid(), r.keys(), r.lsn()
+	return m
+}
 
 func (Vote) tag() tag { return tagVote }
 
@@ -21,15 +25,20 @@ func (m Vote) put(w *writer) {
 	w.lsn(m.WinnerLSN)
 }
 
-func (m *Vote) get(r *reader) {
+func getVote(r *reader) (m Vote) {
 	m.TxID, m.Voter, m.Inc, m.ConfigEpoch = r.txid(), r.node(), r.inc(), r.epoch()
 	m.Accept, m.Reason, m.Key = r.bool(), r.reason(), Key(r.string())
 	m.Winner, m.WinnerLSN = r.txid(), r.lsn()
+	return m
 }
 
-func (Abort) tag() tag         { return tagAbort }
-func (m Abort) put(w *writer)  { w.txid(m.TxID) }
-func (m *Abort) get(r *reader) { m.TxID = r.txid() }
+func (Abort) tag() tag        { return tagAbort }
+func (m Abort) put(w *writer) { w.txid(m.TxID) }
+
+func getAbort(r *reader) (m Abort) {
+	m.TxID = r.txid()
+	return m
+}
 
 func (Committed) tag() tag { return tagCommitted }
 
@@ -40,8 +49,9 @@ func (m Committed) put(w *writer) {
 	w.bool(m.AllHolders)
 }
 
-func (m *Committed) get(r *reader) {
+func getCommitted(r *reader) (m Committed) {
 	m.LSN, m.Record, m.Holders, m.AllHolders = r.lsn(), r.record(), r.nodes(), r.bool()
+	return m
 }
 
 func (Applied) tag() tag { return tagApplied }
@@ -53,17 +63,26 @@ func (m Applied) put(w *writer) {
 	w.epoch(m.ConfigEpoch)
 }
 
-func (m *Applied) get(r *reader) {
+func getApplied(r *reader) (m Applied) {
 	m.Node, m.Inc, m.LSN, m.ConfigEpoch = r.node(), r.inc(), r.lsn(), r.epoch()
+	return m
 }
 
-func (Append) tag() tag         { return tagAppend }
-func (m Append) put(w *writer)  { w.record(&m.Record) }
-func (m *Append) get(r *reader) { m.Record = r.record() }
+func (Append) tag() tag        { return tagAppend }
+func (m Append) put(w *writer) { w.record(&m.Record) }
 
-func (Resolve) tag() tag         { return tagResolve }
-func (m Resolve) put(w *writer)  { w.txid(m.TxID) }
-func (m *Resolve) get(r *reader) { m.TxID = r.txid() }
+func getAppend(r *reader) (m Append) {
+	m.Record = r.record()
+	return m
+}
+
+func (Resolve) tag() tag        { return tagResolve }
+func (m Resolve) put(w *writer) { w.txid(m.TxID) }
+
+func getResolve(r *reader) (m Resolve) {
+	m.TxID = r.txid()
+	return m
+}
 
 func (Decided) tag() tag { return tagDecided }
 
@@ -77,9 +96,10 @@ func (m Decided) put(w *writer) {
 	w.string(m.Why)
 }
 
-func (m *Decided) get(r *reader) {
+func getDecided(r *reader) (m Decided) {
 	m.TxID, m.LSN, m.Kind, m.First = r.txid(), r.lsn(), r.kind(), r.int()
 	m.Holders, m.AllHolders, m.Why = r.nodes(), r.bool(), r.string()
+	return m
 }
 
 func (FenceRequest) tag() tag { return tagFenceRequest }
@@ -90,7 +110,10 @@ func (m FenceRequest) put(w *writer) {
 	w.uint(m.BootID)
 }
 
-func (m *FenceRequest) get(r *reader) { m.Node, m.Expect, m.BootID = r.node(), r.inc(), r.u64() }
+func getFenceRequest(r *reader) (m FenceRequest) {
+	m.Node, m.Expect, m.BootID = r.node(), r.inc(), r.u64()
+	return m
+}
 
 func (FenceReply) tag() tag { return tagFenceReply }
 
@@ -102,13 +125,18 @@ func (m FenceReply) put(w *writer) {
 	w.bool(m.OK)
 }
 
-func (m *FenceReply) get(r *reader) {
+func getFenceReply(r *reader) (m FenceReply) {
 	m.Node, m.Inc, m.BootID, m.LSN, m.OK = r.node(), r.inc(), r.u64(), r.lsn(), r.bool()
+	return m
 }
 
-func (Fetch) tag() tag         { return tagFetch }
-func (m Fetch) put(w *writer)  { w.lsn(m.From); w.uint(uint64(m.Limit)) }
-func (m *Fetch) get(r *reader) { m.From, m.Limit = r.lsn(), r.u32() }
+func (Fetch) tag() tag        { return tagFetch }
+func (m Fetch) put(w *writer) { w.lsn(m.From); w.uint(uint64(m.Limit)) }
+
+func getFetch(r *reader) (m Fetch) {
+	m.From, m.Limit = r.lsn(), r.u32()
+	return m
+}
 
 func (FetchReply) tag() tag { return tagFetchReply }
 
@@ -121,7 +149,7 @@ func (m FetchReply) put(w *writer) {
 	w.lsn(m.VDL)
 }
 
-func (m *FetchReply) get(r *reader) {
+func getFetchReply(r *reader) (m FetchReply) {
 	m.From = r.lsn()
 	if n := r.count(minRecordBytes); n > 0 {
 		m.Records = make([]Record, 0, min(n, 1024))
@@ -130,6 +158,7 @@ func (m *FetchReply) get(r *reader) {
 		}
 	}
 	m.VDL = r.lsn()
+	return m
 }
 
 func (Accept) tag() tag { return tagAccept }
@@ -137,12 +166,13 @@ func (Accept) tag() tag { return tagAccept }
 func (m Accept) put(w *writer) {
 	w.epoch(m.Epoch)
 	w.lsn(m.LSN)
-	w.record(&m.Record)
 	w.lsn(m.Tail)
+	w.record(&m.Record)
 }
 
-func (m *Accept) get(r *reader) {
-	m.Epoch, m.LSN, m.Record, m.Tail = r.epoch(), r.lsn(), r.record(), r.lsn()
+func getAccept(r *reader) (m Accept) {
+	m.Epoch, m.LSN, m.Tail, m.Record = r.epoch(), r.lsn(), r.lsn(), r.record()
+	return m
 }
 
 func (Accepted) tag() tag { return tagAccepted }
@@ -155,9 +185,10 @@ func (m Accepted) put(w *writer) {
 	w.bool(m.AllHolders)
 }
 
-func (m *Accepted) get(r *reader) {
+func getAccepted(r *reader) (m Accepted) {
 	m.Storage, m.Epoch, m.LSN = r.storage(), r.epoch(), r.lsn()
 	m.Holders, m.AllHolders = r.nodes(), r.bool()
+	return m
 }
 
 func (LeaseRequest) tag() tag { return tagLeaseRequest }
@@ -169,8 +200,9 @@ func (m LeaseRequest) put(w *writer) {
 	w.uint(m.Nonce)
 }
 
-func (m *LeaseRequest) get(r *reader) {
+func getLeaseRequest(r *reader) (m LeaseRequest) {
 	m.Node, m.Inc, m.ReqID, m.Nonce = r.node(), r.inc(), r.u64(), r.u64()
+	return m
 }
 
 func (LeaseGrant) tag() tag { return tagLeaseGrant }
@@ -183,11 +215,16 @@ func (m LeaseGrant) put(w *writer) {
 	w.bool(m.Refused)
 }
 
-func (m *LeaseGrant) get(r *reader) {
+func getLeaseGrant(r *reader) (m LeaseGrant) {
 	m.Storage, m.ReqID, m.Tail = r.storage(), r.u64(), r.lsn()
 	m.Nonce, m.Refused = r.u64(), r.bool()
+	return m
 }
 
-func (Release) tag() tag         { return tagRelease }
-func (m Release) put(w *writer)  { w.node(m.Node); w.inc(m.Inc) }
-func (m *Release) get(r *reader) { m.Node, m.Inc = r.node(), r.inc() }
+func (Release) tag() tag        { return tagRelease }
+func (m Release) put(w *writer) { w.node(m.Node); w.inc(m.Inc) }
+
+func getRelease(r *reader) (m Release) {
+	m.Node, m.Inc = r.node(), r.inc()
+	return m
+}

@@ -52,9 +52,7 @@ const (
 	// ModeShared is KS: the key must not be written or locked under us, as the
 	// catalog key of every table that a statement uses.
 	ModeShared
-	// ModeRead is R: a row read by a SERIALIZABLE transaction.
-	ModeRead
-	// ModePredicate is PR: a range read by a SERIALIZABLE transaction.
+	// ModePredicate is PR: a granule read by a SERIALIZABLE transaction.
 	ModePredicate
 )
 
@@ -67,8 +65,6 @@ func (m Mode) String() string {
 		return "L"
 	case ModeShared:
 		return "KS"
-	case ModeRead:
-		return "R"
 	case ModePredicate:
 		return "PR"
 	default:
@@ -96,4 +92,7 @@ type Write struct {
 	Table uint32 // OID
 	Key   Key    // row key
 	Row   []byte // package types' row encoding
+	// MovedTo is the key that an update gave the row that had Key before; empty for most.
+	// It is Key itself if that row was deleted and Row is a new one.
+	MovedTo Key
 }

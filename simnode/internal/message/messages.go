@@ -15,6 +15,7 @@ const (
 	RecordConfig               // members of config epoch ConfigEpoch
 	RecordBarrier              // first record of a head's reign
 	RecordSequence             // a block of sequence values for TxID
+	RecordPart                 // some writes of transaction Of, which is not decided yet
 )
 
 // VoteRef is an accept as the commit record lists it.
@@ -28,9 +29,11 @@ type VoteRef struct {
 // on Kind.
 type Record struct {
 	Kind      RecordKind
-	TxID      TxID      // Commit, Tombstone, Sequence
-	Keys      []KeyRef  // Commit
+	TxID      TxID      // Commit, Tombstone, Sequence, Part
+	Of        TxID      // Part
+	Keys      []KeyRef  // Commit, Part
 	Writes    []Write   // Commit
+	Packed    Packed    // Part: its writes
 	Votes     []VoteRef // Commit
 	Committed time.Time // Commit: origin's wall clock, for display only
 
@@ -64,10 +67,12 @@ type Message interface{ message() }
 
 // Node to node.
 type (
-	// Propose asks every member to certify a transaction (rule 3).
+	// Propose asks every member to certify a transaction (rule 3). One whose parts
+	// are in the log up to After proposes the keys that they don't name (rule 25).
 	Propose struct {
-		TxID TxID
-		Keys []KeyRef
+		TxID  TxID
+		Keys  []KeyRef
+		After LSN
 	}
 	// Vote answers a Propose (rule 4). Key, Winner, WinnerLSN and Reason speak of
 	// a rejection.
@@ -103,14 +108,14 @@ type (
 
 // Node to the volume's head, and back.
 type (
-	// Append asks for a record to be logged (rule 7): Kind is Commit, or
-	// Sequence. Repeated unchanged until answered.
+	// Append asks for a record to be logged (rule 7): Kind is Commit, Sequence or
+	// Part. Repeated unchanged until answered.
 	Append struct{ Record Record }
 	// Resolve asks what became of TxID, and settles it with a tombstone if
 	// nothing did (rule 11).
 	Resolve struct{ TxID TxID }
 	// Decided answers Append and Resolve: the transaction stands at LSN with
-	// Kind Commit (or Sequence), or it is refused for ever with Kind Tombstone.
+	// the Kind that was asked for, or it is refused for ever with Kind Tombstone.
 	// A refused Append names the reason for the client in Why.
 	Decided struct {
 		TxID       TxID
@@ -157,8 +162,8 @@ type (
 	Accept struct {
 		Epoch  Epoch
 		LSN    LSN
-		Record Record
 		Tail   LSN
+		Record Record // at the end: see DecodeOutline
 	}
 	// Accepted answers Accept with the nodes that hold a lease below LSN
 	// (rule 13).

@@ -28,18 +28,18 @@ func (w *writer) record(v *Record) {
 		w.uint(uint64(v.Sequence))
 		w.int(v.First)
 		w.int(v.Count)
+	case RecordPart:
+		w.txid(v.TxID)
+		w.txid(v.Of)
+		w.keys(v.Keys)
+		w.row(v.Packed)
 	}
 }
 
 func (w *writer) commit(v *Record) {
 	w.txid(v.TxID)
 	w.keys(v.Keys)
-	w.uint(uint64(len(v.Writes)))
-	for i := range v.Writes {
-		w.uint(uint64(v.Writes[i].Table))
-		w.string(string(v.Writes[i].Key))
-		w.row(v.Writes[i].Row)
-	}
+	w.writes(v.Writes)
 	w.uint(uint64(len(v.Votes)))
 	for _, vote := range v.Votes {
 		w.node(vote.Voter)
@@ -51,6 +51,10 @@ func (w *writer) commit(v *Record) {
 
 func (r *reader) record() Record {
 	v := Record{Kind: r.kind(), OrigEpoch: r.epoch(), PrevOrigEpoch: r.epoch()}
+	if r.outline && (v.Kind == RecordCommit || v.Kind == RecordPart) {
+		v.TxID, r.b = r.txid(), nil
+		return v
+	}
 	switch v.Kind {
 	case RecordCommit:
 		r.commit(&v)
@@ -64,18 +68,16 @@ func (r *reader) record() Record {
 		r.u8()
 	case RecordSequence:
 		v.TxID, v.Sequence, v.First, v.Count = r.txid(), r.u32(), r.int(), r.int()
+	case RecordPart:
+		v.TxID, v.Of, v.Keys = r.txid(), r.txid(), r.keys()
+		v.Packed = r.row()
 	}
 	return v
 }
 
 func (r *reader) commit(v *Record) {
 	v.TxID, v.Keys = r.txid(), r.keys()
-	if n := r.count(3); n > 0 {
-		v.Writes = make([]Write, n)
-		for i := range v.Writes {
-			v.Writes[i] = Write{Table: r.u32(), Key: Key(r.string()), Row: r.row()}
-		}
-	}
+	v.Writes = r.writes(nil)
 	if n := r.count(3); n > 0 {
 		v.Votes = make([]VoteRef, n)
 		for i := range v.Votes {

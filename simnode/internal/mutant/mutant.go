@@ -67,6 +67,13 @@ const (
 	ReleaseOutlives
 	// ReleaseFromAnybody: the release of a node is believed whoever sends it (hole 8).
 	ReleaseFromAnybody
+	// PartUnreserved: a voter does not reserve the keys of a part (rule 25).
+	PartUnreserved
+	// PartOvertaken: a commit over a reserved key of a part does not count against its
+	// transaction (rule 25).
+	PartOvertaken
+	// VoteBeforeParts: a voter does not wait for the parts of what it votes on (rule 25).
+	VoteBeforeParts
 )
 
 // Has reports whether every mutant of m is in s.
@@ -79,7 +86,8 @@ func names() []string {
 		"PruneNoReject", "OrphanLocalDrop", "ResolvedDropBeforeApply", "VoteBeforeRebuilt",
 		"MinorityQuorum", "AppendTimeoutAborts", "LastBase", "LeaseFromReply", "NoDriftMargin",
 		"LeaseWithoutTail", "StrictNoWait", "SnapshotThenLease", "ReadUnstable", "ResetIsDeath",
-		"RequestIDsRestart", "ReleaseOutlives", "ReleaseFromAnybody",
+		"RequestIDsRestart", "ReleaseOutlives", "ReleaseFromAnybody", "PartUnreserved",
+		"PartOvertaken", "VoteBeforeParts",
 	}
 }
 

@@ -117,9 +117,7 @@ func rowCursor(td *tableData, s span[message.Key]) *cursor[message.Key, *rowEntr
 	c := &cursor[message.Key, *rowEntry]{}
 	if td != nil {
 		c.fill = func(dst []item[message.Key, *rowEntry], last *message.Key) []item[message.Key, *rowEntry] {
-			td.mu.RLock()
-			defer td.mu.RUnlock()
-			return collectSpan(&td.rows, s, last, dst)
+			return td.collect(s, last, dst)
 		}
 	}
 	return c

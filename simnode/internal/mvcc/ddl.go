@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/index"
 	"github.com/anywriter/anywriter/simnode/internal/message"
+	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
@@ -16,16 +18,16 @@ var _ catalog.Reader = (*Txn)(nil)
 // RelationByOID finds a descriptor as the transaction sees it: its own DDL, even of
 // the running command, else its snapshot.
 func (t *Txn) RelationByOID(oid uint32) (*catalog.Relation, bool) {
-	td := t.store.table(oid)
-	if td == nil || td.descriptor == nil {
+	entry := t.store.descriptor(oid)
+	if entry == nil {
 		return t.relationByKey(relationKey(oid))
 	}
 	if own := t.writes[catalog.RelationsOID]; own != nil {
-		if r, ok := own.rows.Get(td.descriptor.key); ok {
+		if r, ok := own.rows.Get(entry.key); ok {
 			return r.latest().rel, r.latest().rel != nil
 		}
 	}
-	if v := td.descriptor.at(t.snapshot); v != nil {
+	if v := entry.at(t.snapshot); v != nil {
 		return v.rel, true
 	}
 	return nil, false
@@ -50,7 +52,8 @@ func (t *Txn) relationByKey(key message.Key) (*catalog.Relation, bool) {
 	return nil, false
 }
 
-// RelationByName finds a descriptor by its name, as RelationByOID does.
+// RelationByName finds a descriptor by its name in a space (catalog.Space), as
+// RelationByOID does.
 func (t *Txn) RelationByName(schema, name string) (*catalog.Relation, bool) {
 	tuple := index.AppendDatum(make([]byte, 0, 64), types.Text, schema)
 	tuple = index.AppendDatum(tuple, types.Text, name)
@@ -58,7 +61,7 @@ func (t *Txn) RelationByName(schema, name string) (*catalog.Relation, bool) {
 	bounds := span[string]{from: string(prefix.From), to: string(prefix.To)}
 	own := ownEntryCursor(t.own(catalog.RelationsOID), 0, bounds)
 	for o := own.next(); o != nil; o = own.next() {
-		if rel := o.value.row.latest().rel; rel != nil && rel.Schema == schema && rel.Name == name {
+		if rel := o.value.row.latest().rel; rel.Is(schema, name) {
 			return rel, true
 		}
 	}
@@ -68,7 +71,7 @@ func (t *Txn) RelationByName(schema, name string) (*catalog.Relation, bool) {
 		if t.ownRowOf(catalog.RelationsOID, entry.key) != nil {
 			continue
 		}
-		if v := entry.at(t.snapshot); v != nil && v.rel.Schema == schema && v.rel.Name == name {
+		if v := entry.at(t.snapshot); v != nil && v.rel.Is(schema, name) {
 			return v.rel, true
 		}
 	}
@@ -77,12 +80,20 @@ func (t *Txn) RelationByName(schema, name string) (*catalog.Relation, bool) {
 
 // Relations gives every descriptor that the transaction sees, by OID.
 func (t *Txn) Relations() []*catalog.Relation {
+	// pg_dump asks once for each object.
+	unchanged := !t.HasWrites()
+	if unchanged && t.listed != nil && t.listedAt == t.snapshot {
+		return slices.Clone(t.listed)
+	}
 	var list []*catalog.Relation
 	system := catalog.Relations()
 	for key, row := range t.Scan(system, false) {
 		if rel, ok := t.relationByKey(key); ok && row != nil {
 			list = append(list, rel)
 		}
+	}
+	if unchanged {
+		t.listed, t.listedAt = slices.Clone(list), t.snapshot
 	}
 	return list
 }
@@ -93,7 +104,7 @@ func (t *Txn) createRelation(ctx context.Context, rel *catalog.Relation, duplica
 	if err := t.writable(); err != nil {
 		return err
 	}
-	if _, taken := t.RelationByName(rel.Schema, rel.Name); taken {
+	if _, taken := t.RelationByName(rel.Key()); taken {
 		return duplicate
 	}
 	row, err := catalog.EncodeRelation(rel)
@@ -107,9 +118,7 @@ func (t *Txn) createRelation(ctx context.Context, rel *catalog.Relation, duplica
 		return err
 	}
 	mark := t.Savepoint()
-	if rel.Kind != catalog.KindSchema {
-		err = t.holdSchema(ctx, rel.Schema)
-	}
+	err = t.holdUses(ctx, stored, nil)
 	if err == nil {
 		_, err = t.insert(ctx, catalog.Relations(), row, ownState{row: row, rel: stored}, nil)
 	}
@@ -131,9 +140,18 @@ func (t *Txn) holdSchema(ctx context.Context, name string) error {
 	if !ok {
 		return catalog.UndefinedSchema(name)
 	}
-	got, err := t.LockRow(ctx, catalog.Relations(), relationKey(rel.OID), LockOptions{Mode: ForKeyShare})
+	got, err := t.LockRow(ctx, catalog.Relations(), relationKey(rel.OID), LockOptions{Mode: ForShare})
 	if err != nil {
 		return err
+	}
+	if got.State == Changed {
+		now, err := catalog.DecodeRelation(got.Row)
+		if err != nil {
+			return err
+		}
+		if now.Name != name {
+			return catalog.UndefinedSchema(name)
+		}
 	}
 	if got.State == Gone {
 		return catalog.UndefinedSchema(name)
@@ -173,19 +191,130 @@ func (t *Txn) LockSchema(ctx context.Context, s *catalog.Schema) error {
 // after any other error, nothing of it remains.
 func (t *Txn) CreateTable(ctx context.Context, table *catalog.Table) error {
 	mark := t.Savepoint()
-	err := t.createRelation(ctx, &catalog.Relation{
-		OID: table.OID, Schema: table.Schema, Name: table.Name, Kind: catalog.KindTable, Table: table,
-	}, catalog.Duplicate(table.Name))
+	err := t.CreateRelation(ctx, table.Relation())
 	for i := 0; err == nil && i < len(table.Indexes); i++ {
-		ix := &table.Indexes[i]
-		err = t.createRelation(ctx, &catalog.Relation{
-			OID: ix.OID, Schema: table.Schema, Name: ix.Name, Kind: catalog.KindIndex, IndexOf: table.OID,
-		}, catalog.Duplicate(ix.Name))
+		err = t.CreateRelation(ctx, indexRelation(table, &table.Indexes[i]))
+	}
+	if err == nil {
+		err = t.createRowTypes(ctx, table)
 	}
 	if err != nil {
 		t.RollbackTo(mark)
 	}
 	return err
+}
+
+// createRowTypes stores the descriptors of the types that go with a table.
+func (t *Txn) createRowTypes(ctx context.Context, table *catalog.Table) error {
+	for _, rel := range table.RowTypes(t) {
+		err := t.CreateRelation(ctx, rel)
+		if e := (*sqlerr.Error)(nil); errors.As(err, &e) && e.Code == "42710" {
+			return e.WithHint("A relation has an associated type of the same name, so you must use a name that doesn't conflict with any existing type.")
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func indexRelation(table *catalog.Table, ix *catalog.Index) *catalog.Relation {
+	return &catalog.Relation{OID: ix.OID, Schema: table.Schema, Name: ix.Name, Kind: catalog.KindIndex, IndexOf: table.OID}
+}
+
+// CreateRelation stores a descriptor of any kind. The OID is the caller's to choose. A
+// taken name is 42P07, or 42710 for a type, a function or an extension.
+func (t *Txn) CreateRelation(ctx context.Context, rel *catalog.Relation) error {
+	return t.createRelation(ctx, rel, duplicateOf(rel))
+}
+
+func duplicateOf(rel *catalog.Relation) error {
+	space, _ := rel.Key()
+	switch {
+	case rel.Kind == catalog.KindSchema:
+		return catalog.DuplicateSchema(rel.Name)
+	case space != rel.Schema:
+		return catalog.DuplicateObject(rel)
+	}
+	return catalog.Duplicate(rel.Name)
+}
+
+// ReplaceRelation stores a changed descriptor, perhaps under another name.
+func (t *Txn) ReplaceRelation(ctx context.Context, rel *catalog.Relation) error {
+	row, err := catalog.EncodeRelation(rel)
+	if err != nil {
+		return err
+	}
+	before, _ := t.RelationByOID(rel.OID)
+	if err := t.lockRelation(ctx, rel.OID); err != nil {
+		return err
+	}
+	stored, err := catalog.DecodeRelation(row)
+	if err == nil {
+		err = t.store.fits(stored)
+	}
+	if err == nil {
+		err = t.holdUses(ctx, stored, before)
+	}
+	if err != nil {
+		return err
+	}
+	_, err = t.update(ctx, catalog.Relations(), relationKey(rel.OID), ownState{row: row, rel: stored})
+	if taken := (*UniqueViolation)(nil); errors.As(err, &taken) {
+		return duplicateOf(rel)
+	}
+	return err
+}
+
+// ReplaceTable stores a changed descriptor of a table, and the names of the indexes that
+// have come, gone or changed theirs. If the form of its rows or indexes differs, it must
+// name a new storage, into which the caller inserts the rows.
+func (t *Txn) ReplaceTable(ctx context.Context, table *catalog.Table) error {
+	rel, ok := t.RelationByOID(table.OID)
+	if !ok {
+		return fmt.Errorf("mvcc: no table with OID %d", table.OID)
+	}
+	mark := t.Savepoint()
+	err := t.replaceIndexes(ctx, rel.Table, table)
+	if err == nil {
+		err = t.ReplaceRelation(ctx, table.Relation())
+	}
+	if err == nil && (rel.Name != table.Name || rel.Schema != table.Schema) {
+		for _, r := range table.RowTypes(t) {
+			if err == nil {
+				err = t.ReplaceRelation(ctx, r)
+			}
+		}
+	}
+	if err != nil {
+		t.RollbackTo(mark)
+	}
+	return err
+}
+
+func (t *Txn) replaceIndexes(ctx context.Context, old, table *catalog.Table) error {
+	for i := range old.Indexes {
+		if table.Index(old.Indexes[i].OID) == nil {
+			if err := t.dropOne(ctx, old.Indexes[i].OID); err != nil {
+				return err
+			}
+		}
+	}
+	for i := range table.Indexes {
+		ix := &table.Indexes[i]
+		before := old.Index(ix.OID)
+		var err error
+		switch {
+		case before == nil:
+			err = t.CreateRelation(ctx, indexRelation(table, ix))
+		case before.Name != ix.Name || old.Schema != table.Schema:
+			err = t.ReplaceRelation(ctx, indexRelation(table, ix))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // CreateSequence stores a sequence's descriptor, as CreateTable does.
@@ -195,67 +324,63 @@ func (t *Txn) CreateSequence(ctx context.Context, s *catalog.Sequence) error {
 	}, catalog.Duplicate(s.Name))
 }
 
+// NewestSequence gives a sequence as it is now, whatever the snapshot shows: its values belong
+// to no transaction, and one that still drew by an old descriptor would repeat those of others.
+func (t *Txn) NewestSequence(s *catalog.Sequence) *catalog.Sequence {
+	key := relationKey(s.OID)
+	if t.ownRowOf(catalog.RelationsOID, key) != nil {
+		return s
+	}
+	if entry := t.store.table(catalog.RelationsOID).find(key); entry != nil {
+		if v := entry.at(t.store.Applied()); v != nil && v.rel != nil && v.rel.Sequence != nil {
+			return v.rel.Sequence
+		}
+	}
+	return s
+}
+
 // ReplaceSequence stores a changed descriptor of a sequence, such as setval makes.
 func (t *Txn) ReplaceSequence(ctx context.Context, s *catalog.Sequence) error {
-	rel := &catalog.Relation{OID: s.OID, Schema: s.Schema, Name: s.Name, Kind: catalog.KindSequence, Sequence: s}
-	row, err := catalog.EncodeRelation(rel)
-	if err != nil {
-		return err
-	}
-	if err := t.lockRelation(ctx, s.OID); err != nil {
-		return err
-	}
-	stored, err := catalog.DecodeRelation(row)
-	if err != nil {
-		return err
-	}
-	_, err = t.update(ctx, catalog.Relations(), relationKey(s.OID), ownState{row: row, rel: stored})
-	return err
+	return t.ReplaceRelation(ctx, &catalog.Relation{OID: s.OID, Schema: s.Schema, Name: s.Name, Kind: catalog.KindSequence, Sequence: s})
 }
 
-// lockRelation locks a descriptor for a change.
-func (t *Txn) lockRelation(ctx context.Context, oid uint32) error {
-	if err := t.writable(); err != nil {
-		return err
-	}
-	key := relationKey(oid)
-	if r := t.ownRowOf(catalog.RelationsOID, key); r != nil {
-		return nil
-	}
-	got, err := t.LockRow(ctx, catalog.Relations(), key, LockOptions{Mode: ForUpdate})
-	if err != nil {
-		return err
-	}
-	if got.State != Unchanged {
-		return t.errSerialize(key, 0)
-	}
-	return nil
-}
-
-// DropRelation removes a table with its indexes and the sequences that its columns
-// own, a sequence, or a schema, which must be locked (LockSchema) and empty. The
-// rows of a table go when no snapshot can see them.
+// DropRelation removes a table with its indexes, its types and the sequences that its
+// columns own, a type with that of its arrays, or a schema, which must be locked
+// (LockSchema) and empty. The rows of a table go when no snapshot can see them.
 func (t *Txn) DropRelation(ctx context.Context, oid uint32) error {
 	rel, ok := t.RelationByOID(oid)
 	if !ok {
 		return fmt.Errorf("mvcc: no relation with OID %d", oid)
 	}
-	if rel.Kind == catalog.KindTable {
-		for i := range rel.Table.Indexes {
-			if err := t.dropOne(ctx, rel.Table.Indexes[i].OID); err != nil {
-				return err
-			}
+	for _, part := range partsOf(rel) {
+		found, ok := t.RelationByOID(part)
+		if part == 0 || !ok || found.Sequence != nil && found.Sequence.OwnedByTable != oid {
+			continue
 		}
-		for _, c := range rel.Table.Columns {
-			if _, ok := t.RelationByOID(c.Serial); c.Serial == 0 || !ok {
-				continue
-			}
-			if err := t.dropOne(ctx, c.Serial); err != nil {
-				return err
-			}
+		if err := t.dropOne(ctx, part); err != nil {
+			return err
 		}
 	}
 	return t.dropOne(ctx, oid)
+}
+
+// partsOf gives the descriptors that go with one; 0 and those that are gone may be among
+// them.
+func partsOf(rel *catalog.Relation) []uint32 {
+	switch {
+	case rel.Type != nil:
+		return []uint32{rel.Type.Array}
+	case rel.Table == nil:
+		return nil
+	}
+	out := []uint32{rel.Table.RowType, rel.Table.RowArray}
+	for i := range rel.Table.Indexes {
+		out = append(out, rel.Table.Indexes[i].OID)
+	}
+	for _, c := range rel.Table.Columns {
+		out = append(out, c.Serial)
+	}
+	return out
 }
 
 func (t *Txn) dropOne(ctx context.Context, oid uint32) error {

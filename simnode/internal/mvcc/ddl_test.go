@@ -39,7 +39,7 @@ func TestDDLIsTransactional(t *testing.T) {
 	requireCode(t, err, "42P01")
 	a.RollbackTo(mark)
 	keys := f.commit(a)
-	require.Len(t, keys, 1+2+3, "the schema, descriptor, name and three rows")
+	require.Len(t, keys, 3, "the schema, descriptor and name; new hidden keys conflict with nothing")
 
 	f.next(b)
 	table, err = catalog.FindTable(b, nil, "public", "h")
@@ -150,4 +150,17 @@ func TestDescribeKeys(t *testing.T) {
 	require.Equal(t, `relation name "x"`, index.Describe(name, tx, nil))
 	require.Equal(t, "table with OID 99, key 01", index.Describe(index.Key(99, 99, []byte{1}), tx, nil))
 	require.Equal(t, "key 6162", index.Describe("ab", tx, nil))
+}
+
+// A descriptor that doesn't fit its storage is refused where it is made.
+func TestLayoutOfAStorage(t *testing.T) {
+	f := newFixture(t)
+	tx := f.begin(ReadCommitted)
+	changed := *f.table
+	changed.Columns = append([]catalog.Column{}, changed.Columns...)
+	changed.Columns[2].Type = types.Varchar
+	require.Error(t, tx.ReplaceTable(t.Context(), &changed))
+	changed.Columns[2].Type, changed.Columns[2].Name = f.table.Columns[2].Type, "renamed"
+	require.NoError(t, tx.ReplaceTable(t.Context(), &changed))
+	f.commit(tx)
 }

@@ -1,14 +1,20 @@
 package mvcc
 
-import "github.com/anywriter/anywriter/simnode/internal/message"
+import (
+	"math"
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/internal/message"
+)
 
 // garbage is work that waits until no snapshot below lsn lives: old versions of a
-// row, or a dropped table.
+// row, those of many rows, or a dropped table.
 type garbage struct {
 	lsn     message.LSN
 	table   *tableData
 	entry   *rowEntry
-	dropped uint32 // OID of a table; 0 for versions
+	rows    []placed // of a transaction in parts; withdrawn if it has a tombstone
+	dropped uint32   // a storage; 0 for versions
 }
 
 // gcPerApply bounds how long collecting can hold up one Apply: pruning a row takes
@@ -33,7 +39,7 @@ func (s *Store) Horizon() message.LSN {
 func (s *Store) Collect() (waiting int) {
 	s.applyMu.Lock()
 	defer s.applyMu.Unlock()
-	s.collect(len(s.garbage))
+	s.collect(math.MaxInt)
 	return len(s.garbage)
 }
 
@@ -45,17 +51,44 @@ func (s *Store) collect(limit int) {
 	}
 	horizon := s.Horizon()
 	done := 0
-	for done < limit && done < len(s.garbage) && s.garbage[done].lsn <= horizon {
-		g := s.garbage[done]
-		if g.dropped != 0 {
-			s.setTable(g.dropped, nil)
-		} else {
-			g.table.prune(g.entry, horizon)
+	for limit > 0 && done < len(s.garbage) && s.garbage[done].lsn <= horizon {
+		g := &s.garbage[done]
+		limit -= s.tidy(g, limit, horizon)
+		if len(g.rows) > 0 {
+			break
 		}
-		s.garbage[done] = garbage{}
+		*g = garbage{}
 		done++
 	}
-	if s.garbage = s.garbage[done:]; len(s.garbage) == 0 {
-		s.garbage = nil
+	if rest := s.garbage[done:]; len(rest) <= done {
+		// The queue is short as a rule, and then stays in one array.
+		s.garbage = slices.Delete(s.garbage, 0, done)
+	} else {
+		s.garbage = rest
 	}
+}
+
+// tidy does the work of g, up to limit rows of it, and gives their number.
+func (s *Store) tidy(g *garbage, limit int, horizon message.LSN) int {
+	switch {
+	case g.rows != nil:
+		n := min(limit, len(g.rows))
+		for i := range g.rows[:n] {
+			r := &g.rows[i]
+			if r.v.since() == never {
+				r.table.withdraw(r)
+			}
+			r.table.prune(r.entry, horizon)
+		}
+		g.rows = g.rows[n:]
+		return n
+	case g.dropped != 0:
+		if td := s.table(g.dropped); td != nil && td.descriptor.Load().newest.Load().deleted() {
+			s.setDescriptor(td.table.OID, nil)
+		}
+		s.setTable(g.dropped, nil)
+	default:
+		g.table.prune(g.entry, horizon)
+	}
+	return 1
 }

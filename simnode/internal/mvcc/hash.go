@@ -27,8 +27,11 @@ func (s *Store) HashAt() ([32]byte, message.LSN) {
 	tables := *s.tables.Load()
 	for _, oid := range slices.Sorted(maps.Keys(tables)) {
 		td := tables[oid]
-		if td.descriptor != nil && td.descriptor.at(tx.Snapshot()) == nil {
-			continue
+		if descriptor := td.descriptor.Load(); descriptor != nil {
+			v := descriptor.at(tx.Snapshot())
+			if v == nil || v.rel.Table.Place() != oid {
+				continue
+			}
 		}
 		for key, row := range tx.Scan(td.table, false) {
 			writeChunk(h, []byte(key))

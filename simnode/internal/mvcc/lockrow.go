@@ -15,8 +15,7 @@ import (
 // LockMode is the strength of a row lock.
 type LockMode uint8
 
-// The modes of SELECT … FOR. The first two exclude everybody, the others exclude
-// the first two.
+// The modes of SELECT … FOR.
 const (
 	LockUnknown LockMode = iota
 	ForUpdate
@@ -24,6 +23,11 @@ const (
 	ForShare
 	ForKeyShare
 )
+
+// local gives the mode of the lock on this node.
+func (m LockMode) local() lock.Mode {
+	return [...]lock.Mode{ForUpdate: lock.Exclusive, ForNoKeyUpdate: lock.NoKeyExclusive, ForShare: lock.Shared, ForKeyShare: lock.KeyShared}[m]
+}
 
 // LockWait says what to do about a row that another local transaction has locked.
 type LockWait uint8
@@ -40,6 +44,8 @@ const (
 type LockOptions struct {
 	Mode LockMode
 	Wait LockWait
+	// SameRow asks for the row that the snapshot shows. A later one with its key counts as Gone.
+	SameRow bool
 }
 
 // State says what LockRow found.
@@ -60,6 +66,8 @@ const (
 	SelfModified
 	// Skipped: another transaction holds it and SkipLocked was asked for.
 	Skipped
+	// Overtaken: a statement that ran inside the running one wrote the row.
+	Overtaken
 )
 
 // Locked is the answer of LockRow. Row is nil in the states Gone and Skipped.
@@ -89,7 +97,7 @@ func lsnOf(v *version) message.LSN {
 	if v == nil {
 		return 0
 	}
-	return v.lsn
+	return v.since()
 }
 
 // LockRow locks a row that the statement sees, waiting for a local transaction that
@@ -97,21 +105,36 @@ func lsnOf(v *version) message.LSN {
 // which becomes the base of the key (docs/protocol.md, hole 4); in REPEATABLE READ a change
 // is 40001. Other errors: 40P01 (deadlock), 55P03 (NoWait), context.Cause(ctx).
 func (t *Txn) LockRow(ctx context.Context, table *catalog.Table, key message.Key, o LockOptions) (Locked, error) {
-	if r := t.ownRowOf(table.OID, key); r != nil {
-		return t.lockOwn(r), nil
+	own := t.ownRowOf(table.Place(), key)
+	if own != nil && (o.Mode != ForUpdate || own.base != never) { // an update may have taken a weaker lock
+		return t.lockOwn(own), nil
+	}
+	if err := t.useRows(ctx, table); err != nil {
+		return Locked{}, err
 	}
 	mark := t.Savepoint()
-	mode, local := message.ModeLocked, lock.Exclusive
-	if o.Mode == ForShare || o.Mode == ForKeyShare {
-		mode, local = message.ModeShared, lock.Shared
+	got, err := true, error(nil)
+	if o.Mode == ForUpdate && len(table.Referencing) > 0 {
+		got, err = t.lockReferred(ctx, table, key, o.Wait)
 	}
-	got, err := t.lockKey(ctx, table, key, local, o.Wait)
+	if got {
+		got, err = t.lockKey(ctx, table, key, o.Mode.local(), o.Wait)
+	}
 	if err != nil {
 		return Locked{}, err
 	}
 	if !got {
+		t.RollbackTo(mark)
 		return Locked{State: Skipped}, nil
 	}
+	if own != nil {
+		return t.lockOwn(own), nil
+	}
+	return t.readLocked(table, key, o, mark)
+}
+
+// readLocked looks at a committed row that was locked after the mark.
+func (t *Txn) readLocked(table *catalog.Table, key message.Key, o LockOptions, mark Mark) (Locked, error) {
 	// Applied is read after the lock: a local predecessor's commit is in by now.
 	// Everything below speaks of the row at that one LSN.
 	at := t.appliedNow()
@@ -121,9 +144,15 @@ func (t *Txn) LockRow(ctx context.Context, table *catalog.Table, key message.Key
 		return Locked{State: Gone}, nil
 	}
 	v := entry.at(at)
-	base, changed := at, v == nil || v.lsn > t.snapshot
+	if o.SameRow && entry.firstEnd(t.snapshot, at) != nil {
+		v = nil
+	}
+	base, changed := at, v == nil || v.since() > t.snapshot
 	if t.iso == RepeatableRead {
 		base = t.snapshot
+		if o.Mode == ForKeyShare && v != nil { // it asks only that the row is still there
+			v, changed = entry.at(base), false
+		}
 		if changed {
 			return Locked{}, t.errSerialize(key, lsnOf(v))
 		}
@@ -133,14 +162,21 @@ func (t *Txn) LockRow(ctx context.Context, table *catalog.Table, key message.Key
 		return Locked{State: Gone}, nil
 	}
 	// Certification would refuse it in the end: say so at once.
-	if use, ok := t.touched[key]; ok && v.lsn > use.base {
-		return Locked{}, t.errSerialize(key, v.lsn)
+	if use, ok := t.touched.get(key); ok && v.since() > use.base {
+		return Locked{}, t.errSerialize(key, v.since())
 	}
-	t.touch(key, mode, base)
+	switch o.Mode {
+	case ForKeyShare:
+		t.touch(referredRow(key), message.ModeShared, base)
+	case ForShare:
+		t.touch(key, message.ModeShared, base)
+	default:
+		t.touch(key, message.ModeLocked, base)
+	}
 	if changed {
-		return Locked{v.row, Changed}, nil
+		return Locked{v.row(table), Changed}, nil
 	}
-	return Locked{v.row, Unchanged}, nil
+	return Locked{v.row(table), Unchanged}, nil
 }
 
 // lockOwn answers for a row that the transaction has written, and so has locked.
@@ -149,6 +185,8 @@ func (t *Txn) lockOwn(r *ownRow) Locked {
 	switch {
 	case state.command == t.command:
 		return Locked{state.row, SelfModified}
+	case state.command > t.command:
+		return Locked{state.row, Overtaken}
 	case state.row == nil:
 		return Locked{State: Gone}
 	}
@@ -156,7 +194,7 @@ func (t *Txn) lockOwn(r *ownRow) Locked {
 }
 
 func (t *Txn) find(table *catalog.Table, key message.Key) *rowEntry {
-	td := t.store.table(table.OID)
+	td := t.store.table(table.Place())
 	if td == nil {
 		return nil
 	}
@@ -185,8 +223,33 @@ func (t *Txn) acquire(ctx context.Context, key message.Key, mode lock.Mode) erro
 	if t.store.locks.TryAcquire(t.locks, string(key), mode) {
 		return nil // the usual case pays for no timer
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, t.lockTimeout,
-		sqlerr.New("55P03", "canceling statement due to lock timeout"))
+	ctx, cancel := t.patient(ctx)
 	defer cancel()
 	return t.store.locks.Acquire(ctx, t.locks, string(key), mode)
+}
+
+// patient limits a wait for a lock by the lock timeout.
+func (t *Txn) patient(ctx context.Context) (context.Context, context.CancelFunc) {
+	if t.lockTimeout <= 0 {
+		return ctx, func() {}
+	}
+	return context.WithTimeoutCause(ctx, t.lockTimeout, sqlerr.New("55P03", "canceling statement due to lock timeout"))
+}
+
+// MovedTo gives the key that an update has given a row since the statement's snapshot, or
+// "" if the row has kept its key or is deleted. The error is 40001 if the row can't be told
+// from others any more: it has moved twice, or to the key of another row of the snapshot.
+func (t *Txn) MovedTo(table *catalog.Table, key message.Key) (message.Key, error) {
+	at := t.appliedNow()
+	move := t.find(table, key).firstEnd(t.snapshot, at)
+	if !move.moves(key) {
+		return "", nil
+	}
+	to := t.find(table, *move.movedTo)
+	end := to.firstEnd(t.snapshot, at)
+	if to == nil || to.at(t.snapshot) != nil || to.at(move.since()) == nil || end.moves(to.key) ||
+		end != nil && end.since() <= move.since() {
+		return "", t.errSerialize(key, move.since())
+	}
+	return to.key, nil
 }

@@ -474,7 +474,7 @@ func (m *machine) checkIndex(t *rapid.T, x *modelTxn, ix *catalog.Index, all []t
 	if oid == types.Text {
 		low = "b"
 	}
-	r.From = index.AppendDatum(nil, oid, low)
+	r.From = index.Fields(m.table, ix)[0].Append(nil, low)
 	r.To = index.AppendNulls(nil)
 	var want []types.Row
 	for _, row := range all {

@@ -1,10 +1,13 @@
 package mvcc
 
 import (
+	"slices"
+
+	"github.com/tidwall/btree"
+
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/message"
 	"github.com/anywriter/anywriter/simnode/internal/types"
-	"github.com/tidwall/btree"
 )
 
 // ownTable is what a transaction wrote to one table.
@@ -12,6 +15,9 @@ type ownTable struct {
 	table   *catalog.Table
 	rows    btree.Map[message.Key, *ownRow]
 	indexes []*btree.Map[string, ownIndexEntry] // as tableData.indexes
+	// buffer has further rows, all written after some of those above; nil for most.
+	buffer *buffer
+	unread int // rows added since the last scan
 }
 
 type ownIndexEntry struct {
@@ -21,8 +27,11 @@ type ownIndexEntry struct {
 
 // ownRow is the states that a transaction gave one row, oldest first, never empty.
 type ownRow struct {
-	key    message.Key
+	key message.Key
+	// base is that of the row's key, unless the key is among the touched ones.
+	base   message.LSN
 	states []ownState
+	first  [1]ownState // where states begins
 }
 
 type ownState struct {
@@ -30,9 +39,22 @@ type ownState struct {
 	row     types.Row // nil: deleted
 	tuples  []string
 	rel     *catalog.Relation // system table only
+	movedTo *message.Key      // set if the row is deleted here because it got this key
 }
 
 func (r *ownRow) latest() *ownState { return &r.states[len(r.states)-1] }
+
+// destination gives the key to which the committed row has moved, "" if it hasn't.
+func (r *ownRow) destination() message.Key {
+	for i := range r.states {
+		if s := &r.states[i]; s.movedTo != nil {
+			return *s.movedTo
+		} else if s.row == nil {
+			break
+		}
+	}
+	return ""
+}
 
 // before gives the newest state that a command sees, nil if it sees none of them
 // and the committed row counts.
@@ -45,8 +67,16 @@ func (r *ownRow) before(command int32) *ownState {
 	return nil
 }
 
-// own gives the transaction's writes to a table, nil without any.
-func (t *Txn) own(oid uint32) *ownTable { return t.writes[oid] }
+// own gives the transaction's writes to a table, nil without any. All are in its trees.
+func (t *Txn) own(oid uint32) *ownTable {
+	own := t.writes[oid]
+	if own != nil {
+		t.unbuffer(own)
+	}
+	return own
+}
+
+func (own *ownTable) len() int { return own.rows.Len() + own.buffer.len() }
 
 // ownRowOf gives the transaction's states of one row, nil without any.
 func (t *Txn) ownRowOf(oid uint32, key message.Key) *ownRow {
@@ -54,13 +84,33 @@ func (t *Txn) ownRowOf(oid uint32, key message.Key) *ownRow {
 	if own == nil {
 		return nil
 	}
-	r, _ := own.rows.Get(key)
-	return r
+	if own.buffer.mayHave(key) {
+		t.unbuffer(own)
+	}
+	return lookUp(&own.rows, key)
 }
 
-// put gives a row a new state.
-func (t *Txn) put(table *catalog.Table, key message.Key, state ownState) {
-	own := t.writes[table.OID]
+// put gives a row a new state, and so writes its key. base is never if the key is touched
+// already. It fails if an index can't compute its key or the log can't
+// hold the row, and does nothing then.
+func (t *Txn) put(table *catalog.Table, key message.Key, base message.LSN, state ownState) error {
+	if err := types.CheckRow(state.row, table.ColumnTypes()); err != nil {
+		return err
+	}
+	if own := t.writes[table.Place()]; own != nil && own.buffer != nil && state.movedTo == nil &&
+		!own.buffer.mayHave(key) && own.rows.Len() > 0 && lookUp(&own.rows, key) == nil {
+		own.buffer.add(table, key, state.row, buffered{command: t.command, put: int32(t.puts.Len()), base: base})
+		t.puts.Push(putStep{own: own})
+		return nil
+	}
+	if err := t.store.compute(table, t); err != nil {
+		return err
+	}
+	tuples, err := tuplesOf(table, state.row)
+	if err != nil {
+		return err
+	}
+	own := t.writes[table.Place()]
 	if own == nil {
 		own = &ownTable{table: table}
 		for range secondary(table) {
@@ -69,33 +119,45 @@ func (t *Txn) put(table *catalog.Table, key message.Key, state ownState) {
 		if t.writes == nil {
 			t.writes = make(map[uint32]*ownTable)
 		}
-		t.writes[table.OID] = own
+		t.writes[table.Place()] = own
 	}
-	r, ok := own.rows.Get(key)
-	if !ok {
-		r = &ownRow{key: key}
-		own.rows.Set(key, r)
+	state.command, state.tuples = t.command, tuples
+	t.puts.Push(putStep{own, own.push(t.ownRowOf(table.Place(), key), key, base, state)})
+	if own.unread++; own.unread == t.store.many && buffers(table) {
+		own.buffer = new(buffer)
 	}
-	state.command = t.command
-	state.tuples = tuplesOf(table, state.row)
-	r.states = append(r.states, state)
-	for i, tuple := range state.tuples {
-		own.indexes[i].Set(tuple+string(key), ownIndexEntry{r, len(tuple)})
-	}
-	t.undo = append(t.undo, undoStep{own: own, row: r})
+	return nil
 }
 
-// pop takes the newest state of a row back.
+// push adds a state to a row, or with nil to a new row, and gives the row.
+func (own *ownTable) push(r *ownRow, key message.Key, base message.LSN, state ownState) *ownRow {
+	if r == nil {
+		r = &ownRow{key: key, base: base}
+		r.states = r.first[:0]
+		own.rows.Load(key, r)
+	}
+	r.states = append(r.states, state)
+	for i, tuple := range state.tuples {
+		for part := range entriesOf(own.table, i, tuple) {
+			own.indexes[i].Load(part+string(key), ownIndexEntry{r, len(part)})
+		}
+	}
+	return r
+}
+
+// pop takes the newest state of a row back; nil stands for the newest buffered row.
 func (own *ownTable) pop(r *ownRow) {
+	if r == nil {
+		own.buffer.pop()
+		return
+	}
 	gone := r.latest()
 	r.states = r.states[:len(r.states)-1]
 	for i, tuple := range gone.tuples {
-		used := false
-		for j := range r.states {
-			used = used || r.states[j].tuples != nil && r.states[j].tuples[i] == tuple
-		}
-		if !used {
-			own.indexes[i].Delete(tuple + string(r.key))
+		for part := range entriesOf(own.table, i, tuple) {
+			if !slices.ContainsFunc(r.states, func(s ownState) bool { return hasEntry(own.table, i, s.tuples, part) }) {
+				own.indexes[i].Delete(part + string(r.key))
+			}
 		}
 	}
 	if len(r.states) == 0 {

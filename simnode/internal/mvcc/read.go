@@ -12,12 +12,13 @@ import (
 // Get gives the row with a row key as the running command sees it. The row must not
 // be changed.
 func (t *Txn) Get(table *catalog.Table, key message.Key) (types.Row, bool) {
-	if r := t.ownRowOf(table.OID, key); r != nil {
+	t.readRow(table, key)
+	if r := t.ownRowOf(table.Place(), key); r != nil {
 		if state := r.before(t.command); state != nil {
 			return state.row, state.row != nil
 		}
 	}
-	td := t.store.table(table.OID)
+	td := t.store.table(table.Place())
 	if td == nil {
 		return nil, false
 	}
@@ -29,19 +30,19 @@ func (t *Txn) Get(table *catalog.Table, key message.Key) (types.Row, bool) {
 	if v == nil {
 		return nil, false
 	}
-	return v.row, true
+	return v.row(table), true
 }
 
 // Scan gives every row that the running command sees, in the order of the row keys
 // (reverse: downwards). The loop may write to the table and may be broken off.
 func (t *Txn) Scan(table *catalog.Table, reverse bool) iter.Seq2[message.Key, types.Row] {
-	return t.scanRows(table, table.OID, index.Range{Reverse: reverse})
+	return t.scanRows(table, table.Place(), index.Range{Reverse: reverse})
 }
 
 // ScanIndex gives the rows of a range of an index that the running command sees, in
 // the order of the index, each with its row key.
 func (t *Txn) ScanIndex(table *catalog.Table, ix *catalog.Index, r index.Range) iter.Seq2[message.Key, types.Row] {
-	if ix.Primary {
+	if ix.Clustered() {
 		return t.scanRows(table, ix.OID, r)
 	}
 	return t.scanEntries(table, secondaryPosition(table, ix.OID), r)
@@ -50,10 +51,11 @@ func (t *Txn) ScanIndex(table *catalog.Table, ix *catalog.Index, r index.Range) 
 // scanRows walks the rows' own tree, between the keys of a range of the primary key
 // or over everything.
 func (t *Txn) scanRows(table *catalog.Table, indexOID uint32, r index.Range) iter.Seq2[message.Key, types.Row] {
-	if indexOID == table.OID && table.Primary() != nil {
-		indexOID = table.Primary().OID
+	if indexOID == table.Place() && table.Clustered() != nil {
+		indexOID = table.Clustered().OID
 	}
-	header := index.AppendHeader(nil, table.OID, indexOID)
+	t.readRange(table, rowKeys, r)
+	header := index.AppendHeader(nil, table.Place(), indexOID)
 	bounds := span[message.Key]{from: message.Key(header) + message.Key(r.From), reverse: r.Reverse}
 	if r.To != nil {
 		bounds.to = message.Key(header) + message.Key(r.To)
@@ -61,10 +63,10 @@ func (t *Txn) scanRows(table *catalog.Table, indexOID uint32, r index.Range) ite
 		bounds.to = message.Key(index.Successor(header))
 	}
 	return func(yield func(message.Key, types.Row) bool) {
-		committed := rowCursor(t.store.table(table.OID), bounds)
-		own := ownRowCursor(t.own(table.OID), bounds)
+		committed := rowCursor(t.store.table(table.Place()), bounds)
+		own := ownRowCursor(t.own(table.Place()), bounds)
 		for c, o := range merge(committed, own, bounds.reverse) {
-			key, row := t.visibleRow(c, o)
+			key, row := t.visibleRow(table, c, o)
 			if row != nil && !yield(key, row) {
 				return
 			}
@@ -74,7 +76,7 @@ func (t *Txn) scanRows(table *catalog.Table, indexOID uint32, r index.Range) ite
 
 // visibleRow picks between the committed row and the transaction's own states of it;
 // either may be missing.
-func (t *Txn) visibleRow(c *item[message.Key, *rowEntry], o *item[message.Key, *ownRow]) (message.Key, types.Row) {
+func (t *Txn) visibleRow(table *catalog.Table, c *item[message.Key, *rowEntry], o *item[message.Key, *ownRow]) (message.Key, types.Row) {
 	if o != nil {
 		if state := o.value.before(t.command); state != nil {
 			return o.key, state.row
@@ -82,7 +84,7 @@ func (t *Txn) visibleRow(c *item[message.Key, *rowEntry], o *item[message.Key, *
 	}
 	if c != nil {
 		if v := c.value.at(t.snapshot); v != nil {
-			return c.key, v.row
+			return c.key, v.row(table)
 		}
 	}
 	return "", nil
@@ -91,10 +93,11 @@ func (t *Txn) visibleRow(c *item[message.Key, *rowEntry], o *item[message.Key, *
 // scanEntries walks a secondary index. An entry counts when the state of the row
 // that the command sees has the entry's tuple.
 func (t *Txn) scanEntries(table *catalog.Table, position int, r index.Range) iter.Seq2[message.Key, types.Row] {
+	t.readRange(table, position, r)
 	bounds := span[string]{from: string(r.From), to: string(r.To), open: r.To == nil, reverse: r.Reverse}
 	return func(yield func(message.Key, types.Row) bool) {
-		committed := entryCursor(t.store.table(table.OID), position, bounds)
-		own := ownEntryCursor(t.own(table.OID), position, bounds)
+		committed := entryCursor(t.store.table(table.Place()), position, bounds)
+		own := ownEntryCursor(t.own(table.Place()), position, bounds)
 		for c, o := range merge(committed, own, bounds.reverse) {
 			key, row := t.visibleEntry(table, position, c, o)
 			if row != nil && !yield(key, row) {
@@ -114,7 +117,7 @@ func (t *Txn) visibleEntry(
 	} else {
 		tuple, key = o.key[:o.value.size], o.value.row.key
 	}
-	if r := t.ownRowOf(table.OID, key); r != nil {
+	if r := t.ownRowOf(table.Place(), key); r != nil {
 		if state := r.before(t.command); state != nil {
 			if state.row == nil || state.tuples[position] != tuple {
 				return "", nil
@@ -129,5 +132,5 @@ func (t *Txn) visibleEntry(
 	if v == nil || v.tuples[position] != tuple {
 		return "", nil
 	}
-	return key, v.row
+	return key, v.row(table)
 }

@@ -4,29 +4,43 @@ import (
 	"context"
 	"encoding/binary"
 	"maps"
+	"math/bits"
 	"sync"
 	"sync/atomic"
 
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/lock"
 	"github.com/anywriter/anywriter/simnode/internal/message"
+	"github.com/anywriter/anywriter/simnode/internal/notify"
+	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
 // Store is one node's cache. NewStore makes an empty one, at LSN 0. It is safe for
 // concurrent use: one caller applies, any number of transactions read.
 type Store struct {
-	locks *lock.Manager
+	notices notify.Hub
+	locks   *lock.Manager
 	// applied is advanced after all versions of a record are in, and a snapshot is
 	// never above it: that is why a reader cannot see half of an Apply.
 	applied atomic.Uint64
 	// tables maps OIDs to their data; the map is copied to change it (DDL is rare,
 	// lookups are not).
-	tables   atomic.Pointer[map[uint32]*tableData]
-	identity atomic.Pointer[identity]
-	rowIDs   atomic.Uint32
+	tables atomic.Pointer[map[uint32]*tableData]
+	// descriptors has the system table's rows of tables by their OIDs, copied to change it
+	// as well: a statement asks for them each time it runs.
+	descriptors atomic.Pointer[map[uint32]*rowEntry]
+	identity    atomic.Pointer[identity]
+	compile     Compile
+	many        int // manyRows, but for tests
+	rowIDs      atomic.Uint32
+	notes       sync.Pool // of *notes
 
-	applyMu sync.Mutex
-	garbage []garbage // guarded by applyMu
+	applyMu  sync.Mutex
+	garbage  []garbage              // guarded by applyMu
+	begun    []*tableData           // guarded by applyMu: storages of the record that is applied
+	unpacked []message.Write        // guarded by applyMu: room for the writes of a part
+	renewed  []string               // guarded by applyMu: names of the functions that it changes
+	parts    map[message.TxID]*part // guarded by applyMu: of undecided transactions
 
 	snapMu sync.Mutex
 	pins   map[*Txn]message.LSN // guarded by snapMu
@@ -42,7 +56,7 @@ type identity struct {
 // NewStore makes the cache of an empty database: it holds the system table with the
 // descriptors that every database begins with.
 func NewStore() *Store {
-	s := &Store{locks: lock.NewManager(), pins: make(map[*Txn]message.LSN)}
+	s := &Store{many: manyRows, locks: lock.NewManager(), pins: make(map[*Txn]message.LSN), parts: make(map[message.TxID]*part)}
 	s.identity.Store(&identity{})
 	system := newTableData(catalog.Relations(), nil)
 	for _, rel := range catalog.Initial() {
@@ -50,11 +64,21 @@ func NewStore() *Store {
 		if err != nil {
 			panic(err) // they are our own
 		}
-		system.push(relationKey(rel.OID), &version{row: row, rel: rel, tuples: tuplesOf(system.table, row)})
+		tuples, _ := tuplesOf(system.table, row) // it has no indexes that could fail
+		system.push(relationKey(rel.OID), &version{encoded: types.EncodeRow(row, system.table.ColumnTypes()), rel: rel, tuples: tuples})
 	}
 	s.tables.Store(&map[uint32]*tableData{catalog.RelationsOID: system})
+	s.descriptors.Store(&map[uint32]*rowEntry{})
 	return s
 }
+
+// Compile makes what the indexes of a table need that have expressions or a condition; r
+// finds what those name.
+type Compile func(t *catalog.Table, r catalog.Reader) (catalog.Computed, error)
+
+// SetCompile says how indexes are computed. Without it, a table that needs it fails. Call
+// it before the first transaction begins and the first record is applied.
+func (s *Store) SetCompile(c Compile) { s.compile = c }
 
 // SetIdentity names the node and its incarnation, which make the hidden row ids of
 // this store unique in the cluster. Call it before the first transaction begins.
@@ -104,7 +128,22 @@ func (s *Store) Transactions() int {
 	return len(s.pins)
 }
 
-func (s *Store) table(oid uint32) *tableData { return (*s.tables.Load())[oid] }
+// table gives the data of a storage.
+func (s *Store) table(place uint32) *tableData { return (*s.tables.Load())[place] }
+
+// descriptor gives the entry of a table's descriptor, nil if there is none that has rows.
+func (s *Store) descriptor(oid uint32) *rowEntry { return (*s.descriptors.Load())[oid] }
+
+// setDescriptor publishes a changed map; nil removes the entry. Only Apply calls it.
+func (s *Store) setDescriptor(oid uint32, entry *rowEntry) {
+	next := maps.Clone(*s.descriptors.Load())
+	if entry == nil {
+		delete(next, oid)
+	} else {
+		next[oid] = entry
+	}
+	s.descriptors.Store(&next)
+}
 
 // setTable publishes a changed map; nil removes the table. Only Apply calls it.
 func (s *Store) setTable(oid uint32, td *tableData) {
@@ -117,14 +156,19 @@ func (s *Store) setTable(oid uint32, td *tableData) {
 	s.tables.Store(&next)
 }
 
-// newRowID makes the key of a row without a primary key: 6 bytes of the LSN at
-// which it was made, so that scans come out roughly in the order of insertion, 2 of
-// the node, 4 of its incarnation, 4 of a counter. It repeats only if a node makes
-// 2^32 rows while no record commits.
-func (s *Store) newRowID() (id [16]byte) {
-	who := s.identity.Load()
-	binary.BigEndian.PutUint64(id[:], uint64(s.Applied())<<16|uint64(who.node))
-	binary.BigEndian.PutUint32(id[8:], uint32(who.inc))
-	binary.BigEndian.PutUint32(id[12:], s.rowIDs.Add(1))
-	return id
+// appendRowID makes the key of a row without a primary key: the LSN at which it was made, so
+// that scans come out roughly in the order of insertion, the node, its incarnation and a
+// counter. It repeats only if a node makes 2^32 rows while no record commits. It is short,
+// since a load copies it several times.
+func (s *Store) appendRowID(id []byte) []byte {
+	who, lsn := s.identity.Load(), uint64(s.Applied())
+	size := (bits.Len64(lsn) + 7) / 8
+	for id = append(id, byte(size)); size > 0; size-- {
+		id = append(id, byte(lsn>>(8*size-8)))
+	}
+	id = binary.AppendUvarint(binary.AppendUvarint(id, uint64(who.node)), uint64(who.inc))
+	return binary.BigEndian.AppendUint32(id, s.rowIDs.Add(1))
 }
+
+// Notices is where the notifications of applied records go.
+func (s *Store) Notices() *notify.Hub { return &s.notices }

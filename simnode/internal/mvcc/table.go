@@ -2,12 +2,15 @@ package mvcc
 
 import (
 	"sync"
+	"sync/atomic"
+
+	"github.com/tidwall/btree"
 
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/index"
+	"github.com/anywriter/anywriter/simnode/internal/inverted"
 	"github.com/anywriter/anywriter/simnode/internal/message"
 	"github.com/anywriter/anywriter/simnode/internal/types"
-	"github.com/tidwall/btree"
 )
 
 // tableData is the rows of one table.
@@ -20,14 +23,16 @@ import (
 // garbage collection takes out is older than every snapshot.
 type tableData struct {
 	table *catalog.Table
-	// descriptor is the table's row in the system table, nil for that table itself.
-	descriptor *rowEntry
+	// descriptor is the table's row in the system table, nil for that table itself and while
+	// there is only a part of the transaction that makes it.
+	descriptor atomic.Pointer[rowEntry]
+	ready      bool // its indexes can be computed; guarded by Store.applyMu
 
-	mu sync.RWMutex
-	// rows is for scans, byKey for lookups: at 100,000 rows the tree's search costs
-	// 17 comparisons of keys that lie all over the memory, several times the map's.
-	rows  btree.Map[message.Key, *rowEntry]
-	byKey map[message.Key]*rowEntry
+	mu   sync.RWMutex
+	rows btree.Map[message.Key, *rowEntry]
+	// blocks are those that are packed, by key. No key of rows lies within one.
+	blocks []*block
+	packed int // rows in them
 	// indexes holds the secondary indexes in the order of secondary(table); keys
 	// are the tuple followed by the row key.
 	indexes []*btree.Map[string, indexEntry]
@@ -41,7 +46,8 @@ type indexEntry struct {
 }
 
 func newTableData(table *catalog.Table, descriptor *rowEntry) *tableData {
-	td := &tableData{table: table, descriptor: descriptor, byKey: make(map[message.Key]*rowEntry)}
+	td := &tableData{table: table}
+	td.descriptor.Store(descriptor)
 	for range secondary(table) {
 		td.indexes = append(td.indexes, new(btree.Map[string, indexEntry]))
 	}
@@ -50,7 +56,7 @@ func newTableData(table *catalog.Table, descriptor *rowEntry) *tableData {
 
 // secondary gives the indexes of a table other than its primary key.
 func secondary(table *catalog.Table) []catalog.Index {
-	if table.Primary() != nil {
+	if table.Clustered() != nil {
 		return table.Indexes[1:]
 	}
 	return table.Indexes
@@ -66,25 +72,47 @@ func secondaryPosition(table *catalog.Table, oid uint32) int {
 	return -1
 }
 
-// tuplesOf encodes a row for every secondary index.
-func tuplesOf(table *catalog.Table, row types.Row) []string {
+// tuplesOf encodes a row for every secondary index: "" where the index doesn't keep it, or
+// where its key can't be computed, which is the error.
+func tuplesOf(table *catalog.Table, row types.Row) ([]string, error) {
 	list := secondary(table)
 	if len(list) == 0 || row == nil {
-		return nil
+		return nil, nil
 	}
 	tuples := make([]string, len(list))
+	var failed error
 	for i := range list {
-		tuple, _ := index.AppendColumns(nil, table, &list[i], row)
-		tuples[i] = string(tuple)
+		if inverted.Keeps(table, &list[i]) {
+			tuples[i] = inverted.Terms(table, &list[i], row)
+			continue
+		}
+		var err error
+		if tuples[i], _, err = index.Tuple(table, &list[i], row); err != nil {
+			failed = err
+		}
 	}
-	return tuples
+	return tuples, failed
+}
+
+// lookUp gives the row of a key, nil without one. New keys are often the highest ones, which
+// one comparison tells.
+func lookUp[R any](rows *btree.Map[message.Key, *R], key message.Key) *R {
+	if highest, _, _ := rows.Max(); key > highest {
+		return nil
+	}
+	row, _ := rows.Get(key)
+	return row
 }
 
 // find gives the entry of a row, nil without one.
 func (td *tableData) find(key message.Key) *rowEntry {
 	td.mu.RLock()
-	entry := td.byKey[key]
+	entry, b := lookUp(&td.rows, key), td.around(key)
 	td.mu.RUnlock()
+	if b != nil {
+		b.unpack()
+		return td.find(key)
+	}
 	return entry
 }
 
@@ -92,19 +120,30 @@ func (td *tableData) find(key message.Key) *rowEntry {
 func (td *tableData) push(key message.Key, v *version) *rowEntry {
 	td.mu.Lock()
 	defer td.mu.Unlock()
-	entry := td.byKey[key]
+	if b := td.around(key); b != nil {
+		b.unpackLocked()
+	}
+	entry := lookUp(&td.rows, key)
 	if entry == nil {
 		entry = &rowEntry{key: key}
-		td.rows.Set(key, entry)
-		td.byKey[key] = entry
+		td.rows.Load(key, entry)
 	}
 	older := entry.newest.Load()
 	for i, tuple := range v.tuples {
+		if tuple == "" {
+			continue
+		}
 		if older != nil && older.tuples != nil && older.tuples[i] == tuple {
 			v.tuples[i] = older.tuples[i] // the entry is there: most updates change no index
 			continue
 		}
-		td.indexes[i].Set(tuple+string(key), indexEntry{entry, len(tuple)})
+		for part := range entriesOf(td.table, i, tuple) {
+			whole := part + string(key)
+			td.indexes[i].Load(whole, indexEntry{entry, len(part)})
+			if len(part) == len(tuple) {
+				v.tuples[i] = whole[:len(part)] // one copy is enough
+			}
+		}
 	}
 	v.older.Store(older)
 	entry.newest.Store(v)
@@ -117,7 +156,7 @@ func (td *tableData) prune(entry *rowEntry, horizon message.LSN) {
 	td.mu.Lock()
 	defer td.mu.Unlock()
 	keep := entry.newest.Load()
-	for keep != nil && keep.lsn > horizon {
+	for keep != nil && keep.since() > horizon {
 		keep = keep.older.Load()
 	}
 	if keep == nil {
@@ -128,9 +167,9 @@ func (td *tableData) prune(entry *rowEntry, horizon message.LSN) {
 	for v := dropped; v != nil; v = v.older.Load() {
 		td.unindex(entry, v)
 	}
-	if keep.row == nil && entry.newest.Load() == keep {
+	// An earlier call may have removed the entry, and the key may have a new one by now.
+	if keep.deleted() && entry.newest.Load() == keep && lookUp(&td.rows, entry.key) == entry {
 		td.rows.Delete(entry.key)
-		delete(td.byKey, entry.key)
 	}
 }
 
@@ -138,12 +177,19 @@ func (td *tableData) prune(entry *rowEntry, horizon message.LSN) {
 // stays has the same tuple.
 func (td *tableData) unindex(entry *rowEntry, dropped *version) {
 	for i, tuple := range dropped.tuples {
-		used := false
-		for v := entry.newest.Load(); v != nil && !used; v = v.older.Load() {
-			used = v.tuples != nil && v.tuples[i] == tuple
-		}
-		if !used {
-			td.indexes[i].Delete(tuple + string(entry.key))
+		for part := range entriesOf(td.table, i, tuple) {
+			used := false
+			for v := entry.newest.Load(); v != nil && !used; v = v.older.Load() {
+				used = hasEntry(td.table, i, v.tuples, part)
+			}
+			if used {
+				continue
+			}
+			// The row may be gone by now, and a new one have the same key and tuple.
+			key := part + string(entry.key)
+			if e, ok := td.indexes[i].Delete(key); ok && e.row != entry {
+				td.indexes[i].Set(key, e)
+			}
 		}
 	}
 }

@@ -1,15 +1,15 @@
 package mvcc
 
 import (
-	"cmp"
-	"slices"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/index"
 	"github.com/anywriter/anywriter/simnode/internal/lock"
 	"github.com/anywriter/anywriter/simnode/internal/message"
+	"github.com/anywriter/anywriter/simnode/internal/notify"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
-	"github.com/anywriter/anywriter/simnode/internal/types"
+	"github.com/anywriter/anywriter/simnode/internal/stack"
 )
 
 // Isolation is the isolation level of a transaction.
@@ -40,34 +40,63 @@ func (i Isolation) String() string {
 type Txn struct {
 	store    *Store
 	locks    *lock.Owner
+	cluster  ClusterLocks // nil: there are no other nodes
 	iso      Isolation
 	readOnly bool
 	finished bool
 
 	lockTimeout time.Duration // 0: none
 	snapshot    message.LSN
+	pinned      message.LSN // what the store keeps versions for
 	seen        message.LSN
-	command     int32 // the running command; a statement sees writes of earlier ones
+	command     int32   // the running command; a statement sees writes of earlier ones
+	last        int32   // the newest command, which may run inside the running one
+	inside      int     // how many statements stand around the running one
+	fixed       bool    // the running one shares the view of the one around it
+	held        []*Held // the views of open cursors
 	writes      map[uint32]*ownTable
-	touched     map[message.Key]touch
-	undo        []undoStep
+	notes
+	puts     stack.Of[putStep]
+	spare    *notes                       // where notes came from and go back to
+	granules map[message.Key]message.Mode // nil unless SERIALIZABLE
+	deferred []*deferral
+	timing   timing
+	notices  []notify.Notification
+	noticed  map[notify.Notification]bool // those of notices
+	// listed is what Relations found at the snapshot listedAt, before any write.
+	listed   []*catalog.Relation
+	listedAt message.LSN
 }
 
-// touch is how a key was used, and since when: the protocol's (mode, base).
-type touch struct {
-	mode message.Mode
-	base message.LSN
+// notes are what every statement leaves in its transaction. Small ones are used again.
+type notes struct {
+	touched touches
+	undo    stack.Of[undoStep]
+	tables  []TableUse
 }
+
+// smallNotes is how many steps notes may have room for to be used again: clearing more costs
+// the next transaction more than new ones.
+const smallNotes = 16
 
 // Begin starts a transaction with the snapshot Applied. Take the LSN for SetSnapshot
 // after it: from here on no version that a later snapshot sees is collected.
 func (s *Store) Begin(iso Isolation, readOnly bool) *Txn {
 	t := &Txn{store: s, locks: s.locks.NewOwner(), iso: iso, readOnly: readOnly}
+	if t.spare, _ = s.notes.Get().(*notes); t.spare == nil {
+		t.spare = new(notes)
+	}
+	t.notes = *t.spare
 	s.snapMu.Lock()
 	defer s.snapMu.Unlock()
 	t.snapshot = s.Applied()
-	s.pins[t] = t.snapshot
+	s.pins[t], t.pinned = t.snapshot, t.snapshot
 	return t
+}
+
+// Redefine changes what Begin was told, and undoes Serialize. Call it before the first read.
+func (t *Txn) Redefine(iso Isolation, readOnly bool) {
+	t.iso, t.readOnly, t.granules = iso, readOnly, nil
 }
 
 // SetLockTimeout limits each wait for a local lock from now on; one that lasts
@@ -92,13 +121,15 @@ func (t *Txn) appliedNow() message.LSN {
 // in READ COMMITTED, once in REPEATABLE READ. A snapshot never goes back, and never
 // lies above Applied.
 func (t *Txn) SetSnapshot(lsn message.LSN) {
-	if t.finished {
+	if t.finished || lsn <= t.pinned {
 		return
 	}
 	t.store.snapMu.Lock()
 	defer t.store.snapMu.Unlock()
 	t.snapshot = min(max(lsn, t.snapshot), t.store.Applied())
-	t.store.pins[t] = t.snapshot
+	if t.inside == 0 && len(t.held) == 0 { // cursors and the statements around still need what they see
+		t.store.pins[t], t.pinned = t.snapshot, t.snapshot
+	}
 }
 
 // Snapshot gives the LSN that the transaction reads at.
@@ -112,32 +143,70 @@ func (t *Txn) ReadOnly() bool { return t.readOnly }
 
 // NextCommand begins a statement: it sees what earlier statements of the
 // transaction wrote, and not what it writes itself.
-func (t *Txn) NextCommand() { t.command++ }
+func (t *Txn) NextCommand() {
+	if t.fixed {
+		return
+	}
+	t.last++
+	t.command = t.last
+	if t.inside > 0 && t.iso == ReadCommitted {
+		t.snapshot = max(t.snapshot, t.appliedNow())
+	}
+}
+
+// View is what a statement sees, kept while others run inside it.
+type View struct {
+	command  int32
+	snapshot message.LSN
+	fixed    bool
+}
+
+// Enter begins statements inside the present one, such as those of a function that it
+// calls, and gives the view that Leave restores. With fixed they see what the present
+// one sees, and may not write; otherwise each sees all that was written before it, by
+// the present one too, and in READ COMMITTED what others have committed. What they write
+// stays unseen by the present one, whose command has a lower number.
+func (t *Txn) Enter(fixed bool) View {
+	v := View{t.command, t.snapshot, t.fixed}
+	t.inside++
+	t.fixed = fixed
+	return v
+}
+
+// Leave ends what Enter began.
+func (t *Txn) Leave(v View) {
+	t.inside--
+	t.command, t.snapshot, t.fixed = v.command, v.snapshot, v.fixed
+}
 
 // TouchCatalog notes that a statement uses a table: its descriptor must not have
 // changed when the transaction commits.
-func (t *Txn) TouchCatalog(table *catalog.Table) {
-	if td := t.store.table(table.OID); td != nil && td.descriptor != nil {
-		t.touch(td.descriptor.key, message.ModeShared, t.snapshot)
+func (t *Txn) TouchCatalog(table *catalog.Table) { t.TouchCatalogAt(table, t.snapshot) }
+
+// TouchCatalogAt is TouchCatalog for a table that was looked up at an older snapshot.
+func (t *Txn) TouchCatalogAt(table *catalog.Table, at message.LSN) {
+	if entry := t.store.descriptor(table.OID); entry != nil {
+		t.touch(entry.key, message.ModeShared, at)
+		return
 	}
+	t.touch(relationKey(table.OID), message.ModeShared, at)
 }
 
 // touch records the use of a key. The base is that of the first use and never
 // rises; of two modes the stronger one counts.
 func (t *Txn) touch(key message.Key, mode message.Mode, base message.LSN) {
-	before, ok := t.touched[key]
-	after := touch{mode, base}
+	before, ok := t.touched.get(key)
 	if ok {
 		if strength(before.mode) >= strength(mode) {
 			return
 		}
-		after.base = before.base
+		t.touched.set(key, touch{mode, before.base})
+	} else if place, _, _, _ := index.Split(key); t.ownRowOf(place, key) != nil {
+		return // the row was inserted, and has its base
+	} else {
+		t.touched.add(key, touch{mode, base}, t.store.many)
 	}
-	if t.touched == nil {
-		t.touched = make(map[message.Key]touch)
-	}
-	t.touched[key] = after
-	t.undo = append(t.undo, undoStep{key: key, before: before})
+	t.undo.Push(undoStep{key: key, before: before})
 }
 
 // strength orders the modes: each conflicts with everything that the ones below it
@@ -157,65 +226,15 @@ func strength(m message.Mode) int {
 // HasWrites reports whether COMMIT needs a proposal: something was written, or
 // locked (a locked row must not have changed elsewhere either).
 func (t *Txn) HasWrites() bool {
+	if len(t.notices) > 0 {
+		return true
+	}
 	for _, own := range t.writes {
 		if own.rows.Len() > 0 {
 			return true
 		}
 	}
-	for _, use := range t.touched {
-		if use.mode != message.ModeShared {
-			return true
-		}
-	}
-	return false
-}
-
-// Proposal gives the keys that certification must judge and the writes of the commit
-// record, both sorted by key, so that equal transactions give equal records. Rows
-// that were made and deleted again are not written.
-func (t *Txn) Proposal() ([]message.KeyRef, []message.Write) {
-	keys := make([]message.KeyRef, 0, len(t.touched))
-	for key, use := range t.touched {
-		keys = append(keys, message.KeyRef{Key: key, Mode: use.mode, Base: use.base})
-	}
-	slices.SortFunc(keys, func(a, b message.KeyRef) int { return cmp.Compare(a.Key, b.Key) })
-	var writes []message.Write
-	for oid, own := range t.writes {
-		own.rows.Scan(func(key message.Key, r *ownRow) bool {
-			if w, ok := t.finalWrite(oid, own.table, key, r); ok {
-				writes = append(writes, w)
-			}
-			return true
-		})
-	}
-	// The table's OID leads every key, so descriptors come before rows.
-	slices.SortFunc(writes, func(a, b message.Write) int { return cmp.Compare(a.Key, b.Key) })
-	return keys, writes
-}
-
-func (t *Txn) finalWrite(oid uint32, table *catalog.Table, key message.Key, r *ownRow) (message.Write, bool) {
-	last := r.latest()
-	w := message.Write{Table: oid, Key: key}
-	if last.row != nil {
-		w.Row = types.EncodeRow(last.row, table.ColumnTypes())
-		return w, t.tableSurvives(oid)
-	}
-	td := t.store.table(oid)
-	if td == nil {
-		return w, false
-	}
-	entry := td.find(key)
-	return w, entry != nil && entry.at(t.touched[key].base) != nil && t.tableSurvives(oid)
-}
-
-// tableSurvives is false for a table that this transaction drops: its rows go with
-// it, unwritten.
-func (t *Txn) tableSurvives(oid uint32) bool {
-	if oid == catalog.RelationsOID {
-		return true
-	}
-	_, ok := t.RelationByOID(oid)
-	return ok
+	return !t.touched.onlyShared()
 }
 
 // Finish ends the transaction, after its record was applied here or it was given up:
@@ -225,11 +244,21 @@ func (t *Txn) Finish() {
 		return
 	}
 	t.finished = true
+	t.endHeld()
 	t.store.snapMu.Lock()
 	delete(t.store.pins, t)
 	t.store.snapMu.Unlock()
 	t.locks.Release()
-	t.writes, t.touched, t.undo = nil, nil, nil
+	if t.undo.Cap() <= smallNotes {
+		clear(t.touched.hashed)
+		for t.undo.Len() > 0 {
+			t.undo.Pop()
+		}
+		*t.spare = notes{touches{hashed: t.touched.hashed}, t.undo, t.tables[:0]}
+		t.store.notes.Put(t.spare)
+	}
+	t.puts = stack.Of[putStep]{}
+	t.writes, t.notes, t.notices, t.noticed = nil, notes{}, nil, nil
 }
 
 // writable is 25006 in a read-only transaction.

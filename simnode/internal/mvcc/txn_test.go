@@ -167,7 +167,7 @@ func TestProposalNamesOldAndNewUniqueKeys(t *testing.T) {
 		got = append(got, k.Key)
 	}
 	require.Equal(t, []message.Key{
-		f.key(1), f.key(2), f.key(3), f.key(4), unique(10), unique(20), unique(21),
+		f.key(1), f.key(2), f.key(3), f.key(4), unique(10), unique(20), unique(21), referredRow(f.key(1)), referredRow(f.key(3)),
 	}, got)
 	require.Len(t, writes, 4)
 	require.Nil(t, writes[0].Row)

@@ -2,6 +2,8 @@ package mvcc
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
@@ -9,6 +11,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/message"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/types"
+	"github.com/tidwall/btree"
 )
 
 // UniqueViolation says that a row cannot be stored because another holds one of its
@@ -18,6 +21,7 @@ type UniqueViolation struct {
 	Index *catalog.Index
 	Key   message.Key // row key of the holder
 	Row   types.Row   // the holder
+	Given types.Row   // the row that can't be stored; its key may be written in another way
 	// Visible says that the running statement sees the holder. One that it does not
 	// see was committed after its snapshot, or written by the statement itself.
 	Visible bool
@@ -33,10 +37,7 @@ func (v *UniqueViolation) Error() string {
 
 // SQL is 23505 as PostgreSQL words it; loc is the session's zone.
 func (v *UniqueViolation) SQL(loc *time.Location) *sqlerr.Error {
-	values := make([]types.Datum, len(v.Index.Columns))
-	for i, c := range v.Index.Columns {
-		values[i] = v.Row[c]
-	}
+	values, _ := index.Values(v.Table, v.Index, v.Given) // computed before, when the row was stored
 	err := sqlerr.New("23505", "duplicate key value violates unique constraint \"%s\"", v.Index.Name).
 		WithDetail("Key %s already exists.", index.FormatKey(v.Table, v.Index, values, loc))
 	err.Schema, err.Table, err.Constraint = v.Table.Schema, v.Table.Name, v.Index.Name
@@ -48,61 +49,69 @@ type uniqueKey struct {
 	index *catalog.Index
 	tuple string
 	key   message.Key
+	row   types.Row
 }
 
-// uniqueKeys gives the keys that a row must hold alone, the arbiters' first, then
-// in the order of the table's indexes. A key with a NULL is never a duplicate.
-func uniqueKeys(table *catalog.Table, row types.Row, arbiters []uint32) []uniqueKey {
-	var first, rest []uniqueKey
+// fewKeys is how many unique keys of a row need no allocation.
+const fewKeys = 3
+
+// uniqueKeys puts into keys, which is empty, those that a row must hold alone, the arbiters' first, then
+// in the order of the table's indexes. A key with a NULL is never a duplicate, unless the
+// index says so.
+func (t *Txn) uniqueKeys(keys []uniqueKey, table *catalog.Table, row types.Row, arbiters []uint32) ([]uniqueKey, error) {
+	if err := t.store.compute(table, t); err != nil {
+		return nil, err
+	}
+	first := 0
 	for i := range table.Indexes {
 		ix := &table.Indexes[i]
 		if !ix.Unique && !ix.Primary {
 			continue
 		}
-		tuple, hasNull := index.AppendColumns(nil, table, ix, row)
-		if hasNull {
+		tuple, single, err := index.Tuple(table, ix, row)
+		if err != nil {
+			return nil, err
+		}
+		if !single {
 			continue
 		}
-		u := uniqueKey{ix, string(tuple), index.Key(table.OID, ix.OID, tuple)}
-		if contains(arbiters, ix.OID) {
-			first = append(first, u)
+		u := uniqueKey{ix, tuple, index.Key(table.Place(), ix.OID, []byte(tuple)), row}
+		if slices.Contains(arbiters, ix.OID) {
+			keys, first = slices.Insert(keys, first, u), first+1
 		} else {
-			rest = append(rest, u)
+			keys = append(keys, u)
 		}
 	}
-	return append(first, rest...)
-}
-
-func contains(list []uint32, oid uint32) bool {
-	for _, v := range list {
-		if v == oid {
-			return true
-		}
-	}
-	return false
+	return keys, nil
 }
 
 // holder finds who holds a unique key in the transaction's newest state: its own
 // writes, whichever command made them, and rows committed up to at. A row that the
 // transaction has written counts by what it wrote. except is not looked at.
 func (t *Txn) holder(table *catalog.Table, u uniqueKey, at message.LSN, except message.Key) *UniqueViolation {
-	if u.index.Primary {
+	if t.serializable() {
+		t.readIfUndone(table, u.index, u.tuple)
+	}
+	if u.index.Clustered() {
 		return t.holderOfRow(table, u, at, except)
 	}
 	position := secondaryPosition(table, u.index.OID)
+	if !t.mayBeHeld(table, position, u) {
+		return nil
+	}
 	prefix := index.Prefix([]byte(u.tuple))
 	bounds := span[string]{from: string(prefix.From), to: string(prefix.To), open: prefix.To == nil}
-	own := ownEntryCursor(t.own(table.OID), position, bounds)
+	own := ownEntryCursor(t.own(table.Place()), position, bounds)
 	for o := own.next(); o != nil; o = own.next() {
 		state := o.value.row.latest()
 		if state.row != nil && state.tuples[position] == u.tuple && o.value.row.key != except {
 			return t.ownHolder(table, u, o.value.row)
 		}
 	}
-	committed := entryCursor(t.store.table(table.OID), position, bounds)
+	committed := entryCursor(t.store.table(table.Place()), position, bounds)
 	for c := committed.next(); c != nil; c = committed.next() {
 		key := c.value.row.key
-		if key == except || t.ownRowOf(table.OID, key) != nil {
+		if key == except || t.ownRowOf(table.Place(), key) != nil {
 			continue
 		}
 		if v := c.value.row.at(at); v != nil && v.tuples[position] == u.tuple {
@@ -112,17 +121,42 @@ func (t *Txn) holder(table *catalog.Table, u uniqueKey, at message.LSN, except m
 	return nil
 }
 
+// mayBeHeld is false for most free keys of a secondary index. It leaves inserted rows in their
+// buffer, since they have touched their unique keys.
+func (t *Txn) mayBeHeld(table *catalog.Table, position int, u uniqueKey) bool {
+	if own := t.writes[table.Place()]; own != nil {
+		if _, touched := t.touched.get(u.key); touched || own.buffer != nil && own.buffer.changes || hasPrefix(own.indexes[position], u.tuple) {
+			return true
+		}
+	}
+	td := t.store.table(table.Place())
+	if td == nil {
+		return false
+	}
+	td.mu.RLock()
+	defer td.mu.RUnlock()
+	return hasPrefix(td.indexes[position], u.tuple)
+}
+
+func hasPrefix[V any](tree *btree.Map[string, V], prefix string) (found bool) {
+	tree.Ascend(prefix, func(key string, _ V) bool {
+		found = strings.HasPrefix(key, prefix)
+		return false
+	})
+	return found
+}
+
 func (t *Txn) holderOfRow(table *catalog.Table, u uniqueKey, at message.LSN, except message.Key) *UniqueViolation {
 	if u.key == except {
 		return nil
 	}
-	if r := t.ownRowOf(table.OID, u.key); r != nil {
+	if r := t.ownRowOf(table.Place(), u.key); r != nil {
 		if r.latest().row == nil {
 			return nil
 		}
 		return t.ownHolder(table, u, r)
 	}
-	td := t.store.table(table.OID)
+	td := t.store.table(table.Place())
 	if td == nil {
 		return nil
 	}
@@ -137,13 +171,13 @@ func (t *Txn) holderOfRow(table *catalog.Table, u uniqueKey, at message.LSN, exc
 func (t *Txn) ownHolder(table *catalog.Table, u uniqueKey, r *ownRow) *UniqueViolation {
 	state := r.latest()
 	return &UniqueViolation{
-		Table: table, Index: u.index, Key: r.key, Row: state.row,
+		Table: table, Index: u.index, Key: r.key, Row: state.row, Given: u.row,
 		Visible: state.command < t.command, SameCommand: state.command == t.command,
 	}
 }
 
 func (t *Txn) committedHolder(table *catalog.Table, u uniqueKey, entry *rowEntry, v *version) *UniqueViolation {
 	return &UniqueViolation{
-		Table: table, Index: u.index, Key: entry.key, Row: v.row, Visible: v.lsn <= t.snapshot,
+		Table: table, Index: u.index, Key: entry.key, Row: v.row(table), Given: u.row, Visible: v.since() <= t.snapshot,
 	}
 }

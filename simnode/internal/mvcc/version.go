@@ -9,13 +9,45 @@ import (
 )
 
 // version is one committed state of a row, immutable but for the link to the state
-// before it, which garbage collection cuts.
+// before it, which garbage collection cuts, and the decoded row.
 type version struct {
-	lsn    message.LSN
-	row    types.Row         // nil: the row is deleted
-	tuples []string          // per secondary index, the row's tuple
-	rel    *catalog.Relation // system table only: the decoded descriptor
-	older  atomic.Pointer[version]
+	lsn     message.LSN // unless part is set; see since
+	part    *part       // whose commit decides when it begins
+	encoded []byte      // the row as the log has it; nil: the row is deleted
+	decoded atomic.Pointer[types.Row]
+	tuples  []string          // per secondary index, the row's tuple
+	rel     *catalog.Relation // system table only: the decoded descriptor
+	movedTo *message.Key      // as message.Write.MovedTo; nil for most
+	older   atomic.Pointer[version]
+}
+
+func (v *version) deleted() bool { return v.encoded == nil }
+
+// row gives the values of a row that isn't deleted. Those of a large transaction are decoded
+// when they are first read: most are never read on most nodes.
+func (v *version) row(table *catalog.Table) types.Row {
+	if row := v.decoded.Load(); row != nil {
+		return *row
+	}
+	row := decodeRow(table, v.encoded)
+	v.decoded.Store(&row)
+	return row
+}
+
+func decodeRow(table *catalog.Table, encoded []byte) types.Row {
+	row, err := types.DecodeRow(encoded, table.ColumnTypes())
+	if err != nil {
+		panic(err) // Txn.put takes no such row
+	}
+	return row
+}
+
+// since gives the LSN at which the state began; never is in no snapshot.
+func (v *version) since() message.LSN {
+	if v.part != nil {
+		return message.LSN(v.part.lsn.Load())
+	}
+	return v.lsn
 }
 
 // rowEntry is a row's chain of versions, newest first.
@@ -27,12 +59,40 @@ type rowEntry struct {
 // at gives the state of the row at a snapshot, nil if it did not exist then.
 func (r *rowEntry) at(snapshot message.LSN) *version {
 	for v := r.newest.Load(); v != nil; v = v.older.Load() {
-		if v.lsn <= snapshot {
-			if v.row == nil {
+		if v.since() <= snapshot {
+			if v.deleted() {
 				return nil
 			}
 			return v
 		}
 	}
 	return nil
+}
+
+// firstEnd gives the oldest version after one LSN and up to another by which the row got a
+// new key or was deleted, nil if there is none. r may be nil.
+func (r *rowEntry) firstEnd(after, upTo message.LSN) (end *version) {
+	if r == nil {
+		return nil
+	}
+	for v := r.newest.Load(); v != nil && v.since() > after; v = v.older.Load() {
+		if (v.movedTo != nil || v.deleted()) && v.since() <= upTo {
+			end = v
+		}
+	}
+	return end
+}
+
+// moves reports whether the row that had a key got another one by v, which may be nil.
+func (v *version) moves(key message.Key) bool {
+	return v != nil && v.movedTo != nil && *v.movedTo != key
+}
+
+// destination is message.Write.MovedTo as a version keeps it.
+func destination(key message.Key) *message.Key {
+	if key == "" {
+		return nil
+	}
+	to := key // only a move allocates
+	return &to
 }

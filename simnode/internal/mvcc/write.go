@@ -33,41 +33,54 @@ func (t *Txn) Insert(ctx context.Context, table *catalog.Table, row types.Row, a
 func (t *Txn) insert(
 	ctx context.Context, table *catalog.Table, row types.Row, state ownState, arbiters []uint32,
 ) (message.Key, error) {
-	key, ok := index.RowKey(table, row)
-	if !ok {
-		key = index.HiddenKey(table.OID, t.store.newRowID())
-		t.touch(key, message.ModeWritten, t.snapshot)
+	keys, err := t.uniqueKeys(make([]uniqueKey, 0, fewKeys), table, row, arbiters)
+	if err != nil {
+		return "", err
 	}
-	for _, u := range uniqueKeys(table, row, arbiters) {
-		if err := t.claim(ctx, table, u, ""); err != nil {
+	key, base := message.Key(""), t.snapshot
+	for _, u := range keys {
+		free, err := t.claim(ctx, table, u, "")
+		switch {
+		case err != nil:
 			return "", err
+		case u.index.Clustered():
+			key, base = u.key, free
+		default:
+			t.touch(u.key, message.ModeWritten, free)
 		}
 	}
-	t.put(table, key, state)
-	return key, nil
+	if key == "" {
+		key = index.HiddenKey(table.Place(), t.store.appendRowID(make([]byte, 0, 24)))
+	}
+	return key, t.put(table, key, base, state)
 }
 
-// claim makes a unique key the transaction's own, or says who holds it.
-func (t *Txn) claim(ctx context.Context, table *catalog.Table, u uniqueKey, except message.Key) error {
+// claim locks a unique key and gives the base at which it is free, or says who holds it.
+func (t *Txn) claim(ctx context.Context, table *catalog.Table, u uniqueKey, except message.Key) (message.LSN, error) {
 	if err := t.acquire(ctx, u.key, lock.Exclusive); err != nil {
-		return err
+		return 0, err
 	}
 	// After the lock: what a local predecessor committed is in.
 	at := t.appliedNow()
-	if v := t.holder(table, u, at, except); v != nil {
-		return v
-	}
 	base := at
 	if t.iso == RepeatableRead {
 		base = t.snapshot
-		// Nobody holds it now; if somebody did at the snapshot, the row was
-		// deleted since, and certification would refuse the key.
-		if at > t.snapshot && t.holder(table, u, t.snapshot, except) != nil {
-			return t.errSerialize(u.key, 0)
-		}
 	}
-	t.touch(u.key, message.ModeWritten, base)
-	return nil
+	if u.index.Deferrable { // Duplicate looks for others later
+		return base, nil
+	}
+	if v := t.holder(table, u, at, except); v != nil {
+		if t.serializable() && !v.Visible && t.ownRowOf(table.Place(), v.Key) == nil {
+			return 0, t.errSerialize(u.key, 0) // the snapshot doesn't show that holder
+		}
+		return 0, v
+	}
+	// The key is free now. If it wasn't at the base, the row was deleted since, and
+	// certification would refuse the key.
+	if at > base && t.holder(table, u, base, except) != nil {
+		return 0, t.errSerialize(u.key, 0)
+	}
+	return base, nil
 }
 
 // Update replaces a row that LockRow has locked and gives its key, which is a new
@@ -88,14 +101,17 @@ func (t *Txn) update(ctx context.Context, table *catalog.Table, key message.Key,
 	mark := t.Savepoint()
 	t.touch(key, message.ModeWritten, t.snapshot)
 	newKey, err := t.moveKeys(ctx, table, key, old, state.row)
+	if err == nil && newKey != key {
+		to := newKey
+		err = t.put(table, key, never, ownState{movedTo: &to})
+	}
+	if err == nil {
+		err = t.put(table, newKey, never, state)
+	}
 	if err != nil {
 		t.RollbackTo(mark)
 		return "", err
 	}
-	if newKey != key {
-		t.put(table, key, ownState{})
-	}
-	t.put(table, newKey, state)
 	return newKey, nil
 }
 
@@ -105,10 +121,24 @@ func (t *Txn) moveKeys(ctx context.Context, table *catalog.Table, key message.Ke
 	if !ok {
 		newKey = key
 	}
-	before := uniqueKeys(table, old, nil)
-	after := uniqueKeys(table, row, nil)
+	before, err := t.uniqueKeys(make([]uniqueKey, 0, fewKeys), table, old, nil)
+	if err != nil {
+		return "", err
+	}
+	after, err := t.uniqueKeys(make([]uniqueKey, 0, fewKeys), table, row, nil)
+	if err != nil {
+		return "", err
+	}
+	if newKey != key {
+		if err := t.giveUpReferred(ctx, table, key); err != nil {
+			return "", err
+		}
+	}
 	for _, u := range before {
 		if !hasKey(after, u.key) {
+			if err := t.acquire(ctx, key, lock.Exclusive); err != nil { // FOR KEY SHARE holds every unique key
+				return "", err
+			}
 			if err := t.giveUp(ctx, u.key); err != nil {
 				return "", err
 			}
@@ -118,9 +148,11 @@ func (t *Txn) moveKeys(ctx context.Context, table *catalog.Table, key message.Ke
 		if hasKey(before, u.key) {
 			continue
 		}
-		if err := t.claim(ctx, table, u, key); err != nil {
+		free, err := t.claim(ctx, table, u, key)
+		if err != nil {
 			return "", err
 		}
+		t.touch(u.key, message.ModeWritten, free)
 	}
 	return newKey, nil
 }
@@ -139,12 +171,16 @@ func (t *Txn) giveUp(ctx context.Context, key message.Key) error {
 	if err := t.acquire(ctx, key, lock.Exclusive); err != nil {
 		return err
 	}
-	base := t.snapshot
-	if t.iso == ReadCommitted {
-		base = t.appliedNow()
-	}
-	t.touch(key, message.ModeWritten, base)
+	t.touch(key, message.ModeWritten, t.lockBase())
 	return nil
+}
+
+// lockBase gives the base of a key that was just locked.
+func (t *Txn) lockBase() message.LSN {
+	if t.iso == ReadCommitted {
+		return t.appliedNow()
+	}
+	return t.snapshot
 }
 
 // Delete removes a row that LockRow has locked. Errors: 40P01, 25006,
@@ -157,31 +193,36 @@ func (t *Txn) Delete(ctx context.Context, table *catalog.Table, key message.Key)
 	if err != nil {
 		return err
 	}
+	keys, err := t.uniqueKeys(make([]uniqueKey, 0, fewKeys), table, old, nil)
+	if err != nil {
+		return err
+	}
 	mark := t.Savepoint()
 	t.touch(key, message.ModeWritten, t.snapshot)
-	for _, u := range uniqueKeys(table, old, nil) {
-		if err := t.giveUp(ctx, u.key); err != nil {
-			t.RollbackTo(mark)
-			return err
-		}
+	err = t.giveUpReferred(ctx, table, key)
+	for i := 0; i < len(keys) && err == nil; i++ {
+		err = t.giveUp(ctx, keys[i].key)
 	}
-	t.put(table, key, ownState{})
-	return nil
+	if err != nil {
+		t.RollbackTo(mark)
+		return err
+	}
+	return t.put(table, key, never, ownState{})
 }
 
 // lockedRow gives the state of a row that the transaction has locked: its own newest
 // one, or the committed one at the base of the lock.
 func (t *Txn) lockedRow(table *catalog.Table, key message.Key) (types.Row, error) {
-	if r := t.ownRowOf(table.OID, key); r != nil {
+	if r := t.ownRowOf(table.Place(), key); r != nil {
 		if row := r.latest().row; row != nil {
 			return row, nil
 		}
 		return nil, fmt.Errorf("mvcc: row %x of %q is deleted in this transaction", string(key), table.Name)
 	}
-	if use, ok := t.touched[key]; ok && strength(use.mode) >= strength(message.ModeLocked) {
+	if use, ok := t.touched.get(key); ok && strength(use.mode) >= strength(message.ModeLocked) {
 		if entry := t.find(table, key); entry != nil {
 			if v := entry.at(use.base); v != nil {
-				return v.row, nil
+				return v.row(table), nil
 			}
 		}
 	}

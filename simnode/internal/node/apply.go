@@ -22,23 +22,28 @@ func (c *core) offer(lsn message.LSN, r message.Record, holders []message.NodeID
 
 // drain applies every record whose turn it is (rule 9).
 func (c *core) drain(now time.Duration) {
+	e := &c.applying
 	for c.failed == nil {
-		e, ok := c.replica.Pop(now)
-		if !ok {
+		var ok bool
+		if *e, ok = c.replica.Pop(now); !ok {
 			return
 		}
 		if c.failed = c.cfg.store.Apply(e.LSN, &e.Record); c.failed != nil {
 			return
 		}
 		c.certify.Apply(e.LSN, &e.Record)
+		if e.Record.Kind == message.RecordPart {
+			c.certify.Part(&e.Record, now)
+		}
 		c.member.Learn(e.LSN, e.Holders, e.All, now)
 		// The record may be the first news of a transaction whose answer was lost.
 		c.carryOut(c.origin.Logged(e.LSN, &e.Record), now)
 		switch e.Record.Kind {
-		case message.RecordCommit:
+		case message.RecordCommit, message.RecordPart:
 			c.ownApplied(e.Record.TxID)
 		case message.RecordFence:
 			c.member.Fenced(e.Record.Node, e.Record.Inc, e.LSN)
+			c.certify.Ended(e.Record.Node, e.Record.Inc)
 			c.deposed(&e.Record, now)
 		default: // concerns nobody's transaction
 		}

@@ -14,6 +14,7 @@ type pending struct {
 	txid     message.TxID
 	deadline time.Duration // when the client hears "in doubt"
 	told     bool          // the client has its answer
+	parts    bool          // it has parts in the log, which need an outcome there
 	result   origin.Result // the final one, once decided
 	decided  bool
 	applied  bool
@@ -32,16 +33,20 @@ type event struct {
 // before commit returns.
 func (c *core) commit(keys []message.KeyRef, writes []message.Write, wall time.Time, now time.Duration) message.TxID {
 	id := c.origin.NextTxID()
-	c.pending[id] = &pending{txid: id, deadline: now + c.cfg.patience}
-	if c.phase != serving || c.failed != nil {
-		c.result(origin.Result{TxID: id, Outcome: origin.NoMajority}, now)
-		return id
-	}
-	request := origin.Request{TxID: id, Keys: keys, Writes: writes, Committed: wall}
-	own := c.vote(message.Propose{TxID: id, Keys: keys}, now)
-	c.carryOut(c.origin.Begin(request, own, now), now)
-	c.drain(now)
+	c.begin(origin.Request{TxID: id, Keys: keys, Writes: writes, Committed: wall}, now)
 	return id
+}
+
+// begin is commit for a request that has its name.
+func (c *core) begin(r origin.Request, now time.Duration) {
+	c.pending[r.TxID] = &pending{txid: r.TxID, deadline: now + c.cfg.patience, parts: r.After > 0}
+	if c.phase != serving || c.failed != nil {
+		c.result(origin.Result{TxID: r.TxID, Outcome: origin.NoMajority}, now)
+		return
+	}
+	own := c.vote(message.Propose{TxID: r.TxID, Keys: r.Keys, After: r.After}, now)
+	c.carryOut(c.origin.Begin(r, own, now), now)
+	c.drain(now)
 }
 
 // cancel gives a transaction up if nothing was appended yet.
@@ -98,6 +103,8 @@ func (c *core) result(r origin.Result, now time.Duration) {
 	default:
 		if r.Outcome == origin.Refused {
 			c.certify.Abort(r.TxID)
+		} else if p.parts {
+			c.abandon(r.TxID)
 		}
 		delete(c.pending, r.TxID)
 		c.events = append(c.events, event{txid: r.TxID, released: true, done: !p.told, result: r})

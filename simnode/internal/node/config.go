@@ -11,8 +11,10 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/fabric"
 	"github.com/anywriter/anywriter/simnode/internal/member"
 	"github.com/anywriter/anywriter/simnode/internal/message"
+	"github.com/anywriter/anywriter/simnode/internal/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/origin"
 	"github.com/anywriter/anywriter/simnode/internal/replica"
+	"github.com/anywriter/anywriter/simnode/internal/xact"
 )
 
 // Mode says when a statement may be answered.
@@ -66,10 +68,15 @@ type Config struct {
 	Seed uint64
 	// Log takes what happens to the node; nil records nothing.
 	Log *evlog.Log
+	// Ledger hears how transactions end. Nil means one of the node's own.
+	Ledger *xact.Ledger
 	// Tamper changes what the node writes to its cache, to show that an oracle
 	// notices; nil changes nothing. It gets the rows of a commit and returns those
 	// to apply, and must not change what it gets.
 	Tamper func(lsn message.LSN, writes []message.Write) []message.Write
+	// Compile computes the indexes of tables that have expressions or conditions; see
+	// mvcc.Store. Nil: such tables can't be used.
+	Compile mvcc.Compile
 }
 
 func (c Config) validate() error {

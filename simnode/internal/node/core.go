@@ -35,7 +35,7 @@ func (p phase) String() string {
 }
 
 // store is the node's cache, as far as the core needs it. Apply is called once
-// for every LSN, in order.
+// for every LSN, in order, and doesn't keep the pointer.
 type store interface {
 	Apply(lsn message.LSN, record *message.Record) error
 }
@@ -58,6 +58,8 @@ type coreConfig struct {
 	member  member.Config
 	replica replica.Config
 	mutants mutant.Set // for tests only
+	// ended hears that a node's lives up to one are over; nil for nobody.
+	ended func(message.NodeID, message.Incarnation)
 }
 
 // defaultPatience is many times what the storage needs, and short enough for a
@@ -88,7 +90,8 @@ type core struct {
 	pending  map[message.TxID]*pending
 	awaiting []*pending // decided in our favour, client not told; in LSN order
 	told     message.LSN
-	failed   error // the cache refused a record: the node can serve no more
+	applying replica.Entry // drain's; a variable there would be allocated for every message
+	failed   error         // the cache refused a record: the node can serve no more
 
 	peers  []fabric.Addr
 	out    []envelope
@@ -177,6 +180,9 @@ func (c *core) released(from fabric.Addr, r message.Release) {
 	supervisor := fabric.Addr{Kind: fabric.KindSupervisor, ID: uint16(r.Node)}
 	if from == supervisor || c.cfg.mutants.Has(mutant.ReleaseFromAnybody) {
 		c.member.Released(r.Node, r.Inc)
+		if c.cfg.ended != nil {
+			c.cfg.ended(r.Node, r.Inc)
+		}
 	}
 }
 
@@ -229,6 +235,9 @@ func (c *core) answer(p message.Propose, now time.Duration) {
 	}
 	if c.phase != serving && !c.cfg.mutants.Has(mutant.VoteBeforeRebuilt) {
 		return
+	}
+	if p.After > c.member.Applied() && !c.cfg.mutants.Has(mutant.VoteBeforeParts) {
+		return // it will be asked again
 	}
 	c.send(c.vote(p, now), nodeAddr(p.TxID.Origin))
 }

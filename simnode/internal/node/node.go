@@ -1,16 +1,19 @@
 package node
 
 import (
+	"cmp"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/internal/advisory"
 	"github.com/anywriter/anywriter/simnode/internal/fabric"
 	"github.com/anywriter/anywriter/simnode/internal/index"
 	"github.com/anywriter/anywriter/simnode/internal/message"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/origin"
 	"github.com/anywriter/anywriter/simnode/internal/sequence"
+	"github.com/anywriter/anywriter/simnode/internal/xact"
 )
 
 // Node is a running node. Start makes it, Close ends it. All methods are safe for
@@ -20,6 +23,7 @@ type Node struct {
 	addr      fabric.Addr
 	store     *mvcc.Store
 	sequences *sequence.Allocator
+	locks     *advisory.Table
 	base      time.Time // the core's clock counts from here
 
 	inbox   inbox
@@ -61,6 +65,7 @@ func Start(cfg Config) (*Node, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
+	cfg.Ledger = cmp.Or(cfg.Ledger, new(xact.Ledger))
 	n := &Node{
 		cfg:     cfg,
 		addr:    nodeAddr(cfg.ID),
@@ -72,12 +77,19 @@ func Start(cfg Config) (*Node, error) {
 		armed:   never,
 		timer:   time.NewTimer(time.Hour),
 	}
+	n.store.SetCompile(cfg.Compile)
 	n.timer.Stop()
 	n.inbox.wake = make(chan struct{}, 1)
 	n.lease.renew()
 	n.sequences = sequence.NewAllocator(n.fetchBlock)
-	n.core = newCore(cfg.core(cache{n.store, cfg.Tamper}), n.now())
-	n.detach = cfg.Fabric.Attach(n.addr, n.receive)
+	n.locks = advisory.New(advisory.Config{
+		Commit: n.commitLock, Certify: n.certify, Applied: n.store.Applied, Done: n.done,
+		Self: func() (message.NodeID, message.Incarnation) { return cfg.ID, n.Incarnation() },
+	})
+	core := cfg.core(cache{n.store, n.locks, cfg.Ledger, cfg.Tamper})
+	core.ended = n.locks.Ended
+	n.core = newCore(core, n.now())
+	n.detach = cfg.Fabric.AttachDirect(n.addr, n.receive)
 	go n.loop() // ends when Close closes done
 	return n, nil
 }
@@ -91,13 +103,13 @@ func (n *Node) Close() {
 		n.detach()
 	})
 	<-n.joined
+	n.locks.Close()
 }
 
 // now is the core's clock: monotonic time since the start.
 func (n *Node) now() time.Duration { return time.Since(n.base) }
 
-// receive takes a message from the fabric. It runs on the fabric's goroutine, so
-// decoding doesn't hold up the loop.
+// receive takes a message from the fabric.
 func (n *Node) receive(from fabric.Addr, payload []byte) {
 	m, err := message.Decode(payload)
 	if err != nil {
@@ -177,9 +189,12 @@ func (n *Node) tell(e *event) {
 		// once the transaction is finished nobody knows its name.
 		a.key = index.Describe(e.result.Key, t.tx, time.UTC)
 	}
+	if e.done && e.result.Outcome != origin.Committed && e.result.Outcome != origin.InDoubt {
+		n.cfg.Ledger.Decide(e.txid, 0)
+	}
 	if e.released {
 		t.released = true
-		if t.tx != nil {
+		if t.tx != nil && !t.large {
 			t.tx.Finish()
 		}
 	}
@@ -230,7 +245,7 @@ func (n *Node) release() {
 	n.facts.leaseUntil.Store(0)
 	n.timer.Stop()
 	for _, t := range n.tickets {
-		if t.tx != nil && !t.released {
+		if t.tx != nil && !t.released && !t.large {
 			t.tx.Finish()
 		}
 	}
@@ -239,14 +254,45 @@ func (n *Node) release() {
 // cache is the store as the core sees it.
 type cache struct {
 	store  *mvcc.Store
+	locks  *advisory.Table
+	ledger *xact.Ledger
 	tamper func(message.LSN, []message.Write) []message.Write
 }
 
-// Apply takes a record in; only commits have writes.
+// Apply takes a record in; only commits and their parts have writes.
 func (c cache) Apply(lsn message.LSN, r *message.Record) error {
+	if r.Kind == message.RecordFence {
+		c.locks.Ended(r.Node, r.Inc-1)
+		c.ledger.Fence(r.Node, r.Inc)
+	}
+	if r.Kind == message.RecordPart {
+		return c.applyPart(lsn, r.Of, r.Packed)
+	}
 	writes := r.Writes
+	if len(writes) == 1 && writes[0].Table == advisory.TableOID {
+		c.locks.Apply(&writes[0])
+		writes = nil
+	}
 	if c.tamper != nil {
 		writes = c.tamper(lsn, writes)
 	}
-	return c.store.Apply(lsn, writes)
+	switch r.Kind {
+	case message.RecordTombstone:
+		c.ledger.Decide(r.TxID, 0)
+		return c.store.ApplyAbort(lsn, r.TxID)
+	default:
+		c.ledger.Decide(r.TxID, lsn)
+		return c.store.ApplyCommit(lsn, r.TxID, writes)
+	}
+}
+
+func (c cache) applyPart(lsn message.LSN, of message.TxID, packed message.Packed) error {
+	if c.tamper != nil {
+		writes, err := packed.Unpack(nil)
+		if err != nil {
+			return err
+		}
+		packed = message.Pack(c.tamper(lsn, writes))
+	}
+	return c.store.ApplyPart(lsn, of, packed)
 }

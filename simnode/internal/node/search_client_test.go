@@ -182,12 +182,54 @@ func (tx *modelTx) commit() {
 	if tx.w.rng.IntN(20) == 0 {
 		tx.allocate()
 	}
+	if tx.w.rng.IntN(4) == 0 {
+		tx.commitInParts(keys)
+		return
+	}
 	id := tx.node.core.commit(keys, tx.writes, time.Time{}, tx.node.clock())
 	tx.w.oracle.began(id, tx)
+	tx.await(id)
+	tx.node.step()
+}
+
+// await tells the oracle what the client hears, and goes on.
+func (tx *modelTx) await(id message.TxID) {
 	tx.node.commits[id] = func(e event) {
 		tx.w.oracle.told(id, e.result)
 		tx.w.after(0, tx.retry)
 	}
+}
+
+// commitInParts sends one key after the other ahead, then proposes what is left.
+func (tx *modelTx) commitInParts(keys []message.KeyRef) {
+	id := tx.node.core.origin.NextTxID()
+	tx.w.oracle.began(id, tx)
+	writes := tx.writes
+	var after message.LSN
+	var next func()
+	next = func() {
+		if len(keys) == 0 {
+			tx.await(id)
+			tx.node.core.begin(origin.Request{TxID: id, Writes: writes, After: after}, tx.node.clock())
+			return
+		}
+		n := min(1, len(writes)*tx.w.rng.IntN(2)) // the last write may go with the commit
+		part := tx.node.core.part(id, keys[:1], message.Pack(writes[:n]), tx.node.clock())
+		keys, writes = keys[1:], writes[n:]
+		tx.node.commits[part] = func(e event) {
+			if e.result.Outcome != origin.Committed || !tx.alive() {
+				if tx.alive() {
+					tx.node.core.abandon(id)
+				}
+				tx.w.oracle.told(id, origin.Result{Outcome: origin.Cancelled})
+				tx.w.after(0, tx.retry)
+				return
+			}
+			after = e.result.LSN
+			tx.pause(next)
+		}
+	}
+	next()
 	tx.node.step()
 }
 

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"bytes"
 	"fmt"
 	"strconv"
 	"time"
@@ -20,6 +21,7 @@ type oracle struct {
 	where     map[message.TxID]message.LSN
 	touched   map[message.Key]*[4]message.LSN // last LSN per mode W, L, KS
 	values    map[message.Key]string
+	parts     map[message.TxID][]message.Write
 	blocks    map[int64]bool
 	commits   int
 	healed    map[message.NodeID]int // commits per origin after healing
@@ -31,7 +33,7 @@ func newOracle(w *world) oracle {
 	return oracle{
 		w: w, txs: map[message.TxID]*modelTx{}, outcome: map[message.TxID]origin.Outcome{},
 		decided: map[message.TxID]message.RecordKind{}, where: map[message.TxID]message.LSN{},
-		touched: map[message.Key]*[4]message.LSN{}, values: map[message.Key]string{},
+		touched: map[message.Key]*[4]message.LSN{}, values: map[message.Key]string{}, parts: map[message.TxID][]message.Write{},
 		blocks: map[int64]bool{}, healed: map[message.NodeID]int{}, verdicts: map[origin.Outcome]int{},
 	}
 }
@@ -47,6 +49,13 @@ func (o *oracle) began(id message.TxID, tx *modelTx) { o.txs[id] = tx }
 // logged checks a record as it enters the log: one outcome per transaction, and
 // nothing that it rests on has changed since it was first touched.
 func (o *oracle) logged(lsn message.LSN, r *message.Record) {
+	if r.Kind == message.RecordPart {
+		if kind, decided := o.decided[r.Of]; decided {
+			o.fail("LSN %d is a part of %v, which was decided before: kind %d", lsn, r.Of, kind)
+		}
+		o.parts[r.Of], _ = r.Packed.Unpack(o.parts[r.Of]) // a node reports the error
+		return
+	}
 	if r.Kind != message.RecordCommit && r.Kind != message.RecordTombstone {
 		return
 	}
@@ -97,7 +106,7 @@ func (o *oracle) certify(lsn message.LSN, r *message.Record, tx *modelTx) {
 		}
 		m[k.Mode] = lsn
 	}
-	for _, w := range r.Writes {
+	for _, w := range append(o.parts[r.TxID], r.Writes...) {
 		n, err := strconv.Atoi(string(w.Row))
 		old, _ := strconv.Atoi(o.values[w.Key])
 		if err == nil && n != old+1 {
@@ -153,7 +162,8 @@ func (o *oracle) applied(node message.NodeID, before, lsn message.LSN, r *messag
 		o.fail("node %d applied LSN %d after %d", node, lsn, before)
 	case int(lsn) > len(log):
 		o.fail("node %d applied LSN %d, the log ends at %d", node, lsn, len(log))
-	case log[lsn-1].Kind != r.Kind || log[lsn-1].TxID != r.TxID || len(log[lsn-1].Writes) != len(r.Writes):
+	case log[lsn-1].Kind != r.Kind || log[lsn-1].TxID != r.TxID || len(log[lsn-1].Writes) != len(r.Writes) ||
+		!bytes.Equal(log[lsn-1].Packed, r.Packed):
 		o.fail("node %d applied another record at LSN %d", node, lsn)
 	}
 }
@@ -182,6 +192,9 @@ func (o *oracle) end() {
 			if got := n.store.read(key, tail); got != o.values[key] {
 				o.fail("node %d has %s = %q, the log %q", n.id, key, got, o.values[key])
 			}
+		}
+		if len(n.store.parts) > 0 {
+			o.fail("node %d ends with parts of undecided transactions", n.id)
 		}
 		if r := n.core.certify.Reservations(); r > 0 {
 			o.fail("node %d ends with %d reservations", n.id, r)

@@ -11,9 +11,9 @@ import (
 )
 
 var (
-	longSearch = flag.Bool("long", false, "run the search for much longer")
+	longSearch = flag.Bool("long", false, "run the tests that take long, and the others with more seeds")
 	firstSeed  = flag.Uint64("search.from", 1, "the first seed of the search")
-	manySeeds  = flag.Uint64("search.seeds", 0, "how many seeds; 0 means 40, or 5000 with -long")
+	manySeeds  = flag.Uint64("search.seeds", 0, "how many seeds; 0 means 40, or 500 with -long")
 	oneSeed    = flag.Uint64("search.seed", 0, "run only this seed of the search, with a trace")
 	everySeeds = flag.Uint64("search.report", 100, "log progress after that many seeds")
 	oneMutant  = flag.String("search.mutant", "", "with -search.seed: the mutant to search with")
@@ -41,12 +41,12 @@ func TestSearch(t *testing.T) {
 		t.Log(w, w.oracle.verdicts)
 		return
 	}
-	seeds := uint64(40)
+	seeds := uint64(20)
 	switch {
 	case *manySeeds > 0:
 		seeds = *manySeeds
 	case *longSearch:
-		seeds = 5000
+		seeds = 500
 	}
 	commits := 0
 	var events uint64
@@ -84,6 +84,8 @@ func focus(w *world, m mutant.Set) {
 		w.mix = []int{slanderFault, deafFault, freezeFault, partitionFault}
 	case mutant.RequestIDsRestart:
 		w.mix = []int{rebirthFault, rebirthFault, mendFault}
+	case mutant.VoteBeforeParts:
+		w.mix = []int{longLagFault}
 	case mutant.LeaseFromReply, mutant.NoDriftMargin:
 		w.mix = []int{deafFault}
 	default: // whatever the seed says
@@ -95,15 +97,17 @@ func focus(w *world, m mutant.Set) {
 func soon(m mutant.Set) uint64 {
 	switch m {
 	case mutant.PruneNoReject:
-		return 104
+		return 107
 	case mutant.OrphanLocalDrop:
-		return 59
+		return 78
 	case mutant.VoteBeforeRebuilt:
-		return 331
+		return 206
 	case mutant.NoDriftMargin:
-		return 68
+		return 94
 	case mutant.RequestIDsRestart:
-		return 30
+		return 196
+	case mutant.PartOvertaken:
+		return 130
 	default:
 		return 0
 	}

@@ -114,6 +114,12 @@ func (v *atomicVolume) append(r message.Record) message.Message {
 		r.First, v.next[r.Sequence] = first, first+r.Count
 		return v.write(r, "")
 	}
+	if r.Kind == message.RecordPart {
+		if _, decided := v.known[r.Of]; decided {
+			return v.write(message.Record{Kind: message.RecordTombstone, TxID: r.TxID}, "decided")
+		}
+		return v.write(r, "")
+	}
 	votes := 0
 	for _, vote := range r.Votes {
 		if slices.Contains(v.members, vote.Voter) && vote.ConfigEpoch == 1 && vote.Inc >= v.lives[vote.Voter].Inc {

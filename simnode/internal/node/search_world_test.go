@@ -188,6 +188,7 @@ type modelStore struct {
 	node     message.NodeID
 	applied  message.LSN
 	versions map[message.Key][]version
+	parts    map[message.TxID][]message.Write // of undecided transactions
 }
 
 type version struct {
@@ -198,7 +199,17 @@ type version struct {
 func (s *modelStore) Apply(lsn message.LSN, r *message.Record) error {
 	s.w.oracle.applied(s.node, s.applied, lsn, r, s.w.volume.records())
 	s.applied = lsn
-	for _, write := range r.Writes {
+	if r.Kind == message.RecordPart {
+		var err error
+		s.parts[r.Of], err = r.Packed.Unpack(s.parts[r.Of])
+		return err
+	}
+	writes := r.Writes
+	if r.Kind == message.RecordCommit {
+		writes = append(s.parts[r.TxID], writes...)
+	}
+	delete(s.parts, r.TxID)
+	for _, write := range writes {
 		s.versions[write.Key] = append(s.versions[write.Key], version{lsn: lsn, value: string(write.Row)})
 	}
 	return nil
@@ -222,7 +233,7 @@ func (n *modelNode) clock() time.Duration {
 
 func (n *modelNode) start() {
 	n.life++
-	n.store = &modelStore{w: n.w, node: n.id, versions: map[message.Key][]version{}}
+	n.store = &modelStore{w: n.w, node: n.id, versions: map[message.Key][]version{}, parts: map[message.TxID][]message.Write{}}
 	n.commits = map[message.TxID]func(event){}
 	n.waiters = nil
 	n.wakeAt = 1 << 62
@@ -235,7 +246,7 @@ func (n *modelNode) start() {
 		storage:  []message.StorageID{1, 2, 3, 4, 5, 6},
 		bootID:   uint64(n.id)<<32 | uint64(n.life),
 		store:    n.store,
-		certify:  certify.Config{Horizon: n.w.horizon},
+		certify:  certify.Config{Horizon: n.w.horizon, PartsAfter: time.Second},
 		patience: 400 * time.Millisecond,
 		mutants:  n.w.mutants,
 	}, n.clock())
@@ -407,6 +418,7 @@ const (
 	faultKinds
 
 	rebirthFault // too special for the mix of a run, there for one mutant
+	longLagFault // likewise: longer than a lease, so that commits stop waiting for the node
 )
 
 // faults plays one fault and plans the next.
@@ -447,6 +459,10 @@ func (w *world) faults() {
 		w.deafen(n)
 	case rebirthFault:
 		w.rebirth(n)
+	case longLagFault:
+		if n.core != nil {
+			n.core.replica.SetLag(time.Duration(w.rng.IntN(2)) * 400 * time.Millisecond)
+		}
 	case lagFault:
 		if n.core != nil {
 			n.core.replica.SetLag([]time.Duration{0, 5 * time.Millisecond, 60 * time.Millisecond}[w.rng.IntN(3)])

@@ -2,11 +2,14 @@ package node
 
 import (
 	"context"
+	"crypto/rand"
 	"sync/atomic"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/internal/advisory"
 	"github.com/anywriter/anywriter/simnode/internal/message"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/notify"
 	"github.com/anywriter/anywriter/simnode/internal/origin"
 	"github.com/anywriter/anywriter/simnode/internal/sequence"
 )
@@ -18,6 +21,8 @@ type ticket struct {
 	tx    *mvcc.Txn // nil for a sequence block
 	txid  message.TxID
 	reply chan answer // has room for the one answer
+	// large transactions are finished by their session: that takes long.
+	large bool
 
 	// loop's own:
 	released, answered bool
@@ -66,6 +71,9 @@ func (n *Node) Identity() (clusterID string, node message.NodeID) {
 
 // Sequences gives the node's stock of sequence values.
 func (n *Node) Sequences() *sequence.Allocator { return n.sequences }
+
+// Notices is where LISTEN hears of what transactions of any node notify.
+func (n *Node) Notices() *notify.Hub { return n.store.Notices() }
 
 // Ready is nil when the node can serve all that there is: it can answer reads, and
 // has heard a majority of the members within 250 ms. Otherwise it is 57P03 with the
@@ -210,10 +218,59 @@ func (n *Node) Commit(ctx context.Context, tx *mvcc.Txn) (message.LSN, error) {
 		tx.Finish()
 		return lsn, nil
 	}
-	keys, writes := tx.Proposal()
+	var parts *partSender
+	keys, writes, err := tx.ProposalInParts(partKeys, partSize, func(keys []message.KeyRef, writes []message.Write) error {
+		if parts == nil {
+			parts = &partSender{Node: n}
+		}
+		return parts.send(ctx, keys, writes)
+	})
+	if parts != nil {
+		defer tx.Finish()
+		if err != nil {
+			return 0, err
+		}
+		return parts.commit(ctx, tx, keys, writes)
+	}
+	return n.propose(ctx, tx, keys, writes)
+}
+
+// Vote carries a proposal without content through the quorum. Its errors are those of
+// Commit, but never a conflict.
+func (n *Node) Vote(ctx context.Context) error {
+	key := make([]byte, 24) // of no table
+	_, _ = rand.Read(key[8:])
+	return n.certify(ctx, message.KeyRef{Key: message.Key(key), Mode: message.ModeLocked, Base: n.store.Applied()})
+}
+
+// certify commits the use of one key, without a write.
+func (n *Node) certify(ctx context.Context, key message.KeyRef) error {
+	if err := n.gate(ctx); err != nil {
+		return err
+	}
+	_, err := n.propose(ctx, nil, []message.KeyRef{key}, nil)
+	return err
+}
+
+// Locks gives the cluster's advisory locks.
+func (n *Node) Locks() *advisory.Table { return n.locks }
+
+// commitLock writes the row of an advisory lock, as advisory.Config has it.
+func (n *Node) commitLock(ctx context.Context, key message.Key, base message.LSN, row []byte) error {
+	if err := n.gate(ctx); err != nil {
+		return err
+	}
+	_, err := n.propose(ctx, nil, []message.KeyRef{{Key: key, Mode: message.ModeWritten, Base: base}},
+		[]message.Write{{Table: advisory.TableOID, Key: key, Row: row}})
+	return err
+}
+
+// propose takes a transaction, or nil, to the quorum and waits for the answer.
+func (n *Node) propose(ctx context.Context, tx *mvcc.Txn, keys []message.KeyRef, writes []message.Write) (message.LSN, error) {
 	t := &ticket{tx: tx, reply: make(chan answer, 1)}
 	n.inbox.put(item{run: func(now time.Duration) {
 		t.txid = n.core.commit(keys, writes, time.Now().UTC(), now)
+		n.cfg.Ledger.Propose(tx, t.txid)
 		n.tickets[t.txid] = t
 	}})
 	r, err := n.await(ctx, t)

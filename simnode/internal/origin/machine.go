@@ -23,6 +23,9 @@ type Config struct {
 	// AppendRetry is how often an append is repeated until it is answered. 0 means
 	// 60 ms.
 	AppendRetry time.Duration
+	// PartsTimeout is VoteTimeout for a transaction whose parts are in the log already:
+	// much work has been done for it. 0 means ten times VoteTimeout.
+	PartsTimeout time.Duration
 	// Patience is how long after COMMIT the client waits for the storage's answer
 	// before it is told that the outcome is in doubt. 0 means 1 s.
 	Patience time.Duration
@@ -48,8 +51,12 @@ func (c Config) withDefaults() Config {
 	def(&c.ProposeRetry, 45*time.Millisecond)
 	def(&c.AppendRetry, 60*time.Millisecond)
 	def(&c.Patience, time.Second)
+	def(&c.PartsTimeout, 10*c.VoteTimeout)
 	return c
 }
+
+// partPatience is how many times Patience a part may take: nobody is in doubt meanwhile.
+const partPatience = 10
 
 // never is a time that no node lives to see.
 const never = time.Duration(1<<63 - 1)
@@ -96,6 +103,8 @@ type Request struct {
 	Keys      []message.KeyRef
 	Writes    []message.Write
 	Committed time.Time // wall clock, for display
+	// After is the LSN of the last part, if some of the transaction is in the log (rule 25).
+	After message.LSN
 }
 
 // Begin proposes a transaction to the other members (rule 3). own is the vote of
@@ -104,13 +113,16 @@ type Request struct {
 func (m *Machine) Begin(r Request, own message.Vote, now time.Duration) Output {
 	c := &commit{
 		txid: r.TxID, phase: voting,
-		propose: message.Propose{TxID: r.TxID, Keys: r.Keys},
+		propose: message.Propose{TxID: r.TxID, Keys: r.Keys, After: r.After},
 		record: message.Record{
 			Kind: message.RecordCommit, TxID: r.TxID, Keys: r.Keys, Writes: r.Writes, Committed: r.Committed,
 		},
 		repeat:   now + m.cfg.ProposeRetry,
 		deadline: now + m.cfg.VoteTimeout,
 		began:    now,
+	}
+	if r.After > 0 {
+		c.deadline = now + m.cfg.PartsTimeout
 	}
 	if final(own) {
 		return Output{Results: []Result{c.rejection(own)}}
@@ -216,6 +228,14 @@ func (m *Machine) Allocate(sequence uint32, start, count int64, now time.Duratio
 	return c.txid, Output{Head: []message.Message{message.Append{Record: c.record}}}
 }
 
+// Part appends some writes of transaction of, which is proposed later (rule 25).
+func (m *Machine) Part(of message.TxID, keys []message.KeyRef, writes message.Packed, now time.Duration) (message.TxID, Output) {
+	c := &commit{txid: m.NextTxID(), phase: appending, repeat: now + m.cfg.AppendRetry, began: now + partPatience*m.cfg.Patience}
+	c.record = message.Record{Kind: message.RecordPart, TxID: c.txid, Of: of, Keys: keys, Packed: writes}
+	m.track(c)
+	return c.txid, Output{Head: []message.Message{message.Append{Record: c.record}}}
+}
+
 // Decided takes the storage's answer in, to an Append or to anybody's Resolve. The
 // record goes to the other members with it (rule 10), also a tombstone, so that
 // nobody's log has a gap there.
@@ -250,7 +270,7 @@ func (m *Machine) Decided(d message.Decided) Output {
 // storage's answer; if it decides an open transaction, that answer was lost.
 func (m *Machine) Logged(lsn message.LSN, record *message.Record) Output {
 	switch record.Kind {
-	case message.RecordCommit, message.RecordTombstone, message.RecordSequence:
+	case message.RecordCommit, message.RecordTombstone, message.RecordSequence, message.RecordPart:
 		return m.Decided(message.Decided{
 			TxID: record.TxID, LSN: lsn, Kind: record.Kind, First: record.First, AllHolders: true,
 			Why: "another node settled the transaction while it was in doubt",

@@ -135,8 +135,6 @@ func nodeFeature(node string) string {
 		return "COLLATE"
 	case "NamedArgExpr":
 		return "a named argument"
-	case "CurrentOfExpr":
-		return "WHERE CURRENT OF"
 	case "GroupingFunc":
 		return "GROUPING"
 	case "BitString":
@@ -176,6 +174,10 @@ func commandFeature(node string) string {
 		return "CREATE TYPE"
 	case "CreatePlangStmt":
 		return "CREATE LANGUAGE"
+	case "CreateStatsStmt":
+		return "CREATE STATISTICS"
+	case "CreateTableSpaceStmt":
+		return "CREATE TABLESPACE"
 	case "RuleStmt":
 		return "CREATE RULE"
 	case "RenameStmt":

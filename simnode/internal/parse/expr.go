@@ -18,6 +18,9 @@ func (t *translator) optional(n *pgquery.Node) ast.Expr {
 }
 
 func (t *translator) exprs(ns []*pgquery.Node) []ast.Expr {
+	if len(ns) == 0 {
+		return nil
+	}
 	out := make([]ast.Expr, 0, len(ns))
 	for _, n := range ns {
 		out = append(out, t.expr(n))
@@ -48,6 +51,8 @@ func (t *translator) expr(n *pgquery.Node) ast.Expr {
 	case *pgquery.Node_TypeCast:
 		t.carry(e.TypeCast, "arg", "type_name", "location")
 		return &ast.Cast{At: t.at(e.TypeCast.Location), Arg: t.expr(e.TypeCast.Arg), Type: t.typeName(e.TypeCast.TypeName)}
+	case *pgquery.Node_CurrentOfExpr:
+		return &ast.CurrentOf{Cursor: e.CurrentOfExpr.CursorName}
 	case *pgquery.Node_SetToDefault:
 		return &ast.Default{At: t.at(e.SetToDefault.Location)}
 	}
@@ -79,8 +84,93 @@ func (t *translator) special(n *pgquery.Node) ast.Expr {
 	case *pgquery.Node_SqlvalueFunction:
 		return t.sqlValue(e.SqlvalueFunction)
 	}
+	return t.compound(n)
+}
+
+// compound translates what is made of several values, or takes them apart.
+func (t *translator) compound(n *pgquery.Node) ast.Expr {
+	switch e := n.GetNode().(type) {
+	case *pgquery.Node_SubLink:
+		return t.subLink(e.SubLink)
+	case *pgquery.Node_AArrayExpr:
+		t.carry(e.AArrayExpr, "elements", "location")
+		return &ast.Array{At: t.at(e.AArrayExpr.Location), Items: t.exprs(e.AArrayExpr.Elements)}
+	case *pgquery.Node_RowExpr:
+		t.carry(e.RowExpr, "args", "row_format", "location")
+		return &ast.Row{At: t.at(e.RowExpr.Location), Fields: t.exprs(e.RowExpr.Args)}
+	case *pgquery.Node_AIndirection:
+		t.carry(e.AIndirection, "arg", "indirection")
+		return &ast.Pick{Arg: t.expr(e.AIndirection.Arg), Steps: t.steps(e.AIndirection.Indirection)}
+	case *pgquery.Node_CollateClause:
+		t.carry(e.CollateClause, "arg", "collname", "location")
+		out := &ast.Collate{At: t.at(e.CollateClause.Location), Arg: t.expr(e.CollateClause.Arg)}
+		out.Collation.Schema, out.Collation.Name = t.qualified(e.CollateClause.Collname)
+		return out
+	case *pgquery.Node_NamedArgExpr:
+		t.carry(e.NamedArgExpr, "arg", "name", "argnumber", "location")
+		return &ast.NamedArg{At: t.at(e.NamedArgExpr.Location), Name: e.NamedArgExpr.Name, Arg: t.expr(e.NamedArgExpr.Arg)}
+	case *pgquery.Node_GroupingSet:
+		t.carry(e.GroupingSet, "kind", "content", "location")
+		return &ast.GroupingSet{
+			At: t.at(e.GroupingSet.Location), Kind: ast.GroupingKind(e.GroupingSet.Kind - 1), Items: t.exprs(e.GroupingSet.Content),
+		}
+	case *pgquery.Node_GroupingFunc:
+		t.carry(e.GroupingFunc, "args", "location")
+		return &ast.Grouping{At: t.at(e.GroupingFunc.Location), Args: t.exprs(e.GroupingFunc.Args)}
+	case *pgquery.Node_List: // the left side of (a, b) IN …
+		return &ast.Row{Fields: t.exprs(e.List.Items)}
+	}
 	t.refuse(n)
 	return &ast.Const{Kind: ast.ConstNull}
+}
+
+func (t *translator) subLink(s *pgquery.SubLink) ast.Expr {
+	t.carry(s, "sub_link_type", "testexpr", "oper_name", "subselect", "location")
+	out := &ast.Subquery{At: t.at(s.Location), Left: t.optional(s.Testexpr), Query: t.subquery(s.Subselect)}
+	if len(s.OperName) > 0 {
+		out.Name = t.operatorName(s.OperName)
+	}
+	switch s.SubLinkType {
+	case pgquery.SubLinkType_EXISTS_SUBLINK:
+		out.Kind = ast.SubExists
+	case pgquery.SubLinkType_ALL_SUBLINK:
+		out.Kind = ast.SubAll
+	case pgquery.SubLinkType_ANY_SUBLINK:
+		out.Kind = ast.SubAny
+		if out.Name == "" { // IN
+			out.Name = "="
+		}
+	case pgquery.SubLinkType_EXPR_SUBLINK:
+		out.Kind = ast.SubScalar
+	case pgquery.SubLinkType_ARRAY_SUBLINK:
+		out.Kind = ast.SubArray
+	default:
+		t.unsupported("this subquery")
+	}
+	return out
+}
+
+// steps translates what stands behind a value: fields and subscripts.
+func (t *translator) steps(ns []*pgquery.Node) []ast.Step {
+	var out []ast.Step
+	for _, n := range ns {
+		switch s := n.GetNode().(type) {
+		case *pgquery.Node_String_:
+			out = append(out, ast.Step{Name: s.String_.Sval})
+		case *pgquery.Node_AStar:
+			out = append(out, ast.Step{Name: "*"})
+		case *pgquery.Node_AIndices:
+			t.carry(s.AIndices, "is_slice", "lidx", "uidx")
+			step := ast.Step{Slice: s.AIndices.IsSlice, Low: t.optional(s.AIndices.Lidx), High: t.optional(s.AIndices.Uidx)}
+			if !step.Slice {
+				step.Low, step.High = step.High, nil
+			}
+			out = append(out, step)
+		default:
+			t.refuse(n)
+		}
+	}
+	return out
 }
 
 func (t *translator) constant(c *pgquery.A_Const) ast.Expr {
@@ -103,8 +193,10 @@ func (t *translator) constant(c *pgquery.A_Const) ast.Expr {
 		}
 	case *pgquery.A_Const_Sval:
 		out.Kind, out.Text = ast.ConstString, v.Sval.GetSval()
+	case *pgquery.A_Const_Bsval:
+		out.Kind, out.Text = ast.ConstBits, v.Bsval.GetBsval()
 	default:
-		t.unsupported("type bit")
+		t.unsupported("a constant of this kind")
 	}
 	return out
 }
@@ -141,8 +233,7 @@ func (t *translator) columnRef(c *pgquery.ColumnRef) ast.Expr {
 	t.carry(c, "fields", "location")
 	for _, f := range c.Fields {
 		if f.GetAStar() != nil {
-			t.unsupported("a whole-row reference")
-			return &ast.Const{Kind: ast.ConstNull}
+			return t.star(c)
 		}
 	}
 	out := &ast.ColumnRef{At: t.at(c.Location)}
@@ -168,9 +259,23 @@ func (t *translator) logic(b *pgquery.BoolExpr) ast.Expr {
 }
 
 func (t *translator) call(f *pgquery.FuncCall) ast.Expr {
-	t.carry(f, "funcname", "args", "agg_star", "funcformat", "location")
+	t.carry(f, "funcname", "args", "agg_order", "agg_filter", "over", "agg_within_group", "agg_star", "agg_distinct",
+		"func_variadic", "funcformat", "location")
 	schema, name := t.qualified(f.Funcname)
-	return &ast.Func{At: t.at(f.Location), Schema: schema, Name: name, Args: t.exprs(f.Args), Star: f.AggStar}
+	return &ast.Func{
+		At: t.at(f.Location), Schema: schema, Name: name, Args: t.exprs(f.Args), Star: f.AggStar, Variadic: f.FuncVariadic,
+		Distinct: f.AggDistinct, OrderBy: t.sorts(f.AggOrder), Within: f.AggWithinGroup, Filter: t.optional(f.AggFilter),
+		Over: t.over(f.Over), Syntax: f.Funcformat == pgquery.CoercionForm_COERCE_SQL_SYNTAX,
+	}
+}
+
+// over is the window of a call. OVER w has a name, OVER (w …) a reference.
+func (t *translator) over(w *pgquery.WindowDef) *ast.Window {
+	out := t.window(w)
+	if out != nil && out.Name != "" {
+		out.Ref, out.Name, out.Plain = out.Name, "", true
+	}
+	return out
 }
 
 func (t *translator) boolTest(b *pgquery.BooleanTest) ast.Expr {
@@ -230,12 +335,20 @@ func (t *translator) sqlValue(v *pgquery.SQLValueFunction) ast.Expr {
 		out.Name = "current_catalog"
 	case pgquery.SQLValueFunctionOp_SVFOP_CURRENT_SCHEMA:
 		out.Name = "current_schema"
-	case pgquery.SQLValueFunctionOp_SVFOP_CURRENT_TIME, pgquery.SQLValueFunctionOp_SVFOP_CURRENT_TIME_N:
-		t.unsupported("type time with time zone")
-	case pgquery.SQLValueFunctionOp_SVFOP_LOCALTIME, pgquery.SQLValueFunctionOp_SVFOP_LOCALTIME_N:
-		t.unsupported("type time")
+	case pgquery.SQLValueFunctionOp_SVFOP_CURRENT_TIME:
+		out.Name = "current_time"
+	case pgquery.SQLValueFunctionOp_SVFOP_CURRENT_TIME_N:
+		out.Name, out.Precision = "current_time", v.Typmod
+	case pgquery.SQLValueFunctionOp_SVFOP_LOCALTIME:
+		out.Name = "localtime"
+	case pgquery.SQLValueFunctionOp_SVFOP_LOCALTIME_N:
+		out.Name, out.Precision = "localtime", v.Typmod
+	case pgquery.SQLValueFunctionOp_SVFOP_LOCALTIMESTAMP:
+		out.Name = "localtimestamp"
+	case pgquery.SQLValueFunctionOp_SVFOP_LOCALTIMESTAMP_N:
+		out.Name, out.Precision = "localtimestamp", v.Typmod
 	default:
-		t.unsupported("type timestamp without time zone")
+		t.unsupported(v.Op.String())
 	}
 	return out
 }

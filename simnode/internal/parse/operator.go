@@ -11,7 +11,8 @@ func (t *translator) operator(e *pgquery.A_Expr) ast.Expr {
 	at := t.at(e.Location)
 	switch e.Kind {
 	case pgquery.A_Expr_Kind_AEXPR_OP, pgquery.A_Expr_Kind_AEXPR_LIKE, pgquery.A_Expr_Kind_AEXPR_ILIKE:
-		return &ast.Op{At: at, Name: t.operatorName(e), Left: t.optional(e.Lexpr), Right: t.expr(e.Rexpr)}
+		schema, name := t.qualified(e.Name)
+		return &ast.Op{At: at, Schema: schema, Name: name, Left: t.optional(e.Lexpr), Right: t.expr(e.Rexpr)}
 	case pgquery.A_Expr_Kind_AEXPR_DISTINCT, pgquery.A_Expr_Kind_AEXPR_NOT_DISTINCT:
 		return &ast.Distinct{
 			At: at, Left: t.expr(e.Lexpr), Right: t.expr(e.Rexpr),
@@ -20,16 +21,19 @@ func (t *translator) operator(e *pgquery.A_Expr) ast.Expr {
 	case pgquery.A_Expr_Kind_AEXPR_NULLIF:
 		return &ast.NullIf{At: at, Left: t.expr(e.Lexpr), Right: t.expr(e.Rexpr)}
 	case pgquery.A_Expr_Kind_AEXPR_IN:
-		return &ast.In{At: at, Arg: t.expr(e.Lexpr), List: t.exprs(t.list(e.Rexpr)), Not: t.operatorName(e) == "<>"}
+		return &ast.In{At: at, Arg: t.expr(e.Lexpr), List: t.exprs(t.list(e.Rexpr)), Not: t.operatorName(e.Name) == "<>"}
 	case pgquery.A_Expr_Kind_AEXPR_BETWEEN, pgquery.A_Expr_Kind_AEXPR_NOT_BETWEEN,
 		pgquery.A_Expr_Kind_AEXPR_BETWEEN_SYM, pgquery.A_Expr_Kind_AEXPR_NOT_BETWEEN_SYM:
 		return t.between(at, e)
-	case pgquery.A_Expr_Kind_AEXPR_OP_ANY:
-		t.unsupported("ANY with an array")
-	case pgquery.A_Expr_Kind_AEXPR_OP_ALL:
-		t.unsupported("ALL with an array")
+	case pgquery.A_Expr_Kind_AEXPR_OP_ANY, pgquery.A_Expr_Kind_AEXPR_OP_ALL:
+		return &ast.AnyAll{
+			At: at, Name: t.operatorName(e.Name), Left: t.expr(e.Lexpr), Array: t.expr(e.Rexpr),
+			All: e.Kind == pgquery.A_Expr_Kind_AEXPR_OP_ALL,
+		}
+	case pgquery.A_Expr_Kind_AEXPR_SIMILAR: // the grammar has wrapped the pattern in a call
+		return &ast.Op{At: at, Name: t.operatorName(e.Name), Left: t.expr(e.Lexpr), Right: t.expr(e.Rexpr)}
 	default:
-		t.unsupported("SIMILAR TO")
+		t.unsupported("this operator")
 	}
 	return &ast.Const{Kind: ast.ConstNull}
 }
@@ -49,12 +53,9 @@ func (t *translator) between(at ast.At, e *pgquery.A_Expr) ast.Expr {
 	}
 }
 
-// operatorName reads the operator; pg_catalog is the only schema that has any.
-func (t *translator) operatorName(e *pgquery.A_Expr) string {
-	schema, name := t.qualified(e.Name)
-	if schema != "" && schema != "pg_catalog" {
-		t.unsupported("an operator in schema " + schema)
-	}
+// operatorName drops the schema: operators are PostgreSQL's or an extension's, and their operands tell them apart.
+func (t *translator) operatorName(ns []*pgquery.Node) string {
+	_, name := t.qualified(ns)
 	return name
 }
 
@@ -63,9 +64,12 @@ func (t *translator) typeName(n *pgquery.TypeName) ast.TypeName {
 		t.unsupported("a missing type name")
 		return ast.TypeName{}
 	}
-	t.carry(n, "names", "typmods", "typemod", "location")
+	t.carry(n, "names", "typmods", "typemod", "location", "array_bounds", "setof", "pct_type")
+	if n.PctType {
+		return t.typeOfColumn(n)
+	}
 	schema, name := t.qualified(n.Names)
-	out := ast.TypeName{At: t.at(n.Location), Schema: schema, Name: name}
+	out := ast.TypeName{At: t.at(n.Location), Schema: schema, Name: name, Array: len(n.ArrayBounds) > 0, SetOf: n.Setof}
 	for _, m := range n.Typmods {
 		c := m.GetAConst()
 		if _, ok := c.GetVal().(*pgquery.A_Const_Ival); !ok {
@@ -74,5 +78,13 @@ func (t *translator) typeName(n *pgquery.TypeName) ast.TypeName {
 		}
 		out.Mods = append(out.Mods, c.GetIval().GetIval())
 	}
+	return out
+}
+
+// typeOfColumn is name%TYPE.
+func (t *translator) typeOfColumn(n *pgquery.TypeName) ast.TypeName {
+	last := len(n.Names) - 1
+	out := ast.TypeName{At: t.at(n.Location), Of: t.name(n.Names[last]), SetOf: n.Setof}
+	out.Schema, out.Name = t.qualified(n.Names[:last])
 	return out
 }

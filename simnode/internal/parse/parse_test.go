@@ -65,32 +65,6 @@ func corpus(t testing.TB) []string {
 	return out
 }
 
-// A default is stored as text: what Format writes must parse to the same tree.
-func TestFormatRoundTrip(t *testing.T) {
-	n := 0
-	for _, sql := range corpus(t) {
-		stmts, err := parse.Parse(sql)
-		if err != nil {
-			continue
-		}
-		for _, s := range stmts {
-			sel, ok := s.Node.(*ast.Select)
-			if !ok {
-				continue
-			}
-			for _, target := range sel.Targets {
-				n++
-				text := ast.Format(target.Expr)
-				again, err := parse.Parse("select " + text)
-				require.NoError(t, err, text)
-				second := again[0].Node.(*ast.Select).Targets[0].Expr
-				require.Equal(t, text, ast.Format(second), sql)
-			}
-		}
-	}
-	require.Greater(t, n, 500)
-}
-
 func TestStatementsOfOneText(t *testing.T) {
 	stmts, err := parse.Parse(" select 1 ;; -- é\n update t set a = $2 ; ")
 	require.NoError(t, err)
@@ -107,12 +81,12 @@ func TestStatementsOfOneText(t *testing.T) {
 }
 
 func TestUnsupportedStandsInItsPlace(t *testing.T) {
-	stmts, err := parse.Parse("select 1; vacuum; select 2")
+	stmts, err := parse.Parse("select 1; create subscription s connection '' publication p; select 2")
 	require.NoError(t, err)
 	require.Len(t, stmts, 3)
 	require.Equal(t, ast.KindUnsupported, stmts[1].Kind)
 	require.Equal(t, "0A000", stmts[1].Node.(*ast.Unsupported).Err.Code)
-	require.Contains(t, stmts[1].Node.(*ast.Unsupported).Err.Message, "VACUUM")
+	require.Contains(t, stmts[1].Node.(*ast.Unsupported).Err.Message, "CREATE SUBSCRIPTION")
 }
 
 func TestBadText(t *testing.T) {

@@ -8,43 +8,96 @@ import (
 )
 
 func (t *translator) selectStmt(s *pgquery.SelectStmt) *ast.Select {
-	if feature := setOperation(s.Op); feature != "" {
-		t.unsupported(feature)
-		return nil
-	}
-	t.carry(s, "target_list", "from_clause", "where_clause", "values_lists", "sort_clause",
-		"limit_offset", "limit_count", "limit_option", "locking_clause", "op")
-	if s.LimitOption == pgquery.LimitOption_LIMIT_OPTION_WITH_TIES {
-		t.unsupported("FETCH … WITH TIES")
-	}
+	t.carry(s, "distinct_clause", "into_clause", "target_list", "from_clause", "where_clause", "group_clause",
+		"group_distinct", "having_clause", "window_clause", "values_lists", "sort_clause", "limit_offset", "limit_count",
+		"limit_option", "locking_clause", "with_clause", "op", "all", "larg", "rarg")
 	out := &ast.Select{
-		Targets: t.targets(s.TargetList),
-		From:    t.from(s.FromClause),
-		Where:   t.optional(s.WhereClause),
-		Limit:   t.optional(s.LimitCount),
-		Offset:  t.optional(s.LimitOffset),
-		Lock:    t.lock(s.LockingClause),
+		With:          t.with(s.WithClause),
+		Distinct:      len(s.DistinctClause) > 0,
+		DistinctOn:    t.exprs(nonEmpty(s.DistinctClause)),
+		Targets:       t.targets(s.TargetList),
+		From:          t.from(s.FromClause),
+		Where:         t.optional(s.WhereClause),
+		GroupBy:       t.exprs(s.GroupClause),
+		GroupDistinct: s.GroupDistinct,
+		Having:        t.optional(s.HavingClause),
+		Limit:         t.optional(s.LimitCount),
+		Ties:          s.LimitOption == pgquery.LimitOption_LIMIT_OPTION_WITH_TIES,
+		Offset:        t.optional(s.LimitOffset),
+		Locks:         t.locks(s.LockingClause),
+		OrderBy:       t.sorts(s.SortClause),
+		Set:           t.setOperation(s),
+	}
+	for _, n := range s.WindowClause {
+		out.Windows = append(out.Windows, t.window(n.GetWindowDef()))
 	}
 	for _, row := range s.ValuesLists {
 		out.Values = append(out.Values, t.exprs(t.list(row)))
 	}
-	for _, n := range s.SortClause {
-		out.OrderBy = append(out.OrderBy, t.sortBy(n))
+	if into := s.IntoClause; into != nil {
+		t.carry(into, "rel", "on_commit")
+		name, _ := t.rangeVar(into.Rel)
+		out.Into = &name
 	}
 	return out
 }
 
-func setOperation(op pgquery.SetOperation) string {
-	switch op {
+func (t *translator) setOperation(s *pgquery.SelectStmt) *ast.SetOperation {
+	out := &ast.SetOperation{All: s.All}
+	switch s.Op {
 	case pgquery.SetOperation_SETOP_UNION:
-		return "UNION"
+		out.Kind = ast.SetUnion
 	case pgquery.SetOperation_SETOP_INTERSECT:
-		return "INTERSECT"
+		out.Kind = ast.SetIntersect
 	case pgquery.SetOperation_SETOP_EXCEPT:
-		return "EXCEPT"
+		out.Kind = ast.SetExcept
 	default:
-		return ""
+		return nil
 	}
+	out.Left, out.Right = t.selectStmt(s.Larg), t.selectStmt(s.Rarg)
+	return out
+}
+
+// subquery translates a query inside another statement.
+func (t *translator) subquery(n *pgquery.Node) *ast.Select {
+	s := n.GetSelectStmt()
+	if s == nil {
+		t.refuse(n)
+		return &ast.Select{}
+	}
+	return t.selectStmt(s)
+}
+
+func (t *translator) with(w *pgquery.WithClause) *ast.With {
+	if w == nil {
+		return nil
+	}
+	t.carry(w, "ctes", "recursive", "location")
+	out := &ast.With{Recursive: w.Recursive}
+	for _, n := range w.Ctes {
+		c := n.GetCommonTableExpr()
+		t.carry(c, "ctename", "aliascolnames", "ctematerialized", "ctequery", "search_clause", "cycle_clause", "location")
+		cte := &ast.CTE{At: t.at(c.GetLocation()), Name: c.GetCtename(), Columns: t.names(c.GetAliascolnames())}
+		switch c.GetCtematerialized() {
+		case pgquery.CTEMaterialize_CTEMaterializeAlways:
+			cte.Materialized = new(bool)
+			*cte.Materialized = true
+		case pgquery.CTEMaterialize_CTEMaterializeNever:
+			cte.Materialized = new(bool)
+		}
+		cte.Query, _ = t.command(c.GetCtequery())
+		if s := c.GetSearchClause(); s != nil {
+			cte.Search = &ast.Search{At: t.at(s.Location), Breadth: s.SearchBreadthFirst, Columns: t.names(s.SearchColList), Sequence: s.SearchSeqColumn}
+		}
+		if y := c.GetCycleClause(); y != nil {
+			cte.Cycle = &ast.Cycle{
+				At: t.at(y.Location), Columns: t.names(y.CycleColList), Mark: y.CycleMarkColumn, Path: y.CyclePathColumn,
+				Value: t.expr(y.CycleMarkValue), Default: t.expr(y.CycleMarkDefault),
+			}
+		}
+		out.CTEs = append(out.CTEs, cte)
+	}
+	return out
 }
 
 func (t *translator) targets(ns []*pgquery.Node) []ast.Target {
@@ -67,6 +120,10 @@ func (t *translator) target(n *pgquery.Node) ast.Expr {
 	if ref == nil || len(ref.Fields) == 0 || ref.Fields[len(ref.Fields)-1].GetAStar() == nil {
 		return t.expr(n)
 	}
+	return t.star(ref)
+}
+
+func (t *translator) star(ref *pgquery.ColumnRef) ast.Expr {
 	star := &ast.Star{At: t.at(ref.Location)}
 	switch len(ref.Fields) {
 	case 1:
@@ -78,62 +135,12 @@ func (t *translator) target(n *pgquery.Node) ast.Expr {
 	return star
 }
 
-func (t *translator) from(ns []*pgquery.Node) *ast.From {
-	if len(ns) == 0 {
-		return nil
+func (t *translator) sorts(ns []*pgquery.Node) []ast.SortBy {
+	var out []ast.SortBy
+	for _, n := range ns {
+		out = append(out, t.sortBy(n))
 	}
-	if len(ns) > 1 {
-		t.unsupported("more than one table in FROM (a join)")
-		return nil
-	}
-	switch f := ns[0].GetNode().(type) {
-	case *pgquery.Node_RangeVar:
-		name, alias := t.rangeVar(f.RangeVar)
-		return &ast.From{Table: &name, Alias: alias, Columns: t.names(f.RangeVar.GetAlias().GetColnames())}
-	case *pgquery.Node_RangeFunction:
-		return t.fromFunction(f.RangeFunction)
-	case *pgquery.Node_RangeSubselect:
-		return t.fromValues(f.RangeSubselect)
-	}
-	t.refuse(ns[0])
-	return nil
-}
-
-func (t *translator) fromFunction(f *pgquery.RangeFunction) *ast.From {
-	t.carry(f, "functions", "alias", "is_rowsfrom")
-	if len(f.Functions) != 1 || f.IsRowsfrom {
-		t.unsupported("ROWS FROM")
-		return nil
-	}
-	items := nonEmpty(t.list(f.Functions[0]))
-	if len(items) != 1 || items[0].GetFuncCall() == nil {
-		t.unsupported("this function in FROM")
-		return nil
-	}
-	call, ok := t.expr(items[0]).(*ast.Func)
-	if !ok {
-		return nil
-	}
-	return &ast.From{Func: call, Alias: f.Alias.GetAliasname(), Columns: t.names(f.Alias.GetColnames())}
-}
-
-func (t *translator) fromValues(r *pgquery.RangeSubselect) *ast.From {
-	t.carry(r, "subquery", "alias")
-	sub := r.Subquery.GetSelectStmt()
-	if sub == nil || len(sub.ValuesLists) == 0 || len(sub.SortClause) > 0 || sub.LimitCount != nil || sub.LimitOffset != nil {
-		t.unsupported("a subquery in FROM")
-		return nil
-	}
-	if r.Alias == nil {
-		t.fail(sqlerr.New("42601", "VALUES in FROM must have an alias").
-			WithHint("For example, FROM (VALUES ...) [AS] foo."))
-		return nil
-	}
-	return &ast.From{
-		Values:  t.selectStmt(sub).Values,
-		Alias:   r.Alias.Aliasname,
-		Columns: t.names(r.Alias.Colnames),
-	}
+	return out
 }
 
 func (t *translator) sortBy(n *pgquery.Node) ast.SortBy {
@@ -142,157 +149,109 @@ func (t *translator) sortBy(n *pgquery.Node) ast.SortBy {
 		t.refuse(n)
 		return ast.SortBy{}
 	}
-	t.carry(s, "node", "sortby_dir", "sortby_nulls", "location")
-	desc := s.SortbyDir == pgquery.SortByDir_SORTBY_DESC
-	nullsFirst := desc
-	switch s.SortbyNulls {
-	case pgquery.SortByNulls_SORTBY_NULLS_FIRST:
-		nullsFirst = true
-	case pgquery.SortByNulls_SORTBY_NULLS_LAST:
-		nullsFirst = false
-	}
-	return ast.SortBy{Expr: t.expr(s.Node), Desc: desc, NullsFirst: nullsFirst}
-}
-
-func (t *translator) lock(ns []*pgquery.Node) *ast.Lock {
-	if len(ns) == 0 {
-		return nil
-	}
-	if len(ns) > 1 {
-		t.unsupported("more than one locking clause")
-		return nil
-	}
-	l := ns[0].GetLockingClause()
-	t.carry(l, "locked_rels", "strength", "wait_policy")
-	switch l.GetStrength() {
-	case pgquery.LockClauseStrength_LCS_FORUPDATE:
-	case pgquery.LockClauseStrength_LCS_FORSHARE:
-		t.unsupported("FOR SHARE")
-	case pgquery.LockClauseStrength_LCS_FORKEYSHARE:
-		t.unsupported("FOR KEY SHARE")
-	default:
-		t.unsupported("FOR NO KEY UPDATE")
-	}
-	out := &ast.Lock{Wait: ast.WaitBlock}
-	switch l.GetWaitPolicy() {
-	case pgquery.LockWaitPolicy_LockWaitSkip:
-		out.Wait = ast.WaitSkip
-	case pgquery.LockWaitPolicy_LockWaitError:
-		out.Wait = ast.WaitNoWait
-	}
-	for _, n := range l.GetLockedRels() {
-		name, _ := t.rangeVar(n.GetRangeVar())
-		out.Of = append(out.Of, name)
-	}
-	return out
-}
-
-func (t *translator) insert(s *pgquery.InsertStmt) *ast.Insert {
-	if s.Override == pgquery.OverridingKind_OVERRIDING_NOT_SET {
-		t.carry(s, "relation", "cols", "select_stmt", "on_conflict_clause", "returning_list", "override")
-	} else {
-		t.carry(s, "relation", "cols", "select_stmt", "on_conflict_clause", "returning_list")
-	}
-	out := &ast.Insert{Returning: t.targets(s.ReturningList), Conflict: t.onConflict(s.OnConflictClause)}
-	out.Table, out.Alias = t.rangeVar(s.Relation)
-	for _, n := range s.Cols {
-		out.Columns = append(out.Columns, t.columnName(n.GetResTarget()))
-	}
-	if s.SelectStmt != nil {
-		sel := s.SelectStmt.GetSelectStmt()
-		if sel == nil {
-			t.refuse(s.SelectStmt)
-			return nil
+	t.carry(s, "node", "sortby_dir", "sortby_nulls", "location", "use_op")
+	out := ast.SortBy{Expr: t.expr(s.Node), Desc: s.SortbyDir == pgquery.SortByDir_SORTBY_DESC}
+	if len(s.UseOp) > 0 {
+		_, out.Using = t.qualified(s.UseOp)
+		switch out.Using {
+		case "<":
+		case ">":
+			out.Desc = true
+		default:
+			t.unsupported("ORDER BY … USING " + out.Using)
 		}
-		out.Source = t.selectStmt(sel)
+	}
+	out.NullsFirst = nullsFirst(out.Desc, s.SortbyNulls)
+	return out
+}
+
+func nullsFirst(desc bool, nulls pgquery.SortByNulls) bool {
+	switch nulls {
+	case pgquery.SortByNulls_SORTBY_NULLS_FIRST:
+		return true
+	case pgquery.SortByNulls_SORTBY_NULLS_LAST:
+		return false
+	default:
+		return desc
+	}
+}
+
+func (t *translator) locks(ns []*pgquery.Node) []ast.Lock {
+	var out []ast.Lock
+	for _, n := range ns {
+		l := n.GetLockingClause()
+		t.carry(l, "locked_rels", "strength", "wait_policy")
+		lock := ast.Lock{Wait: ast.WaitBlock}
+		switch l.GetStrength() {
+		case pgquery.LockClauseStrength_LCS_FORUPDATE:
+			lock.Strength = ast.LockUpdate
+		case pgquery.LockClauseStrength_LCS_FORNOKEYUPDATE:
+			lock.Strength = ast.LockNoKeyUpdate
+		case pgquery.LockClauseStrength_LCS_FORSHARE:
+			lock.Strength = ast.LockShare
+		default:
+			lock.Strength = ast.LockKeyShare
+		}
+		switch l.GetWaitPolicy() {
+		case pgquery.LockWaitPolicy_LockWaitSkip:
+			lock.Wait = ast.WaitSkip
+		case pgquery.LockWaitPolicy_LockWaitError:
+			lock.Wait = ast.WaitNoWait
+		}
+		for _, n := range l.GetLockedRels() {
+			name, _ := t.rangeVar(n.GetRangeVar())
+			lock.Of = append(lock.Of, name)
+		}
+		out = append(out, lock)
 	}
 	return out
 }
 
-func (t *translator) columnName(r *pgquery.ResTarget) ast.ColumnName {
-	if r == nil {
-		t.unsupported("this target column")
-		return ast.ColumnName{}
-	}
-	t.carry(r, "name", "val", "location", "indirection")
-	return ast.ColumnName{At: t.at(r.Location), Name: r.Name, Field: len(r.Indirection) > 0}
-}
-
-func (t *translator) onConflict(c *pgquery.OnConflictClause) *ast.OnConflict {
-	if c == nil {
+func (t *translator) window(w *pgquery.WindowDef) *ast.Window {
+	if w == nil {
 		return nil
 	}
-	t.carry(c, "action", "infer", "target_list", "where_clause", "location")
-	out := &ast.OnConflict{
-		At:     t.at(c.Location),
-		Update: c.Action == pgquery.OnConflictAction_ONCONFLICT_UPDATE,
-		Set:    t.assignments(c.TargetList),
-		Where:  t.optional(c.WhereClause),
+	t.carry(w, "name", "refname", "partition_clause", "order_clause", "frame_options", "start_offset", "end_offset", "location")
+	out := &ast.Window{
+		At: t.at(w.Location), Name: w.Name, Ref: w.Refname,
+		Partition: t.exprs(w.PartitionClause), OrderBy: t.sorts(w.OrderClause),
 	}
-	if c.Infer == nil {
+	const nonDefault = 0x1
+	if w.FrameOptions&nonDefault == 0 {
 		return out
 	}
-	t.carry(c.Infer, "index_elems", "conname", "location")
-	out.Constraint = c.Infer.Conname
-	for _, n := range c.Infer.IndexElems {
-		e := n.GetIndexElem()
-		t.carry(e, "name", "ordering", "nulls_ordering")
-		out.Columns = append(out.Columns, ast.ColumnName{At: t.at(c.Infer.Location), Name: e.GetName()})
-	}
+	out.Frame = frame(w.FrameOptions)
+	out.Frame.StartOffset, out.Frame.EndOffset = t.optional(w.StartOffset), t.optional(w.EndOffset)
 	return out
 }
 
-func (t *translator) assignments(ns []*pgquery.Node) []ast.Assignment {
-	var out []ast.Assignment
-	for _, n := range ns {
-		r := n.GetResTarget()
-		col := t.columnName(r)
-		if m := r.GetVal().GetMultiAssignRef(); m != nil {
-			out = append(out, ast.Assignment{Column: col, Value: t.multiAssign(m)})
-			continue
+// frame reads the grammar's bits (FRAMEOPTION_… of PostgreSQL's parsenodes.h).
+func frame(options int32) *ast.WindowFrame {
+	out := &ast.WindowFrame{Mode: ast.FrameRange, Start: ast.BoundUnboundedPreceding, End: ast.BoundCurrent}
+	for _, o := range []struct {
+		bit int32
+		set func()
+	}{
+		{0x4, func() { out.Mode = ast.FrameRows }},
+		{0x8, func() { out.Mode = ast.FrameGroups }},
+		{0x200, func() { out.Start = ast.BoundCurrent }},
+		{0x800, func() { out.Start = ast.BoundPreceding }},
+		{0x2000, func() { out.Start = ast.BoundFollowing }},
+		{0x100, func() { out.End = ast.BoundUnboundedFollowing }},
+		{0x1000, func() { out.End = ast.BoundPreceding }},
+		{0x4000, func() { out.End = ast.BoundFollowing }},
+		{0x8000, func() { out.Exclude = ast.ExcludeCurrent }},
+		{0x10000, func() { out.Exclude = ast.ExcludeGroup }},
+		{0x20000, func() { out.Exclude = ast.ExcludeTies }},
+	} {
+		if options&o.bit != 0 {
+			o.set()
 		}
-		out = append(out, ast.Assignment{Column: col, Value: t.expr(r.GetVal())})
 	}
 	return out
 }
 
-// multiAssign picks the part of (a, b) = (x, y) that belongs to one column.
-func (t *translator) multiAssign(m *pgquery.MultiAssignRef) ast.Expr {
-	t.carry(m, "source", "colno", "ncolumns")
-	row := m.Source.GetRowExpr()
-	if row == nil {
-		if m.Source.GetSubLink() != nil {
-			t.refuse(m.Source)
-		}
-		t.fail(sqlerr.New("0A000", "source for a multiple-column UPDATE item must be a sub-SELECT or ROW() expression"))
-		return nil
-	}
-	t.carry(row, "args", "row_format", "location")
-	if len(row.Args) != int(m.Ncolumns) {
-		t.fail(sqlerr.New("42601", "number of columns does not match number of values").At(int32(t.at(row.Location))))
-		return nil
-	}
-	if m.Colno < 1 || int(m.Colno) > len(row.Args) {
-		t.unsupported("this multiple-column assignment")
-		return nil
-	}
-	return t.expr(row.Args[m.Colno-1])
-}
-
-func (t *translator) update(s *pgquery.UpdateStmt) *ast.Update {
-	t.carry(s, "relation", "target_list", "where_clause", "returning_list")
-	out := &ast.Update{
-		Set:       t.assignments(s.TargetList),
-		Where:     t.optional(s.WhereClause),
-		Returning: t.targets(s.ReturningList),
-	}
-	out.Table, out.Alias = t.rangeVar(s.Relation)
-	return out
-}
-
-func (t *translator) deleteStmt(s *pgquery.DeleteStmt) *ast.Delete {
-	t.carry(s, "relation", "where_clause", "returning_list")
-	out := &ast.Delete{Where: t.optional(s.WhereClause), Returning: t.targets(s.ReturningList)}
-	out.Table, out.Alias = t.rangeVar(s.Relation)
-	return out
+// noValuesAlias is the error for VALUES in FROM without a name.
+func noValuesAlias() *sqlerr.Error {
+	return sqlerr.New("42601", "VALUES in FROM must have an alias").WithHint("For example, FROM (VALUES ...) [AS] foo.")
 }

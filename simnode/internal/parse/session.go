@@ -150,3 +150,11 @@ func (t *translator) discard(s *pgquery.DiscardStmt) *ast.Discard {
 		return &ast.Discard{Target: "TEMP"}
 	}
 }
+
+// setClause reads a SET that a definition stores.
+func (t *translator) setClause(s *pgquery.VariableSetStmt) *ast.Set {
+	if s.Kind == pgquery.VariableSetKind_VAR_SET_CURRENT {
+		return &ast.Set{Scope: ast.ScopeSession, Name: s.Name, Current: true}
+	}
+	return t.set(s)
+}

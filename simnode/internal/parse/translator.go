@@ -1,12 +1,14 @@
 package parse
 
 import (
+	"strings"
 	"unicode/utf8"
 
 	pgquery "github.com/pganalyze/pg_query_go/v6"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
+	"github.com/anywriter/anywriter/simnode/internal/grammar"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
 
@@ -14,10 +16,11 @@ import (
 // first error and goes on with zero values, so the callers need not check each
 // step; the tree is thrown away in that case.
 type translator struct {
-	text   string // the whole query string
-	ascii  bool
-	params int // highest parameter number seen
-	err    *sqlerr.Error
+	text    string // the whole query string
+	ascii   bool
+	params  int   // highest parameter number seen
+	version int32 // of the grammar
+	err     *sqlerr.Error
 }
 
 func (t *translator) fail(err *sqlerr.Error) {
@@ -58,6 +61,9 @@ func (t *translator) at(offset int32) ast.At {
 }
 
 func (t *translator) command(n *pgquery.Node) (ast.Node, ast.Kind) {
+	if d := t.viewCommand(n); d != nil {
+		return d, ast.KindDefinition
+	}
 	switch s := n.GetNode().(type) {
 	case *pgquery.Node_SelectStmt:
 		return t.selectStmt(s.SelectStmt), ast.KindSelect
@@ -67,14 +73,26 @@ func (t *translator) command(n *pgquery.Node) (ast.Node, ast.Kind) {
 		return t.update(s.UpdateStmt), ast.KindUpdate
 	case *pgquery.Node_DeleteStmt:
 		return t.deleteStmt(s.DeleteStmt), ast.KindDelete
+	case *pgquery.Node_MergeStmt:
+		return t.merge(s.MergeStmt), ast.KindMerge
 	case *pgquery.Node_CreateStmt:
-		return t.createTable(s.CreateStmt), ast.KindCreateTable
+		return t.createTable(s.CreateStmt), ast.KindDefinition
+	case *pgquery.Node_IndexStmt:
+		return t.createIndex(s.IndexStmt), ast.KindDefinition
+	case *pgquery.Node_ConstraintsSetStmt:
+		return t.setConstraints(s.ConstraintsSetStmt), ast.KindDefinition
 	case *pgquery.Node_DropStmt:
 		return t.drop(s.DropStmt)
 	case *pgquery.Node_CreateSchemaStmt:
-		return t.createSchema(s.CreateSchemaStmt), ast.KindCreateSchema
+		return t.createSchema(s.CreateSchemaStmt), ast.KindDefinition
 	case *pgquery.Node_TruncateStmt:
-		return t.truncate(s.TruncateStmt), ast.KindTruncate
+		return t.truncate(s.TruncateStmt), ast.KindDefinition
+	}
+	if d := t.routineCommand(n); d != nil {
+		return d, ast.KindDefinition
+	}
+	if d := t.objectCommand(n); d != nil {
+		return d, ast.KindDefinition
 	}
 	return t.sessionCommand(n)
 }
@@ -99,6 +117,9 @@ func (t *translator) sessionCommand(n *pgquery.Node) (ast.Node, ast.Kind) {
 	case *pgquery.Node_DiscardStmt:
 		return t.discard(s.DiscardStmt), ast.KindDiscard
 	}
+	if u := t.utility(n); u != nil {
+		return u, ast.KindUtility
+	}
 	t.unsupported(t.refusedCommand(n))
 	return nil, ast.KindUnknown
 }
@@ -106,14 +127,16 @@ func (t *translator) sessionCommand(n *pgquery.Node) (ast.Node, ast.Kind) {
 // refusedCommand names a command; some nodes stand for several.
 func (t *translator) refusedCommand(n *pgquery.Node) string {
 	switch s := n.GetNode().(type) {
-	case *pgquery.Node_VacuumStmt:
-		if !s.VacuumStmt.IsVacuumcmd {
-			return "ANALYZE"
-		}
 	case *pgquery.Node_GrantStmt:
 		if !s.GrantStmt.IsGrant {
 			return "REVOKE"
 		}
+	case *pgquery.Node_DefineStmt:
+		kind := strings.TrimPrefix(s.DefineStmt.Kind.String(), "OBJECT_")
+		if search, ok := strings.CutPrefix(kind, "TS"); ok {
+			kind = "TEXT SEARCH " + search
+		}
+		return "CREATE " + kind
 	case *pgquery.Node_CreateTableAsStmt:
 		if s.CreateTableAsStmt.Objtype == pgquery.ObjectType_OBJECT_MATVIEW {
 			return "CREATE MATERIALIZED VIEW"
@@ -154,6 +177,21 @@ func (t *translator) qualified(ns []*pgquery.Node) (schema, name string) {
 	}
 }
 
+// created reads the name of a relation that is made, and how long it lasts.
+func (t *translator) created(r *pgquery.RangeVar, onCommit pgquery.OnCommitAction) (ast.TableName, ast.Persistence) {
+	t.carry(r, "schemaname", "relname", "inh", "relpersistence", "location")
+	out := ast.Persistence{Temporary: r.GetRelpersistence() == "t", Unlogged: r.GetRelpersistence() == "u"}
+	switch onCommit {
+	case pgquery.OnCommitAction_ONCOMMIT_PRESERVE_ROWS:
+		out.OnCommit = 'p'
+	case pgquery.OnCommitAction_ONCOMMIT_DELETE_ROWS:
+		out.OnCommit = 'd'
+	case pgquery.OnCommitAction_ONCOMMIT_DROP:
+		out.OnCommit = 'D'
+	}
+	return ast.TableName{At: t.at(r.GetLocation()), Schema: r.GetSchemaname(), Name: r.GetRelname()}, out
+}
+
 // rangeVar reads a table name; temporary and unlogged tables are refused.
 func (t *translator) rangeVar(r *pgquery.RangeVar) (ast.TableName, string) {
 	if r == nil {
@@ -172,6 +210,30 @@ func (t *translator) rangeVar(r *pgquery.RangeVar) (ast.TableName, string) {
 		return name, ""
 	}
 	return name, r.Alias.Aliasname
+}
+
+// sql writes an expression as text, as a catalog keeps it; "" for none.
+func (t *translator) sql(n *pgquery.Node) string {
+	if n == nil || t.err != nil {
+		return ""
+	}
+	target := &pgquery.Node{Node: &pgquery.Node_ResTarget{ResTarget: &pgquery.ResTarget{Val: n}}}
+	return strings.TrimPrefix(t.statement(&pgquery.Node{Node: &pgquery.Node_SelectStmt{SelectStmt: &pgquery.SelectStmt{
+		TargetList:  []*pgquery.Node{target},
+		LimitOption: pgquery.LimitOption_LIMIT_OPTION_DEFAULT, Op: pgquery.SetOperation_SETOP_NONE,
+	}}}), "SELECT ")
+}
+
+// statement writes a statement as text.
+func (t *translator) statement(n *pgquery.Node) string {
+	if n == nil || t.err != nil {
+		return ""
+	}
+	text, err := grammar.Deparse(&pgquery.ParseResult{Version: t.version, Stmts: []*pgquery.RawStmt{{Stmt: n}}})
+	if err != nil {
+		t.unsupported("a stored expression that cannot be written as text")
+	}
+	return text
 }
 
 // nonEmpty leaves out the empty nodes that the grammar pads some lists with.

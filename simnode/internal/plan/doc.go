@@ -1,11 +1,11 @@
-// Package plan chooses how a statement finds the rows of its table: by points or
-// a range of the primary key or another index, or by a scan of everything, and
-// whether that yields them in the order that was asked for.
+// Package plan chooses how a query finds its rows: in which order its relations are
+// joined and how, and for each table by which index.
 //
-// It owns the choice only: a Path names an index and the expressions of its
-// bounds; package exec evaluates them and reads. The choice is never needed for a
-// correct answer, since the whole WHERE is checked on every row that comes out.
-// It is a pure function of the analysed statement and the table's descriptor.
+// A plan is a tree of values (node.go) beside the query as package rewrite leaves it;
+// package operator makes code of it. Estimates never decide an answer: every condition is
+// checked on the rows that an index finds. A plan is a function of the query, the tables'
+// descriptors, their sizes and samples of their rows.
 //
-// Open path.go first; match.go finds the conditions that an index can use.
+// Open query.go first, then join.go (the order of joins), method.go (their methods),
+// path.go (indexes), match.go (the conditions that an index can use) and estimate.go.
 package plan

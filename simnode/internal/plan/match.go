@@ -1,59 +1,141 @@
 package plan
 
 import (
-	"github.com/anywriter/anywriter/simnode/internal/analyze"
-	"github.com/anywriter/anywriter/simnode/internal/builtin"
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/rewrite"
+	"github.com/anywriter/anywriter/simnode/internal/tree"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
-// condition is a conjunct of WHERE that compares a column with values that do not
-// depend on the row.
+// condition compares a column, or another key of an index, with values that are known before
+// the row is read. It follows from a conjunct, and may say less than that.
 type condition struct {
-	column int
-	op     string // "=", "<", "<=", ">", ">="
-	values []analyze.Expr
+	column int // see keys
+	of     types.OID
+	op     string // "=", "<", "<=", ">", ">=", opLike or opNotNull
+	values Values
+	bytes  bool // texts are compared by their bytes
+	// rest are the further pairs of a comparison of rows.
+	rest []condition
+	from tree.Expr // the conjunct
 }
 
-// conditions finds the usable conjuncts.
-func conditions(where analyze.Expr) []condition {
-	switch e := where.(type) {
-	case *analyze.Logic:
-		if e.Or {
+const (
+	opLike    = "~~"
+	opNotNull = "not null"
+)
+
+// Values are what a column must equal: one of List, or an element of Array, or a value in a
+// Column of Query. With Null it must be NULL.
+type Values struct {
+	List   []tree.Expr
+	Array  tree.Expr
+	Query  *tree.Subquery
+	Column int
+	Null   bool
+}
+
+func (v Values) single() bool { return len(v.List) == 1 || v.Null }
+
+// table is a relation whose rows are looked for, and the relations whose rows are known
+// by then.
+type table struct {
+	*catalog.Table
+	p     *search
+	rel   int
+	known Set
+	keys  keys
+}
+
+// conditions finds what an index could use of the conjuncts.
+func (t *table) conditions(conjuncts ...tree.Expr) []condition {
+	var out []condition
+	for _, e := range conjuncts {
+		if t.p.stopped() {
 			return nil
 		}
-		var out []condition
-		for _, a := range e.Args {
-			out = append(out, conditions(a)...)
+		for _, c := range t.condition(e) {
+			c.from = e
+			out = append(out, c)
 		}
-		return out
-	case *analyze.Op:
-		if c, ok := comparison(e); ok {
-			return []condition{c}
+	}
+	return out
+}
+
+func (t *table) condition(e tree.Expr) []condition {
+	switch e := e.(type) {
+	case *tree.Call:
+		return t.comparison(e)
+	case *tree.In:
+		return t.membership(e)
+	case *tree.AnyAll:
+		if test, ok := equality(e.Test); ok && !e.All && held(test.Args...) && t.fixed(e.Array) {
+			return t.on(e.Arg, "=", Values{Array: e.Array})
 		}
-	case *analyze.In:
-		if c, ok := membership(e); ok {
-			return []condition{c}
+	case *tree.Subquery:
+		return t.inQuery(e)
+	case *tree.RowCompare:
+		return t.rowComparison(e)
+	case *tree.Logic:
+		if e.Or {
+			return t.common(e.Args)
+		}
+		return t.conditions(e.Args...)
+	case *tree.IsNull:
+		if e.Row {
+			return nil
+		} else if e.Not {
+			return t.on(e.Arg, opNotNull, Values{})
+		}
+		return t.on(e.Arg, "=", Values{Null: true})
+	case *tree.Column:
+		return t.truth(e, true)
+	case *tree.Not:
+		return t.truth(e.Arg, false)
+	case *tree.IsBool:
+		if !e.Not && e.Want != nil {
+			return t.truth(e.Arg, e.Want)
 		}
 	}
 	return nil
 }
 
-func comparison(e *analyze.Op) (condition, bool) {
-	if e.Left == nil {
-		return condition{}, false
+// on gives a condition on e, if that is a key.
+func (t *table) on(e tree.Expr, op string, v Values) []condition {
+	if c, ok := t.column(e); ok {
+		return []condition{{column: c.Attr, of: e.Type(), op: op, values: v}}
 	}
-	switch e.Op.Name {
-	case "=", "<", "<=", ">", ">=":
+	return nil
+}
+
+func (t *table) truth(e tree.Expr, want types.Datum) []condition {
+	return t.on(e, "=", Values{List: []tree.Expr{&tree.Const{T: types.Bool, Value: want}}})
+}
+
+func (t *table) comparison(e *tree.Call) []condition {
+	if len(e.Args) != 2 {
+		return nil
+	}
+	l, r := e.Args[0].Type(), e.Args[1].Type()
+	usable := sameOrder(l, r)
+	switch e.Op {
+	case "=":
+	case "<", "<=", ">", ">=":
+		usable = usable && byIndex(l) || isTime(l) && isTime(r)
+	case opLike:
+		usable = usable && isString(l) && t.fixed(e.Args[1])
 	default:
-		return condition{}, false
+		return nil
 	}
-	if c, ok := column(e.Left); ok && usable(c, e.Right) {
-		return condition{column: c.Index, op: e.Op.Name, values: []analyze.Expr{e.Right}}, true
+	for side, op := range [...]string{e.Op, flip(e.Op)} {
+		if out := t.on(e.Args[side], op, Values{List: e.Args[1-side : 2-side]}); usable && out != nil && t.fixed(e.Args[1-side]) {
+			out[0].bytes = tree.ByBytes(e)
+			return out
+		}
 	}
-	if c, ok := column(e.Right); ok && usable(c, e.Left) {
-		return condition{column: c.Index, op: flip(e.Op.Name), values: []analyze.Expr{e.Left}}, true
-	}
-	return condition{}, false
+	return nil
 }
 
 func flip(op string) string {
@@ -71,93 +153,146 @@ func flip(op string) string {
 	}
 }
 
-func membership(e *analyze.In) (condition, bool) {
-	c, ok := column(e.Arg)
-	if !ok || e.Not {
-		return condition{}, false
+func (t *table) membership(e *tree.In) []condition {
+	out := t.on(e.Arg, "=", Values{})
+	if out == nil || e.Not {
+		return nil
 	}
-	out := condition{column: c.Index, op: "="}
-	for _, t := range e.Tests {
-		if !usable(c, t.Right) || !held(t.Left, c.T) {
-			return condition{}, false
+	for _, test := range e.Tests {
+		if _, ok := equality(test); !ok || !held(test.Args[0]) || !t.fixed(test.Args[1]) {
+			return nil
 		}
-		out.values = append(out.values, t.Right)
+		out[0].values.List = append(out[0].values.List, test.Args[1])
 	}
-	return out, true
+	return out
 }
 
-// held reports whether e is the value of the IN, perhaps widened.
-func held(e analyze.Expr, of types.OID) bool {
-	if c, ok := e.(*analyze.Cast); ok && sameOrder(of, c.To) {
-		e = c.Arg
+// rowComparison makes a >= x of (a, b) > (x, y), with b and y as its rest.
+func (t *table) rowComparison(e *tree.RowCompare) []condition {
+	if e.Op == "=" {
+		return t.conditions(e.Equal...)
 	}
-	_, ok := e.(*analyze.Held)
-	return ok
-}
-
-// column sees through the casts that keep a column's order.
-func column(e analyze.Expr) (*analyze.Column, bool) {
-	if c, ok := e.(*analyze.Cast); ok && c.TypMod < 0 && sameOrder(c.Arg.Type(), c.To) {
-		e = c.Arg
+	var pairs []condition
+	for _, less := range e.Less {
+		c := t.condition(less)
+		if len(c) != 1 || pairs != nil && (c[0].op != pairs[0].op || c[0].loose() || pairs[0].loose()) {
+			break
+		}
+		pairs = append(pairs, c[0])
 	}
-	c, ok := e.(*analyze.Column)
-	return c, ok && !c.Excluded
+	if pairs == nil {
+		return nil
+	}
+	pairs[0].op, pairs[0].rest = pairs[0].op+"=", pairs[1:]
+	return pairs[:1:1]
 }
 
-// usable reports whether e can bound c: it has a type of the same order and the
-// same value for every row.
-func usable(c *analyze.Column, e analyze.Expr) bool {
-	return sameOrder(c.T, e.Type()) && !analyze.Any(e, dependsOnRow)
+// loose reports whether a bound is a time of another type than its column.
+func (c condition) loose() bool { return !sameOrder(c.of, c.values.List[0].Type()) }
+
+// common gives the conditions that follow from each branch of an OR: a IN (1, 2) from
+// a = 1 OR a = 2, and a >= x from a > x OR a = x AND b > y.
+func (t *table) common(branches []tree.Expr) []condition {
+	out := t.condition(branches[0])
+	for i := range out {
+		out[i].values.List = slices.Clip(out[i].values.List)
+	}
+	for _, branch := range branches[1:] {
+		if len(out) == 0 {
+			break
+		}
+		others, kept := t.condition(branch), out[:0]
+		for _, c := range out {
+			if slices.ContainsFunc(others, c.widen) {
+				kept = append(kept, c)
+			}
+		}
+		out = kept
+	}
+	return out
 }
 
-func dependsOnRow(e analyze.Expr) bool {
-	switch e := e.(type) {
-	case *analyze.Column, *analyze.AggRef, *analyze.Held, *analyze.Nextval:
-		return true
-	case *analyze.Func:
-		return e.Fn.Volatility == builtin.Volatile
+// widen changes c so that it also holds where another condition does, if it can.
+func (c *condition) widen(o condition) bool {
+	a, b := c.values.List, o.values.List
+	if c.column != o.column || a == nil || b == nil || c.op == opLike || o.op == opLike {
+		return false
+	}
+	same := len(a) == 1 && len(b) == 1 && tree.Same(a[0], b[0])
+	switch {
+	case c.op == "=" && o.op == "=":
+		if !same {
+			c.values.List = append(a, b...)
+		}
+	case same && c.op == "=":
+		c.op, c.bytes = o.op[:1]+"=", o.bytes
+	case same && (o.op == "=" || c.op[0] == o.op[0] && c.bytes == o.bytes):
+		c.op, c.rest = c.op[:1]+"=", nil
 	default:
 		return false
 	}
+	return true
 }
 
-// sameOrder reports whether values of the two types compare as if they were of
-// one type: the integers among themselves, and the strings.
-func sameOrder(a, b types.OID) bool {
-	return a == b || isInteger(a) && isInteger(b) || isString(a) && isString(b)
-}
-
-func isInteger(t types.OID) bool { return t == types.Int2 || t == types.Int4 || t == types.Int8 }
-
-func isString(t types.OID) bool { return t == types.Text || t == types.Varchar }
-
-// equalTo gives the values that a column must equal, nil if no condition says so.
-func equalTo(conds []condition, column int) []analyze.Expr {
-	var best []analyze.Expr
-	for _, c := range conds {
-		if c.column == column && c.op == "=" && (best == nil || len(c.values) < len(best)) {
-			best = c.values
+// inQuery is columns IN (query) for a query that depends on no row, or an EXISTS that
+// implies as much.
+func (t *table) inQuery(e *tree.Subquery) []condition {
+	pairs := []tree.Expr{e.Test}
+	if r, ok := e.Test.(*tree.RowCompare); ok {
+		pairs = r.Equal
+	}
+	switch {
+	case e.Kind == tree.SubExists && t.p.large():
+		if _, ok := t.p.candidates[e]; !ok {
+			put(&t.p.candidates, e, rewrite.Candidates(e))
+		}
+		e, pairs = t.p.candidates[e], nil
+	case e.Kind != tree.SubAny || !e.Equal:
+		return nil
+	}
+	if e == nil || t.p.Varies(e.Query) {
+		return nil
+	}
+	for _, pair := range pairs {
+		if test, ok := equality(pair); !ok || !held(test.Args...) {
+			return nil
 		}
 	}
-	return best
-}
-
-// bounds gives the range conditions of a column.
-func bounds(conds []condition, column int) (low, high *Bound) {
-	for _, c := range conds {
-		if c.column != column {
-			continue
-		}
-		switch c.op {
-		case ">", ">=":
-			if low == nil {
-				low = &Bound{Value: c.values[0], Inclusive: c.op == ">="}
-			}
-		case "<", "<=":
-			if high == nil {
-				high = &Bound{Value: c.values[0], Inclusive: c.op == "<="}
-			}
+	var out []condition
+	for i, left := range e.Left {
+		if sameOrder(left.Type(), e.Query.Columns[i].Type) {
+			out = append(out, t.on(left, "=", Values{Query: e, Column: i})...)
 		}
 	}
-	return low, high
+	return out
+}
+
+// held reports whether all expressions are held values, perhaps widened.
+func held(es ...tree.Expr) bool {
+	return !slices.ContainsFunc(es, func(e tree.Expr) bool { _, ok := bare(e).(*tree.Held); return !ok })
+}
+
+// column sees through the casts that keep a column's order. An expression that is a key of
+// an index passes for a column with its number.
+func (t *table) column(e tree.Expr) (*tree.Column, bool) {
+	if n, ok := t.keys.find(e); ok {
+		return &tree.Column{T: e.Type(), Rel: t.rel, Attr: n}, true
+	}
+	switch e := e.(type) {
+	case *tree.Column:
+		return e, e.Rel == t.rel && e.Up == 0 && e.Attr >= 0
+	case *tree.Collate:
+		return t.column(e.Arg)
+	case *tree.Cast:
+		// The keys of a domain over char(n) keep their blanks.
+		if e.TypMod < 0 && e.To != types.Bpchar && sameOrder(t.p.Base(e.Arg.Type()), e.To) {
+			return t.column(e.Arg)
+		}
+	}
+	return nil, false
+}
+
+// fixed reports whether e is known before the table's row, and the same for each.
+func (t *table) fixed(e tree.Expr) bool {
+	return RelsOf(e)&^t.known == 0 && !tree.Any(e, changes)
 }

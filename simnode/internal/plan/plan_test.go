@@ -12,6 +12,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/parse"
 	"github.com/anywriter/anywriter/simnode/internal/plan"
+	"github.com/anywriter/anywriter/simnode/internal/tree"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
@@ -33,6 +34,10 @@ func (r reader) Relations() []*catalog.Relation {
 	rel, _ := r.RelationByOID(r.table.OID)
 	return []*catalog.Relation{rel}
 }
+
+func (reader) Rows(*catalog.Table) int { return 0 }
+
+func (reader) Sample(*catalog.Table, int) []types.Row { return nil }
 
 func column(name string, t types.OID, notNull bool) catalog.Column {
 	return catalog.Column{Name: name, Type: t, TypMod: types.NoTypmod, NotNull: notNull}
@@ -56,20 +61,25 @@ func testTable() *catalog.Table {
 	}).Seal()
 }
 
+// scanOf plans a statement on the table and gives how it finds the rows.
+func scanOf(t *testing.T, table *catalog.Table, sql string) *plan.Scan {
+	stmts, err := parse.Parse(sql)
+	require.NoError(t, err)
+	s, err := analyze.Analyze(analyze.Context{Catalog: reader{table}, Parse: parse.Parse}, stmts[0], nil)
+	require.NoError(t, err, sql)
+	q, ok := s.Command.(*tree.Query)
+	if !ok {
+		q = s.Command.(*tree.Delete).Query
+	}
+	p, err := (&plan.Planner{DB: reader{table}}).Query(q)
+	require.NoError(t, err)
+	return p.Root.(*plan.Scan)
+}
+
 func TestChoose(t *testing.T) {
 	table := testTable()
 	datadriven.RunTest(t, "testdata/choose", func(t *testing.T, d *datadriven.TestData) string {
-		stmts, err := parse.Parse("select * from t " + d.Input)
-		require.NoError(t, err)
-		s, err := analyze.Analyze(analyze.Context{Catalog: reader{table}, Parse: parse.Parse}, stmts[0], nil)
-		require.NoError(t, err, d.Input)
-		q := s.Command.(*analyze.Select)
-		var order []plan.Order
-		for _, k := range q.Sort {
-			c := q.Targets[k.Target].(*analyze.Column)
-			order = append(order, plan.Order{Column: c.Index, Desc: k.Desc, NullsFirst: k.NullsFirst})
-		}
-		return describe(table, plan.Choose(table, q.Where, order, q.Limit != nil)) + "\n"
+		return describe(table, scanOf(t, table, "select * from t "+d.Input).Path) + "\n"
 	})
 }
 
@@ -83,7 +93,7 @@ func describe(t *catalog.Table, p plan.Path) string {
 	}
 	for i, values := range p.Equal {
 		name := t.Columns[p.Index.Columns[i]].Name
-		parts = append(parts, fmt.Sprintf("%s = %d value(s)", name, len(values)))
+		parts = append(parts, fmt.Sprintf("%s = %d value(s)", name, len(values.List)))
 		next = i + 1
 	}
 	for _, b := range []struct {
@@ -101,19 +111,15 @@ func describe(t *catalog.Table, p plan.Path) string {
 	if p.Reverse {
 		parts = append(parts, "reverse")
 	}
-	if p.Ordered {
-		parts = append(parts, "ordered")
+	if p.Sorted > 0 {
+		parts = append(parts, fmt.Sprintf("ordered by %d", p.Sorted))
 	}
 	return strings.Join(parts, ", ")
 }
 
 func TestChooseIgnoresRowsOwnValues(t *testing.T) {
 	table := testTable()
-	for _, where := range []string{"id = a", "id = id + 1", "id = c", "id > random()", "id = 1 or a = 2", "not id = 1"} {
-		stmts, err := parse.Parse("delete from t where " + where)
-		require.NoError(t, err)
-		s, err := analyze.Analyze(analyze.Context{Catalog: reader{table}, Parse: parse.Parse}, stmts[0], nil)
-		require.NoError(t, err, where)
-		require.Equal(t, plan.Path{}, plan.Choose(table, s.Command.(*analyze.Delete).Where, nil, false), where)
+	for _, where := range []string{"id = a", "id = id + 1", "id = c", "id > random()", "id = 1 or a = c", "not id = 1"} {
+		require.Equal(t, plan.Path{}, scanOf(t, table, "delete from t where "+where).Path, where)
 	}
 }

@@ -13,9 +13,8 @@ import (
 // of the protocol's append retry, so that an Accept is late by at most that.
 const tick = 20 * time.Millisecond
 
-// head runs the volume's head: messages are decoded in the fabric's goroutine and
-// acted on in one of our own, which takes all that is queued at once and sends
-// when it has seen it all.
+// head runs the volume's head: messages are decoded where the fabric delivers them, and
+// acted on in a goroutine of the head's own, which takes all that is queued at once.
 type head struct {
 	fabric *fabric.Fabric
 	start  time.Time
@@ -49,7 +48,7 @@ func startHead(cfg Config, start time.Time) *head {
 	}
 	// Ends when close closes closing.
 	go h.run()
-	h.detach = cfg.Fabric.Attach(HeadAddr(), h.receive)
+	h.detach = cfg.Fabric.AttachDirect(HeadAddr(), h.receive)
 	return h
 }
 
@@ -85,7 +84,7 @@ func (h *head) run() {
 			batch = h.work(batch)
 		case <-due:
 			timer.Reset(tick)
-			h.send(nil, h.machine.Tick(time.Since(h.start)))
+			h.send(h.machine.Tick(time.Since(h.start)))
 		case ask := <-h.asks:
 			ask(h.machine)
 		case <-h.closing:
@@ -100,30 +99,18 @@ func (h *head) work(batch []delivery) []delivery {
 	batch, h.queue = h.queue, batch[:0]
 	h.mu.Unlock()
 	now := time.Since(h.start)
-	var out []outgoing
 	for i := range batch {
-		for _, o := range h.machine.Step(now, partyOf(batch[i].from), batch[i].msg) {
-			out = append(out, outgoing{o.To, message.Encode(o.Msg)})
-		}
+		h.send(h.machine.Step(now, partyOf(batch[i].from), batch[i].msg))
 	}
 	clear(batch)
-	h.send(out, nil)
 	return batch
 }
 
-// outgoing is a message in bytes.
-type outgoing struct {
-	to      []volume.Party
-	payload []byte
-}
-
-func (h *head) send(out []outgoing, more []volume.Output) {
-	for _, o := range more {
-		out = append(out, outgoing{o.To, message.Encode(o.Msg)})
-	}
+func (h *head) send(out []volume.Output) {
 	for _, o := range out {
-		for _, to := range o.to {
-			h.fabric.Send(HeadAddr(), addrOf(to), o.payload)
+		payload := message.Encode(o.Msg)
+		for _, to := range o.To {
+			h.fabric.Send(HeadAddr(), addrOf(to), payload)
 		}
 	}
 }

@@ -35,8 +35,8 @@ func (s *storageNode) run() bool {
 		return false
 	}
 	machine := volume.NewStorageNode(s.id, &s.durable, time.Since(s.start), s.cfg.Mutants)
-	s.detach = s.cfg.Fabric.Attach(s.addr, func(from fabric.Addr, payload []byte) {
-		m, err := message.Decode(payload)
+	s.detach = s.cfg.Fabric.AttachDirect(s.addr, func(from fabric.Addr, payload []byte) {
+		m, err := message.DecodeOutline(payload)
 		if err != nil || !believed(from, m) {
 			return // a sender's bug must not stop the storage
 		}

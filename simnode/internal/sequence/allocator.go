@@ -92,6 +92,40 @@ func (a *Allocator) Restart(ctx context.Context, s *catalog.Sequence, v int64, c
 	return &next, nil
 }
 
+// Position gives the last value of a sequence, as last_value and is_called say, and a unit at
+// behind all that the nodes have in stock. With restart the sequence is to go on behind that
+// unit, and what is in stock becomes void. What other nodes have in stock counts as taken.
+func (a *Allocator) Position(ctx context.Context, s *catalog.Sequence, restart bool) (last int64, called bool, unit int64, err error) {
+	if unit, err = a.fetch(ctx, s.OID, 1); err != nil {
+		return 0, false, 0, err
+	}
+	used := unit - 1
+	a.mu.Lock()
+	b := a.blocks[s.OID]
+	switch {
+	case b != nil && b.end == unit:
+		used = b.next - 1 // the last block is this node's
+		if !restart {
+			b.end++ // the unit can be given out
+		}
+	case restart || b != nil && (b.fetching != nil || b.next < b.end && b.end > s.BaseUnit):
+	default:
+		a.blocks[s.OID] = &block{next: unit, end: unit + 1, size: firstBlock / 2}
+	}
+	a.mu.Unlock()
+	if used < s.BaseUnit {
+		return s.Base, false, unit, nil
+	}
+	last, err = value(s, used)
+	if err != nil { // it has come to its end
+		last, err = s.Max, nil
+		if s.Increment < 0 {
+			last = s.Min
+		}
+	}
+	return last, true, unit, err
+}
+
 // unit takes a unit at or above minimum out of the stock.
 func (a *Allocator) unit(ctx context.Context, oid uint32, minimum int64) (int64, error) {
 	for {

@@ -70,3 +70,8 @@ func TestBlockErrorsAreCopies(t *testing.T) {
 	_ = step(blockFailed, eventCommand).err.WithDetail("mine")
 	require.Empty(t, step(blockFailed, eventCommand).err.Detail)
 }
+
+func TestCountedTag(t *testing.T) {
+	require.Equal(t, "INSERT 0 3", countedTag("INSERT 0 7", 3))
+	require.Equal(t, "SHOW", countedTag("SHOW", 3))
+}

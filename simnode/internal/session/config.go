@@ -1,16 +1,23 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/internal/advisory"
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/define"
 	"github.com/anywriter/anywriter/simnode/internal/message"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/notify"
+	"github.com/anywriter/anywriter/simnode/internal/parse"
 	"github.com/anywriter/anywriter/simnode/internal/sequence"
+	"github.com/anywriter/anywriter/simnode/internal/setting"
 	"github.com/anywriter/anywriter/simnode/internal/types"
+	"github.com/anywriter/anywriter/simnode/internal/xact"
 )
 
 // Node is the database node that a session runs on. Its methods are safe for
@@ -21,6 +28,8 @@ type Node interface {
 	// Snapshot gives the LSN that a new statement may read at: it checks the
 	// node's lease, waits a while for one, then fails with 57P03.
 	Snapshot(ctx context.Context) (message.LSN, error)
+	// Applied is the newest LSN in the node's cache.
+	Applied() message.LSN
 	// WaitStable returns once no node can serve anything older than lsn.
 	WaitStable(ctx context.Context, lsn message.LSN) error
 	// Commit carries a transaction through the quorum and takes it over: whatever
@@ -36,6 +45,8 @@ type Node interface {
 	Identity() (clusterID string, node message.NodeID)
 	// Sequences hands out sequence values and object identifiers.
 	Sequences() *sequence.Allocator
+	// Notices is where notifications come from.
+	Notices() *notify.Hub
 }
 
 // Engine turns text into statements and statements into programs.
@@ -69,12 +80,42 @@ type Program interface {
 // write something; nil ones are not called. Returning true cuts the client's
 // connection at once and without a word.
 type Hooks struct {
+	// Statement is asked what happens to a statement, a whole Query text or that of an
+	// Execute, before it runs.
+	Statement func(s Startup, sql string) Act
+	// RefuseCommit comes first of all at a commit: its error ends the transaction.
+	RefuseCommit func(Startup) error
 	// BeforeCommitPoint comes before the proposal: cut here, the transaction is
 	// rolled back.
 	BeforeCommitPoint func(Startup) (cut bool)
 	// AfterCommitPoint comes when the commit is decided, with its error, and
 	// before the reply: cut here, the client cannot know.
 	AfterCommitPoint func(s Startup, err error) (cut bool)
+}
+
+// Act is what a fault does to a statement. The zero value does nothing.
+type Act struct {
+	// Delay is how long the statement waits before anything else.
+	Delay time.Duration
+	// Err ends it before it runs; ErrCut cuts the connection.
+	Err error
+	// CutAfter cuts the connection when the client would be told that the server is
+	// ready again.
+	CutAfter bool
+}
+
+// Wait waits for the delay, or until ctx ends, and returns what the statement ends with.
+func (a Act) Wait(ctx context.Context) error {
+	if a.Delay > 0 {
+		timer := time.NewTimer(a.Delay)
+		defer timer.Stop()
+		select {
+		case <-timer.C:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	return a.Err
 }
 
 // ErrCut ends a connection whose reply a hook suppressed.
@@ -85,6 +126,10 @@ type Config struct {
 	Node   Node
 	Engine Engine
 	Hooks  Hooks
+	// Locks are the cluster's advisory locks. Nil: there are none.
+	Locks *advisory.Table
+	// Ledger numbers transactions; it is the one that Node has. Nil means one of its own.
+	Ledger *xact.Ledger
 	// Roles are those of the database. Nil means catalog.Roles of nobody else.
 	Roles []catalog.Role
 	// Version is reported as simnode.version; "" means "dev".
@@ -100,7 +145,7 @@ type Config struct {
 const defaultMaxBufferedBytes = 256 << 20
 
 // Parameter is the name and the value of a setting.
-type Parameter struct{ Name, Value string }
+type Parameter = setting.Parameter
 
 // Startup is what is known of a client when its session opens.
 type Startup struct {
@@ -111,12 +156,19 @@ type Startup struct {
 	Settings []Parameter
 	// Client takes notices; it must be set.
 	Client Client
+	// Wake, if not nil, is called from any goroutine when there are notifications; it must
+	// not wait.
+	Wake func()
+	// Signal, if not nil, is builtin.Backend's.
+	Signal func(pid uint32, terminate bool) bool
 }
 
 // Factory opens the sessions of one node. It is safe for concurrent use.
 type Factory struct {
 	cfg  Config
-	defs catalogue
+	defs setting.Catalogue
+
+	board board
 }
 
 // NewFactory checks the configuration and builds a Factory.
@@ -138,9 +190,30 @@ func NewFactory(cfg Config) (*Factory, error) {
 	if cfg.MaxBufferedBytes == 0 {
 		cfg.MaxBufferedBytes = defaultMaxBufferedBytes
 	}
+	cfg.Ledger = cmp.Or(cfg.Ledger, new(xact.Ledger))
 	clusterID, node := cfg.Node.Identity()
-	return &Factory{cfg: cfg, defs: newCatalogue(clusterID, nodeName(node), cfg.Version)}, nil
+	return &Factory{cfg: cfg, defs: setting.NewCatalogue(clusterID, nodeName(node), cfg.Version)}, nil
 }
 
 // now is the wall clock in what a timestamptz holds: whole microseconds, UTC.
 func now() time.Time { return time.Now().UTC().Truncate(time.Microsecond) }
+
+// parsedTexts is how many query strings a node remembers parsed: more than the
+// distinct statements of an ordinary application.
+const parsedTexts = 1024
+
+// SQL is the Engine of packages parse, define and exec. It is safe for concurrent use; all
+// sessions of a node share one. Create it with NewSQL.
+type SQL struct{ parser *parse.Parser }
+
+// NewSQL gives an engine with an empty cache of parsed texts.
+func NewSQL() *SQL { return &SQL{parser: parse.NewParser(parsedTexts)} }
+
+// Parse implements Engine.
+func (e *SQL) Parse(sql string) ([]ast.Statement, error) { return e.parser.Parse(sql) }
+
+// Prepare implements Engine.
+func (e *SQL) Prepare(env *Env, tx *mvcc.Txn, stmt ast.Statement, params []types.OID) (Program, error) {
+	env.Parser = e.parser
+	return define.Prepare(env, tx, stmt, params)
+}

@@ -2,7 +2,9 @@ package session
 
 import (
 	"context"
+	"time"
 
+	"github.com/anywriter/anywriter/simnode/internal/builtin"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/exec"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
@@ -17,6 +19,11 @@ func (s *Session) initEnv() {
 	allocator := s.cfg.Node.Sequences()
 	s.seqs = allocator.NewSession()
 	s.env.Notice = s.notice
+	s.env.Host = host{s}
+	if s.cfg.Locks != nil {
+		s.locks = s.cfg.Locks.Session(s.start.Database)
+	}
+	s.env.Advisory = s.locks
 	s.env.Sequences = allocator
 	s.env.User, s.env.SessionUser = s.start.User, s.start.User
 	s.env.Database = s.start.Database
@@ -24,10 +31,15 @@ func (s *Session) initEnv() {
 	s.env.BackendPID = s.start.PID
 	s.env.Setting = s.currentSetting
 	s.env.SetSetting = s.setConfig
+	s.env.Notify = s.notify
+	s.env.Listening = s.listeningChannels
+	s.env.Settings, s.env.Activities = s.listSettings, s.board.list
+	s.env.Statements, s.env.Cursors = s.listStatements, s.listCursors
 	s.env.Nextval = s.nextval
 	s.env.Currval = s.currval
 	s.env.Lastval = s.seqs.Lastval
 	s.env.Setval = s.setval
+	s.env.Backend = backend{s}
 }
 
 // refreshEnv fills what may change with each statement.
@@ -35,8 +47,18 @@ func (s *Session) refreshEnv(ctx context.Context) {
 	s.env.Ctx = ctx
 	s.env.TxTime = s.tx.began
 	s.env.StmtTime = now()
-	s.env.Location = s.settings.cached.style.Location
-	s.env.Path = s.settings.cached.path
+	s.refreshSettings()
+}
+
+// refreshSettings fills what follows the settings, which a function can change.
+func (s *Session) refreshSettings() {
+	s.env.Replica = s.settings.Cached.Replica
+	if user := s.settings.Cached.User; user != s.user { // otherwise SECURITY DEFINER may have set it
+		s.env.User, s.user = user, user
+	}
+	s.env.LockTimeout = s.settings.Cached.LockTimeout
+	s.env.Location, s.env.Times = s.settings.Cached.Style.Location, s.settings.Cached.Style.Times
+	s.env.Path = s.path()
 }
 
 // currentSetting is current_setting().
@@ -45,21 +67,31 @@ func (s *Session) currentSetting(name string) (string, bool) {
 	return value, err == nil
 }
 
+// listSettings is what pg_settings shows.
+func (s *Session) listSettings() []builtin.Setting {
+	var out []builtin.Setting
+	for _, row := range s.allSettings() {
+		out = append(out, builtin.Setting{Name: row[0].(string), Value: row[1].(string), Description: row[2].(string)})
+	}
+	return out
+}
+
 // setConfig is set_config().
 func (s *Session) setConfig(name, value string, local bool) (string, error) {
 	if err := s.assign(name, value, local); err != nil {
 		return "", err
 	}
+	s.refreshSettings()
 	_, value, err := s.show(name)
 	return value, err
 }
 
 func (s *Session) nextval(ctx context.Context, name string) (int64, error) {
-	seq, _, err := s.sequenceNamed(name, "nextval()")
+	seq, txn, err := s.sequenceNamed(name, "nextval()")
 	if err != nil {
 		return 0, err
 	}
-	return s.seqs.Nextval(ctx, seq)
+	return s.seqs.Nextval(ctx, txn.NewestSequence(seq))
 }
 
 func (s *Session) currval(name string) (int64, error) {
@@ -70,24 +102,60 @@ func (s *Session) currval(name string) (int64, error) {
 	return s.seqs.Currval(seq)
 }
 
-// setval restarts a sequence by writing its descriptor anew: unlike PostgreSQL's,
-// it is undone when the transaction rolls back.
+// setval restarts a sequence by writing its descriptor anew. That is committed at once, so that
+// ROLLBACK doesn't undo it, unless the transaction has changed or locked the sequence, or keeps
+// one snapshot: it would then conflict with its own setval.
 func (s *Session) setval(ctx context.Context, name string, value int64, called bool) (int64, error) {
 	seq, txn, err := s.sequenceNamed(name, "setval()")
 	if err != nil {
 		return 0, err
 	}
-	restarted, err := s.cfg.Node.Sequences().Restart(ctx, seq, value, called)
-	if err != nil {
-		return 0, err
+	restart := func(in *mvcc.Txn) error {
+		restarted, err := s.cfg.Node.Sequences().Restart(ctx, in.NewestSequence(seq), value, called)
+		if err != nil {
+			return err
+		}
+		return in.ReplaceSequence(ctx, restarted)
 	}
-	if err := txn.ReplaceSequence(ctx, restarted); err != nil {
-		return 0, err
+	probe := *seq // NewestSequence returns its argument for a sequence that txn has written
+	if s.tx.oneSnapshot() || txn.NewestSequence(&probe) == &probe {
+		err = restart(txn)
+	} else if err = s.aside(ctx, restart); sqlerr.HasCode(err, "55P03") {
+		err = restart(txn)
 	}
-	if called {
-		s.seqs.Set(restarted, value)
+	if err == nil && called {
+		s.seqs.Set(seq, value)
 	}
-	return value, nil
+	return value, err
+}
+
+const (
+	// asideWait outlasts another session's commit. A lock that is held longer may be the session's own.
+	asideWait = 100 * time.Millisecond
+	// asideAttempts lets some dozen sessions of a node contend for one descriptor.
+	asideAttempts = 50
+)
+
+// aside runs write in a transaction of its own and commits that. It starts again if another
+// session of the node has come first.
+func (s *Session) aside(ctx context.Context, write func(*mvcc.Txn) error) error {
+	for attempt := 1; ; attempt++ {
+		side := s.cfg.Node.Begin(mvcc.ReadCommitted, false)
+		side.SetLockTimeout(asideWait)
+		lsn, err := s.cfg.Node.Snapshot(ctx)
+		if err == nil {
+			side.SetSnapshot(lsn)
+			err = write(side)
+		}
+		if err == nil && side.HasWrites() {
+			_, err = s.cfg.Node.Commit(s.base, side)
+			return err
+		}
+		side.Finish()
+		if !sqlerr.HasCode(err, "40001") || attempt == asideAttempts || ctx.Err() != nil {
+			return err
+		}
+	}
 }
 
 // sequenceNamed finds a sequence by the text that a regclass argument would be.
@@ -102,7 +170,7 @@ func (s *Session) sequenceNamed(text, writes string) (*catalog.Sequence, *mvcc.T
 		schema = parts[0]
 	}
 	txn := s.data()
-	seq, err := catalog.FindSequence(txn, s.settings.cached.path, schema, parts[len(parts)-1])
+	seq, err := catalog.FindSequence(txn, s.path(), schema, parts[len(parts)-1])
 	if err == nil && writes != "" && s.tx.readOnly {
 		err = sqlerr.New("25006", "cannot execute %s in a read-only transaction", writes)
 	}

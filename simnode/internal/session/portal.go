@@ -5,6 +5,10 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/anywriter/anywriter/simnode/internal/ast"
+	"github.com/anywriter/anywriter/simnode/internal/builtin"
+	"github.com/anywriter/anywriter/simnode/internal/cursor"
+	"github.com/anywriter/anywriter/simnode/internal/exec"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
@@ -19,6 +23,9 @@ type portal struct {
 	ran  bool
 	tag  string      // of the whole statement
 	rows []types.Row // what is left of a result that is fetched in parts
+
+	name   string
+	cursor *cursor.Cursor // of a query that runs only as far as it is fetched
 }
 
 // Bind makes a portal. formats is empty for text, one for all columns, or one per
@@ -42,8 +49,10 @@ func (s *Session) bind(ctx context.Context, name, statement string, params []typ
 			return err
 		}
 	}
-	if _, taken := s.portals[name]; taken && name != "" {
-		return sqlerr.New("42P03", "cursor \"%s\" already exists", name)
+	if name == "" {
+		s.ClosePortal(name)
+	} else if err := s.nameIsFree(name); err != nil {
+		return err
 	}
 	if p.program != nil {
 		txn, err := s.snapshot(ctx)
@@ -51,6 +60,7 @@ func (s *Session) bind(ctx context.Context, name, statement string, params []typ
 			return err
 		}
 		s.refreshEnv(ctx)
+		s.env.Types(txn)
 		if err := s.revalidate(p, txn); err != nil {
 			return err
 		}
@@ -64,7 +74,8 @@ func (s *Session) bind(ctx context.Context, name, statement string, params []typ
 	}
 	// A statement that PREPARE or Parse replaces lives on in its portals.
 	own := *p
-	s.portals[name] = &portal{prepared: &own, params: params, formats: formats, depth: len(s.tx.savepoints)}
+	own.made = s.env.StmtTime
+	s.portals[name] = &portal{name: name, prepared: &own, params: params, formats: formats, depth: len(s.tx.savepoints)}
 	return nil
 }
 
@@ -91,11 +102,14 @@ func expandFormats(formats []Format, columns []Column) ([]Format, error) {
 }
 
 func (s *Session) portal(name string) (*portal, error) {
-	p, ok := s.portals[name]
-	if !ok {
-		return nil, sqlerr.New("34000", "portal \"%s\" does not exist", name)
+	if p, ok := s.portals[name]; ok {
+		return p, nil
 	}
-	return p, nil
+	if c := s.env.Open.Get(name); c != nil {
+		fetch := &ast.Statement{Node: &ast.Fetch{Name: name}}
+		return &portal{prepared: &prepared{stmt: fetch}, formats: formatsOf(c), ran: true, cursor: c}, nil
+	}
+	return nil, sqlerr.New("34000", "portal \"%s\" does not exist", name)
 }
 
 // DescribePortal gives a portal's columns (nil if it returns no rows) and their
@@ -113,7 +127,12 @@ func (s *Session) DescribePortal(ctx context.Context, name string) ([]Column, []
 }
 
 // ClosePortal forgets a portal; it need not exist.
-func (s *Session) ClosePortal(name string) { delete(s.portals, name) }
+func (s *Session) ClosePortal(name string) {
+	delete(s.portals, name)
+	if c := s.env.Open.Get(name); c != nil {
+		c.Close()
+	}
+}
 
 // Execute runs a portal, or goes on with it. maxRows 0 means all rows.
 func (s *Session) Execute(ctx context.Context, name string, maxRows int, out Output) error {
@@ -143,7 +162,10 @@ func (s *Session) execute(ctx context.Context, name string, maxRows int, out Out
 	if p.ran {
 		return s.resume(ctx, name, p, maxRows, out)
 	}
-	p.ran = true
+	if err := s.struck(ctx, stmt.Text, stmt.Node); err != nil {
+		return err
+	}
+	p.ran, s.source = true, p.prepared.source
 	if stmt.Kind.IsSession() {
 		p.tag, err = s.utility(ctx, *stmt, out, false, p)
 	} else {
@@ -153,7 +175,7 @@ func (s *Session) execute(ctx context.Context, name string, maxRows int, out Out
 		}
 		p.tag, err = s.run(ctx, x)
 		if err == nil && x.hold != nil {
-			return s.fetch(p, maxRows, out)
+			return s.fetch(ctx, p, maxRows, out)
 		}
 	}
 	if err != nil {
@@ -171,11 +193,28 @@ func (s *Session) resume(ctx context.Context, name string, p *portal, maxRows in
 	if err := s.settle(ctx); err != nil {
 		return err
 	}
-	return s.fetch(p, maxRows, out)
+	return s.fetch(ctx, p, maxRows, out)
 }
 
-// fetch sends the next rows that a portal holds.
-func (s *Session) fetch(p *portal, maxRows int, out Output) error {
+// open gives a portal with a row limit a cursor, if its statement can stop between two rows.
+func (s *Session) open(ctx context.Context, p *portal) (opened bool, err error) {
+	query, ok := p.prepared.program.(*exec.Program)
+	if !ok || !query.Pausable() || query.Single() || s.env.Open.Get(p.name) != nil {
+		return false, nil
+	}
+	c := &cursor.Cursor{Cursor: builtin.Cursor{Name: p.name, Text: p.prepared.source, Made: p.prepared.made}}
+	if err := query.Open(ctx, &s.env, s.data(), p.params, c); err != nil {
+		return false, err
+	}
+	p.cursor = c
+	return true, nil
+}
+
+// fetch sends the next rows of a portal.
+func (s *Session) fetch(ctx context.Context, p *portal, maxRows int, out Output) error {
+	if p.cursor != nil {
+		return s.pull(ctx, p.cursor, p.formats, maxRows, out)
+	}
 	n := len(p.rows)
 	if maxRows > 0 {
 		n = min(n, maxRows)

@@ -3,8 +3,10 @@ package session
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
+	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/types"
@@ -17,6 +19,10 @@ type prepared struct {
 	given   []types.OID    // the parameter types that the client named
 	program Program        // nil for the session's own commands
 	params  []types.OID
+
+	source  string // the whole text that made it
+	made    time.Time
+	fromSQL bool // made by PREPARE
 }
 
 // compile makes a statement's program, at the snapshot of a statement that begins
@@ -67,6 +73,12 @@ func (s *Session) columns(p *prepared) []Column {
 	switch node := p.stmt.Node.(type) {
 	case *ast.Show:
 		return s.showColumns(node)
+	case *ast.Explain:
+		return explainColumns(node)
+	case *ast.Fetch:
+		if c := s.env.Open.Get(node.Name); c != nil && !node.Move {
+			return c.Columns
+		}
 	case *ast.Execute:
 		if target, ok := s.prepared[node.Name]; ok && node.Name != "" {
 			return s.columns(target)
@@ -94,7 +106,7 @@ func (s *Session) parse(ctx context.Context, name, sql string, params []types.OI
 	if len(stmts) > 1 {
 		return sqlerr.New("42601", "cannot insert multiple commands into a prepared statement")
 	}
-	p := &prepared{given: params, params: params}
+	p := &prepared{given: params, params: params, source: sql, made: now()}
 	if len(stmts) == 1 {
 		p.stmt = &stmts[0]
 	}
@@ -112,6 +124,12 @@ func (s *Session) parse(ctx context.Context, name, sql string, params []types.OI
 		if err := s.compile(ctx, p); err != nil {
 			return err
 		}
+	} else if p.stmt != nil && carried(p.stmt) != nil {
+		inner := &prepared{stmt: carried(p.stmt), given: params}
+		if err := s.compile(ctx, inner); err != nil {
+			return err
+		}
+		p.params = inner.params
 	}
 	s.prepared[name] = p
 	return nil
@@ -144,6 +162,11 @@ func (s *Session) ParamTypes(statement string) ([]types.OID, error) {
 	p, err := s.statement(statement)
 	if err != nil {
 		return nil, s.failed(s.base, err)
+	}
+	if slices.ContainsFunc(p.params, func(t types.OID) bool { return t >= catalog.FirstUserOID }) {
+		if err := s.recheck(s.base, p); err != nil { // now the types are known, too
+			return nil, s.failed(s.base, err)
+		}
 	}
 	return p.params, nil
 }
@@ -181,11 +204,17 @@ func (s *Session) recheck(ctx context.Context, p *prepared) error {
 	if p.program == nil {
 		return nil
 	}
+	return s.refresh(ctx, p)
+}
+
+// refresh is revalidate at the snapshot of a statement that begins now.
+func (s *Session) refresh(ctx context.Context, p *prepared) error {
 	txn, err := s.snapshot(ctx)
 	if err != nil {
 		return err
 	}
 	s.refreshEnv(ctx)
+	s.env.Types(txn)
 	return s.revalidate(p, txn)
 }
 

@@ -9,10 +9,11 @@ import (
 // Query carries out a query string of the simple protocol. Several commands are
 // one implicit transaction; a command's completion is told after the commit that
 // it causes.
-func (s *Session) Query(ctx context.Context, sql string, out Output) error {
+func (s *Session) Query(ctx context.Context, sql string, out Output) (err error) {
 	// The unnamed statement and portal do not outlive a simple Query.
 	delete(s.prepared, "")
-	delete(s.portals, "")
+	s.ClosePortal("")
+	s.source = sql
 	stmts, err := s.cfg.Engine.Parse(sql)
 	if err != nil {
 		return s.failed(ctx, err)
@@ -20,6 +21,14 @@ func (s *Session) Query(ctx context.Context, sql string, out Output) error {
 	if len(stmts) == 0 {
 		out.Empty()
 		return nil
+	}
+	defer func() {
+		if s.cutting {
+			err = ErrCut
+		}
+	}()
+	if err := s.struck(ctx, sql, stmts[0].Node); err != nil {
+		return s.failed(ctx, err)
 	}
 	event := eventCommand
 	if len(stmts) > 1 {
@@ -73,8 +82,28 @@ func endsBlock(stmt ast.Statement) bool {
 
 // Sync ends a sequence of extended commands: an implicit transaction commits.
 func (s *Session) Sync(ctx context.Context) error {
-	if err := s.finish(ctx, step(s.block, eventEnd)); err != nil {
+	err := s.finish(ctx, step(s.block, eventEnd))
+	if s.cutting {
+		return ErrCut
+	}
+	if err != nil {
 		return s.failed(ctx, err)
 	}
 	return nil
+}
+
+// struck lets faults act on a text with a first command. A COMMIT that fails ends its
+// transaction.
+func (s *Session) struck(ctx context.Context, sql string, first ast.Node) error {
+	if s.cfg.Hooks.Statement == nil {
+		return nil
+	}
+	act := s.cfg.Hooks.Statement(s.start, sql)
+	s.cutting = s.cutting || act.CutAfter
+	err := act.Wait(ctx)
+	if t, ok := first.(*ast.Transaction); err != nil && ok && t.Op == ast.OpCommit && s.Status() != 'I' {
+		s.block = blockIdle
+		s.rollback()
+	}
+	return err
 }

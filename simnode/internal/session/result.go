@@ -1,9 +1,10 @@
 package session
 
 import (
-	"time"
+	"context"
 
 	"github.com/anywriter/anywriter/simnode/internal/exec"
+	"github.com/anywriter/anywriter/simnode/internal/setting"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
@@ -21,12 +22,7 @@ const (
 )
 
 // Style is how the session's settings want values to be written as text.
-type Style struct {
-	Location    *time.Location // TimeZone
-	ByteaEscape bool           // bytea_output = escape
-	FloatDigits int            // extra_float_digits
-	Now         time.Time      // what 'now' means in a parameter
-}
+type Style = setting.Style
 
 // Result announces rows: their columns and the form of each value.
 type Result struct {
@@ -50,6 +46,15 @@ type Output interface {
 	Complete(tag string)
 	Suspended()
 	Empty()
+	// CopyIn asks the client for the data of a COPY with so many columns. The function
+	// that it returns gives them piece by piece, then io.EOF; a piece is valid up to the
+	// next call.
+	CopyIn(binary bool, columns int) (func(context.Context) ([]byte, error), error)
+	// CopyOut announces the data of a COPY; CopyData, which fails as Row does, and then
+	// CopyDone follow.
+	CopyOut(binary bool, columns int)
+	CopyData([]byte) error
+	CopyDone()
 }
 
 // Client takes what a session says outside of results. It is called from the

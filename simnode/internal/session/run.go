@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
+	"github.com/anywriter/anywriter/simnode/internal/cursor"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/types"
@@ -16,25 +17,37 @@ type execution struct {
 	formats  []Format
 	out      Output
 	describe bool    // announce the rows with a RowDescription
+	late     bool    // announce the rows when the first one is there, as for EXECUTE
 	hold     *portal // not nil: keep the rows for this portal instead of sending them
+	portal   *portal // that a command of the session's own runs in; nil in a simple Query
 }
 
 // run carries out a statement that is not the session's own. Its rows have left
 // for out, or lie in the portal, when it returns.
 func (s *Session) run(ctx context.Context, x execution) (string, error) {
 	p := x.prepared
-	if s.tx.readOnly && !p.program.ReadOnly() {
-		return "", sqlerr.New("25006", "cannot execute %s in a read-only transaction", commandName(p.stmt))
+	if err := s.mayRun(p); err != nil {
+		return "", err
+	}
+	if err := s.useTables(ctx, p); err != nil {
+		return "", err
 	}
 	txn, err := s.snapshot(ctx)
 	if err != nil {
 		return "", err
 	}
 	s.refreshEnv(ctx)
+	s.env.Types(txn)
+	s.starts(p.stmt.Text)
+	defer s.rests()
 	if err := s.revalidate(p, txn); err != nil {
 		return "", err
 	}
-	txn.SetLockTimeout(s.settings.cached.lockTimeout)
+	if x.hold != nil {
+		if opened, err := s.open(ctx, x.hold); opened || err != nil {
+			return "", err
+		}
+	}
 	rows := &rowSink{session: s, ctx: ctx, x: &x, buffering: x.hold != nil || !p.program.ReadOnly()}
 	if x.describe {
 		// A portal was checked by its Bind.
@@ -42,7 +55,7 @@ func (s *Session) run(ctx context.Context, x execution) (string, error) {
 			return "", err
 		}
 	}
-	if p.stmt.Kind == ast.KindSelect && x.hold == nil {
+	if p.stmt.Kind == ast.KindSelect && x.hold == nil && !x.late {
 		// As PostgreSQL: the rows of a query are announced before it runs, those
 		// of RETURNING afterwards. The announcement stays in the buffer until the
 		// snapshot is settled.
@@ -53,7 +66,36 @@ func (s *Session) run(ctx context.Context, x execution) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return tag, rows.done(txn)
+	return tag, rows.done(s.data()) // a procedure may have begun another transaction
+}
+
+// mayRun is 25006 for what a read-only transaction refuses, and 25001 for what wants a
+// transaction of its own.
+func (s *Session) mayRun(p *prepared) error {
+	if s.tx.readOnly && !p.program.ReadOnly() {
+		return sqlerr.New("25006", "cannot execute %s in a read-only transaction", commandName(p.stmt))
+	}
+	alone := ""
+	switch n := p.stmt.Node.(type) {
+	case *ast.CreateIndex:
+		if n.Concurrently {
+			alone = "CREATE INDEX CONCURRENTLY"
+		}
+	case *ast.DropIndex:
+		if n.Concurrently {
+			alone = "DROP INDEX CONCURRENTLY"
+		}
+	case *ast.SetConstraints:
+		if !s.inBlock() {
+			warning := warnNoBlock
+			warning.Message = "SET CONSTRAINTS can only be used in transaction blocks"
+			s.notice(&warning)
+		}
+	}
+	if alone != "" && s.inBlock() {
+		return sqlerr.New("25001", "%s cannot run inside a transaction block", alone)
+	}
+	return nil
 }
 
 // rowSink stands between a program and the client: it waits for the snapshot to be
@@ -72,10 +114,10 @@ type rowSink struct {
 
 func (r *rowSink) take(row types.Row) error {
 	if r.buffering {
-		r.bytes += rowBytes(row)
+		r.bytes += cursor.RowBytes(row)
 		if limit := r.session.cfg.MaxBufferedBytes; r.bytes > limit {
 			return sqlerr.New("53400", "the rows of this statement need more than the %d bytes that a session may hold back", limit).
-				WithHint("Rows are held back for RETURNING, FOR UPDATE and Execute with a row limit.")
+				WithHint("Rows are held back for RETURNING and FOR UPDATE.")
 		}
 		r.held = append(r.held, row)
 		return nil
@@ -131,26 +173,13 @@ func (r *rowSink) done(txn *mvcc.Txn) error {
 	return nil
 }
 
-// rowBytes estimates what a row takes in memory.
-func rowBytes(row types.Row) int {
-	n := 24 + 16*len(row)
-	for _, d := range row {
-		switch v := d.(type) {
-		case string:
-			n += len(v)
-		case []byte:
-			n += len(v)
-		default:
-			n += 16
-		}
-	}
-	return n
-}
-
 // commandName is what 25006 calls a statement.
 func commandName(stmt *ast.Statement) string {
-	if q, ok := stmt.Node.(*ast.Select); ok && q.Lock != nil {
-		return "SELECT FOR UPDATE"
+	if q, ok := stmt.Node.(*ast.Select); ok && q.Locks != nil {
+		return "SELECT " + q.Locks[0].Strength.String()
+	}
+	if d, ok := stmt.Node.(interface{ Tag() string }); ok {
+		return d.Tag()
 	}
 	return stmt.Kind.String()
 }

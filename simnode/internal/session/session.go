@@ -5,8 +5,11 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/internal/advisory"
 	"github.com/anywriter/anywriter/simnode/internal/message"
+	"github.com/anywriter/anywriter/simnode/internal/notify"
 	"github.com/anywriter/anywriter/simnode/internal/sequence"
+	"github.com/anywriter/anywriter/simnode/internal/setting"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
 
@@ -15,16 +18,24 @@ type Session struct {
 	cfg      *Config
 	start    Startup
 	base     context.Context // lives as long as the connection; commits run under it
-	settings *settings
+	settings *setting.Values
 	block    block
 	tx       transaction
 	prepared map[string]*prepared
 	portals  map[string]*portal
+	source   string // the whole text that the running command is part of
 	env      Env
+	user     string           // of the settings, as env last got it
+	listener *notify.Listener // nil while the session listens to nothing
 	seqs     *sequence.Session
+	board    *board
+	activity activity
+	locks    *advisory.Session // nil if the cluster has none
 	// owed is the snapshot of answers that are buffered but may not leave yet;
 	// 0 if none.
 	owed message.LSN
+	// cutting is set if a fault cuts the connection instead of the next ReadyForQuery.
+	cutting bool
 }
 
 // Open builds the session of an authenticated client. ctx lives as long as the
@@ -35,17 +46,21 @@ func (f *Factory) Open(ctx context.Context, start Startup) (*Session, error) {
 		cfg:      &f.cfg,
 		start:    start,
 		base:     ctx,
-		settings: newSettings(f.defs, start.User),
+		board:    &f.board,
+		settings: setting.New(f.defs, start.User),
 		block:    blockIdle,
 		prepared: map[string]*prepared{},
 		portals:  map[string]*portal{},
 	}
+	s.applyDefaults()
 	for _, p := range start.Settings {
-		if err := s.settings.begin(p.Name, p.Value); err != nil {
+		if err := s.settings.Begin(p.Name, p.Value); err != nil {
 			return nil, err
 		}
 	}
 	s.initEnv()
+	s.env.Open.MaxBytes = f.cfg.MaxBufferedBytes
+	s.board.enter(s)
 	return s, nil
 }
 
@@ -54,7 +69,11 @@ func nodeName(id message.NodeID) string { return strconv.Itoa(int(id)) }
 // Close rolls back what is open and gives everything back.
 func (s *Session) Close() {
 	s.rollback()
+	s.stopListening()
 	s.block = blockIdle
+	s.endTemporary()
+	s.locks.Close()
+	s.board.leave(s)
 	clear(s.prepared)
 }
 
@@ -72,7 +91,8 @@ func (s *Session) Status() byte {
 
 // Style is how the settings want values to be read and written as text.
 func (s *Session) Style() Style {
-	style := s.settings.cached.style
+	style := s.settings.Cached.Style
+	style.Types = s.env.Types(nil)
 	if style.Now = s.tx.began; style.Now.IsZero() {
 		style.Now = now()
 	}
@@ -81,17 +101,17 @@ func (s *Session) Style() Style {
 
 // Changed gives the reported settings that changed since the last call; the first
 // call gives all of them.
-func (s *Session) Changed() []Parameter { return s.settings.changed() }
+func (s *Session) Changed() []Parameter { return s.settings.Changed() }
 
 // IdleTimeout says how long the client may now be silent, and the error that ends
 // the session then; 0 means for ever.
 func (s *Session) IdleTimeout() (time.Duration, *sqlerr.Error) {
-	v := &s.settings.cached
+	v := &s.settings.Cached
 	switch idle := s.Status() == 'I'; {
-	case idle && v.idleSession > 0:
-		return v.idleSession, sqlerr.Fatal("57P05", "terminating connection due to idle-session timeout")
-	case !idle && v.idleInTx > 0:
-		return v.idleInTx, sqlerr.Fatal("25P03", "terminating connection due to idle-in-transaction timeout")
+	case idle && v.IdleSession > 0:
+		return v.IdleSession, sqlerr.Fatal("57P05", "terminating connection due to idle-session timeout")
+	case !idle && v.IdleInTx > 0:
+		return v.IdleInTx, sqlerr.Fatal("25P03", "terminating connection due to idle-in-transaction timeout")
 	default:
 		return 0, nil
 	}
@@ -99,14 +119,14 @@ func (s *Session) IdleTimeout() (time.Duration, *sqlerr.Error) {
 
 // notice sends a notice or warning if client_min_messages lets it through.
 func (s *Session) notice(e *sqlerr.Error) {
-	if noticeLevel(e.Severity) >= s.settings.cached.minLevel {
+	if e.Severity == "INFO" || setting.NoticeLevel(e.Severity) >= s.settings.Cached.MinLevel {
 		s.start.Client.Notice(e)
 	}
 }
 
 // limited puts statement_timeout on a command's context.
 func (s *Session) limited(ctx context.Context) (context.Context, context.CancelFunc) {
-	d := s.settings.cached.statementTimeout
+	d := s.settings.Cached.StatementTimeout
 	if d == 0 {
 		return ctx, func() {}
 	}

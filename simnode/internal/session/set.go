@@ -7,6 +7,9 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/privilege"
+	"github.com/anywriter/anywriter/simnode/internal/setting"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
@@ -33,7 +36,7 @@ func (s *Session) setCommand(node *ast.Set) (string, error) {
 	local := node.Scope == ast.ScopeLocal
 	switch {
 	case node.Name == "":
-		s.settings.resetAll()
+		s.settings.ResetAll()
 		return tag, nil
 	case node.Default || node.Reset:
 		return tag, s.reset(node.Name, local)
@@ -69,14 +72,17 @@ func (s *Session) joined(node *ast.Set) (string, error) {
 
 // assign gives a setting a value.
 func (s *Session) assign(name, value string, local bool) error {
-	key, canonical, err := s.settings.check(name, value)
+	key, canonical, err := s.settings.Check(name, value)
+	if err == nil && key == setting.KeyCurrentRole {
+		err = s.takeRole(canonical, local)
+	}
 	if err != nil {
 		return err
 	}
 	if handled, err := s.assignTransaction(key, canonical); handled {
 		return err
 	}
-	s.settings.set(key, canonical, local)
+	s.settings.Set(key, canonical, local)
 	return nil
 }
 
@@ -84,11 +90,11 @@ func (s *Session) assign(name, value string, local bool) error {
 func (s *Session) assignTransaction(key, value string) (handled bool, err error) {
 	on := value == "on"
 	switch key {
-	case keyTxIsolation:
+	case setting.KeyTxIsolation:
 		return true, s.setModes(ast.TransactionModes{Isolation: value})
-	case keyTxReadOnly:
+	case setting.KeyTxReadOnly:
 		return true, s.setModes(ast.TransactionModes{ReadOnly: &on})
-	case keyTxDeferrable:
+	case setting.KeyTxDeferrable:
 		return true, s.setModes(ast.TransactionModes{Deferrable: &on})
 	}
 	return false, nil
@@ -97,11 +103,11 @@ func (s *Session) assignTransaction(key, value string) (handled bool, err error)
 // setDefaults is SET SESSION CHARACTERISTICS AS TRANSACTION.
 func (s *Session) setDefaults(m ast.TransactionModes) error {
 	if m.Isolation != "" {
-		if err := s.assign(keyDefaultIsolation, m.Isolation, false); err != nil {
+		if err := s.assign(setting.KeyDefaultIsolation, m.Isolation, false); err != nil {
 			return err
 		}
 	}
-	for key, on := range map[string]*bool{keyDefaultReadOnly: m.ReadOnly, keyDefaultDefer: m.Deferrable} {
+	for key, on := range map[string]*bool{setting.KeyDefaultReadOnly: m.ReadOnly, setting.KeyDefaultDefer: m.Deferrable} {
 		if on == nil {
 			continue
 		}
@@ -118,45 +124,47 @@ func (s *Session) setDefaults(m ast.TransactionModes) error {
 
 // reset is RESET name and SET name TO DEFAULT.
 func (s *Session) reset(name string, local bool) error {
-	key, value, err := s.settings.initial(name)
+	key, value, err := s.settings.Initial(name)
 	if err != nil {
 		return err
 	}
 	switch key {
-	case keyTxIsolation:
-		value = s.settings.cached.isolation
-	case keyTxReadOnly:
-		value = s.settings.value(keyDefaultReadOnly)
-	case keyTxDeferrable:
-		value = s.settings.value(keyDefaultDefer)
+	case setting.KeyCurrentRole:
+		return s.assign(key, value, local)
+	case setting.KeyTxIsolation:
+		value = s.settings.Cached.Isolation
+	case setting.KeyTxReadOnly:
+		value = s.settings.Value(setting.KeyDefaultReadOnly)
+	case setting.KeyTxDeferrable:
+		value = s.settings.Value(setting.KeyDefaultDefer)
 	}
 	if handled, err := s.assignTransaction(key, value); handled {
 		return err
 	}
-	s.settings.set(key, value, local)
+	s.settings.Set(key, value, local)
 	return nil
 }
 
 // show gives a setting's name as SHOW writes it, and its present value.
 func (s *Session) show(name string) (canonical, value string, err error) {
-	d, key := s.settings.define(name)
+	d, key := s.settings.Define(name)
 	if d == nil {
-		return s.settings.get(name)
+		return s.settings.Get(name)
 	}
 	onOff := map[bool]string{true: "on", false: "off"}
 	switch key {
-	case keyTxIsolation:
-		return d.name, s.tx.isolation, nil
-	case keyTxReadOnly:
-		return d.name, onOff[s.tx.readOnly], nil
-	case keyTxDeferrable:
-		return d.name, onOff[s.tx.deferrable], nil
-	case keyReady:
-		return d.name, "on", s.cfg.Node.Ready()
-	case keyRole:
-		return d.name, s.role(), s.cfg.Node.Reads()
+	case setting.KeyTxIsolation:
+		return d.Name, s.tx.isolation, nil
+	case setting.KeyTxReadOnly:
+		return d.Name, onOff[s.tx.readOnly], nil
+	case setting.KeyTxDeferrable:
+		return d.Name, onOff[s.tx.deferrable], nil
+	case setting.KeyReady:
+		return d.Name, "on", s.cfg.Node.Ready()
+	case setting.KeyRole:
+		return d.Name, s.role(), s.cfg.Node.Reads()
 	}
-	return s.settings.get(name)
+	return s.settings.Get(name)
 }
 
 // role is what a client may give a node that answers reads: all, or no writes, and
@@ -167,7 +175,7 @@ func (s *Session) role() string {
 		return "no majority"
 	case s.cfg.ReadOnly != nil && s.cfg.ReadOnly():
 		return "read-only"
-	case s.settings.cached.readOnly:
+	case s.settings.Cached.ReadOnly:
 		return "writer, read-only by choice"
 	default:
 		return "writer"
@@ -181,8 +189,8 @@ func (s *Session) showColumns(node *ast.Show) []Column {
 		return []Column{text("name"), text("setting"), text("description")}
 	}
 	name := node.Name
-	if d, _ := s.settings.define(name); d != nil {
-		name = d.name
+	if d, _ := s.settings.Define(name); d != nil {
+		name = d.Name
 	}
 	return []Column{text(name)}
 }
@@ -214,12 +222,60 @@ func (s *Session) showCommand(node *ast.Show, out Output, describe bool, p *port
 
 func (s *Session) allSettings() []types.Row {
 	var rows []types.Row
-	for _, d := range s.settings.defs.sorted() {
-		_, value, err := s.show(d.name)
+	for _, d := range s.settings.Defs.Sorted() {
+		_, value, err := s.show(d.Name)
 		if err != nil {
 			value = "off" // simnode.ready and simnode.role of a node that is not
 		}
-		rows = append(rows, types.Row{d.name, value, d.description})
+		rows = append(rows, types.Row{d.Name, value, d.Description})
 	}
 	return slices.Clip(rows)
+}
+
+// cachedCatalog returns a transaction on what the node has applied, without waiting for a lease.
+// The caller finishes it.
+func (s *Session) cachedCatalog() *mvcc.Txn {
+	txn := s.cfg.Node.Begin(mvcc.ReadCommitted, true)
+	txn.SetSnapshot(s.cfg.Node.Applied())
+	return txn
+}
+
+// applyDefaults starts the session with what ALTER ROLE and ALTER DATABASE have set.
+func (s *Session) applyDefaults() {
+	txn := s.cachedCatalog()
+	defer txn.Finish()
+	if privilege.Limited(txn, s.start.User) {
+		s.noteSuperuser(txn, s.start.User, false)
+	}
+	for _, option := range catalog.SessionDefaults(txn, catalog.RoleOID(s.cfg.Roles, txn, s.start.User)) {
+		name, value, _ := strings.Cut(option, "=")
+		_ = s.settings.Begin(name, value) // checked when it was stored
+	}
+}
+
+// takeRole lets is_superuser follow the role. It refuses
+// SET ROLE to a role that doesn't exist, or that the session's user doesn't have.
+func (s *Session) takeRole(name string, local bool) error {
+	txn := s.tx.txn
+	if txn == nil || !s.tx.queried { // SET takes no snapshot for its transaction
+		txn = s.cachedCatalog()
+		defer txn.Finish()
+	}
+	if name == "none" || name == s.start.User {
+		s.noteSuperuser(txn, s.start.User, local)
+		return nil
+	}
+	if catalog.StoredRole(txn, name) == nil && !slices.ContainsFunc(s.cfg.Roles, func(r catalog.Role) bool { return r.Name == name }) {
+		return sqlerr.New("22023", "role \"%s\" does not exist", name)
+	}
+	own := catalog.StoredRole(txn, s.start.User)
+	if own != nil && !own.Super && !slices.Contains(catalog.RolesOf(txn, own.OID, false), catalog.RoleOID(s.cfg.Roles, txn, name)) {
+		return sqlerr.New("42501", "permission denied to set role \"%s\"", name)
+	}
+	s.noteSuperuser(txn, name, local)
+	return nil
+}
+
+func (s *Session) noteSuperuser(r catalog.Reader, role string, local bool) {
+	s.settings.Set(setting.KeySuperuser, map[bool]string{true: "on", false: "off"}[privilege.Of(r, role) == nil], local)
 }

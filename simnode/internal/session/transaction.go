@@ -6,8 +6,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/internal/advisory"
+	"github.com/anywriter/anywriter/simnode/internal/define"
 	"github.com/anywriter/anywriter/simnode/internal/message"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/setting"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
 
@@ -19,15 +22,31 @@ type transaction struct {
 	deferrable bool
 	txn        *mvcc.Txn // nil until a command needs data
 	queried    bool      // a snapshot was taken
-	settings   settingsMark
+	numbering  numbering
+	settings   setting.Mark
 	savepoints []savepoint
+	listening  []listening
+}
+
+// oneSnapshot reports whether all statements read at the snapshot of the first.
+func (t *transaction) oneSnapshot() bool {
+	return t.isolation == setting.RepeatableRead || t.isolation == setting.Serializable
+}
+
+func (t *transaction) level() mvcc.Isolation {
+	if t.oneSnapshot() {
+		return mvcc.RepeatableRead
+	}
+	return mvcc.ReadCommitted
 }
 
 type savepoint struct {
 	name     string
 	mark     mvcc.Mark
-	settings settingsMark
+	locks    advisory.Mark
+	settings setting.Mark
 	readOnly bool
+	listens  int // length of transaction.listening
 }
 
 // enter begins a command: it moves the block and starts the transaction that the
@@ -46,24 +65,26 @@ func (s *Session) enter(e blockEvent) error {
 }
 
 func (s *Session) newTransaction() transaction {
-	v := &s.settings.cached
+	v := &s.settings.Cached
 	return transaction{
 		began:      now(),
-		isolation:  v.isolation,
-		readOnly:   v.readOnly || s.cfg.ReadOnly != nil && s.cfg.ReadOnly(),
-		deferrable: v.deferrable,
-		settings:   s.settings.mark(),
+		isolation:  v.Isolation,
+		readOnly:   v.ReadOnly || s.cfg.ReadOnly != nil && s.cfg.ReadOnly(),
+		deferrable: v.Deferrable,
+		settings:   s.settings.Mark(),
 	}
 }
 
 // data makes sure that there is a transaction on the node.
 func (s *Session) data() *mvcc.Txn {
 	if s.tx.txn == nil {
-		iso := mvcc.ReadCommitted
-		if s.tx.isolation == repeatableRead {
-			iso = mvcc.RepeatableRead
+		s.tx.txn = s.cfg.Node.Begin(s.tx.level(), s.tx.readOnly)
+		if s.locks != nil {
+			s.tx.txn.SetClusterLocks(s.locks)
 		}
-		s.tx.txn = s.cfg.Node.Begin(iso, s.tx.readOnly)
+		if s.tx.isolation == setting.Serializable {
+			s.tx.txn.Serialize()
+		}
 	}
 	return s.tx.txn
 }
@@ -72,7 +93,7 @@ func (s *Session) data() *mvcc.Txn {
 // READ COMMITTED, the first one in REPEATABLE READ.
 func (s *Session) snapshot(ctx context.Context) (*mvcc.Txn, error) {
 	txn := s.data()
-	if s.tx.queried && s.tx.isolation == repeatableRead {
+	if s.tx.queried && s.tx.oneSnapshot() {
 		return txn, nil
 	}
 	lsn, err := s.cfg.Node.Snapshot(ctx)
@@ -80,7 +101,7 @@ func (s *Session) snapshot(ctx context.Context) (*mvcc.Txn, error) {
 		return nil, err
 	}
 	txn.SetSnapshot(lsn)
-	s.tx.queried = true
+	s.tx.queried, s.tx.numbering.seen = true, nil
 	return txn, nil
 }
 
@@ -127,11 +148,13 @@ func (s *Session) finish(ctx context.Context, moved stepped) error {
 // commit ends the transaction and makes it durable. After an error it is over all
 // the same.
 func (s *Session) commit(ctx context.Context) error {
+	tuned := s.tune()
 	err := s.commitData(ctx)
+	tuned(err == nil)
 	if err != nil {
-		s.settings.rollbackTo(s.tx.settings)
+		s.settings.RollbackTo(s.tx.settings)
 	}
-	s.over()
+	s.over(err == nil)
 	return err
 }
 
@@ -139,6 +162,14 @@ func (s *Session) commitData(ctx context.Context) error {
 	txn := s.tx.txn
 	if txn == nil {
 		return nil
+	}
+	if err := s.beforeCommit(ctx, txn); err != nil {
+		txn.Finish()
+		return err
+	}
+	if err := define.EndTransaction(ctx, &s.env, txn); err != nil {
+		txn.Finish()
+		return err
 	}
 	if !txn.HasWrites() {
 		var err error
@@ -149,6 +180,12 @@ func (s *Session) commitData(ctx context.Context) error {
 		return err
 	}
 	hooks := &s.cfg.Hooks
+	if hooks.RefuseCommit != nil {
+		if err := hooks.RefuseCommit(s.start); err != nil {
+			txn.Finish()
+			return err
+		}
+	}
 	if hooks.BeforeCommitPoint != nil && hooks.BeforeCommitPoint(s.start) {
 		txn.Finish()
 		return ErrCut
@@ -169,17 +206,21 @@ func (s *Session) rollback() {
 		s.tx.txn.Finish()
 	}
 	if !s.tx.began.IsZero() {
-		s.settings.rollbackTo(s.tx.settings)
+		s.settings.RollbackTo(s.tx.settings)
 	}
-	s.over()
+	s.over(false)
 }
 
 // over forgets the transaction and what lives only as long as it.
-func (s *Session) over() {
+func (s *Session) over(committed bool) {
+	s.endNumber(committed)
+	s.locks.ReleaseTo(s.base, 0)
 	s.tx = transaction{}
 	s.owed = 0
-	s.settings.end()
+	s.settings.End()
 	clear(s.portals)
+	s.env.Open.End(committed)
+	s.rests()
 }
 
 // failed ends a command that failed: its implicit transaction is rolled back, a
@@ -197,6 +238,11 @@ func (s *Session) failed(ctx context.Context, err error) error {
 			err = clientError(ctx, serr)
 		}
 	}
+	if n := len(s.tx.savepoints); n > 0 {
+		s.settings.RollbackTo(s.tx.savepoints[n-1].settings)
+	} else if s.block == blockOpen {
+		s.settings.RollbackTo(s.tx.settings)
+	}
 	moved := step(s.block, eventError)
 	s.block = moved.next
 	switch {
@@ -204,10 +250,14 @@ func (s *Session) failed(ctx context.Context, err error) error {
 		s.rollback()
 	case s.tx.txn == nil:
 	case len(s.tx.savepoints) > 0:
-		s.tx.txn.RollbackTo(s.tx.savepoints[len(s.tx.savepoints)-1].mark)
+		last := &s.tx.savepoints[len(s.tx.savepoints)-1]
+		s.tx.txn.RollbackTo(last.mark)
+		s.locks.ReleaseTo(s.base, last.locks)
 	default:
 		// Nothing can be saved: others need not wait for our locks.
+		s.endNumber(false)
 		s.tx.txn.Finish()
+		s.locks.ReleaseTo(s.base, 0)
 		s.tx.txn = nil
 		s.tx.queried = false
 	}
@@ -253,8 +303,10 @@ func (s *Session) defineSavepoint(name string) {
 	s.tx.savepoints = append(s.tx.savepoints, savepoint{
 		name:     name,
 		mark:     s.data().Savepoint(),
-		settings: s.settings.mark(),
+		locks:    s.locks.Mark(),
+		settings: s.settings.Mark(),
 		readOnly: s.tx.readOnly,
+		listens:  len(s.tx.listening),
 	})
 }
 
@@ -263,6 +315,7 @@ func (s *Session) releaseSavepoint(name string) error {
 	if err != nil {
 		return err
 	}
+	s.tx.readOnly = s.tx.savepoints[i].readOnly // SET TRANSACTION READ ONLY ends with its subtransaction
 	s.tx.savepoints = s.tx.savepoints[:i]
 	for _, p := range s.portals {
 		p.depth = min(p.depth, i)
@@ -278,11 +331,13 @@ func (s *Session) rollbackToSavepoint(name string) error {
 	p := s.tx.savepoints[i]
 	s.tx.savepoints = s.tx.savepoints[:i+1]
 	s.data().RollbackTo(p.mark)
-	s.settings.rollbackTo(p.settings)
+	s.locks.ReleaseTo(s.base, p.locks)
+	s.settings.RollbackTo(p.settings)
 	s.tx.readOnly = p.readOnly
+	s.tx.listening = s.tx.listening[:p.listens]
 	for key, portal := range s.portals {
 		if portal.depth > i {
-			delete(s.portals, key)
+			s.ClosePortal(key)
 		}
 	}
 	return nil

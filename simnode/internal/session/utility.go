@@ -5,6 +5,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/exec"
+	"github.com/anywriter/anywriter/simnode/internal/setting"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
 
@@ -25,7 +26,9 @@ func (s *Session) utility(ctx context.Context, stmt ast.Statement, out Output, d
 	case *ast.Deallocate:
 		return s.deallocate(node)
 	case *ast.Discard:
-		return s.discard(node)
+		return s.discard(ctx, node)
+	case ast.Utility:
+		return s.otherCommand(ctx, node, execution{out: out, describe: describe, portal: p})
 	default:
 		return "", sqlerr.Unsupported(stmt.Kind.String())
 	}
@@ -59,7 +62,7 @@ func (s *Session) begin(ctx context.Context, modes ast.TransactionModes) error {
 	}
 	if modes.Isolation != "" && s.block != blockOpen {
 		// A BEGIN that is refused opens no block.
-		if _, err := checkIsolation(keyTxIsolation, modes.Isolation); err != nil {
+		if _, err := setting.CheckIsolation(setting.KeyTxIsolation, modes.Isolation); err != nil {
 			return err
 		}
 	}
@@ -134,7 +137,7 @@ func (s *Session) setModes(m ast.TransactionModes) error {
 }
 
 func (s *Session) setIsolation(level string) error {
-	level, err := checkIsolation(keyTxIsolation, level)
+	level, err := setting.CheckIsolation(setting.KeyTxIsolation, level)
 	switch {
 	case err != nil:
 		return err
@@ -150,12 +153,14 @@ func (s *Session) setIsolation(level string) error {
 	return nil
 }
 
-// startAnew drops a transaction on the node that nothing has happened in yet: it
-// was begun with other characteristics.
+// startAnew gives the transaction on the node, if it has read nothing, the present characteristics.
 func (s *Session) startAnew() {
-	if s.tx.txn != nil && !s.tx.queried && len(s.tx.savepoints) == 0 {
-		s.tx.txn.Finish()
-		s.tx.txn = nil
+	if s.tx.txn == nil || s.tx.queried || len(s.tx.savepoints) > 0 {
+		return
+	}
+	s.tx.txn.Redefine(s.tx.level(), s.tx.readOnly)
+	if s.tx.isolation == setting.Serializable {
+		s.tx.txn.Serialize()
 	}
 }
 
@@ -189,7 +194,7 @@ func (s *Session) prepareCommand(ctx context.Context, node *ast.Prepare) error {
 	if err != nil {
 		return err
 	}
-	p := &prepared{stmt: &node.Query, given: given}
+	p := &prepared{stmt: &node.Query, given: given, source: s.source, made: now(), fromSQL: true}
 	if err := s.compile(ctx, p); err != nil {
 		return err
 	}
@@ -215,7 +220,7 @@ func (s *Session) executeCommand(ctx context.Context, node *ast.Execute, out Out
 	if err != nil {
 		return "", err
 	}
-	x := execution{prepared: target, params: params, out: out, describe: describe}
+	x := execution{prepared: target, params: params, out: out, describe: describe, late: true}
 	if p != nil {
 		x.formats = p.formats
 	}
@@ -237,16 +242,33 @@ func (s *Session) deallocate(node *ast.Deallocate) (string, error) {
 // deallocateAll forgets every prepared statement, also those of the protocol.
 func (s *Session) deallocateAll() { clear(s.prepared) }
 
-func (s *Session) discard(node *ast.Discard) (string, error) {
+func (s *Session) discard(ctx context.Context, node *ast.Discard) (string, error) {
 	switch node.Target {
 	case "ALL":
 		if s.block == blockOpen || s.block == blockSeries {
 			return "", sqlerr.New("25001", "DISCARD ALL cannot run inside a transaction block")
 		}
-		s.settings.resetAll()
+		if err := s.locks.UnlockAll(ctx); err != nil {
+			return "", err
+		}
+		s.settings.ResetAll()
+		if err := s.reset(setting.KeyCurrentRole, false); err != nil {
+			return "", err
+		}
 		s.deallocateAll()
 		clear(s.portals)
+		if err := s.env.Open.CloseAll(); err != nil {
+			return "", err
+		}
+		s.stopListening()
 		s.seqs.Discard()
+		if err := s.discardTemporary(ctx); err != nil {
+			return "", err
+		}
+	case "TEMP":
+		if err := s.discardTemporary(ctx); err != nil {
+			return "", err
+		}
 	case "SEQUENCES":
 		s.seqs.Discard()
 	}

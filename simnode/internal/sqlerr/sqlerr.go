@@ -1,6 +1,10 @@
 package sqlerr
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+)
 
 // Error is one PostgreSQL error or notice, with the fields of "Error and Notice
 // Message Fields" in the PostgreSQL manual. The zero value is not a legal error:
@@ -17,6 +21,12 @@ type Error struct {
 	Column     string
 	DataType   string
 	Constraint string
+	// Where is the context: what called what, the innermost first.
+	Where string
+	// InternalQuery is a statement that the failed one ran, and InternalPosition a place
+	// in it as Position.
+	InternalQuery    string
+	InternalPosition int32
 }
 
 // New builds an Error of severity ERROR.
@@ -69,4 +79,26 @@ func (e *Error) severity() string {
 		return "ERROR"
 	}
 	return e.Severity
+}
+
+// Response gives e the form that the protocol sends.
+func (e *Error) Response() *pgproto3.ErrorResponse {
+	severity := e.severity()
+	return &pgproto3.ErrorResponse{
+		Severity:            severity,
+		SeverityUnlocalized: severity,
+		Code:                e.Code,
+		Message:             e.Message,
+		Detail:              e.Detail,
+		Hint:                e.Hint,
+		Position:            e.Position,
+		SchemaName:          e.Schema,
+		TableName:           e.Table,
+		ColumnName:          e.Column,
+		DataTypeName:        e.DataType,
+		ConstraintName:      e.Constraint,
+		Where:               e.Where,
+		InternalPosition:    e.InternalPosition,
+		InternalQuery:       e.InternalQuery,
+	}
 }

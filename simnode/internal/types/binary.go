@@ -6,8 +6,10 @@ import (
 	"math"
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/cockroachdb/apd/v3"
+
+	"github.com/anywriter/anywriter/simnode/internal/datetime"
+	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
 
 // AppendBinary appends the binary wire form of a value that is not NULL. The error
@@ -18,8 +20,6 @@ func AppendBinary(buf []byte, oid OID, d Datum) ([]byte, error) {
 		switch oid {
 		case CharOID:
 			return append(buf, charByte(v)), nil
-		case Int2Vector:
-			return appendInt2Vector(buf, v)
 		}
 		return append(buf, v...), nil
 	case int16:
@@ -42,7 +42,9 @@ func AppendBinary(buf []byte, oid OID, d Datum) ([]byte, error) {
 	case []byte:
 		return append(buf, v...), nil
 	case time.Time:
-		return binary.BigEndian.AppendUint64(buf, uint64(Micros(v))), nil
+		return binary.BigEndian.AppendUint64(buf, uint64(datetime.Micros(v))), nil
+	case Timestamp:
+		return binary.BigEndian.AppendUint64(buf, uint64(v)), nil
 	case Date:
 		return binary.BigEndian.AppendUint32(buf, uint32(v)), nil
 	case [16]byte:
@@ -51,6 +53,16 @@ func AppendBinary(buf []byte, oid OID, d Datum) ([]byte, error) {
 		return binary.BigEndian.AppendUint32(buf, v.OID), nil
 	case Void:
 		return buf, nil
+	case float32:
+		return binary.BigEndian.AppendUint32(buf, math.Float32bits(v)), nil
+	case *Array:
+		return appendArrayBinary(buf, v)
+	case *Record:
+		return appendRecordBinary(buf, v)
+	case Enum:
+		return append(buf, v.Label...), nil
+	case Value:
+		return v.AppendBinary(buf), nil
 	}
 	return buf, fmt.Errorf("types: no binary form of %T as %s", d, FormatType(oid, NoTypmod))
 }
@@ -58,7 +70,13 @@ func AppendBinary(buf []byte, oid OID, d Datum) ([]byte, error) {
 // DecodeBinary reads the binary wire form of a type, as its PostgreSQL receive
 // function does. Errors are *sqlerr.Error: 22P03 (wrong length or content), 22021
 // (not UTF-8), 22008 (out of range).
-func DecodeBinary(oid OID, b []byte) (Datum, error) {
+func DecodeBinary(oid OID, b []byte) (Datum, error) { return DecodeBinaryIn(oid, b, Env{}) }
+
+// DecodeBinaryIn is DecodeBinary where users' types count.
+func DecodeBinaryIn(oid OID, b []byte, env Env) (Datum, error) {
+	if isUsers(oid) && env.Info(oid).Kind == 'r' {
+		return checked(NewRangeKind(oid, env.User(oid).Base).DecodeRange(b))
+	}
 	if size := binarySize(oid); size > 0 && len(b) != size {
 		if len(b) < size {
 			return nil, sqlerr.New("08P01", "insufficient data left in message")
@@ -66,8 +84,10 @@ func DecodeBinary(oid OID, b []byte) (Datum, error) {
 		return nil, sqlerr.New("22P03", "incorrect binary data format")
 	}
 	switch oid {
-	case Text, Varchar, Unknown, Name:
+	case Text, Varchar, Unknown, Name, Bpchar, CString:
 		return parseText(oid, string(b), Env{})
+	case Float4:
+		return math.Float32frombits(binary.BigEndian.Uint32(b)), nil
 	case Int2:
 		return int16(binary.BigEndian.Uint16(b)), nil
 	case Int4:
@@ -90,14 +110,17 @@ func DecodeBinary(oid OID, b []byte) (Datum, error) {
 		return [16]byte(b), nil
 	case DateOID:
 		d := Date(binary.BigEndian.Uint32(b))
-		if !d.IsInfinite() && !DateFits(int64(d)) {
+		if !d.IsInfinite() && !datetime.DateFits(int64(d)) {
 			return nil, OutOfRange(DateOID)
 		}
 		return d, nil
-	case Timestamptz:
-		t := FromMicros(int64(binary.BigEndian.Uint64(b)))
-		if !timestampFits(t) {
-			return nil, OutOfRange(Timestamptz)
+	case Timestamptz, TimestampOID:
+		t := datetime.FromMicros(int64(binary.BigEndian.Uint64(b)))
+		if !datetime.TimestampFits(t) {
+			return nil, OutOfRange(oid)
+		}
+		if oid == TimestampOID {
+			return Timestamp(datetime.Micros(t)), nil
 		}
 		return t, nil
 	case RegclassOID:
@@ -105,12 +128,36 @@ func DecodeBinary(oid OID, b []byte) (Datum, error) {
 	case VoidOID:
 		return Void{}, nil
 	}
-	return nil, sqlerr.Unsupported("binary input of type " + FormatType(oid, NoTypmod))
+	return decodeOther(oid, b, env)
+}
+
+func decodeOther(oid OID, b []byte, env Env) (Datum, error) {
+	if r, ok := readerOf(oid); ok {
+		return r.binary(b)
+	}
+	if elem := env.Elem(oid); elem != 0 {
+		return decodeArray(elem, b, env)
+	}
+	t := env.userType(oid)
+	switch {
+	case t == nil:
+		return nil, sqlerr.Unsupported("binary input of type " + FormatType(oid, NoTypmod))
+	case t.Kind == 'c':
+		return decodeRecord(t, b, env)
+	case t.Kind == 'd':
+		d, err := DecodeBinaryIn(t.Base, b, env)
+		if err != nil || t.Check == nil {
+			return d, err
+		}
+		return d, t.Check(d)
+	default:
+		return parseUser(t, string(b), env)
+	}
 }
 
 func binarySize(oid OID) int {
 	switch oid {
-	case Int2, Int4, Int8, OidOID, Float8, Bool, UUID, DateOID, Timestamptz, CharOID, RegclassOID:
+	case Int2, Int4, Int8, OidOID, Float4, Float8, Bool, UUID, DateOID, TimestampOID, Timestamptz, CharOID, RegclassOID:
 		info, _ := Lookup(oid)
 		return int(info.Length)
 	}
@@ -134,12 +181,12 @@ func appendNumericBinary(buf []byte, d *apd.Decimal) []byte {
 		buf = binary.BigEndian.AppendUint16(buf, sign)
 		return binary.BigEndian.AppendUint16(buf, uint16(scale))
 	}
-	switch numericRank(d) {
-	case -1:
+	switch {
+	case d.Form == apd.Infinite && d.Negative:
 		return header(0, 0, numericNegInf, 32)
-	case 1:
+	case d.Form == apd.Infinite:
 		return header(0, 0, numericPosInf, 32)
-	case 2:
+	case d.Form != apd.Finite:
 		return header(0, 0, numericNaN, 0)
 	}
 	scale := -d.Exponent
@@ -216,7 +263,7 @@ func decodeNumericBinary(b []byte) (Datum, error) {
 		if g > 9999 {
 			return nil, sqlerr.New("22P03", "invalid digit in external \"numeric\" value")
 		}
-		text = appendPadded(text, int(g), 4)
+		text = append(text, byte('0'+g/1000), byte('0'+g/100%10), byte('0'+g/10%10), byte('0'+g%10))
 	}
 	d := &apd.Decimal{Negative: sign == numericNeg, Exponent: int32(4 * (weight - count + 1))}
 	d.Coeff.SetString("0"+string(text), 10)

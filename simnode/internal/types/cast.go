@@ -4,8 +4,12 @@ import (
 	"math"
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/cockroachdb/apd/v3"
+
+	"github.com/anywriter/anywriter/simnode/internal/citext"
+	"github.com/anywriter/anywriter/simnode/internal/datetime"
+	"github.com/anywriter/anywriter/simnode/internal/pgdata"
+	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
 
 // Coercion says where a cast from one type to another may happen, as
@@ -49,6 +53,8 @@ func CastKind(from, to OID) Coercion {
 	switch {
 	case !ok1 || !ok2:
 		return None
+	case f.Elem != 0 && t.Elem != 0 && to != Int2Vector && to != OIDVector:
+		return CastKind(f.Elem, t.Elem)
 	case t.Category == CategoryString: // through the output function
 		return Assignment
 	case f.Category == CategoryString: // through the input function
@@ -57,95 +63,20 @@ func CastKind(from, to OID) Coercion {
 	return None
 }
 
-// castTable is pg_cast for the types known here.
+// castTable is pg_cast.
 func castTable(from, to OID) Coercion {
-	switch from {
-	case Int2, Int4, Int8:
-		return integerCasts(from, to)
-	case Float8:
-		switch to {
-		case Int2, Int4, Int8, Numeric:
-			return Assignment
-		}
-	case Numeric:
-		switch to {
-		case Int2, Int4, Int8:
-			return Assignment
-		case Float8:
-			return Implicit
-		}
-	case Bool:
-		switch to {
-		case Int4:
-			return Explicit
-		case Text, Varchar:
-			return Assignment
-		}
-	case Text, Varchar:
-		switch to {
-		case Text, Varchar, Name, RegclassOID:
-			return Implicit
-		case CharOID:
-			return Assignment
-		}
-	case Name:
-		switch to {
-		case Text:
-			return Implicit
-		case Varchar:
-			return Assignment
-		}
-	case OidOID, RegclassOID:
-		switch to {
-		case Int4, Int8:
-			return Assignment
-		case OidOID, RegclassOID:
-			return Implicit
-		}
-	case CharOID:
-		switch to {
-		case Text:
-			return Implicit
-		case Varchar:
-			return Assignment
-		case Int4:
-			return Explicit
-		}
-	case NodeTree:
-		if to == Text {
-			return Implicit
-		}
-	case DateOID:
-		if to == Timestamptz {
-			return Implicit
-		}
-	case Timestamptz:
-		if to == DateOID {
-			return Assignment
-		}
+	c := pgdata.FindCast(from, to)
+	if c == nil {
+		return None
 	}
-	return None
-}
-
-func integerCasts(from, to OID) Coercion {
-	switch to {
-	case Float8, Numeric, OidOID, RegclassOID:
+	switch c.Context {
+	case 'i':
 		return Implicit
-	case Bool, CharOID:
-		if from == Int4 {
-			return Explicit
-		}
-	case Int8:
-		return Implicit
-	case Int4:
-		if from == Int2 {
-			return Implicit
-		}
+	case 'a':
 		return Assignment
-	case Int2:
-		return Assignment
+	default:
+		return Explicit
 	}
-	return None
 }
 
 // Cast converts a value from one type to another and fits it to the modifier. NULL
@@ -154,10 +85,10 @@ func integerCasts(from, to OID) Coercion {
 // 42846 for a cast that does not exist.
 func Cast(d Datum, from, to OID, typmod int32, ctx CastContext, env Env) (Datum, error) {
 	if d == nil {
-		return nil, nil
+		return nil, env.checkNull(to)
 	}
-	if CastKind(from, to) == None {
-		return nil, sqlerr.New("42846", "cannot cast type %s to %s", sqlName(from), sqlName(to))
+	if env.CastKind(from, to) == None {
+		return nil, sqlerr.New("42846", "cannot cast type %s to %s", env.Format(from, NoTypmod), env.Format(to, NoTypmod))
 	}
 	v, err := convert(d, from, to, env)
 	if err != nil || typmod < 0 {
@@ -170,10 +101,28 @@ func convert(d Datum, from, to OID, env Env) (Datum, error) {
 	if from == to {
 		return d, nil
 	}
+	if isUsers(from) || isUsers(to) {
+		return convertUser(d, from, to, env)
+	}
+	if from == citext.OID || to == citext.OID {
+		return convertCitext(d, from, to, env)
+	}
 	if to == RegclassOID {
 		return toRegclass(d, from, env)
 	}
+	if f := castOf(from, to); f != nil {
+		return f(d, env)
+	}
 	switch v := d.(type) {
+	case *Array:
+		if info, ok := Lookup(to); ok && info.Elem != 0 {
+			return v.convert(to, info.Elem, env)
+		}
+	case float32:
+		if isStringType(to) || to == Bpchar {
+			return throughText(d, from, to, env) // a double has more digits
+		}
+		return convertFloat(float64(v), to)
 	case Regclass:
 		return fromRegclass(v, to, env)
 	case string:
@@ -206,20 +155,55 @@ func convert(d Datum, from, to OID, env Env) (Datum, error) {
 		default:
 			return "false", nil
 		}
-	case Date:
-		if to == Timestamptz {
-			t, err := v.Time(env.location())
-			if err != nil {
-				return nil, err
-			}
-			return t, nil
-		}
-	case time.Time:
-		if to == DateOID {
-			return DateOf(v, env.location()), nil
+	case Date, Timestamp, time.Time:
+		if t, ok, err := convertTime(d, to, env.location()); ok {
+			return t, err
 		}
 	}
 	return throughText(d, from, to, env)
+}
+
+// convertCitext converts from or to citext as from or to text.
+func convertCitext(d Datum, from, to OID, env Env) (Datum, error) {
+	if from == citext.OID {
+		return convert(string(d.(citext.Text)), Text, to, env)
+	}
+	s, err := convert(d, from, Text, env)
+	if err != nil {
+		return nil, err
+	}
+	return citext.Text(s.(string)), nil
+}
+
+// convertTime converts dates and times among each other. ok is false for other types.
+func convertTime(d Datum, to OID, loc *time.Location) (t Datum, ok bool, err error) {
+	switch v := d.(type) {
+	case Date:
+		switch to {
+		case TimestampOID:
+			t, err = v.Timestamp()
+		case Timestamptz:
+			t, err = v.Time(loc)
+		}
+	case Timestamp:
+		switch to {
+		case DateOID:
+			t = datetime.DateOf(v.Wall(), time.UTC)
+		case Timestamptz:
+			t, err = v.Time(loc)
+		}
+	case time.Time:
+		switch to {
+		case DateOID:
+			t = datetime.DateOf(v, loc)
+		case TimestampOID:
+			t, err = datetime.TimestampOf(v, loc)
+		}
+	}
+	if err != nil {
+		return nil, true, err
+	}
+	return t, t != nil, nil
 }
 
 func isStringType(oid OID) bool {
@@ -227,7 +211,7 @@ func isStringType(oid OID) bool {
 }
 
 func throughText(d Datum, from, to OID, env Env) (Datum, error) {
-	return parseText(to, FormatText(from, d, env.location()), env)
+	return parseText(to, FormatTextIn(from, d, env), env)
 }
 
 func convertInt(v int64, from, to OID) (Datum, error) {
@@ -281,4 +265,81 @@ func convertNumeric(d *apd.Decimal, to OID) (Datum, error) {
 		return f, nil
 	}
 	return throughText(d, Numeric, to, Env{})
+}
+
+// CastKind is the function CastKind for users' types too: domains cast as what they are
+// made of, enums through their text, and composites from and to record.
+func (e Env) CastKind(from, to OID) Coercion {
+	if from == to {
+		return Implicit
+	}
+	if !isUsers(from) && !isUsers(to) {
+		return CastKind(from, to)
+	}
+	if from == Unknown {
+		return Implicit
+	}
+	if f, t := e.BaseType(from), e.BaseType(to); f != from || t != to {
+		return e.CastKind(f, t)
+	}
+	f, t := e.Info(from), e.Info(to)
+	switch {
+	case f.Elem != 0 && t.Elem != 0:
+		return e.CastKind(f.Elem, t.Elem)
+	case f.Kind == 'c' && to == RecordOID, from == RecordOID && t.Kind == 'c':
+		return Implicit
+	case t.Category == CategoryString && t.Kind == 'b':
+		return Assignment
+	case f.Category == CategoryString && f.Kind == 'b':
+		return Explicit
+	}
+	return None
+}
+
+// convertUser converts from or to a type that a user made.
+func convertUser(d Datum, from, to OID, env Env) (Datum, error) {
+	if base := env.BaseType(from); base != from {
+		return convertTo(d, base, to, env)
+	}
+	if t := env.userType(to); t != nil && t.Kind == 'd' {
+		v, err := Cast(d, from, t.Base, t.TypMod, Assignment, env)
+		if err != nil || t.Check == nil {
+			return v, err
+		}
+		return v, t.Check(v)
+	}
+	elem := env.Elem(to)
+	switch v := d.(type) {
+	case *Array:
+		if elem != 0 {
+			return v.convert(to, elem, env)
+		}
+	case *Record:
+		if t := env.userType(to); t != nil && t.Kind == 'c' {
+			return v.convert(t, env)
+		}
+		if to == RecordOID {
+			return v, nil
+		}
+	}
+	return parseText(to, FormatTextIn(from, d, env), env)
+}
+
+func convertTo(d Datum, from, to OID, env Env) (Datum, error) {
+	if from == to {
+		return d, nil
+	}
+	return Cast(d, from, to, NoTypmod, Explicit, env)
+}
+
+// convert makes a value of a composite type of another row.
+func (r *Record) convert(t *UserType, env Env) (Datum, error) {
+	out := &Record{Fields: t.Fields, Values: make([]Datum, len(t.Fields))}
+	for i := range min(len(t.Fields), len(r.Values)) {
+		var err error
+		if out.Values[i], err = Cast(r.Values[i], r.Fields[i].Type, t.Fields[i].Type, t.Fields[i].TypMod, Assignment, env); err != nil {
+			return nil, err
+		}
+	}
+	return out, nil
 }

@@ -1,8 +1,12 @@
 package types
 
 import (
-	"math"
 	"time"
+
+	"github.com/cockroachdb/apd/v3"
+
+	"github.com/anywriter/anywriter/simnode/internal/span"
+	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
 
 // Datum is one SQL value. nil is NULL; otherwise the type's OID decides the Go
@@ -12,9 +16,11 @@ import (
 //	numeric *apd.Decimal (Exponent ≤ 0 is minus the display scale; NaN and ±Inf
 //	as Form; never a negative zero; never changed once made)
 //	text, varchar, name, unknown string · "char" string (one byte, none for the
-//	zero byte) · int2vector string (numbers with a space between) · bool bool ·
+//	zero byte) · bool bool ·
 //	bytea []byte (never changed once made) · timestamptz time.Time (UTC, whole
-//	microseconds) · date Date · uuid [16]byte · regclass Regclass · void Void
+//	microseconds) · timestamp Timestamp · date Date · uuid [16]byte · regclass Regclass · void Void
+//	float4 float32 · character(n) string, padded · int2vector, oidvector and all arrays *Array
+//	composites and record *Record · enums Enum · domains as the type below
 //
 // Of pg_node_tree there are only NULLs.
 type Datum = any
@@ -26,19 +32,6 @@ type Row []Datum
 // Void is the value of functions that return nothing, such as pg_sleep.
 type Void struct{}
 
-// Date is a day, counted from 2000-01-01 (the zero value). DateInfinity and
-// DateNegInfinity are the two infinite dates.
-type Date int32
-
-// The infinite dates, with PostgreSQL's own numbers.
-const (
-	DateInfinity    Date = math.MaxInt32
-	DateNegInfinity Date = math.MinInt32
-)
-
-// IsInfinite reports whether d is one of the infinite dates.
-func (d Date) IsInfinite() bool { return d == DateInfinity || d == DateNegInfinity }
-
 // Env is what a value's meaning depends on beside its text: the session's time
 // zone, the transaction's time ('now', 'today'), and what relations there are. A nil
 // Location is UTC; a zero Now makes 'now' the Unix epoch; without Classes a regclass
@@ -46,7 +39,11 @@ func (d Date) IsInfinite() bool { return d == DateInfinity || d == DateNegInfini
 type Env struct {
 	Location *time.Location
 	Now      time.Time
+	Order    DateOrder // of dates that are read
+	Times    TimeStyle
 	Classes  Classes
+	// Types finds the types that users made. Nil: there are none.
+	Types UserTypes
 }
 
 func (e Env) location() *time.Location {
@@ -56,54 +53,56 @@ func (e Env) location() *time.Location {
 	return e.Location
 }
 
-// infiniteSeconds lies far outside PostgreSQL's range of timestamps on both
-// sides, and inside what time.Time can hold and compare.
-const infiniteSeconds = 1 << 55
-
-// Infinity is the timestamptz 'infinity'. It compares after every other time.
-func Infinity() time.Time { return time.Unix(infiniteSeconds, 0).UTC() }
-
-// NegInfinity is the timestamptz '-infinity'.
-func NegInfinity() time.Time { return time.Unix(-infiniteSeconds, 0).UTC() }
-
-// IsInfinite gives 1 for Infinity, -1 for NegInfinity and 0 for a finite time.
-func IsInfinite(t time.Time) int {
-	switch t.Unix() {
-	case infiniteSeconds:
-		return 1
-	case -infiniteSeconds:
-		return -1
-	default:
-		return 0
+// Shift moves a value by an offset of RANGE frames, forwards or (sign -1) backwards.
+// Numbers go by numbers, times by intervals; a date gives a timestamp. The result isn't cut
+// to the range of the type.
+func Shift(d, offset Datum, sign int, oid OID, env Env) (Datum, error) {
+	if by, ok := offset.(span.Interval); ok {
+		return shiftRange(d, by, sign, env.location())
 	}
+	by, err := decimalOf(offset)
+	if err != nil {
+		return nil, err
+	}
+	if by.Negative && by.Coeff.Sign() != 0 {
+		return nil, badOffset()
+	}
+	value, err := decimalOf(d)
+	if err != nil {
+		return nil, err
+	}
+	out := new(apd.Decimal)
+	context := apd.BaseContext.WithPrecision(1000)
+	if sign < 0 {
+		_, err = context.Sub(out, value, by)
+	} else {
+		_, err = context.Add(out, value, by)
+	}
+	if err != nil {
+		return nil, err
+	}
+	shifted, err := Cast(out, Numeric, oid, NoTypmod, Explicit, env)
+	if err == nil {
+		return shifted, nil
+	}
+	// Past the type's end: nothing is there.
+	limit := int64(1)<<62 - 1
+	if sign < 0 {
+		limit = -limit
+	}
+	switch oid {
+	case Int2:
+		return int16(limit >> 47), nil
+	case Int4:
+		return int32(limit >> 31), nil
+	}
+	return limit, nil
 }
 
-// epochSeconds is 2000-01-01 in Unix time, PostgreSQL's day zero.
-const epochSeconds = 946684800
-
-// Micros gives t as PostgreSQL stores it: microseconds since 2000-01-01 UTC, with
-// the extreme integers for the infinities.
-func Micros(t time.Time) int64 {
-	switch IsInfinite(t) {
-	case 1:
-		return math.MaxInt64
-	case -1:
-		return math.MinInt64
+func decimalOf(d Datum) (*apd.Decimal, error) {
+	v, err := convert(d, TypeOf(d), Numeric, Env{})
+	if n, ok := v.(*apd.Decimal); ok && err == nil {
+		return n, nil
 	}
-	return (t.Unix()-epochSeconds)*1e6 + int64(t.Nanosecond()/1000)
-}
-
-// FromMicros is the inverse of Micros.
-func FromMicros(us int64) time.Time {
-	switch us {
-	case math.MaxInt64:
-		return Infinity()
-	case math.MinInt64:
-		return NegInfinity()
-	}
-	seconds, rest := us/1e6, us%1e6
-	if rest < 0 {
-		seconds, rest = seconds-1, rest+1e6
-	}
-	return time.Unix(seconds+epochSeconds, rest*1000).UTC()
+	return nil, sqlerr.Unsupported("RANGE with an offset for this type")
 }

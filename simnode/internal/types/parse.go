@@ -4,6 +4,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/anywriter/anywriter/simnode/internal/datetime"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
 
@@ -55,13 +56,38 @@ func parseText(oid OID, s string, env Env) (Datum, error) {
 	case UUID:
 		return parseUUID(s)
 	case DateOID:
-		return parseDate(s, env)
+		return datetime.ParseDate(s, env.dates())
+	case TimestampOID:
+		return datetime.ParseTimestamp(s, env.dates())
 	case Timestamptz:
-		return parseTimestamptz(s, env)
+		return datetime.ParseTimestamptz(s, env.dates())
 	case RegclassOID:
 		return parseRegclass(s, env)
 	case VoidOID:
 		return Void{}, nil
+	case Bpchar:
+		return checkString(s)
+	case Float4:
+		return parseFloat4(s)
+	case CString:
+		return checkString(s)
+	}
+	return parseOther(oid, s, env)
+}
+
+// parseOther reads arrays, the types that have a reader, and those of users.
+func parseOther(oid OID, s string, env Env) (Datum, error) {
+	if r, ok := readerOf(oid); ok {
+		return r.text(s, env)
+	}
+	if info, ok := Lookup(oid); ok && info.Elem != 0 {
+		return parseArray(oid, info.Elem, s, env)
+	}
+	if t := env.userType(oid); t != nil {
+		return parseUser(t, s, env)
+	}
+	if oid == RecordOID {
+		return nil, sqlerr.New("0A000", "input of anonymous composite types is not implemented")
 	}
 	return nil, sqlerr.Unsupported("input of type " + FormatType(oid, NoTypmod))
 }
@@ -95,4 +121,42 @@ func truncateName(s string) string {
 		end--
 	}
 	return s[:end]
+}
+
+// sqlName is the name that error messages use.
+func sqlName(oid OID) string {
+	info, ok := Lookup(oid)
+	if !ok {
+		return "unknown"
+	}
+	return info.SQLName
+}
+
+func invalidSyntax(oid OID, s string) error {
+	return sqlerr.New("22P02", "invalid input syntax for type %s: \"%s\"", sqlName(oid), s)
+}
+
+func valueOutOfRange(oid OID, s string) error {
+	return sqlerr.New("22003", "value \"%s\" is out of range for type %s", s, sqlName(oid))
+}
+
+// OutOfRange is 22003 "integer out of range", as arithmetic and casts raise it.
+func OutOfRange(oid OID) error {
+	switch oid {
+	case Float8:
+		return sqlerr.New("22003", "value out of range: overflow")
+	case Numeric:
+		return sqlerr.New("22003", "value overflows numeric format")
+	case TimestampOID, Timestamptz:
+		return sqlerr.New("22008", "timestamp out of range")
+	case DateOID:
+		return sqlerr.New("22008", "date out of range")
+	case OidOID:
+		return sqlerr.New("22003", "OID out of range")
+	}
+	return sqlerr.New("22003", "%s out of range", sqlName(oid))
+}
+
+func valueOutOfFloat(s string, oid OID) error {
+	return sqlerr.New("22003", "\"%s\" is out of range for type %s", s, sqlName(oid))
 }

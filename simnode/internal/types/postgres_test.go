@@ -11,18 +11,27 @@ import (
 	"testing"
 	"time"
 
-	"github.com/anywriter/anywriter/internal/pgtest"
-	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
-	"github.com/anywriter/anywriter/simnode/internal/types"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/simnode/internal/datetime"
+	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
 // allTypes is every type that a column can have.
 var allTypes = []types.OID{
 	types.Bool, types.Bytea, types.Name, types.Int8, types.Int2, types.Int4, types.Text, types.OidOID,
-	types.Float8, types.Varchar, types.DateOID, types.Timestamptz, types.Numeric, types.UUID, types.CharOID,
+	types.Float8, types.Varchar, types.DateOID, types.TimestampOID, types.Timestamptz, types.Numeric, types.UUID, types.CharOID,
+	types.JSON, types.JSONB, types.JSONPath,
+}
+
+var documents = []string{
+	"1", "0", "-0", "1.50", "1e2", "1E-3", "-5.0", "01", "+1", ".5", "5.", "1e", "NaN", "Infinity", `"a"`, `"x\ty\u0041\u00e4\\\/"`, `"\ud83d\ude00"`, `"\ud83d"`, `"\u0000"`,
+	`"ä€"`, "\"a\tb\"", `"a`, `'a'`, "true", "True", "false", "null", "nul", "nullx", "[]", "{}", "[ 1 , 2 ]", "[1,]", "[,1]", "[1 2]", `{"b":1,"a":2,"b":3}`, `{"aa":1,"b":2}`,
+	`{"a":1,}`, `{a:1}`, `{"a" 1}`, `{"a":}`, `{1:2}`, `{"a":[{"b":null},"c",-1.50]}`, "", " ", " 1 ", "1 2", "[1", "]", `{"a":1}}`, "\n{\n}\n", "123456789012345678901234567890.5", "1e400",
 }
 
 // corpus is inputs for every type; each type's own come from samples.
@@ -53,6 +62,11 @@ var corpus = map[types.OID][]string{
 		"inf", "-Infinity", "+inf", "infinit", "1e", "1e+", "1 e5", "1e 5", "--1", "1_0", "0x1f", "", " ", " 12.5 ", "12.5 x", "00012.500",
 		"123456789012345678901234567890.123456789012345678901234567890", "1e1000", "1e131071", "1e131072", "1e-16383", "1e-16384", "1e-20000",
 		"1e99999999999", "1e-99999999999", "0e99999999999", "0e-20", "0e-20000", "9999999999.99999", "1.0e0",
+	},
+	types.JSON:  documents,
+	types.JSONB: documents,
+	types.JSONPath: {
+		"$", "strict $.a", "lax $.a", "$.a[*]?(@.b>1&&@.c<2)", "$.a.b[0,1 to last]", `$."a b"`, "", " ", "a", "$.", "$[", "$a", "1 + 2 * 3", "$.**{1 to 3}.x", "-1", `"x"`,
 	},
 	types.Text:    {"", "abc", " x ", "äöü", "'", `\`},
 	types.Varchar: {"", "abc", "äöü  "},
@@ -93,12 +107,6 @@ var corpus = map[types.OID][]string{
 	},
 }
 
-// different is inputs of odd form where PostgreSQL's answer is known to be another:
-// the code of the error, and one form that only PostgreSQL reads.
-var different = map[string]bool{
-	"99 Jan 08": true, "BC 2024-02-29": true, "-2024-02-29": true, "+2024-02-29": true, "2024--02-29": true,
-}
-
 // server asks a real PostgreSQL. Questions are collected and put in one statement,
 // for thousands of them.
 type server struct {
@@ -127,6 +135,7 @@ func TestAgainstPostgreSQL(t *testing.T) {
 	s := connect(t)
 	for name, check := range map[string]func(*testing.T, *server){
 		"text input and output":    checkTextInputAndOutput,
+		"orders of dates":          checkDateOrders,
 		"random numbers and times": checkRandomNumbersAndTimes,
 		"binary forms":             checkBinaryForms,
 		"cast contexts":            checkCastContexts,
@@ -145,7 +154,7 @@ func TestAgainstPostgreSQL(t *testing.T) {
 }
 
 func connect(t *testing.T) *server {
-	s := pgtest.Start(t, pgtest.Options{})
+	s := pgtest.Start(t, pgtest.Options{}).AmericanEnglish(t)
 	conn, err := pgconn.Connect(t.Context(), s.DSN())
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = conn.Close(context.Background()) })
@@ -235,11 +244,10 @@ func typeName(oid types.OID) string {
 // inputs is a type's own corpus and everybody else's.
 func inputs(oid types.OID) []string {
 	var list []string
-	for _, in := range corpus[oid] {
-		if !different[in] {
-			list = append(list, in)
-		}
+	if oid == types.TimestampOID {
+		return corpus[types.Timestamptz]
 	}
+	list = append(list, corpus[oid]...)
 	if oid == types.Int2 || oid == types.Int4 || oid == types.Int8 {
 		list = append(append(append([]string{}, corpus[types.Int2]...), corpus[types.Int4]...), corpus[types.Int8]...)
 	}
@@ -250,7 +258,7 @@ func checkTextInputAndOutput(t *testing.T, s *server) {
 	for _, zone := range []string{"UTC", "Europe/Paris", "America/New_York", "Asia/Kolkata"} {
 		s.setZone(zone)
 		for _, oid := range allTypes {
-			if zone != "UTC" && oid != types.Timestamptz && oid != types.DateOID {
+			if zone != "UTC" && oid != types.Timestamptz && oid != types.TimestampOID && oid != types.DateOID {
 				continue
 			}
 			for _, in := range inputs(oid) {
@@ -260,6 +268,46 @@ func checkTextInputAndOutput(t *testing.T, s *server) {
 		}
 	}
 	s.settle()
+}
+
+// checkDateOrders reads dates in each order of DateStyle: the corpus, what older versions of
+// PostgreSQL's manual and its tests show, and random ones from the same parts.
+func checkDateOrders(t *testing.T, s *server) {
+	s.setZone("Europe/Paris")
+	texts := append(append(inputs(types.DateOID), inputs(types.Timestamptz)...),
+		"1999 Jan 08", "1999 08 Jan", "99-08-Jan", "1999-08-Jan", "08-99-Jan", "Jan 08 99", "01 08 99", "08 01 99", "99 01 08", "18 08 99", "J2451187", "J2451187.5",
+		"y2001m02d04", "y2001m02d04 h04mm05s06.789", "1999.008", "1999 008", "20011227T040506.789", "20011227 040506.789-08", "20011227T040506+08", "J2452271 04:05:06-08",
+		"2013-01-01 00:00 MSK", "2011-01-01 00:00 MSK", "2010-07-01 00:00 MSD", "2020-01-01 00:00 MSK", "1990-01-01 00:00 MSK", "2013-01-01 00:00 IRKT", "2013-01-01 00:00 MET DST",
+		"25:00", "24:01", "12:60", "2024-01-02 2500", "2024-01-02 250000", "2024-01-02 00:00:00.0000005", "2024-01-02 00:00:00.0000015", "2024-01-02 00:00:00.0000025",
+		"2024-01-02 03:04.5", "2024-01-02 allballs", "allballs", "2024-01-02 Japan", "2024-01-02 12:00 europe/berlin", "2024-01-02 12:00 EST5EDT", "Jan", "1", "99", "1999", "1/2", "Sat Feb 16 17:32:01 1997 PST",
+		"Feb 16 17:32:01 97 PST", "97FEB10 5:32:01PM UTC", "97/02/10 17:32:01 UTC", "1997.041 17:32:01 UTC", "19970210 173201 America/New_York", "02-10-1997 17:32:01 PST", "Feb-10-1997 17:32:01 PST",
+	)
+	parts := []string{"1", "08", "18", "99", "1999", "2024", "Jan", "feb", "-", "/", ".", " ", " ", ",", "04:05", "04:05:06", "T", "PST", " +02", "BC", "am", "pm", "040506", "20240102", "Mon", "z"}
+	const seed = 3
+	random := rand.New(rand.NewPCG(seed, 0))
+	for range 3000 {
+		var b strings.Builder
+		for range 2 + random.IntN(7) {
+			part := parts[random.IntN(len(parts))]
+			b.WriteString(part)
+			if part[0] > '9' && part != "T" && part != "Jan" && part != "feb" {
+				b.WriteString(" ") // or it may be a zone in POSIX's form, with rules for summer
+			}
+		}
+		texts = append(texts, b.String())
+	}
+	for order, style := range []string{"MDY", "DMY", "YMD"} {
+		_, err := s.conn.Exec(context.Background(), "set datestyle = 'ISO, "+style+"'").ReadAll()
+		require.NoError(t, err)
+		for i, in := range texts {
+			oid := []types.OID{types.DateOID, types.Timestamptz, types.TimestampOID}[i%3]
+			d, err := types.ParseTextIn(oid, types.NoTypmod, in, types.Env{Location: s.zone, Order: types.DateOrder(order)})
+			s.expect(quote(in)+"::"+typeName(oid), s.ours(oid, d, err), "%s %q in %s", typeName(oid), in, style)
+		}
+		s.settle()
+	}
+	_, err := s.conn.Exec(context.Background(), "reset datestyle").ReadAll()
+	require.NoError(t, err)
 }
 
 func checkRandomNumbersAndTimes(t *testing.T, s *server) {
@@ -281,10 +329,10 @@ func checkRandomNumbersAndTimes(t *testing.T, s *server) {
 		d, err = types.ParseText(types.Numeric, types.NoTypmod, digits)
 		s.expect(quote(digits)+"::numeric", s.ours(types.Numeric, d, err), "numeric %s", digits)
 
-		day := types.Date(rng.Int32N(8_000_000) - 2_451_507)
+		day := types.Date(rng.Int32N(8_000_000) - 2_451_545)
 		in = types.FormatText(types.DateOID, day, nil)
 		s.expect("'2000-01-01'::date + "+strconv.Itoa(int(day)), "v "+in, "day %d", day)
-		at := types.FromMicros(rng.Int64N(1<<53) - 1<<52)
+		at := datetime.FromMicros(rng.Int64N(1<<53) - 1<<52)
 		in = types.FormatText(types.Timestamptz, at, time.UTC)
 		s.expect(quote(in)+"::timestamptz", "v "+types.FormatText(types.Timestamptz, at, s.zone), "time %s", in)
 	}
@@ -295,7 +343,8 @@ func checkBinaryForms(t *testing.T, s *server) {
 	send := map[types.OID]string{
 		types.Bool: "boolsend", types.Bytea: "byteasend", types.Name: "namesend", types.Int8: "int8send", types.Int2: "int2send",
 		types.Int4: "int4send", types.Text: "textsend", types.OidOID: "oidsend", types.Float8: "float8send", types.Varchar: "varcharsend",
-		types.DateOID: "date_send", types.Timestamptz: "timestamptz_send", types.Numeric: "numeric_send", types.UUID: "uuid_send", types.CharOID: "charsend",
+		types.DateOID: "date_send", types.TimestampOID: "timestamp_send", types.Timestamptz: "timestamptz_send", types.Numeric: "numeric_send", types.UUID: "uuid_send", types.CharOID: "charsend",
+		types.JSON: "json_send", types.JSONB: "jsonb_send", types.JSONPath: "jsonpath_send",
 	}
 	for _, oid := range allTypes {
 		for _, in := range inputs(oid) {
@@ -427,7 +476,7 @@ func checkTypeInfo(t *testing.T, s *server) {
 			fmt.Sprintf("v %s|%s|%d|%c|%.1s", info.Name, info.SQLName, info.Length, info.Category, fmt.Sprint(info.Preferred)), "%d", oid)
 		if named, ok := types.ByName(info.Name); ok {
 			require.Equal(t, oid, named)
-			if oid != types.CharOID {
+			if oid != types.CharOID && oid != types.Any { // whose names need quotes
 				named, _ = types.ByName(info.SQLName)
 				require.Equal(t, oid, named)
 			}
@@ -438,6 +487,9 @@ func checkTypeInfo(t *testing.T, s *server) {
 
 func checkOrder(t *testing.T, s *server) {
 	for _, oid := range allTypes {
+		if oid == types.JSON || oid == types.JSONPath {
+			continue // they have none
+		}
 		var values []string
 		var data []types.Datum
 		for _, in := range inputs(oid) {
@@ -446,19 +498,15 @@ func checkOrder(t *testing.T, s *server) {
 				data = append(data, d)
 			}
 		}
-		x, y := "a.x", "b.x"
-		if oid == types.Text || oid == types.Varchar {
-			x, y = `a.x collate "C"`, `b.x collate "C"`
-		}
 		var got strings.Builder
 		for _, a := range data {
 			for _, b := range data {
 				got.WriteByte("<=>"[sign(types.Compare(a, b, oid))+1])
 			}
 		}
-		s.statement(fmt.Sprintf(`with v(i, x) as (values %[1]s)
-			select string_agg(case when %[2]s < %[3]s then '<' when %[2]s = %[3]s then '=' else '>' end, '' order by a.i, b.i) from v a, v b`,
-			strings.Join(values, ", "), x, y), "v "+got.String(), "%s", typeName(oid))
+		s.statement(fmt.Sprintf(`with v(i, x) as (values %s)
+			select string_agg(case when a.x < b.x then '<' when a.x = b.x then '=' else '>' end, '' order by a.i, b.i) from v a, v b`,
+			strings.Join(values, ", ")), "v "+got.String(), "%s", typeName(oid))
 	}
 	s.settle()
 }

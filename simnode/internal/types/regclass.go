@@ -1,8 +1,12 @@
 package types
 
 import (
+	"cmp"
+	"encoding/binary"
 	"strconv"
+	"time"
 
+	"github.com/anywriter/anywriter/simnode/internal/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
 
@@ -22,6 +26,11 @@ type Classes interface {
 	ClassNamed(name string) (Regclass, error)
 	// ClassOf names the relation with an OID, which need not exist.
 	ClassOf(oid uint32) Regclass
+	// ObjectNamed finds what a name means for one of the other reg types: 42704, 42883 and
+	// their kin.
+	ObjectNamed(of OID, name string) (uint32, error)
+	// ObjectName names the object with an OID, which need not exist.
+	ObjectName(of OID, oid uint32) string
 }
 
 // parseRegclass is regclassin: a name, an OID, or - for none.
@@ -107,4 +116,165 @@ func UnknownClass(oid uint32) Regclass {
 		return Regclass{Name: "-"}
 	}
 	return Regclass{OID: oid, Name: strconv.FormatUint(uint64(oid), 10)}
+}
+
+// The types whose values are OIDs of objects and read as names, regclass apart.
+const (
+	RegprocOID       OID = 24
+	RegprocedureOID  OID = 2202
+	RegoperOID       OID = 2203
+	RegoperatorOID   OID = 2204
+	RegtypeOID       OID = 2206
+	RegconfigOID     OID = 3734
+	RegdictionaryOID OID = 3769
+	RegnamespaceOID  OID = 4089
+	RegroleOID       OID = 4096
+	RegcollationOID  OID = 4191
+)
+
+// Object is a value of one of these types. Like Regclass it keeps the name by which the
+// statement that made it finds the object.
+type Object struct {
+	Of   OID // the type of the value
+	OID  uint32
+	Name string
+	// Open is as in Regclass.
+	Open bool
+}
+
+// Type implements Value.
+func (o Object) Type() OID { return o.Of }
+
+// AppendText implements Value.
+func (o Object) AppendText(buf []byte, _ *time.Location) []byte { return append(buf, o.Name...) }
+
+// AppendBinary implements Value.
+func (o Object) AppendBinary(buf []byte) []byte { return binary.BigEndian.AppendUint32(buf, o.OID) }
+
+// Compare implements Value.
+func (o Object) Compare(other Datum) int { return cmp.Compare(o.OID, other.(Object).OID) }
+
+// AppendKey implements Value.
+func (o Object) AppendKey(buf []byte) []byte { return binary.BigEndian.AppendUint32(buf, o.OID) }
+
+// ObjectOf makes the value of an OID.
+func ObjectOf(of OID, oid uint32, env Env) Datum {
+	switch {
+	case oid == 0:
+		return Object{Of: of, Name: "-"}
+	case of == RegconfigOID && pgdata.NamesOf("pg_ts_config").ByOID[oid] != "": // so a stored one needs no catalog
+		return Object{Of: of, OID: oid, Name: pgdata.NamesOf("pg_ts_config").ByOID[oid]}
+	case env.Classes == nil:
+		return Object{Of: of, OID: oid, Name: strconv.FormatUint(uint64(oid), 10), Open: true}
+	}
+	return Object{Of: of, OID: oid, Name: env.Classes.ObjectName(of, oid)}
+}
+
+// parseObject reads a name, an OID, or - for none.
+func parseObject(of OID, s string, env Env) (Datum, error) {
+	switch {
+	case s == "-":
+		return ObjectOf(of, 0, env), nil
+	case isDigits(s):
+		oid, err := parseOID(s)
+		if err != nil {
+			return nil, err
+		}
+		return ObjectOf(of, oid.(uint32), env), nil
+	case env.Classes == nil:
+		return Object{Of: of, Name: s, Open: true}, nil
+	}
+	oid, err := env.Classes.ObjectNamed(of, s)
+	if err != nil {
+		return nil, err
+	}
+	return ObjectOf(of, oid, env), nil
+}
+
+// addObjects adds these types.
+func addObjects() {
+	for _, p := range []castPair{
+		{RegprocOID, RegprocedureOID}, {RegprocedureOID, RegprocOID}, {RegoperOID, RegoperatorOID}, {RegoperatorOID, RegoperOID},
+	} {
+		tables.casts[p] = func(d Datum, env Env) (Datum, error) { return ObjectOf(p.to, d.(Object).OID, env), nil }
+	}
+	tables.readers[ACLItem] = reader{
+		text:   func(s string, _ Env) (Datum, error) { return ACL(s), nil },
+		binary: func(b []byte) (Datum, error) { return ACL(b), nil },
+	}
+	for _, of := range []OID{
+		RegprocOID, RegprocedureOID, RegoperOID, RegoperatorOID, RegtypeOID, RegconfigOID, RegdictionaryOID, RegnamespaceOID,
+		RegroleOID, RegcollationOID,
+	} {
+		tables.readers[of] = reader{
+			text: func(s string, env Env) (Datum, error) { return parseObject(of, s, env) },
+			binary: func(b []byte) (Datum, error) {
+				if len(b) != 4 {
+					return nil, sqlerr.New("08P01", "insufficient data left in message")
+				}
+				return ObjectOf(of, binary.BigEndian.Uint32(b), Env{}), nil
+			},
+		}
+		for _, number := range []OID{Int2, Int4, Int8, OidOID} {
+			tables.casts[castPair{number, of}] = func(d Datum, env Env) (Datum, error) {
+				oid, err := convertInt(toInt64(d), number, OidOID)
+				if err != nil || number == OidOID {
+					return ObjectOf(of, toUint32(d), env), err
+				}
+				return ObjectOf(of, oid.(uint32), env), nil
+			}
+			tables.casts[castPair{of, number}] = func(d Datum, _ Env) (Datum, error) {
+				if number == OidOID {
+					return d.(Object).OID, nil
+				}
+				return convertInt(int64(d.(Object).OID), OidOID, number)
+			}
+		}
+	}
+}
+
+// ACLItem is the type of the privileges on an object.
+const ACLItem OID = 1033
+
+// ACL is a value of it: what one role has granted to another, as grantee=letters/grantor.
+type ACL string
+
+// Type implements Value.
+func (a ACL) Type() OID { return ACLItem }
+
+// AppendText implements Value.
+func (a ACL) AppendText(buf []byte, _ *time.Location) []byte { return append(buf, a...) }
+
+// AppendBinary implements Value.
+func (a ACL) AppendBinary(buf []byte) []byte { return append(buf, a...) }
+
+// Compare implements Value.
+func (a ACL) Compare(other Datum) int { return cmp.Compare(a, other.(ACL)) }
+
+// AppendKey implements Value.
+func (a ACL) AppendKey(buf []byte) []byte { return append(append(buf, a...), 0) }
+
+func toUint32(d Datum) uint32 {
+	v, _ := d.(uint32)
+	return v
+}
+
+// CloseObject looks up what a client's value of these types stands for.
+func CloseObject(d Datum, env Env) (Datum, error) {
+	o, ok := d.(Object)
+	if !ok || !o.Open {
+		return CloseRegclass(d, env)
+	}
+	return parseObject(o.Of, o.Name, env)
+}
+
+// IsObject reports whether a type is regclass or one of its kin, whose values need a
+// catalog to be read and written.
+func IsObject(of OID) bool {
+	switch of {
+	case RegclassOID, RegprocOID, RegprocedureOID, RegoperOID, RegoperatorOID, RegtypeOID, RegconfigOID, RegdictionaryOID,
+		RegnamespaceOID, RegroleOID, RegcollationOID:
+		return true
+	}
+	return false
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/apd/v3"
+
+	"github.com/anywriter/anywriter/simnode/internal/datetime"
 )
 
 var errShortRow = errors.New("types: encoded row ends early")
@@ -17,22 +19,72 @@ var errShortRow = errors.New("types: encoded row ends early")
 // equal bytes; the scale of a numeric is kept. A datum that does not fit its OID is
 // a defect of the caller and panics.
 func EncodeRow(row Row, oids []OID) []byte {
-	buf := make([]byte, (len(oids)+7)/8, 16+8*len(oids))
+	return AppendRow(make([]byte, 0, 16+8*len(oids)), row, oids)
+}
+
+// AppendRow appends what EncodeRow gives.
+func AppendRow(buf []byte, row Row, oids []OID) []byte {
+	start := len(buf)
+	buf = append(buf, make([]byte, (len(oids)+7)/8)...)
 	for i, d := range row {
 		if d == nil {
-			buf[i/8] |= 1 << (i % 8)
+			buf[start+i/8] |= 1 << (i % 8)
 		}
 	}
-	for _, d := range row {
-		if d != nil {
-			buf = appendValue(buf, d)
+	for i, d := range row {
+		switch {
+		case d == nil:
+		case hasRowForm(oids[i]):
+			buf = appendValue(buf, oids[i], d)
+		default:
+			buf = appendTagged(buf, d)
 		}
 	}
 	return buf
 }
 
-func appendValue(buf []byte, d Datum) []byte {
+// CheckRow tells whether a row will come back from its row form. Functions make values that
+// clients can't send, and what reads a row refuses those; in the log it would be too late.
+func CheckRow(row Row, oids []OID) error {
+	for i, d := range row {
+		switch v := d.(type) {
+		case nil:
+			continue
+		case Value, *Array, *Record:
+		case *apd.Decimal:
+			if oids[i] == Numeric && v.Exponent <= 0 && v.Exponent >= -MaxNumericScale {
+				continue
+			}
+		default:
+			if form := TypeOf(d); form == oids[i] || form == Text && isText(oids[i]) || !hasRowForm(oids[i]) {
+				continue
+			}
+		}
+		if _, err := DecodeRow(EncodeRow(row[i:i+1], oids[i:i+1]), oids[i:i+1]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func isText(oid OID) bool {
+	switch oid {
+	case Text, Varchar, Bpchar, Name, Unknown, CharOID:
+		return true
+	}
+	return false
+}
+
+func appendValue(buf []byte, oid OID, d Datum) []byte {
 	switch v := d.(type) {
+	case float32:
+		return binary.BigEndian.AppendUint32(buf, math.Float32bits(v))
+	case Regclass:
+		return binary.AppendVarint(buf, int64(v.OID))
+	case Value:
+		body := v.AppendBinary(nil)
+		buf = binary.AppendUvarint(buf, uint64(len(body)))
+		return append(buf, body...)
 	case int16, int32, int64, uint32:
 		return binary.AppendVarint(buf, toInt64(d))
 	case string:
@@ -53,7 +105,9 @@ func appendValue(buf []byte, d Datum) []byte {
 		}
 		return append(buf, 0)
 	case time.Time:
-		return binary.AppendVarint(buf, Micros(v))
+		return binary.AppendVarint(buf, datetime.Micros(v))
+	case Timestamp:
+		return binary.AppendVarint(buf, int64(v))
 	case Date:
 		return binary.AppendVarint(buf, int64(v))
 	case [16]byte:
@@ -61,7 +115,7 @@ func appendValue(buf []byte, d Datum) []byte {
 	case Void:
 		return buf
 	}
-	panic(fmt.Sprintf("types: cannot encode %T", d))
+	panic(fmt.Sprintf("types: cannot encode %T as type %d", d, oid))
 }
 
 // DecodeRow is the inverse of EncodeRow for the same types. It never keeps b. An
@@ -78,6 +132,13 @@ func DecodeRow(b []byte, oids []OID) (Row, error) {
 		if nulls[i/8]&(1<<(i%8)) != 0 {
 			continue
 		}
+		if !hasRowForm(oid) {
+			r := taggedReader{rest: rest}
+			if row[i], rest, err = r.value(), r.rest, r.err; err != nil {
+				return nil, err
+			}
+			continue
+		}
 		if row[i], rest, err = readValue(rest, oid); err != nil {
 			return nil, err
 		}
@@ -89,14 +150,22 @@ func DecodeRow(b []byte, oids []OID) (Row, error) {
 }
 
 func readValue(b []byte, oid OID) (Datum, []byte, error) {
+	if r, ok := readerOf(oid); ok {
+		n, k := binary.Uvarint(b)
+		if k <= 0 || n > uint64(len(b)-k) {
+			return nil, nil, errShortRow
+		}
+		d, err := r.binary(b[k : k+int(n)])
+		return d, b[k+int(n):], err
+	}
 	switch oid {
-	case Int2, Int4, Int8, OidOID, DateOID, Timestamptz:
+	case Int2, Int4, Int8, OidOID, DateOID, TimestampOID, Timestamptz, RegclassOID:
 		v, n := binary.Varint(b)
 		if n <= 0 {
 			return nil, nil, errShortRow
 		}
 		return integerValue(v, oid), b[n:], nil
-	case Text, Varchar, Name, Unknown, CharOID, Bytea, Numeric:
+	case Text, Varchar, Bpchar, Name, Unknown, CharOID, Bytea, Numeric:
 		n, k := binary.Uvarint(b)
 		if k <= 0 || n > uint64(len(b)-k) {
 			return nil, nil, errShortRow
@@ -110,6 +179,11 @@ func readValue(b []byte, oid OID) (Datum, []byte, error) {
 			return d, rest, err
 		}
 		return string(value), rest, nil
+	case Float4:
+		if len(b) < 4 {
+			return nil, nil, errShortRow
+		}
+		return math.Float32frombits(binary.BigEndian.Uint32(b)), b[4:], nil
 	case Float8:
 		if len(b) < 8 {
 			return nil, nil, errShortRow
@@ -141,8 +215,12 @@ func integerValue(v int64, oid OID) Datum {
 		return uint32(v)
 	case DateOID:
 		return Date(v)
+	case TimestampOID:
+		return Timestamp(v)
 	case Timestamptz:
-		return FromMicros(v)
+		return datetime.FromMicros(v)
+	case RegclassOID:
+		return Regclass{OID: uint32(v), Open: true}
 	}
 	return v
 }

@@ -7,6 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"github.com/anywriter/anywriter/simnode/internal/datetime"
 )
 
 func drawValue(t *rapid.T, oid OID) Datum {
@@ -35,7 +37,7 @@ func drawValue(t *rapid.T, oid OID) Datum {
 	case DateOID:
 		return Date(rapid.Int32().Draw(t, "date"))
 	case Timestamptz:
-		return FromMicros(rapid.OneOf(rapid.Int64Range(minMicros, endMicros-1), rapid.SampledFrom([]int64{math.MaxInt64, math.MinInt64})).Draw(t, "time"))
+		return datetime.FromMicros(rapid.OneOf(rapid.Int64Range(datetime.MinMicros, datetime.EndMicros-1), rapid.SampledFrom([]int64{math.MaxInt64, math.MinInt64})).Draw(t, "time"))
 	case VoidOID:
 		return Void{}
 	}
@@ -84,7 +86,7 @@ func TestTextAndBinaryComeBack(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		oid := rapid.SampledFrom([]OID{Bool, Bytea, Int8, Int2, Int4, OidOID, Float8, DateOID, Timestamptz, Numeric, UUID}).Draw(t, "type")
 		d := drawValue(t, oid)
-		if day, ok := d.(Date); ok && !day.IsInfinite() && !DateFits(int64(day)) {
+		if day, ok := d.(Date); ok && !day.IsInfinite() && !datetime.DateFits(int64(day)) {
 			t.Skip("not a date")
 		}
 		text := FormatText(oid, d, nil)
@@ -150,4 +152,12 @@ func FuzzDecodeBinary(f *testing.F) {
 			}
 		}
 	})
+}
+
+// A value in the form of another type is refused if it would not come back.
+func TestCheckRow(t *testing.T) {
+	require.NoError(t, CheckRow(Row{int16(5), nil, "a", Date(3)}, []OID{Int4, Int4, Bpchar, DateOID}))
+	require.Error(t, CheckRow(Row{int64(5)}, []OID{Float8}))
+	require.Error(t, CheckRow(Row{"no number"}, []OID{Int4}))
+	require.Error(t, CheckRow(Row{int32(1)}, []OID{Text}))
 }

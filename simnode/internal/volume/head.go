@@ -129,7 +129,7 @@ func (h *Head) Tick(now time.Duration) []Output {
 
 // append is rule 8: every way out of it leaves the transaction decided in the log.
 func (h *Head) append(now time.Duration, from Party, r message.Record) {
-	if r.Kind != message.RecordCommit && r.Kind != message.RecordSequence || r.TxID.IsZero() {
+	if !appendable(r.Kind) || r.TxID.IsZero() {
 		return
 	}
 	q := question{from: from, tx: r.TxID}
@@ -156,6 +156,10 @@ func (h *Head) append(now time.Duration, from Party, r message.Record) {
 	}})
 }
 
+func appendable(k message.RecordKind) bool {
+	return k == message.RecordCommit || k == message.RecordSequence || k == message.RecordPart
+}
+
 // outcome is State.Outcome, with the bugs of the mutants.
 func (h *Head) outcome(id message.TxID) (Outcome, bool) {
 	o, known := h.state.Outcome(id)
@@ -174,6 +178,12 @@ func (h *Head) refusal(r *message.Record) string {
 	if r.Kind == message.RecordSequence {
 		if _, err := h.state.block(r.Sequence, r.First, r.Count); err != nil {
 			return err.Error()
+		}
+		return ""
+	}
+	if r.Kind == message.RecordPart {
+		if _, decided := h.state.Outcome(r.Of); decided {
+			return whyDecided
 		}
 		return ""
 	}
@@ -244,7 +254,7 @@ func (h *Head) fetch(from Party, m message.Fetch) {
 
 // rowBytes is the part of a record's size that users decide.
 func rowBytes(r *message.Record) int {
-	n := 0
+	n := len(r.Packed)
 	for i := range r.Writes {
 		n += len(r.Writes[i].Key) + len(r.Writes[i].Row)
 	}
@@ -266,7 +276,7 @@ func (h *Head) accepted(now time.Duration, m message.Accepted) {
 // write puts r at the end of the log and on its way to the storage nodes.
 func (h *Head) write(now time.Duration, r message.Record) message.LSN {
 	r.OrigEpoch, r.PrevOrigEpoch = h.epoch, h.state.epoch
-	h.log = append(h.log, r)
+	h.log = append(roomy(h.log), r)
 	h.state.Apply(&r)
 	lsn := h.state.Length()
 	if to := h.quorum.written(lsn, now); len(to) > 0 {

@@ -12,7 +12,7 @@ import (
 // the log.
 type Outcome struct {
 	LSN   message.LSN
-	Kind  message.RecordKind // Commit, Sequence or Tombstone
+	Kind  message.RecordKind // Commit, Sequence, Part or Tombstone
 	First int64              // Sequence: first unit of the block
 }
 
@@ -60,7 +60,7 @@ func (s *State) Apply(r *message.Record) {
 	s.length++
 	s.epoch = r.OrigEpoch
 	switch r.Kind {
-	case message.RecordCommit, message.RecordTombstone:
+	case message.RecordCommit, message.RecordTombstone, message.RecordPart:
 		s.outcomes[r.TxID] = Outcome{LSN: s.length, Kind: r.Kind}
 	case message.RecordSequence:
 		s.outcomes[r.TxID] = Outcome{LSN: s.length, Kind: r.Kind, First: r.First}

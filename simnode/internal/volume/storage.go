@@ -49,6 +49,7 @@ type StorageNode struct {
 	durable *Durable
 	leases  leaseTable
 	out     []Output
+	to      [1]Party // of out: a step has one answer at most
 }
 
 // NewStorageNode starts storage node id at the time now. If it ran before, its
@@ -99,7 +100,7 @@ func (s *StorageNode) accept(now time.Duration, from Party, m *message.Accept, e
 	}
 	d.Tail = max(d.Tail, m.Tail)
 	if missing := int(m.LSN) - len(d.Slots); missing > 0 {
-		d.Slots = append(d.Slots, make([]Slot, missing)...)
+		d.Slots = append(roomy(d.Slots), make([]Slot, missing)...)
 	}
 	if slot := &d.Slots[m.LSN-1]; slot.Epoch < m.Epoch {
 		if encoded == nil {
@@ -146,7 +147,8 @@ func (s *StorageNode) fenced(node message.NodeID, inc message.Incarnation) {
 }
 
 func (s *StorageNode) send(to Party, m message.Message) {
-	s.out = append(s.out, Output{To: []Party{to}, Msg: m})
+	s.to[0] = to
+	s.out = append(s.out, Output{To: s.to[:], Msg: m})
 }
 
 // Tail is the end of the log as the newest head told it.
@@ -157,4 +159,13 @@ func (s *StorageNode) Tail() message.LSN { return s.durable.Tail }
 func (s *StorageNode) Holders(now time.Duration, lsn message.LSN) (nodes []message.NodeID, all bool) {
 	nodes, all = s.leases.holders(now, lsn)
 	return slices.Clone(nodes), all
+}
+
+// roomy doubles a log's array when it is full. append grows a long one by a quarter, and so
+// copies every entry five times.
+func roomy[T any](log []T) []T {
+	if len(log) < cap(log) {
+		return log
+	}
+	return slices.Grow(log, len(log))
 }

@@ -9,6 +9,9 @@ import (
 // whyResolved is told to a transaction that someone else gave up on.
 const whyResolved = "the transaction was settled as aborted before"
 
+// whyDecided is told to a part that comes after its transaction's outcome.
+const whyDecided = "the transaction that it belongs to is decided"
+
 func whyEnded(id message.TxID) string {
 	return fmt.Sprintf("incarnation %d of node %d has ended", id.Inc, id.Origin)
 }

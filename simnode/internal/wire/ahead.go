@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"bytes"
 	"errors"
 	"net"
 	"os"
@@ -9,8 +10,8 @@ import (
 )
 
 const (
-	// aheadDelay is how long a command runs before the server begins to read
-	// ahead. Most commands are over by then and never pay for a goroutine.
+	// aheadDelay is how long a command runs at least before the server begins to
+	// read ahead. Most commands are over by then and never pay for a goroutine.
 	aheadDelay = 5 * time.Millisecond
 	// aheadBytes is how much is read ahead of the command that runs. A client that
 	// vanishes after having sent more is noticed when the server writes to it.
@@ -30,10 +31,11 @@ type ahead struct {
 
 	mu       sync.Mutex
 	watching bool // a command runs
+	rested   bool // a command has ended since the timer was set
 	armed    bool // the timer will call background
 	reading  bool // background owns the connection's reading side
 	closed   bool
-	data     []byte
+	data     bytes.Buffer
 	err      error
 }
 
@@ -49,18 +51,13 @@ func newAhead(nc net.Conn, gone func()) *ahead {
 func (a *ahead) Read(p []byte) (int, error) {
 	for {
 		a.mu.Lock()
-		if len(a.data) > 0 {
-			n := copy(p, a.data)
-			a.data = a.data[n:]
-			if len(a.data) == 0 {
-				a.data = nil
-			}
+		if a.data.Len() > 0 {
+			n, _ := a.data.Read(p)
 			a.mu.Unlock()
 			return n, nil
 		}
 		err, reading := a.err, a.reading
-		a.watching = false
-		a.disarm()
+		a.watching, a.rested = false, true
 		a.mu.Unlock()
 		if err != nil {
 			return 0, err
@@ -81,7 +78,13 @@ func (a *ahead) watch() {
 	if a.armed || a.reading || a.closed || a.err != nil {
 		return
 	}
-	a.armed = true
+	a.arm()
+}
+
+// arm sets the timer; the mutex is held. It stays set when the command ends: to set and stop
+// it for each command would wake the runtime's poller each time.
+func (a *ahead) arm() {
+	a.armed, a.rested = true, false
 	a.joined.Add(1)
 	a.timer.Reset(aheadDelay)
 }
@@ -102,10 +105,17 @@ func (a *ahead) background() {
 	a.mu.Lock()
 	a.armed = false
 	start := a.watching && !a.reading && !a.closed && a.err == nil
+	if start && a.rested { // the timer was set for an earlier command
+		a.arm()
+		start = false
+	}
 	a.reading = a.reading || start
 	a.mu.Unlock()
+	if !start {
+		return
+	}
 	chunk := make([]byte, aheadChunk)
-	for more := start; more; {
+	for more := true; more; {
 		n, err := a.nc.Read(chunk)
 		more = a.took(chunk[:n], err)
 	}
@@ -114,13 +124,13 @@ func (a *ahead) background() {
 // took keeps what background read and reports whether it shall go on.
 func (a *ahead) took(data []byte, err error) bool {
 	a.mu.Lock()
-	a.data = append(a.data, data...)
+	a.data.Write(data)
 	woken := errors.Is(err, os.ErrDeadlineExceeded)
 	if !woken {
 		a.err = err
 	}
 	ended := a.err != nil && a.watching
-	a.reading = err == nil && a.watching && !a.closed && len(a.data) < aheadBytes
+	a.reading = err == nil && a.watching && !a.closed && a.data.Len() < aheadBytes
 	more := a.reading
 	a.mu.Unlock()
 	select {

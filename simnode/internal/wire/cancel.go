@@ -17,7 +17,7 @@ type CancelRegistry struct {
 }
 
 type cancelEntry struct {
-	secret [4]byte
+	secret []byte
 	cancel func()
 }
 
@@ -37,8 +37,15 @@ func (r *CancelRegistry) register(cancel func()) (pid uint32, secret [4]byte) {
 		r.lastPID = r.lastPID%0x7fffffff + 1
 		_, taken = r.entries[r.lastPID]
 	}
-	r.entries[r.lastPID] = cancelEntry{secret, cancel}
+	r.entries[r.lastPID] = cancelEntry{secret[:], cancel}
 	return r.lastPID, secret
+}
+
+// enter enters a connection whose key another server has chosen.
+func (r *CancelRegistry) enter(pid uint32, secret []byte, cancel func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.entries[pid] = cancelEntry{secret, cancel}
 }
 
 func (r *CancelRegistry) unregister(pid uint32) {
@@ -53,7 +60,7 @@ func (r *CancelRegistry) cancel(pid uint32, secret []byte) {
 	r.mu.Lock()
 	entry, ok := r.entries[pid]
 	r.mu.Unlock()
-	if ok && subtle.ConstantTimeCompare(entry.secret[:], secret) == 1 {
+	if ok && subtle.ConstantTimeCompare(entry.secret, secret) == 1 {
 		entry.cancel()
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/auth"
+	"github.com/anywriter/anywriter/simnode/internal/notify"
+	"github.com/anywriter/anywriter/simnode/internal/relay"
 	"github.com/anywriter/anywriter/simnode/internal/session"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/types"
@@ -51,6 +53,10 @@ type Session interface {
 	// IdleTimeout says how long the connection may now wait for a message, and
 	// the error that ends it then; 0 means for ever.
 	IdleTimeout() (time.Duration, *sqlerr.Error)
+	// Listening reports whether notifications may come while the client is silent;
+	// Notifications gives those that it may hear of now.
+	Listening() bool
+	Notifications(ctx context.Context) ([]notify.Notification, error)
 	// Close rolls back and gives everything back.
 	Close()
 }
@@ -63,6 +69,10 @@ type Open func(ctx context.Context, start session.Startup) (Session, error)
 type Config struct {
 	Auth *auth.Store
 	Open Open
+	// Relay, if not nil, leaves each admitted client to another server, which also
+	// authenticates it. It returns when the session has ended. session.ErrCut asks for a
+	// cut of the client's connection; a *sqlerr.Error is for the client.
+	Relay func(context.Context, relay.Client) error
 	// Cancel finds the connection that a cancel request speaks of. Nil means a
 	// registry of this server's own.
 	Cancel *CancelRegistry

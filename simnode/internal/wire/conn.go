@@ -44,7 +44,7 @@ func newConn(ctx context.Context, s *Server, nc net.Conn) *conn {
 	c := &conn{cfg: &s.cfg, server: s, nc: nc, cancel: cancel, intr: newInterrupt(ctx, nc)}
 	c.ahead = newAhead(nc, func() { c.intr.stop(sqlerr.Fatal("08006", "connection to client lost")) })
 	c.in = newReader(c.ahead, s.cfg.MaxMessageBytes)
-	c.out = &output{w: nc, beforeWrite: func() error { return c.sess.Flush(c.ctx) }}
+	c.out = &output{w: nc, beforeWrite: func() error { return c.sess.Flush(c.ctx) }, receive: c.receiveCopy}
 	return c
 }
 
@@ -65,6 +65,8 @@ func (c *conn) run() {
 func (c *conn) close() {
 	if c.sess != nil {
 		c.sess.Close()
+	}
+	if c.info.PID != 0 {
 		c.cfg.Cancel.unregister(c.info.PID)
 	}
 	_ = c.nc.Close()
@@ -95,19 +97,22 @@ func (c *conn) handshake() error {
 	if err := c.server.admit(c); err != nil {
 		return err
 	}
+	if c.cfg.Relay != nil {
+		return c.relay(start)
+	}
 	c.negotiate(start)
 	if err := c.authenticate(start.user, start.database); err != nil {
 		return err
 	}
-	pid, secret := c.cfg.Cancel.register(func() {
-		c.intr.stop(sqlerr.New("57014", "canceling statement due to user request"))
-	})
+	pid, secret := c.cfg.Cancel.register(c.cancelStatement)
 	sess, err := c.cfg.Open(c.intr.base, session.Startup{
 		User:     start.user,
 		Database: start.database,
 		PID:      pid,
 		Settings: start.params,
 		Client:   c.out,
+		Wake:     c.intr.wake,
+		Signal:   c.server.signal,
 	})
 	if err != nil {
 		c.cfg.Cancel.unregister(pid)
@@ -119,6 +124,10 @@ func (c *conn) handshake() error {
 	c.parameters()
 	c.out.send(&pgproto3.BackendKeyData{ProcessID: pid, SecretKey: secret[:]})
 	return c.ready()
+}
+
+func (c *conn) cancelStatement() {
+	c.intr.stop(sqlerr.New("57014", "canceling statement due to user request"))
 }
 
 // fatal gives an error the severity that ends the session.
@@ -137,6 +146,9 @@ func (c *conn) parameters() {
 // ready tells the client that the next command may come.
 func (c *conn) ready() error {
 	c.parameters()
+	if err := c.notifications(c.ctx); err != nil && c.ctx.Err() == nil {
+		return err // after a cancel they come later
+	}
 	c.out.send(&pgproto3.ReadyForQuery{TxStatus: c.sess.Status()})
 	c.idle, c.owed = true, false
 	return c.out.flush()

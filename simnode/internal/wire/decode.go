@@ -108,7 +108,7 @@ func decodeBind(data []byte) (m bindMessage, err error) {
 	b := body{name: "Bind", rest: data}
 	m.portal = b.cstring("portal name")
 	m.statement = b.cstring("statement name")
-	m.paramFormats = b.formats("parameter format codes")
+	m.paramFormats = b.formats("number of parameter format codes", "list of parameter format codes")
 	n := b.uint16("number of parameters")
 	if len(b.rest) < 4*n {
 		b.fail("list of parameters is cut off")
@@ -118,13 +118,13 @@ func decodeBind(data []byte) (m bindMessage, err error) {
 			m.params[i] = b.parameter(i)
 		}
 	}
-	m.resultFormats = b.formats("result format codes")
+	m.resultFormats = b.formats("number of result format codes", "list of result format codes")
 	return m, b.err()
 }
 
-func (b *body) formats(what string) []session.Format {
-	n := b.uint16("number of " + what)
-	raw := b.take(2*n, "list of "+what)
+func (b *body) formats(number, list string) []session.Format {
+	n := b.uint16(number)
+	raw := b.take(2*n, list)
 	if len(raw) == 0 {
 		return nil
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/internal/notify"
 	"github.com/anywriter/anywriter/simnode/internal/session"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/types"
@@ -34,6 +35,10 @@ type fakeSession struct {
 	waiting  chan<- string // gets "wait" when a statement begins to wait, "gone" when it ends
 	closed   chan<- struct{}
 }
+
+func (f *fakeSession) Listening() bool { return false }
+
+func (f *fakeSession) Notifications(context.Context) ([]notify.Notification, error) { return nil, nil }
 
 func (f *fakeSession) Query(ctx context.Context, sql string, out session.Output) error {
 	return f.run(ctx, sql, out, true)

@@ -19,6 +19,8 @@ type interrupt struct {
 	running bool // a command is being carried out
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
+	resting bool          // a wake may end the read that waits for the next message
+	woken   bool          // one has
 	fatal   *sqlerr.Error // ends the session at the next chance; nil while it lives
 }
 
@@ -91,6 +93,26 @@ func (i *interrupt) setReadDeadline(t time.Time) {
 	if i.fatal == nil {
 		_ = i.nc.SetReadDeadline(t)
 	}
+}
+
+// wake ends the wait for the next message, if a listening session is in it.
+func (i *interrupt) wake() {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if i.resting && i.fatal == nil {
+		i.woken = true
+		_ = i.nc.SetReadDeadline(time.Now())
+	}
+}
+
+// rest says whether a wake may end the read that comes next, and tells whether one has
+// ended the last.
+func (i *interrupt) rest(on bool) (woken bool) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	woken = i.woken
+	i.resting, i.woken = on, false
+	return woken
 }
 
 // release gives the context back at the end of the connection.

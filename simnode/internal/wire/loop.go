@@ -12,7 +12,7 @@ import (
 )
 
 // errTerminated ends the loop after a Terminate message.
-var errTerminated = errors.New("wire: the client said goodbye")
+var errTerminated = errors.New("wire: the client has sent Terminate")
 
 // loop serves commands until the connection ends. Its error is a FATAL
 // *sqlerr.Error that the client must see, or the reason of a silent end.
@@ -51,6 +51,11 @@ func (c *conn) receive() (byte, []byte, error) {
 			}
 		}
 		c.bound()
+		if c.idle && c.sess.Listening() {
+			if err := c.listen(); err != nil {
+				return 0, nil, err
+			}
+		}
 	}
 	kind, data, err := c.in.message()
 	if err != nil {

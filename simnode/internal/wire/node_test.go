@@ -11,6 +11,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/auth"
 	"github.com/anywriter/anywriter/simnode/internal/message"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/notify"
 	"github.com/anywriter/anywriter/simnode/internal/sequence"
 	"github.com/anywriter/anywriter/simnode/internal/session"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
@@ -56,7 +57,7 @@ func (n *soloNode) Snapshot(context.Context) (message.LSN, error) {
 	return n.store.Applied(), n.ready
 }
 
-func (n *soloNode) WaitStable(_ context.Context, lsn message.LSN) error {
+func (n *soloNode) WaitStable(ctx context.Context, lsn message.LSN) error {
 	n.mu.Lock()
 	n.waited = append(n.waited, lsn)
 	stable := n.stable
@@ -64,7 +65,7 @@ func (n *soloNode) WaitStable(_ context.Context, lsn message.LSN) error {
 	if stable != nil {
 		return stable()
 	}
-	return nil
+	return context.Cause(ctx)
 }
 
 func (n *soloNode) Commit(_ context.Context, tx *mvcc.Txn) (message.LSN, error) {
@@ -105,6 +106,7 @@ func (n *soloNode) HearsMajority() bool {
 }
 
 func (n *soloNode) Identity() (string, message.NodeID) { return "cluster-under-test", 1 }
+func (n *soloNode) Notices() *notify.Hub               { return n.store.Notices() }
 func (n *soloNode) Sequences() *sequence.Allocator     { return n.seqs }
 
 func (n *soloNode) set(change func(*soloNode)) {
@@ -175,3 +177,5 @@ func newServer(t testing.TB, o options) *server {
 	require.NoError(t, err)
 	return s
 }
+
+func (n *soloNode) Applied() message.LSN { return n.store.Applied() }

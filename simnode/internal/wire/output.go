@@ -23,6 +23,8 @@ type output struct {
 	buf    []byte
 	err    error // sticky: the client cannot be reached
 	result session.Result
+	// receive gives the client's next message while a COPY reads its data.
+	receive func() (kind byte, data []byte, err error)
 	// beforeWrite is asked before a write that the protocol did not ask for.
 	beforeWrite func() error
 }
@@ -109,6 +111,11 @@ func (o *output) Row(row types.Row) error {
 		return err
 	}
 	o.buf = buf
+	return o.full()
+}
+
+// full writes the buffer if much has gathered.
+func (o *output) full() error {
 	if len(o.buf) < outputBytes {
 		return nil
 	}
@@ -134,7 +141,7 @@ func appendDataRow(buf []byte, row types.Row, r *session.Result) ([]byte, error)
 		if formatOf(r.Formats, i) == session.FormatBinary {
 			buf, err = types.AppendBinary(buf, r.Columns[i].Type, d)
 		} else {
-			buf, err = appendText(buf, r.Columns[i].Type, d, r.Style)
+			buf, err = r.Style.AppendText(buf, r.Columns[i].Type, d)
 		}
 		if err != nil {
 			return nil, err
@@ -150,7 +157,7 @@ func appendDataRow(buf []byte, row types.Row, r *session.Result) ([]byte, error)
 
 // Complete implements session.Output.
 func (o *output) Complete(tag string) {
-	o.send(&pgproto3.CommandComplete{CommandTag: []byte(tag)})
+	o.buf, _ = (&pgproto3.CommandComplete{CommandTag: []byte(tag)}).Encode(o.buf) // a tag is never too long
 }
 
 // Suspended implements session.Output.
@@ -161,32 +168,10 @@ func (o *output) Empty() { o.send(&pgproto3.EmptyQueryResponse{}) }
 
 // Notice implements session.Client.
 func (o *output) Notice(e *sqlerr.Error) {
-	o.send((*pgproto3.NoticeResponse)(errorFields(e)))
+	o.send((*pgproto3.NoticeResponse)(e.Response()))
 }
 
-func (o *output) error(e *sqlerr.Error) { o.send(errorFields(e)) }
-
-// errorFields gives an error the form that the protocol sends.
-func errorFields(e *sqlerr.Error) *pgproto3.ErrorResponse {
-	severity := e.Severity
-	if severity == "" {
-		severity = "ERROR"
-	}
-	return &pgproto3.ErrorResponse{
-		Severity:            severity,
-		SeverityUnlocalized: severity,
-		Code:                e.Code,
-		Message:             e.Message,
-		Detail:              e.Detail,
-		Hint:                e.Hint,
-		Position:            e.Position,
-		SchemaName:          e.Schema,
-		TableName:           e.Table,
-		ColumnName:          e.Column,
-		DataTypeName:        e.DataType,
-		ConstraintName:      e.Constraint,
-	}
-}
+func (o *output) error(e *sqlerr.Error) { o.send(e.Response()) }
 
 // asError gives any error the form that a client sees. What is not a SQL error is
 // a defect of the server or a broken connection, and hides its text.

@@ -30,6 +30,19 @@ func (r *reader) buffered() bool { return r.w-r.r >= 5 }
 // next gives n bytes. The buffer grows only as bytes arrive: a header that
 // promises much costs nothing.
 func (r *reader) next(n int) ([]byte, error) {
+	if err := r.fill(n); err != nil {
+		return nil, err
+	}
+	b := r.buf[r.r : r.r+n : r.r+n]
+	r.r += n
+	return b, nil
+}
+
+// await waits for the header of the next message.
+func (r *reader) await() error { return r.fill(5) }
+
+// fill waits until n bytes are here. It may be called again after an error.
+func (r *reader) fill(n int) error {
 	for r.w-r.r < n {
 		r.makeRoom(n)
 		k, err := r.src.Read(r.buf[r.w:])
@@ -38,12 +51,10 @@ func (r *reader) next(n int) ([]byte, error) {
 			if errors.Is(err, io.EOF) && r.w > r.r {
 				err = io.ErrUnexpectedEOF
 			}
-			return nil, err
+			return err
 		}
 	}
-	b := r.buf[r.r : r.r+n : r.r+n]
-	r.r += n
-	return b, nil
+	return nil
 }
 
 func (r *reader) makeRoom(n int) {

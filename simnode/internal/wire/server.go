@@ -197,12 +197,20 @@ func (s *Server) CloseAll(reset bool) {
 
 // Terminate ends the connection of that process ID as pg_terminate_backend does,
 // and reports whether there was one. It does not wait.
-func (s *Server) Terminate(pid uint32) bool {
+func (s *Server) Terminate(pid uint32) bool { return s.signal(pid, true) }
+
+// signal is Terminate, or without terminate pg_cancel_backend.
+func (s *Server) signal(pid uint32, terminate bool) bool {
 	for _, c := range s.snapshot() {
-		if s.infoOf(c).PID == pid {
-			c.intr.terminate(shutdownError())
-			return true
+		if pid == 0 || s.infoOf(c).PID != pid { // 0: it is still logging in
+			continue
 		}
+		if terminate {
+			c.intr.terminate(shutdownError())
+		} else {
+			c.cancelStatement()
+		}
+		return true
 	}
 	return false
 }

@@ -89,8 +89,9 @@ func TestStdlib(t *testing.T) {
 	_, err = tx.ExecContext(t.Context(), "insert into t values (1)")
 	require.Equal(t, "25006", code(err))
 	require.NoError(t, tx.Rollback())
-	_, err = db.BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelSerializable})
-	require.Equal(t, "0A000", code(err))
+	tx, err = db.BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelSerializable})
+	require.NoError(t, err)
+	require.NoError(t, tx.Rollback())
 	res, err := db.ExecContext(t.Context(), "insert into t select n from generate_series($1::int, $2::int) as n", 1, 10)
 	require.NoError(t, err)
 	n, err := res.RowsAffected()
@@ -430,4 +431,29 @@ func TestSequences(t *testing.T) {
 	mustExec(t, a, "discard sequences")
 	_, err = a.Exec(t.Context(), "select lastval()")
 	require.Equal(t, "55000", code(err))
+}
+
+// A cancelled statement leaves a session that listens alive, with what has come meanwhile.
+func TestCancelWhileNotified(t *testing.T) {
+	s := serve(t, options{})
+	listener, sender := pgxConnect(t, s, ""), pgxConnect(t, s, "")
+	mustExec(t, listener, "listen news")
+	done := make(chan error, 1)
+	go func() { // ends with the statement
+		_, err := listener.Exec(t.Context(), "select pg_sleep(60)")
+		done <- err
+	}()
+	mustExec(t, sender, "notify news, 'one'")
+	var err error
+	for err == nil {
+		select {
+		case err = <-done:
+		case <-time.After(10 * time.Millisecond):
+			require.NoError(t, listener.PgConn().CancelRequest(t.Context()))
+		}
+	}
+	require.Equal(t, "57014", code(err))
+	n, err := listener.WaitForNotification(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, "one", n.Payload)
 }

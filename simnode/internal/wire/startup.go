@@ -27,6 +27,7 @@ type startup struct {
 	unknown  []string            // _pq_ options
 	user     string
 	database string
+	packet   []byte // as it came, with its length
 }
 
 // readStartup reads up to the startup message, refusing encryption on the way. A
@@ -49,7 +50,7 @@ func (c *conn) readStartup() (*startup, error) {
 		case code == codeGSS && !gssAsked:
 			gssAsked = true
 		default:
-			return parseStartup(code, packet[4:])
+			return c.parseStartup(code, packet)
 		}
 		c.out.buf = append(c.out.buf, 'N')
 		if err := c.out.flush(); err != nil {
@@ -81,7 +82,21 @@ func (c *conn) cancelRequest(data []byte) {
 	}
 }
 
-func parseStartup(version uint32, data []byte) (*startup, error) {
+// parseStartup reads a startup message. If another server answers it, that server checks
+// what it asks for.
+func (c *conn) parseStartup(code uint32, packet []byte) (*startup, error) {
+	s, err := parseParameters(code, packet[4:])
+	if err != nil {
+		return nil, err
+	}
+	if c.cfg.Relay != nil {
+		s.packet = append(binary.BigEndian.AppendUint32(nil, uint32(len(packet)+4)), packet...)
+		return s, nil
+	}
+	return s, s.complete()
+}
+
+func parseParameters(version uint32, data []byte) (*startup, error) {
 	major, minor := version>>16, int(version&0xffff)
 	if major != protocolMajor {
 		return nil, sqlerr.Fatal("0A000", "unsupported frontend protocol %d.%d: server supports 3.0 to 3.0", major, minor)
@@ -100,7 +115,7 @@ func parseStartup(version uint32, data []byte) (*startup, error) {
 		return nil, sqlerr.Fatal("08P01", "invalid startup packet layout: expected terminator as last byte").
 			WithDetail("%s.", b.bad)
 	}
-	return s, s.complete()
+	return s, nil
 }
 
 func (s *startup) add(name, value string) {

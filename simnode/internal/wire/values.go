@@ -2,77 +2,14 @@ package wire
 
 import (
 	"fmt"
-	"math"
-	"strconv"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/anywriter/anywriter/simnode/internal/session"
+	"github.com/anywriter/anywriter/simnode/internal/span"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
-
-// appendText writes a value as text, in the style that the session's settings ask
-// for.
-func appendText(buf []byte, oid types.OID, d types.Datum, style session.Style) ([]byte, error) {
-	switch v := d.(type) {
-	case []byte:
-		if style.ByteaEscape {
-			return appendEscaped(buf, v), nil
-		}
-	case float64:
-		if style.FloatDigits < 1 {
-			return appendRounded(buf, v, style.FloatDigits), nil
-		}
-	}
-	return types.AppendText(buf, oid, d, style.Location)
-}
-
-// appendEscaped is bytea_output = escape.
-func appendEscaped(buf, value []byte) []byte {
-	for _, c := range value {
-		switch {
-		case c == '\\':
-			buf = append(buf, '\\', '\\')
-		case c < 0x20 || c > 0x7e:
-			buf = append(buf, '\\', '0'+c>>6, '0'+c>>3&7, '0'+c&7)
-		default:
-			buf = append(buf, c)
-		}
-	}
-	return buf
-}
-
-// appendRounded is a float8 under extra_float_digits < 1: C's %.*g with 15 digits
-// and fewer.
-func appendRounded(buf []byte, v float64, extra int) []byte {
-	switch {
-	case math.IsNaN(v):
-		return append(buf, "NaN"...)
-	case math.IsInf(v, 1):
-		return append(buf, "Infinity"...)
-	case math.IsInf(v, -1):
-		return append(buf, "-Infinity"...)
-	}
-	digits := max(15+extra, 1)
-	exponent := 0
-	scientific := strconv.FormatFloat(v, 'e', digits-1, 64)
-	mantissa, exp, _ := strings.Cut(scientific, "e")
-	exponent, _ = strconv.Atoi(exp)
-	if exponent >= -4 && exponent < digits {
-		fixed := strconv.FormatFloat(v, 'f', digits-1-exponent, 64)
-		return append(buf, trimFraction(fixed)...)
-	}
-	buf = append(buf, trimFraction(mantissa)...)
-	return fmt.Appendf(buf, "e%+03d", exponent)
-}
-
-func trimFraction(s string) string {
-	if !strings.Contains(s, ".") {
-		return s
-	}
-	return strings.TrimSuffix(strings.TrimRight(s, "0"), ".")
-}
 
 // decodeParams gives a Bind's parameters as values of the types that the prepared
 // statement has.
@@ -104,20 +41,24 @@ func decodeParams(m *bindMessage, oids []types.OID, style session.Style) ([]type
 		if out[i], err = decodeParam(raw, oids[i], format, style); err != nil {
 			return nil, err
 		}
+		if v, ok := out[i].(span.Interval); ok && format == session.FormatText && style.Times.Intervals == span.SQLStandard {
+			out[i] = v.AsStandard(string(raw))
+		}
 	}
 	return out, nil
 }
 
 func decodeParam(raw []byte, oid types.OID, format session.Format, style session.Style) (types.Datum, error) {
+	env := types.Env{Location: style.Location, Now: style.Now, Order: style.DateOrder, Types: style.Types}
 	switch format {
 	case session.FormatText:
 		text := string(raw)
 		if err := checkText(text); err != nil {
 			return nil, err
 		}
-		return types.ParseTextIn(oid, types.NoTypmod, text, types.Env{Location: style.Location, Now: style.Now})
+		return types.ParseTextIn(oid, types.NoTypmod, text, env)
 	case session.FormatBinary:
-		d, err := types.DecodeBinary(oid, raw)
+		d, err := types.DecodeBinaryIn(oid, raw, env)
 		if s, ok := d.(string); ok && err == nil {
 			err = checkText(s)
 		}

@@ -1,0 +1,169 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/pgtest"
+)
+
+// left is one thing that a session may leave behind: how, what shows it, and what a
+// fresh session shows.
+type left struct{ do, show, fresh string }
+
+var (
+	asRole    = left{"set role reset_other", "select current_user::text", "reset_owner"}
+	asUser    = left{"set session authorization reset_other", "select session_user::text", "reset_app"}
+	path      = left{"set search_path = elsewhere", "show search_path", `"$user", public`}
+	readOnly  = left{"set default_transaction_read_only = on", "show transaction_read_only", "off"}
+	isolation = left{"set session characteristics as transaction isolation level serializable", "show transaction_isolation", "read committed"}
+	temporary = left{"create temp table reset_left (v int)", "select (to_regclass('pg_temp.reset_left') is null)::text", "true"}
+	cursor    = left{"declare reset_cursor cursor with hold for select 1", "select count(*)::text from pg_cursors where name = 'reset_cursor'", "0"}
+	sequence  = left{"select nextval('reset_seq')", "select lastval()::text", "55000"}
+	listening = left{"listen somewhere", "select count(*)::text from pg_listening_channels()", "0"}
+	locked    = left{"select pg_advisory_lock(4711)", "select count(*)::text from pg_locks where locktype = 'advisory' and pid = pg_backend_pid()", "0"}
+)
+
+// resets says of each profile what its engine's sessions can have.
+var resets = map[string][]left{
+	"":          {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
+	"postgres":  {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
+	"pgd":       {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
+	"spock":     {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
+	"pglogical": {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
+	// SET SESSION AUTHORIZATION knows DEFAULT only, and cursors end with their
+	// transactions.
+	"cockroachdb": {asRole, path, readOnly, isolation, temporary, sequence},
+	"yugabyte":    {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence},
+	"dsql":        {asRole, asUser, path, readOnly, isolation},
+}
+
+// start starts PostgreSQL, or skips the test where there is none.
+func start(t *testing.T) *pgtest.Server {
+	t.Helper()
+	if _, err := pgtest.Find(); errors.Is(err, pgtest.ErrNotFound) && os.Getenv(pgtest.RequireEnv) == "" {
+		t.Skip(err)
+	}
+	return pgtest.Start(t, pgtest.Options{})
+}
+
+func connect(t *testing.T, s *pgtest.Server, user string) *pgx.Conn {
+	t.Helper()
+	conn, err := pgx.Connect(t.Context(), fmt.Sprintf("host=%s port=%d user=%s dbname=postgres", s.SocketDir(), s.Port(), user))
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = conn.Close(t.Context()) }) // the server goes anyway
+	return conn
+}
+
+// shown is what a query shows, or the code with which it fails.
+func shown(t *testing.T, conn *pgx.Conn, query string) string {
+	t.Helper()
+	var got string
+	err := conn.QueryRow(t.Context(), query).Scan(&got)
+	var code interface{ SQLState() string }
+	if errors.As(err, &code) {
+		return code.SQLState()
+	}
+	require.NoError(t, err)
+	return got
+}
+
+// TestReset leaves everything behind in a session of PostgreSQL, which stands in for
+// the engines, and looks what each one's Reset leaves of it. The user has a role of
+// its own setting, which the next checkout must have again.
+func TestReset(t *testing.T) {
+	server := start(t)
+	admin := connect(t, server, "postgres")
+	_, err := admin.Exec(t.Context(), `create role reset_app login superuser; create role reset_owner superuser;
+		create role reset_other; alter role reset_app set role = 'reset_owner'; create sequence reset_seq`)
+	require.NoError(t, err)
+	for _, p := range append(All(), Unknown()) {
+		if p.Name == "simnode" { // it has nothing but settings, and tests of its own
+			continue
+		}
+		require.Contains(t, resets, p.Name)
+		for _, l := range resets[p.Name] {
+			conn := connect(t, server, "reset_app")
+			require.Equal(t, l.fresh, shown(t, conn, l.show), "%v: %s", p, l.do)
+			_, err := conn.Exec(t.Context(), l.do)
+			require.NoError(t, err)
+			require.NotEqual(t, l.fresh, shown(t, conn, l.show), "%v: %s leaves nothing", p, l.do)
+			require.NoError(t, simple(t, conn, p.Reset), "%v", p)
+			require.Equal(t, l.fresh, shown(t, conn, l.show), "%v: %s", p, l.do)
+			require.Equal(t, "reset_owner", shown(t, conn, asRole.show), "%v: %s", p, l.do)
+		}
+	}
+}
+
+// simple sends a text as the driver sends a reset.
+func simple(t *testing.T, conn *pgx.Conn, text string) error {
+	t.Helper()
+	_, err := conn.PgConn().Exec(t.Context(), text).ReadAll()
+	return err
+}
+
+// TestYugabyteReset lets PostgreSQL pass for several versions of YugabyteDB. One
+// without advisory locks isn't asked to release them, which it would refuse.
+func TestYugabyteReset(t *testing.T) {
+	server := start(t)
+	for _, c := range []struct {
+		version, locks, listen string // the version, and the two settings as SQL
+		unlocks, unlistens     bool
+	}{
+		{"11.2-YB-2.20.1.0-b97", "null", "null", false, false},
+		{"11.2-YB-2024.2.3.0-b1", "null", "null", false, false},
+		{"15.2-YB-2.25.1.0-b1", "'off'", "null", false, false},
+		{"15.2-YB-2.25.1.0-b1", "'on'", "null", true, false},
+		{"15.12-YB-2025.1.0.0-b0", "'on'", "null", true, false},
+		{"15.12-YB-2025.2.3.0-b1", "null", "'off'", true, false},
+		{"15.12-YB-2026.1.0.0-b1", "null", "'on'", true, true},
+	} {
+		reset := yugabyte().Reset
+		for setting, value := range map[string]string{
+			"pg_catalog.current_setting('server_version')":                 "'" + c.version + "'",
+			"pg_catalog.current_setting('yb_enable_advisory_locks', true)": c.locks,
+			"pg_catalog.current_setting('yb_enable_listen_notify', true)":  c.listen,
+		} {
+			require.Equal(t, 1, strings.Count(reset, setting))
+			reset = strings.ReplaceAll(reset, setting, value)
+		}
+		conn := connect(t, server, "postgres")
+		require.NoError(t, simple(t, conn, locked.do+"; "+listening.do))
+		require.NoError(t, simple(t, conn, reset), c.version)
+		require.Equal(t, c.unlocks, shown(t, conn, locked.show) == "0", "%+v", c)
+		require.Equal(t, c.unlistens, shown(t, conn, listening.show) == "0", "%+v", c)
+		require.NoError(t, conn.Close(t.Context()))
+	}
+}
+
+// TestSpockProbe asks PostgreSQL, with the parameter that Spock would have, as a
+// superuser and as an ordinary user.
+func TestSpockProbe(t *testing.T) {
+	server := start(t)
+	admin := connect(t, server, "postgres")
+	_, err := admin.Exec(t.Context(), "create role spock_app login")
+	require.NoError(t, err)
+	for mode, want := range map[string][2]string{ // for the superuser, and for the other
+		"":      {"writer", "writer"},
+		"off":   {"writer", "writer"},
+		"user":  {"read-only", "read-only"},
+		"local": {"writer", "read-only"},
+		"all":   {"read-only", "read-only"},
+	} {
+		for i, user := range []string{"postgres", "spock_app"} {
+			conn := connect(t, server, user)
+			if mode != "" {
+				_, err := conn.Exec(t.Context(), "select set_config('spock.readonly', $1, false)", mode)
+				require.NoError(t, err)
+			}
+			require.Equal(t, want[i], shown(t, conn, spock().Probe), "%q, %s", mode, user)
+			require.Equal(t, "writer", shown(t, conn, postgres().Probe))
+		}
+	}
+}

@@ -1,0 +1,304 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/anywriter/anywriter/cluster/internal/errtext"
+	"github.com/anywriter/anywriter/cluster/internal/keyqueue"
+	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/outcome"
+	"github.com/anywriter/anywriter/internal/word"
+)
+
+// Outcome is what is known about a statement or transaction: NotSent,
+// DefinitelyAborted, CommitSent or Committed; the zero value is Unknown: the driver
+// knows nothing about the error.
+type Outcome = outcome.Outcome
+
+// The outcomes; see package documentation.
+const (
+	Unknown           = outcome.Unknown
+	NotSent           = outcome.NotSent
+	DefinitelyAborted = outcome.DefinitelyAborted
+	CommitSent        = outcome.CommitSent
+	Committed         = outcome.Committed
+)
+
+// Explanation says what became of one statement and why: how it was classed,
+// between which nodes the driver could choose, why it took the one, how often it
+// tried, and what is known of the effect. It holds neither the statement's text
+// nor values of its arguments. The zero value explains nothing.
+type Explanation struct {
+	// Class is what the statement may do: Read, Write, Session, Transaction or Empty;
+	// empty if the text wasn't classified. Why completes "it ...".
+	Class, Why string
+	// Scope says in which kind of transaction it ran.
+	Scope string
+	// Candidates are the nodes as they were when the server connection was
+	// chosen, in the order of the DSN.
+	Candidates []Candidate
+	// Node is the address of the node that the last attempt was sent to, and
+	// Choice says why it was taken; both are empty if no node was found.
+	Node, Choice string
+	// Queued is how long the statement waited for its turn on the key of WithKey, before
+	// the first attempt; 0 if it had no key or no operation was before it.
+	Queued time.Duration
+	// Waited is how long the last attempt waited for a node and a connection, 0 if
+	// the session had one.
+	Waited time.Duration
+	// Attempts is how often the statement was tried; Earlier describes the
+	// attempts before the last, see OpError; Stop says why none followed.
+	Attempts int
+	Earlier  []Attempt
+	Stop     Stop
+	// Result is that of the last attempt: done, running, or what failed. Took is
+	// how long it lasted.
+	Result string
+	Took   time.Duration
+	// Outcome is what is known of the effect; Reason completes "because ...".
+	Outcome Outcome
+	Reason  string
+	// Session is the state in which the statement left the session; empty if no
+	// session was asked.
+	Session string
+}
+
+// Candidate is one node in an Explanation.
+type Candidate struct {
+	// Node is the address.
+	Node string
+	// State and Reason are what was believed of the node.
+	State  health.State
+	Reason health.Reason
+	// Chosen is true for the node that was taken; Note says what the choice made
+	// of any other.
+	Chosen bool
+	Note   string
+	// Compared is true if the balancer looked at its load: Latency and InFlight,
+	// the operations under way.
+	Compared bool
+	Latency  time.Duration
+	InFlight int64
+}
+
+// String gives a line for the statement, for each candidate, for the node, for
+// each attempt, for the outcome and for the session.
+func (x Explanation) String() string {
+	var b strings.Builder
+	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
+	if x.Class != "" {
+		line("statement: %s (it %s), %s", x.Class, x.Why, x.Scope)
+	} else if x.Scope != "" {
+		line("statement: %s", x.Scope)
+	}
+	if x.Queued > 0 {
+		line("key: waited %v for its turn", short(x.Queued))
+	}
+	for _, c := range x.Candidates {
+		line("candidate: %v", c)
+	}
+	if x.Node != "" {
+		line("node: %s, %s; waited %v", x.Node, orDefault(x.Choice, "for a reason that wasn't kept"), short(x.Waited))
+	}
+	for _, a := range x.Earlier {
+		line("%v", a)
+	}
+	if x.Result != "" {
+		line("attempt %d: %s after %v", max(x.Attempts, 1), x.Result, short(x.Took))
+	}
+	if x.Stop != StopUnknown {
+		line("no further attempt: %v", x.Stop)
+	}
+	line("outcome: %v, because %s", x.Outcome, orDefault(x.Reason, "nobody has judged it"))
+	if x.Session != "" {
+		line("session: %s", x.Session)
+	}
+	return strings.TrimSuffix(b.String(), "\n")
+}
+
+func orDefault(s, or string) string {
+	if s == "" {
+		return or
+	}
+	return s
+}
+
+// String describes the candidate in one line.
+func (c Candidate) String() string {
+	var b strings.Builder
+	b.WriteString(c.Node + " " + c.State.String())
+	if c.Reason != health.ReasonNone {
+		b.WriteString(" (" + c.Reason.String() + ")")
+	}
+	if c.Chosen {
+		b.WriteString(", chosen")
+	}
+	if c.Note != "" {
+		b.WriteString(", " + c.Note)
+	}
+	if c.Compared {
+		fmt.Fprintf(&b, ", latency %v, %d in flight", short(c.Latency), c.InFlight)
+	}
+	return b.String()
+}
+
+// Attempt is what is kept of an attempt that failed and was followed by another
+// one. It is data about the past: no error unwraps to it, so errors.Is and
+// errors.As never take it for the error that an operation ended with.
+type Attempt struct {
+	// Number counts from 1. Where many attempts were made, only the first two and
+	// the last six are kept, and the numbers show the gap.
+	Number int
+	// Node is the address of the node that it was sent to; empty if none was.
+	Node string
+	// SQLState is the server's code; empty if the server didn't answer.
+	SQLState string
+	// Kind names the sort of failure as EventListener.Retried does, for example
+	// Conflict or Connection; empty if it has no name.
+	Kind string
+	// Outcome is what is known about the attempt's effect.
+	Outcome Outcome
+	// Err is the error that it ended with.
+	Err error
+	// Began is when it was started and Took how long it lasted; Wait is the time
+	// between its end and the next attempt.
+	Began      time.Time
+	Took, Wait time.Duration
+}
+
+// String describes the attempt in one line, without the text of the error,
+// which may show values of the application's.
+func (a Attempt) String() string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "attempt %d", a.Number)
+	if a.Node != "" {
+		b.WriteString(" on " + a.Node)
+	}
+	fmt.Fprintf(&b, ": %s; %v after %v, then a wait of %v", a.failure(), a.Outcome, short(a.Took), short(a.Wait))
+	return b.String()
+}
+
+// MarshalJSON returns the fields, with the server's error as Err.
+func (a Attempt) MarshalJSON() ([]byte, error) {
+	type plain Attempt // without this method
+	out := struct {
+		plain
+		Err *errtext.Object `json:",omitempty"`
+	}{plain: plain(a)}
+	if a.Err != nil {
+		said := errtext.Of(a.Err)
+		out.Err = &said
+	}
+	return json.Marshal(out)
+}
+
+// failure names what went wrong by what is safe to show.
+func (a Attempt) failure() string {
+	var parts []string
+	if a.Kind != "" {
+		parts = append(parts, a.Kind)
+	}
+	if a.SQLState != "" {
+		parts = append(parts, "SQLSTATE "+a.SQLState)
+	} else if cause := plainCause(a.Err); cause != "" {
+		parts = append(parts, cause)
+	}
+	if len(parts) == 0 {
+		return "failed"
+	}
+	return strings.Join(parts, ", ")
+}
+
+// short rounds a duration for a reader.
+func short(d time.Duration) time.Duration {
+	if d >= 10*time.Millisecond {
+		return d.Round(time.Millisecond)
+	}
+	return d.Round(time.Microsecond)
+}
+
+// plainCause names the cause of an error that isn't a server's, if it is one
+// whose text can't show anything of the application's.
+func plainCause(err error) string {
+	var errno syscall.Errno
+	var timeout net.Error
+	switch {
+	case err == nil:
+		return ""
+	case errors.Is(err, topology.ErrNoNode):
+		return "no node available"
+	case errors.Is(err, keyqueue.ErrFull):
+		return "the key's queue is full"
+	case errors.Is(err, keyqueue.ErrLate):
+		return "the key's turn would come too late"
+	case errors.Is(err, context.Canceled):
+		return "context canceled"
+	case errors.Is(err, context.DeadlineExceeded):
+		return "deadline exceeded"
+	case errors.As(err, &errno):
+		return errno.Error()
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+		return "the connection ended"
+	case errors.Is(err, net.ErrClosed):
+		return "the connection was closed"
+	case errors.As(err, &timeout) && timeout.Timeout():
+		return "timeout"
+	default:
+		return ""
+	}
+}
+
+// Stop says why work that had failed wasn't tried again. The zero value is
+// StopUnknown.
+type Stop uint8
+
+const (
+	// StopUnknown: not decided yet.
+	StopUnknown Stop = iota
+	// StopFinal: the error doesn't allow another attempt.
+	StopFinal
+	// StopAttempts: the attempts are used up.
+	StopAttempts
+	// StopElapsed: MaxElapsed leaves no time for the next wait.
+	StopElapsed
+	// StopDeadline: the context's deadline leaves no time for the next wait.
+	StopDeadline
+	// StopBudget: the cluster's retry budget is empty.
+	StopBudget
+	// StopContext: the context was over.
+	StopContext
+	// StopScope: a statement of a transaction or of a session that had been used
+	// isn't tried again by itself.
+	StopScope
+	// StopSession: all attempts are bound to one session (a sql.Conn), and its
+	// server connection is lost.
+	StopSession
+)
+
+// String gives the reason in a few words, fit for a message.
+func (s Stop) String() string {
+	names := [...]string{
+		"undecided", "the last error allows no other attempt", "no attempts are left", "MaxElapsed leaves no time",
+		"the deadline leaves no time", "the retry budget is empty", "the context is over",
+		"what came before it in the session can't be done again", "the session's server connection is lost",
+	}
+	if int(s) < len(names) {
+		return names[s]
+	}
+	return names[StopUnknown]
+}
+
+// MarshalText returns what String does.
+func (s Stop) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
+
+// UnmarshalText reads what MarshalText returns.
+func (s *Stop) UnmarshalText(text []byte) error { return word.Read(text, s) }

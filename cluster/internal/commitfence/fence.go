@@ -1,0 +1,152 @@
+package commitfence
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/cluster/internal/bundle"
+	"github.com/anywriter/anywriter/cluster/internal/fencetable"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+	"github.com/anywriter/anywriter/cluster/internal/prepared"
+	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/internal/dsn"
+	"github.com/anywriter/anywriter/internal/fence"
+)
+
+// Fence is the cluster's fence as the configuration wants it; see package
+// fence for what it is. The zero value is none.
+type Fence struct {
+	On      bool
+	Table   fence.Table
+	owner   string
+	insert  string
+	timeout time.Duration // of Decide
+}
+
+// New prepares the fence of a valid configuration.
+func New(s dsn.Settings) (Fence, error) {
+	if !s.Fenced() {
+		return Fence{}, nil
+	}
+	table, err := fence.ParseTable(s.FenceTable)
+	return Fence{On: true, Table: table, owner: s.FenceOwner, insert: table.Insert(), timeout: s.FenceResolveTimeout}, err
+}
+
+// ID names one transaction in the fence table. Two must never be the same, so
+// it is 122 random bits (a version 4 UUID, RFC 9562 section 5.4) and not drawn
+// from the driver's seed, which several processes may share. Random keys also
+// spread the inserts over the whole index.
+type ID [16]byte
+
+func newID() ID {
+	var id ID
+	_, _ = rand.Read(id[:]) // never fails: see crypto/rand
+	id[6] = id[6]&0x0f | 0x40
+	id[8] = id[8]&0x3f | 0x80
+	return id
+}
+
+// String returns the UUID as text.
+func (id ID) String() string {
+	return fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:])
+}
+
+// param is the only parameter of the fence's statements.
+type param struct {
+	values  [1][]byte
+	oids    [1]uint32
+	formats [1]int16
+}
+
+func (id *ID) param() param {
+	return param{values: [1][]byte{id[:]}, oids: [1]uint32{fence.UUIDOID}, formats: [1]int16{1}}
+}
+
+// AddRow adds the row of a new transaction to a bundle, and stores its ID in id.
+func (f *Fence) AddRow(b *bundle.Bundle, id *ID) {
+	*id = newID()
+	p := id.param()
+	b.Params(f.insert, p.values[:], p.oids[:], p.formats[:], nil)
+}
+
+// Examine returns an error unless the fence decides on a node: a unique key holds for all
+// nodes of the engine, the table is as it should be, and only trusted roles can change it.
+func (f *Fence) Examine(ctx context.Context, n *topology.Node, conn *pgconn.PgConn) error {
+	profile := n.Profile()
+	if !profile.Fence.Valid {
+		return fmt.Errorf("it decides nothing on engine %s: %s", profile, profile.Fence.Why)
+	}
+	relation, err := fencetable.Read(ctx, conn, f.Table)
+	if err != nil {
+		return err
+	}
+	if err := relation.Check(f.owner); err != nil {
+		return err
+	}
+	implicit, err := f.probe(ctx, conn)
+	if err == nil {
+		// An examination that breaks off has seen nothing: what the one before
+		// saw still holds.
+		n.SetImplicitTx(implicit)
+	}
+	return err
+}
+
+// NodeFault reports whether an error of the fence's examination says
+// something about the node and not about the fence.
+func NodeFault(err error) bool {
+	code := pgerr.Code(err)
+	return code != "" && !hopeless(err)
+}
+
+// errRowGone is the answer of a fence table that has neither the row nor
+// the mark that was just put there.
+var errRowGone = errors.New("the transaction's row isn't in the fence table any more: it may have been purged too early")
+
+// hopeless reports whether asking again can't help: the table is gone or may
+// not be used.
+func hopeless(err error) bool {
+	code := pgerr.Code(err)
+	return errors.Is(err, errRowGone) ||
+		len(code) == 5 && (code[:2] == "42" || code[:2] == "3F" || code[:2] == "0A" || code[:2] == "22")
+}
+
+// probe tries the fence out: a row is inserted and a failing statement sent
+// before one Sync. If the row is gone afterwards, several statements before one
+// Sync are one transaction here, so that an autocommit statement can be fenced
+// too. An error means that rows can't be inserted or read.
+func (f *Fence) probe(ctx context.Context, conn *pgconn.PgConn) (implicit bool, err error) {
+	id := newID()
+	p := id.param()
+	pipe := conn.StartPipeline(ctx)
+	pipe.SendQueryParams(f.insert, p.values[:], p.oids[:], p.formats[:], nil)
+	pipe.SendQueryParams("select 1/0", nil, nil, nil, nil)
+	if err := pipe.Sync(); err != nil {
+		return false, prepared.Abandon(pipe, err)
+	}
+	inserted, err := pipe.GetResults()
+	if err != nil {
+		return false, prepared.Abandon(pipe, err)
+	}
+	if reader, ok := inserted.(*pgconn.ResultReader); ok {
+		if _, err := reader.Close(); err != nil {
+			return false, prepared.Abandon(pipe, err)
+		}
+	}
+	if err := pipe.Close(); err == nil || conn.IsClosed() {
+		return false, errors.Join(errors.New("the server reported no error for a division by zero"), err)
+	}
+	rows, err := query(ctx, conn, f.Table.Ask(), p)
+	return err == nil && len(rows) == 0, err
+}
+
+// query runs a statement with the fence's parameter.
+func query(ctx context.Context, conn *pgconn.PgConn, sql string, p param) ([][][]byte, error) {
+	res := conn.ExecParams(ctx, sql, p.values[:], p.oids[:], p.formats[:], nil).Read()
+	return res.Rows, res.Err
+}

@@ -1,0 +1,189 @@
+package commitfence
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/cenkalti/backoff/v4"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/balancer"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+	"github.com/anywriter/anywriter/cluster/internal/prepared"
+	"github.com/anywriter/anywriter/cluster/internal/syncrep"
+	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/internal/outcome"
+	"github.com/anywriter/anywriter/internal/retry"
+)
+
+const (
+	// lockPatience is how long the resolver waits at a time for a transaction
+	// that holds its row but hasn't ended. A commit takes milliseconds; one that
+	// takes longer is on a node in trouble, and then it is better to have a new
+	// look at which nodes are well.
+	lockPatience = 250 * time.Millisecond
+	// askPatience is how long one question may take at first, twice as long after
+	// each that took longer: a connection that has fallen silent mustn't use up the
+	// time in which others would have answered. It leaves room for a dial and for
+	// lockPatience, after which a server answers.
+	askPatience = 300 * time.Millisecond
+	// resolveBase and resolveCap bound the waits between the resolver's
+	// attempts: a conflict with the transaction's own proposal passes within a
+	// few round trips, and a node that comes back is used at once.
+	resolveBase = time.Millisecond
+	resolveCap  = 25 * time.Millisecond
+)
+
+// errUndecided asks package backoff for another attempt. The real error may wrap a
+// backoff.Permanent from one of the application's hooks, which would end the attempts.
+var errUndecided = errors.New("no node has decided yet")
+
+// Lost is a transaction whose outcome the fence is asked for.
+type Lost struct {
+	ID     ID
+	Chosen bool // it may have waited for standbys although its session doesn't by default
+}
+
+// Decide asks the fence for the outcome of a transaction, and aborts the transaction if
+// it isn't committed yet. It returns Committed, DefinitelyAborted, or, if no node
+// answered in time, CommitSent and the last error.
+func (f *Fence) Decide(t *topology.Topology, tx Lost, lost *topology.Node) (outcome.Outcome, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), f.timeout)
+	defer cancel()
+	// Close ends the waits, but lets a question that is under way be answered.
+	waiting, stop := context.WithCancel(ctx)
+	defer stop()
+	defer context.AfterFunc(t.Context(), stop)()
+	policy := retry.Policy{Base: resolveBase, Cap: resolveCap, MaxAttempts: math.MaxInt}
+	waits := backoff.WithContext(retry.NewBackOff(policy, t.NewSeed()), waiting)
+	failed := balancer.Set{}.With(lost.Index())
+	last := topology.ErrNoNode
+	patience := askPatience
+	out, err := backoff.RetryWithData(func() (outcome.Outcome, error) {
+		n := t.PickWriter(&failed)
+		if n == nil {
+			return outcome.CommitSent, errUndecided
+		}
+		out, err := f.askWithin(ctx, n, patience, tx)
+		switch {
+		case err == nil:
+			return out, nil
+		case hopeless(err):
+			return outcome.CommitSent, backoff.Permanent(err)
+		case pgerr.Code(err) == "":
+			failed = failed.With(n.Index())
+		}
+		if errors.Is(err, context.DeadlineExceeded) {
+			patience *= 2
+		}
+		if !errors.Is(last, errOnlyThere) { // which says more than any later error
+			last = fmt.Errorf("node %s: %w", n.Addr(), err)
+		}
+		return outcome.CommitSent, errUndecided
+	}, waits)
+	switch {
+	case err == nil, hopeless(err):
+		return out, err
+	case ctx.Err() != nil:
+		return outcome.CommitSent, last
+	default:
+		return outcome.CommitSent, topology.ErrClosed
+	}
+}
+
+// askWithin is ask with a limit of its own.
+func (f *Fence) askWithin(ctx context.Context, n *topology.Node, limit time.Duration, tx Lost) (outcome.Outcome, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	return f.ask(ctx, n, tx)
+}
+
+// ask puts the mark on one node and reads the decision. The mark is in a
+// transaction of its own, and the question in another that begins after it: so
+// the question sees whichever row stands.
+func (f *Fence) ask(ctx context.Context, n *topology.Node, tx Lost) (outcome.Outcome, error) {
+	conn, giveBack, err := n.Borrow(ctx)
+	if err != nil {
+		return outcome.CommitSent, err
+	}
+	defer giveBack()
+	if err := f.markAborted(ctx, n, conn, &tx.ID); err != nil {
+		return outcome.CommitSent, err
+	}
+	ask := f.Table.Ask()
+	if hasStandbys(n) {
+		ask = f.Table.AskStandby()
+	}
+	rows, err := query(ctx, conn, ask, tx.ID.param())
+	switch {
+	case err != nil:
+		return outcome.CommitSent, err
+	case len(rows) != 1 || len(rows[0]) == 0:
+		return outcome.CommitSent, errRowGone
+	case string(rows[0][0]) == "t":
+		return outcome.DefinitelyAborted, nil
+	case len(rows[0]) < 3 || string(rows[0][1]) != "t":
+		return outcome.Committed, nil
+	case string(rows[0][2]) == "t":
+		return f.awaitStandby(ctx, n, conn)
+	case tx.Chosen:
+		return f.awaitStandby(ctx, n, conn, "set local synchronous_commit = on")
+	default:
+		return outcome.Committed, nil
+	}
+}
+
+// hasStandbys reports whether a standby that lacks some commits may replace the node.
+func hasStandbys(n *topology.Node) bool { return n.Profile().Timeline != "" }
+
+// awaitStandby returns Committed when the synchronous standbys have everything that
+// this server has committed so far. A transaction whose wait for them was interrupted,
+// by a cancel request or a lost connection, is visible on the primary, but a failover
+// would lose it. To wait again, awaitStandby commits the mark of a transaction that
+// doesn't exist: when the server answers, the standbys have that commit and all before
+// it.
+func (f *Fence) awaitStandby(ctx context.Context, n *topology.Node, conn *pgconn.PgConn, settings ...string) (outcome.Outcome, error) {
+	witness := newID()
+	_ = syncrep.Take(conn) // forget older warnings
+	err := f.markAborted(ctx, n, conn, &witness, append(settings, "set local client_min_messages = warning")...)
+	if w := syncrep.Take(conn); err == nil && w != nil {
+		err = ErrUnreplicated // this wait was interrupted, too
+	}
+	if err != nil {
+		return outcome.CommitSent, fmt.Errorf("%w: %w", errOnlyThere, err)
+	}
+	return outcome.Committed, nil
+}
+
+// errOnlyThere is what the resolver knows of a commit whose standbys don't answer.
+var errOnlyThere = errors.New("it is committed there, but no standby is known to have it")
+
+// markAborted inserts the mark of an aborted transaction, unless the transaction's row
+// exists. settings are SET commands for this insert.
+func (f *Fence) markAborted(ctx context.Context, n *topology.Node, conn *pgconn.PgConn, id *ID, settings ...string) error {
+	p := id.param()
+	pipe := conn.StartPipeline(ctx)
+	pipe.SendQueryParams("begin read write", nil, nil, nil, nil)
+	if n.Profile().LockTimeout {
+		pipe.SendQueryParams(fmt.Sprintf("set local lock_timeout = %d", lockPatience.Milliseconds()), nil, nil, nil, nil)
+	}
+	for _, set := range settings {
+		pipe.SendQueryParams(set, nil, nil, nil, nil)
+	}
+	pipe.SendQueryParams(f.Table.Mark(), p.values[:], p.oids[:], p.formats[:], nil)
+	pipe.SendQueryParams("commit", nil, nil, nil, nil)
+	if err := pipe.Sync(); err != nil {
+		return prepared.Abandon(pipe, err)
+	}
+	err := pipe.Close()
+	if err != nil && !conn.IsClosed() && conn.TxStatus() != 'I' {
+		_, _ = conn.ExecParams(ctx, "rollback", nil, nil, nil, nil).Close() // the first error counts
+	}
+	return err
+}
+
+// ErrUnreplicated is the error of a commit that didn't wait for its standby.
+var ErrUnreplicated = errors.New("the server has committed it, but its wait for a standby was cancelled, and a failover would lose it")

@@ -1,0 +1,44 @@
+package dials
+
+import (
+	"github.com/anywriter/anywriter/health"
+)
+
+// wariness is how many answers after a failure are reported to the breaker one
+// by one. As long as nothing fails the breaker isn't asked at all: it is a
+// mutex and two allocations per operation to learn that it is closed. Ten
+// reported answers per failure keep its share of failures honest enough: one
+// failure in eleven operations or less never opens it.
+const wariness = 10
+
+// Consent asks the node's breaker for one more operation. If ok, done (which
+// may be nil) is owed the node's first answer. When most of the cluster is
+// unavailable, an open breaker forbids nothing: a node that fails often is
+// better than none.
+func (g *Governor) Consent(published health.BreakerState, panicking bool) (done func(health.BreakerResult), ok bool) {
+	if published == health.BreakerClosed && g.wary.Load() <= 0 {
+		return nil, true
+	}
+	report, ok := g.config.Breaker.Allow()
+	if !ok {
+		return nil, panicking
+	}
+	return func(r health.BreakerResult) {
+		switch r {
+		case health.BreakerFailure:
+			g.wary.Store(wariness)
+		case health.BreakerSuccess:
+			g.wary.Add(-1)
+		case health.BreakerIgnore:
+		}
+		report(r)
+	}, true
+}
+
+// Blame reports a failure of an operation that hadn't asked for consent.
+func (g *Governor) Blame() {
+	g.wary.Store(wariness)
+	if report, ok := g.config.Breaker.Allow(); ok {
+		report(health.BreakerFailure)
+	}
+}

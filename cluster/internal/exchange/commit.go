@@ -1,0 +1,124 @@
+package exchange
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/anywriter/anywriter/cluster/internal/bundle"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+)
+
+// CommitOn returns the exchange of a COMMIT that is sent by itself. It has no rows to read.
+func CommitOn(conn *ServerConn, started int64) Exchange {
+	return Exchange{Conn: conn, Statement: Statement{InTx: true, Commit: true, Started: started}, done: true}
+}
+
+// CommitPart returns the commit that was sent with the statement as an exchange of its
+// own, whose outcome may differ from the statement's.
+func (x *Exchange) CommitPart() Exchange {
+	part := CommitOn(x.Conn, x.Started)
+	part.Sent, part.sentFrom, part.FenceID = true, x.sentFrom, x.FenceID
+	return part
+}
+
+// TraceCommit tells the configuration's tracer that a COMMIT begins.
+func (x *Exchange) TraceCommit(ctx context.Context) context.Context {
+	x.span = x.Conn.tracer.Query(ctx, x.Conn.Pgx, "commit", nil)
+	return x.span.Context(ctx)
+}
+
+// SendCommit sends COMMIT and reads the answer. CommandComplete decides, so a
+// connection that dies after it takes nothing back.
+func (x *Exchange) SendCommit(ctx context.Context, fenced bool) error {
+	if fenced {
+		return x.commitFenced(ctx)
+	}
+	x.mark()
+	tag, err := x.Conn.command(ctx, "commit")
+	switch tag.String() {
+	case "":
+		return cmp.Or(err, errNoAnswer)
+	case "ROLLBACK":
+		return ErrTxAborted
+	default:
+		return nil
+	}
+}
+
+// commitFenced sends the fence's row and COMMIT in one flush and reads the
+// answer. A row that is refused makes the server skip COMMIT.
+func (x *Exchange) commitFenced(ctx context.Context) error {
+	x.mark()
+	b := x.Conn.bundle
+	b.Start("")
+	x.addFence(b)
+	b.Command("commit")
+	if err := b.Send(ctx); err != nil {
+		return err
+	}
+	err := x.readCommit(b)
+	// CommandComplete decides: a connection that dies after it takes nothing
+	// back.
+	_ = b.End()
+	return err
+}
+
+// wantsFence reports whether the fence's row should travel with a statement.
+// Outside a transaction: with a write that runs in one implicit transaction with
+// the row's INSERT, on a server that was seen to treat it so. Inside: with the
+// last statement, if it or one before it may have changed something.
+func (x *Exchange) wantsFence() bool {
+	write := x.MayWrite()
+	switch {
+	case !x.Conn.fence.On || x.NoFence:
+		return false
+	case x.Last:
+		return write || x.FencedTx
+	default:
+		return !x.InTx && write && x.Info.DML && x.Conn.Node.ImplicitTx()
+	}
+}
+
+// addFence adds the commit fence's row to a bundle.
+func (x *Exchange) addFence(b *bundle.Bundle) {
+	x.Fenced = true
+	x.Conn.fence.AddRow(b, &x.FenceID)
+}
+
+// readCommit reads the answers to the fence's row, if one was sent, and to
+// COMMIT.
+func (x *Exchange) readCommit(b *bundle.Bundle) error {
+	if err := x.readFence(b); err != nil {
+		return err
+	}
+	tag, err := b.Tag()
+	if err != nil {
+		return err
+	}
+	if tag.String() == "ROLLBACK" {
+		return ErrTxAborted
+	}
+	return nil
+}
+
+// readFence reads the answer to the fence's row, if one was sent. An error of the row
+// itself names the fence table, which no statement of the application uses.
+func (x *Exchange) readFence(b *bundle.Bundle) error {
+	if !x.Fenced {
+		return nil
+	}
+	_, err := b.Tag()
+	facts, pgErr := pgerr.Facts(err)
+	switch {
+	case pgErr == nil || facts.Severity != "ERROR":
+		return err
+	case strings.HasPrefix(facts.Code, "40"), strings.HasPrefix(facts.Code, "57"):
+		return err // the transaction's, which met it here
+	case facts.Code == "25006":
+		err = fmt.Errorf("%w; if a function has made the transaction read-only, say so by its ReadOnly option "+
+			"or by SET TRANSACTION READ ONLY as a statement, and it takes no row", err)
+	}
+	return fmt.Errorf("the commit fence's row can't be written to %v: %w", x.Conn.fence.Table, err)
+}

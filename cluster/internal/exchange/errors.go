@@ -1,0 +1,30 @@
+package exchange
+
+import (
+	"errors"
+	"fmt"
+)
+
+// ErrTxAborted says that COMMIT was answered with ROLLBACK.
+var ErrTxAborted = errors.New("anywriter: the transaction was rolled back because a statement in it had failed")
+
+// ErrCopyIn refuses a statement for which the server would wait for a stream of data.
+var ErrCopyIn = errors.New("anywriter: COPY … FROM STDIN needs a stream of data: use CopyFrom of the *pgx.Conn " +
+	"that driver.WithPgx gives (Session.Conn in package cluster)")
+
+// ErrMixed says that the statement has reached another server session than the one in
+// which its checkout has left state.
+var ErrMixed = errors.New("a pooler has given it another server session, without what it had set, locked or made there; " +
+	"use a transaction for that, or let the pooler work in session mode")
+
+// ErrReshaped is the end of a result in binary forms that were asked for when its columns
+// had other types. A read is run again.
+var ErrReshaped = errors.New("a table was changed since the statement was last run: the rows that it returns can't be read")
+
+var errNoAnswer = errors.New("the server ended the exchange without saying how COMMIT went")
+
+// EncodePanic is a panic of the application's code while arguments were encoded.
+type EncodePanic struct{ Value any }
+
+// Error returns the panic's value.
+func (e *EncodePanic) Error() string { return fmt.Sprintf("panic: %v", e.Value) }

@@ -1,0 +1,266 @@
+package exchange
+
+import (
+	"context"
+	"errors"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/anywriter/anywriter/cluster/internal/bundle"
+	"github.com/anywriter/anywriter/cluster/internal/prepared"
+	"github.com/anywriter/anywriter/cluster/internal/stmtcache"
+	"github.com/anywriter/anywriter/cluster/internal/trace"
+	"github.com/anywriter/anywriter/internal/stmtclass"
+)
+
+// Send starts the statement. An error returned here came before the statement could
+// run; Finish finds those of the execution.
+func (x *Exchange) Send(ctx context.Context) error {
+	x.Sent, x.Named = false, false
+	entry := x.Conn.Stmts.Get(x.SQL)
+	x.Cached = entry != nil && x.caches()
+	if entry != nil && x.Mode == pgx.QueryExecModeCacheStatement {
+		x.classified(entry.Info)
+		if err := x.stay(ctx); err != nil {
+			return err
+		}
+		return x.sendDescribed(x.traced(ctx), entry)
+	}
+	x.classified(x.Class())
+	several := len(x.Args) == 0 && x.Info.Commands > 1
+	if x.Info.CopyIn {
+		return ErrCopyIn
+	}
+	if err := x.stay(ctx); err != nil {
+		return err
+	}
+	if x.Mode == pgx.QueryExecModeSimpleProtocol && !several {
+		return x.sendInterpolated(ctx)
+	}
+	ctx = x.traced(ctx)
+	switch {
+	case several:
+		return x.sendSimple(ctx)
+	case x.Mode == pgx.QueryExecModeExec, len(x.Args) == 0 && !x.Info.DML && !x.CommitsInside():
+		// The columns of FETCH or EXECUTE depend on a cursor or statement that may be another
+		// one the next time, so a description isn't kept. Commands that may commit inside are
+		// described, though: one that fails then has certainly committed nothing.
+		return x.sendUndescribed(ctx)
+	}
+	entry, err := x.Describe(ctx, entry)
+	if err != nil {
+		return err
+	}
+	return x.sendDescribed(ctx, entry)
+}
+
+// Describe returns the description of the statement for the three modes that
+// need one.
+func (x *Exchange) Describe(ctx context.Context, entry *stmtcache.Entry) (*stmtcache.Entry, error) {
+	if x.Cached && entry != nil {
+		return entry, nil
+	}
+	// Only DML is prepared by name. Other commands are cheap to parse, and if the server
+	// refused a prepared CALL because its result had changed, that couldn't be
+	// distinguished from a CALL that had already committed something.
+	named := x.Info.DML && x.Mode == pgx.QueryExecModeCacheStatement && x.Conn.Stmts.Capacity() > 0
+	entry, err := x.Conn.describe(ctx, x.SQL, x.Begin, named)
+	if err == nil || !x.Conn.PG.IsClosed() && x.Conn.PG.TxStatus() != 'I' {
+		x.Begin = "" // BEGIN was carried out, even if the statement failed
+	}
+	if err != nil {
+		return nil, err
+	}
+	entry.Info = x.Info
+	if x.caches() && x.Conn.Stmts.Capacity() > 0 {
+		x.Conn.Stmts.Put(x.SQL, entry)
+	}
+	return entry, nil
+}
+
+// sendDescribed runs a statement whose parameter types are known.
+func (x *Exchange) sendDescribed(ctx context.Context, e *stmtcache.Entry) error {
+	if err := x.Conn.encode(e.Desc, x.Args); err != nil {
+		// The types may have changed since the statement was prepared.
+		x.Conn.Stmts.Drop(x.SQL)
+		var panicked *EncodePanic
+		if !x.MayReplan() || errors.As(err, &panicked) {
+			return err
+		}
+		x.Cached = false
+		if e, err = x.Describe(ctx, nil); err != nil {
+			return err
+		}
+		return x.sendDescribed(ctx, e)
+	}
+	x.Named = e.Desc.Name != ""
+	x.mark()
+	if x.together() {
+		return x.sendTogether(ctx, func(to *bundle.Bundle) { x.add(to, e) })
+	}
+	b := &x.Conn.encoder
+	if e.Desc.Name == "" {
+		x.rr = x.Conn.PG.ExecParams(ctx, x.SQL, b.ParamValues, e.Desc.ParamOIDs, b.ParamFormats, x.formats(e))
+	} else {
+		x.rr = x.Conn.PG.ExecStatement(ctx, e.Desc, b.ParamValues, b.ParamFormats, e.Formats)
+	}
+	return nil
+}
+
+// add adds a described statement with its encoded arguments to a bundle. A statement
+// without a name is parsed again: behind a pooler, the unnamed statement of the session
+// may be another client's by now.
+func (x *Exchange) add(to *bundle.Bundle, e *stmtcache.Entry) {
+	b := &x.Conn.encoder
+	if e.Desc.Name == "" {
+		to.Params(x.SQL, b.ParamValues, e.Desc.ParamOIDs, b.ParamFormats, x.formats(e))
+	} else {
+		to.Statement(e.Desc, b.ParamValues, b.ParamFormats, e.Formats)
+	}
+}
+
+// sendUndescribed runs a statement whose parameter types are taken from Go's.
+func (x *Exchange) sendUndescribed(ctx context.Context) error {
+	if err := x.Conn.encode(nil, x.Args); err != nil {
+		return err
+	}
+	b := &x.Conn.encoder
+	x.mark()
+	if !x.together() {
+		x.rr = x.Conn.PG.ExecParams(ctx, x.SQL, b.ParamValues, nil, b.ParamFormats, nil)
+		return nil
+	}
+	return x.sendTogether(ctx, func(to *bundle.Bundle) {
+		to.Params(x.SQL, b.ParamValues, nil, b.ParamFormats, nil)
+	})
+}
+
+// together reports whether something must travel with the statement.
+func (x *Exchange) together() bool {
+	return x.Begin != "" || x.processCheck != "" || x.Last || x.wantsFence()
+}
+
+// sendTogether sends one statement in one flush with what belongs to it: BEGIN
+// before it, the fence's row and COMMIT behind it. The row comes last, because
+// as long as the statement is at work a resolver then gets in first and need not
+// wait.
+func (x *Exchange) sendTogether(ctx context.Context, add func(*bundle.Bundle)) error {
+	b := x.Conn.bundle
+	begin := x.Begin != ""
+	var span trace.Span
+	if begin {
+		span = x.Conn.tracer.Query(ctx, x.Conn.Pgx, x.Begin, nil)
+	}
+	b.Start(x.Begin)
+	if x.processCheck != "" {
+		b.Command(x.processCheck)
+	}
+	add(b)
+	if x.wantsFence() {
+		x.addFence(b)
+	}
+	if x.Last {
+		x.WithCommit = true
+		b.Command("commit")
+	}
+	if err := b.Send(ctx); err != nil {
+		span.EndCommand("BEGIN", err)
+		return err
+	}
+	if begin {
+		x.Begin = ""
+		_, err := b.Tag()
+		span.EndCommand("BEGIN", err)
+		if err != nil {
+			return err
+		}
+	}
+	if x.processCheck != "" {
+		if err := x.Conn.readProcess(b); err != nil {
+			x.Sent = !errors.Is(err, ErrMixed) // in another server session the statement was skipped
+			return err
+		}
+	}
+	rr, err := b.Next()
+	if err != nil {
+		return err
+	}
+	x.rr, x.bundle = rr, b // the rest is read by Finish
+	return nil
+}
+
+// sendSimple runs a text of several commands by the simple protocol, the only
+// one that takes them.
+func (x *Exchange) sendSimple(ctx context.Context) error {
+	if err := x.SendBegin(ctx); err != nil {
+		return err
+	}
+	x.mark()
+	x.multi = x.Conn.PG.Exec(ctx, x.SQL)
+	return nil
+}
+
+// sendInterpolated runs a statement by the simple protocol with the arguments
+// written into its text, which is pgx's own code.
+func (x *Exchange) sendInterpolated(ctx context.Context) (err error) {
+	if err := x.SendBegin(ctx); err != nil {
+		return err
+	}
+	defer func() {
+		if v := recover(); v != nil {
+			err = &EncodePanic{Value: v}
+		}
+	}()
+	x.mark()
+	args := append([]any{pgx.QueryExecModeSimpleProtocol}, x.Args...)
+	rows, err := x.Conn.Pgx.Query(ctx, x.SQL, args...)
+	if err != nil {
+		rows.Close()
+		return err
+	}
+	x.simple = rows
+	return nil
+}
+
+// SendBegin sends a pending BEGIN by itself.
+func (x *Exchange) SendBegin(ctx context.Context) error {
+	if x.Begin == "" {
+		return nil
+	}
+	span := x.Conn.tracer.Query(ctx, x.Conn.Pgx, x.Begin, nil)
+	_, err := x.Conn.command(span.Context(ctx), x.Begin)
+	span.EndCommand("BEGIN", err)
+	if err != nil {
+		return err
+	}
+	x.Begin = ""
+	return nil
+}
+
+// stay is for connections to a pooler: once a statement has left state in the server
+// session, later ones of the checkout must run in the same server session. The first
+// such statement asks for the session's process ID, and later ones check it, in the
+// same flush. Statements that may refuse to share a flush follow the check in one of
+// their own; the pooler seldom changes the session in between.
+func (x *Exchange) stay(ctx context.Context) error {
+	process := x.Conn.process
+	x.processCheck = ""
+	leaves := process == "" && x.Info.Dirt&stmtclass.Always != 0
+	if !leaves && (process == "" || x.InTx && x.Begin == "") || !x.Conn.mixed() {
+		return nil
+	}
+	x.processCheck = prepared.Question(process)
+	shares := x.Info.DML || x.Info.Class == stmtclass.Session && x.Info.Dirt&stmtclass.DirtDiscard == 0
+	if shares && x.Mode != pgx.QueryExecModeSimpleProtocol {
+		return nil
+	}
+	x.Conn.bundle.Start(x.processCheck)
+	x.processCheck = ""
+	if err := x.Conn.bundle.Send(ctx); err != nil {
+		return err
+	}
+	if err := x.Conn.readProcess(x.Conn.bundle); err != nil {
+		return err
+	}
+	return x.Conn.bundle.End()
+}

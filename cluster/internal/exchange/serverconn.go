@@ -1,0 +1,160 @@
+package exchange
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/cluster/internal/bundle"
+	"github.com/anywriter/anywriter/cluster/internal/commitfence"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+	"github.com/anywriter/anywriter/cluster/internal/prepared"
+	"github.com/anywriter/anywriter/cluster/internal/stmtcache"
+	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/cluster/internal/trace"
+)
+
+// ServerConn is a pooled connection with its prepared statements and its encoder. It has
+// one user at a time.
+type ServerConn struct {
+	*topology.Conn
+	Stmts    *stmtcache.Cache
+	Preparer *prepared.Preparer
+	Prepared bool // the application used PREPARE: the reset must drop its names
+	Loaded   bool // the application used LOAD, which nothing undoes
+
+	fence   *commitfence.Fence
+	tracer  trace.Tracer
+	encoder pgx.ExtendedQueryBuilder
+	bundle  *bundle.Bundle // for what is sent in one flush
+	process string         // behind a pooler, the server session in which the checkout has left state
+}
+
+// Attach returns the ServerConn of a new connection, for topology.Config.
+func Attach(conn *topology.Conn, f *commitfence.Fence) *ServerConn {
+	config := conn.Node.ConnConfig()
+	stmts := stmtcache.New(config.StatementCacheCapacity)
+	return &ServerConn{
+		Conn: conn, Stmts: stmts, Preparer: prepared.New(conn.PG, stmts),
+		fence: f, tracer: trace.New(config.Tracer), bundle: bundle.New(conn.PG),
+	}
+}
+
+// Checkout returns the ServerConn of a connection that has just been leased.
+func Checkout(conn *topology.Conn) *ServerConn {
+	sc := conn.Attachment.(*ServerConn)
+	sc.process = ""
+	return sc
+}
+
+// Refused implements topology.Attachment.
+func (sc *ServerConn) Refused(err *pgconn.PgError) { sc.bundle.Refused(err) }
+
+// Resettable implements topology.Attachment.
+func (sc *ServerConn) Resettable() bool { return !sc.Loaded }
+
+// Reset runs the engine's reset text by the simple protocol, which takes
+// several commands in one round trip.
+func (sc *ServerConn) Reset(ctx context.Context) error {
+	if sc.Prepared && sc.mixed() {
+		return errPooledNames
+	}
+	if _, err := sc.PG.Exec(ctx, sc.Node.Profile().Reset).ReadAll(); err != nil {
+		return err
+	}
+	if sc.Prepared {
+		// Names made by PREPARE would stay. Ours and those of pgx's own caches,
+		// which Raw uses, go with them, so all must forget.
+		sc.Prepared = false
+		if err := sc.Pgx.DeallocateAll(ctx); err != nil {
+			return err
+		}
+		sc.Stmts.Forget()
+		sc.Stmts.Deallocated()
+	}
+	sc.dropNotifications()
+	return nil
+}
+
+// errPooledNames closes a connection to a pooler on which statements were prepared by
+// name: DEALLOCATE ALL would also remove those of other clients.
+var errPooledNames = errors.New("names were prepared in a pooler's server session")
+
+// dropNotifications discards the notifications that pgx has kept for the previous user.
+func (sc *ServerConn) dropNotifications() {
+	over, cancel := context.WithCancel(context.Background())
+	cancel() // nothing is waited for: only those that have arrived are returned
+	for {
+		if _, err := sc.Pgx.WaitForNotification(over); err != nil {
+			return
+		}
+	}
+}
+
+// mixed reports whether the next flush may reach another server session, because the
+// connection leads to a pooler, whose mode isn't known.
+func (sc *ServerConn) mixed() bool { return sc.Preparer.Pooled() || sc.Pooled() }
+
+// readProcess reads the process ID of the server session that a flush has reached, and
+// returns an error if it isn't the expected one.
+func (sc *ServerConn) readProcess(b *bundle.Bundle) error {
+	process, err := b.Value()
+	switch {
+	case err == nil:
+		sc.process = process
+		return nil
+	case pgerr.Code(err) != prepared.Elsewhere:
+		return err
+	}
+	return ErrMixed
+}
+
+// describe has the server describe a text, and prepares it under a name if named and
+// the server session keeps it. With begin set, BEGIN is sent in the same flush.
+func (sc *ServerConn) describe(ctx context.Context, sql, begin string, named bool) (*stmtcache.Entry, error) {
+	span := sc.tracer.Prepare(ctx, sc.Pgx, "", sql)
+	ctx = span.Context(ctx)
+	entry, err := sc.Preparer.Describe(ctx, prepared.Request{
+		SQL: sql, Begin: begin, Named: named, Alone: sc.Node.Profile().Name == "dsql",
+		Began: func() trace.Span { return sc.tracer.Query(ctx, sc.Pgx, begin, nil) },
+	})
+	span.End(pgconn.CommandTag{}, err)
+	return entry, err
+}
+
+// encode encodes the arguments for a described statement, or by their Go types
+// if desc is nil. A panicking Valuer becomes an error: a panic that passes
+// through database/sql leaks its connection.
+func (sc *ServerConn) encode(desc *pgconn.StatementDescription, args []any) (err error) {
+	defer func() {
+		if r := recover(); r != nil {
+			err = &EncodePanic{Value: r}
+		}
+	}()
+	if desc != nil && len(desc.ParamOIDs) != len(args) {
+		return fmt.Errorf("expected %d arguments, got %d", len(desc.ParamOIDs), len(args))
+	}
+	return sc.encoder.Build(sc.Pgx.TypeMap(), desc, args)
+}
+
+// command runs BEGIN, COMMIT or ROLLBACK by itself, by the simple protocol, in
+// which it is one message and not five. With an error the tag is that of a command
+// that was complete when the connection broke.
+func (sc *ServerConn) command(ctx context.Context, sql string) (tag pgconn.CommandTag, err error) {
+	answers := sc.PG.Exec(ctx, sql)
+	if answers.NextResult() {
+		tag, _ = answers.ResultReader().Close() // repeats the error, if any
+	}
+	return tag, answers.Close()
+}
+
+// Rollback sends ROLLBACK by itself.
+func (sc *ServerConn) Rollback(ctx context.Context) error {
+	span := sc.tracer.Query(ctx, sc.Pgx, "rollback", nil)
+	_, err := sc.command(span.Context(ctx), "rollback")
+	span.EndCommand("ROLLBACK", err)
+	return err
+}

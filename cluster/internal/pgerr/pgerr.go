@@ -1,0 +1,33 @@
+package pgerr
+
+import (
+	"errors"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/cluster/internal/hook"
+	"github.com/anywriter/anywriter/internal/sqlstate"
+)
+
+// Facts extracts from an error what the policy looks at.
+func Facts(err error) (sqlstate.Facts, *pgconn.PgError) {
+	var pgErr *pgconn.PgError
+	if !errors.As(err, &pgErr) {
+		return sqlstate.Facts{}, nil
+	}
+	severity := pgErr.SeverityUnlocalized
+	if severity == "" {
+		severity = pgErr.Severity
+	}
+	facts := sqlstate.Facts{Code: pgErr.Code, Severity: severity, Message: pgErr.Message, Routine: pgErr.Routine}
+	if by := hook.EngineOf(err); by != nil {
+		facts.Dialect = &by.Dialect
+	}
+	return facts, pgErr
+}
+
+// Code returns the SQLSTATE of the server's error in err, or "".
+func Code(err error) string {
+	facts, _ := Facts(err)
+	return facts.Code
+}

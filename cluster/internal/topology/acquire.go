@@ -1,0 +1,149 @@
+package topology
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/anywriter/anywriter/balancer"
+	"github.com/anywriter/anywriter/cluster/internal/pool"
+	"github.com/anywriter/anywriter/health"
+)
+
+// Acquire picks a node and leases a connection to it. If the node gives none it tries
+// the others, and then waits for one of them. It describes its choice in note, which may
+// be nil. The error is ErrClosed, an *UnavailableError, a *RefusedError or a
+// *MismatchError.
+func (t *Topology) Acquire(ctx context.Context, r Request, note *Choice) (Lease, error) {
+	l, err := t.acquire(ctx, r, note)
+	switch {
+	case err != nil && errors.Is(err, ErrNoNode):
+		t.unserved.Add(1)
+	case err == nil && t.events.Picked(l.Node.addr):
+		l.Ready = t.clock.Nanos() // the listener's time isn't the node's
+	}
+	return l, err
+}
+
+// acquire is Acquire without the event and the count of failures.
+func (t *Topology) acquire(ctx context.Context, r Request, note *Choice) (Lease, error) {
+	if note != nil {
+		note.view = nil
+	}
+	if err := t.admit(ctx); err != nil {
+		return Lease{}, err
+	}
+	now := t.clock.Nanos()
+	s := search{topology: t, Request: r, began: now, asked: now, view: t.view.Load()}
+	s.draw = balancer.Request{Seq: t.sequence.Add(1), Seed: t.seed, NowNanos: now}
+	if r.Key != "" {
+		s.draw.Key, s.draw.Keyed = balancer.KeyOf(r.Key), true
+	}
+	if s.Node != "" && t.NodeByAddr(s.Node) == nil {
+		return Lease{}, errNoSuchNode(s.Node)
+	}
+	if note != nil {
+		s.draw.Trace = &note.trace
+	}
+	s.widen()
+	defer s.stop()
+	i, l, err := s.search(ctx)
+	if note != nil {
+		note.view, note.group, note.index, note.Began = s.view, s.group, i, now
+		note.hint, note.read, note.avoid, note.failed, note.renewed = s.Node, s.read, s.Avoid, s.failed, s.Renew.Node != nil
+	}
+	return l, err
+}
+
+// search returns the index of the node that gave a connection, or None.
+func (s *search) search(ctx context.Context) (int, Lease, error) {
+	for {
+		i, since, err := s.next(ctx)
+		if err != nil {
+			return balancer.None, Lease{}, err
+		}
+		if i == balancer.None {
+			continue
+		}
+		n := s.group.nodes[i]
+		l, err := s.take(ctx, n, since)
+		if err == nil {
+			l.entered = s.asked
+			return i, l, nil
+		}
+		if ctx.Err() != nil || errors.Is(err, ErrClosed) {
+			s.topology.gate.Leave(n.index, 0)
+			return balancer.None, Lease{}, s.failure(ctx, err)
+		}
+		s.giveBack(n)
+		if trouble := n.hooks.Trouble(s.topology.clock.Time(s.began)); trouble != nil && errors.Is(err, context.DeadlineExceeded) {
+			// The dial takes longer than one node is waited for, and will meet
+			// what the one before has met.
+			err = fmt.Errorf("node %s: %w", n.addr, trouble)
+		}
+		s.causes = append(s.causes, err)
+		s.noteRefusal(n, err)
+		s.noteTrouble(n, err)
+		s.asked = s.topology.clock.Nanos()
+	}
+}
+
+// admit refuses operations on a closed or wrongly composed cluster, and makes
+// the very first ones wait for the first round of probes, so that a wrong
+// composition is noticed before anything is written and the first operations
+// are spread over all nodes.
+func (t *Topology) admit(ctx context.Context) error {
+	if !t.settled.Load() {
+		select {
+		case <-t.firstRound:
+		case <-ctx.Done():
+			return t.noNode(0, ctx.Err(), nil)
+		}
+	}
+	if err := t.fatal.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+func (s *search) stop() {
+	s.leaveQueue()
+	s.patience.stop()
+}
+
+// take gets a connection from this node that was opened at or after since, with the
+// consent of its breaker. If the server has no room for another connection, an
+// operation that has waited in the queue waits for one in use; others try other nodes
+// first.
+func (s *search) take(ctx context.Context, n *Node, since time.Time) (Lease, error) {
+	done, ok := n.dials.Consent(reportOf(s.view.health, n).Breaker, s.group.picks.Panic())
+	if !ok {
+		return Lease{}, errBreakerOpen
+	}
+	l, err := n.acquire(ctx, since, s.asked, s.waiter != nil)
+	if err == nil {
+		l.done = done
+		l.Conn.tally.picks.Add(1)
+		return l, nil
+	}
+	owed := Lease{Node: n, done: done}
+	if errors.Is(err, pool.ErrClosed) {
+		owed.settle(health.BreakerIgnore)
+		if n.standing() == leaving {
+			return Lease{}, errLeft
+		}
+		return Lease{}, ErrClosed
+	}
+	kind := n.connectFailure(ctx, err)
+	if kind == health.EventNone || kind == health.EventFull {
+		owed.settle(health.BreakerIgnore)
+	} else {
+		owed.settle(health.BreakerFailure)
+	}
+	if kind != health.EventNone {
+		n.load.Fail(n.topology.clock.Nanos())
+		n.topology.monitor.Observe(n.index, kind, n.topology.clock.Time(s.asked))
+	}
+	return Lease{}, fmt.Errorf("node %s: %w", n.addr, err)
+}

@@ -1,0 +1,124 @@
+package topology
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+	"github.com/anywriter/anywriter/cluster/internal/socket"
+	"github.com/anywriter/anywriter/health"
+)
+
+// maxDials bounds the connections to one node that are being opened at the
+// same time: enough to fill a pool in two rounds, too few to knock over a node
+// that has just come back.
+const maxDials = 8
+
+// connect opens a server connection for the pool. Whether it is still alive when it has
+// been idle, Node.acquire finds out.
+func (n *Node) connect(ctx context.Context) (*Conn, error) {
+	ctx, cancel := n.topology.linger(ctx, n.traffic)
+	defer cancel()
+	if given := n.prober.offer.Take(); given != nil {
+		return n.prepare(ctx, given.Conn, given.Opened)
+	}
+	config := n.config.Copy()
+	if config.ConnectTimeout <= 0 {
+		config.ConnectTimeout = n.topology.settings.DialTimeout
+	}
+	ended, err := n.hooks.Prepare(ctx, config)
+	if err != nil {
+		return nil, err
+	}
+	conn, err := n.dial(ctx, config)
+	if err = ended(err); err != nil {
+		return nil, err
+	}
+	return n.prepare(ctx, conn, time.Now())
+}
+
+// prepare makes a server connection ready for the pool.
+func (n *Node) prepare(ctx context.Context, conn *pgx.Conn, opened time.Time) (*Conn, error) {
+	ready := false
+	defer func() { // also if AfterConnect ends the goroutine
+		if !ready {
+			_ = conn.Close(ctx) // the hook's error counts
+		}
+	}()
+	c := newConn(n, conn)
+	c.born, c.heard = opened, c.AnsweredAt(0)
+	if err := n.hooks.AfterConnect(ctx, conn); err != nil {
+		return nil, err
+	}
+	ready = true
+	return c, nil
+}
+
+// dial opens a server connection, and notes whether the server has answered.
+func (n *Node) dial(ctx context.Context, config *pgx.ConnConfig) (conn *pgx.Conn, err error) {
+	ctx, end := n.dials.Begin(ctx, n.topology.clock.Nanos())
+	err = errDialLost
+	defer func() {
+		if _, refusal := pgerr.Facts(err); refusal != nil {
+			end(nil)
+			return
+		}
+		end(err)
+	}()
+	conn, err = pgx.ConnectConfig(ctx, config)
+	if err == nil {
+		n.pooled(conn.PgConn().PID())
+	}
+	return conn, err
+}
+
+// errDialLost stands for the result of a dial whose DialFunc has ended its goroutine.
+var errDialLost = errors.New("the dial has ended its goroutine (runtime.Goexit)")
+
+// connectFailure returns the health event for a failure to get a connection: none if
+// the caller's context has ended, or if the server refused the credentials.
+func (n *Node) connectFailure(ctx context.Context, err error) health.Kind {
+	var connect *pgconn.ConnectError
+	if ctx.Err() != nil || errors.Is(err, errNodeDown) || !errors.As(err, &connect) && !errors.Is(err, errUnserved) {
+		return health.EventNone
+	}
+	n.lastError.Store(&err)
+	return dialKind(err)
+}
+
+// unreadyGrace is how long Close waits for connections on which no session is open yet:
+// the cancel requests among them need a round trip, while a dial without an answer
+// would last for the whole of closeGrace.
+const unreadyGrace = 250 * time.Millisecond
+
+// linger returns the context for a login or a probe that should end with ctx. If that is
+// so because the cluster is closed, what is under way on a socket may come to its end: the
+// server would note a connection that breaks in its log.
+func (t *Topology) linger(ctx context.Context, sockets *socket.Set) (context.Context, context.CancelFunc) {
+	lingering, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() {
+		if t.closed() && sockets.Count() > 0 {
+			time.AfterFunc(unreadyGrace, cancel)
+		} else {
+			cancel()
+		}
+	})
+	return lingering, func() {
+		stop()
+		cancel()
+	}
+}
+
+// closed reports whether Close has begun.
+func (t *Topology) closed() bool {
+	select {
+	case <-t.closing:
+		return true
+	default:
+		return false
+	}
+}

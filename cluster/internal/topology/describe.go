@@ -1,0 +1,88 @@
+package topology
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/anywriter/anywriter/cluster/internal/errtext"
+	"github.com/anywriter/anywriter/cluster/internal/role"
+	"github.com/anywriter/anywriter/health"
+)
+
+// describe says in a few words why the node isn't picked, for error messages.
+func (n *Node) describe() string {
+	if d := n.duplicateOf.Load(); d != nil {
+		return "is the same server as " + d.addr
+	}
+	if stranger := n.stranger.Load(); stranger != nil {
+		return n.topology.mismatchError(*stranger).Error()
+	}
+	if err := n.denied.Load(); err != nil {
+		return errtext.Text(*err)
+	}
+	report := reportOf(n.topology.view.Load().health, n)
+	s := report.State.String()
+	if report.Reason != health.ReasonNone {
+		s += ": " + report.Reason.String()
+	}
+	if !report.Since.IsZero() {
+		s += fmt.Sprintf(" for %v", time.Since(report.Since).Round(time.Millisecond))
+	}
+	if report.Breaker != health.BreakerClosed && report.Reason != health.ReasonBreaker {
+		s += "; its breaker is " + report.Breaker.String()
+	}
+	if why := n.whyReadOnly(); why != "" {
+		s += "; takes no writes: " + why
+	}
+	if err := n.lastError.Load(); err != nil && !report.State.Serving() {
+		s += "; last error: " + errtext.Text(*err)
+	} else if report.State == health.Unknown {
+		s += "; " + n.prober.silence()
+	}
+	if err := n.dials.Unanswered(n.topology.clock.Nanos()); err != nil {
+		s += "; " + err.Error()
+	}
+	if most := n.topology.settings.MaxConnsPerNode; n.pool.Stat().Lent >= most {
+		s += fmt.Sprintf("; all %d connections are in use", most)
+	}
+	return s
+}
+
+// whyReadOnly completes "takes no writes: ..."; empty if it takes them.
+func (n *Node) whyReadOnly() string {
+	v := n.role.Load()
+	if v.Role == role.Superseded {
+		by := "another node"
+		if o := n.topology.nodeAt(v.By); o != nil {
+			by = "node " + o.addr
+		}
+		return fmt.Sprintf("it is an old primary on timeline %d; %s has been promoted to timeline %d", v.Old, by, v.New)
+	}
+	return v.Reason.String()
+}
+
+// silence describes a server that has neither answered nor failed yet.
+func (p *prober) silence() string {
+	if p.sockets.Count() == 0 {
+		return "no connection to it is open yet"
+	}
+	return "it has accepted a connection, but not answered yet; is it a PostgreSQL server?"
+}
+
+func (t *Topology) mismatchError(m Mismatch) error {
+	return &MismatchError{Mismatch: m, Err: t.config.Mismatch(m)}
+}
+
+// noNode builds the error with one line per node.
+func (t *Topology) noNode(waited time.Duration, cause error, causes []error) *UnavailableError {
+	e := &UnavailableError{Waited: waited, Cause: cause, Causes: append([]error(nil), causes...)}
+	for _, n := range t.Members() {
+		e.Nodes = append(e.Nodes, NodeReason{Addr: n.addr, Reason: n.describe()})
+		if denied := n.denied.Load(); denied != nil {
+			e.Causes = append(e.Causes, *denied)
+			e.Denied = cmp.Or(e.Denied, *denied)
+		}
+	}
+	return e
+}

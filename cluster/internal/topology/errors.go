@@ -1,0 +1,85 @@
+package topology
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"time"
+)
+
+var (
+	// ErrClosed is returned by everything after Close.
+	ErrClosed = errors.New("anywriter: the cluster is closed")
+	// ErrNoNode is what errors.Is finds in an *UnavailableError.
+	ErrNoNode = errors.New("anywriter: no node available")
+)
+
+// NodeReason says why one node wasn't available.
+type NodeReason struct{ Addr, Reason string }
+
+// UnavailableError says that no node gave a connection in time. See cluster.NoNodeError,
+// which presents it to the application.
+type UnavailableError struct {
+	Nodes    []NodeReason
+	Waited   time.Duration
+	Cause    error // the context's
+	Writes   bool
+	Queue    int
+	Expected time.Duration
+	Causes   []error // what the nodes answered
+	Denied   error   // why a node refuses this client, if one does
+}
+
+// Error returns the text of ErrNoNode.
+func (e *UnavailableError) Error() string { return ErrNoNode.Error() }
+
+// Unwrap returns ErrNoNode and the errors of the nodes.
+func (e *UnavailableError) Unwrap() []error { return append([]error{ErrNoNode}, e.Causes...) }
+
+// RefusedError says that waiting wouldn't help a request: the nodes refuse this client,
+// or the node that it names doesn't exist.
+type RefusedError struct {
+	Node string // the first that has refused, or ""
+	Err  error
+}
+
+// Error returns the text of the cause.
+func (e *RefusedError) Error() string { return e.Err.Error() }
+
+// Unwrap returns the cause.
+func (e *RefusedError) Unwrap() error { return e.Err }
+
+func errNoSuchNode(addr string) error {
+	return &RefusedError{Err: fmt.Errorf("WithNode: no node has the address %q", addr)}
+}
+
+// Mismatch names two nodes that belong to different clusters, and those clusters.
+type Mismatch struct{ NodeA, ClusterA, NodeB, ClusterB string }
+
+// MismatchError wraps the error that Config.Mismatch has returned.
+type MismatchError struct {
+	Mismatch
+	Err error
+}
+
+// Error returns the text of Err.
+func (e *MismatchError) Error() string { return e.Err.Error() }
+
+// Unwrap returns Err.
+func (e *MismatchError) Unwrap() error { return e.Err }
+
+// errNodeDown is the answer to a dial while the node is declared down.
+var errNodeDown = errors.New("node is declared down")
+
+// errLeft is why a node gives no connection that was picked just before it left.
+var errLeft = errors.New("the node has been taken out of the cluster")
+
+// errUnserved is the error of acquire when a server or pooler lets the client log in
+// and then ends the session.
+var errUnserved = fmt.Errorf("the session on a new connection has ended before it was used: %w", net.ErrClosed)
+
+// errInUse is among the causes of a *NoNodeError if nodes were available, but all their
+// connections were in use.
+var errInUse = errors.New("all connections are in use")
+
+var errBreakerOpen = errors.New("its breaker is open after repeated failures")

@@ -1,0 +1,95 @@
+package topology
+
+import (
+	"errors"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/cluster/internal/role"
+	"github.com/anywriter/anywriter/cluster/internal/socket"
+	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/dsn"
+)
+
+// Addr returns the node's address as the DSN names it.
+func (n *Node) Addr() string { return n.addr }
+
+// Index returns the node's number in a balancer.Set. Another node may get it after this
+// one has left.
+func (n *Node) Index() int { return n.index }
+
+// Profile returns what kind of server the node is; never nil.
+func (n *Node) Profile() *engine.Profile { return n.profile.Load() }
+
+// Role returns what the node may be given; never nil.
+func (n *Node) Role() *role.Assignment { return n.role.Load() }
+
+// ConnConfig returns the configuration of the node's connections, which mustn't be changed.
+func (n *Node) ConnConfig() *pgx.ConnConfig { return n.config }
+
+// ImplicitTx reports whether the server was seen to run everything before one Sync as
+// one transaction.
+func (n *Node) ImplicitTx() bool { return n.implicitTx.Load() }
+
+// SetImplicitTx records the answer of ImplicitTx.
+func (n *Node) SetImplicitTx(seen bool) { n.implicitTx.Store(seen) }
+
+// Widen changes the limit of the node's pool by delta, for leases that have no slot.
+func (n *Node) Widen(delta int) { n.pool.Widen(delta) }
+
+// TakesWrites reports whether the node may be given writes, as far as is known.
+func (n *Node) TakesWrites() bool {
+	r := n.role.Load().Role
+	return r == role.Writer || r == role.Unknown
+}
+
+func (n *Node) standing() standing { return standing(n.membership.Load()) }
+
+// outside reports whether the node isn't one of the cluster's (yet, or any more), or
+// is another one under a second name.
+func (n *Node) outside() bool { return !n.standing().present() || n.duplicateOf.Load() != nil }
+
+// starting reports whether a server has accepted a connection, but hasn't told its identity yet.
+func (n *Node) starting() bool {
+	if n.met.Load() || n.denied.Load() != nil || n.prober.sockets.Opened() == 0 {
+		return false
+	}
+	last := n.lastError.Load()
+	return last == nil || errors.Is(*last, socket.ErrCut) || health.KindOf(*last) == health.EventProbeTimeout
+}
+
+// position gives a node what the settings say of the i-th host.
+func (n *Node) position(settings dsn.Settings, i int) {
+	n.share, n.local = 1, false
+	if len(settings.Weights) != 0 {
+		n.share = settings.Weights[i]
+	}
+	if len(settings.Zones) != 0 {
+		n.local = settings.Zones[i] == settings.Zone
+	}
+}
+
+// maxPID is the greatest process number that Linux gives (PID_MAX_LIMIT).
+const maxPID = 1 << 22
+
+// pooled reports whether the connection leads to a pooler. PgBouncer and similar poolers
+// answer the login themselves, with a random number in place of a process ID. One in a
+// thousand of them could be one, so a node that has given a greater one is remembered,
+// and so is one that identify has recognised.
+func (n *Node) pooled(process uint32) bool {
+	if process > maxPID && !n.pooler.Load() {
+		n.pooler.Store(true)
+	}
+	profile := n.profile.Load()
+	return n.pooler.Load() && (profile.Processes || profile.Name == "") // the profile has no name yet if a pooler keeps the prober waiting
+}
+
+// Addrs returns the addresses of nodes.
+func Addrs(nodes []*Node) []string {
+	out := make([]string, len(nodes))
+	for i, n := range nodes {
+		out[i] = n.addr
+	}
+	return out
+}

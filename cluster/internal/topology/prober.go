@@ -1,0 +1,341 @@
+package topology
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/cluster/internal/dials"
+	"github.com/anywriter/anywriter/cluster/internal/errtext"
+	"github.com/anywriter/anywriter/cluster/internal/handover"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+	"github.com/anywriter/anywriter/cluster/internal/reach"
+	"github.com/anywriter/anywriter/cluster/internal/role"
+	"github.com/anywriter/anywriter/cluster/internal/socket"
+	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/sqlstate"
+)
+
+func (p *prober) init(n *Node, dial DialFunc) {
+	p.node = n
+	p.dials = dials.New(dials.Config{Max: maxDials})
+	p.sockets = socket.New(dial, p.dials, n.pulse)
+	p.offer = handover.New(n.traffic)
+	p.config = n.config.Copy()
+	p.config.DialFunc = p.sockets.Dial
+	if p.config.ConnectTimeout <= 0 {
+		p.config.ConnectTimeout = n.topology.settings.DialTimeout
+	}
+	n.pulse.CheckBy(func(ctx context.Context) error {
+		ctx, cancel := n.topology.linger(ctx, p.sockets)
+		defer cancel()
+		return reach.Check(ctx, &p.config.Config)
+	})
+}
+
+// cut ends whatever the prober is waiting for. The next probe dials anew.
+func (p *prober) cut() { p.sockets.Cut() }
+
+// probe makes one round trip to the node. An error means that the node can't
+// be given work now. The first operation that comes before the second probe gets the
+// first one's connection: it has waited for one login then, not for two.
+func (p *prober) probe(ctx context.Context) error {
+	ctx, cancel := p.node.topology.linger(ctx, p.sockets)
+	defer cancel()
+	if p.offer.Withdraw() {
+		p.conn = nil
+	}
+	returned := false
+	defer func() {
+		if !returned { // a function of the application has ended the goroutine
+			p.node.lastError.Store(&reach.ErrQuit)
+			p.cut() // what was being opened
+			p.drop()
+		}
+	}()
+	err := p.check(ctx)
+	returned = true
+	switch {
+	case err != nil || p.conn == nil:
+	case p.node.pooled(p.conn.PID()) && p.node.pool.Scarce(p.node.topology.clock.Nanos()):
+		p.part() // operations wait for the server session that it keeps
+	default:
+		p.offer.Make(p.conn)
+	}
+	return err
+}
+
+// check is probe, but for a probe that doesn't return.
+func (p *prober) check(ctx context.Context) error {
+	used := p.conn != nil
+	err := p.roundTrip(ctx)
+	if used && p.conn != nil && p.conn.IsClosed() && (endedIdle(err) || p.node.servers.Several()) {
+		p.drop()
+		err = p.roundTrip(ctx)
+	}
+	unfit := p.node.topology.config.Unfit
+	denied := isDenial(err) && ctx.Err() == nil // a hook that was cut short denies nothing
+	if err == nil || denied || unfit != nil && unfit(err) {
+		p.accept(err)
+		return nil
+	}
+	p.node.lastError.Store(&err)
+	if p.conn != nil && p.conn.IsClosed() {
+		if endsSessions(health.KindOf(err)) {
+			p.node.broke.Store(p.node.topology.clock.Nanos())
+		}
+		p.drop()
+	}
+	return err
+}
+
+// endedIdle reports whether the server or a pooler (08P01) has ended an idle session,
+// which says nothing about the node's health.
+func endedIdle(err error) bool {
+	facts, _ := pgerr.Facts(err)
+	return sqlstate.Classify(facts).Kind == sqlstate.SessionEnded || facts.Code == "08P01"
+}
+
+// accept notes whether the server, which is well, lets us in.
+func (p *prober) accept(denial error) {
+	var next *error
+	if denial != nil {
+		next = &denial
+	}
+	if old := p.node.denied.Swap(next); (old == nil) != (next == nil) {
+		if denial != nil {
+			p.node.topology.events.Warn(fmt.Sprintf("node %s refuses this client: %s", p.node.addr, errtext.Text(denial)))
+		}
+		p.node.topology.publish()
+	}
+}
+
+func (p *prober) roundTrip(ctx context.Context) error {
+	if p.conn != nil && time.Since(p.opened) > p.node.profile.Load().ConnLifetime(math.MaxInt64) {
+		p.drop() // replace the session before the server ends it, which would look like a failure
+	} else if p.conn != nil && p.node.servers.Reconsider(p.conn, time.Since(p.opened)) {
+		p.drop()
+	}
+	if p.conn == nil {
+		if err := p.connect(ctx); err != nil {
+			return err
+		}
+	}
+	asked := time.Now()
+	if claim, told := p.told(); told {
+		p.node.topology.claim(p.node, claim, asked)
+		return nil
+	}
+	claim, err := p.node.ask(ctx, p.conn)
+	if err != nil {
+		return err
+	}
+	claim.System = p.system
+	if claim.Role == role.Writer {
+		if err := p.examine(ctx, &claim); err != nil {
+			return err
+		}
+	} else {
+		p.checked, p.timeline = false, 0 // it may be promoted
+	}
+	p.node.topology.claim(p.node, claim, asked)
+	return nil
+}
+
+// told returns the role that the server has reported at the login, if no question is
+// needed: in the first probe of a cluster of one node. Each question would delay the
+// program's first answer.
+func (p *prober) told() (role.Claim, bool) {
+	t := p.node.topology
+	if p.offer.Made() || t.config.Examine != nil || p.node.profile.Load().Name != "postgres" || len(t.all()) > 1 || p.node.servers.Several() {
+		return role.Claim{}, false
+	}
+	return role.Reported(p.conn.ParameterStatus)
+}
+
+// examine completes the claim of a server that takes writes, before it gets any:
+// it must pass Config.Examine and tell its timeline. That doesn't change as
+// long as a server takes writes, but where two do that shouldn't they are asked
+// each time: a name may lead to another server meanwhile.
+func (p *prober) examine(ctx context.Context, claim *role.Claim) error {
+	if !p.checked {
+		if err := p.examineWriter(ctx, claim.Chosen); err != nil {
+			return err
+		}
+		p.checked = true
+	}
+	if p.timeline == 0 && !p.muted || p.node.topology.rivalled(p.node) {
+		timeline, err := p.askTimeline(ctx)
+		if err != nil {
+			return err
+		}
+		p.timeline = timeline
+	}
+	claim.Timeline = p.timeline
+	return nil
+}
+
+// examineWriter calls Config.Examine on the prober's connection. Where the client's
+// own sessions begin as read-only, the examination, which writes, doesn't.
+func (p *prober) examineWriter(ctx context.Context, readOnly bool) error {
+	examine := p.node.topology.config.Examine
+	if examine == nil {
+		return nil
+	}
+	if !readOnly {
+		return examine(ctx, p.node, p.conn)
+	}
+	conn := p.conn
+	if _, err := conn.ExecParams(ctx, "set default_transaction_read_only = off", nil, nil, nil, nil).Close(); err != nil {
+		return err
+	}
+	found := examine(ctx, p.node, conn)
+	if _, err := conn.ExecParams(ctx, "reset default_transaction_read_only", nil, nil, nil, nil).Close(); err != nil {
+		p.drop() // the next probe would take it for a session like any other
+		return cmp.Or(found, err)
+	}
+	return found
+}
+
+// connect opens the prober's connection and identifies the server.
+func (p *prober) connect(ctx context.Context) error {
+	conn, err := p.login(ctx)
+	if err != nil {
+		return err
+	}
+	p.conn, p.opened = conn, time.Now()
+	profile, id, err := p.node.identify(ctx, conn)
+	if err != nil {
+		p.drop()
+		return err
+	}
+	p.node.profile.Store(&profile)
+	p.checked, p.timeline, p.system = false, 0, ""
+	if profile.Timeline != "" && !p.node.topology.mixed { // or copies may be independent
+		p.system = id.cluster
+	}
+	if err := p.node.topology.meet(p.node, id); err != nil {
+		p.drop() // it is asked again whether it belongs here
+		return err
+	}
+	return nil
+}
+
+// login opens the prober's connection, within connect_timeout or dial_timeout. If the
+// server has no free slot, the pool closes a connection to make room, once.
+func (p *prober) login(ctx context.Context) (*pgconn.PgConn, error) {
+	ended := p.node.pulse.Login()
+	opened := false
+	defer func() { ended(opened) }()
+	conn, err := reach.Login(ctx, &p.node.hooks, p.config, p.offer.Open, &p.held, p.node.pulse)
+	opened = err == nil
+	if isCrowded(err) && !p.yielded {
+		if idle := p.node.pool.Take(p.node.topology.clock.Nanos()); idle != nil {
+			p.node.pool.Discard(idle)
+			p.yielded = true
+		}
+	}
+	p.yielded = p.yielded && !opened
+	return conn, err
+}
+
+// leave closes the prober's connection when the node isn't probed any more.
+func (p *prober) leave() {
+	if p.offer.Withdraw() {
+		p.conn = nil
+	}
+	p.part()
+}
+
+// part closes the prober's connection properly: the server would log a broken one.
+func (p *prober) part() {
+	if p.conn != nil && !p.conn.IsBusy() {
+		ctx, cancel := context.WithTimeout(context.Background(), unreadyGrace)
+		defer cancel()
+		_ = p.conn.Close(ctx) // errors don't matter any more
+	}
+	p.drop()
+}
+
+// drop closes the prober's connection without waiting for the server.
+func (p *prober) drop() {
+	if p.conn == nil {
+		return
+	}
+	conn := p.conn
+	p.conn = nil
+	// pgx may be about to dial a cancel request for what was under way.
+	p.dials.Refuse(errNodeDown)
+	defer p.dials.Allow()
+	p.sockets.Cut()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	_ = conn.Close(ctx) // its socket is gone already
+	select {
+	case <-conn.CleanupDone():
+	case <-ctx.Done():
+	}
+}
+
+// ask sends the node's probe over one of its connections and returns what the
+// server says of itself. An error means that it takes no work.
+func (n *Node) ask(ctx context.Context, conn *pgconn.PgConn) (role.Claim, error) {
+	profile := n.profile.Load()
+	result := conn.ExecParams(ctx, profile.Probe, nil, nil, nil, nil).Read()
+	if result.Err != nil {
+		return role.Claim{}, result.Err
+	}
+	if !profile.Roles {
+		return role.Claim{Role: role.Writer}, nil
+	}
+	if answer, ok := oneValue(result); ok {
+		if claim, known := role.Answered(answer); known {
+			return claim, nil
+		}
+	}
+	return role.Claim{}, errStrangeAnswer
+}
+
+// errStrangeAnswer is a probe's answer that isn't one of those that it can have.
+var errStrangeAnswer = errors.New("the server's answer to the probe can't be read: check that the key engine says what the server is")
+
+func oneValue(result *pgconn.Result) (string, bool) {
+	if len(result.Rows) != 1 || len(result.Rows[0]) != 1 {
+		return "", false
+	}
+	return string(result.Rows[0][0]), true
+}
+
+// askTimeline asks a server that takes writes for its timeline. 0 means that it
+// isn't known, which is said once; an error means that the connection is of no
+// use.
+func (p *prober) askTimeline(ctx context.Context) (uint32, error) {
+	query := p.node.profile.Load().Timeline
+	if query == "" {
+		return 0, nil
+	}
+	result := p.conn.ExecParams(ctx, query, nil, nil, nil, nil).Read()
+	if result.Err != nil {
+		if _, pgErr := pgerr.Facts(result.Err); pgErr == nil || p.conn.IsClosed() {
+			return 0, result.Err
+		}
+		if !p.muted {
+			p.muted = true
+			p.node.topology.events.Warn(fmt.Sprintf("node %s doesn't tell its timeline (%v): "+
+				"an old primary that is started again can't be told from the new one", p.node.addr, result.Err))
+		}
+		return 0, nil
+	}
+	answer, _ := oneValue(result)
+	timeline, err := strconv.ParseUint(answer, 10, 32)
+	if err != nil {
+		return 0, errStrangeAnswer
+	}
+	return uint32(timeline), nil
+}

@@ -1,0 +1,130 @@
+package topology
+
+import (
+	"time"
+
+	"github.com/anywriter/anywriter/cluster/internal/histogram"
+	"github.com/anywriter/anywriter/cluster/internal/role"
+	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/outcome"
+)
+
+// Stats is the topology's part of cluster.Stats.
+type Stats struct {
+	Leases    int
+	Queue     int
+	NoNode    int64
+	Stalls    int64
+	LastStall time.Time
+	Nodes     []NodeStats
+}
+
+// NodeStats is a snapshot of one node. cluster.NodeStats describes the fields.
+type NodeStats struct {
+	Addr                                        string
+	Engine                                      string
+	Role                                        role.Role
+	State                                       health.State
+	Reason                                      health.Reason
+	Since                                       time.Time
+	Note                                        string
+	Breaker                                     health.BreakerState
+	RoundTrip                                   time.Duration
+	InFlight, Conns, Idle, Sockets              int
+	Picks, Ops, Errors, Conflicts, Retries      int64
+	Outcomes                                    Outcomes
+	Opened, Cuts                                int64
+	FoundCommitted, FoundAborted, StayedUnknown int64
+	P50, P99                                    time.Duration
+}
+
+// Outcomes converts to cluster.Outcomes.
+type Outcomes struct {
+	Committed                              int64
+	NotSent, DefinitelyAborted, CommitSent int64
+}
+
+// Stats returns a snapshot. It may be called at any time, also after Close.
+func (t *Topology) Stats() Stats {
+	v := t.monitor.View() // t.view isn't renewed for every figure
+	out := Stats{
+		Leases: t.Leases(), Queue: t.gate.Waiting(), NoNode: t.unserved.Load(), Stalls: int64(v.Stalls), LastStall: v.LastStall,
+	}
+	for _, n := range t.all() {
+		out.Nodes = append(out.Nodes, n.stats(reportOf(v, n)))
+	}
+	return out
+}
+
+// Leases returns how many server connections are in use.
+func (t *Topology) Leases() int {
+	leases := 0
+	for _, n := range t.all() {
+		leases += n.pool.Stat().Lent
+	}
+	return leases
+}
+
+func (n *Node) stats(r health.Report) NodeStats {
+	pool := n.pool.Stat()
+	s := NodeStats{
+		Addr: n.addr, State: r.State, Reason: r.Reason, Since: r.Since, Breaker: r.Breaker, RoundTrip: r.RoundTrip,
+		InFlight: int(n.load.InFlight()), Conns: pool.Total, Idle: pool.Idle,
+		Sockets:   n.traffic.Count(),
+		Conflicts: n.counters.conflicts.Load(), Retries: n.counters.retries.Load(),
+		Opened: n.traffic.Opened(), Cuts: n.counters.cuts.Load(),
+		FoundCommitted: n.counters.foundCommitted.Load(), FoundAborted: n.counters.foundAborted.Load(),
+		StayedUnknown: n.counters.stayedUnknown.Load(),
+	}
+	n.counters.add(&s)
+	if note := n.standing().note(); note != "" {
+		s.Note = note
+	} else if d := n.duplicateOf.Load(); d != nil {
+		s.Note = "same server as " + d.addr
+	} else if err := n.denied.Load(); err != nil {
+		s.Note = (*err).Error()
+	} else if why := n.whyReadOnly(); why != "" {
+		s.Note = "takes no writes: " + why
+	} else if hang := n.dials.Hang(n.topology.clock.Nanos()); hang != nil {
+		s.Note = hang.Error()
+	}
+	s.Role = n.role.Load().Role
+	s.Engine = n.profile.Load().String()
+	return s
+}
+
+// add adds the sums of the tallies, and the quantiles of their latencies.
+func (c *counters) add(s *NodeStats) {
+	var all histogram.Sum
+	for i := range c.tallies {
+		t := &c.tallies[i]
+		s.Picks += t.picks.Load()
+		s.Ops += t.ops.Load()
+		s.Errors += t.errors.Load()
+		s.Outcomes.Committed += t.outcomes[outcome.Committed].Load()
+		s.Outcomes.NotSent += t.outcomes[outcome.NotSent].Load()
+		s.Outcomes.DefinitelyAborted += t.outcomes[outcome.DefinitelyAborted].Load()
+		s.Outcomes.CommitSent += t.outcomes[outcome.CommitSent].Load()
+		all.Add(&t.latency)
+	}
+	q := all.Quantiles(0.5, 0.99)
+	s.P50, s.P99 = q[0], q[1]
+}
+
+// CountOutcome counts how work that was sent on the connection has ended.
+func (c *Conn) CountOutcome(o outcome.Outcome) { c.tally.outcomes[o].Add(1) }
+
+// CountRetry counts work that has failed on the node and is tried again.
+func (n *Node) CountRetry() { n.counters.retries.Add(1) }
+
+// CountResolved counts what was found out about a commit whose answer was lost here.
+func (n *Node) CountResolved(out outcome.Outcome) {
+	switch out {
+	case outcome.Committed:
+		n.counters.foundCommitted.Add(1)
+	case outcome.DefinitelyAborted:
+		n.counters.foundAborted.Add(1)
+	default:
+		n.counters.stayedUnknown.Add(1)
+	}
+}

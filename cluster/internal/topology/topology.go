@@ -1,0 +1,231 @@
+package topology
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/balancer"
+	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/cluster/internal/addresses"
+	"github.com/anywriter/anywriter/cluster/internal/admission"
+	"github.com/anywriter/anywriter/cluster/internal/clock"
+	"github.com/anywriter/anywriter/cluster/internal/dials"
+	"github.com/anywriter/anywriter/cluster/internal/handover"
+	"github.com/anywriter/anywriter/cluster/internal/hook"
+	"github.com/anywriter/anywriter/cluster/internal/pool"
+	"github.com/anywriter/anywriter/cluster/internal/role"
+	"github.com/anywriter/anywriter/cluster/internal/socket"
+	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/dsn"
+)
+
+// Config describes a topology. All fields but Dial, Hooks, Examine and Unfit are required.
+type Config struct {
+	Nodes    []dsn.Node
+	Settings dsn.Settings // valid, with defaults filled in
+	Mixed    bool         // the nodes may belong to different clusters
+	Seed     uint64
+	Clock    clock.Clock
+	Dial     DialFunc
+	Hooks    hook.Hooks
+	Events   Events
+
+	// Mismatch returns the error by which the application learns of a mismatch.
+	Mismatch func(Mismatch) error
+	// Attach returns the caller's state for a new connection.
+	Attach func(*Conn) Attachment
+	// Examine checks a server before it gets writes, on the prober's connection. It may
+	// write. An error for which Unfit returns true excludes the node; any other counts
+	// as a failed probe.
+	Examine func(context.Context, *Node, *pgconn.PgConn) error
+	Unfit   func(error) bool
+}
+
+// Events receives what happens to the nodes. It must be safe for concurrent use.
+type Events interface {
+	StateChanged(node string, r health.Report)
+	RoleChanged(node string, to role.Role, why string)
+	NodesChanged(added, removed []string)
+	// Picked reports whether it has called code of the application.
+	Picked(node string) bool
+	Warn(message string)
+}
+
+// Attachment is what the caller keeps with a connection for as long as that lives.
+type Attachment interface {
+	// Refused is called with every error that the server sends.
+	Refused(*pgconn.PgError)
+	// Resettable reports whether Reset can undo what was done in the server session.
+	Resettable() bool
+	// Reset undoes it. After an error the connection is closed.
+	Reset(context.Context) error
+}
+
+// Topology is a set of nodes with their pools and their health. It is safe for
+// concurrent use.
+type Topology struct {
+	config   Config
+	settings dsn.Settings
+	mixed    bool            // nodes may belong to different clusters
+	named    *engine.Profile // the one that the configuration names; nil to find it
+	picker   balancer.Picker
+	seed     uint64
+	clock    clock.Clock
+	monitor  *health.Monitor
+	gate     *admission.Gate // the slots of the nodes, and the queue for them
+	events   Events
+
+	view     atomic.Pointer[view]
+	unserved atomic.Int64 // operations for which no node was found
+	fatal    atomic.Pointer[error]
+
+	settled    atomic.Bool // operations may look for a node
+	firstRound chan struct{}
+	round      round
+
+	closing    chan struct{}
+	closeOnce  sync.Once
+	background tasks // resets, warm-ups
+	context    context.Context
+	cancel     context.CancelFunc
+
+	changing   chan struct{} // has one element while the set of nodes is being changed
+	publishing sync.Mutex    // guards nodes, and serialises building and publishing of views
+	nodes      []*Node       // those of the DSN in its order, then those that come and go
+
+	identities sync.Mutex // guards what servers said about themselves
+	roles      roles
+
+	_        [64]byte      // every operation changes what follows, and none what precedes
+	sequence atomic.Uint64 // numbers the operations
+	_        [64]byte
+}
+
+// Node is one address of the cluster: its pool of server connections, its
+// breaker, and what is counted about it. It is safe for concurrent use.
+type Node struct {
+	topology *Topology
+	index    int
+	addr     string
+	origin   dsn.Node // as it was given
+	config   *pgx.ConnConfig
+	servers  addresses.Name // those that the host name stands for
+	hooks    hook.Dialer
+	pool     *pool.Pool[*Conn]
+	traffic  *socket.Set     // the pool's sockets and cancel requests
+	dials    *dials.Governor // of traffic
+	prober   prober
+	pulse    *health.Pulse
+	load     *balancer.Load
+	breaker  *health.Breaker
+
+	implicitTx atomic.Bool  // several statements before one Sync were seen to be one transaction
+	reported   health.State // last told to the listener; the monitor's goroutine's
+	counters   counters
+	broke      atomic.Int64 // when a connection in use, the prober's included, last broke, by the topology's clock
+
+	pooler      atomic.Bool                     // a pooler has answered a login; see pooled
+	profile     atomic.Pointer[engine.Profile]  // what kind of server it is; never nil
+	lastError   atomic.Pointer[error]           // the last failure to connect
+	denied      atomic.Pointer[error]           // why the server turns this client away, if it does
+	duplicateOf atomic.Pointer[Node]            // the node that this one turned out to be
+	stranger    atomic.Pointer[Mismatch]        // why it doesn't belong to the cluster, if it doesn't
+	role        atomic.Pointer[role.Assignment] // what may be given to it; never nil
+
+	met        atomic.Bool   // it has told its identity, and belongs to the cluster
+	membership atomic.Uint32 // a standing
+	share      int           // of the operations, by weight; guarded by the topology's publishing
+	local      bool          // whether it is in the client's zone; the same
+	unwatch    sync.Once     // when its probes have ended
+
+	known   identity   // guarded by the topology's identities
+	claim   role.Claim // what it said of its role last; guarded by the topology's roles
+	refused time.Time  // when it last refused a write; the same
+}
+
+// Conn is a connection of a node's pool. It has one user at a time.
+type Conn struct {
+	Node       *Node
+	Pgx        *pgx.Conn
+	PG         *pgconn.PgConn
+	Attachment Attachment
+
+	born      time.Time
+	tally     *tally
+	sock      *socket.Conn
+	server    *addresses.Session
+	encrypted bool
+	pulsed    int64 // the base of the node's pulse, by the topology's clock
+	heard     int64 // when it was opened or last answered, by the same
+}
+
+// prober asks one node whether it is well, over a connection of its own that
+// no user's statement can keep busy. Its methods are called by the node's
+// probes only, one after the other, but for cut.
+type prober struct {
+	node    *Node
+	config  *pgx.ConnConfig
+	sockets *socket.Set
+	dials   *dials.Governor // its own: a node that is cut off is still probed
+	conn    *pgconn.PgConn
+	opened  time.Time // conn
+	held    hook.Held
+	offer   *handover.Offer // of conn, from the first probe to the second
+	system  string          // the system identifier of conn's server, which its physical copies share
+
+	// What was found out since conn was opened and the server last became a
+	// writer.
+	checked  bool   // it has passed Config.Examine
+	timeline uint32 // 0: not known
+
+	muted   bool // the warning that the node doesn't tell its timeline was logged
+	yielded bool // the pool has closed a connection to make room for the prober's
+}
+
+// view is an immutable picture of the cluster. Operations load it from an atomic
+// pointer; superseded is closed when there is a newer one.
+type view struct {
+	health     *health.View
+	nodes      []*Node  // all, members first; what they stand for is theirs
+	writes     []*group // where writes go: those that take them
+	reads      []*group // where reads go: to the first group that has a node for them
+	hinted     []*group // where reads may go that ask for a node
+	superseded chan struct{}
+}
+
+// group is a set of nodes among which the balancer chooses.
+type group struct {
+	nodes []*Node // by the index of the candidate in picks
+	picks *balancer.View
+}
+
+// identity is what a server says about itself. Empty strings are not known and
+// match everything.
+type identity struct {
+	engine  string // the profile's name
+	cluster string
+	node    string
+}
+
+// round is the first round of questions to the nodes. While it runs, no node gets a
+// statement: the answer of a node that is still missing may show that the nodes belong
+// to different clusters.
+type round struct {
+	began int64        // when the round began, by the topology's clock
+	first atomic.Int64 // time until the first node told its identity; 0: none has yet
+
+	running bool        // guarded by the topology's publishing
+	timer   *time.Timer // publishes again when a node needn't be waited for any longer
+}
+
+// roles are what the nodes have said of themselves. What follows from it is kept
+// with each node, where operations read it without a lock.
+type roles struct {
+	mu    sync.Mutex // guards what follows, and the nodes' claims and refusals
+	twins bool       // it was reported that two writers can't be told apart
+}

@@ -1,0 +1,91 @@
+package topology
+
+import (
+	"github.com/anywriter/anywriter/balancer"
+	"github.com/anywriter/anywriter/health"
+)
+
+// without returns the candidates of the group that are among some nodes.
+func (g *group) without(nodes balancer.Set) balancer.Set {
+	var out balancer.Set
+	if nodes == out {
+		return out
+	}
+	for i, n := range g.nodes {
+		if nodes.Has(n.index) {
+			out = out.With(i)
+		}
+	}
+	return out
+}
+
+// all returns all nodes, members first.
+func (t *Topology) all() []*Node { return t.view.Load().nodes }
+
+// Members returns the nodes of the set, in the order of the DSN.
+func (t *Topology) Members() []*Node { return t.view.Load().members() }
+
+func (v *view) members() []*Node {
+	out := make([]*Node, 0, len(v.nodes))
+	for _, n := range v.nodes {
+		if n.standing().present() {
+			out = append(out, n)
+		}
+	}
+	return out
+}
+
+// nodeAt returns the node with an index, nil if there is none.
+func (t *Topology) nodeAt(index int) *Node {
+	for _, n := range t.all() {
+		if n.index == index {
+			return n
+		}
+	}
+	return nil
+}
+
+// NodeByAddr returns the node of the set with an address, nil if there is none.
+func (t *Topology) NodeByAddr(addr string) *Node {
+	for _, n := range t.all() {
+		if n.addr == addr && n.standing().present() {
+			return n
+		}
+	}
+	return nil
+}
+
+// apart reports whether reads have another choice of nodes than writes.
+func (v *view) apart(hinted bool) bool {
+	reads := v.reads
+	if hinted {
+		reads = v.hinted
+	}
+	return len(reads) > 1 || reads[0] != v.writes[0]
+}
+
+// reportOf returns what is reported of a node: nothing if it wasn't watched yet.
+func reportOf(reports *health.View, n *Node) health.Report {
+	if n.index >= len(reports.Reports) {
+		return health.Report{Name: n.addr}
+	}
+	return reports.Reports[n.index]
+}
+
+// Writable reports whether a node that takes writes can be picked.
+func (t *Topology) Writable() bool { return t.view.Load().writes[0].picks.Eligible() > 0 }
+
+// PickWriter picks a node that takes writes and isn't among the failed ones. If there is
+// none, it empties the set and returns nil.
+func (t *Topology) PickWriter(failed *balancer.Set) *Node {
+	v := t.view.Load()
+	request := balancer.Request{Seq: t.sequence.Add(1), Seed: t.seed, NowNanos: t.clock.Nanos()}
+	writers := v.writes[0]
+	request.Excluded = writers.without(*failed)
+	i := balancer.Pick(t.picker, writers.picks, request)
+	if i == balancer.None {
+		*failed = balancer.Set{}
+		return nil
+	}
+	return writers.nodes[i]
+}

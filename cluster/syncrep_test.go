@@ -1,0 +1,208 @@
+package cluster_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/internal/pgtest"
+)
+
+// syncPair is a primary whose commits wait for a standby.
+type syncPair struct {
+	primary, standby *pgtest.Server
+	truth            *pgconn.PgConn // to the primary; its commits wait for nothing
+}
+
+func startSyncPair(t *testing.T, names string) *syncPair {
+	t.Helper()
+	primary := pgtest.Start(t, pgtest.Options{Settings: map[string]string{"max_prepared_transactions": "10"}})
+	truth, err := pgconn.Connect(t.Context(), primary.DSN()+"&synchronous_commit=local")
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, truth.Close(context.Background())) })
+	p := &syncPair{primary: primary, standby: primary.Standby(t), truth: truth}
+	p.ask(t, "create table t (id int)")
+	p.ask(t, "create procedure p(id int) language plpgsql as 'begin insert into t values (id); commit; end'")
+	require.NoError(t, primary.Set("synchronous_standby_names", names))
+	p.until(t, "select exists (select from pg_stat_replication where sync_state in ('sync', 'quorum'))", "t")
+	return p
+}
+
+// ask runs a text on the primary and returns the first value of its answer.
+func (p *syncPair) ask(t *testing.T, sql string) string {
+	t.Helper()
+	results, err := p.truth.Exec(t.Context(), sql).ReadAll()
+	require.NoError(t, err, sql)
+	if len(results) == 0 || len(results[0].Rows) == 0 {
+		return ""
+	}
+	return string(results[0].Rows[0][0])
+}
+
+// until waits for an answer.
+func (p *syncPair) until(t *testing.T, sql, want string) {
+	t.Helper()
+	require.Eventually(t, func() bool { return p.ask(t, sql) == want }, 20*time.Second, time.Millisecond, sql)
+}
+
+// waiting returns SQL that calls a function on those of an application's processes that
+// wait for a standby, and counts them. Those of another may still be on their way out.
+func waiting(application, function string) string {
+	return fmt.Sprintf("select count(%s(pid)) from pg_stat_activity where wait_event = 'SyncRep' and application_name = '%s'", function, application)
+}
+
+// open opens the primary as a cluster.
+func (p *syncPair) open(t *testing.T, params string) *cluster.Cluster {
+	t.Helper()
+	config, err := cluster.ParseConfig(p.primary.DSN() + "&acquire_timeout=20s" + params)
+	require.NoError(t, err)
+	config.BeforeConnect = func(_ context.Context, config *pgx.ConnConfig) error {
+		config.OnNotice = func(*pgconn.PgConn, *pgconn.Notice) {} // an application may have its own
+		return nil
+	}
+	if config.Settings.Fenced() {
+		require.NoError(t, cluster.InstallFence(t.Context(), config))
+	}
+	c, err := cluster.Open(t.Context(), config)
+	require.NoError(t, err)
+	t.Cleanup(c.Close)
+	return c
+}
+
+// command is work of one statement.
+func command(sql string) func(context.Context, *cluster.Session) error {
+	return func(ctx context.Context, s *cluster.Session) error {
+		_, err := s.Exec(ctx, sql, nil)
+		return err
+	}
+}
+
+// inTx is work of one transaction around another work.
+func inTx(work func(context.Context, *cluster.Session) error) func(context.Context, *cluster.Session) error {
+	return func(ctx context.Context, s *cluster.Session) error {
+		if err := s.Begin(ctx, cluster.TxOptions{}); err != nil {
+			return err
+		}
+		if err := work(ctx, s); err != nil {
+			_ = s.Rollback() // the first error counts
+			return err
+		}
+		return s.Commit(ctx)
+	}
+}
+
+// syncWork are the ways to commit something. Those that are fenced add a row to t.
+var syncWork = []struct {
+	name   string
+	fenced bool
+	run    func(context.Context, *cluster.Session) error
+}{
+	{"autocommit", true, command("insert into t values (1)")},
+	{"returning rows", true, func(ctx context.Context, s *cluster.Session) error {
+		rows, err := s.Query(ctx, "insert into t values (1) returning id", nil)
+		if err != nil {
+			return err
+		}
+		for rows.Next() {
+			if string(rows.Values()[0]) != "\x00\x00\x00\x01" {
+				panic("another value")
+			}
+		}
+		return rows.Close()
+	}},
+	{"transaction", true, inTx(command("insert into t values (1)"))},
+	{"RunTx", true, func(ctx context.Context, s *cluster.Session) error {
+		return cluster.RunTx(ctx, s, nil, command("insert into t values (1)"))
+	}},
+	{"WithCommit", true, inTx(func(ctx context.Context, s *cluster.Session) error {
+		return command("insert into t values (1)")(cluster.WithCommit(ctx), s)
+	})},
+	{"simple protocol", false, func(ctx context.Context, s *cluster.Session) error {
+		_, err := s.Exec(ctx, "insert into t values ($1)", []any{pgx.QueryExecModeSimpleProtocol, 1})
+		return err
+	}},
+	{"several commands", false, command("insert into t values (1); select 1")},
+	{"COMMIT as text", false, func(ctx context.Context, s *cluster.Session) error {
+		if err := command("begin")(ctx, s); err != nil {
+			return err
+		}
+		if err := command("insert into t values (1)")(ctx, s); err != nil {
+			return err
+		}
+		return command("commit")(ctx, s)
+	}},
+	{"COMMIT inside a procedure", false, command("call p(1)")},
+	{"CREATE TABLE", false, command("create table another (id int)")},
+	{"PREPARE TRANSACTION", false, command("begin; insert into t values (1); prepare transaction 'a'")},
+	{"COMMIT PREPARED", false, command("commit prepared 'b'")},
+	{"ROLLBACK PREPARED", false, command("rollback prepared 'c'")},
+}
+
+// TestCommitWithoutStandby cancels the wait of a commit for the standby. The server
+// answers as if all were well, but for a warning.
+func TestCommitWithoutStandby(t *testing.T) {
+	pair := startSyncPair(t, "ANY 1 (*)")
+	for _, id := range []string{"b", "c"} {
+		pair.ask(t, "begin; insert into t values (0); prepare transaction '"+id+"'")
+	}
+	clusters := map[string]*cluster.Cluster{}
+	for name, params := range map[string]string{
+		"plain":   "",
+		"applied": "&synchronous_commit=remote_apply",
+		// Its resolver has to open a connection of its own.
+		"fenced": "&commit_fence=table&fence_table=fences.t&fence_resolve_timeout=1m&max_conns_per_node=1",
+		"brief":  "&commit_fence=table&fence_table=fences.t&fence_resolve_timeout=100ms",
+	} {
+		clusters[name] = pair.open(t, params+"&application_name="+name)
+	}
+	for _, w := range syncWork {
+		t.Run(w.name, func(t *testing.T) {
+			require.NoError(t, pair.standby.Freeze())
+			defer pair.standby.Thaw()
+			start := func(name, end string) <-chan error {
+				pair.until(t, waiting(name, "abs"), "0")
+				ended := make(chan error, 1)
+				go func() { // ends when its wait for the standby is cancelled
+					s := clusters[name].NewSession()
+					defer s.Release()
+					ended <- w.run(t.Context(), s)
+				}()
+				pair.until(t, waiting(name, end), "1")
+				return ended
+			}
+			on := []string{"plain"}
+			if w.fenced {
+				on = append(on, "applied", "brief")
+			}
+			for _, name := range on {
+				err := <-start(name, "pg_cancel_backend")
+				require.Equal(t, cluster.CommitSent, cluster.OutcomeOf(err), "%v", err)
+				require.ErrorContains(t, err, "its wait for a standby was cancelled")
+				require.False(t, cluster.IsRetryable(err))
+			}
+			if w.fenced {
+				err := <-start("plain", "pg_terminate_backend")
+				require.Equal(t, cluster.CommitSent, cluster.OutcomeOf(err), "%v", err)
+			}
+			if !w.fenced {
+				return
+			}
+			ended := start("fenced", "pg_cancel_backend")
+			pair.until(t, waiting("fenced", "pg_cancel_backend"), "1") // the resolver's own wait, which then proves nothing
+			pair.until(t, waiting("fenced", "abs"), "1")
+			select {
+			case err := <-ended:
+				t.Errorf("outcome %v before the standby has it: %v", cluster.OutcomeOf(err), err)
+			default:
+			}
+			require.NoError(t, pair.standby.Thaw())
+			require.NoError(t, <-ended)
+		})
+	}
+}

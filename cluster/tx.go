@@ -1,0 +1,203 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/anywriter/anywriter/cluster/internal/exchange"
+	"github.com/anywriter/anywriter/internal/stmtclass"
+)
+
+// TxOptions are the properties of a transaction. The zero value is the
+// server's default.
+type TxOptions struct {
+	Isolation pgx.TxIsoLevel
+	ReadOnly  bool
+	// Key is WithKey of the transaction.
+	Key string
+}
+
+func (o TxOptions) sql() string {
+	s := "begin"
+	if o.Isolation != "" {
+		s += " isolation level " + string(o.Isolation)
+	}
+	if o.ReadOnly {
+		s += " read only"
+	}
+	return s
+}
+
+// Begin opens a transaction. Nothing is sent: BEGIN travels with the first
+// statement, so an error of BEGIN is that statement's, and an empty
+// transaction costs nothing. The context says to which RunTx or Retry the
+// transaction belongs, if to any, and its WithNode and WithKey count for a first
+// statement that has none of its own; it isn't kept.
+func (s *Session) Begin(ctx context.Context, opts TxOptions) error {
+	switch {
+	case s.lost != nil:
+		// Trying again helps only in another session.
+		return &OpError{Outcome: NotSent, Attempts: 1, Err: s.lostError()}
+	case s.tx.active():
+		return errTxOpen
+	case s.open != nil:
+		return errBusy
+	case s.lease.Held() && s.conn.PG.TxStatus() != 'I':
+		// The server would take BEGIN for the transaction that is open already, and
+		// the end of this one would be the end of that.
+		return &OpError{Node: s.Node(), Outcome: NotSent, Attempts: 1, Err: errTxByHand}
+	}
+	s.tx.begin(opts.sql(), opts.ReadOnly)
+	h := hintsOf(ctx)
+	s.node = h.node
+	s.key.begin(ctx, cmp.Or(opts.Key, h.key))
+	s.watched(ctx)
+	return nil
+}
+
+// Commit ends the transaction. A nil error means that the server confirmed it,
+// or that nothing had been sent. After any error the transaction is over; the
+// error's outcome says what is known about it.
+func (s *Session) Commit(ctx context.Context) error {
+	s.committing()
+	defer s.key.leave()
+	w := s.ending()
+	if w == nil {
+		return s.commit(ctx)
+	}
+	how, err := endUnseen, error(nil)
+	defer func() { s.end(w, how, err) }()
+	if err = s.commit(ctx); err == nil {
+		how = endCommitted
+	} else {
+		how = endCommitFailed
+	}
+	return err
+}
+
+func (s *Session) commit(ctx context.Context) error {
+	if !s.tx.active() {
+		return errNoTx
+	}
+	if s.open != nil {
+		return errBusy
+	}
+	if s.tx.state == txEnded {
+		defer s.endTx()
+		return s.tx.result
+	}
+	pending, first, lost := s.tx.pending(), s.tx.err, s.lost
+	if lost == nil && s.tx.state == txLost {
+		lost = first
+	}
+	defer s.endTx()
+	switch {
+	case lost != nil:
+		return abortedError(first, lost)
+	case pending || !s.lease.Held():
+		return nil
+	case s.tx.endedBy == stmtclass.ControlRollback && s.tx.wrote && s.conn.PG.TxStatus() == 'I':
+		return &OpError{Node: s.Node(), Outcome: DefinitelyAborted, Attempts: 1, Err: errRolledBackAsText}
+	}
+	o := &s.exec
+	*o = operation{Exchange: exchange.CommitOn(s.conn, 0), attempts: 1}
+	if !s.stands(ctx, o) {
+		return abortedError(first, s.unproven(ctx))
+	}
+	o.Started = s.cluster.clock.Nanos()
+	ctx = o.TraceCommit(ctx)
+	s.open = o
+	var fenced bool
+	if fenced, o.Err = s.commitsFenced(ctx, o); o.Err == nil {
+		o.Err = o.SendCommit(ctx, fenced)
+	}
+	if errors.Is(o.Err, ErrTxAborted) && first != nil {
+		o.Err = fmt.Errorf("%w: %w", ErrTxAborted, first)
+	}
+	s.ended(ctx, o)
+	err := o.Err
+	*o = operation{}
+	if err != nil && s.lease.Held() && s.conn.PG.TxStatus() != 'I' {
+		_ = s.sendRollback() // the error that counts is COMMIT's
+	}
+	return err
+}
+
+// errRolledBackAsText is the error of Commit if a statement has already rolled the
+// transaction back. The server would report success.
+var errRolledBackAsText = errors.New("the transaction has been rolled back by a ROLLBACK sent as a statement: nothing is left to commit")
+
+// rollbackAfterCommit returns the error of Rollback if COMMIT was sent with a statement
+// and had the given result.
+func rollbackAfterCommit(result error) error {
+	switch {
+	case result == nil:
+		return &OpError{Outcome: Committed, Attempts: 1, Err: errCommitted}
+	case OutcomeOf(result) == CommitSent:
+		return result
+	default:
+		return nil
+	}
+}
+
+// Rollback ends the transaction without effect. It takes no context: it must
+// also work after the transaction's context has been cancelled, and saves the
+// server connection then. A lost connection isn't an error, because the server
+// rolls back by itself.
+func (s *Session) Rollback() error {
+	if !s.tx.active() {
+		return errNoTx
+	}
+	defer s.key.leave()
+	if w := s.ending(); w != nil {
+		how, err := s.tx.ending()
+		defer s.end(w, how, err)
+	}
+	if s.tx.state == txEnded {
+		defer s.endTx()
+		return rollbackAfterCommit(s.tx.result)
+	}
+	if s.endedByServer() {
+		node := s.Node()
+		s.endTx()
+		return &OpError{Node: node, Outcome: Committed, Attempts: 1, Err: errDivided}
+	}
+	pending := s.tx.pending() || s.tx.state == txLost
+	s.endTx()
+	if pending || !s.lease.Held() {
+		return nil
+	}
+	return s.sendRollback()
+}
+
+// sendRollback rolls the server's transaction back, or gives the connection
+// up.
+func (s *Session) sendRollback() error {
+	ctx, cancel := context.WithTimeout(context.Background(), rollbackTimeout)
+	defer cancel()
+	conn := s.conn
+	err := conn.Rollback(ctx)
+	if conn.PG.IsClosed() {
+		s.loseLease(err)
+		return nil
+	}
+	if err != nil {
+		return &OpError{Node: s.lease.Node.Addr(), Outcome: DefinitelyAborted, Attempts: 1, Err: err}
+	}
+	return nil
+}
+
+// rollbackTimeout bounds the ROLLBACK of a transaction whose own context may
+// be over. A server answers ROLLBACK at once; one that doesn't within a second
+// is frozen, and closing the connection does the same.
+const rollbackTimeout = time.Second
+
+func (s *Session) endTx() {
+	s.tx.close()
+	s.key.tx, s.node, s.loop = txKey{}, "", nil
+}

@@ -1,0 +1,45 @@
+package driver_test
+
+import (
+	"database/sql/driver"
+	"runtime"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	anywriter "github.com/anywriter/anywriter/driver"
+)
+
+// A handle goes on when nothing refers to its connector any more: a wrapper that is given
+// a name for each handle makes a connector for each, and keeps none.
+func TestHandleWithoutConnector(t *testing.T) {
+	s := &canned{clusterID: "c1", nodeID: "1"}
+	config, err := anywriter.ParseConfig(patient("postgres://u@one:1/db?sslmode=disable"))
+	require.NoError(t, err)
+	config.DialFunc = s.dial
+	handle, err := anywriter.NewConnector(config).Connect(t.Context())
+	require.NoError(t, err)
+	require.True(t, handle.(driver.Validator).IsValid())
+	for range 200 {
+		runtime.GC() // what it finds is closed in the background
+		_, err = handle.(driver.ExecerContext).ExecContext(t.Context(), "insert", nil)
+		require.NoError(t, err)
+	}
+	require.NoError(t, handle.Close())
+	handle = nil
+	ended := make(chan struct{})
+	go func() { // ends with the cluster's connections
+		s.running.Wait()
+		close(ended)
+	}()
+	require.Eventually(t, func() bool {
+		runtime.GC()
+		select {
+		case <-ended:
+			return true
+		default:
+			return false
+		}
+	}, 10*time.Second, time.Millisecond)
+}

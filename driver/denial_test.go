@@ -1,0 +1,135 @@
+package driver_test
+
+import (
+	"context"
+	"crypto/x509"
+	"database/sql"
+	"errors"
+	"net"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/simnode"
+)
+
+// TestDenialsAreReportedAtOnce: the driver doesn't wait if waiting can't help, and the
+// error has the cause. When the cause is removed, the same DB works.
+func TestDenialsAreReportedAtOnce(t *testing.T) {
+	plain := sharedServer(t)
+	secure, _, _ := startTLS(t)
+	bouncer := shared.server.Bouncer(t, pgtest.BouncerOptions{})
+	untrusted := strings.Replace(secure.DSN(), "sslmode=disable", "sslmode=verify-full", 1)
+	other := func(dsn string) string { return strings.Replace(dsn, "/postgres?", "/absent?", 1) }
+	http, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer http.Close()
+	go func() { // ends when the listener is closed
+		for {
+			c, err := http.Accept()
+			if err != nil {
+				return
+			}
+			_, _ = c.Read(make([]byte, 100))
+			_, _ = c.Write([]byte("HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n"))
+			_ = c.Close()
+		}
+	}()
+	for name, c := range map[string]struct {
+		dsn, want, code string
+	}{
+		"wrong database":              {other(plain), `database "absent" does not exist`, "3D000"},
+		"wrong parameter":             {plain + "&options=-c%20wrong_parameter%3D1", `unrecognized configuration parameter "wrong_parameter"`, "42704"},
+		"wrong value":                 {plain + "&statement_timeout=soon", "invalid value", "22023"},
+		"parameter of the server":     {plain + "&options=-c%20max_connections%3D3", "cannot be changed", "55P02"},
+		"untrusted certificate":       {untrusted, "certificate", ""},
+		"no TLS":                      {strings.Replace(plain, "sslmode=disable", "sslmode=require", 1), "refused TLS", ""},
+		"name that doesn't exist":     {"postgres://u@absent.invalid:1/db?sslmode=disable", "absent.invalid", ""},
+		"not a PostgreSQL server":     {"postgres://u@" + http.Addr().String() + "/db?sslmode=disable", http.Addr().String(), ""},
+		"PgBouncer: wrong parameter":  {bouncer.DSN() + "&statement_timeout=5000", "unsupported startup parameter", "08P01"},
+		"PgBouncer: unknown user":     {strings.Replace(bouncer.DSN(), "postgres@", "absent@", 1), "authentication failed", "08P01"},
+		"PgBouncer: another database": {other(bouncer.DSN()), `database "absent" does not exist`, "08P01"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			db := openWith(t, c.dsn, withoutNames)
+			began := time.Now()
+			err := db.Ping()
+			require.Error(t, err)
+			t.Log(time.Since(began), err)
+			require.Less(t, time.Since(began), 10*time.Second, "it doesn't wait for acquire_timeout")
+			require.NotErrorIs(t, err, driver.ErrNoNode)
+			require.ErrorContains(t, err, c.want)
+			require.Equal(t, driver.NotSent, driver.OutcomeOf(err))
+			var connect *pgconn.ConnectError
+			require.ErrorAs(t, err, &connect)
+			if c.code != "" {
+				var server *pgconn.PgError
+				require.ErrorAs(t, err, &server)
+				require.Equal(t, c.code, server.Code)
+			}
+			if c.want == "certificate" {
+				var authority x509.UnknownAuthorityError
+				require.ErrorAs(t, err, &authority)
+			}
+		})
+	}
+}
+
+// withoutNames makes every look-up of a name fail, without asking a resolver.
+func withoutNames(c *driver.Config) {
+	for _, n := range c.Nodes {
+		n.Conn.LookupFunc = func(_ context.Context, host string) ([]string, error) {
+			if net.ParseIP(host) != nil {
+				return []string{host}, nil
+			}
+			return nil, &net.DNSError{Err: "no such host", Name: host, IsNotFound: true}
+		}
+	}
+}
+
+// TestDenialPasses: the cause of a denial may be put right while the program runs, and a
+// node that lets the client in is used meanwhile.
+func TestDenialPasses(t *testing.T) {
+	dsn := strings.Replace(sharedServer(t), "/postgres?", "/later?", 1)
+	db := openDSN(t, dsn)
+	require.ErrorContains(t, db.Ping(), "does not exist")
+	control(t, shared.server, "create database later")
+	defer control(t, shared.server, "drop database later with (force)")
+	require.Eventually(t, func() bool { return db.Ping() == nil }, 10*time.Second, 10*time.Millisecond)
+
+	cfg := config(t, strings.Replace(patient(sharedServer(t)), "@", "@absent.invalid:1,", 1))
+	withoutNames(&cfg)
+	warned := make(chan string, 10)
+	cfg.Events.Warned = func(message string) { warned <- message }
+	some := sql.OpenDB(driver.NewConnector(cfg))
+	defer func() { require.NoError(t, some.Close()) }()
+	for range 10 {
+		require.NoError(t, some.Ping())
+	}
+	require.Contains(t, <-warned, "absent.invalid:1")
+	require.Empty(t, warned, "it is said once")
+}
+
+// TestDenialBesideDeadNode: a node that is dead from the start doesn't delay the report of a
+// wrong password, unless the program has asked to wait.
+func TestDenialBesideDeadNode(t *testing.T) {
+	t.Parallel()
+	for params, waits := range map[string]time.Duration{"": 0, "&acquire_timeout=3s": 3 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			sim := startSim(t, simnode.Config{Nodes: 1, InMemory: true, Roles: map[string]string{"postgres": "right"}})
+			db, _ := openEntrances(t, "&password=wrong"+params, entrance{refuses: time.Hour}, entrance{sim: sim})
+			defer func() { require.NoError(t, db.Close()) }()
+			began := time.Now()
+			err := db.PingContext(t.Context())
+			require.ErrorContains(t, err, "28P01")
+			require.InDelta(t, waits.Seconds(), time.Since(began).Seconds(), 0.1)
+			require.Equal(t, waits > 0, errors.Is(err, driver.ErrNoNode))
+		})
+	}
+}

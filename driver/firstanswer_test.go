@@ -1,0 +1,196 @@
+package driver_test
+
+import (
+	"context"
+	"database/sql"
+	"net"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/jackc/pgx/v5/stdlib"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/simnode"
+)
+
+// firstAnswer opens a DB, asks it one thing and closes it, and returns how long the
+// answer and the whole took.
+func firstAnswer(t testing.TB, name, dsn string) (answer, whole time.Duration) {
+	t.Helper()
+	began := time.Now()
+	db, err := sql.Open(name, dsn)
+	require.NoError(t, err)
+	var one int
+	require.NoError(t, db.QueryRow("select 1").Scan(&one))
+	answer = time.Since(began)
+	require.NoError(t, db.Close())
+	return answer, time.Since(began)
+}
+
+// secured starts a server with TLS and a password, and returns it with its DSN without TLS
+// and with it.
+func secured(t *testing.T) (s *pgtest.Server, plain, encrypted string) {
+	t.Helper()
+	sharedServer(t) // skips without binaries
+	cert, key := certificate(t)
+	s = pgtest.Start(t, pgtest.Options{
+		Password: "secret", Settings: map[string]string{"ssl": "on", "ssl_cert_file": cert, "ssl_key_file": key},
+	})
+	return s, s.DSN(), strings.Replace(s.DSN(), "sslmode=disable", "sslmode=require", 1)
+}
+
+// TestFirstAnswer: a DB that is opened for a moment, as in each test of a suite, costs at
+// most half as much again as with pgx's own stdlib. Whatever else a machine does makes
+// both slower, so the quicker quarter counts, and the best of several measurements.
+func TestFirstAnswer(t *testing.T) {
+	takesLong(t)
+	if raceEnabled {
+		t.Skip("the race detector slows down this process, and not the server")
+	}
+	const most = 1.5
+	_, plain, encrypted := secured(t)
+	for name, dsn := range map[string]string{"no password": sharedServer(t), "password": plain, "TLS": encrypted} {
+		t.Run(name, func(t *testing.T) {
+			var answers, wholes float64
+			for range 6 {
+				var took [4][]time.Duration
+				for range 25 {
+					for i, db := range [][2]string{{driver.Name, patient(dsn)}, {"pgx", dsn}} {
+						answer, whole := firstAnswer(t, db[0], db[1])
+						took[i], took[2+i] = append(took[i], answer), append(took[2+i], whole)
+					}
+				}
+				quick := func(i int) float64 { slices.Sort(took[i]); return float64(took[i][len(took[i])/4]) }
+				answers, wholes = quick(0)/quick(1), quick(2)/quick(3)
+				t.Logf("pgx answers after %v; ours takes %.2f times as long, and %.2f with Close", time.Duration(quick(1)), answers, wholes)
+				if answers <= most && wholes <= most {
+					return
+				}
+			}
+			t.Errorf("it takes %.2f times as long as with pgx, and %.2f with Close", answers, wholes)
+		})
+	}
+}
+
+// TestFirstAnswerFromAfar: so it is with three nodes that are far away, where only
+// round trips take time. The prober's own login comes afterwards.
+func TestFirstAnswerFromAfar(t *testing.T) {
+	for _, roundTrip := range []time.Duration{10, 100, 200, 300, 450} {
+		synctest.Test(t, func(t *testing.T) {
+			sim := startSim(t, simnode.Config{Nodes: 3, InMemory: true, Roles: map[string]string{"postgres": "secret"}})
+			for i := range 3 {
+				sim.SetLatency(simnode.AtClients(), simnode.AtNode(i+1), roundTrip*time.Millisecond/2, 0)
+			}
+			cfg := config(t, patient(strings.Replace(sim.DSN(), "postgres@", "postgres:secret@", 1)))
+			cfg.DialFunc = sim.Dial
+			cfg.Events.StateChanged = func(node string, to health.State, reason health.Reason) {
+				if !to.Serving() {
+					t.Errorf("%v away, %s is %v: %v", roundTrip*time.Millisecond, node, to, reason)
+				}
+			}
+			theirs := cfg.Nodes[0].Conn.Copy()
+			theirs.DialFunc = sim.Dial
+			theirs.LookupFunc = func(_ context.Context, host string) ([]string, error) { return []string{host}, nil }
+			var took [2]time.Duration
+			for i, db := range []*sql.DB{sql.OpenDB(driver.NewConnector(cfg)), stdlib.OpenDB(*theirs)} {
+				began := time.Now()
+				var one int
+				require.NoError(t, db.QueryRow("select 1").Scan(&one))
+				took[i] = time.Since(began)
+				time.Sleep(5 * time.Second)
+				require.NoError(t, db.Close())
+			}
+			t.Logf("ours takes %v, pgx %v", took[0], took[1])
+			require.LessOrEqual(t, took[0], took[1]*3/2)
+		})
+	}
+}
+
+// TestOneLogin: the first answer takes one login on each node. A busy machine may be so slow
+// that the idle connections come before it.
+func TestOneLogin(t *testing.T) {
+	sim := startSim(t, simnode.Config{Nodes: 3})
+	for nodes, dsn := range map[int64]string{1: sharedServer(t), 3: sim.DSN()} {
+		least := int64(1 << 10)
+		for range 50 {
+			config, err := driver.ParseConfig(patient(dsn))
+			require.NoError(t, err)
+			var dials atomic.Int64
+			config.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+				dials.Add(1)
+				return (&net.Dialer{}).DialContext(ctx, network, address)
+			}
+			db := sql.OpenDB(driver.NewConnector(config))
+			var one int
+			require.NoError(t, db.QueryRow("select 1").Scan(&one))
+			require.NoError(t, db.Close())
+			if least = min(least, dials.Load()); least == nodes {
+				break
+			}
+		}
+		require.Equal(t, nodes, least)
+	}
+}
+
+// TestCloseIsQuiet: a server logs nothing when a client closes its DB, whatever the DB
+// is doing: it has idle connections, is in the middle of a probe, or opens connections.
+// Those that a busy machine doesn't open within the time that Close has for them don't
+// count.
+func TestCloseIsQuiet(t *testing.T) {
+	takesLong(t)
+	s, plain, encrypted := secured(t)
+	for name, use := range map[string]func(t *testing.T, db *sql.DB, i int){
+		"at once": func(t *testing.T, db *sql.DB, _ int) { require.NoError(t, db.Ping()) },
+		"in the middle of a probe": func(t *testing.T, db *sql.DB, i int) {
+			require.NoError(t, db.Ping())
+			if i < 2 {
+				require.Eventually(t, func() bool { return clusterOf(t, db).Stats().Nodes[0].Idle >= 3 }, 20*time.Second, time.Millisecond)
+			}
+			for range i {
+				_, err := db.Exec("set application_name = 'n'") // the session is reset
+				require.NoError(t, err)
+			}
+		},
+		"in the middle of logins": func(_ *testing.T, db *sql.DB, i int) {
+			for range 8 {
+				go func() { _ = db.Ping() }() // ends when the DB is closed
+			}
+			<-time.After(time.Duration(i) * time.Millisecond)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for try := 1; ; try++ {
+				before, slowest := len(s.Log()), time.Duration(0)
+				for i := range 20 {
+					dsn := []string{plain, encrypted}[i%2]
+					db, err := sql.Open(driver.Name, withParams(patient(dsn), "probe_interval=10ms", "min_idle=3"))
+					require.NoError(t, err)
+					use(t, db, i)
+					under, began := clusterOf(t, db), time.Now()
+					require.NoError(t, db.Close())
+					under.Close() // waits also for what the DB has left to the background
+					slowest = max(slowest, time.Since(began))
+				}
+				var noise []string
+				for _, line := range strings.Split(s.Log()[before:], "\n") {
+					if strings.Contains(line, "reset by peer") || strings.Contains(line, "unexpected EOF") || strings.Contains(line, "connection to client lost") {
+						noise = append(noise, line)
+					}
+				}
+				if len(noise) == 0 {
+					return
+				}
+				if slowest < 200*time.Millisecond || try == 10 {
+					t.Fatalf("Close took %v at most: %s", slowest, strings.Join(noise, "\n"))
+				}
+			}
+		})
+	}
+}

@@ -1,0 +1,70 @@
+package driver_test
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+var (
+	linkTarget = regexp.MustCompile(`\]\(([^)\s]+)\)`)
+	heading    = regexp.MustCompile(`(?m)^#+ (.*)$`)
+	unlinked   = regexp.MustCompile(`[^\p{L}\p{N}_\- ]`) // what GitHub leaves out of an anchor
+	testName   = regexp.MustCompile("`(Test[A-Za-z0-9]+)`")
+)
+
+// TestPageLinks checks that the links between the pages lead to a file and, where they
+// name one, to a heading.
+func TestPageLinks(t *testing.T) {
+	for _, pattern := range []string{"../*.md", "../docs/*.md", "../docs/adr/*.md"} {
+		pages, err := filepath.Glob(pattern)
+		require.NoError(t, err)
+		require.NotEmpty(t, pages)
+		for _, page := range pages {
+			for _, link := range linkTarget.FindAllStringSubmatch(readPage(t, page), -1) {
+				if strings.Contains(link[1], "://") {
+					continue
+				}
+				path, anchor, _ := strings.Cut(link[1], "#")
+				target := page
+				if path != "" {
+					target = filepath.Join(filepath.Dir(page), path)
+				}
+				if _, err := os.Stat(target); !assert.NoError(t, err, page) || anchor == "" {
+					continue
+				}
+				assert.Contains(t, anchors(readPage(t, target)), anchor, "%s links to %s", page, link[1])
+			}
+		}
+	}
+}
+
+// anchors returns the names of a page's headings in links.
+func anchors(page string) (out []string) {
+	for _, h := range heading.FindAllStringSubmatch(page, -1) {
+		out = append(out, strings.ReplaceAll(unlinked.ReplaceAllString(strings.ToLower(h[1]), ""), " ", "-"))
+	}
+	return out
+}
+
+// TestGuaranteesHaveTests checks that each test that the page of guarantees names exists.
+func TestGuaranteesHaveTests(t *testing.T) {
+	var tests strings.Builder
+	for _, pattern := range []string{"*_test.go", "../*/*_test.go", "../*/*/*_test.go", "../*/*/*/*_test.go"} {
+		files, err := filepath.Glob(pattern)
+		require.NoError(t, err)
+		for _, file := range files {
+			tests.WriteString(readPage(t, file))
+		}
+	}
+	named := testName.FindAllStringSubmatch(readPage(t, "../docs/guarantees.md"), -1)
+	require.NotEmpty(t, named)
+	for _, name := range named {
+		assert.True(t, strings.Contains(tests.String(), "\nfunc "+name[1]+"("), name[1])
+	}
+}

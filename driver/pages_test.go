@@ -1,0 +1,77 @@
+package driver_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// TestPagesShowCompiledCode holds the Go code of the README and the pages below docs
+// to the examples: each block stands, line by line, in a test that is compiled. White
+// space and comments at the end of a line may differ, and "..." stands for lines left
+// out.
+func TestPagesShowCompiledCode(t *testing.T) {
+	var sources []string
+	for _, pattern := range []string{"example*_test.go", "../*/example*_test.go", "../internal/apps/*_test.go"} {
+		paths, err := filepath.Glob(pattern)
+		require.NoError(t, err)
+		for _, path := range paths {
+			sources = append(sources, plainLines(readPage(t, path)))
+		}
+	}
+	pages, err := filepath.Glob("../docs/*.md")
+	require.NoError(t, err)
+	blocks := 0
+	for _, page := range append(pages, "../README.md") {
+		for _, block := range goBlocks(readPage(t, page)) {
+			blocks++
+			for _, part := range strings.Split(block, "\n...\n") {
+				require.True(t, containsLines(sources, plainLines(part)), "%s: no example has these lines:\n%s", page, part)
+			}
+		}
+	}
+	require.Greater(t, blocks, 10)
+}
+
+func readPage(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	require.NoError(t, err)
+	return string(text)
+}
+
+// goBlocks returns the fenced Go code of a page.
+func goBlocks(page string) []string {
+	var out []string
+	for _, rest := range strings.Split(page, "\n```go\n")[1:] {
+		block, _, _ := strings.Cut(rest, "\n```")
+		out = append(out, block)
+	}
+	return out
+}
+
+// plainLines returns the text with each line trimmed and without its comment, and
+// without empty lines.
+func plainLines(text string) string {
+	var b strings.Builder
+	b.WriteString("\n")
+	for line := range strings.Lines(text) {
+		line, _, _ = strings.Cut(line, " // ")
+		if line = strings.TrimSpace(line); line != "" && !strings.HasPrefix(line, "//") {
+			b.WriteString(line + "\n")
+		}
+	}
+	return b.String()
+}
+
+func containsLines(sources []string, part string) bool {
+	for _, source := range sources {
+		if strings.Contains(source, part) {
+			return true
+		}
+	}
+	return false
+}

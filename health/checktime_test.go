@@ -1,0 +1,123 @@
+package health
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+)
+
+// logIn notes a successful login that takes so long.
+func logIn(p *Pulse, takes time.Duration) {
+	ended := p.Login()
+	time.Sleep(takes)
+	ended(true)
+}
+
+// TestFrozenAfterSlowLogin: a login that waited for a cold start, a password or the end of
+// an outage doesn't delay the cut when the node freezes later.
+func TestFrozenAfterSlowLogin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, doors := newDoorRig(t, 3)
+		defer r.monitor.Close()
+		logIn(r.pulses[1], 5*time.Second)
+		time.Sleep(time.Second)
+		assert.Equal(t, Up, r.state(1))
+		doors[1].shut.Store(true)
+		r.nodes[1].set(frozen, 0)
+		assert.LessOrEqual(t, r.wait(1, Down, time.Minute), DefaultProbeInterval+CutFloor)
+	})
+}
+
+// TestFrozenAfterUnevenRoundTrips: on a busy machine, too, liveness checks don't delay the cut.
+func TestFrozenAfterUnevenRoundTrips(t *testing.T) {
+	cutAfter := func(checked bool) (took time.Duration) {
+		synctest.Test(t, func(t *testing.T) {
+			var d door
+			r := newRigWith(t, 3, func(p *Pulse) {
+				if checked {
+					p.CheckBy(d.check)
+				}
+			})
+			defer r.monitor.Close()
+			for range 4 {
+				for _, latency := range []time.Duration{140 * ms, ms} {
+					r.nodes[1].set(healthy, latency)
+					time.Sleep(700 * ms)
+				}
+			}
+			d.shut.Store(true)
+			r.nodes[1].set(frozen, 0)
+			r.wait(1, Down, time.Minute)
+			took = time.Since(r.pulses[1].Last())
+		})
+		return took
+	}
+	assert.LessOrEqual(t, cutAfter(true), cutAfter(false)+3*heartbeat)
+}
+
+// TestFrozenDuringCheck: a node sends its last byte while a check is under way that will
+// never end.
+func TestFrozenDuringCheck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, doors := newDoorRig(t, 3)
+		defer r.monitor.Close()
+		doors[1].shut.Store(true)
+		r.nodes[1].set(frozen, 0)
+		r.wait(1, Suspect, time.Second)
+		time.Sleep(10 * ms)
+		r.pulses[1].Touch()
+		assert.Less(t, r.wait(1, Down, time.Minute), time.Second)
+	})
+}
+
+// TestBusyBehindSlowConnections: a busy node to which every connection takes long isn't cut.
+func TestBusyBehindSlowConnections(t *testing.T) {
+	for _, calm := range []time.Duration{0, time.Second, time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			var checks atomic.Int64
+			r := newRigWith(t, 3, func(p *Pulse) {
+				p.CheckBy(func(ctx context.Context) error {
+					checks.Add(1)
+					select {
+					case <-time.After(900 * ms):
+					case <-ctx.Done():
+					}
+					return ctx.Err()
+				})
+			})
+			defer r.monitor.Close()
+			logIn(r.pulses[1], time.Second)
+			time.Sleep(calm)
+			assert.LessOrEqual(t, checks.Load(), int64(3))
+			assert.Equal(t, Up, r.state(1))
+			r.nodes[1].set(frozen, 0) // its probes alone
+			time.Sleep(time.Minute)
+			assert.Zero(t, r.nodes[1].cutCount())
+		})
+	}
+}
+
+// TestLoginAcrossOutage: a login that waited for the end of an outage isn't the usual one.
+func TestLoginAcrossOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := NewPulse()
+		logIn(p, 5*ms)
+		logIn(p, 8*time.Second)
+		assert.Equal(t, 5*ms, p.LoginTook())
+	})
+}
+
+// TestLoginHeldByClient: the time that a login waited for the client itself says nothing
+// about the way to the node.
+func TestLoginHeldByClient(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		until := time.Now().Add(time.Second)
+		w := newWatched(0, Node{Held: func() time.Time { return until }}.withDefaults())
+		logIn(w.node.Pulse, time.Second+5*ms)
+		assert.Equal(t, 5*ms, w.connectTime())
+	})
+}

@@ -1,0 +1,193 @@
+package health
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// TestJudgeLiveness: what a silence means once the node was asked whether it lives.
+func TestJudgeLiveness(t *testing.T) {
+	fast := taught(repeat(ms, window)...)
+	good := Outlook{Nodes: 3, OthersServing: 2, OtherAnswered: true}
+	for _, c := range []struct {
+		silence  time.Duration
+		outlook  Outlook
+		liveness Liveness
+		want     Judgement
+	}{
+		{149 * ms, good, LivenessAsked, Wait},
+		{150 * ms, good, LivenessAsked, Late},
+		{time.Minute, good, LivenessAsked, Late},
+		{time.Minute, Outlook{Nodes: 1}, LivenessAsked, Late},
+		{399 * ms, good, LivenessLost, Late},
+		{400 * ms, good, LivenessLost, Frozen},
+		{400 * ms, Outlook{Nodes: 1}, LivenessLost, Late},
+		{2000 * ms, Outlook{Nodes: 1}, LivenessLost, Frozen},
+		{0, good, LivenessProven, Busy},
+		{time.Minute, good, LivenessProven, Busy},
+		{time.Minute, Outlook{Nodes: 1}, LivenessProven, Busy},
+	} {
+		c.outlook.Liveness = c.liveness
+		assert.Equal(t, c.want, Judge(c.silence, fast, c.outlook), "%v, %v, %+v", c.silence, c.liveness, c.outlook)
+	}
+}
+
+// TestChecks: how long an answer counts, when the next check is due, and when one is lost.
+func TestChecks(t *testing.T) {
+	under := t.Context() // of a check under way
+	at := func(after time.Duration) time.Time { return start.Add(after) }
+	for name, c := range map[string]struct {
+		checks checks
+		grace  time.Duration
+		now    time.Duration
+		state  Liveness
+		due    bool
+	}{
+		"none yet":              {checks{}, 0, 0, LivenessAsked, true},
+		"under way":             {checks{under: under, asked: at(0)}, 0, 199 * ms, LivenessAsked, false},
+		"in vain":               {checks{under: under, asked: at(0)}, 0, 200 * ms, LivenessLost, false},
+		"in vain while stalled": {checks{under: under, asked: at(0)}, time.Second, 1199 * ms, LivenessAsked, false},
+		"failed":                {checks{asked: at(0), ended: at(10 * ms)}, 0, 59 * ms, LivenessAsked, false},
+		"failed, again":         {checks{asked: at(0), ended: at(10 * ms)}, 0, 60 * ms, LivenessAsked, true},
+		"answered":              {checks{proven: at(0), ended: at(0)}, 0, checkPause - ms, LivenessProven, false},
+		"answered long ago":     {checks{proven: at(0), ended: at(0)}, 0, checkPause, LivenessAsked, true},
+		"answered, then asked":  {checks{under: under, proven: at(0), asked: at(checkPause)}, 0, checkPause + 200*ms, LivenessLost, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			assert.Equal(t, c.state, c.checks.state(at(c.now), at(c.grace), checkFloor))
+			assert.Equal(t, c.due, c.checks.due(at(c.now)))
+		})
+	}
+}
+
+// door answers the liveness checks of a fake node, unless it is shut.
+type door struct {
+	shut   atomic.Bool
+	checks atomic.Int64
+}
+
+func (d *door) check(ctx context.Context) error {
+	d.checks.Add(1)
+	if d.shut.Load() {
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	return nil
+}
+
+// newDoorRig is newRig with nodes that can be checked.
+func newDoorRig(t *testing.T, n int) (*rig, []*door) {
+	var doors []*door
+	r := newRigWith(t, n, func(p *Pulse) {
+		d := new(door)
+		doors = append(doors, d)
+		p.CheckBy(d.check)
+	})
+	return r, doors
+}
+
+// TestQueuedProbes: a node whose probes aren't answered, but its new connections are, is
+// in doubt and never cut; once it freezes it is cut within a second.
+func TestQueuedProbes(t *testing.T) {
+	for _, nodes := range []int{1, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			r, doors := newDoorRig(t, nodes)
+			defer r.monitor.Close()
+			require.Zero(t, doors[0].checks.Load(), "nothing is checked that answers")
+			r.nodes[0].set(frozen, 0) // its probes alone
+			assert.LessOrEqual(t, r.wait(0, Suspect, time.Second), 410*ms)
+			before := r.monitor.View().Reports[0].Probes
+			time.Sleep(time.Minute)
+			synctest.Wait()
+			assert.Equal(t, []any{Suspect, ReasonBusy}, []any{r.state(0), r.monitor.View().Reports[0].Reason})
+			assert.Zero(t, r.nodes[0].cutCount())
+			assert.LessOrEqual(t, doors[0].checks.Load(), int64(121), "two a second")
+			assert.LessOrEqual(t, r.monitor.View().Reports[0].Probes-before, uint64(5), "each has twice the time of the last")
+			doors[0].shut.Store(true)
+			bound := time.Second
+			if nodes == 1 {
+				bound = Ceiling + checkPause
+			}
+			assert.LessOrEqual(t, r.wait(0, Down, 3*time.Second), bound)
+			doors[0].shut.Store(false)
+			r.nodes[0].set(healthy, ms)
+			r.wait(0, Up, 5*time.Second)
+		})
+	}
+}
+
+// TestFrozenNodeWithACheck: a node that answers nothing at all is cut as soon as one that
+// can't be checked.
+func TestFrozenNodeWithACheck(t *testing.T) {
+	for phase := range 10 {
+		synctest.Test(t, func(t *testing.T) {
+			r, doors := newDoorRig(t, 3)
+			defer r.monitor.Close()
+			time.Sleep(time.Duration(phase) * 25 * ms)
+			doors[1].shut.Store(true)
+			r.nodes[1].set(frozen, 0)
+			r.wait(1, Down, 700*ms)
+			assert.Equal(t, 1, r.nodes[1].cutCount())
+			r.monitor.Remove(1)
+		})
+	}
+}
+
+// TestFailingChecks: a check that fails at once is made again, and proves nothing.
+func TestFailingChecks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var asked atomic.Int64
+		r := newRigWith(t, 2, func(p *Pulse) {
+			p.CheckBy(func(context.Context) error {
+				asked.Add(1)
+				return syscall.ECONNREFUSED
+			})
+		})
+		defer r.monitor.Close()
+		r.nodes[0].set(frozen, 0)
+		r.wait(0, Down, 700*ms)
+		assert.InDelta(t, 5, asked.Load(), 1)
+	})
+}
+
+// TestSlowLogin: a node isn't cut for a login that takes long, is known to be silent
+// meanwhile, and is up with its first answer.
+func TestSlowLogin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := NewPulse()
+		var cuts atomic.Int64
+		logged := false
+		m := NewMonitor(Config{Seed: 1, Nodes: []Node{{
+			Name: "a", Pulse: p, Cut: func(Reason) { cuts.Add(1) },
+			Probe: func(ctx context.Context) error {
+				if !logged {
+					ended := p.Login()
+					defer func() { ended(logged) }()
+					select {
+					case <-time.After(8 * time.Second):
+					case <-ctx.Done():
+						return errors.New("the login was given up")
+					}
+				}
+				logged = true
+				return nil
+			},
+		}}})
+		m.Start()
+		defer m.Close()
+		r := &rig{t: t, monitor: m}
+		assert.InDelta(t, Ceiling.Seconds(), r.wait(0, Down, 3*time.Second).Seconds(), 0.06)
+		assert.Equal(t, ReasonLate, m.View().Reports[0].Reason)
+		assert.InDelta(t, 6, r.wait(0, Up, 10*time.Second).Seconds(), 0.06)
+		assert.Zero(t, cuts.Load())
+		assert.Zero(t, m.View().Reports[0].RoundTrip, "a login is no round trip")
+	})
+}

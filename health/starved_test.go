@@ -1,0 +1,25 @@
+package health
+
+import (
+	"runtime"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+)
+
+// TestAnswerThatWaitsForCPUCounts has the monitor run ahead of the goroutine that is about
+// to read a node's answer, as it does in a process without CPU time to spare.
+func TestAnswerThatWaitsForCPUCounts(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	m := NewMonitor(Config{Nodes: []Node{{Name: "answers"}, {Name: "frozen"}}})
+	now := time.Now()
+	for _, w := range m.nodes {
+		w.machine = Machine{State: Up}
+		w.launch(now.Add(-Ceiling))
+	}
+	go m.nodes[0].node.Pulse.Touch() // ends at once
+	m.advance(now)
+	assert.Equal(t, Up, m.nodes[0].machine.State)
+	assert.Equal(t, Down, m.nodes[1].machine.State)
+}

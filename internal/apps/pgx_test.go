@@ -1,0 +1,103 @@
+package apps_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/driver"
+)
+
+// listen calls handle with each notification until the context ends or the connection
+// is lost.
+func listen(ctx context.Context, db *sql.DB, handle func(payload string)) error {
+	conn, err := db.Conn(ctx)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	return driver.WithPgx(ctx, conn, func(pc *pgx.Conn) error {
+		if _, err := pc.Exec(ctx, "listen orders"); err != nil {
+			return err
+		}
+		for {
+			n, err := pc.WaitForNotification(ctx)
+			if err != nil {
+				return err
+			}
+			handle(n.Payload)
+		}
+	})
+}
+
+func TestListen(t *testing.T) {
+	db := open(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	heard, ended := make(chan string, 100), make(chan error, 1)
+	go func() { ended <- listen(ctx, db, func(payload string) { heard <- payload }) }() // ends with ctx
+	for got := ""; got == ""; {
+		_, err := db.Exec("select pg_notify('orders', '42')") // until the listener has begun
+		require.NoError(t, err)
+		select {
+		case got = <-heard:
+			require.Equal(t, "42", got)
+		default:
+		}
+	}
+	cancel()
+	require.ErrorIs(t, <-ended, context.Canceled)
+}
+
+func TestCopy(t *testing.T) {
+	db, ctx := open(t), t.Context()
+	_, err := db.Exec("create table people (id int primary key, name text)")
+	require.NoError(t, err)
+	conn, err := db.Conn(ctx)
+	require.NoError(t, err)
+	defer conn.Close()
+
+	people := [][]any{{1, "Ada"}, {2, "Grace"}}
+	err = driver.WithPgx(ctx, conn, func(pc *pgx.Conn) error {
+		_, err := pc.CopyFrom(ctx, pgx.Identifier{"people"}, []string{"id", "name"}, pgx.CopyFromRows(people))
+		return err
+	})
+	require.NoError(t, err)
+
+	var found int
+	require.NoError(t, db.QueryRow("select count(*) from people").Scan(&found))
+	require.Equal(t, 2, found)
+}
+
+// A statement that the server has stopped has had no effect, and isn't run again.
+func TestStatementTimeout(t *testing.T) {
+	db, err := sql.Open("anywriter", start(t)+"&statement_timeout=50")
+	require.NoError(t, err)
+	defer db.Close()
+	_, err = db.Exec("select pg_sleep(60)")
+	var pgErr *pgconn.PgError
+	require.True(t, errors.As(err, &pgErr))
+	require.Equal(t, "57014", pgErr.Code)
+	require.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err))
+}
+
+// An error of the server has its SQLSTATE.
+func TestDuplicateKey(t *testing.T) {
+	db, ctx := open(t), t.Context()
+	_, err := db.Exec("create table people (id int primary key, name text)")
+	require.NoError(t, err)
+	exists := false
+	for range 2 {
+		_, err := db.ExecContext(ctx, "insert into people (id, name) values ($1, $2)", 1, "Ada")
+		var pgErr *pgconn.PgError
+		if errors.As(err, &pgErr) && pgErr.Code == "23505" { // unique_violation
+			exists = true
+		}
+	}
+	require.True(t, exists)
+}

@@ -1,0 +1,263 @@
+package dsn
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// entry is one data source name, completed from the environment and a service file.
+type entry struct {
+	pairs []pair
+	// all is pgx's reading of the pairs, for all hosts.
+	all *pgx.ConnConfig
+	// dropped are keys of a service file that pgx doesn't know and we do.
+	dropped []string
+	// addresses are the values of hostaddr, one for each host, or none.
+	addresses []string
+	tls       tlsVersions
+}
+
+// complete adds the environment and a service file to the pairs. pgx does most of it;
+// complete adds what libpq reads and pgx doesn't.
+func complete(pairs []pair) (*entry, error) {
+	written, fallback, err := translateAll(pairs)
+	if err != nil {
+		return nil, err
+	}
+	if written, err = splitPorts(written); err != nil {
+		return nil, err
+	}
+	e := &entry{pairs: written}
+	if e.all, err = parse(e.pairs); err != nil {
+		return nil, err
+	}
+	added := len(e.pairs)
+	if err := e.splitMerged(); err != nil {
+		return nil, err
+	}
+	if err := e.fromService(); err != nil {
+		return nil, err
+	}
+	if fallback == "" {
+		fallback = e.all.RuntimeParams[fallbackName]
+	}
+	e.fromEnvironment(fallback)
+	if err := e.takeAddresses(); err != nil {
+		return nil, err
+	}
+	if e.tls, err = takeTLSVersions(e.all.RuntimeParams); err != nil {
+		return nil, err
+	}
+	if len(e.pairs) != added {
+		e.all, err = parse(e.pairs)
+	}
+	e.clean(e.all)
+	return e, err
+}
+
+// fallbackName is libpq's key for an application name that counts only if there is no
+// other.
+const fallbackName = "fallback_application_name"
+
+// translateAll translates the keys of other tools, and returns the value of fallbackName
+// apart.
+func translateAll(pairs []pair) (out []pair, fallback string, err error) {
+	for _, p := range pairs {
+		if p.key == fallbackName {
+			fallback = p.value
+			continue
+		}
+		doubtful := p.doubtful
+		if p, err = translate(p); err != nil {
+			return nil, "", err
+		}
+		if p.key != "" {
+			p.doubtful = doubtful
+			out = append(out, p)
+		}
+	}
+	return out, fallback, nil
+}
+
+// splitPorts splits host:port in the value of host: libpq has two lists, but several
+// tools write one.
+func splitPorts(pairs []pair) ([]pair, error) {
+	value, _ := last(pairs, "host")
+	hosts := strings.Split(value, ",")
+	ports := make([]string, len(hosts))
+	found := false
+	for i, h := range hosts {
+		name, port, colon := strings.Cut(h, ":")
+		if inner, isAddress := strings.CutPrefix(h, "["); isAddress {
+			name, port, colon = strings.Cut(inner, "]")
+			port, _ = strings.CutPrefix(port, ":")
+		}
+		if colon && name != "" && !strings.HasPrefix(h, "/") && strings.Trim(port, "0123456789") == "" {
+			hosts[i], ports[i] = name, port
+			found = found || port != ""
+		}
+	}
+	if !found {
+		if strings.Contains(value, "[") {
+			return append(pairs, pair{key: "host", value: strings.Join(hosts, ",")}), nil
+		}
+		return pairs, nil
+	}
+	list := strings.Join(ports, ",")
+	if other, given := last(pairs, "port"); given && other != list && strings.Trim(other, ",") != "" {
+		return nil, errors.New("dsn: host holds a port and port another one: write one of them")
+	}
+	return append(pairs, pair{key: "host", value: strings.Join(hosts, ",")}, pair{key: "port", value: list}), nil
+}
+
+// splitMerged does what splitPorts does with the hosts of the environment or a service
+// file, which pgx has merged.
+func (e *entry) splitMerged() error {
+	hosts := slices.Compact(hostnames(e.all))
+	value := strings.Join(hosts, ",")
+	if _, written := last(e.pairs, "host"); written || !strings.Contains(value, ":") || strings.HasPrefix(value, "/") {
+		return nil
+	}
+	more, err := splitPorts([]pair{{key: "host", value: value}})
+	if _, written := last(e.pairs, "port"); written && len(more) == 3 {
+		more = more[:2] // the name counts more
+	}
+	e.pairs = append(e.pairs, more[1:]...)
+	return err
+}
+
+// fromService translates the keys of a service file, which pgx has merged.
+func (e *entry) fromService() error {
+	var more []pair
+	for key, value := range e.all.RuntimeParams {
+		if _, written := last(e.pairs, key); written {
+			continue
+		}
+		p, err := translate(pair{key: key, value: value})
+		if err != nil {
+			return err
+		}
+		if p.key == key {
+			continue
+		}
+		e.dropped = append(e.dropped, key)
+		if p.key != "" {
+			more = append(more, p)
+		}
+	}
+	e.pairs = slices.Concat(more, e.pairs) // what the name says counts more
+	return nil
+}
+
+// fromEnvironment adds parameters that libpq takes from the environment and pgx
+// doesn't, unless they are set elsewhere.
+func (e *entry) fromEnvironment(applicationName string) {
+	for _, p := range []pair{
+		{key: "client_encoding", value: utf8Encoding(os.Getenv("PGCLIENTENCODING"))},
+		{key: "datestyle", value: os.Getenv("PGDATESTYLE")},
+		{key: "geqo", value: os.Getenv("PGGEQO")},
+		{key: "application_name", value: applicationName},
+	} {
+		if _, given := e.all.RuntimeParams[p.key]; p.value != "" && !given {
+			e.pairs = append(e.pairs, p)
+		}
+	}
+	if name := os.Getenv("PGKRBSRVNAME"); name != "" && e.all.KerberosSrvName == "" {
+		e.pairs = append(e.pairs, pair{key: "krbsrvname", value: name})
+	}
+}
+
+// takeAddresses reads hostaddr or else PGHOSTADDR: the addresses to connect to. The
+// hosts are then only the names that certificates must have.
+func (e *entry) takeAddresses() error {
+	value, given := e.all.RuntimeParams["hostaddr"]
+	if !given {
+		value = os.Getenv("PGHOSTADDR")
+	}
+	if value == "" {
+		return nil
+	}
+	for _, address := range strings.Split(value, ",") {
+		if _, err := netip.ParseAddr(address); err != nil {
+			return errors.New("dsn: hostaddr, or PGHOSTADDR, must be an IP address for each host, separated by commas")
+		}
+		e.addresses = append(e.addresses, address)
+	}
+	if strings.HasPrefix(e.all.Host, "/") { // the default: no host is given
+		e.pairs = append(e.pairs, pair{key: "host", value: value})
+	}
+	return nil
+}
+
+// hosts returns the elements of the list of hosts. A host that is repeated counts once.
+func (e *entry) hosts() ([]host, error) {
+	all := e.all
+	if e.addresses != nil {
+		// Then every element counts. Without TLS pgx makes one attempt for each.
+		var err error
+		if all, err = parse(append(slices.Clip(e.pairs),
+			pair{key: "sslmode", value: "disable"}, pair{key: "sslrootcert"}, pair{key: "sslnegotiation"})); err != nil {
+			return nil, err
+		}
+	}
+	list := []host{{name: all.Host, port: all.Port}}
+	for _, f := range all.Fallbacks {
+		if h := (host{name: f.Host, port: f.Port}); e.addresses != nil || h != list[len(list)-1] {
+			list = append(list, h)
+		}
+	}
+	if len(list) > maxNodes {
+		return nil, fmt.Errorf("dsn: %d hosts are given, at most %d are possible", len(list), maxNodes)
+	}
+	if e.addresses != nil && len(e.addresses) != len(list) {
+		return nil, fmt.Errorf("dsn: hostaddr, or PGHOSTADDR, holds %d addresses for %d hosts: there must be one for each", len(e.addresses), len(list))
+	}
+	for i, address := range e.addresses {
+		list[i].address = address
+	}
+	return list, nil
+}
+
+// host is one element of the list of hosts.
+type host struct {
+	name string
+	port uint16
+	// address is where to connect to, if that isn't the name.
+	address string
+}
+
+// connection returns pgx's configuration for one host alone.
+func (e *entry) connection(h host) (*pgx.ConnConfig, error) {
+	config, err := parse(append(slices.Clip(e.pairs),
+		pair{key: "host", value: h.name}, pair{key: "port", value: strconv.Itoa(int(h.port))}))
+	if err != nil {
+		return nil, err
+	}
+	if h.address != "" {
+		config.Host = h.address
+		for _, f := range config.Fallbacks {
+			f.Host = h.address
+		}
+	}
+	e.tls.apply(config)
+	e.clean(config)
+	for name := range ownNames() {
+		delete(config.RuntimeParams, name)
+	}
+	config.ValidateConnect = nil // would ask on each new connection what the prober knows
+	return config, nil
+}
+
+// clean removes parameters that pgx doesn't know and would send to the server.
+func (e *entry) clean(config *pgx.ConnConfig) {
+	for _, key := range append([]string{"hostaddr", fallbackName, minTLS, maxTLS}, e.dropped...) {
+		delete(config.RuntimeParams, key)
+	}
+}

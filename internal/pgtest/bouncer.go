@@ -1,0 +1,249 @@
+package pgtest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+// ErrNoBouncer is returned, wrapped, when PgBouncer isn't found.
+var ErrNoBouncer = errors.New("no pgbouncer found in PATH or /usr/sbin")
+
+// BouncerOptions are what a PgBouncer can be started with. The zero value has
+// PgBouncer's own defaults and trusts every local client.
+type BouncerOptions struct {
+	// Settings are settings of PgBouncer by name, for example pool_mode.
+	Settings map[string]string
+	// Users are additional users that may log in without a password.
+	Users []string
+	// Backend is the host:port of the server, if not that of the Server itself:
+	// of a proxy in front of it, for example.
+	Backend string
+}
+
+// Bouncer is a running PgBouncer. Its methods may be called from any goroutine.
+type Bouncer struct {
+	root string
+	port int
+	cmd  *exec.Cmd // the shell that ends PgBouncer when pipe is closed
+	pipe *os.File
+}
+
+// Bouncer starts a PgBouncer in front of the server and has t.Cleanup end it. It
+// skips the test with one line if PgBouncer isn't installed (or fails it if
+// ANYWRITER_PG_REQUIRE is set).
+func (s *Server) Bouncer(t testing.TB, opts BouncerOptions) *Bouncer {
+	t.Helper()
+	b, err := s.OpenBouncer(opts)
+	return lend(t, "PgBouncer", b, err)
+}
+
+// bouncerScript runs PgBouncer until the end of its own input, which comes when the
+// process that started it ends in whatever way, and removes its folder.
+const bouncerScript = `
+"$1" -q "$2/pgbouncer.ini" </dev/null &
+pid=$!
+cat >/dev/null
+kill -CONT "$pid"
+kill -KILL "$pid"
+wait "$pid"
+cd / && rm -rf "$2"
+`
+
+// OpenBouncer is Bouncer for callers without a test; they must call Close. The error
+// wraps ErrNoBouncer if PgBouncer isn't installed.
+func (s *Server) OpenBouncer(opts BouncerOptions) (*Bouncer, error) {
+	program, err := exec.LookPath("pgbouncer")
+	if err != nil {
+		program, err = exec.LookPath("/usr/sbin/pgbouncer")
+	}
+	if err != nil {
+		return nil, ErrNoBouncer
+	}
+	for range portAttempts - 1 {
+		b, err := s.tryBouncer(program, opts)
+		if !errors.Is(err, errPortTaken) {
+			return b, err
+		}
+	}
+	return s.tryBouncer(program, opts)
+}
+
+// errPortTaken is the error of a start at a port that another program has taken
+// since it was chosen.
+var errPortTaken = errors.New("the port is taken")
+
+func (s *Server) tryBouncer(program string, opts BouncerOptions) (*Bouncer, error) {
+	root, err := makeRoot(s.tmpl.owner)
+	if err != nil {
+		return nil, err
+	}
+	b := &Bouncer{root: root}
+	if b.port, err = freePort(); err == nil {
+		err = s.configure(b, opts)
+	}
+	if err == nil {
+		err = b.launch(program, s.tmpl.owner)
+	}
+	if err != nil {
+		return nil, errors.Join(err, b.Close())
+	}
+	return b, nil
+}
+
+// configure writes PgBouncer's configuration and its list of users.
+func (s *Server) configure(b *Bouncer, opts BouncerOptions) error {
+	host, port, err := net.SplitHostPort(s.Addr())
+	if opts.Backend != "" {
+		host, port, err = net.SplitHostPort(opts.Backend)
+	}
+	if err != nil {
+		return err
+	}
+	settings := map[string]string{
+		"listen_addr": "127.0.0.1", "listen_port": strconv.Itoa(b.port), "unix_socket_dir": "",
+		"auth_type": "trust", "auth_file": b.path("users"), "admin_users": "postgres",
+		"logfile": b.path("log"), "pidfile": b.path("pid"),
+	}
+	maps.Copy(settings, opts.Settings)
+	var ini, users strings.Builder
+	fmt.Fprintf(&ini, "[databases]\n* = host=%s port=%s\n[pgbouncer]\n", host, port)
+	for _, name := range slices.Sorted(maps.Keys(settings)) {
+		fmt.Fprintf(&ini, "%s = %s\n", name, settings[name])
+	}
+	for _, user := range append([]string{"postgres"}, opts.Users...) {
+		fmt.Fprintf(&users, "%q %q\n", user, s.opts.Password)
+	}
+	for name, text := range map[string]string{"pgbouncer.ini": ini.String(), "users": users.String()} {
+		if err := os.WriteFile(b.path(name), []byte(text), 0o600); err != nil {
+			return err
+		}
+		if err := s.tmpl.owner.own(b.path(name)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (b *Bouncer) launch(program string, owner *account) error {
+	read, write, err := os.Pipe()
+	if err != nil {
+		return err
+	}
+	b.cmd = exec.Command("/bin/sh", "-c", bouncerScript, "pgtest-bouncer", program, b.root)
+	b.cmd.Stdin, b.cmd.Env, b.cmd.Dir = read, serverEnv(), b.root
+	owner.apply(b.cmd)
+	err = errors.Join(b.cmd.Start(), read.Close())
+	if err != nil {
+		b.cmd = nil
+		return errors.Join(err, write.Close())
+	}
+	b.pipe = write
+	return b.waitReady()
+}
+
+// waitReady polls until PgBouncer listens.
+func (b *Bouncer) waitReady() error {
+	var failed error
+	err := poll(func() bool {
+		switch log := b.Log(); {
+		case strings.Contains(log, "already in use"):
+			failed = errPortTaken
+		case strings.Contains(log, "FATAL"):
+			failed = errors.New("it has ended")
+		default:
+			return strings.Contains(log, "process up")
+		}
+		return true
+	}, "start of PgBouncer")
+	if err = errors.Join(err, failed); err != nil {
+		return fmt.Errorf("%w: %s", err, b.Log())
+	}
+	return nil
+}
+
+// Addr is host:port on the loopback interface.
+func (b *Bouncer) Addr() string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(b.port)) }
+
+// DSN is a URL that connects as postgres to database postgres through PgBouncer.
+func (b *Bouncer) DSN() string {
+	return "postgres://postgres@" + b.Addr() + "/postgres?sslmode=disable"
+}
+
+// Log returns the end of what PgBouncer has logged.
+func (b *Bouncer) Log() string {
+	out, err := os.ReadFile(b.path("log"))
+	if err != nil {
+		return err.Error()
+	}
+	return tail(string(out))
+}
+
+// Command runs a command of the administration console, such as PAUSE or SHOW
+// POOLS, and returns the rows of its answer.
+func (b *Bouncer) Command(ctx context.Context, sql string) ([][][]byte, error) {
+	conn, err := pgconn.Connect(ctx, "postgres://postgres@"+b.Addr()+"/pgbouncer?sslmode=disable")
+	if err != nil {
+		return nil, err
+	}
+	results, err := conn.Exec(ctx, sql).ReadAll()
+	err = errors.Join(err, conn.Close(ctx))
+	if len(results) == 0 {
+		return nil, err
+	}
+	return results[0].Rows, err
+}
+
+// Freeze stops the process; Thaw lets it go on.
+func (b *Bouncer) Freeze() error { return b.signal(sigStop) }
+
+// Thaw lets a frozen PgBouncer go on.
+func (b *Bouncer) Thaw() error { return b.signal(sigCont) }
+
+func (b *Bouncer) signal(sig syscall.Signal) error {
+	text, err := os.ReadFile(b.path("pid"))
+	if err != nil {
+		return err
+	}
+	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
+	if err != nil {
+		return err
+	}
+	return signal(pid, sig)
+}
+
+func (b *Bouncer) path(name string) string { return filepath.Join(b.root, name) }
+
+// finish ends the process and waits for it.
+func (b *Bouncer) finish() error {
+	if b.cmd == nil {
+		return nil
+	}
+	err := b.pipe.Close()
+	waited := make(chan error, 1)
+	go func() { waited <- b.cmd.Wait() }() // ends with the script, whose PgBouncer is killed
+	select {
+	case waitErr := <-waited:
+		err = errors.Join(err, waitErr)
+	case <-time.After(startTimeout):
+		err = errors.Join(err, fmt.Errorf("PgBouncer didn't end within %v", startTimeout))
+	}
+	b.cmd = nil
+	return err
+}
+
+// Close ends PgBouncer and removes its folder.
+func (b *Bouncer) Close() error { return errors.Join(b.finish(), os.RemoveAll(b.root)) }

@@ -1,0 +1,112 @@
+package catalog
+
+import (
+	"math"
+	"slices"
+	"strings"
+)
+
+// Policy is a policy of row-level security.
+type Policy struct {
+	OID         uint32
+	Name        string
+	Command     byte // r, a, w or d as in an ACL, * for all
+	Restrictive bool `json:",omitempty"`
+	Roles       []uint32
+	// Using and Check are each kept as the query SELECT condition FROM table; nil for none.
+	Using, Check *View  `json:",omitempty"`
+	Comment      string `json:",omitempty"`
+}
+
+// PoliciesFor returns the policies of a table that name a user. secured is false if row-level
+// security doesn't apply to that user.
+func (t *Table) PoliciesFor(r Reader, user string) (policies []Policy, secured bool) {
+	if !t.RowSecurity {
+		return nil, false
+	}
+	role := StoredRole(r, user)
+	if role == nil || role.Super || role.BypassRLS {
+		return nil, false
+	}
+	roles := append(RolesOf(r, role.OID, true), Public)
+	if !t.ForceSecurity && slices.Contains(roles, RoleOID(nil, r, t.Owner)) {
+		return nil, false
+	}
+	return slices.DeleteFunc(slices.Clone(t.Policies), func(p Policy) bool {
+		return !slices.ContainsFunc(p.Roles, func(oid uint32) bool { return slices.Contains(roles, oid) })
+	}), true
+}
+
+// Grantees that aren't single roles.
+const (
+	Public uint32 = 0
+	Owner  uint32 = math.MaxUint32 // the role that owns the object at present
+)
+
+// ACL records what GRANT and REVOKE have said about an object. Nil means the default of its kind.
+type ACL []Grant
+
+// Grant is what one role may do, in the letters of aclitem.
+type Grant struct {
+	Role              uint32
+	Rights, Grantable string
+}
+
+// AllRights returns the rights on a kind of object: r relation, c column, S sequence, f function,
+// T type, n schema, d database.
+func AllRights(kind byte) string {
+	return map[byte]string{'r': "arwdDxt", 'c': "arwx", 'S': "rwU", 'f': "X", 'T': "U", 'n': "UC", 'd': "CTc"}[kind]
+}
+
+// OrDefault returns the ACL, or for nil that of a new object of a kind.
+func (a ACL) OrDefault(kind byte) ACL {
+	switch {
+	case a != nil || kind == 'c':
+		return a
+	case kind == 'd':
+		return ACL{{Role: Public, Rights: "Tc"}, {Role: Owner, Rights: AllRights(kind)}}
+	case kind == 'f' || kind == 'T':
+		return ACL{{Role: Public, Rights: AllRights(kind)}, {Role: Owner, Rights: AllRights(kind)}}
+	}
+	return ACL{{Role: Owner, Rights: AllRights(kind)}}
+}
+
+// Change returns a copy of the ACL with the letters of g added or removed.
+func (a ACL) Change(g Grant, add bool) ACL {
+	out := append(ACL{}, a...)
+	i := slices.IndexFunc(out, func(have Grant) bool { return have.Role == g.Role })
+	if i < 0 {
+		i, out = len(out), append(out, Grant{Role: g.Role})
+	}
+	change := func(have, named string) string {
+		return strings.Map(func(r rune) rune {
+			if is := strings.ContainsRune(named, r); is && add || !is && strings.ContainsRune(have, r) {
+				return r
+			}
+			return -1
+		}, "arwdDxtXUCTc")
+	}
+	out[i].Rights, out[i].Grantable = change(out[i].Rights, g.Rights), change(out[i].Grantable, g.Grantable)
+	return slices.DeleteFunc(out, func(have Grant) bool { return have.Rights == "" })
+}
+
+// InitialACL returns what ALTER DEFAULT PRIVILEGES gives a new object.
+func InitialACL(r Reader, kind byte, owner uint32, schema string) ACL {
+	acl := FindEntry(r, ClassDefaultACL, "", owner, 0, kind).ACL
+	if s, ok := FindSchema(r, schema); ok {
+		for _, g := range FindEntry(r, ClassDefaultACL, "", owner, s.OID, kind).ACL {
+			acl = acl.OrDefault(kind).Change(g, true)
+		}
+	}
+	return acl
+}
+
+// OwnedBy returns the ACL of an object that a role takes over: its rights join the owner's.
+func (a ACL) OwnedBy(role uint32) ACL {
+	for _, g := range a {
+		if g.Role == role {
+			return a.Change(g, false).Change(Grant{Owner, g.Rights, g.Grantable}, true)
+		}
+	}
+	return a
+}

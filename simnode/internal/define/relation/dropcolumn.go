@@ -1,0 +1,290 @@
+package relation
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode/internal/ast"
+	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+)
+
+func (d *draft) dropColumn(a *ast.AlterCommand) error {
+	i, ok := d.Column(a.Name)
+	if !ok {
+		if slices.Contains(systemColumns, a.Name) {
+			return sqlerr.New("0A000", "cannot drop system column \"%s\"", a.Name)
+		}
+		return d.missing(a, "42703", "column \"%s\" of relation \"%s\" does not exist")
+	}
+	if err := d.releaseColumn(i, a.Cascade); err != nil {
+		return err
+	}
+	var gone []int // indexes
+	for n := range d.Indexes {
+		if d.indexNeeds(&d.Indexes[n], i) {
+			gone = append(gone, n)
+		}
+	}
+	lines, cascade, also := []string{}, []string{}, []string{}
+	for _, c := range d.Columns {
+		if c.Name != a.Name && d.names(c.Generated, a.Name) {
+			lines = append(lines, fmt.Sprintf("column %s of table %s depends on column %s of table %s",
+				c.Name, d.Name, a.Name, d.Name))
+			also, cascade = append(also, c.Name), append(cascade, fmt.Sprintf("column %s of table %s", c.Name, d.Name))
+		}
+	}
+	for _, n := range gone {
+		for _, user := range d.usersOf(d.Indexes[n].OID) {
+			if user.table.OID == d.OID && slices.Contains(user.key.Columns, i) {
+				continue
+			}
+			lines = append(lines, fmt.Sprintf("constraint %s on table %s depends on column %s of table %s",
+				user.key.Name, user.table.Name, a.Name, d.Name))
+			cascade = append(cascade, user.String())
+		}
+	}
+	views := d.readers(d.OID, d.Number(i), fmt.Sprintf("column %s of %s", a.Name, d.Env.Path.Describe(d.Tx, d.Relation())))
+	for _, v := range views {
+		lines, cascade = append(lines, v.what+" depends on "+v.on), append(cascade, v.what)
+	}
+	if len(lines) > 0 && !a.Cascade {
+		return sqlerr.New("2BP01", "cannot drop column %s of table %s because other objects depend on it", a.Name, d.Name).
+			WithDetail("%s", strings.Join(lines, "\n")).WithHint("Use DROP ... CASCADE to drop the dependent objects too.")
+	}
+	d.tellCascade(cascade)
+	for _, v := range slices.Backward(views) {
+		if err := d.Tx.DropRelation(d.Ctx, v.oid); err != nil {
+			return err
+		}
+	}
+	for _, n := range slices.Backward(gone) {
+		if err := d.removeIndex(n, true); err != nil {
+			return err
+		}
+	}
+	d.Checks = slices.DeleteFunc(d.Checks, func(c catalog.Check) bool { return d.names(c.SQL, a.Name) })
+	d.ForeignKeys = slices.DeleteFunc(d.ForeignKeys, func(fk catalog.ForeignKey) bool { return slices.Contains(fk.Columns, i) })
+	if serial := d.Columns[i].Serial; serial != 0 {
+		d.dropped = append(d.dropped, serial)
+	}
+	d.removeColumn(i)
+	for _, name := range also {
+		if err := d.dropColumn(&ast.AlterCommand{Name: name, Cascade: true}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// indexNeeds reports whether an index can't be without a column.
+func (d *draft) indexNeeds(ix *catalog.Index, column int) bool {
+	name := d.Columns[column].Name
+	return slices.Contains(ix.Columns, column) || slices.Contains(ix.Include, column) || d.names(ix.Where, name) ||
+		slices.ContainsFunc(ix.Exprs, func(text string) bool { return d.names(text, name) })
+}
+
+// removeColumn takes a column out; all places that count columns move up.
+func (d *draft) removeColumn(i int) {
+	for n := range d.Columns {
+		d.Columns[n].Num = d.Number(n)
+		d.LastNumber = max(d.LastNumber, d.Number(n))
+	}
+	up := func(list []int) {
+		for n := range list {
+			if list[n] > i {
+				list[n]--
+			}
+		}
+	}
+	for n := range d.Indexes {
+		up(d.Indexes[n].Columns)
+		up(d.Indexes[n].Include)
+	}
+	for n := range d.ForeignKeys {
+		up(d.ForeignKeys[n].Columns)
+		up(d.ForeignKeys[n].SetColumns)
+	}
+	for n := range d.Triggers {
+		d.Triggers[n].Columns = slices.DeleteFunc(d.Triggers[n].Columns, func(c int) bool { return c == i })
+		up(d.Triggers[n].Columns)
+	}
+	d.Columns, d.fills = slices.Delete(d.Columns, i, i+1), slices.Delete(d.fills, i, i+1)
+	d.moved, d.shifted = true, true
+}
+
+// removeIndex takes an index out, and with cascade the foreign keys that lead to it.
+func (d *draft) removeIndex(n int, cascade bool) error {
+	ix := d.Indexes[n]
+	users := d.usersOf(ix.OID)
+	if len(users) > 0 && !cascade {
+		lines := make([]string, len(users))
+		for i, u := range users {
+			lines[i] = fmt.Sprintf("constraint %s on table %s depends on index %s", u.key.Name, u.table.Name, ix.Name)
+		}
+		return sqlerr.New("2BP01", "cannot drop constraint %s on table %s because other objects depend on it", ix.Name, d.Name).
+			WithDetail("%s", strings.Join(lines, "\n")).WithHint("Use DROP ... CASCADE to drop the dependent objects too.")
+	}
+	if err := d.dropKeys(users); err != nil {
+		return err
+	}
+	d.Indexes = slices.Delete(d.Indexes, n, n+1)
+	d.moved = true
+	return nil
+}
+
+// keyUser is a foreign key that leads to the table.
+type keyUser struct {
+	table *catalog.Table
+	key   *catalog.ForeignKey
+}
+
+// String names the key as messages about dependencies do.
+func (u keyUser) String() string {
+	return fmt.Sprintf("constraint %s on table %s", u.key.Name, u.table.Name)
+}
+
+// tellCascade sends the notice of what CASCADE takes along.
+func (c *Command) tellCascade(what []string) {
+	switch len(what) {
+	case 0:
+	case 1:
+		c.Env.Tell(sqlerr.New("00000", "drop cascades to %s", what[0]))
+	default:
+		c.Env.Tell(sqlerr.New("00000", "drop cascades to %d other objects", len(what)).
+			WithDetail("drop cascades to %s", strings.Join(what, "\ndrop cascades to ")))
+	}
+}
+
+// usersOf finds the foreign keys that lead to an index, or to any with 0.
+func (d *draft) usersOf(index uint32) []keyUser {
+	return usersOf(d.Tx, d.Table, index)
+}
+
+func usersOf(r catalog.Reader, t *catalog.Table, index uint32) []keyUser {
+	var out []keyUser
+	for _, oid := range t.Referencing {
+		child := t
+		if oid != t.OID {
+			rel, ok := r.RelationByOID(oid)
+			if !ok || rel.Table == nil {
+				continue // it has gone, or its key
+			}
+			child = rel.Table
+		}
+		for i := range child.ForeignKeys {
+			if fk := &child.ForeignKeys[i]; fk.Table == t.OID && (index == 0 || fk.Key == index) {
+				out = append(out, keyUser{child, fk})
+			}
+		}
+	}
+	slices.SortFunc(out, func(a, b keyUser) int { return cmp.Compare(a.key.OID, b.key.OID) })
+	return out
+}
+
+// dropKeys drops foreign keys for CASCADE.
+func (d *draft) dropKeys(users []keyUser) error {
+	for _, u := range users {
+		name := u.key.Name
+		if u.table.OID == d.OID {
+			d.ForeignKeys = slices.DeleteFunc(d.ForeignKeys, func(fk catalog.ForeignKey) bool { return fk.Name == name })
+			continue
+		}
+		if err := d.DropForeignKey(u.table.OID, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// DropForeignKey drops a foreign key of another table.
+func (c *Command) DropForeignKey(table uint32, name string) error {
+	rel, ok := c.Tx.RelationByOID(table)
+	if !ok {
+		return nil
+	}
+	child, err := c.LockTable(rel.Table)
+	if err != nil {
+		return err
+	}
+	changed := *child
+	changed.ForeignKeys = slices.DeleteFunc(slices.Clone(child.ForeignKeys), func(fk catalog.ForeignKey) bool { return fk.Name == name })
+	return c.Tx.ReplaceTable(c.Ctx, &changed)
+}
+
+// DropColumn removes a column whose type goes.
+func (c *Command) DropColumn(table uint32, name string) error {
+	rel, ok := c.Tx.RelationByOID(table)
+	if !ok {
+		return nil
+	}
+	d, err := c.alter(rel.Table)
+	if err != nil {
+		return err
+	}
+	if err := d.dropColumn(&ast.AlterCommand{Action: ast.DropColumn, Name: name, Cascade: true}); err != nil {
+		return err
+	}
+	return d.store()
+}
+
+// reads reports whether a stored query, which may be nil, reads a column of the draft.
+func (d *draft) reads(q *catalog.View, column int) bool {
+	return q != nil && slices.ContainsFunc(q.Tables, func(t catalog.ViewTable) bool { return t.OID == d.OID && slices.Contains(t.Used, d.Number(column)) })
+}
+
+type policyUser struct {
+	table *catalog.Table
+	name  string
+}
+
+func (u policyUser) String() string { return "policy " + u.name + " on table " + u.table.Name }
+
+func (d *draft) policiesReading(column int) []policyUser {
+	var out []policyUser
+	for _, rel := range d.Tx.Relations() {
+		if rel.Table == nil {
+			continue
+		}
+		for _, p := range rel.Table.Policies {
+			if d.reads(p.Using, column) || d.reads(p.Check, column) {
+				out = append(out, policyUser{rel.Table, p.Name})
+			}
+		}
+	}
+	return out
+}
+
+// releaseColumn removes the statistics, policies and checks of partitions that read a column.
+func (d *draft) releaseColumn(column int, cascade bool) error {
+	name := d.Columns[column].Name
+	for _, u := range d.policiesReading(column) {
+		if !cascade {
+			return sqlerr.New("2BP01", "cannot drop column %s of table %s because other objects depend on it", name, d.Name).
+				WithDetail("%s depends on column %s of table %s", u, name, d.Name).WithHint("Use DROP ... CASCADE to drop the dependent objects too.")
+		}
+		d.tellCascade([]string{u.String()})
+		if u.table.OID == d.OID {
+			WithoutPolicy(u.name)(d.Table)
+		} else if err := d.ChangeTable(u.table.OID, WithoutPolicy(u.name)); err != nil {
+			return err
+		}
+	}
+	for _, rel := range d.Tx.Relations() {
+		if rel.Entry != nil && d.reads(rel.Entry.Keys, column) {
+			if err := d.Tx.DropRelation(d.Ctx, rel.OID); err != nil {
+				return err
+			}
+		}
+	}
+	return d.eachPart(func(part *draft) error { return part.dropColumn(&ast.AlterCommand{Name: name, Cascade: cascade}) })
+}
+
+// WithoutPolicy returns the change for ChangeTable that removes a policy.
+func WithoutPolicy(name string) func(*catalog.Table) {
+	return func(t *catalog.Table) {
+		t.Policies = slices.DeleteFunc(slices.Clone(t.Policies), func(p catalog.Policy) bool { return p.Name == name })
+	}
+}

@@ -1,0 +1,128 @@
+package relation
+
+import (
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/internal/ast"
+	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+)
+
+// The topmost table's indexes serve all its partitions. The indexes of a partition are
+// descriptors without entries until it is detached.
+
+// passNewIndexes gives partitions the indexes that a table has gained since it was old.
+func (c *Command) passNewIndexes(old *catalog.Table, only bool) error {
+	if only || old.Kind() != catalog.KindPartitioned {
+		return nil
+	}
+	rel, _ := c.Tx.RelationByOID(old.OID)
+	gained := slices.DeleteFunc(slices.Clone(rel.Table.Indexes), func(ix catalog.Index) bool { return old.Index(ix.OID) != nil })
+	return c.passIndexes(gained, old.Partition.Parts...)
+}
+
+// passIndexes gives partitions, and theirs in turn, an index for each of some of their parent's.
+func (c *Command) passIndexes(indexes []catalog.Index, parts ...uint32) error {
+	if len(indexes) == 0 {
+		return nil
+	}
+	for _, t := range catalog.Tables(c.Tx, parts) {
+		if err := c.changePart(t, func(part *draft) error { return part.copyIndexes(indexes) }); err != nil {
+			return err
+		}
+		if err := c.passNewIndexes(t, false); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// dropOrphans drops the indexes of partitions whose parents' indexes have gone.
+func (c *Command) dropOrphans(top *catalog.Table) error {
+	orphan := func(ix catalog.Index) bool {
+		_, ok := c.Tx.RelationByOID(ix.Parent)
+		return ix.Parent != 0 && !ok
+	}
+	for _, t := range top.AllParts(c.Tx) {
+		if !slices.ContainsFunc(t.Indexes, orphan) {
+			continue
+		}
+		err := c.changePart(t, func(part *draft) error {
+			part.Indexes = slices.DeleteFunc(part.Indexes, orphan)
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// attachIndex is ALTER INDEX … ATTACH PARTITION.
+func (c *Command) attachIndex(parent *catalog.Relation, name ast.TableName) error {
+	rel, ok := c.Env.Path.Lookup(c.Tx, name.Schema, name.Name)
+	if !ok {
+		return sqlerr.New("42P01", "relation \"%s\" does not exist", name.Name)
+	}
+	const refusal = "cannot attach index \"%s\" as a partition of index \"%s\""
+	switch on := catalog.Tables(c.Tx, []uint32{rel.IndexOf, parent.IndexOf}); {
+	case rel.Kind != catalog.KindIndex:
+		return sqlerr.New("42P17", "\"%s\" is not an index", rel.Name)
+	case !on[0].IsPart() || on[0].Parents[0] != parent.IndexOf:
+		return sqlerr.New("55000", refusal, rel.Name, parent.Name)
+	case !alike(on[0].Index(rel.OID), on[1].Index(parent.OID)):
+		return sqlerr.New("42P17", refusal, rel.Name, parent.Name).WithDetail("The index definitions do not match.")
+	}
+	return c.ChangeTable(rel.IndexOf, func(t *catalog.Table) {
+		t.Indexes = slices.Clone(t.Indexes)
+		t.Index(rel.OID).Parent = parent.OID
+	})
+}
+
+// copyIndexes gives a partition an index for each of its parent's, unless it has one that fits.
+func (d *draft) copyIndexes(indexes []catalog.Index) error {
+	for _, ix := range indexes {
+		fits := func(have catalog.Index) bool { return have.Parent == ix.OID || have.Parent == 0 && alike(&have, &ix) }
+		if i := slices.IndexFunc(d.Indexes, fits); i >= 0 {
+			d.Indexes[i].Parent = ix.OID
+			continue
+		}
+		ix.Parent, ix.Comment, ix.KeyComment = ix.OID, "", ""
+		var names []string
+		for _, c := range ix.Columns {
+			if c < 0 {
+				names = append(names, "expr")
+			} else {
+				names = append(names, d.Columns[c].Name)
+			}
+		}
+		second, label := joinNames(names), "idx"
+		switch {
+		case ix.Primary:
+			second, label = "", "pkey"
+		case ix.Constraint:
+			label = "key"
+		}
+		taken := func(name string) bool {
+			return name == d.Name || slices.ContainsFunc(d.Indexes, func(have catalog.Index) bool { return have.Name == name })
+		}
+		ix.Name = catalog.ChooseName(d.Tx, d.Schema, d.Name, second, label, taken)
+		var err error
+		if ix.OID, err = d.NextOID(); err != nil {
+			return err
+		}
+		at := len(d.Indexes)
+		if ix.Primary {
+			at = 0
+		}
+		d.Indexes = slices.Insert(d.Indexes, at, ix)
+	}
+	return nil
+}
+
+// alike reports whether two indexes have the same keys and rows.
+func alike(a, b *catalog.Index) bool {
+	same := func(x, y string) bool { return x == y || x == "("+y+")" || y == "("+x+")" }
+	return a.Unique == b.Unique && a.Method == b.Method && slices.Equal(a.Columns, b.Columns) && slices.EqualFunc(a.Exprs, b.Exprs, same) &&
+		same(a.Where, b.Where) && a.NullsNotDistinct == b.NullsNotDistinct
+}

@@ -1,0 +1,92 @@
+package relation
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode/internal/ast"
+	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/deparse"
+	"github.com/anywriter/anywriter/simnode/internal/pgdata"
+	"github.com/anywriter/anywriter/simnode/internal/storedsql"
+	"github.com/anywriter/anywriter/simnode/internal/tree"
+	"github.com/anywriter/anywriter/simnode/internal/types"
+)
+
+// A table keeps the expressions of its checks, indexes and generated columns as SQL, which
+// names its columns and nothing of the table itself, so that it can be renamed.
+
+// plainSQL binds the names of a stored expression, and removes the table's name before its columns.
+func (d *draft) plainSQL(text string) (string, error) {
+	text, err := storedsql.RewriteColumns(d.Meaning(), text, func(r *ast.ColumnRef) string { return catalog.QuoteIdentifier(r.Name) })
+	if err != nil {
+		return "", err
+	}
+	return storedsql.BindExpr(d.Meaning(), text, d.Table)
+}
+
+// fixedSQL is plainSQL for an expression of an index, which must mean the same on every node,
+// for every session and at any time: what the clock and the settings decide of a literal is
+// written out.
+func (d *draft) fixedSQL(text string, x tree.Expr) (string, error) {
+	if !tree.Any(x, depends) {
+		return d.plainSQL(text)
+	}
+	o := deparse.Options{Namer: d.Env.Classes(d.Tx), Columns: []string{}}
+	for _, column := range d.Columns {
+		o.Columns = append(o.Columns, catalog.QuoteIdentifier(column.Name))
+	}
+	text, err := deparse.Expr(x, o)
+	if err != nil {
+		return "", err
+	}
+	return d.plainSQL(text)
+}
+
+// depends reports whether the text of a constant may mean something else elsewhere: dates,
+// times, intervals, and arrays and ranges, which may be of them.
+func depends(x tree.Expr) bool {
+	c, ok := x.(*tree.Const)
+	if !ok || c.Value == nil {
+		return false
+	}
+	t := pgdata.TypeByOID(c.T)
+	return t != nil && strings.IndexByte("DTAR", t.Category) >= 0
+}
+
+// names reports whether a stored expression names a column.
+func (c *Command) names(text, column string) bool {
+	if text == "" || !strings.Contains(text, column) {
+		return false
+	}
+	refs, err := storedsql.ColumnRefs(c.Meaning(), text)
+	return err == nil && slices.ContainsFunc(refs, func(r *ast.ColumnRef) bool { return r.Name == column })
+}
+
+// Rewrite stores a table's descriptor with other SQL, and all its rows anew after change has had
+// their values. Columns and indexes stay as they are.
+func (c *Command) Rewrite(next *catalog.Table, change func(of types.OID, value types.Datum) types.Datum) error {
+	t, err := c.LockTable(next)
+	if err != nil {
+		return err
+	}
+	if t.Kind() == catalog.KindView {
+		return c.Tx.ReplaceTable(c.Ctx, next)
+	}
+	var rows []types.Row
+	for _, row := range c.Tx.Scan(t, false) {
+		row = slices.Clone(row)
+		for i := range row {
+			row[i] = change(t.Columns[i].Type, row[i])
+		}
+		rows = append(rows, row)
+	}
+	changed := *next
+	if changed.Storage, err = c.NextOID(); err != nil {
+		return err
+	}
+	if err := c.Tx.ReplaceTable(c.Ctx, &changed); err != nil {
+		return err
+	}
+	return c.insertAll(t.OID, rows)
+}

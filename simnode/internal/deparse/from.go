@@ -1,0 +1,138 @@
+package deparse
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode/internal/ast"
+	"github.com/anywriter/anywriter/simnode/internal/pgdata"
+	"github.com/anywriter/anywriter/simnode/internal/tree"
+	"github.com/anywriter/anywriter/simnode/internal/types"
+)
+
+// from writes an item of FROM.
+func (w *writer) from(f tree.FromItem) {
+	switch f := f.(type) {
+	case *tree.RelItem:
+		w.relation(w.here().query.Rels[f.Rel], w.here().names[f.Rel])
+	case *tree.Join:
+		w.join(f)
+	}
+}
+
+// Joins begin a line of their own.
+func (w *writer) join(j *tree.Join) {
+	if !w.Pretty {
+		w.put("(")
+	}
+	w.from(j.Left)
+	switch {
+	case j.Kind == ast.JoinInner && j.On == nil:
+		w.line(max(w.indent-wide, 0)+5, "CROSS JOIN ")
+	default:
+		w.line(max(w.indent-wide, 0)+5, map[ast.JoinKind]string{
+			ast.JoinInner: "JOIN ", ast.JoinLeft: "LEFT JOIN ", ast.JoinRight: "RIGHT JOIN ", ast.JoinFull: "FULL JOIN ",
+		}[j.Kind])
+	}
+	_, nested := j.Right.(*tree.Join)
+	w.put(choose(nested && w.Pretty, "(", ""))
+	w.from(j.Right)
+	w.put(choose(nested && w.Pretty, ")", ""))
+	switch {
+	case j.On != nil:
+		w.put(" ON ", choose(w.Pretty, "", "("))
+		w.expr(j.On, false)
+		w.put(choose(w.Pretty, "", ")"))
+	case j.Kind != ast.JoinInner:
+		w.put(" ON TRUE")
+	}
+	if !w.Pretty {
+		w.put(")")
+	}
+}
+
+func (w *writer) relation(r *tree.Rel, name string) {
+	if r.Lateral && (r.Calls == nil || len(w.here().query.Rels) > 1 && readsColumn(r.Calls[0].Call)) {
+		w.put("LATERAL ")
+	}
+	plain := ""
+	switch {
+	case r.Table != nil || r.View != nil:
+		t := cmp.Or(r.Table, r.View)
+		w.put(choose(r.Table != nil && len(t.Children) > 0, "ONLY ", ""), w.Namer.TableName(t.OID))
+		plain = t.Name
+	case r.CTE != nil:
+		w.name(r.CTE.Name)
+		plain = r.CTE.Name
+	case r.Query != nil:
+		w.inner(r.Query)
+	case r.Values != nil:
+		w.put("(")
+		w.values(r.Values)
+		w.put(")")
+	case r.Calls != nil:
+		w.calls(r)
+	default:
+		w.fail("this relation")
+	}
+	if name != plain {
+		w.put(" ")
+		w.name(name)
+	}
+	if r.Aliases != nil || r.Values != nil || r.Calls != nil {
+		w.aliases(r)
+	}
+}
+
+func (w *writer) aliases(r *tree.Rel) {
+	w.put("(")
+	for i, c := range r.Columns {
+		w.comma(i)
+		if i < len(r.Aliases) {
+			w.name(r.Aliases[i])
+		} else {
+			w.name(c.Name)
+		}
+		if needsTypes(r) {
+			w.put(" ", w.typeName(c.Type, c.TypMod))
+		}
+	}
+	w.put(")")
+}
+
+func (w *writer) values(rows [][]tree.Expr) {
+	w.put("VALUES ")
+	for i, row := range rows {
+		w.comma(i)
+		w.put("(")
+		for n, e := range row {
+			if n > 0 {
+				w.put(",")
+			}
+			w.expr(e, false)
+		}
+		w.put(")")
+	}
+}
+
+func (w *writer) calls(r *tree.Rel) {
+	w.put(choose(len(r.Calls) > 1, "ROWS FROM(", ""))
+	for i, c := range r.Calls {
+		w.comma(i)
+		w.expr(c.Call, true)
+	}
+	w.put(choose(len(r.Calls) > 1, ")", ""), choose(r.Ordinality, " WITH ORDINALITY", ""))
+}
+
+// needsTypes reports whether a function in FROM gets its columns from a definition list.
+func needsTypes(r *tree.Rel) bool {
+	if len(r.Calls) != 1 {
+		return false
+	}
+	call, ok := r.Calls[0].Call.(*tree.Call)
+	if !ok {
+		return false
+	}
+	p := pgdata.ProcByOID(call.Fn.OID)
+	return p != nil && p.Result == types.RecordOID && !strings.Contains(p.Modes, "o")
+}

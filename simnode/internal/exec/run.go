@@ -1,0 +1,75 @@
+package exec
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+
+	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/message"
+	"github.com/anywriter/anywriter/simnode/internal/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/operator"
+	"github.com/anywriter/anywriter/simnode/internal/types"
+)
+
+// run is one execution of a program.
+type run struct {
+	operator.Run
+	valid message.LSN // the snapshot at which the program was found valid
+	env   *Env
+	// queue has what runs when the statement is complete. Statements that foreign keys run
+	// share it.
+	queue *queue
+	// feed, if not nil, gives the parameters again and again: see Program.Feed.
+	feed func() ([]types.Datum, error)
+	// keyed has the partitions with foreign keys of their own, of tables that were written to.
+	keyed map[*catalog.Table][]keyedPart
+}
+
+// queue is what runs when a statement is complete, in order.
+type queue struct{ list []func() error }
+
+func (q *queue) add(f func() error) { q.list = append(q.list, f) }
+
+// complete runs what is queued, and what is queued meanwhile.
+func (r *run) complete() error {
+	q := r.queue
+	for i := 0; i < len(q.list); i++ {
+		if err := cmp.Or(q.list[i](), r.Alive()); err != nil {
+			return err
+		}
+		q.list[i] = nil
+	}
+	return nil
+}
+
+// fed calls once, or with a feed for each parameters that it gives.
+func (r *run) fed(once func() error) error {
+	if r.feed == nil {
+		return once()
+	}
+	for {
+		params, err := r.feed()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		r.Params = params
+		if err := once(); err != nil {
+			return err
+		}
+	}
+}
+
+// newRun starts a run whose expressions hold so many values.
+func (e *Env) newRun(ctx context.Context, tx *mvcc.Txn, values types.Env, slots int, q *queue) *run {
+	r := &run{env: e, queue: q}
+	r.Run = operator.Run{Ctx: ctx, Tx: tx, Session: &e.Context, Values: values, Slots: make([]types.Datum, slots), Owner: r}
+	return r
+}
+
+// runOf gives the run that a frame belongs to.
+func runOf(f *operator.Frame) *run { return f.Owner.(*run) }

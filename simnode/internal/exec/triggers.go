@@ -1,0 +1,237 @@
+package exec
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/types"
+)
+
+// Triggers runs the functions of triggers.
+type Triggers interface {
+	// Fire calls a trigger's function if its condition holds. The result is the row that
+	// a BEFORE trigger of a row wants stored, nil if the row shall be left out; ok is false
+	// if nothing was called.
+	Fire(ctx context.Context, tx *mvcc.Txn, e *TriggerEvent) (row types.Row, ok bool, err error)
+	// Holds tells whether a trigger's condition holds.
+	Holds(ctx context.Context, tx *mvcc.Txn, e *TriggerEvent) (bool, error)
+}
+
+// TriggerEvent is what a trigger is called for.
+type TriggerEvent struct {
+	Trigger  *catalog.Trigger
+	Table    *catalog.Table
+	Event    string    // INSERT, UPDATE, DELETE or TRUNCATE
+	Old, New types.Row // nil where there is none
+	// OldRows and NewRows are those of the transition tables.
+	OldRows, NewRows []types.Row
+}
+
+// hooks are the triggers that a command fires for one event, in the order of their names.
+type hooks struct {
+	table                   *catalog.Table
+	event                   string
+	beforeRow, afterRow     []*catalog.Trigger
+	beforeAll, afterAll     []*catalog.Trigger
+	insteadOf               []*catalog.Trigger
+	keepsOldRows, keepsRows bool // for transition tables
+}
+
+// hooksOf finds the triggers of a table, nil if none concerns the event. set are the columns
+// that UPDATE names.
+func hooksOf(t *catalog.Table, event string, set []assignment) *hooks {
+	h := &hooks{table: t, event: event}
+	found := false
+	for i := range t.Triggers {
+		g := &t.Triggers[i]
+		if g.Enabled == 'D' || !slices.Contains(g.Events, event) || event == "UPDATE" && !concerns(g, set) {
+			continue
+		}
+		found = true
+		h.keepsOldRows, h.keepsRows = h.keepsOldRows || g.Old != "", h.keepsRows || g.New != ""
+		to := &h.afterAll
+		switch {
+		case g.Timing == "INSTEAD OF":
+			to = &h.insteadOf
+		case g.EachRow && g.Timing == "BEFORE":
+			to = &h.beforeRow
+		case g.EachRow:
+			to = &h.afterRow
+		case g.Timing == "BEFORE":
+			to = &h.beforeAll
+		}
+		*to = append(*to, g)
+	}
+	if !found {
+		return nil
+	}
+	for _, list := range [][]*catalog.Trigger{h.beforeRow, h.afterRow, h.beforeAll, h.afterAll, h.insteadOf} {
+		slices.SortFunc(list, func(a, b *catalog.Trigger) int { return cmp.Compare(a.Name, b.Name) })
+	}
+	return h
+}
+
+// concerns reports whether UPDATE sets a column that a trigger asks for.
+func concerns(g *catalog.Trigger, set []assignment) bool {
+	return g.Columns == nil || slices.ContainsFunc(set, func(a assignment) bool { return slices.Contains(g.Columns, a.column) })
+}
+
+// firing is one execution of a command with triggers; nil is one without any.
+type firing struct {
+	*hooks
+	*run
+	oldRows, rows []types.Row
+}
+
+// begin fires the triggers before a statement.
+func (h *hooks) begin(r *run) (*firing, error) {
+	if h == nil {
+		return nil, nil
+	}
+	f := &firing{hooks: h, run: r}
+	for _, g := range h.beforeAll {
+		if _, _, err := f.call(&TriggerEvent{Trigger: g, Table: h.table, Event: h.event}); err != nil {
+			return nil, err
+		}
+	}
+	return f, nil
+}
+
+func (f *firing) call(e *TriggerEvent) (types.Row, bool, error) {
+	if !f.enabled(e.Trigger) {
+		return nil, false, nil
+	}
+	if f.env.Triggers == nil {
+		return nil, false, sqlerr.Unsupported("a trigger here")
+	}
+	return f.env.Triggers.Fire(f.Ctx, f.Tx, e)
+}
+
+// before fires the triggers before a row is stored or deleted. It gives the row to store;
+// keep is false if the row is to be left as it is.
+func (f *firing) before(old, row types.Row) (next types.Row, keep bool, err error) {
+	if f == nil {
+		return row, true, nil
+	}
+	for _, g := range f.beforeRow {
+		got, called, err := f.call(&TriggerEvent{Trigger: g, Table: f.table, Event: f.event, Old: old, New: row})
+		switch {
+		case err != nil:
+			return nil, false, err
+		case called && got == nil:
+			return nil, false, nil
+		case called && row != nil:
+			row = slices.Clone(got) // generated columns are set in it
+		}
+	}
+	return row, true, nil
+}
+
+// replaces reports whether the triggers do the work themselves: those of a view.
+func (h *hooks) replaces() bool { return h != nil && len(h.insteadOf) > 0 }
+
+// instead fires the triggers that do what the command would do with a row. It gives the row
+// as they leave it; done is false if they have left it alone.
+func (f *firing) instead(old, row types.Row) (next types.Row, done bool, err error) {
+	for _, g := range f.insteadOf {
+		got, _, err := f.call(&TriggerEvent{Trigger: g, Table: f.table, Event: f.event, Old: old, New: row})
+		if err != nil || got == nil {
+			return nil, false, err
+		}
+		if row != nil {
+			row = got
+		}
+	}
+	return row, true, nil
+}
+
+// changes reports whether a function has run before the present row was stored, which may
+// have changed that row itself.
+func (f *firing) changes() bool { return f != nil && len(f.beforeRow) > 0 }
+
+// after notes a row that was stored or deleted, for the triggers that run when the statement
+// is complete.
+func (f *firing) after(old, row types.Row) error {
+	if f == nil {
+		return nil
+	}
+	if f.keepsOldRows && old != nil {
+		f.oldRows = append(f.oldRows, old)
+	}
+	if f.keepsRows && row != nil {
+		f.rows = append(f.rows, row)
+	}
+	for _, g := range f.afterRow {
+		if err := f.later(&TriggerEvent{Trigger: g, Table: f.table, Event: f.event, Old: old, New: row}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// later lets a trigger run at the end of the statement, or of the transaction.
+func (f *firing) later(e *TriggerEvent) error {
+	if !f.enabled(e.Trigger) {
+		return nil
+	}
+	if e.Trigger.When != "" { // it is about the moment of the event
+		if holds, err := f.env.Triggers.Holds(f.Ctx, f.Tx, e); err != nil || !holds {
+			return err
+		}
+	}
+	env, tx := f.env, f.Tx
+	if tx.IsDeferred(e.Trigger.OID, e.Trigger.Deferrable, e.Trigger.Deferred) {
+		tx.Defer(e.Trigger.OID, func(ctx context.Context) error {
+			_, _, err := env.Triggers.Fire(ctx, tx, e)
+			return err
+		})
+		return nil
+	}
+	f.queue.add(func() error {
+		e.OldRows, e.NewRows = f.oldRows, f.rows
+		_, _, err := f.call(e)
+		return err
+	})
+	return nil
+}
+
+// done lets the triggers run that a statement fires at its end.
+func (f *firing) done() error {
+	if f == nil {
+		return nil
+	}
+	for _, g := range f.afterAll {
+		if err := f.later(&TriggerEvent{Trigger: g, Table: f.table, Event: f.event}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// FireTruncate fires the triggers of TRUNCATE on a table: BEFORE ones, or AFTER ones.
+func FireTruncate(ctx context.Context, env *Env, tx *mvcc.Txn, t *catalog.Table, timing string) error {
+	h := hooksOf(t, "TRUNCATE", nil)
+	if h == nil {
+		return nil
+	}
+	before := env.enter(ctx, tx)
+	defer before.leave()
+	r := env.newRun(ctx, tx, env.Values, 0, &queue{})
+	if timing == "BEFORE" {
+		_, err := h.begin(r)
+		return err
+	}
+	if err := (&firing{hooks: h, run: r}).done(); err != nil {
+		return err
+	}
+	return r.complete()
+}
+
+// enabled reports whether a trigger fires in the session's replication role.
+func (f *firing) enabled(g *catalog.Trigger) bool {
+	return g.Enabled == 'A' || (g.Enabled == 'R') == f.env.Replica
+}

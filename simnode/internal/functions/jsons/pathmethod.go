@@ -1,0 +1,202 @@
+package jsons
+
+import (
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/cockroachdb/apd/v3"
+
+	"github.com/anywriter/anywriter/simnode/internal/builtin"
+	"github.com/anywriter/anywriter/simnode/internal/jsonb"
+	"github.com/anywriter/anywriter/simnode/internal/jsonpath"
+	"github.com/anywriter/anywriter/simnode/internal/pgdata"
+	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/types"
+)
+
+// numeric calls a function of numerics by its name.
+func (r *pathRun) numeric(name string, args ...*apd.Decimal) (*apd.Decimal, error) {
+	of, values := make([]types.OID, len(args)), make([]types.Datum, len(args))
+	for i, d := range args {
+		of[i], values[i] = types.Numeric, d
+	}
+	for _, p := range pgdata.ProcsNamed(name) {
+		if !slices.Equal(p.Args, of) {
+			continue
+		}
+		code, ok := builtin.Bind(p, builtin.Call{Args: of, Result: types.Numeric})
+		if !ok {
+			break
+		}
+		var d types.Datum
+		var err error
+		switch {
+		case code.Fn != nil:
+			d, err = code.Fn(r.c, values)
+		case len(args) == 1:
+			d, err = code.Two(r.c, values[0], nil)
+		default:
+			d, err = code.Two(r.c, values[0], values[1])
+		}
+		if err != nil {
+			return nil, err
+		}
+		return d.(*apd.Decimal), nil
+	}
+	return nil, sqlerr.Unsupported("function " + name)
+}
+
+func (r *pathRun) method(n *jsonpath.Node, v *jsonb.Value, yield sink) error {
+	switch n.Str {
+	case "type":
+		name := v.Kind.String()
+		if t := r.times[v]; t != nil {
+			info, _ := types.Lookup(types.TypeOf(t))
+			name = info.SQLName
+		}
+		return r.next(n, jsonb.NewString(name), yield)
+	case "size":
+		size := 1
+		if v.Kind == jsonb.Array {
+			size = len(v.Items)
+		} else if !r.lax && !r.ignore {
+			return soft("22039", "jsonpath item method .size() can only be applied to an array")
+		}
+		return r.next(n, jsonb.NewNumber(types.DecimalFromInt(int64(size))), yield)
+	case "double":
+		return r.double(n, v, yield)
+	case "keyvalue":
+		return r.keyValue(n, v, yield)
+	}
+	if v.Kind != jsonb.Number {
+		return soft("22036", "jsonpath item method .%s() can only be applied to a numeric value", n.Str)
+	}
+	d, err := r.numeric(n.Str, v.Num)
+	if err != nil {
+		return err
+	}
+	return r.next(n, jsonb.NewNumber(d), yield)
+}
+
+func (r *pathRun) double(n *jsonpath.Node, v *jsonb.Value, yield sink) error {
+	const code = "22036"
+	switch {
+	case v.Kind == jsonb.Number:
+		if _, err := types.DecimalToFloat(v.Num); err != nil {
+			return soft(code, "numeric argument of jsonpath item method .double() is out of range for type double precision")
+		}
+		return r.next(n, v, yield)
+	case v.Kind != jsonb.String || r.times[v] != nil:
+		return soft(code, "jsonpath item method .double() can only be applied to a string or numeric value")
+	}
+	d, err := types.ParseText(types.Float8, types.NoTypmod, v.Str)
+	if err != nil || !isFinite(d.(float64)) {
+		return soft(code, "string argument of jsonpath item method .double() is not a valid representation of a double precision number")
+	}
+	return r.next(n, jsonb.NewNumber(types.FloatToDecimal(d.(float64))), yield)
+}
+
+// keyValue gives an object for each pair, with a number that is the same for all pairs of
+// one object: its place in the one that it was taken from.
+func (r *pathRun) keyValue(n *jsonpath.Node, v *jsonb.Value, yield sink) error {
+	if v.Kind != jsonb.Object {
+		return soft("2203C", "jsonpath item method .keyvalue() can only be applied to an object")
+	}
+	const objects = 10000000000 // so many places has each
+	id := int64(r.base.Offset(v)) + r.baseID*objects
+	base, baseID := r.base, r.baseID
+	for i, key := range v.Keys {
+		pair := jsonb.NewObject([]string{"key", "value", "id"}, []*jsonb.Value{
+			jsonb.NewString(key), v.Items[i], jsonb.NewNumber(types.DecimalFromInt(id)),
+		})
+		r.base, r.baseID = pair, r.objects
+		r.objects++
+		err := r.next(n, pair, yield)
+		r.base, r.baseID = base, baseID
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// The forms that .datetime() knows without a template; and what could be one of them in a
+// spelling that PostgreSQL reads more freely.
+var (
+	datePart  = `\d{4}-\d\d-\d\d`
+	clockPart = `\d\d:\d\d:\d\d`
+	zonePart  = `[+-]\d\d(:\d\d)?`
+	timeForms = []struct {
+		form *regexp.Regexp
+		oid  types.OID
+	}{
+		{regexp.MustCompile(`^` + datePart + `$`), types.DateOID},
+		{regexp.MustCompile(`^` + clockPart + zonePart + `$`), types.Timetz},
+		{regexp.MustCompile(`^` + clockPart + `$`), types.Time},
+		{regexp.MustCompile(`^` + datePart + `[ T]` + clockPart + zonePart + `$`), types.Timestamptz},
+		{regexp.MustCompile(`^` + datePart + `[ T]` + clockPart + `$`), types.TimestampOID},
+	}
+	freeForm = regexp.MustCompile(`^\s*\d+[-:]\d+[-:]\d+[-0-9 T:+]*$`)
+)
+
+func (r *pathRun) datetime(n *jsonpath.Node, v *jsonb.Value, yield sink) error {
+	if v.Kind != jsonb.String || r.times[v] != nil {
+		return soft("22031", "jsonpath item method .datetime() can only be applied to a string")
+	}
+	if n.Left != nil {
+		return sqlerr.Unsupported("a template of the jsonpath method .datetime()")
+	}
+	for _, f := range timeForms {
+		if !f.form.MatchString(v.Str) {
+			continue
+		}
+		d, err := types.ParseTextIn(f.oid, types.NoTypmod, v.Str, r.c.Values)
+		if err != nil {
+			return softError{err}
+		}
+		text := types.FormatText(f.oid, d, zoneOf(v.Str))
+		if f.oid == types.TimestampOID || f.oid == types.Timestamptz {
+			text = isoTime(text)
+		} else if f.oid == types.Timetz {
+			text = wholeZone(text)
+		}
+		item := jsonb.NewString(text)
+		if r.times == nil {
+			r.times = map[*jsonb.Value]types.Datum{}
+		}
+		r.times[item] = d
+		return r.next(n, item, yield)
+	}
+	if freeForm.MatchString(v.Str) {
+		return sqlerr.Unsupported("this spelling of a date or time in the jsonpath method .datetime()")
+	}
+	return softError{sqlerr.New("22031", "datetime format is not recognized: \"%s\"", v.Str).
+		WithHint("Use a datetime template argument to specify the input data format.")}
+}
+
+// zoneOf gives the offset from UTC that ends a time.
+func zoneOf(s string) *time.Location {
+	at := strings.LastIndexAny(s, "+-")
+	if !strings.Contains(s, ":") || at < len("00:00:00") {
+		return time.UTC
+	}
+	hours, minutes, _ := strings.Cut(s[at+1:], ":")
+	h, _ := strconv.Atoi(hours)
+	m, _ := strconv.Atoi(minutes)
+	if s[at] == '-' {
+		h, m = -h, -m
+	}
+	return time.FixedZone("", h*3600+m*60)
+}
+
+func zoneNeeded(from, to types.OID) error {
+	name := func(oid types.OID) string {
+		info, _ := types.Lookup(oid)
+		return info.Name
+	}
+	return sqlerr.New("0A000", "cannot convert value from %s to %s without time zone usage", name(from), name(to)).
+		WithHint("Use *_tz() function for time zone support.")
+}

@@ -1,0 +1,107 @@
+package systems
+
+import (
+	"iter"
+
+	"github.com/anywriter/anywriter/simnode/internal/builtin"
+	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/sysid"
+	"github.com/anywriter/anywriter/simnode/internal/types"
+)
+
+// transactions are the functions of transactions' numbers, as bigint or as xid8, and those
+// that end what another session does.
+func transactions() map[string]builtin.Code {
+	number := func(assign bool) builtin.Code {
+		return ofBackend(func(b builtin.Backend, result types.OID, _ []types.Datum) (types.Datum, error) {
+			return numberAs(result, b.TransactionNumber(assign)), nil
+		})
+	}
+	signal := func(terminate bool) builtin.Code {
+		return ofBackend(func(b builtin.Backend, _ types.OID, args []types.Datum) (types.Datum, error) {
+			return b.Signal(args[0].(int32), terminate), nil
+		})
+	}
+	untracked := builtin.Code{Fn: func(*builtin.Context, []types.Datum) (types.Datum, error) {
+		return nil, sqlerr.New("55000", "could not get commit timestamp data").
+			WithHint("Make sure the configuration parameter \"track_commit_timestamp\" is set.")
+	}}
+	return map[string]builtin.Code{
+		"pg_current_xact_id": number(true), "pg_current_xact_id_if_assigned": number(false),
+		"pg_cancel_backend": signal(false), "pg_terminate_backend": signal(true),
+		"pg_xact_commit_timestamp": untracked, "pg_xact_commit_timestamp_origin": untracked, "pg_last_committed_xact": untracked,
+		"pg_xact_status": ofBackend(transactionStatus),
+		"pg_current_snapshot": ofBackend(func(b builtin.Backend, result types.OID, _ []types.Datum) (types.Datum, error) {
+			s := b.TransactionSnapshot()
+			s.OID = result
+			return s, nil
+		}),
+		"pg_snapshot_xmin": snapshotEnd(func(s sysid.Snapshot) uint64 { return s.Min }),
+		"pg_snapshot_xmax": snapshotEnd(func(s sysid.Snapshot) uint64 { return s.Max }),
+		"pg_snapshot_xip":  {Bind: snapshotRunning},
+		"pg_visible_in_snapshot": {Fn: func(_ *builtin.Context, args []types.Datum) (types.Datum, error) {
+			return args[1].(sysid.Snapshot).Sees(numberIn(args[0])), nil
+		}},
+	}
+}
+
+// ofBackend makes a function that needs a session, and the type of its result.
+func ofBackend(fn func(b builtin.Backend, result types.OID, args []types.Datum) (types.Datum, error)) builtin.Code {
+	return builtin.Code{Bind: func(call builtin.Call) builtin.Code {
+		return builtin.Code{Fn: func(c *builtin.Context, args []types.Datum) (types.Datum, error) {
+			if c.Backend == nil {
+				return nil, sqlerr.Unsupported("a function of transactions or sessions here")
+			}
+			return fn(c.Backend, call.Result, args)
+		}}
+	}}
+}
+
+// numberAs gives a transaction's number as a value of a type; NULL for 0.
+func numberAs(oid types.OID, n uint64) types.Datum {
+	switch {
+	case n == 0:
+		return nil
+	case oid == types.XID8:
+		return sysid.ID{OID: oid, Number: n}
+	}
+	return int64(n)
+}
+
+func numberIn(d types.Datum) uint64 {
+	if id, ok := d.(sysid.ID); ok {
+		return id.Number
+	}
+	return uint64(d.(int64))
+}
+
+func transactionStatus(b builtin.Backend, _ types.OID, args []types.Datum) (types.Datum, error) {
+	n := numberIn(args[0])
+	if n == 0 {
+		return nil, nil
+	}
+	if status := b.TransactionStatus(n); status != "" {
+		return status, nil
+	}
+	return nil, sqlerr.New("22023", "transaction ID %d is in the future", n)
+}
+
+func snapshotEnd(end func(sysid.Snapshot) uint64) builtin.Code {
+	return builtin.Code{Bind: func(call builtin.Call) builtin.Code {
+		return builtin.Code{Fn: func(_ *builtin.Context, args []types.Datum) (types.Datum, error) {
+			return numberAs(call.Result, end(args[0].(sysid.Snapshot))), nil
+		}}
+	}}
+}
+
+func snapshotRunning(call builtin.Call) builtin.Code {
+	return builtin.Code{Rows: func(_ *builtin.Context, args []types.Datum) iter.Seq2[types.Datum, error] {
+		return func(yield func(types.Datum, error) bool) {
+			for _, n := range args[0].(sysid.Snapshot).Running {
+				if !yield(numberAs(call.Result, n), nil) {
+					return
+				}
+			}
+		}
+	}}
+}

@@ -1,0 +1,31 @@
+//go:build cgo
+
+package grammar
+
+import (
+	"errors"
+
+	pgquery "github.com/pganalyze/pg_query_go/v6"
+	"github.com/pganalyze/pg_query_go/v6/parser"
+)
+
+// parse parses text with the C build of the grammar.
+func parse(text string) (*pgquery.ParseResult, error) {
+	tree, err := pgquery.Parse(text)
+	if e := (*parser.Error)(nil); errors.As(err, &e) {
+		return nil, &grammarError{message: e.Message, position: e.Cursorpos}
+	}
+	return tree, err
+}
+
+// Deparse writes a tree as text.
+func Deparse(tree *pgquery.ParseResult) (string, error) { return pgquery.Deparse(tree) }
+
+// scan takes a text apart.
+func scan(text string) (*pgquery.ScanResult, error) {
+	tokens, err := pgquery.Scan(text)
+	if e := (*parser.Error)(nil); errors.As(err, &e) {
+		return nil, &grammarError{message: e.Message, position: e.Cursorpos}
+	}
+	return tokens, err
+}

@@ -1,0 +1,8 @@
+// Package grammar runs PostgreSQL's own scanner and grammar.
+//
+// It owns their two builds (cgo.go, nocgo.go), the limits that protect them from long or
+// deep texts, and the SQLSTATEs of their errors. It never interprets a tree: package parse
+// does.
+//
+// Open text.go first.
+package grammar

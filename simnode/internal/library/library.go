@@ -1,0 +1,93 @@
+package library
+
+import (
+	"maps"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/anywriter/anywriter/simnode/internal/builtin"
+	"github.com/anywriter/anywriter/simnode/internal/functions/arrays"
+	"github.com/anywriter/anywriter/simnode/internal/functions/extensions"
+	"github.com/anywriter/anywriter/simnode/internal/functions/jsons"
+	"github.com/anywriter/anywriter/simnode/internal/functions/numbers"
+	"github.com/anywriter/anywriter/simnode/internal/functions/scalars"
+	"github.com/anywriter/anywriter/simnode/internal/functions/systems"
+	"github.com/anywriter/anywriter/simnode/internal/functions/texts"
+	"github.com/anywriter/anywriter/simnode/internal/functions/times"
+	"github.com/anywriter/anywriter/simnode/internal/functions/usertypes"
+	"github.com/anywriter/anywriter/simnode/internal/pgdata"
+)
+
+// tables are the packages of functions.
+var tables = []func() builtin.Table{
+	jsons.Table, numbers.Table, times.Table, arrays.Table, texts.Table, systems.Table, scalars.Table, usertypes.Table, extensions.Table,
+}
+
+var all = sync.OnceValue(func() builtin.Table {
+	out := builtin.Table{Code: map[string]builtin.Code{}, Aggregates: map[string]builtin.Aggregate{}}
+	for _, t := range tables {
+		table := t()
+		maps.Copy(out.Code, table.Code)
+		maps.Copy(out.Aggregates, table.Aggregates)
+	}
+	return out
+})
+
+// Bind finds the code of a function for one call. ok is false if the cluster has none.
+func Bind(p *pgdata.Proc, call builtin.Call) (*builtin.Routine, bool) {
+	if code, ok := codeOf(p); ok {
+		return builtin.NewRoutine(p, code, call), true
+	}
+	return builtin.Bind(plain(p), call)
+}
+
+// Has reports whether the cluster has the code of a function.
+func Has(p *pgdata.Proc) bool {
+	_, ok := codeOf(p)
+	return ok || builtin.Has(plain(p))
+}
+
+// sameAs has functions of names whose code is that of a function of texts.
+var sameAs = map[string]string{
+	"namelike": "textlike", "namenlike": "textnlike", "nameiclike": "texticlike", "nameicnlike": "texticnlike",
+}
+
+// plain gives the function whose code p shares, p itself for nearly all.
+func plain(p *pgdata.Proc) *pgdata.Proc {
+	if name, ok := sameAs[p.Source]; ok {
+		return pgdata.ProcsNamed(name)[0]
+	}
+	return p
+}
+
+// codeOf looks for a function by its source. One that PostgreSQL has written in SQL is found
+// by its signature, such as "age(1114)", or by its name.
+func codeOf(p *pgdata.Proc) (builtin.Code, bool) {
+	code := all().Code
+	if p.Source != "" {
+		f, ok := code[p.Source]
+		return f, ok
+	}
+	args := make([]string, len(p.Args))
+	for i, oid := range p.Args {
+		args[i] = strconv.FormatUint(uint64(oid), 10)
+	}
+	if f, ok := code[p.Name+"("+strings.Join(args, ",")+")"]; ok {
+		return f, true
+	}
+	f, ok := code[p.Name]
+	return f, ok
+}
+
+// BindAggregate finds the code of an aggregate for one call. ok is false if the cluster
+// has none.
+func BindAggregate(p *pgdata.Proc, call builtin.Call) (builtin.NewAccumulator, bool) {
+	if a, ok := all().Aggregates[p.Name]; ok {
+		if a.Bind != nil {
+			return a.Bind(call), true
+		}
+		return a.New, true
+	}
+	return builtin.BindAggregate(p, call)
+}

@@ -1,0 +1,151 @@
+package mvcc
+
+import (
+	"cmp"
+	"encoding/binary"
+	"hash/maphash"
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/index"
+	"github.com/anywriter/anywriter/simnode/internal/message"
+	"github.com/anywriter/anywriter/simnode/internal/stack"
+	"github.com/anywriter/anywriter/simnode/internal/types"
+)
+
+// A load writes many rows and reads none of them. So a transaction that has written enough rows
+// of a table without a look at them keeps further ones encoded, in memory without pointers. They
+// go into its trees when it first needs one.
+
+const (
+	// manyRows is where a transaction begins to count as large. Below it no row is decoded again.
+	manyRows = 256
+	// chunkBytes is the size of a buffer's arrays.
+	chunkBytes = 64 << 10
+)
+
+// buffer has rows with one state each, in the order of their writing.
+type buffer struct {
+	chunks  [][]byte // only appended to: keys alias them
+	rows    stack.Of[buffered]
+	scratch []byte
+	// The fields below may still speak of rows that were rolled back.
+	low, high message.Key
+	unsorted  bool
+	changes   bool // not all rows are inserted ones
+	seed      maphash.Seed
+	hashes    map[uint64]struct{} // of the keys of the first hashed rows
+	hashed    int
+}
+
+type buffered struct {
+	chunk, offset int32
+	command       int32
+	put           int32       // position in Txn.puts
+	base          message.LSN // as in ownRow
+}
+
+// buffers reports whether a table's rows may be buffered: its indexes must compute nothing, for
+// that can fail.
+func buffers(table *catalog.Table) bool {
+	return table.OID != catalog.RelationsOID &&
+		!slices.ContainsFunc(table.Indexes, func(ix catalog.Index) bool { return ix.Sorted() && !ix.Plain() })
+}
+
+func (b *buffer) len() int {
+	if b == nil {
+		return 0
+	}
+	return b.rows.Len()
+}
+
+func (b *buffer) add(table *catalog.Table, key message.Key, row types.Row, r buffered) {
+	w := message.Write{Table: table.Place(), Key: key}
+	if row != nil {
+		b.scratch = types.AppendRow(slices.Grow(b.scratch[:0], 1), row, table.ColumnTypes()) // never nil
+		w.Row = b.scratch
+	}
+	last := len(b.chunks) - 1
+	if size := w.MaxSize(); last < 0 || len(b.chunks[last])+size > cap(b.chunks[last]) {
+		b.chunks, last = append(b.chunks, make([]byte, 0, max(size, chunkBytes))), last+1
+	}
+	r.chunk, r.offset = int32(last), int32(len(b.chunks[last]))
+	b.chunks[last] = message.AppendWrite(b.chunks[last], w)
+	switch {
+	case b.high == "":
+		b.low, b.high = key, key
+	case key > b.high:
+		b.high = key
+	default:
+		b.low, b.unsorted = min(b.low, key), true
+	}
+	b.changes = b.changes || r.base == never
+	b.rows.Push(r)
+}
+
+func (b *buffer) pop() {
+	b.rows.Pop()
+	b.hashed = min(b.hashed, b.len())
+}
+
+func (b *buffer) write(i int) message.Write {
+	r := b.rows.At(i)
+	return message.FirstWrite(b.chunks[r.chunk][r.offset:])
+}
+
+// mayHave is true for every key in the buffer, and hardly for another.
+func (b *buffer) mayHave(key message.Key) bool {
+	if b == nil || key > b.high || key < b.low {
+		return false
+	}
+	if b.hashes == nil {
+		b.seed, b.hashes = maphash.MakeSeed(), map[uint64]struct{}{}
+	}
+	for ; b.hashed < b.len(); b.hashed++ {
+		b.hashes[maphash.String(b.seed, string(b.write(b.hashed).Key))] = struct{}{}
+	}
+	_, ok := b.hashes[maphash.String(b.seed, string(key))]
+	return ok
+}
+
+// rank is a buffered row with the first bytes of its key, which decide most comparisons.
+type rank struct {
+	prefix uint64
+	row    int
+}
+
+// order lists the rows by their keys; nil if they were written in that order.
+func (b *buffer) order() []rank {
+	if b == nil || !b.unsorted {
+		return nil
+	}
+	ranks := make([]rank, b.len())
+	for i := range ranks {
+		var first [8]byte
+		_, _, tuple, _ := index.Split(b.write(i).Key)
+		copy(first[:], tuple)
+		ranks[i] = rank{binary.BigEndian.Uint64(first[:]), i}
+	}
+	slices.SortFunc(ranks, func(x, y rank) int {
+		if x.prefix != y.prefix {
+			return cmp.Compare(x.prefix, y.prefix)
+		}
+		return cmp.Compare(b.write(x.row).Key, b.write(y.row).Key)
+	})
+	return ranks
+}
+
+// unbuffer puts a table's buffered rows into the trees.
+func (t *Txn) unbuffer(own *ownTable) {
+	b := own.buffer
+	own.buffer, own.unread = nil, 0
+	for i := range b.len() {
+		w, at := b.write(i), b.rows.At(i)
+		state := ownState{command: at.command}
+		if w.Row != nil {
+			state.row = decodeRow(own.table, w.Row)
+			state.tuples, _ = tuplesOf(own.table, state.row) // see buffers
+		}
+		t.puts.At(int(at.put)).row = own.push(nil, w.Key, at.base, state)
+	}
+}

@@ -1,0 +1,179 @@
+package mvcc
+
+import (
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/message"
+	"github.com/anywriter/anywriter/simnode/internal/notify"
+	"github.com/anywriter/anywriter/simnode/internal/types"
+)
+
+// Proposal gives the keys that certification must judge and the writes of the commit
+// record, both sorted by key, so that equal transactions give equal records. Rows
+// that were made and deleted again are not written.
+func (t *Txn) Proposal() (keys []message.KeyRef, writes []message.Write) {
+	keys, writes, _ = t.ProposalInParts(math.MaxInt, math.MaxInt, nil)
+	return keys, writes
+}
+
+// ProposalInParts is Proposal that hands full parts to send as it goes, and returns the rest:
+// all, if it fits into one. send may keep the slice of keys, but not that of writes. Its error
+// ends the work.
+func (t *Txn) ProposalInParts(
+	maxKeys, maxWrites int, send func([]message.KeyRef, []message.Write) error,
+) ([]message.KeyRef, []message.Write, error) {
+	p := proposer{Txn: t, maxKeys: maxKeys, maxWrites: maxWrites, send: send, rest: t.touched.sorted(t.appendGranules(nil))}
+	p.arena.free, p.keys = make([]byte, 0, 64), make([]message.KeyRef, 0, min(len(p.rest)+1, maxKeys))
+	// The table's OID leads every key, so descriptors come before rows.
+	for _, oid := range slices.Sorted(maps.Keys(t.writes)) {
+		p.addTable(t.writes[oid])
+	}
+	for _, n := range t.notices {
+		p.addWrite(n.Write())
+	}
+	for _, k := range p.rest {
+		p.addKey(k)
+	}
+	return p.keys, p.out, p.err
+}
+
+// proposer is one call of ProposalInParts.
+type proposer struct {
+	*Txn
+	maxKeys, maxWrites int
+	send               func([]message.KeyRef, []message.Write) error
+	err                error
+	rest               []message.KeyRef // touched, and not added yet
+	keys               []message.KeyRef
+	out                []message.Write
+	arena              rowArena
+}
+
+func (p *proposer) flush() {
+	if p.err == nil {
+		p.err = p.send(p.keys, p.out)
+	}
+	p.keys, p.out = make([]message.KeyRef, 0, len(p.keys)), p.out[:0]
+}
+
+func (p *proposer) addKey(k message.KeyRef) {
+	if len(p.keys) == p.maxKeys {
+		p.flush()
+	}
+	p.keys = append(p.keys, k)
+}
+
+func (p *proposer) addWrite(w message.Write) {
+	if len(p.out) == p.maxWrites {
+		p.flush()
+	}
+	p.out = append(p.out, w)
+}
+
+// addTable merges the rows of a table's tree and buffer.
+func (p *proposer) addTable(own *ownTable) {
+	table, b := own.table, own.buffer
+	survives, order, next := p.tableSurvives(table), b.order(), 0
+	add := func(w message.Write, base message.LSN) {
+		if base = p.addRowKey(table, w.Key, base); survives && (w.Row != nil || p.existed(table, w.Key, base)) {
+			p.addWrite(w)
+		}
+	}
+	addBuffered := func(below message.Key) { // "": all
+		for ; next < b.len() && p.err == nil; next++ {
+			i := next
+			if order != nil {
+				i = order[next].row
+			}
+			w := b.write(i)
+			if below != "" && w.Key > below {
+				return
+			}
+			add(w, b.rows.At(i).base)
+		}
+	}
+	own.rows.Scan(func(key message.Key, r *ownRow) bool {
+		addBuffered(key)
+		add(message.Write{Table: table.Place(), Key: key, Row: p.arena.encode(table, r.latest().row), MovedTo: r.movedTo()}, r.base)
+		return p.err == nil
+	})
+	addBuffered("")
+}
+
+// addRowKey adds the key of a written row after the touched keys below it, and gives its base.
+func (p *proposer) addRowKey(table *catalog.Table, key message.Key, base message.LSN) message.LSN {
+	known := base == never || table.Clustered() != nil // no other transaction can know a new hidden key
+	for ; len(p.rest) > 0 && p.rest[0].Key <= key; p.rest = p.rest[1:] {
+		if p.rest[0].Key < key {
+			p.addKey(p.rest[0])
+		} else {
+			base = p.rest[0].Base
+		}
+	}
+	if known {
+		p.addKey(message.KeyRef{Key: key, Mode: message.ModeWritten, Base: base})
+	}
+	return base
+}
+
+// movedTo gives message.Write.MovedTo.
+func (r *ownRow) movedTo() message.Key {
+	to := r.destination()
+	if to == "" && r.base == never && r.latest().row != nil && slices.ContainsFunc(r.states, func(s ownState) bool { return s.row == nil }) {
+		return r.key
+	}
+	return to
+}
+
+// existed reports whether a row was there at base.
+func (t *Txn) existed(table *catalog.Table, key message.Key, base message.LSN) bool {
+	entry := t.find(table, key)
+	return entry != nil && entry.at(base) != nil
+}
+
+// rowArena encodes many rows into few arrays.
+type rowArena struct {
+	free []byte
+	used int
+}
+
+// encode gives the log's form of a row, nil for nil.
+func (a *rowArena) encode(table *catalog.Table, row types.Row) []byte {
+	if row == nil {
+		return nil
+	}
+	b := types.AppendRow(a.free, row, table.ColumnTypes())
+	if a.used += len(b); len(b) > cap(a.free) {
+		a.free = make([]byte, 0, min(a.used, 32<<10))
+	} else {
+		a.free = b[len(b):]
+	}
+	return slices.Clip(b)
+}
+
+// tableSurvives is false for a table that this transaction drops: its rows go with
+// it, unwritten.
+func (t *Txn) tableSurvives(table *catalog.Table) bool {
+	if table.OID == catalog.RelationsOID {
+		return true
+	}
+	rel, ok := t.RelationByOID(table.OID)
+	return ok && rel.Table.Place() == table.Place()
+}
+
+// Notify sends a notification when the transaction commits. One that equals an earlier one
+// is left out.
+func (t *Txn) Notify(n notify.Notification) {
+	if t.noticed[n] {
+		return
+	}
+	if t.noticed == nil {
+		t.noticed = map[notify.Notification]bool{}
+	}
+	t.noticed[n] = true
+	t.notices = append(t.notices, n)
+	t.undo.Push(undoStep{notice: true})
+}

@@ -1,0 +1,140 @@
+package mvcc
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+
+	"github.com/anywriter/anywriter/simnode/internal/index"
+	"github.com/anywriter/anywriter/simnode/internal/message"
+	"github.com/anywriter/anywriter/simnode/internal/stack"
+)
+
+// touch is how a key was used, and since when: the protocol's (mode, base).
+type touch struct {
+	mode message.Mode
+	base message.LSN
+}
+
+// touches is the keys that a transaction has used. A large one takes most keys of an index in
+// rising order; those need neither hashing nor sorting. The zero value is empty.
+type touches struct {
+	hashed map[message.Key]touch
+	runs   []*keyRun // by their keys
+}
+
+// keyRun is rising keys of one index. It is never empty.
+type keyRun struct {
+	stack.Of[message.KeyRef]
+	header message.Key
+}
+
+func (r *keyRun) last() *message.KeyRef { return r.At(r.Len() - 1) }
+
+// runOf finds the run of a key's index, or the place for it.
+func (s *touches) runOf(key message.Key) (int, bool) {
+	return slices.BinarySearchFunc(s.runs, index.Header(key), func(r *keyRun, h message.Key) int { return cmp.Compare(r.header, h) })
+}
+
+// inRun gives a key's entry in a run, nil if it has none.
+func (s *touches) inRun(key message.Key) *message.KeyRef {
+	at, ok := s.runOf(key)
+	if !ok {
+		return nil
+	}
+	r := s.runs[at]
+	ref := r.last()
+	if key < ref.Key {
+		ref = r.At(sort.Search(r.Len(), func(i int) bool { return r.At(i).Key >= key }))
+	}
+	if ref.Key != key {
+		return nil
+	}
+	return ref
+}
+
+func (s *touches) get(key message.Key) (touch, bool) {
+	if ref := s.inRun(key); ref != nil {
+		return touch{ref.Mode, ref.Base}, true
+	}
+	use, ok := s.hashed[key]
+	return use, ok
+}
+
+// set changes a key that is there.
+func (s *touches) set(key message.Key, use touch) {
+	if ref := s.inRun(key); ref != nil {
+		ref.Mode, ref.Base = use.mode, use.base
+		return
+	}
+	s.hashed[key] = use
+}
+
+// add enters a new key. Runs begin after so many others.
+func (s *touches) add(key message.Key, use touch, many int) {
+	at, ok := s.runOf(key)
+	if len(s.hashed) < many || ok && key < s.runs[at].last().Key {
+		if s.hashed == nil {
+			s.hashed = make(map[message.Key]touch)
+		}
+		s.hashed[key] = use
+		return
+	}
+	if !ok {
+		s.runs = slices.Insert(s.runs, at, &keyRun{header: index.Header(key)})
+	}
+	s.runs[at].Push(message.KeyRef{Key: key, Mode: use.mode, Base: use.base})
+}
+
+// remove takes the newest key of an index out.
+func (s *touches) remove(key message.Key) {
+	at, ok := s.runOf(key)
+	if !ok || s.runs[at].last().Key != key {
+		delete(s.hashed, key)
+	} else if s.runs[at].Pop(); s.runs[at].Len() == 0 {
+		s.runs = slices.Delete(s.runs, at, at+1)
+	}
+}
+
+// onlyShared reports whether no key is written or locked.
+func (s *touches) onlyShared() bool {
+	for _, use := range s.hashed {
+		if use.mode != message.ModeShared {
+			return false
+		}
+	}
+	for _, r := range s.runs {
+		for i := range r.Len() {
+			if r.At(i).Mode != message.ModeShared {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// sorted lists the keys and some more, in order.
+func (s *touches) sorted(more []message.KeyRef) []message.KeyRef {
+	more = slices.Grow(more, len(s.hashed))
+	for key, use := range s.hashed {
+		more = append(more, message.KeyRef{Key: key, Mode: use.mode, Base: use.base})
+	}
+	slices.SortFunc(more, func(a, b message.KeyRef) int { return cmp.Compare(a.Key, b.Key) })
+	if len(s.runs) == 0 {
+		return more
+	}
+	size := len(more)
+	for _, r := range s.runs {
+		size += r.Len()
+	}
+	all := make([]message.KeyRef, 0, size)
+	for _, r := range s.runs {
+		for i := range r.Len() {
+			for ; len(more) > 0 && more[0].Key < r.At(i).Key; more = more[1:] {
+				all = append(all, more[0])
+			}
+			all = append(all, *r.At(i))
+		}
+	}
+	return append(all, more...)
+}

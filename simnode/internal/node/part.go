@@ -1,0 +1,122 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/message"
+	"github.com/anywriter/anywriter/simnode/internal/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/origin"
+)
+
+// A transaction with many rows goes to the log in parts before it is proposed (rule 25),
+// so that nobody's commit waits for longer than one part takes.
+
+const (
+	// partSize is how many writes make a part. Applying them takes about half a
+	// millisecond, and many times that on a busy machine.
+	partSize = 500
+	// partKeys is how many keys make a part, of a transaction that locks more than it writes.
+	partKeys = 4 * partSize
+	// partsOnWay is how many parts may be unanswered: the storage works at one while the
+	// nodes apply the other.
+	partsOnWay = 2
+	// partPatience is how many times the patience for a commit a part may take: nobody
+	// is in doubt meanwhile, and much work would be lost.
+	partPatience = 10
+)
+
+// part appends some writes of transaction of. It answers like commit, when they are
+// applied wherever statements may be answered from.
+func (c *core) part(of message.TxID, keys []message.KeyRef, writes message.Packed, now time.Duration) message.TxID {
+	if c.phase != serving || c.failed != nil {
+		id := c.origin.NextTxID()
+		c.pending[id] = &pending{txid: id}
+		c.result(origin.Result{TxID: id, Outcome: origin.NoMajority}, now)
+		return id
+	}
+	id, out := c.origin.Part(of, keys, writes, now)
+	c.pending[id] = &pending{txid: id, deadline: now + partPatience*c.cfg.patience}
+	c.carryOut(out, now)
+	return id
+}
+
+// abandon has the storage end a transaction whose parts are in the log. If the request is
+// lost, those who hold its keys will ask.
+func (c *core) abandon(txid message.TxID) { c.send(message.Resolve{TxID: txid}, headAddr()) }
+
+// partSender takes a large transaction to the log. Nothing can be decided before the last part
+// is in, so that every failure until then is an abort.
+type partSender struct {
+	*Node
+	of          message.TxID    // the loop's own; named with the first part
+	sent        []*ticket       // not answered yet
+	after       message.LSN     // of the newest answered part
+	descriptors []message.Write // the commit has them again
+}
+
+// send has one part logged.
+func (p *partSender) send(ctx context.Context, keys []message.KeyRef, writes []message.Write) error {
+	for i := 0; i < len(writes) && writes[i].Table == catalog.RelationsOID; i++ {
+		p.descriptors = append(p.descriptors, writes[i])
+	}
+	t, packed := &ticket{reply: make(chan answer, 1)}, message.Pack(writes)
+	if err := p.wait(ctx, partsOnWay-1); err != nil {
+		return err
+	}
+	p.sent = append(p.sent, t)
+	p.inbox.put(item{run: func(now time.Duration) {
+		if p.of == (message.TxID{}) {
+			p.of = p.core.origin.NextTxID()
+		}
+		t.txid = p.core.part(p.of, keys, packed, now)
+		p.tickets[t.txid] = t
+	}})
+	return nil
+}
+
+// wait returns when at most so many parts are unanswered. If one fails, it ends the transaction.
+func (p *partSender) wait(ctx context.Context, unanswered int) error {
+	for ; len(p.sent) > unanswered; p.sent = p.sent[1:] {
+		var r answer
+		select {
+		case r = <-p.sent[0].reply:
+		case <-ctx.Done():
+			r.Outcome = origin.Cancelled
+		case <-p.done:
+			return errGone()
+		}
+		if r.Outcome == origin.InDoubt {
+			r.Outcome = origin.NoMajority // nothing was proposed: it is an abort
+		}
+		if r.Outcome != origin.Committed {
+			p.inbox.put(item{run: func(time.Duration) { p.core.abandon(p.of) }})
+			_, err := p.outcome(&r)
+			return err
+		}
+		p.after = max(p.after, r.LSN)
+	}
+	return nil
+}
+
+// commit sends the last part and proposes the transaction.
+func (p *partSender) commit(ctx context.Context, tx *mvcc.Txn, keys []message.KeyRef, writes []message.Write) (message.LSN, error) {
+	if err := p.send(ctx, keys, writes); err != nil {
+		return 0, err
+	}
+	if err := p.wait(ctx, 0); err != nil {
+		return 0, err
+	}
+	t := &ticket{tx: tx, large: true, reply: make(chan answer, 1)}
+	p.inbox.put(item{run: func(now time.Duration) {
+		t.txid, p.tickets[p.of] = p.of, t
+		p.cfg.Ledger.Propose(tx, p.of)
+		p.core.begin(origin.Request{TxID: p.of, Writes: p.descriptors, Committed: time.Now().UTC(), After: p.after}, now)
+	}})
+	r, err := p.await(ctx, t)
+	if err != nil {
+		return 0, err
+	}
+	return p.outcome(&r)
+}

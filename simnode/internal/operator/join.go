@@ -1,0 +1,112 @@
+package operator
+
+import (
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/internal/ast"
+	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/message"
+	"github.com/anywriter/anywriter/simnode/internal/plan"
+	"github.com/anywriter/anywriter/simnode/internal/types"
+)
+
+// side is one side of a join: its source, and the relations that it sets.
+type side struct {
+	source
+	rels []int
+}
+
+func (c *Compiler) side(n plan.Node) side {
+	return side{c.node(n), relsOf(n)}
+}
+
+func relsOf(n plan.Node) []int {
+	switch n := n.(type) {
+	case *plan.Scan:
+		return []int{n.Rel}
+	case *plan.RelScan:
+		return []int{n.Rel}
+	}
+	var out []int
+	for _, in := range plan.Inputs(n) {
+		out = append(out, relsOf(in)...)
+	}
+	return out
+}
+
+// missing sets the relations of a side to rows that aren't there.
+func (s side) missing(f *Frame) {
+	for _, r := range s.rels {
+		f.Rows[r] = nil
+	}
+}
+
+// tuple is what a side sets the frame to.
+type tuple struct {
+	rows []types.Row
+	keys []message.Key
+}
+
+func (s side) save(f *Frame) tuple {
+	t := tuple{make([]types.Row, len(s.rels)), make([]message.Key, len(s.rels))}
+	for i, r := range s.rels {
+		t.rows[i], t.keys[i] = f.Rows[r], f.Keys[r]
+	}
+	return t
+}
+
+func (s side) restore(f *Frame, t tuple) {
+	for i, r := range s.rels {
+		f.Rows[r], f.Keys[r] = t.rows[i], t.keys[i]
+	}
+}
+
+// pass yields what the frame shows if it meets a condition.
+func pass(f *Frame, filter Eval, yield func() (bool, error)) (bool, error) {
+	ok, err := Test(filter, f)
+	if err != nil || !ok {
+		return err == nil, err
+	}
+	return yield()
+}
+
+// skippable keeps a node from running a subquery whose rows could only be matched with an empty
+// table. PostgreSQL's hash join doesn't run it either, and so doesn't raise its errors.
+func skippable(n plan.Node, s source) source {
+	var a, b plan.Node
+	switch n := n.(type) {
+	case *plan.Scan:
+		if slices.ContainsFunc(n.Path.Equal, func(v plan.Values) bool { return v.Query != nil && !v.Query.Query.Volatile() }) {
+			return &unlessEmpty{s, n.Table}
+		}
+	case *plan.Loop:
+		if n.Kind == ast.JoinInner {
+			a, b = n.Outer, n.Inner
+		}
+	case *plan.HashJoin:
+		if n.Kind == ast.JoinInner {
+			a, b = n.Inner, n.Outer
+		}
+	}
+	first, _ := a.(*plan.RelScan)
+	if table, ok := b.(*plan.Scan); ok && first != nil && first.Of.Query != nil && !first.Of.Query.Volatile() {
+		return &unlessEmpty{s, table.Table}
+	}
+	return s
+}
+
+// unlessEmpty is a source that has no rows if a table has none.
+type unlessEmpty struct {
+	source
+	table *catalog.Table
+}
+
+func (s *unlessEmpty) each(f *Frame, yield func() (bool, error)) (bool, error) {
+	if f.Tx.Rows(s.table) > 0 {
+		return s.source.each(f, yield)
+	}
+	for range f.Tx.Scan(s.table, false) { // Rows is an estimate, and doesn't count as a read
+		return s.source.each(f, yield)
+	}
+	return true, nil
+}

@@ -1,0 +1,104 @@
+package operator
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/inverted"
+	"github.com/anywriter/anywriter/simnode/internal/message"
+	"github.com/anywriter/anywriter/simnode/internal/plan"
+)
+
+// termScan finds candidates in GIN indexes and gives them in the table's order.
+type termScan struct {
+	scan
+	searches []plan.TermSearch
+	values   []Eval
+}
+
+func (c *Compiler) termScan(s scan, searches []plan.TermSearch) source {
+	out := &termScan{scan: s, searches: searches}
+	for _, search := range searches {
+		out.values = append(out.values, c.Expr(search.Value))
+	}
+	return out
+}
+
+func (s *termScan) each(f *Frame, yield func() (bool, error)) (bool, error) {
+	var finders []*finder
+	for i, t := range s.searches {
+		// An error is left to the filter, which raises it if a row gets that far.
+		value, err := s.values[i](f)
+		if search := inverted.For(t.Position, t.Op, value); err == nil && search.Narrows() {
+			search = inverted.Search{Or: true, Parts: []inverted.Search{search, {Prefix: inverted.Unknown}}}
+			finders = append(finders, &finder{f: f, table: s.table, index: t.Index, search: search})
+		}
+	}
+	// Only the rarest of several required terms is read to its end. If even that is in a large
+	// part of the table, a scan is quicker and keeps nothing.
+	const first = 32
+	for most := first; finders != nil && most <= max(f.Tx.Rows(s.table), first); most *= 4 {
+		for _, x := range finders {
+			if x.keys = x.keys[:0]; x.find(x.search, most) {
+				return s.offerKeys(f, x.keys, yield)
+			}
+			if x.err != nil {
+				return false, x.err
+			}
+		}
+	}
+	return s.scan.each(f, yield)
+}
+
+func (s *termScan) offerKeys(f *Frame, keys []message.Key, yield func() (bool, error)) (bool, error) {
+	if err := sortStable(f.Run, keys, cmp.Compare); err != nil {
+		return false, err
+	}
+	for _, key := range slices.Compact(keys) {
+		if err := f.Alive(); err != nil {
+			return false, err
+		}
+		if row, ok := f.Tx.Get(s.table, key); ok {
+			if more, err := s.offer(key, row, f, yield); err != nil || !more {
+				return false, err
+			}
+		}
+	}
+	return true, nil
+}
+
+// finder collects the keys of the candidates of one search.
+type finder struct {
+	f      *Frame
+	table  *catalog.Table
+	index  *catalog.Index
+	search inverted.Search
+	keys   []message.Key
+	err    error
+}
+
+// find adds the candidates of s. It reports false after an error, or if there would be more than
+// most keys.
+func (x *finder) find(s inverted.Search, most int) bool {
+	if x.err = cmp.Or(x.err, x.f.Alive()); x.err != nil {
+		return false
+	}
+	if s.Prefix != "" {
+		for key := range x.f.Tx.ScanTerms(x.table, x.index, s.Prefix) {
+			if x.err = x.f.Alive(); x.err != nil || len(x.keys) == most {
+				return false
+			}
+			x.keys = append(x.keys, key)
+		}
+		return true
+	}
+	if s.Or {
+		return !slices.ContainsFunc(s.Parts, func(part inverted.Search) bool { return !x.find(part, most) })
+	}
+	before := len(x.keys)
+	return slices.ContainsFunc(s.Parts, func(part inverted.Search) bool {
+		x.keys = x.keys[:before]
+		return x.find(part, most)
+	})
+}

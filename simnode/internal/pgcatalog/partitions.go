@@ -1,0 +1,64 @@
+package pgcatalog
+
+import (
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode/internal/builtin"
+	"github.com/anywriter/anywriter/simnode/internal/catalog"
+)
+
+// shown returns a table with the constraints and triggers that PostgreSQL lists for it.
+func (s *Source) shown(t *catalog.Table) *catalog.Table {
+	n := 0
+	return t.WithInherited(s.Reader, func() uint32 {
+		n++
+		return derived(t.OID, n)
+	})
+}
+
+// above returns the parent of a partition as it is shown, and an empty table for any other.
+func (s *Source) above(t *catalog.Table) *catalog.Table {
+	if parents := catalog.Tables(s.Reader, t.Parents); t.IsPart() && parents != nil {
+		return s.shown(parents[0])
+	}
+	return &catalog.Table{}
+}
+
+// partOf returns the cells of a constraint that is a part of another; none for parent 0.
+func partOf(parent uint32) []any {
+	if parent == 0 {
+		return nil
+	}
+	return []any{"conparentid", parent, "conislocal", false, "coninhcount", int32(1), "connoinherit", false}
+}
+
+func (s *Source) parentKey(t *catalog.Table, name string) uint32 {
+	for _, k := range s.above(t).ForeignKeys {
+		if k.Name == name {
+			return k.OID
+		}
+	}
+	return 0
+}
+
+func (s *Source) parentTrigger(t *catalog.Table, name string) uint32 {
+	for _, g := range s.above(t).Triggers {
+		if g.Name == name && g.EachRow {
+			return g.OID
+		}
+	}
+	return 0
+}
+
+// PartitionConstraint writes the condition of a partition's rows, "" for any other relation.
+func (s *Source) PartitionConstraint(oid uint32, pretty bool) (string, error) {
+	r, ok := s.Reader.RelationByOID(oid)
+	if !ok || r.Table == nil || !r.Table.IsPart() {
+		return "", nil
+	}
+	condition := strings.Join(r.Table.Constraint(s.Reader), " AND ")
+	if condition == "" {
+		return "", nil
+	}
+	return s.write(builtin.Kept{SQL: condition, Table: oid, Pretty: pretty})
+}

@@ -1,0 +1,89 @@
+package pgdata
+
+import "sync"
+
+// Names has the names and the OIDs of the rows of a catalog that begins with both.
+type Names struct {
+	ByName map[string]OID
+	ByOID  map[OID]string
+}
+
+var names sync.Map // of *Names, by catalog
+
+// NamesOf gives the names in a catalog of which Rows knows the rows. The result must not
+// be changed.
+func NamesOf(catalog string) *Names {
+	if n, ok := names.Load(catalog); ok {
+		return n.(*Names)
+	}
+	n := &Names{ByName: map[string]OID{}, ByOID: map[OID]string{}}
+	for _, row := range Rows(catalog) {
+		oid := parseOID(row[0])
+		n.ByName[row[1]], n.ByOID[oid] = oid, row[1]
+	}
+	kept, _ := names.LoadOrStore(catalog, n)
+	return kept.(*Names)
+}
+
+// column gives the rows of a table of one column.
+func column(name string) (out []string) {
+	lines(name, 1, func(l line) { out = append(out, l[0]) })
+	return out
+}
+
+var zonesOnce = sync.OnceValue(func() []string { return column("zones") })
+
+// Zones lists the names of time zones. The result must not be changed.
+func Zones() []string { return zonesOnce() }
+
+// Keywords gives the rows of pg_get_keywords() as texts.
+func Keywords() (out [][]string) {
+	lines("keywords", 5, func(l line) { out = append(out, l) })
+	return out
+}
+
+var stopWordsOnce = sync.OnceValue(func() map[[2]string]bool {
+	out := map[[2]string]bool{}
+	lines("stopwords", 2, func(l line) {
+		for _, word := range l.words(1) {
+			out[[2]string{l[0], word}] = true
+		}
+	})
+	return out
+})
+
+// IsStopWord reports whether the text search dictionary of a language drops a word.
+func IsStopWord(language, word string) bool { return stopWordsOnce()[[2]string{language, word}] }
+
+// TokenTypes gives the rows of ts_token_type() for the default parser as texts.
+func TokenTypes() (out [][]string) {
+	lines("tokens", 3, func(l line) { out = append(out, l) })
+	return out
+}
+
+var encodingsOnce = sync.OnceValue(func() []string { return column("encodings") })
+
+// Encodings lists the names of character encodings by their numbers. The result must not be changed.
+func Encodings() []string { return encodingsOnce() }
+
+var indexesOnce = sync.OnceValue(func() map[OID]string {
+	out := map[OID]string{}
+	lines("indexes", 2, func(l line) { out[l.oid(0)] = l[1] })
+	return out
+})
+
+// IndexDefinition returns CREATE INDEX for an index of a catalog, "" for any other OID.
+func IndexDefinition(oid OID) string { return indexesOnce()[oid] }
+
+// Setting is what pg_settings says of a parameter, whatever its value.
+type Setting struct {
+	Context, Type, Unit string
+	Choices             []string
+}
+
+// Settings returns PostgreSQL's parameters by name.
+func Settings() map[string]Setting {
+	out := map[string]Setting{}
+	lines("settings", 5, func(l line) { out[l[0]] = Setting{l[1], l[2], l[3], l.words(4)} })
+	return out
+}

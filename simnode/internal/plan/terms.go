@@ -1,0 +1,63 @@
+package plan
+
+import (
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/inverted"
+	"github.com/anywriter/anywriter/simnode/internal/tree"
+)
+
+// termShare is the guess for a condition that a GIN index serves. It is low because such an index
+// is made for searches that find few rows.
+const termShare = 1.0 / 500
+
+// TermSearch is the condition "key Op Value" on one key of a GIN index.
+type TermSearch struct {
+	Index    *catalog.Index
+	Position int // of the key
+	Op       string
+	Value    tree.Expr
+}
+
+// commuted has the operators that can have the key on their right.
+var commuted = map[string]string{"<@": "@>", "&&": "&&", "@@": "@@", "=": "="}
+
+// byTerms gives the path for all conjuncts that GIN indexes serve.
+func (t *table) byTerms(conjuncts []tree.Expr) (out candidate, ok bool) {
+	if t.keys.simple {
+		return out, false
+	}
+	for _, e := range conjuncts {
+		c, ok := e.(*tree.Call)
+		if !ok || len(c.Args) != 2 || slices.ContainsFunc(t.p.Functions, func(f *catalog.Function) bool { return f.OID == c.Fn.OID }) {
+			continue
+		}
+		for side, op := range [...]string{c.Op, commuted[c.Op]} {
+			if s, ok := t.termSearch(c.Args[side], op, c.Args[1-side]); ok {
+				out.Terms, out.Serves = append(out.Terms, s), append(out.Serves, e)
+			}
+		}
+	}
+	if out.Terms == nil {
+		return out, false
+	}
+	out.Rows = max(t.size()*termShare, 1)
+	out.Startup = seekCost + out.Rows*entryCost
+	out.Cost = out.Startup + out.Rows*getCost
+	return out, true
+}
+
+func (t *table) termSearch(key tree.Expr, op string, value tree.Expr) (TermSearch, bool) {
+	c, ok := t.column(key)
+	if !ok || !inverted.Serves(op, key.Type(), value.Type()) || !t.fixed(value) {
+		return TermSearch{}, false
+	}
+	for i := range t.Indexes {
+		ix := &t.Indexes[i]
+		if at := slices.Index(t.keys.of[ix.OID], c.Attr); at >= 0 && inverted.Keeps(t.Table, ix) {
+			return TermSearch{ix, at, op, value}, true
+		}
+	}
+	return TermSearch{}, false
+}

@@ -1,0 +1,135 @@
+package relay
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgproto3"
+)
+
+// dialLimit bounds the way to the server, if the data source name has no
+// connect_timeout.
+const dialLimit = 10 * time.Second
+
+// Server is the PostgreSQL server behind the nodes. It is safe for concurrent use.
+type Server struct {
+	config *pgconn.Config
+	places []place
+}
+
+// place is a host with or without TLS, in the order in which they are tried.
+type place struct {
+	host string
+	port uint16
+	tls  *tls.Config
+}
+
+// NewServer reads a URL or a keyword/value string as pgx does, environment included.
+func NewServer(dsn string) (*Server, error) {
+	config, err := pgconn.ParseConfig(dsn)
+	if err != nil {
+		return nil, err // it shows no password
+	}
+	if config.ConnectTimeout <= 0 {
+		config.ConnectTimeout = dialLimit
+	}
+	s := &Server{config: config, places: []place{{config.Host, config.Port, config.TLSConfig}}}
+	for _, f := range config.Fallbacks {
+		if f.Host != config.Host || f.Port != config.Port {
+			return nil, fmt.Errorf("it names several servers (%s:%d and %s:%d), but all nodes need the same one", config.Host, config.Port, f.Host, f.Port)
+		}
+		s.places = append(s.places, place{f.Host, f.Port, f.TLSConfig})
+	}
+	return s, nil
+}
+
+// User, Password and Database are those of the data source name.
+func (s *Server) User() string { return s.config.User }
+
+// Password returns the password, or "".
+func (s *Server) Password() string { return s.config.Password }
+
+// Database returns the name of the database.
+func (s *Server) Database() string {
+	if s.config.Database == "" {
+		return s.config.User
+	}
+	return s.config.Database
+}
+
+// Check opens a session with the data source name's own credentials and closes it.
+func (s *Server) Check(ctx context.Context) error {
+	conn, err := pgconn.ConnectConfig(ctx, s.config)
+	if err != nil {
+		return err
+	}
+	return conn.Close(ctx)
+}
+
+// dial connects to the first place that answers.
+func (s *Server) dial(ctx context.Context) (net.Conn, error) {
+	var errs []error
+	for _, p := range s.places {
+		conn, err := s.dialPlace(ctx, p)
+		if err == nil {
+			return conn, nil
+		}
+		errs = append(errs, err)
+	}
+	return nil, errors.Join(errs...)
+}
+
+func (s *Server) dialPlace(ctx context.Context, p place) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.config.ConnectTimeout)
+	defer cancel()
+	network, address := pgconn.NetworkAddress(p.host, p.port)
+	conn, err := s.config.DialFunc(ctx, network, address)
+	if err != nil || p.tls == nil {
+		return conn, err
+	}
+	encrypted, err := encrypt(ctx, conn, p.tls)
+	if err != nil {
+		_ = conn.Close() // the first error counts
+		return nil, fmt.Errorf("TLS with %s: %w", address, err)
+	}
+	return encrypted, nil
+}
+
+func encrypt(ctx context.Context, conn net.Conn, config *tls.Config) (net.Conn, error) {
+	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })
+	defer stop()
+	if _, err := conn.Write(encode(&pgproto3.SSLRequest{})); err != nil {
+		return nil, err
+	}
+	var answer [1]byte
+	if _, err := io.ReadFull(conn, answer[:]); err != nil {
+		return nil, err
+	}
+	if answer[0] != 'S' {
+		return nil, errors.New("the server doesn't speak it")
+	}
+	encrypted := tls.Client(conn, config)
+	return encrypted, encrypted.HandshakeContext(ctx)
+}
+
+// cancel asks the server to cancel what a session runs, and returns when the server has
+// taken the request, or after a second.
+func (s *Server) cancel(pid uint32, secret []byte) {
+	ctx, end := context.WithTimeout(context.Background(), time.Second)
+	defer end()
+	conn, err := s.dial(ctx)
+	if err != nil {
+		return // a cancel request has no answer, so the client learns nothing either way
+	}
+	defer func() { _ = conn.Close() }()
+	_ = conn.SetDeadline(time.Now().Add(time.Second))
+	if _, err := conn.Write(encode(&pgproto3.CancelRequest{ProcessID: pid, SecretKey: secret})); err == nil {
+		_, _ = io.Copy(io.Discard, conn) // the server closes it when it has sent the signal
+	}
+}

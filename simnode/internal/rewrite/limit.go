@@ -1,0 +1,71 @@
+package rewrite
+
+import (
+	"math"
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/internal/ast"
+	"github.com/anywriter/anywriter/simnode/internal/tree"
+	"github.com/anywriter/anywriter/simnode/internal/types"
+)
+
+// PushLimit lets each side of a UNION ALL give only its first rows in the order of q, if q does
+// nothing but sort and limit that relation. Otherwise it returns r. All conditions of q must
+// have been pushed into r.
+func PushLimit(q *tree.Query, r *tree.Rel) *tree.Rel {
+	if r.Set == nil || r.Set.Kind != ast.SetUnion || !r.Set.All || len(q.Sort) == 0 || q.Ties {
+		return r
+	}
+	unsorted, limit := *q, rowsNeeded(q)
+	unsorted.Sort, unsorted.Limit, unsorted.Offset = nil, nil, nil
+	if _, single := q.From[0].(*tree.RelItem); !single || len(q.From) > 1 || !simple(&unsorted) || limit == nil {
+		return r
+	}
+	first := func(side *tree.Query) *tree.Query {
+		if !simple(side) || side.Volatile() {
+			return side
+		}
+		out := *side
+		out.Sort, out.Limit = slices.Clone(q.Sort), limit
+		for i, k := range q.Sort {
+			c, ok := q.Targets[k.Target].(*tree.Column)
+			if !ok || c.Up > 0 || !standsFor(side.Targets[c.Attr], c) {
+				return side
+			}
+			out.Sort[i].Target = c.Attr
+		}
+		return &out
+	}
+	out, set := *r, *r.Set
+	set.Left, set.Right, out.Set = first(set.Left), first(set.Right), &set
+	return &out
+}
+
+// rowsNeeded gives LIMIT plus OFFSET if they are small literals, or LIMIT alone is a
+// parameter; otherwise nil.
+func rowsNeeded(q *tree.Query) tree.Expr {
+	uncast := func(e tree.Expr) tree.Expr {
+		if c, ok := e.(*tree.Cast); ok {
+			return c.Arg
+		}
+		return e
+	}
+	if _, ok := uncast(q.Limit).(*tree.Param); ok && q.Offset == nil {
+		return q.Limit
+	}
+	count := func(e tree.Expr) int64 {
+		if c, ok := uncast(e).(*tree.Const); ok {
+			if n, ok := c.Value.(int32); ok {
+				return int64(n)
+			} else if n, ok := c.Value.(int64); ok && n <= math.MaxInt32 {
+				return n
+			}
+		}
+		return -1
+	}
+	limit, offset := count(q.Limit), count(q.Offset)
+	if limit < 0 || offset < 0 && q.Offset != nil {
+		return nil
+	}
+	return &tree.Const{T: types.Int8, Value: limit + max(offset, 0)}
+}

@@ -1,0 +1,82 @@
+package routine
+
+import (
+	"context"
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/internal/builtin"
+	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/convert"
+	"github.com/anywriter/anywriter/simnode/internal/exec"
+	"github.com/anywriter/anywriter/simnode/internal/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/plpgsql"
+	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/types"
+)
+
+// Do runs the body of a DO command.
+func Do(ctx context.Context, env *exec.Env, tx *mvcc.Txn, language, body string) error {
+	r, ok := env.Triggers.(*runner)
+	if !ok {
+		return sqlerr.Unsupported("DO here")
+	}
+	f := &catalog.Function{Language: language, Body: body}
+	f.Name, f.Kind, f.Result, f.Volatility = "inline_code_block", 'f', types.VoidOID, 'v'
+	fn := &function{Function: f, name: f.Name, statements: map[*plpgsql.Expr]*statement{}}
+	before, reader := env.Ctx, env.Catalog
+	env.Ctx, env.Catalog = ctx, tx
+	defer func() { env.Ctx, env.Catalog = before, reader }()
+	if err := r.compileBody(tx, fn); err != nil {
+		return err
+	}
+	if err := r.checkBody(tx, fn); err != nil {
+		return err
+	}
+	a := &activation{
+		runner: r, fn: fn, ctx: ctx, tx: tx, began: tx, vars: make([]types.Datum, len(fn.variables)), call: builtin.Call{Result: types.VoidOID},
+	}
+	_, err := a.run()
+	return err
+}
+
+// Check reads the body of a function that is to be made, as CREATE FUNCTION does. Errors
+// have their places in the body.
+func Check(env *exec.Env, tx *mvcc.Txn, f *catalog.Function) error {
+	switch f.Language {
+	case "plpgsql":
+		r, ok := env.Triggers.(*runner)
+		if !ok {
+			return sqlerr.Unsupported("a function here")
+		}
+		fn, err := r.compile(context.Background(), tx, f, builtin.Call{Args: sampleTypes(f.Args)})
+		if err != nil {
+			return err
+		}
+		return r.checkBody(tx, fn)
+	case "sql":
+		return checkSQL(env, tx, f)
+	}
+	return nil
+}
+
+// checkBody looks at the grammar of all SQL in a body.
+func (r *runner) checkBody(tx *mvcc.Txn, fn *function) error {
+	return fn.body.Check(fn.Body, func(sql string) error {
+		_, err := r.env.Meaning(tx).Parse(sql)
+		return err
+	})
+}
+
+// sampleTypes puts types that a call could have into the place of polymorphic ones.
+func sampleTypes(args []types.OID) []types.OID {
+	out := slices.Clone(args)
+	for i, oid := range out {
+		switch {
+		case oid == types.AnyArray || oid == types.AnyCompatibleArray:
+			out[i] = types.Int4Array
+		case convert.IsPolymorphic(oid):
+			out[i] = types.Int4
+		}
+	}
+	return out
+}

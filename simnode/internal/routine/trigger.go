@@ -1,0 +1,110 @@
+package routine
+
+import (
+	"context"
+
+	"github.com/anywriter/anywriter/simnode/internal/builtin"
+	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/exec"
+	"github.com/anywriter/anywriter/simnode/internal/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/types"
+)
+
+var _ exec.Triggers = (*runner)(nil)
+
+// Fire implements exec.Triggers.
+func (r *runner) Fire(ctx context.Context, tx *mvcc.Txn, e *exec.TriggerEvent) (types.Row, bool, error) {
+	before, catalogBefore := r.env.Ctx, r.env.Catalog
+	r.env.Ctx, r.env.Catalog = ctx, tx
+	defer func() { r.env.Ctx, r.env.Catalog = before, catalogBefore }()
+	if e.Trigger.When != "" && e.Trigger.Timing != "AFTER" {
+		if holds, err := r.Holds(ctx, tx, e); err != nil || !holds {
+			return nil, false, err
+		}
+	}
+	if code := builtinTriggers[e.Trigger.Function]; code != nil {
+		return fireBuiltin(code, e)
+	}
+	f, ok := triggerFunction(tx, e.Trigger)
+	if !ok {
+		return nil, false, sqlerr.New("42883", "function %s() does not exist", e.Trigger.Function)
+	}
+	if e.Trigger.Part != 0 {
+		if rel, ok := tx.RelationByOID(e.Trigger.Part); ok {
+			e.Table = rel.Table
+		}
+	}
+	r.env.TriggerDepth++
+	defer func() { r.env.TriggerDepth-- }()
+	a, err := r.begin(f, nil, builtin.Call{Result: triggerOID}, e.Table)
+	if err != nil {
+		return nil, false, err
+	}
+	a.trigger = e
+	d, err := a.run()
+	if err != nil {
+		return nil, false, err
+	}
+	record, ok := d.(*types.Record)
+	if !ok {
+		return nil, true, nil
+	}
+	if !e.Trigger.EachRow || e.Trigger.Timing == "AFTER" {
+		return nil, true, nil
+	}
+	a.call.Fields = tableFields(e.Table)
+	fitted, err := a.exact(record, "returned row structure does not match the structure of the triggering table")
+	if err != nil {
+		return nil, false, a.leaving(err)
+	}
+	return fitted.(*types.Record).Values, true, nil
+}
+
+// triggerFunction finds the function of a trigger by its name.
+func triggerFunction(r catalog.Reader, t *catalog.Trigger) (*catalog.Function, bool) {
+	parts, ok := catalog.SplitName(t.Function)
+	if !ok || len(parts) != 2 {
+		return nil, false
+	}
+	for _, f := range catalog.FindFunctions(r, nil, parts[0], parts[1]) {
+		if len(f.Args) == 0 {
+			return f, true
+		}
+	}
+	return nil, false
+}
+
+// recordOf makes a row of a table a value; nil stays nil.
+func recordOf(t *catalog.Table, row types.Row) types.Datum {
+	if row == nil {
+		return nil
+	}
+	return &types.Record{Fields: tableFields(t), Values: row}
+}
+
+// fillTrigger sets the variables of a trigger's function.
+func fillTrigger(e *exec.TriggerEvent, a *activation) {
+	t, level := e.Trigger, "STATEMENT"
+	if t.EachRow {
+		level = "ROW"
+	}
+	values := map[string]types.Datum{
+		"new": recordOf(e.Table, e.New), "old": recordOf(e.Table, e.Old), "tg_name": t.Name, "tg_when": t.Timing, "tg_level": level,
+		"tg_op": e.Event, "tg_relid": e.Table.OID, "tg_relname": e.Table.Name, "tg_table_name": e.Table.Name,
+		"tg_table_schema": e.Table.Schema, "tg_argv": nil, "tg_nargs": int32(len(t.Args)),
+	}
+	args := &types.Array{Elem: types.Text}
+	for _, arg := range t.Args {
+		args.Items = append(args.Items, arg)
+	}
+	if len(args.Items) > 0 { // counted from 0, unlike other arrays
+		args.Dims = []types.Dim{{Length: int32(len(args.Items))}}
+		values["tg_argv"] = args
+	}
+	for i, v := range a.fn.variables {
+		if d, ok := values[v.name]; ok && i > 0 && i <= len(values) {
+			a.vars[i] = d
+		}
+	}
+}

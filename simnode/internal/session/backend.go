@@ -1,0 +1,60 @@
+package session
+
+import (
+	"fmt"
+
+	"github.com/anywriter/anywriter/simnode/internal/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/sysid"
+)
+
+// numbering is what a transaction has from the cluster's ledger.
+type numbering struct {
+	number uint64          // 0 until something asks for it
+	of     *mvcc.Txn       // what the ledger knows it by
+	seen   *sysid.Snapshot // of the present snapshot; nil until something asks for it
+}
+
+// endNumber tells the ledger the outcome of the transaction, if it has a number.
+func (s *Session) endNumber(committed bool) {
+	if of := s.tx.numbering.of; of != nil {
+		s.cfg.Ledger.End(of, committed)
+	}
+}
+
+// backend is a session as builtin.Backend.
+type backend struct{ *Session }
+
+// TransactionNumber implements builtin.Backend.
+func (s backend) TransactionNumber(assign bool) uint64 {
+	n := &s.tx.numbering
+	if n.number == 0 && (assign || s.data().HasWrites()) {
+		n.of = s.data()
+		n.number = s.cfg.Ledger.Begin(n.of)
+	}
+	return n.number
+}
+
+// TransactionSnapshot implements builtin.Backend.
+func (s backend) TransactionSnapshot() sysid.Snapshot {
+	n := &s.tx.numbering
+	if n.seen == nil {
+		seen := s.cfg.Ledger.Snapshot(s.data().Snapshot(), n.number)
+		n.seen = &seen
+	}
+	return *n.seen
+}
+
+// TransactionStatus implements builtin.Backend.
+func (s backend) TransactionStatus(number uint64) string {
+	return s.cfg.Ledger.Status(number, s.cfg.Node.Applied())
+}
+
+// Signal implements builtin.Backend.
+func (s backend) Signal(pid int32, terminate bool) bool {
+	if s.start.Signal != nil && s.start.Signal(uint32(pid), terminate) {
+		return true
+	}
+	s.notice(&sqlerr.Error{Severity: "WARNING", Code: "01000", Message: fmt.Sprintf("PID %d is not a PostgreSQL backend process", pid)})
+	return false
+}

@@ -1,0 +1,100 @@
+package session
+
+import (
+	"context"
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/internal/ast"
+	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+)
+
+// inBlock reports whether commands that want a transaction of their own are refused.
+func (s *Session) inBlock() bool { return s.block == blockOpen || s.block == blockSeries }
+
+// maintain is VACUUM, ANALYZE, REINDEX, CLUSTER and CHECKPOINT. Nodes keep their data in
+// memory and collect garbage by themselves, so that only the names are checked.
+func (s *Session) maintain(ctx context.Context, node *ast.Maintenance) error {
+	if node.Alone != "" && s.inBlock() {
+		return sqlerr.New("25001", "%s cannot run inside a transaction block", node.Alone)
+	}
+	txn, err := s.snapshot(ctx)
+	if err != nil {
+		return err
+	}
+	if node.Schema != "" {
+		if _, ok := catalog.FindSchema(txn, node.Schema); !ok {
+			return sqlerr.New("3F000", "schema \"%s\" does not exist", node.Schema)
+		}
+	}
+	if node.Database != "" && node.Database != s.start.Database {
+		return sqlerr.New("0A000", "can only reindex the currently open database")
+	}
+	for i := range node.Tables {
+		t := &node.Tables[i]
+		rel, ok := s.path().Lookup(txn, t.Schema, t.Name)
+		if !ok {
+			return missingRelation(t.TableName)
+		}
+		if err := s.maintainOne(node, rel, t.Columns); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func missingRelation(t ast.TableName) error {
+	name := t.Name
+	if t.Schema != "" {
+		name = t.Schema + "." + name
+	}
+	return sqlerr.New("42P01", "relation \"%s\" does not exist", name)
+}
+
+func (s *Session) maintainOne(node *ast.Maintenance, rel *catalog.Relation, columns []string) error {
+	table := rel.Kind == catalog.KindTable || rel.Kind == catalog.KindMaterialized || rel.Kind == catalog.KindPartitioned
+	switch node.Command {
+	case "REINDEX":
+		if node.Index && rel.Kind != catalog.KindIndex {
+			return sqlerr.New("42809", "\"%s\" is not an index", rel.Name)
+		}
+		if !node.Index && !table {
+			return sqlerr.New("42809", "\"%s\" is not a table or materialized view", rel.Name)
+		}
+		return nil
+	case "CLUSTER":
+		return clusterable(node, rel)
+	}
+	if !table {
+		what := map[string]string{"VACUUM": "vacuum", "ANALYZE": "analyze"}[node.Command]
+		s.notice(&sqlerr.Error{
+			Severity: "WARNING", Code: "01000",
+			Message: "skipping \"" + rel.Name + "\" --- cannot " + what + " non-tables or special system tables",
+		})
+		return nil
+	}
+	if columns != nil && !node.Analyze {
+		return sqlerr.New("0A000", "ANALYZE option must be specified when a column list is provided")
+	}
+	for i, name := range columns {
+		if _, ok := rel.Table.Column(name); !ok {
+			return sqlerr.New("42703", "column \"%s\" of relation \"%s\" does not exist", name, rel.Name)
+		}
+		if slices.Contains(columns[:i], name) {
+			return sqlerr.New("42701", "column \"%s\" of relation \"%s\" appears more than once", name, rel.Name)
+		}
+	}
+	return nil
+}
+
+func clusterable(node *ast.Maintenance, rel *catalog.Relation) error {
+	switch {
+	case rel.Table == nil || !rel.HasRows():
+		return sqlerr.New("42809", "\"%s\" is not a table or materialized view", rel.Name)
+	case node.Using == "":
+		return sqlerr.Unsupported("CLUSTER without USING")
+	case !slices.ContainsFunc(rel.Table.Indexes, func(i catalog.Index) bool { return i.Name == node.Using }):
+		return sqlerr.New("42704", "index \"%s\" for table \"%s\" does not exist", node.Using, rel.Name)
+	}
+	return nil
+}

@@ -1,0 +1,72 @@
+package storedsql
+
+import (
+	"slices"
+	"strconv"
+
+	"github.com/anywriter/anywriter/simnode/internal/analyze"
+	"github.com/anywriter/anywriter/simnode/internal/builtin"
+	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/deparse"
+	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/tree"
+	"github.com/anywriter/anywriter/simnode/internal/types"
+)
+
+// describeBody writes a body of RETURN, or of BEGIN ATOMIC with nothing but queries.
+func describeBody(c analyze.Context, namer deparse.Namer, f *catalog.Function) (out builtin.Expression, err error) {
+	stmts, err := c.Parse(f.Body)
+	if err != nil {
+		return out, err
+	}
+	c.Path, c.User, c.Variables = f.Path, "", arguments{f}
+	options := deparse.Options{Namer: namer, Function: f.Name, Params: f.InputNames()}
+	for _, stmt := range stmts {
+		s, err := analyze.Analyze(c, stmt, nil)
+		if err != nil {
+			return out, err
+		}
+		q, ok := s.Command.(*tree.Query)
+		if !ok {
+			return out, sqlerr.Unsupported("writing " + stmt.Kind.String() + " as SQL")
+		}
+		for _, t := range s.Tables {
+			out.Tables = append(out.Tables, t.OID)
+		}
+		for _, called := range s.Functions {
+			out.Functions = append(out.Functions, called.OID)
+		}
+		if f.Return {
+			options.Query = q
+			text, err := deparse.Expr(q.Targets[0], options)
+			out.SQL = "RETURN " + text
+			return out, err
+		}
+		text, err := deparse.Query(q, nil, options)
+		if err != nil {
+			return out, err
+		}
+		out.SQL += text + "\n"
+	}
+	out.SQL = "BEGIN ATOMIC\n" + out.SQL + "END"
+	return out, nil
+}
+
+// arguments are those of a function, as analyze.Variables.
+type arguments struct{ *catalog.Function }
+
+func (f arguments) Find(names []string) (*analyze.Variable, error) {
+	if len(names) == 2 && names[0] == f.Name {
+		names = names[1:]
+	}
+	named := slices.Index(f.InputNames(), names[0])
+	for i, of := range f.Args {
+		if len(names) == 1 && (i == named || names[0] == "$"+strconv.Itoa(i+1)) {
+			return &analyze.Variable{N: i + 1, Type: of, TypMod: types.NoTypmod}, nil
+		}
+	}
+	return nil, nil
+}
+
+func (arguments) Rows(string) *analyze.Variable  { return nil }
+func (arguments) Precedence() analyze.Precedence { return analyze.ColumnFirst }

@@ -1,0 +1,136 @@
+package textsearch
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"unicode"
+	"unicode/utf8"
+)
+
+// token is a part of a text that a dictionary looks at. Words of letters are stemmed.
+type token struct {
+	text string
+	word bool
+	role role
+}
+
+// role is what a token means to a headline. Dictionaries see those before markup.
+type role uint8
+
+const (
+	ordinary role = iota
+	numeral       // no headline ends with it
+	whole         // its parts follow
+	markup        // an entity or a protocol
+	tag
+	blank
+)
+
+const (
+	hostForm = `(?:[A-Za-z0-9][A-Za-z0-9_-]*\.)+[A-Za-z]{2,}`
+	wordForm = `[\p{L}\p{M}][\p{L}\p{M}\p{N}]*`
+	fileForm = `[A-Za-z0-9_][A-Za-z0-9_-]*`
+)
+
+// form is what one kind of token looks like.
+type form struct {
+	*regexp.Regexp
+	make func(text string) []token
+	// inside says that the token may end inside a word.
+	inside bool
+}
+
+// forms are tried in their order; the longest of the first that match wins.
+var forms = sync.OnceValue(func() []form {
+	compile := func(s string) *regexp.Regexp {
+		re := regexp.MustCompile(`^(?:` + s + `)`)
+		re.Longest()
+		return re
+	}
+	as := func(r role) func(string) []token {
+		return func(text string) []token { return []token{{text: text, role: r}} }
+	}
+	return []form{
+		{compile(`<!--(?s:.*?)-->|</?[A-Za-z][A-Za-z0-9:_-]*(?:[\s/][^<>]*)?>|<[!?][^<>]*>`), as(tag), true},
+		{compile(`&(?:#[0-9]+|#[xX][0-9a-fA-F]+|[A-Za-z][A-Za-z0-9]*);`), as(markup), true},
+		{compile(`[A-Za-z]+://`), as(markup), true},
+		{compile(`[A-Za-z0-9][A-Za-z0-9._-]*@` + hostForm), as(ordinary), false},
+		{compile(hostForm + `(?::[0-9]+)?(?:/[!-;=?-~]*)?`), address, false},
+		{compile(`[0-9]+(?:\.[0-9]+){2,}`), as(numeral), false},
+		{compile(`[+-]?[0-9]+(?:\.[0-9]+)?[eE][+-]?[0-9]+`), as(numeral), true},
+		{compile(`(?:~|\.{1,2})?/` + fileForm + `(?:[./]` + fileForm + `)*|` + fileForm + `(?:[./]` + fileForm + `)+`), file, false},
+		{compile(`[+-][0-9]+(?:\.[0-9]+)?`), as(numeral), true},
+		{compile(`[0-9]+(?:\.[0-9]+)?`), as(numeral), false},
+		{compile(wordForm + `(?:-\p{N}*` + wordForm + `)+`), hyphenated, false},
+		{compile(`[\p{L}\p{M}\p{N}]+`), func(text string) []token { return []token{{text, isWord(text), ordinary}} }, false},
+	}
+})
+
+// file is a path, or a number with a point, which has the same form.
+func file(text string) []token {
+	if strings.Trim(text, "0123456789") == "." {
+		return []token{{text: text, role: numeral}}
+	}
+	return []token{{text: text}}
+}
+
+// address is a URL without its protocol: it counts as a whole, then by its host and path.
+func address(text string) []token {
+	host, path, ok := strings.Cut(text, "/")
+	if !ok || path == "" {
+		return []token{{text: host}, {text: text[len(host):], role: blank}}
+	}
+	return []token{{text: text, role: whole}, {text: host}, {text: "/" + path}}
+}
+
+// hyphenated is a word such as up-to-date: it counts as a whole and by its parts.
+func hyphenated(text string) []token {
+	out := []token{{text, isWord(strings.ReplaceAll(text, "-", "")), whole}}
+	for _, part := range strings.Split(text, "-") {
+		out = append(out, token{part, isWord(part), ordinary}, token{text: "-", role: blank})
+	}
+	return out[:len(out)-1]
+}
+
+func isWord(text string) bool { return !strings.ContainsFunc(text, unicode.IsNumber) }
+
+// tokens gives those of a text that have a position.
+func tokens(text string) []token {
+	return slices.DeleteFunc(cut(text), func(t token) bool { return t.role >= markup })
+}
+
+// cut gives all tokens of a text, what stands between words too.
+func cut(text string) []token {
+	var out []token
+	all := text
+	for text != "" {
+		size := 0
+		for _, f := range forms() {
+			if at := f.FindStringIndex(text); at != nil && (f.inside || ends(text, at[1])) {
+				size = at[1]
+				out = append(out, f.make(text[:size])...)
+				break
+			}
+		}
+		if size == 0 {
+			_, size = utf8.DecodeRuneInString(text)
+			if n := len(out); n == 0 || out[n-1].role != blank || strings.Contains("<-+&/", text[:1]) {
+				out = append(out, token{role: blank})
+			}
+			last, at := &out[len(out)-1], len(all)-len(text)
+			last.text = all[at-len(last.text) : at+size]
+		}
+		text = text[size:]
+	}
+	return out
+}
+
+// ends reports whether a token may end at a place: not inside of a word.
+func ends(text string, at int) bool {
+	before, _ := utf8.DecodeLastRuneInString(text[:at])
+	after, _ := utf8.DecodeRuneInString(text[at:])
+	inWord := func(c rune) bool { return unicode.IsLetter(c) || unicode.IsNumber(c) || unicode.IsMark(c) }
+	return !inWord(before) || at == len(text) || !inWord(after)
+}

@@ -1,0 +1,111 @@
+package tree
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Same reports whether two expressions of one query are written alike, so that they have
+// the same value for a row.
+func Same(a, b Expr) bool {
+	if a == b {
+		return true
+	}
+	if a == nil || b == nil || a.Type() != b.Type() {
+		return false
+	}
+	x, y := printer{slots: map[int]int{}}, printer{slots: map[int]int{}}
+	x.expr(a)
+	y.expr(b)
+	return x.String() == y.String()
+}
+
+// printer writes an expression so that alike ones give the same text.
+type printer struct {
+	strings.Builder
+	slots map[int]int // held values, by the order in which they occur
+}
+
+func (p *printer) slot(n int) int {
+	if _, ok := p.slots[n]; !ok {
+		p.slots[n] = len(p.slots)
+	}
+	return p.slots[n]
+}
+
+func (p *printer) expr(e Expr) {
+	switch e := e.(type) {
+	case nil:
+		p.WriteString("nil")
+		return
+	case *Const:
+		fmt.Fprintf(p, "const:%d:%v:%[2]q", e.T, e.Value) // quotes tell {a,b} from {"a b"}
+	case *Param:
+		fmt.Fprintf(p, "$%d", e.N)
+	case *Column:
+		fmt.Fprintf(p, "col%d.%d.%d", e.Up, e.Rel, e.Attr)
+	case *WholeRow:
+		fmt.Fprintf(p, "row%d.%d", e.Up, e.Rel)
+	case *Call:
+		fmt.Fprintf(p, "call%d:%d", e.Fn.OID, e.T)
+	case *Held:
+		fmt.Fprintf(p, "held%d", p.slot(e.Slot))
+	case *Cast:
+		fmt.Fprintf(p, "cast%d:%d:%v", e.To, e.TypMod, e.Explicit)
+	case *IsNull:
+		fmt.Fprintf(p, "null%v", e.Not)
+	case *IsBool:
+		fmt.Fprintf(p, "is%v:%v", e.Want, e.Not)
+	case *Logic:
+		fmt.Fprintf(p, "logic%v", e.Or)
+	case *In:
+		fmt.Fprintf(p, "in%v:%d", e.Not, p.slot(e.Slot))
+	case *AnyAll:
+		fmt.Fprintf(p, "any%v:%d:%d", e.All, p.slot(e.Slot), p.slot(e.ItemSlot))
+	case *Case:
+		fmt.Fprintf(p, "case%v:%v:%d", e.Arg != nil, e.Else != nil, p.slot(e.Slot))
+	case *NullIf:
+		fmt.Fprintf(p, "nullif%d", p.slot(e.Slot))
+	default:
+		p.other(e)
+	}
+	p.WriteByte('(')
+	for _, c := range Children(e) {
+		p.expr(c)
+		p.WriteByte(',')
+	}
+	p.WriteByte(')')
+}
+
+func (p *printer) other(e Expr) {
+	switch e := e.(type) {
+	case *Subquery:
+		fmt.Fprintf(p, "query%p", e.Query)
+	case *AggRef:
+		fmt.Fprintf(p, "agg%d.%d", e.Up, e.Index)
+	case *GroupRef:
+		fmt.Fprintf(p, "group%d", e.Index)
+	case *WindowRef:
+		fmt.Fprintf(p, "window%d", e.Index)
+	case *SetRef:
+		fmt.Fprintf(p, "set%d", e.Index)
+	case *Extreme:
+		fmt.Fprintf(p, "extreme%v", e.Least)
+	case *Distinct:
+		fmt.Fprintf(p, "distinct%v", e.Not)
+	case *Field:
+		fmt.Fprintf(p, "field%d", e.Index)
+	case *Collate:
+		fmt.Fprintf(p, "collate%s", e.Collation)
+	case *Subscript:
+		fmt.Fprintf(p, "subscript%v%d", e.Slice, len(e.Steps))
+	case *Store:
+		fmt.Fprintf(p, "store%v%d.%d", e.Slice, len(e.Steps), e.Index)
+	case *GroupingRef:
+		fmt.Fprintf(p, "grouping%v", e.Groups)
+	case *RowCompare:
+		fmt.Fprintf(p, "compare%s%d", e.Op, len(e.Equal))
+	default:
+		fmt.Fprintf(p, "%T", e)
+	}
+}

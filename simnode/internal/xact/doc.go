@@ -1,0 +1,7 @@
+// Package xact numbers the transactions that ask for it (pg_current_xact_id) and knows how
+// each has ended, so that pg_xact_status and pg_current_snapshot agree with the rows that a
+// statement sees on any node.
+//
+// All nodes of a cluster share one Ledger in memory, which no fault reaches. It only takes
+// notes: the commit protocol never asks it.
+package xact

@@ -1,0 +1,141 @@
+package simnode_test
+
+import (
+	"context"
+	"os"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/datadriven"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/simnode"
+	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/parse"
+	"github.com/anywriter/anywriter/sqltest/pgdiff"
+)
+
+// referee starts the PostgreSQL whose answers count.
+func referee(t *testing.T) *pgtest.Server {
+	server := pgtest.Start(t, pgtest.Options{})
+	if server.Major() != 15 {
+		t.Skipf("the simulator answers as PostgreSQL 15, found %d", server.Major())
+	}
+	server.AmericanEnglish(t)
+	return server
+}
+
+// outcomes runs steps on PostgreSQL and, in virtual time, on a new cluster.
+func outcomes(t *testing.T, server *pgtest.Server, steps []pgdiff.Step) (want, got []pgdiff.Outcome) {
+	steps = append([]pgdiff.Step{{SQL: "drop schema public cascade; create schema public; set timezone to 'UTC'"}}, steps...)
+	want, err := pgdiff.Run(t.Context(), func(ctx context.Context) (*pgconn.PgConn, error) {
+		return pgconn.Connect(ctx, server.DSN())
+	}, pgdiff.Simple, steps)
+	require.NoError(t, err)
+	today := time.Now()
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(today))
+		sim := start(t, simnode.Config{InMemory: true})
+		got, err = pgdiff.Run(t.Context(), func(context.Context) (*pgconn.PgConn, error) {
+			return connect(t, sim, 1).PgConn(), nil
+		}, pgdiff.Simple, steps)
+		require.NoError(t, err)
+	})
+	return want[1:], got[1:]
+}
+
+// levelled takes out of descriptions what testdata/differences.sql says of constant
+// expressions, and the numbers of users' types. The executor's own test compares the lengths.
+func levelled(all []pgdiff.Outcome) []pgdiff.Outcome {
+	for _, outcome := range all {
+		for i, result := range outcome.Results {
+			for k, c := range result.Columns {
+				result.Columns[k] = pgdiff.Column{Name: c.Name, TypeOID: min(c.TypeOID, catalog.FirstUserOID)}
+			}
+			if result.SQLState != "" {
+				outcome.Results[i].Columns = nil
+			}
+		}
+	}
+	return all
+}
+
+// stepsOf reads one of the executor's scripts, without its answers.
+func stepsOf(t *testing.T, path string) (steps []pgdiff.Step) {
+	datadriven.RunTest(t, path, func(_ *testing.T, d *datadriven.TestData) string {
+		if d.Cmd != "sql" {
+			return d.Expected
+		}
+		step := pgdiff.Step{SQL: d.Input}
+		params, _ := d.Arg("params")
+		for _, p := range params.Vals {
+			if step.Args = append(step.Args, &p); p == "NULL" {
+				step.Args[len(step.Args)-1] = nil
+			}
+		}
+		stmts, err := parse.Parse(d.Input)
+		if err != nil {
+			steps = append(steps, step)
+		}
+		for _, s := range stmts {
+			step.SQL = s.Text
+			steps = append(steps, step)
+		}
+		return d.Expected
+	})
+	return steps
+}
+
+// The executor's scripts, as a client of three nodes sees them.
+func TestScriptsThroughACluster(t *testing.T) {
+	if !*long {
+		t.Skip("needs -long")
+	}
+	server, statements := referee(t), 0
+	datadriven.Walk(t, "internal/exec/testdata", func(t *testing.T, path string) {
+		steps := stepsOf(t, path)
+		statements += len(steps)
+		want, got := outcomes(t, server, steps)
+		for _, d := range pgdiff.Compare(steps, levelled(want), levelled(got), pgdiff.Options{}) {
+			t.Error(d)
+		}
+	})
+	t.Logf("%d statements", statements)
+}
+
+// Each known difference still is one, and has its reason.
+func TestKnownDifferences(t *testing.T) {
+	script, err := os.ReadFile("testdata/differences.sql")
+	require.NoError(t, err)
+	steps, err := pgdiff.Parse(string(script))
+	require.NoError(t, err)
+	differs := map[int]bool{}
+	want, got := outcomes(t, referee(t), steps)
+	for _, d := range pgdiff.Compare(steps, want, got, pgdiff.Options{}) {
+		differs[d.Step.Line] = true
+		t.Log(d)
+	}
+	for _, step := range steps {
+		assert.Equal(t, strings.HasPrefix(step.SQL, "-- Differs: "), differs[step.Line], "line %d: %s", step.Line, step.SQL)
+	}
+}
+
+// Scripts that need a whole session, or several, have PostgreSQL's answers.
+func TestSessionScripts(t *testing.T) {
+	server := referee(t)
+	datadriven.Walk(t, "testdata/sessions", func(t *testing.T, path string) {
+		script, err := os.ReadFile(path)
+		require.NoError(t, err)
+		steps, err := pgdiff.Parse(string(script))
+		require.NoError(t, err)
+		want, got := outcomes(t, server, steps)
+		for _, d := range pgdiff.Compare(steps, levelled(want), levelled(got), pgdiff.Options{}) {
+			t.Error(d)
+		}
+	})
+}

@@ -1,0 +1,114 @@
+package simnode
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+
+	"github.com/anywriter/anywriter/simnode/internal/evlog"
+	"github.com/anywriter/anywriter/simnode/internal/node"
+	"github.com/anywriter/anywriter/simnode/internal/relay"
+	"github.com/anywriter/anywriter/simnode/internal/session"
+)
+
+// ErrNotSimulated is the error of faults and inspections of caches and storage nodes if
+// Config.Postgres is set: there are none.
+var ErrNotSimulated = errors.New("with Config.Postgres a PostgreSQL server stands for caches and storage")
+
+// server reads Config.Postgres and makes sure that the server lets its user in. Without
+// Postgres the server is nil.
+func (c Config) server(ctx context.Context) (*relay.Server, error) {
+	if c.Postgres == "" {
+		return nil, nil
+	}
+	server, err := relay.NewServer(c.Postgres)
+	if err == nil {
+		err = server.Check(ctx)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("simnode: Postgres: %w", err)
+	}
+	return server, nil
+}
+
+// relay passes the clients of one life of the node on to the PostgreSQL server.
+func (n *Node) relay(core *node.Node) *relay.Config {
+	id := strconv.Itoa(n.number)
+	settings := map[string]string{"simnode.cluster_id": n.sim.clusterID, "simnode.node_id": id, "simnode.version": version}
+	return &relay.Config{
+		Server: n.sim.postgres,
+		Parameters: []session.Parameter{
+			{Name: "simnode.cluster_id", Value: n.sim.clusterID},
+			{Name: "simnode.node_id", Value: id},
+			{Name: "simnode.storage", Value: "postgres"},
+			{Name: "simnode.version", Value: version},
+		},
+		Show: func(name string) (string, bool) {
+			switch name {
+			case "simnode.ready":
+				return "on", true
+			case "simnode.role":
+				return n.role(core), true
+			}
+			value, ok := settings[name]
+			return value, ok
+		},
+		Statement: func(sql string) session.Act { return n.strikes.on(sql, n.seed()) },
+		Strikes:   func() bool { return n.strikes.armed.Load() > 0 },
+		ReadOnly:  func() bool { return n.readOnly.Load() > 0 },
+		Judges:    func() bool { return n.drops.any() || n.sim.troubled() },
+		Commit:    func(ctx context.Context, pid uint32) error { return n.judge(ctx, core, pid) },
+		Committed: func(pid uint32) (cut bool) {
+			return n.cut(AfterCommit, pid)
+		},
+	}
+}
+
+// role is what a client may give the node, in the words that a simulated node uses.
+func (n *Node) role(core *node.Node) string {
+	switch {
+	case !core.HearsMajority():
+		return "no majority"
+	case n.readOnly.Load() > 0:
+		return "read-only"
+	default:
+		return "writer"
+	}
+}
+
+// judge decides whether a transaction may commit: it needs the votes of a majority.
+func (n *Node) judge(ctx context.Context, core *node.Node, pid uint32) error {
+	if err := n.refusal(pid); err != nil {
+		return err
+	}
+	if n.cut(BeforeCommit, pid) {
+		return session.ErrCut
+	}
+	if !n.sim.troubled() {
+		return nil // all nodes are there and would agree
+	}
+	return core.Vote(ctx)
+}
+
+// cut reports whether a commit loses its reply at a point.
+func (n *Node) cut(point CommitPoint, pid uint32) bool {
+	if !n.drops.take(point) {
+		return false
+	}
+	n.sim.record(n.String(), "cut", "no reply to COMMIT", evlog.F("point", point), evlog.F("pid", pid))
+	return true
+}
+
+// troubled reports whether a fault may keep nodes from hearing each other.
+func (s *Sim) troubled() bool {
+	if s.troubles.Load() > 0 {
+		return true
+	}
+	for _, n := range s.nodes {
+		if n.frozen.Load() || n.process.Load() == nil {
+			return true
+		}
+	}
+	return false
+}

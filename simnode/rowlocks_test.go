@@ -1,0 +1,86 @@
+package simnode_test
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/simnode"
+	"github.com/anywriter/anywriter/sqltest/pgdiff"
+)
+
+// On one node, each strength of a row lock waits for what it waits for in PostgreSQL.
+func TestStrengthsOfRowLocks(t *testing.T) {
+	ways := []string{
+		"select id from t for key share", "select id from t for share", "select id from t for no key update",
+		"select id from t for update", "update t set n = 1", "update t set u = 2", "update t set id = 2", "delete from t",
+		"update t set n = 1; select id from t for update",
+	}
+	var steps []pgdiff.Step
+	for _, key := range []string{"primary key", ""} {
+		steps = append(steps, pgdiff.Step{
+			SQL: "drop table if exists t; create table t (id int " + key + ", u int unique, n int); insert into t values (1, 1)",
+		})
+		for _, held := range ways {
+			steps = append(steps, pgdiff.Step{SQL: "begin; " + held})
+			for _, asked := range ways {
+				steps = append(steps,
+					pgdiff.Step{Session: "other", SQL: "begin; set local lock_timeout = 2; " + asked + " -- beside " + held},
+					pgdiff.Step{Session: "other", SQL: "rollback"})
+			}
+			steps = append(steps, pgdiff.Step{SQL: "rollback"})
+		}
+	}
+	want, got := outcomes(t, referee(t), steps)
+	for _, d := range pgdiff.Compare(steps, levelled(want), levelled(got), pgdiff.Options{}) {
+		t.Error(d)
+	}
+}
+
+func TestKeyShareAcrossNodes(t *testing.T) {
+	for other, want := range map[string]string{"update t set n = 1": "", "update t set id = 2": "40001", "delete from t": "40001"} {
+		synctest.Test(t, func(t *testing.T) {
+			sim := start(t, simnode.Config{InMemory: true})
+			conn := connect(t, sim, 1)
+			exec(t, conn, "create table t (id int primary key, n int); insert into t values (1)")
+			exec(t, conn, "begin; select from t for key share; insert into t values (7)")
+			exec(t, connect(t, sim, 2), other)
+			_, err := conn.Exec(t.Context(), "commit")
+			require.Equal(t, want, sqlState(err), other)
+		})
+	}
+}
+
+// A statement that has waited for a row doesn't take a new row with the same key for it.
+func TestWaitForARowThatIsReplaced(t *testing.T) {
+	const again = "delete from t; insert into t values (1, 5)"
+	for _, c := range []struct{ first, waiting, want string }{
+		{again, "update t set n = n + 1", "5"},
+		{again, "delete from t", "5"},
+		{again, "insert into t values (1) on conflict (id) do update set n = t.n + 1", "6"},
+		{"update t set n = 3; " + again + "; update t set n = 4", "update t set n = n + 1", "4"},
+		{"update t set n = 3; savepoint s; " + again + "; rollback to s", "update t set n = n + 1", "4"},
+		{"select from t for key share; insert into t values (3, 3)", "update t set id = 2, n = 1", "4"},
+	} {
+		virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+			conn := connect(t, sim, 1)
+			exec(t, conn, "begin; "+c.first)
+			done := begun(connect(t, sim, 1), c.waiting)
+			exec(t, conn, "commit")
+			assert.NoError(t, done(), c)
+			assert.Equal(t, c.want, value(t, conn, "select coalesce(sum(n), -1) from t"), c)
+		})
+	}
+	virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) { // by two transactions of another node
+		conn, far := connect(t, sim, 1), connect(t, sim, 2)
+		exec(t, conn, "begin; select from t for update")
+		done := begun(connect(t, sim, 1), "update t set n = n + 1")
+		exec(t, far, "delete from t")
+		exec(t, far, "insert into t values (1, 5)")
+		exec(t, conn, "rollback")
+		require.NoError(t, done())
+		require.Equal(t, "5", value(t, conn, "select n from t"))
+	})
+}

@@ -1,0 +1,202 @@
+package simnode
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/anywriter/anywriter/simnode/internal/evlog"
+	"github.com/anywriter/anywriter/simnode/internal/session"
+	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+)
+
+// Selector says which statements a fault meets. Case, comments and the width of white space
+// don't count. A text of several commands is one statement.
+type Selector struct {
+	text  string
+	like  *regexp.Regexp
+	share float64 // 0 means all
+}
+
+// Statements selects the statements whose text matches a pattern as LIKE reads it: %
+// stands for anything, _ for one character.
+func Statements(like string) Selector {
+	var expr strings.Builder
+	for _, r := range tidy(like) {
+		switch r {
+		case '%':
+			expr.WriteString(".*")
+		case '_':
+			expr.WriteByte('.')
+		default:
+			expr.WriteString(regexp.QuoteMeta(string(r)))
+		}
+	}
+	return Selector{text: "statements like " + like, like: regexp.MustCompile("(?is)^" + expr.String() + "$")}
+}
+
+// Commands selects the statements that begin with these words, such as "insert" or "create
+// table".
+func Commands(words string) Selector {
+	return Selector{text: "commands " + words, like: regexp.MustCompile(`(?i)^` + regexp.QuoteMeta(tidy(words)) + `\b`)}
+}
+
+// Tables selects the statements that contain a name, quoted or not.
+func Tables(name string) Selector {
+	return Selector{text: "statements with " + name, like: regexp.MustCompile(`(?i)(^|[^\w$])` + regexp.QuoteMeta(name) + `($|[^\w$])`)}
+}
+
+// Share selects each statement with a probability, 0 to 1, drawn from Config.Seed.
+func (s Selector) Share(probability float64) Selector {
+	s.share = probability
+	if probability == 0 {
+		s.share = -1
+	}
+	return s
+}
+
+// String describes the selection.
+func (s Selector) String() string {
+	if s.share != 0 {
+		return fmt.Sprintf("%s, each with probability %v", s.text, max(s.share, 0))
+	}
+	return s.text
+}
+
+var sqlState = regexp.MustCompile(`^[0-9A-Z]{5}$`)
+
+// Fail ends the next statements that s selects with an SQLSTATE instead of running them;
+// 57P01 to 57P05 end the session, too. times is how many, and 0 means all until Undo.
+func (n *Node) Fail(s Selector, code string, times int) (Undo, error) {
+	if !sqlState.MatchString(code) || code[:2] == "00" {
+		return nil, fmt.Errorf("simnode: SQLSTATE %q, allowed are five digits and capital letters of an error", code)
+	}
+	err := sqlerr.New(code, "a simulated fault has ended the statement")
+	if strings.HasPrefix(code, "57P0") {
+		err = sqlerr.Fatal(code, "a simulated fault has ended the session")
+	}
+	return n.strikeWith(s, session.Act{Err: err}, times, "fail "+code)
+}
+
+// Delay makes the next statements that s selects wait before they run. times is how many,
+// and 0 means all until Undo.
+func (n *Node) Delay(s Selector, wait time.Duration, times int) (Undo, error) {
+	if wait <= 0 {
+		return nil, fmt.Errorf("simnode: a delay of %v, allowed is more than 0", wait)
+	}
+	return n.strikeWith(s, session.Act{Delay: wait}, times, "delay "+wait.String())
+}
+
+// CutBefore cuts the connection of the next statements that s selects instead of running
+// them. times is how many, and 0 means all until Undo.
+func (n *Node) CutBefore(s Selector, times int) (Undo, error) {
+	return n.strikeWith(s, session.Act{Err: session.ErrCut}, times, "cut before")
+}
+
+// CutAfter runs the next statements that s selects, and commits those outside a
+// transaction, but cuts their connections before the client hears of it. times is how many,
+// and 0 means all until Undo.
+func (n *Node) CutAfter(s Selector, times int) (Undo, error) {
+	return n.strikeWith(s, session.Act{CutAfter: true}, times, "cut after")
+}
+
+// strikeWith adds a rule.
+func (n *Node) strikeWith(s Selector, act session.Act, times int, what string) (Undo, error) {
+	switch {
+	case s.like == nil:
+		return nil, fmt.Errorf("simnode: an empty Selector: use Statements, Commands or Tables")
+	case s.share > 1 || s.share < -1:
+		return nil, fmt.Errorf("simnode: a probability of %v, allowed are 0 to 1", s.share)
+	case times < 0:
+		return nil, fmt.Errorf("simnode: a fault for %d statements, allowed are 1 and more, or 0 for all", times)
+	}
+	n.sim.record(n.String(), "statement", what+": "+s.String(), evlog.F("times", times))
+	undo := n.strikes.add(&strike{Selector: s, act: act, left: times, counted: times > 0})
+	return sync.OnceFunc(func() {
+		undo()
+		n.sim.record(n.String(), "statement", "no more "+what+": "+s.String())
+	}), nil
+}
+
+// strikes are the faults of a node that name statements. It is safe for concurrent use; the
+// zero value strikes nothing.
+type strikes struct {
+	armed atomic.Int32 // how many there are: most nodes have none
+
+	mu     sync.Mutex
+	rules  []*strike  // guarded by mu
+	random *rand.Rand // guarded by mu
+}
+
+// strike is one of them.
+type strike struct {
+	Selector
+	act     session.Act
+	counted bool
+	left    int
+}
+
+func (s *strikes) add(rule *strike) (undo func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.rules = append(s.rules, rule)
+	s.armed.Store(int32(len(s.rules)))
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.remove(rule)
+	}
+}
+
+// remove takes a rule out; the mutex is held.
+func (s *strikes) remove(rule *strike) {
+	s.rules = slices.DeleteFunc(s.rules, func(r *strike) bool { return r == rule })
+	s.armed.Store(int32(len(s.rules)))
+}
+
+// on returns what happens to a statement.
+func (s *strikes) on(sql string, seed uint64) (act session.Act) {
+	if s.armed.Load() == 0 {
+		return act
+	}
+	sql = tidy(sql)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.random == nil {
+		s.random = rand.New(rand.NewPCG(seed, 0x5741))
+	}
+	for _, r := range slices.Clone(s.rules) {
+		if !r.like.MatchString(sql) || r.share != 0 && s.random.Float64() >= r.share {
+			continue
+		}
+		act.Delay += r.act.Delay
+		act.CutAfter = act.CutAfter || r.act.CutAfter
+		if act.Err == nil {
+			act.Err = r.act.Err
+		}
+		if r.left--; r.counted && r.left == 0 {
+			s.remove(r)
+		}
+	}
+	return act
+}
+
+// skipped is what doesn't count in a statement: white space and comments. Quoted texts
+// are matched first, so that they stay as they are.
+var skipped = regexp.MustCompile(`'(?:[^']|'')*'|"(?:[^"]|"")*"|(?:\s|--[^\n]*(?:\n|$)|(?s:/\*.*?\*/))+`)
+
+// tidy returns a text with single blanks, without comments and the last semicolon.
+func tidy(sql string) string {
+	sql = skipped.ReplaceAllStringFunc(sql, func(part string) string {
+		if part[0] == '\'' || part[0] == '"' {
+			return part
+		}
+		return " "
+	})
+	return strings.TrimSpace(strings.TrimRight(sql, "; "))
+}

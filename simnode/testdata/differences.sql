@@ -1,0 +1,146 @@
+-- The known differences between the simulator and PostgreSQL 15, as a script for
+-- sqltest/pgdiff. A statement differs if, and only if, it has a reason in front of it.
+-- Features that end in 0A000 and what only several nodes show are in docs/simulator.md.
+create table t (id serial primary key, v text);
+insert into t (v) values ('a'), ('b');
+update t set v = 'c' where id = 1
+
+-- Differs: rows are stored by their primary key, so an update doesn't move one.
+select id from t
+
+-- Differs: ctid is made of the row's key, for the same reason.
+select ctid from t where id = 1
+
+begin isolation level repeatable read; select setval('t_id_seq', 100); rollback
+
+-- Differs: setval writes the sequence's descriptor. A transaction that keeps one snapshot, or has
+-- changed the sequence, would conflict with a separate commit of that, so there ROLLBACK undoes it.
+select nextval('t_id_seq')
+
+create sequence s; begin; declare c scroll cursor for select nextval('s') from generate_series(1, 5); move 2 c; move prior c; commit
+
+-- Differs: a cursor that goes back gives the rows that it gave before. PostgreSQL calls volatile
+-- functions again, and its manual advises against such cursors.
+select currval('s')
+
+-- Differs: WHERE CURRENT OF works with a sorted cursor. In PostgreSQL that depends on the plan.
+declare c cursor for select * from t order by v; move c; update t set v = v where current of c
+
+-- Differs: the path of CYCLE has the types of the union. PostgreSQL fails if its sides differ.
+with recursive w as (select 1::int8 n union all select 1 from w) cycle n set c using p select n from w
+
+-- Differs: a recursive term that reads its own query by * can't also name a column of SEARCH or CYCLE.
+with recursive w as (select 1 n union all select * from w where not c) cycle n set c using p select n from w
+
+-- Differs: PostgreSQL computes more constant expressions before it describes a result. The
+-- error is the same, but comes after the description here.
+select array[[1, 2], [3]]
+
+-- Differs: for the same reason, PostgreSQL reports the length of the branch that is left.
+select case when true then 'a'::varchar(3) else 'b' end
+
+-- Differs: plans and their costs are the simulator's own.
+explain select * from t
+
+-- Differs: pg_catalog shows descriptors and has no rows of its own to change.
+update pg_class set relname = relname where relname = 't'
+
+insert into t select i, repeat('x', i) from generate_series(200, 900) i
+
+-- Differs: rows lie in memory, not in pages, and their size is estimated.
+select pg_total_relation_size('t')
+
+create function less(a text, b text) returns bool language plpgsql as 'begin return a < b; end'
+
+-- Differs: the body of a function is compiled once, in the collation of the database. It
+-- doesn't take over that of its arguments.
+select less('B' collate "C", 'a')
+
+-- Differs: Hangul is ordered as Unicode says. The C library's en_US puts it before Latin.
+select '가' < 'a'
+
+-- Differs: arrays and rows as a whole are compared by their type, which has no collation.
+select array['B' collate "C"] < array['a']
+
+-- Differs: "C" and "POSIX" are one collation here, so they don't conflict.
+select 'a' collate "C" < 'b' collate "POSIX"
+
+prepare counted as select 1; execute counted
+
+-- Differs: there is no choice between generic and custom plans, so neither is counted.
+select generic_plans from pg_prepared_statements where name = 'counted'
+
+create table counted as select generate_series(1, 3) as n; analyze counted
+
+-- Differs: there are no pages and no buffers, so relpages and the counters of pg_stat and pg_statio
+-- are 0. ANALYZE keeps only the number of a table's rows.
+select relpages from pg_class where relname = 'counted'
+
+-- Differs: TRUNCATE leaves the count, since resetting it would conflict with a concurrent ANALYZE.
+truncate counted; select reltuples from pg_class where relname = 'counted'
+
+-- Differs: transactions are numbered only when they ask for their number.
+select pg_current_xact_id()
+
+-- Differs: the root is correctly rounded. PostgreSQL takes the C library's, whose last digit can be off.
+select array_agg(cbrt(n)) from generate_series(1, 30) n
+
+-- Differs: only the newest version of an extension is there.
+select count(*) from pg_available_extension_versions where name = 'hstore'
+
+create table logged (n int); create procedure note() begin atomic insert into logged values (1); end
+
+-- Differs: only queries can be written back as SQL, so pg_dump gives this body as a string, and
+-- DROP doesn't know the tables that it changes.
+select pg_get_function_sqlbody('note'::regproc)
+
+-- Differs: an SQL-standard body is kept as text, so it doesn't follow a rename.
+alter table logged rename to journal; call note()
+
+create role guest; create role host; grant host to guest with admin option; grant usage on schema public to guest;
+create type hidden as enum (); revoke usage on type hidden from public; set role guest
+
+-- Differs: USAGE on types is recorded but not checked, since it guards no data.
+create temporary table uses (h hidden)
+
+-- Differs: a membership has no admin option. It takes CREATEROLE to change one.
+revoke host from guest
+
+-- Differs: of information_schema, only schemata, tables and columns hide what a role can't use.
+select count(*) from information_schema.sequences
+
+-- Differs: built-in functions, settings, a plain EXPLAIN and commands for
+-- maintenance ask for no privileges.
+reindex table counted
+
+reset role; create schema elsewhere; create extension citext schema elsewhere
+
+-- Differs: the operators of an extension have no schema, and are found whatever the search path is.
+select 'a'::elsewhere.citext = 'A'::elsewhere.citext
+
+-- Differs: values of the type name are compared by their bytes, whatever COLLATE says.
+select relname > 'D' collate "default" from pg_class where relname = 'counted'
+
+create table grown (a int); create table split (k int) partition by list (k);
+create table split1 partition of split for values in (1); create table split2 partition of split default
+
+begin isolation level repeatable read; select 1
+
+-- session other
+alter table grown add b int
+
+-- session
+-- Differs: descriptors are rows of the log, and ALTER TABLE writes a new version of the table. A
+-- snapshot shows the definition together with the rows of its time.
+select * from grown
+
+rollback; begin; lock table split1; alter table grown add c int
+
+-- session other
+-- Differs: a schema change is certified at COMMIT like any write, and takes no lock of the
+-- cluster. Until then others use the old definition without waiting.
+set lock_timeout = 1; select count(*) from grown
+
+-- session other
+-- Differs: the rows of all partitions lie in their parent, and so does their lock.
+set lock_timeout = 1; select count(*) from split2

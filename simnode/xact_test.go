@@ -1,0 +1,76 @@
+package simnode_test
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/simnode"
+)
+
+// The reader of an outbox takes rows below the snapshot's lowest number, and so misses none
+// that another node commits late.
+func TestSnapshotsAcrossNodes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const safe = "select count(*) from outbox where tx < pg_snapshot_xmin(pg_current_snapshot())"
+		sim := start(t, simnode.Config{InMemory: true})
+		late, early, reader := connect(t, sim, 1), connect(t, sim, 2), connect(t, sim, 3)
+		begin := func(id int) int {
+			exec(t, late, fmt.Sprintf("begin; insert into outbox values (%d)", id))
+			return ask(t, late, "select txid_current()")
+		}
+		status := func(number int) (s string) {
+			require.NoError(t, reader.QueryRow(t.Context(), "select txid_status($1)", number).Scan(&s))
+			return s
+		}
+		exec(t, late, "create table outbox (id int primary key, tx xid8 default pg_current_xact_id())")
+		number := begin(1)
+		exec(t, early, "insert into outbox values (2)")
+		exec(t, reader, "begin isolation level repeatable read")
+		require.Equal(t, "in progress", status(number))
+		exec(t, late, "commit")
+		require.Equal(t, "committed", status(number))
+		require.Zero(t, ask(t, reader, safe))
+		require.Equal(t, number, ask(t, reader, "select txid_snapshot_xip(txid_current_snapshot())"))
+		exec(t, reader, "commit")
+		require.Equal(t, 2, ask(t, reader, safe))
+
+		number = begin(3)
+		exec(t, early, "insert into outbox values (3)")
+		_, err := late.Exec(t.Context(), "commit")
+		require.Equal(t, "40001", sqlState(err))
+		require.Equal(t, "aborted", status(number))
+
+		number = begin(4)
+		_, err = late.Exec(t.Context(), "select 1/0")
+		require.Error(t, err)
+		require.Equal(t, "aborted", status(number), "before its ROLLBACK")
+		exec(t, late, "rollback")
+
+		number = begin(4)
+		sim.Node(1).Kill()
+		exec(t, early, "insert into outbox values (5)")
+		require.Equal(t, "aborted", status(number))
+		require.Equal(t, 4, ask(t, reader, safe))
+	})
+}
+
+func TestSignalsToASession(t *testing.T) {
+	for function, want := range map[string]string{"pg_cancel_backend": "57014", "pg_terminate_backend": "57P01"} {
+		synctest.Test(t, func(t *testing.T) {
+			sim := start(t, simnode.Config{InMemory: true})
+			sleeper, done := connect(t, sim, 1), make(chan error, 1)
+			signal := fmt.Sprintf("select %s(%d)::int", function, sleeper.PgConn().PID())
+			go func() { // ends with the statement
+				_, err := sleeper.Exec(t.Context(), "select pg_sleep(60)")
+				done <- err
+			}()
+			synctest.Wait()
+			require.Zero(t, ask(t, connect(t, sim, 2), signal), "a node knows its own sessions")
+			require.Equal(t, 1, ask(t, connect(t, sim, 1), signal))
+			require.Equal(t, want, sqlState(<-done))
+		})
+	}
+}
