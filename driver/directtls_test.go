@@ -171,6 +171,8 @@ func TestLoginLimit(t *testing.T) {
 				})
 			}
 			load.Wait()
+			mu.Lock() // the pool may still be opening a connection
+			defer mu.Unlock()
 			require.NotZero(t, refused)
 			require.Zero(t, early, "logins soon after a refusal")
 		})

@@ -223,6 +223,8 @@ func (l loss) report(who string, r *result) {
 	}
 	reads := r.reads()
 	writes := r.then.Count(availability.Failed) - reads.Count(availability.Failed)
+	reporting.Lock()
+	defer reporting.Unlock()
 	reportedLost = append(reportedLost, fmt.Sprintf("| %s | %s | %d of %d | %v | %d | %d | %d | %v | %s | %.0f %% | %.1f |",
 		l.name, who, reads.Count(availability.Failed), len(reads), round(reads.Longest().Wait()),
 		writes, r.then.Count(availability.Unknown), r.truth.Twice+r.truth.Lost, round(r.then.Longest().Wait()), again, 100*r.share, r.dialed))

@@ -123,7 +123,9 @@ func allDown(t *testing.T, g *target, o outage) {
 		longest, took := g.outlast(t, db, o)
 		t.Logf("round %d: ErrNoNode after %v, first success %v after the nodes were back", n, longest, took)
 		if took < time.Second {
+			reporting.Lock()
 			reportedDown = append(reportedDown, fmt.Sprintf("| %s | %v | %v |", g.name, round(longest), round(took)))
+			reporting.Unlock()
 			return
 		}
 		require.Less(t, n, rounds, "the first success took %v", took)

@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -56,8 +57,9 @@ func round(d time.Duration) time.Duration {
 
 // reported are the lines of the report, by target; reportedLost those of
 // TestMajorityLost, reportedSlow of a slow node's first moments, reportedDown those
-// of TestAllDown.
+// of TestAllDown. Cells run in parallel and hold reporting to add to them.
 var (
+	reporting                                sync.Mutex
 	reported                                 = map[string][]string{}
 	reportedLost, reportedSlow, reportedDown []string
 )
@@ -69,6 +71,8 @@ const finding = 500 * time.Millisecond
 // report keeps a measurement for the report.
 func (g *target) report(f fault, who string, r *result) {
 	longest := r.then.Longest()
+	reporting.Lock()
+	defer reporting.Unlock()
 	reported[g.name] = append(reported[g.name], fmt.Sprintf("| %s | %s | %d | %d | %d | %v | %v | %.0f of %.0f | %v of %v | %.0f %% | %.1f |",
 		f.name, who, r.record.Count(availability.Failed), r.record.Count(availability.Unknown), r.truth.Twice+r.truth.Lost,
 		round(r.gap()), round(longest.Wait()), r.record.Rate(r.hurt, r.healed), r.record.Rate(r.well, r.hurt),
