@@ -120,8 +120,10 @@ func (c *Cluster) Close() { c.topology.Close() }
 // Unless the application has set acquire_timeout, Ping waits as long as other operations
 // do for a server that is slow to start, for a free connection, and for a busy node.
 func (c *Cluster) Ping(ctx context.Context) error {
-	h := hintsOf(ctx)
-	return publicError(c.topology.Ping(ctx, topology.Request{Node: h.node, Key: h.key}))
+	h, start := hintsOf(ctx), c.attemptStart()
+	err := publicError(c.topology.Ping(ctx, topology.Request{Node: h.node, Key: h.key}))
+	c.attempted(ctx, start, nil, AttemptEvent{Command: "PING", Err: err})
+	return err
 }
 
 // SetNodes replaces the nodes by those of another configuration, make before break:

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"runtime/debug"
@@ -51,13 +52,43 @@ type EventListener struct {
 	Resolved func(node string, outcome Outcome, took time.Duration)
 	// Warned: something about the configuration or the servers looks wrong.
 	Warned func(message string)
+	// Attempted: one attempt of an operation has ended, that of a query with its last row.
+	// The context is the operation's, for a rollback that of Begin, and may be done.
+	Attempted func(ctx context.Context, attempt AttemptEvent)
+}
+
+// AttemptEvent describes one attempt of an operation. It has no arguments of statements.
+type AttemptEvent struct {
+	// Command is "COMMIT", "ROLLBACK", "PREPARE" or "PING" for the methods of those
+	// names, and empty for a statement. BEGIN is part of the first statement's attempt.
+	Command string
+	// SQL is the text that was run or prepared.
+	SQL string
+	// Node is the node's address and Engine its kind of server. Both are empty if no node
+	// was found, and for a Ping of the whole cluster.
+	Node, Engine string
+	// Database is the name of the database.
+	Database string
+	// Number counts the attempts of the operation from 1. A transaction that RunTx runs
+	// again consists of new operations.
+	Number int
+	// Start and Duration include the wait for a connection, which took Waited, and
+	// the commit fence's inquiry after a lost answer.
+	Start            time.Time
+	Duration, Waited time.Duration
+	// Outcome is Unknown if the attempt succeeded and decided nothing, as a statement
+	// inside a transaction does. That of a rollback is DefinitelyAborted.
+	Outcome Outcome
+	// Err is the attempt's error, or that of the COMMIT that was sent with it.
+	Err error
 }
 
 // events tells the listeners and the logger, and implements topology.Events.
 // It is ready after init.
 type events struct {
 	log      atomic.Pointer[slog.Logger]
-	panicked sync.Map // the names of functions of which a panic was logged
+	panicked sync.Map    // the names of functions of which a panic was logged
+	attempts atomic.Bool // a listener has Attempted
 
 	mu        sync.Mutex                       // serialises changes of the list
 	listeners atomic.Pointer[[]*EventListener] // never nil; what it points to doesn't change
@@ -65,6 +96,7 @@ type events struct {
 
 func (e *events) init(to EventListener, log *slog.Logger) {
 	e.listeners.Store(&[]*EventListener{&to})
+	e.attempts.Store(to.Attempted != nil)
 	e.setLogger(log)
 }
 
@@ -81,6 +113,7 @@ func (e *events) change(edit func(old []*EventListener) []*EventListener) {
 	defer e.mu.Unlock()
 	next := edit(slices.Clone(*e.listeners.Load()))
 	e.listeners.Store(&next)
+	e.attempts.Store(slices.ContainsFunc(next, func(l *EventListener) bool { return l.Attempted != nil }))
 }
 
 // tell calls one function of each listener, whose name is for the log.
@@ -176,4 +209,75 @@ func (e *events) Warn(message string) {
 			l.Warned(message)
 		}
 	})
+}
+
+// attemptStart returns the time by the cluster's clock, or 0 if no listener wants attempts.
+func (c *Cluster) attemptStart() int64 {
+	if !c.events.attempts.Load() {
+		return 0
+	}
+	return max(c.clock.Nanos(), 1)
+}
+
+// attempted completes an event and tells the listeners, unless start is 0. n may be nil.
+func (c *Cluster) attempted(ctx context.Context, start int64, n *topology.Node, a AttemptEvent) {
+	if start == 0 {
+		return
+	}
+	a.Number, a.Duration = max(a.Number, 1), max(c.clock.Since(start), 0)
+	a.Start = time.Now().Add(-a.Duration)
+	if n != nil {
+		a.Node, a.Engine = n.Addr(), n.Profile().Name
+		a.Database = database(NodeConfig{Conn: n.ConnConfig()})
+	} else {
+		a.Database = database(c.config.Nodes[0])
+	}
+	if a.Err != nil && a.Outcome == Unknown {
+		a.Outcome = OutcomeOf(a.Err)
+	}
+	c.events.tell("Attempted", func(l *EventListener) {
+		if l.Attempted != nil {
+			l.Attempted(ctx, a)
+		}
+	})
+}
+
+// event returns what is known of the operation's attempt before it has a node.
+func (o *operation) event() AttemptEvent {
+	a := AttemptEvent{SQL: o.SQL, Number: o.attempts}
+	switch {
+	case o.Commit:
+		a.Command, a.SQL = "COMMIT", ""
+	case o.checkOnly:
+		a.Command = "PREPARE"
+	case o.SQL == pingSQL:
+		a.Command, a.SQL = "PING", ""
+	}
+	return a
+}
+
+// reportUnsent reports an attempt that got no connection, and returns its error.
+func (s *Session) reportUnsent(ctx context.Context, o *operation, err error) error {
+	if now := s.cluster.attemptStart(); now != 0 {
+		a, start := o.event(), cmp.Or(o.began, now)
+		a.Err, a.Waited = err, time.Duration(now-start)
+		s.cluster.attempted(ctx, start, nil, a)
+	}
+	return err
+}
+
+// reportAttempt reports an attempt whose exchange has been judged.
+func (s *Session) reportAttempt(ctx context.Context, o *operation) {
+	a, start := o.event(), cmp.Or(o.began, o.Started, s.cluster.attemptStart())
+	a.Waited = time.Duration(max(o.Started-start, 0))
+	switch {
+	case o.Err != nil:
+		a.Err = o.Err
+	case o.checkOnly, o.SQL == pingSQL:
+	case o.WithCommit:
+		a.Err, a.Outcome = s.tx.result, OutcomeOf(s.tx.result)
+	case o.resolved, s.lease.Held() && o.Commits():
+		a.Outcome = Committed
+	}
+	s.cluster.attempted(ctx, start, o.Conn.Node, a)
 }

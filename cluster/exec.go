@@ -53,11 +53,11 @@ func (s *Session) run(ctx context.Context, o *operation, rows *Rows) error {
 	}
 	o.Mode = s.cluster.execMode
 	if err := s.takeTurn(ctx, o); err != nil {
-		return s.conclude(o, err)
+		return s.conclude(o, s.reportUnsent(ctx, o, err))
 	}
 	defer s.ran()
 	if err := s.applyOptions(ctx, o); err != nil {
-		return s.conclude(o, s.refused(o, err))
+		return s.conclude(o, s.reportUnsent(ctx, o, s.refused(o, err)))
 	}
 	tries := s.cluster.retrier.start()
 	var unknown *OutcomeUnknownError // an idempotent write's earlier attempt that may have been committed
@@ -119,9 +119,10 @@ func (s *Session) applyOptions(ctx context.Context, o *operation) (err error) {
 func (s *Session) attempt(ctx context.Context, o *operation, rows *Rows) error {
 	o.attempts++
 	o.Sent, o.Answered, o.Started, o.searched, o.resolved = false, 0, 0, true, false
+	o.began = s.cluster.attemptStart()
 	before := s.conn
 	if err := s.ensureLease(ctx, o); err != nil {
-		return err
+		return s.reportUnsent(ctx, o, err)
 	}
 	o.searched = s.conn != before
 	if o.attempts > 1 {
@@ -173,13 +174,16 @@ func (s *Session) refused(o *operation, err error) error {
 	return &OpError{Node: s.Node(), Outcome: NotSent, Attempts: max(o.attempts, 1), Err: err}
 }
 
+// pingSQL is an empty statement.
+const pingSQL = "-- ping"
+
 // Ping asks the server of a session in use, or, if it holds no server
 // connection, whether any node answers.
 func (s *Session) Ping(ctx context.Context) error {
 	if !s.lease.Held() && s.lost == nil {
 		return s.cluster.Ping(ctx)
 	}
-	_, err := s.Exec(ctx, "-- ping", nil)
+	_, err := s.Exec(ctx, pingSQL, nil)
 	return err
 }
 
@@ -220,7 +224,7 @@ func (s *Session) Prepare(ctx context.Context, sql string) error {
 	if s.cluster.settings.Prepare == dsn.PrepareLazy || s.enter() != nil || s.cluster.checked.Has(sql) {
 		return nil
 	}
-	o := new(operation)
+	o := &operation{checkOnly: true}
 	o.SQL, o.Mode = sql, s.cluster.execMode
 	if o.Class().CopyIn {
 		return s.conclude(o, s.refused(o, exchange.ErrCopyIn))
@@ -274,8 +278,9 @@ func (s *Session) mayLag(ctx context.Context, o *operation) bool {
 // has it already.
 func (s *Session) checkOnce(ctx context.Context, o *operation) error {
 	o.attempts++
+	o.began = s.cluster.attemptStart()
 	if err := s.ensureLease(ctx, o); err != nil {
-		return err
+		return s.reportUnsent(ctx, o, err)
 	}
 	conn := s.conn
 	if conn.PG.TxStatus() == 'E' || conn.Stmts.Get(o.SQL) != nil {
@@ -290,6 +295,7 @@ func (s *Session) checkOnce(ctx context.Context, o *operation) error {
 	}
 	conn.Heard(o.Started)
 	s.lease.Answered()
+	s.cluster.attempted(ctx, o.began, conn.Node, o.event())
 	switch {
 	case !o.Info.DML:
 		if len(entry.Desc.ParamOIDs) == 0 {

@@ -64,6 +64,9 @@ func (s *Session) ended(ctx context.Context, o *operation) {
 	} else {
 		s.failed(ctx, o, result)
 	}
+	if s.cluster.events.attempts.Load() {
+		s.reportAttempt(ctx, o)
+	}
 }
 
 // endedAt returns when the exchange ended: with the server's answer, if all of it was

@@ -44,6 +44,8 @@ type Session struct {
 
 	watch *TxWatch // follows the transaction; almost always nil
 	loop  *loop    // the Retry in whose function it was begun; the same
+
+	begun context.Context // Begin's, if a listener wants to know of the rollback
 }
 
 // operation is a statement, BEGIN or COMMIT with all its attempts.
@@ -51,12 +53,15 @@ type operation struct {
 	exchange.Exchange // of the current attempt
 
 	ctx      context.Context
+	began    int64 // when the attempt began, if a listener wants to know
 	attempts int
 	earlier  []Attempt // those before this one
 	scope    scope
 	stop     Stop // why it isn't tried again
 	searched bool // it took the session's connection
 	resolved bool // the commit fence was asked
+
+	checkOnly bool // it belongs to Prepare
 }
 
 // commitPart returns the commit that was sent with the statement as an operation.

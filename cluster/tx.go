@@ -37,7 +37,7 @@ func (o TxOptions) sql() string {
 // statement, so an error of BEGIN is that statement's, and an empty
 // transaction costs nothing. The context says to which RunTx or Retry the
 // transaction belongs, if to any, and its WithNode and WithKey count for a first
-// statement that has none of its own; it isn't kept.
+// statement that has none of its own. Its end doesn't end the transaction.
 func (s *Session) Begin(ctx context.Context, opts TxOptions) error {
 	switch {
 	case s.lost != nil:
@@ -57,6 +57,9 @@ func (s *Session) Begin(ctx context.Context, opts TxOptions) error {
 	s.node = h.node
 	s.key.begin(ctx, cmp.Or(opts.Key, h.key))
 	s.watched(ctx)
+	if s.begun = nil; s.cluster.events.attempts.Load() {
+		s.begun = ctx
+	}
 	return nil
 }
 
@@ -107,7 +110,7 @@ func (s *Session) commit(ctx context.Context) error {
 	o := &s.exec
 	*o = operation{Exchange: exchange.CommitOn(s.conn, 0), attempts: 1}
 	if !s.stands(ctx, o) {
-		return abortedError(first, s.unproven(ctx))
+		return s.reportUnsent(ctx, o, abortedError(first, s.unproven(ctx)))
 	}
 	o.Started = s.cluster.clock.Nanos()
 	ctx = o.TraceCommit(ctx)
@@ -180,8 +183,9 @@ func (s *Session) Rollback() error {
 func (s *Session) sendRollback() error {
 	ctx, cancel := context.WithTimeout(context.Background(), rollbackTimeout)
 	defer cancel()
-	conn := s.conn
+	conn, start := s.conn, s.cluster.attemptStart()
 	err := conn.Rollback(ctx)
+	s.cluster.attempted(cmp.Or(s.begun, ctx), start, conn.Node, AttemptEvent{Command: "ROLLBACK", Outcome: DefinitelyAborted, Err: err})
 	if conn.PG.IsClosed() {
 		s.loseLease(err)
 		return nil
