@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/anywriter/anywriter/internal/word"
+	"github.com/anywriter/anywriter/simnode/internal/message"
 )
 
 // State says what a node's process does.
@@ -53,6 +54,10 @@ type Status struct {
 	Reservations int
 	// Connections of clients.
 	Connections int
+	// Proposals counts the transactions that the node has proposed since it started.
+	// VotesFor and VotesAgainst count its votes on the proposals of all nodes; a proposal
+	// that is sent again gets another vote.
+	Proposals, VotesFor, VotesAgainst int64
 }
 
 // Status looks at the node without asking it; it also answers for a frozen one.
@@ -70,6 +75,8 @@ func (n *Node) Status() Status {
 		Reservations: p.node.Reservations(),
 		Connections:  len(p.server.Conns()),
 	}
+	tally := p.node.Tally()
+	s.Proposals, s.VotesFor, s.VotesAgainst = tally.Proposals, tally.VotesFor, tally.VotesAgainst
 	if n.frozen.Load() {
 		s.State = StateFrozen
 	}
@@ -93,3 +100,26 @@ func (n *Node) CacheDigest() (digest string, applied uint64, err error) {
 
 // LogLength is the number of records in the volume's log that are durable.
 func (s *Sim) LogLength() uint64 { return uint64(s.volume.VDL()) }
+
+// StorageStatus is the state of a storage node at one moment.
+type StorageStatus struct {
+	// Number and AZ count from 1.
+	Number, AZ int
+	Running    bool
+	// Stored is the highest log position that it has.
+	Stored uint64
+}
+
+// Storage returns the storage nodes; none if a PostgreSQL server stands for them.
+func (s *Sim) Storage() []StorageStatus {
+	if s.postgres != nil {
+		return nil
+	}
+	out := make([]StorageStatus, storageNodes)
+	for i := range out {
+		id := message.StorageID(i + 1)
+		running, stored := s.volume.Storage(id)
+		out[i] = StorageStatus{Number: i + 1, AZ: s.volume.AZ(id), Running: running, Stored: stored}
+	}
+	return out
+}

@@ -44,6 +44,7 @@ func (c *core) begin(r origin.Request, now time.Duration) {
 		c.result(origin.Result{TxID: r.TxID, Outcome: origin.NoMajority}, now)
 		return
 	}
+	c.tally.Proposals++
 	own := c.vote(message.Propose{TxID: r.TxID, Keys: r.Keys, After: r.After}, now)
 	c.carryOut(c.origin.Begin(r, own, now), now)
 	c.drain(now)

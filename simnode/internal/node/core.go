@@ -74,6 +74,8 @@ const fenceRetry = 50 * time.Millisecond
 // unchanged. It does no I/O; what it wants done gathers in out and events until
 // the shell takes it. Not safe for concurrent use.
 type core struct {
+	tally Tally
+
 	cfg     coreConfig
 	certify *certify.Certifier
 	origin  *origin.Machine
@@ -244,6 +246,11 @@ func (c *core) answer(p message.Propose, now time.Duration) {
 
 func (c *core) vote(p message.Propose, now time.Duration) message.Vote {
 	v := c.certify.Propose(p, now)
+	if v.Accept {
+		c.tally.VotesFor++
+	} else {
+		c.tally.VotesAgainst++
+	}
 	return message.Vote{
 		TxID: p.TxID, Voter: c.cfg.self, Inc: c.inc, ConfigEpoch: c.cfg.epoch,
 		Accept: v.Accept, Reason: v.Reason, Key: v.Key, Winner: v.Winner, WinnerLSN: v.WinnerLSN,

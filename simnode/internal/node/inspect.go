@@ -61,3 +61,11 @@ func (n *Node) record(leased bool) {
 		n.cfg.Log.Add(n.addr.String(), kind, "", evlog.F("applied", n.core.member.Applied()))
 	}
 }
+
+// Tally counts a node's own proposals, and its votes on those of all nodes.
+type Tally struct{ Proposals, VotesFor, VotesAgainst int64 }
+
+// Tally returns the counts since the node's start.
+func (n *Node) Tally() Tally {
+	return Tally{n.facts.proposals.Load(), n.facts.votesFor.Load(), n.facts.votesAgainst.Load()}
+}

@@ -56,6 +56,9 @@ type facts struct {
 	phase         atomic.Uint32
 	incarnation   atomic.Uint32
 	reservations  atomic.Int64
+	proposals     atomic.Int64
+	votesFor      atomic.Int64
+	votesAgainst  atomic.Int64
 	failure       atomic.Pointer[string]
 }
 
@@ -214,6 +217,9 @@ func (n *Node) publish(now time.Duration) {
 	lease := c.leaseUntil()
 	n.facts.leaseUntil.Store(int64(lease))
 	n.facts.majorityUntil.Store(int64(c.member.MajorityUntil()))
+	n.facts.proposals.Store(c.tally.Proposals)
+	n.facts.votesFor.Store(c.tally.VotesFor)
+	n.facts.votesAgainst.Store(c.tally.VotesAgainst)
 	n.facts.reservations.Store(int64(c.certify.Reservations()))
 	if c.phase == serving && n.phase != serving {
 		n.store.SetIdentity(n.cfg.ID, c.inc)

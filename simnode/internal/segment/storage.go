@@ -2,6 +2,7 @@ package segment
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/fabric"
@@ -16,6 +17,7 @@ type storageNode struct {
 	cfg   Config
 	start time.Time
 	addr  fabric.Addr
+	tail  atomic.Uint64 // a copy of durable.Tail for other goroutines
 
 	// running serialises run and halt; the fabric's goroutine never takes it.
 	running sync.Mutex
@@ -41,7 +43,9 @@ func (s *storageNode) run() bool {
 			return // a sender's bug must not stop the storage
 		}
 		now := time.Since(s.start)
-		for _, o := range machine.StepBytes(now, partyOf(from), m, payload) {
+		outputs := machine.StepBytes(now, partyOf(from), m, payload)
+		s.tail.Store(uint64(machine.Tail()))
+		for _, o := range outputs {
 			reply := message.Encode(o.Msg)
 			for _, to := range o.To {
 				s.cfg.Fabric.Send(s.addr, addrOf(to), reply)
@@ -61,4 +65,12 @@ func (s *storageNode) halt() bool {
 	s.detach()
 	s.detach = nil
 	return true
+}
+
+// Storage reports whether a storage node, which must exist, runs, and its highest record.
+func (v *Volume) Storage(id message.StorageID) (running bool, tail uint64) {
+	s := v.storage[id-1]
+	s.running.Lock()
+	defer s.running.Unlock()
+	return s.detach != nil, s.tail.Load()
 }
