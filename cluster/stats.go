@@ -3,6 +3,8 @@ package cluster
 import (
 	"time"
 
+	"github.com/anywriter/anywriter/cluster/internal/errtext"
+	"github.com/anywriter/anywriter/cluster/internal/histogram"
 	"github.com/anywriter/anywriter/cluster/internal/keyqueue"
 	"github.com/anywriter/anywriter/health"
 )
@@ -14,6 +16,8 @@ type Stats struct {
 	// Queue is the number of operations that wait because every node that could serve
 	// them is unwell or has all its connections in use.
 	Queue int
+	// MaxConnsPerNode is the limit of each node's pool.
+	MaxConnsPerNode int
 	// NoNode counts operations that no node could be found for (ErrNoNode): they were
 	// sent nowhere, so no node's Outcomes have them.
 	NoNode int64
@@ -39,6 +43,20 @@ type NodeStats struct {
 	Addr string
 	// Engine is the kind of server, once it has answered.
 	Engine string
+	// Version is the server's server_version, once it has answered. Zone is empty if the
+	// node has none.
+	Version, Zone string
+	// Pooler says that the address leads to a pooler such as PgBouncer.
+	Pooler bool
+	// SameAs is the address of the node that this one is another name of, if any.
+	SameAs string
+	// GetsWrites and GetsReads say whether the node is among those from which the balancer
+	// would now choose for a write, and for a read. The balancer may prefer some of them.
+	GetsWrites, GetsReads bool
+	// Err says why the node refuses this client or, while it isn't serving, why the last
+	// connection or probe failed. It may be nil for a node that is only silent. JSON leaves
+	// it out, because pgx's errors hold the password in their fields.
+	Err error `json:"-"`
 	// Role says what it may be given.
 	Role Role
 	// State, Reason and Since say what is believed of the node and why.
@@ -71,6 +89,26 @@ type NodeStats struct {
 	// P50 and P99 are quantiles of the time to a statement's first answer,
 	// rounded up by at most a quarter.
 	P50, P99 time.Duration
+	// Latency is the histogram of the same times.
+	Latency Latency
+}
+
+// Latency is a histogram of durations. The difference of two snapshots describes the time
+// between them.
+type Latency struct {
+	// Counts[i] counts durations from Bound(i-1) to below Bound(i). The last bucket also
+	// counts all longer ones.
+	Counts [20]int64
+	// Sum is an estimate of their sum, within an eighth.
+	Sum time.Duration
+}
+
+// Bound returns the upper end of a bucket: 64 µs for the first, then twice as much each.
+func (Latency) Bound(i int) time.Duration {
+	if i < 0 {
+		return 0
+	}
+	return histogram.FirstBound << i
 }
 
 // Outcomes counts what was sent to nodes by how it ended, in the words of OutcomeOf.
@@ -93,7 +131,7 @@ func (c *Cluster) Stats() Stats {
 	t := c.topology.Stats()
 	out := Stats{
 		Leases: t.Leases, Queue: t.Queue, NoNode: t.NoNode, Stalls: t.Stalls, LastStall: t.LastStall,
-		Keys: c.keys.Stats(), LearnedRows: c.rows.Len(),
+		Keys: c.keys.Stats(), LearnedRows: c.rows.Len(), MaxConnsPerNode: c.settings.MaxConnsPerNode,
 	}
 	for _, n := range t.Nodes {
 		out.Nodes = append(out.Nodes, NodeStats{
@@ -103,10 +141,20 @@ func (c *Cluster) Stats() Stats {
 			Picks: n.Picks, Ops: n.Ops, Errors: n.Errors, Conflicts: n.Conflicts, Retries: n.Retries,
 			Outcomes: Outcomes(n.Outcomes), Opened: n.Opened, Cuts: n.Cuts,
 			FoundCommitted: n.FoundCommitted, FoundAborted: n.FoundAborted, StayedUnknown: n.StayedUnknown,
-			P50: n.P50, P99: n.P99,
+			P50: n.P50, P99: n.P99, Latency: Latency(n.Latency),
+			Version: n.Version, Zone: n.Zone, Pooler: n.Pooler, SameAs: n.SameAs,
+			GetsWrites: n.GetsWrites, GetsReads: n.GetsReads, Err: nodeError(n.Err),
 		})
 	}
 	return out
+}
+
+// nodeError returns a node's error, which may be nil, with a text that names only the reason.
+func nodeError(err error) error {
+	if err == nil {
+		return nil
+	}
+	return errtext.Short(publicError(err))
 }
 
 // Leases returns how many server connections are in use.

@@ -72,3 +72,25 @@ func (s *Sum) Quantiles(qs ...float64) []time.Duration {
 	}
 	return out
 }
+
+// Coarse is a histogram with one bucket for each power of two; cluster.Latency describes it.
+type Coarse struct {
+	Counts [20]int64
+	Sum    time.Duration
+}
+
+// FirstBound is the upper end of the first bucket of a Coarse. No network is much faster.
+const FirstBound = time.Microsecond << firstExponent
+
+const firstExponent = 6
+
+// Coarse merges the buckets. Its sum counts each sample as the middle of its fine bucket.
+func (s *Sum) Coarse() Coarse {
+	var c Coarse
+	for i, n := range s.counts {
+		exponent := i / 4
+		c.Counts[min(max(exponent+1-firstExponent, 0), len(c.Counts)-1)] += int64(n)
+		c.Sum += time.Duration(n) * (time.Microsecond << exponent) / 8 * time.Duration(9+2*(i%4))
+	}
+	return c
+}

@@ -19,6 +19,8 @@ func (n *Node) identify(ctx context.Context, conn *pgconn.PgConn) (engine.Profil
 	if named != nil {
 		profile = *named
 	}
+	version := conn.ParameterStatus("server_version")
+	n.version.Store(&version)
 	id := identity{engine: profile.Name}
 	if profile.Identity == "" {
 		id.cluster = conn.ParameterStatus(profile.ClusterParameter)

@@ -65,9 +65,12 @@ func (n *Node) position(settings dsn.Settings, i int) {
 	if len(settings.Weights) != 0 {
 		n.share = settings.Weights[i]
 	}
+	zone := ""
 	if len(settings.Zones) != 0 {
-		n.local = settings.Zones[i] == settings.Zone
+		zone = settings.Zones[i]
+		n.local = zone == settings.Zone
 	}
+	n.zone.Store(&zone)
 }
 
 // maxPID is the greatest process number that Linux gives (PID_MAX_LIMIT).

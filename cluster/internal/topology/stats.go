@@ -23,6 +23,10 @@ type Stats struct {
 type NodeStats struct {
 	Addr                                        string
 	Engine                                      string
+	Version, Zone, SameAs                       string
+	Pooler, GetsWrites, GetsReads               bool
+	Err                                         error
+	Latency                                     histogram.Coarse
 	Role                                        role.Role
 	State                                       health.State
 	Reason                                      health.Reason
@@ -80,7 +84,7 @@ func (n *Node) stats(r health.Report) NodeStats {
 	if note := n.standing().note(); note != "" {
 		s.Note = note
 	} else if d := n.duplicateOf.Load(); d != nil {
-		s.Note = "same server as " + d.addr
+		s.Note, s.SameAs = "same server as "+d.addr, d.addr
 	} else if err := n.denied.Load(); err != nil {
 		s.Note = (*err).Error()
 	} else if why := n.whyReadOnly(); why != "" {
@@ -89,8 +93,40 @@ func (n *Node) stats(r health.Report) NodeStats {
 		s.Note = hang.Error()
 	}
 	s.Role = n.role.Load().Role
-	s.Engine = n.profile.Load().String()
+	s.Engine, s.Pooler = n.profile.Load().String(), n.pooled(0)
+	s.Version, s.Zone = valueOf(n.version.Load()), valueOf(n.zone.Load())
+	v := n.topology.view.Load()
+	s.GetsWrites, s.GetsReads = n.preferredIn(v.writes), n.preferredIn(v.reads)
+	if s.Err = valueOf(n.denied.Load()); s.Err == nil && !r.State.Serving() {
+		s.Err = valueOf(n.lastError.Load())
+	}
 	return s
+}
+
+func valueOf[T any](p *T) (v T) {
+	if p != nil {
+		v = *p
+	}
+	return v
+}
+
+// preferredIn reports whether the node can be picked in the first group that has such a node.
+func (n *Node) preferredIn(groups []*group) bool {
+	for _, g := range groups {
+		found := false
+		for i, other := range g.nodes {
+			if g.picks.Pickable(i) {
+				if other == n {
+					return true
+				}
+				found = true
+			}
+		}
+		if found {
+			break
+		}
+	}
+	return false
 }
 
 // add adds the sums of the tallies, and the quantiles of their latencies.
@@ -108,7 +144,7 @@ func (c *counters) add(s *NodeStats) {
 		all.Add(&t.latency)
 	}
 	q := all.Quantiles(0.5, 0.99)
-	s.P50, s.P99 = q[0], q[1]
+	s.P50, s.P99, s.Latency = q[0], q[1], all.Coarse()
 }
 
 // CountOutcome counts how work that was sent on the connection has ended.

@@ -131,6 +131,8 @@ type Node struct {
 
 	pooler      atomic.Bool                     // a pooler has answered a login; see pooled
 	profile     atomic.Pointer[engine.Profile]  // what kind of server it is; never nil
+	version     atomic.Pointer[string]          // the server's, once it has answered
+	zone        atomic.Pointer[string]          // for Stats
 	lastError   atomic.Pointer[error]           // the last failure to connect
 	denied      atomic.Pointer[error]           // why the server turns this client away, if it does
 	duplicateOf atomic.Pointer[Node]            // the node that this one turned out to be
