@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"reflect"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -25,7 +26,8 @@ import (
 )
 
 // Cluster is the client's side of a set of nodes: pools, health, choice. Open
-// one per program and cluster; it is safe for concurrent use.
+// one per program and cluster; it is safe for concurrent use. It has the methods of
+// pgxpool.Pool; see docs/pgx.md.
 type Cluster struct {
 	config   Config
 	settings Settings
@@ -38,6 +40,8 @@ type Cluster struct {
 	rows     *hotrow.Memory // nil without conflict_affinity
 	checked  *checked.Texts // texts that Prepare needn't check again
 	events   events
+
+	checkouts sync.Pool // of *checkout
 }
 
 // Open starts watching the nodes and connecting to them. It returns at once:

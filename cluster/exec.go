@@ -92,26 +92,34 @@ func (s *Session) applyOptions(ctx context.Context, o *operation) (err error) {
 			err = &PanicError{While: "rewriting a query", Value: v}
 		}
 	}()
-	for len(o.Args) > 0 {
+	var rewriter pgx.QueryRewriter
+options:
+	for ; len(o.Args) > 0; o.Args = o.Args[1:] {
 		switch a := o.Args[0].(type) {
 		case pgx.QueryExecMode:
-			o.Mode, o.Args = a, o.Args[1:]
+			o.Mode = a
 		case pgx.QueryResultFormats, pgx.QueryResultFormatsByOID:
-			o.Args = o.Args[1:] // formats are fixed: see package prepared
+			o.Formats = a
 		case pgx.QueryRewriter:
-			if err := s.ensureLease(ctx, o); err != nil {
-				return err
+			if rewriter != nil {
+				break options
 			}
-			sql, args, err := a.RewriteQuery(ctx, s.conn.Pgx, o.SQL, o.Args[1:])
-			if err != nil {
-				return fmt.Errorf("rewrite query: %w", err)
-			}
-			o.SQL, o.Args, o.Info = sql, args, stmtclass.Info{}
-			return nil
+			rewriter = a
 		default:
-			return nil
+			break options
 		}
 	}
+	if rewriter == nil {
+		return nil
+	}
+	if err := s.ensureLease(ctx, o); err != nil {
+		return err
+	}
+	sql, args, err := rewriter.RewriteQuery(ctx, s.conn.Pgx, o.SQL, o.Args)
+	if err != nil {
+		return fmt.Errorf("rewrite query: %w", err)
+	}
+	o.SQL, o.Args, o.Info = sql, args, stmtclass.Info{}
 	return nil
 }
 
@@ -147,6 +155,11 @@ func (s *Session) attempt(ctx context.Context, o *operation, rows *Rows) error {
 	}
 	if err != nil {
 		return s.abort(ctx, o, err)
+	}
+	if o.Task != nil && o.Streams() {
+		o.Answered = o.Conn.AnsweredAt(o.Started)
+		s.lease.Answered()
+		return nil
 	}
 	if !o.Query {
 		o.SkipResults()
@@ -198,8 +211,7 @@ func (s *Session) Conn(ctx context.Context) (*pgx.Conn, error) {
 		return nil, err
 	}
 	conn := s.conn
-	s.committing() // that may be done on the connection itself
-	s.used, s.bound, s.dirty, s.tx.wrote, conn.Prepared = true, true, true, true, true
+	s.expose()
 	if !s.tx.pending() {
 		return conn.Pgx, nil
 	}
@@ -210,6 +222,12 @@ func (s *Session) Conn(ctx context.Context) (*pgx.Conn, error) {
 	}
 	s.tx.beginSent()
 	return conn.Pgx, nil
+}
+
+// expose notes that the application gets the server connection, and may do anything with it.
+func (s *Session) expose() {
+	s.committing()
+	s.used, s.bound, s.dirty, s.tx.wrote, s.conn.Prepared = true, true, true, true, true
 }
 
 // Prepare lets a server check a statement without running it. It returns the server's

@@ -285,7 +285,7 @@ func (s *Session) divides(o *operation) bool {
 		return false
 	}
 	several := o.Info.Commands > 1
-	mayChange := o.Sent && o.Info.Class == stmtclass.Write && !o.Info.DML
+	mayChange := o.Sent && o.Info.Class == stmtclass.Write && !o.Info.DML && !o.Spent()
 	switch {
 	case !s.tx.active():
 		return mayChange && several

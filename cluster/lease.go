@@ -124,6 +124,7 @@ func (s *Session) releaseLease(dirty bool) {
 // loseLease gives up a broken connection; the session can only go on if
 // nothing depended on it.
 func (s *Session) loseLease(cause error) {
+	s.broken = s.conn.Pgx
 	if s.used || s.tx.active() {
 		s.lost = cause
 		if s.lost == nil {

@@ -65,6 +65,9 @@ func (s *Session) again(ctx context.Context, o *operation, err error, t *tries) 
 // mayTryAgain says why a failed attempt can't be followed by another one, or
 // StopUnknown if nothing but time and budget stand against it.
 func (s *Session) mayTryAgain(ctx context.Context, o *operation, verdict sqlstate.Verdict, err error, t *tries) Stop {
+	if o.Spent() {
+		return StopFinal
+	}
 	switch verdict.Retry {
 	case sqlstate.RetrySameSession:
 		// A procedure, or a text of several commands, may have committed before it

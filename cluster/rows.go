@@ -1,11 +1,10 @@
 package cluster
 
 import (
-	"bytes"
-	"slices"
-
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/anywriter/anywriter/cluster/internal/exchange"
 )
 
 // Rows reads the result of one statement, or the results of a text of several
@@ -130,28 +129,24 @@ func (r *Rows) preload() error {
 	return r.op.Err
 }
 
-// readAheadBytes bounds what readAhead keeps in memory.
-const readAheadBytes = 64 << 10
-
 // readAhead reads the rows of an autocommit write, if they are few, to the end
 // of the exchange. Its commit comes after its rows: only when that is known can
 // the statement still be tried again.
 func (r *Rows) readAhead() error {
-	var rows [][][]byte
-	for size := 0; size < readAheadBytes; {
+	tape := new(exchange.Tape)
+	if r.op.Native { // these rows are closed before the connection runs anything else
+		tape = &r.op.Conn.Tape
+		tape.Reset()
+	}
+	for !tape.Full() {
 		if !r.op.NextRow() {
-			r.fields = slices.Clone(r.Fields())
+			r.fields = tape.Fields(r.Fields())
 			r.session.finish(&r.op)
 			break
 		}
-		row := make([][]byte, 0, len(r.Fields()))
-		for _, v := range r.Values() {
-			size += len(v) + 1
-			row = append(row, bytes.Clone(v))
-		}
-		rows = append(rows, row)
+		tape.Add(r.Values())
 	}
-	r.queue = rows
+	r.queue = tape.Rows
 	if r.op.Err != nil {
 		r.queue = nil
 	}

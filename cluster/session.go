@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
 	"github.com/anywriter/anywriter/cluster/internal/hotrow"
@@ -29,6 +31,7 @@ type Session struct {
 	toWrite bool                 // a node that takes no writes has refused it: only one that does will do
 	dirty   bool                 // session state must be undone before anyone else
 	lost    error                // the connection broke after use: nothing more can run
+	broken  *pgx.Conn            // the last connection that broke
 	open    *operation           // whose exchange is under way
 	exec    operation            // memory for operations without rows
 

@@ -3,10 +3,22 @@ package exchange
 import (
 	"errors"
 	"fmt"
+
+	"github.com/jackc/pgx/v5"
 )
 
 // ErrTxAborted says that COMMIT was answered with ROLLBACK.
-var ErrTxAborted = errors.New("anywriter: the transaction was rolled back because a statement in it had failed")
+var ErrTxAborted error = txAborted{}
+
+type txAborted struct{}
+
+// Error says why nothing was committed.
+func (txAborted) Error() string {
+	return "anywriter: the transaction was rolled back because a statement in it had failed"
+}
+
+// Is matches pgx's error of the same meaning.
+func (txAborted) Is(target error) bool { return target == pgx.ErrTxCommitRollback }
 
 // ErrCopyIn refuses a statement for which the server would wait for a stream of data.
 var ErrCopyIn = errors.New("anywriter: COPY … FROM STDIN needs a stream of data: use CopyFrom of the *pgx.Conn " +

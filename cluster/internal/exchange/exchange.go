@@ -66,6 +66,9 @@ func (x *Exchange) traced(ctx context.Context) context.Context {
 
 // EndTrace tells the configuration's tracer how the exchange ended.
 func (x *Exchange) EndTrace(ctx context.Context) {
+	if b, ok := x.Task.(*Batch); ok {
+		b.endTrace(x)
+	}
 	if x.WithCommit {
 		err := x.CommitErr
 		if err == nil && !x.Committed {

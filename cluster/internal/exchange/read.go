@@ -4,8 +4,6 @@ import (
 	"fmt"
 
 	"github.com/jackc/pgx/v5/pgconn"
-
-	"github.com/anywriter/anywriter/cluster/internal/prepared"
 )
 
 // Fields describes the columns of the current result.
@@ -33,7 +31,7 @@ func (x *Exchange) NextRow() bool {
 		return false
 	}
 	if !x.fits {
-		if x.fits = prepared.Fits(x.rr.FieldDescriptions()); !x.fits {
+		if x.fits = x.readable(x.rr.FieldDescriptions()); !x.fits {
 			x.misfit = ErrReshaped
 			return false
 		}
@@ -74,6 +72,9 @@ func (x *Exchange) SkipResults() {
 // Finish reads through to ReadyForQuery and sets Tag and Err. It may be called once.
 func (x *Exchange) Finish() {
 	x.done = true
+	for b, ok := x.Task.(*Batch); ok && x.rr != nil; {
+		b.Advance(x)
+	}
 	switch {
 	case x.simple != nil:
 		x.simple.Close()

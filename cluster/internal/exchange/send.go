@@ -17,7 +17,10 @@ import (
 // run; Finish finds those of the execution.
 func (x *Exchange) Send(ctx context.Context) error {
 	x.Sent, x.Named = false, false
-	entry := x.Conn.Stmts.Get(x.SQL)
+	if x.Task != nil {
+		return x.Task.send(ctx, x)
+	}
+	entry := x.lookUp()
 	x.Cached = entry != nil && x.caches()
 	if entry != nil && x.Mode == pgx.QueryExecModeCacheStatement {
 		x.classified(entry.Info)
@@ -102,7 +105,7 @@ func (x *Exchange) sendDescribed(ctx context.Context, e *stmtcache.Entry) error 
 	if e.Desc.Name == "" {
 		x.rr = x.Conn.PG.ExecParams(ctx, x.SQL, b.ParamValues, e.Desc.ParamOIDs, b.ParamFormats, x.formats(e))
 	} else {
-		x.rr = x.Conn.PG.ExecStatement(ctx, e.Desc, b.ParamValues, b.ParamFormats, e.Formats)
+		x.rr = x.Conn.PG.ExecStatement(ctx, e.Desc, b.ParamValues, b.ParamFormats, x.formats(e))
 	}
 	return nil
 }
@@ -115,7 +118,7 @@ func (x *Exchange) add(to *bundle.Bundle, e *stmtcache.Entry) {
 	if e.Desc.Name == "" {
 		to.Params(x.SQL, b.ParamValues, e.Desc.ParamOIDs, b.ParamFormats, x.formats(e))
 	} else {
-		to.Statement(e.Desc, b.ParamValues, b.ParamFormats, e.Formats)
+		to.Statement(e.Desc, b.ParamValues, b.ParamFormats, x.formats(e))
 	}
 }
 

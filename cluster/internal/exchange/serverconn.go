@@ -25,12 +25,14 @@ type ServerConn struct {
 	Preparer *prepared.Preparer
 	Prepared bool // the application used PREPARE: the reset must drop its names
 	Loaded   bool // the application used LOAD, which nothing undoes
+	Tape     Tape // for the rows of a Native statement that are read ahead
 
 	fence   *commitfence.Fence
 	tracer  trace.Tracer
 	encoder pgx.ExtendedQueryBuilder
-	bundle  *bundle.Bundle // for what is sent in one flush
-	process string         // behind a pooler, the server session in which the checkout has left state
+	bundle  *bundle.Bundle    // for what is sent in one flush
+	process string            // behind a pooler, the server session in which the checkout has left state
+	names   map[string]string // the texts of the checkout's Prepare tasks
 }
 
 // Attach returns the ServerConn of a new connection, for topology.Config.
@@ -46,7 +48,7 @@ func Attach(conn *topology.Conn, f *commitfence.Fence) *ServerConn {
 // Checkout returns the ServerConn of a connection that has just been leased.
 func Checkout(conn *topology.Conn) *ServerConn {
 	sc := conn.Attachment.(*ServerConn)
-	sc.process = ""
+	sc.process, sc.names = "", nil
 	return sc
 }
 

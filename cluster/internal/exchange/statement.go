@@ -20,6 +20,10 @@ type Statement struct {
 	Mode  pgx.QueryExecMode
 	Query bool // the caller wants rows
 
+	Native  bool // the caller reads rows as pgx does, and may name a prepared statement
+	Formats any  // its pgx.QueryResultFormats or pgx.QueryResultFormatsByOID, or nil
+	Task    Task // nil for a single statement
+
 	Info          stmtclass.Info // zero until the text has been looked at
 	Named         bool           // it was sent by name: the server should have it prepared
 	Begin         string         // BEGIN, sent together with the statement
@@ -65,11 +69,15 @@ func (st *Statement) classified(info stmtclass.Info) {
 
 // formats returns the wire formats of the columns. If the text doesn't determine the
 // columns, their number may have changed, so all are requested as text.
-func (st *Statement) formats(e *stmtcache.Entry) []int16 {
-	if !st.Info.DML {
+func (x *Exchange) formats(e *stmtcache.Entry) []int16 {
+	switch {
+	case !x.Info.DML:
 		return nil
+	case x.Native:
+		return x.nativeFormats(e)
+	default:
+		return e.Formats
 	}
-	return e.Formats
 }
 
 // caches reports whether the mode keeps descriptions.
@@ -94,6 +102,9 @@ func (st *Statement) MayWrite() bool {
 // a procedure or anonymous block, which may contain COMMIT unless a transaction
 // is open, or a statement that runs in several transactions.
 func (st *Statement) CommitsInside() bool {
+	if b, ok := st.Task.(*Batch); ok {
+		return b.commitsInside(st.InTx)
+	}
 	switch {
 	case st.Info.Commands > 1 && st.InTx:
 		return st.Info.EndsTx
@@ -113,6 +124,9 @@ func (st *Statement) Record() outcome.Record {
 	}
 	if !st.Sent || !st.sentFrom.Flushed() {
 		return rec
+	}
+	if st.unfinishedCopy() {
+		rec.Scope = outcome.Transaction
 	}
 	if st.Commit || st.WithCommit || st.InTx && st.Info.EndsTx {
 		return rec.Step(outcome.EventFlushCommit)
@@ -135,6 +149,9 @@ func (st *Statement) RolledBack(tag pgconn.CommandTag) bool {
 // it can't write, and inside a transaction; a block can do anything before it meets
 // that.
 func (st *Statement) AtOnce(v sqlstate.Verdict, e *pgconn.PgError) bool {
+	if st.Task != nil {
+		return false // the statements of a batch are analysed one by one
+	}
 	refused := v.Kind == sqlstate.NotWritable || v.Kind == sqlstate.NotReady || e.Code == "25001"
 	early := st.Info.Commands == 1 && e.Position > 0 || st.Info.InSteps && refused
 	return ofGrammar(e) || early && e.InternalQuery == "" && e.Where == ""

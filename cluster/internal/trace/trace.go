@@ -11,15 +11,20 @@ import (
 // Tracer calls the tracers of one configuration. The zero value calls none. It
 // is as safe for concurrent use as they are.
 type Tracer struct {
+	Batch pgx.BatchTracer    // may be nil
+	Copy  pgx.CopyFromTracer // may be nil
+
 	query   pgx.QueryTracer
 	prepare pgx.PrepareTracer
 }
 
 // New returns the tracer of a configuration, whose Tracer may be nil and may be
-// a pgx.PrepareTracer too.
+// one of pgx's other tracers too.
 func New(from pgx.QueryTracer) Tracer {
 	t := Tracer{query: from}
 	t.prepare, _ = from.(pgx.PrepareTracer)
+	t.Batch, _ = from.(pgx.BatchTracer)
+	t.Copy, _ = from.(pgx.CopyFromTracer)
 	return t
 }
 

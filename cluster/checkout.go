@@ -1,0 +1,235 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/cluster/internal/exchange"
+	"github.com/anywriter/anywriter/cluster/internal/native"
+	"github.com/anywriter/anywriter/cluster/internal/pgxfield"
+)
+
+var (
+	errReleased  = errors.New("the connection has been released")
+	errAbandoned = errors.New("anywriter: the result was still open when its transaction ended or its connection was released")
+	errNilBatch  = errors.New("SendBatch: the batch or one of its statements is nil")
+	errNoCopy    = errors.New("CopyFrom needs a table, at least one column and a source of rows")
+	errRowsLost  = errors.New("the batch was committed, but its rows are lost with the connection")
+)
+
+// notSent is the error of a call that is refused before any attempt.
+func notSent(err error) error { return &OpError{Outcome: NotSent, Attempts: 1, Err: err} }
+
+// checkout is the Session behind pgx's interfaces, with the memory for its results. It ends
+// when no Conn, transaction or result uses it any more, and then serves another caller.
+type checkout struct {
+	session Session
+	rows    Rows // its operation serves statements without rows, too
+	batch   exchange.Batch
+	reader  native.Reader
+	tx      *poolTx // the outermost
+	kept    bool    // by a Conn
+	calls   int     // that run code of the application and go on afterwards
+	exposed bool    // the application has the *pgx.Conn
+}
+
+// access is a checkout that is ready for a statement, or the reason why there is none.
+// Cluster, Conn and poolTx differ only in how they get it.
+type access struct {
+	*checkout
+	err error
+}
+
+func (c *Cluster) checkout() access {
+	k, ok := c.checkouts.Get().(*checkout)
+	if !ok {
+		k = &checkout{session: Session{cluster: c}}
+		k.reader.Host = k
+	}
+	return access{checkout: k}
+}
+
+func (k *checkout) access() access {
+	if k.reader.Busy() {
+		return access{err: notSent(errBusy)}
+	}
+	return access{checkout: k}
+}
+
+// settle ends the checkout if nothing uses it.
+func (k *checkout) settle() {
+	if !k.kept && k.calls == 0 && k.tx == nil && !k.reader.Busy() {
+		k.release()
+	}
+}
+
+// hold keeps the checkout from ending until unhold.
+func (k *checkout) hold() { k.calls++ }
+
+func (k *checkout) unhold() {
+	k.calls--
+	k.settle()
+}
+
+// release ends the checkout and all its handles.
+func (k *checkout) release() {
+	k.reader.Abandon(errAbandoned)
+	k.closeTx()
+	k.session.Release()
+	k.batch.Reset()
+	k.rows, k.kept, k.exposed = Rows{}, false, false
+	if k.calls == 0 {
+		k.session.cluster.checkouts.Put(k)
+	}
+}
+
+// operation returns the checkout's operation, made ready for a statement.
+func (k *checkout) operation(sql string, args []any) *operation {
+	k.rows = Rows{session: &k.session}
+	o := &k.rows.op
+	o.SQL, o.Args, o.Native = sql, args, true
+	return o
+}
+
+// Closed implements native.Host.
+func (k *checkout) Closed() {
+	if s := &k.session; k.tx != nil && k.tx.byBatch {
+		// As in pgx, a transaction that hasn't outlived its batch needs no Rollback.
+		k.tx.byBatch = false
+		if s.tx.state != txEnded && !s.tx.pending() && (!s.lease.Held() || s.conn.PG.TxStatus() == 'I') {
+			k.discardTx()
+		}
+	}
+	k.settle()
+}
+
+// Finish implements native.Host.
+func (k *checkout) Finish() error { return k.rows.Close() }
+
+// RowsLost implements native.Host.
+func (k *checkout) RowsLost() error {
+	o := &k.rows.op
+	return &OpError{Node: o.Conn.Node.Addr(), Outcome: Committed, Attempts: o.attempts, Earlier: o.earlier, Err: errRowsLost}
+}
+
+// raw returns the server connection, a closed one if it is lost, or nil if none can be had.
+func (k *checkout) raw() *pgx.Conn {
+	s := &k.session
+	k.exposed = true
+	if s.enter() == nil && s.tx.pending() {
+		_ = k.sendBegin(context.Background()) // the transaction keeps the error
+	}
+	if s.enter() == nil && !s.lease.Held() {
+		_ = s.ensureLease(context.Background(), nil) // pgx's signature has no room for the error
+	}
+	if s.lease.Held() {
+		s.expose()
+		return s.conn.Pgx
+	}
+	return s.broken
+}
+
+func (a access) exec(ctx context.Context, sql string, args []any) (pgconn.CommandTag, error) {
+	if a.err != nil {
+		return pgconn.CommandTag{}, a.err
+	}
+	defer a.settle()
+	o := a.operation(sql, args)
+	err := a.session.run(ctx, o, nil)
+	return o.Tag, err
+}
+
+func (k *checkout) open(ctx context.Context, sql string, args []any) error {
+	o := k.operation(sql, args)
+	o.Query = true
+	return k.session.run(ctx, o, &k.rows)
+}
+
+func (a access) query(ctx context.Context, sql string, args []any) (pgx.Rows, error) {
+	if a.err == nil {
+		defer a.settle()
+		a.err = a.open(ctx, sql, args)
+	}
+	if a.err != nil {
+		return native.FailedRows(a.err), a.err
+	}
+	return a.reader.Rows(&a.rows, a.rows.op.Conn.Pgx), nil
+}
+
+func (a access) queryRow(ctx context.Context, sql string, args []any) pgx.Row {
+	if a.err == nil {
+		defer a.settle()
+		a.err = a.open(ctx, sql, args)
+	}
+	if a.err != nil {
+		return native.FailedRow(a.err)
+	}
+	return a.reader.Row(&a.rows, a.rows.op.Conn.Pgx)
+}
+
+func (a access) sendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResults {
+	if a.err == nil {
+		defer a.settle()
+	}
+	if b == nil || slices.Contains(b.QueuedQueries, nil) {
+		return pgx.FailedBatchResults(new(pgx.Batch), notSent(errNilBatch))
+	}
+	if a.err != nil {
+		return pgx.FailedBatchResults(b, a.err)
+	}
+	queued, sent := b.QueuedQueries, native.Sent{Unheard: pgconn.NewCommandTag(TagResolved)}
+	if opts := pgxfield.TxOptions(b); opts != nil && len(queued) > 0 {
+		if err := a.begin(ctx, *opts); err != nil {
+			return pgx.FailedBatchResults(b, err)
+		}
+		queued, sent.Tx, a.tx.byBatch = queued[1:], a.tx, true
+	}
+	if len(queued) == 0 {
+		return a.reader.Batch(b.QueuedQueries, sent)
+	}
+	o := a.operation("", nil)
+	a.batch.Load(&o.Statement, b, queued)
+	if err := a.session.run(ctx, o, nil); err != nil {
+		if !o.Sent {
+			if sent.Tx != nil {
+				a.discardTx()
+			}
+			return pgx.FailedBatchResults(b, err)
+		}
+		o.Fail(err) // the results before the error are still given out
+	}
+	sent.Exchange = &o.Exchange
+	return a.reader.Batch(b.QueuedQueries, sent)
+}
+
+func (a access) copyFrom(ctx context.Context, table pgx.Identifier, columns []string, source pgx.CopyFromSource) (int64, error) {
+	if a.err != nil {
+		return 0, a.err
+	}
+	defer a.settle()
+	if len(table) == 0 || len(columns) == 0 || source == nil {
+		return 0, notSent(errNoCopy)
+	}
+	// The commit fence can't share a flush with COPY, so it needs a transaction around it.
+	// Begin fails if there is one already.
+	s := &a.session
+	wrapped := s.cluster.fence.On && s.Begin(ctx, TxOptions{}) == nil
+	task := &exchange.Copy{Table: table, Columns: columns, Source: source}
+	o := a.operation(task.SQL(), nil)
+	o.Task = task
+	err := s.run(ctx, o, nil)
+	switch {
+	case wrapped && err == nil:
+		err = s.Commit(ctx)
+	case wrapped:
+		_ = s.Rollback() // the error that counts is COPY's
+	}
+	if err != nil {
+		return 0, err
+	}
+	return o.Tag.RowsAffected(), nil
+}

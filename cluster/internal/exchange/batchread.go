@@ -1,0 +1,95 @@
+package exchange
+
+import (
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+)
+
+// Result is the answer to one statement of a batch, as far as it has been read.
+type Result struct {
+	Fields   []pgconn.FieldDescription
+	Rows     [][][]byte // those that were read ahead
+	Tag      pgconn.CommandTag
+	Complete bool // the server has ended it without an error
+}
+
+// Result returns the answer to the i-th statement. If that is the first incomplete one and
+// the exchange isn't done, NextRow reads its further rows.
+func (b *Batch) Result(i int) *Result { return &b.items[i].result }
+
+// Streams reads the answers of a batch ahead, and reports whether they are too long for
+// that. It returns false for every other exchange.
+func (x *Exchange) Streams() bool {
+	b, more := x.Task.(*Batch)
+	for ; more; more = b.Advance(x) {
+		from := len(b.tape.Rows)
+		for !b.tape.Full() && x.NextRow() {
+			b.tape.Add(x.Values())
+		}
+		if b.Result(b.at).Rows = b.tape.Rows[from:]; b.tape.Full() {
+			return true
+		}
+	}
+	return false
+}
+
+// Advance skips the rest of the current answer and begins the next. If it returns false,
+// only Finish is left.
+func (b *Batch) Advance(x *Exchange) bool {
+	if x.rr == nil {
+		return false
+	}
+	result := b.Result(b.at)
+	result.Tag, x.Err = x.rr.Close()
+	if x.rr, x.fits = nil, false; x.Err != nil {
+		b.failed(x, x.Err)
+		return false
+	}
+	x.Tag, result.Complete = result.Tag, x.misfit == nil
+	if result.Complete {
+		b.traceItem(x, nil)
+	} else {
+		b.failed(x, x.misfit)
+	}
+	if b.at++; b.at == len(b.items) {
+		return false
+	}
+	if x.rr, x.Err = x.bundle.Next(); x.Err != nil {
+		b.failed(x, x.Err)
+		return false
+	}
+	b.Result(b.at).Fields = b.tape.Fields(x.Fields())
+	return x.misfit == nil
+}
+
+// failed notes the error of the current statement. Unless that is about the data, any of the
+// descriptions may be outdated.
+func (b *Batch) failed(x *Exchange, err error) {
+	b.traceItem(x, err)
+	if code := pgerr.Code(err); !strings.HasPrefix(code, "23") && !strings.HasPrefix(code, "40") {
+		b.dropStatements(x.Conn)
+	}
+}
+
+func (b *Batch) traceItem(x *Exchange, err error) {
+	if b.traced == nil {
+		return
+	}
+	it := &b.items[b.at]
+	x.Conn.tracer.Batch.TraceBatchQuery(b.traced, x.Conn.Pgx, pgx.TraceBatchQueryData{
+		SQL: it.sql, Args: it.args, CommandTag: it.result.Tag, Err: err, ReadStartTime: b.readSince,
+	})
+	b.readSince = time.Now()
+}
+
+func (b *Batch) endTrace(x *Exchange) {
+	if ctx := b.traced; ctx != nil {
+		b.traced = nil
+		x.Conn.tracer.Batch.TraceBatchEnd(ctx, x.Conn.Pgx, pgx.TraceBatchEndData{Err: x.Err})
+	}
+}

@@ -1,0 +1,71 @@
+package exchange
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/anywriter/anywriter/cluster/internal/copystream"
+)
+
+// Copy is COPY FROM STDIN with rows of the application.
+type Copy struct {
+	Table   pgx.Identifier
+	Columns []string
+	Source  pgx.CopyFromSource
+
+	read copystream.Progress
+}
+
+// SQL returns the statement.
+func (c *Copy) SQL() string {
+	return "copy " + c.Table.Sanitize() + " (" + c.columnList() + ") from stdin binary"
+}
+
+func (c *Copy) columnList() string {
+	quoted := make([]string, len(c.Columns))
+	for i, name := range c.Columns {
+		quoted[i] = pgx.Identifier{name}.Sanitize()
+	}
+	return strings.Join(quoted, ", ")
+}
+
+func (c *Copy) send(ctx context.Context, x *Exchange) (err error) {
+	x.ReadOnly = false
+	x.classified(x.Class())
+	if t := x.Conn.tracer.Copy; t != nil {
+		ctx = t.TraceCopyFromStart(ctx, x.Conn.Pgx, pgx.TraceCopyFromStartData{TableName: c.Table, ColumnNames: c.Columns})
+		defer func() { t.TraceCopyFromEnd(ctx, x.Conn.Pgx, pgx.TraceCopyFromEndData{CommandTag: x.Tag, Err: err}) }()
+	}
+	if err := x.stay(ctx); err != nil {
+		return err
+	}
+	// The types are never cached: the server would accept the bytes of an outdated type of
+	// the same size. The round trip also finds a dead connection while the source is unread.
+	entry, err := x.describeOther(ctx, "select "+c.columnList()+" from "+c.Table.Sanitize(), pgx.QueryExecModeDescribeExec)
+	if err != nil {
+		return err
+	}
+	stream := copystream.New(c.Source, x.Conn.Pgx.TypeMap(), entry.Desc.Fields)
+	x.mark()
+	x.Tag, err = x.Conn.PG.CopyFrom(ctx, stream, x.SQL)
+	if c.read = stream.Stop(); err != nil && c.read.Err != nil {
+		return fmt.Errorf("%w (%w)", c.read.Err, err)
+	}
+	return err
+}
+
+// Spent reports whether the statement has used up input that another attempt would need.
+func (st *Statement) Spent() bool {
+	c, ok := st.Task.(*Copy)
+	return ok && c.read.Begun
+}
+
+// unfinishedCopy reports whether the statement is a COPY whose end was never sent, so that
+// the server can't have committed it.
+func (st *Statement) unfinishedCopy() bool {
+	c, ok := st.Task.(*Copy)
+	return ok && !c.read.Ended
+}

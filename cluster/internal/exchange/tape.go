@@ -1,0 +1,62 @@
+package exchange
+
+import (
+	"slices"
+
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+// ReadAheadBytes bounds the rows that are kept in memory so that their statement can
+// still be tried again.
+const ReadAheadBytes = 64 << 10
+
+// Tape keeps copies of rows in reusable memory. What it returns is valid until Reset. The
+// zero value is empty.
+type Tape struct {
+	Rows [][][]byte // those of Add
+
+	data   []byte
+	values [][]byte
+	fields []pgconn.FieldDescription
+}
+
+// Reset empties the tape, and frees its memory if that is much.
+func (t *Tape) Reset() {
+	if cap(t.data) > 2*ReadAheadBytes || cap(t.values)+cap(t.Rows)+cap(t.fields) > 8192 {
+		*t = Tape{}
+	}
+	t.Rows, t.data, t.values, t.fields = t.Rows[:0], t.data[:0], t.values[:0], t.fields[:0]
+}
+
+// Full reports whether the tape holds ReadAheadBytes. Empty values and rows count as one.
+func (t *Tape) Full() bool { return len(t.data)+max(len(t.values), len(t.Rows)) >= ReadAheadBytes }
+
+// Add appends a copy of a row to Rows.
+func (t *Tape) Add(row [][]byte) { t.Rows = append(t.Rows, t.keep(row)) }
+
+// keep returns a copy of values. NULL stays nil, and an empty value doesn't become nil.
+func (t *Tape) keep(values [][]byte) [][]byte {
+	size := 1
+	for _, v := range values {
+		size += len(v)
+	}
+	t.data, t.values = slices.Grow(t.data, size), slices.Grow(t.values, max(len(values), 1))
+	for _, v := range values {
+		if v != nil {
+			v = carve(&t.data, v)
+		}
+		t.values = append(t.values, v)
+	}
+	return slices.Clip(t.values[len(t.values)-len(values):])
+}
+
+// Fields returns a copy of the description of columns.
+func (t *Tape) Fields(fields []pgconn.FieldDescription) []pgconn.FieldDescription {
+	return carve(&t.fields, fields)
+}
+
+// carve appends list to arena and returns the copy.
+func carve[T any](arena *[]T, list []T) []T {
+	*arena = append(*arena, list...)
+	return slices.Clip((*arena)[len(*arena)-len(list):])
+}

@@ -1,0 +1,74 @@
+package native
+
+import (
+	"reflect"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgtype"
+)
+
+// Source is the rows of one statement.
+type Source interface {
+	Fields() []pgconn.FieldDescription
+	Next() bool
+	Values() [][]byte
+	Close() error
+	Tag() pgconn.CommandTag
+}
+
+// Host is the checkout on whose connection a Reader reads.
+type Host interface {
+	// Finish reads a batch to its end and returns its final error.
+	Finish() error
+	// RowsLost returns the error for rows of a batch that was committed without an answer.
+	RowsLost() error
+	// Closed says that the application has closed the result.
+	Closed()
+}
+
+// Reader has at most one open result. Host must be set before use.
+type Reader struct {
+	Host Host
+
+	rows  *Rows
+	batch *Batch
+	plans []plan // of the columns of rows
+}
+
+// plan is how a column is scanned into one Go type.
+type plan struct {
+	target reflect.Type
+	pgtype.ScanPlan
+}
+
+// Busy reports whether a result is open.
+func (d *Reader) Busy() bool { return d.rows != nil || d.batch != nil }
+
+// Abandon ends the open result with an error, without reading it or telling the host.
+func (d *Reader) Abandon(err error) {
+	if r := d.rows; r != nil {
+		r.err = err
+		r.detach()
+	}
+	if b := d.batch; b != nil {
+		b.err, b.reader, d.batch = err, nil, nil
+	}
+}
+
+// Rows opens a result. Its FieldDescriptions stay valid after it is closed.
+func (d *Reader) Rows(source Source, conn *pgx.Conn) *Rows {
+	both := new(struct { // one allocation for most results
+		rows   Rows
+		fields [8]pgconn.FieldDescription
+	})
+	both.rows = Rows{reader: d, source: source, conn: conn, fields: append(both.fields[:0], source.Fields()...)}
+	d.rows = &both.rows
+	return d.rows
+}
+
+// Row opens a result of which only the first row is read.
+func (d *Reader) Row(source Source, conn *pgx.Conn) *Row {
+	d.rows = &Rows{reader: d, source: source, conn: conn, fields: source.Fields()}
+	return (*Row)(d.rows)
+}

@@ -1,0 +1,51 @@
+package pgxfield
+
+import (
+	"reflect"
+	"sync"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+// accessor returns a function that finds the field of type F with that name in an S. The
+// function returns a detached zero F if there is no such field.
+func accessor[S, F any](name string) func(*S) *F {
+	index := sync.OnceValue(func() int {
+		field, ok := reflect.TypeFor[S]().FieldByName(name)
+		if !ok || len(field.Index) != 1 || field.Type != reflect.TypeFor[F]() {
+			return -1
+		}
+		return field.Index[0]
+	})
+	return func(s *S) *F {
+		if index() < 0 {
+			return new(F)
+		}
+		return (*F)(reflect.ValueOf(s).Elem().Field(index()).Addr().UnsafePointer())
+	}
+}
+
+var (
+	statements = accessor[pgx.Conn, map[string]*pgconn.StatementDescription]("preparedStatements")
+	txOptions  = accessor[pgx.Batch, *pgx.TxOptions]("txOptions")
+	objectsTx  = accessor[pgx.LargeObjects, pgx.Tx]("tx")
+)
+
+// Prepared returns the text that conn.Prepare was given with a name.
+func Prepared(conn *pgx.Conn, name string) (string, bool) {
+	if desc := (*statements(conn))[name]; desc != nil {
+		return desc.SQL, true
+	}
+	return "", false
+}
+
+// TxOptions returns what b.BeginTx was given, or nil if it wasn't called.
+func TxOptions(b *pgx.Batch) *pgx.TxOptions { return *txOptions(b) }
+
+// LargeObjects returns the large objects of a transaction.
+func LargeObjects(tx pgx.Tx) pgx.LargeObjects {
+	var objects pgx.LargeObjects
+	*objectsTx(&objects) = tx
+	return objects
+}

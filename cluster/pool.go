@@ -1,0 +1,179 @@
+package cluster
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/internal/stmtclass"
+)
+
+// Pool is Cluster under the name that programs written for pgxpool use.
+type Pool = Cluster
+
+// New is Open for a data source name, with the signature of pgxpool.New.
+func New(ctx context.Context, dsn string) (*Pool, error) {
+	return Open(ctx, Config{DSNs: []string{dsn}})
+}
+
+// Exec runs a statement on the best node. Retries and errors are those of Session.Exec. If
+// only the commit fence knows that it was committed, the tag is TagResolved.
+func (c *Cluster) Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error) {
+	return c.checkout().exec(ctx, sql, args)
+}
+
+// Query runs a statement and returns its rows, which hold a server connection until they are
+// closed or read to their end. They are never nil, and their Err repeats Query's error.
+func (c *Cluster) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error) {
+	return c.checkout().query(ctx, sql, args)
+}
+
+// QueryRow is Query for one row. Scan reports all errors and frees the server connection.
+func (c *Cluster) QueryRow(ctx context.Context, sql string, args ...any) pgx.Row {
+	return c.checkout().queryRow(ctx, sql, args)
+}
+
+// SendBatch runs statements in one round trip and one implicit transaction. It reads up to
+// 64 KiB of their rows before it returns, and until then tries the batch again like a single
+// statement. The results must be closed.
+func (c *Cluster) SendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResults {
+	return c.checkout().sendBatch(ctx, b)
+}
+
+// CopyFrom inserts rows by COPY and returns their number. It is never tried again once the
+// source has been read from; OutcomeOf says whether the caller may do that.
+func (c *Cluster) CopyFrom(ctx context.Context, table pgx.Identifier, columns []string, source pgx.CopyFromSource) (int64, error) {
+	return c.checkout().copyFrom(ctx, table, columns, source)
+}
+
+// Begin is BeginTx with the server's defaults.
+func (c *Cluster) Begin(ctx context.Context) (pgx.Tx, error) { return c.BeginTx(ctx, pgx.TxOptions{}) }
+
+// BeginTx opens a transaction, which Commit or Rollback must end; the end of ctx doesn't.
+// Without a BeginQuery nothing is sent: the first statement chooses the node and takes BEGIN
+// with it.
+func (c *Cluster) BeginTx(ctx context.Context, opts pgx.TxOptions) (pgx.Tx, error) {
+	return c.checkout().beginTx(ctx, opts)
+}
+
+// RunTx runs fn in a transaction and commits it, like pgx.BeginFunc. It runs fn again when
+// the transaction has certainly left nothing behind and another may do better. The rules for
+// fn and the errors are those of RunTx in package driver. opts may be nil.
+func (c *Cluster) RunTx(ctx context.Context, opts *RunOptions, fn func(ctx context.Context, tx pgx.Tx) error) error {
+	return c.checkout().runTx(ctx, opts, fn)
+}
+
+// Acquire takes a server connection, which the caller must release. It leads to a node that
+// takes writes, unless ctx has WithReadOnly.
+func (c *Cluster) Acquire(ctx context.Context) (*Conn, error) {
+	k := c.checkout().checkout
+	defer k.settle()
+	o := k.operation("", nil)
+	o.Info.Class = stmtclass.Write
+	if err := k.session.ensureLease(ctx, o); err != nil {
+		return nil, err
+	}
+	k.kept = true
+	return &Conn{checkout: k}, nil
+}
+
+// AcquireFunc calls fn with a connection, releases that, and returns fn's error.
+func (c *Cluster) AcquireFunc(ctx context.Context, fn func(*Conn) error) error {
+	conn, err := c.Acquire(ctx)
+	if err != nil {
+		return err
+	}
+	defer conn.Release()
+	return fn(conn)
+}
+
+// Conn is a Session with the methods of pgxpool.Conn. Its first statement may still move to
+// another node; after that, a broken connection is ErrSessionLost. It belongs to one
+// goroutine at a time.
+type Conn struct {
+	checkout *checkout // nil after Release
+}
+
+func (c *Conn) access() access {
+	if c.checkout == nil {
+		return access{err: notSent(errReleased)}
+	}
+	return c.checkout.access()
+}
+
+// Release gives the server connection back. One that is in a transaction or in the middle of
+// a result is closed. It may be called more than once.
+func (c *Conn) Release() {
+	if k := c.checkout; k != nil {
+		c.checkout = nil
+		k.release()
+	}
+}
+
+// Exec is Cluster.Exec on this connection.
+func (c *Conn) Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error) {
+	return c.access().exec(ctx, sql, args)
+}
+
+// Query is Cluster.Query on this connection.
+func (c *Conn) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error) {
+	return c.access().query(ctx, sql, args)
+}
+
+// QueryRow is Cluster.QueryRow on this connection.
+func (c *Conn) QueryRow(ctx context.Context, sql string, args ...any) pgx.Row {
+	return c.access().queryRow(ctx, sql, args)
+}
+
+// SendBatch is Cluster.SendBatch on this connection.
+func (c *Conn) SendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResults {
+	return c.access().sendBatch(ctx, b)
+}
+
+// CopyFrom is Cluster.CopyFrom on this connection.
+func (c *Conn) CopyFrom(ctx context.Context, table pgx.Identifier, columns []string, source pgx.CopyFromSource) (int64, error) {
+	return c.access().copyFrom(ctx, table, columns, source)
+}
+
+// Begin is Cluster.Begin on this connection.
+func (c *Conn) Begin(ctx context.Context) (pgx.Tx, error) { return c.BeginTx(ctx, pgx.TxOptions{}) }
+
+// BeginTx is Cluster.BeginTx on this connection.
+func (c *Conn) BeginTx(ctx context.Context, opts pgx.TxOptions) (pgx.Tx, error) {
+	return c.access().beginTx(ctx, opts)
+}
+
+// RunTx is Cluster.RunTx with all attempts on this connection.
+func (c *Conn) RunTx(ctx context.Context, opts *RunOptions, fn func(ctx context.Context, tx pgx.Tx) error) error {
+	return c.access().runTx(ctx, opts, fn)
+}
+
+// Ping reports whether the server answers.
+func (c *Conn) Ping(ctx context.Context) error {
+	a := c.access()
+	if a.err != nil {
+		return a.err
+	}
+	return a.session.Ping(ctx)
+}
+
+// Conn returns the server connection itself, as Session.Conn does. What runs on it has no
+// retries and no outcomes. It returns nil after Release, or if no connection can be had.
+func (c *Conn) Conn() *pgx.Conn {
+	if c.checkout == nil {
+		return nil
+	}
+	return c.checkout.raw()
+}
+
+// Explain explains the last statement; see Session.Explain. After Release it returns zero.
+func (c *Conn) Explain() Explanation {
+	if c.checkout == nil {
+		return Explanation{}
+	}
+	return c.checkout.session.Explain()
+}
+
+// SafeToRetry is always false. It answers pgconn.SafeToRetry in place of the cause.
+func (e *OutcomeUnknownError) SafeToRetry() bool { return false }

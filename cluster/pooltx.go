@@ -1,0 +1,261 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/cluster/internal/exchange"
+	"github.com/anywriter/anywriter/cluster/internal/pgxfield"
+	"github.com/anywriter/anywriter/internal/stmtclass"
+)
+
+var errNoBegin = errors.New("BeginQuery has left no transaction open")
+
+// poolTx is a session's transaction, or a savepoint in it, as a pgx.Tx.
+type poolTx struct {
+	checkout *checkout // nil once it has ended
+	root     *poolTx   // itself, or the transaction of a savepoint
+	number   int       // of a savepoint; in the root, of the last one
+	commit   string    // CommitQuery
+	byBatch  bool      // the batch that has begun it is still open
+}
+
+func (k *checkout) openTx(commit string) *poolTx {
+	k.tx = &poolTx{checkout: k, commit: commit}
+	k.tx.root = k.tx
+	return k.tx
+}
+
+// closeTx ends the transaction's handle, and a result that is still open in it.
+func (k *checkout) closeTx() {
+	if k.tx != nil {
+		k.reader.Abandon(errAbandoned)
+		k.tx.checkout, k.tx = nil, nil
+	}
+}
+
+// discardTx ends a transaction whose error is reported elsewhere.
+func (k *checkout) discardTx() {
+	k.closeTx()
+	_ = k.session.Rollback()
+}
+
+func (a access) beginTx(ctx context.Context, opts pgx.TxOptions) (pgx.Tx, error) {
+	if a.err != nil {
+		return nil, a.err
+	}
+	defer a.settle()
+	if err := a.begin(ctx, opts); err != nil {
+		return nil, err
+	}
+	return a.tx, nil
+}
+
+// begin opens the checkout's transaction. BEGIN is sent at once if the server may refuse its
+// text, or if the application could send a statement past the session.
+func (k *checkout) begin(ctx context.Context, opts pgx.TxOptions) error {
+	s := &k.session
+	if err := ctx.Err(); err != nil {
+		return notSent(err)
+	}
+	if s.cluster.topology.Context().Err() != nil {
+		return ErrClosed
+	}
+	if err := s.Begin(ctx, TxOptions{Isolation: opts.IsoLevel, ReadOnly: opts.AccessMode == pgx.ReadOnly && opts.BeginQuery == ""}); err != nil {
+		return err
+	}
+	s.key.tx.begun = nil // in pgx, Begin's context doesn't bound the transaction
+	if opts.AccessMode != "" && opts.AccessMode != pgx.ReadOnly {
+		s.tx.beginSQL += " " + string(opts.AccessMode)
+	}
+	if opts.DeferrableMode != "" {
+		s.tx.beginSQL += " " + string(opts.DeferrableMode)
+	}
+	if opts.BeginQuery != "" {
+		s.tx.beginSQL, s.modes = opts.BeginQuery, true
+	}
+	if k.exposed || !standard(opts) {
+		if err := k.sendBegin(ctx); err != nil {
+			k.discardTx()
+			return err
+		}
+	}
+	k.openTx(opts.CommitQuery)
+	return nil
+}
+
+// standard reports whether the options make a BEGIN of PostgreSQL's grammar.
+func standard(o pgx.TxOptions) bool {
+	return o.BeginQuery == "" &&
+		slices.Contains([]pgx.TxIsoLevel{"", pgx.ReadUncommitted, pgx.ReadCommitted, pgx.RepeatableRead, pgx.Serializable}, o.IsoLevel) &&
+		slices.Contains([]pgx.TxAccessMode{"", pgx.ReadOnly, pgx.ReadWrite}, o.AccessMode) &&
+		slices.Contains([]pgx.TxDeferrableMode{"", pgx.Deferrable, pgx.NotDeferrable}, o.DeferrableMode)
+}
+
+// sendBegin sends the pending BEGIN by itself.
+func (k *checkout) sendBegin(ctx context.Context) error {
+	s, o := &k.session, new(operation)
+	o.SQL, o.Task = s.tx.beginSQL, exchange.BeginOnly{}
+	o.Class()
+	err := s.run(ctx, o, nil)
+	switch open := s.lease.Held() && s.conn.PG.TxStatus() != 'I'; {
+	case err == nil && !open:
+		return &OpError{Node: s.Node(), Outcome: Committed, Attempts: o.attempts, Err: errNoBegin}
+	case open:
+		s.tx.beginSent() // also if a later command of the text has failed
+		if k.exposed {
+			s.expose()
+		}
+	}
+	return err
+}
+
+func (a access) runTx(ctx context.Context, opts *RunOptions, fn func(context.Context, pgx.Tx) error) error {
+	if a.err != nil {
+		return a.err
+	}
+	a.hold()
+	defer a.unhold()
+	return RunTx(ctx, &a.session, opts, func(ctx context.Context, _ *Session) error {
+		if a.exposed && a.kept {
+			if err := a.sendBegin(ctx); err != nil {
+				return err
+			}
+		}
+		defer a.closeTx()
+		return fn(ctx, a.openTx(""))
+	})
+}
+
+func (t *poolTx) closed() bool { return t.checkout == nil || t.root.checkout == nil }
+
+func (t *poolTx) access() access {
+	if t.closed() {
+		return access{err: pgx.ErrTxClosed}
+	}
+	return t.checkout.access()
+}
+
+// savepoint runs a command about the savepoint that t is.
+func (t *poolTx) savepoint(ctx context.Context, command string) error {
+	_, err := t.Exec(ctx, command+" sp_"+strconv.Itoa(t.number))
+	return err
+}
+
+// Begin sets a savepoint.
+func (t *poolTx) Begin(ctx context.Context) (pgx.Tx, error) {
+	t.root.number++
+	inner := &poolTx{checkout: t.checkout, root: t.root, number: t.root.number}
+	if err := inner.savepoint(ctx, "savepoint"); err != nil {
+		return nil, err
+	}
+	return inner, nil
+}
+
+// Commit commits the transaction or releases the savepoint. A transaction with an open result
+// is rolled back: the caller hasn't seen how that statement ended.
+func (t *poolTx) Commit(ctx context.Context) error {
+	k := t.checkout
+	switch {
+	case t.closed():
+		return pgx.ErrTxClosed
+	case t != t.root:
+		defer func() { t.checkout = nil }()
+		return t.savepoint(ctx, "release savepoint")
+	case k.reader.Busy():
+		busy := &OpError{Node: k.session.Node(), Outcome: DefinitelyAborted, Attempts: 1, Err: errBusy}
+		return either(t.Rollback(ctx), busy)
+	}
+	defer k.settle()
+	k.closeTx()
+	s := &k.session
+	if t.commit != "" && s.enter() == nil {
+		_, err := s.Exec(ctx, t.commit, nil)
+		if err != nil {
+			k.discardTx()
+			return err
+		}
+		if !s.lease.Held() || s.conn.PG.TxStatus() == 'I' {
+			s.tx.commitSent(nil)
+		}
+	}
+	return s.Commit(ctx)
+}
+
+// Rollback undoes the transaction, even if ctx has ended, or the work since the savepoint.
+func (t *poolTx) Rollback(ctx context.Context) error {
+	k := t.checkout
+	switch {
+	case t.closed():
+		return pgx.ErrTxClosed
+	case t != t.root:
+		defer func() { t.checkout = nil }()
+		k.dropResult()
+		return t.savepoint(ctx, "rollback to savepoint")
+	}
+	defer k.settle()
+	k.closeTx()
+	k.dropResult()
+	return k.session.Rollback()
+}
+
+// dropResult skips what is left of an open result.
+func (k *checkout) dropResult() {
+	k.reader.Abandon(errAbandoned)
+	if s := &k.session; s.open != nil {
+		s.finish(s.open)
+	}
+}
+
+// Exec implements pgx.Tx.
+func (t *poolTx) Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error) {
+	return t.access().exec(ctx, sql, args)
+}
+
+// Query implements pgx.Tx.
+func (t *poolTx) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error) {
+	return t.access().query(ctx, sql, args)
+}
+
+// QueryRow implements pgx.Tx.
+func (t *poolTx) QueryRow(ctx context.Context, sql string, args ...any) pgx.Row {
+	return t.access().queryRow(ctx, sql, args)
+}
+
+// SendBatch implements pgx.Tx.
+func (t *poolTx) SendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResults {
+	return t.access().sendBatch(ctx, b)
+}
+
+// CopyFrom implements pgx.Tx.
+func (t *poolTx) CopyFrom(ctx context.Context, table pgx.Identifier, columns []string, source pgx.CopyFromSource) (int64, error) {
+	return t.access().copyFrom(ctx, table, columns, source)
+}
+
+// Prepare describes a statement, and lets name stand for it until the checkout ends.
+func (t *poolTx) Prepare(ctx context.Context, name, sql string) (*pgconn.StatementDescription, error) {
+	a := t.access()
+	if a.err != nil {
+		return nil, a.err
+	}
+	task, o := &exchange.Prepare{Name: name, SQL: sql}, a.operation(sql, nil)
+	o.Task, o.Info.Class = task, stmtclass.Empty
+	err := a.session.run(ctx, o, nil)
+	return task.Desc, err
+}
+
+// LargeObjects implements pgx.Tx.
+func (t *poolTx) LargeObjects() pgx.LargeObjects { return pgxfield.LargeObjects(t) }
+
+// Conn returns the server connection after BEGIN; see Conn.Conn.
+func (t *poolTx) Conn() *pgx.Conn {
+	if t.root.closed() {
+		return nil
+	}
+	return t.root.checkout.raw()
+}
