@@ -48,6 +48,8 @@ func (n *Node) relay(core *node.Node) *relay.Config {
 			switch name {
 			case "simnode.ready":
 				return "on", true
+			case "simnode.nodes":
+				return n.sim.addresses(), true
 			case "simnode.role":
 				return n.role(core), true
 			}

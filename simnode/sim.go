@@ -166,11 +166,7 @@ func clusterID() string {
 // DSN is the address list of all nodes, for drivers that take one. With Config.Postgres it
 // has that server's user, password and database.
 func (s *Sim) DSN() string {
-	hosts := make([]string, len(s.nodes))
-	for i, n := range s.nodes {
-		hosts[i] = n.Addr()
-	}
-	u := url.URL{Scheme: "postgres", User: url.User("postgres"), Host: strings.Join(hosts, ","), Path: "/postgres", RawQuery: "sslmode=disable"}
+	u := url.URL{Scheme: "postgres", User: url.User("postgres"), Host: s.addresses(), Path: "/postgres", RawQuery: "sslmode=disable"}
 	if s.postgres != nil {
 		u.User, u.Path = url.User(s.postgres.User()), "/"+s.postgres.Database()
 		if password := s.postgres.Password(); password != "" {
@@ -265,3 +261,12 @@ func (s *Sim) record(source, kind, text string, fields ...evlog.Field) {
 }
 
 func hostPort(port int) string { return net.JoinHostPort(loopback, strconv.Itoa(port)) }
+
+// addresses returns those of all nodes, separated by commas.
+func (s *Sim) addresses() string {
+	hosts := make([]string, len(s.nodes))
+	for i, n := range s.nodes {
+		hosts[i] = n.Addr()
+	}
+	return strings.Join(hosts, ",")
+}

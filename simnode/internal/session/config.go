@@ -134,6 +134,8 @@ type Config struct {
 	Roles []catalog.Role
 	// Version is reported as simnode.version; "" means "dev".
 	Version string
+	// Nodes is shown as simnode.nodes.
+	Nodes string
 	// ReadOnly, if not nil, is asked at the start of each transaction whether the
 	// node takes no writes: then transactions are read only.
 	ReadOnly func() bool
@@ -192,7 +194,7 @@ func NewFactory(cfg Config) (*Factory, error) {
 	}
 	cfg.Ledger = cmp.Or(cfg.Ledger, new(xact.Ledger))
 	clusterID, node := cfg.Node.Identity()
-	return &Factory{cfg: cfg, defs: setting.NewCatalogue(clusterID, nodeName(node), cfg.Version)}, nil
+	return &Factory{cfg: cfg, defs: setting.NewCatalogue(clusterID, nodeName(node), cfg.Version).WithNodes(cfg.Nodes)}, nil
 }
 
 // now is the wall clock in what a timestamptz holds: whole microseconds, UTC.

@@ -59,6 +59,12 @@ func NewCatalogue(clusterID, nodeID, version string) Catalogue {
 	return c
 }
 
+// WithNodes adds simnode.nodes to c and returns c.
+func (c Catalogue) WithNodes(addresses string) Catalogue {
+	c["simnode.nodes"] = &Definition{"simnode.nodes", addresses, false, nil, "Shows the addresses of all nodes of the simulated cluster."}
+	return c
+}
+
 // Sorted gives the definitions in SHOW ALL's order.
 func (c Catalogue) Sorted() []*Definition {
 	out := make([]*Definition, 0, len(c))
