@@ -17,6 +17,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/checked"
 	"github.com/anywriter/anywriter/cluster/internal/clock"
 	"github.com/anywriter/anywriter/cluster/internal/commitfence"
+	"github.com/anywriter/anywriter/cluster/internal/discovery"
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
 	"github.com/anywriter/anywriter/cluster/internal/hook"
 	"github.com/anywriter/anywriter/cluster/internal/hotrow"
@@ -40,6 +41,8 @@ type Cluster struct {
 	rows     *hotrow.Memory // nil without conflict_affinity
 	checked  *checked.Texts // texts that Prepare needn't check again
 	events   events
+
+	discovery *discovery.Discovery // nil without discover
 
 	checkouts sync.Pool // of *checkout
 }
@@ -80,13 +83,14 @@ func Open(_ context.Context, config Config) (*Cluster, error) {
 	for _, w := range warnings {
 		c.events.Warn(w)
 	}
+	c.startDiscovery()
 	return c, nil
 }
 
 // topologyConfig returns the part of the configuration that concerns the nodes.
 func (c *Cluster) topologyConfig(seed uint64) topology.Config {
 	config := topology.Config{
-		Nodes: c.config.Nodes, Settings: c.settings, Mixed: c.config.mixed(), Seed: seed, Clock: c.clock,
+		Nodes: c.config.seeds().Servers(), Settings: c.settings, Mixed: c.config.mixed(), Seed: seed, Clock: c.clock,
 		Dial: topology.DialFunc(c.config.DialFunc), Events: &c.events,
 		Hooks:    hook.Hooks{Before: c.config.BeforeConnect, After: c.config.AfterConnect},
 		Attach:   func(conn *topology.Conn) topology.Attachment { return exchange.Attach(conn, &c.fence) },
@@ -144,13 +148,20 @@ func (c *Cluster) Ping(ctx context.Context) error {
 // cluster that the nodes belong to, nor the database with a commit fence, which tells
 // of one database only. The functions of the new one (DialFunc, the hooks, Events, Logger) are ignored.
 // Calls are made one after the other. It is safe for concurrent use.
+//
+// With discovery the new hosts become its seeds, and the discovered nodes get their
+// credentials and connection settings.
 func (c *Cluster) SetNodes(ctx context.Context, config Config) error {
+	config.Discover, config.Resolver = c.config.Discover, c.config.Resolver
 	config, warnings, err := config.resolve()
 	if err != nil {
 		return err
 	}
 	if err := c.sameButNodes(config); err != nil {
 		return err
+	}
+	if c.discovery != nil {
+		return c.discovery.SetSeeds(ctx, config.seeds(), warnings)
 	}
 	return c.topology.SetNodes(ctx, config.Nodes, config.Settings, warnings)
 }

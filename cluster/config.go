@@ -74,6 +74,13 @@ type Config struct {
 	// connection nor leave a transaction open, which is an error, and must be safe
 	// for concurrent use.
 	AfterConnect func(ctx context.Context, conn *pgx.Conn) error
+	// Discover, if set, returns the nodes of the cluster; see docs/discovery.md. It is called
+	// after Open and then every discover_interval, one call at a time. It must return when
+	// its context ends, and must not call SetNodes or Close. After an error or a panic the
+	// nodes stay as they are.
+	Discover func(ctx context.Context) ([]DiscoveredNode, error)
+	// Resolver looks up host names and the records of discover=dns; nil means the system's.
+	Resolver Resolver
 	// Events are called when something happens; see there.
 	Events EventListener
 	// Logger gets warnings and changes of node states; nil means silence.
@@ -148,6 +155,9 @@ func (c Config) resolve() (Config, []string, error) {
 	if err := c.Settings.Validate(); err != nil {
 		return c, nil, err
 	}
+	if err := c.resolveDiscovery(); err != nil {
+		return c, nil, err
+	}
 	if err := c.Settings.CheckNodes(len(c.Nodes)); err != nil {
 		return c, nil, err
 	}
@@ -192,6 +202,9 @@ func overlay(base, over Settings) Settings {
 	set(&base.AcquireTimeoutSet, over.AcquireTimeoutSet)
 	set(&base.ProbeInterval, over.ProbeInterval)
 	set(&base.DialTimeout, over.DialTimeout)
+	set(&base.Discover, over.Discover)
+	set(&base.DiscoverInterval, over.DiscoverInterval)
+	set(&base.DiscoverQuery, over.DiscoverQuery)
 	set(&base.RetryMaxAttempts, over.RetryMaxAttempts)
 	set(&base.RetryBase, over.RetryBase)
 	set(&base.RetryCap, over.RetryCap)

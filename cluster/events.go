@@ -39,7 +39,7 @@ type EventListener struct {
 	StateChanged func(node string, to health.State, reason health.Reason)
 	// RoleChanged: a node has another role, for the given reason if it takes no writes.
 	RoleChanged func(node string, to Role, why string)
-	// NodesChanged: SetNodes has added nodes and taken out others. A node whose user,
+	// NodesChanged: SetNodes or discovery has added nodes and taken out others. A node whose user,
 	// password or other connection settings have changed is in both lists.
 	NodesChanged func(added, removed []string)
 	// Picked: an operation was given a server connection of node.

@@ -87,7 +87,13 @@ func (c *Cluster) CheckFence(ctx context.Context) ([]FenceNode, error) {
 	if !c.fence.On {
 		return nil, errFenceOff
 	}
+	if err := c.WaitDiscovery(ctx); err != nil {
+		return nil, err
+	}
 	members := c.topology.Members()
+	if len(members) == 0 { // no discovered node could join
+		return nil, publicError(c.topology.Unavailable())
+	}
 	out := make([]FenceNode, len(members))
 	var all sync.WaitGroup
 	for i, n := range members {

@@ -32,6 +32,8 @@ type Stats struct {
 	// LearnedRows is the number of statements of which conflict_affinity remembers
 	// the row that they are about.
 	LearnedRows int
+	// Discovery is the zero value unless nodes are discovered.
+	Discovery DiscoveryStats
 	// Nodes are in the order of the DSN; behind them stand those that are being made
 	// ready by SetNodes, and those that it has taken out and that are still in use.
 	Nodes []NodeStats
@@ -131,7 +133,7 @@ func (c *Cluster) Stats() Stats {
 	t := c.topology.Stats()
 	out := Stats{
 		Leases: t.Leases, Queue: t.Queue, NoNode: t.NoNode, Stalls: t.Stalls, LastStall: t.LastStall,
-		Keys: c.keys.Stats(), LearnedRows: c.rows.Len(), MaxConnsPerNode: c.settings.MaxConnsPerNode,
+		Keys: c.keys.Stats(), LearnedRows: c.rows.Len(), Discovery: c.discovery.Stats(), MaxConnsPerNode: c.settings.MaxConnsPerNode,
 	}
 	for _, n := range t.Nodes {
 		out.Nodes = append(out.Nodes, NodeStats{

@@ -114,9 +114,10 @@ func (s *Settings) CheckNodes(nodes int) error {
 		}
 	}
 	switch {
+	case s.Discovers() && (s.Balancer != byZone || s.Zone != ""): // weights and zones are learned
 	case s.Balancer == byWeight && len(s.Weights) == 0:
 		return fmt.Errorf("dsn: balancer=%s needs weights: a whole number from 1 to %d for each host, in their order", byWeight, maxWeight)
-	case s.Balancer == byZone && len(s.Zones) == 0:
+	case s.Balancer == byZone && len(s.Zones) == 0 && !s.Discovers():
 		return fmt.Errorf("dsn: balancer=%s needs zones: the zone of each host, in their order", byZone)
 	case s.Balancer == byZone && s.Zone == "":
 		return fmt.Errorf("dsn: balancer=%s needs zone: the one of zones that the client is in", byZone)
@@ -129,6 +130,9 @@ func (s *Settings) CheckNodes(nodes int) error {
 // Unused names what was given and has no effect, each in a sentence.
 func (s *Settings) Unused() []string {
 	var out []string
+	if s.DiscoverQuery != "" && s.Discover != DiscoverBySQL {
+		out = append(out, "discover_query has no effect without discover="+DiscoverBySQL)
+	}
 	if len(s.Weights) != 0 && s.Balancer != byWeight {
 		out = append(out, "weights has no effect without balancer="+byWeight)
 	}

@@ -62,6 +62,12 @@ type Settings struct {
 	// DialTimeout bounds opening one server connection, where the connection's own
 	// ConnectTimeout doesn't.
 	DialTimeout time.Duration
+	// Discover says where the list of nodes comes from: dns, sql, func, or off (or empty).
+	Discover string
+	// DiscoverInterval is the time between two requests for that list.
+	DiscoverInterval time.Duration
+	// DiscoverQuery is the query for it; empty means the engine's.
+	DiscoverQuery string
 	// RetryMaxAttempts counts the attempts of one operation, the first included.
 	RetryMaxAttempts int
 	// RetryBase is the upper bound of the first wait between attempts.

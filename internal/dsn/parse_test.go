@@ -231,6 +231,7 @@ func TestParseSettings(t *testing.T) {
 		"read_from=any commit_fence=table fence_table=a.b fence_owner=ops fence_resolve_timeout=500ms")
 	require.NoError(t, err)
 	assert.Equal(t, Settings{
+		Discover: "off", DiscoverInterval: 5 * time.Second,
 		Balancer: "round_robin", ReadFrom: "any", Weights: []int{7}, Zone: "x", Zones: []string{"x"}, MaxConnsPerNode: 5, MinIdle: 0, AcquireTimeout: 2 * time.Second, AcquireTimeoutSet: true,
 		ProbeInterval: 100 * time.Millisecond, DialTimeout: time.Minute, RetryMaxAttempts: 3,
 		RetryBase: time.Millisecond, RetryCap: 500 * time.Millisecond, KeyQueue: 9, ConflictAffinity: "on", Prepare: "lazy", SessionReset: ResetStrict, Engine: "mesh",
@@ -242,6 +243,7 @@ func TestParseSettings(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, DefaultSettings(), c.Settings)
 	assert.Equal(t, Settings{
+		Discover: "off", DiscoverInterval: 5 * time.Second,
 		Balancer: "p2c", ReadFrom: "writers", MaxConnsPerNode: 16, MinIdle: 2, AcquireTimeout: time.Second,
 		ProbeInterval: 250 * time.Millisecond, DialTimeout: 10 * time.Second, RetryMaxAttempts: 30,
 		RetryBase: 2 * time.Millisecond, RetryCap: 250 * time.Millisecond, KeyQueue: 1000, ConflictAffinity: "off", Prepare: "eager", SessionReset: ResetAuto, Engine: "auto",
@@ -365,7 +367,7 @@ func TestParseErrors(t *testing.T) {
 		"postgres://a/db?min_idle=1&max_conns_per_node=5&min_idle=2": "min_idle is given twice with different values",
 		"postgres://a/db?min%5fidle=1&min_idle=%32":                  "min_idle is given twice with different values",
 		"host=a min_idle=1 min_idle = '2'":                           "min_idle is given twice with different values",
-		"host=a discover=dns":                                        "discover can't be used: it isn't available in this version",
+		"host=a discover=yes":                                        "allowed are off, dns, sql, func",
 		"host=a read_from=standby":                                   "allowed are writers, any, prefer_replicas",
 		"host=a fence_owner=''":                                      "fence_owner must be a role",
 		"host=a pool_max_conns=3":                                    "use max_conns_per_node",

@@ -23,10 +23,7 @@ func startupKeys() []string { return []string{"options"} }
 
 // unavailable lists keys that are known but can't be used, with the reason.
 func unavailable() map[string]string {
-	const later = "it isn't available in this version"
 	return map[string]string{
-		"discover": later,
-
 		"pool_max_conn_lifetime":        "it is pgxpool's, which is managed per node",
 		"pool_max_conn_lifetime_jitter": "it is pgxpool's, which is managed per node",
 		"pool_max_conn_idle_time":       "it is pgxpool's, which is managed per node",

@@ -5,6 +5,11 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/cluster/internal/hook"
+	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/dsn"
 )
 
 // Borrow returns a server connection for a question of our own: an idle one of
@@ -42,4 +47,39 @@ func (n *Node) Examine(ctx context.Context) error {
 	}
 	n.profile.Store(&profile)
 	return n.topology.config.Examine(ctx, n, conn)
+}
+
+// Visit calls ask with a connection to a server, which needn't be one of the nodes.
+func (t *Topology) Visit(ctx context.Context, server dsn.Node, ask func(*pgconn.PgConn, engine.Profile) error) error {
+	if n := t.NodeByAddr(server.Name); n != nil && n.origin.Equal(server) && n.met.Load() {
+		conn, release, err := n.Borrow(ctx)
+		if err != nil {
+			return err
+		}
+		defer release()
+		return ask(conn, *n.Profile())
+	}
+	// A node without a pool, which isn't watched: only its prober's connection is used.
+	n := &Node{topology: t, addr: server.Name, config: server.Conn.Copy(), pulse: health.NewPulse()}
+	n.hooks.Hooks, n.hooks.Engine = t.config.Hooks, t.named
+	dial := DialFunc(n.config.DialFunc)
+	if t.config.Dial != nil {
+		dial, n.config.LookupFunc = DialFunc(hook.Dial(t.config.Dial).Guarded()), literalLookup
+	}
+	p := &n.prober
+	p.init(n, dial)
+	defer func() {
+		p.part()
+		p.dials.Refuse(ErrClosed)
+		p.cut()
+	}()
+	var err error
+	if p.conn, err = n.hooks.Connect(ctx, p.config, nil); err != nil {
+		return err
+	}
+	profile, _, err := n.identify(ctx, p.conn)
+	if err != nil {
+		return err
+	}
+	return ask(p.conn, profile)
 }

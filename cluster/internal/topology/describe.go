@@ -74,10 +74,19 @@ func (t *Topology) mismatchError(m Mismatch) error {
 	return &MismatchError{Mismatch: m, Err: t.config.Mismatch(m)}
 }
 
+// Unavailable returns an *UnavailableError that describes every node.
+func (t *Topology) Unavailable() error { return t.noNode(0, nil, nil) }
+
 // noNode builds the error with one line per node.
 func (t *Topology) noNode(waited time.Duration, cause error, causes []error) *UnavailableError {
 	e := &UnavailableError{Waited: waited, Cause: cause, Causes: append([]error(nil), causes...)}
-	for _, n := range t.Members() {
+	if err := t.DiscoveryError(); err != nil {
+		e.Nodes, e.Causes = append(e.Nodes, NodeReason{Addr: "discover=" + t.settings.Discover, Reason: err.Error()}), append(e.Causes, err)
+	}
+	for _, n := range t.all() {
+		if s := n.standing(); s == leaving || s == joining && !t.settings.Discovers() {
+			continue
+		}
 		e.Nodes = append(e.Nodes, NodeReason{Addr: n.addr, Reason: n.describe()})
 		if denied := n.denied.Load(); denied != nil {
 			e.Causes = append(e.Causes, *denied)

@@ -231,6 +231,11 @@ func (t *Topology) replace(next []*Node, settings dsn.Settings) {
 	rest := slices.DeleteFunc(slices.Clone(t.nodes), func(n *Node) bool { return slices.Contains(next, n) })
 	t.nodes = slices.Concat(next, rest)
 	t.publishing.Unlock()
+	t.announce(joined, left)
+}
+
+// announce publishes a change of the set, and lets the nodes go that have left it.
+func (t *Topology) announce(joined, left []*Node) {
 	t.publish()
 	t.review()
 	t.events.NodesChanged(Addrs(joined), Addrs(left))

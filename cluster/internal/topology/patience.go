@@ -51,6 +51,9 @@ func (s *search) expiry() <-chan time.Time {
 // starting returns for how much longer the search waits for a server that has never answered.
 // The server may still be starting, or be far away: it gets as long as a login may take.
 func (s *search) starting(now int64) (left time.Duration) {
+	if t := s.topology; t.settings.Discovers() && !t.discovered.Load() {
+		left = t.settings.DialTimeout - time.Duration(now-s.began)
+	}
 	for _, n := range s.wanted() {
 		if n.starting() {
 			left = max(left, n.prober.config.ConnectTimeout-time.Duration(now-s.began))

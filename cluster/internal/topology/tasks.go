@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"context"
 	"sync"
 )
 
@@ -31,4 +32,9 @@ func (t *tasks) close() {
 	t.closed = true
 	t.mu.Unlock()
 	t.running.Wait()
+}
+
+// Background runs f in a goroutine. Close cancels its context and waits for it.
+func (t *Topology) Background(f func(context.Context)) {
+	t.background.start(func() { f(t.context) })
 }

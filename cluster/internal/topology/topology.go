@@ -88,6 +88,9 @@ type Topology struct {
 	firstRound chan struct{}
 	round      round
 
+	discovered     atomic.Bool // the first request for the list of nodes has had its effect
+	discoveryError atomic.Pointer[error]
+
 	closing    chan struct{}
 	closeOnce  sync.Once
 	background tasks // resets, warm-ups

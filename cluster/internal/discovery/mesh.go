@@ -1,0 +1,110 @@
+package discovery
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/cluster/internal/errtext"
+	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/internal/dsn"
+)
+
+// peer is a node in the catalog of a server of a mesh. In a list, the server itself comes
+// first, then the nodes whose changes it receives.
+type peer struct {
+	id, zone string
+	addrs    []string
+}
+
+// readPeers reads the rows of a mesh's query. Of the connection strings, which may hold
+// passwords, it keeps only the addresses.
+func readPeers(result *pgconn.Result) ([]peer, error) {
+	var self, others []peer
+	for _, row := range result.Rows {
+		if len(row) != 4 {
+			break
+		}
+		p := peer{addrs: dsn.Addresses(string(row[0])), zone: string(row[1]), id: string(row[2])}
+		if string(row[3]) == "t" {
+			self = append(self, p)
+		} else {
+			others = append(others, p)
+		}
+	}
+	if len(self) == 0 {
+		return nil, errors.New("its database isn't a node of a mesh")
+	}
+	return append(self, others...), nil
+}
+
+// objection returns why a server with the given catalog isn't the node id of the
+// informant's mesh; empty if it is.
+func objection(catalog []peer, id, informant string) string {
+	switch {
+	case len(catalog) == 0 || catalog[0].id != id:
+		return "another server answers at its address"
+	case !slices.ContainsFunc(catalog, func(p peer) bool { return p.id == informant }):
+		return "it doesn't receive the changes of the node that lists it"
+	default:
+		return ""
+	}
+}
+
+// mesh returns the peers of an informant that list it in turn. The servers of a mesh share
+// no identity, and a provider may be a database of its own that only sends changes. A peer
+// that can't be asked counts as it did before.
+func (s *sqlSource) mesh(ctx context.Context, seeds Seeds, from dsn.Node, peers []peer) ([]entry, error) {
+	listed, ids, unused := candidates(seeds, peers)
+	nodes, _ := s.topology.Survey()
+	replies, errs := askAll(ctx, len(listed), seeds.Settings.DialTimeout, func(ctx context.Context, i int) (reply, error) {
+		addr := listed[i].Name
+		if addr == from.Name {
+			return reply{peers: peers}, nil
+		}
+		if s.peers[addr] && slices.ContainsFunc(nodes, func(n topology.Status) bool { return n.Addr == addr && !n.Ready }) {
+			return reply{}, errUnwell
+		}
+		return s.ask(ctx, listed[i].Node, "")
+	})
+	var out []entry
+	self, found, confirmed := peers[0], false, make(map[string]bool)
+	for i, e := range listed {
+		if errs[i] != nil && !s.peers[e.Name] {
+			unused[e.Name] = errtext.Text(errs[i])
+		} else if why := objection(replies[i].peers, ids[i], self.id); errs[i] == nil && why != "" {
+			unused[e.Name] = why
+		} else {
+			out, found, confirmed[e.Name] = append(out, e), found || ids[i] == self.id, true
+		}
+	}
+	s.peers = confirmed
+	s.warned.replace(unused, s.warn)
+	if found {
+		return out, nil
+	}
+	// A server may know itself by an address that works only on its own machine.
+	e, err := seeds.complete(Node{Addr: from.Name, Zone: self.zone})
+	return append(out, e), err
+}
+
+var errUnwell = errors.New("the node fails its probes")
+
+// candidates returns the addresses of the peers with the ID that each should have, and
+// notes on providers without one.
+func candidates(seeds Seeds, peers []peer) (listed []entry, ids []string, unused notes) {
+	unused = notes{}
+	for i, p := range peers {
+		for _, addr := range p.addrs {
+			if e, err := seeds.complete(Node{Addr: addr, Zone: p.zone}); err == nil {
+				listed, ids = append(listed, e), append(ids, p.id)
+			}
+		}
+		if i > 0 && !slices.Contains(ids, p.id) {
+			unused[p.id] = "its connection string names no TCP host"
+		}
+	}
+	return listed, ids, unused
+}

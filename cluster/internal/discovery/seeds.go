@@ -1,0 +1,194 @@
+package discovery
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/balancer"
+	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/internal/dsn"
+)
+
+// maxWeight is the greatest value of the key weights.
+const maxWeight = 1000
+
+// Node is a node as a source names it.
+type Node struct {
+	// Addr is host:port, or a host alone for the port of the data source name.
+	Addr string
+	// Zone is for balancer=zone; empty if it isn't known.
+	Zone string
+	// Weight is for balancer=weighted: 1 to 1000, and 0 means 1.
+	Weight int
+	// Priority ranks the nodes: those with a greater value are used only while no node
+	// with a smaller one takes writes.
+	Priority int
+	// ServerName is the name that the node's certificate must have; empty means the host.
+	ServerName string
+}
+
+// entry is a node of a list, with all that is needed to connect to it.
+type entry struct {
+	topology.Listed
+	priority int
+}
+
+// Seeds are the hosts of the configuration. Discovery starts from them, and discovered
+// nodes get their credentials and connection settings.
+type Seeds struct {
+	Nodes    []dsn.Node
+	Settings dsn.Settings
+}
+
+// Check returns an error if discovery is on and can't work with these seeds.
+func (s Seeds) Check() error {
+	if !s.Settings.Discovers() {
+		return nil
+	}
+	for _, n := range s.Nodes {
+		// pgx drops the TLS settings of a socket, so its copies would be unencrypted.
+		if network, _ := pgconn.NetworkAddress(n.Conn.Host, n.Conn.Port); network == "unix" {
+			return fmt.Errorf("anywriter: discover=%s needs a host name or IP address in the data source name; %s is a Unix socket", s.Settings.Discover, n.Name)
+		}
+		if s.isService(n) != s.isService(s.Nodes[0]) {
+			return errors.New("anywriter: with discover=dns either all hosts are names of SRV records or none")
+		}
+	}
+	p, named := engine.ByName(s.Settings.Engine)
+	if named && s.Settings.Discover == dsn.DiscoverBySQL && s.Settings.DiscoverQuery == "" && p.Members().Query == "" {
+		return fmt.Errorf("anywriter: discover=sql: %w", errNoQuery(p))
+	}
+	return nil
+}
+
+// Servers returns the seeds that can be connected to: none if they are names of SRV records.
+func (s Seeds) Servers() []dsn.Node {
+	if s.isService(s.Nodes[0]) {
+		return nil
+	}
+	return s.Nodes
+}
+
+func (s Seeds) isService(n dsn.Node) bool {
+	_, ok := serviceDomain(n.Conn.Host)
+	return ok && s.Settings.Discover == dsn.DiscoverByDNS
+}
+
+// list returns the Servers as a list.
+func (s Seeds) list() []entry {
+	var out []entry
+	for i := range s.Servers() {
+		out = append(out, s.entry(i))
+	}
+	return out
+}
+
+// entry returns seed i with its zone and weight.
+func (s Seeds) entry(i int) entry {
+	e := entry{Listed: topology.Listed{Node: s.Nodes[i], Weight: 1}}
+	if len(s.Settings.Weights) != 0 {
+		e.Weight = s.Settings.Weights[i]
+	}
+	if len(s.Settings.Zones) != 0 {
+		e.Zone = s.Settings.Zones[i]
+	}
+	return e
+}
+
+// complete returns the entry of a node. It is reached like the seed with the same
+// address, or else like the first seed.
+func (s Seeds) complete(n Node) (entry, error) {
+	host, port, err := splitAddr(n.Addr, s.Nodes[0].Conn.Port)
+	if err != nil {
+		return entry{}, err
+	}
+	if n.Weight < 0 || n.Weight > maxWeight {
+		return entry{}, errWeight
+	}
+	e := entry{Listed: topology.Listed{Node: s.Nodes[0], Weight: 1}}
+	for i, seed := range s.Nodes {
+		if strings.EqualFold(seed.Conn.Host, host) && seed.Conn.Port == port {
+			e, host = s.entry(i), seed.Conn.Host
+		}
+	}
+	e.Node = e.At(host, port, n.ServerName)
+	e.Zone, e.Weight, e.priority = cmp.Or(n.Zone, e.Zone), cmp.Or(n.Weight, e.Weight), n.Priority
+	return e, nil
+}
+
+// completeAll is complete for a whole answer, which one bad element spoils.
+func (s Seeds) completeAll(nodes []Node) ([]entry, error) {
+	out := make([]entry, len(nodes))
+	for i, n := range nodes {
+		var err error
+		if out[i], err = s.complete(n); err != nil {
+			return nil, fmt.Errorf("node %d of the answer: %w", i+1, err)
+		}
+	}
+	return out, nil
+}
+
+// The errors don't show the value, which may be a connection string with a password.
+var (
+	errAddr   = errors.New("its address isn't a host or host:port")
+	errPort   = errors.New("its port isn't a number from 1 to 65535")
+	errWeight = errors.New("its weight isn't a whole number from 0 to 1000")
+)
+
+// splitAddr reads host:port, or a host alone, which gets the given port.
+func splitAddr(addr string, port uint16) (string, uint16, error) {
+	addr = strings.TrimSpace(addr)
+	host, digits, err := net.SplitHostPort(addr)
+	if err != nil {
+		host, digits = strings.Trim(addr, "[]"), strconv.Itoa(int(port))
+	}
+	if ip, err := netip.ParseAddr(host); err == nil && !ip.IsUnspecified() {
+		host = ip.Unmap().String()
+	} else if host = strings.ToLower(host); err == nil || !isHostName(host) {
+		return "", 0, errAddr
+	}
+	n, err := strconv.ParseUint(digits, 10, 16)
+	if err != nil || n == 0 {
+		return "", 0, errPort
+	}
+	return host, uint16(n), nil
+}
+
+func isHostName(host string) bool {
+	return strings.Trim(host, "abcdefghijklmnopqrstuvwxyz0123456789.-_") == "" && strings.Trim(host, "0123456789.") != ""
+}
+
+// normalize sorts a list by priority and address, and removes repeated addresses.
+func normalize(list []entry) ([]entry, error) {
+	slices.SortStableFunc(list, func(a, b entry) int {
+		return cmp.Or(cmp.Compare(a.priority, b.priority), cmp.Compare(a.Name, b.Name))
+	})
+	var out []entry
+	seen := make(map[string]bool)
+	for _, e := range list {
+		if !seen[e.Name] {
+			seen[e.Name], out = true, append(out, e)
+		}
+	}
+	if len(out) > balancer.MaxCandidates {
+		return nil, fmt.Errorf("the answer has %d nodes, at most %d are possible", len(out), balancer.MaxCandidates)
+	}
+	return out, nil
+}
+
+func addrs(list []entry) []string {
+	out := make([]string, len(list))
+	for i, e := range list {
+		out[i] = e.Name
+	}
+	return out
+}

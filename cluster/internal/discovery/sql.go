@@ -1,0 +1,172 @@
+package discovery
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/internal/dsn"
+)
+
+// maxInformants bounds the members that are asked in one request: an error of the query
+// itself would be repeated on every node.
+const maxInformants = 3
+
+// sqlSource asks a server for the list.
+type sqlSource struct {
+	topology *topology.Topology
+	warn     func(string)
+	asked    string          // the address of the last informant
+	failed   bool            // it gave no answer
+	peers    map[string]bool // the addresses that were last found to be in the mesh
+	warned   notes
+}
+
+// reply is what a server has answered: nodes, or peers if it is part of a mesh.
+type reply struct {
+	nodes []Node
+	peers []peer
+}
+
+func errNoQuery(p engine.Profile) error {
+	return fmt.Errorf("no query for the nodes of engine %s is built in: set discover_query", p)
+}
+
+// list returns the answer of the first informant that gives one.
+func (s *sqlSource) list(ctx context.Context, seeds Seeds, doubted bool) ([]entry, error) {
+	var first error
+	for _, from := range informants(s.survey(ctx), seeds, s.asked, doubted || s.failed) {
+		replies, errs := askAll(ctx, 1, seeds.Settings.DialTimeout, func(ctx context.Context, _ int) (reply, error) {
+			return s.ask(ctx, from, seeds.Settings.DiscoverQuery)
+		})
+		s.asked, s.failed = from.Name, errs[0] != nil
+		switch {
+		case s.failed:
+			first = cmp.Or(first, fmt.Errorf("node %s: %w", from.Name, errs[0]))
+		case replies[0].peers != nil:
+			return s.mesh(ctx, seeds, from, replies[0].peers)
+		default:
+			return seeds.completeAll(replies[0].nodes)
+		}
+	}
+	return nil, first
+}
+
+// survey returns the state of the nodes. At the start it gives the seeds a moment to
+// answer their probes, so that a silent one isn't asked first.
+func (s *sqlSource) survey(ctx context.Context) []topology.Status {
+	ctx, cancel := context.WithTimeout(ctx, grace)
+	defer cancel()
+	for {
+		nodes, changed := s.topology.Survey()
+		if s.asked != "" || slices.ContainsFunc(nodes, func(n topology.Status) bool { return n.Ready }) ||
+			!slices.ContainsFunc(nodes, func(n topology.Status) bool { return n.Pending }) {
+			return nodes
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return nodes
+		}
+	}
+}
+
+// informants returns the servers to ask, in order: members that take writes, or else the
+// other working members, or else the seeds. It stays with the last one unless another is
+// wanted, because servers whose lists differ would take turns otherwise.
+func informants(nodes []topology.Status, seeds Seeds, last string, another bool) []dsn.Node {
+	var writers, out []dsn.Node
+	for _, n := range nodes {
+		if n.Member && n.Writes {
+			writers = append(writers, n.Origin)
+		} else if n.Member && n.Ready {
+			out = append(out, n.Origin)
+		}
+	}
+	if len(writers) > 0 {
+		out = writers
+	} else if len(out) == 0 {
+		out = seeds.Nodes
+	}
+	i := slices.IndexFunc(out, func(n dsn.Node) bool { return n.Name == last })
+	if another || i < 0 {
+		i++
+	}
+	return slices.Concat(out[i:], out[:i])[:min(len(out), maxInformants)]
+}
+
+// ask sends a query to one server: the engine's, if it is empty.
+func (s *sqlSource) ask(ctx context.Context, server dsn.Node, query string) (r reply, err error) {
+	err = s.topology.Visit(ctx, server, func(conn *pgconn.PgConn, profile engine.Profile) (err error) {
+		members := engine.Members{Query: query}
+		if query == "" {
+			if members = profile.Members(); members.Query == "" {
+				return errNoQuery(profile)
+			}
+		}
+		switch result := conn.ExecParams(ctx, members.Query, nil, nil, nil, nil).Read(); {
+		case result.Err != nil:
+			return result.Err
+		case members.Mesh:
+			r.peers, err = readPeers(result)
+		default:
+			r.nodes, err = readNodes(result)
+		}
+		return err
+	})
+	return r, err
+}
+
+// readNodes reads the rows of a query. The first column has addresses, separated by
+// commas; the others are known by their names.
+func readNodes(result *pgconn.Result) ([]Node, error) {
+	var out []Node
+	for i, row := range result.Rows {
+		if len(row) == 0 || len(row) != len(result.FieldDescriptions) {
+			return nil, errors.New("the query gives no column with an address")
+		}
+		n, port, err := readColumns(result.FieldDescriptions[1:], row[1:])
+		if err != nil {
+			return nil, fmt.Errorf("row %d: %w", i+1, err)
+		}
+		for n.Addr = range strings.SplitSeq(string(row[0]), ",") {
+			if port != "" {
+				n.Addr = net.JoinHostPort(strings.Trim(n.Addr, "[] "), port)
+			}
+			out = append(out, n)
+		}
+	}
+	return out, nil
+}
+
+func readColumns(fields []pgconn.FieldDescription, row [][]byte) (n Node, port string, err error) {
+	for i, field := range fields {
+		switch value := strings.TrimSpace(string(row[i])); field.Name {
+		case "port":
+			port = value
+		case "zone":
+			n.Zone = value
+		case "server_name":
+			n.ServerName = value
+		case "weight":
+			n.Weight, err = strconv.Atoi(cmp.Or(value, "0"))
+		case "priority":
+			n.Priority, err = strconv.Atoi(cmp.Or(value, "0"))
+		default:
+			return n, "", fmt.Errorf("column %q is unknown; after the address, allowed are port, zone, weight, priority and server_name", field.Name)
+		}
+		if err != nil {
+			return n, "", fmt.Errorf("its %s isn't a whole number", field.Name)
+		}
+	}
+	return n, port, nil
+}

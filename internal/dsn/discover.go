@@ -1,0 +1,100 @@
+package dsn
+
+import (
+	"cmp"
+	"crypto/tls"
+	"net"
+	"strings"
+	"time"
+)
+
+// The values of discover that switch discovery on.
+const (
+	DiscoverByDNS  = "dns"
+	DiscoverBySQL  = "sql"
+	DiscoverByFunc = "func"
+)
+
+// Discovers reports whether the nodes are discovered.
+func (s Settings) Discovers() bool { return s.Discover != "" && s.Discover != "off" }
+
+// discoverKeys holds the keys about finding nodes.
+func discoverKeys() []Key {
+	return []Key{
+		nameKey("discover", []string{"off", DiscoverByDNS, DiscoverBySQL, DiscoverByFunc}, "off",
+			"Where the list of nodes comes from: the data source name alone, DNS, a query, or `Config.Discover`; see [discovery.md](discovery.md).",
+			func(s *Settings) *string { return &s.Discover }),
+		// One question in 5 s is a twentieth of the probes of one node. Failures are found
+		// by the probes, so only planned changes wait that long.
+		durationKey("discover_interval", 5*time.Second, 10*time.Millisecond, 24*time.Hour,
+			"Time between two requests for the list of nodes.",
+			func(s *Settings) *time.Duration { return &s.DiscoverInterval }),
+		{
+			Name: "discover_query", Type: "query", Default: "none", Range: "one statement",
+			Doc: "The query of discover=sql, in place of the engine's.",
+			set: func(s *Settings, v string) bool {
+				if s.DiscoverQuery = v; v == "none" {
+					s.DiscoverQuery = ""
+				}
+				return strings.TrimSpace(v) != ""
+			},
+			valid: func(*Settings) bool { return true },
+			flaw:  func(*Settings) string { return "the value of discover_query is empty" },
+		},
+	}
+}
+
+// At returns a node that is reached like n, but at another host and port. Its
+// certificate must have serverName. If that is empty it must have the new host, unless n
+// asks for another name than that of its own host: such a name stays.
+func (n Node) At(host string, port uint16, serverName string) Node {
+	rename := func(c *tls.Config) {
+		switch {
+		case c == nil:
+		case serverName != "":
+			c.ServerName = serverName
+		case c.ServerName == n.Conn.Host:
+			c.ServerName = host
+		}
+	}
+	conn := n.Conn.Copy()
+	conn.Host, conn.Port = host, port
+	rename(conn.TLSConfig)
+	for _, f := range conn.Fallbacks {
+		f.Host, f.Port = host, port
+		rename(f.TLSConfig)
+	}
+	return Node{Name: address(host, port), Conn: conn}
+}
+
+// ServerName returns the name that the node's TLS connections ask for, if there is one.
+func (n Node) ServerName() string {
+	config := n.Conn.TLSConfig
+	for _, f := range n.Conn.Fallbacks {
+		config = cmp.Or(config, f.TLSConfig)
+	}
+	if config == nil {
+		return ""
+	}
+	return config.ServerName
+}
+
+// Addresses returns host:port for each TCP host in the connection string of another
+// program, and nothing if it can't be read. It uses neither files nor the environment.
+func Addresses(name string) []string {
+	pairs, err := read(name)
+	if err != nil || checkHosts(pairs) != nil {
+		return nil
+	}
+	hosts, _ := last(pairs, "host")
+	numeric, _ := last(pairs, "hostaddr")
+	portList, _ := last(pairs, "port")
+	ports := strings.Split(portList, ",")
+	var out []string
+	for i, host := range strings.Split(cmp.Or(numeric, hosts), ",") {
+		if host != "" && !strings.ContainsAny(host, "/@") {
+			out = append(out, net.JoinHostPort(host, cmp.Or(ports[min(i, len(ports)-1)], "5432")))
+		}
+	}
+	return out
+}
