@@ -17,6 +17,13 @@ func New(ctx context.Context, dsn string) (*Pool, error) {
 	return Open(ctx, Config{DSNs: []string{dsn}})
 }
 
+// NewWithConfig is Open under pgxpool's name.
+func NewWithConfig(ctx context.Context, config Config) (*Pool, error) { return Open(ctx, config) }
+
+// Reset closes all server connections, those in use when they are given back. The cluster
+// stays open.
+func (c *Cluster) Reset() { c.topology.Reset() }
+
 // Exec runs a statement on the best node. Retries and errors are those of Session.Exec. If
 // only the commit fence knows that it was committed, the tag is TagResolved.
 func (c *Cluster) Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error) {
@@ -165,6 +172,18 @@ func (c *Conn) Conn() *pgx.Conn {
 		return nil
 	}
 	return c.checkout.raw()
+}
+
+// Hijack releases c and takes its server connection out of the pool; the caller must close
+// that. It is still cut when its node is declared down or the cluster is closed. Hijack
+// returns nil where Conn does.
+func (c *Conn) Hijack() *pgx.Conn {
+	conn := c.Conn()
+	if conn != nil && c.checkout.session.lease.Held() {
+		c.checkout.session.conn.Hijack()
+	}
+	c.Release()
+	return conn
 }
 
 // Explain explains the last statement; see Session.Explain. After Release it returns zero.

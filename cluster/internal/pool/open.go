@@ -75,6 +75,7 @@ func (p *Pool[T]) create(ctx context.Context, lend bool) (*Conn[T], error) {
 	age := p.config.MaxAge + time.Duration(rand.Float64()*float64(p.config.AgeJitter))
 	c := &Conn[T]{Value: value, expires: now + int64(age)}
 	p.conns = append(p.conns, c)
+	p.counts.Opened++
 	if !lend {
 		p.put(c, now)
 	}

@@ -88,6 +88,7 @@ type Pool[T any] struct {
 	conns   []*Conn[T] // that are open, idle or in use
 	total   int        // and with them those that are being opened or closed
 	opening int
+	counts  counts
 	// deserted counts connections whose caller has given up before they got their session.
 	// The next waiting callers will get them.
 	deserted int
@@ -206,6 +207,9 @@ func (p *Pool[T]) Review(since int64, keep func(T) bool) {
 
 // retire closes a connection that the caller has taken. The caller holds the mutex.
 func (p *Pool[T]) retire(c *Conn[T]) {
+	if p.config.Now() >= c.expires {
+		p.counts.Aged++
+	}
 	i := slices.Index(p.conns, c)
 	p.conns = slices.Delete(p.conns, i, i+1)
 	p.running.Go(func() { // ends when the connection is closed

@@ -78,6 +78,9 @@ func (p *Pool[T]) sweep() {
 		if over && c.idle.CompareAndSwap(since, 0) {
 			p.retire(c)
 			spare--
+			if now < c.expires {
+				p.counts.Unused++
+			}
 		}
 	}
 }

@@ -17,6 +17,9 @@ import (
 // *MismatchError.
 func (t *Topology) Acquire(ctx context.Context, r Request, note *Choice) (Lease, error) {
 	l, err := t.acquire(ctx, r, note)
+	if err != nil && ctx.Err() != nil {
+		t.canceled.Add(1)
+	}
 	switch {
 	case err != nil && errors.Is(err, ErrNoNode):
 		t.unserved.Add(1)
@@ -49,6 +52,10 @@ func (t *Topology) acquire(ctx context.Context, r Request, note *Choice) (Lease,
 	s.widen()
 	defer s.stop()
 	i, l, err := s.search(ctx)
+	if l.Ready > now {
+		l.Node.counters.waits.Add(1)
+		l.Node.counters.waitedNanos.Add(l.Ready - now)
+	}
 	if note != nil {
 		note.view, note.group, note.index, note.Began = s.view, s.group, i, now
 		note.hint, note.read, note.avoid, note.failed, note.renewed = s.Node, s.read, s.Avoid, s.failed, s.Renew.Node != nil

@@ -25,6 +25,7 @@ func newConn(node *Node, conn *pgx.Conn) *Conn {
 		born:   time.Now(),
 		heard:  node.topology.clock.Nanos(),
 		pulsed: node.topology.clock.At(node.pulse.Base()),
+		resets: node.resets.Load(),
 		Pgx:    conn,
 		PG:     conn.PgConn(),
 		sock:   socket.Find(conn.PgConn().Conn()),
@@ -92,7 +93,7 @@ func (c *Conn) Pooled() bool { return c.Node.pooled(c.PG.PID()) }
 // Reusable reports whether another session can use the connection, if need be after a
 // reset.
 func (c *Conn) Reusable() bool {
-	return !c.PG.IsClosed() && !c.PG.IsBusy() && c.PG.TxStatus() == 'I'
+	return !c.hijacked && !c.PG.IsClosed() && !c.PG.IsBusy() && c.PG.TxStatus() == 'I'
 }
 
 // freshFor is how long after an answer an idle connection is taken to be alive
@@ -108,7 +109,7 @@ const freshFor = 100 * time.Microsecond
 // together keep the node's breaker open for a long time.
 func (c *Conn) Gone(now int64) bool {
 	switch {
-	case c.PG.IsClosed(), c.Node.servers.Outdated(c.server):
+	case c.PG.IsClosed(), c.Node.servers.Outdated(c.server), c.obsolete():
 		return true
 	case c.sock == nil || c.sock.Blind():
 		return c.heard < c.Node.broke.Load() || c.sock != nil && c.sock.Cut()
@@ -118,6 +119,20 @@ func (c *Conn) Gone(now int64) bool {
 		return c.sock.Gone(c.encrypted)
 	}
 }
+
+// obsolete reports whether Reset was called since the connection was opened.
+func (c *Conn) obsolete() bool { return c.resets != c.Node.resets.Load() }
+
+// Reset closes the idle connections, and the others when they are given back.
+func (t *Topology) Reset() {
+	for _, n := range t.all() {
+		n.resets.Add(1)
+		n.pool.Weed((*Conn).obsolete)
+	}
+}
+
+// Hijack makes the next Release take the connection out of its pool without closing it.
+func (c *Conn) Hijack() { c.hijacked = true }
 
 // provenFor is how long after an answer an idle connection is used without a test, if
 // its socket shows no error. Proxies, firewalls and load balancers drop idle
@@ -185,6 +200,9 @@ func (c *Conn) Destroy() {
 // close sends Terminate to the server and waits until the socket is closed, for the
 // pool.
 func (c *Conn) close() {
+	if c.hijacked {
+		return
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	_ = c.Pgx.Close(ctx) // it is gone either way

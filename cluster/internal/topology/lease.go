@@ -134,7 +134,7 @@ func (l *Lease) Release(dirty bool) {
 // giveBack returns the connection to the pool as it is. The last answer's time is
 // recent enough for the pool; the clock is read if none has come.
 func (l *Lease) giveBack() {
-	if l.Conn.Reusable() {
+	if l.Conn.Reusable() && !l.Conn.obsolete() {
 		now := l.Conn.heard
 		if now < l.entered {
 			now = l.Node.topology.clock.Nanos()

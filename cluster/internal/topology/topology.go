@@ -82,6 +82,7 @@ type Topology struct {
 
 	view     atomic.Pointer[view]
 	unserved atomic.Int64 // operations for which no node was found
+	canceled atomic.Int64 // searches that their context has ended
 	fatal    atomic.Pointer[error]
 
 	settled    atomic.Bool // operations may look for a node
@@ -131,6 +132,7 @@ type Node struct {
 	reported   health.State // last told to the listener; the monitor's goroutine's
 	counters   counters
 	broke      atomic.Int64 // when a connection in use, the prober's included, last broke, by the topology's clock
+	resets     atomic.Int32 // calls of Reset
 
 	pooler      atomic.Bool                     // a pooler has answered a login; see pooled
 	profile     atomic.Pointer[engine.Profile]  // what kind of server it is; never nil
@@ -165,6 +167,8 @@ type Conn struct {
 	sock      *socket.Conn
 	server    *addresses.Session
 	encrypted bool
+	resets    int32 // the node's, when it was opened
+	hijacked  bool  // the application closes it
 	pulsed    int64 // the base of the node's pulse, by the topology's clock
 	heard     int64 // when it was opened or last answered, by the same
 }
