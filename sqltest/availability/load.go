@@ -7,6 +7,9 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 )
 
 const (
@@ -32,11 +35,19 @@ type Doer interface {
 	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
 }
 
+// Pool is Doer for pgx's own interface. *pgxpool.Pool and *cluster.Cluster are such.
+type Pool interface {
+	Exec(ctx context.Context, query string, args ...any) (pgconn.CommandTag, error)
+	QueryRow(ctx context.Context, query string, args ...any) pgx.Row
+}
+
 // Config says what a Load does. The zero value of each field but DB is its
 // default.
 type Config struct {
-	// DB is asked; required.
+	// DB is asked; required unless Pool is set.
 	DB Doer
+	// Pool, if set, is asked in place of DB.
+	Pool Pool
 	// Workers is the number of goroutines.
 	Workers int
 	// Pace is the time from one operation of a worker to its next; if an
@@ -63,7 +74,7 @@ type Load struct {
 // NewLoad returns a load that does nothing yet. A configuration that makes no
 // sense is an error.
 func NewLoad(cfg Config) (*Load, error) {
-	if cfg.DB == nil {
+	if cfg.DB == nil && cfg.Pool == nil {
 		return nil, errors.New("availability: Config.DB is nil")
 	}
 	if cfg.Workers < 0 || cfg.Pace < 0 || cfg.Deadline < 0 {
@@ -136,10 +147,10 @@ func (l *Load) operate(worker, number int) Op {
 	defer cancel()
 	op := Op{Worker: worker, Number: number, Write: number%2 == 1, Began: time.Now()}
 	if op.Write {
-		_, op.Err = l.cfg.DB.ExecContext(ctx, "insert into availability_log (worker, number) values ($1, $2)", worker, number)
+		op.Err = l.exec(ctx, "insert into availability_log (worker, number) values ($1, $2)", worker, number)
 	} else {
 		id := -1
-		op.Err = l.cfg.DB.QueryRowContext(ctx, "select id from availability_points where id = $1", worker%points).Scan(&id)
+		op.Err = l.queryRow(ctx, "select id from availability_points where id = $1", worker%points).Scan(&id)
 		op.Begun = op.Err != nil && id >= 0
 		if op.Err == nil && id != worker%points {
 			op.Err = fmt.Errorf("availability: asked for the row %d, got %d", worker%points, id)
@@ -152,6 +163,22 @@ func (l *Load) operate(worker, number int) Op {
 		}
 	}
 	return op
+}
+
+func (l *Load) exec(ctx context.Context, query string, args ...any) (err error) {
+	if l.cfg.Pool != nil {
+		_, err = l.cfg.Pool.Exec(ctx, query, args...)
+	} else {
+		_, err = l.cfg.DB.ExecContext(ctx, query, args...)
+	}
+	return err
+}
+
+func (l *Load) queryRow(ctx context.Context, query string, args ...any) pgx.Row {
+	if l.cfg.Pool != nil {
+		return l.cfg.Pool.QueryRow(ctx, query, args...)
+	}
+	return l.cfg.DB.QueryRowContext(ctx, query, args...)
 }
 
 // Truth is what the databases hold, compared with what a load was told.

@@ -94,17 +94,21 @@ func (l loss) measure(t *testing.T) {
 	}
 	g := simTarget(t, true, params)
 	f := fault{name: l.name, bounds: bounds{deadline: l.deadline}}
-	r := g.measured(t, f, g.ours(t), func() func() {
-		heal := l.hurt(g.sim)
-		read := afterwards(l.after+max(l.found, time.Second), func() error { g.readsGoOn(t, l.readers); return nil })
-		return func() {
-			require.NoError(t, read())
-			heal()
-		}
-	})
-	t.Log(r.summary())
-	l.check(t, r)
-	l.report("anywriter", r)
+	for _, open := range g.interfaces() {
+		g.empty(t)
+		who := open(t)
+		r := g.measured(t, f, who, func() func() {
+			heal := l.hurt(g.sim)
+			read := afterwards(l.after+max(l.found, time.Second), func() error { g.readsGoOn(t, l.readers); return nil })
+			return func() {
+				require.NoError(t, read())
+				heal()
+			}
+		})
+		t.Logf("%s: %s", who.name, r.summary())
+		l.check(t, r)
+		l.report(who.name, r)
+	}
 	if *write && !l.fenced {
 		for _, open := range g.peers() {
 			g.empty(t)

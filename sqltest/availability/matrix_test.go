@@ -15,8 +15,9 @@ import (
 )
 
 var (
-	only = flag.String("matrix.only", "", "run only the fault of this name")
-	all  = flag.Bool("matrix.all", false, "run every fault in real time, too, and not only those of the short list")
+	only   = flag.String("matrix.only", "", "run only the fault of this name")
+	all    = flag.Bool("matrix.all", false, "run every fault in real time, too, and not only those of the short list")
+	asPool = flag.Bool("matrix.pgx", false, "use the driver by pgx's interface, and not by database/sql")
 )
 
 const (
@@ -84,7 +85,7 @@ func measure(t *testing.T, g *target, who subject, p phases, deadline time.Durat
 	t.Helper()
 	out := &result{}
 	who.ready(t)
-	load, err := availability.NewLoad(availability.Config{DB: who.doer, Pace: p.pace, Deadline: deadline, Stalled: who.stalled()})
+	load, err := availability.NewLoad(availability.Config{DB: who.doer, Pool: who.pool, Pace: p.pace, Deadline: deadline, Stalled: who.stalled()})
 	require.NoError(t, err)
 	load.Start()
 	<-time.After(p.warm)
@@ -119,6 +120,8 @@ func measure(t *testing.T, g *target, who subject, p phases, deadline time.Durat
 //
 //	go test ./sqltest/availability -run TestMatrix -matrix.all -v
 //	go test ./sqltest/availability -run TestMatrix -matrix.only 'kill -9' -v
+//
+// With -long the cells in virtual time also run by pgx's interface; with -matrix.pgx all do.
 func TestMatrix(t *testing.T) {
 	most := thorough() || *only != ""
 	t.Run("virtual", func(t *testing.T) {

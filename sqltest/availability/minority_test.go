@@ -1,7 +1,6 @@
 package availability_test
 
 import (
-	"database/sql"
 	"errors"
 	"fmt"
 	"testing"
@@ -74,6 +73,7 @@ func TestAllDown(t *testing.T) {
 			var undo []simnode.Undo
 			allDown(t, g, outage{
 				kill: func() {
+					undo = nil
 					for _, n := range g.sim.Nodes() {
 						undo = append(undo, n.Kill())
 					}
@@ -110,21 +110,31 @@ func TestAllDown(t *testing.T) {
 	})
 }
 
-// allDown measures an outage until its bound in time holds, but not for ever.
+// allDown measures an outage by each interface.
 func allDown(t *testing.T, g *target, o outage) {
 	t.Helper()
-	db := g.open(t)
-	defer func() { require.NoError(t, db.Close()) }()
+	for i, open := range g.interfaces() {
+		if i > 0 {
+			o.rest()
+		}
+		g.holdOutage(t, open(t), o)
+	}
+}
+
+// holdOutage measures an outage until its bound in time holds, but not for ever.
+func (g *target) holdOutage(t *testing.T, who subject, o outage) {
+	t.Helper()
+	defer func() { require.NoError(t, who.close()) }()
 	rounds := measurements
 	if g.virtual {
 		rounds = 1
 	}
 	for n := 1; ; n++ {
-		longest, took := g.outlast(t, db, o)
+		longest, took := g.outlast(t, who, o)
 		t.Logf("round %d: ErrNoNode after %v, first success %v after the nodes were back", n, longest, took)
 		if took < time.Second {
 			reporting.Lock()
-			reportedDown = append(reportedDown, fmt.Sprintf("| %s | %v | %v |", g.name, round(longest), round(took)))
+			reportedDown = append(reportedDown, fmt.Sprintf("| %s | %s | %v | %v |", g.name, who.name, round(longest), round(took)))
 			reporting.Unlock()
 			return
 		}
@@ -135,13 +145,13 @@ func allDown(t *testing.T, g *target, o outage) {
 
 // outlast runs an operation at a time while everything is gone, and afterwards. It
 // returns the longest time to ErrNoNode, and that to the first success.
-func (g *target) outlast(t *testing.T, db *sql.DB, o outage) (longest, took time.Duration) {
+func (g *target) outlast(t *testing.T, who subject, o outage) (longest, took time.Duration) {
 	t.Helper()
-	waitUp(t, clusterOf(t, db))
+	waitUp(t, who.cluster)
 	o.kill()
 	for range 3 {
 		began := time.Now()
-		_, err := db.ExecContext(t.Context(), "select 1")
+		err := who.exec(t.Context(), "select 1")
 		if driver.OutcomeOf(err) == driver.CommitSent {
 			continue // it was on its way when the servers died
 		}
@@ -154,15 +164,15 @@ func (g *target) outlast(t *testing.T, db *sql.DB, o outage) (longest, took time
 	}
 	o.back()
 	back := time.Now()
-	require.NoError(t, firstSuccess(t, db))
+	require.NoError(t, firstSuccess(t, who))
 	return longest, time.Since(back)
 }
 
 // firstSuccess runs operations until one succeeds, for ten seconds.
-func firstSuccess(t *testing.T, db *sql.DB) error {
+func firstSuccess(t *testing.T, who subject) error {
 	t.Helper()
 	for began := time.Now(); ; {
-		_, err := db.ExecContext(t.Context(), "insert into availability_log values (-1, -1)")
+		err := who.exec(t.Context(), "insert into availability_log values (-1, -1)")
 		if err == nil || time.Since(began) > 10*time.Second {
 			return err
 		}

@@ -15,8 +15,9 @@ import (
 type subject struct {
 	name    string
 	doer    availability.Doer
-	cluster *cluster.Cluster // the driver's; nil for a peer
-	traffic *traffic         // a peer's; nil for the driver, which counts itself
+	pool    availability.Pool // in place of doer
+	cluster *cluster.Cluster  // the driver's; nil for a peer
+	traffic *traffic          // a peer's; nil for the driver, which counts itself
 	close   func() error
 }
 
@@ -25,6 +26,36 @@ func (g *target) ours(t *testing.T) subject {
 	t.Helper()
 	db := g.open(t)
 	return subject{name: "anywriter", doer: db, cluster: clusterOf(t, db), close: db.Close}
+}
+
+// oursAsPool opens the cluster for pgx's interface. The DB only owns it.
+func (g *target) oursAsPool(t *testing.T) subject {
+	t.Helper()
+	s := g.ours(t)
+	s.name, s.doer, s.pool = "anywriter, pgx's interface", nil, s.cluster
+	return s
+}
+
+// interfaces are the ways to use the driver that are to be measured.
+func (g *target) interfaces() []func(*testing.T) subject {
+	switch {
+	case *asPool:
+		return []func(*testing.T) subject{g.oursAsPool}
+	case *write, g.virtual && thorough():
+		return []func(*testing.T) subject{g.ours, g.oursAsPool}
+	default:
+		return []func(*testing.T) subject{g.ours}
+	}
+}
+
+// exec runs a statement by the subject's interface.
+func (s subject) exec(ctx context.Context, query string) (err error) {
+	if s.pool != nil {
+		_, err = s.pool.Exec(ctx, query)
+	} else {
+		_, err = s.doer.ExecContext(ctx, query)
+	}
+	return err
 }
 
 // multiHost is plain pgx with the list of hosts in its DSN.

@@ -93,7 +93,8 @@ func (g *target) report(f fault, who string, r *result) {
 // head says what the tables mean.
 const head = `# Fault matrix
 
-How a program fares while one of three nodes fails: with anywriter, with pgx and a list
+How a program fares while one of three nodes fails: with anywriter by database/sql and by
+[pgx's interface](pgx.md), with pgx and a list
 of the three hosts, and with pgx and one sql.DB for each node, used in turn. 16
 goroutines begin an operation every 5 ms each: half are INSERTs outside a transaction,
 half read one row. An operation has a deadline of 2 s, or 4 s where two nodes freeze,
@@ -166,7 +167,7 @@ func writeReport(path string) error {
 		b.WriteString(l + "\n")
 	}
 	b.WriteString("\n## All nodes down\n\nOperations one after the other while all nodes are down, and after one or more of them have returned.\n\n" +
-		"| nodes | ErrNoNode after | first success after their return |\n|---|---|---|\n")
+		"| nodes | driver | ErrNoNode after | first success after their return |\n|---|---|---|---|\n")
 	for _, l := range reportedDown {
 		b.WriteString(l + "\n")
 	}

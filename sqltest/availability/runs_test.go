@@ -28,25 +28,11 @@ func onPostgres(t *testing.T, servers []*pgtest.Server, f fault) {
 	g.repeat(t, f, func() func() { return f.postgres(t, g) })
 }
 
-// repeat measures one cell until its bounds in time hold, but not for ever; what
-// may never happen is checked every time.
+// repeat measures one cell by each interface, and beside peers for the report.
 func (g *target) repeat(t *testing.T, f fault, hurt func() (heal func())) {
 	t.Helper()
-	rounds := measurements
-	if g.virtual {
-		rounds = 1
-	}
-	for round := 1; ; round++ {
-		g.empty(t)
-		r := g.measured(t, f, g.ours(t), hurt)
-		r.neverHappens(t, f)
-		misses := r.inTime(g, f)
-		t.Logf("round %d: %s%s", round, r.summary(), r.listed(misses))
-		if len(misses) == 0 {
-			g.report(f, "anywriter", r)
-			break
-		}
-		require.Less(t, round, rounds, "bounds are broken: %v", misses)
+	for _, open := range g.interfaces() {
+		g.hold(t, f, open, hurt)
 	}
 	if *write && !f.bounds.fenced { // the peers have no fence
 		for _, open := range g.peers() {
@@ -56,6 +42,29 @@ func (g *target) repeat(t *testing.T, f fault, hurt func() (heal func())) {
 			t.Logf("%s: %s", peer.name, r.summary())
 			g.report(f, peer.name, r)
 		}
+	}
+}
+
+// hold measures one cell until its bounds in time hold, but not for ever; what
+// may never happen is checked every time.
+func (g *target) hold(t *testing.T, f fault, open func(*testing.T) subject, hurt func() (heal func())) {
+	t.Helper()
+	rounds := measurements
+	if g.virtual {
+		rounds = 1
+	}
+	for round := 1; ; round++ {
+		g.empty(t)
+		who := open(t)
+		r := g.measured(t, f, who, hurt)
+		r.neverHappens(t, f)
+		misses := r.inTime(g, f)
+		t.Logf("%s, round %d: %s%s", who.name, round, r.summary(), r.listed(misses))
+		if len(misses) == 0 {
+			g.report(f, who.name, r)
+			break
+		}
+		require.Less(t, round, rounds, "bounds are broken: %v", misses)
 	}
 }
 
