@@ -112,6 +112,7 @@ type Activity struct {
 	User, Database, Application         string
 	Began, TxBegan, QueryBegan, Changed time.Time
 	State, Query                        string // as in pg_stat_activity
+	Transaction                         uint64 // its number, or 0
 }
 
 // Kept is an expression that a catalog keeps.

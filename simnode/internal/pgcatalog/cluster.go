@@ -9,6 +9,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/privilege"
+	"github.com/anywriter/anywriter/simnode/internal/sysid"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
@@ -90,6 +91,9 @@ func (s *Source) activities(to *rows) error {
 			"datid", catalog.DatabaseOID, "datname", a.Database, "pid", int32(a.PID), "usesysid", s.owner(a.User), "usename", a.User,
 			"application_name", a.Application, "client_port", int32(-1), "backend_start", at(a.Began), "xact_start", at(a.TxBegan),
 			"query_start", at(a.QueryBegan), "state_change", at(a.Changed), "state", a.State, "query", a.Query, "backend_type", "client backend",
+		}
+		if a.Transaction != 0 {
+			cells = append(cells, "backend_xid", sysid.ID{OID: types.XID, Number: a.Transaction})
 		}
 		if a.State != "active" {
 			cells = append(cells, "wait_event_type", "Client", "wait_event", "ClientRead")

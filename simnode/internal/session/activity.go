@@ -68,6 +68,13 @@ func (s *Session) starts(sql string) {
 	a.Changed, a.TxBegan = a.QueryBegan, s.tx.began
 }
 
+// numbered notes the number of the session's transaction, or 0 at its end.
+func (s *Session) numbered(number uint64) {
+	s.activity.mu.Lock()
+	defer s.activity.mu.Unlock()
+	s.activity.Transaction = number
+}
+
 // rests notes that the session waits for its client.
 func (s *Session) rests() {
 	a := &s.activity

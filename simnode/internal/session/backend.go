@@ -19,6 +19,7 @@ type numbering struct {
 func (s *Session) endNumber(committed bool) {
 	if of := s.tx.numbering.of; of != nil {
 		s.cfg.Ledger.End(of, committed)
+		s.numbered(0)
 	}
 }
 
@@ -31,6 +32,7 @@ func (s backend) TransactionNumber(assign bool) uint64 {
 	if n.number == 0 && (assign || s.data().HasWrites()) {
 		n.of = s.data()
 		n.number = s.cfg.Ledger.Begin(n.of)
+		s.numbered(n.number)
 	}
 	return n.number
 }
