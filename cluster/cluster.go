@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/cluster/internal/checked"
 	"github.com/anywriter/anywriter/cluster/internal/clock"
@@ -66,6 +65,9 @@ func Open(_ context.Context, config Config) (*Cluster, error) {
 		return nil, err
 	}
 	c.fence.On = c.fence.On && !config.readsOnly() // there is nothing to commit
+	if err := config.fenceUseless(); c.fence.On && err != nil {
+		c.fence.On, warnings = false, append(warnings, err.Error()) // auto: resolve refuses the others
+	}
 	c.events.init(config.Events, config.Logger)
 	if c.topology, err = topology.Open(c.topologyConfig(seed)); err != nil {
 		return nil, err
@@ -101,16 +103,6 @@ func (c *Cluster) topologyConfig(seed uint64) topology.Config {
 		config.Unfit = func(err error) bool { return errors.As(err, new(*FenceError)) }
 	}
 	return config
-}
-
-// examineFence returns a *FenceError if the engine or the table of a node doesn't allow a
-// fence. A broken connection or a probe that runs out of time says nothing about that.
-func (c *Cluster) examineFence(ctx context.Context, n *topology.Node, conn *pgconn.PgConn) error {
-	err := c.fence.Examine(ctx, n, conn)
-	if err == nil || conn.IsClosed() || ctx.Err() != nil || commitfence.NodeFault(err) {
-		return err
-	}
-	return &FenceError{Node: n.Addr(), Table: c.fence.Table.String(), Err: err}
 }
 
 // Close refuses new operations, waits for those under way, and closes all
@@ -181,8 +173,8 @@ func (c *Cluster) sameButNodes(next Config) error {
 		}
 	}
 	if was, now := database(c.config.Nodes[0]), database(next.Nodes[0]); c.fence.On && was != now {
-		return fmt.Errorf("anywriter: SetNodes: with commit_fence=table the database can't be changed from %s to %s: "+
-			"the fence table of one doesn't tell what was committed in the other", was, now)
+		return fmt.Errorf("anywriter: SetNodes: with commit_fence=%s the database can't be changed from %s to %s: "+
+			"the fence of one doesn't tell what was committed in the other", c.settings.CommitFence, was, now)
 	}
 	if was, now := c.execMode, next.execMode(); was != now {
 		return fmt.Errorf("anywriter: SetNodes: default_query_exec_mode can't be changed from %v to %v", was, now)

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/cluster/internal/xid"
 	"github.com/anywriter/anywriter/internal/dsn"
 )
 
@@ -167,13 +168,22 @@ func (c Config) resolve() (Config, []string, error) {
 // checkFence refuses a commit fence where the configuration already says that
 // it decides nothing.
 func (c *Config) checkFence() error {
-	if !c.Settings.Fenced() {
+	if !c.Settings.Fenced() || c.Settings.CommitFence == dsn.FenceAuto {
 		return nil
 	}
+	if err := c.fenceUseless(); err != nil {
+		return fmt.Errorf("anywriter: %w", err)
+	}
+	return nil
+}
+
+// fenceUseless returns why the commit fence can decide nothing, if the configuration shows it.
+func (c *Config) fenceUseless() error {
+	mode := c.Settings.CommitFence
 	for _, n := range c.Nodes {
 		if was, now := database(c.Nodes[0]), database(n); was != now {
-			return fmt.Errorf("anywriter: commit_fence=table decides nothing with several databases: node %s has %s, node %s has %s",
-				c.Nodes[0].Name, was, n.Name, now)
+			return fmt.Errorf("commit_fence=%s decides nothing with several databases: node %s has %s, node %s has %s",
+				mode, c.Nodes[0].Name, was, n.Name, now)
 		}
 	}
 	why := ""
@@ -181,11 +191,13 @@ func (c *Config) checkFence() error {
 		why = "the nodes may belong to different clusters"
 	} else if p, ok := engine.ByName(c.Settings.Engine); ok && !p.Fence.Valid {
 		why = p.Fence.Why
+	} else if err := xid.Supports(&p); ok && mode == dsn.FenceByXID && err != nil {
+		why = err.Error()
 	}
 	if why == "" {
 		return nil
 	}
-	return fmt.Errorf("anywriter: commit_fence=table decides nothing with engine=%s: %s", c.Settings.Engine, why)
+	return fmt.Errorf("commit_fence=%s decides nothing with engine=%s: %s", mode, c.Settings.Engine, why)
 }
 
 // overlay returns base with the fields of over that aren't zero.

@@ -286,10 +286,10 @@ func (e *PanicError) Unwrap() error {
 	return err
 }
 
-// FenceError says why a node can't be used with commit_fence=table: its engine,
-// or the state of the fence table there.
+// FenceError says why a node can't be used with commit_fence=table or xid: its engine,
+// the role's privileges, or the state of the fence table there.
 type FenceError struct {
-	// Node is the address, Table the qualified name of the fence table.
+	// Node is the address, Table the qualified name of the fence table; empty with xid.
 	Node, Table string
 	// Err is the reason.
 	Err error
@@ -297,6 +297,9 @@ type FenceError struct {
 
 // Error names the table and the reason; errors of operations add the node.
 func (e *FenceError) Error() string {
+	if e.Table == "" {
+		return fmt.Sprintf("anywriter: commit_fence=xid can't use transaction IDs: %v", e.Err)
+	}
 	return fmt.Sprintf("anywriter: commit_fence=table can't use the fence table %s: %v", e.Table, e.Err)
 }
 

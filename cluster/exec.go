@@ -146,7 +146,7 @@ func (s *Session) attempt(ctx context.Context, o *operation, rows *Rows) error {
 	// The server's word counts: a statement may have ended the transaction.
 	o.InTx = s.tx.pending() || o.Conn.PG.TxStatus() != 'I'
 	o.First = s.tx.pending()
-	s.noteReadOnly(o)
+	s.chooseFence(o)
 	o.scope = s.scopeOf(o)
 	s.open = o
 	err := o.Send(ctx)

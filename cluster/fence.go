@@ -11,9 +11,30 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/commitfence"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/syncrep"
+	"github.com/anywriter/anywriter/cluster/internal/xid"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
+
+// chooseFence notes by which means the commit of an operation's work is fenced.
+func (s *Session) chooseFence(o *operation) {
+	if !s.cluster.fence.On {
+		return
+	}
+	means := s.cluster.fence.Means(s.conn.Node)
+	o.FenceRows, o.IDs, o.Receipt, o.MayBeReadOnly = means.Rows, nil, nil, false
+	if s.conn.Prepared || !o.InTx {
+		// With the connection in its hands, the application can begin another
+		// transaction at any time.
+		s.tx.receipt = xid.Receipt{}
+	}
+	if means.IDs != nil && s.tx.active() && o.InTx && !s.tx.readOnly {
+		o.IDs, o.Receipt = means.IDs, &s.tx.receipt
+	}
+	if means.Rows && !o.Receipt.Known() {
+		s.noteReadOnly(o)
+	}
+}
 
 // noteReadOnly notes whether a statement's transaction may be read-only although Begin
 // was told nothing of it. PostgreSQL reports since version 14 what the session's
@@ -22,9 +43,6 @@ import (
 // only if it is the session's own or its role's: that of the server's configuration
 // may have changed, as may the standby, and the report comes with the next answer.
 func (s *Session) noteReadOnly(o *operation) {
-	if !s.cluster.fence.On {
-		return
-	}
 	pc := s.conn.PG
 	standard := pc.ParameterStatus("default_transaction_read_only")
 	o.MayBeReadOnly = s.modes || standard == "on" || pc.ParameterStatus("in_hot_standby") == "on"
@@ -34,12 +52,18 @@ func (s *Session) noteReadOnly(o *operation) {
 	}
 }
 
-// noteSyncCommit records that the application may have changed synchronous_commit. The
-// resolver of a lost commit has to know it, and can't ask the lost session.
-func (s *Session) noteSyncCommit(o *operation) {
-	conn := o.Conn
-	if s.cluster.fence.On && (!o.Info.DML || o.Info.Dirt&stmtclass.DirtSetting != 0) {
-		syncrep.Choose(conn.PG, o.SQL)
+// noteForFence records what the resolver of a lost commit has to know of a statement, and
+// can't ask the lost session: it may have changed synchronous_commit, or begun a
+// transaction with another ID, as COMMIT AND CHAIN does.
+func (s *Session) noteForFence(o *operation) {
+	if !s.cluster.fence.On {
+		return
+	}
+	if !o.Info.DML || o.Info.Dirt&stmtclass.DirtSetting != 0 {
+		syncrep.Choose(o.Conn.PG, o.SQL)
+	}
+	if !o.Fenced && (o.Info.EndsTx || o.Info.Malformed) {
+		s.tx.receipt = xid.Receipt{}
 	}
 }
 
@@ -47,13 +71,19 @@ func (s *Session) noteSyncCommit(o *operation) {
 // transaction that has failed the row can't be inserted, and COMMIT rolls back. In
 // a read-only one it can't either; if that is possible and Begin was told nothing
 // of it, the server is asked, which costs a round trip. An error means that it gave
-// no answer.
+// no answer. A transaction whose ID is known needs no row; without a table the ID is
+// asked for now if need be.
 func (s *Session) commitsFenced(ctx context.Context, o *operation) (bool, error) {
 	conn := s.conn
-	if !s.cluster.fence.On || !s.tx.wrote || s.tx.readOnly || conn.PG.TxStatus() != 'T' {
+	if !s.cluster.fence.On || !s.tx.wrote || s.tx.readOnly || conn.PG.TxStatus() == 'I' {
 		return false, nil
 	}
-	if s.noteReadOnly(o); !o.MayBeReadOnly {
+	switch s.chooseFence(o); {
+	case o.Receipt.Known(), conn.PG.TxStatus() != 'T', !o.FenceRows && o.IDs == nil:
+		return false, nil
+	case !o.FenceRows:
+		return false, o.DemandReceipt(ctx)
+	case !o.MayBeReadOnly:
 		return true, nil
 	}
 	answer := conn.PG.ExecParams(ctx, "show transaction_read_only", nil, nil, nil, nil).Read()
@@ -100,15 +130,18 @@ func (s *Session) resolve(o *operation, lost error) error {
 		return lost
 	}
 	began := time.Now()
-	tx := commitfence.Lost{ID: o.FenceID, Chosen: syncrep.Chosen(o.Conn.PG)}
-	out, err := s.cluster.fence.Decide(s.cluster.topology, tx, o.Conn.Node)
+	tx := commitfence.Lost{ID: o.FenceID, Receipt: o.Receipt, Node: o.Conn.Node, At: began, Chosen: syncrep.Chosen(o.Conn.PG)}
+	out, err := s.cluster.fence.Decide(s.cluster.topology, tx)
 	o.Conn.Node.CountResolved(out)
 	s.cluster.events.resolved(o.Conn.Node, out, time.Since(began))
-	switch out {
-	case Committed:
+	switch {
+	case out == Committed:
 		return o.committedUnheard(unknown)
-	case DefinitelyAborted:
+	case out == DefinitelyAborted:
 		return unheardAbort(unknown)
+	case errors.Is(err, xid.ErrUndecidable):
+		unknown.Err = fmt.Errorf("%w (and %w)", unknown.Err, err)
+		return unknown
 	default:
 		unknown.Err = fmt.Errorf("%w (and the commit fence gave no answer within %v: %w)",
 			unknown.Err, s.cluster.settings.FenceResolveTimeout, err)

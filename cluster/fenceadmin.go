@@ -10,8 +10,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
 	"github.com/anywriter/anywriter/cluster/internal/commitfence"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/internal/dsn"
 	"github.com/anywriter/anywriter/internal/fence"
 )
 
@@ -69,6 +72,24 @@ func InstallFence(ctx context.Context, config Config) error {
 	return nil
 }
 
+// examineFence returns a *FenceError if the engine or the table of a node doesn't allow a
+// fence. A broken connection or a probe that runs out of time says nothing about that.
+func (c *Cluster) examineFence(ctx context.Context, n *topology.Node, conn *pgconn.PgConn) error {
+	warned := c.fence.Means(n).Lacks != nil
+	err := c.fence.Examine(ctx, n, conn)
+	if lacks := c.fence.Means(n).Lacks; lacks != nil && !warned {
+		c.events.Warn(fmt.Sprintf("commit_fence=auto fences nothing on node %s: %v", n.Addr(), lacks))
+	}
+	switch {
+	case err == nil || commitfence.Interrupted(ctx, conn, err):
+		return err
+	case c.settings.CommitFence == dsn.FenceByXID:
+		return &FenceError{Node: n.Addr(), Err: err}
+	default:
+		return &FenceError{Node: n.Addr(), Table: c.fence.Table.String(), Err: err}
+	}
+}
+
 // FenceNode is what one node says about the commit fence.
 type FenceNode struct {
 	// Addr is the node's address, Engine what was found there.
@@ -79,6 +100,8 @@ type FenceNode struct {
 	Autocommit bool
 	// Err is why the node can't be used with a fence, or nil.
 	Err error
+	// ByID is true if transactions are fenced by their IDs and not by rows.
+	ByID bool
 }
 
 // CheckFence asks every node, over a connection of its own to each, whether the
@@ -102,7 +125,11 @@ func (c *Cluster) CheckFence(ctx context.Context) ([]FenceNode, error) {
 			if e, ok := out[i].Err.(*topology.RefusedError); ok {
 				out[i].Err = &OpError{Node: e.Node, Outcome: NotSent, Attempts: 1, Err: e.Err}
 			}
-			out[i].Engine, out[i].Autocommit = n.Profile().String(), n.ImplicitTx()
+			means := c.fence.Means(n)
+			if out[i].Err == nil {
+				out[i].Err = means.Lacks
+			}
+			out[i].Engine, out[i].Autocommit, out[i].ByID = n.Profile().String(), means.Rows && n.ImplicitTx(), means.IDs != nil
 		})
 	}
 	all.Wait()

@@ -52,7 +52,7 @@ func (s *Session) ended(ctx context.Context, o *operation) {
 	}
 	result := topology.Result{Started: o.Started, Answered: o.Answered, Ended: s.endedAt(o)}
 	s.noteDirt(o)
-	s.noteSyncCommit(o)
+	s.noteForFence(o)
 	s.tx.wrote = s.tx.wrote || o.Sent && o.MayWrite()
 	s.modes = s.modes || o.Sent && o.Info.SetsReadOnly
 	if o.Err == nil && o.RolledBack(o.Tag) {

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"github.com/anywriter/anywriter/cluster/internal/xid"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
@@ -66,6 +67,7 @@ type transaction struct {
 	readOnly bool              // it was begun as read-only
 	wrote    bool              // it may have changed something
 	endedBy  stmtclass.Control // the command by which a statement has ended it
+	receipt  xid.Receipt       // with its ID, if the commit fence has asked for it
 	beginSQL string
 	err      error // its first error
 	result   error // of its COMMIT, in txEnded
@@ -118,7 +120,9 @@ func (t *transaction) lose(err error) {
 
 func (t *transaction) recovered() { t.state, t.err = t.state.step(onRecovery), nil }
 
-func (t *transaction) restart() { t.state, t.err = t.state.step(onRestart), nil }
+func (t *transaction) restart() {
+	t.state, t.err, t.receipt = t.state.step(onRestart), nil, xid.Receipt{}
+}
 
 func (t *transaction) commitSent(result error) {
 	t.state, t.result = t.state.step(onCommitSent), result

@@ -187,7 +187,8 @@ func micros(d time.Duration) string { return fmt.Sprintf("%.2f", float64(d)/1e3)
 func BenchmarkCost(b *testing.B) {
 	b.Run("canned", benchCanned)
 	b.Run("loopback", benchLoopback)
-	b.Run("fence", benchFence)
+	b.Run("fence", func(b *testing.B) { benchFence(b, installFence(b, sharedServer(b), "fences.cost")...) })
+	b.Run("xid", func(b *testing.B) { benchFence(b, "commit_fence=xid") })
 }
 
 // benchCanned measures the CPU time and allocations of this process alone,
@@ -274,12 +275,11 @@ func costTables(b *testing.B, db *sql.DB) {
 
 // benchFence measures what the commit fence costs on PostgreSQL: the same two
 // writes without and with it.
-func benchFence(b *testing.B) {
+func benchFence(b *testing.B, fence ...string) {
 	lines := []string{
 		"| commit fence | goroutines | without, µs | with, µs | ratio |",
 		"|---|---|---|---|---|",
 	}
-	fence := installFence(b, sharedServer(b), "fences.cost")
 	off, on := open(b), open(b, fence...)
 	costTables(b, off)
 	for _, db := range []*sql.DB{off, on} {

@@ -58,7 +58,8 @@ const cutBlock = 25
 // cutConfig is how the DB of a block is opened.
 type cutConfig struct {
 	fence   bool
-	cancels bool // requests to cancel reach the server
+	means   string // commit_fence, if not table
+	cancels bool   // requests to cancel reach the server
 	params  []string
 }
 
@@ -86,7 +87,7 @@ type cutPlan struct {
 
 // String describes the plan in one line.
 func (p *cutPlan) String() string {
-	s := fmt.Sprintf("%v %q args=%v warm=%v fence=%v cancels=%v %v: %v %s nth %d place %d offset %d %v", p.kind, p.writes, p.args, p.warm, p.fence, p.cancels, p.params,
+	s := fmt.Sprintf("%v %q args=%v warm=%v fence=%v%s cancels=%v %v: %v %s nth %d place %d offset %d %v", p.kind, p.writes, p.args, p.warm, p.fence, p.means, p.cancels, p.params,
 		p.rule.Action, faultproxy.TypeName(p.rule.Direction, p.rule.Type), p.rule.Nth, p.rule.Place, p.rule.Offset, p.rule.Direction)
 	if p.pinned {
 		s += ", pinned"
@@ -113,7 +114,7 @@ func (p *cutPlan) String() string {
 // stay unknown.
 func (p *cutPlan) fenced() bool {
 	simple := slices.Contains(p.params, "default_query_exec_mode=simple_protocol")
-	return p.fence && p.kind < cutSeveral && !(simple && p.kind.autocommit())
+	return p.fence && p.kind < cutSeveral && !((simple || p.means == "xid") && p.kind.autocommit())
 }
 
 // drawCut draws the cut of a number. Every draw is made whatever the ones before
@@ -211,6 +212,12 @@ func drawConfig(seed uint64, block int) (c cutConfig) {
 		c.params = append(c.params, "statement_cache_capacity=1") // statements are closed again
 	}
 	c.cancels = rng.IntN(100) < 25
+	if !c.fence && block%2 != 0 {
+		c.fence, c.means = true, []string{"xid", "auto"}[pick(rng, 70, 30)]
+	}
+	if *cutFence != "" {
+		c.fence, c.means = true, *cutFence
+	}
 	return c
 }
 

@@ -25,7 +25,7 @@ func (l *cutLedger) report() string {
 			fired[r.work.rule.Action.String()]++
 		}
 		if r.work.fenced() && !r.warmUp {
-			kind += ", fenced"
+			kind += strings.TrimSpace(", fenced " + r.work.means)
 		}
 		if byKind[kind] == nil {
 			byKind[kind] = map[string]int{}

@@ -1,6 +1,7 @@
 package driver_test
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"flag"
@@ -20,6 +21,7 @@ import (
 var (
 	cutSeed  = flag.Uint64("cuts.seed", 1, "seed of the cut matrix")
 	cutCount = flag.Int("cuts.count", 0, "number of cuts per server; 0: 400 on PostgreSQL and 1,600 on the simulator with -long, else a quarter")
+	cutFence = flag.String("cuts.fence", "", "commit_fence of all cuts; empty: drawn for each block")
 	cutOnly  = flag.Int("cuts.only", -1, "run the cut of this number only")
 )
 
@@ -59,8 +61,8 @@ func cutMatrix(t *testing.T, server *cutServer) {
 	t.Logf("%d cuts in %v\n%s", to-from, time.Since(began).Round(time.Millisecond), ledger.report())
 	for _, r := range ledger.results {
 		if wrong := written[r.witness(len(written))].check(r); wrong != "" {
-			t.Errorf("%s: cut %d: %v\n    replay: go test ./driver -run 'TestCutMatrix/%s' -v -cuts.seed=%d -cuts.only=%d",
-				wrong, r.work.id, r, server.name, *cutSeed, r.work.cutPlan.id)
+			t.Errorf("%s: cut %d: %v\n    replay: go test ./driver -run 'TestCutMatrix/%s' -v -cuts.seed=%d -cuts.only=%d -cuts.fence=%s",
+				wrong, r.work.id, r, server.name, *cutSeed, r.work.cutPlan.id, *cutFence)
 		}
 	}
 	for _, wrong := range written[0].checkCounters(ledger.results) {
@@ -146,6 +148,7 @@ func (w *cutWorker) open(c cutConfig) {
 	dsn = withParams(dsn, "min_idle=0", "max_conns_per_node=4", "acquire_timeout=10s", "dial_timeout=5s")
 	if c.fence {
 		dsn = withParams(withParams(dsn, w.server.fence...), "fence_resolve_timeout=15s")
+		dsn = strings.Replace(dsn, "commit_fence=table", "commit_fence="+cmp.Or(c.means, "table"), 1)
 	}
 	config, err := driver.ParseConfig(dsn)
 	if err != nil {

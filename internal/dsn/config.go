@@ -86,7 +86,7 @@ type Settings struct {
 	SessionReset SessionReset
 	// Engine is the engine profile's name; auto means to find out.
 	Engine string
-	// CommitFence is table if commits are fenced, else off (or empty).
+	// CommitFence is table, xid or auto if commits are fenced, else off (or empty).
 	CommitFence string
 	// FenceTable is the qualified name of the fence table.
 	FenceTable string
@@ -97,7 +97,9 @@ type Settings struct {
 }
 
 // Fenced reports whether commits are fenced.
-func (s Settings) Fenced() bool { return s.CommitFence == FenceInTable }
+func (s Settings) Fenced() bool {
+	return s.CommitFence == FenceInTable || s.CommitFence == FenceByXID || s.CommitFence == FenceAuto
+}
 
 // AcquireLimited reports whether the application has set AcquireTimeout. If it hasn't,
 // an operation waits for a free connection for as long as its context allows.
@@ -128,8 +130,12 @@ func (s Settings) LearnsConflicts() bool { return s.ConflictAffinity == switched
 // switchedOn is the value of a key that is off or on.
 const switchedOn = "on"
 
-// FenceInTable is the value of commit_fence that switches the fence on.
-const FenceInTable = "table"
+// The values of commit_fence that switch the fence on.
+const (
+	FenceInTable = "table" // by a row for each commit
+	FenceByXID   = "xid"   // by the status of the transaction's ID
+	FenceAuto    = "auto"  // by what each node allows
+)
 
 // SessionReset says how state that a checkout left in the server session is
 // undone. The zero value is ResetAuto.

@@ -128,8 +128,8 @@ func hotKeys() []Key {
 // fenceKeys holds the keys of the commit fence.
 func fenceKeys() []Key {
 	return []Key{
-		nameKey("commit_fence", []string{"off", FenceInTable}, "off",
-			"Whether each transaction that writes inserts a row that shows its outcome if the answer to COMMIT is lost; see [transactions.md](transactions.md#the-commit-fence).",
+		nameKey("commit_fence", []string{"off", FenceInTable, FenceByXID, FenceAuto}, "off",
+			"How the driver finds the outcome if the answer to COMMIT is lost: by a row in a table, by the transaction's ID, or by what the server allows; see [transactions.md](transactions.md#the-commit-fence).",
 			func(s *Settings) *string { return &s.CommitFence }),
 		{
 			Name: "fence_table", Type: "qualified name", Default: fence.DefaultTable, Range: "schema.name",

@@ -14,6 +14,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/prepared"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/cluster/internal/xid"
 	"github.com/anywriter/anywriter/internal/dsn"
 	"github.com/anywriter/anywriter/internal/fence"
 )
@@ -23,6 +24,7 @@ import (
 type Fence struct {
 	On      bool
 	Table   fence.Table
+	mode    string // the value of commit_fence
 	owner   string
 	insert  string
 	timeout time.Duration // of Decide
@@ -34,7 +36,7 @@ func New(s dsn.Settings) (Fence, error) {
 		return Fence{}, nil
 	}
 	table, err := fence.ParseTable(s.FenceTable)
-	return Fence{On: true, Table: table, owner: s.FenceOwner, insert: table.Insert(), timeout: s.FenceResolveTimeout}, err
+	return Fence{On: true, Table: table, mode: s.CommitFence, owner: s.FenceOwner, insert: table.Insert(), timeout: s.FenceResolveTimeout}, err
 }
 
 // ID names one transaction in the fence table. Two must never be the same, so
@@ -74,9 +76,9 @@ func (f *Fence) AddRow(b *bundle.Bundle, id *ID) {
 	b.Params(f.insert, p.values[:], p.oids[:], p.formats[:], nil)
 }
 
-// Examine returns an error unless the fence decides on a node: a unique key holds for all
+// examineTable returns an error unless the fence decides on a node: a unique key holds for all
 // nodes of the engine, the table is as it should be, and only trusted roles can change it.
-func (f *Fence) Examine(ctx context.Context, n *topology.Node, conn *pgconn.PgConn) error {
+func (f *Fence) examineTable(ctx context.Context, n *topology.Node, conn *pgconn.PgConn) error {
 	profile := n.Profile()
 	if !profile.Fence.Valid {
 		return fmt.Errorf("it decides nothing on engine %s: %s", profile, profile.Fence.Why)
@@ -97,22 +99,15 @@ func (f *Fence) Examine(ctx context.Context, n *topology.Node, conn *pgconn.PgCo
 	return err
 }
 
-// NodeFault reports whether an error of the fence's examination says
-// something about the node and not about the fence.
-func NodeFault(err error) bool {
-	code := pgerr.Code(err)
-	return code != "" && !hopeless(err)
-}
-
 // errRowGone is the answer of a fence table that has neither the row nor
 // the mark that was just put there.
 var errRowGone = errors.New("the transaction's row isn't in the fence table any more: it may have been purged too early")
 
 // hopeless reports whether asking again can't help: the table is gone or may
-// not be used.
+// not be used, or the ID proves nothing.
 func hopeless(err error) bool {
 	code := pgerr.Code(err)
-	return errors.Is(err, errRowGone) ||
+	return errors.Is(err, errRowGone) || errors.Is(err, xid.ErrUndecidable) ||
 		len(code) == 5 && (code[:2] == "42" || code[:2] == "3F" || code[:2] == "0A" || code[:2] == "22")
 }
 

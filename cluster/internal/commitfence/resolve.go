@@ -13,8 +13,8 @@ import (
 	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/prepared"
-	"github.com/anywriter/anywriter/cluster/internal/syncrep"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/cluster/internal/xid"
 	"github.com/anywriter/anywriter/internal/outcome"
 	"github.com/anywriter/anywriter/internal/retry"
 )
@@ -43,14 +43,17 @@ var errUndecided = errors.New("no node has decided yet")
 
 // Lost is a transaction whose outcome the fence is asked for.
 type Lost struct {
-	ID     ID
-	Chosen bool // it may have waited for standbys although its session doesn't by default
+	ID      ID // of its row, unless Receipt is known
+	Receipt *xid.Receipt
+	Node    *topology.Node // where it ran
+	At      time.Time      // when its answer was given up
+	Chosen  bool           // it may have waited for standbys although its session doesn't by default
 }
 
 // Decide asks the fence for the outcome of a transaction, and aborts the transaction if
 // it isn't committed yet. It returns Committed, DefinitelyAborted, or, if no node
 // answered in time, CommitSent and the last error.
-func (f *Fence) Decide(t *topology.Topology, tx Lost, lost *topology.Node) (outcome.Outcome, error) {
+func (f *Fence) Decide(t *topology.Topology, tx Lost) (outcome.Outcome, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), f.timeout)
 	defer cancel()
 	// Close ends the waits, but lets a question that is under way be answered.
@@ -59,7 +62,7 @@ func (f *Fence) Decide(t *topology.Topology, tx Lost, lost *topology.Node) (outc
 	defer context.AfterFunc(t.Context(), stop)()
 	policy := retry.Policy{Base: resolveBase, Cap: resolveCap, MaxAttempts: math.MaxInt}
 	waits := backoff.WithContext(retry.NewBackOff(policy, t.NewSeed()), waiting)
-	failed := balancer.Set{}.With(lost.Index())
+	failed := balancer.Set{}.With(tx.Node.Index())
 	last := topology.ErrNoNode
 	patience := askPatience
 	out, err := backoff.RetryWithData(func() (outcome.Outcome, error) {
@@ -79,7 +82,8 @@ func (f *Fence) Decide(t *topology.Topology, tx Lost, lost *topology.Node) (outc
 		if errors.Is(err, context.DeadlineExceeded) {
 			patience *= 2
 		}
-		if !errors.Is(last, errOnlyThere) { // which says more than any later error
+		// errOnlyThere says more than any later error, and ErrRunning more than a timeout.
+		if !errors.Is(last, errOnlyThere) && (ctx.Err() == nil || !errors.Is(last, xid.ErrRunning)) {
 			last = fmt.Errorf("node %s: %w", n.Addr(), err)
 		}
 		return outcome.CommitSent, errUndecided
@@ -110,6 +114,9 @@ func (f *Fence) ask(ctx context.Context, n *topology.Node, tx Lost) (outcome.Out
 		return outcome.CommitSent, err
 	}
 	defer giveBack()
+	if tx.Receipt.Known() {
+		return askByID(ctx, conn, tx, n == tx.Node)
+	}
 	if err := f.markAborted(ctx, n, conn, &tx.ID); err != nil {
 		return outcome.CommitSent, err
 	}
@@ -147,15 +154,9 @@ func hasStandbys(n *topology.Node) bool { return n.Profile().Timeline != "" }
 // it.
 func (f *Fence) awaitStandby(ctx context.Context, n *topology.Node, conn *pgconn.PgConn, settings ...string) (outcome.Outcome, error) {
 	witness := newID()
-	_ = syncrep.Take(conn) // forget older warnings
-	err := f.markAborted(ctx, n, conn, &witness, append(settings, "set local client_min_messages = warning")...)
-	if w := syncrep.Take(conn); err == nil && w != nil {
-		err = ErrUnreplicated // this wait was interrupted, too
-	}
-	if err != nil {
-		return outcome.CommitSent, fmt.Errorf("%w: %w", errOnlyThere, err)
-	}
-	return outcome.Committed, nil
+	return confirmed(conn, func() error {
+		return f.markAborted(ctx, n, conn, &witness, append(settings, "set local client_min_messages = warning")...)
+	})
 }
 
 // errOnlyThere is what the resolver knows of a commit whose standbys don't answer.

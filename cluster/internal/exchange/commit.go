@@ -19,7 +19,7 @@ func CommitOn(conn *ServerConn, started int64) Exchange {
 // own, whose outcome may differ from the statement's.
 func (x *Exchange) CommitPart() Exchange {
 	part := CommitOn(x.Conn, x.Started)
-	part.Sent, part.sentFrom, part.FenceID = true, x.sentFrom, x.FenceID
+	part.Sent, part.sentFrom, part.FenceID, part.Receipt = true, x.sentFrom, x.FenceID, x.Receipt
 	return part
 }
 
@@ -35,6 +35,7 @@ func (x *Exchange) SendCommit(ctx context.Context, fenced bool) error {
 	if fenced {
 		return x.commitFenced(ctx)
 	}
+	x.Fenced = x.Receipt.Known()
 	x.mark()
 	tag, err := x.Conn.command(ctx, "commit")
 	switch tag.String() {
@@ -72,7 +73,7 @@ func (x *Exchange) commitFenced(ctx context.Context) error {
 func (x *Exchange) wantsFence() bool {
 	write := x.MayWrite()
 	switch {
-	case !x.Conn.fence.On || x.NoFence:
+	case !x.FenceRows || x.NoFence || x.Receipt.Known():
 		return false
 	case x.Last:
 		return write || x.FencedTx
@@ -106,7 +107,7 @@ func (x *Exchange) readCommit(b *bundle.Bundle) error {
 // readFence reads the answer to the fence's row, if one was sent. An error of the row
 // itself names the fence table, which no statement of the application uses.
 func (x *Exchange) readFence(b *bundle.Bundle) error {
-	if !x.Fenced {
+	if !x.Fenced || x.Receipt.Known() {
 		return nil
 	}
 	_, err := b.Tag()

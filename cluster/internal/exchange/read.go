@@ -100,7 +100,9 @@ func (x *Exchange) finishBundle() {
 		x.Committed = x.CommitErr == nil
 	}
 	var err error
-	if x.Err == nil && !x.WithCommit {
+	if x.Err == nil && x.wantsReceipt() {
+		err = x.readReceipt(x.bundle)
+	} else if x.Err == nil && !x.WithCommit {
 		err = x.readFence(x.bundle)
 	}
 	if end := x.bundle.End(); err == nil {

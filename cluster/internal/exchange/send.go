@@ -97,6 +97,9 @@ func (x *Exchange) sendDescribed(ctx context.Context, e *stmtcache.Entry) error 
 		return x.sendDescribed(ctx, e)
 	}
 	x.Named = e.Desc.Name != ""
+	if err := x.prepareQuestion(ctx); err != nil {
+		return err
+	}
 	x.mark()
 	if x.together() {
 		return x.sendTogether(ctx, func(to *bundle.Bundle) { x.add(to, e) })
@@ -140,11 +143,11 @@ func (x *Exchange) sendUndescribed(ctx context.Context) error {
 
 // together reports whether something must travel with the statement.
 func (x *Exchange) together() bool {
-	return x.Begin != "" || x.processCheck != "" || x.Last || x.wantsFence()
+	return x.Begin != "" || x.processCheck != "" || x.Last || x.wantsFence() || x.wantsReceipt()
 }
 
 // sendTogether sends one statement in one flush with what belongs to it: BEGIN
-// before it, the fence's row and COMMIT behind it. The row comes last, because
+// before it, the fence's row or question and COMMIT behind it. The row comes last, because
 // as long as the statement is at work a resolver then gets in first and need not
 // wait.
 func (x *Exchange) sendTogether(ctx context.Context, add func(*bundle.Bundle)) error {
@@ -161,9 +164,11 @@ func (x *Exchange) sendTogether(ctx context.Context, add func(*bundle.Bundle)) e
 	add(b)
 	if x.wantsFence() {
 		x.addFence(b)
+	} else if x.wantsReceipt() {
+		x.addQuestion(b)
 	}
 	if x.Last {
-		x.WithCommit = true
+		x.WithCommit, x.Fenced = true, x.Fenced || x.Receipt.Known()
 		b.Command("commit")
 	}
 	if err := b.Send(ctx); err != nil {

@@ -7,6 +7,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/commitfence"
 	"github.com/anywriter/anywriter/cluster/internal/stmtcache"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/cluster/internal/xid"
 	"github.com/anywriter/anywriter/internal/outcome"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 	"github.com/anywriter/anywriter/internal/stmtclass"
@@ -38,8 +39,11 @@ type Statement struct {
 	FencedTx      bool           // COMMIT of its transaction needs the fence's row, whatever it does itself
 	NoFence       bool           // its transaction takes no writes, so the row couldn't be inserted
 	MayBeReadOnly bool           // only the server knows whether its transaction takes writes
-	Fenced        bool           // a row of the fence has been sent with it
+	Fenced        bool           // the fence can decide its commit: by Receipt, or by a row sent with it
 	FenceID       commitfence.ID // that row's key
+	FenceRows     bool           // the node has the fence table
+	IDs           *xid.Server    // set if its transaction is fenced by its ID
+	Receipt       *xid.Receipt   // the transaction's, if IDs is set
 	sentFrom      topology.Mark
 	Sent          bool  // the attempt came as far as sending the statement itself
 	Started       int64 // by the cluster's clock
@@ -62,8 +66,9 @@ func (st *Statement) classified(info stmtclass.Info) {
 	st.Info = info
 	st.ReadOnly = st.ReadOnly && !info.Changes
 	st.Last = st.Last && !info.ControlsTx && !info.Copy
-	if st.Last && (st.MayBeReadOnly || info.SetsReadOnly) && (st.MayWrite() || st.FencedTx) {
-		st.Last = false // whether the fence's row can travel with it must be asked first
+	needsID := st.IDs != nil && !st.FenceRows && !st.Receipt.Known()
+	if st.Last && (st.MayBeReadOnly || info.SetsReadOnly || needsID) && (st.MayWrite() || st.FencedTx) {
+		st.Last = false // the fence needs an answer of the server before COMMIT
 	}
 }
 

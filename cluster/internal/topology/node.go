@@ -35,6 +35,12 @@ func (n *Node) ImplicitTx() bool { return n.implicitTx.Load() }
 // SetImplicitTx records the answer of ImplicitTx.
 func (n *Node) SetImplicitTx(seen bool) { n.implicitTx.Store(seen) }
 
+// Findings returns the last value of SetFindings, or nil.
+func (n *Node) Findings() any { return n.findings.Load() }
+
+// SetFindings keeps what Config.Examine has found out. All values must be of one type.
+func (n *Node) SetFindings(v any) { n.findings.Store(v) }
+
 // Widen changes the limit of the node's pool by delta, for leases that have no slot.
 func (n *Node) Widen(delta int) { n.pool.Widen(delta) }
 

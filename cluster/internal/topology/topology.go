@@ -128,6 +128,7 @@ type Node struct {
 	load     *balancer.Load
 	breaker  *health.Breaker
 
+	findings   atomic.Value // of Config.Examine
 	implicitTx atomic.Bool  // several statements before one Sync were seen to be one transaction
 	reported   health.State // last told to the listener; the monitor's goroutine's
 	counters   counters

@@ -1,0 +1,52 @@
+package commitfence
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/cluster/internal/syncrep"
+	"github.com/anywriter/anywriter/cluster/internal/xid"
+	"github.com/anywriter/anywriter/internal/outcome"
+)
+
+// terminateAfter is how long a transaction may stay in progress before its session is
+// ended. A COMMIT that has arrived is done in a few milliseconds.
+const terminateAfter = 25 * time.Millisecond
+
+// askByID asks one server for the status of the transaction's ID.
+func askByID(ctx context.Context, conn *pgconn.PgConn, tx Lost, sameNode bool) (outcome.Outcome, error) {
+	q := xid.Inquiry{Conn: conn, Receipt: tx.Receipt}
+	defer q.Close(ctx)
+	answer, err := q.Ask(ctx)
+	if err != nil {
+		return outcome.CommitSent, err
+	}
+	out, err := tx.Receipt.Decide(answer, tx.At, sameNode)
+	switch {
+	case errors.Is(err, xid.ErrRunning) && time.Since(tx.At) >= terminateAfter:
+		if refusal := q.Terminate(ctx); refusal != nil {
+			// Not wrapped, which would make it hopeless: the transaction may end by itself.
+			err = fmt.Errorf("%w, and its session can't be ended: %v", err, refusal)
+		}
+	case out == outcome.Committed && answer.Standbys && (answer.Waits || tx.Chosen):
+		return confirmed(conn, func() error { return q.AwaitStandbys(ctx, answer) })
+	}
+	return out, err
+}
+
+// confirmed runs a commit, and returns Committed if it has waited for the standbys.
+func confirmed(conn *pgconn.PgConn, commit func() error) (outcome.Outcome, error) {
+	_ = syncrep.Take(conn) // forget older warnings
+	err := commit()
+	if w := syncrep.Take(conn); err == nil && w != nil {
+		err = ErrUnreplicated // this wait was interrupted, too
+	}
+	if err != nil {
+		return outcome.CommitSent, fmt.Errorf("%w: %w", errOnlyThere, err)
+	}
+	return outcome.Committed, nil
+}

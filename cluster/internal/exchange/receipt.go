@@ -1,0 +1,65 @@
+package exchange
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/anywriter/anywriter/cluster/internal/bundle"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+	"github.com/anywriter/anywriter/cluster/internal/prepared"
+)
+
+// minCacheForQuestion is the smallest statement cache in which the question for a
+// transaction's ID gets a place. In a smaller one it would keep displacing statements.
+const minCacheForQuestion = 8
+
+// wantsReceipt reports whether the question for the transaction's ID should follow the
+// statement. It follows only DML, which has taken a snapshot already: after LOCK TABLE,
+// for example, a query would change what the transaction sees.
+func (x *Exchange) wantsReceipt() bool {
+	return x.IDs != nil && !x.Receipt.Known() && !x.Last && x.Info.DML && x.MayWrite()
+}
+
+// prepareQuestion prepares the question on a connection that keeps statements by name.
+func (x *Exchange) prepareQuestion(ctx context.Context) error {
+	stmts := x.Conn.Stmts
+	if !x.wantsReceipt() || !x.Named || stmts.Capacity() < minCacheForQuestion || stmts.Get(x.IDs.Question) != nil {
+		return nil
+	}
+	entry, err := x.Conn.Preparer.Describe(ctx, prepared.Request{SQL: x.IDs.Question, Named: true})
+	if err == nil {
+		stmts.Put(x.IDs.Question, entry)
+	}
+	return err
+}
+
+// addQuestion adds the question for the transaction's ID to a bundle.
+func (x *Exchange) addQuestion(b *bundle.Bundle) {
+	if e := x.Conn.Stmts.Get(x.IDs.Question); x.Named && e != nil && e.Desc.Name != "" {
+		b.Statement(e.Desc, nil, nil, x.IDs.Formats)
+	} else {
+		b.Params(x.IDs.Question, nil, nil, nil, x.IDs.Formats)
+	}
+}
+
+// readReceipt reads the answer to the question.
+func (x *Exchange) readReceipt(b *bundle.Bundle) error {
+	answer, err := b.Next()
+	if err == nil {
+		*x.Receipt, err = x.IDs.Read(answer)
+	}
+	if pgerr.Code(err) != "" {
+		x.Conn.Stmts.Drop(x.IDs.Question) // the server may have lost it
+		return fmt.Errorf("asking for the transaction's ID: %w", err)
+	}
+	return err
+}
+
+// DemandReceipt asks for the transaction's ID in a round trip of its own. A transaction
+// without one gets one, because it may still write at COMMIT, as NOTIFY does.
+func (x *Exchange) DemandReceipt(ctx context.Context) (err error) {
+	if *x.Receipt, err = x.IDs.Read(x.Conn.PG.ExecParams(ctx, x.IDs.Demand, nil, nil, nil, x.IDs.Formats)); err != nil {
+		return fmt.Errorf("asking for the transaction's ID: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,164 @@
+package xid_test
+
+import (
+	"os"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/sqltest/faultproxy"
+)
+
+// ofWriter completes a query for the session of the only transaction that has written.
+const ofWriter = " from pg_stat_activity where backend_xid is not null"
+
+// reuse commits other transactions, and reports whether one of them got the ID.
+func reuse(t *testing.T, s server, id string) bool {
+	ask(t, s, "do 'begin for i in 1..20 loop perform txid_current(); commit; end loop; end'")
+	return ask(t, s, "select txid_status("+id+")") == "committed"
+}
+
+func crashServer(t *testing.T, pg *pgtest.Server) {
+	require.NoError(t, pg.Kill())
+	require.NoError(t, pg.Restart())
+}
+
+// crashSession kills the writer's process. The postmaster stays, and recovers.
+func crashSession(t *testing.T, pg *pgtest.Server) {
+	pid, err := strconv.Atoi(ask(t, pg, "select pid"+ofWriter))
+	require.NoError(t, err)
+	checkpointer := "(select pid from pg_stat_activity where backend_type = 'checkpointer')"
+	before := ask(t, pg, "select "+checkpointer)
+	process, err := os.FindProcess(pid)
+	require.NoError(t, err)
+	require.NoError(t, process.Kill())
+	until(t, pg, checkpointer+" <> "+before)
+}
+
+// TestReusedID has the server report "committed" for the ID of a transaction that was lost.
+func TestReusedID(t *testing.T) {
+	takesLong(t)
+	for name, crash := range map[string]func(*testing.T, *pgtest.Server){
+		"server":  crashServer,
+		"session": crashSession,
+		"server, then a clean restart": func(t *testing.T, pg *pgtest.Server) {
+			crashServer(t, pg)
+			require.NoError(t, pg.Restart())
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			pg := startPostgres(t)
+			// The ID isn't reused if the server happens to write its log before the crash.
+			for reused, tries := 0, 0; reused < 2; tries++ {
+				require.Less(t, tries, 30)
+				r := open(t, "", pg)
+				release := r.holdResolver()
+				ended := r.abandon(t, r.begin(t, insert))
+				id := ask(t, pg, "select backend_xid"+ofWriter)
+				crash(t, pg)
+				again := reuse(t, pg, id)
+				release()
+				if err := <-ended; again {
+					requireOutcome(t, cluster.CommitSent, err)
+					require.ErrorContains(t, err, "may have given it to another transaction")
+					reused++
+				} else {
+					requireOutcome(t, cluster.DefinitelyAborted, err)
+				}
+				r.close()
+			}
+			require.Equal(t, "0", ask(t, pg, count))
+		})
+	}
+}
+
+func TestRestart(t *testing.T) {
+	takesLong(t)
+	pg := startPostgres(t)
+	r := open(t, "", pg)
+	release := r.holdResolver()
+	committed := r.commit(t.Context(), t, r.begin(t, insert), faultproxy.CutReply)
+	aborted := r.abandon(t, r.begin(t, insert))
+	until(t, pg, "count(*) = 1 from t")
+	require.NoError(t, pg.Restart())
+	release()
+	require.NoError(t, <-committed)
+	requireOutcome(t, cluster.DefinitelyAborted, <-aborted)
+}
+
+func TestPromotion(t *testing.T) {
+	takesLong(t)
+	primary := startPostgres(t)
+	ask(t, primary, "create role app login; grant all on t to app")
+	standby := primary.Standby(t)
+	r := open(t, "&user=app", primary, standby)
+	require.NoError(t, r.Ping(t.Context()))
+	release := r.holdResolver()
+	unfinished := r.abandon(t, r.begin(t, insert))
+	began := time.Now()
+	s := r.begin(t, insert)
+	took := time.Since(began)
+	replicated := r.commit(t.Context(), t, s, faultproxy.DropReply)
+	until(t, standby, "count(*) = 1 from t")
+	// The driver dates the loss too early by the time that the receipt has travelled.
+	ask(t, primary, "select pg_sleep("+strconv.FormatFloat(took.Seconds(), 'f', 6, 64)+")")
+
+	require.NoError(t, standby.Set("primary_conninfo", ""))
+	until(t, primary, "count(*) = 0 from pg_stat_replication")
+	s = r.begin(t, insert)
+	id := ask(t, primary, "select max(backend_xid::text::int8)"+ofWriter)
+	reused := r.commit(t.Context(), t, s, faultproxy.DropReply)
+	until(t, primary, "count(*) = 2 from t")
+	reuse(t, primary, id)
+	reuse(t, primary, id) // the standby won't get this far
+	unused := r.commit(t.Context(), t, r.begin(t, insert), faultproxy.DropReply)
+
+	require.NoError(t, primary.Kill())
+	require.NoError(t, standby.Promote())
+	require.True(t, reuse(t, standby, id))
+	release()
+	require.NoError(t, <-replicated)
+	requireOutcome(t, cluster.DefinitelyAborted, <-unfinished)
+	requireOutcome(t, cluster.CommitSent, <-reused)
+	requireOutcome(t, cluster.DefinitelyAborted, <-unused)
+	require.Equal(t, "1", ask(t, standby, count))
+}
+
+// A standby that lags doesn't know the ID yet, which proves nothing.
+func TestLaggingStandby(t *testing.T) {
+	takesLong(t)
+	primary := startPostgres(t)
+	standby := primary.Standby(t)
+	ask(t, standby, "select pg_wal_replay_pause()")
+	r := open(t, "&fence_resolve_timeout=300ms", primary, standby)
+	release := r.holdResolver()
+	ended := r.commit(t.Context(), t, r.begin(t, insert), faultproxy.DropReply)
+	until(t, primary, "count(*) = 1 from t")
+	require.NoError(t, primary.Kill())
+	release()
+	requireOutcome(t, cluster.CommitSent, <-ended)
+}
+
+func TestSynchronousStandby(t *testing.T) {
+	takesLong(t)
+	primary := startPostgres(t)
+	standby := primary.Standby(t)
+	require.NoError(t, primary.Set("synchronous_standby_names", "*"))
+	until(t, primary, "count(*) = 1 from pg_stat_replication where sync_state = 'sync'")
+	const waiting = " from pg_stat_activity where wait_event = 'SyncRep'"
+	for _, end := range []string{"pg_cancel_backend", "pg_terminate_backend"} {
+		r := open(t, "&synchronous_commit=local", primary)
+		require.NoError(t, standby.Freeze())
+		ended := r.commit(t.Context(), t, r.begin(t, "set local synchronous_commit = on", insert), faultproxy.Observe)
+		until(t, primary, "count("+end+"(pid)) > 0"+waiting+" and query = 'commit'")
+		until(t, primary, "count(*) > 0"+waiting+" and query like '%emit_message%'")
+		require.Empty(t, ended, "an outcome before the standby has the commit")
+		require.NoError(t, standby.Thaw())
+		require.NoError(t, <-ended)
+		until(t, primary, "count(*) = 0"+waiting)
+	}
+}

@@ -1,0 +1,154 @@
+package xid
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+)
+
+// The txid_ functions exist since PostgreSQL 10. Version 13 added the names
+// pg_current_xact_id, pg_current_xact_id_if_assigned and pg_xact_status for the same code.
+const (
+	assignedID = "pg_catalog.txid_current_if_assigned()"
+	anyID      = "pg_catalog.txid_current()"
+	runColumns = "pg_catalog.pg_postmaster_start_time(), pg_catalog.pg_last_wal_replay_lsn()"
+	// logRecord writes an empty record with the transaction's ID to the log.
+	logRecord = "pg_catalog.pg_logical_emit_message(true, 'anywriter', ''::pg_catalog.text)"
+)
+
+// Server is what an examination has found out about a server. It is immutable.
+type Server struct {
+	// Question asks for a Receipt, which has no ID if the transaction hasn't written yet.
+	// Demand gives the transaction an ID if it has none. Both take Formats.
+	Question, Demand string
+	// Formats are the result formats: binary, which no setting of a session changes.
+	Formats []int16
+	// Simulated is set for the simulator, which never gives an ID out twice.
+	Simulated bool
+	// Complete is set if the role may end its own sessions, and a commit can be
+	// recognised after a promotion.
+	Complete bool
+
+	run     run
+	history history
+}
+
+// Supports returns an error unless IDs decide outcomes on an engine.
+func Supports(p *engine.Profile) error {
+	switch {
+	case p.Name == "postgres", p.Name == "simnode":
+		return nil
+	case p.Fence.Valid:
+		return errors.New("it has no pg_xact_status that holds for all nodes; use commit_fence=table")
+	default:
+		return errors.New(p.Fence.Why)
+	}
+}
+
+// Examine tries the questions on a server that takes writes, so that none of them fails
+// inside a transaction of the application.
+func Examine(ctx context.Context, conn *pgconn.PgConn) (*Server, error) {
+	s := &Server{Formats: []int16{1}}
+	if system, ok := simulated(conn); ok {
+		s.Simulated, s.history.system = true, system
+		s.Question, s.Demand = "select "+assignedID, "select "+anyID
+		return s, nil
+	}
+	row, err := queryRow(ctx, conn, 7, "select "+runColumns+", "+
+		// Consumers of logical decoding would receive the records.
+		"coalesce(pg_catalog.current_setting('effective_wal_level', true), pg_catalog.current_setting('wal_level')) = 'replica' and "+
+		executable("'public'", "'pg_logical_emit_message'")+", "+
+		"pg_catalog.pg_has_role(session_user, 'usage') and "+executable("current_user", "'pg_terminate_backend'")+", "+
+		executable("current_user", "'txid_current'")+", pg_catalog.txid_status(1), "+assignedID)
+	if err != nil {
+		return nil, err
+	}
+	if !isTrue(row[4]) {
+		return nil, errors.New("the role may not call txid_current()")
+	}
+	s.run = run{integer(row[0]), integer(row[1])}
+	if s.history, err = readHistory(ctx, conn); err != nil && !refused(err) {
+		return nil, err
+	}
+	rest := ", " + runColumns
+	if isTrue(row[2]) && s.history.system != "" {
+		s.Complete = isTrue(row[3])
+		rest += ", case when " + assignedID + " is not null then " + logRecord + " end, pg_catalog.clock_timestamp()"
+	}
+	s.Question = "select " + assignedID + rest
+	s.Demand = "select case when not pg_catalog.pg_is_in_recovery() then " + anyID + " end" + rest
+	return s, nil
+}
+
+// executable is the condition that a role may call the built-in functions of a name.
+func executable(role, name string) string {
+	return "(select pg_catalog.bool_and(pg_catalog.has_function_privilege(" + role + ", p.oid, 'execute')) " +
+		"from pg_catalog.pg_proc p where p.proname = " + name + " and p.pronamespace = 'pg_catalog'::pg_catalog.regnamespace)"
+}
+
+// refused reports whether the server lacks a function or doesn't let the role call it.
+func refused(err error) bool {
+	code := pgerr.Code(err)
+	return code == "42501" || code == "42883" || code == "0A000" || code == "55000"
+}
+
+// simulated returns the identity of the simulated cluster whose own engine runs the session.
+func simulated(conn *pgconn.PgConn) (system string, ok bool) {
+	p := engine.Detect(conn.ParameterStatus, "")
+	return conn.ParameterStatus(p.ClusterParameter), p.Name == "simnode" && !p.Processes
+}
+
+func readHistory(ctx context.Context, conn *pgconn.PgConn) (history, error) {
+	postgres, _ := engine.ByName("postgres")
+	row, err := queryRow(ctx, conn, 3, "select s.system_identifier, ("+postgres.Timeline+"), a.stats_reset "+
+		"from pg_catalog.pg_control_system() s, pg_catalog.pg_stat_archiver a")
+	if err != nil {
+		return history{}, err
+	}
+	return history{system: strconv.FormatInt(integer(row[0]), 10), timeline: integer(row[1]), resetMicros: integer(row[2])}, nil
+}
+
+// Read reads the answer to Question or Demand, and closes it.
+func (s *Server) Read(answer *pgconn.ResultReader) (Receipt, error) {
+	var v [5]int64
+	if answer.NextRow() {
+		row := answer.Values()
+		for i := range min(len(row), len(v)) {
+			v[i] = integer(row[i])
+		}
+	}
+	if _, err := answer.Close(); err != nil {
+		return Receipt{}, err
+	}
+	return Receipt{id: v[0], server: s, run: run{v[1], v[2]}, lsn: v[3], atMicros: v[4], received: time.Now()}, nil
+}
+
+// queryRow returns the only row of a query, in binary form.
+func queryRow(ctx context.Context, conn *pgconn.PgConn, columns int, sql string) ([][]byte, error) {
+	res := conn.ExecParams(ctx, sql, nil, nil, nil, []int16{1}).Read()
+	if res.Err != nil {
+		return nil, res.Err
+	}
+	if len(res.Rows) != 1 || len(res.Rows[0]) != columns {
+		return nil, fmt.Errorf("the server's answer isn't one row of %d values", columns)
+	}
+	return res.Rows[0], nil
+}
+
+// integer decodes a bigint, timestamptz or pg_lsn. NULL is 0.
+func integer(value []byte) int64 {
+	if len(value) != 8 {
+		return 0
+	}
+	return int64(binary.BigEndian.Uint64(value))
+}
+
+func isTrue(value []byte) bool { return len(value) == 1 && value[0] == 1 }
