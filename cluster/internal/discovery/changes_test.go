@@ -5,9 +5,11 @@ import (
 	"errors"
 	"net"
 	"runtime"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
@@ -150,6 +152,45 @@ func TestStrangerDoesNotReplaceDeadNodes(t *testing.T) {
 		w.answer("stranger")
 		w.has("a")
 		require.ErrorContains(w, w.db.Ping(), "stranger:5432")
+	})
+}
+
+func TestSeedDefinesTheCluster(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.route("stranger", w.start(simnode.Config{Nodes: 1}), 1)
+		w.routes.Store("far", func(ctx context.Context) (net.Conn, error) {
+			pass(100 * time.Millisecond)
+			return w.dial(ctx, "tcp", "a:1")
+		})
+		w.open("host=far discover=func")
+		w.answer("stranger")
+		w.has("far")
+		require.NoError(w, w.db.Ping())
+	})
+}
+
+// Operations are in the middle of picking a node while the only one is replaced.
+func TestConstantChange(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.open("host=a discover=func discover_interval=10ms max_conns_per_node=2")
+		for i := range 60 {
+			host := string("bca"[i/2%3])
+			pass(10 * time.Millisecond)
+			var all sync.WaitGroup
+			for range 6 {
+				all.Go(func() {
+					for range 5 {
+						_, err := w.db.Exec("select 1")
+						assert.NoError(w, err)
+					}
+				})
+			}
+			w.answers <- func() ([]cluster.DiscoveredNode, error) { return []cluster.DiscoveredNode{{Addr: host}}, nil }
+			all.Wait()
+			if pass(time.Millisecond); i%2 == 1 {
+				w.has(host)
+			}
+		}
 	})
 }
 

@@ -101,6 +101,7 @@ func (d *Discovery) Wait(ctx context.Context) error {
 
 // run asks for the list again and again.
 func (d *Discovery) run(ctx context.Context) {
+	d.awaitSeeds(ctx)
 	random := rand.New(rand.NewPCG(d.topology.Seed(), 0))
 	for retry := firstRetry; ctx.Err() == nil; {
 		d.turn <- struct{}{}
@@ -112,6 +113,24 @@ func (d *Discovery) run(ctx context.Context) {
 			retry = min(2*retry, d.interval)
 		} else {
 			retry = firstRetry
+		}
+	}
+}
+
+// awaitSeeds gives the seeds a moment to answer their probes. The first server that answers
+// defines the cluster, and that should be a seed. A silent seed isn't asked first, either.
+func (d *Discovery) awaitSeeds(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, grace)
+	defer cancel()
+	for ctx.Err() == nil {
+		nodes, changed := d.topology.Survey()
+		if slices.ContainsFunc(nodes, func(n topology.Status) bool { return n.Ready }) ||
+			!slices.ContainsFunc(nodes, func(n topology.Status) bool { return n.Pending }) {
+			return
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
 		}
 	}
 }

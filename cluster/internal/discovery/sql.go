@@ -44,7 +44,8 @@ func errNoQuery(p engine.Profile) error {
 // list returns the answer of the first informant that gives one.
 func (s *sqlSource) list(ctx context.Context, seeds Seeds, doubted bool) ([]entry, error) {
 	var first error
-	for _, from := range informants(s.survey(ctx), seeds, s.asked, doubted || s.failed) {
+	nodes, _ := s.topology.Survey()
+	for _, from := range informants(nodes, seeds, s.asked, doubted || s.failed) {
 		replies, errs := askAll(ctx, 1, seeds.Settings.DialTimeout, func(ctx context.Context, _ int) (reply, error) {
 			return s.ask(ctx, from, seeds.Settings.DiscoverQuery)
 		})
@@ -59,25 +60,6 @@ func (s *sqlSource) list(ctx context.Context, seeds Seeds, doubted bool) ([]entr
 		}
 	}
 	return nil, first
-}
-
-// survey returns the state of the nodes. At the start it gives the seeds a moment to
-// answer their probes, so that a silent one isn't asked first.
-func (s *sqlSource) survey(ctx context.Context) []topology.Status {
-	ctx, cancel := context.WithTimeout(ctx, grace)
-	defer cancel()
-	for {
-		nodes, changed := s.topology.Survey()
-		if s.asked != "" || slices.ContainsFunc(nodes, func(n topology.Status) bool { return n.Ready }) ||
-			!slices.ContainsFunc(nodes, func(n topology.Status) bool { return n.Pending }) {
-			return nodes
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return nodes
-		}
-	}
 }
 
 // informants returns the servers to ask, in order: members that take writes, or else the
