@@ -1,0 +1,230 @@
+package mesh
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/sqltest/check"
+	"github.com/anywriter/anywriter/sqltest/history"
+)
+
+var long = flag.Bool("long", false, "run the tests on a pglogical mesh")
+
+// TestMesh follows one mesh through its life. Each step needs the ones before it.
+func TestMesh(t *testing.T) {
+	if !*long {
+		t.Skip("starts three servers: run with -long")
+	}
+	m := start(t)
+	for _, step := range []struct {
+		name string
+		run  func(*testing.T)
+	}{
+		{"discovery", m.discovery},
+		{"routing", m.routing},
+		{"stale read", m.staleRead},
+		{"lost update", m.lostUpdate},
+		{"one key twice", m.oneKeyTwice},
+		{"money from nothing", m.moneyFromNothing},
+		{"WithKey", m.withKey},
+		{"no fence", m.noFence},
+		{"roles", m.roles},
+		{"failover", m.failover},
+	} {
+		if !t.Run(step.name, step.run) {
+			return
+		}
+	}
+}
+
+func (m *mesh) open(t *testing.T) *client {
+	c := open(t, m.addrs(0, 1, 2), "")
+	c.awaitNodes(t, m.addrs(0, 1, 2))
+	return c
+}
+
+func (m *mesh) on(server int) context.Context {
+	return driver.WithNode(context.Background(), m.addrs(server))
+}
+
+// discovery builds the mesh under a client that knows one server.
+func (m *mesh) discovery(t *testing.T) {
+	c := open(t, m.addrs(0), "&discover=sql")
+	require.ErrorContains(t, c.cluster.WaitDiscovery(t.Context()), "42501")
+	for _, s := range m.servers {
+		s.exec(t, grants)
+	}
+	c.load(t, func() {
+		m.subscribe(t, 0, 1)
+		m.subscribe(t, 1, 0)
+		m.subscribe(t, 0, 2)
+		m.subscribe(t, 1, 2)
+		eventually(t, func(t *assert.CollectT) {
+			assert.Contains(t, c.warned(), m.addrs(2)+" is listed, but not used: it doesn't receive the changes")
+		})
+		c.awaitNodes(t, m.addrs(0, 1))
+		require.Zero(t, m.servers[2].number(t, "select count(*) from ids"))
+		m.subscribe(t, 2, 1)
+		m.subscribe(t, 2, 0)
+		c.awaitNodes(t, m.addrs(0, 1, 2))
+	})
+	breaks(t, c.checkIDs(t, m.servers...))
+}
+
+func (m *mesh) routing(t *testing.T) {
+	c := m.open(t)
+	m.lagging(t, func() {
+		c.load(t, func() {
+			for _, s := range m.servers { // has only the rows that were written there
+				s.await(t, 20, "select least(count(*), 20) from ids where run = $1", t.Name())
+			}
+		})
+	})
+	for _, s := range m.servers {
+		breaks(t, c.checkIDs(t, s))
+	}
+}
+
+const readCounter = "select n from counters where run = $1"
+
+// counter calls f while replication lags, and checks a counter on every server afterwards.
+func (m *mesh) counter(t *testing.T, f func(increment, read func(context.Context)), broken ...check.Invariant) {
+	c := m.open(t)
+	m.servers[0].exec(t, "insert into counters values ($1, 0)", t.Name())
+	m.lagging(t, func() {
+		f(func(ctx context.Context) {
+			c.do(ctx, history.Op{Kind: history.Increment}, "update counters set n = n + 1 where run = $1 returning n", t.Name())
+		}, func(ctx context.Context) {
+			c.do(ctx, history.Op{Kind: history.Read}, readCounter, t.Name())
+		})
+	})
+	for _, s := range m.servers {
+		breaks(t, check.Counter(c.Ops(), s.number(t, readCounter, t.Name())), broken...)
+	}
+}
+
+func (m *mesh) staleRead(t *testing.T) {
+	m.counter(t, func(increment, read func(context.Context)) {
+		increment(m.on(0))
+		read(m.on(0))
+		read(m.on(1))
+	}, check.StaleRead)
+}
+
+func (m *mesh) lostUpdate(t *testing.T) {
+	m.counter(t, func(increment, _ func(context.Context)) {
+		for i := range m.servers {
+			increment(m.on(i))
+		}
+	}, check.Lost)
+}
+
+func (m *mesh) withKey(t *testing.T) {
+	m.counter(t, func(increment, read func(context.Context)) {
+		for range 6 {
+			increment(driver.WithKey(t.Context(), "counter"))
+			read(driver.WithKey(t.Context(), "counter"))
+		}
+	})
+}
+
+func (m *mesh) oneKeyTwice(t *testing.T) {
+	c := m.open(t)
+	m.lagging(t, func() {
+		c.insert(m.on(0), t.Name(), 1, "first")
+		c.insert(m.on(1), t.Name(), 1, "second")
+	})
+	breaks(t, c.checkIDs(t, m.servers...), check.Unique, check.Lost)
+}
+
+// moneyFromNothing makes two transfers from one account. Conflicts are settled row by row,
+// so both credits stay, and one debit.
+func (m *mesh) moneyFromNothing(t *testing.T) {
+	c := open(t, m.addrs(0, 1, 2), "&default_transaction_isolation=serializable")
+	m.servers[0].exec(t, "insert into accounts values (1, 100), (2, 100), (3, 100)")
+	m.lagging(t, func() {
+		for i := range 2 {
+			op := history.Op{Kind: history.Transfer, ID: fmt.Sprint(i), Key: 1, To: 2 + i, Amount: 10}
+			c.do(m.on(i), op, `with moved as (update accounts set balance = balance + case id when 1 then -10 else 10 end where id in (1, $2))
+				insert into ledger values ($1, 1, $2, 10) returning amount`, op.ID, op.To)
+		}
+	})
+	for _, s := range m.servers {
+		final := check.BankFinal{Balances: map[int]int64{}}
+		var e check.Entry
+		s.each(t, "table accounts", func() { final.Balances[e.To] = e.Amount }, &e.To, &e.Amount)
+		s.each(t, "table ledger", func() { final.Ledger = append(final.Ledger, e) }, &e.ID, &e.From, &e.To, &e.Amount)
+		breaks(t, check.Bank(check.BankRules{Accounts: 3, Initial: 100}, c.Ops(), final), check.Conserved, check.Books)
+	}
+}
+
+func (m *mesh) noFence(t *testing.T) {
+	err := open(t, m.addrs(0, 1, 2), "&commit_fence=table").Ping()
+	require.ErrorAs(t, err, new(*cluster.FenceError))
+	require.ErrorContains(t, err, "replication is asynchronous")
+}
+
+// roles closes one server to writes, and opens it again.
+func (m *mesh) roles(t *testing.T) {
+	const write = "with w as (delete from ids where false) select inet_server_port()"
+	s := m.servers[1]
+	c := open(t, m.addrs(0, 1, 2), "&read_from=prefer_replicas&probe_interval=250ms")
+	port := func(t require.TestingT, query string) (port int) {
+		require.NoError(t, c.QueryRowContext(driver.WithIdempotent(context.Background()), query).Scan(&port))
+		return port
+	}
+	c.awaitNodes(t, m.addrs(0, 1, 2))
+	require.NoError(t, s.Set("default_transaction_read_only", "on"))
+	eventually(t, func(t *assert.CollectT) { assert.Equal(t, cluster.RoleReadOnly, c.cluster.Stats().Nodes[1].Role) })
+	for range 9 {
+		require.NotEqual(t, s.Port(), port(t, write))
+	}
+	require.Zero(t, c.cluster.Stats().Nodes[1].Ops)
+	eventually(t, func(t *assert.CollectT) {
+		for range 6 {
+			assert.Equal(t, s.Port(), port(t, "select inet_server_port()"))
+		}
+	})
+	require.NoError(t, s.Set("default_transaction_read_only", "off"))
+	eventually(t, func(t *assert.CollectT) { assert.Equal(t, s.Port(), port(t, write)) })
+}
+
+// failover cuts the seed off from its subscribers, kills it under load, and removes it.
+func (m *mesh) failover(t *testing.T) {
+	c := open(t, m.addrs(0), "&discover=sql")
+	c.awaitNodes(t, m.addrs(0, 1, 2))
+	dead, survivors := m.servers[0], m.servers[1:]
+	for i, s := range survivors {
+		s.exec(t, "select pglogical.alter_subscription_disable($1, true)", subscription(i+1, 0))
+	}
+	dead.await(t, 0, "select count(*) from pg_replication_slots where active")
+	require.NoError(t, c.insert(m.on(0), t.Name(), -1, "stranded").Err)
+	c.load(t, func() {
+		require.NoError(t, dead.Kill())
+		for i, s := range survivors {
+			s.exec(t, "select pglogical.drop_subscription($1)", subscription(i+1, 0))
+		}
+		c.awaitNodes(t, m.addrs(1, 2))
+	})
+	v := c.checkIDs(t, survivors...)
+	t.Log(v)
+	require.Positive(t, v.Broken[check.Lost])
+	require.Len(t, v.Broken, 1)
+	require.Equal(t, v.Writes, v.OK+v.Unknown, "an insert fails only if its answer is lost")
+	for _, op := range c.Ops() {
+		if op.Err != nil {
+			require.ErrorContains(t, op.Err, dead.Addr())
+		}
+	}
+
+	require.NoError(t, dead.Restart())
+	dead.connect(t)
+	require.NoError(t, c.checkIDs(t, dead, survivors[0], survivors[1]).Err(""), "the lost rows are on the dead server's disk")
+}
