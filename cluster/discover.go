@@ -21,8 +21,8 @@ type Resolver = discovery.Resolver
 // requests for it have failed (Failures), and why the last one has, if it has (Error).
 type DiscoveryStats = discovery.Stats
 
-// WaitDiscovery waits until the first list of nodes is in force, or the first request for
-// it has failed. It returns the error of the latest request. Operations don't need it; it
+// WaitDiscovery waits until the first request for the list of nodes has had its effect, or
+// has failed. It returns the error of the latest request. Operations don't need it; it
 // is for programs that look at Stats or use WithNode right after Open. Without discovery
 // it returns nil at once.
 func (c *Cluster) WaitDiscovery(ctx context.Context) error {
