@@ -62,6 +62,7 @@ func (s *Session) noteForFence(o *operation) {
 	if !o.Info.DML || o.Info.Dirt&stmtclass.DirtSetting != 0 {
 		syncrep.Choose(o.Conn.PG, o.SQL)
 	}
+	s.tx.wrote = s.tx.wrote || s.tx.receipt.Known() // whatever the texts have shown
 	if !o.Fenced && (o.Info.EndsTx || o.Info.Malformed) {
 		s.tx.receipt = xid.Receipt{}
 	}

@@ -94,7 +94,8 @@ func WithReadOnly(ctx context.Context) context.Context {
 // answers Commit itself, with the context's error or sql.ErrTxDone, although the
 // transaction has been committed; RunTx returns nil then.
 // Outside a transaction, for a text of several commands and with
-// default_query_exec_mode=simple_protocol the hint has no effect.
+// default_query_exec_mode=simple_protocol the hint has no effect. Nor has it on a
+// transaction's first write with commit_fence=xid, which needs that write's answer.
 func WithCommit(ctx context.Context) context.Context {
 	h := hintsOf(ctx)
 	h.commit = true

@@ -87,7 +87,7 @@ type cutPlan struct {
 
 // String describes the plan in one line.
 func (p *cutPlan) String() string {
-	s := fmt.Sprintf("%v %q args=%v warm=%v fence=%v%s cancels=%v %v: %v %s nth %d place %d offset %d %v", p.kind, p.writes, p.args, p.warm, p.fence, p.means, p.cancels, p.params,
+	s := fmt.Sprintf("%v %q args=%v warm=%v fence=%v %s cancels=%v %v: %v %s nth %d place %d offset %d %v", p.kind, p.writes, p.args, p.warm, p.fence, p.means, p.cancels, p.params,
 		p.rule.Action, faultproxy.TypeName(p.rule.Direction, p.rule.Type), p.rule.Nth, p.rule.Place, p.rule.Offset, p.rule.Direction)
 	if p.pinned {
 		s += ", pinned"

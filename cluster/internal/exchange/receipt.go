@@ -15,9 +15,10 @@ const minCacheForQuestion = 8
 
 // wantsReceipt reports whether the question for the transaction's ID should follow the
 // statement. It follows only DML, which has taken a snapshot already: after LOCK TABLE,
-// for example, a query would change what the transaction sees.
+// for example, a query would change what the transaction sees. Reads are no exception,
+// because a view can hide a write.
 func (x *Exchange) wantsReceipt() bool {
-	return x.IDs != nil && !x.Receipt.Known() && !x.Last && x.Info.DML && x.MayWrite()
+	return x.IDs != nil && !x.Receipt.Known() && !x.Last && x.Info.DML && !x.ReadOnly
 }
 
 // prepareQuestion prepares the question on a connection that keeps statements by name.

@@ -28,15 +28,17 @@ func TestLostCommits(t *testing.T) {
 	takesLong(t)
 	pg := startPostgres(t)
 	ask(t, pg, "create table other (id int); create function f() returns int language sql as 'insert into t values (1) returning id'")
+	ask(t, pg, "create view v as select f(); create role writer; grant all on t to writer")
 	for name, texts := range map[string][]string{
 		"insert":           {insert},
+		"view":             {"select * from v"},
 		"function":         {"select f()"},
 		"no rows at first": {"delete from t where false", insert},
 		"savepoint":        {"savepoint a", insert, "select 1/0", "rollback to a", insert},
 		"SET TRANSACTION":  {"lock table t", "set transaction isolation level serializable", insert},
 		"made read-only":   {insert, "set transaction read only"},
 		"asynchronous":     {"set local synchronous_commit = off", insert},
-		"settings":         {"set local datestyle = german", "set local timezone = 'Asia/Tokyo'", "set local role pg_write_all_data", insert},
+		"settings":         {"set local datestyle = german", "set local timezone = 'Asia/Tokyo'", "set local role writer", insert},
 		"several commands": {insert + "; select 1"},
 		"block":            {"do 'begin perform f(); end'"},
 		"held cursor":      {"declare c cursor with hold for select f()"},

@@ -55,6 +55,7 @@ func TestReusedID(t *testing.T) {
 			// The ID isn't reused if the server happens to write its log before the crash.
 			for reused, tries := 0, 0; reused < 2; tries++ {
 				require.Less(t, tries, 30)
+				ask(t, pg, "checkpoint") // the crash mustn't lose the IDs of the last try
 				r := open(t, "", pg)
 				release := r.holdResolver()
 				ended := r.abandon(t, r.begin(t, insert))
@@ -149,6 +150,7 @@ func TestSynchronousStandby(t *testing.T) {
 	standby := primary.Standby(t)
 	require.NoError(t, primary.Set("synchronous_standby_names", "*"))
 	until(t, primary, "count(*) = 1 from pg_stat_replication where sync_state = 'sync'")
+	ask(t, primary, "checkpoint") // commits wait once the checkpointer has read the setting
 	const waiting = " from pg_stat_activity where wait_event = 'SyncRep'"
 	for _, end := range []string{"pg_cancel_backend", "pg_terminate_backend"} {
 		r := open(t, "&synchronous_commit=local", primary)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"flag"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -101,6 +102,9 @@ func open(t *testing.T, params string, servers ...server) *rig {
 		hosts = append(hosts, addr.String())
 	}
 	proxy.MustAdd(faultproxy.Rule{Direction: faultproxy.ToServer, Type: faultproxy.CancelRequest, Action: faultproxy.Cut, Times: -1})
+	if len(servers) == 1 {
+		params += "&probe_interval=1m" // a stalled machine mustn't look like a frozen server
+	}
 	c, err := cluster.Open(t.Context(), configure(t, params, hosts...))
 	require.NoError(t, err)
 	r := &rig{c, proxy}
@@ -153,7 +157,9 @@ func (r *rig) begin(t *testing.T, texts ...string) *cluster.Session {
 // commit starts a COMMIT and returns when the fault has hit it.
 func (r *rig) commit(ctx context.Context, t *testing.T, s *cluster.Session, action faultproxy.Action) <-chan error {
 	fault, ended := r.atCommit(action), make(chan error, 1)
-	go func() { ended <- s.Commit(ctx) }() // ends with fence_resolve_timeout at the latest
+	var committing sync.WaitGroup
+	t.Cleanup(committing.Wait)                       // before the session is released
+	committing.Go(func() { ended <- s.Commit(ctx) }) // ends with fence_resolve_timeout at the latest
 	await(t, fault)
 	return ended
 }
