@@ -71,7 +71,7 @@ type NodeStats struct {
 	Note string
 	// Breaker is the state of its breaker.
 	Breaker health.BreakerState
-	// RoundTrip is that of the last answered probe.
+	// RoundTrip is the mean of the recent probes.
 	RoundTrip time.Duration
 	// InFlight is the number of leases; Conns and Idle count the pool's
 	// connections, Sockets all open sockets but the prober's.

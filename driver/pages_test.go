@@ -15,7 +15,10 @@ import (
 // out.
 func TestPagesShowCompiledCode(t *testing.T) {
 	var sources []string
-	for _, pattern := range []string{"example*_test.go", "../*/example*_test.go", "../internal/apps/*_test.go"} {
+	for _, pattern := range []string{
+		"../cluster/otel/example_test.go", "../cluster/metrics/*/example_test.go",
+		"example*_test.go", "../*/example*_test.go", "../internal/apps/*_test.go",
+	} {
 		paths, err := filepath.Glob(pattern)
 		require.NoError(t, err)
 		for _, path := range paths {

@@ -1,0 +1,87 @@
+package prometheus
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	prom "github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"github.com/prometheus/client_golang/prometheus/testutil"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/pgtest"
+)
+
+type fixed cluster.Stats
+
+func (f fixed) Stats() cluster.Stats { return cluster.Stats(f) }
+
+func scrape(t *testing.T, collectors ...prom.Collector) string {
+	t.Helper()
+	registry := prom.NewPedanticRegistry()
+	registry.MustRegister(collectors...)
+	problems, err := testutil.GatherAndLint(registry)
+	require.NoError(t, err)
+	require.Empty(t, problems)
+	w := httptest.NewRecorder()
+	promhttp.HandlerFor(registry, promhttp.HandlerOpts{}).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/", nil))
+	return w.Body.String()
+}
+
+func TestScrape(t *testing.T) {
+	source := fixed{Queue: 3, Nodes: []cluster.NodeStats{
+		{
+			Addr: "a", State: health.Up, Version: "15\xff", Outcomes: cluster.Outcomes{CommitSent: 7},
+			Latency: cluster.Latency{Counts: [20]int64{0: 1, 1: 2, 19: 4}, Sum: time.Hour},
+		},
+		{Addr: "refuses", State: health.Up, Err: os.ErrPermission},
+		{Addr: "a", Note: "is being added"},
+	}}
+	text := scrape(t, NewCollector(source, "x"), NewCollector(fixed{}, "y"))
+	for _, line := range []string{
+		`queue_length{cluster="x"} 3`,
+		`queue_length{cluster="y"} 0`,
+		`node_up{cluster="x",node="a"} 1`,
+		`node_up{cluster="x",node="refuses"} 0`,
+		`node_state{cluster="x",node="a",state="Up"} 1`,
+		`node_state{cluster="x",node="a",state="Draining"} 0`,
+		`node_info{cluster="x",engine="",node="a",version="15?",zone=""} 1`,
+		`node_outcomes_total{cluster="x",node="a",outcome="CommitSent"} 7`,
+		`node_latency_seconds_bucket{cluster="x",node="a",le="0.000128"} 3`,
+		`node_latency_seconds_bucket{cluster="x",node="a",le="16.777216"} 3`,
+		`node_latency_seconds_bucket{cluster="x",node="a",le="+Inf"} 7`,
+		`node_latency_seconds_sum{cluster="x",node="a"} 3600`,
+	} {
+		require.Contains(t, text, "\nanywriter_"+line+"\n")
+	}
+}
+
+func TestScrapeOfPostgreSQL(t *testing.T) {
+	server := pgtest.Start(t, pgtest.Options{})
+	c, err := cluster.Open(t.Context(), cluster.Config{DSNs: []string{server.DSN() + "&acquire_timeout=60s&dial_timeout=60s&probe_interval=30s"}})
+	require.NoError(t, err)
+	defer c.Close()
+	s := c.NewSession()
+	_, err = s.Exec(t.Context(), "select 1", nil)
+	s.Release()
+	require.NoError(t, err)
+	c.Close() // a scrape may come later
+	text := scrape(t, NewCollector(c, "x"))
+	require.Contains(t, text, fmt.Sprintf(`outcomes_total{cluster="x",node=%q,outcome="Committed"} 1`, server.Addr()))
+	require.Contains(t, text, fmt.Sprintf(`engine="postgres",node=%q,version="%d`, server.Addr(), server.Major()))
+}
+
+func TestManualNamesEveryMetric(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/monitoring.md")
+	require.NoError(t, err)
+	for name := range NewCollector(fixed{}, "").descs {
+		require.True(t, strings.Contains(string(page), "`"+name+"`"), name)
+	}
+}

@@ -1,0 +1,89 @@
+package otel
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"strconv"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"go.opentelemetry.io/otel/attribute"
+	semconv "go.opentelemetry.io/otel/semconv/v1.37.0"
+
+	"github.com/anywriter/anywriter/cluster"
+)
+
+// Attributes for which the conventions have no name.
+const (
+	clusterKey = attribute.Key("anywriter.cluster")
+	nodeKey    = attribute.Key("anywriter.node")
+	attemptKey = attribute.Key("anywriter.attempt")
+	outcomeKey = attribute.Key("anywriter.outcome")
+)
+
+// attributes returns those that spans and metrics share. Each has few possible values.
+func (r *reporter) attributes(a cluster.AttemptEvent, operation string) []attribute.KeyValue {
+	system := semconv.DBSystemNamePostgreSQL
+	if a.Engine == "cockroachdb" {
+		system = semconv.DBSystemNameCockroachDB
+	}
+	out := append(make([]attribute.KeyValue, 0, 10), system, semconv.DBNamespace(a.Database), clusterKey.String(r.name))
+	if operation != "" {
+		out = append(out, semconv.DBOperationName(operation))
+	}
+	if a.Node != "" {
+		out = appendServer(out, a.Node)
+	}
+	if a.Outcome != cluster.Unknown {
+		out = append(out, outcomeKey.String(a.Outcome.String()))
+	}
+	if a.Err != nil {
+		out = append(out, semconv.ErrorTypeKey.String(errorType(a.Err)))
+		if code := sqlState(a.Err); code != "" {
+			out = append(out, semconv.DBResponseStatusCode(code))
+		}
+	}
+	return out
+}
+
+func appendServer(out []attribute.KeyValue, node string) []attribute.KeyValue {
+	out = append(out, nodeKey.String(node))
+	host, port, _ := net.SplitHostPort(node)
+	number, err := strconv.Atoi(port)
+	if err != nil { // a Unix socket
+		return append(out, semconv.ServerAddress(node))
+	}
+	return append(out, semconv.ServerAddress(host), semconv.ServerPort(number))
+}
+
+func (r *reporter) pool(node string) attribute.KeyValue {
+	return semconv.DBClientConnectionPoolName(r.name + "/" + node)
+}
+
+func sqlState(err error) string {
+	var said *pgconn.PgError
+	if errors.As(err, &said) {
+		return said.Code
+	}
+	return ""
+}
+
+// errorType returns the SQLSTATE, or the kind of an error that no server has sent.
+func errorType(err error) string {
+	switch code := sqlState(err); {
+	case code != "":
+		return code
+	case errors.Is(err, cluster.ErrNoNode):
+		return "no_node"
+	case errors.Is(err, context.Canceled):
+		return "canceled"
+	case errors.Is(err, context.DeadlineExceeded):
+		return "timeout"
+	case errors.As(err, new(net.Error)), errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF),
+		errors.Is(err, pgconn.ErrConnClosed), errors.Is(err, cluster.ErrSessionLost):
+		return "connection"
+	default:
+		return "_OTHER"
+	}
+}

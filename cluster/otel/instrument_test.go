@@ -1,0 +1,182 @@
+package otel
+
+import (
+	"database/sql"
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"go.opentelemetry.io/otel/codes"
+	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
+	"go.opentelemetry.io/otel/sdk/metric/metricdata"
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/simnode"
+)
+
+// fixture is an instrumented DB on one simulated node with a table t.
+type fixture struct {
+	node    *simnode.Node
+	db      *sql.DB
+	cluster *cluster.Cluster
+	tracer  trace.Tracer
+	spans   *tracetest.SpanRecorder
+	metrics *sdkmetric.ManualReader
+	stop    func() error
+}
+
+func instrumented(t *testing.T, text Text, test func(*testing.T, *fixture)) {
+	synctest.Test(t, func(t *testing.T) {
+		sim, err := simnode.Start(t.Context(), simnode.Config{Nodes: 1, InMemory: true})
+		require.NoError(t, err)
+		defer sim.Close()
+		config, err := driver.ParseConfig(sim.DSN() + "&max_conns_per_node=1")
+		require.NoError(t, err)
+		config.DialFunc = sim.Dial
+		f := &fixture{
+			node: sim.Node(1), db: sql.OpenDB(driver.NewConnector(config)),
+			spans: tracetest.NewSpanRecorder(), metrics: sdkmetric.NewManualReader(),
+		}
+		defer f.db.Close()
+		_, err = f.db.Exec("create table t (a text, b text)")
+		require.NoError(t, err)
+		f.cluster, err = driver.FromDB(f.db)
+		require.NoError(t, err)
+		traces := sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(f.spans))
+		f.tracer = traces.Tracer("test")
+		f.stop, err = Instrument(f.cluster, Config{
+			TracerProvider: traces, MeterProvider: sdkmetric.NewMeterProvider(sdkmetric.WithReader(f.metrics)), Text: text,
+		})
+		require.NoError(t, err)
+		test(t, f)
+	})
+}
+
+func attributesOf(span sdktrace.ReadOnlySpan) map[string]string {
+	out := map[string]string{}
+	for _, a := range span.Attributes() {
+		out[string(a.Key)] = fmt.Sprint(a.Value.AsInterface())
+	}
+	return out
+}
+
+// lines returns name, attempt, outcome and error of each span.
+func (f *fixture) lines() (out []string) {
+	for _, span := range f.spans.Ended() {
+		a := attributesOf(span)
+		out = append(out, strings.TrimSpace(fmt.Sprintln(span.Name(), a["anywriter.attempt"], a["anywriter.outcome"], a["error.type"])))
+	}
+	return out
+}
+
+// sums returns the sum over all series of each metric.
+func (f *fixture) sums(t *testing.T) map[string]float64 {
+	var data metricdata.ResourceMetrics
+	require.NoError(t, f.metrics.Collect(t.Context(), &data))
+	out := map[string]float64{}
+	for _, m := range data.ScopeMetrics[0].Metrics {
+		switch d := m.Data.(type) {
+		case metricdata.Sum[int64]:
+			for _, p := range d.DataPoints {
+				out[m.Name] += float64(p.Value)
+			}
+		case metricdata.Histogram[float64]:
+			for _, p := range d.DataPoints {
+				out[m.Name] += p.Sum
+			}
+		}
+	}
+	return out
+}
+
+func TestSpanPerAttempt(t *testing.T) {
+	instrumented(t, TextSanitized, func(t *testing.T, f *fixture) {
+		const insert = "insert into t values ('secret', $1)"
+		must := func(_ any, err error) { t.Helper(); require.NoError(t, err) }
+		ctx, parent := f.tracer.Start(t.Context(), "request")
+		must(f.node.RejectCommits(1))
+		must(f.db.ExecContext(ctx, insert, "secret"))
+		for _, end := range []func(*sql.Tx) error{(*sql.Tx).Commit, (*sql.Tx).Rollback} {
+			tx, err := f.db.BeginTx(ctx, nil)
+			require.NoError(t, err)
+			must(tx.ExecContext(ctx, "delete from t"))
+			require.NoError(t, end(tx))
+		}
+		must(f.node.DropCommitReply(simnode.AfterCommit, 1))
+		_, err := f.db.ExecContext(ctx, insert, "secret")
+		require.Error(t, err)
+		f.node.Kill()
+		time.Sleep(5 * time.Second)
+		require.Error(t, f.db.PingContext(ctx))
+
+		require.Equal(t, []string{
+			"INSERT t 1 DefinitelyAborted 40001", "INSERT t 2 Committed", "DELETE t 1", "COMMIT 1 Committed",
+			"DELETE t 1", "ROLLBACK 1 DefinitelyAborted", "INSERT t 1 CommitSent connection", "PING 1 NotSent no_node",
+		}, f.lines())
+		for _, span := range f.spans.Ended() {
+			require.Equal(t, parent.SpanContext(), span.Parent())
+			require.Equal(t, trace.SpanKindClient, span.SpanKind())
+			require.Equal(t, attributesOf(span)["error.type"] != "", span.Status().Code == codes.Error)
+		}
+		host, port, _ := net.SplitHostPort(f.node.Addr())
+		require.Equal(t, map[string]string{
+			"db.system.name": "postgresql", "db.namespace": "postgres", "db.operation.name": "INSERT",
+			"db.query.summary": "INSERT t", "db.query.text": "insert into t values (?, $1)",
+			"db.response.status_code": "40001", "error.type": "40001", "server.address": host, "server.port": port,
+			"anywriter.cluster": "default", "anywriter.node": f.node.Addr(), "anywriter.attempt": "1",
+			"anywriter.outcome": "DefinitelyAborted",
+		}, attributesOf(f.spans.Ended()[0]))
+	})
+}
+
+func TestValuesAreShownOnlyOnRequest(t *testing.T) {
+	for text, want := range map[Text]string{TextSanitized: "select ?::int", TextFull: "select 'secret'::int", TextNone: ""} {
+		instrumented(t, text, func(t *testing.T, f *fixture) {
+			_, err := f.db.Exec("select 'secret'::int")
+			require.ErrorContains(t, err, "secret")
+			span := f.spans.Ended()[0]
+			require.Equal(t, want, attributesOf(span)["db.query.text"])
+			require.Equal(t, text == TextFull, strings.Contains(span.Status().Description, "secret"))
+		})
+	}
+}
+
+func TestMetrics(t *testing.T) {
+	instrumented(t, TextSanitized, func(t *testing.T, f *fixture) {
+		holder := f.cluster.NewSession()
+		_, err := holder.Exec(t.Context(), "select 1", nil)
+		require.NoError(t, err)
+		time.AfterFunc(time.Second, holder.Release)
+		_, err = f.db.Exec("select pg_sleep(2)")
+		require.NoError(t, err)
+		synctest.Wait()
+		require.InDeltaMapValues(t, map[string]float64{
+			"db.client.operation.duration": 3, "db.client.connection.wait_time": 1, "db.client.connection.count": 1,
+			"db.client.connection.max": 1, "db.client.connection.pending_requests": 0, "db.client.connection.timeouts": 0,
+			"anywriter.node.up": 1, "anywriter.node.retries": 0,
+		}, f.sums(t), 0.1)
+		span := f.spans.Ended()[1]
+		require.InDelta(t, 3, span.EndTime().Sub(span.StartTime()).Seconds(), 0.1)
+
+		require.NoError(t, f.stop())
+		require.NoError(t, f.stop())
+		require.NoError(t, f.db.Ping())
+		require.Len(t, f.spans.Ended(), 2)
+		require.NotContains(t, f.sums(t), "anywriter.node.up")
+	})
+}
+
+func TestBadConfig(t *testing.T) {
+	_, err := Instrument(nil, Config{})
+	require.ErrorContains(t, err, "the cluster is nil")
+	_, err = Instrument(new(cluster.Cluster), Config{Text: 9})
+	require.ErrorContains(t, err, "Text is 9")
+}
