@@ -14,6 +14,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/cmd/anywriter/internal/page"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/workload"
@@ -44,6 +45,7 @@ type demoFlags struct {
 	seed     uint64
 	duration time.Duration
 	plain    bool
+	http     httpFlag
 	sabotage simnode.Sabotage
 }
 
@@ -56,7 +58,7 @@ func parseDemo(args []string, stderr io.Writer) (demoFlags, error) {
 	flags.DurationVar(&f.duration, "duration", 30*time.Second, "how long the bank works, "+shortestDemo.String()+" or more")
 	flags.BoolVar(&f.plain, "plain", false, "print lines instead of redrawing the screen, also on a terminal")
 	flags.StringVar(&sabotage, "sabotage", "", "break the cluster on purpose: lost-write, double-apply or stale-cache")
-	if err := parseFlags(flags, args, stderr); err != nil {
+	if err := parseFlags(flags, f.http.define(flags, args), stderr); err != nil {
 		return f, err
 	}
 	var err error
@@ -89,6 +91,7 @@ type demo struct {
 	bank     *workload.Bank
 	schedule *simnode.Schedule
 	view     view
+	page     string // the address of --http, or ""
 }
 
 // runDemo runs the bank and prints the verdict.
@@ -99,7 +102,7 @@ func runDemo(ctx context.Context, args []string, stdout, stderr io.Writer) error
 	}
 	d := &demo{flags: flags, view: newView(stdout, flags.plain)}
 	defer d.close()
-	verdict, err := d.run(ctx)
+	verdict, err := d.run(ctx, stdout, stderr)
 	if ctx.Err() != nil {
 		return errInterrupted
 	}
@@ -117,11 +120,11 @@ func runDemo(ctx context.Context, args []string, stdout, stderr io.Writer) error
 var errInterrupted = errors.New("interrupted, so there is no verdict")
 
 // run is the demo up to its verdict.
-func (d *demo) run(ctx context.Context) (*verdict, error) {
+func (d *demo) run(ctx context.Context, stdout, stderr io.Writer) (*verdict, error) {
 	if err := d.open(ctx); err != nil {
 		return nil, err
 	}
-	if err := d.work(ctx); err != nil {
+	if err := d.work(ctx, stdout, stderr); err != nil {
 		return nil, err
 	}
 	return d.judge(ctx)
@@ -177,7 +180,16 @@ func runTx(ctx context.Context, db *sql.DB, opts *sql.TxOptions, fn func(ctx con
 }
 
 // work runs the bank and the faults side by side and shows how it goes.
-func (d *demo) work(ctx context.Context) error {
+func (d *demo) work(ctx context.Context, stdout, stderr io.Writer) error {
+	if d.flags.http.on() {
+		server, err := d.flags.http.serve(page.Simulated("demo", d.sim, d.cluster), stderr)
+		if err != nil {
+			return err
+		}
+		defer server.Close() // ends the page's faults before the verdict
+		d.page = server.URL()
+		_, _ = io.WriteString(stdout, pageLine(server))
+	}
 	working, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var joined sync.WaitGroup
@@ -214,7 +226,7 @@ func (d *demo) watch(ctx context.Context) {
 func (d *demo) frame() frame {
 	f := frame{
 		flags: d.flags, stats: d.bank.Stats(), faults: d.schedule.Faults(), cluster: d.cluster.Stats(),
-		log: d.sim.LogLength(),
+		log: d.sim.LogLength(), page: d.page,
 	}
 	for _, n := range d.sim.Nodes() {
 		f.nodes = append(f.nodes, n.Status())

@@ -1,10 +1,14 @@
-// Command anywriter runs the simulated cluster and administers the commit fence.
+// Command anywriter inspects clusters, runs the simulated one and administers the commit fence.
 //
+//	anywriter status  shows each node, and where the driver would send work
+//	anywriter doctor  explains why a data source name or a cluster doesn't work
 //	anywriter demo    transfers money on a cluster whose nodes are killed, frozen and cut off
 //	anywriter sim     runs a cluster on loopback ports, for psql and your own programs
 //	anywriter fence   creates, inspects or purges the table of the commit fence
+//	anywriter version prints the version
 //
 // It owns flags, output and exit codes, and nothing else: the cluster is
 // simnode's, the driver is driver's, the bank and its oracle are sqltest's. Open
-// main.go first; demo.go, sim.go and fence.go are the commands.
+// main.go first; each command has a file of its name. Reports, diagnoses and the page of
+// --http are in internal.
 package main

@@ -15,10 +15,13 @@ import (
 const usage = `usage: anywriter <command> [flags]
 
 commands:
+  status  show each node of a cluster, and where the driver would send work
+  doctor  explain why a data source name or a cluster doesn't work
   demo    run a bank on a simulated cluster while its nodes are killed, frozen
           and partitioned; exit status 0 only if nothing was lost
   sim     keep a simulated cluster on loopback ports, for psql and programs
   fence   install, inspect or purge the table of the commit fence
+  version print the version
 
 Run "anywriter <command> -h" for the flags of a command.
 `
@@ -51,6 +54,12 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	stderr = newRedactor(stderr, args)
 	var err error
 	switch args[0] {
+	case "status":
+		err = runStatus(ctx, args[1:], stdout, stderr)
+	case "doctor":
+		err = runDoctor(ctx, args[1:], stdout, stderr)
+	case "version", "-version", "--version":
+		err = runVersion(args[1:], stdout, stderr)
 	case "demo":
 		err = runDemo(ctx, args[1:], stdout, stderr)
 	case "sim":

@@ -95,6 +95,12 @@ func TestBadCommandLines(t *testing.T) {
 		{[]string{"demo", "--seed", "x"}, "invalid value"},
 		{[]string{"sim", "--nodes", "0"}, "allowed are 1 to 16"},
 		{[]string{"sim", "--port", "65535"}, "allowed are 0 to 65533"},
+		{[]string{"sim", "--http", "70000"}, "want PORT or HOST:PORT"},
+		{[]string{"status", ""}, "needs a data source name"},
+		{[]string{"status", "host=a", "--interval", "1ms"}, "allowed are 100ms"},
+		{[]string{"status", "--timeout", "postgres://u:secret@a"}, "invalid value (not shown)"},
+		{[]string{"doctor", "host=a", "--timeout", "0"}, "must be positive"},
+		{[]string{"version", "now"}, "takes no argument"},
 		{[]string{"sim", "--bogus"}, "flag provided but not defined"},
 	} {
 		status, _, stderr := command(t, c.args...)

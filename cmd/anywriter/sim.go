@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -24,7 +25,8 @@ func runSim(ctx context.Context, args []string, stdout, stderr io.Writer) error 
 	port := flags.Int("port", 6432, "TCP port of node 1; the others follow; 0 takes free ports")
 	eventual := flags.Bool("eventual", false, "answer commits before the other nodes' caches have them")
 	postgres := flags.String("postgres", "", "URL of a PostgreSQL server that runs the SQL and stands for the storage")
-	if err := parseFlags(flags, args, stderr); err != nil {
+	var http httpFlag
+	if err := parseFlags(flags, http.define(flags, args), stderr); err != nil {
 		return err
 	}
 	if *nodes < 1 || *nodes > simnode.MaxNodes {
@@ -43,8 +45,16 @@ func runSim(ctx context.Context, args []string, stdout, stderr io.Writer) error 
 	if err != nil {
 		return err
 	}
+	pageLine, stopPage := "", func() {}
+	if http.on() {
+		if pageLine, stopPage, err = serveSim(ctx, http, sim, stderr); err != nil {
+			return errors.Join(err, sim.Close())
+		}
+	}
 	printCluster(stdout, sim, *postgres != "")
+	_, _ = fmt.Fprintln(stdout, pageLine)
 	printEvents(ctx, stdout, sim)
+	stopPage()
 	_, _ = fmt.Fprintln(stdout, "closing the cluster")
 	farewell(sim)
 	return sim.Close()
@@ -80,7 +90,6 @@ func printCluster(w io.Writer, sim *simnode.Sim, postgres bool) {
 		dsn.Host = n.Addr()
 		_, _ = fmt.Fprintf(w, "  node %d psql \"%s\"\n", n.Number(), dsn)
 	}
-	_, _ = fmt.Fprintln(w)
 }
 
 // printEvents prints what happened to the cluster and what happens to it until ctx

@@ -13,6 +13,7 @@ import (
 
 // frame is everything that one drawing shows.
 type frame struct {
+	page    string // the address of --http, or ""
 	flags   demoFlags
 	stats   workload.Stats
 	cluster cluster.Stats
@@ -136,6 +137,9 @@ func (s *screen) draw(f frame) {
 	b.WriteString(cursorHome)
 	columns, rows := s.size()
 	content := s.content(f)
+	if f.page != "" {
+		content = append([]string{f.page}, content...)
+	}
 	if rows > 1 && len(content) > rows-1 { // the cursor needs the last row, else the screen scrolls
 		content = content[:rows-1]
 	}

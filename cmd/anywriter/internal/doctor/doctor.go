@@ -1,0 +1,175 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
+)
+
+// BadName is the diagnosis of a configuration that the driver refuses.
+func BadName(err error) Diagnosis {
+	return Diagnosis{{"data source name", []Finding{problem("The driver can't use it.",
+		"Correct what the error names. The form is postgres://user:password@host1:5432,host2:5432/database?key=value, "+
+			"in single quotes for the shell and with special characters percent-encoded.").quoting(err)}}}
+}
+
+// examination is one run.
+type examination struct {
+	config   cluster.Config
+	observer *status.Observer
+
+	mu       sync.Mutex
+	warnings []string // the driver's
+}
+
+// Examine diagnoses the cluster of a parsed configuration. Each of its three steps (the
+// nodes' first answers, their figures, further questions) takes limit at most.
+func Examine(ctx context.Context, config cluster.Config, limit time.Duration) Diagnosis {
+	e := &examination{config: config}
+	config.Events.Warned = e.warned
+	var err error
+	if e.observer, err = status.Open(ctx, config); err != nil {
+		return BadName(err)
+	}
+	defer e.observer.Close()
+	e.observer.Settle(ctx, limit)
+	report := e.observer.Report(ctx, limit)
+
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	d := make(Diagnosis, len(report.Nodes))
+	var all sync.WaitGroup
+	for i, n := range report.Nodes {
+		all.Go(func() { d[i] = Section{"node " + n.Addr, e.node(ctx, n)} }) // ends with ctx at the latest
+	}
+	rivals := e.rivals(ctx, report)
+	all.Wait()
+	return append(d, Section{"cluster", append(rivals, e.whole(report)...)})
+}
+
+// rivals finds plain PostgreSQL servers that take writes side by side. Their start times tell
+// two servers from two ways to one.
+func (e *examination) rivals(ctx context.Context, r status.Report) []Finding {
+	if engine := e.config.Settings.Engine; engine == "mesh" || engine == "independent" {
+		return nil
+	}
+	starts := map[int64]bool{}
+	for _, n := range r.Nodes {
+		if n.Engine != "postgres" || !n.Stats.GetsWrites {
+			continue
+		}
+		if at, _ := e.observer.Ask(ctx, n.Addr, "select (extract(epoch from pg_postmaster_start_time()) * 1e6)::int8"); at != nil {
+			starts[*at] = true
+		}
+	}
+	if len(starts) < 2 {
+		return nil
+	}
+	return []Finding{problem("Several separate PostgreSQL servers take writes, so their data will diverge.",
+		"Keep one primary and make the others its standbys. If they replicate to each other, set engine=mesh.")}
+}
+
+func (e *examination) warned(message string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if !slices.Contains(e.warnings, message) {
+		e.warnings = append(e.warnings, message)
+	}
+}
+
+// whole returns the findings about the cluster.
+func (e *examination) whole(r status.Report) []Finding {
+	var out []Finding
+	switch {
+	case len(r.Writes) > 0:
+		out = append(out, Finding{Level: OK, What: fmt.Sprintf("Writes can go to %d of %d nodes, reads to %d.", len(r.Writes), len(r.Nodes), len(r.Reads))})
+	case slices.ContainsFunc(r.Nodes, func(n status.Node) bool { return n.Askable() }):
+		out = append(out, problem("No node takes writes.",
+			"Bring a writer back or add it to the list, or promote a standby. For reads alone, set read_from=any."))
+	default:
+		out = append(out, problem("No node can be used.", "Solve the problems above."))
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, message := range e.warnings {
+		quoted := func(n status.Node) bool { return n.Stats.Err != nil && strings.HasSuffix(message, n.Stats.Err.Error()) }
+		if !slices.ContainsFunc(r.Nodes, quoted) {
+			out = append(out, warning("The driver warns: "+message, ""))
+		}
+	}
+	return out
+}
+
+// node returns the findings about one node.
+func (e *examination) node(ctx context.Context, n status.Node) []Finding {
+	if !status.Usable(n.Stats) {
+		return []Finding{e.failure(ctx, n.Stats)}
+	}
+	out := []Finding{{Level: OK, What: fmt.Sprintf("%s answers in %.2f ms.", n.Server(), n.RoundTripMillis)}}
+	switch {
+	case n.Stats.SameAs != "":
+		return append(out, warning("It is the same server as "+n.Stats.SameAs+", so it adds no redundancy.", "List each server once."))
+	case n.Role == cluster.RoleSuperseded:
+		return append(out, problem("It "+n.Note+".", "Stop this server, and rebuild it as a standby of the new primary (pg_rewind)."))
+	case !n.Askable():
+		return out
+	case n.Role == cluster.RoleReadOnly:
+		out[0].What += " It " + n.Note + "."
+	}
+	// The prober's connection may have been the last that the server allows.
+	if _, n.Stats.Err = e.observer.Ask(ctx, n.Addr, "select 1"); n.Stats.Err != nil {
+		return []Finding{e.failure(ctx, n.Stats)}
+	}
+	return append(out, e.settings(ctx, n)...)
+}
+
+// failure explains a node that can't be used.
+func (e *examination) failure(ctx context.Context, n cluster.NodeStats) Finding {
+	if f, known := explain(n.Err); known {
+		return f.quoting(n.Err)
+	}
+	if status.Silent(n) {
+		n.Err = nil // it only says that the driver has given up
+	}
+	if f, found := greet(ctx, e.config, n.Addr); found {
+		if f.Detail == "" {
+			f = f.quoting(n.Err)
+		}
+		return f
+	}
+	return explainReason(n).quoting(n.Err)
+}
+
+// settings returns what is wrong with the configuration of a server that answers.
+func (e *examination) settings(ctx context.Context, n status.Node) (out []Finding) {
+	holds := func(condition string) bool {
+		row, _ := e.observer.Ask(ctx, n.Addr, "select 1 where "+condition) // other engines may not know
+		return row != nil
+	}
+	if pool := int64(e.config.Settings.MaxConnsPerNode); !n.Pooler && n.MaxConnections != nil && n.Connections != nil {
+		// The doctor's connections, two at most, will go. The program's prober needs one.
+		if free := *n.MaxConnections - max(*n.Connections-2, 0); pool+1 > free {
+			out = append(out, warning(fmt.Sprintf("A program may open %d connections, but the server has room for about %d.", pool+1, free),
+				"Lower max_conns_per_node, raise max_connections, or use a pooler."))
+		}
+	}
+	if n.Engine != "postgres" {
+		return out
+	}
+	if holds(`not pg_is_in_recovery() and current_setting('synchronous_standby_names') <> ''
+		and current_setting('synchronous_commit') not in ('off', 'local')
+		and not exists (select from pg_stat_replication where sync_state is distinct from 'async')`) {
+		out = append(out, problem("Commits wait for a synchronous standby, and none is connected.",
+			"Start the standby, or correct synchronous_standby_names."))
+	}
+	if holds("pg_is_in_recovery() and not exists (select from pg_stat_wal_receiver)") {
+		out = append(out, warning("The standby isn't streaming from a primary, so its data may be old.", "Check primary_conninfo and the standby's log."))
+	}
+	return out
+}

@@ -1,0 +1,154 @@
+package page
+
+import (
+	"context"
+	"crypto/rand"
+	"embed"
+	"encoding/json"
+	"fmt"
+	"io/fs"
+	"net"
+	"net/http"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
+	"github.com/anywriter/anywriter/simnode"
+)
+
+//go:embed assets
+var assets embed.FS
+
+// clientPatience bounds the wait for a browser that sends or reads nothing.
+const clientPatience = time.Minute
+
+// Config says what a page shows.
+type Config struct {
+	Title    string
+	Interval time.Duration // between frames; positive
+	Report   func(context.Context) status.Report
+	// Sim adds the simulator's figures and faults. Traffic is then the driver's, and
+	// otherwise what the servers count.
+	Sim *simnode.Sim
+	// Traffic, if set with Sim, runs while its switch is on, until its context ends.
+	Traffic func(context.Context)
+}
+
+// Simulated returns the configuration for a simulator and a driver that uses it.
+func Simulated(title string, sim *simnode.Sim, c *cluster.Cluster) Config {
+	return Config{
+		Title: title, Sim: sim, Interval: 500 * time.Millisecond, // about the time in which a fault is noticed
+		Report: func(context.Context) status.Report { return status.Of(c.Stats(), time.Now()) },
+	}
+}
+
+// Server serves one page until Close.
+type Server struct {
+	guard    guard
+	addr     *net.TCPAddr
+	http     http.Server
+	controls *controls
+	latest   atomic.Pointer[message]
+	cancel   context.CancelFunc
+	joined   sync.WaitGroup
+}
+
+// message is an encoded frame, or none at first.
+type message struct {
+	data       []byte
+	superseded chan struct{}
+}
+
+// Start listens on a TCP address.
+func Start(addr string, config Config) (*Server, error) {
+	listener, err := net.Listen("tcp", addr)
+	if err != nil {
+		return nil, err
+	}
+	host, _, _ := net.SplitHostPort(addr)
+	ctx, cancel := context.WithCancel(context.Background())
+	s := &Server{
+		guard: guard{host: host, token: rand.Text()}, addr: listener.Addr().(*net.TCPAddr),
+		controls: newControls(config), cancel: cancel,
+	}
+	s.latest.Store(&message{superseded: make(chan struct{})})
+	files, _ := fs.Sub(assets, "assets") // the name is valid
+	mux := http.NewServeMux()
+	mux.Handle("GET /", http.FileServerFS(files))
+	mux.Handle("GET /events", s.guard.withToken(s.stream))
+	mux.Handle("POST /switch", s.guard.withToken(s.flip))
+	mux.Handle("POST /heal", s.guard.withToken(func(http.ResponseWriter, *http.Request) { s.controls.heal() }))
+	s.http.Handler, s.http.ReadHeaderTimeout, s.http.IdleTimeout = s.guard.sameSite(mux), clientPatience, clientPatience
+	s.joined.Go(func() { _ = s.http.Serve(listener) }) // ends with Close
+	s.joined.Go(func() { s.publish(ctx, config) })     // ends with Close
+	return s, nil
+}
+
+// URL returns the page's address. The token is its fragment, which a browser doesn't send.
+func (s *Server) URL() string {
+	addr := *s.addr
+	if addr.IP.IsUnspecified() {
+		addr.IP = net.IPv4(127, 0, 0, 1)
+	}
+	return fmt.Sprintf("http://%s/#%s", &addr, s.guard.token)
+}
+
+// Loopback reports whether only this machine can reach the page.
+func (s *Server) Loopback() bool { return s.addr.IP.IsLoopback() }
+
+// Close ends the page, and the faults and the traffic that it has started.
+func (s *Server) Close() {
+	s.cancel()
+	_ = s.http.Close()
+	s.joined.Wait()
+	s.controls.close()
+}
+
+// publish takes frames until ctx ends.
+func (s *Server) publish(ctx context.Context, config Config) {
+	r := recorder{config: config}
+	for ticks := time.Tick(config.Interval); ; {
+		f := r.next(config.Report(ctx))
+		f.Switches = s.controls.states()
+		if data, err := json.Marshal(f); err == nil {
+			close(s.latest.Swap(&message{data, make(chan struct{})}).superseded)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticks:
+		}
+	}
+}
+
+// stream sends frames to one browser. A slow one skips some.
+func (s *Server) stream(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Content-Type", "text/event-stream")
+	for control := http.NewResponseController(w); r.Method != http.MethodHead; {
+		m := s.latest.Load()
+		if m.data != nil {
+			_ = control.SetWriteDeadline(time.Now().Add(clientPatience))
+			if _, err := fmt.Fprintf(w, "data: %s\n\n", m.data); err != nil || control.Flush() != nil {
+				return
+			}
+		}
+		select {
+		case <-r.Context().Done():
+			return
+		case <-m.superseded:
+		}
+	}
+}
+
+// flip sets a switch.
+func (s *Server) flip(w http.ResponseWriter, r *http.Request) {
+	query := r.URL.Query()
+	if on, err := strconv.ParseBool(query.Get("on")); err != nil {
+		http.Error(w, "on must be true or false", http.StatusBadRequest)
+	} else if err := s.controls.set(query.Get("of"), query.Get("name"), on); err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+	}
+}

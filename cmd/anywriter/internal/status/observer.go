@@ -1,0 +1,128 @@
+package status
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/health"
+)
+
+// Observer watches a cluster. It is safe for concurrent use and must be closed.
+type Observer struct {
+	cluster  *cluster.Cluster
+	balancer string
+	refused  sync.Map // questions that a node can't answer; repeating them would fill its log
+}
+
+type question struct{ node, sql string }
+
+// Open starts watching with a parsed configuration. It keeps no idle connections ready.
+func Open(ctx context.Context, config cluster.Config) (*Observer, error) {
+	config.Settings.MinIdle = 0
+	c, err := cluster.Open(ctx, config)
+	if err != nil {
+		return nil, err
+	}
+	return &Observer{cluster: c, balancer: config.Settings.Balancer}, nil
+}
+
+// Close closes all connections.
+func (o *Observer) Close() { o.cluster.Close() }
+
+// settlePoll is too short for a person to notice.
+const settlePoll = 25 * time.Millisecond
+
+// Settle waits until every node has answered or failed, for limit at most.
+func (o *Observer) Settle(ctx context.Context, limit time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for was := false; ; {
+		now := settled(o.cluster.Stats().Nodes)
+		if was && now { // twice, because the routing follows the nodes' health
+			return
+		}
+		was = now
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(settlePoll):
+		}
+	}
+}
+
+func settled(nodes []cluster.NodeStats) bool {
+	mixed := slices.ContainsFunc(nodes, func(n cluster.NodeStats) bool { return errors.As(n.Err, new(*cluster.IdentityError)) })
+	return !slices.ContainsFunc(nodes, func(n cluster.NodeStats) bool {
+		if errors.As(n.Err, new(*pgconn.PgError)) && n.State != health.Unknown {
+			return false // a server without a free connection stays Suspect
+		}
+		unrouted := Usable(n) && n.Role == cluster.RoleWriter && n.SameAs == "" && !n.GetsWrites && !mixed
+		return unrouted || Silent(n) || n.State == health.Suspect
+	})
+}
+
+// Report returns the state now. Servers have limit to tell their own figures.
+func (o *Observer) Report(ctx context.Context, limit time.Duration) Report {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	r := Of(o.cluster.Stats(), time.Now())
+	r.Balancer = o.balancer
+	var all sync.WaitGroup
+	for i := range r.Nodes {
+		if n := &r.Nodes[i]; n.Askable() {
+			all.Go(func() { o.addFigures(ctx, n) }) // ends with ctx at the latest
+		}
+	}
+	all.Wait()
+	return r
+}
+
+// Askable reports whether the driver would send a read to a node if that were named.
+func (n Node) Askable() bool {
+	return Usable(n.Stats) && n.Stats.SameAs == "" && (n.Stats.GetsWrites || n.Role == cluster.RoleReadOnly)
+}
+
+// addFigures leaves out those that the server doesn't tell.
+func (o *Observer) addFigures(ctx context.Context, n *Node) {
+	// Every role sees these two columns; only the sessions of clients have both.
+	n.Connections, _ = o.Ask(ctx, n.Addr, "select count(*) from pg_catalog.pg_stat_activity where datname is not null and usename is not null")
+	n.MaxConnections, _ = o.Ask(ctx, n.Addr, "select nullif(pg_catalog.current_setting('max_connections')::int8, -1)")
+	n.Transactions, _ = o.Ask(ctx, n.Addr, "select nullif(sum(xact_commit + xact_rollback)::int8, 0) from pg_catalog.pg_stat_database")
+	// The driver's round trip is a mean, which follows a change slowly.
+	began := time.Now()
+	if _, err := o.Ask(ctx, n.Addr, "select 1"); err == nil {
+		n.RoundTripMillis = float64(time.Since(began).Microseconds()) / 1000
+	}
+}
+
+// Ask runs a query for one integer on a node. It returns nil for NULL or no row.
+func (o *Observer) Ask(ctx context.Context, node, sql string) (*int64, error) {
+	if err, known := o.refused.Load(question{node, sql}); known {
+		return nil, err.(error)
+	}
+	s := o.cluster.NewSession()
+	defer s.Release()
+	// One round trip, and no prepared statement that a pooler could lose.
+	rows, err := s.Query(cluster.WithReadOnly(cluster.WithNode(ctx, node)), sql, []any{pgx.QueryExecModeExec})
+	if err != nil {
+		var said *pgconn.PgError
+		if errors.As(err, &said) && (strings.HasPrefix(said.Code, "42") || said.Code == "0A000") {
+			o.refused.Store(question{node, sql}, err)
+		}
+		return nil, err
+	}
+	var value *int64
+	if rows.Next() && len(rows.Fields()) == 1 && len(rows.Values()) == 1 {
+		column := rows.Fields()[0]
+		err = rows.TypeMap().Scan(column.DataTypeOID, column.Format, rows.Values()[0], &value)
+	}
+	return value, errors.Join(err, rows.Close())
+}

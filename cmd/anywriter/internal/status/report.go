@@ -1,0 +1,167 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"text/tabwriter"
+	"time"
+	"unicode"
+
+	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/health"
+)
+
+// Report is a cluster at one moment. Its JSON is the output of status --json.
+type Report struct {
+	Time  time.Time `json:"time"`
+	Nodes []Node    `json:"nodes"`
+	// Writes and Reads are the nodes from which the balancer would choose now.
+	Writes   []string `json:"writes"`
+	Reads    []string `json:"reads"`
+	Balancer string   `json:"balancer"`
+}
+
+// Node is one node of a Report.
+type Node struct {
+	Addr            string       `json:"addr"`
+	State           string       `json:"state"` // a health.State, or "Unusable"
+	Role            cluster.Role `json:"role"`
+	Zone            string       `json:"zone"`
+	Engine          string       `json:"engine"`
+	Version         string       `json:"version"`
+	Pooler          bool         `json:"pooler"`
+	RoundTripMillis float64      `json:"round_trip_ms"`
+	Gets            string       `json:"gets"`
+	Note            string       `json:"note"`
+
+	// The server's own figures, for all its clients; nil if it doesn't tell them.
+	Connections    *int64 `json:"connections"`
+	MaxConnections *int64 `json:"max_connections"`
+	Transactions   *int64 `json:"transactions"`
+
+	Stats cluster.NodeStats `json:"-"`
+}
+
+// Of returns the report of a snapshot, without the servers' own figures.
+func Of(stats cluster.Stats, now time.Time) Report {
+	r := Report{Time: now, Nodes: []Node{}, Writes: []string{}, Reads: []string{}}
+	for _, n := range stats.Nodes {
+		r.Nodes = append(r.Nodes, nodeOf(n))
+		if n.GetsWrites {
+			r.Writes = append(r.Writes, n.Addr)
+		}
+		if n.GetsReads {
+			r.Reads = append(r.Reads, n.Addr)
+		}
+	}
+	return r
+}
+
+func nodeOf(s cluster.NodeStats) Node {
+	version, _, _ := strings.Cut(s.Version, " ")
+	n := Node{
+		Addr: s.Addr, State: s.State.String(), Role: s.Role, Zone: s.Zone, Engine: s.Engine, Version: version,
+		Pooler: s.Pooler, Gets: "nothing", Note: s.Note, Stats: s,
+	}
+	switch {
+	case Usable(s):
+		n.RoundTripMillis = float64(s.RoundTrip.Microseconds()) / 1000
+	case s.State.Serving(): // health only says that waiting wouldn't help
+		n.State, n.Note = "Unusable", s.Err.Error()
+	case s.State == health.Unknown:
+		n.Note = "no answer yet"
+	case s.Err != nil && !Silent(s):
+		n.Note = s.Err.Error()
+	default:
+		n.Note = s.Reason.String()
+	}
+	switch {
+	case s.GetsWrites && s.GetsReads:
+		n.Gets = "reads, writes"
+	case s.GetsWrites:
+		n.Gets = "writes"
+	case s.GetsReads:
+		n.Gets = "reads"
+	}
+	return n
+}
+
+// Usable reports whether a node is well and accepts this client.
+func Usable(n cluster.NodeStats) bool { return n.State.Serving() && n.Err == nil }
+
+// Silent reports whether a node's trouble is that it doesn't answer.
+func Silent(n cluster.NodeStats) bool {
+	return n.State == health.Unknown || n.Reason == health.ReasonLate || n.Reason == health.ReasonFrozen
+}
+
+// String returns a table of the nodes, their notes, and what the driver would do.
+func (r Report) String() string {
+	var b, notes strings.Builder
+	table := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
+	_, _ = fmt.Fprintln(table, "NODE\tSTATE\tROLE\tZONE\tVERSION\tROUND TRIP\tCONNECTIONS\tGETS")
+	for _, n := range r.Nodes {
+		cells := []string{n.Addr, n.State, n.Role.String(), n.Zone, n.Server(), n.roundTrip(), n.connections(), n.Gets}
+		for i, cell := range cells {
+			cells[i] = cmp.Or(Printable(cell), "-")
+		}
+		_, _ = fmt.Fprintln(table, strings.Join(cells, "\t"))
+		if n.Note != "" {
+			notes.WriteString(Printable(n.Addr+": "+n.Note) + "\n")
+		}
+	}
+	_ = table.Flush()
+	return b.String() + "\n" + notes.String() + r.route("write", r.Writes) + r.route("read", r.Reads)
+}
+
+func (r Report) route(work string, nodes []string) string {
+	list := Printable(strings.Join(nodes, ", "))
+	switch len(nodes) {
+	case 0:
+		return fmt.Sprintf("A %s would find no node.\n", work)
+	case 1:
+		return fmt.Sprintf("A %s would go to %s.\n", work, list)
+	default:
+		return fmt.Sprintf("A %s would go to one of %s, chosen by %s.\n", work, list, r.Balancer)
+	}
+}
+
+// Server returns engine and version, or "" if the node has never answered.
+func (n Node) Server() string {
+	switch {
+	case n.Version == "":
+		return ""
+	case n.Pooler:
+		return n.Engine + " " + n.Version + " (pooler)"
+	default:
+		return n.Engine + " " + n.Version
+	}
+}
+
+func (n Node) roundTrip() string {
+	if !Usable(n.Stats) {
+		return ""
+	}
+	return fmt.Sprintf("%.2f ms", n.RoundTripMillis)
+}
+
+func (n Node) connections() string {
+	switch {
+	case n.Connections == nil:
+		return ""
+	case n.MaxConnections == nil:
+		return fmt.Sprint(*n.Connections)
+	default:
+		return fmt.Sprintf("%d of %d", *n.Connections, *n.MaxConnections)
+	}
+}
+
+// Printable replaces control characters, so that a server's text can't command the terminal.
+func Printable(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) {
+			return ' '
+		}
+		return r
+	}, text)
+}

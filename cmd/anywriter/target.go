@@ -1,0 +1,55 @@
+package main
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"time"
+)
+
+// answerPatience is several times a login across the world, and short enough to wait for.
+const answerPatience = 5 * time.Second
+
+// target is the part of the command line that status and doctor share.
+type target struct {
+	dsns    []string
+	timeout time.Duration
+}
+
+// parseTarget parses flags and data source names, in any order.
+func parseTarget(flags *flag.FlagSet, args []string, stderr io.Writer) (target, error) {
+	var t target
+	flags.DurationVar(&t.timeout, "timeout", answerPatience, "how long to wait for a node's answer")
+	flags.Func("dsn", "a data source `name`, as if it were an argument", func(name string) error {
+		t.dsns = append(t.dsns, name)
+		return nil
+	})
+	flags.SetOutput(stderr)
+	flags.Usage = func() {
+		_, _ = fmt.Fprintf(stderr, "usage: anywriter %s [flags] [DSN...]\n\nWithout a DSN it takes %s.\n\nflags:\n", flags.Name(), dsnVariable)
+		flags.PrintDefaults()
+	}
+	for len(args) > 0 {
+		if err := flags.Parse(args); errors.Is(err, flag.ErrHelp) {
+			return t, err
+		} else if err != nil {
+			return t, errUsage
+		}
+		if args = flags.Args(); len(args) > 0 {
+			t.dsns, args = append(t.dsns, args[0]), args[1:]
+		}
+	}
+	if len(t.dsns) == 0 {
+		t.dsns = []string{os.Getenv(dsnVariable)}
+	}
+	switch {
+	case slices.Contains(t.dsns, ""):
+		return t, badUsage(stderr, "%s needs a data source name that isn't empty: give it as an argument or in %s", flags.Name(), dsnVariable)
+	case t.timeout <= 0:
+		return t, badUsage(stderr, "--timeout is %v, it must be positive", t.timeout)
+	}
+	return t, nil
+}

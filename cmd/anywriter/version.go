@@ -1,0 +1,31 @@
+package main
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"io"
+	"runtime"
+	"runtime/debug"
+)
+
+// runVersion prints what the program was built from.
+func runVersion(args []string, stdout, stderr io.Writer) error {
+	if err := parseFlags(flag.NewFlagSet("version", flag.ContinueOnError), args, stderr); err != nil {
+		return err
+	}
+	info, _ := debug.ReadBuildInfo()
+	_, err := fmt.Fprintf(stdout, "%s, %s %s/%s\n", versionOf(cmp.Or(info, new(debug.BuildInfo))), runtime.Version(), runtime.GOOS, runtime.GOARCH)
+	return err
+}
+
+// versionOf names the module's version, which go build derives from the commit, and pgx's.
+func versionOf(info *debug.BuildInfo) string {
+	text := "anywriter " + cmp.Or(info.Main.Version, "(devel)")
+	for _, dep := range info.Deps {
+		if dep.Path == "github.com/jackc/pgx/v5" {
+			text += ", pgx " + dep.Version
+		}
+	}
+	return text
+}
