@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/cluster/internal/errtext"
+	"github.com/anywriter/anywriter/cluster/internal/exchange"
 	"github.com/anywriter/anywriter/cluster/internal/role"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/health"
@@ -64,6 +65,9 @@ type AttemptEvent struct {
 	Command string
 	// SQL is the text that was run or prepared.
 	SQL string
+	// Batch is the number of statements of a batch, and otherwise 0. SQL may then be only
+	// the first write among them, or the first read.
+	Batch int
 	// Node is the node's address and Engine its kind of server. Both are empty if no node
 	// was found, and for a Ping of the whole cluster.
 	Node, Engine string
@@ -245,6 +249,9 @@ func (c *Cluster) attempted(ctx context.Context, start int64, n *topology.Node, 
 // event returns what is known of the operation's attempt before it has a node.
 func (o *operation) event() AttemptEvent {
 	a := AttemptEvent{SQL: o.SQL, Number: o.attempts}
+	if b, ok := o.Task.(*exchange.Batch); ok {
+		a.Batch = b.Len()
+	}
 	switch {
 	case o.Commit:
 		a.Command, a.SQL = "COMMIT", ""

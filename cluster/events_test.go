@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
@@ -71,6 +73,15 @@ func TestAttempted(t *testing.T) {
 		require.Error(t, s.Prepare(ctx, "select nothing"))
 		saw("PING 1 Unknown", "PREPAREselect 1 Unknown", "PREPAREselect 1 DefinitelyAborted")
 
+		var batch pgx.Batch
+		batch.Queue("select 1")
+		batch.Queue(write)
+		require.NoError(t, l.c.SendBatch(ctx, &batch).Close())
+		require.Equal(t, 2, last.Batch)
+		must(l.c.CopyFrom(ctx, pgx.Identifier{"ledger"}, []string{"id"}, pgx.CopyFromRows([][]any{{2}})))
+		require.NoError(t, l.c.QueryRow(ctx, "select 1").Scan(new(int)))
+		saw("update 1 Committed", "copy 1 Committed", "select 1 Committed")
+
 		must(node.DropCommitReply(simnode.AfterCommit, 1))
 		_, err = s.Exec(ctx, write, nil)
 		saw("update 1 CommitSent")
@@ -92,6 +103,7 @@ func TestStatsSayWhereWorkGoes(t *testing.T) {
 		l.sim.Node(2).SetReadOnly()
 		l.sim.Node(3).Kill()
 		time.Sleep(5 * time.Second)
+		synctest.Wait()
 		var got []string
 		for _, n := range l.c.Stats().Nodes {
 			got = append(got, fmt.Sprintf("%s writes=%t reads=%t err=%t", n.Zone, n.GetsWrites, n.GetsReads, n.Err != nil))

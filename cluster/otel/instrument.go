@@ -82,6 +82,9 @@ type reporter struct {
 
 func (r *reporter) attempted(ctx context.Context, a cluster.AttemptEvent) {
 	operation := cmp.Or(a.Command, operationOf(a.SQL))
+	if a.Batch > 1 {
+		operation = "BATCH"
+	}
 	attrs := r.attributes(a, operation)
 	ctx, span := r.tracer.Start(ctx, cmp.Or(operation, a.Database, "postgresql"),
 		trace.WithSpanKind(trace.SpanKindClient), trace.WithTimestamp(a.Start), trace.WithAttributes(attrs...))
@@ -98,6 +101,9 @@ func (r *reporter) attempted(ctx context.Context, a cluster.AttemptEvent) {
 // describe adds what is too expensive for a span that isn't sampled, or too varied for a metric.
 func (r *reporter) describe(span trace.Span, a cluster.AttemptEvent, operation string) {
 	span.SetAttributes(attemptKey.Int(a.Number))
+	if a.Batch > 1 {
+		span.SetAttributes(semconv.DBOperationBatchSize(a.Batch))
+	}
 	if a.SQL != "" && r.text != TextNone {
 		text := sanitize(a.SQL)
 		if table := tableOf(text); table != "" && operation != "" {

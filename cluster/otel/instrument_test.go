@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/codes"
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
@@ -134,6 +135,19 @@ func TestSpanPerAttempt(t *testing.T) {
 			"anywriter.cluster": "default", "anywriter.node": f.node.Addr(), "anywriter.attempt": "1",
 			"anywriter.outcome": "DefinitelyAborted",
 		}, attributesOf(f.spans.Ended()[0]))
+	})
+}
+
+func TestSpansOfThePool(t *testing.T) {
+	instrumented(t, TextSanitized, func(t *testing.T, f *fixture) {
+		var batch pgx.Batch
+		batch.Queue("delete from t")
+		batch.Queue("select 1")
+		require.NoError(t, f.cluster.SendBatch(t.Context(), &batch).Close())
+		_, err := f.cluster.CopyFrom(t.Context(), pgx.Identifier{"t"}, []string{"a"}, pgx.CopyFromRows([][]any{{"x"}}))
+		require.NoError(t, err)
+		require.Equal(t, []string{"BATCH t 1 Committed", `COPY "t" 1 Committed`}, f.lines())
+		require.Equal(t, "2", attributesOf(f.spans.Ended()[0])["db.operation.batch.size"])
 	})
 }
 

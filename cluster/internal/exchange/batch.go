@@ -51,6 +51,9 @@ func (b *Batch) Load(st *Statement, source *pgx.Batch, queued []*pgx.QueuedQuery
 	b.classify(st)
 }
 
+// Len returns the number of statements.
+func (b *Batch) Len() int { return len(b.items) }
+
 // Reset forgets the statements and their results.
 func (b *Batch) Reset() {
 	if b.source == nil {

@@ -32,6 +32,7 @@ func clusterSamples(s cluster.Stats) []sample {
 		one("max_connections_per_node", "The limit of each node's pool.", s.MaxConnsPerNode),
 		one("no_node_total", "Operations for which no node was found.", s.NoNode),
 		one("stalls_total", "Times that this process stood still.", s.Stalls),
+		one("discovery_failures_total", "Failed requests for the list of nodes.", s.Discovery.Failures),
 		one("learned_rows", "Statements whose row conflict_affinity remembers.", s.LearnedRows),
 		one("keys", "Keys of WithKey in use.", s.Keys.Keys),
 		one("key_queue_length", "Operations that wait for a key.", s.Keys.Waiting),

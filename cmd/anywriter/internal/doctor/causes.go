@@ -25,7 +25,7 @@ func explain(err error) (f Finding, known bool) {
 			"Remove the wrong address. If the servers replicate to each other, set engine=mesh.")
 	case errors.As(err, new(*cluster.FenceError)):
 		f = problem("The commit fence can't be used here.",
-			`Run "anywriter fence install" as a role that may create the table, grant what the error names, or remove commit_fence.`)
+			`For a missing table run "anywriter fence install". Otherwise grant what the error names, or choose another commit_fence.`)
 	case errors.As(err, &said):
 		f = explainCode(said.Code)
 	case errors.As(err, &name) && name.IsNotFound:

@@ -95,11 +95,17 @@ func (e *examination) whole(r status.Report) []Finding {
 	default:
 		out = append(out, problem("No node can be used.", "Solve the problems above."))
 	}
+	if r.DiscoveryError != "" {
+		out = append(out, Finding{
+			Level: Problem, What: "The list of nodes can't be discovered.", Detail: r.DiscoveryError,
+			Remedy: "For discover=dns check the name's records; for discover=sql, the query and the user's right to run it.",
+		})
+	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, message := range e.warnings {
 		quoted := func(n status.Node) bool { return n.Stats.Err != nil && strings.HasSuffix(message, n.Stats.Err.Error()) }
-		if !slices.ContainsFunc(r.Nodes, quoted) {
+		if !slices.ContainsFunc(r.Nodes, quoted) && (r.DiscoveryError == "" || !strings.Contains(message, r.DiscoveryError)) {
 			out = append(out, warning("The driver warns: "+message, ""))
 		}
 	}

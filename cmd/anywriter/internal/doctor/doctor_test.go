@@ -87,6 +87,7 @@ func TestClusterProblems(t *testing.T) {
 	}{
 		{"Problems: 0. Warnings: 0.", "&max_conns_per_node=4", func(*simnode.Sim) {}},
 		{"may open 201 connections", "&max_conns_per_node=200", func(*simnode.Sim) {}},
+		{"(?s)can't be discovered.*Problems: 1", "&discover=sql&discover_query=select%20absent", func(*simnode.Sim) {}},
 		{"anywriter fence install", "&commit_fence=table", func(*simnode.Sim) {}},
 		{"(?s)says nothing.*2 of 3 nodes.*Problems: 1", "", func(s *simnode.Sim) { s.Node(2).Freeze() }},
 		{"(?s)no majority.*No node takes writes", "", func(s *simnode.Sim) { s.Node(2).Kill(); s.Node(3).Kill() }},

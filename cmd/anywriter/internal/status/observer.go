@@ -44,6 +44,7 @@ const settlePoll = 25 * time.Millisecond
 func (o *Observer) Settle(ctx context.Context, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
+	_ = o.cluster.WaitDiscovery(ctx) // the report has its error
 	for was := false; ; {
 		now := settled(o.cluster.Stats().Nodes)
 		if was && now { // twice, because the routing follows the nodes' health
@@ -61,8 +62,8 @@ func (o *Observer) Settle(ctx context.Context, limit time.Duration) {
 func settled(nodes []cluster.NodeStats) bool {
 	mixed := slices.ContainsFunc(nodes, func(n cluster.NodeStats) bool { return errors.As(n.Err, new(*cluster.IdentityError)) })
 	return !slices.ContainsFunc(nodes, func(n cluster.NodeStats) bool {
-		if errors.As(n.Err, new(*pgconn.PgError)) && n.State != health.Unknown {
-			return false // a server without a free connection stays Suspect
+		if full(n) {
+			return false
 		}
 		unrouted := Usable(n) && n.Role == cluster.RoleWriter && n.SameAs == "" && !n.GetsWrites && !mixed
 		return unrouted || Silent(n) || n.State == health.Suspect

@@ -20,6 +20,8 @@ type Report struct {
 	Writes   []string `json:"writes"`
 	Reads    []string `json:"reads"`
 	Balancer string   `json:"balancer"`
+	// DiscoveryError says why the last request for the list of nodes has failed.
+	DiscoveryError string `json:"discovery_error,omitempty"`
 }
 
 // Node is one node of a Report.
@@ -45,7 +47,7 @@ type Node struct {
 
 // Of returns the report of a snapshot, without the servers' own figures.
 func Of(stats cluster.Stats, now time.Time) Report {
-	r := Report{Time: now, Nodes: []Node{}, Writes: []string{}, Reads: []string{}}
+	r := Report{Time: now, Nodes: []Node{}, Writes: []string{}, Reads: []string{}, DiscoveryError: stats.Discovery.Error}
 	for _, n := range stats.Nodes {
 		r.Nodes = append(r.Nodes, nodeOf(n))
 		if n.GetsWrites {
@@ -69,7 +71,7 @@ func nodeOf(s cluster.NodeStats) Node {
 		n.RoundTripMillis = float64(s.RoundTrip.Microseconds()) / 1000
 	case s.State.Serving(): // health only says that waiting wouldn't help
 		n.State, n.Note = "Unusable", s.Err.Error()
-	case s.State == health.Unknown:
+	case s.State == health.Unknown && !full(s):
 		n.Note = "no answer yet"
 	case s.Err != nil && !Silent(s):
 		n.Note = s.Err.Error()
@@ -92,8 +94,11 @@ func Usable(n cluster.NodeStats) bool { return n.State.Serving() && n.Err == nil
 
 // Silent reports whether a node's trouble is that it doesn't answer.
 func Silent(n cluster.NodeStats) bool {
-	return n.State == health.Unknown || n.Reason == health.ReasonLate || n.Reason == health.ReasonFrozen
+	return !full(n) && (n.State == health.Unknown || n.Reason == health.ReasonLate || n.Reason == health.ReasonFrozen)
 }
+
+// full reports whether a node has no free connection. That answer doesn't change its state.
+func full(n cluster.NodeStats) bool { return n.Err != nil && health.KindOf(n.Err) == health.EventFull }
 
 // String returns a table of the nodes, their notes, and what the driver would do.
 func (r Report) String() string {
@@ -111,6 +116,9 @@ func (r Report) String() string {
 		}
 	}
 	_ = table.Flush()
+	if r.DiscoveryError != "" {
+		notes.WriteString("Discovery fails: " + Printable(r.DiscoveryError) + "\n")
+	}
 	return b.String() + "\n" + notes.String() + r.route("write", r.Writes) + r.route("read", r.Reads)
 }
 
