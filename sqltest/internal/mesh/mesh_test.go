@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
@@ -16,6 +17,8 @@ import (
 )
 
 var long = flag.Bool("long", false, "run the tests on a pglogical mesh")
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // TestMesh follows one mesh through its life. Each step needs the ones before it.
 func TestMesh(t *testing.T) {
