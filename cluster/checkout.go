@@ -81,7 +81,8 @@ func (k *checkout) release() {
 	k.closeTx()
 	k.session.Release()
 	k.batch.Reset()
-	k.rows, k.kept, k.exposed = Rows{}, false, false
+	k.rows = Rows{}
+	k.kept, k.exposed = false, false
 	if k.calls == 0 {
 		k.session.cluster.checkouts.Put(k)
 	}
@@ -89,7 +90,10 @@ func (k *checkout) release() {
 
 // operation returns the checkout's operation, made ready for a statement.
 func (k *checkout) operation(sql string, args []any) *operation {
-	k.rows = Rows{session: &k.session}
+	if k.rows.session != nil {
+		k.rows = Rows{}
+	}
+	k.rows.session = &k.session
 	o := &k.rows.op
 	o.SQL, o.Args, o.Native = sql, args, true
 	return o

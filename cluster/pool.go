@@ -5,8 +5,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
-
-	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
 // Pool is Cluster under the name that programs written for pgxpool use.
@@ -76,8 +74,10 @@ func (c *Cluster) RunTx(ctx context.Context, opts *RunOptions, fn func(ctx conte
 func (c *Cluster) Acquire(ctx context.Context) (*Conn, error) {
 	k := c.checkout().checkout
 	defer k.settle()
-	o := k.operation("", nil)
-	o.Info.Class = stmtclass.Write
+	var o *operation // without one, WithReadOnly is ignored
+	if hintsOf(ctx).readOnly {
+		o = k.operation("", nil)
+	}
 	if err := k.session.ensureLease(ctx, o); err != nil {
 		return nil, err
 	}

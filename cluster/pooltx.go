@@ -91,7 +91,7 @@ func (k *checkout) begin(ctx context.Context, opts pgx.TxOptions) error {
 
 // standard reports whether the options make a BEGIN of PostgreSQL's grammar.
 func standard(o pgx.TxOptions) bool {
-	return o.BeginQuery == "" &&
+	return o == pgx.TxOptions{} || o.BeginQuery == "" &&
 		slices.Contains([]pgx.TxIsoLevel{"", pgx.ReadUncommitted, pgx.ReadCommitted, pgx.RepeatableRead, pgx.Serializable}, o.IsoLevel) &&
 		slices.Contains([]pgx.TxAccessMode{"", pgx.ReadOnly, pgx.ReadWrite}, o.AccessMode) &&
 		slices.Contains([]pgx.TxDeferrableMode{"", pgx.Deferrable, pgx.NotDeferrable}, o.DeferrableMode)

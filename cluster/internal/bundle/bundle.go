@@ -5,6 +5,8 @@ import (
 	"errors"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/cluster/internal/pgxfield"
 )
 
 // errAnswers is an answer that doesn't fit the questions.
@@ -19,6 +21,7 @@ var errAnswers = errors.New("the server's answers don't match what was sent")
 // than everything else in a transaction of this driver's.
 type Bundle struct {
 	conn    *pgconn.PgConn
+	empty   pgconn.Batch // its memory serves every bundle that fits
 	first   string       // the command that the last bundle began with
 	begun   pgconn.Batch // has only that; copies of it are filled up
 	batch   pgconn.Batch
@@ -28,18 +31,19 @@ type Bundle struct {
 
 // New returns the empty bundle of a connection, whose OnPgError must call
 // Refused.
-func New(conn *pgconn.PgConn) *Bundle { return &Bundle{conn: conn} }
+func New(conn *pgconn.PgConn) *Bundle {
+	empty := pgxfield.RoomyBatch()
+	return &Bundle{conn: conn, empty: empty, begun: empty}
+}
 
 // Start makes a new bundle of one command without parameters, or an empty one if
 // that is "".
 func (b *Bundle) Start(command string) {
-	b.batch, b.answers, b.refusal = pgconn.Batch{}, nil, nil
-	if command == "" {
-		return
-	}
+	b.answers, b.refusal = nil, nil
 	if b.first != command {
-		b.first, b.begun = command, pgconn.Batch{}
-		b.begun.ExecParams(command, nil, nil, nil, nil)
+		if b.first, b.begun = command, b.empty; command != "" {
+			b.begun.ExecParams(command, nil, nil, nil, nil)
+		}
 	}
 	b.batch = b.begun
 }

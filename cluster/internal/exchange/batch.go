@@ -21,7 +21,8 @@ type Batch struct {
 	items   []item
 	at      int // the item whose answer is being read; those before it are complete
 	tape    Tape
-	formats []int16 // memory for those of the items
+	formats []int16                   // memory for those of the items
+	classes map[string]stmtclass.Info // of recent texts; it outlives Reset
 
 	traced    context.Context // nil without a pgx.BatchTracer
 	readSince time.Time
@@ -74,7 +75,7 @@ func (b *Batch) classify(st *Statement) {
 		if i > 0 && it.sql == b.items[i-1].sql {
 			it.info = b.items[i-1].info
 		} else {
-			it.info = stmtclass.Classify(it.sql)
+			it.info = b.classOf(it.sql)
 		}
 		if chief.info.Class != stmtclass.Write && it.info.Class == stmtclass.Write {
 			chief = it
@@ -96,6 +97,23 @@ func (b *Batch) classify(st *Statement) {
 		texts[i] = b.items[i].sql
 	}
 	st.SQL, st.Info = strings.Join(texts, "\n;"), all
+}
+
+// classOf is stmtclass.Classify, which costs more than sending a short statement. The
+// connection's cache can't help, because the class decides which connection is taken.
+func (b *Batch) classOf(sql string) stmtclass.Info {
+	const mostTexts, longestBytes = 256, 4096
+	info, known := b.classes[sql]
+	if known {
+		return info
+	}
+	if b.classes == nil || len(b.classes) == mostTexts {
+		b.classes = map[string]stmtclass.Info{}
+	}
+	if info = stmtclass.Classify(sql); len(sql) <= longestBytes {
+		b.classes[sql] = info
+	}
+	return info
 }
 
 // commitsInside is CommitsInside for the statements up to the one that has failed.

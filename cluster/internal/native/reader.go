@@ -58,13 +58,23 @@ func (d *Reader) Abandon(err error) {
 
 // Rows opens a result. Its FieldDescriptions stay valid after it is closed.
 func (d *Reader) Rows(source Source, conn *pgx.Conn) *Rows {
-	both := new(struct { // one allocation for most results
-		rows   Rows
-		fields [8]pgconn.FieldDescription
-	})
-	both.rows = Rows{reader: d, source: source, conn: conn, fields: append(both.fields[:0], source.Fields()...)}
-	d.rows = &both.rows
+	// Rows and columns take one allocation, unless the columns are many.
+	var room []pgconn.FieldDescription
+	fields := source.Fields()
+	if len(fields) <= 2 {
+		both := new(rowsWith[[2]pgconn.FieldDescription])
+		d.rows, room = &both.rows, both.fields[:0]
+	} else {
+		both := new(rowsWith[[8]pgconn.FieldDescription])
+		d.rows, room = &both.rows, both.fields[:0]
+	}
+	*d.rows = Rows{reader: d, source: source, conn: conn, fields: append(room, fields...)}
 	return d.rows
+}
+
+type rowsWith[A any] struct {
+	rows   Rows
+	fields A
 }
 
 // Row opens a result of which only the first row is read.

@@ -30,6 +30,10 @@ var (
 	statements = accessor[pgx.Conn, map[string]*pgconn.StatementDescription]("preparedStatements")
 	txOptions  = accessor[pgx.Batch, *pgx.TxOptions]("txOptions")
 	objectsTx  = accessor[pgx.LargeObjects, pgx.Tx]("tx")
+
+	batchBytes      = accessor[pgconn.Batch, []byte]("buf")
+	batchStatements = accessor[pgconn.Batch, []*pgconn.StatementDescription]("statementDescriptions")
+	batchFormats    = accessor[pgconn.Batch, [][]int16]("resultFormats")
 )
 
 // Prepared returns the text that conn.Prepare was given with a name.
@@ -42,6 +46,16 @@ func Prepared(conn *pgx.Conn, name string) (string, bool) {
 
 // TxOptions returns what b.BeginTx was given, or nil if it wasn't called.
 func TxOptions(b *pgx.Batch) *pgx.TxOptions { return *txOptions(b) }
+
+// RoomyBatch returns an empty batch that takes a few short statements without allocating.
+func RoomyBatch() pgconn.Batch {
+	const sizeBytes, statements = 1024, 8
+	var b pgconn.Batch
+	*batchBytes(&b) = make([]byte, 0, sizeBytes)
+	*batchStatements(&b) = make([]*pgconn.StatementDescription, 0, statements)
+	*batchFormats(&b) = make([][]int16, 0, statements)
+	return b
+}
 
 // LargeObjects returns the large objects of a transaction.
 func LargeObjects(tx pgx.Tx) pgx.LargeObjects {
