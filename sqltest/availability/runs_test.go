@@ -76,7 +76,14 @@ func (g *target) measured(t *testing.T, f fault, who subject, hurt func() (heal 
 		// Longer than the bounds: a starved machine must not look like a failure.
 		deadline = 20 * time.Second
 	}
-	r := measure(t, g, who, phasesOf(g, f), deadline, hurt)
+	p := phasesOf(g, f)
+	if who.pool != nil && g.virtual && !*write { // the same topology has had the long phases
+		p.well, p.after = time.Second, 5*time.Second
+		if !f.bounds.slow && f.sim != nil {
+			p.hurt = 4 * time.Second
+		}
+	}
+	r := measure(t, g, who, p, deadline, hurt)
 	require.NoError(t, who.close())
 	r.truth = g.compare(t, r.record)
 	return r
