@@ -186,6 +186,12 @@ func TestAsPgxpool(t *testing.T) {
 			}
 		})
 	}
+	t.Run("fenced", func(t *testing.T) { // its question shares a flush with the first write
+		p := openOurPool(t, server.DSN()+xidFence)
+		runCases(t, p, everywhere())
+		runCases(t, p, txCases())
+		p.close()
+	})
 	t.Run("schema change", func(t *testing.T) { afterSchemaChange(t, server.DSN()) })
 	t.Run("PgBouncer", func(t *testing.T) { behindBouncer(t, server) })
 }

@@ -27,7 +27,10 @@ type rig struct {
 	node *simnode.Node
 }
 
-const tableFence = "&commit_fence=table"
+const (
+	tableFence = "&commit_fence=table"
+	xidFence   = "&commit_fence=xid"
+)
 
 func onRig(t *testing.T, keys string, test func(*testing.T, *rig)) {
 	synctest.Test(t, func(t *testing.T) {
@@ -127,7 +130,12 @@ func TestPoolOutcomes(t *testing.T) {
 			{"", simnode.AfterCommit, cluster.CommitSent},
 			{tableFence, simnode.BeforeCommit, undone},
 			{tableFence, simnode.AfterCommit, cluster.Committed},
+			{xidFence, simnode.BeforeCommit, undone},
+			{xidFence, simnode.AfterCommit, cluster.Committed},
 		} {
+			if c.keys == xidFence && way != "RunTx" && way != "COPY" {
+				continue
+			}
 			t.Run(fmt.Sprint(way, " ", c.point, c.keys), func(t *testing.T) {
 				onRig(t, c.keys, func(t *testing.T, r *rig) {
 					var err error
@@ -231,6 +239,22 @@ func TestUnfinishedCopyIsAborted(t *testing.T) {
 		require.ErrorIs(t, copyUntil(func() error { return io.EOF }), io.EOF)
 		require.ErrorContains(t, copyUntil(func() error { panic("no more") }), "row 3: panic in the source of rows: no more")
 		require.True(t, cluster.IsRetryable(copyUntil(func() error { r.node.Reset(); <-time.After(time.Millisecond); return nil })))
+	})
+}
+
+func TestCopyEndsWithItsContext(t *testing.T) {
+	onRig(t, "", func(t *testing.T, r *rig) {
+		ctx, cancel := context.WithTimeout(r.ctx, 25*time.Millisecond)
+		defer cancel()
+		began := time.Now()
+		_, err := r.CopyFrom(ctx, pgx.Identifier{"items"}, []string{"id"}, pgx.CopyFromFunc(func() ([]any, error) {
+			<-time.After(10 * time.Millisecond)
+			return []any{1}, nil
+		}))
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.Equal(t, cluster.DefinitelyAborted, cluster.OutcomeOf(err))
+		require.Less(t, time.Since(began), 40*time.Millisecond)
+		requireItems(t, r)
 	})
 }
 

@@ -211,6 +211,8 @@ func batchCases() map[string]func(*testing.T, *anyPool) {
 		},
 		"a COPY fails as a whole": func(t *testing.T, p *anyPool) {
 			requireSQLState(t, copyItems(t.Context(), p, 1, 2, 1), "23505")
+			_, err := p.CopyFrom(t.Context(), pgx.Identifier{"items"}, []string{"id"}, pgx.CopyFromFunc(func() ([]any, error) { return []any{nil}, nil }))
+			requireSQLState(t, err, "23502") // the server's error stops an endless source
 			for _, source := range []pgx.CopyFromSource{
 				pgx.CopyFromRows([][]any{{1}, {2, 3}}), pgx.CopyFromRows([][]any{{1}, {"x"}}),
 				pgx.CopyFromFunc(func() ([]any, error) { return nil, errMine }),
@@ -256,5 +258,7 @@ func behindBouncer(t *testing.T, server *pgtest.Server) {
 			return err
 		}))
 		inAnyMode(t, p)
+		requireSQLState(t, copyItems(t.Context(), p, 5, 1), "23505")
+		requireItems(t, p, 1, 2, 3, 4)
 	}
 }

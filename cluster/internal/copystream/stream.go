@@ -2,10 +2,9 @@ package copystream
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
-	"io"
 	"math"
+	"sync/atomic"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -16,80 +15,53 @@ import (
 // PostgreSQL's manual.
 const header = "PGCOPY\n\xff\r\n\x00" + "\x00\x00\x00\x00" + "\x00\x00\x00\x00"
 
-var errStopped = errors.New("the COPY has ended")
+// chunkBytes is the size from which encoded rows are sent.
+const chunkBytes = 64 << 10
 
-// Progress says how far a stream was read.
+// Progress says how far a stream was sent.
 type Progress struct {
 	Begun bool  // the source was asked for a row
-	Ended bool  // Read has returned io.EOF
+	Ended bool  // the end of the data may have been sent
 	Err   error // of the source, or of one of its values
 }
 
-// Stream reads rows from a source. One goroutine may call Read while another calls Stop.
+// Stream is the rows of one COPY.
 type Stream struct {
+	Progress // valid after Send
+
 	source pgx.CopyFromSource
 	types  *pgtype.Map
 	fields []pgconn.FieldDescription
 
-	turn     chan struct{} // has an element while Read runs; guards the rest
-	progress Progress
-	buffer   []byte
-	unread   []byte
-	rows     int
-	drained  bool
+	stopped atomic.Bool // the server takes no more rows
+	buffer  []byte
+	rows    int
+	drained bool
+	broken  bool // a write has failed
 }
 
 // New returns the stream of a source whose rows have the given columns.
 func New(source pgx.CopyFromSource, types *pgtype.Map, fields []pgconn.FieldDescription) *Stream {
-	return &Stream{source: source, types: types, fields: fields, turn: make(chan struct{}, 1)}
+	return &Stream{source: source, types: types, fields: fields}
 }
 
-// Stop waits for a Read that is under way, and makes later ones fail: pgconn's goroutine
-// may outlive a COPY whose connection breaks. It may be called once.
-func (s *Stream) Stop() Progress {
-	s.turn <- struct{}{}
-	return s.progress
+// fail notes the source's error or panic, if there is one.
+func (s *Stream) fail(err error, panicked any) {
+	if panicked != nil {
+		err = fmt.Errorf("panic in the source of rows: %v", panicked)
+	}
+	if err != nil {
+		s.Err = fmt.Errorf("row %d: %w", s.rows+1, err)
+	}
 }
 
-// Read implements io.Reader. A panic of the source becomes an error, because nothing could
-// recover it in pgconn's goroutine.
-func (s *Stream) Read(p []byte) (n int, err error) {
-	select {
-	case s.turn <- struct{}{}:
-	default:
-		return 0, errStopped
-	}
-	defer func() {
-		if v := recover(); v != nil {
-			err = fmt.Errorf("panic in the source of rows: %v", v)
-		}
-		if err != nil && !s.progress.Ended {
-			// The source's own io.EOF mustn't look like the end of the data.
-			s.progress.Err, err = fmt.Errorf("row %d: %w", s.rows+1, err), errors.New("the client has given up")
-		}
-		<-s.turn
-	}()
-	if len(s.unread) == 0 {
-		if err := s.fill(len(p)); err != nil {
-			return 0, err
-		}
-	}
-	if len(s.unread) == 0 {
-		s.progress.Ended = true
-		return 0, io.EOF
-	}
-	n = copy(p, s.unread)
-	s.unread = s.unread[n:]
-	return n, nil
-}
-
-// fill encodes rows until there are size bytes or the source has no more.
-func (s *Stream) fill(size int) error {
+// fill encodes the next chunk of rows into the buffer.
+func (s *Stream) fill() error {
 	s.buffer = s.buffer[:0]
-	if !s.progress.Begun {
-		s.progress.Begun, s.buffer = true, append(make([]byte, 0, 1024), header...)
+	if !s.Begun {
+		s.Begun, s.buffer = true, append(make([]byte, 0, 1024), header...)
 	}
-	for !s.drained && len(s.buffer) <= size {
+	for !s.drained && len(s.buffer) < chunkBytes && !s.stopped.Load() {
 		if s.drained = !s.source.Next(); s.drained {
 			break
 		}
@@ -98,7 +70,6 @@ func (s *Stream) fill(size int) error {
 		}
 		s.rows++
 	}
-	s.unread = s.buffer
 	return s.source.Err()
 }
 

@@ -50,8 +50,8 @@ func (c *Copy) send(ctx context.Context, x *Exchange) (err error) {
 	}
 	stream := copystream.New(c.Source, x.Conn.Pgx.TypeMap(), entry.Desc.Fields)
 	x.mark()
-	x.Tag, err = x.Conn.PG.CopyFrom(ctx, stream, x.SQL)
-	if c.read = stream.Stop(); err != nil && c.read.Err != nil {
+	x.Tag, err = stream.Send(ctx, x.Conn.PG, x.SQL)
+	if c.read = stream.Progress; err != nil && c.read.Err != nil {
 		return fmt.Errorf("%w (%w)", c.read.Err, err)
 	}
 	return err
