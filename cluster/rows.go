@@ -124,20 +124,31 @@ func (r *Rows) preload() error {
 			return r.op.Err
 		}
 	}
-	r.more = r.Next()
+	if r.op.Several() || !r.op.InTx && !r.op.MayWrite() {
+		r.more = r.Next()
+	} else if r.more = r.op.NextRow(); !r.more {
+		// The answers to what was sent behind the statement overwrite its columns.
+		r.fields = r.tape(new(exchange.Tape)).Fields(r.Fields())
+		r.session.finish(&r.op)
+	}
 	r.buffered = true
 	return r.op.Err
+}
+
+// tape returns empty memory for what must outlast the exchange: own, or the connection's.
+func (r *Rows) tape(own *exchange.Tape) *exchange.Tape {
+	if !r.op.Native {
+		return own
+	}
+	r.op.Conn.Tape.Reset() // these rows are closed before the connection runs anything else
+	return &r.op.Conn.Tape
 }
 
 // readAhead reads the rows of an autocommit write, if they are few, to the end
 // of the exchange. Its commit comes after its rows: only when that is known can
 // the statement still be tried again.
 func (r *Rows) readAhead() error {
-	tape := new(exchange.Tape)
-	if r.op.Native { // these rows are closed before the connection runs anything else
-		tape = &r.op.Conn.Tape
-		tape.Reset()
-	}
+	tape := r.tape(new(exchange.Tape))
 	for !tape.Full() {
 		if !r.op.NextRow() {
 			r.fields = tape.Fields(r.Fields())
