@@ -69,7 +69,8 @@ func (s *scope) add(r *tree.Rel) *item {
 	for i, c := range r.Columns {
 		value := &tree.Column{T: c.Type, TypMod: c.TypMod, Rel: it.rel, Attr: i, Bytes: r.ByBytes(i)}
 		column := itemColumn{OutputColumn: c, value: value}
-		column.hidden = r.Table != nil && r.Table.Columns[i].Hidden
+		column.hidden = r.Table != nil && r.Table.Columns[i].Hidden ||
+			r.CTE != nil && r.CTE.Trail != nil && i >= len(r.Columns)-r.CTE.Trail.Hidden
 		it.columns = append(it.columns, column)
 	}
 	return it

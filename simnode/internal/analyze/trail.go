@@ -27,12 +27,9 @@ func (s *scope) recursiveTerm(c *tree.CTE, n *ast.CTE, set *ast.SetOperation) (*
 	if err := cmp.Or(searchClause(c, n.Search), s.cycleClause(c, own, n.Cycle)); err != nil {
 		return nil, err
 	}
-	all := c.Columns
-	if expandsCTE(set.Right, c.Name) { // * doesn't stand for the added columns here
-		c.Columns = own
-	}
+	c.Trail.Hidden = len(c.Columns) - len(own)
 	right, err := s.topQuery(set.Right, true)
-	if c.Columns = all; err != nil {
+	if c.Trail.Hidden = 0; err != nil {
 		return nil, err
 	}
 	if c.Trail.Rel = slices.IndexFunc(right.Rels, func(r *tree.Rel) bool { return r.CTE == c }); c.Trail.Rel < 0 {
@@ -43,22 +40,6 @@ func (s *scope) recursiveTerm(c *tree.CTE, n *ast.CTE, set *ast.SetOperation) (*
 		return nil, sqlerr.Unsupported("SEARCH or CYCLE with GROUP BY in the recursive term")
 	}
 	return right, nil
-}
-
-// expandsCTE reports whether a target of q is a * that covers the relation of a name.
-func expandsCTE(q *ast.Select, name string) bool {
-	var reads func(f ast.FromItem, alias string) bool
-	reads = func(f ast.FromItem, alias string) bool {
-		if j, ok := f.(*ast.Join); ok {
-			return j.Alias.Name == alias || reads(j.Left, alias) || reads(j.Right, alias)
-		}
-		t, ok := f.(*ast.FromTable)
-		return ok && t.Table.Name == name && cmp.Or(t.Alias.Name, name) == alias
-	}
-	return slices.ContainsFunc(q.Targets, func(t ast.Target) bool {
-		star, ok := t.Expr.(*ast.Star)
-		return ok && (star.Table == "" || slices.ContainsFunc(q.From, func(f ast.FromItem) bool { return reads(f, star.Table) }))
-	})
 }
 
 func searchClause(c *tree.CTE, n *ast.Search) (err error) {

@@ -102,6 +102,8 @@ type CTE struct {
 // Trail is SEARCH and CYCLE of a recursive query. Their columns follow those of the query: the
 // sequence of SEARCH, then the mark and the path of CYCLE.
 type Trail struct {
+	// Hidden counts the added columns while the recursive term is analysed, in which * leaves them out.
+	Hidden        int
 	Rel           int   // the relation of the union's right side that reads the CTE
 	Search, Cycle []int // positions of the columns that the clause names; nil without it
 	Breadth       bool
