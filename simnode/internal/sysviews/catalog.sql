@@ -31,7 +31,7 @@ WHERE c.relkind IN ('r', 'm', 'p') AND i.relkind IN ('i', 'I')
 -- view pg_sequences
 SELECT n.nspname AS schemaname, c.relname AS sequencename, pg_get_userbyid(c.relowner) AS sequenceowner, s.seqtypid::regtype AS data_type,
        s.seqstart AS start_value, s.seqmin AS min_value, s.seqmax AS max_value, s.seqincrement AS increment_by, s.seqcycle AS cycle,
-       s.seqcache AS cache_size, pg_sequence_last_value(c.oid) AS last_value
+       s.seqcache AS cache_size, CASE WHEN has_sequence_privilege(c.oid, 'usage, select') THEN pg_sequence_last_value(c.oid) END AS last_value
 FROM pg_sequence s JOIN pg_class c ON c.oid = s.seqrelid LEFT JOIN pg_namespace n ON n.oid = c.relnamespace
 
 -- view pg_rules
@@ -93,7 +93,7 @@ SELECT * FROM pg_stat_xact_all_tables WHERE schemaname IN ('pg_catalog', 'inform
 -- view pg_statio_all_tables
 SELECT relid, schemaname, relname, 0 AS heap_blks_read, 0 AS heap_blks_hit, idx_scan AS idx_blks_read, idx_scan AS idx_blks_hit,
        NULL::bigint AS toast_blks_read, NULL::bigint AS toast_blks_hit, NULL::bigint AS tidx_blks_read, NULL::bigint AS tidx_blks_hit
-FROM pg_stat_all_tables
+FROM pg_stat_all_tables WHERE relid NOT IN (SELECT partrelid FROM pg_partitioned_table)
 
 -- view pg_statio_user_tables
 SELECT * FROM pg_statio_all_tables WHERE schemaname NOT IN ('pg_catalog', 'information_schema', 'pg_toast')
@@ -129,6 +129,15 @@ SELECT * FROM pg_statio_all_indexes WHERE schemaname IN ('pg_catalog', 'informat
 SELECT c.oid AS relid, n.nspname AS schemaname, c.relname, 0 AS blks_read, 0 AS blks_hit
 FROM pg_class c LEFT JOIN pg_namespace n ON n.oid = c.relnamespace
 WHERE c.relkind = 'S'
+
+-- view pg_stat_database_conflicts
+SELECT oid AS datid, datname, 0 AS confl_tablespace, 0 AS confl_lock, 0 AS confl_snapshot, 0 AS confl_bufferpin, 0 AS confl_deadlock
+FROM pg_database
+
+-- view pg_stat_bgwriter
+SELECT 0 AS checkpoints_timed, 0 AS checkpoints_req, 0 AS checkpoint_write_time, 0 AS checkpoint_sync_time, 0 AS buffers_checkpoint,
+       0 AS buffers_clean, 0 AS maxwritten_clean, 0 AS buffers_backend, 0 AS buffers_backend_fsync, 0 AS buffers_alloc,
+       NULL::timestamptz AS stats_reset
 
 -- view pg_stat_database
 SELECT oid AS datid, datname, 1 AS numbackends, 0 AS xact_commit, 0 AS xact_rollback, 0 AS blks_read, 0 AS blks_hit, 0 AS tup_returned,

@@ -137,6 +137,12 @@ func ofRecord(f func(env types.Env, row *types.Record, args []types.Datum) (type
 			if row, ok := args[0].(*types.Record); ok {
 				return f(c.Values, row, args)
 			}
+			if call.Args[0] == types.RecordOID {
+				if len(args) == 2 && args[1] == nil {
+					return nil, nil
+				}
+				return nil, sqlerr.New("42809", "record type has not been registered")
+			}
 			t := c.Values.User(c.Values.BaseType(call.Args[0]))
 			if t == nil || t.Kind != 'c' {
 				return nil, sqlerr.New("42804", "first argument must be a rowtype")
