@@ -34,10 +34,22 @@ func TestPrivilegesOfLogins(t *testing.T) {
 		require.NoError(t, read())
 		exec(t, admin, "revoke select on t from app")
 		require.ErrorContains(t, read(), "42501")
+		for name, value := range map[string]string{"role": "postgres", "session_replication_role": "replica"} {
+			cfg := app.Config()
+			cfg.RuntimeParams[name] = value
+			_, err := pgx.ConnectConfig(t.Context(), cfg)
+			require.ErrorContains(t, err, "42501")
+		}
 		for _, step := range [][2]string{{"revoke connect on database postgres from public", "42501"}, {"alter role app nologin", "28000"}} {
 			exec(t, admin, step[0])
 			_, err := pgx.ConnectConfig(t.Context(), app.Config())
 			require.ErrorContains(t, err, step[1])
+		}
+		for _, sql := range []string{"alter role app rename to former", "drop role former"} {
+			exec(t, admin, sql)
+			require.ErrorContains(t, read(), "42501")
+			_, err := app.Exec(t.Context(), "set session authorization postgres")
+			require.ErrorContains(t, err, "42501")
 		}
 	})
 }

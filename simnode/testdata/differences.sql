@@ -29,9 +29,6 @@ declare c cursor for select * from t order by v; move c; update t set v = v wher
 -- Differs: the path of CYCLE has the types of the union. PostgreSQL fails if its sides differ.
 with recursive w as (select 1::int8 n union all select 1 from w) cycle n set c using p select n from w
 
--- Differs: a recursive term that reads its own query by * can't also name a column of SEARCH or CYCLE.
-with recursive w as (select 1 n union all select * from w where not c) cycle n set c using p select n from w
-
 -- Differs: PostgreSQL computes more constant expressions before it describes a result. The
 -- error is the same, but comes after the description here.
 select array[[1, 2], [3]]
@@ -109,9 +106,27 @@ revoke host from guest
 -- Differs: of information_schema, only schemata, tables and columns hide what a role can't use.
 select count(*) from information_schema.sequences
 
--- Differs: built-in functions, settings, a plain EXPLAIN and commands for
--- maintenance ask for no privileges.
-reindex table counted
+reset role; create schema shut; create table shut.t (n int); create function shy(int) returns bool return true;
+revoke all on function shy from public; create table checked (n int check (shy(n))); grant insert on checked to guest; set role guest
+
+-- Differs: names of types and regclass values need no USAGE on their schema, since stored
+-- expressions are kept as text and read again for each user.
+select 'shut.t'::regclass
+
+-- Differs: built-in functions and those of a constraint need no EXECUTE.
+insert into checked values (1)
+
+-- Differs: privileges are collected before unused WITH queries are dropped.
+with unused as (table checked) select 1
+
+reset role; create table sliced (k int) partition by list (k); create table rest partition of sliced default;
+create table pending (id int primary key, up int references pending initially deferred)
+
+-- Differs: a cursor keeps only the tables that it names from being changed, not their partitions.
+do $$ declare c cursor for table sliced; begin open c; truncate rest; end $$
+
+-- Differs: deferred checks don't keep a table from being altered (55006, pending trigger events).
+do $$ begin insert into pending values (1, 1); alter table pending alter up set default 1; end $$
 
 reset role; create schema elsewhere; create extension citext schema elsewhere
 

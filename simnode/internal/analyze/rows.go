@@ -9,6 +9,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/builtin"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/inherit"
+	"github.com/anywriter/anywriter/simnode/internal/privilege"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/tree"
 	"github.com/anywriter/anywriter/simnode/internal/types"
@@ -109,6 +110,9 @@ func both(a, b tree.Expr) tree.Expr {
 
 func (a *analyzer) secured(t *catalog.Table) bool {
 	_, secured := t.PoliciesFor(a.Catalog, a.User)
+	if secured {
+		a.need(privilege.Need{Table: t, Policies: true})
+	}
 	return secured
 }
 

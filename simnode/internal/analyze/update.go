@@ -314,6 +314,8 @@ func (s *scope) when(t *catalog.Table, seen []*item, w ast.MergeWhen) (out tree.
 		}
 	}
 	switch w.Action {
+	case ast.MergeNothing:
+		s.needWrite("r")
 	case ast.MergeDelete:
 		s.needWrite("d")
 	case ast.MergeUpdate:

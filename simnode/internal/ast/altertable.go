@@ -49,6 +49,11 @@ const (
 	ReplicaIdentity // Value is the letter of relreplident, Name the index
 )
 
+// Inherited reports whether an action concerns columns or constraints, which heirs share.
+func (a AlterAction) Inherited() bool {
+return AddColumn <= a && a <= ValidateConstraint || a == SetStorage || a == SetStatistics
+}
+
 // AlterCommand is one command of ALTER TABLE.
 type AlterCommand struct {
 	Action AlterAction

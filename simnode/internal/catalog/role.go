@@ -3,6 +3,10 @@ package catalog
 import (
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
 
 // Role is a role of the database, as pg_roles shows it.
@@ -117,10 +121,30 @@ func RolesOf(r Reader, role uint32, inherited bool) []uint32 {
 	return out
 }
 
-// StoredRole finds a role that CREATE ROLE has made; nil for any other.
+// StoredRole finds a role that CREATE ROLE has made; nil for any other. For a name from DroppedRole
+// it returns a role without attributes.
 func StoredRole(r Reader, name string) *Role {
+	if number, ok := strings.CutPrefix(name, droppedPrefix); ok {
+		oid, _ := strconv.ParseUint(number, 10, 32)
+		return &Role{OID: uint32(oid), Name: name}
+	}
 	if rel, ok := r.RelationByName(Space("", KindRole), name); ok {
 		return rel.Role
+	}
+	return nil
+}
+
+// droppedPrefix begins no name that a client can write.
+const droppedPrefix = "\x00"
+
+// DroppedRole returns the name under which a session goes on after its role was dropped. It has
+// the privileges of PUBLIC.
+func DroppedRole(oid uint32) string { return droppedPrefix + strconv.FormatUint(uint64(oid), 10) }
+
+// CheckRole returns 42704 for a name from DroppedRole.
+func CheckRole(name string) error {
+	if number, ok := strings.CutPrefix(name, droppedPrefix); ok {
+		return sqlerr.New("42704", "invalid role OID: %s", number)
 	}
 	return nil
 }

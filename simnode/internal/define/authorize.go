@@ -28,6 +28,9 @@ func (c *command) authorize(n ast.Definition) error {
 		g.onRelations(n)
 		g.onObjects(n)
 		g.onDatabase(n)
+		if _, isDo := n.(*ast.Do); !isDo {
+			g.note(catalog.CheckRole(c.Env.User)) // a dropped role can own nothing
+		}
 	}
 	return g.err
 }
@@ -53,16 +56,12 @@ func (g *guard) onRelations(n ast.Definition) {
 		}
 	case *ast.AlterTable:
 		g.owns(n.Table)
-		for _, a := range n.Commands {
-			if g.owns(a.Partition); a.Action == ast.ChangeOwner {
-				g.member(ast.Role{Name: a.Name})
-			}
+		for i := range n.Commands {
+			g.onAlteration(n.Table, &n.Commands[i])
 		}
 	case *ast.CreateIndex:
 		g.owns(n.Table)
-		if rel, ok := g.Env.Path.Lookup(g.Tx, n.Table.Schema, n.Table.Name); ok {
-			g.note(g.user.RequireSchema(rel.Schema, "C"))
-		}
+		g.createsBeside(n.Table)
 	case *ast.DropIndex:
 		g.owns(n.Indexes...)
 	case *ast.Truncate:
@@ -70,7 +69,9 @@ func (g *guard) onRelations(n ast.Definition) {
 			g.has("D", name)
 		}
 	case *ast.RenameTable:
-		g.owns(n.Table)
+		if g.owns(n.Table); n.Column == "" && n.Constraint == "" {
+			g.createsBeside(n.Table)
+		}
 	case *ast.Policy:
 		g.owns(n.Table)
 	case *ast.CreateStatistics:
@@ -88,6 +89,42 @@ func (g *guard) onRelations(n ast.Definition) {
 	case *ast.DropTrigger:
 		g.owns(n.Table)
 	}
+}
+
+func (g *guard) onAlteration(table ast.TableName, a *ast.AlterCommand) {
+	rel, ok := g.Env.Path.Lookup(g.Tx, table.Schema, table.Name)
+	if !ok {
+		return
+	}
+	if g.owns(a.Partition); a.Action == ast.ChangeOwner && a.Name != rel.Owner() {
+		g.member(ast.Role{Name: a.Name})
+		g.note(privilege.Of(g.Tx, a.Name).RequireSchema(rel.Schema, "C"))
+	}
+	if slices.ContainsFunc(a.Constraints, makesIndex) {
+		g.createsBeside(table)
+	}
+	if a.AllTriggers && rel.Table != nil {
+		g.unless(!slices.ContainsFunc(g.Tx.Relations(), func(other *catalog.Relation) bool {
+			return other.Table != nil && slices.ContainsFunc(other.Table.ForeignKeys, func(fk catalog.ForeignKey) bool {
+				return other.OID == rel.OID || fk.Table == rel.OID
+			})
+		}), "permission denied: the triggers of foreign keys are system triggers")
+	}
+}
+
+func makesIndex(c ast.Constraint) bool {
+	return c.Index == "" && (c.Kind == ast.PrimaryKey || c.Kind == ast.Unique || c.Kind == ast.Exclude)
+}
+
+// createsBeside asks for CREATE on the schema of a relation.
+func (g *guard) createsBeside(n ast.TableName) {
+	if rel, ok := g.Env.Path.Lookup(g.Tx, n.Schema, n.Name); ok {
+		g.note(g.user.RequireSchema(rel.Schema, "C"))
+	}
+}
+
+func (g *guard) onOptions(o ast.RoutineOptions) {
+	g.unless(o.Leakproof == nil || !*o.Leakproof, "only superuser can define a leakproof function")
 }
 
 func (g *guard) onObjects(n ast.Definition) {
@@ -114,7 +151,10 @@ func (g *guard) onObjects(n ast.Definition) {
 				g.ownsObject(o)
 			}
 		}
+	case *ast.CreateRoutine:
+		g.onOptions(n.RoutineOptions)
 	case *ast.AlterRoutine:
+		g.onOptions(n.RoutineOptions)
 		g.ownsRoutine(n.Kind, n.Name)
 	case *ast.DropRoutine:
 		for _, name := range n.Names {
@@ -148,10 +188,15 @@ func (g *guard) onDatabase(n ast.Definition) {
 		g.owns(n.Tables...)
 	case *ast.CreateRole:
 		g.unless(g.user.CreateRole && !slices.ContainsFunc(n.Options, powerful), "permission denied to create role")
+		for _, o := range n.Options {
+			for i := 0; o.Name == "addroleto" && i < len(o.Roles); i++ {
+				g.manages(o.Roles[i].Name)
+			}
+		}
 	case *ast.AlterRole:
 		if !g.self(n.Role) || len(n.Options) != 1 || n.Options[0].Name != "password" {
 			g.manages(cmp.Or(n.Role.Name, g.Env.User))
-			g.unless(!slices.ContainsFunc(n.Options, powerful), "permission denied")
+			g.unless(!slices.ContainsFunc(n.Options, reserved), "permission denied")
 		}
 	case *ast.DropRole:
 		for _, role := range n.Roles {
@@ -170,13 +215,21 @@ func (g *guard) onDatabase(n ast.Definition) {
 		if g.member(n.For...); n.OfRoles {
 			g.manages(n.Privileges...)
 		}
+		for _, o := range n.Objects {
+			g.note(g.user.RequireSchema(o.Schema, "U"))
+		}
+		for i := 0; !n.Default && i < len(n.Schemas); i++ {
+			g.note(g.user.RequireSchema(n.Schemas[i], "U"))
+		}
 	}
 }
 
-// powerful reports whether only a superuser may give a role the option.
-func powerful(o ast.RoleOption) bool {
-	return o.On && (o.Name == "superuser" || o.Name == "isreplication" || o.Name == "bypassrls")
+// reserved reports whether only a superuser may change the option of a role.
+func reserved(o ast.RoleOption) bool {
+	return o.Name == "superuser" || o.Name == "isreplication" || o.Name == "bypassrls"
 }
+
+func powerful(o ast.RoleOption) bool { return o.On && reserved(o) }
 
 func (g *guard) self(r ast.Role) bool { return r.Current || r.Name == g.Env.User }
 

@@ -102,6 +102,9 @@ func (c *command) dropRole(n *ast.DropRole) error {
 		if name == c.Env.User {
 			return sqlerr.New("55006", "current user cannot be dropped")
 		}
+		if name == c.Env.SessionUser {
+			return sqlerr.New("55006", "session user cannot be dropped")
+		}
 		rel, err := c.FindRole(name)
 		if err != nil {
 			return err

@@ -31,8 +31,9 @@ func (c *command) createSchema(written *ast.CreateSchema) error {
 	if err != nil {
 		return err
 	}
-	defer func(path catalog.Path, user string) { c.Env.Path, c.Env.User = path, user }(c.Env.Path, c.Env.User)
-	c.Env.Path, c.Env.User = append(catalog.Path{n.Name}, c.Env.Path.Existing(c.Tx, false)...), owner
+	defer c.Env.RunAs(owner)()
+	defer func(path catalog.Path) { c.Env.Path = path }(c.Env.Path)
+	c.Env.Path = append(catalog.Path{n.Name}, c.Env.Path.Existing(c.Tx, false)...)
 	if err := c.Tx.CreateSchema(c.Ctx, &catalog.Schema{OID: oid, Name: n.Name, Owner: owner, ACL: c.InitialACL('n', "")}); err != nil {
 		return err
 	}

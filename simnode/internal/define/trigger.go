@@ -6,6 +6,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/pgdata"
+	"github.com/anywriter/anywriter/simnode/internal/privilege"
 	"github.com/anywriter/anywriter/simnode/internal/routine"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/storedsql"
@@ -161,7 +162,7 @@ func (c *command) triggerTarget(n ast.Name) (string, error) {
 		if f.Result != triggerOID {
 			return "", sqlerr.New("42P17", "function %s must return type trigger", name)
 		}
-		return triggerFunction(f), nil
+		return triggerFunction(f), c.User().Require(privilege.OnFunction(f), "X")
 	}
 	if routine.IsBuiltinTrigger(n.Name) && (n.Schema == "" || n.Schema == catalog.SchemaCatalog) {
 		return n.Name, nil

@@ -1,6 +1,7 @@
 package exec
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/anywriter/anywriter/simnode/internal/analyze"
@@ -48,6 +49,7 @@ type Env struct {
 	Refreshed uint32
 	// Temporary is what the session has of temporary relations.
 	Temporary Temporary
+	borrowed  bool // see RunAs
 	// classes and userTypes are kept here so that a statement need not allocate them.
 	classes   catalog.Classes
 	userTypes catalog.UserTypes
@@ -64,6 +66,8 @@ type Host interface {
 	// Mark returns a function that undoes all later changes of settings, and releases the
 	// cluster-wide locks that the transaction has taken since.
 	Mark() (undo func())
+	// FollowRoles updates User and SessionUser, whose roles may have been renamed or dropped.
+	FollowRoles()
 	// InBlock reports whether the client controls the transaction, so that no procedure may end it.
 	InBlock() bool
 	// Restart ends the transaction and begins the next. The old one is over after an error too.
@@ -76,6 +80,16 @@ type Temporary struct {
 	// OnCommit says that there was a table with ON COMMIT DELETE ROWS or DROP.
 	OnCommit bool
 }
+
+// RunAs makes an object's owner the current user until restore is called.
+func (e *Env) RunAs(owner string) (restore func()) {
+	user, borrowed := e.User, e.borrowed
+	e.User, e.borrowed = cmp.Or(owner, user), true
+	return func() { e.User, e.borrowed = user, borrowed }
+}
+
+// Borrowed reports whether RunAs has set the current user.
+func (e *Env) Borrowed() bool { return e.borrowed }
 
 // notice sends a NOTICE.
 func (e *Env) notice(n *sqlerr.Error) {

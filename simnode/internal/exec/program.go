@@ -1,6 +1,7 @@
 package exec
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -265,7 +266,7 @@ func (p *Program) begin(ctx context.Context, env *Env, tx *mvcc.Txn) (r *run, be
 }
 
 func (p *Program) run(r *run, emit func(types.Row) error) (string, error) {
-	if err := p.needs.Check(r.Tx); err != nil {
+	if err := cmp.Or(p.needs.CheckPolicies(r.env.Setting), p.needs.Check(r.Tx)); err != nil {
 		return "", err
 	}
 	mark := r.Tx.Savepoint()

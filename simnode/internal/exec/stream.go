@@ -6,7 +6,6 @@ import (
 	"iter"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
@@ -162,16 +161,16 @@ func (r *run) CurrentOf(name string, t *catalog.Table) (message.Key, error) {
 	return c.Current(t)
 }
 
-// Redefine runs a command of DDL, and returns 55006 if that has dropped, emptied or altered a table
+// Redefine runs a command of DDL, and returns 55006 if that has dropped or rewritten a table
 // that an open cursor reads. The caller then undoes the command.
 func (e *Env) Redefine(tx *mvcc.Txn, node ast.Definition, command func() error) error {
 	tag := node.Tag()
-	if tag == "DO" { // each of its statements is checked
+	if tag == "DO" || tag == "DROP INDEX" { // each statement of DO is checked, and a cursor keeps its index
 		return command()
 	}
 	var read []*catalog.Table
 	for _, t := range e.Open.Tables() {
-		if rel, ok := tx.RelationByOID(t.OID); ok && rel.Table != nil && t.View == nil {
+		if rel, ok := tx.RelationByOID(t.OID); ok && rel.Table != nil && t.Kind() != catalog.KindView {
 			read = append(read, rel.Table)
 		}
 	}
@@ -180,19 +179,23 @@ func (e *Env) Redefine(tx *mvcc.Txn, node ast.Definition, command func() error) 
 	}
 	for _, t := range read {
 		rel, ok := tx.RelationByOID(t.OID)
-		if !ok || rel.Table.Place() != t.Place() || len(rel.Table.Columns) != len(t.Columns) || e.truncates(tx, node, t) {
-			return sqlerr.New("55006", "cannot %s \"%s\" because it is being used by active queries in this session",
-				strings.Replace(tag, "TRUNCATE TABLE", "TRUNCATE", 1), t.Name)
+		if !ok || rel.Table.Place() != t.Place() || len(rel.Table.Columns) != len(t.Columns) {
+			return errRead(tag, t)
 		}
 	}
 	return nil
 }
 
-// truncates reports whether node is a TRUNCATE that names t. It leaves no trace in the descriptor.
-func (e *Env) truncates(tx *mvcc.Txn, node ast.Definition, t *catalog.Table) bool {
-	n, ok := node.(*ast.Truncate)
-	return ok && slices.ContainsFunc(n.Tables, func(name ast.TableName) bool {
-		named, err := catalog.FindTable(tx, e.Path, name.Schema, name.Name)
-		return err == nil && named.OID == t.OID
-	})
+// Unread returns 55006 for a command if an open cursor of the session reads one of the tables.
+func (e *Env) Unread(command string, tables ...*catalog.Table) error {
+	for _, read := range e.Open.Tables() {
+		if read.Kind() != catalog.KindView && slices.ContainsFunc(tables, func(t *catalog.Table) bool { return t.OID == read.OID }) {
+			return errRead(command, read)
+		}
+	}
+	return nil
+}
+
+func errRead(command string, t *catalog.Table) error {
+	return sqlerr.New("55006", "cannot %s \"%s\" because it is being used by active queries in this session", command, t.Name)
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
 
 // Need is a privilege that a statement needs. It is checked at each run, since memberships change
@@ -18,6 +19,8 @@ type Need struct {
 	// Columns are those of Table that the statement uses. With IfUsed, nothing is needed if there are none.
 	Columns []string
 	IfUsed  bool
+	// Policies asks for no right. It says that row-level security applies to Table.
+	Policies bool
 }
 
 // Use adds a column. A nil need ignores it.
@@ -40,11 +43,21 @@ func (all Needs) Check(r catalog.Reader) error {
 	return nil
 }
 
+// CheckPolicies returns 42501 if policies apply while the setting row_security is off.
+func (all Needs) CheckPolicies(setting func(name string) (string, bool)) error {
+	if i := slices.IndexFunc(all, func(n *Need) bool { return n.Policies }); i >= 0 && setting != nil {
+		if value, _ := setting("row_security"); value == "off" {
+			return sqlerr.New("42501", "query would be affected by row-level security policy for table \"%s\"", all[i].Table.Name)
+		}
+	}
+	return nil
+}
+
 // Check returns 42501 unless the need is met.
 func (n *Need) Check(r catalog.Reader) error {
 	u := Of(r, n.User)
 	switch {
-	case u == nil || n.IfUsed && n.Columns == nil:
+	case u == nil || n.Policies || n.IfUsed && n.Columns == nil:
 		return nil
 	case n.Table != nil:
 		return u.RequireColumns(n.Table, n.Rights, n.Columns)

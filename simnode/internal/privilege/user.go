@@ -9,10 +9,11 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
 
-// The predefined roles that have rights on everything.
+// The predefined roles that have rights without a GRANT.
 const (
-	readAll  uint32 = 6181
-	writeAll uint32 = 6182
+	checkpoint uint32 = 4544
+	readAll    uint32 = 6181
+	writeAll   uint32 = 6182
 )
 
 // Object is something with an owner and privileges.
@@ -122,6 +123,9 @@ func (u *User) Has(o Object, rights string) bool {
 		return strings.ContainsAny(g.Rights, rights) && (slices.Contains(u.roles, g.Role) || g.Role == catalog.Owner && u.Owns(o))
 	})
 }
+
+// MayCheckpoint reports whether the user has the privileges of pg_checkpoint.
+func (u *User) MayCheckpoint() bool { return u == nil || slices.Contains(u.roles, checkpoint) }
 
 // MayGrant reports whether the user has the grant option for any of the rights.
 func (u *User) MayGrant(o Object, rights string) bool {

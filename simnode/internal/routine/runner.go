@@ -184,9 +184,9 @@ func (a *activation) settings() (restore func(), err error) {
 		return func() {}, nil
 	}
 	env := a.env
-	user, path := env.User, env.Path
-	if f.Definer && f.Owner != "" {
-		env.User = f.Owner
+	restoreUser, path := func() {}, env.Path
+	if f.Definer {
+		restoreUser = env.RunAs(f.Owner)
 	}
 	if f.Atomic {
 		env.Path = catalog.Path(f.Path).WithTemporary(env.Temporary.Schema)
@@ -196,9 +196,8 @@ func (a *activation) settings() (restore func(), err error) {
 		for name, value := range before {
 			_, _ = env.SetSetting(name, value, true)
 		}
-		if env.Path = path.WithTemporary(env.Temporary.Schema); f.Definer {
-			env.User = user
-		}
+		env.Path = path.WithTemporary(env.Temporary.Schema)
+		restoreUser()
 	}
 	for name, value := range f.Settings {
 		if env.SetSetting != nil {

@@ -53,9 +53,7 @@ func (s *Session) refreshEnv(ctx context.Context) {
 // refreshSettings fills what follows the settings, which a function can change.
 func (s *Session) refreshSettings() {
 	s.env.Replica = s.settings.Cached.Replica
-	if user := s.settings.Cached.User; user != s.user { // otherwise SECURITY DEFINER may have set it
-		s.env.User, s.user = user, user
-	}
+	s.followRoles()
 	s.env.LockTimeout = s.settings.Cached.LockTimeout
 	s.env.Location, s.env.Times = s.settings.Cached.Style.Location, s.settings.Cached.Style.Times
 	s.env.Path = s.path()

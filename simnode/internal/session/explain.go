@@ -140,6 +140,9 @@ func (s *Session) readyToMeasure(ctx context.Context, node *ast.Explain, x *exec
 // the times in o.
 func (s *Session) explained(ctx context.Context, txn *mvcc.Txn, stmt *tree.Statement, params []types.Datum, o *explaining) (*explain.Node, error) {
 	if !o.analyze {
+		if err := stmt.Needs.Check(txn); err != nil {
+			return nil, err
+		}
 		exec.ReadyIndexes(stmt.Tables, txn)
 		return explain.Of(ctx, stmt, s.env.Classes(txn), txn)
 	}

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
@@ -15,9 +16,11 @@ type host struct{ *Session }
 func (h host) InBlock() bool { return h.inBlock() }
 
 func (h host) CheckSetting(name, value string) error {
-	_, _, err := h.settings.Check(name, value)
-	return err
+	key, _, err := h.settings.Check(name, value)
+	return cmp.Or(err, h.maySet(key))
 }
+
+func (h host) FollowRoles() { h.followRoles() }
 
 func (h host) Mark() func() {
 	mark, locks := h.settings.Mark(), h.locks.Mark()

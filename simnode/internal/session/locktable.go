@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -91,7 +92,8 @@ func (s *Session) tablesToLock(ctx context.Context, name ast.TableName, mode loc
 	if err := lockable(rel); err != nil {
 		return nil, err
 	}
-	if err := privilege.Of(txn, s.env.User).Require(privilege.On(txn, rel), rightsToLock(mode)); err != nil {
+	user := s.currentUser(txn)
+	if err := cmp.Or(user.RequireSchema(rel.Schema, "U"), user.Require(privilege.On(txn, rel), rightsToLock(mode))); err != nil {
 		return nil, err
 	}
 	tables := []*catalog.Table{rel.Table}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/privilege"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
 
@@ -30,11 +31,18 @@ func (s *Session) maintain(ctx context.Context, node *ast.Maintenance) error {
 	if node.Database != "" && node.Database != s.start.Database {
 		return sqlerr.New("0A000", "can only reindex the currently open database")
 	}
+	user := s.currentUser(txn)
+	if node.Command == "CHECKPOINT" && !user.MayCheckpoint() {
+		return sqlerr.New("42501", "must be superuser or have privileges of pg_checkpoint to do CHECKPOINT")
+	}
 	for i := range node.Tables {
 		t := &node.Tables[i]
 		rel, ok := s.path().Lookup(txn, t.Schema, t.Name)
 		if !ok {
 			return missingRelation(t.TableName)
+		}
+		if err := user.RequireOwner(privilege.On(txn, rel)); err != nil && (node.Command == "REINDEX" || node.Command == "CLUSTER") {
+			return err
 		}
 		if err := s.maintainOne(node, rel, t.Columns); err != nil {
 			return err
@@ -63,7 +71,10 @@ func (s *Session) maintainOne(node *ast.Maintenance, rel *catalog.Relation, colu
 		}
 		return nil
 	case "CLUSTER":
-		return clusterable(node, rel)
+		if err := clusterable(node, rel); err != nil {
+			return err
+		}
+		return s.env.Unread(node.Command, rel.Table)
 	}
 	if !table {
 		what := map[string]string{"VACUUM": "vacuum", "ANALYZE": "analyze"}[node.Command]

@@ -25,8 +25,8 @@ type Session struct {
 	portals  map[string]*portal
 	source   string // the whole text that the running command is part of
 	env      Env
-	user     string           // of the settings, as env last got it
-	listener *notify.Listener // nil while the session listens to nothing
+	roles    map[string]uint32 // the created roles that it has taken, by their names at the time
+	listener *notify.Listener  // nil while the session listens to nothing
 	seqs     *sequence.Session
 	board    *board
 	activity activity
@@ -50,13 +50,11 @@ func (f *Factory) Open(ctx context.Context, start Startup) (*Session, error) {
 		settings: setting.New(f.defs, start.User),
 		block:    blockIdle,
 		prepared: map[string]*prepared{},
+		roles:    map[string]uint32{},
 		portals:  map[string]*portal{},
 	}
-	s.applyDefaults()
-	for _, p := range start.Settings {
-		if err := s.settings.Begin(p.Name, p.Value); err != nil {
-			return nil, err
-		}
+	if err := s.withCatalog(s.logIn); err != nil {
+		return nil, err
 	}
 	s.initEnv()
 	s.env.Open.MaxBytes = f.cfg.MaxBufferedBytes

@@ -7,8 +7,6 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/mvcc"
-	"github.com/anywriter/anywriter/simnode/internal/privilege"
 	"github.com/anywriter/anywriter/simnode/internal/setting"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/types"
@@ -73,8 +71,11 @@ func (s *Session) joined(node *ast.Set) (string, error) {
 // assign gives a setting a value.
 func (s *Session) assign(name, value string, local bool) error {
 	key, canonical, err := s.settings.Check(name, value)
-	if err == nil && key == setting.KeyCurrentRole {
-		err = s.takeRole(canonical, local)
+	if err == nil {
+		err = s.maySet(key)
+	}
+	if err == nil && (key == setting.KeyCurrentRole || key == setting.KeyAuthorized) {
+		err = s.takeRole(key, canonical, local)
 	}
 	if err != nil {
 		return err
@@ -129,7 +130,7 @@ func (s *Session) reset(name string, local bool) error {
 		return err
 	}
 	switch key {
-	case setting.KeyCurrentRole:
+	case setting.KeyCurrentRole, setting.KeyAuthorized:
 		return s.assign(key, value, local)
 	case setting.KeyTxIsolation:
 		value = s.settings.Cached.Isolation
@@ -230,52 +231,4 @@ func (s *Session) allSettings() []types.Row {
 		rows = append(rows, types.Row{d.Name, value, d.Description})
 	}
 	return slices.Clip(rows)
-}
-
-// cachedCatalog returns a transaction on what the node has applied, without waiting for a lease.
-// The caller finishes it.
-func (s *Session) cachedCatalog() *mvcc.Txn {
-	txn := s.cfg.Node.Begin(mvcc.ReadCommitted, true)
-	txn.SetSnapshot(s.cfg.Node.Applied())
-	return txn
-}
-
-// applyDefaults starts the session with what ALTER ROLE and ALTER DATABASE have set.
-func (s *Session) applyDefaults() {
-	txn := s.cachedCatalog()
-	defer txn.Finish()
-	if privilege.Limited(txn, s.start.User) {
-		s.noteSuperuser(txn, s.start.User, false)
-	}
-	for _, option := range catalog.SessionDefaults(txn, catalog.RoleOID(s.cfg.Roles, txn, s.start.User)) {
-		name, value, _ := strings.Cut(option, "=")
-		_ = s.settings.Begin(name, value) // checked when it was stored
-	}
-}
-
-// takeRole lets is_superuser follow the role. It refuses
-// SET ROLE to a role that doesn't exist, or that the session's user doesn't have.
-func (s *Session) takeRole(name string, local bool) error {
-	txn := s.tx.txn
-	if txn == nil || !s.tx.queried { // SET takes no snapshot for its transaction
-		txn = s.cachedCatalog()
-		defer txn.Finish()
-	}
-	if name == "none" || name == s.start.User {
-		s.noteSuperuser(txn, s.start.User, local)
-		return nil
-	}
-	if catalog.StoredRole(txn, name) == nil && !slices.ContainsFunc(s.cfg.Roles, func(r catalog.Role) bool { return r.Name == name }) {
-		return sqlerr.New("22023", "role \"%s\" does not exist", name)
-	}
-	own := catalog.StoredRole(txn, s.start.User)
-	if own != nil && !own.Super && !slices.Contains(catalog.RolesOf(txn, own.OID, false), catalog.RoleOID(s.cfg.Roles, txn, name)) {
-		return sqlerr.New("42501", "permission denied to set role \"%s\"", name)
-	}
-	s.noteSuperuser(txn, name, local)
-	return nil
-}
-
-func (s *Session) noteSuperuser(r catalog.Reader, role string, local bool) {
-	s.settings.Set(setting.KeySuperuser, map[bool]string{true: "on", false: "off"}[privilege.Of(r, role) == nil], local)
 }

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
@@ -252,7 +253,7 @@ func (s *Session) discard(ctx context.Context, node *ast.Discard) (string, error
 			return "", err
 		}
 		s.settings.ResetAll()
-		if err := s.reset(setting.KeyCurrentRole, false); err != nil {
+		if err := cmp.Or(s.reset(setting.KeyAuthorized, false), s.reset(setting.KeyCurrentRole, false)); err != nil {
 			return "", err
 		}
 		s.deallocateAll()

@@ -121,7 +121,7 @@ func fixed(clusterID, nodeID, version string) []Definition {
 		{"server_version_num", versionNumber, false, nil, "Shows the server version as an integer."},
 		{KeyCurrentRole, "none", false, func(_, name string) (string, error) { return name, nil }, "Sets the current role."},
 		{"default_with_oids", "off", false, checkBool, "WITH OIDS is no longer supported; this can only be false."},
-		{KeyAuthorized, "", true, nil, "Shows the session user name."},
+		{KeyAuthorized, "", true, func(_, name string) (string, error) { return name, nil }, "Sets the session user name."},
 		{"simnode.cluster_id", clusterID, true, nil, "Shows the simulated cluster that this node belongs to."},
 		{"simnode.node_id", nodeID, true, nil, "Shows the number of this node."},
 		{KeyReady, "", false, nil, "Shows whether this node can serve now; an error says why not."},

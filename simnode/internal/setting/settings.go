@@ -30,7 +30,7 @@ type Decoded struct {
 	Style                         Style
 	MinLevel                      int
 	Isolation                     string
-	User                          string // current_user
+	User, SessionUser             string // as they were named when they were set
 	Replica                       bool   // session_replication_role
 	Path                          catalog.Path
 	ReadOnly, Deferrable          bool
@@ -60,10 +60,6 @@ func (s *Values) Define(name string) (*Definition, string) {
 }
 
 func unrecognized(name string) *sqlerr.Error {
-	switch strings.ToLower(name) {
-	case "session_authorization":
-		return sqlerr.Unsupported("SET " + strings.ToUpper(strings.ReplaceAll(name, "_", " ")))
-	}
 	return sqlerr.New("42704", "unrecognized configuration parameter \"%s\"", name)
 }
 
@@ -175,7 +171,7 @@ func (s *Values) ResetAll() {
 	// The role isn't reset with the others.
 	for _, m := range []*map[string]string{&s.session, &s.local} {
 		*m = maps.Clone(*m)
-		maps.DeleteFunc(*m, func(key, _ string) bool { return key != KeyCurrentRole && key != KeySuperuser })
+		maps.DeleteFunc(*m, func(key, _ string) bool { return key != KeyCurrentRole && key != KeyAuthorized && key != KeySuperuser })
 	}
 	s.refresh()
 }
@@ -227,13 +223,14 @@ func (s *Values) refresh() {
 			Times:       timeStyle(s.Value(KeyDateStyle), s.Value("intervalstyle")),
 			DateOrder:   timeStyle(s.Value(KeyDateStyle), "").Order,
 		},
-		MinLevel:   NoticeLevel(s.Value(KeyClientMin)),
-		Isolation:  s.Value(KeyDefaultIsolation),
-		Path:       searchPath(s.Value(KeySearchPath), user),
-		User:       user,
-		Replica:    s.Value("session_replication_role") == "replica",
-		ReadOnly:   s.Value(KeyDefaultReadOnly) == "on",
-		Deferrable: s.Value(KeyDefaultDefer) == "on",
+		MinLevel:    NoticeLevel(s.Value(KeyClientMin)),
+		Isolation:   s.Value(KeyDefaultIsolation),
+		Path:        searchPath(s.Value(KeySearchPath), user),
+		User:        user,
+		SessionUser: s.Value(KeyAuthorized),
+		Replica:     s.Value("session_replication_role") == "replica",
+		ReadOnly:    s.Value(KeyDefaultReadOnly) == "on",
+		Deferrable:  s.Value(KeyDefaultDefer) == "on",
 	}
 }
 

@@ -20,6 +20,9 @@ func (c *Command) AlterTable(n *ast.AlterTable) error {
 	if len(n.Commands) == 1 && (n.Commands[0].Action == ast.AttachPartition || n.Commands[0].Action == ast.DetachPartition) {
 		return c.alterParts(t, &n.Commands[0])
 	}
+	if err := c.Env.Unread("ALTER TABLE", c.reached(t, n)...); err != nil {
+		return err
+	}
 	d, err := c.alter(t)
 	if err != nil {
 		return err

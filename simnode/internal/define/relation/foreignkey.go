@@ -256,5 +256,5 @@ func (d *draft) mayRefer(parent *catalog.Table, columns []int) error {
 	for _, i := range columns {
 		need.Use(parent.Columns[i].Name)
 	}
-	return need.Check(d.Tx)
+	return cmp.Or(d.User().RequireSchema(parent.Schema, "U"), need.Check(d.Tx))
 }

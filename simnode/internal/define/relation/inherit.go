@@ -260,3 +260,19 @@ func (d *draft) follow(ancestor *draft, n *ast.AlterTable) error {
 	}
 	return d.inheritChecks(ancestor.Table)
 }
+
+// reached lists the tables that an ALTER TABLE of t changes.
+func (c *Command) reached(t *catalog.Table, n *ast.AlterTable) []*catalog.Table {
+	tables := []*catalog.Table{t}
+	for _, a := range n.Commands {
+		if !n.Only && a.Action.Inherited() {
+			tables = append(tables, t.Heirs(c.Tx)...)
+		}
+		for _, fk := range t.ForeignKeys {
+			if a.Action == ast.DropConstraint && a.Name == fk.Name {
+				tables = append(tables, catalog.Tables(c.Tx, []uint32{fk.Table})...)
+			}
+		}
+	}
+	return tables
+}

@@ -235,6 +235,9 @@ func (c *Command) own(s *catalog.Sequence, column []string) error {
 		return sqlerr.New("42809", "sequence cannot be owned by relation \"%s\"", t.Name).
 			WithDetail("This operation is not supported for %ss.", t.Kind())
 	}
+	if c.RoleOID(t.Owner) != c.RoleOID(s.Owner) {
+		return sqlerr.New("55000", "sequence must have same owner as table it is linked to")
+	}
 	if t.Schema != s.Schema {
 		return sqlerr.New("55000", "sequence must be in same schema as table it is linked to")
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/exec"
 	"github.com/anywriter/anywriter/simnode/internal/message"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/privilege"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
 
@@ -44,6 +45,9 @@ func (c *Command) Truncate(n *ast.Truncate) error {
 		if err := c.User().RequireColumns(t, "D", nil); err != nil {
 			return err
 		}
+	}
+	if err := c.Env.Unread("TRUNCATE", tables...); err != nil {
+		return err
 	}
 	if err := c.fireTruncate(tables, "BEFORE"); err != nil {
 		return err
@@ -112,6 +116,9 @@ func (c *Command) restartOwned(t *catalog.Table) error {
 	for _, rel := range c.Tx.Relations() {
 		if rel.Sequence == nil || rel.Sequence.OwnedByTable != t.OID {
 			continue
+		}
+		if err := c.User().RequireOwner(privilege.On(c.Tx, rel)); err != nil {
+			return err
 		}
 		if err := c.changeSequence(rel.Sequence, []ast.SequenceOption{{Name: "restart"}}, "sequence"); err != nil {
 			return err

@@ -228,6 +228,10 @@ func (c *Command) RefreshView(n *ast.RefreshView) error {
 	if t, err = c.LockTable(t); err != nil {
 		return err
 	}
+	if err := c.Env.Unread(n.Tag(), t); err != nil {
+		return err
+	}
+	defer c.Env.RunAs(t.Owner)()
 	var rows []types.Row
 	if !n.NoData {
 		c.Env.Refreshed = t.OID

@@ -10,6 +10,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/pgcatalog"
 	"github.com/anywriter/anywriter/simnode/internal/pgdata"
+	"github.com/anywriter/anywriter/simnode/internal/privilege"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
@@ -83,6 +84,9 @@ func lastValue(s *pgcatalog.Source, args []types.Datum) (types.Datum, error) {
 	rel, ok := s.Reader.RelationByOID(args[0].(types.Regclass).OID)
 	if !ok || rel.Sequence == nil {
 		return nil, sqlerr.New("42809", "\"%s\" is not a sequence", args[0].(types.Regclass).Name)
+	}
+	if err := privilege.Of(s.Reader, s.Session.User).Require(privilege.On(s.Reader, rel), "Ur"); err != nil {
+		return nil, err
 	}
 	if s.Session.LastValue == nil {
 		return nil, sqlerr.Unsupported("the state of a sequence in this context")
