@@ -73,6 +73,9 @@ func (*definition) Columns() []exec.Column              { return nil }
 func (*definition) Valid(*exec.Env, *mvcc.Txn) bool     { return true }
 func (*definition) Fold(*exec.Env, []types.Datum) error { return nil }
 
+// UseTables implements exec.Statement: the command locks what it finds.
+func (*definition) UseTables(context.Context, *exec.Env, *mvcc.Txn) error { return nil }
+
 // ReadOnly implements exec.Statement: what DO runs is looked at when it runs.
 func (d *definition) ReadOnly() bool {
 	switch d.node.(type) {
@@ -259,8 +262,8 @@ func prepareTableAs(env *exec.Env, tx *mvcc.Txn, n *ast.CreateTableAs, used int,
 func (t *tableAs) ParamTypes() []types.OID                { return t.source.Program.ParamTypes() }
 func (t *tableAs) Valid(env *exec.Env, tx *mvcc.Txn) bool { return t.source.Program.Valid(env, tx) }
 
-func (t *tableAs) UseTables(ctx context.Context, tx *mvcc.Txn) error {
-	return t.source.Program.UseTables(ctx, tx)
+func (t *tableAs) UseTables(ctx context.Context, env *exec.Env, tx *mvcc.Txn) error {
+	return t.source.Program.UseTables(ctx, env, tx)
 }
 
 func (t *tableAs) Run(ctx context.Context, env *exec.Env, tx *mvcc.Txn, params []types.Datum, _ func(types.Row) error) (string, error) {

@@ -45,10 +45,12 @@ type Program struct {
 }
 
 // Statement is a statement that is ready to run: a *Program, or one of package define.
+// The methods are described at Program.
 type Statement interface {
 	ParamTypes() []types.OID
 	Columns() []Column
 	ReadOnly() bool
+	UseTables(ctx context.Context, env *Env, tx *mvcc.Txn) error
 	Valid(env *Env, tx *mvcc.Txn) bool
 	Fold(env *Env, params []types.Datum) error
 	Run(ctx context.Context, env *Env, tx *mvcc.Txn, params []types.Datum, emit func(types.Row) error) (tag string, err error)
@@ -223,7 +225,7 @@ func (p *Program) Valid(env *Env, tx *mvcc.Txn) bool {
 	return p.sizes.Hold(tx)
 }
 
-// Run executes the program. params has a value of the right type for each
+// Run executes the program, after Ready. params has a value of the right type for each
 // parameter. emit gets the rows as they are produced and may keep them. An error
 // undoes what the statement did, and only that. The error is a *sqlerr.Error, the
 // cause of ctx, or what emit returned.
@@ -232,9 +234,6 @@ func (p *Program) Run(
 ) (tag string, err error) {
 	if len(params) != len(p.params) {
 		return "", sqlerr.New("08P01", "statement needs %d parameters, got %d", len(p.params), len(params))
-	}
-	if err := p.UseTables(ctx, tx); err != nil {
-		return "", err
 	}
 	r, before := p.begin(ctx, env, tx)
 	defer before.leave()
@@ -248,7 +247,7 @@ func (p *Program) Run(
 }
 
 // Feed executes an INSERT whose rows come from outside: it takes its source again with
-// each parameters that next gives, until next returns io.EOF. Call UseTables first.
+// each parameters that next gives, until next returns io.EOF. Call Ready first.
 func (p *Program) Feed(ctx context.Context, env *Env, tx *mvcc.Txn, next func() ([]types.Datum, error)) (tag string, err error) {
 	r, before := p.begin(ctx, env, tx)
 	defer before.leave()

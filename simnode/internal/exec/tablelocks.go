@@ -2,6 +2,7 @@ package exec
 
 import (
 	"context"
+	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/lock"
@@ -55,18 +56,41 @@ func appendLocked(uses []mvcc.TableUse, q *tree.Query) []mvcc.TableUse {
 	return uses
 }
 
-// TableUser is a program that knows its tables.
-type TableUser interface {
-	UseTables(ctx context.Context, tx *mvcc.Txn) error
-}
-
-// UseTables takes the locks of the program's tables. Run does so too, but a caller that does it
-// first can take its snapshot after the wait.
-func (p *Program) UseTables(ctx context.Context, tx *mvcc.Txn) error {
+// UseTables takes the locks of the program's tables. It takes none if the search path has changed:
+// the program is invalid, and its names may mean other tables.
+func (p *Program) UseTables(ctx context.Context, env *Env, tx *mvcc.Txn) error {
+	if !slices.Equal(p.path, env.Path) {
+		return nil
+	}
 	for _, u := range p.uses {
 		if err := tx.UseTable(ctx, u); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// Ready comes before a prepared statement runs. It waits for the locks of the tables and only then
+// calls snapshot, so that the statement sees what their holders have committed. If the statement
+// is outdated by then, it calls renew for a new one, which the caller keeps and runs instead.
+func Ready(ctx context.Context, env *Env, tx *mvcc.Txn, s Statement, snapshot func() error, renew func() (Statement, error)) error {
+	for renewed := false; ; renewed = true {
+		held := tx.TablesUsed()
+		err := s.UseTables(ctx, env, tx)
+		if err != nil || renewed && tx.TablesUsed() == held {
+			return err
+		}
+		if err := snapshot(); err != nil {
+			return err
+		}
+		if env.Host != nil {
+			env.Host.FollowRoles()
+		}
+		if s.Valid(env, tx) {
+			return nil
+		}
+		if s, err = renew(); err != nil {
+			return err
+		}
+	}
 }

@@ -66,6 +66,9 @@ func (t *Txn) UseTable(ctx context.Context, u TableUse) error {
 	return nil
 }
 
+// TablesUsed counts the locks that UseTable has taken.
+func (t *Txn) TablesUsed() int { return len(t.tables) }
+
 // useRows is UseTable before a session locks a row.
 func (t *Txn) useRows(ctx context.Context, table *catalog.Table) error {
 	if t.cluster == nil || table.OID == catalog.RelationsOID {

@@ -129,11 +129,12 @@ func (a *activation) dynamic(src plpgsql.Source, use func(*statement, []types.Da
 	defer func() { a.dynamics-- }()
 	for _, node := range stmts {
 		s, params := &statement{node: node, text: *text, several: len(stmts) > 1}, values
-		for stale := !node.Kind.IsSession(); stale; {
-			if s.program, err = a.env.Prepare(a.env, a.tx, node, oids); err != nil {
-				return s.inside(err)
-			}
-			if stale, err = a.awaitTables(s); err != nil {
+		if !node.Kind.IsSession() {
+			err := a.ready(s, func() (_ exec.Statement, err error) {
+				s.program, err = a.env.Prepare(a.env, a.tx, node, oids)
+				return s.program, err
+			})
+			if err != nil {
 				return s.inside(err)
 			}
 			params = values[:min(len(values), len(s.program.ParamTypes()))]

@@ -168,37 +168,38 @@ func (a *activation) transition(name string) []types.Row {
 
 // prepare makes a statement ready to run and gives the values that it reads.
 func (a *activation) prepare(s *statement) (params []types.Datum, err error) {
-	for stale := true; stale && err == nil; {
-		if params, err = a.compile(s); err == nil {
-			stale, err = a.awaitTables(s)
+	params, fits := a.params(s)
+	renew := func() (_ exec.Statement, err error) {
+		params, err = a.compile(s)
+		return s.program, err
+	}
+	if !fits {
+		if _, err := renew(); err != nil {
+			return nil, err
 		}
 	}
+	err = a.ready(s, renew)
 	return params, err
 }
 
-// awaitTables takes the locks of a statement's tables, and reports whether its program was
-// outdated meanwhile, for example by the holder of such a lock.
-func (a *activation) awaitTables(s *statement) (stale bool, err error) {
-	user, ok := s.program.(exec.TableUser)
-	if !ok || s.scalar != nil {
-		return false, nil
-	}
-	before := a.tx.Snapshot()
-	if err := user.UseTables(a.ctx, a.tx); err != nil {
-		return false, err
-	}
-	a.tx.NextCommand()
-	return a.tx.Snapshot() != before && !s.program.Valid(a.env, a.tx), context.Cause(a.ctx)
-}
-
-// compile makes the program of a statement, unless it has a valid one, and gives the values
-// that it reads.
-func (a *activation) compile(s *statement) ([]types.Datum, error) {
-	if s.program != nil {
-		if params, ok := a.params(s); ok && s.program.Valid(a.env, a.tx) {
-			return params, nil
+// ready is exec.Ready inside a function. renew also makes the statement's first program.
+func (a *activation) ready(s *statement, renew func() (exec.Statement, error)) error {
+	if s.program == nil {
+		if _, err := renew(); err != nil {
+			return err
 		}
 	}
+	return exec.Ready(a.ctx, a.env, a.tx, s.program, func() error {
+		if s.scalar != nil { // it reads no rows
+			return nil
+		}
+		a.tx.NextCommand()
+		return context.Cause(a.ctx)
+	}, renew)
+}
+
+// compile makes the program of a statement and gives the values that it reads.
+func (a *activation) compile(s *statement) ([]types.Datum, error) {
 	b := &binder{activation: a, of: s}
 	before := a.env.Variables
 	a.env.Variables = b

@@ -10,6 +10,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/define"
+	"github.com/anywriter/anywriter/simnode/internal/exec"
 	"github.com/anywriter/anywriter/simnode/internal/message"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/notify"
@@ -58,22 +59,7 @@ type Engine interface {
 }
 
 // Program is a statement that is ready to run.
-type Program interface {
-	ParamTypes() []types.OID
-	// Columns is nil for a statement that returns no rows.
-	Columns() []Column
-	// ReadOnly is false for a statement that writes or locks rows.
-	ReadOnly() bool
-	// Valid reports whether the tables that the program uses, and the search path
-	// by which it found them, are unchanged.
-	Valid(env *Env, tx *mvcc.Txn) bool
-	// Fold raises what PostgreSQL finds wrong while it plans: constant parts that
-	// fail, the parameters being constants.
-	Fold(env *Env, params []types.Datum) error
-	// Run carries the statement out, all of it or nothing, and gives its command
-	// tag. emit may keep the rows.
-	Run(ctx context.Context, env *Env, tx *mvcc.Txn, params []types.Datum, emit func(types.Row) error) (string, error)
-}
+type Program = exec.Statement
 
 // Hooks let a fault act at the points where a client's knowledge of a commit
 // breaks off. They are called from the session's goroutine, for commits that

@@ -47,14 +47,14 @@ func (s *Session) copyFrom(ctx context.Context, c *copyIn, out Output) (string, 
 	if err := s.compile(ctx, p); err != nil {
 		return "", err
 	}
+	txn, err := s.ready(ctx, p)
+	if err != nil {
+		return "", err
+	}
 	program, ok := p.program.(feeder)
 	if !ok {
 		return "", sqlerr.Unsupported("COPY to this relation")
 	}
-	if err := s.useTables(ctx, p); err != nil {
-		return "", err
-	}
-	txn := s.data()
 	c.values = s.env.Meaning(txn).Values
 	if err := s.settle(ctx); err != nil {
 		return "", err

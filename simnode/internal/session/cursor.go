@@ -29,10 +29,7 @@ func (s *Session) declareCommand(ctx context.Context, node *ast.Declare, x execu
 	if err := s.compile(ctx, p); err != nil {
 		return err
 	}
-	if err := s.useTables(ctx, p); err != nil {
-		return err
-	}
-	if err := s.refresh(ctx, p); err != nil {
+	if _, err := s.ready(ctx, p); err != nil {
 		return err
 	}
 	query, ok := p.program.(*exec.Program)

@@ -130,6 +130,9 @@ func (s *Session) readyToMeasure(ctx context.Context, node *ast.Explain, x *exec
 	if err := s.mayRun(x.prepared); err != nil {
 		return err
 	}
+	if _, err := s.ready(ctx, x.prepared); err != nil {
+		return err
+	}
 	if e, ok := node.Query.Node.(*ast.Execute); ok {
 		x.params, err = exec.EvalArgs(ctx, &s.env, s.data(), e.Name, e.Args, x.prepared.params)
 	}
@@ -156,7 +159,6 @@ func (s *Session) explained(ctx context.Context, txn *mvcc.Txn, stmt *tree.State
 	if err != nil {
 		return nil, err
 	}
-	txn.SetLockTimeout(s.settings.Cached.LockTimeout)
 	root.Actual = &plan.Actual{}
 	root.Actual.Measure(func(row func(func())) {
 		_, err = program.Run(ctx, &s.env, txn, params, func(types.Row) error {

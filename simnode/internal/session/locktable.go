@@ -7,25 +7,13 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/exec"
 	"github.com/anywriter/anywriter/simnode/internal/lock"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/privilege"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
 
-// useTables waits for the locks of a statement's tables. The snapshot comes after it, so that
-// the statement sees what their holders have committed.
-func (s *Session) useTables(ctx context.Context, p *prepared) error {
-	txn := s.data()
-	txn.SetLockTimeout(s.settings.Cached.LockTimeout)
-	if user, ok := p.program.(exec.TableUser); ok {
-		return user.UseTables(ctx, txn)
-	}
-	return nil
-}
-
-// awaitCopy is useTables for COPY, which reads the table's columns before it has a program.
+// awaitCopy waits for the lock of the table of COPY, which reads the table's columns before it has a program.
 func (s *Session) awaitCopy(ctx context.Context, node *ast.Copy) error {
 	txn, err := s.snapshot(ctx)
 	if err != nil {

@@ -55,13 +55,7 @@ func (s *Session) bind(ctx context.Context, name, statement string, params []typ
 		return err
 	}
 	if p.program != nil {
-		txn, err := s.snapshot(ctx)
-		if err != nil {
-			return err
-		}
-		s.refreshEnv(ctx)
-		s.env.Types(txn)
-		if err := s.revalidate(p, txn); err != nil {
+		if err := s.refresh(ctx, p); err != nil {
 			return err
 		}
 		if err := p.program.Fold(&s.env, params); err != nil {

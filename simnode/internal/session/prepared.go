@@ -7,6 +7,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/exec"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/types"
@@ -41,12 +42,31 @@ func (s *Session) compile(ctx context.Context, p *prepared) error {
 	return nil
 }
 
-// revalidate makes the program anew if a table that it uses has changed. What the
-// client was told of the result must still be true.
+// revalidate makes the program anew if a table that it uses has changed.
 func (s *Session) revalidate(p *prepared, txn *mvcc.Txn) error {
 	if p.program.Valid(&s.env, txn) {
 		return nil
 	}
+	return s.renew(p, txn)
+}
+
+// ready is exec.Ready for a statement of the client. It returns the transaction to run it in.
+func (s *Session) ready(ctx context.Context, p *prepared) (*mvcc.Txn, error) {
+	txn := s.data()
+	txn.SetLockTimeout(s.settings.Cached.LockTimeout)
+	s.refreshEnv(ctx)
+	return txn, exec.Ready(ctx, &s.env, txn, p.program, func() error {
+		_, err := s.snapshot(ctx)
+		s.env.Types(txn)
+		return err
+	}, func() (Program, error) {
+		err := s.renew(p, txn)
+		return p.program, err
+	})
+}
+
+// renew makes the program anew. What the client was told of the result must still be true.
+func (s *Session) renew(p *prepared, txn *mvcc.Txn) error {
 	program, err := s.cfg.Engine.Prepare(&s.env, txn, *p.stmt, p.params)
 	if err != nil {
 		return err

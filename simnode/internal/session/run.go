@@ -29,20 +29,12 @@ func (s *Session) run(ctx context.Context, x execution) (string, error) {
 	if err := s.mayRun(p); err != nil {
 		return "", err
 	}
-	if err := s.useTables(ctx, p); err != nil {
-		return "", err
-	}
-	txn, err := s.snapshot(ctx)
+	txn, err := s.ready(ctx, p)
 	if err != nil {
 		return "", err
 	}
-	s.refreshEnv(ctx)
-	s.env.Types(txn)
 	s.starts(p.stmt.Text)
 	defer s.rests()
-	if err := s.revalidate(p, txn); err != nil {
-		return "", err
-	}
 	if x.hold != nil {
 		if opened, err := s.open(ctx, x.hold); opened || err != nil {
 			return "", err

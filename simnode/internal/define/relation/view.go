@@ -182,6 +182,9 @@ func (c *Command) query(q *ast.Select) ([]types.Row, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := p.UseTables(c.Ctx, c.Env, c.Tx); err != nil {
+		return nil, err
+	}
 	return c.rowsOf(p, nil)
 }
 
