@@ -2,11 +2,11 @@ package lock
 
 import (
 	"context"
-	"hash/maphash"
 	"slices"
 	"sync"
 
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/stack"
 )
 
 // Manager is the lock table. The zero value is not ready; use NewManager. It is
@@ -15,13 +15,12 @@ type Manager struct {
 	mu      sync.Mutex
 	tables  map[string]*entry
 	listing []*Owner // that have keys without entries (many.go)
-	seed    maphash.Seed
 	spare   []*entry // up to fewLocks free ones: every statement locks its tables
 }
 
 // NewManager makes an empty lock table.
 func NewManager() *Manager {
-	return &Manager{tables: make(map[string]*entry), seed: maphash.MakeSeed()}
+	return &Manager{tables: make(map[string]*entry)}
 }
 
 // entry is one key that is held. An entry without holders and waiters is removed.
@@ -45,7 +44,11 @@ type waiter struct {
 }
 
 // NewOwner makes a transaction that can hold locks.
-func (m *Manager) NewOwner() *Owner { return &Owner{manager: m} }
+func (m *Manager) NewOwner() *Owner {
+	o := &Owner{manager: m}
+	o.taken = stack.On(o.first[:])
+	return o
+}
 
 // Acquire gives o the key in the mode, waiting until it is free. A weaker mode than
 // the one held is a no-op, a stronger one an upgrade that goes before the queue.

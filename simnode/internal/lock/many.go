@@ -2,9 +2,10 @@ package lock
 
 import (
 	"cmp"
-	"hash/maphash"
 	"slices"
 	"sort"
+
+	"github.com/anywriter/anywriter/simnode/internal/stack"
 )
 
 // A transaction that writes a million rows locks a million keys, and hardly any of them is
@@ -14,9 +15,6 @@ import (
 // fewLocks is how many locks of an owner get an entry at once. Every request for a free key
 // looks into the list of each owner that has more.
 const fewLocks = 256
-
-// hash gives what a key is listed under. A key whose hash is taken gets an entry instead.
-func (m *Manager) hash(key string) uint32 { return uint32(maphash.String(m.seed, key)) }
 
 // find gives the entry of a key, nil if the key is free.
 func (m *Manager) find(key string) *entry {
@@ -40,8 +38,7 @@ func (o *Owner) position(key string) (int, bool) {
 			return fewLocks + i, true
 		}
 	}
-	at, ok := o.listed[o.manager.hash(key)]
-	return int(at), ok && o.taken.At(int(at)).key == key
+	return o.listed.Find(key, func(i int) string { return o.taken.At(i).key })
 }
 
 // list gives o a key without an entry, if that is possible.
@@ -56,14 +53,12 @@ func (m *Manager) list(o *Owner, key string, mode Mode) bool {
 		return false
 	}
 	if o.listed == nil {
-		o.listed, m.listing = make(map[uint32]int32), append(m.listing, o)
+		o.listed, m.listing = new(stack.Index), append(m.listing, o)
 	}
 	if at == fewLocks+o.rising && key > o.taken.At(at-1).key {
 		o.rising++
-	} else if hash := m.hash(key); o.listed[hash] == 0 {
-		o.listed[hash] = int32(at)
 	} else {
-		return false
+		o.listed.Add(key, at)
 	}
 	o.taken.Push(acquisition{key: key, mode: mode})
 	return true

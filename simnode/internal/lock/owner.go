@@ -12,9 +12,10 @@ type Owner struct {
 	manager *Manager
 	// The fields below are guarded by the manager's mutex.
 	taken   stack.Of[acquisition]
-	rising  int              // how many keys from fewLocks on are listed in rising order, and need no hash
-	listed  map[uint32]int32 // positions in taken, by the hashes of the other listed keys
+	rising  int          // how many keys from fewLocks on are listed in rising order, and need no hash
+	listed  *stack.Index // of the other listed keys
 	waiting *waiter
+	first   [2]acquisition // where taken begins: a table and a row
 }
 
 // acquisition is one step of taking locks: the entry and how it was held before.
@@ -65,7 +66,7 @@ func (o *Owner) undoLast(m *Manager) {
 	if o.rising > 0 && o.taken.Len() < fewLocks+o.rising {
 		o.rising--
 	} else if a.key != "" && o.listed != nil {
-		delete(o.listed, m.hash(a.key))
+		o.listed.Remove(a.key, o.taken.Len())
 	}
 	if a.entry == nil {
 		return

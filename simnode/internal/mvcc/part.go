@@ -3,9 +3,12 @@ package mvcc
 import (
 	"fmt"
 	"math"
+	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/index"
 	"github.com/anywriter/anywriter/simnode/internal/message"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
@@ -107,23 +110,89 @@ func (s *Store) place(p *part, lsn message.LSN, writes []message.Write, packed m
 		return
 	}
 	versions, rows, replaces := make([]version, len(writes)), make([]placed, 0, len(writes)), false
+	in := newIntake(td.table, len(writes))
 	for i, w := range writes {
 		v := &versions[i]
 		v.part, v.encoded, v.movedTo = p, w.Row, destination(w.MovedTo)
-		if len(td.indexes) > 0 && !v.deleted() {
-			row, err := types.DecodeRow(w.Row, td.table.ColumnTypes())
-			if err != nil {
-				p.later = append(p.later, w)
-				continue
-			}
-			v.tuples, _ = tuplesOf(td.table, row) // see computed.go
+		if len(td.indexes) > 0 && !v.deleted() && in.index(w.Key, v) != nil {
+			p.later = append(p.later, w)
+			continue
 		}
-		rows = append(rows, placed{td, td.push(w.Key, v), v})
+		rows = append(rows, placed{td, td.pushWith(w.Key, v, in), v})
 		replaces = replaces || v.older.Load() != nil || v.deleted()
 	}
 	if p.blocks = append(p.blocks, &block{table: td, part: p, rows: rows}); replaces {
 		p.replaced = append(p.replaced, rows)
 	}
+}
+
+// intake makes the entries for the rows of one part in a few allocations.
+type intake struct {
+	table   *catalog.Table
+	size    int    // in rows
+	wanted  []bool // the columns of the indexes; nil if one of them computes
+	row     types.Row
+	scratch []byte
+	text    strings.Builder
+	tuples  []string
+	entries []rowEntry
+	keys    []string // the latest row's, in each index; nil if wanted is
+}
+
+// intakeBytes is the size of the arrays that index keys share.
+const intakeBytes = 4 << 10
+
+func newIntake(table *catalog.Table, size int) *intake {
+	in, list := &intake{table: table, size: size, row: make(types.Row, len(table.ColumnTypes()))}, secondary(table)
+	if slices.ContainsFunc(list, func(ix catalog.Index) bool { return !ix.Plain() }) {
+		return in
+	}
+	in.wanted, in.keys, in.tuples = make([]bool, len(in.row)), make([]string, len(list)), make([]string, size*len(list))
+	for i := range list {
+		for _, column := range list[i].Columns {
+			in.wanted[column] = true
+		}
+	}
+	return in
+}
+
+// index gives a version its tuples. It fails if the row can't be decoded.
+func (in *intake) index(key message.Key, v *version) error {
+	row, err := types.DecodeColumns(in.row, v.encoded, in.table.ColumnTypes(), in.wanted)
+	if err != nil {
+		return err
+	}
+	if in.wanted == nil {
+		v.tuples, _ = tuplesOf(in.table, row) // see computed.go
+		return nil
+	}
+	list := secondary(in.table)
+	v.tuples, in.tuples = in.tuples[:len(list)], in.tuples[len(list):]
+	for i := range list {
+		tuple, _ := index.AppendColumns(in.scratch[:0], in.table, &list[i], row)
+		in.scratch = append(tuple, key...)
+		if in.text.Cap()-in.text.Len() < len(in.scratch) {
+			in.text.Reset()
+			in.text.Grow(max(len(in.scratch), intakeBytes))
+		}
+		in.text.Write(in.scratch)
+		in.keys[i] = in.text.String()[in.text.Len()-len(in.scratch):]
+		v.tuples[i] = in.keys[i][:len(tuple)]
+	}
+	return nil
+}
+
+// newEntry gives an empty entry. in may be nil.
+func (in *intake) newEntry() *rowEntry {
+	if in == nil {
+		return new(rowEntry)
+	}
+	if len(in.entries) == 0 {
+		in.entries = make([]rowEntry, in.size)
+	}
+	entry := &in.entries[0]
+	in.entries = in.entries[1:]
+	return entry
 }
 
 // ApplyCommit is Apply for a transaction that may have sent parts ahead: they become

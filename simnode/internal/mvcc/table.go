@@ -117,7 +117,10 @@ func (td *tableData) find(key message.Key) *rowEntry {
 }
 
 // push adds a version on top of a row's chain and its index entries.
-func (td *tableData) push(key message.Key, v *version) *rowEntry {
+func (td *tableData) push(key message.Key, v *version) *rowEntry { return td.pushWith(key, v, nil) }
+
+// pushWith is push for the row that an intake has just indexed.
+func (td *tableData) pushWith(key message.Key, v *version, in *intake) *rowEntry {
 	td.mu.Lock()
 	defer td.mu.Unlock()
 	if b := td.around(key); b != nil {
@@ -125,7 +128,8 @@ func (td *tableData) push(key message.Key, v *version) *rowEntry {
 	}
 	entry := lookUp(&td.rows, key)
 	if entry == nil {
-		entry = &rowEntry{key: key}
+		entry = in.newEntry()
+		entry.key = key
 		td.rows.Load(key, entry)
 	}
 	older := entry.newest.Load()
@@ -135,6 +139,10 @@ func (td *tableData) push(key message.Key, v *version) *rowEntry {
 		}
 		if older != nil && older.tuples != nil && older.tuples[i] == tuple {
 			v.tuples[i] = older.tuples[i] // the entry is there: most updates change no index
+			continue
+		}
+		if in != nil && in.keys != nil {
+			td.indexes[i].Load(in.keys[i], indexEntry{entry, len(tuple)})
 			continue
 		}
 		for part := range entriesOf(td.table, i, tuple) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"sort"
+	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/index"
 	"github.com/anywriter/anywriter/simnode/internal/message"
@@ -23,10 +24,12 @@ type touches struct {
 	runs   []*keyRun // by their keys
 }
 
-// keyRun is rising keys of one index. It is never empty.
+// keyRun is keys of one index in the order of their use. It is never empty.
 type keyRun struct {
 	stack.Of[message.KeyRef]
 	header message.Key
+	rising int         // so many at the beginning are in order
+	others stack.Index // of the rest
 }
 
 func (r *keyRun) last() *message.KeyRef { return r.At(r.Len() - 1) }
@@ -43,15 +46,20 @@ func (s *touches) inRun(key message.Key) *message.KeyRef {
 		return nil
 	}
 	r := s.runs[at]
-	ref := r.last()
-	if key < ref.Key {
-		ref = r.At(sort.Search(r.Len(), func(i int) bool { return r.At(i).Key >= key }))
+	if r.last().Key == key {
+		return r.last()
 	}
-	if ref.Key != key {
+	i, ok := r.others.Find(string(key), func(i int) string { return string(r.At(i).Key) })
+	if !ok && key <= r.At(r.rising-1).Key {
+		i, ok = sort.Find(r.rising, func(i int) int { return compareKeys(key, r.At(i).Key) })
+	}
+	if !ok {
 		return nil
 	}
-	return ref
+	return r.At(i)
 }
+
+func compareKeys(a, b message.Key) int { return strings.Compare(string(a), string(b)) }
 
 func (s *touches) get(key message.Key) (touch, bool) {
 	if ref := s.inRun(key); ref != nil {
@@ -73,7 +81,7 @@ func (s *touches) set(key message.Key, use touch) {
 // add enters a new key. Runs begin after so many others.
 func (s *touches) add(key message.Key, use touch, many int) {
 	at, ok := s.runOf(key)
-	if len(s.hashed) < many || ok && key < s.runs[at].last().Key {
+	if len(s.hashed) < many {
 		if s.hashed == nil {
 			s.hashed = make(map[message.Key]touch)
 		}
@@ -83,7 +91,13 @@ func (s *touches) add(key message.Key, use touch, many int) {
 	if !ok {
 		s.runs = slices.Insert(s.runs, at, &keyRun{header: index.Header(key)})
 	}
-	s.runs[at].Push(message.KeyRef{Key: key, Mode: use.mode, Base: use.base})
+	r := s.runs[at]
+	if !ok || r.rising == r.Len() && key > r.last().Key {
+		r.rising++
+	} else {
+		r.others.Add(string(key), r.Len())
+	}
+	r.Push(message.KeyRef{Key: key, Mode: use.mode, Base: use.base})
 }
 
 // remove takes the newest key of an index out.
@@ -91,7 +105,12 @@ func (s *touches) remove(key message.Key) {
 	at, ok := s.runOf(key)
 	if !ok || s.runs[at].last().Key != key {
 		delete(s.hashed, key)
-	} else if s.runs[at].Pop(); s.runs[at].Len() == 0 {
+		return
+	}
+	r := s.runs[at]
+	r.Pop()
+	r.others.Remove(string(key), r.Len())
+	if r.rising = min(r.rising, r.Len()); r.Len() == 0 {
 		s.runs = slices.Delete(s.runs, at, at+1)
 	}
 }
@@ -129,7 +148,11 @@ func (s *touches) sorted(more []message.KeyRef) []message.KeyRef {
 	}
 	all := make([]message.KeyRef, 0, size)
 	for _, r := range s.runs {
+		order := r.order()
 		for i := range r.Len() {
+			if order != nil {
+				i = int(order[i])
+			}
 			for ; len(more) > 0 && more[0].Key < r.At(i).Key; more = more[1:] {
 				all = append(all, more[0])
 			}
@@ -137,4 +160,39 @@ func (s *touches) sorted(more []message.KeyRef) []message.KeyRef {
 		}
 	}
 	return append(all, more...)
+}
+
+// order lists the positions by their keys; nil if that is how they stand. It merges the stretches
+// that rise, which in a load are often few and long.
+func (r *keyRun) order() []int32 {
+	if r.rising == r.Len() {
+		return nil
+	}
+	order, spare := make([]int32, r.Len()), make([]int32, r.Len())
+	var starts []int
+	for i := range order {
+		if order[i] = int32(i); i == 0 || r.At(i).Key < r.At(i-1).Key {
+			starts = append(starts, i)
+		}
+	}
+	r.merge(order, spare, append(starts, len(order)))
+	return order
+}
+
+// merge makes one sorted stretch of those that order has between bounds.
+func (r *keyRun) merge(order, spare []int32, bounds []int) {
+	if len(bounds) <= 2 {
+		return
+	}
+	half := len(bounds) / 2
+	r.merge(order, spare, bounds[:half+1])
+	r.merge(order, spare, bounds[half:])
+	left, right := append(spare[:0], order[bounds[0]:bounds[half]]...), order[bounds[half]:bounds[len(bounds)-1]]
+	for to := bounds[0]; len(left) > 0; to++ {
+		if len(right) > 0 && r.At(int(right[0])).Key < r.At(int(left[0])).Key {
+			order[to], right = right[0], right[1:]
+		} else {
+			order[to], left = left[0], left[1:]
+		}
+	}
 }

@@ -73,6 +73,7 @@ type notes struct {
 	touched touches
 	undo    stack.Of[undoStep]
 	tables  []TableUse
+	scratch []byte // for keys
 }
 
 // smallNotes is how many steps notes may have room for to be used again: clearing more costs
@@ -254,7 +255,7 @@ func (t *Txn) Finish() {
 		for t.undo.Len() > 0 {
 			t.undo.Pop()
 		}
-		*t.spare = notes{touches{hashed: t.touched.hashed}, t.undo, t.tables[:0]}
+		*t.spare = notes{touches{hashed: t.touched.hashed}, t.undo, t.tables[:0], t.scratch}
 		t.store.notes.Put(t.spare)
 	}
 	t.puts = stack.Of[putStep]{}

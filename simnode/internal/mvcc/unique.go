@@ -68,14 +68,13 @@ func (t *Txn) uniqueKeys(keys []uniqueKey, table *catalog.Table, row types.Row, 
 		if !ix.Unique && !ix.Primary {
 			continue
 		}
-		tuple, single, err := index.Tuple(table, ix, row)
+		u, single, err := t.uniqueKey(table, ix, row)
 		if err != nil {
 			return nil, err
 		}
 		if !single {
 			continue
 		}
-		u := uniqueKey{ix, tuple, index.Key(table.Place(), ix.OID, []byte(tuple)), row}
 		if slices.Contains(arbiters, ix.OID) {
 			keys, first = slices.Insert(keys, first, u), first+1
 		} else {
@@ -83,6 +82,19 @@ func (t *Txn) uniqueKeys(keys []uniqueKey, table *catalog.Table, row types.Row, 
 		}
 	}
 	return keys, nil
+}
+
+// uniqueKey gives a row's key in one index; single is as for index.Tuple.
+func (t *Txn) uniqueKey(table *catalog.Table, ix *catalog.Index, row types.Row) (u uniqueKey, single bool, err error) {
+	if !ix.Plain() {
+		tuple, single, err := index.Tuple(table, ix, row)
+		return uniqueKey{ix, tuple, index.Key(table.Place(), ix.OID, []byte(tuple)), row}, single, err
+	}
+	header := index.AppendHeader(t.scratch[:0], table.Place(), ix.OID)
+	var hasNull bool
+	t.scratch, hasNull = index.AppendColumns(header, table, ix, row)
+	key := message.Key(t.scratch)
+	return uniqueKey{ix, string(key[len(header):]), key, row}, !hasNull || ix.NullsNotDistinct, nil
 }
 
 // holder finds who holds a unique key in the transaction's newest state: its own

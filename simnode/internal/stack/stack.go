@@ -9,6 +9,9 @@ type Of[T any] struct {
 	top  []T
 }
 
+// On returns an empty stack whose first entries go into room.
+func On[T any](room []T) Of[T] { return Of[T]{top: room[:0]} }
+
 // Len gives the number of entries.
 func (s *Of[T]) Len() int { return len(s.full)*chunkSize + len(s.top) }
 

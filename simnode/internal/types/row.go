@@ -121,16 +121,28 @@ func appendValue(buf []byte, oid OID, d Datum) []byte {
 // DecodeRow is the inverse of EncodeRow for the same types. It never keeps b. An
 // error means that the bytes are not a row of these types.
 func DecodeRow(b []byte, oids []OID) (Row, error) {
+	return DecodeColumns(make(Row, len(oids)), b, oids, nil)
+}
+
+// DecodeColumns is DecodeRow into a row of the right length. Columns that aren't wanted may be
+// left NULL; nil wants all.
+func DecodeColumns(row Row, b []byte, oids []OID, wanted []bool) (Row, error) {
 	size := (len(oids) + 7) / 8
 	if len(b) < size {
 		return nil, errShortRow
 	}
 	nulls, rest := b[:size], b[size:]
-	row := make(Row, len(oids))
+	clear(row)
 	var err error
 	for i, oid := range oids {
 		if nulls[i/8]&(1<<(i%8)) != 0 {
 			continue
+		}
+		if wanted != nil && !wanted[i] {
+			if n := valueSize(rest, oid); n > 0 {
+				rest = rest[n:]
+				continue
+			}
 		}
 		if !hasRowForm(oid) {
 			r := taggedReader{rest: rest}
@@ -147,6 +159,21 @@ func DecodeRow(b []byte, oids []OID) (Row, error) {
 		return nil, fmt.Errorf("types: %d bytes left after a row of %d columns", len(rest), len(oids))
 	}
 	return row, nil
+}
+
+// valueSize gives the length of the value that b begins with. It is not positive if the value has
+// to be read for that, or is damaged.
+func valueSize(b []byte, oid OID) int {
+	n, size := binary.Uvarint(b)
+	switch oid {
+	case Int2, Int4, Int8, DateOID, TimestampOID, Timestamptz:
+		return size
+	case Text, Varchar, Bpchar, Bytea, Numeric:
+		if size > 0 && n <= uint64(len(b)-size) {
+			return size + int(n)
+		}
+	}
+	return 0
 }
 
 func readValue(b []byte, oid OID) (Datum, []byte, error) {
