@@ -303,3 +303,18 @@ func TestCancelInPlanning(t *testing.T) {
 		require.Less(t, after.Mallocs-before.Mallocs, uint64(5000))
 	}
 }
+
+func TestPlanningManyJoins(t *testing.T) {
+	c := newEngine(t).client()
+	c.must(t, "create table t (id int primary key, a int); insert into t select i, i from generate_series(1, 2000) i")
+	with, joins := "with c0 as (table t)", " select from c0"
+	for i := 1; i < 40; i++ {
+		with += fmt.Sprintf(", c%d as (table t)", i)
+		joins += fmt.Sprintf(" join c%d on c%[1]d.a = c0.id and c%[1]d.id = c0.a", i)
+	}
+	sql := with + joins + " where c33.id = 7"
+	assert.Less(t, testing.AllocsPerRun(1, func() { c.prepare(t, sql) }), 300000.0)
+	res, _, err := c.metered(t, sql, 1000)
+	require.NoError(t, err, "the join begins with the row that is named")
+	require.Len(t, res.rows, 1)
+}

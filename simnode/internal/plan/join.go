@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
@@ -9,7 +10,7 @@ import (
 )
 
 // join puts the items of FROM together. known are relations whose rows are there before. It
-// tries every unit as the first one and goes on with what is cheapest at each step. The result
+// tries several units as the first one and goes on with what is cheapest at each step. The result
 // is nil only if the table of the goal's order cannot come first.
 func (p *search) join(from []tree.FromItem, above []qual, known Set, g goal) Node {
 	var units []*unit
@@ -21,9 +22,9 @@ func (p *search) join(from []tree.FromItem, above []qual, known Set, g goal) Nod
 		quals = transitive(quals)
 	}
 	var best Node
-	for _, first := range units {
-		if first.optional || first.needs&^known != 0 || g.order != nil && first.rels&setOf(g.order.rel) == 0 {
-			continue
+	for i, first := range p.starts(units, quals, known, g) {
+		if best != nil && len(units) > manyUnits && i >= fewStarts {
+			break
 		}
 		if best = g.cheaper(best, p.from(first, units, quals, known, g)); best != nil && p.stopped() {
 			break
@@ -34,6 +35,38 @@ func (p *search) join(from []tree.FromItem, above []qual, known Set, g goal) Nod
 		return &Result{}
 	}
 	return best
+}
+
+// Each start costs the square of the units. So beyond manyUnits, which is where PostgreSQL too
+// gives up its full search, only fewStarts are tried.
+const (
+	manyUnits = 12
+	fewStarts = 3
+)
+
+// starts lists the units that can come first. Of many, those that a condition narrows lead, and
+// among them those with the fewest rows.
+func (p *search) starts(units []*unit, quals []qual, known Set, g goal) []*unit {
+	unfit := func(u *unit) bool {
+		return u.optional || u.needs&^known != 0 || g.order != nil && u.rels&setOf(g.order.rel) == 0
+	}
+	out := units
+	if slices.ContainsFunc(units, unfit) || len(units) > manyUnits {
+		out = slices.DeleteFunc(slices.Clone(units), unfit)
+	}
+	if len(units) <= manyUnits {
+		return out
+	}
+	narrowed, rows := map[*unit]int{}, map[*unit]float64{}
+	for _, u := range out {
+		if p.stopped() {
+			break
+		}
+		mine, _ := applicable(quals, known, u.rels, false)
+		narrowed[u], rows[u] = min(len(mine), 1), p.access(u, mine, known, allRows()).Estimate().Rows
+	}
+	slices.SortStableFunc(out, func(a, b *unit) int { return cmp.Or(narrowed[b]-narrowed[a], cmp.Compare(rows[a], rows[b])) })
+	return out
 }
 
 // cheaper gives the better of two nodes, a if they are as good. Either may be nil.
