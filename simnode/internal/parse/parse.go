@@ -30,8 +30,9 @@ func parse(text string) ([]ast.Statement, error) {
 		return nil, err
 	}
 	out := make([]ast.Statement, 0, len(tree.Stmts))
+	counted := new(counter)
 	for _, raw := range tree.Stmts {
-		stmt, err := translate(text, tree.Version, raw)
+		stmt, err := translate(text, counted, tree.Version, raw)
 		if err != nil {
 			return nil, err
 		}
@@ -40,7 +41,7 @@ func parse(text string) ([]ast.Statement, error) {
 	return out, nil
 }
 
-func translate(text string, version int32, raw *pgquery.RawStmt) (ast.Statement, error) {
+func translate(text string, counted *counter, version int32, raw *pgquery.RawStmt) (ast.Statement, error) {
 	begin := int(raw.StmtLocation)
 	end := len(text)
 	if raw.StmtLen > 0 {
@@ -49,7 +50,7 @@ func translate(text string, version int32, raw *pgquery.RawStmt) (ast.Statement,
 	if begin < 0 || end > len(text) || begin > end {
 		return ast.Statement{}, sqlerr.New("XX000", "statement lies outside its query string")
 	}
-	t := &translator{text: text, ascii: isASCII(text), version: version}
+	t := &translator{text: text, counted: counted, version: version}
 	node, kind := t.command(raw.Stmt)
 	if t.err != nil {
 		if t.err.Code != "0A000" {
@@ -68,11 +69,20 @@ func translate(text string, version int32, raw *pgquery.RawStmt) (ast.Statement,
 	}, nil
 }
 
-func isASCII(text string) bool {
-	for i := 0; i < len(text); i++ {
-		if text[i] >= utf8.RuneSelf {
-			return false
+// counter turns offsets in bytes into numbers of characters. It counts on from the last offset,
+// which is mostly near: counting from the beginning is quadratic.
+type counter struct{ bytes, characters int }
+
+func (c *counter) upTo(text string, offset int) int {
+	for ; c.bytes < offset; c.bytes++ {
+		if utf8.RuneStart(text[c.bytes]) {
+			c.characters++
 		}
 	}
-	return true
+	for ; c.bytes > offset; c.bytes-- {
+		if utf8.RuneStart(text[c.bytes-1]) {
+			c.characters--
+		}
+	}
+	return c.characters
 }

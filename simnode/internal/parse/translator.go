@@ -2,7 +2,6 @@ package parse
 
 import (
 	"strings"
-	"unicode/utf8"
 
 	pgquery "github.com/pganalyze/pg_query_go/v6"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -17,7 +16,7 @@ import (
 // step; the tree is thrown away in that case.
 type translator struct {
 	text    string // the whole query string
-	ascii   bool
+	counted *counter
 	params  int   // highest parameter number seen
 	version int32 // of the grammar
 	err     *sqlerr.Error
@@ -54,10 +53,7 @@ func (t *translator) at(offset int32) ast.At {
 	if offset < 0 || int(offset) > len(t.text) {
 		return 0
 	}
-	if t.ascii {
-		return ast.At(offset + 1)
-	}
-	return ast.At(utf8.RuneCountInString(t.text[:offset]) + 1)
+	return ast.At(t.counted.upTo(t.text, int(offset)) + 1)
 }
 
 func (t *translator) command(n *pgquery.Node) (ast.Node, ast.Kind) {
