@@ -1,6 +1,8 @@
 package analyze
 
 import (
+	"context"
+
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/convert"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
@@ -46,6 +48,9 @@ func (s *scope) in(e *ast.In) (tree.Expr, error) {
 	out := &tree.In{Arg: arg, Not: e.Not, Slot: s.slot()}
 	held := &tree.Held{T: arg.Type(), Slot: out.Slot}
 	for i, x := range list {
+		if s.Ctx != nil && s.Ctx.Err() != nil {
+			return nil, context.Cause(s.Ctx)
+		}
 		test, err := s.compare("=", "IN", held, x, &ast.Op{At: e.At, Left: e.Arg, Right: e.List[i]})
 		if err != nil {
 			return nil, err

@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"cmp"
+	"context"
 	"encoding/binary"
 	"hash/maphash"
 	"slices"
@@ -28,6 +29,7 @@ const (
 type buffer struct {
 	chunks  [][]byte // only appended to: keys alias them
 	rows    stack.Of[buffered]
+	moved   int // so many of the first rows are in the trees already, and don't count
 	scratch []byte
 	// The fields below may still speak of rows that were rolled back.
 	low, high message.Key
@@ -56,8 +58,10 @@ func (b *buffer) len() int {
 	if b == nil {
 		return 0
 	}
-	return b.rows.Len()
+	return b.rows.Len() - b.moved
 }
+
+func (b *buffer) at(i int) *buffered { return b.rows.At(b.moved + i) }
 
 func (b *buffer) add(table *catalog.Table, key message.Key, row types.Row, r buffered) {
 	w := message.Write{Table: table.Place(), Key: key}
@@ -89,7 +93,7 @@ func (b *buffer) pop() {
 }
 
 func (b *buffer) write(i int) message.Write {
-	r := b.rows.At(i)
+	r := b.at(i)
 	return message.FirstWrite(b.chunks[r.chunk][r.offset:])
 }
 
@@ -137,10 +141,29 @@ func (b *buffer) order() []rank {
 
 // unbuffer puts a table's buffered rows into the trees.
 func (t *Txn) unbuffer(own *ownTable) {
-	b := own.buffer
+	t.moveRows(own, own.buffer.len())
 	own.buffer, own.unread = nil, 0
-	for i := range b.len() {
-		w, at := b.write(i), b.rows.At(i)
+}
+
+// Unbuffer comes before a read of a table. It puts what earlier statements have loaded into the
+// trees, as the read would, but stops with the cause of ctx. The last few rows are left to the read.
+func (t *Txn) Unbuffer(ctx context.Context, table *catalog.Table) error {
+	own := t.writes[table.Place()]
+	for own != nil && own.buffer.len() > t.store.many && own.buffer.at(0).command < t.command {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		t.moveRows(own, t.store.many)
+	}
+	return nil
+}
+
+// moveRows puts the oldest n buffered rows into the trees.
+func (t *Txn) moveRows(own *ownTable, n int) {
+	b := own.buffer
+	for range n {
+		w, at := b.write(0), b.at(0)
+		b.moved, b.hashed = b.moved+1, max(b.hashed-1, 0)
 		state := ownState{command: at.command}
 		if w.Row != nil {
 			state.row = decodeRow(own.table, w.Row)

@@ -32,7 +32,7 @@ func TestLargeLikeSmall(outer *testing.T) {
 		}
 		marks, ids := map[*Txn]Mark{}, rapid.Int32Range(0, 30)
 		for range 60 {
-			id, other, step := ids.Draw(t, "id"), ids.Draw(t, "other"), rapid.IntRange(0, 13).Draw(t, "step")
+			id, other, step := ids.Draw(t, "id"), ids.Draw(t, "other"), rapid.IntRange(0, 14).Draw(t, "step")
 			both(func(f *fixture, tx *Txn) any {
 				switch step {
 				case 8:
@@ -43,6 +43,9 @@ func TestLargeLikeSmall(outer *testing.T) {
 					return f.ids(tx)
 				case 11, 12, 13:
 					tx.NextCommand()
+				case 14:
+					tx.NextCommand()
+					return tx.Unbuffer(outer.Context(), f.table)
 				default:
 					return fmt.Sprint(f.change(tx, step, id, other))
 				}

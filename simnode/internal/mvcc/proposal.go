@@ -92,7 +92,7 @@ func (p *proposer) addTable(own *ownTable) {
 			if below != "" && w.Key > below {
 				return
 			}
-			add(w, b.rows.At(i).base)
+			add(w, b.at(i).base)
 		}
 	}
 	own.rows.Scan(func(key message.Key, r *ownRow) bool {

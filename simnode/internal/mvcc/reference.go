@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
@@ -31,7 +32,7 @@ func referredKey(table *catalog.Table, ix *catalog.Index, tuple string) message.
 func (t *Txn) Refer(ctx context.Context, table *catalog.Table, ix *catalog.Index, row types.Row) (bool, error) {
 	tuple, _, err := index.Tuple(table, ix, row)
 	if err == nil {
-		err = t.useRows(ctx, table)
+		err = cmp.Or(t.useRows(ctx, table), t.Unbuffer(ctx, table))
 	}
 	if err != nil {
 		return false, err

@@ -31,10 +31,10 @@ func (t *Txn) Rows(table *catalog.Table) int {
 // gives the same rows. They must not be changed.
 func (t *Txn) Sample(table *catalog.Table, n int) []types.Row {
 	rows := make([]types.Row, 0, n)
-	if own := t.own(table.Place()); own != nil && own.rows.Len() > t.Size(table) {
-		for _, i := range positions(own.rows.Len(), n) {
-			if _, r, _ := own.rows.GetAt(i); r.latest().row != nil {
-				rows = append(rows, r.latest().row)
+	if own := t.writes[table.Place()]; own != nil && own.len() > t.Size(table) {
+		for _, i := range positions(own.len(), n) {
+			if row := own.nth(i); row != nil {
+				rows = append(rows, row)
 			}
 		}
 		return rows
@@ -51,6 +51,17 @@ func (t *Txn) Sample(table *catalog.Table, n int) []types.Row {
 		}
 	}
 	return rows
+}
+
+// nth gives a row by its number, the buffered ones last; nil if it is deleted.
+func (own *ownTable) nth(i int) types.Row {
+	if _, r, ok := own.rows.GetAt(i); ok {
+		return r.latest().row
+	}
+	if w := own.buffer.write(i - own.rows.Len()); w.Row != nil {
+		return decodeRow(own.table, w.Row)
+	}
+	return nil
 }
 
 // nth gives a row by its number, those of packed blocks last. It unpacks nothing; the mutex is

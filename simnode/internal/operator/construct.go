@@ -68,8 +68,11 @@ func (c *Compiler) in(e *tree.In) Eval {
 		}
 		f.Slots[slot] = d
 		unknown := false
-		for _, t := range tests {
+		for i, t := range tests {
 			d, err := t(f)
+			if err == nil && i >= manyRows { // a long list is as much work as many rows
+				err = f.Alive()
+			}
 			if err != nil {
 				return nil, err
 			}

@@ -68,6 +68,9 @@ func (c *Compiler) bound(b *plan.Bound) *bound {
 }
 
 func (s *indexScan) each(f *Frame, yield func() (bool, error)) (bool, error) {
+	if err := f.Tx.Unbuffer(f.Ctx, s.table); err != nil {
+		return false, err
+	}
 	if s.points() {
 		return s.lookUp(f, yield)
 	}

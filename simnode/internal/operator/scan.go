@@ -49,6 +49,9 @@ func (c *Compiler) path(s scan, p plan.Path) source {
 }
 
 func (s *scan) each(f *Frame, yield func() (bool, error)) (more bool, err error) {
+	if err := f.Tx.Unbuffer(f.Ctx, s.table); err != nil {
+		return false, err
+	}
 	return s.walk(f, f.Tx.Scan(s.table, s.reverse), yield)
 }
 

@@ -26,6 +26,9 @@ func (c *Compiler) termScan(s scan, searches []plan.TermSearch) source {
 }
 
 func (s *termScan) each(f *Frame, yield func() (bool, error)) (bool, error) {
+	if err := f.Tx.Unbuffer(f.Ctx, s.table); err != nil {
+		return false, err
+	}
 	var finders []*finder
 	for i, t := range s.searches {
 		// An error is left to the filter, which raises it if a row gets that far.

@@ -119,7 +119,7 @@ func (s *Session) Parse(ctx context.Context, name, sql string, params []types.OI
 }
 
 func (s *Session) parse(ctx context.Context, name, sql string, params []types.OID) error {
-	stmts, err := s.cfg.Engine.Parse(sql)
+	stmts, err := s.statements(ctx, sql)
 	if err != nil {
 		return err
 	}

@@ -14,7 +14,7 @@ func (s *Session) Query(ctx context.Context, sql string, out Output) (err error)
 	delete(s.prepared, "")
 	s.ClosePortal("")
 	s.source = sql
-	stmts, err := s.cfg.Engine.Parse(sql)
+	stmts, err := s.statements(ctx, sql)
 	if err != nil {
 		return s.failed(ctx, err)
 	}

@@ -3,8 +3,21 @@ package tree
 import "github.com/anywriter/anywriter/simnode/internal/types"
 
 // Children gives the direct subexpressions of e, without those of its queries.
+// The list must not be changed.
 func Children(e Expr) []Expr {
 	var out []Expr
+	switch e := e.(type) { // the frequent ones, without the copies that MapChildren makes
+	case *Call:
+		return e.Args
+	case *Logic:
+		return e.Args
+	case *In:
+		out = append(make([]Expr, 0, 1+2*len(e.Tests)), e.Arg)
+		for _, t := range e.Tests {
+			out = append(out, t.Args...)
+		}
+		return out
+	}
 	MapChildren(e, func(c Expr) Expr {
 		out = append(out, c)
 		return c

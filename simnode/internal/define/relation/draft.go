@@ -1,6 +1,8 @@
 package relation
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"slices"
 
@@ -188,9 +190,12 @@ func (d *draft) rows() error {
 			return err
 		})
 	}
+	if err := d.Tx.Unbuffer(d.Ctx, d.old); err != nil {
+		return err
+	}
 	for _, row := range d.Tx.Scan(d.old, false) {
 		next, err := form.next(row)
-		if err != nil {
+		if err = cmp.Or(err, context.Cause(d.Ctx)); err != nil {
 			return err
 		}
 		if !d.moved {

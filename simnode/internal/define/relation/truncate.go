@@ -140,6 +140,9 @@ func (c *Command) deleteAll(t *catalog.Table) error {
 	if t.IsPart() {
 		return c.emptyPart(t, nil)
 	}
+	if err := c.Tx.Unbuffer(c.Ctx, t); err != nil {
+		return err
+	}
 	var keys []message.Key
 	for key := range c.Tx.Scan(t, false) {
 		keys = append(keys, key)

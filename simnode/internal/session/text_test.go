@@ -1,0 +1,45 @@
+package session
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/simnode/internal/ast"
+	"github.com/anywriter/anywriter/simnode/internal/setting"
+	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+)
+
+// slowParser takes a second for each text.
+type slowParser struct{ Engine }
+
+func (slowParser) Parse(string) ([]ast.Statement, error) {
+	time.Sleep(time.Second)
+	return make([]ast.Statement, 1), nil
+}
+
+func TestCancelWhileParsing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &Session{cfg: &Config{Engine: slowParser{}}, settings: setting.New(setting.NewCatalogue("", "", ""), "")}
+		sql, began := strings.Repeat(" ", longText), time.Now()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		_, err := s.statements(ctx, sql)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.Equal(t, time.Millisecond, time.Since(began))
+
+		stmts, err := s.statements(t.Context(), sql)
+		require.NoError(t, err)
+		require.Len(t, stmts, 1)
+		require.Equal(t, 2*time.Second, time.Since(began), "one parser at a time")
+
+		s.settings.Set(setting.KeyStatementTimeout, "5ms", false)
+		_, err = s.statements(t.Context(), sql)
+		require.True(t, sqlerr.HasCode(err, "57014"), err)
+		require.NoError(t, s.awaitParser(t.Context()))
+	})
+}
