@@ -51,7 +51,7 @@ const (
 
 // Inherited reports whether an action concerns columns or constraints, which heirs share.
 func (a AlterAction) Inherited() bool {
-return AddColumn <= a && a <= ValidateConstraint || a == SetStorage || a == SetStatistics
+	return AddColumn <= a && a <= ValidateConstraint || a == SetStorage || a == SetStatistics
 }
 
 // AlterCommand is one command of ALTER TABLE.

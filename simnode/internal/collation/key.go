@@ -137,6 +137,9 @@ const (
 
 // appendText writes the characters in the order of mark.
 func appendText(buf []byte, s string) []byte {
+	for ; len(s) > 0 && 0 < s[0] && s[0] < utf8.RuneSelf; s = s[1:] { // as below, without decoding
+		buf = append(buf, s[0]|min(ranks[s[0]], 1)<<7)
+	}
 	for len(s) > 0 {
 		c, size := utf8.DecodeRuneInString(s)
 		switch {

@@ -184,7 +184,7 @@ func NewFactory(cfg Config) (*Factory, error) {
 }
 
 // now is the wall clock in what a timestamptz holds: whole microseconds, UTC.
-func now() time.Time { return time.Now().UTC().Truncate(time.Microsecond) }
+func now() time.Time { return time.UnixMicro(time.Now().UnixMicro()).UTC() }
 
 // parsedTexts is how many query strings a node remembers parsed: more than the
 // distinct statements of an ordinary application.

@@ -198,6 +198,9 @@ func addSearch() {
 
 // readerOf finds how values of a type are read.
 func readerOf(oid OID) (reader, bool) {
+	if oid == Int4 || oid == Int8 || oid == Text || oid == Varchar { // most values of most rows
+		return reader{}, false
+	}
 	tables.once.Do(fillTables)
 	r, ok := tables.readers[oid]
 	return r, ok
