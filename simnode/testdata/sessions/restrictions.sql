@@ -344,3 +344,7 @@ discard all
 select session_user, current_user
 
 drop schema public, shut, seen cascade; create schema public; drop owned by amy, ben, crew; drop role amy, ben, crew, boss, root
+
+-- A sequence follows its table to a new owner, so it can still be linked to it.
+create role heir; create table estate (a serial, b int); alter table estate owner to heir; alter table estate add c serial;
+alter sequence estate_a_seq owned by estate.b; alter sequence estate_c_seq owned by estate.b; drop table estate; drop role heir
