@@ -123,6 +123,7 @@ func (n *Node) launch() (*process, error) {
 	sessions, err := session.NewFactory(session.Config{
 		Node: core, Locks: core.Locks(), Engine: n.sim.engine, Hooks: n.hooks(), Roles: n.sim.roles, Version: version,
 		Ledger:   &n.sim.ledger,
+		LogEnd:   func() uint64 { return uint64(n.sim.volume.VDL()) },
 		Nodes:    n.sim.addresses(),
 		ReadOnly: func() bool { return n.readOnly.Load() > 0 },
 	})

@@ -60,3 +60,13 @@ func (s backend) Signal(pid int32, terminate bool) bool {
 	s.notice(&sqlerr.Error{Severity: "WARNING", Code: "01000", Message: fmt.Sprintf("PID %d is not a PostgreSQL backend process", pid)})
 	return false
 }
+
+// position is the value of simnode.position, by which a driver sees whether the node lags.
+func (s *Session) position() string {
+	applied := uint64(s.cfg.Node.Applied())
+	end := applied
+	if s.cfg.LogEnd != nil {
+		end = max(end, s.cfg.LogEnd())
+	}
+	return fmt.Sprintf("%d %d", applied, end)
+}

@@ -116,6 +116,8 @@ type Config struct {
 	Locks *advisory.Table
 	// Ledger numbers transactions; it is the one that Node has. Nil means one of its own.
 	Ledger *xact.Ledger
+	// LogEnd returns the last durable LSN. Nil means the last one that Node has applied.
+	LogEnd func() uint64
 	// Roles are those of the database. Nil means catalog.Roles of nobody else.
 	Roles []catalog.Role
 	// Version is reported as simnode.version; "" means "dev".

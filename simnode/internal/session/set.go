@@ -164,6 +164,8 @@ func (s *Session) show(name string) (canonical, value string, err error) {
 		return d.Name, "on", s.cfg.Node.Ready()
 	case setting.KeyRole:
 		return d.Name, s.role(), s.cfg.Node.Reads()
+	case setting.KeyPosition:
+		return d.Name, s.position(), nil
 	}
 	return s.settings.Get(name)
 }

@@ -40,6 +40,7 @@ const (
 
 	KeyReady       = "simnode.ready"
 	KeyRole        = "simnode.role"
+	KeyPosition    = "simnode.position"
 	KeyAuthorized  = "session_authorization"
 	KeyCurrentRole = "role"
 	KeySuperuser   = "is_superuser"
@@ -124,6 +125,7 @@ func fixed(clusterID, nodeID, version string) []Definition {
 		{KeyAuthorized, "", true, func(_, name string) (string, error) { return name, nil }, "Sets the session user name."},
 		{"simnode.cluster_id", clusterID, true, nil, "Shows the simulated cluster that this node belongs to."},
 		{"simnode.node_id", nodeID, true, nil, "Shows the number of this node."},
+		{KeyPosition, "", false, nil, "Shows the LSN that this node has applied, and the durable end of the log."},
 		{KeyReady, "", false, nil, "Shows whether this node can serve now; an error says why not."},
 		{KeyRole, "", false, nil, "Shows what this node takes now; an error says why it takes nothing."},
 		{"simnode.version", version, true, nil, "Shows the simulator's version."},
