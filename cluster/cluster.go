@@ -41,6 +41,9 @@ type Cluster struct {
 	checked  *checked.Texts // texts that Prepare needn't check again
 	events   events
 
+	hedger    hedger
+	causality causalCounters
+
 	discovery *discovery.Discovery // nil without discover
 
 	checkouts sync.Pool // of *checkout
@@ -74,6 +77,7 @@ func Open(_ context.Context, config Config) (*Cluster, error) {
 	}
 	s := config.Settings
 	c.keys = keyqueue.New(s.KeyQueue, c.topology.Context().Done())
+	c.hedger.on = s.Hedges()
 	if s.LearnsConflicts() {
 		c.rows = hotrow.New()
 	}
@@ -110,7 +114,10 @@ func (c *Cluster) topologyConfig(seed uint64) topology.Config {
 // returns when every goroutine of the cluster has ended and every lease has
 // been given back; calling it again waits for the same. Only a connection of DialFunc
 // whose Close doesn't return is left behind, after a second and with a warning.
-func (c *Cluster) Close() { c.topology.Close() }
+func (c *Cluster) Close() {
+	c.topology.Close()
+	c.hedger.racing.Wait()
+}
 
 // Ping returns nil as soon as one node that takes writes answers. It asks the nodes in
 // rounds until the context or acquire_timeout ends; then it returns an error with one

@@ -222,6 +222,7 @@ func overlay(base, over Settings) Settings {
 	set(&base.RetryCap, over.RetryCap)
 	set(&base.KeyQueue, over.KeyQueue)
 	set(&base.ConflictAffinity, over.ConflictAffinity)
+	set(&base.Hedge, over.Hedge)
 	set(&base.Prepare, over.Prepare)
 	set(&base.SessionReset, over.SessionReset)
 	set(&base.Engine, over.Engine)

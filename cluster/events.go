@@ -76,6 +76,9 @@ type AttemptEvent struct {
 	// Number counts the attempts of the operation from 1. A transaction that RunTx runs
 	// again consists of new operations.
 	Number int
+	// Hedge is set for the attempt of a hedged read on its second node. It has the Number of
+	// the first. The loser of the two may be reported after the operation has returned.
+	Hedge bool
 	// Start and Duration include the wait for a connection, which took Waited, and
 	// the commit fence's inquiry after a lost answer.
 	Start            time.Time
@@ -248,7 +251,7 @@ func (c *Cluster) attempted(ctx context.Context, start int64, n *topology.Node, 
 
 // event returns what is known of the operation's attempt before it has a node.
 func (o *operation) event() AttemptEvent {
-	a := AttemptEvent{SQL: o.SQL, Number: o.attempts}
+	a := AttemptEvent{SQL: o.SQL, Number: o.attempts, Hedge: o.hedge}
 	if b, ok := o.Task.(*exchange.Batch); ok {
 		a.Batch = b.Len()
 	}

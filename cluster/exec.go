@@ -112,6 +112,7 @@ options:
 	if rewriter == nil {
 		return nil
 	}
+	o.leasedEarly = !s.lease.Held()
 	if err := s.ensureLease(ctx, o); err != nil {
 		return err
 	}
@@ -136,6 +137,14 @@ func (s *Session) attempt(ctx context.Context, o *operation, rows *Rows) error {
 	if o.attempts > 1 {
 		o.Exchange = exchange.Exchange{Statement: o.Statement}
 	}
+	if s.cluster.hedger.on && s.mayHedge(ctx, o) {
+		return s.sendHedged(ctx, o, rows)
+	}
+	return s.send(ctx, o, rows)
+}
+
+// send runs the statement on the session's connection, a query up to its first row.
+func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
 	o.Conn, o.ctx = s.conn, ctx
 	o.Begin, o.FencedTx, o.NoFence, o.Fenced, o.WithCommit = s.tx.unsentBegin(), s.tx.wrote, s.tx.readOnly, false, false
 	hints := hintsOf(ctx)
@@ -226,6 +235,7 @@ func (s *Session) Conn(ctx context.Context) (*pgx.Conn, error) {
 
 // expose notes that the application gets the server connection, and may do anything with it.
 func (s *Session) expose() {
+	s.tokens.expose()
 	s.committing()
 	s.used, s.bound, s.dirty, s.tx.wrote, s.conn.Prepared = true, true, true, true, true
 }
@@ -253,7 +263,7 @@ func (s *Session) Prepare(ctx context.Context, sql string) error {
 	asks := s
 	if !s.lease.Held() {
 		// The first execution chooses the node and begins the transaction, not this check.
-		asks = &Session{cluster: s.cluster, node: s.node, key: keyState{tx: txKey{key: s.key.tx.key}}}
+		asks = &Session{cluster: s.cluster, node: s.node, tokens: tokenState{begun: s.tokens.begun}, key: keyState{tx: txKey{key: s.key.tx.key}}}
 		defer asks.Release()
 	}
 	err := asks.check(ctx, o)

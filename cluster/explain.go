@@ -9,6 +9,24 @@ import (
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
+// notes is what Explain says of hedging and causality. It is immutable; nil says nothing.
+type notes struct {
+	hedge, causality string
+}
+
+func (n *notes) withHedge(text string) *notes {
+	if n == nil {
+		return &notes{hedge: text}
+	}
+	return &notes{hedge: text, causality: n.causality}
+}
+
+func (n *notes) addTo(x *Explanation) {
+	if n != nil {
+		x.Hedge, x.Causality = n.hedge, n.causality
+	}
+}
+
 func (s *Session) scopeOf(o *operation) scope {
 	switch {
 	case o.First:
@@ -27,7 +45,7 @@ func (s *Session) remember(o *operation, n *topology.Node, ended int64, err erro
 	s.last = trail{
 		sql: o.SQL, info: o.Info, node: n, scope: o.scope, harmless: s.harmless(o), resolved: o.resolved,
 		searched: o.searched, attempts: o.attempts, started: o.Started, ended: ended,
-		queued: s.key.queued, earlier: o.earlier, err: err,
+		queued: s.key.queued, earlier: o.earlier, err: err, notes: o.notes,
 	}
 	if o.Commit {
 		s.last.scope = scopeCommit
@@ -45,7 +63,7 @@ func (s *Session) Explain() Explanation {
 		t = trail{
 			sql: o.SQL, info: o.Info, node: o.Conn.Node, scope: o.scope,
 			searched: o.searched, attempts: o.attempts, started: o.Started, earlier: o.earlier,
-			queued: s.key.queued,
+			queued: s.key.queued, notes: o.notes,
 		}
 	}
 	x := s.explain(&t)
@@ -65,6 +83,7 @@ func (s *Session) Explain() Explanation {
 // explain makes an explanation of a trail.
 func (s *Session) explain(t *trail) Explanation {
 	x := Explanation{Attempts: t.attempts, Earlier: t.earlier, Stop: t.stop, Queued: t.queued, Scope: t.scope.String()}
+	t.notes.addTo(&x)
 	if t.info.Class != stmtclass.Unknown {
 		x.Class, x.Why = t.info.Class.String(), t.info.Because(t.sql)
 	}
@@ -172,6 +191,7 @@ func (s *Session) attach(err error) {
 		*kept = &x
 	}
 	(*kept).Stop = s.last.stop
+	s.last.notes.addTo(*kept)
 }
 
 // Explain explains the statement that ended in the error.

@@ -70,6 +70,9 @@ type Explanation struct {
 	// Session is the state in which the statement left the session; empty if no
 	// session was asked.
 	Session string
+	// Hedge says what hedge=p95 did about a slow read, and Causality what was done for the
+	// token of WithCausality. They are empty otherwise.
+	Hedge, Causality string `json:",omitempty"`
 }
 
 // Candidate is one node in an Explanation.
@@ -108,6 +111,12 @@ func (x Explanation) String() string {
 	}
 	if x.Node != "" {
 		line("node: %s, %s; waited %v", x.Node, orDefault(x.Choice, "for a reason that wasn't kept"), short(x.Waited))
+	}
+	if x.Causality != "" {
+		line("causality: %s", x.Causality)
+	}
+	if x.Hedge != "" {
+		line("hedge: %s", x.Hedge)
 	}
 	for _, a := range x.Earlier {
 		line("%v", a)
@@ -240,6 +249,8 @@ func plainCause(err error) string {
 		return "the key's queue is full"
 	case errors.Is(err, keyqueue.ErrLate):
 		return "the key's turn would come too late"
+	case errors.Is(err, ErrBehind):
+		return "the node lacks the token's writes"
 	case errors.Is(err, context.Canceled):
 		return "context canceled"
 	case errors.Is(err, context.DeadlineExceeded):

@@ -8,6 +8,7 @@ import (
 type hints struct {
 	node       string
 	key        string
+	token      *Token
 	idempotent bool
 	readOnly   bool
 	commit     bool

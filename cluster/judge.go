@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
+	"github.com/anywriter/anywriter/cluster/internal/hedge"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/outcome"
@@ -20,6 +21,9 @@ func (s *Session) finish(o *operation) {
 	if !o.Done() {
 		o.Finish()
 		s.ended(o.ctx, o)
+		if ctx, hedged := o.ctx.(*hedge.Context); hedged {
+			ctx.Detach()
+		}
 	}
 }
 
@@ -66,6 +70,9 @@ func (s *Session) ended(ctx context.Context, o *operation) {
 	}
 	if s.cluster.events.attempts.Load() {
 		s.reportAttempt(ctx, o)
+	}
+	if s.tokens.owed != nil {
+		s.advanceTokens(ctx, o)
 	}
 }
 

@@ -17,6 +17,17 @@ import (
 // will do for a statement and may be changed for another one. nil is a statement
 // of which nothing is known.
 func (s *Session) ensureLease(ctx context.Context, o *operation) error {
+	if err := s.anyLease(ctx, o); err != nil {
+		return err
+	}
+	if token := hintsOf(ctx).token; token != nil || s.tokens.begun != nil {
+		return s.honour(ctx, o, token)
+	}
+	return nil
+}
+
+// anyLease is ensureLease without regard to WithCausality.
+func (s *Session) anyLease(ctx context.Context, o *operation) error {
 	if s.lease.Held() {
 		stands := s.stands(ctx, o)
 		if stands && !s.mustMove(ctx, o) {
@@ -47,6 +58,22 @@ func (s *Session) ensureLease(ctx context.Context, o *operation) error {
 	s.lease, s.conn = l, exchange.Checkout(l.Conn)
 	s.avoid, s.renew = balancer.Set{}, topology.Renewal{}
 	return nil
+}
+
+// spareLease gets a server connection to a node that isn't among some, if that is possible
+// without joining the queue. why says what is wrong with those. The session must hold none.
+func (s *Session) spareLease(ctx context.Context, o *operation, except balancer.Set, why string) bool {
+	h := hintsOf(ctx)
+	s.need = need{op: o, readOnly: h.readOnly}
+	l, err := s.cluster.topology.Acquire(ctx, topology.Request{
+		Key: cmp.Or(h.key, s.key.tx.key, s.key.row), Avoid: except, Spare: why, Reads: (*searching)(s),
+	}, &s.choice)
+	s.need = need{}
+	if err != nil {
+		return false
+	}
+	s.lease, s.conn = l, exchange.Checkout(l.Conn)
+	return true
 }
 
 // searching is a Session while it looks for a node.
@@ -147,6 +174,7 @@ func (s *Session) Release() {
 		s.lease.Release(s.dirty)
 	}
 	s.key.leave()
+	s.tokens.release()
 	*s = Session{cluster: s.cluster}
 }
 

@@ -39,7 +39,8 @@ type Session struct {
 	node  string // the node on which the next lease must be, or ""
 	modes bool   // a statement may have changed whether transactions are read-only
 
-	key keyState // its turn on a key
+	key    keyState   // its turn on a key
+	tokens tokenState // of WithCausality
 
 	need   need            // of the search for a node that is under way
 	choice topology.Choice // how the server connection was chosen
@@ -63,6 +64,10 @@ type operation struct {
 	stop     Stop // why it isn't tried again
 	searched bool // it took the session's connection
 	resolved bool // the commit fence was asked
+	hedge    bool // it is the second attempt of a hedged read
+	notes    *notes
+
+	leasedEarly bool // it took the session's connection for its QueryRewriter
 
 	checkOnly bool // it belongs to Prepare
 }
@@ -110,6 +115,7 @@ type trail struct {
 	started  int64 // by the cluster's clock
 	ended    int64
 	earlier  []Attempt
+	notes    *notes
 	err      error
 }
 

@@ -32,6 +32,10 @@ type Stats struct {
 	// LearnedRows is the number of statements of which conflict_affinity remembers
 	// the row that they are about.
 	LearnedRows int
+	// Hedges counts hedged reads.
+	Hedges HedgeStats
+	// Causality counts the work for WithCausality.
+	Causality CausalityStats
 	// Discovery is the zero value unless nodes are discovered.
 	Discovery DiscoveryStats
 	// Nodes are in the order of the DSN; behind them stand those that are being made
@@ -134,6 +138,7 @@ func (c *Cluster) Stats() Stats {
 	out := Stats{
 		Leases: t.Leases, Queue: t.Queue, NoNode: t.NoNode, Stalls: t.Stalls, LastStall: t.LastStall,
 		Keys: c.keys.Stats(), LearnedRows: c.rows.Len(), Discovery: c.discovery.Stats(), MaxConnsPerNode: c.settings.MaxConnsPerNode,
+		Hedges: c.hedger.stats(), Causality: c.causality.stats(),
 	}
 	for _, n := range t.Nodes {
 		out.Nodes = append(out.Nodes, NodeStats{

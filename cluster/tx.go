@@ -55,6 +55,7 @@ func (s *Session) Begin(ctx context.Context, opts TxOptions) error {
 	s.tx.begin(opts.sql(), opts.ReadOnly)
 	h := hintsOf(ctx)
 	s.node = h.node
+	s.tokens.begun, s.tokens.owed = h.token, nil
 	s.key.begin(ctx, cmp.Or(opts.Key, h.key))
 	s.watched(ctx)
 	if s.begun = nil; s.cluster.events.attempts.Load() {
@@ -113,6 +114,7 @@ func (s *Session) commit(ctx context.Context) error {
 		return s.reportUnsent(ctx, o, abortedError(first, s.unproven(ctx)))
 	}
 	o.Started = s.cluster.clock.Nanos()
+	s.tokens.owed = including(s.tokens.owed, hintsOf(ctx).token)
 	ctx = o.TraceCommit(ctx)
 	s.open = o
 	var fenced bool
@@ -203,5 +205,6 @@ const rollbackTimeout = time.Second
 
 func (s *Session) endTx() {
 	s.tx.close()
+	s.tokens.begun, s.tokens.owed = nil, nil
 	s.key.tx, s.node, s.loop = txKey{}, "", nil
 }

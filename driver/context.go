@@ -28,3 +28,21 @@ func WithReadOnly(ctx context.Context) context.Context { return cluster.WithRead
 // WithCommit says that a statement is the last one of its transaction; see
 // cluster.WithCommit.
 func WithCommit(ctx context.Context) context.Context { return cluster.WithCommit(ctx) }
+
+// Token remembers writes for WithCausality; see cluster.Token.
+type Token = cluster.Token
+
+// WithCausality lets operations see the earlier writes of a token, also on nodes that
+// lag; see cluster.WithCausality.
+func WithCausality(ctx context.Context, token *Token) context.Context {
+	return cluster.WithCausality(ctx, token)
+}
+
+var (
+	// ErrBehind: no node that the operation may use got the token's writes in time.
+	ErrBehind = cluster.ErrBehind
+	// ErrNoCausality: the servers can't tell whether a node has a write.
+	ErrNoCausality = cluster.ErrNoCausality
+	// ErrForeignToken: the token has writes of another cluster.
+	ErrForeignToken = cluster.ErrForeignToken
+)

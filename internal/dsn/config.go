@@ -79,6 +79,8 @@ type Settings struct {
 	// ConflictAffinity is on if the rows that conflicts name are learned, else
 	// off (or empty).
 	ConflictAffinity string
+	// Hedge is p95 if slow reads are sent to a second node, else off (or empty).
+	Hedge string
 	// Prepare says when a text given to Prepare is checked by a server: eager, at
 	// Prepare, or lazy, at its first execution.
 	Prepare string

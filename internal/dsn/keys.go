@@ -34,7 +34,7 @@ type Key struct {
 
 // Keys returns the table of our own keys in the order of the documentation.
 func Keys() []Key {
-	return slices.Concat(balanceKeys(), poolKeys(), discoverKeys(), retryKeys(), hotKeys(), fenceKeys())
+	return slices.Concat(balanceKeys(), poolKeys(), discoverKeys(), retryKeys(), hotKeys(), hedgeKeys(), fenceKeys())
 }
 
 // poolKeys holds the keys about nodes, connections and health.

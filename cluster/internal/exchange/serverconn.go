@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/cluster/internal/bundle"
+	"github.com/anywriter/anywriter/cluster/internal/causal"
 	"github.com/anywriter/anywriter/cluster/internal/commitfence"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/prepared"
@@ -23,6 +24,7 @@ type ServerConn struct {
 	*topology.Conn
 	Stmts    *stmtcache.Cache
 	Preparer *prepared.Preparer
+	Causal   causal.Server
 	Prepared bool // the application used PREPARE: the reset must drop its names
 	Loaded   bool // the application used LOAD, which nothing undoes
 	Tape     Tape // for the rows of a Native statement that are read ahead
@@ -40,7 +42,7 @@ func Attach(conn *topology.Conn, f *commitfence.Fence) *ServerConn {
 	config := conn.Node.ConnConfig()
 	stmts := stmtcache.New(config.StatementCacheCapacity)
 	return &ServerConn{
-		Conn: conn, Stmts: stmts, Preparer: prepared.New(conn.PG, stmts),
+		Conn: conn, Stmts: stmts, Preparer: prepared.New(conn.PG, stmts), Causal: causal.NewServer(conn),
 		fence: f, tracer: trace.New(config.Tracer), bundle: bundle.New(conn.PG),
 	}
 }

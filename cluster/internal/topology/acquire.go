@@ -59,6 +59,7 @@ func (t *Topology) acquire(ctx context.Context, r Request, note *Choice) (Lease,
 	if note != nil {
 		note.view, note.group, note.index, note.Began = s.view, s.group, i, now
 		note.hint, note.read, note.avoid, note.failed, note.renewed = s.Node, s.read, s.Avoid, s.failed, s.Renew.Node != nil
+		note.spare = s.Spare
 	}
 	return l, err
 }

@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/anywriter/anywriter/balancer"
@@ -18,6 +19,7 @@ type Choice struct {
 	hint    string
 	read    bool
 	avoid   balancer.Set // nodes
+	spare   string       // of the Request
 	failed  balancer.Set // nodes that gave no connection
 	renewed bool         // a new connection of the same node was requested
 	trace   balancer.Trace
@@ -107,7 +109,7 @@ func (ch *Choice) describe(x *Candidate, n *Node, k int) {
 	case ch.hint != "" && ch.hint != n.addr:
 		x.Note = "not asked for by WithNode"
 	case ch.avoid.Has(n.index):
-		x.Note = "left out, an earlier attempt had failed there"
+		x.Note = "left out, " + cmp.Or(ch.spare, "an earlier attempt had failed there")
 	case ch.failed.Has(n.index):
 		x.Note = "left out, it gave no connection"
 	case candidate.State != balancer.State(x.State):

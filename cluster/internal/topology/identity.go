@@ -137,3 +137,10 @@ func (t *Topology) compare(n *Node, id identity) (*Node, *Mismatch) {
 	}
 	return nil, nil
 }
+
+// ClusterID returns what the server says is the same on all nodes of its cluster, or "".
+func (n *Node) ClusterID() string {
+	n.topology.identities.Lock()
+	defer n.topology.identities.Unlock()
+	return n.known.cluster
+}

@@ -168,6 +168,9 @@ func (s *search) leaveQueue() {
 // wait is called when no node is left to pick. It returns the index in its group of
 // the node that the queue has given a slot of, or None for another round.
 func (s *search) wait(ctx context.Context) (int, error) {
+	if s.Spare != "" {
+		return balancer.None, errNoSpare
+	}
 	if s.Avoid != (balancer.Set{}) {
 		s.Avoid = balancer.Set{} // better the node that failed than none
 		if len(s.causes) == 0 {

@@ -14,6 +14,9 @@ type Request struct {
 	Key   string       // requests with the same key go to the same node; "" is none
 	Avoid balancer.Set // nodes that are taken only if there is no other
 	Renew Renewal
+	// Spare, if set, makes Avoid strict and ends the search where it would join the queue.
+	// It says why the nodes are avoided, for the Choice.
+	Spare string
 	// Reads, if set, says whether a node that takes no writes will do. It is asked only
 	// if there are such nodes. It is an interface because a closure would be allocated.
 	Reads interface{ ReadOK() bool }

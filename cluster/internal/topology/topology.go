@@ -16,6 +16,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/clock"
 	"github.com/anywriter/anywriter/cluster/internal/dials"
 	"github.com/anywriter/anywriter/cluster/internal/handover"
+	"github.com/anywriter/anywriter/cluster/internal/hedge"
 	"github.com/anywriter/anywriter/cluster/internal/hook"
 	"github.com/anywriter/anywriter/cluster/internal/pool"
 	"github.com/anywriter/anywriter/cluster/internal/role"
@@ -154,6 +155,9 @@ type Node struct {
 	known   identity   // guarded by the topology's identities
 	claim   role.Claim // what it said of its role last; guarded by the topology's roles
 	refused time.Time  // when it last refused a write; the same
+
+	// Reads has the durations of the reads that could have been hedged.
+	Reads hedge.Latencies
 }
 
 // Conn is a connection of a node's pool. It has one user at a time.

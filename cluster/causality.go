@@ -1,0 +1,256 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/anywriter/anywriter/balancer"
+	"github.com/anywriter/anywriter/cluster/internal/causal"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+	"github.com/anywriter/anywriter/internal/stmtclass"
+)
+
+// Token remembers the writes of one user of one cluster; see WithCausality. The zero value
+// has none. It is safe for concurrent use, and must not be copied after its first use.
+type Token struct {
+	mark causal.Mark
+}
+
+// String returns the token as at most 47 letters, digits and dots, fit for a cookie or a
+// header. The text is neither secret nor signed.
+func (t *Token) String() string { return t.state().String() }
+
+// MarshalText returns what String does.
+func (t *Token) MarshalText() ([]byte, error) { return []byte(t.String()), nil }
+
+// UnmarshalText replaces the token by one that MarshalText has written, in any process.
+// The empty text is the zero Token. After an error the token is unchanged.
+func (t *Token) UnmarshalText(text []byte) error {
+	state, err := causal.Parse(string(text))
+	if err != nil {
+		return fmt.Errorf("anywriter: invalid causality token: %w", err)
+	}
+	t.mark.Store(state)
+	return nil
+}
+
+// Merge adds the writes of another token, which may be nil. It returns ErrForeignToken if
+// the two belong to different clusters.
+func (t *Token) Merge(other *Token) error { return t.mark.Add(other.state()) }
+
+func (t *Token) state() causal.State {
+	if t == nil {
+		return causal.State{}
+	}
+	return t.mark.Load()
+}
+
+// WithCausality gives read-your-writes on nodes that lag. An operation in this context
+// sees every write that was made with the same token and had returned before it began,
+// and adds its own writes to the token. A token that is given to the beginning of a
+// transaction counts for all of it. A nil token switches this off.
+//
+// If its node is behind, the operation takes another one, or waits for acquire_timeout at
+// most and fails with ErrBehind. On an engine that can't give the guarantee it fails with
+// ErrNoCausality. Nothing was sent in either case.
+func WithCausality(ctx context.Context, token *Token) context.Context {
+	h := hintsOf(ctx)
+	h.token = token
+	return context.WithValue(ctx, hintsKey{}, h)
+}
+
+var (
+	// ErrBehind: no node that the operation may use got the token's writes in time.
+	ErrBehind = errors.New("the node doesn't have the writes of the causality token yet")
+	// ErrNoCausality: the servers can't tell whether a node has a write.
+	ErrNoCausality = errors.New("WithCausality isn't possible here")
+	// ErrForeignToken: the token has writes of another cluster.
+	ErrForeignToken = causal.ErrForeign
+)
+
+// CausalityStats counts what WithCausality has done since Open.
+type CausalityStats struct {
+	// Writes counts the commits that were added to tokens, and Checks how often a node
+	// was asked whether it has a token's writes. Each costs a round trip.
+	Writes, Checks int64
+	// Behind counts the operations whose first node lacked the writes. Failed counts
+	// those of them that ended in ErrBehind.
+	Behind, Failed int64
+}
+
+type causalCounters struct {
+	writes, checks, behind, failed atomic.Int64
+}
+
+func (c *causalCounters) stats() CausalityStats {
+	return CausalityStats{Failed: c.failed.Load(), Behind: c.behind.Load(), Checks: c.checks.Load(), Writes: c.writes.Load()}
+}
+
+// tokenState is what a session knows of tokens.
+type tokenState struct {
+	begun *Token   // of Begin
+	owed  []*Token // those that the next commit is added to
+	raw   []*Token // those of Conn, whose writes the session doesn't see
+}
+
+// including returns a list with a token that may be nil.
+func including(list []*Token, t *Token) []*Token {
+	if t == nil || slices.Contains(list, t) {
+		return list
+	}
+	return append(list, t)
+}
+
+// honour makes sure that the session's node has the writes of an operation's token and
+// of its transaction's. A transaction checks each token once.
+func (s *Session) honour(ctx context.Context, o *operation, token *Token) error {
+	if !s.tx.started() && s.conn.PG.TxStatus() == 'I' {
+		s.tokens.owed = nil
+	}
+	for _, t := range [...]*Token{s.tokens.begun, token} {
+		if t == nil || slices.Contains(s.tokens.owed, t) || s.conn.PG.TxStatus() == 'E' {
+			continue
+		}
+		if err := s.catchUp(ctx, o, t); err != nil {
+			if s.tx.pending() {
+				s.tx.lose(err)
+			}
+			return err
+		}
+		s.tokens.owed = append(s.tokens.owed, t)
+	}
+	return nil
+}
+
+// Nodes that are behind are asked again after firstPoll, which is about the lag of a
+// standby on a local network, and then at doubling intervals up to lastPoll.
+const (
+	firstPoll = time.Millisecond
+	lastPoll  = 32 * time.Millisecond
+)
+
+// catchUp changes the session's node, or waits, until the node has a token's writes.
+func (s *Session) catchUp(ctx context.Context, o *operation, t *Token) error {
+	c, first := s.cluster, s.Node()
+	want := t.state() // later writes of other goroutines mustn't prolong the wait
+	movable := !s.bound && !s.dirty && !s.tx.started() && len(s.tokens.owed) == 0
+	began, wait := c.clock.Nanos(), firstPoll
+	var behind balancer.Set
+	for asked := 1; ; asked++ {
+		node := s.lease.Node
+		ok, err := s.hasWrites(ctx, t, &want)
+		switch {
+		case ok:
+			o.noteCausality(asked > 1, first, c.clock.Since(began))
+			return nil
+		case errors.Is(err, ErrNoCausality), errors.Is(err, ErrForeignToken), err != nil && !movable:
+			if s.conn.PG.IsClosed() {
+				s.loseLease(err)
+			}
+			return &OpError{Node: node.Addr(), Outcome: NotSent, Attempts: 1, Err: err}
+		case asked == 1:
+			c.causality.behind.Add(1)
+		}
+		if movable {
+			s.releaseLease(false)
+			behind = behind.With(node.Index())
+			if hintsOf(ctx).node == "" && s.node == "" && s.spareLease(ctx, o, behind, "it lacks the writes of the causality token") {
+				continue
+			}
+		}
+		left := c.settings.AcquireTimeout - c.clock.Since(began)
+		if left <= 0 || !pause(ctx, min(wait, left)) || ctx.Err() != nil {
+			c.causality.failed.Add(1)
+			late := fmt.Errorf("%w (waited %v)", ErrBehind, short(c.clock.Since(began)))
+			return &OpError{Node: node.Addr(), Outcome: NotSent, Attempts: 1, Err: withReason(late, either(ctx.Err(), err))}
+		}
+		behind, wait = balancer.Set{}, min(2*wait, lastPoll)
+		if err := s.anyLease(ctx, o); err != nil {
+			return err
+		}
+	}
+}
+
+// hasWrites reports whether the session's node has the writes of want, a state of t.
+func (s *Session) hasWrites(ctx context.Context, t *Token, want *causal.State) (bool, error) {
+	c, server, profile := s.cluster, &s.conn.Causal, s.lease.Node.Profile()
+	switch {
+	case !profile.Causality.Valid:
+		return false, fmt.Errorf("%w: the engine is %v, where %s", ErrNoCausality, profile, profile.Causality.Why)
+	case c.config.mixed():
+		return false, fmt.Errorf("%w: with engine=%s the nodes have no common log", ErrNoCausality, c.settings.Engine)
+	case !want.Fits(server.Cluster()):
+		return false, ErrForeignToken
+	case !server.HasPositions(), server.Known(*want):
+		return true, nil
+	}
+	c.causality.checks.Add(1)
+	ok, err := server.Has(ctx, &t.mark, want)
+	s.lease.Ready = c.clock.Nanos() // the question's time isn't the statement's
+	code := pgerr.Code(err)
+	if s.lease.Node.TakesWrites() && (errors.Is(err, causal.ErrAnswer) || strings.HasPrefix(code, "42") || code == "0A000") {
+		err = fmt.Errorf("%w: the server doesn't tell its position: %w", ErrNoCausality, err)
+	}
+	return ok, err
+}
+
+// noteCausality keeps for Explain how a token was honoured. o may be nil.
+func (o *operation) noteCausality(behind bool, first string, took time.Duration) {
+	switch {
+	case o == nil:
+	case behind:
+		o.notes = &notes{causality: fmt.Sprintf("%s lacked the token's writes; a node had them after %v", first, short(took))}
+	case o.notes == nil:
+		o.notes = &notes{causality: "the node had the token's writes"}
+	}
+}
+
+// advanceTokens adds what an exchange may have committed to the tokens. It never fails
+// the operation: a write whose position can't be learned is added as unlocated.
+func (s *Session) advanceTokens(ctx context.Context, o *operation) {
+	owed, server := s.tokens.owed, &o.Conn.Causal
+	inTx := s.lease.Held() && s.conn.PG.TxStatus() != 'I'
+	if !inTx {
+		s.tokens.owed = nil
+	}
+	wrote := o.InTx && s.tx.wrote || !s.harmless(o) && o.Info.Class != stmtclass.Session
+	undone := o.Err != nil && OutcomeOf(o.Err).SafeToRepeat()
+	if !wrote || undone || inTx && !o.Info.EndsTx {
+		return
+	}
+	written := causal.State{Cluster: causal.ClusterOf(o.Conn.Node.ClusterID()), Unlocated: true}
+	if o.Err == nil && !inTx && s.lease.Held() {
+		if !server.HasPositions() {
+			return
+		}
+		position, err := server.Written(ctx)
+		written.Position, written.Unlocated = position, err != nil
+		if s.conn.PG.IsClosed() {
+			s.used = true
+			s.loseLease(err)
+		}
+	}
+	s.cluster.causality.writes.Add(1)
+	for _, t := range owed {
+		_ = t.mark.Add(written) // the next use of a foreign token reports that
+	}
+}
+
+// expose notes that the application may write on the connection itself.
+func (t *tokenState) expose() {
+	for _, token := range t.owed {
+		t.raw = including(t.raw, token)
+	}
+}
+
+// release adds the writes that the session hasn't seen to their tokens.
+func (t *tokenState) release() {
+	for _, token := range t.raw {
+		_ = token.mark.Add(causal.State{Unlocated: true}) // fits every cluster
+	}
+}

@@ -1,0 +1,34 @@
+package hedge
+
+import "context"
+
+// Context has the values of a caller's context, and ends with it until Detach is called.
+// It is safe for concurrent use.
+type Context struct {
+	context.Context
+	cancel context.CancelCauseFunc
+	unlink func() bool // nil if the caller's context never ends
+}
+
+// Follow returns a Context for the caller's. Detach must be called in the end.
+func Follow(caller context.Context) *Context {
+	c := new(Context)
+	c.Context, c.cancel = context.WithCancelCause(context.WithoutCancel(caller))
+	if caller.Done() != nil {
+		c.unlink = context.AfterFunc(caller, func() { c.cancel(caller.Err()) })
+	}
+	return c
+}
+
+// Err returns the error of the caller's context if that has ended this one.
+func (c *Context) Err() error { return context.Cause(c.Context) }
+
+// Detach lets the context outlive the caller's.
+func (c *Context) Detach() {
+	if c.unlink != nil {
+		c.unlink()
+	}
+}
+
+// Cancel ends the context.
+func (c *Context) Cancel() { c.cancel(context.Canceled) }

@@ -1,0 +1,16 @@
+package dsn
+
+const hedgeP95 = "p95"
+
+// Hedges reports whether slow reads are sent to a second node.
+func (s Settings) Hedges() bool { return s.Hedge == hedgeP95 }
+
+// hedgeKeys holds the key of hedged reads.
+func hedgeKeys() []Key {
+	key := nameKey("hedge", []string{"off", hedgeP95}, "off",
+		"Whether a read that takes longer than its node's 95th percentile is sent to a second node too; see [reads.md](reads.md#hedged-reads).",
+		func(s *Settings) *string { return &s.Hedge })
+	named := key.valid
+	key.valid = func(s *Settings) bool { return s.Hedge == "" || named(s) }
+	return []Key{key}
+}
