@@ -150,3 +150,22 @@ func TestOtherEngines(t *testing.T) {
 		require.ErrorContains(t, err, "commit_fence=xid decides nothing with engine="+name)
 	}
 }
+
+func TestLogicalReplication(t *testing.T) {
+	takesLong(t)
+	pg := pgtest.Start(t, pgtest.Options{Settings: map[string]string{"wal_level": "logical"}})
+	ask(t, pg, "create table t (id int)")
+	r := open(t, "", pg)
+	records := r.at("pg_logical_emit_message(", faultproxy.Observe, -1)
+	loseCommits(t, r, pg, func() *cluster.Session { return r.begin(t, insert) })
+	require.Empty(t, records.Hits(), "consumers of the log would receive them")
+
+	require.NoError(t, cluster.InstallFence(t.Context(), configure(t, "", pg.Addr())))
+	require.NoError(t, open(t, "&commit_fence=auto", pg).begin(t, insert).Commit(t.Context()))
+	require.Equal(t, "1", ask(t, pg, "select count(*) from anywriter.fence"))
+
+	ask(t, pg, "update pg_extension set extname = 'pglogical'") // by which a mesh is recognised
+	require.ErrorContains(t, open(t, "", pg).Ping(t.Context()), "they decide nothing on engine pglogical")
+	r = open(t, "&commit_fence=auto", pg)
+	requireOutcome(t, cluster.CommitSent, <-r.commit(t.Context(), t, r.begin(t, insert), faultproxy.CutReply))
+}
