@@ -110,7 +110,7 @@ func TestNoNodeAfterLostReply(t *testing.T) {
 // The doubt about an attempt of an idempotent write stays in the final error,
 // whose cause is the last attempt's.
 func TestDoubtAboutEarlierAttempt(t *testing.T) {
-	db, proxy := proxied(t)
+	db, proxy := proxied(t, "min_idle=0")
 	_, err := db.Exec("drop table if exists doubt cascade; create table doubt (id int primary key)")
 	require.NoError(t, err)
 	insert := "insert into doubt values ($1)"

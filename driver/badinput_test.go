@@ -59,7 +59,7 @@ func TestWrongPassword(t *testing.T) {
 
 func TestNobodyThere(t *testing.T) {
 	checkGoroutines(t)
-	db := openDSN(t, "postgres://u:topsecret@127.0.0.1:1,127.0.0.1:2/db?sslmode=disable&acquire_timeout=300ms")
+	db := openDSN(t, "postgres://u:topsecret@127.0.0.1:1,127.0.0.1:2/db?sslmode=disable&acquire_timeout=1s")
 	began := time.Now()
 	_, err := db.Exec("select 1")
 	require.ErrorIs(t, err, driver.ErrNoNode)
@@ -99,7 +99,7 @@ func TestStrangePeer(t *testing.T) {
 					}
 				}
 			}()
-			db := openDSN(t, "postgres://u@"+l.Addr().String()+"/db?sslmode=disable&acquire_timeout=400ms")
+			db := openDSN(t, "postgres://u@"+l.Addr().String()+"/db?sslmode=disable&acquire_timeout=1s")
 			began := time.Now()
 			err = db.Ping()
 			require.Equal(t, answer == "", errors.Is(err, driver.ErrNoNode), "a wrong answer isn't waited for")

@@ -59,12 +59,12 @@ func (v *keeper) rotate(t *testing.T, s *pgtest.Server, password string) {
 	t.Helper()
 	conn, err := pgx.Connect(t.Context(), fmt.Sprintf("host=%s port=%d user=postgres dbname=postgres", s.SocketDir(), s.Port()))
 	require.NoError(t, err)
+	v.mu.Lock() // a login that is refused meanwhile must get the new password
+	defer v.mu.Unlock()
 	_, err = conn.Exec(t.Context(), "alter role postgres password '"+password+"'")
 	require.NoError(t, err)
 	require.NoError(t, conn.Close(t.Context()))
-	v.mu.Lock()
 	v.actual = password
-	v.mu.Unlock()
 }
 
 // TestKeptPassword changes the password while the pool runs: connections

@@ -74,8 +74,8 @@ func TestDirectTLS(t *testing.T) {
 	old, err := sql.Open(driver.Name, dsn+"&acquire_timeout=200ms")
 	require.NoError(t, err)
 	require.ErrorIs(t, old.Ping(), driver.ErrNoNode)
+	require.Eventually(t, func() bool { return refused.Load() > 0 }, 20*time.Second, time.Millisecond, "the server takes nothing else")
 	require.NoError(t, old.Close())
-	require.NotZero(t, refused.Load(), "the server takes nothing else")
 }
 
 // An endpoint of Aurora DSQL that refuses every credential is well, and says so at once.

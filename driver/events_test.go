@@ -65,6 +65,7 @@ func TestEventsAndLog(t *testing.T) {
 	require.NoError(t, db.QueryRow("select 1").Scan(&one))
 	proxy.lose()
 	require.NoError(t, db.QueryRow("select 1").Scan(&one))
+	require.NoError(t, db.Close()) // waits for the monitor, which reports a state after publishing it
 	mu.Lock()
 	defer mu.Unlock()
 	require.Contains(t, states, health.Up)

@@ -137,7 +137,7 @@ func TestFreshConnectionIsNew(t *testing.T) {
 		}
 		return ""
 	}}
-	db := openWith(t, "postgres://u@n0:1/db?sslmode=disable&min_idle=0", func(c *driver.Config) {
+	db := openWith(t, "postgres://u@n0:1/db?sslmode=disable&min_idle=0&probe_interval=1m", func(c *driver.Config) {
 		c.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			dials.Add(1)
 			return server.dial(ctx, network, addr)

@@ -57,7 +57,7 @@ func TestPasswordRotation(t *testing.T) {
 	v.cached.Store("first")
 	v.set("first")
 	var denied atomic.Int64
-	dsn := "postgres://postgres@" + server.Addr() + "/postgres?sslmode=disable"
+	dsn := "postgres://postgres@" + server.Addr() + "/postgres?sslmode=disable&min_idle=0"
 	db := openWith(t, dsn, func(c *driver.Config) {
 		c.BeforeConnect = v.beforeConnect
 		c.Events.Warned = func(string) { denied.Add(1) }
@@ -70,6 +70,7 @@ func TestPasswordRotation(t *testing.T) {
 	ctx := context.Background()
 	require.NoError(t, db.Ping())
 	for _, password := range []string{"second", "third"} {
+		probed(t, db, 2) // no login is under way
 		before := v.asked.Load()
 		_, err = admin.Exec(ctx, "alter role postgres password '"+password+"'")
 		require.NoError(t, err)

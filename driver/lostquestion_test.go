@@ -19,7 +19,7 @@ func TestAnswerLostWithQuestion(t *testing.T) {
 	_, err := plain.Exec("drop table if exists questioned; create table questioned (a int)")
 	require.NoError(t, err)
 	proxy := startLoser(t, b.Addr())
-	db := openDSN(t, strings.Replace(b.DSN(), b.Addr(), proxy.addr(), 1))
+	db := openDSN(t, strings.Replace(b.DSN(), b.Addr(), proxy.addr(), 1)+"&min_idle=0") // the same connection every time
 	for i, text := range []string{"insert into questioned values ($1)", "insert into questioned select $1"} {
 		conn, err := db.Conn(t.Context())
 		require.NoError(t, err)

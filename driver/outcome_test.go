@@ -25,7 +25,7 @@ func TestLostReply(t *testing.T) {
 		proxy := startLoser(t, shared.server.Addr())
 		dsn := strings.Replace(sharedServer(t), shared.server.Addr(), proxy.addr(), 1)
 		if name == "anywriter" {
-			dsn = patient(dsn)
+			dsn = patient(dsn) + "&min_idle=0" // the same connection every time
 		}
 		db, err := sql.Open(name, dsn)
 		require.NoError(t, err)

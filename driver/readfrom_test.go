@@ -114,7 +114,7 @@ func TestReadFrom(t *testing.T) {
 		}},
 	} {
 		t.Run(c.param, func(t *testing.T) {
-			db := opened(t, c.param)
+			db := opened(t, c.param, "probe_interval=1m") // a late probe would shift the shares
 			picks := picksDuring(t, db, func() { readAll(t, db, times) })
 			require.Equal(t, int64(3*times), picks[0]+picks[1]+picks[2])
 			c.shares(t, picks)

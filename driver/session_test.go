@@ -30,7 +30,7 @@ func pid(t testing.TB, q interface {
 // stays on one server session.
 func TestAffinity(t *testing.T) {
 	_, dsn := servers(t, 3)
-	db := openDSN(t, dsn+"&balancer=round_robin")
+	db := openDSN(t, dsn+"&balancer=round_robin&probe_interval=1m") // a late probe would shift the shares
 	db.SetMaxOpenConns(1)
 	ctx := context.Background()
 	for i := range 3 {

@@ -282,7 +282,7 @@ func TestNameOfCopies(t *testing.T) {
 		var port int
 		require.NoError(t, conn.QueryRowContext(t.Context(), "select inet_server_port()").Scan(&port))
 		ports[port]++
-		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond) // a server ignores a cancel that precedes the statement
 		_, err = conn.ExecContext(ctx, "select pg_sleep(60)")
 		cancel()
 		require.ErrorIs(t, err, context.DeadlineExceeded)
@@ -394,8 +394,10 @@ func TestNameIsVerified(t *testing.T) {
 		})
 	}
 	require.NoError(t, open("bank.example").Ping())
-	mu.Lock()
-	require.Len(t, seen, 2)
-	mu.Unlock()
+	require.Eventually(t, func() bool {
+		mu.Lock()
+		defer mu.Unlock()
+		return len(seen) == 2
+	}, 20*time.Second, time.Millisecond)
 	require.ErrorContains(t, open("other.example").Ping(), "certificate is valid for")
 }

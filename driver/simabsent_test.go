@@ -2,6 +2,7 @@ package driver_test
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -12,7 +13,9 @@ import (
 // TestAbsentOnSimulator holds what becomes of features that the simulator lacks:
 // each is a definite abort with 0A000 that isn't retried, outside a transaction and
 // inside.
-func TestAbsentOnSimulator(t *testing.T) {
+func TestAbsentOnSimulator(t *testing.T) { synctest.Test(t, absentOnSimulator) }
+
+func absentOnSimulator(t *testing.T) {
 	sim := startSim(t, simnode.Config{InMemory: true})
 	db := openSim(t, sim, true)
 	defer func() { require.NoError(t, db.Close()) }()

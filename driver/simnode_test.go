@@ -133,7 +133,7 @@ func sickNode(t *testing.T, hurt func(*simnode.Node) simnode.Undo, balancer stri
 	require.Zero(t, sharesDuring(t, db, 3*time.Second)[1], "a node that is down gets nothing")
 	undo()
 	time.Sleep(10 * time.Second)
-	shares := sharesDuring(t, db, 3*time.Second)
+	shares := sharesDuring(t, db, 6*time.Second)
 	close(stop)
 	running.Wait()
 

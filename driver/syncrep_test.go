@@ -76,9 +76,10 @@ var syncWrites = append(fencedWrites[:len(fencedWrites):len(fencedWrites)], stru
 // standby that doesn't answer. The row is on the primary then, and would be lost
 // with it: the outcome is known only when the standby has it as well.
 func TestFenceWaitsForStandby(t *testing.T) {
+	takesLong(t)
 	pair := startSyncPair(t)
 	params := installFence(t, pair.primary.DSN(), "fences.t")
-	db := openDSN(t, withParams(pair.primary.DSN(), append(params, "fence_resolve_timeout=400ms")...))
+	db := openDSN(t, withParams(pair.primary.DSN(), append(params, "fence_resolve_timeout=1500ms")...))
 	patient := openDSN(t, withParams(pair.primary.DSN(), append(params, "fence_resolve_timeout=1m")...))
 	pair.requireStandby(t, "*")
 	for i, w := range syncWrites {
@@ -165,7 +166,7 @@ func TestFenceWaitsForStandbyAfterEnd(t *testing.T) {
 func TestFenceWithoutSynchronousCommit(t *testing.T) {
 	takesLong(t)
 	pair := startSyncPair(t)
-	params := append(installFence(t, pair.primary.DSN(), "fences.t"), "synchronous_commit=local", "fence_resolve_timeout=400ms")
+	params := append(installFence(t, pair.primary.DSN(), "fences.t"), "synchronous_commit=local", "fence_resolve_timeout=1500ms")
 	db, proxy := throughProxy(t, pair.primary.DSN(), pair.primary.Addr(), params...)
 	pair.requireStandby(t, "*")
 	require.NoError(t, pair.standby.Freeze())

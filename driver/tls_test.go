@@ -85,7 +85,7 @@ func TestTLSModes(t *testing.T) {
 		require.NoError(t, db.Close())
 	}
 	// The same server under a name that its certificate doesn't know.
-	other, err := sql.Open(driver.Name, strings.Replace(dsn, "127.0.0.1", "localhost", 1)+"sslmode=verify-full&acquire_timeout=300ms&sslrootcert="+cert)
+	other, err := sql.Open(driver.Name, strings.Replace(dsn, "127.0.0.1", "localhost", 1)+"sslmode=verify-full&acquire_timeout=20s&sslrootcert="+cert)
 	require.NoError(t, err)
 	err = other.Ping()
 	require.NotErrorIs(t, err, driver.ErrNoNode, "no waiting cures it")

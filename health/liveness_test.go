@@ -135,6 +135,7 @@ func TestFrozenNodeWithACheck(t *testing.T) {
 			doors[1].shut.Store(true)
 			r.nodes[1].set(frozen, 0)
 			r.wait(1, Down, 700*ms)
+			synctest.Wait() // the state is published before the cut
 			assert.Equal(t, 1, r.nodes[1].cutCount())
 			r.monitor.Remove(1)
 		})

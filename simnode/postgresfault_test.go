@@ -27,8 +27,12 @@ func TestPostgresNodeFaults(t *testing.T) {
 	sim, truth := overPostgres(t)
 	ctx := t.Context()
 	node := sim.Node(1)
-	dial := func() error {
-		brief, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
+	dial := func(answers bool) error {
+		limit := 200 * time.Millisecond
+		if answers {
+			limit = 20 * time.Second
+		}
+		brief, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
 		conn, err := pgx.Connect(brief, toNode(sim, 1))
 		if err == nil {
@@ -74,7 +78,7 @@ func TestPostgresNodeFaults(t *testing.T) {
 				require.Equal(t, c.session, codeOf(err), "%v", err)
 				require.Eventually(t, func() bool { return running(t, truth) == 0 }, 10*time.Second, time.Millisecond, "the session's work ends with it")
 			}
-			if err := dial(); c.login == "none" {
+			if err := dial(!c.stays || c.login != ""); c.login == "none" {
 				require.NoError(t, err)
 			} else {
 				require.Error(t, err)
@@ -88,7 +92,7 @@ func TestPostgresNodeFaults(t *testing.T) {
 				<-ended
 				require.Eventually(t, func() bool { return running(t, truth) == 0 }, 10*time.Second, time.Millisecond)
 			}
-			require.NoError(t, dial())
+			require.NoError(t, dial(true))
 		})
 	}
 }

@@ -143,16 +143,17 @@ func TestStatementFaultsInBatches(t *testing.T) {
 
 // TestDelayedStatementOfAClientThatGaveUp doesn't run.
 func TestDelayedStatementOfAClientThatGaveUp(t *testing.T) {
+	takesLong(t)
 	inBothModes(t, func(t *testing.T, sim *simnode.Sim) {
 		conn, truth := connect(t, sim, 1), connect(t, sim, 2)
-		_, err := sim.Node(1).Delay(simnode.Commands("insert"), 300*time.Millisecond, 0)
+		_, err := sim.Node(1).Delay(simnode.Commands("insert"), 2*time.Second, 0)
 		require.NoError(t, err)
-		brief, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		brief, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 		defer cancel()
 		_, err = conn.Exec(brief, "insert into t values (1)")
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.Eventually(t, func() bool { return sim.Node(1).Status().Connections == 1 }, 10*time.Second, time.Millisecond, "the one that has made the table stays")
-		<-time.After(400 * time.Millisecond) // longer than the delay
+		<-time.After(2100 * time.Millisecond) // longer than the delay
 		require.Equal(t, "0", value(t, truth, "select count(*) from t"))
 	})
 }

@@ -21,7 +21,8 @@ func TestMain(m *testing.M) { os.Exit(m.Run()) }
 // start starts a PostgreSQL for the test and returns its data source name.
 func start(t *testing.T) string {
 	t.Helper()
-	t.Cleanup(func() { goleak.VerifyNone(t, goleak.IgnoreCurrent()) })
+	before := goleak.IgnoreCurrent()
+	t.Cleanup(func() { goleak.VerifyNone(t, before) })
 	dsn := pgtest.Start(t, pgtest.Options{}).DSN()
 	if !*throughNodes {
 		return dsn

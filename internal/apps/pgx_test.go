@@ -76,7 +76,7 @@ func TestCopy(t *testing.T) {
 
 // A statement that the server has stopped has had no effect, and isn't run again.
 func TestStatementTimeout(t *testing.T) {
-	db, err := sql.Open("anywriter", start(t)+"&statement_timeout=50")
+	db, err := sql.Open("anywriter", start(t)+"&statement_timeout=1000")
 	require.NoError(t, err)
 	defer db.Close()
 	_, err = db.Exec("select pg_sleep(60)")

@@ -90,15 +90,15 @@ func runVirtual(t *testing.T, db *tiny, seed uint64) (ops []history.Op, stats wo
 		})
 		require.NoError(t, newErr)
 		require.NoError(t, w.Setup(t.Context()))
-		var middle workload.Stats
-		timer := time.AfterFunc(5*time.Second, func() { middle = w.Stats() })
+		middle := make(chan workload.Stats, 1)
+		timer := time.AfterFunc(5*time.Second, func() { middle <- w.Stats() })
 		defer timer.Stop()
 		start := time.Now()
 		require.NoError(t, w.Run(t.Context()))
 		took := time.Since(start)
 		require.InDelta(t, 10, took.Seconds(), 0.02, "virtual seconds")
 		ops, stats, err = w.History(), w.Stats(), w.Verify(t.Context())
-		require.InDelta(t, 2000, middle.Ops, 8)
+		require.InDelta(t, 2000, (<-middle).Ops, 8)
 		require.Equal(t, took, stats.Elapsed)
 	})
 	return ops, stats, err

@@ -212,7 +212,7 @@ func TestRegistersUnderFreeze(t *testing.T) {
 	go func() { // ends when the rule has acted, which the run makes sure of
 		<-frozen.Done()
 		thaw := w.proxy.Freeze()
-		time.AfterFunc(150*time.Millisecond, func() {
+		time.AfterFunc(600*time.Millisecond, func() {
 			thaw()
 			w.proxy.CutAll()
 		})

@@ -133,6 +133,7 @@ func TestCrowdedIdle(t *testing.T) {
 		c.Governor = dials.New(dials.Config{Crowded: func(err error) bool { return errors.Is(err, full) }})
 	}
 	inBubble(t, s, change, func(t *testing.T, p *Pool[int]) {
+		synctest.Wait() // for the idle connections
 		var all []*Conn[int]
 		for range 6 {
 			all = append(all, acquire(t, p))
