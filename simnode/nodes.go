@@ -111,7 +111,7 @@ func (n *Node) launch() (*process, error) {
 	}
 	core, err := node.Start(node.Config{
 		ID: message.NodeID(n.number), Members: members, ClusterID: n.sim.clusterID,
-		Fabric: n.sim.fabric, Mode: mode, Log: n.sim.log, Ledger: &n.sim.ledger,
+		Fabric: n.sim.fabric, Clock: n.sim.clock, Mode: mode, Log: n.sim.log, Ledger: &n.sim.ledger,
 		Compile: define.Computed,
 		Tamper:  n.sim.cfg.Sabotage.tamper(n.number == n.sim.cfg.Nodes),
 		// Every life needs a seed of its own, none of them 0.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/auth"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/clock"
 	"github.com/anywriter/anywriter/simnode/internal/evlog"
 	"github.com/anywriter/anywriter/simnode/internal/fabric"
 	"github.com/anywriter/anywriter/simnode/internal/message"
@@ -36,6 +37,7 @@ type Sim struct {
 	cfg       Config
 	clusterID string
 	fabric    *fabric.Fabric
+	clock     *clock.Clock
 	volume    *segment.Volume
 	auth      *auth.Store
 	ledger    xact.Ledger
@@ -102,6 +104,7 @@ func build(cfg Config) (*Sim, error) {
 		cfg:       cfg,
 		clusterID: clusterID(),
 		fabric:    fabric.New(fabric.Config{Seed: cfg.Seed, Link: fabric.Link{Latency: cfg.Latency, Jitter: cfg.Jitter}}),
+		clock:     clock.Start(),
 		auth:      store,
 		cancels:   wire.NewCancelRegistry(),
 		engine:    session.NewSQL(),
@@ -114,7 +117,7 @@ func build(cfg Config) (*Sim, error) {
 	for i := range members {
 		members[i] = message.NodeID(i + 1)
 	}
-	s.volume, err = segment.Start(segment.Config{Fabric: s.fabric, Members: members, StorageNodes: storageNodes, AZs: storageAZs, Log: s.log})
+	s.volume, err = segment.Start(segment.Config{Fabric: s.fabric, Clock: s.clock, Members: members, StorageNodes: storageNodes, AZs: storageAZs, Log: s.log})
 	if err != nil {
 		for _, ln := range listeners {
 			if ln != nil {
@@ -122,6 +125,7 @@ func build(cfg Config) (*Sim, error) {
 			}
 		}
 		s.fabric.Close()
+		s.clock.Close()
 		return nil, fmt.Errorf("simnode: %w", err)
 	}
 	for i, ln := range listeners {
@@ -238,6 +242,7 @@ func (s *Sim) Close() error {
 	}
 	s.volume.Close()
 	s.fabric.Close()
+	s.clock.Close()
 	for _, stop := range watchers {
 		stop()
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/certify"
+	"github.com/anywriter/anywriter/simnode/internal/clock"
 	"github.com/anywriter/anywriter/simnode/internal/evlog"
 	"github.com/anywriter/anywriter/simnode/internal/fabric"
 	"github.com/anywriter/anywriter/simnode/internal/member"
@@ -61,6 +62,8 @@ type Config struct {
 	Fabric    *fabric.Fabric
 	Mode      Mode
 	Timers    Timers
+	// Clock must be that of the other nodes and the storage. Nil is the real time.
+	Clock *clock.Clock
 	// Horizon is how many LSNs back a transaction may have begun; 0 means 262,144.
 	Horizon uint64
 	// Seed makes the boot id that tells this start of the node from every other:

@@ -22,7 +22,7 @@ func (n *Node) Stable() message.LSN { return message.LSN(n.facts.stable.Load()) 
 // LeaseUntil gives the time at which the right to take snapshots ends unless it is
 // renewed; it lies in the past if there is none.
 func (n *Node) LeaseUntil() time.Time {
-	return n.base.Add(time.Duration(n.facts.leaseUntil.Load()))
+	return time.Now().Add(time.Duration(n.facts.leaseUntil.Load()) - n.now())
 }
 
 // Reservations counts the open transactions that this node has accepted.

@@ -73,7 +73,7 @@ func Start(cfg Config) (*Node, error) {
 		cfg:     cfg,
 		addr:    nodeAddr(cfg.ID),
 		store:   mvcc.NewStore(),
-		base:    time.Now(),
+		base:    cfg.Clock.Now(),
 		done:    make(chan struct{}),
 		joined:  make(chan struct{}),
 		tickets: make(map[message.TxID]*ticket),
@@ -110,7 +110,7 @@ func (n *Node) Close() {
 }
 
 // now is the core's clock: monotonic time since the start.
-func (n *Node) now() time.Duration { return time.Since(n.base) }
+func (n *Node) now() time.Duration { return n.cfg.Clock.Since(n.base) }
 
 // receive takes a message from the fabric.
 func (n *Node) receive(from fabric.Addr, payload []byte) {

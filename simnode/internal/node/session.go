@@ -125,7 +125,7 @@ func (n *Node) Snapshot(ctx context.Context) (message.LSN, error) {
 	if pause == 0 {
 		pause = 250 * time.Millisecond
 	}
-	timer := time.NewTimer(pause)
+	deadline, timer := n.now()+pause, time.NewTimer(pause)
 	defer timer.Stop()
 	n.lease.waiting.Add(1)
 	defer n.lease.waiting.Add(-1)
@@ -138,6 +138,10 @@ func (n *Node) Snapshot(ctx context.Context) (message.LSN, error) {
 		select {
 		case <-gained:
 		case <-timer.C:
+			if rest := deadline - n.now(); rest > 0 { // the process has stood still
+				timer.Reset(rest)
+				continue
+			}
 			if err := n.Reads(); err != nil {
 				return 0, err
 			}

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/internal/clock"
 	"github.com/anywriter/anywriter/simnode/internal/fabric"
 	"github.com/anywriter/anywriter/simnode/internal/message"
 	"github.com/anywriter/anywriter/simnode/internal/volume"
@@ -17,6 +18,7 @@ const tick = 20 * time.Millisecond
 // acted on in a goroutine of the head's own, which takes all that is queued at once.
 type head struct {
 	fabric *fabric.Fabric
+	clock  *clock.Clock
 	start  time.Time
 	detach func()
 
@@ -39,6 +41,7 @@ type delivery struct {
 func startHead(cfg Config, start time.Time) *head {
 	h := &head{
 		fabric:  cfg.Fabric,
+		clock:   cfg.Clock,
 		start:   start,
 		news:    make(chan struct{}, 1),
 		asks:    make(chan func(*volume.Head)),
@@ -84,7 +87,7 @@ func (h *head) run() {
 			batch = h.work(batch)
 		case <-due:
 			timer.Reset(tick)
-			h.send(h.machine.Tick(time.Since(h.start)))
+			h.send(h.machine.Tick(h.clock.Since(h.start)))
 		case ask := <-h.asks:
 			ask(h.machine)
 		case <-h.closing:
@@ -98,7 +101,7 @@ func (h *head) work(batch []delivery) []delivery {
 	h.mu.Lock()
 	batch, h.queue = h.queue, batch[:0]
 	h.mu.Unlock()
-	now := time.Since(h.start)
+	now := h.clock.Since(h.start)
 	for i := range batch {
 		h.send(h.machine.Step(now, partyOf(batch[i].from), batch[i].msg))
 	}

@@ -36,13 +36,13 @@ func (s *storageNode) run() bool {
 	if s.detach != nil {
 		return false
 	}
-	machine := volume.NewStorageNode(s.id, &s.durable, time.Since(s.start), s.cfg.Mutants)
+	machine := volume.NewStorageNode(s.id, &s.durable, s.cfg.Clock.Since(s.start), s.cfg.Mutants)
 	s.detach = s.cfg.Fabric.AttachDirect(s.addr, func(from fabric.Addr, payload []byte) {
 		m, err := message.DecodeOutline(payload)
 		if err != nil || !believed(from, m) {
 			return // a sender's bug must not stop the storage
 		}
-		now := time.Since(s.start)
+		now := s.cfg.Clock.Since(s.start)
 		outputs := machine.StepBytes(now, partyOf(from), m, payload)
 		s.tail.Store(uint64(machine.Tail()))
 		for _, o := range outputs {

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
+	"github.com/anywriter/anywriter/simnode/internal/clock"
 	"github.com/anywriter/anywriter/simnode/internal/evlog"
 	"github.com/anywriter/anywriter/simnode/internal/fabric"
 	"github.com/anywriter/anywriter/simnode/internal/message"
@@ -20,6 +20,8 @@ const defaultAZs = 3
 // Config of a Volume. Fabric and Members are required.
 type Config struct {
 	Fabric *fabric.Fabric
+	// Clock must be that of the nodes. Nil is the real time.
+	Clock *clock.Clock
 	// Members of the cluster: whose votes count.
 	Members []message.NodeID
 	// StorageNodes must be 0 or 6: the quorums are made for six.
@@ -115,7 +117,7 @@ func Start(cfg Config) (*Volume, error) {
 		return nil, err
 	}
 	v := &Volume{cfg: cfg, supervisors: supervisors{quit: make(chan struct{})}}
-	start := time.Now()
+	start := cfg.Clock.Now()
 	for i := range cfg.StorageNodes {
 		s := newStorageNode(cfg, message.StorageID(i+1), start)
 		s.run()
