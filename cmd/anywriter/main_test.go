@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -25,6 +27,10 @@ func command(t *testing.T, args ...string) (status int, stdout, stderr string) {
 	return status, out.String(), errs.String()
 }
 
+// fewOperations matches the verdict of a starved run, with fewer than 1,000 operations:
+// none of them may have met the sabotage.
+var fewOperations = regexp.MustCompile(`operations +\d{1,3}, of which`)
+
 // TestDemo runs the shortest demo as it is, and sabotaged: then the verdict must
 // name what is broken.
 func TestDemo(t *testing.T) {
@@ -42,12 +48,20 @@ func TestDemo(t *testing.T) {
 			if c.sabotage != "" {
 				t.Parallel() // their timing does not matter, only that the oracle sees
 			}
-			status, stdout, stderr := command(t, "demo", "--duration", "5s", "--seed", "7", "--plain", "--sabotage", c.sabotage)
+			var status int
+			var duration, stdout, stderr string
+			for _, duration = range []string{"5s", "40s"} {
+				status, stdout, stderr = command(t, "demo", "--duration", duration, "--seed", "7", "--plain", "--sabotage", c.sabotage)
+				missed := slices.ContainsFunc(c.broken, func(name string) bool { return !strings.Contains(stdout, "BROKEN  "+name) })
+				if !missed || !fewOperations.MatchString(stdout) {
+					break
+				}
+			}
 			require.Equal(t, c.status, status, "%s%s", stdout, stderr)
 			require.NotContains(t, stdout, "did not fire")
 			for _, name := range c.broken {
 				require.Contains(t, stdout, "BROKEN  "+name)
-				require.Contains(t, stdout, "Replay: go run ./cmd/anywriter demo --nodes 3 --seed 7 --duration 5s --sabotage "+c.sabotage+"\n")
+				require.Contains(t, stdout, "Replay: go run ./cmd/anywriter demo --nodes 3 --seed 7 --duration "+duration+" --sabotage "+c.sabotage+"\n")
 			}
 			if c.broken == nil {
 				require.NotContains(t, stdout, "BROKEN")

@@ -93,7 +93,9 @@ func TestConnectionsOfADialFunc(t *testing.T) {
 			running.Wait()
 		}
 		waitState(t, db, 0, health.Up)
-		all("select pg_sleep(0.1)")
+		for i := 0; i < 10 && node().Idle <= 8; i++ { // the node's share of one burst is random
+			all("select pg_sleep(0.1)")
+		}
 		require.Greater(t, node().Idle, 8)
 		sim.Node(1).Reset()
 		time.Sleep(2 * time.Second) // the prober has come back
