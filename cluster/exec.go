@@ -137,7 +137,7 @@ func (s *Session) attempt(ctx context.Context, o *operation, rows *Rows) error {
 	if o.attempts > 1 {
 		o.Exchange = exchange.Exchange{Statement: o.Statement}
 	}
-	if s.cluster.hedger.on && s.mayHedge(ctx, o) {
+	if s.cluster.hedger.on && s.mayHedge(ctx, o) && !o.IsName(s.conn) {
 		return s.sendHedged(ctx, o, rows)
 	}
 	return s.send(ctx, o, rows)

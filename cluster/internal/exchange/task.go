@@ -70,6 +70,13 @@ func (x *Exchange) lookUp() *stmtcache.Entry {
 	return x.Conn.Stmts.Get(x.SQL)
 }
 
+// IsName reports whether SQL is the name of a statement prepared on conn. Class then says
+// nothing about what will run.
+func (st *Statement) IsName(conn *ServerConn) bool {
+	sql, ok := conn.textOf(st.SQL)
+	return st.Native && ok && sql != st.SQL
+}
+
 // textOf returns the text that the application has prepared under a name.
 func (sc *ServerConn) textOf(name string) (string, bool) {
 	if sql, ok := sc.names[name]; ok {
