@@ -54,7 +54,7 @@ func (c *Cluster) checkout() access {
 }
 
 func (k *checkout) access() access {
-	if k.reader.Busy() {
+	if k.reader.Busy() || k.session.open != nil { // the caller may be the source of a COPY
 		return access{err: notSent(errBusy)}
 	}
 	return access{checkout: k}
@@ -225,7 +225,7 @@ func (a access) copyFrom(ctx context.Context, table pgx.Identifier, columns []st
 	task := &exchange.Copy{Table: table, Columns: columns, Source: source}
 	o := a.operation(task.SQL(), nil)
 	o.Task = task
-	err := s.run(ctx, o, nil)
+	err := task.WithSource(s.run(ctx, o, nil))
 	switch {
 	case wrapped && err == nil:
 		err = s.Commit(ctx)

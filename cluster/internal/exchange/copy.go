@@ -37,7 +37,9 @@ func (c *Copy) send(ctx context.Context, x *Exchange) (err error) {
 	x.classified(x.Class())
 	if t := x.Conn.tracer.Copy; t != nil {
 		ctx = t.TraceCopyFromStart(ctx, x.Conn.Pgx, pgx.TraceCopyFromStartData{TableName: c.Table, ColumnNames: c.Columns})
-		defer func() { t.TraceCopyFromEnd(ctx, x.Conn.Pgx, pgx.TraceCopyFromEndData{CommandTag: x.Tag, Err: err}) }()
+		defer func() {
+			t.TraceCopyFromEnd(ctx, x.Conn.Pgx, pgx.TraceCopyFromEndData{CommandTag: x.Tag, Err: c.WithSource(err)})
+		}()
 	}
 	if err := x.stay(ctx); err != nil {
 		return err
@@ -51,10 +53,17 @@ func (c *Copy) send(ctx context.Context, x *Exchange) (err error) {
 	stream := copystream.New(c.Source, x.Conn.Pgx.TypeMap(), entry.Desc.Fields)
 	x.mark()
 	x.Tag, err = stream.Send(ctx, x.Conn.PG, x.SQL)
-	if c.read = stream.Progress; err != nil && c.read.Err != nil {
-		return fmt.Errorf("%w (%w)", c.read.Err, err)
-	}
+	c.read = stream.Progress
 	return err
+}
+
+// WithSource adds the source's error to that of the COPY. It must not be judged with it: the
+// source may be a query, whose SQLSTATE says nothing about this server.
+func (c *Copy) WithSource(err error) error {
+	if err == nil || c.read.Err == nil {
+		return err
+	}
+	return fmt.Errorf("%w: %w", err, c.read.Err)
 }
 
 // Spent reports whether the statement has used up input that another attempt would need.
