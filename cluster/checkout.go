@@ -120,21 +120,27 @@ func (k *checkout) RowsLost() error {
 	return &OpError{Node: o.Conn.Node.Addr(), Outcome: Committed, Attempts: o.attempts, Earlier: o.earlier, Err: errRowsLost}
 }
 
-// raw returns the server connection, a closed one if it is lost, or nil if none can be had.
+// raw returns the server connection, or a closed one if none can be had. That includes a
+// transaction that no server holds: its statements would each be committed.
 func (k *checkout) raw() *pgx.Conn {
 	s := &k.session
 	k.exposed = true
 	if s.enter() == nil && s.tx.pending() {
-		_ = k.sendBegin(context.Background()) // the transaction keeps the error
+		if err := k.sendBegin(context.Background()); err != nil && s.tx.pending() {
+			s.tx.lose(err)
+		}
 	}
 	if s.enter() == nil && !s.lease.Held() {
 		_ = s.ensureLease(context.Background(), nil) // pgx's signature has no room for the error
 	}
-	if s.lease.Held() {
+	if s.lease.Held() && s.tx.state != txLost {
 		s.expose()
 		return s.conn.Pgx
 	}
-	return s.broken
+	if s.broken != nil {
+		return s.broken
+	}
+	return native.ClosedConn()
 }
 
 func (a access) exec(ctx context.Context, sql string, args []any) (pgconn.CommandTag, error) {

@@ -166,7 +166,7 @@ func (c *Conn) Ping(ctx context.Context) error {
 }
 
 // Conn returns the server connection itself, as Session.Conn does. What runs on it has no
-// retries and no outcomes. It returns nil after Release, or if no connection can be had.
+// retries and no outcomes. It is closed if no connection can be had, and nil after Release.
 func (c *Conn) Conn() *pgx.Conn {
 	if c.checkout == nil {
 		return nil
@@ -179,8 +179,8 @@ func (c *Conn) Conn() *pgx.Conn {
 // returns nil where Conn does.
 func (c *Conn) Hijack() *pgx.Conn {
 	conn := c.Conn()
-	if conn != nil && c.checkout.session.lease.Held() {
-		c.checkout.session.conn.Hijack()
+	if k := c.checkout; k != nil && k.session.lease.Held() && k.session.conn.Pgx == conn {
+		k.session.conn.Hijack()
 	}
 	c.Release()
 	return conn
