@@ -52,6 +52,11 @@ type Settings struct {
 	MaxConnsPerNode int
 	// MinIdle is how many idle connections to each node are kept warm.
 	MinIdle int
+	// MaxConnLifetime is the age at which a connection is closed; 0 means an hour. Up to
+	// MaxConnLifetimeJitter is added at random; 0 means a fifth of the lifetime.
+	MaxConnLifetime, MaxConnLifetimeJitter time.Duration
+	// MaxConnIdleTime is how long an unused connection is kept; 0 means 30 minutes.
+	MaxConnIdleTime time.Duration
 	// AcquireTimeout is how long an operation waits for a node and a connection.
 	AcquireTimeout time.Duration
 	// AcquireTimeoutSet is true if the application has set AcquireTimeout. A value other

@@ -270,7 +270,7 @@ func (s Settings) Validate() error {
 	if s.RetryCap < s.RetryBase {
 		return fmt.Errorf("dsn: retry_cap must be at least retry_base")
 	}
-	return nil
+	return s.checkLifetimes()
 }
 
 // notAllowed is the error for a bad value. It doesn't show the value: in a

@@ -184,6 +184,9 @@ func (b *builder) takeKeys(e *entry, doubtful bool) error {
 // given.
 func (b *builder) settings() (Settings, error) {
 	s := DefaultSettings()
+	if err := b.applyPgxpool(&s); err != nil {
+		return Settings{}, err
+	}
 	for _, k := range Keys() {
 		value, found := b.given[k.Name]
 		if found && !k.set(&s, value) {

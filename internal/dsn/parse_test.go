@@ -371,7 +371,7 @@ func TestParseErrors(t *testing.T) {
 		"host=a discover=yes":                                        "allowed are off, dns, sql, func",
 		"host=a read_from=standby":                                   "allowed are writers, any, prefer_replicas",
 		"host=a fence_owner=''":                                      "fence_owner must be a role",
-		"host=a pool_max_conns=3":                                    "use max_conns_per_node",
+		"host=a max_open_conns=3":                                    "use max_conns_per_node",
 		"host=a load_balance_hosts=random":                           "use balancer",
 		"host=a target_session_attrs=standby":                        "allowed are any, read-write",
 		"host=a target_session_attrs=read-only":                      "allowed are any, read-write, primary, prefer-standby",

@@ -155,7 +155,7 @@ func TestRefusedNames(t *testing.T) {
 		"host=h options=password=p":                 "keys of their own",
 		"host=h options=-c search_path=s":           "options='-c name=value",
 		"postgres://h/d?options=-c+search_path%3Ds": "-c%20name%3Dvalue",
-		"host=h pool_max_conns=3":                   "use max_conns_per_node",
+		"host=h max_open_conns=3":                   "use max_conns_per_node",
 		"host=h max_conns=3":                        "use max_conns_per_node",
 		"postgres://h/d?pool=5":                     "use max_conns_per_node",
 		"postgres://h/d?connection_limit=5":         "use max_conns_per_node",

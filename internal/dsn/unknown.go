@@ -24,10 +24,6 @@ func startupKeys() []string { return []string{"options"} }
 // unavailable lists keys that are known but can't be used, with the reason.
 func unavailable() map[string]string {
 	return map[string]string{
-		"pool_max_conn_lifetime":        "it is pgxpool's, which is managed per node",
-		"pool_max_conn_lifetime_jitter": "it is pgxpool's, which is managed per node",
-		"pool_max_conn_idle_time":       "it is pgxpool's, which is managed per node",
-
 		"keepalives":          "it is libpq's; health is probed (probe_interval)",
 		"keepalives_idle":     "it is libpq's; health is probed (probe_interval)",
 		"keepalives_interval": "it is libpq's; health is probed (probe_interval)",
@@ -79,10 +75,10 @@ func unknownKey(key string, doubtful bool) error {
 	return fmt.Errorf("dsn: unknown key%s; the nearest known key is %s (%s)", shown, nearest, hint)
 }
 
-// ownNames holds the names of our own keys.
+// ownNames holds the names of our own keys, and of pgxpool's.
 var ownNames = sync.OnceValue(func() map[string]bool {
 	names := make(map[string]bool)
-	for _, k := range Keys() {
+	for _, k := range append(Keys(), pgxpoolKeys()...) {
 		names[k.Name] = true
 	}
 	return names
@@ -123,7 +119,7 @@ func nearestKey(key string) (string, int) {
 			best, distance = name, d
 		}
 	}
-	for _, k := range Keys() {
+	for _, k := range append(Keys(), pgxpoolKeys()...) {
 		consider(k.Name)
 	}
 	for _, k := range pgxKeys() {

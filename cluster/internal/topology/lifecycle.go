@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -43,7 +44,11 @@ func newNode(t *Topology, index int, from dsn.Node) *Node {
 		expected = *t.named
 	}
 	n.profile.Store(&expected)
-	lifetime := expected.ConnLifetime(maxConnLifetime)
+	lifetime := expected.ConnLifetime(cmp.Or(t.settings.MaxConnLifetime, maxConnLifetime))
+	jitter := cmp.Or(t.settings.MaxConnLifetimeJitter, lifetime/5)
+	if expected.SessionLife != 0 {
+		jitter = min(jitter, lifetime/5) // ConnLifetime leaves no room for more
+	}
 	n.role.Store(&role.Assignment{})
 	n.hooks.Hooks, n.hooks.Engine = t.config.Hooks, t.named
 	n.pulse = health.NewPulse()
@@ -69,7 +74,7 @@ func newNode(t *Topology, index int, from dsn.Node) *Node {
 	n.pool = pool.New(pool.Config[*Conn]{
 		Open: n.connect, Close: (*Conn).close, Governor: n.dials, Now: t.clock.Nanos,
 		Max: t.settings.MaxConnsPerNode, MinIdle: min(t.settings.MinIdle, t.settings.MaxConnsPerNode),
-		IdleAfter: idleAfter, MaxAge: lifetime, AgeJitter: lifetime / 5, MaxIdle: maxConnIdle,
+		IdleAfter: idleAfter, MaxAge: lifetime, AgeJitter: jitter, MaxIdle: cmp.Or(t.settings.MaxConnIdleTime, maxConnIdle),
 	})
 	n.pool.Start()
 	return n
