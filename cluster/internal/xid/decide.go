@@ -81,7 +81,8 @@ func (r *Receipt) Decide(a Answer, lostAt time.Time, sameNode bool) (outcome.Out
 	related := r.server.run == r.run && was.system != "" && was.system == now.system
 	samePostmaster := a.run.startedMicros == r.run.startedMicros && (related || !r.server.Simulated)
 	sameRun := samePostmaster && a.run == r.run
-	restarted := related && sameNode && now.timeline == was.timeline
+	// One address may lead to several copies of a server. One that ran already is no restart.
+	restarted := related && sameNode && now.timeline == was.timeline && a.run.startedMicros > r.atMicros
 	promoted := related && now.timeline > was.timeline
 	switch {
 	case !samePostmaster && !restarted && !promoted:

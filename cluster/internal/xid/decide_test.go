@@ -10,7 +10,7 @@ import (
 )
 
 func TestDecide(t *testing.T) {
-	restart := func(a *Answer) { a.run.startedMicros++ }
+	restart := func(a *Answer) { a.run.startedMicros = 2000 }
 	promote := func(a *Answer) { a.run, a.history, a.replayedMicros = run{2, 500}, history{"a", 4, 8}, 1500 }
 	// want has a letter for each status: Committed, Aborted, Terminate, Unknown for good, or
 	// ask Elsewhere.
@@ -23,10 +23,11 @@ func TestDecide(t *testing.T) {
 		{"same run", "CATUU", false, func(*Receipt, *Answer) {}},
 		{"same run at another address", "CATUU", true, func(*Receipt, *Answer) {}},
 		{"crash of a session", "UAUAU", false, func(_ *Receipt, a *Answer) { a.run.recoveredLSN = 900 }},
-		{"crash", "UAUAU", false, func(_ *Receipt, a *Answer) { a.run = run{2, 900} }},
+		{"crash", "UAUAU", false, func(_ *Receipt, a *Answer) { a.run = run{2000, 900} }},
 		{"restart", "CAUAU", false, func(_ *Receipt, a *Answer) { restart(a) }},
 		{"crash and restart", "UAUAU", false, func(_ *Receipt, a *Answer) { restart(a); a.history.resetMicros++ }},
 		{"copy of the server", "EEEEE", true, func(_ *Receipt, a *Answer) { restart(a) }},
+		{"running copy behind the same address", "EEEEE", false, func(_ *Receipt, a *Answer) { a.run.startedMicros = 999 }},
 		{"another system", "EEEEE", false, func(_ *Receipt, a *Answer) { promote(a); a.history.system = "b" }},
 		{"old primary", "EEEEE", false, func(_ *Receipt, a *Answer) { restart(a); a.history.timeline-- }},
 		{"hidden history", "EEEEE", false, func(r *Receipt, a *Answer) { restart(a); r.server.history, a.history = history{}, history{} }},

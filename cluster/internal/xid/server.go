@@ -78,11 +78,12 @@ func Examine(ctx context.Context, conn *pgconn.PgConn) (*Server, error) {
 	if s.history, err = readHistory(ctx, conn); err != nil && !refused(err) {
 		return nil, err
 	}
-	rest := ", " + runColumns
+	position := "null"
 	if isTrue(row[2]) && s.history.system != "" {
 		s.Complete = isTrue(row[3])
-		rest += ", case when " + assignedID + " is not null then " + logRecord + " end, pg_catalog.clock_timestamp()"
+		position = "case when " + assignedID + " is not null then " + logRecord + " end"
 	}
+	rest := ", " + runColumns + ", " + position + ", pg_catalog.clock_timestamp()"
 	s.Question = "select " + assignedID + rest
 	s.Demand = "select case when not pg_catalog.pg_is_in_recovery() then " + anyID + " end" + rest
 	return s, nil
