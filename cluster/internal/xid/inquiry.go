@@ -74,10 +74,12 @@ func (q Inquiry) describe(ctx context.Context) (Answer, error) {
 // Terminate ends the session that runs the transaction, after Decide has returned
 // ErrRunning. It finds the session by the ID, because a process may serve another client
 // by now. A commit that waits for a standby is left alone: ending its wait would show rows
-// that a failover can lose.
+// that a failover can lose. So is a session that waits in an extension: postgres_fdw may have
+// sent COMMIT to a foreign server.
 func (q Inquiry) Terminate(ctx context.Context) error {
 	return q.Conn.Exec(ctx, fmt.Sprintf("select pg_catalog.pg_terminate_backend(pid) from pg_catalog.pg_stat_activity "+
-		"where backend_xid::pg_catalog.text = '%d' and wait_event is distinct from 'SyncRep'", uint32(q.Receipt.id))).Close()
+		"where backend_xid::pg_catalog.text = '%d' and wait_event is distinct from 'SyncRep' "+
+		"and wait_event_type is distinct from 'Extension'", uint32(q.Receipt.id))).Close()
 }
 
 // AwaitStandbys commits a log record. When the server answers without a warning, its
