@@ -1,9 +1,11 @@
 package cluster_test
 
 import (
+	"context"
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
@@ -35,4 +37,21 @@ func TestTxConnWithoutNode(t *testing.T) {
 		require.ErrorContains(t, tx.Conn().QueryRow(r.ctx, "select 1").Scan(nil), "closed")
 		require.ErrorIs(t, tx.Commit(r.ctx), cluster.ErrNoNode)
 	})
+}
+
+func TestWriteThroughRowsConnIsNotRepeated(t *testing.T) {
+	for keys, want := range map[string]cluster.Outcome{"": cluster.CommitSent, tableFence: cluster.Committed, xidFence: cluster.Committed} {
+		onRig(t, keys, func(t *testing.T, r *rig) {
+			_, err := r.node.DropCommitReply(simnode.AfterCommit, 1)
+			require.NoError(t, err)
+			err = r.RunTx(r.ctx, nil, func(ctx context.Context, tx pgx.Tx) error {
+				rows, _ := tx.Query(ctx, "select 1")
+				rows.Close()
+				_, err := rows.Conn().Exec(ctx, insertItem, 1)
+				return err
+			})
+			requireItems(t, r, 1)
+			require.Equal(t, want, cluster.OutcomeOf(err), "%v", err)
+		})
+	}
 }

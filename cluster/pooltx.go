@@ -23,11 +23,12 @@ type poolTx struct {
 	number   int       // of a savepoint; in the root, of the last one
 	commit   string    // CommitQuery
 	byBatch  bool      // the batch that has begun it is still open
+	lent     bool      // the application has called Rows.Conn
 }
 
 func (k *checkout) openTx(commit string) *poolTx {
 	k.tx = &poolTx{checkout: k, commit: commit}
-	k.tx.root = k.tx
+	k.tx.root, k.reader.Lent = k.tx, &k.tx.lent
 	return k.tx
 }
 
@@ -35,9 +36,14 @@ func (k *checkout) openTx(commit string) *poolTx {
 func (k *checkout) closeTx() {
 	if k.tx != nil {
 		k.reader.Abandon(errAbandoned)
-		k.tx.checkout, k.tx = nil, nil
+		k.noteLent()
+		k.tx.checkout, k.tx, k.reader.Lent = nil, nil, nil
 	}
 }
+
+// noteLent notes that the application may have written through Rows.Conn, so that a lost
+// COMMIT is in doubt.
+func (k *checkout) noteLent() { k.session.tx.wrote = k.session.tx.wrote || k.tx.lent }
 
 // discardTx ends a transaction whose error is reported elsewhere.
 func (k *checkout) discardTx() {
@@ -138,6 +144,7 @@ func (t *poolTx) access() access {
 	if t.closed() {
 		return access{err: pgx.ErrTxClosed}
 	}
+	t.checkout.noteLent()
 	return t.checkout.access()
 }
 

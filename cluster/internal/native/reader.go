@@ -30,6 +30,8 @@ type Host interface {
 // Reader has at most one open result. Host must be set before use.
 type Reader struct {
 	Host Host
+	// Lent, if not nil, is set when the application asks rows for their connection.
+	Lent *bool
 
 	rows  *Rows
 	batch *Batch
@@ -68,7 +70,7 @@ func (d *Reader) Rows(source Source, conn *pgx.Conn) *Rows {
 		both := new(rowsWith[[8]pgconn.FieldDescription])
 		d.rows, room = &both.rows, both.fields[:0]
 	}
-	*d.rows = Rows{reader: d, source: source, conn: conn, fields: append(room, fields...)}
+	*d.rows = Rows{reader: d, source: source, conn: conn, lent: d.Lent, fields: append(room, fields...)}
 	return d.rows
 }
 
@@ -79,6 +81,6 @@ type rowsWith[A any] struct {
 
 // Row opens a result of which only the first row is read.
 func (d *Reader) Row(source Source, conn *pgx.Conn) *Row {
-	d.rows = &Rows{reader: d, source: source, conn: conn, fields: source.Fields()}
+	d.rows = &Rows{reader: d, source: source, conn: conn, lent: d.Lent, fields: source.Fields()}
 	return (*Row)(d.rows)
 }

@@ -22,6 +22,7 @@ type Rows struct {
 	reader *Reader // nil once closed
 	source Source
 	conn   *pgx.Conn
+	lent   *bool // Reader.Lent
 	fields []pgconn.FieldDescription
 	tag    pgconn.CommandTag
 	err    error
@@ -80,7 +81,12 @@ func (r *Rows) CommandTag() pgconn.CommandTag { return r.tag }
 func (r *Rows) FieldDescriptions() []pgconn.FieldDescription { return r.fields }
 
 // Conn returns the connection on which the statement ran, or nil if it failed at once.
-func (r *Rows) Conn() *pgx.Conn { return r.conn }
+func (r *Rows) Conn() *pgx.Conn {
+	if r.lent != nil {
+		*r.lent = true
+	}
+	return r.conn
+}
 
 // TypeMap returns the types of Conn, or nil.
 func (r *Rows) TypeMap() *pgtype.Map {
