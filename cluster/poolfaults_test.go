@@ -323,3 +323,25 @@ func TestPoolStatCountsWaits(t *testing.T) {
 		require.Equal(t, before.AcquireDuration()+50*time.Millisecond, after.EmptyAcquireWaitTime())
 	})
 }
+
+func TestBatchThatCommitsItsTransaction(t *testing.T) {
+	for _, closed := range []bool{true, false} {
+		onRig(t, "", func(t *testing.T, r *rig) {
+			_, err := r.node.Fail(simnode.Commands("delete"), "40001", 1)
+			require.NoError(t, err)
+			tx, err := r.Begin(r.ctx)
+			require.NoError(t, err)
+			b := new(pgx.Batch)
+			for _, sql := range []string{"insert into items values (1)", "commit", "delete from items"} {
+				b.Queue(sql)
+			}
+			if results := tx.SendBatch(r.ctx, b); closed {
+				require.Error(t, results.Close())
+			}
+			err = tx.Commit(r.ctx)
+			requireItems(t, r, 1)
+			require.Equal(t, cluster.CommitSent, cluster.OutcomeOf(err), "closed %v: %v", closed, err)
+			require.False(t, cluster.IsRetryable(err))
+		})
+	}
+}

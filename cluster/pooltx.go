@@ -175,7 +175,7 @@ func (t *poolTx) Commit(ctx context.Context) error {
 		defer func() { t.checkout = nil }()
 		return t.savepoint(ctx, "release savepoint")
 	case k.reader.Busy():
-		busy := &OpError{Node: k.session.Node(), Outcome: DefinitelyAborted, Attempts: 1, Err: errBusy}
+		busy := k.session.busyAtCommit()
 		return either(t.Rollback(ctx), busy)
 	}
 	defer k.settle()
@@ -192,6 +192,15 @@ func (t *poolTx) Commit(ctx context.Context) error {
 		}
 	}
 	return s.Commit(ctx)
+}
+
+// busyAtCommit returns the error of a transaction that is rolled back because a result is
+// still open at Commit. A COMMIT among its statements may have run already.
+func (s *Session) busyAtCommit() error {
+	if s.open != nil && s.open.Info.EndsTx || s.tx.endedBy == stmtclass.ControlCommit {
+		return &OutcomeUnknownError{Node: s.Node(), Attempts: 1, Err: errBusy}
+	}
+	return &OpError{Node: s.Node(), Outcome: DefinitelyAborted, Attempts: 1, Err: errBusy}
 }
 
 // Rollback undoes the transaction, even if ctx has ended, or the work since the savepoint.
