@@ -12,6 +12,7 @@ import (
 	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/cluster/internal/causal"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
@@ -139,6 +140,7 @@ func (s *Session) catchUp(ctx context.Context, o *operation, t *Token) error {
 	c, first := s.cluster, s.Node()
 	want := t.state() // later writes of other goroutines mustn't prolong the wait
 	movable := !s.bound && !s.dirty && !s.tx.started() && len(s.tokens.owed) == 0
+	free := movable && hintsOf(ctx).node == "" && s.node == ""
 	began, wait := c.clock.Nanos(), firstPoll
 	var behind balancer.Set
 	for asked := 1; ; asked++ {
@@ -156,14 +158,24 @@ func (s *Session) catchUp(ctx context.Context, o *operation, t *Token) error {
 		case asked == 1:
 			c.causality.behind.Add(1)
 		}
+		busy := false // a node couldn't be asked, because its connections were in use
 		if movable {
 			s.releaseLease(false)
+		}
+		if free {
 			behind = behind.With(node.Index())
-			if hintsOf(ctx).node == "" && s.node == "" && s.spareLease(ctx, o, behind, "it lacks the writes of the causality token") {
+			refusal := s.spareLease(ctx, o, behind, lacksWrites, c.lingerSince(began))
+			if refusal == nil {
 				continue
+			}
+			if busy = errors.Is(refusal, topology.ErrBusy); busy {
+				err = refusal
 			}
 		}
 		left := c.settings.AcquireTimeout - c.clock.Since(began)
+		if busy && !c.settings.AcquireLimited() {
+			left = firstPoll // by default, only the context limits the wait for a busy node
+		}
 		if left <= 0 || !pause(ctx, min(wait, left)) || ctx.Err() != nil {
 			c.causality.failed.Add(1)
 			late := fmt.Errorf("%w (waited %v)", ErrBehind, short(c.clock.Since(began)))
@@ -174,6 +186,19 @@ func (s *Session) catchUp(ctx context.Context, o *operation, t *Token) error {
 			return err
 		}
 	}
+}
+
+const lacksWrites = "it lacks the writes of the causality token"
+
+// lingerSince returns how long an operation may queue at a busy node before it asks the
+// others again. That grows with the time it has waited, so it gets through any queue.
+func (c *Cluster) lingerSince(began int64) time.Duration {
+	waited := c.clock.Since(began)
+	linger := firstPoll + 2*waited
+	if c.settings.AcquireLimited() {
+		return min(linger, c.settings.AcquireTimeout-waited)
+	}
+	return linger
 }
 
 // hasWrites reports whether the session's node has the writes of want, a state of t.

@@ -154,7 +154,7 @@ func (s *Session) startHedge(ctx context.Context, o *operation, slow *topology.N
 	l.start(func() error {
 		s, o := &l.session, &l.rows.op
 		o.searched, o.hedge, o.began = true, true, s.cluster.attemptStart()
-		ready := s.spareLease(l.ctx, o, balancer.Set{}.With(slow.Index()), "it was slow to answer this read")
+		ready := s.spareLease(l.ctx, o, balancer.Set{}.With(slow.Index()), "it was slow to answer this read", 0) == nil
 		l.notePooler()
 		if ready && token != nil {
 			want := token.state()

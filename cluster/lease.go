@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -60,20 +61,20 @@ func (s *Session) anyLease(ctx context.Context, o *operation) error {
 	return nil
 }
 
-// spareLease gets a server connection to a node that isn't among some, if that is possible
-// without joining the queue. why says what is wrong with those. The session must hold none.
-func (s *Session) spareLease(ctx context.Context, o *operation, except balancer.Set, why string) bool {
+// spareLease gets a server connection to a node that isn't among some, and queues for it no
+// longer than linger. why says what is wrong with those. The session must hold none.
+func (s *Session) spareLease(ctx context.Context, o *operation, except balancer.Set, why string, linger time.Duration) error {
 	h := hintsOf(ctx)
 	s.need = need{op: o, readOnly: h.readOnly}
 	l, err := s.cluster.topology.Acquire(ctx, topology.Request{
-		Key: cmp.Or(h.key, s.key.tx.key, s.key.row), Avoid: except, Spare: why, Reads: (*searching)(s),
+		Key: cmp.Or(h.key, s.key.tx.key, s.key.row), Avoid: except, Spare: why, Linger: linger, Reads: (*searching)(s),
 	}, &s.choice)
 	s.need = need{}
 	if err != nil {
-		return false
+		return err
 	}
 	s.lease, s.conn = l, exchange.Checkout(l.Conn)
-	return true
+	return nil
 }
 
 // searching is a Session while it looks for a node.

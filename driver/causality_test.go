@@ -139,6 +139,41 @@ func TestCausalityWaitsInAPinnedSession(t *testing.T) {
 	})
 }
 
+func TestCausalityQueuesAtABusyNode(t *testing.T) {
+	t.Parallel()
+	onReadBed(t, "max_conns_per_node=1", nil, func(b readBed) {
+		ctx, _ := b.lagBehind(time.Minute)
+		require.NoError(b, errorOnly(b.db.ExecContext(b.at(ctx, 1), kvRaise)))
+		var others sync.WaitGroup
+		defer others.Wait()
+		for range 3 {
+			others.Go(func() { // ends after 1.5 s, in which the node's queue is never empty
+				for range 25 {
+					assert.NoError(b, errorOnly(b.db.ExecContext(b.at(b.Context(), 1), "select pg_sleep(0.02)")))
+				}
+			})
+		}
+		began := <-time.After(time.Millisecond)
+		require.Equal(b, 1, b.value(ctx))
+		require.Less(b, time.Since(began), 200*time.Millisecond)
+		require.Zero(b, b.pool.Stats().NoNode)
+	})
+}
+
+func TestCausalityLeavesTheQueueOfAFullNode(t *testing.T) {
+	t.Parallel()
+	for param, want := range map[string]error{"": nil, "&acquire_timeout=50ms": driver.ErrBehind} {
+		onReadBed(t, "max_conns_per_node=1"+param, nil, func(b readBed) {
+			ctx, _ := b.lagBehind(100 * time.Millisecond)
+			conn, err := b.pool.Acquire(b.at(ctx, 1))
+			require.NoError(b, err)
+			defer conn.Release()
+			require.NoError(b, errorOnly(conn.Exec(ctx, kvRaise)))
+			require.ErrorIs(b, b.pool.QueryRow(ctx, "select k from kv where v = 1").Scan(nil), want)
+		})
+	}
+}
+
 func TestCausalityAfterALostAnswer(t *testing.T) {
 	t.Parallel()
 	for lost, outcome := range map[string]driver.Outcome{"update%": driver.CommitSent, "%simnode.position": driver.Committed} {

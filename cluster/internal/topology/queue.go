@@ -169,7 +169,7 @@ func (s *search) leaveQueue() {
 // the node that the queue has given a slot of, or None for another round.
 func (s *search) wait(ctx context.Context) (int, error) {
 	if s.Spare != "" {
-		return balancer.None, errNoSpare
+		return s.linger(ctx)
 	}
 	if s.Avoid != (balancer.Set{}) {
 		s.Avoid = balancer.Set{} // better the node that failed than none

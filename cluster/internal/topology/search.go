@@ -17,6 +17,8 @@ type Request struct {
 	// Spare, if set, makes Avoid strict and ends the search where it would join the queue.
 	// It says why the nodes are avoided, for the Choice.
 	Spare string
+	// Linger is how long a request with Spare may queue at a busy node after all.
+	Linger time.Duration
 	// Reads, if set, says whether a node that takes no writes will do. It is asked only
 	// if there are such nodes. It is an interface because a closure would be allocated.
 	Reads interface{ ReadOK() bool }
