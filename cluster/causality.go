@@ -95,6 +95,7 @@ func (c *causalCounters) stats() CausalityStats {
 // tokenState is what a session knows of tokens.
 type tokenState struct {
 	begun *Token   // of Begin
+	last  *Token   // the latest that was honoured
 	owed  []*Token // those that the next commit is added to
 	raw   []*Token // those of Conn, whose writes the session doesn't see
 }
@@ -123,7 +124,7 @@ func (s *Session) honour(ctx context.Context, o *operation, token *Token) error 
 			}
 			return err
 		}
-		s.tokens.owed = append(s.tokens.owed, t)
+		s.tokens.owed, s.tokens.last = append(s.tokens.owed, t), t
 	}
 	return nil
 }
@@ -268,6 +269,7 @@ func (s *Session) advanceTokens(ctx context.Context, o *operation) {
 
 // expose notes that the application may write on the connection itself.
 func (t *tokenState) expose() {
+	t.raw = including(t.raw, t.last)
 	for _, token := range t.owed {
 		t.raw = including(t.raw, token)
 	}

@@ -53,6 +53,11 @@ func kvWrites(db *sql.DB, pool *cluster.Pool) map[string]func(ctx context.Contex
 		"raw": func(ctx context.Context) error {
 			return pool.AcquireFunc(ctx, func(c *cluster.Conn) error { return errorOnly(c.Conn().Exec(ctx, kvRaise)) })
 		},
+		"raw after a statement": func(ctx context.Context) error {
+			return pool.AcquireFunc(ctx, func(c *cluster.Conn) error {
+				return errors.Join(errorOnly(c.Exec(ctx, kvSum)), errorOnly(c.Conn().Exec(ctx, kvRaise)))
+			})
+		},
 		"batch": func(ctx context.Context) error {
 			var batch pgx.Batch
 			batch.Queue(kvRaise)
