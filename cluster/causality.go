@@ -172,6 +172,8 @@ func (s *Session) catchUp(ctx context.Context, o *operation, t *Token) error {
 			if busy = errors.Is(refusal, topology.ErrBusy); busy {
 				err = refusal
 			}
+		} else if want.Unlocated {
+			c.locate(ctx, t, &want, c.lingerSince(began))
 		}
 		left := c.settings.AcquireTimeout - c.clock.Since(began)
 		if busy && !c.settings.AcquireLimited() {
@@ -200,6 +202,15 @@ func (c *Cluster) lingerSince(began int64) time.Duration {
 		return min(linger, c.settings.AcquireTimeout-waited)
 	}
 	return linger
+}
+
+// locate asks a node that takes writes for the end of the log, which a standby doesn't know.
+func (c *Cluster) locate(ctx context.Context, t *Token, want *causal.State, linger time.Duration) {
+	asks := c.NewSession()
+	defer asks.Release()
+	if asks.spareLease(ctx, nil, balancer.Set{}, lacksWrites, linger) == nil {
+		_, _ = asks.hasWrites(ctx, t, want) // after an error the writes stay unlocated
+	}
 }
 
 // hasWrites reports whether the session's node has the writes of want, a state of t.

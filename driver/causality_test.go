@@ -280,6 +280,11 @@ func TestCausalityOnAPausedStandby(t *testing.T) {
 				require.Equal(t, [4]int{n, n, n, n}, kvSums(driver.WithCausality(onStandby, token), t, db), name)
 			}
 			require.Positive(t, pool.Stats().Causality.Behind)
+
+			unlocated := new(driver.Token) // only the primary knows the end of the log
+			require.NoError(t, writes["raw"](driver.WithCausality(t.Context(), unlocated)))
+			n++
+			require.Equal(t, [4]int{n, n, n, n}, kvSums(driver.WithCausality(onStandby, unlocated), t, db))
 		})
 	}
 }
