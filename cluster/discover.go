@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/anywriter/anywriter/cluster/internal/discovery"
@@ -46,10 +47,20 @@ func (c *Config) resolveDiscovery() error {
 		c.Nodes = slices.Clone(c.Nodes)
 		for i := range c.Nodes {
 			c.Nodes[i].Conn = c.Nodes[i].Conn.Copy()
-			c.Nodes[i].Conn.LookupFunc = c.Resolver.LookupHost
+			c.Nodes[i].Conn.LookupFunc = lookupWith(c.Resolver)
 		}
 	}
 	return c.seeds().Check()
+}
+
+// lookupWith asks a resolver for names only. pgx looks IP addresses up, too.
+func lookupWith(r Resolver) func(context.Context, string) ([]string, error) {
+	return func(ctx context.Context, host string) ([]string, error) {
+		if _, err := netip.ParseAddr(host); err == nil {
+			return []string{host}, nil
+		}
+		return r.LookupHost(ctx, host)
+	}
 }
 
 func (c *Config) seeds() discovery.Seeds {

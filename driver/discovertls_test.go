@@ -18,10 +18,13 @@ import (
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
-// oneTarget is a DNS in which every service has this target, and every host is the loopback.
+// oneTarget is a DNS in which every service has this target, and every name is the loopback.
 type oneTarget net.SRV
 
-func (*oneTarget) LookupHost(context.Context, string) ([]string, error) {
+func (*oneTarget) LookupHost(_ context.Context, host string) ([]string, error) {
+	if net.ParseIP(host) != nil {
+		return nil, &net.DNSError{Name: host, Err: "no such host", IsNotFound: true}
+	}
 	return []string{"127.0.0.1"}, nil
 }
 
