@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -52,7 +53,7 @@ func TestClusterIsFoundBehindWrappers(t *testing.T) {
 func TestKeyIsKeptBehindWrappers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		sim := startSim(t, simnode.Config{Nodes: 1, InMemory: true, Latency: 100 * time.Microsecond})
+		sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true, Latency: 100 * time.Microsecond})
 		cfg, err := driver.ParseConfig(sim.DSN())
 		require.NoError(t, err)
 		cfg.DialFunc, cfg.Seed = sim.Dial, 1

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // failing makes a table whose inserts fail with the given codes, one after the
@@ -79,7 +80,7 @@ func TestEarlierAttemptsOfStatement(t *testing.T) {
 		numbers = append(numbers, a.Number)
 	}
 	require.Equal(t, []int{1, 2, 6, 7, 8, 9, 10, 11}, numbers)
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }
 
 // A statement that has lost its only node says so, and what had come before.

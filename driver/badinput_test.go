@@ -15,6 +15,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
@@ -39,10 +40,10 @@ func TestBadDSN(t *testing.T) {
 
 func TestWrongPassword(t *testing.T) {
 	s := pgtest.Start(t, pgtest.Options{Password: "right horse"})
-	checkGoroutines(t)
+	drivertest.CheckGoroutines(t)
 	wrong := strings.Replace(s.DSN(), "right", "topsecret", 1)
 	require.NotEqual(t, s.DSN(), wrong)
-	db := openDSN(t, wrong)
+	db := drivertest.OpenDSN(t, wrong)
 	for range 3 {
 		began := time.Now()
 		_, err := db.Exec("select 1")
@@ -54,12 +55,12 @@ func TestWrongPassword(t *testing.T) {
 		require.Less(t, time.Since(began), 10*time.Second, "it doesn't wait for acquire_timeout")
 		require.Equal(t, driver.NotSent, driver.OutcomeOf(err))
 	}
-	require.NoError(t, openDSN(t, s.DSN()).Ping())
+	require.NoError(t, drivertest.OpenDSN(t, s.DSN()).Ping())
 }
 
 func TestNobodyThere(t *testing.T) {
-	checkGoroutines(t)
-	db := openDSN(t, "postgres://u:topsecret@127.0.0.1:1,127.0.0.1:2/db?sslmode=disable&acquire_timeout=1s")
+	drivertest.CheckGoroutines(t)
+	db := drivertest.OpenDSN(t, "postgres://u:topsecret@127.0.0.1:1,127.0.0.1:2/db?sslmode=disable&acquire_timeout=1s")
 	began := time.Now()
 	_, err := db.Exec("select 1")
 	require.ErrorIs(t, err, driver.ErrNoNode)
@@ -81,7 +82,7 @@ func TestNobodyThere(t *testing.T) {
 func TestStrangePeer(t *testing.T) {
 	for name, answer := range map[string]string{"http": "HTTP/1.1 400 Bad Request\r\n\r\n", "silent": ""} {
 		t.Run(name, func(t *testing.T) {
-			checkGoroutines(t)
+			drivertest.CheckGoroutines(t)
 			l, err := net.Listen("tcp", "127.0.0.1:0")
 			require.NoError(t, err)
 			defer l.Close()
@@ -99,7 +100,7 @@ func TestStrangePeer(t *testing.T) {
 					}
 				}
 			}()
-			db := openDSN(t, "postgres://u@"+l.Addr().String()+"/db?sslmode=disable&acquire_timeout=1s")
+			db := drivertest.OpenDSN(t, "postgres://u@"+l.Addr().String()+"/db?sslmode=disable&acquire_timeout=1s")
 			began := time.Now()
 			err = db.Ping()
 			require.Equal(t, answer == "", errors.Is(err, driver.ErrNoNode), "a wrong answer isn't waited for")
@@ -133,7 +134,7 @@ func TestOneServerTwice(t *testing.T) {
 		require.NoError(t, err)
 	}
 	used := 0
-	for _, n := range clusterOf(t, twice).Stats().Nodes {
+	for _, n := range drivertest.ClusterOf(t, twice).Stats().Nodes {
 		if n.Ops > 0 {
 			used++
 		}
@@ -180,5 +181,5 @@ func TestNothingPrintsAPassword(t *testing.T) {
 func TestEnvironmentDoesNotMatter(t *testing.T) {
 	dsn := sharedServer(t)
 	t.Setenv("PGPORT", "abc")
-	require.NoError(t, openDSN(t, dsn).Ping())
+	require.NoError(t, drivertest.OpenDSN(t, dsn).Ping())
 }

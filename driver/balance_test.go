@@ -12,15 +12,16 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
 // picksOf returns how often each node is picked while f runs.
 func picksOf(t *testing.T, db *sql.DB, f func()) []int {
 	t.Helper()
-	before := clusterOf(t, db).Stats()
+	before := drivertest.ClusterOf(t, db).Stats()
 	f()
-	after := clusterOf(t, db).Stats()
+	after := drivertest.ClusterOf(t, db).Stats()
 	out := make([]int, len(after.Nodes))
 	for i := range out {
 		out[i] = int(after.Nodes[i].Picks - before.Nodes[i].Picks)

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/workload"
 )
@@ -49,7 +50,7 @@ func TestBankInVirtualTime(t *testing.T) {
 	for _, seed := range bankSeeds() {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				sim := startSim(t, simnode.Config{InMemory: true, Seed: seed, Latency: 200 * time.Microsecond, Jitter: 100 * time.Microsecond})
+				sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Seed: seed, Latency: 200 * time.Microsecond, Jitter: 100 * time.Microsecond})
 				bank(t, sim, true, seed, 20*time.Second, fmt.Sprintf("go test ./driver -run TestBankInVirtualTime -bank.seed %d", seed))
 			})
 		})
@@ -60,7 +61,7 @@ func TestBankInVirtualTime(t *testing.T) {
 func TestBankOverTCP(t *testing.T) {
 	takesLong(t)
 	const seed = 11
-	sim := startSim(t, simnode.Config{Seed: seed})
+	sim := drivertest.StartSim(t, simnode.Config{Seed: seed})
 	bank(t, sim, false, seed, 6*time.Second, "go test ./driver -run TestBankOverTCP")
 }
 
@@ -72,7 +73,7 @@ func bank(t *testing.T, sim *simnode.Sim, inMemory bool, seed uint64, duration t
 	defer cancel()
 	dsn, timeout := sim.DSN(), time.Duration(0)
 	if !inMemory { // a starved machine must not look like a failure
-		dsn, timeout = patient(dsn), 20*time.Second
+		dsn, timeout = drivertest.Patient(dsn), 20*time.Second
 	}
 	cfg, err := driver.ParseConfig(dsn)
 	require.NoError(t, err)

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -22,7 +23,7 @@ import (
 func behindWrappers(t *testing.T, test func(t *testing.T, f forwards, open func(params ...string) *sql.DB)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		sim := startSim(t, simnode.Config{Nodes: 1, InMemory: true, Latency: 100 * time.Microsecond})
+		sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true, Latency: 100 * time.Microsecond})
 		for f := range forwardsStmt {
 			f |= forwardsStmt | forwardsClose
 			done := false
@@ -32,7 +33,7 @@ func behindWrappers(t *testing.T, test func(t *testing.T, f forwards, open func(
 				}
 			}()
 			test(t, f, func(params ...string) *sql.DB {
-				cfg, err := driver.ParseConfig(withParams(sim.DSN(), params...))
+				cfg, err := driver.ParseConfig(drivertest.WithParams(sim.DSN(), params...))
 				require.NoError(t, err)
 				cfg.DialFunc, cfg.Seed = sim.Dial, 1
 				return sql.OpenDB(wrap(driver.NewConnector(cfg), f))
@@ -116,7 +117,7 @@ func TestHandlesRecoverBehindWrappers(t *testing.T) {
 	for _, f := range []forwards{forwardsAll, forwardsAll &^ forwardsValid, forwardsAll &^ forwardsReset, forwardsAll &^ (forwardsReset | forwardsValid)} {
 		t.Run(f.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				sim := startSim(t, simnode.Config{Nodes: 1, InMemory: true, Latency: 100 * time.Microsecond})
+				sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true, Latency: 100 * time.Microsecond})
 				cfg, err := driver.ParseConfig(sim.DSN())
 				require.NoError(t, err)
 				cfg.DialFunc, cfg.Seed = sim.Dial, 1

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/retry"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
@@ -96,7 +97,7 @@ func hot(t testing.TB, rows int, trip time.Duration) *hotBed {
 		proxy.SetLatency(faultproxy.ToClient, trip/2)
 		dsn = strings.Replace(dsn, shared.server.Addr(), proxy.Addr().String(), 1)
 	}
-	b.ours, err = sql.Open(driver.Name, patient(withParams(dsn, fmt.Sprint("min_idle=", hotWorkers))))
+	b.ours, err = sql.Open(driver.Name, drivertest.Patient(drivertest.WithParams(dsn, fmt.Sprint("min_idle=", hotWorkers))))
 	require.NoError(t, err)
 	b.theirs, err = sql.Open("pgx", dsn)
 	require.NoError(t, err)
@@ -313,6 +314,6 @@ func TestHotKeys(t *testing.T) {
 		if !hotKeysAsked() || ratio >= 1.6 && two.p99() <= four.p99() {
 			return
 		}
-		require.Less(t, again, measurements, "%.2f × the commits in four round trips, p99 %v and %v", ratio, two.p99(), four.p99())
+		require.Less(t, again, drivertest.Measurements, "%.2f × the commits in four round trips, p99 %v and %v", ratio, two.p99(), four.p99())
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
 
@@ -38,9 +39,9 @@ func BenchmarkTxOverLink(b *testing.B) {
 		proxy.SetLatency(faultproxy.ToServer, delay)
 		proxy.SetLatency(faultproxy.ToClient, delay)
 		far := strings.Replace(dsn, shared.server.Addr(), proxy.Addr().String(), 1)
-		ours := openDSN(b, withParams(far, "synchronous_commit=off"))
-		fenced := openDSN(b, withParams(far, append(fence, "synchronous_commit=off")...))
-		theirs, err := sql.Open("pgx", withParams(far, "synchronous_commit=off"))
+		ours := drivertest.OpenDSN(b, drivertest.WithParams(far, "synchronous_commit=off"))
+		fenced := drivertest.OpenDSN(b, drivertest.WithParams(far, append(fence, "synchronous_commit=off")...))
+		theirs, err := sql.Open("pgx", drivertest.WithParams(far, "synchronous_commit=off"))
 		if err != nil {
 			b.Fatal(err)
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
@@ -44,7 +45,7 @@ func TestProgramsBehindBouncer(t *testing.T) {
 		b := startBouncer(t, pool)
 		for _, mode := range execModes {
 			t.Run(pool+", "+mode, func(t *testing.T) {
-				dsn := withParams(b.DSN(), "default_query_exec_mode="+mode)
+				dsn := drivertest.WithParams(b.DSN(), "default_query_exec_mode="+mode)
 				programs := []*pooledProgram{newPooledProgram(t, dsn, "a", pool), newPooledProgram(t, dsn, "b", pool)}
 				var running sync.WaitGroup
 				for _, p := range programs {
@@ -74,7 +75,7 @@ type pooledProgram struct {
 }
 
 func newPooledProgram(t *testing.T, dsn, name, pool string) *pooledProgram {
-	p := &pooledProgram{db: openDSN(t, dsn), name: name, blocks: pool == "transaction"}
+	p := &pooledProgram{db: drivertest.OpenDSN(t, dsn), name: name, blocks: pool == "transaction"}
 	plain := openPgx(t)
 	_, err := plain.Exec(fmt.Sprintf("drop table if exists pooled_%s; create table pooled_%[1]s (id int, owner text, at timestamptz)", name))
 	require.NoError(t, err)
@@ -154,7 +155,7 @@ func (p *pooledProgram) check(t *testing.T) {
 // Behind a pooler that mixes server sessions texts are checked, too.
 func TestPrepareBehindBouncer(t *testing.T) {
 	for _, mode := range []string{"transaction", "statement"} {
-		db := openDSN(t, startBouncer(t, mode).DSN())
+		db := drivertest.OpenDSN(t, startBouncer(t, mode).DSN())
 		for i := range 20 {
 			stmt, err := db.Prepare(fmt.Sprintf("select $1::int + %d", i))
 			require.NoError(t, err)
@@ -164,7 +165,7 @@ func TestPrepareBehindBouncer(t *testing.T) {
 			_, err = db.Prepare(fmt.Sprintf("select wrong%d", i))
 			requireState(t, err, "42703")
 		}
-		checkIdle(t, db)
+		drivertest.CheckIdle(t, db)
 	}
 }
 
@@ -194,7 +195,7 @@ func TestSessionMovesBehindBouncer(t *testing.T) {
 func moveSession(t *testing.T, b *pgtest.Bouncer, mode, text string) {
 	ctx := t.Context()
 	// A probe could take the server session before the test does.
-	db := openDSN(t, withParams(b.DSN(), "default_query_exec_mode="+mode, "probe_interval=1m", "min_idle=0"))
+	db := drivertest.OpenDSN(t, drivertest.WithParams(b.DSN(), "default_query_exec_mode="+mode, "probe_interval=1m", "min_idle=0"))
 	conn, err := db.Conn(ctx)
 	require.NoError(t, err)
 	var args []any
@@ -214,7 +215,7 @@ func moveSession(t *testing.T, b *pgtest.Bouncer, mode, text string) {
 	require.ErrorIs(t, err, driver.ErrSessionLost)
 	release()
 	require.NoError(t, conn.Close())
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }
 
 // occupy keeps the server session that a connection has met last busy, until the
@@ -224,7 +225,7 @@ func occupy(t *testing.T, b *pgtest.Bouncer, conn *sql.Conn) (release func()) {
 	const question = "select pg_backend_pid()"
 	var last int
 	require.NoError(t, conn.QueryRowContext(t.Context(), question).Scan(&last))
-	other, err := sql.Open("pgx", withParams(b.DSN(), "default_query_exec_mode=exec"))
+	other, err := sql.Open("pgx", drivertest.WithParams(b.DSN(), "default_query_exec_mode=exec"))
 	require.NoError(t, err)
 	for {
 		tx, err := other.Begin()
@@ -246,7 +247,7 @@ func TestSessionStaysBehindBouncer(t *testing.T) {
 	sharedServer(t)
 	b := shared.server.Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": "session"}})
 	for _, mode := range execModes {
-		db := openDSN(t, withParams(b.DSN(), "max_conns_per_node=2", "default_query_exec_mode="+mode))
+		db := drivertest.OpenDSN(t, drivertest.WithParams(b.DSN(), "max_conns_per_node=2", "default_query_exec_mode="+mode))
 		conn, err := db.Conn(t.Context())
 		require.NoError(t, err)
 		for _, text := range []string{
@@ -262,7 +263,7 @@ func TestSessionStaysBehindBouncer(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, tx.Commit())
 		require.NoError(t, conn.Close())
-		checkIdle(t, db)
+		drivertest.CheckIdle(t, db)
 	}
 }
 
@@ -283,11 +284,11 @@ func TestNeighboursNamesStay(t *testing.T) {
 	}
 	check()
 	for _, mode := range execModes {
-		db := openDSN(t, withParams(b.DSN(), "default_query_exec_mode="+mode))
+		db := drivertest.OpenDSN(t, drivertest.WithParams(b.DSN(), "default_query_exec_mode="+mode))
 		for _, text := range []string{"prepare by_hand as select 1", "deallocate by_hand", "set work_mem = '1MB'"} {
 			_, err := db.Exec(text)
 			require.NoError(t, err, "%s: %s", mode, text)
-			checkIdle(t, db) // after the session's reset
+			drivertest.CheckIdle(t, db) // after the session's reset
 			check()
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
@@ -20,9 +21,9 @@ func TestReadThatBreaksOff(t *testing.T) {
 		fails   bool
 	}{"before its row": {'D', "\x00\x00\x00\x07", false}, "after its row": {'C', "SELECT 1", true}} {
 		t.Run(name, func(t *testing.T) {
-			sim := startSim(t, simnode.Config{Nodes: 1})
+			sim := drivertest.StartSim(t, simnode.Config{Nodes: 1})
 			proxy := startProxy(t, sim.Node(1).Addr())
-			db := openDSN(t, "postgres://postgres@"+proxy.Addr().String()+"/postgres?sslmode=disable")
+			db := drivertest.OpenDSN(t, "postgres://postgres@"+proxy.Addr().String()+"/postgres?sslmode=disable")
 			var n int
 			read := func() error { return db.QueryRowContext(t.Context(), "select 7 where 1 = $1", 1).Scan(&n) }
 			require.NoError(t, read())

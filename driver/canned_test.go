@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // canned is a server in this process that speaks just enough of the protocol,
@@ -181,7 +182,7 @@ func (s *cannedSession) simple(sql string) {
 func openCanned(t testing.TB) (ours, theirs *sql.DB) {
 	t.Helper()
 	s := &canned{clusterID: "c1", nodeID: "1"}
-	config, err := driver.ParseConfig(patient("postgres://u@one:1/db?sslmode=disable"))
+	config, err := driver.ParseConfig(drivertest.Patient("postgres://u@one:1/db?sslmode=disable"))
 	require.NoError(t, err)
 	config.DialFunc = s.dial
 	ours = sql.OpenDB(driver.NewConnector(config))
@@ -199,7 +200,7 @@ func openCanned(t testing.TB) (ours, theirs *sql.DB) {
 }
 
 func TestCannedServer(t *testing.T) {
-	checkGoroutines(t)
+	drivertest.CheckGoroutines(t)
 	ours, theirs := openCanned(t)
 	for _, db := range []*sql.DB{ours, theirs} {
 		var v int
@@ -215,7 +216,7 @@ func TestCannedServer(t *testing.T) {
 
 // Two servers that belong to different clusters aren't used together.
 func TestDifferentClusters(t *testing.T) {
-	checkGoroutines(t)
+	drivertest.CheckGoroutines(t)
 	one, two := &canned{clusterID: "red", nodeID: "1"}, &canned{clusterID: "blue", nodeID: "1"}
 	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
 		if strings.HasPrefix(addr, "one") {
@@ -224,7 +225,7 @@ func TestDifferentClusters(t *testing.T) {
 		return two.dial(ctx, network, addr)
 	}
 	for _, engine := range []string{"auto", "mesh"} {
-		config, err := driver.ParseConfig(patient("postgres://u@one:1,two:2/db?sslmode=disable&engine=" + engine))
+		config, err := driver.ParseConfig(drivertest.Patient("postgres://u@one:1,two:2/db?sslmode=disable&engine=" + engine))
 		require.NoError(t, err)
 		config.DialFunc = dial
 		db := sql.OpenDB(driver.NewConnector(config))

@@ -16,6 +16,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -74,7 +75,7 @@ func kvWrites(db *sql.DB, pool *cluster.Pool) map[string]func(ctx context.Contex
 // kvSums reads kvSum in four ways.
 func kvSums(ctx context.Context, t testing.TB, db *sql.DB) (sums [4]int) {
 	t.Helper()
-	pool := clusterOf(t, db)
+	pool := drivertest.ClusterOf(t, db)
 	require.NoError(t, db.QueryRowContext(ctx, kvSum).Scan(&sums[0]))
 	require.NoError(t, pool.QueryRow(ctx, kvSum).Scan(&sums[1]))
 	require.NoError(t, pgx.BeginTxFunc(ctx, pool, pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly},
@@ -253,30 +254,30 @@ func TestCausalityOnAPausedStandby(t *testing.T) {
 	primary := pgtest.Start(t, pgtest.Options{})
 	standby := primary.Standby(t)
 	require.NoError(t, primary.Set("wal_writer_delay", "5ms"))
-	control(t, primary, "create table kv as select 1 as k, 0 as v")
+	drivertest.Control(t, primary, "create table kv as select 1 as k, 0 as v")
 	n := 0
 	for _, pooled := range []bool{false, true} {
 		t.Run(fmt.Sprint("pooled=", pooled), func(t *testing.T) {
-			db, _ := openRoles(t, listedBehind(t, []*pgtest.Server{primary, standby}, pooled, "read_from=prefer_replicas", "acquire_timeout=60s"))
-			waitRoles(t, db, cluster.RoleWriter, cluster.RoleReadOnly)
-			pool := clusterOf(t, db)
+			db, _ := drivertest.OpenRoles(t, listedBehind(t, []*pgtest.Server{primary, standby}, pooled, "read_from=prefer_replicas", "acquire_timeout=60s"))
+			drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleReadOnly)
+			pool := drivertest.ClusterOf(t, db)
 			onStandby := driver.WithNode(t.Context(), pool.Stats().Nodes[1].Addr)
 			writes := kvWrites(db, pool)
 			writes["asynchronous"] = func(ctx context.Context) error {
 				return errorOnly(db.ExecContext(ctx, "begin; set local synchronous_commit = off;"+kvRaise+";commit"))
 			}
 			for name, write := range writes {
-				replicated(t, standby, kvSum, fmt.Sprint(n))
-				control(t, standby, "select pg_wal_replay_pause()::text")
-				control(t, primary, "select txid_current()") // a record at which the replay stops
-				replicated(t, standby, "select pg_get_wal_replay_pause_state()", "paused")
+				drivertest.Replicated(t, standby, kvSum, fmt.Sprint(n))
+				drivertest.Control(t, standby, "select pg_wal_replay_pause()::text")
+				drivertest.Control(t, primary, "select txid_current()") // a record at which the replay stops
+				drivertest.Replicated(t, standby, "select pg_get_wal_replay_pause_state()", "paused")
 				token := new(driver.Token)
 				ctx := driver.WithCausality(t.Context(), token)
 				require.NoError(t, write(ctx), name)
 				require.Equal(t, [4]int{n, n, n, n}, kvSums(onStandby, t, db), "%s: stale without the token", name)
 				n++
 				require.Equal(t, [4]int{n, n, n, n}, kvSums(ctx, t, db), name)
-				control(t, standby, "select pg_wal_replay_resume()::text")
+				drivertest.Control(t, standby, "select pg_wal_replay_resume()::text")
 				require.Equal(t, [4]int{n, n, n, n}, kvSums(driver.WithCausality(onStandby, token), t, db), name)
 			}
 			require.Positive(t, pool.Stats().Causality.Behind)
@@ -294,22 +295,22 @@ func TestCausalityAfterAPromotion(t *testing.T) {
 	takesLong(t)
 	t.Parallel()
 	old := pgtest.Start(t, pgtest.Options{})
-	control(t, old, "create table kv as select 1 as k, 0 as v")
+	drivertest.Control(t, old, "create table kv as select 1 as k, 0 as v")
 	promoted, stray := old.Standby(t), old.Standby(t)
 	require.NoError(t, promoted.Promote())
 	follower := promoted.Standby(t)
 	for i := range 3 {
-		control(t, old, "select pg_switch_wal()::text")
-		control(t, old, fmt.Sprintf("create table later%d ()", i))
+		drivertest.Control(t, old, "select pg_switch_wal()::text")
+		drivertest.Control(t, old, fmt.Sprintf("create table later%d ()", i))
 	}
-	replicated(t, stray, "select count(*) from later2", "0")
-	db, _ := openRoles(t, listed([]*pgtest.Server{promoted, stray, follower},
+	drivertest.Replicated(t, stray, "select count(*) from later2", "0")
+	db, _ := drivertest.OpenRoles(t, drivertest.Listed([]*pgtest.Server{promoted, stray, follower},
 		"read_from=prefer_replicas", "balancer=round_robin", "acquire_timeout=60s"))
-	waitRoles(t, db, cluster.RoleWriter, cluster.RoleReadOnly, cluster.RoleReadOnly)
+	drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleReadOnly, cluster.RoleReadOnly)
 	ctx := driver.WithCausality(t.Context(), new(driver.Token))
 	require.NoError(t, errorOnly(db.ExecContext(ctx, kvRaise)))
-	end := control(t, promoted, "select pg_current_wal_insert_lsn()::text")
-	require.Equal(t, "true", control(t, stray, "select pg_last_wal_replay_lsn() > '"+end+"'"))
+	end := drivertest.Control(t, promoted, "select pg_current_wal_insert_lsn()::text")
+	require.Equal(t, "true", drivertest.Control(t, stray, "select pg_last_wal_replay_lsn() > '"+end+"'"))
 	require.Equal(t, [4]int{1, 1, 1, 1}, kvSums(driver.WithNode(ctx, follower.Addr()), t, db))
 	require.Equal(t, [4]int{1, 1, 1, 1}, kvSums(ctx, t, db))
 }

@@ -9,13 +9,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	anywriter "github.com/anywriter/anywriter/driver"
+
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // A handle goes on when nothing refers to its connector any more: a wrapper that is given
 // a name for each handle makes a connector for each, and keeps none.
 func TestHandleWithoutConnector(t *testing.T) {
 	s := &canned{clusterID: "c1", nodeID: "1"}
-	config, err := anywriter.ParseConfig(patient("postgres://u@one:1/db?sslmode=disable"))
+	config, err := anywriter.ParseConfig(drivertest.Patient("postgres://u@one:1/db?sslmode=disable"))
 	require.NoError(t, err)
 	config.DialFunc = s.dial
 	handle, err := anywriter.NewConnector(config).Connect(t.Context())

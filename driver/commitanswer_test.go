@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // Only the server's word that COMMIT is complete makes it so: once it has been
@@ -33,7 +34,7 @@ func TestAnswersToCommit(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := &canned{clusterID: "c1", nodeID: "1", commit: c.answer}
-			config, err := driver.ParseConfig(patient("postgres://u@one:1/db?sslmode=disable"))
+			config, err := driver.ParseConfig(drivertest.Patient("postgres://u@one:1/db?sslmode=disable"))
 			require.NoError(t, err)
 			config.DialFunc = s.dial
 			db := sql.OpenDB(driver.NewConnector(config))

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // hotLoad lets eight goroutines, as users do, change row 1 again and again and
@@ -91,7 +92,7 @@ func TestConflictAffinity(t *testing.T) {
 	for i, param := range []string{"conflict_affinity=off", "conflict_affinity=on"} {
 		inVirtualTime(t, func(t *testing.T, l *ledger) {
 			statements[i], transactions[i] = hotLoad(t, l)
-			stats := clusterOf(t, l.db).Stats()
+			stats := drivertest.ClusterOf(t, l.db).Stats()
 			require.Equal(t, i == 1, stats.LearnedRows > 0)
 			require.Equal(t, i == 1, stats.Keys.Entered > 0)
 		}, param)
@@ -106,7 +107,7 @@ func TestConflictAffinity(t *testing.T) {
 // What is learned, what comes of it, and when it is forgotten.
 func TestLearnedRow(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, l *ledger) {
-		entered := func() int64 { return clusterOf(t, l.db).Stats().Keys.Entered }
+		entered := func() int64 { return drivertest.ClusterOf(t, l.db).Stats().Keys.Entered }
 		fine := func(context.Context, *sql.Tx, int) error { return nil }
 		run := func(opts *driver.TxOptions, fn func(context.Context, *sql.Tx, int) error, want int) {
 			t.Helper()
@@ -124,7 +125,7 @@ func TestLearnedRow(t *testing.T) {
 		run(nil, fine, 1)
 		require.Zero(t, entered(), "nothing is known yet")
 		run(nil, conflict, 2)
-		require.Equal(t, 1, clusterOf(t, l.db).Stats().LearnedRows)
+		require.Equal(t, 1, drivertest.ClusterOf(t, l.db).Stats().LearnedRows)
 		run(nil, fine, 1)
 		require.EqualValues(t, 2, entered(), "the same beginning: it takes its turn at once")
 		run(&driver.TxOptions{Key: "mine"}, fine, 1)
@@ -153,7 +154,7 @@ func TestLearnedRow(t *testing.T) {
 		<-time.After(10 * time.Second)
 		run(nil, fine, 1)
 		require.EqualValues(t, 13, entered(), "ten seconds without a conflict or a wait: it is forgotten")
-		require.Zero(t, clusterOf(t, l.db).Stats().LearnedRows)
+		require.Zero(t, drivertest.ClusterOf(t, l.db).Stats().LearnedRows)
 		l.keyFree()
 	}, "conflict_affinity=on")
 }
@@ -169,7 +170,7 @@ func TestNothingIsLearnedUnasked(t *testing.T) {
 		})
 		require.NoError(t, err)
 		require.Equal(t, 2, runs)
-		stats := clusterOf(t, l.db).Stats()
+		stats := drivertest.ClusterOf(t, l.db).Stats()
 		require.Zero(t, stats.LearnedRows)
 		require.Zero(t, stats.Keys.Entered)
 	})

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/sqltest"
 )
 
@@ -16,7 +17,7 @@ import (
 // used.
 func TestConformance(t *testing.T) {
 	t.Parallel()
-	cfg, err := driver.ParseConfig(withParams(sharedServer(t), "acquire_timeout=30s"))
+	cfg, err := driver.ParseConfig(drivertest.WithParams(sharedServer(t), "acquire_timeout=30s"))
 	require.NoError(t, err)
 	connector := driver.NewConnector(cfg)
 	t.Cleanup(func() { require.NoError(t, connector.Close()) })

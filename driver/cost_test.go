@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // costGoroutines is how many goroutines work at the same time where it isn't
@@ -308,7 +310,7 @@ func benchFence(b *testing.B, fence ...string) {
 // What allocates beside the operations (the runtime, a pool's timer) can only
 // raise a count, so the least of several counts is the operation's own.
 func TestAllocations(t *testing.T) {
-	if raceEnabled {
+	if drivertest.RaceEnabled {
 		t.Skip("the race detector allocates")
 	}
 	bounds := map[string]float64{

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // instant is a server for measuring what a client costs. A connection to it is
@@ -300,7 +301,7 @@ func openInstant(t testing.TB) (ours, theirs *sql.DB) {
 	t.Helper()
 	var s instant
 	// Probes are rare, so that they aren't counted as the operations' cost.
-	config, err := driver.ParseConfig(patient("postgres://u@one:1/db?sslmode=disable&probe_interval=1m"))
+	config, err := driver.ParseConfig(drivertest.Patient("postgres://u@one:1/db?sslmode=disable&probe_interval=1m"))
 	require.NoError(t, err)
 	config.DialFunc = s.dial
 	plain, err := pgx.ParseConfig("postgres://u@one:1/db?sslmode=disable")
@@ -316,7 +317,7 @@ func openInstant(t testing.TB) (ours, theirs *sql.DB) {
 }
 
 func TestInstantServer(t *testing.T) {
-	checkGoroutines(t)
+	drivertest.CheckGoroutines(t)
 	ours, theirs := openInstant(t)
 	ctx := context.Background()
 	for _, db := range []*sql.DB{ours, theirs} {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
@@ -74,7 +75,7 @@ func TestKeptPassword(t *testing.T) {
 	server := pgtest.Start(t, pgtest.Options{Password: "first"})
 	v := &keeper{kept: "first", actual: "first"}
 	var fell atomic.Int64
-	db := openWith(t, withParams(server.DSN(), "min_idle=1"), func(c *driver.Config) {
+	db := openWith(t, drivertest.WithParams(server.DSN(), "min_idle=1"), func(c *driver.Config) {
 		c.Nodes[0].Conn.Password = "nonsense"
 		c.BeforeConnect = v.refresh
 		c.Events.StateChanged = func(_ string, to health.State, _ health.Reason) {
@@ -109,14 +110,14 @@ func TestKeptPassword(t *testing.T) {
 	// The prober's next connection, and those of the pool, after a restart.
 	v.rotate(t, server, "fourth")
 	require.NoError(t, server.Restart())
-	waitState(t, db, 0, health.Up, health.Recovering)
+	drivertest.WaitState(t, db, 0, health.Up, health.Recovering)
 	require.NoError(t, db.Ping())
 }
 
 // TestRefusedOnce has a wrong password that stays wrong.
 func TestRefusedOnce(t *testing.T) {
 	server := pgtest.Start(t, pgtest.Options{Password: "right"})
-	dsn := withParams(server.DSN(), "min_idle=0", "probe_interval=1m", "acquire_timeout=1m")
+	dsn := drivertest.WithParams(server.DSN(), "min_idle=0", "probe_interval=1m", "acquire_timeout=1m")
 	// A busy machine dials more than it needs: those that were opened in time are
 	// taken first.
 	check := func(db *sql.DB) {
@@ -141,7 +142,7 @@ func TestRefusedOnce(t *testing.T) {
 	check(db)
 	asked, _ := v.counts()
 	require.GreaterOrEqual(t, asked, 2, "the hook was asked again")
-	require.NotEqual(t, health.Down, clusterOf(t, db).Stats().Nodes[0].State)
+	require.NotEqual(t, health.Down, drivertest.ClusterOf(t, db).Stats().Nodes[0].State)
 
 	// The prober got in before the password became wrong.
 	v = &keeper{kept: "right"}
@@ -154,7 +155,7 @@ func TestRefusedOnce(t *testing.T) {
 	check(db)
 	after, _ := v.counts()
 	require.GreaterOrEqual(t, after-before, 2)
-	require.Equal(t, health.Up, clusterOf(t, db).Stats().Nodes[0].State)
+	require.Equal(t, health.Up, drivertest.ClusterOf(t, db).Stats().Nodes[0].State)
 	require.NoError(t, db.Ping(), "open connections need no password")
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
 
@@ -135,7 +136,7 @@ func (w *cutWorker) open(c cutConfig) {
 	for _, addr := range w.proxy.Addrs() {
 		hosts = append(hosts, addr.String())
 	}
-	dsn := withParams(w.server.dsn(strings.Join(hosts, ",")), c.params...)
+	dsn := drivertest.WithParams(w.server.dsn(strings.Join(hosts, ",")), c.params...)
 	if w.driver != "anywriter" {
 		if w.db, err = sql.Open(w.driver, dsn); err != nil {
 			w.t.Error(err)
@@ -145,9 +146,9 @@ func (w *cutWorker) open(c cutConfig) {
 	for i := range hosts {
 		probers.add(int64(i + 1)) // the pools open none before the prober's first round
 	}
-	dsn = withParams(dsn, "min_idle=0", "max_conns_per_node=4", "acquire_timeout=10s", "dial_timeout=5s")
+	dsn = drivertest.WithParams(dsn, "min_idle=0", "max_conns_per_node=4", "acquire_timeout=10s", "dial_timeout=5s")
 	if c.fence {
-		dsn = withParams(withParams(dsn, w.server.fence...), "fence_resolve_timeout=15s")
+		dsn = drivertest.WithParams(drivertest.WithParams(dsn, w.server.fence...), "fence_resolve_timeout=15s")
 		dsn = strings.Replace(dsn, "commit_fence=table", "commit_fence="+cmp.Or(c.means, "table"), 1)
 	}
 	config, err := driver.ParseConfig(dsn)

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
@@ -66,7 +67,7 @@ func postgresCuts(t *testing.T) *cutServer {
 // simulatorCuts has three nodes behind each DB: what is cut on one can be tried
 // again on another.
 func simulatorCuts(t *testing.T) *cutServer {
-	sim := startSim(t, simnode.Config{MaxConnections: 1000})
+	sim := drivertest.StartSim(t, simnode.Config{MaxConnections: 1000})
 	s := &cutServer{
 		name: "simulator", cuts: 1_600, workers: 12,
 		dsn: func(hosts string) string { return "postgres://postgres@" + hosts + "/postgres?connect_timeout=5" },
@@ -130,7 +131,7 @@ func countDrops(t *testing.T, sim *simnode.Sim) {
 // nil if the server's catalog doesn't tell what the driver asks of it.
 func usableFence(t *testing.T, dsn, table string) []string {
 	params := installFence(t, dsn, table)
-	db, err := sql.Open(driver.Name, patient(withParams(dsn, params...)))
+	db, err := sql.Open(driver.Name, drivertest.Patient(drivertest.WithParams(dsn, params...)))
 	require.NoError(t, err)
 	err = db.Ping()
 	require.NoError(t, db.Close())

@@ -4,19 +4,17 @@ import (
 	"context"
 	"crypto/x509"
 	"database/sql"
-	"errors"
 	"net"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/pgtest"
-	"github.com/anywriter/anywriter/simnode"
 )
 
 // TestDenialsAreReportedAtOnce: the driver doesn't wait if waiting can't help, and the
@@ -97,13 +95,13 @@ func withoutNames(c *driver.Config) {
 // node that lets the client in is used meanwhile.
 func TestDenialPasses(t *testing.T) {
 	dsn := strings.Replace(sharedServer(t), "/postgres?", "/later?", 1)
-	db := openDSN(t, dsn)
+	db := drivertest.OpenDSN(t, dsn)
 	require.ErrorContains(t, db.Ping(), "does not exist")
-	control(t, shared.server, "create database later")
-	defer control(t, shared.server, "drop database later with (force)")
+	drivertest.Control(t, shared.server, "create database later")
+	defer drivertest.Control(t, shared.server, "drop database later with (force)")
 	require.Eventually(t, func() bool { return db.Ping() == nil }, 10*time.Second, 10*time.Millisecond)
 
-	cfg := config(t, strings.Replace(patient(sharedServer(t)), "@", "@absent.invalid:1,", 1))
+	cfg := drivertest.Config(t, strings.Replace(drivertest.Patient(sharedServer(t)), "@", "@absent.invalid:1,", 1))
 	withoutNames(&cfg)
 	warned := make(chan string, 10)
 	cfg.Events.Warned = func(message string) { warned <- message }
@@ -114,22 +112,4 @@ func TestDenialPasses(t *testing.T) {
 	}
 	require.Contains(t, <-warned, "absent.invalid:1")
 	require.Empty(t, warned, "it is said once")
-}
-
-// TestDenialBesideDeadNode: a node that is dead from the start doesn't delay the report of a
-// wrong password, unless the program has asked to wait.
-func TestDenialBesideDeadNode(t *testing.T) {
-	t.Parallel()
-	for params, waits := range map[string]time.Duration{"": 0, "&acquire_timeout=3s": 3 * time.Second} {
-		synctest.Test(t, func(t *testing.T) {
-			sim := startSim(t, simnode.Config{Nodes: 1, InMemory: true, Roles: map[string]string{"postgres": "right"}})
-			db, _ := openEntrances(t, "&password=wrong"+params, entrance{refuses: time.Hour}, entrance{sim: sim})
-			defer func() { require.NoError(t, db.Close()) }()
-			began := time.Now()
-			err := db.PingContext(t.Context())
-			require.ErrorContains(t, err, "28P01")
-			require.InDelta(t, waits.Seconds(), time.Since(began).Seconds(), 0.1)
-			require.Equal(t, waits > 0, errors.Is(err, driver.ErrNoNode))
-		})
-	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
@@ -58,7 +59,7 @@ func TestDiscoveredNodesAreVerified(t *testing.T) {
 				},
 			}))
 			defer db.Close()
-			clusterOf(t, db)
+			drivertest.ClusterOf(t, db)
 			require.Eventually(t, func() bool { return added.Load() || refused.Load() }, time.Minute, time.Millisecond)
 			require.Equal(t, c.refusal == "", added.Load())
 			if added.Load() {

@@ -13,19 +13,20 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
 // TestClusterEndsWithoutCloser closes a DB behind a wrapper that has no Close for its
 // connector: the cluster must not go on watching the nodes for ever.
 func TestClusterEndsWithoutCloser(t *testing.T) {
-	sim := startSim(t, simnode.Config{Nodes: 1})
+	sim := drivertest.StartSim(t, simnode.Config{Nodes: 1})
 	c := func() *cluster.Cluster {
-		cfg, err := driver.ParseConfig(patient(sim.DSN()))
+		cfg, err := driver.ParseConfig(drivertest.Patient(sim.DSN()))
 		require.NoError(t, err)
 		db := sql.OpenDB(wrap(driver.NewConnector(cfg), forwardsAll&^forwardsClose))
 		require.NoError(t, db.PingContext(t.Context()))
-		c := clusterOf(t, db)
+		c := drivertest.ClusterOf(t, db)
 		require.NoError(t, db.Close())
 		return c
 	}()
@@ -44,10 +45,10 @@ func init() { sql.Register("anywriter-by-name", byName{driver.Driver{}}) }
 // TestHandlesByNameShareACluster opens handles through a wrapper that has no
 // OpenConnector.
 func TestHandlesByNameShareACluster(t *testing.T) {
-	sim := startSim(t, simnode.Config{Nodes: 1})
-	db, err := sql.Open("anywriter-by-name", patient(sim.DSN()))
+	sim := drivertest.StartSim(t, simnode.Config{Nodes: 1})
+	db, err := sql.Open("anywriter-by-name", drivertest.Patient(sim.DSN()))
 	require.NoError(t, err)
-	c := clusterOf(t, db)
+	c := drivertest.ClusterOf(t, db)
 	var conns []*sql.Conn
 	for range 5 {
 		conn, err := db.Conn(t.Context())
@@ -72,8 +73,8 @@ func TestHandlesByNameShareACluster(t *testing.T) {
 // TestUnwrappedHandleKeepsItsConnection looks at the very first checkout, before the
 // driver has heard of the end of any: a wrapped handle gives way, any other doesn't.
 func TestUnwrappedHandleKeepsItsConnection(t *testing.T) {
-	sim := startSim(t, simnode.Config{Nodes: 1})
-	cfg, err := driver.ParseConfig(patient(withParams(sim.DSN(), "max_conns_per_node=1")))
+	sim := drivertest.StartSim(t, simnode.Config{Nodes: 1})
+	cfg, err := driver.ParseConfig(drivertest.Patient(drivertest.WithParams(sim.DSN(), "max_conns_per_node=1")))
 	require.NoError(t, err)
 	for want, connector := range []sqldriver.Connector{wrap(driver.NewConnector(cfg), forwardsAll), driver.NewConnector(cfg)} {
 		db := sql.OpenDB(connector)

@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -219,7 +220,7 @@ type provoking struct {
 
 func newProvoking(t *testing.T) *provoking {
 	t.Helper()
-	p := &provoking{sim: startSim(t, simnode.Config{Nodes: 1, InMemory: true, Latency: 100 * time.Microsecond})}
+	p := &provoking{sim: drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true, Latency: 100 * time.Microsecond})}
 	var err error
 	p.cfg, err = driver.ParseConfig(p.sim.DSN())
 	require.NoError(t, err)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // lockedBuffer is a log that several goroutines write to.
@@ -35,7 +36,7 @@ func (b *lockedBuffer) String() string {
 
 func TestEventsAndLog(t *testing.T) {
 	proxy := startLoser(t, addrOfShared(t))
-	config, err := driver.ParseConfig(patient(strings.Replace(sharedServer(t), shared.server.Addr(), proxy.addr(), 1)))
+	config, err := driver.ParseConfig(drivertest.Patient(strings.Replace(sharedServer(t), shared.server.Addr(), proxy.addr(), 1)))
 	require.NoError(t, err)
 	var mu sync.Mutex
 	var states []health.State

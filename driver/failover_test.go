@@ -13,24 +13,9 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
-
-// longestWait is what no operation may exceed on a machine that has time to
-// spare. It is measured on real servers with real clocks, so the best of
-// measurements counts: what a busy machine adds once says nothing about the
-// driver, while a driver that is too slow is so every time. The same bound is
-// held to the millisecond in virtual time, by the bank among others.
-var longestWait = func() time.Duration {
-	if raceEnabled {
-		return 3 * time.Second // the race detector makes everything slower, the detector of frozen nodes too
-	}
-	return time.Second
-}()
-
-// measurements is how often a real-time bound is measured before it counts as
-// broken.
-const measurements = 3
 
 // tally is what a load saw.
 type tally struct {
@@ -53,7 +38,7 @@ func (y *tally) add(began time.Time, what string, err error) {
 	d := now.Sub(began)
 	y.mu.Lock()
 	defer y.mu.Unlock()
-	if d >= longestWait && y.stalled != nil {
+	if d >= drivertest.LongestWait && y.stalled != nil {
 		if last := y.stalled(); last.After(began) {
 			d = now.Sub(last)
 		}
@@ -148,9 +133,9 @@ func schema(t *testing.T, dsns ...string) {
 // sharesDuring returns each node's share of the leases taken during d.
 func sharesDuring(t *testing.T, db *sql.DB, d time.Duration) []float64 {
 	t.Helper()
-	before := clusterOf(t, db).Stats()
+	before := drivertest.ClusterOf(t, db).Stats()
 	<-time.After(d)
-	after := clusterOf(t, db).Stats()
+	after := drivertest.ClusterOf(t, db).Stats()
 	total, out := 0.0, make([]float64, len(after.Nodes))
 	for i := range after.Nodes {
 		out[i] = float64(after.Nodes[i].Picks - before.Nodes[i].Picks)
@@ -176,35 +161,22 @@ func settledShares(t *testing.T, db *sql.DB) []float64 {
 	return shares
 }
 
-func waitState(t *testing.T, db *sql.DB, node int, states ...health.State) {
-	t.Helper()
-	require.Eventually(t, func() bool {
-		s := clusterOf(t, db).Stats().Nodes[node].State
-		for _, want := range states {
-			if s == want {
-				return true
-			}
-		}
-		return false
-	}, 20*time.Second, 5*time.Millisecond, "node %d doesn't become %v", node, states)
-}
-
 // TestSickServers kills one of three servers, and freezes one of three others,
 // under load, and brings it back: nothing while it is down, its share after, no
 // safe operation that fails, and nobody waits for long.
 func TestSickServers(t *testing.T) {
 	takesLong(t)
-	checkGoroutines(t)
+	drivertest.CheckGoroutines(t)
 	t.Run("killed", func(t *testing.T) { sickServer(t, 0, (*pgtest.Server).Kill, (*pgtest.Server).Restart) })
 	t.Run("frozen", func(t *testing.T) { sickServer(t, 1, (*pgtest.Server).Freeze, (*pgtest.Server).Thaw) })
 }
 
 func sickServer(t *testing.T, sick int, hurt, heal func(*pgtest.Server) error) {
-	nodes, dsn := servers(t, 3)
+	nodes, dsn := drivertest.Servers(t, 3)
 	schema(t, nodes[0].DSN(), nodes[1].DSN(), nodes[2].DSN())
-	db := openDSN(t, dsn)
+	db := drivertest.OpenDSN(t, dsn)
 	db.SetMaxIdleConns(16)
-	stalls := func() time.Time { return clusterOf(t, db).Stats().LastStall }
+	stalls := func() time.Time { return drivertest.ClusterOf(t, db).Stats().LastStall }
 	y, stop := &tally{stalled: stalls}, make(chan struct{})
 	running := load(t, db, y, stop, 10*time.Millisecond)
 	round := 1
@@ -212,17 +184,17 @@ func sickServer(t *testing.T, sick int, hurt, heal func(*pgtest.Server) error) {
 		sharesDuring(t, db, time.Second)
 		y.longestSoFar()
 		require.NoError(t, hurt(nodes[sick]))
-		waitState(t, db, sick, health.Down)
+		drivertest.WaitState(t, db, sick, health.Down)
 		shares := sharesDuring(t, db, time.Second)
 		require.Less(t, shares[sick], 0.002, "a node that is down gets nothing: %v", shares)
 		longest, what := y.longestSoFar()
 		require.NoError(t, heal(nodes[sick]))
-		waitState(t, db, sick, health.Up)
-		t.Logf("round %d: longest wait %v (%s), %d stalls so far", round, longest, what, clusterOf(t, db).Stats().Stalls)
-		if longest < longestWait {
+		drivertest.WaitState(t, db, sick, health.Up)
+		t.Logf("round %d: longest wait %v (%s), %d stalls so far", round, longest, what, drivertest.ClusterOf(t, db).Stats().Stalls)
+		if longest < drivertest.LongestWait {
 			break
 		}
-		require.Less(t, round, measurements, "%s waited for %v, the bound is %v", what, longest, longestWait)
+		require.Less(t, round, drivertest.Measurements, "%s waited for %v, the bound is %v", what, longest, drivertest.LongestWait)
 	}
 	shares := settledShares(t, db)
 	close(stop)
@@ -232,5 +204,5 @@ func sickServer(t *testing.T, sick int, hurt, heal func(*pgtest.Server) error) {
 	require.Empty(t, y.failed, "safe operations that failed")
 	require.LessOrEqual(t, y.unknown, 16*round)
 	require.InDelta(t, 1.0/3, shares[sick], 0.09, "a healed node gets its share back")
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
 
@@ -26,7 +27,7 @@ func fenceParams(table string) []string {
 func installFence(t testing.TB, dsn, table string) []string {
 	t.Helper()
 	params := fenceParams(table)
-	cfg, err := driver.ParseConfig(patient(withParams(dsn, params...)))
+	cfg, err := driver.ParseConfig(drivertest.Patient(drivertest.WithParams(dsn, params...)))
 	require.NoError(t, err)
 	require.NoError(t, cluster.InstallFence(t.Context(), cfg))
 	require.NoError(t, cluster.InstallFence(t.Context(), cfg), "installing again does no harm")
@@ -111,9 +112,9 @@ func TestFenceDecides(t *testing.T) {
 			})
 		}
 	}
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 	var resolved int64
-	for _, n := range clusterOf(t, db).Stats().Nodes {
+	for _, n := range drivertest.ClusterOf(t, db).Stats().Nodes {
 		resolved += n.FoundAborted + n.FoundCommitted
 		require.Zero(t, n.StayedUnknown)
 	}
@@ -236,7 +237,7 @@ func TestReadsAreNotFenced(t *testing.T) {
 	}))
 	require.Equal(t, 1, armed.Fired())
 	require.Equal(t, 2, runs, "a transaction that only read is run again")
-	status, err := clusterOf(t, db).FenceStatus(t.Context())
+	status, err := drivertest.ClusterOf(t, db).FenceStatus(t.Context())
 	require.NoError(t, err)
 	require.Zero(t, status.Rows)
 	require.True(t, status.Oldest.IsZero())
@@ -292,7 +293,7 @@ func TestFenceTableMustBeSound(t *testing.T) {
 		"sound.secured":  "row security",
 		"sound.triggers": "triggers",
 	} {
-		db := openDSN(t, withParams(dsn, fenceParams(table)...))
+		db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, fenceParams(table)...))
 		err := db.Ping()
 		var fenceErr *driver.FenceError
 		require.ErrorAs(t, err, &fenceErr, table)
@@ -304,9 +305,9 @@ func TestFenceTableMustBeSound(t *testing.T) {
 	for _, params := range [][]string{
 		fenceParams("sound.covering"), append(fenceParams("sound.theirs"), "fence_owner=mallory"),
 	} {
-		require.NoError(t, openDSN(t, withParams(dsn, params...)).Ping())
+		require.NoError(t, drivertest.OpenDSN(t, drivertest.WithParams(dsn, params...)).Ping())
 	}
-	err := openDSN(t, withParams(dsn, append(fenceParams("a.b"), "engine=mesh")...)).Ping()
+	err := drivertest.OpenDSN(t, drivertest.WithParams(dsn, append(fenceParams("a.b"), "engine=mesh")...)).Ping()
 	require.ErrorContains(t, err, "decides nothing with engine=mesh")
 }
 
@@ -315,7 +316,7 @@ func TestFenceHeals(t *testing.T) {
 	dsn := sharedServer(t)
 	_, err := openPgx(t).Exec("drop schema if exists heals cascade")
 	require.NoError(t, err)
-	db := openDSN(t, withParams(dsn, append(fenceParams("heals.t"), "probe_interval=10ms")...))
+	db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, append(fenceParams("heals.t"), "probe_interval=10ms")...))
 	require.ErrorContains(t, db.Ping(), "doesn't exist")
 	installFence(t, dsn, "heals.t")
 	require.Eventually(t, func() bool { return db.Ping() == nil }, 10*time.Second, 10*time.Millisecond)
@@ -326,14 +327,14 @@ func TestFencePurge(t *testing.T) {
 	truth := openPgx(t)
 	_, err := truth.Exec("drop table if exists purged cascade; create table purged (n int); drop schema if exists purges cascade")
 	require.NoError(t, err)
-	db := openDSN(t, withParams(dsn, installFence(t, dsn, "purges.t")...))
+	db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, installFence(t, dsn, "purges.t")...))
 	for range 3 {
 		_, err := db.Exec("insert into purged values (1)")
 		require.NoError(t, err)
 	}
 	_, err = truth.Exec("insert into purges.t select gen_random_uuid(), n % 2 = 0, now() - interval '25 hours' from generate_series(1, 5000) n")
 	require.NoError(t, err)
-	c := clusterOf(t, db)
+	c := drivertest.ClusterOf(t, db)
 	status, err := c.FenceStatus(t.Context())
 	require.NoError(t, err)
 	require.EqualValues(t, 5003, status.Rows)
@@ -358,7 +359,7 @@ func TestFenceSurvivesBrokenExamination(t *testing.T) {
 	_, err := openPgx(t).Exec("drop table if exists fencedbroken cascade; create table fencedbroken (id int primary key)")
 	require.NoError(t, err)
 	db, proxy := throughProxy(t, dsn, shared.server.Addr(), installFence(t, dsn, "fences.broken")...)
-	c := clusterOf(t, db)
+	c := drivertest.ClusterOf(t, db)
 	armed := proxy.MustAdd(faultproxy.Rule{
 		Direction: faultproxy.ToServer, Type: 'P', Action: faultproxy.Reset,
 		Match: func(m faultproxy.Message) bool { return strings.Contains(string(m.Body()), "select 1/0") },

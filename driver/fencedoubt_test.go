@@ -16,6 +16,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -100,7 +101,7 @@ func TestServerInDoubt(t *testing.T) {
 	for _, w := range doubtWrites {
 		t.Run(w.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				sim := startSim(t, simnode.Config{InMemory: true, Latency: 200 * time.Microsecond})
+				sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 200 * time.Microsecond})
 				db, counts := openDoubted(t, sim, 1, 1)
 				defer func() { require.NoError(t, db.Close()) }()
 				for n := 1; n <= 3; n++ {
@@ -127,7 +128,7 @@ func TestServerInDoubtGivenUp(t *testing.T) {
 	for _, w := range doubtWrites {
 		t.Run(w.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				sim := startSim(t, simnode.Config{InMemory: true, Latency: 200 * time.Microsecond})
+				sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 200 * time.Microsecond})
 				db, counts := openDoubted(t, sim, 1, 1)
 				defer func() { require.NoError(t, db.Close()) }()
 				heal := unheard(sim, 2, true)
@@ -170,7 +171,7 @@ func TestFencedCounterInDoubt(t *testing.T) {
 	for _, seed := range bankSeeds() {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				sim := startSim(t, simnode.Config{InMemory: true, Seed: seed, Latency: 200 * time.Microsecond, Jitter: 100 * time.Microsecond})
+				sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Seed: seed, Latency: 200 * time.Microsecond, Jitter: 100 * time.Microsecond})
 				const counters, workers, rounds = 4, 6, 100
 				db, counts := openDoubted(t, sim, seed, counters)
 				defer func() { require.NoError(t, db.Close()) }()

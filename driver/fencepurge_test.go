@@ -16,6 +16,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
@@ -214,7 +215,7 @@ func TestPurgeUnderLoad(t *testing.T) {
 	require.NoError(t, err)
 	params := append(installFence(t, dsn, l.table), "fence_resolve_timeout=30s", "acquire_timeout=30s")
 	proxy := startLoser(t, shared.server.Addr())
-	l.db = openWith(t, withParams(strings.Replace(dsn, shared.server.Addr(), proxy.addr(), 1), params...), func(c *driver.Config) { c.Events = l.events() })
+	l.db = openWith(t, drivertest.WithParams(strings.Replace(dsn, shared.server.Addr(), proxy.addr(), 1), params...), func(c *driver.Config) { c.Events = l.events() })
 	// Never what the server might still carry out later: a mark may be purged as
 	// soon as its writer has been told.
 	for every, rule := range map[int64]faultproxy.Rule{
@@ -230,7 +231,7 @@ func TestPurgeUnderLoad(t *testing.T) {
 		proxy.MustAdd(rule)
 	}
 	l.run(t, 4, 8)
-	checkIdle(t, l.db)
+	drivertest.CheckIdle(t, l.db)
 }
 
 // TestPurgeUnderLoadOnSimulator does the same on three nodes, which lose the
@@ -238,13 +239,13 @@ func TestPurgeUnderLoad(t *testing.T) {
 func TestPurgeUnderLoadOnSimulator(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		sim := startSim(t, simnode.Config{InMemory: true, Latency: 200 * time.Microsecond})
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 200 * time.Microsecond})
 		// database/sql closes a statement under the mutex of a handle that somebody
 		// else is using then, and waiting for a mutex stops virtual time.
 		l := &purgeLoad{table: "anywriter.fence", skip: "prepared"}
 		l.db = openFenced(t, sim, true, 1, l.events())
 		defer func() { require.NoError(t, l.db.Close()) }()
-		l.truth = openSim(t, sim, true)
+		l.truth = drivertest.OpenSim(t, sim, true)
 		defer func() { require.NoError(t, l.truth.Close()) }()
 		_, err := l.truth.Exec("create table fenced (id int not null)")
 		require.NoError(t, err)
@@ -270,6 +271,6 @@ func TestPurgeUnderLoadOnSimulator(t *testing.T) {
 		defer losing.Wait()
 		defer close(done)
 		l.run(t, 6, 80)
-		checkIdle(t, l.db)
+		drivertest.CheckIdle(t, l.db)
 	})
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -28,9 +29,9 @@ func TestFenceInReadOnlyTransactions(t *testing.T) {
 		_, err := truth.Exec(text)
 		require.NoError(t, err)
 	}
-	db := openDSN(t, withParams(dsn, installFence(t, dsn, "fences.shut")...))
+	db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, installFence(t, dsn, "fences.shut")...))
 	rows := func() int64 {
-		status, err := clusterOf(t, db).FenceStatus(t.Context())
+		status, err := drivertest.ClusterOf(t, db).FenceStatus(t.Context())
 		require.NoError(t, err)
 		return status.Rows
 	}
@@ -103,9 +104,9 @@ func TestFenceInReadOnlyTransactions(t *testing.T) {
 		}
 		_, err := db.Exec("select shut.close()")
 		require.ErrorContains(t, err, `the commit fence's row can't be written to "fences"."shut"`)
-		require.NoError(t, clusterOf(t, db).Ping(t.Context()))
+		require.NoError(t, drivertest.ClusterOf(t, db).Ping(t.Context()))
 	})
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }
 
 // TestFenceInReadOnlyTransactionOnSimulator is the same for one of them on the
@@ -113,11 +114,11 @@ func TestFenceInReadOnlyTransactions(t *testing.T) {
 func TestFenceInReadOnlyTransactionOnSimulator(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		sim := startSim(t, simnode.Config{InMemory: true})
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 		db := openFenced(t, sim, true, 1, cluster.EventListener{})
 		defer func() { require.NoError(t, db.Close()) }()
 		for _, mode := range []string{"set transaction read only", "set transaction read write"} {
-			before, err := clusterOf(t, db).FenceStatus(t.Context())
+			before, err := drivertest.ClusterOf(t, db).FenceStatus(t.Context())
 			require.NoError(t, err)
 			require.NoError(t, driver.RunTx(t.Context(), db, nil, func(ctx context.Context, tx *sql.Tx) error {
 				if _, err := tx.ExecContext(ctx, mode); err != nil {
@@ -126,7 +127,7 @@ func TestFenceInReadOnlyTransactionOnSimulator(t *testing.T) {
 				_, err := tx.ExecContext(driver.WithCommit(ctx), "select set_config('application_name', 'read', true)")
 				return err
 			}))
-			after, err := clusterOf(t, db).FenceStatus(t.Context())
+			after, err := drivertest.ClusterOf(t, db).FenceStatus(t.Context())
 			require.NoError(t, err)
 			rows := 0
 			if mode == "set transaction read write" {
@@ -143,7 +144,7 @@ func TestFenceInReadOnlySessions(t *testing.T) {
 	dsn := sharedServer(t)
 	_, err := openPgx(t).Exec("create or replace function public.shut_read() returns int language sql as 'select 1'")
 	require.NoError(t, err)
-	db := openDSN(t, withParams(dsn, installFence(t, dsn, "fences.shutsessions")...))
+	db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, installFence(t, dsn, "fences.shutsessions")...))
 	conn, err := db.Conn(t.Context())
 	require.NoError(t, err)
 	defer conn.Close()
@@ -167,11 +168,11 @@ func TestFenceInReadOnlySessions(t *testing.T) {
 			_, err := tx.ExecContext(driver.WithCommit(ctx), "select shut_read()")
 			return err
 		})
-		status, err := clusterOf(t, db).FenceStatus(t.Context())
+		status, err := drivertest.ClusterOf(t, db).FenceStatus(t.Context())
 		require.NoError(t, err)
 		exec(t.Context(), "set default_transaction_read_only = off")
 		exec(t.Context(), "select shut_read()")
-		after, err := clusterOf(t, db).FenceStatus(t.Context())
+		after, err := drivertest.ClusterOf(t, db).FenceStatus(t.Context())
 		require.NoError(t, err)
 		require.Equal(t, status.Rows+1, after.Rows, "the fence is back")
 	}
@@ -192,7 +193,7 @@ func TestFenceOfReadOnlyRole(t *testing.T) {
 		_, err := truth.Exec(text)
 		require.NoError(t, err)
 	}
-	db := openDSN(t, strings.Replace(withParams(dsn, append(params, "fence_owner=postgres")...), "postgres@", "shut_role@", 1))
+	db := drivertest.OpenDSN(t, strings.Replace(drivertest.WithParams(dsn, append(params, "fence_owner=postgres")...), "postgres@", "shut_role@", 1))
 	_, err := db.Exec("select shut_read()")
 	require.NoError(t, err)
 	run := func(steps ...string) {

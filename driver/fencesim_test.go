@@ -16,6 +16,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/workload"
 )
@@ -23,7 +24,7 @@ import (
 // openFenced installs a fence on a simulated cluster and opens it.
 func openFenced(t *testing.T, sim *simnode.Sim, inMemory bool, seed uint64, events cluster.EventListener) *sql.DB {
 	t.Helper()
-	cfg, err := driver.ParseConfig(withParams(sim.DSN(), "commit_fence=table"))
+	cfg, err := driver.ParseConfig(drivertest.WithParams(sim.DSN(), "commit_fence=table"))
 	require.NoError(t, err)
 	cfg.Seed, cfg.Events = seed, events
 	if inMemory {
@@ -38,7 +39,7 @@ func openFenced(t *testing.T, sim *simnode.Sim, inMemory bool, seed uint64, even
 func TestFenceOnSimulator(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		sim := startSim(t, simnode.Config{InMemory: true, Latency: 200 * time.Microsecond})
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 200 * time.Microsecond})
 		db := openFenced(t, sim, true, 1, cluster.EventListener{})
 		defer func() { require.NoError(t, db.Close()) }()
 		_, err := db.Exec("create table fenced (id int primary key)")
@@ -68,7 +69,7 @@ func TestFenceOnSimulator(t *testing.T) {
 				}
 			}
 		}
-		checkIdle(t, db)
+		drivertest.CheckIdle(t, db)
 	})
 }
 
@@ -77,7 +78,7 @@ func TestFenceOnSimulator(t *testing.T) {
 func TestFenceWhenOriginDies(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		sim := startSim(t, simnode.Config{InMemory: true, Latency: 500 * time.Microsecond, Jitter: 200 * time.Microsecond})
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 500 * time.Microsecond, Jitter: 200 * time.Microsecond})
 		var mu sync.Mutex
 		var slowest time.Duration
 		found := map[driver.Outcome]int{}
@@ -138,7 +139,7 @@ func TestFencedCounter(t *testing.T) {
 	for _, seed := range bankSeeds() {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				sim := startSim(t, simnode.Config{InMemory: true, Seed: seed, Latency: 200 * time.Microsecond, Jitter: 100 * time.Microsecond})
+				sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Seed: seed, Latency: 200 * time.Microsecond, Jitter: 100 * time.Microsecond})
 				db := openFenced(t, sim, true, seed, cluster.EventListener{})
 				defer func() { require.NoError(t, db.Close()) }()
 				fencedCounter(t, sim, db, seed, 20*time.Second)
@@ -190,8 +191,8 @@ func (c *silenced) Write(b []byte) (int, error) {
 func TestFenceOnSilentConnection(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		sim := startSim(t, simnode.Config{InMemory: true, Latency: 200 * time.Microsecond})
-		cfg, err := driver.ParseConfig(withParams(sim.DSN(), "commit_fence=table"))
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 200 * time.Microsecond})
+		cfg, err := driver.ParseConfig(drivertest.WithParams(sim.DSN(), "commit_fence=table"))
 		require.NoError(t, err)
 		var left atomic.Int64
 		var slowest time.Duration
@@ -218,6 +219,6 @@ func TestFenceOnSilentConnection(t *testing.T) {
 		var rows int
 		require.NoError(t, db.QueryRow("select count(*) from fenced").Scan(&rows))
 		require.Equal(t, 6, rows)
-		checkIdle(t, db)
+		drivertest.CheckIdle(t, db)
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -28,8 +29,8 @@ func TestFenceByIDWhenOriginFails(t *testing.T) {
 
 func failOrigins(t *testing.T, fault func(*simnode.Node) simnode.Undo) {
 	const rounds, writers = 6, 12
-	sim := startSim(t, simnode.Config{InMemory: true, Latency: 500 * time.Microsecond, Jitter: 200 * time.Microsecond})
-	cfg, err := driver.ParseConfig(withParams(sim.DSN(), "commit_fence=xid", "fence_resolve_timeout=10s"))
+	sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 500 * time.Microsecond, Jitter: 200 * time.Microsecond})
+	cfg, err := driver.ParseConfig(drivertest.WithParams(sim.DSN(), "commit_fence=xid", "fence_resolve_timeout=10s"))
 	require.NoError(t, err)
 	var resolved atomic.Int64
 	cfg.DialFunc, cfg.Events.Resolved = sim.Dial, func(string, driver.Outcome, time.Duration) { resolved.Add(1) }

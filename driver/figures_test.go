@@ -15,6 +15,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -60,8 +61,8 @@ func TestFigures(t *testing.T) {
 }
 
 func simulatorFigures(t *testing.T, fault string) string {
-	sim := startSim(t, simnode.Config{Seed: 5})
-	db := openSim(t, sim, false, "acquire_timeout=20s")
+	sim := drivertest.StartSim(t, simnode.Config{Seed: 5})
+	db := drivertest.OpenSim(t, sim, false, "acquire_timeout=20s")
 	defer func() { require.NoError(t, db.Close()) }()
 	_, err := db.ExecContext(t.Context(), "create table points (id int primary key); create table log (g int, i int); "+
 		"insert into points (id) select i from generate_series(0, 15) i")
@@ -76,9 +77,9 @@ func simulatorFigures(t *testing.T, fault string) string {
 }
 
 func postgresFigures(t *testing.T, fault string) string {
-	nodes, dsn := servers(t, 3)
+	nodes, dsn := drivertest.Servers(t, 3)
 	schema(t, nodes[0].DSN(), nodes[1].DSN(), nodes[2].DSN())
-	db, err := sql.Open(driver.Name, patient(dsn))
+	db, err := sql.Open(driver.Name, drivertest.Patient(dsn))
 	require.NoError(t, err)
 	defer func() { require.NoError(t, db.Close()) }()
 	return figures(t, db, func() func() {
@@ -97,11 +98,11 @@ func figures(t *testing.T, db *sql.DB, hurt func() func()) string {
 	t.Helper()
 	for round := 1; ; round++ {
 		line, y := measure(t, db, hurt)
-		if y.longest < longestWait {
+		if y.longest < drivertest.LongestWait {
 			return line
 		}
 		t.Logf("round %d: %s waited for %v", round, y.slow, y.longest)
-		require.Less(t, round, measurements, "%s waited for %v, the bound is %v", y.slow, y.longest, longestWait)
+		require.Less(t, round, drivertest.Measurements, "%s waited for %v, the bound is %v", y.slow, y.longest, drivertest.LongestWait)
 	}
 }
 
@@ -110,11 +111,11 @@ func figures(t *testing.T, db *sql.DB, hurt func() func()) string {
 func measure(t *testing.T, db *sql.DB, hurt func() func()) (string, *tally) {
 	t.Helper()
 	for i := range 3 {
-		waitState(t, db, i, health.Up)
+		drivertest.WaitState(t, db, i, health.Up)
 	}
 	var running sync.WaitGroup
 	var writes, peak atomic.Int64 // in flight
-	y := &tally{stalled: func() time.Time { return clusterOf(t, db).Stats().LastStall }}
+	y := &tally{stalled: func() time.Time { return drivertest.ClusterOf(t, db).Stats().LastStall }}
 	stop := make(chan struct{})
 	for g := range 16 {
 		running.Go(func() { // ends when stop is closed
@@ -136,7 +137,7 @@ func measure(t *testing.T, db *sql.DB, hurt func() func()) (string, *tally) {
 	<-time.After(faultLength())
 	inFlight := peak.Load()
 	heal()
-	waitState(t, db, 1, health.Recovering, health.Up)
+	drivertest.WaitState(t, db, 1, health.Recovering, health.Up)
 	<-time.After(time.Second)
 	close(stop)
 	running.Wait()

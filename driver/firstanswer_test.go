@@ -16,6 +16,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -51,7 +52,7 @@ func secured(t *testing.T) (s *pgtest.Server, plain, encrypted string) {
 // both slower, so the quicker quarter counts, and the best of several measurements.
 func TestFirstAnswer(t *testing.T) {
 	takesLong(t)
-	if raceEnabled {
+	if drivertest.RaceEnabled {
 		t.Skip("the race detector slows down this process, and not the server")
 	}
 	const most = 1.5
@@ -62,7 +63,7 @@ func TestFirstAnswer(t *testing.T) {
 			for range 6 {
 				var took [4][]time.Duration
 				for range 25 {
-					for i, db := range [][2]string{{driver.Name, patient(dsn)}, {"pgx", dsn}} {
+					for i, db := range [][2]string{{driver.Name, drivertest.Patient(dsn)}, {"pgx", dsn}} {
 						answer, whole := firstAnswer(t, db[0], db[1])
 						took[i], took[2+i] = append(took[i], answer), append(took[2+i], whole)
 					}
@@ -84,11 +85,11 @@ func TestFirstAnswer(t *testing.T) {
 func TestFirstAnswerFromAfar(t *testing.T) {
 	for _, roundTrip := range []time.Duration{10, 100, 200, 300, 450} {
 		synctest.Test(t, func(t *testing.T) {
-			sim := startSim(t, simnode.Config{Nodes: 3, InMemory: true, Roles: map[string]string{"postgres": "secret"}})
+			sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true, Roles: map[string]string{"postgres": "secret"}})
 			for i := range 3 {
 				sim.SetLatency(simnode.AtClients(), simnode.AtNode(i+1), roundTrip*time.Millisecond/2, 0)
 			}
-			cfg := config(t, patient(strings.Replace(sim.DSN(), "postgres@", "postgres:secret@", 1)))
+			cfg := drivertest.Config(t, drivertest.Patient(strings.Replace(sim.DSN(), "postgres@", "postgres:secret@", 1)))
 			cfg.DialFunc = sim.Dial
 			cfg.Events.StateChanged = func(node string, to health.State, reason health.Reason) {
 				if !to.Serving() {
@@ -116,11 +117,11 @@ func TestFirstAnswerFromAfar(t *testing.T) {
 // TestOneLogin: the first answer takes one login on each node. A busy machine may be so slow
 // that the idle connections come before it.
 func TestOneLogin(t *testing.T) {
-	sim := startSim(t, simnode.Config{Nodes: 3})
+	sim := drivertest.StartSim(t, simnode.Config{Nodes: 3})
 	for nodes, dsn := range map[int64]string{1: sharedServer(t), 3: sim.DSN()} {
 		least := int64(1 << 10)
 		for range 50 {
-			config, err := driver.ParseConfig(patient(dsn))
+			config, err := driver.ParseConfig(drivertest.Patient(dsn))
 			require.NoError(t, err)
 			var dials atomic.Int64
 			config.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -151,7 +152,7 @@ func TestCloseIsQuiet(t *testing.T) {
 		"in the middle of a probe": func(t *testing.T, db *sql.DB, i int) {
 			require.NoError(t, db.Ping())
 			if i < 2 {
-				require.Eventually(t, func() bool { return clusterOf(t, db).Stats().Nodes[0].Idle >= 3 }, 20*time.Second, time.Millisecond)
+				require.Eventually(t, func() bool { return drivertest.ClusterOf(t, db).Stats().Nodes[0].Idle >= 3 }, 20*time.Second, time.Millisecond)
 			}
 			for range i {
 				_, err := db.Exec("set application_name = 'n'") // the session is reset
@@ -170,10 +171,10 @@ func TestCloseIsQuiet(t *testing.T) {
 				before, slowest := len(s.Log()), time.Duration(0)
 				for i := range 20 {
 					dsn := []string{plain, encrypted}[i%2]
-					db, err := sql.Open(driver.Name, withParams(patient(dsn), "probe_interval=10ms", "min_idle=3"))
+					db, err := sql.Open(driver.Name, drivertest.WithParams(drivertest.Patient(dsn), "probe_interval=10ms", "min_idle=3"))
 					require.NoError(t, err)
 					use(t, db, i)
-					under, began := clusterOf(t, db), time.Now()
+					under, began := drivertest.ClusterOf(t, db), time.Now()
 					require.NoError(t, db.Close())
 					under.Close() // waits also for what the DB has left to the background
 					slowest = max(slowest, time.Since(began))

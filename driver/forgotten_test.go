@@ -17,6 +17,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -65,12 +66,12 @@ func (f *forgotten) Read(b []byte) (int, error) {
 // openForgetful opens the driver on a simulated cluster behind such a proxy.
 func openForgetful(t *testing.T, how error, params ...string) *sql.DB {
 	t.Helper()
-	sim := startSim(t, simnode.Config{InMemory: true})
+	sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 	for i := range sim.Nodes() {
 		_, err := sim.SetLatency(simnode.AtClients(), simnode.AtNode(i+1), 500*time.Microsecond, 0)
 		require.NoError(t, err)
 	}
-	cfg := config(t, withParams(sim.DSN(), params...))
+	cfg := drivertest.Config(t, drivertest.WithParams(sim.DSN(), params...))
 	cfg.Seed = 1
 	cfg.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := sim.Dial(ctx, network, addr)
@@ -81,7 +82,7 @@ func openForgetful(t *testing.T, how error, params ...string) *sql.DB {
 	}
 	db := sql.OpenDB(driver.NewConnector(cfg))
 	for i := range sim.Nodes() {
-		waitState(t, db, i, health.Up)
+		drivertest.WaitState(t, db, i, health.Up)
 	}
 	return db
 }
@@ -131,12 +132,12 @@ func TestForgottenConnections(t *testing.T) {
 					write(together...)
 					time.Sleep(2 * forgets)
 				}
-				for _, n := range clusterOf(t, db).Stats().Nodes {
+				for _, n := range drivertest.ClusterOf(t, db).Stats().Nodes {
 					require.Equal(t, health.Up, n.State, "%s: %v", n.Addr, n.Reason)
 					require.Equal(t, health.BreakerClosed, n.Breaker, n.Addr)
 					require.Zero(t, n.Outcomes.CommitSent, n.Addr)
 				}
-				checkIdle(t, db)
+				drivertest.CheckIdle(t, db)
 			})
 		})
 	}
@@ -185,6 +186,6 @@ func TestForgottenSession(t *testing.T) {
 		var n int
 		require.NoError(t, db.QueryRowContext(t.Context(), "select count(*) from pauses").Scan(&n))
 		require.Equal(t, 2, n)
-		checkIdle(t, db)
+		drivertest.CheckIdle(t, db)
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // TestForgottenCommit: after a pause COMMIT isn't sent on a connection that was forgotten,
@@ -38,7 +39,7 @@ func TestForgottenCommit(t *testing.T) {
 				require.ErrorIs(t, err, driver.ErrSessionLost)
 				require.True(t, driver.OutcomeOf(err).SafeToRepeat(), "%v", err)
 				_ = tx.Rollback() // the method has ended it
-				checkIdle(t, db)
+				drivertest.CheckIdle(t, db)
 			})
 		})
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
@@ -28,7 +29,7 @@ func cannedPair(t *testing.T, end func(node int, sql string) string, picked func
 	for i := range nodes {
 		nodes[i] = &canned{clusterID: "c", nodeID: fmt.Sprint(i), end: func(sql string) string { return end(i, sql) }}
 	}
-	dsn := withParams("postgres://u@n0:1,n1:1/db?sslmode=disable&balancer=round_robin", params...)
+	dsn := drivertest.WithParams("postgres://u@n0:1,n1:1/db?sslmode=disable&balancer=round_robin", params...)
 	db := openWith(t, dsn, func(c *driver.Config) {
 		c.Seed = 1
 		c.Events.Picked = picked
@@ -51,7 +52,7 @@ func cannedPair(t *testing.T, end func(node int, sql string) string, picked func
 // A session that its server has ended is replaced by a new connection of the
 // same node, although the balancer's turn is the other's.
 func TestFreshConnectionSameNode(t *testing.T) {
-	checkGoroutines(t)
+	drivertest.CheckGoroutines(t)
 	for _, code := range []string{"57P05", "25P03", "25P04"} {
 		var armed atomic.Bool
 		var picks []string
@@ -73,10 +74,10 @@ func TestFreshConnectionSameNode(t *testing.T) {
 			require.Equal(t, picks[0], picks[1], code)
 			require.False(t, armed.Load())
 		}
-		for i, n := range clusterOf(t, db).Stats().Nodes {
+		for i, n := range drivertest.ClusterOf(t, db).Stats().Nodes {
 			require.Equal(t, health.Up, n.State, "node %d, %s", i, code)
 		}
-		checkIdle(t, db)
+		drivertest.CheckIdle(t, db)
 	}
 }
 
@@ -84,7 +85,7 @@ func TestFreshConnectionSameNode(t *testing.T) {
 // too, alone or as the first statement of a transaction. 25P04 may come in the
 // middle of one.
 func TestFreshConnectionForWrites(t *testing.T) {
-	checkGoroutines(t)
+	drivertest.CheckGoroutines(t)
 	for code, want := range map[string]driver.Outcome{
 		"57P05": driver.Committed, "25P03": driver.Committed, "25P04": driver.CommitSent,
 	} {
@@ -129,7 +130,7 @@ func TestFreshConnectionForWrites(t *testing.T) {
 // "Fresh" is a connection that was opened after the failure: all that were idle
 // then may have met the same end.
 func TestFreshConnectionIsNew(t *testing.T) {
-	checkGoroutines(t)
+	drivertest.CheckGoroutines(t)
 	var dials, budget atomic.Int64
 	server := &canned{clusterID: "c", nodeID: "1", end: func(sql string) string {
 		if strings.Contains(sql, "7") && budget.Add(-1) == 0 {
@@ -164,7 +165,7 @@ func TestFreshConnectionIsNew(t *testing.T) {
 
 // A node that can't be picked any more isn't insisted on.
 func TestFreshConnectionGivesWay(t *testing.T) {
-	checkGoroutines(t)
+	drivertest.CheckGoroutines(t)
 	var first atomic.Int64
 	first.Store(-1)
 	db := cannedPair(t, func(node int, sql string) string {
@@ -223,7 +224,7 @@ func TestIdleSessionTimeout(t *testing.T) {
 func TestProofAfterIdle(t *testing.T) {
 	sharedServer(t)
 	proxy := startProxy(t, shared.server.Addr())
-	db := openDSN(t, "postgres://postgres@"+proxy.Addr().String()+"/postgres?sslmode=disable&max_conns_per_node=1&probe_interval=1m&acquire_timeout=10s")
+	db := drivertest.OpenDSN(t, "postgres://postgres@"+proxy.Addr().String()+"/postgres?sslmode=disable&max_conns_per_node=1&probe_interval=1m&acquire_timeout=10s")
 	require.NoError(t, db.Ping())
 	query := func() int64 {
 		before := requests(proxy)

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // unserved ends a connection at the first message after its login.
@@ -34,7 +35,7 @@ func TestPoolerEndsNewConnections(t *testing.T) {
 	b := startBouncer(t, "session")
 	var rude atomic.Bool
 	var logins atomic.Int64
-	db := openWith(t, withParams(b.DSN(), "min_idle=0"), func(c *driver.Config) {
+	db := openWith(t, drivertest.WithParams(b.DSN(), "min_idle=0"), func(c *driver.Config) {
 		c.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			logins.Add(1)
 			conn, err := new(net.Dialer).DialContext(ctx, network, addr)

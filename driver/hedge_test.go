@@ -19,6 +19,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -34,12 +35,12 @@ type readBed struct {
 
 func onReadBed(t *testing.T, params string, edit func(*pgx.ConnConfig), test func(b readBed)) {
 	synctest.Test(t, func(t *testing.T) {
-		sim := startSim(t, simnode.Config{InMemory: true, Seed: 1, Mode: simnode.Eventual})
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Seed: 1, Mode: simnode.Eventual})
 		for _, n := range sim.Nodes() {
 			_, err := sim.SetLatency(simnode.AtClients(), simnode.AtNode(n.Number()), 500*time.Microsecond, 0)
 			require.NoError(t, err)
 		}
-		cfg, err := driver.ParseConfig(withParams(sim.DSN(), params))
+		cfg, err := driver.ParseConfig(drivertest.WithParams(sim.DSN(), params))
 		require.NoError(t, err)
 		cfg.Seed, cfg.DialFunc = 1, sim.Dial
 		for _, n := range cfg.Nodes {
@@ -52,7 +53,7 @@ func onReadBed(t *testing.T, params string, edit func(*pgx.ConnConfig), test fun
 		_, err = db.Exec("create table kv (k int primary key, v int); insert into kv values (1, 0)")
 		require.NoError(t, err)
 		<-time.After(100 * time.Millisecond)
-		test(readBed{t, sim, db, clusterOf(t, db)})
+		test(readBed{t, sim, db, drivertest.ClusterOf(t, db)})
 	})
 }
 
@@ -354,13 +355,13 @@ func TestHedgeOnPostgres(t *testing.T) {
 	t.Parallel()
 	nodes := []*pgtest.Server{pgtest.Start(t, pgtest.Options{}), pgtest.Start(t, pgtest.Options{})}
 	for _, s := range nodes {
-		control(t, s, "create table kv as select 7 as v")
+		drivertest.Control(t, s, "create table kv as select 7 as v")
 	}
 	for _, pooled := range []bool{false, true} {
 		t.Run(fmt.Sprint("pooled=", pooled), func(t *testing.T) {
-			db, _ := openRoles(t, listedBehind(t, nodes, pooled, hedgeInTurn, "engine=independent"))
-			waitRoles(t, db, cluster.RoleWriter, cluster.RoleWriter)
-			pool := clusterOf(t, db)
+			db, _ := drivertest.OpenRoles(t, listedBehind(t, nodes, pooled, hedgeInTurn, "engine=independent"))
+			drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleWriter)
+			pool := drivertest.ClusterOf(t, db)
 			locker, err := pgx.Connect(t.Context(), nodes[0].DSN())
 			require.NoError(t, err)
 			defer locker.Close(context.Background())
@@ -377,11 +378,11 @@ func TestHedgeOnPostgres(t *testing.T) {
 			}, time.Minute, time.Millisecond)
 			const waiting = "select count(*) > 0 from pg_stat_activity where wait_event_type = 'Lock'"
 			if pooled {
-				replicated(t, nodes[0], waiting+" and query_start < now() - interval '500 ms'", "true")
+				drivertest.Replicated(t, nodes[0], waiting+" and query_start < now() - interval '500 ms'", "true")
 				require.Zero(t, pool.Stats().Hedges.Cancelled)
 				return
 			}
-			checkIdle(t, db)
+			drivertest.CheckIdle(t, db)
 			require.Positive(t, pool.Stats().Hedges.Cancelled)
 		})
 	}
@@ -395,7 +396,7 @@ func listedBehind(t *testing.T, nodes []*pgtest.Server, pooled bool, params ...s
 			addrs[i] = s.Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": "transaction"}}).Addr()
 		}
 	}
-	return withParams("postgres://postgres@"+strings.Join(addrs, ",")+"/postgres?sslmode=disable", params...)
+	return drivertest.WithParams("postgres://postgres@"+strings.Join(addrs, ",")+"/postgres?sslmode=disable", params...)
 }
 
 // BenchmarkHedge shows what the setting costs reads that are fast.
@@ -403,7 +404,7 @@ func BenchmarkHedge(b *testing.B) {
 	nodes := []*pgtest.Server{pgtest.Start(b, pgtest.Options{}), pgtest.Start(b, pgtest.Options{})}
 	for _, param := range []string{"hedge=off", "hedge=p95"} {
 		b.Run(param, func(b *testing.B) {
-			db := openDSN(b, listed(nodes, "engine=independent", "balancer=round_robin", param))
+			db := drivertest.OpenDSN(b, drivertest.Listed(nodes, "engine=independent", "balancer=round_robin", param))
 			b.ReportAllocs()
 			var v int
 			for b.Loop() {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -35,14 +36,14 @@ func TestHooksThatDontReturn(t *testing.T) {
 }
 
 func hookDoesntReturn(t *testing.T, hook string, leave func()) {
-	sim := startSim(t, simnode.Config{Nodes: 1, InMemory: true})
+	sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
 	var broken atomic.Bool
 	called := func(by string) {
 		if by == hook && broken.Load() {
 			leave()
 		}
 	}
-	cfg := config(t, sim.DSN()+"&acquire_timeout=1s")
+	cfg := drivertest.Config(t, sim.DSN()+"&acquire_timeout=1s")
 	cfg.BeforeConnect = func(context.Context, *pgx.ConnConfig) error {
 		called("BeforeConnect")
 		return nil
@@ -57,7 +58,7 @@ func hookDoesntReturn(t *testing.T, hook string, leave func()) {
 	}
 	db := sql.OpenDB(driver.NewConnector(cfg))
 	t.Cleanup(func() { require.NoError(t, db.Close()) })
-	c := clusterOf(t, db)
+	c := drivertest.ClusterOf(t, db)
 	query := func() error {
 		var n int
 		return db.QueryRowContext(t.Context(), "select 1").Scan(&n)

@@ -15,13 +15,14 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
 // openWith opens a DB with a configuration that the test changes.
 func openWith(t testing.TB, dsn string, change func(*driver.Config)) *sql.DB {
 	t.Helper()
-	config, err := driver.ParseConfig(patient(dsn))
+	config, err := driver.ParseConfig(drivertest.Patient(dsn))
 	require.NoError(t, err)
 	change(&config)
 	db := sql.OpenDB(driver.NewConnector(config))
@@ -70,7 +71,7 @@ func TestPasswordRotation(t *testing.T) {
 	ctx := context.Background()
 	require.NoError(t, db.Ping())
 	for _, password := range []string{"second", "third"} {
-		probed(t, db, 2) // no login is under way
+		drivertest.Probed(t, db, 2) // no login is under way
 		before := v.asked.Load()
 		_, err = admin.Exec(ctx, "alter role postgres password '"+password+"'")
 		require.NoError(t, err)
@@ -91,10 +92,10 @@ func TestPasswordRotation(t *testing.T) {
 		require.NoError(t, err)
 		var n int
 		require.NoError(t, db.QueryRow("select 1").Scan(&n))
-		waitState(t, db, 0, health.Up, health.Recovering) // the prober has dialed again
+		drivertest.WaitState(t, db, 0, health.Up, health.Recovering) // the prober has dialed again
 	}
 	require.Zero(t, denied.Load(), "no warning, and the node was never down")
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }
 
 // A credential that stays wrong is reported soon, was asked for more
@@ -115,14 +116,14 @@ func TestPasswordRefused(t *testing.T) {
 	require.NotContains(t, err.Error(), "wrong")
 	require.Equal(t, driver.NotSent, driver.OutcomeOf(err))
 	require.Less(t, time.Since(began), 10*time.Second, "it doesn't wait for acquire_timeout")
-	require.NotEqual(t, health.Down, clusterOf(t, db).Stats().Nodes[0].State)
+	require.NotEqual(t, health.Down, drivertest.ClusterOf(t, db).Stats().Nodes[0].State)
 	require.GreaterOrEqual(t, asked.Load(), int64(2))
 }
 
 // Hooks that fail or panic fail the operation, with their own error, and are no
 // fault of the node.
 func TestFailingHooks(t *testing.T) {
-	dsn := withParams(sharedServer(t), "acquire_timeout=10s")
+	dsn := drivertest.WithParams(sharedServer(t), "acquire_timeout=10s")
 	broken := errors.New("vault is sealed")
 	for name, change := range map[string]func(*driver.Config){
 		"before fails": func(c *driver.Config) {
@@ -140,8 +141,8 @@ func TestFailingHooks(t *testing.T) {
 		var failed *driver.HookError
 		require.ErrorAs(t, err, &failed, name)
 		require.Equal(t, driver.NotSent, driver.OutcomeOf(err), name)
-		require.NotEqual(t, health.Down, clusterOf(t, db).Stats().Nodes[0].State, name)
-		checkIdle(t, db)
+		require.NotEqual(t, health.Down, drivertest.ClusterOf(t, db).Stats().Nodes[0].State, name)
+		drivertest.CheckIdle(t, db)
 	}
 }
 
@@ -159,7 +160,7 @@ func TestAfterConnectTypes(t *testing.T) {
 	require.NoError(t, err)
 	names := []string{"hook_pair", "_hook_pair", "hook_mood", "_hook_mood", "hook_small"}
 	for _, mode := range []string{"cache_statement", "cache_describe", "describe_exec"} {
-		dsn := withParams(sharedServer(t), "default_query_exec_mode="+mode)
+		dsn := drivertest.WithParams(sharedServer(t), "default_query_exec_mode="+mode)
 		db := openWith(t, dsn, func(c *driver.Config) {
 			c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
 				types, err := conn.LoadTypes(ctx, names)
@@ -203,7 +204,7 @@ func TestAfterConnectTypes(t *testing.T) {
 
 // What AfterConnect has set outlives the reset of the session.
 func TestAfterConnectSettingsStay(t *testing.T) {
-	dsn := withParams(sharedServer(t), "max_conns_per_node=1", "min_idle=1")
+	dsn := drivertest.WithParams(sharedServer(t), "max_conns_per_node=1", "min_idle=1")
 	var calls atomic.Int64
 	db := openWith(t, dsn, func(c *driver.Config) {
 		c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {

@@ -16,6 +16,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // COPY … FROM STDIN makes the server wait for data that nobody sends: it is
@@ -37,7 +38,7 @@ func TestCopyFromStdinIsRefused(t *testing.T) {
 			require.ErrorContains(t, err, "CopyFrom", mode)
 			require.NoError(t, tx.Rollback())
 		}
-		checkIdle(t, db)
+		drivertest.CheckIdle(t, db)
 	}
 }
 
@@ -97,15 +98,15 @@ func TestFatalInTheMiddleOfRows(t *testing.T) {
 		require.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err), "it was a read")
 		require.NoError(t, db.Ping())
 	}
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }
 
 // One terminated session is no reason to leave a node alone.
 func TestOneTerminatedSessionIsTheSessions(t *testing.T) {
-	nodes, dsn := servers(t, 2)
-	db := openDSN(t, dsn)
+	nodes, dsn := drivertest.Servers(t, 2)
+	db := drivertest.OpenDSN(t, dsn)
 	for i := range nodes {
-		waitState(t, db, i, health.Up)
+		drivertest.WaitState(t, db, i, health.Up)
 	}
 	ctx := driver.WithNode(context.Background(), nodes[0].Addr())
 	conn, err := db.Conn(ctx)
@@ -119,7 +120,7 @@ func TestOneTerminatedSessionIsTheSessions(t *testing.T) {
 	_, err = conn.ExecContext(ctx, "select 1")
 	require.Error(t, err)
 	for range 50 {
-		require.Equal(t, health.Up, clusterOf(t, db).Stats().Nodes[0].State)
+		require.Equal(t, health.Up, drivertest.ClusterOf(t, db).Stats().Nodes[0].State)
 		_, err = db.ExecContext(ctx, "select 1")
 		require.NoError(t, err)
 	}
@@ -131,7 +132,7 @@ func TestOneTerminatedSessionIsTheSessions(t *testing.T) {
 		_, err = db.Exec("select 1")
 		require.NoError(t, err)
 	}
-	waitState(t, db, 0, health.Draining, health.Down)
+	drivertest.WaitState(t, db, 0, health.Draining, health.Down)
 }
 
 // A write in a transaction that its own caller made read-only fails at once,
@@ -156,12 +157,12 @@ func TestReadOnlyByChoice(t *testing.T) {
 	var op *driver.OpError
 	require.ErrorAs(t, err, &op)
 	require.Equal(t, []any{"25006", 1, driver.DefinitelyAborted}, []any{op.SQLState, op.Attempts, op.Outcome})
-	require.Equal(t, health.Up, clusterOf(t, readOnly).Stats().Nodes[0].State)
+	require.Equal(t, health.Up, drivertest.ClusterOf(t, readOnly).Stats().Nodes[0].State)
 }
 
 // A node that takes no writes leaves them to the others.
 func TestReadOnlyNodeIsLeft(t *testing.T) {
-	nodes, dsn := servers(t, 2)
+	nodes, dsn := drivertest.Servers(t, 2)
 	for _, s := range nodes {
 		control, err := sql.Open("pgx", s.DSN())
 		require.NoError(t, err)
@@ -179,7 +180,7 @@ func TestReadOnlyNodeIsLeft(t *testing.T) {
 		}
 		require.NoError(t, control.Close())
 	}
-	db := openDSN(t, dsn+"&balancer=round_robin")
+	db := drivertest.OpenDSN(t, dsn+"&balancer=round_robin")
 	for i := range 40 {
 		_, err := db.Exec("insert into places values ($1)", i)
 		require.NoError(t, err)
@@ -218,7 +219,7 @@ func (e explosive) Done() <-chan struct{} {
 // (BeginTx, Commit, Ping, Query) a panic that gets through would.
 func TestPanicsOfTheApplication(t *testing.T) {
 	sharedServer(t)
-	checkGoroutines(t)
+	drivertest.CheckGoroutines(t)
 	db := open(t, "max_conns_per_node=2")
 	db.SetMaxOpenConns(2)
 	var panicked *cluster.PanicError
@@ -238,9 +239,9 @@ func TestPanicsOfTheApplication(t *testing.T) {
 		_, err = db.ExecContext(explosive{ctx, &armed}, "select 1")
 		require.ErrorAs(t, err, &panicked)
 		cancel()
-		checkIdle(t, db)
+		drivertest.CheckIdle(t, db)
 	}
-	config, err := driver.ParseConfig(patient(sharedServer(t)))
+	config, err := driver.ParseConfig(drivertest.Patient(sharedServer(t)))
 	require.NoError(t, err)
 	config.Events.Picked = func(string) { panic("listener") }
 	listening := sql.OpenDB(driver.NewConnector(config))
@@ -252,7 +253,7 @@ func TestPanicsOfTheApplication(t *testing.T) {
 		require.NoError(t, listening.QueryRow("select 1").Scan(&one))
 		_, err = listening.Exec("select 1")
 		require.NoError(t, err)
-		checkIdle(t, listening)
+		drivertest.CheckIdle(t, listening)
 	}
 	require.NoError(t, db.Close())
 }
@@ -321,7 +322,7 @@ func TestContextEndsAtEveryWait(t *testing.T) {
 			require.Less(t, time.Since(began), 20*time.Second)
 			require.ErrorIs(t, err, context.DeadlineExceeded, fmt.Sprint(err))
 		})
-		checkIdle(t, db)
+		drivertest.CheckIdle(t, db)
 	}
 	require.NoError(t, holder.Rollback())
 
@@ -351,5 +352,5 @@ func TestContextEndsAtEveryWait(t *testing.T) {
 	require.Greater(t, op.Attempts, 2)
 	var n int
 	require.NoError(t, db.QueryRow("select count(*) from awaited").Scan(&n))
-	require.Equal(t, health.Up, clusterOf(t, db).Stats().Nodes[0].State, "no deadline of a caller is a node's fault")
+	require.Equal(t, health.Up, drivertest.ClusterOf(t, db).Stats().Nodes[0].State, "no deadline of a caller is a node's fault")
 }

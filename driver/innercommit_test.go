@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // A procedure, a block or a text of several commands may commit and then fail
@@ -47,7 +48,7 @@ func TestWhatHasCommittedIsNotRunAgain(t *testing.T) {
 			require.Equal(t, 1, rows, "%s, again %t", text, again)
 		}
 	}
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }
 
 // WithReadOnly is for what a text can't show. It doesn't make a read of one that
@@ -156,7 +157,7 @@ func TestBeginInsideHandMadeTransaction(t *testing.T) {
 	var rows int
 	require.NoError(t, db.QueryRow("select count(*) from inside_begin").Scan(&rows))
 	require.Equal(t, 2, rows)
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }
 
 // What a closure writes after a ROLLBACK of its own is outside of the transaction,
@@ -195,5 +196,5 @@ func TestWriteAfterRollbackAsText(t *testing.T) {
 	}
 	_, err = db.Exec("rollback prepared 'after'")
 	require.NoError(t, err)
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }

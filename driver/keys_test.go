@@ -14,11 +14,12 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // conflicts counts what went wrong on all nodes.
 func (l *ledger) conflicts() (n int64) {
-	for _, node := range clusterOf(l.t, l.db).Stats().Nodes {
+	for _, node := range drivertest.ClusterOf(l.t, l.db).Stats().Nodes {
 		n += node.Conflicts
 	}
 	return n
@@ -27,7 +28,7 @@ func (l *ledger) conflicts() (n int64) {
 // keyFree requires that nobody has a turn on a key, or waits for one.
 func (l *ledger) keyFree() {
 	l.t.Helper()
-	keys := clusterOf(l.t, l.db).Stats().Keys
+	keys := drivertest.ClusterOf(l.t, l.db).Stats().Keys
 	require.Equal(l.t, []int{0, 0}, []int{keys.Keys, keys.Waiting})
 }
 
@@ -117,7 +118,7 @@ func TestHowLongATurnLasts(t *testing.T) {
 			held(false)
 		},
 		"a session until it is broken or released": func(t *testing.T, l *ledger, held func(bool)) {
-			s := clusterOf(t, l.db).NewSession()
+			s := drivertest.ClusterOf(t, l.db).NewSession()
 			for _, end := range []func(){func() { s.Break(errors.New("panic")) }, func() {}} {
 				_, err := s.Query(key(), "select i from generate_series(1, 100000) i", nil)
 				require.NoError(t, err)
@@ -260,7 +261,7 @@ func TestHowLongATurnLasts(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T, l *ledger) {
 				work(t, l, func(want bool) {
 					t.Helper()
-					require.Equal(t, want, clusterOf(t, l.db).Stats().Keys.Keys > 0)
+					require.Equal(t, want, drivertest.ClusterOf(t, l.db).Stats().Keys.Keys > 0)
 				})
 				l.keyFree()
 			})
@@ -305,7 +306,7 @@ func TestKeyRefusals(t *testing.T) {
 			running.Go(func() { require.NoError(t, add(ctx, l.db, 1)) }) // ends when its turn has come
 		}
 		synctest.Wait()
-		keys := clusterOf(t, l.db).Stats().Keys
+		keys := drivertest.ClusterOf(t, l.db).Stats().Keys
 		require.Equal(t, []int{1, 2}, []int{keys.Keys, keys.Waiting})
 
 		refused := func(err, cause error) {
@@ -335,7 +336,7 @@ func TestKeyRefusals(t *testing.T) {
 		running.Wait()
 		require.Equal(t, 2, l.total())
 		l.keyFree()
-		require.Equal(t, int64(3), clusterOf(t, l.db).Stats().Keys.RefusedFull)
+		require.Equal(t, int64(3), drivertest.ClusterOf(t, l.db).Stats().Keys.RefusedFull)
 	}, "key_queue=2")
 }
 
@@ -374,7 +375,7 @@ func TestKeyDeadlines(t *testing.T) {
 		end()
 		running.Wait()
 		l.keyFree()
-		require.Equal(t, int64(6), clusterOf(t, l.db).Stats().Keys.GaveUp)
+		require.Equal(t, int64(6), drivertest.ClusterOf(t, l.db).Stats().Keys.GaveUp)
 	})
 }
 
@@ -405,7 +406,7 @@ func TestRunTxOnConnTakesATurn(t *testing.T) {
 		conn, err := l.db.Conn(t.Context())
 		require.NoError(t, err)
 		require.NoError(t, driver.RunTx(t.Context(), conn, &driver.TxOptions{Key: "k"}, func(ctx context.Context, tx *sql.Tx) error {
-			require.Equal(t, 1, clusterOf(t, l.db).Stats().Keys.Keys)
+			require.Equal(t, 1, drivertest.ClusterOf(t, l.db).Stats().Keys.Keys)
 			return add(ctx, tx, 1)
 		}))
 		require.NoError(t, conn.Close())
@@ -455,7 +456,7 @@ func TestKeyMovesWithItsNode(t *testing.T) {
 			require.Equal(t, next, where())
 		}
 		heal()
-		waitState(t, l.db, home-1, health.Up)
+		drivertest.WaitState(t, l.db, home-1, health.Up)
 		time.Sleep(5 * time.Second) // failures are forgotten, slow start is over
 		require.Equal(t, home, where())
 		l.keyFree()

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // TestNothingLeaks runs every kind of use, and misuse, from 24 goroutines with
@@ -21,14 +22,14 @@ import (
 func TestNothingLeaks(t *testing.T) {
 	sharedServer(t)
 	for _, maxOpen := range []int{0, 8} {
-		checkGoroutines(t)
+		drivertest.CheckGoroutines(t)
 		db := open(t, "max_conns_per_node=12")
 		_, err := db.Exec("drop table if exists leak; create table leak (a int)")
 		require.NoError(t, err)
 		db.SetMaxOpenConns(maxOpen)
 		db.SetConnMaxLifetime(30 * time.Millisecond)
 		db.SetConnMaxIdleTime(20 * time.Millisecond)
-		c := clusterOf(t, db)
+		c := drivertest.ClusterOf(t, db)
 		shared, err := db.Prepare("select $1::int")
 		require.NoError(t, err)
 		var running sync.WaitGroup

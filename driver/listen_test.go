@@ -13,6 +13,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -20,11 +21,11 @@ import (
 func TestListenAfterOpen(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		sim := startSim(t, simnode.Config{InMemory: true, Latency: 100 * time.Microsecond})
-		db := openSim(t, sim, true)
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 100 * time.Microsecond})
+		db := drivertest.OpenSim(t, sim, true)
 		defer func() { require.NoError(t, db.Close()) }()
-		c := clusterOf(t, db)
-		waitState(t, db, 1, health.Up)
+		c := drivertest.ClusterOf(t, db)
+		drivertest.WaitState(t, db, 1, health.Up)
 
 		var mu sync.Mutex
 		seen := map[string][]string{}
@@ -43,7 +44,7 @@ func TestListenAfterOpen(t *testing.T) {
 		c.SetLogger(slog.New(slog.NewTextHandler(&log, nil)))
 
 		undo := sim.Node(2).Kill()
-		waitState(t, db, 1, health.Down)
+		drivertest.WaitState(t, db, 1, health.Down)
 		synctest.Wait()
 		stop()
 		stop() // does no harm
@@ -52,7 +53,7 @@ func TestListenAfterOpen(t *testing.T) {
 		assert.Contains(t, text, "node="+sim.Node(2).Addr())
 		c.SetLogger(nil)
 		undo()
-		waitState(t, db, 1, health.Up)
+		drivertest.WaitState(t, db, 1, health.Up)
 		synctest.Wait()
 
 		mu.Lock()
@@ -68,11 +69,11 @@ func TestListenAfterOpen(t *testing.T) {
 func TestListenersMayPanic(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		sim := startSim(t, simnode.Config{InMemory: true, Latency: 100 * time.Microsecond})
-		db := openSim(t, sim, true)
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 100 * time.Microsecond})
+		db := drivertest.OpenSim(t, sim, true)
 		defer func() { require.NoError(t, db.Close()) }()
-		c := clusterOf(t, db)
-		waitState(t, db, 1, health.Up)
+		c := drivertest.ClusterOf(t, db)
+		drivertest.WaitState(t, db, 1, health.Up)
 		var log lockedBuffer
 		c.SetLogger(slog.New(slog.NewTextHandler(&log, nil)))
 		panics := cluster.EventListener{
@@ -91,9 +92,9 @@ func TestListenersMayPanic(t *testing.T) {
 			require.NoError(t, err)
 		}
 		undo := sim.Node(2).Kill()
-		waitState(t, db, 1, health.Down)
+		drivertest.WaitState(t, db, 1, health.Down)
 		undo()
-		waitState(t, db, 1, health.Up)
+		drivertest.WaitState(t, db, 1, health.Up)
 		synctest.Wait()
 		mu.Lock()
 		defer mu.Unlock()

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -16,8 +17,8 @@ import (
 func TestListenersTime(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		sim := startSim(t, simnode.Config{Nodes: 1, InMemory: true})
-		cfg := config(t, sim.DSN())
+		sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
+		cfg := drivertest.Config(t, sim.DSN())
 		cfg.DialFunc = sim.Dial
 		cfg.Events.Picked = func(string) { time.Sleep(20 * time.Millisecond) }
 		db := sql.OpenDB(driver.NewConnector(cfg))
@@ -26,6 +27,6 @@ func TestListenersTime(t *testing.T) {
 			_, err := db.ExecContext(t.Context(), "select 1")
 			require.NoError(t, err)
 		}
-		require.Less(t, clusterOf(t, db).Stats().Nodes[0].P99, 10*time.Millisecond)
+		require.Less(t, drivertest.ClusterOf(t, db).Stats().Nodes[0].P99, 10*time.Millisecond)
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // A write that travels behind the question for its server session may have been committed
@@ -19,7 +20,7 @@ func TestAnswerLostWithQuestion(t *testing.T) {
 	_, err := plain.Exec("drop table if exists questioned; create table questioned (a int)")
 	require.NoError(t, err)
 	proxy := startLoser(t, b.Addr())
-	db := openDSN(t, strings.Replace(b.DSN(), b.Addr(), proxy.addr(), 1)+"&min_idle=0") // the same connection every time
+	db := drivertest.OpenDSN(t, strings.Replace(b.DSN(), b.Addr(), proxy.addr(), 1)+"&min_idle=0") // the same connection every time
 	for i, text := range []string{"insert into questioned values ($1)", "insert into questioned select $1"} {
 		conn, err := db.Conn(t.Context())
 		require.NoError(t, err)
@@ -42,7 +43,7 @@ func TestAnswerLostWithQuestion(t *testing.T) {
 	const text = "insert into questioned select $1::int from pg_advisory_lock_shared(9)"
 	_, err = db.Exec(text, -1)
 	require.NoError(t, err)
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 	proxy.lose()
 	_, err = db.Exec(text, 7)
 	var n int

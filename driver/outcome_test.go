@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // TestLostReply loses the reply to an INSERT without arguments, again and
@@ -25,7 +26,7 @@ func TestLostReply(t *testing.T) {
 		proxy := startLoser(t, shared.server.Addr())
 		dsn := strings.Replace(sharedServer(t), shared.server.Addr(), proxy.addr(), 1)
 		if name == "anywriter" {
-			dsn = patient(dsn) + "&min_idle=0" // the same connection every time
+			dsn = drivertest.Patient(dsn) + "&min_idle=0" // the same connection every time
 		}
 		db, err := sql.Open(name, dsn)
 		require.NoError(t, err)
@@ -129,7 +130,7 @@ func TestLostReplyInTransaction(t *testing.T) {
 	var n int
 	require.NoError(t, db.QueryRow("select count(*) from intx").Scan(&n))
 	require.Zero(t, n)
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }
 
 func TestLostReplyOfCommit(t *testing.T) {
@@ -175,7 +176,7 @@ func TestCommitOfFailedTransaction(t *testing.T) {
 	require.ErrorIs(t, err, driver.ErrTxAborted)
 	require.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err))
 	require.False(t, driver.IsRetryable(err))
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }
 
 // A deferred constraint fails after CommandComplete, at the implicit commit.
@@ -201,7 +202,7 @@ func TestLateErrorOfAutocommit(t *testing.T) {
 	require.ErrorContains(t, rows.Err(), "foreign key")
 	require.NoError(t, conn.Close())
 	require.Error(t, db.QueryRow("insert into late values (1, 99) returning id").Scan(new(int)))
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }
 
 func TestConflictIsRetried(t *testing.T) {
@@ -248,10 +249,10 @@ func TestConflictIsRetried(t *testing.T) {
 	var n int
 	require.NoError(t, db.QueryRow("select n from conf").Scan(&n))
 	require.Equal(t, done, n)
-	s := clusterOf(t, db).Stats().Nodes[0]
+	s := drivertest.ClusterOf(t, db).Stats().Nodes[0]
 	require.Positive(t, s.Conflicts)
 	require.Positive(t, s.Retries)
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }
 
 // An autocommit INSERT … RETURNING whose commit fails with a conflict after its
@@ -298,7 +299,7 @@ func TestConflictAfterRows(t *testing.T) {
 	}
 	require.NoError(t, rows.Err())
 	require.Equal(t, 50000, n)
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }
 
 // A text that commits several times may have left something behind when it

@@ -16,6 +16,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -53,14 +54,14 @@ func TestOutcomesAddUp(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				t.Logf("replay: go test ./driver -run TestOutcomesAddUp -outcomes.seed %d", *outcomeSeed)
-				sim := startSim(t, simnode.Config{InMemory: true, Seed: *outcomeSeed, Latency: 200 * time.Microsecond})
+				sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Seed: *outcomeSeed, Latency: 200 * time.Microsecond})
 				if params != nil {
-					cfg, err := driver.ParseConfig(withParams(sim.DSN(), params...))
+					cfg, err := driver.ParseConfig(drivertest.WithParams(sim.DSN(), params...))
 					require.NoError(t, err)
 					cfg.DialFunc = sim.Dial
 					require.NoError(t, cluster.InstallFence(t.Context(), cfg))
 				}
-				db := openSim(t, sim, true, params...)
+				db := drivertest.OpenSim(t, sim, true, params...)
 				defer func() { require.NoError(t, db.Close()) }()
 				_, err := db.ExecContext(t.Context(), "create table t (id int primary key, n int)")
 				require.NoError(t, err)
@@ -93,7 +94,7 @@ type counts struct {
 
 func counted(t *testing.T, db *sql.DB) counts {
 	t.Helper()
-	s := clusterOf(t, db).Stats()
+	s := drivertest.ClusterOf(t, db).Stats()
 	out := counts{NoNode: s.NoNode}
 	for _, n := range s.Nodes {
 		out.Committed += n.Outcomes.Committed

@@ -15,6 +15,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
 	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // typedArguments are arguments of Go's and pgx's types, with a cast each.
@@ -81,7 +83,7 @@ func TestTypedArgumentsAsStdlib(t *testing.T) {
 	require.NoError(t, err)
 	for _, mode := range execModes {
 		ours := open(t, "acquire_timeout=10s", "default_query_exec_mode="+mode)
-		theirs, err := sql.Open("pgx", withParams(sharedServer(t), "default_query_exec_mode="+mode))
+		theirs, err := sql.Open("pgx", drivertest.WithParams(sharedServer(t), "default_query_exec_mode="+mode))
 		require.NoError(t, err)
 		theirs.SetMaxOpenConns(1)
 		for cast, args := range typedArguments() {
@@ -116,7 +118,7 @@ func TestScanTargetsAsStdlib(t *testing.T) {
 	}
 	for _, mode := range execModes {
 		ours := open(t, "acquire_timeout=10s", "default_query_exec_mode="+mode)
-		theirs, err := sql.Open("pgx", withParams(sharedServer(t), "default_query_exec_mode="+mode))
+		theirs, err := sql.Open("pgx", drivertest.WithParams(sharedServer(t), "default_query_exec_mode="+mode))
 		require.NoError(t, err)
 		for expression, into := range targets {
 			for i, target := range into {

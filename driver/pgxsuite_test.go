@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
@@ -44,7 +45,7 @@ func TestPgxSuite(t *testing.T) {
 	cmd.Dir = dir
 	// Some tests make a temporary table in one checkout and use it in the next. Only with
 	// one processor is the server connection certain to be the same.
-	cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "PGX_TEST_DATABASE="+plain, "ANYWRITER_TEST_DSN="+withParams(plain, "session_reset=off"))
+	cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "PGX_TEST_DATABASE="+plain, "ANYWRITER_TEST_DSN="+drivertest.WithParams(plain, "session_reset=off"))
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, runErr := cmd.Output() // fails, since some tests do

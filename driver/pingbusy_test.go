@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -33,8 +34,8 @@ func TestPingWaitsForBusyNode(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				sim := startSim(t, simnode.Config{Nodes: 1, InMemory: true})
-				db := openSim(t, sim, true, "max_conns_per_node=1", "min_idle=1")
+				sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
+				db := drivertest.OpenSim(t, sim, true, "max_conns_per_node=1", "min_idle=1")
 				defer func() { require.NoError(t, db.Close()) }()
 				require.NoError(t, db.PingContext(t.Context()))
 				time.Sleep(500 * time.Millisecond)

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 type costConn interface {
@@ -78,7 +79,7 @@ func poolOps[C costConn](p costPool[C]) []poolOp {
 func instantPools(t testing.TB) (ours, theirs []poolOp) {
 	var s instant
 	const dsn = "postgres://u@one:1/db?sslmode=disable"
-	c, err := cluster.Open(t.Context(), cluster.Config{DSNs: []string{patient(dsn + "&probe_interval=1m")}, DialFunc: s.dial})
+	c, err := cluster.Open(t.Context(), cluster.Config{DSNs: []string{drivertest.Patient(dsn + "&probe_interval=1m")}, DialFunc: s.dial})
 	require.NoError(t, err)
 	t.Cleanup(c.Close)
 	config, err := pgxpool.ParseConfig(dsn)
@@ -115,7 +116,7 @@ func BenchmarkPool(b *testing.B) {
 
 // No operation allocates more often than through pgxpool.
 func TestPoolAllocations(t *testing.T) {
-	if raceEnabled {
+	if drivertest.RaceEnabled {
 		t.Skip("the race detector allocates")
 	}
 	ours, theirs := instantPools(t)

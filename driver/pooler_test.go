@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // pooler is a connection pooler in transaction mode: a client has a server
@@ -188,7 +189,7 @@ func TestTransactionPooler(t *testing.T) {
 	for _, mode := range []string{"exec", "simple_protocol", "cache_describe"} {
 		t.Run(mode, func(t *testing.T) {
 			p, dsn := startPooler(t)
-			db := openDSN(t, withParams(dsn, "default_query_exec_mode="+mode, "statement_cache_capacity=0", "session_reset=off"))
+			db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, "default_query_exec_mode="+mode, "statement_cache_capacity=0", "session_reset=off"))
 			poolerWork(t, db)
 			require.Empty(t, p.names(), "no named statement was made or used")
 		})
@@ -196,9 +197,9 @@ func TestTransactionPooler(t *testing.T) {
 	t.Run("with the commit fence", func(t *testing.T) {
 		p, dsn := startPooler(t)
 		params := append(installFence(t, sharedServer(t), "fences.pooled"), "default_query_exec_mode=exec", "statement_cache_capacity=0", "session_reset=off")
-		db := openDSN(t, withParams(dsn, params...))
+		db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, params...))
 		rows := func() int64 {
-			status, err := clusterOf(t, db).FenceStatus(t.Context())
+			status, err := drivertest.ClusterOf(t, db).FenceStatus(t.Context())
 			require.NoError(t, err)
 			return status.Rows - status.Marks
 		}
@@ -209,7 +210,7 @@ func TestTransactionPooler(t *testing.T) {
 	})
 	// In the default mode there are some: the count is able to find them.
 	p, dsn := startPooler(t)
-	_, _ = openDSN(t, dsn).Exec("select $1::int", 1) // works if it meets the same session twice
+	_, _ = drivertest.OpenDSN(t, dsn).Exec("select $1::int", 1) // works if it meets the same session twice
 	require.NotEmpty(t, p.names())
 }
 
@@ -218,10 +219,10 @@ func TestTransactionPooler(t *testing.T) {
 // is missing that a flush before had prepared.
 func TestDefaultsBehindTransactionPooler(t *testing.T) {
 	_, dsn := startPooler(t)
-	poolerWork(t, openDSN(t, dsn))
+	poolerWork(t, drivertest.OpenDSN(t, dsn))
 
 	p, dsn := startPooler(t)
-	db := openDSN(t, withParams(dsn, "engine=dsql", "session_reset=off"))
+	db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, "engine=dsql", "session_reset=off"))
 	for i := range 20 {
 		for _, text := range []string{"select $1::int", "select $1::int + 0", "select -(-$1::int)"} {
 			var got int

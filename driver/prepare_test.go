@@ -13,6 +13,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
@@ -38,7 +39,7 @@ func TestPrepareReportsMistakes(t *testing.T) {
 			requireState(t, err, code)
 			require.Equal(t, cluster.DefinitelyAborted, cluster.OutcomeOf(err))
 		}
-		checkIdle(t, db)
+		drivertest.CheckIdle(t, db)
 	}
 	db := open(t, "prepare=lazy")
 	stmt, err := db.Prepare("select * from no_such_table")
@@ -73,7 +74,7 @@ func TestPrepareSeesItsSession(t *testing.T) {
 	_, err = conn.PrepareContext(ctx, "select * from prepare_temp")
 	require.NoError(t, err)
 	require.NoError(t, conn.Close())
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 
 	// A transaction that hasn't begun on the server isn't begun for it.
 	tx, err = db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelSerializable})
@@ -106,7 +107,7 @@ func TestPrepareWithoutNode(t *testing.T) {
 func preparesOf(t *testing.T, params ...string) (*sql.DB, func() int) {
 	t.Helper()
 	rec := &traceLog{}
-	db := openWith(t, withParams(sharedServer(t), params...), func(c *driver.Config) { c.Nodes[0].Conn.Tracer = rec })
+	db := openWith(t, drivertest.WithParams(sharedServer(t), params...), func(c *driver.Config) { c.Nodes[0].Conn.Tracer = rec })
 	return db, func() int {
 		rec.mu.Lock()
 		defer rec.mu.Unlock()
@@ -194,7 +195,7 @@ func TestPrepareEndsTransaction(t *testing.T) {
 		require.Error(t, err, "before: %q", before)
 		require.ErrorIs(t, tx.Commit(), cluster.ErrTxAborted)
 	}
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }
 
 // While rows are open the server can't be asked, and COPY from the client never works.
@@ -225,7 +226,7 @@ func TestPrepareOnStandby(t *testing.T) {
 	primary := pgtest.Start(t, pgtest.Options{})
 	standby := primary.Standby(t)
 	both := strings.Replace(primary.DSN(), primary.Addr(), primary.Addr()+","+standby.Addr(), 1)
-	db := openDSN(t, withParams(both, "read_from=prefer_replicas"))
+	db := drivertest.OpenDSN(t, drivertest.WithParams(both, "read_from=prefer_replicas"))
 	direct, err := sql.Open("pgx", standby.DSN())
 	require.NoError(t, err)
 	defer direct.Close()
@@ -238,7 +239,7 @@ func TestPrepareOnStandby(t *testing.T) {
 	_, err = db.Prepare("select * from no_such_table")
 	requireState(t, err, "42P01")
 
-	alone := openDSN(t, withParams(standby.DSN(), "read_from=any", "acquire_timeout=2s"))
+	alone := drivertest.OpenDSN(t, drivertest.WithParams(standby.DSN(), "read_from=any", "acquire_timeout=2s"))
 	_, err = alone.Prepare("create table anything (a int)")
 	require.NoError(t, err)
 	_, err = alone.Prepare("insert into no_such_table values (1)")

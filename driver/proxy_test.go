@@ -7,10 +7,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
 
@@ -121,30 +121,20 @@ func proxied(t *testing.T, params ...string) (*sql.DB, *loser) {
 	t.Helper()
 	dsn := sharedServer(t)
 	proxy := startLoser(t, shared.server.Addr())
-	return openDSN(t, withParams(strings.Replace(dsn, shared.server.Addr(), proxy.addr(), 1), params...)), proxy
+	return drivertest.OpenDSN(t, drivertest.WithParams(strings.Replace(dsn, shared.server.Addr(), proxy.addr(), 1), params...)), proxy
 }
 
 // throughProxy opens a DB on a server behind a proxy.
 func throughProxy(t testing.TB, dsn, addr string, params ...string) (*sql.DB, *faultproxy.Proxy) {
 	t.Helper()
 	proxy := startProxy(t, addr)
-	db := openDSN(t, withParams(strings.Replace(dsn, addr, proxy.Addr().String(), 1), params...))
+	db := drivertest.OpenDSN(t, drivertest.WithParams(strings.Replace(dsn, addr, proxy.Addr().String(), 1), params...))
 	require.NoError(t, db.Ping())
 	seldom := func(param string) bool { return strings.HasPrefix(param, "probe_interval=") }
 	if slices.Contains(params, "commit_fence=table") && !slices.ContainsFunc(params, seldom) {
-		probed(t, db, 2) // the second one examines the fence table on a connection of its own
+		drivertest.Probed(t, db, 2) // the second one examines the fence table on a connection of its own
 	}
 	return db, proxy
-}
-
-// probed returns when the first node has answered some further probes.
-func probed(t testing.TB, db *sql.DB, times int) {
-	t.Helper()
-	took := map[time.Duration]bool{} // no two take the same time
-	require.Eventually(t, func() bool {
-		took[clusterOf(t, db).Stats().Nodes[0].RoundTrip] = true
-		return len(took) > times
-	}, 20*time.Second, time.Millisecond)
 }
 
 // atSync returns a rule that acts at the Sync behind the first message to the

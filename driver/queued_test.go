@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
@@ -33,7 +34,7 @@ func peers(t *testing.T, server *pgtest.Server, settings map[string]string, work
 		pooler := server.Bouncer(t, pgtest.BouncerOptions{Settings: settings, Users: []string{"app"}})
 		dsn := strings.Replace(pooler.DSN(), "postgres@", "app@", 1) + "&default_query_exec_mode=exec"
 		if driver == "anywriter" {
-			dsn = patient(dsn)
+			dsn = drivertest.Patient(dsn)
 		}
 		db, err := sql.Open(driver, dsn)
 		require.NoError(t, err)

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
@@ -69,7 +70,7 @@ func TestRaisedConnectionError(t *testing.T) {
 			var rows int
 			require.NoError(t, db.QueryRow("select count(*) from raised").Scan(&rows))
 			require.Equal(t, 1, rows)
-			checkIdle(t, db)
+			drivertest.CheckIdle(t, db)
 		})
 	}
 }
@@ -79,7 +80,7 @@ func TestRaisedConnectionError(t *testing.T) {
 // work is undone, the commit fence included, which knows of the local part alone.
 func TestForeignCommitLost(t *testing.T) {
 	server := pgtest.Start(t, pgtest.Options{})
-	if control(t, server, "select count(*) from pg_available_extensions where name = 'postgres_fdw'") == "0" {
+	if drivertest.Control(t, server, "select count(*) from pg_available_extensions where name = 'postgres_fdw'") == "0" {
 		t.Skip("this PostgreSQL comes without postgres_fdw")
 	}
 	proxy := startProxy(t, server.Addr())
@@ -90,11 +91,11 @@ func TestForeignCommitLost(t *testing.T) {
 		"create user mapping for postgres server far options (user 'postgres')",
 		"create foreign table away (id int) server far options (table_name 'target')",
 	} {
-		control(t, server, text)
+		drivertest.Control(t, server, text)
 	}
 	id := 0
 	for name, params := range map[string][]string{"plain": nil, "fence": installFence(t, server.DSN(), "fences.far")} {
-		db := openDSN(t, withParams(server.DSN(), params...))
+		db := drivertest.OpenDSN(t, drivertest.WithParams(server.DSN(), params...))
 		inTx := func(last func(context.Context) context.Context) func(string) error {
 			return func(text string) error {
 				return driver.RunTx(t.Context(), db, nil, func(ctx context.Context, tx *sql.Tx) error {
@@ -117,12 +118,12 @@ func TestForeignCommitLost(t *testing.T) {
 				err := run(fmt.Sprintf("insert into away values (%d)", id))
 				require.Equal(t, 1, armed.Fired())
 				armed.Remove()
-				require.Equal(t, "1", control(t, server, fmt.Sprintf("select count(*) from target where id = %d", id)))
+				require.Equal(t, "1", drivertest.Control(t, server, fmt.Sprintf("select count(*) from target where id = %d", id)))
 				require.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "%v", err)
 				var unknown *driver.OutcomeUnknownError
 				require.ErrorAs(t, err, &unknown)
 				require.Equal(t, []any{"08006", 1}, []any{unknown.SQLState, unknown.Attempts})
-				checkIdle(t, db)
+				drivertest.CheckIdle(t, db)
 			})
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // withPgx runs f on the pgx connection of a checkout.
@@ -94,5 +95,5 @@ func TestBulkThroughRaw(t *testing.T) {
 	require.ErrorIs(t, tx.Commit(), driver.ErrTxAborted)
 	require.Equal(t, 6, rows())
 	require.NoError(t, conn.Close())
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest"
@@ -17,11 +18,11 @@ import (
 // and again with a fault of the network, because then the nodes judge every commit.
 func TestConformanceOverPostgres(t *testing.T) {
 	takesLong(t)
-	sim := startSim(t, simnode.Config{Postgres: sharedServer(t), MaxConnections: 200})
+	sim := drivertest.StartSim(t, simnode.Config{Postgres: sharedServer(t), MaxConnections: 200})
 	run := func(t *testing.T, params ...string) {
 		sqltest.Run(t, sqltest.Target{
 			Name: "relay",
-			Open: func(t *testing.T) *sql.DB { return openSim(t, sim, false, params...) },
+			Open: func(t *testing.T) *sql.DB { return drivertest.OpenSim(t, sim, false, params...) },
 			Capabilities: sqltest.Capabilities{
 				Arrays: true, JSON: true, Serializable: true, RowLocks: true, SessionReset: true, MultipleResults: true,
 			},
@@ -41,7 +42,7 @@ func TestConformanceOverPostgres(t *testing.T) {
 func TestBankOverPostgres(t *testing.T) {
 	takesLong(t)
 	const seed = 5
-	sim := startSim(t, simnode.Config{Seed: seed, Postgres: sharedServer(t)})
+	sim := drivertest.StartSim(t, simnode.Config{Seed: seed, Postgres: sharedServer(t)})
 	bank(t, sim, false, seed, 10*time.Second, "go test ./driver -run TestBankOverPostgres")
 }
 
@@ -49,7 +50,7 @@ func TestBankOverPostgres(t *testing.T) {
 // server is encrypted, although the clients' way to the nodes isn't.
 func TestNodesSpeakTLSWithPostgres(t *testing.T) {
 	_, _, encrypted := secured(t)
-	sim := startSim(t, simnode.Config{Postgres: encrypted})
+	sim := drivertest.StartSim(t, simnode.Config{Postgres: encrypted})
 	for _, name := range []string{"pgx", "anywriter"} {
 		db, err := sql.Open(name, sim.DSN())
 		require.NoError(t, err)
@@ -63,11 +64,11 @@ func TestNodesSpeakTLSWithPostgres(t *testing.T) {
 // TestBouncerInFrontOfNode: a pooler mixes the sessions of a node in front of PostgreSQL.
 func TestBouncerInFrontOfNode(t *testing.T) {
 	server := sharedServer(t)
-	sim := startSim(t, simnode.Config{Postgres: server})
+	sim := drivertest.StartSim(t, simnode.Config{Postgres: server})
 	pooler := shared.server.Bouncer(t, pgtest.BouncerOptions{
 		Backend: sim.Node(1).Addr(), Settings: map[string]string{"pool_mode": "transaction", "default_pool_size": "3"},
 	})
-	db := openDSN(t, patient(pooler.DSN()))
+	db := drivertest.OpenDSN(t, drivertest.Patient(pooler.DSN()))
 	var running sync.WaitGroup
 	for i := range 12 {
 		running.Go(func() { // ends after its rounds

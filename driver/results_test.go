@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // shapeCase is a text whose columns are fixed by something else.
@@ -76,7 +77,7 @@ func TestResultsChangeBehindBouncer(t *testing.T) {
 			continue // a name belongs to one server session
 		}
 		t.Run(c.name, func(t *testing.T) {
-			db := openDSN(t, withParams(b.DSN(), "max_conns_per_node=1"))
+			db := drivertest.OpenDSN(t, drivertest.WithParams(b.DSN(), "max_conns_per_node=1"))
 			for i := range 9 {
 				checkShape(t, db, c, i*2%3)
 			}
@@ -126,7 +127,7 @@ func checkShape(t *testing.T, db *sql.DB, c shapeCase, round int) {
 // an error, and the connection goes on.
 func TestRowThatDoesntFit(t *testing.T) {
 	var running sync.WaitGroup
-	config, err := driver.ParseConfig(patient("postgres://u@one:1/db?sslmode=disable"))
+	config, err := driver.ParseConfig(drivertest.Patient("postgres://u@one:1/db?sslmode=disable"))
 	require.NoError(t, err)
 	config.DialFunc = func(context.Context, string, string) (net.Conn, error) {
 		client, server := net.Pipe()
@@ -196,7 +197,7 @@ func TestColumnsChangeBehindBouncer(t *testing.T) {
 		"'pg_class'::regclass": "pg_class", "'12:30+02'::timetz": "12:30:00+02", "(select c from pg_class c limit 0)": "",
 	} {
 		t.Run(value, func(t *testing.T) {
-			db := openDSN(t, withParams(b.DSN(), "max_conns_per_node=1"))
+			db := drivertest.OpenDSN(t, drivertest.WithParams(b.DSN(), "max_conns_per_node=1"))
 			exec := func(text string) {
 				_, err := db.ExecContext(t.Context(), text)
 				require.NoError(t, err)

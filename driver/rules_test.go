@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // A function of the application's own may change the session without the text
@@ -31,7 +33,7 @@ func TestStrictResetSeesUnknownFunctions(t *testing.T) {
 // with plain pgx, also when there are others in the pool.
 func TestOffMeetsTheSameSession(t *testing.T) {
 	db := open(t, "session_reset=off", "min_idle=4")
-	require.Eventually(t, func() bool { return clusterOf(t, db).Stats().Nodes[0].Idle >= 4 }, 20*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return drivertest.ClusterOf(t, db).Stats().Nodes[0].Idle >= 4 }, 20*time.Second, time.Millisecond)
 	_, err := db.Exec("set statement_timeout = '70s'")
 	require.NoError(t, err)
 	first := pid(t, db)
@@ -46,7 +48,7 @@ func TestConnectionsPerNode(t *testing.T) {
 	db := open(t, "max_conns_per_node=3", "min_idle=2", "acquire_timeout=10s")
 	db.SetMaxOpenConns(0)
 	node := func() (conns, idle int) {
-		n := clusterOf(t, db).Stats().Nodes[0]
+		n := drivertest.ClusterOf(t, db).Stats().Nodes[0]
 		return n.Conns, n.Idle
 	}
 	require.Eventually(t, func() bool { _, idle := node(); return idle == 2 }, 20*time.Second, time.Millisecond, "warm before the first statement")
@@ -61,5 +63,5 @@ func TestConnectionsPerNode(t *testing.T) {
 	running.Wait()
 	conns, _ := node()
 	require.LessOrEqual(t, conns, 3)
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }

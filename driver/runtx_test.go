@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // A conflict that a statement meets on PostgreSQL is tried again whatever the
@@ -75,7 +76,7 @@ func TestErrorsThatAClosureHides(t *testing.T) {
 			}
 		})
 	}
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }
 
 // ROLLBACK TO gives back what a failed statement spoiled: the transaction can be
@@ -113,7 +114,7 @@ func TestSavepointHeals(t *testing.T) {
 	var n int
 	require.NoError(t, db.QueryRow("select count(*) from late_healed").Scan(&n))
 	require.Equal(t, 1, n)
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }
 
 // Two transactions that take row locks in opposite order: PostgreSQL ends one of
@@ -156,7 +157,7 @@ func TestDeadlockIsRetried(t *testing.T) {
 	var low, high int
 	require.NoError(t, db.QueryRow("select min(n), max(n) from locked").Scan(&low, &high))
 	require.Equal(t, []int{2, 2}, []int{low, high})
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }
 
 // The deadline of an attempt cuts a statement short on PostgreSQL, too; the
@@ -203,5 +204,5 @@ func TestAttemptTimeoutOnPostgres(t *testing.T) {
 	var n int
 	require.NoError(t, db.QueryRow("select count(*) from cut").Scan(&n))
 	require.Equal(t, 1, n)
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -30,13 +31,13 @@ type ledger struct {
 func inVirtualTime(t *testing.T, test func(t *testing.T, l *ledger), params ...string) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		sim := startSim(t, simnode.Config{InMemory: true, Latency: 100 * time.Microsecond})
-		l := &ledger{t: t, sim: sim, db: openSim(t, sim, true, params...)}
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 100 * time.Microsecond})
+		l := &ledger{t: t, sim: sim, db: drivertest.OpenSim(t, sim, true, params...)}
 		defer func() { require.NoError(t, l.db.Close()) }()
 		_, err := l.db.ExecContext(t.Context(), "create table ledger (id int primary key, n int); insert into ledger values (1, 0)")
 		require.NoError(t, err)
 		test(t, l)
-		checkIdle(t, l.db)
+		drivertest.CheckIdle(t, l.db)
 	})
 }
 
@@ -356,7 +357,7 @@ func TestClosureOutlivesItsContext(t *testing.T) {
 		began := time.Now()
 		runs, err := l.run(ctx, nil, func(context.Context, *sql.Tx, int) error {
 			time.Sleep(time.Minute)
-			require.Zero(t, clusterOf(t, l.db).Leases())
+			require.Zero(t, drivertest.ClusterOf(t, l.db).Leases())
 			require.Zero(t, l.db.Stats().InUse)
 			return nil
 		})
@@ -391,7 +392,7 @@ func TestClosureLeavesByPanicOrGoexit(t *testing.T) {
 					})
 					running.Wait()
 					synctest.Wait()
-					checkIdle(t, l.db)
+					drivertest.CheckIdle(t, l.db)
 					return recovered
 				}
 				require.Equal(t, "closure", leave(func() { panic("closure") }))
@@ -485,7 +486,7 @@ func TestConflictAfterCommitAsText(t *testing.T) {
 	var halves int
 	require.NoError(t, db.QueryRow("select count(*) from first_half").Scan(&halves))
 	require.Equal(t, 1, halves)
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }
 
 // On a sql.Conn a lost connection ends RunTx at once: nothing can follow.
@@ -680,7 +681,7 @@ func TestRetryOfForeignTransactions(t *testing.T) {
 		}
 
 		// Its limits are those of RunTx, the cluster's budget and waits included.
-		retries := clusterOf(t, l.db).Stats().Nodes[0].Retries
+		retries := drivertest.ClusterOf(t, l.db).Stats().Nodes[0].Retries
 		runs = 0
 		err = driver.Retry(t.Context(), &driver.TxOptions{MaxAttempts: 3}, func(ctx context.Context) error {
 			runs++
@@ -688,7 +689,7 @@ func TestRetryOfForeignTransactions(t *testing.T) {
 		})
 		require.Equal(t, 3, runs)
 		require.Equal(t, "40001", requireGaveUp(t, err, cluster.StopAttempts, 3).SQLState)
-		require.Equal(t, retries+2, clusterOf(t, l.db).Stats().Nodes[0].Retries)
+		require.Equal(t, retries+2, drivertest.ClusterOf(t, l.db).Stats().Nodes[0].Retries)
 
 		// What isn't the driver's comes back as it is.
 		foreign := errors.New("not found")

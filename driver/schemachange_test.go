@@ -16,6 +16,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // splitter is a server in memory that commits an open transaction when a schema
@@ -442,7 +443,7 @@ func TestUncategorizedError(t *testing.T) {
 		_, err := db.Exec("insert a")
 		require.ErrorContains(t, err, "XXUUU")
 	}
-	node := clusterOf(t, db).Stats().Nodes[0]
+	node := drivertest.ClusterOf(t, db).Stats().Nodes[0]
 	require.Equal(t, health.Up, node.State)
 	require.Equal(t, health.BreakerClosed, node.Breaker)
 }

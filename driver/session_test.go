@@ -14,6 +14,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 func pid(t testing.TB, q interface {
@@ -29,12 +30,12 @@ func pid(t testing.TB, q interface {
 // One handle serves statements on all nodes; a sql.Conn and what happens in it
 // stays on one server session.
 func TestAffinity(t *testing.T) {
-	_, dsn := servers(t, 3)
-	db := openDSN(t, dsn+"&balancer=round_robin&probe_interval=1m") // a late probe would shift the shares
+	_, dsn := drivertest.Servers(t, 3)
+	db := drivertest.OpenDSN(t, dsn+"&balancer=round_robin&probe_interval=1m") // a late probe would shift the shares
 	db.SetMaxOpenConns(1)
 	ctx := context.Background()
 	for i := range 3 {
-		waitState(t, db, i, health.Up)
+		drivertest.WaitState(t, db, i, health.Up)
 	}
 	stmt, err := db.Prepare("select inet_server_port()")
 	require.NoError(t, err)
@@ -64,13 +65,13 @@ func TestAffinity(t *testing.T) {
 		require.NoError(t, tx.Rollback())
 	}
 	require.NoError(t, conn.Close())
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }
 
 func TestEmptyTransactionTakesNoConnection(t *testing.T) {
 	db := open(t)
 	require.NoError(t, db.Ping())
-	picks := clusterOf(t, db).Stats().Nodes[0].Picks
+	picks := drivertest.ClusterOf(t, db).Stats().Nodes[0].Picks
 	for range 5 {
 		tx, err := db.BeginTx(context.Background(), &sql.TxOptions{Isolation: sql.LevelSerializable, ReadOnly: true})
 		require.NoError(t, err)
@@ -79,7 +80,7 @@ func TestEmptyTransactionTakesNoConnection(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, tx.Rollback())
 	}
-	require.Equal(t, picks, clusterOf(t, db).Stats().Nodes[0].Picks)
+	require.Equal(t, picks, drivertest.ClusterOf(t, db).Stats().Nodes[0].Picks)
 }
 
 func TestTransactionOptions(t *testing.T) {
@@ -102,7 +103,7 @@ func TestTransactionOptions(t *testing.T) {
 	}
 	_, err := db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelLinearizable})
 	require.ErrorContains(t, err, "serializable", "the error says what is known")
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }
 
 func TestFirstStatementFails(t *testing.T) {
@@ -116,7 +117,7 @@ func TestFirstStatementFails(t *testing.T) {
 		require.ErrorContains(t, err, "25P02", bad)
 		require.ErrorIs(t, tx.Commit(), driver.ErrTxAborted, bad)
 	}
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }
 
 // Several commands and Raw send the pending BEGIN by itself first.
@@ -176,7 +177,7 @@ func TestRollbackKeepsConnection(t *testing.T) {
 		cancel()
 		err = tx.Commit()
 		require.Error(t, err)
-		checkIdle(t, db)
+		drivertest.CheckIdle(t, db)
 	}
 	require.Equal(t, first, pid(t, db))
 }
@@ -216,7 +217,7 @@ func TestStaleStatements(t *testing.T) {
 	_, err = other.Exec("alter table stale add b text default 'x'")
 	require.NoError(t, err)
 	require.Len(t, read(), 4, "0A000 'cached plan must not change result type' is healed")
-	require.Zero(t, clusterOf(t, db).Leases())
+	require.Zero(t, drivertest.ClusterOf(t, db).Leases())
 
 	// As the first statement of a transaction too; later it is reported.
 	_, err = other.Exec("alter table stale add c text default 'y'")
@@ -280,7 +281,7 @@ func TestLostSession(t *testing.T) {
 	require.ErrorIs(t, err, driver.ErrSessionLost)
 	require.NoError(t, conn.Close())
 	require.NoError(t, db.Ping())
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }
 
 // conn.Exec("BEGIN") must not let the next write go elsewhere, nor be retried.
@@ -308,7 +309,7 @@ func TestHandMadeTransaction(t *testing.T) {
 	var n int
 	require.NoError(t, db.QueryRow("select count(*) from hand").Scan(&n))
 	require.Equal(t, 1, n)
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }
 
 type panicking struct{}
@@ -339,7 +340,7 @@ func TestPanickingValuer(t *testing.T) {
 			require.ErrorContains(t, err, "valuer", mode)
 			require.NoError(t, tx.Rollback())
 		}
-		checkIdle(t, db)
+		drivertest.CheckIdle(t, db)
 	}
 }
 
@@ -351,7 +352,7 @@ func TestRunTxPanicRollsBack(t *testing.T) {
 			panic("closure")
 		})
 	})
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 	boom := errors.New("business rule")
 	runs := 0
 	err := driver.RunTx(context.Background(), db, nil, func(ctx context.Context, tx *sql.Tx) error {
@@ -362,7 +363,7 @@ func TestRunTxPanicRollsBack(t *testing.T) {
 	})
 	require.ErrorIs(t, err, boom)
 	require.Equal(t, 1, runs)
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }
 
 func TestRetry(t *testing.T) {
@@ -425,7 +426,7 @@ func TestNamedArgsAndOptions(t *testing.T) {
 	require.ErrorContains(t, err, "expected 1 arguments, got 0")
 	_, err = db.Exec("select $1::int", 1, 2)
 	require.ErrorContains(t, err, "expected 1 arguments, got 2")
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }
 
 func TestContextErrors(t *testing.T) {
@@ -441,18 +442,18 @@ func TestContextErrors(t *testing.T) {
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 	require.Less(t, time.Since(began), 20*time.Second)
 	require.NoError(t, db.Ping())
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 	var down bool
-	for _, n := range clusterOf(t, db).Stats().Nodes {
+	for _, n := range drivertest.ClusterOf(t, db).Stats().Nodes {
 		down = down || !n.State.Serving()
 	}
 	require.False(t, down, "a caller's deadline is no fault of the node")
 }
 
 func TestClosedDB(t *testing.T) {
-	checkGoroutines(t)
+	drivertest.CheckGoroutines(t)
 	db := open(t)
-	c := clusterOf(t, db)
+	c := drivertest.ClusterOf(t, db)
 	rows, err := db.Query("select generate_series(1, 100000)")
 	require.NoError(t, err)
 	require.NoError(t, db.Close())

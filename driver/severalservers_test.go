@@ -21,13 +21,14 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
 // named opens a host name that stands for the given servers, which may change.
 func named(t *testing.T, servers *addressList, options ...string) *sql.DB {
 	t.Helper()
-	return openWith(t, withParams("postgres://postgres@bank.example/postgres?sslmode=disable", options...), func(c *driver.Config) {
+	return openWith(t, drivertest.WithParams("postgres://postgres@bank.example/postgres?sslmode=disable", options...), func(c *driver.Config) {
 		c.Nodes[0].Conn.LookupFunc = servers.lookup
 	})
 }
@@ -84,7 +85,7 @@ func TestNameOfPrimaryAndStandby(t *testing.T) {
 	for _, conn := range held {
 		require.NoError(t, conn.Close())
 	}
-	require.Equal(t, health.Up, clusterOf(t, db).Stats().Nodes[0].State)
+	require.Equal(t, health.Up, drivertest.ClusterOf(t, db).Stats().Nodes[0].State)
 	require.NoError(t, primary.Kill())
 	require.NoError(t, standby.Promote())
 	began := time.Now()
@@ -265,7 +266,7 @@ func TestNameWithSickServer(t *testing.T) {
 func TestNameOfCopies(t *testing.T) {
 	takesLong(t)
 	servers := []*pgtest.Server{pgtest.Start(t, everywhere), pgtest.Start(t, everywhere)}
-	db := openWith(t, withParams("postgres://postgres@bank.example/postgres?sslmode=disable", "min_idle=0"), func(c *driver.Config) {
+	db := openWith(t, drivertest.WithParams("postgres://postgres@bank.example/postgres?sslmode=disable", "min_idle=0"), func(c *driver.Config) {
 		c.Nodes[0].Conn.LookupFunc = addressesOf(servers...).lookup
 		c.Events.StateChanged = func(_ string, to health.State, reason health.Reason) {
 			if to == health.Down {
@@ -322,8 +323,8 @@ func TestNameOfCopies(t *testing.T) {
 	}
 	for _, s := range servers {
 		require.NoError(t, s.Kill())
-		began := clusterOf(t, db).Stats().Nodes[0].Picks
-		require.Eventually(t, func() bool { return clusterOf(t, db).Stats().Nodes[0].Picks > began+1000 }, 20*time.Second, time.Millisecond)
+		began := drivertest.ClusterOf(t, db).Stats().Nodes[0].Picks
+		require.Eventually(t, func() bool { return drivertest.ClusterOf(t, db).Stats().Nodes[0].Picks > began+1000 }, 20*time.Second, time.Millisecond)
 		require.NoError(t, s.Restart())
 	}
 	close(stop)
@@ -348,7 +349,7 @@ func TestNameBesideItsServer(t *testing.T) {
 	require.Eventually(t, func() bool {
 		_, err := db.Exec("insert a")
 		require.NoError(t, err)
-		nodes := clusterOf(t, db).Stats().Nodes
+		nodes := drivertest.ClusterOf(t, db).Stats().Nodes
 		require.Empty(t, nodes[0].Note+nodes[1].Note)
 		return nodes[0].Picks > 0 && nodes[1].Picks > 0
 	}, 10*time.Second, time.Millisecond)

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
@@ -48,13 +49,13 @@ func TestProgramsShareAPooler(t *testing.T) {
 	pooler := shared.server.Bouncer(t, pgtest.BouncerOptions{
 		Settings: map[string]string{"pool_mode": "session", "default_pool_size": "20"},
 	})
-	one, two := openDSN(t, pooler.DSN()), openDSN(t, pooler.DSN())
+	one, two := drivertest.OpenDSN(t, pooler.DSN()), drivertest.OpenDSN(t, pooler.DSN())
 	stop := make(chan struct{})
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer close(stop)
 	first := keepBusy(t, &running, one, stop)
-	require.Eventually(t, func() bool { return clusterOf(t, one).Stats().Nodes[0].Conns == 16 && first.Load() > 1000 },
+	require.Eventually(t, func() bool { return drivertest.ClusterOf(t, one).Stats().Nodes[0].Conns == 16 && first.Load() > 1000 },
 		20*time.Second, 10*time.Millisecond)
 	second := keepBusy(t, &running, two, stop)
 	var before [2]int64
@@ -75,7 +76,7 @@ func TestOnlySessionOfAPooler(t *testing.T) {
 	pooler := shared.server.Bouncer(t, pgtest.BouncerOptions{
 		Settings: map[string]string{"pool_mode": "session", "default_pool_size": "1"},
 	})
-	db := openDSN(t, pooler.DSN())
+	db := drivertest.OpenDSN(t, pooler.DSN())
 	for began := time.Now(); time.Since(began) < 8*time.Second; {
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		_, err := db.ExecContext(ctx, "select 1")

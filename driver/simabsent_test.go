@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -16,8 +17,8 @@ import (
 func TestAbsentOnSimulator(t *testing.T) { synctest.Test(t, absentOnSimulator) }
 
 func absentOnSimulator(t *testing.T) {
-	sim := startSim(t, simnode.Config{InMemory: true})
-	db := openSim(t, sim, true)
+	sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
+	db := drivertest.OpenSim(t, sim, true)
 	defer func() { require.NoError(t, db.Close()) }()
 	_, err := db.Exec("create table here (id int primary key)")
 	require.NoError(t, err)

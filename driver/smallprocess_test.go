@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // smallProcess is a connection whose BackendKeyData has the process ID 1.
@@ -45,7 +46,7 @@ func TestPoolerWithSmallProcessID(t *testing.T) {
 	})
 	_, err = db.Exec("prepare ours as select 1")
 	require.NoError(t, err)
-	checkIdle(t, db) // after the session's reset
+	drivertest.CheckIdle(t, db) // after the session's reset
 	_, err = neighbour.Exec("execute theirs")
 	require.NoError(t, err)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // TestConcurrentIndexThatFails holds that an index built in several transactions,
@@ -53,7 +54,7 @@ func TestConcurrentIndexThatFails(t *testing.T) {
 	_, err = tx.Exec("vacuum steps")
 	require.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err), "in a transaction: %v", err)
 	require.NoError(t, tx.Rollback())
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }
 
 func requireUnknown(t *testing.T, err error, state string) {
@@ -72,7 +73,7 @@ func TestConcurrentIndexInDeadlock(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	// The server looks for deadlocks in the session of the index alone.
-	db := openDSN(t, withParams(sharedServer(t), "deadlock_timeout=2s"))
+	db := drivertest.OpenDSN(t, drivertest.WithParams(sharedServer(t), "deadlock_timeout=2s"))
 	control := openPgx(t)
 	for _, text := range []string{"drop table if exists stepslock cascade", "create table stepslock (v int)"} {
 		_, err := control.Exec(text)
@@ -162,6 +163,6 @@ func TestRefusedBeforeItRan(t *testing.T) {
 				require.Equal(t, want, driver.OutcomeOf(err), "%s: %s: %v", mode, text, err)
 			}
 		}
-		checkIdle(t, db)
+		drivertest.CheckIdle(t, db)
 	}
 }

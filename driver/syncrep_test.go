@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
@@ -24,7 +25,7 @@ type syncPair struct {
 func startSyncPair(t *testing.T) *syncPair {
 	t.Helper()
 	primary := pgtest.Start(t, pgtest.Options{})
-	truth, err := sql.Open("pgx", withParams(primary.DSN(), "synchronous_commit=local"))
+	truth, err := sql.Open("pgx", drivertest.WithParams(primary.DSN(), "synchronous_commit=local"))
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, truth.Close()) })
 	_, err = truth.Exec("create table fenced (id int primary key)")
@@ -79,8 +80,8 @@ func TestFenceWaitsForStandby(t *testing.T) {
 	takesLong(t)
 	pair := startSyncPair(t)
 	params := installFence(t, pair.primary.DSN(), "fences.t")
-	db := openDSN(t, withParams(pair.primary.DSN(), append(params, "fence_resolve_timeout=1500ms")...))
-	patient := openDSN(t, withParams(pair.primary.DSN(), append(params, "fence_resolve_timeout=1m")...))
+	db := drivertest.OpenDSN(t, drivertest.WithParams(pair.primary.DSN(), append(params, "fence_resolve_timeout=1500ms")...))
+	patient := drivertest.OpenDSN(t, drivertest.WithParams(pair.primary.DSN(), append(params, "fence_resolve_timeout=1m")...))
 	pair.requireStandby(t, "*")
 	for i, w := range syncWrites {
 		t.Run(w.name, func(t *testing.T) {
@@ -115,8 +116,8 @@ func TestFenceWaitsForStandby(t *testing.T) {
 func TestFenceWaitsForStandbyAfterEnd(t *testing.T) {
 	takesLong(t)
 	pair := startSyncPair(t)
-	dsn := withParams(pair.primary.DSN(), append(installFence(t, pair.primary.DSN(), "fences.t"), "fence_resolve_timeout=1m")...)
-	db := openDSN(t, dsn)
+	dsn := drivertest.WithParams(pair.primary.DSN(), append(installFence(t, pair.primary.DSN(), "fences.t"), "fence_resolve_timeout=1m")...)
+	db := drivertest.OpenDSN(t, dsn)
 	pair.requireStandby(t, "*")
 	for i, end := range []struct {
 		name string

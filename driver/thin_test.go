@@ -7,14 +7,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 func TestThreeNodes(t *testing.T) {
-	_, dsn := servers(t, 3)
-	db := openDSN(t, dsn+"&balancer=round_robin&probe_interval=1m") // p2c or a probe would leave out a node that is slow by chance
+	_, dsn := drivertest.Servers(t, 3)
+	db := drivertest.OpenDSN(t, dsn+"&balancer=round_robin&probe_interval=1m") // p2c or a probe would leave out a node that is slow by chance
 	ctx := context.Background()
 	for i := range 3 {
-		waitState(t, db, i, health.Up)
+		drivertest.WaitState(t, db, i, health.Up)
 	}
 	seen := map[int]int{}
 	for range 60 {
@@ -42,5 +43,5 @@ func TestThreeNodes(t *testing.T) {
 	require.NoError(t, conn.QueryRowContext(ctx, "select count(*) from a").Scan(&n))
 	require.Equal(t, 5, n)
 	require.NoError(t, conn.Close())
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }

@@ -23,6 +23,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
@@ -71,9 +72,9 @@ func startTLS(t *testing.T) (s *pgtest.Server, dsn, cert string) {
 
 func TestTLSModes(t *testing.T) {
 	s, dsn, cert := startTLS(t)
-	checkGoroutines(t)
+	drivertest.CheckGoroutines(t)
 	for _, mode := range []string{"sslmode=require", "sslmode=verify-full&sslrootcert=" + cert} {
-		db := openDSN(t, dsn+mode)
+		db := drivertest.OpenDSN(t, dsn+mode)
 		var encrypted bool
 		require.NoError(t, db.QueryRow("select ssl from pg_stat_ssl where pid = pg_backend_pid()").Scan(&encrypted))
 		require.True(t, encrypted, mode)
@@ -98,8 +99,8 @@ func TestTLSModes(t *testing.T) {
 // goes out on it, what was flushed is known, and a cut frees the callers.
 func TestTLSFailures(t *testing.T) {
 	s, dsn, _ := startTLS(t)
-	checkGoroutines(t)
-	db := openDSN(t, dsn+"sslmode=require&max_conns_per_node=1&min_idle=1")
+	drivertest.CheckGoroutines(t)
+	db := drivertest.OpenDSN(t, dsn+"sslmode=require&max_conns_per_node=1&min_idle=1")
 	_, err := db.Exec("create table secret (v int)")
 	require.NoError(t, err)
 	control, err := sql.Open("pgx", s.DSN())
@@ -134,14 +135,14 @@ func TestTLSFailures(t *testing.T) {
 	waitActive(t, control, victim)
 	require.NoError(t, control.Close())
 	require.NoError(t, s.Freeze())
-	waitState(t, db, 0, health.Down)
+	drivertest.WaitState(t, db, 0, health.Down)
 	require.Error(t, <-failed)
-	require.Positive(t, clusterOf(t, db).Stats().Nodes[0].Cuts)
+	require.Positive(t, drivertest.ClusterOf(t, db).Stats().Nodes[0].Cuts)
 	require.NoError(t, s.Thaw())
-	waitState(t, db, 0, health.Recovering, health.Up)
+	drivertest.WaitState(t, db, 0, health.Recovering, health.Up)
 	require.NoError(t, db.QueryRow("select count(*) from secret").Scan(&n))
 	require.Equal(t, 5, n)
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }
 
 // terminate ends a server session and returns when it is gone.

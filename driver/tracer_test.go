@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // traceLog is a tracer that writes down the queries, prepares and connects that
@@ -125,10 +126,10 @@ func TestTracers(t *testing.T) {
 	dsn := sharedServer(t)
 	for _, mode := range []string{"cache_statement", "cache_describe", "describe_exec", "exec", "simple_protocol"} {
 		mine, theirs := &traceLog{}, &traceLog{}
-		ours := openWith(t, withParams(dsn, "session_reset=off", "max_conns_per_node=1", "default_query_exec_mode="+mode),
+		ours := openWith(t, drivertest.WithParams(dsn, "session_reset=off", "max_conns_per_node=1", "default_query_exec_mode="+mode),
 			func(c *driver.Config) { c.Nodes[0].Conn.Tracer = mine })
 		tracedWork(t, ours)
-		config, err := pgx.ParseConfig(withParams(dsn, "default_query_exec_mode="+mode))
+		config, err := pgx.ParseConfig(drivertest.WithParams(dsn, "default_query_exec_mode="+mode))
 		require.NoError(t, err)
 		config.Tracer = theirs
 		control := stdlib.OpenDB(*config)

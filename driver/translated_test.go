@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
@@ -25,7 +26,7 @@ func startGerman(t *testing.T) string {
 // A server whose messages are translated is understood like any other.
 func TestTranslatedMessages(t *testing.T) {
 	dsn := startGerman(t)
-	db := openDSN(t, withParams(dsn, "max_conns_per_node=1"))
+	db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, "max_conns_per_node=1"))
 	ctx := context.Background()
 	_, err := db.Exec("create table german (a int primary key)")
 	require.NoError(t, err)

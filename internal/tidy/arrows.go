@@ -9,6 +9,9 @@ import (
 // Module is the import path that arrows are drawn in.
 const Module = "github.com/anywriter/anywriter"
 
+// fixtures is the package that serves tests alone, and so may import both halves.
+const fixtures = "internal/drivertest"
+
 // forbidden says what the files of a package may not import, tests apart. A
 // pattern that ends in "/..." covers the package and everything below it.
 var forbidden = []struct {
@@ -97,6 +100,12 @@ func forbiddenImport(from, path string) string {
 		return ""
 	}
 	local = strings.TrimPrefix(local, "/")
+	switch fixtures {
+	case from:
+		return ""
+	case local:
+		return "only tests may"
+	}
 	for _, rule := range forbidden {
 		if !covers(rule.from, from) {
 			continue

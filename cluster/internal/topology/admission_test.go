@@ -15,6 +15,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -22,15 +23,15 @@ import (
 // away from the clients, and opens the driver on it.
 func farSim(t *testing.T, params ...string) (*simnode.Sim, *sql.DB) {
 	t.Helper()
-	sim := startSim(t, simnode.Config{InMemory: true})
+	sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 	for i := range sim.Nodes() {
 		_, err := sim.SetLatency(simnode.AtClients(), simnode.AtNode(i+1), 500*time.Microsecond, 0)
 		require.NoError(t, err)
 	}
-	db := openSim(t, sim, true, params...)
+	db := drivertest.OpenSim(t, sim, true, params...)
 	db.SetMaxIdleConns(64)
 	for i := range sim.Nodes() {
-		waitState(t, db, i, health.Up)
+		drivertest.WaitState(t, db, i, health.Up)
 	}
 	return sim, db
 }
@@ -63,13 +64,13 @@ func TestTenThousandGoroutines(t *testing.T) {
 		// Twelve at a time of a millisecond each; the statement is prepared once per
 		// connection, which costs another.
 		assert.Less(t, time.Since(began), 900*time.Millisecond)
-		stats := clusterOf(t, db).Stats()
+		stats := drivertest.ClusterOf(t, db).Stats()
 		assert.Zero(t, stats.Queue)
 		for _, n := range stats.Nodes {
 			assert.LessOrEqual(t, n.Conns, 4)
 			assert.InDelta(t, many/3, n.Picks, many/30, "%s", n.Addr)
 		}
-		checkIdle(t, db)
+		drivertest.CheckIdle(t, db)
 	})
 }
 
@@ -112,7 +113,7 @@ func TestQueueTurnsAwayWhoCannotBeServed(t *testing.T) {
 		t.Logf("%d served, %d turned away at once, %d after acquire_timeout", served, atOnce, late)
 		assert.GreaterOrEqual(t, served, 80)
 		assert.Greater(t, atOnce, 800)
-		checkIdle(t, db)
+		drivertest.CheckIdle(t, db)
 	})
 }
 
@@ -153,7 +154,7 @@ func TestQueueShedsByItsOwnKind(t *testing.T) {
 			time.Sleep(time.Millisecond)
 		}
 		time.Sleep(2500 * time.Millisecond)
-		require.Greater(t, clusterOf(t, db).Stats().Queue, 300)
+		require.Greater(t, drivertest.ClusterOf(t, db).Stats().Queue, 300)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		for range 100 {
@@ -176,14 +177,14 @@ func TestQueueShedsByItsOwnKind(t *testing.T) {
 func TestNobodyOvertakesAtARecoveringNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		sim := startSim(t, simnode.Config{InMemory: true, Nodes: 1})
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Nodes: 1})
 		_, err := sim.SetLatency(simnode.AtClients(), simnode.AtNode(1), 500*time.Microsecond, 0)
 		require.NoError(t, err)
-		db := openSim(t, sim, true, "acquire_timeout=60s", "max_conns_per_node=90")
+		db := drivertest.OpenSim(t, sim, true, "acquire_timeout=60s", "max_conns_per_node=90")
 		defer func() { require.NoError(t, db.Close()) }()
-		waitState(t, db, 0, health.Up)
+		drivertest.WaitState(t, db, 0, health.Up)
 		undo := sim.Node(1).Kill()
-		waitState(t, db, 0, health.Down)
+		drivertest.WaitState(t, db, 0, health.Down)
 		var running sync.WaitGroup
 		var mu sync.Mutex
 		var order []int
@@ -207,13 +208,13 @@ func TestNobodyOvertakesAtARecoveringNode(t *testing.T) {
 			start(i)
 			time.Sleep(time.Millisecond)
 		}
-		assert.Equal(t, 1000, clusterOf(t, db).Stats().Queue)
+		assert.Equal(t, 1000, drivertest.ClusterOf(t, db).Stats().Queue)
 		undo()
 		most := 0
 		running.Go(func() { // ends when the node has taken the first and answered them
-			waitState(t, db, 0, health.Recovering)
+			drivertest.WaitState(t, db, 0, health.Recovering)
 			for range 50 {
-				most = max(most, clusterOf(t, db).Stats().Leases)
+				most = max(most, drivertest.ClusterOf(t, db).Stats().Leases)
 				time.Sleep(time.Millisecond)
 			}
 		})
@@ -272,7 +273,7 @@ func TestHerdMeetsARecoveringNode(t *testing.T) {
 		sim, db := farSim(t, "max_conns_per_node=100", "acquire_timeout=20s")
 		defer func() { require.NoError(t, db.Close()) }()
 		undo := sim.Node(2).Kill()
-		waitState(t, db, 1, health.Down)
+		drivertest.WaitState(t, db, 1, health.Down)
 		pinned := driver.WithNode(t.Context(), sim.Node(2).Addr())
 		var running sync.WaitGroup
 		for range 90 { // with the prober's, fewer than the 100 that a server takes
@@ -282,10 +283,10 @@ func TestHerdMeetsARecoveringNode(t *testing.T) {
 			})
 		}
 		time.Sleep(time.Second)
-		before := clusterOf(t, db).Stats().Nodes[1].Opened
+		before := drivertest.ClusterOf(t, db).Stats().Nodes[1].Opened
 		undo()
-		waitState(t, db, 1, health.Recovering)
-		opened := func() int64 { return clusterOf(t, db).Stats().Nodes[1].Opened - before }
+		drivertest.WaitState(t, db, 1, health.Recovering)
+		opened := func() int64 { return drivertest.ClusterOf(t, db).Stats().Nodes[1].Opened - before }
 		time.Sleep(time.Second)
 		assert.LessOrEqual(t, opened(), int64(58), "a burst of eight, and fifty a second")
 		assert.Greater(t, opened(), int64(40))
@@ -293,7 +294,7 @@ func TestHerdMeetsARecoveringNode(t *testing.T) {
 		assert.GreaterOrEqual(t, opened(), int64(90))
 		running.Wait()
 		assert.LessOrEqual(t, opened(), int64(100), "max_conns_per_node: dials that nobody waits for any more go on")
-		checkIdle(t, db)
+		drivertest.CheckIdle(t, db)
 	})
 }
 
@@ -303,7 +304,7 @@ func TestHerdMeetsARecoveringNode(t *testing.T) {
 func TestPlaceIsKeptOverAFailedDial(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		sim := startSim(t, simnode.Config{InMemory: true, Nodes: 2})
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Nodes: 2})
 		cfg, err := driver.ParseConfig(sim.DSN() + "&max_conns_per_node=2&min_idle=0&acquire_timeout=20s&dial_timeout=10s")
 		require.NoError(t, err)
 		var hang atomic.Bool
@@ -318,7 +319,7 @@ func TestPlaceIsKeptOverAFailedDial(t *testing.T) {
 		db := sql.OpenDB(driver.NewConnector(cfg))
 		defer func() { require.NoError(t, db.Close()) }()
 		for i := range sim.Nodes() {
-			waitState(t, db, i, health.Up)
+			drivertest.WaitState(t, db, i, health.Up)
 		}
 		hang.Store(true) // the prober has its connection
 		var running sync.WaitGroup
@@ -341,7 +342,7 @@ func TestPlaceIsKeptOverAFailedDial(t *testing.T) {
 			// Those who met the sick node before they queued are behind who came then.
 			assert.InDelta(t, at, i, 5, "operation %d was served at place %d", i, at)
 		}
-		checkIdle(t, db)
+		drivertest.CheckIdle(t, db)
 	})
 }
 
@@ -374,7 +375,7 @@ func TestPingIsBounded(t *testing.T) {
 		require.Greater(t, took, 80*time.Millisecond)
 		for i, f := range undo {
 			f()
-			waitState(t, db, i, health.Up)
+			drivertest.WaitState(t, db, i, health.Up)
 		}
 
 		for range 6 { // all connections are in use

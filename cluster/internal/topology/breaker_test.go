@@ -12,6 +12,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -25,11 +26,11 @@ func TestLongTrialsDontCloseANode(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				sim := startSim(t, simnode.Config{Nodes: 1, InMemory: true})
-				db := openSim(t, sim, true)
+				sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
+				db := drivertest.OpenSim(t, sim, true)
 				defer func() { require.NoError(t, db.Close()) }()
-				breaker := func() health.BreakerState { return clusterOf(t, db).Stats().Nodes[0].Breaker }
-				waitState(t, db, 0, health.Up)
+				breaker := func() health.BreakerState { return drivertest.ClusterOf(t, db).Stats().Nodes[0].Breaker }
+				drivertest.WaitState(t, db, 0, health.Up)
 				var running sync.WaitGroup
 				for range 8 {
 					running.Go(func() { _, _ = db.ExecContext(t.Context(), "select pg_sleep(0.9)") }) // ends with its statement
@@ -78,10 +79,10 @@ func TestLongTrialsDontCloseANode(t *testing.T) {
 func TestConnectionsOfADialFunc(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		sim := startSim(t, simnode.Config{Nodes: 3, InMemory: true})
-		db := openSim(t, sim, true)
+		sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true})
+		db := drivertest.OpenSim(t, sim, true)
 		defer func() { require.NoError(t, db.Close()) }()
-		node := func() cluster.NodeStats { return clusterOf(t, db).Stats().Nodes[0] }
+		node := func() cluster.NodeStats { return drivertest.ClusterOf(t, db).Stats().Nodes[0] }
 		all := func(sql string) {
 			var running sync.WaitGroup
 			for range 40 {
@@ -92,7 +93,7 @@ func TestConnectionsOfADialFunc(t *testing.T) {
 			}
 			running.Wait()
 		}
-		waitState(t, db, 0, health.Up)
+		drivertest.WaitState(t, db, 0, health.Up)
 		for i := 0; i < 10 && node().Idle <= 8; i++ { // the node's share of one burst is random
 			all("select pg_sleep(0.1)")
 		}

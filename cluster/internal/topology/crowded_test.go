@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -22,13 +23,13 @@ func TestCrowdedServers(t *testing.T) {
 	for name, nodes := range map[string]int{"one": 1, "three": 3} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				sim := startSim(t, simnode.Config{Nodes: nodes, InMemory: true})
-				db := openSim(t, sim, true, "acquire_timeout=2s")
+				sim := drivertest.StartSim(t, simnode.Config{Nodes: nodes, InMemory: true})
+				db := drivertest.OpenSim(t, sim, true, "acquire_timeout=2s")
 				defer func() { require.NoError(t, db.Close()) }()
 				require.NoError(t, db.PingContext(t.Context()))
 				time.Sleep(time.Second)
 				opened := func() (n int64) {
-					for _, s := range clusterOf(t, db).Stats().Nodes {
+					for _, s := range drivertest.ClusterOf(t, db).Stats().Nodes {
 						n += s.Opened
 					}
 					return n
@@ -69,21 +70,21 @@ func TestNoRoomForNow(t *testing.T) {
 	for name, late := range map[string]bool{"opened before": false, "opened meanwhile": true} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				sim := startSim(t, simnode.Config{Nodes: 1, InMemory: true})
-				others := openSim(t, sim, true, "min_idle=0")
+				sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
+				others := drivertest.OpenSim(t, sim, true, "min_idle=0")
 				defer func() { require.NoError(t, others.Close()) }()
 				require.NoError(t, others.PingContext(t.Context())) // two connections
 				room := 2
 				var db *sql.DB
 				if !late {
-					db = openSim(t, sim, true, "min_idle=0")
-					waitState(t, db, 0, health.Up)
+					db = drivertest.OpenSim(t, sim, true, "min_idle=0")
+					drivertest.WaitState(t, db, 0, health.Up)
 					room++ // the prober's
 				}
 				undo, err := sim.Node(1).SetMaxConnections(room)
 				require.NoError(t, err)
 				if late {
-					db = openSim(t, sim, true, "min_idle=0")
+					db = drivertest.OpenSim(t, sim, true, "min_idle=0")
 				}
 				defer func() { require.NoError(t, db.Close()) }()
 				done := make(chan error, 1)
@@ -104,8 +105,8 @@ func TestNoRoomForNow(t *testing.T) {
 func TestNoRoomForGood(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		sim := startSim(t, simnode.Config{Nodes: 1, InMemory: true})
-		others := openSim(t, sim, true, "min_idle=0")
+		sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
+		others := drivertest.OpenSim(t, sim, true, "min_idle=0")
 		defer func() { require.NoError(t, others.Close()) }()
 		used, err := others.BeginTx(t.Context(), nil)
 		require.NoError(t, err)
@@ -114,7 +115,7 @@ func TestNoRoomForGood(t *testing.T) {
 		require.NoError(t, err)
 		_, err = sim.Node(1).SetMaxConnections(1)
 		require.NoError(t, err)
-		db := openSim(t, sim, true)
+		db := drivertest.OpenSim(t, sim, true)
 		defer func() { require.NoError(t, db.Close()) }()
 		began := time.Now()
 		_, err = db.ExecContext(t.Context(), "select 1")

@@ -13,6 +13,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -28,8 +29,8 @@ func TestDialTimeout(t *testing.T) {
 	} {
 		t.Run(params, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				sim := startSim(t, simnode.Config{Nodes: 1, InMemory: true})
-				cfg := config(t, sim.DSN()+params+"&min_idle=0")
+				sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
+				cfg := drivertest.Config(t, sim.DSN()+params+"&min_idle=0")
 				var hang atomic.Bool
 				given := make(chan time.Duration, 100)
 				cfg.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -43,7 +44,7 @@ func TestDialTimeout(t *testing.T) {
 				}
 				db := sql.OpenDB(driver.NewConnector(cfg))
 				defer func() { require.NoError(t, db.Close()) }()
-				waitState(t, db, 0, health.Up)
+				drivertest.WaitState(t, db, 0, health.Up)
 				time.Sleep(time.Second) // the prober's connection is its own from the second probe on
 				hang.Store(true)
 				ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)

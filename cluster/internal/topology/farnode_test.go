@@ -14,6 +14,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -31,27 +32,27 @@ func TestFarNode(t *testing.T) {
 	} {
 		t.Run(fmt.Sprint(c.roundTrip), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				sim := startSim(t, simnode.Config{Nodes: 3, InMemory: true, Roles: map[string]string{"postgres": "secret"}})
+				sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true, Roles: map[string]string{"postgres": "secret"}})
 				sim.SetLatency(simnode.AtClients(), simnode.AtNode(1), c.roundTrip/2, 0)
-				cfg := config(t, strings.Replace(sim.DSN(), "postgres@", "postgres:secret@", 1))
+				cfg := drivertest.Config(t, strings.Replace(sim.DSN(), "postgres@", "postgres:secret@", 1))
 				cfg.DialFunc = sim.Dial
 				db := sql.OpenDB(driver.NewConnector(cfg))
 				defer func() { require.NoError(t, db.Close()) }()
 				serves := func(within time.Duration) {
 					t.Helper()
 					began := time.Now()
-					for !clusterOf(t, db).Stats().Nodes[0].State.Serving() {
+					for !drivertest.ClusterOf(t, db).Stats().Nodes[0].State.Serving() {
 						require.Less(t, time.Since(began), within)
 						time.Sleep(10 * time.Millisecond)
 					}
 				}
 				serves(c.back)
 				if c.roundTrip <= 450*time.Millisecond {
-					require.Zero(t, clusterOf(t, db).Stats().Nodes[0].Cuts, "it was taken for frozen at first")
+					require.Zero(t, drivertest.ClusterOf(t, db).Stats().Nodes[0].Cuts, "it was taken for frozen at first")
 				}
 				time.Sleep(5 * time.Second)
 				start := sim.Node(1).Kill()
-				waitState(t, db, 0, health.Down)
+				drivertest.WaitState(t, db, 0, health.Down)
 				time.Sleep(2 * time.Second)
 				start()
 				require.NoError(t, sim.WaitReady(t.Context()))
@@ -68,7 +69,7 @@ func TestOthersDontDelayACut(t *testing.T) {
 	const limit = 700 * time.Millisecond
 	with := func(t *testing.T, sim *simnode.Sim, others string) driver.Config {
 		t.Helper()
-		return config(t, strings.Replace(sim.DSN(), sim.Node(1).Addr(), sim.Node(1).Addr()+others, 1))
+		return drivertest.Config(t, strings.Replace(sim.DSN(), sim.Node(1).Addr(), sim.Node(1).Addr()+others, 1))
 	}
 	frozen := func(t *testing.T, sim *simnode.Sim, cfg driver.Config, joining bool) {
 		cfg.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -83,36 +84,36 @@ func TestOthersDontDelayACut(t *testing.T) {
 		}
 		db := sql.OpenDB(driver.NewConnector(cfg))
 		defer func() { require.NoError(t, db.Close()) }()
-		waitState(t, db, 0, health.Up)
+		drivertest.WaitState(t, db, 0, health.Up)
 		time.Sleep(2 * time.Second)
 		if joining {
 			next := with(t, sim, ",new1:5432,new2:5432,new3:5432")
 			ctx, cancel := context.WithCancel(t.Context())
 			done := make(chan error, 1)
-			go func() { done <- clusterOf(t, db).SetNodes(ctx, next) }() // ends with ctx
+			go func() { done <- drivertest.ClusterOf(t, db).SetNodes(ctx, next) }() // ends with ctx
 			defer func() { cancel(); require.Error(t, <-done) }()
 			time.Sleep(3 * time.Second)
 		}
 		began := time.Now()
 		defer sim.Node(1).Freeze()()
-		for i := range clusterOf(t, db).Stats().Nodes {
-			if n := clusterOf(t, db).Stats().Nodes[i]; n.Addr != "alias:5432" && n.Addr != sim.Node(1).Addr() {
+		for i := range drivertest.ClusterOf(t, db).Stats().Nodes {
+			if n := drivertest.ClusterOf(t, db).Stats().Nodes[i]; n.Addr != "alias:5432" && n.Addr != sim.Node(1).Addr() {
 				continue
 			}
-			waitState(t, db, i, health.Down)
+			drivertest.WaitState(t, db, i, health.Down)
 			require.Less(t, time.Since(began), limit)
 		}
 	}
 	t.Run("alias", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			sim := startSim(t, simnode.Config{Nodes: 2, InMemory: true})
+			sim := drivertest.StartSim(t, simnode.Config{Nodes: 2, InMemory: true})
 			frozen(t, sim, with(t, sim, ",alias:5432"), false)
 		})
 	})
 	t.Run("joining", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			sim := startSim(t, simnode.Config{Nodes: 3, InMemory: true})
-			frozen(t, sim, config(t, sim.DSN()), true)
+			sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true})
+			frozen(t, sim, drivertest.Config(t, sim.DSN()), true)
 		})
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -17,19 +18,19 @@ import (
 func TestFrozenAgain(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		sim := startSim(t, simnode.Config{Nodes: 3, InMemory: true})
-		db := openSim(t, sim, true)
+		sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true})
+		db := drivertest.OpenSim(t, sim, true)
 		defer func() { require.NoError(t, db.Close()) }()
 		require.NoError(t, db.PingContext(t.Context()))
 		time.Sleep(time.Second)
 		for round, lasts := range []time.Duration{time.Second, 6 * time.Second, time.Second} {
 			thaw, began := sim.Node(2).Freeze(), time.Now()
-			waitState(t, db, 1, health.Down)
+			drivertest.WaitState(t, db, 1, health.Down)
 			t.Logf("round %d: down after %v", round, time.Since(began))
 			assert.Less(t, time.Since(began), 700*time.Millisecond)
 			time.Sleep(lasts)
 			thaw()
-			waitState(t, db, 1, health.Up)
+			drivertest.WaitState(t, db, 1, health.Up)
 		}
 	})
 }

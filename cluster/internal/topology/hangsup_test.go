@@ -15,6 +15,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -68,23 +69,23 @@ func TestServerHangsUp(t *testing.T) {
 	for _, late := range []bool{false, true} {
 		for _, nodes := range []int{1, 3} {
 			synctest.Test(t, func(t *testing.T) {
-				sim := startSim(t, simnode.Config{Nodes: nodes, InMemory: true})
+				sim := drivertest.StartSim(t, simnode.Config{Nodes: nodes, InMemory: true})
 				_, err := sim.SetLatency(simnode.AtClients(), simnode.AtNode(1), 100*time.Microsecond, 0)
 				require.NoError(t, err)
 				h := &host{sim: sim, only: sim.Node(1).Addr()}
 				h.rude.Store(!late)
-				cfg := config(t, sim.DSN()+"&acquire_timeout=10s")
+				cfg := drivertest.Config(t, sim.DSN()+"&acquire_timeout=10s")
 				cfg.Seed, cfg.DialFunc = 1, h.Dial
 				db := sql.OpenDB(driver.NewConnector(cfg))
 				defer func() { require.NoError(t, db.Close()) }()
-				clusterOf(t, db) // opens it
+				drivertest.ClusterOf(t, db) // opens it
 				if late {
-					waitState(t, db, 0, health.Up)
+					drivertest.WaitState(t, db, 0, health.Up)
 					time.Sleep(5 * time.Second)
 					h.rude.Store(true)
 				}
 				time.Sleep(time.Second)
-				s := clusterOf(t, db).Stats().Nodes[0]
+				s := drivertest.ClusterOf(t, db).Stats().Nodes[0]
 				require.Equal(t, []any{health.Down, health.ReasonHangsUp}, []any{s.State, s.Reason})
 				time.Sleep(10 * time.Second)
 				before := h.ends.Load()

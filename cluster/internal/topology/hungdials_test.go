@@ -18,6 +18,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -57,11 +58,11 @@ func openHanger(t *testing.T, sim *simnode.Sim, nodes int, params string) (*sql.
 	for i := range nodes {
 		h.addrs += sim.Node(i+1).Addr() + " "
 	}
-	cfg := config(t, sim.DSN()+"&min_idle=0"+params)
+	cfg := drivertest.Config(t, sim.DSN()+"&min_idle=0"+params)
 	cfg.Seed, cfg.DialFunc = 1, h.Dial
 	db := sql.OpenDB(driver.NewConnector(cfg))
 	for i := range sim.Nodes() {
-		waitState(t, db, i, health.Up)
+		drivertest.WaitState(t, db, i, health.Up)
 	}
 	time.Sleep(time.Second) // the probers' connections are theirs from the second probe on
 	return db, h
@@ -101,7 +102,7 @@ func work(t *testing.T, db *sql.DB, goroutines int, during time.Duration) (ops, 
 
 func picks(t *testing.T, db *sql.DB, node int) int64 {
 	t.Helper()
-	return clusterOf(t, db).Stats().Nodes[node].Picks
+	return drivertest.ClusterOf(t, db).Stats().Nodes[node].Picks
 }
 
 // TestHungDials: a node that answers the prober and no new connection costs a few waits
@@ -110,7 +111,7 @@ func picks(t *testing.T, db *sql.DB, node int) int64 {
 func TestHungDials(t *testing.T) {
 	t.Parallel()
 	hung := func(t *testing.T, params string, goroutines int, silent bool) {
-		sim := startSim(t, simnode.Config{Nodes: 2, InMemory: true})
+		sim := drivertest.StartSim(t, simnode.Config{Nodes: 2, InMemory: true})
 		db, h := openHanger(t, sim, 1, params)
 		defer func() { require.NoError(t, db.Close()) }()
 		h.silent = silent
@@ -127,7 +128,7 @@ func TestHungDials(t *testing.T) {
 		require.LessOrEqual(t, waits, 7, "it is tried after 1/4, 1/2, 1, 2 and then each 2 1/2 s")
 		require.LessOrEqual(t, longest, 5*time.Millisecond+queued)
 		require.LessOrEqual(t, h.stuck.Load(), int64(6), "five and the last try")
-		s := clusterOf(t, db).Stats().Nodes[0]
+		s := drivertest.ClusterOf(t, db).Stats().Nodes[0]
 		require.Equal(t, health.Up, s.State)
 		require.Contains(t, s.Note, "its dials hang; waits in vain for one: ")
 		require.Zero(t, s.Picks)
@@ -139,7 +140,7 @@ func TestHungDials(t *testing.T) {
 		ops, waits, _ := work(t, db, goroutines, 2*time.Second)
 		require.Zero(t, waits)
 		require.InDelta(t, 0.5, float64(picks(t, db, 0)-before)/float64(ops), 0.1)
-		require.Empty(t, clusterOf(t, db).Stats().Nodes[0].Note)
+		require.Empty(t, drivertest.ClusterOf(t, db).Stats().Nodes[0].Note)
 	}
 	for _, c := range []struct {
 		params     string
@@ -168,17 +169,17 @@ func TestHungDials(t *testing.T) {
 func TestHungDialsAtOnce(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		sim := startSim(t, simnode.Config{Nodes: 2, InMemory: true})
+		sim := drivertest.StartSim(t, simnode.Config{Nodes: 2, InMemory: true})
 		db, h := openHanger(t, sim, 1, "&dial_timeout=1h&balancer=round_robin")
 		defer func() { require.NoError(t, db.Close()) }()
 		h.hangs.Store(true)
 		_, waits, _ := work(t, db, 50, time.Second)
 		require.LessOrEqual(t, waits, 50)
-		require.Equal(t, 16, clusterOf(t, db).Stats().Nodes[0].Conns, "dials that hang")
+		require.Equal(t, 16, drivertest.ClusterOf(t, db).Stats().Nodes[0].Conns, "dials that hang")
 		_, waits, longest := work(t, db, 50, 4*time.Second)
 		require.LessOrEqual(t, waits, 5)
 		require.LessOrEqual(t, longest, 5*time.Millisecond)
-		require.LessOrEqual(t, clusterOf(t, db).Stats().Nodes[0].Conns, 6)
+		require.LessOrEqual(t, drivertest.ClusterOf(t, db).Stats().Nodes[0].Conns, 6)
 		h.hangs.Store(false)
 		work(t, db, 50, 2600*time.Millisecond)
 		before := picks(t, db, 0)
@@ -193,11 +194,11 @@ func TestHungDialsAtOnce(t *testing.T) {
 func TestHungDialsLeaveConnections(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		sim := startSim(t, simnode.Config{Nodes: 2, InMemory: true})
+		sim := drivertest.StartSim(t, simnode.Config{Nodes: 2, InMemory: true})
 		db, h := openHanger(t, sim, 1, "&balancer=round_robin")
 		defer func() { require.NoError(t, db.Close()) }()
 		work(t, db, 2, time.Second) // one each
-		require.Equal(t, 1, clusterOf(t, db).Stats().Nodes[0].Conns)
+		require.Equal(t, 1, drivertest.ClusterOf(t, db).Stats().Nodes[0].Conns)
 		h.hangs.Store(true)
 		work(t, db, 40, time.Second)
 		before := picks(t, db, 0)
@@ -207,7 +208,7 @@ func TestHungDialsLeaveConnections(t *testing.T) {
 		require.LessOrEqual(t, h.stuck.Load(), int64(6), "five and the last try")
 		// One connection that does an operation per millisecond, for 40 every 21 ms.
 		require.Greater(t, float64(picks(t, db, 0)-before)/float64(ops), 0.25)
-		s := clusterOf(t, db).Stats().Nodes[0]
+		s := drivertest.ClusterOf(t, db).Stats().Nodes[0]
 		require.Equal(t, []any{health.Up, health.BreakerClosed}, []any{s.State, s.Breaker})
 	})
 }
@@ -217,7 +218,7 @@ func TestHungDialsLeaveConnections(t *testing.T) {
 func TestAllDialsHang(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		sim := startSim(t, simnode.Config{Nodes: 2, InMemory: true})
+		sim := drivertest.StartSim(t, simnode.Config{Nodes: 2, InMemory: true})
 		db, h := openHanger(t, sim, 2, "&acquire_timeout=3s")
 		defer func() { require.NoError(t, db.Close()) }()
 		h.hangs.Store(true)
@@ -256,8 +257,8 @@ func TestAllDialsHang(t *testing.T) {
 func TestLongDials(t *testing.T) {
 	t.Parallel()
 	long := func(t *testing.T, takes time.Duration, nodes int) {
-		sim := startSim(t, simnode.Config{Nodes: nodes, InMemory: true})
-		cfg := config(t, sim.DSN()+"&min_idle=0&balancer=round_robin&acquire_timeout=20s")
+		sim := drivertest.StartSim(t, simnode.Config{Nodes: nodes, InMemory: true})
+		cfg := drivertest.Config(t, sim.DSN()+"&min_idle=0&balancer=round_robin&acquire_timeout=20s")
 		var slow atomic.Bool
 		cfg.Seed = 1
 		cfg.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -273,7 +274,7 @@ func TestLongDials(t *testing.T) {
 		db := sql.OpenDB(driver.NewConnector(cfg))
 		defer func() { require.NoError(t, db.Close()) }()
 		for i := range nodes {
-			waitState(t, db, i, health.Up)
+			drivertest.WaitState(t, db, i, health.Up)
 		}
 		slow.Store(true)
 		began := time.Now()

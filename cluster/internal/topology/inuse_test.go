@@ -15,6 +15,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -45,7 +46,7 @@ func TestManyOnFewConnections(t *testing.T) {
 				}
 				running.Wait()
 				assert.Zero(t, failed.Load(), "of 6,000")
-				checkIdle(t, db)
+				drivertest.CheckIdle(t, db)
 			})
 		})
 	}
@@ -85,7 +86,7 @@ func TestWaitForAConnectionInUse(t *testing.T) {
 		for i := range sim.Nodes() {
 			require.Empty(t, done)
 			sim.Node(i + 1).Kill()
-			waitState(t, db, i, health.Down)
+			drivertest.WaitState(t, db, i, health.Down)
 		}
 		down := time.Now()
 		err = <-done
@@ -101,8 +102,8 @@ func TestSlowLogins(t *testing.T) {
 	for _, takes := range []time.Duration{300 * time.Millisecond, 2 * time.Second, 5 * time.Second} {
 		t.Run(takes.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				sim := startSim(t, simnode.Config{InMemory: true, Nodes: 1})
-				cfg := config(t, sim.DSN()+"&min_idle=0")
+				sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Nodes: 1})
+				cfg := drivertest.Config(t, sim.DSN()+"&min_idle=0")
 				var slow atomic.Bool
 				cfg.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
 					if slow.Load() {
@@ -116,7 +117,7 @@ func TestSlowLogins(t *testing.T) {
 				}
 				db := sql.OpenDB(driver.NewConnector(cfg))
 				defer func() { require.NoError(t, db.Close()) }()
-				waitState(t, db, 0, health.Up)
+				drivertest.WaitState(t, db, 0, health.Up)
 				slow.Store(true) // the prober has its connection
 				began := time.Now()
 				var running sync.WaitGroup

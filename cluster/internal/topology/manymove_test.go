@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -18,8 +19,8 @@ func TestManyMove(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const readers = 900
-		sim := startSim(t, simnode.Config{Nodes: 3, InMemory: true})
-		db := openSim(t, sim, true, "max_conns_per_node=900&acquire_timeout=20s")
+		sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true})
+		db := drivertest.OpenSim(t, sim, true, "max_conns_per_node=900&acquire_timeout=20s")
 		defer func() { require.NoError(t, db.Close()) }()
 		require.NoError(t, db.PingContext(t.Context()))
 		for i := range 3 {
@@ -53,7 +54,7 @@ func TestManyMove(t *testing.T) {
 		killed.Wait()
 		require.Zero(t, failed.Load())
 		retried := int64(0)
-		for _, n := range clusterOf(t, db).Stats().Nodes {
+		for _, n := range drivertest.ClusterOf(t, db).Stats().Nodes {
 			retried += n.Retries
 		}
 		require.Greater(t, retried, int64(150), "more than the budget has")

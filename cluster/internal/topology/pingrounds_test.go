@@ -10,6 +10,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -19,12 +20,12 @@ func TestPingGoesOn(t *testing.T) {
 	t.Parallel()
 	const nodes = 3
 	synctest.Test(t, func(t *testing.T) {
-		sim := startSim(t, simnode.Config{Nodes: nodes, InMemory: true})
-		db := openSim(t, sim, true, "acquire_timeout=5s")
+		sim := drivertest.StartSim(t, simnode.Config{Nodes: nodes, InMemory: true})
+		db := drivertest.OpenSim(t, sim, true, "acquire_timeout=5s")
 		defer func() { require.NoError(t, db.Close()) }()
 		up := func() {
 			for i := range nodes {
-				waitState(t, db, i, health.Up)
+				drivertest.WaitState(t, db, i, health.Up)
 			}
 			time.Sleep(time.Second) // for its idle connections
 		}

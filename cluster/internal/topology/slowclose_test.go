@@ -14,6 +14,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -41,7 +42,7 @@ func TestCloseThatBlocks(t *testing.T) {
 }
 
 func closeThatBlocks(t *testing.T, long time.Duration) {
-	sim := startSim(t, simnode.Config{Nodes: 3, InMemory: true})
+	sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true})
 	var mu sync.Mutex
 	closing := 0 // transports in their Close
 	count := func(by int) int {
@@ -50,7 +51,7 @@ func closeThatBlocks(t *testing.T, long time.Duration) {
 		closing += by
 		return closing
 	}
-	cfg := config(t, sim.DSN())
+	cfg := drivertest.Config(t, sim.DSN())
 	cfg.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := sim.Dial(ctx, network, addr)
 		if err != nil {
@@ -69,9 +70,9 @@ func closeThatBlocks(t *testing.T, long time.Duration) {
 	})
 	db := sql.OpenDB(driver.NewConnector(cfg))
 	t.Cleanup(func() { _ = db.Close() }) // where the test has failed
-	c := clusterOf(t, db)
+	c := drivertest.ClusterOf(t, db)
 	for i := range 3 {
-		waitState(t, db, i, health.Up)
+		drivertest.WaitState(t, db, i, health.Up)
 	}
 	const calls = 5
 	ends := make(chan time.Time, calls)
@@ -102,7 +103,7 @@ func closeThatBlocks(t *testing.T, long time.Duration) {
 
 	start := sim.Node(2).Kill()
 	killed := time.Now()
-	waitState(t, db, 1, health.Down)
+	drivertest.WaitState(t, db, 1, health.Down)
 	require.Less(t, time.Since(killed), time.Second)
 	require.EqualValues(t, health.Down, c.Stats().Nodes[0].State)
 	_, err := db.ExecContext(t.Context(), "select 1")
@@ -111,7 +112,7 @@ func closeThatBlocks(t *testing.T, long time.Duration) {
 	thaw()
 	start()
 	thawed := time.Now()
-	waitState(t, db, 0, health.Recovering, health.Up)
+	drivertest.WaitState(t, db, 0, health.Recovering, health.Up)
 	require.Less(t, time.Since(thawed), 3*time.Second)
 	_, err = db.ExecContext(first, "select 1")
 	require.NoError(t, err)

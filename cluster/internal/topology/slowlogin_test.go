@@ -22,6 +22,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -115,14 +116,14 @@ func TestPatientLogins(t *testing.T) {
 }
 
 func slowLogins(t *testing.T, sslmode string, later bool, takes time.Duration) {
-	sim := startSim(t, simnode.Config{Nodes: 1, InMemory: true})
+	sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
 	g := &gatehouse{sim: sim, later: later}
 	g.takes.Store(int64(takes))
 	if sslmode == "require" {
 		g.tls = selfSigned(t)
 	}
 	dsn := strings.Replace(sim.DSN(), "sslmode=disable", "sslmode="+sslmode, 1)
-	cfg := config(t, dsn+"&acquire_timeout=1m")
+	cfg := drivertest.Config(t, dsn+"&acquire_timeout=1m")
 	cfg.Seed, cfg.DialFunc = 1, g.Dial
 	began := time.Now()
 	db := sql.OpenDB(driver.NewConnector(cfg))
@@ -131,11 +132,11 @@ func slowLogins(t *testing.T, sslmode string, later bool, takes time.Duration) {
 	_, err := db.ExecContext(t.Context(), "select 1")
 	require.NoError(t, err)
 	require.LessOrEqual(t, time.Since(began), takes+200*time.Millisecond)
-	s := clusterOf(t, db).Stats().Nodes[0]
+	s := drivertest.ClusterOf(t, db).Stats().Nodes[0]
 	require.Equal(t, health.Up, s.State)
 	require.Zero(t, s.Cuts)
 	time.Sleep(10 * time.Second)
-	require.Equal(t, health.Up, clusterOf(t, db).Stats().Nodes[0].State)
+	require.Equal(t, health.Up, drivertest.ClusterOf(t, db).Stats().Nodes[0].State)
 	require.LessOrEqual(t, g.logins.Load(), int64(12), "five of the prober's and the pool's")
 }
 
@@ -155,10 +156,10 @@ func TestPatientByDefault(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				sim := startSim(t, simnode.Config{Nodes: 1, InMemory: true})
+				sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
 				g := &gatehouse{sim: sim}
 				g.takes.Store(int64(c.takes))
-				cfg := config(t, sim.DSN()+c.params)
+				cfg := drivertest.Config(t, sim.DSN()+c.params)
 				cfg.Seed, cfg.DialFunc = 1, g.Dial
 				began := time.Now()
 				db := sql.OpenDB(driver.NewConnector(cfg))
@@ -192,10 +193,10 @@ func TestPatientLoginsOfOne(t *testing.T) {
 	for _, takes := range []time.Duration{5 * time.Second, time.Minute} {
 		t.Run(fmt.Sprint(takes), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				sim := startSim(t, simnode.Config{Nodes: 3, InMemory: true})
+				sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true})
 				g := &gatehouse{sim: sim, only: sim.Node(1).Addr()}
 				g.takes.Store(int64(takes))
-				cfg := config(t, sim.DSN())
+				cfg := drivertest.Config(t, sim.DSN())
 				cfg.Seed, cfg.DialFunc = 1, g.Dial
 				db := sql.OpenDB(driver.NewConnector(cfg))
 				defer time.Sleep(takes) // what still waits in the gatehouse
@@ -205,18 +206,18 @@ func TestPatientLoginsOfOne(t *testing.T) {
 				require.NoError(t, err)
 				require.LessOrEqual(t, time.Since(began), 800*time.Millisecond, "the nodes may belong to different clusters")
 				time.Sleep(2100*time.Millisecond - time.Since(began))
-				s := clusterOf(t, db).Stats().Nodes[0]
+				s := drivertest.ClusterOf(t, db).Stats().Nodes[0]
 				require.Equal(t, []any{health.Down, health.ReasonLate}, []any{s.State, s.Reason})
 				_, waits, _ := work(t, db, 8, 10*time.Second)
 				require.LessOrEqual(t, waits, 8, "new connections to the one that came late")
-				s = clusterOf(t, db).Stats().Nodes[0]
+				s = drivertest.ClusterOf(t, db).Stats().Nodes[0]
 				require.Zero(t, s.Cuts)
 				if takes == time.Minute {
 					require.Equal(t, health.Down, s.State)
 					g.takes.Store(0)
 					time.Sleep(2 * time.Second)
 				}
-				require.Equal(t, health.Up, clusterOf(t, db).Stats().Nodes[0].State)
+				require.Equal(t, health.Up, drivertest.ClusterOf(t, db).Stats().Nodes[0].State)
 			})
 		})
 	}

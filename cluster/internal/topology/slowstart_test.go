@@ -15,6 +15,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -70,7 +71,7 @@ func (b *comeback) state(_ string, to health.State, _ health.Reason) {
 // crowd brings a node back to a crowd of transactions that each last for a while, and
 // calls then when it is found well.
 func crowd(t *testing.T, size int, lasts time.Duration, then func(b *comeback, n *simnode.Node)) {
-	sim := startSim(t, simnode.Config{Nodes: 1, InMemory: true})
+	sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
 	var b *comeback // nil before the node's fall
 	var mu sync.Mutex
 	now := func() *comeback {
@@ -78,7 +79,7 @@ func crowd(t *testing.T, size int, lasts time.Duration, then func(b *comeback, n
 		defer mu.Unlock()
 		return b
 	}
-	cfg := config(t, sim.DSN()+"&max_conns_per_node=400&acquire_timeout=20s")
+	cfg := drivertest.Config(t, sim.DSN()+"&max_conns_per_node=400&acquire_timeout=20s")
 	cfg.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := sim.Dial(ctx, network, addr)
 		if b := now(); err == nil && b != nil {
@@ -93,9 +94,9 @@ func crowd(t *testing.T, size int, lasts time.Duration, then func(b *comeback, n
 	}}
 	db := sql.OpenDB(driver.NewConnector(cfg))
 	defer func() { require.NoError(t, db.Close()) }()
-	waitState(t, db, 0, health.Up)
+	drivertest.WaitState(t, db, 0, health.Up)
 	start := sim.Node(1).Kill()
-	waitState(t, db, 0, health.Down)
+	drivertest.WaitState(t, db, 0, health.Down)
 	back := &comeback{}
 	mu.Lock()
 	b = back
@@ -120,7 +121,7 @@ func crowd(t *testing.T, size int, lasts time.Duration, then func(b *comeback, n
 	time.Sleep(time.Second)
 	start()
 	sim.Node(1).SetMaxConnections(1000)
-	waitState(t, db, 0, health.Recovering)
+	drivertest.WaitState(t, db, 0, health.Recovering)
 	then(back, sim.Node(1))
 	cancel()
 	running.Wait()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -22,17 +23,17 @@ func TestNodeThatComesBackIsWarm(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				sim := startSim(t, simnode.Config{Nodes: 3, InMemory: true})
-				db := openSim(t, sim, true, "min_idle=4")
+				sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true})
+				db := drivertest.OpenSim(t, sim, true, "min_idle=4")
 				defer func() { require.NoError(t, db.Close()) }()
-				node := func() cluster.NodeStats { return clusterOf(t, db).Stats().Nodes[0] }
-				waitState(t, db, 0, health.Up)
+				node := func() cluster.NodeStats { return drivertest.ClusterOf(t, db).Stats().Nodes[0] }
+				drivertest.WaitState(t, db, 0, health.Up)
 				time.Sleep(time.Second)
 				require.Equal(t, 4, node().Sockets)
 				undo := hurt(sim.Node(1))
-				waitState(t, db, 0, health.Down)
+				drivertest.WaitState(t, db, 0, health.Down)
 				undo()
-				waitState(t, db, 0, health.Recovering)
+				drivertest.WaitState(t, db, 0, health.Recovering)
 				time.Sleep(100 * time.Millisecond)
 				require.Equal(t, 4, node().Idle)
 				require.Equal(t, 4, node().Sockets, "the idle connections are open")
@@ -47,11 +48,11 @@ func TestNodeThatComesBackIsWarm(t *testing.T) {
 func TestFarewellsOnConnectionsOfADialFunc(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		sim := startSim(t, simnode.Config{Nodes: 3, InMemory: true})
-		db := openSim(t, sim, true, "min_idle=8")
+		sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true})
+		db := drivertest.OpenSim(t, sim, true, "min_idle=8")
 		defer func() { require.NoError(t, db.Close()) }()
-		node := func() cluster.NodeStats { return clusterOf(t, db).Stats().Nodes[0] }
-		waitState(t, db, 0, health.Up)
+		node := func() cluster.NodeStats { return drivertest.ClusterOf(t, db).Stats().Nodes[0] }
+		drivertest.WaitState(t, db, 0, health.Up)
 		time.Sleep(time.Second)
 		require.Equal(t, 8, node().Idle)
 		undo, err := sim.Node(1).Drain(t.Context())

@@ -1,4 +1,4 @@
-package driver_test
+package topology_test
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -20,10 +21,10 @@ import (
 func TestReadFindsOutWhileItWaits(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		sim := startSim(t, simnode.Config{InMemory: true})
-		db := openSim(t, sim, true, "max_conns_per_node=1", "acquire_timeout=10s", "read_from=any")
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
+		db := drivertest.OpenSim(t, sim, true, "max_conns_per_node=1", "acquire_timeout=10s", "read_from=any")
 		defer func() { require.NoError(t, db.Close()) }()
-		waitRoles(t, db, cluster.RoleWriter, cluster.RoleWriter, cluster.RoleWriter)
+		drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleWriter, cluster.RoleWriter)
 		held := make([]*sql.Conn, len(sim.Nodes()))
 		for i, n := range sim.Nodes() {
 			conn, err := db.Conn(t.Context())
@@ -43,7 +44,7 @@ func TestReadFindsOutWhileItWaits(t *testing.T) {
 		}()
 		synctest.Wait()
 		defer sim.Node(2).SetReadOnly()()
-		waitRoles(t, db, cluster.RoleWriter, cluster.RoleReadOnly, cluster.RoleWriter)
+		drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleReadOnly, cluster.RoleWriter)
 		synctest.Wait()
 		require.Empty(t, read, "all connections are in use")
 		require.NoError(t, held[1].Close())
@@ -57,18 +58,18 @@ func TestReadFindsOutWhileItWaits(t *testing.T) {
 func TestSimulatorNodeIsMadeReadOnly(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		sim := startSim(t, simnode.Config{InMemory: true})
-		db := openSim(t, sim, true, "read_from=any")
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
+		db := drivertest.OpenSim(t, sim, true, "read_from=any")
 		defer func() { require.NoError(t, db.Close()) }()
 		_, err := db.ExecContext(t.Context(), "create table t (id int primary key)")
 		require.NoError(t, err)
-		waitRoles(t, db, cluster.RoleWriter, cluster.RoleWriter, cluster.RoleWriter)
+		drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleWriter, cluster.RoleWriter)
 		undo := sim.Node(2).SetReadOnly()
 		for id := range 60 {
 			_, err := db.ExecContext(t.Context(), "insert into t values ($1)", id)
 			require.NoError(t, err)
 		}
-		waitRoles(t, db, cluster.RoleWriter, cluster.RoleReadOnly, cluster.RoleWriter)
+		drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleReadOnly, cluster.RoleWriter)
 		picks := picksDuring(t, db, func() {
 			for id := range 60 {
 				_, err := db.ExecContext(t.Context(), "insert into t values ($1)", 100+id)
@@ -85,6 +86,6 @@ func TestSimulatorNodeIsMadeReadOnly(t *testing.T) {
 		})
 		require.Positive(t, picks[1], "reads on a read-only node")
 		undo()
-		waitRoles(t, db, cluster.RoleWriter, cluster.RoleWriter, cluster.RoleWriter)
+		drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleWriter, cluster.RoleWriter)
 	})
 }

@@ -1,4 +1,4 @@
-package driver_test
+package topology_test
 
 import (
 	"context"
@@ -18,6 +18,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -41,16 +42,9 @@ func openSome(t *testing.T, sim *simnode.Sim, params string, nodes ...int) (*sql
 	cfg.Events.Warned = func(message string) { t.Error("warned:", message) }
 	db := sql.OpenDB(driver.NewConnector(cfg))
 	for i := range nodes {
-		waitState(t, db, i, health.Up)
+		drivertest.WaitState(t, db, i, health.Up)
 	}
-	return db, clusterOf(t, db)
-}
-
-func config(t *testing.T, dsn string) driver.Config {
-	t.Helper()
-	cfg, err := driver.ParseConfig(dsn)
-	require.NoError(t, err)
-	return cfg
+	return db, drivertest.ClusterOf(t, db)
 }
 
 // addrs lists the nodes as Stats has them, with their notes.
@@ -94,7 +88,7 @@ func insertions(t *testing.T, db *sql.DB, stop <-chan struct{}) (running *sync.W
 func TestNodesAreExchangedUnderLoad(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		sim := startSim(t, simnode.Config{Nodes: 5, InMemory: true})
+		sim := drivertest.StartSim(t, simnode.Config{Nodes: 5, InMemory: true})
 		db, c := openSome(t, sim, "&min_idle=3", 1, 2, 3)
 		defer func() { require.NoError(t, db.Close()) }()
 		var mu sync.Mutex
@@ -116,7 +110,7 @@ func TestNodesAreExchangedUnderLoad(t *testing.T) {
 		require.NoError(t, err)
 
 		kept := c.Stats().Nodes[1]
-		require.NoError(t, c.SetNodes(t.Context(), config(t, listSim(sim, "&min_idle=3", 4, 2, 3))))
+		require.NoError(t, c.SetNodes(t.Context(), drivertest.Config(t, listSim(sim, "&min_idle=3", 4, 2, 3))))
 		stats := c.Stats().Nodes
 		require.GreaterOrEqual(t, stats[0].Conns, 3, "it was made ready before")
 		require.Equal(t, kept.Opened-int64(kept.Conns), stats[1].Opened-int64(stats[1].Conns), "a node that stays keeps its connections")
@@ -138,14 +132,14 @@ func TestNodesAreExchangedUnderLoad(t *testing.T) {
 		_, err = db.ExecContext(driver.WithNode(t.Context(), sim.Node(1).Addr()), "select 1")
 		require.ErrorContains(t, err, "no node has the address")
 
-		require.NoError(t, c.SetNodes(t.Context(), config(t, listSim(sim, "&min_idle=3", 1, 5))))
+		require.NoError(t, c.SetNodes(t.Context(), drivertest.Config(t, listSim(sim, "&min_idle=3", 1, 5))))
 		time.Sleep(time.Second)
 		require.Equal(t, []string{sim.Node(1).Addr(), sim.Node(5).Addr()}, addrs(c))
 		require.Contains(t, c.String(), sim.Node(5).Addr())
 		require.NotContains(t, c.String(), sim.Node(2).Addr())
 		close(stop)
 		running.Wait()
-		checkIdle(t, db)
+		drivertest.CheckIdle(t, db)
 		require.Equal(t, []string{"+1 -1", "+2 -3"}, log)
 		var rows int64
 		require.NoError(t, db.QueryRowContext(t.Context(), "select count(*) from rows").Scan(&rows))
@@ -161,7 +155,7 @@ func TestNodesAreExchangedUnderLoad(t *testing.T) {
 func TestExchangeOfTheWayIn(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		sim := startSim(t, simnode.Config{InMemory: true})
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 		db, c := openSome(t, sim, "", 1, 2, 3)
 		defer func() { require.NoError(t, db.Close()) }()
 		_, err := db.ExecContext(t.Context(), "create table rows (id int primary key)")
@@ -172,7 +166,7 @@ func TestExchangeOfTheWayIn(t *testing.T) {
 		for _, name := range []string{"first", "second"} {
 			time.Sleep(time.Second)
 			next := listSim(sim, "&application_name="+name, 1, 2, 3)
-			require.NoError(t, c.SetNodes(t.Context(), config(t, next)))
+			require.NoError(t, c.SetNodes(t.Context(), drivertest.Config(t, next)))
 			time.Sleep(time.Second)
 			require.Len(t, addrs(c), 3)
 			for i, n := range c.Stats().Nodes {
@@ -193,7 +187,7 @@ func TestExchangeOfTheWayIn(t *testing.T) {
 func TestExchangeThatFails(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		sim := startSim(t, simnode.Config{Nodes: 4, InMemory: true})
+		sim := drivertest.StartSim(t, simnode.Config{Nodes: 4, InMemory: true})
 		db, c := openSome(t, sim, "", 1, 2, 3)
 		defer func() { require.NoError(t, db.Close()) }()
 		before := addrs(c)
@@ -202,12 +196,12 @@ func TestExchangeThatFails(t *testing.T) {
 		defer cancel()
 		first := make(chan error, 1)
 		go func() { // ends with ctx
-			first <- c.SetNodes(ctx, config(t, listSim(sim, "", 2, 3, 4)))
+			first <- c.SetNodes(ctx, drivertest.Config(t, listSim(sim, "", 2, 3, 4)))
 		}()
 		time.Sleep(time.Second)
 		impatient, stop := context.WithTimeout(t.Context(), time.Second)
 		defer stop()
-		err := c.SetNodes(impatient, config(t, listSim(sim, "", 1, 2)))
+		err := c.SetNodes(impatient, drivertest.Config(t, listSim(sim, "", 1, 2)))
 		require.ErrorContains(t, err, "another change of the nodes is under way")
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		err = <-first
@@ -222,7 +216,7 @@ func TestExchangeThatFails(t *testing.T) {
 			"default_query_exec_mode can't be changed from":          listSim(sim, "&default_query_exec_mode=exec", 1, 2, 3),
 			"default_transaction_read_only can't be changed":         listSim(sim, "&default_transaction_read_only=on", 1, 2, 3),
 		} {
-			require.ErrorContains(t, c.SetNodes(t.Context(), config(t, dsn)), want)
+			require.ErrorContains(t, c.SetNodes(t.Context(), drivertest.Config(t, dsn)), want)
 		}
 		require.ErrorContains(t, c.SetNodes(t.Context(), driver.Config{}), "names no node")
 		require.Equal(t, before, addrs(c))
@@ -234,7 +228,7 @@ func TestExchangeThatFails(t *testing.T) {
 func TestFrozenNodeThatIsLeavingIsCut(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		sim := startSim(t, simnode.Config{InMemory: true})
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 		db, c := openSome(t, sim, "", 1, 2, 3)
 		defer func() { require.NoError(t, db.Close()) }()
 		running := make(chan error, 1)
@@ -243,7 +237,7 @@ func TestFrozenNodeThatIsLeavingIsCut(t *testing.T) {
 			running <- err
 		}()
 		time.Sleep(time.Second)
-		require.NoError(t, c.SetNodes(t.Context(), config(t, listSim(sim, "", 2, 3))))
+		require.NoError(t, c.SetNodes(t.Context(), drivertest.Config(t, listSim(sim, "", 2, 3))))
 		frozen := sim.Node(1).Freeze()
 		began := time.Now()
 		require.Error(t, <-running)
@@ -259,12 +253,12 @@ func TestFrozenNodeThatIsLeavingIsCut(t *testing.T) {
 func TestPlacesOfNodesAreUsedAgain(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		sim := startSim(t, simnode.Config{Nodes: 4, InMemory: true})
+		sim := drivertest.StartSim(t, simnode.Config{Nodes: 4, InMemory: true})
 		db, c := openSome(t, sim, "&balancer=weighted&weights=1,1", 1, 2)
 		defer func() { require.NoError(t, db.Close()) }()
 		for i := range 300 { // more than there are places
 			a, b := 1+i%4, 1+(i+1)%4
-			require.NoError(t, c.SetNodes(t.Context(), config(t, listSim(sim, "&balancer=weighted&weights=3,1", a, b))))
+			require.NoError(t, c.SetNodes(t.Context(), drivertest.Config(t, listSim(sim, "&balancer=weighted&weights=3,1", a, b))))
 			require.NoError(t, db.PingContext(t.Context()))
 		}
 		time.Sleep(time.Second)
@@ -284,19 +278,19 @@ func TestPlacesOfNodesAreUsedAgain(t *testing.T) {
 func TestCloseEndsAnExchange(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		sim := startSim(t, simnode.Config{Nodes: 4, InMemory: true})
+		sim := drivertest.StartSim(t, simnode.Config{Nodes: 4, InMemory: true})
 		db, c := openSome(t, sim, "", 1, 2, 3)
 		sim.Node(4).Freeze()
 		waiting := make(chan error, 1)
 		go func() { // ends when the DB is closed
-			waiting <- c.SetNodes(context.Background(), config(t, listSim(sim, "", 4)))
+			waiting <- c.SetNodes(context.Background(), drivertest.Config(t, listSim(sim, "", 4)))
 		}()
 		time.Sleep(time.Second)
 		began := time.Now()
 		require.NoError(t, db.Close())
 		require.ErrorIs(t, <-waiting, driver.ErrClosed)
 		require.Less(t, time.Since(began), time.Second)
-		require.ErrorIs(t, c.SetNodes(t.Context(), config(t, listSim(sim, "", 1))), driver.ErrClosed)
+		require.ErrorIs(t, c.SetNodes(t.Context(), drivertest.Config(t, listSim(sim, "", 1))), driver.ErrClosed)
 	})
 }
 
@@ -305,7 +299,7 @@ func TestCloseEndsAnExchange(t *testing.T) {
 // nowhere.
 func TestNewCredential(t *testing.T) {
 	server := pgtest.Start(t, pgtest.Options{Password: "first"})
-	control := openDSN(t, withParams(server.DSN(), "max_conns_per_node=2"))
+	control := drivertest.OpenDSN(t, drivertest.WithParams(server.DSN(), "max_conns_per_node=2"))
 	for _, sql := range []string{
 		"create role app login password 'old secret'", "create role fresh login password 'new secret'",
 		"create table rows (id int primary key)", "grant all on rows to app, fresh",
@@ -317,7 +311,7 @@ func TestNewCredential(t *testing.T) {
 		u, err := url.Parse(server.DSN())
 		require.NoError(t, err)
 		u.User = url.UserPassword(role, password)
-		return config(t, withParams(u.String(), "min_idle=2", "acquire_timeout=10s"))
+		return drivertest.Config(t, drivertest.WithParams(u.String(), "min_idle=2", "acquire_timeout=10s"))
 	}
 	sessions := func(role string) (n int) {
 		require.NoError(t, control.QueryRowContext(t.Context(),
@@ -327,7 +321,7 @@ func TestNewCredential(t *testing.T) {
 	db := sql.OpenDB(driver.NewConnector(as("app", "old secret")))
 	defer func() { require.NoError(t, db.Close()) }()
 	require.NoError(t, db.PingContext(t.Context()))
-	c := clusterOf(t, db)
+	c := drivertest.ClusterOf(t, db)
 	stop := make(chan struct{})
 	var running sync.WaitGroup
 	var done atomic.Int64

@@ -1,8 +1,9 @@
-package driver_test
+package topology_test
 
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"net"
 	"strings"
 	"sync"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -47,7 +49,7 @@ func openEntrances(t *testing.T, params string, entrances ...entrance) (*sql.DB,
 	for i := range entrances {
 		hosts = append(hosts, string(rune('a'+i))+":1")
 	}
-	cfg := config(t, "postgres://postgres@"+strings.Join(hosts, ",")+"/postgres?sslmode=disable"+params)
+	cfg := drivertest.Config(t, "postgres://postgres@"+strings.Join(hosts, ",")+"/postgres?sslmode=disable"+params)
 	cfg.Seed = 1
 	cfg.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		e := entrances[addr[0]-'a']
@@ -81,7 +83,7 @@ func openEntrances(t *testing.T, params string, entrances ...entrance) (*sql.DB,
 // written returns how many rows a server has got by itself; -1 without the table.
 func written(t *testing.T, sim *simnode.Sim) (rows int) {
 	t.Helper()
-	db := openSim(t, sim, true)
+	db := drivertest.OpenSim(t, sim, true)
 	defer func() { require.NoError(t, db.Close()) }()
 	require.NoError(t, db.QueryRowContext(t.Context(), "select count(*) from rows").Scan(&rows))
 	return rows
@@ -90,8 +92,8 @@ func written(t *testing.T, sim *simnode.Sim) (rows int) {
 // startRows starts a cluster of one node that has an empty table.
 func startRows(t *testing.T) *simnode.Sim {
 	t.Helper()
-	sim := startSim(t, simnode.Config{Nodes: 1, InMemory: true})
-	db := openSim(t, sim, true)
+	sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
+	db := drivertest.OpenSim(t, sim, true)
 	defer func() { require.NoError(t, db.Close()) }()
 	_, err := db.ExecContext(t.Context(), "create table rows (id int primary key)")
 	require.NoError(t, err)
@@ -170,6 +172,24 @@ func TestFirstAnswerBesideSickNodes(t *testing.T) {
 				require.Equal(t, 501, written(t, blue))
 				require.Zero(t, written(t, green))
 			})
+		})
+	}
+}
+
+// TestDenialBesideDeadNode: a node that is dead from the start doesn't delay the report of a
+// wrong password, unless the program has asked to wait.
+func TestDenialBesideDeadNode(t *testing.T) {
+	t.Parallel()
+	for params, waits := range map[string]time.Duration{"": 0, "&acquire_timeout=3s": 3 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true, Roles: map[string]string{"postgres": "right"}})
+			db, _ := openEntrances(t, "&password=wrong"+params, entrance{refuses: time.Hour}, entrance{sim: sim})
+			defer func() { require.NoError(t, db.Close()) }()
+			began := time.Now()
+			err := db.PingContext(t.Context())
+			require.ErrorContains(t, err, "28P01")
+			require.InDelta(t, waits.Seconds(), time.Since(began).Seconds(), 0.1)
+			require.Equal(t, waits > 0, errors.Is(err, driver.ErrNoNode))
 		})
 	}
 }

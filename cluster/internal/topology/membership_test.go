@@ -1,4 +1,4 @@
-package driver_test
+package topology_test
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -21,31 +22,31 @@ import (
 // TestNoOtherClusterIsJoined: what an old node still runs can only be decided in its
 // own cluster, so a set of nodes of another one is refused, even if no old one stays.
 func TestNoOtherClusterIsJoined(t *testing.T) {
-	blue, green := startSim(t, simnode.Config{}), startSim(t, simnode.Config{})
-	db := openSim(t, blue, false, "acquire_timeout=20s")
+	blue, green := drivertest.StartSim(t, simnode.Config{}), drivertest.StartSim(t, simnode.Config{})
+	db := drivertest.OpenSim(t, blue, false, "acquire_timeout=20s")
 	defer func() { require.NoError(t, db.Close()) }()
 	require.NoError(t, db.PingContext(t.Context()))
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	c := clusterOf(t, db)
-	err := c.SetNodes(ctx, config(t, patient(green.DSN())))
+	c := drivertest.ClusterOf(t, db)
+	err := c.SetNodes(ctx, drivertest.Config(t, drivertest.Patient(green.DSN())))
 	var stranger *cluster.IdentityError
 	require.ErrorAs(t, err, &stranger)
 	require.ErrorContains(t, err, "nothing has changed: the nodes don't belong together")
 	require.NoError(t, ctx.Err(), "nobody waited for it")
 	require.NoError(t, db.PingContext(t.Context()))
-	require.NoError(t, c.SetNodes(ctx, config(t, patient(blue.DSN()))))
+	require.NoError(t, c.SetNodes(ctx, drivertest.Config(t, drivertest.Patient(blue.DSN()))))
 }
 
 // TestFenceStaysInItsDatabase: a fence table tells of its own database only.
 func TestFenceStaysInItsDatabase(t *testing.T) {
-	cfg := config(t, "postgres://u@h:1/one?commit_fence=table")
+	cfg := drivertest.Config(t, "postgres://u@h:1/one?commit_fence=table")
 	c, err := cluster.Open(t.Context(), cfg)
 	require.NoError(t, err)
 	defer c.Close()
-	err = c.SetNodes(t.Context(), config(t, "postgres://u@h:1/other?commit_fence=table"))
+	err = c.SetNodes(t.Context(), drivertest.Config(t, "postgres://u@h:1/other?commit_fence=table"))
 	require.ErrorContains(t, err, "the database can't be changed from one to other")
-	_, err = cluster.Open(t.Context(), config(t, "postgres://u@h:1/one?commit_fence=table;postgres://u@h:2/other"))
+	_, err = cluster.Open(t.Context(), drivertest.Config(t, "postgres://u@h:1/one?commit_fence=table;postgres://u@h:2/other"))
 	require.ErrorContains(t, err, "node h:1 has one, node h:2 has other")
 }
 
@@ -54,19 +55,19 @@ func TestFenceStaysInItsDatabase(t *testing.T) {
 func TestLeavingNodeIsSuperseded(t *testing.T) {
 	takesLong(t)
 	old := pgtest.Start(t, pgtest.Options{})
-	control(t, old, "create table ledger (id int)")
+	drivertest.Control(t, old, "create table ledger (id int)")
 	promoted := old.Standby(t)
-	replicated(t, promoted, "select count(*) from ledger", "0")
-	db, _ := openRoles(t, listed([]*pgtest.Server{old, promoted}))
-	waitRoles(t, db, cluster.RoleWriter, cluster.RoleReadOnly)
+	drivertest.Replicated(t, promoted, "select count(*) from ledger", "0")
+	db, _ := drivertest.OpenRoles(t, drivertest.Listed([]*pgtest.Server{old, promoted}))
+	drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleReadOnly)
 	tx, err := db.BeginTx(t.Context(), nil)
 	require.NoError(t, err)
 	_, err = tx.ExecContext(t.Context(), "insert into ledger values (1)")
 	require.NoError(t, err)
-	require.NoError(t, clusterOf(t, db).SetNodes(t.Context(), config(t, patient(listed([]*pgtest.Server{promoted})))))
+	require.NoError(t, drivertest.ClusterOf(t, db).SetNodes(t.Context(), drivertest.Config(t, drivertest.Patient(drivertest.Listed([]*pgtest.Server{promoted})))))
 	require.NoError(t, promoted.Promote())
 	require.Eventually(t, func() bool {
-		nodes := clusterOf(t, db).Stats().Nodes
+		nodes := drivertest.ClusterOf(t, db).Stats().Nodes
 		return nodes[0].Role == cluster.RoleWriter && (len(nodes) == 1 || nodes[1].Role == cluster.RoleSuperseded && nodes[1].Cuts > 0)
 	}, 20*time.Second, 10*time.Millisecond)
 	require.Error(t, tx.Commit())
@@ -77,13 +78,13 @@ func TestLeavingNodeIsSuperseded(t *testing.T) {
 func TestReadsShunAFormerPrimary(t *testing.T) {
 	takesLong(t)
 	old := pgtest.Start(t, pgtest.Options{})
-	control(t, old, "create table ledger (id int)")
+	drivertest.Control(t, old, "create table ledger (id int)")
 	promoted := old.Standby(t)
-	replicated(t, promoted, "select count(*) from ledger", "0")
+	drivertest.Replicated(t, promoted, "select count(*) from ledger", "0")
 	require.NoError(t, promoted.Promote())
 	require.NoError(t, old.Set("default_transaction_read_only", "on"))
-	db, _ := openRoles(t, listed([]*pgtest.Server{old, promoted}, "max_conns_per_node=1", "acquire_timeout=20s"))
-	waitRoles(t, db, cluster.RoleReadOnly, cluster.RoleWriter)
+	db, _ := drivertest.OpenRoles(t, drivertest.Listed([]*pgtest.Server{old, promoted}, "max_conns_per_node=1", "acquire_timeout=20s"))
+	drivertest.WaitRoles(t, db, cluster.RoleReadOnly, cluster.RoleWriter)
 	conn, err := db.Conn(t.Context())
 	require.NoError(t, err)
 	_, err = conn.ExecContext(t.Context(), "insert into ledger values (1)")
@@ -100,13 +101,13 @@ func TestReadsShunAFormerPrimary(t *testing.T) {
 func TestRoleOfAFormerSecondName(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		sim := startSim(t, simnode.Config{InMemory: true})
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 		defer sim.Node(2).SetReadOnly()()
 		one, two, alias := sim.Node(1).Addr(), sim.Node(2).Addr(), "127.0.0.1:9999"
 		list := func(addrs ...string) string {
 			return "postgres://postgres@" + strings.Join(addrs, ",") + "/postgres?sslmode=disable&probe_interval=1m"
 		}
-		cfg := config(t, list(one, two, alias))
+		cfg := drivertest.Config(t, list(one, two, alias))
 		cfg.Seed, cfg.DialFunc = 1, aliased(sim.Dial, alias, two)
 		c, err := cluster.Open(t.Context(), cfg)
 		require.NoError(t, err)
@@ -117,7 +118,7 @@ func TestRoleOfAFormerSecondName(t *testing.T) {
 		if strings.HasPrefix(nodes[1].Note, "same server") {
 			stays = two
 		}
-		require.NoError(t, c.SetNodes(t.Context(), config(t, list(one, stays))))
+		require.NoError(t, c.SetNodes(t.Context(), drivertest.Config(t, list(one, stays))))
 		require.Equal(t, cluster.RoleReadOnly, c.Stats().Nodes[1].Role)
 	})
 }
@@ -137,7 +138,7 @@ func aliased(dial cluster.DialFunc, alias, actual string) cluster.DialFunc {
 func TestHintFollowsItsNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		sim := startSim(t, simnode.Config{InMemory: true})
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 		const params = "&max_conns_per_node=1&acquire_timeout=60s"
 		db, c := openSome(t, sim, params, 1, 2)
 		defer func() { require.NoError(t, db.Close()) }()
@@ -158,10 +159,10 @@ func TestHintFollowsItsNode(t *testing.T) {
 		}
 		time.Sleep(100 * time.Millisecond)
 		other := params + "&application_name=x"
-		require.NoError(t, c.SetNodes(t.Context(), config(t, listSim(sim, other, 1, 2))))
+		require.NoError(t, c.SetNodes(t.Context(), drivertest.Config(t, listSim(sim, other, 1, 2))))
 		require.NoError(t, held.Close())
 		time.Sleep(time.Second) // the old nodes are gone, and their places free
-		require.NoError(t, c.SetNodes(t.Context(), config(t, listSim(sim, other, 1, 2, 3))))
+		require.NoError(t, c.SetNodes(t.Context(), drivertest.Config(t, listSim(sim, other, 1, 2, 3))))
 		waiting.Wait()
 		require.Less(t, time.Since(began), 15*time.Second, "one after the other")
 	})

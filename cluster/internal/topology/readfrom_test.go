@@ -1,4 +1,4 @@
-package driver_test
+package topology_test
 
 import (
 	"context"
@@ -15,15 +15,16 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
 // picksDuring returns how often each node was taken while f ran.
 func picksDuring(t *testing.T, db *sql.DB, f func()) []int64 {
 	t.Helper()
-	before := clusterOf(t, db).Stats()
+	before := drivertest.ClusterOf(t, db).Stats()
 	f()
-	after := clusterOf(t, db).Stats()
+	after := drivertest.ClusterOf(t, db).Stats()
 	out := make([]int64, len(after.Nodes))
 	for i := range out {
 		out[i] = after.Nodes[i].Picks - before.Nodes[i].Picks
@@ -81,16 +82,16 @@ func writeAll(t *testing.T, db *sql.DB, times int) {
 // A primary and two standbys under each value of read_from.
 func TestReadFrom(t *testing.T) {
 	takesLong(t)
-	checkGoroutines(t)
+	drivertest.CheckGoroutines(t)
 	nodes := []*pgtest.Server{pgtest.Start(t, pgtest.Options{})}
-	control(t, nodes[0], "create table kept (v int)")
-	control(t, nodes[0], "create function harmless() returns int language sql volatile as 'select 1'")
-	control(t, nodes[0], "create sequence counted")
-	control(t, nodes[0], "create view counting as select nextval('counted') as n")
+	drivertest.Control(t, nodes[0], "create table kept (v int)")
+	drivertest.Control(t, nodes[0], "create function harmless() returns int language sql volatile as 'select 1'")
+	drivertest.Control(t, nodes[0], "create sequence counted")
+	drivertest.Control(t, nodes[0], "create view counting as select nextval('counted') as n")
 	nodes = append(nodes, nodes[0].Standby(t), nodes[0].Standby(t))
 	opened := func(t *testing.T, params ...string) *sql.DB {
-		db, _ := openRoles(t, listed(nodes, params...))
-		waitRoles(t, db, cluster.RoleWriter, cluster.RoleReadOnly, cluster.RoleReadOnly)
+		db, _ := drivertest.OpenRoles(t, drivertest.Listed(nodes, params...))
+		drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleReadOnly, cluster.RoleReadOnly)
 		return db
 	}
 	const times = 40
@@ -119,7 +120,7 @@ func TestReadFrom(t *testing.T) {
 			require.Equal(t, int64(3*times), picks[0]+picks[1]+picks[2])
 			c.shares(t, picks)
 			require.Equal(t, []int64{3 * times, 0, 0}, picksDuring(t, db, func() { writeAll(t, db, times) }))
-			checkIdle(t, db)
+			drivertest.CheckIdle(t, db)
 		})
 	}
 	t.Run("sessions", func(t *testing.T) { sessionsOfReplicas(t, opened(t, "read_from=prefer_replicas"), nodes) })
@@ -194,10 +195,10 @@ func sessionsOfReplicas(t *testing.T, db *sql.DB, nodes []*pgtest.Server) {
 	require.NoError(t, conn.QueryRowContext(ctx, "show application_name").Scan(&name))
 	require.Equal(t, "tied", name)
 	require.NoError(t, conn.Close())
-	for _, n := range clusterOf(t, db).Stats().Nodes {
+	for _, n := range drivertest.ClusterOf(t, db).Stats().Nodes {
 		require.Equal(t, health.Up, n.State, "%+v", n)
 	}
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }
 
 func equal(want, got string) error {
@@ -211,7 +212,7 @@ func equal(want, got string) error {
 // replica and runs on the primary.
 func hiddenWrites(t *testing.T, db *sql.DB, primary *pgtest.Server) {
 	ctx := context.Background()
-	before := control(t, primary, "select nextval('counted')")
+	before := drivertest.Control(t, primary, "select nextval('counted')")
 	var first, second, third int64
 	require.NoError(t, db.QueryRow("select n from counting").Scan(&first))
 	require.NoError(t, db.QueryRowContext(driver.WithReadOnly(ctx), "select nextval('counted')").Scan(&second))
@@ -229,7 +230,7 @@ func hiddenWrites(t *testing.T, db *sql.DB, primary *pgtest.Server) {
 	require.NoError(t, err)
 	require.ErrorContains(t, tx.QueryRow("select n from counting").Scan(&third), "read-only")
 	require.NoError(t, tx.Rollback())
-	checkIdle(t, db)
+	drivertest.CheckIdle(t, db)
 }
 
 // WithNode has the last word about a read, and can't make a standby take writes.
@@ -239,7 +240,7 @@ func hintsAndRoles(t *testing.T, db *sql.DB, nodes []*pgtest.Server) {
 	var at string
 	require.NoError(t, db.QueryRowContext(ctx, "select current_setting('port')").Scan(&at))
 	require.Equal(t, port(nodes[2]), at)
-	_, err := db.ExecContext(driver.WithNode(briefly(t), nodes[2].Addr()), "insert into kept values (5)")
+	_, err := db.ExecContext(driver.WithNode(drivertest.Briefly(t), nodes[2].Addr()), "insert into kept values (5)")
 	require.ErrorIs(t, err, driver.ErrNoNode)
 	require.ErrorContains(t, err, "takes no writes: it is a standby")
 	x, ok := driver.ExplainError(err)
@@ -252,7 +253,7 @@ func hintsAndRoles(t *testing.T, db *sql.DB, nodes []*pgtest.Server) {
 func replicasFail(t *testing.T, db *sql.DB, nodes []*pgtest.Server) {
 	for i := 1; i <= 2; i++ {
 		require.NoError(t, nodes[i].Stop())
-		waitState(t, db, i, health.Down, health.Draining)
+		drivertest.WaitState(t, db, i, health.Down, health.Draining)
 	}
 	require.Equal(t, port(nodes[0]), portOf(t, db))
 	require.NoError(t, nodes[1].Restart())
@@ -260,9 +261,9 @@ func replicasFail(t *testing.T, db *sql.DB, nodes []*pgtest.Server) {
 
 	// Without a primary reads go on, writes and pings don't.
 	require.NoError(t, nodes[0].Kill())
-	waitState(t, db, 0, health.Down)
+	drivertest.WaitState(t, db, 0, health.Down)
 	require.Equal(t, port(nodes[1]), portOf(t, db))
-	require.ErrorContains(t, db.PingContext(briefly(t)), "takes no writes: it is a standby")
-	_, err := db.ExecContext(briefly(t), "insert into kept values (6)")
+	require.ErrorContains(t, db.PingContext(drivertest.Briefly(t)), "takes no writes: it is a standby")
+	_, err := db.ExecContext(drivertest.Briefly(t), "insert into kept values (6)")
 	require.ErrorIs(t, err, driver.ErrNoNode)
 }
