@@ -40,6 +40,8 @@ func openTab(t *testing.T) *tab {
 	cmd := exec.Command(cmp.Or(os.Getenv("CHROMIUM"), "chromium"), "--headless", "--remote-debugging-pipe",
 		"--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update",
 		"--disable-sync", "--disable-dev-shm-usage", "--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+		// On a busy machine Chromium would drop keys that come before the first paint, and slow the tab down.
+		"--allow-pre-commit-input", "--disable-renderer-backgrounding", "--disable-backgrounding-occluded-windows", "--disable-hang-monitor",
 		"--user-data-dir="+profile, "about:blank")
 	if os.Geteuid() == 0 {
 		cmd.Args = append(cmd.Args, "--no-sandbox") // it doesn't start as root otherwise
@@ -137,7 +139,15 @@ func (b *tab) shows(selector, pattern string) {
 	b.until("$(%q).checkVisibility() && new RegExp(%q).test($(%[1]q).textContent)", selector, pattern)
 }
 
-func (b *tab) visit(url string) { b.call("Page.navigate", object{"url": url}, nil) }
+// visit waits for the new document, so that no later check sees the one before.
+func (b *tab) visit(url string) {
+	b.t.Helper()
+	b.until("window.left = true")
+	var answer struct{ ErrorText string }
+	b.call("Page.navigate", object{"url": url}, &answer)
+	require.Empty(b.t, answer.ErrorText, url)
+	b.until(`!window.left && document.readyState == "complete"`)
+}
 
 func (b *tab) resize(width, height int) {
 	b.call("Emulation.setDeviceMetricsOverride", object{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false}, nil)

@@ -131,6 +131,6 @@ func TestStatusAndDemo(t *testing.T) {
 
 	b.visit(start(t, "demo", "--duration", "10m", "--http").printed("page"))
 	b.shows(field("node 1", "rate"), "[1-9]")
-	b.click(button("Kill node 1"))
-	b.shows(field("node 1", "about"), "killed")
+	b.click(button("Stop storage 1")) // a fault that the demo's schedule neither starts nor ends
+	b.shows(field("storage 1", "state"), "stopped")
 }
