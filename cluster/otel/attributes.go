@@ -19,6 +19,7 @@ const (
 	clusterKey = attribute.Key("anywriter.cluster")
 	nodeKey    = attribute.Key("anywriter.node")
 	attemptKey = attribute.Key("anywriter.attempt")
+	hedgeKey   = attribute.Key("anywriter.hedge")
 	outcomeKey = attribute.Key("anywriter.outcome")
 )
 
@@ -34,6 +35,9 @@ func (r *reporter) attributes(a cluster.AttemptEvent, operation string) []attrib
 	}
 	if a.Node != "" {
 		out = appendServer(out, a.Node)
+	}
+	if a.Hedge {
+		out = append(out, hedgeKey.Bool(true))
 	}
 	if a.Outcome != cluster.Unknown {
 		out = append(out, outcomeKey.String(a.Outcome.String()))
@@ -74,6 +78,8 @@ func errorType(err error) string {
 	switch code := sqlState(err); {
 	case code != "":
 		return code
+	case errors.Is(err, cluster.ErrBehind):
+		return "behind"
 	case errors.Is(err, cluster.ErrNoNode):
 		return "no_node"
 	case errors.Is(err, context.Canceled):

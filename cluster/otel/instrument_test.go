@@ -1,6 +1,7 @@
 package otel
 
 import (
+	"context"
 	"database/sql"
 	"fmt"
 	"net"
@@ -23,9 +24,10 @@ import (
 	"github.com/anywriter/anywriter/simnode"
 )
 
-// fixture is an instrumented DB on one simulated node with a table t.
+// fixture is an instrumented DB on a simulated cluster with a table t.
 type fixture struct {
-	node    *simnode.Node
+	sim     *simnode.Sim
+	node    *simnode.Node // the first
 	db      *sql.DB
 	cluster *cluster.Cluster
 	tracer  trace.Tracer
@@ -35,15 +37,20 @@ type fixture struct {
 }
 
 func instrumented(t *testing.T, text Text, test func(*testing.T, *fixture)) {
+	instrumentedOn(t, simnode.Config{Nodes: 1}, "&max_conns_per_node=1", text, test)
+}
+
+func instrumentedOn(t *testing.T, nodes simnode.Config, params string, text Text, test func(*testing.T, *fixture)) {
+	nodes.InMemory = true
 	synctest.Test(t, func(t *testing.T) {
-		sim, err := simnode.Start(t.Context(), simnode.Config{Nodes: 1, InMemory: true})
+		sim, err := simnode.Start(t.Context(), nodes)
 		require.NoError(t, err)
 		defer sim.Close()
-		config, err := driver.ParseConfig(sim.DSN() + "&max_conns_per_node=1")
+		config, err := driver.ParseConfig(sim.DSN() + params)
 		require.NoError(t, err)
 		config.DialFunc = sim.Dial
 		f := &fixture{
-			node: sim.Node(1), db: sql.OpenDB(driver.NewConnector(config)),
+			sim: sim, node: sim.Node(1), db: sql.OpenDB(driver.NewConnector(config)),
 			spans: tracetest.NewSpanRecorder(), metrics: sdkmetric.NewManualReader(),
 		}
 		defer f.db.Close()
@@ -172,11 +179,15 @@ func TestMetrics(t *testing.T) {
 		_, err = f.db.Exec("select pg_sleep(2)")
 		require.NoError(t, err)
 		synctest.Wait()
-		require.InDeltaMapValues(t, map[string]float64{
+		want := map[string]float64{
 			"db.client.operation.duration": 3, "db.client.connection.wait_time": 1, "db.client.connection.count": 1,
 			"db.client.connection.max": 1, "db.client.connection.pending_requests": 0, "db.client.connection.timeouts": 0,
 			"anywriter.node.up": 1, "anywriter.node.retries": 0,
-		}, f.sums(t), 0.1)
+		}
+		for _, total := range totalsOf(cluster.Stats{}) {
+			want["anywriter."+total.name] = 0
+		}
+		require.InDeltaMapValues(t, want, f.sums(t), 0.1)
 		span := f.spans.Ended()[1]
 		require.InDelta(t, 3, span.EndTime().Sub(span.StartTime()).Seconds(), 0.1)
 
@@ -185,6 +196,51 @@ func TestMetrics(t *testing.T) {
 		require.NoError(t, f.db.Ping())
 		require.Len(t, f.spans.Ended(), 2)
 		require.NotContains(t, f.sums(t), "anywriter.node.up")
+	})
+}
+
+func TestHedgedRead(t *testing.T) {
+	instrumentedOn(t, simnode.Config{}, "&hedge=p95&balancer=round_robin", TextSanitized, func(t *testing.T, f *fixture) {
+		time.Sleep(5 * time.Second) // all nodes have answered
+		for range 300 {
+			require.NoError(t, f.db.QueryRow("select count(*) from t").Scan(new(int)))
+		}
+		_, err := f.sim.SetLatency(simnode.AtClients(), simnode.AtNode(1), 10*time.Millisecond, 0)
+		require.NoError(t, err)
+		for range 3 {
+			require.NoError(t, f.db.QueryRow("select count(*) from t").Scan(new(int)))
+		}
+		time.Sleep(time.Second) // the loser has ended
+		var hedges []string
+		for _, span := range f.spans.Ended() {
+			if a := attributesOf(span); a["anywriter.hedge"] == "true" {
+				hedges = append(hedges, a["anywriter.node"])
+			}
+		}
+		require.NotEmpty(t, hedges)
+		require.NotContains(t, hedges, f.node.Addr())
+		require.Len(t, f.spans.Ended(), 303+len(hedges))
+		sent := float64(len(hedges))
+		require.Subset(t, f.sums(t), map[string]float64{"anywriter.hedge.reads": 303, "anywriter.hedge.sent": sent, "anywriter.hedge.won": sent})
+	})
+}
+
+func TestReadBehindItsToken(t *testing.T) {
+	instrumentedOn(t, simnode.Config{Mode: simnode.Eventual}, "", TextSanitized, func(t *testing.T, f *fixture) {
+		time.Sleep(5 * time.Second) // all nodes have the table
+		late := f.sim.Node(2)
+		require.NoError(t, late.SetLag(100*time.Millisecond))
+		ctx := cluster.WithCausality(t.Context(), new(cluster.Token))
+		_, err := f.db.ExecContext(cluster.WithNode(ctx, f.node.Addr()), "insert into t values ('x')")
+		require.NoError(t, err)
+		ctx, cancel := context.WithTimeout(ctx, 20*time.Millisecond)
+		defer cancel()
+		_, err = f.db.ExecContext(cluster.WithNode(ctx, late.Addr()), "select a from t")
+		require.ErrorIs(t, err, cluster.ErrBehind)
+		require.Equal(t, []string{"INSERT t 1 Committed", "SELECT t 1 NotSent behind"}, f.lines())
+		require.Subset(t, f.sums(t), map[string]float64{
+			"anywriter.causality.writes": 1, "anywriter.causality.behind": 1, "anywriter.causality.failed": 1,
+		})
 	})
 }
 

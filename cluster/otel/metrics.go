@@ -23,6 +23,10 @@ func (r *reporter) register(meter metric.Meter, c *cluster.Cluster) (metric.Regi
 		up       = b.level("anywriter.node.up", "{node}", "1 if the node is Up or Recovering and accepts this client.")
 		retries  = b.total("anywriter.node.retries", "{retry}", "Failed work that was tried again.")
 	)
+	var totals []metric.Int64Observable
+	for _, t := range totalsOf(cluster.Stats{}) {
+		totals = append(totals, b.total("anywriter."+t.name, t.unit, t.about))
+	}
 	if b.err != nil {
 		return nil, b.err
 	}
@@ -31,6 +35,9 @@ func (r *reporter) register(meter metric.Meter, c *cluster.Cluster) (metric.Regi
 		whole := metric.WithAttributes(semconv.DBClientConnectionPoolName(r.name)) // one queue serves all nodes
 		o.ObserveInt64(pending, int64(stats.Queue), whole)
 		o.ObserveInt64(timeouts, stats.NoNode, whole)
+		for i, t := range totalsOf(stats) {
+			o.ObserveInt64(totals[i], t.value, metric.WithAttributes(clusterKey.String(r.name)))
+		}
 		for _, n := range stats.Nodes {
 			if seen[n.Addr] {
 				continue // SetNodes is replacing its credentials
@@ -48,13 +55,36 @@ func (r *reporter) register(meter metric.Meter, c *cluster.Cluster) (metric.Regi
 			}
 		}
 		return nil
-	}, count, limit, pending, timeouts, up, retries)
+	}, b.observed...)
+}
+
+// total is a counter of the whole cluster.
+type total struct {
+	name, unit, about string
+	value             int64
+}
+
+// totalsOf returns the same counters, in the same order, for every snapshot.
+func totalsOf(s cluster.Stats) []total {
+	return []total{
+		{"discovery.failures", "{request}", "Failed requests for the list of nodes.", s.Discovery.Failures},
+		{"hedge.reads", "{read}", "Reads that could have been hedged.", s.Hedges.Reads},
+		{"hedge.sent", "{read}", "Reads that were sent to a second node.", s.Hedges.Sent},
+		{"hedge.won", "{read}", "Reads whose result came from the second node.", s.Hedges.Won},
+		{"hedge.denied", "{read}", "Slow reads for which there was no budget or no second node.", s.Hedges.Denied},
+		{"hedge.cancelled", "{attempt}", "Losing attempts that were cancelled.", s.Hedges.Cancelled},
+		{"causality.writes", "{commit}", "Commits that were added to tokens.", s.Causality.Writes},
+		{"causality.checks", "{check}", "Times that a node was asked whether it has a token's writes.", s.Causality.Checks},
+		{"causality.behind", "{operation}", "Operations whose first node lacked a token's writes.", s.Causality.Behind},
+		{"causality.failed", "{operation}", "Operations that ended in ErrBehind.", s.Causality.Failed},
+	}
 }
 
 // builder creates instruments and collects their errors.
 type builder struct {
-	meter metric.Meter
-	err   error
+	meter    metric.Meter
+	observed []metric.Observable
+	err      error
 }
 
 // seconds returns a histogram with the buckets that the conventions advise.
@@ -67,12 +97,12 @@ func (b *builder) seconds(name, about string) metric.Float64Histogram {
 
 func (b *builder) level(name, unit, about string) metric.Int64Observable {
 	c, err := b.meter.Int64ObservableUpDownCounter(name, metric.WithUnit(unit), metric.WithDescription(about))
-	b.err = errors.Join(b.err, err)
+	b.observed, b.err = append(b.observed, c), errors.Join(b.err, err)
 	return c
 }
 
 func (b *builder) total(name, unit, about string) metric.Int64Observable {
 	c, err := b.meter.Int64ObservableCounter(name, metric.WithUnit(unit), metric.WithDescription(about))
-	b.err = errors.Join(b.err, err)
+	b.observed, b.err = append(b.observed, c), errors.Join(b.err, err)
 	return c
 }

@@ -63,6 +63,19 @@ func TestScrape(t *testing.T) {
 	}
 }
 
+func TestHedgesAndCausality(t *testing.T) {
+	text := scrape(t, NewCollector(fixed{
+		Hedges:    cluster.HedgeStats{Reads: 1, Sent: 2, Won: 3, Denied: 4, Cancelled: 5},
+		Causality: cluster.CausalityStats{Writes: 6, Checks: 7, Behind: 8, Failed: 9},
+	}, "x"))
+	for i, name := range []string{
+		"hedge_reads", "hedge_sent", "hedge_won", "hedge_denied", "hedge_cancelled",
+		"causality_writes", "causality_checks", "causality_behind", "causality_failed",
+	} {
+		require.Contains(t, text, fmt.Sprintf("\nanywriter_%s_total{cluster=\"x\"} %d\n", name, i+1))
+	}
+}
+
 func TestScrapeOfPostgreSQL(t *testing.T) {
 	server := pgtest.Start(t, pgtest.Options{})
 	c, err := cluster.Open(t.Context(), cluster.Config{DSNs: []string{server.DSN() + "&acquire_timeout=60s&dial_timeout=60s&probe_interval=30s"}})

@@ -42,6 +42,15 @@ func clusterSamples(s cluster.Stats) []sample {
 		by("key_failures_total", "Operations that got no turn.", "reason", map[string]int64{
 			"full": s.Keys.RefusedFull, "late": s.Keys.RefusedLate, "gave_up": s.Keys.GaveUp,
 		}),
+		one("hedge_reads_total", "Reads that could have been hedged.", s.Hedges.Reads),
+		one("hedge_sent_total", "Reads that were sent to a second node.", s.Hedges.Sent),
+		one("hedge_won_total", "Reads whose result came from the second node.", s.Hedges.Won),
+		one("hedge_denied_total", "Slow reads for which there was no budget or no second node.", s.Hedges.Denied),
+		one("hedge_cancelled_total", "Losing attempts that were cancelled.", s.Hedges.Cancelled),
+		one("causality_writes_total", "Commits that were added to tokens.", s.Causality.Writes),
+		one("causality_checks_total", "Times that a node was asked whether it has a token's writes.", s.Causality.Checks),
+		one("causality_behind_total", "Operations whose first node lacked a token's writes.", s.Causality.Behind),
+		one("causality_failed_total", "Operations that ended in ErrBehind.", s.Causality.Failed),
 	)
 }
 
