@@ -90,7 +90,8 @@ func explainReason(n cluster.NodeStats) Finding {
 		return problem("It is alive, but has no free server session.",
 			"If it is a pooler, check that it isn't paused, that its server runs and that its pool is large enough.")
 	case status.Silent(n):
-		return problem("It begins the login, but doesn't answer in time.", "Check its load and, for a pooler, its server. Try a longer --timeout.")
+		return problem("It begins the login, but doesn't answer in time.",
+			"Check its load and, for a pooler, its server. Raise dial_timeout or connect_timeout if it is far away, and try a longer --timeout.")
 	default:
 		return problem("It speaks PostgreSQL's protocol, but the session fails.",
 			"Read the server's log. Check the TLS settings (sslcert, sslkey, sslnegotiation), the authentication method and any proxy in between.")

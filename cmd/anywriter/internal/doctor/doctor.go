@@ -89,6 +89,9 @@ func (e *examination) whole(r status.Report) []Finding {
 	switch {
 	case len(r.Writes) > 0:
 		out = append(out, Finding{Level: OK, What: fmt.Sprintf("Writes can go to %d of %d nodes, reads to %d.", len(r.Writes), len(r.Nodes), len(r.Reads))})
+	case len(r.Reads) > 0:
+		out = append(out, problem(fmt.Sprintf("No node takes writes. Reads can go to %d of %d nodes.", len(r.Reads), len(r.Nodes)),
+			"If the program writes, bring a writer back or add it to the list, or promote a standby."))
 	case slices.ContainsFunc(r.Nodes, func(n status.Node) bool { return n.Askable() }):
 		out = append(out, problem("No node takes writes.",
 			"Bring a writer back or add it to the list, or promote a standby. For reads alone, set read_from=any."))

@@ -90,6 +90,14 @@ func TestClusterProblems(t *testing.T) {
 		{"(?s)can't be discovered.*Problems: 1", "&discover=sql&discover_query=select%20absent", func(*simnode.Sim) {}},
 		{"anywriter fence install", "&commit_fence=table", func(*simnode.Sim) {}},
 		{"(?s)says nothing.*2 of 3 nodes.*Problems: 1", "", func(s *simnode.Sim) { s.Node(2).Freeze() }},
+		{"Reads can go to 3 of 3 nodes.\n.*If the program writes", "&read_from=any", func(s *simnode.Sim) {
+			for _, n := range s.Nodes() {
+				n.SetReadOnly()
+			}
+		}},
+		{"Raise dial_timeout or connect_timeout", "&dial_timeout=100ms", func(s *simnode.Sim) {
+			_, _ = s.SetLatency(simnode.AtClients(), simnode.AtNode(1), 100*time.Millisecond, 0)
+		}},
 		{"(?s)no majority.*No node takes writes", "", func(s *simnode.Sim) { s.Node(2).Kill(); s.Node(3).Kill() }},
 	} {
 		synctest.Test(t, func(t *testing.T) {

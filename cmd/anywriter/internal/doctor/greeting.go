@@ -17,7 +17,7 @@ import (
 // byte, and reports whether that shows a problem. It sends no credentials.
 func greet(ctx context.Context, config cluster.Config, addr string) (f Finding, found bool) {
 	if ctx.Err() != nil {
-		return problem("It answers probes, but no statement in time.", "Check its load and its limits on connections. Try a longer --timeout."), true
+		return problem("It has answered no statement in time.", "Check its load and its limits on connections. Try a longer --timeout."), true
 	}
 	conn, err := dial(ctx, config, addr)
 	if err != nil {
