@@ -133,7 +133,7 @@ func TestSlowStartInDoubt(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const prober = 1
-		crowd(t, 300, 100*time.Millisecond, func(b *comeback, n *simnode.Node) {
+		crowd(t, 300, 3*time.Second, func(b *comeback, n *simnode.Node) { // no connection is used twice
 			time.Sleep(400 * time.Millisecond)
 			thaw := n.Freeze()
 			time.Sleep(300 * time.Millisecond)
