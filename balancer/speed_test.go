@@ -49,7 +49,8 @@ func TestPickIsFast(t *testing.T) {
 		for n, bound := range map[int]time.Duration{3: 500 * time.Nanosecond, 100: 5 * time.Microsecond} {
 			for kind, v := range map[string]*View{"well": loaded(n), "in trouble": troubled(n)} {
 				best, seq := time.Hour, uint64(0)
-				for range rounds {
+				// A shared core can be slow for seconds.
+				for round, start := 0, time.Now(); round < rounds || best/picks >= bound && time.Since(start) < 30*time.Second; round++ {
 					began := time.Now()
 					for range picks {
 						Pick(p, v, Request{Seq: seq})
