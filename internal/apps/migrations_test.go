@@ -48,6 +48,7 @@ func TestMigrate(t *testing.T) {
 	require.NoError(t, err)
 	m, err := migrate.NewWithInstance("iofs", source, "anywriter", target)
 	require.NoError(t, err)
+	defer m.Close() // it holds a sql.Conn
 	require.NoError(t, m.Up())
 
 	var found int
