@@ -156,6 +156,9 @@ func TestMatrix(t *testing.T) {
 		}
 	})
 	t.Run("nodes before PostgreSQL", func(t *testing.T) {
+		if *write {
+			t.Skip("the report has no table for it")
+		}
 		for _, f := range matrix() {
 			if f.sim != nil && f.inRealTime() {
 				t.Run(f.name, func(t *testing.T) {
