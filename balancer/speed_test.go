@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+
+	"github.com/anywriter/anywriter/internal/longtest"
 )
 
 // loaded returns a View of n nodes as it is in use: probed, with operations in
@@ -41,7 +43,7 @@ func troubled(n int) *View {
 // needs one undisturbed moment only; the bounds here are five times the goal,
 // and so catch an algorithm that has become another one, not a slow machine.
 func TestPickIsFast(t *testing.T) {
-	if raceEnabled {
+	if longtest.Race {
 		t.Skip("the race detector slows everything down")
 	}
 	const rounds, picks = 500, 100

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
@@ -147,6 +148,7 @@ var syncWork = []struct {
 // TestCommitWithoutStandby cancels the wait of a commit for the standby. The server
 // answers as if all were well, but for a warning.
 func TestCommitWithoutStandby(t *testing.T) {
+	longtest.SkipUnlessRace(t)
 	pair := startSyncPair(t, "ANY 1 (*)")
 	for _, id := range []string{"b", "c"} {
 		pair.ask(t, "begin; insert into t values (0); prepare transaction '"+id+"'")

@@ -16,6 +16,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
@@ -80,6 +81,7 @@ func TestNobodyThere(t *testing.T) {
 
 // A peer that isn't PostgreSQL answers something else, or nothing at all.
 func TestStrangePeer(t *testing.T) {
+	longtest.SkipUnlessRace(t)
 	for name, answer := range map[string]string{"http": "HTTP/1.1 400 Bad Request\r\n\r\n", "silent": ""} {
 		t.Run(name, func(t *testing.T) {
 			drivertest.CheckGoroutines(t)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/workload"
 )
@@ -29,7 +30,7 @@ func bankSeeds() []uint64 {
 	switch {
 	case *bankCount > 0:
 		n = *bankCount
-	case *long:
+	case longtest.On():
 		n = 10
 	}
 	seeds := make([]uint64, n)
@@ -59,7 +60,7 @@ func TestBankInVirtualTime(t *testing.T) {
 
 // TestBankOverTCP is the same over sockets and in real time.
 func TestBankOverTCP(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	const seed = 11
 	sim := drivertest.StartSim(t, simnode.Config{Seed: seed})
 	bank(t, sim, false, seed, 6*time.Second, "go test ./driver -run TestBankOverTCP")

@@ -15,6 +15,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -46,6 +47,7 @@ func behindWrappers(t *testing.T, test func(t *testing.T, f forwards, open func(
 // TestNothingStarvesBehindWrappers has more handles than server connections, each of
 // which is used for a statement and then left idle.
 func TestNothingStarvesBehindWrappers(t *testing.T) {
+	longtest.SkipUnlessRace(t)
 	behindWrappers(t, func(t *testing.T, f forwards, open func(params ...string) *sql.DB) {
 		db := open("max_conns_per_node=4")
 		defer func() { require.NoError(t, db.Close()) }()

@@ -18,6 +18,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/retry"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
@@ -295,7 +296,7 @@ func hotKeysAsked() bool {
 //
 //	go test ./driver -run HotKeys -v
 func TestHotKeys(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	const trip = 2 * time.Millisecond
 	rounds, d := 1, 100*time.Millisecond
 	if hotKeysAsked() {

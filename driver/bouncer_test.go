@@ -16,6 +16,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
@@ -36,9 +37,10 @@ func startBouncerOf(t *testing.T, mode string, sessions int) *pgtest.Bouncer {
 // Two programs with default settings behind a pooler that mixes server sessions each
 // write to a table of their own, and find there what they have written and nothing else.
 func TestProgramsBehindBouncer(t *testing.T) {
+	longtest.SkipUnlessRace(t)
 	t.Parallel()
 	pools := []string{"transaction"}
-	if *long {
+	if longtest.On() {
 		pools = append(pools, "statement")
 	}
 	for _, pool := range pools {

@@ -17,6 +17,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -249,7 +250,7 @@ func TestCausalityIsRefusedWithoutACommonLog(t *testing.T) {
 }
 
 func TestCausalityOnAPausedStandby(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	t.Parallel()
 	primary := pgtest.Start(t, pgtest.Options{})
 	standby := primary.Standby(t)
@@ -292,7 +293,7 @@ func TestCausalityOnAPausedStandby(t *testing.T) {
 
 // TestCausalityAfterAPromotion has a standby of the old primary pass the token's LSN.
 func TestCausalityAfterAPromotion(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	t.Parallel()
 	old := pgtest.Start(t, pgtest.Options{})
 	drivertest.Control(t, old, "create table kv as select 1 as k, 0 as v")

@@ -11,11 +11,13 @@ import (
 	anywriter "github.com/anywriter/anywriter/driver"
 
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 )
 
 // A handle goes on when nothing refers to its connector any more: a wrapper that is given
 // a name for each handle makes a connector for each, and keeps none.
 func TestHandleWithoutConnector(t *testing.T) {
+	longtest.SkipUnlessRace(t)
 	s := &canned{clusterID: "c1", nodeID: "1"}
 	config, err := anywriter.ParseConfig(drivertest.Patient("postgres://u@one:1/db?sslmode=disable"))
 	require.NoError(t, err)

@@ -16,7 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 )
 
 // costGoroutines is how many goroutines work at the same time where it isn't
@@ -310,7 +310,7 @@ func benchFence(b *testing.B, fence ...string) {
 // What allocates beside the operations (the runtime, a pool's timer) can only
 // raise a count, so the least of several counts is the operation's own.
 func TestAllocations(t *testing.T) {
-	if drivertest.RaceEnabled {
+	if longtest.Race {
 		t.Skip("the race detector allocates")
 	}
 	bounds := map[string]float64{

@@ -16,6 +16,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
 
@@ -35,7 +36,7 @@ var (
 func TestCutMatrix(t *testing.T) {
 	t.Run("simulator", func(t *testing.T) { cutMatrix(t, simulatorCuts(t)) })
 	t.Run("postgres", func(t *testing.T) {
-		takesLong(t)
+		longtest.Skip(t)
 		cutMatrix(t, postgresCuts(t))
 	})
 }
@@ -317,7 +318,7 @@ func after(event, over <-chan struct{}, d time.Duration, f func()) {
 // harness over pgx's stdlib finds INSERTs that were carried out twice, because
 // pgx calls a lost reply on the simple protocol safe to retry.
 func TestCutMatrixSees(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	server := postgresCuts(t)
 	server.prepare(t)
 	w := &cutWorker{t: t, server: server, driver: "pgx", ledger: &cutLedger{}}

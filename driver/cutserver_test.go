@@ -14,6 +14,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
@@ -151,7 +152,7 @@ func (s *cutServer) numbers() (from, to int) {
 		return *cutOnly, *cutOnly + 1
 	case *cutCount > 0:
 		return 0, *cutCount
-	case *long:
+	case longtest.On():
 		return 0, s.cuts
 	default:
 		return 0, s.cuts / 4 // enough for every message

@@ -14,6 +14,7 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
@@ -165,7 +166,7 @@ func settledShares(t *testing.T, db *sql.DB) []float64 {
 // under load, and brings it back: nothing while it is down, its share after, no
 // safe operation that fails, and nobody waits for long.
 func TestSickServers(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	drivertest.CheckGoroutines(t)
 	t.Run("killed", func(t *testing.T) { sickServer(t, 0, (*pgtest.Server).Kill, (*pgtest.Server).Restart) })
 	t.Run("frozen", func(t *testing.T) { sickServer(t, 1, (*pgtest.Server).Freeze, (*pgtest.Server).Thaw) })

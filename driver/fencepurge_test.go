@@ -17,6 +17,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
@@ -208,7 +209,7 @@ func (l *purgeLoad) check(t *testing.T) {
 // TestPurgeUnderLoad purges a fence table of PostgreSQL while it is written to as
 // fast as that goes and answers to commits are lost.
 func TestPurgeUnderLoad(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	dsn := sharedServer(t)
 	l := &purgeLoad{truth: openPgx(t), table: "fences.load"}
 	_, err := l.truth.Exec("drop table if exists fenced cascade; drop table if exists fences.load; create table fenced (id int not null)")
@@ -237,6 +238,7 @@ func TestPurgeUnderLoad(t *testing.T) {
 // TestPurgeUnderLoadOnSimulator does the same on three nodes, which lose the
 // answers to commits before and after the commit point.
 func TestPurgeUnderLoadOnSimulator(t *testing.T) {
+	longtest.SkipUnlessRace(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 200 * time.Microsecond})

@@ -16,6 +16,7 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -44,7 +45,7 @@ func faultLength() time.Duration {
 // were in flight may have an unknown outcome. In a run of all tests the faults
 // are shorter, and PostgreSQL is left to TestSickServers.
 func TestFigures(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	lines := []string{
 		"| cluster | fault | operations | safe failures | unknown | writes in flight | longest gap | longest wait |",
 		"|---|---|---|---|---|---|---|---|",

@@ -17,6 +17,7 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -51,8 +52,8 @@ func secured(t *testing.T) (s *pgtest.Server, plain, encrypted string) {
 // most half as much again as with pgx's own stdlib. Whatever else a machine does makes
 // both slower, so the quicker quarter counts, and the best of several measurements.
 func TestFirstAnswer(t *testing.T) {
-	takesLong(t)
-	if drivertest.RaceEnabled {
+	longtest.Skip(t)
+	if longtest.Race {
 		t.Skip("the race detector slows down this process, and not the server")
 	}
 	const most = 1.5
@@ -145,7 +146,7 @@ func TestOneLogin(t *testing.T) {
 // Those that a busy machine doesn't open within the time that Close has for them don't
 // count.
 func TestCloseIsQuiet(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	s, plain, encrypted := secured(t)
 	for name, use := range map[string]func(t *testing.T, db *sql.DB, i int){
 		"at once": func(t *testing.T, db *sql.DB, _ int) { require.NoError(t, db.Ping()) },

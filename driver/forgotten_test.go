@@ -18,6 +18,7 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -90,6 +91,7 @@ func openForgetful(t *testing.T, how error, params ...string) *sql.DB {
 // TestForgottenConnections: after a pause in which a proxy or firewall has dropped all
 // idle connections, the first writes succeed soon, and none is of unknown outcome.
 func TestForgottenConnections(t *testing.T) {
+	longtest.SkipUnlessRace(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		how   error
@@ -119,7 +121,7 @@ func TestForgottenConnections(t *testing.T) {
 					}
 					running.Wait()
 				}
-				for round := range fully(10, 4) { // one write after a pause, and some together
+				for round := range longtest.Count(10, 4) { // one write after a pause, and some together
 					from := 100 * round
 					write(from)
 					time.Sleep(2 * forgets)

@@ -16,6 +16,7 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
@@ -222,6 +223,7 @@ func TestIdleSessionTimeout(t *testing.T) {
 // A connection that was idle for longer than a second is tested by one Sync before its
 // next statement; other connections aren't.
 func TestProofAfterIdle(t *testing.T) {
+	longtest.SkipUnlessRace(t)
 	sharedServer(t)
 	proxy := startProxy(t, shared.server.Addr())
 	db := drivertest.OpenDSN(t, "postgres://postgres@"+proxy.Addr().String()+"/postgres?sslmode=disable&max_conns_per_node=1&probe_interval=1m&acquire_timeout=10s")

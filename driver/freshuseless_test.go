@@ -14,6 +14,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 )
 
 // unserved ends a connection at the first message after its login.
@@ -32,6 +33,7 @@ func (c unserved) Write(b []byte) (int, error) {
 // A pooler that lets clients log in, and then ends their connections because it has no
 // server for them, isn't asked again without a pause.
 func TestPoolerEndsNewConnections(t *testing.T) {
+	longtest.SkipUnlessRace(t)
 	b := startBouncer(t, "session")
 	var rude atomic.Bool
 	var logins atomic.Int64

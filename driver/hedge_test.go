@@ -20,6 +20,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -100,7 +101,7 @@ func (b readBed) opened() (sockets int64) {
 
 // TestHedgeCutsTheTail prints the figures of docs/reads.md with -long.
 func TestHedgeCutsTheTail(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	t.Parallel()
 	p99 := map[string]time.Duration{}
 	for _, param := range []string{"hedge=off", "hedge=p95"} {
@@ -351,7 +352,7 @@ func TestHedgeAndFailures(t *testing.T) {
 
 // TestHedgeOnPostgres has a read wait for a lock on one of two servers.
 func TestHedgeOnPostgres(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	t.Parallel()
 	nodes := []*pgtest.Server{pgtest.Start(t, pgtest.Options{}), pgtest.Start(t, pgtest.Options{})}
 	for _, s := range nodes {

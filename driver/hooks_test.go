@@ -16,6 +16,7 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
@@ -49,6 +50,7 @@ func (v *vault) beforeConnect(_ context.Context, c *pgx.ConnConfig) error {
 // after that, the prober's included, is refused with the old one at first, and
 // no operation notices.
 func TestPasswordRotation(t *testing.T) {
+	longtest.SkipUnlessRace(t)
 	server := pgtest.Start(t, pgtest.Options{Password: "first"})
 	admin, err := pgx.Connect(context.Background(), "host="+server.SocketDir()+" user=postgres database=postgres port="+
 		server.Addr()[len("127.0.0.1:"):])

@@ -13,6 +13,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 )
 
 // TestNothingLeaks runs every kind of use, and misuse, from 24 goroutines with
@@ -34,7 +35,7 @@ func TestNothingLeaks(t *testing.T) {
 		require.NoError(t, err)
 		var running sync.WaitGroup
 		const workers = 24
-		rounds := fully(60, 25)
+		rounds := longtest.Count(60, 25)
 		for g := range workers {
 			r := rand.New(rand.NewPCG(uint64(g), 7))
 			running.Go(func() { // ends after its rounds

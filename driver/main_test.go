@@ -4,10 +4,8 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"flag"
 	"fmt"
 	"os"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -41,27 +39,6 @@ func TestMain(m *testing.M) {
 		code = 1
 	}
 	os.Exit(code)
-}
-
-var long = flag.Bool("long", false, "run the tests that take long, and the others with more seeds")
-
-// fully returns how much of something a test does: all of it with -long.
-func fully(all, usually int) int {
-	if *long {
-		return all
-	}
-	return usually
-}
-
-// takesLong skips a test that lasts more than some seconds, unless -long is given, as in
-// CI, or -run names the test.
-func takesLong(t *testing.T) {
-	t.Helper()
-	run := flag.Lookup("test.run")
-	name, _, _ := strings.Cut(t.Name(), "/")
-	if !*long && !strings.Contains(run.Value.String(), name) {
-		t.Skip("takes long: run it with -long")
-	}
 }
 
 // sharedServer returns the DSN of the shared server, or skips the test.

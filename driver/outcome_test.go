@@ -12,6 +12,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 )
 
 // TestLostReply loses the reply to an INSERT without arguments, again and
@@ -19,7 +20,7 @@ import (
 // loss "safe to retry", stdlib turns that into driver.ErrBadConn, and
 // database/sql then runs the INSERT a second time.
 func TestLostReply(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	const rounds = 40
 	truth := openPgx(t)
 	lose := func(name string, wantTwice bool) (twice, errs int) {

@@ -17,6 +17,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -49,6 +50,7 @@ func (h *heard) note(err error) {
 // the simulator knows, with what is counted of the nodes: nothing is missing, and
 // what is there beyond it are the attempts that were tried again.
 func TestOutcomesAddUp(t *testing.T) {
+	longtest.SkipUnlessRace(t)
 	t.Parallel()
 	for name, params := range map[string][]string{"no fence": nil, "fence": {"commit_fence=table"}} {
 		t.Run(name, func(t *testing.T) {
@@ -110,7 +112,7 @@ func counted(t *testing.T, db *sql.DB) counts {
 // other, and returns what was heard.
 func outcomeLoad(t *testing.T, sim *simnode.Sim, db *sql.DB) heard {
 	t.Helper()
-	duration := time.Duration(fully(20, 10)) * time.Second
+	duration := time.Duration(longtest.Count(20, 10)) * time.Second
 	schedule, err := simnode.NewSchedule(sim, simnode.Plan(duration, len(sim.Nodes()), *outcomeSeed, simnode.AllFaults()...))
 	require.NoError(t, err)
 	var running sync.WaitGroup

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
@@ -23,7 +24,7 @@ import (
 // cache and changed only in what they open. The set of those that fail must be
 // the one of testdata/pgxsuite/exceptions.txt, which has a reason for each.
 func TestPgxSuite(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	if os.Getenv(pgtest.RequireEnv) == "" {
 		t.Skipf("pgx's own tests run only with %s set", pgtest.RequireEnv)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 )
 
 type costConn interface {
@@ -116,7 +117,7 @@ func BenchmarkPool(b *testing.B) {
 
 // No operation allocates more often than through pgxpool.
 func TestPoolAllocations(t *testing.T) {
-	if drivertest.RaceEnabled {
+	if longtest.Race {
 		t.Skip("the race detector allocates")
 	}
 	ours, theirs := instantPools(t)

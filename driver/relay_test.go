@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest"
@@ -17,7 +18,7 @@ import (
 // TestConformanceOverPostgres runs every case on simulated nodes in front of PostgreSQL,
 // and again with a fault of the network, because then the nodes judge every commit.
 func TestConformanceOverPostgres(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	sim := drivertest.StartSim(t, simnode.Config{Postgres: sharedServer(t), MaxConnections: 200})
 	run := func(t *testing.T, params ...string) {
 		sqltest.Run(t, sqltest.Target{
@@ -40,7 +41,7 @@ func TestConformanceOverPostgres(t *testing.T) {
 // TestBankOverPostgres moves money through nodes in front of PostgreSQL, under every kind
 // of fault.
 func TestBankOverPostgres(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	const seed = 5
 	sim := drivertest.StartSim(t, simnode.Config{Seed: seed, Postgres: sharedServer(t)})
 	bank(t, sim, false, seed, 10*time.Second, "go test ./driver -run TestBankOverPostgres")

@@ -13,6 +13,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 )
 
 // A conflict that a statement meets on PostgreSQL is tried again whatever the
@@ -163,7 +164,7 @@ func TestDeadlockIsRetried(t *testing.T) {
 // The deadline of an attempt cuts a statement short on PostgreSQL, too; the
 // server connection isn't left inside the transaction.
 func TestAttemptTimeoutOnPostgres(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	t.Parallel()
 	db := open(t)
 	_, err := db.Exec("drop table if exists cut cascade; create table cut (n int)")

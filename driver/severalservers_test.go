@@ -22,6 +22,7 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
@@ -65,7 +66,7 @@ var everywhere = pgtest.Options{Settings: map[string]string{"listen_addresses": 
 // TestNameOfPrimaryAndStandby has one name for a primary and its standby. Everything runs
 // on the primary, and on the standby once that has been promoted.
 func TestNameOfPrimaryAndStandby(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	primary := pgtest.Start(t, everywhere)
 	standby := primary.Standby(t)
 	db := named(t, addressesOf(standby, primary), "min_idle=4", "read_from=any")
@@ -264,7 +265,7 @@ func TestNameWithSickServer(t *testing.T) {
 // distributed database do. A cancel request finds its server, and when one dies the
 // other goes on without a break.
 func TestNameOfCopies(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	servers := []*pgtest.Server{pgtest.Start(t, everywhere), pgtest.Start(t, everywhere)}
 	db := openWith(t, drivertest.WithParams("postgres://postgres@bank.example/postgres?sslmode=disable", "min_idle=0"), func(c *driver.Config) {
 		c.Nodes[0].Conn.LookupFunc = addressesOf(servers...).lookup

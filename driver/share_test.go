@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
@@ -44,7 +45,7 @@ func keepBusy(t *testing.T, running *sync.WaitGroup, db *sql.DB, stop <-chan str
 // session mode both get on, also the one that comes when the other has what it wants, and
 // soon at a similar rate.
 func TestProgramsShareAPooler(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	sharedServer(t)
 	pooler := shared.server.Bouncer(t, pgtest.BouncerOptions{
 		Settings: map[string]string{"pool_mode": "session", "default_pool_size": "20"},
@@ -70,7 +71,7 @@ func TestProgramsShareAPooler(t *testing.T) {
 // TestOnlySessionOfAPooler: a program gets on with the only session of a PgBouncer in
 // session mode, which its prober needs, too.
 func TestOnlySessionOfAPooler(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	t.Parallel()
 	sharedServer(t)
 	pooler := shared.server.Bouncer(t, pgtest.BouncerOptions{

@@ -11,6 +11,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest"
 )
@@ -25,7 +26,7 @@ func TestConformanceOnSimulator(t *testing.T) {
 		FullSQL: true, Arrays: true, JSON: true, Serializable: true, SessionReset: true, MultipleResults: true,
 	}
 	t.Run("tcp", func(t *testing.T) {
-		takesLong(t)
+		longtest.Skip(t)
 		sim := drivertest.StartSim(t, simnode.Config{})
 		params := append(installFence(t, sim.DSN(), "fences.conformance"), "acquire_timeout=20s", "fence_resolve_timeout=20s")
 		sqltest.Run(t, sqltest.Target{
@@ -75,6 +76,7 @@ func TestOtherClusterIsRefused(t *testing.T) {
 // TestSickNodeGetsNothingThenItsShare kills or freezes a node and brings it back:
 // no traffic while it is down, a third of it ten seconds after.
 func TestSickNodeGetsNothingThenItsShare(t *testing.T) {
+	longtest.SkipUnlessRace(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		hurt     func(*simnode.Node) simnode.Undo
@@ -86,7 +88,7 @@ func TestSickNodeGetsNothingThenItsShare(t *testing.T) {
 	} {
 		t.Run(name+"/"+c.balancer, func(t *testing.T) {
 			if name != "freeze" {
-				takesLong(t)
+				longtest.Skip(t)
 			}
 			synctest.Test(t, func(t *testing.T) { sickNode(t, c.hurt, c.balancer) })
 		})

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/longtest"
 )
 
 // staleCase is a change of a table behind the statement cache's back, and a
@@ -46,7 +48,7 @@ func TestStaleStatementsHeal(t *testing.T) {
 	ctx := context.Background()
 	other := openPgx(t)
 	modes := []string{"cache_statement"}
-	if *long {
+	if longtest.On() {
 		modes = append(modes, "cache_describe")
 	}
 	for _, mode := range modes {

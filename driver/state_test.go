@@ -11,6 +11,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/longtest"
 )
 
 // leftState is one kind of state that a checkout can leave in a server session.
@@ -98,7 +100,7 @@ func TestSessionState(t *testing.T) {
 	t.Parallel()
 	prepareStates(t)
 	modes := strings.Fields(always)
-	if !*long {
+	if !longtest.On() {
 		modes = modes[:1]
 	}
 	for _, mode := range modes {

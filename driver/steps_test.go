@@ -11,6 +11,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 )
 
 // TestConcurrentIndexThatFails holds that an index built in several transactions,
@@ -69,7 +70,7 @@ func requireUnknown(t *testing.T, err error, state string) {
 // TestConcurrentIndexInDeadlock ends such a statement by 40P01, for which anything
 // else is tried again: the second attempt would meet the index of the first.
 func TestConcurrentIndexInDeadlock(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	// The server looks for deadlocks in the session of the index alone.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
@@ -77,7 +78,7 @@ var syncWrites = append(fencedWrites[:len(fencedWrites):len(fencedWrites)], stru
 // standby that doesn't answer. The row is on the primary then, and would be lost
 // with it: the outcome is known only when the standby has it as well.
 func TestFenceWaitsForStandby(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	pair := startSyncPair(t)
 	params := installFence(t, pair.primary.DSN(), "fences.t")
 	db := drivertest.OpenDSN(t, drivertest.WithParams(pair.primary.DSN(), append(params, "fence_resolve_timeout=1500ms")...))
@@ -114,7 +115,7 @@ func TestFenceWaitsForStandby(t *testing.T) {
 // TestFenceWaitsForStandbyAfterEnd ends the server process, and then the whole
 // server, while a commit waits for the standby.
 func TestFenceWaitsForStandbyAfterEnd(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	pair := startSyncPair(t)
 	dsn := drivertest.WithParams(pair.primary.DSN(), append(installFence(t, pair.primary.DSN(), "fences.t"), "fence_resolve_timeout=1m")...)
 	db := drivertest.OpenDSN(t, dsn)
@@ -165,7 +166,7 @@ func TestFenceWaitsForStandbyAfterEnd(t *testing.T) {
 // standby, while none answers: they are committed, and it is known at once. A
 // transaction that has chosen to wait has been promised more.
 func TestFenceWithoutSynchronousCommit(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	pair := startSyncPair(t)
 	params := append(installFence(t, pair.primary.DSN(), "fences.t"), "synchronous_commit=local", "fence_resolve_timeout=1500ms")
 	db, proxy := throughProxy(t, pair.primary.DSN(), pair.primary.Addr(), params...)

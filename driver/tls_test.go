@@ -24,6 +24,7 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
@@ -98,6 +99,7 @@ func TestTLSModes(t *testing.T) {
 // Under TLS too, a session that the server has ended is noticed before a write
 // goes out on it, what was flushed is known, and a cut frees the callers.
 func TestTLSFailures(t *testing.T) {
+	longtest.SkipUnlessRace(t)
 	s, dsn, _ := startTLS(t)
 	drivertest.CheckGoroutines(t)
 	db := drivertest.OpenDSN(t, dsn+"sslmode=require&max_conns_per_node=1&min_idle=1")

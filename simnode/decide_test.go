@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -197,6 +198,7 @@ func TestTwoNodesInsertTheSameID(t *testing.T) {
 }
 
 func TestDecisionRace(t *testing.T) {
+	longtest.SkipUnlessRace(t)
 	for seed := uint64(1); seed <= 6; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			cfg := simnode.Config{Seed: seed, Latency: time.Millisecond, Jitter: 2 * time.Millisecond}

@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -136,6 +137,7 @@ func (w *keysWriter) note(err error) {
 // Foreign keys and unique keys hold whatever writers on all nodes do at once, and under
 // faults.
 func TestKeysAcrossNodes(t *testing.T) {
+	longtest.SkipUnlessRace(t)
 	for seed := uint64(1); seed <= 3; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { keysAcrossNodes(t, seed) })

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -59,6 +60,7 @@ func load(conn *pgx.Conn, id int, start time.Time, a *acks, stop chan struct{}) 
 // Under load, killing one of three nodes leaves no gap of 50 ms between the strict
 // commits that the others acknowledge, each of them taken alone.
 func TestKillGap(t *testing.T) {
+	longtest.SkipUnlessRace(t)
 	for seed := uint64(1); seed <= 5; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { killGap(t, seed) })

@@ -12,13 +12,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
 // TestPausedProcess stops the whole process, as a debugger does, for longer than votes
 // and leases last. The commits under way succeed.
 func TestPausedProcess(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	const inChild = "SIMNODE_TEST_PAUSED"
 	if os.Getenv(inChild) == "" { // a shell would take the stop for its user's
 		child := osexec.Command(os.Args[0], "-test.run=^TestPausedProcess$", "-long")

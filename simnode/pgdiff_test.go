@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
@@ -93,9 +94,7 @@ func stepsOf(t *testing.T, path string) (steps []pgdiff.Step) {
 
 // The executor's scripts, as a client of three nodes sees them.
 func TestScriptsThroughACluster(t *testing.T) {
-	if !*long {
-		t.Skip("needs -long")
-	}
+	longtest.Skip(t)
 	server, statements := referee(t), 0
 	datadriven.Walk(t, "internal/exec/testdata", func(t *testing.T, path string) {
 		steps := stepsOf(t, path)

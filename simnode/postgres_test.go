@@ -2,7 +2,6 @@ package simnode_test
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"io"
 	"strings"
@@ -12,19 +11,10 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode"
 )
-
-var long = flag.Bool("long", false, "run the tests that take long")
-
-// takesLong skips a test unless -long is given, as in CI.
-func takesLong(t *testing.T) {
-	t.Helper()
-	if !*long {
-		t.Skip("takes long: run it with -long")
-	}
-}
 
 // overPostgres starts a cluster in front of a PostgreSQL server, with a table t, and a
 // connection to the server itself.
@@ -181,7 +171,7 @@ var writes = map[string]func(ctx context.Context, conn *pgx.Conn, id int) error{
 // TestPostgresCommitFaults loses replies to commits before and after their commit point,
 // and takes the majority away.
 func TestPostgresCommitFaults(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	sim, truth := overPostgres(t)
 	ctx := t.Context()
 	id := 0

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -23,7 +24,7 @@ func running(t *testing.T, truth *pgx.Conn) (n int) {
 // TestPostgresNodeFaults hurts a node in front of PostgreSQL while a client's statement
 // runs there.
 func TestPostgresNodeFaults(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	sim, truth := overPostgres(t)
 	ctx := t.Context()
 	node := sim.Node(1)

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -143,7 +144,7 @@ func TestStatementFaultsInBatches(t *testing.T) {
 
 // TestDelayedStatementOfAClientThatGaveUp doesn't run.
 func TestDelayedStatementOfAClientThatGaveUp(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	inBothModes(t, func(t *testing.T, sim *simnode.Sim) {
 		conn, truth := connect(t, sim, 1), connect(t, sim, 2)
 		_, err := sim.Node(1).Delay(simnode.Commands("insert"), 2*time.Second, 0)

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -36,9 +37,7 @@ func toolLines(t *testing.T, name string) []string {
 
 // psql and pg_dump print the same for the simulator as for PostgreSQL.
 func TestClientTools(t *testing.T) {
-	if !*long {
-		t.Skip("needs -long")
-	}
+	longtest.Skip(t)
 	theirs := referee(t).DSN()
 	simulated := func() string {
 		return "postgres://postgres@" + start(t, simnode.Config{Nodes: 1}).Node(1).Addr() + "/postgres?sslmode=disable"

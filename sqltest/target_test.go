@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
-	"flag"
 	"os"
 	"os/exec"
 	"sync/atomic"
@@ -15,20 +14,17 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/sqltest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-var long = flag.Bool("long", false, "run the tests that take long")
-
 // TestControl runs every case through plain pgx on a real PostgreSQL: what that
 // gives defines right.
 func TestControl(t *testing.T) {
-	if !*long {
-		t.Skip("takes long: run it with -long")
-	}
+	longtest.Skip(t)
 	server := pgtest.Start(t, pgtest.Options{})
 	var ran atomic.Int64
 	sqltest.Run(t, sqltest.Target{

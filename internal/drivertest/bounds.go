@@ -1,6 +1,10 @@
 package drivertest
 
-import "time"
+import (
+	"time"
+
+	"github.com/anywriter/anywriter/internal/longtest"
+)
 
 // LongestWait is what no operation may exceed on a machine that has time to
 // spare. It is measured on real servers with real clocks, so the best of
@@ -8,7 +12,7 @@ import "time"
 // driver, while a driver that is too slow is so every time. The same bound is
 // held to the millisecond in virtual time, by the bank among others.
 var LongestWait = func() time.Duration {
-	if RaceEnabled {
+	if longtest.Race {
 		return 3 * time.Second // the race detector makes everything slower, the detector of frozen nodes too
 	}
 	return time.Second

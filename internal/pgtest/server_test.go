@@ -22,6 +22,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
@@ -138,6 +139,7 @@ func TestFindNamesTheVariable(t *testing.T) {
 // TestNothingOutlivesAKilledProcess starts this test binary again, has it start
 // a frozen and a running server, kills it, and sees the servers end.
 func TestNothingOutlivesAKilledProcess(t *testing.T) {
+	longtest.Skip(t)
 	if _, err := pgtest.Find(); err != nil {
 		t.Skip(err)
 	}

@@ -100,10 +100,10 @@ func forbiddenImport(from, path string) string {
 		return ""
 	}
 	local = strings.TrimPrefix(local, "/")
-	switch fixtures {
-	case from:
+	switch {
+	case from == fixtures:
 		return ""
-	case local:
+	case local == fixtures, local == "internal/longtest":
 		return "only tests may"
 	}
 	for _, rule := range forbidden {

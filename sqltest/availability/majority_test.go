@@ -15,6 +15,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/availability"
 )
@@ -142,7 +143,7 @@ func (g *target) readsGoOn(t *testing.T, readers int) {
 		assert.Equal(t, 16, count(tx.QueryRowContext(ctx, points)))
 		return nil
 	}))
-	c := clusterOf(t, db)
+	c := drivertest.ClusterOf(t, db)
 	roles := 0
 	for _, n := range c.Stats().Nodes {
 		if n.State == health.Up && n.Role == cluster.RoleReadOnly && strings.Contains(n.Note, "hears no majority") {

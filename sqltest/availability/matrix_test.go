@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/availability"
@@ -182,7 +183,7 @@ func TestMatrix(t *testing.T) {
 }
 
 // thorough reports whether what takes long is wanted.
-func thorough() bool { return *long || *all || *write }
+func thorough() bool { return longtest.On() || *all || *write }
 
 // beside lets a test in virtual time run beside others, unless its figures are written
 // down in their order.
@@ -194,5 +195,5 @@ func beside(t *testing.T) {
 
 // inRealTime reports whether the fault is wanted in real time.
 func (f *fault) inRealTime() bool {
-	return *only == f.name || *only == "" && (*all || *write || f.short && !raceEnabled)
+	return *only == f.name || *only == "" && (*all || *write || f.short && !longtest.Race)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/sqltest/availability"
 )
 
@@ -25,7 +26,7 @@ type subject struct {
 func (g *target) ours(t *testing.T) subject {
 	t.Helper()
 	db := g.open(t)
-	return subject{name: "anywriter", doer: db, cluster: clusterOf(t, db), close: db.Close}
+	return subject{name: "anywriter", doer: db, cluster: drivertest.ClusterOf(t, db), close: db.Close}
 }
 
 // oursAsPool opens the cluster for pgx's interface. The DB only owns it.

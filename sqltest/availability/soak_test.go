@@ -15,6 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/availability"
 	"github.com/anywriter/anywriter/sqltest/history"
@@ -22,7 +24,6 @@ import (
 )
 
 var (
-	long      = flag.Bool("long", false, "run the tests that take long, and the others with more seeds")
 	soakSeed  = flag.Uint64("soak.seed", 0, "soak with this seed only")
 	soakFrom  = flag.Uint64("soak.from", 1, "the first seed of TestSoak")
 	soakSeeds = flag.Uint64("soak.seeds", 0, "how many seeds TestSoak plays; 0 means 1, or 5 with -long")
@@ -47,13 +48,14 @@ const (
 // Under the race detector take ten seeds at a time: in longer runs of one process the
 // detector itself has failed (a CHECK in tsan_rtl.cpp).
 func TestSoak(t *testing.T) {
+	longtest.SkipUnlessRace(t)
 	first, many := *soakFrom, uint64(1)
 	switch {
 	case *soakSeed != 0:
 		first, many = *soakSeed, 1
 	case *soakSeeds != 0:
 		many = *soakSeeds
-	case *long:
+	case longtest.On():
 		many = 5
 	}
 	for seed := first; seed < first+many; seed++ {
@@ -70,7 +72,7 @@ func soak(t *testing.T, seed uint64) {
 	g := simTarget(t, true, fenced)
 	db := g.open(t)
 	defer func() { require.NoError(t, db.Close()) }()
-	c := clusterOf(t, db)
+	c := drivertest.ClusterOf(t, db)
 	waitUp(t, c)
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
@@ -118,7 +120,7 @@ const (
 
 // outcomes are the counts of all nodes, to be printed.
 func outcomes(t *testing.T, db *sql.DB) (all []any) {
-	for _, n := range clusterOf(t, db).Stats().Nodes {
+	for _, n := range drivertest.ClusterOf(t, db).Stats().Nodes {
 		all = append(all, n.Outcomes)
 	}
 	return all

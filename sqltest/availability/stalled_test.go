@@ -21,6 +21,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/sqltest/availability"
 )
 
@@ -44,9 +46,7 @@ func TestStalledClientBlamesNobody(t *testing.T) {
 		child(t, dsn)
 		return
 	}
-	if !*long {
-		t.Skip("takes long, and wants the machine for itself: run it with -long")
-	}
+	longtest.Skip(t)
 	g := simTarget(t, false, "")
 	t.Run("stopped", func(t *testing.T) {
 		v := whileServersRun(t, g, func(client *os.Process, _ func(string)) {
@@ -165,7 +165,7 @@ func child(t *testing.T, dsn string) {
 	t.Helper()
 	db, err := sql.Open(driver.Name, dsn)
 	require.NoError(t, err)
-	c := clusterOf(t, db)
+	c := drivertest.ClusterOf(t, db)
 	var mu sync.Mutex
 	var states []string
 	waitUp(t, c)

@@ -50,14 +50,6 @@ type target struct {
 	proxy    []*faultproxy.Proxy // of servers, if the connections lead through proxies
 }
 
-// clusterOf returns the driver's cluster under a DB.
-func clusterOf(t *testing.T, db *sql.DB) *cluster.Cluster {
-	t.Helper()
-	c, err := driver.FromDB(db)
-	require.NoError(t, err)
-	return c
-}
-
 // fenced is the DSN parameter that turns the commit fence on.
 const fenced = "&commit_fence=table"
 

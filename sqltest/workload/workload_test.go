@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"flag"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -15,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/sqltest/check"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
@@ -23,15 +23,6 @@ import (
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
-
-var long = flag.Bool("long", false, "run the tests that take long")
-
-func takesLong(t *testing.T) {
-	t.Helper()
-	if !*long {
-		t.Skip("takes long: run it with -long")
-	}
-}
 
 const limit = 60 * time.Second
 
@@ -81,7 +72,7 @@ func every(n int64, prefix string, rule faultproxy.Rule) faultproxy.Rule {
 // at answers, and finds every promise kept: what plain pgx and PostgreSQL lose
 // is only certainty.
 func TestBankUnderCuts(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	for _, isolation := range []sql.IsolationLevel{sql.LevelReadCommitted, sql.LevelRepeatableRead} {
 		t.Run(isolation.String(), func(t *testing.T) {
 			w := newWorld(t)
@@ -144,7 +135,7 @@ func acknowledged(t *testing.T, ops []history.Op) string {
 }
 
 func TestCounterUnderCuts(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	w := newWorld(t)
 	counter, err := workload.NewCounter(workload.Config{
 		DB: w.faulted, Control: w.direct, Seed: 3, Clients: 6, Rate: 300, Ops: 100, Tx: workload.ConflictRetry(workload.PlainTx, 20),

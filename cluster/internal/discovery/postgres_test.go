@@ -3,7 +3,6 @@ package discovery_test
 import (
 	"context"
 	"database/sql"
-	"flag"
 	"fmt"
 	"maps"
 	"net"
@@ -18,18 +17,15 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
-var long = flag.Bool("long", false, "run the tests that start PostgreSQL servers")
-
 const patient = "&discover_interval=20ms&dial_timeout=1m&acquire_timeout=1m"
 
 func startPostgres(t *testing.T) *pgtest.Server {
-	if !*long {
-		t.Skip("starts PostgreSQL: run with -long")
-	}
+	longtest.Skip(t)
 	return pgtest.Start(t, pgtest.Options{})
 }
 

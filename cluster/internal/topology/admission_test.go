@@ -16,6 +16,7 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -39,6 +40,7 @@ func farSim(t *testing.T, params ...string) (*simnode.Sim, *sql.DB) {
 // TestTenThousandGoroutines: ten thousand operations at once on twelve server
 // connections all end well, each within the time that those before it need.
 func TestTenThousandGoroutines(t *testing.T) {
+	longtest.SkipUnlessRace(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		_, db := farSim(t, "max_conns_per_node=4")

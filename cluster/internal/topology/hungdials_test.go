@@ -19,6 +19,7 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -109,6 +110,7 @@ func picks(t *testing.T, db *sql.DB, node int) int64 {
 // at first; then it is tried by one operation after the other, which doesn't wait for it
 // either. Once it answers new connections it has its share within seconds.
 func TestHungDials(t *testing.T) {
+	longtest.SkipUnlessRace(t)
 	t.Parallel()
 	hung := func(t *testing.T, params string, goroutines int, silent bool) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 2, InMemory: true})
@@ -167,6 +169,7 @@ func TestHungDials(t *testing.T) {
 // TestHungDialsAtOnce: dials that fill a node's pool and hang longer than anybody waits
 // for them make room for others, so the node is back as soon.
 func TestHungDialsAtOnce(t *testing.T) {
+	longtest.SkipUnlessRace(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 2, InMemory: true})

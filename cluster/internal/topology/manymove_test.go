@@ -10,12 +10,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
 // TestManyMove: when a node dies all reads that are at work there go on elsewhere, also
 // if they are more than the retry budget would pay for.
 func TestManyMove(t *testing.T) {
+	longtest.SkipUnlessRace(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const readers = 900

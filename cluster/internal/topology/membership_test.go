@@ -15,6 +15,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -53,7 +54,7 @@ func TestFenceStaysInItsDatabase(t *testing.T) {
 // TestLeavingNodeIsSuperseded: a transaction on a primary that has been taken out of
 // the set isn't acknowledged once another server has been promoted in its place.
 func TestLeavingNodeIsSuperseded(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	old := pgtest.Start(t, pgtest.Options{})
 	drivertest.Control(t, old, "create table ledger (id int)")
 	promoted := old.Standby(t)
@@ -76,7 +77,7 @@ func TestLeavingNodeIsSuperseded(t *testing.T) {
 // TestReadsShunAFormerPrimary: a server that was made read-only when another one was
 // promoted is never read from, however busy the new primary is.
 func TestReadsShunAFormerPrimary(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	old := pgtest.Start(t, pgtest.Options{})
 	drivertest.Control(t, old, "create table ledger (id int)")
 	promoted := old.Standby(t)

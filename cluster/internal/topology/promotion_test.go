@@ -18,6 +18,7 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
@@ -141,7 +142,7 @@ const probeInterval = 250 * time.Millisecond
 // writes follow within one probe interval. The old primary comes back, takes
 // writes as it always did, and gets none; not even when the new one dies.
 func TestWritesFollowPromotion(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	drivertest.CheckGoroutines(t)
 	var late time.Duration
 	for i := range drivertest.Measurements {
@@ -262,7 +263,7 @@ func mustInt(t *testing.T, s string) int {
 // goes on reading only where nothing else does, and gets writes again when it
 // takes them.
 func TestServerIsMadeReadOnly(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	drivertest.CheckGoroutines(t)
 	nodes, dsn := drivertest.Servers(t, 2)
 	for _, s := range nodes {
@@ -325,6 +326,7 @@ func TestServerIsMadeReadOnly(t *testing.T) {
 // A role of the database that begins every transaction as read-only has chosen
 // that: all nodes stay writers, and the refusal is the statement's.
 func TestReadOnlyRoleIsNoReadOnlyServer(t *testing.T) {
+	longtest.SkipUnlessRace(t)
 	nodes, dsn := drivertest.Servers(t, 2)
 	for _, s := range nodes {
 		drivertest.Control(t, s, "create table ledger (id int)")
@@ -415,7 +417,7 @@ func TestRefusalIsAllThatIsKnown(t *testing.T) {
 // A standby is promoted while its primary lives on: the old one is left at once,
 // and what was open there can't be committed any more.
 func TestPromotionBesideALivingPrimary(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	old := pgtest.Start(t, pgtest.Options{})
 	drivertest.Control(t, old, "create table ledger (id int)")
 	promoted := old.Standby(t)

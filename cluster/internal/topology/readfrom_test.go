@@ -16,6 +16,7 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
@@ -81,7 +82,7 @@ func writeAll(t *testing.T, db *sql.DB, times int) {
 
 // A primary and two standbys under each value of read_from.
 func TestReadFrom(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	drivertest.CheckGoroutines(t)
 	nodes := []*pgtest.Server{pgtest.Start(t, pgtest.Options{})}
 	drivertest.Control(t, nodes[0], "create table kept (v int)")

@@ -8,13 +8,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
 
 // postgres_fdw commits on the foreign server first. Ending the session meanwhile would abort
 // only the local part.
 func TestSlowForeignCommit(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	pg := startPostgres(t)
 	if ask(t, pg, "select count(*) from pg_available_extensions where name = 'postgres_fdw'") == "0" {
 		t.Skip("this PostgreSQL comes without postgres_fdw")

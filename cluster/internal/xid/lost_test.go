@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
@@ -25,7 +26,7 @@ func loseCommits(t *testing.T, r *rig, truth server, begin func() *cluster.Sessi
 }
 
 func TestLostCommits(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	pg := startPostgres(t)
 	ask(t, pg, "create table other (id int); create function f() returns int language sql as 'insert into t values (1) returning id'")
 	ask(t, pg, "create view v as select f(); create role writer; grant all on t to writer")
@@ -89,7 +90,7 @@ func TestLostCommits(t *testing.T) {
 }
 
 func TestPrivileges(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	pg := startPostgres(t)
 	ask(t, pg, "create role app login; grant all on t to app")
 	for _, revoke := range []string{"", "revoke execute on function pg_control_system, pg_logical_emit_message(bool, text, text) from public"} {
@@ -152,7 +153,7 @@ func TestOtherEngines(t *testing.T) {
 }
 
 func TestLogicalReplication(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	pg := pgtest.Start(t, pgtest.Options{Settings: map[string]string{"wal_level": "logical"}})
 	ask(t, pg, "create table t (id int)")
 	r := open(t, "", pg)

@@ -7,11 +7,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
 
 func TestPoolTransactions(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	pg, ctx := startPostgres(t), t.Context()
 	batch := func(tx pgx.Tx, texts ...string) error {
 		var b pgx.Batch

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
@@ -41,7 +42,7 @@ func crashSession(t *testing.T, pg *pgtest.Server) {
 
 // TestReusedID has the server report "committed" for the ID of a transaction that was lost.
 func TestReusedID(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	for name, crash := range map[string]func(*testing.T, *pgtest.Server){
 		"server":  crashServer,
 		"session": crashSession,
@@ -78,7 +79,7 @@ func TestReusedID(t *testing.T) {
 }
 
 func TestRestart(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	pg := startPostgres(t)
 	r := open(t, "", pg)
 	release := r.holdResolver()
@@ -92,7 +93,7 @@ func TestRestart(t *testing.T) {
 }
 
 func TestPromotion(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	primary := startPostgres(t)
 	ask(t, primary, "create role app login; grant all on t to app")
 	standby := primary.Standby(t)
@@ -131,7 +132,7 @@ func TestPromotion(t *testing.T) {
 
 // A standby that lags doesn't know the ID yet, which proves nothing.
 func TestLaggingStandby(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	primary := startPostgres(t)
 	standby := primary.Standby(t)
 	ask(t, standby, "select pg_wal_replay_pause()")
@@ -145,7 +146,7 @@ func TestLaggingStandby(t *testing.T) {
 }
 
 func TestSynchronousStandby(t *testing.T) {
-	takesLong(t)
+	longtest.Skip(t)
 	primary := startPostgres(t)
 	standby := primary.Standby(t)
 	require.NoError(t, primary.Set("synchronous_standby_names", "*"))

@@ -3,7 +3,6 @@ package xid_test
 import (
 	"bytes"
 	"context"
-	"flag"
 	"strings"
 	"sync"
 	"testing"
@@ -18,15 +17,7 @@ import (
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
 
-var long = flag.Bool("long", false, "also run the tests that crash, restart and promote servers")
-
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
-
-func takesLong(t *testing.T) {
-	if !*long {
-		t.Skip("needs -long")
-	}
-}
 
 // server is PostgreSQL, PgBouncer or a simulated node.
 type server interface{ Addr() string }

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode/internal/builtin"
 	"github.com/anywriter/anywriter/simnode/internal/pgdata"
@@ -57,6 +58,7 @@ var (
 // TestAgainstPostgreSQL asks a real server for every operator and function on
 // the edges of its argument types, and wants the same text or the same SQLSTATE.
 func TestAgainstPostgreSQL(t *testing.T) {
+	longtest.Skip(t)
 	server := pgtest.Start(t, pgtest.Options{}).AmericanEnglish(t)
 	ctx := context.Background()
 	conn, err := pgx.Connect(ctx, server.DSN())

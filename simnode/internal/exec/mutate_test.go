@@ -9,11 +9,14 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/longtest"
 )
 
 // Statements that are nearly right end in an answer or a proper error, never in a
 // panic or an internal error.
 func TestMutatedStatements(t *testing.T) {
+	longtest.Skip(t)
 	files, err := filepath.Glob("testdata/*")
 	require.NoError(t, err)
 	var texts []string

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
@@ -141,12 +142,13 @@ func (q *queries) planned() string {
 
 // Every kind of plan gives the rows that PostgreSQL gives, in the same order.
 func TestRandomPlansOnPostgreSQL(t *testing.T) {
+	longtest.Skip(t)
 	conn, _ := connect(t, pgtest.Start(t, pgtest.Options{}).AmericanEnglish(t).DSN())
 	_, err := conn.Exec(t.Context(), planTables+"; set jit to off; analyze").ReadAll()
 	require.NoError(t, err)
 	c := newEngine(t).client()
 	c.must(t, planTables)
-	if *long {
+	if longtest.On() {
 		require.NoError(t, flag.Set("rapid.checks", "600")) // 3,000 queries
 	}
 	seen := map[string]int{}
@@ -171,6 +173,6 @@ func TestRandomPlansOnPostgreSQL(t *testing.T) {
 	})
 	t.Log(seen)
 	for _, step := range planSteps {
-		assert.True(t, seen[step] > 0 || !*long, "no plan has %s", step) // a short run may miss a rare one
+		assert.True(t, seen[step] > 0 || !longtest.On(), "no plan has %s", step) // a short run may miss a rare one
 	}
 }

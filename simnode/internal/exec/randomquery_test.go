@@ -10,11 +10,10 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
-
-var long = flag.Bool("long", false, "run the random tests with more seeds")
 
 // joinTables are three tables that random queries read: with keys, NULLs, rows without a
 // partner and rows with several.
@@ -234,7 +233,7 @@ func TestRandomQueriesOnPostgreSQL(t *testing.T) {
 	require.NoError(t, err)
 	c := newEngine(t).client()
 	c.must(t, joinTables)
-	if *long {
+	if longtest.On() {
 		require.NoError(t, flag.Set("rapid.checks", "600")) // 3,000 queries
 	}
 	ran, found := 0, 0

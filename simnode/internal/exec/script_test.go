@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode/internal/exec"
 	"github.com/anywriter/anywriter/simnode/internal/parse"
@@ -54,6 +55,7 @@ func TestScripts(t *testing.T) {
 }
 
 func TestScriptsOnPostgreSQL(t *testing.T) {
+	longtest.Skip(t)
 	server := pgtest.Start(t, pgtest.Options{})
 	if server.Major() != 15 {
 		t.Skipf("the scripts hold the answers of PostgreSQL 15, found %d", server.Major())

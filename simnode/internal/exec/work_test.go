@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode/internal/analyze"
 	"github.com/anywriter/anywriter/simnode/internal/exec"
@@ -198,6 +199,7 @@ func TestWorkOfStatements(t *testing.T) {
 
 // With -v -rows 50000 this also compares the times.
 func TestWorkOnPostgreSQL(t *testing.T) {
+	longtest.Skip(t)
 	conn, _ := connect(t, pgtest.Start(t, pgtest.Options{}).AmericanEnglish(t).DSN())
 	theirs := func(sql string) {
 		_, err := conn.Exec(t.Context(), sql).ReadAll()

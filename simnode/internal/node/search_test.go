@@ -6,12 +6,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/simnode/internal/mutant"
 	"github.com/anywriter/anywriter/simnode/internal/volume"
 )
 
 var (
-	longSearch = flag.Bool("long", false, "run the tests that take long, and the others with more seeds")
 	firstSeed  = flag.Uint64("search.from", 1, "the first seed of the search")
 	manySeeds  = flag.Uint64("search.seeds", 0, "how many seeds; 0 means 40, or 500 with -long")
 	oneSeed    = flag.Uint64("search.seed", 0, "run only this seed of the search, with a trace")
@@ -45,7 +45,7 @@ func TestSearch(t *testing.T) {
 	switch {
 	case *manySeeds > 0:
 		seeds = *manySeeds
-	case *longSearch:
+	case longtest.On():
 		seeds = 500
 	}
 	commits := 0
@@ -115,6 +115,7 @@ func soon(m mutant.Set) uint64 {
 
 // Every mutant is caught: the search would see the bug that each rule prevents.
 func TestSearchCatchesMutants(t *testing.T) {
+	longtest.Skip(t)
 	for _, m := range mutant.All() {
 		t.Run(m.String(), func(t *testing.T) {
 			const within = 500

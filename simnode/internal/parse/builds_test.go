@@ -10,10 +10,13 @@ import (
 	wasm "github.com/wasilibs/go-pgquery"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/anywriter/anywriter/internal/longtest"
 )
 
 // Both builds of the grammar are the same grammar: equal trees, equal errors.
 func TestBuildsAgree(t *testing.T) {
+	longtest.Skip(t)
 	n := 0
 	for _, sql := range corpus(t) {
 		a, errA := pgquery.Parse(sql)

@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode/internal/pgdata"
 )
@@ -105,6 +106,7 @@ func copyOf(t *testing.T, conn *pgx.Conn, name, where string) string {
 
 // TestFixedRows is TestData for the rows of whole catalogs.
 func TestFixedRows(t *testing.T) {
+	longtest.Skip(t)
 	server := pgtest.Start(t, pgtest.Options{})
 	conn, err := pgx.Connect(t.Context(), server.DSN())
 	require.NoError(t, err)

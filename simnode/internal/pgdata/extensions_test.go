@@ -16,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode/internal/pgdata"
 )
@@ -71,6 +72,7 @@ func extensionRows(t *testing.T, conn *pgx.Conn, renumber func(string) string) {
 
 // TestExtensions is TestData for what extensions bring.
 func TestExtensions(t *testing.T) {
+	longtest.Skip(t)
 	conn, err := pgx.Connect(t.Context(), pgtest.Start(t, pgtest.Options{}).DSN())
 	require.NoError(t, err)
 	defer func() { require.NoError(t, conn.Close(t.Context())) }()

@@ -2,7 +2,6 @@ package mesh
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"testing"
 
@@ -12,19 +11,16 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/sqltest/check"
 	"github.com/anywriter/anywriter/sqltest/history"
 )
-
-var long = flag.Bool("long", false, "run the tests on a pglogical mesh")
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // TestMesh follows one mesh through its life. Each step needs the ones before it.
 func TestMesh(t *testing.T) {
-	if !*long {
-		t.Skip("starts three servers: run with -long")
-	}
+	longtest.Skip(t)
 	m := start(t)
 	for _, step := range []struct {
 		name string

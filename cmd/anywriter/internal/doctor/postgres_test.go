@@ -1,22 +1,18 @@
 package doctor
 
 import (
-	"flag"
 	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
-var long = flag.Bool("long", false, "also run the tests that start several servers")
-
 func TestPostgreSQLProblems(t *testing.T) {
-	if !*long {
-		t.Skip("runs with -long")
-	}
+	longtest.Skip(t)
 	server := pgtest.Start(t, pgtest.Options{})
 	conn, err := pgx.Connect(t.Context(), server.DSN())
 	require.NoError(t, err)

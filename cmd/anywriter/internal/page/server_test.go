@@ -13,16 +13,14 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func startSim(t *testing.T) *simnode.Sim {
-	sim, err := simnode.Start(t.Context(), simnode.Config{InMemory: true, Latency: time.Millisecond})
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, sim.Close()) })
-	return sim
+	return drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: time.Millisecond})
 }
 
 func TestOnlyItsOwnPageCanAct(t *testing.T) {

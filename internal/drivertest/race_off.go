@@ -1,6 +1,0 @@
-//go:build !race
-
-package drivertest
-
-// RaceEnabled reports whether the race detector is built in.
-const RaceEnabled = false

@@ -1,0 +1,37 @@
+package longtest
+
+import (
+	"flag"
+	"strings"
+	"testing"
+)
+
+var long = flag.Bool("long", false, "run the tests that take long, and the others with more seeds")
+
+// On reports whether -long is given.
+func On() bool { return *long }
+
+// Count returns how much of something a test does: all of it with -long.
+func Count(all, usually int) int {
+	if On() {
+		return all
+	}
+	return usually
+}
+
+// Skip skips a test unless -long is given or -run names the test.
+func Skip(t testing.TB) {
+	t.Helper()
+	name, _, _ := strings.Cut(t.Name(), "/")
+	if !On() && !strings.Contains(flag.Lookup("test.run").Value.String(), name) {
+		t.Skip("takes long: run it with -long")
+	}
+}
+
+// SkipUnlessRace is Skip for a test of concurrency, which also runs under the race detector.
+func SkipUnlessRace(t testing.TB) {
+	t.Helper()
+	if !Race {
+		Skip(t)
+	}
+}
