@@ -18,10 +18,10 @@ import (
 // a name for each handle makes a connector for each, and keeps none.
 func TestHandleWithoutConnector(t *testing.T) {
 	longtest.SkipUnlessRace(t)
-	s := &canned{clusterID: "c1", nodeID: "1"}
+	s := &drivertest.Canned{ClusterID: "c1", NodeID: "1"}
 	config, err := anywriter.ParseConfig(drivertest.Patient("postgres://u@one:1/db?sslmode=disable"))
 	require.NoError(t, err)
-	config.DialFunc = s.dial
+	config.DialFunc = s.Dial
 	handle, err := anywriter.NewConnector(config).Connect(t.Context())
 	require.NoError(t, err)
 	require.True(t, handle.(driver.Validator).IsValid())
@@ -34,7 +34,7 @@ func TestHandleWithoutConnector(t *testing.T) {
 	handle = nil
 	ended := make(chan struct{})
 	go func() { // ends with the cluster's connections
-		s.running.Wait()
+		s.Running.Wait()
 		close(ended)
 	}()
 	require.Eventually(t, func() bool {

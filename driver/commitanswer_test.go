@@ -33,10 +33,10 @@ func TestAnswersToCommit(t *testing.T) {
 		"ended without an answer":   {[]pgproto3.BackendMessage{ready}, driver.CommitSent, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := &canned{clusterID: "c1", nodeID: "1", commit: c.answer}
+			s := &drivertest.Canned{ClusterID: "c1", NodeID: "1", Commit: c.answer}
 			config, err := driver.ParseConfig(drivertest.Patient("postgres://u@one:1/db?sslmode=disable"))
 			require.NoError(t, err)
-			config.DialFunc = s.dial
+			config.DialFunc = s.Dial
 			db := sql.OpenDB(driver.NewConnector(config))
 			tx, err := db.Begin()
 			require.NoError(t, err)
@@ -55,7 +55,7 @@ func TestAnswersToCommit(t *testing.T) {
 			_, err = db.Exec("insert")
 			require.NoError(t, err, "the next one isn't disturbed")
 			require.NoError(t, db.Close())
-			s.running.Wait()
+			s.Running.Wait()
 		})
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // directTLS starts the canned server behind TLS that begins with the connection's
@@ -22,14 +23,14 @@ import (
 // that asks for TLS in the old way, or for no protocol, gets no answer.
 func directTLS(t *testing.T) (addr, cert string, refused *atomic.Int64) {
 	t.Helper()
-	cert, key := certificate(t)
+	cert, key := drivertest.Certificate(t)
 	pair, err := tls.LoadX509KeyPair(cert, key)
 	require.NoError(t, err)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	var running sync.WaitGroup
 	refused = &atomic.Int64{}
-	server := &canned{clusterID: "c1", nodeID: "1"}
+	server := &drivertest.Canned{ClusterID: "c1", NodeID: "1"}
 	running.Go(func() { // ends with the listener
 		for {
 			raw, err := listener.Accept()
@@ -43,7 +44,7 @@ func directTLS(t *testing.T) (addr, cert string, refused *atomic.Int64) {
 					refused.Add(1)
 					return
 				}
-				server.serve(conn)
+				server.Serve(conn)
 			})
 		}
 	})
@@ -58,7 +59,7 @@ func TestDirectTLS(t *testing.T) {
 	addr, cert, refused := directTLS(t)
 	dsn := "postgres://u@" + addr + "/db?sslmode=verify-full&sslrootcert=" + cert
 	for _, own := range []bool{false, true} {
-		db := openWith(t, dsn+"&sslnegotiation=direct", func(c *driver.Config) {
+		db := drivertest.OpenWith(t, dsn+"&sslnegotiation=direct", func(c *driver.Config) {
 			if own { // the application dials
 				c.DialFunc = (&net.Dialer{Timeout: 10 * time.Second}).DialContext
 			}
@@ -83,7 +84,7 @@ func TestRefusedForGood(t *testing.T) {
 	server := &splitter{login: func(string) string { return "08006" }}
 	server.times = map[string]int{}
 	t.Cleanup(server.running.Wait)
-	db := openWith(t, "postgres://u@abc.dsql.us-east-1.on.aws/postgres?sslmode=disable", func(c *driver.Config) { c.DialFunc = server.dial })
+	db := drivertest.OpenWith(t, "postgres://u@abc.dsql.us-east-1.on.aws/postgres?sslmode=disable", func(c *driver.Config) { c.DialFunc = server.dial })
 	began := time.Now()
 	err := db.Ping()
 	require.ErrorContains(t, err, "08006")

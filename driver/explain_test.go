@@ -16,6 +16,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
@@ -35,13 +36,6 @@ const (
 	duration = `[0-9.]+(ns|µs|ms|s)`
 )
 
-func explain(t *testing.T, conn *sql.Conn) driver.Explanation {
-	t.Helper()
-	x, err := driver.Explain(conn)
-	require.NoError(t, err)
-	return x
-}
-
 // What a sql.Conn says of its last statement, from nothing to the end of a
 // transaction.
 func TestExplainConn(t *testing.T) {
@@ -49,11 +43,11 @@ func TestExplainConn(t *testing.T) {
 		ctx := t.Context()
 		conn, err := l.db.Conn(ctx)
 		require.NoError(t, err)
-		matchLines(t, explain(t, conn).String(), "statement: none yet", "outcome: Unknown, because nothing has run", "session: holds no server connection")
+		matchLines(t, drivertest.Explain(t, conn).String(), "statement: none yet", "outcome: Unknown, because nothing has run", "session: holds no server connection")
 
 		var n int
 		require.NoError(t, conn.QueryRowContext(ctx, "select n from ledger where id = $1", 1).Scan(&n))
-		x := explain(t, conn)
+		x := drivertest.Explain(t, conn)
 		matchLines(t, x.String(),
 			`statement: Read \(it begins with SELECT\), by itself`,
 			`candidate: `+node+` Up.*`, `candidate: `+node+` Up.*`, `candidate: `+node+` Up.*`,
@@ -77,7 +71,7 @@ func TestExplainConn(t *testing.T) {
 
 		_, err = conn.ExecContext(ctx, "set statement_timeout = '10s'")
 		require.NoError(t, err)
-		x = explain(t, conn)
+		x = drivertest.Explain(t, conn)
 		require.Equal(t, []any{"Session", "begins with SET", "by itself, in a session that had been used"}, []any{x.Class, x.Why, x.Scope})
 		require.Equal(t, []any{"which the session has used before", time.Duration(0)}, []any{x.Choice, x.Waited})
 		require.Contains(t, x.Session, "changed")
@@ -85,21 +79,21 @@ func TestExplainConn(t *testing.T) {
 		rows, err := conn.QueryContext(ctx, "select * from generate_series(1, 1000)")
 		require.NoError(t, err)
 		require.True(t, rows.Next())
-		x = explain(t, conn)
+		x = drivertest.Explain(t, conn)
 		require.Equal(t, []any{"running", driver.Unknown, "its rows are still being read"}, []any{x.Result, x.Outcome, x.Reason})
 		require.NoError(t, rows.Close())
-		require.Equal(t, "done", explain(t, conn).Result)
+		require.Equal(t, "done", drivertest.Explain(t, conn).Result)
 
 		tx, err := conn.BeginTx(ctx, nil)
 		require.NoError(t, err)
 		for _, scope := range []string{"first in its transaction", "inside a transaction"} {
 			require.NoError(t, add(ctx, tx, 1))
-			x = explain(t, conn)
+			x = drivertest.Explain(t, conn)
 			require.Equal(t, []any{scope, driver.Unknown, "the end of its transaction decides"}, []any{x.Scope, x.Outcome, x.Reason})
 			require.Equal(t, []any{"Write", "begins with UPDATE"}, []any{x.Class, x.Why})
 		}
 		require.NoError(t, tx.Commit())
-		x = explain(t, conn)
+		x = drivertest.Explain(t, conn)
 		require.Equal(t, []any{"COMMIT", driver.Committed, ""}, []any{x.Scope, x.Outcome, x.Class})
 		require.NoError(t, conn.Close())
 	})
@@ -110,7 +104,7 @@ func TestExplainConn(t *testing.T) {
 func TestExplainAfterAWait(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, l *ledger) {
 		for node := range 3 {
-			defer l.hold(node+1, 1)()
+			defer drivertest.Hold(t, l.db, l.sim.Node(node+1), 1)()
 		}
 		failed := make(chan error, 1)
 		go func() { failed <- add(t.Context(), l.db, 1) }() // ends with acquire_timeout
@@ -132,7 +126,7 @@ func TestExplainCandidates(t *testing.T) {
 		require.NoError(t, err)
 		_, err = conn.ExecContext(l.at(t.Context(), 2), "select 1")
 		require.NoError(t, err)
-		x := explain(t, conn)
+		x := drivertest.Explain(t, conn)
 		require.Equal(t, "asked for by WithNode", x.Choice)
 		require.Equal(t, []string{"not asked for by WithNode", "", "not asked for by WithNode"},
 			[]string{x.Candidates[0].Note, x.Candidates[1].Note, x.Candidates[2].Note})
@@ -145,7 +139,7 @@ func TestExplainCandidates(t *testing.T) {
 		require.NoError(t, err)
 		_, err = conn.ExecContext(t.Context(), "select 1")
 		require.NoError(t, err)
-		x = explain(t, conn)
+		x = drivertest.Explain(t, conn)
 		require.Equal(t, []any{health.Down, health.ReasonRefused, "left out", false},
 			[]any{x.Candidates[0].State, x.Candidates[0].Reason, x.Candidates[0].Note, x.Candidates[0].Compared})
 		require.Contains(t, x.String(), "candidate: "+l.sim.Node(1).Addr()+" Down (connection refused), left out\n")
@@ -156,7 +150,7 @@ func TestExplainCandidates(t *testing.T) {
 		require.NoError(t, err)
 		_, err = conn.ExecContext(t.Context(), "select 1")
 		require.NoError(t, err)
-		require.Equal(t, "its turn", explain(t, conn).Choice)
+		require.Equal(t, "its turn", drivertest.Explain(t, conn).Choice)
 		require.NoError(t, conn.Close())
 	}, "balancer=round_robin")
 }
@@ -176,7 +170,7 @@ func TestExplainRetriedRead(t *testing.T) {
 		})
 		_, err = conn.ExecContext(t.Context(), "select pg_sleep(0.1)")
 		require.NoError(t, err)
-		x := explain(t, conn)
+		x := drivertest.Explain(t, conn)
 		require.Equal(t, []any{2, "done", driver.Committed}, []any{x.Attempts, x.Result, x.Outcome})
 		require.Len(t, x.Earlier, 1)
 		require.Equal(t, "Connection", x.Earlier[0].Kind)
@@ -343,7 +337,7 @@ func TestExplainFence(t *testing.T) {
 	armed := proxy.MustAdd(atSync(`"fences"."told"`, faultproxy.CutReply, faultproxy.After))
 	_, err = conn.ExecContext(t.Context(), "insert into told values (1)")
 	require.NoError(t, err)
-	x := explain(t, conn)
+	x := drivertest.Explain(t, conn)
 	require.Equal(t, []any{driver.Committed, "the commit fence says so; the server's answer is lost"}, []any{x.Outcome, x.Reason})
 	require.Equal(t, "holds no server connection", x.Session)
 	require.NoError(t, conn.Close())
@@ -373,7 +367,7 @@ func TestExplainShowsNoSecrets(t *testing.T) {
 		"select 1 as hunter2 into temp hunter2_t", "do $hunter2$ begin raise exception 'hunter2'; end $hunter2$",
 	} {
 		_, err := conn.ExecContext(t.Context(), text)
-		require.NotContains(t, explain(t, conn).String(), "hunter2", text)
+		require.NotContains(t, drivertest.Explain(t, conn).String(), "hunter2", text)
 		if err != nil {
 			x, ok := driver.ExplainError(err)
 			require.True(t, ok)

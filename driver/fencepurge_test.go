@@ -216,7 +216,7 @@ func TestPurgeUnderLoad(t *testing.T) {
 	require.NoError(t, err)
 	params := append(installFence(t, dsn, l.table), "fence_resolve_timeout=30s", "acquire_timeout=30s")
 	proxy := startLoser(t, shared.server.Addr())
-	l.db = openWith(t, drivertest.WithParams(strings.Replace(dsn, shared.server.Addr(), proxy.addr(), 1), params...), func(c *driver.Config) { c.Events = l.events() })
+	l.db = drivertest.OpenWith(t, drivertest.WithParams(strings.Replace(dsn, shared.server.Addr(), proxy.addr(), 1), params...), func(c *driver.Config) { c.Events = l.events() })
 	// Never what the server might still carry out later: a mark may be purged as
 	// soon as its writer has been told.
 	for every, rule := range map[int64]faultproxy.Rule{

@@ -26,25 +26,25 @@ import (
 // the node of every server connection that is taken.
 func cannedPair(t *testing.T, end func(node int, sql string) string, picked func(node string), params ...string) *sql.DB {
 	t.Helper()
-	var nodes [2]*canned
+	var nodes [2]*drivertest.Canned
 	for i := range nodes {
-		nodes[i] = &canned{clusterID: "c", nodeID: fmt.Sprint(i), end: func(sql string) string { return end(i, sql) }}
+		nodes[i] = &drivertest.Canned{ClusterID: "c", NodeID: fmt.Sprint(i), End: func(sql string) string { return end(i, sql) }}
 	}
 	dsn := drivertest.WithParams("postgres://u@n0:1,n1:1/db?sslmode=disable&balancer=round_robin", params...)
-	db := openWith(t, dsn, func(c *driver.Config) {
+	db := drivertest.OpenWith(t, dsn, func(c *driver.Config) {
 		c.Seed = 1
 		c.Events.Picked = picked
 		c.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			if strings.HasPrefix(addr, "n0") {
-				return nodes[0].dial(ctx, network, addr)
+				return nodes[0].Dial(ctx, network, addr)
 			}
-			return nodes[1].dial(ctx, network, addr)
+			return nodes[1].Dial(ctx, network, addr)
 		}
 	})
 	t.Cleanup(func() {
 		require.NoError(t, db.Close())
 		for _, n := range nodes {
-			n.running.Wait()
+			n.Running.Wait()
 		}
 	})
 	return db
@@ -133,19 +133,19 @@ func TestFreshConnectionForWrites(t *testing.T) {
 func TestFreshConnectionIsNew(t *testing.T) {
 	drivertest.CheckGoroutines(t)
 	var dials, budget atomic.Int64
-	server := &canned{clusterID: "c", nodeID: "1", end: func(sql string) string {
+	server := &drivertest.Canned{ClusterID: "c", NodeID: "1", End: func(sql string) string {
 		if strings.Contains(sql, "7") && budget.Add(-1) == 0 {
 			return "57P05"
 		}
 		return ""
 	}}
-	db := openWith(t, "postgres://u@n0:1/db?sslmode=disable&min_idle=0&probe_interval=1m", func(c *driver.Config) {
+	db := drivertest.OpenWith(t, "postgres://u@n0:1/db?sslmode=disable&min_idle=0&probe_interval=1m", func(c *driver.Config) {
 		c.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			dials.Add(1)
-			return server.dial(ctx, network, addr)
+			return server.Dial(ctx, network, addr)
 		}
 	})
-	t.Cleanup(func() { require.NoError(t, db.Close()); server.running.Wait() })
+	t.Cleanup(func() { require.NoError(t, db.Close()); server.Running.Wait() })
 	var conns []*sql.Conn
 	for range 5 {
 		conn, err := db.Conn(context.Background())
@@ -192,7 +192,7 @@ func TestIdleSessionTimeout(t *testing.T) {
 	server := pgtest.Start(t, pgtest.Options{Settings: map[string]string{"idle_session_timeout": "100ms"}})
 	var mu sync.Mutex
 	var states []string
-	db := openWith(t, server.DSN()+"&min_idle=0", func(c *driver.Config) {
+	db := drivertest.OpenWith(t, server.DSN()+"&min_idle=0", func(c *driver.Config) {
 		c.Events.StateChanged = func(_ string, to health.State, why health.Reason) {
 			if to != health.Up && why != health.ReasonLate { // late is what a busy machine is
 				mu.Lock()

@@ -37,7 +37,7 @@ func TestPoolerEndsNewConnections(t *testing.T) {
 	b := startBouncer(t, "session")
 	var rude atomic.Bool
 	var logins atomic.Int64
-	db := openWith(t, drivertest.WithParams(b.DSN(), "min_idle=0"), func(c *driver.Config) {
+	db := drivertest.OpenWith(t, drivertest.WithParams(b.DSN(), "min_idle=0"), func(c *driver.Config) {
 		c.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			logins.Add(1)
 			conn, err := new(net.Dialer).DialContext(ctx, network, addr)

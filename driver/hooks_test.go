@@ -20,17 +20,6 @@ import (
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
-// openWith opens a DB with a configuration that the test changes.
-func openWith(t testing.TB, dsn string, change func(*driver.Config)) *sql.DB {
-	t.Helper()
-	config, err := driver.ParseConfig(drivertest.Patient(dsn))
-	require.NoError(t, err)
-	change(&config)
-	db := sql.OpenDB(driver.NewConnector(config))
-	t.Cleanup(func() { require.NoError(t, db.Close()) })
-	return db
-}
-
 // vault gives out passwords, each time the one that was current at the call
 // before: like a cache of tokens that notices a rotation one question late.
 type vault struct {
@@ -61,7 +50,7 @@ func TestPasswordRotation(t *testing.T) {
 	v.set("first")
 	var denied atomic.Int64
 	dsn := "postgres://postgres@" + server.Addr() + "/postgres?sslmode=disable&min_idle=0"
-	db := openWith(t, dsn, func(c *driver.Config) {
+	db := drivertest.OpenWith(t, dsn, func(c *driver.Config) {
 		c.BeforeConnect = v.beforeConnect
 		c.Events.Warned = func(string) { denied.Add(1) }
 		c.Events.StateChanged = func(_ string, to health.State, _ health.Reason) {
@@ -105,7 +94,7 @@ func TestPasswordRotation(t *testing.T) {
 func TestPasswordRefused(t *testing.T) {
 	server := pgtest.Start(t, pgtest.Options{Password: "right"})
 	var asked atomic.Int64
-	db := openWith(t, "postgres://postgres@"+server.Addr()+"/postgres?sslmode=disable&min_idle=0", func(c *driver.Config) {
+	db := drivertest.OpenWith(t, "postgres://postgres@"+server.Addr()+"/postgres?sslmode=disable&min_idle=0", func(c *driver.Config) {
 		c.BeforeConnect = func(_ context.Context, config *pgx.ConnConfig) error {
 			asked.Add(1)
 			config.Password = "wrong"
@@ -137,7 +126,7 @@ func TestFailingHooks(t *testing.T) {
 		"after fails":  func(c *driver.Config) { c.AfterConnect = func(context.Context, *pgx.Conn) error { return broken } },
 		"after panics": func(c *driver.Config) { c.AfterConnect = func(context.Context, *pgx.Conn) error { panic(broken) } },
 	} {
-		db := openWith(t, dsn, change)
+		db := drivertest.OpenWith(t, dsn, change)
 		_, err := db.Exec("select 1")
 		require.ErrorIs(t, err, broken, name)
 		var failed *driver.HookError
@@ -163,7 +152,7 @@ func TestAfterConnectTypes(t *testing.T) {
 	names := []string{"hook_pair", "_hook_pair", "hook_mood", "_hook_mood", "hook_small"}
 	for _, mode := range []string{"cache_statement", "cache_describe", "describe_exec"} {
 		dsn := drivertest.WithParams(sharedServer(t), "default_query_exec_mode="+mode)
-		db := openWith(t, dsn, func(c *driver.Config) {
+		db := drivertest.OpenWith(t, dsn, func(c *driver.Config) {
 			c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
 				types, err := conn.LoadTypes(ctx, names)
 				conn.TypeMap().RegisterTypes(types)
@@ -208,7 +197,7 @@ func TestAfterConnectTypes(t *testing.T) {
 func TestAfterConnectSettingsStay(t *testing.T) {
 	dsn := drivertest.WithParams(sharedServer(t), "max_conns_per_node=1", "min_idle=1")
 	var calls atomic.Int64
-	db := openWith(t, dsn, func(c *driver.Config) {
+	db := drivertest.OpenWith(t, dsn, func(c *driver.Config) {
 		c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
 			calls.Add(1)
 			_, err := conn.Exec(ctx, "set search_path = pg_temp, public")
@@ -272,7 +261,7 @@ func TestRawTwice(t *testing.T) {
 // TestHookLeavesATransactionOpen: nothing runs on a connection in which a hook has
 // begun a transaction, where it would be acknowledged and lost.
 func TestHookLeavesATransactionOpen(t *testing.T) {
-	db := openWith(t, sharedServer(t), func(c *driver.Config) {
+	db := drivertest.OpenWith(t, sharedServer(t), func(c *driver.Config) {
 		c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
 			_, err := conn.Exec(ctx, "begin")
 			return err

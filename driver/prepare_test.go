@@ -107,7 +107,7 @@ func TestPrepareWithoutNode(t *testing.T) {
 func preparesOf(t *testing.T, params ...string) (*sql.DB, func() int) {
 	t.Helper()
 	rec := &traceLog{}
-	db := openWith(t, drivertest.WithParams(sharedServer(t), params...), func(c *driver.Config) { c.Nodes[0].Conn.Tracer = rec })
+	db := drivertest.OpenWith(t, drivertest.WithParams(sharedServer(t), params...), func(c *driver.Config) { c.Nodes[0].Conn.Tracer = rec })
 	return db, func() int {
 		rec.mu.Lock()
 		defer rec.mu.Unlock()

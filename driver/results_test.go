@@ -5,12 +5,8 @@ package driver_test
 import (
 	"context"
 	"database/sql"
-	"net"
-	"strings"
-	"sync"
 	"testing"
 
-	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
@@ -126,19 +122,14 @@ func checkShape(t *testing.T, db *sql.DB, c shapeCase, round int) {
 // A server that sends a row with another number of values than it has described gets
 // an error, and the connection goes on.
 func TestRowThatDoesntFit(t *testing.T) {
-	var running sync.WaitGroup
+	server := &drivertest.Canned{ClusterID: "1", NodeID: "1", Rows: map[string][][]byte{
+		"select narrow": {}, "select wide": {{0, 0, 0, 7}, {0, 0, 0, 7}},
+	}}
 	config, err := driver.ParseConfig(drivertest.Patient("postgres://u@one:1/db?sslmode=disable"))
 	require.NoError(t, err)
-	config.DialFunc = func(context.Context, string, string) (net.Conn, error) {
-		client, server := net.Pipe()
-		running.Go(func() { // ends when the client closes its side
-			defer server.Close()
-			serveMisfits(server)
-		})
-		return client, nil
-	}
+	config.DialFunc = server.Dial
 	db := sql.OpenDB(driver.NewConnector(config))
-	defer running.Wait()
+	defer server.Running.Wait()
 	defer db.Close()
 	for _, text := range []string{"select narrow", "select wide"} {
 		for range 2 {
@@ -147,42 +138,6 @@ func TestRowThatDoesntFit(t *testing.T) {
 			require.ErrorContains(t, err, "for 1 columns", text)
 			require.NoError(t, db.QueryRow("select 7").Scan(&v))
 			require.Equal(t, 7, v)
-		}
-	}
-}
-
-// serveMisfits is the canned server, but that some of its rows have a value too few or
-// too many.
-func serveMisfits(conn net.Conn) {
-	b := pgproto3.NewBackend(conn, conn)
-	if _, err := b.ReceiveStartupMessage(); err != nil {
-		return
-	}
-	b.Send(&pgproto3.AuthenticationOk{})
-	for _, name := range []string{"simnode.version", "simnode.cluster_id", "simnode.node_id"} {
-		b.Send(&pgproto3.ParameterStatus{Name: name, Value: "1"})
-	}
-	b.Send(&pgproto3.BackendKeyData{ProcessID: 1, SecretKey: []byte{0, 0, 0, 1}})
-	b.Send(&pgproto3.ReadyForQuery{TxStatus: 'I'})
-	if b.Flush() != nil {
-		return
-	}
-	s := cannedSession{b: b, texts: map[string]string{}, statements: map[string]bool{}, params: map[string]int{}, status: 'I'}
-	for {
-		m, err := b.Receive()
-		if err != nil {
-			return
-		}
-		_, runs := m.(*pgproto3.Execute)
-		switch {
-		case runs && strings.HasSuffix(s.sql, "narrow"):
-			b.Send(&pgproto3.DataRow{})
-			b.Send(&pgproto3.CommandComplete{CommandTag: []byte("SELECT 1")})
-		case runs && strings.HasSuffix(s.sql, "wide"):
-			b.Send(&pgproto3.DataRow{Values: [][]byte{{0, 0, 0, 7}, {0, 0, 0, 7}}})
-			b.Send(&pgproto3.CommandComplete{CommandTag: []byte("SELECT 1")})
-		case !s.answer(m):
-			return
 		}
 	}
 }

@@ -731,7 +731,7 @@ func TestNodeOfTransaction(t *testing.T) {
 		_, err = tx.ExecContext(l.at(t.Context(), 3), "select 1")
 		require.NoError(t, err)
 		require.NoError(t, tx.Commit())
-		require.Equal(t, l.sim.Node(3).Addr(), explain(t, conn).Node, "the hint of a transaction ends with it")
+		require.Equal(t, l.sim.Node(3).Addr(), drivertest.Explain(t, conn).Node, "the hint of a transaction ends with it")
 		require.NoError(t, conn.Close())
 	})
 }

@@ -50,7 +50,7 @@ func (s *splitter) openAs(t *testing.T, dsn string, change func(*driver.Config))
 	t.Helper()
 	s.times = map[string]int{}
 	t.Cleanup(s.running.Wait) // after db is closed
-	db := openWith(t, dsn, func(c *driver.Config) {
+	db := drivertest.OpenWith(t, dsn, func(c *driver.Config) {
 		change(c)
 		c.DialFunc = s.dial
 	})

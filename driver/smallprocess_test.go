@@ -35,7 +35,7 @@ func TestPoolerWithSmallProcessID(t *testing.T) {
 	defer neighbour.Close()
 	_, err = neighbour.Exec("prepare theirs as select 1")
 	require.NoError(t, err)
-	db := openWith(t, b.DSN(), func(c *driver.Config) {
+	db := drivertest.OpenWith(t, b.DSN(), func(c *driver.Config) {
 		c.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			conn, err := new(net.Dialer).DialContext(ctx, network, addr)
 			if err != nil {

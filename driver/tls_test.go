@@ -2,19 +2,7 @@ package driver_test
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/x509"
-	"crypto/x509/pkix"
 	"database/sql"
-	"encoding/pem"
-	"math/big"
-	"net"
-	"os"
-	"os/user"
-	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -25,54 +13,10 @@ import (
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
-	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
-// certificate writes a self-signed certificate for 127.0.0.1 and names, and its key, as
-// the server's account can read them.
-func certificate(t *testing.T, names ...string) (cert, key string) {
-	t.Helper()
-	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	require.NoError(t, err)
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "test"},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		DNSNames: names, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, IsCA: true, BasicConstraintsValid: true,
-		KeyUsage: x509.KeyUsageDigitalSignature | x509.KeyUsageCertSign,
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, &private.PublicKey, private)
-	require.NoError(t, err)
-	secret, err := x509.MarshalECPrivateKey(private)
-	require.NoError(t, err)
-	dir, err := os.MkdirTemp("", "anywriter-tls")
-	require.NoError(t, err)
-	t.Cleanup(func() { os.RemoveAll(dir) })
-	require.NoError(t, os.Chmod(dir, 0o755))
-	cert, key = filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
-	require.NoError(t, os.WriteFile(cert, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o644))
-	require.NoError(t, os.WriteFile(key, pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: secret}), 0o600))
-	if os.Geteuid() == 0 { // PostgreSQL doesn't run as root, and its key must be its own
-		if u, err := user.Lookup("postgres"); err == nil {
-			uid, err := strconv.Atoi(u.Uid)
-			require.NoError(t, err)
-			require.NoError(t, os.Chown(key, uid, -1))
-		}
-	}
-	return cert, key
-}
-
-// startTLS starts a server that speaks TLS, and returns it with its DSN
-// without sslmode.
-func startTLS(t *testing.T) (s *pgtest.Server, dsn, cert string) {
-	t.Helper()
-	sharedServer(t) // skips without binaries
-	cert, key := certificate(t)
-	s = pgtest.Start(t, pgtest.Options{Settings: map[string]string{"ssl": "on", "ssl_cert_file": cert, "ssl_key_file": key}})
-	return s, strings.Replace(s.DSN(), "sslmode=disable", "", 1), cert
-}
-
 func TestTLSModes(t *testing.T) {
-	s, dsn, cert := startTLS(t)
+	s, dsn, cert := drivertest.StartTLS(t)
 	drivertest.CheckGoroutines(t)
 	for _, mode := range []string{"sslmode=require", "sslmode=verify-full&sslrootcert=" + cert} {
 		db := drivertest.OpenDSN(t, dsn+mode)
@@ -100,7 +44,7 @@ func TestTLSModes(t *testing.T) {
 // goes out on it, what was flushed is known, and a cut frees the callers.
 func TestTLSFailures(t *testing.T) {
 	longtest.SkipUnlessRace(t)
-	s, dsn, _ := startTLS(t)
+	s, dsn, _ := drivertest.StartTLS(t)
 	drivertest.CheckGoroutines(t)
 	db := drivertest.OpenDSN(t, dsn+"sslmode=require&max_conns_per_node=1&min_idle=1")
 	_, err := db.Exec("create table secret (v int)")

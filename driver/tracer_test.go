@@ -126,7 +126,7 @@ func TestTracers(t *testing.T) {
 	dsn := sharedServer(t)
 	for _, mode := range []string{"cache_statement", "cache_describe", "describe_exec", "exec", "simple_protocol"} {
 		mine, theirs := &traceLog{}, &traceLog{}
-		ours := openWith(t, drivertest.WithParams(dsn, "session_reset=off", "max_conns_per_node=1", "default_query_exec_mode="+mode),
+		ours := drivertest.OpenWith(t, drivertest.WithParams(dsn, "session_reset=off", "max_conns_per_node=1", "default_query_exec_mode="+mode),
 			func(c *driver.Config) { c.Nodes[0].Conn.Tracer = mine })
 		tracedWork(t, ours)
 		config, err := pgx.ParseConfig(drivertest.WithParams(dsn, "default_query_exec_mode="+mode))
@@ -149,7 +149,7 @@ func TestTracers(t *testing.T) {
 // before Raw and the ROLLBACK after a failed transaction.
 func TestTracersOfTransactions(t *testing.T) {
 	rec := &traceLog{}
-	db := openWith(t, sharedServer(t), func(c *driver.Config) { c.Nodes[0].Conn.Tracer = rec })
+	db := drivertest.OpenWith(t, sharedServer(t), func(c *driver.Config) { c.Nodes[0].Conn.Tracer = rec })
 	ctx := context.Background()
 	tx, err := db.Begin()
 	require.NoError(t, err)
@@ -182,7 +182,7 @@ func TestTracersOfTransactions(t *testing.T) {
 func TestNoticesAndNotifications(t *testing.T) {
 	var mu sync.Mutex
 	var notices []string
-	db := openWith(t, sharedServer(t), func(c *driver.Config) {
+	db := drivertest.OpenWith(t, sharedServer(t), func(c *driver.Config) {
 		c.Nodes[0].Conn.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) {
 			mu.Lock()
 			defer mu.Unlock()

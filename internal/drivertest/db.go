@@ -105,3 +105,22 @@ func CheckGoroutines(t *testing.T) {
 	servers := goleak.IgnoreAnyFunction("github.com/anywriter/anywriter/internal/pgtest.(*Server).launch.func1")
 	t.Cleanup(func() { goleak.VerifyNone(t, ignore, servers) })
 }
+
+// OpenWith opens a DB with a configuration that the test changes.
+func OpenWith(t testing.TB, dsn string, change func(*driver.Config)) *sql.DB {
+	t.Helper()
+	config, err := driver.ParseConfig(Patient(dsn))
+	require.NoError(t, err)
+	change(&config)
+	db := sql.OpenDB(driver.NewConnector(config))
+	t.Cleanup(func() { require.NoError(t, db.Close()) })
+	return db
+}
+
+// Explain returns what the driver says of the last statement of conn.
+func Explain(t *testing.T, conn *sql.Conn) driver.Explanation {
+	t.Helper()
+	x, err := driver.Explain(conn)
+	require.NoError(t, err)
+	return x
+}

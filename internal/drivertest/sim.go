@@ -35,3 +35,23 @@ func OpenSim(t *testing.T, sim *simnode.Sim, inMemory bool, params ...string) *s
 	}
 	return sql.OpenDB(driver.NewConnector(cfg))
 }
+
+// Hold keeps n server connections of a node in use until the returned function
+// is called, once or more.
+func Hold(t *testing.T, db *sql.DB, node *simnode.Node, n int) (release func()) {
+	t.Helper()
+	held := make([]*sql.Conn, n)
+	for i := range held {
+		conn, err := db.Conn(t.Context())
+		require.NoError(t, err)
+		_, err = conn.ExecContext(driver.WithNode(t.Context(), node.Addr()), "select 1")
+		require.NoError(t, err)
+		held[i] = conn
+	}
+	return func() {
+		for _, conn := range held {
+			require.NoError(t, conn.Close())
+		}
+		held = nil
+	}
+}

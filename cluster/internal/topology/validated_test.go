@@ -1,4 +1,4 @@
-package driver_test
+package topology_test
 
 import (
 	"context"
@@ -12,18 +12,19 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // BeforeConnect may have a function of its own look at each new connection, also where a
 // name stands for several servers, which are examined as well.
 func TestOwnValidationOfSeveralServers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		server := &canned{clusterID: "blue", nodeID: "1"}
+		server := &drivertest.Canned{ClusterID: "blue", NodeID: "1"}
 		config, err := driver.ParseConfig("postgres://u@bank.example:1/db?sslmode=disable&acquire_timeout=5s")
 		require.NoError(t, err)
 		config.Nodes[0].Conn.LookupFunc = (&addressList{addrs: []string{"10.0.0.1", "10.0.0.2"}}).lookup
 		config.Nodes[0].Conn.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			conn, err := server.dial(ctx, network, addr)
+			conn, err := server.Dial(ctx, network, addr)
 			return addressed{conn, addr}, err
 		}
 		validated := make(chan struct{}, 1000)
@@ -42,6 +43,6 @@ func TestOwnValidationOfSeveralServers(t *testing.T) {
 		}
 		require.NotEmpty(t, validated)
 		require.NoError(t, db.Close())
-		server.running.Wait()
+		server.Running.Wait()
 	})
 }

@@ -1,4 +1,4 @@
-package driver_test
+package topology_test
 
 import (
 	"context"
@@ -46,8 +46,8 @@ func keepBusy(t *testing.T, running *sync.WaitGroup, db *sql.DB, stop <-chan str
 // soon at a similar rate.
 func TestProgramsShareAPooler(t *testing.T) {
 	longtest.Skip(t)
-	sharedServer(t)
-	pooler := shared.server.Bouncer(t, pgtest.BouncerOptions{
+	server := pgtest.Start(t, pgtest.Options{})
+	pooler := server.Bouncer(t, pgtest.BouncerOptions{
 		Settings: map[string]string{"pool_mode": "session", "default_pool_size": "20"},
 	})
 	one, two := drivertest.OpenDSN(t, pooler.DSN()), drivertest.OpenDSN(t, pooler.DSN())
@@ -73,8 +73,8 @@ func TestProgramsShareAPooler(t *testing.T) {
 func TestOnlySessionOfAPooler(t *testing.T) {
 	longtest.Skip(t)
 	t.Parallel()
-	sharedServer(t)
-	pooler := shared.server.Bouncer(t, pgtest.BouncerOptions{
+	server := pgtest.Start(t, pgtest.Options{})
+	pooler := server.Bouncer(t, pgtest.BouncerOptions{
 		Settings: map[string]string{"pool_mode": "session", "default_pool_size": "1"},
 	})
 	db := drivertest.OpenDSN(t, pooler.DSN())

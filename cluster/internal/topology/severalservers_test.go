@@ -1,4 +1,4 @@
-package driver_test
+package topology_test
 
 import (
 	"context"
@@ -29,7 +29,7 @@ import (
 // named opens a host name that stands for the given servers, which may change.
 func named(t *testing.T, servers *addressList, options ...string) *sql.DB {
 	t.Helper()
-	return openWith(t, drivertest.WithParams("postgres://postgres@bank.example/postgres?sslmode=disable", options...), func(c *driver.Config) {
+	return drivertest.OpenWith(t, drivertest.WithParams("postgres://postgres@bank.example/postgres?sslmode=disable", options...), func(c *driver.Config) {
 		c.Nodes[0].Conn.LookupFunc = servers.lookup
 	})
 }
@@ -105,7 +105,7 @@ func TestNameOfPrimaryAndStandby(t *testing.T) {
 		_, err = conn.ExecContext(t.Context(), "insert into seen values (101)")
 		require.NoError(t, err)
 	}
-	old := openWith(t, primary.DSN(), func(*driver.Config) {})
+	old := drivertest.OpenWith(t, primary.DSN(), func(*driver.Config) {})
 	var n int
 	require.NoError(t, old.QueryRow("select count(*) from seen where v > 99").Scan(&n))
 	require.Zero(t, n, "written to the old primary")
@@ -119,9 +119,9 @@ func TestNameOfTwoClusters(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var mu sync.Mutex
 				got := map[string]int{}
-				servers := map[string]*canned{}
+				servers := map[string]*drivertest.Canned{}
 				for addr, id := range map[string]string{"10.0.0.1:1": "blue", "10.0.0.2:1": "green", "10.0.0.3:1": "blue"} {
-					servers[addr] = &canned{clusterID: id, nodeID: addr, end: func(sql string) string {
+					servers[addr] = &drivertest.Canned{ClusterID: id, NodeID: addr, End: func(sql string) string {
 						mu.Lock()
 						defer mu.Unlock()
 						if strings.HasPrefix(sql, "insert") {
@@ -138,7 +138,7 @@ func TestNameOfTwoClusters(t *testing.T) {
 					if addr == "10.0.0.2:1" {
 						time.Sleep(delay)
 					}
-					return servers[addr].dial(ctx, network, addr)
+					return servers[addr].Dial(ctx, network, addr)
 				}
 				db := sql.OpenDB(driver.NewConnector(config))
 				defer db.Close()
@@ -160,7 +160,7 @@ func TestNameOfTwoClusters(t *testing.T) {
 				require.Zero(t, got["10.0.0.2:1"])
 				require.NoError(t, db.Close())
 				for _, s := range servers {
-					s.running.Wait()
+					s.Running.Wait()
 				}
 			})
 		})
@@ -202,7 +202,7 @@ func TestNameWithSickServer(t *testing.T) {
 					var sick atomic.Bool
 					sick.Store(!later)
 					logins := map[string]*atomic.Int64{"10.0.0.1:1": {}, "10.0.0.2:1": {}, "10.0.0.3:1": {}}
-					server := &canned{clusterID: "blue", nodeID: "1"}
+					server := &drivertest.Canned{ClusterID: "blue", NodeID: "1"}
 					config, err := driver.ParseConfig("postgres://u@bank.example:1/db?sslmode=disable&min_idle=1")
 					require.NoError(t, err)
 					list := &addressList{addrs: []string{"10.0.0.1", "10.0.0.2", "10.0.0.3"}}
@@ -213,7 +213,7 @@ func TestNameWithSickServer(t *testing.T) {
 							return addressed{conn, addr}, err
 						}
 						logins[addr].Add(1)
-						conn, err := server.dial(ctx, network, addr)
+						conn, err := server.Dial(ctx, network, addr)
 						return addressed{conn, addr}, err
 					}
 					config.Events.StateChanged = func(_ string, to health.State, reason health.Reason) {
@@ -254,7 +254,7 @@ func TestNameWithSickServer(t *testing.T) {
 						require.NoError(t, conn.Close())
 					}
 					require.NoError(t, db.Close())
-					server.running.Wait()
+					server.Running.Wait()
 				})
 			})
 		}
@@ -267,7 +267,7 @@ func TestNameWithSickServer(t *testing.T) {
 func TestNameOfCopies(t *testing.T) {
 	longtest.Skip(t)
 	servers := []*pgtest.Server{pgtest.Start(t, everywhere), pgtest.Start(t, everywhere)}
-	db := openWith(t, drivertest.WithParams("postgres://postgres@bank.example/postgres?sslmode=disable", "min_idle=0"), func(c *driver.Config) {
+	db := drivertest.OpenWith(t, drivertest.WithParams("postgres://postgres@bank.example/postgres?sslmode=disable", "min_idle=0"), func(c *driver.Config) {
 		c.Nodes[0].Conn.LookupFunc = addressesOf(servers...).lookup
 		c.Events.StateChanged = func(_ string, to health.State, reason health.Reason) {
 			if to == health.Down {
@@ -335,15 +335,15 @@ func TestNameOfCopies(t *testing.T) {
 
 // TestNameBesideItsServer lists a name and one of its servers: neither is the other.
 func TestNameBesideItsServer(t *testing.T) {
-	servers := map[string]*canned{
-		"10.0.0.1:1": {clusterID: "blue", nodeID: "1"}, "10.0.0.2:1": {clusterID: "blue", nodeID: "2"},
+	servers := map[string]*drivertest.Canned{
+		"10.0.0.1:1": {ClusterID: "blue", NodeID: "1"}, "10.0.0.2:1": {ClusterID: "blue", NodeID: "2"},
 	}
-	db := openWith(t, "postgres://u@bank.example:1,10.0.0.1:1/db?sslmode=disable", func(c *driver.Config) {
+	db := drivertest.OpenWith(t, "postgres://u@bank.example:1,10.0.0.1:1/db?sslmode=disable", func(c *driver.Config) {
 		list := &addressList{addrs: []string{"10.0.0.1", "10.0.0.2"}}
 		c.Nodes[0].Conn.LookupFunc = list.lookup
 		for _, n := range c.Nodes {
 			n.Conn.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
-				return servers[addr].dial(ctx, network, addr)
+				return servers[addr].Dial(ctx, network, addr)
 			}
 		}
 	})
@@ -358,11 +358,11 @@ func TestNameBesideItsServer(t *testing.T) {
 
 // TestNameIsVerified has servers whose certificate is for their common name.
 func TestNameIsVerified(t *testing.T) {
-	cert, key := certificate(t, "bank.example")
+	cert, key := drivertest.Certificate(t, "bank.example")
 	pair, err := tls.LoadX509KeyPair(cert, key)
 	require.NoError(t, err)
-	server := &canned{clusterID: "blue", nodeID: "1"}
-	t.Cleanup(server.running.Wait) // after the listeners are closed
+	server := &drivertest.Canned{ClusterID: "blue", NodeID: "1"}
+	t.Cleanup(server.Running.Wait) // after the listeners are closed
 	list := &addressList{}
 	var mu sync.Mutex
 	seen := map[string]bool{}
@@ -370,20 +370,20 @@ func TestNameIsVerified(t *testing.T) {
 		listener, err := net.Listen("tcp", host+":0")
 		require.NoError(t, err)
 		list.addrs = append(list.addrs, listener.Addr().String())
-		server.running.Go(func() { // ends with the listener
+		server.Running.Go(func() { // ends with the listener
 			for {
 				raw, err := listener.Accept()
 				if err != nil {
 					return
 				}
-				server.running.Go(func() { // ends when the client closes its side
+				server.Running.Go(func() { // ends when the client closes its side
 					defer raw.Close()
 					conn := tls.Server(raw, &tls.Config{Certificates: []tls.Certificate{pair}, NextProtos: []string{"postgresql"}})
 					if conn.Handshake() == nil {
 						mu.Lock()
 						seen[host] = true
 						mu.Unlock()
-						server.serve(conn)
+						server.Serve(conn)
 					}
 				})
 			}
@@ -391,7 +391,7 @@ func TestNameIsVerified(t *testing.T) {
 		t.Cleanup(func() { require.NoError(t, listener.Close()) })
 	}
 	open := func(host string) *sql.DB {
-		return openWith(t, "postgres://u@"+host+"/db?min_idle=4&sslmode=verify-full&sslnegotiation=direct&sslrootcert="+cert, func(c *driver.Config) {
+		return drivertest.OpenWith(t, "postgres://u@"+host+"/db?min_idle=4&sslmode=verify-full&sslnegotiation=direct&sslrootcert="+cert, func(c *driver.Config) {
 			c.Nodes[0].Conn.LookupFunc = list.lookup
 		})
 	}

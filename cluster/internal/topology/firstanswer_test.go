@@ -1,4 +1,4 @@
-package driver_test
+package topology_test
 
 import (
 	"context"
@@ -36,18 +36,6 @@ func firstAnswer(t testing.TB, name, dsn string) (answer, whole time.Duration) {
 	return answer, time.Since(began)
 }
 
-// secured starts a server with TLS and a password, and returns it with its DSN without TLS
-// and with it.
-func secured(t *testing.T) (s *pgtest.Server, plain, encrypted string) {
-	t.Helper()
-	sharedServer(t) // skips without binaries
-	cert, key := certificate(t)
-	s = pgtest.Start(t, pgtest.Options{
-		Password: "secret", Settings: map[string]string{"ssl": "on", "ssl_cert_file": cert, "ssl_key_file": key},
-	})
-	return s, s.DSN(), strings.Replace(s.DSN(), "sslmode=disable", "sslmode=require", 1)
-}
-
 // TestFirstAnswer: a DB that is opened for a moment, as in each test of a suite, costs at
 // most half as much again as with pgx's own stdlib. Whatever else a machine does makes
 // both slower, so the quicker quarter counts, and the best of several measurements.
@@ -57,8 +45,8 @@ func TestFirstAnswer(t *testing.T) {
 		t.Skip("the race detector slows down this process, and not the server")
 	}
 	const most = 1.5
-	_, plain, encrypted := secured(t)
-	for name, dsn := range map[string]string{"no password": sharedServer(t), "password": plain, "TLS": encrypted} {
+	_, plain, encrypted := drivertest.StartSecured(t)
+	for name, dsn := range map[string]string{"no password": pgtest.Start(t, pgtest.Options{}).DSN(), "password": plain, "TLS": encrypted} {
 		t.Run(name, func(t *testing.T) {
 			var answers, wholes float64
 			for range 6 {
@@ -119,7 +107,7 @@ func TestFirstAnswerFromAfar(t *testing.T) {
 // that the idle connections come before it.
 func TestOneLogin(t *testing.T) {
 	sim := drivertest.StartSim(t, simnode.Config{Nodes: 3})
-	for nodes, dsn := range map[int64]string{1: sharedServer(t), 3: sim.DSN()} {
+	for nodes, dsn := range map[int64]string{1: pgtest.Start(t, pgtest.Options{}).DSN(), 3: sim.DSN()} {
 		least := int64(1 << 10)
 		for range 50 {
 			config, err := driver.ParseConfig(drivertest.Patient(dsn))
@@ -147,7 +135,7 @@ func TestOneLogin(t *testing.T) {
 // count.
 func TestCloseIsQuiet(t *testing.T) {
 	longtest.Skip(t)
-	s, plain, encrypted := secured(t)
+	s, plain, encrypted := drivertest.StartSecured(t)
 	for name, use := range map[string]func(t *testing.T, db *sql.DB, i int){
 		"at once": func(t *testing.T, db *sql.DB, _ int) { require.NoError(t, db.Ping()) },
 		"in the middle of a probe": func(t *testing.T, db *sql.DB, i int) {

@@ -1,4 +1,4 @@
-package driver_test
+package topology_test
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -15,6 +16,30 @@ import (
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/simnode"
 )
+
+// trio is a DB on three simulated nodes.
+type trio struct {
+	t   *testing.T
+	sim *simnode.Sim
+	db  *sql.DB
+}
+
+// onTrio runs a test in virtual time.
+func onTrio(t *testing.T, test func(t *testing.T, l *trio), params ...string) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 100 * time.Microsecond})
+		l := &trio{t: t, sim: sim, db: drivertest.OpenSim(t, sim, true, params...)}
+		defer func() { require.NoError(t, l.db.Close()) }()
+		l.ask(1, nil)
+		test(t, l)
+		drivertest.CheckIdle(t, l.db)
+	})
+}
+
+func (l *trio) hold(node, n int) (release func()) {
+	return drivertest.Hold(l.t, l.db, l.sim.Node(node), n)
+}
 
 // picksOf returns how often each node is picked while f runs.
 func picksOf(t *testing.T, db *sql.DB, f func()) []int {
@@ -30,7 +55,7 @@ func picksOf(t *testing.T, db *sql.DB, f func()) []int {
 }
 
 // ask runs n statements one after the other and returns each node's picks.
-func (l *ledger) ask(n int, ctx func(i int) context.Context) []int {
+func (l *trio) ask(n int, ctx func(i int) context.Context) []int {
 	l.t.Helper()
 	return picksOf(l.t, l.db, func() {
 		for i := range n {
@@ -44,39 +69,19 @@ func (l *ledger) ask(n int, ctx func(i int) context.Context) []int {
 	})
 }
 
-// hold keeps n server connections of a node in use until the returned function
-// is called, once or more.
-func (l *ledger) hold(node, n int) (release func()) {
-	l.t.Helper()
-	held := make([]*sql.Conn, n)
-	for i := range held {
-		conn, err := l.db.Conn(l.t.Context())
-		require.NoError(l.t, err)
-		_, err = conn.ExecContext(l.at(l.t.Context(), node), "select 1")
-		require.NoError(l.t, err)
-		held[i] = conn
-	}
-	return func() {
-		for _, conn := range held {
-			require.NoError(l.t, conn.Close())
-		}
-		held = nil
-	}
-}
-
 // choice returns why the node of a statement was taken.
-func (l *ledger) choice(ctx context.Context) driver.Explanation {
+func (l *trio) choice(ctx context.Context) driver.Explanation {
 	l.t.Helper()
 	conn, err := l.db.Conn(l.t.Context())
 	require.NoError(l.t, err)
 	defer func() { require.NoError(l.t, conn.Close()) }()
 	_, err = conn.ExecContext(ctx, "select 1")
 	require.NoError(l.t, err)
-	return explain(l.t, conn)
+	return drivertest.Explain(l.t, conn)
 }
 
 func TestBalancerP2C(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, l *ledger) {
+	onTrio(t, func(t *testing.T, l *trio) {
 		<-time.After(5 * time.Second) // what CREATE TABLE took is forgotten
 		for i, n := range l.ask(300, nil) {
 			require.InDelta(t, 100, n, 5*math.Sqrt(300*2/9.), "node %d", i+1)
@@ -89,7 +94,7 @@ func TestBalancerP2C(t *testing.T) {
 
 // choiceAmong returns the reason of the first statement for which a node was
 // drawn and not taken.
-func (l *ledger) choiceAmong(node int) string {
+func (l *trio) choiceAmong(node int) string {
 	for range 100 {
 		if x := l.choice(l.t.Context()); x.Candidates[node-1].Note == "drawn as well" {
 			return x.Choice
@@ -99,7 +104,7 @@ func (l *ledger) choiceAmong(node int) string {
 }
 
 func TestBalancerLeastInFlight(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, l *ledger) {
+	onTrio(t, func(t *testing.T, l *trio) {
 		for i, n := range l.ask(300, nil) {
 			require.InDelta(t, 100, n, 5*math.Sqrt(300*2/9.), "node %d", i+1)
 		}
@@ -117,14 +122,14 @@ func TestBalancerLeastInFlight(t *testing.T) {
 }
 
 func TestBalancerRoundRobin(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, l *ledger) {
+	onTrio(t, func(t *testing.T, l *trio) {
 		defer l.hold(1, 5)()
 		require.Equal(t, []int{100, 100, 100}, l.ask(300, nil), "whatever is in flight")
 	}, "balancer=round_robin")
 }
 
 func TestBalancerWeighted(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, l *ledger) {
+	onTrio(t, func(t *testing.T, l *trio) {
 		for i, n := range l.ask(500, nil) {
 			require.InDelta(t, []int{300, 100, 100}[i], n, 3, "node %d", i+1)
 		}
@@ -138,7 +143,7 @@ func TestBalancerWeighted(t *testing.T) {
 }
 
 func TestBalancerRandom(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, l *ledger) {
+	onTrio(t, func(t *testing.T, l *trio) {
 		defer l.hold(1, 5)()
 		again := 0
 		for i, n := range picksOf(t, l.db, func() {
@@ -159,7 +164,7 @@ func TestBalancerRandom(t *testing.T) {
 }
 
 func TestBalancerZone(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, l *ledger) {
+	onTrio(t, func(t *testing.T, l *trio) {
 		<-time.After(5 * time.Second) // what CREATE TABLE took is forgotten
 		got := l.ask(200, nil)
 		require.Zero(t, got[1])
@@ -189,12 +194,12 @@ func TestBalancerZone(t *testing.T) {
 func TestBalancerAffinity(t *testing.T) {
 	for _, picker := range []string{"affinity", "round_robin"} {
 		t.Run(picker, func(t *testing.T) {
-			inVirtualTime(t, affinity, "balancer="+picker)
+			onTrio(t, affinity, "balancer="+picker)
 		})
 	}
 }
 
-func affinity(t *testing.T, l *ledger) {
+func affinity(t *testing.T, l *trio) {
 	key := func(k int) context.Context { return driver.WithKey(t.Context(), fmt.Sprint("account ", k)) }
 	home := func(k int) int {
 		for i, n := range l.ask(10, func(int) context.Context { return key(k) }) {
@@ -283,7 +288,7 @@ func TestBalancerConfig(t *testing.T) {
 
 // Typed fields do what the keys do.
 func TestBalancerSettings(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, l *ledger) {
+	onTrio(t, func(t *testing.T, l *trio) {
 		warned := ""
 		cfg := driver.Config{DSNs: []string{l.sim.DSN()}, DialFunc: l.sim.Dial, Events: cluster.EventListener{
 			Warned: func(text string) { warned = text },
@@ -292,7 +297,7 @@ func TestBalancerSettings(t *testing.T) {
 		cfg.Settings.Zone = "unused"
 		db := sql.OpenDB(driver.NewConnector(cfg))
 		defer func() { require.NoError(t, db.Close()) }()
-		other := &ledger{t: t, sim: l.sim, db: db}
+		other := &trio{t: t, sim: l.sim, db: db}
 		require.GreaterOrEqual(t, other.ask(300, nil)[2], 296)
 		require.Equal(t, "zone and zones have no effect without balancer=zone", warned)
 	})

@@ -1,4 +1,4 @@
-package driver_test
+package topology_test
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // TestNameWithStuckServer has a name for two servers of which one lets clients log in and
@@ -18,8 +19,8 @@ import (
 func TestNameWithStuckServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		free := make(chan struct{})
-		well := &canned{clusterID: "blue", nodeID: "1"}
-		stuck := &canned{clusterID: "blue", nodeID: "2", end: func(string) string {
+		well := &drivertest.Canned{ClusterID: "blue", NodeID: "1"}
+		stuck := &drivertest.Canned{ClusterID: "blue", NodeID: "2", End: func(string) string {
 			<-free
 			return ""
 		}}
@@ -31,7 +32,7 @@ func TestNameWithStuckServer(t *testing.T) {
 			if addr == "10.0.0.1:1" {
 				server = stuck
 			}
-			conn, err := server.dial(ctx, network, addr)
+			conn, err := server.Dial(ctx, network, addr)
 			return addressed{conn, addr}, err
 		}
 		db := sql.OpenDB(driver.NewConnector(config))
@@ -43,7 +44,7 @@ func TestNameWithStuckServer(t *testing.T) {
 		}
 		close(free)
 		require.NoError(t, db.Close())
-		well.running.Wait()
-		stuck.running.Wait()
+		well.Running.Wait()
+		stuck.Running.Wait()
 	})
 }

@@ -1,4 +1,4 @@
-package driver_test
+package topology_test
 
 import (
 	"context"
@@ -20,9 +20,10 @@ import (
 // TestDenialsAreReportedAtOnce: the driver doesn't wait if waiting can't help, and the
 // error has the cause. When the cause is removed, the same DB works.
 func TestDenialsAreReportedAtOnce(t *testing.T) {
-	plain := sharedServer(t)
-	secure, _, _ := startTLS(t)
-	bouncer := shared.server.Bouncer(t, pgtest.BouncerOptions{})
+	server := pgtest.Start(t, pgtest.Options{})
+	plain := server.DSN()
+	secure, _, _ := drivertest.StartTLS(t)
+	bouncer := server.Bouncer(t, pgtest.BouncerOptions{})
 	untrusted := strings.Replace(secure.DSN(), "sslmode=disable", "sslmode=verify-full", 1)
 	other := func(dsn string) string { return strings.Replace(dsn, "/postgres?", "/absent?", 1) }
 	http, err := net.Listen("tcp", "127.0.0.1:0")
@@ -55,7 +56,7 @@ func TestDenialsAreReportedAtOnce(t *testing.T) {
 		"PgBouncer: another database": {other(bouncer.DSN()), `database "absent" does not exist`, "08P01"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			db := openWith(t, c.dsn, withoutNames)
+			db := drivertest.OpenWith(t, c.dsn, withoutNames)
 			began := time.Now()
 			err := db.Ping()
 			require.Error(t, err)
@@ -94,14 +95,15 @@ func withoutNames(c *driver.Config) {
 // TestDenialPasses: the cause of a denial may be put right while the program runs, and a
 // node that lets the client in is used meanwhile.
 func TestDenialPasses(t *testing.T) {
-	dsn := strings.Replace(sharedServer(t), "/postgres?", "/later?", 1)
+	server := pgtest.Start(t, pgtest.Options{})
+	dsn := strings.Replace(server.DSN(), "/postgres?", "/later?", 1)
 	db := drivertest.OpenDSN(t, dsn)
 	require.ErrorContains(t, db.Ping(), "does not exist")
-	drivertest.Control(t, shared.server, "create database later")
-	defer drivertest.Control(t, shared.server, "drop database later with (force)")
+	drivertest.Control(t, server, "create database later")
+	defer drivertest.Control(t, server, "drop database later with (force)")
 	require.Eventually(t, func() bool { return db.Ping() == nil }, 10*time.Second, 10*time.Millisecond)
 
-	cfg := drivertest.Config(t, strings.Replace(drivertest.Patient(sharedServer(t)), "@", "@absent.invalid:1,", 1))
+	cfg := drivertest.Config(t, strings.Replace(drivertest.Patient(server.DSN()), "@", "@absent.invalid:1,", 1))
 	withoutNames(&cfg)
 	warned := make(chan string, 10)
 	cfg.Events.Warned = func(message string) { warned <- message }

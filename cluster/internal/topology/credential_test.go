@@ -1,4 +1,4 @@
-package driver_test
+package topology_test
 
 import (
 	"context"
@@ -75,7 +75,7 @@ func TestKeptPassword(t *testing.T) {
 	server := pgtest.Start(t, pgtest.Options{Password: "first"})
 	v := &keeper{kept: "first", actual: "first"}
 	var fell atomic.Int64
-	db := openWith(t, drivertest.WithParams(server.DSN(), "min_idle=1"), func(c *driver.Config) {
+	db := drivertest.OpenWith(t, drivertest.WithParams(server.DSN(), "min_idle=1"), func(c *driver.Config) {
 		c.Nodes[0].Conn.Password = "nonsense"
 		c.BeforeConnect = v.refresh
 		c.Events.StateChanged = func(_ string, to health.State, _ health.Reason) {
@@ -138,7 +138,7 @@ func TestRefusedOnce(t *testing.T) {
 		require.Less(t, time.Since(began), 30*time.Second, "it doesn't wait for acquire_timeout")
 	}
 	v := &keeper{kept: "wrong"}
-	db := openWith(t, dsn, func(c *driver.Config) { c.BeforeConnect = v.set })
+	db := drivertest.OpenWith(t, dsn, func(c *driver.Config) { c.BeforeConnect = v.set })
 	check(db)
 	asked, _ := v.counts()
 	require.GreaterOrEqual(t, asked, 2, "the hook was asked again")
@@ -146,7 +146,7 @@ func TestRefusedOnce(t *testing.T) {
 
 	// The prober got in before the password became wrong.
 	v = &keeper{kept: "right"}
-	db = openWith(t, dsn, func(c *driver.Config) { c.BeforeConnect = v.set })
+	db = drivertest.OpenWith(t, dsn, func(c *driver.Config) { c.BeforeConnect = v.set })
 	require.NoError(t, db.Ping())
 	v.mu.Lock()
 	v.kept = "wrong"
@@ -164,10 +164,10 @@ func TestRefusedOnce(t *testing.T) {
 func TestSlowBeforeConnect(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		server := &canned{clusterID: "c1", nodeID: "1"}
+		server := &drivertest.Canned{ClusterID: "c1", NodeID: "1"}
 		config, err := driver.ParseConfig("postgres://u@one:1/db?sslmode=disable&acquire_timeout=30s&min_idle=0")
 		require.NoError(t, err)
-		config.DialFunc, config.Seed = server.dial, 1
+		config.DialFunc, config.Seed = server.Dial, 1
 		config.BeforeConnect = func(ctx context.Context, _ *pgx.ConnConfig) error {
 			select {
 			case <-time.After(4 * time.Second):
@@ -187,7 +187,7 @@ func TestSlowBeforeConnect(t *testing.T) {
 		require.NoError(t, err)
 		require.InDelta(t, 4, time.Since(began).Seconds(), 0.5, "one login, which the first probe and the statement share")
 		require.NoError(t, db.Close())
-		server.running.Wait()
+		server.Running.Wait()
 	})
 }
 
@@ -197,12 +197,12 @@ func TestSlowBeforeConnect(t *testing.T) {
 func TestSlowDialsFail(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		server := &canned{clusterID: "c1", nodeID: "1"}
+		server := &drivertest.Canned{ClusterID: "c1", NodeID: "1"}
 		config, err := driver.ParseConfig("postgres://u@one:1/db?sslmode=disable&acquire_timeout=30s&min_idle=0")
 		require.NoError(t, err)
 		config.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			time.Sleep(200 * time.Millisecond) // in virtual time
-			return server.dial(ctx, network, addr)
+			return server.Dial(ctx, network, addr)
 		}
 		config.Seed = 1
 		broken := errors.New("no such type")
@@ -224,6 +224,6 @@ func TestSlowDialsFail(t *testing.T) {
 		_, err = db.Exec("insert")
 		require.NoError(t, err)
 		require.NoError(t, db.Close())
-		server.running.Wait()
+		server.Running.Wait()
 	})
 }
