@@ -110,7 +110,7 @@ func (l loss) measure(t *testing.T) {
 		l.check(t, r)
 		l.report(who.name, r)
 	}
-	if *write && !l.fenced {
+	if *write && !*asPool && !l.fenced {
 		for _, open := range g.peers() {
 			g.empty(t)
 			peer := open(t)

@@ -42,7 +42,7 @@ func (g *target) interfaces() []func(*testing.T) subject {
 	switch {
 	case *asPool:
 		return []func(*testing.T) subject{g.oursAsPool}
-	case *write, g.virtual && thorough():
+	case g.virtual && thorough() && !*write:
 		return []func(*testing.T) subject{g.ours, g.oursAsPool}
 	default:
 		return []func(*testing.T) subject{g.ours}

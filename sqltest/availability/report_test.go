@@ -1,6 +1,7 @@
 package availability_test
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"maps"
@@ -18,8 +19,8 @@ import (
 )
 
 var (
-	write      = flag.Bool("matrix.write", false, "measure for longer, beside peers, and write docs/fault-matrix.md")
-	reportPath = flag.String("matrix.report", "../../docs/fault-matrix.md", "where -matrix.write writes")
+	write      = flag.Bool("matrix.write", false, "measure for longer, beside peers, and write docs/fault-matrix.md; with -matrix.pgx, docs/fault-matrix-pgx.md")
+	reportPath = flag.String("matrix.report", "", "where -matrix.write writes instead")
 )
 
 // summary is a measurement in one line.
@@ -93,8 +94,7 @@ func (g *target) report(f fault, who string, r *result) {
 // head says what the tables mean.
 const head = `# Fault matrix
 
-How a program fares while one of three nodes fails: with anywriter by database/sql and by
-[pgx's interface](pgx.md), with pgx and a list
+How a program fares while one of three nodes fails: with anywriter, with pgx and a list
 of the three hosts, and with pgx and one sql.DB for each node, used in turn. 16
 goroutines begin an operation every 5 ms each: half are INSERTs outside a transaction,
 half read one row. An operation has a deadline of 2 s, or 4 s where two nodes freeze,
@@ -119,6 +119,15 @@ counts may differ a little from run to run.
 - **share**: the part of the operations (with pgx, of the messages) that the node gets
   ten seconds after its return. **dials/s**: connections opened to it per second from the
   beginning of the fault on, cancel requests included.
+`
+
+// headPool is head for -matrix.pgx.
+const headPool = `# Fault matrix of pgx's interface
+
+The faults of the [fault matrix](fault-matrix.md) for a program that uses anywriter
+[in place of pgxpool](pgx.md). That page explains the load and the columns. Made by
+
+    go test ./sqltest/availability -run 'TestMatrix|TestTwoOfThree|TestMajorityLost|TestAllDown' -matrix.write -matrix.pgx -v -timeout 60m
 `
 
 // headSlow says what the table of a slow node's first moments means.
@@ -147,10 +156,16 @@ third one can read but not commit. In virtual time, with the same operations as 
 |---|---|---|---|---|---|---|---|---|---|---|
 `
 
-// writeReport writes docs/fault-matrix.md.
-func writeReport(path string) error {
+// writeReport writes the page of the interface that was measured.
+func writeReport() error {
 	var b strings.Builder
-	fmt.Fprintf(&b, head, phasesOf(&target{}, fault{}).hurt, slowTime, "Linux", runtime.NumCPU())
+	path := "../../docs/fault-matrix.md"
+	if *asPool {
+		path = "../../docs/fault-matrix-pgx.md"
+		b.WriteString(headPool)
+	} else {
+		fmt.Fprintf(&b, head, phasesOf(&target{}, fault{}).hurt, slowTime, "Linux", runtime.NumCPU())
+	}
 	for _, name := range slices.Sorted(maps.Keys(reported)) {
 		fmt.Fprintf(&b, "\n## %s\n\n", name)
 		b.WriteString("| fault | driver | failed | unknown | wrong | gap | wait | ok/s | p99 | share | dials/s |\n|---|---|---|---|---|---|---|---|---|---|---|\n")
@@ -171,7 +186,7 @@ func writeReport(path string) error {
 	for _, l := range reportedDown {
 		b.WriteString(l + "\n")
 	}
-	return os.WriteFile(path, []byte(b.String()), 0o644)
+	return os.WriteFile(cmp.Or(*reportPath, path), []byte(b.String()), 0o644)
 }
 
 // TestMain looks for goroutines that are left over, and writes the report once
@@ -184,7 +199,7 @@ func TestMain(m *testing.M) {
 		code = 1
 	}
 	if code == 0 && *write {
-		if err := writeReport(*reportPath); err != nil {
+		if err := writeReport(); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			code = 1
 		}

@@ -34,7 +34,7 @@ func (g *target) repeat(t *testing.T, f fault, hurt func() (heal func())) {
 	for _, open := range g.interfaces() {
 		g.hold(t, f, open, hurt)
 	}
-	if *write && !f.bounds.fenced { // the peers have no fence
+	if *write && !*asPool && !f.bounds.fenced { // the peers have no fence
 		for _, open := range g.peers() {
 			g.empty(t)
 			peer := open(t)
