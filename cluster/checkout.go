@@ -193,7 +193,7 @@ func (a access) sendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResults {
 	}
 	queued, sent := b.QueuedQueries, native.Sent{Unheard: pgconn.NewCommandTag(TagResolved)}
 	if opts := pgxfield.TxOptions(b); opts != nil && len(queued) > 0 {
-		if err := a.begin(ctx, *opts); err != nil {
+		if err := a.begin(ctx, opts); err != nil {
 			return pgx.FailedBatchResults(b, err)
 		}
 		queued, sent.Tx, a.tx.byBatch = queued[1:], a.tx, true

@@ -59,7 +59,7 @@ func (c *Cluster) Begin(ctx context.Context) (pgx.Tx, error) { return c.BeginTx(
 // Without a BeginQuery nothing is sent: the first statement chooses the node and takes BEGIN
 // with it.
 func (c *Cluster) BeginTx(ctx context.Context, opts pgx.TxOptions) (pgx.Tx, error) {
-	return c.checkout().beginTx(ctx, opts)
+	return c.checkout().beginTx(ctx, &opts)
 }
 
 // RunTx runs fn in a transaction and commits it, like pgx.BeginFunc. It runs fn again when
@@ -148,7 +148,7 @@ func (c *Conn) Begin(ctx context.Context) (pgx.Tx, error) { return c.BeginTx(ctx
 
 // BeginTx is Cluster.BeginTx on this connection.
 func (c *Conn) BeginTx(ctx context.Context, opts pgx.TxOptions) (pgx.Tx, error) {
-	return c.access().beginTx(ctx, opts)
+	return c.access().beginTx(ctx, &opts)
 }
 
 // RunTx is Cluster.RunTx with all attempts on this connection.

@@ -51,7 +51,7 @@ func (k *checkout) discardTx() {
 	_ = k.session.Rollback()
 }
 
-func (a access) beginTx(ctx context.Context, opts pgx.TxOptions) (pgx.Tx, error) {
+func (a access) beginTx(ctx context.Context, opts *pgx.TxOptions) (pgx.Tx, error) {
 	if a.err != nil {
 		return nil, a.err
 	}
@@ -64,7 +64,7 @@ func (a access) beginTx(ctx context.Context, opts pgx.TxOptions) (pgx.Tx, error)
 
 // begin opens the checkout's transaction. BEGIN is sent at once if the server may refuse its
 // text, or if the application could send a statement past the session.
-func (k *checkout) begin(ctx context.Context, opts pgx.TxOptions) error {
+func (k *checkout) begin(ctx context.Context, opts *pgx.TxOptions) error {
 	s := &k.session
 	if err := ctx.Err(); err != nil {
 		return notSent(err)
@@ -72,19 +72,10 @@ func (k *checkout) begin(ctx context.Context, opts pgx.TxOptions) error {
 	if s.cluster.topology.Context().Err() != nil {
 		return ErrClosed
 	}
-	if err := s.Begin(ctx, TxOptions{Isolation: opts.IsoLevel, ReadOnly: opts.AccessMode == pgx.ReadOnly && opts.BeginQuery == ""}); err != nil {
+	if err := s.begin(ctx, opts, ""); err != nil {
 		return err
 	}
 	s.key.tx.begun = nil // in pgx, Begin's context doesn't bound the transaction
-	if opts.AccessMode != "" && opts.AccessMode != pgx.ReadOnly {
-		s.tx.beginSQL += " " + string(opts.AccessMode)
-	}
-	if opts.DeferrableMode != "" {
-		s.tx.beginSQL += " " + string(opts.DeferrableMode)
-	}
-	if opts.BeginQuery != "" {
-		s.tx.beginSQL, s.modes = opts.BeginQuery, true
-	}
 	if k.exposed || !standard(opts) {
 		if err := k.sendBegin(ctx); err != nil {
 			k.discardTx()
@@ -96,8 +87,8 @@ func (k *checkout) begin(ctx context.Context, opts pgx.TxOptions) error {
 }
 
 // standard reports whether the options make a BEGIN of PostgreSQL's grammar.
-func standard(o pgx.TxOptions) bool {
-	return o == pgx.TxOptions{} || o.BeginQuery == "" &&
+func standard(o *pgx.TxOptions) bool {
+	return o.BeginQuery == "" &&
 		slices.Contains([]pgx.TxIsoLevel{"", pgx.ReadUncommitted, pgx.ReadCommitted, pgx.RepeatableRead, pgx.Serializable}, o.IsoLevel) &&
 		slices.Contains([]pgx.TxAccessMode{"", pgx.ReadOnly, pgx.ReadWrite}, o.AccessMode) &&
 		slices.Contains([]pgx.TxDeferrableMode{"", pgx.Deferrable, pgx.NotDeferrable}, o.DeferrableMode)

@@ -22,15 +22,22 @@ type TxOptions struct {
 	Key string
 }
 
-func (o TxOptions) sql() string {
-	s := "begin"
-	if o.Isolation != "" {
-		s += " isolation level " + string(o.Isolation)
+// beginSQL returns the statement that begins a transaction.
+func beginSQL(o *pgx.TxOptions) string {
+	if o.BeginQuery != "" {
+		return o.BeginQuery
 	}
-	if o.ReadOnly {
-		s += " read only"
+	sql := "begin"
+	if o.IsoLevel != "" {
+		sql += " isolation level " + string(o.IsoLevel)
 	}
-	return s
+	if o.AccessMode != "" {
+		sql += " " + string(o.AccessMode)
+	}
+	if o.DeferrableMode != "" {
+		sql += " " + string(o.DeferrableMode)
+	}
+	return sql
 }
 
 // Begin opens a transaction. Nothing is sent: BEGIN travels with the first
@@ -39,6 +46,15 @@ func (o TxOptions) sql() string {
 // transaction belongs, if to any, and its WithNode and WithKey count for a first
 // statement that has none of its own. Its end doesn't end the transaction.
 func (s *Session) Begin(ctx context.Context, opts TxOptions) error {
+	modes := pgx.TxOptions{IsoLevel: opts.Isolation}
+	if opts.ReadOnly {
+		modes.AccessMode = pgx.ReadOnly
+	}
+	return s.begin(ctx, &modes, opts.Key)
+}
+
+// begin is Begin with pgx's options.
+func (s *Session) begin(ctx context.Context, opts *pgx.TxOptions, key string) error {
 	switch {
 	case s.lost != nil:
 		// Trying again helps only in another session.
@@ -52,11 +68,12 @@ func (s *Session) Begin(ctx context.Context, opts TxOptions) error {
 		// the end of this one would be the end of that.
 		return &OpError{Node: s.Node(), Outcome: NotSent, Attempts: 1, Err: errTxByHand}
 	}
-	s.tx.begin(opts.sql(), opts.ReadOnly)
+	s.tx.begin(beginSQL(opts), opts.AccessMode == pgx.ReadOnly && opts.BeginQuery == "")
+	s.modes = s.modes || opts.BeginQuery != ""
 	h := hintsOf(ctx)
 	s.node = h.node
 	s.tokens.begun, s.tokens.owed = h.token, nil
-	s.key.begin(ctx, cmp.Or(opts.Key, h.key))
+	s.key.begin(ctx, cmp.Or(key, h.key))
 	s.watched(ctx)
 	if s.begun = nil; s.cluster.events.attempts.Load() {
 		s.begun = ctx
