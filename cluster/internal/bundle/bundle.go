@@ -36,13 +36,13 @@ func New(conn *pgconn.PgConn) *Bundle {
 	return &Bundle{conn: conn, empty: empty, begun: empty}
 }
 
-// Start makes a new bundle of one command without parameters, or an empty one if
-// that is "".
+// Start makes a new bundle of one command without parameters and rows, or an empty one
+// if that is "".
 func (b *Bundle) Start(command string) {
 	b.answers, b.refusal = nil, nil
 	if b.first != command {
 		if b.first, b.begun = command, b.empty; command != "" {
-			b.begun.ExecParams(command, nil, nil, nil, nil)
+			pgxfield.ExecNoRows(&b.begun, command)
 		}
 	}
 	b.batch = b.begun

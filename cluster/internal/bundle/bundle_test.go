@@ -3,6 +3,7 @@ package bundle_test
 import (
 	"context"
 	"net"
+	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -73,6 +74,9 @@ func serve(b *pgproto3.Backend, script []answers, heard chan<- []string) {
 			}
 			if bind, ok := m.(*pgproto3.Bind); ok && bind.PreparedStatement != "" {
 				texts = append(texts, bind.PreparedStatement+" "+string(bind.Parameters[0]))
+			}
+			if _, ok := m.(*pgproto3.Describe); ok && strings.HasPrefix(texts[len(texts)-1], "begin") {
+				texts = append(texts, "a needless Describe")
 			}
 			if _, ok := m.(*pgproto3.Sync); ok {
 				break

@@ -262,7 +262,8 @@ func (x *Exchange) stay(ctx context.Context) error {
 	if shares && x.Mode != pgx.QueryExecModeSimpleProtocol {
 		return nil
 	}
-	x.Conn.bundle.Start(x.processCheck)
+	x.Conn.bundle.Start("")
+	x.Conn.bundle.Command(x.processCheck)
 	x.processCheck = ""
 	if err := x.Conn.bundle.Send(ctx); err != nil {
 		return err

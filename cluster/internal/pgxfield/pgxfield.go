@@ -1,6 +1,7 @@
 package pgxfield
 
 import (
+	"bytes"
 	"reflect"
 	"sync"
 
@@ -55,6 +56,17 @@ func RoomyBatch() pgconn.Batch {
 	*batchStatements(&b) = make([]*pgconn.StatementDescription, 0, statements)
 	*batchFormats(&b) = make([][]int16, 0, statements)
 	return b
+}
+
+// ExecNoRows adds a command that has neither parameters nor rows to a batch. It is
+// b.ExecParams without the Describe message, whose answer is known.
+func ExecNoRows(b *pgconn.Batch, sql string) {
+	const describe, execute = "D\x00\x00\x00\x06P\x00", "E\x00\x00\x00\x09\x00\x00\x00\x00\x00"
+	b.ExecParams(sql, nil, nil, nil, nil)
+	buf := batchBytes(b)
+	if bound, ok := bytes.CutSuffix(*buf, []byte(describe+execute)); ok {
+		*buf = append(bound, execute...)
+	}
 }
 
 // LargeObjects returns the large objects of a transaction.
