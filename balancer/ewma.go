@@ -11,6 +11,10 @@ const (
 	// second, 1 s forgets a healed slowness of 200 ms within some seconds and
 	// still smooths over several samples.
 	decay = time.Second
+	// minStep is the least time between two samples that lower an average. The next one
+	// is weighted with the time of those left out, each of which would have moved the
+	// average by less than 0.005 % and taken its cache line from the other processors.
+	minStep = 50 * time.Microsecond
 	// failurePenalty is how long a node that refused or broke a connection
 	// counts as slow as refusedLatencyMicros: by then the prober has judged it.
 	failurePenalty = time.Second
@@ -113,8 +117,11 @@ type average struct {
 
 func (a *average) observe(nowNanos int64, d time.Duration) {
 	sample := max(float64(d)/float64(time.Microsecond), 1)
-	last := a.at.Swap(nowNanos)
-	old := a.micros()
+	last, old := a.at.Load(), a.micros()
+	if sample <= old && time.Duration(nowNanos-last).Abs() < minStep {
+		return
+	}
+	a.at.Store(nowNanos)
 	if old == 0 || sample >= old {
 		a.bits.Store(math.Float64bits(sample))
 		return
