@@ -70,7 +70,7 @@ func (v *View) twoChoices(pool []int, r Request) int {
 
 // free counts the candidates in pool that aren't excluded.
 func free(pool []int, excluded *Set) int {
-	if excluded.empty() {
+	if excluded.Empty() {
 		return len(pool)
 	}
 	n := 0
@@ -84,7 +84,7 @@ func free(pool []int, excluded *Set) int {
 
 // nth returns the k-th candidate in pool that isn't excluded.
 func nth(pool []int, excluded *Set, k int) int {
-	if excluded.empty() {
+	if excluded.Empty() {
 		return pool[k]
 	}
 	for _, i := range pool {

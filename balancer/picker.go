@@ -75,8 +75,8 @@ func (s *Set) Has(i int) bool {
 	return i >= 0 && i < MaxCandidates && s.words[i/64]&(1<<(i%64)) != 0
 }
 
-// empty reports whether nothing is in s.
-func (s *Set) empty() bool {
+// Empty reports whether nothing is in s.
+func (s *Set) Empty() bool {
 	return s.words[0]|s.words[1]|s.words[2]|s.words[3] == 0
 }
 

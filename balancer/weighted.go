@@ -45,7 +45,7 @@ func (v *View) draw(sums []uint64, point uint64, rule Rule, r Request) int {
 		return None
 	}
 	r.Trace.note(rule)
-	if r.Excluded.empty() {
+	if r.Excluded.Empty() {
 		at, _ := bits.Mul64(point, sums[len(sums)-1])
 		low, high := 0, len(sums)-1 // the first one whose sum is above at
 		for low < high {

@@ -60,9 +60,9 @@ func (t *Token) state() causal.State {
 // most and fails with ErrBehind. On an engine that can't give the guarantee it fails with
 // ErrNoCausality. Nothing was sent in either case.
 func WithCausality(ctx context.Context, token *Token) context.Context {
-	h := hintsOf(ctx)
+	h := *hintsOf(ctx)
 	h.token = token
-	return context.WithValue(ctx, hintsKey{}, h)
+	return context.WithValue(ctx, hintsKey{}, &h)
 }
 
 var (

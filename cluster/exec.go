@@ -19,8 +19,7 @@ import (
 // The error is an *OpError, *OutcomeUnknownError, *NoNodeError or one of the
 // package's sentinels.
 func (s *Session) Exec(ctx context.Context, sql string, args []any) (pgconn.CommandTag, error) {
-	o := &s.exec
-	*o = operation{}
+	o := s.blankOperation()
 	o.SQL, o.Args = sql, args
 	err := s.run(ctx, o, nil)
 	tag := o.Tag
@@ -59,14 +58,22 @@ func (s *Session) run(ctx context.Context, o *operation, rows *Rows) error {
 	if err := s.applyOptions(ctx, o); err != nil {
 		return s.conclude(o, s.reportUnsent(ctx, o, s.refused(o, err)))
 	}
-	tries := s.cluster.retrier.start()
+	s.cluster.retrier.budget.Deposit()
+	err := s.attempt(ctx, o, rows)
+	if err != nil {
+		err = s.retry(ctx, o, rows, err)
+	}
+	if err == nil {
+		s.noteUse(o)
+	}
+	return err
+}
+
+// retry follows a failed first attempt by others, as long as that is allowed.
+func (s *Session) retry(ctx context.Context, o *operation, rows *Rows, err error) error {
+	tries := s.cluster.retrier.tries()
 	var unknown *OutcomeUnknownError // an idempotent write's earlier attempt that may have been committed
-	for {
-		err := s.attempt(ctx, o, rows)
-		if err == nil {
-			s.noteUse(o)
-			return nil
-		}
+	for ; err != nil; err = s.attempt(ctx, o, rows) {
 		o.outdated(err)
 		if !s.again(ctx, o, err, &tries) {
 			if s.lease.Held() && o.Sent {
@@ -79,19 +86,12 @@ func (s *Session) run(ctx context.Context, o *operation, rows *Rows) error {
 		}
 		unknown = doubtIn(err, unknown)
 	}
+	return nil
 }
 
 // applyOptions applies the leading options that pgx accepts among the
 // arguments.
-func (s *Session) applyOptions(ctx context.Context, o *operation) (err error) {
-	if len(o.Args) == 0 {
-		return nil
-	}
-	defer func() {
-		if v := recover(); v != nil {
-			err = &PanicError{While: "rewriting a query", Value: v}
-		}
-	}()
+func (s *Session) applyOptions(ctx context.Context, o *operation) error {
 	var rewriter pgx.QueryRewriter
 options:
 	for ; len(o.Args) > 0; o.Args = o.Args[1:] {
@@ -112,6 +112,16 @@ options:
 	if rewriter == nil {
 		return nil
 	}
+	return s.rewrite(ctx, o, rewriter)
+}
+
+// rewrite replaces the statement and its arguments by a rewriter's.
+func (s *Session) rewrite(ctx context.Context, o *operation, rewriter pgx.QueryRewriter) (err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			err = &PanicError{While: "rewriting a query", Value: v}
+		}
+	}()
 	o.leasedEarly = !s.lease.Held()
 	if err := s.ensureLease(ctx, o); err != nil {
 		return err
@@ -149,9 +159,7 @@ func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
 	o.Begin, o.FencedTx, o.NoFence, o.Fenced, o.WithCommit = s.tx.unsentBegin(), s.tx.wrote, s.tx.readOnly, false, false
 	hints := hintsOf(ctx)
 	o.ReadOnly, o.Last = hints.readOnly, hints.commit && s.tx.active()
-	if o.Started = s.lease.Ready; !o.searched {
-		o.Started = s.cluster.clock.Nanos()
-	}
+	o.Started = s.lease.Ready
 	// The server's word counts: a statement may have ended the transaction.
 	o.InTx = s.tx.pending() || o.Conn.PG.TxStatus() != 'I'
 	o.First = s.tx.pending()
@@ -279,7 +287,8 @@ func (s *Session) check(ctx context.Context, o *operation) error {
 	if !writable() {
 		ctx = WithReadOnly(ctx) // any server can check a write
 	}
-	tries := s.cluster.retrier.start()
+	s.cluster.retrier.budget.Deposit()
+	tries := s.cluster.retrier.tries()
 	for {
 		err := s.checkOnce(ctx, o)
 		switch {

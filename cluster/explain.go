@@ -42,13 +42,14 @@ func (s *Session) scopeOf(o *operation) scope {
 
 // remember keeps the trail of an exchange that has just ended.
 func (s *Session) remember(o *operation, n *topology.Node, ended int64, err error) {
-	s.last = trail{
-		sql: o.SQL, info: o.Info, node: n, scope: o.scope, harmless: s.harmless(o), resolved: o.resolved,
-		searched: o.searched, attempts: o.attempts, started: o.Started, ended: ended,
-		queued: s.key.queued, earlier: o.earlier, err: err, notes: o.notes,
-	}
+	t := &s.last // filled in place: a literal would be built aside and then copied
+	t.info = o.Info
+	t.sql, t.node, t.scope, t.harmless = o.SQL, n, o.scope, s.harmless(o)
+	t.resolved, t.searched, t.attempts, t.stop = o.resolved, o.searched, o.attempts, StopUnknown
+	t.queued, t.started, t.ended = s.key.queued, o.Started, ended
+	t.earlier, t.notes, t.err = o.earlier, o.notes, err
 	if o.Commit {
-		s.last.scope = scopeCommit
+		t.scope = scopeCommit
 	}
 }
 

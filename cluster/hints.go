@@ -16,9 +16,15 @@ type hints struct {
 
 type hintsKey struct{}
 
-func hintsOf(ctx context.Context) hints {
-	h, _ := ctx.Value(hintsKey{}).(hints)
-	return h
+// noHints are those of a context without any.
+var noHints hints
+
+// hintsOf returns the hints of a context, which the caller must not change.
+func hintsOf(ctx context.Context) *hints {
+	if h, ok := ctx.Value(hintsKey{}).(*hints); ok {
+		return h
+	}
+	return &noHints
 }
 
 // WithNode asks for one node by its address, as the DSN names it. It says where
@@ -28,9 +34,9 @@ func hintsOf(ctx context.Context) hints {
 // elsewhere; a read may go to a node that takes no writes whatever read_from says.
 // The address of no node is an error of the operation.
 func WithNode(ctx context.Context, addr string) context.Context {
-	h := hintsOf(ctx)
+	h := *hintsOf(ctx)
 	h.node = addr
-	return context.WithValue(ctx, hintsKey{}, h)
+	return context.WithValue(ctx, hintsKey{}, &h)
 }
 
 // WithKey says what an operation is about, an account for example:
@@ -58,9 +64,9 @@ func WithNode(ctx context.Context, addr string) context.Context {
 // mustn't wait for an operation outside of it with the same key: that one waits
 // for the transaction's end.
 func WithKey(ctx context.Context, key string) context.Context {
-	h := hintsOf(ctx)
+	h := *hintsOf(ctx)
 	h.key = key
-	return context.WithValue(ctx, hintsKey{}, h)
+	return context.WithValue(ctx, hintsKey{}, &h)
 }
 
 // HasKey reports whether a context has the key of WithKey.
@@ -70,9 +76,9 @@ func HasKey(ctx context.Context) bool { return hintsOf(ctx).key != "" }
 // so that it may be tried again although it may already have taken effect. It
 // has no effect inside a transaction.
 func WithIdempotent(ctx context.Context) context.Context {
-	h := hintsOf(ctx)
+	h := *hintsOf(ctx)
 	h.idempotent = true
-	return context.WithValue(ctx, hintsKey{}, h)
+	return context.WithValue(ctx, hintsKey{}, &h)
 }
 
 // WithReadOnly says that a statement changes nothing, although its text can't
@@ -81,9 +87,9 @@ func WithIdempotent(ctx context.Context) context.Context {
 // read. A text with INSERT, UPDATE, DELETE, MERGE or INTO in it stays a write: it is
 // never taken to have left nothing.
 func WithReadOnly(ctx context.Context) context.Context {
-	h := hintsOf(ctx)
+	h := *hintsOf(ctx)
 	h.readOnly = true
-	return context.WithValue(ctx, hintsKey{}, h)
+	return context.WithValue(ctx, hintsKey{}, &h)
 }
 
 // WithCommit says that a statement is the last one of its transaction, so that
@@ -98,7 +104,7 @@ func WithReadOnly(ctx context.Context) context.Context {
 // default_query_exec_mode=simple_protocol the hint has no effect. Nor has it on a
 // transaction's first write with commit_fence=xid, which needs that write's answer.
 func WithCommit(ctx context.Context) context.Context {
-	h := hintsOf(ctx)
+	h := *hintsOf(ctx)
 	h.commit = true
-	return context.WithValue(ctx, hintsKey{}, h)
+	return context.WithValue(ctx, hintsKey{}, &h)
 }

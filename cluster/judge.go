@@ -54,7 +54,7 @@ func (s *Session) ended(ctx context.Context, o *operation) {
 	if s.key.parting {
 		s.key.leave()
 	}
-	result := topology.Result{Started: o.Started, Answered: o.Answered, Ended: s.endedAt(o)}
+	result := &topology.Result{Started: o.Started, Answered: o.Answered, Ended: s.endedAt(o)}
 	s.noteDirt(o)
 	s.noteForFence(o)
 	s.tx.wrote = s.tx.wrote || o.Sent && o.MayWrite()
@@ -86,7 +86,7 @@ func (s *Session) endedAt(o *operation) int64 {
 }
 
 // succeeded is ended for an exchange without an error.
-func (s *Session) succeeded(ctx context.Context, o *operation, result topology.Result) {
+func (s *Session) succeeded(ctx context.Context, o *operation, result *topology.Result) {
 	conn := o.Conn
 	s.lease.Done(result)
 	if !o.WithCommit {
@@ -109,7 +109,7 @@ func (s *Session) succeeded(ctx context.Context, o *operation, result topology.R
 }
 
 // failed is ended for an exchange with an error.
-func (s *Session) failed(ctx context.Context, o *operation, result topology.Result) {
+func (s *Session) failed(ctx context.Context, o *operation, result *topology.Result) {
 	conn := o.Conn
 	verdict, final := s.judge(ctx, o, o.Err)
 	o.Err = final
@@ -327,7 +327,7 @@ func (s *Session) endedWithCommit(ctx context.Context, o *operation) {
 	now := s.cluster.clock.Nanos()
 	s.remember(commit, o.Conn.Node, now, err)
 	s.attach(err)
-	o.Conn.CountFailure(topology.Result{Started: o.Started, Ended: now, Failed: true, Verdict: verdict})
+	o.Conn.CountFailure(&topology.Result{Started: o.Started, Ended: now, Failed: true, Verdict: verdict})
 }
 
 // failedWithCommit keeps what is known of a transaction whose connection broke

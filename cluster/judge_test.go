@@ -75,8 +75,8 @@ func TestErrorTexts(t *testing.T) {
 
 func TestHintsKeepEachOther(t *testing.T) {
 	ctx := WithReadOnly(WithKey(WithNode(WithIdempotent(context.Background()), "a:1"), "k"))
-	require.Equal(t, hints{node: "a:1", key: "k", idempotent: true, readOnly: true}, hintsOf(ctx))
-	require.Equal(t, hints{}, hintsOf(context.Background()))
+	require.Equal(t, hints{node: "a:1", key: "k", idempotent: true, readOnly: true}, *hintsOf(ctx))
+	require.Equal(t, hints{}, *hintsOf(context.Background()))
 }
 
 // TestHarmless holds what can be lost without a doubt.

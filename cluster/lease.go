@@ -48,15 +48,9 @@ func (s *Session) anyLease(ctx context.Context, o *operation) error {
 	if key != h.key {
 		ctx = WithKey(ctx, key)
 	}
-	s.need = need{op: o, readOnly: h.readOnly}
-	l, err := s.cluster.topology.Acquire(ctx, topology.Request{
-		Node: node, Key: key, Avoid: s.avoid, Renew: s.renew, Reads: (*searching)(s),
-	}, &s.choice)
-	s.need = need{}
-	if err != nil {
+	if err := s.acquire(ctx, need{op: o, readOnly: h.readOnly}, &topology.Request{Node: node, Key: key, Avoid: s.avoid, Renew: s.renew}); err != nil {
 		return publicError(err)
 	}
-	s.lease, s.conn = l, exchange.Checkout(l.Conn)
 	s.avoid, s.renew = balancer.Set{}, topology.Renewal{}
 	return nil
 }
@@ -65,16 +59,20 @@ func (s *Session) anyLease(ctx context.Context, o *operation) error {
 // longer than linger. why says what is wrong with those. The session must hold none.
 func (s *Session) spareLease(ctx context.Context, o *operation, except balancer.Set, why string, linger time.Duration) error {
 	h := hintsOf(ctx)
-	s.need = need{op: o, readOnly: h.readOnly}
-	l, err := s.cluster.topology.Acquire(ctx, topology.Request{
-		Key: cmp.Or(h.key, s.key.tx.key, s.key.row), Avoid: except, Spare: why, Linger: linger, Reads: (*searching)(s),
-	}, &s.choice)
+	return s.acquire(ctx, need{op: o, readOnly: h.readOnly}, &topology.Request{
+		Key: cmp.Or(h.key, s.key.tx.key, s.key.row), Avoid: except, Spare: why, Linger: linger,
+	})
+}
+
+// acquire gets a server connection for a session that holds none.
+func (s *Session) acquire(ctx context.Context, n need, r *topology.Request) (err error) {
+	s.need, r.Reads = n, (*searching)(s)
+	s.lease, err = s.cluster.topology.Acquire(ctx, r, &s.choice)
 	s.need = need{}
-	if err != nil {
-		return err
+	if err == nil {
+		s.conn = exchange.Checkout(s.lease.Conn)
 	}
-	s.lease, s.conn = l, exchange.Checkout(l.Conn)
-	return nil
+	return err
 }
 
 // searching is a Session while it looks for a node.
@@ -117,12 +115,12 @@ func (s *Session) mustMove(ctx context.Context, o *operation) bool {
 // depend on it.
 func (s *Session) stands(ctx context.Context, o *operation) bool {
 	switch {
-	case o == nil, !s.conn.Stale(), ctx.Err() != nil:
+	case o == nil, !s.lease.Stale(), ctx.Err() != nil:
 		return true
 	case s.tx.started() && !o.Commit && !hintsOf(ctx).commit && !o.Class().EndsTx:
 		return true
 	default:
-		return s.conn.Verify(ctx)
+		return s.lease.Verify(ctx)
 	}
 }
 
@@ -176,7 +174,9 @@ func (s *Session) Release() {
 	}
 	s.key.leave()
 	s.tokens.release()
-	*s = Session{cluster: s.cluster}
+	cluster, exec := s.cluster, s.exec
+	*s = Session{}
+	s.cluster, s.exec = cluster, exec
 }
 
 // Break gives the server connection up, because the state of the exchange on
@@ -227,7 +227,7 @@ func (s *Session) StepAside(room *Room) (moved bool) {
 		return false
 	}
 	if !s.dirty && l.Conn.Reusable() {
-		rest := Session{cluster: c, last: s.last, choice: s.choice} // Explain may still need them
+		rest := Session{cluster: c, exec: s.exec, last: s.last, choice: s.choice} // Explain may still need them
 		if s.bound {
 			rest.node = l.Node.Addr()
 		}

@@ -53,7 +53,9 @@ func (c *Cluster) CopyFrom(ctx context.Context, table pgx.Identifier, columns []
 }
 
 // Begin is BeginTx with the server's defaults.
-func (c *Cluster) Begin(ctx context.Context) (pgx.Tx, error) { return c.BeginTx(ctx, pgx.TxOptions{}) }
+func (c *Cluster) Begin(ctx context.Context) (pgx.Tx, error) {
+	return c.checkout().beginTx(ctx, new(pgx.TxOptions))
+}
 
 // BeginTx opens a transaction, which Commit or Rollback must end; the end of ctx doesn't.
 // Without a BeginQuery nothing is sent: the first statement chooses the node and takes BEGIN

@@ -89,9 +89,9 @@ func (k *checkout) begin(ctx context.Context, opts *pgx.TxOptions) error {
 // standard reports whether the options make a BEGIN of PostgreSQL's grammar.
 func standard(o *pgx.TxOptions) bool {
 	return o.BeginQuery == "" &&
-		slices.Contains([]pgx.TxIsoLevel{"", pgx.ReadUncommitted, pgx.ReadCommitted, pgx.RepeatableRead, pgx.Serializable}, o.IsoLevel) &&
-		slices.Contains([]pgx.TxAccessMode{"", pgx.ReadOnly, pgx.ReadWrite}, o.AccessMode) &&
-		slices.Contains([]pgx.TxDeferrableMode{"", pgx.Deferrable, pgx.NotDeferrable}, o.DeferrableMode)
+		(o.IsoLevel == "" || slices.Contains([]pgx.TxIsoLevel{pgx.ReadUncommitted, pgx.ReadCommitted, pgx.RepeatableRead, pgx.Serializable}, o.IsoLevel)) &&
+		(o.AccessMode == "" || o.AccessMode == pgx.ReadOnly || o.AccessMode == pgx.ReadWrite) &&
+		(o.DeferrableMode == "" || o.DeferrableMode == pgx.Deferrable || o.DeferrableMode == pgx.NotDeferrable)
 }
 
 // sendBegin sends the pending BEGIN by itself.
@@ -145,6 +145,12 @@ func (t *poolTx) savepoint(ctx context.Context, command string) error {
 	return err
 }
 
+// endSavepoint is savepoint for a command that ends t, whatever its result.
+func (t *poolTx) endSavepoint(ctx context.Context, command string) error {
+	defer func() { t.checkout = nil }()
+	return t.savepoint(ctx, command)
+}
+
 // Begin sets a savepoint.
 func (t *poolTx) Begin(ctx context.Context) (pgx.Tx, error) {
 	t.root.number++
@@ -163,8 +169,7 @@ func (t *poolTx) Commit(ctx context.Context) error {
 	case t.closed():
 		return pgx.ErrTxClosed
 	case t != t.root:
-		defer func() { t.checkout = nil }()
-		return t.savepoint(ctx, "release savepoint")
+		return t.endSavepoint(ctx, "release savepoint")
 	case k.reader.Busy():
 		busy := k.session.busyAtCommit()
 		return either(t.Rollback(ctx), busy)
@@ -201,9 +206,8 @@ func (t *poolTx) Rollback(ctx context.Context) error {
 	case t.closed():
 		return pgx.ErrTxClosed
 	case t != t.root:
-		defer func() { t.checkout = nil }()
 		k.dropResult()
-		return t.savepoint(ctx, "rollback to savepoint")
+		return t.endSavepoint(ctx, "rollback to savepoint")
 	}
 	defer k.settle()
 	k.closeTx()

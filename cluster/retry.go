@@ -22,8 +22,7 @@ type tries struct {
 	declined  int  // how many nodes have said that they take no writes
 }
 
-func (r *retrier) start() tries {
-	r.budget.Deposit()
+func (r *retrier) tries() tries {
 	return tries{pacer: pacer{policy: r.policy, budget: r.budget, seed: r.seed}}
 }
 

@@ -33,7 +33,7 @@ type Session struct {
 	lost    error                // the connection broke after use: nothing more can run
 	broken  *pgx.Conn            // the last connection that broke
 	open    *operation           // whose exchange is under way
-	exec    operation            // memory for operations without rows
+	exec    *operation           // see blankOperation; it outlives Release
 
 	tx    transaction
 	node  string // the node on which the next lease must be, or ""
@@ -70,6 +70,15 @@ type operation struct {
 	leasedEarly bool // it took the session's connection for its QueryRewriter
 
 	checkOnly bool // it belongs to Prepare
+}
+
+// blankOperation returns the session's memory for an operation without rows.
+func (s *Session) blankOperation() *operation {
+	if s.exec == nil {
+		s.exec = new(operation)
+	}
+	*s.exec = operation{}
+	return s.exec
 }
 
 // commitPart returns the commit that was sent with the statement as an operation.
@@ -275,5 +284,5 @@ func (s *Session) endedUnseen() bool {
 // schema change in it, and no statement has failed since. It returns false after Raw or
 // PREPARE, whose effects aren't known.
 func (s *Session) endedByServer() bool {
-	return s.tx.active() && s.endedUnseen() && s.conn.Node.Profile().CommitsBeforeSchemaChange && !s.conn.Prepared
+	return s.tx.active() && s.lease.Held() && s.conn.Node.Profile().CommitsBeforeSchemaChange && s.endedUnseen() && !s.conn.Prepared
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/anywriter/anywriter/cluster/internal/exchange"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
@@ -108,15 +107,14 @@ func (s *Session) commit(ctx context.Context) error {
 	if s.open != nil {
 		return errBusy
 	}
+	defer s.endTx()
 	if s.tx.state == txEnded {
-		defer s.endTx()
 		return s.tx.result
 	}
 	pending, first, lost := s.tx.pending(), s.tx.err, s.lost
 	if lost == nil && s.tx.state == txLost {
 		lost = first
 	}
-	defer s.endTx()
 	switch {
 	case lost != nil:
 		return abortedError(first, lost)
@@ -125,12 +123,13 @@ func (s *Session) commit(ctx context.Context) error {
 	case s.tx.endedBy == stmtclass.ControlRollback && s.tx.wrote && s.conn.PG.TxStatus() == 'I':
 		return &OpError{Node: s.Node(), Outcome: DefinitelyAborted, Attempts: 1, Err: errRolledBackAsText}
 	}
-	o := &s.exec
-	*o = operation{Exchange: exchange.CommitOn(s.conn, 0), attempts: 1}
+	o := s.blankOperation()
+	o.CommitOn(s.conn)
+	o.attempts = 1
 	if !s.stands(ctx, o) {
 		return s.reportUnsent(ctx, o, abortedError(first, s.unproven(ctx)))
 	}
-	o.Started = s.cluster.clock.Nanos()
+	o.Started = s.lease.Ready
 	s.tokens.owed = including(s.tokens.owed, hintsOf(ctx).token)
 	ctx = o.TraceCommit(ctx)
 	s.open = o
@@ -138,7 +137,7 @@ func (s *Session) commit(ctx context.Context) error {
 	if fenced, o.Err = s.commitsFenced(ctx, o); o.Err == nil {
 		o.Err = o.SendCommit(ctx, fenced)
 	}
-	if errors.Is(o.Err, ErrTxAborted) && first != nil {
+	if first != nil && errors.Is(o.Err, ErrTxAborted) {
 		o.Err = fmt.Errorf("%w: %w", ErrTxAborted, first)
 	}
 	s.ended(ctx, o)

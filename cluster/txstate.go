@@ -91,7 +91,9 @@ func (t *transaction) unsentBegin() string {
 }
 
 func (t *transaction) begin(sql string, readOnly bool) {
-	*t = transaction{state: t.state.step(onBegin), beginSQL: sql, readOnly: readOnly}
+	state := t.state.step(onBegin)
+	*t = transaction{}
+	t.state, t.beginSQL, t.readOnly = state, sql, readOnly
 }
 
 func (t *transaction) beginSent() { t.state = t.state.step(onBeginSent) }

@@ -10,15 +10,17 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 )
 
-// CommitOn returns the exchange of a COMMIT that is sent by itself. It has no rows to read.
-func CommitOn(conn *ServerConn, started int64) Exchange {
-	return Exchange{Conn: conn, Statement: Statement{InTx: true, Commit: true, Started: started}, done: true}
+// CommitOn makes a zero exchange that of a COMMIT which is sent by itself. It has no rows to read.
+func (x *Exchange) CommitOn(conn *ServerConn) {
+	x.Conn, x.InTx, x.Commit, x.done = conn, true, true, true
 }
 
 // CommitPart returns the commit that was sent with the statement as an exchange of its
 // own, whose outcome may differ from the statement's.
 func (x *Exchange) CommitPart() Exchange {
-	part := CommitOn(x.Conn, x.Started)
+	var part Exchange
+	part.CommitOn(x.Conn)
+	part.Started = x.Started
 	part.Sent, part.sentFrom, part.FenceID, part.Receipt = true, x.sentFrom, x.FenceID, x.Receipt
 	return part
 }

@@ -54,6 +54,9 @@ func (s *Sum) Add(h *Histogram) {
 	}
 }
 
+// Count returns the number of samples.
+func (s *Sum) Count() int64 { return int64(s.total) }
+
 // Quantiles returns the upper ends of the buckets that hold the given
 // quantiles (0 to 1, ascending); zeros without samples.
 func (s *Sum) Quantiles(qs ...float64) []time.Duration {

@@ -15,7 +15,7 @@ import (
 // the others, and then waits for one of them. It describes its choice in note, which may
 // be nil. The error is ErrClosed, an *UnavailableError, a *RefusedError or a
 // *MismatchError.
-func (t *Topology) Acquire(ctx context.Context, r Request, note *Choice) (Lease, error) {
+func (t *Topology) Acquire(ctx context.Context, r *Request, note *Choice) (Lease, error) {
 	l, err := t.acquire(ctx, r, note)
 	if err != nil && ctx.Err() != nil {
 		t.canceled.Add(1)
@@ -30,7 +30,7 @@ func (t *Topology) Acquire(ctx context.Context, r Request, note *Choice) (Lease,
 }
 
 // acquire is Acquire without the event and the count of failures.
-func (t *Topology) acquire(ctx context.Context, r Request, note *Choice) (Lease, error) {
+func (t *Topology) acquire(ctx context.Context, r *Request, note *Choice) (Lease, error) {
 	if note != nil {
 		note.view = nil
 	}
@@ -38,8 +38,10 @@ func (t *Topology) acquire(ctx context.Context, r Request, note *Choice) (Lease,
 		return Lease{}, err
 	}
 	now := t.clock.Nanos()
-	s := search{topology: t, Request: r, began: now, asked: now, view: t.view.Load()}
-	s.draw = balancer.Request{Seq: t.sequence.Add(1), Seed: t.seed, NowNanos: now}
+	var s search // filled in place: a literal would be built aside and then copied
+	s.Request = *r
+	s.topology, s.began, s.asked, s.view = t, now, now, t.view.Load()
+	s.draw.Seq, s.draw.Seed, s.draw.NowNanos = t.sequence.Add(1), t.seed, now
 	if r.Key != "" {
 		s.draw.Key, s.draw.Keyed = balancer.KeyOf(r.Key), true
 	}
@@ -51,38 +53,37 @@ func (t *Topology) acquire(ctx context.Context, r Request, note *Choice) (Lease,
 	}
 	s.widen()
 	defer s.stop()
-	i, l, err := s.search(ctx)
-	if l.Ready > now {
+	i, err := s.search(ctx)
+	if l := &s.lease; l.Ready > now {
 		l.Node.counters.waits.Add(1)
 		l.Node.counters.waitedNanos.Add(l.Ready - now)
 	}
 	if note != nil {
 		note.view, note.group, note.index, note.Began = s.view, s.group, i, now
-		note.hint, note.read, note.avoid, note.failed, note.renewed = s.Node, s.read, s.Avoid, s.failed, s.Renew.Node != nil
-		note.spare = s.Spare
+		note.hint, note.read, note.renewed, note.spare = s.Node, s.read, s.Renew.Node != nil, s.Spare
+		note.avoid = s.Avoid
+		note.failed = s.failed
 	}
-	return l, err
+	return s.lease, err
 }
 
 // search returns the index of the node that gave a connection, or None.
-func (s *search) search(ctx context.Context) (int, Lease, error) {
+func (s *search) search(ctx context.Context) (int, error) {
 	for {
 		i, since, err := s.next(ctx)
 		if err != nil {
-			return balancer.None, Lease{}, err
+			return balancer.None, err
 		}
 		if i == balancer.None {
 			continue
 		}
 		n := s.group.nodes[i]
-		l, err := s.take(ctx, n, since)
-		if err == nil {
-			l.entered = s.asked
-			return i, l, nil
+		if err = s.take(ctx, n, since); err == nil {
+			return i, nil
 		}
 		if ctx.Err() != nil || errors.Is(err, ErrClosed) {
 			s.topology.gate.Leave(n.index, 0)
-			return balancer.None, Lease{}, s.failure(ctx, err)
+			return balancer.None, s.failure(ctx, err)
 		}
 		s.giveBack(n)
 		if trouble := n.hooks.Trouble(s.topology.clock.Time(s.began)); trouble != nil && errors.Is(err, context.DeadlineExceeded) {
@@ -124,24 +125,25 @@ func (s *search) stop() {
 // consent of its breaker. If the server has no room for another connection, an
 // operation that has waited in the queue waits for one in use; others try other nodes
 // first.
-func (s *search) take(ctx context.Context, n *Node, since time.Time) (Lease, error) {
+func (s *search) take(ctx context.Context, n *Node, since time.Time) error {
 	done, ok := n.dials.Consent(reportOf(s.view.health, n).Breaker, s.group.picks.Panic())
 	if !ok {
-		return Lease{}, errBreakerOpen
+		return errBreakerOpen
 	}
-	l, err := n.acquire(ctx, since, s.asked, s.waiter != nil)
+	l := &s.lease
+	err := n.acquire(ctx, l, since, s.asked, s.waiter != nil)
 	if err == nil {
-		l.done = done
+		l.done, l.entered = done, s.asked
 		l.Conn.tally.picks.Add(1)
-		return l, nil
+		return nil
 	}
 	owed := Lease{Node: n, done: done}
 	if errors.Is(err, pool.ErrClosed) {
 		owed.settle(health.BreakerIgnore)
 		if n.standing() == leaving {
-			return Lease{}, errLeft
+			return errLeft
 		}
-		return Lease{}, ErrClosed
+		return ErrClosed
 	}
 	kind := n.connectFailure(ctx, err)
 	if kind == health.EventNone || kind == health.EventFull {
@@ -153,5 +155,5 @@ func (s *search) take(ctx context.Context, n *Node, since time.Time) (Lease, err
 		n.load.Fail(n.topology.clock.Nanos())
 		n.topology.monitor.Observe(n.index, kind, n.topology.clock.Time(s.asked))
 	}
-	return Lease{}, fmt.Errorf("node %s: %w", n.addr, err)
+	return fmt.Errorf("node %s: %w", n.addr, err)
 }

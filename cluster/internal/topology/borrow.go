@@ -17,7 +17,8 @@ import (
 // may take long.
 func (n *Node) Borrow(ctx context.Context) (*pgconn.PgConn, func(), error) {
 	if n.pool.Stat().Idle > 0 {
-		l, err := n.acquire(ctx, time.Time{}, n.topology.clock.Nanos(), false)
+		var l Lease
+		err := n.acquire(ctx, &l, time.Time{}, n.topology.clock.Nanos(), false)
 		if err != nil {
 			return nil, nil, err
 		}

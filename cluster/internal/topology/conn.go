@@ -3,7 +3,6 @@ package topology
 import (
 	"context"
 	"crypto/tls"
-	"math"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -141,21 +140,6 @@ func (c *Conn) Hijack() { c.hijacked = true }
 // connection. Testing in the background instead would cost the servers a message per
 // second for each idle connection of each client.
 const provenFor = time.Second
-
-// Stale reports whether the connection has been idle for too long to be trusted.
-func (c *Conn) Stale() bool {
-	return c.Node.topology.clock.Nanos()-c.heard > int64(provenFor) && !c.PG.IsBusy()
-}
-
-// Verify reports whether the server answers before ctx ends, and closes the connection
-// if it doesn't.
-func (c *Conn) Verify(ctx context.Context) bool {
-	if c.prove(ctx, math.MaxInt64) {
-		return true
-	}
-	c.Destroy()
-	return false
-}
 
 // prove makes the shortest round trip that there is, a Sync. If it reports false the
 // connection is of no use any more.

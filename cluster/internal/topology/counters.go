@@ -25,10 +25,11 @@ type counters struct {
 // if there were only one, the processors would fetch its cache lines from each other
 // in every operation.
 type tally struct {
-	picks, ops, errors atomic.Int64
-	outcomes           [outcome.Committed + 1]atomic.Int64
-	latency            histogram.Histogram
-	_                  [64]byte
+	picks, errors atomic.Int64
+	unfinished    atomic.Int64 // exchanges without a latency; the histogram counts the others
+	outcomes      [outcome.Committed + 1]atomic.Int64
+	latency       histogram.Histogram
+	_             [64]byte
 }
 
 // tally returns the one for the next connection.

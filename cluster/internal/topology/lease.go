@@ -3,6 +3,7 @@ package topology
 import (
 	"cmp"
 	"context"
+	"math"
 	"time"
 
 	"github.com/anywriter/anywriter/cluster/internal/pool"
@@ -19,11 +20,29 @@ type Lease struct {
 	done   func(health.BreakerResult) // owed to the node's breaker; see dials.Governor.Consent
 
 	entered int64 // when a slot of the node was taken for it, by the topology's clock; 0 if none was
-	Ready   int64 // when it had the connection, by the same
+	Ready   int64 // when the connection was last found fit for a statement, by the same
 }
 
 // Held reports whether the lease has a connection.
 func (l *Lease) Held() bool { return l.pooled != nil }
+
+// Stale reports whether the connection has been idle for too long to be trusted. It sets
+// Ready, so that the next statement needn't read the clock again.
+func (l *Lease) Stale() bool {
+	l.Ready = l.Node.topology.clock.Nanos()
+	return l.Ready-l.Conn.heard > int64(provenFor) && !l.Conn.PG.IsBusy()
+}
+
+// Verify reports whether the server answers before ctx ends, and closes the connection
+// if it doesn't.
+func (l *Lease) Verify(ctx context.Context) bool {
+	if !l.Conn.prove(ctx, math.MaxInt64) {
+		l.Conn.Destroy()
+		return false
+	}
+	l.Ready = l.Conn.heard
+	return true
+}
 
 // Result is how one exchange with a server ended. Times are by Config.Clock.
 type Result struct {
@@ -35,7 +54,7 @@ type Result struct {
 
 // Done reports the end of an exchange to the node's breaker, load, health and role. The
 // lease stays valid.
-func (l *Lease) Done(r Result) {
+func (l *Lease) Done(r *Result) {
 	if r.Failed {
 		l.settle(breakerResult(r.Verdict))
 		l.Conn.CountFailure(r)
@@ -63,11 +82,7 @@ func (l *Lease) settle(result health.BreakerResult) {
 }
 
 // finished counts an exchange that the server completed.
-func (c *Conn) finished(r Result) {
-	c.tally.ops.Add(1)
-	if r.Failed {
-		c.tally.errors.Add(1)
-	}
+func (c *Conn) finished(r *Result) {
 	latency := time.Duration(cmp.Or(r.Answered, r.Ended) - r.Started)
 	c.tally.latency.Record(latency)
 	c.Node.load.Observe(r.Ended, latency)
@@ -75,7 +90,7 @@ func (c *Conn) finished(r Result) {
 
 // CountFailure counts an error for the node's load, health and role. Lease.Done calls it;
 // a caller needs it only for a second result of the same exchange.
-func (c *Conn) CountFailure(r Result) {
+func (c *Conn) CountFailure(r *Result) {
 	n, now, v := c.Node, r.Ended, r.Verdict
 	if v.Kind == sqlstate.Conflict {
 		n.counters.conflicts.Add(1)
@@ -88,9 +103,10 @@ func (c *Conn) CountFailure(r Result) {
 	}
 	if kind == health.EventNone || kind == health.EventRole {
 		c.finished(r)
+		c.tally.errors.Add(1)
 		return
 	}
-	c.tally.ops.Add(1)
+	c.tally.unfinished.Add(1)
 	c.tally.errors.Add(1)
 	if endsSessions(kind) {
 		n.broke.Store(now)

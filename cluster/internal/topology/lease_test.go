@@ -28,7 +28,7 @@ func onSimulator(t *testing.T, params string, test func(t *testing.T, top *Topol
 
 func mustAcquire(t *testing.T, top *Topology, r Request) Lease {
 	t.Helper()
-	l, err := top.Acquire(t.Context(), r, nil)
+	l, err := top.Acquire(t.Context(), &r, nil)
 	require.NoError(t, err)
 	return l
 }
@@ -58,7 +58,7 @@ func TestRequestSteersTheChoice(t *testing.T) {
 		require.Same(t, nodes[0], renewed.Node)
 		require.False(t, renewed.born.Before(since))
 
-		_, err := top.Acquire(t.Context(), Request{Node: "unknown:1"}, nil)
+		_, err := top.Acquire(t.Context(), &Request{Node: "unknown:1"}, nil)
 		require.ErrorAs(t, err, new(*RefusedError))
 	})
 }
@@ -67,8 +67,8 @@ func TestDoneCounts(t *testing.T) {
 	onSimulator(t, "", func(t *testing.T, top *Topology) {
 		l := mustAcquire(t, top, Request{})
 		defer l.Release(false)
-		l.Done(Result{Started: l.Ready, Ended: l.Ready + 1000})
-		l.Done(Result{Started: l.Ready, Ended: l.Ready + 1000, Failed: true, Verdict: sqlstate.Verdict{Kind: sqlstate.Conflict}})
+		l.Done(&Result{Started: l.Ready, Ended: l.Ready + 1000})
+		l.Done(&Result{Started: l.Ready, Ended: l.Ready + 1000, Failed: true, Verdict: sqlstate.Verdict{Kind: sqlstate.Conflict}})
 		s := top.Stats().Nodes[l.Node.Index()]
 		require.Equal(t, []int64{1, 2, 1, 1}, []int64{s.Picks, s.Ops, s.Errors, s.Conflicts})
 		require.Equal(t, health.Up, s.State, "a conflict isn't the node's fault")

@@ -21,7 +21,7 @@ const pingTimeout = time.Second
 // Its limits are described at cluster.Cluster.Ping; its errors are those of Acquire.
 func (t *Topology) Ping(ctx context.Context, r Request) error {
 	if !t.settings.AcquireLimited() && !slices.ContainsFunc(t.Members(), func(n *Node) bool { return n.met.Load() }) {
-		l, err := t.acquire(ctx, r, nil)
+		l, err := t.acquire(ctx, &r, nil)
 		if err != nil {
 			return err
 		}
@@ -33,7 +33,7 @@ func (t *Topology) Ping(ctx context.Context, r Request) error {
 	if !busy || t.settings.AcquireLimited() || ctx.Err() != nil {
 		return err
 	}
-	l, err := t.acquire(ctx, r, nil)
+	l, err := t.acquire(ctx, &r, nil)
 	if err != nil {
 		return err
 	}
@@ -79,7 +79,7 @@ func (t *Topology) pingRounds(ctx context.Context, r Request, began int64) error
 func (t *Topology) pingEach(ctx context.Context, r Request) (answered bool, failures []error, err error) {
 	deadline, _ := ctx.Deadline()
 	for left := len(t.Members()); left > 0 && ctx.Err() == nil; left-- {
-		l, err := t.acquire(ctx, r, nil)
+		l, err := t.acquire(ctx, &r, nil)
 		if err != nil {
 			return false, failures, err
 		}

@@ -46,6 +46,7 @@ type search struct {
 	waiter   *admission.Waiter // in the queue, also while it has been granted a slot; nil: it never waited
 	causes   []error           // what nodes answered in the current round
 	refused  map[*Node]error   // of those that turned this client away
+	lease    Lease             // the result
 	patience
 }
 
@@ -69,7 +70,7 @@ func (s *search) pick() (int, time.Time) {
 		s.Renew = Renewal{}
 	}
 	for _, s.group = range s.groups() {
-		s.draw.Excluded = s.excluded()
+		s.exclude()
 		if i := balancer.Pick(s.topology.picker, s.group.picks, s.draw); i != balancer.None {
 			return i, time.Time{}
 		}
@@ -112,18 +113,17 @@ func (s *search) allows(n *Node) bool {
 	return !s.Avoid.Has(n.index)
 }
 
-// excluded returns the candidates of the group that this round may not take.
-func (s *search) excluded() balancer.Set {
-	var out balancer.Set
-	if s.Node == "" && s.Avoid == out && s.failed == out && s.full == out {
-		return out
+// exclude tells the picker which candidates of the group this round may not take.
+func (s *search) exclude() {
+	s.draw.Excluded = balancer.Set{}
+	if s.Node == "" && s.Avoid.Empty() && s.failed.Empty() && s.full.Empty() {
+		return
 	}
 	for i, n := range s.group.nodes {
 		if !s.allows(n) {
-			out = out.With(i)
+			s.draw.Excluded = s.draw.Excluded.With(i)
 		}
 	}
-	return out
 }
 
 // wanted returns the nodes that could be given the operation if they were well.

@@ -135,14 +135,15 @@ func (c *counters) add(s *NodeStats) {
 	for i := range c.tallies {
 		t := &c.tallies[i]
 		s.Picks += t.picks.Load()
-		s.Ops += t.ops.Load()
 		s.Errors += t.errors.Load()
+		s.Ops += t.unfinished.Load()
 		s.Outcomes.Committed += t.outcomes[outcome.Committed].Load()
 		s.Outcomes.NotSent += t.outcomes[outcome.NotSent].Load()
 		s.Outcomes.DefinitelyAborted += t.outcomes[outcome.DefinitelyAborted].Load()
 		s.Outcomes.CommitSent += t.outcomes[outcome.CommitSent].Load()
 		all.Add(&t.latency)
 	}
+	s.Ops += all.Count()
 	q := all.Quantiles(0.5, 0.99)
 	s.P50, s.P99, s.Latency = q[0], q[1], all.Coarse()
 }

@@ -17,11 +17,11 @@ import (
 // operation is kept for the next one.
 const acquireBound = 100 * time.Millisecond
 
-// acquire gets a connection from the node's pool that was opened at or after since, for
+// acquire gives l a connection from the node's pool that was opened at or after since, for
 // an operation that began to look for one at began. It is alive: one that has been idle
 // for longer than provenFor has answered. A patient operation waits for a connection in
 // use where the server has no room for another one.
-func (n *Node) acquire(ctx context.Context, since time.Time, began int64, patient bool) (Lease, error) {
+func (n *Node) acquire(ctx context.Context, l *Lease, since time.Time, began int64, patient bool) error {
 	ready := began
 	for {
 		var conn *pool.Conn[*Conn]
@@ -31,7 +31,7 @@ func (n *Node) acquire(ctx context.Context, since time.Time, began int64, patien
 		if conn == nil {
 			var err error
 			if conn, err = n.await(ctx, began, patient); err != nil {
-				return Lease{}, err
+				return err
 			}
 			ready = n.topology.clock.Nanos()
 		}
@@ -40,7 +40,7 @@ func (n *Node) acquire(ctx context.Context, since time.Time, began int64, patien
 		if alive && !conn.Shared() && n.pooled(c.PG.PID()) {
 			var err error
 			if alive, err = n.admitted(ctx, conn); err != nil {
-				return Lease{}, err
+				return err
 			}
 			ready = n.topology.clock.Nanos()
 		}
@@ -52,13 +52,14 @@ func (n *Node) acquire(ctx context.Context, since time.Time, began int64, patien
 			c.Destroy()
 			n.pool.Discard(conn)
 			if n.topology.clock.At(c.born) >= began {
-				return Lease{}, errUnserved // a new connection would fail in the same way
+				return errUnserved // a new connection would fail in the same way
 			}
 			ready = n.topology.clock.Nanos()
 			continue
 		}
 		n.load.Begin()
-		return Lease{Node: n, pooled: conn, Conn: c, Ready: ready}, nil
+		l.Node, l.pooled, l.Conn, l.Ready = n, conn, c, ready
+		return nil
 	}
 }
 

@@ -16,13 +16,23 @@ type Tracer struct {
 
 	query   pgx.QueryTracer
 	prepare pgx.PrepareTracer
+
+	endQuery, endPrepare func(context.Context, *pgx.Conn, pgx.TraceQueryEndData)
 }
 
 // New returns the tracer of a configuration, whose Tracer may be nil and may be
 // one of pgx's other tracers too.
 func New(from pgx.QueryTracer) Tracer {
 	t := Tracer{query: from}
-	t.prepare, _ = from.(pgx.PrepareTracer)
+	if from != nil {
+		t.endQuery = from.TraceQueryEnd
+	}
+	if prepare, ok := from.(pgx.PrepareTracer); ok {
+		t.prepare = prepare
+		t.endPrepare = func(ctx context.Context, conn *pgx.Conn, data pgx.TraceQueryEndData) {
+			prepare.TracePrepareEnd(ctx, conn, pgx.TracePrepareEndData{Err: data.Err})
+		}
+	}
 	t.Batch, _ = from.(pgx.BatchTracer)
 	t.Copy, _ = from.(pgx.CopyFromTracer)
 	return t
@@ -31,10 +41,10 @@ func New(from pgx.QueryTracer) Tracer {
 // Span is something that was started and has to end. The zero value is nothing,
 // and ends without a call.
 type Span struct {
-	query   pgx.QueryTracer
-	prepare pgx.PrepareTracer
-	ctx     context.Context
-	conn    *pgx.Conn
+	// Up to four words, the compiler keeps a Span in registers.
+	end  func(context.Context, *pgx.Conn, pgx.TraceQueryEndData)
+	ctx  context.Context
+	conn *pgx.Conn
 }
 
 // Context returns the context for what happens within the span, or ctx if there
@@ -53,7 +63,7 @@ func (t *Tracer) Query(ctx context.Context, conn *pgx.Conn, sql string, args []a
 		return Span{}
 	}
 	data := pgx.TraceQueryStartData{SQL: sql, Args: slices.Clone(args)}
-	return Span{query: t.query, ctx: t.query.TraceQueryStart(ctx, conn, data), conn: conn}
+	return Span{end: t.endQuery, ctx: t.query.TraceQueryStart(ctx, conn, data), conn: conn}
 }
 
 // Prepare says that a statement is about to be prepared.
@@ -62,18 +72,14 @@ func (t *Tracer) Prepare(ctx context.Context, conn *pgx.Conn, name, sql string) 
 		return Span{}
 	}
 	data := pgx.TracePrepareStartData{Name: name, SQL: sql}
-	return Span{prepare: t.prepare, ctx: t.prepare.TracePrepareStart(ctx, conn, data), conn: conn}
+	return Span{end: t.endPrepare, ctx: t.prepare.TracePrepareStart(ctx, conn, data), conn: conn}
 }
 
 // End says how it went; the tag is a statement's. Only the first call counts.
 func (s *Span) End(tag pgconn.CommandTag, err error) {
-	was := *s
-	*s = Span{}
-	switch {
-	case was.query != nil:
-		was.query.TraceQueryEnd(was.ctx, was.conn, pgx.TraceQueryEndData{CommandTag: tag, Err: err})
-	case was.prepare != nil:
-		was.prepare.TracePrepareEnd(was.ctx, was.conn, pgx.TracePrepareEndData{Err: err})
+	if was := *s; was.end != nil {
+		*s = Span{}
+		was.end(was.ctx, was.conn, pgx.TraceQueryEndData{CommandTag: tag, Err: err})
 	}
 }
 
