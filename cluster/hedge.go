@@ -79,6 +79,9 @@ type leg struct {
 	pooled atomic.Bool
 }
 
+// noCopy is the reason why newLeg returns nil.
+const noCopy = "the arguments can't be copied"
+
 // newLeg returns a leg without a connection, or nil if the arguments can't be copied.
 func (s *Session) newLeg(ctx context.Context, o *operation) *leg {
 	args, ok := hedge.CopyArgs(o.Args)
@@ -104,7 +107,7 @@ func (s *Session) newLeg(ctx context.Context, o *operation) *leg {
 func (s *Session) sendHedged(ctx context.Context, o *operation, rows *Rows) error {
 	first := s.newLeg(ctx, o)
 	if first == nil {
-		o.notes = o.notes.withHedge("none, because the arguments can't be copied")
+		o.notes = o.notes.withHedge("none, because " + noCopy)
 		return s.send(ctx, o, rows)
 	}
 	h, node := &s.cluster.hedger, s.lease.Node
@@ -121,11 +124,11 @@ func (s *Session) sendHedged(ctx context.Context, o *operation, rows *Rows) erro
 		return s.adopt(first, o, rows, "")
 	}
 	slow := fmt.Sprintf("%s took longer than %v", node.Addr(), short(delay))
-	second := s.startHedge(ctx, o, node)
+	second, whyNot := s.startHedge(ctx, o, node)
 	if second == nil {
 		h.denied.Add(1)
 		<-first.done
-		return s.adopt(first, o, rows, slow+", but the budget for hedges was spent")
+		return s.adopt(first, o, rows, slow+", but "+whyNot)
 	}
 	winner, loser := race(first, second)
 	loser.abandon(h, loserGrace+2*delay)
@@ -141,15 +144,16 @@ func (s *Session) sendHedged(ctx context.Context, o *operation, rows *Rows) erro
 	return s.adopt(winner, o, rows, slow)
 }
 
-// startHedge starts the second leg, or returns nil if the budget doesn't allow one.
-func (s *Session) startHedge(ctx context.Context, o *operation, slow *topology.Node) *leg {
+// startHedge starts the second leg, or returns nil and the reason.
+func (s *Session) startHedge(ctx context.Context, o *operation, slow *topology.Node) (*leg, string) {
 	h := &s.cluster.hedger
 	if !h.budget.Spend() {
-		return nil
+		return nil, "the budget for hedges was spent"
 	}
 	l := s.newLeg(ctx, o)
 	if l == nil {
-		return nil
+		h.budget.Refund()
+		return nil, noCopy
 	}
 	token := hintsOf(ctx).token
 	l.start(func() error {
@@ -170,7 +174,7 @@ func (s *Session) startHedge(ctx context.Context, o *operation, slow *topology.N
 		h.sent.Add(1)
 		return l.send()
 	})
-	return l
+	return l, ""
 }
 
 // race waits until a leg has the read's result. An error of the second leg never is one:
