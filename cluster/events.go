@@ -13,6 +13,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster/internal/errtext"
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
+	"github.com/anywriter/anywriter/cluster/internal/hedge"
 	"github.com/anywriter/anywriter/cluster/internal/role"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/health"
@@ -79,6 +80,9 @@ type AttemptEvent struct {
 	// Hedge is set for the attempt of a hedged read on its second node. It has the Number of
 	// the first. The loser of the two may be reported after the operation has returned.
 	Hedge bool
+	// Abandoned is set for the loser of a hedged read if the driver has cancelled it. That is
+	// no failure, so Err is nil.
+	Abandoned bool
 	// Start and Duration include the wait for a connection, which took Waited, and
 	// the commit fence's inquiry after a lost answer.
 	Start            time.Time
@@ -281,6 +285,8 @@ func (s *Session) reportAttempt(ctx context.Context, o *operation) {
 	a, start := o.event(), cmp.Or(o.began, o.Started, s.cluster.attemptStart())
 	a.Waited = time.Duration(max(o.Started-start, 0))
 	switch {
+	case o.Err != nil && hedge.Cancelled(ctx):
+		a.Abandoned, a.Outcome = true, OutcomeOf(o.Err)
 	case o.Err != nil:
 		a.Err = o.Err
 	case o.checkOnly, o.SQL == pingSQL:

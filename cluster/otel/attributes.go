@@ -16,11 +16,12 @@ import (
 
 // Attributes for which the conventions have no name.
 const (
-	clusterKey = attribute.Key("anywriter.cluster")
-	nodeKey    = attribute.Key("anywriter.node")
-	attemptKey = attribute.Key("anywriter.attempt")
-	hedgeKey   = attribute.Key("anywriter.hedge")
-	outcomeKey = attribute.Key("anywriter.outcome")
+	clusterKey   = attribute.Key("anywriter.cluster")
+	nodeKey      = attribute.Key("anywriter.node")
+	attemptKey   = attribute.Key("anywriter.attempt")
+	hedgeKey     = attribute.Key("anywriter.hedge")
+	abandonedKey = attribute.Key("anywriter.abandoned")
+	outcomeKey   = attribute.Key("anywriter.outcome")
 )
 
 // attributes returns those that spans and metrics share. Each has few possible values.
@@ -38,6 +39,9 @@ func (r *reporter) attributes(a cluster.AttemptEvent, operation string) []attrib
 	}
 	if a.Hedge {
 		out = append(out, hedgeKey.Bool(true))
+	}
+	if a.Abandoned {
+		out = append(out, abandonedKey.Bool(true))
 	}
 	if a.Outcome != cluster.Unknown {
 		out = append(out, outcomeKey.String(a.Outcome.String()))

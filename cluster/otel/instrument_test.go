@@ -225,6 +225,30 @@ func TestHedgedRead(t *testing.T) {
 	})
 }
 
+func TestCancelledLoserIsNoError(t *testing.T) {
+	instrumentedOn(t, simnode.Config{}, "&hedge=p95&balancer=round_robin", TextSanitized, func(t *testing.T, f *fixture) {
+		time.Sleep(5 * time.Second) // all nodes have answered
+		for i := range 303 {
+			if i == 300 {
+				_, err := f.node.Delay(simnode.Statements("%count%"), time.Hour, 1)
+				require.NoError(t, err)
+			}
+			require.NoError(t, f.db.QueryRow("select count(*) from t").Scan(new(int)))
+		}
+		time.Sleep(time.Second) // the loser has been cancelled
+		var abandoned []string
+		for _, span := range f.spans.Ended() {
+			a := attributesOf(span)
+			require.NotContains(t, a, "error.type")
+			require.Zero(t, span.Status())
+			if a["anywriter.abandoned"] == "true" {
+				abandoned = append(abandoned, a["anywriter.node"])
+			}
+		}
+		require.Equal(t, []string{f.node.Addr()}, abandoned)
+	})
+}
+
 func TestReadBehindItsToken(t *testing.T) {
 	instrumentedOn(t, simnode.Config{Mode: simnode.Eventual}, "", TextSanitized, func(t *testing.T, f *fixture) {
 		time.Sleep(5 * time.Second) // all nodes have the table

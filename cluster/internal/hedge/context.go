@@ -1,6 +1,9 @@
 package hedge
 
-import "context"
+import (
+	"context"
+	"sync/atomic"
+)
 
 // Context has the values of a caller's context, and ends with it until Detach is called.
 // It is safe for concurrent use.
@@ -8,6 +11,8 @@ type Context struct {
 	context.Context
 	cancel context.CancelCauseFunc
 	unlink func() bool // nil if the caller's context never ends
+
+	cancelled atomic.Bool
 }
 
 // Follow returns a Context for the caller's. Detach must be called in the end.
@@ -31,4 +36,15 @@ func (c *Context) Detach() {
 }
 
 // Cancel ends the context.
-func (c *Context) Cancel() { c.cancel(context.Canceled) }
+func (c *Context) Cancel() {
+	if c.Err() == nil {
+		c.cancelled.Store(true)
+		c.cancel(context.Canceled)
+	}
+}
+
+// Cancelled reports whether ctx is a Context that was ended by Cancel, and not by its caller's.
+func Cancelled(ctx context.Context) bool {
+	c, ok := ctx.(*Context)
+	return ok && c.cancelled.Load()
+}
