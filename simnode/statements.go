@@ -2,6 +2,7 @@ package simnode
 
 import (
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"regexp"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/anywriter/anywriter/internal/stmtclass"
 	"github.com/anywriter/anywriter/simnode/internal/evlog"
 	"github.com/anywriter/anywriter/simnode/internal/session"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
@@ -20,50 +22,39 @@ import (
 type Selector struct {
 	text  string
 	like  *regexp.Regexp
-	share float64 // 0 means all
+	drawn bool // share counts
+	share float64
 }
 
 // Statements selects the statements whose text matches a pattern as LIKE reads it: %
-// stands for anything, _ for one character.
+// stands for anything, _ for one character, and \% and \_ for those two signs.
 func Statements(like string) Selector {
-	var expr strings.Builder
-	for _, r := range tidy(like) {
-		switch r {
-		case '%':
-			expr.WriteString(".*")
-		case '_':
-			expr.WriteByte('.')
-		default:
-			expr.WriteString(regexp.QuoteMeta(string(r)))
-		}
-	}
-	return Selector{text: "statements like " + like, like: regexp.MustCompile("(?is)^" + expr.String() + "$")}
+	// QuoteMeta has doubled each backslash.
+	expr := strings.NewReplacer(`\\%`, "%", `\\_`, "_", "%", ".*", "_", ".").Replace(regexp.QuoteMeta(stmtclass.Tidy(like)))
+	return Selector{text: "statements like " + like, like: regexp.MustCompile("(?is)^" + expr + "$")}
 }
 
 // Commands selects the statements that begin with these words, such as "insert" or "create
 // table".
 func Commands(words string) Selector {
-	return Selector{text: "commands " + words, like: regexp.MustCompile(`(?i)^` + regexp.QuoteMeta(tidy(words)) + `\b`)}
+	return Selector{text: "commands " + words, like: regexp.MustCompile(`(?i)^` + regexp.QuoteMeta(stmtclass.Tidy(words)) + `\b`)}
 }
 
 // Tables selects the statements that contain a name, quoted or not.
 func Tables(name string) Selector {
-	return Selector{text: "statements with " + name, like: regexp.MustCompile(`(?i)(^|[^\w$])` + regexp.QuoteMeta(name) + `($|[^\w$])`)}
+	return Selector{text: "statements with " + name, like: regexp.MustCompile(`(?i)(^|[^\w$[:^ascii:]])` + regexp.QuoteMeta(name) + `($|[^\w$[:^ascii:]])`)}
 }
 
 // Share selects each statement with a probability, 0 to 1, drawn from Config.Seed.
 func (s Selector) Share(probability float64) Selector {
-	s.share = probability
-	if probability == 0 {
-		s.share = -1
-	}
+	s.drawn, s.share = true, probability
 	return s
 }
 
 // String describes the selection.
 func (s Selector) String() string {
-	if s.share != 0 {
-		return fmt.Sprintf("%s, each with probability %v", s.text, max(s.share, 0))
+	if s.drawn {
+		return fmt.Sprintf("%s, each with probability %v", s.text, s.share)
 	}
 	return s.text
 }
@@ -110,7 +101,7 @@ func (n *Node) strikeWith(s Selector, act session.Act, times int, what string) (
 	switch {
 	case s.like == nil:
 		return nil, fmt.Errorf("simnode: an empty Selector: use Statements, Commands or Tables")
-	case s.share > 1 || s.share < -1:
+	case s.share > 1 || s.share < 0 || math.IsNaN(s.share):
 		return nil, fmt.Errorf("simnode: a probability of %v, allowed are 0 to 1", s.share)
 	case times < 0:
 		return nil, fmt.Errorf("simnode: a fault for %d statements, allowed are 1 and more, or 0 for all", times)
@@ -164,14 +155,14 @@ func (s *strikes) on(sql string, seed uint64) (act session.Act) {
 	if s.armed.Load() == 0 {
 		return act
 	}
-	sql = tidy(sql)
+	sql = stmtclass.Tidy(sql)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.random == nil {
 		s.random = rand.New(rand.NewPCG(seed, 0x5741))
 	}
 	for _, r := range slices.Clone(s.rules) {
-		if !r.like.MatchString(sql) || r.share != 0 && s.random.Float64() >= r.share {
+		if !r.like.MatchString(sql) || r.drawn && s.random.Float64() >= r.share {
 			continue
 		}
 		act.Delay += r.act.Delay
@@ -184,19 +175,4 @@ func (s *strikes) on(sql string, seed uint64) (act session.Act) {
 		}
 	}
 	return act
-}
-
-// skipped is what doesn't count in a statement: white space and comments. Quoted texts
-// are matched first, so that they stay as they are.
-var skipped = regexp.MustCompile(`'(?:[^']|'')*'|"(?:[^"]|"")*"|(?:\s|--[^\n]*(?:\n|$)|(?s:/\*.*?\*/))+`)
-
-// tidy returns a text with single blanks, without comments and the last semicolon.
-func tidy(sql string) string {
-	sql = skipped.ReplaceAllStringFunc(sql, func(part string) string {
-		if part[0] == '\'' || part[0] == '"' {
-			return part
-		}
-		return " "
-	})
-	return strings.TrimSpace(strings.TrimRight(sql, "; "))
 }

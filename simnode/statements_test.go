@@ -2,10 +2,13 @@ package simnode_test
 
 import (
 	"context"
+	"math"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/pgtest"
@@ -145,4 +148,33 @@ func TestStatementFaultsRefuseNonsense(t *testing.T) {
 		_, err := try()
 		require.ErrorContains(t, err, want)
 	}
+}
+
+func TestSelectorsReadSQL(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sim := start(t, simnode.Config{InMemory: true})
+		conn := connect(t, sim, 1)
+		for _, c := range []struct {
+			selector  simnode.Selector
+			sql, want string
+		}{
+			{simnode.Commands("select"), "/* a /* b */ c */ select", "53100"},
+			{simnode.Tables("t"), "select $$--$$ as t", "53100"},
+			{simnode.Tables("t"), `select e'\'--' as t`, "53100"},
+			{simnode.Tables("t"), "select 1 as été", ""},
+			{simnode.Statements(`select 5 \% 2`), "select 5 % 2", "53100"},
+			{simnode.Statements(`select 5 \% 2`), "select 5 + 2", ""},
+			{simnode.Statements("%begin end%"), "do $a$ begin -- nothing\n end $a$", "53100"},
+		} {
+			undo, err := sim.Node(1).Fail(c.selector, "53100", 1)
+			require.NoError(t, err)
+			_, err = conn.Exec(t.Context(), c.sql)
+			assert.Equal(t, c.want, sqlState(err), c.sql)
+			undo()
+		}
+		for _, share := range []float64{-0.5, math.NaN()} {
+			_, err := sim.Node(1).Fail(simnode.Tables("t").Share(share), "53100", 1)
+			assert.ErrorContains(t, err, "allowed are 0 to 1")
+		}
+	})
 }
