@@ -30,23 +30,25 @@ func (s *Sim) PartitionOneWay(from, to []Endpoint) Undo {
 // SetLatency delays everything between two places by latency and up to jitter
 // more, in both directions each.
 func (s *Sim) SetLatency(a, b Endpoint, latency, jitter time.Duration) (Undo, error) {
-	return s.setLink(a, b, fabric.Link{Latency: latency, Jitter: jitter}, "latency")
+	return s.setLink(a, b, func(l *fabric.Link) { l.Latency, l.Jitter = latency, jitter }, "latency")
 }
 
 // SetLoss drops that share (0 to 1) of the messages between two places, in both
 // directions. On client connections, as in TCP, it costs time and no bytes.
 func (s *Sim) SetLoss(a, b Endpoint, share float64) (Undo, error) {
-	return s.setLink(a, b, fabric.Link{Latency: s.cfg.Latency, Jitter: s.cfg.Jitter, Loss: share}, "loss")
+	return s.setLink(a, b, func(l *fabric.Link) { l.Loss = share }, "loss")
 }
 
-func (s *Sim) setLink(a, b Endpoint, link fabric.Link, kind string) (Undo, error) {
+func (s *Sim) setLink(a, b Endpoint, change func(*fabric.Link), kind string) (Undo, error) {
+	link := fabric.Link{Latency: s.cfg.Latency, Jitter: s.cfg.Jitter}
+	change(&link)
 	if err := link.Validate(); err != nil {
 		return nil, fmt.Errorf("simnode: %w", err)
 	}
 	var undos []func()
 	for _, x := range a.addrs {
 		for _, y := range b.addrs {
-			undos = append(undos, s.fabric.SetLink(x, y, link), s.fabric.SetLink(y, x, link))
+			undos = append(undos, s.fabric.ChangeLink(x, y, change), s.fabric.ChangeLink(y, x, change))
 		}
 	}
 	undo := func() {

@@ -544,3 +544,17 @@ func atoi(t *testing.T, s string) int {
 	require.NoError(t, err)
 	return n
 }
+
+func TestLossLeavesLatency(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sim := start(t, simnode.Config{InMemory: true})
+		conn := connect(t, sim, 1)
+		_, err := sim.SetLatency(simnode.AtClients(), simnode.AtNode(1), time.Second, 0)
+		require.NoError(t, err)
+		_, err = sim.SetLoss(simnode.AtClients(), simnode.AtNode(1), 1e-9)
+		require.NoError(t, err)
+		began := time.Now()
+		exec(t, conn, "select 1")
+		require.Equal(t, 2*time.Second, time.Since(began))
+	})
+}

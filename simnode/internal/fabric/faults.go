@@ -2,8 +2,8 @@ package fabric
 
 import "sync"
 
-// override is one SetLink that has not been undone; the last one wins.
-type override struct{ cfg Link }
+// override is one change of a link that has not been undone. They apply in their order.
+type override struct{ change func(*Link) }
 
 // SetLink replaces what joins from → to (this direction only). undo takes this
 // setting away again: the link is then as the newest setting still in force
@@ -15,7 +15,13 @@ func (f *Fabric) SetLink(from, to Addr, cfg Link) (undo func()) {
 	if err := cfg.Validate(); err != nil {
 		panic("fabric.SetLink: " + err.Error())
 	}
-	k, o := keyOf(from, to), &override{cfg}
+	return f.ChangeLink(from, to, func(l *Link) { *l = cfg })
+}
+
+// ChangeLink is SetLink for some fields: the others stay as earlier settings have them. change
+// must only assign valid values.
+func (f *Fabric) ChangeLink(from, to Addr, change func(*Link)) (undo func()) {
+	k, o := keyOf(from, to), &override{change}
 	return f.fault(func() {
 		f.overrides[k] = append(f.overrides[k], o)
 	}, func() {
@@ -143,8 +149,8 @@ func (f *Fabric) change(edit func()) {
 
 func (f *Fabric) recomputeLocked(l *link) {
 	k, cfg := keyOf(l.from, l.to), f.cfg.Link
-	if list := f.overrides[k]; len(list) > 0 {
-		cfg = list[len(list)-1].cfg
+	for _, o := range f.overrides[k] {
+		o.change(&cfg)
 	}
 	alone := l.from != l.to && (f.isolated[l.from] > 0 || f.isolated[l.to] > 0)
 	cut := cfg.BlackHole || alone || f.cuts[k] > 0
