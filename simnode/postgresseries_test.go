@@ -96,11 +96,11 @@ func TestPostgresRefusedEnds(t *testing.T) {
 func TestPostgresLongTexts(t *testing.T) {
 	sim, truth := overPostgres(t)
 	conn := connectTo(t, toNode(sim, 1))
-	filler := "select '" + strings.Repeat("x", 100_000) + "';"
+	filler := "select '" + strings.Repeat("x", 1_100_000) + "';"
 	for _, sql := range []string{
 		"begin; insert into t values (0); " + filler + " commit",
 		"insert into t values (0); " + filler,
-		"insert into t select 0 where '" + strings.Repeat("x", 100_000) + "' <> ''",
+		"insert into t select 0 where '" + strings.Repeat("x", 1_100_000) + "' <> ''",
 	} {
 		undo, err := sim.Node(1).RejectCommits(1)
 		require.NoError(t, err)
@@ -157,4 +157,32 @@ func TestDelayedStatementOfAClientThatGaveUp(t *testing.T) {
 		<-time.After(2100 * time.Millisecond) // longer than the delay
 		require.Equal(t, "0", value(t, truth, "select count(*) from t"))
 	})
+}
+
+// TestPostgresJudgedAnswers: a fault that waits for a commit meets commits, and changes nothing else.
+func TestPostgresJudgedAnswers(t *testing.T) {
+	sim, _ := overPostgres(t)
+	for _, c := range []struct{ before, sql, want string }{
+		{"", "lock table t", "25P01"},
+		{"", "do 'begin perform 1/0; end'", "22012"},
+		{"", `/* a note */ SHOW "SIMNODE.ROLE"`, ""},
+		{"begin", "commit and no chain", ""},
+		{"", "alter system reset work_mem", "cut"},
+		{"begin; insert into t values (1)", "commit and chain", "cut"},
+		{"begin; insert into t values (2)", strings.Repeat(" ", 100_000) + "commit", "cut"},
+	} {
+		t.Run(strings.TrimSpace(c.sql), func(t *testing.T) {
+			conn := connectTo(t, toNode(sim, 1))
+			exec(t, conn, c.before)
+			undo, err := sim.Node(1).DropCommitReply(simnode.AfterCommit, 1)
+			require.NoError(t, err)
+			defer undo()
+			if err = series(t, conn, c.sql); c.want == "cut" {
+				requireSilence(t, conn, err)
+				return
+			}
+			require.Equal(t, c.want, codeOf(err))
+			exec(t, conn, "select 1")
+		})
+	}
 }

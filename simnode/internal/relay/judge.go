@@ -31,7 +31,7 @@ const (
 func classify(sql string, open bool) statement {
 	info := stmtclass.Classify(sql)
 	switch {
-	case info.Control == stmtclass.ControlCommit && !strings.Contains(strings.ToLower(sql), "chain"):
+	case info.Control == stmtclass.ControlCommit && !strings.HasSuffix(words(sql), " and chain"):
 		return commits
 	case info.Control == stmtclass.ControlBegin:
 		return begins
@@ -48,10 +48,19 @@ func classify(sql string, open bool) statement {
 		return alone
 	case info.ControlsTx || info.Class == stmtclass.Session || info.Class == stmtclass.Empty:
 		return control
+	case info.DML || info.Commands > 1:
+		return plain
+	case strings.HasPrefix(words(sql), "lock "): // the server refuses it outside a transaction
+		return control
+	case strings.HasPrefix(words(sql), "alter system "):
+		return alone
 	default:
 		return plain
 	}
 }
+
+// words gives a text in lower case, with single blanks and without comments.
+func words(sql string) string { return strings.ToLower(stmtclass.Tidy(sql)) }
 
 // judge carries out an exchange that begins with m, if a commit may be part of it. done is
 // false if m is yet to be sent.

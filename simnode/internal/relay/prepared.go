@@ -12,6 +12,10 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
 
+// textBytes is the length up to which a statement is read whole. Of a longer one, which is mostly
+// data, only the beginning counts.
+const textBytes = 1 << 20
+
 // prepared is what is known of a prepared statement.
 type prepared struct {
 	text string // of a long one the beginning
@@ -27,6 +31,11 @@ type portal struct {
 // prepare looks at a message of the client before it is passed on: it answers SHOW,
 // remembers what is prepared and bound, and lets faults act on statements.
 func (r *relayed) prepare(m *message) error {
+	if (m.kind == 'Q' || m.kind == 'P') && m.more <= textBytes {
+		if err := r.up.complete(m); err != nil {
+			return err
+		}
+	}
 	show := r.answerShow(m)
 	switch m.kind {
 	case 'P':

@@ -20,6 +20,7 @@ type series struct {
 	begun  bool  // the open transaction is relay's
 	open   bool  // the client has bound BEGIN
 	ahead  bool  // a statement that commits on its own was bound
+	chains bool  // it ends the client's transaction, and may begin the next
 	over   bool  // the node has refused one that ends the client's transaction
 	undone bool  // ROLLBACK was bound, so open and begun may be out of date
 	unread int64 // bytes of the present message that are yet to be read
@@ -113,7 +114,7 @@ func (s *series) bind(m *message) (answered, over bool, err error) {
 			s.over = stmtclass.Classify(s.statements[statementOf(m)].text).EndsTx
 			return false, false, s.refuse(m, refused)
 		}
-		s.ahead = true
+		s.ahead, s.chains = true, stmtclass.Classify(s.statements[statementOf(m)].text).EndsTx
 	case kind == commits && (s.open || s.begun):
 		if failed, err := s.cut(); failed || err != nil {
 			return true, true, err
@@ -146,6 +147,7 @@ func (s *series) wait() (*held, error) {
 		}
 	}
 	s.part, s.fed = nil, 0
+	s.ahead = s.ahead && err == nil && part.failure == nil
 	s.open = s.open && part.began || status == 'T' && !s.begun
 	s.status.Store(uint32(status))
 	return part, err
@@ -183,7 +185,7 @@ func (s *series) end() error {
 		if failed {
 			return s.reply(end, s.readyNow())
 		}
-	case s.ahead && status == 'I' && s.cfg.Committed(s.pid):
+	case s.ahead && (status == 'I' || s.chains) && s.cfg.Committed(s.pid):
 		return session.ErrCut
 	}
 	return s.reply(s.readyNow())

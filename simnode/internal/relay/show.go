@@ -22,7 +22,7 @@ func (s *shown) sql() string {
 
 // answerShow replaces the text of such a SHOW. It returns nil for other messages.
 func (r *relayed) answerShow(m *message) *shown {
-	if m.kind != 'Q' && m.kind != 'P' || len(m.raw) > showBytes || !bytes.Contains(m.raw, []byte("simnode.")) {
+	if m.kind != 'Q' && m.kind != 'P' || len(m.raw) > showBytes || !namesSetting(m.raw) {
 		return nil
 	}
 	var parse pgproto3.Parse
@@ -31,15 +31,15 @@ func (r *relayed) answerShow(m *message) *shown {
 	} else if parse.Decode(m.body()) != nil {
 		return nil // the server says what is wrong
 	}
-	words := strings.Fields(strings.ToLower(strings.TrimRight(parse.Query, "; \t\n")))
-	if len(words) != 2 || words[0] != "show" {
-		return nil
-	}
-	value, ok := r.cfg.Show(words[1])
+	name, ok := strings.CutPrefix(strings.ReplaceAll(words(parse.Query), `"`, ""), "show ")
 	if !ok {
 		return nil
 	}
-	s := &shown{words[1], value}
+	value, ok := r.cfg.Show(name)
+	if !ok {
+		return nil
+	}
+	s := &shown{name, value}
 	parse.Query = s.sql()
 	if m.kind == 'Q' {
 		m.raw = encode(&pgproto3.Query{String: parse.Query})
@@ -47,6 +47,15 @@ func (r *relayed) answerShow(m *message) *shown {
 		m.raw = encode(&parse)
 	}
 	return s
+}
+
+// namesSetting reports whether a message of up to showBytes has "simnode" in it, in any case.
+func namesSetting(raw []byte) bool {
+	var lower [showBytes]byte
+	for i, c := range raw {
+		lower[i] = c | 0x20
+	}
+	return bytes.Contains(lower[:len(raw)], []byte("simnode"))
 }
 
 // renew prepares a SHOW again if its value has changed since.
