@@ -40,7 +40,10 @@ func TestStrengthsOfRowLocks(t *testing.T) {
 }
 
 func TestKeyShareAcrossNodes(t *testing.T) {
-	for other, want := range map[string]string{"update t set n = 1": "", "update t set id = 2": "40001", "delete from t": "40001"} {
+	for other, want := range map[string]string{
+		"update t set n = 1": "", "update t set id = 2": "40001", "delete from t": "40001",
+		"select from t for no key update": "", "select from t for update": "40001",
+	} {
 		synctest.Test(t, func(t *testing.T) {
 			sim := start(t, simnode.Config{InMemory: true})
 			conn := connect(t, sim, 1)

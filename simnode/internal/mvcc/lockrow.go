@@ -127,6 +127,9 @@ func (t *Txn) LockRow(ctx context.Context, table *catalog.Table, key message.Key
 		t.RollbackTo(mark)
 		return Locked{State: Skipped}, nil
 	}
+	if o.Mode == ForUpdate && table.OID != catalog.RelationsOID {
+		t.touch(referredRow(key), message.ModeLocked, t.lockBase()) // what FOR KEY SHARE holds on other nodes
+	}
 	if own != nil {
 		return t.lockOwn(own), nil
 	}

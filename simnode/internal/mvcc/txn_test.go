@@ -152,7 +152,7 @@ func TestProposalNamesOldAndNewUniqueKeys(t *testing.T) {
 	tx := f.begin(ReadCommitted)
 	defer tx.Finish()
 	for id := int32(1); id <= 3; id++ {
-		_, err := f.lock(tx, id)
+		_, err := tx.LockRow(t.Context(), f.table, f.key(id), LockOptions{Mode: ForNoKeyUpdate, Wait: Block})
 		require.NoError(t, err)
 	}
 	require.NoError(t, tx.Delete(t.Context(), f.table, f.key(1)))
