@@ -140,7 +140,7 @@ func TestManyLocks(t *testing.T) {
 		exec(t, one, "select from t for update")
 		_, after, err := sim.Node(1).CacheDigest()
 		require.NoError(t, err)
-		require.EqualValues(t, 4, after-before, "three parts and the commit")
+		require.EqualValues(t, 7, after-before, "six parts, for two keys of each row, and the commit")
 		_, err = two.Exec(t.Context(), "commit")
 		require.Equal(t, "40001", sqlState(err))
 	})

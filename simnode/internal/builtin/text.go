@@ -26,24 +26,24 @@ func addText(r *Registry) {
 		name         string
 		fold, negate bool
 	}{{"~~", false, false}, {"!~~", false, true}, {"~~*", true, false}, {"!~~*", true, true}} {
-		match := func(a, b string) (types.Datum, error) {
+		match := func(c *Context, a, b string) (types.Datum, error) {
 			if like.fold {
 				a, b = lower(a), lower(b)
 			}
-			ok, err := matchLike(a, b)
+			ok, err := matchLike(c, a, b)
 			if err != nil {
 				return nil, err
 			}
 			return ok != like.negate, nil
 		}
 		if !like.fold {
-			r.operator(like.name, types.Bytea, types.Bytea, types.Bool, func(_ *Context, a, b types.Datum) (types.Datum, error) {
-				return match(characters(a.([]byte)), characters(b.([]byte)))
+			r.operator(like.name, types.Bytea, types.Bytea, types.Bool, func(c *Context, a, b types.Datum) (types.Datum, error) {
+				return match(c, characters(a.([]byte)), characters(b.([]byte)))
 			})
 		}
 		for _, left := range []types.OID{types.Text, types.Name, types.Bpchar} {
-			r.operator(like.name, left, types.Text, types.Bool, func(_ *Context, a, b types.Datum) (types.Datum, error) {
-				return match(a.(string), b.(string))
+			r.operator(like.name, left, types.Text, types.Bool, func(c *Context, a, b types.Datum) (types.Datum, error) {
+				return match(c, a.(string), b.(string))
 			})
 		}
 	}
@@ -60,8 +60,9 @@ func characters(b []byte) string {
 
 // matchLike matches a LIKE pattern with the escape character \. It walks both
 // strings once and goes back only to the last %, so it is never exponential.
-func matchLike(s, pattern string) (bool, error) {
+func matchLike(c *Context, s, pattern string) (bool, error) {
 	var starPattern, starText string
+	var effort Effort
 	star := false
 	for {
 		switch {
@@ -83,6 +84,9 @@ func matchLike(s, pattern string) (bool, error) {
 		}
 		if !star || starText == "" {
 			return false, nil
+		}
+		if err := effort.Spend(c, 1+len(starText)-len(s)); err != nil {
+			return false, err
 		}
 		_, size := utf8.DecodeRuneInString(starText)
 		starText = starText[size:]
@@ -170,8 +174,8 @@ func inASCII(source string, usual Code) Code {
 	if source != "texticlike" && source != "texticnlike" {
 		return usual
 	}
-	return Code{Two: func(_ *Context, a, b types.Datum) (types.Datum, error) {
-		ok, err := matchLike(changeASCII(a.(string), lower), changeASCII(b.(string), lower))
+	return Code{Two: func(c *Context, a, b types.Datum) (types.Datum, error) {
+		ok, err := matchLike(c, changeASCII(a.(string), lower), changeASCII(b.(string), lower))
 		return ok == (source == "texticlike"), err
 	}}
 }

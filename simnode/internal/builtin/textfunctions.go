@@ -196,16 +196,18 @@ func pad(s string, width int, fill string, left bool) (types.Datum, error) {
 }
 
 func translate(s string, from, to []rune) string {
+	first := make(map[rune]int)
+	for i := len(from) - 1; i >= 0; i-- {
+		first[from[i]] = i
+	}
 	return strings.Map(func(c rune) rune {
-		for i, f := range from {
-			if f == c {
-				if i < len(to) {
-					return to[i]
-				}
-				return -1
-			}
+		switch i, found := first[c]; {
+		case !found:
+			return c
+		case i < len(to):
+			return to[i]
 		}
-		return c
+		return -1
 	}, s)
 }
 

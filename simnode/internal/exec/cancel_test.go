@@ -59,3 +59,19 @@ func TestCancelInALongList(t *testing.T) {
 	defer c.must(t, "rollback")
 	assert.Less(t, c.longestStretch(t, "select from t where a in (0"+strings.Repeat(", 1", items)+")"), 7*items)
 }
+
+func TestCancelInConstraintsOfALoad(t *testing.T) {
+	c := newEngine(t).client()
+	c.must(t, "create table t (id int primary key, a int unique); create table d (a int unique deferrable initially deferred)")
+	const load = "insert into t select i, i from generate_series(1, 10000) i"
+	for sql, before := range map[string]string{
+		"insert into t values (5000, 0) on conflict do nothing": load,
+		"insert into t values (0, 5000) on conflict do nothing": load,
+		"truncate t":                    load,
+		"set constraints all immediate": "insert into d select generate_series(1, 10000)",
+	} {
+		c.must(t, "begin; "+before)
+		assert.Less(t, c.longestStretch(t, sql), 30000, sql)
+		c.must(t, "rollback")
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/builtin"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/cursor"
+	"github.com/anywriter/anywriter/simnode/internal/grammar"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/parse"
 	"github.com/anywriter/anywriter/simnode/internal/sequence"
@@ -30,6 +31,8 @@ type Env struct {
 	Sequences *sequence.Allocator
 	// Parser reads the text of column defaults. Nil parses without a cache.
 	Parser *parse.Parser
+	// Background has the work that a cancel has left behind. The session waits for it at its end.
+	Background grammar.Background
 	// Prepare makes the program of a statement that runs inside another one, and
 	// Triggers runs the functions of triggers. Package define sets both.
 	Prepare  func(env *Env, tx *mvcc.Txn, stmt ast.Statement, params []types.OID) (Statement, error)
@@ -160,13 +163,23 @@ func (e *Env) values(r catalog.Reader) types.Env {
 		}
 		e.userTypes.Reset(r, e.Path)
 		if e.userTypes.Check == nil {
-			e.userTypes.Check = e.checkDomain
+			e.userTypes.Check = e.checkValue
 		}
 	}
 	if e.userTypes.Reader() != nil {
 		env.Types = &e.userTypes
 	}
 	return env
+}
+
+// checkValue is checkDomain, also for a parameter, which is read before its statement runs.
+func (e *Env) checkValue(t *catalog.Type, d types.Datum) error {
+	if tx, ok := e.userTypes.Reader().(*mvcc.Txn); ok && e.Catalog == nil && e.Ctx != nil {
+		values := e.Context.Values
+		e.Catalog, e.Context.Values = tx, e.values(tx)
+		defer func() { e.Catalog, e.Context.Values = nil, values }()
+	}
+	return e.checkDomain(t, d)
 }
 
 // Types gives the types that users made, as r sees them, or with nil as the last statement
@@ -186,4 +199,27 @@ func (e *Env) parse(text string) ([]ast.Statement, error) {
 		return parse.Parse(text)
 	}
 	return e.Parser.Parse(text)
+}
+
+// Parse reads SQL of a function. It stops with the cause of the statement's context.
+func (e *Env) Parse(text string) ([]ast.Statement, error) {
+	if e.Parser == nil {
+		return Read(e.Ctx, e, text, parse.Parse)
+	}
+	return Read(e.Ctx, e, text, e.Parser.Parse)
+}
+
+// LongText is the length in bytes from which parsing may take more than some 20 ms.
+const LongText = 16 << 10
+
+// Read calls a parser, and stops with the cause of ctx, which may be nil. The grammar can't be
+// interrupted, so it reads a long text in the background.
+func Read[T any](ctx context.Context, env *Env, text string, parser func(string) (T, error)) (none T, _ error) {
+	switch {
+	case ctx != nil && ctx.Err() != nil:
+		return none, context.Cause(ctx)
+	case ctx == nil || len(text) < LongText:
+		return parser(text)
+	}
+	return grammar.Detach(ctx, &env.Background, func() (T, error) { return parser(text) })
 }

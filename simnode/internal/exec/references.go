@@ -235,6 +235,9 @@ func (r *run) referAs(t, child *catalog.Table, key message.Key, old, row types.R
 			}
 		}
 		r.atEnd(fk.OID, fk.Deferrable, fk.Deferred, func(r *run) error {
+			if err := r.Tx.Unbuffer(r.Ctx, t); err != nil {
+				return err
+			}
 			now := r.Tx.Current(t, key)
 			if now == nil || !sameKey(t, fk.Columns, now, row) {
 				return nil // another event speaks of what the row is now
@@ -292,31 +295,23 @@ func Validate(ctx context.Context, env *Env, tx *mvcc.Txn, t *catalog.Table, fk 
 		}
 	}
 	return r.inside(func(r *run) error {
-		for _, row := range tx.Scan(top, false) {
+		return tx.Each(ctx, top, func(_ message.Key, row types.Row) error {
 			if holds != nil {
-				if in, err := holds.Eval(row); err != nil {
+				if in, err := holds.Eval(row); err != nil || in != true {
 					return err
-				} else if in != true {
-					continue
 				}
 			}
-			if err := r.validate(ref, row); err != nil {
-				return err
-			}
-		}
-		return nil
+			return r.validate(ref, row)
+		})
 	})
 }
 
 func (r *run) validate(ref *reference, row types.Row) error {
-	if err := r.Alive(); err != nil {
-		return err
-	}
 	if n := nulls(ref.Columns, row); n == len(ref.Columns) || n > 0 && ref.Match != 'f' {
 		return nil
 	}
 	if parent := ref.key(r, row); parent != nil {
-		if has, err := r.Tx.Has(ref.parent, ref.index, parent); err != nil || has {
+		if has, err := r.Tx.Has(r.Ctx, ref.parent, ref.index, parent); err != nil || has {
 			return err
 		}
 	}

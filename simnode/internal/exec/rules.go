@@ -168,6 +168,9 @@ func (r *run) compare(t *catalog.Table, key message.Key, old, row types.Row) err
 			continue
 		}
 		r.atEnd(ix.OID, true, ix.Deferred, func(r *run) error {
+			if err := r.Tx.Unbuffer(r.Ctx, t); err != nil {
+				return err
+			}
 			if now := r.Tx.Current(t, key); now != nil {
 				return check(r, now)
 			}
@@ -217,12 +220,7 @@ func exclusionQuery(t *catalog.Table, ix *catalog.Index) string {
 func ValidateExclusion(ctx context.Context, env *Env, tx *mvcc.Txn, t *catalog.Table, ix *catalog.Index) error {
 	r := env.newRun(ctx, tx, env.values(tx), 0, &queue{})
 	return r.inside(func(r *run) error {
-		for _, row := range tx.Scan(t, false) {
-			if err := r.exclude(t, ix, row, true); err != nil {
-				return err
-			}
-		}
-		return nil
+		return tx.Each(ctx, t, func(_ message.Key, row types.Row) error { return r.exclude(t, ix, row, true) })
 	})
 }
 

@@ -25,6 +25,25 @@ const (
 	chunkBytes = 64 << 10
 )
 
+// watch ends work on many rows or keys with a context. The result is void once err is set. A nil
+// watch ends nothing.
+type watch struct {
+	ctx   context.Context
+	steps int
+	err   error
+}
+
+// over counts a step of the work, and reports whether to stop.
+func (w *watch) over() bool {
+	if w == nil {
+		return false
+	}
+	if w.steps++; w.steps%manyRows == 0 && w.ctx.Err() != nil {
+		w.err = context.Cause(w.ctx)
+	}
+	return w.err != nil
+}
+
 // buffer has rows with one state each, in the order of their writing.
 type buffer struct {
 	chunks  [][]byte // only appended to: keys alias them
@@ -98,7 +117,8 @@ func (b *buffer) write(i int) message.Write {
 }
 
 // mayHave is true for every key in the buffer, and hardly for another.
-func (b *buffer) mayHave(key message.Key) bool {
+// If w ends the work, the answer is true.
+func (b *buffer) mayHave(w *watch, key message.Key) bool {
 	if b == nil || key > b.high || key < b.low {
 		return false
 	}
@@ -106,6 +126,9 @@ func (b *buffer) mayHave(key message.Key) bool {
 		b.seed, b.hashes = maphash.MakeSeed(), map[uint64]struct{}{}
 	}
 	for ; b.hashed < b.len(); b.hashed++ {
+		if w.over() {
+			return true
+		}
 		b.hashes[maphash.String(b.seed, string(b.write(b.hashed).Key))] = struct{}{}
 	}
 	_, ok := b.hashes[maphash.String(b.seed, string(key))]
@@ -119,7 +142,7 @@ type rank struct {
 }
 
 // order lists the rows by their keys; nil if they were written in that order.
-func (b *buffer) order() []rank {
+func (b *buffer) order(w *watch) []rank {
 	if b == nil || !b.unsorted {
 		return nil
 	}
@@ -131,6 +154,9 @@ func (b *buffer) order() []rank {
 		ranks[i] = rank{binary.BigEndian.Uint64(first[:]), i}
 	}
 	slices.SortFunc(ranks, func(x, y rank) int {
+		if w.over() {
+			return 0
+		}
 		if x.prefix != y.prefix {
 			return cmp.Compare(x.prefix, y.prefix)
 		}
@@ -139,9 +165,14 @@ func (b *buffer) order() []rank {
 	return ranks
 }
 
-// unbuffer puts a table's buffered rows into the trees.
-func (t *Txn) unbuffer(own *ownTable) {
-	t.moveRows(own, own.buffer.len())
+// unbuffer puts a table's buffered rows into the trees, or as many as w allows.
+func (t *Txn) unbuffer(w *watch, own *ownTable) {
+	for own.buffer.len() > 0 {
+		if w.over() {
+			return
+		}
+		t.moveRows(own, 1)
+	}
 	own.buffer, own.unread = nil, 0
 }
 

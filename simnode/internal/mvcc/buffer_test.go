@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"context"
 	"fmt"
 	"testing"
 
@@ -83,7 +84,7 @@ func (f *fixture) change(tx *Txn, how int, id, other int32) (State, error) {
 func inParts(tx *Txn) string {
 	var keys []message.KeyRef
 	var writes []message.Write
-	k, w, _ := tx.ProposalInParts(3, 2, func(k []message.KeyRef, w []message.Write) error {
+	k, w, _ := tx.ProposalInParts(context.Background(), 3, 2, func(k []message.KeyRef, w []message.Write) error {
 		keys, writes = append(keys, k...), append(writes, w...)
 		return nil
 	})

@@ -75,6 +75,9 @@ func (t *Txn) runDeferred(ctx context.Context, wanted func(*deferral) bool) erro
 		if d.done || !wanted(d) {
 			continue
 		}
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
 		d.done = true
 		t.undo.Push(undoStep{other: func() { d.done = false }})
 		if err := d.run(ctx); err != nil {

@@ -71,7 +71,7 @@ func (r *ownRow) before(command int32) *ownState {
 func (t *Txn) own(oid uint32) *ownTable {
 	own := t.writes[oid]
 	if own != nil {
-		t.unbuffer(own)
+		t.unbuffer(nil, own)
 	}
 	return own
 }
@@ -80,12 +80,17 @@ func (own *ownTable) len() int { return own.rows.Len() + own.buffer.len() }
 
 // ownRowOf gives the transaction's states of one row, nil without any.
 func (t *Txn) ownRowOf(oid uint32, key message.Key) *ownRow {
+	return t.seekOwnRow(nil, oid, key)
+}
+
+// seekOwnRow is ownRowOf for a row that may be the first one needed of a load.
+func (t *Txn) seekOwnRow(w *watch, oid uint32, key message.Key) *ownRow {
 	own := t.writes[oid]
 	if own == nil {
 		return nil
 	}
-	if own.buffer.mayHave(key) {
-		t.unbuffer(own)
+	if own.buffer.mayHave(w, key) {
+		t.unbuffer(w, own)
 	}
 	return lookUp(&own.rows, key)
 }
@@ -98,7 +103,7 @@ func (t *Txn) put(table *catalog.Table, key message.Key, base message.LSN, state
 		return err
 	}
 	if own := t.writes[table.Place()]; own != nil && own.buffer != nil && state.movedTo == nil &&
-		!own.buffer.mayHave(key) && own.rows.Len() > 0 && lookUp(&own.rows, key) == nil {
+		!own.buffer.mayHave(nil, key) && own.rows.Len() > 0 && lookUp(&own.rows, key) == nil {
 		own.buffer.add(table, key, state.row, buffered{command: t.command, put: int32(t.puts.Len()), base: base})
 		t.puts.Push(putStep{own: own})
 		return nil

@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"context"
 	"maps"
 	"math"
 	"slices"
@@ -15,17 +16,20 @@ import (
 // record, both sorted by key, so that equal transactions give equal records. Rows
 // that were made and deleted again are not written.
 func (t *Txn) Proposal() (keys []message.KeyRef, writes []message.Write) {
-	keys, writes, _ = t.ProposalInParts(math.MaxInt, math.MaxInt, nil)
+	keys, writes, _ = t.ProposalInParts(context.Background(), math.MaxInt, math.MaxInt, nil)
 	return keys, writes
 }
 
 // ProposalInParts is Proposal that hands full parts to send as it goes, and returns the rest:
 // all, if it fits into one. send may keep the slice of keys, but not that of writes. Its error
-// ends the work.
+// ends the work, and so does ctx if there is much.
 func (t *Txn) ProposalInParts(
-	maxKeys, maxWrites int, send func([]message.KeyRef, []message.Write) error,
+	ctx context.Context, maxKeys, maxWrites int, send func([]message.KeyRef, []message.Write) error,
 ) ([]message.KeyRef, []message.Write, error) {
-	p := proposer{Txn: t, maxKeys: maxKeys, maxWrites: maxWrites, send: send, rest: t.touched.sorted(t.appendGranules(nil))}
+	p := proposer{Txn: t, maxKeys: maxKeys, maxWrites: maxWrites, send: send, watch: watch{ctx: ctx}}
+	if p.rest = t.touched.sorted(&p.watch, t.granuleKeys(&p.watch)); p.err != nil {
+		return nil, nil, p.err
+	}
 	p.arena.free, p.keys = make([]byte, 0, 64), make([]message.KeyRef, 0, min(len(p.rest)+1, maxKeys))
 	// The table's OID leads every key, so descriptors come before rows.
 	for _, oid := range slices.Sorted(maps.Keys(t.writes)) {
@@ -43,9 +47,9 @@ func (t *Txn) ProposalInParts(
 // proposer is one call of ProposalInParts.
 type proposer struct {
 	*Txn
+	watch              // its err is also that of send
 	maxKeys, maxWrites int
 	send               func([]message.KeyRef, []message.Write) error
-	err                error
 	rest               []message.KeyRef // touched, and not added yet
 	keys               []message.KeyRef
 	out                []message.Write
@@ -76,7 +80,7 @@ func (p *proposer) addWrite(w message.Write) {
 // addTable merges the rows of a table's tree and buffer.
 func (p *proposer) addTable(own *ownTable) {
 	table, b := own.table, own.buffer
-	survives, order, next := p.tableSurvives(table), b.order(), 0
+	survives, order, next := p.tableSurvives(table), b.order(&p.watch), 0
 	add := func(w message.Write, base message.LSN) {
 		if base = p.addRowKey(table, w.Key, base); survives && (w.Row != nil || p.existed(table, w.Key, base)) {
 			p.addWrite(w)

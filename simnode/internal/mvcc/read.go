@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"context"
 	"iter"
 
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
@@ -37,6 +38,23 @@ func (t *Txn) Get(table *catalog.Table, key message.Key) (types.Row, bool) {
 // (reverse: downwards). The loop may write to the table and may be broken off.
 func (t *Txn) Scan(table *catalog.Table, reverse bool) iter.Seq2[message.Key, types.Row] {
 	return t.scanRows(table, table.Place(), index.Range{Reverse: reverse})
+}
+
+// Each calls do with the rows of Scan. It stops with the first error, or with the cause of ctx.
+func (t *Txn) Each(ctx context.Context, table *catalog.Table, do func(message.Key, types.Row) error) error {
+	if err := t.Unbuffer(ctx, table); err != nil {
+		return err
+	}
+	w := watch{ctx: ctx}
+	for key, row := range t.Scan(table, false) {
+		if w.over() {
+			break
+		}
+		if err := do(key, row); err != nil {
+			return err
+		}
+	}
+	return w.err
 }
 
 // ScanIndex gives the rows of a range of an index that the running command sees, in

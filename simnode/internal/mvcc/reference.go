@@ -1,7 +1,6 @@
 package mvcc
 
 import (
-	"cmp"
 	"context"
 
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
@@ -32,7 +31,7 @@ func referredKey(table *catalog.Table, ix *catalog.Index, tuple string) message.
 func (t *Txn) Refer(ctx context.Context, table *catalog.Table, ix *catalog.Index, row types.Row) (bool, error) {
 	tuple, _, err := index.Tuple(table, ix, row)
 	if err == nil {
-		err = cmp.Or(t.useRows(ctx, table), t.Unbuffer(ctx, table))
+		err = t.useRows(ctx, table)
 	}
 	if err != nil {
 		return false, err
@@ -44,9 +43,9 @@ func (t *Txn) Refer(ctx context.Context, table *catalog.Table, ix *catalog.Index
 	}
 	at := t.appliedNow()
 	u := uniqueKey{ix, tuple, index.Key(table.Place(), ix.OID, []byte(tuple)), row}
-	if t.holder(table, u, at, "") == nil {
+	if v, err := t.holder(ctx, table, u, at, ""); v == nil {
 		t.RollbackTo(mark)
-		return false, nil
+		return false, err
 	}
 	t.TouchCatalog(table)
 	t.touch(key, message.ModeShared, at)
@@ -54,10 +53,14 @@ func (t *Txn) Refer(ctx context.Context, table *catalog.Table, ix *catalog.Index
 }
 
 // Has reports whether a table has a row with a key, as Refer does, and locks nothing.
-func (t *Txn) Has(table *catalog.Table, ix *catalog.Index, row types.Row) (bool, error) {
+func (t *Txn) Has(ctx context.Context, table *catalog.Table, ix *catalog.Index, row types.Row) (bool, error) {
 	tuple, _, err := index.Tuple(table, ix, row)
+	if err != nil {
+		return false, err
+	}
 	u := uniqueKey{ix, tuple, index.Key(table.Place(), ix.OID, []byte(tuple)), row}
-	return err == nil && t.holder(table, u, t.appliedNow(), "") != nil, err
+	v, err := t.holder(ctx, table, u, t.appliedNow(), "")
+	return v != nil, err
 }
 
 // Duplicate looks for another row with the key of one that was stored, for a deferrable
@@ -68,10 +71,11 @@ func (t *Txn) Duplicate(table *catalog.Table, ix *catalog.Index, key message.Key
 		return err
 	}
 	u := uniqueKey{ix, tuple, index.Key(table.Place(), ix.OID, []byte(tuple)), row}
-	if v := t.holder(table, u, t.appliedNow(), key); v != nil {
+	v, err := t.holder(context.Background(), table, u, t.appliedNow(), key)
+	if v != nil {
 		return v
 	}
-	return nil
+	return err
 }
 
 // Guard lets only one transaction at a time compare rows for an exclusion constraint, of all

@@ -112,19 +112,23 @@ func (t *Txn) wroteRow(table *catalog.Table, r *ownRow) {
 	}
 }
 
-// appendGranules adds the granules to the keys of a proposal.
-func (t *Txn) appendGranules(keys []message.KeyRef) []message.KeyRef {
+// granuleKeys gives the granules as keys of a proposal.
+func (t *Txn) granuleKeys(w *watch) []message.KeyRef {
 	if !t.serializable() {
-		return keys
+		return nil
 	}
 	for _, own := range t.writes {
-		t.unbuffer(own)
+		t.unbuffer(w, own)
 		own.rows.Scan(func(_ message.Key, r *ownRow) bool {
 			t.wroteRow(own.table, r)
-			return true
+			return !w.over()
 		})
 	}
+	keys := make([]message.KeyRef, 0, len(t.granules))
 	for key, mode := range t.granules {
+		if w.over() {
+			break
+		}
 		base := t.snapshot
 		if mode == message.ModeShared { // not read, so earlier commits don't matter
 			base = t.store.Applied()

@@ -133,12 +133,17 @@ func (s *touches) onlyShared() bool {
 }
 
 // sorted lists the keys and some more, in order.
-func (s *touches) sorted(more []message.KeyRef) []message.KeyRef {
+func (s *touches) sorted(w *watch, more []message.KeyRef) []message.KeyRef {
 	more = slices.Grow(more, len(s.hashed))
 	for key, use := range s.hashed {
 		more = append(more, message.KeyRef{Key: key, Mode: use.mode, Base: use.base})
 	}
-	slices.SortFunc(more, func(a, b message.KeyRef) int { return cmp.Compare(a.Key, b.Key) })
+	slices.SortFunc(more, func(a, b message.KeyRef) int {
+		if w.over() {
+			return 0
+		}
+		return cmp.Compare(a.Key, b.Key)
+	})
 	if len(s.runs) == 0 {
 		return more
 	}
@@ -148,7 +153,10 @@ func (s *touches) sorted(more []message.KeyRef) []message.KeyRef {
 	}
 	all := make([]message.KeyRef, 0, size)
 	for _, r := range s.runs {
-		order := r.order()
+		order := r.order(w)
+		if w.err != nil {
+			return nil
+		}
 		for i := range r.Len() {
 			if order != nil {
 				i = int(order[i])
@@ -164,7 +172,7 @@ func (s *touches) sorted(more []message.KeyRef) []message.KeyRef {
 
 // order lists the positions by their keys; nil if that is how they stand. It merges the stretches
 // that rise, which in a load are often few and long.
-func (r *keyRun) order() []int32 {
+func (r *keyRun) order(w *watch) []int32 {
 	if r.rising == r.Len() {
 		return nil
 	}
@@ -175,20 +183,20 @@ func (r *keyRun) order() []int32 {
 			starts = append(starts, i)
 		}
 	}
-	r.merge(order, spare, append(starts, len(order)))
+	r.merge(w, order, spare, append(starts, len(order)))
 	return order
 }
 
 // merge makes one sorted stretch of those that order has between bounds.
-func (r *keyRun) merge(order, spare []int32, bounds []int) {
-	if len(bounds) <= 2 {
+func (r *keyRun) merge(w *watch, order, spare []int32, bounds []int) {
+	if len(bounds) <= 2 || w.err != nil {
 		return
 	}
 	half := len(bounds) / 2
-	r.merge(order, spare, bounds[:half+1])
-	r.merge(order, spare, bounds[half:])
+	r.merge(w, order, spare, bounds[:half+1])
+	r.merge(w, order, spare, bounds[half:])
 	left, right := append(spare[:0], order[bounds[0]:bounds[half]]...), order[bounds[half]:bounds[len(bounds)-1]]
-	for to := bounds[0]; len(left) > 0; to++ {
+	for to := bounds[0]; len(left) > 0 && !w.over(); to++ {
 		if len(right) > 0 && r.At(int(right[0])).Key < r.At(int(left[0])).Key {
 			order[to], right = right[0], right[1:]
 		} else {

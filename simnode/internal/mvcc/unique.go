@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -99,17 +100,34 @@ func (t *Txn) uniqueKey(table *catalog.Table, ix *catalog.Index, row types.Row) 
 
 // holder finds who holds a unique key in the transaction's newest state: its own
 // writes, whichever command made them, and rows committed up to at. A row that the
-// transaction has written counts by what it wrote. except is not looked at.
-func (t *Txn) holder(table *catalog.Table, u uniqueKey, at message.LSN, except message.Key) *UniqueViolation {
+// transaction has written counts by what it wrote. except is not looked at. The error is the
+// cause of ctx.
+func (t *Txn) holder(ctx context.Context, table *catalog.Table, u uniqueKey, at message.LSN, except message.Key) (*UniqueViolation, error) {
 	if t.serializable() {
 		t.readIfUndone(table, u.index, u.tuple)
 	}
+	var v *UniqueViolation
+	w := watch{ctx: ctx}
 	if u.index.Clustered() {
-		return t.holderOfRow(table, u, at, except)
+		v = t.holderOfRow(&w, table, u, at, except)
+	} else {
+		v = t.holderOfEntry(&w, table, u, at, except)
 	}
+	if w.err != nil {
+		return nil, w.err
+	}
+	return v, nil
+}
+
+func (t *Txn) holderOfEntry(w *watch, table *catalog.Table, u uniqueKey, at message.LSN, except message.Key) *UniqueViolation {
 	position := secondaryPosition(table, u.index.OID)
 	if !t.mayBeHeld(table, position, u) {
 		return nil
+	}
+	if own := t.writes[table.Place()]; own != nil {
+		if t.unbuffer(w, own); w.err != nil {
+			return nil
+		}
 	}
 	prefix := index.Prefix([]byte(u.tuple))
 	bounds := span[string]{from: string(prefix.From), to: string(prefix.To), open: prefix.To == nil}
@@ -158,11 +176,11 @@ func hasPrefix[V any](tree *btree.Map[string, V], prefix string) (found bool) {
 	return found
 }
 
-func (t *Txn) holderOfRow(table *catalog.Table, u uniqueKey, at message.LSN, except message.Key) *UniqueViolation {
+func (t *Txn) holderOfRow(w *watch, table *catalog.Table, u uniqueKey, at message.LSN, except message.Key) *UniqueViolation {
 	if u.key == except {
 		return nil
 	}
-	if r := t.ownRowOf(table.Place(), u.key); r != nil {
+	if r := t.seekOwnRow(w, table.Place(), u.key); r != nil {
 		if r.latest().row == nil {
 			return nil
 		}

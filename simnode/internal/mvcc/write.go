@@ -18,7 +18,7 @@ import (
 // are looked at first, for ON CONFLICT. Other errors: 40001 (REPEATABLE READ, and the
 // key was freed after the snapshot), 40P01, 25006, context.Cause(ctx).
 func (t *Txn) Insert(ctx context.Context, table *catalog.Table, row types.Row, arbiters ...uint32) (message.Key, error) {
-	if err := t.writable(); err != nil {
+	if err := t.mayWrite(ctx); err != nil {
 		return "", err
 	}
 	mark := t.Savepoint()
@@ -28,6 +28,14 @@ func (t *Txn) Insert(ctx context.Context, table *catalog.Table, row types.Row, a
 		return "", err
 	}
 	return key, nil
+}
+
+// mayWrite comes before each write, so that no loop of writes outlasts its context.
+func (t *Txn) mayWrite(ctx context.Context) error {
+	if t.puts.Len()%manyRows == manyRows-1 && ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return t.writable()
 }
 
 func (t *Txn) insert(
@@ -69,7 +77,11 @@ func (t *Txn) claim(ctx context.Context, table *catalog.Table, u uniqueKey, exce
 	if u.index.Deferrable { // Duplicate looks for others later
 		return base, nil
 	}
-	if v := t.holder(table, u, at, except); v != nil {
+	v, err := t.holder(ctx, table, u, at, except)
+	if err != nil {
+		return 0, err
+	}
+	if v != nil {
 		if t.serializable() && !v.Visible && t.ownRowOf(table.Place(), v.Key) == nil {
 			return 0, t.errSerialize(u.key, 0) // the snapshot doesn't show that holder
 		}
@@ -77,17 +89,19 @@ func (t *Txn) claim(ctx context.Context, table *catalog.Table, u uniqueKey, exce
 	}
 	// The key is free now. If it wasn't at the base, the row was deleted since, and
 	// certification would refuse the key.
-	if at > base && t.holder(table, u, base, except) != nil {
-		return 0, t.errSerialize(u.key, 0)
+	if at > base {
+		if v, err = t.holder(ctx, table, u, base, except); v != nil {
+			return 0, t.errSerialize(u.key, 0)
+		}
 	}
-	return base, nil
+	return base, err
 }
 
 // Update replaces a row that LockRow has locked and gives its key, which is a new
 // one if the primary key changed. Errors are as of Insert; after an error nothing of
 // the call remains.
 func (t *Txn) Update(ctx context.Context, table *catalog.Table, key message.Key, row types.Row) (message.Key, error) {
-	if err := t.writable(); err != nil {
+	if err := t.mayWrite(ctx); err != nil {
 		return "", err
 	}
 	return t.update(ctx, table, key, ownState{row: row})
@@ -186,7 +200,7 @@ func (t *Txn) lockBase() message.LSN {
 // Delete removes a row that LockRow has locked. Errors: 40P01, 25006,
 // context.Cause(ctx).
 func (t *Txn) Delete(ctx context.Context, table *catalog.Table, key message.Key) error {
-	if err := t.writable(); err != nil {
+	if err := t.mayWrite(ctx); err != nil {
 		return err
 	}
 	old, err := t.lockedRow(table, key)

@@ -19,12 +19,6 @@ func (n *Node) Applied() message.LSN { return n.store.Applied() }
 // node knows. In eventual mode it is kept too, and nobody waits for it.
 func (n *Node) Stable() message.LSN { return message.LSN(n.facts.stable.Load()) }
 
-// LeaseUntil gives the time at which the right to take snapshots ends unless it is
-// renewed; it lies in the past if there is none.
-func (n *Node) LeaseUntil() time.Time {
-	return time.Now().Add(time.Duration(n.facts.leaseUntil.Load()) - n.now())
-}
-
 // Reservations counts the open transactions that this node has accepted.
 func (n *Node) Reservations() int { return int(n.facts.reservations.Load()) }
 

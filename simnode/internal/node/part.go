@@ -76,7 +76,7 @@ func (p *partSender) send(ctx context.Context, keys []message.KeyRef, writes []m
 	return nil
 }
 
-// wait returns when at most so many parts are unanswered. If one fails, it ends the transaction.
+// wait returns when at most so many parts are unanswered.
 func (p *partSender) wait(ctx context.Context, unanswered int) error {
 	for ; len(p.sent) > unanswered; p.sent = p.sent[1:] {
 		var r answer
@@ -91,7 +91,6 @@ func (p *partSender) wait(ctx context.Context, unanswered int) error {
 			r.Outcome = origin.NoMajority // nothing was proposed: it is an abort
 		}
 		if r.Outcome != origin.Committed {
-			p.inbox.put(item{run: func(time.Duration) { p.core.abandon(p.of) }})
 			_, err := p.outcome(&r)
 			return err
 		}
@@ -100,12 +99,21 @@ func (p *partSender) wait(ctx context.Context, unanswered int) error {
 	return nil
 }
 
+// giveUp ends the transaction after an error of send or wait. A nil sender has sent nothing.
+func (p *partSender) giveUp() {
+	if p != nil {
+		p.inbox.put(item{run: func(time.Duration) { p.core.abandon(p.of) }})
+	}
+}
+
 // commit sends the last part and proposes the transaction.
 func (p *partSender) commit(ctx context.Context, tx *mvcc.Txn, keys []message.KeyRef, writes []message.Write) (message.LSN, error) {
-	if err := p.send(ctx, keys, writes); err != nil {
-		return 0, err
+	err := p.send(ctx, keys, writes)
+	if err == nil {
+		err = p.wait(ctx, 0)
 	}
-	if err := p.wait(ctx, 0); err != nil {
+	if err != nil {
+		p.giveUp()
 		return 0, err
 	}
 	t := &ticket{tx: tx, large: true, reply: make(chan answer, 1)}

@@ -223,20 +223,21 @@ func (n *Node) Commit(ctx context.Context, tx *mvcc.Txn) (message.LSN, error) {
 		return lsn, nil
 	}
 	var parts *partSender
-	keys, writes, err := tx.ProposalInParts(partKeys, partSize, func(keys []message.KeyRef, writes []message.Write) error {
+	keys, writes, err := tx.ProposalInParts(ctx, partKeys, partSize, func(keys []message.KeyRef, writes []message.Write) error {
 		if parts == nil {
 			parts = &partSender{Node: n}
 		}
 		return parts.send(ctx, keys, writes)
 	})
-	if parts != nil {
-		defer tx.Finish()
-		if err != nil {
-			return 0, err
-		}
-		return parts.commit(ctx, tx, keys, writes)
+	if parts == nil && err == nil {
+		return n.propose(ctx, tx, keys, writes)
 	}
-	return n.propose(ctx, tx, keys, writes)
+	defer tx.Finish()
+	if err != nil {
+		parts.giveUp()
+		return 0, err
+	}
+	return parts.commit(ctx, tx, keys, writes)
 }
 
 // Vote carries a proposal without content through the quorum. Its errors are those of

@@ -14,7 +14,8 @@ type matcher struct {
 	fold   bool
 	ascii  bool // see Regexp
 	// back says that back references must be checked.
-	back bool
+	back  bool
+	watch *watch
 }
 
 type spot struct {
@@ -25,6 +26,9 @@ type spot struct {
 // reach gives the places where n can end if it begins at a place, in their order. A back
 // reference counts as the expression of its group.
 func (m *matcher) reach(n *node, at int) []int {
+	if m.watch.over(1) {
+		return nil
+	}
 	switch n.op {
 	case opEmpty:
 		return []int{at}
@@ -43,6 +47,7 @@ func (m *matcher) reach(n *node, at int) []int {
 	}
 	key := spot{n, at}
 	if known, ok := m.ends[key]; ok {
+		m.watch.over(len(known))
 		return known
 	}
 	var out []int
@@ -59,6 +64,9 @@ func (m *matcher) reach(n *node, at int) []int {
 		if m.look(n, at) != n.negate {
 			out = []int{at}
 		}
+	}
+	if m.watch.over(len(out)) {
+		return nil
 	}
 	slices.Sort(out)
 	out = slices.Compact(out)

@@ -1,6 +1,7 @@
 package regex
 
 import (
+	"context"
 	"regexp"
 	"strings"
 	"unicode/utf8"
@@ -8,7 +9,8 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
 
-// Regexp is a compiled expression. It is immutable and safe for concurrent use.
+// Regexp is a compiled expression. It is immutable and, unless a Cache has made it, safe for
+// concurrent use.
 type Regexp struct {
 	root   *node
 	groups int
@@ -16,6 +18,7 @@ type Regexp struct {
 	back   bool
 	ascii  bool           // only ASCII has cases and classes
 	quick  *regexp.Regexp // finds the same matches; nil if it cannot
+	watch  *watch         // its Cache's, or nil
 }
 
 // Compile reads an expression. options are letters as functions take them, among them i
@@ -103,7 +106,7 @@ func (r *Regexp) All(text string, from, limit int) [][]int {
 	if r.quick != nil && !r.quick.MatchString(text) {
 		return nil
 	}
-	m := &matcher{text: []rune(text), ends: map[spot][]int{}, back: r.back, fold: r.fold, ascii: r.ascii}
+	m := &matcher{text: []rune(text), ends: map[spot][]int{}, back: r.back, fold: r.fold, ascii: r.ascii, watch: r.watch}
 	var out [][]int
 	start := utf8.RuneCountInString(text[:from])
 	for start <= len(m.text) && (limit == 0 || len(out) < limit) {
@@ -142,6 +145,38 @@ type Cache struct {
 	// ASCII makes Compile return expressions as InASCII does.
 	ASCII bool
 	known map[[2]string]*Regexp
+	watch watch
+}
+
+// watch ends long searches with a context.
+type watch struct {
+	ctx   context.Context
+	steps int
+	err   error
+}
+
+// watchSteps take some milliseconds at most.
+const watchSteps = 1 << 14
+
+// over counts steps of a search, and reports whether to stop.
+func (w *watch) over(steps int) bool {
+	if w == nil || w.ctx == nil {
+		return false
+	}
+	if w.steps += steps; w.steps >= watchSteps {
+		w.steps, w.err = 0, context.Cause(w.ctx)
+	}
+	return w.err != nil
+}
+
+// Watch lets ctx end the following searches of the cache's expressions. Ask Err after them.
+func (c *Cache) Watch(ctx context.Context) { c.watch = watch{ctx: ctx} }
+
+// Err ends the watch. If it returns the context's cause, the results since Watch are void.
+func (c *Cache) Err() error {
+	err := c.watch.err
+	c.watch = watch{}
+	return err
 }
 
 // cached is how many expressions a cache keeps: more than a statement has.
@@ -168,6 +203,7 @@ func (c *Cache) find(expression, options string) (*Regexp, error) {
 	if c.known == nil || len(c.known) >= cached {
 		c.known = map[[2]string]*Regexp{}
 	}
+	r.watch = &c.watch
 	c.known[[2]string{strings.Clone(expression), options}] = r
 	return r, nil
 }

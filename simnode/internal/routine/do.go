@@ -29,7 +29,7 @@ func Do(ctx context.Context, env *exec.Env, tx *mvcc.Txn, language, body string)
 	if err := r.compileBody(tx, fn); err != nil {
 		return err
 	}
-	if err := r.checkBody(tx, fn); err != nil {
+	if err := r.checkBody(fn); err != nil {
 		return err
 	}
 	a := &activation{
@@ -52,7 +52,7 @@ func Check(env *exec.Env, tx *mvcc.Txn, f *catalog.Function) error {
 		if err != nil {
 			return err
 		}
-		return r.checkBody(tx, fn)
+		return r.checkBody(fn)
 	case "sql":
 		return checkSQL(env, tx, f)
 	}
@@ -60,9 +60,9 @@ func Check(env *exec.Env, tx *mvcc.Txn, f *catalog.Function) error {
 }
 
 // checkBody looks at the grammar of all SQL in a body.
-func (r *runner) checkBody(tx *mvcc.Txn, fn *function) error {
+func (r *runner) checkBody(fn *function) error {
 	return fn.body.Check(fn.Body, func(sql string) error {
-		_, err := r.env.Meaning(tx).Parse(sql)
+		_, err := r.env.Parse(sql)
 		return err
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/builtin"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/convert"
+	"github.com/anywriter/anywriter/simnode/internal/exec"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/plpgsql"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
@@ -207,7 +208,8 @@ func containsFunction(fs []*catalog.Function, f *catalog.Function) bool {
 
 // compileBody reads PL/pgSQL and finds out the types of its variables.
 func (r *runner) compileBody(tx *mvcc.Txn, fn *function) error {
-	body, err := plpgsql.Parse(fn.Body, signature(fn.Function))
+	sig := signature(fn.Function)
+	body, err := exec.Read(r.env.Ctx, r.env, fn.Body, func(text string) (*plpgsql.Function, error) { return plpgsql.Parse(text, sig) })
 	if err != nil {
 		return err
 	}

@@ -178,14 +178,17 @@ func (s *Session) statement(name string) (*prepared, error) {
 
 // ParamTypes gives the types that the parameters of a prepared statement must be
 // decoded to.
-func (s *Session) ParamTypes(statement string) ([]types.OID, error) {
+func (s *Session) ParamTypes(ctx context.Context, statement string) ([]types.OID, error) {
 	p, err := s.statement(statement)
 	if err != nil {
-		return nil, s.failed(s.base, err)
+		return nil, s.failed(ctx, err)
 	}
 	if slices.ContainsFunc(p.params, func(t types.OID) bool { return t >= catalog.FirstUserOID }) {
-		if err := s.recheck(s.base, p); err != nil { // now the types are known, too
-			return nil, s.failed(s.base, err)
+		if err := s.enterExtended(p); err != nil {
+			return nil, s.failed(ctx, err)
+		}
+		if err := s.recheck(ctx, p); err != nil { // now the types are known, too
+			return nil, s.failed(ctx, err)
 		}
 	}
 	return p.params, nil

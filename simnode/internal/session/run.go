@@ -55,6 +55,9 @@ func (s *Session) run(ctx context.Context, x execution) (string, error) {
 		rows.announce()
 	}
 	tag, err := p.program.Run(ctx, &s.env, txn, x.params, rows.take)
+	if err == nil && ctx.Err() != nil { // it came during work that can't be interrupted
+		err = context.Cause(ctx)
+	}
 	if err != nil {
 		return "", err
 	}

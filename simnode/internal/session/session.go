@@ -31,7 +31,6 @@ type Session struct {
 	board    *board
 	activity activity
 	locks    *advisory.Session // nil if the cluster has none
-	parsed   chan struct{}     // closed when the latest long text is parsed; nil before the first
 	// owed is the snapshot of answers that are buffered but may not leave yet;
 	// 0 if none.
 	owed message.LSN
@@ -74,7 +73,7 @@ func (s *Session) Close() {
 	s.locks.Close()
 	s.board.leave(s)
 	clear(s.prepared)
-	_ = s.awaitParser(context.Background())
+	_ = s.env.Background.Wait(context.Background())
 }
 
 // Status is the byte of ReadyForQuery.

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
+	"github.com/anywriter/anywriter/simnode/internal/exec"
 	"github.com/anywriter/anywriter/simnode/internal/setting"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
@@ -25,7 +26,7 @@ func (slowParser) Parse(string) ([]ast.Statement, error) {
 func TestCancelWhileParsing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &Session{cfg: &Config{Engine: slowParser{}}, settings: setting.New(setting.NewCatalogue("", "", ""), "")}
-		sql, began := strings.Repeat(" ", longText), time.Now()
+		sql, began := strings.Repeat(" ", exec.LongText), time.Now()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
 		_, err := s.statements(ctx, sql)
@@ -40,6 +41,6 @@ func TestCancelWhileParsing(t *testing.T) {
 		s.settings.Set(setting.KeyStatementTimeout, "5ms", false)
 		_, err = s.statements(t.Context(), sql)
 		require.True(t, sqlerr.HasCode(err, "57014"), err)
-		require.NoError(t, s.awaitParser(t.Context()))
+		require.NoError(t, s.env.Background.Wait(t.Context()))
 	})
 }

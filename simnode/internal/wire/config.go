@@ -28,7 +28,7 @@ type Session interface {
 	// nil without one) are told before it.
 	Describe(ctx context.Context, statement string) ([]types.OID, []session.Column, error)
 	// ParamTypes gives the types that Bind's parameters must be decoded to.
-	ParamTypes(statement string) ([]types.OID, error)
+	ParamTypes(ctx context.Context, statement string) ([]types.OID, error)
 	Bind(ctx context.Context, portal, statement string, params []types.Datum, formats []session.Format) error
 	// DescribePortal gives a portal's columns (nil if none) and their formats.
 	DescribePortal(ctx context.Context, portal string) ([]session.Column, []session.Format, error)

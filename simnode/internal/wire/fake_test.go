@@ -119,7 +119,7 @@ func (f *fakeSession) Describe(_ context.Context, statement string) ([]types.OID
 	return append([]types.OID{}, f.params...), []session.Column{{Name: "?column?", Type: types.Int4, TypMod: -1}}, nil
 }
 
-func (f *fakeSession) ParamTypes(statement string) ([]types.OID, error) {
+func (f *fakeSession) ParamTypes(_ context.Context, statement string) ([]types.OID, error) {
 	if _, ok := f.prepared[statement]; !ok {
 		return nil, sqlerr.New("26000", "prepared statement \"%s\" does not exist", statement)
 	}

@@ -219,7 +219,7 @@ func (c *conn) bind(data []byte) error {
 	if err != nil {
 		return c.refused(err)
 	}
-	oids, err := c.sess.ParamTypes(m.statement)
+	oids, err := c.sess.ParamTypes(c.ctx, m.statement)
 	if err != nil {
 		return err
 	}

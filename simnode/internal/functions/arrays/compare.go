@@ -62,9 +62,9 @@ func comparisons() map[string]builtin.Code {
 	out["btoidvectorcmp"] = two(canOrder, func(a, b *types.Array) types.Datum { return sign(compareVectors(a, b)) })
 	out["array_larger"] = two(canOrder, func(a, b *types.Array) types.Datum { return larger(a, b, 1) })
 	out["array_smaller"] = two(canOrder, func(a, b *types.Array) types.Datum { return larger(a, b, -1) })
-	out["arraycontains"] = two(canEqual, func(a, b *types.Array) types.Datum { return contains(a, b) })
-	out["arraycontained"] = two(canEqual, func(a, b *types.Array) types.Datum { return contains(b, a) })
-	out["arrayoverlap"] = two(canEqual, func(a, b *types.Array) types.Datum { return overlap(a, b) })
+	out["arraycontains"] = builtin.Code{Two: func(c *builtin.Context, l, r types.Datum) (types.Datum, error) { return includes(c, l, r, true) }}
+	out["arraycontained"] = builtin.Code{Two: func(c *builtin.Context, l, r types.Datum) (types.Datum, error) { return includes(c, r, l, true) }}
+	out["arrayoverlap"] = builtin.Code{Two: func(c *builtin.Context, l, r types.Datum) (types.Datum, error) { return includes(c, l, r, false) }}
 	return out
 }
 
@@ -93,17 +93,6 @@ func compareVectors(a, b *types.Array) int {
 	return types.Compare(a, b, 0)
 }
 
-// keys are the elements as a set, without NULLs, which equal nothing.
-func keys(a *types.Array) []types.Datum {
-	var out []types.Datum
-	for _, d := range a.Items {
-		if d != nil {
-			out = append(out, d)
-		}
-	}
-	return out
-}
-
 func has(a *types.Array, d types.Datum) bool {
 	for _, x := range a.Items {
 		if x != nil && types.Compare(x, d, a.Elem) == 0 {
@@ -113,21 +102,19 @@ func has(a *types.Array, d types.Datum) bool {
 	return false
 }
 
-// contains reports whether each element of b is in a. A NULL is in no array.
-func contains(a, b *types.Array) bool {
-	for _, d := range b.Items {
-		if d == nil || !has(a, d) {
-			return false
+// includes reports whether all elements of r are in l, or any. A NULL is in no array.
+func includes(c *builtin.Context, l, r types.Datum, all bool) (types.Datum, error) {
+	a, effort := arrayOf(l), builtin.Effort{}
+	if err := canEqual(a.Elem); err != nil {
+		return nil, err
+	}
+	for _, d := range arrayOf(r).Items {
+		if found := d != nil && has(a, d); found != all {
+			return found, nil
+		}
+		if err := effort.Spend(c, len(a.Items)); err != nil {
+			return nil, err
 		}
 	}
-	return true
-}
-
-func overlap(a, b *types.Array) bool {
-	for _, d := range keys(b) {
-		if has(a, d) {
-			return true
-		}
-	}
-	return false
+	return all, nil
 }

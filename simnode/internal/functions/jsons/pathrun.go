@@ -14,6 +14,7 @@ import (
 // pathRun runs a path. The fields behind current change on the way down and are put back.
 type pathRun struct {
 	c      *builtin.Context
+	effort builtin.Effort
 	path   *jsonpath.Path
 	root   *jsonb.Value
 	vars   *jsonb.Value // nil without any
@@ -46,6 +47,9 @@ func (r *pathRun) next(n *jsonpath.Node, v *jsonb.Value, yield sink) error {
 // each applies a step to an item. With unwrap an array stands for its elements where a step
 // can't take arrays.
 func (r *pathRun) each(n *jsonpath.Node, v *jsonb.Value, unwrap bool, yield sink) error {
+	if err := r.effort.Spend(r.c, 1); err != nil {
+		return err
+	}
 	if n.Op >= jsonpath.Or {
 		result, err := r.test(n, v)
 		if err != nil {

@@ -111,6 +111,9 @@ func (r *pathRun) pairs(n *jsonpath.Node, v *jsonb.Value, ok func(left, right *j
 	}
 	result := isFalse
 	for _, a := range left {
+		if err := r.effort.Spend(r.c, len(right)); err != nil {
+			return unknown, err
+		}
 		for _, b := range right {
 			t, err := ok(a, b)
 			switch {

@@ -1,6 +1,7 @@
 package texts
 
 import (
+	"cmp"
 	"iter"
 	"slices"
 	"strings"
@@ -198,8 +199,9 @@ func match(c *builtin.Context, args []types.Datum) (types.Datum, error) {
 func series(list func(c *builtin.Context, args []types.Datum) ([]types.Datum, error)) builtin.Code {
 	return builtin.Code{Rows: func(c *builtin.Context, args []types.Datum) iter.Seq2[types.Datum, error] {
 		return func(yield func(types.Datum, error) bool) {
+			c.Patterns.Watch(c.Ctx)
 			values, err := list(c, args)
-			if err != nil {
+			if err = cmp.Or(c.Patterns.Err(), err); err != nil {
 				yield(nil, err)
 				return
 			}
@@ -302,9 +304,21 @@ func regexps() map[string]builtin.Code {
 		}
 	}
 	for name, code := range table {
-		table[name] = collated(code)
+		table[name] = collated(watched(code))
 	}
 	return table
+}
+
+// watched lets a cancel end a search, whose time can grow faster than its text.
+func watched(code builtin.Code) builtin.Code {
+	if code.Rows != nil {
+		return code // series does so
+	}
+	return builtin.Code{Fn: func(c *builtin.Context, args []types.Datum) (types.Datum, error) {
+		c.Patterns.Watch(c.Ctx)
+		d, err := code.Fn(c, args)
+		return d, cmp.Or(c.Patterns.Err(), err)
+	}}
 }
 
 // collated makes a function of regular expressions follow the collation of its call.
