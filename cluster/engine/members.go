@@ -11,6 +11,8 @@ type Members struct {
 	// The columns are then a connection string, which may hold a password, the zone, the
 	// node's ID, and whether it is the server itself.
 	Mesh bool
+	// Needs names what a role must have to run Query, for the text of an error.
+	Needs string
 }
 
 // Members returns how the profile's servers are asked for the nodes of their cluster.
@@ -19,7 +21,7 @@ func (p Profile) Members() Members {
 	case "simnode":
 		return Members{Query: "show simnode.nodes"}
 	case "cockroachdb":
-		return Members{Query: cockroachMembers}
+		return Members{Query: cockroachMembers, Needs: "the right to read crdb_internal and, from v26.1 on, the setting allow_unsafe_internals"}
 	case "yugabyte":
 		return Members{Query: "select host, port, zone from yb_servers() where node_type = 'primary'"}
 	case "spock":
@@ -46,5 +48,6 @@ func meshMembers(schema, zone string) Members {
 		"where i.if_id = l.node_local_interface or i.if_id in (" +
 		"select s.sub_origin_if from @.subscription s join @.local_sync_status y on y.sync_subid = s.sub_id " +
 		"where y.sync_relname is null and y.sync_status = 'r')"
-	return Members{Query: strings.ReplaceAll(query, "@", schema), Mesh: true}
+	needs := "USAGE on the schema " + schema + " and SELECT on its tables node, node_interface, local_node, subscription and local_sync_status"
+	return Members{Query: strings.ReplaceAll(query, "@", schema), Mesh: true, Needs: needs}
 }

@@ -48,6 +48,7 @@ type Discovery struct {
 	warn     func(string)
 	interval time.Duration
 	roster   *roster
+	targets  targetCache
 	stats    atomic.Pointer[Stats]
 
 	turn   chan struct{} // holds one element while the fields below are in use
@@ -60,8 +61,9 @@ type Discovery struct {
 func Start(t *topology.Topology, config Config) *Discovery {
 	d := &Discovery{
 		topology: t, warn: config.Warn, interval: config.Seeds.Settings.DiscoverInterval, roster: newRoster(t, config.Warn),
-		turn: make(chan struct{}, 1), seeds: config.Seeds, belief: belief{seeds: len(config.Seeds.Servers())},
+		turn: make(chan struct{}, 1), belief: belief{seeds: len(config.Seeds.Servers())},
 	}
+	d.seeds = d.targets.serve(config.Seeds)
 	d.stats.Store(&Stats{})
 	switch config.Seeds.Settings.Discover {
 	case dsn.DiscoverByDNS:
@@ -186,6 +188,7 @@ func (d *Discovery) refresh(ctx context.Context) bool {
 	default:
 		d.roster.set(list)
 	}
+	d.targets.refresh(ctx, list, d.seeds.Settings.DialTimeout)
 	return err == nil
 }
 
@@ -227,6 +230,7 @@ func (d *Discovery) SetSeeds(ctx context.Context, seeds Seeds, warnings []string
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(d.topology.Context(), cancel)()
+	seeds = d.targets.serve(seeds)
 	list, err := d.ask(ctx, seeds)
 	next := d.belief.hear(addrs(list))
 	if !slices.EqualFunc(seeds.Nodes, d.seeds.Nodes, func(a, b dsn.Node) bool { return a.Name == b.Name }) {

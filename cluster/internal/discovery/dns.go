@@ -3,7 +3,6 @@ package discovery
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -34,8 +33,7 @@ func (s *dnsSource) list(ctx context.Context, seeds Seeds, _ bool) ([]entry, err
 	answered, last := false, make(map[string][]Node)
 	for i, seed := range seeds.Nodes {
 		answered = answered || errs[i] == nil
-		var failure *net.DNSError
-		if gone := errors.As(errs[i], &failure) && failure.IsNotFound; errs[i] != nil && !gone {
+		if errs[i] != nil && !noSuchName(errs[i]) {
 			if found[i] = s.last[seed.Name]; found[i] == nil && !seeds.isService(seed) {
 				out = append(out, seeds.entry(i))
 			}

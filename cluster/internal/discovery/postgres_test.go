@@ -86,6 +86,14 @@ func TestBuiltInQueries(t *testing.T) {
 			})
 		})
 	}
+	t.Run("a closed catalog", func(t *testing.T) {
+		require.NoError(t, conn.Exec(t.Context(), "create role app login").Close())
+		for engine, remedy := range map[string]string{"cockroachdb": "allow_unsafe_internals", "spock": "local_sync_status"} {
+			c := openCluster(t, driver.Config{DSNs: []string{s.DSN() + patient + "&user=app&discover=sql&engine=" + engine}})
+			require.ErrorContains(t, c.WaitDiscovery(t.Context()), remedy)
+			require.NoError(t, c.Ping(t.Context()))
+		}
+	})
 	t.Run("postgres", func(t *testing.T) {
 		c := openCluster(t, driver.Config{DSNs: []string{s.DSN() + patient + "&discover=sql"}})
 		eventually(t, func(t *assert.CollectT) { assert.Contains(t, c.Stats().Discovery.Error, "set discover_query") })

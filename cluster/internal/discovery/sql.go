@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/dsn"
 )
@@ -96,6 +97,8 @@ func (s *sqlSource) ask(ctx context.Context, server dsn.Node, query string) (r r
 			}
 		}
 		switch result := conn.ExecParams(ctx, members.Query, nil, nil, nil, nil).Read(); {
+		case pgerr.Code(result.Err) == "42501" && members.Needs != "":
+			return fmt.Errorf("%w; give the role %s, or set discover_query", result.Err, members.Needs)
 		case result.Err != nil:
 			return result.Err
 		case members.Mesh:
