@@ -155,6 +155,10 @@ func (e *examination) failure(ctx context.Context, n cluster.NodeStats) Finding 
 	return explainReason(n).quoting(n.Err)
 }
 
+// connectionLimit asks for the lower CONNECTION LIMIT of role and database. Superusers have none.
+const connectionLimit = `select least(nullif(rolconnlimit, -1), nullif(datconnlimit, -1)) from pg_roles, pg_database
+	where rolname = session_user and not rolsuper and datname = current_database()`
+
 // settings returns what is wrong with the configuration of a server that answers.
 func (e *examination) settings(ctx context.Context, n status.Node) (out []Finding) {
 	holds := func(condition string) bool {
@@ -166,6 +170,10 @@ func (e *examination) settings(ctx context.Context, n status.Node) (out []Findin
 		if free := *n.MaxConnections - max(*n.Connections-2, 0); pool+1 > free {
 			out = append(out, warning(fmt.Sprintf("A program may open %d connections, but the server has room for about %d.", pool+1, free),
 				"Lower max_conns_per_node, raise max_connections, or use a pooler."))
+		}
+		if limit, _ := e.observer.Ask(ctx, n.Addr, connectionLimit); limit != nil && pool+1 > *limit {
+			out = append(out, warning(fmt.Sprintf("A program may open %d connections, but its role or database allows %d.", pool+1, *limit),
+				"Lower max_conns_per_node, or raise CONNECTION LIMIT with ALTER ROLE or ALTER DATABASE."))
 		}
 	}
 	if n.Engine != "postgres" {

@@ -16,8 +16,13 @@ func TestPostgreSQLProblems(t *testing.T) {
 	server := pgtest.Start(t, pgtest.Options{})
 	conn, err := pgx.Connect(t.Context(), server.DSN())
 	require.NoError(t, err)
-	_, err = conn.Exec(t.Context(), "create role plain login; create role crowded login connection limit 0")
-	require.NoError(t, err)
+	for _, sql := range []string{
+		"create role plain login; create role crowded login connection limit 0; create role few login connection limit 7",
+		"create database small connection limit 9",
+	} {
+		_, err = conn.Exec(t.Context(), sql)
+		require.NoError(t, err)
+	}
 	require.NoError(t, conn.Close(t.Context()))
 	waiting := pgtest.Start(t, pgtest.Options{Settings: map[string]string{"synchronous_standby_names": "absent"}})
 	standby, bouncer := server.Standby(t), server.Bouncer(t, pgtest.BouncerOptions{})
@@ -26,6 +31,8 @@ func TestPostgreSQLProblems(t *testing.T) {
 		"Problems: 0":                  with("postgres@", "plain@"),
 		"doesn't let this user log in": with("postgres@", "absent@"),
 		"no free connection":           with("postgres@", "crowded@"),
+		"or database allows 7":         with("postgres@", "few@"),
+		"or database allows 9":         with("/postgres?", "/small?user=plain&"),
 		"database doesn't exist":       with("/postgres?", "/absent?"),
 		"accepts no connections":       with("/postgres?", "/template0?"),
 		"has no TLS":                   with("disable", "require"),
