@@ -162,3 +162,17 @@ func TestRowThatComesBackIsNotCollected(t *testing.T) {
 		require.Equal(t, 5, ask(t, conn, "select count(*) from t"))
 	})
 }
+
+// The keys of a large transaction are free when its client hears that it has lost.
+func TestWriteAfterALargeTransactionHasLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sim := start(t, simnode.Config{InMemory: true, Latency: time.Millisecond})
+		one, two := connect(t, sim, 1), connect(t, sim, 2)
+		exec(t, one, "create table t (id int primary key)")
+		exec(t, one, "begin; insert into t select generate_series(1, 1000)")
+		exec(t, two, "insert into t values (1)")
+		_, err := one.Exec(t.Context(), "commit")
+		require.Equal(t, "40001", sqlState(err))
+		exec(t, two, "insert into t values (2)")
+	})
+}

@@ -25,6 +25,8 @@ const (
 	// partPatience is how many times the patience for a commit a part may take: nobody
 	// is in doubt meanwhile, and much work would be lost.
 	partPatience = 10
+	// tombstoneWait is twice what a vote may take.
+	tombstoneWait = 240 * time.Millisecond
 )
 
 // part appends some writes of transaction of. It answers like commit, when they are
@@ -100,10 +102,23 @@ func (p *partSender) wait(ctx context.Context, unanswered int) error {
 }
 
 // giveUp ends the transaction after an error of send or wait. A nil sender has sent nothing.
-func (p *partSender) giveUp() {
-	if p != nil {
-		p.inbox.put(item{run: func(time.Duration) { p.core.abandon(p.of) }})
+func (p *partSender) giveUp(ctx context.Context) {
+	if p == nil {
+		return
 	}
+	p.inbox.put(item{run: func(time.Duration) { p.core.abandon(p.of) }})
+	if ctx.Err() != nil { // otherwise the storage doesn't answer
+		p.awaitTombstone(ctx)
+	}
+}
+
+// awaitTombstone keeps the client's next write from conflicting with the abandoned transaction,
+// whose keys only the tombstone frees. An empty commit follows that into the log, and returns
+// when the nodes have applied both.
+func (p *partSender) awaitTombstone(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), tombstoneWait)
+	defer cancel()
+	_ = p.Vote(ctx) // the transaction is aborted either way
 }
 
 // commit sends the last part and proposes the transaction.
@@ -113,7 +128,7 @@ func (p *partSender) commit(ctx context.Context, tx *mvcc.Txn, keys []message.Ke
 		err = p.wait(ctx, 0)
 	}
 	if err != nil {
-		p.giveUp()
+		p.giveUp(ctx)
 		return 0, err
 	}
 	t := &ticket{tx: tx, large: true, reply: make(chan answer, 1)}
@@ -125,6 +140,9 @@ func (p *partSender) commit(ctx context.Context, tx *mvcc.Txn, keys []message.Ke
 	r, err := p.await(ctx, t)
 	if err != nil {
 		return 0, err
+	}
+	if r.Outcome == origin.Rejected || r.Outcome == origin.Cancelled {
+		p.awaitTombstone(ctx)
 	}
 	return p.outcome(&r)
 }

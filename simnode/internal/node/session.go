@@ -234,7 +234,7 @@ func (n *Node) Commit(ctx context.Context, tx *mvcc.Txn) (message.LSN, error) {
 	}
 	defer tx.Finish()
 	if err != nil {
-		parts.giveUp()
+		parts.giveUp(ctx)
 		return 0, err
 	}
 	return parts.commit(ctx, tx, keys, writes)
