@@ -99,6 +99,9 @@ select u.id, count(o.id) from users u left join orders o on o.user_id = u.id gro
 select distinct user_id from orders order by user_id limit 5
 select id from users u where exists (select from orders o where o.user_id = u.id and o.id = 7)
 select id from users where id in (select user_id from orders where paid is null)
+select id from orders where id = 7 and user_id in (select id from users where not gone)
+select id from users where id in (7, 4000) and id in (select user_id from orders)
+select o.id from users u join orders o on o.user_id = u.id where u.id = 7 and o.priority = 1 or u.id = 8 and o.priority = 2
 select exists (select from users u join orders o on o.user_id = u.id)
 select u.id, o.id from users u, lateral (select id from orders where user_id = u.id order by id desc limit 1) o where u.id < 5
 select u.id from unnest(array[1, 2]) i join users u on u.id = i

@@ -19,7 +19,7 @@ func (p *search) join(from []tree.FromItem, above []qual, known Set, g goal) Nod
 		units, quals = p.flatten(f, units, quals)
 	}
 	if quals = append(quals, above...); len(units) > 1 && p.large() {
-		quals = transitive(quals)
+		quals = factored(transitive(quals), units)
 	}
 	var best Node
 	for i, first := range p.starts(units, quals, known, g) {

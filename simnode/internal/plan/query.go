@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"math"
 	"slices"
 
@@ -38,12 +39,13 @@ func (pl *Planner) plan(given *tree.Query) *Plan {
 	}
 	q := rewrite.Query(given, pl.stopped)
 	out := &Plan{Query: q, Root: &Result{Filter: q.Where}, Estimated: Estimated{Rows: 1, Cost: 1}}
-	if err := rewrite.CheckLocks(given); err != nil {
+	if err := cmp.Or(rewrite.CheckLocks(given), rewrite.CheckOuterLocks(q)); err != nil {
 		pl.err = err
 	} else if len(q.Rels) > maxRels {
 		pl.err = sqlerr.Unsupported("a query of more than 64 relations")
 	} else if len(q.From) > 0 {
-		(&search{Planner: pl, q: q}).complete(out)
+		out.Query = pl.probing(q)
+		(&search{Planner: pl, q: out.Query}).complete(out)
 		put(&pl.plans, given, out)
 	} else if pl.Actuals != nil {
 		put(&pl.plans, given, out)

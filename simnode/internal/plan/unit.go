@@ -185,3 +185,34 @@ func transitive(quals []qual) []qual {
 	}
 	return quals
 }
+
+// factored adds what an OR over several units says of each one: a.x = 1 OR a.x = 2 where there
+// is a.x = 1 AND b.y = 1 OR a.x = 2 AND b.y = 2. It takes only equalities, which cannot fail.
+func factored(quals []qual, units []*unit) []qual {
+	computed := func(e tree.Expr) bool {
+		switch bare(e).(type) {
+		case *tree.Column, *tree.Const, *tree.Param:
+			return false
+		}
+		return true
+	}
+	for _, q := range quals {
+		or, ok := q.expr.(*tree.Logic)
+		for _, u := range units {
+			if !ok || q.rels&^u.rels == 0 {
+				continue
+			}
+			own := &tree.Logic{Or: true}
+			for _, branch := range or.Args {
+				own.Args = append(own.Args, tree.And(slices.DeleteFunc(slices.Clone(tree.Conjuncts(branch)), func(e tree.Expr) bool {
+					c, ok := equality(e)
+					return !ok || RelsOf(e) != u.rels || slices.ContainsFunc(c.Args, computed)
+				})))
+			}
+			if !slices.Contains(own.Args, nil) {
+				quals = append(quals, qual{expr: own, rels: u.rels})
+			}
+		}
+	}
+	return quals
+}

@@ -3,6 +3,7 @@ package rewrite
 import (
 	"slices"
 
+	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/tree"
 )
@@ -35,6 +36,19 @@ func CheckLocks(q *tree.Query) error {
 		for _, rel := range l.Rels {
 			if what := obstacleIn(q.Rels[rel], false); what != "" {
 				return sqlerr.New("0A000", "%v is not allowed with %s", l.Strength, what)
+			}
+		}
+	}
+	return nil
+}
+
+// CheckOuterLocks fails with 0A000 if a query locks a table that an outer join may leave without
+// a row. q is a result of Query, so that joins that are inner ones in effect don't count.
+func CheckOuterLocks(q *tree.Query) error {
+	for _, l := range q.Locks {
+		for _, rel := range l.Rels {
+			if q.Rels[rel].Table != nil && nullableBy(q.From, rel) != ast.JoinInner {
+				return sqlerr.New("0A000", "%v cannot be applied to the nullable side of an outer join", l.Strength)
 			}
 		}
 	}

@@ -160,6 +160,29 @@ func Candidates(exists *tree.Subquery) *tree.Subquery {
 	return out
 }
 
+// Probe turns outer IN (SELECT inner …) into EXISTS (… AND outer = inner), which is false where
+// IN is NULL. It returns nil unless both sides are columns and the query is simple.
+func Probe(in *tree.Subquery) *tree.Subquery {
+	q := *in.Query
+	if in.Kind != tree.SubAny || !in.Equal || in.Not || !simple(&q) || len(q.CTEs) > 0 || q.Volatile() {
+		return nil
+	}
+	held := map[int]tree.Expr{}
+	for i, left := range in.Left {
+		if plainColumn(left) == nil || plainColumn(q.Targets[i]) == nil {
+			return nil
+		}
+		held[in.LeftSlots[i]], held[in.RowSlots[i]] = raise(left, 1), q.Targets[i]
+	}
+	q.Where = both(q.Where, tree.Map(in.Test, func(e tree.Expr) tree.Expr {
+		if h, ok := e.(*tree.Held); ok && held[h.Slot] != nil {
+			return held[h.Slot]
+		}
+		return e
+	}))
+	return &tree.Subquery{Kind: tree.SubExists, T: types.Bool, Query: &q}
+}
+
 // plainColumn gives the column that e is, also a varchar as text; otherwise nil.
 func plainColumn(e tree.Expr) *tree.Column {
 	if c, ok := e.(*tree.Cast); ok && c.To == types.Text && c.Arg.Type() == types.Varchar {
