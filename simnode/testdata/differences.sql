@@ -136,6 +136,40 @@ select 'a'::elsewhere.citext = 'A'::elsewhere.citext
 -- Differs: values of the type name are compared by their bytes, whatever COLLATE says.
 select relname > 'D' collate "default" from pg_class where relname = 'counted'
 
+create table wide as select generate_series(1, 900) n; create index wide_n on wide (n); analyze wide
+
+-- Differs: a cursor goes on reading an index that is dropped. PostgreSQL refuses (55006) only if
+-- its plan uses that index, and plans are the simulator's own.
+do $$ declare c cursor for select from wide where n = 1; begin open c; drop index wide_n; move c; assert found; end $$
+
+-- Differs: ctid is a hash of the row's key, so its order isn't that of insertion.
+select array_agg(n order by ctid) from wide
+
+-- Differs: storage parameters have no effect without pages. They are recorded but not checked.
+alter table wide set (fillfactor = 1)
+
+-- Differs: for the same reason, the key of an index may be of any size.
+create table long_keys (s text unique); insert into long_keys select string_agg(md5(n::text), '') from wide
+
+-- Differs: a recursive query may read itself on the nullable side of a join, since each round is an
+-- ordinary query here.
+with recursive r as (select 1 n union select r.n from wide left join r on false) select count(*) from r
+
+-- Differs: the grammar is that of a later PostgreSQL, which reserves this word.
+create table system_user ()
+
+-- Differs: a full join can have any condition. PostgreSQL has no plan for one without an equality.
+select count(*) from checked a full join checked b on a.n < b.n
+
+create type named as (x int); create view part_of as select (null::named).x; alter type named rename attribute x to y;
+set datestyle = dmy; create function birthday() returns date return date '01/02/03'; reset datestyle
+
+-- Differs: stored SQL is text, in which the attributes of a composite type keep their old names.
+table part_of
+
+-- Differs: an SQL-standard body is text too, so its literals are read with the caller's settings.
+select birthday()
+
 create table grown (a int); create table split (k int) partition by list (k);
 create table split1 partition of split for values in (1); create table split2 partition of split default
 

@@ -40,8 +40,8 @@ type Context struct {
 	// Found is told of each type and function of a user that the text names, and of each
 	// regclass literal, which has no schema here. It may be nil.
 	Found func(position int32, schema string, oid uint32)
-	// Literal is told of each literal of a user's type in the text. It may be nil.
-	Literal func(position int32, of types.OID, value types.Datum)
+	// Literal is told of each string literal in the text that gets a type. It may be nil.
+	Literal func(position int32, text string, of types.OID, value types.Datum)
 	// User is the role whose privileges and policies apply, "" for none.
 	User string
 	// Parse reads the stored text of column defaults and the like.
@@ -114,9 +114,9 @@ func newAnalyzer(c Context) *analyzer {
 	a := &analyzer{Context: c, Converter: convert.New(c.Values), invoker: c.User}
 	a.Casts = a
 	if c.Literal != nil {
-		a.LiteralAt = func(position int32, of types.OID, value types.Datum) {
+		a.LiteralAt = func(position int32, text string, of types.OID, value types.Datum) {
 			if a.Literal != nil {
-				a.Literal(position, of, value)
+				a.Literal(position, text, of, value)
 			}
 		}
 	}
@@ -344,6 +344,7 @@ func (a *analyzer) needRead(it *item, t *catalog.Table, ifUsed bool) {
 		return
 	}
 	n := a.need(privilege.Need{Table: t, Rights: "r", IfUsed: ifUsed})
+	it.read = n
 	for i := 0; n != nil && i < len(it.columns); i++ {
 		name := it.columns[i].Name
 		if a.frozen != nil && !ifUsed {

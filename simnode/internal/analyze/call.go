@@ -188,6 +188,7 @@ func (s *scope) bind(c convert.Candidate, args []tree.Expr, where []ast.Expr, po
 		return nil, err
 	}
 	out := &tree.Call{T: call.Result, Args: args, Sets: c.Proc.ReturnsSet, Fields: call.Fields}
+	out.Variadic = call.Variadic || c.Proc.Variadic != 0 && c.Proc.Variadic != types.Any
 	if c.Op != nil {
 		out.Op = c.Op.Name
 	}
@@ -256,7 +257,7 @@ func (s *scope) prepareArgs(c convert.Candidate, args []tree.Expr, where []ast.E
 		return nil, builtin.Call{}, err
 	}
 	call := builtin.Call{Args: typesOf(out), Result: result, Elem: s.Values.Info(result).Elem, Bytes: tree.AnyByBytes(out)}
-	call.Fields = s.resultFields(c.Proc, result, inputs)
+	call.Fields = s.resultFields(c.Proc, result, call.Args)
 	call.Variadic = c.Proc.Variadic == types.Any && !c.Spread
 	return out, call, nil
 }

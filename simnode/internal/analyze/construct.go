@@ -260,7 +260,17 @@ func (s *scope) caseExpr(e *ast.Case) (tree.Expr, error) {
 		out.Whens = append(out.Whens, tree.When{Cond: cond})
 		results, places = append(results, result), append(places, w.Result)
 	}
-	return s.caseResults(out, e, results, places)
+	x, err := s.caseResults(out, e, results, places)
+	return s.withoutSets("CASE", x, err)
+}
+
+// withoutSets passes on the analysis of a conditional construct, unless it calls a function that
+// returns a set. That would multiply the rows whatever the condition says.
+func (s *scope) withoutSets(construct string, x tree.Expr, err error) (tree.Expr, error) {
+	if err == nil && s.query != nil && len(s.query.SetCalls) > 0 && tree.Has[*tree.SetRef](x) {
+		return nil, sqlerr.New("0A000", "set-returning functions are not allowed in %s", construct)
+	}
+	return x, err
 }
 
 func (s *scope) whenCond(held *tree.Held, e *ast.Case, w ast.When) (tree.Expr, error) {

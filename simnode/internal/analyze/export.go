@@ -72,6 +72,9 @@ func Immutable(x tree.Expr) bool {
 	return !tree.Any(x, func(e tree.Expr) bool {
 		switch e := e.(type) {
 		case *tree.Call:
+			if e.Op == "||" && e.T == types.Text { // PostgreSQL looks at the casts to text inside it
+				return !immutableCast(e.Args[0].Type(), e.T) || !immutableCast(e.Args[1].Type(), e.T)
+			}
 			return e.Fn.Volatility != builtin.Immutable
 		case *tree.Nextval:
 			return true
@@ -99,6 +102,10 @@ func immutableCast(from, to types.OID) bool {
 		case types.DateOID, types.TimestampOID, types.Timestamptz, types.RegclassOID:
 			return false
 		}
+	}
+	isArray := func(t types.OID) bool { info, ok := types.Lookup(t); return ok && info.Category == types.CategoryArray }
+	if isArray(from) && to == types.Text || from == types.Text && isArray(to) {
+		return false
 	}
 	return true
 }

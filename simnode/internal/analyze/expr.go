@@ -81,7 +81,7 @@ func (s *scope) test(e ast.Expr) (tree.Expr, error) {
 		return s.nullIf(e)
 	case *ast.Coalesce:
 		t, args, err := s.commonArgs("COALESCE", e.Args)
-		return &tree.Coalesce{T: t, Args: args}, err
+		return s.withoutSets("COALESCE", &tree.Coalesce{T: t, Args: args}, err)
 	case *ast.Extreme:
 		construct := "GREATEST"
 		if e.Least {

@@ -245,7 +245,7 @@ func (s *scope) fromCall(c ast.FromCall, alias ast.Alias) (*tree.FromCall, []tre
 			return nil, nil, "", err
 		}
 	}
-	out := &tree.FromCall{Call: e, Width: 1}
+	out := &tree.FromCall{Call: e, Width: 1, Defined: c.Columns != nil}
 	fields := fieldsOf(e, s.analyzer)
 	if c.Columns != nil {
 		if e.Type() != types.RecordOID {

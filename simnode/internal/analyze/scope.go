@@ -8,6 +8,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/colname"
+	"github.com/anywriter/anywriter/simnode/internal/privilege"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/tree"
 	"github.com/anywriter/anywriter/simnode/internal/types"
@@ -44,6 +45,7 @@ type item struct {
 	scalar bool
 	// opened is the view whose table this is, if a statement writes through one.
 	opened *catalog.Table
+	read   *privilege.Need // SELECT on the table; nil if the user needs none
 }
 
 type itemColumn struct {
@@ -193,6 +195,9 @@ func (s *scope) wholeRow(schema, table string, position int32) tree.Expr {
 	if w, ok := row.(*tree.WholeRow); ok && it.oid >= catalog.FirstUserOID {
 		if rel, ok := s.Catalog.RelationByOID(it.oid); ok && rel.Table != nil && rel.Table.RowType != 0 {
 			w.T = rel.Table.RowType
+			if s.frozen != nil {
+				w.Present = rel.Table.Fields()
+			}
 		}
 	}
 	return row
@@ -240,6 +245,9 @@ func (s *scope) systemColumn(c *ast.ColumnRef) (tree.Expr, error) {
 			}
 			if v := level.query.Rels[it.rel].View; v != nil && v.View != nil {
 				continue // a view has none
+			}
+			if s.User != "" {
+				it.read.Use(c.Name)
 			}
 			if r := level.query.Rels[it.rel]; r.View != nil && r.View.Partition == nil {
 				return s.heirColumn(r, c, it.rel, up)

@@ -45,7 +45,7 @@ func (s *scope) topQuery(n *ast.Select, keepUnknown bool) (*tree.Query, error) {
 	var err error
 	switch {
 	case n.Set != nil:
-		err = inner.setQuery(n, keepUnknown)
+		err = inner.setQuery(n)
 	case n.Values != nil:
 		err = inner.valuesQuery(n, keepUnknown)
 	default:
@@ -82,7 +82,7 @@ func (s *scope) plainQuery(n *ast.Select, keepUnknown bool) error {
 	if err := s.distinctClause(n); err != nil {
 		return err
 	}
-	if !keepUnknown {
+	if !keepUnknown || q.Distinct && q.DistinctOn == nil {
 		if err := s.settleTargets(q.Targets, q.Columns, places); err != nil {
 			return err
 		}

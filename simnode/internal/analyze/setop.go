@@ -11,10 +11,10 @@ import (
 )
 
 // setQuery is UNION, INTERSECT or EXCEPT: a query over the relation of their result.
-func (s *scope) setQuery(n *ast.Select, keepUnknown bool) error {
+func (s *scope) setQuery(n *ast.Select) error {
 	around := *s
 	around.query, around.items = &tree.Query{}, nil
-	set, columns, err := around.setOperation(n.Set, keepUnknown)
+	set, columns, err := around.setOperation(n.Set)
 	if err != nil {
 		return err
 	}
@@ -24,7 +24,7 @@ func (s *scope) setQuery(n *ast.Select, keepUnknown bool) error {
 	return s.overRel(n, &tree.Rel{Name: "*SELECT*", Set: set, Columns: columns}, n.Set.Kind.String())
 }
 
-func (s *scope) setOperation(n *ast.SetOperation, keepUnknown bool) (*tree.SetOperation, []tree.OutputColumn, error) {
+func (s *scope) setOperation(n *ast.SetOperation) (*tree.SetOperation, []tree.OutputColumn, error) {
 	left, err := s.topQuery(n.Left, true)
 	if err != nil {
 		return nil, nil, err
@@ -33,11 +33,11 @@ func (s *scope) setOperation(n *ast.SetOperation, keepUnknown bool) (*tree.SetOp
 	if err != nil {
 		return nil, nil, err
 	}
-	return s.combine(n, left, right, keepUnknown)
+	return s.combine(n, left, right)
 }
 
 // combine brings the columns of two queries to common types.
-func (s *scope) combine(n *ast.SetOperation, left, right *tree.Query, keepUnknown bool) (*tree.SetOperation, []tree.OutputColumn, error) {
+func (s *scope) combine(n *ast.SetOperation, left, right *tree.Query) (*tree.SetOperation, []tree.OutputColumn, error) {
 	what := n.Kind.String()
 	if len(left.Columns) != len(right.Columns) {
 		return nil, nil, sqlerr.New("42601", "each %s query must have the same number of columns", what).At(firstTarget(n.Right))
@@ -45,9 +45,6 @@ func (s *scope) combine(n *ast.SetOperation, left, right *tree.Query, keepUnknow
 	columns := slices.Clone(left.Columns)
 	for i := range columns {
 		l, r := left.Columns[i], right.Columns[i]
-		if keepUnknown && l.Type == types.Unknown && r.Type == types.Unknown {
-			continue
-		}
 		both := []tree.Expr{&tree.Const{T: l.Type}, &tree.Const{T: r.Type}}
 		t, err := s.CommonType(what, both, []ast.Expr{targetAt(n.Left, i), targetAt(n.Right, i)})
 		if err != nil {
@@ -96,7 +93,7 @@ func (s *scope) retype(q *tree.Query, i int, t types.OID, what string) error {
 	q.Columns = slices.Clone(q.Columns)
 	sorted := slices.ContainsFunc(q.Sort, func(k tree.SortKey) bool { return k.Target == i }) || q.Distinct
 	if r := onlyRel(q); r != nil && q.Columns[i].Type == types.Unknown {
-		if err := s.retypeRel(r, i, t, what); err != nil {
+		if err := s.retypeRel(r, i, t); err != nil {
 			return err
 		}
 		c := *q.Targets[i].(*tree.Column)
@@ -133,15 +130,9 @@ func onlyRel(q *tree.Query) *tree.Rel {
 }
 
 // retypeRel gives a column of literals a type.
-func (s *scope) retypeRel(r *tree.Rel, i int, t types.OID, what string) error {
+func (s *scope) retypeRel(r *tree.Rel, i int, t types.OID) error {
 	r.Columns = slices.Clone(r.Columns)
 	r.Columns[i].Type = t
-	if r.Set != nil {
-		if err := s.retype(r.Set.Left, i, t, what); err != nil {
-			return err
-		}
-		return s.retype(r.Set.Right, i, t, what)
-	}
 	for _, row := range r.Values {
 		x, err := s.SettleUnknown(row[i], t, 0)
 		if err != nil {

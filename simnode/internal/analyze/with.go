@@ -110,17 +110,28 @@ func (s *scope) recursive(c *tree.CTE, n *ast.CTE, q *ast.Select) error {
 	for i, l := range left.Columns {
 		if i < len(right.Columns) && right.Columns[i].Type != types.Unknown && right.Columns[i].Type != l.Type {
 			if t, err := s.CommonType("UNION", []tree.Expr{&tree.Const{T: l.Type}, &tree.Const{T: right.Columns[i].Type}}, make([]ast.Expr, 2)); err != nil || t != l.Type {
-				return sqlerr.New("42804", "recursive query \"%s\" column %d has type %s in non-recursive term but type %s overall",
-					c.Name, i+1, s.NameOf(l.Type), s.NameOf(right.Columns[i].Type)).
-					WithHint("Cast the output of the non-recursive term to the correct type.").At(firstTarget(q.Set.Left))
+				return errTermType(c, q, i, s.NameOf(l.Type), s.NameOf(right.Columns[i].Type))
 			}
 		}
 	}
-	set, columns, err := around.combine(q.Set, left, right, false)
+	set, columns, err := around.combine(q.Set, left, right)
 	if err != nil {
 		return err
 	}
+	if len(right.Aggregates) > 0 && slices.ContainsFunc(right.Rels, func(r *tree.Rel) bool { return r.CTE == c }) {
+		return sqlerr.New("42P19", "aggregate functions are not allowed in a recursive query's recursive term")
+	}
+	for i, l := range left.Columns {
+		if l.TypMod != columns[i].TypMod {
+			return errTermType(c, q, i, s.Values.Format(l.Type, l.TypMod), s.NameOf(l.Type))
+		}
+	}
 	return level.overRel(&ast.Select{}, &tree.Rel{Name: "*SELECT*", Set: set, Columns: columns}, "UNION")
+}
+
+func errTermType(c *tree.CTE, q *ast.Select, column int, first, overall string) error {
+	return sqlerr.New("42804", "recursive query \"%s\" column %d has type %s in non-recursive term but type %s overall", c.Name, column+1, first, overall).
+		WithHint("Cast the output of the non-recursive term to the correct type.").At(firstTarget(q.Set.Left))
 }
 
 // commandColumns gives the columns that a command returns, nil without any.

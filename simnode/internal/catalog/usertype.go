@@ -16,6 +16,7 @@ type Type struct {
 	Kind       byte   // as pg_type.typtype: e enum, d domain, c composite, r range, b of an extension
 	Array      uint32 // the type of its arrays
 	Labels     []types.Enum
+	Added      []float32 `json:",omitempty"` // the orders of the labels from ADD VALUE, the oldest first
 	Base       types.OID // of a domain or a range
 	TypMod     int32
 	NotNull    bool          `json:",omitempty"`
@@ -166,7 +167,7 @@ func (u *UserTypes) describe(t *Type) *types.UserType {
 	}
 	switch t.Kind {
 	case 'e':
-		out.Length, out.Category = 4, types.CategoryEnum
+		out.Length, out.Category, out.Uncommitted = 4, types.CategoryEnum, u.uncommitted(t)
 	case 'r':
 		out.Category = 'R'
 	case 'c':
@@ -250,4 +251,17 @@ func (c Classes) supportType(oid uint32) string {
 	default:
 		return c.qualifier(x) + t.Name
 	}
+}
+
+// uncommitted returns the orders of the labels that the reader has added to an enum, if it is a
+// transaction.
+func (u *UserTypes) uncommitted(t *Type) []float32 {
+	tx, ok := u.reader.(interface{ CommittedRelation(oid uint32) *Relation })
+	if !ok || len(t.Added) == 0 {
+		return nil
+	}
+	if rel := tx.CommittedRelation(t.OID); rel != nil {
+		return t.Added[min(len(rel.Type.Added), len(t.Added)):]
+	}
+	return t.Added
 }

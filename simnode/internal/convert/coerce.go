@@ -95,9 +95,9 @@ func (v *Converter) SettleUnknown(e tree.Expr, to types.OID, position int32) (tr
 		}
 		if to >= catalog.FirstUserOID {
 			v.Classes = append(v.Classes, to)
-			if v.LiteralAt != nil {
-				v.LiteralAt(position, to, value)
-			}
+		}
+		if v.LiteralAt != nil {
+			v.LiteralAt(position, e.Value.(string), to, value)
 		}
 		return &tree.Const{T: to, Value: value}, nil
 	default:

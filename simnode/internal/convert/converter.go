@@ -16,8 +16,8 @@ type Converter struct {
 	Classes []uint32
 	// ClassAt is told of each regclass literal that names a user's relation. It may be nil.
 	ClassAt func(position int32, oid uint32)
-	// LiteralAt is told of each literal of a user's type. It may be nil.
-	LiteralAt func(position int32, of types.OID, value types.Datum)
+	// LiteralAt is told of each string literal that gets a type. It may be nil.
+	LiteralAt func(position int32, text string, of types.OID, value types.Datum)
 
 	// Casts finds the casts that users made. It may be nil.
 	Casts Casts

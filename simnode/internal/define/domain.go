@@ -52,7 +52,7 @@ func (c *command) domainDefault(t *catalog.Type, e ast.Expr, sql string) error {
 		return err
 	}
 	var err error
-	t.Default, err = storedsql.BindExpr(c.Meaning(), sql, nil)
+	t.Default, err = storedsql.BindDefault(c.Meaning(), sql, t.Base)
 	return err
 }
 

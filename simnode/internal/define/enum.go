@@ -75,6 +75,7 @@ func (c *command) alterEnum(n *ast.AlterEnum) error {
 	if err := addLabel(t, n.New, place); err != nil {
 		return err
 	}
+	t.Added = append(slices.Clip(t.Added), t.Labels[place].Order)
 	return c.Tx.ReplaceRelation(c.Ctx, t.Relation())
 }
 
@@ -87,36 +88,33 @@ func (c *command) renameLabel(t *catalog.Type, i int, n *ast.AlterEnum) error {
 	}
 	old := t.Labels[i]
 	t.Labels[i].Label = n.New
-	change := func(of types.OID, value types.Datum) types.Datum {
-		if !c.uses([]types.OID{of}, t.OID) {
-			return value
+	change := c.Changing(t.OID, func(d types.Datum) types.Datum {
+		if d == old {
+			return t.Labels[i]
 		}
-		return inside(value, func(d types.Datum) types.Datum {
-			if d == old {
-				return t.Labels[i]
-			}
-			return d
-		})
-	}
+		return d
+	})
 	// Stored SQL is read while it still has a meaning, and stored once it has one again.
 	var tables []*catalog.Table
+	others := []*catalog.Relation{t.Relation()}
 	for _, rel := range c.Tx.Relations() {
-		if rel.Table == nil {
-			continue
-		}
 		next, changed, err := edited(rel, func(rel *catalog.Relation) error {
-			storedsql.Literals{Context: c.Meaning(), Part: n.Old, Change: change}.InTable(rel.Table)
+			storedsql.Literals{Context: c.Meaning(), Part: n.Old, Change: change}.In(rel)
 			return nil
 		})
-		if err != nil {
+		switch {
+		case err != nil:
 			return err
-		}
-		if changed || rel.HasRows() && c.uses(rel.Table.ColumnTypes(), t.OID) {
+		case rel.Table != nil && (changed || rel.HasRows() && c.Uses(rel.Table.ColumnTypes(), t.OID)):
 			tables = append(tables, next.Table)
+		case changed:
+			others = append(others, next)
 		}
 	}
-	if err := c.Tx.ReplaceRelation(c.Ctx, t.Relation()); err != nil {
-		return err
+	for _, rel := range others {
+		if err := c.Tx.ReplaceRelation(c.Ctx, rel); err != nil {
+			return err
+		}
 	}
 	for _, table := range tables {
 		if err := c.Rewrite(table, change); err != nil {
@@ -124,24 +122,4 @@ func (c *command) renameLabel(t *catalog.Type, i int, n *ast.AlterEnum) error {
 		}
 	}
 	return nil
-}
-
-// inside applies a change to a value and to what it is made of.
-func inside(d types.Datum, change func(d types.Datum) types.Datum) types.Datum {
-	switch v := d.(type) {
-	case *types.Array:
-		out := *v
-		out.Items = make([]types.Datum, len(v.Items))
-		for i := range v.Items {
-			out.Items[i] = inside(v.Items[i], change)
-		}
-		return &out
-	case *types.Record:
-		out := &types.Record{Fields: v.Fields, Values: make([]types.Datum, len(v.Values))}
-		for i := range v.Values {
-			out.Values[i] = inside(v.Values[i], change)
-		}
-		return out
-	}
-	return change(d)
 }

@@ -156,6 +156,9 @@ func (c *command) rename(n *ast.Rename) error {
 		if err != nil {
 			return err
 		}
+		if err := c.User().RequireSchema(f.Schema, "C"); err != nil {
+			return err
+		}
 		return c.moveRoutine(f, f.Schema, n.To)
 	case o.Kind == ast.ObjectConstraint && o.Domain:
 		return c.renameDomainCheck(n)
@@ -242,7 +245,10 @@ func (c *command) renameAttribute(n *ast.Rename) error {
 		return sqlerr.New("42701", "column \"%s\" of relation \"%s\" already exists", n.To, t.Name)
 	}
 	t.Fields[i].Name = n.To
-	return c.Tx.ReplaceRelation(c.Ctx, t.Relation())
+	if err := c.Tx.ReplaceRelation(c.Ctx, t.Relation()); err != nil {
+		return err
+	}
+	return c.Reshape(t.OID, t.Fields, func(i int) int { return i })
 }
 
 func (c *command) renameTrigger(n *ast.Rename) error {

@@ -198,7 +198,7 @@ func (c *command) parameterDefault(f *catalog.Function, p *ast.Parameter, oid ty
 			return err
 		}
 	}
-	sql, err := storedsql.BindExpr(m, p.DefaultSQL, nil)
+	sql, err := storedsql.BindDefault(m, p.DefaultSQL, oid)
 	f.Defaults = append(f.Defaults, sql)
 	return err
 }

@@ -131,22 +131,6 @@ func undefinedType(n ast.TableName) *sqlerr.Error {
 	return sqlerr.New("42704", "type \"%s\" does not exist", name)
 }
 
-// uses reports whether values of one of the types hold values of another.
-func (c *command) uses(have []types.OID, oid types.OID) bool {
-	values := c.Meaning().Values
-	return slices.ContainsFunc(have, func(t types.OID) bool {
-		t = values.BaseType(t)
-		if elem := values.Elem(t); elem != 0 {
-			return c.uses([]types.OID{elem}, oid)
-		}
-		if t == oid {
-			return true
-		}
-		user := values.User(t)
-		return user != nil && slices.ContainsFunc(user.Fields, func(f types.Field) bool { return c.uses([]types.OID{f.Type}, oid) })
-	})
-}
-
 // alterComposite changes the attributes of a composite type that no table has.
 func (c *command) alterComposite(n *ast.AlterComposite) error {
 	t, err := c.findType(n.Type)
@@ -160,10 +144,10 @@ func (c *command) alterComposite(n *ast.AlterComposite) error {
 		return sqlerr.New("42809", "\"%s\" is not a composite type", t.Name)
 	}
 	for _, rel := range c.Tx.Relations() {
-		if rel.Table != nil && rel.HasRows() && c.uses(rel.Table.ColumnTypes(), t.OID) {
+		if rel.Table != nil && rel.HasRows() && c.Uses(rel.Table.ColumnTypes(), t.OID) {
 			i := slices.IndexFunc(rel.Table.Columns, func(col catalog.Column) bool { return col.Type == t.Array })
 			if i < 0 {
-				i = slices.IndexFunc(rel.Table.Columns, func(col catalog.Column) bool { return c.uses([]types.OID{col.Type}, t.OID) })
+				i = slices.IndexFunc(rel.Table.Columns, func(col catalog.Column) bool { return c.Uses([]types.OID{col.Type}, t.OID) })
 			}
 			return sqlerr.New("0A000", "cannot alter type \"%s\" because column \"%s.%s\" uses it", t.Name, rel.Name, rel.Table.Columns[i].Name)
 		}
@@ -173,6 +157,9 @@ func (c *command) alterComposite(n *ast.AlterComposite) error {
 		if err := c.alterAttribute(t, &n.Actions[i]); err != nil {
 			return err
 		}
+	}
+	if err := c.CheckMember(t.OID, t.Fields); err != nil {
+		return err
 	}
 	return c.Tx.ReplaceRelation(c.Ctx, t.Relation())
 }

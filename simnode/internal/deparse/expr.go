@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/anywriter/anywriter/simnode/internal/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/tree"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
@@ -74,7 +73,7 @@ func (w *writer) compound(e tree.Expr, implicit bool) {
 	case *tree.Array:
 		w.array(e.T, e.Items)
 	case *tree.Row:
-		w.function("ROW", e.Items)
+		w.row(e)
 	case *tree.RowCompare:
 		w.rowCompare(e)
 	case *tree.Collate:
@@ -94,6 +93,26 @@ func (w *writer) compound(e tree.Expr, implicit bool) {
 		w.wholeRow(e)
 	default:
 		w.queryExpr(e)
+	}
+}
+
+func (w *writer) row(e *tree.Row) {
+	w.put("ROW(")
+	for i, item := range e.Items {
+		w.comma(i)
+		w.item(item)
+	}
+	w.put(")")
+	if e.T != types.RecordOID {
+		w.put("::", w.typeName(e.T, types.NoTypmod))
+	}
+}
+
+// item writes an element of a list in which t.* alone would mean the columns of t.
+func (w *writer) item(e tree.Expr) {
+	w.expr(e, true)
+	if row, ok := e.(*tree.WholeRow); ok {
+		w.put("::", w.typeName(row.T, types.NoTypmod))
 	}
 }
 
@@ -135,10 +154,9 @@ func (w *writer) call(e *tree.Call) {
 	case e.Syntax && w.syntax(e):
 	default:
 		w.put(w.Namer.FunctionName(e.Fn.OID), "(")
-		p := pgdata.ProcByOID(e.Fn.OID)
 		for i, arg := range e.Args {
 			w.comma(i)
-			w.put(choose(p != nil && p.Variadic != 0 && p.Variadic != types.Any && i == len(e.Args)-1, "VARIADIC ", ""))
+			w.put(choose(e.Variadic && i == len(e.Args)-1, "VARIADIC ", ""))
 			w.expr(arg, true)
 		}
 		w.put(")")

@@ -2,12 +2,9 @@ package deparse
 
 import (
 	"cmp"
-	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
-	"github.com/anywriter/anywriter/simnode/internal/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/tree"
-	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
 // from writes an item of FROM.
@@ -93,7 +90,7 @@ func (w *writer) aliases(r *tree.Rel) {
 		} else {
 			w.name(c.Name)
 		}
-		if needsTypes(r) {
+		if len(r.Calls) == 1 && r.Calls[0].Defined && !rowsFrom(r) {
 			w.put(" ", w.typeName(c.Type, c.TypMod))
 		}
 	}
@@ -115,24 +112,24 @@ func (w *writer) values(rows [][]tree.Expr) {
 	}
 }
 
+// rowsFrom reports whether the functions of a relation can only be written with ROWS FROM.
+func rowsFrom(r *tree.Rel) bool { return len(r.Calls) > 1 || r.Ordinality && r.Calls[0].Defined }
+
 func (w *writer) calls(r *tree.Rel) {
-	w.put(choose(len(r.Calls) > 1, "ROWS FROM(", ""))
+	w.put(choose(rowsFrom(r), "ROWS FROM(", ""))
+	columns := r.Columns
 	for i, c := range r.Calls {
 		w.comma(i)
 		w.expr(c.Call, true)
+		if c.Defined && rowsFrom(r) {
+			for n, column := range columns[:c.Width] {
+				w.put(choose(n == 0, " AS (", ", "))
+				w.name(column.Name)
+				w.put(" ", w.typeName(column.Type, column.TypMod))
+			}
+			w.put(")")
+		}
+		columns = columns[c.Width:]
 	}
-	w.put(choose(len(r.Calls) > 1, ")", ""), choose(r.Ordinality, " WITH ORDINALITY", ""))
-}
-
-// needsTypes reports whether a function in FROM gets its columns from a definition list.
-func needsTypes(r *tree.Rel) bool {
-	if len(r.Calls) != 1 {
-		return false
-	}
-	call, ok := r.Calls[0].Call.(*tree.Call)
-	if !ok {
-		return false
-	}
-	p := pgdata.ProcByOID(call.Fn.OID)
-	return p != nil && p.Result == types.RecordOID && !strings.Contains(p.Modes, "o")
+	w.put(choose(rowsFrom(r), ")", ""), choose(r.Ordinality, " WITH ORDINALITY", ""))
 }

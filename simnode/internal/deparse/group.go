@@ -7,7 +7,10 @@ import (
 )
 
 func (w *writer) grouping(q *tree.Query) {
-	if len(q.Groups) == 0 {
+	if len(q.Groups) == 0 && q.Sets == nil {
+		if q.Grouped && len(q.Aggregates) == 0 && q.Having == nil {
+			w.clause("GROUP BY ()", 2, func() {})
+		}
 		return
 	}
 	if q.Sets != nil {
@@ -31,7 +34,7 @@ func (w *writer) grouping(q *tree.Query) {
 func (w *writer) aggregate(a *tree.Aggregate) {
 	within := false // WITHIN GROUP
 	if known := pgdata.ProcsNamed(a.Name); len(known) > 0 {
-		within = known[0].AggregateKind == 'o' || known[0].AggregateKind == 'h' && len(a.Direct) > 0
+		within = known[0].AggregateKind == 'o' || len(a.Direct) > 0
 	}
 	w.name(a.Name)
 	w.put("(")

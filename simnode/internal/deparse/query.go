@@ -8,6 +8,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/tree"
+	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
 // wide is PostgreSQL's PRETTYINDENT_STD: a clause is written so far to the left of what
@@ -129,7 +130,11 @@ func (w *writer) direction(desc, nullsFirst bool) {
 func (w *writer) key(e tree.Expr) {
 	e = w.resolve(e)
 	switch e := e.(type) {
-	case *tree.Column, *tree.Const:
+	case *tree.Const: // a bare number would be a position
+		w.constant(e.T, e.Value, false)
+		w.put("::", w.typeName(e.T, types.NoTypmod))
+		return
+	case *tree.Column:
 		w.expr(e, true)
 		return
 	case *tree.Call:
@@ -258,7 +263,7 @@ func (w *writer) target(e tree.Expr, name string) {
 	if c, ok := e.(*tree.Column); ok {
 		plain = w.columnName(c)
 	}
-	w.expr(e, true)
+	w.item(e)
 	if plain != name {
 		w.put(" AS ")
 		w.name(name)
@@ -320,7 +325,10 @@ func (w *writer) queryExpr(e tree.Expr) {
 			w.fail("an aggregate here")
 			return
 		}
-		w.aggregate(w.levels[len(w.levels)-1-e.Up].query.Aggregates[e.Index])
+		levels := w.levels
+		w.levels = slices.Clip(levels[:len(levels)-e.Up]) // its arguments belong to its own query
+		w.aggregate(w.here().query.Aggregates[e.Index])
+		w.levels = levels
 	case *tree.GroupingRef:
 		w.groups("GROUPING", e.Groups)
 	case *tree.WindowRef:

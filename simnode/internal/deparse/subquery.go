@@ -24,7 +24,7 @@ func (w *writer) subquery(e *tree.Subquery) {
 		w.put(choose(e.Not, "(NOT ", ""), "(EXISTS ")
 		w.inner(e.Query)
 		w.put(")", choose(e.Not, ")", ""))
-	case tree.SubAny, tree.SubAll:
+	case tree.SubAny, tree.SubAll, tree.SubCompare:
 		w.comparison(e)
 	default:
 		w.fail("this subquery")
@@ -32,15 +32,16 @@ func (w *writer) subquery(e *tree.Subquery) {
 }
 
 func (w *writer) comparison(e *tree.Subquery) {
-	if row, ok := e.Test.(*tree.RowCompare); ok && row.Op == "=" && e.Kind == tree.SubAny && !e.Not {
+	if row, ok := e.Test.(*tree.RowCompare); ok && !e.Not {
 		w.function("(", e.Left)
-		w.put(" IN ")
+		op := row.Op + map[tree.SubKind]string{tree.SubAny: " ANY", tree.SubAll: " ALL"}[e.Kind]
+		w.put(" ", choose(op == "= ANY", "IN", op), " ")
 		w.inner(e.Query)
 		w.put(")")
 		return
 	}
 	test, ok := e.Test.(*tree.Call)
-	if !ok || len(e.Left) != 1 || test.Op == "" {
+	if !ok || len(e.Left) != 1 || test.Op == "" || e.Kind == tree.SubCompare {
 		w.fail("this comparison with a subquery")
 		return
 	}

@@ -274,6 +274,9 @@ func (p *Program) run(r *run, emit func(types.Row) error) (string, error) {
 	}
 	tag, err := p.command.run(r, nil, emit)
 	if err == nil {
+		err = r.FinishCTEs()
+	}
+	if err == nil {
 		err = r.complete()
 	}
 	if err != nil {

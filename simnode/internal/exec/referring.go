@@ -1,8 +1,11 @@
 package exec
 
 import (
+	"cmp"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
@@ -32,13 +35,23 @@ func (r *run) leave(t *catalog.Table, old, row types.Row) error {
 			if err != nil {
 				return err
 			}
-			if nulls(ref.referred, old) > 0 || row != nil && sameKey(t, ref.referred, old, row) {
+			if nulls(ref.referred, old) > 0 || row != nil && ref.keeps(old, row) {
 				continue
 			}
 			r.leaveOne(ref, old, row)
 		}
 	}
 	return nil
+}
+
+// keeps reports whether an update of the parent leaves its key alone. For an action, an equal
+// value in another form is a change: 1.0 to 1.00, or the case of a citext.
+func (ref *reference) keeps(old, row types.Row) bool {
+	respelled := func(c int) bool {
+		t := ref.parent.Columns[c].Type
+		return types.FormatText(t, old[c], time.UTC) != types.FormatText(t, row[c], time.UTC)
+	}
+	return sameKey(ref.parent, ref.referred, old, row) && (ref.OnUpdate == catalog.NoAction || !slices.ContainsFunc(ref.referred, respelled))
 }
 
 func (r *run) leaveOne(ref *reference, old, row types.Row) {
@@ -90,11 +103,11 @@ func (r *run) cascade(ref *reference, old, row types.Row) error {
 	var set []string
 	var params []types.Datum
 	for i, c := range ref.Columns {
-		d, ok := convert(row[ref.referred[i]], &ref.parent.Columns[ref.referred[i]], &ref.child.Columns[c], r.Values)
-		if !ok { // the error that the assignment gives
-			_, err := types.Cast(row[ref.referred[i]], ref.parent.Columns[ref.referred[i]].Type, ref.child.Columns[c].Type,
-				types.NoTypmod, types.Assignment, r.Values)
-			return err
+		from, to := &ref.parent.Columns[ref.referred[i]], &ref.child.Columns[c]
+		d, ok := convert(row[ref.referred[i]], from, to, r.Values)
+		if !ok { // no child can have the new key
+			_, err := types.Cast(row[ref.referred[i]], from.Type, to.Type, types.NoTypmod, types.Assignment, r.Values)
+			return cmp.Or(err, r.mustHaveNone(ref, old, false))
 		}
 		params = append(params, d)
 		set = append(set, catalog.QuoteIdentifier(ref.child.Columns[c].Name)+" = $"+strconv.Itoa(len(ref.Columns)+i+1))

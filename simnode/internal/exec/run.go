@@ -28,7 +28,10 @@ type run struct {
 }
 
 // queue is what runs when a statement is complete, in order.
-type queue struct{ list []func() error }
+type queue struct {
+	list    []func() error
+	batches []*batch // that are open
+}
 
 func (q *queue) add(f func() error) { q.list = append(q.list, f) }
 

@@ -84,7 +84,16 @@ func concerns(g *catalog.Trigger, set []assignment) bool {
 type firing struct {
 	*hooks
 	*run
+	*batch
+}
+
+// batch is what one statement does to one table by one event, with its commands in WITH and the
+// actions of its foreign keys. Statement triggers fire once for it. It is closed when a trigger
+// has seen its transition tables.
+type batch struct {
+	first         *hooks // of the command that began it
 	oldRows, rows []types.Row
+	commands      int // that have ended
 }
 
 // begin fires the triggers before a statement.
@@ -92,7 +101,13 @@ func (h *hooks) begin(r *run) (*firing, error) {
 	if h == nil {
 		return nil, nil
 	}
-	f := &firing{hooks: h, run: r}
+	for _, b := range r.queue.batches {
+		if b.first.table.OID == h.table.OID && b.first.event == h.event {
+			return &firing{h, r, b}, nil
+		}
+	}
+	f := &firing{h, r, &batch{first: h}}
+	r.queue.batches = append(r.queue.batches, f.batch)
 	for _, g := range h.beforeAll {
 		if _, _, err := f.call(&TriggerEvent{Trigger: g, Table: h.table, Event: h.event}); err != nil {
 			return nil, err
@@ -191,7 +206,14 @@ func (f *firing) later(e *TriggerEvent) error {
 		})
 		return nil
 	}
+	ended := f.commands
 	f.queue.add(func() error {
+		if !e.Trigger.EachRow && f.commands != ended {
+			return nil // a later command of the batch has queued it again
+		}
+		if e.Trigger.Old != "" || e.Trigger.New != "" {
+			f.queue.batches = slices.DeleteFunc(f.queue.batches, func(b *batch) bool { return b == f.batch })
+		}
 		e.OldRows, e.NewRows = f.oldRows, f.rows
 		_, _, err := f.call(e)
 		return err
@@ -204,6 +226,7 @@ func (f *firing) done() error {
 	if f == nil {
 		return nil
 	}
+	f.commands++
 	for _, g := range f.afterAll {
 		if err := f.later(&TriggerEvent{Trigger: g, Table: f.table, Event: f.event}); err != nil {
 			return err
@@ -225,7 +248,7 @@ func FireTruncate(ctx context.Context, env *Env, tx *mvcc.Txn, t *catalog.Table,
 		_, err := h.begin(r)
 		return err
 	}
-	if err := (&firing{hooks: h, run: r}).done(); err != nil {
+	if err := (&firing{h, r, &batch{}}).done(); err != nil {
 		return err
 	}
 	return r.complete()

@@ -15,6 +15,21 @@ import (
 
 var _ catalog.Reader = (*Txn)(nil)
 
+// CommittedRelation finds a descriptor in the snapshot, without the transaction's own DDL. It
+// returns nil if there is none.
+func (t *Txn) CommittedRelation(oid uint32) *catalog.Relation {
+	return t.committedByKey(relationKey(oid))
+}
+
+func (t *Txn) committedByKey(key message.Key) *catalog.Relation {
+	if entry := t.store.table(catalog.RelationsOID).find(key); entry != nil {
+		if v := entry.at(t.snapshot); v != nil {
+			return v.rel
+		}
+	}
+	return nil
+}
+
 // RelationByOID finds a descriptor as the transaction sees it: its own DDL, even of
 // the running command, else its snapshot.
 func (t *Txn) RelationByOID(oid uint32) (*catalog.Relation, bool) {
@@ -42,14 +57,8 @@ func (t *Txn) relationByKey(key message.Key) (*catalog.Relation, bool) {
 	if r := t.ownRowOf(catalog.RelationsOID, key); r != nil {
 		return r.latest().rel, r.latest().rel != nil
 	}
-	entry := t.store.table(catalog.RelationsOID).find(key)
-	if entry == nil {
-		return nil, false
-	}
-	if v := entry.at(t.snapshot); v != nil {
-		return v.rel, true
-	}
-	return nil, false
+	rel := t.committedByKey(key)
+	return rel, rel != nil
 }
 
 // RelationByName finds a descriptor by its name in a space (catalog.Space), as

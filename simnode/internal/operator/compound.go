@@ -26,6 +26,9 @@ func (c *Compiler) compound(e tree.Expr) Eval {
 		}
 	case *tree.WholeRow:
 		rel, up, fields := e.Rel, e.Up, e.Fields
+		if e.Present != nil {
+			fields = e.Present
+		}
 		return func(f *Frame) (types.Datum, error) {
 			row := f.up(up).Rows[rel]
 			if row == nil {

@@ -1,6 +1,8 @@
 package operator
 
 import (
+	"slices"
+
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/tree"
@@ -75,8 +77,8 @@ type cteRows struct {
 	running bool
 }
 
-// BeginCTEs makes the queries of WITH known. Those that write run at once, as all of
-// them must, once.
+// BeginCTEs makes the queries of WITH known. Those that write run at once if their rows are
+// read, and otherwise in FinishCTEs.
 func (f *Frame) BeginCTEs(ctes With) error {
 	if ctes == nil {
 		return nil
@@ -88,6 +90,10 @@ func (f *Frame) BeginCTEs(ctes With) error {
 		if c.command == nil {
 			continue
 		}
+		if c.of.Uses == 0 {
+			f.unread = append(f.unread, func() error { return c.command(f, func(types.Row) error { return nil }) })
+			continue
+		}
 		if err := c.command(f, func(row types.Row) error {
 			state.rows = append(state.rows, row)
 			return nil
@@ -95,6 +101,17 @@ func (f *Frame) BeginCTEs(ctes With) error {
 			return err
 		}
 		state.done = true
+	}
+	return nil
+}
+
+// FinishCTEs runs the commands of WITH whose rows nothing reads. As in PostgreSQL they follow the
+// main command, the last one first. The order shows where two of them write the same row or key.
+func (r *Run) FinishCTEs() error {
+	for _, command := range slices.Backward(r.unread) {
+		if err := command(); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -26,7 +26,8 @@ type Run struct {
 	Params  []types.Datum
 	Slots   []types.Datum // held values
 	// kept has the results of queries that depend on no row around them.
-	kept map[*Subquery]*keptRows
+	kept   map[*Subquery]*keptRows
+	unread []func() error // see FinishCTEs
 	// lookups and lists have the hash tables that are built once for a statement.
 	lookups map[*lookup]*lookupTable
 	lists   map[*list]*keySet

@@ -178,7 +178,8 @@ func (u *User) RequireColumns(t *catalog.Table, right string, columns []string) 
 			return table.Denied()
 		}
 	}
-	if !some {
+	system := func(name string) bool { _, ok := t.Column(name); return !ok }
+	if !some || slices.ContainsFunc(columns, system) {
 		return table.Denied()
 	}
 	return nil

@@ -4,17 +4,17 @@ import "unicode"
 
 // goClasses are the classes in the syntax of package regexp, without the brackets.
 var goClasses = map[string]string{
-	"alnum": `\p{L}\p{N}`, "alpha": `\p{L}`, "blank": ` \t`, "cntrl": `\p{Cc}`, "digit": `0-9`,
+	"alnum": `\p{L}\p{Nd}\p{Nl}`, "alpha": `\p{L}`, "blank": ` \t`, "cntrl": `\p{Cc}`, "digit": `0-9`,
 	"graph": `\p{L}\p{M}\p{N}\p{P}\p{S}`, "lower": `\p{Ll}`, "print": ` \p{L}\p{M}\p{N}\p{P}\p{S}`,
 	"punct": `\p{P}\p{S}`, "space": `\t-\r \x{85}\x{2000}-\x{2006}\x{2008}-\x{200a}\x{2028}\x{2029}\x{205f}\x{3000}\x{1680}`,
-	"upper": `\p{Lu}`, "xdigit": `0-9A-Fa-f`, "word": `\p{L}\p{N}_`, "ascii": `\x00-\x7f`,
+	"upper": `\p{Lu}`, "xdigit": `0-9A-Fa-f`, "word": `\p{L}\p{Nd}\p{Nl}_`, "ascii": `\x00-\x7f`,
 }
 
 // isIn reports whether a character is in a class, as in a locale of Unicode.
 func isIn(class string, c rune) bool {
 	switch class {
 	case "alnum":
-		return unicode.IsLetter(c) || unicode.IsNumber(c)
+		return unicode.In(c, unicode.L, unicode.Nd, unicode.Nl)
 	case "alpha":
 		return unicode.IsLetter(c)
 	case "blank":

@@ -166,6 +166,17 @@ func (a *activation) transition(name string) []types.Row {
 	return a.trigger.OldRows
 }
 
+// concurrently reports whether a statement is an index command that needs its own transactions.
+func concurrently(s ast.Statement) bool {
+	switch n := s.Node.(type) {
+	case *ast.CreateIndex:
+		return n.Concurrently
+	case *ast.DropIndex:
+		return n.Concurrently
+	}
+	return false
+}
+
 // prepare makes a statement ready to run and gives the values that it reads.
 func (a *activation) prepare(s *statement) (params []types.Datum, err error) {
 	params, fits := a.params(s)
@@ -184,6 +195,9 @@ func (a *activation) prepare(s *statement) (params []types.Datum, err error) {
 
 // ready is exec.Ready inside a function. renew also makes the statement's first program.
 func (a *activation) ready(s *statement, renew func() (exec.Statement, error)) error {
+	if concurrently(s.node) {
+		return sqlerr.New("25001", "%s CONCURRENTLY cannot be executed from a function", commandName(s.node))
+	}
 	if s.program == nil {
 		if _, err := renew(); err != nil {
 			return err

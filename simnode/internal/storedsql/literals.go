@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/analyze"
+	"github.com/anywriter/anywriter/simnode/internal/builtin"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
@@ -20,8 +21,47 @@ type Literals struct {
 	Change func(of types.OID, value types.Datum) types.Datum
 }
 
-// InTable rewrites all SQL of a table, whose descriptor is the caller's own copy.
-func (l Literals) InTable(t *catalog.Table) {
+// In rewrites the SQL of a descriptor, which is the caller's own copy. Bodies of functions stay.
+func (l Literals) In(rel *catalog.Relation) {
+	switch {
+	case rel.Table != nil:
+		l.inTable(rel.Table)
+	case rel.Type != nil:
+		t := rel.Type
+		l.InExpr(&t.Default, t.Base, nil)
+		for i := range t.Checks {
+			l.InExpr(&t.Checks[i].SQL, 0, keptColumns(nil, builtin.Kept{Value: t.Base}), "")
+		}
+	case rel.Functions != nil:
+		for _, f := range rel.Functions.All {
+			for i := range f.Defaults {
+				l.InExpr(&f.Defaults[i], f.Args[len(f.Args)-len(f.Defaults)+i], nil)
+			}
+		}
+	}
+}
+
+// inBounds rewrites the bounds of a partition, which have the types of its parent's keys.
+func (l Literals) inBounds(t *catalog.Table) {
+	parent, ok := l.Context.Catalog.RelationByOID(t.Parents[0])
+	if !ok {
+		return
+	}
+	b, keys := t.Partition.Bounds, parent.Table.Partition.Keys
+	for _, values := range [][]string{b.In, b.From, b.To} {
+		for i := range values {
+			if key, err := overRows(l.Context, keys[i%len(keys)], 0, parent.Table, ""); err == nil {
+				l.InExpr(&values[i], key.Type(), nil)
+			}
+		}
+	}
+	t.Partition.Bound = b.String()
+}
+
+func (l Literals) inTable(t *catalog.Table) {
+	if t.IsPart() {
+		l.inBounds(t)
+	}
 	for i, c := range t.Columns {
 		l.InExpr(&t.Columns[i].Default, c.Type, t)
 		l.InExpr(&t.Columns[i].Generated, c.Type, t, "")
@@ -47,15 +87,7 @@ func (l Literals) InTable(t *catalog.Table) {
 
 // InExpr rewrites an expression over rows of t that is assigned to type to, if that isn't 0.
 func (l Literals) InExpr(text *string, to types.OID, t *catalog.Table, aliases ...string) {
-	l.rewrite(text, exprOffset, func(c analyze.Context) {
-		e, err := analyze.ParseExpr(c, *text)
-		if err != nil {
-			return
-		}
-		if x, _, err := analyze.OverRows(c, e, t, aliases...); err == nil && to != 0 {
-			_, _ = analyze.Assign(c, x, to, types.NoTypmod, "", e)
-		}
-	})
+	l.rewrite(text, exprOffset, func(c analyze.Context) { _, _ = overRows(c, *text, to, t, aliases...) })
 }
 
 func (l Literals) inQuery(v *catalog.View) {
@@ -71,15 +103,19 @@ func (l Literals) rewrite(text *string, offset int, analyse func(analyze.Context
 		return
 	}
 	found, c := map[int]string{}, l.Context
-	c.Literal = func(position int32, of types.OID, value types.Datum) {
-		found[int(position)-offset-1] = types.FormatText(of, l.Change(of, value), time.UTC)
+	c.Literal = func(position int32, _ string, of types.OID, value types.Datum) {
+		if of >= catalog.FirstUserOID {
+			found[int(position)-offset-1] = types.FormatText(of, l.Change(of, value), time.UTC)
+		}
 	}
 	analyse(c)
 	chars := []rune(*text)
 	for _, from := range slices.Backward(slices.Sorted(maps.Keys(found))) {
 		if from >= 0 && from < len(chars) && chars[from] == '\'' {
-			chars = slices.Concat(chars[:from], []rune("'"+strings.ReplaceAll(found[from], "'", "''")+"'"), chars[from+nameLength(chars[from:]):])
+			chars = slices.Concat(chars[:from], []rune(quote(found[from])), chars[from+nameLength(chars[from:]):])
 		}
 	}
 	*text = string(chars)
 }
+
+func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "'" }

@@ -43,7 +43,10 @@ type WholeRow struct {
 	Rel    int
 	Up     int
 	Fields []types.Field
-	At     int32
+	// Present is set in a view, where Fields are the columns of the time when it was made. The
+	// value has the present ones.
+	Present []types.Field
+	At      int32
 }
 
 // Call is a call of a function or an operator.
@@ -57,6 +60,8 @@ type Call struct {
 	// Syntax is set if it was written in the standard's words, such as EXTRACT(… FROM …).
 	Keyword string
 	Syntax  bool
+	// Variadic says that the last argument is the array of a variadic parameter.
+	Variadic bool
 	// Sets is true for a function that returns a set.
 	Sets   bool
 	Fields []types.Field // of a result that is a composite or a record

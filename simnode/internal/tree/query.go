@@ -77,9 +77,10 @@ type Rel struct {
 // FromCall is a function in FROM. Width is how many columns it gives: a result that is a
 // composite is taken apart if Spread is set.
 type FromCall struct {
-	Call   Expr
-	Width  int
-	Spread bool
+	Call    Expr
+	Width   int
+	Spread  bool
+	Defined bool // its columns come from a definition list
 }
 
 // CTE is a query of WITH. One of Query and Command is set.

@@ -1,6 +1,7 @@
 package types
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/pgdata"
@@ -19,6 +20,8 @@ type UserTypes interface {
 type UserType struct {
 	Info
 	Labels []Enum // of an enum, in order
+	// Uncommitted are the orders of the labels that this transaction has added, and may not use.
+	Uncommitted []float32
 	// Base is what a domain is made of in the end: never a domain.
 	Base   OID
 	TypMod int32
@@ -125,6 +128,10 @@ func parseUser(t *UserType, s string, env Env) (Datum, error) {
 		return parseArray(t.OID, t.Elem, s, env)
 	case t.Kind == 'e':
 		for _, l := range t.Labels {
+			if l.Label == s && slices.Contains(t.Uncommitted, l.Order) {
+				return nil, sqlerr.New("55P04", "unsafe use of new value \"%s\" of enum type %s", s, t.SQLName).
+					WithHint("New enum values must be committed before they can be used.")
+			}
 			if l.Label == s {
 				return l, nil
 			}

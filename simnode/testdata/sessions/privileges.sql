@@ -166,3 +166,22 @@ grant execute on t to ann
 grant select on t to public with grant option
 
 drop owned by ann, rob, team; drop role ann, rob, team; drop schema vault cascade
+
+-- Sequences of columns and new names of functions need CREATE. System columns need SELECT on the table.
+create role cy; grant usage on schema public to cy; create table cys (n int not null); alter table cys owner to cy; create function cyf() returns int return 1; alter function cyf owner to cy
+
+create table partly (n int); grant select (n), delete on partly to cy; set role cy
+
+alter table cys add s serial
+
+alter table cys alter n add generated always as identity
+
+alter function cyf rename to cyg
+
+select tableoid from partly
+
+delete from partly returning ctid
+
+select n from partly; select tableoid from cys
+
+reset role; drop owned by cy; drop role cy

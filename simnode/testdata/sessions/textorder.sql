@@ -4,3 +4,5 @@ select q from unnest('{a,b,c,d,zz,ab,é,cat,dog,a&b,b&a,a|b,!a,!b,!!a,a<->b,a<2>
 select 'a:A'::tsquery = 'a:*'
 
 select w, to_tsvector('french', w) from string_to_table('aiguë aiguës ambiguë ambiguïté ambiguïtés canoë canoës noël maïs haïr haïssait haïe naïf naïve naïvement naïveté égoïsme égoïstes héroïque héroïquement héroïne archaïque archaïsme laïcité laïque coïncidence inouï inouïes ouïe aïeul mosaïques judaïsme exiguïté ciguë israël astéroïdes bonsaïs paranoïaque', ' ') w
+
+select collation for ('a' collate "C"), '²' ~ '\w', '½' ~ '(?=.)[[:alnum:]]'

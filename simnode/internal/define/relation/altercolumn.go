@@ -2,10 +2,12 @@ package relation
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/analyze"
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/builtin"
+	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
 
@@ -150,7 +152,18 @@ func (d *draft) alterType(i int, a *ast.AlterCommand) error {
 	if users := d.policiesReading(i); len(users) > 0 {
 		return sqlerr.New("0A000", "cannot alter type of a column used in a policy definition").WithDetail("%s depends on column \"%s\"", users[0], c.Name)
 	}
+	if slices.ContainsFunc(d.Triggers, func(g catalog.Trigger) bool { return d.triggerNeeds(g, i) }) {
+		return sqlerr.New("0A000", "cannot alter type of a column used in a trigger definition")
+	}
+	if rel, ok := d.Tx.RelationByOID(c.Serial); ok && c.Identity != 0 {
+		if err := d.changeSequence(rel.Sequence, []ast.SequenceOption{{Name: "as", Type: a.Column.Type}}, "identity column"); err != nil {
+			return err
+		}
+	}
 	d.keepTypes(c.Name)
+	if err := d.keepDefaultType(c); err != nil {
+		return err
+	}
 	c.Type, c.TypMod, c.Collation = oid, typmod, a.Column.Collation.Name
 	d.fills[i].cast, d.fills[i].using, d.moved = true, a.Using, true
 	if c.Generated != "" {
@@ -165,7 +178,7 @@ func (d *draft) alterType(i int, a *ast.AlterCommand) error {
 				c.Name, d.Meaning().Values.Format(oid, typmod))
 		}
 	}
-	if err := d.retypeIndexes(); err != nil {
+	if err := d.retypeIndexes(i); err != nil {
 		return err
 	}
 	return d.recheckKeys(i)
@@ -188,10 +201,32 @@ func (d *draft) keepTypes(column string) {
 	}
 }
 
-// retypeIndexes looks at the types of the expressions in indexes anew.
-func (d *draft) retypeIndexes() error {
+// keepDefaultType does the same for a default that is a bare literal.
+func (d *draft) keepDefaultType(c *catalog.Column) error {
+	if !strings.HasPrefix(c.Default, "'") || !strings.HasSuffix(c.Default, "'") {
+		return nil
+	}
+	e, err := d.Env.Describe(builtin.Kept{SQL: c.Default, To: c.Type, TypMod: c.TypMod})
+	if err == nil {
+		c.Default, err = d.plainSQL(e.SQL)
+	}
+	return err
+}
+
+// retypeIndexes looks at the types of the expressions in indexes anew, and at the operator classes
+// of a column.
+func (d *draft) retypeIndexes(column int) error {
 	for n := range d.Indexes {
 		ix := &d.Indexes[n]
+		if key := slices.Index(ix.Columns, column); key >= 0 {
+			var class ast.Name
+			if key < len(ix.Classes) {
+				class.Name = ix.Classes[key]
+			}
+			if _, err := d.opClass(&newIndex{Index: *ix}, class, d.Columns[column].Type); err != nil {
+				return err
+			}
+		}
 		for i, text := range ix.Exprs {
 			e, err := analyze.ParseExpr(d.Meaning(), text)
 			if err != nil {

@@ -138,7 +138,7 @@ func (d *draft) setDefault(i int, e ast.Expr, text string) error {
 	if err != nil {
 		return err
 	}
-	if text, err = storedsql.BindExpr(d.Meaning(), text, nil); err != nil {
+	if text, err = storedsql.BindDefault(d.Meaning(), text, column.Type); err != nil {
 		return err
 	}
 	column.Default, column.Serial = text, 0

@@ -106,6 +106,16 @@ func clone(t *catalog.Table) (*catalog.Table, error) {
 
 // store writes the changed descriptor down, and the rows if their form has changed.
 func (d *draft) store() error {
+	if err := d.CheckMember(d.RowType, d.Fields()); err != nil {
+		return err
+	}
+	if d.Partition != nil { // the partitions get its columns
+		for _, part := range d.AllParts(d.Tx) {
+			if err := d.CheckMember(part.RowType, d.Fields()); err != nil {
+				return err
+			}
+		}
+	}
 	if d.moved {
 		oid, err := d.NextOID()
 		if err != nil {
@@ -133,6 +143,9 @@ func (d *draft) store() error {
 	}
 	d.Table = rel.Table
 	if err := d.ownSequences(); err != nil {
+		return err
+	}
+	if err := d.reshapeHeld(); err != nil {
 		return err
 	}
 	return d.rows()

@@ -46,6 +46,11 @@ func (d *draft) dropColumn(a *ast.AlterCommand) error {
 			cascade = append(cascade, user.String())
 		}
 	}
+	for _, g := range d.Triggers {
+		if what := fmt.Sprintf("trigger %s on table %s", g.Name, d.Name); d.triggerNeeds(g, i) {
+			lines, cascade = append(lines, fmt.Sprintf("%s depends on column %s of table %s", what, a.Name, d.Name)), append(cascade, what)
+		}
+	}
 	views := d.readers(d.OID, d.Number(i), fmt.Sprintf("column %s of %s", a.Name, d.Env.Path.Describe(d.Tx, d.Relation())))
 	for _, v := range views {
 		lines, cascade = append(lines, v.what+" depends on "+v.on), append(cascade, v.what)
@@ -65,11 +70,6 @@ func (d *draft) dropColumn(a *ast.AlterCommand) error {
 			return err
 		}
 	}
-	d.Checks = slices.DeleteFunc(d.Checks, func(c catalog.Check) bool { return d.names(c.SQL, a.Name) })
-	d.ForeignKeys = slices.DeleteFunc(d.ForeignKeys, func(fk catalog.ForeignKey) bool { return slices.Contains(fk.Columns, i) })
-	if serial := d.Columns[i].Serial; serial != 0 {
-		d.dropped = append(d.dropped, serial)
-	}
 	d.removeColumn(i)
 	for _, name := range also {
 		if err := d.dropColumn(&ast.AlterCommand{Name: name, Cascade: true}); err != nil {
@@ -79,6 +79,11 @@ func (d *draft) dropColumn(a *ast.AlterCommand) error {
 	return nil
 }
 
+// triggerNeeds reports whether a trigger names a column, in UPDATE OF or in WHEN.
+func (d *draft) triggerNeeds(g catalog.Trigger, column int) bool {
+	return slices.Contains(g.Columns, column) || d.names(g.When, d.Columns[column].Name)
+}
+
 // indexNeeds reports whether an index can't be without a column.
 func (d *draft) indexNeeds(ix *catalog.Index, column int) bool {
 	name := d.Columns[column].Name
@@ -86,8 +91,15 @@ func (d *draft) indexNeeds(ix *catalog.Index, column int) bool {
 		slices.ContainsFunc(ix.Exprs, func(text string) bool { return d.names(text, name) })
 }
 
-// removeColumn takes a column out; all places that count columns move up.
+// removeColumn takes a column out with its constraints, triggers and sequence. All places that
+// count columns move up.
 func (d *draft) removeColumn(i int) {
+	d.Triggers = slices.DeleteFunc(d.Triggers, func(g catalog.Trigger) bool { return d.triggerNeeds(g, i) })
+	d.Checks = slices.DeleteFunc(d.Checks, func(c catalog.Check) bool { return d.names(c.SQL, d.Columns[i].Name) })
+	d.ForeignKeys = slices.DeleteFunc(d.ForeignKeys, func(fk catalog.ForeignKey) bool { return slices.Contains(fk.Columns, i) })
+	if serial := d.Columns[i].Serial; serial != 0 {
+		d.dropped = append(d.dropped, serial)
+	}
 	for n := range d.Columns {
 		d.Columns[n].Num = d.Number(n)
 		d.LastNumber = max(d.LastNumber, d.Number(n))
@@ -108,7 +120,6 @@ func (d *draft) removeColumn(i int) {
 		up(d.ForeignKeys[n].SetColumns)
 	}
 	for n := range d.Triggers {
-		d.Triggers[n].Columns = slices.DeleteFunc(d.Triggers[n].Columns, func(c int) bool { return c == i })
 		up(d.Triggers[n].Columns)
 	}
 	d.Columns, d.fills = slices.Delete(d.Columns, i, i+1), slices.Delete(d.fills, i, i+1)

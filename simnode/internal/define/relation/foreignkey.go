@@ -18,6 +18,8 @@ func (d *draft) addForeignKey(k *ast.Constraint) error {
 		return err
 	}
 	switch temporary := catalog.IsTemporary(d.Schema); {
+	case parent.Unlogged && !d.Unlogged && !temporary:
+		return sqlerr.New("42P16", "constraints on permanent tables may reference only permanent tables")
 	case temporary == catalog.IsTemporary(parent.Schema):
 	case temporary:
 		return sqlerr.New("42P16", "constraints on temporary tables may reference only temporary tables")

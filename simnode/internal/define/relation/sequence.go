@@ -251,6 +251,9 @@ func (c *Command) own(s *catalog.Sequence, column []string) error {
 
 // addSequence makes the sequence of a serial or identity column, and ties the column to it.
 func (d *draft) addSequence(i int, options []ast.SequenceOption) error {
+	if err := d.User().RequireSchema(d.Schema, "C"); err != nil {
+		return err
+	}
 	oid, err := d.NextOID()
 	if err != nil {
 		return err

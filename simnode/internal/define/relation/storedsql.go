@@ -10,7 +10,6 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/storedsql"
 	"github.com/anywriter/anywriter/simnode/internal/tree"
-	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
 // A table keeps the expressions of its checks, indexes and generated columns as SQL, which
@@ -56,37 +55,9 @@ func depends(x tree.Expr) bool {
 
 // names reports whether a stored expression names a column.
 func (c *Command) names(text, column string) bool {
-	if text == "" || !strings.Contains(text, column) {
+	if text == "" || !strings.Contains(text, strings.ReplaceAll(column, `"`, `""`)) {
 		return false
 	}
 	refs, err := storedsql.ColumnRefs(c.Meaning(), text)
 	return err == nil && slices.ContainsFunc(refs, func(r *ast.ColumnRef) bool { return r.Name == column })
-}
-
-// Rewrite stores a table's descriptor with other SQL, and all its rows anew after change has had
-// their values. Columns and indexes stay as they are.
-func (c *Command) Rewrite(next *catalog.Table, change func(of types.OID, value types.Datum) types.Datum) error {
-	t, err := c.LockTable(next)
-	if err != nil {
-		return err
-	}
-	if t.Kind() == catalog.KindView {
-		return c.Tx.ReplaceTable(c.Ctx, next)
-	}
-	var rows []types.Row
-	for _, row := range c.Tx.Scan(t, false) {
-		row = slices.Clone(row)
-		for i := range row {
-			row[i] = change(t.Columns[i].Type, row[i])
-		}
-		rows = append(rows, row)
-	}
-	changed := *next
-	if changed.Storage, err = c.NextOID(); err != nil {
-		return err
-	}
-	if err := c.Tx.ReplaceTable(c.Ctx, &changed); err != nil {
-		return err
-	}
-	return c.insertAll(t.OID, rows)
 }

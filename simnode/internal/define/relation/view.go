@@ -50,6 +50,9 @@ func (c *Command) queried(name ast.TableName, p *ast.Persistence, columns []tree
 		if i < len(names) {
 			column.Name = names[i]
 		}
+		if column.Type == types.RecordOID {
+			return nil, sqlerr.New("42P16", "column \"%s\" has pseudo-type record", column.Name)
+		}
 		if _, twice := t.Column(column.Name); twice {
 			return nil, sqlerr.New("42701", "column \"%s\" specified more than once", column.Name)
 		}
@@ -115,6 +118,9 @@ func (c *Command) replaceView(old, t *catalog.Table) error {
 			return sqlerr.New("42P16", "cannot change data type of view column \"%s\" from %s to %s",
 				was.Name, values.Format(was.Type, was.TypMod), values.Format(is.Type, is.TypMod))
 		}
+	}
+	if err := c.CheckMember(old.RowType, t.Fields()); err != nil {
+		return err
 	}
 	changed := *old
 	changed.Columns = append(slices.Clone(old.Columns), t.Columns[len(old.Columns):]...)

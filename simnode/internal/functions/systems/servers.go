@@ -103,6 +103,9 @@ func collationFor(call builtin.Call) builtin.Code {
 	if t == nil || t.Collation == 0 {
 		return always(nil)
 	}
+	if call.Bytes {
+		return always(`"C"`)
+	}
 	name := pgdata.NamesOf("pg_collation").ByOID[t.Collation]
 	return always(catalog.QuoteIdentifier(name))
 }
