@@ -85,6 +85,7 @@ select id from orders order by created desc, id limit 5
 select id from orders where created < date '2020-01-02'
 select id from orders where due <= timestamptz '2020-01-01 05:00Z'
 select id from orders where paid is null
+select id from orders where created = date '2020-01-02' or timestamp '2020-01-09' = paid
 select * from notes where body = 'note 7'
 select id from orders where id = 7 or user_id = 9
 select id from orders where (null::int is null or id = null) and (7 is null or user_id = 7)

@@ -177,6 +177,10 @@ func (a *activation) changeItem(
 	if len(at) != len(array.Dims) {
 		return nil, sqlerr.New("2202E", "wrong number of array subscripts")
 	}
+	if len(at) == 1 && len(array.Items) > 0 && int(at[0]) == int(array.Dims[0].Lower)+len(array.Items) {
+		item, err := a.change(nil, elem, nil, steps, d, from, name)
+		return array.Appended(item), err
+	}
 	out, place, err := grown(array, at)
 	if err != nil {
 		return nil, err

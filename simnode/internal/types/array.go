@@ -2,6 +2,7 @@ package types
 
 import (
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
@@ -11,6 +12,28 @@ type Array struct {
 	Elem  OID
 	Dims  []Dim // none for an empty array
 	Items []Datum
+	room  *room // see Appended; may be nil
+}
+
+// room is the memory of the items of several arrays, each the beginning of the next.
+type room struct {
+	items []Datum
+	used  atomic.Int64
+}
+
+// Appended returns an array of one dimension with one more element. The first call on an array
+// takes the free place after its items, so that a loop of appends takes linear time. It is safe
+// for concurrent use.
+func (a *Array) Appended(d Datum) *Array {
+	n, r := len(a.Items), a.room
+	// A copy of an Array may have got other items.
+	if r == nil || n >= len(r.items) || &r.items[0] != &a.Items[0] || !r.used.CompareAndSwap(int64(n), int64(n+1)) {
+		r = &room{items: make([]Datum, n+1+n/4)}
+		copy(r.items, a.Items)
+		r.used.Store(int64(n + 1))
+	}
+	r.items[n] = d
+	return &Array{Elem: a.Elem, Dims: []Dim{{int32(n + 1), a.Dims[0].Lower}}, Items: r.items[: n+1 : n+1], room: r}
 }
 
 // Dim is one dimension of an array.

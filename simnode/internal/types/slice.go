@@ -88,6 +88,9 @@ func (a *Array) With(subscripts []Datum, d Datum) (*Array, error) {
 		return nil, errSubscripts()
 	}
 	if len(bounds) == 1 {
+		if dim := a.Dims[0]; int64(bounds[0]) == int64(dim.Lower)+int64(dim.Length) && bounds[0] < MaxArrayItems {
+			return a.Appended(d), nil
+		}
 		return a.spliced(bounds[0], bounds[0], []Datum{d})
 	}
 	out := &Array{Elem: a.Elem, Dims: a.Dims, Items: append([]Datum(nil), a.Items...)}

@@ -63,13 +63,10 @@ func extend(elem types.OID, a *types.Array, d types.Datum, front bool) (types.Da
 	if front && dim.Lower == math.MinInt32 || !front && int64(dim.Lower)+int64(dim.Length) > math.MaxInt32 {
 		return nil, types.OutOfRange(types.Int4)
 	}
-	out := &types.Array{Elem: elem, Dims: []types.Dim{{Length: dim.Length + 1, Lower: dim.Lower}}}
-	if front {
-		out.Items = append([]types.Datum{d}, a.Items...)
-	} else {
-		out.Items = append(slices.Clip(a.Items), d)
+	if !front {
+		return a.Appended(d), nil
 	}
-	return out, nil
+	return &types.Array{Elem: elem, Dims: []types.Dim{{Length: dim.Length + 1, Lower: dim.Lower}}, Items: append([]types.Datum{d}, a.Items...)}, nil
 }
 
 func incompatible(detail string, args ...any) error {
