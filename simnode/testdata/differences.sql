@@ -170,6 +170,11 @@ table part_of
 -- Differs: an SQL-standard body is text too, so its literals are read with the caller's settings.
 select birthday()
 
+create text search configuration mine (copy = simple); create table searched as select 'mine'::regconfig c
+
+-- Differs: rows are read without the catalog, so a stored regconfig of your own is shown as its OID.
+table searched
+
 create table grown (a int); create table split (k int) partition by list (k);
 create table split1 partition of split for values in (1); create table split2 partition of split default
 

@@ -23,6 +23,9 @@ const patience = time.Second
 // Session is what one client's session holds. One goroutine uses it at a time, Close ends
 // it. Make it with Table.Session; a nil one holds nothing.
 type Session struct {
+	// PID names the session in Claims. It is set before the first lock is taken.
+	PID uint32
+
 	table    *Table
 	database string
 	number   uint64

@@ -142,7 +142,7 @@ func (s *scope) functionCast(e *ast.Func, args []tree.Expr, inputs []types.OID, 
 		}
 	}
 	to, err := s.typeNames().Named(ast.TypeName{At: e.At, Schema: e.Schema, Name: e.Name})
-	if err != nil || to == types.Bpchar && e.Name == "char" {
+	if err != nil || to == types.Bpchar && e.Name == "char" || s.Values.Info(to).Kind == 'c' {
 		return nil, nil
 	}
 	from := inputs[0]

@@ -18,6 +18,14 @@ func (s *scope) conflict(out *tree.Insert, n *ast.Insert) error {
 	}
 	t := out.Table
 	named := *t
+	named.Indexes = slices.Clone(t.Indexes)
+	for i, ix := range t.Indexes { // the key of a partition counts only where the statement names it
+		if out.Part != nil && ix.Part == out.Part.OID {
+			named.Indexes[i] = *out.Part.Index(ix.OID)
+		} else if ix.Part != 0 {
+			named.Indexes[i].Unique = false
+		}
+	}
 	if c.Keys != nil {
 		named.Name = cmp.Or(n.Alias, t.Name)
 	}

@@ -1,5 +1,7 @@
 package ast
 
+import "strings"
+
 // Truncate is TRUNCATE.
 type Truncate struct {
 	Tables  []TableName
@@ -51,3 +53,20 @@ func (*Publication) command() {}
 
 // Tag implements Definition.
 func (n *Publication) Tag() string { return n.Verb + " PUBLICATION" }
+
+// TextSearch is CREATE and ALTER of a text search configuration or dictionary.
+type TextSearch struct {
+	Verb    string // CREATE or ALTER
+	Object  Object
+	Options []Option // the value of copy is a name as SQL writes it
+	// Mapping is ADD, ALTER, REPLACE or DROP for a change of the dictionaries of Tokens.
+	Mapping      string
+	Tokens       []string
+	Dictionaries []string // as SQL writes their names
+	IfExists     bool
+}
+
+func (*TextSearch) command() {}
+
+// Tag implements Definition.
+func (n *TextSearch) Tag() string { return n.Verb + " " + strings.ToUpper(string(n.Object.Kind)) }

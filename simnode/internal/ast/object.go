@@ -31,6 +31,8 @@ const (
 	ObjectRule         ObjectKind = "rule"
 	ObjectCast         ObjectKind = "cast" // Args has source and target
 	ObjectStatistics   ObjectKind = "statistics"
+	ObjectSearchConfig ObjectKind = "text search configuration"
+	ObjectDictionary   ObjectKind = "text search dictionary"
 	ObjectPublication  ObjectKind = "publication"
 )
 

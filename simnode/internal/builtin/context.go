@@ -8,6 +8,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/advisory"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/lock"
 	"github.com/anywriter/anywriter/simnode/internal/regex"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/sysid"
@@ -113,6 +114,7 @@ type Activity struct {
 	Began, TxBegan, QueryBegan, Changed time.Time
 	State, Query                        string // as in pg_stat_activity
 	Transaction                         uint64 // its number, or 0
+	Transactions                        uint32 // how many it has begun
 }
 
 // Kept is an expression that a catalog keeps.
@@ -225,6 +227,8 @@ type Backend interface {
 	TransactionSnapshot() sysid.Snapshot
 	// TransactionStatus is pg_xact_status, "" for a number that isn't given out yet.
 	TransactionStatus(number uint64) string
+	// Claims lists the locks that the node knows of.
+	Claims() []lock.Claim
 	// Signal cancels the statement of one of the node's sessions, or ends that session.
 	Signal(pid int32, terminate bool) (found bool)
 }

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/anywriter/anywriter/simnode/internal/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
@@ -22,22 +23,26 @@ const (
 	ClassDatabase    Class = "database"           // ACL has the privileges on it
 	ClassRowCount    Class = "row count"          // OIDs has the table, Options the rows that ANALYZE has counted
 	ClassDefaultACL  Class = "default privileges" // OIDs has the role and the schema, 0 for all; Options the kind
+
+	ClassConfiguration Class = "text search configuration" // Mappings has its dictionaries, in their order
+	ClassDictionary    Class = "text search dictionary"    // Options has the template, then name=value
 )
 
 // DatabaseOID is that of the only database, as of the database postgres since PostgreSQL 15.
 const DatabaseOID uint32 = 5
 
-// Entry is a small descriptor that holds no rows and that no query names.
+// Entry is a small descriptor that holds no rows.
 type Entry struct {
 	OID          uint32
 	Class        Class
-	Schema, Name string   // Schema is "" for most classes
-	Owner        string   `json:",omitempty"`
-	Comment      string   `json:",omitempty"`
-	OIDs         []uint32 `json:",omitempty"`
-	Options      []string `json:",omitempty"`
-	Keys         *View    `json:",omitempty"`
-	ACL          ACL      `json:",omitzero"`
+	Schema, Name string           // Schema is "" for most classes
+	Owner        string           `json:",omitempty"`
+	Comment      string           `json:",omitempty"`
+	OIDs         []uint32         `json:",omitempty"`
+	Options      []string         `json:",omitempty"`
+	Mappings     []pgdata.Mapping `json:",omitempty"`
+	Keys         *View            `json:",omitempty"`
+	ACL          ACL              `json:",omitzero"`
 }
 
 // Relation is the entry's row in the system table.

@@ -30,6 +30,9 @@ func (c Classes) ObjectNamed(of types.OID, text string) (uint32, error) {
 	schema, name := "", parts[len(parts)-1]
 	if len(parts) > 1 {
 		schema = parts[len(parts)-2]
+		if _, oid := bound(schema); oid != 0 && searchClasses[of] != "" {
+			return oid, nil
+		}
 		if err := CheckSchema(c.Reader, schema); err != nil {
 			return 0, err
 		}
@@ -56,16 +59,19 @@ func (c Classes) ObjectNamed(of types.OID, text string) (uint32, error) {
 		return x.OID, nil
 	}
 	kind := simpleObjects[of]
-	if oid, ok := pgdata.NamesOf(kind.catalog).ByName[name]; ok {
+	if oid, ok := pgdata.NamesOf(kind.catalog).ByName[name]; ok && (schema == "" || schema == SchemaCatalog) {
 		return oid, nil
 	}
-	return 0, sqlerr.New("42704", kind.message, name)
+	if oid := c.entryNamed(searchClasses[of], schema, name); oid != 0 {
+		return oid, nil
+	}
+	return 0, sqlerr.New("42704", kind.message, strings.Join(parts, "."))
 }
 
 // unaccent is an extension and its dictionary, which share an OID.
 const unaccent = "unaccent"
 
-// simpleObjects are those that only PostgreSQL itself makes here.
+// simpleObjects are those that are found by a plain name.
 var simpleObjects = map[types.OID]struct{ catalog, message string }{
 	types.RegcollationOID:  {"pg_collation", "collation \"%s\" for encoding \"UTF8\" does not exist"},
 	types.RegconfigOID:     {"pg_ts_config", "text search configuration \"%s\" does not exist"},
@@ -96,7 +102,9 @@ func (c Classes) ObjectName(of types.OID, oid uint32) string {
 	default:
 		if name, ok = pgdata.NamesOf(simpleObjects[of].catalog).ByOID[oid]; ok {
 			name = QuoteIdentifier(name)
-		} else if x := FindExtension(c.Reader, unaccent); x != nil && x.OID == oid && of == types.RegdictionaryOID {
+		} else if e := EntryByOID(c.Reader, searchClasses[of], oid); e != nil {
+			return c.searchName(of, e)
+		} else if x := FindExtension(c.Reader, unaccent); isUnaccent(x, oid) && of == types.RegdictionaryOID {
 			name, ok = unaccent, true
 			if !slices.Contains(c.Path.schemas(), x.Schema) {
 				name = QuoteIdentifier(x.Schema) + "." + name

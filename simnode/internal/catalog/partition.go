@@ -169,13 +169,14 @@ func (t *Table) Taken(r Reader) string {
 	return "(" + strings.Join(all, " OR ") + ")"
 }
 
-// Own returns the table without the checks and triggers that it carries out for a partition,
+// Own returns the table without the checks, keys and triggers that it carries out for a partition,
 // whose OID their field Part has.
 func (t *Table) Own() *Table {
 	if t.Partition == nil {
 		return t
 	}
 	own := *t
+	own.Indexes = slices.DeleteFunc(slices.Clone(t.Indexes), func(ix Index) bool { return ix.Part != 0 })
 	own.Checks = slices.DeleteFunc(slices.Clone(t.Checks), func(c Check) bool { return c.Part != 0 })
 	own.Triggers = slices.DeleteFunc(slices.Clone(t.Triggers), func(g Trigger) bool { return g.Part != 0 })
 	return &own

@@ -57,6 +57,7 @@ type Index struct {
 	Deferred   bool     `json:",omitempty"`
 	Comment    string   `json:",omitempty"`
 	Parent     uint32   `json:",omitempty"` // of a partition's index: the one of the parent that it is a part of
+	Part       uint32   `json:",omitempty"` // the partition whose unique index this one enforces, under the same OID
 	KeyComment string   `json:",omitempty"` // on the constraint
 	With       []string `json:",omitempty"` // storage parameters, as name=value
 }

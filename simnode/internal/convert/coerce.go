@@ -87,10 +87,10 @@ func (v *Converter) SettleUnknown(e tree.Expr, to types.OID, position int32) (tr
 		if err != nil {
 			return nil, sqlerr.Placed(err, position)
 		}
-		if c, ok := value.(types.Regclass); ok && c.OID >= catalog.FirstUserOID {
-			v.Classes = append(v.Classes, c.OID)
+		if oid := descriptorIn(value); oid >= catalog.FirstUserOID {
+			v.Classes = append(v.Classes, oid)
 			if v.ClassAt != nil {
-				v.ClassAt(position, c.OID)
+				v.ClassAt(position, oid)
 			}
 		}
 		if to >= catalog.FirstUserOID {
@@ -202,4 +202,13 @@ func (v *Converter) ToCommon(construct string, e tree.Expr, t types.OID, where a
 			construct, v.NameOf(e.Type()), v.NameOf(t)).At(position)
 	}
 	return v.Coerce(e, t, types.Implicit, position)
+}
+
+// descriptorIn gives the OID in a regclass or a regconfig, 0 for any other value.
+func descriptorIn(value types.Datum) uint32 {
+	if o, ok := value.(types.Object); ok && o.Of == types.RegconfigOID {
+		return o.OID
+	}
+	c, _ := value.(types.Regclass)
+	return c.OID
 }

@@ -135,6 +135,10 @@ func (g *guard) onObjects(n ast.Definition) {
 		g.ownsType(n.Type)
 	case *ast.AlterDomain:
 		g.ownsType(n.Domain)
+	case *ast.TextSearch:
+		if n.Verb == "ALTER" {
+			g.ownsObject(n.Object)
+		}
 	case *ast.Comment:
 		g.ownsObject(n.Object)
 	case *ast.Rename:

@@ -28,7 +28,7 @@ func detachedCaller(r catalog.Reader, path catalog.Path) (exec.Caller, error) {
 	tx := mvcc.NewStore().Begin(mvcc.RepeatableRead, false)
 	tx.SetSnapshot(0)
 	all := r.Relations()
-	for _, kind := range []catalog.Kind{catalog.KindSchema, catalog.KindExtension, catalog.KindType, catalog.KindFunctions} {
+	for _, kind := range []catalog.Kind{catalog.KindSchema, catalog.KindExtension, catalog.KindType, catalog.KindFunctions, catalog.KindEntry} {
 		for _, rel := range all {
 			if rel.Kind != kind || kind == catalog.KindSchema && rel.Name == catalog.SchemaPublic || rel.Type != nil && rel.Type.Table != 0 {
 				continue

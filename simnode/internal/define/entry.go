@@ -39,9 +39,13 @@ func (c *command) findEntry(o *ast.Object) (*catalog.Relation, error) {
 	}
 	class, schemas := catalog.Class(o.Kind), []string{o.Schema}
 	if o.Kind == ast.ObjectStatistics {
-		if class = catalog.ClassStatistics; o.Schema == "" {
-			schemas = c.Env.Path.Existing(c.Tx, false)
-		}
+		class = catalog.ClassStatistics
+	}
+	if isOwnSearchObject(o) {
+		return nil, sqlerr.Unsupported("a change of the built-in " + string(class) + " " + o.Name)
+	}
+	if o.Schema == "" && o.Kind != ast.ObjectPublication {
+		schemas = c.Env.Path.Existing(c.Tx, false)
 	}
 	for _, schema := range schemas {
 		if e := catalog.FindEntry(c.Tx, class, schema, o.Name); e.OID != 0 {
@@ -63,11 +67,15 @@ func (g *graph) entry(rel *catalog.Relation) {
 		return
 	case catalog.ClassMembership:
 		on = on[:1]
+	case catalog.ClassConfiguration:
+		for _, m := range rel.Entry.Mappings {
+			g.add(m.Dictionary, g.whole(rel), false)
+		}
 	case catalog.ClassStatistics:
 		g.bound(g.whole(rel), rel.Entry.Keys.SQL)
 	}
 	for _, oid := range on {
-		g.add(oid, g.whole(rel), rel.Entry.Class != catalog.ClassCast)
+		g.add(oid, g.whole(rel), rel.Entry.Class != catalog.ClassCast && rel.Entry.Class != catalog.ClassDictionary)
 	}
 }
 

@@ -97,6 +97,8 @@ func (c *command) setSchema(n *ast.SetSchema) error {
 		s := *rel.Sequence
 		s.Schema = n.To
 		return c.Tx.ReplaceSequence(c.Ctx, &s)
+	case rel.Entry != nil:
+		return c.rewrite(rel, func(rel *catalog.Relation) { moveTo(rel, n.To) })
 	case rel.Type != nil:
 		t := *rel.Type
 		t.Schema = n.To

@@ -200,6 +200,9 @@ func (c *command) dropTrigger(n *ast.DropTrigger) error {
 }
 
 func (c *command) storeTriggers(t *catalog.Table) error {
+	if rel, ok := c.Tx.RelationByOID(t.OID); ok {
+		t.Indexes = rel.Table.Indexes // with the keys of partitions
+	}
 	if err := c.Tx.ReplaceTable(c.Ctx, t); err != nil {
 		return err
 	}

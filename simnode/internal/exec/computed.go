@@ -25,6 +25,7 @@ type computed struct {
 	wheres map[uint32]stored
 	values types.Env
 	call   Caller
+	search catalog.Reader // nil unless an expression searches text
 }
 
 // stored is an expression that a catalog keeps, compiled.
@@ -68,6 +69,9 @@ func ComputedWith(t *catalog.Table, r catalog.Reader, caller func(catalog.Reader
 		out.wheres[ix.OID] = s
 	}
 	all := slices.AppendSeq(slices.Concat(slices.Collect(maps.Values(out.keys))...), maps.Values(out.wheres))
+	if slices.ContainsFunc(all, stored.searches) {
+		out.search = catalog.SearchObjects(r)
+	}
 	if !slices.ContainsFunc(all, stored.callsUser) {
 		return out, nil
 	}
@@ -84,6 +88,10 @@ func (s stored) callsUser() bool {
 		call, ok := e.(*tree.Call)
 		return ok && call.Fn.OID >= catalog.FirstUserOID && !pgdata.OfExtension(call.Fn.OID)
 	})
+}
+
+func (s stored) searches() bool {
+	return tree.Any(s.tree, func(e tree.Expr) bool { return e.Type() == types.RegconfigOID || e.Type() == types.RegdictionaryOID })
 }
 
 // ReadyIndexes compiles what the indexes of tables compute, so that a plan can use them. An
@@ -111,8 +119,9 @@ func storedOver(c analyze.Context, t *catalog.Table, text string) (stored, error
 	return stored{x, to.Expr(x), slots}, to.Err
 }
 
-func (s stored) eval(row types.Row, values types.Env, call Caller) (types.Datum, error) {
-	r := &operator.Run{Session: &builtin.Context{Location: time.UTC, Values: values, Call: call}, Values: values, Slots: make([]types.Datum, s.slots)}
+func (s stored) eval(row types.Row, c *computed) (types.Datum, error) {
+	session := &builtin.Context{Location: time.UTC, Values: c.values, Call: c.call, Catalog: c.search}
+	r := &operator.Run{Session: session, Values: c.values, Slots: make([]types.Datum, s.slots)}
 	f := r.NewFrame(nil, 1)
 	f.Rows[0] = row
 	return s.code(f)
@@ -124,7 +133,7 @@ func (c *computed) Keys(ix *catalog.Index, row types.Row) ([]types.Datum, error)
 	out := make([]types.Datum, len(codes))
 	for i, s := range codes {
 		var err error
-		if out[i], err = s.eval(row, c.values, c.call); err != nil {
+		if out[i], err = s.eval(row, c); err != nil {
 			return nil, err
 		}
 	}
@@ -141,7 +150,7 @@ func (c *computed) Written(ix *catalog.Index) (keys []tree.Expr, where tree.Expr
 
 // Holds implements catalog.Computed.
 func (c *computed) Holds(ix *catalog.Index, row types.Row) (bool, error) {
-	d, err := c.wheres[ix.OID].eval(row, c.values, c.call)
+	d, err := c.wheres[ix.OID].eval(row, c)
 	return d == true, err
 }
 

@@ -1,6 +1,8 @@
 package fold
 
 import (
+	"slices"
+
 	"github.com/anywriter/anywriter/simnode/internal/builtin"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/operator"
@@ -109,8 +111,8 @@ func (fo *folder) call(e *tree.Call) (types.Datum, bool, error) {
 	if !known || e.Fn.Volatility != builtin.Immutable {
 		return nil, false, nil
 	}
-	if fo.c.Catalog == nil && e.Fn.OID >= catalog.FirstUserOID {
-		return nil, false, nil // a user's function needs the transaction, which only Run has
+	if fo.c.Catalog == nil && (e.Fn.OID >= catalog.FirstUserOID || slices.ContainsFunc(ds, namesUsersObject)) {
+		return nil, false, nil // what a user has made needs the transaction, which only Run has
 	}
 	var d types.Datum
 	switch {
@@ -122,6 +124,11 @@ func (fo *folder) call(e *tree.Call) (types.Datum, bool, error) {
 		d, err = e.Fn.Two(fo.c, ds[0], ds[1])
 	}
 	return d, err == nil, err
+}
+
+func namesUsersObject(d types.Datum) bool {
+	o, ok := d.(types.Object)
+	return ok && o.OID >= catalog.FirstUserOID
 }
 
 func (fo *folder) cast(e *tree.Cast) (types.Datum, bool, error) {

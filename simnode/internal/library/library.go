@@ -17,6 +17,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/functions/times"
 	"github.com/anywriter/anywriter/simnode/internal/functions/usertypes"
 	"github.com/anywriter/anywriter/simnode/internal/pgdata"
+	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
 // tables are the packages of functions.
@@ -66,8 +67,10 @@ func plain(p *pgdata.Proc) *pgdata.Proc {
 func codeOf(p *pgdata.Proc) (builtin.Code, bool) {
 	code := all().Code
 	if p.Source != "" {
-		f, ok := code[p.Source]
-		return f, ok
+		if f, ok := code[p.Source]; ok {
+			return f, true
+		}
+		return inputOutput(p)
 	}
 	args := make([]string, len(p.Args))
 	for i, oid := range p.Args {
@@ -78,6 +81,28 @@ func codeOf(p *pgdata.Proc) (builtin.Code, bool) {
 	}
 	f, ok := code[p.Name]
 	return f, ok
+}
+
+// inputOutput gives the code of a base type's input or output function, such as uuid_in.
+func inputOutput(p *pgdata.Proc) (builtin.Code, bool) {
+	if len(p.Args) != 1 || strings.HasSuffix(p.Name, "typmodout") {
+		return builtin.Code{}, false
+	}
+	base := func(oid types.OID) bool {
+		t := pgdata.TypeByOID(oid)
+		return t != nil && t.Kind == 'b' && !types.Absent(oid)
+	}
+	switch {
+	case p.Args[0] == types.CString && base(p.Result):
+		return builtin.Code{Fn: func(c *builtin.Context, args []types.Datum) (types.Datum, error) {
+			return types.ParseTextIn(p.Result, types.NoTypmod, args[0].(string), c.Values)
+		}}, true
+	case p.Result == types.CString && base(p.Args[0]):
+		return builtin.Code{Fn: func(c *builtin.Context, args []types.Datum) (types.Datum, error) {
+			return types.FormatTextIn(p.Args[0], args[0], c.Values), nil
+		}}, true
+	}
+	return builtin.Code{}, false
 }
 
 // BindAggregate finds the code of an aggregate for one call. ok is false if the cluster

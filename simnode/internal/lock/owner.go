@@ -9,6 +9,9 @@ import (
 // Owner is a transaction in the lock table. Its methods may be called by one
 // goroutine at a time, and not while it waits in Acquire.
 type Owner struct {
+	// PID names the session in Claims. It is set before the first lock is taken.
+	PID uint32
+
 	manager *Manager
 	// The fields below are guarded by the manager's mutex.
 	taken   stack.Of[acquisition]

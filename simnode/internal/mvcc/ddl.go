@@ -90,8 +90,8 @@ func (t *Txn) RelationByName(schema, name string) (*catalog.Relation, bool) {
 // Relations gives every descriptor that the transaction sees, by OID.
 func (t *Txn) Relations() []*catalog.Relation {
 	// pg_dump asks once for each object.
-	unchanged := !t.HasWrites()
-	if unchanged && t.listed != nil && t.listedAt == t.snapshot {
+	own := t.ownDescriptors()
+	if t.listed != nil && t.listedAt == t.snapshot && slices.Equal(t.listedWith, own) {
 		return slices.Clone(t.listed)
 	}
 	var list []*catalog.Relation
@@ -101,9 +101,7 @@ func (t *Txn) Relations() []*catalog.Relation {
 			list = append(list, rel)
 		}
 	}
-	if unchanged {
-		t.listed, t.listedAt = slices.Clone(list), t.snapshot
-	}
+	t.listed, t.listedAt, t.listedWith = slices.Clone(list), t.snapshot, own
 	return list
 }
 
@@ -284,7 +282,7 @@ func (t *Txn) ReplaceTable(ctx context.Context, table *catalog.Table) error {
 		return fmt.Errorf("mvcc: no table with OID %d", table.OID)
 	}
 	mark := t.Savepoint()
-	err := t.replaceIndexes(ctx, rel.Table, table)
+	err := t.replaceIndexes(ctx, rel.Table.Own(), table.Own())
 	if err == nil {
 		err = t.ReplaceRelation(ctx, table.Relation())
 	}
@@ -383,8 +381,8 @@ func partsOf(rel *catalog.Relation) []uint32 {
 		return nil
 	}
 	out := []uint32{rel.Table.RowType, rel.Table.RowArray}
-	for i := range rel.Table.Indexes {
-		out = append(out, rel.Table.Indexes[i].OID)
+	for _, ix := range rel.Table.Own().Indexes {
+		out = append(out, ix.OID)
 	}
 	for _, c := range rel.Table.Columns {
 		out = append(out, c.Serial)

@@ -124,3 +124,16 @@ func (t *Txn) shutOutWriters(ctx context.Context, key message.Key) error {
 	}
 	return err
 }
+
+// SetPID names the transaction's session in Claims, before it takes a lock.
+func (t *Txn) SetPID(pid uint32) { t.locks.PID = pid }
+
+// Claims lists the locks of tables and the waits of all transactions of the node.
+func (t *Txn) Claims() []lock.Claim {
+	return t.store.locks.Claims(func(key string) uint32 {
+		if table, _, _, _ := index.Split(message.Key(key)); message.Key(key) == index.TableKey(table) {
+			return table
+		}
+		return 0
+	})
+}

@@ -169,3 +169,21 @@ func (own *ownTable) pop(r *ownRow) {
 		own.rows.Delete(r.key)
 	}
 }
+
+// ownDescriptor is all that Relations reads of a descriptor that the transaction has written.
+type ownDescriptor struct {
+	key              message.Key
+	latest           *catalog.Relation
+	earlier, deleted bool // an earlier command has written it, and has left no row
+}
+
+func (t *Txn) ownDescriptors() (out []ownDescriptor) {
+	if own := t.own(catalog.RelationsOID); own != nil {
+		own.rows.Scan(func(key message.Key, r *ownRow) bool {
+			seen := r.before(t.command)
+			out = append(out, ownDescriptor{key, r.latest().rel, seen != nil, seen != nil && seen.row == nil})
+			return true
+		})
+	}
+	return out
+}

@@ -63,9 +63,10 @@ type Txn struct {
 	timing   timing
 	notices  []notify.Notification
 	noticed  map[notify.Notification]bool // those of notices
-	// listed is what Relations found at the snapshot listedAt, before any write.
-	listed   []*catalog.Relation
-	listedAt message.LSN
+	// listed is what Relations found at the snapshot listedAt, with the own writes listedWith.
+	listed     []*catalog.Relation
+	listedAt   message.LSN
+	listedWith []ownDescriptor
 }
 
 // notes are what every statement leaves in its transaction. Small ones are used again.

@@ -39,7 +39,7 @@ func (c *Compiler) source(n plan.Node) source {
 	case *plan.Scan:
 		return c.scan(n)
 	case *plan.RelScan:
-		return &relScan{rel: n.Rel, filter: c.Expr(n.Filter), rows: c.relation(n.Of)}
+		return &relScan{rel: n.Rel, filter: c.Expr(n.Filter), rows: c.scanned(n)}
 	case *plan.Lookup:
 		return c.lookup(n)
 	case *plan.Ends:
@@ -94,6 +94,54 @@ func (s *relScan) each(f *Frame, yield func() (bool, error)) (bool, error) {
 		return more, err
 	})
 	return more, err
+}
+
+// scanned gives the rows that a scan has to test. Where PostgreSQL would use an index of a system
+// catalog, they are only those with the OID that the filter asks for.
+func (c *Compiler) scanned(n *plan.RelScan) producer {
+	t, all := n.Of.Table, c.relation(n.Of)
+	column, value := wantedOID(n)
+	if t == nil || value == nil {
+		return all
+	}
+	key := c.Expr(value)
+	return func(f *Frame, yield func(types.Row) (bool, error)) error {
+		oid, err := key(f)
+		if err != nil || f.catalogs != nil {
+			return all(f, yield)
+		}
+		source := pgcatalog.Source{Classes: f.Session.Classes(f.Tx), Session: f.Session}
+		rows, err := source.RowsWith(t, column, oid)
+		for i, more := 0, true; i < len(rows) && more && err == nil; i++ {
+			more, err = yield(rows[i])
+		}
+		return err
+	}
+}
+
+// wantedOID finds column = value in a filter, with a value that is the same for the whole scan.
+func wantedOID(n *plan.RelScan) (column int, value tree.Expr) {
+	varies := func(e tree.Expr) bool {
+		switch e := e.(type) {
+		case *tree.Const, *tree.Param, *tree.Cast:
+			return false
+		case *tree.Column:
+			return e.Up == 0 && e.Rel == n.Rel
+		}
+		return true
+	}
+	for _, e := range tree.Conjuncts(n.Filter) {
+		call, ok := e.(*tree.Call)
+		if !ok || call.Op != "=" || call.Args[0].Type() != types.OidOID || call.Args[1].Type() != types.OidOID {
+			continue
+		}
+		for i, arg := range call.Args {
+			if c, ok := arg.(*tree.Column); ok && c.Attr >= 0 && varies(c) && !tree.Any(call.Args[1-i], varies) {
+				return c.Attr, call.Args[1-i]
+			}
+		}
+	}
+	return 0, nil
 }
 
 func (c *Compiler) relation(r *tree.Rel) producer {

@@ -50,6 +50,9 @@ func (t *translator) objectCommand(n *pgquery.Node) ast.Node {
 	if d := t.entryCommand(n); d != nil {
 		return d
 	}
+	if d := t.searchCommand(n); d != nil {
+		return d
+	}
 	return t.typeCommand(n)
 }
 
@@ -110,6 +113,10 @@ func partKind(k pgquery.ObjectType) ast.ObjectKind {
 		return ast.ObjectTrigger
 	case pgquery.ObjectType_OBJECT_STATISTIC_EXT:
 		return ast.ObjectStatistics
+	case pgquery.ObjectType_OBJECT_TSCONFIGURATION:
+		return ast.ObjectSearchConfig
+	case pgquery.ObjectType_OBJECT_TSDICTIONARY:
+		return ast.ObjectDictionary
 	case pgquery.ObjectType_OBJECT_PUBLICATION:
 		return ast.ObjectPublication
 	case pgquery.ObjectType_OBJECT_CAST:

@@ -19,6 +19,29 @@ type cache struct {
 	relations []*catalog.Relation
 	path      catalog.Path
 	rows      map[string][]types.Row
+	byOID     map[keyColumn]map[types.Datum][]types.Row
+}
+
+type keyColumn struct {
+	catalog string
+	column  int
+}
+
+// RowsWith is Rows, but may leave out those that have another value in a column of OIDs.
+func (s *Source) RowsWith(t *catalog.Table, column int, oid types.Datum) ([]types.Row, error) {
+	all, err := s.Rows(t)
+	if err != nil || s.Session == nil || !slices.Contains(cacheable, t.Name) {
+		return all, err
+	}
+	c, key := s.Session.CatalogRows.(*cache), keyColumn{t.Name, column} // Rows has brought it up to date
+	if c.byOID[key] == nil {
+		groups := map[types.Datum][]types.Row{}
+		for _, row := range all {
+			groups[row[column]] = append(groups[row[column]], row)
+		}
+		c.byOID[key] = groups
+	}
+	return c.byOID[key][oid], nil
 }
 
 // cached returns the session's rows by catalog, emptied if the database has changed. It returns
@@ -30,7 +53,7 @@ func (s *Source) cached(name string) map[string][]types.Row {
 	relations := s.Reader.Relations()
 	c, ok := s.Session.CatalogRows.(*cache)
 	if !ok || !slices.Equal(c.relations, relations) || !slices.Equal(c.path, s.Path) {
-		c = &cache{relations: relations, path: s.Path, rows: map[string][]types.Row{}}
+		c = &cache{relations: relations, path: s.Path, rows: map[string][]types.Row{}, byOID: map[keyColumn]map[types.Datum][]types.Row{}}
 		s.Session.CatalogRows = c
 	}
 	return c.rows

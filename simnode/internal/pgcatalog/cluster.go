@@ -2,11 +2,13 @@ package pgcatalog
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/lock"
 	"github.com/anywriter/anywriter/simnode/internal/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/privilege"
 	"github.com/anywriter/anywriter/simnode/internal/sysid"
@@ -86,6 +88,7 @@ func (s *Source) activities(to *rows) error {
 		}
 		return t
 	}
+	claims := s.Session.Backend.Claims()
 	for _, a := range s.Session.Activities() {
 		cells := []any{
 			"datid", catalog.DatabaseOID, "datname", a.Database, "pid", int32(a.PID), "usesysid", s.owner(a.User), "usename", a.User,
@@ -97,6 +100,8 @@ func (s *Source) activities(to *rows) error {
 		}
 		if a.State != "active" {
 			cells = append(cells, "wait_event_type", "Client", "wait_event", "ClientRead")
+		} else if i := slices.IndexFunc(claims, func(c lock.Claim) bool { return c.PID == a.PID && c.Waiting }); i >= 0 {
+			cells = append(cells, "wait_event_type", "Lock", "wait_event", lockType(claims[i]))
 		}
 		to.add(cells...)
 	}

@@ -194,8 +194,10 @@ func (s *Source) comments(to *rows) error {
 		}
 	}
 	for _, r := range s.relations(catalog.KindTable, catalog.KindView, catalog.KindMaterialized, catalog.KindPartitioned,
-		catalog.KindSequence, catalog.KindType, catalog.KindFunctions, catalog.KindSchema, catalog.KindExtension) {
+		catalog.KindSequence, catalog.KindType, catalog.KindFunctions, catalog.KindSchema, catalog.KindExtension, catalog.KindEntry) {
 		switch r.Kind {
+		case catalog.KindEntry:
+			tell(object{class: entryClasses[r.Entry.Class], oid: r.OID}, r.Entry.Comment)
 		case catalog.KindExtension:
 			tell(object{class: extensionClass, oid: r.OID}, r.Extension.Comment)
 		case catalog.KindSchema:
@@ -248,7 +250,9 @@ func (s *Source) uses(to *rows, of object, oids ...uint32) {
 			continue
 		}
 		class := procClass
-		if _, ok := s.Reader.RelationByOID(oid); ok {
+		if rel, ok := s.Reader.RelationByOID(oid); ok && rel.Entry != nil {
+			class = entryClasses[rel.Entry.Class]
+		} else if ok {
 			class = typeClass
 		}
 		to.link(of, object{class: class, oid: oid}, "n")

@@ -8,6 +8,12 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
+// entryClasses are the OIDs of the catalogs of the entries that can have a comment.
+var entryClasses = map[catalog.Class]uint32{
+	catalog.ClassCast: 2605, catalog.ClassStatistics: 3381, catalog.ClassDictionary: 3600, catalog.ClassConfiguration: 3602,
+	catalog.ClassPublication: 6104,
+}
+
 func (s *Source) entries(class catalog.Class) []*catalog.Entry {
 	var out []*catalog.Entry
 	for _, r := range s.relations(catalog.KindEntry) {

@@ -54,6 +54,10 @@ var producers = map[string]producer{
 	"pg_publication_rel":   (*Source).published,
 	"pg_statistic_ext":     (*Source).statistics,
 	"pg_shdescription":     (*Source).sharedComments,
+	"pg_ts_config":         (*Source).searchConfigs,
+	"pg_ts_config_map":     (*Source).mappings,
+	"pg_ts_dict":           (*Source).dictionaries,
+	"pg_locks":             (*Source).locks,
 	"pg_range":             (*Source).ranges,
 
 	"pg_cursors":             (*Source).cursors,

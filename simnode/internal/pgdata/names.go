@@ -87,3 +87,31 @@ func Settings() map[string]Setting {
 	lines("settings", 5, func(l line) { out[l[0]] = Setting{l[1], l[2], l[3], l.words(4)} })
 	return out
 }
+
+// TokenNumber gives the number of a kind of token, 0 if there is no such kind.
+func TokenNumber(name string) int32 {
+	for i, kind := range TokenTypes() {
+		if kind[1] == name {
+			return int32(i + 1)
+		}
+	}
+	return 0
+}
+
+// Mapping says that a text search configuration asks a dictionary about a kind of token.
+type Mapping struct {
+	Token      string
+	Dictionary OID
+}
+
+var mappingsOnce = sync.OnceValue(func() map[OID][]Mapping {
+	out, kinds := map[OID][]Mapping{}, TokenTypes()
+	for _, row := range Rows("pg_ts_config_map") {
+		l := line(row)
+		out[l.oid(0)] = append(out[l.oid(0)], Mapping{kinds[l.int(1)-1][1], l.oid(3)})
+	}
+	return out
+})
+
+// Mappings lists those of one of PostgreSQL's own configurations. The result must not be changed.
+func Mappings(config OID) []Mapping { return mappingsOnce()[config] }

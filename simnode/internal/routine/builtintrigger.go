@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/exec"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/textsearch"
@@ -12,7 +13,7 @@ import (
 )
 
 // builtinTrigger returns the row to store, nil to leave it alone.
-type builtinTrigger func(e *exec.TriggerEvent) (types.Row, error)
+type builtinTrigger func(r catalog.Reader, e *exec.TriggerEvent) (types.Row, error)
 
 // builtinTriggers are those of the PostgreSQL manual, "Trigger Functions".
 var builtinTriggers = map[string]builtinTrigger{
@@ -23,15 +24,15 @@ var builtinTriggers = map[string]builtinTrigger{
 // IsBuiltinTrigger reports whether a trigger can call PostgreSQL's function of that name.
 func IsBuiltinTrigger(name string) bool { return builtinTriggers[name] != nil }
 
-func fireBuiltin(code builtinTrigger, e *exec.TriggerEvent) (types.Row, bool, error) {
+func fireBuiltin(code builtinTrigger, r catalog.Reader, e *exec.TriggerEvent) (types.Row, bool, error) {
 	if e.Trigger.Timing != "BEFORE" || e.New == nil {
 		return nil, false, sqlerr.New("39P01", "%s: must be called before a row is stored", e.Trigger.Function)
 	}
-	row, err := code(e)
+	row, err := code(r, e)
 	return row, true, err
 }
 
-func suppressRedundant(e *exec.TriggerEvent) (types.Row, error) {
+func suppressRedundant(_ catalog.Reader, e *exec.TriggerEvent) (types.Row, error) {
 	if e.Old == nil {
 		return nil, sqlerr.New("39P01", "%s: must be called on update", e.Trigger.Function)
 	}
@@ -44,7 +45,7 @@ func suppressRedundant(e *exec.TriggerEvent) (types.Row, error) {
 	return nil, nil
 }
 
-func updateVector(e *exec.TriggerEvent) (types.Row, error) {
+func updateVector(r catalog.Reader, e *exec.TriggerEvent) (types.Row, error) {
 	args := e.Trigger.Args
 	if len(args) < 3 {
 		return nil, sqlerr.New("XX000", "tsvector_update_trigger: arguments must be tsvector_field, ts_config, text_field1, ...)")
@@ -59,7 +60,11 @@ func updateVector(e *exec.TriggerEvent) (types.Row, error) {
 	if !strings.Contains(args[1], ".") {
 		return nil, sqlerr.New("22023", "text search configuration name \"%s\" must be schema-qualified", args[1])
 	}
-	config, err := textsearch.ConfigNamed(strings.TrimPrefix(args[1], "pg_catalog."))
+	oid, err := catalog.Classes{Reader: r}.ObjectNamed(types.RegconfigOID, args[1])
+	if err != nil {
+		return nil, err
+	}
+	config, err := catalog.SearchConfig(r, oid)
 	if err != nil {
 		return nil, err
 	}

@@ -131,19 +131,67 @@ func (a *activation) dynamic(src plpgsql.Source, use func(*statement, []types.Da
 		s, params := &statement{node: node, text: *text, several: len(stmts) > 1}, values
 		if !node.Kind.IsSession() {
 			err := a.ready(s, func() (_ exec.Statement, err error) {
-				s.program, err = a.env.Prepare(a.env, a.tx, node, oids)
+				params, err = a.compileDynamic(s, values, oids)
 				return s.program, err
 			})
 			if err != nil {
 				return s.inside(err)
 			}
-			params = values[:min(len(values), len(s.program.ParamTypes()))]
+			params = params[:min(len(params), len(s.program.ParamTypes()))]
 		}
 		if err := use(s, params); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// compileDynamic prepares a statement of EXECUTE, and makes its parameters of the values of USING.
+func (a *activation) compileDynamic(s *statement, using []types.Datum, oids []types.OID) (_ []types.Datum, err error) {
+	s.node.Params = min(s.node.Params, len(using))
+	if e := a.trigger; e == nil || e.Trigger.Old+e.Trigger.New == "" {
+		s.program, err = a.env.Prepare(a.env, a.tx, s.node, oids)
+		return using, err
+	}
+	b, before := &dynamicBinder{binder: binder{activation: a, of: s}, using: using, oids: oids, numbers: map[string]int{}}, a.env.Variables
+	a.env.Variables = b
+	s.program, err = a.env.Prepare(a.env, a.tx, s.node, nil)
+	a.env.Variables = before
+	return b.found, err
+}
+
+// dynamicBinder shows EXECUTE the values of USING and the transition tables of a trigger, but no
+// variables.
+type dynamicBinder struct {
+	binder
+	using, found []types.Datum
+	oids         []types.OID
+	numbers      map[string]int // of those of using that are in found
+}
+
+// Find implements analyze.Variables.
+func (b *dynamicBinder) Find(names []string) (*analyze.Variable, error) {
+	for i, oid := range b.oids {
+		if names[0] != "$"+strconv.Itoa(i+1) {
+			continue
+		}
+		if b.numbers[names[0]] == 0 {
+			b.found = append(b.found, b.using[i])
+			b.numbers[names[0]] = len(b.found)
+		}
+		return &analyze.Variable{N: b.numbers[names[0]], Type: oid, TypMod: types.NoTypmod}, nil
+	}
+	return nil, nil
+}
+
+// Rows implements analyze.Variables.
+func (b *dynamicBinder) Rows(name string) *analyze.Variable {
+	v := b.binder.Rows(name)
+	if v != nil {
+		b.found = append(b.found, b.transition(name))
+		v.N = len(b.found)
+	}
+	return v
 }
 
 // utility runs what a session otherwise carries out itself.

@@ -24,7 +24,7 @@ func (r *runner) Fire(ctx context.Context, tx *mvcc.Txn, e *exec.TriggerEvent) (
 		}
 	}
 	if code := builtinTriggers[e.Trigger.Function]; code != nil {
-		return fireBuiltin(code, e)
+		return fireBuiltin(code, tx, e)
 	}
 	f, ok := triggerFunction(tx, e.Trigger)
 	if !ok {

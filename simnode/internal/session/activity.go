@@ -65,6 +65,9 @@ func (s *Session) starts(sql string) {
 	defer a.mu.Unlock()
 	a.Query, a.State, a.Application = sql, "active", s.settings.Value(setting.KeyApplicationName)
 	a.QueryBegan = s.env.StmtTime
+	if !a.TxBegan.Equal(s.tx.began) {
+		a.Transactions++
+	}
 	a.Changed, a.TxBegan = a.QueryBegan, s.tx.began
 }
 

@@ -1,8 +1,11 @@
 package session
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 
+	"github.com/anywriter/anywriter/simnode/internal/lock"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/sysid"
@@ -59,6 +62,19 @@ func (s backend) Signal(pid int32, terminate bool) bool {
 	}
 	s.notice(&sqlerr.Error{Severity: "WARNING", Code: "01000", Message: fmt.Sprintf("PID %d is not a PostgreSQL backend process", pid)})
 	return false
+}
+
+// Claims implements builtin.Backend.
+func (s backend) Claims() []lock.Claim {
+	cluster := s.locks.Claims()
+	// A session takes the node's lock of a table before it waits for the cluster's.
+	all := append(slices.DeleteFunc(s.data().Claims(), func(c lock.Claim) bool {
+		return slices.ContainsFunc(cluster, func(w lock.Claim) bool { return w.PID == c.PID && w.Target == c.Target })
+	}), cluster...)
+	slices.SortFunc(all, func(a, b lock.Claim) int {
+		return cmp.Or(cmp.Compare(a.PID, b.PID), cmp.Compare(a.Table, b.Table), cmp.Compare(a.Key, b.Key), cmp.Compare(a.Integers, b.Integers))
+	})
+	return all
 }
 
 // position is the value of simnode.position, by which a driver sees whether the node lags.

@@ -148,6 +148,7 @@ func qualified(t *catalog.Table) string {
 
 // copyQuery sends the rows of a statement to the client.
 func (s *Session) copyQuery(ctx context.Context, stmt ast.Statement, o *copydata.Options, out Output) (string, error) {
+	stmt.Params = 0 // COPY takes none
 	p := &prepared{stmt: &stmt}
 	if err := s.compile(ctx, p); err != nil {
 		return "", err

@@ -22,10 +22,12 @@ func (s *Session) declareCommand(ctx context.Context, node *ast.Declare, x execu
 	if node.Scroll && node.NoScroll {
 		return sqlerr.New("42P11", "cannot specify both SCROLL and NO SCROLL")
 	}
-	p := &prepared{stmt: &node.Query, source: s.source, made: now()}
+	stmt := node.Query
+	p := &prepared{stmt: &stmt, source: s.source, made: now()}
 	if x.portal != nil {
 		p.given = x.portal.prepared.params
 	}
+	stmt.Params = len(p.given)
 	if err := s.compile(ctx, p); err != nil {
 		return err
 	}

@@ -22,6 +22,7 @@ func (s *Session) initEnv() {
 	s.env.Host = host{s}
 	if s.cfg.Locks != nil {
 		s.locks = s.cfg.Locks.Session(s.start.Database)
+		s.locks.PID = s.start.PID
 	}
 	s.env.Advisory = s.locks
 	s.env.Sequences = allocator

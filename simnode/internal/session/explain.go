@@ -83,6 +83,7 @@ func (s *Session) explainCommand(ctx context.Context, node *ast.Explain, x execu
 	if stmt.Kind.IsSession() || stmt.Kind == ast.KindDefinition || stmt.Kind == ast.KindUnsupported {
 		return sqlerr.Unsupported("EXPLAIN of this command")
 	}
+	stmt.Params = len(given)
 	x.prepared = &prepared{stmt: &stmt, given: given}
 	if o.analyze {
 		if err := s.readyToMeasure(ctx, node, &x); err != nil {

@@ -67,6 +67,7 @@ func (s *Session) oneCommand(ctx context.Context, stmt ast.Statement, out Output
 	if stmt.Kind.IsSession() {
 		return s.utility(ctx, stmt, out, true, nil)
 	}
+	stmt.Params = 0 // the simple protocol has no values for any
 	p := &prepared{stmt: &stmt}
 	if err := s.compile(ctx, p); err != nil {
 		return "", err

@@ -79,6 +79,7 @@ func (s *Session) newTransaction() transaction {
 func (s *Session) data() *mvcc.Txn {
 	if s.tx.txn == nil {
 		s.tx.txn = s.cfg.Node.Begin(s.tx.level(), s.tx.readOnly)
+		s.tx.txn.SetPID(s.start.PID)
 		if s.locks != nil {
 			s.tx.txn.SetClusterLocks(s.locks)
 		}

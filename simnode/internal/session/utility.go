@@ -29,6 +29,11 @@ func (s *Session) utility(ctx context.Context, stmt ast.Statement, out Output, d
 	case *ast.Discard:
 		return s.discard(ctx, node)
 	case ast.Utility:
+		if _, inFunction := out.(*collector); !inFunction {
+			s.refreshEnv(ctx)
+			s.starts(stmt.Text)
+			defer s.rests()
+		}
 		return s.otherCommand(ctx, node, execution{out: out, describe: describe, portal: p})
 	default:
 		return "", sqlerr.Unsupported(stmt.Kind.String())

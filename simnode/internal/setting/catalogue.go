@@ -81,12 +81,11 @@ func (c Catalogue) Sorted() []*Definition {
 // effective lists the settings that change what the session does.
 func effective() []Definition {
 	millis := checkInt(0, maxMillisRange, unitMillis)
-	levels := checkEnum("debug5", "debug4", "debug3", "debug2", "debug1", "log", "notice", "warning", "error")
 	return []Definition{
 		{KeyApplicationName, "", true, checkASCII, "Sets the application name to be reported in statistics and logs."},
 		{KeyByteaOutput, "hex", false, checkEnum("escape", "hex"), "Sets the output format for bytea."},
 		{"client_encoding", "UTF8", true, checkEncoding, "Sets the client's character set encoding."},
-		{KeyClientMin, "notice", false, levels, "Sets the message levels that are sent to the client."},
+		{KeyClientMin, "notice", false, checkLevel, "Sets the message levels that are sent to the client."},
 		{"DateStyle", "ISO, MDY", true, checkDateStyle, "Sets the display format for date and time values."},
 		{KeyDefaultDefer, "off", false, checkBool, "Sets the default deferrable status of new transactions."},
 		{KeyDefaultIsolation, ReadCommitted, false, CheckIsolation, "Sets the transaction isolation level of each new transaction."},

@@ -276,3 +276,11 @@ func checkSearchConfig(_, value string) (string, error) {
 	}
 	return "pg_catalog." + strings.TrimPrefix(value, "pg_catalog."), nil
 }
+
+// checkLevel takes a level of messages, or one of two that PostgreSQL's hint leaves out.
+func checkLevel(name, value string) (string, error) {
+	if level, ok := map[string]string{"debug": "debug2", "info": "info"}[strings.ToLower(value)]; ok {
+		return level, nil
+	}
+	return checkEnum("debug5", "debug4", "debug3", "debug2", "debug1", "log", "notice", "warning", "error")(name, value)
+}

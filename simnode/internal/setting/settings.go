@@ -265,7 +265,7 @@ func NoticeLevel(level string) int {
 		return 4
 	case "warning":
 		return 3
-	case "notice":
+	case "notice", "info":
 		return 2
 	case "log":
 		return 1

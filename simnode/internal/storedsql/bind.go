@@ -26,14 +26,14 @@ func BindExpr(c analyze.Context, text string, t *catalog.Table, aliases ...strin
 	}
 	found := watch(&c)
 	_, err := overRows(c, text, 0, t, aliases...)
-	return found.bind(text, exprOffset), err
+	return found.bind(c.Catalog, text, exprOffset), err
 }
 
 // BindDefault is BindExpr for an expression without columns that is assigned to a type.
 func BindDefault(c analyze.Context, text string, to types.OID) (string, error) {
 	found := watch(&c)
 	_, err := overRows(c, text, to, nil)
-	return found.bind(text, exprOffset), err
+	return found.bind(c.Catalog, text, exprOffset), err
 }
 
 // overRows analyses an expression. It is assigned to the type to, unless that is 0 or polymorphic.
@@ -61,14 +61,14 @@ func BindQuery(c analyze.Context, text string) (*catalog.View, error) {
 	}
 	found := watch(&c)
 	_, reads, err := analyze.Reads(c, q)
-	return &catalog.View{SQL: found.bind(text, 0), Path: c.Path, Tables: reads}, err
+	return &catalog.View{SQL: found.bind(c.Catalog, text, 0), Path: c.Path, Tables: reads}, err
 }
 
 // uses are the objects that a text names and its literals of times, by their positions.
 type uses map[int32]use
 
 type use struct {
-	schema string // "" for a regclass literal
+	schema string // "" for a regclass or regconfig literal
 	oid    uint32
 	// written is a literal of a time as the text has it, and fixed what takes its place.
 	written, fixed string
@@ -104,7 +104,7 @@ func hasTime(values types.Env, t types.OID) bool {
 	return category == 'D' || category == 'T' || category == 'R'
 }
 
-func (u uses) bind(text string, offset int) string {
+func (u uses) bind(r catalog.Reader, text string, offset int) string {
 	chars := []rune(text)
 	for _, position := range slices.Backward(slices.Sorted(maps.Keys(u))) {
 		from, one := int(position)-offset-1, u[position]
@@ -118,6 +118,8 @@ func (u uses) bind(text string, offset int) string {
 			bound = one.fixed
 		case one.oid == 0, one.schema == "" && chars[from] != '\'':
 			continue
+		case catalog.EntryByOID(r, catalog.ClassConfiguration, one.oid) != nil:
+			bound = "'" + bound + "configuration'"
 		case one.schema == "":
 			bound = fmt.Sprintf("'%d'", one.oid)
 		case to < len(chars) && chars[to] == '.':

@@ -1,11 +1,9 @@
 package textsearch
 
 import (
-	"cmp"
 	"regexp"
 	"strings"
 	"unicode"
-	"unicode/utf8"
 
 	"github.com/blevesearch/snowballstem"
 	"github.com/blevesearch/snowballstem/danish"
@@ -21,15 +19,11 @@ import (
 	"github.com/blevesearch/snowballstem/russian"
 	"github.com/blevesearch/snowballstem/spanish"
 	"github.com/blevesearch/snowballstem/swedish"
-
-	"github.com/anywriter/anywriter/simnode/internal/pgdata"
-	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
 
-// Config is a text search configuration: how a word becomes a lexeme.
-type Config struct {
-	language string // "" for simple
-}
+// Config is a text search configuration. It has the dictionaries that are asked in turn, by the
+// kinds of tokens as ts_token_type names them.
+type Config map[string][]Dictionary
 
 // stemmers has the languages.
 var stemmers = map[string]func(*snowballstem.Env) bool{
@@ -48,46 +42,18 @@ var stemmers = map[string]func(*snowballstem.Env) bool{
 	"swedish":    swedish.Stem,
 }
 
-// ConfigNamed finds a configuration by the name that a regconfig has.
-func ConfigNamed(name string) (Config, error) {
-	switch language := strings.TrimPrefix(name, "pg_catalog."); {
-	case language == "simple":
-		return Config{}, nil
-	case stemmers[language] != nil:
-		return Config{language}, nil
-	}
-	return Config{}, sqlerr.Unsupported("text search configuration " + name)
-}
-
-// lexeme gives the form under which a token is found, "" for a stop word.
-func (c Config) lexeme(t token) string {
-	word, language := strings.ToLower(t.text), c.language
-	if language == "" || !t.word {
-		return word
-	}
-	if language == "russian" && utf8.RuneCountInString(word) == len(word) {
-		language = "english"
-	}
-	if pgdata.IsStopWord(language, word) {
-		return ""
-	}
-	if language == "russian" {
-		word = strings.ReplaceAll(word, "ё", "е")
-	}
-	env := snowballstem.NewEnv(word)
-	stemmers[language](env)
-	return cmp.Or(env.Current(), word)
-}
-
 // Vector is to_tsvector. A position stays free between texts, so that no phrase spans two.
 func (c Config) Vector(texts ...string) *Vector {
 	var list []Lexeme
 	at := 0
 	for _, text := range texts {
 		before := len(list)
-		for _, t := range tokens(text) {
-			at++
-			if word := c.lexeme(t); word != "" {
+		for _, t := range cut(text) {
+			word, known := c.lexeme(t)
+			if known {
+				at++
+			}
+			if word != "" {
 				list = append(list, Lexeme{Word: word, Positions: []Position{{At: uint16(min(at, maxPosition))}}})
 			}
 		}
@@ -102,8 +68,11 @@ func (c Config) Vector(texts ...string) *Vector {
 // they stand apart.
 func (c Config) words(text string, op Op, weights uint8, prefix bool) *Node {
 	var out *Node
-	for _, t := range tokens(text) {
-		word := c.lexeme(t)
+	for _, t := range cut(text) {
+		word, known := c.lexeme(t)
+		if !known {
+			continue
+		}
 		n := &Node{Word: word, Weights: weights, Prefix: prefix, stop: word == ""}
 		if out == nil {
 			out = n

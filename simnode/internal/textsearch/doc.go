@@ -2,5 +2,6 @@
 // default parser with the configurations of most languages, matching, ranking and headlines.
 //
 // It owns the forms of the two types (vector.go, query.go, read.go) and what text becomes
-// (lexer.go, config.go). It knows no tables; the functions are in package functions/texts.
+// (lexer.go, dictionary.go, config.go). It knows no tables; the functions are in package
+// functions/texts.
 package textsearch

@@ -35,9 +35,9 @@ func (c Config) Headline(text string, q *Query, style Style) string {
 	h, leaves, at := &headline{Style: style}, q.Root.leaves(nil), 0
 	for _, t := range cut(text) {
 		p := piece{token: t}
-		if t.role < markup {
+		if word, known := c.lexeme(t); known {
 			at++
-			p.hit = hit{c.lexeme(t), Position{At: uint16(min(at, maxPosition))}}
+			p.hit = hit{word, Position{At: uint16(min(at, maxPosition))}}
 			p.wanted = slices.ContainsFunc(leaves, func(n *Node) bool { return n.finds(p.hit.word) })
 		}
 		h.pieces = append(h.pieces, p)

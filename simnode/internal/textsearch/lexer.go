@@ -2,17 +2,16 @@ package textsearch
 
 import (
 	"regexp"
-	"slices"
 	"strings"
 	"sync"
 	"unicode"
 	"unicode/utf8"
 )
 
-// token is a part of a text that a dictionary looks at. Words of letters are stemmed.
+// token is a part of a text that a dictionary looks at.
 type token struct {
 	text string
-	word bool
+	kind string // as ts_token_type names it
 	role role
 }
 
@@ -49,56 +48,73 @@ var forms = sync.OnceValue(func() []form {
 		re.Longest()
 		return re
 	}
-	as := func(r role) func(string) []token {
-		return func(text string) []token { return []token{{text: text, role: r}} }
+	as := func(kind string, r role) func(string) []token {
+		return func(text string) []token { return []token{{text, kind, r}} }
 	}
 	return []form{
-		{compile(`<!--(?s:.*?)-->|</?[A-Za-z][A-Za-z0-9:_-]*(?:[\s/][^<>]*)?>|<[!?][^<>]*>`), as(tag), true},
-		{compile(`&(?:#[0-9]+|#[xX][0-9a-fA-F]+|[A-Za-z][A-Za-z0-9]*);`), as(markup), true},
-		{compile(`[A-Za-z]+://`), as(markup), true},
-		{compile(`[A-Za-z0-9][A-Za-z0-9._-]*@` + hostForm), as(ordinary), false},
+		{compile(`<!--(?s:.*?)-->|</?[A-Za-z][A-Za-z0-9:_-]*(?:[\s/][^<>]*)?>|<[!?][^<>]*>`), as("tag", tag), true},
+		{compile(`&(?:#[0-9]+|#[xX][0-9a-fA-F]+|[A-Za-z][A-Za-z0-9]*);`), as("entity", markup), true},
+		{compile(`[A-Za-z]+://`), as("protocol", markup), true},
+		{compile(`[A-Za-z0-9][A-Za-z0-9._-]*@` + hostForm), as("email", ordinary), false},
 		{compile(hostForm + `(?::[0-9]+)?(?:/[!-;=?-~]*)?`), address, false},
-		{compile(`[0-9]+(?:\.[0-9]+){2,}`), as(numeral), false},
-		{compile(`[+-]?[0-9]+(?:\.[0-9]+)?[eE][+-]?[0-9]+`), as(numeral), true},
+		{compile(`[0-9]+(?:\.[0-9]+){2,}`), as("version", numeral), false},
+		{compile(`[+-]?[0-9]+(?:\.[0-9]+)?[eE][+-]?[0-9]+`), as("sfloat", numeral), true},
 		{compile(`(?:~|\.{1,2})?/` + fileForm + `(?:[./]` + fileForm + `)*|` + fileForm + `(?:[./]` + fileForm + `)+`), file, false},
-		{compile(`[+-][0-9]+(?:\.[0-9]+)?`), as(numeral), true},
-		{compile(`[0-9]+(?:\.[0-9]+)?`), as(numeral), false},
+		{compile(`[+-][0-9]+(?:\.[0-9]+)?`), number, true},
+		{compile(`[0-9]+(?:\.[0-9]+)?`), number, false},
 		{compile(wordForm + `(?:-\p{N}*` + wordForm + `)+`), hyphenated, false},
-		{compile(`[\p{L}\p{M}\p{N}]+`), func(text string) []token { return []token{{text, isWord(text), ordinary}} }, false},
+		{compile(`[\p{L}\p{M}\p{N}]+`), func(text string) []token {
+			return []token{{text, byLetters(text, "asciiword", "word", "numword"), ordinary}}
+		}, false},
 	}
 })
 
 // file is a path, or a number with a point, which has the same form.
 func file(text string) []token {
 	if strings.Trim(text, "0123456789") == "." {
-		return []token{{text: text, role: numeral}}
+		return number(text)
 	}
-	return []token{{text: text}}
+	return []token{{text: text, kind: "file"}}
 }
 
 // address is a URL without its protocol: it counts as a whole, then by its host and path.
 func address(text string) []token {
 	host, path, ok := strings.Cut(text, "/")
 	if !ok || path == "" {
-		return []token{{text: host}, {text: text[len(host):], role: blank}}
+		return []token{{text: host, kind: "host"}, {text: text[len(host):], kind: "blank", role: blank}}
 	}
-	return []token{{text: text, role: whole}, {text: host}, {text: "/" + path}}
+	return []token{{text, "url", whole}, {text: host, kind: "host"}, {text: "/" + path, kind: "url_path"}}
 }
 
 // hyphenated is a word such as up-to-date: it counts as a whole and by its parts.
 func hyphenated(text string) []token {
-	out := []token{{text, isWord(strings.ReplaceAll(text, "-", "")), whole}}
+	out := []token{{text, byLetters(text, "asciihword", "hword", "numhword"), whole}}
 	for _, part := range strings.Split(text, "-") {
-		out = append(out, token{part, isWord(part), ordinary}, token{text: "-", role: blank})
+		kind := byLetters(part, "hword_asciipart", "hword_part", "hword_numpart")
+		out = append(out, token{part, kind, ordinary}, token{text: "-", kind: "blank", role: blank})
 	}
 	return out[:len(out)-1]
 }
 
-func isWord(text string) bool { return !strings.ContainsFunc(text, unicode.IsNumber) }
+// byLetters chooses the kind of a word.
+func byLetters(text, ascii, letters, withDigits string) string {
+	switch {
+	case strings.ContainsFunc(text, unicode.IsNumber):
+		return withDigits
+	case utf8.RuneCountInString(text) == len(text):
+		return ascii
+	}
+	return letters
+}
 
-// tokens gives those of a text that have a position.
-func tokens(text string) []token {
-	return slices.DeleteFunc(cut(text), func(t token) bool { return t.role >= markup })
+func number(text string) []token {
+	kind := "uint"
+	if strings.Contains(text, ".") {
+		kind = "float"
+	} else if strings.ContainsAny(text, "+-") {
+		kind = "int"
+	}
+	return []token{{text, kind, numeral}}
 }
 
 // cut gives all tokens of a text, what stands between words too.
@@ -117,7 +133,7 @@ func cut(text string) []token {
 		if size == 0 {
 			_, size = utf8.DecodeRuneInString(text)
 			if n := len(out); n == 0 || out[n-1].role != blank || strings.Contains("<-+&/", text[:1]) {
-				out = append(out, token{role: blank})
+				out = append(out, token{kind: "blank", role: blank})
 			}
 			last, at := &out[len(out)-1], len(all)-len(text)
 			last.text = all[at-len(last.text) : at+size]

@@ -73,12 +73,11 @@ func unplaced(err error, a *ast.AlterCommand) error {
 func (c *Command) altered(n *ast.AlterTable) (*catalog.Table, error) {
 	rel, ok := c.Env.Path.Lookup(c.Tx, n.Table.Schema, n.Table.Name)
 	if !ok {
-		_, err := catalog.FindTable(c.Tx, c.Env.Path, n.Table.Schema, n.Table.Name)
 		if n.IfExists {
 			c.Env.Tell(sqlerr.New("00000", "relation \"%s\" does not exist, skipping", n.Table.Name))
 			return nil, nil
 		}
-		return nil, err
+		return nil, c.missing(n.Table)
 	}
 	if a := &n.Commands[0]; rel.Kind == catalog.KindIndex && (a.Action == ast.SetParameters || a.Action == ast.AttachPartition) {
 		return nil, c.alterIndex(rel, n.Commands)

@@ -64,6 +64,7 @@ func (c *Command) alter(t *catalog.Table) (*draft, error) {
 		return nil, err
 	}
 	d := &draft{Command: c, Table: copied, old: t}
+	d.moved = len(copied.Indexes) < len(t.Indexes) // those of partitions are made anew
 	for i := range t.Columns {
 		d.fills = append(d.fills, fill{from: i})
 	}

@@ -9,7 +9,8 @@ import (
 )
 
 // The topmost table's indexes serve all its partitions. The indexes of a partition are
-// descriptors without entries until it is detached.
+// descriptors without entries until it is detached. For a unique one that the topmost table
+// lacks, that table keeps a partial index of the partition's rows.
 
 // passNewIndexes gives partitions the indexes that a table has gained since it was old.
 func (c *Command) passNewIndexes(old *catalog.Table, only bool) error {
@@ -23,6 +24,7 @@ func (c *Command) passNewIndexes(old *catalog.Table, only bool) error {
 
 // passIndexes gives partitions, and theirs in turn, an index for each of some of their parent's.
 func (c *Command) passIndexes(indexes []catalog.Index, parts ...uint32) error {
+	indexes = slices.DeleteFunc(slices.Clone(indexes), func(ix catalog.Index) bool { return ix.Part != 0 })
 	if len(indexes) == 0 {
 		return nil
 	}
@@ -125,4 +127,56 @@ func alike(a, b *catalog.Index) bool {
 	same := func(x, y string) bool { return x == y || x == "("+y+")" || y == "("+x+")" }
 	return a.Unique == b.Unique && a.Method == b.Method && slices.Equal(a.Columns, b.Columns) && slices.EqualFunc(a.Exprs, b.Exprs, same) &&
 		same(a.Where, b.Where) && a.NullsNotDistinct == b.NullsNotDistinct
+}
+
+// canMirror refuses a partition's key that a partial index of the topmost table can't enforce.
+func (d *draft) canMirror(ix *catalog.Index) error {
+	top, _ := d.Within(d.Tx)
+	switch {
+	case ix.Deferrable || ix.Operators != nil:
+		return sqlerr.Unsupported("a deferrable key or an exclusion constraint on a partition alone")
+	case d.Partition.Strategy != "":
+		return sqlerr.Unsupported("a unique index on a partitioned partition alone")
+	case len(usersOf(d.Tx, d.Table, 0)) > 0:
+		return sqlerr.Unsupported("a foreign key to a partition")
+	case ix.Primary && slices.ContainsFunc(ix.Columns, func(i int) bool { return !top.Columns[i].NotNull }):
+		return sqlerr.Unsupported("a primary key of a partition on a column that its parent lets be NULL")
+	}
+	return nil
+}
+
+// mirrorKeys returns the partial indexes that top needs beside its own.
+func (c *Command) mirrorKeys(top *catalog.Table) (out []catalog.Index) {
+	for _, part := range top.AllParts(c.Tx) {
+		for _, ix := range part.Indexes {
+			if !ix.Unique || ix.Parent != 0 || slices.ContainsFunc(top.Indexes, func(have catalog.Index) bool { return alike(&have, &ix) }) {
+				continue
+			}
+			_, within := part.Within(c.Tx)
+			if ix.Where != "" {
+				within += " AND (" + ix.Where + ")"
+			}
+			ix.Part, ix.Where, ix.Primary = part.OID, within, false
+			out = append(out, ix)
+		}
+	}
+	return out
+}
+
+// reindex stores a table with other indexes, and writes its rows anew.
+func (c *Command) reindex(old, next *catalog.Table) error {
+	d, err := c.alter(old)
+	if err != nil {
+		return err
+	}
+	if next.Storage, err = c.NextOID(); err != nil {
+		return err
+	}
+	if err := c.Tx.ReplaceTable(c.Ctx, next.Seal()); err != nil {
+		return err
+	}
+	c.Tx.NextCommand() // to see what the command has done to the rows so far
+	rel, _ := c.Tx.RelationByOID(old.OID)
+	d.Table, d.moved = rel.Table, true
+	return d.rows()
 }

@@ -51,7 +51,9 @@ func (d *draft) partitionBy(n *ast.PartitionBy) error {
 // checkPartitionKeys refuses a unique index that can't tell rows of two partitions apart.
 func (d *draft) checkPartitionKeys(ix *newIndex) error {
 	if d.IsPart() && (ix.Unique || ix.Operators != nil) && !d.uniqueAbove(ix) {
-		return sqlerr.Unsupported("a unique index on a partition alone")
+		if err := d.canMirror(&ix.Index); err != nil {
+			return err
+		}
 	}
 	if d.Partition == nil || d.Partition.Strategy == "" || !ix.Unique {
 		return nil

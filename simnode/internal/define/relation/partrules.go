@@ -56,7 +56,7 @@ func (c *Command) checkReferrers(part *catalog.Table) error {
 	return (&draft{Command: c, Table: top, users: usersOf(c.Tx, top, 0)}).validateForeign()
 }
 
-// MirrorParts copies the checks and row triggers of partitions to their topmost table, each
+// MirrorParts copies the checks, keys and row triggers of partitions to their topmost table, each
 // limited to its partition's rows: statements write to that table. table is any of the family.
 func (c *Command) MirrorParts(table uint32) error {
 	rel, ok := c.Tx.RelationByOID(table)
@@ -85,6 +85,11 @@ func (c *Command) MirrorParts(table uint32) error {
 			next.Triggers = append(next.Triggers, copies...)
 		}
 	}
+	if keys := c.mirrorKeys(next); len(next.Indexes)+len(keys) != len(top.Indexes) || keys != nil && !reflect.DeepEqual(keys, top.Indexes[len(next.Indexes):]) {
+		next.Indexes = append(next.Indexes, keys...)
+		return c.reindex(top, next)
+	}
+	next.Indexes = top.Indexes
 	if slices.Equal(next.Checks, top.Checks) && reflect.DeepEqual(next.Triggers, top.Triggers) {
 		return nil
 	}

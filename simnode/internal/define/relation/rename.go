@@ -1,6 +1,7 @@
 package relation
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -18,8 +19,7 @@ func (c *Command) RenameTable(n *ast.RenameTable) error {
 			c.Env.Tell(sqlerr.New("00000", "relation \"%s\" does not exist, skipping", n.Table.Name))
 			return nil
 		}
-		_, err := catalog.FindTable(c.Tx, c.Env.Path, n.Table.Schema, n.Table.Name)
-		return err
+		return c.missing(n.Table)
 	}
 	if n.Column == "" && n.Constraint == "" {
 		return c.renameRelation(rel, n)
@@ -180,4 +180,14 @@ func (d *draft) renameConstraint(from, to string) error {
 		}
 	}
 	return nil
+}
+
+// missing is the error of ALTER for a relation that isn't there. Unlike a query, it names a
+// missing schema.
+func (c *Command) missing(n ast.TableName) error {
+	_, err := catalog.FindTable(c.Tx, c.Env.Path, n.Schema, n.Name)
+	if n.Schema == "" {
+		return err
+	}
+	return cmp.Or(catalog.CheckSchema(c.Tx, n.Schema), err)
 }

@@ -184,7 +184,7 @@ func (d *draft) like(n *ast.LikeTable) error {
 	if !n.Indexes {
 		return nil
 	}
-	for i := range t.Indexes {
+	for i := range t.Own().Indexes {
 		if err := d.likeIndex(t, &t.Indexes[i], n); err != nil {
 			return err
 		}

@@ -5,8 +5,8 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/builtin"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/textsearch"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
@@ -103,13 +103,5 @@ func unaccent(_ *builtin.Context, args []types.Datum) (types.Datum, error) {
 	if dictionary, ok := args[0].(types.Object); ok && dictionary.OID < catalog.FirstUserOID {
 		return nil, sqlerr.Unsupported("unaccent with the dictionary " + dictionary.Name)
 	}
-	var out strings.Builder
-	for _, c := range args[len(args)-1].(string) {
-		if s, ok := pgdata.Unaccented(c); ok {
-			out.WriteString(s)
-		} else {
-			out.WriteRune(c)
-		}
-	}
-	return out.String(), nil
+	return textsearch.Unaccent(args[len(args)-1].(string)), nil
 }

@@ -30,7 +30,7 @@ func transactions() map[string]builtin.Code {
 		"pg_current_xact_id": number(true), "pg_current_xact_id_if_assigned": number(false),
 		"pg_cancel_backend": signal(false), "pg_terminate_backend": signal(true),
 		"pg_xact_commit_timestamp": untracked, "pg_xact_commit_timestamp_origin": untracked, "pg_last_committed_xact": untracked,
-		"pg_xact_status": ofBackend(transactionStatus),
+		"pg_xact_status": ofBackend(transactionStatus), "pg_blocking_pids": ofBackend(blockingPIDs),
 		"pg_current_snapshot": ofBackend(func(b builtin.Backend, result types.OID, _ []types.Datum) (types.Datum, error) {
 			s := b.TransactionSnapshot()
 			s.OID = result
@@ -104,4 +104,16 @@ func snapshotRunning(call builtin.Call) builtin.Code {
 			}
 		}
 	}}
+}
+
+func blockingPIDs(b builtin.Backend, _ types.OID, args []types.Datum) (types.Datum, error) {
+	var out []types.Datum
+	for _, c := range b.Claims() {
+		for _, pid := range c.Blockers {
+			if int32(c.PID) == args[0] {
+				out = append(out, int32(pid))
+			}
+		}
+	}
+	return types.NewArray(types.Int4, out), nil
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/builtin"
+	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/jsonb"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/textsearch"
@@ -25,6 +26,7 @@ func addDocuments(out map[string]builtin.Code) {
 	out["tsq_mcontained"] = builtin.Swapped(out["tsq_mcontains"])
 	out["tsvector_filter"] = vectorFn(filterVector)
 	out["tsvector_unnest"] = builtin.Records(lexemeRows)
+	out["ts_lexize"] = builtin.Code{Fn: lexize}
 	out["array_to_tsvector"] = builtin.Code{Fn: arrayVector}
 	out["get_current_ts_config"] = builtin.Code{Fn: func(c *builtin.Context, _ []types.Datum) (types.Datum, error) {
 		return types.ParseTextIn(types.RegconfigOID, types.NoTypmod, defaultConfig(c), c.Values)
@@ -154,4 +156,19 @@ func arrayVector(_ *builtin.Context, args []types.Datum) (types.Datum, error) {
 		list = append(list, textsearch.Lexeme{Word: item.(string)})
 	}
 	return textsearch.NewVector(list), nil
+}
+
+func lexize(c *builtin.Context, args []types.Datum) (types.Datum, error) {
+	d, err := catalog.SearchDictionary(c.Catalog, args[0].(types.Object).OID)
+	if err != nil {
+		return nil, err
+	}
+	switch word, known := d.Lexize(args[1].(string)); {
+	case !known:
+		return nil, nil
+	case word == "":
+		return types.NewArray(types.Text, nil), nil
+	default:
+		return types.NewArray(types.Text, []types.Datum{word}), nil
+	}
 }

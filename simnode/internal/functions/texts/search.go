@@ -2,6 +2,7 @@ package texts
 
 import (
 	"github.com/anywriter/anywriter/simnode/internal/builtin"
+	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/textsearch"
 	"github.com/anywriter/anywriter/simnode/internal/types"
@@ -11,13 +12,14 @@ import (
 // arguments; without one default_text_search_config counts.
 func withConfig(f func(c *builtin.Context, config textsearch.Config, args []types.Datum) (types.Datum, error)) builtin.Code {
 	return builtin.Code{Fn: func(c *builtin.Context, args []types.Datum) (types.Datum, error) {
-		o, given := args[0].(types.Object)
-		if given {
+		var config textsearch.Config
+		var err error
+		if o, given := args[0].(types.Object); given {
+			config, err = catalog.SearchConfig(c.Catalog, o.OID)
 			args = args[1:]
 		} else {
-			o.Name = defaultConfig(c)
+			config, err = textsearch.ConfigNamed(defaultConfig(c))
 		}
-		config, err := textsearch.ConfigNamed(o.Name)
 		if err != nil {
 			return nil, err
 		}

@@ -1,0 +1,48 @@
+package simnode_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/simnode"
+)
+
+func TestLocksShowWhoWaitsForWhom(t *testing.T) {
+	for _, c := range []struct {
+		sql, kind string
+		holder    int // the waiter is on node 1
+	}{
+		{"update t set n = 2", "transactionid", 1},
+		{"lock table t", "relation", 1},
+		{"lock table t", "relation", 2},
+		{"select pg_advisory_xact_lock(7)", "advisory", 1},
+		{"select pg_advisory_xact_lock(7)", "advisory", 2},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			sim, watcher, _, _ := trio(t, simnode.Config{InMemory: true})
+			holder, waiter := connect(t, sim, c.holder), connect(t, sim, 1)
+			pid, blocker := value(t, waiter, "select pg_backend_pid()"), "0"
+			if c.holder == 1 {
+				blocker = value(t, holder, "select pg_backend_pid()")
+			}
+			exec(t, watcher, "create table t as select 1 n")
+			exec(t, holder, "begin; "+c.sql)
+			done := make(chan error, 1)
+			// Ends when the holder rolls back.
+			go func() {
+				_, err := waiter.Exec(t.Context(), "begin; "+c.sql+"; rollback")
+				done <- err
+			}()
+			time.Sleep(100 * time.Millisecond)
+			require.Equal(t, pid+" "+c.kind+" Lock {"+blocker+"}", value(t, watcher, `
+				select string_agg(concat_ws(' ', pid, locktype, wait_event_type, pg_blocking_pids(pid)), ';')
+				from pg_locks join pg_stat_activity using (pid) where not granted`))
+			exec(t, holder, "rollback")
+			require.NoError(t, <-done)
+			require.Equal(t, "0", value(t, watcher, "select count(*) from pg_locks where pid is distinct from pg_backend_pid()"))
+		})
+	}
+}
