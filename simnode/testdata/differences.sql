@@ -167,6 +167,19 @@ set datestyle = dmy; create function birthday() returns date return date '01/02/
 -- Differs: stored SQL is text, in which the attributes of a composite type keep their old names.
 table part_of
 
+-- Differs: in a check that reads the whole row, the table keeps its old name too.
+create table whole (n int check (whole is not null)); alter table whole rename to entire; insert into entire values (1)
+
+-- Differs: a view that reads itself ends at the limit of nested queries, with 54001 for 42P17.
+create view circle as select 1 n; create or replace view circle as table circle; table circle
+
+-- Differs: the slash of a fraction is ordered as Unicode says, not as the C library does.
+select '½' < '10'
+
+-- Differs: a foreign key takes only values that the parent's type can hold exactly, so that the
+-- parent finds them again. char(n) loses the blanks at the end of a text.
+create table padded (c char(3) primary key, t text references padded); insert into padded values ('a', 'a ')
+
 -- Differs: an SQL-standard body is text too, so its literals are read with the caller's settings.
 select birthday()
 
