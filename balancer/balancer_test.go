@@ -211,9 +211,9 @@ func TestSlowQueriesDontMakeANodeSlow(t *testing.T) {
 			c.Load.Observe(0, 3*time.Second) // a user's report
 		}
 	})
-	assert.False(t, v.slow(1, Request{}), "probes say that the node itself is fast")
+	assert.False(t, v.slow(1, &Request{}), "probes say that the node itself is fast")
 	idle := view(2, func(i int, c *Candidate) { c.Load.ObserveProbe(0, time.Duration(100+i*2900)*time.Microsecond) })
-	assert.False(t, idle.slow(1, Request{}), "3 ms is no slowness, though it is 30 times the best")
+	assert.False(t, idle.slow(1, &Request{}), "3 ms is no slowness, though it is 30 times the best")
 }
 
 func TestRefusedNeverLooksFast(t *testing.T) {

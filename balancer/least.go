@@ -80,12 +80,12 @@ func (v *View) stands(i int, r *Request) bool {
 	}
 	mine, limit := v.candidates[i].Load.responseMicros(r.NowNanos), float64(slowFloorMicros)
 	if mine > limit {
-		limit = v.slowLimit(*r)
+		limit = v.slowLimit(r)
 	}
 	if mine <= limit {
 		return true
 	}
-	if v.explores(i, *r) {
+	if v.explores(i, r) {
 		r.Trace.decide(RuleExplore)
 		return true
 	}

@@ -35,15 +35,15 @@ func (P2C) Name() string { return "p2c" }
 
 // Pick returns the cheaper of two random candidates.
 func (P2C) Pick(v *View, r Request) int {
-	i := v.twoChoices(v.pool, r)
-	if i == None || !v.slow(i, r) {
+	i := v.twoChoices(v.pool, &r)
+	if i == None || !v.slow(i, &r) {
 		return i
 	}
-	if v.explores(i, r) {
+	if v.explores(i, &r) {
 		r.Trace.decide(RuleExplore)
 		return i
 	}
-	if best := v.best(r); best != None {
+	if best := v.best(&r); best != None {
 		r.Trace.decide(RuleFastest)
 		return best
 	}
@@ -52,7 +52,7 @@ func (P2C) Pick(v *View, r Request) int {
 
 // twoChoices returns the cheaper of two random candidates in pool that aren't
 // excluded, or None.
-func (v *View) twoChoices(pool []int, r Request) int {
+func (v *View) twoChoices(pool []int, r *Request) int {
 	n := free(pool, &r.Excluded)
 	if n == 0 {
 		r.Trace.note(RuleNone)
@@ -100,7 +100,7 @@ func nth(pool []int, excluded *Set, k int) int {
 }
 
 // cheaper returns i or j, whichever costs less; i if they cost the same.
-func (v *View) cheaper(i, j int, r Request) int {
+func (v *View) cheaper(i, j int, r *Request) int {
 	a, b := &v.candidates[i], &v.candidates[j]
 	if a.Weight < 1 || b.Weight < 1 {
 		random := mix(r.Seq, r.Seed, 1)
@@ -135,14 +135,14 @@ func (v *View) cheaper(i, j int, r Request) int {
 
 // slow reports whether candidate i is far slower than the best one that could
 // be picked instead.
-func (v *View) slow(i int, r Request) bool {
+func (v *View) slow(i int, r *Request) bool {
 	mine := v.candidates[i].Load.responseMicros(r.NowNanos)
 	return mine > slowFloorMicros && mine > v.slowLimit(r)
 }
 
 // slowLimit is the response time from which on a candidate is far slower than
 // the best one that could be picked.
-func (v *View) slowLimit(r Request) float64 {
+func (v *View) slowLimit(r *Request) float64 {
 	best := v.best(r)
 	if best == None {
 		return math.Inf(1)
@@ -151,7 +151,7 @@ func (v *View) slowLimit(r Request) float64 {
 }
 
 // best returns the candidate with the lowest response time.
-func (v *View) best(r Request) int {
+func (v *View) best(r *Request) int {
 	best, bestMicros := None, 0.0
 	for _, i := range v.pool {
 		if r.Excluded.Has(i) {
@@ -166,7 +166,7 @@ func (v *View) best(r Request) int {
 
 // explores reports whether candidate i, though slow, gets this operation, and
 // notes the time if so.
-func (v *View) explores(i int, r Request) bool {
+func (v *View) explores(i int, r *Request) bool {
 	l := v.candidates[i].Load
 	last := l.explored.Load()
 	if last != 0 && r.NowNanos-(last-1) < exploreEvery {

@@ -27,7 +27,7 @@ func (Zone) Pick(v *View, r Request) int {
 		}
 	}
 	if admitted { // else all that have room are starting slowly
-		if i := v.twoChoices(v.local, near); !v.slow(i, r) {
+		if i := v.twoChoices(v.local, &near); !v.slow(i, &r) {
 			r.Trace.reach(ReachOwn)
 			return i
 		}

@@ -90,10 +90,7 @@ func (k *checkout) release() {
 
 // operation returns the checkout's operation, made ready for a statement.
 func (k *checkout) operation(sql string, args []any) *operation {
-	if k.rows.session != nil {
-		k.rows = Rows{}
-	}
-	k.rows.session = &k.session
+	k.rows.reset(&k.session)
 	o := &k.rows.op
 	o.SQL, o.Args, o.Native = sql, args, true
 	return o

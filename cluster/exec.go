@@ -40,7 +40,7 @@ func (s *Session) Query(ctx context.Context, sql string, args []any) (*Rows, err
 // QueryInto is Query with memory of the caller's, which may be reused after the Rows
 // are closed. After an error they needn't be closed.
 func (s *Session) QueryInto(ctx context.Context, r *Rows, sql string, args []any) error {
-	*r = Rows{session: s}
+	r.reset(s)
 	r.op.SQL, r.op.Args, r.op.Query = sql, args, true
 	return s.run(ctx, &r.op, r)
 }
@@ -163,7 +163,9 @@ func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
 	// The server's word counts: a statement may have ended the transaction.
 	o.InTx = s.tx.pending() || o.Conn.PG.TxStatus() != 'I'
 	o.First = s.tx.pending()
-	s.chooseFence(o)
+	if s.cluster.fence.On {
+		s.chooseFence(o)
+	}
 	o.scope = s.scopeOf(o)
 	s.open = o
 	err := o.Send(ctx)

@@ -18,9 +18,6 @@ import (
 
 // chooseFence notes by which means the commit of an operation's work is fenced.
 func (s *Session) chooseFence(o *operation) {
-	if !s.cluster.fence.On {
-		return
-	}
 	means := s.cluster.fence.Means(s.conn.Node)
 	o.FenceRows, o.IDs, o.Receipt, o.MayBeReadOnly = means.Rows, nil, nil, false
 	if s.conn.Prepared || !o.InTx {
@@ -56,9 +53,6 @@ func (s *Session) noteReadOnly(o *operation) {
 // can't ask the lost session: it may have changed synchronous_commit, or begun a
 // transaction with another ID, as COMMIT AND CHAIN does.
 func (s *Session) noteForFence(o *operation) {
-	if !s.cluster.fence.On {
-		return
-	}
 	if !o.Info.DML || o.Info.Dirt&stmtclass.DirtSetting != 0 {
 		syncrep.Choose(o.Conn.PG, o.SQL)
 	}

@@ -55,14 +55,20 @@ func (s *Session) ended(ctx context.Context, o *operation) {
 		s.key.leave()
 	}
 	result := &topology.Result{Started: o.Started, Answered: o.Answered, Ended: s.endedAt(o)}
-	s.noteDirt(o)
-	s.noteForFence(o)
+	if o.Info.Dirt != 0 {
+		s.noteDirt(o)
+	}
+	if s.cluster.fence.On {
+		s.noteForFence(o)
+	}
 	s.tx.wrote = s.tx.wrote || o.Sent && o.MayWrite()
 	s.modes = s.modes || o.Sent && o.Info.SetsReadOnly
 	if o.Err == nil && o.RolledBack(o.Tag) {
 		o.Err = withReason(ErrTxAborted, s.tx.err)
 	}
-	s.noteEnd(o)
+	if s.tx.active() {
+		s.noteEnd(o)
+	}
 	if o.Err == nil {
 		s.succeeded(ctx, o, result)
 	} else {
@@ -92,11 +98,13 @@ func (s *Session) succeeded(ctx context.Context, o *operation, result *topology.
 	if !o.WithCommit {
 		o.Err = s.unreplicated(ctx, o)
 	}
-	if o.Commits() || o.Err != nil {
-		conn.CountOutcome(OutcomeOf(o.Err))
-	}
 	s.remember(o, conn.Node, result.Ended, o.Err)
-	s.attach(o.Err)
+	if o.Err != nil {
+		conn.CountOutcome(OutcomeOf(o.Err))
+		s.attach(o.Err)
+	} else if o.Commits() {
+		conn.CountOutcome(Committed)
+	}
 	switch status := conn.PG.TxStatus(); {
 	case o.Err != nil && s.tx.err == nil:
 		s.tx.fail(o.Err, status == 'I')
@@ -138,15 +146,15 @@ func (s *Session) failed(ctx context.Context, o *operation, result *topology.Res
 	s.attach(o.Err)
 }
 
-// noteEnd remembers that a statement has ended its transaction, or may have.
+// noteEnd remembers that a statement has ended the active transaction, or may have.
 func (s *Session) noteEnd(o *operation) {
 	if s.endedByServer() {
 		s.committing()
 	}
-	if s.tx.active() && o.Sent && s.tx.endedBy == stmtclass.ControlRollback && o.MayWrite() {
+	if o.Sent && s.tx.endedBy == stmtclass.ControlRollback && o.MayWrite() {
 		s.tx.endedBy = stmtclass.ControlCommit // it stands by itself, or in another transaction
 	}
-	if !s.tx.active() || !o.Sent || !o.Info.EndsTx && !o.WithCommit {
+	if !o.Sent || !o.Info.EndsTx && !o.WithCommit {
 		return
 	}
 	s.committing()
@@ -173,9 +181,6 @@ func mayBeStale(v sqlstate.Verdict, err error) bool {
 func (s *Session) noteDirt(o *operation) {
 	p := o.Conn
 	dirt := o.Info.Dirt
-	if dirt == 0 {
-		return
-	}
 	s.dirty = s.dirty || o.Info.Dirties(s.cluster.settings.SessionReset == ResetStrict)
 	p.Prepared = p.Prepared || dirt&stmtclass.DirtPrepare != 0
 	p.Loaded = p.Loaded || dirt&stmtclass.DirtLoad != 0

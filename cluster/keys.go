@@ -35,6 +35,14 @@ func (p *keyState) begin(ctx context.Context, key string) {
 	}
 }
 
+// own returns the key that counts for a statement without WithKey, or "".
+func (p *keyState) own() string {
+	if p.tx.key != "" {
+		return p.tx.key
+	}
+	return p.row
+}
+
 // leave gives up the turn, if there is one.
 func (p *keyState) leave() {
 	p.turn.Leave()

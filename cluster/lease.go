@@ -40,15 +40,18 @@ func (s *Session) anyLease(ctx context.Context, o *operation) error {
 		s.releaseLease(s.dirty)
 	}
 	h := hintsOf(ctx)
-	node, key := cmp.Or(h.node, s.node), cmp.Or(h.key, s.key.tx.key, s.key.row)
+	var r topology.Request
+	r.Node, r.Key = h.node, h.key
+	r.Avoid = s.avoid
+	r.Renew = s.renew
 	// The application's hooks get this context if a connection has to be opened.
-	if node != h.node {
-		ctx = WithNode(ctx, node)
+	if r.Node == "" && s.node != "" {
+		r.Node, ctx = s.node, WithNode(ctx, s.node)
 	}
-	if key != h.key {
-		ctx = WithKey(ctx, key)
+	if key := s.key.own(); r.Key == "" && key != "" {
+		r.Key, ctx = key, WithKey(ctx, key)
 	}
-	if err := s.acquire(ctx, need{op: o, readOnly: h.readOnly}, &topology.Request{Node: node, Key: key, Avoid: s.avoid, Renew: s.renew}); err != nil {
+	if err := s.acquire(ctx, need{op: o, readOnly: h.readOnly}, &r); err != nil {
 		return publicError(err)
 	}
 	s.avoid, s.renew = balancer.Set{}, topology.Renewal{}
@@ -60,7 +63,7 @@ func (s *Session) anyLease(ctx context.Context, o *operation) error {
 func (s *Session) spareLease(ctx context.Context, o *operation, except balancer.Set, why string, linger time.Duration) error {
 	h := hintsOf(ctx)
 	return s.acquire(ctx, need{op: o, readOnly: h.readOnly}, &topology.Request{
-		Key: cmp.Or(h.key, s.key.tx.key, s.key.row), Avoid: except, Spare: why, Linger: linger,
+		Key: cmp.Or(h.key, s.key.own()), Avoid: except, Spare: why, Linger: linger,
 	})
 }
 

@@ -31,6 +31,14 @@ type readState struct {
 	hasAhead bool                      // and found
 }
 
+// reset makes the Rows ready for a statement of a session.
+func (r *Rows) reset(s *Session) {
+	if r.session != nil { // otherwise they are zero already
+		*r = Rows{}
+	}
+	r.session = s
+}
+
 // Fields describes the columns of the current result. The slice is valid until
 // the Rows are closed or advanced to their next result.
 func (r *Rows) Fields() []pgconn.FieldDescription {

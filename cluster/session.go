@@ -60,24 +60,27 @@ type operation struct {
 	began    int64 // when the attempt began, if a listener wants to know
 	attempts int
 	earlier  []Attempt // those before this one
+	notes    *notes
 	scope    scope
 	stop     Stop // why it isn't tried again
 	searched bool // it took the session's connection
 	resolved bool // the commit fence was asked
 	hedge    bool // it is the second attempt of a hedged read
-	notes    *notes
 
 	leasedEarly bool // it took the session's connection for its QueryRewriter
 
 	checkOnly bool // it belongs to Prepare
+	inUse     bool // blankOperation has returned it, and it hasn't been cleared since
 }
 
 // blankOperation returns the session's memory for an operation without rows.
 func (s *Session) blankOperation() *operation {
 	if s.exec == nil {
 		s.exec = new(operation)
+	} else if s.exec.inUse {
+		*s.exec = operation{}
 	}
-	*s.exec = operation{}
+	s.exec.inUse = true
 	return s.exec
 }
 

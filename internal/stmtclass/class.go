@@ -147,14 +147,14 @@ func (d Dirt) String() string {
 // Info is what Classify found out. It is a plain value of a few bytes, made to
 // be cached by text.
 type Info struct {
+	// Commands counts the commands between semicolons; empty ones don't count.
+	Commands int
 	// Class says what the text may do as a whole.
 	Class Class
 	// Control says which transaction command it is, if it is one.
 	Control Control
 	// Dirt says why the session may be changed afterwards.
 	Dirt Dirt
-	// Commands counts the commands between semicolons; empty ones don't count.
-	Commands int
 	// ControlsTx is true if any of the commands controls a transaction.
 	ControlsTx bool
 	// EndsTx is true if any of the commands ends the transaction that it finds:
@@ -186,11 +186,12 @@ type Info struct {
 	DML bool
 	// Why says what the class was decided by; Word returns the word that it
 	// refers to.
-	Why                Why
-	wordStart, wordEnd uint32
+	Why Why
 	// Malformed is true if the text ends inside a quote or comment, or holds a
 	// NUL. The server will refuse it; it is classed as a Write.
 	Malformed bool
+
+	wordStart, wordEnd uint32 // of Word
 }
 
 // Dirties reports whether the session must be reset after the text ran.

@@ -60,12 +60,21 @@ func (x *Exchange) Commits() bool {
 
 // traced tells the configuration's tracer of the statement.
 func (x *Exchange) traced(ctx context.Context) context.Context {
+	if x.Conn.tracer.Off() {
+		return ctx
+	}
 	x.span = x.Conn.tracer.Query(ctx, x.Conn.Pgx, x.SQL, x.Args)
 	return x.span.Context(ctx)
 }
 
 // EndTrace tells the configuration's tracer how the exchange ended.
 func (x *Exchange) EndTrace(ctx context.Context) {
+	if !x.Conn.tracer.Off() {
+		x.endTrace(ctx)
+	}
+}
+
+func (x *Exchange) endTrace(ctx context.Context) {
 	if b, ok := x.Task.(*Batch); ok {
 		b.endTrace(x)
 	}

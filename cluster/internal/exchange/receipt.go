@@ -24,7 +24,7 @@ func (x *Exchange) wantsReceipt() bool {
 // prepareQuestion prepares the question on a connection that keeps statements by name.
 func (x *Exchange) prepareQuestion(ctx context.Context) error {
 	stmts := x.Conn.Stmts
-	if !x.wantsReceipt() || !x.Named || stmts.Capacity() < minCacheForQuestion || stmts.Get(x.IDs.Question) != nil {
+	if !x.Named || stmts.Capacity() < minCacheForQuestion || stmts.Get(x.IDs.Question) != nil {
 		return nil
 	}
 	entry, err := x.Conn.Preparer.Describe(ctx, prepared.Request{SQL: x.IDs.Question, Named: true})

@@ -97,8 +97,10 @@ func (x *Exchange) sendDescribed(ctx context.Context, e *stmtcache.Entry) error 
 		return x.sendDescribed(ctx, e)
 	}
 	x.Named = e.Desc.Name != ""
-	if err := x.prepareQuestion(ctx); err != nil {
-		return err
+	if x.wantsReceipt() {
+		if err := x.prepareQuestion(ctx); err != nil {
+			return err
+		}
 	}
 	x.mark()
 	if x.together() {

@@ -126,7 +126,7 @@ func (s *search) stop() {
 // operation that has waited in the queue waits for one in use; others try other nodes
 // first.
 func (s *search) take(ctx context.Context, n *Node, since time.Time) error {
-	done, ok := n.dials.Consent(reportOf(s.view.health, n).Breaker, s.group.picks.Panic())
+	done, ok := n.dials.Consent(s.view.breakerOf(n), s.group.picks.Panic())
 	if !ok {
 		return errBreakerOpen
 	}

@@ -72,6 +72,14 @@ func reportOf(reports *health.View, n *Node) health.Report {
 	return reports.Reports[n.index]
 }
 
+// breakerOf is reportOf for the state of the breaker alone, which every operation needs.
+func (v *view) breakerOf(n *Node) (state health.BreakerState) {
+	if reports := v.health.Reports; n.index < len(reports) {
+		state = reports[n.index].Breaker
+	}
+	return state
+}
+
 // Writable reports whether a node that takes writes can be picked.
 func (t *Topology) Writable() bool { return t.view.Load().writes[0].picks.Eligible() > 0 }
 

@@ -38,6 +38,9 @@ func New(from pgx.QueryTracer) Tracer {
 	return t
 }
 
+// Off reports whether the configuration has no tracer.
+func (t *Tracer) Off() bool { return t.query == nil }
+
 // Span is something that was started and has to end. The zero value is nothing,
 // and ends without a call.
 type Span struct {
