@@ -36,10 +36,10 @@ func Question(expected string) string {
 // zero.
 const Elsewhere = "22012"
 
-// judge compares the process ID of the session with the one of the login. A pooler
+// ownerOf compares the process ID of the session with the one of the login. A pooler
 // invents the latter, because clients use it to cancel statements, whichever session
 // runs them.
-func judge(answer string, login uint32) owner {
+func ownerOf(answer string, login uint32) owner {
 	pid, err := strconv.ParseInt(answer, 10, 64)
 	switch {
 	case err != nil:
@@ -87,6 +87,6 @@ func (p *Preparer) answered(pipe *pgconn.Pipeline) error {
 func (p *Preparer) learn(answer *pgconn.Result) {
 	p.owner = assumed
 	if len(answer.Rows) == 1 && len(answer.Rows[0]) == 1 {
-		p.owner = judge(string(answer.Rows[0][0]), p.conn.PID())
+		p.owner = ownerOf(string(answer.Rows[0][0]), p.conn.PID())
 	}
 }

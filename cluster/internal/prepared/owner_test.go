@@ -16,6 +16,6 @@ func TestJudge(t *testing.T) {
 		"\x00\x00\x00\x07": assumed,
 		"no process":       assumed,
 	} {
-		require.Equal(t, want, judge(answer, 4711), answer)
+		require.Equal(t, want, ownerOf(answer, 4711), answer)
 	}
 }
