@@ -34,9 +34,21 @@ func copyItems(ctx context.Context, q querier, ids ...int) error {
 	return err
 }
 
+func queryIsOneCommand(t *testing.T, p *anyPool) {
+	const two = "select 1; insert into items values (1)"
+	for _, args := range [][]any{nil, {pgx.NamedArgs{}}, {pgx.QueryExecModeDescribeExec}, {pgx.QueryExecModeExec}} {
+		query := func(q querier) error { return q.QueryRow(t.Context(), two, args...).Scan(nil) }
+		requireSQLState(t, query(p), "42601")
+		requireSQLState(t, pgx.BeginFunc(t.Context(), p, func(tx pgx.Tx) error { return query(tx) }), "42601")
+	}
+	requireItems(t, p)
+	require.Equal(t, 1, scanned[int](t, p, two, pgx.QueryExecModeSimpleProtocol))
+	requireItems(t, p, 1)
+}
+
 // everywhere runs statements on the pool, a connection, a transaction and a savepoint.
 func everywhere() map[string]func(*testing.T, *anyPool) {
-	cases := map[string]func(*testing.T, *anyPool){}
+	cases := map[string]func(*testing.T, *anyPool){"a query is one command": queryIsOneCommand}
 	for name, test := range map[string]func(*testing.T, querier){
 		"statements": inAnyMode, "values": valuesAndFormats, "errors of rows": errorsOfRows, "long results": longResults,
 	} {

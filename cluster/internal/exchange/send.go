@@ -30,7 +30,7 @@ func (x *Exchange) Send(ctx context.Context) error {
 		return x.sendDescribed(x.traced(ctx), entry)
 	}
 	x.classified(x.Class())
-	several := len(x.Args) == 0 && x.Info.Commands > 1
+	several := x.Info.Commands > 1 && x.allowsSeveral()
 	if x.Info.CopyIn {
 		return ErrCopyIn
 	}
@@ -55,6 +55,12 @@ func (x *Exchange) Send(ctx context.Context) error {
 		return err
 	}
 	return x.sendDescribed(ctx, entry)
+}
+
+// allowsSeveral reports whether the text may have several commands. pgx's Query lets the
+// server refuse them, which also stops a command that was injected into the text.
+func (x *Exchange) allowsSeveral() bool {
+	return len(x.Args) == 0 && (!x.Native || !x.Query || x.Mode == pgx.QueryExecModeSimpleProtocol)
 }
 
 // Describe returns the description of the statement for the three modes that
