@@ -64,6 +64,8 @@ type Env struct {
 type Host interface {
 	// Utility carries out one of the session's own commands.
 	Utility(ctx context.Context, stmt ast.Statement) (columns []Column, rows []types.Row, tag string, err error)
+	// Prepared returns a statement that the session has prepared, and the types of its parameters.
+	Prepared(name string) (ast.Statement, []types.OID, error)
 	// CheckSetting returns the error that SET would.
 	CheckSetting(name, value string) error
 	// Mark returns a function that undoes all later changes of settings, and releases the

@@ -129,7 +129,16 @@ func (a *activation) dynamic(src plpgsql.Source, use func(*statement, []types.Da
 	defer func() { a.dynamics-- }()
 	for _, node := range stmts {
 		s, params := &statement{node: node, text: *text, several: len(stmts) > 1}, values
-		if !node.Kind.IsSession() {
+		values, oids := values, oids
+		if n, ok := node.Node.(*ast.Execute); ok && a.env.Host != nil && !a.fn.fixed() {
+			if s.node, oids, err = a.env.Host.Prepared(n.Name); err == nil {
+				values, err = exec.EvalArgs(a.ctx, a.env, a.tx, n.Name, n.Args, oids)
+			}
+			if err != nil {
+				return s.inside(err)
+			}
+		}
+		if !s.node.Kind.IsSession() {
 			err := a.ready(s, func() (_ exec.Statement, err error) {
 				params, err = a.compileDynamic(s, values, oids)
 				return s.program, err

@@ -20,6 +20,17 @@ func (h host) CheckSetting(name, value string) error {
 	return cmp.Or(err, h.maySet(key))
 }
 
+func (h host) Prepared(name string) (ast.Statement, []types.OID, error) {
+	p, err := h.statement(name)
+	if err != nil {
+		return ast.Statement{}, nil, err
+	}
+	if p.program == nil {
+		return ast.Statement{}, nil, sqlerr.Unsupported("EXECUTE of a statement that is not a query")
+	}
+	return *p.stmt, p.params, nil
+}
+
 func (h host) FollowRoles() { h.followRoles() }
 
 func (h host) Mark() func() {
@@ -58,7 +69,7 @@ func (h host) Utility(ctx context.Context, stmt ast.Statement) ([]Column, []type
 			return nil, nil, "", sqlerr.New("25001", "%s cannot be executed from a function", n.Alone)
 		}
 	case *ast.Set, *ast.Show, *ast.LockTable, *ast.Listen, *ast.Unlisten, *ast.Notify, *ast.Explain,
-		*ast.Declare, *ast.Fetch, *ast.CloseCursor:
+		*ast.Declare, *ast.Fetch, *ast.CloseCursor, *ast.Prepare, *ast.Deallocate:
 	case ast.Utility:
 		return nil, nil, "", sqlerr.Unsupported(n.Tag() + " in a function")
 	default:

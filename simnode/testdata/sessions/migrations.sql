@@ -31,3 +31,12 @@ explain analyze select $1 + 1
 begin; declare c cursor for select $1 + 1; fetch c
 
 rollback; do $$ begin execute 'select $1 + $2' using 1; end $$
+
+-- Prepared statements in functions, as pgTAP runs them.
+create function run(q text) returns setof int language plpgsql as $$ declare n int; begin for n in execute q loop return next n; end loop; end $$; prepare above(int) as select n from t where n > $1 order by 1
+
+do $$ begin prepare more as insert into t values (8); execute 'execute more'; deallocate more; end $$; select run('execute above(1 + 2)')
+
+do $$ begin execute 'execute more'; end $$
+
+select run('execute above')
