@@ -21,6 +21,7 @@ func TestCancelInsideAFunction(t *testing.T) {
 			"select 1 / count(*) from regexp_matches(" + cancel + ` || repeat('a', 300), '(?<=b)a')`,
 			"select 1 / (array_fill(" + cancel + ", array[300]) && array_fill(text 'a', array[300]))::int",
 			"select 1 / (to_jsonb(array_fill(" + cancel + ", array[300])) @? '$[*] ? (@ > $[*])')::int",
+			"do $$ begin execute " + cancel + " || 'no SQL'; end $$",
 			"select " + cancel,
 		} {
 			_, err := conn.Exec(t.Context(), sql)

@@ -176,3 +176,24 @@ func TestWriteAfterALargeTransactionHasLost(t *testing.T) {
 		exec(t, two, "insert into t values (2)")
 	})
 }
+
+// A cancel ends a commit whose parts are on their way. statement_timeout doesn't.
+func TestCancelOfALargeCommit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const load = "begin; insert into t select generate_series(1, 6000)"
+		sim := start(t, simnode.Config{InMemory: true, Latency: time.Millisecond})
+		conn := connect(t, sim, 1)
+		exec(t, conn, "create table t (id int primary key)")
+		exec(t, conn, load)
+		other, cancel := connect(t, sim, 1), fmt.Sprintf("select pg_sleep(0.01), pg_cancel_backend(%d)", conn.PgConn().PID())
+		cancelling := other.PgConn().Exec(t.Context(), cancel)
+		_, err := conn.Exec(t.Context(), "commit")
+		require.NoError(t, cancelling.Close())
+		require.Equal(t, "57014", sqlState(err))
+		requireSameCaches(t, sim, 3)
+		require.Zero(t, ask(t, other, "select count(*) from t"))
+
+		exec(t, conn, load+"; set local statement_timeout = 10; commit")
+		require.Equal(t, 6000, ask(t, other, "select count(*) from t"))
+	})
+}

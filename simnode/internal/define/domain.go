@@ -7,6 +7,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/exec"
+	"github.com/anywriter/anywriter/simnode/internal/message"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/storedsql"
 	"github.com/anywriter/anywriter/simnode/internal/types"
@@ -155,16 +156,22 @@ func (c *command) checkDomainValues(t *catalog.Type, null bool) error {
 			if err != nil {
 				return err
 			}
-			for _, row := range c.Tx.Scan(table, false) {
+			err = c.Tx.Each(c.Ctx, table, func(_ message.Key, row types.Row) error {
 				_, err := types.Cast(row[i], t.Base, t.OID, types.NoTypmod, types.Assignment, values)
 				switch {
 				case err == nil:
+					return nil
+				case c.Ctx.Err() != nil:
+					return err
 				case null:
 					return inColumn(sqlerr.New("23502", "column \"%s\" of table \"%s\" contains null values", column.Name, rel.Name), rel, column.Name)
 				default:
 					return inColumn(sqlerr.New("23514", "column \"%s\" of table \"%s\" contains values that violate the new constraint",
 						column.Name, rel.Name), rel, column.Name)
 				}
+			})
+			if err != nil {
+				return err
 			}
 		}
 	}

@@ -39,8 +39,12 @@ func (x *Expression) Eval(row types.Row) (types.Datum, error) {
 	return x.code(x.frame)
 }
 
-// Meaning is what the meaning of a statement depends on.
-func (e *Env) Meaning(tx *mvcc.Txn) Meaning { return e.meaning(tx) }
+// Meaning is what the meaning of a statement depends on. Its parser stops like Env.Parse.
+func (e *Env) Meaning(tx *mvcc.Txn) Meaning {
+	m := e.meaning(tx)
+	m.Parse = e.Parse
+	return m
+}
 
 // Enter lets functions know the statement that runs, until leave is called.
 func (e *Env) Enter(ctx context.Context, tx *mvcc.Txn) (leave func()) {

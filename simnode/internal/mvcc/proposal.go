@@ -44,6 +44,9 @@ func (t *Txn) ProposalInParts(
 	return p.keys, p.out, p.err
 }
 
+// Large reports whether the transaction has written or touched so much that its commit takes a while.
+func (t *Txn) Large() bool { return max(t.puts.Len(), t.undo.Len(), len(t.granules)) > manyRows }
+
 // proposer is one call of ProposalInParts.
 type proposer struct {
 	*Txn

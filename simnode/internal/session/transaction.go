@@ -191,13 +191,30 @@ func (s *Session) commitData(ctx context.Context) error {
 		txn.Finish()
 		return ErrCut
 	}
-	// A cancel no longer helps: the outcome must be known. Only the end of the
-	// connection's life ends the wait.
 	s.tx.txn = nil
-	_, err := s.cfg.Node.Commit(s.base, txn)
+	err := s.propose(ctx, txn)
 	if hooks.AfterCommitPoint != nil && hooks.AfterCommitPoint(s.start, err) {
 		return ErrCut
 	}
+	return err
+}
+
+// propose hands the transaction to the node. A small one is given up only at the end of the
+// connection's life. A large one is also on a cancel, while the node can still abort it. As in
+// PostgreSQL, statement_timeout doesn't apply.
+func (s *Session) propose(ctx context.Context, txn *mvcc.Txn) error {
+	if !txn.Large() {
+		_, err := s.cfg.Node.Commit(s.base, txn)
+		return err
+	}
+	untimed, cancel := context.WithCancelCause(s.base)
+	defer cancel(nil)
+	defer context.AfterFunc(ctx, func() {
+		if errors.Is(ctx.Err(), context.Canceled) {
+			cancel(context.Cause(ctx))
+		}
+	})()
+	_, err := s.cfg.Node.Commit(untimed, txn)
 	return err
 }
 

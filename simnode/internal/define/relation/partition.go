@@ -137,14 +137,15 @@ func (c *Command) scanPart(t *catalog.Table, do func(top *catalog.Table, key mes
 		row types.Row
 	}
 	var all []found
-	for key, row := range c.Tx.Scan(top, false) {
+	err = c.Tx.Each(c.Ctx, top, func(key message.Key, row types.Row) error {
 		ok, err := holds(row)
-		if err != nil {
-			return err
-		}
 		if ok == true {
 			all = append(all, found{key, row})
 		}
+		return err
+	})
+	if err != nil {
+		return err
 	}
 	for _, f := range all {
 		if err := do(top, f.key, f.row); err != nil {
@@ -223,12 +224,16 @@ func (d *draft) attach(n *ast.AlterCommand) error {
 		return err
 	}
 	var rows []types.Row
-	for _, row := range d.Tx.Scan(part.old, false) {
+	err = d.Tx.Each(d.Ctx, part.old, func(_ message.Key, row types.Row) error {
 		next := make(types.Row, len(places))
 		for i, from := range places {
 			next[i] = row[from]
 		}
 		rows = append(rows, next)
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	if err := part.takeColumns(d.Table, places); err != nil {
 		return err
@@ -389,8 +394,6 @@ func (c *Command) Count(t *catalog.Table) (n int, err error) {
 		return n, err
 	}
 	c.Tx.NextCommand()
-	for range c.Tx.Scan(t, false) {
-		n++
-	}
-	return n, nil
+	err = c.Tx.Each(c.Ctx, t, func(message.Key, types.Row) error { n++; return nil })
+	return n, err
 }

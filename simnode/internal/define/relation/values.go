@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/message"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
@@ -73,12 +74,16 @@ func (c *Command) Rewrite(next *catalog.Table, change func(of types.OID, value t
 		return c.Tx.ReplaceTable(c.Ctx, next)
 	}
 	var rows []types.Row
-	for _, row := range c.Tx.Scan(t, false) {
+	err = c.Tx.Each(c.Ctx, t, func(_ message.Key, row types.Row) error {
 		row = slices.Clone(row)
 		for i := range row {
 			row[i] = change(t.Columns[i].Type, row[i])
 		}
 		rows = append(rows, row)
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	changed := *next
 	if changed.Storage, err = c.NextOID(); err != nil {
