@@ -54,3 +54,10 @@ insert into q values (4, 1), (4, 1)
 create unique index on a (w); drop table d; select count(*) from q
 
 drop table q; select relname from pg_class where relnamespace = 'public'::regnamespace order by 1
+
+-- A view keeps its columns when its table becomes a partition.
+create table old (gone int, x int, y int, z int); alter table old drop gone; insert into old values (1, 2, 3); create view seen as select x, y from old
+
+create table parent (like old) partition by list (x); alter table parent attach partition old default; table seen
+
+alter table parent drop z; table seen

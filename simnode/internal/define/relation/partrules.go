@@ -167,7 +167,48 @@ func (d *draft) takeColumns(parent *catalog.Table, places []int) error {
 	for _, g := range d.Triggers {
 		move(g.Columns)
 	}
+	if err := d.renumberReaders(parent, places); err != nil {
+		return err
+	}
 	d.Columns = slices.Clone(parent.Columns)
 	d.Checks = slices.DeleteFunc(d.Checks, func(c catalog.Check) bool { return parent.HasCheck(c.Name) })
 	return nil
+}
+
+// renumberReaders tells the views that read the draft that its columns get the numbers of parent's.
+func (d *draft) renumberReaders(parent *catalog.Table, places []int) error {
+	reads := func(r catalog.ViewTable) bool { return r.OID == d.OID }
+	for _, rel := range d.Tx.Relations() {
+		if rel.Table == nil || rel.Table.View == nil || !slices.ContainsFunc(rel.Table.View.Tables, reads) {
+			continue
+		}
+		if !slices.IsSorted(places) { // * would get another meaning
+			return sqlerr.Unsupported("ATTACH PARTITION of a table that a view reads and that has another order of columns")
+		}
+		view := *rel.Table.View
+		view.Tables = slices.Clone(view.Tables)
+		for i, r := range view.Tables {
+			if reads(r) {
+				view.Tables[i] = renumbered(r, d.Table, parent)
+			}
+		}
+		if err := d.ChangeTable(rel.OID, func(t *catalog.Table) { t.View = &view }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// renumbered returns r for a table with the same columns under other numbers.
+func renumbered(r catalog.ViewTable, from, to *catalog.Table) catalog.ViewTable {
+	names, used := r.Columns, r.Used
+	r.Columns, r.Used = nil, nil
+	for i := 0; i < len(from.Columns) && int(from.Number(i)) <= len(names); i++ {
+		dropped := make([]string, int(to.Number(i))-1-len(r.Columns))
+		r.Columns = append(append(r.Columns, dropped...), names[from.Number(i)-1])
+		if slices.Contains(used, from.Number(i)) {
+			r.Used = append(r.Used, to.Number(i))
+		}
+	}
+	return r
 }
