@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/anywriter/anywriter/balancer"
@@ -14,64 +13,6 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/stmtclass"
-)
-
-// Token remembers the writes of one user of one cluster; see WithCausality. The zero value
-// has none. It is safe for concurrent use, and must not be copied after its first use.
-type Token struct {
-	mark causal.Mark
-}
-
-// String returns the token as at most 47 letters, digits and dots, fit for a cookie or a
-// header. The text is neither secret nor signed.
-func (t *Token) String() string { return t.state().String() }
-
-// MarshalText returns what String does.
-func (t *Token) MarshalText() ([]byte, error) { return []byte(t.String()), nil }
-
-// UnmarshalText replaces the token by one that MarshalText has written, in any process.
-// The empty text is the zero Token. After an error the token is unchanged.
-func (t *Token) UnmarshalText(text []byte) error {
-	state, err := causal.Parse(string(text))
-	if err != nil {
-		return fmt.Errorf("anywriter: invalid causality token: %w", err)
-	}
-	t.mark.Store(state)
-	return nil
-}
-
-// Merge adds the writes of another token, which may be nil. It returns ErrForeignToken if
-// the two belong to different clusters.
-func (t *Token) Merge(other *Token) error { return t.mark.Add(other.state()) }
-
-func (t *Token) state() causal.State {
-	if t == nil {
-		return causal.State{}
-	}
-	return t.mark.Load()
-}
-
-// WithCausality gives read-your-writes on nodes that lag. An operation in this context
-// sees every write that was made with the same token and had returned before it began,
-// and adds its own writes to the token. A token that is given to the beginning of a
-// transaction counts for all of it. A nil token switches this off.
-//
-// If its node is behind, the operation takes another one, or waits for acquire_timeout at
-// most and fails with ErrBehind. On an engine that can't give the guarantee it fails with
-// ErrNoCausality. Nothing was sent in either case.
-func WithCausality(ctx context.Context, token *Token) context.Context {
-	h := *hintsOf(ctx)
-	h.token = token
-	return context.WithValue(ctx, hintsKey{}, &h)
-}
-
-var (
-	// ErrBehind: no node that the operation may use got the token's writes in time.
-	ErrBehind = errors.New("the node doesn't have the writes of the causality token yet")
-	// ErrNoCausality: the servers can't tell whether a node has a write.
-	ErrNoCausality = errors.New("WithCausality isn't possible here")
-	// ErrForeignToken: the token has writes of another cluster.
-	ErrForeignToken = causal.ErrForeign
 )
 
 // CausalityStats counts what WithCausality has done since Open.
@@ -84,20 +25,8 @@ type CausalityStats struct {
 	Behind, Failed int64
 }
 
-type causalCounters struct {
-	writes, checks, behind, failed atomic.Int64
-}
-
 func (c *causalCounters) stats() CausalityStats {
 	return CausalityStats{Failed: c.failed.Load(), Behind: c.behind.Load(), Checks: c.checks.Load(), Writes: c.writes.Load()}
-}
-
-// tokenState is what a session knows of tokens.
-type tokenState struct {
-	begun *Token   // of Begin
-	last  *Token   // the latest that was honoured
-	owed  []*Token // those that the next commit is added to
-	raw   []*Token // those of Conn, whose writes the session doesn't see
 }
 
 // including returns a list with a token that may be nil.
@@ -283,12 +212,5 @@ func (t *tokenState) expose() {
 	t.raw = including(t.raw, t.last)
 	for _, token := range t.owed {
 		t.raw = including(t.raw, token)
-	}
-}
-
-// release adds the writes that the session hasn't seen to their tokens.
-func (t *tokenState) release() {
-	for _, token := range t.raw {
-		_ = token.mark.Add(causal.State{Unlocated: true}) // fits every cluster
 	}
 }

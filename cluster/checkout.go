@@ -37,6 +37,16 @@ type checkout struct {
 	exposed bool    // the application has the *pgx.Conn
 }
 
+// poolTx is a session's transaction, or a savepoint in it, as a pgx.Tx.
+type poolTx struct {
+	checkout *checkout // nil once it has ended
+	root     *poolTx   // itself, or the transaction of a savepoint
+	number   int       // of a savepoint; in the root, of the last one
+	commit   string    // CommitQuery
+	byBatch  bool      // the batch that has begun it is still open
+	lent     bool      // the application has called Rows.Conn
+}
+
 // access is a checkout that is ready for a statement, or the reason why there is none.
 // Cluster, Conn and poolTx differ only in how they get it.
 type access struct {
@@ -138,6 +148,83 @@ func (k *checkout) raw() *pgx.Conn {
 		return s.broken
 	}
 	return native.ClosedConn()
+}
+
+// begin opens the checkout's transaction. BEGIN is sent at once if the server may refuse its
+// text, or if the application could send a statement past the session.
+func (k *checkout) begin(ctx context.Context, opts *pgx.TxOptions) error {
+	s := &k.session
+	if err := ctx.Err(); err != nil {
+		return notSent(err)
+	}
+	if s.cluster.topology.Context().Err() != nil {
+		return ErrClosed
+	}
+	if err := s.begin(ctx, opts, ""); err != nil {
+		return err
+	}
+	s.key.tx.begun = nil // in pgx, Begin's context doesn't bound the transaction
+	if k.exposed || !standard(opts) {
+		if err := k.sendBegin(ctx); err != nil {
+			k.discardTx()
+			return err
+		}
+	}
+	k.openTx(opts.CommitQuery)
+	return nil
+}
+
+// standard reports whether the options make a BEGIN of PostgreSQL's grammar.
+func standard(o *pgx.TxOptions) bool {
+	return o.BeginQuery == "" &&
+		(o.IsoLevel == "" || slices.Contains([]pgx.TxIsoLevel{pgx.ReadUncommitted, pgx.ReadCommitted, pgx.RepeatableRead, pgx.Serializable}, o.IsoLevel)) &&
+		(o.AccessMode == "" || o.AccessMode == pgx.ReadOnly || o.AccessMode == pgx.ReadWrite) &&
+		(o.DeferrableMode == "" || o.DeferrableMode == pgx.Deferrable || o.DeferrableMode == pgx.NotDeferrable)
+}
+
+var errNoBegin = errors.New("BeginQuery has left no transaction open")
+
+// sendBegin sends the pending BEGIN by itself.
+func (k *checkout) sendBegin(ctx context.Context) error {
+	s, o := &k.session, new(operation)
+	o.SQL, o.Task = s.tx.beginSQL, exchange.BeginOnly{}
+	o.Class()
+	err := s.run(ctx, o, nil)
+	switch open := s.lease.Held() && s.conn.PG.TxStatus() != 'I'; {
+	case err == nil && !open:
+		return &OpError{Node: s.Node(), Outcome: Committed, Attempts: o.attempts, Err: errNoBegin}
+	case open:
+		s.tx.beginSent() // also if a later command of the text has failed
+		if k.exposed {
+			s.expose()
+		}
+	}
+	return err
+}
+
+func (k *checkout) openTx(commit string) *poolTx {
+	k.tx = &poolTx{checkout: k, commit: commit}
+	k.tx.root, k.reader.Lent = k.tx, &k.tx.lent
+	return k.tx
+}
+
+// closeTx ends the transaction's handle, and a result that is still open in it.
+func (k *checkout) closeTx() {
+	if k.tx != nil {
+		k.reader.Abandon(errAbandoned)
+		k.noteLent()
+		k.tx.checkout, k.tx, k.reader.Lent = nil, nil, nil
+	}
+}
+
+// noteLent notes that the application may have written through Rows.Conn, so that a lost
+// COMMIT is in doubt.
+func (k *checkout) noteLent() { k.session.tx.wrote = k.session.tx.wrote || k.tx.lent }
+
+// discardTx ends a transaction whose error is reported elsewhere.
+func (k *checkout) discardTx() {
+	k.closeTx()
+	_ = k.session.Rollback()
 }
 
 func (a access) exec(ctx context.Context, sql string, args []any) (pgconn.CommandTag, error) {

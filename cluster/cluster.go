@@ -9,19 +9,23 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/cluster/internal/checked"
 	"github.com/anywriter/anywriter/cluster/internal/clock"
 	"github.com/anywriter/anywriter/cluster/internal/commitfence"
 	"github.com/anywriter/anywriter/cluster/internal/discovery"
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
+	"github.com/anywriter/anywriter/cluster/internal/hedge"
 	"github.com/anywriter/anywriter/cluster/internal/hook"
 	"github.com/anywriter/anywriter/cluster/internal/hotrow"
 	"github.com/anywriter/anywriter/cluster/internal/keyqueue"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/internal/dsn"
 	"github.com/anywriter/anywriter/internal/retry"
 )
 
@@ -47,6 +51,19 @@ type Cluster struct {
 	discovery *discovery.Discovery // nil without discover
 
 	checkouts sync.Pool // of *checkout
+}
+
+// hedger is a cluster's state for hedged reads.
+type hedger struct {
+	on     bool
+	budget hedge.Budget
+	racing sync.WaitGroup // the races and their legs
+
+	reads, sent, won, denied, cancelled atomic.Int64
+}
+
+type causalCounters struct {
+	writes, checks, behind, failed atomic.Int64
 }
 
 // Open starts watching the nodes and connecting to them. It returns at once:
@@ -109,6 +126,44 @@ func (c *Cluster) topologyConfig(seed uint64) topology.Config {
 	return config
 }
 
+// examineFence returns a *FenceError if the engine or the table of a node doesn't allow a
+// fence. A broken connection or a probe that runs out of time says nothing about that.
+func (c *Cluster) examineFence(ctx context.Context, n *topology.Node, conn *pgconn.PgConn) error {
+	warned := c.fence.Means(n).Lacks != nil
+	err := c.fence.Examine(ctx, n, conn)
+	if lacks := c.fence.Means(n).Lacks; lacks != nil && !warned {
+		c.events.Warn(fmt.Sprintf("commit_fence=auto fences nothing on node %s: %v", n.Addr(), lacks))
+	}
+	switch {
+	case err == nil || commitfence.Interrupted(ctx, conn, err):
+		return err
+	case c.settings.CommitFence == dsn.FenceByXID:
+		return &FenceError{Node: n.Addr(), Err: err}
+	default:
+		return &FenceError{Node: n.Addr(), Table: c.fence.Table.String(), Err: err}
+	}
+}
+
+// startDiscovery starts discovery if it is configured. It ends with the topology.
+func (c *Cluster) startDiscovery() {
+	if c.settings.Discovers() {
+		c.discovery = discovery.Start(c.topology, discovery.Config{
+			Seeds: c.config.seeds(), Func: c.config.Discover, Resolver: c.config.Resolver, Warn: c.events.Warn,
+		})
+	}
+}
+
+// WaitDiscovery waits until the first request for the list of nodes has had its effect, or
+// has failed. It returns the error of the latest request. Operations don't need it; it
+// is for programs that look at Stats or use WithNode right after Open. Without discovery
+// it returns nil at once.
+func (c *Cluster) WaitDiscovery(ctx context.Context) error {
+	if c.discovery == nil {
+		return nil
+	}
+	return c.discovery.Wait(ctx)
+}
+
 // Close refuses new operations, waits for those under way, and closes all
 // connections. Operations that take longer than five seconds are cut. It
 // returns when every goroutine of the cluster has ended and every lease has
@@ -117,20 +172,6 @@ func (c *Cluster) topologyConfig(seed uint64) topology.Config {
 func (c *Cluster) Close() {
 	c.topology.Close()
 	c.hedger.racing.Wait()
-}
-
-// Ping returns nil as soon as one node that takes writes answers. It asks the nodes in
-// rounds until the context or acquire_timeout ends; then it returns an error with one
-// line per node. In each round every node has an equal part of the time that is left,
-// and a second at most. If every node refuses the client it fails at once.
-//
-// Unless the application has set acquire_timeout, Ping waits as long as other operations
-// do for a server that is slow to start, for a free connection, and for a busy node.
-func (c *Cluster) Ping(ctx context.Context) error {
-	h, start := hintsOf(ctx), c.attemptStart()
-	err := publicError(c.topology.Ping(ctx, topology.Request{Node: h.node, Key: h.key}))
-	c.attempted(ctx, start, nil, AttemptEvent{Command: "PING", Err: err})
-	return err
 }
 
 // SetNodes replaces the nodes by those of another configuration, make before break:

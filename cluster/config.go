@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/cluster/internal/discovery"
 	"github.com/anywriter/anywriter/cluster/internal/xid"
 	"github.com/anywriter/anywriter/internal/dsn"
 )
@@ -41,6 +43,13 @@ const (
 
 // NodeConfig is one address of the cluster and how to connect to it.
 type NodeConfig = dsn.Node
+
+// DiscoveredNode is an element of the answer of Config.Discover. Addr is host:port, or a
+// host alone; Zone, Weight, Priority and ServerName are optional. See docs/discovery.md.
+type DiscoveredNode = discovery.Node
+
+// Resolver looks names up. *net.Resolver implements it.
+type Resolver = discovery.Resolver
 
 // Config says which nodes make up a cluster and how to use them. It may hold
 // passwords. The zero value isn't valid: DSNs or Nodes must be given.
@@ -163,6 +172,40 @@ func (c Config) resolve() (Config, []string, error) {
 		return c, nil, err
 	}
 	return c, append(warnings, c.Settings.Unused()...), c.checkFence()
+}
+
+// resolveDiscovery applies Discover and Resolver to the settings and nodes, and checks them.
+func (c *Config) resolveDiscovery() error {
+	switch how := c.Settings.Discover; {
+	case c.Discover == nil && how == dsn.DiscoverByFunc:
+		return errors.New("anywriter: discover=func needs Config.Discover")
+	case c.Discover != nil && c.Settings.Discovers() && how != dsn.DiscoverByFunc:
+		return fmt.Errorf("anywriter: Config.Discover is set together with discover=%s: use one of them", how)
+	case c.Discover != nil:
+		c.Settings.Discover = dsn.DiscoverByFunc
+	}
+	if c.Resolver != nil {
+		c.Nodes = slices.Clone(c.Nodes)
+		for i := range c.Nodes {
+			c.Nodes[i].Conn = c.Nodes[i].Conn.Copy()
+			c.Nodes[i].Conn.LookupFunc = lookupWith(c.Resolver)
+		}
+	}
+	return c.seeds().Check()
+}
+
+// lookupWith asks a resolver for names only. pgx looks IP addresses up, too.
+func lookupWith(r Resolver) func(context.Context, string) ([]string, error) {
+	return func(ctx context.Context, host string) ([]string, error) {
+		if _, err := netip.ParseAddr(host); err == nil {
+			return []string{host}, nil
+		}
+		return r.LookupHost(ctx, host)
+	}
+}
+
+func (c *Config) seeds() discovery.Seeds {
+	return discovery.Seeds{Nodes: c.Nodes, Settings: c.Settings}
 }
 
 // checkFence refuses a commit fence where the configuration already says that

@@ -8,6 +8,6 @@
 // was sent. It doesn't use database/sql; a Cluster has the methods of pgxpool.Pool (pool.go).
 //
 // A statement's way begins in exec.go: lease.go gets a connection from
-// internal/topology, internal/exchange sends the statement, judge.go decides the
-// outcome, and retry.go whether another attempt follows.
+// internal/topology, send.go hands the statement to internal/exchange, judge.go decides
+// the outcome, and retry.go whether another attempt follows.
 package cluster

@@ -10,6 +10,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/dsn"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
@@ -153,51 +154,6 @@ func (s *Session) attempt(ctx context.Context, o *operation, rows *Rows) error {
 	return s.send(ctx, o, rows)
 }
 
-// send runs the statement on the session's connection, a query up to its first row.
-func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
-	o.Conn, o.ctx = s.conn, ctx
-	o.Begin, o.FencedTx, o.NoFence, o.Fenced, o.WithCommit = s.tx.unsentBegin(), s.tx.wrote, s.tx.readOnly, false, false
-	hints := hintsOf(ctx)
-	o.ReadOnly, o.Last = hints.readOnly, hints.commit && s.tx.active()
-	o.Started = s.lease.Ready
-	// The server's word counts: a statement may have ended the transaction.
-	o.InTx = s.tx.pending() || o.Conn.PG.TxStatus() != 'I'
-	o.First = s.tx.pending()
-	if s.cluster.fence.On {
-		s.chooseFence(o)
-	}
-	o.scope = s.scopeOf(o)
-	s.open = o
-	err := o.Send(ctx)
-	if o.Begin == "" {
-		s.tx.beginSent()
-	}
-	if err != nil {
-		return s.abort(ctx, o, err)
-	}
-	if o.Task != nil && o.Streams() {
-		o.Answered = o.Conn.AnsweredAt(o.Started)
-		s.lease.Answered()
-		return nil
-	}
-	if !o.Query {
-		o.SkipResults()
-		s.finish(o)
-		return o.Err
-	}
-	rows.readState = readState{}
-	o.Answered = o.Conn.AnsweredAt(o.Started)
-	if !s.used && !o.InTx && o.Info.Class != stmtclass.Read && !o.Several() {
-		err = rows.readAhead()
-	} else {
-		err = rows.preload()
-	}
-	if !o.Done() {
-		s.lease.Answered() // rows have come; reading them may take for ever
-	}
-	return err
-}
-
 // refused wraps an error that came before any attempt.
 func (s *Session) refused(o *operation, err error) error {
 	if _, ours := err.(*NoNodeError); ours || OutcomeOf(err) != Unknown {
@@ -206,8 +162,19 @@ func (s *Session) refused(o *operation, err error) error {
 	return &OpError{Node: s.Node(), Outcome: NotSent, Attempts: max(o.attempts, 1), Err: err}
 }
 
-// pingSQL is an empty statement.
-const pingSQL = "-- ping"
+// Ping returns nil as soon as one node that takes writes answers. It asks the nodes in
+// rounds until the context or acquire_timeout ends; then it returns an error with one
+// line per node. In each round every node has an equal part of the time that is left,
+// and a second at most. If every node refuses the client it fails at once.
+//
+// Unless the application has set acquire_timeout, Ping waits as long as other operations
+// do for a server that is slow to start, for a free connection, and for a busy node.
+func (c *Cluster) Ping(ctx context.Context) error {
+	h, start := hintsOf(ctx), c.attemptStart()
+	err := publicError(c.topology.Ping(ctx, topology.Request{Node: h.node, Key: h.key}))
+	c.attempted(ctx, start, nil, AttemptEvent{Command: "PING", Err: err})
+	return err
+}
 
 // Ping asks the server of a session in use, or, if it holds no server
 // connection, whether any node answers.

@@ -10,11 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgconn"
-
 	"github.com/anywriter/anywriter/cluster/internal/commitfence"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
-	"github.com/anywriter/anywriter/internal/dsn"
 	"github.com/anywriter/anywriter/internal/fence"
 )
 
@@ -70,24 +67,6 @@ func InstallFence(ctx context.Context, config Config) error {
 		s.Release()
 	}
 	return nil
-}
-
-// examineFence returns a *FenceError if the engine or the table of a node doesn't allow a
-// fence. A broken connection or a probe that runs out of time says nothing about that.
-func (c *Cluster) examineFence(ctx context.Context, n *topology.Node, conn *pgconn.PgConn) error {
-	warned := c.fence.Means(n).Lacks != nil
-	err := c.fence.Examine(ctx, n, conn)
-	if lacks := c.fence.Means(n).Lacks; lacks != nil && !warned {
-		c.events.Warn(fmt.Sprintf("commit_fence=auto fences nothing on node %s: %v", n.Addr(), lacks))
-	}
-	switch {
-	case err == nil || commitfence.Interrupted(ctx, conn, err):
-		return err
-	case c.settings.CommitFence == dsn.FenceByXID:
-		return &FenceError{Node: n.Addr(), Err: err}
-	default:
-		return &FenceError{Node: n.Addr(), Table: c.fence.Table.String(), Err: err}
-	}
 }
 
 // FenceNode is what one node says about the commit fence.

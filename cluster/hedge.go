@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -30,15 +29,6 @@ type HedgeStats struct {
 	Denied int64
 	// Cancelled counts losing attempts that ran too long. Each has cost a connection.
 	Cancelled int64
-}
-
-// hedger is a cluster's state for hedged reads.
-type hedger struct {
-	on     bool
-	budget hedge.Budget
-	racing sync.WaitGroup // the races and their legs
-
-	reads, sent, won, denied, cancelled atomic.Int64
 }
 
 func (h *hedger) stats() HedgeStats {

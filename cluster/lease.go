@@ -14,19 +14,6 @@ import (
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
-// ensureLease gets a server connection if the session holds none, or none that
-// will do for a statement and may be changed for another one. nil is a statement
-// of which nothing is known.
-func (s *Session) ensureLease(ctx context.Context, o *operation) error {
-	if err := s.anyLease(ctx, o); err != nil {
-		return err
-	}
-	if token := hintsOf(ctx).token; token != nil || s.tokens.begun != nil {
-		return s.honour(ctx, o, token)
-	}
-	return nil
-}
-
 // anyLease is ensureLease without regard to WithCausality.
 func (s *Session) anyLease(ctx context.Context, o *operation) error {
 	if s.lease.Held() {

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/anywriter/anywriter/balancer"
+	"github.com/anywriter/anywriter/cluster/internal/causal"
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
 	"github.com/anywriter/anywriter/cluster/internal/hotrow"
 	"github.com/anywriter/anywriter/cluster/internal/keyqueue"
@@ -111,6 +112,21 @@ type txKey struct {
 	begun   context.Context // Begin's; nil without a key
 }
 
+// tokenState is what a session knows of tokens.
+type tokenState struct {
+	begun *Token   // of Begin
+	last  *Token   // the latest that was honoured
+	owed  []*Token // those that the next commit is added to
+	raw   []*Token // those of Conn, whose writes the session doesn't see
+}
+
+// release adds the writes that the session hasn't seen to their tokens.
+func (t *tokenState) release() {
+	for _, token := range t.raw {
+		_ = token.mark.Add(causal.State{Unlocated: true}) // fits every cluster
+	}
+}
+
 // trail is what a session remembers of its last exchange with a server, so that Explain
 // can describe it. It only copies values that are known anyway.
 type trail struct {
@@ -129,6 +145,11 @@ type trail struct {
 	earlier  []Attempt
 	notes    *notes
 	err      error
+}
+
+// notes is what Explain says of hedging and causality. It is immutable; nil says nothing.
+type notes struct {
+	hedge, causality string
 }
 
 // scope says in which kind of transaction a statement ran. The zero value,

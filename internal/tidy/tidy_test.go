@@ -12,6 +12,7 @@ import (
 
 var checks = map[string]func([]*tidy.File) []tidy.Finding{
 	"arrows":     tidy.Arrows,
+	"cycles":     tidy.Cycles,
 	"size":       tidy.Size,
 	"docs":       tidy.Docs,
 	"sleeps":     tidy.Sleeps,

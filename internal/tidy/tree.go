@@ -33,6 +33,8 @@ type File struct {
 	Lines     int
 	Set       *token.FileSet
 	Syntax    *ast.File
+
+	source []byte
 }
 
 // line gives the line of a position in the file.
@@ -60,6 +62,7 @@ func Parse(path string, source []byte) (*File, error) {
 		Lines:     strings.Count(string(source), "\n"),
 		Set:       set,
 		Syntax:    syntax,
+		source:    source,
 	}, nil
 }
 

@@ -2,14 +2,12 @@ package exchange
 
 import (
 	"context"
-	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/anywriter/anywriter/cluster/internal/bundle"
 	"github.com/anywriter/anywriter/cluster/internal/stmtcache"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
@@ -39,6 +37,14 @@ type item struct {
 	params, columns []int16 // wire formats
 
 	result Result
+}
+
+// Result is the answer to one statement of a batch, as far as it has been read.
+type Result struct {
+	Fields   []pgconn.FieldDescription
+	Rows     [][][]byte // those that were read ahead
+	Tag      pgconn.CommandTag
+	Complete bool // the server has ended it without an error
 }
 
 // Load makes queued, which are statements of source, the task of st. Neither is changed.
@@ -124,170 +130,6 @@ func (b *Batch) commitsInside(inTx bool) bool {
 		}
 	}
 	return false
-}
-
-func (b *Batch) send(ctx context.Context, x *Exchange) error {
-	b.at = 0
-	if t := x.Conn.tracer.Batch; t != nil {
-		ctx = t.TraceBatchStart(ctx, x.Conn.Pgx, pgx.TraceBatchStartData{Batch: b.source})
-		b.traced, b.readSince = ctx, time.Now()
-	}
-	if err := b.rewrite(ctx, x); err != nil {
-		return err
-	}
-	if x.classified(x.Info); x.Info.CopyIn {
-		return ErrCopyIn
-	}
-	if err := x.stay(ctx); err != nil {
-		return err
-	}
-	for {
-		if err := b.describe(ctx, x); err != nil {
-			return err
-		}
-		err := b.encode(x.Conn)
-		if err == nil {
-			break
-		}
-		b.dropStatements(x.Conn) // the types may have changed since they were described
-		if _, panicked := err.(*EncodePanic); panicked || !x.MayReplan() {
-			return err
-		}
-	}
-	x.mark()
-	err := x.sendTogether(ctx, func(to *bundle.Bundle) { b.add(x, to) })
-	b.tape.Reset()
-	if err != nil {
-		b.failed(x, err)
-		return err
-	}
-	b.items[0].result.Fields = b.tape.Fields(x.Fields())
-	return nil
-}
-
-// rewrite applies query rewriters, and replaces the names of prepared statements.
-func (b *Batch) rewrite(ctx context.Context, x *Exchange) error {
-	changed := false
-	for i := range b.items {
-		it := &b.items[i]
-		it.result = Result{}
-		if len(it.args) > 0 {
-			if r, ok := it.args[0].(pgx.QueryRewriter); ok {
-				sql, args, err := r.RewriteQuery(ctx, x.Conn.Pgx, it.sql, it.args[1:])
-				if err != nil {
-					return fmt.Errorf("rewrite statement %d of the batch: %w", i+1, err)
-				}
-				it.sql, it.args, changed = sql, args, true
-			}
-		}
-		if x.Conn.Stmts.Get(it.sql) != nil {
-			continue
-		}
-		if sql, ok := x.Conn.textOf(it.sql); ok {
-			it.sql, changed = sql, true
-		}
-	}
-	if changed {
-		b.classify(&x.Statement)
-	}
-	return nil
-}
-
-// describe finds the descriptions of the statements that need one.
-func (b *Batch) describe(ctx context.Context, x *Exchange) error {
-	x.Cached = false
-	if x.Mode == pgx.QueryExecModeExec || x.Mode == pgx.QueryExecModeSimpleProtocol {
-		return nil
-	}
-	var missing []*item
-	for i := range b.items {
-		it := &b.items[i]
-		if it.entry = nil; len(it.args) == 0 && !it.info.DML {
-			continue
-		}
-		if x.caches() {
-			it.entry = x.Conn.Stmts.Get(it.sql)
-		}
-		if it.entry == nil {
-			missing = append(missing, it)
-		} else {
-			x.Cached = !x.Info.ControlsTx // a failed transaction of its own forbids another attempt
-		}
-	}
-	if len(missing) == 0 {
-		return nil
-	}
-	return x.describeItems(ctx, missing)
-}
-
-// describeItems has any number of texts described in two round trips. The first shows
-// whether the server session keeps names. Only it deallocates statements, so those that the
-// batch pushes out of the cache still exist when it runs.
-func (x *Exchange) describeItems(ctx context.Context, items []*item) error {
-	first := items[max(0, slices.IndexFunc(items, func(it *item) bool { return it.info.DML }))]
-	entry, err := x.describeOther(ctx, first.sql, x.Mode)
-	if err != nil {
-		return err
-	}
-	found := map[string]*stmtcache.Entry{first.sql: entry}
-	var rest []string
-	for _, it := range items {
-		if _, seen := found[it.sql]; !seen {
-			found[it.sql], rest = nil, append(rest, it.sql)
-		}
-	}
-	entries, err := x.Conn.Preparer.DescribeMore(ctx, rest, entry.Desc.Name != "")
-	if err != nil {
-		return err
-	}
-	for _, e := range entries {
-		if found[e.Desc.SQL] = e; x.caches() {
-			x.Conn.Stmts.Put(e.Desc.SQL, e)
-		}
-	}
-	for _, it := range items {
-		it.entry = found[it.sql]
-	}
-	return nil
-}
-
-// encode encodes the arguments of all statements, before anything is sent.
-func (b *Batch) encode(conn *ServerConn) (err error) {
-	b.tape.Reset()
-	b.formats = b.formats[:0]
-	for i := range b.items {
-		it := &b.items[i]
-		if it.entry == nil {
-			err = conn.encode(nil, it.args)
-		} else {
-			err = conn.encode(it.entry.Desc, it.args)
-		}
-		if _, panicked := err.(*EncodePanic); panicked {
-			return err
-		}
-		if err != nil {
-			return fmt.Errorf("statement %d of the batch: %w", i+1, err)
-		}
-		it.values, it.params = b.tape.keep(conn.encoder.ParamValues), carve(&b.formats, conn.encoder.ParamFormats)
-		if it.info.DML {
-			it.columns = carve(&b.formats, conn.encoder.ResultFormats)
-		}
-	}
-	return nil
-}
-
-func (b *Batch) add(x *Exchange, to *bundle.Bundle) {
-	for i := range b.items {
-		switch it := &b.items[i]; {
-		case it.entry == nil:
-			to.Params(it.sql, it.values, nil, it.params, nil)
-		case it.entry.Desc.Name == "" || x.Conn.Preparer.Pooled():
-			to.Params(it.sql, it.values, it.entry.Desc.ParamOIDs, it.params, it.columns)
-		default:
-			x.Named = true
-			to.Statement(it.entry.Desc, it.values, it.params, it.columns)
-		}
-	}
 }
 
 func (b *Batch) dropStatements(conn *ServerConn) {

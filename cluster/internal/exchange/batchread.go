@@ -5,18 +5,9 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 )
-
-// Result is the answer to one statement of a batch, as far as it has been read.
-type Result struct {
-	Fields   []pgconn.FieldDescription
-	Rows     [][][]byte // those that were read ahead
-	Tag      pgconn.CommandTag
-	Complete bool // the server has ended it without an error
-}
 
 // Result returns the answer to the i-th statement. If that is the first incomplete one and
 // the exchange isn't done, NextRow reads its further rows.

@@ -7,7 +7,10 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/cluster/internal/bundle"
+	"github.com/anywriter/anywriter/cluster/internal/commitfence"
+	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/cluster/internal/trace"
+	"github.com/anywriter/anywriter/cluster/internal/xid"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
@@ -31,6 +34,49 @@ type Exchange struct {
 	misfit error // the error for a row that doesn't match its description
 	fits   bool  // the columns of rr have readable formats
 	done   bool
+}
+
+// Statement is one statement: what is to be run and how, and afterwards
+// the flush record that says how far it came.
+type Statement struct {
+	SQL   string
+	Args  []any
+	Mode  pgx.QueryExecMode
+	Query bool // the caller wants rows
+
+	Native  bool // the caller reads rows as pgx does, and may name a prepared statement
+	Formats any  // its pgx.QueryResultFormats or pgx.QueryResultFormatsByOID, or nil
+	Task    Task // nil for a single statement
+
+	Info          stmtclass.Info // zero until the text has been looked at
+	Named         bool           // it was sent by name: the server should have it prepared
+	Begin         string         // BEGIN, sent together with the statement
+	Cached        bool           // its description was made by an earlier execution
+	InTx          bool           // inside an explicit transaction, by ours or the server's word
+	First         bool           // its first statement
+	Commit        bool           // this is COMMIT
+	ReadOnly      bool           // the caller says that it changes nothing
+	Last          bool           // the caller says that the transaction ends with it
+	WithCommit    bool           // COMMIT has been sent with it
+	processCheck  string         // query that checks for the right server session, sent before the statement
+	FencedTx      bool           // COMMIT of its transaction needs the fence's row, whatever it does itself
+	NoFence       bool           // its transaction takes no writes, so the row couldn't be inserted
+	MayBeReadOnly bool           // only the server knows whether its transaction takes writes
+	Fenced        bool           // the fence can decide its commit: by Receipt, or by a row sent with it
+	FenceID       commitfence.ID // that row's key
+	FenceRows     bool           // the node has the fence table
+	IDs           *xid.Server    // set if its transaction is fenced by its ID
+	Receipt       *xid.Receipt   // the transaction's, if IDs is set
+	sentFrom      topology.Mark
+	Sent          bool  // the attempt came as far as sending the statement itself
+	Started       int64 // by the cluster's clock
+	Answered      int64 // when the first answer came; 0: not yet
+}
+
+// Task is what an exchange sends in place of a single statement: a *Batch, a *Copy, a
+// *Prepare or BeginOnly. The statement's SQL and Info then stand for the whole.
+type Task interface {
+	send(ctx context.Context, x *Exchange) error
 }
 
 // Done reports whether nothing is left to read.
@@ -65,30 +111,4 @@ func (x *Exchange) traced(ctx context.Context) context.Context {
 	}
 	x.span = x.Conn.tracer.Query(ctx, x.Conn.Pgx, x.SQL, x.Args)
 	return x.span.Context(ctx)
-}
-
-// EndTrace tells the configuration's tracer how the exchange ended.
-func (x *Exchange) EndTrace(ctx context.Context) {
-	if !x.Conn.tracer.Off() {
-		x.endTrace(ctx)
-	}
-}
-
-func (x *Exchange) endTrace(ctx context.Context) {
-	if b, ok := x.Task.(*Batch); ok {
-		b.endTrace(x)
-	}
-	if x.WithCommit {
-		err := x.CommitErr
-		if err == nil && !x.Committed {
-			err = x.Err
-		}
-		span := x.Conn.tracer.Query(x.span.Context(ctx), x.Conn.Pgx, "commit", nil)
-		span.EndCommand("COMMIT", err)
-	}
-	if x.Commit {
-		x.span.EndCommand("COMMIT", x.Err)
-		return
-	}
-	x.span.End(x.Tag, x.Err)
 }

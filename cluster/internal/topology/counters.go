@@ -2,10 +2,8 @@ package topology
 
 import (
 	"sync/atomic"
-	"time"
 
 	"github.com/anywriter/anywriter/cluster/internal/histogram"
-	"github.com/anywriter/anywriter/cluster/internal/pool"
 	"github.com/anywriter/anywriter/internal/outcome"
 )
 
@@ -35,26 +33,4 @@ type tally struct {
 // tally returns the one for the next connection.
 func (c *counters) tally() *tally {
 	return &c.tallies[c.next.Add(1)%uint32(len(c.tallies))]
-}
-
-// Usage is the sum of all nodes' pools. cluster.Stat describes the fields.
-type Usage struct {
-	pool.Usage
-	Max, Picks, Waits, Canceled int64
-	Waited                      time.Duration
-}
-
-// Usage returns a snapshot.
-func (t *Topology) Usage() Usage {
-	u := Usage{Canceled: t.canceled.Load()}
-	for _, n := range t.all() {
-		n.pool.AddTo(&u.Usage)
-		u.Max += int64(t.settings.MaxConnsPerNode)
-		u.Waits += n.counters.waits.Load()
-		u.Waited += time.Duration(n.counters.waitedNanos.Load())
-		for i := range n.counters.tallies {
-			u.Picks += n.counters.tallies[i].picks.Load()
-		}
-	}
-	return u
 }

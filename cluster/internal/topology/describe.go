@@ -95,3 +95,15 @@ func (t *Topology) noNode(waited time.Duration, cause error, causes []error) *Un
 	}
 	return e
 }
+
+// SetDiscoveryError records the result of the last request for the list of nodes.
+// Operations that find no node report it.
+func (t *Topology) SetDiscoveryError(err error) { t.discoveryError.Store(&err) }
+
+// DiscoveryError returns what SetDiscoveryError has recorded.
+func (t *Topology) DiscoveryError() error {
+	if err := t.discoveryError.Load(); err != nil {
+		return *err
+	}
+	return nil
+}

@@ -83,3 +83,10 @@ var errUnserved = fmt.Errorf("the session on a new connection has ended before i
 var errInUse = errors.New("all connections are in use")
 
 var errBreakerOpen = errors.New("its breaker is open after repeated failures")
+
+// errNoSpare ends the search for a Request with Spare. It doesn't count as an operation
+// without a node, because the operation has one.
+var errNoSpare = errors.New("no other node has a free connection")
+
+// ErrBusy is the error of a Request with Linger whose turn didn't come in time.
+var ErrBusy = errors.New("all connections of another node were in use")

@@ -34,6 +34,11 @@ func Open(config Config) (*Topology, error) {
 // Context returns a context that is cancelled when Close begins.
 func (t *Topology) Context() context.Context { return t.context }
 
+// Background runs f in a goroutine. Close cancels its context and waits for it.
+func (t *Topology) Background(f func(context.Context)) {
+	t.background.start(func() { f(t.context) })
+}
+
 // Seed returns a seed for random waits that follows from Config.Seed and the number of
 // operations so far.
 func (t *Topology) Seed() uint64 { return t.seed + t.sequence.Load() }

@@ -203,3 +203,33 @@ func (s *search) wait(ctx context.Context) (int, error) {
 	}
 	return balancer.None, s.requeue()
 }
+
+// linger is wait for a Request with Spare. It queues once, at one busy node.
+func (s *search) linger(ctx context.Context) (int, error) {
+	if s.Linger <= 0 || s.waiter != nil {
+		return balancer.None, errNoSpare
+	}
+	var busy *Node
+	for _, n := range s.wanted() {
+		if s.full.Has(n.index) && (busy == nil || n.TakesWrites() && !busy.TakesWrites()) {
+			busy = n
+		}
+	}
+	if busy == nil {
+		return balancer.None, errNoSpare
+	}
+	s.Node = busy.addr
+	defer func() { s.Node = "" }() // the Choice would take it for the application's hint
+	s.waiter = s.topology.gate.Join(s.class(), busy.index, s.began)
+	limit := time.NewTimer(s.Linger)
+	defer limit.Stop()
+	select {
+	case node := <-s.waiter.Granted():
+		return s.settleAt(node)
+	case <-limit.C:
+	case <-s.view.superseded:
+	case <-ctx.Done():
+	case <-s.topology.closing:
+	}
+	return balancer.None, ErrBusy
+}

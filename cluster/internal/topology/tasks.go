@@ -1,9 +1,6 @@
 package topology
 
-import (
-	"context"
-	"sync"
-)
+import "sync"
 
 // tasks are the goroutines that work in the background for a cluster. The zero
 // value is ready.
@@ -32,9 +29,4 @@ func (t *tasks) close() {
 	t.closed = true
 	t.mu.Unlock()
 	t.running.Wait()
-}
-
-// Background runs f in a goroutine. Close cancels its context and waits for it.
-func (t *Topology) Background(f func(context.Context)) {
-	t.background.start(func() { f(t.context) })
 }

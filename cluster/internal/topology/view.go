@@ -83,6 +83,15 @@ func (v *view) breakerOf(n *Node) (state health.BreakerState) {
 // Writable reports whether a node that takes writes can be picked.
 func (t *Topology) Writable() bool { return t.view.Load().writes[0].picks.Eligible() > 0 }
 
+// Readers returns the number of nodes to which read_from lets reads go, well or not.
+func (t *Topology) Readers() int {
+	n := 0
+	for _, g := range t.view.Load().reads {
+		n += len(g.nodes)
+	}
+	return n
+}
+
 // PickWriter picks a node that takes writes and isn't among the failed ones. If there is
 // none, it empties the set and returns nil.
 func (t *Topology) PickWriter(failed *balancer.Set) *Node {

@@ -1,0 +1,77 @@
+package exchange
+
+import "context"
+
+// Finish reads through to ReadyForQuery and sets Tag and Err. It may be called once.
+func (x *Exchange) Finish() {
+	x.done = true
+	for b, ok := x.Task.(*Batch); ok && x.rr != nil; {
+		b.Advance(x)
+	}
+	switch {
+	case x.simple != nil:
+		x.simple.Close()
+		x.Tag, x.Err = x.simple.CommandTag(), x.simple.Err()
+	case x.multi != nil:
+		x.Err = x.multi.Close()
+	case x.rr != nil:
+		x.Tag, x.Err = x.rr.Close()
+	}
+	if x.bundle != nil {
+		x.finishBundle()
+	}
+	if x.misfit != nil && x.Err == nil {
+		x.Err = x.misfit
+		x.Conn.Stmts.Drop(x.SQL)
+	}
+}
+
+// finishBundle reads what travelled behind the statement.
+func (x *Exchange) finishBundle() {
+	if x.Err == nil && x.WithCommit {
+		x.CommitErr = x.readCommit(x.bundle)
+		x.Committed = x.CommitErr == nil
+	}
+	var err error
+	if x.Err == nil && x.wantsReceipt() {
+		err = x.readReceipt(x.bundle)
+	} else if x.Err == nil && !x.WithCommit {
+		err = x.readFence(x.bundle)
+	}
+	if end := x.bundle.End(); err == nil {
+		err = end
+	}
+	switch {
+	case x.Committed: // a connection that dies now takes nothing back
+	case x.CommitErr != nil && x.Conn.PG.IsClosed():
+		x.Err, x.CommitErr = x.CommitErr, nil // its result isn't known
+	case x.CommitErr == nil && x.Err == nil:
+		x.Err = err
+	}
+}
+
+// EndTrace tells the configuration's tracer how the exchange ended.
+func (x *Exchange) EndTrace(ctx context.Context) {
+	if !x.Conn.tracer.Off() {
+		x.endTrace(ctx)
+	}
+}
+
+func (x *Exchange) endTrace(ctx context.Context) {
+	if b, ok := x.Task.(*Batch); ok {
+		b.endTrace(x)
+	}
+	if x.WithCommit {
+		err := x.CommitErr
+		if err == nil && !x.Committed {
+			err = x.Err
+		}
+		span := x.Conn.tracer.Query(x.span.Context(ctx), x.Conn.Pgx, "commit", nil)
+		span.EndCommand("COMMIT", err)
+	}
+	if x.Commit {
+		x.span.EndCommand("COMMIT", x.Err)
+		return
+	}
+	x.span.End(x.Tag, x.Err)
+}

@@ -1,0 +1,60 @@
+package exchange
+
+import (
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/cluster/internal/prepared"
+	"github.com/anywriter/anywriter/cluster/internal/stmtcache"
+)
+
+// formats returns the wire formats of the columns. If the text doesn't determine the
+// columns, their number may have changed, so all are requested as text.
+func (x *Exchange) formats(e *stmtcache.Entry) []int16 {
+	switch {
+	case !x.Info.DML:
+		return nil
+	case x.Native:
+		return x.nativeFormats(e)
+	default:
+		return e.Formats
+	}
+}
+
+// nativeFormats returns the wire formats that pgx would ask for. The arguments have just
+// been encoded.
+func (x *Exchange) nativeFormats(e *stmtcache.Entry) []int16 {
+	formats := x.Conn.encoder.ResultFormats
+	switch chosen := x.Formats.(type) {
+	case pgx.QueryResultFormats:
+		if chosen != nil {
+			return chosen
+		}
+	case pgx.QueryResultFormatsByOID:
+		for i := range formats {
+			formats[i] = chosen[e.Desc.Fields[i].DataTypeOID]
+		}
+	}
+	return formats
+}
+
+// readable reports whether the caller can read the columns in the formats in which they
+// came.
+func (x *Exchange) readable(fields []pgconn.FieldDescription) bool {
+	if !x.Native {
+		return prepared.Fits(fields)
+	}
+	if x.Formats != nil || x.Named && x.Task == nil { // the server refuses a changed named statement
+		return true
+	}
+	for i := range fields {
+		if fields[i].Format == pgx.TextFormatCode {
+			continue
+		}
+		known, ok := x.Conn.Pgx.TypeMap().TypeForOID(fields[i].DataTypeOID)
+		if !ok || !known.Codec.FormatSupported(pgx.BinaryFormatCode) {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,34 @@
+package exchange
+
+import (
+	"github.com/anywriter/anywriter/cluster/internal/pgxfield"
+	"github.com/anywriter/anywriter/cluster/internal/stmtcache"
+	"github.com/anywriter/anywriter/internal/stmtclass"
+)
+
+// lookUp returns the statement's cached description, or nil. It replaces the name of a
+// prepared statement by its text.
+func (x *Exchange) lookUp() *stmtcache.Entry {
+	if entry := x.Conn.Stmts.Get(x.SQL); entry != nil || !x.Native {
+		return entry
+	}
+	if sql, ok := x.Conn.textOf(x.SQL); ok {
+		x.SQL, x.Info = sql, stmtclass.Info{}
+	}
+	return x.Conn.Stmts.Get(x.SQL)
+}
+
+// IsName reports whether SQL is the name of a statement prepared on conn. Class then says
+// nothing about what will run.
+func (st *Statement) IsName(conn *ServerConn) bool {
+	sql, ok := conn.textOf(st.SQL)
+	return st.Native && ok && sql != st.SQL
+}
+
+// textOf returns the text that the application has prepared under a name.
+func (sc *ServerConn) textOf(name string) (string, bool) {
+	if sql, ok := sc.names[name]; ok {
+		return sql, true
+	}
+	return pgxfield.Prepared(sc.Pgx, name)
+}

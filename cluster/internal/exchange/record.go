@@ -1,0 +1,59 @@
+package exchange
+
+import (
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/internal/outcome"
+	"github.com/anywriter/anywriter/internal/sqlstate"
+	"github.com/anywriter/anywriter/internal/stmtclass"
+)
+
+// Record is what the wire saw of the attempt.
+func (st *Statement) Record() outcome.Record {
+	rec := outcome.Record{Scope: outcome.Autocommit}
+	if st.InTx {
+		// Whatever was flushed of an open transaction, its end decides.
+		rec = outcome.Record{Scope: outcome.Transaction, Flushed: !st.First}
+	}
+	if !st.Sent || !st.sentFrom.Flushed() {
+		return rec
+	}
+	if st.unfinishedCopy() {
+		rec.Scope = outcome.Transaction
+	}
+	if st.Commit || st.WithCommit || st.InTx && st.Info.EndsTx {
+		return rec.Step(outcome.EventFlushCommit)
+	}
+	return rec.Step(outcome.EventFlush)
+}
+
+// RolledBack reports whether a COMMIT or PREPARE TRANSACTION that was sent as text has
+// rolled its transaction back, because a statement had failed. The server reports no
+// error then, only another command tag.
+func (st *Statement) RolledBack(tag pgconn.CommandTag) bool {
+	asked := st.Info.Control == stmtclass.ControlCommit || st.Info.Control == stmtclass.ControlPrepare
+	return asked && tag.String() == "ROLLBACK"
+}
+
+// AtOnce reports whether an error came before anything of the text was carried out. An
+// error with a position in the text of a single command comes from the server's
+// analysis of the text. Errors inside a body come with the query or function that
+// raised them. A statement that runs in several transactions is refused at once where
+// it can't write, and inside a transaction; a block can do anything before it meets
+// that.
+func (st *Statement) AtOnce(v sqlstate.Verdict, e *pgconn.PgError) bool {
+	if st.Task != nil {
+		return false // the statements of a batch are analysed one by one
+	}
+	refused := v.Kind == sqlstate.NotWritable || v.Kind == sqlstate.NotReady || e.Code == "25001"
+	early := st.Info.Commands == 1 && e.Position > 0 || st.Info.InSteps && refused
+	return ofGrammar(e) || early && e.InternalQuery == "" && e.Where == ""
+}
+
+// ofGrammar reports whether the text itself isn't in PostgreSQL's grammar, which
+// is found in all of it before anything is carried out. The code alone doesn't
+// tell: the analysis of a later command has it as well, and so has a text that a
+// function executes.
+func ofGrammar(e *pgconn.PgError) bool {
+	return e.Code == "42601" && e.Routine == "scanner_yyerror" && e.InternalQuery == "" && e.Where == ""
+}

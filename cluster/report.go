@@ -1,0 +1,90 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/anywriter/anywriter/cluster/internal/exchange"
+	"github.com/anywriter/anywriter/cluster/internal/hedge"
+	"github.com/anywriter/anywriter/cluster/internal/topology"
+)
+
+// pingSQL is an empty statement.
+const pingSQL = "-- ping"
+
+// attemptStart returns the time by the cluster's clock, or 0 if no listener wants attempts.
+func (c *Cluster) attemptStart() int64 {
+	if !c.events.attempts.Load() {
+		return 0
+	}
+	return max(c.clock.Nanos(), 1)
+}
+
+// attempted completes an event and tells the listeners, unless start is 0. n may be nil.
+func (c *Cluster) attempted(ctx context.Context, start int64, n *topology.Node, a AttemptEvent) {
+	if start == 0 {
+		return
+	}
+	a.Number, a.Duration = max(a.Number, 1), max(c.clock.Since(start), 0)
+	a.Start = time.Now().Add(-a.Duration)
+	if n != nil {
+		a.Node, a.Engine = n.Addr(), n.Profile().Name
+		a.Database = database(NodeConfig{Conn: n.ConnConfig()})
+	} else {
+		a.Database = database(c.config.Nodes[0])
+	}
+	if a.Err != nil && a.Outcome == Unknown {
+		a.Outcome = OutcomeOf(a.Err)
+	}
+	c.events.tell("Attempted", func(l *EventListener) {
+		if l.Attempted != nil {
+			l.Attempted(ctx, a)
+		}
+	})
+}
+
+// event returns what is known of the operation's attempt before it has a node.
+func (o *operation) event() AttemptEvent {
+	a := AttemptEvent{SQL: o.SQL, Number: o.attempts, Hedge: o.hedge}
+	if b, ok := o.Task.(*exchange.Batch); ok {
+		a.Batch = b.Len()
+	}
+	switch {
+	case o.Commit:
+		a.Command, a.SQL = "COMMIT", ""
+	case o.checkOnly:
+		a.Command = "PREPARE"
+	case o.SQL == pingSQL:
+		a.Command, a.SQL = "PING", ""
+	}
+	return a
+}
+
+// reportUnsent reports an attempt that got no connection, and returns its error.
+func (s *Session) reportUnsent(ctx context.Context, o *operation, err error) error {
+	if now := s.cluster.attemptStart(); now != 0 {
+		a, start := o.event(), cmp.Or(o.began, now)
+		a.Err, a.Waited = err, time.Duration(now-start)
+		s.cluster.attempted(ctx, start, nil, a)
+	}
+	return err
+}
+
+// reportAttempt reports an attempt whose exchange has been judged.
+func (s *Session) reportAttempt(ctx context.Context, o *operation) {
+	a, start := o.event(), cmp.Or(o.began, o.Started, s.cluster.attemptStart())
+	a.Waited = time.Duration(max(o.Started-start, 0))
+	switch {
+	case o.Err != nil && hedge.Cancelled(ctx):
+		a.Abandoned, a.Outcome = true, OutcomeOf(o.Err)
+	case o.Err != nil:
+		a.Err = o.Err
+	case o.checkOnly, o.SQL == pingSQL:
+	case o.WithCommit:
+		a.Err, a.Outcome = s.tx.result, OutcomeOf(s.tx.result)
+	case o.resolved, s.lease.Held() && o.Commits():
+		a.Outcome = Committed
+	}
+	s.cluster.attempted(ctx, start, o.Conn.Node, a)
+}

@@ -1,0 +1,65 @@
+package cluster
+
+import (
+	"context"
+
+	"github.com/anywriter/anywriter/internal/stmtclass"
+)
+
+// ensureLease gets a server connection if the session holds none, or none that
+// will do for a statement and may be changed for another one. nil is a statement
+// of which nothing is known.
+func (s *Session) ensureLease(ctx context.Context, o *operation) error {
+	if err := s.anyLease(ctx, o); err != nil {
+		return err
+	}
+	if token := hintsOf(ctx).token; token != nil || s.tokens.begun != nil {
+		return s.honour(ctx, o, token)
+	}
+	return nil
+}
+
+// send runs the statement on the session's connection, a query up to its first row.
+func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
+	o.Conn, o.ctx = s.conn, ctx
+	o.Begin, o.FencedTx, o.NoFence, o.Fenced, o.WithCommit = s.tx.unsentBegin(), s.tx.wrote, s.tx.readOnly, false, false
+	hints := hintsOf(ctx)
+	o.ReadOnly, o.Last = hints.readOnly, hints.commit && s.tx.active()
+	o.Started = s.lease.Ready
+	// The server's word counts: a statement may have ended the transaction.
+	o.InTx = s.tx.pending() || o.Conn.PG.TxStatus() != 'I'
+	o.First = s.tx.pending()
+	if s.cluster.fence.On {
+		s.chooseFence(o)
+	}
+	o.scope = s.scopeOf(o)
+	s.open = o
+	err := o.Send(ctx)
+	if o.Begin == "" {
+		s.tx.beginSent()
+	}
+	if err != nil {
+		return s.abort(ctx, o, err)
+	}
+	if o.Task != nil && o.Streams() {
+		o.Answered = o.Conn.AnsweredAt(o.Started)
+		s.lease.Answered()
+		return nil
+	}
+	if !o.Query {
+		o.SkipResults()
+		s.finish(o)
+		return o.Err
+	}
+	rows.readState = readState{}
+	o.Answered = o.Conn.AnsweredAt(o.Started)
+	if !s.used && !o.InTx && o.Info.Class != stmtclass.Read && !o.Several() {
+		err = rows.readAhead()
+	} else {
+		err = rows.preload()
+	}
+	if !o.Done() {
+		s.lease.Answered() // rows have come; reading them may take for ever
+	}
+	return err
+}
