@@ -32,6 +32,7 @@ create table orders (id int primary key, user_id int references users on delete 
 	created timestamptz, due timestamp, paid date, total numeric);
 create table notes (user_id int, order_id int, body text);
 create table tags (tenant int, tag text, n int, primary key (tenant, tag));
+create table hosts (ip inet primary key);
 create table events (id int, kind int, primary key (id, kind)) partition by list (kind);
 create table events0 partition of events for values in (0);
 create table events1 partition of events default;
@@ -53,6 +54,7 @@ insert into orders select i, i * 7 % (ROWS / 5) + 1, case when i % 4 = 0 then 'n
 	timestamp '2020-01-01' + i * interval '1 hour', case when i > 5 then date '2020-01-01' + i end, i % 97 from generate_series(1, ROWS) i;
 insert into notes select nullif(i * 2, 10), i, 'note ' || i from generate_series(1, ROWS) i;
 insert into tags select i % 2, 'Tag-' || i, i from generate_series(1, ROWS) i;
+insert into hosts select inet '10.0.0.0' + i from generate_series(1, ROWS) i;
 insert into events select i, i % 2 from generate_series(1, ROWS) i`, "ROWS", strconv.Itoa(*shopRows))
 }
 
@@ -89,6 +91,26 @@ select id from orders where created = date '2020-01-02' or timestamp '2020-01-09
 select * from notes where body = 'note 7'
 select id from orders where id = 7 or user_id = 9
 select id from orders where (null::int is null or id = null) and (7 is null or user_id = 7)
+select id from orders where id = coalesce(null, id) and user_id = coalesce(7, user_id)
+select id from users where email = coalesce(nullif(md5('7') || '@x.org', ''), email)
+select id from users where id = any (coalesce('{7, 8}', array[id]))
+select id from users where id = case when 7 = 0 then id else 7 end
+select id from orders where case when 7 > 0 then user_id = 7 else true end
+select id from orders where case when 7 < 0 then id = 7 when 7 = 0 then true else user_id = 7 end
+select id from orders where not id > 7
+select id from orders where not (id < 7 or id >= 9)
+select id from orders where not user_id <> 7
+select id from orders where not paid is not null
+select id from orders where not id not in (7, 8)
+select id from users where name ~ '^Name 432[0-4]?$'
+select id from users where name similar to 'Name 432(1|2)%'
+select id from users where starts_with(name, 'Name 432')
+select id from users where name ^@ 'Name 432' and name ~ '1$' and name like '%1'
+select id from users where name like 'Name\ 432_'
+select ip from hosts where ip << '10.0.1.7/28'
+select ip from hosts where cidr '10.0.1.16/28' >>= ip
+select id from (select id, row_number() over (order by created desc, id) n from orders) x where n between 11 and 20
+with x as (select id, row_number() over (order by email) n from live) select id from x where 1 = n
 select id from users where team = 1 and boss = 6 and not gone
 select id from users where team = 1 order by id desc limit 5
 select id from orders where created > '2020-01-02 00:00Z' and paid < '2020-01-20'

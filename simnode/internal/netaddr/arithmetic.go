@@ -92,3 +92,12 @@ func Merge(v, w Inet) (Inet, error) {
 	}
 	return Inet{Addr: netip.PrefixFrom(v.Addr, n).Masked().Addr(), Bits: n, CIDR: true}, nil
 }
+
+// First gives the lowest value, by Compare, that the network of v contains or equals.
+func (v Inet) First() Inet { return Inet{Addr: v.Prefix().Addr(), Bits: v.Bits} }
+
+// Last gives the highest such value.
+func (v Inet) Last() Inet {
+	broadcast := Map(v, v.Mask(true), func(x, y byte) byte { return x | y })
+	return Inet{Addr: broadcast.Addr, Bits: v.Addr.BitLen()}
+}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
@@ -22,7 +21,7 @@ type indexScan struct {
 	equal     []values
 	fixed     int // how many keys equal covers
 	low, high *bound
-	like      Eval
+	beginning Eval
 	notNull   bool
 }
 
@@ -44,7 +43,7 @@ type bound struct {
 func (c *Compiler) indexScan(table scan, p plan.Path) source {
 	s := &indexScan{
 		scan: table, index: p.Index, fields: p.Fields, fixed: len(p.Equal),
-		low: c.bound(p.Low), high: c.bound(p.High), like: c.Expr(p.Like), notNull: p.NotNull,
+		low: c.bound(p.Low), high: c.bound(p.High), beginning: c.Expr(p.Prefix), notNull: p.NotNull,
 	}
 	for i, v := range p.Equal {
 		switch {
@@ -225,10 +224,10 @@ func itemsOf(array Eval, f *Frame) ([]types.Datum, error) {
 func (s *indexScan) bounded(prefix []byte, f *Frame) (r index.Range, ok bool, err error) {
 	switch {
 	case s.low != nil || s.high != nil:
-	case s.like != nil:
-		d, err := s.like(f)
-		pattern, ok := d.(string)
-		return s.fields[s.fixed].Beginning(prefix, pattern[:strings.IndexAny(pattern+"%", `%_\`)]), ok, err
+	case s.beginning != nil:
+		d, err := s.beginning(f)
+		text, ok := d.(string)
+		return s.fields[s.fixed].Beginning(prefix, text), ok, err
 	case !s.notNull:
 		return index.Prefix(prefix), true, nil
 	}

@@ -103,29 +103,6 @@ func (p *search) tableScan(rel int, quals []qual, known Set, g goal) *Scan {
 	return n
 }
 
-func (t *table) shortcuts(conjuncts []tree.Expr, conds []condition, usual candidate, g goal) (out []Shortcut) {
-	if usual.Sorted == 0 {
-		g.order = nil
-	}
-	out = t.partialShortcuts(conjuncts, conds, usual, g)
-	for _, e := range conjuncts {
-		or, ok := e.(*tree.Logic)
-		if !ok {
-			continue
-		}
-		rest := slices.DeleteFunc(slices.Clone(or.Args), t.fixed)
-		if len(rest) == 0 || len(rest) == len(or.Args) {
-			continue
-		}
-		unless := &tree.Logic{Or: true, Args: slices.DeleteFunc(slices.Clone(or.Args), func(e tree.Expr) bool { return !t.fixed(e) })}
-		if c := t.choose(slices.Concat(t.common(rest), conds), g); c.Cost < usual.Cost && c.Sorted >= usual.Sorted {
-			out = append(out, Shortcut{unless, c.Path, c.Cost})
-		}
-	}
-	slices.SortStableFunc(out, func(a, b Shortcut) int { return cmp.Compare(a.cost, b.cost) })
-	return out
-}
-
 // lookupOf begins a Lookup, and gives the conditions for its Input.
 func lookupOf(rel int, quals []qual) (*Lookup, []qual) {
 	own := func(e tree.Expr) bool {
@@ -209,6 +186,9 @@ func (p *search) relScan(rel int, quals []qual, alone bool) *RelScan {
 	})
 	if quals == nil && alone {
 		n.Of = rewrite.PushLimit(p.q, n.Of)
+	}
+	for _, q := range quals {
+		n.Of = rewrite.LimitNumbered(n.Of, rel, q.expr)
 	}
 	n.Filter, n.Estimated = filterOf(quals), p.estimate(n.Of)
 	for _, q := range quals {

@@ -65,7 +65,7 @@ func (c condition) literals() []types.Datum {
 	var out []types.Datum
 	for _, e := range c.values.List {
 		d, _ := constant(e)
-		if d == nil || c.op == opLike || c.loose() {
+		if d == nil || c.op == opPrefix || c.loose() {
 			return nil
 		}
 		out = append(out, d)
@@ -150,7 +150,7 @@ func (t *table) keyShare(key int, conds []condition) float64 {
 			if share = min(t.equalShare(key)*t.count(c.values), 1); t.unique(key) && c.values.List != nil {
 				return share
 			}
-		case c.op != opLike && bounds == 0:
+		case c.op != opPrefix && bounds == 0:
 			share, bounds = anyShare, 1
 		}
 		guess = min(guess, share)

@@ -14,7 +14,7 @@ import (
 type condition struct {
 	column int // see keys
 	of     types.OID
-	op     string // "=", "<", "<=", ">", ">=", opLike or opNotNull
+	op     string // "=", "<", "<=", ">", ">=", opPrefix or opNotNull
 	values Values
 	bytes  bool // texts are compared by their bytes
 	// rest are the further pairs of a comparison of rows.
@@ -23,7 +23,7 @@ type condition struct {
 }
 
 const (
-	opLike    = "~~"
+	opPrefix  = "^@"
 	opNotNull = "not null"
 )
 
@@ -93,11 +93,40 @@ func (t *table) condition(e tree.Expr) []condition {
 	case *tree.Column:
 		return t.truth(e, true)
 	case *tree.Not:
-		return t.truth(e.Arg, false)
+		return append(t.truth(e.Arg, false), t.condition(negation(e.Arg))...)
 	case *tree.IsBool:
 		if !e.Not && e.Want != nil {
 			return t.truth(e.Arg, e.Want)
 		}
+	}
+	return nil
+}
+
+// negators has the comparison that is true where another is false.
+var negators = map[string]string{"<>": "=", "<": ">=", "<=": ">", ">": "<=", ">=": "<"}
+
+// negation gives NOT e with the NOT moved inward, nil if it cannot move. The result is for
+// matching alone: a comparison keeps its function.
+func negation(e tree.Expr) tree.Expr {
+	switch e := e.(type) {
+	case *tree.Not:
+		return e.Arg
+	case *tree.Call:
+		if op, ok := negators[e.Op]; ok {
+			return &tree.Call{T: e.T, Op: op, Fn: e.Fn, Args: e.Args}
+		}
+	case *tree.In:
+		return &tree.In{Arg: e.Arg, Tests: e.Tests, Not: !e.Not}
+	case *tree.IsNull:
+		if !e.Row {
+			return &tree.IsNull{Arg: e.Arg, Not: !e.Not}
+		}
+	case *tree.Logic:
+		out := &tree.Logic{Or: !e.Or}
+		for _, a := range e.Args {
+			out.Args = append(out.Args, &tree.Not{Arg: a})
+		}
+		return out
 	}
 	return nil
 }
@@ -129,9 +158,16 @@ func (t *table) comparison(e *tree.Call) []condition {
 		}
 	case "<", "<=", ">", ">=":
 		usable = usable && byIndex(l) || isTime(l) && isTime(r)
-	case opLike:
-		usable = usable && isString(l) && t.fixed(e.Args[1])
+	case "~~", "~", "^@":
+		return t.textPrefix(e.Args[0], e.Args[1], e.Op)
+	case "<<", "<<=":
+		return t.subnet(e.Args[0], e.Args[1])
+	case ">>", ">>=":
+		return t.subnet(e.Args[1], e.Args[0])
 	default:
+		if e.Fn.Name == "starts_with" && !t.p.usersOwn(e) {
+			return t.textPrefix(e.Args[0], e.Args[1], "^@")
+		}
 		return nil
 	}
 	for side, op := range [...]string{e.Op, flip(e.Op)} {
@@ -220,7 +256,7 @@ func (t *table) common(branches []tree.Expr) []condition {
 // widen changes c so that it also holds where another condition does, if it can.
 func (c *condition) widen(o condition) bool {
 	a, b := c.values.List, o.values.List
-	if c.column != o.column || a == nil || b == nil || c.op == opLike || o.op == opLike {
+	if c.column != o.column || a == nil || b == nil || c.op == opPrefix || o.op == opPrefix {
 		return false
 	}
 	same := len(a) == 1 && len(b) == 1 && tree.Same(a[0], b[0])
@@ -299,5 +335,14 @@ func (t *table) column(e tree.Expr) (*tree.Column, bool) {
 
 // fixed reports whether e is known before the table's row, and the same for each.
 func (t *table) fixed(e tree.Expr) bool {
-	return RelsOf(e)&^t.known == 0 && !tree.Any(e, changes)
+	var own []int // the slots that e fills itself
+	return RelsOf(e)&^t.known == 0 && !tree.Any(e, func(e tree.Expr) bool {
+		switch e := e.(type) {
+		case *tree.NullIf:
+			own = append(own, e.Slot)
+		case *tree.Held:
+			return !slices.Contains(own, e.Slot)
+		}
+		return changes(e)
+	})
 }

@@ -25,9 +25,9 @@ type Path struct {
 	// neighbours with the same Query take theirs from the same row.
 	Equal []Values
 	// Low and High bound the column after those of Equal; nil means open. Otherwise that column
-	// matches the pattern Like, or is NotNull.
+	// begins with Prefix, or is NotNull.
 	Low, High *Bound
-	Like      tree.Expr
+	Prefix    tree.Expr
 	NotNull   bool
 	// Reverse reads from the end.
 	Reverse bool
@@ -55,7 +55,7 @@ type Bound struct {
 
 // Bounded reports whether conditions narrow what the path reads of its index.
 func (p *Path) Bounded() bool {
-	return p.Equal != nil || p.Low != nil || p.High != nil || p.Like != nil
+	return p.Equal != nil || p.Low != nil || p.High != nil || p.Prefix != nil
 }
 
 // candidate is a path with the rows that it reads.
@@ -185,8 +185,8 @@ func (p *Path) bound(keys []int, conds []condition) (used []condition) {
 			continue
 		case c.op == opNotNull:
 			p.NotNull = true
-		case c.op == opLike && inOrder(fields[0], true):
-			p.Like = c.values.List[0]
+		case c.op == opPrefix && inOrder(fields[0], true):
+			p.Prefix = c.values.List[0]
 		case c.op[0] == '>' && (p.Low == nil || c.rest != nil) && inOrder(fields[0], c.bytes):
 			p.Low = c.bound(keys, fields)
 		case c.op[0] == '<' && (p.High == nil || c.rest != nil) && inOrder(fields[0], c.bytes):

@@ -46,6 +46,11 @@ func (pl *Planner) stopped() bool {
 	return pl.err != nil
 }
 
+// usersOwn reports whether a call is of a function that a user has defined.
+func (pl *Planner) usersOwn(c *tree.Call) bool {
+	return slices.ContainsFunc(pl.Functions, func(f *catalog.Function) bool { return f.OID == c.Fn.OID })
+}
+
 // Sizes are tables with the number of rows that they had.
 type Sizes []tableSize
 

@@ -79,6 +79,10 @@ func (t *table) demand(e tree.Expr) (want []condition, negated bool) {
 	switch x := e.(type) {
 	case *tree.RowCompare, *tree.Logic:
 		return nil, false // its conditions say less than it does
+	case *tree.Not:
+		if inward := negation(x.Arg); inward != nil {
+			return t.demand(inward)
+		}
 	case *tree.Call:
 		if negated = x.Op == "<>"; negated {
 			e = &tree.Call{Op: "=", Fn: x.Fn, Args: x.Args}

@@ -30,7 +30,7 @@ func (t *table) byTerms(conjuncts []tree.Expr) (out candidate, ok bool) {
 	}
 	for _, e := range conjuncts {
 		c, ok := e.(*tree.Call)
-		if !ok || len(c.Args) != 2 || slices.ContainsFunc(t.p.Functions, func(f *catalog.Function) bool { return f.OID == c.Fn.OID }) {
+		if !ok || len(c.Args) != 2 || t.p.usersOwn(c) {
 			continue
 		}
 		for side, op := range [...]string{c.Op, commuted[c.Op]} {

@@ -69,3 +69,40 @@ func rowsNeeded(q *tree.Query) tree.Expr {
 	}
 	return &tree.Const{T: types.Int8, Value: limit + max(offset, 0)}
 }
+
+// LimitNumbered ends a subquery after n rows if a condition on it says row_number() <= n of its
+// only window, which has no partitions. Otherwise it returns r. r is relation number rel of the
+// condition's query, which must still check the condition.
+func LimitNumbered(r *tree.Rel, rel int, cond tree.Expr) *tree.Rel {
+	q := r.Query
+	c, ok := cond.(*tree.Call)
+	if !ok || len(c.Args) != 2 || q == nil || len(q.Windows) != 1 || len(q.Windows[0].Partition) > 0 {
+		return r
+	}
+	if q.Limit != nil || q.Offset != nil || len(q.Sort) > 0 || q.Distinct || len(q.SetCalls) > 0 || q.Volatile() {
+		return r
+	}
+	for side, below := range [...]string{"<", ">"} {
+		column, ok := c.Args[side].(*tree.Column)
+		if !ok || column.Up > 0 || column.Rel != rel || c.Op != "=" && c.Op != below && c.Op != below+"=" {
+			continue
+		}
+		number, ok := q.Targets[column.Attr].(*tree.WindowRef)
+		if n := c.Args[1-side]; ok && q.WindowCalls[number.Index].Name == "row_number" && fixedInteger(n) {
+			out, limited := *r, *q
+			// GREATEST makes 0 of NULL and of a negative number.
+			limited.Limit = &tree.Extreme{T: types.Int8, Args: []tree.Expr{
+				&tree.Cast{To: types.Int8, TypMod: types.NoTypmod, Arg: n}, &tree.Const{T: types.Int8, Value: int64(0)},
+			}}
+			out.Query = &limited
+			return &out
+		}
+	}
+	return r
+}
+
+// fixedInteger reports whether e is an integer that has one value in the whole statement.
+func fixedInteger(e tree.Expr) bool {
+	return slices.Contains([]types.OID{types.Int2, types.Int4, types.Int8}, e.Type()) &&
+		tree.Reach(e) < 0 && !tree.Volatile(e) && !tree.Has[*tree.Subquery](e)
+}

@@ -1,0 +1,60 @@
+package plan
+
+import (
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode/internal/builtin"
+	"github.com/anywriter/anywriter/simnode/internal/netaddr"
+	"github.com/anywriter/anywriter/simnode/internal/regex"
+	"github.com/anywriter/anywriter/simnode/internal/tree"
+	"github.com/anywriter/anywriter/simnode/internal/types"
+)
+
+// prefixOf has, for each operator, the function that gives the beginning of all texts that match
+// a pattern.
+var prefixOf = map[string]func(pattern string) string{
+	"~~": likePrefix,
+	"~":  regex.Prefix,
+	"^@": func(prefix string) string { return prefix },
+}
+
+func likePrefix(pattern string) string {
+	var out strings.Builder
+	for i := 0; i < len(pattern) && pattern[i] != '%' && pattern[i] != '_'; i++ {
+		if pattern[i] == '\\' {
+			if i++; i == len(pattern) {
+				break
+			}
+		}
+		out.WriteByte(pattern[i])
+	}
+	return out.String()
+}
+
+// textPrefix gives the condition that follows from a match of a key with a pattern.
+func (t *table) textPrefix(key, pattern tree.Expr, op string) []condition {
+	if !isString(key.Type()) || !isString(pattern.Type()) || !t.fixed(pattern) {
+		return nil
+	}
+	d, _ := constant(pattern)
+	if literal, ok := d.(string); ok && prefixOf[op](literal) == "" {
+		return nil
+	}
+	return t.on(key, opPrefix, derived("prefix", pattern, prefixOf[op]))
+}
+
+// subnet gives the bounds of the addresses in a network.
+func (t *table) subnet(key, network tree.Expr) []condition {
+	if inet := (netaddr.Inet{}).Type(); key.Type() != inet || network.Type() != inet || !t.fixed(network) {
+		return nil
+	}
+	return append(t.on(key, ">=", derived("first", network, netaddr.Inet.First)),
+		t.on(key, "<=", derived("last", network, netaddr.Inet.Last))...)
+}
+
+// derived gives a value that f computes from arg when the scan begins.
+func derived[T any](name string, arg tree.Expr, f func(T) T) Values {
+	fn := &builtin.Routine{Name: name, Volatility: builtin.Stable}
+	fn.Strict, fn.Fn = true, func(_ *builtin.Context, args []types.Datum) (types.Datum, error) { return f(args[0].(T)), nil }
+	return Values{List: []tree.Expr{&tree.Call{T: arg.Type(), Fn: fn, Args: []tree.Expr{arg}}}}
+}

@@ -1,0 +1,48 @@
+package regex
+
+import "unicode/utf8"
+
+// Prefix gives a text with which every text that matches an expression begins. It is empty if the
+// expression is invalid or not anchored.
+func Prefix(expression string) string {
+	p := &parser{src: expression}
+	if p.prefix() {
+		return ""
+	}
+	root := p.alternatives()
+	if p.err != nil || p.more() {
+		return ""
+	}
+	var b beginning
+	b.add(root)
+	return string(b.text)
+}
+
+// beginning collects the plain characters that follow the anchor.
+type beginning struct {
+	anchored bool
+	text     []rune
+}
+
+// add reports whether all of n was plain.
+func (b *beginning) add(n *node) bool {
+	switch {
+	case n.op == opCat:
+		return b.add(n.left) && b.add(n.right)
+	case n.op == opGroup:
+		return b.add(n.left)
+	case n.op == opAssert && n.place == textStart:
+		b.anchored = true
+	case n.op == opChar && b.anchored && n.set.single():
+		b.text = append(b.text, n.set.ranges[0].low)
+	default:
+		return false
+	}
+	return true
+}
+
+// single reports whether the set has one character.
+func (s *set) single() bool {
+	return !s.negate && !s.fold && len(s.classes) == 0 && len(s.ranges) == 1 &&
+		s.ranges[0].low == s.ranges[0].high && s.ranges[0].low != 0 && utf8.ValidRune(s.ranges[0].low)
+}
