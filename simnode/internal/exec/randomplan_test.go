@@ -1,7 +1,6 @@
 package exec_test
 
 import (
-	"flag"
 	"fmt"
 	"slices"
 	"strings"
@@ -148,11 +147,8 @@ func TestRandomPlansOnPostgreSQL(t *testing.T) {
 	require.NoError(t, err)
 	c := newEngine(t).client()
 	c.must(t, planTables)
-	if longtest.On() {
-		require.NoError(t, flag.Set("rapid.checks", "600")) // 3,000 queries
-	}
 	seen := map[string]int{}
-	rapid.Check(t, func(rt *rapid.T) {
+	check(t, func(rt *rapid.T) {
 		for range 5 {
 			sql := (&queries{T: rt}).planned()
 			theirs, err := onPostgreSQL(t.Context(), conn, sql, nil)
@@ -173,6 +169,6 @@ func TestRandomPlansOnPostgreSQL(t *testing.T) {
 	})
 	t.Log(seen)
 	for _, step := range planSteps {
-		assert.True(t, seen[step] > 0 || !longtest.On(), "no plan has %s", step) // a short run may miss a rare one
+		assert.Positive(t, seen[step], "no plan has %s", step)
 	}
 }

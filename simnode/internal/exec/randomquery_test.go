@@ -33,6 +33,23 @@ var columnsOf = map[string][2][]string{
 	"c": {{"b_id", "z"}, {"u"}},
 }
 
+// check tests a property 100 times, with -long 600 times. It starts from -seed, so that every run
+// draws the same cases. rapid's own flags take precedence.
+func check(t *testing.T, property func(*rapid.T)) {
+	t.Helper()
+	preset := func(name string, value uint64) {
+		if f := flag.Lookup(name); f.Value.String() == f.DefValue {
+			require.NoError(t, f.Value.Set(fmt.Sprint(value)))
+			t.Cleanup(func() { require.NoError(t, f.Value.Set(f.DefValue)) })
+		}
+	}
+	preset("rapid.seed", *seedFlag)
+	if longtest.On() {
+		preset("rapid.checks", 600)
+	}
+	rapid.Check(t, property)
+}
+
 // queries draws random queries. rapid makes what it finds as small as it can.
 type queries struct {
 	*rapid.T
@@ -233,17 +250,14 @@ func TestRandomQueriesOnPostgreSQL(t *testing.T) {
 	require.NoError(t, err)
 	c := newEngine(t).client()
 	c.must(t, joinTables)
-	if longtest.On() {
-		require.NoError(t, flag.Set("rapid.checks", "600")) // 3,000 queries
-	}
 	ran, found := 0, 0
 	defer func() {
 		t.Logf("%d queries, %d with rows", ran, found)
 		require.Greater(t, found, ran/3)
 	}()
-	rapid.Check(t, func(rt *rapid.T) {
+	check(t, func(rt *rapid.T) {
 		q := &queries{T: rt}
-		for range 5 { // a Check draws a hundred times
+		for range 5 {
 			sql := q.query()
 			ours, err := c.try(t, sql)
 			theirs, theirErr := onPostgreSQL(t.Context(), conn, sql, nil)
