@@ -44,9 +44,10 @@ func NewVector(list []Lexeme) *Vector {
 	var out []Lexeme
 	for _, l := range list {
 		if n := len(out); n > 0 && out[n-1].Word == l.Word {
-			out[n-1].Positions = append(slices.Clone(out[n-1].Positions), l.Positions...)
+			out[n-1].Positions = append(out[n-1].Positions, l.Positions...)
 			continue
 		}
+		l.Positions = slices.Clip(l.Positions) // the first append copies them
 		out = append(out, l)
 	}
 	for i := range out {
