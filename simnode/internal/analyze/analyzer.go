@@ -93,8 +93,8 @@ type analyzer struct {
 	// collects those of one that is made.
 	frozen []catalog.ViewTable
 	reads  *[]catalog.ViewTable
-	// opened are the tables under views that the statement writes to, as those show them.
-	opened []*catalog.Table
+	// opened are the views that the statement writes through.
+	opened []*opening
 	// written is the table that INSERT, UPDATE or DELETE names. If it has row-level security,
 	// consulted are the columns that the statement reads.
 	written   *catalog.Table

@@ -152,6 +152,11 @@ func (a *analyzer) matches(t *catalog.Table, ix *catalog.Index, want *inference)
 	if !ix.Unique || !coversExactly(ix.Columns, want.columns) {
 		return false, nil
 	}
+	for _, o := range a.opened {
+		if o.view.OID == t.OID {
+			t = o.table // the index has the table's names
+		}
+	}
 	exprs, err := a.storedOver(t, ix.Exprs, InIndex)
 	if err != nil || !subset(exprs, want.exprs) || !subset(want.exprs, exprs) {
 		return false, err

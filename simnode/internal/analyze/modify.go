@@ -1,9 +1,6 @@
 package analyze
 
 import (
-	"cmp"
-	"slices"
-
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/privilege"
@@ -55,11 +52,14 @@ func (s *scope) insert(n *ast.Insert) (*tree.Insert, error) {
 	if out.Check, out.Part, err = s.checkPart(t, n.Table, part); err != nil {
 		return nil, err
 	}
-	columns, err := insertColumns(t, n.Columns)
+	columns, err := s.insertColumns(t, n.Columns)
 	if err != nil {
 		return nil, err
 	}
 	in := &insertion{scope: s, out: out, columns: columns, named: n.Columns, override: n.Override}
+	if o != nil && n.Columns == nil {
+		in.columns, in.further = o.leading()
+	}
 	switch {
 	case n.Source == nil:
 		out.Source = &tree.Query{}
@@ -126,15 +126,14 @@ func (s *scope) targetItem(t *catalog.Table, alias string) (*item, error) {
 		r.Name = alias
 	}
 	it := s.add(r)
-	s.needRead(it, s.guarded, true)
-	if slices.Contains(s.opened, t) {
-		it.opened, it.oid = t, 0 // a view has no system columns
-		slices.SortStableFunc(it.columns, func(a, b itemColumn) int { return cmp.Compare(a.Attr, b.Attr) })
+	if o := s.openingOf(t); o != nil {
+		o.cover(it)
 	}
+	s.needRead(it, s.guarded, true)
 	return it, it.rename(ast.Alias{Name: alias}, 0)
 }
 
-func insertColumns(t *catalog.Table, names []ast.ColumnName) ([]int, error) {
+func (a *analyzer) insertColumns(t *catalog.Table, names []ast.ColumnName) ([]int, error) {
 	var out []int
 	if names == nil {
 		for i := range t.Columns {
@@ -142,12 +141,11 @@ func insertColumns(t *catalog.Table, names []ast.ColumnName) ([]int, error) {
 				out = append(out, i)
 			}
 		}
-		slices.SortFunc(out, func(a, b int) int { return cmp.Compare(t.Number(a), t.Number(b)) }) // a view has its own order
 		return out, nil
 	}
 	whole, parts := make(map[int]bool), make(map[int]bool)
 	for _, n := range names {
-		i, err := targetColumn(t, n)
+		i, err := a.targetColumn(t, n, viewInsert)
 		if err != nil {
 			return nil, err
 		}
@@ -160,7 +158,12 @@ func insertColumns(t *catalog.Table, names []ast.ColumnName) ([]int, error) {
 	return out, nil
 }
 
-func targetColumn(t *catalog.Table, n ast.ColumnName) (int, error) {
+func (a *analyzer) targetColumn(t *catalog.Table, n ast.ColumnName, command viewCommand) (int, error) {
+	if o := a.openingOf(t); o != nil {
+		if i, ok := o.view.Column(n.Name); ok {
+			return o.target(i, command)
+		}
+	}
 	i, ok := t.Column(n.Name)
 	if !ok {
 		return 0, sqlerr.New("42703", "column \"%s\" of relation \"%s\" does not exist", n.Name, t.Name).At(n.Position())
@@ -175,7 +178,8 @@ type insertion struct {
 	columns  []int // of the table, in the order of the values
 	named    []ast.ColumnName
 	override ast.Override
-	asked    bool // for the privilege
+	asked    bool  // for the privilege
+	further  error // for more values than columns, if a view has columns that take none
 }
 
 // values looks at all rows before it coerces any: a parameter that occurs
@@ -278,6 +282,9 @@ func (in *insertion) row(exprs []tree.Expr, places []ast.Expr, checkCount bool) 
 			need.Use(t.Columns[i].Name)
 		}
 		in.asked = true
+	}
+	if in.further != nil && len(exprs) > len(columns) {
+		return nil, in.further
 	}
 	if checkCount && len(exprs) > len(columns) {
 		return nil, sqlerr.New("42601", "INSERT has more expressions than target columns").

@@ -9,6 +9,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/colname"
 	"github.com/anywriter/anywriter/simnode/internal/privilege"
+	"github.com/anywriter/anywriter/simnode/internal/rewrite"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/tree"
 	"github.com/anywriter/anywriter/simnode/internal/types"
@@ -136,7 +137,7 @@ func (c *itemColumn) at(position int32, up int) tree.Expr {
 		out.Up, out.At = out.Up+up, position
 		return &out
 	}
-	return tree.Raise(c.value, up)
+	return rewrite.Shift(c.value, up, 0)
 }
 
 // find looks for a column at one level.

@@ -335,6 +335,12 @@ func (s *scope) outputColumn(t ast.Target, e tree.Expr) tree.OutputColumn {
 	if out.Name == "" {
 		out.Name = colname.Of(t.Expr)
 	}
+	if ref, ok := t.Expr.(*ast.ColumnRef); ok && len(s.items) > 0 && s.items[0].opened != nil {
+		if c, _ := s.find(ref); c != nil { // perhaps one that the view computes
+			out.TableOID, out.Attr = c.TableOID, c.Attr
+			return out
+		}
+	}
 	if c, ok := e.(*tree.Column); ok {
 		level := s
 		for range c.Up {

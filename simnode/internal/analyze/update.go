@@ -57,12 +57,8 @@ func (s *scope) found(
 		}
 		s.query.Where = within
 	}
-	if s.through != nil && s.through.where != nil {
-		if s.query.Where != nil {
-			s.query.Where = &tree.Logic{Args: []tree.Expr{s.through.where, s.query.Where}}
-		} else {
-			s.query.Where = s.through.where
-		}
+	for o := s.through; o != nil; o = o.inner {
+		s.query.Where = both(o.where, s.query.Where)
 	}
 	return t, part, err
 }
@@ -72,7 +68,11 @@ func (s *scope) under(t *catalog.Table) *catalog.Table {
 	if s.through == nil {
 		return t
 	}
-	s.query.Rels[0].Table = s.through.table
+	if r := s.query.Rels[0]; r.View != nil {
+		r.View = s.through.table
+	} else {
+		r.Table = s.through.table
+	}
 	return s.through.table
 }
 
@@ -89,9 +89,7 @@ func (s *scope) update(n *ast.Update) (*tree.Update, error) {
 		return nil, err
 	}
 	if s.through != nil {
-		if out.Check, out.Part, err = s.checkOption(s.through); err != nil {
-			return nil, err
-		}
+		out.Check, out.Part = s.through.checkOption()
 	}
 	out.Returning, out.Columns, err = s.returningList(s.items, n.Returning)
 	out.Table = s.under(t)
@@ -142,12 +140,12 @@ func (s *scope) set(t *catalog.Table, as []ast.Assignment) ([]tree.SetColumn, []
 	seen, need := make(map[int]bool), s.needWrite("w")
 	parts := make(map[int]int) // where in out the assignments to parts of a column are
 	for _, v := range values {
-		i, err := targetColumn(t, v.column)
+		i, err := s.targetColumn(t, v.column, viewUpdate)
 		if err != nil {
 			return nil, nil, err
 		}
 		c := &t.Columns[i]
-		need.Use(c.Name)
+		need.Use(v.column.Name)
 		if v.value != nil {
 			if err := onlyDefault(c); err != nil {
 				return nil, nil, err
@@ -181,7 +179,7 @@ func (s *scope) set(t *catalog.Table, as []ast.Assignment) ([]tree.SetColumn, []
 			return nil, nil, err
 		}
 		if seen[i] {
-			return nil, nil, errAssignedTwice(v.column.Name)
+			return nil, nil, errAssignedTwice(c.Name)
 		}
 		seen[i] = true
 		out = append(out, tree.SetColumn{Column: i, Value: v.value})
@@ -328,7 +326,7 @@ func (s *scope) when(t *catalog.Table, seen []*item, w ast.MergeWhen) (out tree.
 
 // mergeRow analyses the row of an INSERT in MERGE.
 func (s *scope) mergeRow(t *catalog.Table, seen []*item, w ast.MergeWhen) ([]tree.Expr, error) {
-	columns, err := insertColumns(t, w.Columns)
+	columns, err := s.insertColumns(t, w.Columns)
 	if err != nil {
 		return nil, err
 	}

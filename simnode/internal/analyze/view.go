@@ -2,11 +2,9 @@ package analyze
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/privilege"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/tree"
 	"github.com/anywriter/anywriter/simnode/internal/types"
@@ -136,6 +134,10 @@ func (a *analyzer) noTarget(t *catalog.Table, command viewCommand) error {
 	if why == "" { // openView can do less than PostgreSQL
 		return sqlerr.Unsupported(command.event + " through a view")
 	}
+	return errFixed(t, command, why)
+}
+
+func errFixed(t *catalog.Table, command viewCommand, why string) error {
 	return sqlerr.New("55000", "cannot %s view \"%s\"", command.verb, t.Name).
 		WithDetail("Views %s are not automatically updatable.", why).
 		WithHint("To enable %s the view, provide an INSTEAD OF %s trigger or an unconditional ON %[2]s DO INSTEAD rule.", command.doing, command.event)
@@ -294,83 +296,4 @@ func hasInsteadOf(t *catalog.Table, event string) bool {
 	return slices.ContainsFunc(t.Triggers, func(g catalog.Trigger) bool {
 		return g.Timing == "INSTEAD OF" && g.Enabled != 'D' && slices.Contains(g.Events, event)
 	})
-}
-
-// opening is a simple view that a statement writes through: the rows are those of its table.
-type opening struct {
-	view, table *catalog.Table
-	// shown is the table as the view shows it: its columns have the view's names, and those
-	// that the view lacks have none.
-	shown *catalog.Table
-	where tree.Expr // of the view, over the table as relation 0
-}
-
-// openView finds the table under a view that has no trigger for a command. It is nil for any other
-// target. Only views over one table that show plain columns are opened.
-func (s *scope) openView(t *catalog.Table, command viewCommand) (*opening, error) {
-	if t.View == nil || t.View.Materialized || hasInsteadOf(t, command.event) {
-		return nil, nil
-	}
-	q, err := s.viewQuery(t)
-	if err != nil {
-		return nil, err
-	}
-	if len(q.Rels) == 2 && q.Rels[1].Name == filterName {
-		return nil, sqlerr.Unsupported(command.event + " through a view with row-level security")
-	}
-	if whyFixed(q) != "" || q.Rels[0].Table == nil || len(q.Rels) > 1 ||
-		q.Rels[0].Table.System() || q.Rels[0].Table.Kind() != catalog.KindTable || q.Rels[0].Table.IsPart() {
-		return nil, s.noTarget(t, command)
-	}
-	o := &opening{view: t, table: q.Rels[0].Table, where: q.Where}
-	s.need(privilege.Need{User: s.userUnder(t), Table: o.table, Rights: command.right})
-	shown := *o.table
-	shown.OID, shown.Schema, shown.Name, shown.RowType, shown.Columns = t.OID, t.Schema, t.Name, t.RowType, slices.Clone(o.table.Columns)
-	for i := range shown.Columns {
-		shown.Columns[i].Name, shown.Columns[i].Hidden = "", true
-	}
-
-	for i := range t.Columns {
-		from, plain := q.Targets[i].(*tree.Column)
-		if !plain || from.Attr < 0 || !shown.Columns[from.Attr].Hidden || from.T != t.Columns[i].Type {
-			return nil, s.noTarget(t, command)
-		}
-		c := &shown.Columns[from.Attr]
-		c.Name, c.Hidden, c.Num = t.Columns[i].Name, false, t.Number(i)
-		if t.Columns[i].Default != "" {
-			c.Default, c.Serial = t.Columns[i].Default, 0
-		}
-	}
-	o.shown = &shown
-	s.opened = append(s.opened, o.shown)
-	return o, nil
-}
-
-// checkOption gives the condition of WITH CHECK OPTION, and the view that has it.
-func (s *scope) checkOption(o *opening) (tree.Expr, *catalog.Table, error) {
-	if !strings.Contains(o.view.View.Options, "check_option=") {
-		return nil, nil, nil
-	}
-	q, err := s.viewQuery(o.view) // anew, as an expression stands in one place of a statement
-	if err != nil || q.Where == nil {
-		return nil, nil, err
-	}
-	return q.Where, o.view, nil
-}
-
-// insertThrough ends the analysis of an INSERT into a view.
-func (s *scope) insertThrough(o *opening, out *tree.Insert, n *ast.Insert) error {
-	if n.Conflict != nil && n.Conflict.Update && strings.Contains(o.view.View.Options, "check_option=") {
-		return sqlerr.Unsupported("ON CONFLICT DO UPDATE through a view WITH CHECK OPTION")
-	}
-	if err := s.conflict(out, n); err != nil {
-		return err
-	}
-	var err error
-	if out.Returning, out.Columns, err = s.returning(o.shown, n.Alias, n.Returning); err != nil {
-		return err
-	}
-	out.Table = o.table
-	out.Check, out.Part, err = s.checkOption(o)
-	return err
 }

@@ -246,6 +246,9 @@ func (in *insertion) resolve(v *mvcc.UniqueViolation, row types.Row) (done, agai
 	if err := in.tx.run.update(in.table, v.Key, next); err != nil {
 		return false, false, err
 	}
+	if err := in.part.checkView(in.Frame, next); err != nil {
+		return false, false, err
+	}
 	if err := in.updates.after(existing, next); err != nil {
 		return false, false, err
 	}

@@ -264,7 +264,10 @@ func (p *part) checkRow(f *operator.Frame, row types.Row) error {
 		return err
 	}
 	if p.table.View != nil {
-		return sqlerr.New("44000", "new row violates check option for view \"%s\"", p.table.Name).
+		if d == nil {
+			return nil
+		}
+		return sqlerr.New("44000", "new row violates check option for view \"%s\"", d).
 			WithDetail("Failing row contains (%s).", runOf(f).rowText(p.stored, row))
 	}
 	e := sqlerr.New("23514", "new row for relation \"%s\" violates partition constraint", p.table.Name).

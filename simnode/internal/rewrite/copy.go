@@ -66,6 +66,25 @@ func replacing(up, rel int, by []tree.Expr) *copier {
 	})
 }
 
+// Shift copies e for a query that is some levels further in, and adds rels to the numbers of the
+// relations that e reads.
+func Shift(e tree.Expr, levels, rels int) tree.Expr {
+	return moving(func(up, rel int) (int, int) { return up + levels, rel + rels }).expr(e, 0)
+}
+
+// Substitute copies e, which reads one relation, with expressions in the place of its columns.
+func Substitute(e tree.Expr, by []tree.Expr) tree.Expr {
+	return newCopier(func(e tree.Expr, depth int) tree.Expr {
+		if c, ok := e.(*tree.Column); ok && c.Up == depth {
+			return Shift(by[c.Attr], depth, 0)
+		}
+		if w, ok := e.(*tree.WholeRow); ok && w.Up == depth {
+			return Shift(&tree.Row{T: w.T, Fields: w.Fields, Items: by[:len(w.Fields)]}, depth, 0)
+		}
+		return e
+	}).expr(e, 0)
+}
+
 func mapped[T any](list []T, f func(T) T) []T {
 	out := slices.Clone(list)
 	for i := range out {

@@ -37,7 +37,8 @@ type Insert struct {
 	Project  []Expr
 	Conflict *Conflict
 	// Check must hold for the new row, which is relation 0 in it: that it belongs to the
-	// partition that was named, Part. Nil without one.
+	// partition that was named, Part. Nil without one. If Part is a view, Check gives the name
+	// of the view whose CHECK OPTION the row violates, or NULL.
 	Check Expr
 	Part  *catalog.Table
 	// Returning reads the new row as relation 0. Columns is nil without RETURNING.
