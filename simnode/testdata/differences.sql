@@ -161,10 +161,11 @@ create table system_user ()
 -- Differs: a full join can have any condition. PostgreSQL has no plan for one without an equality.
 select count(*) from checked a full join checked b on a.n < b.n
 
-create type named as (x int); create view part_of as select (null::named).x; alter type named rename attribute x to y;
+create table named (x int); create view part_of as select (null::named).x; alter table named rename x to y;
 set datestyle = dmy; create function birthday() returns date return date '01/02/03'; reset datestyle
 
--- Differs: stored SQL is text, in which the attributes of a composite type keep their old names.
+-- Differs: stored SQL is text, and follows ALTER TYPE but not ALTER TABLE in the fields of a
+-- value of a table's row type.
 table part_of
 
 -- Differs: in a check that reads the whole row, the table keeps its old name too.

@@ -95,31 +95,12 @@ func (c *command) renameLabel(t *catalog.Type, i int, n *ast.AlterEnum) error {
 		return d
 	})
 	// Stored SQL is read while it still has a meaning, and stored once it has one again.
-	var tables []*catalog.Table
-	others := []*catalog.Relation{t.Relation()}
-	for _, rel := range c.Tx.Relations() {
-		next, changed, err := edited(rel, func(rel *catalog.Relation) error {
-			storedsql.Literals{Context: c.Meaning(), Part: n.Old, Change: change}.In(rel)
-			return nil
-		})
-		switch {
-		case err != nil:
-			return err
-		case rel.Table != nil && (changed || rel.HasRows() && c.Uses(rel.Table.ColumnTypes(), t.OID)):
-			tables = append(tables, next.Table)
-		case changed:
-			others = append(others, next)
-		}
+	users, err := c.typeUsers(t, func(rel *catalog.Relation) error {
+		storedsql.Literals{Context: c.Meaning(), Part: n.Old, Change: change}.In(rel)
+		return nil
+	})
+	if err != nil {
+		return err
 	}
-	for _, rel := range others {
-		if err := c.Tx.ReplaceRelation(c.Ctx, rel); err != nil {
-			return err
-		}
-	}
-	for _, table := range tables {
-		if err := c.Rewrite(table, change); err != nil {
-			return err
-		}
-	}
-	return nil
+	return c.storeUsers(slices.Insert(users, 0, t.Relation()), change)
 }

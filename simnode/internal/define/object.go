@@ -8,7 +8,6 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
-	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
 func isRoutine(k ast.ObjectKind) bool {
@@ -225,32 +224,6 @@ func (c *command) renameDomainCheck(n *ast.Rename) error {
 	}
 	t.Checks[i].Name = n.To
 	return c.Tx.ReplaceRelation(c.Ctx, t.Relation())
-}
-
-func (c *command) renameAttribute(n *ast.Rename) error {
-	t, err := c.findType(ast.TableName{Schema: n.Object.Schema, Name: n.Object.Name})
-	if err != nil {
-		return sqlerr.New("42P01", "relation \"%s\" does not exist", n.Object.Name)
-	}
-	if t.Kind != 'c' || t.Table != 0 {
-		return sqlerr.New("42809", "\"%s\" is not a composite type", t.Name)
-	}
-	t.Fields = slices.Clone(t.Fields)
-	find := func(name string) int {
-		return slices.IndexFunc(t.Fields, func(f types.Field) bool { return f.Name == name })
-	}
-	i := find(n.Object.Part)
-	switch {
-	case i < 0:
-		return sqlerr.New("42703", "column \"%s\" does not exist", n.Object.Part)
-	case find(n.To) >= 0:
-		return sqlerr.New("42701", "column \"%s\" of relation \"%s\" already exists", n.To, t.Name)
-	}
-	t.Fields[i].Name = n.To
-	if err := c.Tx.ReplaceRelation(c.Ctx, t.Relation()); err != nil {
-		return err
-	}
-	return c.Reshape(t.OID, t.Fields, func(i int) int { return i })
 }
 
 func (c *command) renameTrigger(n *ast.Rename) error {

@@ -1,7 +1,6 @@
 package define
 
 import (
-	"errors"
 	"slices"
 	"strings"
 
@@ -131,66 +130,6 @@ func undefinedType(n ast.TableName) *sqlerr.Error {
 	return sqlerr.New("42704", "type \"%s\" does not exist", name)
 }
 
-// alterComposite changes the attributes of a composite type that no table has.
-func (c *command) alterComposite(n *ast.AlterComposite) error {
-	t, err := c.findType(n.Type)
-	if err != nil {
-		if e := (*sqlerr.Error)(nil); errors.As(err, &e) && e.Code == "42704" {
-			return sqlerr.New("42P01", "relation \"%s\" does not exist", n.Type.Name)
-		}
-		return err
-	}
-	if t.Kind != 'c' || t.Table != 0 {
-		return sqlerr.New("42809", "\"%s\" is not a composite type", t.Name)
-	}
-	for _, rel := range c.Tx.Relations() {
-		if rel.Table != nil && rel.HasRows() && c.Uses(rel.Table.ColumnTypes(), t.OID) {
-			i := slices.IndexFunc(rel.Table.Columns, func(col catalog.Column) bool { return col.Type == t.Array })
-			if i < 0 {
-				i = slices.IndexFunc(rel.Table.Columns, func(col catalog.Column) bool { return c.Uses([]types.OID{col.Type}, t.OID) })
-			}
-			return sqlerr.New("0A000", "cannot alter type \"%s\" because column \"%s.%s\" uses it", t.Name, rel.Name, rel.Table.Columns[i].Name)
-		}
-	}
-	t.Fields = slices.Clone(t.Fields)
-	for i := range n.Actions {
-		if err := c.alterAttribute(t, &n.Actions[i]); err != nil {
-			return err
-		}
-	}
-	if err := c.CheckMember(t.OID, t.Fields); err != nil {
-		return err
-	}
-	return c.Tx.ReplaceRelation(c.Ctx, t.Relation())
-}
-
-func (c *command) alterAttribute(t *catalog.Type, a *ast.AttributeAction) error {
-	name := a.Drop
-	switch {
-	case a.Add != nil:
-		if slices.ContainsFunc(t.Fields, func(f types.Field) bool { return f.Name == a.Add.Name }) {
-			return sqlerr.New("42701", "column \"%s\" of relation \"%s\" already exists", a.Add.Name, t.Name)
-		}
-		return c.addField(t, a.Add)
-	case a.Change != nil:
-		name = a.Change.Name
-	}
-	i := slices.IndexFunc(t.Fields, func(f types.Field) bool { return f.Name == name })
-	switch {
-	case i < 0 && a.IfExists:
-		c.Env.Tell(sqlerr.New("00000", "column \"%s\" of relation \"%s\" does not exist, skipping", name, t.Name))
-		return nil
-	case i < 0:
-		return sqlerr.New("42703", "column \"%s\" of relation \"%s\" does not exist", name, t.Name)
-	case a.Change == nil:
-		t.Fields = slices.Delete(t.Fields, i, i+1)
-		return nil
-	}
-	f, err := c.field(a.Change)
-	t.Fields[i] = f
-	return err
-}
-
 // createRange stores a range type and its multirange type with their constructors.
 func (c *command) createRange(t *catalog.Type, subtype ast.TypeName) (err error) {
 	if t.Base, _, err = analyze.Type(c.Meaning(), subtype); err != nil {
@@ -226,6 +165,39 @@ func (c *command) createRange(t *catalog.Type, subtype ast.TypeName) (err error)
 	} {
 		p.Kind, p.Volatility = 'f', 'i'
 		if err := c.storeRoutine(&catalog.Function{Proc: p, Schema: t.Schema, Language: "c"}, false); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// typeUsers returns edited copies of the descriptors that edit changes, and of the tables that hold
+// values of a type. Tables come last, since their rows need the others.
+func (c *command) typeUsers(t *catalog.Type, edit func(*catalog.Relation) error) ([]*catalog.Relation, error) {
+	var tables, others []*catalog.Relation
+	for _, rel := range c.Tx.Relations() {
+		next, changed, err := edited(rel, edit)
+		switch {
+		case err != nil:
+			return nil, err
+		case rel.Table != nil && (changed || rel.HasRows() && c.Uses(rel.Table.ColumnTypes(), t.OID)):
+			tables = append(tables, next)
+		case changed:
+			others = append(others, next)
+		}
+	}
+	return append(others, tables...), nil
+}
+
+// storeUsers stores descriptors, and the rows of tables after change has had their values.
+func (c *command) storeUsers(users []*catalog.Relation, change func(types.OID, types.Datum) types.Datum) (err error) {
+	for _, rel := range users {
+		if rel.Table != nil {
+			err = c.Rewrite(rel.Table, change)
+		} else {
+			err = c.Tx.ReplaceRelation(c.Ctx, rel)
+		}
+		if err != nil {
 			return err
 		}
 	}

@@ -13,7 +13,7 @@ import (
 func (w *writer) expr(e tree.Expr, implicit bool) {
 	switch e := e.(type) {
 	case *tree.Const:
-		w.constant(e.T, e.Value, true)
+		w.constant(e.T, w.Reshape.value(e), true)
 	case *tree.Column:
 		w.column(e)
 	case *tree.Param:
@@ -86,7 +86,7 @@ func (w *writer) compound(e tree.Expr, implicit bool) {
 		w.put("(")
 		w.expr(e.Arg, true)
 		w.put(").")
-		w.name(e.Name)
+		w.name(w.Reshape.fieldName(e))
 	case *tree.Subscript:
 		w.subscript(e)
 	case *tree.WholeRow:
@@ -98,7 +98,7 @@ func (w *writer) compound(e tree.Expr, implicit bool) {
 
 func (w *writer) row(e *tree.Row) {
 	w.put("ROW(")
-	for i, item := range e.Items {
+	for i, item := range w.Reshape.items(e) {
 		w.comma(i)
 		w.item(item)
 	}

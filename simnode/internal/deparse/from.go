@@ -72,26 +72,24 @@ func (w *writer) relation(r *tree.Rel, name string) {
 	default:
 		w.fail("this relation")
 	}
-	if name != plain {
+	columns, numbered := w.relColumns(r)
+	listed := numbered || r.Aliases != nil || r.Values != nil || r.Calls != nil
+	if name != plain || listed {
 		w.put(" ")
 		w.name(name)
 	}
-	if r.Aliases != nil || r.Values != nil || r.Calls != nil {
-		w.aliases(r)
+	if listed {
+		w.aliases(r, columns)
 	}
 }
 
-func (w *writer) aliases(r *tree.Rel) {
+func (w *writer) aliases(r *tree.Rel, columns []relColumn) {
 	w.put("(")
-	for i, c := range r.Columns {
+	for i, c := range columns {
 		w.comma(i)
-		if i < len(r.Aliases) {
-			w.name(r.Aliases[i])
-		} else {
-			w.name(c.Name)
-		}
+		w.name(c.name)
 		if len(r.Calls) == 1 && r.Calls[0].Defined && !rowsFrom(r) {
-			w.put(" ", w.typeName(c.Type, c.TypMod))
+			w.put(" ", w.typeName(r.Columns[i].Type, r.Columns[i].TypMod))
 		}
 	}
 	w.put(")")

@@ -1,7 +1,6 @@
 package deparse
 
 import (
-	"cmp"
 	"slices"
 	"strconv"
 
@@ -28,12 +27,13 @@ func Query(q *tree.Query, columns []string, o Options) (string, error) {
 
 // level is a query that is being written, with the names of its relations there.
 type level struct {
-	query *tree.Query
-	names []string
+	query   *tree.Query
+	names   []string
+	columns [][]relColumn // of each relation, once they are needed
 }
 
 func (w *writer) enter(q *tree.Query) {
-	l := &level{query: q}
+	l := &level{query: q, columns: make([][]relColumn, len(q.Rels))}
 	w.levels = append(w.levels, l)
 	for _, r := range q.Rels {
 		name := r.Name
@@ -131,7 +131,7 @@ func (w *writer) key(e tree.Expr) {
 	e = w.resolve(e)
 	switch e := e.(type) {
 	case *tree.Const: // a bare number would be a position
-		w.constant(e.T, e.Value, false)
+		w.constant(e.T, w.Reshape.value(e), false)
 		w.put("::", w.typeName(e.T, types.NoTypmod))
 		return
 	case *tree.Column:
@@ -276,16 +276,15 @@ func (w *writer) columnName(c *tree.Column) string {
 	if c.Attr < 0 {
 		return tree.SystemName(c.Attr)
 	}
-	if c.Attr < len(r.Aliases) {
-		return r.Aliases[c.Attr]
+	if l.columns[c.Rel] == nil {
+		l.columns[c.Rel], _ = w.relColumns(r)
 	}
-	if t := cmp.Or(r.Table, r.View); t != nil { // which has other names than when a view was made, perhaps
-		for i := range t.Columns {
-			if t.Number(i) == r.Columns[c.Attr].Attr {
-				return t.Columns[i].Name
-			}
+	for _, column := range l.columns[c.Rel] {
+		if column.attr == c.Attr {
+			return column.name
 		}
 	}
+	w.Reshape.Lost = true // nothing else takes a column away
 	return r.Columns[c.Attr].Name
 }
 

@@ -33,6 +33,8 @@ type Options struct {
 	Params   []string
 	// Query has the relations that an expression reads. It may be nil if Columns is set.
 	Query *tree.Query
+	// Reshape is a change that the SQL is written for. It may be nil.
+	Reshape *Reshape
 }
 
 // Expr writes an expression. Implicit casts around all of it are left out. 0A000 names what

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/analyze"
-	"github.com/anywriter/anywriter/simnode/internal/builtin"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
@@ -23,66 +22,7 @@ type Literals struct {
 
 // In rewrites the SQL of a descriptor, which is the caller's own copy. Bodies of functions stay.
 func (l Literals) In(rel *catalog.Relation) {
-	switch {
-	case rel.Table != nil:
-		l.inTable(rel.Table)
-	case rel.Type != nil:
-		t := rel.Type
-		l.InExpr(&t.Default, t.Base, nil)
-		for i := range t.Checks {
-			l.InExpr(&t.Checks[i].SQL, 0, keptColumns(nil, builtin.Kept{Value: t.Base}), "")
-		}
-	case rel.Functions != nil:
-		for _, f := range rel.Functions.All {
-			for i := range f.Defaults {
-				l.InExpr(&f.Defaults[i], f.Args[len(f.Args)-len(f.Defaults)+i], nil)
-			}
-		}
-	}
-}
-
-// inBounds rewrites the bounds of a partition, which have the types of its parent's keys.
-func (l Literals) inBounds(t *catalog.Table) {
-	parent, ok := l.Context.Catalog.RelationByOID(t.Parents[0])
-	if !ok {
-		return
-	}
-	b, keys := t.Partition.Bounds, parent.Table.Partition.Keys
-	for _, values := range [][]string{b.In, b.From, b.To} {
-		for i := range values {
-			if key, err := overRows(l.Context, keys[i%len(keys)], 0, parent.Table, ""); err == nil {
-				l.InExpr(&values[i], key.Type(), nil)
-			}
-		}
-	}
-	t.Partition.Bound = b.String()
-}
-
-func (l Literals) inTable(t *catalog.Table) {
-	if t.IsPart() {
-		l.inBounds(t)
-	}
-	for i, c := range t.Columns {
-		l.InExpr(&t.Columns[i].Default, c.Type, t)
-		l.InExpr(&t.Columns[i].Generated, c.Type, t, "")
-	}
-	for i := range t.Checks {
-		l.InExpr(&t.Checks[i].SQL, 0, t, "")
-	}
-	for i, ix := range t.Indexes {
-		l.InExpr(&t.Indexes[i].Where, 0, t, "")
-		for n := range ix.Exprs {
-			l.InExpr(&ix.Exprs[n], 0, t, "")
-		}
-	}
-	for i := range t.Triggers {
-		l.InExpr(&t.Triggers[i].When, 0, t, "old", "new")
-	}
-	for _, p := range t.Policies {
-		l.inQuery(p.Using)
-		l.inQuery(p.Check)
-	}
-	l.inQuery(t.View)
+	texts{l.Context, l.InExpr, l.inQuery}.in(rel)
 }
 
 // InExpr rewrites an expression over rows of t that is assigned to type to, if that isn't 0.
@@ -90,7 +30,7 @@ func (l Literals) InExpr(text *string, to types.OID, t *catalog.Table, aliases .
 	l.rewrite(text, exprOffset, func(c analyze.Context) { _, _ = overRows(c, *text, to, t, aliases...) })
 }
 
-func (l Literals) inQuery(v *catalog.View) {
+func (l Literals) inQuery(v *catalog.View, _ *catalog.Table) {
 	if v != nil {
 		l.rewrite(&v.SQL, 0, func(c analyze.Context) { _, _ = analyze.Stored(c, v) })
 	}

@@ -105,10 +105,10 @@ func (c *Command) holders(oid types.OID) (out []*catalog.Table) {
 	return out
 }
 
-// Reshape gives the stored values of a composite type its new fields. from returns the former
+// Reshaping is Changing for a composite type that gets new fields. from returns the former
 // position of a field, -1 for a new one.
-func (c *Command) Reshape(oid types.OID, fields []types.Field, from func(field int) int) error {
-	change := c.Changing(oid, func(d types.Datum) types.Datum {
+func (c *Command) Reshaping(oid types.OID, fields []types.Field, from func(field int) int) func(types.OID, types.Datum) types.Datum {
+	return c.Changing(oid, func(d types.Datum) types.Datum {
 		out := &types.Record{Fields: fields, Values: make([]types.Datum, len(fields))}
 		for i := range fields {
 			if was := from(i); was >= 0 {
@@ -117,12 +117,6 @@ func (c *Command) Reshape(oid types.OID, fields []types.Field, from func(field i
 		}
 		return out
 	})
-	for _, t := range c.holders(oid) {
-		if err := c.Rewrite(t, change); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // reshapeHeld lets the values of the table's row type in other tables follow its columns.
@@ -135,5 +129,11 @@ func (d *draft) reshapeHeld() error {
 			return sqlerr.New("0A000", "cannot alter table \"%s\" because table \"%s\" uses its row type", d.Name, holders[0].Name)
 		}
 	}
-	return d.Reshape(d.RowType, d.Fields(), func(i int) int { return d.fills[i].from })
+	change := d.Reshaping(d.RowType, d.Fields(), func(i int) int { return d.fills[i].from })
+	for _, t := range d.holders(d.RowType) {
+		if err := d.Rewrite(t, change); err != nil {
+			return err
+		}
+	}
+	return nil
 }
