@@ -36,7 +36,7 @@ func (r *Registry) textToInt(name string, fn func(s string) int) {
 }
 
 func addTextMeasures(r *Registry) {
-	for _, name := range []string{"length", "char_length", "character_length"} {
+	for _, name := range []string{"length", "char_length", "character_length", "textlen"} {
 		r.textToInt(name, utf8.RuneCountInString)
 	}
 	r.textToInt("octet_length", func(s string) int { return len(s) })

@@ -1,6 +1,7 @@
 package textsearch
 
 import (
+	"iter"
 	"regexp"
 	"strings"
 	"sync"
@@ -115,6 +116,17 @@ func number(text string) []token {
 		kind = "int"
 	}
 	return []token{{text, kind, numeral}}
+}
+
+// Tokens gives the kind and the text of each token, as ts_parse does.
+func Tokens(text string) iter.Seq2[string, string] {
+	return func(yield func(kind, text string) bool) {
+		for _, t := range cut(text) {
+			if t.text != "" && !yield(t.kind, t.text) {
+				return
+			}
+		}
+	}
 }
 
 // cut gives all tokens of a text, what stands between words too.

@@ -18,7 +18,6 @@ func lists() map[string]builtin.Code {
 			}
 			return rows
 		}),
-		"ts_token_type_byid": builtin.Records(tokenTypes), "ts_token_type_byname": builtin.Records(tokenTypes),
 		"pg_timezone_names": builtin.Records(func(c *builtin.Context, _ []types.Datum) (rows [][]types.Datum) {
 			for _, name := range pgdata.Zones() {
 				if loc, err := time.LoadLocation(name); err == nil {
@@ -33,9 +32,3 @@ func lists() map[string]builtin.Code {
 }
 
 // tokenTypes lists those of the only text search parser.
-func tokenTypes(*builtin.Context, []types.Datum) (rows [][]types.Datum) {
-	for i, k := range pgdata.TokenTypes() {
-		rows = append(rows, []types.Datum{int32(i + 1), k[1], k[2]})
-	}
-	return rows
-}

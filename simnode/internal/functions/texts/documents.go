@@ -15,7 +15,7 @@ import (
 // addDocuments adds headlines, the search in JSON, and what takes vectors apart.
 func addDocuments(out map[string]builtin.Code) {
 	for _, form := range []string{"", "_byid"} {
-		for _, name := range []string{"ts_headline", "ts_headline_jsonb"} {
+		for _, name := range []string{"ts_headline", "ts_headline_json", "ts_headline_jsonb"} {
 			out[name+form], out[name+form+"_opt"] = withConfig(headline), withConfig(headline)
 		}
 		for _, name := range []string{"json", "jsonb", "json_string", "jsonb_string"} {
@@ -43,7 +43,38 @@ func headline(_ *builtin.Context, config textsearch.Config, args []types.Datum) 
 	if s, ok := args[0].(string); ok {
 		return mark(s), nil
 	}
+	if text, ok := args[0].(jsonb.Text); ok {
+		document, err := jsonb.ParseParts(string(text), true)
+		if err != nil {
+			return nil, err
+		}
+		return jsonb.Text(appendCompact(nil, mapStrings(document, mark))), nil
+	}
 	return mapStrings(args[0].(*jsonb.Value), mark), nil
+}
+
+// appendCompact writes the parts of a json text without blanks.
+func appendCompact(buf []byte, v *jsonb.Value) []byte {
+	brackets := "[]"
+	switch {
+	case v.Kind == jsonb.String:
+		return jsonb.AppendQuoted(buf, v.Str)
+	case v.IsScalar():
+		return append(buf, v.Raw...)
+	case v.Kind == jsonb.Object:
+		brackets = "{}"
+	}
+	buf = append(buf, brackets[0])
+	for i, item := range v.Items {
+		if i > 0 {
+			buf = append(buf, ',')
+		}
+		if v.Kind == jsonb.Object {
+			buf = append(jsonb.AppendQuoted(buf, v.Keys[i]), ':')
+		}
+		buf = appendCompact(buf, item)
+	}
+	return append(buf, brackets[1])
 }
 
 func mapStrings(v *jsonb.Value, f func(string) string) *jsonb.Value {

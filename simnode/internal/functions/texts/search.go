@@ -145,6 +145,12 @@ func searches() map[string]builtin.Code {
 		"tsquery_numnode": {Fn: func(_ *builtin.Context, args []types.Datum) (types.Datum, error) {
 			return int32(args[0].(*textsearch.Query).Root.Nodes()), nil
 		}},
+		"tsquerytree": {Fn: func(_ *builtin.Context, args []types.Datum) (types.Datum, error) {
+			return args[0].(*textsearch.Query).Indexable(), nil
+		}},
+		"tsquery_rewrite": {Fn: func(_ *builtin.Context, args []types.Datum) (types.Datum, error) {
+			return args[0].(*textsearch.Query).Rewrite(args[1].(*textsearch.Query), args[2].(*textsearch.Query)), nil
+		}},
 		"tsvector_concat": vectorFn(func(v *textsearch.Vector, args []types.Datum) (types.Datum, error) {
 			return v.Concat(args[1].(*textsearch.Vector)), nil
 		}),
@@ -173,6 +179,7 @@ func searches() map[string]builtin.Code {
 	}
 	addMatches(out)
 	addDocuments(out)
+	addTokens(out)
 	addConfigured(out)
 	return out
 }

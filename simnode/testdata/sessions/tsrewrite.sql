@@ -1,0 +1,2 @@
+-- An empty replacement removes its target.
+select ts_rewrite(q, 'a', ''), ts_rewrite(q, 'a & b', ''), ts_rewrite(q, '', 'z') from unnest('{a, !a, b & c & a, a <-> b | !a}'::tsquery[]) q
