@@ -184,6 +184,38 @@ create table padded (c char(3) primary key, t text references padded); insert in
 -- Differs: an SQL-standard body is text too, so its literals are read with the caller's settings.
 select birthday()
 
+-- Differs: the zone is checked before the value. PostgreSQL returns infinity whatever the zone is.
+select timestamp 'infinity' at time zone 'nowhere'
+
+-- Differs: a zone in POSIX style has letters or angle brackets as its names. PostgreSQL takes the
+-- point here for the name of a summer time.
+select timestamp '2020-01-01' at time zone '12.5'
+
+-- Differs: the functions behind casts to interval, timestamp and bit trust their type modifier,
+-- which SQL's own syntax checks. Only a direct call can pass an invalid one.
+select "timestamp"(timestamp '2020-01-01', 40)
+
+-- Differs: avg keeps no sum of squares, which is what overflows in PostgreSQL.
+select avg(x) from unnest('{1, 1e300}'::float8[]) x
+
+-- Differs: the functions that make rows of JSON need the row's type only once there is a document.
+select json_to_recordset(null)
+
+-- Differs: regtype is read without the grammar, so some syntax errors count as unknown types.
+select to_regtype('a-b')
+
+-- Differs: the table of WIN1255 is that of golang.org/x/text, which has this one character more.
+select convert_from('\xca', 'win1255')
+
+-- PostgreSQL adds a notice that the query is empty, which the input of a type can't send here.
+-- pgdiff compares no notices.
+select ''::tsquery
+
+create type trimmed as (a int, b int); alter type trimmed drop attribute a
+
+-- Differs: a dropped attribute leaves no gap, since the values of the type are written anew.
+select attnum from pg_attribute join pg_type on attrelid = typrelid where typname = 'trimmed' and attname = 'b'
+
 create text search configuration mine (copy = simple); create table searched as select 'mine'::regconfig c
 
 -- Differs: rows are read without the catalog, so a stored regconfig of your own is shown as its OID.

@@ -278,8 +278,12 @@ func (in *insertion) row(exprs []tree.Expr, places []ast.Expr, checkCount bool) 
 	t, columns := in.out.Table, in.columns
 	if !in.asked {
 		need := in.needWrite("a")
-		for _, i := range columns[:min(len(exprs), len(columns))] {
-			need.Use(t.Columns[i].Name)
+		for n, i := range columns[:min(len(exprs), len(columns))] {
+			if in.named != nil { // a view may have two names for a column
+				need.Use(in.named[n].Name)
+			} else {
+				need.Use(t.Columns[i].Name)
+			}
 		}
 		in.asked = true
 	}

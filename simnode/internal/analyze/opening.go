@@ -162,3 +162,24 @@ func (s *scope) insertThrough(o *opening, out *tree.Insert, n *ast.Insert) (err 
 	out.Check, out.Part = o.checkOption()
 	return err
 }
+
+// Writable returns the events that can be written through a view, as the bits of
+// pg_relation_is_updatable. A column other than 0 limits them to the one with that number.
+// INSTEAD OF triggers count only if triggers is set.
+func Writable(c Context, view *catalog.Table, column int, triggers bool) (events int32) {
+	c.User = ""
+	for bit, command := range map[int32]viewCommand{4: viewUpdate, 8: viewInsert, 16: viewDelete} {
+		t := *view
+		if !triggers {
+			t.Triggers = nil
+		}
+		o, err := (&scope{analyzer: newAnalyzer(c)}).openView(&t, command)
+		switch {
+		case err != nil || column < 0 || column > len(t.Columns):
+		case o != nil && (o.table.View != nil && !triggers || column > 0 && storedIn(o.values[column-1]) < 0):
+		default:
+			events |= bit
+		}
+	}
+	return events
+}

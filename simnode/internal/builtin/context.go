@@ -60,6 +60,8 @@ type Context struct {
 	Describe func(k Kept) (Expression, error)
 	// Definition writes the query of a view as PostgreSQL would, "" if there is none.
 	Definition func(view uint32, pretty bool) (string, error)
+	// Writable is analyze.Writable. It may be nil.
+	Writable func(view *catalog.Table, column int, triggers bool) int32
 	// Notify is pg_notify(), Listening pg_listening_channels().
 	Notify    func(channel, payload string) error
 	Listening func() []string

@@ -18,10 +18,13 @@ func (c Classes) ObjectNamed(of types.OID, text string) (uint32, error) {
 	case types.RegprocedureOID:
 		return c.procedureNamed(text)
 	case types.RegoperatorOID:
+		if !strings.Contains(text, "(") {
+			return 0, sqlerr.New("22P02", "expected a left parenthesis")
+		}
 		return operatorNamed(text)
 	}
 	parts, ok := SplitName(text)
-	if !ok && of != types.RegoperOID {
+	if !ok && of != types.RegoperOID || len(parts) > 1 && (of == types.RegnamespaceOID || of == types.RegroleOID) {
 		return 0, sqlerr.New("42602", "invalid name syntax")
 	}
 	if len(parts) == 0 {

@@ -45,9 +45,6 @@ func (c *command) alterComposite(n *ast.AlterComposite) error {
 	if err := c.CheckMember(t.OID, t.Fields); err != nil {
 		return err
 	}
-	if retyped {
-		return c.Tx.ReplaceRelation(c.Ctx, t.Relation())
-	}
 	from := make([]int, len(t.Fields))
 	for i, f := range t.Fields {
 		from[i] = slices.Index(old, f)
@@ -58,6 +55,9 @@ func (c *command) alterComposite(n *ast.AlterComposite) error {
 	var inUse error = sqlerr.New("2BP01", "cannot drop a column of composite type %s because other objects depend on it", formatted(t))
 	if slices.ContainsFunc(n.Actions, func(a ast.AttributeAction) bool { return a.Cascade }) {
 		inUse = sqlerr.Unsupported("DROP ATTRIBUTE with CASCADE to other objects")
+	}
+	if retyped {
+		return c.retype(t, from)
 	}
 	return c.reshape(t, from, inUse)
 }
@@ -119,13 +119,7 @@ func (c *command) renameAttribute(n *ast.Rename) error {
 // reshape stores a composite type with other attributes, and lets stored SQL and values follow. from
 // has the former position of each attribute. It returns inUse if stored SQL reads a dropped one.
 func (c *command) reshape(t *catalog.Type, from []int, inUse error) error {
-	change := c.Reshaping(t.OID, t.Fields, func(i int) int { return from[i] })
-	sql := storedsql.Fields{Context: c.Meaning(), Namer: c.Env.Classes(c.Tx), Change: &deparse.Reshape{
-		Type: t.OID, Fields: t.Fields, From: from, Base: c.Meaning().Values.BaseType,
-		Value: func(of types.OID, d types.Datum) (types.Datum, bool) {
-			return change(of, d), c.Uses([]types.OID{of}, t.OID)
-		},
-	}}
+	sql, change := c.following(t, from)
 	users, err := c.typeUsers(t, sql.In)
 	if err != nil {
 		return err
@@ -148,4 +142,29 @@ func (c *command) reshape(t *catalog.Type, from []int, inUse error) error {
 		return sqlerr.Unplaced(err)
 	}
 	return c.storeUsers(users, change)
+}
+
+// retype stores a composite type whose attributes have other types, unless stored SQL depends on them.
+func (c *command) retype(t *catalog.Type, from []int) error {
+	sql, _ := c.following(t, from)
+	users, err := c.typeUsers(t, sql.In)
+	if err != nil {
+		return err
+	}
+	if len(users) > 0 || sql.Change.Lost {
+		return sqlerr.New("0A000", "cannot alter type \"%s\" because other objects use its attributes", t.Name)
+	}
+	return c.Tx.ReplaceRelation(c.Ctx, t.Relation())
+}
+
+// following returns what changes stored SQL and values for the new attributes of t.
+func (c *command) following(t *catalog.Type, from []int) (*storedsql.Fields, func(types.OID, types.Datum) types.Datum) {
+	change := c.Reshaping(t.OID, t.Fields, func(i int) int { return from[i] })
+	sql := storedsql.Fields{Context: c.Meaning(), Namer: c.Env.Classes(c.Tx), Change: &deparse.Reshape{
+		Type: t.OID, Fields: t.Fields, From: from, Base: c.Meaning().Values.BaseType,
+		Value: func(of types.OID, d types.Datum) (types.Datum, bool) {
+			return change(of, d), c.Uses([]types.OID{of}, t.OID)
+		},
+	}}
+	return &sql, change
 }

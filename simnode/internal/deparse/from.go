@@ -62,6 +62,7 @@ func (w *writer) relation(r *tree.Rel, name string) {
 		w.name(r.CTE.Name)
 		plain = r.CTE.Name
 	case r.Query != nil:
+		defer w.setNameless(false)()
 		w.inner(r.Query)
 	case r.Values != nil:
 		w.put("(")

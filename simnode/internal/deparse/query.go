@@ -19,7 +19,7 @@ const wide = 8
 func Query(q *tree.Query, columns []string, o Options) (string, error) {
 	w := &writer{Options: o}
 	if o.Function != "" {
-		w.indent = 1
+		w.indent, w.nameless = 1, true
 	}
 	w.query(q, columns)
 	return w.String() + ";", w.err
@@ -172,6 +172,7 @@ func (w *writer) with(q *tree.Query) {
 		return
 	}
 	w.indent += wide
+	defer w.setNameless(false)()
 	w.put(" WITH ")
 	for _, c := range q.CTEs {
 		if c.Recursive {
@@ -258,7 +259,7 @@ func (w *writer) plain(q *tree.Query, columns []string) {
 }
 
 func (w *writer) target(e tree.Expr, name string) {
-	plain := "?column?"
+	plain := choose(w.nameless, "?column?", "")
 	e = w.resolve(e)
 	if c, ok := e.(*tree.Column); ok {
 		plain = w.columnName(c)

@@ -13,7 +13,14 @@ func (w *writer) inner(q *tree.Query) {
 	w.put(")")
 }
 
+func (w *writer) setNameless(to bool) (restore func()) {
+	before := w.nameless
+	w.nameless = to
+	return func() { w.nameless = before }
+}
+
 func (w *writer) subquery(e *tree.Subquery) {
+	defer w.setNameless(true)()
 	switch e.Kind {
 	case tree.SubScalar:
 		w.inner(e.Query)
@@ -79,6 +86,7 @@ func (w *writer) setOperation(s *tree.SetOperation, columns []string) {
 	}
 	w.put(choose(s.All, "ALL ", ""))
 	w.line(w.indent, "")
+	defer w.setNameless(true)()
 	w.side(s.Right, columns, setOf(s.Right) == nil)
 }
 

@@ -55,7 +55,9 @@ type writer struct {
 	err    error
 	held   map[int]tree.Expr // what is written for held values
 	indent int
-	levels []*level // of queries, the inner ones last
+	// nameless says that nothing reads the names of the columns of the query under way.
+	nameless bool
+	levels   []*level // of queries, the inner ones last
 }
 
 func (w *writer) put(parts ...string) {

@@ -121,7 +121,7 @@ func (e *Env) meaning(tx *mvcc.Txn) analyze.Context {
 // enter gives functions what a run knows, until leave is called.
 func (e *Env) enter(ctx context.Context, tx *mvcc.Txn) outside {
 	if e.Describe == nil {
-		e.Describe, e.Definition = e.describe, e.definition
+		e.Describe, e.Definition, e.Writable = e.describe, e.definition, e.writable
 		e.LastValue = e.lastValue
 	}
 	before := outside{e, e.Ctx, e.Catalog, e.Context.Values, e.classes}

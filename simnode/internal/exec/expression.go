@@ -150,3 +150,12 @@ func (s *Scalar) Eval(ctx context.Context, env *Env, tx *mvcc.Txn, params []type
 	r.Params, env.Values = params, r.Values
 	return s.value(r.NewFrame(nil, 0))
 }
+
+// writable is builtin.Context.Writable.
+func (e *Env) writable(view *catalog.Table, column int, triggers bool) int32 {
+	tx, ok := e.Catalog.(*mvcc.Txn)
+	if !ok {
+		return 0
+	}
+	return analyze.Writable(e.meaning(tx), view, column, triggers)
+}

@@ -262,6 +262,9 @@ func (t *translator) call(f *pgquery.FuncCall) ast.Expr {
 	t.carry(f, "funcname", "args", "agg_order", "agg_filter", "over", "agg_within_group", "agg_star", "agg_distinct",
 		"func_variadic", "funcformat", "location")
 	schema, name := t.qualified(f.Funcname)
+	if name == "timezone" && len(f.Args) == 1 && f.Funcformat == pgquery.CoercionForm_COERCE_SQL_SYNTAX { // AT LOCAL came after PostgreSQL 15
+		t.fail(sqlerr.New("42601", "syntax error at or near \"local\""))
+	}
 	return &ast.Func{
 		At: t.at(f.Location), Schema: schema, Name: name, Args: t.exprs(f.Args), Star: f.AggStar, Variadic: f.FuncVariadic,
 		Distinct: f.AggDistinct, OrderBy: t.sorts(f.AggOrder), Within: f.AggWithinGroup, Filter: t.optional(f.AggFilter),

@@ -61,6 +61,9 @@ func (f *Fields) inExpr(text *string, to types.OID, t *catalog.Table, aliases ..
 	if !f.Change.Met {
 		return
 	}
+	if strings.HasPrefix(*text, "((") && !strings.HasSuffix(sql, ")") {
+		sql = "(" + sql + ")" // a partition key is printed as it is stored
+	}
 	*text, f.err = sql, cmp.Or(f.err, err)
 	f.unbound = append(f.unbound, func(c analyze.Context) (err error) {
 		*text, err = BindExpr(c, sql, t, aliases...)

@@ -20,6 +20,8 @@ func (x texts) in(rel *catalog.Relation) {
 	switch {
 	case rel.Table != nil:
 		x.inTable(rel.Table)
+	case rel.Entry != nil:
+		x.query(rel.Entry.Keys, nil)
 	case rel.Type != nil:
 		t := rel.Type
 		x.expr(&t.Default, t.Base, nil)

@@ -15,7 +15,6 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/netaddr"
 	"github.com/anywriter/anywriter/simnode/internal/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/ranges"
-	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/sysid"
 	"github.com/anywriter/anywriter/simnode/internal/textsearch"
 )
@@ -185,7 +184,7 @@ func addNetworkCasts() {
 func toMoney(d *apd.Decimal) (Datum, error) {
 	n, err := decimalToInt(RoundDecimal(&apd.Decimal{Form: d.Form, Negative: d.Negative, Exponent: d.Exponent + 2, Coeff: d.Coeff}, 0), Int8)
 	if err != nil {
-		return nil, sqlerr.New("22003", "money out of range")
+		return nil, err
 	}
 	return money.Money(n.(int64)), nil
 }

@@ -40,7 +40,7 @@ func (d *draft) addForeignKey(k *ast.Constraint) error {
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(findKey(&fk, parent, referenced), d.mayRefer(parent, referenced)); err != nil {
+	if err := cmp.Or(findKey(&fk, parent, referenced), d.mayRefer(parent, referenced), d.checkActions(&fk)); err != nil {
 		return err
 	}
 	if len(referenced) != len(fk.Columns) {
@@ -71,6 +71,19 @@ func (d *draft) addForeignKey(k *ast.Constraint) error {
 		}
 	} else {
 		d.parents = append(d.parents, parent.OID)
+	}
+	return nil
+}
+
+// checkActions is 42601 for an action that would write to a generated column.
+func (d *draft) checkActions(fk *catalog.ForeignKey) error {
+	const invalid = "invalid ON %s action for foreign key constraint containing generated column"
+	switch {
+	case !slices.ContainsFunc(fk.Columns, func(i int) bool { return d.Columns[i].Generated != "" }):
+	case fk.OnUpdate == catalog.SetNull || fk.OnUpdate == catalog.SetDefault || fk.OnUpdate == catalog.Cascade:
+		return sqlerr.New("42601", invalid, "UPDATE")
+	case fk.OnDelete == catalog.SetNull || fk.OnDelete == catalog.SetDefault:
+		return sqlerr.New("42601", invalid, "DELETE")
 	}
 	return nil
 }

@@ -145,7 +145,7 @@ func degrees() codes {
 		}),
 		"datan2d": two(func(y, x float64) (float64, error) {
 			v := math.Atan2(y, x)
-			if !math.IsNaN(v) && v != 0 && !math.IsInf(x, 0) && !math.IsInf(y, 0) {
+			if !math.IsNaN(v) && v != 0 && y != 0 && !math.IsInf(x, 0) && !math.IsInf(y, 0) {
 				v = float(angle(exact(y), exact(x)))
 			}
 			return float64(v/quarter) * 45, nil

@@ -70,12 +70,17 @@ func updatable(s *pgcatalog.Source, args []types.Datum) (types.Datum, error) {
 	if ok && (rel.Kind == catalog.KindTable || rel.Kind == catalog.KindPartitioned) {
 		return int32(allEvents), nil
 	}
+	if ok && rel.Kind == catalog.KindView && rel.Table != nil && !rel.Table.System() && s.Session.Writable != nil {
+		column, _ := args[1].(int16)
+		return s.Session.Writable(rel.Table, int(column), args[len(args)-1].(bool)), nil
+	}
 	return int32(0), nil
 }
 
 func columnUpdatable(s *pgcatalog.Source, args []types.Datum) (types.Datum, error) {
 	events, err := updatable(s, args)
-	return events != int32(0), err
+	const needed = 1<<2 | 1<<4 // UPDATE and DELETE
+	return args[1].(int16) > 0 && events.(int32)&needed == needed, err
 }
 
 // lastValue is NULL until a sequence was used. Which value came last is known to the

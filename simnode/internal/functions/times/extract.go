@@ -160,10 +160,6 @@ func instantPart(c *builtin.Context, u span.Unit, t time.Time) (part, bool, erro
 }
 
 func dayPart(u span.Unit, d types.Date) (part, bool, error) {
-	t, err := d.Timestamp()
-	if err != nil { // dates reach further than timestamps
-		return part{}, false, err
-	}
 	switch u {
 	case span.Hours, span.Minutes, span.Seconds, span.Milliseconds, span.Microseconds, span.Zone, span.ZoneHours, span.ZoneMinutes:
 		return part{}, false, nil
@@ -175,6 +171,10 @@ func dayPart(u span.Unit, d types.Date) (part, bool, error) {
 		if !d.IsInfinite() {
 			return whole((int64(d) + 10957) * 86400), true, nil
 		}
+	}
+	t, err := d.Timestamp()
+	if err != nil { // dates reach further than timestamps
+		return part{}, false, err
 	}
 	p, ok := timestampPart(u, t)
 	return p, ok, nil
