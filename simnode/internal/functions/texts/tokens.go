@@ -34,7 +34,7 @@ func records(rows func(*builtin.Context, []types.Datum) ([]types.Row, error)) bu
 }
 
 // checkParser takes the name or the OID of the default parser, which is the only one.
-func checkParser(parser types.Datum) error {
+func checkParser(c *builtin.Context, parser types.Datum) error {
 	const defaultOID uint32 = 3722
 	if parser == defaultOID {
 		return nil
@@ -47,29 +47,34 @@ func checkParser(parser types.Datum) error {
 	if !ok || len(parts) == 0 {
 		return sqlerr.New("42602", "invalid name syntax")
 	}
+	if len(parts) == 2 && c.Catalog != nil {
+		if err := catalog.CheckSchema(c.Catalog, parts[0]); err != nil {
+			return err
+		}
+	}
 	if name := strings.Join(parts, "."); name != "default" && name != "pg_catalog.default" {
 		return sqlerr.New("42704", "text search parser \"%s\" does not exist", name)
 	}
 	return nil
 }
 
-func tokenTypes(_ *builtin.Context, args []types.Datum) (rows []types.Row, _ error) {
+func tokenTypes(c *builtin.Context, args []types.Datum) (rows []types.Row, _ error) {
 	for i, k := range pgdata.TokenTypes() {
 		rows = append(rows, types.Row{int32(i + 1), k[1], k[2]})
 	}
-	return rows, checkParser(args[0])
+	return rows, checkParser(c, args[0])
 }
 
 func kindIndex(kinds [][]string, kind string) int {
 	return slices.IndexFunc(kinds, func(k []string) bool { return k[1] == kind })
 }
 
-func parseTokens(_ *builtin.Context, args []types.Datum) (rows []types.Row, _ error) {
+func parseTokens(c *builtin.Context, args []types.Datum) (rows []types.Row, _ error) {
 	kinds := pgdata.TokenTypes()
 	for kind, text := range textsearch.Tokens(args[1].(string)) {
 		rows = append(rows, types.Row{int32(kindIndex(kinds, kind) + 1), text})
 	}
-	return rows, checkParser(args[0])
+	return rows, checkParser(c, args[0])
 }
 
 // debugTokens is ts_debug: each token with its dictionaries, and the answer of the first that knows it.
