@@ -3,6 +3,7 @@ package simnode_test
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -41,6 +42,21 @@ func TestDomainParameterCallsAFunction(t *testing.T) {
 			exec(t, conn, between)
 			_, err := conn.Exec(t.Context(), "select $1::d, $2::d[]", "1", "{1}")
 			require.NoError(t, err)
+			_, err = conn.Exec(t.Context(), "explain select $1::d", "1")
+			require.NoError(t, err)
 		}
+	})
+}
+
+func TestTimeoutInTheCheckOfAParameter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		conn := connect(t, start(t, simnode.Config{InMemory: true}), 1)
+		exec(t, conn, "create domain d as int check (pg_sleep(value) is not null); set statement_timeout = '1s'")
+		began := time.Now()
+		_, err := conn.Exec(t.Context(), "select $1::d", "60")
+		require.Equal(t, "57014", sqlState(err))
+		require.Less(t, time.Since(began), 2*time.Second)
+		_, err = conn.Exec(t.Context(), "select $1::d", "0")
+		require.NoError(t, err)
 	})
 }

@@ -195,5 +195,12 @@ func TestCancelOfALargeCommit(t *testing.T) {
 
 		exec(t, conn, load+"; set local statement_timeout = 10; commit")
 		require.Equal(t, 6000, ask(t, other, "select count(*) from t"))
+
+		exec(t, conn, "begin; delete from t")
+		ending := other.PgConn().Exec(t.Context(), fmt.Sprintf("select pg_sleep(0.01), pg_terminate_backend(%d)", conn.PgConn().PID()))
+		_, err = conn.Exec(t.Context(), "commit")
+		require.NoError(t, ending.Close())
+		require.Equal(t, "57P01", sqlState(err))
+		require.Equal(t, 6000, ask(t, other, "select count(*) from t"))
 	})
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestJudge(t *testing.T) {
+func TestOwnerOf(t *testing.T) {
 	for answer, want := range map[string]owner{
 		"4711":             connection,
 		"4712":             pooler,

@@ -110,7 +110,7 @@ func described(columns []Column, users *catalog.UserTypes) []Column {
 	out := slices.Clone(columns)
 	for i := range out {
 		if t, ok := users.UserType(out[i].Type); ok && t.Kind == 'd' {
-			out[i].Type, out[i].TypMod = t.Base, t.TypMod
+			out[i].Domain, out[i].Type, out[i].TypMod = out[i].Type, t.Base, t.TypMod
 		}
 	}
 	return out

@@ -16,6 +16,15 @@ type Target struct {
 	Key      uint64
 }
 
+// Show makes sure that Claims sees a key which o holds, however many locks came before it.
+func (o *Owner) Show(key string) {
+	if o.Mark() > fewLocks {
+		o.manager.mu.Lock()
+		defer o.manager.mu.Unlock()
+		o.manager.find(key) // gives it an entry
+	}
+}
+
 // Claims lists the locks of tables and all waits. table gives 0 for the key of a row.
 func (m *Manager) Claims(table func(key string) uint32) (out []Claim) {
 	keys, all := m.claims()

@@ -51,6 +51,7 @@ func (t *Txn) UseTable(ctx context.Context, u TableUse) error {
 		u.key = index.TableKey(u.oid)
 	}
 	err := t.acquire(ctx, u.key, u.mode)
+	t.locks.Show(string(u.key))
 	free := t.store.Applied() // before the look at the locks: one that comes later conflicts
 	if err == nil && t.cluster != nil && t.cluster.TablesLocked() {
 		ctx, cancel := t.patient(ctx)
@@ -90,6 +91,7 @@ func (t *Txn) LockTable(ctx context.Context, table *catalog.Table, mode lock.Mod
 	} else {
 		got = t.store.locks.TryAcquire(t.locks, string(key), mode)
 	}
+	t.locks.Show(string(key))
 	_, wrote := t.touched.get(key)
 	if wrote && mode == lock.TableShare {
 		mode = lock.ShareRowExclusive // what the two exclude together

@@ -250,7 +250,7 @@ func (a *activation) into(targets []plpgsql.Target, columns []exec.Column, row t
 func (a *activation) intoRow(index int, v *variable, columns []exec.Column, row types.Row) error {
 	fields := make([]types.Field, len(columns))
 	for i, c := range columns {
-		fields[i] = types.Field{Name: c.Name, Type: c.Type, TypMod: c.TypMod}
+		fields[i] = c.Field()
 	}
 	if v.fields == nil {
 		if row == nil {

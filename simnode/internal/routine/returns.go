@@ -137,7 +137,7 @@ func (a *activation) resultFields(columns []exec.Column) ([]types.Field, error) 
 	const message = "structure of query does not match function result type"
 	record := &types.Record{Values: make([]types.Datum, len(columns))}
 	for _, c := range columns {
-		record.Fields = append(record.Fields, types.Field{Name: c.Name, Type: c.Type, TypMod: c.TypMod})
+		record.Fields = append(record.Fields, c.Field())
 	}
 	want := a.call.Fields
 	if want == nil && a.call.Result != types.RecordOID {

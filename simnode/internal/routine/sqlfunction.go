@@ -94,7 +94,7 @@ func (a *activation) outcome(s *statement, row types.Row) (types.Datum, error) {
 	}
 	record := &types.Record{Values: row}
 	for _, c := range columns {
-		record.Fields = append(record.Fields, types.Field{Name: c.Name, Type: c.Type, TypMod: c.TypMod})
+		record.Fields = append(record.Fields, c.Field())
 	}
 	if fields == nil {
 		return record, nil

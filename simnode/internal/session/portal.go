@@ -31,6 +31,7 @@ type portal struct {
 // Bind makes a portal. formats is empty for text, one for all columns, or one per
 // column.
 func (s *Session) Bind(ctx context.Context, name, statement string, params []types.Datum, formats []Format) error {
+	s.endDecoding()
 	ctx, stop := s.limited(ctx)
 	defer stop()
 	if err := s.bind(ctx, name, statement, params, formats); err != nil {

@@ -177,7 +177,7 @@ func (s *Session) statement(name string) (*prepared, error) {
 }
 
 // ParamTypes gives the types that the parameters of a prepared statement must be
-// decoded to.
+// decoded to. Bind or Fail follows it.
 func (s *Session) ParamTypes(ctx context.Context, statement string) ([]types.OID, error) {
 	p, err := s.statement(statement)
 	if err != nil {
@@ -187,11 +187,24 @@ func (s *Session) ParamTypes(ctx context.Context, statement string) ([]types.OID
 		if err := s.enterExtended(p); err != nil {
 			return nil, s.failed(ctx, err)
 		}
-		if err := s.recheck(ctx, p); err != nil { // now the types are known, too
+		if s.block == blockFailed { // an empty statement
+			return p.params, nil
+		}
+		ctx, s.decoded = s.limited(ctx)           // the check of a domain may call any function
+		if err := s.refresh(ctx, p); err != nil { // now the types are known, too
+			defer s.endDecoding()
 			return nil, s.failed(ctx, err)
 		}
 	}
 	return p.params, nil
+}
+
+// endDecoding stops the timer of ParamTypes.
+func (s *Session) endDecoding() {
+	if s.decoded != nil {
+		s.decoded()
+		s.decoded = nil
+	}
 }
 
 // Describe gives a prepared statement's parameter types and columns (nil if it
@@ -238,6 +251,9 @@ func (s *Session) refresh(ctx context.Context, p *prepared) error {
 	}
 	s.refreshEnv(ctx)
 	s.env.Types(txn)
+	if p.program == nil {
+		return nil
+	}
 	return s.revalidate(p, txn)
 }
 

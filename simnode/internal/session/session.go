@@ -30,7 +30,8 @@ type Session struct {
 	seqs     *sequence.Session
 	board    *board
 	activity activity
-	locks    *advisory.Session // nil if the cluster has none
+	locks    *advisory.Session  // nil if the cluster has none
+	decoded  context.CancelFunc // ends the context in which parameters are decoded; may be nil
 	// owed is the snapshot of answers that are buffered but may not leave yet;
 	// 0 if none.
 	owed message.LSN

@@ -215,6 +215,9 @@ func (s *Session) propose(ctx context.Context, txn *mvcc.Txn) error {
 		}
 	})()
 	_, err := s.cfg.Node.Commit(untimed, txn)
+	if sqlerr.HasCode(err, "57014") && untimed.Err() != nil {
+		return context.Cause(untimed) // it may also end the session
+	}
 	return err
 }
 
@@ -285,6 +288,7 @@ func (s *Session) failed(ctx context.Context, err error) error {
 
 // Fail tells the session that a message was refused before it reached it.
 func (s *Session) Fail() {
+	s.endDecoding()
 	_ = s.failed(s.base, sqlerr.New("08P01", "the message was refused"))
 }
 

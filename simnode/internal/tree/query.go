@@ -15,6 +15,16 @@ type OutputColumn struct {
 	TableOID uint32 // 0 if the column is not a table's
 	Attr     int16  // number of the column in its table, from 1
 	Bytes    bool   // see ByBytes
+	// Domain is the column's own type, if Type has been replaced by that domain's base for a client.
+	Domain types.OID
+}
+
+// Field gives the column as a field of a record.
+func (c OutputColumn) Field() types.Field {
+	if c.Domain != 0 {
+		return types.Field{Name: c.Name, Type: c.Domain, TypMod: types.NoTypmod}
+	}
+	return types.Field{Name: c.Name, Type: c.Type, TypMod: c.TypMod}
 }
 
 // Query is a query. Its steps in their order: the rows of From that meet Where; groups,

@@ -12,3 +12,8 @@ table held
 
 -- session
 commit; table held; select pg_blocking_pids(pg_backend_pid())
+
+-- Tables that are locked after many rows.
+create table many (id int primary key)
+
+begin; insert into many select generate_series(1, 300); table a; insert into b values (1); lock c nowait; table held; rollback
