@@ -11,6 +11,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/copydata"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/txblock"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
@@ -75,7 +76,7 @@ func (s *Session) copyFrom(ctx context.Context, c *copyIn, out Output) (string, 
 	if err != nil {
 		return "", c.located(err)
 	}
-	if s.block == blockOpen {
+	if s.block == txblock.Open {
 		return fmt.Sprintf("COPY %d", rowsOf(tag)), s.settle(ctx)
 	}
 	s.owed = max(s.owed, s.lastSeen())

@@ -14,6 +14,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/tree"
+	"github.com/anywriter/anywriter/simnode/internal/txblock"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
@@ -41,8 +42,8 @@ func (s *Session) declareCommand(ctx context.Context, node *ast.Declare, x execu
 	if err := declarable(node, query.Traits()); err != nil {
 		return err
 	}
-	if !node.Hold && s.block == blockSingle {
-		return sqlerr.New("25P01", outsideMessage, node.Tag())
+	if !node.Hold && s.block == txblock.Single {
+		return sqlerr.New("25P01", txblock.OutsideFormat, node.Tag())
 	}
 	if err := s.nameIsFree(node.Name); err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/txblock"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
@@ -76,8 +77,8 @@ func (h host) Utility(ctx context.Context, stmt ast.Statement) ([]Column, []type
 		return nil, nil, "", sqlerr.Unsupported(stmt.Kind.String() + " in a function")
 	}
 	// A function counts as a transaction block for LOCK TABLE and SET LOCAL.
-	defer func(before block) { h.block = before }(h.block)
-	h.block = blockOpen
+	defer func(before txblock.State) { h.block = before }(h.block)
+	h.block = txblock.Open
 	out := &collector{}
 	tag, err := h.utility(ctx, stmt, out, false, nil)
 	if stmt.Kind == ast.KindSet {

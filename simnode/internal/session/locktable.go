@@ -11,6 +11,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/privilege"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/txblock"
 )
 
 // awaitCopy waits for the lock of the table of COPY, which reads the table's columns before it has a program.
@@ -33,8 +34,8 @@ func (s *Session) awaitCopy(ctx context.Context, node *ast.Copy) error {
 
 // lockTable is LOCK TABLE.
 func (s *Session) lockTable(ctx context.Context, node *ast.LockTable) error {
-	if s.block == blockSingle {
-		return sqlerr.New("25P01", outsideMessage, node.Tag())
+	if s.block == txblock.Single {
+		return sqlerr.New("25P01", txblock.OutsideFormat, node.Tag())
 	}
 	mode, wait := lock.AccessShare<<(node.Mode-1), mvcc.Block
 	if node.NoWait {

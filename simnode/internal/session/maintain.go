@@ -8,10 +8,11 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/privilege"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/txblock"
 )
 
 // inBlock reports whether commands that want a transaction of their own are refused.
-func (s *Session) inBlock() bool { return s.block == blockOpen || s.block == blockSeries }
+func (s *Session) inBlock() bool { return s.block == txblock.Open || s.block == txblock.Series }
 
 // maintain is VACUUM, ANALYZE, REINDEX, CLUSTER and CHECKPOINT. Nodes keep their data in
 // memory and collect garbage by themselves, so that only the names are checked.

@@ -10,6 +10,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/cursor"
 	"github.com/anywriter/anywriter/simnode/internal/exec"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/txblock"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
@@ -111,9 +112,8 @@ func (s *Session) portal(name string) (*portal, error) {
 // formats.
 func (s *Session) DescribePortal(ctx context.Context, name string) ([]Column, []Format, error) {
 	p, err := s.portal(name)
-	if err == nil && s.block == blockFailed && s.columns(p.prepared) != nil {
-		failed := errFailedBlock
-		err = &failed
+	if err == nil && s.block == txblock.Failed && s.columns(p.prepared) != nil {
+		err = txblock.Aborted()
 	}
 	if err != nil {
 		return nil, nil, s.failed(ctx, err)
@@ -150,7 +150,7 @@ func (s *Session) execute(ctx context.Context, name string, maxRows int, out Out
 		return nil
 	}
 	if !endsBlock(*stmt) {
-		if err := s.enter(eventCommand); err != nil {
+		if err := s.enter(txblock.OnCommand); err != nil {
 			return err
 		}
 	}

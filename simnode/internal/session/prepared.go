@@ -10,6 +10,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/exec"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/txblock"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
@@ -158,10 +159,10 @@ func (s *Session) parse(ctx context.Context, name, sql string, params []types.OI
 // enterExtended begins the transaction that an extended command runs in. An empty
 // query string is allowed even in a failed block.
 func (s *Session) enterExtended(p *prepared) error {
-	if p.stmt == nil && s.block == blockFailed {
+	if p.stmt == nil && s.block == txblock.Failed {
 		return nil
 	}
-	return s.enter(eventCommand)
+	return s.enter(txblock.OnCommand)
 }
 
 func (s *Session) statement(name string) (*prepared, error) {
@@ -187,7 +188,7 @@ func (s *Session) ParamTypes(ctx context.Context, statement string) ([]types.OID
 		if err := s.enterExtended(p); err != nil {
 			return nil, s.failed(ctx, err)
 		}
-		if s.block == blockFailed { // an empty statement
+		if s.block == txblock.Failed { // an empty statement
 			return p.params, nil
 		}
 		ctx, s.decoded = s.limited(ctx)           // the check of a domain may call any function
@@ -215,9 +216,8 @@ func (s *Session) Describe(ctx context.Context, statement string) ([]types.OID, 
 	if err != nil {
 		return nil, nil, s.failed(ctx, err)
 	}
-	if s.block == blockFailed && s.columns(p) != nil {
-		failed := errFailedBlock
-		return nil, nil, s.failed(ctx, &failed)
+	if s.block == txblock.Failed && s.columns(p) != nil {
+		return nil, nil, s.failed(ctx, txblock.Aborted())
 	}
 	params := p.params
 	if params == nil {
@@ -231,10 +231,10 @@ func (s *Session) Describe(ctx context.Context, statement string) ([]types.OID, 
 
 // recheck makes sure that what is told of a statement's result still holds.
 func (s *Session) recheck(ctx context.Context, p *prepared) error {
-	if s.block == blockFailed {
+	if s.block == txblock.Failed {
 		return nil
 	}
-	if err := s.enter(eventCommand); err != nil {
+	if err := s.enter(txblock.OnCommand); err != nil {
 		return err
 	}
 	if p.program == nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
+	"github.com/anywriter/anywriter/simnode/internal/txblock"
 )
 
 // Query carries out a query string of the simple protocol. Several commands are
@@ -30,14 +31,14 @@ func (s *Session) Query(ctx context.Context, sql string, out Output) (err error)
 	if err := s.struck(ctx, sql, stmts[0].Node); err != nil {
 		return s.failed(ctx, err)
 	}
-	event := eventCommand
+	event := txblock.OnCommand
 	if len(stmts) > 1 {
-		event = eventSeries
+		event = txblock.OnSeries
 	}
 	for i, stmt := range stmts {
 		tag, err := s.simple(ctx, stmt, event, out)
 		if err == nil && i == len(stmts)-1 {
-			err = s.finish(ctx, step(s.block, eventEnd))
+			err = s.finish(ctx, txblock.Step(s.block, txblock.OnEnd))
 		}
 		if err != nil {
 			return s.failed(ctx, err)
@@ -48,7 +49,7 @@ func (s *Session) Query(ctx context.Context, sql string, out Output) (err error)
 }
 
 // simple carries out one command of a simple Query.
-func (s *Session) simple(ctx context.Context, stmt ast.Statement, event blockEvent, out Output) (string, error) {
+func (s *Session) simple(ctx context.Context, stmt ast.Statement, event txblock.Event, out Output) (string, error) {
 	ctx, stop := s.limited(ctx)
 	defer stop()
 	if !endsBlock(stmt) {
@@ -83,7 +84,7 @@ func endsBlock(stmt ast.Statement) bool {
 
 // Sync ends a sequence of extended commands: an implicit transaction commits.
 func (s *Session) Sync(ctx context.Context) error {
-	err := s.finish(ctx, step(s.block, eventEnd))
+	err := s.finish(ctx, txblock.Step(s.block, txblock.OnEnd))
 	if s.cutting {
 		return ErrCut
 	}
@@ -103,7 +104,7 @@ func (s *Session) struck(ctx context.Context, sql string, first ast.Node) error 
 	s.cutting = s.cutting || act.CutAfter
 	err := act.Wait(ctx)
 	if t, ok := first.(*ast.Transaction); err != nil && ok && t.Op == ast.OpCommit && s.Status() != 'I' {
-		s.block = blockIdle
+		s.block = txblock.Idle
 		s.rollback()
 	}
 	return err

@@ -7,6 +7,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/cursor"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/txblock"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
@@ -82,9 +83,9 @@ func (s *Session) mayRun(p *prepared) error {
 		}
 	case *ast.SetConstraints:
 		if !s.inBlock() {
-			warning := warnNoBlock
+			warning := txblock.NoTransaction()
 			warning.Message = "SET CONSTRAINTS can only be used in transaction blocks"
-			s.notice(&warning)
+			s.notice(warning)
 		}
 	}
 	if alone != "" && s.inBlock() {
@@ -149,7 +150,7 @@ func (r *rowSink) begin() error {
 // before.
 func (r *rowSink) done(txn *mvcc.Txn) error {
 	s, p := r.session, r.x.prepared
-	if p.program.Columns() == nil && s.block != blockOpen && txn.HasWrites() {
+	if p.program.Columns() == nil && s.block != txblock.Open && txn.HasWrites() {
 		s.owed = max(s.owed, s.lastSeen())
 		return nil
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/sequence"
 	"github.com/anywriter/anywriter/simnode/internal/setting"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/txblock"
 )
 
 // Session is one client's session. One goroutine uses it at a time.
@@ -19,7 +20,7 @@ type Session struct {
 	start    Startup
 	base     context.Context // lives as long as the connection; commits run under it
 	settings *setting.Values
-	block    block
+	block    txblock.State
 	tx       transaction
 	prepared map[string]*prepared
 	portals  map[string]*portal
@@ -49,7 +50,7 @@ func (f *Factory) Open(ctx context.Context, start Startup) (*Session, error) {
 		base:     ctx,
 		board:    &f.board,
 		settings: setting.New(f.defs, start.User),
-		block:    blockIdle,
+		block:    txblock.Idle,
 		prepared: map[string]*prepared{},
 		roles:    map[string]uint32{},
 		portals:  map[string]*portal{},
@@ -69,7 +70,7 @@ func nodeName(id message.NodeID) string { return strconv.Itoa(int(id)) }
 func (s *Session) Close() {
 	s.rollback()
 	s.stopListening()
-	s.block = blockIdle
+	s.block = txblock.Idle
 	s.endTemporary()
 	s.locks.Close()
 	s.board.leave(s)
@@ -80,9 +81,9 @@ func (s *Session) Close() {
 // Status is the byte of ReadyForQuery.
 func (s *Session) Status() byte {
 	switch s.block {
-	case blockIdle, blockSingle:
+	case txblock.Idle, txblock.Single:
 		return 'I'
-	case blockFailed:
+	case txblock.Failed:
 		return 'E'
 	default:
 		return 'T'

@@ -9,6 +9,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/setting"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/txblock"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
@@ -20,14 +21,14 @@ func (s *Session) setCommand(node *ast.Set) (string, error) {
 	}
 	switch node.Scope {
 	case ast.ScopeTransaction:
-		if s.block == blockSingle {
+		if s.block == txblock.Single {
 			s.notice(outsideWarning("SET TRANSACTION"))
 		}
 		return tag, s.setModes(node.Modes)
 	case ast.ScopeDefaults:
 		return tag, s.setDefaults(node.Modes)
 	case ast.ScopeLocal:
-		if s.block == blockSingle {
+		if s.block == txblock.Single {
 			s.notice(outsideWarning("SET LOCAL"))
 		}
 	}
@@ -47,7 +48,7 @@ func (s *Session) setCommand(node *ast.Set) (string, error) {
 }
 
 func outsideWarning(command string) *sqlerr.Error {
-	return &sqlerr.Error{Severity: "WARNING", Code: "25P01", Message: fmt.Sprintf(outsideMessage, command)}
+	return &sqlerr.Error{Severity: "WARNING", Code: "25P01", Message: fmt.Sprintf(txblock.OutsideFormat, command)}
 }
 
 // joined makes one text of SET's values: only lists take several.

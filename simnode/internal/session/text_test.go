@@ -44,3 +44,8 @@ func TestCancelWhileParsing(t *testing.T) {
 		require.NoError(t, s.env.Background.Wait(t.Context()))
 	})
 }
+
+func TestCountedTag(t *testing.T) {
+	require.Equal(t, "INSERT 0 3", countedTag("INSERT 0 7", 3))
+	require.Equal(t, "SHOW", countedTag("SHOW", 3))
+}

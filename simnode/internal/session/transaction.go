@@ -12,6 +12,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/setting"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/txblock"
 )
 
 // transaction is what belongs to the present transaction and is gone with it.
@@ -51,14 +52,14 @@ type savepoint struct {
 
 // enter begins a command: it moves the block and starts the transaction that the
 // command will run in.
-func (s *Session) enter(e blockEvent) error {
+func (s *Session) enter(e txblock.Event) error {
 	before := s.block
-	moved := step(before, e)
-	if moved.err != nil {
-		return moved.err
+	moved := txblock.Step(before, e)
+	if moved.Err != nil {
+		return moved.Err
 	}
-	s.block = moved.next
-	if before == blockIdle {
+	s.block = moved.Next
+	if before == txblock.Idle {
 		s.tx = s.newTransaction()
 	}
 	return nil
@@ -132,15 +133,15 @@ func (s *Session) Flush(ctx context.Context) error {
 }
 
 // finish carries a block's effect out: it commits or rolls back.
-func (s *Session) finish(ctx context.Context, moved stepped) error {
-	if moved.warning != nil {
-		s.notice(moved.warning)
+func (s *Session) finish(ctx context.Context, moved txblock.Move) error {
+	if moved.Warning != nil {
+		s.notice(moved.Warning)
 	}
-	s.block = moved.next
-	switch moved.effect {
-	case effectCommit:
+	s.block = moved.Next
+	switch moved.Effect {
+	case txblock.EffectCommit:
 		return s.commit(ctx)
-	case effectRollback:
+	case txblock.EffectRollback:
 		s.rollback()
 	}
 	return nil
@@ -249,7 +250,7 @@ func (s *Session) over(committed bool) {
 func (s *Session) failed(ctx context.Context, err error) error {
 	err = clientError(ctx, err)
 	if errors.Is(err, ErrCut) {
-		s.block = blockIdle
+		s.block = txblock.Idle
 		s.rollback()
 		return err
 	}
@@ -261,13 +262,13 @@ func (s *Session) failed(ctx context.Context, err error) error {
 	}
 	if n := len(s.tx.savepoints); n > 0 {
 		s.settings.RollbackTo(s.tx.savepoints[n-1].settings)
-	} else if s.block == blockOpen {
+	} else if s.block == txblock.Open {
 		s.settings.RollbackTo(s.tx.settings)
 	}
-	moved := step(s.block, eventError)
-	s.block = moved.next
+	moved := txblock.Step(s.block, txblock.OnError)
+	s.block = moved.Next
 	switch {
-	case moved.effect == effectRollback:
+	case moved.Effect == txblock.EffectRollback:
 		s.rollback()
 	case s.tx.txn == nil:
 	case len(s.tx.savepoints) > 0:

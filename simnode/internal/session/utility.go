@@ -8,6 +8,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/exec"
 	"github.com/anywriter/anywriter/simnode/internal/setting"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/txblock"
 )
 
 // utility carries out a command of the session's own and gives its tag. describe
@@ -51,22 +52,22 @@ func (s *Session) transaction(ctx context.Context, t *ast.Transaction) (string, 
 	case ast.OpCommit, ast.OpRollback:
 		return s.endBlock(ctx, t)
 	case ast.OpSavepoint:
-		return "SAVEPOINT", s.savepointCommand(ctx, eventSavepoint, t.Savepoint)
+		return "SAVEPOINT", s.savepointCommand(ctx, txblock.OnSavepoint, t.Savepoint)
 	case ast.OpRelease:
-		return "RELEASE", s.savepointCommand(ctx, eventRelease, t.Savepoint)
+		return "RELEASE", s.savepointCommand(ctx, txblock.OnRelease, t.Savepoint)
 	case ast.OpRollbackTo:
-		return "ROLLBACK", s.savepointCommand(ctx, eventRollbackTo, t.Savepoint)
+		return "ROLLBACK", s.savepointCommand(ctx, txblock.OnRollbackTo, t.Savepoint)
 	default:
 		return "", sqlerr.Unsupported("this transaction command")
 	}
 }
 
 func (s *Session) begin(ctx context.Context, modes ast.TransactionModes) error {
-	moved := step(s.block, eventBegin)
-	if moved.err != nil {
-		return moved.err
+	moved := txblock.Step(s.block, txblock.OnBegin)
+	if moved.Err != nil {
+		return moved.Err
 	}
-	if modes.Isolation != "" && s.block != blockOpen {
+	if modes.Isolation != "" && s.block != txblock.Open {
 		// A BEGIN that is refused opens no block.
 		if _, err := setting.CheckIsolation(setting.KeyTxIsolation, modes.Isolation); err != nil {
 			return err
@@ -79,41 +80,41 @@ func (s *Session) begin(ctx context.Context, modes ast.TransactionModes) error {
 }
 
 func (s *Session) endBlock(ctx context.Context, t *ast.Transaction) (string, error) {
-	event, tag := eventCommit, "COMMIT"
+	event, tag := txblock.OnCommit, "COMMIT"
 	if t.Op == ast.OpRollback {
-		event, tag = eventRollback, "ROLLBACK"
+		event, tag = txblock.OnRollback, "ROLLBACK"
 	}
-	if t.Chain && s.block != blockOpen && s.block != blockFailed {
-		return "", sqlerr.New("25P01", outsideMessage, tag+" AND CHAIN")
+	if t.Chain && s.block != txblock.Open && s.block != txblock.Failed {
+		return "", sqlerr.New("25P01", txblock.OutsideFormat, tag+" AND CHAIN")
 	}
-	if s.block == blockFailed {
+	if s.block == txblock.Failed {
 		tag = "ROLLBACK"
 	}
 	before := s.tx
-	if err := s.finish(ctx, step(s.block, event)); err != nil {
+	if err := s.finish(ctx, txblock.Step(s.block, event)); err != nil {
 		return "", err
 	}
 	if t.Chain {
-		_ = s.enter(eventCommand) // never refused in an idle block
-		s.block = blockOpen
+		_ = s.enter(txblock.OnCommand) // never refused in an idle block
+		s.block = txblock.Open
 		s.tx.isolation, s.tx.readOnly, s.tx.deferrable = before.isolation, before.readOnly, before.deferrable
 	}
 	return tag, nil
 }
 
-func (s *Session) savepointCommand(ctx context.Context, event blockEvent, name string) error {
-	moved := step(s.block, event)
-	if moved.err != nil {
-		return moved.err
+func (s *Session) savepointCommand(ctx context.Context, event txblock.Event, name string) error {
+	moved := txblock.Step(s.block, event)
+	if moved.Err != nil {
+		return moved.Err
 	}
 	switch event {
-	case eventSavepoint:
+	case txblock.OnSavepoint:
 		s.defineSavepoint(name)
-	case eventRelease:
+	case txblock.OnRelease:
 		if err := s.releaseSavepoint(name); err != nil {
 			return err
 		}
-	case eventRollbackTo:
+	case txblock.OnRollbackTo:
 		if err := s.rollbackToSavepoint(name); err != nil {
 			return err
 		}
@@ -251,7 +252,7 @@ func (s *Session) deallocateAll() { clear(s.prepared) }
 func (s *Session) discard(ctx context.Context, node *ast.Discard) (string, error) {
 	switch node.Target {
 	case "ALL":
-		if s.block == blockOpen || s.block == blockSeries {
+		if s.block == txblock.Open || s.block == txblock.Series {
 			return "", sqlerr.New("25001", "DISCARD ALL cannot run inside a transaction block")
 		}
 		if err := s.locks.UnlockAll(ctx); err != nil {
