@@ -2,13 +2,17 @@ package session
 
 import (
 	"context"
+	"fmt"
 	"strconv"
 	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/copydata"
+	"github.com/anywriter/anywriter/simnode/internal/copytable"
+	"github.com/anywriter/anywriter/simnode/internal/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/txblock"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
@@ -36,20 +40,17 @@ func (s *Session) copyCommand(ctx context.Context, node *ast.Copy, x execution) 
 	if err != nil {
 		return "", at(err, node.Table.Position())
 	}
-	columns, err := copyColumns(t, node.Columns)
+	table, err := copytable.New(t, node.Columns, options)
 	if err != nil {
 		return "", err
 	}
-	if err := checkForced(t, columns, options); err != nil {
-		return "", err
-	}
 	if node.From {
-		return s.copyFrom(ctx, &copyIn{session: s, node: node, options: options, table: t, columns: columns}, x.out)
+		return s.copyFrom(ctx, table, node.Where, x.out)
 	}
-	if err := copiedFrom(t); err != nil {
+	if err := table.Readable(); err != nil {
 		return "", err
 	}
-	stmts, err := s.cfg.Engine.Parse("SELECT " + columnList(t, columns) + " FROM ONLY " + qualified(t))
+	stmts, err := s.cfg.Engine.Parse(table.Select())
 	if err != nil {
 		return "", err
 	}
@@ -66,84 +67,55 @@ func at(err error, position int32) error {
 	return err
 }
 
-// copiedFrom is nil if the rows of a relation can be copied to the client.
-func copiedFrom(t *catalog.Table) error {
-	what := ""
-	switch t.Kind() {
-	case catalog.KindView:
-		what = "view"
-	case catalog.KindMaterialized:
-		what = "materialized view"
-	case catalog.KindPartitioned:
-		what = "partitioned table"
-	default:
-		return nil
-	}
-	return sqlerr.New("42809", "cannot copy from %s \"%s\"", what, t.Name).WithHint("Try the COPY (SELECT ...) TO variant.")
+// feeder is a program that takes its rows from outside.
+type feeder interface {
+	Feed(ctx context.Context, env *Env, tx *mvcc.Txn, next func() ([]types.Datum, error)) (string, error)
 }
 
-// copyColumns gives the positions of the columns that a COPY names, or of all.
-func copyColumns(t *catalog.Table, names []string) ([]int, error) {
-	var out []int
-	if names == nil {
-		for i := range t.Columns {
-			if t.Columns[i].Generated == "" {
-				out = append(out, i)
-			}
-		}
-		return out, nil
+// copyFrom goes through an INSERT, so that a row passes everything that stands before a table.
+func (s *Session) copyFrom(ctx context.Context, table *copytable.Table, where string, out Output) (string, error) {
+	if s.tx.readOnly {
+		return "", sqlerr.New("25006", "cannot execute COPY FROM in a read-only transaction")
 	}
-	used := map[int]bool{}
-	for _, name := range names {
-		i, ok := t.Column(name)
-		switch {
-		case !ok:
-			return nil, sqlerr.New("42703", "column \"%s\" of relation \"%s\" does not exist", name, t.Name)
-		case t.Columns[i].Generated != "":
-			return nil, sqlerr.New("42P10", "column \"%s\" is a generated column", name).
-				WithDetail("Generated columns cannot be used in COPY.")
-		case used[i]:
-			return nil, sqlerr.New("42701", "column \"%s\" specified more than once", name)
-		}
-		used[i] = true
-		out = append(out, i)
+	if err := table.Writable(); err != nil {
+		return "", err
 	}
-	return out, nil
-}
-
-// checkForced checks the columns that options name.
-func checkForced(t *catalog.Table, columns []int, o *copydata.Options) error {
-	for _, list := range []struct {
-		option string
-		names  []string
-	}{{"FORCE_QUOTE", o.ForceQuote}, {"FORCE_NOT_NULL", o.ForceNotNull}, {"FORCE_NULL", o.ForceNull}} {
-		for _, name := range list.names {
-			i, ok := t.Column(name)
-			if !ok {
-				return sqlerr.New("42703", "column \"%s\" of relation \"%s\" does not exist", name, t.Name)
-			}
-			found := false
-			for _, c := range columns {
-				found = found || c == i
-			}
-			if !found {
-				return sqlerr.New("42P10", "%s column \"%s\" not referenced by COPY", list.option, name)
-			}
-		}
+	stmts, err := s.cfg.Engine.Parse(table.Insert(where))
+	if err != nil {
+		return "", err
 	}
-	return nil
-}
-
-func columnList(t *catalog.Table, columns []int) string {
-	names := make([]string, len(columns))
-	for i, c := range columns {
-		names[i] = catalog.QuoteIdentifier(t.Columns[c].Name)
+	columns := table.Types()
+	p := &prepared{stmt: &stmts[0], given: columns}
+	if err := s.compile(ctx, p); err != nil {
+		return "", err
 	}
-	return strings.Join(names, ", ")
-}
-
-func qualified(t *catalog.Table) string {
-	return catalog.QuoteIdentifier(t.Schema) + "." + catalog.QuoteIdentifier(t.Name)
+	txn, err := s.ready(ctx, p)
+	if err != nil {
+		return "", err
+	}
+	program, ok := p.program.(feeder)
+	if !ok {
+		return "", sqlerr.Unsupported("COPY to this relation")
+	}
+	values := s.env.Meaning(txn).Values
+	if err := s.settle(ctx); err != nil {
+		return "", err
+	}
+	receive, err := out.CopyIn(table.Binary(), len(columns))
+	if err != nil {
+		return "", err
+	}
+	rows := table.Read(func() ([]byte, error) { return receive(ctx) }, values)
+	defer rows.Wait()
+	tag, err := program.Feed(ctx, &s.env, txn, rows.Next)
+	if err != nil {
+		return "", rows.Located(err)
+	}
+	if s.block == txblock.Open {
+		return fmt.Sprintf("COPY %d", rowsOf(tag)), s.settle(ctx)
+	}
+	s.owed = max(s.owed, s.lastSeen())
+	return fmt.Sprintf("COPY %d", rowsOf(tag)), nil
 }
 
 // copyQuery sends the rows of a statement to the client.

@@ -1,4 +1,4 @@
-package session
+package copytable
 
 import (
 	"github.com/anywriter/anywriter/simnode/internal/copydata"
@@ -18,9 +18,9 @@ const (
 	aheadBatch = 64
 )
 
-// copyAhead gives the rows of a copyIn. Call wait when it is no longer used.
-type copyAhead struct {
-	in           *copyIn
+// Rows gives the rows of a COPY FROM to one goroutine. Call Wait when it is no longer used.
+type Rows struct {
+	in           *parser
 	values       []types.Datum
 	places       []copydata.Place // after each row
 	progress     chan int         // rising numbers of rows; nil without a goroutine
@@ -28,7 +28,7 @@ type copyAhead struct {
 }
 
 // parsesAlone reports whether values of all columns are parsed without the catalog.
-func (c *copyIn) parsesAlone() bool {
+func (c *parser) parsesAlone() bool {
 	for _, i := range c.columns {
 		switch c.table.Columns[i].Type {
 		case types.Bool, types.Int2, types.Int4, types.Int8, types.Float4, types.Float8, types.Numeric, types.UUID,
@@ -40,7 +40,8 @@ func (c *copyIn) parsesAlone() bool {
 	return len(c.columns) > 0
 }
 
-func (a *copyAhead) next() ([]types.Datum, error) {
+// Next gives the values of the next row, which are valid up to the next call.
+func (a *Rows) Next() ([]types.Datum, error) {
 	if a.taken == a.ready && a.progress != nil {
 		a.ready = <-a.progress
 	}
@@ -49,7 +50,7 @@ func (a *copyAhead) next() ([]types.Datum, error) {
 		a.taken++
 		return a.row(a.taken - 1), nil
 	}
-	a.wait()
+	a.Wait()
 	row, err := a.in.next()
 	if err == nil && a.in.reader.Buffered() >= aheadBytes && a.in.parsesAlone() {
 		a.start()
@@ -57,12 +58,12 @@ func (a *copyAhead) next() ([]types.Datum, error) {
 	return row, err
 }
 
-func (a *copyAhead) row(i int) []types.Datum {
+func (a *Rows) row(i int) []types.Datum {
 	width := len(a.in.columns)
 	return a.values[i*width : (i+1)*width : (i+1)*width]
 }
 
-func (a *copyAhead) start() {
+func (a *Rows) start() {
 	if a.values == nil {
 		a.values, a.places = make([]types.Datum, aheadValues), make([]copydata.Place, aheadValues/len(a.in.columns))
 	}
@@ -72,7 +73,7 @@ func (a *copyAhead) start() {
 	go fork.parse() // ends with the data that has arrived, and never blocks
 }
 
-func (a *copyAhead) parse() {
+func (a *Rows) parse() {
 	n := 0
 	defer func() {
 		_ = recover() // the session meets it again, where panics are handled
@@ -91,8 +92,8 @@ func (a *copyAhead) parse() {
 	}
 }
 
-// wait returns when the goroutine has ended, and drops its rows.
-func (a *copyAhead) wait() {
+// Wait returns when the goroutine has ended, and drops its rows.
+func (a *Rows) Wait() {
 	for running := a.progress != nil; running; {
 		_, running = <-a.progress
 	}
