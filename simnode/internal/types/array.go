@@ -4,6 +4,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/anywriter/anywriter/simnode/internal/arraytext"
 )
 
 // Array is a value of an array type: Items in row-major order. It is never changed once
@@ -33,26 +35,26 @@ func (a *Array) Appended(d Datum) *Array {
 		r.used.Store(int64(n + 1))
 	}
 	r.items[n] = d
-	return &Array{Elem: a.Elem, Dims: []Dim{{int32(n + 1), a.Dims[0].Lower}}, Items: r.items[: n+1 : n+1], room: r}
+	return &Array{Elem: a.Elem, Dims: []Dim{{Length: int32(n + 1), Lower: a.Dims[0].Lower}}, Items: r.items[: n+1 : n+1], room: r}
 }
 
 // Dim is one dimension of an array.
-type Dim struct{ Length, Lower int32 }
+type Dim = arraytext.Dim
 
-// MaxDims is PostgreSQL's MAXDIM.
-const MaxDims = 6
+// MaxDims is the most dimensions that an array has.
+const MaxDims = arraytext.MaxDims
 
 // NewArray makes an array of one dimension that counts from 1, or an empty one.
 func NewArray(elem OID, items []Datum) *Array {
 	if len(items) == 0 {
 		return &Array{Elem: elem}
 	}
-	return &Array{Elem: elem, Dims: []Dim{{int32(len(items)), 1}}, Items: items}
+	return &Array{Elem: elem, Dims: []Dim{{Length: int32(len(items)), Lower: 1}}, Items: items}
 }
 
 // NewVector makes an int2vector or an oidvector, which count from 0.
 func NewVector(elem OID, items []Datum) *Array {
-	return &Array{Elem: elem, Dims: []Dim{{int32(len(items)), 0}}, Items: items}
+	return &Array{Elem: elem, Dims: []Dim{{Length: int32(len(items)), Lower: 0}}, Items: items}
 }
 
 // convert casts every element.
@@ -172,4 +174,26 @@ func parseVector(elem OID, s string, env Env) (Datum, error) {
 		items = append(items, d)
 	}
 	return NewVector(elem, items), nil
+}
+
+func parseArray(oid, elem OID, s string, env Env) (Datum, error) {
+	if oid == Int2Vector || oid == OIDVector {
+		return parseVector(elem, s, env)
+	}
+	r := arraytext.NewReader(s, delimiter(elem))
+	dims, err := r.Dims()
+	if err != nil {
+		return nil, err
+	}
+	out := &Array{Elem: elem}
+	for text, null := range r.Items {
+		var d Datum
+		if !null {
+			if d, err = parseText(elem, text, env); err != nil {
+				return nil, err
+			}
+		}
+		out.Dims, out.Items = dims, append(out.Items, d)
+	}
+	return out, nil
 }

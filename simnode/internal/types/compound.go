@@ -112,7 +112,7 @@ func decodeArray(elem OID, b []byte, env Env) (Datum, error) {
 	out := &Array{Elem: elem}
 	count := int64(min(dims, 1))
 	for range dims {
-		out.Dims = append(out.Dims, Dim{int32(r.uint32()), int32(r.uint32())})
+		out.Dims = append(out.Dims, Dim{Length: int32(r.uint32()), Lower: int32(r.uint32())})
 		count *= int64(out.Dims[len(out.Dims)-1].Length)
 	}
 	if r.err == nil && (count < 0 || count > int64(len(r.rest))) {

@@ -3,6 +3,7 @@ package types
 import (
 	"slices"
 
+	"github.com/anywriter/anywriter/simnode/internal/arraytext"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
 
@@ -42,7 +43,7 @@ func (a *Array) Slice(low, high []Datum) *Array {
 			return out
 		}
 		from[i] = first - d.Lower
-		out.Dims = append(out.Dims, Dim{last - first + 1, 1})
+		out.Dims = append(out.Dims, Dim{Length: last - first + 1, Lower: 1})
 	}
 	a.copySlice(out, from, 0, 0)
 	return out
@@ -80,7 +81,7 @@ func (a *Array) With(subscripts []Datum, d Datum) (*Array, error) {
 	if len(a.Dims) == 0 {
 		out := &Array{Elem: a.Elem, Items: []Datum{d}}
 		for _, n := range bounds {
-			out.Dims = append(out.Dims, Dim{1, n})
+			out.Dims = append(out.Dims, Dim{Length: 1, Lower: n})
 		}
 		return out, nil
 	}
@@ -117,7 +118,7 @@ func (a *Array) spliced(low, high int32, items []Datum) (*Array, error) {
 	if last-first+1 > MaxArrayItems {
 		return nil, sqlerr.New("54000", "array size exceeds the maximum allowed (%d)", MaxArrayItems)
 	}
-	out := &Array{Elem: a.Elem, Dims: []Dim{{int32(last - first + 1), int32(first)}}}
+	out := &Array{Elem: a.Elem, Dims: []Dim{{Length: int32(last - first + 1), Lower: int32(first)}}}
 	out.Items = make([]Datum, last-first+1)
 	copy(out.Items[int64(dim.Lower)-first:], a.Items)
 	copy(out.Items[int64(low)-first:int64(high)-first+1], items)
@@ -149,7 +150,7 @@ func (a *Array) WithSlice(low, high []Datum, from *Array) (*Array, error) {
 		case len(a.Dims) > 1 && (first < d.Lower || last >= d.Lower+d.Length):
 			return nil, errOutside()
 		}
-		part[i] = Dim{last - first + 1, first}
+		part[i] = Dim{Length: last - first + 1, Lower: first}
 		count *= int64(part[i].Length)
 	}
 	if int64(len(from.Items)) < count {
@@ -191,7 +192,7 @@ func newSlice(elem OID, low, high []Datum, from *Array) (*Array, error) {
 			return nil, sqlerr.New("54000", "array size exceeds the maximum allowed (%d)", MaxArrayItems)
 		}
 		count *= n
-		out.Dims = append(out.Dims, Dim{int32(n), low[i].(int32)})
+		out.Dims = append(out.Dims, Dim{Length: int32(n), Lower: low[i].(int32)})
 	}
 	if int64(len(from.Items)) < count {
 		return nil, sqlerr.New("2202E", "source array too small")
@@ -215,7 +216,7 @@ func Stackable(parts []Datum) error {
 		case len(last.Dims) == 0:
 			return sqlerr.New("2202E", "cannot accumulate empty arrays")
 		case len(last.Dims) == MaxDims:
-			return tooManyDims(MaxDims + 1)
+			return arraytext.TooManyDims(MaxDims + 1)
 		}
 		return nil
 	}
@@ -231,7 +232,7 @@ func Stack(elem OID, parts []Datum) *Array {
 	for i, p := range parts {
 		a := p.(*Array)
 		if i == 0 {
-			out.Dims = append([]Dim{{int32(len(parts)), 1}}, a.Dims...)
+			out.Dims = append([]Dim{{Length: int32(len(parts)), Lower: 1}}, a.Dims...)
 		}
 		out.Items = append(out.Items, a.Items...)
 	}

@@ -196,7 +196,7 @@ func (r *taggedReader) array() Datum {
 	dims := int(r.take(1)[0])
 	count := int64(min(dims, 1))
 	for range dims {
-		out.Dims = append(out.Dims, Dim{int32(r.varint()), int32(r.varint())})
+		out.Dims = append(out.Dims, Dim{Length: int32(r.varint()), Lower: int32(r.varint())})
 		count *= int64(out.Dims[len(out.Dims)-1].Length)
 	}
 	for ; count > 0 && r.err == nil; count-- {

@@ -1,29 +1,35 @@
-package types
+package arraytext
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
 
-// arrayReader reads array_in's form: first its shape, then its elements, so that a wrong
+// Dim is one dimension of an array.
+type Dim struct{ Length, Lower int32 }
+
+// MaxDims is PostgreSQL's MAXDIM.
+const MaxDims = 6
+
+// Reader reads array_in's form: first its shape, then its elements, so that a wrong
 // brace is found before a wrong element.
-type arrayReader struct {
-	text string
-	at   int
-	elem OID
-	env  Env
-	dims []Dim
+type Reader struct {
+	text      string
+	at        int
+	delimiter byte
+	dims      []Dim
 	// lengths are those of the levels at each depth.
 	lengths map[int]int32
 }
 
-func parseArray(oid, elem OID, s string, env Env) (Datum, error) {
-	if oid == Int2Vector || oid == OIDVector {
-		return parseVector(elem, s, env)
-	}
-	r := &arrayReader{text: s, elem: elem, env: env}
+// NewReader reads a text in which delimiter stands between the elements.
+func NewReader(text string, delimiter byte) *Reader { return &Reader{text: text, delimiter: delimiter} }
+
+// Dims checks the whole text and gives the dimensions. Call it once, before Items.
+func (r *Reader) Dims() ([]Dim, error) {
 	given, err := r.bounds()
 	if err != nil {
 		return nil, err
@@ -44,49 +50,47 @@ func parseArray(oid, elem OID, s string, env Env) (Datum, error) {
 		}
 		r.dims = given
 	}
-	items, err := r.items()
-	if err != nil || len(items) == 0 {
-		return &Array{Elem: elem}, err
-	}
-	return &Array{Elem: elem, Dims: r.dims, Items: items}, nil
+	return r.dims, nil
 }
 
-func (r *arrayReader) malformed(detail string, args ...any) error {
+func isSpace(c byte) bool { return c == ' ' || c >= '\t' && c <= '\r' }
+
+func (r *Reader) malformed(detail string, args ...any) error {
 	return sqlerr.New("22P02", "malformed array literal: \"%s\"", r.text).WithDetail(detail, args...)
 }
 
-func (r *arrayReader) peek() byte {
+func (r *Reader) peek() byte {
 	if r.at < len(r.text) {
 		return r.text[r.at]
 	}
 	return 0
 }
 
-func (r *arrayReader) space() {
+func (r *Reader) space() {
 	for r.at < len(r.text) && isSpace(r.text[r.at]) {
 		r.at++
 	}
 }
 
 // number reads the digits and signs of a bound. ok is false if there are none.
-func (r *arrayReader) number() (n int32, ok bool) {
+func (r *Reader) number() (n int32, ok bool) {
 	from := r.at
 	for r.at < len(r.text) && strings.IndexByte("0123456789+-", r.text[r.at]) >= 0 {
 		r.at++
 	}
-	d, err := parseInt(Int4, r.text[from:r.at])
+	d, err := strconv.ParseInt(r.text[from:r.at], 10, 32)
 	if err == nil {
-		n = d.(int32)
+		n = int32(d)
 	}
 	return n, r.at > from
 }
 
 // bounds reads [1:2][3:4]=, nil if there is none.
-func (r *arrayReader) bounds() ([]Dim, error) {
+func (r *Reader) bounds() ([]Dim, error) {
 	var out []Dim
 	for r.space(); r.peek() == '['; r.space() {
 		if r.at++; len(out) == MaxDims {
-			return nil, tooManyDims(len(out) + 1)
+			return nil, TooManyDims(len(out) + 1)
 		}
 		high, ok := r.number()
 		low := int32(1)
@@ -119,28 +123,29 @@ func (r *arrayReader) bounds() ([]Dim, error) {
 	return out, nil
 }
 
-func tooManyDims(n int) error {
+// TooManyDims is the error for an array of n dimensions, more than MaxDims.
+func TooManyDims(n int) error {
 	return sqlerr.New("54000", "number of array dimensions (%d) exceeds the maximum allowed (%d)", n, MaxDims)
 }
 
-// arrayPart is what stands before a character of an array's text, spaces aside.
-type arrayPart string
+// part is what stands before a character of an array's text, spaces aside.
+type part string
 
 // The parts. None at the beginning.
 const (
-	partOpen       arrayPart = "{"
-	partWord       arrayPart = "word" // an element without quotes, perhaps not at its end
-	partQuoted     arrayPart = "quoted"
-	partComma      arrayPart = ","
-	partClose      arrayPart = "}"
-	partLevelComma arrayPart = "},"
+	partOpen       part = "{"
+	partWord       part = "word" // an element without quotes, perhaps not at its end
+	partQuoted     part = "quoted"
+	partComma      part = ","
+	partClose      part = "}"
+	partLevelComma part = "},"
 )
 
 // shape counts the dimensions, from the first brace to the end of the text.
-func (r *arrayReader) shape() error {
+func (r *Reader) shape() error {
 	var counts [MaxDims]int32
-	before, depth, leaves := arrayPart(""), 0, 0
-	after := func(parts ...arrayPart) bool { return slices.Contains(parts, before) }
+	before, depth, leaves := part(""), 0, 0
+	after := func(parts ...part) bool { return slices.Contains(parts, before) }
 	for i := r.at; i < len(r.text); i++ {
 		c := r.text[i]
 		switch {
@@ -150,7 +155,7 @@ func (r *arrayReader) shape() error {
 			case !after("", partOpen, partLevelComma):
 				return r.malformed("Unexpected \"{\" character.")
 			case depth == MaxDims:
-				return tooManyDims(depth + 1)
+				return TooManyDims(depth + 1)
 			}
 			counts[depth] = 0
 			before, depth = partOpen, depth+1
@@ -170,7 +175,7 @@ func (r *arrayReader) shape() error {
 				return nil
 			}
 			counts[depth-1]++
-		case c == delimiter(r.elem):
+		case c == r.delimiter:
 			if !after(partWord, partQuoted, partClose) {
 				return r.malformed("Unexpected \"%c\" character.", c)
 			}
@@ -203,7 +208,7 @@ func (r *arrayReader) shape() error {
 
 // closeLevel notes the length of a level, which all at its depth must have. The inner ones
 // come first.
-func (r *arrayReader) closeLevel(depth int, count int32) error {
+func (r *Reader) closeLevel(depth int, count int32) error {
 	if count == 0 {
 		return nil // only {} itself
 	}
@@ -222,7 +227,7 @@ func (r *arrayReader) closeLevel(depth int, count int32) error {
 
 // skipWord checks a character of an element, or a whole quoted one, and gives the last
 // position that belongs to it.
-func (r *arrayReader) skipWord(i int, before arrayPart) (int, error) {
+func (r *Reader) skipWord(i int, before part) (int, error) {
 	starts := before == partOpen || before == partComma
 	switch c := r.text[i]; {
 	case c == '\\' && !starts && before != partWord:
@@ -244,29 +249,21 @@ func (r *arrayReader) skipWord(i int, before arrayPart) (int, error) {
 	return i, nil
 }
 
-// items reads the elements of an array whose shape is right.
-func (r *arrayReader) items() ([]Datum, error) {
-	var out []Datum
+// Items yields the elements of an array whose shape is right.
+func (r *Reader) Items(yield func(text string, null bool) bool) {
 	for ; r.at < len(r.text); r.at++ {
-		if c := r.peek(); isSpace(c) || c == '{' || c == '}' || c == delimiter(r.elem) {
+		if c := r.peek(); isSpace(c) || c == '{' || c == '}' || c == r.delimiter {
 			continue
 		}
 		text, quoted := r.word()
-		if !quoted && strings.EqualFold(text, "null") {
-			out = append(out, nil)
-			continue
+		if !yield(text, !quoted && strings.EqualFold(text, "null")) {
+			return
 		}
-		d, err := parseText(r.elem, text, r.env)
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, d)
 	}
-	return out, nil
 }
 
 // word reads an element's text up to what ends it.
-func (r *arrayReader) word() (text string, escaped bool) {
+func (r *Reader) word() (text string, escaped bool) {
 	var b strings.Builder
 	end, quoted := 0, false // end of what is kept: space without quotes at the end isn't
 	for ; r.at < len(r.text); r.at++ {
@@ -279,7 +276,7 @@ func (r *arrayReader) word() (text string, escaped bool) {
 		case c == '"':
 			quoted, escaped = !quoted, true
 			end = b.Len()
-		case !quoted && (c == '}' || c == delimiter(r.elem)):
+		case !quoted && (c == '}' || c == r.delimiter):
 			return b.String()[:end], escaped
 		default:
 			b.WriteByte(c)
