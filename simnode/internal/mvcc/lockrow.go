@@ -165,7 +165,7 @@ func (t *Txn) readLocked(table *catalog.Table, key message.Key, o LockOptions, m
 		return Locked{State: Gone}, nil
 	}
 	// Certification would refuse it in the end: say so at once.
-	if use, ok := t.touched.get(key); ok && v.since() > use.base {
+	if use, ok := t.touched.Get(key); ok && v.since() > use.Base {
 		return Locked{}, t.errSerialize(key, v.since())
 	}
 	switch o.Mode {

@@ -10,6 +10,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/lock"
 	"github.com/anywriter/anywriter/simnode/internal/message"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/touched"
 )
 
 // Statements lock their tables on their own node, and LOCK TABLE in the whole cluster
@@ -92,7 +93,7 @@ func (t *Txn) LockTable(ctx context.Context, table *catalog.Table, mode lock.Mod
 		got = t.store.locks.TryAcquire(t.locks, string(key), mode)
 	}
 	t.locks.Show(string(key))
-	_, wrote := t.touched.get(key)
+	_, wrote := t.touched.Get(key)
 	if wrote && mode == lock.TableShare {
 		mode = lock.ShareRowExclusive // what the two exclude together
 	}
@@ -111,9 +112,9 @@ func (t *Txn) LockTable(ctx context.Context, table *catalog.Table, mode lock.Mod
 // shutOutWriters commits a lock of the key that all writers of a table share. If the transaction
 // is one of them, and no earlier lock has shut it out, it goes on from there.
 func (t *Txn) shutOutWriters(ctx context.Context, key message.Key) error {
-	use, wrote := t.touched.get(key)
+	use, wrote := t.touched.Get(key)
 	if wrote {
-		if err := t.cluster.Certify(ctx, message.KeyRef{Key: key, Mode: use.mode, Base: use.base}); err != nil {
+		if err := t.cluster.Certify(ctx, message.KeyRef{Key: key, Mode: use.Mode, Base: use.Base}); err != nil {
 			if e := (*sqlerr.Error)(nil); errors.As(err, &e) && e.Code == "40001" {
 				return t.errSerialize(key, 0) // it can name the table
 			}
@@ -122,7 +123,7 @@ func (t *Txn) shutOutWriters(ctx context.Context, key message.Key) error {
 	}
 	err := t.cluster.Certify(ctx, message.KeyRef{Key: key, Mode: message.ModeLocked})
 	if err == nil && wrote {
-		t.touched.set(key, touch{use.mode, t.store.Applied()})
+		t.touched.Set(key, touched.Use{Mode: use.Mode, Base: t.store.Applied()})
 	}
 	return err
 }

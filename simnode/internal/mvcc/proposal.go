@@ -27,7 +27,7 @@ func (t *Txn) ProposalInParts(
 	ctx context.Context, maxKeys, maxWrites int, send func([]message.KeyRef, []message.Write) error,
 ) ([]message.KeyRef, []message.Write, error) {
 	p := proposer{Txn: t, maxKeys: maxKeys, maxWrites: maxWrites, send: send, watch: watch{ctx: ctx}}
-	if p.rest = t.touched.sorted(&p.watch, t.granuleKeys(&p.watch)); p.err != nil {
+	if p.rest = t.touched.Sorted(p.over, t.granuleKeys(&p.watch)); p.err != nil {
 		return nil, nil, p.err
 	}
 	p.arena.free, p.keys = make([]byte, 0, 64), make([]message.KeyRef, 0, min(len(p.rest)+1, maxKeys))

@@ -5,6 +5,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/index"
 	"github.com/anywriter/anywriter/simnode/internal/lock"
 	"github.com/anywriter/anywriter/simnode/internal/message"
+	"github.com/anywriter/anywriter/simnode/internal/touched"
 )
 
 // putStep is the step that gave a row its newest state.
@@ -16,9 +17,9 @@ type putStep struct {
 // undoStep takes back anything else, as a rule the touch of a key.
 type undoStep struct {
 	key    message.Key
-	before touch  // zero: the key was not touched
-	notice bool   // the newest notification
-	other  func() // runs instead, if it is set
+	before touched.Use // zero: the key was not touched
+	notice bool        // the newest notification
+	other  func()      // runs instead, if it is set
 }
 
 // Mark is a point in a transaction to which it can be rolled back. It belongs to
@@ -52,10 +53,10 @@ func (t *Txn) RollbackTo(m Mark) {
 			t.notices = t.notices[:last]
 		case step.other != nil:
 			step.other()
-		case step.before.mode == message.ModeUnknown:
+		case step.before.Mode == message.ModeUnknown:
 			t.untouch(step.key)
 		default:
-			t.touched.set(step.key, step.before)
+			t.touched.Set(step.key, step.before)
 		}
 	}
 	t.deferred, t.tables = t.deferred[:m.deferred], t.tables[:min(m.tables, len(t.tables))]
@@ -66,9 +67,9 @@ func (t *Txn) RollbackTo(m Mark) {
 // descriptors: its granules outlast the rollback, and mean nothing once the indexes change.
 func (t *Txn) untouch(key message.Key) {
 	if place, _, _, _ := index.Split(key); t.serializable() && place == catalog.RelationsOID {
-		use, _ := t.touched.get(key)
-		t.touched.set(key, touch{message.ModeShared, use.base})
+		use, _ := t.touched.Get(key)
+		t.touched.Set(key, touched.Use{Mode: message.ModeShared, Base: use.Base})
 		return
 	}
-	t.touched.remove(key)
+	t.touched.Remove(key)
 }

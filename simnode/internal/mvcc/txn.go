@@ -10,6 +10,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/notify"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/stack"
+	"github.com/anywriter/anywriter/simnode/internal/touched"
 )
 
 // Isolation is the isolation level of a transaction.
@@ -71,7 +72,7 @@ type Txn struct {
 
 // notes are what every statement leaves in its transaction. Small ones are used again.
 type notes struct {
-	touched touches
+	touched touched.Keys
 	undo    stack.Of[undoStep]
 	tables  []TableUse
 	scratch []byte // for keys
@@ -197,16 +198,16 @@ func (t *Txn) TouchCatalogAt(table *catalog.Table, at message.LSN) {
 // touch records the use of a key. The base is that of the first use and never
 // rises; of two modes the stronger one counts.
 func (t *Txn) touch(key message.Key, mode message.Mode, base message.LSN) {
-	before, ok := t.touched.get(key)
+	before, ok := t.touched.Get(key)
 	if ok {
-		if strength(before.mode) >= strength(mode) {
+		if strength(before.Mode) >= strength(mode) {
 			return
 		}
-		t.touched.set(key, touch{mode, before.base})
+		t.touched.Set(key, touched.Use{Mode: mode, Base: before.Base})
 	} else if place, _, _, _ := index.Split(key); t.ownRowOf(place, key) != nil {
 		return // the row was inserted, and has its base
 	} else {
-		t.touched.add(key, touch{mode, base}, t.store.many)
+		t.touched.Add(key, touched.Use{Mode: mode, Base: base}, t.store.many)
 	}
 	t.undo.Push(undoStep{key: key, before: before})
 }
@@ -236,7 +237,7 @@ func (t *Txn) HasWrites() bool {
 			return true
 		}
 	}
-	return !t.touched.onlyShared()
+	return !t.touched.OnlyShared()
 }
 
 // Finish ends the transaction, after its record was applied here or it was given up:
@@ -252,11 +253,11 @@ func (t *Txn) Finish() {
 	t.store.snapMu.Unlock()
 	t.locks.Release()
 	if t.undo.Cap() <= smallNotes {
-		clear(t.touched.hashed)
+		t.touched.Clear()
 		for t.undo.Len() > 0 {
 			t.undo.Pop()
 		}
-		*t.spare = notes{touches{hashed: t.touched.hashed}, t.undo, t.tables[:0], t.scratch}
+		*t.spare = notes{t.touched, t.undo, t.tables[:0], t.scratch}
 		t.store.notes.Put(t.spare)
 	}
 	t.puts = stack.Of[putStep]{}

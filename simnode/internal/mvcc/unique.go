@@ -155,7 +155,7 @@ func (t *Txn) holderOfEntry(w *watch, table *catalog.Table, u uniqueKey, at mess
 // buffer, since they have touched their unique keys.
 func (t *Txn) mayBeHeld(table *catalog.Table, position int, u uniqueKey) bool {
 	if own := t.writes[table.Place()]; own != nil {
-		if _, touched := t.touched.get(u.key); touched || own.buffer != nil && own.buffer.changes || hasPrefix(own.indexes[position], u.tuple) {
+		if _, touched := t.touched.Get(u.key); touched || own.buffer != nil && own.buffer.changes || hasPrefix(own.indexes[position], u.tuple) {
 			return true
 		}
 	}

@@ -233,9 +233,9 @@ func (t *Txn) lockedRow(table *catalog.Table, key message.Key) (types.Row, error
 		}
 		return nil, fmt.Errorf("mvcc: row %x of %q is deleted in this transaction", string(key), table.Name)
 	}
-	if use, ok := t.touched.get(key); ok && strength(use.mode) >= strength(message.ModeLocked) {
+	if use, ok := t.touched.Get(key); ok && strength(use.Mode) >= strength(message.ModeLocked) {
 		if entry := t.find(table, key); entry != nil {
-			if v := entry.at(use.base); v != nil {
+			if v := entry.at(use.Base); v != nil {
 				return v.row(table), nil
 			}
 		}

@@ -1,4 +1,4 @@
-package mvcc
+package touched
 
 import (
 	"cmp"
@@ -11,16 +11,16 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/stack"
 )
 
-// touch is how a key was used, and since when: the protocol's (mode, base).
-type touch struct {
-	mode message.Mode
-	base message.LSN
+// Use is how a key was used, and since when: the protocol's (mode, base).
+type Use struct {
+	Mode message.Mode
+	Base message.LSN
 }
 
-// touches is the keys that a transaction has used. A large one takes most keys of an index in
+// Keys is the keys that a transaction has used. A large one takes most keys of an index in
 // rising order; those need neither hashing nor sorting. The zero value is empty.
-type touches struct {
-	hashed map[message.Key]touch
+type Keys struct {
+	hashed map[message.Key]Use
 	runs   []*keyRun // by their keys
 }
 
@@ -35,12 +35,12 @@ type keyRun struct {
 func (r *keyRun) last() *message.KeyRef { return r.At(r.Len() - 1) }
 
 // runOf finds the run of a key's index, or the place for it.
-func (s *touches) runOf(key message.Key) (int, bool) {
+func (s *Keys) runOf(key message.Key) (int, bool) {
 	return slices.BinarySearchFunc(s.runs, index.Header(key), func(r *keyRun, h message.Key) int { return cmp.Compare(r.header, h) })
 }
 
 // inRun gives a key's entry in a run, nil if it has none.
-func (s *touches) inRun(key message.Key) *message.KeyRef {
+func (s *Keys) inRun(key message.Key) *message.KeyRef {
 	at, ok := s.runOf(key)
 	if !ok {
 		return nil
@@ -51,7 +51,7 @@ func (s *touches) inRun(key message.Key) *message.KeyRef {
 	}
 	i, ok := r.others.Find(string(key), func(i int) string { return string(r.At(i).Key) })
 	if !ok && key <= r.At(r.rising-1).Key {
-		i, ok = sort.Find(r.rising, func(i int) int { return compareKeys(key, r.At(i).Key) })
+		i, ok = sort.Find(r.rising, func(i int) int { return strings.Compare(string(key), string(r.At(i).Key)) })
 	}
 	if !ok {
 		return nil
@@ -59,31 +59,30 @@ func (s *touches) inRun(key message.Key) *message.KeyRef {
 	return r.At(i)
 }
 
-func compareKeys(a, b message.Key) int { return strings.Compare(string(a), string(b)) }
-
-func (s *touches) get(key message.Key) (touch, bool) {
+// Get gives the use of a key, if it has one.
+func (s *Keys) Get(key message.Key) (Use, bool) {
 	if ref := s.inRun(key); ref != nil {
-		return touch{ref.Mode, ref.Base}, true
+		return Use{ref.Mode, ref.Base}, true
 	}
 	use, ok := s.hashed[key]
 	return use, ok
 }
 
-// set changes a key that is there.
-func (s *touches) set(key message.Key, use touch) {
+// Set changes a key that is there.
+func (s *Keys) Set(key message.Key, use Use) {
 	if ref := s.inRun(key); ref != nil {
-		ref.Mode, ref.Base = use.mode, use.base
+		ref.Mode, ref.Base = use.Mode, use.Base
 		return
 	}
 	s.hashed[key] = use
 }
 
-// add enters a new key. Runs begin after so many others.
-func (s *touches) add(key message.Key, use touch, many int) {
+// Add enters a new key. Runs begin after so many others.
+func (s *Keys) Add(key message.Key, use Use, many int) {
 	at, ok := s.runOf(key)
 	if len(s.hashed) < many {
 		if s.hashed == nil {
-			s.hashed = make(map[message.Key]touch)
+			s.hashed = make(map[message.Key]Use)
 		}
 		s.hashed[key] = use
 		return
@@ -97,11 +96,11 @@ func (s *touches) add(key message.Key, use touch, many int) {
 	} else {
 		r.others.Add(string(key), r.Len())
 	}
-	r.Push(message.KeyRef{Key: key, Mode: use.mode, Base: use.base})
+	r.Push(message.KeyRef{Key: key, Mode: use.Mode, Base: use.Base})
 }
 
-// remove takes the newest key of an index out.
-func (s *touches) remove(key message.Key) {
+// Remove takes the newest key of an index out.
+func (s *Keys) Remove(key message.Key) {
 	at, ok := s.runOf(key)
 	if !ok || s.runs[at].last().Key != key {
 		delete(s.hashed, key)
@@ -115,10 +114,16 @@ func (s *touches) remove(key message.Key) {
 	}
 }
 
-// onlyShared reports whether no key is written or locked.
-func (s *touches) onlyShared() bool {
+// Clear takes all keys out, and keeps the memory that a small transaction needs.
+func (s *Keys) Clear() {
+	clear(s.hashed)
+	s.runs = nil
+}
+
+// OnlyShared reports whether no key is written or locked.
+func (s *Keys) OnlyShared() bool {
 	for _, use := range s.hashed {
-		if use.mode != message.ModeShared {
+		if use.Mode != message.ModeShared {
 			return false
 		}
 	}
@@ -132,14 +137,15 @@ func (s *touches) onlyShared() bool {
 	return true
 }
 
-// sorted lists the keys and some more, in order.
-func (s *touches) sorted(w *watch, more []message.KeyRef) []message.KeyRef {
+// Sorted lists the keys and some more, in order. It calls stop at each step; once that has
+// returned true it must go on doing so, and the result is void.
+func (s *Keys) Sorted(stop func() bool, more []message.KeyRef) []message.KeyRef {
 	more = slices.Grow(more, len(s.hashed))
 	for key, use := range s.hashed {
-		more = append(more, message.KeyRef{Key: key, Mode: use.mode, Base: use.base})
+		more = append(more, message.KeyRef{Key: key, Mode: use.Mode, Base: use.Base})
 	}
 	slices.SortFunc(more, func(a, b message.KeyRef) int {
-		if w.over() {
+		if stop() {
 			return 0
 		}
 		return cmp.Compare(a.Key, b.Key)
@@ -153,8 +159,8 @@ func (s *touches) sorted(w *watch, more []message.KeyRef) []message.KeyRef {
 	}
 	all := make([]message.KeyRef, 0, size)
 	for _, r := range s.runs {
-		order := r.order(w)
-		if w.err != nil {
+		order := r.order(stop)
+		if stop() {
 			return nil
 		}
 		for i := range r.Len() {
@@ -172,7 +178,7 @@ func (s *touches) sorted(w *watch, more []message.KeyRef) []message.KeyRef {
 
 // order lists the positions by their keys; nil if that is how they stand. It merges the stretches
 // that rise, which in a load are often few and long.
-func (r *keyRun) order(w *watch) []int32 {
+func (r *keyRun) order(stop func() bool) []int32 {
 	if r.rising == r.Len() {
 		return nil
 	}
@@ -183,20 +189,20 @@ func (r *keyRun) order(w *watch) []int32 {
 			starts = append(starts, i)
 		}
 	}
-	r.merge(w, order, spare, append(starts, len(order)))
+	r.merge(stop, order, spare, append(starts, len(order)))
 	return order
 }
 
 // merge makes one sorted stretch of those that order has between bounds.
-func (r *keyRun) merge(w *watch, order, spare []int32, bounds []int) {
-	if len(bounds) <= 2 || w.err != nil {
+func (r *keyRun) merge(stop func() bool, order, spare []int32, bounds []int) {
+	if len(bounds) <= 2 || stop() {
 		return
 	}
 	half := len(bounds) / 2
-	r.merge(w, order, spare, bounds[:half+1])
-	r.merge(w, order, spare, bounds[half:])
+	r.merge(stop, order, spare, bounds[:half+1])
+	r.merge(stop, order, spare, bounds[half:])
 	left, right := append(spare[:0], order[bounds[0]:bounds[half]]...), order[bounds[half]:bounds[len(bounds)-1]]
-	for to := bounds[0]; len(left) > 0 && !w.over(); to++ {
+	for to := bounds[0]; len(left) > 0 && !stop(); to++ {
 		if len(right) > 0 && r.At(int(right[0])).Key < r.At(int(left[0])).Key {
 			order[to], right = right[0], right[1:]
 		} else {
