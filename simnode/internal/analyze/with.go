@@ -6,6 +6,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/inherit"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/trail"
 	"github.com/anywriter/anywriter/simnode/internal/tree"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
@@ -171,4 +172,35 @@ func inOrder(w *ast.With) []*ast.CTE {
 		left = slices.Delete(left, i, i+1)
 	}
 	return out
+}
+
+// recursiveTerm analyses the right side of a recursive union, and adds the columns of SEARCH and
+// CYCLE to the CTE.
+func (s *scope) recursiveTerm(c *tree.CTE, n *ast.CTE, set *ast.SetOperation) (*tree.Query, error) {
+	if n.Search == nil && n.Cycle == nil {
+		return s.topQuery(set.Right, true)
+	}
+	if set.Left.Set != nil {
+		return nil, sqlerr.New("0A000", "with a SEARCH or CYCLE clause, the left side of the UNION must be a SELECT")
+	}
+	if set.Right.Set != nil {
+		return nil, sqlerr.New("42601", "with a SEARCH or CYCLE clause, the right side of the UNION must be a SELECT")
+	}
+	own := len(c.Columns)
+	if err := trail.Add(c, n, &s.Converter, s.expr); err != nil {
+		return nil, err
+	}
+	c.Trail.Hidden = len(c.Columns) - own
+	right, err := s.topQuery(set.Right, true)
+	if c.Trail.Hidden = 0; err != nil {
+		return nil, err
+	}
+	if c.Trail.Rel = slices.IndexFunc(right.Rels, func(r *tree.Rel) bool { return r.CTE == c }); c.Trail.Rel < 0 {
+		return nil, sqlerr.New("0A000",
+			"with a SEARCH or CYCLE clause, the recursive reference to WITH query \"%s\" must be at the top level of its right-hand SELECT", c.Name)
+	}
+	if right.Grouped {
+		return nil, sqlerr.Unsupported("SEARCH or CYCLE with GROUP BY in the recursive term")
+	}
+	return right, nil
 }
