@@ -239,7 +239,8 @@ func (w *writer) in(e *tree.In) {
 		w.binary(t, t.Args[0], w.operator(choose(e.Not, "<>", "="), t), t.Args[1])
 		return
 	}
-	if slices.ContainsFunc(e.Tests, func(t *tree.Call) bool { return readsColumn(t.Args[1]) }) { // no array then
+	ofArrays := strings.HasSuffix(w.typeName(e.Tests[0].Args[1].Type(), types.NoTypmod), "[]")
+	if ofArrays || slices.ContainsFunc(e.Tests, func(t *tree.Call) bool { return readsColumn(t.Args[1]) }) { // no array then
 		all := &tree.Logic{Or: !e.Not}
 		for _, t := range e.Tests {
 			one := *t
