@@ -17,7 +17,7 @@ import (
 // TestAbsentIsNamed compares calls with a real PostgreSQL: what it carries out is
 // carried out here too, or is 0A000; what it refuses is refused with its code.
 func TestAbsentIsNamed(t *testing.T) {
-	server := pgtest.Start(t, pgtest.Options{})
+	server := pgtest.Referee(t)
 	real, err := pgx.Connect(t.Context(), server.DSN())
 	require.NoError(t, err)
 	defer real.Close(context.Background())

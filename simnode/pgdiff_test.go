@@ -23,12 +23,7 @@ import (
 
 // referee starts the PostgreSQL whose answers count.
 func referee(t *testing.T) *pgtest.Server {
-	server := pgtest.Start(t, pgtest.Options{})
-	if server.Major() != 15 {
-		t.Skipf("the simulator answers as PostgreSQL 15, found %d", server.Major())
-	}
-	server.AmericanEnglish(t)
-	return server
+	return pgtest.Referee(t).AmericanEnglish(t)
 }
 
 // outcomes runs steps on PostgreSQL and, in virtual time, on a new cluster.

@@ -66,6 +66,17 @@ func Start(t testing.TB, opts Options) *Server {
 	return lend(t, "PostgreSQL", s, err)
 }
 
+// Referee is Start for a test that holds the simulator against a server's answers. These
+// differ between major versions, so with another one than 15 the test is skipped, or fails
+// if ANYWRITER_PG_REQUIRE is set.
+func Referee(t testing.TB) *Server {
+	t.Helper()
+	if found, err := Find(); err == nil && found.Major != MinMajor {
+		lend[*Server](t, "PostgreSQL", nil, fmt.Errorf("%w: the simulator answers as version %d, not as %d", ErrNotFound, MinMajor, found.Major))
+	}
+	return Start(t, Options{})
+}
+
 // lend gives a test what was started for it, if err is nil, and has t.Cleanup end it. Where
 // the program isn't installed, the test is skipped with one line, or fails if
 // ANYWRITER_PG_REQUIRE is set.

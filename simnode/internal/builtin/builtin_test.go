@@ -59,7 +59,7 @@ var (
 // the edges of its argument types, and wants the same text or the same SQLSTATE.
 func TestAgainstPostgreSQL(t *testing.T) {
 	longtest.Skip(t)
-	server := pgtest.Start(t, pgtest.Options{}).AmericanEnglish(t)
+	server := pgtest.Referee(t).AmericanEnglish(t)
 	ctx := context.Background()
 	conn, err := pgx.Connect(ctx, server.DSN())
 	require.NoError(t, err)

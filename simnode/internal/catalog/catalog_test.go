@@ -155,7 +155,7 @@ func TestSearchPath(t *testing.T) {
 }
 
 func TestQuotesAsPostgreSQLDoes(t *testing.T) {
-	server := pgtest.Start(t, pgtest.Options{})
+	server := pgtest.Referee(t)
 	conn, err := pgconn.Connect(t.Context(), server.DSN())
 	require.NoError(t, err)
 	defer func() { require.NoError(t, conn.Close(t.Context())) }()
@@ -177,7 +177,7 @@ func TestNamesAreNumbered(t *testing.T) {
 }
 
 func TestNamesAsPostgreSQLMakesThem(t *testing.T) {
-	server := pgtest.Start(t, pgtest.Options{})
+	server := pgtest.Referee(t)
 	conn, err := pgconn.Connect(t.Context(), server.DSN())
 	require.NoError(t, err)
 	defer func() { require.NoError(t, conn.Close(t.Context())) }()

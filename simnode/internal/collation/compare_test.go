@@ -15,7 +15,7 @@ import (
 // TestOnPostgreSQL compares the order of random texts with the one that PostgreSQL gives
 // them.
 func TestOnPostgreSQL(t *testing.T) {
-	server := pgtest.Start(t, pgtest.Options{}).AmericanEnglish(t)
+	server := pgtest.Referee(t).AmericanEnglish(t)
 	conn, err := pgx.Connect(t.Context(), server.DSN())
 	require.NoError(t, err)
 	defer func() { require.NoError(t, conn.Close(t.Context())) }()

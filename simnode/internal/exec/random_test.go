@@ -144,7 +144,7 @@ func TestPathsAgreeWithScan(t *testing.T) {
 // Random expressions mean here what they mean on PostgreSQL: the same types, rows
 // and SQLSTATEs. Replay with -seed.
 func TestRandomOnPostgreSQL(t *testing.T) {
-	server := pgtest.Start(t, pgtest.Options{}).AmericanEnglish(t)
+	server := pgtest.Referee(t).AmericanEnglish(t)
 	conn, _ := connect(t, server.DSN())
 	_, err := conn.Exec(t.Context(), randomTable).ReadAll()
 	require.NoError(t, err)

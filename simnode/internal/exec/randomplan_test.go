@@ -142,7 +142,7 @@ func (q *queries) planned() string {
 // Every kind of plan gives the rows that PostgreSQL gives, in the same order.
 func TestRandomPlansOnPostgreSQL(t *testing.T) {
 	longtest.Skip(t)
-	conn, _ := connect(t, pgtest.Start(t, pgtest.Options{}).AmericanEnglish(t).DSN())
+	conn, _ := connect(t, pgtest.Referee(t).AmericanEnglish(t).DSN())
 	_, err := conn.Exec(t.Context(), planTables+"; set jit to off; analyze").ReadAll()
 	require.NoError(t, err)
 	c := newEngine(t).client()

@@ -196,7 +196,7 @@ func drawScript(t *rapid.T) []string {
 // all three, and the failure is a script for psql.
 func TestRandomSchemasOnPostgreSQL(t *testing.T) {
 	longtest.Skip(t)
-	conn, _ := connect(t, pgtest.Start(t, pgtest.Options{}).AmericanEnglish(t).DSN())
+	conn, _ := connect(t, pgtest.Referee(t).AmericanEnglish(t).DSN())
 	ran, found, failed := 0, 0, map[string]int{}
 	check(t, func(rt *rapid.T) {
 		script := drawScript(rt)

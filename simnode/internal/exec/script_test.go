@@ -56,11 +56,7 @@ func TestScripts(t *testing.T) {
 
 func TestScriptsOnPostgreSQL(t *testing.T) {
 	longtest.Skip(t)
-	server := pgtest.Start(t, pgtest.Options{})
-	if server.Major() != 15 {
-		t.Skipf("the scripts hold the answers of PostgreSQL 15, found %d", server.Major())
-	}
-	server.AmericanEnglish(t)
+	server := pgtest.Referee(t).AmericanEnglish(t)
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		conn, notices := connect(t, server.DSN())
 		_, err := conn.Exec(t.Context(), "drop schema public cascade; create schema public; set timezone to 'UTC'").ReadAll()

@@ -226,7 +226,7 @@ func TestWorkOfStatements(t *testing.T) {
 // With -v -rows 50000 this also compares the times.
 func TestWorkOnPostgreSQL(t *testing.T) {
 	longtest.Skip(t)
-	conn, _ := connect(t, pgtest.Start(t, pgtest.Options{}).AmericanEnglish(t).DSN())
+	conn, _ := connect(t, pgtest.Referee(t).AmericanEnglish(t).DSN())
 	theirs := func(sql string) {
 		_, err := conn.Exec(t.Context(), sql).ReadAll()
 		require.NoError(t, err)

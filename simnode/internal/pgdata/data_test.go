@@ -107,7 +107,7 @@ func copyOf(t *testing.T, conn *pgx.Conn, name, where string) string {
 // TestFixedRows is TestData for the rows of whole catalogs.
 func TestFixedRows(t *testing.T) {
 	longtest.Skip(t)
-	server := pgtest.Start(t, pgtest.Options{})
+	server := pgtest.Referee(t)
 	conn, err := pgx.Connect(t.Context(), server.DSN())
 	require.NoError(t, err)
 	defer func() { require.NoError(t, conn.Close(t.Context())) }()
@@ -136,7 +136,7 @@ func TestFixedRows(t *testing.T) {
 
 // TestData compares the tables with a PostgreSQL server; with -write it writes them.
 func TestData(t *testing.T) {
-	server := pgtest.Start(t, pgtest.Options{})
+	server := pgtest.Referee(t)
 	conn, err := pgx.Connect(t.Context(), server.DSN())
 	require.NoError(t, err)
 	defer func() { require.NoError(t, conn.Close(t.Context())) }()

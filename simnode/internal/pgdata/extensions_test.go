@@ -73,7 +73,7 @@ func extensionRows(t *testing.T, conn *pgx.Conn, renumber func(string) string) {
 // TestExtensions is TestData for what extensions bring.
 func TestExtensions(t *testing.T) {
 	longtest.Skip(t)
-	conn, err := pgx.Connect(t.Context(), pgtest.Start(t, pgtest.Options{}).DSN())
+	conn, err := pgx.Connect(t.Context(), pgtest.Referee(t).DSN())
 	require.NoError(t, err)
 	defer func() { require.NoError(t, conn.Close(t.Context())) }()
 	_, err = conn.Exec(t.Context(), `create extension "`+strings.Join(extensions, `"; create extension "`)+`";`+members+";"+parts)

@@ -154,7 +154,7 @@ func TestAgainstPostgreSQL(t *testing.T) {
 }
 
 func connect(t *testing.T) *server {
-	s := pgtest.Start(t, pgtest.Options{}).AmericanEnglish(t)
+	s := pgtest.Referee(t).AmericanEnglish(t)
 	conn, err := pgconn.Connect(t.Context(), s.DSN())
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = conn.Close(context.Background()) })

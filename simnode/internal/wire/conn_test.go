@@ -279,7 +279,7 @@ func TestMalformed(t *testing.T) {
 // real PostgreSQL: both must answer with the same kinds of messages, severities and
 // codes, and go on.
 func TestMalformedBodies(t *testing.T) {
-	pg := pgtest.Start(t, pgtest.Options{})
+	pg := pgtest.Referee(t)
 	ours := serve(t, options{})
 	prepare := frame('P', "b\x00select $1::text\x00\x00\x00")
 	for _, c := range []struct {

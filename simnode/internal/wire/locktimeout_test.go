@@ -80,7 +80,7 @@ func TestLockTimeoutOnEveryLock(t *testing.T) {
 
 // TestLockTimeoutOnPostgreSQL holds the list above to a real server.
 func TestLockTimeoutOnPostgreSQL(t *testing.T) {
-	pg := pgtest.Start(t, pgtest.Options{})
+	pg := pgtest.Referee(t)
 	var conns [2]*pgx.Conn
 	for i := range conns {
 		var err error

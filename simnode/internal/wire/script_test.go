@@ -24,7 +24,7 @@ import (
 // up to the last ReadyForQuery (or, with until=NAME, up to a message of that name,
 // or with until=close, up to the end). A real PostgreSQL 15 must answer the same
 // scripts with the same messages; those in testdata/simnode are the simulator's
-// own.
+// own. Before a block with the argument replan, PostgreSQL is made to plan anew.
 //
 //	Query SQL
 //	Parse NAME [OID,…] SQL          - stands for the empty name
@@ -34,12 +34,12 @@ import (
 //	Sync · Flush · Terminate · FunctionCall · CopyData · CopyDone · CopyFail
 func TestProtocol(t *testing.T) {
 	t.Run("simnode", func(t *testing.T) {
-		playAll(t, "testdata/protocol", func(t *testing.T) net.Conn { return dial(t, serve(t, options{}).addr()) })
-		playAll(t, "testdata/simnode", func(t *testing.T) net.Conn { return dial(t, serve(t, options{}).addr()) })
+		playAll(t, "testdata/protocol", false, func(t *testing.T) net.Conn { return dial(t, serve(t, options{}).addr()) })
+		playAll(t, "testdata/simnode", false, func(t *testing.T) net.Conn { return dial(t, serve(t, options{}).addr()) })
 	})
 	t.Run("postgres", func(t *testing.T) {
-		pg := pgtest.Start(t, pgtest.Options{})
-		playAll(t, "testdata/protocol", func(t *testing.T) net.Conn { return dial(t, pg.Addr()) })
+		pg := pgtest.Referee(t)
+		playAll(t, "testdata/protocol", true, func(t *testing.T) net.Conn { return dial(t, pg.Addr()) })
 	})
 }
 
@@ -51,13 +51,13 @@ func dial(t *testing.T, addr string) net.Conn {
 	return nc
 }
 
-func playAll(t *testing.T, dir string, connect func(t *testing.T) net.Conn) {
+func playAll(t *testing.T, dir string, real bool, connect func(t *testing.T) net.Conn) {
 	files, err := filepath.Glob(filepath.Join(dir, "*.txt"))
 	require.NoError(t, err)
 	require.NotEmpty(t, files, dir)
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
-			p := &player{nc: connect(t)}
+			p := &player{nc: connect(t), real: real}
 			p.start(t)
 			datadriven.RunTest(t, file, p.block)
 			p.cleanUp(t)
@@ -69,6 +69,8 @@ func playAll(t *testing.T, dir string, connect func(t *testing.T) net.Conn) {
 type player struct {
 	nc net.Conn
 	fe *pgproto3.Frontend
+	// real is set if the server is PostgreSQL.
+	real bool
 }
 
 func (p *player) start(t *testing.T) {
@@ -111,6 +113,11 @@ func (p *player) cleanUp(t *testing.T) {
 func (p *player) block(t *testing.T, d *datadriven.TestData) string {
 	if d.Cmd != "exchange" {
 		d.Fatalf(t, "unknown command %q", d.Cmd)
+	}
+	if p.real && d.HasArg("replan") { // up to 15.18 a plan outlives a change of its role
+		p.fe.Send(&pgproto3.Query{String: "discard plans"})
+		require.NoError(t, p.fe.Flush())
+		p.receive(d, 1, "")
 	}
 	ready := 0
 	for line := range strings.SplitSeq(d.Input, "\n") {
