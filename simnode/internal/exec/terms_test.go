@@ -27,6 +27,8 @@ tags @> '{all,t7}'
 tags && '{t7,t8,null}' and j ? 'kind'
 tags && '{}'
 tags = '{all,t9}'
+tags = '{}'
+tags <@ '{t7,a,b}'
 ns @> '{7.00}'
 at > 0 and to_tsvector('english', body) @@ to_tsquery('english', 'common <-> word7x | word11:* & word110:* & !word1101x')
 at between 7 and 9`

@@ -85,6 +85,18 @@ func (q *Query) Matches(p Path) bool {
 	return reached[len(labels)]
 }
 
+// Beginning gives a path that all matches of an lquery are within.
+func (q *Query) Beginning() Path {
+	var labels []string
+	for _, l := range q.levels {
+		if l.not || l.counted || len(l.words) != 1 || l.words[0].marks != "" {
+			break
+		}
+		labels = append(labels, l.words[0].label)
+	}
+	return Join(labels)
+}
+
 // level is what stands between the dots of an lquery. A star has no words.
 type level struct {
 	words        []word

@@ -4,19 +4,18 @@ import (
 	"iter"
 
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/index"
 	"github.com/anywriter/anywriter/simnode/internal/inverted"
 	"github.com/anywriter/anywriter/simnode/internal/message"
 )
 
-// The tuple of a row in a GIN index is a list of terms, each with an entry of its own.
+// The tuple of a row in an index that is not sorted is a list of terms, each with an entry of its own.
 
 // entriesOf gives what the entries of a tuple begin with: the tuple, its terms, or nothing for "".
 // position is the index's in secondary(table).
 func entriesOf(table *catalog.Table, position int, tuple string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		size := len(tuple)
-		if secondary(table)[position].Method == "gin" {
+		if !secondary(table)[position].Sorted() {
 			size = inverted.TermSize
 		}
 		for rest := tuple; rest != "" && yield(rest[:size]); {
@@ -27,15 +26,15 @@ func entriesOf(table *catalog.Table, position int, tuple string) iter.Seq[string
 
 // hasEntry reports whether entry is among those of a row with these tuples.
 func hasEntry(table *catalog.Table, position int, tuples []string, entry string) bool {
-	return tuples != nil && (tuples[position] == entry || secondary(table)[position].Method == "gin" && inverted.Has(tuples[position], entry))
+	return tuples != nil && (tuples[position] == entry || !secondary(table)[position].Sorted() && inverted.Has(tuples[position], entry))
 }
 
-// ScanTerms gives the keys of the rows of which any version has a term with a prefix. A key may
-// come more than once, and the running command may not see its row.
-func (t *Txn) ScanTerms(table *catalog.Table, ix *catalog.Index, prefix string) iter.Seq[message.Key] {
+// ScanTerms gives the keys of the rows of which any version has a term from one on and below another.
+// A key may come more than once, and the running command may not see its row.
+func (t *Txn) ScanTerms(table *catalog.Table, ix *catalog.Index, from, to string) iter.Seq[message.Key] {
 	t.readPrefix(table, rowKeys, "") // writers don't name terms as granules
 	position := secondaryPosition(table, ix.OID)
-	bounds := span[string]{from: prefix, to: string(index.Successor([]byte(prefix)))}
+	bounds := span[string]{from: from, to: to}
 	return func(yield func(message.Key) bool) {
 		committed := entryCursor(t.store.table(table.Place()), position, bounds)
 		for c, o := range merge(committed, ownEntryCursor(t.own(table.Place()), position, bounds), false) {

@@ -10,7 +10,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/plan"
 )
 
-// termScan finds candidates in GIN indexes and gives them in the table's order.
+// termScan finds candidates in inverted indexes and gives them in the table's order.
 type termScan struct {
 	scan
 	searches []plan.TermSearch
@@ -31,10 +31,11 @@ func (s *termScan) each(f *Frame, yield func() (bool, error)) (bool, error) {
 	}
 	var finders []*finder
 	for i, t := range s.searches {
-		// An error is left to the filter, which raises it if a row gets that far.
 		value, err := s.values[i](f)
-		if search := inverted.For(t.Position, t.Op, value); err == nil && search.Narrows() {
-			search = inverted.Search{Or: true, Parts: []inverted.Search{search, {Prefix: inverted.Unknown}}}
+		if err != nil {
+			continue // the filter raises it if a row gets that far
+		}
+		if search := t.Condition.Search(value, f.Session.Setting); search.Narrows() {
 			finders = append(finders, &finder{f: f, table: s.table, index: t.Index, search: search})
 		}
 	}
@@ -87,8 +88,8 @@ func (x *finder) find(s inverted.Search, most int) bool {
 	if x.err = cmp.Or(x.err, x.f.Alive()); x.err != nil {
 		return false
 	}
-	if s.Prefix != "" {
-		for key := range x.f.Tx.ScanTerms(x.table, x.index, s.Prefix) {
+	if s.From != "" {
+		for key := range x.f.Tx.ScanTerms(x.table, x.index, s.From, s.To) {
 			if x.err = x.f.Alive(); x.err != nil || len(x.keys) == most {
 				return false
 			}
@@ -96,12 +97,16 @@ func (x *finder) find(s inverted.Search, most int) bool {
 		}
 		return true
 	}
-	if s.Or {
-		return !slices.ContainsFunc(s.Parts, func(part inverted.Search) bool { return !x.find(part, most) })
+	needed := s.Needed()
+	for i, part := range s.Parts {
+		if needed == 0 || needed > len(s.Parts)-i {
+			break
+		}
+		if before := len(x.keys); x.find(part, most) {
+			needed--
+		} else {
+			x.keys = x.keys[:before]
+		}
 	}
-	before := len(x.keys)
-	return slices.ContainsFunc(s.Parts, func(part inverted.Search) bool {
-		x.keys = x.keys[:before]
-		return x.find(part, most)
-	})
+	return needed <= 0
 }

@@ -41,7 +41,7 @@ type Path struct {
 	Any []Path
 	// Cursor, if not nil, does so too: the row that the cursor of this name is on.
 	Cursor tree.Expr
-	// Terms, if not nil, are searched in GIN indexes instead. The rows come in the table's order.
+	// Terms, if not nil, are searched in inverted indexes instead. The rows come in the table's order.
 	Terms []TermSearch
 }
 

@@ -43,9 +43,9 @@ func (t *table) keysOf(conjuncts []tree.Expr) keys {
 	for i := range t.Indexes {
 		ix := &t.Indexes[i]
 		switch {
-		case ix.Plain(), ix.Method == "gin" && ix.Where == "" && ix.Exprs == nil:
+		case ix.Where == "" && len(ix.Exprs) == 0:
 			k.of[ix.OID] = ix.Columns
-		case stored != nil && (ix.Sorted() || ix.Method == "gin"):
+		case stored != nil:
 			exprs, where := stored.Written(ix)
 			parts := tree.Conjuncts(over(where, t.rel))
 			if !slices.ContainsFunc(parts, func(part tree.Expr) bool { return !t.implied(part, conjuncts) }) {

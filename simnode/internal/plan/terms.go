@@ -6,24 +6,27 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/inverted"
 	"github.com/anywriter/anywriter/simnode/internal/tree"
+	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
-// termShare is the guess for a condition that a GIN index serves. It is low because such an index
+// termShare is the guess for a condition that an inverted index serves. It is low because such an index
 // is made for searches that find few rows.
 const termShare = 1.0 / 500
 
-// TermSearch is the condition "key Op Value" on one key of a GIN index.
+// TermSearch is the condition on one key of an inverted index, with its value.
 type TermSearch struct {
-	Index    *catalog.Index
-	Position int // of the key
-	Op       string
-	Value    tree.Expr
+	Index     *catalog.Index
+	Condition inverted.Condition
+	Value     tree.Expr
 }
 
 // commuted has the operators that can have the key on their right.
-var commuted = map[string]string{"<@": "@>", "&&": "&&", "@@": "@@", "=": "="}
+var commuted = map[string]string{
+	"<@": "@>", "@>": "<@", "&&": "&&", "@@": "@@", "=": "=", "-|-": "-|-",
+	"<<": ">>", ">>": "<<", "<<=": ">>=", ">>=": "<<=", "%": "%", "<%": "%>", "<<%": "%>>",
+}
 
-// byTerms gives the path for all conjuncts that GIN indexes serve.
+// byTerms gives the path for all conjuncts that inverted indexes serve.
 func (t *table) byTerms(conjuncts []tree.Expr) (out candidate, ok bool) {
 	if t.keys.simple {
 		return out, false
@@ -49,14 +52,19 @@ func (t *table) byTerms(conjuncts []tree.Expr) (out candidate, ok bool) {
 }
 
 func (t *table) termSearch(key tree.Expr, op string, value tree.Expr) (TermSearch, bool) {
+	if cast, ok := key.(*tree.Cast); ok && cast.To == types.Inet && cast.Arg.Type() == types.CIDR {
+		key = cast.Arg
+	}
 	c, ok := t.column(key)
-	if !ok || !inverted.Serves(op, key.Type(), value.Type()) || !t.fixed(value) {
+	if !ok || !t.fixed(value) {
 		return TermSearch{}, false
 	}
 	for i := range t.Indexes {
 		ix := &t.Indexes[i]
-		if at := slices.Index(t.keys.of[ix.OID], c.Attr); at >= 0 && inverted.Keeps(t.Table, ix) {
-			return TermSearch{ix, at, op, value}, true
+		if at := slices.Index(t.keys.of[ix.OID], c.Attr); at >= 0 {
+			if condition, ok := inverted.On(t.Table, ix, at, op, value.Type()); ok {
+				return TermSearch{ix, condition, value}, true
+			}
 		}
 	}
 	return TermSearch{}, false
