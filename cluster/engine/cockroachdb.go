@@ -11,7 +11,7 @@ func cockroachdb() Profile {
 		Name:     "cockroachdb",
 		Probe:    "select 1",
 		Identity: "select crdb_internal.cluster_id()::text, crdb_internal.node_id()::text, null::text",
-		Reset:    "set session authorization default; reset all; discard sequences; discard temp",
+		Reset:    "set session authorization default; reset all; close all; discard sequences; discard temp",
 		Fence: Support{
 			Valid: true,
 			Why:   "transactions are serializable across the cluster and a key belongs to one range",
@@ -34,6 +34,7 @@ func cockroachdb() Profile {
 			"https://www.cockroachlabs.com/docs/stable/architecture/transaction-layer",
 			"https://www.cockroachlabs.com/docs/stable/session-variables",
 			"https://www.cockroachlabs.com/docs/stable/crdb-internal",
+			"https://www.cockroachlabs.com/docs/v26.3/cursors",
 			"https://github.com/cockroachdb/cockroach/blob/master/pkg/sql/pgwire/pgcode/codes.go",
 			"https://github.com/cockroachdb/cockroach/blob/master/pkg/sql/set_session_authorization.go",
 		},

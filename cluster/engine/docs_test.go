@@ -111,6 +111,7 @@ var topics = map[string]string{
 	"https://www.cockroachlabs.com/docs/stable/common-errors#result-is-ambiguous":                         "unknown outcomes",
 	"https://www.cockroachlabs.com/docs/stable/architecture/transaction-layer":                            "unique keys and reads",
 	"https://www.cockroachlabs.com/docs/stable/session-variables":                                         "`autocommit_before_ddl`",
+	"https://www.cockroachlabs.com/docs/v26.3/cursors":                                                    "cursors that outlive a transaction",
 	"https://www.cockroachlabs.com/docs/stable/crdb-internal":                                             "`crdb_internal`",
 	"https://github.com/cockroachdb/cockroach/blob/master/pkg/sql/pgwire/pgcode/codes.go":                 "`XXA00` and `XXUUU`",
 	"https://github.com/cockroachdb/cockroach/blob/master/pkg/sql/set_session_authorization.go":           "the reset of the role",

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/pgtest"
+	simulator "github.com/anywriter/anywriter/simnode"
 )
 
 // left is one thing that a session may leave behind: how, what shows it, and what a
@@ -33,13 +34,13 @@ var (
 // resets says of each profile what its engine's sessions can have.
 var resets = map[string][]left{
 	"":          {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
+	"simnode":   {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
 	"postgres":  {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
 	"pgd":       {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
 	"spock":     {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
 	"pglogical": {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
-	// SET SESSION AUTHORIZATION knows DEFAULT only, and cursors end with their
-	// transactions.
-	"cockroachdb": {asRole, path, readOnly, isolation, temporary, sequence},
+	// SET SESSION AUTHORIZATION knows DEFAULT only.
+	"cockroachdb": {asRole, path, readOnly, isolation, temporary, cursor, sequence},
 	"yugabyte":    {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence},
 	"dsql":        {asRole, asUser, path, readOnly, isolation},
 }
@@ -79,17 +80,29 @@ func shown(t *testing.T, conn *pgx.Conn, query string) string {
 // its own setting, which the next checkout must have again.
 func TestReset(t *testing.T) {
 	server := start(t)
-	admin := connect(t, server, "postgres")
-	_, err := admin.Exec(t.Context(), `create role reset_app login superuser; create role reset_owner superuser;
+	checkResets(t, func(user string) *pgx.Conn { return connect(t, server, user) }, append(All(), Unknown())...)
+}
+
+func TestResetOnSimulator(t *testing.T) {
+	sim, err := simulator.Start(t.Context(), simulator.Config{Nodes: 1})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, sim.Close()) }()
+	checkResets(t, func(user string) *pgx.Conn {
+		conn, err := pgx.Connect(t.Context(), "postgres://"+user+"@"+sim.Node(1).Addr()+"/postgres?sslmode=disable")
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = conn.Close(t.Context()) }) // the node goes anyway
+		return conn
+	}, simnode())
+}
+
+func checkResets(t *testing.T, connect func(user string) *pgx.Conn, profiles ...Profile) {
+	_, err := connect("postgres").Exec(t.Context(), `create role reset_app login superuser; create role reset_owner superuser;
 		create role reset_other; alter role reset_app set role = 'reset_owner'; create sequence reset_seq`)
 	require.NoError(t, err)
-	for _, p := range append(All(), Unknown()) {
-		if p.Name == "simnode" { // it has nothing but settings, and tests of its own
-			continue
-		}
+	for _, p := range profiles {
 		require.Contains(t, resets, p.Name)
 		for _, l := range resets[p.Name] {
-			conn := connect(t, server, "reset_app")
+			conn := connect("reset_app")
 			require.Equal(t, l.fresh, shown(t, conn, l.show), "%v: %s", p, l.do)
 			_, err := conn.Exec(t.Context(), l.do)
 			require.NoError(t, err)
@@ -97,6 +110,7 @@ func TestReset(t *testing.T) {
 			require.NoError(t, simple(t, conn, p.Reset), "%v", p)
 			require.Equal(t, l.fresh, shown(t, conn, l.show), "%v: %s", p, l.do)
 			require.Equal(t, "reset_owner", shown(t, conn, asRole.show), "%v: %s", p, l.do)
+			require.NoError(t, conn.Close(t.Context()))
 		}
 	}
 }

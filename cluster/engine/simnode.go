@@ -10,7 +10,7 @@ func simnode() Profile {
 		Roles:            true,
 		ClusterParameter: "simnode.cluster_id",
 		NodeParameter:    "simnode.node_id",
-		Reset:            "reset all",
+		Reset:            postgresReset,
 		Fence: Support{
 			Valid: true,
 			Why:   "every write is certified by a majority of the nodes and decided by one log",
@@ -20,7 +20,6 @@ func simnode() Profile {
 			Why:   "in strict mode an answer waits until no node can serve an older state (rules 12 to 15 of the protocol)",
 		},
 		LockTimeout: true,
-		Limits:      []string{"Settings are all that a session can leave behind."},
 		Sources:     []string{"docs/protocol.md"},
 	}
 }
@@ -29,7 +28,7 @@ func simnode() Profile {
 // on to one PostgreSQL server. Its sessions are that server's.
 func simnodeOverPostgres() Profile {
 	p := simnode()
-	p.Reset, p.Processes, p.Limits = postgresReset, true, nil
+	p.Processes = true
 	p.Fence.Why = "one PostgreSQL server decides every commit"
 	p.Causality.Why = "all nodes read from one PostgreSQL server"
 	return p
