@@ -25,7 +25,7 @@ func (s *Session) chooseFence(o *operation) {
 		// transaction at any time.
 		s.tx.receipt = xid.Receipt{}
 	}
-	if means.IDs != nil && s.tx.active() && o.InTx && !s.tx.readOnly {
+	if means.IDs != nil && s.tx.active() && o.InTx && !s.tx.readOnly() {
 		o.IDs, o.Receipt = means.IDs, &s.tx.receipt
 	}
 	if means.Rows && !o.Receipt.Known() {
@@ -70,7 +70,7 @@ func (s *Session) noteForFence(o *operation) {
 // asked for now if need be.
 func (s *Session) commitsFenced(ctx context.Context, o *operation) (bool, error) {
 	conn := s.conn
-	if !s.cluster.fence.On || !s.tx.wrote || s.tx.readOnly || conn.PG.TxStatus() == 'I' {
+	if !s.cluster.fence.On || !s.tx.wrote || s.tx.readOnly() || conn.PG.TxStatus() == 'I' {
 		return false, nil
 	}
 	switch s.chooseFence(o); {

@@ -125,7 +125,8 @@ func (s *Session) failed(ctx context.Context, o *operation, result *topology.Res
 		conn.Stmts.Drop(o.SQL)
 		s.cluster.checked.Drop(o.SQL)
 	}
-	dead := s.tx.started() && !conn.PG.IsClosed() && conn.PG.TxStatus() == 'I'
+	// While the transaction is pending, an error of the server is its refusal of BEGIN.
+	dead := (s.tx.started() || pgerr.Code(final) != "") && !conn.PG.IsClosed() && conn.PG.TxStatus() == 'I'
 	result.Failed, result.Verdict = true, verdict
 	s.lease.Done(result)
 	if conn.PG.IsClosed() {
@@ -225,6 +226,9 @@ func (s *Session) judge(ctx context.Context, o *operation, err error) (sqlstate.
 			err = fmt.Errorf("%w: %w", errBound, err)
 		}
 	}
+	if facts.Code == "0A000" && s.mayLeaveStandby(ctx, o) {
+		verdict.Kind, verdict.Retry = sqlstate.NotWritable, sqlstate.RetryOtherNode
+	}
 	if verdict.Effect == sqlstate.Undone {
 		rec = rec.Step(outcome.EventFlush) // an answer proves that the server has received something, if only Parse
 	}
@@ -262,7 +266,7 @@ func (s *Session) judge(ctx context.Context, o *operation, err error) (sqlstate.
 // readOnlyByChoice reports whether 25006 may be this session's own doing and
 // not the node's: no other node would take the write either.
 func (s *Session) readOnlyByChoice(n *topology.Node, o *operation) bool {
-	return s.tx.active() && (s.tx.readOnly || s.modes) || s.bound || s.dirty || o.Info.ControlsTx ||
+	return s.tx.active() && (s.tx.readOnly() || s.modes) || s.bound || s.dirty || o.Info.ControlsTx ||
 		s.cluster.config.readsOnly() || n.Role().Chosen
 }
 

@@ -66,7 +66,7 @@ func (s *Session) takeTurn(ctx context.Context, o *operation) error {
 		s.takeLearned(ctx, cmp.Or(p.tx.row, rows.Recall(p.op, time.Now())))
 		return nil
 	}
-	if key == "" || h.readOnly || s.tx.active() && (s.tx.readOnly || p.tx.hasTurn) || loopOf(ctx).hasTurn() {
+	if key == "" || h.readOnly || s.tx.active() && (s.tx.readOnly() || p.tx.hasTurn) || loopOf(ctx).hasTurn() {
 		return nil
 	}
 	if p.tx.begun != nil && p.tx.begun != ctx {
@@ -93,7 +93,7 @@ func (s *Session) takeLearned(ctx context.Context, row string) {
 	if row == "" || p.turn != nil || cmp.Or(h.key, p.tx.key) != "" {
 		return
 	}
-	if p.row = row; h.readOnly || s.tx.active() && (s.tx.readOnly || p.tx.hasTurn) || loopOf(ctx).hasTurn() {
+	if p.row = row; h.readOnly || s.tx.active() && (s.tx.readOnly() || p.tx.hasTurn) || loopOf(ctx).hasTurn() {
 		return
 	}
 	p.turn, _ = s.cluster.keys.Enter(ctx, row)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
+	"github.com/anywriter/anywriter/cluster/internal/role"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
@@ -78,7 +79,7 @@ func (s *Session) mayRead(o *operation, hinted bool) bool {
 	case s.toWrite:
 		return false
 	case s.tx.active():
-		return s.tx.readOnly || s.cluster.config.readsOnly()
+		return s.tx.readOnly() || s.tx.access == "" && s.cluster.config.readsOnly()
 	case o == nil:
 		return false
 	case hinted:
@@ -86,6 +87,13 @@ func (s *Session) mayRead(o *operation, hinted bool) bool {
 	}
 	class := o.Class().Class
 	return class == stmtclass.Read || class == stmtclass.Empty
+}
+
+// mayLeaveStandby reports whether a statement that a standby doesn't support can go to a
+// writer: a standby has no SERIALIZABLE transactions and no unlogged tables.
+func (s *Session) mayLeaveStandby(ctx context.Context, o *operation) bool {
+	return o.Conn.Node.Role().Reason == role.ReasonRecovery && (!o.InTx || o.First) && !s.bound && !s.dirty && !o.Spent() &&
+		hintsOf(ctx).node == "" && s.node == "" && s.cluster.topology.Writable()
 }
 
 // mustMove reports whether the session's server connection won't do for a

@@ -22,7 +22,7 @@ func (s *Session) ensureLease(ctx context.Context, o *operation) error {
 // send runs the statement on the session's connection, a query up to its first row.
 func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
 	o.Conn, o.ctx = s.conn, ctx
-	o.Begin, o.FencedTx, o.NoFence, o.Fenced, o.WithCommit = s.tx.unsentBegin(), s.tx.wrote, s.tx.readOnly, false, false
+	o.Begin, o.FencedTx, o.NoFence, o.Fenced, o.WithCommit = s.tx.unsentBegin(), s.tx.wrote, s.tx.readOnly(), false, false
 	hints := hintsOf(ctx)
 	o.ReadOnly, o.Last = hints.readOnly, hints.commit && s.tx.active()
 	o.Started = s.lease.Ready

@@ -67,7 +67,11 @@ func (s *Session) begin(ctx context.Context, opts *pgx.TxOptions, key string) er
 		// the end of this one would be the end of that.
 		return &OpError{Node: s.Node(), Outcome: NotSent, Attempts: 1, Err: errTxByHand}
 	}
-	s.tx.begin(beginSQL(opts), opts.AccessMode == pgx.ReadOnly && opts.BeginQuery == "")
+	access := opts.AccessMode
+	if opts.BeginQuery != "" {
+		access = "" // pgx ignores the other options then
+	}
+	s.tx.begin(beginSQL(opts), access)
 	s.modes = s.modes || opts.BeginQuery != ""
 	h := hintsOf(ctx)
 	s.node = h.node

@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"github.com/jackc/pgx/v5"
+
 	"github.com/anywriter/anywriter/cluster/internal/xid"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
@@ -64,7 +66,7 @@ func (s txState) step(e txEvent) txState {
 // transaction is a session's transaction. The zero value is none.
 type transaction struct {
 	state    txState
-	readOnly bool              // it was begun as read-only
+	access   pgx.TxAccessMode  // that it was begun with; "" is the session's default
 	wrote    bool              // it may have changed something
 	endedBy  stmtclass.Control // the command by which a statement has ended it
 	receipt  xid.Receipt       // with its ID, if the commit fence has asked for it
@@ -75,6 +77,9 @@ type transaction struct {
 
 // active reports whether Begin was called, and neither Commit nor Rollback since.
 func (t *transaction) active() bool { return t.state != txNone }
+
+// readOnly reports whether the transaction was begun as read-only.
+func (t *transaction) readOnly() bool { return t.access == pgx.ReadOnly }
 
 // pending reports whether BEGIN is still to be sent.
 func (t *transaction) pending() bool { return t.state == txPending }
@@ -90,10 +95,10 @@ func (t *transaction) unsentBegin() string {
 	return ""
 }
 
-func (t *transaction) begin(sql string, readOnly bool) {
+func (t *transaction) begin(sql string, access pgx.TxAccessMode) {
 	state := t.state.step(onBegin)
 	*t = transaction{}
-	t.state, t.beginSQL, t.readOnly = state, sql, readOnly
+	t.state, t.beginSQL, t.access = state, sql, access
 }
 
 func (t *transaction) beginSent() { t.state = t.state.step(onBeginSent) }

@@ -30,7 +30,7 @@ func TestTransactionKeepsItsFirstError(t *testing.T) {
 	tx.fail(first, true)
 	require.Zero(t, tx, "an autocommit statement has failed")
 
-	tx.begin("begin", false)
+	tx.begin("begin", "")
 	tx.beginSent()
 	require.Empty(t, tx.unsentBegin())
 	tx.fail(first, false)
