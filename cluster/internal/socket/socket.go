@@ -14,9 +14,8 @@ import (
 )
 
 // ErrCut is the reason that reads and writes report on a socket which the
-// cluster closed because it declared the node down. It wraps net.ErrClosed,
-// which is what the kernel would have said.
-var ErrCut = fmt.Errorf("connection cut because its node was declared down: %w", net.ErrClosed)
+// cluster has cut. It wraps net.ErrClosed, which is what the kernel would have said.
+var ErrCut = fmt.Errorf("the driver has cut the connection: %w", net.ErrClosed)
 
 // Conn is one tracked network connection to a node. Its counter is the flush
 // record: the bytes that left the process, whatever pgx believes.
@@ -33,7 +32,8 @@ type Conn struct {
 	broken  atomic.Bool  // a write failed: later farewell bytes don't count
 	ready   atomic.Bool  // a session is open on it
 	cutByUs atomic.Bool
-	asked   atomic.Bool // it proves itself; see Ask
+	why     atomic.Pointer[string] // it was cut, if CutFor has said so
+	asked   atomic.Bool            // it proves itself; see Ask
 	ending  ending
 }
 
@@ -61,14 +61,14 @@ func (s silent) Unwrap() error { return s.error }
 // Read reads from the node and notes the proof of life.
 func (c *Conn) Read(b []byte) (int, error) {
 	if c.cutByUs.Load() {
-		return 0, ErrCut
+		return 0, c.cutError()
 	}
 	n, err := c.Conn.Read(b)
 	if n > 0 {
 		c.heard.Store(int64(c.beat.Touch()))
 	}
 	if err != nil && c.cutByUs.Load() {
-		err = ErrCut
+		err = c.cutError()
 	}
 	if err != nil && c.asked.Load() {
 		err = silent{err}
@@ -82,7 +82,7 @@ func (c *Conn) Read(b []byte) (int, error) {
 func (c *Conn) Write(b []byte) (int, error) {
 	if c.cutByUs.Load() {
 		c.broken.Store(true)
-		return 0, ErrCut
+		return 0, c.cutError()
 	}
 	n, err := c.Conn.Write(b)
 	if n > 0 && !c.broken.Load() {
@@ -93,9 +93,16 @@ func (c *Conn) Write(b []byte) (int, error) {
 	}
 	c.broken.Store(true)
 	if c.cutByUs.Load() {
-		return n, ErrCut
+		return n, c.cutError()
 	}
 	return n, err
+}
+
+func (c *Conn) cutError() error {
+	if why := c.why.Load(); why != nil {
+		return fmt.Errorf("%s, so %w", *why, ErrCut)
+	}
+	return ErrCut
 }
 
 // Address returns the address that was dialed.
@@ -217,6 +224,14 @@ func (t *Set) CutUnready() { t.cut(func(c *Conn) bool { return !c.ready.Load() }
 // many sockets it reset. It waits for none of them; see Reset. Call the governor's
 // Refuse first to keep new ones away.
 func (t *Set) Cut() int { return t.cut(func(*Conn) bool { return true }) }
+
+// CutFor is Cut with a reason, a clause with which the errors of reads and writes begin.
+func (t *Set) CutFor(why string) int {
+	return t.cut(func(c *Conn) bool {
+		c.why.CompareAndSwap(nil, &why)
+		return true
+	})
+}
 
 // cut ends dials in progress and resets the connections that match. It returns how many
 // of them were open.

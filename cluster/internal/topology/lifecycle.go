@@ -94,7 +94,7 @@ func (n *Node) unprobe() { n.unwatch.Do(n.prober.leave) }
 // sever refuses further dials and resets whatever is still open.
 func (n *Node) sever() {
 	n.dials.Refuse(ErrClosed)
-	n.traffic.Cut()
+	n.traffic.CutFor("the cluster was closed")
 }
 
 // drain waits until the node's sockets are closed, but no longer than for ctx: the
@@ -115,7 +115,7 @@ func (n *Node) probed(roundTrip time.Duration) {
 // for it any longer. It is called by the health monitor.
 func (n *Node) cut(reason health.Reason) {
 	n.dials.Refuse(fmt.Errorf("%w (%v)", errNodeDown, reason))
-	n.counters.cuts.Add(int64(n.traffic.Cut()))
+	n.counters.cuts.Add(int64(n.traffic.CutFor("the node was declared down")))
 	n.prober.cut()
 }
 

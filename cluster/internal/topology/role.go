@@ -110,7 +110,7 @@ func (t *Topology) roleChanged(changes []change) {
 	for _, x := range changes {
 		if x.role.Role == role.Superseded {
 			// Whatever still runs there is lost to the promoted node.
-			x.node.counters.cuts.Add(int64(x.node.traffic.Cut()))
+			x.node.counters.cuts.Add(int64(x.node.traffic.CutFor("another node was promoted")))
 		}
 		t.events.RoleChanged(x.node.addr, x.role.Role, x.node.whyReadOnly())
 	}
