@@ -119,15 +119,19 @@ func (c *Conn) Gone(now int64) bool {
 	}
 }
 
-// obsolete reports whether Reset was called since the connection was opened.
+// obsolete reports whether the node was reset since the connection was opened.
 func (c *Conn) obsolete() bool { return c.resets != c.Node.resets.Load() }
 
 // Reset closes the idle connections, and the others when they are given back.
 func (t *Topology) Reset() {
 	for _, n := range t.all() {
-		n.resets.Add(1)
-		n.pool.Weed((*Conn).obsolete)
+		n.reset()
 	}
+}
+
+func (n *Node) reset() {
+	n.resets.Add(1)
+	n.pool.Weed((*Conn).obsolete)
 }
 
 // Hijack makes the next Release take the connection out of its pool without closing it.

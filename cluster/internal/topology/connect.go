@@ -24,7 +24,7 @@ func (n *Node) connect(ctx context.Context) (*Conn, error) {
 	ctx, cancel := n.topology.linger(ctx, n.traffic)
 	defer cancel()
 	if given := n.prober.offer.Take(); given != nil {
-		return n.prepare(ctx, given.Conn, given.Opened)
+		return n.prepare(ctx, given.Conn, given.Opened, true)
 	}
 	config := n.config.Copy()
 	if config.ConnectTimeout <= 0 {
@@ -38,11 +38,12 @@ func (n *Node) connect(ctx context.Context) (*Conn, error) {
 	if err = ended(err); err != nil {
 		return nil, err
 	}
-	return n.prepare(ctx, conn, time.Now())
+	return n.prepare(ctx, conn, time.Now(), false)
 }
 
-// prepare makes a server connection ready for the pool.
-func (n *Node) prepare(ctx context.Context, conn *pgx.Conn, opened time.Time) (*Conn, error) {
+// prepare makes a server connection ready for the pool. known says that its server has told its
+// identity.
+func (n *Node) prepare(ctx context.Context, conn *pgx.Conn, opened time.Time, known bool) (*Conn, error) {
 	ready := false
 	defer func() { // also if AfterConnect ends the goroutine
 		if !ready {
@@ -50,6 +51,11 @@ func (n *Node) prepare(ctx context.Context, conn *pgx.Conn, opened time.Time) (*
 		}
 	}()
 	c := newConn(n, conn)
+	if !known {
+		if err := n.verify(ctx, c.PG); err != nil {
+			return nil, err
+		}
+	}
 	c.born, c.heard = opened, c.AnsweredAt(0)
 	if err := n.hooks.AfterConnect(ctx, conn); err != nil {
 		return nil, err
@@ -110,15 +116,5 @@ func (t *Topology) linger(ctx context.Context, sockets *socket.Set) (context.Con
 	return lingering, func() {
 		stop()
 		cancel()
-	}
-}
-
-// closed reports whether Close has begun.
-func (t *Topology) closed() bool {
-	select {
-	case <-t.closing:
-		return true
-	default:
-		return false
 	}
 }

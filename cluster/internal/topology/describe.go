@@ -18,7 +18,7 @@ func (n *Node) describe() string {
 	if stranger := n.stranger.Load(); stranger != nil {
 		return n.topology.mismatchError(*stranger).Error()
 	}
-	if err := n.denied.Load(); err != nil {
+	if err := cmp.Or(n.denied.Load(), n.astray.Load()); err != nil {
 		return errtext.Text(*err)
 	}
 	report := reportOf(n.topology.view.Load().health, n)

@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,8 +20,6 @@ func (n *Node) identify(ctx context.Context, conn *pgconn.PgConn) (engine.Profil
 	if named != nil {
 		profile = *named
 	}
-	version := conn.ParameterStatus("server_version")
-	n.version.Store(&version)
 	id := identity{engine: profile.Name}
 	if profile.Identity == "" {
 		id.cluster = conn.ParameterStatus(profile.ClusterParameter)
@@ -49,6 +48,46 @@ func (n *Node) identify(ctx context.Context, conn *pgconn.PgConn) (engine.Profil
 		}
 	}
 	return profile, id, nil
+}
+
+// verify refuses a new connection that leads to another cluster than the prober's, as it does
+// after a change of the name service or of a proxy. The servers of a name with several addresses
+// are examined at the login. A pooler isn't asked: a new connection may have no server yet.
+func (n *Node) verify(ctx context.Context, conn *pgconn.PgConn) error {
+	if stranger := n.stranger.Load(); stranger != nil {
+		return n.topology.mismatchError(*stranger)
+	}
+	if n.ClusterID() == "" || n.topology.mixed || n.servers.Several() || n.pooled(conn.PID()) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, n.prober.config.ConnectTimeout)
+	defer cancel()
+	_, id, err := n.identify(ctx, conn)
+	if err != nil {
+		return fmt.Errorf("%w: %w", errUnserved, err)
+	}
+	known := n.ClusterID()
+	if id.cluster == "" || known == "" || id.cluster == known {
+		n.astray.Store(nil)
+		return nil
+	}
+	err = n.topology.mismatchError(Mismatch{NodeA: n.addr, ClusterA: known, NodeB: n.addr + " on new connections", ClusterB: id.cluster})
+	if n.astray.Swap(&err) == nil {
+		n.topology.events.Warn(err.Error())
+	}
+	return err
+}
+
+// follow gives up the connections of a node whose prober has found another cluster than before.
+func (p *prober) follow(id identity) {
+	n, was := p.node, p.cluster
+	p.cluster = cmp.Or(id.cluster, was)
+	if was == "" || was == p.cluster || n.topology.mixed {
+		return
+	}
+	n.astray.Store(nil)
+	n.reset()
+	n.topology.events.Warn(fmt.Sprintf("node %s now belongs to cluster %s, not to %s; its connections are replaced", n.addr, p.cluster, was))
 }
 
 // meet compares what a server says about itself with what the others said. An

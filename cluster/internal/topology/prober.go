@@ -215,16 +215,19 @@ func (p *prober) connect(ctx context.Context) error {
 		p.drop()
 		return err
 	}
+	version := conn.ParameterStatus("server_version")
+	p.node.version.Store(&version)
 	p.node.profile.Store(&profile)
 	p.checked, p.timeline, p.system = false, 0, ""
 	if profile.Timeline != "" && !p.node.topology.mixed { // or copies may be independent
 		p.system = id.cluster
 	}
-	if err := p.node.topology.meet(p.node, id); err != nil {
+	err = p.node.topology.meet(p.node, id)
+	p.follow(id)
+	if err != nil {
 		p.drop() // it is asked again whether it belongs here
-		return err
 	}
-	return nil
+	return err
 }
 
 // login opens the prober's connection, within connect_timeout or dial_timeout. If the

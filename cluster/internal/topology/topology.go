@@ -111,6 +111,16 @@ type Topology struct {
 	_        [64]byte
 }
 
+// closed reports whether Close has begun.
+func (t *Topology) closed() bool {
+	select {
+	case <-t.closing:
+		return true
+	default:
+		return false
+	}
+}
+
 // Node is one address of the cluster: its pool of server connections, its
 // breaker, and what is counted about it. It is safe for concurrent use.
 type Node struct {
@@ -134,7 +144,7 @@ type Node struct {
 	reported   health.State // last told to the listener; the monitor's goroutine's
 	counters   counters
 	broke      atomic.Int64 // when a connection in use, the prober's included, last broke, by the topology's clock
-	resets     atomic.Int32 // calls of Reset
+	resets     atomic.Int32 // how often all its connections were given up
 
 	pooler      atomic.Bool                     // a pooler has answered a login; see pooled
 	profile     atomic.Pointer[engine.Profile]  // what kind of server it is; never nil
@@ -142,6 +152,7 @@ type Node struct {
 	zone        atomic.Pointer[string]          // for Stats
 	lastError   atomic.Pointer[error]           // the last failure to connect
 	denied      atomic.Pointer[error]           // why the server turns this client away, if it does
+	astray      atomic.Pointer[error]           // why its new connections are refused, if they lead to another cluster
 	duplicateOf atomic.Pointer[Node]            // the node that this one turned out to be
 	stranger    atomic.Pointer[Mismatch]        // why it doesn't belong to the cluster, if it doesn't
 	role        atomic.Pointer[role.Assignment] // what may be given to it; never nil
@@ -190,6 +201,7 @@ type prober struct {
 	opened  time.Time // conn
 	held    hook.Held
 	offer   *handover.Offer // of conn, from the first probe to the second
+	cluster string          // the latest that a server of the node has named
 	system  string          // the system identifier of conn's server, which its physical copies share
 
 	// What was found out since conn was opened and the server last became a

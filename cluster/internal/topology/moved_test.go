@@ -1,0 +1,99 @@
+package topology_test
+
+import (
+	"context"
+	"database/sql"
+	"net"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/simnode"
+)
+
+// moving opens a DB on one address, which leads to the server that to names, and returns its
+// warnings too.
+func moving(t *testing.T, to *atomic.Pointer[pgconn.DialFunc]) (*sql.DB, <-chan string) {
+	warned := make(chan string, 100)
+	return drivertest.OpenWith(t, "postgres://postgres@a:1/postgres?sslmode=disable&acquire_timeout=1s", func(c *driver.Config) {
+		c.DialFunc = func(ctx context.Context, network, _ string) (net.Conn, error) { return (*to.Load())(ctx, network, "") }
+		c.Events.Warned = func(message string) { warned <- message }
+	}), warned
+}
+
+func leadingTo(dial pgconn.DialFunc, addr string) *pgconn.DialFunc {
+	to := pgconn.DialFunc(func(ctx context.Context, network, _ string) (net.Conn, error) { return dial(ctx, network, addr) })
+	return &to
+}
+
+// refusedBeside checks that an operation which needs a new connection fails, while open ones work.
+func refusedBeside(t *testing.T, db *sql.DB, move func()) {
+	tx, err := db.BeginTx(t.Context(), nil)
+	require.NoError(t, err)
+	_, err = tx.ExecContext(t.Context(), "insert into rows values (1)")
+	require.NoError(t, err)
+	move()
+	for held := 0; held < 8 && err == nil; held++ { // the idle ones come first
+		var conn *cluster.Conn
+		if conn, err = drivertest.ClusterOf(t, db).Acquire(t.Context()); err == nil {
+			defer conn.Release()
+		}
+	}
+	require.Error(t, err)
+	_, err = db.ExecContext(t.Context(), "insert into rows values (2)")
+	require.ErrorAs(t, err, new(*cluster.IdentityError))
+	require.ErrorContains(t, err, "a:1 on new connections")
+	require.NoError(t, tx.Commit())
+}
+
+func TestAddressLeadsToAnotherCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		blue, green := startRows(t), startRows(t)
+		var to atomic.Pointer[pgconn.DialFunc]
+		lead := func(sim *simnode.Sim) { to.Store(leadingTo(sim.Dial, sim.Node(1).Addr())) }
+		lead(blue)
+		db, warned := moving(t, &to)
+		defer db.Close()
+		require.NoError(t, db.Ping())
+		time.Sleep(time.Second) // the prober keeps its connection from now on
+		refusedBeside(t, db, func() { lead(green) })
+		require.Equal(t, [2]int{1, 0}, [2]int{written(t, blue), written(t, green)})
+		require.Len(t, warned, 1)
+		require.Contains(t, <-warned, "on new connections")
+
+		// Once the prober's session has ended, the node is the other cluster, on all connections.
+		_, err := db.ExecContext(t.Context(), "select pg_terminate_backend(min(pid)) from pg_stat_activity where pid <> pg_backend_pid()")
+		require.NoError(t, err)
+		time.Sleep(time.Minute)
+		_, err = db.ExecContext(t.Context(), "insert into rows values (3)")
+		require.NoError(t, err)
+		require.Equal(t, [2]int{1, 1}, [2]int{written(t, blue), written(t, green)})
+		require.Contains(t, <-warned, "now belongs to cluster")
+	})
+}
+
+func TestAddressLeadsToAnotherServer(t *testing.T) {
+	t.Parallel()
+	var to atomic.Pointer[pgconn.DialFunc]
+	lead := func(s *pgtest.Server) { to.Store(leadingTo(new(net.Dialer).DialContext, s.Addr())) }
+	blue, green := pgtest.Start(t, pgtest.Options{}), pgtest.Start(t, pgtest.Options{})
+	for _, s := range []*pgtest.Server{blue, green} {
+		drivertest.Control(t, s, "create table rows (id int)")
+	}
+	// Both are copies of one template.
+	drivertest.Control(t, green, "alter function pg_control_system rename to control")
+	drivertest.Control(t, green, "create function pg_catalog.pg_control_system(out system_identifier int8) language sql as 'select 7'")
+	lead(blue)
+	db, _ := moving(t, &to)
+	drivertest.Probed(t, db, 3)
+	refusedBeside(t, db, func() { lead(green) })
+	require.Equal(t, "0", drivertest.Control(t, green, "select count(*) from rows"))
+}
