@@ -55,11 +55,25 @@ func complete(pairs []pair) (*entry, error) {
 	if e.tls, err = takeTLSVersions(e.all.RuntimeParams); err != nil {
 		return nil, err
 	}
+	if err := checkNegotiation(e.all); err != nil {
+		return nil, err
+	}
 	if len(e.pairs) != added {
 		e.all, err = parse(e.pairs)
 	}
 	e.clean(e.all)
 	return e, err
+}
+
+// checkNegotiation refuses what libpq refuses and pgx ignores.
+func checkNegotiation(config *pgx.ConnConfig) error {
+	switch how := config.SSLNegotiation; {
+	case how != "" && how != "postgres" && how != "direct":
+		return errors.New("dsn: sslnegotiation must be postgres or direct")
+	case how == "direct" && config.TLSConfig == nil && !strings.HasPrefix(config.Host, "/"):
+		return errors.New("dsn: sslnegotiation=direct needs sslmode=require, verify-ca or verify-full")
+	}
+	return nil
 }
 
 // fallbackName is libpq's key for an application name that counts only if there is no
