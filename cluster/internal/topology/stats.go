@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/anywriter/anywriter/cluster/internal/histogram"
@@ -98,9 +99,11 @@ func (n *Node) stats(r health.Report) NodeStats {
 	s.Version, s.Zone = valueOf(n.version.Load()), valueOf(n.zone.Load())
 	v := n.topology.view.Load()
 	s.GetsWrites, s.GetsReads = n.preferredIn(v.writes), n.preferredIn(v.reads)
-	if s.Err = valueOf(n.denied.Load()); s.Err == nil && !r.State.Serving() {
-		s.Err = valueOf(n.lastError.Load())
+	denied := n.denied.Load()
+	if !r.State.Serving() && (denied == nil || denied == n.topology.fatal.Load()) { // that is about other nodes
+		denied = cmp.Or(n.lastError.Load(), denied)
 	}
+	s.Err = valueOf(denied)
 	return s
 }
 

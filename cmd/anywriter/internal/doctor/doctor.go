@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -89,6 +90,8 @@ func (e *examination) whole(r status.Report) []Finding {
 	switch {
 	case len(r.Writes) > 0:
 		out = append(out, Finding{Level: OK, What: fmt.Sprintf("Writes can go to %d of %d nodes, reads to %d.", len(r.Writes), len(r.Nodes), len(r.Reads))})
+	case slices.ContainsFunc(r.Nodes, func(n status.Node) bool { return errors.As(n.Stats.Err, new(*cluster.FenceError)) }):
+		out = append(out, problem("No node gets writes.", "Solve the problem of the commit fence above."))
 	case len(r.Reads) > 0:
 		out = append(out, problem(fmt.Sprintf("No node takes writes. Reads can go to %d of %d nodes.", len(r.Reads), len(r.Nodes)),
 			"If the program writes, bring a writer back or add it to the list, or promote a standby."))

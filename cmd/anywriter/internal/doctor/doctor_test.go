@@ -88,7 +88,7 @@ func TestClusterProblems(t *testing.T) {
 		{"Problems: 0. Warnings: 0.", "&max_conns_per_node=4", func(*simnode.Sim) {}},
 		{"may open 201 connections", "&max_conns_per_node=200", func(*simnode.Sim) {}},
 		{"(?s)can't be discovered.*Problems: 1", "&discover=sql&discover_query=select%20absent", func(*simnode.Sim) {}},
-		{"anywriter fence install", "&commit_fence=table", func(*simnode.Sim) {}},
+		{"(?s)anywriter fence install.*problem of the commit fence", "&commit_fence=table", func(*simnode.Sim) {}},
 		{"(?s)says nothing.*2 of 3 nodes.*Problems: 1", "", func(s *simnode.Sim) { s.Node(2).Freeze() }},
 		{"Reads can go to 3 of 3 nodes.\n.*If the program writes", "&read_from=any", func(s *simnode.Sim) {
 			for _, n := range s.Nodes() {
@@ -121,8 +121,12 @@ func TestNodesOfTwoClusters(t *testing.T) {
 			sims[addr] = sim
 		}
 		dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
+			if sims[addr] == nil {
+				return nil, syscall.ECONNREFUSED
+			}
 			return sims[addr].Dial(ctx, network, sims[addr].Node(1).Addr())
 		}
-		require.Contains(t, diagnose(t, dial, "postgres://postgres@a:5432,b:5432/postgres?sslmode=disable"), "different clusters")
+		require.Regexp(t, "(?s)different clusters.*node c:5432.*Nothing listens",
+			diagnose(t, dial, "postgres://postgres@a:5432,b:5432,c:5432/postgres?sslmode=disable"))
 	})
 }
