@@ -78,8 +78,8 @@ func (c *conn) asked(ctx context.Context) bool {
 
 var (
 	errAnswered    = errors.New("anywriter: no transaction was begun: FromDB, Explain, RunTx or WithPgx has asked for the driver behind a wrapper")
-	errUnreachable = errors.New("this wasn't opened with the anywriter driver, or a wrapper hides that; in that case " +
-		"make a connector with driver.NewConnector and call its method Cluster before it is wrapped")
+	errUnreachable = errors.New("this wasn't opened with the anywriter driver, or a wrapper hides that; a wrapper has to pass on the " +
+		"context of Ping or BeginTx. In place of FromDB, make a connector with driver.NewConnector and call its method Cluster before it is wrapped")
 )
 
 // WithPgx calls f with the server connection of a *sql.Conn, for what database/sql

@@ -69,7 +69,7 @@ func (r Reason) String() string {
 	names := [...]string{
 		"none", "probe late", "frozen", "connection refused", "connection reset",
 		"probe failed", "not ready", "draining", "breaker open", "recovered",
-		"busy, probes queue there", "ends new sessions", "its pooler has no server for it",
+		"busy, probes queue there", "ends new sessions", "a pooler without a server",
 	}
 	if int(r) < len(names) {
 		return names[r]

@@ -203,7 +203,7 @@ func TestNames(t *testing.T) {
 		{EventRampEnd.String(), "RampEnd"},
 		{EventRole.String(), "Role"},
 		{EventNoServer.String(), "NoServer"},
-		{ReasonNoServer.String(), "its pooler has no server for it"},
+		{ReasonNoServer.String(), "a pooler without a server"},
 		{Busy.String(), "Busy"},
 		{LivenessLost.String(), "Lost"},
 		{Liveness(99).String(), "Unknown"},

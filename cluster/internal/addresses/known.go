@@ -123,9 +123,8 @@ func conflict(known map[string]*address) *Conflict {
 }
 
 var (
-	errOld     = errors.New("another server of the name has been promoted in its place, or belongs to another cluster")
-	errLesser  = errors.New("the server takes no writes, and another one of the name does")
-	errUnasked = errors.New("another server of the name is asked first what it is")
+	errOld    = errors.New("another server of the name has been promoted in its place, or belongs to another cluster")
+	errLesser = errors.New("the server takes no writes, and another one of the name does")
 )
 
 // unfit returns why sessions on the server mustn't be used, given what is known of the

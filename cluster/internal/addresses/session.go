@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/cluster/internal/errtext"
 	"github.com/anywriter/anywriter/cluster/internal/socket"
 )
 
@@ -84,7 +85,7 @@ func (n *Name) admit(name string, said server, conn *pgconn.PgConn) error {
 		return err
 	}
 	if said.early(n.known, time.Now()) {
-		return errUnasked
+		return errtext.ErrPostponed
 	}
 	conn.CustomData()[sessionKey] = &Session{server: said, judged: n.changes.Load()}
 	return nil

@@ -22,13 +22,21 @@ func Text(err error) string {
 		attempts = all.Unwrap()
 	}
 	var reasons []string
-	for _, attempt := range attempts {
-		if reason := reasonOf(attempt); !slices.Contains(reasons, reason) {
+	for i, attempt := range attempts {
+		if errors.Is(attempt, ErrPostponed) && len(attempts) > i+1 {
+			continue
+		}
+		// pgx names its hook, and has no cause for a protocol that is too old.
+		reason := strings.TrimSuffix(strings.TrimPrefix(reasonOf(attempt), "ValidateConnect failed: "), ": %!w(<nil>)")
+		if !slices.Contains(reasons, reason) {
 			reasons = append(reasons, reason)
 		}
 	}
 	return strings.Replace(text, connect.Error(), strings.Join(reasons, "; "), 1)
 }
+
+// ErrPostponed ends a login that has to wait for another one. Text leaves it out if that follows.
+var ErrPostponed = errors.New("another server of the name has to answer first")
 
 // reasonOf returns why an attempt has failed: what the server said, or else pgx's reason
 // without the address.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/x509"
 	"database/sql"
+	"errors"
 	"net"
 	"strings"
 	"testing"
@@ -23,7 +24,8 @@ func TestDenialsAreReportedAtOnce(t *testing.T) {
 	server := pgtest.Start(t, pgtest.Options{})
 	plain := server.DSN()
 	secure, _, _ := drivertest.StartTLS(t)
-	bouncer := server.Bouncer(t, pgtest.BouncerOptions{})
+	bouncer := server.Bouncer(t, pgtest.BouncerOptions{Users: []string{"barred"}})
+	drivertest.Control(t, server, "create role barred nologin")
 	untrusted := strings.Replace(secure.DSN(), "sslmode=disable", "sslmode=verify-full", 1)
 	other := func(dsn string) string { return strings.Replace(dsn, "/postgres?", "/absent?", 1) }
 	http, err := net.Listen("tcp", "127.0.0.1:0")
@@ -43,17 +45,21 @@ func TestDenialsAreReportedAtOnce(t *testing.T) {
 	for name, c := range map[string]struct {
 		dsn, want, code string
 	}{
-		"wrong database":              {other(plain), `database "absent" does not exist`, "3D000"},
-		"wrong parameter":             {plain + "&options=-c%20wrong_parameter%3D1", `unrecognized configuration parameter "wrong_parameter"`, "42704"},
-		"wrong value":                 {plain + "&statement_timeout=soon", "invalid value", "22023"},
-		"parameter of the server":     {plain + "&options=-c%20max_connections%3D3", "cannot be changed", "55P02"},
-		"untrusted certificate":       {untrusted, "certificate", ""},
-		"no TLS":                      {strings.Replace(plain, "sslmode=disable", "sslmode=require", 1), "refused TLS", ""},
-		"name that doesn't exist":     {"postgres://u@absent.invalid:1/db?sslmode=disable", "absent.invalid", ""},
-		"not a PostgreSQL server":     {"postgres://u@" + http.Addr().String() + "/db?sslmode=disable", http.Addr().String(), ""},
-		"PgBouncer: wrong parameter":  {bouncer.DSN() + "&statement_timeout=5000", "unsupported startup parameter", "08P01"},
-		"PgBouncer: unknown user":     {strings.Replace(bouncer.DSN(), "postgres@", "absent@", 1), "authentication failed", "08P01"},
-		"PgBouncer: another database": {other(bouncer.DSN()), `database "absent" does not exist`, "08P01"},
+		"wrong database":                {other(plain), `database "absent" does not exist`, "3D000"},
+		"wrong parameter":               {plain + "&options=-c%20wrong_parameter%3D1", `unrecognized configuration parameter "wrong_parameter"`, "42704"},
+		"wrong value":                   {plain + "&statement_timeout=soon", "invalid value", "22023"},
+		"parameter of the server":       {plain + "&options=-c%20max_connections%3D3", "cannot be changed", "55P02"},
+		"untrusted certificate":         {untrusted, "certificate", ""},
+		"no TLS":                        {strings.Replace(plain, "sslmode=disable", "sslmode=require", 1), "refused TLS", ""},
+		"name that doesn't exist":       {"postgres://u@absent.invalid:1/db?sslmode=disable", "absent.invalid", ""},
+		"not a PostgreSQL server":       {"postgres://u@" + http.Addr().String() + "/db?sslmode=disable", http.Addr().String(), ""},
+		"PgBouncer: wrong parameter":    {bouncer.DSN() + "&statement_timeout=5000", "unsupported startup parameter", "08P01"},
+		"PgBouncer: unknown user":       {strings.Replace(bouncer.DSN(), "postgres@", "absent@", 1), "authentication failed", "08P01"},
+		"PgBouncer: role without LOGIN": {strings.Replace(bouncer.DSN(), "postgres@", "barred@", 1), "not permitted to log in", "08P01"},
+		"PgBouncer: closed database":    {strings.Replace(bouncer.DSN(), "/postgres?", "/template0?", 1), "not currently accepting", "08P01"},
+		"PgBouncer: wrong value":        {bouncer.DSN() + "&timezone=Mars", "invalid server parameter", "08P01"},
+		"PgBouncer: newer protocol":     {bouncer.DSN() + "&max_protocol_version=3.2", "bad packet header", "08P01"},
+		"PgBouncer: another database":   {other(bouncer.DSN()), `database "absent" does not exist`, "08P01"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			db := drivertest.OpenWith(t, c.dsn, withoutNames)
@@ -65,8 +71,8 @@ func TestDenialsAreReportedAtOnce(t *testing.T) {
 			require.NotErrorIs(t, err, driver.ErrNoNode)
 			require.ErrorContains(t, err, c.want)
 			require.Equal(t, driver.NotSent, driver.OutcomeOf(err))
-			var connect *pgconn.ConnectError
-			require.ErrorAs(t, err, &connect)
+			loggedIn := name == "PgBouncer: wrong value" // it passes settings on with the first statement
+			require.Equal(t, !loggedIn, errors.As(err, new(*pgconn.ConnectError)))
 			if c.code != "" {
 				var server *pgconn.PgError
 				require.ErrorAs(t, err, &server)

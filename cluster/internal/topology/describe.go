@@ -40,10 +40,13 @@ func (n *Node) describe() string {
 	} else if report.State == health.Unknown {
 		s += "; " + n.prober.silence()
 	}
+	if n.config.SSLNegotiation == "direct" && n.version.Load() == nil && report.Reason == health.ReasonReset {
+		s += "; sslnegotiation=direct needs PostgreSQL 17 or newer"
+	}
 	if err := n.dials.Unanswered(n.topology.clock.Nanos()); err != nil {
 		s += "; " + err.Error()
 	}
-	if most := n.topology.settings.MaxConnsPerNode; n.pool.Stat().Lent >= most {
+	if most := n.topology.settings.MaxConnsPerNode; max(n.pool.Stat().Lent, n.topology.gate.InUse(n.index)) >= most {
 		s += fmt.Sprintf("; all %d connections are in use", most)
 	}
 	return s

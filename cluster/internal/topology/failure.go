@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -72,12 +73,12 @@ func isDenial(err error) bool {
 	facts, pgErr := pgerr.Facts(err)
 	var connect *pgconn.ConnectError
 	switch connecting := errors.As(err, &connect); {
+	case facts.Code == "08P01": // a pooler may refuse after the login, when it has asked its server
+		return isPoolerDenial(facts.Message)
 	case !connecting:
 		return pgErr != nil && (strings.HasPrefix(facts.Code, "28") || facts.Code == "3D000" || facts.Code == "42501")
 	case pgErr == nil:
 		return isMisfit(err)
-	case facts.Code == "08P01":
-		return isPoolerDenial(facts.Message)
 	}
 	facts.Phase = sqlstate.PhaseConnect
 	kind := sqlstate.Classify(facts).Kind
@@ -95,13 +96,16 @@ func isPoolerDenial(message string) bool {
 		"unsupported startup parameter", "no such database", "no such user", "no username supplied",
 		"ssl required", "tls connection required", "tls client certificate required", "unix socket login rejected",
 		"password authentication failed", "no pg_hba.conf entry", "permission denied", "unrecognized configuration parameter",
+		"invalid server parameter", "invalid value for parameter", "bad packet header", // the last is a newer protocol
 	} {
 		if strings.HasPrefix(message, denial) {
 			return true
 		}
 	}
-	return strings.HasSuffix(message, "\" authentication failed") || // the method stands before it
-		strings.HasSuffix(message, "\" does not exist") // a database, or a role
+	// Before these stands the name of a method, a database or a role.
+	return slices.ContainsFunc([]string{
+		"authentication failed", "does not exist", "is not permitted to log in", "is not currently accepting connections",
+	}, func(denial string) bool { return strings.HasSuffix(message, `" `+denial) })
 }
 
 // isMisfit reports whether a dial has failed neither by an error of the server nor by
