@@ -5,6 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/simnode"
@@ -73,4 +74,32 @@ func TestSignalsToASession(t *testing.T) {
 			require.Equal(t, want, sqlState(<-done))
 		})
 	}
+}
+
+// Optimistic locking by xmin: each node shows the same value, and of two updates that name it
+// only one finds the row.
+func TestXminAcrossNodes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const version = "select xmin::text::int from doc where id = 1"
+		sim := start(t, simnode.Config{InMemory: true})
+		first, second := connect(t, sim, 1), connect(t, sim, 1)
+		exec(t, first, "create table doc (id int primary key, v int); insert into doc values (1, 0)")
+		read := ask(t, connect(t, sim, 2), version)
+		update := fmt.Sprintf("update doc set v = v + 1 where xmin = %d returning xmin::text::int", read)
+
+		exec(t, first, "begin")
+		written, updated := ask(t, first, update), make(chan int64, 1)
+		go func() { // ends with the statement
+			tag, err := second.Exec(t.Context(), update)
+			assert.NoError(t, err)
+			updated <- tag.RowsAffected()
+		}()
+		synctest.Wait()
+		exec(t, first, "commit")
+		require.Zero(t, <-updated, "the row that it waited for has another xmin")
+		require.Greater(t, written, read)
+		for node := 1; node <= 3; node++ {
+			require.Equal(t, written, ask(t, connect(t, sim, node), version))
+		}
+	})
 }

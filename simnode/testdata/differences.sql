@@ -142,8 +142,20 @@ create table wide as select generate_series(1, 900) n; create index wide_n on wi
 -- its plan uses that index, and plans are the simulator's own.
 do $$ declare c cursor for select from wide where n = 1; begin open c; drop index wide_n; move c; assert found; end $$
 
--- Differs: ctid is a hash of the row's key, so its order isn't that of insertion.
-select array_agg(n order by ctid) from wide
+create table keyed as table wide; alter table keyed add primary key (n)
+
+-- Differs: ctid is a hash of a primary key, so its order isn't that of insertion.
+select array_agg(n order by ctid) from keyed
+
+create table versions as select xmin as x from keyed where n = 1; create index on keyed (n)
+
+-- Differs: CREATE INDEX and most forms of ALTER TABLE write the rows anew, which changes xmin.
+select count(*) from keyed, versions where keyed.xmin = x
+
+insert into keyed values (1) on conflict (n) do update set n = 1
+
+-- Differs: rows keep no trace of locks, so xmax is 0 outside the RETURNING of an upsert.
+select count(*) from keyed where xmax = 0
 
 -- Differs: storage parameters have no effect without pages. They are recorded but not checked.
 alter table wide set (fillfactor = 1)

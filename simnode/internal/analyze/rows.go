@@ -75,6 +75,20 @@ func (s *scope) heirColumn(r *tree.Rel, c *ast.ColumnRef, rel, up int) (x tree.E
 	return &tree.Column{T: types.OidOID, TypMod: types.NoTypmod, Rel: rel, Attr: last, Up: up, At: c.Position()}, err
 }
 
+// partColumn makes the query of a partition carry a system column of the table that has its rows,
+// and returns c as a reference to that.
+func partColumn(r *tree.Rel, c *tree.Column) *tree.Column {
+	out := tree.OutputColumn{Name: tree.SystemName(c.Attr), Type: c.T, TypMod: types.NoTypmod, TableOID: r.View.OID, Attr: int16(c.Attr)}
+	at := slices.Index(r.Columns, out)
+	if at < 0 {
+		at = len(r.Columns)
+		r.Columns, r.Query.Columns = append(r.Columns, out), append(r.Query.Columns, out)
+		r.Query.Targets = append(r.Query.Targets, &tree.Column{T: c.T, TypMod: types.NoTypmod, Attr: c.Attr})
+	}
+	c.Attr = at
+	return c
+}
+
 // sample is the condition of TABLESAMPLE. There are no pages, so SYSTEM draws rows as BERNOULLI does.
 func (s *scope) sample(percent ast.Expr, rel int) (tree.Expr, error) {
 	args, err := s.with("TABLESAMPLE", nil).exprs([]ast.Expr{percent, &ast.Func{Schema: catalog.SchemaCatalog, Name: "random"}})

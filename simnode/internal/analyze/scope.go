@@ -257,6 +257,11 @@ func (s *scope) systemColumn(c *ast.ColumnRef) (tree.Expr, error) {
 				return nil, sqlerr.New("42702", "column reference \"%s\" is ambiguous", c.Name).At(c.Position())
 			}
 			found = &tree.Column{T: column.T, TypMod: types.NoTypmod, Rel: it.rel, Attr: column.Attr, Up: up, At: c.Position()}
+			if r := level.query.Rels[it.rel]; r.View != nil && column.Attr != tree.TableOID {
+				found = partColumn(r, found.(*tree.Column))
+			} else if column.Attr == tree.XMin && it.oid < catalog.FirstUserOID {
+				column.Absent = true
+			}
 			if column.Attr == tree.TableOID {
 				row := &tree.Column{T: types.TID, TypMod: types.NoTypmod, Rel: it.rel, Attr: tree.CTID, Up: up, At: c.Position()}
 				parts, err := s.partOIDs(it, up)

@@ -225,6 +225,8 @@ type Backend interface {
 	// TransactionNumber numbers the transaction, in the order in which the cluster's transactions
 	// ask for it. Without assign it is 0 for one that has no number and has written nothing.
 	TransactionNumber(assign bool) uint64
+	// TransactionAt returns the number of the transaction that has committed at an LSN.
+	TransactionAt(lsn uint64) uint64
 	// TransactionSnapshot says which numbers have ended for the running statement.
 	TransactionSnapshot() sysid.Snapshot
 	// TransactionStatus is pg_xact_status, "" for a number that isn't given out yet.

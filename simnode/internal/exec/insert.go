@@ -227,7 +227,7 @@ func (in *insertion) resolve(v *mvcc.UniqueViolation, row types.Row) (done, agai
 			existing = locked.Row
 		}
 	}
-	in.Rows[0], in.Rows[1] = existing, row
+	in.Keys[0], in.Rows[0], in.Rows[1] = v.Key, existing, row
 	ok, err := operator.Test(in.conflict.where, in.Frame)
 	if err != nil || !ok {
 		return false, false, err
@@ -252,7 +252,7 @@ func (in *insertion) resolve(v *mvcc.UniqueViolation, row types.Row) (done, agai
 	if err := in.updates.after(existing, next); err != nil {
 		return false, false, err
 	}
-	in.Keys[0], in.Replaced = v.Key, true
+	in.Replaced = true
 	return true, false, give(in.Frame, in.returning, next, in.emit)
 }
 

@@ -34,6 +34,32 @@ func (t *Txn) Get(table *catalog.Table, key message.Key) (types.Row, bool) {
 	return v.row(table), true
 }
 
+// WrittenAt returns the LSN of the commit that wrote a row which the transaction has read,
+// locked or written under key. It is 0 if the transaction wrote the row itself.
+func (t *Txn) WrittenAt(key message.Key, row types.Row) message.LSN {
+	place, _, _, _ := index.Split(key)
+	own, td := t.ownRowOf(place, key), t.store.table(place)
+	if td == nil || own != nil && sameSlice(own.latest().row, row) {
+		return 0
+	}
+	entry := td.find(key)
+	if entry == nil {
+		return 0
+	}
+	// After a wait for its lock, the row may be newer than the snapshot.
+	for v := entry.newest.Load(); v != nil; v = v.older.Load() {
+		if decoded := v.decoded.Load(); decoded != nil && sameSlice(*decoded, row) {
+			return v.since()
+		}
+	}
+	if v := entry.at(t.snapshot); v != nil && own == nil {
+		return v.since()
+	}
+	return 0
+}
+
+func sameSlice(a, b types.Row) bool { return len(a) > 0 && len(b) > 0 && &a[0] == &b[0] }
+
 // Scan gives every row that the running command sees, in the order of the row keys
 // (reverse: downwards). The loop may write to the table and may be broken off.
 func (t *Txn) Scan(table *catalog.Table, reverse bool) iter.Seq2[message.Key, types.Row] {

@@ -4,11 +4,13 @@ import (
 	"context"
 	"encoding/binary"
 	"maps"
+	"hash/fnv"
 	"math/bits"
 	"sync"
 	"sync/atomic"
 
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/index"
 	"github.com/anywriter/anywriter/simnode/internal/lock"
 	"github.com/anywriter/anywriter/simnode/internal/message"
 	"github.com/anywriter/anywriter/simnode/internal/notify"
@@ -168,6 +170,22 @@ func (s *Store) appendRowID(id []byte) []byte {
 	}
 	id = binary.AppendUvarint(binary.AppendUvarint(id, uint64(who.node)), uint64(who.inc))
 	return binary.BigEndian.AppendUint32(id, s.rowIDs.Add(1))
+}
+
+// Address returns 48 bits that tell the row with a key from the others of its table, for ctid.
+// Without a primary key they ascend in the order of one node's insertions. Of a primary key
+// they are a hash.
+func Address(key message.Key) uint64 {
+	place, ix, tuple, _ := index.Split(key)
+	if id := []byte(tuple); ix == place && len(id) > 0 { // see appendRowID
+		id = id[1+id[0]:]
+		node, size := binary.Uvarint(id)
+		inc, _ := binary.Uvarint(id[size:])
+		return uint64(binary.BigEndian.Uint32(id[len(id)-4:]))<<16 | (inc<<5|node)&0xffff
+	}
+	h := fnv.New64a()
+	_, _ = h.Write([]byte(key))
+	return h.Sum64()>>16 | 1
 }
 
 // Notices is where the notifications of applied records go.

@@ -30,8 +30,8 @@ func (v *version) row(table *catalog.Table) types.Row {
 		return *row
 	}
 	row := decodeRow(table, v.encoded)
-	v.decoded.Store(&row)
-	return row
+	v.decoded.CompareAndSwap(nil, &row) // all readers get one slice, by which WrittenAt knows v
+	return *v.decoded.Load()
 }
 
 func decodeRow(table *catalog.Table, encoded []byte) types.Row {

@@ -2,12 +2,12 @@ package operator
 
 import (
 	"context"
-	"hash/fnv"
 
 	"github.com/anywriter/anywriter/simnode/internal/builtin"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/message"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/sysid"
 	"github.com/anywriter/anywriter/simnode/internal/tree"
 	"github.com/anywriter/anywriter/simnode/internal/types"
@@ -155,19 +155,32 @@ func EvalRow(es []Eval, f *Frame) (types.Row, error) {
 // of the row, and so stays the same when the row changes; xmax tells whether ON CONFLICT has
 // replaced a row, and is otherwise 0.
 func (c *Compiler) systemColumn(e *tree.Column) Eval {
-	rel, up, place := e.Rel, e.Up, e.Attr == tree.CTID
+	rel, up, attr := e.Rel, e.Up, e.Attr
 	return func(f *Frame) (types.Datum, error) {
 		f = f.up(up)
 		switch {
 		case f.Rows[rel] == nil:
 			return nil, nil
-		case place:
-			h := fnv.New64a()
-			_, _ = h.Write([]byte(f.Keys[rel]))
-			return sysid.ID{OID: types.TID, Number: h.Sum64()>>16 | 1}, nil
+		case attr == tree.CTID:
+			return sysid.ID{OID: types.TID, Number: mvcc.Address(f.Keys[rel])}, nil
+		case attr == tree.XMin:
+			return f.writer(f.Tx.WrittenAt(f.Keys[rel], f.Rows[rel]))
 		case f.Replaced && rel == 0:
 			return sysid.ID{OID: types.XID, Number: uint64(uint32(f.Tx.Snapshot()) | 1)}, nil
 		}
 		return sysid.ID{OID: types.XID}, nil
 	}
+}
+
+// writer returns the number of the transaction that has committed at lsn, or for 0 that of the
+// running one.
+func (r *Run) writer(lsn message.LSN) (types.Datum, error) {
+	backend := r.Session.Backend
+	switch {
+	case backend == nil:
+		return nil, sqlerr.Unsupported("system column xmin here")
+	case lsn == 0:
+		return sysid.ID{OID: types.XID, Number: backend.TransactionNumber(true)}, nil
+	}
+	return sysid.ID{OID: types.XID, Number: backend.TransactionAt(uint64(lsn))}, nil
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/lock"
+	"github.com/anywriter/anywriter/simnode/internal/message"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/sysid"
@@ -34,11 +35,14 @@ func (s backend) TransactionNumber(assign bool) uint64 {
 	n := &s.tx.numbering
 	if n.number == 0 && (assign || s.data().HasWrites()) {
 		n.of = s.data()
-		n.number = s.cfg.Ledger.Begin(n.of)
+		n.number = s.cfg.Ledger.Begin(n.of, s.cfg.Node.Applied())
 		s.numbered(n.number)
 	}
 	return n.number
 }
+
+// TransactionAt implements builtin.Backend.
+func (s backend) TransactionAt(lsn uint64) uint64 { return s.cfg.Ledger.Writer(message.LSN(lsn)) }
 
 // TransactionSnapshot implements builtin.Backend.
 func (s backend) TransactionSnapshot() sysid.Snapshot {

@@ -6,6 +6,7 @@ import "github.com/anywriter/anywriter/simnode/internal/types"
 // Column.Attr.
 const (
 	CTID     = -1
+	XMin     = -2
 	XMax     = -4
 	TableOID = -6
 )
@@ -20,7 +21,7 @@ type SystemColumn struct {
 // SystemColumns are all, by name.
 var SystemColumns = map[string]SystemColumn{
 	"ctid":     {Attr: CTID, T: types.TID},
-	"xmin":     {Attr: -2, T: types.XID, Absent: true},
+	"xmin":     {Attr: XMin, T: types.XID},
 	"cmin":     {Attr: -3, T: types.CID, Absent: true},
 	"xmax":     {Attr: XMax, T: types.XID},
 	"cmax":     {Attr: -5, T: types.CID, Absent: true},

@@ -23,18 +23,14 @@ type Ledger struct {
 	aborted  []bool                  // by number, from First
 	running  map[any]uint64          // by what their sessions call them
 	proposed map[message.TxID]uint64 // the log decides these
-	commits  []commit                // by LSN
+	records  []uint64                // the numbers of the log's records, from LSN 1
 }
 
-type commit struct {
-	number uint64
-	lsn    message.LSN
-}
-
-// Begin numbers a transaction. tx stands for it until End.
-func (l *Ledger) Begin(tx any) uint64 {
+// Begin numbers a transaction on a node that has applied lsn. tx stands for it until End.
+func (l *Ledger) Begin(tx any, lsn message.LSN) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.catchUp(lsn)
 	if l.running == nil {
 		l.running, l.proposed = map[any]uint64{}, map[message.TxID]uint64{}
 	}
@@ -45,6 +41,23 @@ func (l *Ledger) Begin(tx any) uint64 {
 }
 
 func (l *Ledger) next() uint64 { return First + uint64(len(l.aborted)) }
+
+// catchUp numbers the records up to lsn, which some node has applied, whose transactions have
+// not asked for a number.
+func (l *Ledger) catchUp(lsn message.LSN) {
+	for message.LSN(len(l.records)) < lsn {
+		l.records = append(l.records, l.next())
+		l.aborted = append(l.aborted, false)
+	}
+}
+
+// Writer returns the number of the transaction whose record is at lsn. A node must have applied it.
+func (l *Ledger) Writer(lsn message.LSN) uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.catchUp(lsn)
+	return l.records[lsn-1]
+}
 
 // End takes in the outcome of a transaction, unless it was proposed.
 func (l *Ledger) End(tx any, committed bool) {
@@ -82,7 +95,8 @@ func (l *Ledger) Decide(txid message.TxID, lsn message.LSN) {
 		delete(l.proposed, txid)
 		l.open.Add(-1)
 		if l.aborted[n-First] = lsn == 0; lsn > 0 {
-			l.commits = append(l.commits, commit{n, lsn})
+			l.catchUp(lsn - 1)
+			l.records = append(l.records, n)
 		}
 	}
 }
@@ -103,9 +117,8 @@ func (l *Ledger) Fence(node message.NodeID, inc message.Incarnation) {
 // unfinished lists, in order, the transactions that have not ended for a reader at lsn.
 func (l *Ledger) unfinished(lsn message.LSN) []uint64 {
 	list := slices.AppendSeq(slices.Collect(maps.Values(l.running)), maps.Values(l.proposed))
-	for i := len(l.commits) - 1; i >= 0 && l.commits[i].lsn > lsn; i-- {
-		list = append(list, l.commits[i].number)
-	}
+	l.catchUp(lsn)
+	list = append(list, l.records[lsn:]...)
 	slices.Sort(list)
 	return list
 }
@@ -115,8 +128,8 @@ func (l *Ledger) unfinished(lsn message.LSN) []uint64 {
 func (l *Ledger) Snapshot(lsn message.LSN, own uint64) sysid.Snapshot {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s := sysid.Snapshot{Min: l.next(), Max: l.next()}
 	list := l.unfinished(lsn)
+	s := sysid.Snapshot{Min: l.next(), Max: l.next()}
 	for _, n := range slices.Backward(list) {
 		if s.Min = n; n == s.Max-1 {
 			s.Max = n

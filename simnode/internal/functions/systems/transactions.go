@@ -1,12 +1,15 @@
 package systems
 
 import (
+	"cmp"
 	"iter"
+	"math"
 
 	"github.com/anywriter/anywriter/simnode/internal/builtin"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/sysid"
 	"github.com/anywriter/anywriter/simnode/internal/types"
+	"github.com/anywriter/anywriter/simnode/internal/xact"
 )
 
 // transactions are the functions of transactions' numbers, as bigint or as xid8, and those
@@ -36,6 +39,7 @@ func transactions() map[string]builtin.Code {
 			s.OID = result
 			return s, nil
 		}),
+		"xid_age": ofBackend(transactionAge),
 		"pg_snapshot_xmin": snapshotEnd(func(s sysid.Snapshot) uint64 { return s.Min }),
 		"pg_snapshot_xmax": snapshotEnd(func(s sysid.Snapshot) uint64 { return s.Max }),
 		"pg_snapshot_xip":  {Bind: snapshotRunning},
@@ -84,6 +88,15 @@ func transactionStatus(b builtin.Backend, _ types.OID, args []types.Datum) (type
 		return status, nil
 	}
 	return nil, sqlerr.New("22023", "transaction ID %d is in the future", n)
+}
+
+// transactionAge counts the transactions since one. The special numbers are older than all.
+func transactionAge(b builtin.Backend, _ types.OID, args []types.Datum) (types.Datum, error) {
+	n := numberIn(args[0])
+	if n < xact.First {
+		return int32(math.MaxInt32), nil
+	}
+	return int32(cmp.Or(b.TransactionNumber(false), b.TransactionSnapshot().Max) - n), nil
 }
 
 func snapshotEnd(end func(sysid.Snapshot) uint64) builtin.Code {
