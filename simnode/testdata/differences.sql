@@ -87,12 +87,9 @@ select count(*) from pg_available_extension_versions where name = 'hstore'
 
 create table logged (n int); create procedure note() begin atomic insert into logged values (1); end
 
--- Differs: only queries can be written back as SQL, so pg_dump gives this body as a string, and
--- DROP doesn't know the tables that it changes.
+-- Differs: only queries can be written back as SQL, so pg_dump gives this body as a string, with
+-- the names that it was written with.
 select pg_get_function_sqlbody('note'::regproc)
-
--- Differs: an SQL-standard body is kept as text, so it doesn't follow a rename.
-alter table logged rename to journal; call note()
 
 create role guest; create role host; grant host to guest with admin option; grant usage on schema public to guest;
 create type hidden as enum (); revoke usage on type hidden from public; set role guest
@@ -173,8 +170,7 @@ create table system_user ()
 -- Differs: a full join can have any condition. PostgreSQL has no plan for one without an equality.
 select count(*) from checked a full join checked b on a.n < b.n
 
-create table named (x int); create view part_of as select (null::named).x; alter table named rename x to y;
-set datestyle = dmy; create function birthday() returns date return date '01/02/03'; reset datestyle
+create table named (x int); create view part_of as select (null::named).x; alter table named rename x to y
 
 -- Differs: stored SQL is text, and follows ALTER TYPE but not ALTER TABLE in the fields of a
 -- value of a table's row type.
@@ -192,9 +188,6 @@ select '½' < '10'
 -- Differs: a foreign key takes only values that the parent's type can hold exactly, so that the
 -- parent finds them again. char(n) loses the blanks at the end of a text.
 create table padded (c char(3) primary key, t text references padded); insert into padded values ('a', 'a ')
-
--- Differs: an SQL-standard body is text too, so its literals are read with the caller's settings.
-select birthday()
 
 -- Differs: the zone is checked before the value. PostgreSQL returns infinity whatever the zone is.
 select timestamp 'infinity' at time zone 'nowhere'

@@ -61,6 +61,7 @@ func Analyze(c Context, stmt ast.Statement, params []types.OID) (*tree.Statement
 	}
 	if c.Variables != nil {
 		params, used = nil, 0 // each is declared when it is found
+		a.frozen = c.Variables.Tables()
 	}
 	if err := a.declare(params, used); err != nil {
 		return nil, err
@@ -93,6 +94,8 @@ type analyzer struct {
 	// collects those of one that is made.
 	frozen []catalog.ViewTable
 	reads  *[]catalog.ViewTable
+	// former is the table that the statement writes to, as frozen knows it.
+	former former
 	// opened are the views that the statement writes through.
 	opened []*opening
 	// written is the table that INSERT, UPDATE or DELETE names. If it has row-level security,
@@ -185,7 +188,7 @@ func (a *analyzer) command(n ast.Node) (tree.Command, error) {
 
 // table looks a table up and notes that the statement depends on it.
 func (a *analyzer) table(n ast.TableName) (*catalog.Table, error) {
-	t, err := catalog.FindTable(a.Catalog, a.Path, n.Schema, n.Name)
+	t, err := a.findTable(n)
 	if err != nil {
 		return nil, sqlerr.Placed(err, n.Position())
 	}
@@ -210,6 +213,8 @@ func (a *analyzer) target(n ast.TableName, command viewCommand) (*catalog.Table,
 	case t.View != nil && t.View.Materialized:
 		return nil, a.noTarget(t, command)
 	}
+	a.noteTable(n, t)
+	a.former = a.formerly(n, t)
 	if a.guarded = t; n.Heir {
 		a.guarded = nil
 	}

@@ -65,7 +65,7 @@ func (s *scope) conflict(out *tree.Insert, n *ast.Insert) error {
 		return err
 	}
 	excluded.oid = 0
-	level.items = []*item{target, excluded}
+	level.items = []*item{s.former.item(target), s.former.item(excluded)}
 	if out.Conflict.Set, _, err = level.set(t, oneByOne(c.Set)); err != nil {
 		return err
 	}
@@ -104,27 +104,28 @@ type inference struct {
 
 // inferArbiters finds the unique indexes of the given keys.
 func (a *analyzer) inferArbiters(t *catalog.Table, c *ast.OnConflict) ([]int, error) {
-	want := inference{columns: make(map[int]bool)}
+	want, known := inference{columns: make(map[int]bool)}, a.former.described(t)
 	for _, n := range c.Keys {
 		if r, ok := n.Expr.(*ast.ColumnRef); ok {
 			n.Column, n.Expr = r.Name, nil
 		}
 		if n.Expr != nil {
-			x, _, err := OverTable(a.Context, n.Expr, t, InIndex)
+			x, _, err := OverTable(a.Context, n.Expr, known, InIndex)
 			if err != nil {
 				return nil, err
 			}
 			want.exprs = append(want.exprs, x)
 			continue
 		}
-		i, ok := t.Column(n.Column)
+		i, ok := known.Column(n.Column)
 		if !ok {
 			return nil, sqlerr.New("42703", "column \"%s\" does not exist", n.Column).At(n.Position())
 		}
 		want.columns[i] = true
+		a.noteWritten(t.Columns[i].Name)
 	}
 	if c.KeysWhere != nil {
-		x, _, err := ConditionOver(a.Context, c.KeysWhere, t, InPredicate, "WHERE")
+		x, _, err := ConditionOver(a.Context, c.KeysWhere, known, InPredicate, "WHERE")
 		if err != nil {
 			return nil, err
 		}

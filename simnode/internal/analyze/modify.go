@@ -1,6 +1,8 @@
 package analyze
 
 import (
+	"cmp"
+
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/privilege"
@@ -33,7 +35,7 @@ func (s *scope) insert(n *ast.Insert) (*tree.Insert, error) {
 		return nil, err
 	}
 	s.written = t
-	t, alias, part, err := s.partTarget(t, n.Alias)
+	t, alias, part, err := s.partTarget(t, cmp.Or(n.Alias, s.former.name))
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +103,7 @@ func (s *scope) returning(t *catalog.Table, alias string, ts []ast.Target) ([]tr
 	if err != nil {
 		return nil, nil, err
 	}
-	return level.returningList([]*item{it}, ts)
+	return level.returningList([]*item{s.former.item(it)}, ts)
 }
 
 func (s *scope) returningList(items []*item, ts []ast.Target) ([]tree.Expr, []tree.OutputColumn, error) {
@@ -159,6 +161,8 @@ func (a *analyzer) insertColumns(t *catalog.Table, names []ast.ColumnName) ([]in
 }
 
 func (a *analyzer) targetColumn(t *catalog.Table, n ast.ColumnName, command viewCommand) (int, error) {
+	n.Name = a.former.present(n.Name)
+	a.noteWritten(n.Name)
 	if o := a.openingOf(t); o != nil {
 		if i, ok := o.view.Column(n.Name); ok {
 			return o.target(i, command)
@@ -280,9 +284,10 @@ func (in *insertion) row(exprs []tree.Expr, places []ast.Expr, checkCount bool) 
 		need := in.needWrite("a")
 		for n, i := range columns[:min(len(exprs), len(columns))] {
 			if in.named != nil { // a view may have two names for a column
-				need.Use(in.named[n].Name)
+				need.Use(in.former.present(in.named[n].Name))
 			} else {
 				need.Use(t.Columns[i].Name)
+				in.noteWritten(t.Columns[i].Name)
 			}
 		}
 		in.asked = true

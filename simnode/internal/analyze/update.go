@@ -1,6 +1,8 @@
 package analyze
 
 import (
+	"cmp"
+
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
@@ -22,7 +24,7 @@ func (s *scope) found(
 		return nil, nil, err
 	}
 	s.written = t
-	t, alias, part, err := s.partTarget(t, alias)
+	t, alias, part, err := s.partTarget(t, cmp.Or(alias, s.former.name))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -41,7 +43,7 @@ func (s *scope) found(
 	if err := s.from(from); err != nil {
 		return nil, nil, err
 	}
-	if s.items, err = joined([]*item{it}, s.items); err != nil {
+	if s.items, err = joined([]*item{s.former.item(it)}, s.items); err != nil {
 		return nil, nil, err
 	}
 	if where != nil {
@@ -145,7 +147,7 @@ func (s *scope) set(t *catalog.Table, as []ast.Assignment) ([]tree.SetColumn, []
 			return nil, nil, err
 		}
 		c := &t.Columns[i]
-		need.Use(v.column.Name)
+		need.Use(s.former.present(v.column.Name))
 		if v.value != nil {
 			if err := onlyDefault(c); err != nil {
 				return nil, nil, err
@@ -266,7 +268,7 @@ func (s *scope) mergeStmt(n *ast.Merge) (*tree.Merge, error) {
 	if s.secured(t) || !n.Only && t.Heirs(s.Catalog) != nil {
 		return nil, sqlerr.Unsupported("MERGE with row-level security or inheritance")
 	}
-	into, err := s.targetItem(t, n.Alias)
+	into, err := s.targetItem(t, cmp.Or(n.Alias, s.former.name))
 	if err != nil {
 		return nil, err
 	}
@@ -275,7 +277,7 @@ func (s *scope) mergeStmt(n *ast.Merge) (*tree.Merge, error) {
 		return nil, err
 	}
 	source := s.items
-	both, err := joined([]*item{into}, source)
+	both, err := joined([]*item{s.former.item(into)}, source)
 	if err != nil {
 		return nil, sqlerr.New("42712", "name \"%s\" specified more than once", into.name).
 			WithDetail("The name is used both as MERGE target table and data source.")

@@ -164,7 +164,7 @@ func (s *scope) inlined(f *catalog.Function, call *tree.Call) tree.Expr {
 	a.slots, a.inlining = s.slots, append(slices.Clone(s.inlining), f)
 	a.Variables, a.Found = arguments{f, call.Args}, nil
 	if f.Atomic {
-		a.Path = f.Path
+		a.Path, a.frozen = f.Path, f.Tables
 	}
 	level := &scope{analyzer: a, query: &tree.Query{}, clause: "SELECT"}
 	x, err := level.expr(q.Targets[0].Expr)
@@ -241,6 +241,9 @@ func (a arguments) Find(names []string) (*Variable, error) {
 
 // Rows implements Variables.
 func (arguments) Rows(string) *Variable { return nil }
+
+// Tables implements Variables.
+func (a arguments) Tables() []catalog.ViewTable { return a.f.Tables }
 
 // Precedence implements Variables.
 func (arguments) Precedence() Precedence { return ColumnFirst }

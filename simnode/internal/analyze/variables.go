@@ -6,6 +6,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/builtin"
+	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/tree"
 	"github.com/anywriter/anywriter/simnode/internal/types"
@@ -38,6 +39,8 @@ type Variables interface {
 	// Rows finds a transition table: the parameter has its rows as []types.Row.
 	Rows(name string) *Variable
 	Precedence() Precedence
+	// Tables are the relations as an SQL-standard body knows them, nil for any other body.
+	Tables() []catalog.ViewTable
 }
 
 // variable makes a parameter of what a name means; nil if it is no variable.

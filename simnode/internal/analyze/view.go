@@ -36,12 +36,15 @@ func (a *analyzer) noteColumn(c *itemColumn) {
 	if c != nil && a.written != nil && a.written.RowSecurity {
 		a.consulted = append(a.consulted, c.value)
 	}
-	if a.reads == nil || c == nil || c.TableOID == 0 {
-		return
+	if a.reads != nil && c != nil {
+		a.noteRead(c.TableOID, c.Attr)
 	}
+}
+
+func (a *analyzer) noteRead(table uint32, number int16) {
 	for i := range *a.reads {
-		if r := &(*a.reads)[i]; r.OID == c.TableOID && !slices.Contains(r.Used, c.Attr) {
-			r.Used = append(r.Used, c.Attr)
+		if r := &(*a.reads)[i]; r.OID == table && !slices.Contains(r.Used, number) {
+			r.Used = append(r.Used, number)
 		}
 	}
 }
@@ -49,18 +52,18 @@ func (a *analyzer) noteColumn(c *itemColumn) {
 // frozenRel finds a relation that the view under way reads, with the columns and names that
 // it had when the view was made; nil if the name means another thing.
 func (s *scope) frozenRel(n ast.TableName) (*tree.Rel, error) {
-	i := slices.IndexFunc(s.frozen, func(r catalog.ViewTable) bool { return r.Schema == n.Schema && r.Name == n.Name })
-	if i < 0 {
+	known := s.frozenTable(n)
+	if known == nil {
 		return nil, nil
 	}
-	rel, ok := s.Catalog.RelationByOID(s.frozen[i].OID)
+	rel, ok := s.Catalog.RelationByOID(known.OID)
 	if !ok || rel.Table == nil {
 		return nil, sqlerr.New("42P01", "relation \"%s\" does not exist", n.Name)
 	}
 	if !slices.Contains(s.tables, rel.Table) {
 		s.tables = append(s.tables, rel.Table)
 	}
-	names := s.frozen[i].Columns
+	names := known.Columns
 	r, err := s.relOf(rel.Table)
 	if err != nil {
 		return nil, err

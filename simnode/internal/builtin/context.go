@@ -138,13 +138,11 @@ type Kept struct {
 
 // Expression is what there is to know of an expression that a catalog keeps.
 type Expression struct {
-	SQL       string // as PostgreSQL writes it
-	Name      string // what a column of it is called, "" for nothing that fits
-	Type      types.OID
-	TypMod    int32
-	Columns   []int    // positions of the columns that it reads
-	Tables    []uint32 // that a Body reads
-	Functions []uint32 // of users, that a Body calls
+	SQL     string // as PostgreSQL writes it
+	Name    string // what a column of it is called, "" for nothing that fits
+	Type    types.OID
+	TypMod  int32
+	Columns []int // positions of the columns that it reads
 }
 
 // Classes finds relations for regclass, as r sees the database.

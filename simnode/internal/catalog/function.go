@@ -16,6 +16,7 @@ type Function struct {
 	Owner    string            // a role, as in Table
 	Settings map[string]string `json:",omitempty"` // of SET in its definition
 	Path     []string          // the search path by which it was made
+	Tables   []ViewTable       `json:",omitempty"` // that an Atomic body names, as they were then
 	Comment  string            `json:",omitempty"`
 	ACL      ACL               `json:",omitzero"`
 	// Atomic says that the body is SQL's own BEGIN ATOMIC or RETURN: names in it mean what

@@ -124,6 +124,9 @@ func (c *command) run(n ast.Definition) error {
 	case *ast.DropIndex:
 		return c.DropIndex(n)
 	case *ast.AlterTable:
+		if err := c.releaseColumns(n); err != nil {
+			return err
+		}
 		return c.AlterTable(n)
 	case *ast.SetConstraints:
 		return c.SetConstraints(n)

@@ -47,6 +47,7 @@ func (c *command) createRoutine(n *ast.CreateRoutine) error {
 	}
 	if f.Atomic {
 		f.Path = c.Env.Path.Lasting()
+		storedsql.BindBody(c.Meaning(), f)
 	}
 	if err := c.storeRoutine(f, n.Replace); err != nil {
 		return err

@@ -5,9 +5,8 @@ import (
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
-	"github.com/anywriter/anywriter/simnode/internal/builtin"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/storedsql"
+	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
 
 // dropUsers drops what calls a function, or refuses to.
@@ -37,11 +36,11 @@ func (g *graph) functions(rel *catalog.Relation) {
 		}
 		o := g.routineObject(f)
 		g.bound(o, f.Defaults...)
-		if f.Atomic { // of a body that can't be described, the part before the failure counts
-			body, _ := storedsql.Describe(g.Meaning(), g.Env.Classes(g.Tx), builtin.Kept{Body: f})
-			for _, oid := range slices.Concat(body.Tables, body.Functions) {
-				g.add(oid, o, false)
-			}
+		if f.Atomic {
+			g.bound(o, f.Body)
+		}
+		for _, t := range f.Tables {
+			g.add(t.OID, o, false)
 		}
 		if a := f.Aggregate; a != nil {
 			g.add(a.Transition, o, false)
@@ -57,6 +56,59 @@ func (g *graph) functions(rel *catalog.Relation) {
 			g.add(oid, o, false)
 		}
 	}
+}
+
+// releaseColumns refuses to drop or retype a column that an SQL-standard body names. CASCADE drops
+// the function.
+func (c *command) releaseColumns(n *ast.AlterTable) error {
+	rel, ok := c.Env.Path.Lookup(c.Tx, n.Table.Schema, n.Table.Name)
+	if !ok || rel.Table == nil {
+		return nil
+	}
+	for i := range n.Commands {
+		a := &n.Commands[i]
+		if a.Action != ast.DropColumn && a.Action != ast.AlterType {
+			continue
+		}
+		users := c.bodiesNaming(rel.Table, a.Name)
+		switch {
+		case users == nil:
+			continue
+		case a.Action == ast.AlterType:
+			return sqlerr.New("0A000", "cannot alter type of a column used by a function or procedure").
+				WithDetail("%s depends on column \"%s\"", users[0].what, a.Name)
+		case !a.Cascade:
+			column := fmt.Sprintf("column %s of %s", a.Name, c.whole(rel).what)
+			return sqlerr.New("2BP01", "cannot drop %s because other objects depend on it", column).
+				WithDetail("%s depends on %s", users[0].what, column).WithHint("Use DROP ... CASCADE to drop the dependent objects too.")
+		}
+		if err := c.dropAll(users, true); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// bodiesNaming lists the functions whose bodies name a column of a table, its heirs or its partitions.
+func (c *command) bodiesNaming(t *catalog.Table, column string) (out []object) {
+	family := append([]*catalog.Table{t}, t.Heirs(c.Tx)...)
+	if t.Partition != nil {
+		family = append(family, t.AllParts(c.Tx)...)
+	}
+	names := func(read catalog.ViewTable) bool {
+		return slices.ContainsFunc(family, func(t *catalog.Table) bool {
+			i, ok := t.Column(column)
+			return ok && t.OID == read.OID && slices.Contains(read.Used, t.Number(i))
+		})
+	}
+	for _, rel := range c.Tx.Relations() {
+		for i := 0; rel.Functions != nil && i < len(rel.Functions.All); i++ {
+			if f := rel.Functions.All[i]; slices.ContainsFunc(f.Tables, names) {
+				out = append(out, c.routineObject(f))
+			}
+		}
+	}
+	return out
 }
 
 // qualifiedText is routineText with the schema, if the path doesn't lead there.

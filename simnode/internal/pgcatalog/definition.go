@@ -359,3 +359,14 @@ func (s *Source) StandardBody(f *catalog.Function) builtin.Expression {
 	}
 	return builtin.Expression{}
 }
+
+// BodyText returns the body of a function as a string, "" if StandardBody can write it.
+func (s *Source) BodyText(f *catalog.Function) string {
+	switch {
+	case !f.Atomic:
+		return f.Body
+	case s.StandardBody(f).SQL != "":
+		return ""
+	}
+	return catalog.Unbound(f.Body)
+}

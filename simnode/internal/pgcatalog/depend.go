@@ -276,11 +276,14 @@ func (s *Source) functionLinks(to *rows, f *catalog.Function) {
 		to.link(of, object{class: typeClass, oid: f.Result}, "i")
 		return
 	}
-	body := s.StandardBody(f)
-	for _, table := range body.Tables {
-		to.link(of, object{class: classClass, oid: table}, "n")
+	var named []uint32
+	if f.Atomic {
+		named = catalog.BoundObjects(f.Body)
 	}
-	s.uses(to, of, slices.Concat(body.Functions, f.Args, f.AllArgs, []uint32{f.Result}, catalog.BoundObjects(f.Defaults...))...)
+	for _, table := range f.Tables {
+		to.link(of, object{class: classClass, oid: table.OID}, "n")
+	}
+	s.uses(to, of, slices.Concat(named, f.Args, f.AllArgs, []uint32{f.Result}, catalog.BoundObjects(f.Defaults...))...)
 	if a := f.Aggregate; a != nil {
 		s.uses(to, of, a.Transition, a.Final)
 	}

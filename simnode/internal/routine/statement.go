@@ -8,6 +8,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/analyze"
 	"github.com/anywriter/anywriter/simnode/internal/ast"
+	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/exec"
 	"github.com/anywriter/anywriter/simnode/internal/plpgsql"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
@@ -51,6 +52,9 @@ var _ analyze.Variables = (*binder)(nil)
 
 // Precedence implements analyze.Variables.
 func (b *binder) Precedence() analyze.Precedence { return b.of.precedence }
+
+// Tables implements analyze.Variables.
+func (b *binder) Tables() []catalog.ViewTable { return b.fn.Tables }
 
 // Find implements analyze.Variables.
 func (b *binder) Find(names []string) (*analyze.Variable, error) {

@@ -13,6 +13,24 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
+// BindBody binds the names in an SQL-standard body, as BindQuery does in a view. A body that fails
+// to analyse stays as it is.
+func BindBody(c analyze.Context, f *catalog.Function) {
+	found := watch(&c)
+	if tables, err := inBody(c, f); err == nil {
+		f.Body, f.Tables = found.bind(c.Catalog, f.Body, 0), tables
+	}
+}
+
+func inBody(c analyze.Context, f *catalog.Function) ([]catalog.ViewTable, error) {
+	stmts, err := c.Parse(f.Body)
+	if err != nil {
+		return nil, err
+	}
+	c.Path, c.Variables = f.Path, arguments{f}
+	return analyze.Body(c, stmts)
+}
+
 // describeBody writes a body of RETURN, or of BEGIN ATOMIC with nothing but queries.
 func describeBody(c analyze.Context, namer deparse.Namer, f *catalog.Function) (out builtin.Expression, err error) {
 	stmts, err := c.Parse(f.Body)
@@ -29,12 +47,6 @@ func describeBody(c analyze.Context, namer deparse.Namer, f *catalog.Function) (
 		q, ok := s.Command.(*tree.Query)
 		if !ok {
 			return out, sqlerr.Unsupported("writing " + stmt.Kind.String() + " as SQL")
-		}
-		for _, t := range s.Tables {
-			out.Tables = append(out.Tables, t.OID)
-		}
-		for _, called := range s.Functions {
-			out.Functions = append(out.Functions, called.OID)
 		}
 		if f.Return {
 			options.Query = q
@@ -68,5 +80,6 @@ func (f arguments) Find(names []string) (*analyze.Variable, error) {
 	return nil, nil
 }
 
+func (f arguments) Tables() []catalog.ViewTable  { return f.Function.Tables }
 func (arguments) Rows(string) *analyze.Variable  { return nil }
 func (arguments) Precedence() analyze.Precedence { return analyze.ColumnFirst }

@@ -20,9 +20,14 @@ type Literals struct {
 	Change func(of types.OID, value types.Datum) types.Datum
 }
 
-// In rewrites the SQL of a descriptor, which is the caller's own copy. Bodies of functions stay.
+// In rewrites the SQL of a descriptor, which is the caller's own copy. Bodies in strings stay.
 func (l Literals) In(rel *catalog.Relation) {
 	texts{l.Context, l.InExpr, l.inQuery}.in(rel)
+	for i := 0; rel.Functions != nil && i < len(rel.Functions.All); i++ {
+		if f := rel.Functions.All[i]; f.Atomic {
+			l.rewrite(&f.Body, 0, func(c analyze.Context) { _, _ = inBody(c, f) })
+		}
+	}
 }
 
 // InExpr rewrites an expression over rows of t that is assigned to type to, if that isn't 0.

@@ -241,7 +241,7 @@ func bodyText(s *pgcatalog.Source, f *catalog.Function) string {
 	for n := 1; strings.Contains(f.Body, tag); n++ {
 		tag = strings.TrimRight(tag, "$0123456789") + strconv.Itoa(n) + "$"
 	}
-	return "AS " + tag + f.Body + tag
+	return "AS " + tag + s.BodyText(f) + tag
 }
 
 // quoted writes the value of a setting; those that are lists have their names quoted

@@ -39,7 +39,7 @@ func transactions() map[string]builtin.Code {
 			s.OID = result
 			return s, nil
 		}),
-		"xid_age": ofBackend(transactionAge),
+		"xid_age":          ofBackend(transactionAge),
 		"pg_snapshot_xmin": snapshotEnd(func(s sysid.Snapshot) uint64 { return s.Min }),
 		"pg_snapshot_xmax": snapshotEnd(func(s sysid.Snapshot) uint64 { return s.Max }),
 		"pg_snapshot_xip":  {Bind: snapshotRunning},
