@@ -122,8 +122,10 @@ create table pending (id int primary key, up int references pending initially de
 -- Differs: a cursor keeps only the tables that it names from being changed, not their partitions.
 do $$ declare c cursor for table sliced; begin open c; truncate rest; end $$
 
--- Differs: deferred checks don't keep a table from being altered (55006, pending trigger events).
-do $$ begin insert into pending values (1, 1); alter table pending alter up set default 1; end $$
+-- Differs: an update that keeps its foreign key defers no check, so the table can be altered. PostgreSQL
+-- defers one if the transaction has written the row before, and refuses (55006).
+do $$ begin insert into pending values (1, 1); set constraints all immediate; set constraints all deferred;
+update pending set up = 1; alter table pending alter up set default 1; end $$
 
 reset role; create schema elsewhere; create extension citext schema elsewhere
 

@@ -63,6 +63,13 @@ func (c *command) dropAll(targets []object, cascade bool) error {
 	if err := d.report(); err != nil {
 		return err
 	}
+	for _, g := range d.found {
+		if rel, ok := c.Tx.RelationByOID(g.oid); ok && g.part == "" && rel.Table != nil {
+			if err := c.Settled("DROP TABLE", rel.Table); err != nil {
+				return err
+			}
+		}
+	}
 	last := slices.DeleteFunc(slices.Clone(d.found), func(g goes) bool { return !g.late })
 	first := slices.DeleteFunc(slices.Clone(d.found), func(g goes) bool { return g.late })
 	for _, g := range slices.Backward(append(last, first...)) {

@@ -220,6 +220,9 @@ func (r *run) referAs(t, child *catalog.Table, key message.Key, old, row types.R
 		fk := &child.ForeignKeys[i]
 		n := nulls(fk.Columns, row)
 		if n == len(fk.Columns) || n > 0 && fk.Match != 'f' || old != nil && sameKey(t, fk.Columns, old, row) {
+			if old == nil && r.Tx.IsDeferred(fk.OID, fk.Deferrable, fk.Deferred) { // pending in PostgreSQL too
+				r.Tx.Defer(fk.OID, child.OID, func(context.Context) error { return nil })
+			}
 			continue
 		}
 		ref, err := r.reference(child, fk)
@@ -234,7 +237,7 @@ func (r *run) referAs(t, child *catalog.Table, key message.Key, old, row types.R
 				continue
 			}
 		}
-		r.atEnd(fk.OID, fk.Deferrable, fk.Deferred, func(r *run) error {
+		r.atEnd(fk.OID, child.OID, fk.Deferrable, fk.Deferred, func(r *run) error {
 			if err := r.Tx.Unbuffer(r.Ctx, t); err != nil {
 				return err
 			}
@@ -319,14 +322,14 @@ func (r *run) validate(ref *reference, row types.Row) error {
 }
 
 // atEnd lets something run at the end of the statement, or of the transaction if the
-// constraint is deferred.
-func (r *run) atEnd(constraint uint32, deferrable, initially bool, f func(r *run) error) {
+// constraint is deferred. table is as for mvcc.Txn.Defer.
+func (r *run) atEnd(constraint, table uint32, deferrable, initially bool, f func(r *run) error) {
 	if !r.Tx.IsDeferred(constraint, deferrable, initially) {
 		r.queue.add(func() error { return r.inside(f) })
 		return
 	}
 	env, tx := r.env, r.Tx
-	tx.Defer(constraint, func(ctx context.Context) error {
+	tx.Defer(constraint, table, func(ctx context.Context) error {
 		before := env.enter(ctx, tx)
 		defer before.leave()
 		last := env.newRun(ctx, tx, env.values(tx), 0, &queue{})

@@ -167,7 +167,8 @@ func (r *run) compare(t *catalog.Table, key message.Key, old, row types.Row) err
 			}
 			continue
 		}
-		r.atEnd(ix.OID, true, ix.Deferred, func(r *run) error {
+		// In PostgreSQL it is pending only for a likely duplicate, so here it holds no table.
+		r.atEnd(ix.OID, 0, true, ix.Deferred, func(r *run) error {
 			if err := r.Tx.Unbuffer(r.Ctx, t); err != nil {
 				return err
 			}

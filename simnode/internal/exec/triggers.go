@@ -200,7 +200,7 @@ func (f *firing) later(e *TriggerEvent) error {
 	}
 	env, tx := f.env, f.Tx
 	if tx.IsDeferred(e.Trigger.OID, e.Trigger.Deferrable, e.Trigger.Deferred) {
-		tx.Defer(e.Trigger.OID, func(ctx context.Context) error {
+		tx.Defer(e.Trigger.OID, e.Table.OID, func(ctx context.Context) error {
 			_, _, err := env.Triggers.Fire(ctx, tx, e)
 			return err
 		})

@@ -8,6 +8,7 @@ import (
 // deferral is something that a constraint or a trigger does at the end of the transaction.
 type deferral struct {
 	constraint uint32 // OID
+	table      uint32 // whose change has caused it; 0 for none
 	run        func(context.Context) error
 	done       bool
 }
@@ -21,9 +22,15 @@ type timing struct {
 }
 
 // Defer keeps something that COMMIT does before anything else, or SET CONSTRAINTS IMMEDIATE
-// for its constraint. A rollback to a savepoint before it takes it back.
-func (t *Txn) Defer(constraint uint32, f func(context.Context) error) {
-	t.deferred = append(t.deferred, &deferral{constraint: constraint, run: f})
+// for its constraint. A rollback to a savepoint before it takes it back. Until then it is
+// pending on table.
+func (t *Txn) Defer(constraint, table uint32, f func(context.Context) error) {
+	t.deferred = append(t.deferred, &deferral{constraint: constraint, table: table, run: f})
+}
+
+// Pending reports whether something that was deferred for a table is still to be done.
+func (t *Txn) Pending(table uint32) bool {
+	return slices.ContainsFunc(t.deferred, func(d *deferral) bool { return d.table == table && !d.done })
 }
 
 // IsDeferred reports whether a constraint waits for the end of the transaction; initially is

@@ -1,6 +1,7 @@
 package relation
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
@@ -20,7 +21,8 @@ func (c *Command) AlterTable(n *ast.AlterTable) error {
 	if len(n.Commands) == 1 && (n.Commands[0].Action == ast.AttachPartition || n.Commands[0].Action == ast.DetachPartition) {
 		return c.alterParts(t, &n.Commands[0])
 	}
-	if err := c.Env.Unread("ALTER TABLE", c.reached(t, n)...); err != nil {
+	reached := c.reached(t, n)
+	if err := cmp.Or(c.Env.Unread("ALTER TABLE", reached...), c.Settled("ALTER TABLE", reached...)); err != nil {
 		return err
 	}
 	d, err := c.alter(t)

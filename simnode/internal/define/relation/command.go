@@ -118,3 +118,14 @@ func (c *Command) FreeTypeName(schema, name string) error {
 
 // User returns the role whose privileges limit the command.
 func (c *Command) User() *privilege.User { return privilege.Of(c.Tx, c.Env.User) }
+
+// Settled returns 55006 for a command if a deferred constraint or trigger is pending on one of the
+// tables. Those of a partitioned table are pending on its partitions, which aren't told apart here.
+func (c *Command) Settled(command string, tables ...*catalog.Table) error {
+	for _, t := range tables {
+		if t.Kind() != catalog.KindPartitioned && c.Tx.Pending(t.OID) {
+			return sqlerr.New("55006", "cannot %s \"%s\" because it has pending trigger events", command, t.Name)
+		}
+	}
+	return nil
+}

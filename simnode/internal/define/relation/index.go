@@ -37,6 +37,9 @@ func (c *Command) CreateIndex(n *ast.CreateIndex) error {
 		return sqlerr.New("42809", "cannot create index on relation \"%s\"", t.Name).
 			WithDetail("This operation is not supported for %ss.", kind)
 	}
+	if err := c.Settled("CREATE INDEX", t); err != nil {
+		return err
+	}
 	d, err := c.alter(t)
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package relation
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
@@ -46,7 +47,7 @@ func (c *Command) Truncate(n *ast.Truncate) error {
 			return err
 		}
 	}
-	if err := c.Env.Unread("TRUNCATE", tables...); err != nil {
+	if err := cmp.Or(c.Env.Unread("TRUNCATE", tables...), c.Settled("TRUNCATE", tables...)); err != nil {
 		return err
 	}
 	if err := c.fireTruncate(tables, "BEFORE"); err != nil {
