@@ -166,8 +166,8 @@ create table long_keys (s text unique); insert into long_keys select string_agg(
 -- ordinary query here.
 with recursive r as (select 1 n union select r.n from wide left join r on false) select count(*) from r
 
--- Differs: the grammar is that of a later PostgreSQL, which reserves this word.
-create table system_user ()
+-- Differs: the grammar is that of a later PostgreSQL, where no parameter can have this name.
+create function named_json(json text) returns int return 1
 
 -- Differs: a full join can have any condition. PostgreSQL has no plan for one without an equality.
 select count(*) from checked a full join checked b on a.n < b.n

@@ -72,7 +72,7 @@ func Parse(text string) (*pgquery.ParseResult, error) {
 	if err := checkDepth(text); err != nil {
 		return nil, err
 	}
-	tree, err := parse(text)
+	tree, err := parse15(text)
 	if err != nil {
 		return nil, textError(err)
 	}
