@@ -153,13 +153,10 @@ select count(*) from keyed, versions where keyed.xmin = x
 
 insert into keyed values (1) on conflict (n) do update set n = 1
 
--- Differs: rows keep no trace of locks, so xmax is 0 outside the RETURNING of an upsert.
+-- Differs: rows keep no trace of locks, so xmax is 0 outside the RETURNING of an upsert or a DELETE.
 select count(*) from keyed where xmax = 0
 
--- Differs: storage parameters have no effect without pages. They are recorded but not checked.
-alter table wide set (fillfactor = 1)
-
--- Differs: for the same reason, the key of an index may be of any size.
+-- Differs: without pages, the key of an index may be of any size.
 create table long_keys (s text unique); insert into long_keys select string_agg(md5(n::text), '') from wide
 
 -- Differs: a recursive query may read itself on the nullable side of a join, since each round is an

@@ -139,9 +139,9 @@ func (o *opening) leading() (columns []int, further error) {
 func (o *opening) checkOption() (tree.Expr, *catalog.Table) {
 	var whens []tree.When
 	for v, cascaded := o, false; v != nil; v = v.inner {
-		options := strings.ToLower(v.view.View.Options)
-		cascaded = cascaded || strings.Contains(options, "check_option=cascaded")
-		if v.where != nil && (cascaded || strings.Contains(options, "check_option=")) {
+		option := catalog.Option(v.view.With, "check_option")
+		cascaded = cascaded || strings.EqualFold(option, "cascaded")
+		if v.where != nil && (cascaded || option != "") {
 			hidden := &tree.IsBool{Arg: rewrite.Shift(v.where, 0, 0), Want: true, Not: true}
 			whens = slices.Insert(whens, 0, tree.When{Cond: hidden, Result: &tree.Const{T: types.Text, Value: v.view.Name}})
 		}

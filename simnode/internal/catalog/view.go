@@ -6,7 +6,6 @@ type View struct {
 	Path         []string // the search path by which SQL finds names
 	Materialized bool     `json:",omitempty"`
 	Populated    bool     `json:",omitempty"`
-	Options      string   `json:",omitempty"` // such as check_option=local
 	// Tables are the relations that it reads, with the names that their columns had when
 	// the view was made: SQL means those.
 	Tables []ViewTable

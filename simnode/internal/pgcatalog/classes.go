@@ -76,9 +76,6 @@ func (s *Source) tableClass(t *catalog.Table, isParent bool) []any {
 	}
 	if t.View != nil {
 		out = append(out, "relispopulated", !t.View.Materialized || t.View.Populated)
-		if t.View.Options != "" {
-			out = append(out, "reloptions", texts(append(slices.Clip(t.With), t.View.Options)))
-		}
 	}
 	if kind == catalog.KindTable || kind == catalog.KindMaterialized {
 		out = append(out, "relam", heapMethod, "relfilenode", t.Place())

@@ -183,10 +183,7 @@ func (d *draft) carryOut(a *ast.AlterCommand) error {
 	case ast.NoInherit:
 		return d.disinherit(a.Partition)
 	case ast.SetParameters:
-		for _, option := range a.With {
-			d.With = catalog.SetOption(d.With, option)
-		}
-		return nil
+		return d.setParameters(a.With)
 	case ast.ClusterOn:
 		return d.clusterOn(a.Name)
 	case ast.ReplicaIdentity:
@@ -366,7 +363,8 @@ func (c *Command) alterIndex(rel *catalog.Relation, commands []ast.AlterCommand)
 	if part := commands[0].Partition; part.Name != "" {
 		return c.attachIndex(rel, part)
 	}
-	return c.ChangeTable(rel.IndexOf, func(t *catalog.Table) {
+	var invalid error
+	err := c.ChangeTable(rel.IndexOf, func(t *catalog.Table) {
 		t.Indexes = slices.Clone(t.Indexes)
 		ix := t.Index(rel.OID)
 		for _, a := range commands {
@@ -374,7 +372,9 @@ func (c *Command) alterIndex(rel *catalog.Relation, commands []ast.AlterCommand)
 				ix.With = catalog.SetOption(ix.With, option)
 			}
 		}
+		invalid = checkIndexParameters(ix)
 	})
+	return cmp.Or(err, invalid)
 }
 
 // clusterOn notes an index for CLUSTER, or none for "".

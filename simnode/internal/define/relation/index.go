@@ -1,6 +1,7 @@
 package relation
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -83,7 +84,7 @@ func (d *draft) addIndex(ix *newIndex, label string) error {
 	if len(ix.keys)+len(ix.include) > maxIndexKeys {
 		return sqlerr.New("54011", "cannot use more than %d columns in an index", maxIndexKeys)
 	}
-	if err := ix.checkMethod(); err != nil {
+	if err := cmp.Or(ix.checkMethod(), checkIndexParameters(&ix.Index)); err != nil {
 		return err
 	}
 	if ix.where != nil {

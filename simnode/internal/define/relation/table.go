@@ -49,6 +49,9 @@ func (c *Command) CreateTable(n *ast.CreateTable) error {
 			return err
 		}
 	}
+	if err := c.checkParameters(d.Table); err != nil {
+		return err
+	}
 	if err := d.constraints(n.Constraints); err != nil {
 		return err
 	}

@@ -3,7 +3,6 @@ package relation
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/analyze"
 	"github.com/anywriter/anywriter/simnode/internal/ast"
@@ -72,17 +71,14 @@ func (c *Command) CreateView(n *ast.CreateView) error {
 		return err
 	}
 	t.View, t.With = view, n.With
-	if slices.ContainsFunc(n.With, func(o string) bool { return strings.HasPrefix(o, "check_option=") }) {
-		return sqlerr.Unsupported("check_option as a parameter of a view")
+	if n.Check != "" {
+		t.With = append(slices.Clip(t.With), "check_option="+n.Check)
 	}
 	if t, err = c.lasting(t, n); err != nil {
 		return err
 	}
-	if n.Check != "" {
-		t.View.Options = "check_option=" + n.Check
-		if err := analyze.Updatable(c.Meaning(), t); err != nil {
-			return err
-		}
+	if err := c.checkParameters(t); err != nil {
+		return err
 	}
 	old, taken := c.Tx.RelationByName(t.Schema, t.Name)
 	switch {
@@ -153,6 +149,9 @@ func (c *Command) CreateTableAs(n *ast.CreateTableAs, from Source) error {
 		return err
 	}
 	t.Unlogged, t.With = n.Unlogged, n.With
+	if err := c.checkParameters(t); err != nil {
+		return err
+	}
 	if n.Materialized {
 		if t.View, _, err = c.viewOf(n.Query, n.SQL); err != nil {
 			return err

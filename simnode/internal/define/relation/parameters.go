@@ -1,0 +1,34 @@
+package relation
+
+import (
+	"cmp"
+
+	"github.com/anywriter/anywriter/simnode/internal/analyze"
+	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/reloption"
+)
+
+// checkParameters checks the storage parameters of a table or a view.
+func (c *Command) checkParameters(t *catalog.Table) error {
+	switch t.Kind() {
+	case catalog.KindPartitioned:
+		return reloption.Check("", t.With)
+	case catalog.KindView:
+		if err := reloption.Check(reloption.View, t.With); err != nil || catalog.Option(t.With, "check_option") == "" {
+			return err
+		}
+		return analyze.Updatable(c.Meaning(), t)
+	}
+	return reloption.Check(reloption.Table, t.With)
+}
+
+func (d *draft) setParameters(options []string) error {
+	for _, option := range options {
+		d.With = catalog.SetOption(d.With, option)
+	}
+	return d.checkParameters(d.Table)
+}
+
+func checkIndexParameters(ix *catalog.Index) error {
+	return reloption.Check(cmp.Or(ix.Method, "btree"), ix.With)
+}
