@@ -20,7 +20,7 @@ const (
 	ClassCast        Class = "cast"               // OIDs has source, target and function, 0 for INOUT; Options the letter of the context
 	ClassMembership  Class = "membership"         // OIDs has the member, then its roles
 	ClassSettings    Class = "settings"           // OIDs has the database and the role, 0 for all; Options has name=value
-	ClassDatabase    Class = "database"           // ACL has the privileges on it
+	ClassDatabase    Class = "database"           // its owner, comment and privileges
 	ClassRowCount    Class = "row count"          // OIDs has the table, Options the rows that ANALYZE has counted
 	ClassDefaultACL  Class = "default privileges" // OIDs has the role and the schema, 0 for all; Options the kind
 

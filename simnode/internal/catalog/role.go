@@ -47,7 +47,8 @@ const (
 	Bootstrap           = "postgres"
 	bootstrapOID uint32 = 10
 	// publicOwner owns the schema public, as since PostgreSQL 15.
-	publicOwner = "pg_database_owner"
+	publicOwner           = "pg_database_owner"
+	publicOwnerOID uint32 = 6171
 )
 
 // Roles gives the roles of a database: the bootstrap role, those that PostgreSQL 15
@@ -64,7 +65,7 @@ func Roles(names []string) []Role {
 		{OID: 4569, Name: "pg_read_server_files"},
 		{OID: 4570, Name: "pg_write_server_files"},
 		{OID: 4571, Name: "pg_execute_server_program"},
-		{OID: 6171, Name: publicOwner},
+		{OID: publicOwnerOID, Name: publicOwner},
 		{OID: 6181, Name: "pg_read_all_data"},
 		{OID: 6182, Name: "pg_write_all_data"},
 	}
@@ -96,6 +97,9 @@ func RoleOID(roles []Role, r Reader, name string) uint32 {
 			return r.OID
 		}
 	}
+	if name == publicOwner {
+		return publicOwnerOID
+	}
 	if r != nil {
 		if rel, ok := r.RelationByName(Space("", KindRole), name); ok {
 			return rel.OID
@@ -117,6 +121,9 @@ func RolesOf(r Reader, role uint32, inherited bool) []uint32 {
 				out = append(out, oid)
 			}
 		}
+	}
+	if owner := StoredRole(r, FindEntry(r, ClassDatabase, "").Owner); owner != nil && slices.Contains(out, owner.OID) {
+		out = append(out, publicOwnerOID)
 	}
 	return out
 }

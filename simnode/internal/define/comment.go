@@ -91,7 +91,7 @@ func (c *command) comment(n *ast.Comment) error {
 			c.Env.Warn(sqlerr.New("3D000", "database \"%s\" does not exist", o.Name))
 			return nil
 		}
-		return sqlerr.Unsupported("COMMENT ON DATABASE")
+		return c.changeDatabase(o.Name, func(e *catalog.Entry) { e.Comment = n.Text })
 	}
 	if o.Kind == ast.ObjectExtension && o.Name == "plpgsql" {
 		if n.Text == "PL/pgSQL procedural language" { // its comment already, which old dumps repeat

@@ -33,7 +33,10 @@ func (c *command) setOwner(n *ast.SetOwner) error {
 		return c.replaceRoutine(f, &changed)
 	}
 	if n.Object.Kind == ast.ObjectDatabase {
-		return sqlerr.Unsupported("ALTER DATABASE")
+		if user := c.User(); user != nil && !user.CreateDB {
+			return sqlerr.New("42501", "permission denied to change owner of database")
+		}
+		return c.changeDatabase(n.Object.Name, func(e *catalog.Entry) { e.Owner, e.ACL = owner, e.ACL.OwnedBy(c.RoleOID(owner)) })
 	}
 	rel, err := c.find(&n.Object)
 	if err != nil {

@@ -259,6 +259,8 @@ func (c *command) owned(n *ast.Owned) error {
 			mine := slices.Contains(roles, c.RoleOID(*h.owner))
 			if e := rel.Entry; n.Verb == "DROP" && e != nil && e.Class == catalog.ClassDefaultACL {
 				mine = slices.Contains(roles, e.OIDs[0])
+			} else if n.Verb == "DROP" && e != nil && e.Class == catalog.ClassDatabase {
+				mine = false // the database stays
 			}
 			switch {
 			case n.Verb == "DROP" && mine && h.function != nil:

@@ -60,6 +60,9 @@ func (s *Source) roles(to *rows) error {
 }
 
 func (s *Source) sharedComments(to *rows) error {
+	if comment := catalog.FindEntry(s.Reader, catalog.ClassDatabase, "").Comment; comment != "" {
+		to.add("objoid", catalog.DatabaseOID, "classoid", catalog.SystemTable("pg_database").OID, "description", comment)
+	}
 	for _, r := range s.relations(catalog.KindRole) {
 		if r.Role.Comment != "" {
 			to.add("objoid", r.OID, "classoid", catalog.SystemTable("pg_authid").OID, "description", r.Role.Comment)
@@ -72,8 +75,9 @@ func (s *Source) sharedComments(to *rows) error {
 const encodingUTF8 int32 = 6
 
 func (s *Source) databases(to *rows) error {
-	to.add("oid", catalog.DatabaseOID, "datname", s.Database, "datdba", s.owner(""), "encoding", encodingUTF8, "datlocprovider", "c",
-		"datacl", s.acl(privilege.OnDatabase(s.Reader, s.Database).ACL, ""),
+	database := privilege.OnDatabase(s.Reader, s.Database)
+	to.add("oid", catalog.DatabaseOID, "datname", s.Database, "datdba", s.owner(database.Owner), "encoding", encodingUTF8, "datlocprovider", "c",
+		"datacl", s.acl(database.ACL, database.Owner),
 		"datallowconn", true, "datconnlimit", int32(-1), "dattablespace", uint32(1663), "datcollate", "en_US.UTF-8", "datctype", "en_US.UTF-8")
 	return nil
 }

@@ -63,7 +63,8 @@ func OnFunction(f *catalog.Function) Object {
 
 // OnDatabase describes the only database.
 func OnDatabase(r catalog.Reader, name string) Object {
-	return Object{Kind: 'd', What: "database " + name, ACL: catalog.FindEntry(r, catalog.ClassDatabase, "").ACL}
+	e := catalog.FindEntry(r, catalog.ClassDatabase, "")
+	return Object{Kind: 'd', What: "database " + name, Owner: e.Owner, ACL: e.ACL}
 }
 
 // Denied is the error for a missing privilege on the object.

@@ -195,7 +195,7 @@ func onPath(s *pgcatalog.Source, schema types.Datum) types.Datum {
 }
 
 func sharedDescription(s *pgcatalog.Source, args []types.Datum) (types.Datum, error) {
-	if args[1] != "pg_authid" {
+	if args[1] != "pg_authid" && args[1] != "pg_database" {
 		return nil, nil
 	}
 	return s.Cell("pg_shdescription", args[0].(uint32), "description"), nil
