@@ -229,6 +229,8 @@ type Backend interface {
 	TransactionSnapshot() sysid.Snapshot
 	// TransactionStatus is pg_xact_status, "" for a number that isn't given out yet.
 	TransactionStatus(number uint64) string
+	// Applied is the LSN of the last record that the node has applied.
+	Applied() uint64
 	// Claims lists the locks that the node knows of.
 	Claims() []lock.Claim
 	// Signal cancels the statement of one of the node's sessions, or ends that session.

@@ -59,6 +59,9 @@ func (s backend) TransactionStatus(number uint64) string {
 	return s.cfg.Ledger.Status(number, s.cfg.Node.Applied())
 }
 
+// Applied implements builtin.Backend.
+func (s backend) Applied() uint64 { return uint64(s.cfg.Node.Applied()) }
+
 // Signal implements builtin.Backend.
 func (s backend) Signal(pid int32, terminate bool) bool {
 	if s.start.Signal != nil && s.start.Signal(uint32(pid), terminate) {

@@ -210,6 +210,8 @@ func checkEncoding(name, value string) (string, error) {
 	switch code := folded.String(); {
 	case code == "utf8" || code == "unicode":
 		return "UTF8", nil
+	case code == "sqlascii": // no conversion; psql asks for it in the locale C
+		return "SQL_ASCII", nil
 	case otherEncoding(code):
 		return "", invalidValue(name, value).WithDetail("The simulated cluster speaks UTF8 only.")
 	}
@@ -219,7 +221,7 @@ func checkEncoding(name, value string) (string, error) {
 // otherEncoding reports whether code looks like one of the encodings that
 // PostgreSQL knows and a simulated node does not.
 func otherEncoding(code string) bool {
-	for _, family := range []string{"latin", "iso8859", "win", "koi8", "euc", "sqlascii", "sjis", "big5", "gb", "johab", "mule", "uhc", "shiftjis", "abc", "tcvn", "vscii", "alt"} {
+	for _, family := range []string{"latin", "iso8859", "win", "koi8", "euc", "sjis", "big5", "gb", "johab", "mule", "uhc", "shiftjis", "abc", "tcvn", "vscii", "alt"} {
 		if strings.HasPrefix(code, family) {
 			return true
 		}

@@ -149,3 +149,8 @@ FROM pg_database
 
 -- view pg_timezone_names
 SELECT name, abbrev, utc_offset, is_dst FROM pg_timezone_names()
+
+-- view pg_stat_ssl
+SELECT pid, false AS ssl, NULL::text AS version, NULL::text AS cipher, NULL::integer AS bits, NULL::text AS client_dn,
+       NULL::numeric AS client_serial, NULL::text AS issuer_dn
+FROM pg_stat_activity

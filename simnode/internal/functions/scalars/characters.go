@@ -38,6 +38,7 @@ func characters() map[string]builtin.Code {
 			return name + suffix, nil
 		}},
 	}
+	out["pg_wal_lsn_diff"] = out["pg_lsn_mi"]
 	for name, ok := range map[string]func(order int) bool{
 		"lt": func(o int) bool { return o < 0 }, "le": func(o int) bool { return o <= 0 },
 		"ge": func(o int) bool { return o >= 0 }, "gt": func(o int) bool { return o > 0 },

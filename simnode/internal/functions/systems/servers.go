@@ -23,7 +23,7 @@ var started = time.Now().UTC().Truncate(time.Microsecond)
 func servers() map[string]builtin.Code {
 	return map[string]builtin.Code{
 		"PG_encoding_to_char": {Two: encodingName}, "PG_char_to_encoding": {Two: encodingNumber},
-		"pg_client_encoding": always("UTF8"), "getdatabaseencoding": always("UTF8"), "pg_encoding_max_length_sql": always(int32(4)),
+		"pg_client_encoding": {Fn: clientEncoding}, "getdatabaseencoding": always("UTF8"), "pg_encoding_max_length_sql": always(int32(4)),
 		"pg_postmaster_start_time": always(started), "pg_conf_load_time": always(started),
 		"pg_relation_is_publishable": always(true), "pg_relation_filenode": over(filenode),
 		"pg_relation_is_updatable": over(updatable), "pg_column_is_updatable": over(columnUpdatable),
@@ -35,6 +35,14 @@ func servers() map[string]builtin.Code {
 }
 
 const utf8Number int32 = 6
+
+func clientEncoding(c *builtin.Context, _ []types.Datum) (types.Datum, error) {
+	if c != nil && c.Setting != nil {
+		name, _ := c.Setting("client_encoding")
+		return name, nil
+	}
+	return "UTF8", nil
+}
 
 func encodingName(_ *builtin.Context, l, _ types.Datum) (types.Datum, error) {
 	if n := int(l.(int32)); n >= 0 && n < len(pgdata.Encodings()) {
