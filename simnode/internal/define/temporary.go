@@ -45,11 +45,12 @@ func DropTemporary(ctx context.Context, env *exec.Env, tx *mvcc.Txn) error {
 	return silently(ctx, env, tx, &ast.Drop{Objects: []ast.Object{{Kind: ast.ObjectSchema, Name: env.Temporary.Schema}}, Cascade: true})
 }
 
-// silently runs a command that the client hasn't sent.
+// silently runs a command that the client hasn't sent, and that needs none of the present role's privileges.
 func silently(ctx context.Context, env *exec.Env, tx *mvcc.Txn, n ast.Definition) error {
 	notice := env.Notice
 	env.Notice = nil
 	defer func() { env.Notice = notice }()
+	defer env.RunAs(catalog.Bootstrap)()
 	_, err := (&definition{n}).Run(ctx, env, tx, nil, nil)
 	return err
 }
