@@ -211,6 +211,9 @@ select to_regtype('a-b')
 -- Differs: the table of WIN1255 is that of golang.org/x/text, which has this one character more.
 select convert_from('\xca', 'win1255')
 
+-- PostgreSQL adds a warning that it has reduced the precision to 6.
+select timestamp(9) '2020-01-01 00:00:00.1234567', interval(7) '1.1234567 s'
+
 -- PostgreSQL adds a notice that the query is empty, which the input of a type can't send here.
 -- pgdiff compares no notices.
 select ''::tsquery

@@ -116,8 +116,5 @@ func TimePrecision(n int32, oid types.OID, position int32) (int32, error) {
 		}
 		return 0, sqlerr.New("22023", "%s(%d)%s precision must not be negative", name, n, zone).At(position)
 	}
-	if n > maxTimePrecision {
-		return 0, sqlerr.Unsupported("a precision of more than 6 digits of a second").At(position)
-	}
-	return n, nil
+	return min(n, maxTimePrecision), nil
 }

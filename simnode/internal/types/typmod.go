@@ -38,10 +38,7 @@ func IntervalTypmod(mods []int32) (int32, error) {
 	const fullPrecision = 0xFFFF
 	precision := int32(fullPrecision)
 	if len(mods) > 1 {
-		if precision = mods[1]; precision > 6 {
-			return 0, sqlerr.Unsupported("a precision of more than 6 digits of a second")
-		}
-		if precision < 0 {
+		if precision = min(mods[1], 6); precision < 0 {
 			return 0, sqlerr.New("22023", "INTERVAL(%d) precision must not be negative", precision)
 		}
 	}
