@@ -73,6 +73,12 @@ create table counted as select generate_series(1, 3) as n; analyze counted
 -- are 0. ANALYZE keeps only the number of a table's rows.
 select relpages from pg_class where relname = 'counted'
 
+-- Differs: for the same reason, pg_stats is empty.
+select attname from pg_stats where tablename = 'counted'
+
+-- Differs: there is one database, and no templates.
+select count(*) from pg_database where datistemplate
+
 -- Differs: TRUNCATE leaves the count, since resetting it would conflict with a concurrent ANALYZE.
 truncate counted; select reltuples from pg_class where relname = 'counted'
 

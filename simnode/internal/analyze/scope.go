@@ -259,7 +259,7 @@ func (s *scope) systemColumn(c *ast.ColumnRef) (tree.Expr, error) {
 			found = &tree.Column{T: column.T, TypMod: types.NoTypmod, Rel: it.rel, Attr: column.Attr, Up: up, At: c.Position()}
 			if r := level.query.Rels[it.rel]; r.View != nil && column.Attr != tree.TableOID {
 				found = partColumn(r, found.(*tree.Column))
-			} else if column.Attr == tree.XMin && it.oid < catalog.FirstUserOID {
+			} else if column.Attr != tree.TableOID && column.Attr != tree.XMax && it.oid < catalog.FirstUserOID {
 				column.Absent = true
 			}
 			if column.Attr == tree.TableOID {

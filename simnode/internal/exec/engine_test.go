@@ -10,16 +10,19 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
+	"github.com/anywriter/anywriter/simnode/internal/builtin"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/define"
 	"github.com/anywriter/anywriter/simnode/internal/detached"
 	"github.com/anywriter/anywriter/simnode/internal/exec"
+	"github.com/anywriter/anywriter/simnode/internal/lock"
 	"github.com/anywriter/anywriter/simnode/internal/message"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/parse"
 	"github.com/anywriter/anywriter/simnode/internal/sequence"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/types"
+	"github.com/anywriter/anywriter/simnode/internal/xact"
 )
 
 // engine is one node without a cluster: it commits each transaction's proposal at
@@ -108,11 +111,17 @@ type savepoint struct {
 	mark mvcc.Mark
 }
 
+// numbered is as much of a session as the column xmax needs.
+type numbered struct{ builtin.Backend }
+
+func (numbered) TransactionNumber(bool) uint64 { return xact.First }
+func (numbered) Claims() []lock.Claim          { return nil }
+
 func (e *engine) client() *client {
 	c := &client{e: e, seq: e.seqs.NewSession(), iso: mvcc.ReadCommitted}
 	c.env.User, c.env.SessionUser, c.env.Database = "postgres", "postgres", "postgres"
 	c.env.Roles = catalog.Roles(nil)
-	c.env.Location, c.env.BackendPID = time.UTC, 1
+	c.env.Location, c.env.BackendPID, c.env.Backend = time.UTC, 1, numbered{}
 	c.env.Setting = func(string) (string, bool) { return "", false }
 	c.env.Sequences, c.env.Parser = e.seqs, e.parser
 	c.env.Notice = func(n *sqlerr.Error) { c.notices = append(c.notices, noticeText(n.Severity, n.Message, n.Detail)) }

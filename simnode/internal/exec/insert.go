@@ -166,7 +166,7 @@ func (in *insertion) one(row types.Row) (bool, error) {
 		}
 		key, err := in.tx.Insert(in.Ctx, in.table, row, arbiters...)
 		if err == nil {
-			in.Keys[0], in.Replaced = key, false
+			in.Keys[0], in.Ended = key, false
 			if err = in.part.checkView(in.Frame, row); err != nil {
 				return false, err
 			}
@@ -252,7 +252,7 @@ func (in *insertion) resolve(v *mvcc.UniqueViolation, row types.Row) (done, agai
 	if err := in.updates.after(existing, next); err != nil {
 		return false, false, err
 	}
-	in.Replaced = true
+	in.Ended = true
 	return true, false, give(in.Frame, in.returning, next, in.emit)
 }
 

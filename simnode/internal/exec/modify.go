@@ -271,6 +271,7 @@ func (c *deleteCommand) run(r *run, around *operator.Frame, emit func(types.Row)
 		if err := g.after(f.Rows[0], nil); err != nil {
 			return false, err
 		}
+		f.Ended = true
 		return true, give(f, c.returning, f.Rows[0], emit)
 	})
 	return "DELETE " + strconv.Itoa(n), err

@@ -59,9 +59,9 @@ type Frame struct {
 	aggs, groups, windows, sets []types.Datum
 	// lacks marks the grouping expressions that the current group's set is without.
 	lacks []bool
-	// Replaced says that the row of relation 0 took the place of one that was locked for it,
-	// as ON CONFLICT DO UPDATE does.
-	Replaced bool
+	// Ended says that the transaction is the xmax of the row of relation 0: DELETE has removed
+	// it, or ON CONFLICT DO UPDATE has locked the one whose place it took.
+	Ended bool
 	// positioned asks that Keys belong to each row of the result when it comes out.
 	positioned bool
 	ctes       map[*tree.CTE]*cteRows
@@ -152,8 +152,7 @@ func EvalRow(es []Eval, f *Frame) (types.Row, error) {
 }
 
 // systemColumn reads a column that tables have without naming it. A ctid stands for the key
-// of the row, and so stays the same when the row changes; xmax tells whether ON CONFLICT has
-// replaced a row, and is otherwise 0.
+// of the row, and so stays the same when the row changes; xmax is 0 unless Frame.Ended is set.
 func (c *Compiler) systemColumn(e *tree.Column) Eval {
 	rel, up, attr := e.Rel, e.Up, e.Attr
 	return func(f *Frame) (types.Datum, error) {
@@ -165,8 +164,8 @@ func (c *Compiler) systemColumn(e *tree.Column) Eval {
 			return sysid.ID{OID: types.TID, Number: mvcc.Address(f.Keys[rel])}, nil
 		case attr == tree.XMin:
 			return f.writer(f.Tx.WrittenAt(f.Keys[rel], f.Rows[rel]))
-		case f.Replaced && rel == 0:
-			return sysid.ID{OID: types.XID, Number: uint64(uint32(f.Tx.Snapshot()) | 1)}, nil
+		case f.Ended && rel == 0:
+			return f.writer(0)
 		}
 		return sysid.ID{OID: types.XID}, nil
 	}
@@ -178,7 +177,7 @@ func (r *Run) writer(lsn message.LSN) (types.Datum, error) {
 	backend := r.Session.Backend
 	switch {
 	case backend == nil:
-		return nil, sqlerr.Unsupported("system column xmin here")
+		return nil, sqlerr.Unsupported("a transaction's number here")
 	case lsn == 0:
 		return sysid.ID{OID: types.XID, Number: backend.TransactionNumber(true)}, nil
 	}

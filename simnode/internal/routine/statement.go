@@ -12,6 +12,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/exec"
 	"github.com/anywriter/anywriter/simnode/internal/plpgsql"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/tree"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
@@ -91,6 +92,8 @@ func (b *binder) Find(names []string) (*analyze.Variable, error) {
 			return nil, nil // perhaps a table has the name, too
 		case i < 0 && b.of.refuse != nil: // for PostgreSQL these are tables
 			return nil, sqlerr.New("42703", "column %s does not exist", strings.Join(names, "."))
+		case i < 0 && tree.SystemColumns[name].T != 0:
+			return nil, sqlerr.Unsupported("system column " + name + " of a record")
 		case i < 0:
 			return nil, sqlerr.New("42703", "record \"%s\" has no field \"%s\"", meta.name, name)
 		}

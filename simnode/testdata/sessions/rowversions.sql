@@ -22,7 +22,7 @@ begin; update doc set v = 4 where id = 2 returning xmin = pg_current_xact_id()::
 update doc set id = 4 where id = 3 returning xmin = pg_current_xact_id()::xid;
 insert into doc values (5, 0) returning xmin = pg_current_xact_id()::xid;
 select id, xmin = pg_current_xact_id()::xid from doc order by id;
-delete from doc where id = 1 returning xmin = pg_current_xact_id()::xid; rollback
+delete from doc where id = 1 returning xmin = pg_current_xact_id()::xid, xmax = pg_current_xact_id()::xid; rollback
 
 truncate seen; insert into seen select id, xmin from doc
 
