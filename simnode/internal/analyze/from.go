@@ -287,9 +287,19 @@ func (s *scope) fromCall(c ast.FromCall, alias ast.Alias) (*tree.FromCall, []tre
 		if f.Name == "" {
 			f.Name = "column" + strconv.Itoa(i+1)
 		}
-		columns = append(columns, tree.OutputColumn{Name: f.Name, Type: f.Type, TypMod: f.TypMod})
+		columns = append(columns, tree.OutputColumn{Name: f.Name, Type: f.Type, TypMod: f.TypMod, Bytes: s.fieldByBytes(e.Type(), i)})
 	}
 	return out, columns, name, nil
+}
+
+// fieldByBytes is tree.ByBytes for a field of a table's row type, and false for any other type.
+func (s *scope) fieldByBytes(of types.OID, field int) bool {
+	if row, ok := s.Catalog.RelationByOID(of); ok && row.Type != nil {
+		if rel, ok := s.Catalog.RelationByOID(row.Type.Table); ok && rel.Table != nil && field < len(rel.Table.Columns) {
+			return (&tree.Rel{Table: rel.Table}).ByBytes(field)
+		}
+	}
+	return false
 }
 
 // resultName is the name of a function's only parameter for output, "" without one.

@@ -25,10 +25,11 @@ const (
 // Variable is a value that a statement of a function reads by a name. It is parameter N of
 // the statement.
 type Variable struct {
-	N      int
-	Type   types.OID
-	TypMod int32
-	Fields []types.Field // of a record
+	N         int
+	Type      types.OID
+	TypMod    int32
+	Fields    []types.Field // of a record
+	Collation string        // of a text that was declared with one
 }
 
 // Variables are the names that a statement of a function sees beside columns.
@@ -48,6 +49,9 @@ func (a *analyzer) variable(names ...string) (tree.Expr, error) {
 	v, err := a.Variables.Find(names)
 	if v == nil || err != nil {
 		return nil, err
+	}
+	if v.Collation != "" && tree.IsText(a.Values.BaseType(v.Type)) {
+		return collated(a.read(v), v.Collation, 0)
 	}
 	return a.read(v), nil
 }

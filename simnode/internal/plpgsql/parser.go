@@ -191,15 +191,17 @@ func (p *parser) declaration() *Variable {
 	}
 	constant := p.takeWord("constant")
 	t := p.typeUntil(":=", "=", ";", "not", "default", "collate")
+	collation := ""
 	if p.takeWord("collate") {
-		p.path()
+		path := p.path()
+		collation = path[len(path)-1]
 	}
 	notNull := false
 	if p.takeWord("not") {
 		p.expectWord("null")
 		notNull = true
 	}
-	v := &Variable{Name: name, Line: line, Type: t, Constant: constant, NotNull: notNull}
+	v := &Variable{Name: name, Line: line, Type: t, Collation: collation, Constant: constant, NotNull: notNull}
 	if p.take(":=") || p.take("=") || p.takeWord("default") {
 		v.Default = p.expr(";")
 	}

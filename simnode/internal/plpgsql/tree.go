@@ -25,14 +25,15 @@ type Type struct {
 
 // Variable is a variable.
 type Variable struct {
-	Index    int
-	Name     string
-	Line     int
-	Type     Type
-	Constant bool
-	NotNull  bool
-	Default  *Expr
-	Cursor   *Cursor // of one declared as a cursor
+	Index     int
+	Name      string
+	Line      int
+	Type      Type
+	Collation string // of COLLATE, "" without
+	Constant  bool
+	NotNull   bool
+	Default   *Expr
+	Cursor    *Cursor // of one declared as a cursor
 	// Given says that the caller sets the variable: parameters, found, new and the like.
 	Given bool
 }

@@ -71,7 +71,7 @@ func (b *binder) Find(names []string) (*analyze.Variable, error) {
 	key := strings.Join(names, "\x00")
 	for i, r := range b.reads {
 		if r.names == key && r.rows == nil {
-			return &analyze.Variable{N: i + 1, Type: r.typ, TypMod: types.NoTypmod, Fields: r.fields}, nil
+			return &analyze.Variable{N: i + 1, Type: r.typ, TypMod: types.NoTypmod, Fields: r.fields, Collation: v.Collation}, nil
 		}
 	}
 	meta := &b.fn.variables[v.Index]
@@ -101,7 +101,7 @@ func (b *binder) Find(names []string) (*analyze.Variable, error) {
 		r.fields = fieldsOf(b.env.Meaning(b.tx), r.typ)
 	}
 	b.reads = append(b.reads, r)
-	return &analyze.Variable{N: len(b.reads), Type: r.typ, TypMod: types.NoTypmod, Fields: r.fields}, nil
+	return &analyze.Variable{N: len(b.reads), Type: r.typ, TypMod: types.NoTypmod, Fields: r.fields, Collation: v.Collation}, nil
 }
 
 // Rows implements analyze.Variables.

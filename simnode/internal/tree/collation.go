@@ -65,9 +65,10 @@ func (r *Rel) ByBytes(column int) bool {
 	case !collatable(r.Columns[column].Type):
 		return false
 	case r.Calls != nil:
+		declared := r.Columns[column].Bytes
 		for _, c := range r.Calls {
 			if column -= c.Width; column < 0 {
-				return !c.Spread && ByBytes(c.Call)
+				return declared || !c.Spread && ByBytes(c.Call)
 			}
 		}
 		return false

@@ -1,0 +1,8 @@
+-- COLLATE of a column counts in the rows that a function returns, and that of a variable in its uses.
+create table names (plain text, bytes text collate "C"); insert into names values ('a', 'a'), ('B', 'B');
+create function all_names() returns setof names language sql as 'table names'
+
+select min(plain), min(bytes) from all_names(); select bytes from all_names() order by bytes
+
+do $$ declare bytes text collate "C" := 'B'; plain text collate pg_catalog."default" := 'B';
+begin assert bytes < 'a'; assert plain > 'a'; bytes := bytes || 'É'; assert lower(bytes) = 'bÉ'; end $$
