@@ -3,8 +3,8 @@ package mvcc
 import (
 	"context"
 	"encoding/binary"
-	"maps"
 	"hash/fnv"
+	"maps"
 	"math/bits"
 	"sync"
 	"sync/atomic"
