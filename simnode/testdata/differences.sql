@@ -234,6 +234,20 @@ create text search configuration mine (copy = simple); create table searched as 
 -- Differs: rows are read without the catalog, so a stored regconfig of your own is shown as its OID.
 table searched
 
+create table halves (k int primary key) partition by hash (k); create table half0 partition of halves for values with (modulus 2, remainder 0);
+create table half1 partition of halves for values with (modulus 2, remainder 1); insert into halves select generate_series(1, 9)
+
+-- Differs: the rows of all partitions lie in their parent, so no two have the same ctid.
+select count(distinct ctid) from halves
+
+-- Differs: for the same reason, RETURNING can read their system columns. PostgreSQL refuses (0A000).
+insert into halves values (10) returning xmax
+
+create table ordered (a int, b int) partition by list (a); create table swapped (b int, a int); alter table ordered attach partition swapped default
+
+-- Differs: for the same reason, an attached partition takes its parent's order of columns.
+table swapped
+
 create table grown (a int); create table split (k int) partition by list (k);
 create table split1 partition of split for values in (1); create table split2 partition of split default
 

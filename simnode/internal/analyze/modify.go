@@ -132,6 +132,10 @@ func (s *scope) targetItem(t *catalog.Table, alias string) (*item, error) {
 		o.cover(it)
 	}
 	s.needRead(it, s.guarded, true)
+	if part := s.written; part != nil && part.IsPart() && alias == part.Name { // see partTarget
+		it.schema = part.Schema
+		return it, nil
+	}
 	return it, it.rename(ast.Alias{Name: alias}, 0)
 }
 

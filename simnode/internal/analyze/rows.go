@@ -43,6 +43,9 @@ func (s *scope) tableRows(f *ast.FromTable, r *tree.Rel, rel int) (tree.FromItem
 			return nil, err
 		}
 	}
+	if f.Only && t.Kind() == catalog.KindPartitioned && s.reads == nil {
+		filter = noRows()
+	}
 	if s.secured(t) {
 		visible, err := s.permitted(t, rel, "r")
 		if err != nil {
@@ -56,6 +59,9 @@ func (s *scope) tableRows(f *ast.FromTable, r *tree.Rel, rel int) (tree.FromItem
 	one := s.add(&tree.Rel{Name: filterName, Values: [][]tree.Expr{{}}})
 	return &tree.Join{Kind: ast.JoinInner, Left: node, Right: &tree.RelItem{Rel: one.rel}, On: filter}, nil
 }
+
+// noRows is the condition of ONLY on a partitioned table, whose rows are all its partitions'.
+func noRows() tree.Expr { return &tree.Const{T: types.Bool, Value: false} }
 
 func (s *scope) familyRows(t *catalog.Table, oids bool) (*tree.Query, error) {
 	defer s.asStored(t)()
@@ -241,7 +247,10 @@ func (s *scope) withSelect(command byte) string {
 
 // secureFound limits the rows that UPDATE or DELETE finds.
 func (s *scope) secureFound(command byte, only bool) error {
-	if !only && s.written.Heirs(s.Catalog) != nil { // callers that run the statement use inherit.Expand
+	if only && s.written.Kind() == catalog.KindPartitioned {
+		s.query.Where = both(noRows(), s.query.Where)
+	}
+	if !only && s.written.Heirs(s.Catalog) != nil && s.reads == nil { // callers that run the statement use inherit.Expand
 		return sqlerr.Unsupported("a plan for the change of inheriting tables")
 	}
 	if !s.secured(s.written) {

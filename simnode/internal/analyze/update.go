@@ -262,8 +262,8 @@ func (s *scope) mergeStmt(n *ast.Merge) (*tree.Merge, error) {
 	if err != nil {
 		return nil, err
 	}
-	if t.View != nil || t.IsPart() {
-		return nil, sqlerr.Unsupported("MERGE into a view or a partition")
+	if t.View != nil || t.IsPart() || n.Only && t.Partition != nil {
+		return nil, sqlerr.Unsupported("MERGE into a view, a partition or ONLY a partitioned table")
 	}
 	if s.secured(t) || !n.Only && t.Heirs(s.Catalog) != nil {
 		return nil, sqlerr.Unsupported("MERGE with row-level security or inheritance")

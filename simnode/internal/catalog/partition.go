@@ -85,6 +85,15 @@ func beyond(keys, end []string, more, last, open string) string {
 // IsPart reports whether the table is a partition of another.
 func (t *Table) IsPart() bool { return t.Partition != nil && t.Partition.Bounds != nil }
 
+// WithoutHeirs returns the SQL that names the table with its partitions, but without its heirs.
+func (t *Table) WithoutHeirs() string {
+	name := QuoteIdentifier(t.Schema) + "." + QuoteIdentifier(t.Name)
+	if t.Kind() == KindPartitioned {
+		return name
+	}
+	return "ONLY " + name
+}
+
 // parts gives the partitions of a table.
 func (t *Table) parts(r Reader) []*Table {
 	var out []*Table

@@ -43,7 +43,7 @@ func (c *Table) Binary() bool { return c.options.Format == copydata.Binary }
 
 // Select writes the query that gives the rows.
 func (c *Table) Select() string {
-	return "SELECT " + columnList(c.table, c.columns) + " FROM ONLY " + qualified(c.table)
+	return "SELECT " + columnList(c.table, c.columns) + " FROM " + c.table.WithoutHeirs()
 }
 
 // Writable is nil if rows can be copied to the relation.

@@ -85,6 +85,8 @@ func triggerFits(n *ast.CreateTrigger, t *catalog.Table) error {
 		detail = "Views cannot have row-level BEFORE or AFTER triggers."
 	case view && truncates:
 		detail = "Views cannot have TRUNCATE triggers."
+	case view && n.Old+n.New != "":
+		detail = "Triggers on views cannot have transition tables."
 	case t.View != nil && !view:
 		return sqlerr.New("42809", "relation \"%s\" cannot have triggers", t.Name).
 			WithDetail("This operation is not supported for materialized views.")

@@ -85,7 +85,7 @@ func (r *run) mustHaveNone(ref *reference, old types.Row, replaced bool) error {
 		}
 	}
 	found := false
-	err := r.onChildren(ref, old, "SELECT 1 FROM ONLY ", " LIMIT 1 FOR SHARE", nil, func(types.Row) error {
+	err := r.onChildren(ref, old, "SELECT 1 FROM ", " LIMIT 1 FOR SHARE", nil, func(types.Row) error {
 		found = true
 		return nil
 	})
@@ -98,7 +98,7 @@ func (r *run) mustHaveNone(ref *reference, old types.Row, replaced bool) error {
 // cascade deletes the children, or gives them the parent's new key.
 func (r *run) cascade(ref *reference, old, row types.Row) error {
 	if row == nil {
-		return r.onChildren(ref, old, "DELETE FROM ONLY ", "", nil, nil)
+		return r.onChildren(ref, old, "DELETE FROM ", "", nil, nil)
 	}
 	var set []string
 	var params []types.Datum
@@ -112,7 +112,7 @@ func (r *run) cascade(ref *reference, old, row types.Row) error {
 		params = append(params, d)
 		set = append(set, catalog.QuoteIdentifier(ref.child.Columns[c].Name)+" = $"+strconv.Itoa(len(ref.Columns)+i+1))
 	}
-	return r.onChildren(ref, old, "UPDATE ONLY ", " SET "+strings.Join(set, ", "), params, nil)
+	return r.onChildren(ref, old, "UPDATE ", " SET "+strings.Join(set, ", "), params, nil)
 }
 
 // release takes the key away from the children.
@@ -128,7 +128,7 @@ func (r *run) release(ref *reference, old, row types.Row, action catalog.Action)
 	for i, c := range columns {
 		set[i] = catalog.QuoteIdentifier(ref.child.Columns[c].Name) + value
 	}
-	err := r.onChildren(ref, old, "UPDATE ONLY ", " SET "+strings.Join(set, ", "), nil, nil)
+	err := r.onChildren(ref, old, "UPDATE ", " SET "+strings.Join(set, ", "), nil, nil)
 	if err == nil && action == catalog.SetDefault {
 		// The default may be the very key that has gone.
 		err = r.mustHaveNone(ref, old, true)
@@ -155,7 +155,7 @@ func (r *run) onChildren(ref *reference, old types.Row, begin, rest string, more
 	if more != nil {
 		oids = append(oids, oids...)
 	}
-	table := catalog.QuoteIdentifier(ref.child.Schema) + "." + catalog.QuoteIdentifier(ref.child.Name)
+	table := ref.child.WithoutHeirs()
 	condition := " WHERE " + strings.Join(where, " AND ")
 	text := begin + table + condition + rest
 	if strings.HasPrefix(rest, " SET") {

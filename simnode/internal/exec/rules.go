@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/analyze"
+	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/index"
 	"github.com/anywriter/anywriter/simnode/internal/message"
@@ -25,6 +26,8 @@ type rules struct {
 	generated []rule
 	// taken says whether there is a partition for a row; nil: for each.
 	taken *stored
+	// part gives the OID of a row's partition; nil unless the table has partitions and triggers.
+	part *stored
 }
 
 type rule struct {
@@ -65,6 +68,16 @@ func compileRules(c analyze.Context, t *catalog.Table) (*rules, error) {
 				return nil, err
 			}
 			out.taken = &s
+		}
+	}
+	if t.Kind() == catalog.KindPartitioned && len(t.Triggers) > 0 {
+		x, slots, err := analyze.OverTable(c, &ast.ColumnRef{Name: "tableoid"}, t, "SELECT")
+		if err != nil {
+			return nil, err
+		}
+		to := &compiler{}
+		if out.part = (&stored{x, to.Expr(x), slots}); to.Err != nil {
+			return nil, to.Err
 		}
 	}
 	slices.SortFunc(out.checks, func(a, b rule) int { return cmp.Compare(a.name, b.name) })
@@ -213,8 +226,7 @@ func exclusionQuery(t *catalog.Table, ix *catalog.Index) string {
 	if ix.Where != "" {
 		where = append(where, "("+ix.Where+")")
 	}
-	return "SELECT " + strings.Join(keys, ", ") + " FROM ONLY " + catalog.QuoteIdentifier(t.Schema) + "." +
-		catalog.QuoteIdentifier(t.Name) + " WHERE " + strings.Join(where, " AND ")
+	return "SELECT " + strings.Join(keys, ", ") + " FROM " + t.WithoutHeirs() + " WHERE " + strings.Join(where, " AND ")
 }
 
 // ValidateExclusion is 23P01 if rows of a table conflict with each other.

@@ -25,6 +25,7 @@ type Triggers interface {
 type TriggerEvent struct {
 	Trigger  *catalog.Trigger
 	Table    *catalog.Table
+	Part     uint32    // the partition that has the row, 0 for none
 	Event    string    // INSERT, UPDATE, DELETE or TRUNCATE
 	Old, New types.Row // nil where there is none
 	// OldRows and NewRows are those of the transition tables.
@@ -39,6 +40,8 @@ type hooks struct {
 	beforeAll, afterAll     []*catalog.Trigger
 	insteadOf               []*catalog.Trigger
 	keepsOldRows, keepsRows bool // for transition tables
+	// moves are the row triggers of DELETE and INSERT, for an UPDATE that takes a row to another partition.
+	moves []*hooks
 }
 
 // hooksOf finds the triggers of a table, nil if none concerns the event. set are the columns
@@ -66,7 +69,14 @@ func hooksOf(t *catalog.Table, event string, set []assignment) *hooks {
 		}
 		*to = append(*to, g)
 	}
-	if !found {
+	if event == "UPDATE" && t.Kind() == catalog.KindPartitioned {
+		for _, half := range []string{"DELETE", "INSERT"} {
+			if other := hooksOf(t, half, nil); other != nil {
+				h.moves = append(h.moves, &hooks{table: t, event: half, beforeRow: other.beforeRow, afterRow: other.afterRow})
+			}
+		}
+	}
+	if !found && h.moves == nil {
 		return nil
 	}
 	for _, list := range [][]*catalog.Trigger{h.beforeRow, h.afterRow, h.beforeAll, h.afterAll, h.insteadOf} {
@@ -132,8 +142,12 @@ func (f *firing) before(old, row types.Row) (next types.Row, keep bool, err erro
 	if f == nil {
 		return row, true, nil
 	}
+	part, err := f.partOf(old, row)
+	if err != nil {
+		return nil, false, err
+	}
 	for _, g := range f.beforeRow {
-		got, called, err := f.call(&TriggerEvent{Trigger: g, Table: f.table, Event: f.event, Old: old, New: row})
+		got, called, err := f.call(&TriggerEvent{Trigger: g, Table: f.table, Part: part, Event: f.event, Old: old, New: row})
 		switch {
 		case err != nil:
 			return nil, false, err
@@ -143,7 +157,58 @@ func (f *firing) before(old, row types.Row) (next types.Row, keep bool, err erro
 			row = slices.Clone(got) // generated columns are set in it
 		}
 	}
-	return row, true, nil
+	moved, err := f.moved(old, row)
+	keep = err == nil
+	for i := 0; moved && keep && i < len(f.moves); i++ {
+		if half := (&firing{f.moves[i], f.run, f.batch}); half.event == "DELETE" {
+			_, keep, err = half.before(old, nil)
+		} else {
+			row, keep, err = half.before(nil, row)
+		}
+	}
+	return row, keep, err
+}
+
+// moved reports whether an update takes a row to another partition.
+func (f *firing) moved(old, row types.Row) (bool, error) {
+	if f.table.Partition == nil || f.event != "UPDATE" {
+		return false, nil
+	}
+	from, err := f.partOf(old, nil)
+	if err != nil {
+		return false, err
+	}
+	to, err := f.partOf(row, nil)
+	return from != to, err
+}
+
+// afterMove queues the triggers of a moved row. As in PostgreSQL, those of UPDATE don't fire.
+func (f *firing) afterMove(old, row types.Row) (err error) {
+	for i := 0; err == nil && i < len(f.moves); i++ {
+		if half := (&firing{f.moves[i], f.run, f.batch}); half.event == "DELETE" {
+			err = half.after(old, nil)
+		} else {
+			err = half.after(nil, row)
+		}
+	}
+	return err
+}
+
+// partOf returns the partition of row, or for nil that of other. It is 0 in a table without any.
+func (f *firing) partOf(row, other types.Row) (uint32, error) {
+	if f.table.Partition == nil {
+		return 0, nil
+	}
+	rules, err := f.rulesOf(f.table)
+	if err != nil || rules == nil || rules.part == nil {
+		return 0, err
+	}
+	if row == nil {
+		row = other
+	}
+	d, err := rules.part.value(f.run, row)
+	oid, _ := d.(uint32)
+	return oid, err
 }
 
 // replaces reports whether the triggers do the work themselves: those of a view.
@@ -166,7 +231,7 @@ func (f *firing) instead(old, row types.Row) (next types.Row, done bool, err err
 
 // changes reports whether a function has run before the present row was stored, which may
 // have changed that row itself.
-func (f *firing) changes() bool { return f != nil && len(f.beforeRow) > 0 }
+func (f *firing) changes() bool { return f != nil && len(f.beforeRow)+len(f.moves) > 0 }
 
 // after notes a row that was stored or deleted, for the triggers that run when the statement
 // is complete.
@@ -180,8 +245,17 @@ func (f *firing) after(old, row types.Row) error {
 	if f.keepsRows && row != nil {
 		f.rows = append(f.rows, row)
 	}
+	if moved, err := f.moved(old, row); err != nil {
+		return err
+	} else if moved {
+		return f.afterMove(old, row)
+	}
+	part, err := f.partOf(row, old)
+	if err != nil {
+		return err
+	}
 	for _, g := range f.afterRow {
-		if err := f.later(&TriggerEvent{Trigger: g, Table: f.table, Event: f.event, Old: old, New: row}); err != nil {
+		if err := f.later(&TriggerEvent{Trigger: g, Table: f.table, Part: part, Event: f.event, Old: old, New: row}); err != nil {
 			return err
 		}
 	}
@@ -200,7 +274,7 @@ func (f *firing) later(e *TriggerEvent) error {
 	}
 	env, tx := f.env, f.Tx
 	if tx.IsDeferred(e.Trigger.OID, e.Trigger.Deferrable, e.Trigger.Deferred) {
-		tx.Defer(e.Trigger.OID, e.Table.OID, func(ctx context.Context) error {
+		tx.Defer(e.Trigger.OID, cmp.Or(e.Part, e.Table.OID), func(ctx context.Context) error {
 			_, _, err := env.Triggers.Fire(ctx, tx, e)
 			return err
 		})

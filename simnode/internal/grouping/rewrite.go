@@ -1,8 +1,10 @@
 package grouping
 
 import (
+	"cmp"
 	"slices"
 
+	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/tree"
 )
@@ -126,8 +128,8 @@ func (g *grouped) dependent(c *tree.Column) bool {
 	if groups(c.Attr) {
 		return true
 	}
-	t := q.Rels[c.Rel].Table
-	if t == nil || q.Sets != nil {
+	t := cmp.Or(q.Rels[c.Rel].Table, q.Rels[c.Rel].View) // a partition is read as a view is
+	if t == nil || t.Kind() == catalog.KindView || q.Sets != nil {
 		return false
 	}
 	pk := t.Primary()

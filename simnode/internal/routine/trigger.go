@@ -89,10 +89,14 @@ func fillTrigger(e *exec.TriggerEvent, a *activation) {
 	if t.EachRow {
 		level = "ROW"
 	}
+	on := e.Table
+	if rel, ok := a.tx.RelationByOID(e.Part); ok {
+		on = rel.Table
+	}
 	values := map[string]types.Datum{
 		"new": recordOf(e.Table, e.New), "old": recordOf(e.Table, e.Old), "tg_name": t.Name, "tg_when": t.Timing, "tg_level": level,
-		"tg_op": e.Event, "tg_relid": e.Table.OID, "tg_relname": e.Table.Name, "tg_table_name": e.Table.Name,
-		"tg_table_schema": e.Table.Schema, "tg_argv": nil, "tg_nargs": int32(len(t.Args)),
+		"tg_op": e.Event, "tg_relid": on.OID, "tg_relname": on.Name, "tg_table_name": on.Name,
+		"tg_table_schema": on.Schema, "tg_argv": nil, "tg_nargs": int32(len(t.Args)),
 	}
 	args := &types.Array{Elem: types.Text}
 	for _, arg := range t.Args {

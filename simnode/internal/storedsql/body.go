@@ -16,8 +16,9 @@ import (
 // BindBody binds the names in an SQL-standard body, as BindQuery does in a view. A body that fails
 // to analyse stays as it is.
 func BindBody(c analyze.Context, f *catalog.Function) {
-	found := watch(&c)
-	if tables, err := inBody(c, f); err == nil {
+	found, fresh := watch(&c), *f
+	fresh.Path = c.Path // with the session's temporary tables
+	if tables, err := inBody(c, &fresh); err == nil {
 		f.Body, f.Tables = found.bind(c.Catalog, f.Body, 0), tables
 	}
 }

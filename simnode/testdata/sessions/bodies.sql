@@ -65,3 +65,6 @@ end
 alter table sliced rename k to kind; alter table slice rename to part; alter view shown rename key to id; alter view shown rename to seen
 
 call fill(); select * from sliced order by v
+
+create temporary table passing (n int); create function passed() returns bigint return (select count(*) from passing);
+alter table passing rename to past; select passed()

@@ -18,6 +18,9 @@ func (d *draft) addForeignKey(k *ast.Constraint) error {
 		return err
 	}
 	switch temporary := catalog.IsTemporary(d.Schema); {
+	case k.NotValid && d.Kind() == catalog.KindPartitioned:
+		return sqlerr.New("42809", "cannot add NOT VALID foreign key on partitioned table \"%s\" referencing relation \"%s\"", d.Name, parent.Name).
+			WithDetail("This feature is not yet supported on partitioned tables.")
 	case parent.Unlogged && !d.Unlogged && !temporary:
 		return sqlerr.New("42P16", "constraints on permanent tables may reference only permanent tables")
 	case temporary == catalog.IsTemporary(parent.Schema):

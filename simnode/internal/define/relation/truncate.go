@@ -29,6 +29,9 @@ func (c *Command) Truncate(n *ast.Truncate) error {
 			return err
 		case t.Kind() != catalog.KindTable && t.Kind() != catalog.KindPartitioned:
 			return sqlerr.New("42809", "\"%s\" is not a table", t.Name)
+		case t.Kind() == catalog.KindPartitioned && slices.Contains(n.Only, name):
+			return sqlerr.New("42809", "cannot truncate only a partitioned table").
+				WithHint("Do not specify the ONLY keyword, or use TRUNCATE ONLY on the partitions directly.")
 		case t.System():
 			return sqlerr.New("42501", "permission denied: \"%s\" is a system catalog", t.Name)
 		}
