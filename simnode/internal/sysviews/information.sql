@@ -280,3 +280,57 @@ FROM pg_depend d
      JOIN pg_class t ON t.oid = d.refobjid JOIN pg_namespace tn ON tn.oid = t.relnamespace
      JOIN pg_attribute a ON a.attrelid = t.oid AND a.attnum = d.refobjsubid
 WHERE d.classid = 'pg_rewrite'::regclass AND v.relkind = 'v'
+
+-- view parameters
+SELECT current_database() AS specific_catalog, n.nspname AS specific_schema, p.proname || '_' || p.oid::text AS specific_name, a.place AS ordinal_position,
+       CASE p.proargmodes[a.place] WHEN 'o' THEN 'OUT' WHEN 't' THEN 'OUT' WHEN 'b' THEN 'INOUT' ELSE 'IN' END AS parameter_mode,
+       'NO' AS is_result, 'NO' AS as_locator, nullif(p.proargnames[a.place], '') AS parameter_name,
+       CASE WHEN t.typelem <> 0 AND t.typlen = -1 THEN 'ARRAY' WHEN t.typnamespace = 11 THEN format_type(t.oid, NULL) ELSE 'USER-DEFINED' END AS data_type,
+       NULL::integer AS character_maximum_length, NULL::integer AS character_octet_length, NULL::name AS character_set_catalog,
+       NULL::name AS character_set_schema, NULL::name AS character_set_name, NULL::name AS collation_catalog, NULL::name AS collation_schema,
+       NULL::name AS collation_name, NULL::integer AS numeric_precision, NULL::integer AS numeric_precision_radix, NULL::integer AS numeric_scale,
+       NULL::integer AS datetime_precision, NULL::varchar AS interval_type, NULL::integer AS interval_precision,
+       current_database() AS udt_catalog, tn.nspname AS udt_schema, t.typname AS udt_name, NULL::name AS scope_catalog, NULL::name AS scope_schema,
+       NULL::name AS scope_name, NULL::integer AS maximum_cardinality, a.place::text AS dtd_identifier,
+       pg_get_function_arg_default(p.oid, a.place::integer) AS parameter_default
+FROM pg_proc p JOIN pg_namespace n ON n.oid = p.pronamespace,
+     unnest(coalesce(p.proallargtypes, p.proargtypes::oid[])) WITH ORDINALITY a (type, place)
+     JOIN pg_type t ON t.oid = a.type JOIN pg_namespace tn ON tn.oid = t.typnamespace
+
+-- view element_types
+SELECT current_database() AS object_catalog, n.nspname AS object_schema, o.name AS object_name, o.kind AS object_type, o.place::text AS collection_type_identifier,
+       CASE WHEN e.typnamespace = 11 THEN format_type(e.oid, NULL) ELSE 'USER-DEFINED' END AS data_type,
+       NULL::integer AS character_maximum_length, NULL::integer AS character_octet_length, NULL::name AS character_set_catalog,
+       NULL::name AS character_set_schema, NULL::name AS character_set_name, CASE WHEN k.oid IS NOT NULL THEN current_database() END AS collation_catalog,
+       CASE WHEN k.oid IS NOT NULL THEN 'pg_catalog' END AS collation_schema, k.collname AS collation_name, NULL::integer AS numeric_precision,
+       NULL::integer AS numeric_precision_radix, NULL::integer AS numeric_scale, NULL::integer AS datetime_precision, NULL::varchar AS interval_type,
+       NULL::integer AS interval_precision, NULL::varchar AS domain_default, current_database() AS udt_catalog, en.nspname AS udt_schema,
+       e.typname AS udt_name, NULL::name AS scope_catalog, NULL::name AS scope_schema, NULL::name AS scope_name, NULL::integer AS maximum_cardinality,
+       'a' || o.place::text AS dtd_identifier
+FROM (SELECT c.relnamespace, c.relname::text, CASE c.relkind WHEN 'c' THEN 'USER-DEFINED TYPE' ELSE 'TABLE' END, a.attnum, a.atttypid, a.attcollation
+      FROM pg_class c JOIN pg_attribute a ON a.attrelid = c.oid
+      WHERE c.relkind IN ('r', 'v', 'f', 'c', 'p') AND a.attnum > 0 AND NOT a.attisdropped
+      UNION ALL
+      SELECT typnamespace, typname::text, 'DOMAIN', 1, typbasetype, typcollation FROM pg_type WHERE typtype = 'd'
+      UNION ALL
+      SELECT p.pronamespace, p.proname || '_' || p.oid::text, 'ROUTINE', a.place - 1, a.type, 0::oid
+      FROM pg_proc p, unnest(p.prorettype || coalesce(p.proallargtypes, p.proargtypes::oid[])) WITH ORDINALITY a (type, place)
+     ) o (schema, name, kind, place, type, collator)
+     JOIN pg_type t ON t.oid = o.type AND t.typlen = -1 JOIN pg_type e ON e.oid = t.typelem
+     JOIN pg_namespace n ON n.oid = o.schema JOIN pg_namespace en ON en.oid = e.typnamespace
+     LEFT JOIN pg_collation k ON k.oid = o.collator AND k.collname <> 'default'
+
+-- view column_privileges
+SELECT DISTINCT pg_get_userbyid(p.grantor) AS grantor, CASE p.grantee WHEN 0 THEN 'PUBLIC' ELSE pg_get_userbyid(p.grantee) END AS grantee,
+       current_database() AS table_catalog, n.nspname AS table_schema, c.relname AS table_name, a.attname AS column_name, p.privilege_type,
+       CASE WHEN p.is_grantable OR p.grantee = c.relowner THEN 'YES' ELSE 'NO' END AS is_grantable
+FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace JOIN pg_attribute a ON a.attrelid = c.oid,
+     aclexplode(coalesce(c.relacl, acldefault('r', c.relowner)) || a.attacl) p
+WHERE c.relkind IN ('r', 'v', 'f', 'p') AND a.attnum > 0 AND NOT a.attisdropped AND p.privilege_type IN ('INSERT', 'SELECT', 'UPDATE', 'REFERENCES')
+
+-- view routine_privileges
+SELECT pg_get_userbyid(p.grantor) AS grantor, CASE p.grantee WHEN 0 THEN 'PUBLIC' ELSE pg_get_userbyid(p.grantee) END AS grantee,
+       current_database() AS specific_catalog, n.nspname AS specific_schema, f.proname || '_' || f.oid::text AS specific_name,
+       current_database() AS routine_catalog, n.nspname AS routine_schema, f.proname AS routine_name, p.privilege_type,
+       CASE WHEN p.is_grantable OR p.grantee = f.proowner THEN 'YES' ELSE 'NO' END AS is_grantable
+FROM pg_proc f JOIN pg_namespace n ON n.oid = f.pronamespace, aclexplode(coalesce(f.proacl, acldefault('f', f.proowner))) p
