@@ -70,6 +70,9 @@ func (s *scope) fromItem(f ast.FromItem, before []*item) (tree.FromItem, []*item
 	}
 	it := s.add(r)
 	s.needRead(it, cmp.Or(r.Table, r.View), false)
+	if t := cmp.Or(r.Table, r.View); t != nil && alias.Name == "" {
+		r.Name = t.Name // stored SQL may know it by a former one
+	}
 	r.Aliases = alias.Columns
 	if err := it.rename(alias, position); err != nil {
 		return nil, nil, err

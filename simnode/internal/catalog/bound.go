@@ -12,7 +12,7 @@ import (
 // "public#16390".mood: the qualifier carries the object's OID. The text then keeps its meaning
 // under any search path and after a rename, and it shows what the descriptor depends on.
 
-var boundQualifier = regexp.MustCompile(`"[^"'#]*#(\d{5,10})"\.`)
+var boundQualifier = regexp.MustCompile(`"[^"'#]*#(\d{5,10})"\.|/\*#(\d{5,10})\*/`)
 
 // BoundQualifier returns the qualifier, with its dot, that binds a name to an object. The
 // schema only speeds up the search.
@@ -23,6 +23,10 @@ func BoundQualifier(schema string, oid uint32) string {
 	return fmt.Sprintf(`"%s#%d".`, schema, oid)
 }
 
+// BoundClass returns a regclass literal that is bound to a relation. Its comment tells it from
+// any other number.
+func BoundClass(oid uint32) string { return fmt.Sprintf("'%d'/*#%[1]d*/", oid) }
+
 // BoundObjects returns the OIDs that stored SQL is bound to.
 func BoundObjects(texts ...string) []uint32 {
 	var out []uint32
@@ -31,7 +35,7 @@ func BoundObjects(texts ...string) []uint32 {
 			continue
 		}
 		for _, m := range boundQualifier.FindAllStringSubmatch(text, -1) {
-			if n, err := strconv.ParseUint(m[1], 10, 32); err == nil && !slices.Contains(out, uint32(n)) {
+			if n, err := strconv.ParseUint(m[1]+m[2], 10, 32); err == nil && !slices.Contains(out, uint32(n)) {
 				out = append(out, uint32(n))
 			}
 		}

@@ -101,6 +101,7 @@ func (d *definition) carryOut(ctx context.Context, env *exec.Env, tx *mvcc.Txn, 
 		}
 		return "", err
 	}
+	tx.NextCommand() // the next statement is analysed before its own command begins
 	if c.Tag != "" {
 		return c.Tag, nil
 	}

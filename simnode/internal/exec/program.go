@@ -31,7 +31,7 @@ type Program struct {
 	tables    []*catalog.Table
 	uses      []mvcc.TableUse
 	path      catalog.Path        // by which the tables were found
-	classes   []uint32            // OIDs of regclass constants
+	classes   []*catalog.Relation // that constants depend on
 	functions []*catalog.Function // of users, that it calls
 	user      string              // whose policies apply
 	needs     privilege.Needs
@@ -85,7 +85,12 @@ func Measured(env *Env, tx *mvcc.Txn, s *tree.Statement) (*Program, *plan.Planne
 }
 
 func (c *compiler) program(env *Env, tx *mvcc.Txn, s *tree.Statement) (*Program, error) {
-	p := &Program{params: s.Params, tables: s.Tables, path: env.Path, user: env.User, classes: s.Classes, slots: s.Slots, functions: s.Functions}
+	p := &Program{params: s.Params, tables: s.Tables, path: env.Path, user: env.User, slots: s.Slots, functions: s.Functions}
+	for _, oid := range s.Classes {
+		if rel, ok := tx.RelationByOID(oid); ok {
+			p.classes = append(p.classes, rel)
+		}
+	}
 	p.foldable, p.needs = fold.Candidates(s.Command), s.Needs
 	ReadyIndexes(s.Tables, tx)
 	c.Planner.Ctx, c.Planner.Functions = env.Ctx, s.Functions
@@ -217,8 +222,8 @@ func (p *Program) Valid(env *Env, tx *mvcc.Txn) bool {
 			return false
 		}
 	}
-	for _, oid := range p.classes {
-		if _, ok := tx.RelationByOID(oid); !ok {
+	for _, was := range p.classes {
+		if rel, ok := tx.RelationByOID(was.OID); !ok || rel.Name != was.Name || rel.Schema != was.Schema {
 			return false
 		}
 	}

@@ -252,6 +252,8 @@ func (s *Source) uses(to *rows, of object, oids ...uint32) {
 		class := procClass
 		if rel, ok := s.Reader.RelationByOID(oid); ok && rel.Entry != nil {
 			class = entryClasses[rel.Entry.Class]
+		} else if ok && (rel.Table != nil || rel.Sequence != nil || rel.Kind == catalog.KindIndex) {
+			class = classClass
 		} else if ok {
 			class = typeClass
 		}

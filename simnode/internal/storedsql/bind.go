@@ -1,7 +1,6 @@
 package storedsql
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -121,7 +120,7 @@ func (u uses) bind(r catalog.Reader, text string, offset int) string {
 		case catalog.EntryByOID(r, catalog.ClassConfiguration, one.oid) != nil:
 			bound = "'" + bound + "configuration'"
 		case one.schema == "":
-			bound = fmt.Sprintf("'%d'", one.oid)
+			bound = catalog.BoundClass(one.oid)
 		case to < len(chars) && chars[to] == '.':
 			to++
 		default:
