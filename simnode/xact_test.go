@@ -101,5 +101,11 @@ func TestXminAcrossNodes(t *testing.T) {
 		for node := 1; node <= 3; node++ {
 			require.Equal(t, written, ask(t, connect(t, sim, node), version))
 		}
+
+		written = ask(t, first, "with u as (insert into doc select generate_series(2, 1000) returning xmin) select max(xmin::text::int) from u")
+		require.Equal(t, 999, ask(t, connect(t, sim, 3), fmt.Sprintf("select count(*) from doc where xmin = %d", written)), "a commit in parts")
+
+		sim.Node(2).Kill()()
+		require.Equal(t, written, ask(t, connect(t, sim, 2), "select xmin::text::int from doc where id = 2"), "after a restart")
 	})
 }

@@ -234,6 +234,16 @@ create text search configuration mine (copy = simple); create table searched as 
 -- Differs: rows are read without the catalog, so a stored regconfig of your own is shown as its OID.
 table searched
 
+create type shade as enum ('dark'); create domain tint as shade
+
+-- Differs: a domain has all operators of its base type. PostgreSQL finds none for one over an enum.
+select 'dark'::tint = 'dark'::tint
+
+create table packed (s text); alter table packed alter s set compression pglz
+
+-- Differs: values aren't compressed, and the method isn't recorded.
+select attcompression from pg_attribute where attrelid = 'packed'::regclass and attname = 's'
+
 create table halves (k int primary key) partition by hash (k); create table half0 partition of halves for values with (modulus 2, remainder 0);
 create table half1 partition of halves for values with (modulus 2, remainder 1); insert into halves select generate_series(1, 9)
 
