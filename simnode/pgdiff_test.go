@@ -61,10 +61,11 @@ func levelled(all []pgdiff.Outcome) []pgdiff.Outcome {
 	return all
 }
 
-// stepsOf reads one of the executor's scripts, without its answers.
-func stepsOf(t *testing.T, path string) (steps []pgdiff.Step) {
+// stepsOf reads one of the executor's scripts, without its answers, for a minor version of PostgreSQL.
+func stepsOf(t *testing.T, path string, minor int) (steps []pgdiff.Step) {
 	datadriven.RunTest(t, path, func(_ *testing.T, d *datadriven.TestData) string {
-		if d.Cmd != "sql" {
+		since := 0
+		if d.MaybeScanArgs(t, "since", &since); d.Cmd != "sql" || minor < since {
 			return d.Expected
 		}
 		step := pgdiff.Step{SQL: d.Input}
@@ -92,7 +93,7 @@ func TestScriptsThroughACluster(t *testing.T) {
 	longtest.Skip(t)
 	server, statements := referee(t), 0
 	datadriven.Walk(t, "internal/exec/testdata", func(t *testing.T, path string) {
-		steps := stepsOf(t, path)
+		steps := stepsOf(t, path, server.Minor())
 		statements += len(steps)
 		want, got := outcomes(t, server, steps)
 		for _, d := range pgdiff.Compare(steps, levelled(want), levelled(got), pgdiff.Options{}) {

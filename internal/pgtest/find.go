@@ -34,9 +34,11 @@ type Binaries struct {
 	Dir string
 	// Major is the major version, 15 or more.
 	Major int
+	// Minor is the number behind it; 0 for a beta.
+	Minor int
 }
 
-var versionPattern = regexp.MustCompile(`\(PostgreSQL\) (\d+)`)
+var versionPattern = regexp.MustCompile(`\(PostgreSQL\) (\d+)\.?(\d*)`)
 
 // Find returns the installation to use: the one of ANYWRITER_PG_BIN if that is
 // set, or else, of the usual installation folders and PATH, the oldest version
@@ -44,16 +46,16 @@ var versionPattern = regexp.MustCompile(`\(PostgreSQL\) (\d+)`)
 // Its error wraps ErrNotFound.
 func Find() (Binaries, error) {
 	if dir := os.Getenv(BinEnv); dir != "" {
-		major, err := majorOf(dir)
+		found, err := inspect(dir)
 		if err != nil {
 			return Binaries{}, fmt.Errorf("%w: %s=%s: %v", ErrNotFound, BinEnv, dir, err)
 		}
-		return Binaries{Dir: dir, Major: major}, nil
+		return found, nil
 	}
 	var found []Binaries
 	for _, dir := range candidateDirs() {
-		if major, err := majorOf(dir); err == nil {
-			found = append(found, Binaries{Dir: dir, Major: major})
+		if one, err := inspect(dir); err == nil {
+			found = append(found, one)
 		}
 	}
 	if len(found) == 0 {
@@ -88,27 +90,28 @@ func candidateDirs() []string {
 	return dirs
 }
 
-// majorOf asks the installation in dir for its version.
-func majorOf(dir string) (int, error) {
+// inspect asks the installation in dir for its version.
+func inspect(dir string) (Binaries, error) {
 	if _, err := os.Stat(filepath.Join(dir, "initdb")); err != nil {
-		return 0, err
+		return Binaries{}, err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, filepath.Join(dir, "postgres"), "--version").Output()
 	if err != nil {
-		return 0, fmt.Errorf("postgres --version: %w", err)
+		return Binaries{}, fmt.Errorf("postgres --version: %w", err)
 	}
 	match := versionPattern.FindSubmatch(out)
 	if match == nil {
-		return 0, fmt.Errorf("postgres --version said %q", out)
+		return Binaries{}, fmt.Errorf("postgres --version said %q", out)
 	}
 	major, err := strconv.Atoi(string(match[1]))
 	if err != nil {
-		return 0, err
+		return Binaries{}, err
 	}
 	if major < MinMajor {
-		return 0, fmt.Errorf("version %d is older than %d", major, MinMajor)
+		return Binaries{}, fmt.Errorf("version %d is older than %d", major, MinMajor)
 	}
-	return major, nil
+	minor, _ := strconv.Atoi(string(match[2])) // a beta has none
+	return Binaries{Dir: dir, Major: major, Minor: minor}, nil
 }

@@ -191,6 +191,9 @@ func (s *Server) SocketDir() string { return s.root }
 // Major is the server's major version.
 func (s *Server) Major() int { return s.tmpl.bin.Major }
 
+// Minor is the number behind the major version.
+func (s *Server) Minor() int { return s.tmpl.bin.Minor }
+
 // Log returns the end of what the server has logged.
 func (s *Server) Log() string {
 	out, err := os.ReadFile(s.logPath())

@@ -24,7 +24,7 @@ import (
 // The scripts in testdata are run twice, here and on a real PostgreSQL 15, and
 // must give the same output to the letter. `sql` runs its statements one by one,
 // with params=(…) given as text; `local` is for what only the simulated cluster
-// answers so (0A000). Rewriting with
+// answers so (0A000). With since=N, minor versions before N aren't asked. Rewriting with
 //
 //	go test ./simnode/internal/exec -run TestScriptsOnPostgreSQL -rewrite
 //
@@ -63,7 +63,8 @@ func TestScriptsOnPostgreSQL(t *testing.T) {
 		require.NoError(t, err)
 		*notices = nil
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
-			if d.Cmd == "local" {
+			since := 0
+			if d.MaybeScanArgs(t, "since", &since); d.Cmd == "local" || server.Minor() < since {
 				return d.Expected
 			}
 			return script(d, func(sql string, params []string) (result, []string, error) {
