@@ -47,7 +47,7 @@ func repeated(code string, n int) []string {
 // The error of a statement that was tried several times says what became of the
 // attempts before the last.
 func TestEarlierAttemptsOfStatement(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	failing(t, db, "chained", "40001", "40P01", "P0001")
 	began := time.Now()
 	_, err := db.Exec("insert into chained values (1)")
@@ -57,7 +57,7 @@ func TestEarlierAttemptsOfStatement(t *testing.T) {
 	require.Len(t, op.Earlier, 2)
 	for i, code := range []string{"40001", "40P01"} {
 		a := op.Earlier[i]
-		require.Equal(t, []any{i + 1, code, "Conflict", driver.DefinitelyAborted, shared.server.Addr()},
+		require.Equal(t, []any{i + 1, code, "Conflict", driver.DefinitelyAborted, drivertest.Shared(t).Addr()},
 			[]any{a.Number, a.SQLState, a.Kind, a.Outcome, a.Node})
 		require.False(t, a.Began.Before(began))
 		require.Positive(t, a.Took)
@@ -70,7 +70,7 @@ func TestEarlierAttemptsOfStatement(t *testing.T) {
 	}
 	require.False(t, op.Earlier[1].Began.Before(op.Earlier[0].Began.Add(op.Earlier[0].Took+op.Earlier[0].Wait)))
 
-	db = open(t, "retry_max_attempts=12", "retry_cap=1ms", "retry_base=1ms")
+	db = drivertest.OpenShared(t, "retry_max_attempts=12", "retry_cap=1ms", "retry_base=1ms")
 	failing(t, db, "chained", repeated("40001", 40)...)
 	_, err = db.Query("insert into chained values (1) returning v")
 	require.ErrorAs(t, err, &op)
@@ -85,9 +85,9 @@ func TestEarlierAttemptsOfStatement(t *testing.T) {
 
 // A statement that has lost its only node says so, and what had come before.
 func TestNoNodeAfterLostReply(t *testing.T) {
-	dsn := sharedServer(t)
-	proxy := startLoser(t, shared.server.Addr())
-	config, err := driver.ParseConfig(strings.Replace(dsn, shared.server.Addr(), proxy.addr(), 1) + "&acquire_timeout=1s")
+	dsn := drivertest.SharedDSN(t)
+	proxy := startLoser(t, drivertest.Shared(t).Addr())
+	config, err := driver.ParseConfig(strings.Replace(dsn, drivertest.Shared(t).Addr(), proxy.addr(), 1) + "&acquire_timeout=1s")
 	require.NoError(t, err)
 	config.Events.Retried = func(string, string) { _ = proxy.Close() }
 	db := sql.OpenDB(driver.NewConnector(config))

@@ -117,11 +117,11 @@ func TestStrangePeer(t *testing.T) {
 }
 
 func TestOneServerTwice(t *testing.T) {
-	sharedServer(t)
+	drivertest.SharedDSN(t)
 	ctx := context.Background()
 
 	// One server under two names: one node and a warning.
-	_, port, err := net.SplitHostPort(shared.server.Addr())
+	_, port, err := net.SplitHostPort(drivertest.Shared(t).Addr())
 	require.NoError(t, err)
 	warned := make(chan string, 10)
 	config, err := driver.ParseConfig("postgres://postgres@127.0.0.1:" + port + ",localhost:" + port + "/postgres?sslmode=disable&acquire_timeout=20s")
@@ -181,7 +181,7 @@ func TestNothingPrintsAPassword(t *testing.T) {
 // TestEnvironmentDoesNotMatter gives a complete name and an environment that makes
 // no sense: only what the name leaves out is taken from it.
 func TestEnvironmentDoesNotMatter(t *testing.T) {
-	dsn := sharedServer(t)
+	dsn := drivertest.SharedDSN(t)
 	t.Setenv("PGPORT", "abc")
 	require.NoError(t, drivertest.OpenDSN(t, dsn).Ping())
 }

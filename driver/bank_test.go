@@ -3,7 +3,6 @@ package driver_test
 import (
 	"context"
 	"database/sql"
-	"flag"
 	"fmt"
 	"sync"
 	"testing"
@@ -19,36 +18,12 @@ import (
 	"github.com/anywriter/anywriter/sqltest/workload"
 )
 
-var (
-	bankSeed  = flag.Uint64("bank.seed", 0, "run the bank with this seed only")
-	bankCount = flag.Int("bank.seeds", 0, "how many seeds; 0 means 1, or 10 with -long")
-)
-
-// bankSeeds are the seeds of a run: the asked one or as many as are asked for.
-func bankSeeds() []uint64 {
-	n := 1
-	switch {
-	case *bankCount > 0:
-		n = *bankCount
-	case longtest.On():
-		n = 10
-	}
-	seeds := make([]uint64, n)
-	for i := range seeds {
-		seeds[i] = uint64(i + 1)
-	}
-	if *bankSeed != 0 {
-		return []uint64{*bankSeed}
-	}
-	return seeds
-}
-
 // TestBankInVirtualTime moves money through the driver while nodes are killed,
 // frozen, cut off from the others and cut off from everybody: all in one bubble
 // of virtual time, from a seed.
 func TestBankInVirtualTime(t *testing.T) {
 	t.Parallel()
-	for _, seed := range bankSeeds() {
+	for _, seed := range drivertest.BankSeeds() {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Seed: seed, Latency: 200 * time.Microsecond, Jitter: 100 * time.Microsecond})
@@ -86,7 +61,7 @@ func bank(t *testing.T, sim *simnode.Sim, inMemory bool, seed uint64, duration t
 	defer func() { require.NoError(t, db.Close()) }()
 
 	b, err := workload.NewBank(workload.BankConfig{Config: workload.Config{
-		DB: db, Seed: seed, Clients: 8, Rate: 25, Duration: duration, Timeout: timeout, Tx: runTx, Replay: replay,
+		DB: db, Seed: seed, Clients: 8, Rate: 25, Duration: duration, Timeout: timeout, Tx: drivertest.WorkloadTx, Replay: replay,
 	}})
 	require.NoError(t, err)
 	require.NoError(t, b.Setup(ctx))
@@ -111,13 +86,4 @@ func bank(t *testing.T, sim *simnode.Sim, inMemory bool, seed uint64, duration t
 	for _, f := range schedule.Faults() {
 		require.True(t, f.Fired && f.Healed, "%v", f)
 	}
-}
-
-// runTx is the driver's transaction runner as the workloads take it.
-func runTx(ctx context.Context, db *sql.DB, opts *sql.TxOptions, fn func(ctx context.Context, tx *sql.Tx) error) error {
-	var options driver.TxOptions
-	if opts != nil {
-		options.TxOptions = *opts
-	}
-	return driver.RunTx(ctx, db, &options, fn)
 }

@@ -82,21 +82,21 @@ type hotBed struct {
 // more round trip.
 func hot(t testing.TB, rows int, trip time.Duration) *hotBed {
 	t.Helper()
-	dsn := sharedServer(t)
-	control := openPgx(t)
+	dsn := drivertest.SharedDSN(t)
+	control := drivertest.OpenPgx(t)
 	_, err := control.Exec("drop table if exists hot; create table hot (id int primary key, n int) with (fillfactor = 20); " +
 		"insert into hot select i, 0 from generate_series(1, 1000) i; analyze hot") // large enough for its index
 	require.NoError(t, err)
 	b := &hotBed{TB: t}
 	if trip > 0 {
-		cfg, err := faultproxy.TCP(shared.server.Addr())
+		cfg, err := faultproxy.TCP(drivertest.Shared(t).Addr())
 		require.NoError(t, err)
 		proxy, err := faultproxy.Start(cfg)
 		require.NoError(t, err)
 		b.close = append(b.close, proxy.Close)
 		proxy.SetLatency(faultproxy.ToServer, trip/2)
 		proxy.SetLatency(faultproxy.ToClient, trip/2)
-		dsn = strings.Replace(dsn, shared.server.Addr(), proxy.Addr().String(), 1)
+		dsn = strings.Replace(dsn, drivertest.Shared(t).Addr(), proxy.Addr().String(), 1)
 	}
 	b.ours, err = sql.Open(driver.Name, drivertest.Patient(drivertest.WithParams(dsn, fmt.Sprint("min_idle=", hotWorkers))))
 	require.NoError(t, err)

@@ -20,14 +20,14 @@ import (
 //
 //	go test ./driver -run '^$' -bench TxOverLink -benchtime 20x
 func BenchmarkTxOverLink(b *testing.B) {
-	dsn := sharedServer(b)
-	control := openPgx(b)
+	dsn := drivertest.SharedDSN(b)
+	control := drivertest.OpenPgx(b)
 	if _, err := control.Exec("drop table if exists link cascade; create table link (n int); insert into link values (0)"); err != nil {
 		b.Fatal(err)
 	}
-	fence := installFence(b, dsn, "fences.link")
+	fence := drivertest.InstallFence(b, dsn, "fences.link")
 	for _, delay := range []time.Duration{time.Millisecond, 5 * time.Millisecond} {
-		cfg, err := faultproxy.TCP(shared.server.Addr())
+		cfg, err := faultproxy.TCP(drivertest.Shared(b).Addr())
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -38,7 +38,7 @@ func BenchmarkTxOverLink(b *testing.B) {
 		defer proxy.Close()
 		proxy.SetLatency(faultproxy.ToServer, delay)
 		proxy.SetLatency(faultproxy.ToClient, delay)
-		far := strings.Replace(dsn, shared.server.Addr(), proxy.Addr().String(), 1)
+		far := strings.Replace(dsn, drivertest.Shared(b).Addr(), proxy.Addr().String(), 1)
 		ours := drivertest.OpenDSN(b, drivertest.WithParams(far, "synchronous_commit=off"))
 		fenced := drivertest.OpenDSN(b, drivertest.WithParams(far, append(fence, "synchronous_commit=off")...))
 		theirs, err := sql.Open("pgx", drivertest.WithParams(far, "synchronous_commit=off"))

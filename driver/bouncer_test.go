@@ -30,8 +30,7 @@ func startBouncer(t *testing.T, mode string) *pgtest.Bouncer {
 // startBouncerOf is startBouncer with another number of server sessions than four.
 func startBouncerOf(t *testing.T, mode string, sessions int) *pgtest.Bouncer {
 	t.Helper()
-	sharedServer(t)
-	return shared.server.Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": mode, "default_pool_size": strconv.Itoa(sessions)}})
+	return drivertest.Shared(t).Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": mode, "default_pool_size": strconv.Itoa(sessions)}})
 }
 
 // Two programs with default settings behind a pooler that mixes server sessions each
@@ -45,7 +44,7 @@ func TestProgramsBehindBouncer(t *testing.T) {
 	}
 	for _, pool := range pools {
 		b := startBouncer(t, pool)
-		for _, mode := range execModes {
+		for _, mode := range drivertest.ExecModes {
 			t.Run(pool+", "+mode, func(t *testing.T) {
 				dsn := drivertest.WithParams(b.DSN(), "default_query_exec_mode="+mode)
 				programs := []*pooledProgram{newPooledProgram(t, dsn, "a", pool), newPooledProgram(t, dsn, "b", pool)}
@@ -78,7 +77,7 @@ type pooledProgram struct {
 
 func newPooledProgram(t *testing.T, dsn, name, pool string) *pooledProgram {
 	p := &pooledProgram{db: drivertest.OpenDSN(t, dsn), name: name, blocks: pool == "transaction"}
-	plain := openPgx(t)
+	plain := drivertest.OpenPgx(t)
 	_, err := plain.Exec(fmt.Sprintf("drop table if exists pooled_%s; create table pooled_%[1]s (id int, owner text, at timestamptz)", name))
 	require.NoError(t, err)
 	return p
@@ -149,7 +148,7 @@ func (p *pooledProgram) check(t *testing.T) {
 	require.Len(t, p.stored, 4*pooledRounds)
 	var rows, ids int
 	count := fmt.Sprintf("select count(*), count(distinct id) from pooled_%s where owner = $1", p.name)
-	require.NoError(t, openPgx(t).QueryRow(count, p.name).Scan(&rows, &ids))
+	require.NoError(t, drivertest.OpenPgx(t).QueryRow(count, p.name).Scan(&rows, &ids))
 	require.Equal(t, len(p.stored), rows, "rows of %s", p.name)
 	require.Equal(t, len(p.stored), ids, "different rows of %s", p.name)
 }
@@ -165,7 +164,7 @@ func TestPrepareBehindBouncer(t *testing.T) {
 			require.NoError(t, stmt.QueryRow(1).Scan(&got))
 			require.Equal(t, i+1, got)
 			_, err = db.Prepare(fmt.Sprintf("select wrong%d", i))
-			requireState(t, err, "42703")
+			drivertest.RequireState(t, err, "42703")
 		}
 		drivertest.CheckIdle(t, db)
 	}
@@ -175,14 +174,14 @@ func TestPrepareBehindBouncer(t *testing.T) {
 // goes on with another one: nothing runs there.
 func TestSessionMovesBehindBouncer(t *testing.T) {
 	b := startBouncer(t, "transaction")
-	plain := openPgx(t)
+	plain := drivertest.OpenPgx(t)
 	_, err := plain.Exec("drop schema if exists moved cascade; create schema moved; create table moved.t (a int); drop table if exists t; create table t (a int)")
 	require.NoError(t, err)
 	texts := []string{
 		"set search_path = moved", "set search_path = moved; select 1", "select pg_advisory_lock_shared(7)", "listen moved",
 		"select set_config('search_path', $1, false)",
 	}
-	for _, mode := range execModes {
+	for _, mode := range drivertest.ExecModes {
 		for _, text := range texts {
 			t.Run(mode+", "+text, func(t *testing.T) { moveSession(t, b, mode, text) })
 		}
@@ -246,9 +245,8 @@ func occupy(t *testing.T, b *pgtest.Bouncer, conn *sql.Conn) (release func()) {
 
 // Behind a pooler that leaves a client its session everything of it works.
 func TestSessionStaysBehindBouncer(t *testing.T) {
-	sharedServer(t)
-	b := shared.server.Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": "session"}})
-	for _, mode := range execModes {
+	b := drivertest.Shared(t).Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": "session"}})
+	for _, mode := range drivertest.ExecModes {
 		db := drivertest.OpenDSN(t, drivertest.WithParams(b.DSN(), "max_conns_per_node=2", "default_query_exec_mode="+mode))
 		conn, err := db.Conn(t.Context())
 		require.NoError(t, err)
@@ -272,8 +270,7 @@ func TestSessionStaysBehindBouncer(t *testing.T) {
 // The statements that another program has prepared in a server session stay there,
 // whatever ours prepares by hand and in whatever mode it works.
 func TestNeighboursNamesStay(t *testing.T) {
-	sharedServer(t)
-	b := shared.server.Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": "transaction", "default_pool_size": "1"}})
+	b := drivertest.Shared(t).Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": "transaction", "default_pool_size": "1"}})
 	neighbour, err := sql.Open("pgx", b.DSN())
 	require.NoError(t, err)
 	defer neighbour.Close()
@@ -285,7 +282,7 @@ func TestNeighboursNamesStay(t *testing.T) {
 		require.Equal(t, 6, got)
 	}
 	check()
-	for _, mode := range execModes {
+	for _, mode := range drivertest.ExecModes {
 		db := drivertest.OpenDSN(t, drivertest.WithParams(b.DSN(), "default_query_exec_mode="+mode))
 		for _, text := range []string{"prepare by_hand as select 1", "deallocate by_hand", "set work_mem = '1MB'"} {
 			_, err := db.Exec(text)

@@ -22,7 +22,7 @@ func TestReadThatBreaksOff(t *testing.T) {
 	}{"before its row": {'D', "\x00\x00\x00\x07", false}, "after its row": {'C', "SELECT 1", true}} {
 		t.Run(name, func(t *testing.T) {
 			sim := drivertest.StartSim(t, simnode.Config{Nodes: 1})
-			proxy := startProxy(t, sim.Node(1).Addr())
+			proxy := drivertest.StartProxy(t, sim.Node(1).Addr())
 			db := drivertest.OpenDSN(t, "postgres://postgres@"+proxy.Addr().String()+"/postgres?sslmode=disable")
 			var n int
 			read := func() error { return db.QueryRowContext(t.Context(), "select 7 where 1 = $1", 1).Scan(&n) }

@@ -239,7 +239,7 @@ func TestCausalityIsRefusedWithoutACommonLog(t *testing.T) {
 	t.Parallel()
 	for _, engine := range []string{"pglogical", "spock", "mesh", "independent"} {
 		ctx := driver.WithCausality(t.Context(), new(driver.Token))
-		tx, err := open(t, "engine="+engine, "min_idle=0").BeginTx(ctx, nil)
+		tx, err := drivertest.OpenShared(t, "engine="+engine, "min_idle=0").BeginTx(ctx, nil)
 		require.NoError(t, err)
 		_, err = tx.Exec("select 1")
 		require.ErrorIs(t, err, driver.ErrNoCausality)

@@ -8,12 +8,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // TestCommitAsTextOfFailedTransaction ends transactions by statements: what has been
 // rolled back is never reported as committed.
 func TestCommitAsTextOfFailedTransaction(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	_, err := db.Exec("drop table if exists astext cascade; create table astext (id int)")
 	require.NoError(t, err)
 

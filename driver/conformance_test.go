@@ -17,7 +17,7 @@ import (
 // used.
 func TestConformance(t *testing.T) {
 	t.Parallel()
-	cfg, err := driver.ParseConfig(drivertest.WithParams(sharedServer(t), "acquire_timeout=30s"))
+	cfg, err := driver.ParseConfig(drivertest.WithParams(drivertest.SharedDSN(t), "acquire_timeout=30s"))
 	require.NoError(t, err)
 	connector := driver.NewConnector(cfg)
 	t.Cleanup(func() { require.NoError(t, connector.Close()) })

@@ -16,6 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
 )
 
@@ -189,7 +190,9 @@ func micros(d time.Duration) string { return fmt.Sprintf("%.2f", float64(d)/1e3)
 func BenchmarkCost(b *testing.B) {
 	b.Run("canned", benchCanned)
 	b.Run("loopback", benchLoopback)
-	b.Run("fence", func(b *testing.B) { benchFence(b, installFence(b, sharedServer(b), "fences.cost")...) })
+	b.Run("fence", func(b *testing.B) {
+		benchFence(b, drivertest.InstallFence(b, drivertest.SharedDSN(b), "fences.cost")...)
+	})
 	b.Run("xid", func(b *testing.B) { benchFence(b, "commit_fence=xid") })
 }
 
@@ -247,7 +250,7 @@ func benchLoopback(b *testing.B) {
 		"| PostgreSQL over loopback | goroutines | stdlib, µs | anywriter, µs | ratio | CPU of stdlib, µs | of anywriter, µs |",
 		"|---|---|---|---|---|---|---|",
 	}
-	ours, theirs := open(b), openPgx(b)
+	ours, theirs := drivertest.OpenShared(b), drivertest.OpenPgx(b)
 	costTables(b, theirs)
 	for _, db := range []*sql.DB{ours, theirs} {
 		db.SetMaxIdleConns(costGoroutines)
@@ -282,7 +285,7 @@ func benchFence(b *testing.B, fence ...string) {
 		"| commit fence | goroutines | without, µs | with, µs | ratio |",
 		"|---|---|---|---|---|",
 	}
-	off, on := open(b), open(b, fence...)
+	off, on := drivertest.OpenShared(b), drivertest.OpenShared(b, fence...)
 	costTables(b, off)
 	for _, db := range []*sql.DB{off, on} {
 		db.SetMaxIdleConns(costGoroutines)

@@ -90,7 +90,7 @@ type cutWorker struct {
 
 	// Of the current block:
 	proxy   *faultproxy.Proxy // with a route to each node
-	probers *connSet
+	probers *drivertest.ConnSet
 	visited *visits
 	cancels atomic.Bool // requests to cancel get through
 	db      *sql.DB
@@ -121,9 +121,9 @@ func (w *cutWorker) open(c cutConfig) {
 		w.t.Error(err)
 		return
 	}
-	probers := &connSet{} // this proxy's: the one before may still be at work
+	probers := &drivertest.ConnSet{} // this proxy's: the one before may still be at work
 	w.probers, w.visited = probers, &visits{}
-	watchProbers(w.proxy, probers)
+	drivertest.WatchProbers(w.proxy, probers)
 	w.cancels.Store(c.cancels)
 	w.proxy.MustAdd(faultproxy.Rule{
 		Direction: faultproxy.ToServer, Type: faultproxy.CancelRequest, Action: faultproxy.Cut, Times: -1,
@@ -131,7 +131,7 @@ func (w *cutWorker) open(c cutConfig) {
 	})
 	w.started = w.proxy.MustAdd(faultproxy.Rule{
 		Direction: faultproxy.ToClient, Type: 'K', Action: faultproxy.Observe, Times: -1,
-		Match: func(m faultproxy.Message) bool { return !probers.has(m.Conn) },
+		Match: func(m faultproxy.Message) bool { return !probers.Has(m.Conn) },
 	})
 	hosts := make([]string, 0, len(w.server.nodes))
 	for _, addr := range w.proxy.Addrs() {
@@ -145,7 +145,7 @@ func (w *cutWorker) open(c cutConfig) {
 		return
 	}
 	for i := range hosts {
-		probers.add(int64(i + 1)) // the pools open none before the prober's first round
+		probers.Add(int64(i + 1)) // the pools open none before the prober's first round
 	}
 	dsn = drivertest.WithParams(dsn, "min_idle=0", "max_conns_per_node=4", "acquire_timeout=10s", "dial_timeout=5s")
 	if c.fence {
@@ -248,7 +248,7 @@ func (w *cutWorker) under(p *cutPlan) {
 	ctx, cancel := p.context(w.t.Context())
 	defer cancel()
 	probers := w.probers
-	ours := func(m faultproxy.Message) bool { return !probers.has(m.Conn) }
+	ours := func(m faultproxy.Message) bool { return !probers.Has(m.Conn) }
 	rule := p.rule
 	if !p.probers {
 		rule.Match = ours

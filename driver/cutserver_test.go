@@ -45,17 +45,17 @@ func (s *cutServer) traits() cutTraits {
 }
 
 func postgresCuts(t *testing.T) *cutServer {
-	dsn := sharedServer(t)
+	dsn := drivertest.SharedDSN(t)
 	base := strings.Replace(dsn, "sslmode=disable", "application_name=cuts", 1)
 	require.NotEqual(t, dsn, base)
 	return &cutServer{
 		// Every cut costs the server a process, and one more if the request to
 		// cancel that pgx sends after it gets through, so there are fewer here.
-		name: "postgres", cuts: 400, workers: 6, nodes: []string{shared.server.Addr()}, truth: []string{dsn}, copies: true, forks: true,
-		dsn:   func(hosts string) string { return strings.Replace(base, shared.server.Addr(), hosts, 1) },
-		fence: installFence(t, dsn, "fences.cuts"),
+		name: "postgres", cuts: 400, workers: 6, nodes: []string{drivertest.Shared(t).Addr()}, truth: []string{dsn}, copies: true, forks: true,
+		dsn:   func(hosts string) string { return strings.Replace(base, drivertest.Shared(t).Addr(), hosts, 1) },
+		fence: drivertest.InstallFence(t, dsn, "fences.cuts"),
 		settled: func(t *testing.T) {
-			truth := openPgx(t)
+			truth := drivertest.OpenPgx(t)
 			require.Eventually(t, func() bool {
 				var n int
 				require.NoError(t, truth.QueryRow("select count(*) from pg_stat_activity where application_name = 'cuts'").Scan(&n))
@@ -131,7 +131,7 @@ func countDrops(t *testing.T, sim *simnode.Sim) {
 // usableFence installs a fence table and returns the parameters that use it, or
 // nil if the server's catalog doesn't tell what the driver asks of it.
 func usableFence(t *testing.T, dsn, table string) []string {
-	params := installFence(t, dsn, table)
+	params := drivertest.InstallFence(t, dsn, table)
 	db, err := sql.Open(driver.Name, drivertest.Patient(drivertest.WithParams(dsn, params...)))
 	require.NoError(t, err)
 	err = db.Ping()

@@ -81,10 +81,9 @@ func TestDirectTLS(t *testing.T) {
 
 // An endpoint of Aurora DSQL that refuses every credential is well, and says so at once.
 func TestRefusedForGood(t *testing.T) {
-	server := &splitter{login: func(string) string { return "08006" }}
-	server.times = map[string]int{}
-	t.Cleanup(server.running.Wait)
-	db := drivertest.OpenWith(t, "postgres://u@abc.dsql.us-east-1.on.aws/postgres?sslmode=disable", func(c *driver.Config) { c.DialFunc = server.dial })
+	server := &drivertest.Splitter{Login: func(string) string { return "08006" }}
+	t.Cleanup(server.Running.Wait)
+	db := drivertest.OpenWith(t, "postgres://u@abc.dsql.us-east-1.on.aws/postgres?sslmode=disable", func(c *driver.Config) { c.DialFunc = server.Dial })
 	began := time.Now()
 	err := db.Ping()
 	require.ErrorContains(t, err, "08006")
@@ -105,7 +104,7 @@ func TestExpiredToken(t *testing.T) {
 
 func expiredToken(t *testing.T, dsn string) {
 	t.Helper()
-	server := &splitter{login: func(user string) string {
+	server := &drivertest.Splitter{Login: func(user string) string {
 		if user == "expired" {
 			return "08006"
 		}
@@ -114,7 +113,7 @@ func expiredToken(t *testing.T, dsn string) {
 	token := atomic.Pointer[string]{}
 	expired, fresh := "expired", "fresh"
 	token.Store(&expired)
-	db := server.openAs(t, dsn, func(c *driver.Config) {
+	db := server.OpenAs(t, dsn, func(c *driver.Config) {
 		c.BeforeConnect = func(ctx context.Context, config *pgx.ConnConfig) error {
 			if driver.RefusedCredential(ctx) != nil {
 				token.Store(&fresh)
@@ -125,7 +124,7 @@ func expiredToken(t *testing.T, dsn string) {
 	})
 	_, err := db.Exec("insert a")
 	require.NoError(t, err)
-	require.Equal(t, []string{"insert a"}, server.rows())
+	require.Equal(t, []string{"insert a"}, server.Rows())
 }
 
 // A server that takes logins only so often (Aurora DSQL, with 53400) is left alone for a
@@ -137,7 +136,7 @@ func TestLoginLimit(t *testing.T) {
 			var taken, refused, early int
 			var last time.Time // when it has refused a login
 			began := time.Now()
-			server := &splitter{times: map[string]int{}, login: func(string) string {
+			server := &drivertest.Splitter{Login: func(string) string {
 				mu.Lock()
 				defer mu.Unlock()
 				if since := time.Since(last); since > 0 && since < 250*time.Millisecond {
@@ -153,12 +152,12 @@ func TestLoginLimit(t *testing.T) {
 			}}
 			config, err := driver.ParseConfig("postgres://u@abc.dsql.us-east-1.on.aws/postgres?sslmode=disable&acquire_timeout=30s&min_idle=0")
 			require.NoError(t, err)
-			config.DialFunc = server.dial
+			config.DialFunc = server.Dial
 			if hooked {
 				config.BeforeConnect = func(context.Context, *pgx.ConnConfig) error { return nil }
 			}
 			db := sql.OpenDB(driver.NewConnector(config))
-			defer server.running.Wait()
+			defer server.Running.Wait()
 			defer db.Close()
 			var load sync.WaitGroup
 			for range 12 {

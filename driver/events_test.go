@@ -35,8 +35,8 @@ func (b *lockedBuffer) String() string {
 }
 
 func TestEventsAndLog(t *testing.T) {
-	proxy := startLoser(t, addrOfShared(t))
-	config, err := driver.ParseConfig(drivertest.Patient(strings.Replace(sharedServer(t), shared.server.Addr(), proxy.addr(), 1)))
+	proxy := startLoser(t, drivertest.Shared(t).Addr())
+	config, err := driver.ParseConfig(drivertest.Patient(strings.Replace(drivertest.SharedDSN(t), drivertest.Shared(t).Addr(), proxy.addr(), 1)))
 	require.NoError(t, err)
 	var mu sync.Mutex
 	var states []health.State
@@ -73,12 +73,6 @@ func TestEventsAndLog(t *testing.T) {
 	require.Equal(t, []string{proxy.addr() + " Connection"}, retried)
 	require.GreaterOrEqual(t, picked, 4)
 	require.Contains(t, log.String(), "state=Up")
-}
-
-func addrOfShared(t *testing.T) string {
-	t.Helper()
-	sharedServer(t)
-	return shared.server.Addr()
 }
 
 // A sql.Conn's Ping asks its own server, and its loss is no unknown outcome.

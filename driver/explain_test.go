@@ -328,10 +328,10 @@ func TestExplainErrors(t *testing.T) {
 
 // With a commit fence the reason is its word.
 func TestExplainFence(t *testing.T) {
-	dsn := sharedServer(t)
-	_, err := openPgx(t).Exec("drop table if exists told cascade; create table told (id int primary key)")
+	dsn := drivertest.SharedDSN(t)
+	_, err := drivertest.OpenPgx(t).Exec("drop table if exists told cascade; create table told (id int primary key)")
 	require.NoError(t, err)
-	db, proxy := throughProxy(t, dsn, shared.server.Addr(), installFence(t, dsn, "fences.told")...)
+	db, proxy := throughProxy(t, dsn, drivertest.Shared(t).Addr(), drivertest.InstallFence(t, dsn, "fences.told")...)
 	conn, err := db.Conn(t.Context())
 	require.NoError(t, err)
 	armed := proxy.MustAdd(atSync(`"fences"."told"`, faultproxy.CutReply, faultproxy.After))
@@ -358,7 +358,7 @@ func TestExplainFence(t *testing.T) {
 
 // Neither a statement's literals nor arguments, nor a foreign sql.Conn.
 func TestExplainShowsNoSecrets(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	conn, err := db.Conn(t.Context())
 	require.NoError(t, err)
 	defer conn.Close()
@@ -384,7 +384,7 @@ func TestExplainShowsNoSecrets(t *testing.T) {
 	require.False(t, ok)
 	_, ok = driver.ExplainError(nil)
 	require.False(t, ok)
-	foreign, err := openPgx(t).Conn(t.Context())
+	foreign, err := drivertest.OpenPgx(t).Conn(t.Context())
 	require.NoError(t, err)
 	defer foreign.Close()
 	_, err = driver.Explain(foreign)

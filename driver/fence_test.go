@@ -4,35 +4,16 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"net/url"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
-
-// fenceParams switch a fence on whose table is the test's own.
-func fenceParams(table string) []string {
-	return []string{"commit_fence=table", "fence_table=" + url.QueryEscape(table)}
-}
-
-// installFence makes a fence table on a server and returns the parameters that
-// use it.
-func installFence(t testing.TB, dsn, table string) []string {
-	t.Helper()
-	params := fenceParams(table)
-	cfg, err := driver.ParseConfig(drivertest.Patient(drivertest.WithParams(dsn, params...)))
-	require.NoError(t, err)
-	require.NoError(t, cluster.InstallFence(t.Context(), cfg))
-	require.NoError(t, cluster.InstallFence(t.Context(), cfg), "installing again does no harm")
-	return params
-}
 
 // fencedWrites are the kinds of work that the fence covers; each writes one row
 // into fenced, whose trigger text marks the flush that commits it.
@@ -79,12 +60,12 @@ var fencedWrites = []struct {
 // TestFenceDecides loses the commit, or the answer to it, of each kind of work
 // and compares what the caller is told with the truth.
 func TestFenceDecides(t *testing.T) {
-	dsn := sharedServer(t)
-	truth := openPgx(t)
+	dsn := drivertest.SharedDSN(t)
+	truth := drivertest.OpenPgx(t)
 	_, err := truth.Exec("drop table if exists fenced cascade; create table fenced (id int primary key)")
 	require.NoError(t, err)
-	params := installFence(t, dsn, "fences.t")
-	db, proxy := throughProxy(t, dsn, shared.server.Addr(), params...)
+	params := drivertest.InstallFence(t, dsn, "fences.t")
+	db, proxy := throughProxy(t, dsn, drivertest.Shared(t).Addr(), params...)
 	id := 0
 	for _, w := range fencedWrites {
 		for name, rule := range map[string]faultproxy.Rule{
@@ -124,10 +105,10 @@ func TestFenceDecides(t *testing.T) {
 // TestFenceWithRows loses the answer to an INSERT … RETURNING: it is committed,
 // and the caller is told so, but the rows are lost.
 func TestFenceWithRows(t *testing.T) {
-	dsn := sharedServer(t)
-	_, err := openPgx(t).Exec("drop table if exists fencedrows cascade; create table fencedrows (id int primary key)")
+	dsn := drivertest.SharedDSN(t)
+	_, err := drivertest.OpenPgx(t).Exec("drop table if exists fencedrows cascade; create table fencedrows (id int primary key)")
 	require.NoError(t, err)
-	db, proxy := throughProxy(t, dsn, shared.server.Addr(), installFence(t, dsn, "fences.rows")...)
+	db, proxy := throughProxy(t, dsn, drivertest.Shared(t).Addr(), drivertest.InstallFence(t, dsn, "fences.rows")...)
 	proxy.MustAdd(atSync(`"fences"."rows"`, faultproxy.CutReply, faultproxy.After))
 	var id int
 	err = db.QueryRow("insert into fencedrows values (7) returning id").Scan(&id)
@@ -156,11 +137,11 @@ func TestFenceWithRows(t *testing.T) {
 // TestFenceIgnoresCancellation cancels the caller's context while COMMIT is
 // under way: the outcome is found out all the same.
 func TestFenceIgnoresCancellation(t *testing.T) {
-	dsn := sharedServer(t)
-	truth := openPgx(t)
+	dsn := drivertest.SharedDSN(t)
+	truth := drivertest.OpenPgx(t)
 	_, err := truth.Exec("drop table if exists fencedcancel cascade; create table fencedcancel (id int primary key)")
 	require.NoError(t, err)
-	db, proxy := throughProxy(t, dsn, shared.server.Addr(), installFence(t, dsn, "fences.cancel")...)
+	db, proxy := throughProxy(t, dsn, drivertest.Shared(t).Addr(), drivertest.InstallFence(t, dsn, "fences.cancel")...)
 	for id := range 4 {
 		ctx, cancel := context.WithCancel(t.Context())
 		rule := atSync(`"fences"."cancel"`, faultproxy.DropReply, faultproxy.After)
@@ -194,11 +175,11 @@ func TestFenceIgnoresCancellation(t *testing.T) {
 // TestFenceStaysUnknown holds that nothing is made up where the fence can't be
 // asked: the node is gone for longer than fence_resolve_timeout.
 func TestFenceStaysUnknown(t *testing.T) {
-	dsn := sharedServer(t)
-	_, err := openPgx(t).Exec("drop table if exists fencedgone cascade; create table fencedgone (id int primary key)")
+	dsn := drivertest.SharedDSN(t)
+	_, err := drivertest.OpenPgx(t).Exec("drop table if exists fencedgone cascade; create table fencedgone (id int primary key)")
 	require.NoError(t, err)
-	params := append(installFence(t, dsn, "fences.gone"), "fence_resolve_timeout=50ms")
-	db, proxy := throughProxy(t, dsn, shared.server.Addr(), params...)
+	params := append(drivertest.InstallFence(t, dsn, "fences.gone"), "fence_resolve_timeout=50ms")
+	db, proxy := throughProxy(t, dsn, drivertest.Shared(t).Addr(), params...)
 	armed := proxy.MustAdd(atSync(`"fences"."gone"`, faultproxy.DropReply, faultproxy.After))
 	ctx, cancel := context.WithCancel(t.Context())
 	thaw := make(chan func(), 1)
@@ -220,8 +201,8 @@ func TestFenceStaysUnknown(t *testing.T) {
 // TestReadsAreNotFenced holds that a transaction which only reads leaves no row,
 // and that losing its COMMIT is harmless.
 func TestReadsAreNotFenced(t *testing.T) {
-	dsn := sharedServer(t)
-	db, proxy := throughProxy(t, dsn, shared.server.Addr(), installFence(t, dsn, "fences.reads")...)
+	dsn := drivertest.SharedDSN(t)
+	db, proxy := throughProxy(t, dsn, drivertest.Shared(t).Addr(), drivertest.InstallFence(t, dsn, "fences.reads")...)
 	read := func(ctx context.Context, tx *sql.Tx) error {
 		var one int
 		return tx.QueryRowContext(ctx, "select 1").Scan(&one)
@@ -246,8 +227,8 @@ func TestReadsAreNotFenced(t *testing.T) {
 // TestFenceTableMustBeSound tries tables that decide nothing or that somebody
 // else controls.
 func TestFenceTableMustBeSound(t *testing.T) {
-	dsn := sharedServer(t)
-	truth := openPgx(t)
+	dsn := drivertest.SharedDSN(t)
+	truth := drivertest.OpenPgx(t)
 	for _, sql := range []string{
 		"drop schema if exists sound cascade", "create schema sound",
 		"do $$ begin if not exists (select from pg_roles where rolname = 'mallory') then create role mallory; end if; end $$",
@@ -293,7 +274,7 @@ func TestFenceTableMustBeSound(t *testing.T) {
 		"sound.secured":  "row security",
 		"sound.triggers": "triggers",
 	} {
-		db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, fenceParams(table)...))
+		db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, drivertest.FenceParams(table)...))
 		err := db.Ping()
 		var fenceErr *driver.FenceError
 		require.ErrorAs(t, err, &fenceErr, table)
@@ -303,31 +284,31 @@ func TestFenceTableMustBeSound(t *testing.T) {
 		require.Equal(t, driver.NotSent, driver.OutcomeOf(err))
 	}
 	for _, params := range [][]string{
-		fenceParams("sound.covering"), append(fenceParams("sound.theirs"), "fence_owner=mallory"),
+		drivertest.FenceParams("sound.covering"), append(drivertest.FenceParams("sound.theirs"), "fence_owner=mallory"),
 	} {
 		require.NoError(t, drivertest.OpenDSN(t, drivertest.WithParams(dsn, params...)).Ping())
 	}
-	err := drivertest.OpenDSN(t, drivertest.WithParams(dsn, append(fenceParams("a.b"), "engine=mesh")...)).Ping()
+	err := drivertest.OpenDSN(t, drivertest.WithParams(dsn, append(drivertest.FenceParams("a.b"), "engine=mesh")...)).Ping()
 	require.ErrorContains(t, err, "decides nothing with engine=mesh")
 }
 
 // TestFenceHeals makes the table while the driver is complaining about it.
 func TestFenceHeals(t *testing.T) {
-	dsn := sharedServer(t)
-	_, err := openPgx(t).Exec("drop schema if exists heals cascade")
+	dsn := drivertest.SharedDSN(t)
+	_, err := drivertest.OpenPgx(t).Exec("drop schema if exists heals cascade")
 	require.NoError(t, err)
-	db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, append(fenceParams("heals.t"), "probe_interval=10ms")...))
+	db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, append(drivertest.FenceParams("heals.t"), "probe_interval=10ms")...))
 	require.ErrorContains(t, db.Ping(), "doesn't exist")
-	installFence(t, dsn, "heals.t")
+	drivertest.InstallFence(t, dsn, "heals.t")
 	require.Eventually(t, func() bool { return db.Ping() == nil }, 10*time.Second, 10*time.Millisecond)
 }
 
 func TestFencePurge(t *testing.T) {
-	dsn := sharedServer(t)
-	truth := openPgx(t)
+	dsn := drivertest.SharedDSN(t)
+	truth := drivertest.OpenPgx(t)
 	_, err := truth.Exec("drop table if exists purged cascade; create table purged (n int); drop schema if exists purges cascade")
 	require.NoError(t, err)
-	db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, installFence(t, dsn, "purges.t")...))
+	db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, drivertest.InstallFence(t, dsn, "purges.t")...))
 	for range 3 {
 		_, err := db.Exec("insert into purged values (1)")
 		require.NoError(t, err)
@@ -355,10 +336,10 @@ func TestFencePurge(t *testing.T) {
 // TestFenceSurvivesBrokenExamination breaks the connection on which the fence is
 // examined: what was seen before still holds, and autocommit writes stay fenced.
 func TestFenceSurvivesBrokenExamination(t *testing.T) {
-	dsn := sharedServer(t)
-	_, err := openPgx(t).Exec("drop table if exists fencedbroken cascade; create table fencedbroken (id int primary key)")
+	dsn := drivertest.SharedDSN(t)
+	_, err := drivertest.OpenPgx(t).Exec("drop table if exists fencedbroken cascade; create table fencedbroken (id int primary key)")
 	require.NoError(t, err)
-	db, proxy := throughProxy(t, dsn, shared.server.Addr(), installFence(t, dsn, "fences.broken")...)
+	db, proxy := throughProxy(t, dsn, drivertest.Shared(t).Addr(), drivertest.InstallFence(t, dsn, "fences.broken")...)
 	c := drivertest.ClusterOf(t, db)
 	armed := proxy.MustAdd(faultproxy.Rule{
 		Direction: faultproxy.ToServer, Type: 'P', Action: faultproxy.Reset,

@@ -168,7 +168,7 @@ func readCounters(t *testing.T, db *sql.DB) (sum int64) {
 func TestFencedCounterInDoubt(t *testing.T) {
 	t.Parallel()
 	var retried, committed int64
-	for _, seed := range bankSeeds() {
+	for _, seed := range drivertest.BankSeeds() {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Seed: seed, Latency: 200 * time.Microsecond, Jitter: 100 * time.Microsecond})

@@ -210,13 +210,13 @@ func (l *purgeLoad) check(t *testing.T) {
 // fast as that goes and answers to commits are lost.
 func TestPurgeUnderLoad(t *testing.T) {
 	longtest.Skip(t)
-	dsn := sharedServer(t)
-	l := &purgeLoad{truth: openPgx(t), table: "fences.load"}
+	dsn := drivertest.SharedDSN(t)
+	l := &purgeLoad{truth: drivertest.OpenPgx(t), table: "fences.load"}
 	_, err := l.truth.Exec("drop table if exists fenced cascade; drop table if exists fences.load; create table fenced (id int not null)")
 	require.NoError(t, err)
-	params := append(installFence(t, dsn, l.table), "fence_resolve_timeout=30s", "acquire_timeout=30s")
-	proxy := startLoser(t, shared.server.Addr())
-	l.db = drivertest.OpenWith(t, drivertest.WithParams(strings.Replace(dsn, shared.server.Addr(), proxy.addr(), 1), params...), func(c *driver.Config) { c.Events = l.events() })
+	params := append(drivertest.InstallFence(t, dsn, l.table), "fence_resolve_timeout=30s", "acquire_timeout=30s")
+	proxy := startLoser(t, drivertest.Shared(t).Addr())
+	l.db = drivertest.OpenWith(t, drivertest.WithParams(strings.Replace(dsn, drivertest.Shared(t).Addr(), proxy.addr(), 1), params...), func(c *driver.Config) { c.Events = l.events() })
 	// Never what the server might still carry out later: a mark may be purged as
 	// soon as its writer has been told.
 	for every, rule := range map[int64]faultproxy.Rule{
@@ -227,7 +227,7 @@ func TestPurgeUnderLoad(t *testing.T) {
 		commits := rule.Match
 		rule.Times = -1
 		rule.Match = func(m faultproxy.Message) bool {
-			return commits(m) && !proxy.probers.has(m.Conn) && flushes.Add(1)%every == 0
+			return commits(m) && !proxy.probers.Has(m.Conn) && flushes.Add(1)%every == 0
 		}
 		proxy.MustAdd(rule)
 	}

@@ -19,8 +19,8 @@ import (
 // a statement can, and runs in them what the driver must take for a write: none of
 // them may fail because of a row that the fence can't write there.
 func TestFenceInReadOnlyTransactions(t *testing.T) {
-	dsn := sharedServer(t)
-	truth := openPgx(t)
+	dsn := drivertest.SharedDSN(t)
+	truth := drivertest.OpenPgx(t)
 	for _, text := range []string{
 		"drop schema if exists shut cascade", "create schema shut", "create table shut.t (id int primary key)",
 		"create function shut.read() returns bigint language sql as 'select count(*) from shut.t'",
@@ -29,7 +29,7 @@ func TestFenceInReadOnlyTransactions(t *testing.T) {
 		_, err := truth.Exec(text)
 		require.NoError(t, err)
 	}
-	db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, installFence(t, dsn, "fences.shut")...))
+	db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, drivertest.InstallFence(t, dsn, "fences.shut")...))
 	rows := func() int64 {
 		status, err := drivertest.ClusterOf(t, db).FenceStatus(t.Context())
 		require.NoError(t, err)
@@ -141,10 +141,10 @@ func TestFenceInReadOnlyTransactionOnSimulator(t *testing.T) {
 // TestFenceInReadOnlySessions does the same where the session's default is
 // read-only.
 func TestFenceInReadOnlySessions(t *testing.T) {
-	dsn := sharedServer(t)
-	_, err := openPgx(t).Exec("create or replace function public.shut_read() returns int language sql as 'select 1'")
+	dsn := drivertest.SharedDSN(t)
+	_, err := drivertest.OpenPgx(t).Exec("create or replace function public.shut_read() returns int language sql as 'select 1'")
 	require.NoError(t, err)
-	db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, installFence(t, dsn, "fences.shutsessions")...))
+	db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, drivertest.InstallFence(t, dsn, "fences.shutsessions")...))
 	conn, err := db.Conn(t.Context())
 	require.NoError(t, err)
 	defer conn.Close()
@@ -181,9 +181,9 @@ func TestFenceInReadOnlySessions(t *testing.T) {
 // TestFenceOfReadOnlyRole uses a fence as a role whose transactions begin as
 // read-only: they read without its row, and one that says READ WRITE is fenced.
 func TestFenceOfReadOnlyRole(t *testing.T) {
-	dsn := sharedServer(t)
-	truth := openPgx(t)
-	params := installFence(t, dsn, "fences.shutrole")
+	dsn := drivertest.SharedDSN(t)
+	truth := drivertest.OpenPgx(t)
+	params := drivertest.InstallFence(t, dsn, "fences.shutrole")
 	for _, text := range []string{
 		"drop role if exists shut_role", "create role shut_role login superuser",
 		"alter role shut_role set default_transaction_read_only = on",

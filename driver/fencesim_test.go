@@ -136,7 +136,7 @@ func TestFenceWhenOriginDies(t *testing.T) {
 // number of successes exactly, since no outcome stays unknown.
 func TestFencedCounter(t *testing.T) {
 	t.Parallel()
-	for _, seed := range bankSeeds() {
+	for _, seed := range drivertest.BankSeeds() {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Seed: seed, Latency: 200 * time.Microsecond, Jitter: 100 * time.Microsecond})
@@ -153,7 +153,7 @@ func fencedCounter(t *testing.T, sim *simnode.Sim, db *sql.DB, seed uint64, dura
 	defer cancel()
 	replay := fmt.Sprintf("go test ./driver -run TestFencedCounter -bank.seed %d", seed)
 	c, err := workload.NewCounter(workload.Config{
-		DB: db, Seed: seed, Clients: 6, Rate: 15, Duration: duration, Tx: runTx, Replay: replay,
+		DB: db, Seed: seed, Clients: 6, Rate: 15, Duration: duration, Tx: drivertest.WorkloadTx, Replay: replay,
 	})
 	require.NoError(t, err)
 	require.NoError(t, c.Setup(ctx))

@@ -205,7 +205,7 @@ func TestIdleSessionTimeout(t *testing.T) {
 	require.NoError(t, err)
 	defer watch.Close()
 	for range 3 {
-		before := pid(t, db)
+		before := drivertest.BackendPID(t, db)
 		_, err := db.Exec("create temp table if not exists idle (v int)")
 		require.NoError(t, err)
 		require.Eventually(t, func() bool {
@@ -213,7 +213,7 @@ func TestIdleSessionTimeout(t *testing.T) {
 			err := watch.QueryRow("select count(*) from pg_stat_activity where pid = $1", before).Scan(&n)
 			return err == nil && n == 0
 		}, 10*time.Second, 10*time.Millisecond)
-		require.NotEqual(t, before, pid(t, db))
+		require.NotEqual(t, before, drivertest.BackendPID(t, db))
 	}
 	mu.Lock()
 	defer mu.Unlock()
@@ -224,8 +224,7 @@ func TestIdleSessionTimeout(t *testing.T) {
 // next statement; other connections aren't.
 func TestProofAfterIdle(t *testing.T) {
 	longtest.SkipUnlessRace(t)
-	sharedServer(t)
-	proxy := startProxy(t, shared.server.Addr())
+	proxy := drivertest.StartProxy(t, drivertest.Shared(t).Addr())
 	db := drivertest.OpenDSN(t, "postgres://postgres@"+proxy.Addr().String()+"/postgres?sslmode=disable&max_conns_per_node=1&probe_interval=1m&acquire_timeout=10s")
 	require.NoError(t, db.Ping())
 	query := func() int64 {

@@ -114,7 +114,7 @@ func TestPasswordRefused(t *testing.T) {
 // Hooks that fail or panic fail the operation, with their own error, and are no
 // fault of the node.
 func TestFailingHooks(t *testing.T) {
-	dsn := drivertest.WithParams(sharedServer(t), "acquire_timeout=10s")
+	dsn := drivertest.WithParams(drivertest.SharedDSN(t), "acquire_timeout=10s")
 	broken := errors.New("vault is sealed")
 	for name, change := range map[string]func(*driver.Config){
 		"before fails": func(c *driver.Config) {
@@ -145,13 +145,13 @@ type pair struct {
 // Types that AfterConnect registers on a connection's TypeMap are known to
 // arguments, to scans and to ColumnTypes.
 func TestAfterConnectTypes(t *testing.T) {
-	_, err := open(t).Exec(`drop type if exists hook_pair, hook_mood cascade; drop domain if exists hook_small;
+	_, err := drivertest.OpenShared(t).Exec(`drop type if exists hook_pair, hook_mood cascade; drop domain if exists hook_small;
 		create type hook_pair as (n int4, s text); create type hook_mood as enum ('sad', 'happy');
 		create domain hook_small as int4 check (value < 100)`)
 	require.NoError(t, err)
 	names := []string{"hook_pair", "_hook_pair", "hook_mood", "_hook_mood", "hook_small"}
 	for _, mode := range []string{"cache_statement", "cache_describe", "describe_exec"} {
-		dsn := drivertest.WithParams(sharedServer(t), "default_query_exec_mode="+mode)
+		dsn := drivertest.WithParams(drivertest.SharedDSN(t), "default_query_exec_mode="+mode)
 		db := drivertest.OpenWith(t, dsn, func(c *driver.Config) {
 			c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
 				types, err := conn.LoadTypes(ctx, names)
@@ -189,13 +189,13 @@ func TestAfterConnectTypes(t *testing.T) {
 		require.NoError(t, conn.Close())
 	}
 	// Without the hook the server's types aren't known.
-	_, err = open(t).Query("select $1::hook_pair", pair{7, "a"})
+	_, err = drivertest.OpenShared(t).Query("select $1::hook_pair", pair{7, "a"})
 	require.Error(t, err)
 }
 
 // What AfterConnect has set outlives the reset of the session.
 func TestAfterConnectSettingsStay(t *testing.T) {
-	dsn := drivertest.WithParams(sharedServer(t), "max_conns_per_node=1", "min_idle=1")
+	dsn := drivertest.WithParams(drivertest.SharedDSN(t), "max_conns_per_node=1", "min_idle=1")
 	var calls atomic.Int64
 	db := drivertest.OpenWith(t, dsn, func(c *driver.Config) {
 		c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
@@ -204,7 +204,7 @@ func TestAfterConnectSettingsStay(t *testing.T) {
 			return err
 		}
 	})
-	before := pid(t, db)
+	before := drivertest.BackendPID(t, db)
 	for range 2 {
 		var path string
 		require.NoError(t, db.QueryRow("show search_path").Scan(&path))
@@ -212,15 +212,15 @@ func TestAfterConnectSettingsStay(t *testing.T) {
 		_, err := db.Exec("set search_path = nowhere")
 		require.NoError(t, err)
 	}
-	require.Equal(t, before, pid(t, db))
+	require.Equal(t, before, drivertest.BackendPID(t, db))
 	require.EqualValues(t, 3, calls.Load(), "once for the connection, and after each reset")
 }
 
 // What pgx itself has prepared on a connection given to Raw doesn't outlive the
 // reset, and pgx knows that; nor do notifications that nobody has read.
 func TestRawTwice(t *testing.T) {
-	db := open(t, "max_conns_per_node=1", "min_idle=1")
-	other := openPgx(t)
+	db := drivertest.OpenShared(t, "max_conns_per_node=1", "min_idle=1")
+	other := drivertest.OpenPgx(t)
 	ctx := context.Background()
 	raw := func(f func(*pgx.Conn) error) {
 		conn, err := db.Conn(ctx)
@@ -261,7 +261,7 @@ func TestRawTwice(t *testing.T) {
 // TestHookLeavesATransactionOpen: nothing runs on a connection in which a hook has
 // begun a transaction, where it would be acknowledged and lost.
 func TestHookLeavesATransactionOpen(t *testing.T) {
-	db := drivertest.OpenWith(t, sharedServer(t), func(c *driver.Config) {
+	db := drivertest.OpenWith(t, drivertest.SharedDSN(t), func(c *driver.Config) {
 		c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
 			_, err := conn.Exec(ctx, "begin")
 			return err

@@ -23,7 +23,7 @@ import (
 // refused before it is sent, by every protocol and inside a transaction.
 func TestCopyFromStdinIsRefused(t *testing.T) {
 	for _, mode := range []string{"cache_statement", "exec", "simple_protocol"} {
-		db := open(t, "default_query_exec_mode="+mode)
+		db := drivertest.OpenShared(t, "default_query_exec_mode="+mode)
 		_, err := db.Exec("drop table if exists copied cascade; create table copied (v int)")
 		require.NoError(t, err)
 		for _, text := range []string{"copy copied from stdin", "select 1; copy copied from stdin"} {
@@ -46,8 +46,8 @@ func TestCopyFromStdinIsRefused(t *testing.T) {
 // for the old type fails once at most, and not for as long as its connection
 // lives.
 func TestParameterTypeChanges(t *testing.T) {
-	db := open(t, "max_conns_per_node=1", "min_idle=1")
-	other := openPgx(t)
+	db := drivertest.OpenShared(t, "max_conns_per_node=1", "min_idle=1")
+	other := drivertest.OpenPgx(t)
 	_, err := other.Exec("drop table if exists retyped cascade; create table retyped (v int)")
 	require.NoError(t, err)
 	insert := func(v any) error {
@@ -72,8 +72,8 @@ func TestParameterTypeChanges(t *testing.T) {
 // The server ends the session in the middle of a result: the rows report it,
 // nothing is given out twice, and the node isn't blamed.
 func TestFatalInTheMiddleOfRows(t *testing.T) {
-	db := open(t)
-	control := openPgx(t)
+	db := drivertest.OpenShared(t)
+	control := drivertest.OpenPgx(t)
 	for _, query := range []string{
 		"select g, pg_backend_pid(), repeat('x', 1000) from generate_series(1, 100000) g",
 		"select g, pg_backend_pid(), repeat('x', 1000) from generate_series(1, 100000) g where $1::int = 1",
@@ -89,7 +89,7 @@ func TestFatalInTheMiddleOfRows(t *testing.T) {
 			var g int
 			require.NoError(t, rows.Scan(&g, &backend, new(sql.RawBytes)))
 			if count++; count == 10 {
-				terminate(t, control, backend)
+				drivertest.Terminate(t, control, backend)
 			}
 			require.Equal(t, count, g, "no row comes twice")
 		}
@@ -116,7 +116,7 @@ func TestOneTerminatedSessionIsTheSessions(t *testing.T) {
 	control, err := sql.Open("pgx", nodes[0].DSN())
 	require.NoError(t, err)
 	defer control.Close()
-	terminate(t, control, backend)
+	drivertest.Terminate(t, control, backend)
 	_, err = conn.ExecContext(ctx, "select 1")
 	require.Error(t, err)
 	for range 50 {
@@ -138,7 +138,7 @@ func TestOneTerminatedSessionIsTheSessions(t *testing.T) {
 // A write in a transaction that its own caller made read-only fails at once,
 // on one node.
 func TestReadOnlyByChoice(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	_, err := db.Exec("drop table if exists chosen cascade; create table chosen (v int)")
 	require.NoError(t, err)
 	runs := 0
@@ -152,7 +152,7 @@ func TestReadOnlyByChoice(t *testing.T) {
 	require.Equal(t, 1, runs)
 	require.False(t, driver.IsRetryable(err))
 
-	readOnly := open(t, "default_transaction_read_only=on")
+	readOnly := drivertest.OpenShared(t, "default_transaction_read_only=on")
 	_, err = readOnly.Exec("insert into chosen values (1)")
 	var op *driver.OpError
 	require.ErrorAs(t, err, &op)
@@ -194,7 +194,7 @@ func TestReadOnlyNodeIsLeft(t *testing.T) {
 }
 
 func TestUnknownHintedNodeIsNotSent(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	_, err := db.ExecContext(driver.WithNode(context.Background(), "nobody:1"), "select 1")
 	require.ErrorContains(t, err, `"nobody:1"`)
 	require.Equal(t, driver.NotSent, driver.OutcomeOf(err))
@@ -218,9 +218,9 @@ func (e explosive) Done() <-chan struct{} {
 // (those of a listener), and leave neither a lease nor a handle behind: where database/sql doesn't guard itself
 // (BeginTx, Commit, Ping, Query) a panic that gets through would.
 func TestPanicsOfTheApplication(t *testing.T) {
-	sharedServer(t)
+	drivertest.SharedDSN(t)
 	drivertest.CheckGoroutines(t)
-	db := open(t, "max_conns_per_node=2")
+	db := drivertest.OpenShared(t, "max_conns_per_node=2")
 	db.SetMaxOpenConns(2)
 	var panicked *cluster.PanicError
 	for range 4 {
@@ -241,7 +241,7 @@ func TestPanicsOfTheApplication(t *testing.T) {
 		cancel()
 		drivertest.CheckIdle(t, db)
 	}
-	config, err := driver.ParseConfig(drivertest.Patient(sharedServer(t)))
+	config, err := driver.ParseConfig(drivertest.Patient(drivertest.SharedDSN(t)))
 	require.NoError(t, err)
 	config.Events.Picked = func(string) { panic("listener") }
 	listening := sql.OpenDB(driver.NewConnector(config))
@@ -261,11 +261,11 @@ func TestPanicsOfTheApplication(t *testing.T) {
 // The context may end while an operation waits for any of these; it comes back
 // within the deadline, with the context's error, and nothing is left.
 func TestContextEndsAtEveryWait(t *testing.T) {
-	db := open(t, "max_conns_per_node=1", "min_idle=1", "acquire_timeout=1m")
+	db := drivertest.OpenShared(t, "max_conns_per_node=1", "min_idle=1", "acquire_timeout=1m")
 	background := context.Background()
 	_, err := db.Exec("drop table if exists awaited cascade; create table awaited (id int primary key); insert into awaited values (1)")
 	require.NoError(t, err)
-	holder, err := openPgx(t).Begin()
+	holder, err := drivertest.OpenPgx(t).Begin()
 	require.NoError(t, err)
 	_, err = holder.Exec("select * from awaited for update")
 	require.NoError(t, err)

@@ -16,7 +16,7 @@ import (
 // for a reason that is otherwise worth another attempt. It is never run again,
 // however its text begins.
 func TestWhatHasCommittedIsNotRunAgain(t *testing.T) {
-	db, control := open(t), openPgx(t)
+	db, control := drivertest.OpenShared(t), drivertest.OpenPgx(t)
 	_, err := db.Exec(`drop table if exists inner_once cascade; create table inner_once (v int);
 		create or replace procedure commit_and_fail(code text) language plpgsql as $$ begin
 			insert into inner_once values (1); commit; raise exception using errcode = code;
@@ -77,7 +77,7 @@ func TestReadOnlyHintOnWrites(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, driver.CommitSent, driver.OutcomeOf(run()), name)
 		var rows int
-		require.NoError(t, openPgx(t).QueryRow("select count(*) from hinted_write").Scan(&rows))
+		require.NoError(t, drivertest.OpenPgx(t).QueryRow("select count(*) from hinted_write").Scan(&rows))
 		require.Equal(t, 1, rows, name)
 	}
 }
@@ -92,7 +92,7 @@ func TestCursorThatWrites(t *testing.T) {
 		for _, fenced := range []bool{false, true} {
 			var params []string
 			if fenced {
-				params = installFence(t, sharedServer(t), "anywriter_cursor.fence")
+				params = drivertest.InstallFence(t, drivertest.SharedDSN(t), "anywriter_cursor.fence")
 			}
 			db, proxy := proxied(t, params...)
 			_, err := db.Exec(`drop table if exists by_cursor cascade; create table by_cursor (v int);
@@ -113,7 +113,7 @@ func TestCursorThatWrites(t *testing.T) {
 				require.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "%s: %v", declare, err)
 			}
 			var rows int
-			require.NoError(t, openPgx(t).QueryRow("select count(*) from by_cursor").Scan(&rows))
+			require.NoError(t, drivertest.OpenPgx(t).QueryRow("select count(*) from by_cursor").Scan(&rows))
 			require.Equal(t, 1, rows, declare)
 		}
 	}
@@ -124,7 +124,7 @@ func TestCursorThatWrites(t *testing.T) {
 // sent, and what was open goes on.
 func TestBeginInsideHandMadeTransaction(t *testing.T) {
 	ctx := t.Context()
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	_, err := db.Exec("drop table if exists inside_begin cascade; create table inside_begin (v int)")
 	require.NoError(t, err)
 	for name, begin := range map[string]func(c *sql.Conn) error{
@@ -163,7 +163,7 @@ func TestBeginInsideHandMadeTransaction(t *testing.T) {
 // What a closure writes after a ROLLBACK of its own is outside of the transaction,
 // or in another one: nobody can vouch for it, and it isn't done again.
 func TestWriteAfterRollbackAsText(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	_, err := db.Exec(`drop table if exists after_rollback cascade; create table after_rollback (v int);
 		create or replace function conflict_here() returns int language plpgsql as
 		$$ begin raise exception using errcode = '40001'; end $$`)

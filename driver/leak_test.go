@@ -21,10 +21,10 @@ import (
 // the DB under it, and then counts what is left: no lease, no goroutine, no
 // socket.
 func TestNothingLeaks(t *testing.T) {
-	sharedServer(t)
+	drivertest.SharedDSN(t)
 	for _, maxOpen := range []int{0, 8} {
 		drivertest.CheckGoroutines(t)
-		db := open(t, "max_conns_per_node=12")
+		db := drivertest.OpenShared(t, "max_conns_per_node=12")
 		_, err := db.Exec("drop table if exists leak; create table leak (a int)")
 		require.NoError(t, err)
 		db.SetMaxOpenConns(maxOpen)

@@ -16,7 +16,7 @@ import (
 // although not even the question's answer came.
 func TestAnswerLostWithQuestion(t *testing.T) {
 	b := startBouncerOf(t, "transaction", 1) // with more, a probe may take the session away
-	plain := openPgx(t)
+	plain := drivertest.OpenPgx(t)
 	_, err := plain.Exec("drop table if exists questioned; create table questioned (a int)")
 	require.NoError(t, err)
 	proxy := startLoser(t, b.Addr())

@@ -22,10 +22,10 @@ import (
 func TestLostReply(t *testing.T) {
 	longtest.Skip(t)
 	const rounds = 40
-	truth := openPgx(t)
+	truth := drivertest.OpenPgx(t)
 	lose := func(name string, wantTwice bool) (twice, errs int) {
-		proxy := startLoser(t, shared.server.Addr())
-		dsn := strings.Replace(sharedServer(t), shared.server.Addr(), proxy.addr(), 1)
+		proxy := startLoser(t, drivertest.Shared(t).Addr())
+		dsn := strings.Replace(drivertest.SharedDSN(t), drivertest.Shared(t).Addr(), proxy.addr(), 1)
 		if name == "anywriter" {
 			dsn = drivertest.Patient(dsn) + "&min_idle=0" // the same connection every time
 		}
@@ -162,7 +162,7 @@ func TestLostReplyOfCommit(t *testing.T) {
 }
 
 func TestCommitOfFailedTransaction(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	tx, err := db.Begin()
 	require.NoError(t, err)
 	_, err = tx.Exec("select 1/0")
@@ -182,7 +182,7 @@ func TestCommitOfFailedTransaction(t *testing.T) {
 
 // A deferred constraint fails after CommandComplete, at the implicit commit.
 func TestLateErrorOfAutocommit(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	_, err := db.Exec(`drop table if exists late cascade; create table late (id int primary key, ref int references late deferrable initially deferred)`)
 	require.NoError(t, err)
 	_, err = db.Exec("insert into late values (1, 99)")
@@ -207,7 +207,7 @@ func TestLateErrorOfAutocommit(t *testing.T) {
 }
 
 func TestConflictIsRetried(t *testing.T) {
-	db := open(t, "default_transaction_isolation=serializable", "retry_max_attempts=100")
+	db := drivertest.OpenShared(t, "default_transaction_isolation=serializable", "retry_max_attempts=100")
 	_, err := db.Exec("drop table if exists conf cascade; create table conf (id int primary key, n int); insert into conf values (1, 0)")
 	require.NoError(t, err)
 	const workers, each = 8, 20
@@ -260,7 +260,7 @@ func TestConflictIsRetried(t *testing.T) {
 // row has been sent is still tried again, because the row isn't given out
 // before the end of the exchange is known.
 func TestConflictAfterRows(t *testing.T) {
-	db := open(t, "default_transaction_isolation=serializable")
+	db := drivertest.OpenShared(t, "default_transaction_isolation=serializable")
 	_, err := db.Exec(`drop table if exists after_rows cascade; create table after_rows (id serial primary key, v int);
 		drop function if exists clash cascade; drop sequence if exists clash_count;
 		create function clash() returns trigger language plpgsql as $$
@@ -306,7 +306,7 @@ func TestConflictAfterRows(t *testing.T) {
 // A text that commits several times may have left something behind when it
 // fails; one that is a single implicit transaction can't.
 func TestErrorAfterInnerCommit(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	_, err := db.Exec("drop table if exists inner_commit cascade; create table inner_commit (v int)")
 	require.NoError(t, err)
 	for text, want := range map[string]driver.Outcome{

@@ -69,21 +69,19 @@ func attemptRow(db *sql.DB, query string, arg any, targets ...any) string {
 	case err != nil:
 		return "refused"
 	}
-	return describeValue(reflect.ValueOf(targets[0]).Elem().Interface())
+	return drivertest.DescribeValue(reflect.ValueOf(targets[0]).Elem().Interface())
 }
-
-var execModes = []string{"cache_statement", "cache_describe", "describe_exec", "exec", "simple_protocol"}
 
 // Every argument has the effect, or the error, that it has with pgx's stdlib in
 // the same execution mode.
 func TestTypedArgumentsAsStdlib(t *testing.T) {
-	_, err := open(t, "acquire_timeout=10s").Exec(`drop type if exists value_pair, value_mood; drop domain if exists value_small;
+	_, err := drivertest.OpenShared(t, "acquire_timeout=10s").Exec(`drop type if exists value_pair, value_mood; drop domain if exists value_small;
 		create type value_pair as (n int4, s text); create type value_mood as enum ('sad', 'happy');
 		create domain value_small as int4 check (value < 100)`)
 	require.NoError(t, err)
-	for _, mode := range execModes {
-		ours := open(t, "acquire_timeout=10s", "default_query_exec_mode="+mode)
-		theirs, err := sql.Open("pgx", drivertest.WithParams(sharedServer(t), "default_query_exec_mode="+mode))
+	for _, mode := range drivertest.ExecModes {
+		ours := drivertest.OpenShared(t, "acquire_timeout=10s", "default_query_exec_mode="+mode)
+		theirs, err := sql.Open("pgx", drivertest.WithParams(drivertest.SharedDSN(t), "default_query_exec_mode="+mode))
 		require.NoError(t, err)
 		theirs.SetMaxOpenConns(1)
 		for cast, args := range typedArguments() {
@@ -116,9 +114,9 @@ func TestScanTargetsAsStdlib(t *testing.T) {
 		"B'1010'::varbit":                              {func() any { return new(pgtype.Bits) }},
 		"'happy'::text":                                {func() any { return new(pgtype.Text) }, func() any { return new(sql.NullString) }, func() any { return new(int) }},
 	}
-	for _, mode := range execModes {
-		ours := open(t, "acquire_timeout=10s", "default_query_exec_mode="+mode)
-		theirs, err := sql.Open("pgx", drivertest.WithParams(sharedServer(t), "default_query_exec_mode="+mode))
+	for _, mode := range drivertest.ExecModes {
+		ours := drivertest.OpenShared(t, "acquire_timeout=10s", "default_query_exec_mode="+mode)
+		theirs, err := sql.Open("pgx", drivertest.WithParams(drivertest.SharedDSN(t), "default_query_exec_mode="+mode))
 		require.NoError(t, err)
 		for expression, into := range targets {
 			for i, target := range into {

@@ -28,10 +28,10 @@ func TestPgxSuite(t *testing.T) {
 	if os.Getenv(pgtest.RequireEnv) == "" {
 		t.Skipf("pgx's own tests run only with %s set", pgtest.RequireEnv)
 	}
-	sharedServer(t)
-	_, err := openPgx(t).Exec("create database pgxsuite") // its tables have names that others use, too
+	drivertest.SharedDSN(t)
+	_, err := drivertest.OpenPgx(t).Exec("create database pgxsuite") // its tables have names that others use, too
 	require.NoError(t, err)
-	plain := strings.Replace(sharedServer(t), "/postgres?", "/pgxsuite?", 1)
+	plain := strings.Replace(drivertest.SharedDSN(t), "/postgres?", "/pgxsuite?", 1)
 	source, err := os.ReadFile(filepath.Join(pgxDir(t), "stdlib", "sql_test.go"))
 	if err != nil {
 		t.Skipf("the source of pgx isn't in the module cache: %v", err)

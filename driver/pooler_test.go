@@ -34,7 +34,7 @@ type pooler struct {
 // returns a DSN of it.
 func startPooler(t *testing.T) (*pooler, string) {
 	t.Helper()
-	dsn := sharedServer(t)
+	dsn := drivertest.SharedDSN(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	p := &pooler{listener: l, free: make(chan *pgconn.HijackedConn, 3)}
@@ -47,7 +47,7 @@ func startPooler(t *testing.T) (*pooler, string) {
 	}
 	p.running.Go(p.accept) // ends when the listener is closed
 	t.Cleanup(p.close)
-	return p, strings.Replace(dsn, shared.server.Addr(), l.Addr().String(), 1)
+	return p, strings.Replace(dsn, drivertest.Shared(t).Addr(), l.Addr().String(), 1)
 }
 
 func (p *pooler) close() {
@@ -196,7 +196,7 @@ func TestTransactionPooler(t *testing.T) {
 	}
 	t.Run("with the commit fence", func(t *testing.T) {
 		p, dsn := startPooler(t)
-		params := append(installFence(t, sharedServer(t), "fences.pooled"), "default_query_exec_mode=exec", "statement_cache_capacity=0", "session_reset=off")
+		params := append(drivertest.InstallFence(t, drivertest.SharedDSN(t), "fences.pooled"), "default_query_exec_mode=exec", "statement_cache_capacity=0", "session_reset=off")
 		db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, params...))
 		rows := func() int64 {
 			status, err := drivertest.ClusterOf(t, db).FenceStatus(t.Context())

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
@@ -17,18 +16,10 @@ import (
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
-// requireState fails the test if err isn't a server's with that code.
-func requireState(t *testing.T, err error, code string) {
-	t.Helper()
-	var pgErr *pgconn.PgError
-	require.ErrorAs(t, err, &pgErr)
-	require.Equal(t, code, pgErr.Code)
-}
-
 // Prepare reports a wrong text, in every mode that can find out.
 func TestPrepareReportsMistakes(t *testing.T) {
-	for _, mode := range execModes {
-		db := open(t, "default_query_exec_mode="+mode)
+	for _, mode := range drivertest.ExecModes {
+		db := drivertest.OpenShared(t, "default_query_exec_mode="+mode)
 		for text, code := range map[string]string{"selec 1": "42601", "select * from no_such_table": "42P01", "select $1::int": ""} {
 			stmt, err := db.Prepare(text)
 			if code == "" || mode == "simple_protocol" {
@@ -36,24 +27,24 @@ func TestPrepareReportsMistakes(t *testing.T) {
 				require.NoError(t, stmt.Close())
 				continue
 			}
-			requireState(t, err, code)
+			drivertest.RequireState(t, err, code)
 			require.Equal(t, cluster.DefinitelyAborted, cluster.OutcomeOf(err))
 		}
 		drivertest.CheckIdle(t, db)
 	}
-	db := open(t, "prepare=lazy")
+	db := drivertest.OpenShared(t, "prepare=lazy")
 	stmt, err := db.Prepare("select * from no_such_table")
 	require.NoError(t, err)
 	_, err = stmt.Exec()
-	requireState(t, err, "42P01")
-	_, err = open(t).Prepare("select 1; select 2") // runs, though no server can prepare it
+	drivertest.RequireState(t, err, "42P01")
+	_, err = drivertest.OpenShared(t).Prepare("select 1; select 2") // runs, though no server can prepare it
 	require.NoError(t, err)
 }
 
 // A statement is checked where it will run: it sees what its transaction or session
 // has made.
 func TestPrepareSeesItsSession(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	ctx := t.Context()
 	tx, err := db.Begin()
 	require.NoError(t, err)
@@ -64,7 +55,7 @@ func TestPrepareSeesItsSession(t *testing.T) {
 	_, err = stmt.Exec(1)
 	require.NoError(t, err)
 	_, err = tx.Prepare("insert into prepare_inside values ($1, $2)")
-	requireState(t, err, "42601")
+	drivertest.RequireState(t, err, "42601")
 	require.ErrorIs(t, tx.Commit(), cluster.ErrTxAborted)
 
 	conn, err := db.Conn(ctx)
@@ -107,7 +98,7 @@ func TestPrepareWithoutNode(t *testing.T) {
 func preparesOf(t *testing.T, params ...string) (*sql.DB, func() int) {
 	t.Helper()
 	rec := &traceLog{}
-	db := drivertest.OpenWith(t, drivertest.WithParams(sharedServer(t), params...), func(c *driver.Config) { c.Nodes[0].Conn.Tracer = rec })
+	db := drivertest.OpenWith(t, drivertest.WithParams(drivertest.SharedDSN(t), params...), func(c *driver.Config) { c.Nodes[0].Conn.Tracer = rec })
 	return db, func() int {
 		rec.mu.Lock()
 		defer rec.mu.Unlock()
@@ -156,7 +147,7 @@ func TestPrepareChecksOnce(t *testing.T) {
 
 // A text that is right in one session only, or no longer, isn't taken to be right.
 func TestPrepareForgets(t *testing.T) {
-	db, ctx := open(t), t.Context()
+	db, ctx := drivertest.OpenShared(t), t.Context()
 	conn, err := db.Conn(ctx)
 	require.NoError(t, err)
 	defer conn.Close()
@@ -165,7 +156,7 @@ func TestPrepareForgets(t *testing.T) {
 	_, err = conn.PrepareContext(ctx, "select * from only_here")
 	require.NoError(t, err)
 	_, err = db.Prepare("select * from only_here")
-	requireState(t, err, "42P01")
+	drivertest.RequireState(t, err, "42P01")
 
 	_, err = db.Exec("create table soon_gone (a int)")
 	require.NoError(t, err)
@@ -174,14 +165,14 @@ func TestPrepareForgets(t *testing.T) {
 	_, err = db.Exec("drop table soon_gone")
 	require.NoError(t, err)
 	_, err = stmt.Exec()
-	requireState(t, err, "42P01")
+	drivertest.RequireState(t, err, "42P01")
 	_, err = db.Prepare("select * from soon_gone")
-	requireState(t, err, "42P01")
+	drivertest.RequireState(t, err, "42P01")
 }
 
 // A mistake ends a transaction whether it has begun on the server or not.
 func TestPrepareEndsTransaction(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	for _, before := range []string{"", "select 1"} {
 		tx, err := db.Begin()
 		require.NoError(t, err)
@@ -190,7 +181,7 @@ func TestPrepareEndsTransaction(t *testing.T) {
 			require.NoError(t, err)
 		}
 		_, err = tx.Prepare("insert into no_such_table values (1)")
-		requireState(t, err, "42P01")
+		drivertest.RequireState(t, err, "42P01")
 		_, err = tx.Exec("select 1")
 		require.Error(t, err, "before: %q", before)
 		require.ErrorIs(t, tx.Commit(), cluster.ErrTxAborted)
@@ -200,7 +191,7 @@ func TestPrepareEndsTransaction(t *testing.T) {
 
 // While rows are open the server can't be asked, and COPY from the client never works.
 func TestPrepareWithRowsOpen(t *testing.T) {
-	db, ctx := open(t), t.Context()
+	db, ctx := drivertest.OpenShared(t), t.Context()
 	conn, err := db.Conn(ctx)
 	require.NoError(t, err)
 	defer conn.Close()
@@ -237,11 +228,11 @@ func TestPrepareOnStandby(t *testing.T) {
 	_, err = db.Prepare("select * from quite_new")
 	require.NoError(t, err)
 	_, err = db.Prepare("select * from no_such_table")
-	requireState(t, err, "42P01")
+	drivertest.RequireState(t, err, "42P01")
 
 	alone := drivertest.OpenDSN(t, drivertest.WithParams(standby.DSN(), "read_from=any", "acquire_timeout=2s"))
 	_, err = alone.Prepare("create table anything (a int)")
 	require.NoError(t, err)
 	_, err = alone.Prepare("insert into no_such_table values (1)")
-	requireState(t, err, "42P01")
+	drivertest.RequireState(t, err, "42P01")
 }

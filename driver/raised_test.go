@@ -23,7 +23,7 @@ import (
 func TestRaisedConnectionError(t *testing.T) {
 	for _, mode := range []string{"cache_statement", "exec", "simple_protocol"} {
 		t.Run(mode, func(t *testing.T) {
-			db := open(t, "default_query_exec_mode="+mode)
+			db := drivertest.OpenShared(t, "default_query_exec_mode="+mode)
 			for _, text := range []string{
 				"drop table if exists raised cascade", "create table raised (v int)",
 				`create or replace function raise08() returns trigger language plpgsql as $$ begin
@@ -83,7 +83,7 @@ func TestForeignCommitLost(t *testing.T) {
 	if drivertest.Control(t, server, "select count(*) from pg_available_extensions where name = 'postgres_fdw'") == "0" {
 		t.Skip("this PostgreSQL comes without postgres_fdw")
 	}
-	proxy := startProxy(t, server.Addr())
+	proxy := drivertest.StartProxy(t, server.Addr())
 	_, port, _ := strings.Cut(proxy.Addr().String(), ":")
 	for _, text := range []string{
 		"create table target (id int)", "create extension postgres_fdw",
@@ -94,7 +94,7 @@ func TestForeignCommitLost(t *testing.T) {
 		drivertest.Control(t, server, text)
 	}
 	id := 0
-	for name, params := range map[string][]string{"plain": nil, "fence": installFence(t, server.DSN(), "fences.far")} {
+	for name, params := range map[string][]string{"plain": nil, "fence": drivertest.InstallFence(t, server.DSN(), "fences.far")} {
 		db := drivertest.OpenDSN(t, drivertest.WithParams(server.DSN(), params...))
 		inTx := func(last func(context.Context) context.Context) func(string) error {
 			return func(text string) error {

@@ -2,7 +2,6 @@ package driver_test
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"testing"
 
@@ -12,18 +11,6 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
 )
-
-// withPgx runs f on the pgx connection of a checkout.
-func withPgx(t *testing.T, conn *sql.Conn, f func(pc *pgx.Conn) error) error {
-	t.Helper()
-	return conn.Raw(func(dc any) error {
-		pc, err := dc.(driver.PgxConn).PgxConn(t.Context())
-		if err != nil {
-			return err
-		}
-		return f(pc)
-	})
-}
 
 // bulk copies three rows and inserts two more in a batch.
 func bulk(ctx context.Context, pc *pgx.Conn) error {
@@ -51,8 +38,8 @@ func bulk(ctx context.Context, pc *pgx.Conn) error {
 // TestBulkThroughRaw uses CopyFrom and SendBatch outside a transaction, and as
 // the first thing inside one, whose BEGIN is sent before.
 func TestBulkThroughRaw(t *testing.T) {
-	db := open(t)
-	other := openPgx(t)
+	db := drivertest.OpenShared(t)
+	other := drivertest.OpenPgx(t)
 	_, err := db.Exec("drop table if exists bulk; create table bulk (id int primary key, v text)")
 	require.NoError(t, err)
 	rows := func() (n int) {
@@ -65,7 +52,7 @@ func TestBulkThroughRaw(t *testing.T) {
 	defer conn.Close()
 	work := func(pc *pgx.Conn) error { return bulk(ctx, pc) }
 
-	require.NoError(t, withPgx(t, conn, work))
+	require.NoError(t, drivertest.WithPgx(t, conn, work))
 	require.Equal(t, 5, rows())
 	_, err = other.Exec("delete from bulk")
 	require.NoError(t, err)
@@ -73,7 +60,7 @@ func TestBulkThroughRaw(t *testing.T) {
 	for _, commit := range []bool{false, true} {
 		tx, err := conn.BeginTx(ctx, nil)
 		require.NoError(t, err)
-		require.NoError(t, withPgx(t, conn, work))
+		require.NoError(t, drivertest.WithPgx(t, conn, work))
 		require.Zero(t, rows(), "nothing is visible before the commit")
 		_, err = tx.Exec("insert into bulk values (6, 'f')")
 		require.NoError(t, err)
@@ -91,7 +78,7 @@ func TestBulkThroughRaw(t *testing.T) {
 	require.NoError(t, err)
 	_, err = tx.Exec("insert into bulk values (7, 'g')")
 	require.NoError(t, err)
-	require.ErrorContains(t, withPgx(t, conn, work), "23505")
+	require.ErrorContains(t, drivertest.WithPgx(t, conn, work), "23505")
 	require.ErrorIs(t, tx.Commit(), driver.ErrTxAborted)
 	require.Equal(t, 6, rows())
 	require.NoError(t, conn.Close())

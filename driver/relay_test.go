@@ -19,7 +19,7 @@ import (
 // and again with a fault of the network, because then the nodes judge every commit.
 func TestConformanceOverPostgres(t *testing.T) {
 	longtest.Skip(t)
-	sim := drivertest.StartSim(t, simnode.Config{Postgres: sharedServer(t), MaxConnections: 200})
+	sim := drivertest.StartSim(t, simnode.Config{Postgres: drivertest.SharedDSN(t), MaxConnections: 200})
 	run := func(t *testing.T, params ...string) {
 		sqltest.Run(t, sqltest.Target{
 			Name: "relay",
@@ -43,7 +43,7 @@ func TestConformanceOverPostgres(t *testing.T) {
 func TestBankOverPostgres(t *testing.T) {
 	longtest.Skip(t)
 	const seed = 5
-	sim := drivertest.StartSim(t, simnode.Config{Seed: seed, Postgres: sharedServer(t)})
+	sim := drivertest.StartSim(t, simnode.Config{Seed: seed, Postgres: drivertest.SharedDSN(t)})
 	bank(t, sim, false, seed, 10*time.Second, "go test ./driver -run TestBankOverPostgres")
 }
 
@@ -64,9 +64,9 @@ func TestNodesSpeakTLSWithPostgres(t *testing.T) {
 
 // TestBouncerInFrontOfNode: a pooler mixes the sessions of a node in front of PostgreSQL.
 func TestBouncerInFrontOfNode(t *testing.T) {
-	server := sharedServer(t)
+	server := drivertest.SharedDSN(t)
 	sim := drivertest.StartSim(t, simnode.Config{Postgres: server})
-	pooler := shared.server.Bouncer(t, pgtest.BouncerOptions{
+	pooler := drivertest.Shared(t).Bouncer(t, pgtest.BouncerOptions{
 		Backend: sim.Node(1).Addr(), Settings: map[string]string{"pool_mode": "transaction", "default_pool_size": "3"},
 	})
 	db := drivertest.OpenDSN(t, drivertest.Patient(pooler.DSN()))

@@ -52,10 +52,10 @@ var shapeCases = []shapeCase{
 // What a text returns may change between two executions. The value that arrives is
 // always the one that was sent, never its bytes read as another type.
 func TestResultsChangeTheirShape(t *testing.T) {
-	for _, mode := range execModes {
+	for _, mode := range drivertest.ExecModes {
 		for _, c := range shapeCases {
 			t.Run(mode+", "+c.name, func(t *testing.T) {
-				db := open(t, "max_conns_per_node=1", "default_query_exec_mode="+mode)
+				db := drivertest.OpenShared(t, "max_conns_per_node=1", "default_query_exec_mode="+mode)
 				for i := range 9 {
 					round := i * 2 % 3 // each shape comes after each other one
 					checkShape(t, db, c, round)

@@ -4,12 +4,14 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // Two results of one connection are open at the same time if the first was read
 // ahead. Each keeps its rows and the types of its columns.
 func TestTwoResultsAtOnce(t *testing.T) {
-	db, ctx := open(t), t.Context()
+	db, ctx := drivertest.OpenShared(t), t.Context()
 	_, err := db.Exec("drop table if exists two; create table two (id int, name text)")
 	require.NoError(t, err)
 	conn, err := db.Conn(ctx)

@@ -14,7 +14,7 @@ import (
 // showing it: only session_reset=strict undoes that.
 func TestStrictResetSeesUnknownFunctions(t *testing.T) {
 	for mode, want := range map[string]string{"auto": "66s", "strict": "0", "off": "66s"} {
-		db := open(t, "session_reset="+mode, "max_conns_per_node=1", "min_idle=1")
+		db := drivertest.OpenShared(t, "session_reset="+mode, "max_conns_per_node=1", "min_idle=1")
 		_, err := db.Exec(`create or replace function leave_setting() returns text language sql as
 			$$ select set_config('statement_timeout', '66s', false) $$`)
 		require.NoError(t, err)
@@ -32,20 +32,20 @@ func TestStrictResetSeesUnknownFunctions(t *testing.T) {
 // With session_reset=off statements in a row meet the same server session, as
 // with plain pgx, also when there are others in the pool.
 func TestOffMeetsTheSameSession(t *testing.T) {
-	db := open(t, "session_reset=off", "min_idle=4")
+	db := drivertest.OpenShared(t, "session_reset=off", "min_idle=4")
 	require.Eventually(t, func() bool { return drivertest.ClusterOf(t, db).Stats().Nodes[0].Idle >= 4 }, 20*time.Second, time.Millisecond)
 	_, err := db.Exec("set statement_timeout = '70s'")
 	require.NoError(t, err)
-	first := pid(t, db)
+	first := drivertest.BackendPID(t, db)
 	for range 20 {
-		require.Equal(t, first, pid(t, db))
+		require.Equal(t, first, drivertest.BackendPID(t, db))
 	}
 }
 
 // Server connections are limited and kept warm per node, whatever the limits of
 // the sql.DB are.
 func TestConnectionsPerNode(t *testing.T) {
-	db := open(t, "max_conns_per_node=3", "min_idle=2", "acquire_timeout=10s")
+	db := drivertest.OpenShared(t, "max_conns_per_node=3", "min_idle=2", "acquire_timeout=10s")
 	db.SetMaxOpenConns(0)
 	node := func() (conns, idle int) {
 		n := drivertest.ClusterOf(t, db).Stats().Nodes[0]

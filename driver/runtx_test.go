@@ -20,7 +20,7 @@ import (
 // closure makes of its error; an error that another attempt can't cure isn't, and
 // is never taken for a success.
 func TestErrorsThatAClosureHides(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	_, err := db.Exec("drop table if exists hides cascade; create table hides (id int primary key, n int); insert into hides values (1, 0)")
 	require.NoError(t, err)
 	hidden := errors.New("hidden")
@@ -83,7 +83,7 @@ func TestErrorsThatAClosureHides(t *testing.T) {
 // ROLLBACK TO gives back what a failed statement spoiled: the transaction can be
 // committed, and an error that the closure returns afterwards is its own.
 func TestSavepointHeals(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	_, err := db.Exec("drop table if exists late_healed; create table late_healed (v int)")
 	require.NoError(t, err)
 	own := errors.New("business rule")
@@ -121,7 +121,7 @@ func TestSavepointHeals(t *testing.T) {
 // Two transactions that take row locks in opposite order: PostgreSQL ends one of
 // them by 40P01, and both are carried out in the end.
 func TestDeadlockIsRetried(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	_, err := db.Exec("drop table if exists locked cascade; create table locked (id int primary key, n int); insert into locked values (0, 0), (1, 0)")
 	require.NoError(t, err)
 	var first sync.WaitGroup // both have their first lock
@@ -166,7 +166,7 @@ func TestDeadlockIsRetried(t *testing.T) {
 func TestAttemptTimeoutOnPostgres(t *testing.T) {
 	longtest.Skip(t)
 	t.Parallel()
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	_, err := db.Exec("drop table if exists cut cascade; create table cut (n int)")
 	require.NoError(t, err)
 	conn, err := db.Conn(t.Context())

@@ -463,7 +463,7 @@ func TestClosureEndsTheTransaction(t *testing.T) {
 // A conflict after the closure has committed by a statement isn't tried again:
 // the first half would be done twice.
 func TestConflictAfterCommitAsText(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	failing(t, db, "halves", "P0002", "40001") // the sequence counts the first row below as well
 	_, err := db.Exec("alter sequence halves_count restart; drop table if exists first_half; create table first_half (v int)")
 	require.NoError(t, err)

@@ -17,16 +17,6 @@ import (
 	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
-func pid(t testing.TB, q interface {
-	QueryRowContext(context.Context, string, ...any) *sql.Row
-},
-) int {
-	t.Helper()
-	var p int
-	require.NoError(t, q.QueryRowContext(context.Background(), "select pg_backend_pid()").Scan(&p))
-	return p
-}
-
 // One handle serves statements on all nodes; a sql.Conn and what happens in it
 // stays on one server session.
 func TestAffinity(t *testing.T) {
@@ -56,12 +46,12 @@ func TestAffinity(t *testing.T) {
 	}
 	conn, err := db.Conn(ctx)
 	require.NoError(t, err)
-	first := pid(t, conn)
+	first := drivertest.BackendPID(t, conn)
 	for range 20 {
-		require.Equal(t, first, pid(t, conn))
+		require.Equal(t, first, drivertest.BackendPID(t, conn))
 		tx, err := conn.BeginTx(ctx, nil)
 		require.NoError(t, err)
-		require.Equal(t, first, pid(t, tx))
+		require.Equal(t, first, drivertest.BackendPID(t, tx))
 		require.NoError(t, tx.Rollback())
 	}
 	require.NoError(t, conn.Close())
@@ -69,7 +59,7 @@ func TestAffinity(t *testing.T) {
 }
 
 func TestEmptyTransactionTakesNoConnection(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	require.NoError(t, db.Ping())
 	picks := drivertest.ClusterOf(t, db).Stats().Nodes[0].Picks
 	for range 5 {
@@ -84,7 +74,7 @@ func TestEmptyTransactionTakesNoConnection(t *testing.T) {
 }
 
 func TestTransactionOptions(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	ctx := context.Background()
 	for level, want := range map[sql.IsolationLevel]string{
 		sql.LevelDefault: "read committed", sql.LevelReadUncommitted: "read uncommitted",
@@ -107,7 +97,7 @@ func TestTransactionOptions(t *testing.T) {
 }
 
 func TestFirstStatementFails(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	for _, bad := range []string{"selec 1", "select 1/0", "select * from nothing_here"} {
 		tx, err := db.Begin()
 		require.NoError(t, err)
@@ -122,7 +112,7 @@ func TestFirstStatementFails(t *testing.T) {
 
 // Several commands and Raw send the pending BEGIN by itself first.
 func TestBeginAlone(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	ctx := context.Background()
 	_, err := db.Exec("drop table if exists alone cascade; create table alone (v int)")
 	require.NoError(t, err)
@@ -154,7 +144,7 @@ func TestBeginAlone(t *testing.T) {
 }
 
 func TestRawLikeStdlib(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	conn, err := db.Conn(context.Background())
 	require.NoError(t, err)
 	defer conn.Close()
@@ -166,8 +156,8 @@ func TestRawLikeStdlib(t *testing.T) {
 
 // A rollback after a cancelled context keeps the server connection.
 func TestRollbackKeepsConnection(t *testing.T) {
-	db := open(t, "max_conns_per_node=1", "min_idle=1")
-	first := pid(t, db)
+	db := drivertest.OpenShared(t, "max_conns_per_node=1", "min_idle=1")
+	first := drivertest.BackendPID(t, db)
 	for range 10 {
 		ctx, cancel := context.WithCancel(context.Background())
 		tx, err := db.BeginTx(ctx, nil)
@@ -179,11 +169,11 @@ func TestRollbackKeepsConnection(t *testing.T) {
 		require.Error(t, err)
 		drivertest.CheckIdle(t, db)
 	}
-	require.Equal(t, first, pid(t, db))
+	require.Equal(t, first, drivertest.BackendPID(t, db))
 }
 
 func TestRawIsReset(t *testing.T) {
-	db := open(t, "max_conns_per_node=1", "min_idle=1")
+	db := drivertest.OpenShared(t, "max_conns_per_node=1", "min_idle=1")
 	ctx := context.Background()
 	conn, err := db.Conn(ctx)
 	require.NoError(t, err)
@@ -203,11 +193,11 @@ func TestRawIsReset(t *testing.T) {
 // Statements of the connection that a checkout changed behind the cache's back
 // work again: DEALLOCATE ALL and DISCARD ALL, and a table whose columns change.
 func TestStaleStatements(t *testing.T) {
-	db := open(t, "max_conns_per_node=1", "min_idle=1")
-	other := openPgx(t)
+	db := drivertest.OpenShared(t, "max_conns_per_node=1", "min_idle=1")
+	other := drivertest.OpenPgx(t)
 	_, err := db.Exec("drop table if exists stale cascade; create table stale (a int); insert into stale values (1)")
 	require.NoError(t, err)
-	read := func() []string { return readRows(t, db, "select * from stale") }
+	read := func() []string { return drivertest.ReadRows(t, db, "select * from stale") }
 	read()
 	for _, drop := range []string{"deallocate all", "discard all"} {
 		_, err = db.Exec(drop)
@@ -250,7 +240,7 @@ func TestStaleStatements(t *testing.T) {
 }
 
 func TestStatementCacheEvicts(t *testing.T) {
-	db := open(t, "statement_cache_capacity=5", "max_conns_per_node=1", "min_idle=1")
+	db := drivertest.OpenShared(t, "statement_cache_capacity=5", "max_conns_per_node=1", "min_idle=1")
 	for i := range 40 {
 		var n int
 		require.NoError(t, db.QueryRow(fmt.Sprintf("select %d + $1::int", i), 1).Scan(&n))
@@ -263,13 +253,13 @@ func TestStatementCacheEvicts(t *testing.T) {
 
 // A sql.Conn that loses its server connection after use doesn't move.
 func TestLostSession(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	ctx := context.Background()
 	conn, err := db.Conn(ctx)
 	require.NoError(t, err)
 	_, err = conn.ExecContext(ctx, "set statement_timeout = '10s'")
 	require.NoError(t, err)
-	_, err = openPgx(t).Exec("select pg_terminate_backend($1)", pid(t, conn))
+	_, err = drivertest.OpenPgx(t).Exec("select pg_terminate_backend($1)", drivertest.BackendPID(t, conn))
 	require.NoError(t, err)
 	_, err = conn.ExecContext(ctx, "select 1")
 	require.Error(t, err)
@@ -286,7 +276,7 @@ func TestLostSession(t *testing.T) {
 
 // conn.Exec("BEGIN") must not let the next write go elsewhere, nor be retried.
 func TestHandMadeTransaction(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	ctx := context.Background()
 	conn, err := db.Conn(ctx)
 	require.NoError(t, err)
@@ -296,7 +286,7 @@ func TestHandMadeTransaction(t *testing.T) {
 	require.NoError(t, err)
 	_, err = conn.ExecContext(ctx, "insert into hand values (1)")
 	require.NoError(t, err)
-	_, err = openPgx(t).Exec("select pg_terminate_backend($1)", pid(t, conn))
+	_, err = drivertest.OpenPgx(t).Exec("select pg_terminate_backend($1)", drivertest.BackendPID(t, conn))
 	require.NoError(t, err)
 	_, err = conn.ExecContext(ctx, "insert into hand values (2)")
 	require.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err), "%v", err)
@@ -317,11 +307,11 @@ type panicking struct{}
 func (panicking) Value() (sqldriver.Value, error) { panic("valuer") }
 
 func TestPanickingValuer(t *testing.T) {
-	db := open(t, "max_conns_per_node=2")
+	db := drivertest.OpenShared(t, "max_conns_per_node=2")
 	db.SetMaxOpenConns(2)
 	for _, mode := range []string{"", "cache_describe", "describe_exec", "exec", "simple_protocol"} {
 		if mode != "" {
-			db = open(t, "default_query_exec_mode="+mode)
+			db = drivertest.OpenShared(t, "default_query_exec_mode="+mode)
 		}
 		for range 3 {
 			_, err := db.Exec("select $1::text", panicking{})
@@ -345,7 +335,7 @@ func TestPanickingValuer(t *testing.T) {
 }
 
 func TestRunTxPanicRollsBack(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	require.PanicsWithValue(t, "closure", func() {
 		_ = driver.RunTx(context.Background(), db, nil, func(ctx context.Context, tx *sql.Tx) error {
 			_, _ = tx.ExecContext(ctx, "select 1")
@@ -367,7 +357,7 @@ func TestRunTxPanicRollsBack(t *testing.T) {
 }
 
 func TestRetry(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	_, err := db.Exec("drop table if exists retry cascade; create table retry (id int primary key, n int); insert into retry values (1, 0)")
 	require.NoError(t, err)
 	ctx := context.Background()
@@ -401,7 +391,7 @@ func TestRetry(t *testing.T) {
 }
 
 func TestNoOpenRowsTwice(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	conn, err := db.Conn(context.Background())
 	require.NoError(t, err)
 	defer conn.Close()
@@ -416,7 +406,7 @@ func TestNoOpenRowsTwice(t *testing.T) {
 }
 
 func TestNamedArgsAndOptions(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	var n int
 	require.NoError(t, db.QueryRow("select @a::int + @b::int", pgx.NamedArgs{"a": 1, "b": 2}).Scan(&n))
 	require.Equal(t, 3, n)
@@ -430,7 +420,7 @@ func TestNamedArgsAndOptions(t *testing.T) {
 }
 
 func TestContextErrors(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	_, err := db.ExecContext(ctx, "select 1")
@@ -452,7 +442,7 @@ func TestContextErrors(t *testing.T) {
 
 func TestClosedDB(t *testing.T) {
 	drivertest.CheckGoroutines(t)
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	c := drivertest.ClusterOf(t, db)
 	rows, err := db.Query("select generate_series(1, 100000)")
 	require.NoError(t, err)
@@ -466,14 +456,14 @@ func TestClosedDB(t *testing.T) {
 		require.Zero(t, n.Sockets)
 		require.Zero(t, n.InFlight)
 	}
-	_, err = driver.FromDB(openPgx(t))
+	_, err = driver.FromDB(drivertest.OpenPgx(t))
 	require.ErrorContains(t, err, "wasn't opened")
 }
 
 // TestIsolationLevels: what PostgreSQL doesn't know is refused before anything is
 // sent.
 func TestIsolationLevels(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	_, err := db.BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelLinearizable})
 	require.ErrorContains(t, err, "Linearizable isn't supported")
 	require.ErrorContains(t, err, "serializable")

@@ -28,7 +28,7 @@ func TestConformanceOnSimulator(t *testing.T) {
 	t.Run("tcp", func(t *testing.T) {
 		longtest.Skip(t)
 		sim := drivertest.StartSim(t, simnode.Config{})
-		params := append(installFence(t, sim.DSN(), "fences.conformance"), "acquire_timeout=20s", "fence_resolve_timeout=20s")
+		params := append(drivertest.InstallFence(t, sim.DSN(), "fences.conformance"), "acquire_timeout=20s", "fence_resolve_timeout=20s")
 		sqltest.Run(t, sqltest.Target{
 			Name: "simnode", Capabilities: can,
 			Open: func(t *testing.T) *sql.DB { return drivertest.OpenSim(t, sim, false, params...) },

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
 )
 
@@ -46,7 +47,7 @@ func arguments(arg any) []any {
 func TestStaleStatementsHeal(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
-	other := openPgx(t)
+	other := drivertest.OpenPgx(t)
 	modes := []string{"cache_statement"}
 	if longtest.On() {
 		modes = append(modes, "cache_describe")
@@ -57,17 +58,17 @@ func TestStaleStatementsHeal(t *testing.T) {
 			setUp := func() *sql.DB {
 				_, err := other.Exec("drop table if exists stale_heal; create table stale_heal (a int, b text); insert into stale_heal values (1, 'b')")
 				require.NoError(t, err)
-				db := open(t, "default_query_exec_mode="+mode, "max_conns_per_node=1", "min_idle=1", "acquire_timeout=10s")
+				db := drivertest.OpenShared(t, "default_query_exec_mode="+mode, "max_conns_per_node=1", "min_idle=1", "acquire_timeout=10s")
 				for range 2 {
-					readRows(t, db, c.sql, arguments(c.before)...)
+					drivertest.ReadRows(t, db, c.sql, arguments(c.before)...)
 				}
 				_, err = other.Exec(c.change)
 				require.NoError(t, err)
 				return db
 			}
 			db := setUp()
-			got := readRows(t, db, c.sql, arguments(c.after)...)
-			require.Equal(t, readRows(t, openPgx(t), c.sql, arguments(c.after)...), got, name)
+			got := drivertest.ReadRows(t, db, c.sql, arguments(c.after)...)
+			require.Equal(t, drivertest.ReadRows(t, drivertest.OpenPgx(t), c.sql, arguments(c.after)...), got, name)
 
 			db = setUp()
 			tx, err := db.BeginTx(ctx, nil)
@@ -88,7 +89,7 @@ func TestStaleStatementsHeal(t *testing.T) {
 			} else {
 				require.NoError(t, tx.Rollback(), name)
 			}
-			readRows(t, db, c.sql, arguments(c.after)...)
+			drivertest.ReadRows(t, db, c.sql, arguments(c.after)...)
 		}
 	}
 }
@@ -96,7 +97,7 @@ func TestStaleStatementsHeal(t *testing.T) {
 // An error that isn't about types is reported after one more try, which leaves
 // nothing behind, and a procedure that commits inside isn't called again.
 func TestStaleRetryIsHarmless(t *testing.T) {
-	db := open(t, "max_conns_per_node=1", "min_idle=1", "acquire_timeout=10s")
+	db := drivertest.OpenShared(t, "max_conns_per_node=1", "min_idle=1", "acquire_timeout=10s")
 	_, err := db.Exec(`drop table if exists stale_count; create table stale_count (n int);
 		create or replace procedure stale_commits(bad bool) language plpgsql as $$
 		begin insert into stale_count values (1); commit;

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
 )
 
@@ -71,7 +72,7 @@ func exists(name string) string {
 
 func prepareStates(t *testing.T) {
 	t.Helper()
-	_, err := openPgx(t).Exec(`
+	_, err := drivertest.OpenPgx(t).Exec(`
 		do $$ begin create role state_role; exception when duplicate_object then null; end $$;
 		create or replace function state_setting() returns text language sql as $$ select set_config('statement_timeout', '66s', false) $$;
 		create or replace function state_lock() returns void language sql as $$ select pg_advisory_lock(4711) $$;
@@ -106,27 +107,27 @@ func TestSessionState(t *testing.T) {
 	for _, mode := range modes {
 		for name, s := range leftStates {
 			t.Run(mode+"/"+name, func(t *testing.T) {
-				db := open(t, "session_reset="+mode, "max_conns_per_node=1", "min_idle=1", "acquire_timeout=10s")
+				db := drivertest.OpenShared(t, "session_reset="+mode, "max_conns_per_node=1", "min_idle=1", "acquire_timeout=10s")
 				require.Equal(t, s.clean, show(t, db, s.check), "before")
-				before := pid(t, db)
+				before := drivertest.BackendPID(t, db)
 				leaveState(t, db, s.do)
 				got := show(t, db, s.check)
 				if slices.Contains(strings.Fields(s.stays), mode) {
 					require.NotEqual(t, s.clean, got)
-					require.Equal(t, before, pid(t, db))
+					require.Equal(t, before, drivertest.BackendPID(t, db))
 					return
 				}
 				require.Equal(t, s.clean, got)
-				require.Equal(t, s.anew, before != pid(t, db), "whether the connection was replaced")
+				require.Equal(t, s.anew, before != drivertest.BackendPID(t, db), "whether the connection was replaced")
 			})
 		}
 	}
 	for name, s := range leftStates {
 		t.Run("Raw/"+name, func(t *testing.T) {
-			db := open(t, "max_conns_per_node=1", "min_idle=1", "acquire_timeout=10s")
+			db := drivertest.OpenShared(t, "max_conns_per_node=1", "min_idle=1", "acquire_timeout=10s")
 			conn, err := db.Conn(t.Context())
 			require.NoError(t, err)
-			require.NoError(t, withPgx(t, conn, func(pc *pgx.Conn) error {
+			require.NoError(t, drivertest.WithPgx(t, conn, func(pc *pgx.Conn) error {
 				for _, text := range strings.Split(s.do, ";;") {
 					_, _ = pc.Exec(t.Context(), text) // some are meant to fail
 				}
@@ -169,16 +170,16 @@ func TestNoNeedlessReset(t *testing.T) {
 		"with x as (delete from state_rows returning id) select * from x": 1,
 	}
 	for _, mode := range []string{"auto", "strict"} {
-		db, proxy := throughProxy(t, sharedServer(t), shared.server.Addr(), "session_reset="+mode,
+		db, proxy := throughProxy(t, drivertest.SharedDSN(t), drivertest.Shared(t).Addr(), "session_reset="+mode,
 			"max_conns_per_node=1", "min_idle=1", "probe_interval=1m", "default_query_exec_mode=exec", "acquire_timeout=10s")
 		// With one connection to the node, whoever comes next waits for the reset.
 		trips := func(do string) int64 {
 			return syncs(t, proxy, func() {
 				leaveState(t, db, do)
-				pid(t, db)
+				drivertest.BackendPID(t, db)
 			}) - 1
 		}
-		pid(t, db)
+		drivertest.BackendPID(t, db)
 		for do, want := range unchanged {
 			require.Equal(t, want, trips(do), "%s, %s", mode, do)
 		}

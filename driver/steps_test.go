@@ -18,7 +18,7 @@ import (
 // which stays behind as invalid when one of them fails, isn't reported as undone and
 // isn't built a second time.
 func TestConcurrentIndexThatFails(t *testing.T) {
-	db, control := open(t), openPgx(t)
+	db, control := drivertest.OpenShared(t), drivertest.OpenPgx(t)
 	for _, text := range []string{
 		"drop table if exists steps cascade", "create table steps (v int)", "insert into steps values (1), (1)",
 	} {
@@ -74,8 +74,8 @@ func TestConcurrentIndexInDeadlock(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	// The server looks for deadlocks in the session of the index alone.
-	db := drivertest.OpenDSN(t, drivertest.WithParams(sharedServer(t), "deadlock_timeout=2s"))
-	control := openPgx(t)
+	db := drivertest.OpenDSN(t, drivertest.WithParams(drivertest.SharedDSN(t), "deadlock_timeout=2s"))
+	control := drivertest.OpenPgx(t)
 	for _, text := range []string{"drop table if exists stepslock cascade", "create table stepslock (v int)"} {
 		_, err := control.Exec(text)
 		require.NoError(t, err)
@@ -112,7 +112,7 @@ func TestConcurrentIndexInDeadlock(t *testing.T) {
 // TestOtherStepsThatFail cuts statements short that wait between their steps for a
 // transaction which still uses what they are about, and looks at what is left.
 func TestOtherStepsThatFail(t *testing.T) {
-	db, control := open(t), openPgx(t)
+	db, control := drivertest.OpenShared(t), drivertest.OpenPgx(t)
 	for _, text := range []string{
 		"drop table if exists stepsof cascade", "create table stepsof (v int) partition by list (v)",
 		"create table stepsof_1 partition of stepsof for values in (1)",
@@ -150,8 +150,8 @@ func TestOtherStepsThatFail(t *testing.T) {
 // A procedure, a block or a VACUUM that the server refuses for what stands in the text
 // has done nothing, in whatever way the text was sent; one that fails inside may have.
 func TestRefusedBeforeItRan(t *testing.T) {
-	for _, mode := range execModes {
-		db := open(t, "default_query_exec_mode="+mode)
+	for _, mode := range drivertest.ExecModes {
+		db := drivertest.OpenShared(t, "default_query_exec_mode="+mode)
 		_, err := db.Exec("create or replace procedure stepper(int) language plpgsql as 'begin commit; perform 1 / $1; end'")
 		require.NoError(t, err)
 		for text, want := range map[string]driver.Outcome{

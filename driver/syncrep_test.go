@@ -80,7 +80,7 @@ var syncWrites = append(fencedWrites[:len(fencedWrites):len(fencedWrites)], stru
 func TestFenceWaitsForStandby(t *testing.T) {
 	longtest.Skip(t)
 	pair := startSyncPair(t)
-	params := installFence(t, pair.primary.DSN(), "fences.t")
+	params := drivertest.InstallFence(t, pair.primary.DSN(), "fences.t")
 	db := drivertest.OpenDSN(t, drivertest.WithParams(pair.primary.DSN(), append(params, "fence_resolve_timeout=1500ms")...))
 	patient := drivertest.OpenDSN(t, drivertest.WithParams(pair.primary.DSN(), append(params, "fence_resolve_timeout=1m")...))
 	pair.requireStandby(t, "*")
@@ -117,7 +117,7 @@ func TestFenceWaitsForStandby(t *testing.T) {
 func TestFenceWaitsForStandbyAfterEnd(t *testing.T) {
 	longtest.Skip(t)
 	pair := startSyncPair(t)
-	dsn := drivertest.WithParams(pair.primary.DSN(), append(installFence(t, pair.primary.DSN(), "fences.t"), "fence_resolve_timeout=1m")...)
+	dsn := drivertest.WithParams(pair.primary.DSN(), append(drivertest.InstallFence(t, pair.primary.DSN(), "fences.t"), "fence_resolve_timeout=1m")...)
 	db := drivertest.OpenDSN(t, dsn)
 	pair.requireStandby(t, "*")
 	for i, end := range []struct {
@@ -168,7 +168,7 @@ func TestFenceWaitsForStandbyAfterEnd(t *testing.T) {
 func TestFenceWithoutSynchronousCommit(t *testing.T) {
 	longtest.Skip(t)
 	pair := startSyncPair(t)
-	params := append(installFence(t, pair.primary.DSN(), "fences.t"), "synchronous_commit=local", "fence_resolve_timeout=1500ms")
+	params := append(drivertest.InstallFence(t, pair.primary.DSN(), "fences.t"), "synchronous_commit=local", "fence_resolve_timeout=1500ms")
 	db, proxy := throughProxy(t, pair.primary.DSN(), pair.primary.Addr(), params...)
 	pair.requireStandby(t, "*")
 	require.NoError(t, pair.standby.Freeze())

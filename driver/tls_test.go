@@ -53,7 +53,7 @@ func TestTLSFailures(t *testing.T) {
 	require.NoError(t, err)
 	defer control.Close()
 	for i := range 5 {
-		terminate(t, control, pid(t, db))
+		drivertest.Terminate(t, control, drivertest.BackendPID(t, db))
 		_, err = db.Exec("insert into secret values ($1)", i)
 		require.NoError(t, err, "the farewell is seen before the write is sent")
 	}
@@ -62,18 +62,18 @@ func TestTLSFailures(t *testing.T) {
 	require.Equal(t, 5, n)
 
 	// A write in the middle of its run when its session is killed was flushed.
-	victim := pid(t, db)
+	victim := drivertest.BackendPID(t, db)
 	failed := make(chan error, 1)
 	go func() { // ends with its statement
 		_, err := db.Exec("insert into secret select 1 from pg_sleep(30)")
 		failed <- err
 	}()
 	waitActive(t, control, victim)
-	terminate(t, control, victim)
+	drivertest.Terminate(t, control, victim)
 	require.Equal(t, driver.CommitSent, driver.OutcomeOf(<-failed))
 
 	// A frozen node is cut: whoever waits on it is free.
-	victim = pid(t, db)
+	victim = drivertest.BackendPID(t, db)
 	go func() { // ends with the cut
 		_, err := db.Exec("insert into secret select 1 from pg_sleep(30)") // which isn't tried again
 		failed <- err
@@ -89,18 +89,6 @@ func TestTLSFailures(t *testing.T) {
 	require.NoError(t, db.QueryRow("select count(*) from secret").Scan(&n))
 	require.Equal(t, 5, n)
 	drivertest.CheckIdle(t, db)
-}
-
-// terminate ends a server session and returns when it is gone.
-func terminate(t *testing.T, control *sql.DB, pid int) {
-	t.Helper()
-	_, err := control.Exec("select pg_terminate_backend($1)", pid)
-	require.NoError(t, err)
-	require.Eventually(t, func() bool {
-		var left int
-		err := control.QueryRow("select count(*) from pg_stat_activity where pid = $1", pid).Scan(&left)
-		return err == nil && left == 0
-	}, 20*time.Second, time.Millisecond)
 }
 
 // waitActive returns when the session is running a statement that sleeps.

@@ -123,7 +123,7 @@ func tracedWork(t *testing.T, db *sql.DB) {
 // Tracers are told the same queries, arguments, tags and failures as by pgx's
 // stdlib, in all modes.
 func TestTracers(t *testing.T) {
-	dsn := sharedServer(t)
+	dsn := drivertest.SharedDSN(t)
 	for _, mode := range []string{"cache_statement", "cache_describe", "describe_exec", "exec", "simple_protocol"} {
 		mine, theirs := &traceLog{}, &traceLog{}
 		ours := drivertest.OpenWith(t, drivertest.WithParams(dsn, "session_reset=off", "max_conns_per_node=1", "default_query_exec_mode="+mode),
@@ -149,7 +149,7 @@ func TestTracers(t *testing.T) {
 // before Raw and the ROLLBACK after a failed transaction.
 func TestTracersOfTransactions(t *testing.T) {
 	rec := &traceLog{}
-	db := drivertest.OpenWith(t, sharedServer(t), func(c *driver.Config) { c.Nodes[0].Conn.Tracer = rec })
+	db := drivertest.OpenWith(t, drivertest.SharedDSN(t), func(c *driver.Config) { c.Nodes[0].Conn.Tracer = rec })
 	ctx := context.Background()
 	tx, err := db.Begin()
 	require.NoError(t, err)
@@ -182,7 +182,7 @@ func TestTracersOfTransactions(t *testing.T) {
 func TestNoticesAndNotifications(t *testing.T) {
 	var mu sync.Mutex
 	var notices []string
-	db := drivertest.OpenWith(t, sharedServer(t), func(c *driver.Config) {
+	db := drivertest.OpenWith(t, drivertest.SharedDSN(t), func(c *driver.Config) {
 		c.Nodes[0].Conn.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) {
 			mu.Lock()
 			defer mu.Unlock()
@@ -222,7 +222,7 @@ func TestNoticesAndNotifications(t *testing.T) {
 // SendBatch and large objects on the pinned connection are part of the
 // sql.Tx around them.
 func TestRawInTransaction(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	ctx := context.Background()
 	_, err := db.Exec("drop table if exists raw_tx; create table raw_tx (n int)")
 	require.NoError(t, err)

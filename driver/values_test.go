@@ -1,15 +1,15 @@
 package driver_test
 
 import (
-	"context"
 	"database/sql"
-	"fmt"
 	"reflect"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgtype"
 	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
 // expressions cover every result type that the conversion treats specially,
@@ -31,57 +31,21 @@ var expressions = []string{
 }
 
 func TestValuesAsStdlib(t *testing.T) {
-	ours, theirs := open(t), openPgx(t)
+	ours, theirs := drivertest.OpenShared(t), drivertest.OpenPgx(t)
 	for _, mode := range []string{"", "cache_describe", "describe_exec", "exec", "simple_protocol"} {
 		db := ours
 		if mode != "" {
-			db = open(t, "default_query_exec_mode="+mode)
+			db = drivertest.OpenShared(t, "default_query_exec_mode="+mode)
 		}
 		for _, e := range expressions {
 			query := "select " + e + " as v, 1 as one"
-			require.Equal(t, readRows(t, theirs, query), readRows(t, db, query), "mode %q: %s", mode, e)
+			require.Equal(t, drivertest.ReadRows(t, theirs, query), drivertest.ReadRows(t, db, query), "mode %q: %s", mode, e)
 		}
 	}
-}
-
-// readRows reads everything that database/sql shows of a result.
-func readRows(t *testing.T, db *sql.DB, query string, args ...any) []string {
-	t.Helper()
-	rows, err := db.QueryContext(context.Background(), query, args...)
-	require.NoError(t, err)
-	defer rows.Close()
-	var out []string
-	types, err := rows.ColumnTypes()
-	require.NoError(t, err)
-	for _, ct := range types {
-		length, okL := ct.Length()
-		p, s, okP := ct.DecimalSize()
-		out = append(out, fmt.Sprint(ct.Name(), ct.DatabaseTypeName(), ct.ScanType(), length, okL, p, s, okP))
-	}
-	for rows.Next() {
-		values := make([]any, len(types))
-		into := make([]any, len(types))
-		for i := range values {
-			into[i] = &values[i]
-		}
-		require.NoError(t, rows.Scan(into...))
-		for _, v := range values {
-			out = append(out, describeValue(v))
-		}
-	}
-	require.NoError(t, rows.Err())
-	return out
-}
-
-func describeValue(v any) string {
-	if at, ok := v.(time.Time); ok {
-		return fmt.Sprintf("time %v in %v", at.UnixNano(), at.Location())
-	}
-	return fmt.Sprintf("%T %v", v, v)
 }
 
 func TestArgumentsAsStdlib(t *testing.T) {
-	ours, theirs := open(t), openPgx(t)
+	ours, theirs := drivertest.OpenShared(t), drivertest.OpenPgx(t)
 	at := time.Date(2024, 2, 29, 12, 34, 56, 789012000, time.FixedZone("x", 3*3600))
 	type named string
 	cases := []struct {
@@ -117,12 +81,12 @@ func TestArgumentsAsStdlib(t *testing.T) {
 	}
 	for _, c := range cases {
 		query := "select $1::" + c.cast
-		require.Equal(t, readRows(t, theirs, query, c.arg), readRows(t, ours, query, c.arg), "%s %T", c.cast, c.arg)
+		require.Equal(t, drivertest.ReadRows(t, theirs, query, c.arg), drivertest.ReadRows(t, ours, query, c.arg), "%s %T", c.cast, c.arg)
 	}
 }
 
 func TestScanIntoGoTypes(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	var i int
 	var s string
 	var b []byte
@@ -136,7 +100,7 @@ func TestScanIntoGoTypes(t *testing.T) {
 }
 
 func TestNextResultSet(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	rows, err := db.Query("create temp table r (a int); insert into r values (1), (2); select a from r order by a; " +
 		"update r set a = 3; select 'x'::text as t, 5 as n; drop table r")
 	require.NoError(t, err)
@@ -164,7 +128,7 @@ func TestNextResultSet(t *testing.T) {
 }
 
 func TestNextResultSetErrorComesOut(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	rows, err := db.Query("select 1; select 1/0; select 2")
 	require.NoError(t, err)
 	defer rows.Close()
@@ -175,7 +139,7 @@ func TestNextResultSetErrorComesOut(t *testing.T) {
 }
 
 func TestColumnTypesOfEmptyResult(t *testing.T) {
-	ours, theirs := open(t), openPgx(t)
+	ours, theirs := drivertest.OpenShared(t), drivertest.OpenPgx(t)
 	q := "select 1::int4 as a, 'x'::varchar(7) as b where false"
-	require.True(t, reflect.DeepEqual(readRows(t, theirs, q), readRows(t, ours, q)))
+	require.True(t, reflect.DeepEqual(drivertest.ReadRows(t, theirs, q), drivertest.ReadRows(t, ours, q)))
 }

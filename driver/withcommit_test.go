@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
 
@@ -28,18 +29,18 @@ func syncs(t *testing.T, proxy *faultproxy.Proxy, f func()) int64 {
 
 // TestRoundTrips counts what a transaction of k statements costs.
 func TestRoundTrips(t *testing.T) {
-	dsn := sharedServer(t)
-	_, err := openPgx(t).Exec("drop table if exists trips cascade; create table trips (n int); insert into trips values (0)")
+	dsn := drivertest.SharedDSN(t)
+	_, err := drivertest.OpenPgx(t).Exec("drop table if exists trips cascade; create table trips (n int); insert into trips values (0)")
 	require.NoError(t, err)
 	quiet := []string{"probe_interval=1m", "min_idle=1", "max_conns_per_node=1"}
-	plain, plainProxy := throughProxy(t, dsn, shared.server.Addr(), quiet...)
-	fenced, fencedProxy := throughProxy(t, dsn, shared.server.Addr(), append(installFence(t, dsn, "fences.trips"), quiet...)...)
-	control, err := faultproxy.TCP(shared.server.Addr())
+	plain, plainProxy := throughProxy(t, dsn, drivertest.Shared(t).Addr(), quiet...)
+	fenced, fencedProxy := throughProxy(t, dsn, drivertest.Shared(t).Addr(), append(drivertest.InstallFence(t, dsn, "fences.trips"), quiet...)...)
+	control, err := faultproxy.TCP(drivertest.Shared(t).Addr())
 	require.NoError(t, err)
 	controlProxy, err := faultproxy.Start(control)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, controlProxy.Close()) })
-	std, err := sql.Open("pgx", strings.Replace(dsn, shared.server.Addr(), controlProxy.Addr().String(), 1))
+	std, err := sql.Open("pgx", strings.Replace(dsn, drivertest.Shared(t).Addr(), controlProxy.Addr().String(), 1))
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, std.Close()) })
 	std.SetMaxOpenConns(1)
@@ -94,8 +95,8 @@ func TestRoundTrips(t *testing.T) {
 
 // TestWithCommit tries what an application may do with the hint.
 func TestWithCommit(t *testing.T) {
-	for name, params := range map[string][]string{"plain": nil, "fenced": installFence(t, sharedServer(t), "fences.ride")} {
-		t.Run(name, func(t *testing.T) { testWithCommit(t, open(t, params...)) })
+	for name, params := range map[string][]string{"plain": nil, "fenced": drivertest.InstallFence(t, drivertest.SharedDSN(t), "fences.ride")} {
+		t.Run(name, func(t *testing.T) { testWithCommit(t, drivertest.OpenShared(t, params...)) })
 	}
 }
 
@@ -201,7 +202,7 @@ func testWithCommit(t *testing.T, db *sql.DB) {
 
 // TestWithCommitInRunTx returns an error from a closure that has committed.
 func TestWithCommitInRunTx(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	_, err := db.Exec("drop table if exists ridetx cascade; create table ridetx (id int primary key)")
 	require.NoError(t, err)
 	insert := func(ctx context.Context, tx *sql.Tx) error {
@@ -227,7 +228,7 @@ func TestWithCommitInRunTx(t *testing.T) {
 // committed already: database/sql then reports the context's end, but RunTx knows
 // better.
 func TestWithCommitThenCancelled(t *testing.T) {
-	db := open(t)
+	db := drivertest.OpenShared(t)
 	_, err := db.Exec("drop table if exists ridecancel cascade; create table ridecancel (id int primary key)")
 	require.NoError(t, err)
 	for id := range 5 {
@@ -250,8 +251,8 @@ func TestWithCommitThenCancelled(t *testing.T) {
 // TestWithCommitLost loses the answer to a statement with which COMMIT
 // travelled.
 func TestWithCommitLost(t *testing.T) {
-	dsn := sharedServer(t)
-	truth := openPgx(t)
+	dsn := drivertest.SharedDSN(t)
+	truth := drivertest.OpenPgx(t)
 	_, err := truth.Exec("drop table if exists ridelost cascade; create table ridelost (id int primary key)")
 	require.NoError(t, err)
 	write := func(db *sql.DB, id int) (exec, commit error) {
@@ -264,14 +265,14 @@ func TestWithCommitLost(t *testing.T) {
 		require.NoError(t, truth.QueryRow("select count(*) from ridelost where id = $1", id).Scan(&n))
 		return n
 	}
-	db, proxy := throughProxy(t, dsn, shared.server.Addr())
+	db, proxy := throughProxy(t, dsn, drivertest.Shared(t).Addr())
 	proxy.MustAdd(atSync("commit", faultproxy.CutReply, faultproxy.After))
 	exec, commit := write(db, 1)
 	require.Equal(t, driver.CommitSent, driver.OutcomeOf(exec))
 	require.Equal(t, driver.CommitSent, driver.OutcomeOf(commit))
 	require.Equal(t, 1, count(1))
 
-	db, proxy = throughProxy(t, dsn, shared.server.Addr(), installFence(t, dsn, "fences.ridelost")...)
+	db, proxy = throughProxy(t, dsn, drivertest.Shared(t).Addr(), drivertest.InstallFence(t, dsn, "fences.ridelost")...)
 	proxy.MustAdd(atSync("commit", faultproxy.CutReply, faultproxy.After))
 	exec, commit = write(db, 2)
 	require.NoError(t, exec)

@@ -1,0 +1,43 @@
+package drivertest
+
+import (
+	"context"
+	"database/sql"
+	"flag"
+
+	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/longtest"
+)
+
+var (
+	bankSeed  = flag.Uint64("bank.seed", 0, "run the bank with this seed only")
+	bankCount = flag.Int("bank.seeds", 0, "how many seeds; 0 means 1, or 10 with -long")
+)
+
+// BankSeeds are the seeds of a run: the asked one or as many as are asked for.
+func BankSeeds() []uint64 {
+	n := 1
+	switch {
+	case *bankCount > 0:
+		n = *bankCount
+	case longtest.On():
+		n = 10
+	}
+	seeds := make([]uint64, n)
+	for i := range seeds {
+		seeds[i] = uint64(i + 1)
+	}
+	if *bankSeed != 0 {
+		return []uint64{*bankSeed}
+	}
+	return seeds
+}
+
+// WorkloadTx is the driver's transaction runner as the workloads take it.
+func WorkloadTx(ctx context.Context, db *sql.DB, opts *sql.TxOptions, fn func(ctx context.Context, tx *sql.Tx) error) error {
+	var options driver.TxOptions
+	if opts != nil {
+		options.TxOptions = *opts
+	}
+	return driver.RunTx(ctx, db, &options, fn)
+}
