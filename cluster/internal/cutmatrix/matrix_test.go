@@ -1,4 +1,4 @@
-package driver_test
+package cutmatrix_test
 
 import (
 	"cmp"
@@ -63,7 +63,7 @@ func cutMatrix(t *testing.T, server *cutServer) {
 	t.Logf("%d cuts in %v\n%s", to-from, time.Since(began).Round(time.Millisecond), ledger.report())
 	for _, r := range ledger.results {
 		if wrong := written[r.witness(len(written))].check(r); wrong != "" {
-			t.Errorf("%s: cut %d: %v\n    replay: go test ./driver -run 'TestCutMatrix/%s' -v -cuts.seed=%d -cuts.only=%d -cuts.fence=%s",
+			t.Errorf("%s: cut %d: %v\n    replay: go test ./cluster/internal/cutmatrix -run 'TestCutMatrix/%s' -v -cuts.seed=%d -cuts.only=%d -cuts.fence=%s",
 				wrong, r.work.id, r, server.name, *cutSeed, r.work.cutPlan.id, *cutFence)
 		}
 	}

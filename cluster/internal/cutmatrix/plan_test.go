@@ -1,4 +1,4 @@
-package driver_test
+package cutmatrix_test
 
 import (
 	"context"
