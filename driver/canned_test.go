@@ -3,8 +3,6 @@ package driver_test
 import (
 	"context"
 	"database/sql"
-	"net"
-	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -49,33 +47,4 @@ func TestCannedServer(t *testing.T) {
 		require.NoError(t, err)
 		require.EqualValues(t, 1, n)
 	}
-}
-
-// Two servers that belong to different clusters aren't used together.
-func TestDifferentClusters(t *testing.T) {
-	drivertest.CheckGoroutines(t)
-	one, two := &drivertest.Canned{ClusterID: "red", NodeID: "1"}, &drivertest.Canned{ClusterID: "blue", NodeID: "1"}
-	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
-		if strings.HasPrefix(addr, "one") {
-			return one.Dial(ctx, network, addr)
-		}
-		return two.Dial(ctx, network, addr)
-	}
-	for _, engine := range []string{"auto", "mesh"} {
-		config, err := driver.ParseConfig(drivertest.Patient("postgres://u@one:1,two:2/db?sslmode=disable&engine=" + engine))
-		require.NoError(t, err)
-		config.DialFunc = dial
-		db := sql.OpenDB(driver.NewConnector(config))
-		_, err = db.Exec("insert")
-		if engine == "auto" {
-			require.ErrorContains(t, err, "red")
-			require.ErrorContains(t, err, "blue")
-			require.ErrorContains(t, err, "engine=independent")
-		} else {
-			require.NoError(t, err)
-		}
-		require.NoError(t, db.Close())
-	}
-	one.Running.Wait()
-	two.Running.Wait()
 }

@@ -1,6 +1,7 @@
 package driver_test
 
 import (
+	"context"
 	"database/sql"
 	"encoding/json"
 	"errors"
@@ -12,10 +13,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
@@ -132,4 +135,60 @@ func TestScanTargetsAsStdlib(t *testing.T) {
 		}
 		require.NoError(t, theirs.Close())
 	}
+}
+
+type pair struct {
+	N int32
+	S string
+}
+
+// Types that AfterConnect registers on a connection's TypeMap are known to
+// arguments, to scans and to ColumnTypes.
+func TestAfterConnectTypes(t *testing.T) {
+	_, err := drivertest.OpenShared(t).Exec(`drop type if exists hook_pair, hook_mood cascade; drop domain if exists hook_small;
+		create type hook_pair as (n int4, s text); create type hook_mood as enum ('sad', 'happy');
+		create domain hook_small as int4 check (value < 100)`)
+	require.NoError(t, err)
+	names := []string{"hook_pair", "_hook_pair", "hook_mood", "_hook_mood", "hook_small"}
+	for _, mode := range []string{"cache_statement", "cache_describe", "describe_exec"} {
+		dsn := drivertest.WithParams(drivertest.SharedDSN(t), "default_query_exec_mode="+mode)
+		db := drivertest.OpenWith(t, dsn, func(c *driver.Config) {
+			c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
+				types, err := conn.LoadTypes(ctx, names)
+				conn.TypeMap().RegisterTypes(types)
+				return err
+			}
+		})
+		rows, err := db.Query("select $1::hook_pair, $2::hook_pair[], $3::hook_mood, $4::hook_small",
+			pair{7, "a,\"b"}, []pair{{1, "x"}, {2, "y"}}, "happy", 42)
+		require.NoError(t, err, mode)
+		types, err := rows.ColumnTypes()
+		require.NoError(t, err)
+		require.Equal(t, "HOOK_PAIR", types[0].DatabaseTypeName())
+		require.Equal(t, "HOOK_MOOD", types[2].DatabaseTypeName())
+		require.True(t, rows.Next())
+		var mood, single, several string
+		var small int
+		require.NoError(t, rows.Scan(&single, &several, &mood, &small))
+		require.Equal(t, []any{"happy", 42}, []any{mood, small})
+		require.NoError(t, rows.Close())
+
+		conn, err := db.Conn(context.Background())
+		require.NoError(t, err)
+		var p pair
+		var ps []pair
+		require.NoError(t, conn.Raw(func(dc any) error {
+			pc, err := dc.(driver.PgxConn).PgxConn(context.Background())
+			if err != nil {
+				return err
+			}
+			return pc.QueryRow(context.Background(), "select $1::hook_pair, $2::hook_pair[]", pair{7, "z"}, []pair{{1, "x"}}).Scan(&p, &ps)
+		}))
+		require.Equal(t, pair{7, "z"}, p)
+		require.Equal(t, []pair{{1, "x"}}, ps)
+		require.NoError(t, conn.Close())
+	}
+	// Without the hook the server's types aren't known.
+	_, err = drivertest.OpenShared(t).Query("select $1::hook_pair", pair{7, "a"})
+	require.Error(t, err)
 }

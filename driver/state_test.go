@@ -6,12 +6,16 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgtype"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
 )
@@ -190,4 +194,69 @@ func TestNoNeedlessReset(t *testing.T) {
 		}
 		require.Equal(t, want, trips("select state_setting()"), mode)
 	}
+}
+
+// What AfterConnect has set outlives the reset of the session.
+func TestAfterConnectSettingsStay(t *testing.T) {
+	dsn := drivertest.WithParams(drivertest.SharedDSN(t), "max_conns_per_node=1", "min_idle=1")
+	var calls atomic.Int64
+	db := drivertest.OpenWith(t, dsn, func(c *driver.Config) {
+		c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
+			calls.Add(1)
+			_, err := conn.Exec(ctx, "set search_path = pg_temp, public")
+			return err
+		}
+	})
+	before := drivertest.BackendPID(t, db)
+	for range 2 {
+		var path string
+		require.NoError(t, db.QueryRow("show search_path").Scan(&path))
+		require.Equal(t, "pg_temp, public", path)
+		_, err := db.Exec("set search_path = nowhere")
+		require.NoError(t, err)
+	}
+	require.Equal(t, before, drivertest.BackendPID(t, db))
+	require.EqualValues(t, 3, calls.Load(), "once for the connection, and after each reset")
+}
+
+// What pgx itself has prepared on a connection given to Raw doesn't outlive the
+// reset, and pgx knows that; nor do notifications that nobody has read.
+func TestRawTwice(t *testing.T) {
+	db := drivertest.OpenShared(t, "max_conns_per_node=1", "min_idle=1")
+	other := drivertest.OpenPgx(t)
+	ctx := context.Background()
+	raw := func(f func(*pgx.Conn) error) {
+		conn, err := db.Conn(ctx)
+		require.NoError(t, err)
+		require.NoError(t, conn.Raw(func(dc any) error {
+			pc, err := dc.(driver.PgxConn).PgxConn(ctx)
+			if err != nil {
+				return err
+			}
+			return f(pc)
+		}))
+		require.NoError(t, conn.Close())
+	}
+	for range 3 {
+		raw(func(pc *pgx.Conn) error {
+			var n pgtype.Int4
+			if err := pc.QueryRow(ctx, "select $1::int + 1", 1).Scan(&n); err != nil {
+				return err
+			}
+			if _, err := pc.Exec(ctx, "listen raw_twice"); err != nil {
+				return err
+			}
+			if _, err := other.Exec("notify raw_twice, 'old'"); err != nil {
+				return err
+			}
+			return pc.Ping(ctx) // reads the notification, which pgx keeps
+		})
+	}
+	raw(func(pc *pgx.Conn) error {
+		short, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
+		defer cancel()
+		n, err := pc.WaitForNotification(short)
+		require.ErrorIs(t, err, context.DeadlineExceeded, "%+v", n)
+		return nil
+	})
 }

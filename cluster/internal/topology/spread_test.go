@@ -1,4 +1,4 @@
-package driver_test
+package topology_test
 
 import (
 	"context"

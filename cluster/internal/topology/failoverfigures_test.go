@@ -1,4 +1,4 @@
-package driver_test
+package topology_test
 
 import (
 	"context"
@@ -39,7 +39,7 @@ func faultLength() time.Duration {
 // half autocommit INSERTs and half point SELECTs under a deadline of 2 s, while
 // one node of three is killed, or frozen, and comes back:
 //
-//	go test ./driver -run TestFigures -v
+//	go test ./cluster/internal/topology -run TestFigures -v
 //
 // No read and no write that wasn't sent may fail, and at most the writes that
 // were in flight may have an unknown outcome. In a run of all tests the faults

@@ -1,4 +1,4 @@
-package driver_test
+package topology_test
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -16,6 +17,7 @@ import (
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/simnode"
 )
 
 // tally is what a load saw.
@@ -206,4 +208,52 @@ func sickServer(t *testing.T, sick int, hurt, heal func(*pgtest.Server) error) {
 	require.LessOrEqual(t, y.unknown, 16*round)
 	require.InDelta(t, 1.0/3, shares[sick], 0.09, "a healed node gets its share back")
 	drivertest.CheckIdle(t, db)
+}
+
+// TestSickNodeGetsNothingThenItsShare kills or freezes a node and brings it back:
+// no traffic while it is down, a third of it ten seconds after.
+func TestSickNodeGetsNothingThenItsShare(t *testing.T) {
+	longtest.SkipUnlessRace(t)
+	t.Parallel()
+	for name, c := range map[string]struct {
+		hurt     func(*simnode.Node) simnode.Undo
+		balancer string
+	}{
+		"kill":    {(*simnode.Node).Kill, "p2c"},
+		"freeze":  {(*simnode.Node).Freeze, "p2c"},
+		"isolate": {(*simnode.Node).Isolate, "round_robin"},
+	} {
+		t.Run(name+"/"+c.balancer, func(t *testing.T) {
+			if name != "freeze" {
+				longtest.Skip(t)
+			}
+			synctest.Test(t, func(t *testing.T) { sickNode(t, c.hurt, c.balancer) })
+		})
+	}
+}
+
+func sickNode(t *testing.T, hurt func(*simnode.Node) simnode.Undo, balancer string) {
+	sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 100 * time.Microsecond})
+	db := drivertest.OpenSim(t, sim, true, "balancer="+balancer)
+	defer func() { require.NoError(t, db.Close()) }()
+	_, err := db.ExecContext(t.Context(), "create table points (id int primary key, n int default 0); "+
+		"create table log (g int, i int); insert into points (id) select i from generate_series(0, 15) i")
+	require.NoError(t, err)
+	y, stop := &tally{}, make(chan struct{})
+	running := load(t, db, y, stop, 20*time.Millisecond)
+
+	sharesDuring(t, db, 2*time.Second)
+	undo := hurt(sim.Node(2))
+	time.Sleep(2 * time.Second) // more than the driver may take to notice
+	require.Zero(t, sharesDuring(t, db, 3*time.Second)[1], "a node that is down gets nothing")
+	undo()
+	time.Sleep(10 * time.Second)
+	shares := sharesDuring(t, db, 6*time.Second)
+	close(stop)
+	running.Wait()
+
+	t.Logf("%d ok, %d unknown, %d failed, longest gap %v, longest wait %v (%s), shares %.3f", y.ok, y.unknown, len(y.failed), y.gap, y.longest, y.slow, shares)
+	require.Empty(t, y.failed)
+	require.LessOrEqual(t, y.unknown, 16)
+	require.InDelta(t, 0.335, shares[1], 0.035, "share of the healed node: %v", shares)
 }

@@ -1,4 +1,4 @@
-package driver_test
+package topology_test
 
 import (
 	"context"
@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgtype"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
@@ -135,127 +134,6 @@ func TestFailingHooks(t *testing.T) {
 		require.NotEqual(t, health.Down, drivertest.ClusterOf(t, db).Stats().Nodes[0].State, name)
 		drivertest.CheckIdle(t, db)
 	}
-}
-
-type pair struct {
-	N int32
-	S string
-}
-
-// Types that AfterConnect registers on a connection's TypeMap are known to
-// arguments, to scans and to ColumnTypes.
-func TestAfterConnectTypes(t *testing.T) {
-	_, err := drivertest.OpenShared(t).Exec(`drop type if exists hook_pair, hook_mood cascade; drop domain if exists hook_small;
-		create type hook_pair as (n int4, s text); create type hook_mood as enum ('sad', 'happy');
-		create domain hook_small as int4 check (value < 100)`)
-	require.NoError(t, err)
-	names := []string{"hook_pair", "_hook_pair", "hook_mood", "_hook_mood", "hook_small"}
-	for _, mode := range []string{"cache_statement", "cache_describe", "describe_exec"} {
-		dsn := drivertest.WithParams(drivertest.SharedDSN(t), "default_query_exec_mode="+mode)
-		db := drivertest.OpenWith(t, dsn, func(c *driver.Config) {
-			c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
-				types, err := conn.LoadTypes(ctx, names)
-				conn.TypeMap().RegisterTypes(types)
-				return err
-			}
-		})
-		rows, err := db.Query("select $1::hook_pair, $2::hook_pair[], $3::hook_mood, $4::hook_small",
-			pair{7, "a,\"b"}, []pair{{1, "x"}, {2, "y"}}, "happy", 42)
-		require.NoError(t, err, mode)
-		types, err := rows.ColumnTypes()
-		require.NoError(t, err)
-		require.Equal(t, "HOOK_PAIR", types[0].DatabaseTypeName())
-		require.Equal(t, "HOOK_MOOD", types[2].DatabaseTypeName())
-		require.True(t, rows.Next())
-		var mood, single, several string
-		var small int
-		require.NoError(t, rows.Scan(&single, &several, &mood, &small))
-		require.Equal(t, []any{"happy", 42}, []any{mood, small})
-		require.NoError(t, rows.Close())
-
-		conn, err := db.Conn(context.Background())
-		require.NoError(t, err)
-		var p pair
-		var ps []pair
-		require.NoError(t, conn.Raw(func(dc any) error {
-			pc, err := dc.(driver.PgxConn).PgxConn(context.Background())
-			if err != nil {
-				return err
-			}
-			return pc.QueryRow(context.Background(), "select $1::hook_pair, $2::hook_pair[]", pair{7, "z"}, []pair{{1, "x"}}).Scan(&p, &ps)
-		}))
-		require.Equal(t, pair{7, "z"}, p)
-		require.Equal(t, []pair{{1, "x"}}, ps)
-		require.NoError(t, conn.Close())
-	}
-	// Without the hook the server's types aren't known.
-	_, err = drivertest.OpenShared(t).Query("select $1::hook_pair", pair{7, "a"})
-	require.Error(t, err)
-}
-
-// What AfterConnect has set outlives the reset of the session.
-func TestAfterConnectSettingsStay(t *testing.T) {
-	dsn := drivertest.WithParams(drivertest.SharedDSN(t), "max_conns_per_node=1", "min_idle=1")
-	var calls atomic.Int64
-	db := drivertest.OpenWith(t, dsn, func(c *driver.Config) {
-		c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
-			calls.Add(1)
-			_, err := conn.Exec(ctx, "set search_path = pg_temp, public")
-			return err
-		}
-	})
-	before := drivertest.BackendPID(t, db)
-	for range 2 {
-		var path string
-		require.NoError(t, db.QueryRow("show search_path").Scan(&path))
-		require.Equal(t, "pg_temp, public", path)
-		_, err := db.Exec("set search_path = nowhere")
-		require.NoError(t, err)
-	}
-	require.Equal(t, before, drivertest.BackendPID(t, db))
-	require.EqualValues(t, 3, calls.Load(), "once for the connection, and after each reset")
-}
-
-// What pgx itself has prepared on a connection given to Raw doesn't outlive the
-// reset, and pgx knows that; nor do notifications that nobody has read.
-func TestRawTwice(t *testing.T) {
-	db := drivertest.OpenShared(t, "max_conns_per_node=1", "min_idle=1")
-	other := drivertest.OpenPgx(t)
-	ctx := context.Background()
-	raw := func(f func(*pgx.Conn) error) {
-		conn, err := db.Conn(ctx)
-		require.NoError(t, err)
-		require.NoError(t, conn.Raw(func(dc any) error {
-			pc, err := dc.(driver.PgxConn).PgxConn(ctx)
-			if err != nil {
-				return err
-			}
-			return f(pc)
-		}))
-		require.NoError(t, conn.Close())
-	}
-	for range 3 {
-		raw(func(pc *pgx.Conn) error {
-			var n pgtype.Int4
-			if err := pc.QueryRow(ctx, "select $1::int + 1", 1).Scan(&n); err != nil {
-				return err
-			}
-			if _, err := pc.Exec(ctx, "listen raw_twice"); err != nil {
-				return err
-			}
-			if _, err := other.Exec("notify raw_twice, 'old'"); err != nil {
-				return err
-			}
-			return pc.Ping(ctx) // reads the notification, which pgx keeps
-		})
-	}
-	raw(func(pc *pgx.Conn) error {
-		short, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
-		defer cancel()
-		n, err := pc.WaitForNotification(short)
-		require.ErrorIs(t, err, context.DeadlineExceeded, "%+v", n)
-		return nil
-	})
 }
 
 // TestHookLeavesATransactionOpen: nothing runs on a connection in which a hook has
