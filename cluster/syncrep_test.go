@@ -4,76 +4,18 @@ import (
 	"context"
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/internal/longtest"
-	"github.com/anywriter/anywriter/internal/pgtest"
 )
-
-// syncPair is a primary whose commits wait for a standby.
-type syncPair struct {
-	primary, standby *pgtest.Server
-	truth            *pgconn.PgConn // to the primary; its commits wait for nothing
-}
-
-func startSyncPair(t *testing.T, names string) *syncPair {
-	t.Helper()
-	primary := pgtest.Start(t, pgtest.Options{Settings: map[string]string{"max_prepared_transactions": "10"}})
-	truth, err := pgconn.Connect(t.Context(), primary.DSN()+"&synchronous_commit=local")
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, truth.Close(context.Background())) })
-	p := &syncPair{primary: primary, standby: primary.Standby(t), truth: truth}
-	p.ask(t, "create table t (id int)")
-	p.ask(t, "create procedure p(id int) language plpgsql as 'begin insert into t values (id); commit; end'")
-	require.NoError(t, primary.Set("synchronous_standby_names", names))
-	p.until(t, "select exists (select from pg_stat_replication where sync_state in ('sync', 'quorum'))", "t")
-	return p
-}
-
-// ask runs a text on the primary and returns the first value of its answer.
-func (p *syncPair) ask(t *testing.T, sql string) string {
-	t.Helper()
-	results, err := p.truth.Exec(t.Context(), sql).ReadAll()
-	require.NoError(t, err, sql)
-	if len(results) == 0 || len(results[0].Rows) == 0 {
-		return ""
-	}
-	return string(results[0].Rows[0][0])
-}
-
-// until waits for an answer.
-func (p *syncPair) until(t *testing.T, sql, want string) {
-	t.Helper()
-	require.Eventually(t, func() bool { return p.ask(t, sql) == want }, 20*time.Second, time.Millisecond, sql)
-}
 
 // waiting returns SQL that calls a function on those of an application's processes that
 // wait for a standby, and counts them. Those of another may still be on their way out.
 func waiting(application, function string) string {
 	return fmt.Sprintf("select count(%s(pid)) from pg_stat_activity where wait_event = 'SyncRep' and application_name = '%s'", function, application)
-}
-
-// open opens the primary as a cluster.
-func (p *syncPair) open(t *testing.T, params string) *cluster.Cluster {
-	t.Helper()
-	config, err := cluster.ParseConfig(p.primary.DSN() + "&acquire_timeout=20s" + params)
-	require.NoError(t, err)
-	config.BeforeConnect = func(_ context.Context, config *pgx.ConnConfig) error {
-		config.OnNotice = func(*pgconn.PgConn, *pgconn.Notice) {} // an application may have its own
-		return nil
-	}
-	if config.Settings.Fenced() {
-		require.NoError(t, cluster.InstallFence(t.Context(), config))
-	}
-	c, err := cluster.Open(t.Context(), config)
-	require.NoError(t, err)
-	t.Cleanup(c.Close)
-	return c
 }
 
 // command is work of one statement.
@@ -149,7 +91,10 @@ var syncWork = []struct {
 // answers as if all were well, but for a warning.
 func TestCommitWithoutStandby(t *testing.T) {
 	longtest.SkipUnlessRace(t)
-	pair := startSyncPair(t, "ANY 1 (*)")
+	pair := startSyncPair(t)
+	pair.ask(t, "create table t (id int)")
+	pair.ask(t, "create procedure p(id int) language plpgsql as 'begin insert into t values (id); commit; end'")
+	pair.requireStandby(t, "ANY 1 (*)")
 	for _, id := range []string{"b", "c"} {
 		pair.ask(t, "begin; insert into t values (0); prepare transaction '"+id+"'")
 	}

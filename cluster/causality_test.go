@@ -1,0 +1,317 @@
+package cluster_test
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/simnode"
+)
+
+const (
+	kvRaise = "update kv set v = v + 1 where k = 1"
+	kvSum   = "select sum(v) from kv"
+)
+
+func errorOnly(_ any, err error) error { return err }
+
+// kvWrites returns the ways to raise kvSum by one.
+func kvWrites(db *sql.DB, pool *cluster.Pool) map[string]func(ctx context.Context) error {
+	plain := context.Background()
+	inTx := func(begin, statement context.Context) error {
+		return driver.RunTx(begin, db, nil, func(_ context.Context, tx *sql.Tx) error { return errorOnly(tx.ExecContext(statement, kvRaise)) })
+	}
+	key := 1
+	return map[string]func(ctx context.Context) error{
+		"exec":             func(ctx context.Context) error { return errorOnly(db.ExecContext(ctx, kvRaise)) },
+		"returning":        func(ctx context.Context) error { return db.QueryRowContext(ctx, kvRaise+" returning v").Scan(new(int)) },
+		"several commands": func(ctx context.Context) error { return errorOnly(db.ExecContext(ctx, "begin;"+kvRaise+";commit")) },
+		"token at begin":   func(ctx context.Context) error { return inTx(ctx, plain) },
+		"token inside":     func(ctx context.Context) error { return inTx(plain, ctx) },
+		"with commit":      func(ctx context.Context) error { return inTx(ctx, driver.WithCommit(plain)) },
+		"pool":             func(ctx context.Context) error { return pool.QueryRow(ctx, kvRaise+" returning v").Scan(new(int)) },
+		"pool transaction": func(ctx context.Context) error {
+			return pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error { return errorOnly(tx.Exec(plain, kvRaise)) })
+		},
+		"commit as text": func(ctx context.Context) error {
+			return pool.AcquireFunc(ctx, func(c *cluster.Conn) error {
+				return errors.Join(errorOnly(c.Exec(ctx, "begin")), errorOnly(c.Exec(ctx, kvRaise)), errorOnly(c.Exec(plain, "commit")))
+			})
+		},
+		"raw": func(ctx context.Context) error {
+			return pool.AcquireFunc(ctx, func(c *cluster.Conn) error { return errorOnly(c.Conn().Exec(ctx, kvRaise)) })
+		},
+		"raw after a statement": func(ctx context.Context) error {
+			return pool.AcquireFunc(ctx, func(c *cluster.Conn) error {
+				return errors.Join(errorOnly(c.Exec(ctx, kvSum)), errorOnly(c.Conn().Exec(ctx, kvRaise)))
+			})
+		},
+		"batch": func(ctx context.Context) error {
+			var batch pgx.Batch
+			batch.Queue(kvRaise)
+			batch.Queue(kvSum).QueryRow(func(row pgx.Row) error { return row.Scan(new(int)) })
+			return pool.SendBatch(ctx, &batch).Close()
+		},
+		"copy": func(ctx context.Context) error {
+			key++
+			return errorOnly(pool.CopyFrom(ctx, pgx.Identifier{"kv"}, []string{"k", "v"}, pgx.CopyFromRows([][]any{{key, 1}})))
+		},
+	}
+}
+
+// kvSums reads kvSum in four ways.
+func kvSums(ctx context.Context, t testing.TB, db *sql.DB) (sums [4]int) {
+	t.Helper()
+	pool := drivertest.ClusterOf(t, db)
+	require.NoError(t, db.QueryRowContext(ctx, kvSum).Scan(&sums[0]))
+	require.NoError(t, pool.QueryRow(ctx, kvSum).Scan(&sums[1]))
+	require.NoError(t, pgx.BeginTxFunc(ctx, pool, pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly},
+		func(tx pgx.Tx) error { return tx.QueryRow(context.Background(), kvSum).Scan(&sums[2]) }))
+	var batch pgx.Batch
+	batch.Queue(kvSum).QueryRow(func(row pgx.Row) error { return row.Scan(&sums[3]) })
+	require.NoError(t, pool.SendBatch(ctx, &batch).Close())
+	return sums
+}
+
+// lagBehind lets all nodes but the first lag, and returns a context with a new token.
+func (b readBed) lagBehind(lag time.Duration) (context.Context, *driver.Token) {
+	for _, n := range b.sim.Nodes()[1:] {
+		require.NoError(b, n.SetLag(lag))
+	}
+	token := new(driver.Token)
+	return driver.WithCausality(b.Context(), token), token
+}
+
+func (b readBed) at(ctx context.Context, node int) context.Context {
+	return driver.WithNode(ctx, b.sim.Node(node).Addr())
+}
+
+func TestCausalityInEventualMode(t *testing.T) {
+	t.Parallel()
+	onReadBed(t, "balancer=round_robin", nil, func(b readBed) {
+		n, writes := 0, kvWrites(b.db, b.pool)
+		delete(writes, "copy") // pgx waits for its answer on a mutex, which stops virtual time
+		for name, write := range writes {
+			ctx, _ := b.lagBehind(100 * time.Millisecond)
+			require.NoError(b, write(b.at(ctx, 1)), name)
+			n++
+			require.Equal(b, [4]int{n, n, n, n}, kvSums(ctx, b, b.db), name)
+			require.Contains(b, kvSums(driver.WithCausality(ctx, nil), b, b.db), n-1, "%s: stale without the token", name)
+			require.Equal(b, [4]int{n, n, n, n}, kvSums(b.at(ctx, 2), b, b.db), "%s: waits for its node", name)
+		}
+		require.Positive(b, b.pool.Stats().Causality.Behind)
+	})
+}
+
+func TestCausalityWaitsInAPinnedSession(t *testing.T) {
+	t.Parallel()
+	onReadBed(t, "acquire_timeout=60ms", nil, func(b readBed) {
+		ctx, _ := b.lagBehind(100 * time.Millisecond)
+		conn, err := b.db.Conn(ctx)
+		require.NoError(b, err)
+		defer conn.Close()
+		require.NoError(b, errorOnly(conn.ExecContext(b.at(ctx, 2), "set lock_timeout = 5")))
+		require.NoError(b, errorOnly(b.db.ExecContext(b.at(ctx, 1), kvRaise)))
+
+		brief, cancel := context.WithTimeout(ctx, 3*time.Millisecond+time.Millisecond/2)
+		defer cancel()
+		require.ErrorIs(b, b.db.QueryRowContext(b.at(brief, 3), kvSum).Err(), context.DeadlineExceeded)
+		err = conn.QueryRowContext(ctx, kvSum).Err()
+		require.ErrorIs(b, err, driver.ErrBehind)
+		require.Equal(b, driver.NotSent, driver.OutcomeOf(err))
+
+		var got string
+		require.NoError(b, conn.QueryRowContext(ctx, "select v || ' ' || current_setting('lock_timeout') from kv").Scan(&got))
+		require.Equal(b, "1 5ms", got)
+		x, err := driver.Explain(conn)
+		require.NoError(b, err)
+		require.Contains(b, x.String(), "causality: "+b.sim.Node(2).Addr()+" lacked")
+		checks := b.pool.Stats().Causality.Checks
+		require.NoError(b, errorOnly(conn.ExecContext(ctx, kvSum)))
+		require.Equal(b, cluster.CausalityStats{Writes: 1, Checks: checks, Behind: 3, Failed: 2}, b.pool.Stats().Causality)
+	})
+}
+
+func TestCausalityQueuesAtABusyNode(t *testing.T) {
+	t.Parallel()
+	onReadBed(t, "max_conns_per_node=1", nil, func(b readBed) {
+		ctx, _ := b.lagBehind(time.Minute)
+		require.NoError(b, errorOnly(b.db.ExecContext(b.at(ctx, 1), kvRaise)))
+		var others sync.WaitGroup
+		defer others.Wait()
+		for range 3 {
+			others.Go(func() { // ends after 1.5 s, in which the node's queue is never empty
+				for range 25 {
+					assert.NoError(b, errorOnly(b.db.ExecContext(b.at(b.Context(), 1), "select pg_sleep(0.02)")))
+				}
+			})
+		}
+		began := <-time.After(time.Millisecond)
+		require.Equal(b, 1, b.value(ctx))
+		require.Less(b, time.Since(began), 200*time.Millisecond)
+		require.Zero(b, b.pool.Stats().NoNode)
+	})
+}
+
+func TestCausalityLeavesTheQueueOfAFullNode(t *testing.T) {
+	t.Parallel()
+	for param, want := range map[string]error{"": nil, "&acquire_timeout=50ms": driver.ErrBehind} {
+		onReadBed(t, "max_conns_per_node=1"+param, nil, func(b readBed) {
+			ctx, _ := b.lagBehind(100 * time.Millisecond)
+			conn, err := b.pool.Acquire(b.at(ctx, 1))
+			require.NoError(b, err)
+			defer conn.Release()
+			require.NoError(b, errorOnly(conn.Exec(ctx, kvRaise)))
+			require.ErrorIs(b, b.pool.QueryRow(ctx, "select k from kv where v = 1").Scan(nil), want)
+		})
+	}
+}
+
+func TestCausalityAfterALostAnswer(t *testing.T) {
+	t.Parallel()
+	for lost, outcome := range map[string]driver.Outcome{"update%": driver.CommitSent, "%simnode.position": driver.Committed} {
+		onReadBed(t, "balancer=round_robin", nil, func(b readBed) {
+			ctx, token := b.lagBehind(100 * time.Millisecond)
+			require.NoError(b, errorOnly(b.sim.Node(1).CutAfter(simnode.Statements(lost), 1)))
+			require.Equal(b, outcome, driver.OutcomeOf(errorOnly(b.db.ExecContext(b.at(ctx, 1), kvRaise))))
+			require.Contains(b, token.String(), ".u", lost)
+			b.sim.Node(1).Kill()
+			require.Equal(b, 1, b.value(ctx))
+			require.NotContains(b, token.String(), ".u")
+		})
+	}
+}
+
+func TestCausalityHoldsForHedges(t *testing.T) {
+	t.Parallel()
+	onWarmBed(t, nil, func(b readBed) {
+		ctx, _ := b.lagBehind(100 * time.Millisecond)
+		require.NoError(b, errorOnly(b.db.ExecContext(b.at(ctx, 1), kvRaise)))
+		b.stall(150*time.Millisecond, b.sim.Node(1))
+		require.Equal(b, 1, b.value(ctx))
+		require.Equal(b, cluster.HedgeStats{Reads: 211, Denied: 1}, b.pool.Stats().Hedges)
+		b.stall(50*time.Millisecond, b.nextNode())
+		require.Equal(b, 1, b.value(ctx))
+		require.EqualValues(b, 1, b.pool.Stats().Hedges.Won)
+	})
+}
+
+func TestCausalityTokenIsSharedAndStored(t *testing.T) {
+	t.Parallel()
+	onReadBed(t, hedgeInTurn, nil, func(b readBed) {
+		ctx, token := b.lagBehind(20 * time.Millisecond)
+		var users sync.WaitGroup
+		for user := range 8 {
+			users.Go(func() { // ends after its rows
+				for k := 10 + user; k < 90; k += 8 {
+					assert.NoError(b, errorOnly(b.db.ExecContext(ctx, "insert into kv values ($1, 0)", k)))
+					text, err := json.Marshal(token)
+					var stored, merged driver.Token
+					assert.NoError(b, errors.Join(err, json.Unmarshal(text, &stored), merged.Merge(&stored)))
+					assert.NoError(b, b.pool.QueryRow(driver.WithCausality(ctx, &merged), "select v from kv where k = $1", k).Scan(nil))
+				}
+			})
+		}
+		users.Wait()
+		var foreign driver.Token
+		require.ErrorContains(b, foreign.UnmarshalText([]byte("v2.1.1.1")), "version")
+		require.NoError(b, foreign.UnmarshalText([]byte("v1.1.1.1")))
+		require.ErrorIs(b, token.Merge(&foreign), driver.ErrForeignToken)
+		require.ErrorIs(b, errorOnly(b.db.ExecContext(driver.WithCausality(ctx, &foreign), kvRaise)), driver.ErrForeignToken)
+	})
+}
+
+func TestCausalityIsRefusedWithoutACommonLog(t *testing.T) {
+	t.Parallel()
+	for _, engine := range []string{"pglogical", "spock", "mesh", "independent"} {
+		ctx := driver.WithCausality(t.Context(), new(driver.Token))
+		tx, err := drivertest.OpenShared(t, "engine="+engine, "min_idle=0").BeginTx(ctx, nil)
+		require.NoError(t, err)
+		_, err = tx.Exec("select 1")
+		require.ErrorIs(t, err, driver.ErrNoCausality)
+		require.ErrorContains(t, err, engine)
+		require.Equal(t, driver.NotSent, driver.OutcomeOf(err))
+		require.ErrorIs(t, tx.Commit(), driver.ErrTxAborted)
+	}
+}
+
+func TestCausalityOnAPausedStandby(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	primary := pgtest.Start(t, pgtest.Options{})
+	standby := primary.Standby(t)
+	require.NoError(t, primary.Set("wal_writer_delay", "5ms"))
+	drivertest.Control(t, primary, "create table kv as select 1 as k, 0 as v")
+	n := 0
+	for _, pooled := range []bool{false, true} {
+		t.Run(fmt.Sprint("pooled=", pooled), func(t *testing.T) {
+			db, _ := drivertest.OpenRoles(t, listedBehind(t, []*pgtest.Server{primary, standby}, pooled, "read_from=prefer_replicas", "acquire_timeout=60s"))
+			drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleReadOnly)
+			pool := drivertest.ClusterOf(t, db)
+			onStandby := driver.WithNode(t.Context(), pool.Stats().Nodes[1].Addr)
+			writes := kvWrites(db, pool)
+			writes["asynchronous"] = func(ctx context.Context) error {
+				return errorOnly(db.ExecContext(ctx, "begin; set local synchronous_commit = off;"+kvRaise+";commit"))
+			}
+			for name, write := range writes {
+				drivertest.Replicated(t, standby, kvSum, fmt.Sprint(n))
+				drivertest.Control(t, standby, "select pg_wal_replay_pause()::text")
+				drivertest.Control(t, primary, "select txid_current()") // a record at which the replay stops
+				drivertest.Replicated(t, standby, "select pg_get_wal_replay_pause_state()", "paused")
+				token := new(driver.Token)
+				ctx := driver.WithCausality(t.Context(), token)
+				require.NoError(t, write(ctx), name)
+				require.Equal(t, [4]int{n, n, n, n}, kvSums(onStandby, t, db), "%s: stale without the token", name)
+				n++
+				require.Equal(t, [4]int{n, n, n, n}, kvSums(ctx, t, db), name)
+				drivertest.Control(t, standby, "select pg_wal_replay_resume()::text")
+				require.Equal(t, [4]int{n, n, n, n}, kvSums(driver.WithCausality(onStandby, token), t, db), name)
+			}
+			require.Positive(t, pool.Stats().Causality.Behind)
+
+			unlocated := new(driver.Token) // only the primary knows the end of the log
+			require.NoError(t, writes["raw"](driver.WithCausality(t.Context(), unlocated)))
+			n++
+			require.Equal(t, [4]int{n, n, n, n}, kvSums(driver.WithCausality(onStandby, unlocated), t, db))
+		})
+	}
+}
+
+// TestCausalityAfterAPromotion has a standby of the old primary pass the token's LSN.
+func TestCausalityAfterAPromotion(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	old := pgtest.Start(t, pgtest.Options{})
+	drivertest.Control(t, old, "create table kv as select 1 as k, 0 as v")
+	promoted, stray := old.Standby(t), old.Standby(t)
+	require.NoError(t, promoted.Promote())
+	follower := promoted.Standby(t)
+	for i := range 3 {
+		drivertest.Control(t, old, "select pg_switch_wal()::text")
+		drivertest.Control(t, old, fmt.Sprintf("create table later%d ()", i))
+	}
+	drivertest.Replicated(t, stray, "select count(*) from later2", "0")
+	db, _ := drivertest.OpenRoles(t, drivertest.Listed([]*pgtest.Server{promoted, stray, follower},
+		"read_from=prefer_replicas", "balancer=round_robin", "acquire_timeout=60s"))
+	drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleReadOnly, cluster.RoleReadOnly)
+	ctx := driver.WithCausality(t.Context(), new(driver.Token))
+	require.NoError(t, errorOnly(db.ExecContext(ctx, kvRaise)))
+	end := drivertest.Control(t, promoted, "select pg_current_wal_insert_lsn()::text")
+	require.Equal(t, "true", drivertest.Control(t, stray, "select pg_last_wal_replay_lsn() > '"+end+"'"))
+	require.Equal(t, [4]int{1, 1, 1, 1}, kvSums(driver.WithNode(ctx, follower.Addr()), t, db))
+	require.Equal(t, [4]int{1, 1, 1, 1}, kvSums(ctx, t, db))
+}

@@ -1,0 +1,80 @@
+package cluster_test
+
+import (
+	"bytes"
+	"database/sql"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/sqltest/faultproxy"
+)
+
+// loser is a proxy in front of one server that can lose the reply to the next
+// statement.
+type loser struct {
+	*faultproxy.Proxy
+	probers drivertest.ConnSet // the health prober's connections
+}
+
+func startLoser(t testing.TB, target string) *loser {
+	t.Helper()
+	p := &loser{Proxy: drivertest.StartProxy(t, target)}
+	drivertest.WatchProbers(p.Proxy, &p.probers)
+	return p
+}
+
+func (p *loser) addr() string { return p.Addr().String() }
+
+// lose makes the proxy lose the reply to the next statement of either protocol:
+// the server does it, answers, and the connection is cut instead. Only the
+// messages that a server answers with ReadyForQuery count, and no prober's: a
+// farewell, or the request to cancel that pgx sends after an earlier loss, comes
+// at any time.
+func (p *loser) lose() *faultproxy.Armed {
+	return p.MustAdd(faultproxy.Rule{
+		Direction: faultproxy.ToServer, Action: faultproxy.CutReply,
+		Match: func(m faultproxy.Message) bool {
+			return (m.Type == 'S' || m.Type == 'Q') && !p.probers.Has(m.Conn)
+		},
+	})
+}
+
+// proxied opens a DB behind a loser on the shared server.
+func proxied(t *testing.T, params ...string) (*sql.DB, *loser) {
+	t.Helper()
+	dsn := drivertest.SharedDSN(t)
+	proxy := startLoser(t, drivertest.Shared(t).Addr())
+	return drivertest.OpenDSN(t, drivertest.WithParams(strings.Replace(dsn, drivertest.Shared(t).Addr(), proxy.addr(), 1), params...)), proxy
+}
+
+// throughProxy opens a DB on a server behind a proxy.
+func throughProxy(t testing.TB, dsn, addr string, params ...string) (*sql.DB, *faultproxy.Proxy) {
+	t.Helper()
+	proxy := drivertest.StartProxy(t, addr)
+	db := drivertest.OpenDSN(t, drivertest.WithParams(strings.Replace(dsn, addr, proxy.Addr().String(), 1), params...))
+	require.NoError(t, db.Ping())
+	seldom := func(param string) bool { return strings.HasPrefix(param, "probe_interval=") }
+	if slices.Contains(params, "commit_fence=table") && !slices.ContainsFunc(params, seldom) {
+		drivertest.Probed(t, db, 2) // the second one examines the fence table on a connection of its own
+	}
+	return db, proxy
+}
+
+// atSync returns a rule that acts at the Sync behind the first message to the
+// server that contains text, or at that message if it is a simple query.
+func atSync(text string, action faultproxy.Action, place faultproxy.Place) faultproxy.Rule {
+	var seen drivertest.ConnSet
+	return faultproxy.Rule{
+		Direction: faultproxy.ToServer, Action: action, Place: place,
+		Match: func(m faultproxy.Message) bool {
+			if bytes.Contains(m.Body(), []byte(text)) {
+				seen.Add(m.Conn)
+			}
+			return (m.Type == 'S' || m.Type == 'Q') && seen.Has(m.Conn)
+		},
+	}
+}
