@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -34,6 +35,19 @@ func OpenSim(t *testing.T, sim *simnode.Sim, inMemory bool, params ...string) *s
 		cfg.DialFunc = sim.Dial
 	}
 	return sql.OpenDB(driver.NewConnector(cfg))
+}
+
+// InVirtualTime runs a test with a DB on three simulated nodes, in virtual time, and
+// checks that the test leaves the DB idle.
+func InVirtualTime(t *testing.T, params []string, test func(t *testing.T, sim *simnode.Sim, db *sql.DB)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		sim := StartSim(t, simnode.Config{InMemory: true, Latency: 100 * time.Microsecond})
+		db := OpenSim(t, sim, true, params...)
+		defer func() { require.NoError(t, db.Close()) }()
+		test(t, sim, db)
+		CheckIdle(t, db)
+	})
 }
 
 // Hold keeps n server connections of a node in use until the returned function

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -27,13 +26,10 @@ type trio struct {
 // onTrio runs a test in virtual time.
 func onTrio(t *testing.T, test func(t *testing.T, l *trio), params ...string) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
-		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 100 * time.Microsecond})
-		l := &trio{t: t, sim: sim, db: drivertest.OpenSim(t, sim, true, params...)}
-		defer func() { require.NoError(t, l.db.Close()) }()
+	drivertest.InVirtualTime(t, params, func(t *testing.T, sim *simnode.Sim, db *sql.DB) {
+		l := &trio{t: t, sim: sim, db: db}
 		l.ask(1, nil)
 		test(t, l)
-		drivertest.CheckIdle(t, l.db)
 	})
 }
 

@@ -65,7 +65,6 @@ func TestDifferentClusters(t *testing.T) {
 }
 
 func TestOneServerTwice(t *testing.T) {
-	drivertest.SharedDSN(t)
 	ctx := context.Background()
 
 	// One server under two names: one node and a warning.

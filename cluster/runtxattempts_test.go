@@ -30,14 +30,11 @@ type ledger struct {
 // inVirtualTime runs a test with a ledger on three nodes, in virtual time.
 func inVirtualTime(t *testing.T, test func(t *testing.T, l *ledger), params ...string) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
-		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 100 * time.Microsecond})
-		l := &ledger{t: t, sim: sim, db: drivertest.OpenSim(t, sim, true, params...)}
-		defer func() { require.NoError(t, l.db.Close()) }()
+	drivertest.InVirtualTime(t, params, func(t *testing.T, sim *simnode.Sim, db *sql.DB) {
+		l := &ledger{t: t, sim: sim, db: db}
 		_, err := l.db.ExecContext(t.Context(), "create table ledger (id int primary key, n int); insert into ledger values (1, 0)")
 		require.NoError(t, err)
 		test(t, l)
-		drivertest.CheckIdle(t, l.db)
 	})
 }
 
