@@ -94,6 +94,8 @@ func (t *Topology) noNode(waited time.Duration, cause error, causes []error) *Un
 		if denied := n.denied.Load(); denied != nil {
 			e.Causes = append(e.Causes, *denied)
 			e.Denied = cmp.Or(e.Denied, *denied)
+		} else if astray := n.astray.Load(); astray != nil {
+			e.Causes = append(e.Causes, *astray)
 		}
 	}
 	return e

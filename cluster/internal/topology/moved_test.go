@@ -70,7 +70,7 @@ func TestAddressLeadsToAnotherCluster(t *testing.T) {
 		require.Contains(t, <-warned, "on new connections")
 
 		// Once the prober's session has ended, the node is the other cluster, on all connections.
-		_, err := db.ExecContext(t.Context(), "select pg_terminate_backend(min(pid)) from pg_stat_activity where pid <> pg_backend_pid()")
+		_, err := db.ExecContext(t.Context(), "select pg_terminate_backend(pid) from pg_stat_activity where pid <> pg_backend_pid()")
 		require.NoError(t, err)
 		time.Sleep(time.Minute)
 		_, err = db.ExecContext(t.Context(), "insert into rows values (3)")
