@@ -24,7 +24,7 @@ func (p *parser) bracket() (out *node, quantifiable bool) {
 		case !p.more():
 			return p.fail(unbalanced), false
 		case !first && p.skip("]"):
-			return &node{op: opChar, set: s}, true
+			return &node{op: opChar, set: s.withCases()}, true
 		}
 		p.element(s, first)
 	}

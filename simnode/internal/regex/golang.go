@@ -3,6 +3,7 @@ package regex
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -57,11 +58,11 @@ func (s *set) goSyntax(b *strings.Builder) {
 		}
 		return
 	}
-	b.WriteString(pick(s.fold, "(?i:[", "(?:["))
+	b.WriteString("(?:[")
 	if s.negate {
 		b.WriteByte('^')
 	}
-	for _, r := range s.ranges {
+	for _, r := range slices.Concat(s.ranges, s.cases) {
 		fmt.Fprintf(b, `\x{%x}-\x{%x}`, r.low, r.high)
 	}
 	for _, k := range s.classes {

@@ -1,6 +1,9 @@
 package regex
 
-import "slices"
+import (
+	"slices"
+	"unicode"
+)
 
 // op says what a node is.
 type op uint8
@@ -79,7 +82,8 @@ type set struct {
 	ranges  []span
 	classes []class
 	negate  bool
-	fold    bool // upper and lower case are the same
+	fold    bool   // upper and lower case are the same
+	cases   []span // what fold adds to ranges
 	// noNewline keeps a newline out of a negated set.
 	noNewline bool
 }
@@ -97,18 +101,39 @@ func (s *set) has(c rune, plain bool) bool {
 	if s.noNewline && c == '\n' {
 		return false
 	}
-	in := s.lists(c, plain)
-	if !in && s.fold && !plain {
-		in = s.lists(toLower(c), false) || s.lists(toUpper(c), false)
-	}
+	in := covers(s.ranges, c) || !plain && covers(s.cases, c) ||
+		slices.ContainsFunc(s.classes, func(k class) bool { return (!plain && isIn(k.name, c)) != k.negate })
 	return in != s.negate
 }
 
-func (s *set) lists(c rune, plain bool) bool {
-	for _, r := range s.ranges {
+func covers(spans []span, c rune) bool {
+	for _, r := range spans {
 		if c >= r.low && c <= r.high {
 			return true
 		}
 	}
-	return slices.ContainsFunc(s.classes, func(k class) bool { return (!plain && isIn(k.name, c)) != k.negate })
+	return false
+}
+
+// withCases completes a set. As in PostgreSQL, fold adds the lower and the upper case of what the
+// set lists, not all that has the same cases: s doesn't match the long s, whose upper case is S.
+func (s *set) withCases() *set {
+	if !s.fold {
+		return s
+	}
+	for _, r := range s.ranges {
+		for _, cased := range unicode.CaseRanges {
+			for c := max(r.low, rune(cased.Lo)); c <= min(r.high, rune(cased.Hi)); c++ {
+				s.addCase(toLower(c), r)
+				s.addCase(toUpper(c), r)
+			}
+		}
+	}
+	return s
+}
+
+func (s *set) addCase(c rune, listed span) {
+	if c < listed.low || c > listed.high {
+		s.cases = append(s.cases, span{c, c})
+	}
 }

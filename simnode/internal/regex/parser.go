@@ -272,7 +272,8 @@ func pick[T any](cond bool, a, b T) T {
 func assert(at place) *node { return &node{op: opAssert, place: at} }
 
 func (p *parser) char(c rune) *node {
-	return &node{op: opChar, set: &set{ranges: []span{{c, c}}, fold: p.fold}}
+	s := &set{ranges: []span{{c, c}}, fold: p.fold}
+	return &node{op: opChar, set: s.withCases()}
 }
 
 func (p *parser) parenthesis() (*node, bool) {

@@ -28,3 +28,11 @@ update g set r = '[0,101)' where id = 1
 update g set id = 3 where id = -3
 
 insert into g values (4, '', 1, '[0,100)'), (5, '', 1, '[99,101)') on conflict do nothing returning id
+
+-- Without regard to case, an expression finds the same rows with and without an index.
+insert into g (id, s) values (-10, 'ſſſ'), (-11, 'SSS'), (-12, 'ıİı'), (-13, 'ΟΔΟΣ'), (-14, 'οδος'), (-15, 'οδοσ')
+
+select id from g where s ~* 'sss' order by 1; select id from g where s || '' ~* 'sss' order by 1
+
+select p, array(select id from g where id < 0 and s ~* p order by 1)
+from unnest(array['ſ', '^[r-t]+$', '^[^s]+$', '^(i)', '\mı', 'οδος', 'οδοσ', '[Α-Ω]{4}', '^[à-ſ]+$']) p
