@@ -147,14 +147,14 @@ func (s *scope) collate(e *ast.Collate) (tree.Expr, error) {
 	if !slices.Contains([]types.OID{types.Text, types.Varchar, types.Bpchar, types.Name}, s.Values.BaseType(x.Type())) {
 		return nil, sqlerr.New("42804", "collations are not supported by type %s", s.NameOf(x.Type())).At(e.Position())
 	}
-	return collated(x, e.Collation.Name, e.Position())
+	return collated(&tree.Collate{Arg: x, Collation: e.Collation.Name}, e.Position())
 }
 
-func collated(x tree.Expr, name string, position int32) (tree.Expr, error) {
-	if !slices.Contains([]string{"C", "POSIX", "default", "ucs_basic", "en_US", "en_US.utf8"}, name) {
-		return nil, sqlerr.Unsupported("collation " + name).At(position)
+func collated(c *tree.Collate, position int32) (tree.Expr, error) {
+	if !slices.Contains([]string{"C", "POSIX", "default", "ucs_basic", "en_US", "en_US.utf8"}, c.Collation) {
+		return nil, sqlerr.Unsupported("collation " + c.Collation).At(position)
 	}
-	return &tree.Collate{Arg: x, Collation: name}, nil
+	return c, nil
 }
 
 func (s *scope) groupingCall(e *ast.Grouping) (tree.Expr, error) {

@@ -51,7 +51,7 @@ func (a *analyzer) variable(names ...string) (tree.Expr, error) {
 		return nil, err
 	}
 	if v.Collation != "" && tree.IsText(a.Values.BaseType(v.Type)) {
-		return collated(a.read(v), v.Collation, 0)
+		return collated(&tree.Collate{Arg: a.read(v), Collation: v.Collation, Implicit: true}, 0)
 	}
 	return a.read(v), nil
 }

@@ -48,7 +48,7 @@ func ByBytes(e Expr) bool {
 // AnyByBytes is ByBytes for what is made of several values. A COLLATE on one of them decides.
 func AnyByBytes(all []Expr) (bytes bool) {
 	for _, e := range all {
-		if c, ok := e.(*Collate); ok {
+		if c, ok := e.(*Collate); ok && !c.Implicit {
 			return ByBytes(c)
 		}
 		bytes = bytes || collatable(e.Type()) && ByBytes(e)

@@ -205,6 +205,7 @@ type Cast struct {
 type Collate struct {
 	Arg       Expr
 	Collation string
+	Implicit  bool // it is a variable's, and yields to a COLLATE that is written
 }
 
 // Nextval draws the next value of a sequence, for a serial or identity column.

@@ -108,7 +108,7 @@ func mapCompound(e Expr, f func(Expr) Expr) Expr {
 		out.Arg, out.Array, out.Test = f(e.Arg), f(e.Array), f(e.Test)
 		return &out
 	case *Collate:
-		return &Collate{Arg: f(e.Arg), Collation: e.Collation}
+		return &Collate{Arg: f(e.Arg), Collation: e.Collation, Implicit: e.Implicit}
 	case *Array:
 		return &Array{T: e.T, Elem: e.Elem, Items: MapAll(e.Items, f), Nested: e.Nested}
 	case *Row:

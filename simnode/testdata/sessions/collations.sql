@@ -6,3 +6,7 @@ select min(plain), min(bytes) from all_names(); select bytes from all_names() or
 
 do $$ declare bytes text collate "C" := 'B'; plain text collate pg_catalog."default" := 'B';
 begin assert bytes < 'a'; assert plain > 'a'; bytes := bytes || 'É'; assert lower(bytes) = 'bÉ'; end $$
+
+-- The collation of a variable yields to one that is written, and the default to that of a column.
+do $$ declare c text collate "C" := 'B'; d text collate pg_catalog."default" := 'B';
+begin assert c > 'a' collate "default"; assert d < 'a' collate "C"; assert d < (select max(bytes) from names); end $$
