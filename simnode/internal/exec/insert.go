@@ -133,6 +133,14 @@ func (in *insertion) done() error {
 	return in.inserts.done()
 }
 
+// before fires the triggers of a new row.
+func (in *insertion) before(row types.Row) (next types.Row, keep bool, err error) {
+	if in.part != nil && in.part.table.IsPart() && in.part.table.Kind() != catalog.KindPartitioned {
+		return in.inserts.before(nil, row) // the statement has chosen the partition
+	}
+	return in.inserts.beforeRouted(row)
+}
+
 // one inserts a row, or does what ON CONFLICT says. It reports whether a row was
 // inserted or updated.
 func (in *insertion) one(row types.Row) (bool, error) {
@@ -146,7 +154,7 @@ func (in *insertion) one(row types.Row) (bool, error) {
 	if in.table.HasRules() {
 		row = slices.Clone(row) // its source may keep it, and generated columns are set
 	}
-	row, keep, err := in.inserts.before(nil, row)
+	row, keep, err := in.before(row)
 	if err != nil || !keep {
 		return false, err
 	}

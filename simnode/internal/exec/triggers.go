@@ -163,10 +163,37 @@ func (f *firing) before(old, row types.Row) (next types.Row, keep bool, err erro
 		if half := (&firing{f.moves[i], f.run, f.batch}); half.event == "DELETE" {
 			_, keep, err = half.before(old, nil)
 		} else {
-			row, keep, err = half.before(nil, row)
+			row, keep, err = half.beforeRouted(row)
 		}
 	}
 	return row, keep, err
+}
+
+// beforeRouted is before for a new row whose values choose its partition. The triggers are those of
+// that partition, so they can't send the row to another one.
+func (f *firing) beforeRouted(row types.Row) (next types.Row, keep bool, err error) {
+	if f == nil || f.table.Partition == nil || len(f.beforeRow) == 0 {
+		return f.before(nil, row)
+	}
+	from, err := f.partOf(row, nil)
+	if err != nil {
+		return nil, false, err
+	}
+	part, ok := f.Tx.RelationByOID(from)
+	if !ok || part.Table.Kind() == catalog.KindPartitioned {
+		return row, true, nil // no partition takes it, which fit reports
+	}
+	if next, keep, err = f.before(nil, row); err != nil || !keep {
+		return nil, false, err
+	}
+	to, err := f.partOf(next, nil)
+	switch {
+	case err != nil || to == from:
+		return next, err == nil, err
+	case slices.ContainsFunc(f.beforeRow, func(g *catalog.Trigger) bool { return g.Part == 0 }):
+		return nil, false, sqlerr.New("0A000", "moving row to another partition during a BEFORE FOR EACH ROW trigger is not supported")
+	}
+	return nil, false, sqlerr.New("23514", "new row for relation \"%s\" violates partition constraint", part.Table.Name)
 }
 
 // moved reports whether an update takes a row to another partition.

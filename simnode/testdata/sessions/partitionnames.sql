@@ -42,3 +42,21 @@ create trigger arrived after insert on app.one for each row execute function not
 update app.event set k = 1; select what from fired order by n
 
 insert into kinds values (1); alter table app.event add foreign key (k) references kinds on delete cascade; delete from kinds; table app.event
+
+-- A trigger before INSERT can't choose the partition.
+create table routed (k int) partition by list (k); create table routed1 partition of routed for values in (1);
+create table routed2 partition of routed for values in (2);
+create function reroute() returns trigger language plpgsql as 'begin new.k = 2; return new; end';
+create trigger reroute before insert on routed1 for each row execute function reroute()
+
+insert into routed values (1)
+
+drop trigger reroute on routed1; create trigger reroute before insert on routed for each row execute function reroute()
+
+insert into routed values (1)
+
+insert into routed values (null)
+
+insert into routed values (2); insert into routed2 values (null); table routed2
+
+update routed set k = 1
