@@ -32,6 +32,15 @@ func (a *analyzer) frozenTable(n ast.TableName) *catalog.ViewTable {
 	return nil
 }
 
+// FindTable gives the table that a statement means by a name, also in an SQL-standard body.
+func FindTable(c Context, n ast.TableName) (*catalog.Table, error) {
+	a := analyzer{Context: c}
+	if c.Variables != nil {
+		a.frozen = c.Variables.Tables()
+	}
+	return a.findTable(n)
+}
+
 func (a *analyzer) findTable(n ast.TableName) (*catalog.Table, error) {
 	if known := a.frozenTable(n); known != nil {
 		if rel, ok := a.Catalog.RelationByOID(known.OID); ok && rel.Table != nil {

@@ -38,6 +38,7 @@ func (s *scope) found(
 	if err != nil {
 		return nil, nil, err
 	}
+	it.schema = cmp.Or(table.AliasSchema, it.schema)
 	s.query.From = []tree.FromItem{&tree.RelItem{Rel: it.rel}}
 	s.items = nil
 	if err := s.from(from); err != nil {

@@ -17,7 +17,7 @@ func (s *scope) withClause(w *ast.With) error {
 	if w == nil {
 		return nil
 	}
-	all, err := inherit.ExpandWith(s.Catalog, s.Path, inOrder(w))
+	all, err := inherit.ExpandWith(s.Catalog, s.findTable, inOrder(w))
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,8 @@ type TableName struct {
 	Schema, Name string
 	// Heir marks a table that the statement reaches through a parent or a partition, whose privileges count.
 	Heir bool
+	// AliasSchema may qualify the table's alias, because that stands for the name of its parent.
+	AliasSchema string
 }
 
 // Select is a query: SELECT, VALUES if Values is set, or a combination of two queries if

@@ -6,6 +6,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/analyze"
 	"github.com/anywriter/anywriter/simnode/internal/ast"
+	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/define/relation"
 	"github.com/anywriter/anywriter/simnode/internal/exec"
 	"github.com/anywriter/anywriter/simnode/internal/inherit"
@@ -28,7 +29,8 @@ func Prepare(env *exec.Env, tx *mvcc.Txn, stmt ast.Statement, params []types.OID
 	if n, ok := stmt.Node.(*ast.CreateTableAs); ok {
 		return prepareTableAs(env, tx, n, stmt.Params, params)
 	}
-	q, returns, err := inherit.Expand(tx, env.Path, stmt.Node)
+	find := func(n ast.TableName) (*catalog.Table, error) { return analyze.FindTable(env.Meaning(tx), n) }
+	q, returns, err := inherit.Expand(tx, find, stmt.Node)
 	if err != nil {
 		return nil, err
 	}

@@ -24,10 +24,13 @@ func Rows(t *catalog.Table, heirs []*catalog.Table, oids bool) *ast.Select {
 	return union(all)
 }
 
+// Find gives the table that a statement means by a name.
+type Find func(ast.TableName) (*catalog.Table, error)
+
 // Expand turns UPDATE or DELETE of a table with heirs into a query that changes each of them in
 // WITH, and has a row for each changed one. It returns nil for any other statement. returns
 // reports whether the statement has RETURNING.
-func Expand(r catalog.Reader, path catalog.Path, node ast.Node) (q *ast.Select, returns bool, err error) {
+func Expand(r catalog.Reader, find Find, node ast.Node) (q *ast.Select, returns bool, err error) {
 	var n ast.Update
 	switch node := node.(type) {
 	case *ast.Update:
@@ -37,9 +40,12 @@ func Expand(r catalog.Reader, path catalog.Path, node ast.Node) (q *ast.Select, 
 	default:
 		return nil, false, nil
 	}
-	rel, ok := path.Lookup(r, n.Table.Schema, n.Table.Name)
-	if n.Only || !ok || rel.Table == nil || rel.Table.Heirs(r) == nil {
+	parent, _ := find(n.Table) // the analysis reports an error
+	if n.Only || parent == nil || parent.Heirs(r) == nil {
 		return nil, false, nil
+	}
+	if n.Alias == "" {
+		n.Table.AliasSchema = parent.Schema
 	}
 	with := &ast.With{}
 	if n.With != nil {
@@ -47,17 +53,18 @@ func Expand(r catalog.Reader, path catalog.Path, node ast.Node) (q *ast.Select, 
 	}
 	returns, position := n.Returning != nil, n.Table.At
 	n.With, n.Only, n.Alias = nil, true, cmp.Or(n.Alias, n.Table.Name)
-	if n.Returning, err = returning(&n, rel.Table); err != nil {
+	if n.Returning, err = returning(&n, parent); err != nil {
 		return nil, false, err
 	}
 	var all []*ast.Select
-	for i, t := range append([]*catalog.Table{rel.Table}, rel.Table.Heirs(r)...) {
+	for i, t := range append([]*catalog.Table{parent}, parent.Heirs(r)...) {
 		if t.RowSecurity || slices.ContainsFunc(t.Triggers, func(g catalog.Trigger) bool { return i > 0 && !g.EachRow || g.Old+g.New != "" }) {
 			return nil, false, sqlerr.Unsupported("a change of inheriting tables with statement triggers or row-level security")
 		}
 		one := n
-		one.Table = nameOf(t)
-		one.Table.Heir = i > 0
+		if i > 0 {
+			one.Table = ast.TableName{Schema: t.Schema, Name: t.Name, Heir: true, AliasSchema: n.Table.AliasSchema}
+		}
 		cte := &ast.CTE{Name: fmt.Sprintf("*HEIR %d %d*", position, i), Query: &one}
 		if n.Set == nil {
 			cte.Query = &ast.Delete{Table: one.Table, Alias: n.Alias, Only: true, Using: n.From, Where: n.Where, Returning: n.Returning}
@@ -71,10 +78,10 @@ func Expand(r catalog.Reader, path catalog.Path, node ast.Node) (q *ast.Select, 
 }
 
 // ExpandWith applies Expand to the commands of a WITH.
-func ExpandWith(r catalog.Reader, path catalog.Path, ctes []*ast.CTE) ([]*ast.CTE, error) {
+func ExpandWith(r catalog.Reader, find Find, ctes []*ast.CTE) ([]*ast.CTE, error) {
 	var out []*ast.CTE
 	for _, c := range ctes {
-		q, _, err := Expand(r, path, c.Query)
+		q, _, err := Expand(r, find, c.Query)
 		if err != nil {
 			return nil, err
 		}
