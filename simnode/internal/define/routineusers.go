@@ -41,6 +41,7 @@ func (g *graph) functions(rel *catalog.Relation) {
 		}
 		for _, t := range f.Tables {
 			g.add(t.OID, o, false)
+			g.columnTypes(t, o)
 		}
 		if a := f.Aggregate; a != nil {
 			g.add(a.Transition, o, false)
@@ -54,6 +55,16 @@ func (g *graph) functions(rel *catalog.Relation) {
 		slices.Sort(needs)
 		for _, oid := range slices.Compact(needs) {
 			g.add(oid, o, false)
+		}
+	}
+}
+
+// columnTypes makes a function go with the types of the columns that it names, as these columns do.
+func (g *graph) columnTypes(read catalog.ViewTable, function object) {
+	rel, ok := g.Tx.RelationByOID(read.OID)
+	for i := 0; ok && rel.Table != nil && i < len(rel.Table.Columns); i++ {
+		if slices.Contains(read.Used, rel.Table.Number(i)) && rel.Table.Columns[i].Type >= catalog.FirstUserOID {
+			g.add(rel.Table.Columns[i].Type, function, false)
 		}
 	}
 }

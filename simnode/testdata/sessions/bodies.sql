@@ -68,3 +68,12 @@ call fill(); select * from sliced order by v
 
 create temporary table passing (n int); create function passed() returns bigint return (select count(*) from passing);
 alter table passing rename to past; select passed()
+
+-- A body goes with the type of a column that it names.
+create domain going as int; create table typed (stays int, goes going);
+create function reads_going() returns int return (select goes from typed); create function reads_staying() returns int return (select stays from typed);
+drop domain going cascade
+
+select reads_going()
+
+select reads_staying()
