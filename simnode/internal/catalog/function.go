@@ -13,6 +13,7 @@ type Function struct {
 	Schema   string
 	Language string // in lower case
 	Body     string
+	Written  string            `json:",omitempty"` // an Atomic body before its names were bound
 	Owner    string            // a role, as in Table
 	Settings map[string]string `json:",omitempty"` // of SET in its definition
 	Path     []string          // the search path by which it was made

@@ -368,5 +368,5 @@ func (s *Source) BodyText(f *catalog.Function) string {
 	case s.StandardBody(f).SQL != "":
 		return ""
 	}
-	return catalog.Unbound(f.Body)
+	return cmp.Or(f.Written, f.Body)
 }

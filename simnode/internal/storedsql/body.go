@@ -19,7 +19,7 @@ func BindBody(c analyze.Context, f *catalog.Function) {
 	found, fresh := watch(&c), *f
 	fresh.Path = c.Path // with the session's temporary tables
 	if tables, err := inBody(c, &fresh); err == nil {
-		f.Body, f.Tables = found.bind(c.Catalog, f.Body, 0), tables
+		f.Written, f.Body, f.Tables = f.Body, found.bind(c.Catalog, f.Body, 0), tables
 	}
 }
 
