@@ -49,6 +49,9 @@ func fit(p *pgdata.Proc, n int, w Written) (Candidate, bool) {
 // fitNames matches name => value. The declared types come in the order of the inputs.
 func fitNames(p *pgdata.Proc, n int, w Written) (Candidate, bool) {
 	c := Candidate{Proc: p, Args: make([]types.OID, n), Order: make([]int, len(p.Args))}
+	if p.Variadic != 0 && !w.Variadic {
+		return c, false // the elements of its last parameter have no names
+	}
 	inputs := inputNames(p)
 	for i := range c.Order {
 		c.Order[i] = -1

@@ -70,6 +70,9 @@ func (c *command) setSchema(n *ast.SetSchema) error {
 		}
 		return err
 	}
+	if catalog.IsTemporary(rel.Schema) || catalog.IsTemporary(n.To) || n.To == "pg_temp" {
+		return sqlerr.New("0A000", "cannot move objects into or out of temporary schemas")
+	}
 	if err := catalog.CheckSchema(c.Tx, n.To); err != nil {
 		return err
 	}

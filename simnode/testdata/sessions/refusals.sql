@@ -34,3 +34,28 @@ grant delete (a) on t to r
 alter role r valid until 'nonsense'
 
 alter default privileges for role r grant select on tables to public; drop owned by r; select count(*) from pg_default_acl; drop role r
+
+-- A variadic function takes named arguments only together with VARIADIC.
+create function spread(a int, variadic b int[] default '{}') returns int return a
+
+select spread(1, b => array[2])
+
+select spread(a => 1)
+
+select spread(a => 1, variadic b => array[2])
+
+-- Nothing moves into or out of a temporary schema.
+create temporary table fleeting (n int); create table held (n int); create table holder (h held)
+
+alter table fleeting set schema public
+
+alter table held set schema pg_temp
+
+-- Values of a table's row type in other tables get no defaults.
+alter table held add a int default 1
+
+alter table held add b serial
+
+alter table held add c int generated always as (n) stored
+
+alter table held add d int, add e int default null

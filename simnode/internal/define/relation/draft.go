@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
@@ -51,6 +52,12 @@ type fill struct {
 	added *catalog.Column
 	// cast says that the old value must become one of another type.
 	cast bool
+}
+
+// computes reports whether the column gets values that the old rows don't have, other than NULL.
+func (f fill) computes() bool {
+	c := f.added
+	return f.cast || c != nil && (c.Serial != 0 || c.Generated != "" || c.Default != "" && !strings.EqualFold(c.Default, "null"))
 }
 
 // alter locks a table and begins to change it.

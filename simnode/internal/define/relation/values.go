@@ -124,7 +124,7 @@ func (d *draft) reshapeHeld() error {
 	if d.old == nil || !d.shifted && slices.Equal(d.old.Fields(), d.Fields()) {
 		return nil
 	}
-	if slices.ContainsFunc(d.fills, func(f fill) bool { return f.cast }) {
+	if slices.ContainsFunc(d.fills, fill.computes) {
 		if holders := d.holders(d.RowType); holders != nil {
 			return sqlerr.New("0A000", "cannot alter table \"%s\" because table \"%s\" uses its row type", d.Name, holders[0].Name)
 		}
