@@ -82,7 +82,7 @@ select count(*) from pg_database where datistemplate
 -- Differs: TRUNCATE leaves the count, since resetting it would conflict with a concurrent ANALYZE.
 truncate counted; select reltuples from pg_class where relname = 'counted'
 
--- Differs: transactions are numbered only when they ask for their number.
+-- Differs: the numbers are the simulator's own. They count records of the log and transactions that ask.
 select pg_current_xact_id()
 
 -- Differs: the root is correctly rounded. PostgreSQL takes the C library's, whose last digit can be off.
@@ -186,6 +186,27 @@ create table whole (n int check (whole is not null)); alter table whole rename t
 
 -- Differs: a view that reads itself ends at the limit of nested queries, with 54001 for 42P17.
 create view circle as select 1 n; create or replace view circle as table circle; table circle
+
+create extension hstore; create table maps (h hstore) partition by range (h);
+create table some_maps partition of maps for values from ('a=>1') to ('b=>1')
+
+-- Differs: the bounds of a partition are compared by < and >=, which hstore lacks (42883).
+insert into maps values ('a=>2')
+
+create type pair as (a int, b int); create table pairs (p pair primary key); create table half_known as select '(1,)'::pair p
+
+-- Differs: a new foreign key checks the old rows as it checks new ones (23503). PostgreSQL's
+-- first check, unlike its later ones, skips a composite value that has a NULL field.
+alter table half_known add foreign key (p) references pairs
+
+create table moving (k int) partition by list (k); create table moving1 partition of moving for values in (1);
+create table moving2 partition of moving default; insert into moving values (1);
+create function skip() returns trigger language plpgsql as 'begin return null; end';
+create trigger skip before insert on moving2 for each row execute function skip(); update moving set k = 2
+
+-- Differs: a row that moves to another partition is one update, so it stays where it was if a
+-- trigger skips its insertion. PostgreSQL has deleted it by then.
+table moving
 
 -- Differs: the slash of a fraction is ordered as Unicode says, not as the C library does.
 select '½' < '10'
