@@ -26,6 +26,9 @@ func (n *Node) connect(ctx context.Context) (*Conn, error) {
 	if given := n.prober.offer.Take(); given != nil {
 		return n.prepare(ctx, given.Conn, given.Opened, true)
 	}
+	if err := n.astray.Load(); err != nil && n.topology.clock.Since(err.found) < n.topology.settings.ProbeInterval {
+		return nil, err // the other cluster isn't dialed for each operation
+	}
 	config := n.config.Copy()
 	if config.ConnectTimeout <= 0 {
 		config.ConnectTimeout = n.topology.settings.DialTimeout

@@ -18,8 +18,11 @@ func (n *Node) describe() string {
 	if stranger := n.stranger.Load(); stranger != nil {
 		return n.topology.mismatchError(*stranger).Error()
 	}
-	if err := cmp.Or(n.denied.Load(), n.astray.Load()); err != nil {
+	if err := n.denied.Load(); err != nil {
 		return errtext.Text(*err)
+	}
+	if err := n.astray.Load(); err != nil {
+		return err.Error()
 	}
 	report := reportOf(n.topology.view.Load().health, n)
 	s := report.State.String()
@@ -73,7 +76,7 @@ func (p *prober) silence() string {
 	return "it has accepted a connection, but not answered yet; is it a PostgreSQL server?"
 }
 
-func (t *Topology) mismatchError(m Mismatch) error {
+func (t *Topology) mismatchError(m Mismatch) *MismatchError {
 	return &MismatchError{Mismatch: m, Err: t.config.Mismatch(m)}
 }
 
@@ -95,7 +98,7 @@ func (t *Topology) noNode(waited time.Duration, cause error, causes []error) *Un
 			e.Causes = append(e.Causes, *denied)
 			e.Denied = cmp.Or(e.Denied, *denied)
 		} else if astray := n.astray.Load(); astray != nil {
-			e.Causes = append(e.Causes, *astray)
+			e.Causes = append(e.Causes, astray)
 		}
 	}
 	return e

@@ -68,6 +68,22 @@ func (e *MismatchError) Error() string { return e.Err.Error() }
 // Unwrap returns Err.
 func (e *MismatchError) Unwrap() error { return e.Err }
 
+// astrayError refuses the new connections of a node, which lead to another cluster than the prober's.
+type astrayError struct {
+	mismatch *MismatchError
+	found    int64 // when, by the topology's clock
+}
+
+// Error names both clusters and the remedy.
+func (e *astrayError) Error() string {
+	m := e.mismatch
+	return fmt.Sprintf("new connections to %s lead to cluster %s, the open ones to cluster %s; "+
+		"if that is meant, stop the old server or call Cluster.Reset", m.NodeA, m.ClusterB, m.ClusterA)
+}
+
+// Unwrap returns the mismatch.
+func (e *astrayError) Unwrap() error { return e.mismatch }
+
 // errNodeDown is the answer to a dial while the node is declared down.
 var errNodeDown = errors.New("node is declared down")
 

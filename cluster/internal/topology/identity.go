@@ -71,11 +71,14 @@ func (n *Node) verify(ctx context.Context, conn *pgconn.PgConn) error {
 		n.astray.Store(nil)
 		return nil
 	}
-	err = n.topology.mismatchError(Mismatch{NodeA: n.addr, ClusterA: known, NodeB: n.addr + " on new connections", ClusterB: id.cluster})
-	if n.astray.Swap(&err) == nil {
-		n.topology.events.Warn(err.Error())
+	astray := &astrayError{
+		mismatch: n.topology.mismatchError(Mismatch{NodeA: n.addr, ClusterA: known, NodeB: n.addr + " on new connections", ClusterB: id.cluster}),
+		found:    n.topology.clock.Nanos(),
 	}
-	return err
+	if n.astray.Swap(astray) == nil {
+		n.topology.events.Warn(astray.Error())
+	}
+	return astray
 }
 
 // follow gives up the connections of a node whose prober has found another cluster than before.
@@ -117,7 +120,7 @@ func (t *Topology) meet(n *Node, id identity) error {
 		}
 		return nil
 	}
-	err := t.mismatchError(*stranger)
+	var err error = t.mismatchError(*stranger)
 	if was == nil || *was != *stranger {
 		t.events.Warn(err.Error())
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
-	"github.com/anywriter/anywriter/simnode"
 )
 
 // moving opens a DB on one address, which leads to the server that to names, and returns its
@@ -50,7 +50,8 @@ func refusedBeside(t *testing.T, db *sql.DB, move func()) {
 	require.Error(t, err)
 	_, err = db.ExecContext(t.Context(), "insert into rows values (2)")
 	require.ErrorAs(t, err, new(*cluster.IdentityError))
-	require.ErrorContains(t, err, "a:1 on new connections")
+	require.ErrorContains(t, err, "new connections to a:1 lead to cluster")
+	require.ErrorAs(t, drivertest.ClusterOf(t, db).Stats().Nodes[0].Err, new(*cluster.IdentityError))
 	require.NoError(t, tx.Commit())
 }
 
@@ -58,22 +59,24 @@ func TestAddressLeadsToAnotherCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		blue, green := startRows(t), startRows(t)
 		var to atomic.Pointer[pgconn.DialFunc]
-		lead := func(sim *simnode.Sim) { to.Store(leadingTo(sim.Dial, sim.Node(1).Addr())) }
-		lead(blue)
+		to.Store(leadingTo(blue.Dial, blue.Node(1).Addr()))
+		var dials atomic.Int32
+		counted := func(ctx context.Context, network, addr string) (net.Conn, error) {
+			dials.Add(1)
+			return green.Dial(ctx, network, addr)
+		}
 		db, warned := moving(t, &to)
 		defer db.Close()
 		require.NoError(t, db.Ping())
 		time.Sleep(time.Second) // the prober keeps its connection from now on
-		refusedBeside(t, db, func() { lead(green) })
+		refusedBeside(t, db, func() { to.Store(leadingTo(counted, green.Node(1).Addr())) })
+		require.LessOrEqual(t, dials.Load(), int32(12), "two seconds of waiting")
 		require.Equal(t, [2]int{1, 0}, [2]int{written(t, blue), written(t, green)})
 		require.Len(t, warned, 1)
-		require.Contains(t, <-warned, "on new connections")
+		require.Contains(t, <-warned, "call Cluster.Reset")
 
-		// Once the prober's session has ended, the node is the other cluster, on all connections.
-		_, err := db.ExecContext(t.Context(), "select pg_terminate_backend(pid) from pg_stat_activity where pid <> pg_backend_pid()")
-		require.NoError(t, err)
-		time.Sleep(time.Minute)
-		_, err = db.ExecContext(t.Context(), "insert into rows values (3)")
+		drivertest.ClusterOf(t, db).Reset()
+		_, err := db.ExecContext(t.Context(), "insert into rows values (3)")
 		require.NoError(t, err)
 		require.Equal(t, [2]int{1, 1}, [2]int{written(t, blue), written(t, green)})
 		require.Contains(t, <-warned, "now belongs to cluster")
@@ -81,7 +84,7 @@ func TestAddressLeadsToAnotherCluster(t *testing.T) {
 }
 
 func TestAddressLeadsToAnotherServer(t *testing.T) {
-	t.Parallel()
+	longtest.Skip(t)
 	var to atomic.Pointer[pgconn.DialFunc]
 	lead := func(s *pgtest.Server) { to.Store(leadingTo(new(net.Dialer).DialContext, s.Addr())) }
 	blue, green := pgtest.Start(t, pgtest.Options{}), pgtest.Start(t, pgtest.Options{})
@@ -92,8 +95,20 @@ func TestAddressLeadsToAnotherServer(t *testing.T) {
 	drivertest.Control(t, green, "alter function pg_control_system rename to control")
 	drivertest.Control(t, green, "create function pg_catalog.pg_control_system(out system_identifier int8) language sql as 'select 7'")
 	lead(blue)
-	db, _ := moving(t, &to)
+	db, warned := moving(t, &to)
 	drivertest.Probed(t, db, 3)
 	refusedBeside(t, db, func() { lead(green) })
 	require.Equal(t, "0", drivertest.Control(t, green, "select count(*) from rows"))
+
+	// Once the prober's session has ended, the node is the other cluster, also for the connection
+	// that has outlived it.
+	<-warned
+	_, err := db.ExecContext(t.Context(), "select pg_terminate_backend(pid) from pg_stat_activity where pid <> pg_backend_pid() and datname is not null")
+	require.NoError(t, err)
+	require.Contains(t, <-warned, "now belongs to cluster")
+	for range 4 {
+		_, err = db.ExecContext(t.Context(), "insert into rows values (3)")
+		require.NoError(t, err)
+	}
+	require.Equal(t, "4", drivertest.Control(t, green, "select count(*) from rows"))
 }

@@ -122,6 +122,9 @@ func (p *prober) roundTrip(ctx context.Context) error {
 	} else if p.conn != nil && p.node.servers.Reconsider(p.conn, time.Since(p.opened)) {
 		p.drop()
 	}
+	if p.resets != p.node.resets.Load() {
+		p.part() // Reset is for this connection too: the address may lead elsewhere now
+	}
 	if p.conn == nil {
 		if err := p.connect(ctx); err != nil {
 			return err
@@ -224,6 +227,7 @@ func (p *prober) connect(ctx context.Context) error {
 	}
 	err = p.node.topology.meet(p.node, id)
 	p.follow(id)
+	p.resets = p.node.resets.Load()
 	if err != nil {
 		p.drop() // it is asked again whether it belongs here
 	}

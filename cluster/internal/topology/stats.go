@@ -103,7 +103,11 @@ func (n *Node) stats(r health.Report) NodeStats {
 	if !r.State.Serving() && (denied == nil || denied == n.topology.fatal.Load()) { // that is about other nodes
 		denied = cmp.Or(n.lastError.Load(), denied)
 	}
-	s.Err = valueOf(denied)
+	if astray := n.astray.Load(); astray != nil && denied == nil {
+		s.Err, s.Note = astray, astray.Error()
+	} else {
+		s.Err = valueOf(denied)
+	}
 	return s
 }
 

@@ -152,7 +152,7 @@ type Node struct {
 	zone        atomic.Pointer[string]          // for Stats
 	lastError   atomic.Pointer[error]           // the last failure to connect
 	denied      atomic.Pointer[error]           // why the server turns this client away, if it does
-	astray      atomic.Pointer[error]           // why its new connections are refused, if they lead to another cluster
+	astray      atomic.Pointer[astrayError]     // why its new connections are refused, if they are
 	duplicateOf atomic.Pointer[Node]            // the node that this one turned out to be
 	stranger    atomic.Pointer[Mismatch]        // why it doesn't belong to the cluster, if it doesn't
 	role        atomic.Pointer[role.Assignment] // what may be given to it; never nil
@@ -201,6 +201,7 @@ type prober struct {
 	opened  time.Time // conn
 	held    hook.Held
 	offer   *handover.Offer // of conn, from the first probe to the second
+	resets  int32           // the node's, when conn was opened
 	cluster string          // the latest that a server of the node has named
 	system  string          // the system identifier of conn's server, which its physical copies share
 
