@@ -3,8 +3,11 @@ package simnode_test
 import (
 	"context"
 	"fmt"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
@@ -17,8 +20,7 @@ import (
 const benchRows = 1000
 
 // BenchmarkPointRead measures prepared reads by primary key over TCP, on a cluster
-// of three nodes and, where there is one, on PostgreSQL 15 in the same run. Compare
-// the two: the machines that this runs on are noisy.
+// of three nodes and on PostgreSQL in the same run.
 func BenchmarkPointRead(b *testing.B) {
 	onBoth(b, func(b *testing.B, conn *pgx.Conn, i int64) error {
 		var v string
@@ -37,49 +39,62 @@ func BenchmarkUpdate(b *testing.B) {
 	})
 }
 
-func onBoth(b *testing.B, op func(b *testing.B, conn *pgx.Conn, i int64) error) {
-	b.Run("simnode", func(b *testing.B) {
-		sim, err := simnode.Start(b.Context(), simnode.Config{})
-		require.NoError(b, err)
-		defer func() { require.NoError(b, sim.Close()) }()
-		run(b, "postgres://postgres@"+sim.Node(1).Addr()+"/postgres?sslmode=disable", op)
-	})
-	b.Run("postgresql", func(b *testing.B) {
-		run(b, pgtest.Start(b, pgtest.Options{}).DSN(), op)
-	})
+// operation is statement number i of a benchmark.
+type operation func(b *testing.B, conn *pgx.Conn, i int64) error
+
+// onBoth lets the two servers take turns, because the speed of a shared machine changes within
+// seconds. One iteration is a round on each; the medians are reported.
+func onBoth(b *testing.B, op operation) {
+	theirs := pgtest.Start(b, pgtest.Options{}).DSN()
+	sim, err := simnode.Start(b.Context(), simnode.Config{})
+	require.NoError(b, err)
+	b.Cleanup(func() { require.NoError(b, sim.Close()) })
+	simulated, real := clients(b, "postgres://postgres@"+sim.Node(1).Addr()+"/postgres?sslmode=disable"), clients(b, theirs)
+	var ours, postgres, ratios []float64
+	for b.Loop() {
+		x, y := round(b, simulated, op), round(b, real, op)
+		ours, postgres, ratios = append(ours, x), append(postgres, y), append(ratios, x/y)
+	}
+	for unit, all := range map[string][]float64{"ops/s-simulator": ours, "ops/s-PostgreSQL": postgres, "ratio": ratios} {
+		slices.Sort(all)
+		b.ReportMetric(all[len(all)/2], unit)
+	}
 }
 
-// run gives every goroutine a connection of its own and reports operations per
-// second over all of them.
-func run(b *testing.B, dsn string, op func(b *testing.B, conn *pgx.Conn, i int64) error) {
-	ctx := context.Background()
-	setup, err := pgx.Connect(ctx, dsn)
+// clients makes the table and opens eight connections.
+func clients(b *testing.B, dsn string) []*pgx.Conn {
+	conns := make([]*pgx.Conn, 8)
+	for i := range conns {
+		conn, err := pgx.Connect(b.Context(), dsn)
+		require.NoError(b, err)
+		b.Cleanup(func() { _ = conn.Close(context.Background()) })
+		conns[i] = conn
+	}
+	_, err := conns[0].Exec(b.Context(), fmt.Sprintf(`create table bench(id int primary key, v text not null, n int not null);
+		insert into bench select i, 'value ' || i, 0 from generate_series(0, %d) i`, benchRows-1))
 	require.NoError(b, err)
-	defer func() { _ = setup.Close(ctx) }()
-	_, err = setup.Exec(ctx, "create table bench(id int primary key, v text not null, n int not null)")
-	require.NoError(b, err)
-	_, err = setup.Exec(ctx, fmt.Sprintf("insert into bench select i, 'value ' || i, 0 from generate_series(0, %d) i", benchRows-1))
-	require.NoError(b, err)
+	return conns
+}
+
+// round gives the operations per second of all connections together. It is long enough to
+// contain several garbage collections.
+func round(b *testing.B, conns []*pgx.Conn, op operation) float64 {
+	const operations = 10000
 	var next atomic.Int64
-	b.SetParallelism(4)
-	b.ReportAllocs()
-	b.ResetTimer()
-	b.RunParallel(func(pb *testing.PB) {
-		conn, err := pgx.Connect(ctx, dsn)
-		if err != nil {
-			b.Error(err)
-			return
-		}
-		defer func() { _ = conn.Close(ctx) }()
-		for pb.Next() {
-			if err := op(b, conn, next.Add(1)); err != nil {
-				b.Error(err)
-				return
+	var all sync.WaitGroup
+	began := time.Now()
+	for _, conn := range conns {
+		all.Go(func() { // ends with the round's last operation
+			for i := next.Add(1); i <= operations; i = next.Add(1) {
+				if err := op(b, conn, i); err != nil {
+					b.Error(err)
+					return
+				}
 			}
-		}
-	})
-	b.StopTimer()
-	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "ops/s")
+		})
+	}
+	all.Wait()
+	return operations / time.Since(began).Seconds()
 }
 
 // BenchmarkStart measures a cluster of three nodes from nothing to ready. The
