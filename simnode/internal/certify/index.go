@@ -1,6 +1,7 @@
 package certify
 
 import (
+	"slices"
 	"sort"
 
 	"github.com/anywriter/anywriter/simnode/internal/message"
@@ -56,6 +57,9 @@ func (x *index) add(lsn message.LSN, record *message.Record) {
 		if m.touch(lsn, k.Mode, x.mutants) {
 			x.marks[k.Key] = m
 		}
+	}
+	if len(x.history) == cap(x.history) {
+		x.history = slices.Grow(x.history, len(x.history)) // append would add only a quarter
 	}
 	x.history = append(x.history, committed{lsn: lsn, txid: record.TxID, keys: record.Keys})
 }

@@ -104,17 +104,11 @@ func keysSize(keys []KeyRef) int {
 // allocates more than a small multiple of len(b), whatever b holds. Errors are
 // ErrTruncated, ErrMalformed or ErrVersion, wrapped. Keys and rows in the result alias b:
 // b must not be changed afterwards. Empty slices come back nil.
-func Decode(b []byte) (Message, error) { return decode(b, false) }
-
-// DecodeOutline is Decode for those who keep b and want to know what it is about: an
-// Accept comes without the keys, writes and votes of its record, which are not looked at.
-func DecodeOutline(b []byte) (Message, error) { return decode(b, true) }
-
-func decode(b []byte, outline bool) (Message, error) {
+func Decode(b []byte) (Message, error) {
 	if len(b) == 0 {
 		return nil, fmt.Errorf("decode: %w", ErrTruncated)
 	}
-	r := reader{b: b[1:], outline: outline && tag(b[0]) == tagAccept}
+	r := reader{b: b[1:]}
 	m := r.message(tag(b[0]))
 	if m == nil {
 		return nil, fmt.Errorf("decode: first byte %#02x: %w", b[0], ErrVersion)
@@ -126,6 +120,17 @@ func decode(b []byte, outline bool) (Message, error) {
 		return nil, fmt.Errorf("decode %T: %w", m, r.err)
 	}
 	return m, nil
+}
+
+// OutlineAccept reads an Accept for a caller that keeps b: the keys, writes and votes of its
+// record are not looked at, and nothing is allocated. ok is false if b holds no Accept.
+func OutlineAccept(b []byte) (m Accept, ok bool) {
+	if len(b) == 0 || tag(b[0]) != tagAccept {
+		return m, false
+	}
+	r := reader{b: b[1:], outline: true}
+	m = getAccept(&r)
+	return m, r.err == nil && len(r.b) == 0
 }
 
 // message reads the fields of the kind of message that t names; nil if no kind

@@ -163,7 +163,7 @@ type (
 		Epoch  Epoch
 		LSN    LSN
 		Tail   LSN
-		Record Record // at the end: see DecodeOutline
+		Record Record // at the end: see OutlineAccept
 	}
 	// Accepted answers Accept with the nodes that hold a lease below LSN
 	// (rule 13).

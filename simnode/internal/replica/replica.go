@@ -49,7 +49,8 @@ type Replica struct {
 	cfg     Config
 	taken   message.LSN // last LSN handed out by Pop
 	target  message.LSN // the log is known to reach this far
-	waiting map[message.LSN]Entry
+	waiting map[message.LSN]*Entry
+	spare   *Entry // memory for the next one: a map would allocate each
 	lag     time.Duration
 	fetchAt time.Duration // when to fetch, if anything is missing
 	behind  bool          // something is missing: fetchAt means something
@@ -58,7 +59,7 @@ type Replica struct {
 
 // New gives a replica of the empty database.
 func New(cfg Config) *Replica {
-	return &Replica{cfg: cfg.withDefaults(), waiting: make(map[message.LSN]Entry)}
+	return &Replica{cfg: cfg.withDefaults(), waiting: make(map[message.LSN]*Entry)}
 }
 
 // Offer takes in a durable record. One that was taken already is ignored; one that
@@ -75,7 +76,11 @@ func (r *Replica) Offer(e Entry, now time.Duration) {
 		}
 		e.At = old.At
 	}
-	r.waiting[e.LSN] = e
+	if r.spare == nil {
+		r.spare = new(Entry)
+	}
+	*r.spare = e
+	r.waiting[e.LSN], r.spare = r.spare, nil
 }
 
 // Reach takes in that the log is durable up to lsn.
@@ -110,7 +115,9 @@ func (r *Replica) Pop(now time.Duration) (Entry, bool) {
 	// Progress: whatever is missing now is another gap with patience of its own.
 	r.behind = false
 	r.Reach(r.target, now)
-	return e, true
+	out := *e
+	*e, r.spare = Entry{}, e
+	return out, true
 }
 
 // Fetched takes in an answer to a Fetch. If the log goes on behind it, the next

@@ -38,12 +38,7 @@ func (s *storageNode) run() bool {
 	}
 	machine := volume.NewStorageNode(s.id, &s.durable, s.cfg.Clock.Since(s.start), s.cfg.Mutants)
 	s.detach = s.cfg.Fabric.AttachDirect(s.addr, func(from fabric.Addr, payload []byte) {
-		m, err := message.DecodeOutline(payload)
-		if err != nil || !believed(from, m) {
-			return // a sender's bug must not stop the storage
-		}
-		now := s.cfg.Clock.Since(s.start)
-		outputs := machine.StepBytes(now, partyOf(from), m, payload)
+		outputs := step(machine, s.cfg.Clock.Since(s.start), from, payload)
 		s.tail.Store(uint64(machine.Tail()))
 		for _, o := range outputs {
 			reply := message.Encode(o.Msg)
@@ -53,6 +48,18 @@ func (s *storageNode) run() bool {
 		}
 	})
 	return true
+}
+
+// step gives a message to a storage node, unless it is broken or from the wrong sender: a sender's
+// bug must not stop the storage.
+func step(machine *volume.StorageNode, now time.Duration, from fabric.Addr, payload []byte) []volume.Output {
+	if m, ok := message.OutlineAccept(payload); ok {
+		return machine.StepAccept(now, partyOf(from), &m, payload)
+	}
+	if m, err := message.Decode(payload); err == nil && believed(from, m) {
+		return machine.Step(now, partyOf(from), m)
+	}
+	return nil
 }
 
 // halt stops it and waits for the message at work; false if it stood still.

@@ -70,21 +70,23 @@ func NewStorageNode(id message.StorageID, d *Durable, now time.Duration, mutants
 // Step takes a message in and gives those to send. The slice is valid until the
 // next call. Messages that a storage node has no use for are ignored.
 func (s *StorageNode) Step(now time.Duration, from Party, m message.Message) []Output {
-	return s.StepBytes(now, from, m, nil)
-}
-
-// StepBytes is Step for a caller that has the message's bytes too, so that they
-// need not be encoded again. The storage node keeps encoded; nobody may change it.
-func (s *StorageNode) StepBytes(now time.Duration, from Party, m message.Message, encoded []byte) []Output {
 	s.out = s.out[:0]
 	switch m := m.(type) {
 	case message.Accept:
-		s.accept(now, from, &m, encoded)
+		s.accept(now, from, &m, nil)
 	case message.LeaseRequest:
 		s.lease(now, from, &m)
 	case message.Release:
 		s.end(m.Node, m.Inc)
 	}
+	return s.out
+}
+
+// StepAccept is Step for an Accept of which the caller has the bytes, so that its outline will do.
+// The storage node keeps encoded, which must not be changed.
+func (s *StorageNode) StepAccept(now time.Duration, from Party, m *message.Accept, encoded []byte) []Output {
+	s.out = s.out[:0]
+	s.accept(now, from, m, encoded)
 	return s.out
 }
 
