@@ -81,7 +81,7 @@ const postgresTimeline = "select greatest(c.timeline_id::pg_catalog.int8, ('x' |
 // operator, so there are few of them.
 func postgresIdentity(cluster string) string {
 	return "select " + cluster + ", pg_catalog.concat_ws('/', c.system_identifier, pg_catalog.current_setting('port'), " +
-		"extract(epoch from pg_catalog.pg_postmaster_start_time())), " +
+		"pg_catalog.timestamptz_send(pg_catalog.pg_postmaster_start_time())), " +
 		"pg_catalog.array_to_string(array(select extname from pg_catalog.pg_extension), ',') " +
 		"from pg_catalog.pg_control_system() c"
 }
