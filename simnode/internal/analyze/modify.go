@@ -366,6 +366,9 @@ func (in *insertion) notToBeGiven(c *catalog.Column) (skip bool, err error) {
 // defaultOf gives the default of a column as an expression; NULL if it has none.
 func (a *analyzer) defaultOf(t *catalog.Table, i int) (tree.Expr, error) {
 	c := &t.Columns[i]
+	if part := a.written; part != nil && part.IsPart() && t.Partition != nil { // see partTarget
+		c = &part.Columns[i]
+	}
 	if c.Serial != 0 {
 		if c.Identity == 0 {
 			a.need(privilege.Need{Sequence: c.Serial, Rights: "Uw"})

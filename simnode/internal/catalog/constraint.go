@@ -9,6 +9,7 @@ type Check struct {
 	NoInherit bool   `json:",omitempty"`
 	Inherited bool   `json:",omitempty"` // only the table's parents define it
 	Part      uint32 `json:",omitempty"` // see Table.Own
+	NotNull   bool   `json:",omitempty"` // it stands for NOT NULL of the column Name in Part
 	Comment   string `json:",omitempty"`
 }
 

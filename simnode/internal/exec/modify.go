@@ -47,25 +47,24 @@ func (r *run) fit(t *catalog.Table, row types.Row) error {
 	if err := r.generate(t, row); err != nil {
 		return err
 	}
-	if err := r.check(t, row); err != nil {
-		return err
-	}
 	return r.checkRules(t, row)
 }
 
 // check is 23502 if a column that must not be NULL is.
 func (r *run) check(t *catalog.Table, row types.Row) error {
 	for i := range t.Columns {
-		if row[i] != nil || !t.Columns[i].NotNull {
-			continue
+		if row[i] == nil && t.Columns[i].NotNull {
+			return r.nullViolation(t, t.Columns[i].Name, row)
 		}
-		err := sqlerr.New("23502", "null value in column \"%s\" of relation \"%s\" violates not-null constraint",
-			t.Columns[i].Name, t.Name).
-			WithDetail("Failing row contains (%s).", r.rowText(t, row))
-		err.Schema, err.Table, err.Column = t.Schema, t.Name, t.Columns[i].Name
-		return err
 	}
 	return nil
+}
+
+func (r *run) nullViolation(t *catalog.Table, column string, row types.Row) error {
+	err := sqlerr.New("23502", "null value in column \"%s\" of relation \"%s\" violates not-null constraint", column, t.Name).
+		WithDetail("Failing row contains (%s).", r.rowText(t, row))
+	err.Schema, err.Table, err.Column = t.Schema, t.Name, column
+	return err
 }
 
 // maxFieldChars is how much of a value PostgreSQL shows in a failing row.

@@ -24,6 +24,7 @@ import (
 type rules struct {
 	checks    []rule
 	generated []rule
+	notNull   []rule // of single partitions
 	// taken says whether there is a partition for a row; nil: for each.
 	taken *stored
 	// part gives the OID of a row's partition; nil unless the table has partitions and triggers.
@@ -33,6 +34,7 @@ type rules struct {
 type rule struct {
 	stored
 	name   string // of a check
+	part   uint32 // the partition that requires the column name
 	column int    // that is generated
 }
 
@@ -59,7 +61,11 @@ func compileRules(c analyze.Context, t *catalog.Table) (*rules, error) {
 		if err != nil {
 			return nil, err
 		}
-		out.checks = append(out.checks, rule{stored: s, name: t.Checks[i].Name})
+		if check := &t.Checks[i]; check.NotNull {
+			out.notNull = append(out.notNull, rule{stored: s, name: check.Name, part: check.Part})
+		} else {
+			out.checks = append(out.checks, rule{stored: s, name: check.Name})
+		}
 	}
 	if t.Kind() == catalog.KindPartitioned {
 		if text := t.Taken(c.Catalog); text != "" {
@@ -129,15 +135,26 @@ func (r *run) generate(t *catalog.Table, row types.Row) error {
 	return nil
 }
 
-// checkRules is 23514 if a row violates a CHECK constraint.
+// checkRules fails if no partition takes a row, or if it violates NOT NULL or a CHECK constraint.
 func (r *run) checkRules(t *catalog.Table, row types.Row) error {
 	rules, err := r.rulesOf(t)
-	if err != nil || rules == nil {
+	if err != nil {
 		return err
+	}
+	if rules == nil {
+		return r.check(t, row)
 	}
 	if rules.taken != nil {
 		if d, err := rules.taken.value(r, row); err != nil || d != true {
 			return cmp.Or(err, r.noPartition(t, row))
+		}
+	}
+	if err := r.check(t, row); err != nil {
+		return err
+	}
+	for _, c := range rules.notNull {
+		if d, err := c.value(r, row); err != nil || d == false {
+			return cmp.Or(err, r.nullViolation(catalog.Tables(r.Tx, []uint32{c.part})[0], c.name, row))
 		}
 	}
 	for _, c := range rules.checks {

@@ -59,10 +59,10 @@ func (t *translator) likeTable(l *pgquery.TableLikeClause) *ast.LikeTable {
 // columnDef reads a column and the constraints that stand with it.
 func (t *translator) columnDef(d *pgquery.ColumnDef, table string) (ast.ColumnDef, []ast.Constraint) {
 	t.carry(d, "colname", "type_name", "is_local", "constraints", "location", "coll_clause", "storage_name", "compression")
-	if d.TypeName == nil {
-		t.unsupported("options for a column of a partition")
+	c := &columnParts{table: table, col: ast.ColumnDef{At: t.at(d.Location), Name: d.Colname}}
+	if d.TypeName != nil { // a partition's column has its parent's
+		c.col.Type = t.typeName(d.TypeName)
 	}
-	c := &columnParts{table: table, col: ast.ColumnDef{At: t.at(d.Location), Name: d.Colname, Type: t.typeName(d.TypeName)}}
 	if d.CollClause != nil {
 		c.col.Collation.Schema, c.col.Collation.Name = t.qualified(d.CollClause.Collname)
 		c.col.CollationAt = t.at(d.CollClause.Location)

@@ -14,7 +14,7 @@ func (s *Source) constraints(to *rows) error {
 		common := []any{"connamespace", s.schema(t.Schema), "conrelid", t.OID, "conislocal", true, "convalidated", true, "connoinherit", true}
 		for i := range t.Indexes {
 			if ix := &t.Indexes[i]; ix.Constraint || ix.Primary {
-				to.add(slices.Concat(common, keyConstraint(t, ix), partOf(ix.Parent))...)
+				to.add(slices.Concat(common, keyConstraint(t, ix), partOf(s.parentConstraint(t, ix)))...)
 			}
 		}
 		for i := range t.Checks {

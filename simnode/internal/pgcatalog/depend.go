@@ -118,7 +118,10 @@ func (s *Source) tableLinks(to *rows, t *catalog.Table) {
 			of = constraint
 		}
 		if ix.Parent != 0 {
-			to.link(of, object{class: of.class, oid: ix.Parent}, "P")
+			to.link(object{class: classClass, oid: ix.OID}, object{class: classClass, oid: ix.Parent}, "P")
+		}
+		if parent := s.parentConstraint(t, ix); parent != 0 {
+			to.link(of, object{class: constraintClass, oid: parent}, "P")
 		}
 		for _, c := range ix.Columns {
 			if c >= 0 {
@@ -131,6 +134,7 @@ func (s *Source) tableLinks(to *rows, t *catalog.Table) {
 	}
 	s.constraintLinks(to, t)
 	s.viewLinks(to, t)
+	s.policyLinks(to, t)
 }
 
 func (s *Source) constraintLinks(to *rows, t *catalog.Table) {
@@ -173,6 +177,31 @@ func (s *Source) viewLinks(to *rows, t *catalog.Table) {
 		}
 		for _, number := range read.Used {
 			to.link(rule, object{classClass, read.OID, number}, "n")
+		}
+	}
+}
+
+// policyLinks say what the conditions of a table's policies read.
+func (s *Source) policyLinks(to *rows, t *catalog.Table) {
+	for _, p := range t.Policies {
+		of := object{class: policyClass, oid: p.OID}
+		to.link(of, object{class: classClass, oid: t.OID}, "a")
+		for _, condition := range []*catalog.View{p.Using, p.Check} {
+			if condition != nil {
+				s.conditionLinks(to, of, t, condition)
+			}
+		}
+	}
+}
+
+func (s *Source) conditionLinks(to *rows, of object, t *catalog.Table, condition *catalog.View) {
+	s.uses(to, of, catalog.BoundObjects(condition.SQL)...)
+	for _, read := range condition.Tables {
+		if len(read.Used) == 0 && read.OID != t.OID {
+			to.link(of, object{class: classClass, oid: read.OID}, "n")
+		}
+		for _, number := range slices.Sorted(slices.Values(read.Used)) {
+			to.link(of, object{classClass, read.OID, number}, "n")
 		}
 	}
 }

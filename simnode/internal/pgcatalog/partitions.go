@@ -1,6 +1,7 @@
 package pgcatalog
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/builtin"
@@ -61,4 +62,29 @@ func (s *Source) PartitionConstraint(oid uint32, pretty bool) (string, error) {
 		return "", nil
 	}
 	return s.write(builtin.Kept{SQL: condition, Table: oid, Pretty: pretty})
+}
+
+// parentConstraint returns the key that a partition's key is a part of; 0 if either of the two is
+// only an index.
+func (s *Source) parentConstraint(t *catalog.Table, ix *catalog.Index) uint32 {
+	if ix.Parent == 0 || !ix.Constraint && !ix.Primary {
+		return 0
+	}
+	if parent := s.above(t).Index(ix.Parent); parent != nil && (parent.Constraint || parent.Primary) {
+		return parent.OID
+	}
+	return 0
+}
+
+// complete reports whether every partition of a table has its part of an index.
+func (s *Source) complete(t *catalog.Table, index uint32) bool {
+	if t.Partition == nil {
+		return true
+	}
+	for _, part := range catalog.Tables(s.Reader, t.Partition.Parts) {
+		if !slices.ContainsFunc(part.Indexes, func(ix catalog.Index) bool { return ix.Parent == index && s.complete(part, ix.OID) }) {
+			return false
+		}
+	}
+	return true
 }

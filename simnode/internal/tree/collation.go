@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/anywriter/anywriter/simnode/internal/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
@@ -60,8 +61,12 @@ func AnyByBytes(all []Expr) (bytes bool) {
 func (r *Rel) ByBytes(column int) bool {
 	switch {
 	case r.Table != nil:
-		collation := r.Table.Columns[column].Collation
-		return r.Table.System() || collation != "" && collation != "default"
+		c := &r.Table.Columns[column]
+		if r.Table.System() {
+			t := pgdata.TypeByOID(c.Type)
+			return t != nil && t.Collation != 0
+		}
+		return c.Collation != "" && c.Collation != "default"
 	case !collatable(r.Columns[column].Type):
 		return false
 	case r.Calls != nil:

@@ -172,16 +172,25 @@ func (d *draft) alterType(i int, a *ast.AlterCommand) error {
 	if _, _, err := d.conversion(c, d.fills[i]); err != nil {
 		return err
 	}
-	if c.Default != "" {
-		if _, err := d.defaultValue(c); err != nil {
-			return sqlerr.New("42804", "default for column \"%s\" cannot be cast automatically to type %s",
-				c.Name, d.Meaning().Values.Format(oid, typmod))
-		}
+	if err := d.retypeDefault(c); err != nil {
+		return err
 	}
 	if err := d.retypeIndexes(i); err != nil {
 		return err
 	}
 	return d.recheckKeys(i)
+}
+
+// retypeDefault checks that the default of a column fits its new type.
+func (d *draft) retypeDefault(c *catalog.Column) error {
+	if c.Default == "" {
+		return nil
+	}
+	if _, err := d.defaultValue(c); err != nil {
+		return sqlerr.New("42804", "default for column \"%s\" cannot be cast automatically to type %s",
+			c.Name, d.Meaning().Values.Format(c.Type, c.TypMod))
+	}
+	return nil
 }
 
 // keepTypes writes the types into the expressions that read a column, before it gets another

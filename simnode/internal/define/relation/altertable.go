@@ -29,8 +29,11 @@ func (c *Command) AlterTable(n *ast.AlterTable) error {
 	if err != nil {
 		return err
 	}
-	if err := d.checkPart(n.Commands); err != nil {
+	if err := d.checkPart(n); err != nil {
 		return err
+	}
+	if !n.Only {
+		d.passed = n.Commands
 	}
 	if err := d.checkFamily(n); err != nil {
 		return err

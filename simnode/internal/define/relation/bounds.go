@@ -202,28 +202,6 @@ func (d *draft) again(parent *catalog.Table, list []string) ([]edge, error) {
 	return d.edges(parent, exprs, false)
 }
 
-// tellParts gives the partitions of a table its columns.
-func (c *Command) tellParts(t *catalog.Table) error {
-	if t.Partition == nil {
-		return nil
-	}
-	for _, oid := range t.Partition.Parts {
-		storage, err := c.NextOID() // an empty one: the form of rows never changes within a storage
-		if err != nil {
-			return err
-		}
-		if err := c.ChangeTable(oid, func(part *catalog.Table) { part.Columns, part.Storage = slices.Clone(t.Columns), storage }); err != nil {
-			return err
-		}
-		if rel, ok := c.Tx.RelationByOID(oid); ok {
-			if err := c.tellParts(rel.Table); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
 // DropPart drops a partition with its rows.
 func (c *Command) DropPart(t *catalog.Table) error {
 	t, err := c.LockTable(t)

@@ -40,6 +40,8 @@ type draft struct {
 	// those of sequences too.
 	dropped []uint32
 	shifted bool
+	// passed are the commands that apply to the partitions too.
+	passed []ast.AlterCommand
 	// later are commands that come after what is under way.
 	later []ast.AlterCommand
 }

@@ -1,8 +1,11 @@
 package relation
 
 import (
+	"cmp"
 	"slices"
+	"strconv"
 
+	"github.com/anywriter/anywriter/simnode/internal/analyze"
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
@@ -90,13 +93,9 @@ func (d *draft) copyIndexes(indexes []catalog.Index) error {
 			continue
 		}
 		ix.Parent, ix.Comment, ix.KeyComment = ix.OID, "", ""
-		var names []string
-		for _, c := range ix.Columns {
-			if c < 0 {
-				names = append(names, "expr")
-			} else {
-				names = append(names, d.Columns[c].Name)
-			}
+		names, err := d.keyNames(&ix)
+		if err != nil {
+			return err
 		}
 		second, label := joinNames(names), "idx"
 		switch {
@@ -109,7 +108,6 @@ func (d *draft) copyIndexes(indexes []catalog.Index) error {
 			return name == d.Name || slices.ContainsFunc(d.Indexes, func(have catalog.Index) bool { return have.Name == name })
 		}
 		ix.Name = catalog.ChooseName(d.Tx, d.Schema, d.Name, second, label, taken)
-		var err error
 		if ix.OID, err = d.NextOID(); err != nil {
 			return err
 		}
@@ -122,6 +120,30 @@ func (d *draft) copyIndexes(indexes []catalog.Index) error {
 	return nil
 }
 
+// keyNames returns the names of an index's columns, which its own name is made of.
+func (d *draft) keyNames(ix *catalog.Index) ([]string, error) {
+	var names []string
+	exprs := ix.Exprs
+	for _, c := range slices.Concat(ix.Columns, ix.Include) {
+		var base string
+		if c >= 0 {
+			base = d.Columns[c].Name
+		} else {
+			e, err := analyze.ParseExpr(d.Meaning(), exprs[0])
+			if err != nil {
+				return nil, err
+			}
+			base, exprs = cmp.Or(analyze.NameOf(e), "expr"), exprs[1:]
+		}
+		name := base
+		for n := 1; slices.Contains(names, name); n++ {
+			name = base + strconv.Itoa(n)
+		}
+		names = append(names, name)
+	}
+	return names, nil
+}
+
 // alike reports whether two indexes have the same keys and rows.
 func alike(a, b *catalog.Index) bool {
 	same := func(x, y string) bool { return x == y || x == "("+y+")" || y == "("+x+")" }
@@ -131,7 +153,6 @@ func alike(a, b *catalog.Index) bool {
 
 // canMirror refuses a partition's key that a partial index of the topmost table can't enforce.
 func (d *draft) canMirror(ix *catalog.Index) error {
-	top, _ := d.Within(d.Tx)
 	switch {
 	case ix.Deferrable || ix.Operators != nil:
 		return sqlerr.Unsupported("a deferrable key or an exclusion constraint on a partition alone")
@@ -139,8 +160,6 @@ func (d *draft) canMirror(ix *catalog.Index) error {
 		return sqlerr.Unsupported("a unique index on a partitioned partition alone")
 	case len(usersOf(d.Tx, d.Table, 0)) > 0:
 		return sqlerr.Unsupported("a foreign key to a partition")
-	case ix.Primary && slices.ContainsFunc(ix.Columns, func(i int) bool { return !top.Columns[i].NotNull }):
-		return sqlerr.Unsupported("a primary key of a partition on a column that its parent lets be NULL")
 	}
 	return nil
 }

@@ -85,8 +85,9 @@ func (d *draft) partitionOf(n *ast.CreateTable) error {
 	if parent.Kind() != catalog.KindPartitioned {
 		return sqlerr.New("42P17", "\"%s\" is not partitioned", parent.Name)
 	}
-
-	d.Columns = slices.Clone(parent.Columns)
+	for _, c := range parent.Columns {
+		d.Columns = append(d.Columns, newPartColumn(c))
+	}
 	return d.joinParent(parent, n.Bound)
 }
 

@@ -12,14 +12,22 @@ import (
 )
 
 // checkPart refuses what only the parent of a partition can do.
-func (d *draft) checkPart(commands []ast.AlterCommand) error {
-	if !d.IsPart() {
-		return nil
-	}
-	for i := range commands {
-		switch a := &commands[i]; a.Action {
+func (d *draft) checkPart(n *ast.AlterTable) error {
+	for i := range n.Commands {
+		a := &n.Commands[i]
+		if err := d.checkNotNull(a, n.Only); err != nil {
+			return err
+		}
+		if !d.IsPart() {
+			continue
+		}
+		switch a.Action {
 		case ast.AlterNothing, ast.ChangeOwner, ast.SetLogged, ast.SetUnlogged, ast.AddConstraint, ast.SetParameters,
-			ast.ReplicaIdentity, ast.RowSecurity, ast.SetStorage, ast.SetStatistics, ast.ClusterOn:
+			ast.ReplicaIdentity, ast.RowSecurity, ast.SetStorage, ast.SetStatistics, ast.ClusterOn, ast.SetNotNull, ast.DropNotNull:
+		case ast.SetDefault, ast.DropDefault:
+			if i, ok := d.Column(a.Name); ok && d.Columns[i].Identity != 0 {
+				return sqlerr.Unsupported("a partition's default for an identity column")
+			}
 		case ast.DropConstraint, ast.ValidateConstraint:
 			if !d.ownConstraint(a) {
 				return sqlerr.Unsupported("a change of the parent's constraint in a partition")
@@ -27,7 +35,7 @@ func (d *draft) checkPart(commands []ast.AlterCommand) error {
 		case ast.AddColumn:
 			return sqlerr.New("42809", "cannot add column to a partition")
 		case ast.DropColumn:
-			return sqlerr.New("42P16", "cannot drop inherited column \"%s\"", commands[i].Name)
+			return sqlerr.New("42P16", "cannot drop inherited column \"%s\"", a.Name)
 		default:
 			return sqlerr.Unsupported("this ALTER TABLE of a partition alone")
 		}
@@ -56,8 +64,8 @@ func (c *Command) checkReferrers(part *catalog.Table) error {
 	return (&draft{Command: c, Table: top, users: usersOf(c.Tx, top, 0)}).validateForeign()
 }
 
-// MirrorParts copies the checks, keys and row triggers of partitions to their topmost table, each
-// limited to its partition's rows: statements write to that table. table is any of the family.
+// MirrorParts copies the checks, NOT NULL, keys and row triggers of partitions to their topmost table,
+// each limited to its partition's rows: statements write to that table. table is any of the family.
 func (c *Command) MirrorParts(table uint32) error {
 	rel, ok := c.Tx.RelationByOID(table)
 	if !ok || rel.Table.Partition == nil {
@@ -69,6 +77,7 @@ func (c *Command) MirrorParts(table uint32) error {
 	}
 	next := top.Own()
 	for _, part := range top.AllParts(c.Tx) {
+		next.Checks = append(next.Checks, c.mirrorNotNull(top, part)...)
 		if len(part.Checks)+len(part.Triggers) == 0 {
 			continue
 		}
@@ -170,7 +179,11 @@ func (d *draft) takeColumns(parent *catalog.Table, places []int) error {
 	if err := d.renumberReaders(parent, places); err != nil {
 		return err
 	}
-	d.Columns = slices.Clone(parent.Columns)
+	own := d.Columns
+	d.Columns = make([]catalog.Column, len(places))
+	for i, from := range places {
+		d.Columns[i] = partColumn(parent.Columns[i], own[from])
+	}
 	d.Checks = slices.DeleteFunc(d.Checks, func(c catalog.Check) bool { return parent.HasCheck(c.Name) })
 	return nil
 }

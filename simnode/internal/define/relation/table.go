@@ -166,7 +166,7 @@ func mergeKeys(keys []*newIndex) []*newIndex {
 func (d *draft) like(n *ast.LikeTable) error {
 	t, err := catalog.FindTable(d.Tx, d.Env.Path, n.Table.Schema, n.Table.Name)
 	if err != nil {
-		return sqlerr.Placed(err, n.Table.Position())
+		return sqlerr.Placed(d.Command.missing(n.Table), n.Table.Position())
 	}
 	for i := range t.Columns {
 		if err := d.likeColumn(&t.Columns[i], n); err != nil {
@@ -297,6 +297,9 @@ func (c *Command) rowTypes(t *catalog.Table) error {
 func (d *draft) defineColumns(n *ast.CreateTable) (err error) {
 	if n.Inherits != nil && n.PartitionBy != nil {
 		return sqlerr.New("42P17", "cannot create partitioned table as inheritance child")
+	}
+	if n.PartitionOf != nil {
+		return d.columnOptions(n.Columns)
 	}
 	for i := range n.Columns {
 		if n.Columns[i].Like != nil {
