@@ -25,7 +25,7 @@ func (s *scope) withClause(w *ast.With) error {
 		if slices.ContainsFunc(s.ctes, func(c *tree.CTE) bool { return c.Name == n.Name }) {
 			return sqlerr.New("42712", "WITH query name \"%s\" specified more than once", n.Name).At(n.Position())
 		}
-		c := &tree.CTE{Name: n.Name, Materialized: n.Materialized}
+		c := &tree.CTE{Name: n.Name, Listed: len(n.Columns), Materialized: n.Materialized}
 		if err := s.withQuery(c, n, w.Recursive); err != nil {
 			return err
 		}

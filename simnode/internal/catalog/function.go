@@ -13,13 +13,13 @@ type Function struct {
 	Schema   string
 	Language string // in lower case
 	Body     string
-	Written  string            `json:",omitempty"` // an Atomic body before its names were bound
-	Owner    string            // a role, as in Table
-	Settings map[string]string `json:",omitempty"` // of SET in its definition
-	Path     []string          // the search path by which it was made
-	Tables   []ViewTable       `json:",omitempty"` // that an Atomic body names, as they were then
-	Comment  string            `json:",omitempty"`
-	ACL      ACL               `json:",omitzero"`
+	Written  string      `json:",omitempty"` // an Atomic body before its names were bound
+	Owner    string      // a role, as in Table
+	Settings []string    `json:",omitempty"` // of SET in its definition, as name=value
+	Path     []string    // the search path by which it was made
+	Tables   []ViewTable `json:",omitempty"` // that an Atomic body names, as they were then
+	Comment  string      `json:",omitempty"`
+	ACL      ACL         `json:",omitzero"`
 	// Atomic says that the body is SQL's own BEGIN ATOMIC or RETURN: names in it mean what
 	// they meant when it was made.
 	Atomic    bool    `json:",omitempty"`
@@ -142,4 +142,14 @@ func (f *Function) InputNames() []string {
 		}
 	}
 	return out
+}
+
+// Setting returns the value that the function's definition gives to a setting, "" for none.
+func (f *Function) Setting(name string) string {
+	for _, s := range f.Settings {
+		if value, ok := strings.CutPrefix(s, name+"="); ok {
+			return value
+		}
+	}
+	return ""
 }

@@ -45,25 +45,33 @@ func (c *command) routineOptions(f *catalog.Function, o *ast.RoutineOptions) err
 		return err
 	}
 	for _, s := range o.Settings {
-		settings := map[string]string{}
-		for name, value := range f.Settings {
-			settings[name] = value
+		if err := c.setInRoutine(f, s); err != nil {
+			return err
 		}
-		switch {
-		case s.Default && s.Name == "":
-			settings = nil
-		case s.Default:
-			delete(settings, s.Name)
-		default:
-			value, err := c.settingValue(s)
-			if err != nil {
-				return err
-			}
-			settings[s.Name] = value
-		}
-		f.Settings = settings
 	}
 	return nil
+}
+
+// setInRoutine carries out a SET or RESET clause. A setting keeps its place among the others.
+func (c *command) setInRoutine(f *catalog.Function, s *ast.Set) error {
+	name := strings.ToLower(s.Name)
+	for _, spelled := range []string{"DateStyle", "IntervalStyle", "TimeZone"} {
+		if strings.EqualFold(strings.ReplaceAll(name, " ", ""), spelled) {
+			name = spelled
+		}
+	}
+	same := func(have string) bool { return name == "" || strings.HasPrefix(have, name+"=") }
+	if f.Settings = slices.Clone(f.Settings); s.Default {
+		f.Settings = slices.DeleteFunc(f.Settings, same)
+		return nil
+	}
+	value, err := c.settingValue(s)
+	if i := slices.IndexFunc(f.Settings, same); i >= 0 {
+		f.Settings[i] = name + "=" + value
+	} else {
+		f.Settings = append(f.Settings, name+"="+value)
+	}
+	return err
 }
 
 func positive(text, name string, to *float32) error {

@@ -183,8 +183,14 @@ func (w *writer) with(q *tree.Query) {
 	for i, c := range q.CTEs {
 		w.comma(i)
 		w.name(c.Name)
-		if c.Query != nil && !slices.EqualFunc(c.Columns[:len(c.Query.Columns)], c.Query.Columns, func(a, b tree.OutputColumn) bool { return a.Name == b.Name }) {
-			w.names(c.Columns[:len(c.Query.Columns)])
+		listed := c.Listed
+		for i := listed; c.Query != nil && i < len(c.Query.Columns); i++ {
+			if c.Columns[i].Name != c.Query.Columns[i].Name {
+				listed = len(c.Query.Columns)
+			}
+		}
+		if listed > 0 {
+			w.names(c.Columns[:listed])
 		}
 		w.put(" AS ")
 		if c.Materialized != nil {
@@ -260,7 +266,7 @@ func (w *writer) plain(q *tree.Query, columns []string) {
 
 func (w *writer) target(e tree.Expr, name string) {
 	plain := choose(w.nameless, "?column?", "")
-	e = w.resolve(e)
+	e = w.resolve(unconverted(e))
 	if c, ok := e.(*tree.Column); ok {
 		plain = w.columnName(c)
 	}
@@ -269,6 +275,18 @@ func (w *writer) target(e tree.Expr, name string) {
 		w.put(" AS ")
 		w.name(name)
 	}
+}
+
+// unconverted returns a target without the cast to the common type of a set operation.
+func unconverted(e tree.Expr) tree.Expr {
+	c, ok := e.(*tree.Cast)
+	if !ok || c.Explicit || c.Keyword != "" {
+		return e
+	}
+	if _, literal := c.Arg.(*tree.Const); literal {
+		return e
+	}
+	return unconverted(c.Arg)
 }
 
 func (w *writer) columnName(c *tree.Column) string {

@@ -26,6 +26,11 @@ func (w *writer) syntax(e *tree.Call) bool {
 		w.put(")")
 	case e.Fn.Name == "position" && len(a) == 2:
 		w.words("POSITION((", a[1], ") IN (", a[0], "))")
+	case e.Fn.Name == "substring" && a[1].Type() == types.Text:
+		if len(a) == 2 {
+			return false
+		}
+		w.words("SUBSTRING(", a[0], " SIMILAR ", a[1], " ESCAPE ", a[2], ")")
 	case e.Fn.Name == "substring" && len(a) == 2:
 		w.words("SUBSTRING(", a[0], " FROM ", a[1], ")")
 	case e.Fn.Name == "substring" && len(a) == 3:

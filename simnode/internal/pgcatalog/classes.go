@@ -182,9 +182,6 @@ func generated(c catalog.Column) string {
 
 // hasDefault reports whether a column has a row in pg_attrdef.
 func hasDefault(c *catalog.Column) bool {
-	if strings.EqualFold(c.Default, "null") && c.TypMod < 0 && c.Type < catalog.FirstUserOID {
-		return false
-	}
 	return c.Default != "" || c.Generated != "" || c.Serial != 0 && c.Identity == 0
 }
 

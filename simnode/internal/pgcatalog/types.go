@@ -2,7 +2,6 @@ package pgcatalog
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/builtin"
@@ -233,11 +232,6 @@ func (s *Source) function(to *rows, f *catalog.Function) {
 	if f.ReturnsSet {
 		expected = cmp.Or(expected, 1000)
 	}
-	var settings []string
-	for name, value := range f.Settings {
-		settings = append(settings, name+"="+value)
-	}
-	slices.Sort(settings)
 	cells := []any{
 		"oid", f.OID, "proname", f.Name, "pronamespace", s.schema(f.Schema), "proowner", s.owner(f.Owner), "prolang", languageOf(f.Language),
 		"procost", cmp.Or(f.Cost, 100), "prorows", expected, "provariadic", f.Variadic, "prokind", letter(f.Kind), "proisstrict", f.Strict,
@@ -259,8 +253,8 @@ func (s *Source) function(to *rows, f *catalog.Function) {
 	if f.ConstructsRange() {
 		cells = append(cells, "prolang", languageOf("internal"), "prosrc", strings.TrimPrefix(f.Source, catalog.Unwritten), "procost", float32(1), "proparallel", "s")
 	}
-	if settings != nil {
-		cells = append(cells, "proconfig", types.NewArray(types.Text, datums(settings)))
+	if len(f.Settings) > 0 {
+		cells = append(cells, "proconfig", types.NewArray(types.Text, datums(f.Settings)))
 	}
 	to.add(cells...)
 }

@@ -119,7 +119,7 @@ func (r *runner) compiled(ctx context.Context, tx *mvcc.Txn, f *catalog.Function
 	if fn := r.functions[key]; fn != nil && fn.current(tx) {
 		return fn, nil
 	}
-	if names, ok := catalog.SplitList(f.Settings["search_path"]); ok && names != nil {
+	if names, ok := catalog.SplitList(f.Setting("search_path")); ok && names != nil {
 		defer func(path catalog.Path) { r.env.Path = path }(r.env.Path)
 		r.env.Path = catalog.Path(names).WithTemporary(r.env.Temporary.Schema)
 	}

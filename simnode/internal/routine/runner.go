@@ -199,7 +199,8 @@ func (a *activation) settings() (restore func(), err error) {
 		env.Path = path.WithTemporary(env.Temporary.Schema)
 		restoreUser()
 	}
-	for name, value := range f.Settings {
+	for _, s := range f.Settings {
+		name, value, _ := strings.Cut(s, "=")
 		if env.SetSetting != nil {
 			before[name], _ = env.Setting(name)
 			if _, err := env.SetSetting(name, value, true); err != nil {

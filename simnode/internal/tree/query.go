@@ -104,6 +104,8 @@ type CTE struct {
 	Recursive bool
 	// Uses counts the relations that read it.
 	Uses int
+	// Listed counts the columns that were named in a list.
+	Listed int
 	// Materialized is what was written, nil if nothing was.
 	Materialized *bool
 	// Trail is nil without SEARCH and CYCLE.

@@ -141,11 +141,25 @@ func (d *draft) setDefault(i int, e ast.Expr, text string) error {
 	if text, err = storedsql.BindDefault(d.Meaning(), text, column.Type); err != nil {
 		return err
 	}
+	if d.plainNull(x, column) {
+		text = ""
+	}
 	column.Default, column.Serial = text, 0
 	if sequence := nextOf(x); sequence != 0 && d.isSequence(sequence) {
 		column.Default, column.Serial = "", sequence
 	}
 	return nil
+}
+
+// plainNull reports whether a default is a NULL that needs no conversion, which PostgreSQL doesn't
+// record. In a column of a domain it counts, since it overrides the domain's default.
+func (d *draft) plainNull(x tree.Expr, column *catalog.Column) bool {
+	if c, ok := x.(*tree.Cast); ok && c.TypMod < 0 && c.Arg.Type() == c.To {
+		x = c.Arg
+	}
+	c, ok := x.(*tree.Const)
+	return ok && c.Value == nil && (c.T == types.Unknown || c.T == column.Type) &&
+		(column.TypMod < 0 || column.Type == types.IntervalOID) && d.Meaning().Values.BaseType(column.Type) == column.Type
 }
 
 // CheckDefault analyses a default and looks whether a column can have it.

@@ -1,7 +1,6 @@
 package systems
 
 import (
-	"slices"
 	"strconv"
 	"strings"
 
@@ -108,7 +107,7 @@ func arguments(defaults bool) function {
 func argumentList(s *pgcatalog.Source, p *pgdata.Proc, defaults bool) (string, error) {
 	var out []string
 	for _, a := range parameters(p) {
-		if a.mode == 't' || a.mode == 'o' && !defaults && p.Kind != 'p' {
+		if a.mode == 't' {
 			continue
 		}
 		text, err := argumentText(s, p, a, defaults)
@@ -214,13 +213,9 @@ func functionDefinition(s *pgcatalog.Source, args []types.Datum) (types.Datum, e
 	if traits != nil {
 		out += " " + strings.Join(traits, " ") + "\n"
 	}
-	names := make([]string, 0, len(f.Settings))
-	for name := range f.Settings {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	for _, name := range names {
-		out += " SET " + name + " TO " + quoted(name, f.Settings[name]) + "\n"
+	for _, setting := range f.Settings {
+		name, value, _ := strings.Cut(setting, "=")
+		out += " SET " + catalog.QuoteIdentifier(name) + " TO " + quoted(name, value) + "\n"
 	}
 	return out + bodyText(s, f) + "\n", nil
 }
