@@ -226,12 +226,7 @@ func (e *Env) compileDomain(t *catalog.Type, out *domainChecks) error {
 }
 
 func (e *Env) overValue(tx *mvcc.Txn, t *catalog.Type, sql string) (*Expression, error) {
-	m := e.meaning(tx)
-	x, err := analyze.ParseExpr(m, sql)
-	if err != nil {
-		return nil, err
-	}
-	value, slots, err := analyze.OverTable(m, x, DomainValue(t.Base, t.TypMod), analyze.InCheck)
+	check, err := e.analyseCheck(tx, checkText{t.Base, t.TypMod, sql})
 	if err != nil {
 		return nil, err
 	}
@@ -239,5 +234,36 @@ func (e *Env) overValue(tx *mvcc.Txn, t *catalog.Type, sql string) (*Expression,
 	if ctx == nil {
 		ctx = context.Background()
 	}
-	return e.Expression(ctx, tx, value, slots)
+	return e.Expression(ctx, tx, check.tree, check.slots)
+}
+
+// checkText is the check of a domain over a type.
+type checkText struct {
+	base   types.OID
+	typmod int32
+	sql    string
+}
+
+// analyseCheck returns a domain's check without code. Analysis costs more than an INSERT of one
+// row, so the session keeps the checks that name nothing that a user could change.
+func (e *Env) analyseCheck(tx *mvcc.Txn, text checkText) (stored, error) {
+	if check, ok := e.checks[text]; ok {
+		return check, nil
+	}
+	m := e.meaning(tx)
+	x, err := analyze.ParseExpr(m, text.sql)
+	if err != nil {
+		return stored{}, err
+	}
+	var check stored
+	check.tree, check.slots, err = analyze.OverTable(m, x, DomainValue(text.base, text.typmod), analyze.InCheck)
+	if err != nil || text.base >= catalog.FirstUserOID || catalog.BoundObjects(text.sql) != nil {
+		return check, err
+	}
+	const most = 1000 // more than an application has; it bounds a session that goes on making domains
+	if e.checks == nil || len(e.checks) >= most {
+		e.checks = map[checkText]stored{}
+	}
+	e.checks[text] = check
+	return check, nil
 }

@@ -58,6 +58,8 @@ type Env struct {
 	userTypes catalog.UserTypes
 	// domains are those whose checks this statement has compiled.
 	domains map[*catalog.Type]*domainChecks
+	// checks are those of domains that any statement can use; see analyseCheck.
+	checks map[checkText]stored
 }
 
 // Host does for a function what only its session can.

@@ -53,6 +53,18 @@ func (e Env) userType(oid OID) *UserType {
 	return t
 }
 
+// CheckNull returns the error of a domain that doesn't allow NULL, and nil for any other type.
+func (e Env) CheckNull(oid OID) error {
+	const firstUserOID = 16384 // spares the built-in types a look at the catalog
+	if oid < firstUserOID {
+		return nil
+	}
+	if t := e.userType(oid); t != nil && t.Check != nil {
+		return t.Check(nil)
+	}
+	return nil
+}
+
 // Info gives what is known of a type, a user's among them. An OID that nothing has gives
 // a type that is called "???".
 func (e Env) Info(oid OID) Info {

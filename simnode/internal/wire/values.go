@@ -35,6 +35,9 @@ func decodeParams(m *bindMessage, oids []types.OID, style session.Style) ([]type
 			format = formats[i]
 		}
 		if raw == nil {
+			if err := (types.Env{Types: style.Types}).CheckNull(oids[i]); err != nil {
+				return nil, err
+			}
 			continue
 		}
 		var err error
