@@ -149,7 +149,7 @@ func (s *scope) inlined(f *catalog.Function, call *tree.Call) tree.Expr {
 		return nil
 	}
 	if f.Language != "sql" || f.Kind != 'f' || f.ReturnsSet || f.Strict || f.Definer || len(f.Settings) > 0 ||
-		call.Fields != nil || call.T == types.VoidOID || call.T == types.RecordOID || slices.Contains(s.inlining, f) {
+		call.Fields != nil || call.T == types.RecordOID || slices.Contains(s.inlining, f) {
 		return nil
 	}
 	stmts, err := s.Parse(f.Body)
@@ -168,6 +168,9 @@ func (s *scope) inlined(f *catalog.Function, call *tree.Call) tree.Expr {
 	}
 	level := &scope{analyzer: a, query: &tree.Query{}, clause: "SELECT"}
 	x, err := level.expr(q.Targets[0].Expr)
+	if err == nil && call.T == types.VoidOID && x.Type() != call.T {
+		return nil // the call drops the value and gives NULL
+	}
 	if err == nil {
 		x, err = a.Assign(x, call.T, types.NoTypmod, "", q.Targets[0].Expr)
 	}
