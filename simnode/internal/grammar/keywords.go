@@ -1,6 +1,8 @@
 package grammar
 
 import (
+	"crypto/sha256"
+	"encoding/base32"
 	"errors"
 	"slices"
 	"strings"
@@ -16,8 +18,12 @@ var laterKeywords = []string{
 	"json_query", "json_scalar", "json_serialize", "json_table", "json_value",
 }
 
-// standIn is an identifier of a keyword's length, so that positions stay as they are.
-func standIn(keyword string) string { return strings.Replace(keyword, "_", "$", 1) }
+// standIn is an identifier of a keyword's length, so that positions stay as they are. It is made
+// of the statement's hash, since no name or string there may equal it, however it is spelled.
+func standIn(keyword string, statement [sha256.Size]byte) string {
+	sum := sha256.Sum256(append(statement[:], keyword...))
+	return "j$" + strings.ToLower(base32.StdEncoding.EncodeToString(sum[:]))[:len(keyword)-2]
+}
 
 // disguise replaces later keywords by their stand-ins, and returns the keywords by those.
 func disguise(text string) (string, map[string]string) {
@@ -26,16 +32,12 @@ func disguise(text string) (string, map[string]string) {
 		return text, nil
 	}
 	tokens, _ := Tokens(text) // the grammar meets the same error
-	out, words := []byte(text), map[string]string{}
+	out, words, sum := []byte(text), map[string]string{}, sha256.Sum256([]byte(text))
 	for _, t := range tokens {
 		if t.Kind == TokenWord && slices.Contains(laterKeywords, t.Text) {
-			out[t.Start+strings.IndexByte(t.Text, '_')] = '$'
-			words[standIn(t.Text)] = t.Text
-		}
-	}
-	for name := range words {
-		if strings.Contains(lower, name) { // it would be taken for the keyword
-			return text, nil
+			name := standIn(t.Text, sum)
+			copy(out[t.Start:], name)
+			words[name] = t.Text
 		}
 	}
 	return string(out), words

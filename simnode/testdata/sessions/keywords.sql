@@ -18,3 +18,5 @@ select json_array(1)
 select json_object('a': 1)
 
 select 1 system_user system_user
+
+select json_object('{a,b}'), U&'json\0024object', E'json\x24value' as U&"json\0024object", json_value('{}', 'json$value')
