@@ -42,6 +42,9 @@ func (s *scope) join(j *ast.Join, before []*item) (tree.FromItem, []*item, error
 			return nil, nil, err
 		}
 	}
+	for _, it := range items {
+		it.inJoin = true
+	}
 	if j.Alias.Name != "" {
 		it := &item{rel: -1, named: true, open: true, columns: openColumns(items)}
 		if err := it.rename(j.Alias, j.Position()); err != nil {

@@ -42,6 +42,8 @@ type item struct {
 	columns []itemColumn
 	// named says that name.column finds it, open that column alone does.
 	named, open bool
+	// inJoin marks a side of a JOIN, whose system columns need its name.
+	inJoin bool
 	// scalar marks a function that gives one value, which the name alone means.
 	scalar bool
 	// opened is the view whose table this is, if a statement writes through one.
@@ -241,7 +243,7 @@ func (s *scope) systemColumn(c *ast.ColumnRef) (tree.Expr, error) {
 	for level := s; level != nil; level = level.parent {
 		var found tree.Expr
 		for _, it := range level.items {
-			if c.Table != "" && !it.answersTo(c.Schema, c.Table) || it.rel < 0 || it.oid == 0 {
+			if c.Table == "" && it.inJoin || c.Table != "" && !it.answersTo(c.Schema, c.Table) || it.rel < 0 || it.oid == 0 {
 				continue
 			}
 			if v := level.query.Rels[it.rel].View; v != nil && v.View != nil {

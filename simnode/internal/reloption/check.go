@@ -20,13 +20,14 @@ const (
 type values struct {
 	words    []string
 	boolean  bool
+	real     bool // the number need not be an integer
 	min, max float64
 }
 
 var (
 	boolean    = values{boolean: true}
 	count      = values{max: math.MaxInt32}
-	factor     = values{max: 100}
+	factor     = values{real: true, max: 100}
 	fillfactor = values{min: 10, max: 100}
 	age        = values{max: 2e9}
 )
@@ -45,7 +46,7 @@ var parameters = map[string]map[string]values{
 		"autovacuum_multixact_freeze_table_age": age,
 	},
 	View:     {"security_barrier": boolean, "security_invoker": boolean, "check_option": {words: []string{"local", "cascaded"}}},
-	"btree":  {"fillfactor": fillfactor, "deduplicate_items": boolean, "vacuum_cleanup_index_scale_factor": {max: 1e10}},
+	"btree":  {"fillfactor": fillfactor, "deduplicate_items": boolean, "vacuum_cleanup_index_scale_factor": {real: true, max: 1e10}},
 	"hash":   {"fillfactor": fillfactor},
 	"spgist": {"fillfactor": fillfactor},
 	"gist":   {"fillfactor": fillfactor, "buffering": {words: []string{"auto", "on", "off"}}},
@@ -83,12 +84,23 @@ func (v values) check(name, value string) error {
 	if _, err := types.ParseText(types.Bool, types.NoTypmod, value); v.boolean && err == nil {
 		return nil
 	}
-	n, err := strconv.ParseFloat(strings.TrimSpace(value), 64)
+	n, ok := v.number(strings.TrimSpace(value))
 	switch {
-	case err != nil || v.max == 0:
+	case !ok || v.max == 0:
 		return sqlerr.New("22023", "invalid value for option \"%s\": %s", name, value)
 	case !(n >= v.min && n <= v.max):
 		return sqlerr.New("22023", "value %s out of bounds for option \"%s\"", value, name)
 	}
 	return nil
+}
+
+func (v values) number(text string) (float64, bool) {
+	if n, rest, ok := types.CutBased(text); ok && (!v.real || strings.ContainsAny(text, "xX")) {
+		return n, rest == ""
+	}
+	n, err := strconv.ParseFloat(text, 64)
+	if !v.real {
+		n = math.RoundToEven(n)
+	}
+	return n, err == nil
 }

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -38,7 +39,7 @@ func (s *Session) copyCommand(ctx context.Context, node *ast.Copy, x execution) 
 	s.refreshEnv(ctx)
 	t, err := catalog.FindTable(txn, s.env.Path, node.Table.Schema, node.Table.Name)
 	if err != nil {
-		return "", at(err, node.Table.Position())
+		return "", cmp.Or(missingSchema(txn, node.Table), at(err, node.Table.Position()))
 	}
 	table, err := copytable.New(t, node.Columns, options)
 	if err != nil {

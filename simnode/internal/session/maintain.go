@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -40,7 +41,7 @@ func (s *Session) maintain(ctx context.Context, node *ast.Maintenance) error {
 		t := &node.Tables[i]
 		rel, ok := s.path().Lookup(txn, t.Schema, t.Name)
 		if !ok {
-			return missingRelation(t.TableName)
+			return cmp.Or(missingSchema(txn, t.TableName), missingRelation(t.TableName))
 		}
 		if err := user.RequireOwner(privilege.On(txn, rel)); err != nil && (node.Command == "REINDEX" || node.Command == "CLUSTER") {
 			return err
@@ -109,4 +110,12 @@ func clusterable(node *ast.Maintenance, rel *catalog.Relation) error {
 		return sqlerr.New("42704", "index \"%s\" for table \"%s\" does not exist", node.Using, rel.Name)
 	}
 	return nil
+}
+
+// missingSchema is 3F000 if a command names a schema that doesn't exist.
+func missingSchema(r catalog.Reader, n ast.TableName) error {
+	if n.Schema == "" {
+		return nil
+	}
+	return catalog.CheckSchema(r, n.Schema)
 }

@@ -148,7 +148,9 @@ func parseInt(name, value string, u unit) (int64, error) {
 	}
 	number, suffix := strings.TrimSpace(text[:end]), text[end:]
 	f, err := strconv.ParseFloat(number, 64)
-	if err != nil || math.IsNaN(f) || strings.ContainsAny(number, "xX_") {
+	if n, rest, ok := types.CutBased(text); ok {
+		f, suffix = n, strings.TrimSpace(rest)
+	} else if err != nil || math.IsNaN(f) || strings.ContainsAny(number, "xX_") {
 		return 0, invalidValue(name, value)
 	}
 	if suffix != "" {

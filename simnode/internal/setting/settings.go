@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
@@ -99,10 +100,8 @@ func (s *Values) Value(key string) string {
 func (s *Values) Check(name, value string) (key, canonical string, err error) {
 	d, key := s.Define(name)
 	switch {
-	case d == nil && !validCustom(key):
-		return "", "", unrecognized(name)
 	case d == nil:
-		return key, value, nil
+		return key, value, checkCustom(name)
 	case d.check == nil:
 		return "", "", sqlerr.New("55P02", "parameter \"%s\" cannot be changed", d.Name)
 	}
@@ -112,14 +111,22 @@ func (s *Values) Check(name, value string) (key, canonical string, err error) {
 	return key, canonical, err
 }
 
-// validCustom reports whether a name may be a setting of the client's own: two
-// identifiers or more with dots between, and not one of ours.
-func validCustom(key string) bool {
-	parts := strings.Split(key, ".")
+// checkCustom returns nil if a name may be a setting of the client's own: two identifiers or more
+// with dots between, and not one of ours.
+func checkCustom(name string) error {
+	parts := strings.Split(strings.ToLower(name), ".")
 	if len(parts) < 2 || parts[0] == "simnode" {
-		return false
+		return unrecognized(name)
 	}
-	return !slices.ContainsFunc(parts, func(p string) bool { return p == "" || strings.ContainsAny(p, " \t\n\"'") })
+	foreign := func(c rune) bool { return c < utf8.RuneSelf && (c < 'a' || c > 'z') && c != '_' }
+	for _, p := range parts {
+		if p == "" || strings.IndexFunc(p, foreign) == 0 ||
+			strings.ContainsFunc(p, func(c rune) bool { return foreign(c) && c != '$' && (c < '0' || c > '9') }) {
+			return sqlerr.New("42602", "invalid configuration parameter name \"%s\"", name).
+				WithDetail("Custom parameter names must be two or more simple identifiers separated by dots.")
+		}
+	}
+	return nil
 }
 
 // Set changes a setting for the session, or for the transaction only.
@@ -160,10 +167,7 @@ func (s *Values) Initial(name string) (key, value string, err error) {
 	if d != nil {
 		return key, d.boot, nil
 	}
-	if validCustom(key) {
-		return key, "", nil
-	}
-	return "", "", unrecognized(name)
+	return key, "", checkCustom(name)
 }
 
 // ResetAll is RESET ALL.

@@ -2,7 +2,10 @@ package types
 
 import (
 	"math"
+	"regexp"
 	"strconv"
+	"strings"
+	"sync"
 )
 
 // isSpace is C's isspace in the C locale, which PostgreSQL skips around numbers.
@@ -131,4 +134,15 @@ func narrow(v int64, to OID) (Datum, error) {
 
 func appendInt(buf []byte, d Datum) []byte {
 	return strconv.AppendInt(buf, toInt64(d), 10)
+}
+
+var cInteger = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[+-]?0([xX][[:xdigit:]]+|[0-7]+)`) })
+
+// CutBased reads a leading hexadecimal (0x50) or octal (0120) integer, as PostgreSQL does in the
+// values of settings and storage parameters. ok is false if the text begins with neither.
+func CutBased(text string) (n float64, rest string, ok bool) {
+	number := cInteger().FindString(text)
+	i, err := strconv.ParseInt(number, 0, 64)
+	rest = text[len(number):]
+	return float64(i), rest, err == nil && strings.IndexAny(rest, ".eE") != 0
 }

@@ -67,7 +67,7 @@ func (c *Command) CreateIndex(n *ast.CreateIndex) error {
 func (c *Command) FindTable(n ast.TableName) (*catalog.Table, error) {
 	t, err := catalog.FindTable(c.Tx, c.Env.Path, n.Schema, n.Name)
 	if err != nil {
-		return nil, sqlerr.Placed(err, 0)
+		return nil, c.missing(n)
 	}
 	if t.System() {
 		return nil, sqlerr.New("42501", "permission denied: \"%s\" is a system catalog", t.Name)

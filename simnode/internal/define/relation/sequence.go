@@ -1,6 +1,7 @@
 package relation
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 
@@ -49,6 +50,9 @@ func (c *Command) AlterSequence(n *ast.AlterSequence) error {
 	if err != nil {
 		if n.IfExists && c.Skips(err) {
 			return nil
+		}
+		if n.Sequence.Schema != "" {
+			err = cmp.Or(catalog.CheckSchema(c.Tx, n.Sequence.Schema), err)
 		}
 		return sqlerr.Unplaced(err)
 	}
