@@ -17,7 +17,8 @@ type CreateTableAs struct {
 	Table        TableName
 	Columns      []string // names given for the first columns
 	Query        *Select
-	SQL          string // the query
+	SQL          string   // the query
+	Execute      *Execute // in place of Query and SQL
 	IfNotExists  bool
 	NoData       bool
 	With         []string // storage parameters, as name=value

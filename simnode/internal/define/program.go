@@ -27,6 +27,9 @@ func Prepare(env *exec.Env, tx *mvcc.Txn, stmt ast.Statement, params []types.OID
 		routine.Install(env)
 	}
 	if n, ok := stmt.Node.(*ast.CreateTableAs); ok {
+		if n.Execute != nil {
+			return &tableAsExecute{definition{n}}, nil
+		}
 		return prepareTableAs(env, tx, n, stmt.Params, params)
 	}
 	find := func(n ast.TableName) (*catalog.Table, error) { return analyze.FindTable(env.Meaning(tx), n) }
@@ -278,6 +281,39 @@ func (t *tableAs) Run(ctx context.Context, env *exec.Env, tx *mvcc.Txn, params [
 	source := t.source
 	source.Params = params
 	return t.carryOut(ctx, env, tx, func(c *command) error { return c.CreateTableAs(t.node.(*ast.CreateTableAs), source) })
+}
+
+// tableAsExecute is CREATE TABLE AS EXECUTE. It looks for the prepared statement when it runs.
+type tableAsExecute struct{ definition }
+
+func (t *tableAsExecute) Run(ctx context.Context, env *exec.Env, tx *mvcc.Txn, _ []types.Datum, emit func(types.Row) error) (string, error) {
+	n := *t.node.(*ast.CreateTableAs)
+	if env.Host == nil {
+		return "", sqlerr.Unsupported("CREATE TABLE AS EXECUTE outside a session")
+	}
+	stmt, oids, err := env.Host.Prepared(n.Execute.Name)
+	if err != nil {
+		return "", err
+	}
+	if n.Query, _ = stmt.Node.(*ast.Select); n.Query == nil {
+		return "", sqlerr.New("42809", "prepared statement is not a SELECT")
+	}
+	params, err := exec.EvalArgs(ctx, env, tx, n.Execute.Name, n.Execute.Args, oids)
+	if err != nil {
+		return "", err
+	}
+	p, err := prepareTableAs(env, tx, &n, stmt.Params, oids)
+	if err != nil {
+		return "", err
+	}
+	if err := p.UseTables(ctx, env, tx); err != nil {
+		return "", err
+	}
+	tag, err := p.Run(ctx, env, tx, params, emit)
+	if n.NoData && err == nil {
+		tag = "SELECT 0" // unlike the tag of a query WITH NO DATA
+	}
+	return tag, err
 }
 
 // family is the program of UPDATE or DELETE on a table with heirs: a query with a row for each

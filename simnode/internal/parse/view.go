@@ -51,6 +51,11 @@ func (t *translator) tableAs(into *pgquery.IntoClause, query *pgquery.Node) *ast
 	t.carry(into, "rel", "col_names", "options", "on_commit", "skip_data", "access_method", "table_space_name")
 	out := &ast.CreateTableAs{Columns: t.names(into.ColNames), With: t.parametersOfStorage(into.Options), NoData: into.SkipData}
 	out.Table, out.Persistence = t.created(into.Rel, into.OnCommit)
+	if e := query.GetExecuteStmt(); e != nil {
+		t.carry(e, "name", "params")
+		out.Execute = &ast.Execute{Name: e.Name, Args: t.exprs(e.Params)}
+		return out
+	}
 	out.Query, out.SQL = t.kept(query)
 	return out
 }
@@ -58,10 +63,6 @@ func (t *translator) tableAs(into *pgquery.IntoClause, query *pgquery.Node) *ast
 // kept reads a query whose text is kept.
 func (t *translator) kept(n *pgquery.Node) (*ast.Select, string) {
 	s := n.GetSelectStmt()
-	if s == nil {
-		t.unsupported("CREATE TABLE AS EXECUTE")
-		return nil, ""
-	}
 	if s.IntoClause != nil {
 		t.fail(sqlerr.New("42601", "views must not contain SELECT INTO"))
 	}
