@@ -38,6 +38,14 @@ func (q *Query) Rewrite(target, by *Query) *Query {
 	return &Query{Root: q.Root.clause(true).sorted().replace(target.Root.clause(true).sorted(), by.Root).node()}
 }
 
+// Sorted returns the query with the operands of AND and OR in the order in which Rewrite finds them.
+func (q *Query) Sorted() *Query {
+	if q.Root == nil {
+		return q
+	}
+	return &Query{Root: q.Root.clause(true).sorted().node()}
+}
+
 // clause is a word, or an operator with any number of operands, the rightmost first.
 type clause struct {
 	head     *Node

@@ -181,6 +181,7 @@ func searches() map[string]builtin.Code {
 	addDocuments(out)
 	addTokens(out)
 	addConfigured(out)
+	addQuerying(out)
 	return out
 }
 
