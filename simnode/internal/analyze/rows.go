@@ -10,6 +10,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/inherit"
 	"github.com/anywriter/anywriter/simnode/internal/privilege"
+	"github.com/anywriter/anywriter/simnode/internal/rewrite"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/tree"
 	"github.com/anywriter/anywriter/simnode/internal/types"
@@ -30,7 +31,12 @@ func (s *scope) tableRows(f *ast.FromTable, r *tree.Rel, rel int) (tree.FromItem
 		if t == nil || t.Kind() == catalog.KindView || s.reads != nil {
 			return nil, sqlerr.Unsupported("TABLESAMPLE of a view or in one")
 		}
-		if filter, err = s.sample(f.Sample, rel); err != nil {
+		if f.SampleRows {
+			err = s.sampleRows(f.Sample, r)
+		} else {
+			filter, err = s.sample(f.Sample, rel)
+		}
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -71,6 +77,9 @@ func (s *scope) familyRows(t *catalog.Table, oids bool) (*tree.Query, error) {
 // heirColumn is a system column of a table with heirs. Only tableoid is carried along.
 func (s *scope) heirColumn(r *tree.Rel, c *ast.ColumnRef, rel, up int) (x tree.Expr, err error) {
 	last := len(r.View.Columns)
+	if r.View.Heirs(s.Catalog) == nil {
+		return nil, sqlerr.Unsupported("system column " + c.Name + " with TABLESAMPLE system_rows").At(c.Position())
+	}
 	if c.Name != "tableoid" || len(r.Columns) < last {
 		return nil, sqlerr.Unsupported("system column " + c.Name + " of inheriting tables").At(c.Position())
 	}
@@ -112,6 +121,47 @@ func (s *scope) sample(percent ast.Expr, rel int) (tree.Expr, error) {
 		}
 		return args[1].(float64)*100 < float64(p), nil
 	}, args[0], args[1], row), nil
+}
+
+// sampleRows makes r a query for some random rows of its table: TABLESAMPLE SYSTEM_ROWS.
+func (s *scope) sampleRows(count ast.Expr, r *tree.Rel) error {
+	t := r.Table
+	switch {
+	case catalog.FindExtension(s.Catalog, "tsm_system_rows") == nil:
+		return sqlerr.New("42704", "tablesample method system_rows does not exist")
+	case t == nil || t.Partition != nil || t.Heirs(s.Catalog) != nil:
+		return sqlerr.Unsupported("TABLESAMPLE system_rows with partitions or inheritance")
+	}
+	n, err := s.with("TABLESAMPLE", nil).expr(count)
+	if err != nil {
+		return err
+	}
+	if n, err = s.Specific(n, types.Int8, "TABLESAMPLE", count); err != nil {
+		return err
+	}
+	defer s.asStored(t)()
+	q, err := (&scope{analyzer: s.analyzer}).subquery(&ast.Select{
+		Targets: []ast.Target{{Expr: &ast.Star{}}},
+		From:    []ast.FromItem{&ast.FromTable{Table: ast.TableName{Schema: t.Schema, Name: t.Name}}},
+		OrderBy: []ast.SortBy{{Expr: &ast.Func{Schema: catalog.SchemaCatalog, Name: "random"}}},
+	})
+	if err != nil {
+		return err
+	}
+	size := &builtin.Routine{Name: "system_rows", Volatility: builtin.Stable, Code: builtin.Code{Fn: sampleSize}}
+	q.Limit = &tree.Call{T: types.Int8, Fn: size, Args: []tree.Expr{rewrite.Shift(n, 1, 0)}}
+	r.Table, r.View, r.Query = nil, t, q
+	return nil
+}
+
+func sampleSize(_ *builtin.Context, args []types.Datum) (types.Datum, error) {
+	switch n, ok := args[0].(int64); {
+	case !ok:
+		return nil, sqlerr.New("2202H", "TABLESAMPLE parameter cannot be null")
+	case n < 0:
+		return nil, sqlerr.New("2202H", "sample size must not be negative")
+	}
+	return args[0], nil
 }
 
 // predicate returns a volatile call of f.

@@ -108,9 +108,11 @@ type Alias struct {
 // FromTable is a table in FROM.
 type FromTable struct {
 	Sample Expr // the percentage of TABLESAMPLE, nil without
-	Table  TableName
-	Only   bool
-	Alias  Alias
+	// SampleRows says that the method is SYSTEM_ROWS, and Sample a number of rows.
+	SampleRows bool
+	Table      TableName
+	Only       bool
+	Alias      Alias
 }
 
 // FromQuery is a subquery in FROM, VALUES among them.

@@ -29,11 +29,12 @@ func (t *translator) fromItem(n *pgquery.Node) ast.FromItem {
 	case *pgquery.Node_RangeTableSample:
 		s := f.RangeTableSample
 		t.carry(s, "relation", "method", "args", "location")
-		if _, method := t.qualified(s.Method); method != "system" && method != "bernoulli" || len(s.Args) != 1 {
+		_, method := t.qualified(s.Method)
+		if method != "system" && method != "bernoulli" && method != "system_rows" || len(s.Args) != 1 {
 			t.unsupported("TABLESAMPLE " + method)
 		}
 		out := t.fromItem(s.Relation).(*ast.FromTable)
-		out.Sample = t.expr(s.Args[0])
+		out.Sample, out.SampleRows = t.expr(s.Args[0]), method == "system_rows"
 		return out
 	case *pgquery.Node_RangeFunction:
 		return t.fromFunctions(f.RangeFunction)

@@ -25,7 +25,7 @@ import (
 // OIDs of the types, which are constants in the packages of their values.
 var extensions = []string{
 	"citext", "hstore", "ltree", "intarray", "btree_gin", "btree_gist", "fuzzystrmatch", "moddatetime", "pg_stat_statements",
-	"pg_trgm", "pgcrypto", "unaccent", "uuid-ossp",
+	"pg_trgm", "pgcrypto", "unaccent", "uuid-ossp", "tsm_system_rows",
 }
 
 // members leaves out what only indexes use: their own types, and functions of those or of internal.

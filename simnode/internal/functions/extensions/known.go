@@ -61,5 +61,5 @@ var Foreign = []string{
 	"adminpack", "amcheck", "autoinc", "bloom", "cube", "dblink", "dict_int", "dict_xsyn", "earthdistance", "file_fdw",
 	"insert_username", "intagg", "isn", "lo", "old_snapshot", "pageinspect", "pg_buffercache",
 	"pg_freespacemap", "pg_prewarm", "pg_surgery", "pg_visibility", "pg_walinspect", "pgrowlocks", "pgstattuple",
-	"postgres_fdw", "refint", "seg", "sslinfo", "tablefunc", "tcn", "tsm_system_rows", "tsm_system_time", "xml2",
+	"postgres_fdw", "refint", "seg", "sslinfo", "tablefunc", "tcn", "tsm_system_time", "xml2",
 }
