@@ -2,12 +2,10 @@ package analyze
 
 import (
 	"context"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
-	"github.com/anywriter/anywriter/simnode/internal/citext"
 	"github.com/anywriter/anywriter/simnode/internal/convert"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/tree"
@@ -133,30 +131,6 @@ func (s *scope) compound(e ast.Expr) (tree.Expr, error) {
 	}
 }
 
-func (s *scope) collate(e *ast.Collate) (tree.Expr, error) {
-	x, err := s.expr(e.Arg)
-	if err != nil {
-		return nil, err
-	}
-	if x, err = s.known(x, e.Arg); err != nil {
-		return nil, err
-	}
-	if s.Values.BaseType(x.Type()) == citext.OID {
-		return nil, sqlerr.Unsupported("COLLATE on citext").At(e.Position())
-	}
-	if !slices.Contains([]types.OID{types.Text, types.Varchar, types.Bpchar, types.Name}, s.Values.BaseType(x.Type())) {
-		return nil, sqlerr.New("42804", "collations are not supported by type %s", s.NameOf(x.Type())).At(e.Position())
-	}
-	return collated(&tree.Collate{Arg: x, Collation: e.Collation.Name}, e.Position())
-}
-
-func collated(c *tree.Collate, position int32) (tree.Expr, error) {
-	if !slices.Contains([]string{"C", "POSIX", "default", "ucs_basic", "en_US", "en_US.utf8"}, c.Collation) {
-		return nil, sqlerr.Unsupported("collation " + c.Collation).At(position)
-	}
-	return c, nil
-}
-
 func (s *scope) groupingCall(e *ast.Grouping) (tree.Expr, error) {
 	switch {
 	case s.aggregate:
@@ -218,6 +192,9 @@ func (s *scope) op(e *ast.Op) (tree.Expr, error) {
 		if r, ok := e.Right.(*ast.Subquery); ok && r.Kind == ast.SubScalar {
 			return s.rowQuery(e, l, r)
 		}
+	}
+	if x, err := s.icuComparison(e); x != nil || err != nil {
+		return x, err
 	}
 	// PostgreSQL looks at the left operand first, and so do its errors.
 	var left tree.Expr

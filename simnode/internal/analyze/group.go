@@ -139,7 +139,7 @@ func (s *scope) hypothetical(e *ast.Func, args []tree.Expr) error {
 func (s *scope) sortExprs(keys []ast.SortBy) ([]tree.SortExpr, error) {
 	var out []tree.SortExpr
 	for _, k := range keys {
-		x, err := s.expr(k.Expr)
+		x, err := s.orderedBy(k.Expr)
 		if err != nil {
 			return nil, err
 		}

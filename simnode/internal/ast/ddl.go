@@ -54,6 +54,18 @@ func (*Publication) command() {}
 // Tag implements Definition.
 func (n *Publication) Tag() string { return n.Verb + " PUBLICATION" }
 
+// CreateCollation is CREATE COLLATION. FROM is an option too.
+type CreateCollation struct {
+	Name        TableName
+	Options     []Option
+	IfNotExists bool
+}
+
+func (*CreateCollation) command() {}
+
+// Tag implements Definition.
+func (*CreateCollation) Tag() string { return "CREATE COLLATION" }
+
 // TextSearch is CREATE and ALTER of a text search configuration or dictionary.
 type TextSearch struct {
 	Verb    string // CREATE or ALTER

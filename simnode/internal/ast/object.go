@@ -33,6 +33,7 @@ const (
 	ObjectStatistics   ObjectKind = "statistics"
 	ObjectSearchConfig ObjectKind = "text search configuration"
 	ObjectDictionary   ObjectKind = "text search dictionary"
+	ObjectCollation    ObjectKind = "collation"
 	ObjectPublication  ObjectKind = "publication"
 )
 

@@ -25,6 +25,7 @@ const (
 	ClassDefaultACL  Class = "default privileges" // OIDs has the role and the schema, 0 for all; Options the kind
 
 	ClassConfiguration Class = "text search configuration" // Mappings has its dictionaries, in their order
+	ClassCollation     Class = "collation"                 // of ICU; Options has locale and deterministic
 	ClassDictionary    Class = "text search dictionary"    // Options has the template, then name=value
 )
 

@@ -9,8 +9,10 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
-// searchClasses are the entries that regconfig and regdictionary name.
-var searchClasses = map[types.OID]Class{types.RegconfigOID: ClassConfiguration, types.RegdictionaryOID: ClassDictionary}
+// searchClasses are the entries that regconfig, regdictionary and regcollation name.
+var searchClasses = map[types.OID]Class{
+	types.RegconfigOID: ClassConfiguration, types.RegdictionaryOID: ClassDictionary, types.RegcollationOID: ClassCollation,
+}
 
 // entryNamed finds an entry in a schema, or without one along the path. It gives 0 if there is none.
 func (c Classes) entryNamed(class Class, schema, name string) uint32 {

@@ -148,6 +148,8 @@ func (c *command) run(n ast.Definition) error {
 		return c.owned(n)
 	case *ast.CreateStatistics:
 		return c.createStatistics(n)
+	case *ast.CreateCollation:
+		return c.createCollation(n)
 	case *ast.TextSearch:
 		return c.textSearch(n)
 	case *ast.Publication:

@@ -13,9 +13,11 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
-// isOwnSearchObject reports whether a name means a configuration or dictionary of PostgreSQL's.
+// isOwnSearchObject reports whether a name means a configuration, dictionary or collation of PostgreSQL's.
 func isOwnSearchObject(o *ast.Object) bool {
-	table, ok := map[ast.ObjectKind]string{ast.ObjectSearchConfig: "pg_ts_config", ast.ObjectDictionary: "pg_ts_dict"}[o.Kind]
+	table, ok := map[ast.ObjectKind]string{
+		ast.ObjectSearchConfig: "pg_ts_config", ast.ObjectDictionary: "pg_ts_dict", ast.ObjectCollation: "pg_collation",
+	}[o.Kind]
 	return ok && (o.Schema == "" || o.Schema == catalog.SchemaCatalog) && pgdata.NamesOf(table).ByName[o.Name] != 0
 }
 

@@ -153,7 +153,7 @@ func (w *writer) call(e *tree.Call) {
 		w.binary(e, e.Args[0], w.operator(e.Op, e), e.Args[1])
 	case e.Syntax && w.syntax(e):
 	default:
-		w.put(w.Namer.FunctionName(e.Fn.OID), "(")
+		w.put(choose(e.Fn.OID == 0, e.Fn.Name, w.Namer.FunctionName(e.Fn.OID)), "(")
 		for i, arg := range e.Args {
 			w.comma(i)
 			w.put(choose(e.Variadic && i == len(e.Args)-1, "VARIADIC ", ""))

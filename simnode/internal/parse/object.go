@@ -117,6 +117,8 @@ func partKind(k pgquery.ObjectType) ast.ObjectKind {
 		return ast.ObjectSearchConfig
 	case pgquery.ObjectType_OBJECT_TSDICTIONARY:
 		return ast.ObjectDictionary
+	case pgquery.ObjectType_OBJECT_COLLATION:
+		return ast.ObjectCollation
 	case pgquery.ObjectType_OBJECT_PUBLICATION:
 		return ast.ObjectPublication
 	case pgquery.ObjectType_OBJECT_CAST:

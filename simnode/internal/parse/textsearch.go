@@ -8,9 +8,17 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 )
 
-// searchCommand translates the commands on text search configurations and dictionaries; nil for
-// any other.
+// searchCommand translates the commands on text search configurations and dictionaries, and
+// CREATE COLLATION; nil for any other.
 func (t *translator) searchCommand(n *pgquery.Node) ast.Node {
+	if s := n.GetDefineStmt(); s.GetKind() == pgquery.ObjectType_OBJECT_COLLATION {
+		out := &ast.CreateCollation{IfNotExists: s.IfNotExists}
+		out.Name.Schema, out.Name.Name = t.qualified(s.Defnames)
+		for _, o := range s.Definition {
+			out.Options = append(out.Options, t.option(o.GetDefElem()))
+		}
+		return out
+	}
 	if kind := objectKind(n.GetDefineStmt().GetKind()); kind == ast.ObjectSearchConfig || kind == ast.ObjectDictionary {
 		return t.textSearch("CREATE", kind, n.GetDefineStmt().Defnames, n.GetDefineStmt().Definition)
 	}

@@ -11,7 +11,7 @@ import (
 // entryClasses are the OIDs of the catalogs of the entries that can have a comment.
 var entryClasses = map[catalog.Class]uint32{
 	catalog.ClassCast: 2605, catalog.ClassStatistics: 3381, catalog.ClassDictionary: 3600, catalog.ClassConfiguration: 3602,
-	catalog.ClassPublication: 6104,
+	catalog.ClassPublication: 6104, catalog.ClassCollation: 3456,
 }
 
 func (s *Source) entries(class catalog.Class) []*catalog.Entry {
@@ -22,6 +22,14 @@ func (s *Source) entries(class catalog.Class) []*catalog.Entry {
 		}
 	}
 	return out
+}
+
+func (s *Source) collations(to *rows) error {
+	for _, e := range s.entries(catalog.ClassCollation) {
+		to.add("oid", e.OID, "collname", e.Name, "collnamespace", s.schema(e.Schema), "collowner", s.owner(e.Owner), "collprovider", "i",
+			"collisdeterministic", catalog.IsOn(e.Options, "deterministic"), "collencoding", int32(-1), "colliculocale", catalog.Option(e.Options, "locale"))
+	}
+	return nil
 }
 
 func (s *Source) publications(to *rows) error {

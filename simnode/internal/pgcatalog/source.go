@@ -54,6 +54,7 @@ var producers = map[string]producer{
 	"pg_publication_rel":   (*Source).published,
 	"pg_statistic_ext":     (*Source).statistics,
 	"pg_shdescription":     (*Source).sharedComments,
+	"pg_collation":         (*Source).collations,
 	"pg_ts_config":         (*Source).searchConfigs,
 	"pg_ts_config_map":     (*Source).mappings,
 	"pg_ts_dict":           (*Source).dictionaries,

@@ -48,6 +48,9 @@ func (p *printer) expr(e Expr) {
 		fmt.Fprintf(p, "row%d.%d", e.Up, e.Rel)
 	case *Call:
 		fmt.Fprintf(p, "call%d:%d", e.Fn.OID, e.T)
+		if e.Fn.OID == 0 { // the analyzer's own functions have only names
+			fmt.Fprintf(p, "%q", e.Fn.Name)
+		}
 	case *Held:
 		fmt.Fprintf(p, "held%d", p.slot(e.Slot))
 	case *Cast:

@@ -10,3 +10,7 @@ begin assert bytes < 'a'; assert plain > 'a'; bytes := bytes || 'É'; assert low
 -- The collation of a variable yields to one that is written, and the default to that of a column.
 do $$ declare c text collate "C" := 'B'; d text collate pg_catalog."default" := 'B';
 begin assert c > 'a' collate "default"; assert d < 'a' collate "C"; assert d < (select max(bytes) from names); end $$
+
+-- A parameter under COLLATE is a text.
+-- arg a
+select $1 collate "C" < 'B', $1 collate "default" < 'B'
