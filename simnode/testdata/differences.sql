@@ -310,6 +310,11 @@ create view changed as select (id, owner, 1) is distinct from (owner, id, id) as
 -- Differs: IS DISTINCT FROM of rows is written back as one OR. PostgreSQL nests one for each field.
 select pg_get_viewdef('changed')
 
+create table twins (k int unique) partition by list (k); create table twins1 partition of twins (primary key (k)) default
+
+-- Differs: a new partition's own key serves as its part of an equal key of the parent, as with ATTACH.
+select count(*) from pg_index where indrelid = 'twins1'::regclass
+
 create view tagged as select unnest(array[1, 2]) as tag group by 1
 
 -- Differs: a set-returning function in GROUP BY is written back as a relation of FROM.
