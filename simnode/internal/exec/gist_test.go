@@ -88,23 +88,11 @@ net <<= '10.0.0.0/8'`
 func TestSearchesInGiST(t *testing.T) {
 	c := newEngine(t).client()
 	c.must(t, places)
-	for condition := range strings.Lines(rarePlaces) {
-		sql := "select id from places where " + condition
-		_, _, err := c.metered(t, sql, 600)
-		assert.NoError(t, err, "%s\n%s", sql, c.explain(t, sql))
-	}
-	both := func(sql string) string { return sql + ";" + strings.ReplaceAll(sql, "places", "plain") }
-	for _, change := range []string{
-		"begin;" + both(`update places set n = '[505,600)', name = name || ' ceea167', p = 'top.a1.x' where id in (8, 20); delete from places where id = 50`),
-		"commit;" + both("update places set id = id + 5000 where id = 7"),
-	} {
-		c.must(t, change)
-		c.e.store.Collect()
-		for condition := range strings.Lines(rarePlaces + "\n" + commonPlaces) {
-			want := c.must(t, "select id from plain where "+condition)
-			assert.Equal(t, sorted(want), sorted(c.must(t, "select id from places where "+condition)), condition)
-		}
-	}
+	s := searches{table: "places", rare: rarePlaces, common: commonPlaces, work: 600}
+	s.check(t, c,
+		"begin;"+s.both(`update places set n = '[505,600)', name = name || ' ceea167', p = 'top.a1.x' where id in (8, 20); delete from places where id = 50`),
+		"commit;"+s.both("update places set id = id + 5000 where id = 7"),
+	)
 }
 
 // Few rows, so that each search is carried out by the index.

@@ -42,26 +42,44 @@ tags = '{null}'
 tags <@ '{all,t7}'
 at > 0 and to_tsvector('english', body) @@ 'word7x | !word8x'`
 
-// Each condition must find the same rows as in a copy of the table without indexes.
+// searches are conditions on a table with indexes, of which plain is a copy without any.
+type searches struct {
+	table        string
+	rare, common string // one condition in each line
+	work         int    // that a rare one may take
+}
+
+// both makes a change of the table one of its copy too.
+func (s searches) both(sql string) string {
+	return sql + ";" + strings.ReplaceAll(sql, s.table, "plain")
+}
+
+// check bounds the work of the rare conditions. After each change, all must find the same rows in
+// both tables.
+func (s searches) check(t *testing.T, c *client, changes ...string) {
+	query := "select id from " + s.table + " where "
+	for condition := range strings.Lines(s.rare) {
+		sql := query + condition
+		_, _, err := c.metered(t, sql, s.work)
+		assert.NoError(t, err, "%s\n%s", sql, c.explain(t, sql))
+	}
+	for _, change := range changes {
+		c.must(t, change)
+		c.e.store.Collect()
+		for condition := range strings.Lines(s.rare + "\n" + s.common) {
+			want := c.must(t, "select id from plain where "+condition)
+			assert.Equal(t, sorted(want), sorted(c.must(t, query+condition)), condition)
+		}
+	}
+}
+
 func TestSearchesInGIN(t *testing.T) {
 	c := newEngine(t).client()
 	c.must(t, documents)
-	for condition := range strings.Lines(rareTerms) {
-		sql := "select id from docs where " + condition
-		_, _, err := c.metered(t, sql, 300)
-		assert.NoError(t, err, "%s\n%s", sql, c.explain(t, sql))
-	}
-	both := func(sql string) string { return sql + ";" + strings.ReplaceAll(sql, "docs", "plain") }
-	for _, change := range []string{
-		"begin;" + both(`update docs set tags = tags || '{t7}', j = j - 'k8' || '{"n": 7}' where id in (8, 20); delete from docs where id = 9`),
+	s := searches{table: "docs", rare: rareTerms, common: commonTerms, work: 300}
+	s.check(t, c,
+		"begin;"+s.both(`update docs set tags = tags || '{t7}', j = j - 'k8' || '{"n": 7}' where id in (8, 20); delete from docs where id = 9`),
 		`do $$ begin update docs set tags = tags || '{t8}', j = j || '{"x": 1}' where id < 30; raise 'undo'; exception when others then null; end $$`,
-		"commit;" + both("update docs set id = id + 5000 where id = 7"),
-	} {
-		c.must(t, change)
-		c.e.store.Collect()
-		for condition := range strings.Lines(rareTerms + "\n" + commonTerms) {
-			want := c.must(t, "select id from plain where "+condition)
-			assert.Equal(t, sorted(want), sorted(c.must(t, "select id from docs where "+condition)), condition)
-		}
-	}
+		"commit;"+s.both("update docs set id = id + 5000 where id = 7"),
+	)
 }
