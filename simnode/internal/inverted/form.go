@@ -31,7 +31,7 @@ func formOf(ix *catalog.Index, position int, t types.OID) form {
 	switch {
 	case ix.Sorted():
 		return nil
-	case isText(t) && position < len(ix.Classes) && strings.HasSuffix(ix.Classes[position], "_trgm_ops"):
+	case types.IsString(t) && position < len(ix.Classes) && strings.HasSuffix(ix.Classes[position], "_trgm_ops"):
 		return texts{}
 	case t == types.JSONB:
 		return documents{}

@@ -31,7 +31,7 @@ func (texts) terms(k key, to []string, d types.Datum) []string {
 }
 
 func (texts) serves(op string, _, value types.OID) bool {
-	return isText(value) && (measures[op] != nil || op == "=" || op == "~~" || op == "~~*" || op == "~" || op == "~*")
+	return types.IsString(value) && (measures[op] != nil || op == "=" || op == "~~" || op == "~~*" || op == "~" || op == "~*")
 }
 
 func (texts) search(k key, op string, value types.Datum, s Settings) Search {

@@ -48,16 +48,12 @@ func (f arrays) search(k key, op string, value types.Datum, _ Settings) Search {
 // equality.
 type scalars struct{}
 
-func isText(t types.OID) bool { return t == types.Text || t == types.Varchar }
-
-func isInteger(t types.OID) bool { return t == types.Int2 || t == types.Int4 || t == types.Int8 }
-
 func isScalar(t types.OID) bool {
 	switch t {
 	case types.Bool, types.UUID, types.Numeric, types.DateOID, types.TimestampOID, types.Timestamptz:
 		return true
 	}
-	return isText(t) || isInteger(t)
+	return types.IsString(t) || types.IsInteger(t)
 }
 
 func (scalars) terms(k key, to []string, d types.Datum) []string {
@@ -71,7 +67,7 @@ func (scalars) terms(k key, to []string, d types.Datum) []string {
 }
 
 func (scalars) serves(op string, key, value types.OID) bool {
-	return op == "=" && (key == value || isText(key) && isText(value) || isInteger(key) && isInteger(value))
+	return op == "=" && (key == value || types.IsString(key) && types.IsString(value) || types.IsInteger(key) && types.IsInteger(value))
 }
 
 func (f scalars) search(k key, _ string, value types.Datum, _ Settings) Search {

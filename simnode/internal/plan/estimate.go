@@ -83,7 +83,7 @@ func (c condition) test() func(types.Datum) bool {
 	if values == nil || len(values) > most {
 		return nil
 	}
-	if isString(of) && (c.bytes || c.op == "=") {
+	if types.IsString(of) && (c.bytes || c.op == "=") {
 		of = types.Name
 	}
 	return func(d types.Datum) bool {

@@ -33,7 +33,7 @@ func likePrefix(pattern string) string {
 
 // textPrefix gives the condition that follows from a match of a key with a pattern.
 func (t *table) textPrefix(key, pattern tree.Expr, op string) []condition {
-	if !isString(key.Type()) || !isString(pattern.Type()) || !t.fixed(pattern) {
+	if !types.IsString(key.Type()) || !types.IsString(pattern.Type()) || !t.fixed(pattern) {
 		return nil
 	}
 	d, _ := constant(pattern)

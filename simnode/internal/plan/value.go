@@ -23,12 +23,8 @@ func changes(e tree.Expr) bool {
 // sameOrder reports whether values of the two types compare as if they were of
 // one type: the integers among themselves, and the strings.
 func sameOrder(a, b types.OID) bool {
-	return a == b || isInteger(a) && isInteger(b) || isString(a) && isString(b)
+	return a == b || types.IsInteger(a) && types.IsInteger(b) || types.IsString(a) && types.IsString(b)
 }
-
-func isInteger(t types.OID) bool { return t == types.Int2 || t == types.Int4 || t == types.Int8 }
-
-func isString(t types.OID) bool { return t == types.Text || t == types.Varchar }
 
 // SameKey reports whether equal values of two types have equal keys in a hash table.
 func SameKey(a, b types.OID) bool { return sameOrder(a, b) }

@@ -247,3 +247,9 @@ func FormatType(oid OID, typmod int32) string {
 	}
 	return info.SQLName
 }
+
+// IsInteger reports whether a type is smallint, integer or bigint.
+func IsInteger(t OID) bool { return t == Int2 || t == Int4 || t == Int8 }
+
+// IsString reports whether a type is text or varchar, whose values compare alike.
+func IsString(t OID) bool { return t == Text || t == Varchar }
