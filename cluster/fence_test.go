@@ -4,17 +4,18 @@ import (
 	"context"
 	"net"
 	"testing"
-	"testing/synctest"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // TestFenceCheckCutShort ends a probe's context in the middle of the fence's
 // examination: that says nothing about the fence, so it mustn't turn away
 // operations as a wrong fence table does.
 func TestFenceCheckCutShort(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		c := openVirtual(t, "postgres://u@a:1/db?sslmode=disable&commit_fence=table&fence_table=a.b&engine=postgres", refuse)
 		defer c.Close()
 		config, err := pgconn.ParseConfig("postgres://u@a:1/db?sslmode=disable")

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -17,6 +16,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -100,7 +100,7 @@ func TestServerInDoubt(t *testing.T) {
 	t.Parallel()
 	for _, w := range doubtWrites {
 		t.Run(w.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 200 * time.Microsecond})
 				db, counts := openDoubted(t, sim, 1, 1)
 				defer func() { require.NoError(t, db.Close()) }()
@@ -127,7 +127,7 @@ func TestServerInDoubtGivenUp(t *testing.T) {
 	t.Parallel()
 	for _, w := range doubtWrites {
 		t.Run(w.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 200 * time.Microsecond})
 				db, counts := openDoubted(t, sim, 1, 1)
 				defer func() { require.NoError(t, db.Close()) }()
@@ -170,7 +170,7 @@ func TestFencedCounterInDoubt(t *testing.T) {
 	var retried, committed int64
 	for _, seed := range drivertest.BankSeeds() {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Seed: seed, Latency: 200 * time.Microsecond, Jitter: 100 * time.Microsecond})
 				const counters, workers, rounds = 4, 6, 100
 				db, counts := openDoubted(t, sim, seed, counters)

@@ -9,7 +9,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -18,6 +17,7 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
@@ -240,7 +240,7 @@ func TestPurgeUnderLoad(t *testing.T) {
 func TestPurgeUnderLoadOnSimulator(t *testing.T) {
 	longtest.SkipUnlessRace(t)
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 200 * time.Microsecond})
 		// database/sql closes a statement under the mutex of a handle that somebody
 		// else is using then, and waiting for a mutex stops virtual time.

@@ -5,13 +5,13 @@ import (
 	"database/sql"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -113,7 +113,7 @@ func TestFenceInReadOnlyTransactions(t *testing.T) {
 // simulator, which has its own SHOW.
 func TestFenceInReadOnlyTransactionOnSimulator(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 		db := openFenced(t, sim, true, 1, cluster.EventListener{})
 		defer func() { require.NoError(t, db.Close()) }()

@@ -6,13 +6,13 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -22,7 +22,7 @@ func TestFenceByIDWhenOriginFails(t *testing.T) {
 	t.Parallel()
 	for name, fault := range map[string]func(*simnode.Node) simnode.Undo{"kill": (*simnode.Node).Kill, "freeze": (*simnode.Node).Freeze} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { failOrigins(t, fault) })
+			virtualtime.Test(t, func(t *testing.T) { failOrigins(t, fault) })
 		})
 	}
 }

@@ -5,13 +5,13 @@ import (
 	"database/sql"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // TestForgottenCommit: after a pause COMMIT isn't sent on a connection that was forgotten,
@@ -25,7 +25,7 @@ func TestForgottenCommit(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				db := openForgetful(t, syscall.ECONNRESET)
 				defer func() { require.NoError(t, db.Close()) }()
 				_, err := db.Exec("create table pauses (id int primary key)")
@@ -48,7 +48,7 @@ func TestForgottenCommit(t *testing.T) {
 // TestOverContextAfterPause: a statement whose context is over leaves the session alone,
 // however long that was idle.
 func TestOverContextAfterPause(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		db := openForgetful(t, nil)
 		defer func() { require.NoError(t, db.Close()) }()
 		_, err := db.Exec("create table pauses (id int primary key)")
@@ -70,7 +70,7 @@ func TestOverContextAfterPause(t *testing.T) {
 
 // TestForgottenRunTx: a transaction whose connection was forgotten before COMMIT runs again.
 func TestForgottenRunTx(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		db := openForgetful(t, syscall.ECONNRESET)
 		defer func() { require.NoError(t, db.Close()) }()
 		_, err := db.Exec("create table pauses (id int primary key)")

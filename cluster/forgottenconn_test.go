@@ -9,7 +9,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -19,6 +18,7 @@ import (
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -101,7 +101,7 @@ func TestForgottenConnections(t *testing.T) {
 		"all are reset": {syscall.ECONNRESET, 2}, "all are closed": {io.EOF, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				db := openForgetful(t, c.how, "max_conns_per_node="+strconv.Itoa(c.conns))
 				defer func() { require.NoError(t, db.Close()) }()
 				_, err := db.ExecContext(t.Context(), "create table pauses (id int primary key)")
@@ -150,7 +150,7 @@ func TestForgottenConnections(t *testing.T) {
 // state goes on with another connection.
 func TestForgottenSession(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		db := openForgetful(t, syscall.ECONNRESET)
 		defer func() { require.NoError(t, db.Close()) }()
 		_, err := db.ExecContext(t.Context(), "create table pauses (id int primary key)")

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -22,6 +21,7 @@ import (
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -35,7 +35,7 @@ type readBed struct {
 }
 
 func onReadBed(t *testing.T, params string, edit func(*pgx.ConnConfig), test func(b readBed)) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Seed: 1, Mode: simnode.Eventual})
 		for _, n := range sim.Nodes() {
 			_, err := sim.SetLatency(simnode.AtClients(), simnode.AtNode(n.Number()), 500*time.Microsecond, 0)

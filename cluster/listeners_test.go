@@ -14,13 +14,14 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
 // TestListenAfterOpen adds and removes listeners and a logger of an open *sql.DB.
 func TestListenAfterOpen(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 100 * time.Microsecond})
 		db := drivertest.OpenSim(t, sim, true)
 		defer func() { require.NoError(t, db.Close()) }()
@@ -68,7 +69,7 @@ func TestListenAfterOpen(t *testing.T) {
 // over the nodes; each function's is logged once, and other listeners are told.
 func TestListenersMayPanic(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 100 * time.Microsecond})
 		db := drivertest.OpenSim(t, sim, true)
 		defer func() { require.NoError(t, db.Close()) }()

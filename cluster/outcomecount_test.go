@@ -9,7 +9,6 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -18,6 +17,7 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -54,7 +54,7 @@ func TestOutcomesAddUp(t *testing.T) {
 	t.Parallel()
 	for name, params := range map[string][]string{"no fence": nil, "fence": {"commit_fence=table"}} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				t.Logf("replay: go test ./cluster -run TestOutcomesAddUp -outcomes.seed %d", *outcomeSeed)
 				sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Seed: *outcomeSeed, Latency: 200 * time.Microsecond})
 				if params != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -33,7 +34,7 @@ const (
 )
 
 func onRig(t *testing.T, keys string, test func(*testing.T, *rig)) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim, err := simnode.Start(t.Context(), simnode.Config{InMemory: true, Latency: 100 * time.Microsecond})
 		require.NoError(t, err)
 		t.Cleanup(func() { require.NoError(t, sim.Close()) })

@@ -2,19 +2,19 @@ package cluster_test
 
 import (
 	"testing"
-	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
 // TestAbsentOnSimulator holds what becomes of features that the simulator lacks:
 // each is a definite abort with 0A000 that isn't retried, outside a transaction and
 // inside.
-func TestAbsentOnSimulator(t *testing.T) { synctest.Test(t, absentOnSimulator) }
+func TestAbsentOnSimulator(t *testing.T) { virtualtime.Test(t, absentOnSimulator) }
 
 func absentOnSimulator(t *testing.T) {
 	sim := drivertest.StartSim(t, simnode.Config{InMemory: true})

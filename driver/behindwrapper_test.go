@@ -7,7 +7,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -16,6 +15,7 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -23,7 +23,7 @@ import (
 // forward, on one simulated node in virtual time.
 func behindWrappers(t *testing.T, test func(t *testing.T, f forwards, open func(params ...string) *sql.DB)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true, Latency: 100 * time.Microsecond})
 		for f := range forwardsStmt {
 			f |= forwardsStmt | forwardsClose
@@ -118,7 +118,7 @@ func TestHandlesRecoverBehindWrappers(t *testing.T) {
 	t.Parallel()
 	for _, f := range []forwards{forwardsAll, forwardsAll &^ forwardsValid, forwardsAll &^ forwardsReset, forwardsAll &^ (forwardsReset | forwardsValid)} {
 		t.Run(f.String(), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true, Latency: 100 * time.Microsecond})
 				cfg, err := driver.ParseConfig(sim.DSN())
 				require.NoError(t, err)

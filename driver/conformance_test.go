@@ -4,7 +4,6 @@ import (
 	"database/sql"
 	sqldriver "database/sql/driver"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -12,6 +11,7 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest"
 )
@@ -60,7 +60,7 @@ func TestConformanceOnSimulator(t *testing.T) {
 			Name: "simnode", Capabilities: can,
 			Open: func(t *testing.T) *sql.DB { return drivertest.OpenSim(t, sim, true) },
 			Around: func(t *testing.T, run func(t *testing.T)) {
-				synctest.Test(t, func(t *testing.T) {
+				virtualtime.Test(t, func(t *testing.T) {
 					sim = drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 100 * time.Microsecond})
 					for _, n := range sim.Nodes() { // no time would pass for who reads in a loop
 						_, err := sim.SetLatency(simnode.AtClients(), simnode.AtNode(n.Number()), 50*time.Microsecond, 50*time.Microsecond)

@@ -12,7 +12,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -20,6 +19,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -278,7 +278,7 @@ func (p *provoking) conflict(ctx context.Context, tx *sql.Tx) error {
 // an error, GORM for example. A log still shows the text.
 func TestCodeInJSON(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		p := newProvoking(t)
 		defer func() { require.NoError(t, p.db.Close()) }()
 		err := p.exec(t.Context(), "insert into t values (1, 1)")
@@ -306,7 +306,7 @@ var varying = regexp.MustCompile(`\d+(\.\d+)?(µs|ms|s)\b`)
 func TestErrorTexts(t *testing.T) {
 	var got strings.Builder
 	for _, c := range provoked {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			p := newProvoking(t)
 			defer func() { require.NoError(t, p.db.Close()) }()
 			err := c.make(t.Context(), p)

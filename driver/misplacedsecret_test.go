@@ -10,12 +10,12 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"testing/synctest"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // TestNoSecretInLaterErrors opens names with a marked password, as it should be written
@@ -53,7 +53,7 @@ func TestNoSecretInLaterErrors(t *testing.T) {
 			continue
 		}
 		accepted++
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			var log bytes.Buffer
 			cfg.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 			cfg.DialFunc = func(_ context.Context, network, address string) (net.Conn, error) {

@@ -4,10 +4,11 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
+
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // logIn notes a successful login that takes so long.
@@ -20,7 +21,7 @@ func logIn(p *Pulse, takes time.Duration) {
 // TestFrozenAfterSlowLogin: a login that waited for a cold start, a password or the end of
 // an outage doesn't delay the cut when the node freezes later.
 func TestFrozenAfterSlowLogin(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r, doors := newDoorRig(t, 3)
 		defer r.monitor.Close()
 		logIn(r.pulses[1], 5*time.Second)
@@ -35,7 +36,7 @@ func TestFrozenAfterSlowLogin(t *testing.T) {
 // TestFrozenAfterUnevenRoundTrips: on a busy machine, too, liveness checks don't delay the cut.
 func TestFrozenAfterUnevenRoundTrips(t *testing.T) {
 	cutAfter := func(checked bool) (took time.Duration) {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			var d door
 			r := newRigWith(t, 3, func(p *Pulse) {
 				if checked {
@@ -62,7 +63,7 @@ func TestFrozenAfterUnevenRoundTrips(t *testing.T) {
 // TestFrozenDuringCheck: a node sends its last byte while a check is under way that will
 // never end.
 func TestFrozenDuringCheck(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r, doors := newDoorRig(t, 3)
 		defer r.monitor.Close()
 		doors[1].shut.Store(true)
@@ -77,7 +78,7 @@ func TestFrozenDuringCheck(t *testing.T) {
 // TestBusyBehindSlowConnections: a busy node to which every connection takes long isn't cut.
 func TestBusyBehindSlowConnections(t *testing.T) {
 	for _, calm := range []time.Duration{0, time.Second, time.Minute} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			var checks atomic.Int64
 			r := newRigWith(t, 3, func(p *Pulse) {
 				p.CheckBy(func(ctx context.Context) error {
@@ -103,7 +104,7 @@ func TestBusyBehindSlowConnections(t *testing.T) {
 
 // TestLoginAcrossOutage: a login that waited for the end of an outage isn't the usual one.
 func TestLoginAcrossOutage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		p := NewPulse()
 		logIn(p, 5*ms)
 		logIn(p, 8*time.Second)
@@ -114,7 +115,7 @@ func TestLoginAcrossOutage(t *testing.T) {
 // TestLoginHeldByClient: the time that a login waited for the client itself says nothing
 // about the way to the node.
 func TestLoginHeldByClient(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		until := time.Now().Add(time.Second)
 		w := newWatched(0, Node{Held: func() time.Time { return until }}.withDefaults())
 		logIn(w.node.Pulse, time.Second+5*ms)

@@ -10,12 +10,14 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // TestHeldUp holds a node's probe up on the client's side for longer than any
 // silence may last, and then freezes the node: only the second counts.
 func TestHeldUp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		const hold = 5 * time.Second
 		began := time.Now()
 		var frozen atomic.Bool
@@ -94,7 +96,7 @@ func TestLostProbeIsGivenUp(t *testing.T) {
 func TestAliveWithinMicroseconds(t *testing.T) {
 	for _, kind := range []Kind{EventRefused, EventReset} {
 		t.Run(fmt.Sprint(kind), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				r := newRig(t, 3)
 				defer r.monitor.Close()
 				socket := r.pulses[1].Beat()

@@ -11,6 +11,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // TestJudgeLiveness: what a silence means once the node was asked whether it lives.
@@ -98,7 +100,7 @@ func newDoorRig(t *testing.T, n int) (*rig, []*door) {
 // in doubt and never cut; once it freezes it is cut within a second.
 func TestQueuedProbes(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			r, doors := newDoorRig(t, nodes)
 			defer r.monitor.Close()
 			require.Zero(t, doors[0].checks.Load(), "nothing is checked that answers")
@@ -128,7 +130,7 @@ func TestQueuedProbes(t *testing.T) {
 // can't be checked.
 func TestFrozenNodeWithACheck(t *testing.T) {
 	for phase := range 10 {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			r, doors := newDoorRig(t, 3)
 			defer r.monitor.Close()
 			time.Sleep(time.Duration(phase) * 25 * ms)
@@ -144,7 +146,7 @@ func TestFrozenNodeWithACheck(t *testing.T) {
 
 // TestFailingChecks: a check that fails at once is made again, and proves nothing.
 func TestFailingChecks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		var asked atomic.Int64
 		r := newRigWith(t, 2, func(p *Pulse) {
 			p.CheckBy(func(context.Context) error {
@@ -162,7 +164,7 @@ func TestFailingChecks(t *testing.T) {
 // TestSlowLogin: a node isn't cut for a login that takes long, is known to be silent
 // meanwhile, and is up with its first answer.
 func TestSlowLogin(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		p := NewPulse()
 		var cuts atomic.Int64
 		logged := false

@@ -9,10 +9,12 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 func TestAddedNodeIsWatched(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := newRig(t, 2)
 		defer r.monitor.Close()
 		late := newFakeNode()
@@ -34,7 +36,7 @@ func TestAddedNodeIsWatched(t *testing.T) {
 }
 
 func TestRemovedNodeIsLeftAlone(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := newRig(t, 3)
 		defer r.monitor.Close()
 		r.nodes[1].set(frozen, 0)
@@ -60,7 +62,7 @@ func TestRemovedNodeIsLeftAlone(t *testing.T) {
 
 // TestRemovedNodesDontCount: a majority is one of those that are left.
 func TestRemovedNodesDontCount(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := newRig(t, 5)
 		defer r.monitor.Close()
 		r.monitor.Remove(3)
@@ -77,7 +79,7 @@ func TestRemovedNodesDontCount(t *testing.T) {
 }
 
 func TestAddNeedsARunningMonitor(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		m := NewMonitor(Config{})
 		require.ErrorIs(t, m.Add(0, newFakeNode().watch("early", nil)), ErrNotRunning)
 		m.Remove(0)
@@ -97,7 +99,7 @@ func TestAddNeedsARunningMonitor(t *testing.T) {
 // TestRemoveWaitsDuringClose: Remove returns when no probe is under way any more, also
 // when Close ends it.
 func TestRemoveWaitsDuringClose(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
 		var probing atomic.Bool
 		m := NewMonitor(Config{Nodes: []Node{{Name: "a", Probe: func(context.Context) error {

@@ -15,6 +15,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
+
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -185,7 +187,7 @@ func TestFrozenNodeIsCutWithin700ms(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 50 {
 		phase := time.Duration(rng.Int64N(int64(300 * time.Millisecond)))
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			r := newRig(t, 3)
 			defer r.monitor.Close()
 			time.Sleep(phase)
@@ -208,7 +210,7 @@ func TestFrozenNodeIsCutWithin700ms(t *testing.T) {
 
 func TestKilledNodeIsDownAtOnce(t *testing.T) {
 	t.Run("two refused dials", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			r := newRig(t, 3)
 			defer r.monitor.Close()
 			r.nodes[0].set(killed, 0)
@@ -218,7 +220,7 @@ func TestKilledNodeIsDownAtOnce(t *testing.T) {
 		})
 	})
 	t.Run("one refused dial, confirmed by the prober", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			r := newRig(t, 3)
 			defer r.monitor.Close()
 			r.nodes[0].set(killed, 0)
@@ -229,7 +231,7 @@ func TestKilledNodeIsDownAtOnce(t *testing.T) {
 		})
 	})
 	t.Run("a broken connection, then refused", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			r := newRig(t, 3)
 			defer r.monitor.Close()
 			r.pulses[0].Touch() // it was alive until now
@@ -241,7 +243,7 @@ func TestKilledNodeIsDownAtOnce(t *testing.T) {
 		})
 	})
 	t.Run("unseen by the data path", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			r := newRig(t, 3)
 			defer r.monitor.Close()
 			r.nodes[0].set(killed, 0)
@@ -251,7 +253,7 @@ func TestKilledNodeIsDownAtOnce(t *testing.T) {
 }
 
 func TestSlowNodeIsNeverDown(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := newRig(t, 3)
 		defer r.monitor.Close()
 		r.nodes[2].set(healthy, 200*time.Millisecond)
@@ -273,7 +275,7 @@ func TestSlowNodeIsNeverDown(t *testing.T) {
 }
 
 func TestBusyNodeIsAliveThoughItsProbeHangs(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := newRig(t, 3)
 		defer r.monitor.Close()
 		r.nodes[1].set(frozen, 0)
@@ -288,7 +290,7 @@ func TestBusyNodeIsAliveThoughItsProbeHangs(t *testing.T) {
 }
 
 func TestSecondFrozenNodeWaitsForTheCeiling(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := newRig(t, 3)
 		defer r.monitor.Close()
 		r.nodes[0].set(frozen, 0)
@@ -304,7 +306,7 @@ func TestSecondFrozenNodeWaitsForTheCeiling(t *testing.T) {
 // TestLateProbeCountsBeforeItIsAnswered: what is picked among doubtful nodes
 // shouldn't wait for the verdict.
 func TestLateProbeCountsBeforeItIsAnswered(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := newRig(t, 3)
 		defer r.monitor.Close()
 		r.nodes[0].set(frozen, 0)
@@ -320,7 +322,7 @@ func TestLateProbeCountsBeforeItIsAnswered(t *testing.T) {
 }
 
 func TestOneNodeClusterUsesTheCeiling(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := newRig(t, 1)
 		defer r.monitor.Close()
 		r.nodes[0].set(frozen, 0)
@@ -331,7 +333,7 @@ func TestOneNodeClusterUsesTheCeiling(t *testing.T) {
 }
 
 func TestTwoNodeClusterCutsOne(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := newRig(t, 2)
 		defer r.monitor.Close()
 		r.nodes[0].set(frozen, 0)
@@ -340,7 +342,7 @@ func TestTwoNodeClusterCutsOne(t *testing.T) {
 }
 
 func TestEverybodySilentBlamesNobodyBeforeTheCeiling(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := newRig(t, 3)
 		defer r.monitor.Close()
 		for _, n := range r.nodes {
@@ -361,7 +363,7 @@ func TestEverybodySilentBlamesNobodyBeforeTheCeiling(t *testing.T) {
 }
 
 func TestAllDownAndBackWithinASecond(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := newRig(t, 3)
 		defer r.monitor.Close()
 		for range 3 { // falls in quick succession don't keep the last hope out
@@ -379,7 +381,7 @@ func TestAllDownAndBackWithinASecond(t *testing.T) {
 }
 
 func TestFlappingNodeSettlesAtDown(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := newRig(t, 3)
 		defer r.monitor.Close()
 		served := make([]time.Duration, 0, 40)
@@ -406,7 +408,7 @@ func TestFlappingNodeSettlesAtDown(t *testing.T) {
 }
 
 func TestNotReadyNodeLeavesWithoutACut(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := newRig(t, 3)
 		defer r.monitor.Close()
 		r.nodes[1].set(notReady, 0)
@@ -435,7 +437,7 @@ func TestDownNodeThatFallsSilentIsCut(t *testing.T) {
 		"killed": {killed, 1200 * time.Millisecond, ReasonRefused},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				r := newRig(t, 3)
 				defer r.monitor.Close()
 				r.nodes[1].set(notReady, 0)
@@ -462,7 +464,7 @@ func TestDownNodeThatFallsSilentIsCut(t *testing.T) {
 // measure of a healthy one.
 func TestSecondFreezeIsFoundAsSoon(t *testing.T) {
 	for _, gap := range []time.Duration{0, 100 * time.Millisecond, time.Second, 4 * time.Second} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			r := newRig(t, 3)
 			defer r.monitor.Close()
 			for range 3 {
@@ -478,7 +480,7 @@ func TestSecondFreezeIsFoundAsSoon(t *testing.T) {
 }
 
 func TestNeededNodeReturnsEarly(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := newRig(t, 3)
 		defer r.monitor.Close()
 		for range 4 {
@@ -498,7 +500,7 @@ func TestNeededNodeReturnsEarly(t *testing.T) {
 }
 
 func TestOneTerminatedSessionIsNoDrain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := newRig(t, 3)
 		defer r.monitor.Close()
 		r.monitor.Observe(1, EventDrain, time.Now())
@@ -513,7 +515,7 @@ func TestOneTerminatedSessionIsNoDrain(t *testing.T) {
 // Two sessions were terminated by hand: the node is left alone for half a
 // second, and back then.
 func TestDrainingNodeThatAnswersOnIsBack(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := newRig(t, 3)
 		defer r.monitor.Close()
 		r.monitor.Observe(1, EventDrain, time.Now())
@@ -525,7 +527,7 @@ func TestDrainingNodeThatAnswersOnIsBack(t *testing.T) {
 }
 
 func TestDrainingNodeThatGoesIsDown(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := newRig(t, 3)
 		defer r.monitor.Close()
 		r.monitor.Observe(1, EventDrain, time.Now())
@@ -537,7 +539,7 @@ func TestDrainingNodeThatGoesIsDown(t *testing.T) {
 }
 
 func TestOpenBreakerSuspectsAndRecovers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		f, b := newFakeNode(), NewBreaker("a")
 		m := NewMonitor(Config{Nodes: []Node{{Name: "a", Probe: f.probe, Breaker: b}}})
 		m.Start()
@@ -560,7 +562,7 @@ func TestOpenBreakerSuspectsAndRecovers(t *testing.T) {
 }
 
 func TestCloseEndsAHangingProbe(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := newRig(t, 3)
 		r.nodes[0].set(frozen, 0)
 		time.Sleep(300 * time.Millisecond)
@@ -650,7 +652,7 @@ func TestKindOf(t *testing.T) {
 }
 
 func TestUsersErrorsAreNoProbes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := newRig(t, 3)
 		defer r.monitor.Close()
 		for range 10 {
@@ -688,7 +690,7 @@ func (f *fakeNode) probes() int {
 // TestProbeEndsItsGoroutine: a probe that doesn't return, as that of a test whose hook
 // has called FailNow, has failed, and the next one is asked as ever.
 func TestProbeEndsItsGoroutine(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		var quits atomic.Bool
 		m := NewMonitor(Config{Seed: 1, Nodes: []Node{{Name: "a", Probe: func(context.Context) error {
 			if quits.Load() {

@@ -8,6 +8,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 func taught(samples ...time.Duration) Detector {
@@ -109,7 +111,7 @@ func TestWeight(t *testing.T) {
 }
 
 func TestPulse(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		p := NewPulse()
 		assert.True(t, p.Last().IsZero())
 		p.Touch() // also at the very moment of its creation
@@ -173,7 +175,7 @@ func TestBreaker(t *testing.T) {
 		assert.Equal(t, BreakerOpen, b.State())
 	})
 	t.Run("half-open is bounded", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			b := NewBreaker("n")
 			report(t, b, BreakerFailure, breakerConsecutive)
 			time.Sleep(breakerOpenFor + ms)
@@ -197,7 +199,7 @@ func TestBreaker(t *testing.T) {
 		})
 	})
 	t.Run("slow trials are no failures", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			b := NewBreaker("n")
 			report(t, b, BreakerFailure, breakerConsecutive)
 			time.Sleep(breakerOpenFor + ms)

@@ -10,11 +10,12 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
 func TestAdvisoryLocksAreTheClusters(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim, a, b, c := trio(t, simnode.Config{InMemory: true})
 		free := func(conn *pgx.Conn, want string) {
 			t.Helper()
@@ -62,7 +63,7 @@ func TestAdvisoryLocksAreTheClusters(t *testing.T) {
 }
 
 func TestAdvisoryLockWaits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim, a, b, _ := trio(t, simnode.Config{InMemory: true})
 		exec(t, a, "create table steps(n int)")
 		// The one who gets the lock sees what the others did under it.

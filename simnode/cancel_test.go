@@ -2,19 +2,19 @@ package simnode_test
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
 // Each statement cancels itself, and would then end in another way.
 func TestCancelInsideAFunction(t *testing.T) {
 	const cancel = "left(pg_cancel_backend(pg_backend_pid())::text, 0)"
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		conn := connect(t, start(t, simnode.Config{InMemory: true}), 1)
 		for _, sql := range []string{
 			"select 1 / (" + cancel + " || repeat('a', 2000) like '%' || repeat('a', 200) || 'b')::int",
@@ -33,7 +33,7 @@ func TestCancelInsideAFunction(t *testing.T) {
 
 // The check of a parameter runs between two statements, when the context of the first has ended.
 func TestDomainParameterCallsAFunction(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		conn := connect(t, start(t, simnode.Config{InMemory: true}), 1)
 		exec(t, conn, `create function f(int) returns bool language plpgsql as
 			$$ begin for i in 1..100 loop execute 'select 1'; end loop; return true; end $$;
@@ -49,7 +49,7 @@ func TestDomainParameterCallsAFunction(t *testing.T) {
 }
 
 func TestTimeoutInTheCheckOfAParameter(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		conn := connect(t, start(t, simnode.Config{InMemory: true}), 1)
 		exec(t, conn, "create domain d as int check (pg_sleep(value) is not null); set statement_timeout = '1s'")
 		began := time.Now()

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -37,7 +38,7 @@ func uuidOf(n int) (id [16]byte) {
 }
 
 func TestDecisionsInEveryExecMode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim := start(t, simnode.Config{InMemory: true})
 		exec(t, connect(t, sim, 1), decisions)
 		n := 0

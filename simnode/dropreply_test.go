@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -110,7 +111,7 @@ func TestDropCommitReplyOverTCP(t *testing.T) {
 }
 
 func TestDropCommitReplyInVirtualTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		dropReplies(t, start(t, simnode.Config{InMemory: true, Latency: time.Millisecond}))
 	})
 }

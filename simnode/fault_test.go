@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -21,7 +22,7 @@ import (
 func virtual(t *testing.T, cfg simnode.Config, run func(t *testing.T, sim *simnode.Sim)) {
 	t.Helper()
 	cfg.InMemory = true
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim := start(t, cfg)
 		conn := connect(t, sim, 1)
 		exec(t, conn, "create table t(id int primary key, n int)")
@@ -546,7 +547,7 @@ func atoi(t *testing.T, s string) int {
 }
 
 func TestLossLeavesLatency(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim := start(t, simnode.Config{InMemory: true})
 		conn := connect(t, sim, 1)
 		_, err := sim.SetLatency(simnode.AtClients(), simnode.AtNode(1), time.Second, 0)

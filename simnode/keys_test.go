@@ -8,7 +8,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -16,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -140,7 +140,7 @@ func TestKeysAcrossNodes(t *testing.T) {
 	longtest.SkipUnlessRace(t)
 	for seed := uint64(1); seed <= 3; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { keysAcrossNodes(t, seed) })
+			virtualtime.Test(t, func(t *testing.T) { keysAcrossNodes(t, seed) })
 		})
 	}
 }

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -63,7 +63,7 @@ func TestKillGap(t *testing.T) {
 	longtest.SkipUnlessRace(t)
 	for seed := uint64(1); seed <= 5; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { killGap(t, seed) })
+			virtualtime.Test(t, func(t *testing.T) { killGap(t, seed) })
 		})
 	}
 }
@@ -98,7 +98,7 @@ func killGap(t *testing.T, seed uint64) {
 
 // Killing a frozen node works at once: its release ends the waits for its lease.
 func TestKillFrozenNode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim := start(t, simnode.Config{InMemory: true, Latency: time.Millisecond})
 		conn, other := connect(t, sim, 1), connect(t, sim, 3)
 		_, err := conn.Exec(t.Context(), "create table t (id int primary key)")

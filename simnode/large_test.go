@@ -4,12 +4,12 @@ import (
 	"context"
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -37,7 +37,7 @@ func requireSameCaches(t *testing.T, sim *simnode.Sim, nodes int) {
 // A transaction of many thousand rows commits whole, also into a table of its own, and
 // others write meanwhile.
 func TestLargeTransaction(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim := start(t, simnode.Config{InMemory: true, Latency: time.Millisecond})
 		one, two := connect(t, sim, 1), connect(t, sim, 2)
 		_, err := two.Exec(t.Context(), "create table small (id int primary key); create table old (id int primary key, n int)")
@@ -94,7 +94,7 @@ func TestLargeTransactionThatFails(t *testing.T) {
 		"kill":   func(_ *testing.T, sim *simnode.Sim, _ func()) { sim.Node(1).Kill() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				sim := start(t, simnode.Config{InMemory: true, Latency: time.Millisecond})
 				one := connect(t, sim, 1)
 				_, err := one.Exec(t.Context(), "create table t (id int primary key, n int)")
@@ -130,7 +130,7 @@ func TestLargeTransactionThatFails(t *testing.T) {
 
 // Many locks go to the log in parts like many rows, and count like few.
 func TestManyLocks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim := start(t, simnode.Config{InMemory: true})
 		one, two := connect(t, sim, 1), connect(t, sim, 2)
 		exec(t, one, "create table t (id int primary key); insert into t select generate_series(1, 5000)")
@@ -148,7 +148,7 @@ func TestManyLocks(t *testing.T) {
 
 // Old versions are collected a few at a time. A row that comes back meanwhile stays.
 func TestRowThatComesBackIsNotCollected(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim := start(t, simnode.Config{InMemory: true})
 		conn, reader := connect(t, sim, 1), connect(t, sim, 1)
 		exec(t, conn, "create table t (id int primary key, n int); insert into t select generate_series(1, 400)")
@@ -165,7 +165,7 @@ func TestRowThatComesBackIsNotCollected(t *testing.T) {
 
 // The keys of a large transaction are free when its client hears that it has lost.
 func TestWriteAfterALargeTransactionHasLost(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim := start(t, simnode.Config{InMemory: true, Latency: time.Millisecond})
 		one, two := connect(t, sim, 1), connect(t, sim, 2)
 		exec(t, one, "create table t (id int primary key)")
@@ -179,7 +179,7 @@ func TestWriteAfterALargeTransactionHasLost(t *testing.T) {
 
 // A cancel ends a commit whose parts are on their way. statement_timeout doesn't.
 func TestCancelOfALargeCommit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		const load = "begin; insert into t select generate_series(1, 6000)"
 		sim := start(t, simnode.Config{InMemory: true, Latency: time.Millisecond})
 		conn := connect(t, sim, 1)

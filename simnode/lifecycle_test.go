@@ -7,13 +7,13 @@ import (
 	"strconv"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -55,7 +55,7 @@ func TestStartOnceItsContextIsOver(t *testing.T) {
 	sim, err := simnode.Start(ctx, simnode.Config{})
 	require.ErrorIs(t, err, context.Canceled)
 	require.Nil(t, sim)
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
 		sim, err := simnode.Start(ctx, simnode.Config{InMemory: true, Latency: time.Minute})
@@ -132,7 +132,7 @@ func TestCloseUnderLoad(t *testing.T) {
 }
 
 func TestCloseEndsWatchers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim, err := simnode.Start(context.Background(), simnode.Config{InMemory: true})
 		require.NoError(t, err)
 		read, stop := sim.Watch()

@@ -3,17 +3,17 @@ package simnode_test
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
 // A created role has only its privileges, on every node; one of Config.Roles is a superuser.
 func TestPrivilegesOfLogins(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim := start(t, simnode.Config{InMemory: true, Roles: map[string]string{"boss": ""}})
 		admin := connect(t, sim, 1)
 		exec(t, admin, "create table t (n int); create user app")

@@ -5,7 +5,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/datadriven"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/parse"
@@ -34,7 +34,7 @@ func outcomes(t *testing.T, server *pgtest.Server, steps []pgdiff.Step) (want, g
 	}, pgdiff.Simple, steps)
 	require.NoError(t, err)
 	today := time.Now()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(today))
 		sim := start(t, simnode.Config{InMemory: true})
 		got, err = pgdiff.Run(t.Context(), func(context.Context) (*pgconn.PgConn, error) {

@@ -2,11 +2,11 @@ package simnode_test
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -21,7 +21,7 @@ func TestLocksShowWhoWaitsForWhom(t *testing.T) {
 		{"select pg_advisory_xact_lock(7)", "advisory", 1},
 		{"select pg_advisory_xact_lock(7)", "advisory", 2},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			sim, watcher, _, _ := trio(t, simnode.Config{InMemory: true})
 			holder, waiter := connect(t, sim, c.holder), connect(t, sim, 1)
 			pid, blocker := value(t, waiter, "select pg_backend_pid()"), "0"

@@ -2,11 +2,11 @@ package simnode_test
 
 import (
 	"testing"
-	"testing/synctest"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/pgdiff"
 )
@@ -44,7 +44,7 @@ func TestKeyShareAcrossNodes(t *testing.T) {
 		"update t set n = 1": "", "update t set id = 2": "40001", "delete from t": "40001",
 		"select from t for no key update": "", "select from t for update": "40001",
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			sim := start(t, simnode.Config{InMemory: true})
 			conn := connect(t, sim, 1)
 			exec(t, conn, "create table t (id int primary key, n int); insert into t values (1)")

@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
-	"testing/synctest"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -81,7 +81,7 @@ func interleave(t *testing.T, level string, seed uint64) (commits int, anomaly s
 func TestSerializable(t *testing.T) {
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				commits, anomaly := interleave(t, "serializable", seed)
 				require.Empty(t, anomaly, "replay: go test ./simnode -run %s", t.Name())
 				require.Greater(t, commits, 200)
@@ -95,7 +95,7 @@ func TestSerializable(t *testing.T) {
 // Of two transactions that book a day if it is free, both commit only if the days differ.
 func TestSerializableConflictsAreNarrow(t *testing.T) {
 	for day, want := range map[int]string{10: "40001", 11: ""} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			const book = `begin isolation level serializable;
 				insert into shifts select %d, %d, 0 where not exists (select from shifts where day = %[2]d)`
 			sim := start(t, simnode.Config{InMemory: true})

@@ -3,16 +3,16 @@ package simnode_test
 import (
 	"sync"
 	"testing"
-	"testing/synctest"
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
 // Sessions of one node that call setval and ANALYZE at once don't conflict.
 func TestSetvalAndAnalyzeAtOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim := start(t, simnode.Config{InMemory: true})
 		exec(t, connect(t, sim, 1), "create table t (n serial)")
 		var wg sync.WaitGroup

@@ -3,13 +3,13 @@ package simnode_test
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -63,7 +63,7 @@ func TestWriteOnOneNodeReadOnAll(t *testing.T) {
 }
 
 func TestInVirtualTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		writeThenRead(t, start(t, simnode.Config{InMemory: true, Latency: time.Millisecond}))
 	})
 }

@@ -2,10 +2,10 @@ package simnode_test
 
 import (
 	"testing"
-	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -59,7 +59,7 @@ func TestSerializableFindsEveryKindOfRead(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			reader, writer := c.read+"; insert into flags values (1)", "table flags; "+c.write
 			for _, order := range [][2]string{{reader, writer}, {writer, reader}} {
-				synctest.Test(t, func(t *testing.T) {
+				virtualtime.Test(t, func(t *testing.T) {
 					sim := start(t, simnode.Config{InMemory: true})
 					first, second := connect(t, sim, 1), connect(t, sim, 2)
 					exec(t, first, skewSchema)

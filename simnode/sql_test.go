@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -84,7 +84,7 @@ func TestEveryExecModeReadsWhatAnotherNodeWrote(t *testing.T) {
 }
 
 func TestOneQueryIsOneTransaction(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		_, a, b, _ := trio(t, simnode.Config{InMemory: true})
 		exec(t, a, "create table q(id int primary key); insert into q values (1), (2); insert into q select 3")
 		require.Equal(t, "3", value(t, b, "select count(*) from q"))
@@ -97,7 +97,7 @@ func TestOneQueryIsOneTransaction(t *testing.T) {
 }
 
 func TestStatementsPreparedOnOneNodeSeeDDLOfAnother(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		_, a, b, _ := trio(t, simnode.Config{InMemory: true})
 		ctx := context.Background()
 		exec(t, a, "create table p(id int primary key, v text)")
@@ -119,7 +119,7 @@ func TestStatementsPreparedOnOneNodeSeeDDLOfAnother(t *testing.T) {
 }
 
 func TestSerialGivesEveryNodeItsOwnValues(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		_, a, b, c := trio(t, simnode.Config{InMemory: true})
 		exec(t, a, "create table s(id serial primary key, v int)")
 		for range 40 {
@@ -135,7 +135,7 @@ func TestSerialGivesEveryNodeItsOwnValues(t *testing.T) {
 func TestConflictNamesTableKeyAndWinner(t *testing.T) {
 	for _, iso := range []string{"read committed", "repeatable read"} {
 		t.Run(iso, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				_, a, b, _ := trio(t, simnode.Config{InMemory: true})
 				exec(t, a, "create table k(id int, part text, n int, primary key (id, part))")
 				exec(t, a, "insert into k values (1, 'x', 0)")
@@ -157,7 +157,7 @@ func TestConflictNamesTableKeyAndWinner(t *testing.T) {
 // TestConflictWithDrop holds that a conflict names the table also when the
 // winner has dropped it.
 func TestConflictWithDrop(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		_, a, b, _ := trio(t, simnode.Config{InMemory: true})
 		for _, loser := range []string{"insert into gone values (2)", "update gone set id = 3", "select * from gone for update"} {
 			exec(t, a, "create table gone(id int primary key)")
@@ -172,7 +172,7 @@ func TestConflictWithDrop(t *testing.T) {
 }
 
 func TestUniqueKeyTakenOnAnotherNode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		_, a, b, _ := trio(t, simnode.Config{InMemory: true})
 		exec(t, a, "create table u(id int primary key, mail text unique)")
 		exec(t, a, "insert into u values (1, 'x')")
@@ -193,7 +193,7 @@ func TestUniqueKeyTakenOnAnotherNode(t *testing.T) {
 }
 
 func TestReadCommittedSeesNewSnapshotsRepeatableReadDoesNot(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		_, a, b, _ := trio(t, simnode.Config{InMemory: true})
 		exec(t, a, "create table r(id int primary key, n int)")
 		exec(t, a, "insert into r values (1, 0)")
@@ -218,7 +218,7 @@ func TestReadCommittedSeesNewSnapshotsRepeatableReadDoesNot(t *testing.T) {
 }
 
 func TestForUpdateExcludesWritersOfOtherNodes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		_, a, b, _ := trio(t, simnode.Config{InMemory: true})
 		exec(t, a, "create table m(id int primary key, n int)")
 		exec(t, a, "create table other(id int primary key)")
@@ -235,7 +235,7 @@ func TestForUpdateExcludesWritersOfOtherNodes(t *testing.T) {
 }
 
 func TestForUpdateOnOneNodeWaits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim, a, _, _ := trio(t, simnode.Config{InMemory: true})
 		exec(t, a, "create table w(id int primary key, n int); insert into w values (1, 0)")
 		exec(t, a, "begin; select * from w for update")
@@ -255,7 +255,7 @@ func TestForUpdateOnOneNodeWaits(t *testing.T) {
 }
 
 func TestDeadlockOnOneNode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim, a, _, _ := trio(t, simnode.Config{InMemory: true})
 		exec(t, a, "create table d(id int primary key, n int); insert into d values (1, 0), (2, 0)")
 		b := connect(t, sim, 1)
@@ -283,7 +283,7 @@ func TestDeadlockOnOneNode(t *testing.T) {
 }
 
 func TestSavepointsAndFailedBlocks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		_, a, b, _ := trio(t, simnode.Config{InMemory: true})
 		exec(t, a, "create table s(id int primary key)")
 		exec(t, a, "begin; insert into s values (1); savepoint p; insert into s values (2)")
@@ -308,7 +308,7 @@ func TestSavepointsAndFailedBlocks(t *testing.T) {
 }
 
 func TestAFailedStatementLeavesNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		_, a, b, _ := trio(t, simnode.Config{InMemory: true})
 		exec(t, a, "create table f(id int primary key, n int)")
 		exec(t, a, "insert into f select g, g from generate_series(1, 10) g")
@@ -320,7 +320,7 @@ func TestAFailedStatementLeavesNothing(t *testing.T) {
 }
 
 func TestCreateOfTheSameTableOnTwoNodes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		_, a, b, _ := trio(t, simnode.Config{InMemory: true})
 		exec(t, a, "begin; create table same(id int)")
 		exec(t, b, "begin; create table same(id int)")
@@ -332,7 +332,7 @@ func TestCreateOfTheSameTableOnTwoNodes(t *testing.T) {
 }
 
 func TestDropOfATableInUseOnAnotherNode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		_, a, b, _ := trio(t, simnode.Config{InMemory: true})
 		exec(t, a, "create table x(id int primary key)")
 		exec(t, b, "begin; insert into x values (1)")
@@ -376,7 +376,7 @@ func TestCancelDuringSleepAndDuringLockWait(t *testing.T) {
 }
 
 func TestWhatIsNotSupportedSaysSo(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		_, a, _, _ := trio(t, simnode.Config{InMemory: true})
 		exec(t, a, "create table n(id int primary key)")
 		for _, sql := range []string{
@@ -394,7 +394,7 @@ func TestWhatIsNotSupportedSaysSo(t *testing.T) {
 }
 
 func TestManyWritersOnAllNodesLoseNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim, a, _, _ := trio(t, simnode.Config{InMemory: true})
 		exec(t, a, "create table acc(id int primary key, n int); insert into acc select g, 0 from generate_series(1, 5) g")
 		type tally struct {
@@ -454,7 +454,7 @@ func TestConflictAtAStatementNamesItsKey(t *testing.T) {
 }
 
 func TestTransactionsHaveRisingNumbers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		_, a, b, c := trio(t, simnode.Config{InMemory: true})
 		exec(t, a, "create table n(id bigint default pg_current_xact_id()::text::bigint, x xid8 default pg_current_xact_id(), who int)")
 		for i := range 9 {

@@ -7,11 +7,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
 func TestTemporaryTablesAreTheSessions(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim, a, b, c := trio(t, simnode.Config{InMemory: true})
 		left := func(want string) {
 			t.Helper()

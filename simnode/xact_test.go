@@ -8,13 +8,14 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
 // The reader of an outbox takes rows below the snapshot's lowest number, and so misses none
 // that another node commits late.
 func TestSnapshotsAcrossNodes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		const safe = "select count(*) from outbox where tx < pg_snapshot_xmin(pg_current_snapshot())"
 		sim := start(t, simnode.Config{InMemory: true})
 		late, early, reader := connect(t, sim, 1), connect(t, sim, 2), connect(t, sim, 3)
@@ -60,7 +61,7 @@ func TestSnapshotsAcrossNodes(t *testing.T) {
 
 func TestSignalsToASession(t *testing.T) {
 	for function, want := range map[string]string{"pg_cancel_backend": "57014", "pg_terminate_backend": "57P01"} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			sim := start(t, simnode.Config{InMemory: true})
 			sleeper, done := connect(t, sim, 1), make(chan error, 1)
 			signal := fmt.Sprintf("select %s(%d)::int", function, sleeper.PgConn().PID())
@@ -79,7 +80,7 @@ func TestSignalsToASession(t *testing.T) {
 // Optimistic locking by xmin: each node shows the same value, and of two updates that name it
 // only one finds the row.
 func TestXminAcrossNodes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		const version = "select xmin::text::int from doc where id = 1"
 		sim := start(t, simnode.Config{InMemory: true})
 		first, second := connect(t, sim, 1), connect(t, sim, 1)

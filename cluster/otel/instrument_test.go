@@ -21,6 +21,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -42,7 +43,7 @@ func instrumented(t *testing.T, text Text, test func(*testing.T, *fixture)) {
 
 func instrumentedOn(t *testing.T, nodes simnode.Config, params string, text Text, test func(*testing.T, *fixture)) {
 	nodes.InMemory = true
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim, err := simnode.Start(t.Context(), nodes)
 		require.NoError(t, err)
 		defer sim.Close()

@@ -12,6 +12,9 @@ const Module = "github.com/anywriter/anywriter"
 // fixtures is the package that serves tests alone, and so may import both halves.
 const fixtures = "internal/drivertest"
 
+// virtualTime is the package through which tests enter testing/synctest.
+const virtualTime = "internal/virtualtime"
+
 // forbidden says what the files of a package may not import, tests apart. A
 // pattern that ends in "/..." covers the package and everything below it.
 var forbidden = []struct {
@@ -101,9 +104,9 @@ func forbiddenImport(from, path string) string {
 	}
 	local = strings.TrimPrefix(local, "/")
 	switch {
-	case from == fixtures:
+	case from == fixtures, from == virtualTime:
 		return ""
-	case local == fixtures, local == "internal/longtest":
+	case local == fixtures, local == virtualTime, local == "internal/longtest":
 		return "only tests may"
 	}
 	for _, rule := range forbidden {

@@ -94,10 +94,21 @@ func exportedReceiver(recv *ast.FieldList) bool {
 func Sleeps(files []*File) []Finding {
 	var out []Finding
 	for _, f := range files {
-		if f.Test && imports(f, "testing/synctest") {
+		if f.Test && (imports(f, "testing/synctest") || imports(f, Module+"/"+virtualTime)) {
 			continue
 		}
 		out = append(out, selectorUses(f, "time", "Sleep", "sleep", "nothing sleeps to synchronise: use a channel, a timer or testing/synctest")...)
+	}
+	return out
+}
+
+// Bubbles finds tests that enter virtual time past the package that guards the race detector.
+func Bubbles(files []*File) []Finding {
+	var out []Finding
+	for _, f := range files {
+		if f.Package != virtualTime {
+			out = append(out, selectorUses(f, "synctest", "Test", "bubble", "it can crash the race detector: use virtualtime.Test")...)
+		}
 	}
 	return out
 }

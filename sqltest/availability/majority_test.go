@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -16,6 +15,7 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/availability"
 )
@@ -82,7 +82,7 @@ func TestMajorityLost(t *testing.T) {
 			if i > 0 && !thorough() {
 				t.Skip("takes long: run it with -long")
 			}
-			synctest.Test(t, l.measure)
+			virtualtime.Test(t, l.measure)
 		})
 	}
 }

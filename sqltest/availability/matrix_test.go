@@ -3,7 +3,6 @@ package availability_test
 import (
 	"flag"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -11,6 +10,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/availability"
 )
@@ -130,7 +130,7 @@ func TestMatrix(t *testing.T) {
 			if f.sim != nil && (*only == "" || *only == f.name) && (most || !f.seldom) {
 				t.Run(f.name, func(t *testing.T) {
 					beside(t)
-					synctest.Test(t, func(t *testing.T) { onSimulator(t, f, true) })
+					virtualtime.Test(t, func(t *testing.T) { onSimulator(t, f, true) })
 				})
 			}
 		}
@@ -144,7 +144,7 @@ func TestMatrix(t *testing.T) {
 				f.name, f.bounds.fenced = f.name+", commit fence on", true
 				t.Run(f.name, func(t *testing.T) {
 					beside(t)
-					synctest.Test(t, func(t *testing.T) { onSimulator(t, f, true) })
+					virtualtime.Test(t, func(t *testing.T) { onSimulator(t, f, true) })
 				})
 			}
 		}

@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -17,6 +16,7 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/availability"
 	"github.com/anywriter/anywriter/sqltest/history"
@@ -44,9 +44,6 @@ const (
 //
 //	go test ./sqltest/availability -run TestSoak -soak.seeds 40 -timeout 60m
 //	go test -race ./sqltest/availability -run TestSoak -soak.from 1 -soak.seeds 10 -timeout 60m
-//
-// Under the race detector take ten seeds at a time: in longer runs of one process the
-// detector itself has failed (a CHECK in tsan_rtl.cpp).
 func TestSoak(t *testing.T) {
 	longtest.SkipUnlessRace(t)
 	first, many := *soakFrom, uint64(1)
@@ -60,7 +57,7 @@ func TestSoak(t *testing.T) {
 	}
 	for seed := first; seed < first+many; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { soak(t, seed) })
+			virtualtime.Test(t, func(t *testing.T) { soak(t, seed) })
 		})
 	}
 }

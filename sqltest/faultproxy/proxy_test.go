@@ -19,6 +19,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
 
@@ -180,7 +181,7 @@ func answers(frontend *pgproto3.Frontend) (string, error) {
 }
 
 func TestForwardsAndCounts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		b := inMemory(t)
 		conn, frontend := b.raw(t)
 		for range 3 {
@@ -222,7 +223,7 @@ func TestCutPlaces(t *testing.T) {
 		}, "", 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				b := inMemory(t)
 				_, frontend := b.raw(t) // its ReadyForQuery comes before the rule
 				armed := b.MustAdd(c.rule)
@@ -246,7 +247,7 @@ func TestCutPlaces(t *testing.T) {
 }
 
 func TestLatencyAndDelayAreExact(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		b := inMemory(t)
 		_, frontend := b.raw(t)
 		took := func() time.Duration {
@@ -270,7 +271,7 @@ func TestLatencyAndDelayAreExact(t *testing.T) {
 }
 
 func TestDropHoldAndBlackHole(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		b := inMemory(t)
 		_, frontend := b.raw(t)
 		b.MustAdd(faultproxy.Rule{Direction: faultproxy.ToClient, Type: 'D', Action: faultproxy.Drop})
@@ -309,7 +310,7 @@ func TestDropHoldAndBlackHole(t *testing.T) {
 }
 
 func TestDropReplyLeavesTheClientWaiting(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		b := inMemory(t)
 		conn, frontend := b.raw(t)
 		b.MustAdd(faultproxy.Rule{Direction: faultproxy.ToServer, Type: 'Q', Action: faultproxy.DropReply})
@@ -323,7 +324,7 @@ func TestDropReplyLeavesTheClientWaiting(t *testing.T) {
 }
 
 func TestRefuseCutAllAndDialFailure(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		b := inMemory(t)
 		_, frontend := b.raw(t)
 		allow := b.Refuse()
@@ -357,7 +358,7 @@ func TestRefuseCutAllAndDialFailure(t *testing.T) {
 }
 
 func TestBadRulesAndMessages(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		b := inMemory(t)
 		for want, rule := range map[string]faultproxy.Rule{
 			"ToServer or ToClient": {Action: faultproxy.Cut},
@@ -456,7 +457,7 @@ func TestPostgresThroughEncryptionRequest(t *testing.T) {
 // TestOpaqueAfterEncryption has a server accept encryption: from then on the
 // proxy passes bytes whose messages it cannot see, and rules can cut those.
 func TestOpaqueAfterEncryption(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		front := newMemory()
 		var wg sync.WaitGroup
 		proxy, err := faultproxy.Start(faultproxy.Config{

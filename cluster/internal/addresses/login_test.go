@@ -4,17 +4,18 @@ import (
 	"context"
 	"net"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // A dial that wants no session, such as a cancel request's, says nothing about how long a
 // server's logins take.
 func TestCancelRequestIsNoLogin(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		const one = "10.0.0.1:1"
 		n := new(Name)
 		config := &pgconn.Config{Host: "bank.example", Port: 1}

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 	"unsafe"
 
@@ -16,6 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/anywriter/anywriter/balancer"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 var seed = flag.Uint64("admission.seed", 1, "seed of TestNothingIsLost")
@@ -112,7 +112,7 @@ func join(g *Gate, many int) (all []*Waiter) {
 
 // A node that has just come back takes eight at once, then more with time; whoever comes later waits for its turn although slots are free.
 func TestOpeningIsNoFlood(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		g := New(1, 100, nanos)
 		all := join(g, 90)
 		g.Open(0, reads, true)
@@ -142,7 +142,7 @@ func TestOpeningIsNoFlood(t *testing.T) {
 
 // What is in use from before a node went away is no part of the eight.
 func TestOpeningWithSlotsInUse(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		g := New(1, 100, nanos)
 		before := nanos()
 		for range 50 {
@@ -269,7 +269,7 @@ func TestJoinSeesSlotsThatAreFree(t *testing.T) {
 // Nothing is estimated from what is over, or was seen for less than a second, or
 // of others.
 func TestEstimate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		g := open(New(2, 5, nanos))
 		estimate := func(only int) []any {
 			ahead, wait := g.Estimate(reads, only)
@@ -318,7 +318,7 @@ func TestEstimate(t *testing.T) {
 
 // With long operations a second isn't enough: all slots must have changed hands.
 func TestEstimateOfSlowOnes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		g := open(New(1, 4, nanos))
 		for range 4 {
 			require.True(t, g.TryEnter(0, reads))
@@ -401,7 +401,7 @@ func TestNothingIsLost(t *testing.T) {
 // TestFairUnderExhaustion: a thousand waiters for four slots are served in the order
 // in which they came, each within the time that those before it need.
 func TestFairUnderExhaustion(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		g := open(New(2, 2, nanos))
 		var mu sync.Mutex
 		var order []int

@@ -4,10 +4,11 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // TestOrder takes random steps and looks after each whether the queue is what it
@@ -16,7 +17,7 @@ import (
 func TestOrder(t *testing.T) {
 	t.Logf("replay: go test ./cluster/internal/admission -run TestOrder -admission.seed %d", *seed)
 	for run := range uint64(50) {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			b := &bed{T: t, gate: New(bedNodes, 2+8*int(run%2), nanos), rng: rand.New(rand.NewPCG(*seed, run))}
 			for range 400 {
 				b.step()

@@ -2,16 +2,16 @@ package clock_test
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster/internal/clock"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 func TestClock(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		c := clock.New()
 		began := c.Nanos()
 		require.Equal(t, time.Now().UnixNano(), began)

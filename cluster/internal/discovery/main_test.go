@@ -10,7 +10,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -40,7 +40,7 @@ type world struct {
 
 func inWorld(t *testing.T, test func(*world)) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		w := &world{T: t, answers: make(chan func() ([]cluster.DiscoveredNode, error))}
 		w.sim = w.start(simnode.Config{})
 		for i, host := range []string{"a", "b", "c"} {

@@ -5,13 +5,13 @@ import (
 	"net"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // at gives a server another name.
@@ -29,7 +29,7 @@ func (d *door) at(t *testing.T, host string) *pgx.ConnConfig {
 // Aurora DSQL refuses an expired token with 08006 too, which elsewhere is a lost
 // connection and says nothing about the credential.
 func TestRefusedToken(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		dsql, _ := engine.ByName("dsql")
 		for _, c := range []struct {
 			host      string
@@ -61,7 +61,7 @@ func TestRefusedToken(t *testing.T) {
 // Once a login was refused for coming too soon, all dials to the node wait for the
 // same time, and then go on; a dial without patience ends with the refusal.
 func TestLimitOnLogins(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		server := &door{letIn: map[string]bool{}, code: codeTooSoon}
 		before := func(context.Context, *pgx.ConnConfig) error { return nil }
 		d := &Dialer{Hooks: Hooks{Before: before}}

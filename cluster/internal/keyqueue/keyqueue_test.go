@@ -13,6 +13,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
+
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -39,7 +41,7 @@ func idle(t *testing.T, q *Queues) {
 // Everyone works as long as they like; they get their turns in the order in which
 // they came, one at a time, each exactly when the one before leaves.
 func TestFirstComeFirstServed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		q := New(100, nil)
 		began := time.Now()
 		var running sync.WaitGroup
@@ -72,7 +74,7 @@ func TestFirstComeFirstServed(t *testing.T) {
 
 // Sixteen goroutines ask again and again: none gets two turns more than another.
 func TestFairness(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		q := New(100, nil)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second+time.Millisecond/2)
 		defer cancel()
@@ -103,7 +105,7 @@ func TestFairness(t *testing.T) {
 }
 
 func TestKeysAreApart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		q := New(1, nil)
 		held := make([]*Turn, 1000)
 		for i := range held {
@@ -122,7 +124,7 @@ func TestKeysAreApart(t *testing.T) {
 }
 
 func TestQueueIsBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		q := New(2, nil)
 		first := enter(t, q, "k")
 		var running sync.WaitGroup
@@ -145,7 +147,7 @@ func TestQueueIsBounded(t *testing.T) {
 // Whoever gives up leaves at once, wherever it stands, and nobody else waits
 // longer for it.
 func TestGivingUp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		q := New(10, nil)
 		first := enter(t, q, "k")
 		var running sync.WaitGroup
@@ -196,7 +198,7 @@ func canceled() context.Context {
 // A turn that is granted in the moment in which its owner gives up goes on to the
 // next.
 func TestGrantedAndGivenUp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		q := New(10, nil)
 		first := enter(t, q, "k")
 		s := &q.shards[0]
@@ -223,7 +225,7 @@ func TestGrantedAndGivenUp(t *testing.T) {
 // Nobody begins to wait for what can't come in time; the estimate follows what
 // was seen, and without anything seen nobody is refused.
 func TestDeadline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		q := New(100, nil)
 		try := func(d time.Duration) error {
 			ctx, cancel := context.WithTimeout(t.Context(), d)
@@ -296,7 +298,7 @@ func TestEstimateNeedsEvidence(t *testing.T) {
 // The first on an idle key is slow for once; nobody behind it is turned away, since
 // the others are as quick as ever.
 func TestOneSlowTurn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		q := New(100, nil)
 		slow := enter(t, q, "k")
 		var running sync.WaitGroup
@@ -321,7 +323,7 @@ func TestOneSlowTurn(t *testing.T) {
 }
 
 func TestClosing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		closing := make(chan struct{})
 		q := New(10, closing)
 		turn := enter(t, q, "k")

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 var seed = flag.Uint64("seed", 0, "seed of the random test; 0 draws one")
@@ -46,7 +48,7 @@ func TestModel(t *testing.T) {
 		if s == 0 {
 			s = rand.Uint64()
 		}
-		synctest.Test(t, func(t *testing.T) { runModel(t, s) })
+		virtualtime.Test(t, func(t *testing.T) { runModel(t, s) })
 	}
 }
 

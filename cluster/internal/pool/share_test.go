@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster/internal/dials"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // pooler gives its sessions to connections, first come first served, from their first
@@ -101,7 +102,7 @@ func (s *pooler) work(t *testing.T, p *Pool[int], during time.Duration) int {
 // TestShare: of two programs that want more sessions of a pooler than there are, the one
 // that comes later soon has as many as the first. One that is alone hardly notices.
 func TestShare(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		s := &pooler{sessions: make(chan struct{}, 20), given: make(map[int]bool)}
 		one, two := s.open(16), s.open(16)
 		defer one.Close()
@@ -153,7 +154,7 @@ func TestCrowdedIdle(t *testing.T) {
 // TestAdmittedLate: a connection that gets its session after its caller has given up is
 // kept for the next operation.
 func TestAdmittedLate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		s := &pooler{sessions: make(chan struct{}, 1), given: make(map[int]bool)}
 		p := s.open(16)
 		defer p.Close()
@@ -177,7 +178,7 @@ func TestAdmittedLate(t *testing.T) {
 // TestOneWaits: an operation that waits for a session for long waits with one connection.
 // Each further one would take a session from other programs.
 func TestOneWaits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		s := &pooler{sessions: make(chan struct{}, 1), given: make(map[int]bool)}
 		p := s.open(16)
 		defer p.Close()

@@ -6,11 +6,12 @@ import (
 	"runtime"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
+
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -63,7 +64,7 @@ func TestConnect(t *testing.T) {
 		{2500 * time.Millisecond, 0, 3 * time.Second, refused, 4},
 		{time.Hour, 0, 10 * time.Second, context.DeadlineExceeded, 0},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			n := &network{began: time.Now(), heals: c.heals, takes: c.takes, err: c.err}
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			defer cancel()
@@ -80,7 +81,7 @@ func TestConnect(t *testing.T) {
 
 // TestConnectCloses: of two that succeed at the same time one is closed.
 func TestConnectCloses(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		n := &network{}
 		o := n.opener()
 		o.Open = func(_ context.Context, first bool) (int, error) {
@@ -100,7 +101,7 @@ func TestConnectCloses(t *testing.T) {
 
 // TestConnectWaits: while the server speaks, one login is enough.
 func TestConnectWaits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		n := &network{began: time.Now(), takes: 20 * time.Second}
 		o := n.opener()
 		o.Heard = func() time.Time { return time.Now().Add(-patience / 2) }
@@ -112,7 +113,7 @@ func TestConnectWaits(t *testing.T) {
 
 // TestConnectAsUsual: where the last login took long, this one isn't taken for lost before.
 func TestConnectAsUsual(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		n := &network{began: time.Now(), takes: 7 * time.Second}
 		o := n.opener()
 		o.Usual = 7 * time.Second

@@ -12,6 +12,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster/internal/dials"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // slow is a transport whose Close takes its time.
@@ -52,7 +53,7 @@ func slowPipe(t *testing.T, takes time.Duration, deaf bool) (*Set, *Conn) {
 // reads, nor who closes the connection afterwards.
 func TestCutWaitsForNoClose(t *testing.T) {
 	for _, deaf := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			set, conn := slowPipe(t, time.Minute, deaf)
 			began := time.Now()
 			read := make(chan time.Duration)
@@ -89,7 +90,7 @@ func TestCutWaitsForNoClose(t *testing.T) {
 
 // A deadline that pgx sets doesn't undo a cut.
 func TestCutKeepsItsDeadline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		set, conn := slowPipe(t, time.Minute, false)
 		require.NoError(t, conn.SetDeadline(time.Now().Add(time.Hour)))
 		set.Cut()
@@ -107,7 +108,7 @@ func TestCutKeepsItsDeadline(t *testing.T) {
 
 // Close waits for the transport's, but not for long, and only once.
 func TestCloseHasPatience(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		set, conn := slowPipe(t, closePatience/2, false)
 		began := time.Now()
 		require.NoError(t, conn.Close())
@@ -128,7 +129,7 @@ func TestCloseHasPatience(t *testing.T) {
 // A cut releases who waits in Close, too: pgx may have begun to close what it found
 // broken.
 func TestCutReleasesClose(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		set, conn := slowPipe(t, time.Minute, false)
 		began := time.Now()
 		closed := make(chan error)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster/internal/dials"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // pipes returns a set whose dials succeed at once, with one end of a pipe.
@@ -29,7 +30,7 @@ func pipes(t *testing.T, maxDials int) *Set {
 }
 
 func TestPaceOfDials(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		set := pipes(t, 100)
 		dial := func() {
 			_, err := set.Dial(t.Context(), "tcp", "node")
@@ -69,7 +70,7 @@ func TestPaceOfDials(t *testing.T) {
 }
 
 func TestPaceGivesWay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		set := pipes(t, 2)
 		set.governor.Pace(1, 1)
 		_, err := set.Dial(t.Context(), "tcp", "node")

@@ -13,6 +13,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -25,7 +26,7 @@ func TestLongTrialsDontCloseANode(t *testing.T) {
 		"no answer yet": "select pg_sleep(60)",
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
 				db := drivertest.OpenSim(t, sim, true)
 				defer func() { require.NoError(t, db.Close()) }()
@@ -78,7 +79,7 @@ func TestLongTrialsDontCloseANode(t *testing.T) {
 // instead of being found one by one, each by an operation, behind an open breaker.
 func TestConnectionsOfADialFunc(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true})
 		db := drivertest.OpenSim(t, sim, true)
 		defer func() { require.NoError(t, db.Close()) }()

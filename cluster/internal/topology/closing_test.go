@@ -2,16 +2,16 @@ package topology_test
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 func TestCloseSaysWhyItCuts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		db := drivertest.OpenSim(t, startRows(t), true)
 		defer db.Close()
 		c := drivertest.ClusterOf(t, db)

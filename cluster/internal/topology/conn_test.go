@@ -4,7 +4,6 @@ import (
 	"context"
 	"net"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -14,12 +13,13 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/dials"
 	"github.com/anywriter/anywriter/cluster/internal/socket"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // The time of an answer is when its bytes came, however late that is asked for, unless
 // they came before the statement was sent: with the answer of an earlier one.
 func TestAnsweredAt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		c := &Topology{clock: clock.New()}
 		time.Sleep(time.Second)
 		pulse := health.NewPulse()

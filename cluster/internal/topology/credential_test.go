@@ -9,7 +9,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -20,6 +19,7 @@ import (
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // keeper is where an application's password comes from: it keeps the one it has
@@ -163,7 +163,7 @@ func TestRefusedOnce(t *testing.T) {
 // node is waited for: the node isn't blamed for it.
 func TestSlowBeforeConnect(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		server := &drivertest.Canned{ClusterID: "c1", NodeID: "1"}
 		config, err := driver.ParseConfig("postgres://u@one:1/db?sslmode=disable&acquire_timeout=30s&min_idle=0")
 		require.NoError(t, err)
@@ -196,7 +196,7 @@ func TestSlowBeforeConnect(t *testing.T) {
 // old failure is no reason.
 func TestSlowDialsFail(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		server := &drivertest.Canned{ClusterID: "c1", NodeID: "1"}
 		config, err := driver.ParseConfig("postgres://u@one:1/db?sslmode=disable&acquire_timeout=30s&min_idle=0")
 		require.NoError(t, err)

@@ -5,13 +5,13 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -22,7 +22,7 @@ func TestCrowdedServers(t *testing.T) {
 	t.Parallel()
 	for name, nodes := range map[string]int{"one": 1, "three": 3} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{Nodes: nodes, InMemory: true})
 				db := drivertest.OpenSim(t, sim, true, "acquire_timeout=2s")
 				defer func() { require.NoError(t, db.Close()) }()
@@ -69,7 +69,7 @@ func TestNoRoomForNow(t *testing.T) {
 	t.Parallel()
 	for name, late := range map[string]bool{"opened before": false, "opened meanwhile": true} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
 				others := drivertest.OpenSim(t, sim, true, "min_idle=0")
 				defer func() { require.NoError(t, others.Close()) }()
@@ -104,7 +104,7 @@ func TestNoRoomForNow(t *testing.T) {
 // and says why.
 func TestNoRoomForGood(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
 		others := drivertest.OpenSim(t, sim, true, "min_idle=0")
 		defer func() { require.NoError(t, others.Close()) }()

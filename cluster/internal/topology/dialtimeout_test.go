@@ -6,7 +6,6 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -14,6 +13,7 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -28,7 +28,7 @@ func TestDialTimeout(t *testing.T) {
 		"&dial_timeout=2s&max_conns_per_node=1": 2 * time.Second,
 	} {
 		t.Run(params, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true})
 				cfg := drivertest.Config(t, sim.DSN()+params+"&min_idle=0")
 				var hang atomic.Bool

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -17,6 +16,7 @@ import (
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -227,7 +227,7 @@ func TestSickNodeGetsNothingThenItsShare(t *testing.T) {
 			if name != "freeze" {
 				longtest.Skip(t)
 			}
-			synctest.Test(t, func(t *testing.T) { sickNode(t, c.hurt, c.balancer) })
+			virtualtime.Test(t, func(t *testing.T) { sickNode(t, c.hurt, c.balancer) })
 		})
 	}
 }

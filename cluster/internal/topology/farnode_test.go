@@ -7,7 +7,6 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -15,6 +14,7 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -31,7 +31,7 @@ func TestFarNode(t *testing.T) {
 		{700 * time.Millisecond, 30 * time.Second},
 	} {
 		t.Run(fmt.Sprint(c.roundTrip), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true, Roles: map[string]string{"postgres": "secret"}})
 				sim.SetLatency(simnode.AtClients(), simnode.AtNode(1), c.roundTrip/2, 0)
 				cfg := drivertest.Config(t, strings.Replace(sim.DSN(), "postgres@", "postgres:secret@", 1))
@@ -105,13 +105,13 @@ func TestOthersDontDelayACut(t *testing.T) {
 		}
 	}
 	t.Run("alias", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			sim := drivertest.StartSim(t, simnode.Config{Nodes: 2, InMemory: true})
 			frozen(t, sim, with(t, sim, ",alias:5432"), false)
 		})
 	})
 	t.Run("joining", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true})
 			frozen(t, sim, drivertest.Config(t, sim.DSN()), true)
 		})

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5/stdlib"
@@ -19,6 +18,7 @@ import (
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -73,7 +73,7 @@ func TestFirstAnswer(t *testing.T) {
 // round trips take time. The prober's own login comes afterwards.
 func TestFirstAnswerFromAfar(t *testing.T) {
 	for _, roundTrip := range []time.Duration{10, 100, 200, 300, 450} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true, Roles: map[string]string{"postgres": "secret"}})
 			for i := range 3 {
 				sim.SetLatency(simnode.AtClients(), simnode.AtNode(i+1), roundTrip*time.Millisecond/2, 0)

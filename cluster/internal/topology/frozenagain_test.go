@@ -2,7 +2,6 @@ package topology_test
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -17,7 +17,7 @@ import (
 // prober's last login has waited for the thaw.
 func TestFrozenAgain(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 3, InMemory: true})
 		db := drivertest.OpenSim(t, sim, true)
 		defer func() { require.NoError(t, db.Close()) }()

@@ -8,7 +8,6 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -16,6 +15,7 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -68,7 +68,7 @@ func TestServerHangsUp(t *testing.T) {
 	t.Parallel()
 	for _, late := range []bool{false, true} {
 		for _, nodes := range []int{1, 3} {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				sim := drivertest.StartSim(t, simnode.Config{Nodes: nodes, InMemory: true})
 				_, err := sim.SetLatency(simnode.AtClients(), simnode.AtNode(1), 100*time.Microsecond, 0)
 				require.NoError(t, err)

@@ -17,6 +17,7 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -29,7 +30,7 @@ func TestHooksThatDontReturn(t *testing.T) {
 	for name, leave := range leaves {
 		for _, hook := range []string{"BeforeConnect", "DialFunc", "AfterConnect"} {
 			t.Run(hook+"/"+name, func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) { hookDoesntReturn(t, hook, leave) })
+				virtualtime.Test(t, func(t *testing.T) { hookDoesntReturn(t, hook, leave) })
 			})
 		}
 	}

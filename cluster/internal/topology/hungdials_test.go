@@ -10,7 +10,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -20,6 +19,7 @@ import (
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -161,7 +161,7 @@ func TestHungDials(t *testing.T) {
 		{"&balancer=least_inflight", 8, true},
 	} {
 		t.Run(fmt.Sprintf("%s silent=%v", c.params, c.silent), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { hung(t, c.params, c.goroutines, c.silent) })
+			virtualtime.Test(t, func(t *testing.T) { hung(t, c.params, c.goroutines, c.silent) })
 		})
 	}
 }
@@ -171,7 +171,7 @@ func TestHungDials(t *testing.T) {
 func TestHungDialsAtOnce(t *testing.T) {
 	longtest.SkipUnlessRace(t)
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 2, InMemory: true})
 		db, h := openHanger(t, sim, 1, "&dial_timeout=1h&balancer=round_robin")
 		defer func() { require.NoError(t, db.Close()) }()
@@ -196,7 +196,7 @@ func TestHungDialsAtOnce(t *testing.T) {
 // dials hang, and who finds none of them idle waits for nothing.
 func TestHungDialsLeaveConnections(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 2, InMemory: true})
 		db, h := openHanger(t, sim, 1, "&balancer=round_robin")
 		defer func() { require.NoError(t, db.Close()) }()
@@ -220,7 +220,7 @@ func TestHungDialsLeaveConnections(t *testing.T) {
 // the error says for what, and those that still wait when dials are answered go on.
 func TestAllDialsHang(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 2, InMemory: true})
 		db, h := openHanger(t, sim, 2, "&acquire_timeout=3s")
 		defer func() { require.NoError(t, db.Close()) }()
@@ -299,7 +299,7 @@ func TestLongDials(t *testing.T) {
 	for _, takes := range []time.Duration{time.Second, 4 * time.Second, 9 * time.Second} {
 		for nodes := 1; nodes <= 2; nodes++ {
 			t.Run(fmt.Sprintf("%v, %d nodes", takes, nodes), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) { long(t, takes, nodes) })
+				virtualtime.Test(t, func(t *testing.T) { long(t, takes, nodes) })
 			})
 		}
 	}

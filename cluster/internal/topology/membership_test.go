@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -17,6 +16,7 @@ import (
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -101,7 +101,7 @@ func TestReadsShunAFormerPrimary(t *testing.T) {
 // taken out, what the server has said counts for the other one at once.
 func TestRoleOfAFormerSecondName(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 		defer sim.Node(2).SetReadOnly()()
 		one, two, alias := sim.Node(1).Addr(), sim.Node(2).Addr(), "127.0.0.1:9999"
@@ -138,7 +138,7 @@ func aliased(dial cluster.DialFunc, alias, actual string) cluster.DialFunc {
 // address, whatever becomes of the way to it meanwhile, and never runs on another node.
 func TestHintFollowsItsNode(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 		const params = "&max_conns_per_node=1&acquire_timeout=60s"
 		db, c := openSome(t, sim, params, 1, 2)

@@ -6,7 +6,6 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -17,6 +16,7 @@ import (
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // moving opens a DB on one address, which leads to the server that to names, and returns its
@@ -56,7 +56,7 @@ func refusedBeside(t *testing.T, db *sql.DB, move func()) {
 }
 
 func TestAddressLeadsToAnotherCluster(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		blue, green := startRows(t), startRows(t)
 		var to atomic.Pointer[pgconn.DialFunc]
 		to.Store(leadingTo(blue.Dial, blue.Node(1).Addr()))

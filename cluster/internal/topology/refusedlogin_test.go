@@ -6,7 +6,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // An endpoint of Aurora DSQL that refuses every credential is well, and says so at once.
@@ -68,7 +68,7 @@ func expiredToken(t *testing.T, dsn string) {
 // while by all dials together, also those of a program without hooks.
 func TestLoginLimit(t *testing.T) {
 	for _, hooked := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			var mu sync.Mutex
 			var taken, refused, early int
 			var last time.Time // when it has refused a login

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 	"unicode"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/engine"
 	"github.com/anywriter/anywriter/cluster/internal/role"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // openRoles opens a cluster whose nodes don't answer, so that all claims are the
@@ -41,7 +41,7 @@ func standby() role.Claim {
 
 // A switchover, the way the claims come in, and what is told of it.
 func TestClaims(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		c, log := openRoles(t, "a:1,b:2", "", "postgres")
 		defer c.Close()
 		says(c, 0, primary(1))
@@ -81,7 +81,7 @@ func TestClaims(t *testing.T) {
 // A refused write counts at once, against answers to older questions too, until
 // the node is asked again; for a while where the probe can't tell.
 func TestRefusedWrite(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		c, log := openRoles(t, "a:1,b:2", "", "postgres")
 		defer c.Close()
 		says(c, 0, primary(1))
@@ -97,7 +97,7 @@ func TestRefusedWrite(t *testing.T) {
 		c.refusedWrite(c.nodes[1], time.Now())
 		require.Equal(t, []string{"b:2 ReadOnly it has refused a write (25006)"}, log(), "one that has said nothing yet")
 	})
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		c, log := openRoles(t, "a:1,b:2", "", "cockroachdb")
 		defer c.Close()
 		says(c, 0, role.Claim{Role: role.Writer})

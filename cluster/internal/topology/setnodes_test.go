@@ -9,7 +9,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -20,6 +19,7 @@ import (
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -87,7 +87,7 @@ func insertions(t *testing.T, db *sql.DB, stop <-chan struct{}) (running *sync.W
 // out goes on.
 func TestNodesAreExchangedUnderLoad(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 5, InMemory: true})
 		db, c := openSome(t, sim, "&min_idle=3", 1, 2, 3)
 		defer func() { require.NoError(t, db.Close()) }()
@@ -154,7 +154,7 @@ func TestNodesAreExchangedUnderLoad(t *testing.T) {
 // nodes, one server for one server. Neither is taken for a second name of the other.
 func TestExchangeOfTheWayIn(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 		db, c := openSome(t, sim, "", 1, 2, 3)
 		defer func() { require.NoError(t, db.Close()) }()
@@ -186,7 +186,7 @@ func TestExchangeOfTheWayIn(t *testing.T) {
 // TestExchangeThatFails: if a new node can't be made ready, nothing changes.
 func TestExchangeThatFails(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 4, InMemory: true})
 		db, c := openSome(t, sim, "", 1, 2, 3)
 		defer func() { require.NoError(t, db.Close()) }()
@@ -227,7 +227,7 @@ func TestExchangeThatFails(t *testing.T) {
 // something runs there, so that nobody waits for it when it freezes.
 func TestFrozenNodeThatIsLeavingIsCut(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
 		db, c := openSome(t, sim, "", 1, 2, 3)
 		defer func() { require.NoError(t, db.Close()) }()
@@ -252,7 +252,7 @@ func TestFrozenNodeThatIsLeavingIsCut(t *testing.T) {
 // others each time.
 func TestPlacesOfNodesAreUsedAgain(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 4, InMemory: true})
 		db, c := openSome(t, sim, "&balancer=weighted&weights=1,1", 1, 2)
 		defer func() { require.NoError(t, db.Close()) }()
@@ -277,7 +277,7 @@ func TestPlacesOfNodesAreUsedAgain(t *testing.T) {
 // TestCloseEndsAnExchange: Close waits for nobody who waits for a new node.
 func TestCloseEndsAnExchange(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{Nodes: 4, InMemory: true})
 		db, c := openSome(t, sim, "", 1, 2, 3)
 		sim.Node(4).Freeze()

@@ -12,7 +12,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -24,6 +23,7 @@ import (
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // named opens a host name that stands for the given servers, which may change.
@@ -116,7 +116,7 @@ func TestNameOfPrimaryAndStandby(t *testing.T) {
 func TestNameOfTwoClusters(t *testing.T) {
 	for name, delay := range map[string]time.Duration{"at once": 0, "one later": 100 * time.Millisecond} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				var mu sync.Mutex
 				got := map[string]int{}
 				servers := map[string]*drivertest.Canned{}
@@ -198,7 +198,7 @@ func TestNameWithSickServer(t *testing.T) {
 	} {
 		for _, later := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, later: %v", name, later), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
+				virtualtime.Test(t, func(t *testing.T) {
 					var sick atomic.Bool
 					sick.Store(!later)
 					logins := map[string]*atomic.Int64{"10.0.0.1:1": {}, "10.0.0.2:1": {}, "10.0.0.3:1": {}}

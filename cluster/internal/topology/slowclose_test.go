@@ -15,6 +15,7 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -36,7 +37,7 @@ func TestCloseThatBlocks(t *testing.T) {
 	t.Parallel()
 	for _, long := range []time.Duration{700 * time.Millisecond, time.Minute} {
 		t.Run(fmt.Sprint(long), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { closeThatBlocks(t, long) })
+			virtualtime.Test(t, func(t *testing.T) { closeThatBlocks(t, long) })
 		})
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"net"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -16,6 +15,7 @@ import (
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -131,7 +131,7 @@ func crowd(t *testing.T, size int, lasts time.Duration, then func(b *comeback, n
 // also if it falls silent meanwhile and is taken for doubtful: it isn't well for that.
 func TestSlowStartInDoubt(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		const prober = 1
 		crowd(t, 300, 3*time.Second, func(b *comeback, n *simnode.Node) { // no connection is used twice
 			time.Sleep(400 * time.Millisecond)
@@ -152,7 +152,7 @@ func TestSlowStartInDoubt(t *testing.T) {
 // moment on, in steps of a twentieth of a second, and needn't wait for anybody to leave.
 func TestSlowStartOfTheQueue(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		crowd(t, 300, 5*time.Second, func(b *comeback, _ *simnode.Node) {
 			time.Sleep(3 * time.Second)
 			for at := 100 * time.Millisecond; at <= 2*time.Second; at += 100 * time.Millisecond {

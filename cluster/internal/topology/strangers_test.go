@@ -9,7 +9,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -17,6 +16,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -117,7 +117,7 @@ func TestNothingIsWrittenToStrangers(t *testing.T) {
 		"later than operations wait": {1100 * ms, 1150 * ms},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				blue, green := startRows(t), startRows(t)
 				db, _ := openEntrances(t, "", entrance{sim: blue, silence: c.blue}, entrance{sim: green, silence: c.green})
 				defer db.Close()
@@ -150,7 +150,7 @@ func TestFirstAnswerBesideSickNodes(t *testing.T) {
 		"frozen":     {entrance{silence: 3 * time.Second}, 750 * ms},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				blue, green := startRows(t), startRows(t)
 				c.sick.sim = green
 				db, warned := openEntrances(t, "", entrance{sim: blue}, c.sick)
@@ -181,7 +181,7 @@ func TestFirstAnswerBesideSickNodes(t *testing.T) {
 func TestDenialBesideDeadNode(t *testing.T) {
 	t.Parallel()
 	for params, waits := range map[string]time.Duration{"": 0, "&acquire_timeout=3s": 3 * time.Second} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, InMemory: true, Roles: map[string]string{"postgres": "right"}})
 			db, _ := openEntrances(t, "&password=wrong"+params, entrance{refuses: time.Hour}, entrance{sim: sim})
 			defer func() { require.NoError(t, db.Close()) }()

@@ -7,12 +7,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode/internal/fabric"
 )
 
 // Direct delivery keeps each sender's order, also beside long messages, and obeys faults.
 func TestAttachDirect(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		f := fabric.New(fabric.Config{})
 		defer f.Close()
 		to, got := fabric.Addr{Kind: fabric.KindHead}, map[uint16][]byte{}

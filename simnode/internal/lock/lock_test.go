@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -41,7 +42,7 @@ func granted(t *testing.T, done <-chan error) {
 func owners(m *Manager) (a, b, c *Owner) { return m.NewOwner(), m.NewOwner(), m.NewOwner() }
 
 func TestFirstComeFirstServed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		m := NewManager()
 		a, b, c := owners(m)
 		granted(t, acquire(t, a, "k", Exclusive))
@@ -61,7 +62,7 @@ func TestFirstComeFirstServed(t *testing.T) {
 }
 
 func TestSharedHoldersAndNoOvertaking(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		m := NewManager()
 		a, b, c := owners(m)
 		granted(t, acquire(t, a, "k", Shared))
@@ -84,7 +85,7 @@ func TestSharedHoldersAndNoOvertaking(t *testing.T) {
 }
 
 func TestUpgradeAndItsRollback(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		m := NewManager()
 		a, b, c := owners(m)
 		granted(t, acquire(t, a, "k", Shared))
@@ -115,7 +116,7 @@ func TestDeadlocks(t *testing.T) {
 		require.Equal(t, "deadlock detected", e.Message)
 	}
 	t.Run("three owners", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			m := NewManager()
 			a, b, c := owners(m)
 			granted(t, acquire(t, a, "1", Exclusive))
@@ -133,7 +134,7 @@ func TestDeadlocks(t *testing.T) {
 		})
 	})
 	t.Run("two upgrades", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			m := NewManager()
 			a, b, _ := owners(m)
 			granted(t, acquire(t, a, "k", Shared))
@@ -146,7 +147,7 @@ func TestDeadlocks(t *testing.T) {
 		})
 	})
 	t.Run("through the queue", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			m := NewManager()
 			a, b, c := owners(m)
 			granted(t, acquire(t, a, "x", Shared))
@@ -166,7 +167,7 @@ func TestDeadlocks(t *testing.T) {
 }
 
 func TestGivingUp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		m := NewManager()
 		a, b, c := owners(m)
 		granted(t, acquire(t, a, "k", Shared))
@@ -190,7 +191,7 @@ func TestGivingUp(t *testing.T) {
 // Owners take random locks in random order; the exclusive ones guard a counter that
 // must never be seen taken twice. All must end: a missed deadlock hangs the bubble.
 func TestRandomOwners(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		m := NewManager()
 		keys := []string{"a", "b", "c", "d"}
 		holders := make([]int, len(keys)) // guarded by the locks themselves
@@ -257,7 +258,7 @@ func BenchmarkAcquireRelease(b *testing.B) {
 // The lock is granted in the moment in which its waiter gives up: it goes on to the
 // next.
 func TestGivingUpAfterTheGrant(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		m := NewManager()
 		a, b, c := owners(m)
 		granted(t, acquire(t, a, "k", Exclusive))
@@ -276,7 +277,7 @@ func TestGivingUpAfterTheGrant(t *testing.T) {
 
 // A wait for a waiter that isn't in the way would be one that no deadlock check sees.
 func TestKeySharedPassesWaitingUpdates(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		m := NewManager()
 		a, b, c, d := m.NewOwner(), m.NewOwner(), m.NewOwner(), m.NewOwner()
 		require.True(t, m.TryAcquire(a, "k", Exclusive))
@@ -292,7 +293,7 @@ func TestKeySharedPassesWaitingUpdates(t *testing.T) {
 
 // An upgrade doesn't queue behind another one that waits for its owner.
 func TestTwoUpgradesAreNoDeadlock(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		a, b, c := owners(NewManager())
 		granted(t, acquire(t, a, "k", KeyShared))
 		granted(t, acquire(t, b, "k", KeyShared))

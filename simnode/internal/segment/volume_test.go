@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode/internal/evlog"
 	"github.com/anywriter/anywriter/simnode/internal/fabric"
 	"github.com/anywriter/anywriter/simnode/internal/message"
@@ -62,7 +63,7 @@ func (c *client) commit(seq uint64) message.Append {
 func (c *client) decided() message.Decided { return (<-c.got).(message.Decided) }
 
 func bubble(t *testing.T, link fabric.Link, test func(t *testing.T, f *fabric.Fabric, v *Volume, c *client)) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		f := fabric.New(fabric.Config{Seed: 1, Link: link})
 		defer f.Close()
 		v, err := Start(Config{Fabric: f, Members: []message.NodeID{1}})
@@ -247,7 +248,7 @@ func TestReleaseIsBelievedFromTheSupervisorOnly(t *testing.T) {
 // A release reaches the storage and the other nodes although most messages of the
 // supervisor are lost, and only for a moment.
 func TestReleaseIsRepeated(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		f := fabric.New(fabric.Config{Seed: 3})
 		defer f.Close()
 		v, err := Start(Config{Fabric: f, Members: []message.NodeID{1, 2, 3}})

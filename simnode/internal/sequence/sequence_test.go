@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/stretchr/testify/assert"
@@ -157,7 +158,7 @@ func TestRestart(t *testing.T) {
 }
 
 func TestOneFetchForManyWaiters(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		l := &tape{}
 		release := make(chan struct{})
 		failing := errors.New("no majority")
@@ -192,7 +193,7 @@ func TestOneFetchForManyWaiters(t *testing.T) {
 }
 
 func TestWaiterGivesUp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
 		a := NewAllocator(func(context.Context, uint32, int64) (int64, error) { <-release; return 1, nil })
 		go func() { _, _ = a.NextOID(t.Context()) }() // ends when release is closed

@@ -4,11 +4,11 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/exec"
 	"github.com/anywriter/anywriter/simnode/internal/setting"
@@ -24,7 +24,7 @@ func (slowParser) Parse(string) ([]ast.Statement, error) {
 }
 
 func TestCancelWhileParsing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		s := &Session{cfg: &Config{Engine: slowParser{}}, settings: setting.New(setting.NewCatalogue("", "", ""), "")}
 		sql, began := strings.Repeat(" ", exec.LongText), time.Now()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode/internal/fabric"
 	"github.com/anywriter/anywriter/simnode/internal/session"
 )
@@ -24,7 +25,7 @@ type bubble struct {
 
 // inBubble runs a test in virtual time, with everything joined at its end.
 func inBubble(t *testing.T, o options, test func(t *testing.T, b *bubble)) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		b := &bubble{server: newServer(t, o), fabric: fabric.New(fabric.Config{Seed: 1}), node: fabric.Addr{Kind: fabric.KindNode, ID: 1}}
 		ln := b.fabric.Listen(b.node)
 		done := make(chan error, 1)

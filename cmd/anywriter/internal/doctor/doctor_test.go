@@ -8,13 +8,13 @@ import (
 	"net"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -74,7 +74,7 @@ func TestNetworkProblems(t *testing.T) {
 			return nil, ctx.Err()
 		},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			require.Contains(t, diagnose(t, dial, "postgres://app@n1/db?sslmode=disable"), want)
 		})
 	}
@@ -100,7 +100,7 @@ func TestClusterProblems(t *testing.T) {
 		}},
 		{"(?s)no majority.*No node takes writes", "", func(s *simnode.Sim) { s.Node(2).Kill(); s.Node(3).Kill() }},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			sim, err := simnode.Start(t.Context(), simnode.Config{InMemory: true})
 			require.NoError(t, err)
 			defer sim.Close()
@@ -112,7 +112,7 @@ func TestClusterProblems(t *testing.T) {
 }
 
 func TestNodesOfTwoClusters(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sims := map[string]*simnode.Sim{}
 		for i, addr := range []string{"a:5432", "b:5432"} {
 			sim, err := simnode.Start(t.Context(), simnode.Config{Nodes: 1, InMemory: true, Seed: uint64(i)})

@@ -14,6 +14,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -61,7 +62,7 @@ func TestOnlyItsOwnPageCanAct(t *testing.T) {
 }
 
 func TestEverySwitchShowsAndHeals(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		sim := startSim(t)
 		c, err := cluster.Open(t.Context(), cluster.Config{DSNs: []string{sim.DSN()}, DialFunc: sim.Dial})
 		require.NoError(t, err)
