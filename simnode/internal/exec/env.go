@@ -56,6 +56,7 @@ type Env struct {
 	// classes and userTypes are kept here so that a statement need not allocate them.
 	classes   catalog.Classes
 	userTypes catalog.UserTypes
+	spare     spareRun
 	// domains are those whose checks this statement has compiled.
 	domains map[*catalog.Type]*domainChecks
 	// checks are those of domains that any statement can use; see analyseCheck.

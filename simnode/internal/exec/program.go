@@ -248,7 +248,11 @@ func (p *Program) Run(
 	if err := p.Fold(env, r.Params); err != nil {
 		return "", err
 	}
-	return p.run(r, emit)
+	_, opens := p.command.(*openCommand)
+	if tag, err = p.run(r, emit); err == nil && p.readOnly && !opens {
+		env.spare.keep(r) // neither a cursor nor a deferred check can come back to it
+	}
+	return tag, err
 }
 
 // Feed executes an INSERT whose rows come from outside: it takes its source again with
@@ -263,7 +267,8 @@ func (p *Program) Feed(ctx context.Context, env *Env, tx *mvcc.Txn, next func() 
 // begin makes the run of a new command.
 func (p *Program) begin(ctx context.Context, env *Env, tx *mvcc.Txn) (r *run, before outside) {
 	before = env.enter(ctx, tx)
-	r = env.newRun(ctx, tx, env.Context.Values, p.slots, &queue{})
+	r = env.newRun(ctx, tx, env.Context.Values, p.slots, nil)
+	r.queue = &r.own
 	r.valid = tx.Snapshot() // inside a function the next command has a newer one
 	tx.NextCommand()
 	return r, before

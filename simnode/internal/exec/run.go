@@ -21,6 +21,7 @@ type run struct {
 	// queue has what runs when the statement is complete. Statements that foreign keys run
 	// share it.
 	queue *queue
+	own   queue // the one of a statement that no other has run
 	// feed, if not nil, gives the parameters again and again: see Program.Feed.
 	feed func() ([]types.Datum, error)
 	// keyed has the partitions with foreign keys of their own, of tables that were written to.
@@ -69,10 +70,25 @@ func (r *run) fed(once func() error) error {
 
 // newRun starts a run whose expressions hold so many values.
 func (e *Env) newRun(ctx context.Context, tx *mvcc.Txn, values types.Env, slots int, q *queue) *run {
-	r := &run{env: e, queue: q}
-	r.Run = operator.Run{Ctx: ctx, Tx: tx, Session: &e.Context, Values: values, Slots: make([]types.Datum, slots), Owner: r}
+	r := e.spare.take()
+	r.env, r.queue, r.Owner = e, q, r
+	r.Ctx, r.Tx, r.Session, r.Values, r.Slots = ctx, tx, &e.Context, values, make([]types.Datum, slots)
 	return r
 }
+
+// spareRun saves a session's next statement its largest allocation.
+type spareRun struct{ run *run }
+
+// take gives an empty run.
+func (s *spareRun) take() (r *run) {
+	if r, s.run = s.run, nil; r == nil {
+		r = new(run)
+	}
+	return r
+}
+
+// keep takes a run that nothing refers to any more.
+func (s *spareRun) keep(r *run) { *r, s.run = run{}, r }
 
 // runOf gives the run that a frame belongs to.
 func runOf(f *operator.Frame) *run { return f.Owner.(*run) }

@@ -34,6 +34,7 @@ type Run struct {
 	seen    int // rows that loops have handled
 	// catalogs has the rows of system catalogs as they were when a cursor was opened.
 	catalogs map[*catalog.Table][]types.Row
+	first    smallFrame // most statements need no other
 	// Owner is what the caller keeps of the run. A Command finds it there.
 	Owner any
 }
@@ -67,13 +68,19 @@ type Frame struct {
 	ctes       map[*tree.CTE]*cteRows
 }
 
+// smallFrame is a frame with room for the rows of two relations.
+type smallFrame struct {
+	Frame
+	rows [2]types.Row
+	keys [2]message.Key
+}
+
 // NewFrame makes the frame of a query with so many relations.
 func (r *Run) NewFrame(outer *Frame, rels int) *Frame {
-	small := &struct {
-		Frame
-		rows [2]types.Row
-		keys [2]message.Key
-	}{}
+	small := &r.first
+	if small.Run != nil {
+		small = new(smallFrame)
+	}
 	f := &small.Frame
 	f.Run, f.outer = r, outer
 	if rels <= len(small.rows) {

@@ -29,6 +29,13 @@ type portal struct {
 	cursor *cursor.Cursor // of a query that runs only as far as it is fetched
 }
 
+// bound is a portal with a copy of its statement, which lives on when PREPARE or Parse
+// replaces the original.
+type bound struct {
+	portal    portal
+	statement prepared
+}
+
 // Bind makes a portal. formats is empty for text, one for all columns, or one per
 // column.
 func (s *Session) Bind(ctx context.Context, name, statement string, params []types.Datum, formats []Format) error {
@@ -68,10 +75,14 @@ func (s *Session) bind(ctx context.Context, name, statement string, params []typ
 	if err != nil {
 		return err
 	}
-	// A statement that PREPARE or Parse replaces lives on in its portals.
-	own := *p
-	own.made = s.env.StmtTime
-	s.portals[name] = &portal{name: name, prepared: &own, params: params, formats: formats, depth: len(s.tx.savepoints)}
+	b := &s.unnamed
+	if name != "" {
+		b = new(bound)
+	}
+	b.statement = *p
+	b.statement.made = s.env.StmtTime
+	b.portal = portal{name: name, prepared: &b.statement, params: params, formats: formats, depth: len(s.tx.savepoints)}
+	s.portals[name] = &b.portal
 	return nil
 }
 

@@ -41,7 +41,8 @@ func (s *Session) run(ctx context.Context, x execution) (string, error) {
 			return "", err
 		}
 	}
-	rows := &rowSink{session: s, ctx: ctx, x: &x, buffering: x.hold != nil || !p.program.ReadOnly()}
+	rows := s.newSink(ctx, x)
+	defer rows.release()
 	if x.describe {
 		// A portal was checked by its Bind.
 		if err := p.program.Fold(&s.env, x.params); err != nil {
@@ -55,7 +56,7 @@ func (s *Session) run(ctx context.Context, x execution) (string, error) {
 		s.owed = max(s.owed, s.lastSeen())
 		rows.announce()
 	}
-	tag, err := p.program.Run(ctx, &s.env, txn, x.params, rows.take)
+	tag, err := p.program.Run(ctx, &s.env, txn, x.params, rows.emit)
 	if err == nil && ctx.Err() != nil { // it came during work that can't be interrupted
 		err = context.Cause(ctx)
 	}
@@ -100,12 +101,28 @@ func (s *Session) mayRun(p *prepared) error {
 type rowSink struct {
 	session   *Session
 	ctx       context.Context
-	x         *execution
+	emit      func(types.Row) error // take
+	x         execution
 	buffering bool
 	announced bool // out knows the columns
 	settled   bool // rows may leave
 	held      []types.Row
 	bytes     int
+}
+
+// newSink gives the sink of one execution, to be released after it.
+func (s *Session) newSink(ctx context.Context, x execution) (r *rowSink) {
+	if r, s.sink = s.sink, nil; r == nil {
+		r = &rowSink{session: s}
+		r.emit = r.take
+	}
+	r.ctx, r.x, r.buffering = ctx, x, x.hold != nil || !x.prepared.program.ReadOnly()
+	return r
+}
+
+func (r *rowSink) release() {
+	*r = rowSink{session: r.session, emit: r.emit}
+	r.session.sink = r
 }
 
 func (r *rowSink) take(row types.Row) error {

@@ -24,7 +24,9 @@ type Session struct {
 	tx       transaction
 	prepared map[string]*prepared
 	portals  map[string]*portal
-	source   string // the whole text that the running command is part of
+	unnamed  bound    // room for the portal ""
+	sink     *rowSink // of the last statement, for the next; nil while one runs
+	source   string   // the whole text that the running command is part of
 	env      Env
 	roles    map[string]uint32 // the created roles that it has taken, by their names at the time
 	listener *notify.Listener  // nil while the session listens to nothing

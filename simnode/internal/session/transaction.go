@@ -241,6 +241,7 @@ func (s *Session) over(committed bool) {
 	s.owed = 0
 	s.settings.End()
 	clear(s.portals)
+	s.unnamed.portal.params, s.unnamed.portal.rows = nil, nil
 	s.env.Open.End(committed)
 	s.rests()
 }

@@ -30,6 +30,7 @@ type conn struct {
 	// counted is set by the server, which counts the clients it admitted.
 	counted bool
 
+	binding   bindMessage
 	ctx       context.Context // of the command being carried out
 	skipping  bool            // an extended command failed: ignore until Sync
 	idle      bool            // ReadyForQuery was the last thing sent

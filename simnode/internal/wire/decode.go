@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/session"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
@@ -37,13 +38,15 @@ func (b *body) err() error {
 	return sqlerr.New("08P01", "invalid %s message: %s", b.name, b.bad)
 }
 
-func (b *body) cstring(what string) string {
+func (b *body) cstring(what string) string { return string(b.terminated(what)) }
+
+func (b *body) terminated(what string) []byte {
 	end := bytes.IndexByte(b.rest, 0)
 	if end < 0 {
 		b.fail("%s is not terminated", what)
-		return ""
+		return nil
 	}
-	s := string(b.rest[:end])
+	s := b.rest[:end]
 	b.rest = b.rest[end+1:]
 	return s
 }
@@ -98,41 +101,48 @@ func decodeParse(data []byte) (m parseMessage, err error) {
 	return m, b.err()
 }
 
+// bindMessage is a connection's last Bind. Most are like the one before, and take its memory over.
 type bindMessage struct {
 	portal, statement           string
 	paramFormats, resultFormats []session.Format
 	params                      [][]byte // nil is NULL; valid as long as the body
 }
 
-func decodeBind(data []byte) (m bindMessage, err error) {
+func (m *bindMessage) decode(data []byte) error {
 	b := body{name: "Bind", rest: data}
 	m.portal = b.cstring("portal name")
-	m.statement = b.cstring("statement name")
-	m.paramFormats = b.formats("number of parameter format codes", "list of parameter format codes")
+	if name := b.terminated("statement name"); string(name) != m.statement {
+		m.statement = string(name)
+	}
+	m.paramFormats = b.formats(m.paramFormats, "number of parameter format codes", "list of parameter format codes")
 	n := b.uint16("number of parameters")
 	if len(b.rest) < 4*n {
 		b.fail("list of parameters is cut off")
-	} else if n > 0 {
-		m.params = make([][]byte, n)
-		for i := range m.params {
-			m.params[i] = b.parameter(i)
-		}
+		n = 0
 	}
-	m.resultFormats = b.formats("number of result format codes", "list of result format codes")
-	return m, b.err()
+	m.params = m.params[:0]
+	for i := range n {
+		m.params = append(m.params, b.parameter(i))
+	}
+	m.resultFormats = b.formats(m.resultFormats, "number of result format codes", "list of result format codes")
+	return b.err()
 }
 
-func (b *body) formats(number, list string) []session.Format {
+// formats gives last if the list is the same. It never changes last, which a portal may have.
+func (b *body) formats(last []session.Format, number, list string) []session.Format {
 	n := b.uint16(number)
 	raw := b.take(2*n, list)
 	if len(raw) == 0 {
 		return nil
 	}
-	out := make([]session.Format, n)
-	for i := range out {
-		out[i] = session.Format(binary.BigEndian.Uint16(raw[2*i:]))
+	out := make([]session.Format, 0, 32)
+	for i := range n {
+		out = append(out, session.Format(binary.BigEndian.Uint16(raw[2*i:])))
 	}
-	return out
+	if slices.Equal(out, last) {
+		return last
+	}
+	return append([]session.Format(nil), out...)
 }
 
 func (b *body) parameter(i int) []byte {

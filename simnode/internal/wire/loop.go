@@ -215,15 +215,16 @@ func (c *conn) parse(data []byte) error {
 }
 
 func (c *conn) bind(data []byte) error {
-	m, err := decodeBind(data)
-	if err != nil {
+	m := &c.binding
+	defer func() { clear(m.params) }() // they would keep a large message alive
+	if err := m.decode(data); err != nil {
 		return c.refused(err)
 	}
 	oids, err := c.sess.ParamTypes(c.ctx, m.statement)
 	if err != nil {
 		return err
 	}
-	params, err := decodeParams(&m, oids, c.sess.Style())
+	params, err := decodeParams(m, oids, c.sess.Style())
 	if err != nil {
 		return c.refused(err)
 	}
