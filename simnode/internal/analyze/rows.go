@@ -298,7 +298,7 @@ func (s *scope) withSelect(command byte) string {
 // secureFound limits the rows that UPDATE or DELETE finds.
 func (s *scope) secureFound(command byte, only bool) error {
 	if only && s.written.Kind() == catalog.KindPartitioned {
-		s.query.Where = both(noRows(), s.query.Where)
+		s.guardBy(noRows())
 	}
 	if !only && s.written.Heirs(s.Catalog) != nil && s.reads == nil { // callers that run the statement use inherit.Expand
 		return sqlerr.Unsupported("a plan for the change of inheriting tables")
@@ -307,7 +307,7 @@ func (s *scope) secureFound(command byte, only bool) error {
 		return nil
 	}
 	visible, err := s.permitted(s.written, 0, s.withSelect(command))
-	s.query.Where = both(visible, s.query.Where)
+	s.guardBy(visible)
 	return err
 }
 

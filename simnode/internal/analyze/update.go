@@ -55,15 +55,18 @@ func (s *scope) found(
 		leave := s.asStored(t)
 		within, err = s.with("WHERE", []*item{it}).condition(part, "WHERE")
 		leave()
-		if s.query.Where != nil {
-			within = &tree.Logic{Args: []tree.Expr{within, s.query.Where}}
-		}
-		s.query.Where = within
+		s.guardBy(within)
 	}
 	for o := s.through; o != nil; o = o.inner {
-		s.query.Where = both(o.where, s.query.Where)
+		s.guardBy(o.where)
 	}
 	return t, part, err
+}
+
+// guardBy puts a condition that hides rows of the target in front of WHERE.
+func (s *scope) guardBy(condition tree.Expr) {
+	s.query.Where = both(condition, s.query.Where)
+	s.query.Guards += len(tree.Conjuncts(condition))
 }
 
 // under gives the table that rows are written to, once all names have been looked up.

@@ -101,6 +101,10 @@ func (e *explainer) query(q *tree.Query, outputs ...tree.Expr) *Node {
 	e.levels = append(e.levels, here)
 	defer func() { e.levels = e.levels[:len(e.levels)-1] }()
 	n := e.node(q, p.Root)
+	if p.Gate != nil {
+		n = over("Result", n)
+		e.fact(n, q, "One-Time Filter", p.Gate)
+	}
 	for _, c := range q.CTEs {
 		n.Below = append(n.Below, over("CTE "+c.Name, e.cte(c)))
 	}

@@ -41,14 +41,16 @@ func (c *Compiler) Query(q *tree.Query) *Query {
 	}
 	q = p.Query
 	out := &Query{plan: p, rels: len(q.Rels), ctes: c.With(q.CTEs), actual: c.Planner.Actuals.Add(p)}
-	out.source = c.node(p.Root)
+	if out.source = c.node(p.Root); p.Gate != nil {
+		out.source = &gated{c.Expr(p.Gate), out.source}
+	}
 	if len(q.Locks) > 0 {
 		out.locks, out.recheck = c.locks(q), c.Conditions(q)
 	}
 	if q.Grouped {
 		out.group = c.grouping(q, p.Sorted)
 	}
-	out.having = c.Expr(q.Having)
+	out.having = c.Expr(p.Having)
 	out.windows, out.calls = c.windows(q, p.WindowSorted), len(q.WindowCalls)
 	for _, s := range q.SetCalls {
 		out.sets = append(out.sets, c.setCall(s))

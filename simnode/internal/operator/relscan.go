@@ -70,6 +70,19 @@ func (r *result) each(f *Frame, yield func() (bool, error)) (bool, error) {
 	return yield()
 }
 
+// gated is a source that is read only if a condition holds.
+type gated struct {
+	gate Eval
+	source
+}
+
+func (g *gated) each(f *Frame, yield func() (bool, error)) (bool, error) {
+	if open, err := Test(g.gate, f); err != nil || !open {
+		return true, err
+	}
+	return g.source.each(f, yield)
+}
+
 // producer gives the rows of a relation that is no stored table.
 type producer func(f *Frame, yield func(types.Row) (bool, error)) error
 

@@ -7,5 +7,6 @@
 // descriptors, their sizes and samples of their rows.
 //
 // Open query.go first, then join.go (the order of joins), method.go (their methods),
-// path.go (indexes), match.go (the conditions that an index can use) and estimate.go.
+// path.go (indexes), match.go (the conditions that an index can use), sequence.go (the order in
+// which conditions are checked) and estimate.go.
 package plan

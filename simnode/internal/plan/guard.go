@@ -30,16 +30,16 @@ func (p *search) filters(j *tree.Join) bool {
 	return len(values) == 1 && len(values[0]) == 0
 }
 
-// where gives the conditions of WHERE. In an UPDATE or DELETE with joins, those on the target are
-// guards: they begin with the conditions of its policies or its view.
+// where gives the conditions of WHERE. Those of an UPDATE or DELETE begin with the guards of its
+// target: the conditions of its policies or its view.
 func (p *search) where() []qual {
 	conjuncts, on := tree.Conjuncts(p.q.Where), p.q.From
-	target, ok := on[0].(*tree.RelItem)
-	if !ok || len(p.q.Targets) > 0 || len(on) == 1 {
-		return qualsOf(conjuncts, on...)
+	own := qualsOf(conjuncts[p.q.Guards:], on...)
+	if p.q.Guards == 0 {
+		return own
 	}
-	if t := p.q.Rels[target.Rel].Table; t != nil && t.RowSecurity {
+	if t := p.q.Rels[0].Table; t != nil && t.RowSecurity {
 		on = on[:1] // a volatile policy must not wait for the join
 	}
-	return guard(qualsOf(conjuncts, on...), setOf(target.Rel))
+	return append(guard(qualsOf(conjuncts[:p.q.Guards], on...), setOf(0)), own...)
 }

@@ -21,6 +21,7 @@ func (p *search) join(from []tree.FromItem, above []qual, known Set, g goal) Nod
 	if quals = append(quals, above...); len(units) > 1 && p.large() {
 		quals = factored(transitive(quals), units)
 	}
+	quals = p.sequence(quals)
 	var best Node
 	for i, first := range p.starts(units, quals, known, g) {
 		if best != nil && len(units) > manyUnits && i >= fewStarts {
@@ -151,5 +152,5 @@ func (p *search) fullJoin(j *tree.Join, quals []qual, known Set) Node {
 	left, right := p.unitOf(j.Left), p.unitOf(j.Right)
 	outer, inner := p.access(left, nil, known, allRows()), p.access(right, nil, known, allRows())
 	full := pair{kind: ast.JoinFull, outer: outer, done: left.rels, inner: right, known: known, filter: filterOf(quals)}
-	return full.once(inner, qualsOf(tree.Conjuncts(j.On), j), max(outer.Estimate().Rows, inner.Estimate().Rows))
+	return full.once(inner, p.sequence(qualsOf(tree.Conjuncts(j.On), j)), max(outer.Estimate().Rows, inner.Estimate().Rows))
 }

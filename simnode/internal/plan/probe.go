@@ -28,11 +28,14 @@ func (pl *Planner) probing(q *tree.Query) *tree.Query {
 		}
 		changed := *q
 		changed.Where = tree.And(slices.Concat(conjuncts[:i], conjuncts[i+1:]))
+		if i < q.Guards {
+			changed.Guards--
+		}
 		rest := &search{Planner: pl, q: &changed}
 		runs := rest.join(q.From, rest.where(), 0, allRows()).Estimate().Cost
 		if runs*pl.plan(pl.Needed(exists)).Cost < pl.plan(in.Query).Cost {
 			conjuncts[i] = exists
-			changed.Where, q = tree.And(slices.Clone(conjuncts)), &changed
+			changed.Where, changed.Guards, q = tree.And(slices.Clone(conjuncts)), q.Guards, &changed
 		}
 	}
 	return q

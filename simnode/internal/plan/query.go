@@ -15,7 +15,11 @@ import (
 type Plan struct {
 	// Query is the query that Root belongs to: the given one, rewritten.
 	Query *tree.Query
-	Root  Node
+	// Gate must hold before Root is read. It reads no row of the query, and may be nil.
+	Gate tree.Expr
+	Root Node
+	// Having is that of the query, in the order in which it is checked.
+	Having tree.Expr
 	// Sorted is by how many of the first keys of the query's Sort the rows come in order.
 	Sorted int
 	// WindowSorted is the same for the keys of the first window.
@@ -39,6 +43,7 @@ func (pl *Planner) plan(given *tree.Query) *Plan {
 	}
 	q := rewrite.Query(given, pl.stopped)
 	out := &Plan{Query: q, Root: &Result{Filter: q.Where}, Estimated: Estimated{Rows: 1, Cost: 1}}
+	out.Having = filterOf(pl.sequence(qualsOf(tree.Conjuncts(q.Having))))
 	if err := cmp.Or(rewrite.CheckLocks(given), rewrite.CheckOuterLocks(q)); err != nil {
 		pl.err = err
 	} else if len(q.Rels) > maxRels {
@@ -75,7 +80,8 @@ func allRows() goal { return goal{fraction: 1} }
 // and in order.
 func (p *search) complete(out *Plan) {
 	q := p.q
-	where := p.where()
+	gate, where := p.gated(p.where())
+	out.Gate = gate
 	out.Root = p.join(q.From, where, 0, allRows())
 	if ends := p.ends(where); ends != nil && ends.Cost < out.Root.Estimate().Cost {
 		out.Root = ends
@@ -172,7 +178,7 @@ func (p *search) ends(where []qual) *Ends {
 		if RelsOf(arg) == 0 || tree.Volatile(arg) || tree.ByBytes(arg) || !byIndex(arg.Type()) {
 			return nil
 		}
-		quals := append(slices.Clip(where), qual{expr: &tree.IsNull{Arg: arg, Not: true}, rels: setOf(item.Rel)})
+		quals := append(slices.Clip(p.sequence(where)), qual{expr: &tree.IsNull{Arg: arg, Not: true}, rels: setOf(item.Rel)})
 		key := orderKey{SortExpr: tree.SortExpr{Expr: arg, Desc: a.Name == "max"}}
 		g := goal{order: &order{rel: item.Rel, keys: []orderKey{key}, limited: true}, fraction: 1}
 		n := p.scan(item.Rel, quals, 0, g)

@@ -14,6 +14,7 @@ type qual struct {
 	rels Set
 	// guard marks a condition that may hide rows from the conditions after it; see guard.go.
 	guard bool
+	cost  float64 // set by sequence
 }
 
 // qualsOf gives the conditions that are written on some items of FROM. A volatile one that reads
@@ -85,7 +86,7 @@ func (p *search) flatten(f tree.FromItem, units []*unit, quals []qual) ([]*unit,
 		return units, append(quals, on...)
 	}
 	u := p.unitOf(j.Right)
-	u.optional, u.on = true, on
+	u.optional, u.on = true, p.sequence(on)
 	for _, q := range on {
 		u.after |= q.rels &^ u.rels
 	}

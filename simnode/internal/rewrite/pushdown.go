@@ -88,7 +88,7 @@ func filtered(q *tree.Query, rel int, cond tree.Expr, columns []*tree.Column) *t
 func liftHaving(q *tree.Query) (where, having tree.Expr) {
 	where = q.Where
 	for _, cond := range tree.Conjuncts(q.Having) {
-		if tree.Any(cond, late) {
+		if tree.Any(q.Ungrouped(cond), late) || tree.Volatile(q.Ungrouped(cond)) {
 			having = both(having, cond)
 		} else {
 			where = both(where, q.Ungrouped(cond))

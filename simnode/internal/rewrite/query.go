@@ -11,6 +11,11 @@ import (
 // Query rewrites one level of a query. Its relations keep their numbers; new ones follow.
 // Once stopped returns true, subqueries stay as they are.
 func Query(in *tree.Query, stopped func() bool) *tree.Query {
+	if in.Having != nil && len(in.Groups) > 0 && in.Sets == nil && len(in.From) > 0 {
+		lifted := *in
+		lifted.Where, lifted.Having = liftHaving(in)
+		in = &lifted
+	}
 	if len(in.CTEs) == 0 && (len(in.Rels) == 0 || len(in.Rels) == 1 && in.Rels[0].Query == nil && in.Rels[0].CTE == nil) {
 		return in
 	}

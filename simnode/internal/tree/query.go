@@ -37,6 +37,9 @@ type Query struct {
 	Rels  []*Rel
 	From  []FromItem // with commas between
 	Where Expr
+	// Guards is how many of the first conjuncts of Where hide rows of relation 0 from the others.
+	// Only the query of an UPDATE or DELETE has any.
+	Guards int
 	// CurrentOf limits relation 0 to the row of a cursor. It is a Const or Param of type refcursor.
 	CurrentOf Expr
 
