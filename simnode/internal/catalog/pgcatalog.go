@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"sync"
@@ -70,4 +71,26 @@ func systemSchema(name string) (*Schema, bool) {
 		return nil, false
 	}
 	return &Schema{OID: pgdata.NamesOf("pg_namespace").ByName[name], Name: name}, true
+}
+
+// Auxiliary finds an index or a TOAST table of the system catalogs. These have a row in pg_class,
+// but no descriptor.
+func Auxiliary(oid uint32) (types.Regclass, bool) {
+	if oid >= FirstUserOID || catalogs().byOID[oid] != nil {
+		return types.Regclass{}, false
+	}
+	name, ok := pgdata.NamesOf("pg_class").ByOID[oid]
+	if strings.HasPrefix(name, "pg_toast_") {
+		name = "pg_toast." + name
+	}
+	return types.Regclass{OID: oid, Name: name}, ok
+}
+
+// auxiliaryNamed is Auxiliary by name. schema is "" if none was written.
+func auxiliaryNamed(schema, name string) (types.Regclass, bool) {
+	if !strings.HasPrefix(name, "pg_") {
+		return types.Regclass{}, false
+	}
+	class, ok := Auxiliary(pgdata.NamesOf("pg_class").ByName[name])
+	return class, ok && class.Name == strings.TrimPrefix(cmp.Or(schema, SchemaCatalog)+"."+name, SchemaCatalog+".")
 }

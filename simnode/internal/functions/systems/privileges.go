@@ -115,6 +115,9 @@ func relationAsked(s *pgcatalog.Source, of string, args []types.Datum) ([]privil
 		}
 		oid = class.OID
 	}
+	if _, ok := catalog.Auxiliary(oid); ok {
+		return []privilege.Object{{Kind: 'r'}}, nil
+	}
 	rel, ok := s.Relation(oid)
 	if !ok {
 		return nil, nil

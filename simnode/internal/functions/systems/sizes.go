@@ -97,10 +97,11 @@ func relationSize(part func(room) int64) function {
 	return func(s *pgcatalog.Source, args []types.Datum) (types.Datum, error) {
 		oid := args[0].(types.Regclass).OID
 		rel, ok := s.Reader.RelationByOID(oid)
+		_, auxiliary := catalog.Auxiliary(oid)
 		switch {
 		case ok:
 			return part(roomOf(s, rel)), nil
-		case s.RelationName(oid) != "":
+		case auxiliary || s.RelationName(oid) != "":
 			return int64(page), nil // a catalog
 		}
 		return nil, nil
