@@ -295,9 +295,9 @@ insert into tickets1 (k) values (1)
 create table owners (id int primary key); create table pets (id int primary key, owner int); insert into pets values (1, 1);
 alter table pets add foreign key (owner) references owners not valid
 
--- Differs: a row with a new primary key is checked as a new row, so a foreign key that it already
--- violated fails (23503).
-update pets set id = 2
+-- Differs: an update that keeps its foreign key doesn't check it. PostgreSQL does if the transaction
+-- has written the row before, so a row that already violated the key fails there (23503).
+update pets set owner = owner; update pets set owner = owner
 
 -- Differs: pg_collation lists no collations of the operating system or of ICU.
 select count(*) from pg_collation where collname = 'en-x-icu'

@@ -114,7 +114,8 @@ func (r *run) replace(t *catalog.Table, key message.Key, next types.Row) error {
 	if err := r.leave(t, old, next); err != nil {
 		return err
 	}
-	if now != key {
+	// A row that the transaction has written may await a check, which would look under its former key.
+	if now != key && r.Tx.WrittenAt(key, old) == 0 {
 		return r.refer(t, now, nil, next)
 	}
 	return r.refer(t, now, old, next)
