@@ -299,6 +299,16 @@ alter table pets add foreign key (owner) references owners not valid
 -- has written the row before, so a row that already violated the key fails there (23503).
 update pets set owner = owner; update pets set owner = owner
 
+create table labels (id int primary key, text text); insert into labels values (1, 'one')
+
+-- Differs: which rows a join lets a failing expression see depends on the plan. PostgreSQL's begins
+-- with the side that is empty here.
+select count(*) from labels a, labels b where a.text::int > 0 and b.id = 7
+
+-- Differs: PostgreSQL computes stable expressions to estimate rows, and reports their errors even if
+-- no row gets that far.
+select from labels where text = 'none' and length(text) = current_setting('search_path')::int
+
 -- Differs: pg_collation lists no collations of the operating system or of ICU.
 select count(*) from pg_collation where collname = 'en-x-icu'
 
