@@ -299,6 +299,13 @@ alter table pets add foreign key (owner) references owners not valid
 -- has written the row before, so a row that already violated the key fails there (23503).
 update pets set owner = owner; update pets set owner = owner
 
+-- Differs: the columns of information_schema have the base types of its domains, and the domains'
+-- names stand for those. So a view of them is written back without casts to these types.
+select pg_typeof(table_name)::text from information_schema.tables limit 1
+
+-- Differs: for the same reason, those domains check nothing.
+select (-1)::information_schema.cardinal_number
+
 create table labels (id int primary key, text text); insert into labels values (1, 'one')
 
 -- Differs: which rows a join lets a failing expression see depends on the plan. PostgreSQL's begins
@@ -308,6 +315,9 @@ select count(*) from labels a, labels b where a.text::int > 0 and b.id = 7
 -- Differs: PostgreSQL computes stable expressions to estimate rows, and reports their errors even if
 -- no row gets that far.
 select from labels where text = 'none' and length(text) = current_setting('search_path')::int
+
+-- Differs: a whole row of a system catalog is a record, unless a function takes that row type.
+select pg_typeof(n)::text from pg_namespace n limit 1
 
 -- Differs: pg_collation lists no collations of the operating system or of ICU.
 select count(*) from pg_collation where collname = 'en-x-icu'

@@ -89,7 +89,7 @@ func typesOf(es []tree.Expr) []types.OID {
 // procs lists the functions that a name can mean.
 func (a *analyzer) procs(schema, name string) []*pgdata.Proc {
 	var out []*pgdata.Proc
-	if schema == "" || schema == catalog.SchemaCatalog {
+	if schema == "" || schema == catalog.BuiltinSchema(name) {
 		out = append(out, pgdata.ProcsNamed(name)...)
 	}
 	a.needSchema(schema)
@@ -128,7 +128,20 @@ func (s *scope) callArgs(e *ast.Func, procs []*pgdata.Proc) ([]tree.Expr, conver
 		defer s.enterAggregate()()
 	}
 	args, err := s.exprs(values)
+	if len(procs) == 1 {
+		typeCatalogRows(args, procs[0])
+	}
 	return args, w, err
+}
+
+// typeCatalogRows gives a whole row of a system catalog its type where a function asks for that.
+// Elsewhere such a row is a record.
+func typeCatalogRows(args []tree.Expr, p *pgdata.Proc) {
+	for i, arg := range args[:min(len(args), len(p.Args))] {
+		if row, ok := arg.(*tree.WholeRow); ok && slices.Equal(row.Fields, catalog.SystemFields(p.Args[i])) && row.Fields != nil {
+			row.T = p.Args[i]
+		}
+	}
 }
 
 // functionCast is type(value), if that is what a call means.
@@ -310,7 +323,7 @@ func (s *scope) resultFields(p *pgdata.Proc, result types.OID, inputs []types.OI
 		return t.Fields
 	}
 	if result != types.RecordOID || p.Modes == "" {
-		return nil
+		return catalog.SystemFields(result)
 	}
 	simple, compatible, _ := s.Elements(p.Args, inputs)
 	var out []types.Field

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
+	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/convert"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/tree"
@@ -331,6 +332,9 @@ func (s *scope) cast(e *ast.Cast) (tree.Expr, error) {
 	if c, ok := arg.(*tree.Const); ok && c.T == types.Unknown && c.Value != nil && to == types.IntervalOID && typmod >= 0 {
 		v, err := types.ParseInterval(c.Value.(string), typmod) // "interval '1' year"
 		return &tree.Cast{To: to, TypMod: typmod, Arg: &tree.Const{T: to, Value: v}, Explicit: true}, sqlerr.Placed(err, ast.Locate(e.Arg))
+	}
+	if arg.Type() == types.RecordOID && catalog.SystemFields(to) != nil {
+		return nil, sqlerr.Unsupported("a cast to the row type of a system catalog")
 	}
 	if !s.CanCoerce(arg.Type(), to, types.Explicit) {
 		return nil, sqlerr.New("42846", "cannot cast type %s to %s", s.NameOf(arg.Type()), s.NameOf(to)).

@@ -223,7 +223,7 @@ func (c Classes) arguments(args []types.OID, space string) string {
 
 func (c Classes) functionNamed(schema, name, text string) (uint32, error) {
 	var found []uint32
-	if schema == "" || schema == SchemaCatalog {
+	if schema == "" || schema == BuiltinSchema(name) {
 		for _, p := range pgdata.ProcsNamed(name) {
 			found = append(found, p.OID)
 		}
@@ -267,7 +267,7 @@ func (c Classes) procedureNamed(text string) (uint32, error) {
 	if len(parts) == 2 {
 		schema = parts[0]
 	}
-	if schema == "" || schema == SchemaCatalog {
+	if schema == "" || schema == BuiltinSchema(name) {
 		for _, p := range pgdata.ProcsNamed(name) {
 			if slices.Equal(p.Args, args) {
 				return p.OID, nil
@@ -315,7 +315,7 @@ func (c Classes) functionName(oid uint32, whole bool) (string, bool) {
 // FunctionName names a function as a call finds it.
 func (c Classes) FunctionName(oid uint32) string {
 	if p := pgdata.ProcByOID(oid); p != nil && !pgdata.OfExtension(oid) {
-		return QuoteIdentifier(p.Name)
+		return strings.TrimPrefix(BuiltinSchema(p.Name)+".", SchemaCatalog+".") + QuoteIdentifier(p.Name)
 	}
 	f, ok := FunctionByOID(c.Reader, oid)
 	switch {

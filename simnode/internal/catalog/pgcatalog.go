@@ -94,3 +94,20 @@ func auxiliaryNamed(schema, name string) (types.Regclass, bool) {
 	class, ok := Auxiliary(pgdata.NamesOf("pg_class").ByName[name])
 	return class, ok && class.Name == strings.TrimPrefix(cmp.Or(schema, SchemaCatalog)+"."+name, SchemaCatalog+".")
 }
+
+// BuiltinSchema gives the schema of a function that PostgreSQL brings along.
+func BuiltinSchema(function string) string {
+	if strings.HasPrefix(function, "_pg_") {
+		return SchemaInformation
+	}
+	return SchemaCatalog
+}
+
+// SystemFields gives the fields of the row type of a system catalog, nil for any other type.
+func SystemFields(rowType types.OID) []types.Field {
+	t := pgdata.TypeByOID(rowType)
+	if t == nil || t.Relation == 0 || catalogs().byOID[t.Relation] == nil {
+		return nil
+	}
+	return catalogs().byOID[t.Relation].Table.Fields()
+}

@@ -206,6 +206,9 @@ func (t *Table) Fields() []types.Field {
 	for i, c := range t.Columns {
 		out[i] = types.Field{Name: c.Name, Type: c.Type, TypMod: c.TypMod}
 	}
+	if t.system == KindTable {
+		return out[:len(out)-1] // without tableoid
+	}
 	return out
 }
 

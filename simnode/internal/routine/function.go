@@ -181,7 +181,7 @@ func fieldsOf(m analyze.Context, oid types.OID) []types.Field {
 	if t := m.Values.User(m.Values.BaseType(oid)); t != nil && t.Kind == 'c' {
 		return t.Fields
 	}
-	return nil
+	return catalog.SystemFields(oid)
 }
 
 // nameOf writes a function's name and arguments as messages do.
@@ -314,16 +314,8 @@ func (v *variable) rowOf(m analyze.Context, schema, name string) error {
 		}
 		return err
 	}
-	v.typ, v.fields = rowType(t), tableFields(t)
+	v.typ, v.fields = rowType(t), t.Fields()
 	return nil
-}
-
-func tableFields(t *catalog.Table) []types.Field {
-	out := make([]types.Field, len(t.Columns))
-	for i, c := range t.Columns {
-		out[i] = types.Field{Name: c.Name, Type: c.Type, TypMod: c.TypMod}
-	}
-	return out
 }
 
 func rowType(t *catalog.Table) types.OID {
@@ -339,7 +331,7 @@ func (f *function) noteRowTypes(r catalog.Reader, on *catalog.Table) {
 	for i := range f.variables {
 		v := &f.variables[i]
 		if on != nil && f.body.Variables[i].Given && (v.name == "new" || v.name == "old") {
-			v.typ, v.fields = rowType(on), tableFields(on)
+			v.typ, v.fields = rowType(on), on.Fields()
 		} else if row, ok := r.RelationByOID(v.typ); ok && row.Type != nil {
 			if rel, ok := r.RelationByOID(row.Type.Table); ok {
 				f.rowTypes = append(f.rowTypes, rel.Table)

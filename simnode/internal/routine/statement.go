@@ -110,7 +110,7 @@ func (b *binder) Rows(name string) *analyze.Variable {
 	if e == nil || name == "" || name != e.Trigger.Old && name != e.Trigger.New {
 		return nil
 	}
-	r := read{index: -1, names: name, typ: types.RecordOID, fields: tableFields(e.Table)}
+	r := read{index: -1, names: name, typ: types.RecordOID, fields: e.Table.Fields()}
 	b.reads = append(b.reads, r)
 	return &analyze.Variable{N: len(b.reads), Type: types.RecordOID, Fields: r.fields}
 }

@@ -53,7 +53,7 @@ func (r *runner) Fire(ctx context.Context, tx *mvcc.Txn, e *exec.TriggerEvent) (
 	if !e.Trigger.EachRow || e.Trigger.Timing == "AFTER" {
 		return nil, true, nil
 	}
-	a.call.Fields = tableFields(e.Table)
+	a.call.Fields = e.Table.Fields()
 	fitted, err := a.exact(record, "returned row structure does not match the structure of the triggering table")
 	if err != nil {
 		return nil, false, a.leaving(err)
@@ -80,7 +80,7 @@ func recordOf(t *catalog.Table, row types.Row) types.Datum {
 	if row == nil {
 		return nil
 	}
-	return &types.Record{Fields: tableFields(t), Values: row}
+	return &types.Record{Fields: t.Fields(), Values: row}
 }
 
 // fillTrigger sets the variables of a trigger's function.

@@ -21,7 +21,7 @@ type when struct {
 }
 
 func newWhen(t *catalog.Table, node ast.Statement) *when {
-	fields := tableFields(t)
+	fields := t.Fields()
 	fn := &function{Function: &catalog.Function{}, variables: []variable{
 		{name: "old", typ: rowType(t), fields: fields}, {name: "new", typ: rowType(t), fields: fields},
 	}}

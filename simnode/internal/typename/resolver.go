@@ -14,8 +14,21 @@ type Resolver struct {
 	Values  types.Env
 }
 
+// standardDomains has the base types of the domains of information_schema. They stand for the
+// domains, as they do in the columns of that schema's views.
+var standardDomains = map[string]ast.TypeName{
+	"cardinal_number": {Name: "int4"},
+	"character_data":  {Name: "varchar"},
+	"sql_identifier":  {Name: "name"},
+	"time_stamp":      {Name: "timestamptz", Mods: []int32{2}},
+	"yes_or_no":       {Name: "varchar", Mods: []int32{3}},
+}
+
 // Resolve resolves a type as written.
 func (r Resolver) Resolve(n ast.TypeName) (types.OID, int32, error) {
+	if base, ok := standardDomains[n.Name]; ok && n.Schema == catalog.SchemaInformation && len(n.Mods) == 0 {
+		n.Schema, n.Name, n.Mods = catalog.SchemaCatalog, base.Name, base.Mods
+	}
 	oid, err := r.Named(n)
 	if err != nil {
 		return 0, 0, err

@@ -1,16 +1,22 @@
 package systems
 
 import (
+	"iter"
+	"slices"
 	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/builtin"
+	"github.com/anywriter/anywriter/simnode/internal/pgcatalog"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
-// standard are the functions of information_schema, which take the modifier of a type
-// apart. PostgreSQL has them in SQL; they go by their names.
+// standard are the functions of information_schema, most of which take the modifier of a
+// type apart. PostgreSQL has them in SQL; they go by their names.
 func standard() map[string]builtin.Code {
-	out := map[string]builtin.Code{}
+	out := map[string]builtin.Code{
+		"_pg_expandarray": {Bind: expandArray}, "_pg_index_position": over(indexPosition),
+		"_pg_truetypid": belowDomain("atttypid", "typbasetype"), "_pg_truetypmod": belowDomain("atttypmod", "typtypmod"),
+	}
 	for name, f := range map[string]func(t types.OID, mod int32) types.Datum{
 		"_pg_char_max_length": charLength, "_pg_char_octet_length": octetLength, "_pg_numeric_precision": precision,
 		"_pg_numeric_precision_radix": radix, "_pg_numeric_scale": scale, "_pg_datetime_precision": secondDigits,
@@ -21,6 +27,49 @@ func standard() map[string]builtin.Code {
 		}}
 	}
 	return out
+}
+
+// expandArray gives the elements of an array with their places, from 1.
+func expandArray(call builtin.Call) builtin.Code {
+	return builtin.Code{Rows: func(_ *builtin.Context, args []types.Datum) iter.Seq2[types.Datum, error] {
+		return func(yield func(types.Datum, error) bool) {
+			a := args[0].(*types.Array)
+			items := a.Items
+			if len(a.Dims) > 1 { // one subscript finds no element there
+				items = make([]types.Datum, a.Dims[0].Length)
+			}
+			for i, item := range items {
+				if !yield(&types.Record{Fields: call.Fields, Values: []types.Datum{item, int32(i + 1)}}, nil) {
+					return
+				}
+			}
+		}
+	}}
+}
+
+// indexPosition gives the place of a column in an index, from 1.
+func indexPosition(s *pgcatalog.Source, args []types.Datum) (types.Datum, error) {
+	if key, ok := s.Cell("pg_index", args[0].(uint32), "indkey").(*types.Array); ok {
+		if i := slices.Index(key.Items, args[1]); i >= 0 {
+			return int32(i + 1), nil
+		}
+	}
+	return nil, nil
+}
+
+// belowDomain takes rows of pg_attribute and pg_type. It gives a field of the second if that is a
+// domain, and otherwise one of the first.
+func belowDomain(ofColumn, ofDomain string) builtin.Code {
+	field := func(row types.Datum, name string) types.Datum {
+		r := row.(*types.Record)
+		return r.Values[slices.IndexFunc(r.Fields, func(f types.Field) bool { return f.Name == name })]
+	}
+	return builtin.Code{Two: func(_ *builtin.Context, column, t types.Datum) (types.Datum, error) {
+		if base, _ := field(t, "typbasetype").(uint32); base != 0 {
+			return field(t, ofDomain), nil
+		}
+		return field(column, ofColumn), nil
+	}}
 }
 
 func charLength(t types.OID, mod int32) types.Datum {
