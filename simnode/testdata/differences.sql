@@ -319,6 +319,11 @@ select from labels where text = 'none' and length(text) = current_setting('searc
 -- Differs: a whole row of a system catalog is a record, unless a function takes that row type.
 select pg_typeof(n)::text from pg_namespace n limit 1
 
+create sequence receipts; select nextval('receipts')
+
+-- Differs: a sequence logs no values ahead, so log_cnt is 0.
+select log_cnt from receipts
+
 -- Differs: pg_collation lists no collations of the operating system or of ICU.
 select count(*) from pg_collation where collname = 'en-x-icu'
 
