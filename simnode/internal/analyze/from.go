@@ -74,8 +74,12 @@ func (s *scope) fromItem(f ast.FromItem, before []*item) (tree.FromItem, []*item
 		r.Name = t.Name // stored SQL may know it by a former one
 	}
 	r.Aliases = alias.Columns
+	s.asKnown(it, f)
 	if err := it.rename(alias, position); err != nil {
 		return nil, nil, err
+	}
+	if it.stored != nil && r.Aliases != nil {
+		r.Aliases = it.storedAliases()
 	}
 	if table, ok := f.(*ast.FromTable); ok {
 		node, err := s.tableRows(table, r, it.rel)

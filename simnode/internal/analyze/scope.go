@@ -40,6 +40,7 @@ type item struct {
 	oid     uint32 // of the table; 0 for anything else
 	rel     int    // -1 for a join
 	columns []itemColumn
+	stored  []itemColumn // in the order of the relation, if columns are in another
 	// named says that name.column finds it, open that column alone does.
 	named, open bool
 	// inJoin marks a side of a JOIN, whose system columns need its name.
@@ -204,23 +205,6 @@ func (s *scope) wholeRow(schema, table string, position int32) tree.Expr {
 		}
 	}
 	return row
-}
-
-// row gives all columns as one value.
-func (it *item) row(position int32, up int) tree.Expr {
-	out := &tree.Row{T: types.RecordOID}
-	for i := range it.columns {
-		c := &it.columns[i]
-		if c.hidden {
-			continue
-		}
-		out.Fields = append(out.Fields, types.Field{Name: c.Name, Type: c.Type, TypMod: c.TypMod})
-		out.Items = append(out.Items, c.at(position, up))
-	}
-	if it.rel < 0 || it.opened != nil {
-		return out
-	}
-	return &tree.WholeRow{T: types.RecordOID, Rel: it.rel, Up: up, Fields: out.Fields, At: position}
 }
 
 func (s *scope) noColumn(c *ast.ColumnRef) error {

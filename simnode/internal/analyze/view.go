@@ -1,6 +1,7 @@
 package analyze
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
@@ -74,7 +75,7 @@ func (s *scope) frozenRel(n ast.TableName) (*tree.Rel, error) {
 			r.Columns = r.Columns[:i]
 			break
 		}
-		r.Columns[i].Name = names[r.Columns[i].Attr-1]
+		r.Columns[i].Name = cmp.Or(names[r.Columns[i].Attr-1], r.Columns[i].Name)
 	}
 	return r, nil
 }

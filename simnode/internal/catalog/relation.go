@@ -83,7 +83,8 @@ type Table struct {
 	View        *View        `json:",omitempty"` // of a view, and of a materialized one
 	Checks      []Check      `json:",omitempty"`
 	ForeignKeys []ForeignKey `json:",omitempty"`
-	// Referencing are the OIDs of the tables whose foreign keys lead here.
+	// Referencing are the OIDs of the tables whose foreign keys lead here. A topmost table
+	// also has those of its partitions.
 	Referencing []uint32  `json:",omitempty"`
 	Triggers    []Trigger `json:",omitempty"`
 	// RowType is the type of the table's rows, whose arrays are RowArray. Both have

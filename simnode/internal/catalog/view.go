@@ -19,6 +19,9 @@ type ViewTable struct {
 	Keyed        bool     `json:",omitempty"` // GROUP BY relies on its primary key
 	// Used are the numbers of the columns that the view reads.
 	Used []int16 `json:",omitempty"`
+	// Order has the numbers of the columns in the order that the view knows, if ATTACH PARTITION
+	// has renumbered them.
+	Order []int16 `json:",omitempty"`
 }
 
 // ViewByOID finds a view or a materialized view, one of PostgreSQL's own too; nil if there is

@@ -4,7 +4,6 @@ import (
 	"context"
 	"strings"
 
-	"github.com/anywriter/anywriter/simnode/internal/analyze"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/message"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
@@ -17,8 +16,13 @@ import (
 type reference struct {
 	*catalog.ForeignKey
 	child, parent *catalog.Table
-	index         *catalog.Index
-	referred      []int
+	// stored has the parent's rows: it is the parent, or the topmost table above a partition.
+	// index is one of its indexes.
+	stored   *catalog.Table
+	index    *catalog.Index
+	referred []int
+	// wide says that the index also has the keys of other partitions than the parent.
+	wide bool
 }
 
 // reference finds the parent of a foreign key.
@@ -34,7 +38,10 @@ func (r *run) reference(child *catalog.Table, fk *catalog.ForeignKey) (*referenc
 	if out.index = out.parent.Index(fk.Key); out.index == nil {
 		return nil, sqlerr.New("XX000", "foreign key \"%s\" leads to no index", fk.Name)
 	}
-	out.referred = fk.Referred(out.index)
+	out.stored, out.referred = out.parent, fk.Referred(out.index)
+	if out.parent.IsPart() {
+		return out, out.throughTop(r.Tx)
+	}
 	return out, nil
 }
 
@@ -171,48 +178,6 @@ func (r *run) refer(t *catalog.Table, key message.Key, old, row types.Row) error
 	return nil
 }
 
-// keyedPart is a partition with foreign keys of its own, and the condition of its rows.
-type keyedPart struct {
-	table *catalog.Table
-	holds *Expression
-}
-
-// findKeyed finds the partitions of a table that have foreign keys of their own.
-func (r *run) findKeyed(t *catalog.Table) error {
-	found := []keyedPart{}
-	for _, part := range t.AllParts(r.Tx) {
-		if len(part.ForeignKeys) == 0 {
-			continue
-		}
-		holds, err := r.env.within(r.Ctx, r.Tx, part)
-		if err != nil {
-			return err
-		}
-		found = append(found, keyedPart{part, holds})
-	}
-	if r.keyed == nil {
-		r.keyed = map[*catalog.Table][]keyedPart{}
-	}
-	r.keyed[t] = found
-	return nil
-}
-
-// within compiles the condition that the rows of a partition meet in the topmost table.
-func (e *Env) within(ctx context.Context, tx *mvcc.Txn, part *catalog.Table) (*Expression, error) {
-	top, condition := part.Within(tx)
-	m := e.meaning(tx)
-	m.Variables = nil
-	parsed, err := analyze.ParseExpr(m, condition)
-	if err != nil {
-		return nil, err
-	}
-	x, slots, err := analyze.OverTable(m, parsed, top, analyze.InCheck)
-	if err != nil {
-		return nil, err
-	}
-	return e.Expression(ctx, tx, x, slots)
-}
-
 // referAs looks at the foreign keys of child, which is t or a partition of it. What isn't
 // found now may still come before the statement is complete, or the transaction, if the
 // constraint is deferred.
@@ -259,10 +224,10 @@ func (r *run) referAs(t, child *catalog.Table, key message.Key, old, row types.R
 // find reports whether the row that a child refers to is there, and keeps it there.
 func (r *run) find(ref *reference, row types.Row) (bool, error) {
 	parent := ref.key(r, row)
-	if parent == nil {
-		return false, nil
+	if may, err := r.mayHold(ref, parent); err != nil || !may {
+		return false, err
 	}
-	return r.Tx.Refer(r.Ctx, ref.parent, ref.index, parent)
+	return r.Tx.Refer(r.Ctx, ref.stored, ref.index, parent)
 }
 
 // key gives a row of the parent with the key of a child and nothing else, nil if there can't
@@ -314,10 +279,13 @@ func (r *run) validate(ref *reference, row types.Row) error {
 	if n := nulls(ref.Columns, row); n == len(ref.Columns) || n > 0 && ref.Match != 'f' {
 		return nil
 	}
-	if parent := ref.key(r, row); parent != nil {
-		if has, err := r.Tx.Has(r.Ctx, ref.parent, ref.index, parent); err != nil || has {
-			return err
-		}
+	parent := ref.key(r, row)
+	has, err := r.mayHold(ref, parent)
+	if has {
+		has, err = r.Tx.Has(r.Ctx, ref.stored, ref.index, parent)
+	}
+	if err != nil || has {
+		return err
 	}
 	return ref.missing(r, row)
 }

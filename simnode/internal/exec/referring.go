@@ -28,17 +28,20 @@ func (r *run) leave(t *catalog.Table, old, row types.Row) error {
 			child = rel.Table
 		}
 		for i := range child.ForeignKeys {
-			if child.ForeignKeys[i].Table != t.OID {
+			if !leadsTo(r.Tx, &child.ForeignKeys[i], t) {
 				continue
 			}
 			ref, err := r.reference(child, &child.ForeignKeys[i])
+			switch {
+			case err != nil:
+			case ref.parent.IsPart():
+				err = r.leavePart(ref, old, row)
+			default:
+				r.leaveOne(ref, old, row)
+			}
 			if err != nil {
 				return err
 			}
-			if nulls(ref.referred, old) > 0 || row != nil && ref.keeps(old, row) {
-				continue
-			}
-			r.leaveOne(ref, old, row)
 		}
 	}
 	return nil
@@ -55,6 +58,9 @@ func (ref *reference) keeps(old, row types.Row) bool {
 }
 
 func (r *run) leaveOne(ref *reference, old, row types.Row) {
+	if nulls(ref.referred, old) > 0 || row != nil && ref.keeps(old, row) {
+		return
+	}
 	action := ref.OnDelete
 	if row != nil {
 		action = ref.OnUpdate
@@ -80,7 +86,7 @@ func (r *run) leaveOne(ref *reference, old, row types.Row) {
 // have got its key.
 func (r *run) mustHaveNone(ref *reference, old types.Row, replaced bool) error {
 	if replaced {
-		if found, err := r.Tx.Refer(r.Ctx, ref.parent, ref.index, old); err != nil || found {
+		if found, err := r.Tx.Refer(r.Ctx, ref.stored, ref.index, old); err != nil || found {
 			return err
 		}
 	}

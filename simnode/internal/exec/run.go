@@ -26,6 +26,8 @@ type run struct {
 	feed func() ([]types.Datum, error)
 	// keyed has the partitions with foreign keys of their own, of tables that were written to.
 	keyed map[*catalog.Table][]keyedPart
+	// bounds has the conditions of the partitions that foreign keys lead to.
+	bounds map[*catalog.Table]*Expression
 }
 
 // queue is what runs when a statement is complete, in order.

@@ -117,12 +117,15 @@ func (t *Txn) lockReferred(ctx context.Context, table *catalog.Table, key messag
 	}
 	for i := range table.Indexes {
 		ix := &table.Indexes[i]
-		if !ix.Unique || !ix.Plain() {
+		if !ix.Unique || !ix.Plain() && ix.Part == 0 {
 			continue
 		}
 		tuple, _, err := index.Tuple(table, ix, v.row(table))
 		if err != nil {
 			return false, err
+		}
+		if tuple == "" { // the row is of another partition
+			continue
 		}
 		k := referredKey(table, ix, tuple)
 		if got, err := t.lockKey(ctx, table, k, lock.Exclusive, wait); !got || err != nil {

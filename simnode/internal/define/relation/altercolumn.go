@@ -275,6 +275,9 @@ func (d *draft) recheckKeys(i int) error {
 	}
 	for _, u := range d.usersOf(0) {
 		ix := d.Index(u.key.Key)
+		if part := catalog.Tables(d.Tx, []uint32{u.key.Table}); u.key.Table != d.OID && part != nil {
+			ix = part[0].Index(u.key.Key)
+		}
 		if u.table.OID == d.OID || ix == nil || !slices.Contains(ix.Columns, i) {
 			continue
 		}

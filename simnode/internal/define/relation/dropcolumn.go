@@ -169,9 +169,9 @@ func (c *Command) tellCascade(what []string) {
 	}
 }
 
-// usersOf finds the foreign keys that lead to an index, or to any with 0.
+// usersOf finds the foreign keys that lead to an index or its parts, or to any with 0.
 func (d *draft) usersOf(index uint32) []keyUser {
-	return usersOf(d.Tx, d.Table, index)
+	return append(usersOf(d.Tx, d.Table, index), partUsers(d.Tx, d.Table, index)...)
 }
 
 func usersOf(r catalog.Reader, t *catalog.Table, index uint32) []keyUser {

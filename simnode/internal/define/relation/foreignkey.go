@@ -107,8 +107,6 @@ func (d *draft) parentOf(n ast.TableName) (*catalog.Table, error) {
 		return nil, err
 	case t.OID == d.OID:
 		return d.Table, nil
-	case t.IsPart():
-		return nil, sqlerr.Unsupported("a foreign key to a partition")
 	case t.Kind() != catalog.KindTable && t.Kind() != catalog.KindPartitioned:
 		return nil, sqlerr.New("42809", "referenced relation \"%s\" is not a table", t.Name)
 	}
@@ -238,6 +236,11 @@ func (d *draft) noteParents() error {
 		changed.Referencing = append(slices.Clone(parent.Referencing), d.OID)
 		if err := d.Tx.ReplaceTable(d.Ctx, &changed); err != nil {
 			return err
+		}
+		if parent.IsPart() {
+			if err := d.MirrorParts(oid); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

@@ -158,8 +158,6 @@ func (d *draft) canMirror(ix *catalog.Index) error {
 		return sqlerr.Unsupported("a deferrable key or an exclusion constraint on a partition alone")
 	case d.Partition.Strategy != "":
 		return sqlerr.Unsupported("a unique index on a partitioned partition alone")
-	case len(usersOf(d.Tx, d.Table, 0)) > 0:
-		return sqlerr.Unsupported("a foreign key to a partition")
 	}
 	return nil
 }

@@ -266,7 +266,7 @@ func (d *draft) attach(n *ast.AlterCommand) error {
 	if err := d.passIndexes(d.Indexes, part.OID); err != nil {
 		return err
 	}
-	return d.insertAll(top.OID, rows)
+	return d.fillPart(top.OID, part.OID, rows)
 }
 
 // admit checks that a table can become a partition of the draft, and returns matchColumns.
@@ -281,8 +281,8 @@ func (d *draft) admit(part *draft) ([]int, error) {
 	if err != nil || part.Partition == nil {
 		return places, err
 	}
-	if !slices.IsSorted(places) || len(part.Referencing) > 0 {
-		return nil, sqlerr.Unsupported("ATTACH PARTITION of a partitioned table that is referenced or has another order of columns")
+	if !slices.IsSorted(places) {
+		return nil, sqlerr.Unsupported("ATTACH PARTITION of a partitioned table that has another order of columns")
 	}
 	own, divided := part.Own(), *part.Partition
 	part.Checks, part.Triggers, part.Partition = own.Checks, own.Triggers, &divided
@@ -380,7 +380,7 @@ func (d *draft) leave(parent *catalog.Table) (err error) {
 			if !slices.Contains(t.Referencing, d.OID) {
 				t.Referencing = append(slices.Clip(t.Referencing), d.OID)
 			}
-		}))
+		}), d.MirrorParts(fk.Table))
 	}
 	return err
 }

@@ -7,8 +7,10 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/exec"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/storedsql"
+	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
 // checkPart refuses what only the parent of a partition can do.
@@ -57,6 +59,42 @@ func (d *draft) uniqueAbove(ix *newIndex) bool {
 	return ix.Unique && slices.ContainsFunc(top.Indexes, func(have catalog.Index) bool { return alike(&have, &ix.Index) })
 }
 
+// fillPart stores the rows of an attached table, and holds them against the foreign keys that it
+// gets from the tables above it.
+func (c *Command) fillPart(top, part uint32, rows []types.Row) error {
+	if err := c.insertAll(top, rows); err != nil || rows == nil {
+		return err
+	}
+	c.Tx.NextCommand()
+	t := catalog.Tables(c.Tx, []uint32{part})[0]
+	for _, fk := range t.WithInherited(c.Tx, func() uint32 { return 0 }).ForeignKeys[len(t.ForeignKeys):] {
+		if err := exec.Validate(c.Ctx, c.Env, c.Tx, t, &fk); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// partUsers finds the foreign keys that lead to partitions of t: to their parts of an index of t,
+// or to any index with 0.
+func partUsers(r catalog.Reader, t *catalog.Table, index uint32) (out []keyUser) {
+	if t.Partition == nil {
+		return nil
+	}
+	for _, part := range catalog.Tables(r, t.Partition.Parts) {
+		own := uint32(0)
+		if index != 0 {
+			i := slices.IndexFunc(part.Indexes, func(ix catalog.Index) bool { return ix.Parent == index })
+			if i < 0 {
+				continue
+			}
+			own = part.Indexes[i].OID
+		}
+		out = slices.Concat(out, usersOf(r, part, own), partUsers(r, part, own))
+	}
+	return out
+}
+
 // checkReferrers is 23503 if a foreign key leads to a row that has gone with a partition.
 func (c *Command) checkReferrers(part *catalog.Table) error {
 	top, _ := part.Within(c.Tx)
@@ -64,8 +102,9 @@ func (c *Command) checkReferrers(part *catalog.Table) error {
 	return (&draft{Command: c, Table: top, users: usersOf(c.Tx, top, 0)}).validateForeign()
 }
 
-// MirrorParts copies the checks, NOT NULL, keys and row triggers of partitions to their topmost table,
-// each limited to its partition's rows: statements write to that table. table is any of the family.
+// MirrorParts copies the checks, NOT NULL, keys, referrers and row triggers of partitions to their
+// topmost table, each limited to its partition's rows: statements write to that table.
+// table is any of the family.
 func (c *Command) MirrorParts(table uint32) error {
 	rel, ok := c.Tx.RelationByOID(table)
 	if !ok || rel.Table.Partition == nil {
@@ -78,6 +117,11 @@ func (c *Command) MirrorParts(table uint32) error {
 	next := top.Own()
 	for _, part := range top.AllParts(c.Tx) {
 		next.Checks = append(next.Checks, c.mirrorNotNull(top, part)...)
+		for _, oid := range part.Referencing {
+			if !slices.Contains(next.Referencing, oid) {
+				next.Referencing = append(slices.Clip(next.Referencing), oid)
+			}
+		}
 		if len(part.Checks)+len(part.Triggers) == 0 {
 			continue
 		}
@@ -99,7 +143,7 @@ func (c *Command) MirrorParts(table uint32) error {
 		return c.reindex(top, next)
 	}
 	next.Indexes = top.Indexes
-	if slices.Equal(next.Checks, top.Checks) && reflect.DeepEqual(next.Triggers, top.Triggers) {
+	if slices.Equal(next.Checks, top.Checks) && reflect.DeepEqual(next.Triggers, top.Triggers) && len(next.Referencing) == len(top.Referencing) {
 		return nil
 	}
 	return c.Tx.ReplaceTable(c.Ctx, next.Seal())
@@ -179,6 +223,9 @@ func (d *draft) takeColumns(parent *catalog.Table, places []int) error {
 	if err := d.renumberReaders(parent, places); err != nil {
 		return err
 	}
+	if err := d.moveSequences(places); err != nil {
+		return err
+	}
 	own := d.Columns
 	d.Columns = make([]catalog.Column, len(places))
 	for i, from := range places {
@@ -186,42 +233,4 @@ func (d *draft) takeColumns(parent *catalog.Table, places []int) error {
 	}
 	d.Checks = slices.DeleteFunc(d.Checks, func(c catalog.Check) bool { return parent.HasCheck(c.Name) })
 	return nil
-}
-
-// renumberReaders tells the views that read the draft that its columns get the numbers of parent's.
-func (d *draft) renumberReaders(parent *catalog.Table, places []int) error {
-	reads := func(r catalog.ViewTable) bool { return r.OID == d.OID }
-	for _, rel := range d.Tx.Relations() {
-		if rel.Table == nil || rel.Table.View == nil || !slices.ContainsFunc(rel.Table.View.Tables, reads) {
-			continue
-		}
-		if !slices.IsSorted(places) { // * would get another meaning
-			return sqlerr.Unsupported("ATTACH PARTITION of a table that a view reads and that has another order of columns")
-		}
-		view := *rel.Table.View
-		view.Tables = slices.Clone(view.Tables)
-		for i, r := range view.Tables {
-			if reads(r) {
-				view.Tables[i] = renumbered(r, d.Table, parent)
-			}
-		}
-		if err := d.ChangeTable(rel.OID, func(t *catalog.Table) { t.View = &view }); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// renumbered returns r for a table with the same columns under other numbers.
-func renumbered(r catalog.ViewTable, from, to *catalog.Table) catalog.ViewTable {
-	names, used := r.Columns, r.Used
-	r.Columns, r.Used = nil, nil
-	for i := 0; i < len(from.Columns) && int(from.Number(i)) <= len(names); i++ {
-		dropped := make([]string, int(to.Number(i))-1-len(r.Columns))
-		r.Columns = append(append(r.Columns, dropped...), names[from.Number(i)-1])
-		if slices.Contains(used, from.Number(i)) {
-			r.Used = append(r.Used, to.Number(i))
-		}
-	}
-	return r
 }

@@ -78,7 +78,7 @@ func (c *Command) Truncate(n *ast.Truncate) error {
 func (c *Command) lockChildren(tables []*catalog.Table) error {
 	for i, t := range tables {
 		refers := slices.ContainsFunc(t.ForeignKeys, func(fk catalog.ForeignKey) bool {
-			return slices.ContainsFunc(tables, func(parent *catalog.Table) bool { return parent.OID == fk.Table })
+			return c.covers(tables, fk.Table)
 		})
 		if !refers {
 			continue
@@ -91,17 +91,23 @@ func (c *Command) lockChildren(tables []*catalog.Table) error {
 	return nil
 }
 
+// covers reports whether a table is one of some tables, or a partition of one.
+func (c *Command) covers(tables []*catalog.Table, oid uint32) bool {
+	if slices.ContainsFunc(tables, func(t *catalog.Table) bool { return t.OID == oid }) {
+		return true
+	}
+	rel, ok := c.Tx.RelationByOID(oid)
+	return ok && rel.Table.IsPart() && c.covers(tables, rel.Table.Parents[0])
+}
+
 // withReferencing adds the tables whose foreign keys lead to those that are truncated, or
 // refuses to.
 func (c *Command) withReferencing(tables []*catalog.Table, cascade bool) ([]*catalog.Table, error) {
-	has := func(oid uint32) bool {
-		return slices.ContainsFunc(tables, func(t *catalog.Table) bool { return t.OID == oid })
-	}
 	for i := 0; i < len(tables); i++ {
 		t := tables[i]
-		for _, user := range usersOf(c.Tx, t, 0) {
+		for _, user := range append(usersOf(c.Tx, t, 0), partUsers(c.Tx, t, 0)...) {
 			switch {
-			case has(user.table.OID):
+			case c.covers(tables, user.table.OID):
 			case !cascade:
 				return nil, sqlerr.New("0A000", "cannot truncate a table referenced in a foreign key constraint").
 					WithDetail("Table \"%s\" references \"%s\".", user.table.Name, t.Name).

@@ -1,0 +1,137 @@
+package exec
+
+import (
+	"context"
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/internal/analyze"
+	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/types"
+)
+
+// keyedPart is a partition with foreign keys of its own, and the condition of its rows.
+type keyedPart struct {
+	table *catalog.Table
+	holds *Expression
+}
+
+// findKeyed finds the partitions of a table that have foreign keys of their own.
+func (r *run) findKeyed(t *catalog.Table) error {
+	found := []keyedPart{}
+	for _, part := range t.AllParts(r.Tx) {
+		if len(part.ForeignKeys) == 0 {
+			continue
+		}
+		holds, err := r.env.within(r.Ctx, r.Tx, part)
+		if err != nil {
+			return err
+		}
+		found = append(found, keyedPart{part, holds})
+	}
+	if r.keyed == nil {
+		r.keyed = map[*catalog.Table][]keyedPart{}
+	}
+	r.keyed[t] = found
+	return nil
+}
+
+// within compiles the condition that the rows of a partition meet in the topmost table.
+func (e *Env) within(ctx context.Context, tx *mvcc.Txn, part *catalog.Table) (*Expression, error) {
+	top, condition := part.Within(tx)
+	m := e.meaning(tx)
+	m.Variables = nil
+	parsed, err := analyze.ParseExpr(m, condition)
+	if err != nil {
+		return nil, err
+	}
+	x, slots, err := analyze.OverTable(m, parsed, top, analyze.InCheck)
+	if err != nil {
+		return nil, err
+	}
+	return e.Expression(ctx, tx, x, slots)
+}
+
+// throughTop leads a foreign key to the index that the topmost table keeps for its parent, a
+// partition.
+func (ref *reference) throughTop(r catalog.Reader) error {
+	ref.stored, _ = ref.parent.Within(r)
+	if ref.stored.Index(ref.Key) != nil {
+		// The partition's own descriptor of that partial index lacks the condition, which a
+		// row with nothing but the key wouldn't meet.
+		own := *ref.index
+		own.Primary = false
+		ref.index = &own
+		return nil
+	}
+	for i := range ref.stored.Indexes {
+		if ix := &ref.stored.Indexes[i]; ix.Unique && ix.Plain() && slices.Equal(ix.Columns, ref.index.Columns) {
+			ref.index, ref.wide = ix, true
+			return nil
+		}
+	}
+	return sqlerr.New("XX000", "foreign key \"%s\" leads to no index", ref.Name)
+}
+
+// mayHold reports whether a key, which may be nil, can be one of the parent's. The key of a wide
+// index has all the columns that the table is partitioned by.
+func (r *run) mayHold(ref *reference, key types.Row) (bool, error) {
+	if key == nil || !ref.wide {
+		return key != nil, nil
+	}
+	return r.inPart(ref.parent, key)
+}
+
+// inPart reports whether a row of the topmost table belongs to a partition.
+func (r *run) inPart(part *catalog.Table, row types.Row) (bool, error) {
+	holds := r.bounds[part]
+	if holds == nil {
+		var err error
+		if holds, err = r.env.within(r.Ctx, r.Tx, part); err != nil {
+			return false, err
+		}
+		if r.bounds == nil {
+			r.bounds = map[*catalog.Table]*Expression{}
+		}
+		r.bounds[part] = holds
+	}
+	in, err := holds.Eval(row)
+	return in == true, err
+}
+
+// leadsTo reports whether a foreign key leads to a table or to one of its partitions.
+func leadsTo(r catalog.Reader, fk *catalog.ForeignKey, t *catalog.Table) bool {
+	for oid := fk.Table; oid != t.OID; {
+		if t.Partition == nil {
+			return false
+		}
+		rel, ok := r.RelationByOID(oid)
+		if !ok || rel.Table == nil || !rel.Table.IsPart() {
+			return false
+		}
+		oid = rel.Table.Parents[0]
+	}
+	return true
+}
+
+// leavePart is leaveOne for a parent that is a partition. A row that moves to another one is
+// deleted from it.
+func (r *run) leavePart(ref *reference, old, row types.Row) error {
+	if was, err := r.inPart(ref.parent, old); err != nil || !was {
+		return err
+	}
+	if row != nil {
+		stays, err := r.inPart(ref.parent, row)
+		switch {
+		case err != nil:
+			return err
+		case !stays && ref.parent.Kind() == catalog.KindPartitioned:
+			return sqlerr.New("0A000", "cannot move tuple across partitions when a non-root ancestor of the source partition is directly referenced in a foreign key")
+		case !stays:
+			row = nil
+		}
+	}
+	r.leaveOne(ref, old, row)
+	return nil
+}
