@@ -180,3 +180,22 @@ func keysAcrossNodes(t *testing.T, seed uint64) {
 	require.Greater(t, committed, 1000)
 	require.Greater(t, refused, 100)
 }
+
+func TestAKeyOfAPartitionStaysWhileAnotherNodeRefersToIt(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		_, a, b, c := trio(t, simnode.Config{InMemory: true})
+		exec(t, a, `create table p(k int, id int) partition by list (k);
+			create table one partition of p (primary key (id)) for values in (1);
+			create table two partition of p for values in (2);
+			create table child(id int references one);
+			insert into p values (1, 1), (1, 2), (2, 1)`)
+		for id, change := range map[int]string{1: "delete from one where id = 1", 2: "update p set k = 2 where id = 2"} {
+			exec(t, b, "begin")
+			exec(t, b, change)
+			exec(t, c, "insert into child values ($1)", id)
+			fails(t, b, "40001", "commit")
+			fails(t, a, "23503", change)
+		}
+		exec(t, b, "delete from two")
+	})
+}

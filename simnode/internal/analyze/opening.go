@@ -25,6 +25,10 @@ type opening struct {
 	values []tree.Expr // of the view's columns
 	where  tree.Expr   // of this view alone
 	inner  *opening    // the simple view that this one reads, or nil
+	// part is the partition under the simple views, or nil. table is its topmost table then, and
+	// within the condition of its rows.
+	part   *catalog.Table
+	within tree.Expr
 }
 
 // openView finds the table under a view that has no trigger for a command. It is nil for any other
@@ -45,7 +49,7 @@ func (s *scope) openView(t *catalog.Table, command viewCommand) (*opening, error
 	}
 	r := q.Rels[0]
 	o := &opening{view: t, table: cmp.Or(r.Table, r.View), values: q.Targets[:len(t.Columns)], where: q.Where}
-	if stored := r.Table != nil && r.Table.View == nil; o.table.System() || !stored && o.table.Kind() != catalog.KindView {
+	if stored := r.Table != nil && r.Table.View == nil || o.table.IsPart() && !o.table.RowSecurity; o.table.System() || !stored && o.table.Kind() != catalog.KindView {
 		return nil, s.noTarget(t, command)
 	}
 	if command != viewDelete && !slices.ContainsFunc(o.values, func(x tree.Expr) bool { return storedIn(x) >= 0 }) {
@@ -59,10 +63,42 @@ func (s *scope) openView(t *catalog.Table, command viewCommand) (*opening, error
 	if o.inner != nil {
 		over := func(x tree.Expr) tree.Expr { return rewrite.Substitute(x, o.inner.values) }
 		under, o.table, o.values, o.where = o.inner.shown, o.inner.table, tree.MapAll(o.values, over), over(o.where)
+		o.part, o.within = o.inner.part, o.inner.within
+	} else if under.IsPart() {
+		if under, err = s.openPart(o); err != nil {
+			return nil, err
+		}
+	}
+	if check, _ := o.checkOption(); o.part != nil && check != nil && command != viewDelete {
+		return nil, sqlerr.Unsupported(command.event + " through a view of a partition WITH CHECK OPTION")
 	}
 	o.show(*under, command)
 	s.opened = append(s.opened, o)
 	return o, nil
+}
+
+// openPart leads an opening from a partition on to the topmost table. It returns that table with
+// the defaults of the partition.
+func (s *scope) openPart(o *opening) (*catalog.Table, error) {
+	o.part = o.table
+	top, condition, err := s.within(o.part)
+	if err != nil {
+		return nil, err
+	}
+	if o.within, err = s.overTop(top, condition); err != nil {
+		return nil, err
+	}
+	under := *top
+	o.table, under.Columns = top, o.part.Columns
+	return &under, nil
+}
+
+// check gives tree.Insert's Check and Part.
+func (o *opening) check() (tree.Expr, *catalog.Table) {
+	if o.part != nil {
+		return rewrite.Shift(o.within, 0, 0), o.part
+	}
+	return o.checkOption()
 }
 
 // storedIn returns the column of the table that a view's column shows, negative for a computed one.
@@ -154,12 +190,13 @@ func (o *opening) checkOption() (tree.Expr, *catalog.Table) {
 
 // insertThrough ends the analysis of an INSERT into a view.
 func (s *scope) insertThrough(o *opening, out *tree.Insert, n *ast.Insert) (err error) {
+	out.Part = o.part // ON CONFLICT knows its keys
 	if err := s.conflict(out, n); err != nil {
 		return err
 	}
 	out.Returning, out.Columns, err = s.returning(o.shown, n.Alias, n.Returning)
 	out.Table = o.table
-	out.Check, out.Part = o.checkOption()
+	out.Check, out.Part = o.check()
 	return err
 }
 

@@ -59,6 +59,9 @@ func (s *scope) found(
 	}
 	for o := s.through; o != nil; o = o.inner {
 		s.guardBy(o.where)
+		if o.inner == nil {
+			s.guardBy(o.within)
+		}
 	}
 	return t, part, err
 }
@@ -95,7 +98,7 @@ func (s *scope) update(n *ast.Update) (*tree.Update, error) {
 		return nil, err
 	}
 	if s.through != nil {
-		out.Check, out.Part = s.through.checkOption()
+		out.Check, out.Part = s.through.check()
 	}
 	out.Returning, out.Columns, err = s.returningList(s.items, n.Returning)
 	out.Table = s.under(t)

@@ -284,15 +284,20 @@ func (s *scope) checkPart(top *catalog.Table, name ast.TableName, part ast.Expr)
 	if err != nil {
 		return nil, nil, err
 	}
+	x, err := s.overTop(top, part)
+	return x, named, err
+}
+
+// overTop analyses the condition of a partition over a row of the topmost table as relation 0.
+func (s *scope) overTop(top *catalog.Table, part ast.Expr) (tree.Expr, error) {
 	defer s.asStored(top)()
 	level := &scope{analyzer: s.analyzer, query: &tree.Query{}}
 	it, err := level.targetItem(top, "")
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	level.items = []*item{it}
-	x, err := level.condition(part, "WHERE")
-	return x, named, err
+	return level.condition(part, "WHERE")
 }
 
 // hasInsteadOf reports whether a view has triggers that carry out an event.
