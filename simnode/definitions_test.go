@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -296,4 +297,18 @@ func TestDefinitionsThatWait(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAnEventTriggerFiresOnEveryNode(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		_, a, b, c := trio(t, simnode.Config{InMemory: true})
+		exec(t, a, `create table log(line text);
+			create function note() returns event_trigger language plpgsql as
+			$$ begin insert into log select object_identity from pg_event_trigger_ddl_commands(); end $$;
+			create event trigger watch on ddl_command_end when tag in ('create table') execute function note()`)
+		exec(t, b, "create table seen(); create view unseen as select")
+		exec(t, c, "alter event trigger watch disable")
+		exec(t, a, "create table late()")
+		require.Equal(t, "public.seen", value(t, c, "select line from log"))
+	})
 }

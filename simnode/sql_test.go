@@ -381,7 +381,7 @@ func TestWhatIsNotSupportedSaysSo(t *testing.T) {
 		exec(t, a, "create table n(id int primary key)")
 		for _, sql := range []string{
 			"create subscription s connection 'x' publication p", "select '<a/>'::xml",
-			"create foreign data wrapper w", "create event trigger e on ddl_command_start execute function f()",
+			"create foreign data wrapper w", "create event trigger e on table_rewrite execute function f()",
 			"alter system set work_mem = '1MB'", "create rule r as on insert to n do nothing",
 		} {
 			_, err := a.PgConn().Exec(context.Background(), sql).ReadAll()

@@ -35,6 +35,7 @@ const (
 	ObjectDictionary   ObjectKind = "text search dictionary"
 	ObjectCollation    ObjectKind = "collation"
 	ObjectPublication  ObjectKind = "publication"
+	ObjectEventTrigger ObjectKind = "event trigger"
 )
 
 // Object names a thing of the database.

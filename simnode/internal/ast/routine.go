@@ -151,3 +151,24 @@ func (*CreateTrigger) Tag() string { return "CREATE TRIGGER" }
 
 // Tag implements Definition.
 func (*DropTrigger) Tag() string { return "DROP TRIGGER" }
+
+// EventTrigger is CREATE EVENT TRIGGER, and ALTER EVENT TRIGGER with ENABLE or DISABLE.
+type EventTrigger struct {
+	Verb     string // CREATE or ALTER
+	Name     string
+	Event    string
+	Filters  []EventFilter
+	Function Name
+	Enabled  byte // the letter of pg_event_trigger.evtenabled
+}
+
+// EventFilter is one condition in WHEN of an event trigger.
+type EventFilter struct {
+	Variable string
+	Values   []string
+}
+
+func (*EventTrigger) command() {}
+
+// Tag implements Definition.
+func (n *EventTrigger) Tag() string { return n.Verb + " EVENT TRIGGER" }

@@ -23,6 +23,7 @@ type CreateTableAs struct {
 	NoData       bool
 	With         []string // storage parameters, as name=value
 	Materialized bool
+	Into         bool // written as SELECT INTO
 	Persistence
 }
 
@@ -44,6 +45,9 @@ func (*CreateView) Tag() string { return "CREATE VIEW" }
 func (c *CreateTableAs) Tag() string {
 	if c.Materialized {
 		return "CREATE MATERIALIZED VIEW"
+	}
+	if c.Into {
+		return "SELECT INTO"
 	}
 	return "CREATE TABLE AS"
 }

@@ -80,6 +80,8 @@ type Context struct {
 	seeded *xoroshiro
 	// TriggerDepth is pg_trigger_depth().
 	TriggerDepth int32
+	// Event is what the innermost event trigger that runs was called for, nil outside of one.
+	Event *Event
 	// CatalogRows is package pgcatalog's cache for the session.
 	CatalogRows any
 	// Patterns has the regular expressions that were used.
@@ -89,6 +91,14 @@ type Context struct {
 	// Call and CallRows run functions that users made. Package define sets them.
 	Call     func(f *catalog.Function, args []types.Datum, call Call) (types.Datum, error)
 	CallRows func(f *catalog.Function, args []types.Datum, call Call) iter.Seq2[types.Datum, error]
+}
+
+// Event is an occasion for event triggers.
+type Event struct {
+	Name, Tag string // TG_EVENT and TG_TAG
+	// Commands and Dropped return the rows of pg_event_trigger_ddl_commands() and
+	// pg_event_trigger_dropped_objects(). Each is nil where its function may not be called.
+	Commands, Dropped func() ([]types.Row, error)
 }
 
 // Setting is a setting of the session.

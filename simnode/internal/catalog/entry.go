@@ -27,6 +27,11 @@ const (
 	ClassConfiguration Class = "text search configuration" // Mappings has its dictionaries, in their order
 	ClassCollation     Class = "collation"                 // of ICU; Options has locale and deterministic
 	ClassDictionary    Class = "text search dictionary"    // Options has the template, then name=value
+
+	ClassEventTrigger Class = "event trigger" // OIDs has the function; Options has event and enabled, Tags the filter
+	// ClassEventsUsed has one entry from the first event trigger on, so that a command of DDL
+	// need not look through a catalog that has none.
+	ClassEventsUsed Class = "use of event triggers"
 )
 
 // DatabaseOID is that of the only database, as of the database postgres since PostgreSQL 15.
@@ -41,6 +46,7 @@ type Entry struct {
 	Comment      string           `json:",omitempty"`
 	OIDs         []uint32         `json:",omitempty"`
 	Options      []string         `json:",omitempty"`
+	Tags         []string         `json:",omitempty"`
 	Mappings     []pgdata.Mapping `json:",omitempty"`
 	Keys         *View            `json:",omitempty"`
 	ACL          ACL              `json:",omitzero"`
@@ -106,4 +112,18 @@ func CountedRows(r Reader, table uint32) float32 {
 		return -1
 	}
 	return float32(n)
+}
+
+// EventTriggers returns the event triggers in the order in which they fire, that of their names.
+func EventTriggers(r Reader) (out []*Entry) {
+	if FindEntry(r, ClassEventsUsed, "").OID == 0 {
+		return nil
+	}
+	for _, rel := range r.Relations() {
+		if rel.Entry != nil && rel.Entry.Class == ClassEventTrigger {
+			out = append(out, rel.Entry)
+		}
+	}
+	slices.SortFunc(out, func(a, b *Entry) int { return strings.Compare(a.Name, b.Name) })
+	return out
 }

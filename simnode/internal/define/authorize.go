@@ -166,6 +166,9 @@ func (g *guard) onObjects(n ast.Definition) {
 				g.ownsRoutine(n.Kind, name)
 			}
 		}
+	case *ast.EventTrigger:
+		g.unless(n.Verb != "CREATE", "permission denied to create event trigger \"%s\"", n.Name)
+		g.ownsObject(ast.Object{Kind: ast.ObjectEventTrigger, Name: n.Name})
 	case *ast.CreateCast:
 		g.note(sqlerr.Unsupported("CREATE CAST by a role that isn't a superuser"))
 	}

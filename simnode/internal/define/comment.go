@@ -23,7 +23,8 @@ func (c *command) find(o *ast.Object) (*catalog.Relation, error) {
 			return rel, nil
 		}
 		return nil, sqlerr.New("42704", "extension \"%s\" does not exist", o.Name)
-	case ast.ObjectStatistics, ast.ObjectPublication, ast.ObjectCast, ast.ObjectSearchConfig, ast.ObjectDictionary, ast.ObjectCollation:
+	case ast.ObjectStatistics, ast.ObjectPublication, ast.ObjectCast, ast.ObjectSearchConfig, ast.ObjectDictionary, ast.ObjectCollation,
+		ast.ObjectEventTrigger:
 		return c.findEntry(o)
 	case ast.ObjectRole:
 		return c.FindRole(o.Name)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/pgcatalog"
 	"github.com/anywriter/anywriter/simnode/internal/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
@@ -59,6 +60,7 @@ func (c *command) dropAll(targets []object, cascade bool) error {
 		d.collect(goes{object: t, original: true})
 	}
 	slices.Reverse(d.found)
+	d.record()
 	d.found = slices.DeleteFunc(d.found, func(g goes) bool { return g.part != "" && d.seen[g.oid][""] })
 	if err := d.report(); err != nil {
 		return err
@@ -87,6 +89,27 @@ func (c *command) dropAll(targets []object, cascade bool) error {
 		}
 	}
 	return nil
+}
+
+// record notes for event triggers what is dropped by name, and what has a normal dependency on
+// something that goes.
+func (d *dropping) record() {
+	if d.change == nil {
+		return
+	}
+	for _, g := range d.found {
+		if g.original {
+			d.change.Original = slices.Insert(d.change.Original, 0, pgcatalog.Place{Of: g.oid, Part: g.part})
+		}
+		if g.part != "" && g.self == 0 {
+			continue
+		}
+		for _, e := range d.edges[cmp.Or(g.self, g.oid)] {
+			if !e.auto {
+				d.change.Normal = append(d.change.Normal, pgcatalog.Place{Of: e.oid, Part: e.part})
+			}
+		}
+	}
 }
 
 // collect finds an object after what depends on it, the youngest first, as PostgreSQL does:

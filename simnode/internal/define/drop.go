@@ -70,7 +70,8 @@ func (c *command) target(o *ast.Object, cascade bool) (object, error) {
 			return object{}, err
 		}
 		return c.policyObject(t.Relation(), t.Policies[i]), nil
-	case ast.ObjectStatistics, ast.ObjectPublication, ast.ObjectCast, ast.ObjectSearchConfig, ast.ObjectDictionary, ast.ObjectCollation:
+	case ast.ObjectStatistics, ast.ObjectPublication, ast.ObjectCast, ast.ObjectSearchConfig, ast.ObjectDictionary, ast.ObjectCollation,
+		ast.ObjectEventTrigger:
 		rel, err := c.findEntry(o)
 		if err != nil {
 			return object{}, err

@@ -58,7 +58,7 @@ func (c *command) findEntry(o *ast.Object) (*catalog.Relation, error) {
 	if isOwnSearchObject(o) {
 		return nil, sqlerr.Unsupported("a change of the built-in " + string(class) + " " + o.Name)
 	}
-	if o.Schema == "" && o.Kind != ast.ObjectPublication {
+	if o.Schema == "" && o.Kind != ast.ObjectPublication && o.Kind != ast.ObjectEventTrigger {
 		schemas = c.Env.Path.Existing(c.Tx, false)
 	}
 	for _, schema := range schemas {
@@ -78,6 +78,9 @@ func (g *graph) entry(rel *catalog.Relation) {
 	on := rel.Entry.OIDs
 	switch rel.Entry.Class {
 	case catalog.ClassPublication:
+		return
+	case catalog.ClassEventTrigger:
+		g.add(on[0], g.whole(rel), false)
 		return
 	case catalog.ClassMembership:
 		on = on[:1]
@@ -225,7 +228,7 @@ func CountRows(ctx context.Context, env *exec.Env, tx *mvcc.Txn, names []ast.Mai
 // StoreCounts writes counts for pg_class. They have descriptors of their own, since a change of
 // the table's would conflict with its writers.
 func StoreCounts(ctx context.Context, env *exec.Env, tx *mvcc.Txn, counts []RowCount) error {
-	c := &command{relation.Command{Ctx: ctx, Env: env, Tx: tx}}
+	c := &command{Command: relation.Command{Ctx: ctx, Env: env, Tx: tx}}
 	for _, n := range counts {
 		if catalog.CountedRows(tx, n.Table) == float32(n.Rows) {
 			continue

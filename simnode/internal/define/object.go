@@ -7,6 +7,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/privilege"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
 
@@ -41,6 +42,10 @@ func (c *command) setOwner(n *ast.SetOwner) error {
 	rel, err := c.find(&n.Object)
 	if err != nil {
 		return err
+	}
+	if n.Object.Kind == ast.ObjectEventTrigger && privilege.Of(c.Tx, owner) != nil {
+		return sqlerr.New("42501", "permission denied to change owner of event trigger \"%s\"", n.Object.Name).
+			WithHint("The owner of an event trigger must be a superuser.")
 	}
 	if len(heldIn(rel)) == 0 {
 		return sqlerr.Unsupported(n.Tag() + " … OWNER TO")

@@ -7,6 +7,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/analyze"
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/define/event"
 	"github.com/anywriter/anywriter/simnode/internal/define/relation"
 	"github.com/anywriter/anywriter/simnode/internal/exec"
 	"github.com/anywriter/anywriter/simnode/internal/inherit"
@@ -100,7 +101,7 @@ func (d *definition) carryOut(ctx context.Context, env *exec.Env, tx *mvcc.Txn, 
 	mark := tx.Savepoint()
 	c := &command{Command: relation.Command{Ctx: ctx, Env: env, Tx: tx}}
 	defer env.Enter(ctx, tx)()
-	if err := env.Redefine(tx, d.node, func() error { return run(c) }); err != nil {
+	if err := env.Redefine(tx, d.node, func() error { return c.withEvents(d.node, run) }); err != nil {
 		if !routine.Ended(env, tx) {
 			tx.RollbackTo(mark)
 		}
@@ -116,6 +117,8 @@ func (d *definition) carryOut(ctx context.Context, env *exec.Env, tx *mvcc.Txn, 
 // command is one execution.
 type command struct {
 	relation.Command
+	// change records what event triggers are told of the command; nil if none will ask.
+	change *event.Change
 }
 
 func (c *command) run(n ast.Definition) error {
@@ -221,6 +224,8 @@ func (c *command) runRoutine(n ast.Definition) error {
 		return c.createAggregate(n)
 	case *ast.CreateTrigger:
 		return c.createTrigger(n)
+	case *ast.EventTrigger:
+		return c.eventTrigger(n)
 	case *ast.DropTrigger:
 		return c.dropTrigger(n)
 	case *ast.Do:

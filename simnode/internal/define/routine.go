@@ -252,8 +252,10 @@ func (c *command) checkResult(f *catalog.Function) error {
 				env.Format(f.Result, types.NoTypmod))
 	}
 	switch {
-	case f.Result == eventTriggerOID:
-		return sqlerr.Unsupported("an event trigger")
+	case f.Result == eventTriggerOID && f.Language == "sql":
+		return sqlerr.New("42P13", "SQL functions cannot return type event_trigger")
+	case f.Result == eventTriggerOID && len(f.Args) > 0:
+		return sqlerr.New("42P13", "event trigger functions cannot have declared arguments")
 	case f.Result == triggerOID && f.Language == "sql":
 		return sqlerr.New("42P13", "SQL functions cannot return type trigger")
 	case f.Result == triggerOID && len(f.Args) > 0:

@@ -111,6 +111,8 @@ func partKind(k pgquery.ObjectType) ast.ObjectKind {
 		return ast.ObjectAggregate
 	case pgquery.ObjectType_OBJECT_TRIGGER:
 		return ast.ObjectTrigger
+	case pgquery.ObjectType_OBJECT_EVENT_TRIGGER:
+		return ast.ObjectEventTrigger
 	case pgquery.ObjectType_OBJECT_STATISTIC_EXT:
 		return ast.ObjectStatistics
 	case pgquery.ObjectType_OBJECT_TSCONFIGURATION:

@@ -23,8 +23,11 @@ func (t *translator) routineCommand(n *pgquery.Node) ast.Node {
 		t.carry(s.CallStmt, "funccall")
 		call, _ := t.call(s.CallStmt.Funccall).(*ast.Func)
 		return &ast.Call{Func: call}
-	case *pgquery.Node_CreateEventTrigStmt, *pgquery.Node_AlterEventTrigStmt:
-		t.unsupported("an event trigger")
+	case *pgquery.Node_CreateEventTrigStmt:
+		return t.createEventTrigger(s.CreateEventTrigStmt)
+	case *pgquery.Node_AlterEventTrigStmt:
+		t.carry(s.AlterEventTrigStmt, "trigname", "tgenabled")
+		return &ast.EventTrigger{Verb: "ALTER", Name: s.AlterEventTrigStmt.Trigname, Enabled: s.AlterEventTrigStmt.Tgenabled[0]}
 	case *pgquery.Node_CreateTrigStmt:
 		return t.createTrigger(s.CreateTrigStmt)
 	case *pgquery.Node_DefineStmt:

@@ -52,6 +52,17 @@ func (t *translator) createTrigger(s *pgquery.CreateTrigStmt) ast.Node {
 	return out
 }
 
+func (t *translator) createEventTrigger(s *pgquery.CreateEventTrigStmt) ast.Node {
+	t.carry(s, "trigname", "eventname", "whenclause", "funcname")
+	out := &ast.EventTrigger{Verb: "CREATE", Name: s.Trigname, Event: s.Eventname, Enabled: 'O'}
+	out.Function.Schema, out.Function.Name = t.qualified(s.Funcname)
+	for _, n := range s.Whenclause {
+		d := n.GetDefElem()
+		out.Filters = append(out.Filters, ast.EventFilter{Variable: d.GetDefname(), Values: t.names(t.list(d.GetArg()))})
+	}
+	return out
+}
+
 func (t *translator) createAggregate(s *pgquery.DefineStmt) ast.Node {
 	t.carry(s, "kind", "oldstyle", "defnames", "args", "definition", "replace")
 

@@ -27,7 +27,9 @@ func (t *translator) viewCommand(n *pgquery.Node) ast.Node {
 	case *pgquery.Node_SelectStmt:
 		if into := s.SelectStmt.IntoClause; into != nil {
 			s.SelectStmt.IntoClause = nil
-			return t.tableAs(into, n)
+			out := t.tableAs(into, n)
+			out.Into = true
+			return out
 		}
 	}
 	return nil

@@ -36,6 +36,9 @@ func (r *rows) link(of, on object, kind string) {
 
 func (s *Source) depend(to *rows) error {
 	s.extensionLinks(to)
+	for _, e := range s.entries(catalog.ClassEventTrigger) {
+		s.uses(to, object{class: entryClasses[e.Class], oid: e.OID}, e.OIDs...)
+	}
 	for _, r := range s.relations(catalog.KindArrayType) {
 		to.link(object{class: typeClass, oid: r.OID}, object{class: typeClass, oid: r.ElementOf}, "i")
 	}

@@ -11,7 +11,7 @@ import (
 // entryClasses are the OIDs of the catalogs of the entries that can have a comment.
 var entryClasses = map[catalog.Class]uint32{
 	catalog.ClassCast: 2605, catalog.ClassStatistics: 3381, catalog.ClassDictionary: 3600, catalog.ClassConfiguration: 3602,
-	catalog.ClassPublication: 6104, catalog.ClassCollation: 3456,
+	catalog.ClassPublication: 6104, catalog.ClassCollation: 3456, catalog.ClassEventTrigger: 3466,
 }
 
 func (s *Source) entries(class catalog.Class) []*catalog.Entry {
@@ -42,6 +42,18 @@ func (s *Source) publications(to *rows) error {
 			cells = append(cells, "pub"+action, strings.Contains(catalog.Option(e.Options, "publish"), action))
 		}
 		to.add(cells...)
+	}
+	return nil
+}
+
+func (s *Source) eventTriggers(to *rows) error {
+	for _, e := range s.entries(catalog.ClassEventTrigger) {
+		var tags types.Datum
+		if e.Tags != nil {
+			tags = types.NewArray(types.Text, datums(e.Tags))
+		}
+		to.add("oid", e.OID, "evtname", e.Name, "evtevent", catalog.Option(e.Options, "event"), "evtowner", s.owner(e.Owner),
+			"evtfoid", e.OIDs[0], "evtenabled", catalog.Option(e.Options, "enabled"), "evttags", tags)
 	}
 	return nil
 }

@@ -33,6 +33,7 @@ var producers = map[string]producer{
 	"pg_proc":              (*Source).functions,
 	"pg_aggregate":         (*Source).aggregates,
 	"pg_trigger":           (*Source).triggers,
+	"pg_event_trigger":     (*Source).eventTriggers,
 	"pg_sequence":          (*Source).sequences,
 	"pg_inherits":          (*Source).inherits,
 	"pg_partitioned_table": (*Source).partitioned,
@@ -68,7 +69,7 @@ var producers = map[string]producer{
 // empty are the catalogs of things that nobody can make here, and of what a server does
 // that the cluster never does.
 var empty = []string{
-	"pg_event_trigger", "pg_foreign_data_wrapper", "pg_foreign_server",
+	"pg_foreign_data_wrapper", "pg_foreign_server",
 	"pg_foreign_table", "pg_largeobject", "pg_largeobject_metadata", "pg_parameter_acl",
 	"pg_publication_namespace", "pg_replication_origin", "pg_seclabel", "pg_shdepend",
 	"pg_shseclabel", "pg_statistic", "pg_statistic_ext_data", "pg_subscription",

@@ -91,8 +91,8 @@ func paramsOf(f *catalog.Function) ([]parameter, []types.OID) {
 // signature tells package plpgsql what the body must fit.
 func signature(f *catalog.Function) plpgsql.Signature {
 	sig := plpgsql.Signature{
-		Name: f.Name, Procedure: f.Kind == 'p', Void: f.Result == types.VoidOID, Sets: f.ReturnsSet, Trigger: f.Result == triggerOID,
-		EventTrigger: f.Result == eventTriggerOID, Polymorphic: convert.IsPolymorphic(f.Result),
+		Name: f.Name, Procedure: f.Kind == 'p', Void: f.Result == types.VoidOID || f.Result == eventTriggerOID, Sets: f.ReturnsSet,
+		Trigger: f.Result == triggerOID, EventTrigger: f.Result == eventTriggerOID, Polymorphic: convert.IsPolymorphic(f.Result),
 	}
 	params, _ := paramsOf(f)
 	for _, p := range params {

@@ -32,7 +32,7 @@ func (a *activation) returned() (types.Datum, error) {
 		return a.vars[outs[0]], nil
 	case len(outs) > 0:
 		return a.outputRow(outs), nil
-	case f.Result == types.VoidOID || f.Kind == 'p':
+	case f.Result == types.VoidOID || f.Result == eventTriggerOID || f.Kind == 'p':
 		return types.Void{}, nil
 	}
 	return a.fit(a.result, a.resultType, "returned record type does not match expected record type")

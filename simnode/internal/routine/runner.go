@@ -62,7 +62,7 @@ func (r *runner) transaction() (context.Context, *mvcc.Txn, error) {
 
 // call runs a function that gives one value.
 func (r *runner) call(f *catalog.Function, args []types.Datum, call builtin.Call) (types.Datum, error) {
-	if f.Result == triggerOID {
+	if f.Result == triggerOID || f.Result == eventTriggerOID {
 		return nil, sqlerr.New("0A000", "trigger functions can only be called as triggers")
 	}
 	a, err := r.begin(f, args, call, nil)

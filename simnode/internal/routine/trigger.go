@@ -61,6 +61,30 @@ func (r *runner) Fire(ctx context.Context, tx *mvcc.Txn, e *exec.TriggerEvent) (
 	return fitted.(*types.Record).Values, true, nil
 }
 
+// FireEvent calls the function of an event trigger. env has entered its transaction.
+func FireEvent(env *exec.Env, f *catalog.Function, e *builtin.Event) error {
+	r, ok := env.Triggers.(*runner)
+	if !ok {
+		return sqlerr.Unsupported("an event trigger here")
+	}
+	defer func(outer *builtin.Event) { env.Event = outer }(env.Event)
+	env.Event = e
+	a, err := r.begin(f, nil, builtin.Call{Result: eventTriggerOID}, nil)
+	if err != nil {
+		return err
+	}
+	for i, v := range a.fn.body.Variables {
+		switch {
+		case v.Given && v.Name == "tg_event":
+			a.vars[i] = e.Name
+		case v.Given && v.Name == "tg_tag":
+			a.vars[i] = e.Tag
+		}
+	}
+	_, err = a.run()
+	return err
+}
+
 // triggerFunction finds the function of a trigger by its name.
 func triggerFunction(r catalog.Reader, t *catalog.Trigger) (*catalog.Function, bool) {
 	parts, ok := catalog.SplitName(t.Function)

@@ -74,3 +74,8 @@ grant select, update (name) on customers to staff;
 grant usage on sequence tickets to clerk with grant option;
 revoke execute on function plus from public;
 alter default privileges in schema shop grant select on tables to staff;
+create function on_ddl() returns event_trigger language plpgsql as 'begin end';
+create event trigger watch on ddl_command_end when tag in ('create table', 'drop view') execute function on_ddl();
+create event trigger idle on sql_drop execute function on_ddl();
+alter event trigger idle disable;
+comment on event trigger watch is 'sees new tables';

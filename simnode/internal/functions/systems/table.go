@@ -14,7 +14,7 @@ func Table() builtin.Table {
 	out := builtin.Table{Code: map[string]builtin.Code{}, Aggregates: map[string]builtin.Aggregate{}}
 	for _, part := range []map[string]builtin.Code{
 		definitions(), functionTexts(), names(), visibilities(), privileges(), sizes(), standard(), servers(), locks(), partitions(), notices(),
-		lists(), monitoring(),
+		lists(), monitoring(), events(),
 	} {
 		maps.Copy(out.Code, part)
 	}

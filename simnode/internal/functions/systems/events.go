@@ -1,0 +1,52 @@
+package systems
+
+import (
+	"iter"
+
+	"github.com/anywriter/anywriter/simnode/internal/builtin"
+	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/types"
+)
+
+// events are the functions that tell an event trigger about its command.
+func events() map[string]builtin.Code {
+	const rewrite = "a table_rewrite event trigger function"
+	outside := func(name, place string) error {
+		return sqlerr.New("39P03", "%s() can only be called in %s", name, place)
+	}
+	out := map[string]builtin.Code{
+		"pg_event_trigger_ddl_commands": eventRows(func(e *builtin.Event) ([]types.Row, error) {
+			if e == nil || e.Commands == nil {
+				return nil, outside("pg_event_trigger_ddl_commands", "an event trigger function")
+			}
+			return e.Commands()
+		}),
+		"pg_event_trigger_dropped_objects": eventRows(func(e *builtin.Event) ([]types.Row, error) {
+			if e == nil || e.Dropped == nil {
+				return nil, outside("pg_event_trigger_dropped_objects", "a sql_drop event trigger function")
+			}
+			return e.Dropped()
+		}),
+	}
+	for _, name := range []string{"pg_event_trigger_table_rewrite_oid", "pg_event_trigger_table_rewrite_reason"} {
+		out[name] = builtin.Code{Fn: func(*builtin.Context, []types.Datum) (types.Datum, error) { return nil, outside(name, rewrite) }}
+	}
+	return out
+}
+
+func eventRows(of func(*builtin.Event) ([]types.Row, error)) builtin.Code {
+	return builtin.Code{Rows: func(c *builtin.Context, _ []types.Datum) iter.Seq2[types.Datum, error] {
+		return func(yield func(types.Datum, error) bool) {
+			rows, err := of(c.Event)
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			for _, row := range rows {
+				if !yield(record(row...), nil) {
+					return
+				}
+			}
+		}
+	}}
+}
