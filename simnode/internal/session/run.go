@@ -34,7 +34,7 @@ func (s *Session) run(ctx context.Context, x execution) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	s.starts(p.stmt.Text)
+	s.starts(s.source)
 	defer s.rests()
 	if x.hold != nil {
 		if opened, err := s.open(ctx, x.hold); opened || err != nil {

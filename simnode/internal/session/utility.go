@@ -32,7 +32,7 @@ func (s *Session) utility(ctx context.Context, stmt ast.Statement, out Output, d
 	case ast.Utility:
 		if _, inFunction := out.(*collector); !inFunction {
 			s.refreshEnv(ctx)
-			s.starts(stmt.Text)
+			s.starts(s.source)
 			defer s.rests()
 		}
 		return s.otherCommand(ctx, node, execution{out: out, describe: describe, portal: p})

@@ -94,3 +94,12 @@ drop event trigger nothing
 drop event trigger if exists nothing, indexer; drop function note cascade; select seen()
 
 drop event trigger b; select count(*) from pg_event_trigger
+
+create function quote() returns event_trigger language plpgsql as $$ begin insert into log (line) values (current_query()); end $$; create event trigger q on ddl_command_end execute function quote()
+
+create table quoted (); do 'begin drop table quoted; end'; select current_query()
+
+-- arg x
+select current_query(), $1::text
+
+select seen(); drop event trigger q

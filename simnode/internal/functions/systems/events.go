@@ -28,6 +28,7 @@ func events() map[string]builtin.Code {
 			return e.Dropped()
 		}),
 	}
+	out["current_query"] = builtin.Code{Fn: currentQuery}
 	for _, name := range []string{"pg_event_trigger_table_rewrite_oid", "pg_event_trigger_table_rewrite_reason"} {
 		out[name] = builtin.Code{Fn: func(*builtin.Context, []types.Datum) (types.Datum, error) { return nil, outside(name, rewrite) }}
 	}
@@ -49,4 +50,17 @@ func eventRows(of func(*builtin.Event) ([]types.Row, error)) builtin.Code {
 			}
 		}
 	}}
+}
+
+// currentQuery returns what the client has sent, which may be several statements.
+func currentQuery(c *builtin.Context, _ []types.Datum) (types.Datum, error) {
+	if c == nil || c.Activities == nil {
+		return nil, nil
+	}
+	for _, a := range c.Activities() {
+		if a.PID == c.BackendPID {
+			return a.Query, nil
+		}
+	}
+	return nil, nil
 }
