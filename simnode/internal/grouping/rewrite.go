@@ -132,9 +132,9 @@ func (g *grouped) dependent(c *tree.Column) bool {
 	if t == nil || t.Kind() == catalog.KindView || q.Sets != nil {
 		return false
 	}
-	pk := t.Primary()
+	pk := t.KeyColumns()
 	g.keyed(t.OID)
-	return pk != nil && !slices.ContainsFunc(pk.Columns, func(i int) bool { return !groups(i) })
+	return pk != nil && !slices.ContainsFunc(pk, func(i int) bool { return !groups(i) })
 }
 
 // subquery checks what a query inside reads of the groups. It sees a row of the group, so
