@@ -46,6 +46,7 @@ func DropTemporary(ctx context.Context, env *exec.Env, tx *mvcc.Txn) error {
 }
 
 // silently runs a command that the client hasn't sent, and that needs none of the present role's privileges.
+// A DROP without a kind fires no event trigger.
 func silently(ctx context.Context, env *exec.Env, tx *mvcc.Txn, n ast.Definition) error {
 	notice := env.Notice
 	env.Notice = nil

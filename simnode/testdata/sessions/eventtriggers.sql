@@ -103,3 +103,10 @@ create table quoted (); do 'begin drop table quoted; end'; select current_query(
 select current_query(), $1::text
 
 select seen(); drop event trigger q
+
+-- Temporary tables go without a command.
+create event trigger q on sql_drop execute function quote(); create temp table brief () on commit drop; create temp table longer ()
+
+discard temp
+
+select seen(); drop event trigger q
