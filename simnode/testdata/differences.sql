@@ -250,11 +250,6 @@ create type trimmed as (a int, b int); alter type trimmed drop attribute a
 -- Differs: a dropped attribute leaves no gap, since the values of the type are written anew.
 select attnum from pg_attribute join pg_type on attrelid = typrelid where typname = 'trimmed' and attname = 'b'
 
-create text search configuration mine (copy = simple); create table searched as select 'mine'::regconfig c
-
--- Differs: rows are read without the catalog, so a stored regconfig of your own is shown as its OID.
-table searched
-
 create type shade as enum ('dark'); create domain tint as shade
 
 -- Differs: a domain has all operators of its base type. PostgreSQL finds none for one over an enum.

@@ -157,7 +157,11 @@ func (c *command) checkDomainValues(t *catalog.Type, null bool) error {
 				return err
 			}
 			err = c.Tx.Each(c.Ctx, table, func(_ message.Key, row types.Row) error {
-				_, err := types.Cast(row[i], t.Base, t.OID, types.NoTypmod, types.Assignment, values)
+				row, err := values.Named(row)
+				if err != nil {
+					return err
+				}
+				_, err = types.Cast(row[i], t.Base, t.OID, types.NoTypmod, types.Assignment, values)
 				switch {
 				case err == nil:
 					return nil

@@ -235,6 +235,9 @@ func (in *insertion) resolve(v *mvcc.UniqueViolation, row types.Row) (done, agai
 			existing = locked.Row
 		}
 	}
+	if existing, err = in.Values.Named(existing); err != nil {
+		return false, false, err
+	}
 	in.Keys[0], in.Rows[0], in.Rows[1] = v.Key, existing, row
 	ok, err := operator.Test(in.conflict.where, in.Frame)
 	if err != nil || !ok {

@@ -42,6 +42,7 @@ type Program struct {
 	plain     bool        // one expression that reads no rows
 	traits    tree.Traits
 	sizes     plan.Sizes // that its plans rest on
+	objects   bool       // a parameter holds a regclass or its kin
 }
 
 // Statement is a statement that is ready to run: a *Program, or one of package define.
@@ -94,6 +95,8 @@ func (c *compiler) program(env *Env, tx *mvcc.Txn, s *tree.Statement) (*Program,
 	p.foldable, p.needs = fold.Candidates(s.Command), s.Needs
 	ReadyIndexes(s.Tables, tx)
 	c.Planner.Ctx, c.Planner.Functions = env.Ctx, s.Functions
+	c.Values = env.values(nil)
+	p.objects = slices.ContainsFunc(s.Params, c.Values.HoldsObjects)
 	p.command = c.command(s.Command)
 	if c.Err != nil {
 		return nil, c.Err
@@ -298,17 +301,10 @@ func (p *Program) run(r *run, emit func(types.Row) error) (string, error) {
 
 // closed looks up what parameters of type regclass and its kin stand for.
 func (p *Program) closed(params []types.Datum, env types.Env) ([]types.Datum, error) {
-	if !slices.ContainsFunc(p.params, types.IsObject) {
+	if !p.objects {
 		return params, nil
 	}
-	out := slices.Clone(params)
-	for i := range out {
-		var err error
-		if out[i], err = types.CloseObject(out[i], env); err != nil {
-			return nil, err
-		}
-	}
-	return out, nil
+	return env.Named(params)
 }
 
 // Fold raises the errors that PostgreSQL's planner finds by computing constant

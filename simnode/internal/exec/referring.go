@@ -15,8 +15,12 @@ import (
 // leave looks for the children of a row that is deleted, or gets another key: row is its new
 // state then.
 func (r *run) leave(t *catalog.Table, old, row types.Row) error {
-	if r.env.Replica || t.KeysOff {
+	if r.env.Replica || t.KeysOff || len(t.Referencing) == 0 {
 		return nil
+	}
+	old, err := r.Values.Named(old)
+	if err != nil {
+		return err
 	}
 	for _, oid := range t.Referencing {
 		child := t

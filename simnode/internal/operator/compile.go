@@ -14,6 +14,7 @@ import (
 // compiles expressions without queries.
 type Compiler struct {
 	Planner plan.Planner
+	Values  types.Env // knows the types of columns
 	// Command compiles INSERT, UPDATE and DELETE in WITH.
 	Command    func(tree.Command) Command
 	Err        error // the first one

@@ -76,7 +76,9 @@ func (f *Frame) lockRow(t *catalog.Table, rel int, conditions Eval, o mvcc.LockO
 		return false, false, err
 	}
 	if locked.State == mvcc.Changed {
-		f.Rows[rel] = locked.Row
+		if f.Rows[rel], err = f.Values.Named(locked.Row); err != nil {
+			return false, false, err
+		}
 		ok, err = Test(conditions, f)
 		return ok, false, err
 	}

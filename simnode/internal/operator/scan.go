@@ -17,10 +17,13 @@ type scan struct {
 	table   *catalog.Table
 	reverse bool
 	filter  Eval
+	// objects says that rows hold a regclass or its kin, which are stored without their names.
+	objects bool
 }
 
 func (c *Compiler) scan(n *plan.Scan) source {
 	s := scan{rel: n.Rel, table: n.Table, filter: c.Expr(n.Filter)}
+	s.objects = slices.ContainsFunc(n.Table.ColumnTypes(), c.Values.HoldsObjects)
 	out := c.path(s, n.Path)
 	for _, short := range slices.Backward(n.Shortcuts) {
 		out = &shortcut{unless: c.Expr(short.Unless), short: c.path(s, short.Path), usual: out}
@@ -57,6 +60,12 @@ func (s *scan) each(f *Frame, yield func() (bool, error)) (more bool, err error)
 
 // offer yields the row if it meets the condition, and reports whether to go on.
 func (s *scan) offer(key message.Key, row types.Row, f *Frame, yield func() (bool, error)) (bool, error) {
+	if s.objects {
+		var err error
+		if row, err = f.Values.Named(row); err != nil {
+			return false, err
+		}
+	}
 	f.Rows[s.rel], f.Keys[s.rel] = row, key
 	ok, err := Test(s.filter, f)
 	if err != nil || !ok {

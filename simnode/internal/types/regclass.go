@@ -3,6 +3,7 @@ package types
 import (
 	"cmp"
 	"encoding/binary"
+	"slices"
 	"strconv"
 	"time"
 
@@ -59,18 +60,6 @@ func isDigits(s string) bool {
 		}
 	}
 	return s != ""
-}
-
-// CloseRegclass looks up what a client's value stands for.
-func CloseRegclass(d Datum, env Env) (Datum, error) {
-	switch v, ok := d.(Regclass); {
-	case !ok || !v.Open:
-		return d, nil
-	case v.Name != "":
-		return parseRegclass(v.Name, env)
-	default:
-		return env.Classes.ClassOf(v.OID), nil
-	}
 }
 
 // classNamed keeps a failed look-up from returning a value beside the error.
@@ -259,15 +248,6 @@ func toUint32(d Datum) uint32 {
 	return v
 }
 
-// CloseObject looks up what a client's value of these types stands for.
-func CloseObject(d Datum, env Env) (Datum, error) {
-	o, ok := d.(Object)
-	if !ok || !o.Open {
-		return CloseRegclass(d, env)
-	}
-	return parseObject(o.Of, o.Name, env)
-}
-
 // IsObject reports whether a type is regclass or one of its kin, whose values need a
 // catalog to be read and written.
 func IsObject(of OID) bool {
@@ -277,4 +257,74 @@ func IsObject(of OID) bool {
 		return true
 	}
 	return false
+}
+
+// HoldsObjects reports whether the values of a type are or contain those of regclass or its kin.
+func (e Env) HoldsObjects(of OID) bool {
+	of = e.BaseType(of)
+	if elem := e.Elem(of); elem != 0 {
+		return e.HoldsObjects(elem)
+	}
+	user := e.User(of)
+	return IsObject(of) || user != nil && slices.ContainsFunc(user.Fields, func(f Field) bool { return e.HoldsObjects(f.Type) })
+}
+
+// Named returns a row whose values of regclass and its kin, in arrays and records too, have the
+// names that their objects have now. A stored value has only its OID, and one from a client may have
+// only its name. The row is copied if it has such values.
+func (e Env) Named(row Row) (Row, error) {
+	if e.Classes == nil {
+		return row, nil
+	}
+	out, _, err := e.namedAll(row)
+	return out, err
+}
+
+func (e Env) namedAll(all []Datum) (out []Datum, changed bool, _ error) {
+	out = all
+	for i, d := range all {
+		named, err := e.named(d)
+		if err != nil {
+			return nil, false, err
+		}
+		if named == nil {
+			continue
+		}
+		if !changed {
+			out, changed = slices.Clone(all), true
+		}
+		out[i] = named
+	}
+	return out, changed, nil
+}
+
+// named returns nil for a value that holds no objects.
+func (e Env) named(d Datum) (Datum, error) {
+	switch v := d.(type) {
+	case Regclass:
+		if v.Open && v.Name != "" {
+			return parseRegclass(v.Name, e)
+		}
+		return e.Classes.ClassOf(v.OID), nil
+	case Object:
+		if v.Open {
+			return parseObject(v.Of, v.Name, e)
+		}
+		return ObjectOf(v.Of, v.OID, e), nil
+	case *Array:
+		items, changed, err := e.namedAll(v.Items)
+		if changed {
+			out := *v
+			out.Items = items
+			return &out, nil
+		}
+		return nil, err
+	case *Record:
+		values, changed, err := e.namedAll(v.Values)
+		if changed {
+			return &Record{Fields: v.Fields, Values: values}, nil
+		}
+		return nil, err
+	}
+	return nil, nil
 }

@@ -102,6 +102,9 @@ func (d *draft) edge(parent *catalog.Table, key string, e ast.Expr) (edge, error
 		return edge{}, err
 	}
 	t := over.Type()
+	if m.Values.HoldsObjects(t) { // the bound would be kept as a name
+		return edge{}, sqlerr.Unsupported("a partition by keys of type " + m.Values.Format(t, types.NoTypmod))
+	}
 	x, slots, err := analyze.Default(m, e)
 	if err != nil {
 		return edge{}, err

@@ -109,9 +109,6 @@ func (d *draft) columnType(def *ast.ColumnDef) (types.OID, int32, error) {
 	if info := d.Meaning().Values.Info(oid); info.Kind == 'p' || oid == types.Unknown {
 		return 0, 0, sqlerr.New("42P16", "column \"%s\" has pseudo-type %s", def.Name, info.SQLName)
 	}
-	if types.IsObject(oid) && oid != types.RegconfigOID {
-		return 0, 0, sqlerr.Unsupported("a column of type " + types.FormatType(oid, types.NoTypmod)).At(def.Type.Position())
-	}
 	return oid, typmod, nil
 }
 

@@ -282,6 +282,10 @@ type rowRule struct {
 }
 
 func (f *form) next(old types.Row) (types.Row, error) {
+	old, err := f.Env.Values.Named(old)
+	if err != nil {
+		return nil, err
+	}
 	next := make(types.Row, len(f.fills))
 	for i, value := range f.fills {
 		if value == nil {

@@ -323,6 +323,8 @@ func keyFits(class types.OID, key types.Info) bool {
 		return key.Kind == 'c'
 	case "text":
 		return key.OID == citext.OID
+	case "oid":
+		return types.IsObject(key.OID)
 	case "inet":
 		return key.Name == "cidr"
 	}
