@@ -2,6 +2,7 @@ package simnode_test
 
 import (
 	"io"
+	"math/rand/v2"
 	"net"
 	"net/url"
 	"slices"
@@ -16,7 +17,8 @@ import (
 )
 
 // BenchmarkNode measures what a node in front of PostgreSQL adds to a statement, and what
-// PgBouncer and a proxy that only copies bytes add. All take turns.
+// PgBouncer and a proxy that only copies bytes add. All take turns, in an order that
+// changes: a statement's time depends on which processes the one before it has left awake.
 func BenchmarkNode(b *testing.B) {
 	server := pgtest.Start(b, pgtest.Options{})
 	sim, err := simnode.Start(b.Context(), simnode.Config{Postgres: server.DSN()})
@@ -33,9 +35,9 @@ func BenchmarkNode(b *testing.B) {
 		defer func() { _ = conns[i].Close(b.Context()) }()
 	}
 	for b.Loop() {
-		for i, conn := range conns {
+		for _, i := range rand.Perm(len(conns)) {
 			began := time.Now()
-			_, err := conn.Exec(b.Context(), "select 1")
+			_, err := conns[i].Exec(b.Context(), "select 1")
 			took[i] = append(took[i], time.Since(began))
 			require.NoError(b, err)
 		}
