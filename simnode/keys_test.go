@@ -199,3 +199,16 @@ func TestAKeyOfAPartitionStaysWhileAnotherNodeRefersToIt(t *testing.T) {
 		exec(t, b, "delete from two")
 	})
 }
+
+func TestTruncateOfAPartitionConflictsWithANewKeyToItsParent(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		_, a, b, _ := trio(t, simnode.Config{InMemory: true})
+		exec(t, a, `create table p(id int primary key) partition by list (id);
+			create table one partition of p default;
+			create table child(id int);
+			insert into p values (1); insert into child values (1)`)
+		exec(t, b, "begin; truncate one")
+		exec(t, a, "alter table child add foreign key (id) references p")
+		fails(t, b, "40001", "commit")
+	})
+}

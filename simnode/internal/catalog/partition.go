@@ -114,6 +114,24 @@ func (t *Table) AllParts(r Reader) []*Table {
 	return out
 }
 
+// Lineage returns the table and, for a partition, the tables above it, the nearest first.
+func (t *Table) Lineage(r Reader) []*Table {
+	out := []*Table{t}
+	for i := 0; i < len(out) && out[i].IsPart(); i++ {
+		out = append(out, Tables(r, out[i].Parents)...)
+	}
+	return out
+}
+
+// Covers reports whether an OID is that of the table or of one of its partitions.
+func (t *Table) Covers(r Reader, oid uint32) bool {
+	if oid == t.OID || t.Partition == nil {
+		return oid == t.OID
+	}
+	rel, ok := r.RelationByOID(oid)
+	return ok && rel.Table != nil && rel.Table.IsPart() && t.Covers(r, rel.Table.Parents[0])
+}
+
 // Within gives the topmost table that a partition belongs to and the condition that its rows
 // meet there.
 func (t *Table) Within(r Reader) (top *Table, condition string) {

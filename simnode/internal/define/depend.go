@@ -264,12 +264,18 @@ func (g *graph) table(rel *catalog.Relation) {
 	}
 	for i := range t.ForeignKeys {
 		key := &t.ForeignKeys[i]
+		constraint := object{
+			oid: t.OID, part: "constraint " + key.Name, rank: key.OID,
+			what: fmt.Sprintf("constraint %s on %s", catalog.QuoteIdentifier(key.Name), self.what),
+			drop: func() error { return g.DropForeignKey(t.OID, key.Name) },
+		}
 		if key.Table != t.OID {
-			g.add(key.Table, object{
-				oid: t.OID, part: "constraint " + key.Name, rank: key.OID,
-				what: fmt.Sprintf("constraint %s on %s", catalog.QuoteIdentifier(key.Name), self.what),
-				drop: func() error { return g.DropForeignKey(t.OID, key.Name) },
-			}, false)
+			g.add(key.Table, constraint, false)
+		}
+		if parent, ok := g.Tx.RelationByOID(key.Table); ok && parent.Table.Partition != nil {
+			for _, part := range parent.Table.AllParts(g.Tx) {
+				g.add(part.OID, constraint, false)
+			}
 		}
 	}
 	for _, parent := range t.Parents {

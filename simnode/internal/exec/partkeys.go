@@ -100,21 +100,6 @@ func (r *run) inPart(part *catalog.Table, row types.Row) (bool, error) {
 	return in == true, err
 }
 
-// leadsTo reports whether a foreign key leads to a table or to one of its partitions.
-func leadsTo(r catalog.Reader, fk *catalog.ForeignKey, t *catalog.Table) bool {
-	for oid := fk.Table; oid != t.OID; {
-		if t.Partition == nil {
-			return false
-		}
-		rel, ok := r.RelationByOID(oid)
-		if !ok || rel.Table == nil || !rel.Table.IsPart() {
-			return false
-		}
-		oid = rel.Table.Parents[0]
-	}
-	return true
-}
-
 // leavePart is leaveOne for a parent that is a partition. A row that moves to another one is
 // deleted from it.
 func (r *run) leavePart(ref *reference, old, row types.Row) error {

@@ -143,7 +143,7 @@ func (r *run) remove(t *catalog.Table, key message.Key) error {
 // refer looks for the rows that a stored row refers to; old is its former state, nil for a
 // new row.
 func (r *run) refer(t *catalog.Table, key message.Key, old, row types.Row) error {
-	if r.env.Replica || t.KeysOff {
+	if r.env.Replica {
 		return nil
 	}
 	if err := r.referAs(t, t, key, old, row); err != nil || t.Partition == nil {
@@ -182,6 +182,9 @@ func (r *run) refer(t *catalog.Table, key message.Key, old, row types.Row) error
 // found now may still come before the statement is complete, or the transaction, if the
 // constraint is deferred.
 func (r *run) referAs(t, child *catalog.Table, key message.Key, old, row types.Row) error {
+	if child.KeysOff {
+		return nil
+	}
 	for i := range child.ForeignKeys {
 		fk := &child.ForeignKeys[i]
 		n := nulls(fk.Columns, row)

@@ -15,7 +15,7 @@ import (
 // leave looks for the children of a row that is deleted, or gets another key: row is its new
 // state then.
 func (r *run) leave(t *catalog.Table, old, row types.Row) error {
-	if r.env.Replica || t.KeysOff || len(t.Referencing) == 0 {
+	if r.env.Replica || len(t.Referencing) == 0 {
 		return nil
 	}
 	old, err := r.Values.Named(old)
@@ -32,7 +32,7 @@ func (r *run) leave(t *catalog.Table, old, row types.Row) error {
 			child = rel.Table
 		}
 		for i := range child.ForeignKeys {
-			if !leadsTo(r.Tx, &child.ForeignKeys[i], t) {
+			if to := child.ForeignKeys[i].Table; !t.Covers(r.Tx, to) || t.KeysOff && to == t.OID {
 				continue
 			}
 			ref, err := r.reference(child, &child.ForeignKeys[i])

@@ -115,6 +115,9 @@ func (t *Txn) lockReferred(ctx context.Context, table *catalog.Table, key messag
 	if v == nil {
 		return true, nil
 	}
+	if err := t.store.compute(table, t); err != nil {
+		return false, err
+	}
 	for i := range table.Indexes {
 		ix := &table.Indexes[i]
 		if !ix.Unique || !ix.Plain() && ix.Part == 0 {

@@ -70,7 +70,7 @@ func (s *Source) tableClass(t *catalog.Table, isParent bool) []any {
 	out := []any{
 		"relowner", s.owner(t.Owner), "relkind", string(rune(kind)), "reltype", rowType(t), "relpersistence", persistence(t),
 		"relnatts", lastNumber(t), "relchecks", int16(len(t.Checks)), "relhasindex", len(t.Indexes) > 0, "reltuples", catalog.CountedRows(s.Reader, t.OID),
-		"relhassubclass", isParent, "relhastriggers", len(t.Triggers)+len(t.ForeignKeys)+len(t.Referencing) > 0,
+		"relhassubclass", isParent, "relhastriggers", len(t.Triggers)+len(t.ForeignKeys) > 0 || s.referenced(t),
 		"relhasrules", t.View != nil, "relrowsecurity", t.RowSecurity, "relforcerowsecurity", t.ForceSecurity,
 		"relacl", s.acl(t.ACL, t.Owner), "reloptions", texts(t.With),
 	}

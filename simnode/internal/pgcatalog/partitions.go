@@ -25,6 +25,21 @@ func (s *Source) above(t *catalog.Table) *catalog.Table {
 	return &catalog.Table{}
 }
 
+// referenced reports whether a foreign key leads to a table, or to one above a partition.
+func (s *Source) referenced(t *catalog.Table) bool {
+	if t.Partition == nil {
+		return len(t.Referencing) > 0
+	}
+	for _, parent := range t.Lineage(s.Reader) {
+		for _, child := range catalog.Tables(s.Reader, parent.Referencing) { // the topmost lists those of all
+			if slices.ContainsFunc(child.ForeignKeys, func(k catalog.ForeignKey) bool { return k.Table == parent.OID }) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // partOf returns the cells of a constraint that is a part of another; none for parent 0.
 func partOf(parent uint32) []any {
 	if parent == 0 {

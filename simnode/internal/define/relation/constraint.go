@@ -37,7 +37,7 @@ func (d *draft) keyIndex(k *ast.Constraint, others []*newIndex) (*newIndex, erro
 	if primary {
 		kind = "primary key"
 		if d.Primary() != nil || slices.ContainsFunc(others, func(o *newIndex) bool { return o.Primary }) {
-			err := sqlerr.New("42P16", "multiple primary keys for table \"%s\" are not allowed", d.Name)
+			err := d.secondPrimary()
 			if d.old == nil {
 				err = err.At(k.Position())
 			}
@@ -91,7 +91,7 @@ func (d *draft) useIndex(k *ast.Constraint) error {
 		return sqlerr.New("42809", "\"%s\" is a partial index", ix.Name).
 			WithDetail("Cannot create a primary key or unique constraint using such an index.").At(k.Position())
 	case primary && d.Primary() != nil:
-		return sqlerr.New("42P16", "multiple primary keys for table \"%s\" are not allowed", d.Name)
+		return d.secondPrimary()
 	}
 	ix.Constraint, ix.Primary, ix.Deferrable, ix.Deferred = true, primary, k.Deferrable, k.Deferred
 	if k.Name != "" && k.Name != ix.Name {
@@ -264,4 +264,8 @@ func constraintsOf(t *catalog.Table) []timed {
 		}
 	}
 	return out
+}
+
+func (d *draft) secondPrimary() *sqlerr.Error {
+	return sqlerr.New("42P16", "multiple primary keys for table \"%s\" are not allowed", d.Name)
 }

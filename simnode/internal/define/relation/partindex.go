@@ -92,6 +92,9 @@ func (d *draft) copyIndexes(indexes []catalog.Index) error {
 			d.Indexes[i].Parent = ix.OID
 			continue
 		}
+		if ix.Primary && d.Primary() != nil {
+			return d.secondPrimary()
+		}
 		ix.Parent, ix.Comment, ix.KeyComment = ix.OID, "", ""
 		names, err := d.keyNames(&ix)
 		if err != nil {

@@ -158,7 +158,7 @@ func (c *Command) scanPart(t *catalog.Table, do func(top *catalog.Table, key mes
 
 // emptyPart deletes the rows of a partition, which taken gets before.
 func (c *Command) emptyPart(t *catalog.Table, taken func(row types.Row) error) error {
-	err := c.scanPart(t, func(top *catalog.Table, key message.Key, row types.Row) error {
+	return c.scanPart(t, func(top *catalog.Table, key message.Key, row types.Row) error {
 		locked, err := c.Tx.LockRow(c.Ctx, top, key, mvcc.LockOptions{Mode: mvcc.ForUpdate, Wait: mvcc.Block})
 		if err != nil || locked.State == mvcc.Gone {
 			return err
@@ -170,10 +170,6 @@ func (c *Command) emptyPart(t *catalog.Table, taken func(row types.Row) error) e
 		}
 		return c.Tx.Delete(c.Ctx, top, key)
 	})
-	if err != nil {
-		return err
-	}
-	return c.checkReferrers(t)
 }
 
 // checkDefaultPart is 23514 if rows of the default partition belong to a new one.
@@ -335,6 +331,9 @@ func (d *draft) detach(n *ast.AlterCommand) error {
 		rows = append(rows, slices.Clone(row))
 		return nil
 	}); err != nil {
+		return err
+	}
+	if err := d.checkReferrers(t); err != nil {
 		return err
 	}
 	if err := d.noteParts(d.OID, func(parts []uint32) []uint32 {

@@ -95,11 +95,24 @@ func partUsers(r catalog.Reader, t *catalog.Table, index uint32) (out []keyUser)
 	return out
 }
 
-// checkReferrers is 23503 if a foreign key leads to a row that has gone with a partition.
+// usersAbove finds the foreign keys that lead to the tables above a partition.
+func usersAbove(r catalog.Reader, part *catalog.Table) (out []keyUser) {
+	for _, t := range part.Lineage(r)[1:] {
+		out = append(out, usersOf(r, t, 0)...)
+	}
+	return out
+}
+
+// rowUsers finds the foreign keys that can lead to a row of t.
+func rowUsers(r catalog.Reader, t *catalog.Table) []keyUser {
+	return slices.Concat(usersOf(r, t, 0), partUsers(r, t, 0), usersAbove(r, t))
+}
+
+// checkReferrers is 23503 if a foreign key leads to a row that has left with a partition.
 func (c *Command) checkReferrers(part *catalog.Table) error {
 	top, _ := part.Within(c.Tx)
 	c.Tx.NextCommand()
-	return (&draft{Command: c, Table: top, users: usersOf(c.Tx, top, 0)}).validateForeign()
+	return (&draft{Command: c, Table: top, users: usersAbove(c.Tx, part)}).validateForeign()
 }
 
 // MirrorParts copies the checks, NOT NULL, keys, referrers and row triggers of partitions to their

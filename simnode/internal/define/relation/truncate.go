@@ -60,7 +60,9 @@ func (c *Command) Truncate(n *ast.Truncate) error {
 		return err
 	}
 	for _, t := range tables {
-		c.Tx.TouchCatalog(t)
+		for _, used := range t.Lineage(c.Tx) { // a new foreign key may lead to any of them
+			c.Tx.TouchCatalog(used)
+		}
 		if err := c.deleteAll(t); err != nil {
 			return err
 		}
@@ -76,11 +78,12 @@ func (c *Command) Truncate(n *ast.Truncate) error {
 // lockChildren locks those of the tables that refer to others of them: a row that comes to one
 // meanwhile would lose its parent.
 func (c *Command) lockChildren(tables []*catalog.Table) error {
+	var children []keyUser
+	for _, t := range tables {
+		children = append(children, rowUsers(c.Tx, t)...)
+	}
 	for i, t := range tables {
-		refers := slices.ContainsFunc(t.ForeignKeys, func(fk catalog.ForeignKey) bool {
-			return c.covers(tables, fk.Table)
-		})
-		if !refers {
+		if !slices.ContainsFunc(children, func(u keyUser) bool { return t.Covers(c.Tx, u.table.OID) }) {
 			continue
 		}
 		var err error
@@ -91,23 +94,14 @@ func (c *Command) lockChildren(tables []*catalog.Table) error {
 	return nil
 }
 
-// covers reports whether a table is one of some tables, or a partition of one.
-func (c *Command) covers(tables []*catalog.Table, oid uint32) bool {
-	if slices.ContainsFunc(tables, func(t *catalog.Table) bool { return t.OID == oid }) {
-		return true
-	}
-	rel, ok := c.Tx.RelationByOID(oid)
-	return ok && rel.Table.IsPart() && c.covers(tables, rel.Table.Parents[0])
-}
-
 // withReferencing adds the tables whose foreign keys lead to those that are truncated, or
 // refuses to.
 func (c *Command) withReferencing(tables []*catalog.Table, cascade bool) ([]*catalog.Table, error) {
 	for i := 0; i < len(tables); i++ {
 		t := tables[i]
-		for _, user := range append(usersOf(c.Tx, t, 0), partUsers(c.Tx, t, 0)...) {
+		for _, user := range rowUsers(c.Tx, t) {
 			switch {
-			case c.covers(tables, user.table.OID):
+			case slices.ContainsFunc(tables, func(t *catalog.Table) bool { return t.Covers(c.Tx, user.table.OID) }):
 			case !cascade:
 				return nil, sqlerr.New("0A000", "cannot truncate a table referenced in a foreign key constraint").
 					WithDetail("Table \"%s\" references \"%s\".", user.table.Name, t.Name).
@@ -150,6 +144,7 @@ func (c *Command) deleteAll(t *catalog.Table) error {
 	if t.IsPart() {
 		return c.emptyPart(t, nil)
 	}
+	c.Tx.NextCommand() // the command may have emptied some of its partitions already
 	if err := c.Tx.Unbuffer(c.Ctx, t); err != nil {
 		return err
 	}
