@@ -126,7 +126,7 @@ type targets struct {
 }
 
 func (c *compiler) targets(t *catalog.Table, q *tree.Query, mode mvcc.LockMode) targets {
-	return targets{query: c.Query(q), table: t, recheck: c.Conditions(q), mode: mode}
+	return targets{query: c.Query(q), table: t, recheck: c.Expr(c.Planner.Recheck(q)), mode: mode}
 }
 
 // each finds all rows first and changes them then, so that the statement never

@@ -1,7 +1,6 @@
 package operator
 
 import (
-	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/plan"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/tree"
@@ -45,7 +44,7 @@ func (c *Compiler) Query(q *tree.Query) *Query {
 		out.source = &gated{c.Expr(p.Gate), out.source}
 	}
 	if len(q.Locks) > 0 {
-		out.locks, out.recheck = c.locks(q), c.Conditions(q)
+		out.locks, out.recheck = c.locks(q), c.Expr(c.Planner.Recheck(q))
 	}
 	if q.Grouped {
 		out.group = c.grouping(q, p.Sorted)
@@ -64,28 +63,6 @@ func (c *Compiler) Query(q *tree.Query) *Query {
 	out.order.postpone(q, out.targets)
 	out.limit, out.offset, out.ties = c.Expr(q.Limit), c.Expr(q.Offset), q.Ties
 	return out
-}
-
-// Conditions joins everything that a row of FROM must meet, apart from what only decides about
-// the partners of an outer join.
-func (c *Compiler) Conditions(q *tree.Query) Eval {
-	all := &tree.Logic{}
-	var add func(f tree.FromItem)
-	add = func(f tree.FromItem) {
-		switch j, ok := f.(*tree.Join); {
-		case ok && j.Kind == ast.JoinLeft:
-			add(j.Left)
-		case ok && j.Kind == ast.JoinInner:
-			add(j.Left)
-			add(j.Right)
-			all.Args = append(all.Args, tree.Conjuncts(j.On)...)
-		}
-	}
-	for _, f := range q.From {
-		add(f)
-	}
-	all.Args = append(all.Args, tree.Conjuncts(q.Where)...)
-	return c.Expr(all)
 }
 
 // Begin makes the frame of one execution and starts the queries of WITH.

@@ -30,6 +30,14 @@ func (p *search) filters(j *tree.Join) bool {
 	return len(values) == 1 && len(values[0]) == 0
 }
 
+// on gives the conditions of a join.
+func (p *search) on(j *tree.Join) []qual {
+	if p.filters(j) {
+		return guard(qualsOf(tree.Conjuncts(j.On)), relsIn(j.Left))
+	}
+	return qualsOf(tree.Conjuncts(j.On), j)
+}
+
 // where gives the conditions of WHERE. Those of an UPDATE or DELETE begin with the guards of its
 // target: the conditions of its policies or its view.
 func (p *search) where() []qual {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/builtin"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/pgdata"
@@ -55,6 +56,28 @@ func (pl *Planner) sequence(quals []qual) []qual {
 	class := func(q qual) int { return slices.Index([]bool{q.guard, q.once(), true}, true) }
 	slices.SortStableFunc(out, func(a, b qual) int { return cmp.Or(class(a)-class(b), cmp.Compare(a.cost, b.cost)) })
 	return out
+}
+
+// Recheck joins everything that a row of FROM must meet, apart from what only decides about the
+// partners of an outer join, in the order in which it is checked. It is nil if there is nothing.
+func (pl *Planner) Recheck(q *tree.Query) tree.Expr {
+	p := &search{Planner: pl, q: q}
+	var all []qual
+	var add func(f tree.FromItem)
+	add = func(f tree.FromItem) {
+		switch j, ok := f.(*tree.Join); {
+		case ok && j.Kind == ast.JoinLeft:
+			add(j.Left)
+		case ok && j.Kind == ast.JoinInner:
+			add(j.Left)
+			add(j.Right)
+			all = append(all, p.on(j)...)
+		}
+	}
+	for _, f := range q.From {
+		add(f)
+	}
+	return filterOf(pl.sequence(append(all, p.where()...)))
 }
 
 // joinsByColumn reports whether a condition is column IN (SELECT …). PostgreSQL makes a join of

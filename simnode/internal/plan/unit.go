@@ -77,10 +77,7 @@ func (p *search) flatten(f tree.FromItem, units []*unit, quals []qual) ([]*unit,
 		return append(units, p.unitOf(f)), quals
 	}
 	units, quals = p.flatten(j.Left, units, quals)
-	on := qualsOf(tree.Conjuncts(j.On), j)
-	if p.filters(j) {
-		on = guard(qualsOf(tree.Conjuncts(j.On)), relsIn(j.Left))
-	}
+	on := p.on(j)
 	if j.Kind == ast.JoinInner {
 		units, quals = p.flatten(j.Right, units, quals)
 		return units, append(quals, on...)
