@@ -109,12 +109,18 @@ func (s *scope) update(n *ast.Update) (*tree.Update, error) {
 }
 
 func (s *scope) deleteStmt(n *ast.Delete) (*tree.Delete, error) {
-	t, _, err := s.found(n.With, n.Table, n.Alias, n.Using, n.Where, viewDelete)
+	t, part, err := s.found(n.With, n.Table, n.Alias, n.Using, n.Where, viewDelete)
 	if err != nil {
 		return nil, err
 	}
 	s.needWrite("d")
 	out := &tree.Delete{Table: t, Query: s.query}
+	if _, out.Part, err = s.checkPart(t, n.Table, part); err != nil {
+		return nil, err
+	}
+	if s.through != nil {
+		out.Part = s.through.part
+	}
 	out.Returning, out.Columns, err = s.returningList(s.items, n.Returning)
 	out.Table = s.under(t)
 	if err != nil {

@@ -38,7 +38,7 @@ type conflict struct {
 }
 
 func (c *compiler) insert(n *tree.Insert) command {
-	out := &insertCommand{table: n.Table, hooks: hooksOf(n.Table, "INSERT", nil)}
+	out := &insertCommand{table: n.Table, hooks: hooksOf(n.Table, "INSERT", nil).through(n.Part)}
 	out.ctes = c.With(n.CTEs)
 	if rels := n.Source.Rels; n.Project == nil && len(rels) == 1 && len(rels[0].Values) == 1 {
 		out.values = c.Exprs(rels[0].Values[0])
@@ -55,7 +55,7 @@ func (c *compiler) insert(n *tree.Insert) command {
 		out.conflict.policy = c.part(n.Part, n.Table, n.Conflict.Check)
 	}
 	if n.Conflict.Update {
-		out.conflict.hooks = hooksOf(n.Table, "UPDATE", out.conflict.set)
+		out.conflict.hooks = hooksOf(n.Table, "UPDATE", out.conflict.set).through(n.Part)
 	}
 	for _, i := range n.Conflict.Arbiters {
 		out.conflict.arbiters = append(out.conflict.arbiters, n.Table.Indexes[i].OID)
@@ -250,6 +250,9 @@ func (in *insertion) resolve(v *mvcc.UniqueViolation, row types.Row) (done, agai
 	next, keep, err := in.updates.before(existing, next)
 	if err == nil && keep {
 		err = in.conflict.policy.check(in.Frame, next)
+	}
+	if err == nil && keep {
+		err = in.tx.run.mustStay(in.table, existing, next)
 	}
 	if err != nil || !keep {
 		return false, false, err

@@ -192,7 +192,7 @@ type updateCommand struct {
 
 func (c *compiler) update(u *tree.Update) command {
 	out := &updateCommand{targets: c.targets(u.Table, u.Query, mvcc.ForNoKeyUpdate), set: c.set(u.Set), returning: c.Exprs(u.Returning)}
-	out.hooks, out.part = hooksOf(u.Table, "UPDATE", out.set), c.part(u.Part, u.Table, u.Check)
+	out.hooks, out.part = hooksOf(u.Table, "UPDATE", out.set).through(u.Part), c.part(u.Part, u.Table, u.Check)
 	for _, q := range u.Rows {
 		out.queries = append(out.queries, c.SubqueryOf(q))
 	}
@@ -249,7 +249,7 @@ type deleteCommand struct {
 
 func (c *compiler) deleteStmt(d *tree.Delete) command {
 	out := &deleteCommand{c.targets(d.Table, d.Query, mvcc.ForUpdate), c.Exprs(d.Returning)}
-	out.hooks = hooksOf(d.Table, "DELETE", nil)
+	out.hooks = hooksOf(d.Table, "DELETE", nil).through(d.Part)
 	return out
 }
 

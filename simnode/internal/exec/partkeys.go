@@ -100,6 +100,40 @@ func (r *run) inPart(part *catalog.Table, row types.Row) (bool, error) {
 	return in == true, err
 }
 
+// mustStay is 0A000 if ON CONFLICT DO UPDATE would take a row out of its partition.
+func (r *run) mustStay(t *catalog.Table, old, row types.Row) error {
+	if t.Partition == nil {
+		return nil
+	}
+	parts := t.AllParts(r.Tx)
+	if !slices.ContainsFunc(append(parts, t), func(t *catalog.Table) bool { return mayMove(t, old, row) }) {
+		return nil
+	}
+	for _, part := range parts {
+		was, err := r.inPart(part, old)
+		stays := true
+		if was {
+			stays, err = r.inPart(part, row)
+		}
+		if err != nil {
+			return err
+		}
+		if !stays {
+			return sqlerr.New("0A000", "invalid ON UPDATE specification").
+				WithDetail("The result tuple would appear in a different partition than the original tuple.")
+		}
+	}
+	return nil
+}
+
+// mayMove reports whether two states of a row may differ in what a table is partitioned by.
+func mayMove(t *catalog.Table, old, row types.Row) bool {
+	return slices.ContainsFunc(t.Partition.Keys, func(key string) bool {
+		i, plain := t.Column(key)
+		return !plain || !sameKey(t, []int{i}, old, row)
+	})
+}
+
 // leavePart is leaveOne for a parent that is a partition. A row that moves to another one is
 // deleted from it.
 func (r *run) leavePart(ref *reference, old, row types.Row) error {

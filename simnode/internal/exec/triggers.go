@@ -85,6 +85,15 @@ func hooksOf(t *catalog.Table, event string, set []assignment) *hooks {
 	return h
 }
 
+// through drops the statement triggers of the topmost table if the command names a partition.
+// h and named may be nil.
+func (h *hooks) through(named *catalog.Table) *hooks {
+	if h != nil && named != nil && named.IsPart() {
+		h.beforeAll, h.afterAll = nil, nil
+	}
+	return h
+}
+
 // concerns reports whether UPDATE sets a column that a trigger asks for.
 func concerns(g *catalog.Trigger, set []assignment) bool {
 	return g.Columns == nil || slices.ContainsFunc(set, func(a assignment) bool { return slices.Contains(g.Columns, a.column) })

@@ -82,6 +82,7 @@ type Update struct {
 // Delete is DELETE, with a Query as that of Update.
 type Delete struct {
 	Table     *catalog.Table
+	Part      *catalog.Table // the partition of Table that the command names, or nil
 	Query     *Query
 	Columns   []OutputColumn
 	Returning []Expr
