@@ -223,7 +223,7 @@ func (c Classes) arguments(args []types.OID, space string) string {
 
 func (c Classes) functionNamed(schema, name, text string) (uint32, error) {
 	var found []uint32
-	if schema == "" || schema == BuiltinSchema(name) {
+	if c.Path.findsBuiltin(schema, name) {
 		for _, p := range pgdata.ProcsNamed(name) {
 			found = append(found, p.OID)
 		}
@@ -267,7 +267,7 @@ func (c Classes) procedureNamed(text string) (uint32, error) {
 	if len(parts) == 2 {
 		schema = parts[0]
 	}
-	if schema == "" || schema == BuiltinSchema(name) {
+	if c.Path.findsBuiltin(schema, name) {
 		for _, p := range pgdata.ProcsNamed(name) {
 			if slices.Equal(p.Args, args) {
 				return p.OID, nil
@@ -285,13 +285,15 @@ func (c Classes) procedureNamed(text string) (uint32, error) {
 // functionName writes a function's name, with the types of its arguments if it is that of
 // a regprocedure.
 func (c Classes) functionName(oid uint32, whole bool) (string, bool) {
-	schema, p := SchemaCatalog, pgdata.ProcByOID(oid)
+	schema, p := "", pgdata.ProcByOID(oid)
 	if p == nil || pgdata.OfExtension(oid) && pgdata.Supported(oid) == "" {
 		f, ok := FunctionByOID(c.Reader, oid)
 		if !ok {
 			return "", false
 		}
 		schema, p = f.Schema, &f.Proc
+	} else {
+		schema = BuiltinSchema(p.Name)
 	}
 	if x := pgdata.Supported(oid); x != "" && whole {
 		return c.qualifier(x) + p.Name + "(" + c.arguments(p.Args, "") + ")", true

@@ -103,6 +103,13 @@ func BuiltinSchema(function string) string {
 	return SchemaCatalog
 }
 
+// findsBuiltin reports whether a name, whose schema may be "", can mean a function that PostgreSQL
+// brings along.
+func (p Path) findsBuiltin(schema, function string) bool {
+	home := BuiltinSchema(function)
+	return schema == home || schema == "" && slices.Contains(p.schemas(), home)
+}
+
 // SystemFields gives the fields of the row type of a system catalog, nil for any other type.
 func SystemFields(rowType types.OID) []types.Field {
 	t := pgdata.TypeByOID(rowType)

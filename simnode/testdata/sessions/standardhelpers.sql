@@ -57,3 +57,9 @@ begin
 end $$
 
 select nspname, r::text from renamed() r
+
+select 'information_schema._pg_expandarray'::regproc, 'information_schema._pg_char_max_length(oid, int)'::regprocedure
+
+select '_pg_expandarray'::regproc
+
+set search_path = information_schema; select '_pg_expandarray'::regproc::text
