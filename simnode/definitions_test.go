@@ -312,3 +312,14 @@ func TestAnEventTriggerFiresOnEveryNode(t *testing.T) {
 		require.Equal(t, "public.seen", value(t, c, "select line from log"))
 	})
 }
+
+func TestCreateTableAsRefusesAQueryThatItsEventTriggerHasOutdated(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		_, a, _, _ := trio(t, simnode.Config{InMemory: true})
+		exec(t, a, `create table source(id int);
+			create function widen() returns event_trigger language plpgsql as
+			$$ begin alter table source add n int default 5; insert into source values (7); end $$;
+			create event trigger widen on ddl_command_start when tag in ('create table as') execute function widen()`)
+		fails(t, a, "0A000", "create table copied as table source")
+	})
+}

@@ -110,6 +110,7 @@ func (c *command) fire(e *builtin.Event) error {
 		if err := routine.FireEvent(c.Env, f, e); err != nil {
 			return err
 		}
+		c.fired = true
 		c.Tx.NextCommand()
 	}
 	return nil

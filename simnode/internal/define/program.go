@@ -119,6 +119,7 @@ type command struct {
 	relation.Command
 	// change records what event triggers are told of the command; nil if none will ask.
 	change *event.Change
+	fired  bool // an event trigger has run for it
 }
 
 func (c *command) run(n ast.Definition) error {
@@ -287,7 +288,12 @@ func (t *tableAs) UseTables(ctx context.Context, env *exec.Env, tx *mvcc.Txn) er
 func (t *tableAs) Run(ctx context.Context, env *exec.Env, tx *mvcc.Txn, params []types.Datum, _ func(types.Row) error) (string, error) {
 	source := t.source
 	source.Params = params
-	return t.carryOut(ctx, env, tx, func(c *command) error { return c.CreateTableAs(t.node.(*ast.CreateTableAs), source) })
+	return t.carryOut(ctx, env, tx, func(c *command) error {
+		if c.fired && !t.Valid(env, tx) {
+			return sqlerr.Unsupported("CREATE TABLE AS whose query reads what an event trigger has just changed")
+		}
+		return c.CreateTableAs(t.node.(*ast.CreateTableAs), source)
+	})
 }
 
 // tableAsExecute is CREATE TABLE AS EXECUTE. It looks for the prepared statement when it runs.
