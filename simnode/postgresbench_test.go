@@ -34,8 +34,9 @@ func BenchmarkNode(b *testing.B) {
 		require.NoError(b, err)
 		defer func() { _ = conns[i].Close(b.Context()) }()
 	}
+	turns := rand.New(rand.NewPCG(1, 1))
 	for b.Loop() {
-		for _, i := range rand.Perm(len(conns)) {
+		for _, i := range turns.Perm(len(conns)) {
 			began := time.Now()
 			_, err := conns[i].Exec(b.Context(), "select 1")
 			took[i] = append(took[i], time.Since(began))
