@@ -314,6 +314,68 @@ select from labels where text = 'none' and length(text) = current_setting('searc
 -- Differs: a whole row of a system catalog is a record, unless a function takes that row type.
 select pg_typeof(n)::text from pg_namespace n limit 1
 
+-- Differs: for the same reason, values that are declared with such a row type have no operators (42883).
+select null::pg_namespace = null::pg_namespace
+
+-- Differs: the views of information_schema call its functions without the schema, so every call can.
+select _pg_char_max_length(25, 1)
+
+create table stamps (id int primary key, stamp serial); insert into stamps (id) values (2), (1)
+
+-- Differs: an update visits rows in the order of their key, and draws values for them in that order.
+update stamps set stamp = default; select id from stamps order by stamp
+
+create table land (k int, j int, primary key (k, j)) partition by list (k); create table region partition of land default partition by list (j);
+create table town1 partition of region for values in (1); create table town2 partition of region default;
+create table visits (k int, j int, foreign key (k, j) references region); insert into land values (1, 1)
+
+-- Differs: a move between the partitions of a referenced partition is an update of its key, whichever
+-- table the command names. PostgreSQL refuses it (0A000) unless the command names that partition.
+update land set j = 2
+
+create table lots (k int not null, id int not null) partition by list (k); create table lot (k int not null, id int generated always as identity);
+alter table lots attach partition lot default
+
+-- Differs: a partition has its parent's identity columns and no others, so an attached table loses its own.
+insert into lot (k) values (1)
+
+create table dropped (n serial, kind text); create function note_dropped() returns event_trigger language plpgsql as
+$$ begin insert into dropped (kind) select object_type from pg_event_trigger_dropped_objects(); end $$;
+create event trigger note_dropped on sql_drop execute function note_dropped();
+create table notes (id int primary key references owners, v text); drop table notes
+
+-- Differs: there are no TOAST tables, and foreign keys have no triggers, so none are listed as dropped.
+select count(*) from dropped where kind in ('toast table', 'trigger')
+
+-- Differs: dropped objects are found by comparing descriptors. Those that the command names come
+-- first; the others aren't in the order of PostgreSQL's dependencies.
+select kind from dropped where kind in ('type', 'table constraint') order by n
+
+create schema annex; create table annex.t (id int); alter table annex.t add n int generated always as identity; truncate dropped; drop schema annex cascade
+
+-- Differs: for the same reason, no column is listed beside its table. PostgreSQL lists one if it
+-- reaches the column's sequence before the table.
+select count(*) from dropped where kind = 'table column'
+
+drop event trigger note_dropped; create function note_made() returns event_trigger language plpgsql as $$ begin
+if tg_tag = 'CREATE VIEW' then alter view early rename to late; insert into dropped (kind) select object_identity from pg_event_trigger_ddl_commands(); end if;
+if tg_tag = 'COMMENT' then insert into dropped (kind) select command::text from pg_event_trigger_ddl_commands(); end if; end $$;
+create event trigger note_made on ddl_command_end execute function note_made(); truncate dropped; create view early as select
+
+-- Differs: a trigger is told of objects as the command has left them, even after it has changed them.
+select kind from dropped
+
+-- Differs: only functions in C can read a pg_ddl_command, so the column has an empty placeholder.
+-- PostgreSQL refuses to show it (0A000).
+comment on view late is 'renamed'
+
+drop event trigger note_made
+
+create type hue as enum (); create table typed (t regtype default 'hue'); alter type hue rename to colour
+
+-- Differs: a default is kept as SQL, and only a constant of regclass in it follows a renamed object (42704).
+insert into typed default values
+
 create sequence receipts; select nextval('receipts')
 
 -- Differs: a sequence logs no values ahead, so log_cnt is 0.
