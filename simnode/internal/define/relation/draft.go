@@ -228,6 +228,9 @@ func (d *draft) rows() error {
 			return d.duplicated(err)
 		}
 	}
+	if d.moved {
+		defer d.Tx.NextCommand() // the rest of the statement checks the new rows, or writes them anew again
+	}
 	for _, oid := range d.exclusions {
 		if err := exec.ValidateExclusion(d.Ctx, d.Env, d.Tx, d.Table, d.Index(oid)); err != nil {
 			return err
