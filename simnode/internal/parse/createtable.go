@@ -31,7 +31,9 @@ func (t *translator) createTable(s *pgquery.CreateStmt) *ast.CreateTable {
 			column, constraints := t.columnDef(e.ColumnDef, out.Table.Name)
 			out.Columns, out.Constraints = append(out.Columns, column), append(out.Constraints, constraints...)
 		case *pgquery.Node_Constraint:
-			out.Constraints = append(out.Constraints, t.constraint(e.Constraint))
+			k := t.constraint(e.Constraint)
+			k.NotValid = false // a new table has no rows that could violate it
+			out.Constraints = append(out.Constraints, k)
 		case *pgquery.Node_TableLikeClause:
 			out.Columns = append(out.Columns, ast.ColumnDef{Like: t.likeTable(e.TableLikeClause)})
 		default:

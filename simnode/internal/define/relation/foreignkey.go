@@ -249,6 +249,9 @@ func (d *draft) noteParents() error {
 // validateForeign looks whether every row has its parent, for new foreign keys.
 func (d *draft) validateForeign() error {
 	for _, u := range d.users {
+		if u.key.NotValid {
+			continue
+		}
 		child, err := d.LockTable(u.table)
 		if err != nil {
 			return err
@@ -262,7 +265,7 @@ func (d *draft) validateForeign() error {
 		return nil
 	}
 	for i := range rel.Table.ForeignKeys {
-		if fk := &rel.Table.ForeignKeys[i]; slices.Contains(d.foreign, fk.Name) {
+		if fk := &rel.Table.ForeignKeys[i]; !fk.NotValid && slices.Contains(d.foreign, fk.Name) {
 			if err := exec.Validate(d.Ctx, d.Env, d.Tx, rel.Table, fk); err != nil {
 				return err
 			}
