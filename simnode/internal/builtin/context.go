@@ -49,6 +49,8 @@ type Context struct {
 	// transaction if local, and gives the new value.
 	Setting    func(name string) (string, bool)
 	SetSetting func(name, value string, local bool) (string, error)
+	// ResetSetting gives a setting its default. It is set whenever SetSetting is.
+	ResetSetting func(name string, local bool) (string, error)
 	// Settings lists what SHOW ALL does.
 	Settings func() []Setting
 	// Activities lists the sessions of the node.

@@ -73,9 +73,14 @@ func addSettings(r *Registry) {
 		if args[0] == nil {
 			return nil, sqlerr.New("22004", "SET requires parameter name")
 		}
-		value, _ := args[1].(string)
 		local, _ := args[2].(bool)
-		result, err := c.SetSetting(args[0].(string), value, local)
+		var result string
+		var err error
+		if value, ok := args[1].(string); ok {
+			result, err = c.SetSetting(args[0].(string), value, local)
+		} else {
+			result, err = c.ResetSetting(args[0].(string), local)
+		}
 		if err != nil {
 			return nil, err
 		}

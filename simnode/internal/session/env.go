@@ -31,7 +31,7 @@ func (s *Session) initEnv() {
 	s.env.Roles = s.cfg.Roles
 	s.env.BackendPID = s.start.PID
 	s.env.Setting = s.currentSetting
-	s.env.SetSetting = s.setConfig
+	s.env.SetSetting, s.env.ResetSetting = s.setConfig, s.resetConfig
 	s.env.Notify = s.notify
 	s.env.Listening = s.listeningChannels
 	s.env.Settings, s.env.Activities = s.listSettings, s.board.list
@@ -73,6 +73,16 @@ func (s *Session) listSettings() []builtin.Setting {
 		out = append(out, builtin.Setting{Name: row[0].(string), Value: row[1].(string), Description: row[2].(string)})
 	}
 	return out
+}
+
+// resetConfig is set_config() with NULL for the value.
+func (s *Session) resetConfig(name string, local bool) (string, error) {
+	if err := s.reset(name, local); err != nil {
+		return "", err
+	}
+	s.refreshSettings()
+	_, value, err := s.show(name)
+	return value, err
 }
 
 // setConfig is set_config().
