@@ -92,6 +92,7 @@ func (s *scope) using(out *tree.Join, j *ast.Join, names []string, left, right [
 	if j.UsingAlias != "" {
 		merged.name, merged.named = j.UsingAlias, true
 	}
+	out.Using = names
 	all := &tree.Logic{}
 	mine, theirs := openColumns(left), openColumns(right)
 	for _, name := range names {

@@ -2,8 +2,10 @@ package deparse
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
+	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/tree"
 )
 
@@ -36,6 +38,13 @@ func (w *writer) join(j *tree.Join) {
 	w.from(j.Right)
 	w.put(choose(nested && w.Pretty, ")", ""))
 	switch {
+	case w.byUsing(j):
+		w.put(" USING (")
+		for i, name := range j.Using {
+			w.comma(i)
+			w.name(name)
+		}
+		w.put(")")
 	case j.On != nil:
 		w.put(" ON ", choose(w.Pretty, "", "("))
 		w.expr(j.On, false)
@@ -46,6 +55,51 @@ func (w *writer) join(j *tree.Join) {
 	if !w.Pretty {
 		w.put(")")
 	}
+}
+
+// byUsing reports whether a join is written with USING. That needs each of its names to mean
+// the same column as before, and no other, although columns may have been renamed or added.
+func (w *writer) byUsing(j *tree.Join) bool {
+	if !w.Using || len(j.Using) == 0 {
+		return false
+	}
+	equalities := []tree.Expr{j.On}
+	if all, ok := j.On.(*tree.Logic); ok {
+		equalities = all.Args
+	}
+	if len(equalities) != len(j.Using) {
+		return false
+	}
+	for i, name := range j.Using {
+		renamed := tree.Any(equalities[i], func(e tree.Expr) bool {
+			c, ok := e.(*tree.Column)
+			return ok && w.columnName(c) != name
+		})
+		if renamed || w.occurrences(j.Left, name) != 1 || w.occurrences(j.Right, name) != 1 {
+			return false
+		}
+	}
+	return true
+}
+
+// occurrences counts the columns with a name in an item of FROM as it is written.
+func (w *writer) occurrences(f tree.FromItem, name string) int {
+	if j, ok := f.(*tree.Join); ok {
+		if slices.Contains(j.Using, name) && w.byUsing(j) {
+			return 1
+		}
+		return w.occurrences(j.Left, name) + w.occurrences(j.Right, name)
+	}
+	r := w.here().query.Rels[f.(*tree.RelItem).Rel]
+	columns, _ := w.relColumns(r)
+	if slices.ContainsFunc(columns, func(c relColumn) bool { return c.name == name }) {
+		return 1
+	}
+	// The relation may have got the column since the query was analysed.
+	if t := cmp.Or(r.Table, r.View); t != nil && slices.ContainsFunc(t.Columns, func(c catalog.Column) bool { return c.Name == name }) {
+		return 1
+	}
+	return 0
 }
 
 func (w *writer) relation(r *tree.Rel, name string) {

@@ -22,6 +22,8 @@ type Namer interface {
 
 // Options say how to write.
 type Options struct {
+	// Using keeps USING in joins. Without it they have ON, which outlasts a new column of the same name.
+	Using bool
 	Namer Namer
 	// Pretty leaves out the parentheses that SQL doesn't need.
 	Pretty bool

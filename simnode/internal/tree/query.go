@@ -145,6 +145,7 @@ type Join struct {
 	Kind        ast.JoinKind
 	Left, Right FromItem
 	On          Expr
+	Using       []string // the names that On was made of, by USING or NATURAL
 }
 
 func (*RelItem) from() {}
