@@ -81,7 +81,11 @@ func (w *writer) typeName(oid types.OID, typmod int32) string {
 	if oid == types.Bpchar && typmod < 0 {
 		return "bpchar"
 	}
-	return w.Namer.TypeName(oid, typmod)
+	name := w.Namer.TypeName(oid, typmod)
+	if name == "bit" || name == "bit[]" { // without quotes it would mean bit(1)
+		return `"bit"` + name[len("bit"):]
+	}
+	return name
 }
 
 // parens writes in parentheses if the long form is wanted.
