@@ -131,19 +131,24 @@ func (s *scope) compound(e ast.Expr) (tree.Expr, error) {
 	}
 }
 
+// groupingCall analyses GROUPING, which belongs to the query that an aggregate of its arguments would.
 func (s *scope) groupingCall(e *ast.Grouping) (tree.Expr, error) {
-	switch {
-	case s.aggregate:
-		return nil, sqlerr.New("42803", "aggregate function calls cannot be nested").At(e.Position())
-	case !s.grouping:
-		return nil, sqlerr.New("42803", "grouping operations are not allowed in %s", s.clause).At(e.Position())
-	}
 	args, err := s.exprs(e.Args)
 	if err != nil {
 		return nil, err
 	}
-	s.query.Grouped = true
-	return &tree.GroupingRef{Args: args}, nil
+	up, level := aggregateLevel(&tree.Aggregate{Args: args}), s
+	for range up {
+		level = level.parent
+	}
+	switch {
+	case level.aggregate:
+		return nil, sqlerr.New("42803", "aggregate function calls cannot be nested").At(e.Position())
+	case !level.grouping:
+		return nil, sqlerr.New("42803", "grouping operations are not allowed in %s", level.clause).At(e.Position())
+	}
+	level.query.Grouped = true
+	return &tree.GroupingRef{Up: up, Args: tree.MapAll(args, func(x tree.Expr) tree.Expr { return tree.Raise(x, -up) })}, nil
 }
 
 func constant(c *ast.Const) (tree.Expr, error) {

@@ -348,7 +348,14 @@ func (w *writer) queryExpr(e tree.Expr) {
 		w.aggregate(w.here().query.Aggregates[e.Index])
 		w.levels = levels
 	case *tree.GroupingRef:
+		if e.Up >= len(w.levels) {
+			w.fail("GROUPING here")
+			return
+		}
+		levels := w.levels
+		w.levels = slices.Clip(levels[:len(levels)-e.Up])
 		w.groups("GROUPING", e.Groups)
+		w.levels = levels
 	case *tree.WindowRef:
 		w.window(q, q.WindowCalls[e.Index])
 	case *tree.SetRef:

@@ -45,8 +45,8 @@ func canFail(e tree.Expr) bool {
 	}
 	return !tree.Any(e, func(e tree.Expr) bool {
 		switch e.(type) {
-		case *tree.Column, *tree.WholeRow, *tree.AggRef, *tree.GroupRef, *tree.WindowRef, *tree.SetRef,
-			*tree.Nextval, *tree.Subquery:
+		case *tree.Column, *tree.WholeRow, *tree.AggRef, *tree.GroupRef, *tree.GroupingRef, *tree.WindowRef,
+			*tree.SetRef, *tree.Nextval, *tree.Subquery:
 			return true
 		}
 		return false

@@ -17,6 +17,11 @@ func Rewrite(q *tree.Query, keyed func(table uint32)) error {
 		return err
 	}
 	g := &grouped{query: q, keyed: keyed}
+	for _, e := range q.Groups {
+		eachGroupingRef(e, func(*tree.GroupingRef) {
+			g.err = sqlerr.New("42803", "grouping operations are not allowed in GROUP BY")
+		})
+	}
 	for i := range q.Targets {
 		q.Targets[i] = g.expr(q.Targets[i])
 	}
@@ -65,6 +70,9 @@ func (g *grouped) expr(e tree.Expr) tree.Expr {
 	}
 	switch e := e.(type) {
 	case *tree.GroupingRef:
+		if e.Up > 0 {
+			return e
+		}
 		return g.groupingRef(e)
 	case *tree.Column:
 		if e.Up == 0 && !g.dependent(e) {
@@ -78,16 +86,29 @@ func (g *grouped) expr(e tree.Expr) tree.Expr {
 		return e
 	case *tree.Subquery:
 		g.subquery(e.Query)
+		eachGroupingRef(&tree.Subquery{Query: e.Query}, func(ref *tree.GroupingRef) {
+			ref.Groups, ref.Args = g.groupingRef(ref).Groups, nil
+		})
 	}
 	return tree.MapChildren(e, g.expr)
 }
 
+// eachGroupingRef calls f with each GROUPING in e that belongs to the query of e and is not resolved yet.
+func eachGroupingRef(e tree.Expr, f func(*tree.GroupingRef)) {
+	tree.Walk(e, func(e tree.Expr, depth int) {
+		if ref, ok := e.(*tree.GroupingRef); ok && ref.Up == depth && ref.Args != nil {
+			f(ref)
+		}
+	}, nil)
+}
+
 // groupingRef finds the arguments of GROUPING among the grouping expressions.
-func (g *grouped) groupingRef(e *tree.GroupingRef) tree.Expr {
+func (g *grouped) groupingRef(e *tree.GroupingRef) *tree.GroupingRef {
 	out := &tree.GroupingRef{}
 	for _, arg := range e.Args {
 		i := slices.IndexFunc(g.query.Groups, func(x tree.Expr) bool { return tree.Same(x, arg) })
-		if i < 0 {
+		// As in PostgreSQL, a subquery can name only the plain columns among them.
+		if _, plain := arg.(*tree.Column); i < 0 || e.Up > 0 && !plain {
 			if g.err == nil {
 				g.err = sqlerr.New("42803", "arguments to GROUPING must be grouping expressions of the associated query level").At(columnPlace(arg))
 			}

@@ -126,12 +126,12 @@ func storeIn(before types.Datum, low, high []types.Datum, d types.Datum, slice b
 // groupingBits tells which grouping expressions the current group's set lacks: the last one
 // is the lowest bit.
 func (c *Compiler) groupingBits(e *tree.GroupingRef) Eval {
-	groups := e.Groups
+	groups, up := e.Groups, e.Up
 	return func(f *Frame) (types.Datum, error) {
 		bits := int32(0)
 		for _, n := range groups {
 			bits <<= 1
-			if f.lacks[n] {
+			if f.up(up).lacks[n] {
 				bits |= 1
 			}
 		}

@@ -11,7 +11,7 @@ import (
 // changes reports whether an expression may have another value each time.
 func changes(e tree.Expr) bool {
 	switch e := e.(type) {
-	case *tree.AggRef, *tree.Held, *tree.Nextval, *tree.SetRef, *tree.WindowRef, *tree.GroupRef:
+	case *tree.AggRef, *tree.Held, *tree.Nextval, *tree.SetRef, *tree.WindowRef, *tree.GroupRef, *tree.GroupingRef:
 		return true
 	case *tree.Call:
 		return e.Fn.Volatility == builtin.Volatile

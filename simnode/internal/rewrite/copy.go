@@ -38,6 +38,10 @@ func moving(move func(up, rel int) (int, int)) *copier {
 			out := *e
 			out.Up, out.Rel = to(e.Up, e.Rel)
 			return &out
+		case *tree.GroupingRef:
+			out := *e
+			out.Up, _ = to(e.Up, 0)
+			return &out
 		case *tree.AggRef:
 			out := *e
 			out.Up, _ = to(e.Up, 0)

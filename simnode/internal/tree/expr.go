@@ -86,7 +86,8 @@ type GroupRef struct {
 // GroupingRef is GROUPING(…): a bit for each of Groups that the set lacks.
 type GroupingRef struct {
 	Groups []int
-	Args   []Expr // what was written, until Groups is known
+	Args   []Expr // what was written, as its own query sees it, until Groups is known
+	Up     int    // how many levels up its own query is
 }
 
 // WindowRef is the result of Query.WindowCalls[Index].

@@ -72,7 +72,9 @@ func Reach(e Expr) int {
 			reach = max(reach, e.Up-depth)
 		case *AggRef:
 			reach = max(reach, e.Up-depth)
-		case *GroupRef, *GroupingRef, *WindowRef, *SetRef:
+		case *GroupingRef:
+			reach = max(reach, e.Up-depth)
+		case *GroupRef, *WindowRef, *SetRef:
 			reach = max(reach, -depth)
 		}
 	}, nil)

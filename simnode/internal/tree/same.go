@@ -105,7 +105,10 @@ func (p *printer) other(e Expr) {
 	case *Store:
 		fmt.Fprintf(p, "store%v%d.%d", e.Slice, len(e.Steps), e.Index)
 	case *GroupingRef:
-		fmt.Fprintf(p, "grouping%v", e.Groups)
+		fmt.Fprintf(p, "grouping%d.%v", e.Up, e.Groups)
+		for _, arg := range e.Args {
+			p.expr(arg)
+		}
 	case *RowCompare:
 		fmt.Fprintf(p, "compare%s%d", e.Op, len(e.Equal))
 	default:
