@@ -402,6 +402,25 @@ create view tagged as select unnest(array[1, 2]) as tag group by 1
 -- Differs: a set-returning function in GROUP BY is written back as a relation of FROM.
 select pg_get_viewdef('tagged')
 
+create view rolled as select id from pets group by rollup (id)
+
+-- Differs: ROLLUP and CUBE are written back as the GROUPING SETS that they stand for.
+select pg_get_viewdef('rolled')
+
+create view merged as select id from pets full join owners using (id)
+
+-- Differs: a column that a FULL JOIN merges is written back as the COALESCE that it stands for.
+select pg_get_viewdef('merged')
+
+-- Differs: the functions of an extension are built in, and their definitions say so.
+select pg_get_functiondef('akeys(hstore)'::regprocedure)
+
+-- Differs: clients come by the simulated network, so a session has no addresses, as on a Unix socket.
+select inet_client_addr() is null, inet_server_port() is null
+
+-- Differs: pg_settings lists only the settings that the simulator knows.
+select count(*) from pg_settings
+
 create table grown (a int); create table split (k int) partition by list (k);
 create table split1 partition of split for values in (1); create table split2 partition of split default
 
