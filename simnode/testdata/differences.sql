@@ -421,6 +421,13 @@ select inet_client_addr() is null, inet_server_port() is null
 -- Differs: pg_settings lists only the settings that the simulator knows.
 select count(*) from pg_settings
 
+create table strays (owner int references owners); set session_replication_role = replica;
+insert into strays values (9); reset session_replication_role
+
+-- Differs: a change of a column's type checks its foreign keys again, so it finds a row that got past
+-- one (23503). PostgreSQL skips the check if the values stay as they are.
+alter table strays alter owner type int
+
 create table grown (a int); create table split (k int) partition by list (k);
 create table split1 partition of split for values in (1); create table split2 partition of split default
 
