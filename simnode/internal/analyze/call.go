@@ -186,6 +186,9 @@ func (s *scope) noFunction(e *ast.Func, name string, inputs []types.OID, w conve
 			return sqlerr.Unsupported("type " + e.Name).At(e.Position())
 		}
 	}
+	if catalog.Unbound(`"`+e.Schema+`".`) == "" { // stored SQL has a qualifier that nobody wrote
+		name = e.Name
+	}
 	err := sqlerr.New("42883", "function %s does not exist", s.CallText(name, inputs, w)).At(e.Position())
 	if len(e.OrderBy) > 1 && !e.Within {
 		return err.WithHint("No aggregate function matches the given name and argument types. Perhaps you misplaced ORDER BY; ORDER BY must appear after all regular arguments of the aggregate.")
