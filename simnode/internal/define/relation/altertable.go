@@ -194,8 +194,7 @@ func (d *draft) carryOut(a *ast.AlterCommand) error {
 	case ast.RowSecurity:
 		return d.rowSecurity(a.Value)
 	case ast.SetLogged, ast.SetUnlogged:
-		d.Unlogged = a.Action == ast.SetUnlogged
-		return d.changeSequences(func(s *catalog.Sequence) { s.Unlogged = d.Unlogged })
+		return d.setUnlogged(a.Action == ast.SetUnlogged)
 	case ast.EnableTrigger, ast.DisableTrigger:
 		return d.switchTriggers(a)
 	}

@@ -217,6 +217,29 @@ func comparable(values types.Env, from, to types.OID) bool {
 		slices.ContainsFunc(families, func(f []types.OID) bool { return slices.Contains(f, from) && slices.Contains(f, to) })
 }
 
+// setUnlogged is SET LOGGED and SET UNLOGGED. No logged table may refer to an unlogged one.
+func (d *draft) setUnlogged(unlogged bool) error {
+	refers := func(child, parent *catalog.Table) bool {
+		return slices.ContainsFunc(child.ForeignKeys, func(k catalog.ForeignKey) bool { return k.Table == parent.OID })
+	}
+	others := slices.Clone(d.Referencing)
+	for _, k := range d.ForeignKeys {
+		others = append(others, k.Table)
+	}
+	for _, oid := range others {
+		rel, ok := d.Tx.RelationByOID(oid)
+		switch {
+		case !ok || oid == d.OID || unlogged == d.Unlogged:
+		case unlogged && !rel.Table.Unlogged && refers(rel.Table, d.Table):
+			return sqlerr.New("42P16", "could not change table \"%s\" to unlogged because it references logged table \"%s\"", d.Name, rel.Name)
+		case !unlogged && rel.Table.Unlogged && refers(d.Table, rel.Table):
+			return sqlerr.New("42P16", "could not change table \"%s\" to logged because it references unlogged table \"%s\"", d.Name, rel.Name)
+		}
+	}
+	d.Unlogged = unlogged
+	return d.changeSequences(func(s *catalog.Sequence) { s.Unlogged = unlogged })
+}
+
 // noteParents tells the tables that new foreign keys lead to who refers to them. Even if
 // they know it, they are locked: whoever deletes their rows must know the new key.
 func (d *draft) noteParents() error {
