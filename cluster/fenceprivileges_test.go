@@ -19,6 +19,10 @@ func TestFencePrivileges(t *testing.T) {
 	_, err := truth.Exec("create role clerk login; grant usage on schema vault to clerk; grant select, insert on vault.t to clerk; " +
 		"create table clerks (id int primary key); grant insert on clerks to clerk")
 	require.NoError(t, err)
+	t.Cleanup(func() { // the next run shares the server
+		_, err := truth.Exec("drop table clerks; drop owned by clerk; drop role clerk")
+		require.NoError(t, err)
+	})
 	own := strings.Replace(dsn, "postgres@", "clerk@", 1)
 	require.NotEqual(t, dsn, own)
 	db, proxy := throughProxy(t, own, drivertest.Shared(t).Addr(), params...)
