@@ -11,30 +11,22 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
-// keyedPart is a partition with foreign keys of its own, and the condition of its rows.
-type keyedPart struct {
-	table *catalog.Table
-	holds *Expression
-}
-
-// findKeyed finds the partitions of a table that have foreign keys of their own.
-func (r *run) findKeyed(t *catalog.Table) error {
-	found := []keyedPart{}
+// keyedParts gives the partitions of a table that have foreign keys of their own.
+func (r *run) keyedParts(t *catalog.Table) []*catalog.Table {
+	found, known := r.keyed[t]
+	if known {
+		return found
+	}
 	for _, part := range t.AllParts(r.Tx) {
-		if len(part.ForeignKeys) == 0 {
-			continue
+		if len(part.ForeignKeys) > 0 {
+			found = append(found, part)
 		}
-		holds, err := r.env.within(r.Ctx, r.Tx, part)
-		if err != nil {
-			return err
-		}
-		found = append(found, keyedPart{part, holds})
 	}
 	if r.keyed == nil {
-		r.keyed = map[*catalog.Table][]keyedPart{}
+		r.keyed = map[*catalog.Table][]*catalog.Table{}
 	}
 	r.keyed[t] = found
-	return nil
+	return found
 }
 
 // within compiles the condition that the rows of a partition meet in the topmost table.

@@ -149,13 +149,8 @@ func (r *run) refer(t *catalog.Table, key message.Key, old, row types.Row) error
 	if err := r.referAs(t, t, key, old, row); err != nil || t.Partition == nil {
 		return err
 	}
-	if r.keyed[t] == nil {
-		if err := r.findKeyed(t); err != nil {
-			return err
-		}
-	}
-	for _, part := range r.keyed[t] {
-		if in, err := part.holds.Eval(row); err != nil || in != true {
+	for _, part := range r.keyedParts(t) {
+		if in, err := r.inPart(part, row); err != nil || !in {
 			if err != nil {
 				return err
 			}
@@ -163,15 +158,15 @@ func (r *run) refer(t *catalog.Table, key message.Key, old, row types.Row) error
 		}
 		before := old
 		if old != nil {
-			was, err := part.holds.Eval(old)
+			was, err := r.inPart(part, old)
 			if err != nil {
 				return err
 			}
-			if was != true {
+			if !was {
 				before = nil
 			}
 		}
-		if err := r.referAs(t, part.table, key, before, row); err != nil {
+		if err := r.referAs(t, part, key, before, row); err != nil {
 			return err
 		}
 	}

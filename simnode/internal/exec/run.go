@@ -25,8 +25,8 @@ type run struct {
 	// feed, if not nil, gives the parameters again and again: see Program.Feed.
 	feed func() ([]types.Datum, error)
 	// keyed has the partitions with foreign keys of their own, of tables that were written to.
-	keyed map[*catalog.Table][]keyedPart
-	// bounds has the conditions of the partitions that foreign keys lead to.
+	keyed map[*catalog.Table][]*catalog.Table
+	// bounds has the conditions of the partitions that inPart was asked about.
 	bounds map[*catalog.Table]*Expression
 }
 
