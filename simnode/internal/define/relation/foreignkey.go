@@ -219,21 +219,18 @@ func comparable(values types.Env, from, to types.OID) bool {
 
 // setUnlogged is SET LOGGED and SET UNLOGGED. No logged table may refer to an unlogged one.
 func (d *draft) setUnlogged(unlogged bool) error {
-	refers := func(child, parent *catalog.Table) bool {
-		return slices.ContainsFunc(child.ForeignKeys, func(k catalog.ForeignKey) bool { return k.Table == parent.OID })
-	}
-	others := slices.Clone(d.Referencing)
-	for _, k := range d.ForeignKeys {
-		others = append(others, k.Table)
-	}
-	for _, oid := range others {
-		rel, ok := d.Tx.RelationByOID(oid)
-		switch {
-		case !ok || oid == d.OID || unlogged == d.Unlogged:
-		case unlogged && !rel.Table.Unlogged && refers(rel.Table, d.Table):
-			return sqlerr.New("42P16", "could not change table \"%s\" to unlogged because it references logged table \"%s\"", d.Name, rel.Name)
-		case !unlogged && rel.Table.Unlogged && refers(d.Table, rel.Table):
-			return sqlerr.New("42P16", "could not change table \"%s\" to logged because it references unlogged table \"%s\"", d.Name, rel.Name)
+	switch {
+	case unlogged && !d.Unlogged:
+		for _, u := range usersOf(d.Tx, d.Table, 0) {
+			if u.table.OID != d.OID && !u.table.Unlogged {
+				return sqlerr.New("42P16", "could not change table \"%s\" to unlogged because it references logged table \"%s\"", d.Name, u.table.Name)
+			}
+		}
+	case !unlogged && d.Unlogged:
+		for _, k := range d.ForeignKeys {
+			if parent, ok := d.Tx.RelationByOID(k.Table); ok && k.Table != d.OID && parent.Table.Unlogged {
+				return sqlerr.New("42P16", "could not change table \"%s\" to logged because it references unlogged table \"%s\"", d.Name, parent.Name)
+			}
 		}
 	}
 	d.Unlogged = unlogged
