@@ -61,7 +61,7 @@ func (s *scope) withQuery(c *tree.CTE, n *ast.CTE, recursive bool) error {
 		if c.Command, err = s.modify(n.Query, &around); err != nil {
 			return err
 		}
-		c.Columns = commandColumns(c.Command)
+		c.Columns = tree.ColumnsOf(c.Command)
 		return nil
 	}
 	if recursive && mentions(q, c.Name) {
@@ -133,21 +133,6 @@ func (s *scope) recursive(c *tree.CTE, n *ast.CTE, q *ast.Select) error {
 func errTermType(c *tree.CTE, q *ast.Select, column int, first, overall string) error {
 	return sqlerr.New("42804", "recursive query \"%s\" column %d has type %s in non-recursive term but type %s overall", c.Name, column+1, first, overall).
 		WithHint("Cast the output of the non-recursive term to the correct type.").At(firstTarget(q.Set.Left))
-}
-
-// commandColumns gives the columns that a command returns, nil without any.
-func commandColumns(c tree.Command) []tree.OutputColumn {
-	switch c := c.(type) {
-	case *tree.Query:
-		return c.Columns
-	case *tree.Insert:
-		return c.Columns
-	case *tree.Update:
-		return c.Columns
-	case *tree.Delete:
-		return c.Columns
-	}
-	return nil
 }
 
 // mentions reports whether a query reads a relation of that name without a schema.

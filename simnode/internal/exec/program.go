@@ -125,20 +125,10 @@ func described(columns []Column, users *catalog.UserTypes) []Column {
 }
 
 func columnsOf(c tree.Command) []Column {
-	switch c := c.(type) {
-	case *tree.Query:
-		if c.Columns == nil {
-			return []Column{} // a query of no columns still returns rows
-		}
-		return c.Columns
-	case *tree.Insert:
-		return c.Columns
-	case *tree.Update:
-		return c.Columns
-	case *tree.Delete:
-		return c.Columns
+	if q, ok := c.(*tree.Query); ok && q.Columns == nil {
+		return []Column{} // a query of no columns still returns rows
 	}
-	return nil
+	return tree.ColumnsOf(c)
 }
 
 // readsOnly reports whether a query may run in a read-only transaction.

@@ -113,3 +113,18 @@ func (*Merge) command()  {}
 func (*Insert) command() {}
 func (*Update) command() {}
 func (*Delete) command() {}
+
+// ColumnsOf gives the columns that a command returns, nil without any.
+func ColumnsOf(c Command) []OutputColumn {
+	switch c := c.(type) {
+	case *Query:
+		return c.Columns
+	case *Insert:
+		return c.Columns
+	case *Update:
+		return c.Columns
+	case *Delete:
+		return c.Columns
+	}
+	return nil
+}
