@@ -80,9 +80,7 @@ func (s *Session) resetConfig(name string, local bool) (string, error) {
 	if err := s.reset(name, local); err != nil {
 		return "", err
 	}
-	s.refreshSettings()
-	_, value, err := s.show(name)
-	return value, err
+	return s.takeEffect(name)
 }
 
 // setConfig is set_config().
@@ -90,6 +88,11 @@ func (s *Session) setConfig(name, value string, local bool) (string, error) {
 	if err := s.assign(name, value, local); err != nil {
 		return "", err
 	}
+	return s.takeEffect(name)
+}
+
+// takeEffect lets the running statement see a changed setting, and gives its value.
+func (s *Session) takeEffect(name string) (string, error) {
 	s.refreshSettings()
 	_, value, err := s.show(name)
 	return value, err
