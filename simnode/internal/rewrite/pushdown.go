@@ -88,10 +88,10 @@ func filtered(q *tree.Query, rel int, cond tree.Expr, columns []*tree.Column) *t
 func liftHaving(q *tree.Query) (where, having tree.Expr) {
 	where = q.Where
 	for _, cond := range tree.Conjuncts(q.Having) {
-		if tree.Any(q.Ungrouped(cond), late) || tree.Volatile(q.Ungrouped(cond)) {
+		if early := q.Ungrouped(cond); tree.Any(early, late) || tree.Volatile(early) {
 			having = both(having, cond)
 		} else {
-			where = both(where, q.Ungrouped(cond))
+			where = both(where, early)
 		}
 	}
 	return where, having
