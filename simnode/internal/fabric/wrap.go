@@ -76,6 +76,14 @@ func (w *wrapped) CloseWrite() error {
 	return w.opError("close", syscall.ENOTSUP)
 }
 
+// SyscallConn gives the socket, to look at: what is read or written there passes the faults by.
+func (w *wrapped) SyscallConn() (syscall.RawConn, error) {
+	if c, ok := w.Conn.(syscall.Conn); ok {
+		return c.SyscallConn()
+	}
+	return nil, w.opError("raw-control", syscall.ENOTSUP)
+}
+
 // Close closes the connection and frees whoever waits in it.
 func (w *wrapped) Close() error {
 	err := w.opError("close", net.ErrClosed)
