@@ -42,14 +42,21 @@ func BenchmarkUpdate(b *testing.B) {
 // operation is statement number i of a benchmark.
 type operation func(b *testing.B, conn *pgx.Conn, i int64) error
 
-// onBoth lets the two servers take turns, because the speed of a shared machine changes within
-// seconds. One iteration is a round on each; the medians are reported.
+// onBoth measures with one connection, with a small pool and with a large one.
 func onBoth(b *testing.B, op operation) {
+	for _, n := range []int{1, 8, 32} {
+		b.Run(fmt.Sprint(n), func(b *testing.B) { inTurns(b, n, op) })
+	}
+}
+
+// inTurns lets the two servers take turns, because the speed of a shared machine changes within
+// seconds. One iteration is a round on each; the medians are reported.
+func inTurns(b *testing.B, connections int, op operation) {
 	theirs := pgtest.Start(b, pgtest.Options{}).DSN()
 	sim, err := simnode.Start(b.Context(), simnode.Config{})
 	require.NoError(b, err)
 	b.Cleanup(func() { require.NoError(b, sim.Close()) })
-	simulated, real := clients(b, "postgres://postgres@"+sim.Node(1).Addr()+"/postgres?sslmode=disable"), clients(b, theirs)
+	simulated, real := clients(b, "postgres://postgres@"+sim.Node(1).Addr()+"/postgres?sslmode=disable", connections), clients(b, theirs, connections)
 	var ours, postgres, ratios []float64
 	for b.Loop() {
 		x, y := round(b, simulated, op), round(b, real, op)
@@ -61,9 +68,9 @@ func onBoth(b *testing.B, op operation) {
 	}
 }
 
-// clients makes the table and opens eight connections.
-func clients(b *testing.B, dsn string) []*pgx.Conn {
-	conns := make([]*pgx.Conn, 8)
+// clients makes the table and opens n connections.
+func clients(b *testing.B, dsn string, n int) []*pgx.Conn {
+	conns := make([]*pgx.Conn, n)
 	for i := range conns {
 		conn, err := pgx.Connect(b.Context(), dsn)
 		require.NoError(b, err)
