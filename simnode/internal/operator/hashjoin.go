@@ -33,12 +33,19 @@ type bucket struct {
 	matched []bool // of a full join
 }
 
+// each reads the inner side when the first outer row comes, and no further outer rows of an inner
+// join if that side is empty. As in PostgreSQL, the other side may then be endless or faulty.
 func (j *hashJoin) each(f *Frame, yield func() (bool, error)) (bool, error) {
-	table, order, err := j.build(f)
-	if err != nil {
-		return false, err
-	}
-	more, err := j.outer.each(f, func() (bool, error) {
+	var table map[string]*bucket
+	var order []*bucket
+	empty := false
+	more, err := j.outer.each(f, func() (_ bool, err error) {
+		if table == nil {
+			table, order, err = j.build(f)
+			if empty = len(table) == 0 && j.kind == ast.JoinInner; err != nil || empty {
+				return false, err
+			}
+		}
 		key, ok, err := hashKey(f, j.outerKeys, j.types)
 		if err != nil {
 			return false, err
@@ -57,7 +64,12 @@ func (j *hashJoin) each(f *Frame, yield func() (bool, error)) (bool, error) {
 		return pass(f, j.filter, yield)
 	})
 	if err != nil || !more || j.kind != ast.JoinFull {
-		return more, err
+		return err == nil && (more || empty), err
+	}
+	if table == nil {
+		if _, order, err = j.build(f); err != nil {
+			return false, err
+		}
 	}
 	j.outer.missing(f)
 	for _, b := range order {

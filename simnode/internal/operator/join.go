@@ -73,24 +73,17 @@ func pass(f *Frame, filter Eval, yield func() (bool, error)) (bool, error) {
 // skippable keeps a node from running a subquery whose rows could only be matched with an empty
 // table. PostgreSQL's hash join doesn't run it either, and so doesn't raise its errors.
 func skippable(n plan.Node, s source) source {
-	var a, b plan.Node
 	switch n := n.(type) {
 	case *plan.Scan:
 		if slices.ContainsFunc(n.Path.Equal, func(v plan.Values) bool { return v.Query != nil && !v.Query.Query.Volatile() }) {
 			return &unlessEmpty{s, n.Table}
 		}
 	case *plan.Loop:
-		if n.Kind == ast.JoinInner {
-			a, b = n.Outer, n.Inner
+		first, _ := n.Outer.(*plan.RelScan)
+		table, ok := n.Inner.(*plan.Scan)
+		if ok && n.Kind == ast.JoinInner && first != nil && first.Of.Query != nil && !first.Of.Query.Volatile() {
+			return &unlessEmpty{s, table.Table}
 		}
-	case *plan.HashJoin:
-		if n.Kind == ast.JoinInner {
-			a, b = n.Inner, n.Outer
-		}
-	}
-	first, _ := a.(*plan.RelScan)
-	if table, ok := b.(*plan.Scan); ok && first != nil && first.Of.Query != nil && !first.Of.Query.Volatile() {
-		return &unlessEmpty{s, table.Table}
 	}
 	return s
 }
