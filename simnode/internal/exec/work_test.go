@@ -110,6 +110,8 @@ select id from users where name like 'Name\ 432_'
 select ip from hosts where ip << '10.0.1.7/28'
 select ip from hosts where cidr '10.0.1.16/28' >>= ip
 select id from (select id, row_number() over (order by created desc, id) n from orders) x where n between 11 and 20
+select id from (select id, rank() over (order by created desc) n from orders) x where n <= 3
+select id from (select id, dense_rank() over (order by id) n from orders) x where 5 > n
 with x as (select id, row_number() over (order by email) n from live) select id from x where 1 = n
 select id from users where team = 1 and boss = 6 and not gone
 select id from users where team = 1 order by id desc limit 5

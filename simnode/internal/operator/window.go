@@ -30,6 +30,7 @@ type windowCall struct {
 	agg  *aggregate
 	fn   func(f *Frame, p *partition, args []Eval, i int) (types.Datum, error)
 	args []Eval
+	most Eval // see tree.WindowCall
 	// repeatable says that a row gives agg the same arguments each time.
 	repeatable bool
 }
@@ -55,7 +56,7 @@ func (c *Compiler) windows(q *tree.Query, sorted int) []*window {
 			if call.Window != i {
 				continue
 			}
-			wc := windowCall{n: n, fn: windowFunctions[call.Name], args: c.Exprs(call.Args)}
+			wc := windowCall{n: n, fn: windowFunctions[call.Name], args: c.Exprs(call.Args), most: c.Expr(call.Most)}
 			if call.Aggregate != nil {
 				wc.agg = c.aggregate(call.Aggregate)
 				wc.repeatable = !tree.Volatile(call.Aggregate.Filter) && !slices.ContainsFunc(call.Aggregate.Args, tree.Volatile)
@@ -114,7 +115,7 @@ func (q *Query) windowed(f *Frame, yield func() (bool, error)) error {
 	}
 	stages := make([]*windowStage, len(q.windows))
 	for i, w := range slices.Backward(q.windows) {
-		stages[i] = &windowStage{f: f, part: partition{window: w, emit: put, totals: make([]total, len(w.calls))}}
+		stages[i] = &windowStage{f: f, part: partition{window: w, emit: w.bounded(f, put), totals: make([]total, len(w.calls))}}
 		put = stages[i].add
 	}
 	var stopped error // the source must not see errEnough: it may have windows of its own
@@ -139,6 +140,24 @@ func (q *Query) windowed(f *Frame, yield func() (bool, error)) error {
 		return nil
 	}
 	return err
+}
+
+// bounded makes emit end the query at the first row in which a call exceeds its bound.
+func (w *window) bounded(f *Frame, emit func(State) error) func(State) error {
+	for _, call := range w.calls {
+		if call.most == nil {
+			continue
+		}
+		next := emit
+		emit = func(s State) error {
+			most, err := call.most(f)
+			if err != nil || s.windows[call.n].(int64) > most.(int64) {
+				return cmp.Or(err, errEnough)
+			}
+			return next(s)
+		}
+	}
+	return emit
 }
 
 // windowStage brings rows into the order of a window. It keeps one run of rows that agree in the

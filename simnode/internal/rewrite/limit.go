@@ -70,8 +70,8 @@ func rowsNeeded(q *tree.Query) tree.Expr {
 	return &tree.Const{T: types.Int8, Value: limit + max(offset, 0)}
 }
 
-// LimitNumbered ends a subquery after n rows if a condition on it says row_number() <= n of its
-// only window, which has no partitions. Otherwise it returns r. r is relation number rel of the
+// LimitNumbered ends a subquery early if a condition on it bounds row_number, rank or dense_rank of
+// its only window, which has no partitions. Otherwise it returns r. r is relation number rel of the
 // condition's query, which must still check the condition.
 func LimitNumbered(r *tree.Rel, rel int, cond tree.Expr) *tree.Rel {
 	q := r.Query
@@ -88,17 +88,32 @@ func LimitNumbered(r *tree.Rel, rel int, cond tree.Expr) *tree.Rel {
 			continue
 		}
 		number, ok := q.Targets[column.Attr].(*tree.WindowRef)
-		if n := c.Args[1-side]; ok && q.WindowCalls[number.Index].Name == "row_number" && fixedInteger(n) {
-			out, limited := *r, *q
-			// GREATEST makes 0 of NULL and of a negative number.
-			limited.Limit = &tree.Extreme{T: types.Int8, Args: []tree.Expr{
-				&tree.Cast{To: types.Int8, TypMod: types.NoTypmod, Arg: n}, &tree.Const{T: types.Int8, Value: int64(0)},
-			}}
-			out.Query = &limited
-			return &out
+		if n := c.Args[1-side]; ok && fixedInteger(n) {
+			return bounded(r, number.Index, n)
 		}
 	}
 	return r
+}
+
+// bounded ends the query of r where its window call number i exceeds n. It returns r if the values
+// of the call can fall.
+func bounded(r *tree.Rel, i int, n tree.Expr) *tree.Rel {
+	out, q, call := *r, *r.Query, *r.Query.WindowCalls[i]
+	// GREATEST makes 0 of NULL and of a negative number.
+	most := &tree.Extreme{T: types.Int8, Args: []tree.Expr{
+		&tree.Cast{To: types.Int8, TypMod: types.NoTypmod, Arg: n}, &tree.Const{T: types.Int8, Value: int64(0)},
+	}}
+	switch call.Name {
+	case "row_number":
+		q.Limit = most
+	case "rank", "dense_rank":
+		call.Most, q.WindowCalls = most, slices.Clone(q.WindowCalls)
+		q.WindowCalls[i] = &call
+	default:
+		return r
+	}
+	out.Query = &q
+	return &out
 }
 
 // fixedInteger reports whether e is an integer that has one value in the whole statement.

@@ -200,6 +200,9 @@ type WindowCall struct {
 	Name      string // of a window function
 	T         types.OID
 	Args      []Expr
+	// Most, if set, ends the query before the first row in which the call gives more. It is an int8
+	// that is not NULL and reads no row. Only the planner sets it, for a call whose values never fall.
+	Most Expr
 }
 
 // Lock locks the rows of some relations.
