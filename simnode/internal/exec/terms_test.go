@@ -1,10 +1,13 @@
 package exec_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
 )
 
 const documents = `create table docs (id int primary key, j jsonb, tags text[], ns numeric[], body text, at int);
@@ -20,6 +23,14 @@ create index on docs using brin (at)`
 const rareTerms = `j @> '{"kind": "all", "n": 7.0}'
 '{"in": [{"m": 4}]}' <@ j
 j @> '7' or j @> '[[8]]' or id = 9
+j @@ '$.n == 7.0'
+j @@ 'strict $.kind == "all" && (4 == $.in[0].m || $.k20 == true)'
+j @@ '!(!($.n == -7) && !exists($.in ? (@.m == 4)))'
+j @? '$.in[*] ? (@.m == 4 && $.n > 8).m.type()'
+j @? '$ ? (@ == "k7")'
+j @? '$.*.m ? (@ == 4)'
+j @@ '$.** == 8'
+j @? '$.n ? (@ > 0)' and at between 7 and 8
 j ? 'k7'
 j ?| array['k7', 'k8', null]
 j ?& array['kind', 'k8', null]
@@ -35,6 +46,13 @@ at between 7 and 9`
 
 const commonTerms = `j @> '{}'
 j @> '{"in": []}'
+j @? '$.n == 7'
+j @? '$.k7'
+j @@ '!($.n == 7)'
+j @@ '($.kind == 7) is unknown'
+j @@ '$.n == 7 || $.n > 1100'
+j @@ '$.n.type() == "number"'
+j @? '$.keyvalue() ? (@.key == "k7")'
 j ?& '{}'
 tags @> '{}'
 tags @> '{all}'
@@ -82,4 +100,55 @@ func TestSearchesInGIN(t *testing.T) {
 		`do $$ begin update docs set tags = tags || '{t8}', j = j || '{"x": 1}' where id < 30; raise 'undo'; exception when others then null; end $$`,
 		"commit;"+s.both("update docs set id = id + 5000 where id = 7"),
 	)
+}
+
+// jsonGrammar has the alternatives of documents and paths. A capital stands for another rule. The first
+// alternative of each rule leads to an end.
+var jsonGrammar = map[rune][]string{
+	'V': {"1", "1.0", "-2", `"a"`, "true", "null"},
+	'D': {"V", "[]", "[D]", "[D, D]", `{"a": D}`, `{"b": D}`, `{"a": D, "b": D}`, `{"a": D, "b": D}`},
+	'S': {"", "", ".aS", ".aS", ".bS", "[*]S", "[last]S", ".*S", ".**S", " ? (F)S", " ? (F)S", ".size()S", ".keyvalue().valueS"},
+	'P': {"$S == V", "V == $S", "$S != V", "$S == $S", "-$S == V", "exists($S)", "(P && P)", "(P || P)", "!(P)", "!(P)", "(P) is unknown"},
+	'F': {"@S == V", "V == @S", "@S > V", "exists(@S)", "(F && F)", "(F || F)", "!(F)", "P"},
+	'C': {"@? '$S'", "@? '$S ? (F)'", "@? 'strict $S ? (F)'", "@? 'P'", "@@ 'P'", "@@ 'strict P'", "@@ '$S'"},
+}
+
+// expand replaces the capitals of a text by jsonGrammar.
+func expand(rt *rapid.T, text string, depth int) string {
+	var out strings.Builder
+	for _, r := range text {
+		switch choices := jsonGrammar[r]; {
+		case choices == nil:
+			out.WriteRune(r)
+		case depth <= 0 && r != 'V':
+			out.WriteString(expand(rt, choices[0], 0))
+		default:
+			out.WriteString(expand(rt, rapid.SampledFrom(choices).Draw(rt, string(r)), depth-1))
+		}
+	}
+	return out.String()
+}
+
+// Few documents among many rows, so that each search is carried out by the index.
+func TestRandomPathsInGIN(t *testing.T) {
+	c := newEngine(t).client()
+	c.must(t, `create table plain (id int primary key, j jsonb); create table indexed (id int primary key, j jsonb, k jsonb);
+		create index on indexed using gin (j, k jsonb_path_ops); insert into indexed (id) select generate_series(100, 1000)`)
+	for _, column := range []string{"j", "k"} {
+		require.Contains(t, c.explain(t, "select from indexed where "+column+" @@ '$.a == 1'"), "Bitmap Index Scan")
+	}
+	check(t, func(rt *rapid.T) {
+		c.must(t, "begin")
+		defer c.must(t, "rollback")
+		for id := range 20 {
+			c.must(t, fmt.Sprintf("insert into plain values (%d, '%s')", id, expand(rt, "D", 3)))
+		}
+		c.must(t, "insert into indexed select id, j, j from plain")
+		for range 10 {
+			condition := expand(rt, "C", 5)
+			want := sorted(c.must(t, "select id from plain where j "+condition))
+			require.Equal(rt, want, sorted(c.must(t, "select id from indexed where j "+condition)), condition)
+			require.Equal(rt, want, sorted(c.must(t, "select id from indexed where k "+condition)), condition)
+		}
+	})
 }

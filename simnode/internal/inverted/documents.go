@@ -3,48 +3,67 @@ package inverted
 import (
 	"github.com/anywriter/anywriter/simnode/internal/hstore"
 	"github.com/anywriter/anywriter/simnode/internal/jsonb"
+	"github.com/anywriter/anywriter/simnode/internal/jsonpath"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
 // documents is the form of jsonb. The keys of the outermost object have the terms of strings in an
 // array: the operator ? finds both.
-type documents struct{}
+type documents struct {
+	// anywhere gives each scalar a second term without its keys, for paths with wildcards.
+	anywhere bool
+}
 
-func (documents) terms(k key, to []string, d types.Datum) []string {
+// anyPath stands for the keys in such a term. It is no UTF-8, so no key begins with it.
+const anyPath = "\xff"
+
+func (f documents) terms(k key, to []string, d types.Datum) []string {
 	v := d.(*jsonb.Value)
 	for _, name := range v.Keys {
 		to = append(to, k.name(name))
 	}
-	return k.leaves(to, nil, v)
+	return f.leaves(k, to, nil, v)
 }
 
 func (documents) serves(op string, key, value types.OID) bool {
-	return op == "@>" && value == key || op == "?" || op == "?|" || op == "?&"
+	return op == "@>" && value == key || op == "?" || op == "?|" || op == "?&" || (op == "@?" || op == "@@") && value == jsonpath.OID
 }
 
-func (documents) search(k key, op string, value types.Datum, _ Settings) Search {
-	if v, ok := value.(*jsonb.Value); ok {
-		return allOf(each(k.leaves(nil, nil, v))...)
+func (f documents) search(k key, op string, value types.Datum, _ Settings) Search {
+	switch v := value.(type) {
+	case *jsonb.Value:
+		return allOf(each(documents{}.leaves(k, nil, nil, v))...)
+	case *jsonpath.Path:
+		if op == "@@" {
+			return pathSearch{f, k}.predicate(v.Root, place{}, true)
+		}
+		filters, _ := pathSearch{f, k}.items(v.Root, place{})
+		return filters
 	}
 	return k.names(op, value)
 }
 
 // leaves has a term for each scalar together with the keys that lead to it.
-func (k key) leaves(terms []string, path []byte, v *jsonb.Value) []string {
+func (f documents) leaves(k key, terms []string, path []byte, v *jsonb.Value) []string {
 	if v.IsScalar() {
-		return append(terms, k.hashed(v.AppendKey(path)))
+		if f.anywhere {
+			terms = append(terms, k.leaf([]byte(anyPath), v))
+		}
+		return append(terms, k.leaf(path, v))
 	}
 	for i, item := range v.Items {
 		inner := path
 		if v.Kind == jsonb.Object {
 			inner = append(append(path, v.Keys[i]...), 0)
 		}
-		terms = k.leaves(terms, inner, item)
+		terms = f.leaves(k, terms, inner, item)
 	}
 	return terms
 }
 
-func (k key) name(s string) string { return k.hashed(jsonb.NewString(s).AppendKey(nil)) }
+func (k key) leaf(path []byte, v *jsonb.Value) string { return k.hashed(v.AppendKey(path)) }
+
+func (k key) name(s string) string { return k.leaf(nil, jsonb.NewString(s)) }
 
 // names is the search for the operators ?, ?| and ?&.
 func (k key) names(op string, value types.Datum) Search {

@@ -28,13 +28,17 @@ type Settings func(name string) (string, bool)
 // formOf gives the form of a key of an index, nil if its values have no terms.
 func formOf(ix *catalog.Index, position int, t types.OID) form {
 	info, _ := types.Lookup(t)
+	class := ""
+	if position < len(ix.Classes) {
+		class = ix.Classes[position]
+	}
 	switch {
 	case ix.Sorted():
 		return nil
-	case types.IsString(t) && position < len(ix.Classes) && strings.HasSuffix(ix.Classes[position], "_trgm_ops"):
+	case types.IsString(t) && strings.HasSuffix(class, "_trgm_ops"):
 		return texts{}
 	case t == types.JSONB:
-		return documents{}
+		return documents{anywhere: class != "jsonb_path_ops"}
 	case t == textsearch.VectorOID:
 		return words{}
 	case t == hstore.OID:

@@ -62,10 +62,17 @@ func (t *table) termSearch(key tree.Expr, op string, value tree.Expr) (TermSearc
 	for i := range t.Indexes {
 		ix := &t.Indexes[i]
 		if at := slices.Index(t.keys.of[ix.OID], c.Attr); at >= 0 {
-			if condition, ok := inverted.On(t.Table, ix, at, op, value.Type()); ok {
+			if condition, ok := inverted.On(t.Table, ix, at, op, value.Type()); ok && mayNarrow(condition, value) {
 				return TermSearch{ix, condition, value}, true
 			}
 		}
 	}
 	return TermSearch{}, false
+}
+
+// mayNarrow reports false for a literal by which the index excludes no row. Its search would end in
+// a scan of the table, and could displace an index that serves another condition.
+func mayNarrow(c inverted.Condition, value tree.Expr) bool {
+	literal, ok := value.(*tree.Const)
+	return !ok || c.Search(literal.Value, nil).Narrows()
 }
