@@ -2,6 +2,7 @@ package exec_test
 
 import (
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 
@@ -134,6 +135,32 @@ func TestRandomSearchesInGiST(t *testing.T) {
 		}
 	})
 	assert.Contains(t, c.explain(t, "select from indexed where s ~ 'aba'"), "Bitmap Index Scan")
+}
+
+// Points are the same within a tolerance, also across the border of a cell of the index.
+func TestRandomPointsInGiST(t *testing.T) {
+	c := newEngine(t).client()
+	c.must(t, `create table indexed (id int primary key, p point, q point); create table plain (like indexed);
+		create index on indexed using gist (p); create index on indexed using spgist (q);
+		insert into indexed select i, point(7, i), point(i, 7) from generate_series(100, 1000) i`)
+	for _, condition := range []string{"p ~= '(7,200)'", "point(200, 7) ~= q"} {
+		_, _, err := c.metered(t, "select from indexed where "+condition, 100)
+		require.NoError(t, err, condition)
+	}
+	around := rapid.SampledFrom([]float64{0, -1, 1 << 32, 1 << 34, math.MaxFloat64, math.Inf(-1), math.NaN()})
+	offset := rapid.SampledFrom([]float64{0, 1e-6, -1e-6, 4e-7, -4e-7, 2e-6})
+	check(t, func(rt *rapid.T) {
+		c.must(t, "begin")
+		defer c.must(t, "rollback")
+		x, y := around.Draw(rt, "x"), around.Draw(rt, "y")
+		point := func() string { return fmt.Sprintf("'(%v,%v)'", x+offset.Draw(rt, "dx"), -(y + offset.Draw(rt, "dy"))) }
+		for id := range 10 {
+			row := fmt.Sprintf("values (%d, %s)", id, point())
+			c.must(t, "insert into indexed "+row+"; insert into plain "+row)
+		}
+		condition := "p ~= " + point()
+		require.Equal(rt, sorted(c.must(t, "select id from plain where "+condition)), sorted(c.must(t, "select id from indexed where "+condition)))
+	})
 }
 
 // An exclusion constraint compares a new row with those that its index finds.

@@ -39,6 +39,8 @@ func formOf(ix *catalog.Index, position int, t types.OID) form {
 		return texts{}
 	case t == types.JSONB:
 		return documents{anywhere: class != "jsonb_path_ops"}
+	case t == types.PointOID:
+		return points{}
 	case t == textsearch.VectorOID:
 		return words{}
 	case t == hstore.OID:
