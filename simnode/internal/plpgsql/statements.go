@@ -105,8 +105,8 @@ func (p *parser) command(line at) Stmt {
 		p.expect(";")
 		return a
 	case p.takeWord("perform"):
-		e := p.statement(p.i, ";")
-		e.Text = "SELECT " + e.Text
+		e := p.statement(p.i-1, ";")
+		e.Text, e.At = "SELECT"+e.Text[len("perform"):], e.At+1 // what follows keeps its place
 		p.expect(";")
 		return &SQL{at: line, Name: "PERFORM", Source: Source{Query: e}}
 	case p.takeWord("execute"):
