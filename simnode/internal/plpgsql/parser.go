@@ -39,7 +39,8 @@ type parser struct {
 	out    *Function
 }
 
-// Parse reads a body. Errors are *sqlerr.Error with a position in the body.
+// Parse reads a body. Errors are *sqlerr.Error with a position in the body. With an error, f is nil
+// or has only the Variables and Exprs that stand before it.
 func Parse(body string, sig Signature) (f *Function, err error) {
 	p := &parser{text: body, sig: sig, out: &Function{Conflict: "error"}}
 	if p.tokens, err = grammar.Tokens(body); err != nil {
@@ -51,7 +52,7 @@ func Parse(body string, sig Signature) (f *Function, err error) {
 			if !ok {
 				panic(r)
 			}
-			f, err = nil, e
+			f, err = p.out, e
 		}
 	}()
 	p.enter(sig.Name, false)
@@ -91,7 +92,7 @@ func (p *parser) given(name string) *Variable {
 }
 
 func (p *parser) variable(name string, t Type) *Variable {
-	v := &Variable{Index: len(p.out.Variables), Name: name, Type: t, Line: p.line()}
+	v := &Variable{Index: len(p.out.Variables), Name: name, Type: t, Line: p.line(), ExprsBefore: len(p.out.Exprs)}
 	p.out.Variables = append(p.out.Variables, v)
 	if name != "" {
 		p.scope.names[name] = v
@@ -201,7 +202,8 @@ func (p *parser) declaration() *Variable {
 		p.expectWord("null")
 		notNull = true
 	}
-	v := &Variable{Name: name, Line: line, Type: t, Collation: collation, Constant: constant, NotNull: notNull}
+	v := p.variable("", t) // its default can't name it yet
+	v.Name, v.Line, v.Collation, v.Constant, v.NotNull = name, line, collation, constant, notNull
 	if p.take(":=") || p.take("=") || p.takeWord("default") {
 		v.Default = p.expr(";")
 	}
@@ -209,8 +211,6 @@ func (p *parser) declaration() *Variable {
 		p.fail(at, "22004", "variable \"%s\" must have a default value, since it's declared NOT NULL", name)
 	}
 	p.expect(";")
-	v.Index = len(p.out.Variables)
-	p.out.Variables = append(p.out.Variables, v)
 	p.scope.names[name] = v
 	return v
 }
@@ -357,10 +357,10 @@ func (p *parser) unexpected() {
 	p.fail(p.i, "42601", "syntax error at or near \"%s\"", p.source(p.i))
 }
 
-// Check reads all SQL of a function by the grammar; parse is that of a session. Errors have
+// Check reads pieces of SQL of a body by the grammar; parseSQL is that of a session. Errors have
 // their places in the body.
-func (f *Function) Check(body string, parseSQL func(string) error) error {
-	for _, e := range f.Exprs {
+func Check(body string, exprs []*Expr, parseSQL func(string) error) error {
+	for _, e := range exprs {
 		err := parseSQL(e.SQL())
 		if err == nil {
 			continue

@@ -34,6 +34,8 @@ type Variable struct {
 	NotNull   bool
 	Default   *Expr
 	Cursor    *Cursor // of one declared as a cursor
+	// ExprsBefore is how many of the function's Exprs stand before the declaration.
+	ExprsBefore int
 	// Given says that the caller sets the variable: parameters, found, new and the like.
 	Given bool
 }

@@ -29,7 +29,7 @@ func Do(ctx context.Context, env *exec.Env, tx *mvcc.Txn, language, body string)
 	if err := r.compileBody(tx, fn); err != nil {
 		return err
 	}
-	if err := r.checkBody(fn); err != nil {
+	if err := r.checkSyntax(fn, fn.body.Exprs); err != nil {
 		return err
 	}
 	a := &activation{
@@ -52,16 +52,16 @@ func Check(env *exec.Env, tx *mvcc.Txn, f *catalog.Function) error {
 		if err != nil {
 			return err
 		}
-		return r.checkBody(fn)
+		return r.checkSyntax(fn, fn.body.Exprs)
 	case "sql":
 		return checkSQL(env, tx, f)
 	}
 	return nil
 }
 
-// checkBody looks at the grammar of all SQL in a body.
-func (r *runner) checkBody(fn *function) error {
-	return fn.body.Check(fn.Body, func(sql string) error {
+// checkSyntax looks at the grammar of pieces of SQL in a body.
+func (r *runner) checkSyntax(fn *function, exprs []*plpgsql.Expr) error {
+	return plpgsql.Check(fn.Body, exprs, func(sql string) error {
 		_, err := r.env.Parse(sql)
 		return err
 	})

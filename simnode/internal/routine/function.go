@@ -206,24 +206,28 @@ func containsFunction(fs []*catalog.Function, f *catalog.Function) bool {
 	return false
 }
 
-// compileBody reads PL/pgSQL and finds out the types of its variables.
+// compileBody reads PL/pgSQL and finds out the types of its variables. Of several errors it reports
+// the first in the text, as PostgreSQL does, which checks types and SQL while it reads.
 func (r *runner) compileBody(tx *mvcc.Txn, fn *function) error {
 	sig := signature(fn.Function)
-	body, err := exec.Read(r.env.Ctx, r.env, fn.Body, func(text string) (*plpgsql.Function, error) { return plpgsql.Parse(text, sig) })
-	if err != nil {
-		return err
+	body, malformed := exec.Read(r.env.Ctx, r.env, fn.Body, func(text string) (*plpgsql.Function, error) { return plpgsql.Parse(text, sig) })
+	if body == nil {
+		return malformed
 	}
-	fn.body = body
 	for _, v := range body.Variables[len(fn.params):] {
 		resolved, err := r.variable(tx, fn, v)
 		if e := (*sqlerr.Error)(nil); errors.As(err, &e) && e.Code == "42704" {
-			return e.At(v.Type.Place)
+			err = e.At(v.Type.Place)
 		}
 		if err != nil {
-			return err
+			return cmp.Or(r.checkSyntax(fn, body.Exprs[:v.ExprsBefore]), err)
 		}
 		fn.variables = append(fn.variables, resolved)
 	}
+	if malformed != nil {
+		return cmp.Or(r.checkSyntax(fn, body.Exprs), malformed)
+	}
+	fn.body = body
 	return nil
 }
 
