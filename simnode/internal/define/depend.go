@@ -243,7 +243,7 @@ func (g *graph) table(rel *catalog.Relation) {
 			g.add(t.OID, g.whole(row), true)
 		}
 	}
-	for i := range t.Columns {
+	for i := range slices.Backward(t.Columns) { // PostgreSQL lists the last column first
 		column := &t.Columns[i]
 		name := catalog.QuoteIdentifier(column.Name)
 		if t.View == nil {
@@ -255,6 +255,9 @@ func (g *graph) table(rel *catalog.Relation) {
 		if t.View != nil {
 			g.add(column.Type, self, false)
 		}
+	}
+	for _, column := range t.Columns {
+		name := catalog.QuoteIdentifier(column.Name)
 		if column.Serial != 0 {
 			g.add(column.Serial, object{
 				oid: t.OID, part: "default " + column.Name, what: fmt.Sprintf("default value for column %s of %s", name, self.what),
@@ -297,7 +300,7 @@ func (g *graph) userType(rel *catalog.Relation) {
 		g.add(t.Base, self, false)
 		g.domainExpressions(t, self)
 	}
-	for _, f := range t.Fields {
+	for _, f := range slices.Backward(t.Fields) {
 		g.add(f.Type, object{
 			oid: t.OID, part: "column " + f.Name, rank: t.OID,
 			what: fmt.Sprintf("column %s of composite type %s", catalog.QuoteIdentifier(f.Name), strings.TrimPrefix(self.what, "type ")),

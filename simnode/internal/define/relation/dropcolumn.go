@@ -19,7 +19,8 @@ func (d *draft) dropColumn(a *ast.AlterCommand) error {
 		}
 		return d.missing(a, "42703", "column \"%s\" of relation \"%s\" does not exist")
 	}
-	if err := d.releaseColumn(i, a.Cascade); err != nil {
+	err := d.eachPart(func(part *draft) error { return part.dropColumn(&ast.AlterCommand{Name: a.Name, Cascade: a.Cascade}) })
+	if err != nil {
 		return err
 	}
 	var gone []int // indexes
@@ -28,36 +29,18 @@ func (d *draft) dropColumn(a *ast.AlterCommand) error {
 			gone = append(gone, n)
 		}
 	}
-	lines, cascade, also := []string{}, []string{}, []string{}
-	for _, c := range d.Columns {
-		if c.Name != a.Name && d.names(c.Generated, a.Name) {
-			lines = append(lines, fmt.Sprintf("column %s of table %s depends on column %s of table %s",
-				c.Name, d.Name, a.Name, d.Name))
-			also, cascade = append(also, c.Name), append(cascade, fmt.Sprintf("column %s of table %s", c.Name, d.Name))
-		}
-	}
-	for _, n := range gone {
-		for _, user := range d.usersOf(d.Indexes[n].OID) {
-			if user.table.OID == d.OID && slices.Contains(user.key.Columns, i) {
-				continue
-			}
-			lines = append(lines, fmt.Sprintf("constraint %s on table %s depends on column %s of table %s",
-				user.key.Name, user.table.Name, a.Name, d.Name))
-			cascade = append(cascade, user.String())
-		}
-	}
-	for _, g := range d.Triggers {
-		if what := fmt.Sprintf("trigger %s on table %s", g.Name, d.Name); d.triggerNeeds(g, i) {
-			lines, cascade = append(lines, fmt.Sprintf("%s depends on column %s of table %s", what, a.Name, d.Name)), append(cascade, what)
-		}
-	}
-	views := d.readers(d.OID, d.Number(i), fmt.Sprintf("column %s of %s", a.Name, d.Env.Path.Describe(d.Tx, d.Relation())))
-	for _, v := range views {
-		lines, cascade = append(lines, v.what+" depends on "+v.on), append(cascade, v.what)
+	column := fmt.Sprintf("column %s of %s", a.Name, d.Env.Path.Describe(d.Tx, d.Relation()))
+	views, also := d.readers(d.OID, d.Number(i), column), d.generatedFrom(a.Name)
+	var lines, cascade []string
+	for _, r := range d.dependents(i, column, gone, views) {
+		lines, cascade = append(lines, r.what+" depends on "+r.on), append(cascade, r.what)
 	}
 	if len(lines) > 0 && !a.Cascade {
 		return sqlerr.New("2BP01", "cannot drop column %s of table %s because other objects depend on it", a.Name, d.Name).
 			WithDetail("%s", strings.Join(lines, "\n")).WithHint("Use DROP ... CASCADE to drop the dependent objects too.")
+	}
+	if err := d.releaseColumn(i); err != nil {
+		return err
 	}
 	d.tellCascade(cascade)
 	for _, v := range slices.Backward(views) {
@@ -77,6 +60,47 @@ func (d *draft) dropColumn(a *ast.AlterCommand) error {
 		}
 	}
 	return nil
+}
+
+// generatedFrom names the generated columns that read a column.
+func (d *draft) generatedFrom(name string) (out []string) {
+	for _, c := range d.Columns {
+		if c.Name != name && d.names(c.Generated, name) {
+			out = append(out, c.Name)
+		}
+	}
+	return out
+}
+
+// dependents lists what only CASCADE drops with column i, oldest first. column is its name in messages;
+// indexes and views are those that need it.
+func (d *draft) dependents(i int, column string, indexes []int, views []reader) (out []reader) {
+	for _, name := range d.generatedFrom(d.Columns[i].Name) {
+		out = append(out, reader{d.OID, fmt.Sprintf("column %s of table %s", name, d.Name), column})
+	}
+	for _, n := range indexes {
+		for _, u := range d.usersOf(d.Indexes[n].OID) {
+			if u.table.OID != d.OID || !slices.Contains(u.key.Columns, i) {
+				out = append(out, reader{u.key.OID, u.String(), column})
+			}
+		}
+	}
+	for _, g := range d.Triggers {
+		if d.triggerNeeds(g, i) {
+			out = append(out, reader{g.OID, fmt.Sprintf("trigger %s on table %s", g.Name, d.Name), column})
+		}
+	}
+	for _, u := range d.policiesReading(i) {
+		out = append(out, reader{u.oid, u.String(), column})
+	}
+	for _, v := range views {
+		if v.on != column { // it follows the view that it reads
+			v.oid = out[len(out)-1].oid
+		}
+		out = append(out, v)
+	}
+	slices.SortStableFunc(out, func(a, b reader) int { return cmp.Compare(a.oid, b.oid) })
+	return out
 }
 
 // triggerNeeds reports whether a trigger names a column, in UPDATE OF or in WHEN.
@@ -249,6 +273,7 @@ func (d *draft) reads(q *catalog.View, column int) bool {
 type policyUser struct {
 	table *catalog.Table
 	name  string
+	oid   uint32
 }
 
 func (u policyUser) String() string { return "policy " + u.name + " on table " + u.table.Name }
@@ -261,22 +286,16 @@ func (d *draft) policiesReading(column int) []policyUser {
 		}
 		for _, p := range rel.Table.Policies {
 			if d.reads(p.Using, column) || d.reads(p.Check, column) {
-				out = append(out, policyUser{rel.Table, p.Name})
+				out = append(out, policyUser{rel.Table, p.Name, p.OID})
 			}
 		}
 	}
 	return out
 }
 
-// releaseColumn removes the statistics, policies and checks of partitions that read a column.
-func (d *draft) releaseColumn(column int, cascade bool) error {
-	name := d.Columns[column].Name
+// releaseColumn removes the policies and statistics that read a column.
+func (d *draft) releaseColumn(column int) error {
 	for _, u := range d.policiesReading(column) {
-		if !cascade {
-			return sqlerr.New("2BP01", "cannot drop column %s of table %s because other objects depend on it", name, d.Name).
-				WithDetail("%s depends on column %s of table %s", u, name, d.Name).WithHint("Use DROP ... CASCADE to drop the dependent objects too.")
-		}
-		d.tellCascade([]string{u.String()})
 		if u.table.OID == d.OID {
 			WithoutPolicy(u.name)(d.Table)
 		} else if err := d.ChangeTable(u.table.OID, WithoutPolicy(u.name)); err != nil {
@@ -290,7 +309,7 @@ func (d *draft) releaseColumn(column int, cascade bool) error {
 			}
 		}
 	}
-	return d.eachPart(func(part *draft) error { return part.dropColumn(&ast.AlterCommand{Name: name, Cascade: cascade}) })
+	return nil
 }
 
 // WithoutPolicy returns the change for ChangeTable that removes a policy.

@@ -269,7 +269,7 @@ func (c *Command) RefreshView(n *ast.RefreshView) error {
 	return nil
 }
 
-// reader is a view that depends on something, with the names that messages give to both.
+// reader is a view or another object that depends on something, with the names that messages give to both.
 type reader struct {
 	oid      uint32
 	what, on string
