@@ -53,7 +53,7 @@ func (texts) search(k key, op string, value types.Datum, s Settings) Search {
 func required(op, value string) (out []trigram.Trigram) {
 	switch op {
 	case "~~", "~~*":
-		parts := likeLiterals(value)
+		parts := LikeLiterals(value)
 		for i, part := range parts {
 			out = append(out, trigram.OfPart(part, i == 0, i == len(parts)-1)...)
 		}
@@ -70,8 +70,9 @@ func required(op, value string) (out []trigram.Trigram) {
 	return out
 }
 
-// likeLiterals gives what stands before, between and behind the wildcards of a pattern of LIKE.
-func likeLiterals(pattern string) (out []string) {
+// LikeLiterals gives what stands before, between and behind the wildcards of a pattern of LIKE. For
+// an invalid pattern it gives one empty text.
+func LikeLiterals(pattern string) (out []string) {
 	var part strings.Builder
 	for i := 0; i < len(pattern); i++ {
 		switch pattern[i] {
@@ -81,7 +82,7 @@ func likeLiterals(pattern string) (out []string) {
 			continue
 		case '\\':
 			if i++; i == len(pattern) {
-				return nil // the condition raises the error
+				return []string{""} // the condition raises the error
 			}
 		}
 		part.WriteByte(pattern[i])

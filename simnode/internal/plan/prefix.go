@@ -1,9 +1,8 @@
 package plan
 
 import (
-	"strings"
-
 	"github.com/anywriter/anywriter/simnode/internal/builtin"
+	"github.com/anywriter/anywriter/simnode/internal/inverted"
 	"github.com/anywriter/anywriter/simnode/internal/netaddr"
 	"github.com/anywriter/anywriter/simnode/internal/regex"
 	"github.com/anywriter/anywriter/simnode/internal/tree"
@@ -13,22 +12,9 @@ import (
 // prefixOf has, for each operator, the function that gives the beginning of all texts that match
 // a pattern.
 var prefixOf = map[string]func(pattern string) string{
-	"~~": likePrefix,
+	"~~": func(pattern string) string { return inverted.LikeLiterals(pattern)[0] },
 	"~":  regex.Prefix,
 	"^@": func(prefix string) string { return prefix },
-}
-
-func likePrefix(pattern string) string {
-	var out strings.Builder
-	for i := 0; i < len(pattern) && pattern[i] != '%' && pattern[i] != '_'; i++ {
-		if pattern[i] == '\\' {
-			if i++; i == len(pattern) {
-				break
-			}
-		}
-		out.WriteByte(pattern[i])
-	}
-	return out.String()
 }
 
 // textPrefix gives the condition that follows from a match of a key with a pattern.
