@@ -8,6 +8,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/pgcatalog"
 	"github.com/anywriter/anywriter/simnode/internal/pgdata"
+	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
@@ -166,8 +167,12 @@ func functionDefinition(s *pgcatalog.Source, args []types.Datum) (types.Datum, e
 	if p == nil {
 		return nil, nil
 	}
+	if p.Kind == 'a' {
+		return nil, sqlerr.New("42809", "\"%s\" is an aggregate function", p.Name)
+	}
+	support := ""
 	if f == nil {
-		f = &catalog.Function{Proc: *p, Schema: catalog.SchemaCatalog, Language: "internal", Body: p.Source}
+		f, support = builtIn(s, p)
 	}
 	list, err := argumentList(s, p, true)
 	if err != nil {
@@ -182,8 +187,42 @@ func functionDefinition(s *pgcatalog.Source, args []types.Datum) (types.Datum, e
 		out += " RETURNS " + resultText(s, p) + "\n"
 	}
 	out += " LANGUAGE " + catalog.QuoteIdentifier(f.Language) + "\n"
+	if traits := traitsOf(f, support); traits != nil {
+		out += " " + strings.Join(traits, " ") + "\n"
+	}
+	for _, setting := range f.Settings {
+		name, value, _ := strings.Cut(setting, "=")
+		out += " SET " + catalog.QuoteIdentifier(name) + " TO " + quoted(name, value) + "\n"
+	}
+	return out + bodyText(s, f) + "\n", nil
+}
+
+// builtIn describes a function of PostgreSQL or an extension by its row in pg_proc. support names its
+// support function, if it has one.
+func builtIn(s *pgcatalog.Source, p *pgdata.Proc) (f *catalog.Function, support string) {
+	f = &catalog.Function{Proc: *p, Schema: catalog.SchemaCatalog, Language: "internal", Body: p.Source}
+	cell := func(column string) types.Datum { return s.Cell("pg_proc", p.OID, column) }
+	parallel, ok := cell("proparallel").(string)
+	if !ok {
+		return f, "" // its extension is not installed
+	}
+	f.Parallel, f.Leakproof, f.Cost, f.Rows = parallel[0], cell("proleakproof").(bool), cell("procost").(float32), cell("prorows").(float32)
+	if p.Source == "" {
+		f.Language, f.Body = "sql", cell("prosrc").(string)
+	}
+	if by := pgdata.ProcByOID(cell("prosupport").(types.Object).OID); by != nil {
+		support = by.Name
+	}
+	return f, support
+}
+
+// traitsOf lists the attributes of a function that differ from their defaults.
+func traitsOf(f *catalog.Function, support string) []string {
 	var traits []string
-	switch p.Volatility {
+	if f.Kind == 'w' {
+		traits = append(traits, "WINDOW")
+	}
+	switch f.Volatility {
 	case 'i':
 		traits = append(traits, "IMMUTABLE")
 	case 's':
@@ -195,7 +234,7 @@ func functionDefinition(s *pgcatalog.Source, args []types.Datum) (types.Datum, e
 	case 'r':
 		traits = append(traits, "PARALLEL RESTRICTED")
 	}
-	if p.Strict {
+	if f.Strict {
 		traits = append(traits, "STRICT")
 	}
 	if f.Definer {
@@ -204,20 +243,20 @@ func functionDefinition(s *pgcatalog.Source, args []types.Datum) (types.Datum, e
 	if f.Leakproof {
 		traits = append(traits, "LEAKPROOF")
 	}
-	if f.Cost != 0 && f.Cost != 100 {
+	usual := float32(100)
+	if f.Language == "internal" {
+		usual = 1
+	}
+	if f.Cost != 0 && f.Cost != usual {
 		traits = append(traits, "COST "+strconv.FormatFloat(float64(f.Cost), 'g', -1, 32))
 	}
 	if f.Rows != 0 && f.Rows != 1000 {
 		traits = append(traits, "ROWS "+strconv.FormatFloat(float64(f.Rows), 'g', -1, 32))
 	}
-	if traits != nil {
-		out += " " + strings.Join(traits, " ") + "\n"
+	if support != "" {
+		traits = append(traits, "SUPPORT "+support)
 	}
-	for _, setting := range f.Settings {
-		name, value, _ := strings.Cut(setting, "=")
-		out += " SET " + catalog.QuoteIdentifier(name) + " TO " + quoted(name, value) + "\n"
-	}
-	return out + bodyText(s, f) + "\n", nil
+	return traits
 }
 
 func standardBody(s *pgcatalog.Source, args []types.Datum) (types.Datum, error) {
