@@ -415,11 +415,33 @@ select pg_get_viewdef('merged')
 -- Differs: the functions of an extension are built in, and their definitions say so.
 select pg_get_functiondef('akeys(hstore)'::regprocedure)
 
+-- Differs: the SQL-standard bodies of PostgreSQL's own functions aren't kept, and C libraries aren't named.
+select pg_get_functiondef('lpad(text, int)'::regprocedure), pg_get_functiondef('dsnowball_init'::regproc)
+
 -- Differs: clients come by the simulated network, so a session has no addresses, as on a Unix socket.
 select inet_client_addr() is null, inet_server_port() is null
 
 -- Differs: pg_settings lists only the settings that the simulator knows.
 select count(*) from pg_settings
+
+create function refusal(command text) returns text language plpgsql as $$ declare lines text; begin execute command;
+exception when dependent_objects_still_exist then get stacked diagnostics lines = pg_exception_detail; return lines; end $$;
+create sequence turns; create table elder (n int); create table younger (n int default nextval('turns'));
+alter table elder alter n set default nextval('turns')
+
+-- Differs: DROP lists dependent objects by age. A default or a generated column has no OID, so it
+-- counts as being as old as its table.
+select refusal('drop sequence turns')
+
+create type mood as enum (); create table diary (m mood); create view moods as table diary
+
+-- Differs: DROP follows dependencies between descriptors. So it reaches a view from the type of one
+-- of its columns, where PostgreSQL reaches it from the table's column.
+select refusal('drop type mood')
+
+-- Differs: a body of PL/pgSQL is split into tokens before it is read, so an unterminated string is
+-- reported (42601) instead of an earlier error.
+do $$ declare a nowhere; begin perform 'open; end $$
 
 create table strays (owner int references owners); set session_replication_role = replica;
 insert into strays values (9); reset session_replication_role
