@@ -119,7 +119,7 @@ func (s *State) counts(v message.VoteRef, fenced bool) bool {
 func (s *State) majority() int { return len(s.members)/2 + 1 }
 
 // block gives the first unit of the next block of a sequence. An unknown
-// sequence begins at start, or at 1 if that is 0.
+// sequence begins at start, or at 1 if that is 0. An empty block tells where it stands.
 func (s *State) block(seq uint32, start, count int64) (int64, error) {
 	first, known := s.next[seq]
 	if !known {
@@ -127,8 +127,8 @@ func (s *State) block(seq uint32, start, count int64) (int64, error) {
 			first = 1
 		}
 	}
-	if count <= 0 {
-		return 0, fmt.Errorf("a block of %d values was asked of sequence %d: it must be at least 1", count, seq)
+	if count < 0 {
+		return 0, fmt.Errorf("a block of %d values was asked of sequence %d: it must be at least 0", count, seq)
 	}
 	if first+count < first {
 		return 0, fmt.Errorf("sequence %d has no %d values left", seq, count)
