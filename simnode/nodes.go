@@ -122,24 +122,18 @@ func (n *Node) launch() (*process, error) {
 	}
 	sessions, err := session.NewFactory(session.Config{
 		Node: core, Locks: core.Locks(), Engine: n.sim.engine, Hooks: n.hooks(), Roles: n.sim.roles, Version: version,
-		Ledger:   &n.sim.ledger,
-		LogEnd:   func() uint64 { return uint64(n.sim.volume.VDL()) },
-		Nodes:    n.sim.addresses(),
-		ReadOnly: func() bool { return n.readOnly.Load() > 0 },
+		Ledger:    &n.sim.ledger,
+		Occupancy: &n.sim.occupancy,
+		LogEnd:    func() uint64 { return uint64(n.sim.volume.VDL()) },
+		Nodes:     n.sim.addresses(),
+		ReadOnly:  func() bool { return n.readOnly.Load() > 0 },
 	})
 	if err != nil {
 		core.Close()
 		return nil, err
 	}
-	open := func(ctx context.Context, start session.Startup) (wire.Session, error) {
-		s, err := sessions.Open(ctx, start)
-		if err != nil {
-			return nil, err // a nil *session.Session in the interface would not be nil
-		}
-		return s, nil
-	}
 	clients := wire.Config{
-		Auth: n.sim.auth, Open: open, Cancel: n.sim.cancels, MaxConnections: n.sim.cfg.MaxConnections, Panicked: n.panicked,
+		Auth: n.sim.auth, Open: n.opener(sessions), Cancel: n.sim.cancels, MaxConnections: n.sim.cfg.MaxConnections, Panicked: n.panicked,
 	}
 	if n.sim.postgres != nil {
 		clients.Relay = n.relay(core).Serve
@@ -164,6 +158,20 @@ func (n *Node) launch() (*process, error) {
 		})
 	}
 	return p, nil
+}
+
+// opener gives what opens the session of an authenticated client.
+func (n *Node) opener(sessions *session.Factory) wire.Open {
+	return func(ctx context.Context, start session.Startup) (wire.Session, error) {
+		if err := n.sim.mayConnect(start.User, start.Database); err != nil {
+			return nil, err
+		}
+		s, err := sessions.Open(ctx, start)
+		if err != nil {
+			return nil, err // a nil *session.Session in the interface would not be nil
+		}
+		return s, nil
+	}
 }
 
 // panicked reports a defect of the simulator that has failed one command.

@@ -21,6 +21,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/evlog"
 	"github.com/anywriter/anywriter/simnode/internal/fabric"
 	"github.com/anywriter/anywriter/simnode/internal/message"
+	"github.com/anywriter/anywriter/simnode/internal/occupancy"
 	"github.com/anywriter/anywriter/simnode/internal/relay"
 	"github.com/anywriter/anywriter/simnode/internal/segment"
 	"github.com/anywriter/anywriter/simnode/internal/session"
@@ -41,6 +42,7 @@ type Sim struct {
 	volume    *segment.Volume
 	auth      *auth.Store
 	ledger    xact.Ledger
+	occupancy occupancy.Register
 	cancels   *wire.CancelRegistry
 	engine    *session.SQL
 	roles     []catalog.Role

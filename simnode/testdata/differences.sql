@@ -76,9 +76,6 @@ select relpages from pg_class where relname = 'counted'
 -- Differs: for the same reason, pg_stats is empty.
 select attname from pg_stats where tablename = 'counted'
 
--- Differs: there is one database, and no templates.
-select count(*) from pg_database where datistemplate
-
 -- Differs: TRUNCATE leaves the count, since resetting it would conflict with a concurrent ANALYZE.
 truncate counted; select reltuples from pg_class where relname = 'counted'
 
@@ -383,9 +380,6 @@ select log_cnt from receipts
 
 -- Differs: pg_collation lists no collations of the operating system or of ICU.
 select count(*) from pg_collation where collname = 'en-x-icu'
-
--- Differs: the size of the only database is given whatever name is asked for.
-select pg_database_size('nowhere') > 0
 
 create view changed as select (id, owner, 1) is distinct from (owner, id, id) as d from pets
 

@@ -7,8 +7,8 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/message"
 )
 
-// Claims lists the holders in the whole cluster and the waiters of this node, for the session's
-// database. This node's holders of tables are left to its own lock table.
+// Claims lists the holders in the whole cluster and the waiters of this node, in all databases.
+// This node's holders of tables are left to its own lock table.
 func (s *Session) Claims() (out []locks.Claim) {
 	if s == nil {
 		return nil
@@ -18,7 +18,7 @@ func (s *Session) Claims() (out []locks.Claim) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for key, l := range t.locks {
-		target, ok := s.target(key)
+		target, ok := targetOf(key)
 		if !ok {
 			continue
 		}
@@ -50,13 +50,13 @@ func (s *Session) pid() uint32 {
 	return s.PID
 }
 
-// target is the inverse of key and relationKey.
-func (s *Session) target(key message.Key) (_ locks.Target, ok bool) {
+// targetOf is the inverse of key and relationKey.
+func targetOf(key message.Key) (_ locks.Target, ok bool) {
 	switch kind, rest := key[kindAt], []byte(key[kindAt+1:]); kind {
 	case kindRelation:
-		return locks.Target{Table: binary.BigEndian.Uint32(rest)}, true
+		return locks.Target{Database: binary.BigEndian.Uint32(rest[4:]), Table: binary.BigEndian.Uint32(rest)}, true
 	case kindSingle, kindPair:
-		return locks.Target{Integers: int16(kind) + 1, Key: binary.BigEndian.Uint64(rest)}, string(rest[8:]) == s.database
+		return locks.Target{Database: binary.BigEndian.Uint32(rest[8:]), Integers: int16(kind) + 1, Key: binary.BigEndian.Uint64(rest)}, true
 	}
 	return locks.Target{}, false
 }

@@ -11,14 +11,15 @@ import (
 // LOCK TABLE takes a lock of the cluster too (docs/protocol.md, rule 27). Other statements only
 // look whether one is in their way.
 
-func relationKey(oid uint32) message.Key {
-	return message.Key(binary.BigEndian.AppendUint32(keyOf(kindRelation), oid))
+func (s *Session) relationKey(oid uint32) message.Key {
+	buf := binary.BigEndian.AppendUint32(keyOf(kindRelation), oid)
+	return message.Key(binary.BigEndian.AppendUint32(buf, s.database))
 }
 
 // LockTable takes the lock of a table for the transaction, and reports whether it has it.
 // Errors are those of Lock.
 func (s *Session) LockTable(ctx context.Context, oid uint32, m locks.Mode, wait bool) (bool, error) {
-	return s.take(ctx, relationKey(oid), m, Request{Tx: true, Wait: wait})
+	return s.take(ctx, s.relationKey(oid), m, Request{Tx: true, Wait: wait})
 }
 
 // TablesLocked reports whether any table of the cluster may be locked. It costs one atomic load.
@@ -27,7 +28,7 @@ func (s *Session) TablesLocked() bool { return s.table.relations.Load() > 0 }
 // AwaitTable waits until no other session's lock of a table excludes m, and gives an LSN at
 // which that was so. It takes nothing. Errors: context.Cause(ctx), 40P01.
 func (s *Session) AwaitTable(ctx context.Context, oid uint32, m locks.Mode) (message.LSN, error) {
-	t, key := s.table, relationKey(oid)
+	t, key := s.table, s.relationKey(oid)
 	w := &waiter{session: s, key: key, mode: m, look: make(chan struct{}, 1)}
 	l := t.enter(key, w, true)
 	defer t.leave(key, l, w)

@@ -27,7 +27,7 @@ type Session struct {
 	PID uint32
 
 	table    *Table
-	database string
+	database uint32
 	number   uint64
 	held     map[message.Key]*counts
 	// taken are the transaction's acquisitions in their order.
@@ -49,7 +49,7 @@ type taken struct {
 type Mark int
 
 // Session begins a session in a database, which has locks of its own.
-func (t *Table) Session(database string) *Session {
+func (t *Table) Session(database uint32) *Session {
 	return &Session{table: t, database: database, held: map[message.Key]*counts{}}
 }
 
@@ -59,7 +59,7 @@ func (s *Session) key(id ID) message.Key {
 		kind = kindPair
 	}
 	buf := binary.BigEndian.AppendUint64(keyOf(kind), uint64(id.Key))
-	return message.Key(append(buf, s.database...))
+	return message.Key(binary.BigEndian.AppendUint32(buf, s.database))
 }
 
 // modeOf gives the mode of an advisory lock.

@@ -109,14 +109,11 @@ func TestMalformedMessages(t *testing.T) {
 	}
 }
 
-func TestRolesAndDatabases(t *testing.T) {
-	s := newStore(t, auth.Config{Databases: []string{"app"}})
+func TestRoles(t *testing.T) {
+	s := newStore(t, auth.Config{})
 	require.Equal(t, auth.MethodTrust, s.Method())
 	require.Nil(t, s.CheckRole("postgres"))
-	require.Nil(t, s.CheckDatabase("postgres"))
-	require.Nil(t, s.CheckDatabase("app"))
 	require.Equal(t, sqlerr.Fatal("28000", `role "eve" does not exist`), s.CheckRole("eve"))
-	require.Equal(t, sqlerr.Fatal("3D000", `database "prod" does not exist`), s.CheckDatabase("prod"))
 	require.NoError(t, s.SetPassword("eve", "x"))
 	require.Nil(t, s.CheckRole("eve"))
 	s.DropRole("eve")
@@ -137,7 +134,6 @@ func TestBadConfig(t *testing.T) {
 		"auth: method 9 is unknown, allowed are trust and scram-sha-256": {Method: 9},
 		"auth: 10 iterations are too few, at least 4096 are needed":      {Iterations: 10},
 		"auth: a role has an empty name":                                 {Roles: []auth.Role{{Password: "x"}}},
-		"auth: a database has an empty name":                             {Databases: []string{""}},
 		"auth: reading 32 random bytes: unexpected EOF":                  {Rand: bytes.NewReader(make([]byte, 31))},
 		"auth: reading 16 random bytes: EOF":                             {Rand: bytes.NewReader(make([]byte, 32)), Roles: []auth.Role{{Name: "a", Password: "b"}}},
 	} {

@@ -45,13 +45,11 @@ func (r Role) String() string { return r.Name }
 // GoString is String.
 func (r Role) GoString() string { return r.Name }
 
-// Config says which roles and databases a Store begins with. The role and the
-// database "postgres" always exist; naming the role gives it a password. The
-// zero value is trust with nothing else.
+// Config says which roles a Store begins with. The role "postgres" always exists;
+// naming it gives it a password. The zero value is trust with nothing else.
 type Config struct {
-	Method    Method
-	Roles     []Role
-	Databases []string
+	Method Method
+	Roles  []Role
 	// Iterations of PBKDF2 per password; 0 means 4096, which is PostgreSQL's
 	// count and the least that clients accept.
 	Iterations int
@@ -61,7 +59,7 @@ type Config struct {
 }
 
 const (
-	postgres          = "postgres" // the role and the database that always exist
+	postgres          = "postgres" // the role that always exists
 	defaultIterations = 4096
 	saltBytes         = 16 // as PostgreSQL's SCRAM_DEFAULT_SALT_LEN
 	nonceBytes        = 18 // as PostgreSQL's SCRAM_RAW_NONCE_LEN
@@ -90,11 +88,6 @@ func (c Config) validate() error {
 	for _, r := range c.Roles {
 		if r.Name == "" {
 			return fmt.Errorf("auth: a role has an empty name")
-		}
-	}
-	for _, d := range c.Databases {
-		if d == "" {
-			return fmt.Errorf("auth: a database has an empty name")
 		}
 	}
 	return nil

@@ -1,5 +1,5 @@
 // Package auth says who may connect to the simulated cluster: its roles, their
-// SCRAM-SHA-256 verifiers, its databases, and the server's side of the exchange.
+// SCRAM-SHA-256 verifiers, and the server's side of the exchange.
 //
 // It owns the credentials of the whole cluster (every node asks the same Store)
 // and the errors that a refused client sees. It never reads or writes a socket,

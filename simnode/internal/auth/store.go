@@ -10,7 +10,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
 
-// Store holds the roles and databases of a cluster. It is safe for concurrent
+// Store holds the roles of a cluster. It is safe for concurrent
 // use; create it with New.
 type Store struct {
 	// Created answers CheckRole for roles that the store lacks, if it knows them. It may be nil, and
@@ -24,9 +24,8 @@ type Store struct {
 	randMu sync.Mutex // an io.Reader given by the caller need not be safe
 	rand   io.Reader
 
-	mu        sync.RWMutex
-	roles     map[string]*scram.StoredCredentials // nil: the role has no password
-	databases map[string]struct{}
+	mu    sync.RWMutex
+	roles map[string]*scram.StoredCredentials // nil: the role has no password
 }
 
 // New builds a Store. It fails on a Config that cannot mean anything, or when
@@ -41,7 +40,6 @@ func New(cfg Config) (*Store, error) {
 		iterations: cfg.Iterations,
 		rand:       cfg.Rand,
 		roles:      map[string]*scram.StoredCredentials{postgres: nil},
-		databases:  map[string]struct{}{postgres: {}},
 	}
 	key, err := s.random(32)
 	if err != nil {
@@ -52,9 +50,6 @@ func New(cfg Config) (*Store, error) {
 		if err := s.SetPassword(role.Name, role.Password); err != nil {
 			return nil, err
 		}
-	}
-	for _, d := range cfg.Databases {
-		s.databases[d] = struct{}{}
 	}
 	return s, nil
 }
@@ -105,16 +100,6 @@ func (s *Store) CheckRole(role string) *sqlerr.Error {
 		}
 	}
 	return sqlerr.Fatal("28000", "role \"%s\" does not exist", role)
-}
-
-// CheckDatabase is nil, or FATAL 3D000 if the database does not exist.
-func (s *Store) CheckDatabase(database string) *sqlerr.Error {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	if _, ok := s.databases[database]; !ok {
-		return sqlerr.Fatal("3D000", "database \"%s\" does not exist", database)
-	}
-	return nil
 }
 
 // credentials gives the verifier of a role, or nil if it has none or does not

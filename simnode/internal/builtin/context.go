@@ -30,7 +30,7 @@ type Context struct {
 	// nil Catalog is that of a context where no statement runs.
 	Path    catalog.Path
 	Catalog catalog.Reader
-	// Roles are those of the database.
+	// Roles are those that the cluster was started with.
 	Roles []catalog.Role
 	// Location is the session's time zone; nil means UTC.
 	Location   *time.Location
@@ -123,7 +123,7 @@ type Cursor struct {
 
 // Activity is what a session does. Times are zero where there is none.
 type Activity struct {
-	PID                                 uint32
+	PID, DatabaseOID                    uint32
 	User, Database, Application         string
 	Began, TxBegan, QueryBegan, Changed time.Time
 	State, Query                        string // as in pg_stat_activity

@@ -25,6 +25,8 @@ func (n names) RelationByName(schema, name string) (*catalog.Relation, bool) {
 	return nil, false
 }
 
+func (names) Database() *catalog.Entry { return nil }
+
 func (n names) Relations() []*catalog.Relation { return n }
 
 func (n names) RelationByOID(oid uint32) (*catalog.Relation, bool) {
@@ -73,9 +75,9 @@ func TestDescriptorsComeBack(t *testing.T) {
 	require.Error(t, err)
 	for _, row := range []types.Row{
 		{},
-		{uint32(1), "", "x", "n", []byte("{")},
-		{uint32(1), "public", "x", "q", []byte("{}")},
-		{uint32(1), "public", "x", "r", []byte("{")},
+		{uint32(1), "", "x", "n", []byte("{"), catalog.PostgresOID},
+		{uint32(1), "public", "x", "q", []byte("{}"), catalog.PostgresOID},
+		{uint32(1), "public", "x", "r", []byte("{"), catalog.PostgresOID},
 	} {
 		_, err := catalog.DecodeRelation(row)
 		require.Error(t, err)

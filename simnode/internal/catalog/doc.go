@@ -1,4 +1,4 @@
-// Package catalog describes the relations of the simulated database: schemas, tables
+// Package catalog describes the relations of the simulated databases: schemas, tables
 // with their columns and indexes, and sequences.
 //
 // A descriptor is a row of the system table "relations" (fixed OIDs, below

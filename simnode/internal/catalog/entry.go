@@ -20,7 +20,7 @@ const (
 	ClassCast        Class = "cast"               // OIDs has source, target and function, 0 for INOUT; Options the letter of the context
 	ClassMembership  Class = "membership"         // OIDs has the member, then its roles
 	ClassSettings    Class = "settings"           // OIDs has the database and the role, 0 for all; Options has name=value
-	ClassDatabase    Class = "database"           // its owner, comment and privileges
+	ClassDatabase    Class = "database"           // Options has OptionTemplate and its kin
 	ClassRowCount    Class = "row count"          // OIDs has the table, Options the rows that ANALYZE has counted
 	ClassDefaultACL  Class = "default privileges" // OIDs has the role and the schema, 0 for all; Options the kind
 
@@ -33,9 +33,6 @@ const (
 	// need not look through a catalog that has none.
 	ClassEventsUsed Class = "use of event triggers"
 )
-
-// DatabaseOID is that of the only database, as of the database postgres since PostgreSQL 15.
-const DatabaseOID uint32 = 5
 
 // Entry is a small descriptor that holds no rows.
 type Entry struct {
@@ -79,11 +76,11 @@ func SetOption(list []string, option string) []string {
 	return list
 }
 
-// SessionDefaults returns the settings, as name=value, with which a role's sessions begin. Later
-// ones override earlier ones.
-func SessionDefaults(r Reader, role uint32) []string {
+// SessionDefaults returns the settings, as name=value, with which a role's sessions in a database
+// begin. Later ones override earlier ones.
+func SessionDefaults(r Reader, database, role uint32) []string {
 	var out []string
-	for _, key := range [][]any{{0, 0}, {DatabaseOID, 0}, {0, role}, {DatabaseOID, role}} {
+	for _, key := range [][]any{{0, 0}, {database, 0}, {0, role}, {database, role}} {
 		out = append(out, FindEntry(r, ClassSettings, "", key...).Options...)
 	}
 	return out

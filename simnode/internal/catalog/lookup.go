@@ -8,9 +8,11 @@ import (
 )
 
 // Reader finds descriptors as one transaction sees them: its snapshot and its own
-// DDL. *mvcc.Txn implements it. The relations that it gives are shared and must
-// not be changed.
+// DDL, of one database and of what all share. *mvcc.Txn implements it. The relations
+// that it gives must not be changed.
 type Reader interface {
+	// Database gives the entry of that database, nil if the reader doesn't have it.
+	Database() *Entry
 	// RelationByName finds a relation by its schema and name.
 	RelationByName(schema, name string) (*Relation, bool)
 	// RelationByOID finds a relation by its OID.

@@ -129,7 +129,7 @@ func SchemaName(r Reader, oid uint32) (string, bool) {
 		return rel.Name, true
 	}
 	name, ok := pgdata.NamesOf("pg_namespace").ByOID[oid]
-	return name, ok && oid != schemaPublicOID
+	return name, ok && oid != SchemaPublicOID
 }
 
 // grammarTypes are the words for types that the grammar knows beside their names.

@@ -1,6 +1,10 @@
 package catalog
 
-import "github.com/anywriter/anywriter/simnode/internal/types"
+import (
+	"cmp"
+
+	"github.com/anywriter/anywriter/simnode/internal/types"
+)
 
 // Column describes one column of a table.
 type Column struct {
@@ -140,7 +144,12 @@ type Sequence struct {
 	Unlogged      bool   `json:",omitempty"`
 	Cache         int64  `json:",omitempty"`
 	Comment       string `json:",omitempty"`
+	// Counter names the units in the volume, 0 is the OID. A copy in another database has its own.
+	Counter uint32 `json:",omitempty"`
 }
+
+// Units gives the number by which the volume counts the sequence's units.
+func (s *Sequence) Units() uint32 { return cmp.Or(s.Counter, s.OID) }
 
 // Schema describes a schema, a space of names for relations.
 type Schema struct {
@@ -209,6 +218,8 @@ func (k Kind) String() string {
 // Schemas stand in the same table, in the space of the empty schema name. Like a
 // Table it is immutable once stored.
 type Relation struct {
+	// Database is the OID of the database that has it, or Shared. The transaction that stores it decides.
+	Database  uint32
 	OID       uint32
 	Schema    string // "" for KindSchema
 	Name      string

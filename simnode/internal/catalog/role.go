@@ -9,7 +9,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
 
-// Role is a role of the database, as pg_roles shows it.
+// Role is a role of the cluster, as pg_roles shows it.
 type Role struct {
 	OID                                                     uint32
 	Name                                                    string
@@ -51,7 +51,7 @@ const (
 	publicOwnerOID uint32 = 6171
 )
 
-// Roles gives the roles of a database: the bootstrap role, those that PostgreSQL 15
+// Roles gives the roles of a cluster: the bootstrap role, those that PostgreSQL 15
 // brings along, and the ones named, in the order of their names. Those are superusers.
 func Roles(names []string) []Role {
 	roles := []Role{
@@ -122,8 +122,10 @@ func RolesOf(r Reader, role uint32, inherited bool) []uint32 {
 			}
 		}
 	}
-	if owner := StoredRole(r, FindEntry(r, ClassDatabase, "").Owner); owner != nil && slices.Contains(out, owner.OID) {
-		out = append(out, publicOwnerOID)
+	if database := r.Database(); database != nil {
+		if owner := StoredRole(r, database.Owner); owner != nil && slices.Contains(out, owner.OID) {
+			out = append(out, publicOwnerOID)
+		}
 	}
 	return out
 }

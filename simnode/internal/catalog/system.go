@@ -16,7 +16,7 @@ const (
 	RelationsPKeyOID  uint32 = 2
 	RelationsNameOID  uint32 = 3
 	schemaCatalogOID  uint32 = 11
-	schemaPublicOID   uint32 = 2200
+	SchemaPublicOID   uint32 = 2200
 	FirstUserOID      uint32 = 16384
 	SchemaPublic             = "public"
 	SchemaCatalog            = "pg_catalog"
@@ -30,9 +30,10 @@ const (
 	colName
 	colKind
 	colBody
+	colDatabase
 )
 
-// Relations describes the system table that holds every descriptor, its own
+// Relations describes the system table that holds every descriptor of every database, its own
 // excepted.
 func Relations() *Table {
 	t := &Table{
@@ -43,21 +44,14 @@ func Relations() *Table {
 			{Name: "name", Type: types.Text, TypMod: types.NoTypmod, NotNull: true},
 			{Name: "kind", Type: types.Text, TypMod: types.NoTypmod, NotNull: true},
 			{Name: "body", Type: types.Bytea, TypMod: types.NoTypmod, NotNull: true},
+			{Name: "database", Type: types.OidOID, TypMod: types.NoTypmod, NotNull: true},
 		},
 		Indexes: []Index{
-			{OID: RelationsPKeyOID, Name: "relations_pkey", Columns: []int{colOID}, Unique: true, Primary: true},
-			{OID: RelationsNameOID, Name: "relations_name", Columns: []int{colSchema, colName}, Unique: true},
+			{OID: RelationsPKeyOID, Name: "relations_pkey", Columns: []int{colDatabase, colOID}, Unique: true, Primary: true},
+			{OID: RelationsNameOID, Name: "relations_name", Columns: []int{colDatabase, colSchema, colName}, Unique: true},
 		},
 	}
 	return t.Seal()
-}
-
-// Initial gives the descriptors that every database begins with, those of a store
-// to which nothing was applied yet: the schema public. Like any other schema it can
-// be dropped.
-func Initial() []*Relation {
-	public := &Schema{OID: schemaPublicOID, Name: SchemaPublic, Owner: publicOwner, ACL: ACL{{Role: Owner, Rights: "UC"}, {Role: Public, Rights: "U"}}}
-	return []*Relation{public.Relation()}
 }
 
 // EncodeRelation gives the row form of a descriptor. Equal descriptors give equal
@@ -95,16 +89,16 @@ func EncodeRelation(r *Relation) (types.Row, error) {
 		return nil, fmt.Errorf("catalog: encode relation %q: %w", r.Name, err)
 	}
 	space, name := r.Key()
-	return types.Row{r.OID, space, name, string(rune(r.Kind)), b}, nil
+	return types.Row{r.OID, space, name, string(rune(r.Kind)), b, r.Database}, nil
 }
 
 // DecodeRelation is the inverse of EncodeRelation.
 func DecodeRelation(row types.Row) (*Relation, error) {
-	if len(row) != colBody+1 {
-		return nil, fmt.Errorf("catalog: relation row has %d columns, want %d", len(row), colBody+1)
+	if len(row) != colDatabase+1 {
+		return nil, fmt.Errorf("catalog: relation row has %d columns, want %d", len(row), colDatabase+1)
 	}
 	schema, _, _ := strings.Cut(row[colSchema].(string), "\x00")
-	r := &Relation{OID: row[colOID].(uint32), Schema: schema, Name: row[colName].(string)}
+	r := &Relation{Database: row[colDatabase].(uint32), OID: row[colOID].(uint32), Schema: schema, Name: row[colName].(string)}
 	kind, _ := utf8.DecodeRuneInString(row[colKind].(string))
 	r.Kind = Kind(kind)
 	to := r.body()

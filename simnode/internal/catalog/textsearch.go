@@ -99,6 +99,9 @@ func SearchObjects(r Reader) Reader {
 // excerpt is a Reader of a few descriptors.
 type excerpt []*Relation
 
+// Database implements Reader.
+func (excerpt) Database() *Entry { return nil }
+
 // Relations implements Reader.
 func (x excerpt) Relations() []*Relation { return x }
 

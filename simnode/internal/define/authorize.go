@@ -175,7 +175,7 @@ func (g *guard) onObjects(n ast.Definition) {
 }
 
 func (g *guard) onDatabase(n ast.Definition) {
-	database := privilege.OnDatabase(g.Tx, g.Env.Database)
+	database := privilege.OnDatabase(g.Tx.Database())
 	switch n := n.(type) {
 	case *ast.CreateSchema:
 		if g.note(g.user.Require(database, "C")); n.Owner != nil {
@@ -211,7 +211,8 @@ func (g *guard) onDatabase(n ast.Definition) {
 		}
 	case *ast.AlterSettings:
 		if n.Role == nil {
-			g.note(g.user.RequireOwner(database))
+			_, err := g.ownDatabase(cmp.Or(n.Database, g.Env.Database))
+			g.note(err)
 		} else if !g.self(*n.Role) {
 			g.manages(n.Role.Name)
 		}

@@ -88,7 +88,7 @@ func (c *command) comment(n *ast.Comment) error {
 		changed.Comment = n.Text
 		return c.replaceRoutine(f, &changed)
 	case ast.ObjectDatabase:
-		if o.Name != c.Env.Database {
+		if _, err := catalog.FindDatabase(c.Tx, o.Name); err != nil {
 			c.Env.Warn(sqlerr.New("3D000", "database \"%s\" does not exist", o.Name))
 			return nil
 		}

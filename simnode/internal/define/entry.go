@@ -12,7 +12,6 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/define/relation"
 	"github.com/anywriter/anywriter/simnode/internal/exec"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
-	"github.com/anywriter/anywriter/simnode/internal/privilege"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
 
@@ -25,19 +24,6 @@ func (c *command) storeEntry(e *catalog.Entry) (err error) {
 		return err
 	}
 	return c.Tx.CreateRelation(c.Ctx, e.Relation())
-}
-
-// changeDatabase changes what only the owner of the database may.
-func (c *command) changeDatabase(name string, change func(*catalog.Entry)) error {
-	if name != c.Env.Database {
-		return sqlerr.New("3D000", "database \"%s\" does not exist", name)
-	}
-	if err := c.User().RequireOwner(privilege.OnDatabase(c.Tx, name)); err != nil {
-		return err
-	}
-	e := catalog.FindEntry(c.Tx, catalog.ClassDatabase, "")
-	change(e)
-	return c.storeEntry(e)
 }
 
 func (c *command) findEntry(o *ast.Object) (*catalog.Relation, error) {

@@ -21,10 +21,11 @@ func (c *command) granted(o *ast.Object) (uint32, error) {
 		}
 		return f.OID, nil
 	case o.Kind == ast.ObjectDatabase:
-		if o.Name != c.Env.Database {
-			return 0, sqlerr.New("3D000", "database \"%s\" does not exist", o.Name)
+		e, err := catalog.FindDatabase(c.Tx, o.Name)
+		if err != nil {
+			return 0, err
 		}
-		return catalog.DatabaseOID, nil
+		return e.OID, nil
 	case o.Kind == ast.ObjectTable: // of every kind
 		if rel, ok := c.Env.Path.Lookup(c.Tx, o.Schema, o.Name); ok {
 			return rel.OID, nil
@@ -94,16 +95,21 @@ func (c *command) grant(n *ast.Grant) error {
 	case n.Default:
 		return c.grantDefaults(n, roles)
 	case n.Kind == ast.ObjectDatabase:
-		return c.grantDatabase(n, roles)
+		for _, o := range n.Objects {
+			if err := c.grantDatabase(o.Name, n, roles); err != nil {
+				return err
+			}
+		}
+		return nil
 	}
 	return c.grantObjects(n, objects, roles)
 }
 
-func (c *command) grantDatabase(n *ast.Grant, roles []uint32) error {
-	if may, err := c.mayGrant(privilege.OnDatabase(c.Tx, c.Env.Database), n); !may {
+func (c *command) grantDatabase(name string, n *ast.Grant, roles []uint32) error {
+	e := catalog.FindEntry(c.Tx, catalog.ClassDatabase, "", name)
+	if may, err := c.mayGrant(privilege.OnDatabase(e), n); !may {
 		return err
 	}
-	e := catalog.FindEntry(c.Tx, catalog.ClassDatabase, "")
 	if err := c.grantOn(held{kind: 'd', owner: &e.Owner, acl: &e.ACL}, n, roles); err != nil {
 		return err
 	}

@@ -176,6 +176,8 @@ func (c *command) rename(n *ast.Rename) error {
 		return c.renameDomainCheck(n)
 	case o.Kind == ast.ObjectAttribute:
 		return c.renameAttribute(n)
+	case o.Kind == ast.ObjectDatabase:
+		return c.renameDatabase(o.Name, n.To)
 	case o.Kind == ast.ObjectPolicy:
 		return c.renamePolicy(n)
 	case o.Kind == ast.ObjectTrigger:

@@ -140,12 +140,10 @@ func (g *graph) policies(rel *catalog.Relation) {
 // renewSecured stores the tables with row-level security again after a change of roles, so that
 // prepared statements choose their policies anew.
 func (c *command) renewSecured() error {
-	for _, rel := range c.Tx.Relations() {
-		if rel.Table != nil && rel.Table.RowSecurity {
-			if err := c.ChangeTable(rel.OID, func(*catalog.Table) {}); err != nil {
-				return err
-			}
+	return c.everywhere(func(_ *catalog.Entry, rel *catalog.Relation) error {
+		if rel.Table == nil || !rel.Table.RowSecurity {
+			return nil
 		}
-	}
-	return nil
+		return c.ChangeTable(rel.OID, func(*catalog.Table) {})
+	})
 }

@@ -162,6 +162,12 @@ func (c *command) run(n ast.Definition) error {
 		return c.createCast(n)
 	case *ast.CreateSchema:
 		return c.createSchema(n)
+	case *ast.CreateDatabase:
+		return c.createDatabase(n)
+	case *ast.AlterDatabase:
+		return c.alterDatabase(n)
+	case *ast.DropDatabase:
+		return c.dropDatabase(n)
 	}
 	return c.runOther(n)
 }

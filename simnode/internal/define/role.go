@@ -2,6 +2,8 @@ package define
 
 import (
 	"cmp"
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -123,27 +125,42 @@ func (c *command) dropRole(n *ast.DropRole) error {
 	return nil
 }
 
-// ownedBy lists what depends on a role.
-func (c *command) ownedBy(role string) []string {
-	var out []string
-	for _, rel := range c.Tx.Relations() {
-		if rel.Table != nil {
-			for _, p := range rel.Table.Policies {
-				if slices.Contains(p.Roles, c.RoleOID(role)) {
-					out = append(out, "target of "+c.policyObject(rel, p).what)
-				}
+// ownedBy lists what depends on a role. As in PostgreSQL, what other databases have is only counted.
+func (c *command) ownedBy(role string) (out []string) {
+	own, oid, elsewhere := c.Tx.Database(), c.RoleOID(role), map[string]int{}
+	_ = c.everywhere(func(in *catalog.Entry, rel *catalog.Relation) error {
+		note := func(how string, what func() string) {
+			if in == own {
+				out = append(out, how+what())
+			} else {
+				elsewhere[in.Name]++
+			}
+		}
+		for i := 0; rel.Table != nil && i < len(rel.Table.Policies); i++ {
+			if p := rel.Table.Policies[i]; slices.Contains(p.Roles, oid) {
+				note("target of ", func() string { return c.policyObject(rel, p).what })
 			}
 		}
 		for _, h := range heldIn(rel) {
-			what := c.Env.Path.Describe(c.Tx, rel)
-			if h.function != nil {
-				what = c.routineObject(h.function).what
+			what := func() string {
+				if h.function != nil {
+					return c.routineObject(h.function).what
+				}
+				return c.Env.Path.Describe(c.Tx, rel)
 			}
 			if *h.owner == role {
-				out = append(out, "owner of "+what)
-			} else if h.names(c.RoleOID(role)) {
-				out = append(out, "privileges for "+what)
+				note("owner of ", what)
+			} else if h.names(oid) {
+				note("privileges for ", what)
 			}
+		}
+		return nil
+	})
+	for _, name := range slices.Sorted(maps.Keys(elsewhere)) {
+		if n := elsewhere[name]; n == 1 {
+			out = append(out, "1 object in database "+name)
+		} else {
+			out = append(out, fmt.Sprintf("%d objects in database %s", n, name))
 		}
 	}
 	return out
@@ -212,9 +229,11 @@ func (c *command) setMember(role, member ast.Role, add bool) error {
 func (c *command) alterSettings(n *ast.AlterSettings) error {
 	var database, role uint32
 	if n.Database != "" {
-		if database = catalog.DatabaseOID; n.Database != c.Env.Database {
-			return sqlerr.New("3D000", "database \"%s\" does not exist", n.Database)
+		e, err := catalog.FindDatabase(c.Tx, n.Database)
+		if err != nil {
+			return err
 		}
+		database = e.OID
 	}
 	if n.Role != nil {
 		oids, err := c.roleOIDs([]ast.Role{*n.Role})
@@ -296,16 +315,16 @@ func (c *command) renameRole(r catalog.Role, name string) error {
 	case err == nil:
 		return sqlerr.New("42710", "role \"%s\" already exists", name)
 	}
-	for _, rel := range c.Tx.Relations() {
-		err := c.changeHeld(rel, func(h held) error {
+	err := c.everywhere(func(_ *catalog.Entry, rel *catalog.Relation) error {
+		return c.changeHeld(rel, func(h held) error {
 			if *h.owner == r.Name {
 				*h.owner = name
 			}
 			return nil
 		})
-		if err != nil {
-			return err
-		}
+	})
+	if err != nil {
+		return err
 	}
 	r.Name = name
 	return c.Tx.ReplaceRelation(c.Ctx, r.Relation())

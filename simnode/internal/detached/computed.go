@@ -31,7 +31,7 @@ func caller(r catalog.Reader, path catalog.Path) (exec.Caller, error) {
 	all := r.Relations()
 	for _, kind := range []catalog.Kind{catalog.KindSchema, catalog.KindExtension, catalog.KindType, catalog.KindFunctions, catalog.KindEntry} {
 		for _, rel := range all {
-			if rel.Kind != kind || kind == catalog.KindSchema && rel.Name == catalog.SchemaPublic || rel.Type != nil && rel.Type.Table != 0 {
+			if rel.Kind != kind || rel.Database == catalog.Shared || kind == catalog.KindSchema && rel.Name == catalog.SchemaPublic || rel.Type != nil && rel.Type.Table != 0 {
 				continue
 			}
 			if err := tx.CreateRelation(ctx, rel); err != nil {

@@ -78,6 +78,13 @@ type Host interface {
 	FollowRoles()
 	// InBlock reports whether the client controls the transaction, so that no procedure may end it.
 	InBlock() bool
+	// ReserveDatabases makes logins to some names, and other sessions that reserve them, wait until the
+	// transaction ends. The statement sees from here on what earlier ones have done with databases.
+	ReserveDatabases(ctx context.Context, names []string) error
+	// VacateDatabase waits some seconds for the other sessions of a database, on all nodes, and counts
+	// those that stay. With mayEnd it ends them, unless that refuses the role of one. The statement sees
+	// from here on what they have committed.
+	VacateDatabase(ctx context.Context, name string, mayEnd func(role string) error) (others int, err error)
 	// Restart ends the transaction and begins the next. The old one is over after an error too.
 	Restart(ctx context.Context, commit, chain bool) (*mvcc.Txn, error)
 }

@@ -101,7 +101,7 @@ func (c *compiler) program(env *Env, tx *mvcc.Txn, s *tree.Statement) (*Program,
 	if c.Err != nil {
 		return nil, c.Err
 	}
-	p.sizes, p.uses = c.Planner.Sizes, usesOf(s)
+	p.sizes, p.uses = c.Planner.Sizes, usesOf(tx, s)
 	p.columns = described(columnsOf(s.Command), &env.userTypes)
 	if q, ok := s.Command.(*tree.Query); ok {
 		p.readOnly, p.plain, p.traits = readsOnly(q), isPlain(q), tree.TraitsOf(q)

@@ -12,16 +12,16 @@ import (
 
 // usesOf lists the locks of tables that a statement takes, the strong ones first. A subquery
 // with FOR UPDATE takes its own when it locks a row.
-func usesOf(s *tree.Statement) []mvcc.TableUse {
-	uses := appendTargets(nil, s.Command)
+func usesOf(tx *mvcc.Txn, s *tree.Statement) []mvcc.TableUse {
+	uses := appendTargets(tx, nil, s.Command)
 	for _, t := range s.Tables {
-		uses = append(uses, mvcc.Use(t, lock.AccessShare))
+		uses = append(uses, tx.Use(t, lock.AccessShare))
 	}
 	return uses
 }
 
 // appendTargets adds the tables whose rows a command writes or locks.
-func appendTargets(uses []mvcc.TableUse, command tree.Command) []mvcc.TableUse {
+func appendTargets(tx *mvcc.Txn, uses []mvcc.TableUse, command tree.Command) []mvcc.TableUse {
 	var written *catalog.Table
 	var with []*tree.CTE
 	switch c := command.(type) {
@@ -34,22 +34,22 @@ func appendTargets(uses []mvcc.TableUse, command tree.Command) []mvcc.TableUse {
 	case *tree.Merge:
 		written, with = c.Table, c.Query.CTEs
 	case *tree.Query:
-		uses, with = appendLocked(uses, c), c.CTEs
+		uses, with = appendLocked(tx, uses, c), c.CTEs
 	}
 	if written != nil {
-		uses = append(uses, mvcc.Use(written, lock.RowExclusive))
+		uses = append(uses, tx.Use(written, lock.RowExclusive))
 	}
 	for _, cte := range with {
-		uses = appendTargets(uses, cte.Command)
+		uses = appendTargets(tx, uses, cte.Command)
 	}
 	return uses
 }
 
-func appendLocked(uses []mvcc.TableUse, q *tree.Query) []mvcc.TableUse {
+func appendLocked(tx *mvcc.Txn, uses []mvcc.TableUse, q *tree.Query) []mvcc.TableUse {
 	for _, l := range q.Locks {
 		for _, rel := range l.Rels {
 			if t := q.Rels[rel].Table; t != nil {
-				uses = append(uses, mvcc.Use(t, lock.RowShare))
+				uses = append(uses, tx.Use(t, lock.RowShare))
 			}
 		}
 	}

@@ -22,15 +22,15 @@ func Describe(key message.Key, r catalog.Reader, loc *time.Location) string {
 	if tableOID == catalog.RelationsOID {
 		return describeRelation(indexOID, tuple, r, loc)
 	}
-	rel, ok := r.RelationByOID(tableOID)
-	if !ok || rel.Table == nil {
+	rel := tableOf(r, tableOID)
+	if rel == nil {
 		return fmt.Sprintf("table with OID %d, key %x", tableOID, tuple)
 	}
 	name := fullName(rel.Schema, rel.Name)
-	if key == TableKey(tableOID) {
+	if key == TableKey(rel.Database, tableOID) {
 		return fmt.Sprintf("the lock of table \"%s\"", name)
 	}
-	if indexOID == 0 { // a granule of SERIALIZABLE
+	if indexOID == rel.Database { // a granule of SERIALIZABLE
 		return fmt.Sprintf("a part of table \"%s\" that was read", name)
 	}
 	ix := rel.Table.Index(indexOID &^ referred)
@@ -42,6 +42,19 @@ func Describe(key message.Key, r catalog.Reader, loc *time.Location) string {
 		return fmt.Sprintf("table \"%s\", key %x", name, tuple)
 	}
 	return fmt.Sprintf("table \"%s\", key %s", name, FormatKey(rel.Table, ix, values, loc))
+}
+
+// tableOf finds a table by its OID or by its storage; nil if there is none.
+func tableOf(r catalog.Reader, oid uint32) *catalog.Relation {
+	if rel, ok := r.RelationByOID(oid); ok && rel.Table != nil {
+		return rel
+	}
+	for _, rel := range r.Relations() {
+		if rel.HasRows() && rel.Table.Place() == oid {
+			return rel
+		}
+	}
+	return nil
 }
 
 func fullName(schema, name string) string {
@@ -61,10 +74,11 @@ func describeRelation(indexOID uint32, tuple string, r catalog.Reader, loc *time
 	if err != nil {
 		return fmt.Sprintf("relation key %x", tuple)
 	}
+	database, values := values[0].(uint32), values[1:]
 	if ix.Primary {
 		rel, ok := r.RelationByOID(values[0].(uint32))
 		switch {
-		case !ok:
+		case !ok || rel.Database != database:
 			return fmt.Sprintf("relation with OID %d", values[0])
 		case rel.Kind == catalog.KindSchema:
 			return fmt.Sprintf("schema \"%s\"", rel.Name)

@@ -24,8 +24,9 @@ func Key(table, index uint32, tuple []byte) message.Key {
 	return message.Key(append(AppendHeader(buf, table, index), tuple...))
 }
 
-// TableKey stands for a whole table in its locks.
-func TableKey(table uint32) message.Key { return Key(table, 0, nil) }
+// TableKey stands for a whole table in its locks. The database stands in the place of an index:
+// no index has the OID of one.
+func TableKey(database, table uint32) message.Key { return Key(table, database, nil) }
 
 // Header gives the beginning that all keys of an index have in common.
 func Header(key message.Key) message.Key { return key[:min(len(key), headerSize)] }

@@ -11,6 +11,7 @@ type Claim struct {
 
 // Target is what a Claim is about: a table, an advisory lock, or with neither a row.
 type Target struct {
+	Database uint32
 	Table    uint32
 	Integers int16 // of which the key of an advisory lock is made, 1 or 2
 	Key      uint64
@@ -25,11 +26,11 @@ func (o *Owner) Show(key string) {
 	}
 }
 
-// Claims lists the locks of tables and all waits. table gives 0 for the key of a row.
-func (m *Manager) Claims(table func(key string) uint32) (out []Claim) {
+// Claims lists the locks of tables and all waits. target gives the zero value for the key of a row.
+func (m *Manager) Claims(target func(key string) Target) (out []Claim) {
 	keys, all := m.claims()
 	for i, c := range all {
-		if c.Table = table(keys[i]); c.PID != 0 && (c.Table != 0 || c.Waiting) {
+		if c.Target = target(keys[i]); c.PID != 0 && (c.Table != 0 || c.Waiting) {
 			out = append(out, c)
 		}
 	}

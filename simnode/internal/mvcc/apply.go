@@ -99,7 +99,7 @@ func (s *Store) applyRelation(td *tableData, key message.Key, v *version) error 
 	s.supersede(td, entry, v)
 	for _, at := range []*version{v, v.older.Load()} {
 		if at != nil && at.rel != nil && at.rel.Functions != nil {
-			s.renewed = append(s.renewed, at.rel.Name)
+			s.renewed = append(s.renewed, at.rel)
 		}
 	}
 	return s.follow(v, entry)
@@ -121,11 +121,11 @@ func (s *Store) follow(v *version, entry *rowEntry) error {
 	if now == 0 {
 		return nil
 	}
-	if s.descriptor(v.rel.OID) == nil {
-		s.setDescriptor(v.rel.OID, entry)
+	if s.descriptor(v.rel.Database, v.rel.OID) == nil {
+		s.setDescriptor(v.rel.Database, v.rel.OID, entry)
 	}
 	if td := s.table(now); td == nil {
-		td = newTableData(v.rel.Table, entry)
+		td = newTableData(v.rel.Database, v.rel.Table, entry)
 		s.setTable(now, td)
 		s.begun = append(s.begun, td)
 	} else if err := s.fits(v.rel); err != nil {

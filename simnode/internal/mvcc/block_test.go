@@ -18,7 +18,7 @@ import (
 func (f *fixture) unindexed() (*catalog.Table, *tableData) {
 	table := *f.table
 	table.Indexes = table.Indexes[:1]
-	td := newTableData(&table, nil)
+	td := newTableData(catalog.PostgresOID, &table, nil)
 	f.store.setTable(table.Place(), td)
 	return &table, td
 }

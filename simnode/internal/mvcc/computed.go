@@ -44,7 +44,7 @@ func (b broken) Keys(*catalog.Index, types.Row) ([]types.Datum, error) { return 
 func (b broken) Holds(*catalog.Index, types.Row) (bool, error) { return false, b.err }
 
 // compute makes a table ready for Tuple.
-func (s *Store) compute(t *catalog.Table, r catalog.Reader) error {
+func (s *Store) compute(t *catalog.Table, r *Txn) error {
 	return t.Compute(func(t *catalog.Table) (catalog.Computed, error) {
 		if td := s.table(t.Place()); td != nil && td.table != t {
 			if c := td.table.Computed(); c != nil {
@@ -61,11 +61,21 @@ func (s *Store) compute(t *catalog.Table, r catalog.Reader) error {
 	})
 }
 
-func (s *Store) compiled(t *catalog.Table, r catalog.Reader) (catalog.Computed, error) {
+func (s *Store) compiled(t *catalog.Table, r *Txn) (catalog.Computed, error) {
 	if s.compile == nil {
 		return nil, fmt.Errorf("mvcc: nothing computes the indexes of %q", t.Name)
 	}
+	// The parts of a copy come before its descriptors, without which an expression may mean
+	// something else.
+	if err := r.checkDatabase(); err != nil {
+		return nil, err
+	}
 	return s.compile(t, r)
+}
+
+// readerOf gives the descriptors that a storage's database has at lsn.
+func (s *Store) readerOf(td *tableData, lsn message.LSN) *Txn {
+	return &Txn{store: s, database: td.database, snapshot: lsn}
 }
 
 // ready is compute for a storage whose descriptor is in the log; it can't fail.
@@ -75,7 +85,7 @@ func (s *Store) ready(td *tableData, lsn message.LSN) {
 	}
 	td.ready = true
 	// The reader sees what the record has brought so far.
-	if err := s.compute(td.table, &Txn{store: s, snapshot: lsn}); err != nil {
+	if err := s.compute(td.table, s.readerOf(td, lsn)); err != nil {
 		_ = td.table.Compute(func(*catalog.Table) (catalog.Computed, error) {
 			c, made := &computed{}, catalog.Computed(broken{err})
 			c.now.Store(&made)
@@ -96,10 +106,10 @@ func (s *Store) renew(lsn message.LSN) {
 	}
 	for _, td := range *s.tables.Load() {
 		c, ok := td.table.Computed().(*computed)
-		if !ok || !slices.ContainsFunc(s.renewed, func(name string) bool { return calls(td.table, name) }) {
+		if !ok || !slices.ContainsFunc(s.renewed, func(f *catalog.Relation) bool { return f.Database == td.database && calls(td.table, f.Name) }) {
 			continue
 		}
-		if made, err := s.compiled(td.table, &Txn{store: s, snapshot: lsn}); err == nil {
+		if made, err := s.compiled(td.table, s.readerOf(td, lsn)); err == nil {
 			c.now.Store(&made)
 		}
 	}

@@ -4,106 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/index"
-	"github.com/anywriter/anywriter/simnode/internal/message"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
-	"github.com/anywriter/anywriter/simnode/internal/types"
 )
-
-var _ catalog.Reader = (*Txn)(nil)
-
-// CommittedRelation finds a descriptor in the snapshot, without the transaction's own DDL. It
-// returns nil if there is none.
-func (t *Txn) CommittedRelation(oid uint32) *catalog.Relation {
-	return t.committedByKey(relationKey(oid))
-}
-
-func (t *Txn) committedByKey(key message.Key) *catalog.Relation {
-	if entry := t.store.table(catalog.RelationsOID).find(key); entry != nil {
-		if v := entry.at(t.snapshot); v != nil {
-			return v.rel
-		}
-	}
-	return nil
-}
-
-// RelationByOID finds a descriptor as the transaction sees it: its own DDL, even of
-// the running command, else its snapshot.
-func (t *Txn) RelationByOID(oid uint32) (*catalog.Relation, bool) {
-	entry := t.store.descriptor(oid)
-	if entry == nil {
-		return t.relationByKey(relationKey(oid))
-	}
-	if own := t.writes[catalog.RelationsOID]; own != nil {
-		if r, ok := own.rows.Get(entry.key); ok {
-			return r.latest().rel, r.latest().rel != nil
-		}
-	}
-	if v := entry.at(t.snapshot); v != nil {
-		return v.rel, true
-	}
-	return nil, false
-}
-
-func relationKey(oid uint32) message.Key {
-	tuple := index.AppendDatum(nil, types.OidOID, oid)
-	return index.Key(catalog.RelationsOID, catalog.RelationsPKeyOID, tuple)
-}
-
-func (t *Txn) relationByKey(key message.Key) (*catalog.Relation, bool) {
-	if r := t.ownRowOf(catalog.RelationsOID, key); r != nil {
-		return r.latest().rel, r.latest().rel != nil
-	}
-	rel := t.committedByKey(key)
-	return rel, rel != nil
-}
-
-// RelationByName finds a descriptor by its name in a space (catalog.Space), as
-// RelationByOID does.
-func (t *Txn) RelationByName(schema, name string) (*catalog.Relation, bool) {
-	tuple := index.AppendDatum(make([]byte, 0, 64), types.Text, schema)
-	tuple = index.AppendDatum(tuple, types.Text, name)
-	prefix := index.Prefix(tuple)
-	bounds := span[string]{from: string(prefix.From), to: string(prefix.To)}
-	own := ownEntryCursor(t.own(catalog.RelationsOID), 0, bounds)
-	for o := own.next(); o != nil; o = own.next() {
-		if rel := o.value.row.latest().rel; rel.Is(schema, name) {
-			return rel, true
-		}
-	}
-	committed := entryCursor(t.store.table(catalog.RelationsOID), 0, bounds)
-	for c := committed.next(); c != nil; c = committed.next() {
-		entry := c.value.row
-		if t.ownRowOf(catalog.RelationsOID, entry.key) != nil {
-			continue
-		}
-		if v := entry.at(t.snapshot); v != nil && v.rel.Is(schema, name) {
-			return v.rel, true
-		}
-	}
-	return nil, false
-}
-
-// Relations gives every descriptor that the transaction sees, by OID.
-func (t *Txn) Relations() []*catalog.Relation {
-	// pg_dump asks once for each object.
-	own := t.ownDescriptors()
-	if t.listed != nil && t.listedAt == t.snapshot && slices.Equal(t.listedWith, own) {
-		return slices.Clone(t.listed)
-	}
-	var list []*catalog.Relation
-	system := catalog.Relations()
-	for key, row := range t.Scan(system, false) {
-		if rel, ok := t.relationByKey(key); ok && row != nil {
-			list = append(list, rel)
-		}
-	}
-	t.listed, t.listedAt, t.listedWith = slices.Clone(list), t.snapshot, own
-	return list
-}
 
 // createRelation stores a new descriptor; a taken name is duplicate, a schema that
 // is gone 3F000.
@@ -114,20 +18,17 @@ func (t *Txn) createRelation(ctx context.Context, rel *catalog.Relation, duplica
 	if _, taken := t.RelationByName(rel.Key()); taken {
 		return duplicate
 	}
-	row, err := catalog.EncodeRelation(rel)
-	if err != nil {
+	if err := t.checkDatabase(); err != nil {
 		return err
 	}
-	// The stored descriptor is decoded from the row, so that what this transaction
-	// sees is what every node will.
-	stored, err := catalog.DecodeRelation(row)
+	state, err := t.stateOf(rel)
 	if err != nil {
 		return err
 	}
 	mark := t.Savepoint()
-	err = t.holdUses(ctx, stored, nil)
+	err = t.holdUses(ctx, state.rel, nil)
 	if err == nil {
-		_, err = t.insert(ctx, catalog.Relations(), row, ownState{row: row, rel: stored}, nil)
+		_, err = t.insert(ctx, catalog.Relations(), state.row, state, nil)
 	}
 	if err == nil {
 		return nil
@@ -147,7 +48,7 @@ func (t *Txn) holdSchema(ctx context.Context, name string) error {
 	if !ok {
 		return catalog.UndefinedSchema(name)
 	}
-	got, err := t.LockRow(ctx, catalog.Relations(), relationKey(rel.OID), LockOptions{Mode: ForShare})
+	got, err := t.LockRow(ctx, catalog.Relations(), relationKey(t.database, rel.OID), LockOptions{Mode: ForShare})
 	if err != nil {
 		return err
 	}
@@ -180,7 +81,7 @@ func (t *Txn) LockSchema(ctx context.Context, s *catalog.Schema) error {
 	if err := t.writable(); err != nil {
 		return err
 	}
-	got, err := t.LockRow(ctx, catalog.Relations(), relationKey(s.OID), LockOptions{Mode: ForUpdate})
+	got, err := t.LockRow(ctx, catalog.Relations(), relationKey(t.database, s.OID), LockOptions{Mode: ForUpdate})
 	if err != nil {
 		return err
 	}
@@ -248,25 +149,22 @@ func duplicateOf(rel *catalog.Relation) error {
 
 // ReplaceRelation stores a changed descriptor, perhaps under another name.
 func (t *Txn) ReplaceRelation(ctx context.Context, rel *catalog.Relation) error {
-	row, err := catalog.EncodeRelation(rel)
+	state, err := t.stateOf(rel)
 	if err != nil {
 		return err
 	}
-	before, _ := t.RelationByOID(rel.OID)
+	key := t.keyOf(rel.OID)
+	before, _ := t.relationByKey(key)
 	if err := t.lockRelation(ctx, rel.OID); err != nil {
 		return err
 	}
-	stored, err := catalog.DecodeRelation(row)
-	if err == nil {
-		err = t.store.fits(stored)
-	}
-	if err == nil {
-		err = t.holdUses(ctx, stored, before)
+	if err = t.store.fits(state.rel); err == nil {
+		err = t.holdUses(ctx, state.rel, before)
 	}
 	if err != nil {
 		return err
 	}
-	_, err = t.update(ctx, catalog.Relations(), relationKey(rel.OID), ownState{row: row, rel: stored})
+	_, err = t.update(ctx, catalog.Relations(), key, state)
 	if taken := (*UniqueViolation)(nil); errors.As(err, &taken) {
 		return duplicateOf(rel)
 	}
@@ -334,7 +232,7 @@ func (t *Txn) CreateSequence(ctx context.Context, s *catalog.Sequence) error {
 // NewestSequence gives a sequence as it is now, whatever the snapshot shows: its values belong
 // to no transaction, and one that still drew by an old descriptor would repeat those of others.
 func (t *Txn) NewestSequence(s *catalog.Sequence) *catalog.Sequence {
-	key := relationKey(s.OID)
+	key := relationKey(t.database, s.OID)
 	if t.ownRowOf(catalog.RelationsOID, key) != nil {
 		return s
 	}
@@ -394,5 +292,5 @@ func (t *Txn) dropOne(ctx context.Context, oid uint32) error {
 	if err := t.lockRelation(ctx, oid); err != nil {
 		return err
 	}
-	return t.Delete(ctx, catalog.Relations(), relationKey(oid))
+	return t.Delete(ctx, catalog.Relations(), t.keyOf(oid))
 }

@@ -51,7 +51,7 @@ func TestDDLIsTransactional(t *testing.T) {
 		got = append(got, row[0])
 	}
 	require.Equal(t, []any{int64(0), int64(1), int64(2)}, got, "hidden ids keep the order of insertion")
-	require.Len(t, b.Relations(), len(catalog.Initial())+5)
+	require.Len(t, b.Relations(), 4+5, "three databases and the schema come first")
 	b.Finish()
 }
 
@@ -101,7 +101,7 @@ func TestDMLAndDropShareAKey(t *testing.T) {
 	require.NoError(t, ddl.DropRelation(t.Context(), f.table.OID))
 	dmlKeys, _ := dml.Proposal()
 	ddlKeys, _ := ddl.Proposal()
-	key := relationKey(f.table.OID)
+	key := relationKey(catalog.PostgresOID, f.table.OID)
 	require.Equal(t, message.ModeShared, modeOf(dmlKeys, key).Mode)
 	require.Equal(t, message.ModeWritten, modeOf(ddlKeys, key).Mode)
 	dml.Finish()
@@ -144,9 +144,9 @@ func TestDescribeKeys(t *testing.T) {
 	tx := f.begin(ReadCommitted)
 	defer tx.Finish()
 	require.Equal(t, `table "t", key (id)=(7)`, index.Describe(f.key(7), tx, nil))
-	require.Equal(t, `relation "t"`, index.Describe(relationKey(f.table.OID), tx, nil))
+	require.Equal(t, `relation "t"`, index.Describe(relationKey(catalog.PostgresOID, f.table.OID), tx, nil))
 	name := index.Key(catalog.RelationsOID, catalog.RelationsNameOID,
-		index.AppendTuple(nil, []types.OID{types.Text, types.Text}, []types.Datum{"public", "x"}))
+		index.AppendTuple(nil, []types.OID{types.OidOID, types.Text, types.Text}, []types.Datum{catalog.PostgresOID, "public", "x"}))
 	require.Equal(t, `relation name "x"`, index.Describe(name, tx, nil))
 	require.Equal(t, "table with OID 99, key 01", index.Describe(index.Key(99, 99, []byte{1}), tx, nil))
 	require.Equal(t, "key 6162", index.Describe("ab", tx, nil))

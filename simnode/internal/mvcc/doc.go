@@ -1,4 +1,4 @@
-// Package mvcc is one node's cache of the database and the transactions that run
+// Package mvcc is one node's cache of the databases and the transactions that run
 // on it.
 //
 // A Store keeps, per row, the versions that live snapshots can still see, in
@@ -8,5 +8,6 @@
 // and since when (Proposal), for certification to judge.
 //
 // It never talks to another node, never decides a commit and has no clock. Open
-// store.go and txn.go first; then apply.go, read.go, write.go and gc.go.
+// store.go and txn.go first; then apply.go, read.go, write.go and gc.go; database.go
+// for how descriptors are found.
 package mvcc

@@ -84,7 +84,7 @@ func (s *Store) tidy(g *garbage, limit int, horizon message.LSN) int {
 		return n
 	case g.dropped != 0:
 		if td := s.table(g.dropped); td != nil && td.descriptor.Load().newest.Load().deleted() {
-			s.setDescriptor(td.table.OID, nil)
+			s.setDescriptor(td.database, td.table.OID, nil)
 		}
 		s.setTable(g.dropped, nil)
 	default:

@@ -36,9 +36,9 @@ type TableUse struct {
 	key  message.Key // made when it is needed, if it is empty
 }
 
-// Use prepares the argument of UseTable.
-func Use(table *catalog.Table, mode lock.Mode) TableUse {
-	return TableUse{table.OID, mode, index.TableKey(table.OID)}
+// Use prepares the argument of UseTable, for all transactions of the same database.
+func (t *Txn) Use(table *catalog.Table, mode lock.Mode) TableUse {
+	return TableUse{table.OID, mode, index.TableKey(t.database, table.OID)}
 }
 
 // UseTable waits while a LOCK TABLE of any node excludes a use, and makes later ones of this node
@@ -49,7 +49,7 @@ func (t *Txn) UseTable(ctx context.Context, u TableUse) error {
 		return nil
 	}
 	if u.key == "" {
-		u.key = index.TableKey(u.oid)
+		u.key = index.TableKey(t.database, u.oid)
 	}
 	err := t.acquire(ctx, u.key, u.mode)
 	t.locks.Show(string(u.key))
@@ -85,7 +85,7 @@ func (t *Txn) useRows(ctx context.Context, table *catalog.Table) error {
 func (t *Txn) LockTable(ctx context.Context, table *catalog.Table, mode lock.Mode, wait LockWait) error {
 	ctx, cancel := t.patient(ctx)
 	defer cancel()
-	key := index.TableKey(table.OID)
+	key := index.TableKey(t.database, table.OID)
 	got, err := true, error(nil)
 	if wait == Block {
 		err = t.acquire(ctx, key, mode)
@@ -133,10 +133,10 @@ func (t *Txn) SetPID(pid uint32) { t.locks.PID = pid }
 
 // Claims lists the locks of tables and the waits of all transactions of the node.
 func (t *Txn) Claims() []lock.Claim {
-	return t.store.locks.Claims(func(key string) uint32 {
-		if table, _, _, _ := index.Split(message.Key(key)); message.Key(key) == index.TableKey(table) {
-			return table
+	return t.store.locks.Claims(func(key string) lock.Target {
+		if table, database, _, _ := index.Split(message.Key(key)); message.Key(key) == index.TableKey(database, table) {
+			return lock.Target{Database: database, Table: table}
 		}
-		return 0
+		return lock.Target{}
 	})
 }

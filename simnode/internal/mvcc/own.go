@@ -12,9 +12,10 @@ import (
 
 // ownTable is what a transaction wrote to one table.
 type ownTable struct {
-	table   *catalog.Table
-	rows    btree.Map[message.Key, *ownRow]
-	indexes []*btree.Map[string, ownIndexEntry] // as tableData.indexes
+	database uint32
+	table    *catalog.Table
+	rows     btree.Map[message.Key, *ownRow]
+	indexes  []*btree.Map[string, ownIndexEntry] // as tableData.indexes
 	// buffer has further rows, all written after some of those above; nil for most.
 	buffer *buffer
 	unread int // rows added since the last scan
@@ -117,7 +118,7 @@ func (t *Txn) put(table *catalog.Table, key message.Key, base message.LSN, state
 	}
 	own := t.writes[table.Place()]
 	if own == nil {
-		own = &ownTable{table: table}
+		own = &ownTable{database: t.database, table: table}
 		for range secondary(table) {
 			own.indexes = append(own.indexes, new(btree.Map[string, ownIndexEntry]))
 		}

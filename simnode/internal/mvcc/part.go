@@ -87,7 +87,7 @@ func (s *Store) announce(p *part, w *message.Write) {
 	if err != nil || !rel.HasRows() || s.table(rel.Table.Place()) != nil {
 		return
 	}
-	s.setTable(rel.Table.Place(), newTableData(rel.Table, nil))
+	s.setTable(rel.Table.Place(), newTableData(rel.Database, rel.Table, nil))
 	p.tables = append(p.tables, rel.Table.Place())
 }
 
@@ -101,7 +101,7 @@ func (s *Store) place(p *part, lsn message.LSN, writes []message.Write, packed m
 		return
 	}
 	td := s.table(writes[0].Table)
-	if td == nil || s.compute(td.table, &Txn{store: s, snapshot: lsn}) != nil {
+	if td == nil || s.compute(td.table, s.readerOf(td, lsn)) != nil {
 		p.later = append(p.later, writes...)
 		return
 	}

@@ -83,7 +83,7 @@ func (p *proposer) addWrite(w message.Write) {
 // addTable merges the rows of a table's tree and buffer.
 func (p *proposer) addTable(own *ownTable) {
 	table, b := own.table, own.buffer
-	survives, order, next := p.tableSurvives(table), b.order(&p.watch), 0
+	survives, order, next := p.tableSurvives(own.database, table), b.order(&p.watch), 0
 	add := func(w message.Write, base message.LSN) {
 		if base = p.addRowKey(table, w.Key, base); survives && (w.Row != nil || p.existed(table, w.Key, base)) {
 			p.addWrite(w)
@@ -163,18 +163,18 @@ func (a *rowArena) encode(table *catalog.Table, row types.Row) []byte {
 
 // tableSurvives is false for a table that this transaction drops: its rows go with
 // it, unwritten.
-func (t *Txn) tableSurvives(table *catalog.Table) bool {
+func (t *Txn) tableSurvives(database uint32, table *catalog.Table) bool {
 	if table.OID == catalog.RelationsOID {
 		return true
 	}
-	rel, ok := t.RelationByOID(table.OID)
+	rel, ok := t.relationIn(database, table.OID)
 	return ok && rel.Table.Place() == table.Place()
 }
 
-// Notify sends a notification when the transaction commits. One that equals an earlier one
-// is left out.
+// Notify sends a notification to the database when the transaction commits. One that equals an
+// earlier one is left out.
 func (t *Txn) Notify(n notify.Notification) {
-	if t.noticed[n] {
+	if n.Database = t.database; t.noticed[n] {
 		return
 	}
 	if t.noticed == nil {

@@ -27,15 +27,15 @@ func (t *Txn) serializable() bool { return t.granules != nil }
 const rowKeys = -1
 
 // granule gives the key of the tuples that begin with prefix. position is that of a secondary
-// index, or rowKeys. No index has the OID 0.
-func granule(table *catalog.Table, position int, prefix string) message.Key {
-	return index.Key(table.OID, 0, append(binary.AppendVarint(nil, int64(position)), prefix...))
+// index, or rowKeys. The header is that of index.TableKey.
+func (t *Txn) granule(table *catalog.Table, position int, prefix string) message.Key {
+	return index.Key(table.OID, t.database, append(binary.AppendVarint(nil, int64(position)), prefix...))
 }
 
 // readPrefix notes a read of tuples that begin with prefix. ROLLBACK TO doesn't undo that:
 // the client has seen them.
 func (t *Txn) readPrefix(table *catalog.Table, position int, prefix string) {
-	if !t.serializable() || table.OID == catalog.RelationsOID {
+	if !t.serializable() || t.visiting || table.OID == catalog.RelationsOID {
 		return
 	}
 	size := 0
@@ -44,7 +44,7 @@ func (t *Txn) readPrefix(table *catalog.Table, position int, prefix string) {
 			size = n
 		}
 	}
-	t.granules[granule(table, position, prefix[:size])] = message.ModePredicate
+	t.granules[t.granule(table, position, prefix[:size])] = message.ModePredicate
 }
 
 // readRow notes a read of a row's key, whether the row exists or not.
@@ -86,7 +86,7 @@ func (t *Txn) wroteTuple(table *catalog.Table, position int, tuple string) {
 		if n > len(tuple) {
 			return
 		}
-		key := granule(table, position, tuple[:n])
+		key := t.granule(table, position, tuple[:n])
 		switch t.granules[key] {
 		case message.ModeUnknown:
 			t.granules[key] = message.ModeShared
@@ -118,6 +118,9 @@ func (t *Txn) granuleKeys(w *watch) []message.KeyRef {
 		return nil
 	}
 	for _, own := range t.writes {
+		if own.database != t.database { // a new copy, or descriptors: neither has readers
+			continue
+		}
 		t.unbuffer(w, own)
 		own.rows.Scan(func(_ message.Key, r *ownRow) bool {
 			t.wroteRow(own.table, r)

@@ -28,9 +28,9 @@ type Store struct {
 	// tables maps OIDs to their data; the map is copied to change it (DDL is rare,
 	// lookups are not).
 	tables atomic.Pointer[map[uint32]*tableData]
-	// descriptors has the system table's rows of tables by their OIDs, copied to change it
+	// descriptors has the system table's rows of tables by tableID, copied to change it
 	// as well: a statement asks for them each time it runs.
-	descriptors atomic.Pointer[map[uint32]*rowEntry]
+	descriptors atomic.Pointer[map[uint64]*rowEntry]
 	identity    atomic.Pointer[identity]
 	compile     Compile
 	many        int // manyRows, but for tests
@@ -41,7 +41,7 @@ type Store struct {
 	garbage  []garbage              // guarded by applyMu
 	begun    []*tableData           // guarded by applyMu: storages of the record that is applied
 	unpacked []message.Write        // guarded by applyMu: room for the writes of a part
-	renewed  []string               // guarded by applyMu: names of the functions that it changes
+	renewed  []*catalog.Relation    // guarded by applyMu: the functions that it changes
 	parts    map[message.TxID]*part // guarded by applyMu: of undecided transactions
 
 	snapMu sync.Mutex
@@ -55,22 +55,22 @@ type identity struct {
 	inc  message.Incarnation
 }
 
-// NewStore makes the cache of an empty database: it holds the system table with the
-// descriptors that every database begins with.
+// NewStore makes the cache of an empty cluster: it holds the system table with the
+// descriptors that every cluster begins with.
 func NewStore() *Store {
 	s := &Store{many: manyRows, locks: lock.NewManager(), pins: make(map[*Txn]message.LSN), parts: make(map[message.TxID]*part)}
 	s.identity.Store(&identity{})
-	system := newTableData(catalog.Relations(), nil)
+	system := newTableData(catalog.Shared, catalog.Relations(), nil)
 	for _, rel := range catalog.Initial() {
 		row, err := catalog.EncodeRelation(rel)
 		if err != nil {
 			panic(err) // they are our own
 		}
 		tuples, _ := tuplesOf(system.table, row) // it has no indexes that could fail
-		system.push(relationKey(rel.OID), &version{encoded: types.EncodeRow(row, system.table.ColumnTypes()), rel: rel, tuples: tuples})
+		system.push(relationKey(rel.Database, rel.OID), &version{encoded: types.EncodeRow(row, system.table.ColumnTypes()), rel: rel, tuples: tuples})
 	}
 	s.tables.Store(&map[uint32]*tableData{catalog.RelationsOID: system})
-	s.descriptors.Store(&map[uint32]*rowEntry{})
+	s.descriptors.Store(&map[uint64]*rowEntry{})
 	return s
 }
 
@@ -133,16 +133,21 @@ func (s *Store) Transactions() int {
 // table gives the data of a storage.
 func (s *Store) table(place uint32) *tableData { return (*s.tables.Load())[place] }
 
+// tableID tells a table from its copies in other databases.
+func tableID(database, oid uint32) uint64 { return uint64(database)<<32 | uint64(oid) }
+
 // descriptor gives the entry of a table's descriptor, nil if there is none that has rows.
-func (s *Store) descriptor(oid uint32) *rowEntry { return (*s.descriptors.Load())[oid] }
+func (s *Store) descriptor(database, oid uint32) *rowEntry {
+	return (*s.descriptors.Load())[tableID(database, oid)]
+}
 
 // setDescriptor publishes a changed map; nil removes the entry. Only Apply calls it.
-func (s *Store) setDescriptor(oid uint32, entry *rowEntry) {
+func (s *Store) setDescriptor(database, oid uint32, entry *rowEntry) {
 	next := maps.Clone(*s.descriptors.Load())
 	if entry == nil {
-		delete(next, oid)
+		delete(next, tableID(database, oid))
 	} else {
-		next[oid] = entry
+		next[tableID(database, oid)] = entry
 	}
 	s.descriptors.Store(&next)
 }

@@ -22,7 +22,8 @@ import (
 // consistency: what a batch boundary lets in is newer than the snapshot, and what
 // garbage collection takes out is older than every snapshot.
 type tableData struct {
-	table *catalog.Table
+	database uint32
+	table    *catalog.Table
 	// descriptor is the table's row in the system table, nil for that table itself and while
 	// there is only a part of the transaction that makes it.
 	descriptor atomic.Pointer[rowEntry]
@@ -45,8 +46,8 @@ type indexEntry struct {
 	size int // length of the tuple within the key
 }
 
-func newTableData(table *catalog.Table, descriptor *rowEntry) *tableData {
-	td := &tableData{table: table}
+func newTableData(database uint32, table *catalog.Table, descriptor *rowEntry) *tableData {
+	td := &tableData{database: database, table: table}
 	td.descriptor.Store(descriptor)
 	for range secondary(table) {
 		td.indexes = append(td.indexes, new(btree.Map[string, indexEntry]))

@@ -42,6 +42,8 @@ type Txn struct {
 	store    *Store
 	locks    *lock.Owner
 	cluster  ClusterLocks // nil: there are no other nodes
+	database uint32
+	visiting bool // database isn't the session's own
 	iso      Isolation
 	readOnly bool
 	finished bool
@@ -82,10 +84,10 @@ type notes struct {
 // the next transaction more than new ones.
 const smallNotes = 16
 
-// Begin starts a transaction with the snapshot Applied. Take the LSN for SetSnapshot
-// after it: from here on no version that a later snapshot sees is collected.
+// Begin starts a transaction in the database postgres, with the snapshot Applied. Take the LSN for
+// SetSnapshot after it: from here on no version that a later snapshot sees is collected.
 func (s *Store) Begin(iso Isolation, readOnly bool) *Txn {
-	t := &Txn{store: s, locks: s.locks.NewOwner(), iso: iso, readOnly: readOnly}
+	t := &Txn{store: s, locks: s.locks.NewOwner(), database: catalog.PostgresOID, iso: iso, readOnly: readOnly}
 	if t.spare, _ = s.notes.Get().(*notes); t.spare == nil {
 		t.spare = new(notes)
 	}
@@ -176,6 +178,9 @@ func (t *Txn) Enter(fixed bool) View {
 	return v
 }
 
+// Nested reports whether the running statement is inside another one.
+func (t *Txn) Nested() bool { return t.inside > 0 }
+
 // Leave ends what Enter began.
 func (t *Txn) Leave(v View) {
 	t.inside--
@@ -188,11 +193,11 @@ func (t *Txn) TouchCatalog(table *catalog.Table) { t.TouchCatalogAt(table, t.sna
 
 // TouchCatalogAt is TouchCatalog for a table that was looked up at an older snapshot.
 func (t *Txn) TouchCatalogAt(table *catalog.Table, at message.LSN) {
-	if entry := t.store.descriptor(table.OID); entry != nil {
+	if entry := t.store.descriptor(t.database, table.OID); entry != nil {
 		t.touch(entry.key, message.ModeShared, at)
 		return
 	}
-	t.touch(relationKey(table.OID), message.ModeShared, at)
+	t.touch(relationKey(t.database, table.OID), message.ModeShared, at)
 }
 
 // touch records the use of a key. The base is that of the first use and never

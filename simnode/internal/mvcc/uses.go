@@ -42,7 +42,7 @@ func (t *Txn) holdUses(ctx context.Context, rel, before *catalog.Relation) error
 }
 
 func (t *Txn) holdUsed(ctx context.Context, oid uint32) error {
-	key := relationKey(oid)
+	key := t.keyOf(oid)
 	used, ok := t.RelationByOID(oid)
 	if !ok || t.ownRowOf(catalog.RelationsOID, key) != nil {
 		return nil
@@ -98,11 +98,11 @@ func (t *Txn) LockDescriptor(ctx context.Context, oid uint32) error {
 	if err := t.writable(); err != nil {
 		return err
 	}
-	key := relationKey(oid)
+	key := t.keyOf(oid)
 	if r := t.ownRowOf(catalog.RelationsOID, key); r != nil {
 		return nil
 	}
-	if err := t.UseTable(ctx, TableUse{oid: oid, mode: lock.RowExclusive}); err != nil {
+	if err := t.useDescriptor(ctx, oid); err != nil {
 		return err
 	}
 	got, err := t.LockRow(ctx, catalog.Relations(), key, LockOptions{Mode: ForUpdate})
@@ -118,17 +118,25 @@ func (t *Txn) LockDescriptor(ctx context.Context, oid uint32) error {
 	return nil
 }
 
+// useDescriptor waits for a LOCK TABLE before a change of a descriptor.
+func (t *Txn) useDescriptor(ctx context.Context, oid uint32) error {
+	if t.visiting {
+		return nil
+	}
+	return t.UseTable(ctx, TableUse{oid: oid, mode: lock.RowExclusive})
+}
+
 // lockRelation locks a descriptor for a change, which rests on what the snapshot shows: who
 // has used the relation since then conflicts.
 func (t *Txn) lockRelation(ctx context.Context, oid uint32) error {
 	if err := t.writable(); err != nil {
 		return err
 	}
-	key := relationKey(oid)
+	key := t.keyOf(oid)
 	if r := t.ownRowOf(catalog.RelationsOID, key); r != nil {
 		return nil
 	}
-	if err := t.UseTable(ctx, TableUse{oid: oid, mode: lock.RowExclusive}); err != nil {
+	if err := t.useDescriptor(ctx, oid); err != nil {
 		return err
 	}
 	t.touch(key, message.ModeLocked, t.snapshot)

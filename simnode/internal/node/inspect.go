@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/evlog"
@@ -14,6 +15,11 @@ func (n *Node) ID() message.NodeID { return n.cfg.ID }
 
 // Applied gives the last LSN in the cache.
 func (n *Node) Applied() message.LSN { return n.store.Applied() }
+
+// WaitApplied returns when Applied has reached lsn, or with context.Cause(ctx).
+func (n *Node) WaitApplied(ctx context.Context, lsn message.LSN) error {
+	return n.store.WaitApplied(ctx, lsn)
+}
 
 // Stable gives the LSN below which no node serves anything any more, as far as this
 // node knows. In eventual mode it is kept too, and nobody waits for it.

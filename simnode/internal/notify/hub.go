@@ -14,6 +14,7 @@ const Table = ^uint32(0)
 // Notification is what NOTIFY sends.
 type Notification struct {
 	Channel, Payload string
+	Database         uint32 // whose listeners hear it
 	PID              uint32 // of the session that sent it
 	LSN              message.LSN
 }
@@ -22,17 +23,18 @@ type Notification struct {
 func (n Notification) Write() message.Write {
 	return message.Write{
 		Table: Table, Key: message.Key(n.Channel),
-		Row: append(binary.BigEndian.AppendUint32(nil, n.PID), n.Payload...),
+		Row: append(binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(nil, n.PID), n.Database), n.Payload...),
 	}
 }
 
 // read is the inverse of Write.
 func read(lsn message.LSN, w *message.Write) (Notification, bool) {
-	if w.Table != Table || len(w.Row) < 4 {
+	if w.Table != Table || len(w.Row) < 8 {
 		return Notification{}, false
 	}
 	return Notification{
-		Channel: string(w.Key), Payload: string(w.Row[4:]), PID: binary.BigEndian.Uint32(w.Row), LSN: lsn,
+		Channel: string(w.Key), Payload: string(w.Row[8:]), LSN: lsn,
+		PID: binary.BigEndian.Uint32(w.Row), Database: binary.BigEndian.Uint32(w.Row[4:]),
 	}, true
 }
 
@@ -44,7 +46,8 @@ type Hub struct {
 
 // Listener is one session that listens. It is safe for concurrent use.
 type Listener struct {
-	hub *Hub
+	hub      *Hub
+	database uint32
 	// wake is called, under the hub's mutex, when something has come; it must not wait.
 	wake func()
 
@@ -53,9 +56,9 @@ type Listener struct {
 	queue    []Notification
 }
 
-// Join adds a listener without channels; Leave ends it.
-func (h *Hub) Join(wake func()) *Listener {
-	l := &Listener{hub: h, wake: wake}
+// Join adds a listener of a database, without channels; Leave ends it.
+func (h *Hub) Join(database uint32, wake func()) *Listener {
+	l := &Listener{hub: h, database: database, wake: wake}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.listeners == nil {
@@ -82,7 +85,7 @@ func (h *Hub) deliver(lsn message.LSN, writes []message.Write) {
 	for l := range h.listeners {
 		before := len(l.queue)
 		for i := range writes {
-			if n, ok := read(lsn, &writes[i]); ok && slices.Contains(l.channels, n.Channel) {
+			if n, ok := read(lsn, &writes[i]); ok && n.Database == l.database && slices.Contains(l.channels, n.Channel) {
 				l.queue = append(l.queue, n)
 			}
 		}

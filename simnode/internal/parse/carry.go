@@ -166,10 +166,6 @@ func commandFeature(node string) string {
 		return "CREATE SEQUENCE"
 	case "AlterSeqStmt":
 		return "ALTER SEQUENCE"
-	case "CreatedbStmt":
-		return "CREATE DATABASE"
-	case "DropdbStmt":
-		return "DROP DATABASE"
 	case "CreateEnumStmt", "CompositeTypeStmt", "DefineStmt", "CreateRangeStmt":
 		return "CREATE TYPE"
 	case "CreatePlangStmt":

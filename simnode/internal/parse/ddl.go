@@ -97,3 +97,16 @@ func (t *translator) published(ns []*pgquery.Node) []ast.TableName {
 	}
 	return out
 }
+
+// databaseCommand translates the commands that only databases have; nil for any other.
+func (t *translator) databaseCommand(n *pgquery.Node) ast.Node {
+	switch s := n.GetNode().(type) {
+	case *pgquery.Node_CreatedbStmt:
+		return &ast.CreateDatabase{Name: s.CreatedbStmt.Dbname, Options: t.options(s.CreatedbStmt.Options)}
+	case *pgquery.Node_AlterDatabaseStmt:
+		return &ast.AlterDatabase{Name: s.AlterDatabaseStmt.Dbname, Options: t.options(s.AlterDatabaseStmt.Options)}
+	case *pgquery.Node_DropdbStmt: // the grammar has no option but FORCE
+		return &ast.DropDatabase{Name: s.DropdbStmt.Dbname, IfExists: s.DropdbStmt.MissingOk, Force: len(s.DropdbStmt.Options) > 0}
+	}
+	return nil
+}

@@ -50,6 +50,9 @@ func (t *translator) objectCommand(n *pgquery.Node) ast.Node {
 	if d := t.entryCommand(n); d != nil {
 		return d
 	}
+	if d := t.databaseCommand(n); d != nil {
+		return d
+	}
 	if d := t.searchCommand(n); d != nil {
 		return d
 	}

@@ -10,16 +10,14 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/lock"
 	"github.com/anywriter/anywriter/simnode/internal/pgdata"
-	"github.com/anywriter/anywriter/simnode/internal/privilege"
 	"github.com/anywriter/anywriter/simnode/internal/sysid"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
 func (s *Source) namespaces(to *rows) error {
-	public := catalog.Initial()[0].OID
 	kept := to.all[:0:0]
 	for _, row := range to.all {
-		if row[to.at["oid"]] != public {
+		if row[to.at["oid"]] != catalog.SchemaPublicOID {
 			kept = append(kept, row)
 		}
 	}
@@ -60,8 +58,10 @@ func (s *Source) roles(to *rows) error {
 }
 
 func (s *Source) sharedComments(to *rows) error {
-	if comment := catalog.FindEntry(s.Reader, catalog.ClassDatabase, "").Comment; comment != "" {
-		to.add("objoid", catalog.DatabaseOID, "classoid", catalog.SystemTable("pg_database").OID, "description", comment)
+	for _, d := range s.entries(catalog.ClassDatabase) {
+		if d.Comment != "" {
+			to.add("objoid", d.OID, "classoid", catalog.SystemTable("pg_database").OID, "description", d.Comment)
+		}
 	}
 	for _, r := range s.relations(catalog.KindRole) {
 		if r.Role.Comment != "" {
@@ -75,10 +75,11 @@ func (s *Source) sharedComments(to *rows) error {
 const encodingUTF8 int32 = 6
 
 func (s *Source) databases(to *rows) error {
-	database := privilege.OnDatabase(s.Reader, s.Database)
-	to.add("oid", catalog.DatabaseOID, "datname", s.Database, "datdba", s.owner(database.Owner), "encoding", encodingUTF8, "datlocprovider", "c",
-		"datacl", s.acl(database.ACL, database.Owner),
-		"datallowconn", true, "datconnlimit", int32(-1), "dattablespace", uint32(1663), "datcollate", "en_US.UTF-8", "datctype", "en_US.UTF-8")
+	for _, d := range s.entries(catalog.ClassDatabase) {
+		to.add("oid", d.OID, "datname", d.Name, "datdba", s.owner(d.Owner), "encoding", encodingUTF8, "datlocprovider", "c",
+			"datacl", s.acl(d.ACL, d.Owner), "datistemplate", d.IsTemplate(), "datallowconn", d.AllowsConnections(),
+			"datconnlimit", int32(d.ConnectionLimit()), "dattablespace", uint32(1663), "datcollate", "en_US.UTF-8", "datctype", "en_US.UTF-8")
+	}
 	return nil
 }
 
@@ -95,7 +96,7 @@ func (s *Source) activities(to *rows) error {
 	claims := s.Session.Backend.Claims()
 	for _, a := range s.Session.Activities() {
 		cells := []any{
-			"datid", catalog.DatabaseOID, "datname", a.Database, "pid", int32(a.PID), "usesysid", s.owner(a.User), "usename", a.User,
+			"datid", a.DatabaseOID, "datname", a.Database, "pid", int32(a.PID), "usesysid", s.owner(a.User), "usename", a.User,
 			"application_name", a.Application, "client_port", int32(-1), "backend_start", at(a.Began), "xact_start", at(a.TxBegan),
 			"query_start", at(a.QueryBegan), "state_change", at(a.Changed), "state", a.State, "query", a.Query, "backend_type", "client backend",
 		}

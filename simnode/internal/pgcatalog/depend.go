@@ -229,7 +229,9 @@ func (s *Source) comments(to *rows) error {
 		catalog.KindSequence, catalog.KindType, catalog.KindFunctions, catalog.KindSchema, catalog.KindExtension, catalog.KindEntry) {
 		switch r.Kind {
 		case catalog.KindEntry:
-			tell(object{class: entryClasses[r.Entry.Class], oid: r.OID}, r.Entry.Comment)
+			if r.Database != catalog.Shared { // those are in pg_shdescription
+				tell(object{class: entryClasses[r.Entry.Class], oid: r.OID}, r.Entry.Comment)
+			}
 		case catalog.KindExtension:
 			tell(object{class: extensionClass, oid: r.OID}, r.Extension.Comment)
 		case catalog.KindSchema:

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/lock"
 	"github.com/anywriter/anywriter/simnode/internal/sysid"
 	"github.com/anywriter/anywriter/simnode/internal/types"
@@ -49,9 +48,9 @@ func (s *Source) locks(to *rows) error {
 	for _, c := range s.Session.Backend.Claims() {
 		switch kind := lockType(c); {
 		case c.Table != 0:
-			add(c, "locktype", kind, "database", catalog.DatabaseOID, "relation", c.Table)
+			add(c, "locktype", kind, "database", c.Database, "relation", c.Table)
 		case c.Integers != 0:
-			add(c, "locktype", kind, "database", catalog.DatabaseOID, "classid", uint32(c.Key>>32), "objid", uint32(c.Key), "objsubid", c.Integers)
+			add(c, "locktype", kind, "database", c.Database, "classid", uint32(c.Key>>32), "objid", uint32(c.Key), "objsubid", c.Integers)
 		default:
 			c.Mode = lock.TableShare
 			add(c, "locktype", kind, "transactionid", numbers[cmp.Or(c.Blockers...)])

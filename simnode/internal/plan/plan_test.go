@@ -30,6 +30,8 @@ func (r reader) RelationByOID(uint32) (*catalog.Relation, bool) {
 	return r.RelationByName("", r.table.Name)
 }
 
+func (reader) Database() *catalog.Entry { return nil }
+
 func (r reader) Relations() []*catalog.Relation {
 	rel, _ := r.RelationByOID(r.table.OID)
 	return []*catalog.Relation{rel}

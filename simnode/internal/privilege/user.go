@@ -11,6 +11,7 @@ import (
 
 // The predefined roles that have rights without a GRANT.
 const (
+	signal     uint32 = 4200
 	checkpoint uint32 = 4544
 	readAll    uint32 = 6181
 	writeAll   uint32 = 6182
@@ -61,10 +62,12 @@ func OnFunction(f *catalog.Function) Object {
 	return Object{Kind: 'f', What: word + " " + f.Name, Owner: f.Owner, ACL: f.ACL}
 }
 
-// OnDatabase describes the only database.
-func OnDatabase(r catalog.Reader, name string) Object {
-	e := catalog.FindEntry(r, catalog.ClassDatabase, "")
-	return Object{Kind: 'd', What: "database " + name, Owner: e.Owner, ACL: e.ACL}
+// OnDatabase describes a database. Nil is one that was dropped, in which only superusers have rights.
+func OnDatabase(e *catalog.Entry) Object {
+	if e == nil {
+		return Object{Kind: 'd', What: "a dropped database", ACL: catalog.ACL{}}
+	}
+	return Object{Kind: 'd', What: "database " + e.Name, Owner: e.Owner, ACL: e.ACL}
 }
 
 // Denied is the error for a missing privilege on the object.
@@ -127,6 +130,9 @@ func (u *User) Has(o Object, rights string) bool {
 
 // MayCheckpoint reports whether the user has the privileges of pg_checkpoint.
 func (u *User) MayCheckpoint() bool { return u == nil || slices.Contains(u.roles, checkpoint) }
+
+// MaySignal reports whether the user has the privileges of pg_signal_backend.
+func (u *User) MaySignal() bool { return u == nil || slices.Contains(u.roles, signal) }
 
 // MayGrant reports whether the user has the grant option for any of the rights.
 func (u *User) MayGrant(o Object, rights string) bool {

@@ -11,7 +11,8 @@ import (
 )
 
 // Fetch reserves count units of a sequence in the log and gives the first of them.
-// Units are counted from 1 in each sequence. It must be safe for concurrent use.
+// Units are counted from 1 in each sequence, and a count of 0 only tells the next one. It
+// must be safe for concurrent use.
 type Fetch func(ctx context.Context, sequenceOID uint32, count int64) (first int64, err error)
 
 // oidSequence is the sequence that numbers relations.
@@ -64,7 +65,7 @@ func (a *Allocator) NextOID(ctx context.Context) (uint32, error) {
 // Next gives the next value of a sequence. At its end it fails with 2200H, unless
 // the sequence cycles. Other errors are those of Fetch, and context.Cause(ctx).
 func (a *Allocator) Next(ctx context.Context, s *catalog.Sequence) (int64, error) {
-	u, err := a.unit(ctx, s.OID, s.BaseUnit)
+	u, err := a.unit(ctx, s.Units(), s.BaseUnit)
 	if err != nil {
 		return 0, err
 	}
@@ -80,7 +81,7 @@ func (a *Allocator) Restart(ctx context.Context, s *catalog.Sequence, v int64, c
 		return nil, sqlerr.New("22003", "setval: value %d is out of bounds for sequence \"%s\" (%d..%d)", v, s.Name, s.Min, s.Max)
 	}
 	// Units already in some node's stock are below u and so void from now on.
-	u, err := a.fetch(ctx, s.OID, 1)
+	u, err := a.fetch(ctx, s.Units(), 1)
 	if err != nil {
 		return nil, err
 	}
@@ -96,12 +97,12 @@ func (a *Allocator) Restart(ctx context.Context, s *catalog.Sequence, v int64, c
 // behind all that the nodes have in stock. With restart the sequence is to go on behind that
 // unit, and what is in stock becomes void. What other nodes have in stock counts as taken.
 func (a *Allocator) Position(ctx context.Context, s *catalog.Sequence, restart bool) (last int64, called bool, unit int64, err error) {
-	if unit, err = a.fetch(ctx, s.OID, 1); err != nil {
+	if unit, err = a.fetch(ctx, s.Units(), 1); err != nil {
 		return 0, false, 0, err
 	}
 	used := unit - 1
 	a.mu.Lock()
-	b := a.blocks[s.OID]
+	b := a.blocks[s.Units()]
 	switch {
 	case b != nil && b.end == unit:
 		used = b.next - 1 // the last block is this node's
@@ -110,20 +111,46 @@ func (a *Allocator) Position(ctx context.Context, s *catalog.Sequence, restart b
 		}
 	case restart || b != nil && (b.fetching != nil || b.next < b.end && b.end > s.BaseUnit):
 	default:
-		a.blocks[s.OID] = &block{next: unit, end: unit + 1, size: firstBlock / 2}
+		a.blocks[s.Units()] = &block{next: unit, end: unit + 1, size: firstBlock / 2}
 	}
 	a.mu.Unlock()
+	last, called = lastValue(s, used)
+	return last, called, unit, nil
+}
+
+// lastValue gives last_value and is_called when the units up to used are taken.
+func lastValue(s *catalog.Sequence, used int64) (last int64, called bool) {
 	if used < s.BaseUnit {
-		return s.Base, false, unit, nil
+		return s.Base, false
 	}
-	last, err = value(s, used)
-	if err != nil { // it has come to its end
-		last, err = s.Max, nil
-		if s.Increment < 0 {
-			last = s.Min
-		}
+	last, err := value(s, used)
+	switch {
+	case err == nil:
+		return last, true
+	case s.Increment < 0: // it has come to its end
+		return s.Min, true
 	}
-	return last, true, unit, err
+	return s.Max, true
+}
+
+// Fork changes a copy of a descriptor so that it goes on from the sequence's position with a counter
+// of its own. The sequence doesn't move. What other nodes have in stock counts as taken.
+func (a *Allocator) Fork(ctx context.Context, s *catalog.Sequence) error {
+	next, err := a.fetch(ctx, s.Units(), 0)
+	if err != nil {
+		return err
+	}
+	a.mu.Lock()
+	if b := a.blocks[s.Units()]; b != nil && b.end == next {
+		next = b.next // the last block is this node's
+	}
+	a.mu.Unlock()
+	last, called := lastValue(s, next-1)
+	if s.Base, s.BaseUnit = last, 1; called {
+		s.BaseUnit = 0 // the first unit is the value behind last
+	}
+	s.Counter, err = a.NextOID(ctx)
+	return err
 }
 
 // unit takes a unit at or above minimum out of the stock.

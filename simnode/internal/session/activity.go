@@ -34,7 +34,8 @@ func (b *board) enter(s *Session) {
 	}
 	b.sessions[s] = struct{}{}
 	s.activity.Activity = builtin.Activity{
-		PID: s.start.PID, User: s.start.User, Database: s.start.Database, Began: at, Changed: at, State: "idle",
+		PID: s.start.PID, User: s.start.User, Database: s.start.Database, DatabaseOID: s.database,
+		Began: at, Changed: at, State: "idle",
 	}
 }
 

@@ -79,7 +79,8 @@ func (s backend) Claims() []lock.Claim {
 		return slices.ContainsFunc(cluster, func(w lock.Claim) bool { return w.PID == c.PID && w.Target == c.Target })
 	}), cluster...)
 	slices.SortFunc(all, func(a, b lock.Claim) int {
-		return cmp.Or(cmp.Compare(a.PID, b.PID), cmp.Compare(a.Table, b.Table), cmp.Compare(a.Key, b.Key), cmp.Compare(a.Integers, b.Integers))
+		return cmp.Or(cmp.Compare(a.PID, b.PID), cmp.Compare(a.Database, b.Database),
+			cmp.Compare(a.Table, b.Table), cmp.Compare(a.Key, b.Key), cmp.Compare(a.Integers, b.Integers))
 	})
 	return all
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/message"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/notify"
+	"github.com/anywriter/anywriter/simnode/internal/occupancy"
 	"github.com/anywriter/anywriter/simnode/internal/parse"
 	"github.com/anywriter/anywriter/simnode/internal/sequence"
 	"github.com/anywriter/anywriter/simnode/internal/setting"
@@ -31,6 +32,8 @@ type Node interface {
 	Snapshot(ctx context.Context) (message.LSN, error)
 	// Applied is the newest LSN in the node's cache.
 	Applied() message.LSN
+	// WaitApplied returns when Applied has reached lsn, or with context.Cause(ctx).
+	WaitApplied(ctx context.Context, lsn message.LSN) error
 	// WaitStable returns once no node can serve anything older than lsn.
 	WaitStable(ctx context.Context, lsn message.LSN) error
 	// Commit carries a transaction through the quorum and takes it over: whatever
@@ -116,9 +119,11 @@ type Config struct {
 	Locks *advisory.Table
 	// Ledger numbers transactions; it is the one that Node has. Nil means one of its own.
 	Ledger *xact.Ledger
+	// Occupancy is shared by all nodes of the cluster. Nil means one of its own.
+	Occupancy *occupancy.Register
 	// LogEnd returns the last durable LSN. Nil means the last one that Node has applied.
 	LogEnd func() uint64
-	// Roles are those of the database. Nil means catalog.Roles of nobody else.
+	// Roles are those of the cluster. Nil means catalog.Roles of nobody else.
 	Roles []catalog.Role
 	// Version is reported as simnode.version; "" means "dev".
 	Version string
@@ -151,6 +156,8 @@ type Startup struct {
 	Wake func()
 	// Signal, if not nil, is builtin.Backend's.
 	Signal func(pid uint32, terminate bool) bool
+	// Terminate is called from any goroutine to end the session; it must be set, and must not wait.
+	Terminate func()
 }
 
 // Factory opens the sessions of one node. It is safe for concurrent use.
@@ -181,6 +188,7 @@ func NewFactory(cfg Config) (*Factory, error) {
 		cfg.MaxBufferedBytes = defaultMaxBufferedBytes
 	}
 	cfg.Ledger = cmp.Or(cfg.Ledger, new(xact.Ledger))
+	cfg.Occupancy = cmp.Or(cfg.Occupancy, new(occupancy.Register))
 	clusterID, node := cfg.Node.Identity()
 	return &Factory{cfg: cfg, defs: setting.NewCatalogue(clusterID, nodeName(node), cfg.Version).WithNodes(cfg.Nodes)}, nil
 }

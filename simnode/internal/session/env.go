@@ -21,7 +21,7 @@ func (s *Session) initEnv() {
 	s.env.Notice = s.notice
 	s.env.Host = host{s}
 	if s.cfg.Locks != nil {
-		s.locks = s.cfg.Locks.Session(s.start.Database)
+		s.locks = s.cfg.Locks.Session(s.database)
 		s.locks.PID = s.start.PID
 	}
 	s.env.Advisory = s.locks
@@ -152,7 +152,7 @@ const (
 // session of the node has come first.
 func (s *Session) aside(ctx context.Context, write func(*mvcc.Txn) error) error {
 	for attempt := 1; ; attempt++ {
-		side := s.cfg.Node.Begin(mvcc.ReadCommitted, false)
+		side := s.newTxn(mvcc.ReadCommitted, false)
 		side.SetLockTimeout(asideWait)
 		lsn, err := s.cfg.Node.Snapshot(ctx)
 		if err == nil {

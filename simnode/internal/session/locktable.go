@@ -29,7 +29,7 @@ func (s *Session) awaitCopy(ctx context.Context, node *ast.Copy) error {
 		mode = lock.RowExclusive
 	}
 	txn.SetLockTimeout(s.settings.Cached.LockTimeout)
-	return txn.UseTable(ctx, mvcc.Use(rel.Table, mode))
+	return txn.UseTable(ctx, txn.Use(rel.Table, mode))
 }
 
 // lockTable is LOCK TABLE.

@@ -67,7 +67,7 @@ func (s *Session) tune() func(committed bool) {
 		return func(bool) {}
 	}
 	if s.listener == nil {
-		s.listener = s.cfg.Node.Notices().Join(s.wake)
+		s.listener = s.cfg.Node.Notices().Join(s.database, s.wake)
 	}
 	before := s.listener.Channels()
 	after := s.channelsAfter(before)

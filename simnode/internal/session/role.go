@@ -23,7 +23,7 @@ func (s *Session) withCatalog(f func(catalog.Reader) error) error {
 	if s.tx.txn != nil && s.tx.queried {
 		return f(s.tx.txn)
 	}
-	txn := s.cfg.Node.Begin(mvcc.ReadCommitted, true)
+	txn := s.newTxn(mvcc.ReadCommitted, true)
 	defer txn.Finish()
 	txn.SetSnapshot(s.cfg.Node.Applied())
 	return f(txn)
@@ -46,7 +46,7 @@ func (s *Session) logIn(r catalog.Reader) error {
 	if privilege.Limited(r, s.start.User) {
 		s.noteSuperuser(r, s.start.User, false)
 	}
-	for _, option := range catalog.SessionDefaults(r, catalog.RoleOID(s.cfg.Roles, r, s.start.User)) {
+	for _, option := range catalog.SessionDefaults(r, s.database, catalog.RoleOID(s.cfg.Roles, r, s.start.User)) {
 		name, value, _ := strings.Cut(option, "=")
 		_ = begin(name, value) // a default that no longer holds keeps no client out
 	}

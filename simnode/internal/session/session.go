@@ -8,6 +8,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/advisory"
 	"github.com/anywriter/anywriter/simnode/internal/message"
 	"github.com/anywriter/anywriter/simnode/internal/notify"
+	"github.com/anywriter/anywriter/simnode/internal/occupancy"
 	"github.com/anywriter/anywriter/simnode/internal/sequence"
 	"github.com/anywriter/anywriter/simnode/internal/setting"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
@@ -18,6 +19,8 @@ import (
 type Session struct {
 	cfg      *Config
 	start    Startup
+	database uint32 // the OID of start.Database
+	occupant occupancy.Occupant
 	base     context.Context // lives as long as the connection; commits run under it
 	settings *setting.Values
 	block    txblock.State
@@ -43,8 +46,8 @@ type Session struct {
 }
 
 // Open builds the session of an authenticated client. ctx lives as long as the
-// client's connection. The error is a *sqlerr.Error for settings of the startup
-// message that cannot be had.
+// client's connection. The error is a *sqlerr.Error for a database or settings of
+// the startup message that cannot be had.
 func (f *Factory) Open(ctx context.Context, start Startup) (*Session, error) {
 	s := &Session{
 		cfg:      &f.cfg,
@@ -57,7 +60,7 @@ func (f *Factory) Open(ctx context.Context, start Startup) (*Session, error) {
 		roles:    map[string]uint32{},
 		portals:  map[string]*portal{},
 	}
-	if err := s.withCatalog(s.logIn); err != nil {
+	if err := s.enterDatabase(ctx); err != nil {
 		return nil, err
 	}
 	s.initEnv()
@@ -76,6 +79,7 @@ func (s *Session) Close() {
 	s.endTemporary()
 	s.locks.Close()
 	s.board.leave(s)
+	s.occupant.Leave(s.cfg.Node.Applied())
 	clear(s.prepared)
 	_ = s.env.Background.Wait(context.Background())
 }

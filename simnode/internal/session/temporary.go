@@ -47,7 +47,7 @@ func (s *Session) endTemporary() {
 	if err != nil {
 		return
 	}
-	txn := s.cfg.Node.Begin(mvcc.ReadCommitted, false)
+	txn := s.newTxn(mvcc.ReadCommitted, false)
 	txn.SetSnapshot(lsn)
 	s.refreshEnv(ctx)
 	if err := define.DropTemporary(ctx, &s.env, txn); err != nil || !txn.HasWrites() {

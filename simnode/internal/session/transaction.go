@@ -79,7 +79,7 @@ func (s *Session) newTransaction() transaction {
 // data makes sure that there is a transaction on the node.
 func (s *Session) data() *mvcc.Txn {
 	if s.tx.txn == nil {
-		s.tx.txn = s.cfg.Node.Begin(s.tx.level(), s.tx.readOnly)
+		s.tx.txn = s.newTxn(s.tx.level(), s.tx.readOnly)
 		s.tx.txn.SetPID(s.start.PID)
 		if s.locks != nil {
 			s.tx.txn.SetClusterLocks(s.locks)
@@ -236,6 +236,7 @@ func (s *Session) rollback() {
 // over forgets the transaction and what lives only as long as it.
 func (s *Session) over(committed bool) {
 	s.endNumber(committed)
+	s.releaseDatabases(committed)
 	s.locks.ReleaseTo(s.base, 0)
 	s.tx = transaction{}
 	s.owed = 0
@@ -279,6 +280,7 @@ func (s *Session) failed(ctx context.Context, err error) error {
 	default:
 		// Nothing can be saved: others need not wait for our locks.
 		s.endNumber(false)
+		s.releaseDatabases(false)
 		s.tx.txn.Finish()
 		s.locks.ReleaseTo(s.base, 0)
 		s.tx.txn = nil

@@ -140,7 +140,8 @@ SELECT 0 AS checkpoints_timed, 0 AS checkpoints_req, 0 AS checkpoint_write_time,
        NULL::timestamptz AS stats_reset
 
 -- view pg_stat_database
-SELECT oid AS datid, datname, 1 AS numbackends, 0 AS xact_commit, 0 AS xact_rollback, 0 AS blks_read, 0 AS blks_hit, 0 AS tup_returned,
+SELECT oid AS datid, datname, (SELECT count(*)::integer FROM pg_stat_activity a WHERE a.datid = pg_database.oid) AS numbackends,
+       0 AS xact_commit, 0 AS xact_rollback, 0 AS blks_read, 0 AS blks_hit, 0 AS tup_returned,
        0 AS tup_fetched, 0 AS tup_inserted, 0 AS tup_updated, 0 AS tup_deleted, 0 AS conflicts, 0 AS temp_files, 0 AS temp_bytes,
        0 AS deadlocks, NULL::bigint AS checksum_failures, NULL::timestamptz AS checksum_last_failure, 0 AS blk_read_time, 0 AS blk_write_time,
        0 AS session_time, 0 AS active_time, 0 AS idle_in_transaction_time, 0 AS sessions, 0 AS sessions_abandoned, 0 AS sessions_fatal,

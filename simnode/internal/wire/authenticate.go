@@ -7,9 +7,8 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
 
-// authenticate makes sure that the client is who it says, and that the role and
-// the database exist.
-func (c *conn) authenticate(user, database string) error {
+// authenticate makes sure that the client is who it says, and that the role exists.
+func (c *conn) authenticate(user string) error {
 	if c.cfg.Auth.Method() == auth.MethodSCRAM {
 		if err := c.scram(user); err != nil {
 			return err
@@ -19,9 +18,6 @@ func (c *conn) authenticate(user, database string) error {
 		return e
 	}
 	c.out.send(&pgproto3.AuthenticationOk{})
-	if e := c.cfg.Auth.CheckDatabase(database); e != nil {
-		return e
-	}
 	return nil
 }
 

@@ -102,18 +102,19 @@ func (c *conn) handshake() error {
 		return c.relay(start)
 	}
 	c.negotiate(start)
-	if err := c.authenticate(start.user, start.database); err != nil {
+	if err := c.authenticate(start.user); err != nil {
 		return err
 	}
 	pid, secret := c.cfg.Cancel.register(c.cancelStatement)
 	sess, err := c.cfg.Open(c.intr.base, session.Startup{
-		User:     start.user,
-		Database: start.database,
-		PID:      pid,
-		Settings: start.params,
-		Client:   c.out,
-		Wake:     c.intr.wake,
-		Signal:   c.server.signal,
+		User:      start.user,
+		Database:  start.database,
+		PID:       pid,
+		Settings:  start.params,
+		Client:    c.out,
+		Wake:      c.intr.wake,
+		Signal:    c.server.signal,
+		Terminate: func() { c.intr.terminate(shutdownError()) },
 	})
 	if err != nil {
 		c.cfg.Cancel.unregister(pid)

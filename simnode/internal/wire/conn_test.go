@@ -135,7 +135,6 @@ func TestStartup(t *testing.T) {
 		{"protocol 4.0", string(packet(4<<16, startBody)), "ErrorResponse FATAL 0A000 unsupported frontend protocol 4.0: server supports 3.0 to 3.0"},
 		{"no user", string(packet(version30, "database\x00x\x00\x00")), "ErrorResponse FATAL 28000 no PostgreSQL user name specified in startup packet"},
 		{"unknown role", string(packet(version30, "user\x00eve\x00\x00")), `ErrorResponse FATAL 28000 role "eve" does not exist`},
-		{"unknown database", string(packet(version30, "user\x00postgres\x00database\x00prod\x00\x00")), "AuthenticationOk\n" + `ErrorResponse FATAL 3D000 database "prod" does not exist`},
 		{"replication", string(packet(version30, "user\x00postgres\x00replication\x00true\x00\x00")), "ErrorResponse FATAL 0A000 replication connections are not supported by the simulated cluster"},
 		{"no terminator", string(packet(version30, "user\x00postgres\x00")), "ErrorResponse FATAL 08P01 invalid startup packet layout: expected terminator as last byte | detail: parameter name is not terminated."},
 		{"name without value", string(packet(version30, "user\x00postgres")), "ErrorResponse FATAL 08P01 invalid startup packet layout: expected terminator as last byte | detail: value of parameter user is not terminated."},

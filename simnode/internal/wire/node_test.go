@@ -179,3 +179,7 @@ func newServer(t testing.TB, o options) *server {
 }
 
 func (n *soloNode) Applied() message.LSN { return n.store.Applied() }
+
+func (n *soloNode) WaitApplied(ctx context.Context, lsn message.LSN) error {
+	return n.store.WaitApplied(ctx, lsn)
+}

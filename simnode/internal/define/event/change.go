@@ -55,6 +55,8 @@ func (s *state) RelationByOID(oid uint32) (*catalog.Relation, bool) {
 	return rel, ok
 }
 
+func (*state) Database() *catalog.Entry { return nil }
+
 func (s *state) Relations() []*catalog.Relation { return slices.Collect(maps.Values(s.byOID)) }
 
 func (s *state) addresses(oid uint32) []pgcatalog.Address {

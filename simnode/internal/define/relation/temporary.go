@@ -19,7 +19,7 @@ import (
 // temporarySchema gives the schema of the session's temporary relations, which the first of
 // them makes.
 func (c *Command) temporarySchema() (string, error) {
-	if !c.User().Has(privilege.OnDatabase(c.Tx, c.Env.Database), "T") {
+	if !c.User().Has(privilege.OnDatabase(c.Tx.Database()), "T") {
 		return "", sqlerr.New("42501", "permission denied to create temporary tables in database \"%s\"", c.Env.Database)
 	}
 	own := &c.Env.Temporary

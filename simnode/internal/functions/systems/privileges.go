@@ -82,10 +82,11 @@ func objectsAsked(s *pgcatalog.Source, of string, args []types.Datum) (_ []privi
 	case "table", "sequence", "column", "any_column":
 		return relationAsked(s, of, args)
 	case "database":
-		if byName && name != s.Database {
-			return nil, sqlerr.New("3D000", "database \"%s\" does not exist", name)
+		d, err := databaseAsked(s, args[0])
+		if d == nil {
+			return nil, err
 		}
-		return []privilege.Object{privilege.OnDatabase(s.Reader, s.Database)}, nil
+		return []privilege.Object{privilege.OnDatabase(d)}, nil
 	case "schema":
 		name = catalog.QuoteIdentifier(name)
 	}
@@ -104,6 +105,14 @@ func objectsAsked(s *pgcatalog.Source, of string, args []types.Datum) (_ []privi
 		return []privilege.Object{privilege.OnFunction(f)}, nil
 	}
 	return nil, nil
+}
+
+// databaseAsked finds a database by its name or OID; nil for an unknown OID.
+func databaseAsked(s *pgcatalog.Source, arg types.Datum) (*catalog.Entry, error) {
+	if name, byName := arg.(string); byName {
+		return catalog.FindDatabase(s.Reader, name)
+	}
+	return catalog.DatabaseByOID(s.Reader, arg.(uint32)), nil
 }
 
 func relationAsked(s *pgcatalog.Source, of string, args []types.Datum) ([]privilege.Object, error) {

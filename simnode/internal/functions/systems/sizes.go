@@ -21,7 +21,7 @@ func sizes() map[string]builtin.Code {
 		"pg_table_size":    over(relationSize(func(r room) int64 { return r.rows + r.toast })),
 		"pg_indexes_size":  over(relationSize(func(r room) int64 { return r.indexes })), "pg_total_relation_size": over(relationSize(room.total)),
 		"pg_database_size_name": over(databaseSize), "pg_database_size_oid": over(databaseSize),
-		"pg_tablespace_size_name": over(databaseSize), "pg_tablespace_size_oid": over(databaseSize),
+		"pg_tablespace_size_name": over(tablespaceSize), "pg_tablespace_size_oid": over(tablespaceSize),
 		"pg_size_pretty": {Fn: sizePretty}, "pg_size_pretty_numeric": {Fn: sizePretty}, "pg_size_bytes": {Fn: sizeBytes},
 	}
 }
@@ -111,12 +111,39 @@ func relationSize(part func(room) int64) function {
 // emptyDatabase is about what a new database takes.
 const emptyDatabase = 7 << 20
 
-func databaseSize(s *pgcatalog.Source, _ []types.Datum) (types.Datum, error) {
-	out := int64(emptyDatabase)
-	for _, r := range s.Reader.Relations() {
-		if r.Table != nil {
-			out += roomOf(s, r).total()
-		}
+// visitor is a catalog.Reader that can look into other databases.
+type visitor interface {
+	Visit(database uint32, f func() error) error
+}
+
+func databaseSize(s *pgcatalog.Source, args []types.Datum) (types.Datum, error) {
+	d, err := databaseAsked(s, args[0])
+	if d == nil {
+		return nil, err
+	}
+	return sizeOf(s, d)
+}
+
+// tablespaceSize is that of pg_default, which has all databases.
+func tablespaceSize(s *pgcatalog.Source, _ []types.Datum) (types.Datum, error) {
+	return sizeOf(s, catalog.Databases(s.Reader)...)
+}
+
+func sizeOf(s *pgcatalog.Source, databases ...*catalog.Entry) (types.Datum, error) {
+	tx, ok := s.Reader.(visitor)
+	if !ok {
+		return nil, sqlerr.Unsupported("the size of a database here")
+	}
+	out := int64(len(databases)) * emptyDatabase
+	for _, d := range databases {
+		_ = tx.Visit(d.OID, func() error {
+			for _, r := range s.Reader.Relations() {
+				if r.Table != nil {
+					out += roomOf(s, r).total()
+				}
+			}
+			return nil
+		})
 	}
 	return out, nil
 }
