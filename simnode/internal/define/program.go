@@ -33,6 +33,9 @@ func Prepare(env *exec.Env, tx *mvcc.Txn, stmt ast.Statement, params []types.OID
 		}
 		return prepareTableAs(env, tx, n, stmt.Params, params)
 	}
+	if n, ok := stmt.Node.(*ast.Update); ok && updatesDatabases(env, tx, n) {
+		return prepareDatabaseUpdate(env, tx, n, stmt.Params, params)
+	}
 	find := func(n ast.TableName) (*catalog.Table, error) { return analyze.FindTable(env.Meaning(tx), n) }
 	q, returns, err := inherit.Expand(tx, find, stmt.Node)
 	if err != nil {
