@@ -66,6 +66,13 @@ func TestClientTools(t *testing.T) {
 		output(t, "create role clerk; create role staff;"+strings.ReplaceAll(want, "…", ""), psql, "-Xq", "-v", "ON_ERROR_STOP=1", empty)
 		assert.Equal(t, want, dump(empty))
 	})
+	same("copy", func(t *testing.T, dsn string) string {
+		maintenance := "--maintenance-db=" + dsn
+		output(t, "", filepath.Join(binaries.Dir, "createdb"), maintenance, "-T", "postgres", "-E", "UTF8", "copy", "a comment")
+		out := output(t, "\\c copy\n\\l copy\n\\d", psql, "-XAq", dsn) +
+			output(t, "", filepath.Join(binaries.Dir, "pg_dump"), "--schema-only", "--create", strings.Replace(dsn, "/postgres?", "/copy?", 1))
+		return out + output(t, "", filepath.Join(binaries.Dir, "dropdb"), maintenance, "--force", "copy") + output(t, "\\l copy", psql, "-XA", dsn)
+	})
 	same("completion", func(t *testing.T, dsn string) string { return completions(t, psql, dsn) })
 }
 

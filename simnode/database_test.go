@@ -1,0 +1,275 @@
+package simnode_test
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/simnode"
+)
+
+// logIn is open for any role and database.
+func logIn(sim *simnode.Sim, node int, role, database string) (*pgx.Conn, error) {
+	cfg, err := pgx.ParseConfig("postgres://" + role + "@" + sim.Node(node).Addr() + "/" + database + "?sslmode=disable")
+	if err != nil {
+		return nil, err
+	}
+	cfg.DialFunc = sim.Dial
+	return pgx.ConnectConfig(context.Background(), cfg)
+}
+
+// into is connect for any database.
+func into(t *testing.T, sim *simnode.Sim, node int, database string) *pgx.Conn {
+	t.Helper()
+	conn, err := logIn(sim, node, "postgres", database)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = conn.Close(context.Background()) })
+	return conn
+}
+
+func refusedLogin(t *testing.T, sim *simnode.Sim, node int, database, code string) {
+	t.Helper()
+	_, err := logIn(sim, node, "postgres", database)
+	serverError(t, err, code)
+}
+
+// withTemplate makes the database migrated, with so many rows in its table t, and returns a session
+// of node 1 in postgres.
+func withTemplate(t *testing.T, sim *simnode.Sim, rows int) *pgx.Conn {
+	admin := connect(t, sim, 1)
+	exec(t, admin, "create database migrated")
+	conn := into(t, sim, 1, "migrated")
+	exec(t, conn, fmt.Sprintf(`create table t (id serial primary key, n int); create index on t (abs(n)); create sequence unused;
+		insert into t (n) select generate_series(1, %d)`, rows))
+	require.NoError(t, conn.Close(t.Context()))
+	return admin
+}
+
+// Tests that run in parallel each copy a template, use the copy on other nodes, and drop it.
+func TestDatabasePerTest(t *testing.T) {
+	for _, mode := range []simnode.Mode{simnode.Strict, simnode.Eventual} {
+		virtual(t, simnode.Config{Mode: mode, Latency: time.Millisecond, Jitter: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
+			admin := withTemplate(t, sim, 3)
+			var tests sync.WaitGroup
+			for i := range 12 {
+				creator := connect(t, sim, i%3+1)
+				tests.Go(func() { assert.NoError(t, useOnce(sim, creator, (i+1)%3+1, fmt.Sprint("test_", i))) })
+			}
+			tests.Wait()
+			equalCaches(t, sim)
+			require.Equal(t, "4", value(t, admin, "select count(*) from pg_database"))
+		})
+	}
+}
+
+func useOnce(sim *simnode.Sim, creator *pgx.Conn, node int, name string) error {
+	ctx := context.Background()
+	if _, err := creator.Exec(ctx, "create database "+name+" template migrated"); err != nil {
+		return err
+	}
+	conn, err := logIn(sim, node, "postgres", name)
+	if err != nil {
+		return err
+	}
+	var rows, first int
+	err = conn.QueryRow(ctx, "insert into t (n) values (0) returning (select count(*) from t), nextval('unused')").Scan(&rows, &first)
+	if _ = conn.Close(ctx); err != nil || rows != 3 || first != 1 {
+		return fmt.Errorf("%s has %d rows, and its sequence begins at %d: %w", name, rows, first, err)
+	}
+	_, err = creator.Exec(ctx, "drop database "+name)
+	return err
+}
+
+// Copies share the OIDs of their tables, and no lock, conflict or notification.
+func TestCopiesDoNotMeet(t *testing.T) {
+	virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		exec(t, withTemplate(t, sim, 3), "create database copy template migrated")
+		for node := 1; node <= 2; node++ {
+			a, b, beside := into(t, sim, 1, "migrated"), into(t, sim, node, "copy"), into(t, sim, 3, "copy")
+			exec(t, a, "begin; lock t; select pg_advisory_xact_lock(1)")
+			exec(t, b, "set lock_timeout = 100; begin; lock t; select pg_advisory_xact_lock(1)")
+			require.Equal(t, "f", value(t, beside, "select pg_try_advisory_lock(1)"))
+			require.Equal(t, "copy copy migrated migrated", value(t, beside,
+				"select string_agg(datname, ' ' order by datname) from pg_locks join pg_database d on d.oid = database where pid is null"))
+			exec(t, a, "commit")
+			exec(t, b, "commit")
+
+			for _, conn := range []*pgx.Conn{a, b} {
+				exec(t, conn, "listen news")
+				exec(t, conn, "begin isolation level serializable; update t set n = (select sum(n) from t); select pg_notify('news', current_database())")
+			}
+			exec(t, a, "commit")
+			exec(t, b, "commit")
+			heard, err := b.WaitForNotification(t.Context())
+			require.NoError(t, err)
+			require.Equal(t, "copy", heard.Payload)
+
+			exec(t, b, "begin; update t set n = 0 where id = 1")
+			exec(t, beside, "update t set n = 1 where id = 1")
+			require.Contains(t, fails(t, b, "40001", "commit").Detail, `table "t", key (id)=(1)`)
+		}
+	})
+}
+
+func TestDatabaseInUseOnAnotherNode(t *testing.T) {
+	virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		admin := withTemplate(t, sim, 3)
+		user := into(t, sim, 2, "migrated")
+		for _, sql := range []string{"drop database migrated", "create database copy template migrated", "alter database migrated rename to other"} {
+			require.Equal(t, "There is 1 other session using the database.", fails(t, admin, "55006", sql).Detail)
+		}
+
+		copied := begun(admin, "create database copy template migrated")
+		synctest.Wait()
+		exec(t, user, "insert into t default values")
+		require.NoError(t, user.Close(t.Context()))
+		require.NoError(t, copied(), "it has waited for the session")
+		user = into(t, sim, 2, "copy")
+		require.Equal(t, "4", value(t, user, "select count(*) from t"))
+
+		exec(t, user, "begin; insert into t default values")
+		exec(t, admin, "drop database copy with (force)")
+		_, err := user.Exec(t.Context(), "commit")
+		require.Error(t, err)
+		refusedLogin(t, sim, 2, "copy", "3D000")
+
+		into(t, sim, 3, "migrated")
+		sim.Node(3).Kill()
+		exec(t, admin, "drop database migrated")
+	})
+}
+
+func TestForceNeedsTheRightToEndSessions(t *testing.T) {
+	virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		admin := connect(t, sim, 1)
+		exec(t, admin, "create role keeper login; create role guest login")
+		exec(t, admin, "create database d owner keeper connection limit 1")
+		guest, err := logIn(sim, 2, "guest", "d")
+		require.NoError(t, err)
+		defer func() { _ = guest.Close(context.Background()) }()
+		_, err = logIn(sim, 3, "guest", "d")
+		serverError(t, err, "53300")
+		exec(t, admin, "set role keeper")
+		fails(t, admin, "42501", "drop database d (force)")
+		exec(t, guest, "select 1")
+		exec(t, connect(t, sim, 1), "grant pg_signal_backend to keeper")
+		exec(t, admin, "drop database d (force)")
+	})
+}
+
+func TestForceWithAFrozenNode(t *testing.T) {
+	virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		admin := withTemplate(t, sim, 3)
+		user := into(t, sim, 3, "migrated")
+		exec(t, user, "begin; insert into t default values")
+		thaw := sim.Node(3).Freeze()
+		committed := begun(user, "commit")
+		exec(t, admin, "drop database migrated with (force)")
+		thaw()
+		require.Error(t, committed())
+		ready(t, sim)
+		equalCaches(t, sim)
+	})
+}
+
+// Logins and commands wait for the outcome of a command on their name.
+func TestNameIsReserved(t *testing.T) {
+	virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		admin, rival := withTemplate(t, sim, 3), connect(t, sim, 2)
+		exec(t, admin, "begin; alter database migrated rename to other")
+		created := begun(rival, "create database other")
+		var login sync.WaitGroup
+		login.Go(func() {
+			_, err := logIn(sim, 3, "postgres", "migrated")
+			assert.Equal(t, "3D000", codeOf(err))
+		})
+		synctest.Wait()
+		exec(t, admin, "commit")
+		serverError(t, created(), "42P04")
+		login.Wait()
+	})
+}
+
+// A node that is behind doesn't deny a database, and doesn't admit to one that is gone.
+func TestLoginOnALaggingNode(t *testing.T) {
+	virtual(t, simnode.Config{Mode: simnode.Eventual}, func(t *testing.T, sim *simnode.Sim) {
+		admin := withTemplate(t, sim, 3)
+		require.NoError(t, sim.Node(2).SetLag(300*time.Millisecond))
+		require.NoError(t, sim.Node(3).SetLag(time.Minute))
+		exec(t, admin, "alter database migrated rename to other")
+		refusedLogin(t, sim, 2, "migrated", "3D000")
+		require.Equal(t, "3", value(t, into(t, sim, 2, "other"), "select count(*) from t"))
+		refusedLogin(t, sim, 3, "other", "57P03")
+		connect(t, sim, 3)
+	})
+}
+
+// A database is there with all its rows or not at all, whenever the node that copies or drops it
+// dies, and the node has the same when it is back.
+func TestDatabasesAreAtomic(t *testing.T) {
+	virtual(t, simnode.Config{Latency: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
+		admin := withTemplate(t, sim, 1200)
+		there := func() bool { return value(t, admin, "select count(*) from pg_database where datname = 'copy'") == "1" }
+		for _, sql := range []string{"create database copy template migrated", "drop database copy"} {
+			before, attempts := there(), 0
+			for ; there() == before; attempts++ { // each kill comes later, until one is too late
+				require.Less(t, attempts, 200, sql)
+				done := begun(connect(t, sim, 2), sql)
+				<-time.After(time.Duration(attempts) * 2 * time.Millisecond)
+				restart := sim.Node(2).Kill()
+				_ = done()
+				restart()
+				ready(t, sim)
+				equalCaches(t, sim)
+				if !there() {
+					refusedLogin(t, sim, 2, "copy", "3D000")
+					continue
+				}
+				conn := into(t, sim, 2, "copy")
+				require.Equal(t, "1200 7", value(t, conn, "select count(*) || ' ' || (select id from t where abs(n) = 7) from t"))
+				require.NoError(t, conn.Close(t.Context()))
+			}
+			require.Greater(t, attempts, 1, sql)
+		}
+	})
+}
+
+func TestRefusedCommitLeavesDatabasesAlone(t *testing.T) {
+	virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		admin := withTemplate(t, sim, 3)
+		_, err := sim.Node(1).RejectCommits(2)
+		require.NoError(t, err)
+		fails(t, admin, "40001", "create database copy template migrated")
+		fails(t, admin, "40001", "drop database migrated")
+		refusedLogin(t, sim, 2, "copy", "3D000")
+		require.Equal(t, "3", value(t, into(t, sim, 2, "migrated"), "select count(*) from t"))
+	})
+}
+
+// A change of a role reaches the prepared statements of other databases.
+func TestPoliciesFollowRolesInAllDatabases(t *testing.T) {
+	virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		admin, conn := withTemplate(t, sim, 3), into(t, sim, 2, "migrated")
+		exec(t, conn, "create role reader bypassrls; grant select on t to reader; alter table t enable row level security; set role reader")
+		require.Equal(t, "3", value(t, conn, "prepare q as select count(*) from t; execute q"))
+		exec(t, admin, "alter role reader nobypassrls")
+		require.Equal(t, "0", value(t, conn, "execute q"))
+		require.Equal(t, "1 object in database migrated", fails(t, admin, "2BP01", "drop role reader").Detail)
+	})
+}
+
+func TestDatabaseOptionsThatAreNotSimulated(t *testing.T) {
+	virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		admin := connect(t, sim, 1)
+		for _, option := range []string{"ENCODING 'LATIN1'", "LC_COLLATE 'C'", "LOCALE 'de_DE.UTF-8'", "LOCALE_PROVIDER 'icu'", "TABLESPACE 'fast'", "OID '20000'"} {
+			require.Contains(t, fails(t, admin, "0A000", "create database d template template0 "+option).Message, option)
+		}
+	})
+}
