@@ -104,7 +104,7 @@ func (s *Store) renew(lsn message.LSN) {
 	if len(s.renewed) == 0 {
 		return
 	}
-	for _, td := range *s.tables.Load() {
+	for _, td := range s.tables.all() {
 		c, ok := td.table.Computed().(*computed)
 		if !ok || !slices.ContainsFunc(s.renewed, func(f *catalog.Relation) bool { return f.Database == td.database && calls(td.table, f.Name) }) {
 			continue

@@ -1,10 +1,10 @@
 package mvcc
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"hash"
-	"maps"
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/message"
@@ -24,12 +24,12 @@ func (s *Store) HashAt() ([32]byte, message.LSN) {
 	tx := s.Begin(RepeatableRead, true)
 	defer tx.Finish()
 	h := sha256.New()
-	tables := *s.tables.Load()
-	for _, oid := range slices.Sorted(maps.Keys(tables)) {
-		td := tables[oid]
+	tables := s.tables.all()
+	slices.SortFunc(tables, func(a, b *tableData) int { return cmp.Compare(a.table.Place(), b.table.Place()) })
+	for _, td := range tables {
 		if descriptor := td.descriptor.Load(); descriptor != nil {
 			v := descriptor.at(tx.Snapshot())
-			if v == nil || v.rel.Table.Place() != oid {
+			if v == nil || v.rel.Table.Place() != td.table.Place() {
 				continue
 			}
 		}

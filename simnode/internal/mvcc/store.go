@@ -6,6 +6,7 @@ import (
 	"hash/fnv"
 	"maps"
 	"math/bits"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -25,12 +26,11 @@ type Store struct {
 	// applied is advanced after all versions of a record are in, and a snapshot is
 	// never above it: that is why a reader cannot see half of an Apply.
 	applied atomic.Uint64
-	// tables maps OIDs to their data; the map is copied to change it (DDL is rare,
-	// lookups are not).
-	tables atomic.Pointer[map[uint32]*tableData]
-	// descriptors has the system table's rows of tables by tableID, copied to change it
-	// as well: a statement asks for them each time it runs.
-	descriptors atomic.Pointer[map[uint64]*rowEntry]
+	// tables has the data of the storages.
+	tables directory[tableData]
+	// descriptors has the system table's rows of tables by tableID: a statement asks for them
+	// each time it runs.
+	descriptors directory[rowEntry]
 	identity    atomic.Pointer[identity]
 	compile     Compile
 	many        int // manyRows, but for tests
@@ -69,8 +69,7 @@ func NewStore() *Store {
 		tuples, _ := tuplesOf(system.table, row) // it has no indexes that could fail
 		system.push(relationKey(rel.Database, rel.OID), &version{encoded: types.EncodeRow(row, system.table.ColumnTypes()), rel: rel, tuples: tuples})
 	}
-	s.tables.Store(&map[uint32]*tableData{catalog.RelationsOID: system})
-	s.descriptors.Store(&map[uint64]*rowEntry{})
+	s.setTable(catalog.RelationsOID, system)
 	return s
 }
 
@@ -131,36 +130,61 @@ func (s *Store) Transactions() int {
 }
 
 // table gives the data of a storage.
-func (s *Store) table(place uint32) *tableData { return (*s.tables.Load())[place] }
+func (s *Store) table(place uint32) *tableData { return s.tables.get(uint64(place)) }
 
 // tableID tells a table from its copies in other databases.
 func tableID(database, oid uint32) uint64 { return uint64(database)<<32 | uint64(oid) }
 
 // descriptor gives the entry of a table's descriptor, nil if there is none that has rows.
 func (s *Store) descriptor(database, oid uint32) *rowEntry {
-	return (*s.descriptors.Load())[tableID(database, oid)]
+	return s.descriptors.get(tableID(database, oid))
 }
 
-// setDescriptor publishes a changed map; nil removes the entry. Only Apply calls it.
+// setDescriptor publishes an entry; nil removes it. Only Apply calls it.
 func (s *Store) setDescriptor(database, oid uint32, entry *rowEntry) {
-	next := maps.Clone(*s.descriptors.Load())
-	if entry == nil {
-		delete(next, tableID(database, oid))
-	} else {
-		next[tableID(database, oid)] = entry
-	}
-	s.descriptors.Store(&next)
+	s.descriptors.set(tableID(database, oid), entry)
 }
 
-// setTable publishes a changed map; nil removes the table. Only Apply calls it.
-func (s *Store) setTable(oid uint32, td *tableData) {
-	next := maps.Clone(*s.tables.Load())
-	if td == nil {
-		delete(next, oid)
-	} else {
-		next[oid] = td
+// setTable publishes a storage; nil removes it. Only Apply calls it.
+func (s *Store) setTable(place uint32, td *tableData) { s.tables.set(uint64(place), td) }
+
+// directory is a map that is read without a lock, and written by one goroutine at a time. A change
+// copies one shard, so that a new table stays cheap among those of a thousand databases. The zero
+// value is empty.
+type directory[V any] [256]atomic.Pointer[map[uint64]*V]
+
+func (d *directory[V]) shard(key uint64) *atomic.Pointer[map[uint64]*V] {
+	return &d[uint8(key+key>>32)]
+}
+
+// get gives nil for a missing key.
+func (d *directory[V]) get(key uint64) *V {
+	if m := d.shard(key).Load(); m != nil {
+		return (*m)[key]
 	}
-	s.tables.Store(&next)
+	return nil
+}
+
+// set removes the key if v is nil.
+func (d *directory[V]) set(key uint64, v *V) {
+	next := map[uint64]*V{}
+	if m := d.shard(key).Load(); m != nil {
+		next = maps.Clone(*m)
+	}
+	if next[key] = v; v == nil {
+		delete(next, key)
+	}
+	d.shard(key).Store(&next)
+}
+
+// all gives the values in any order.
+func (d *directory[V]) all() (out []*V) {
+	for i := range d {
+		if m := d[i].Load(); m != nil {
+			out = slices.AppendSeq(out, maps.Values(*m))
+		}
+	}
+	return out
 }
 
 // appendRowID makes the key of a row without a primary key: the LSN at which it was made, so
