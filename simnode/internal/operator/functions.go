@@ -146,21 +146,28 @@ func zip(f *Frame, sets []setEval, yield func([]types.Datum) (bool, error)) (boo
 	}
 }
 
-// spread makes a row for every value of the longest of the set-returning calls in the
+// spread sets the frame to every value of the longest of the set-returning calls in the
 // targets.
-func (q *Query) spread(f *Frame, emit func(types.Row) (bool, error)) (bool, error) {
+func (q *Query) spread(f *Frame, yield func() (bool, error)) (bool, error) {
+	show := func(values []types.Datum) (bool, error) {
+		if err := f.Alive(); err != nil {
+			return false, err
+		}
+		f.sets = values
+		return yield()
+	}
 	if len(q.sets) == 1 {
 		for d, err := range q.sets[0](f) {
 			if err != nil {
 				return false, err
 			}
-			if more, err := q.spreadRow(f, []types.Datum{d}, emit); err != nil || !more {
+			if more, err := show([]types.Datum{d}); err != nil || !more {
 				return false, err
 			}
 		}
 		return q.spreadEnd(f)
 	}
-	more, err := zip(f, q.sets, func(values []types.Datum) (bool, error) { return q.spreadRow(f, values, emit) })
+	more, err := zip(f, q.sets, show)
 	if err != nil || !more {
 		return false, err
 	}
@@ -197,16 +204,4 @@ func afterSets(q *tree.Query) []tree.Expr {
 		}
 	}
 	return out
-}
-
-func (q *Query) spreadRow(f *Frame, values []types.Datum, emit func(types.Row) (bool, error)) (bool, error) {
-	if err := f.Alive(); err != nil {
-		return false, err
-	}
-	f.sets = values
-	row, err := EvalRow(q.targets, f)
-	if err != nil {
-		return false, err
-	}
-	return emit(row)
 }

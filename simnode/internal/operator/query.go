@@ -60,7 +60,9 @@ func (c *Compiler) Query(q *tree.Query) *Query {
 		out.types = append(out.types, c.orderType(t))
 	}
 	out.order = orderingOf(q, p.Sorted)
-	out.order.postpone(q, out.targets)
+	if out.order.postpone(q, out.targets); q.Ties && out.order.lateSets {
+		c.Fail(sqlerr.Unsupported("WITH TIES together with DISTINCT ON and a set-returning function"))
+	}
 	out.limit, out.offset, out.ties = c.Expr(q.Limit), c.Expr(q.Offset), q.Ties
 	return out
 }
@@ -131,16 +133,17 @@ func (q *Query) plain() bool {
 // outputs calls emit with the targets of every row that there is before DISTINCT, ORDER
 // BY and LIMIT.
 func (q *Query) outputs(f *Frame, emit func(types.Row) (bool, error)) error {
-	return q.inputs(f, func() (bool, error) {
-		if q.sets != nil {
-			return q.spread(f, emit)
-		}
+	output := func() (bool, error) {
 		row, err := EvalRow(q.targets, f)
 		if err != nil {
 			return false, err
 		}
 		return emit(row)
-	})
+	}
+	if q.sets == nil || q.order != nil && q.order.lateSets {
+		return q.inputs(f, output)
+	}
+	return q.inputs(f, func() (bool, error) { return q.spread(f, output) })
 }
 
 // inputs sets the frame to each row that the targets are computed of.

@@ -15,6 +15,7 @@ type ordering struct {
 	sort     []sortKey
 	sorted   int // the input is in the order of so many keys
 	late     []lateTarget
+	lateSets bool // set-returning calls are made for the rows that DISTINCT ON has left
 }
 
 type sortKey struct {
@@ -32,7 +33,7 @@ func orderingOf(q *tree.Query, sorted int) *ordering {
 			}
 		}
 	}
-	if sorted < len(q.Sort) || q.Ties {
+	if sorted < len(q.Sort) || q.Ties || q.DistinctOn != nil && (q.SetCalls != nil || slices.ContainsFunc(q.Targets, tree.Volatile)) {
 		for _, k := range q.Sort {
 			out.sort = append(out.sort, sortKey{k.Target, k.Desc, k.NullsFirst})
 		}
@@ -50,14 +51,22 @@ type lateTarget struct {
 }
 
 // postpone takes the outputs out of targets that PostgreSQL computes after a sort: volatile
-// ones, whose effects then follow the order, and subqueries, of which a limit may need few.
+// ones, whose effects then follow the order, subqueries, of which a limit may need few, and
+// sets, all values of which DISTINCT ON keeps.
 func (o *ordering) postpone(q *tree.Query, targets []Eval) {
-	if o == nil || q.Distinct || q.SetCalls != nil {
+	if o == nil || o.sort == nil || q.DistinctOn == nil && (q.Distinct || q.SetCalls != nil) {
 		return
 	}
+	keys := slices.Clone(o.distinct)
+	for _, k := range o.sort {
+		keys = append(keys, k.target)
+	}
+	if slices.ContainsFunc(keys, func(i int) bool { return tree.Has[*tree.SetRef](q.Targets[i]) }) {
+		return
+	}
+	o.lateSets = q.SetCalls != nil
 	for i, t := range q.Targets {
-		key := slices.ContainsFunc(o.sort, func(k sortKey) bool { return k.target == i })
-		if !key && (tree.Volatile(t) || q.Limit != nil && tree.Has[*tree.Subquery](t)) {
+		if !slices.Contains(keys, i) && (tree.Volatile(t) || tree.Has[*tree.SetRef](t) || q.Limit != nil && tree.Has[*tree.Subquery](t)) {
 			o.late, targets[i] = append(o.late, lateTarget{i, targets[i]}), constant(nil)
 		}
 	}
@@ -173,16 +182,25 @@ func (s *sorter) put(row sortedRow, tied bool) (err error) {
 			return err
 		}
 	}
-	for _, late := range s.order.late {
-		if row.out[late.target], err = late.value(s.f); err != nil {
-			return err
-		}
-	}
 	if tied && s.w.left == 1 && s.w.skip == 0 {
 		s.w.left++
 	}
-	s.more, err = s.w.put(row.out[:s.visible:s.visible])
+	if s.order.lateSets {
+		s.more, err = s.spread(s.f, func() (bool, error) { return s.finish(slices.Clone(row.out)) })
+	} else {
+		s.more, err = s.finish(row.out)
+	}
 	return err
+}
+
+// finish computes the postponed outputs of a row and passes it on.
+func (s *sorter) finish(out types.Row) (more bool, err error) {
+	for _, late := range s.order.late {
+		if out[late.target], err = late.value(s.f); err != nil {
+			return false, err
+		}
+	}
+	return s.w.put(out[:s.visible:s.visible])
 }
 
 // key encodes what DISTINCT compares.

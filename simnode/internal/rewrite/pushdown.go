@@ -61,10 +61,10 @@ func Compares(cond tree.Expr, rel int) bool {
 	})
 }
 
+// filtered gives q with a condition on its outputs, nil if it can't. As in PostgreSQL, the rows
+// that the condition drops are not locked, and the volatile functions of q don't see them.
 func filtered(q *tree.Query, rel int, cond tree.Expr, columns []*tree.Column) *tree.Query {
-	unlocked := *q
-	unlocked.Locks = nil // as in PostgreSQL, rows that the condition drops aren't locked
-	if q.Limit != nil || q.Offset != nil || q.Sets != nil || (q.Grouped || q.Having != nil) && len(q.Groups) == 0 || unlocked.Volatile() {
+	if q.Limit != nil || q.Offset != nil || q.Sets != nil || (q.Grouped || q.Having != nil) && len(q.Groups) == 0 {
 		return nil
 	}
 	if swells(q, columns) {
@@ -110,7 +110,7 @@ func late(e tree.Expr) bool {
 // no effect on each other.
 func decidesEarly(q *tree.Query, target int) bool {
 	e := q.Targets[target]
-	if tree.Any(e, late) {
+	if tree.Any(e, late) || tree.Volatile(q.Ungrouped(e)) {
 		return false
 	}
 	if q.Grouped && slices.ContainsFunc(q.Groups, tree.Has[*tree.SetRef]) {
