@@ -35,6 +35,11 @@ func (s *scope) call(e *ast.Func) (tree.Expr, error) {
 		return nil, err
 	}
 	if !ok {
+		if len(args) == 1 && e.Schema == "" && e.Over == nil && w.Names == nil && onlyAggregates(e) == nil { // x(t) is t.x
+			if field, err := s.field(args[0], e.Name, &ast.Pick{Arg: e.Args[0]}); err == nil {
+				return field, nil
+			}
+		}
 		return nil, s.noFunction(e, name, inputs, w)
 	}
 	if f := s.functions[c.Proc]; f != nil && s.Found != nil {

@@ -76,6 +76,12 @@ func (s *scope) row(e *ast.Row) (tree.Expr, error) {
 		if err != nil {
 			return nil, err
 		}
+		if c, ok := item.(*tree.Const); ok && c.T == types.Unknown {
+			if out.Untyped == nil {
+				out.Untyped = map[int]int32{}
+			}
+			out.Untyped[len(out.Items)] = ast.Locate(x)
+		}
 		if item, err = s.known(item, x); err != nil {
 			return nil, err
 		}

@@ -334,6 +334,9 @@ func (s *scope) outputColumn(t ast.Target, e tree.Expr) tree.OutputColumn {
 	out := tree.OutputColumn{Name: t.Name, Type: e.Type(), TypMod: tree.TypmodOf(e)}
 	if out.Name == "" {
 		out.Name = colname.Of(t.Expr)
+		if sub, ok := e.(*tree.Subquery); ok && sub.Kind == tree.SubScalar && out.Name == "?column?" { // (SELECT * …)
+			out.Name = sub.Query.Columns[0].Name
+		}
 	}
 	if ref, ok := t.Expr.(*ast.ColumnRef); ok && len(s.items) > 0 && s.items[0].opened != nil {
 		if c, _ := s.find(ref); c != nil { // perhaps one that the view computes

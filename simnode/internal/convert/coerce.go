@@ -45,6 +45,10 @@ func (v *Converter) Coerce(e tree.Expr, to types.OID, least types.Coercion, posi
 
 // coerceRow makes a composite of ROW(…), field by field.
 func (v *Converter) coerceRow(row *tree.Row, to types.OID, least types.Coercion, position int32) (tree.Expr, error) {
+	if base := v.values.BaseType(to); base != to {
+		x, err := v.coerceRow(row, base, least, position)
+		return &tree.Cast{To: to, TypMod: types.NoTypmod, Arg: x, Explicit: least == types.Explicit}, err
+	}
 	t := v.values.User(to)
 	if t == nil || t.Kind != 'c' {
 		return &tree.Cast{To: to, TypMod: types.NoTypmod, Arg: row, Explicit: least == types.Explicit}, nil
@@ -58,7 +62,11 @@ func (v *Converter) coerceRow(row *tree.Row, to types.OID, least types.Coercion,
 	}
 	out := &tree.Row{T: to, Fields: t.Fields}
 	for i, f := range t.Fields {
-		x, err := v.Coerce(row.Items[i], f.Type, least, position)
+		item, at := row.Items[i], position
+		if written, ok := row.Untyped[i]; ok {
+			item, at = &tree.Const{T: types.Unknown, Value: item.(*tree.Const).Value}, written
+		}
+		x, err := v.Coerce(item, f.Type, least, at)
 		if err != nil {
 			return nil, err
 		}

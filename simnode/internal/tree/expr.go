@@ -242,6 +242,9 @@ type Row struct {
 	T      types.OID
 	Fields []types.Field
 	Items  []Expr
+	// Untyped has the positions of the literals that are texts only for want of a type, by their
+	// index in Items. A conversion to a composite type reads them anew. Copies lack it.
+	Untyped map[int]int32
 }
 
 // RowCompare compares two rows: by Op ("=", "<" and so on), field by field. Less is nil for
