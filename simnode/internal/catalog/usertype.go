@@ -135,6 +135,33 @@ func (u *UserTypes) UserType(oid types.OID) (*types.UserType, bool) {
 	return t, t != nil
 }
 
+// Detach returns some types, and all that they are made of, in a form that needs no reader and
+// is safe for concurrent use. Its domains must take all values.
+func (u *UserTypes) Detach(oids []types.OID) types.UserTypes {
+	out := detachedTypes{}
+	for i := 0; i < len(oids); i++ {
+		if _, had := out[oids[i]]; had || oids[i] < FirstUserOID {
+			continue
+		}
+		if t, ok := u.UserType(oids[i]); ok {
+			out[oids[i]], oids = t, append(oids, t.Base, t.Elem, t.Array)
+			for _, f := range t.Fields {
+				oids = append(oids, f.Type)
+			}
+		}
+	}
+	return out
+}
+
+type detachedTypes map[types.OID]*types.UserType
+
+func (d detachedTypes) UserType(oid types.OID) (*types.UserType, bool) {
+	t, ok := d[oid]
+	return t, ok
+}
+
+func (detachedTypes) HasExtension(string) bool { return false }
+
 // HasExtension implements types.UserTypes.
 func (u *UserTypes) HasExtension(name string) bool { return FindExtension(u.reader, name) != nil }
 

@@ -47,7 +47,8 @@ type Caller func(f *catalog.Function, args []types.Datum, call builtin.Call) (ty
 // ComputedWith is Computed for indexes that may call the functions of users. caller is asked
 // only if one does.
 func ComputedWith(t *catalog.Table, r catalog.Reader, caller func(catalog.Reader, catalog.Path) (Caller, error)) (catalog.Computed, error) {
-	values := types.Env{Location: time.UTC, Classes: catalog.Classes{Reader: r}, Types: catalog.NewUserTypes(r, storedPath(t))}
+	users := catalog.NewUserTypes(r, storedPath(t))
+	values := types.Env{Location: time.UTC, Classes: catalog.Classes{Reader: r}, Types: users}
 	c := analyze.Context{Catalog: r, Path: storedPath(t), Values: values, Parse: parse.Parse}
 	out := &computed{keys: map[uint32][]stored{}, wheres: map[uint32]stored{}, values: types.Env{Location: time.UTC}}
 	for i := range t.Indexes {
@@ -69,6 +70,11 @@ func ComputedWith(t *catalog.Table, r catalog.Reader, caller func(catalog.Reader
 		out.wheres[ix.OID] = s
 	}
 	all := slices.AppendSeq(slices.Concat(slices.Collect(maps.Values(out.keys))...), maps.Values(out.wheres))
+	var used []types.OID
+	for _, s := range all {
+		tree.Walk(s.tree, func(e tree.Expr, _ int) { used = append(used, e.Type()) }, nil)
+	}
+	out.values.Types = users.Detach(used)
 	if slices.ContainsFunc(all, stored.searches) {
 		out.search = catalog.SearchObjects(r)
 	}
