@@ -95,7 +95,9 @@ func (s *Session) explainCommand(ctx context.Context, node *ast.Explain, x execu
 		return err
 	}
 	s.refreshEnv(ctx)
-	analysed, err := analyze.Analyze(s.env.Meaning(txn), stmt, given)
+	meaning := s.env.Meaning(txn)
+	meaning.Inline = true // as for a statement that runs
+	analysed, err := analyze.Analyze(meaning, stmt, given)
 	if err != nil {
 		return err
 	}
