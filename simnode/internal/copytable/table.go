@@ -163,3 +163,6 @@ func columnList(t *catalog.Table, columns []int) string {
 func qualified(t *catalog.Table) string {
 	return catalog.QuoteIdentifier(t.Schema) + "." + catalog.QuoteIdentifier(t.Name)
 }
+
+// Temporary reports whether the table is a temporary one.
+func (t *Table) Temporary() bool { return catalog.IsTemporary(t.table.Schema) }

@@ -37,6 +37,7 @@ type Program struct {
 	needs     privilege.Needs
 	slots     int
 	readOnly  bool
+	temporary bool // it writes or locks only temporary tables
 	command   command
 	foldable  []tree.Expr // have constant parts that could fail
 	plain     bool        // one expression that reads no rows
@@ -101,7 +102,7 @@ func (c *compiler) program(env *Env, tx *mvcc.Txn, s *tree.Statement) (*Program,
 	if c.Err != nil {
 		return nil, c.Err
 	}
-	p.sizes, p.uses = c.Planner.Sizes, usesOf(tx, s)
+	p.sizes, p.uses, p.temporary = c.Planner.Sizes, usesOf(tx, s), onlyTemporary(s.Command)
 	p.columns = described(columnsOf(s.Command), &env.userTypes)
 	if q, ok := s.Command.(*tree.Query); ok {
 		p.readOnly, p.plain, p.traits = readsOnly(q), isPlain(q), tree.TraitsOf(q)
@@ -131,7 +132,7 @@ func columnsOf(c tree.Command) []Column {
 	return tree.ColumnsOf(c)
 }
 
-// readsOnly reports whether a query may run in a read-only transaction.
+// readsOnly reports whether a query neither writes nor locks rows.
 func readsOnly(q *tree.Query) bool {
 	return len(q.Locks) == 0 && !slices.ContainsFunc(q.CTEs, func(c *tree.CTE) bool { return c.Command != nil })
 }
@@ -190,9 +191,15 @@ func (p *Program) ParamTypes() []types.OID { return p.params }
 // Columns describes the result; nil for a statement that returns no rows.
 func (p *Program) Columns() []Column { return p.columns }
 
-// ReadOnly reports whether the statement may run in a read-only transaction. It is
-// false for SELECT … FOR UPDATE.
+// ReadOnly reports whether the statement writes nothing. It is false for SELECT … FOR UPDATE.
 func (p *Program) ReadOnly() bool { return p.readOnly }
+
+// NeedsReadWrite reports whether a read-only transaction refuses a statement. As in PostgreSQL,
+// such a transaction may change the rows of temporary tables.
+func NeedsReadWrite(s Statement) bool {
+	p, ok := s.(*Program)
+	return !s.ReadOnly() && (!ok || !p.temporary)
+}
 
 // Traits gives what a cursor must know; commands that are no queries have none.
 func (p *Program) Traits() tree.Traits { return p.traits }

@@ -13,15 +13,23 @@ import (
 // usesOf lists the locks of tables that a statement takes, the strong ones first. A subquery
 // with FOR UPDATE takes its own when it locks a row.
 func usesOf(tx *mvcc.Txn, s *tree.Statement) []mvcc.TableUse {
-	uses := appendTargets(tx, nil, s.Command)
+	var uses []mvcc.TableUse
+	eachTarget(s.Command, func(t *catalog.Table, mode lock.Mode) { uses = append(uses, tx.Use(t, mode)) })
 	for _, t := range s.Tables {
 		uses = append(uses, tx.Use(t, lock.AccessShare))
 	}
 	return uses
 }
 
-// appendTargets adds the tables whose rows a command writes or locks.
-func appendTargets(tx *mvcc.Txn, uses []mvcc.TableUse, command tree.Command) []mvcc.TableUse {
+// onlyTemporary reports whether a command writes or locks rows, and only those of temporary tables.
+func onlyTemporary(command tree.Command) bool {
+	some, all := false, true
+	eachTarget(command, func(t *catalog.Table, _ lock.Mode) { some, all = true, all && catalog.IsTemporary(t.Schema) })
+	return some && all
+}
+
+// eachTarget visits the tables whose rows a command writes or locks.
+func eachTarget(command tree.Command, visit func(*catalog.Table, lock.Mode)) {
 	var written *catalog.Table
 	var with []*tree.CTE
 	switch c := command.(type) {
@@ -34,26 +42,25 @@ func appendTargets(tx *mvcc.Txn, uses []mvcc.TableUse, command tree.Command) []m
 	case *tree.Merge:
 		written, with = c.Table, c.Query.CTEs
 	case *tree.Query:
-		uses, with = appendLocked(tx, uses, c), c.CTEs
+		eachLocked(c, visit)
+		with = c.CTEs
 	}
 	if written != nil {
-		uses = append(uses, tx.Use(written, lock.RowExclusive))
+		visit(written, lock.RowExclusive)
 	}
 	for _, cte := range with {
-		uses = appendTargets(tx, uses, cte.Command)
+		eachTarget(cte.Command, visit)
 	}
-	return uses
 }
 
-func appendLocked(tx *mvcc.Txn, uses []mvcc.TableUse, q *tree.Query) []mvcc.TableUse {
+func eachLocked(q *tree.Query, visit func(*catalog.Table, lock.Mode)) {
 	for _, l := range q.Locks {
 		for _, rel := range l.Rels {
 			if t := q.Rels[rel].Table; t != nil {
-				uses = append(uses, tx.Use(t, lock.RowShare))
+				visit(t, lock.RowShare)
 			}
 		}
 	}
-	return uses
 }
 
 // UseTables takes the locks of the program's tables. It takes none if the search path has changed:

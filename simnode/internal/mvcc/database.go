@@ -229,7 +229,7 @@ func (t *Txn) copyRows(ctx context.Context, from, to *catalog.Table) error {
 
 // putNew writes a row of a database that no other transaction knows, and so without locks.
 func (t *Txn) putNew(ctx context.Context, table *catalog.Table, key message.Key, state ownState) error {
-	if err := t.mayWrite(ctx); err != nil {
+	if err := t.mayWrite(ctx, table); err != nil {
 		return err
 	}
 	return t.put(table, key, t.snapshot, state)

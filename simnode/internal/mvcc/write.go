@@ -18,7 +18,7 @@ import (
 // are looked at first, for ON CONFLICT. Other errors: 40001 (REPEATABLE READ, and the
 // key was freed after the snapshot), 40P01, 25006, context.Cause(ctx).
 func (t *Txn) Insert(ctx context.Context, table *catalog.Table, row types.Row, arbiters ...uint32) (message.Key, error) {
-	if err := t.mayWrite(ctx); err != nil {
+	if err := t.mayWrite(ctx, table); err != nil {
 		return "", err
 	}
 	mark := t.Savepoint()
@@ -31,9 +31,12 @@ func (t *Txn) Insert(ctx context.Context, table *catalog.Table, row types.Row, a
 }
 
 // mayWrite comes before each write, so that no loop of writes outlasts its context.
-func (t *Txn) mayWrite(ctx context.Context) error {
+func (t *Txn) mayWrite(ctx context.Context, table *catalog.Table) error {
 	if t.puts.Len()%manyRows == manyRows-1 && ctx.Err() != nil {
 		return context.Cause(ctx)
+	}
+	if t.readOnly && catalog.IsTemporary(table.Schema) {
+		return nil
 	}
 	return t.writable()
 }
@@ -101,7 +104,7 @@ func (t *Txn) claim(ctx context.Context, table *catalog.Table, u uniqueKey, exce
 // one if the primary key changed. Errors are as of Insert; after an error nothing of
 // the call remains.
 func (t *Txn) Update(ctx context.Context, table *catalog.Table, key message.Key, row types.Row) (message.Key, error) {
-	if err := t.mayWrite(ctx); err != nil {
+	if err := t.mayWrite(ctx, table); err != nil {
 		return "", err
 	}
 	return t.update(ctx, table, key, ownState{row: row})
@@ -200,7 +203,7 @@ func (t *Txn) lockBase() message.LSN {
 // Delete removes a row that LockRow has locked. Errors: 40P01, 25006,
 // context.Cause(ctx).
 func (t *Txn) Delete(ctx context.Context, table *catalog.Table, key message.Key) error {
-	if err := t.mayWrite(ctx); err != nil {
+	if err := t.mayWrite(ctx, table); err != nil {
 		return err
 	}
 	old, err := t.lockedRow(table, key)

@@ -2,6 +2,7 @@ package routine
 
 import (
 	"github.com/anywriter/anywriter/simnode/internal/analyze"
+	"github.com/anywriter/anywriter/simnode/internal/exec"
 	"github.com/anywriter/anywriter/simnode/internal/plpgsql"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/types"
@@ -71,7 +72,7 @@ func (a *activation) allowed(s *statement) error {
 	if a.fn.fixed() {
 		return sqlerr.New("0A000", "%s is not allowed in a non-volatile function", commandName(s.node))
 	}
-	if a.tx.ReadOnly() {
+	if a.tx.ReadOnly() && exec.NeedsReadWrite(s.program) {
 		return sqlerr.New("25006", "cannot execute %s in a read-only transaction", commandName(s.node))
 	}
 	return nil

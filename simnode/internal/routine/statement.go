@@ -252,7 +252,7 @@ func (a *activation) mayRun(s *statement) error {
 	case s.program.ReadOnly():
 	case a.fn.fixed():
 		return s.inside(sqlerr.New("0A000", "%s is not allowed in a non-volatile function", commandName(s.node)))
-	case a.tx.ReadOnly():
+	case a.tx.ReadOnly() && exec.NeedsReadWrite(s.program):
 		return s.inside(sqlerr.New("25006", "cannot execute %s in a read-only transaction", commandName(s.node)))
 	}
 	return nil

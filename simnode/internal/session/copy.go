@@ -75,7 +75,7 @@ type feeder interface {
 
 // copyFrom goes through an INSERT, so that a row passes everything that stands before a table.
 func (s *Session) copyFrom(ctx context.Context, table *copytable.Table, where string, out Output) (string, error) {
-	if s.tx.readOnly {
+	if s.tx.readOnly && !table.Temporary() {
 		return "", sqlerr.New("25006", "cannot execute COPY FROM in a read-only transaction")
 	}
 	if err := table.Writable(); err != nil {

@@ -183,7 +183,7 @@ func (s *Session) sequenceNamed(text, writes string) (*catalog.Sequence, *mvcc.T
 	}
 	txn := s.data()
 	seq, err := catalog.FindSequence(txn, s.path(), schema, parts[len(parts)-1])
-	if err == nil && writes != "" && s.tx.readOnly {
+	if err == nil && writes != "" && s.tx.readOnly && !catalog.IsTemporary(seq.Schema) {
 		err = sqlerr.New("25006", "cannot execute %s in a read-only transaction", writes)
 	}
 	return seq, txn, err

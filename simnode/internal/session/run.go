@@ -5,6 +5,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/cursor"
+	"github.com/anywriter/anywriter/simnode/internal/exec"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/txblock"
@@ -69,7 +70,7 @@ func (s *Session) run(ctx context.Context, x execution) (string, error) {
 // mayRun is 25006 for what a read-only transaction refuses, and 25001 for what wants a
 // transaction of its own.
 func (s *Session) mayRun(p *prepared) error {
-	if s.tx.readOnly && !p.program.ReadOnly() {
+	if s.tx.readOnly && exec.NeedsReadWrite(p.program) {
 		return sqlerr.New("25006", "cannot execute %s in a read-only transaction", commandName(p.stmt))
 	}
 	alone := ""
