@@ -72,8 +72,9 @@ type AlterCommand struct {
 	With        []string        // storage parameters, as name=value; a name alone resets one
 	AllTriggers bool            // ALL, which includes those of foreign keys
 	// Exists is IF EXISTS or IF NOT EXISTS.
-	Exists  bool
-	Cascade bool
+	Exists       bool
+	Cascade      bool
+	Concurrently bool // of DetachPartition
 }
 
 // RenameTable is ALTER TABLE … RENAME and its kin.

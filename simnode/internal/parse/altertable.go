@@ -121,6 +121,7 @@ func (t *translator) alterCommand(c *pgquery.AlterTableCmd, table string) ast.Al
 			out.Action = ast.AttachPartition // that of an index has no bound
 		}
 		out.Partition, _ = t.rangeVar(p.Name)
+		out.Concurrently = p.Concurrent
 	case pgquery.AlterTableType_AT_AddIdentity:
 		d := c.Def.GetConstraint()
 		out.Action = ast.AddIdentity

@@ -83,6 +83,10 @@ func (s *Session) mayRun(p *prepared) error {
 		if n.Concurrently {
 			alone = "DROP INDEX CONCURRENTLY"
 		}
+	case *ast.AlterTable:
+		if len(n.Commands) == 1 && n.Commands[0].Concurrently {
+			alone = "ALTER TABLE ... DETACH CONCURRENTLY"
+		}
 	case *ast.SetConstraints:
 		if !s.inBlock() {
 			warning := txblock.NoTransaction()

@@ -63,3 +63,15 @@ drop table twig
 truncate twig
 
 drop table tree
+
+-- CONCURRENTLY needs a transaction of its own, and a table without a default partition.
+create table alone (k int) partition by list (k); create table alone_1 partition of alone for values in (1);
+create table alone_rest partition of alone default
+
+alter table alone detach partition alone_1 concurrently
+
+drop table alone_rest
+
+select 1; alter table alone detach partition alone_1 concurrently
+
+alter table alone detach partition alone_1 concurrently

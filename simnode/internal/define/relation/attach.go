@@ -140,6 +140,9 @@ func placesIn(part, parent *catalog.Table) ([]int, error) {
 
 // detach makes a table of a partition: its rows leave the parent.
 func (d *draft) detach(n *ast.AlterCommand) error {
+	if n.Concurrently && slices.ContainsFunc(d.AllParts(d.Tx), func(t *catalog.Table) bool { return t.Parents[0] == d.OID && t.Partition.Bounds.Default }) {
+		return sqlerr.New("55000", "cannot detach partitions concurrently when a default partition exists")
+	}
 	t, err := d.FindTable(n.Partition)
 	if err != nil {
 		return err
