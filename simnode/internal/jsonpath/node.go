@@ -23,7 +23,7 @@ const (
 	Any   // **{First to Last}
 	Filter
 	Method
-	Datetime // Str is the template if Left is set
+	Datetime // Left is the template, or nil
 	Plus
 	Minus
 	Add

@@ -1,6 +1,7 @@
 package pattern
 
 import (
+	"cmp"
 	"math"
 	"strconv"
 	"strings"
@@ -26,6 +27,7 @@ type reader struct {
 	rest     string
 	before   byte // the character before rest
 	exact    bool // FX: every character counts
+	standard bool // as exact, and the characters between patterns must be those of the template
 	skipped  int  // characters skipped beyond those that the template has
 	calendar calendar
 	said     map[string]int
@@ -43,6 +45,8 @@ var family = map[string]string{
 	"FF1": "US", "FF2": "US", "FF3": "US", "FF4": "US", "FF5": "US", "FF6": "US",
 }
 
+func (it item) family() string { return cmp.Or(family[it.field], it.field) }
+
 func (r *reader) skip(n int) {
 	for ; n > 0 && r.rest != ""; n-- {
 		_, size := utf8.DecodeRuneInString(r.rest)
@@ -59,8 +63,14 @@ func (r *reader) spaces() {
 
 func (r *reader) read(items []item) error {
 	for i, it := range items {
+		if r.rest == "" && r.standard {
+			return sqlerr.New("22007", "input string is too short for datetime format")
+		}
 		if r.rest == "" {
 			return nil
+		}
+		if r.standard && it.kind != isField && !strings.HasPrefix(r.rest, it.name) {
+			return unmatched(it)
 		}
 		if !r.exact && it.field != "FX" && (it.kind == isField || i == 0) {
 			r.spaces()
@@ -123,10 +133,7 @@ func (r *reader) setCalendar(it item) error {
 
 // set keeps a value; a pattern may come again with the same one.
 func (r *reader) set(it item, value int) error {
-	name := it.field
-	if f := family[name]; f != "" {
-		name = f
-	}
+	name := it.family()
 	if old := r.said[name]; old != 0 && old != value {
 		return sqlerr.New("22007", "conflicting values for \"%s\" field in formatting string", it.name).
 			WithDetail("This value contradicts a previous setting for the same field type.")

@@ -22,6 +22,11 @@ func Read(template, text string) (Reading, error) {
 	if err := r.read(dateItems(template)); err != nil {
 		return Reading{}, err
 	}
+	return r.reading(text)
+}
+
+// reading puts together what the reader has found in a text.
+func (r *reader) reading(text string) (Reading, error) {
 	out := Reading{Precision: r.fraction}
 	day, err := r.day()
 	if err != nil {

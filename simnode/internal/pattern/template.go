@@ -25,6 +25,7 @@ type item struct {
 	// fill is FM: no padding. local is TM: names in the session's language.
 	fill, local bool
 	ordinal     string // "TH" or "th"
+	quoted      bool
 }
 
 // divide takes a template apart. names lists its patterns, where the first that fits
@@ -81,7 +82,7 @@ func quoted(out []item, rest string) ([]item, string) {
 			rest = rest[1:]
 		}
 		_, size := utf8.DecodeRuneInString(rest)
-		out = append(out, item{kind: isText, name: rest[:size]})
+		out = append(out, item{kind: isText, name: rest[:size], quoted: true})
 		rest = rest[size:]
 	}
 	return out, rest

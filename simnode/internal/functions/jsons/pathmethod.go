@@ -1,10 +1,10 @@
 package jsons
 
 import (
-	"regexp"
+	"fmt"
+	"math"
 	"slices"
-	"strconv"
-	"strings"
+	"sync"
 	"time"
 
 	"github.com/cockroachdb/apd/v3"
@@ -12,6 +12,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/builtin"
 	"github.com/anywriter/anywriter/simnode/internal/jsonb"
 	"github.com/anywriter/anywriter/simnode/internal/jsonpath"
+	"github.com/anywriter/anywriter/simnode/internal/pattern"
 	"github.com/anywriter/anywriter/simnode/internal/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/types"
@@ -123,73 +124,86 @@ func (r *pathRun) keyValue(n *jsonpath.Node, v *jsonb.Value, yield sink) error {
 	return nil
 }
 
-// The forms that .datetime() knows without a template; and what could be one of them in a
-// spelling that PostgreSQL reads more freely.
-var (
-	datePart  = `\d{4}-\d\d-\d\d`
-	clockPart = `\d\d:\d\d:\d\d`
-	zonePart  = `[+-]\d\d(:\d\d)?`
-	timeForms = []struct {
-		form *regexp.Regexp
-		oid  types.OID
-	}{
-		{regexp.MustCompile(`^` + datePart + `$`), types.DateOID},
-		{regexp.MustCompile(`^` + clockPart + zonePart + `$`), types.Timetz},
-		{regexp.MustCompile(`^` + clockPart + `$`), types.Time},
-		{regexp.MustCompile(`^` + datePart + `[ T]` + clockPart + zonePart + `$`), types.Timestamptz},
-		{regexp.MustCompile(`^` + datePart + `[ T]` + clockPart + `$`), types.TimestampOID},
+// isoTemplates are what .datetime() tries, in this order, if it is given no template.
+var isoTemplates = sync.OnceValue(func() []pattern.Standard {
+	texts := []string{"yyyy-mm-dd"}
+	for _, date := range []string{"", "yyyy-mm-dd ", `yyyy-mm-dd"T"`} {
+		for _, end := range []string{".USTZH:TZM", ".USTZH", "TZH:TZM", "TZH", ".US", ""} {
+			texts = append(texts, date+"HH24:MI:SS"+end)
+		}
 	}
-	freeForm = regexp.MustCompile(`^\s*\d+[-:]\d+[-:]\d+[-0-9 T:+]*$`)
-)
+	out := make([]pattern.Standard, len(texts))
+	for i, text := range texts {
+		out[i], _ = pattern.NewStandard(text) // they are well formed
+	}
+	return out
+})
 
 func (r *pathRun) datetime(n *jsonpath.Node, v *jsonb.Value, yield sink) error {
 	if v.Kind != jsonb.String || r.times[v] != nil {
 		return soft("22031", "jsonpath item method .datetime() can only be applied to a string")
 	}
 	if n.Left != nil {
-		return sqlerr.Unsupported("a template of the jsonpath method .datetime()")
-	}
-	for _, f := range timeForms {
-		if !f.form.MatchString(v.Str) {
-			continue
+		template, err := pattern.NewStandard(n.Left.Str)
+		if err != nil {
+			return err
 		}
-		d, err := types.ParseTextIn(f.oid, types.NoTypmod, v.Str, r.c.Values)
+		item, err := r.timeItem(template, v.Str)
 		if err != nil {
 			return softError{err}
 		}
-		text := types.FormatText(f.oid, d, zoneOf(v.Str))
-		if f.oid == types.TimestampOID || f.oid == types.Timestamptz {
-			text = isoTime(text)
-		} else if f.oid == types.Timetz {
-			text = wholeZone(text)
-		}
-		item := jsonb.NewString(text)
-		if r.times == nil {
-			r.times = map[*jsonb.Value]types.Datum{}
-		}
-		r.times[item] = d
 		return r.next(n, item, yield)
 	}
-	if freeForm.MatchString(v.Str) {
-		return sqlerr.Unsupported("this spelling of a date or time in the jsonpath method .datetime()")
+	for _, template := range isoTemplates() {
+		if item, err := r.timeItem(template, v.Str); err == nil {
+			return r.next(n, item, yield)
+		}
 	}
 	return softError{sqlerr.New("22031", "datetime format is not recognized: \"%s\"", v.Str).
 		WithHint("Use a datetime template argument to specify the input data format.")}
 }
 
-// zoneOf gives the offset from UTC that ends a time.
-func zoneOf(s string) *time.Location {
-	at := strings.LastIndexAny(s, "+-")
-	if !strings.Contains(s, ":") || at < len("00:00:00") {
-		return time.UTC
+// timeItem reads a date, a time or both, and notes the value of the item that it returns.
+func (r *pathRun) timeItem(template pattern.Standard, text string) (*jsonb.Value, error) {
+	read, err := template.Read(text)
+	if err != nil {
+		return nil, err
 	}
-	hours, minutes, _ := strings.Cut(s[at+1:], ":")
-	h, _ := strconv.Atoi(hours)
-	m, _ := strconv.Atoi(minutes)
-	if s[at] == '-' {
-		h, m = -h, -m
+	at := read.Date.Add(time.Duration(read.Micros) * time.Microsecond)
+	if read.Precision > 0 {
+		at = at.Round(time.Duration(math.Pow10(9 - read.Precision)))
 	}
-	return time.FixedZone("", h*3600+m*60)
+	year, era := at.Year(), ""
+	if year <= 0 {
+		year, era = 1-year, " BC"
+	}
+	date, clock := fmt.Sprintf("%04d%s", year, at.Format("-01-02")), at.Format("15:04:05.999999")
+	if template.Zoned {
+		clock += time.Time{}.In(time.FixedZone("", read.Offset)).Format("-07:00")
+	}
+	var oid types.OID
+	switch {
+	case !template.Timed:
+		oid, text = types.DateOID, date+era
+	case template.Dated && template.Zoned:
+		oid, text = types.Timestamptz, date+"T"+clock+era
+	case template.Dated:
+		oid, text = types.TimestampOID, date+"T"+clock+era
+	case template.Zoned:
+		oid, text = types.Timetz, clock
+	default:
+		oid, text = types.Time, clock
+	}
+	d, err := types.ParseText(oid, types.NoTypmod, text)
+	if err != nil {
+		return nil, err
+	}
+	item := jsonb.NewString(text)
+	if r.times == nil {
+		r.times = map[*jsonb.Value]types.Datum{}
+	}
+	r.times[item] = d
+	return item, nil
 }
 
 func zoneNeeded(from, to types.OID) error {
