@@ -444,6 +444,16 @@ insert into strays values (9); reset session_replication_role
 -- one (23503). PostgreSQL skips the check if the values stay as they are.
 alter table strays alter owner type int
 
+create table repeats (a int); insert into repeats values (1), (1)
+
+create unique index concurrently repeats_a on repeats (a)
+
+-- Differs: CREATE INDEX CONCURRENTLY is one transaction, so one that fails leaves no invalid index.
+drop index repeats_a
+
+-- Differs: beyond ASCII the order is CLDR's, which puts some signs elsewhere than the C library does.
+select '™' < '2'
+
 create table grown (a int); create table split (k int) partition by list (k);
 create table split1 partition of split for values in (1); create table split2 partition of split default
 
