@@ -87,3 +87,24 @@ func TestWaitForARowThatIsReplaced(t *testing.T) {
 		require.Equal(t, "5", value(t, conn, "select n from t"))
 	})
 }
+
+// A statement that has waited for the rows of a join sees the new versions of all of them.
+func TestWaitForBothSidesOfAJoin(t *testing.T) {
+	const locked = "(select t.id, u.n from t join u on t.n = u.n for update) s"
+	for waiting, want := range map[string]string{
+		"insert into sums select id, n from " + locked:                                                "12",
+		"update sums set n = s.n from " + locked + " where sums.id = s.id":                            "5",
+		"delete from sums using " + locked + " where sums.id = s.id":                                  "0",
+		"merge into sums using " + locked + " on sums.id = s.id when matched then update set n = s.n": "5",
+	} {
+		virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+			conn := connect(t, sim, 1)
+			exec(t, conn, "create table u as table t; create table sums as select 1 id, 7 n")
+			exec(t, conn, "begin; update t set n = 5; update u set n = 5")
+			done := begun(connect(t, sim, 1), waiting)
+			exec(t, conn, "commit")
+			assert.NoError(t, done(), waiting)
+			assert.Equal(t, want, value(t, conn, "select coalesce(sum(n), 0) from sums"), waiting)
+		})
+	}
+}

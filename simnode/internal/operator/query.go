@@ -9,26 +9,27 @@ import (
 
 // Query is a compiled query. Its steps are in the files named after them.
 type Query struct {
-	plan    *plan.Plan
-	rels    int
-	ctes    With
-	source  source
-	locks   []rowLock
-	recheck Eval // all conditions, for rows that have changed before they were locked
-	group   *grouping
-	having  Eval
-	windows []*window
-	calls   int // window calls
-	sets    []setEval
-	last    []Eval // targets that are computed once more when the sets have ended
-	targets []Eval
-	types   []types.OID // of targets
-	visible int         // how many of targets come out
-	order   *ordering
-	limit   Eval
-	offset  Eval
-	ties    bool
-	actual  *plan.Actual // only under EXPLAIN ANALYZE
+	plan     *plan.Plan
+	rels     int
+	ctes     With
+	source   source
+	locks    []rowLock
+	recheck  Eval // all conditions, for rows that have changed before they were locked
+	partners []partnership
+	group    *grouping
+	having   Eval
+	windows  []*window
+	calls    int // window calls
+	sets     []setEval
+	last     []Eval // targets that are computed once more when the sets have ended
+	targets  []Eval
+	types    []types.OID // of targets
+	visible  int         // how many of targets come out
+	order    *ordering
+	limit    Eval
+	offset   Eval
+	ties     bool
+	actual   *plan.Actual // only under EXPLAIN ANALYZE
 }
 
 // Query plans and compiles a query.
@@ -44,7 +45,7 @@ func (c *Compiler) Query(q *tree.Query) *Query {
 		out.source = &gated{c.Expr(p.Gate), out.source}
 	}
 	if len(q.Locks) > 0 {
-		out.locks, out.recheck = c.locks(q), c.Expr(c.Planner.Recheck(q))
+		out.locks, out.recheck, out.partners = c.locks(q), c.Expr(c.Planner.Recheck(q)), c.partnerships(q.From...)
 	}
 	if q.Grouped {
 		out.group = c.grouping(q, p.Sorted)
@@ -170,9 +171,7 @@ func (q *Query) grouped(f *Frame, yield func() (bool, error)) error {
 	}
 	_, err := q.source.each(f, func() (bool, error) {
 		if q.locks != nil && q.order == nil {
-			if ok, err := q.lock(f); err != nil || !ok {
-				return true, err
-			}
+			return q.lock(f, having)
 		}
 		return having()
 	})

@@ -174,14 +174,20 @@ func (s *sorter) put(row sortedRow, tied bool) (err error) {
 	if row.from != nil {
 		s.f.Restore(*row.from)
 	}
-	if s.locks != nil {
-		if ok, err := s.lock(s.f); err != nil || !ok {
-			return err
-		}
-		if row.out, err = EvalRow(s.targets, s.f); err != nil {
-			return err
-		}
+	if s.locks == nil {
+		return s.pass(row, tied)
 	}
+	_, err = s.lock(s.f, func() (_ bool, err error) {
+		if row.out, err = EvalRow(s.targets, s.f); err != nil {
+			return false, err
+		}
+		return true, s.pass(row, tied)
+	})
+	return err
+}
+
+// pass completes a row whose sources the frame shows, and hands it to the limits.
+func (s *sorter) pass(row sortedRow, tied bool) (err error) {
 	if tied && s.w.left == 1 && s.w.skip == 0 {
 		s.w.left++
 	}
