@@ -454,6 +454,20 @@ drop index repeats_a
 -- Differs: beyond ASCII the order is CLDR's, which puts some signs elsewhere than the C library does.
 select '™' < '2'
 
+create table freed (id int primary key); insert into freed values (1)
+
+begin isolation level repeatable read; select 1
+
+-- session other
+delete from freed
+
+-- session
+-- Differs: the snapshot still shows the deleted row, and a transaction can't see two rows with one
+-- unique key. So a key that was freed since the snapshot can't be taken (40001).
+insert into freed values (1)
+
+rollback
+
 create table grown (a int); create table split (k int) partition by list (k);
 create table split1 partition of split for values in (1); create table split2 partition of split default
 

@@ -27,7 +27,9 @@ func referredKey(table *catalog.Table, ix *catalog.Index, tuple string) message.
 
 // Refer reports whether a table has a row with a key, in the newest state of all, and keeps
 // that key until the transaction ends. Of row the columns of the index count. It waits for
-// local transactions that may delete the row. Errors: 40P01, 55P03, context.Cause(ctx).
+// local transactions that may delete the row. In REPEATABLE READ only a row that the snapshot
+// shows counts, and it is 40001 if that row has lost the key since. Other errors: 40P01, 55P03,
+// context.Cause(ctx).
 func (t *Txn) Refer(ctx context.Context, table *catalog.Table, ix *catalog.Index, row types.Row) (bool, error) {
 	tuple, _, err := index.Tuple(table, ix, row)
 	if err == nil {
@@ -43,12 +45,29 @@ func (t *Txn) Refer(ctx context.Context, table *catalog.Table, ix *catalog.Index
 	}
 	at := t.appliedNow()
 	u := uniqueKey{ix, tuple, index.Key(table.Place(), ix.OID, []byte(tuple)), row}
-	if v, err := t.holder(ctx, table, u, at, ""); v == nil {
+	if found, err := t.referable(ctx, table, u, at); !found {
 		t.RollbackTo(mark)
 		return false, err
 	}
 	t.TouchCatalog(table)
 	t.touch(key, message.ModeShared, at)
+	return true, nil
+}
+
+// referable reports whether a row has a key at an LSN, by the rules of Refer.
+func (t *Txn) referable(ctx context.Context, table *catalog.Table, u uniqueKey, at message.LSN) (bool, error) {
+	now, err := t.holder(ctx, table, u, at, "")
+	if err != nil || t.iso != RepeatableRead || now != nil && (now.Visible || t.ownRowOf(table.Place(), now.Key) != nil) {
+		return now != nil, err
+	}
+	seen, err := t.holder(ctx, table, u, t.snapshot, "")
+	if seen == nil {
+		return false, err
+	}
+	end := t.find(table, seen.Key).firstEnd(t.snapshot, at)
+	if now == nil || now.Key != seen.Key || end != nil {
+		return false, t.errSerialize(u.key, lsnOf(end))
+	}
 	return true, nil
 }
 
