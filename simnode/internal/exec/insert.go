@@ -55,7 +55,7 @@ func (c *compiler) insert(n *tree.Insert) command {
 		out.conflict.policy = c.part(n.Part, n.Table, n.Conflict.Check)
 	}
 	if n.Conflict.Update {
-		out.conflict.hooks = hooksOf(n.Table, "UPDATE", out.conflict.set).through(n.Part)
+		out.conflict.hooks = hooksOf(n.Table, "UPDATE", out.conflict.set).through(n.Part).allGenerated()
 	}
 	for _, i := range n.Conflict.Arbiters {
 		out.conflict.arbiters = append(out.conflict.arbiters, n.Table.Indexes[i].OID)

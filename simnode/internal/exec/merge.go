@@ -35,6 +35,7 @@ type mergeWhen struct {
 
 func (c *compiler) merge(m *tree.Merge) command {
 	out := &mergeCommand{query: c.Query(m.Query), table: m.Table, on: c.Expr(m.On)}
+	var set []assignment // UPDATE OF goes by the columns of all actions
 	for _, w := range m.Whens {
 		when := mergeWhen{matched: w.Matched, cond: c.Expr(w.Cond), insert: c.Exprs(w.Insert), set: c.set(w.Set), remove: w.Delete}
 		for _, q := range w.Rows {
@@ -44,7 +45,8 @@ func (c *compiler) merge(m *tree.Merge) command {
 		case when.insert != nil:
 			out.inserts = hooksOf(m.Table, "INSERT", nil)
 		case when.set != nil:
-			out.updates = hooksOf(m.Table, "UPDATE", when.set)
+			set = append(set, when.set...)
+			out.updates = hooksOf(m.Table, "UPDATE", set).allGenerated()
 		case when.remove:
 			out.deletes = hooksOf(m.Table, "DELETE", nil)
 		}

@@ -209,6 +209,10 @@ func (r *run) referAs(t, child *catalog.Table, key message.Key, old, row types.R
 			if now == nil || !sameKey(t, fk.Columns, now, row) {
 				return nil // another event speaks of what the row is now
 			}
+			ref, err := ref.withPresentParent(r)
+			if err != nil || ref == nil {
+				return err
+			}
 			found, err := r.find(ref, row)
 			if err == nil && !found {
 				err = ref.missing(r, row)

@@ -70,7 +70,12 @@ func (r *run) leaveOne(ref *reference, old, row types.Row) {
 		action = ref.OnUpdate
 	}
 	if action == catalog.NoAction {
-		r.atEnd(ref.OID, ref.parent.OID, ref.Deferrable, ref.Deferred, func(r *run) error { return r.mustHaveNone(ref, old, true) })
+		r.atEnd(ref.OID, ref.parent.OID, ref.Deferrable, ref.Deferred, func(r *run) error {
+			if now := ref.withPresentChild(r.Tx); now != nil {
+				return r.mustHaveNone(now, old, true)
+			}
+			return nil
+		})
 		return
 	}
 	r.queue.add(func() error {

@@ -36,6 +36,8 @@ type TriggerEvent struct {
 type hooks struct {
 	table                   *catalog.Table
 	event                   string
+	set                     []assignment // of UPDATE
+	setsGenerated           bool         // see allGenerated
 	beforeRow, afterRow     []*catalog.Trigger
 	beforeAll, afterAll     []*catalog.Trigger
 	insteadOf               []*catalog.Trigger
@@ -47,11 +49,11 @@ type hooks struct {
 // hooksOf finds the triggers of a table, nil if none concerns the event. set are the columns
 // that UPDATE names.
 func hooksOf(t *catalog.Table, event string, set []assignment) *hooks {
-	h := &hooks{table: t, event: event}
+	h := &hooks{table: t, event: event, set: set}
 	found := false
 	for i := range t.Triggers {
 		g := &t.Triggers[i]
-		if g.Enabled == 'D' || !slices.Contains(g.Events, event) || event == "UPDATE" && !concerns(g, set) {
+		if g.Enabled == 'D' || !slices.Contains(g.Events, event) || event == "UPDATE" && !h.mayConcern(g) {
 			continue
 		}
 		found = true
@@ -94,11 +96,6 @@ func (h *hooks) through(named *catalog.Table) *hooks {
 	return h
 }
 
-// concerns reports whether UPDATE sets a column that a trigger asks for.
-func concerns(g *catalog.Trigger, set []assignment) bool {
-	return g.Columns == nil || slices.ContainsFunc(set, func(a assignment) bool { return slices.Contains(g.Columns, a.column) })
-}
-
 // firing is one execution of a command with triggers; nil is one without any.
 type firing struct {
 	*hooks
@@ -136,8 +133,8 @@ func (h *hooks) begin(r *run) (*firing, error) {
 }
 
 func (f *firing) call(e *TriggerEvent) (types.Row, bool, error) {
-	if !f.enabled(e.Trigger) {
-		return nil, false, nil
+	if fires, err := f.fires(e.Trigger); !fires {
+		return nil, false, err
 	}
 	if f.env.Triggers == nil {
 		return nil, false, sqlerr.Unsupported("a trigger here")
@@ -300,8 +297,8 @@ func (f *firing) after(old, row types.Row) error {
 
 // later lets a trigger run at the end of the statement, or of the transaction.
 func (f *firing) later(e *TriggerEvent) error {
-	if !f.enabled(e.Trigger) {
-		return nil
+	if fires, err := f.fires(e.Trigger); !fires {
+		return err
 	}
 	if e.Trigger.When != "" { // it is about the moment of the event
 		if holds, err := f.env.Triggers.Holds(f.Ctx, f.Tx, e); err != nil || !holds {
@@ -311,7 +308,11 @@ func (f *firing) later(e *TriggerEvent) error {
 	env, tx := f.env, f.Tx
 	if tx.IsDeferred(e.Trigger.OID, e.Trigger.Deferrable, e.Trigger.Deferred) {
 		tx.Defer(e.Trigger.OID, cmp.Or(e.Part, e.Table.OID), func(ctx context.Context) error {
-			_, _, err := env.Triggers.Fire(ctx, tx, e)
+			now, ok := e.renewed(tx)
+			if !ok {
+				return nil
+			}
+			_, _, err := env.Triggers.Fire(ctx, tx, now)
 			return err
 		})
 		return nil
@@ -362,9 +363,4 @@ func FireTruncate(ctx context.Context, env *Env, tx *mvcc.Txn, t *catalog.Table,
 		return err
 	}
 	return r.complete()
-}
-
-// enabled reports whether a trigger fires in the session's replication role.
-func (f *firing) enabled(g *catalog.Trigger) bool {
-	return g.Enabled == 'A' || (g.Enabled == 'R') == f.env.Replica
 }

@@ -2,6 +2,7 @@ package routine
 
 import (
 	"context"
+	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/builtin"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
@@ -41,7 +42,7 @@ func (r *runner) Fire(ctx context.Context, tx *mvcc.Txn, e *exec.TriggerEvent) (
 	if err != nil {
 		return nil, false, err
 	}
-	a.trigger = e
+	a.trigger = withoutGenerated(e)
 	d, err := a.run()
 	if err != nil {
 		return nil, false, err
@@ -59,6 +60,23 @@ func (r *runner) Fire(ctx context.Context, tx *mvcc.Txn, e *exec.TriggerEvent) (
 		return nil, false, a.leaving(err)
 	}
 	return fitted.(*types.Record).Values, true, nil
+}
+
+// withoutGenerated returns the event as PL/pgSQL shows it: before an update, the generated columns
+// of NEW are NULL, since they are computed after the triggers.
+func withoutGenerated(e *exec.TriggerEvent) *exec.TriggerEvent {
+	generated := func(c catalog.Column) bool { return c.Generated != "" }
+	if e.Trigger.Timing != "BEFORE" || e.Old == nil || e.New == nil || !slices.ContainsFunc(e.Table.Columns, generated) {
+		return e
+	}
+	shown := *e
+	shown.New = slices.Clone(e.New)
+	for i := range e.Table.Columns {
+		if generated(e.Table.Columns[i]) {
+			shown.New[i] = nil
+		}
+	}
+	return &shown
 }
 
 // FireEvent calls the function of an event trigger. env has entered its transaction.
