@@ -1,6 +1,7 @@
 package simnode_test
 
 import (
+	"strings"
 	"sync"
 	"testing"
 
@@ -27,4 +28,29 @@ func TestSetvalAndAnalyzeAtOnce(t *testing.T) {
 		}
 		wg.Wait()
 	})
+}
+
+// No node keeps the few values that a sequence has left from the others.
+func TestNodesShareASmallSequence(t *testing.T) {
+	for _, c := range []struct{ setup, want string }{
+		{"create sequence s maxvalue 5", "1 2 3 4 5 2200H"},
+		{"create sequence s maxvalue 3 cycle", "1 2 3 1 2 3 1"},
+		{"create sequence s increment -2 minvalue -7", "-1 -3 -5 -7 2200H"},
+		{"create sequence s as smallint; select setval('s', 32763)", "32764 32765 32766 32767 2200H"},
+		{"create sequence s as smallint; select count(nextval('s')) from generate_series(1, 32763)", "32764 32765 32766 32767 2200H"},
+		{"create sequence s; select nextval('s'); alter sequence s maxvalue 4", "2 3 4 2200H"},
+	} {
+		t.Run(c.setup, func(t *testing.T) {
+			virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+				exec(t, connect(t, sim, 3), c.setup)
+				var got []string
+				for i := range strings.Fields(c.want) {
+					var next string
+					err := connect(t, sim, 1+i%3).QueryRow(t.Context(), "select nextval('s')::text").Scan(&next)
+					got = append(got, next+sqlState(err))
+				}
+				assert.Equal(t, c.want, strings.Join(got, " "))
+			})
+		})
+	}
 }

@@ -89,7 +89,7 @@ func Start(cfg Config) (*Node, error) {
 		Commit: n.commitLock, Certify: n.certify, Applied: n.store.Applied, Done: n.done,
 		Self: func() (message.NodeID, message.Incarnation) { return cfg.ID, n.Incarnation() },
 	})
-	core := cfg.core(cache{n.store, n.locks, cfg.Ledger, cfg.Tamper})
+	core := cfg.core(cache{n.store, n.sequences, n.locks, cfg.Ledger, cfg.Tamper})
 	core.ended = n.locks.Ended
 	n.core = newCore(core, n.now())
 	n.detach = cfg.Fabric.AttachDirect(n.addr, n.receive)
@@ -259,14 +259,18 @@ func (n *Node) release() {
 
 // cache is the store as the core sees it.
 type cache struct {
-	store  *mvcc.Store
-	locks  *advisory.Table
-	ledger *xact.Ledger
-	tamper func(message.LSN, []message.Write) []message.Write
+	store     *mvcc.Store
+	sequences *sequence.Allocator
+	locks     *advisory.Table
+	ledger    *xact.Ledger
+	tamper    func(message.LSN, []message.Write) []message.Write
 }
 
 // Apply takes a record in; only commits and their parts have writes.
 func (c cache) Apply(lsn message.LSN, r *message.Record) error {
+	if r.Kind == message.RecordSequence {
+		c.sequences.Logged(r.Sequence, r.First+r.Count)
+	}
 	if r.Kind == message.RecordFence {
 		c.locks.Ended(r.Node, r.Inc-1)
 		c.ledger.Fence(r.Node, r.Inc)

@@ -26,6 +26,10 @@ const (
 	lastBlock  = 256
 )
 
+// A block has at most one in so many of the values that are left. The 16 nodes of the largest
+// cluster then take a quarter of them at once, and the last 127 values go one by one.
+const shares = 64
+
 // Allocator is a node's stock of sequence values. Use NewAllocator. It is safe for
 // concurrent use; no mutex is held while it fetches.
 type Allocator struct {
@@ -33,6 +37,7 @@ type Allocator struct {
 
 	mu     sync.Mutex
 	blocks map[uint32]*block // guarded by mu
+	taken  map[uint32]int64  // the first unit that no node is known to have; guarded by mu
 }
 
 // block is the units in stock of one sequence: next … end-1.
@@ -45,13 +50,21 @@ type block struct {
 
 // NewAllocator makes an empty stock.
 func NewAllocator(fetch Fetch) *Allocator {
-	return &Allocator{fetch: fetch, blocks: make(map[uint32]*block)}
+	return &Allocator{fetch: fetch, blocks: make(map[uint32]*block), taken: make(map[uint32]int64)}
+}
+
+// Logged tells of a block that some node has reserved, in the order of the log. end is the unit
+// behind it.
+func (a *Allocator) Logged(sequenceOID uint32, end int64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.taken[sequenceOID] = end
 }
 
 // NextOID gives an OID for a new relation, at or above catalog.FirstUserOID. Errors
 // are those of Fetch, and context.Cause(ctx).
 func (a *Allocator) NextOID(ctx context.Context) (uint32, error) {
-	u, err := a.unit(ctx, oidSequence, 1)
+	u, err := a.unit(ctx, &catalog.Sequence{OID: oidSequence, BaseUnit: 1, Increment: 1, Max: math.MaxInt64})
 	if err != nil {
 		return 0, err
 	}
@@ -65,7 +78,7 @@ func (a *Allocator) NextOID(ctx context.Context) (uint32, error) {
 // Next gives the next value of a sequence. At its end it fails with 2200H, unless
 // the sequence cycles. Other errors are those of Fetch, and context.Cause(ctx).
 func (a *Allocator) Next(ctx context.Context, s *catalog.Sequence) (int64, error) {
-	u, err := a.unit(ctx, s.Units(), s.BaseUnit)
+	u, err := a.unit(ctx, s)
 	if err != nil {
 		return 0, err
 	}
@@ -153,10 +166,10 @@ func (a *Allocator) Fork(ctx context.Context, s *catalog.Sequence) error {
 	return err
 }
 
-// unit takes a unit at or above minimum out of the stock.
-func (a *Allocator) unit(ctx context.Context, oid uint32, minimum int64) (int64, error) {
+// unit takes a unit at or above s.BaseUnit out of the stock.
+func (a *Allocator) unit(ctx context.Context, s *catalog.Sequence) (int64, error) {
 	for {
-		u, b, wait := a.take(oid, minimum)
+		u, b, wait := a.take(s)
 		switch {
 		case wait != nil:
 			select {
@@ -167,7 +180,7 @@ func (a *Allocator) unit(ctx context.Context, oid uint32, minimum int64) (int64,
 		case b == nil:
 			return u, nil
 		default:
-			if err := a.refill(ctx, oid, b); err != nil {
+			if err := a.refill(ctx, s.Units(), b); err != nil {
 				return 0, err
 			}
 		}
@@ -176,15 +189,15 @@ func (a *Allocator) unit(ctx context.Context, oid uint32, minimum int64) (int64,
 
 // take gives a unit; or the block that the caller must refill; or a channel that is
 // closed when another caller's refill has ended.
-func (a *Allocator) take(oid uint32, minimum int64) (u int64, refill *block, wait <-chan struct{}) {
+func (a *Allocator) take(s *catalog.Sequence) (u int64, refill *block, wait <-chan struct{}) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	b := a.blocks[oid]
+	b := a.blocks[s.Units()]
 	if b == nil {
 		b = &block{size: firstBlock / 2}
-		a.blocks[oid] = b
+		a.blocks[s.Units()] = b
 	}
-	b.next = max(b.next, min(minimum, b.end))
+	b.next = max(b.next, min(s.BaseUnit, b.end))
 	if b.next < b.end {
 		u = b.next
 		b.next++
@@ -194,8 +207,22 @@ func (a *Allocator) take(oid uint32, minimum int64) (u int64, refill *block, wai
 		return 0, nil, b.fetching
 	}
 	b.fetching = make(chan struct{})
-	b.size = min(b.size*2, lastBlock)
+	b.size = min(b.size*2, lastBlock, share(s, max(s.BaseUnit, b.end, a.taken[s.Units()])))
 	return 0, b, nil
+}
+
+// share returns how many units a node may take from unit on, at least one. Of a sequence that
+// cycles, a whole round counts as left.
+func share(s *catalog.Sequence, unit int64) int64 {
+	step, room := uint64(s.Increment), uint64(s.Max)-uint64(s.Base)
+	if s.Increment < 0 {
+		step, room = -step, uint64(s.Base)-uint64(s.Min)
+	}
+	left := room/step - min(room/step, uint64(unit-s.BaseUnit))
+	if s.Cycle {
+		left = (uint64(s.Max) - uint64(s.Min)) / step
+	}
+	return max(int64(left/shares), 1)
 }
 
 // refill fetches a block; only the caller that take chose is here.
