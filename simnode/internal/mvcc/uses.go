@@ -61,6 +61,29 @@ func (t *Txn) holdUsed(ctx context.Context, oid uint32) error {
 	return t.holdUses(ctx, used, &catalog.Relation{Schema: used.Schema}) // what a type is made of
 }
 
+// TouchType notes that SQL which a descriptor will keep names a type or has a literal of it. The
+// type, and what it is made of, must not have changed when the transaction commits. Any other OID
+// is ignored.
+func (t *Txn) TouchType(oid uint32) {
+	if rel, ok := t.RelationByOID(oid); ok && (rel.Type != nil || rel.Kind == catalog.KindArrayType) {
+		t.touchWithParts(oid)
+	}
+}
+
+func (t *Txn) touchWithParts(oid uint32) {
+	rel, ok := t.RelationByOID(oid)
+	if oid < catalog.FirstUserOID || !ok {
+		return
+	}
+	t.touch(t.keyOf(oid), message.ModeShared, t.snapshot)
+	if rel.Table != nil { // it holds the types of its columns, and changes with them
+		return
+	}
+	for _, part := range usesOf(rel) {
+		t.touchWithParts(part)
+	}
+}
+
 // usesOf lists what a descriptor needs beside its schema and its owner. Foreign keys and partitions are not
 // among it: their tables are changed with them. As in PostgreSQL, functions aren't either.
 func usesOf(rel *catalog.Relation) []uint32 {

@@ -73,11 +73,22 @@ type use struct {
 	written, fixed string
 }
 
-// watch collects the uses that an analysis in c finds.
+// A typeKeeper is the catalog of a transaction, which fails if a type that it has touched changes
+// before it commits. A concurrent change of the type would not rewrite the SQL that is being bound.
+type typeKeeper interface{ TouchType(oid uint32) }
+
+// watch collects the uses that an analysis in c finds, and touches their types.
 func watch(c *analyze.Context) uses {
-	u := uses{}
-	c.Found = func(position int32, schema string, oid uint32) { u[position] = use{schema: schema, oid: oid} }
+	u, touch := uses{}, func(uint32) {}
+	if keeper, ok := c.Catalog.(typeKeeper); ok {
+		touch = keeper.TouchType
+	}
+	c.Found = func(position int32, schema string, oid uint32) {
+		touch(oid)
+		u[position] = use{schema: schema, oid: oid}
+	}
 	c.Literal = func(position int32, text string, of types.OID, value types.Datum) {
+		touch(of)
 		if u[position].oid != 0 || !hasTime(c.Values, of) {
 			return
 		}
