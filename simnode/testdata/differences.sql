@@ -468,6 +468,29 @@ insert into freed values (1)
 
 rollback
 
+create table kept (id int references freed); insert into freed values (1), (2); insert into kept values (2)
+
+begin isolation level repeatable read; select 1
+
+-- session other
+insert into kept values (1)
+
+-- session
+-- Differs: children are looked for in the snapshot. A later one ends the COMMIT with 40001, where
+-- PostgreSQL refuses the statement.
+delete from freed where id = 1
+
+rollback; begin isolation level repeatable read; select 1
+
+-- session other
+delete from kept
+
+-- session
+-- Differs: for the same reason, a child that was deleted since the snapshot is 40001.
+delete from freed where id = 2
+
+rollback
+
 create table grown (a int); create table split (k int) partition by list (k);
 create table split1 partition of split for values in (1); create table split2 partition of split default
 
