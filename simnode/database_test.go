@@ -273,3 +273,18 @@ func TestDatabaseOptionsThatAreNotSimulated(t *testing.T) {
 		}
 	})
 }
+
+// A command on a database counts for logins even if its client never hears of the commit.
+func TestLoginAfterALostReply(t *testing.T) {
+	virtual(t, simnode.Config{Mode: simnode.Eventual}, func(t *testing.T, sim *simnode.Sim) {
+		admin := withTemplate(t, sim, 3)
+		require.NoError(t, into(t, sim, 2, "migrated").Close(t.Context()))
+		require.NoError(t, sim.Node(2).SetLag(300*time.Millisecond))
+		_, err := sim.Node(1).DropCommitReply(simnode.AfterCommit, 1)
+		require.NoError(t, err)
+		_, err = admin.Exec(t.Context(), "alter database migrated rename to other")
+		require.Error(t, err)
+		refusedLogin(t, sim, 2, "migrated", "3D000")
+		require.Equal(t, "3", value(t, into(t, sim, 2, "other"), "select count(*) from t"))
+	})
+}

@@ -194,6 +194,7 @@ func (s *Session) commitData(ctx context.Context) error {
 	}
 	s.tx.txn = nil
 	err := s.propose(ctx, txn)
+	s.releaseDatabases(err == nil) // a lost reply doesn't undo the commit
 	if hooks.AfterCommitPoint != nil && hooks.AfterCommitPoint(s.start, err) {
 		return ErrCut
 	}
@@ -236,7 +237,7 @@ func (s *Session) rollback() {
 // over forgets the transaction and what lives only as long as it.
 func (s *Session) over(committed bool) {
 	s.endNumber(committed)
-	s.releaseDatabases(committed)
+	s.releaseDatabases(false) // unless a commit has
 	s.locks.ReleaseTo(s.base, 0)
 	s.tx = transaction{}
 	s.owed = 0
