@@ -3,6 +3,7 @@ package simnode_test
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -286,5 +287,18 @@ func TestLoginAfterALostReply(t *testing.T) {
 		require.Error(t, err)
 		refusedLogin(t, sim, 2, "migrated", "3D000")
 		require.Equal(t, "3", value(t, into(t, sim, 2, "other"), "select count(*) from t"))
+	})
+}
+
+// A login cuts names to 63 bytes, as the commands that have made them did.
+func TestLoginWithLongNames(t *testing.T) {
+	virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		admin, name := connect(t, sim, 1), strings.Repeat("n", 70)
+		exec(t, admin, "create role "+name+" login")
+		exec(t, admin, "create database "+name)
+		conn, err := logIn(sim, 2, name, name)
+		require.NoError(t, err)
+		require.Equal(t, name[:63], value(t, conn, "select current_database()"))
+		require.NoError(t, conn.Close(t.Context()))
 	})
 }

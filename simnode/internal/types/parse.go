@@ -40,7 +40,7 @@ func parseText(oid OID, s string, env Env) (Datum, error) {
 		if err != nil {
 			return nil, err
 		}
-		return truncateName(d.(string)), nil
+		return TruncateName(d.(string)), nil
 	case Int2, Int4, Int8:
 		return parseInt(oid, s)
 	case OidOID:
@@ -110,8 +110,8 @@ func checkString(s string) (Datum, error) {
 	return s, nil
 }
 
-// truncateName cuts to NAMEDATALEN-1 bytes at a character boundary.
-func truncateName(s string) string {
+// TruncateName cuts to NAMEDATALEN-1 bytes at a character boundary.
+func TruncateName(s string) string {
 	const limit = 63
 	if len(s) <= limit {
 		return s

@@ -64,7 +64,7 @@ func fillTables() {
 		{Float4, Numeric}: func(d Datum, _ Env) (Datum, error) { return floatToNumeric(d.(float32)) },
 		{Bpchar, Text}:    trimmed,
 		{Bpchar, Varchar}: trimmed,
-		{Bpchar, Name}:    func(d Datum, _ Env) (Datum, error) { return strings.TrimRight(truncateName(d.(string)), " "), nil },
+		{Bpchar, Name}:    func(d Datum, _ Env) (Datum, error) { return strings.TrimRight(TruncateName(d.(string)), " "), nil },
 	}
 	for _, add := range []func(){addJSON, addTimes, addRanges, addNetworks, addSearch, addObjects, addExtensions} {
 		add()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/session"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
 // The codes that stand where a startup message has its protocol version.
@@ -139,6 +140,7 @@ func (s *startup) complete() error {
 	if s.database == "" {
 		s.database = s.user
 	}
+	s.user, s.database = types.TruncateName(s.user), types.TruncateName(s.database)
 	var params, options []session.Parameter
 	for _, p := range s.params {
 		switch p.Name {
