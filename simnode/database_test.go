@@ -302,3 +302,41 @@ func TestLoginWithLongNames(t *testing.T) {
 		require.NoError(t, conn.Close(t.Context()))
 	})
 }
+
+// Changes of roles conflict neither with writers of tables with policies nor with each other.
+func TestRolesChangeBesidePolicies(t *testing.T) {
+	virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		admin, rival, writer := withTemplate(t, sim, 3), connect(t, sim, 3), into(t, sim, 2, "migrated")
+		exec(t, writer, "alter table t enable row level security; create role app; create role a; create role b")
+		exec(t, writer, "begin; insert into t default values")
+		exec(t, rival, "begin; grant app to b")
+		exec(t, admin, "grant app to a; alter role a login")
+		exec(t, rival, "commit")
+		exec(t, writer, "commit")
+	})
+}
+
+// A prepared statement follows the roles of its user, and those of the owner of a view.
+func TestPreparedStatementsFollowMemberships(t *testing.T) {
+	virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		admin, conn := withTemplate(t, sim, 3), into(t, sim, 2, "migrated")
+		exec(t, conn, `create role app; create role reader; create role viewer; alter table t enable row level security;
+			create policy p on t to app using (n > 1); create view v as select * from t; alter view v owner to viewer;
+			create function f() returns bigint language plpgsql as 'begin return (select count(*) from t); end';
+			grant select on t, v to public; set role reader;
+			prepare q as select concat((select count(*) from t), (select count(*) from v), f())`)
+		for _, step := range [][2]string{
+			{"select 1", "000"},
+			{"grant app to reader", "202"},
+			{"grant app to viewer", "222"},
+			{"alter role reader noinherit", "020"},
+			{"alter role viewer bypassrls", "030"},
+			{"alter role reader superuser", "333"},
+			{"alter role reader nosuperuser inherit", "232"},
+			{"revoke app from reader", "030"},
+		} {
+			exec(t, admin, step[0])
+			require.Equal(t, step[1], value(t, conn, "execute q"), step[0])
+		}
+	})
+}

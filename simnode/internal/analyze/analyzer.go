@@ -76,7 +76,10 @@ func Analyze(c Context, stmt ast.Statement, params []types.OID) (*tree.Statement
 	for _, f := range a.used {
 		a.need(privilege.Need{Function: f, Rights: "X"})
 	}
-	return &tree.Statement{Command: command, Params: a.Params, Tables: a.tables, Classes: a.Classes, Functions: a.used, Needs: a.needs, Slots: a.slots}, nil
+	return &tree.Statement{
+		Command: command, Params: a.Params, Tables: a.tables, Classes: a.Classes, Functions: a.used,
+		Needs: a.needs, Choices: a.choices, Slots: a.slots,
+	}, nil
 }
 
 // analyzer holds what belongs to the statement as a whole.
@@ -109,6 +112,7 @@ type analyzer struct {
 	invoker string // User outside all views
 	// securing are the tables whose policies are being analysed.
 	securing []uint32
+	choices  []catalog.PolicyChoice
 	// depth counts the queries around the one that is looked at.
 	depth int
 }

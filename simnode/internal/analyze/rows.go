@@ -179,7 +179,10 @@ func both(a, b tree.Expr) tree.Expr {
 }
 
 func (a *analyzer) secured(t *catalog.Table) bool {
-	_, secured := t.PoliciesFor(a.Catalog, a.User)
+	policies, secured := t.PoliciesFor(a.Catalog, a.User)
+	if t.RowSecurity {
+		a.choices = append(a.choices, catalog.PolicyChoice{Table: t, User: a.User, Policies: policies, Secured: secured})
+	}
 	if secured {
 		a.need(privilege.Need{Table: t, Policies: true})
 	}

@@ -179,6 +179,7 @@ func (s *scope) inlined(f *catalog.Function, call *tree.Call) tree.Expr {
 	}
 	s.slots, s.used = a.slots, append(s.used, a.used...)
 	s.Classes, s.tables = append(s.Classes, a.Classes...), append(s.tables, a.tables...)
+	s.choices = append(s.choices, a.choices...)
 	return tree.Map(x, func(e tree.Expr) tree.Expr {
 		if p, ok := e.(*tree.Param); ok {
 			return call.Args[p.N-1]

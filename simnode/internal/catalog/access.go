@@ -37,6 +37,20 @@ func (t *Table) PoliciesFor(r Reader, user string) (policies []Policy, secured b
 	}), true
 }
 
+// PolicyChoice is what PoliciesFor has answered when a statement was prepared.
+type PolicyChoice struct {
+	Table    *Table
+	User     string
+	Policies []Policy
+	Secured  bool
+}
+
+// Holds reports whether the roles that r shows lead to the same choice.
+func (c PolicyChoice) Holds(r Reader) bool {
+	policies, secured := c.Table.PoliciesFor(r, c.User)
+	return secured == c.Secured && slices.EqualFunc(policies, c.Policies, func(a, b Policy) bool { return a.Name == b.Name })
+}
+
 // Grantees that aren't single roles.
 const (
 	Public uint32 = 0

@@ -136,14 +136,3 @@ func (g *graph) policies(rel *catalog.Relation) {
 		}
 	}
 }
-
-// renewSecured stores the tables with row-level security again after a change of roles, so that
-// prepared statements choose their policies anew.
-func (c *command) renewSecured() error {
-	return c.everywhere(func(_ *catalog.Entry, rel *catalog.Relation) error {
-		if rel.Table == nil || !rel.Table.RowSecurity {
-			return nil
-		}
-		return c.ChangeTable(rel.OID, func(*catalog.Table) {})
-	})
-}

@@ -76,9 +76,6 @@ func (c *command) alterRole(n *ast.AlterRole) error {
 	if err := c.memberOptions(name, n.Options); err != nil {
 		return err
 	}
-	if err := c.renewSecured(); err != nil {
-		return err
-	}
 	r := *rel.Role
 	if err := c.roleOptions(&r, n.Options); err != nil {
 		return err
@@ -220,10 +217,7 @@ func (c *command) setMember(role, member ast.Role, add bool) error {
 	default:
 		c.Env.Warn(sqlerr.New("01000", "role \"%s\" is not a member of role \"%s\"", name, role.Name))
 	}
-	if err := c.storeEntry(e); err != nil {
-		return err
-	}
-	return c.renewSecured()
+	return c.storeEntry(e)
 }
 
 func (c *command) alterSettings(n *ast.AlterSettings) error {

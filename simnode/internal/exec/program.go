@@ -34,6 +34,7 @@ type Program struct {
 	classes   []*catalog.Relation // that constants depend on
 	functions []*catalog.Function // of users, that it calls
 	user      string              // whose policies apply
+	choices   []catalog.PolicyChoice
 	needs     privilege.Needs
 	slots     int
 	readOnly  bool
@@ -93,7 +94,7 @@ func (c *compiler) program(env *Env, tx *mvcc.Txn, s *tree.Statement) (*Program,
 			p.classes = append(p.classes, rel)
 		}
 	}
-	p.foldable, p.needs = fold.Candidates(s.Command), s.Needs
+	p.foldable, p.needs, p.choices = fold.Candidates(s.Command), s.Needs, s.Choices
 	ReadyIndexes(s.Tables, tx)
 	c.Planner.Ctx, c.Planner.Functions = env.Ctx, s.Functions
 	c.Values = env.values(nil)
@@ -205,8 +206,8 @@ func NeedsReadWrite(s Statement) bool {
 func (p *Program) Traits() tree.Traits { return p.traits }
 
 // Valid reports whether every table that the program uses or names is, for tx, the
-// one that it was prepared with, and the search path too, and whether its plan still suits
-// the sizes of the tables. An invalid program must be prepared again.
+// one that it was prepared with, and the search path and the policies too, and whether its plan
+// still suits the sizes of the tables. An invalid program must be prepared again.
 func (p *Program) Valid(env *Env, tx *mvcc.Txn) bool {
 	if !slices.Equal(p.path, env.Path) || p.user != env.User {
 		return false
@@ -224,6 +225,11 @@ func (p *Program) Valid(env *Env, tx *mvcc.Txn) bool {
 	}
 	for _, was := range p.classes {
 		if rel, ok := tx.RelationByOID(was.OID); !ok || rel.Name != was.Name || rel.Schema != was.Schema {
+			return false
+		}
+	}
+	for _, c := range p.choices {
+		if !c.Holds(tx) {
 			return false
 		}
 	}

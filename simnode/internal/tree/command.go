@@ -21,6 +21,8 @@ type Statement struct {
 	Functions []*catalog.Function
 	// Needs are the privileges that it needs; none for a superuser.
 	Needs privilege.Needs
+	// Choices are those of policies, for its tables with row-level security.
+	Choices []catalog.PolicyChoice
 	// Slots is how many held values an evaluation needs (see Held).
 	Slots int
 }
