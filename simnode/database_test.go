@@ -340,3 +340,17 @@ func TestPreparedStatementsFollowMemberships(t *testing.T) {
 		}
 	})
 }
+
+// Descriptors have their owners by name, and a rename doesn't reach a copy that it can't see.
+func TestCopyBesideARenamedOwner(t *testing.T) {
+	virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		admin, template, renamer := withTemplate(t, sim, 3), into(t, sim, 1, "migrated"), connect(t, sim, 2)
+		exec(t, template, "create role before; alter table t owner to before")
+		require.NoError(t, template.Close(t.Context()))
+		exec(t, renamer, "begin; alter role before rename to after")
+		exec(t, admin, "create database copied template migrated")
+		_, err := renamer.Exec(t.Context(), "commit")
+		serverError(t, err, "40001")
+		require.Equal(t, "before", value(t, into(t, sim, 3, "copied"), "select tableowner::text from pg_tables where tablename = 't'"))
+	})
+}

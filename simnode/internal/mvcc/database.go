@@ -203,6 +203,9 @@ func (t *Txn) CopyDatabase(ctx context.Context, from, to uint32, place func(*cat
 }
 
 func (t *Txn) copyRelation(ctx context.Context, rel *catalog.Relation, place func(*catalog.Relation) error) error {
+	if err := t.holdOwner(ctx, rel); err != nil {
+		return err
+	}
 	state, err := t.stateOf(rel)
 	if err == nil {
 		err = place(state.rel)

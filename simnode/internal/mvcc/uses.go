@@ -24,10 +24,8 @@ func (t *Txn) holdUses(ctx context.Context, rel, before *catalog.Relation) error
 		}
 	}
 	if rel.Owner() != owner {
-		if role, ok := t.RelationByName(catalog.Space("", catalog.KindRole), rel.Owner()); ok {
-			if err := t.holdUsed(ctx, role.OID); err != nil {
-				return err
-			}
+		if err := t.holdOwner(ctx, rel); err != nil {
+			return err
 		}
 	}
 	for _, oid := range usesOf(rel) {
@@ -37,6 +35,13 @@ func (t *Txn) holdUses(ctx context.Context, rel, before *catalog.Relation) error
 		if err := t.holdUsed(ctx, oid); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+func (t *Txn) holdOwner(ctx context.Context, rel *catalog.Relation) error {
+	if role, ok := t.RelationByName(catalog.Space("", catalog.KindRole), rel.Owner()); ok {
+		return t.holdUsed(ctx, role.OID)
 	}
 	return nil
 }
