@@ -73,6 +73,9 @@ func (q *Query) lock(f *Frame, yield func() (bool, error)) (more bool, err error
 		if f.Rows[l.rel] == nil {
 			continue // an outer join without a partner
 		}
+		if f.Tx.ReadOnly() && !catalog.IsTemporary(l.table.Schema) { // in a subquery, which the session doesn't look at
+			return false, sqlerr.New("25006", "cannot lock rows of table \"%s\" in a read-only transaction", l.table.Name)
+		}
 		key, locked, err := f.lockRow(l.table, l.rel, l.options)
 		if err != nil || locked.State != mvcc.Changed && locked.State != mvcc.Unchanged {
 			return true, err
