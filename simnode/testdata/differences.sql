@@ -444,6 +444,12 @@ insert into strays values (9); reset session_replication_role
 -- one (23503). PostgreSQL skips the check if the values stay as they are.
 alter table strays alter owner type int
 
+create domain above_zero as int check (value > 0); create table amounts (n int); create index on amounts ((n::above_zero))
+
+-- Differs: every node computes the keys of an index while it applies the log, where nothing may
+-- fail. So a cast to a domain in an index doesn't run the domain's checks.
+insert into amounts values (0)
+
 create table repeats (a int); insert into repeats values (1), (1)
 
 create unique index concurrently repeats_a on repeats (a)
