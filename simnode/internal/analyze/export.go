@@ -68,26 +68,26 @@ func ConditionOver(c Context, e ast.Expr, t *catalog.Table, clause, construct st
 }
 
 // Immutable reports whether an expression depends on its row alone.
-func Immutable(x tree.Expr) bool {
+func Immutable(values types.Env, x tree.Expr) bool {
 	return !tree.Any(x, func(e tree.Expr) bool {
 		switch e := e.(type) {
 		case *tree.Call:
 			if e.Op == "||" && e.T == types.Text { // PostgreSQL looks at the casts to text inside it
-				return !immutableCast(e.Args[0].Type(), e.T) || !immutableCast(e.Args[1].Type(), e.T)
+				return !immutableCast(values, e.Args[0].Type(), e.T) || !immutableCast(values, e.Args[1].Type(), e.T)
 			}
 			return e.Fn.Volatility != builtin.Immutable
 		case *tree.Nextval:
 			return true
 		case *tree.Cast:
-			return !immutableCast(e.Arg.Type(), e.To)
+			return !immutableCast(values, e.Arg.Type(), e.To)
 		}
 		return false
 	})
 }
 
 // immutableCast reports whether a cast depends on no setting.
-func immutableCast(from, to types.OID) bool {
-	if from == to {
+func immutableCast(values types.Env, from, to types.OID) bool {
+	if from, to = values.BaseType(from), values.BaseType(to); from == to {
 		return true
 	}
 	if c := pgdata.FindCast(from, to); c != nil {
@@ -97,17 +97,25 @@ func immutableCast(from, to types.OID) bool {
 		p := pgdata.ProcByOID(c.Proc)
 		return p == nil || p.Volatility == 'i'
 	}
-	for _, t := range []types.OID{from, to} {
-		switch t {
-		case types.DateOID, types.TimestampOID, types.Timestamptz, types.RegclassOID:
-			return false
-		}
-	}
-	isArray := func(t types.OID) bool { info, ok := types.Lookup(t); return ok && info.Category == types.CategoryArray }
-	if isArray(from) && to == types.Text || from == types.Text && isArray(to) {
+	f, t := values.Info(from), values.Info(to)
+	switch {
+	case f.Elem != 0 && t.Elem != 0:
+		return immutableCast(values, f.Elem, t.Elem)
+	case from == types.Unknown, f.Category != types.CategoryString && t.Category != types.CategoryString:
+		return true
+	case to == types.Time, to == types.Timetz:
 		return false
 	}
-	return true
+	return !hasStableText(f) && !hasStableText(t)
+}
+
+// hasStableText reports whether PostgreSQL lets a type's text form depend on settings or catalogs.
+func hasStableText(t types.Info) bool {
+	switch t.OID {
+	case types.DateOID, types.TimestampOID, types.Timestamptz, types.IntervalOID, types.Money, types.RegclassOID, types.RecordOID:
+		return true
+	}
+	return t.Elem != 0 || t.Kind != 'b' && t.Kind != 'p' || types.IsObject(t.OID)
 }
 
 // NameOf gives the name that an index or a column gets from an expression, "" for none.
@@ -164,8 +172,8 @@ func Arguments(c Context, args []ast.Expr, want []types.OID) (out []tree.Expr, s
 }
 
 // TypeOIDs resolves type names as written. Errors are *sqlerr.Error.
-func TypeOIDs(r catalog.Reader, names []ast.TypeName) ([]types.OID, error) {
-	a := newAnalyzer(Context{Catalog: r})
+func TypeOIDs(c Context, names []ast.TypeName) ([]types.OID, error) {
+	a := newAnalyzer(c)
 	var out []types.OID
 	for _, n := range names {
 		oid, _, err := a.typeName(n)

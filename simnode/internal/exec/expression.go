@@ -112,8 +112,8 @@ func EvalArgs(
 
 // TypeOIDs resolves the type names of PREPARE. Errors are *sqlerr.Error: 42704, or
 // 0A000 for a type of PostgreSQL's that the cluster does not have.
-func TypeOIDs(tx *mvcc.Txn, names []ast.TypeName) ([]types.OID, error) {
-	return analyze.TypeOIDs(tx, names)
+func TypeOIDs(env *Env, tx *mvcc.Txn, names []ast.TypeName) ([]types.OID, error) {
+	return analyze.TypeOIDs(env.Meaning(tx), names)
 }
 
 // Scalar is a query that computes one value from nothing but parameters, such as the

@@ -197,7 +197,8 @@ func (s *Session) prepareCommand(ctx context.Context, node *ast.Prepare) error {
 	if err != nil {
 		return err
 	}
-	given, err := exec.TypeOIDs(txn, node.Types)
+	s.refreshEnv(ctx)
+	given, err := exec.TypeOIDs(&s.env, txn, node.Types)
 	if err != nil {
 		return err
 	}

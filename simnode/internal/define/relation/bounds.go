@@ -8,6 +8,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/tree"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
@@ -102,14 +103,15 @@ func (d *draft) edge(parent *catalog.Table, key string, e ast.Expr) (edge, error
 		return edge{}, err
 	}
 	t := over.Type()
-	if m.Values.HoldsObjects(t) { // the bound would be kept as a name
+	// The bound would be kept as a name, or as a literal that no comparison can read.
+	if m.Values.HoldsObjects(t) || m.Values.Info(m.Values.BaseType(t)).Kind == 'c' {
 		return edge{}, sqlerr.Unsupported("a partition by keys of type " + m.Values.Format(t, types.NoTypmod))
 	}
 	x, slots, err := analyze.Default(m, e)
 	if err != nil {
 		return edge{}, err
 	}
-	if x, err = analyze.Assign(m, x, t, types.NoTypmod, strings.Trim(key, `"`), e); err != nil {
+	if x, err = analyze.Assign(m, x, t, tree.TypmodOf(over), strings.Trim(key, `"`), e); err != nil {
 		return edge{}, err
 	}
 	value, err := d.compile(x, slots)
@@ -121,9 +123,9 @@ func (d *draft) edge(parent *catalog.Table, key string, e ast.Expr) (edge, error
 		return edge{text: "NULL"}, err
 	}
 	text := types.FormatText(t, v, d.Env.Location)
-	switch t {
-	case types.Int2, types.Int4, types.Int8, types.Numeric:
-	case types.Bool:
+	switch digit := text != "" && '0' <= text[0] && text[0] <= '9'; {
+	case t == types.Int4 && digit, t == types.Numeric && digit && strings.Contains(text, "."):
+	case t == types.Bool:
 		text = map[types.Datum]string{true: "true", false: "false"}[v]
 	default:
 		text = "'" + strings.ReplaceAll(text, "'", "''") + "'"
@@ -168,7 +170,8 @@ func (d *draft) checkOverlap(parent *catalog.Table, b *catalog.Bounds, n *ast.Pa
 			at = ast.Locate(n.From[0])
 			overlap, err = d.rangesOverlap(parent, other, from, to)
 		default:
-			i := slices.IndexFunc(in, func(e edge) bool { return slices.Contains(other.In, e.text) })
+			var i int
+			i, err = d.firstListed(parent, other, in)
 			if overlap = i >= 0; overlap {
 				at = ast.Locate(n.In[i])
 			}
@@ -181,6 +184,26 @@ func (d *draft) checkOverlap(parent *catalog.Table, b *catalog.Bounds, n *ast.Pa
 		}
 	}
 	return nil
+}
+
+// firstListed returns the index of the first value that another list has too, or -1.
+func (d *draft) firstListed(parent *catalog.Table, other *catalog.Bounds, in []edge) (int, error) {
+	for i, e := range in {
+		if slices.Contains(other.In, e.text) {
+			return i, nil
+		}
+		switch e.value.(type) {
+		case nil, string, bool, int16, int32, int64, types.Enum, types.Date, [16]byte:
+			continue // one spelling for each value
+		}
+		for _, text := range other.In {
+			have, err := d.again(parent, []string{text})
+			if err != nil || have[0].value != nil && types.Compare(have[0].value, e.value, 0) == 0 {
+				return i, err
+			}
+		}
+	}
+	return -1, nil
 }
 
 func (d *draft) rangesOverlap(parent *catalog.Table, other *catalog.Bounds, from, to []edge) (bool, error) {

@@ -211,7 +211,7 @@ func (d *draft) checkGenerated(def *ast.ColumnDef) error {
 				WithDetail("A generated column cannot reference another generated column.").At(positionOf(def.Generated, d.Columns[used].Name))
 		}
 	}
-	if !analyze.Immutable(x) {
+	if !analyze.Immutable(m.Values, x) {
 		return sqlerr.New("42P17", "generation expression is not immutable")
 	}
 	if x.Type() != types.Unknown && m.Values.CastKind(x.Type(), column.Type) < types.Assignment {

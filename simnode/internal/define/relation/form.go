@@ -151,8 +151,8 @@ func (d *draft) conversion(c *catalog.Column, from fill) (tree.Expr, int, error)
 		return nil, 0, err
 	}
 	out, err := analyze.Assign(m, x, c.Type, c.TypMod, c.Name, e)
-	if err == nil {
-		return out, slots, nil
+	if err == nil || x.Type() == types.Unknown { // an invalid literal has an error of its own
+		return out, slots, err
 	}
 	name := m.Values.Format(c.Type, types.NoTypmod)
 	if from.using == nil {

@@ -182,7 +182,7 @@ func (d *draft) predicate(ix *newIndex) error {
 	if err != nil {
 		return err
 	}
-	if !analyze.Immutable(x) {
+	if !analyze.Immutable(d.Meaning().Values, x) {
 		return sqlerr.New("42P17", "functions in index predicate must be marked IMMUTABLE")
 	}
 	ix.Where, err = d.fixedSQL(ix.Where, x)
@@ -213,7 +213,7 @@ func (d *draft) indexKey(ix *newIndex, k ast.IndexKey) error {
 		if err != nil {
 			return err
 		}
-		if !analyze.Immutable(x) {
+		if !analyze.Immutable(d.Meaning().Values, x) {
 			return sqlerr.New("42P17", "functions in index expression must be marked IMMUTABLE")
 		}
 		text, err := d.fixedSQL(k.SQL, x)

@@ -23,23 +23,32 @@ func (d *draft) partitionBy(n *ast.PartitionBy) error {
 		p.Bound, p.Bounds = d.Partition.Bound, d.Partition.Bounds
 	}
 	for _, k := range n.Keys {
-		text := catalog.QuoteIdentifier(k.Column)
+		text, oid := catalog.QuoteIdentifier(k.Column), types.OID(0)
 		if k.Expr == nil {
-			if _, ok := d.Column(k.Column); !ok {
+			i, ok := d.Column(k.Column)
+			if !ok {
 				return sqlerr.New("42703", "column \"%s\" named in partition key does not exist", k.Column).At(k.Position())
 			}
+			oid = d.Columns[i].Type
 		} else {
 			x, _, err := analyze.OverTable(d.Meaning(), k.Expr, d.Table, "partition key expressions")
 			if err != nil {
 				return err
 			}
-			if !analyze.Immutable(x) {
+			if !analyze.Immutable(d.Meaning().Values, x) {
 				return sqlerr.New("42P17", "functions in partition key expression must be marked IMMUTABLE")
 			}
 			if text, err = d.plainSQL(k.SQL); err != nil {
 				return err
 			}
-			text = "(" + text + ")"
+			text, oid = "("+text+")", x.Type()
+		}
+		ix := &newIndex{}
+		if n.Strategy == "hash" {
+			ix.Method = "hash"
+		}
+		if _, err := d.opClass(ix, k.Class, oid); err != nil {
+			return err
 		}
 		p.Keys = append(p.Keys, text)
 	}

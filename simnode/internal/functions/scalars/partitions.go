@@ -16,7 +16,7 @@ const partitionSeed = 0x7a5b22367996dcfd
 // inHashPartition is satisfies_hash_partition(parent, modulus, remainder, keys…), with which the
 // bounds of hash partitions are written. Those have no parent: its OID is 0.
 func inHashPartition(call builtin.Call) builtin.Code {
-	return builtin.Code{Fn: func(_ *builtin.Context, args []types.Datum) (types.Datum, error) {
+	return builtin.Code{Fn: func(c *builtin.Context, args []types.Datum) (types.Datum, error) {
 		if args[0] == nil || args[1] == nil || args[2] == nil {
 			return false, nil
 		}
@@ -30,10 +30,14 @@ func inHashPartition(call builtin.Call) builtin.Code {
 			}
 			h, ok := partitionKey(d)
 			if !ok {
-				return nil, sqlerr.Unsupported("a hash partition by keys of type " + types.Env{}.Format(call.Args[i+3], types.NoTypmod))
+				return nil, sqlerr.Unsupported("a hash partition by keys of type " + c.Values.Format(call.Args[i+3], types.NoTypmod))
 			}
-			if call.Args[i+3] == types.Bpchar {
+			switch c.Values.BaseType(call.Args[i+3]) {
+			case types.Bpchar:
 				h.bytes = []byte(strings.TrimRight(d.(string), " "))
+			case types.CharOID:
+				n, _ := types.Cast(d, types.CharOID, types.Int4, types.NoTypmod, types.Explicit, c.Values) // can't fail
+				h, _ = partitionKey(n)
 			}
 			high, low := h.sum(partitionSeed)
 			sum ^= (uint64(high)<<32 | uint64(low)) + 0x49a0f4dd15e5a8e3 + sum<<54 + sum>>7
