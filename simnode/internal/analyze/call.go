@@ -260,7 +260,7 @@ func (s *scope) prepareArgs(c convert.Candidate, args []tree.Expr, where []ast.E
 	inputs := typesOf(args)
 	declared, result, ok := s.Unpolymorph(c.Args, c.Proc.Result, inputs)
 	if !ok {
-		return nil, builtin.Call{}, convert.ErrPolymorphicUnknown()
+		return nil, builtin.Call{}, s.ErrPolymorphic(c.Args, inputs)
 	}
 	out := make([]tree.Expr, len(args))
 	for i, x := range args {

@@ -31,6 +31,9 @@ func (s *scope) collate(e *ast.Collate) (tree.Expr, error) {
 	if s.Values.BaseType(x.Type()) == citext.OID {
 		return nil, sqlerr.Unsupported("COLLATE on citext").At(e.Position())
 	}
+	if elem := s.Values.Elem(s.Values.BaseType(x.Type())); s.Values.Info(elem).Category == types.CategoryString {
+		return nil, sqlerr.Unsupported("COLLATE on an array").At(e.Position())
+	}
 	if !slices.Contains([]types.OID{types.Text, types.Varchar, types.Bpchar, types.Name}, s.Values.BaseType(x.Type())) {
 		return nil, sqlerr.New("42804", "collations are not supported by type %s", s.NameOf(x.Type())).At(e.Position())
 	}

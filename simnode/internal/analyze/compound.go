@@ -26,7 +26,7 @@ func (s *scope) array(e *ast.Array, want types.OID) (tree.Expr, error) {
 		if err != nil {
 			return nil, err
 		}
-		nested = nested || s.Values.Elem(s.Values.BaseType(items[i].Type())) != 0
+		nested = nested || s.Values.Elem(items[i].Type()) != 0 // a domain over an array is an element
 	}
 	out := &tree.Array{Nested: nested, Items: items}
 	var t types.OID

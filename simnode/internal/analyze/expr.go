@@ -86,6 +86,9 @@ func (s *scope) test(e ast.Expr) (tree.Expr, error) {
 			construct = "LEAST"
 		}
 		t, args, err := s.commonArgs(construct, e.Args)
+		if err == nil {
+			err = s.NeedOrder(t, 0)
+		}
 		return &tree.Extreme{T: t, Least: e.Least, Args: args}, err
 	case *ast.Case:
 		return s.caseExpr(e)

@@ -247,8 +247,10 @@ func cross(a, b [][]int) [][]int {
 func (s *scope) groupingSets(n *ast.Select, e ast.Expr) ([][]int, error) {
 	switch g := e.(type) {
 	case *ast.Row:
-		all, err := s.groupAll(n, g.Fields)
-		return [][]int{all}, err
+		if !g.Keyword {
+			all, err := s.groupAll(n, g.Fields)
+			return [][]int{all}, err
+		}
 	case *ast.GroupingSet:
 		return s.groupingSet(n, g)
 	}

@@ -50,7 +50,7 @@ func (s *scope) combine(n *ast.SetOperation, left, right *tree.Query) (*tree.Set
 		if err != nil {
 			return nil, nil, err
 		}
-		if !n.All {
+		if !n.All || n.Kind != ast.SetUnion {
 			if err := s.NeedEquality(t, ast.Locate(targetAt(n.Left, i))); err != nil {
 				return nil, nil, err
 			}

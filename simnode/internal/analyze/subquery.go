@@ -33,6 +33,9 @@ func (s *scope) queryExpr(e *ast.Subquery) (tree.Expr, error) {
 	out.Kind, out.T = tree.SubScalar, q.Columns[0].Type
 	if e.Kind == ast.SubArray {
 		out.Kind = tree.SubArray
+		if base := s.Values.BaseType(out.T); base != out.T && s.Values.Elem(base) != 0 {
+			return nil, sqlerr.Unsupported("ARRAY(SELECT …) of a domain over an array").At(e.Position())
+		}
 		if s.Values.Elem(out.T) != 0 {
 			return out, nil // arrays make one of a higher dimension
 		}

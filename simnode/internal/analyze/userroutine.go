@@ -100,7 +100,7 @@ func (s *scope) userAggregate(f *catalog.Function, c convert.Candidate, call bui
 	g := f.Aggregate
 	_, state, ok := s.Unpolymorph(c.Args, g.State, inputs)
 	if !ok {
-		return nil, convert.ErrPolymorphicUnknown()
+		return nil, s.ErrPolymorphic(c.Args, inputs)
 	}
 	s.used = append(s.used, f)
 	args := append([]types.OID{state}, call.Args...)

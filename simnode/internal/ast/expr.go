@@ -260,6 +260,8 @@ type Array struct {
 type Row struct {
 	At
 	Fields []Expr
+	// Keyword says that ROW was written. GROUP BY takes only a row without it apart.
+	Keyword bool
 }
 
 // Pick selects from a value: a field or an element of an array.

@@ -1,6 +1,8 @@
 package convert
 
 import (
+	"cmp"
+
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
@@ -28,6 +30,11 @@ func (v *Converter) Coerce(e tree.Expr, to types.OID, least types.Coercion, posi
 	if from == to || to == types.Any && from != types.Unknown {
 		return e, nil
 	}
+	if _, param := e.(*tree.Param); least == types.Explicit && v.values.IsDomain(to) && !(param && from == types.Unknown) {
+		if x, ok, err := v.castToDomain(e, v.values.User(to), position); ok {
+			return x, err
+		}
+	}
 	if from == types.Unknown {
 		return v.SettleUnknown(e, to, position)
 	}
@@ -41,6 +48,26 @@ func (v *Converter) Coerce(e tree.Expr, to types.OID, least types.Coercion, posi
 		return v.coerceRow(row, to, least, position)
 	}
 	return &tree.Cast{To: to, TypMod: types.NoTypmod, Arg: e, Explicit: least == types.Explicit}, nil
+}
+
+// castToDomain writes out an explicit cast by way of the base type, so that a value is cut to the
+// domain's length and not refused. ok is false if an ordinary cast does the same.
+func (v *Converter) castToDomain(e tree.Expr, t *types.UserType, position int32) (x tree.Expr, ok bool, err error) {
+	if e.Type() != types.Unknown && (t.TypMod < 0 || !v.CanCoerce(e.Type(), t.Base, types.Explicit)) {
+		return nil, false, nil
+	}
+	if x, err = v.Coerce(e, t.Base, types.Explicit, position); err != nil {
+		return nil, true, err
+	}
+	switch cmp.Or(v.values.Elem(t.Base), t.Base) {
+	case types.Varchar, types.Bpchar, types.Bit, types.Varbit:
+		x = CoerceTypMod(x, t.TypMod, true)
+	default:
+		if e.Type() != types.Unknown {
+			return nil, false, nil
+		}
+	}
+	return &tree.Cast{To: t.OID, TypMod: types.NoTypmod, Arg: x, Explicit: true}, true, nil
 }
 
 // coerceRow makes a composite of ROW(…), field by field.

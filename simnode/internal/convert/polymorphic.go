@@ -1,6 +1,7 @@
 package convert
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
@@ -154,7 +155,11 @@ func (v *Converter) Elements(declared, inputs []types.OID) (simple, compatible t
 	return simple, compatible, true
 }
 
-// ErrPolymorphicUnknown is 42804 for a call whose inputs settle no polymorphic type.
-func ErrPolymorphicUnknown() error {
+// ErrPolymorphic is the error of a call whose inputs settle no polymorphic type.
+func (v *Converter) ErrPolymorphic(declared, inputs []types.OID) error {
+	simple, compatible, _ := v.Elements(declared, inputs)
+	if elem := cmp.Or(simple, compatible); v.values.Elem(elem) != 0 {
+		return sqlerr.New("42704", "could not find array type for data type %s", v.NameOf(elem))
+	}
 	return sqlerr.New("42804", "could not determine polymorphic type because input has type unknown")
 }

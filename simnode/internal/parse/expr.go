@@ -97,7 +97,7 @@ func (t *translator) compound(n *pgquery.Node) ast.Expr {
 		return &ast.Array{At: t.at(e.AArrayExpr.Location), Items: t.exprs(e.AArrayExpr.Elements)}
 	case *pgquery.Node_RowExpr:
 		t.carry(e.RowExpr, "args", "row_format", "location")
-		return &ast.Row{At: t.at(e.RowExpr.Location), Fields: t.exprs(e.RowExpr.Args)}
+		return &ast.Row{At: t.at(e.RowExpr.Location), Fields: t.exprs(e.RowExpr.Args), Keyword: e.RowExpr.RowFormat == pgquery.CoercionForm_COERCE_EXPLICIT_CALL}
 	case *pgquery.Node_AIndirection:
 		t.carry(e.AIndirection, "arg", "indirection")
 		return &ast.Pick{Arg: t.expr(e.AIndirection.Arg), Steps: t.steps(e.AIndirection.Indirection)}

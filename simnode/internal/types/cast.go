@@ -284,7 +284,7 @@ func (e Env) CastKind(from, to OID) Coercion {
 	}
 	f, t := e.Info(from), e.Info(to)
 	switch {
-	case f.Elem != 0 && t.Elem != 0:
+	case f.Elem != 0 && t.Elem != 0 && to != Int2Vector && to != OIDVector:
 		return e.CastKind(f.Elem, t.Elem)
 	case f.Kind == 'c' && to == RecordOID, from == RecordOID && t.Kind == 'c':
 		return Implicit
