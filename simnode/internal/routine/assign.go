@@ -19,6 +19,9 @@ func (a *activation) values() types.Env { return a.env.Meaning(a.tx).Values }
 // cast fits a value to a type as an assignment does; where there is no such cast, by the
 // value's text.
 func (a *activation) cast(d types.Datum, from, to types.OID, typmod int32) (types.Datum, error) {
+	if d == nil && from != to && to >= catalog.FirstUserOID {
+		return nil, a.values().CheckNull(to)
+	}
 	if d == nil || to == types.VoidOID || from == to && typmod < 0 {
 		return d, nil
 	}

@@ -61,6 +61,9 @@ func (a *activation) checkResult() error {
 		return mismatch.WithDetail("Function's final statement must be SELECT or INSERT/UPDATE/DELETE RETURNING.")
 	}
 	fields := a.fields(f.Result)
+	if env.IsDomain(f.Result) { // one column, even over a composite type
+		fields = nil
+	}
 	if outs := f.outputs(); len(outs) > 1 || len(outs) == 1 && f.Kind == 'p' {
 		fields = a.outputRow(outs).Fields
 	}
@@ -75,7 +78,7 @@ func (a *activation) checkResult() error {
 		}
 		return nil
 	}
-	if len(columns) == 1 && (columns[0].Type == f.Result || columns[0].Type == types.RecordOID) {
+	if len(columns) == 1 && env.CastKind(columns[0].Type, f.Result) >= types.Assignment {
 		return nil
 	}
 	for i, c := range columns {
