@@ -9,6 +9,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/advisory"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/lock"
+	"github.com/anywriter/anywriter/simnode/internal/netaddr"
 	"github.com/anywriter/anywriter/simnode/internal/regex"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/sysid"
@@ -224,6 +225,10 @@ func (c *Context) castText(d types.Datum) string {
 			return "true"
 		}
 		return "false"
+	}
+	if address, ok := d.(netaddr.Inet); ok {
+		address.CIDR = true // always with the length
+		d = address
 	}
 	return c.text(d)
 }

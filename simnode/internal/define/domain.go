@@ -144,6 +144,9 @@ func (c *command) domainConstraint(t *catalog.Type, i int, n *ast.AlterDomain) (
 // checkDomainValues looks at all values of a domain whose rules have changed.
 func (c *command) checkDomainValues(t *catalog.Type, null bool) error {
 	values := c.Meaning().Values
+	if err := c.refuseNestedValues(t); err != nil {
+		return err
+	}
 	for _, rel := range c.Tx.Relations() {
 		if rel.Table == nil || !rel.HasRows() {
 			continue
@@ -176,6 +179,29 @@ func (c *command) checkDomainValues(t *catalog.Type, null bool) error {
 			})
 			if err != nil {
 				return err
+			}
+		}
+	}
+	return nil
+}
+
+// refuseNestedValues fails if a column has values of a domain inside arrays or rows, which
+// PostgreSQL doesn't check.
+func (c *command) refuseNestedValues(t *catalog.Type) error {
+	values := c.Meaning().Values
+	var inside func(oid types.OID) bool
+	holds := func(oid types.OID) bool { return oid >= catalog.FirstUserOID && (c.isOf(oid, t.OID) || inside(oid)) }
+	inside = func(oid types.OID) bool {
+		u := values.User(values.BaseType(oid))
+		return u != nil && (holds(u.Elem) || slices.ContainsFunc(u.Fields, func(f types.Field) bool { return holds(f.Type) }))
+	}
+	for _, rel := range c.Tx.Relations() {
+		if rel.Table == nil || !rel.HasRows() {
+			continue
+		}
+		for _, column := range rel.Table.Columns {
+			if inside(column.Type) {
+				return sqlerr.New("0A000", "cannot alter type \"%s\" because column \"%s.%s\" uses it", t.Name, rel.Name, column.Name)
 			}
 		}
 	}

@@ -116,7 +116,7 @@ func (w *writer) key(d types.Datum, oid types.OID) error {
 // keyText is the text of a value that is an object's key.
 func keyText(c *builtin.Context, d types.Datum, oid types.OID) (string, error) {
 	switch d.(type) {
-	case *types.Record, *types.Array, jsonb.Text, *jsonb.Value:
+	case *types.Record, *types.Array, jsonb.Text, *jsonb.Value, *hstore.Map:
 		return "", notScalar()
 	}
 	text, _ := scalar(c, d, oid)
