@@ -123,6 +123,11 @@ func TestTypesInUses(t *testing.T) {
 				assert.Equal(t, moved, transfers(t, connect(t, sim, 1).PgConn()))
 				exec(t, connect(t, sim, 2), "create database copy template postgres")
 				judge(t, s, again, kept, answers(t, into(t, sim, 3, "copy").PgConn(), again), void)
+				for _, pair := range strings.Split(matrixFile(t, "known.txt"), "\n") {
+					if use, listed := strings.CutSuffix(pair, " | "+s[0]); listed && longtest.On() {
+						assert.Contains(t, void, use, "%s is in known.txt, and no longer differs", pair)
+					}
+				}
 			})
 		})
 	}
@@ -153,9 +158,8 @@ func reading(steps []pgdiff.Step) (queries []pgdiff.Step) {
 	return queries
 }
 
-// judge reports the differences other than 0A000 and those of known.txt.
-// After one in a statement that writes, the rest of its use is
-// void, and judge adds the use to that set.
+// judge reports the differences other than 0A000 and those of known.txt. It adds each use that
+// differs to void: as true if the rest of the use is void, since the statement has written.
 func judge(t *testing.T, s subject, steps []pgdiff.Step, want, got []pgdiff.Outcome, void map[string]bool) map[string]bool {
 	known := strings.Split(matrixFile(t, "known.txt"), "\n")
 	for i, step := range steps {
