@@ -233,10 +233,7 @@ func (t *Txn) acquire(ctx context.Context, key message.Key, mode lock.Mode) erro
 
 // patient limits a wait for a lock by the lock timeout.
 func (t *Txn) patient(ctx context.Context) (context.Context, context.CancelFunc) {
-	if t.lockTimeout <= 0 {
-		return ctx, func() {}
-	}
-	return context.WithTimeoutCause(ctx, t.lockTimeout, sqlerr.New("55P03", "canceling statement due to lock timeout"))
+	return lock.WithTimeout(ctx, t.lockTimeout)
 }
 
 // MovedTo gives the key that an update has given a row since the statement's snapshot, or

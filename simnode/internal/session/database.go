@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/lock"
 	"github.com/anywriter/anywriter/simnode/internal/message"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/occupancy"
@@ -103,12 +104,8 @@ func (s *Session) releaseDatabases(committed bool) {
 }
 
 func (h host) ReserveDatabases(ctx context.Context, names []string) error {
-	waiting := ctx
-	if d := h.settings.Cached.LockTimeout; d > 0 {
-		var cancel context.CancelFunc
-		waiting, cancel = context.WithTimeoutCause(ctx, d, sqlerr.New("55P03", "canceling statement due to lock timeout"))
-		defer cancel()
-	}
+	waiting, cancel := lock.WithTimeout(ctx, h.settings.Cached.LockTimeout)
+	defer cancel()
 	changed, err := h.occupant.Reserve(waiting, names)
 	if err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/advisory"
 	"github.com/anywriter/anywriter/simnode/internal/builtin"
+	"github.com/anywriter/anywriter/simnode/internal/lock"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
@@ -52,9 +53,9 @@ func takeLock(r advisory.Request) builtin.Code {
 		r := r
 		r.ID = lockID(args)
 		ctx := c.Ctx
-		if r.Wait && c.LockTimeout > 0 {
+		if r.Wait {
 			var cancel context.CancelFunc
-			ctx, cancel = context.WithTimeoutCause(ctx, c.LockTimeout, sqlerr.New("55P03", "canceling statement due to lock timeout"))
+			ctx, cancel = lock.WithTimeout(ctx, c.LockTimeout)
 			defer cancel()
 		}
 		ok, err := s.Lock(ctx, r)
