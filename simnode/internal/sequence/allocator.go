@@ -214,15 +214,22 @@ func (a *Allocator) take(s *catalog.Sequence) (u int64, refill *block, wait <-ch
 // share returns how many units a node may take from unit on, at least one. Of a sequence that
 // cycles, a whole round counts as left.
 func share(s *catalog.Sequence, unit int64) int64 {
+	ahead, round := steps(s)
+	left := ahead - min(ahead, uint64(unit-s.BaseUnit))
+	if s.Cycle {
+		left = round
+	}
+	return max(int64(left/shares), 1)
+}
+
+// steps counts the increments from a sequence's base to its end, and from one bound to the
+// other. Distances are unsigned, so that the extremes of int8 cannot overflow.
+func steps(s *catalog.Sequence) (ahead, round uint64) {
 	step, room := uint64(s.Increment), uint64(s.Max)-uint64(s.Base)
 	if s.Increment < 0 {
 		step, room = -step, uint64(s.Base)-uint64(s.Min)
 	}
-	left := room/step - min(room/step, uint64(unit-s.BaseUnit))
-	if s.Cycle {
-		left = (uint64(s.Max) - uint64(s.Min)) / step
-	}
-	return max(int64(left/shares), 1)
+	return room / step, (uint64(s.Max) - uint64(s.Min)) / step
 }
 
 // refill fetches a block; only the caller that take chose is here.
@@ -239,24 +246,22 @@ func (a *Allocator) refill(ctx context.Context, oid uint32, b *block) error {
 	return nil
 }
 
-// value maps a unit to the sequence's value. All arithmetic is unsigned distance, so
-// that the extremes of int8 cannot overflow.
+// value maps a unit to the sequence's value.
 func value(s *catalog.Sequence, unit int64) (int64, error) {
 	n := uint64(unit - s.BaseUnit)
-	step, room, length := uint64(s.Increment), uint64(s.Max)-uint64(s.Base), uint64(s.Max)-uint64(s.Min)
+	ahead, round := steps(s)
 	restart, limit, name := s.Min, s.Max, "maximum"
 	if s.Increment < 0 {
-		step, room = -step, uint64(s.Base)-uint64(s.Min)
 		restart, limit, name = s.Max, s.Min, "minimum"
 	}
-	if n <= room/step {
+	if n <= ahead {
 		return s.Base + int64(n)*s.Increment, nil
 	}
 	if !s.Cycle {
 		return 0, sqlerr.New("2200H", "nextval: reached %s value of sequence \"%s\" (%d)", name, s.Name, limit)
 	}
-	n -= room/step + 1
-	if cycle := length/step + 1; cycle != 0 {
+	n -= ahead + 1
+	if cycle := round + 1; cycle != 0 {
 		n %= cycle
 	}
 	return restart + int64(n)*s.Increment, nil
