@@ -246,14 +246,10 @@ func (a *activation) perform(s *statement, emit func(types.Row) error) (tag stri
 	return a.execute(s, params, 0, emit)
 }
 
-// mayRun refuses a prepared statement that writes where that is not allowed.
+// mayRun refuses what allowed refuses, with the statement in the context of the error.
 func (a *activation) mayRun(s *statement) error {
-	switch {
-	case s.program.ReadOnly():
-	case a.fn.fixed():
-		return s.inside(sqlerr.New("0A000", "%s is not allowed in a non-volatile function", commandName(s.node)))
-	case a.tx.ReadOnly() && exec.NeedsReadWrite(s.program):
-		return s.inside(sqlerr.New("25006", "cannot execute %s in a read-only transaction", commandName(s.node)))
+	if err := a.allowed(s); err != nil {
+		return s.inside(err)
 	}
 	return nil
 }
