@@ -32,7 +32,7 @@ func (d *draft) dropColumn(a *ast.AlterCommand) error {
 	column := fmt.Sprintf("column %s of %s", a.Name, d.Env.Path.Describe(d.Tx, d.Relation()))
 	views, also := d.readers(d.OID, d.Number(i), column), d.generatedFrom(a.Name)
 	var lines, cascade []string
-	for _, r := range d.dependents(i, column, gone, views) {
+	for _, r := range d.dependents(i, column, also, gone, views) {
 		lines, cascade = append(lines, r.what+" depends on "+r.on), append(cascade, r.what)
 	}
 	if len(lines) > 0 && !a.Cascade {
@@ -73,9 +73,9 @@ func (d *draft) generatedFrom(name string) (out []string) {
 }
 
 // dependents lists what only CASCADE drops with column i, oldest first. column is its name in messages;
-// indexes and views are those that need it.
-func (d *draft) dependents(i int, column string, indexes []int, views []reader) (out []reader) {
-	for _, name := range d.generatedFrom(d.Columns[i].Name) {
+// generated, indexes and views are those that need it.
+func (d *draft) dependents(i int, column string, generated []string, indexes []int, views []reader) (out []reader) {
+	for _, name := range generated {
 		out = append(out, reader{d.OID, fmt.Sprintf("column %s of table %s", name, d.Name), column})
 	}
 	for _, n := range indexes {
