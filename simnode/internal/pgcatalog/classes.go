@@ -208,8 +208,10 @@ func (s *Source) dropped(to *rows, oid uint32, number int16) {
 func (s *Source) attribute(to *rows, relation uint32, number int16, c catalog.Column, more ...any) {
 	layout := s.layout(c.Type)
 	dims := int32(0)
-	if r, ok := s.Reader.RelationByOID(c.Type); layout.isArray && (!ok || r.Kind != catalog.KindType) { // not a domain
-		dims = 1
+	if layout.isArray {
+		if r, ok := s.Reader.RelationByOID(c.Type); !ok || r.Kind != catalog.KindType { // not a domain
+			dims = 1
+		}
 	}
 	target := int32(-1)
 	if c.Statistics != nil {
