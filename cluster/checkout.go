@@ -10,7 +10,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
 	"github.com/anywriter/anywriter/cluster/internal/native"
-	"github.com/anywriter/anywriter/cluster/internal/pgxfield"
+	"github.com/anywriter/anywriter/cluster/internal/wire/pgxfield"
 )
 
 var (

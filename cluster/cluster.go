@@ -15,16 +15,15 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/anywriter/anywriter/cluster/internal/checked"
-	"github.com/anywriter/anywriter/cluster/internal/clock"
 	"github.com/anywriter/anywriter/cluster/internal/commitfence"
+	"github.com/anywriter/anywriter/cluster/internal/contention/hotrow"
+	"github.com/anywriter/anywriter/cluster/internal/contention/keyqueue"
 	"github.com/anywriter/anywriter/cluster/internal/discovery"
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
 	"github.com/anywriter/anywriter/cluster/internal/hedge"
-	"github.com/anywriter/anywriter/cluster/internal/hook"
-	"github.com/anywriter/anywriter/cluster/internal/hotrow"
-	"github.com/anywriter/anywriter/cluster/internal/keyqueue"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/cluster/internal/transport/hook"
+	"github.com/anywriter/anywriter/cluster/internal/wire/prepared"
 	"github.com/anywriter/anywriter/internal/dsn"
 	"github.com/anywriter/anywriter/internal/retry"
 )
@@ -36,13 +35,13 @@ type Cluster struct {
 	config   Config
 	settings Settings
 	execMode pgx.QueryExecMode
-	clock    clock.Clock
+	clock    topology.Clock
 	topology *topology.Topology
 	fence    commitfence.Fence
 	retrier  retrier
 	keys     *keyqueue.Queues
-	rows     *hotrow.Memory // nil without conflict_affinity
-	checked  *checked.Texts // texts that Prepare needn't check again
+	rows     *hotrow.Memory  // nil without conflict_affinity
+	checked  *prepared.Texts // texts that Prepare needn't check again
 	events   events
 
 	hedger    hedger
@@ -79,7 +78,7 @@ func Open(_ context.Context, config Config) (*Cluster, error) {
 		seed = rand.Uint64()
 	}
 	c := &Cluster{
-		config: config, settings: config.Settings, execMode: config.execMode(), clock: clock.New(), checked: checked.New(),
+		config: config, settings: config.Settings, execMode: config.execMode(), clock: topology.NewClock(), checked: prepared.NewTexts(),
 	}
 	if c.fence, err = commitfence.New(config.Settings); err != nil {
 		return nil, err

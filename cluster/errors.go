@@ -8,11 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/anywriter/anywriter/cluster/internal/errtext"
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
-	"github.com/anywriter/anywriter/cluster/internal/hook"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/cluster/internal/transport/hook"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 
@@ -70,11 +69,11 @@ type OpError struct {
 // Error returns the cause, and after it the node and, if there were several, the number
 // of attempts.
 func (e *OpError) Error() string {
-	text := errtext.Text(e.Err)
+	text := pgerr.Text(e.Err)
 	if e.Node == "" { // the driver itself has refused the statement
-		text = errtext.Prefix + text
+		text = pgerr.Prefix + text
 	}
-	return errtext.Sentence(text, e.Node, e.Attempts)
+	return pgerr.Sentence(text, e.Node, e.Attempts)
 }
 
 // Unwrap returns the cause.
@@ -110,7 +109,7 @@ type OutcomeUnknownError struct {
 
 // Error returns the cause, and after it the node.
 func (e *OutcomeUnknownError) Error() string {
-	return errtext.Sentence("outcome unknown (it may have been committed): "+errtext.Text(e.Err), e.Node, e.Attempts)
+	return pgerr.Sentence("outcome unknown (it may have been committed): "+pgerr.Text(e.Err), e.Node, e.Attempts)
 }
 
 // Unwrap returns the cause.
@@ -139,7 +138,7 @@ func (e *OutcomeUnknownError) LogValue() slog.Value { return slog.StringValue(e.
 // errorJSON returns the server's error as an object, with the outcome, the node and the
 // attempts.
 func errorJSON(err error, node string, attempts int, earlier []Attempt) ([]byte, error) {
-	o := errtext.Of(err)
+	o := pgerr.ObjectOf(err)
 	o.Outcome, o.Node, o.Attempts = OutcomeOf(err).String(), node, attempts
 	if len(earlier) > 0 {
 		o.Earlier = earlier
@@ -189,7 +188,7 @@ func (e *NoNodeError) Error() string {
 	if e.Writes {
 		what = "no node that takes writes"
 	}
-	fmt.Fprintf(&b, "%s%s after %v", errtext.Prefix, what, e.Waited.Round(time.Millisecond))
+	fmt.Fprintf(&b, "%s%s after %v", pgerr.Prefix, what, e.Waited.Round(time.Millisecond))
 	if e.Attempts > 1 {
 		fmt.Fprintf(&b, " in attempt %d", e.Attempts)
 	}
@@ -200,10 +199,10 @@ func (e *NoNodeError) Error() string {
 		fmt.Fprintf(&b, ": %d operations wait for a connection already, which takes about %v", e.Queue, e.Expected.Round(time.Millisecond))
 	}
 	if e.denied != nil {
-		fmt.Fprintf(&b, ": %s", strings.ReplaceAll(errtext.Text(e.denied), errtext.Prefix, ""))
+		fmt.Fprintf(&b, ": %s", strings.ReplaceAll(pgerr.Text(e.denied), pgerr.Prefix, ""))
 	}
 	for _, n := range e.Nodes {
-		fmt.Fprintf(&b, "\n  %s: %s", n.Addr, strings.ReplaceAll(n.Reason, errtext.Prefix, ""))
+		fmt.Fprintf(&b, "\n  %s: %s", n.Addr, strings.ReplaceAll(n.Reason, pgerr.Prefix, ""))
 	}
 	return b.String()
 }

@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/anywriter/anywriter/cluster/internal/errtext"
-	"github.com/anywriter/anywriter/cluster/internal/role"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
@@ -210,8 +210,8 @@ func (e *events) resolved(n *topology.Node, out Outcome, took time.Duration) {
 }
 
 func (e *events) Warn(message string) {
-	message = strings.ReplaceAll(message, errtext.Prefix, "")
-	e.log.Load().Warn(errtext.Prefix + message)
+	message = strings.ReplaceAll(message, pgerr.Prefix, "")
+	e.log.Load().Warn(pgerr.Prefix + message)
 	e.tell("Warned", func(l *EventListener) {
 		if l.Warned != nil {
 			l.Warned(message)

@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/anywriter/anywriter/cluster/internal/errtext"
-	"github.com/anywriter/anywriter/cluster/internal/keyqueue"
+	"github.com/anywriter/anywriter/cluster/internal/contention/keyqueue"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/outcome"
@@ -201,10 +201,10 @@ func (a Attempt) MarshalJSON() ([]byte, error) {
 	type plain Attempt // without this method
 	out := struct {
 		plain
-		Err *errtext.Object `json:",omitempty"`
+		Err *pgerr.Object `json:",omitempty"`
 	}{plain: plain(a)}
 	if a.Err != nil {
-		said := errtext.Of(a.Err)
+		said := pgerr.ObjectOf(a.Err)
 		out.Err = &said
 	}
 	return json.Marshal(out)

@@ -8,8 +8,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/anywriter/anywriter/cluster/internal/hotrow"
-	"github.com/anywriter/anywriter/cluster/internal/keyqueue"
+	"github.com/anywriter/anywriter/cluster/internal/contention/hotrow"
+	"github.com/anywriter/anywriter/cluster/internal/contention/keyqueue"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 

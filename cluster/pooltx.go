@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
-	"github.com/anywriter/anywriter/cluster/internal/pgxfield"
+	"github.com/anywriter/anywriter/cluster/internal/wire/pgxfield"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 

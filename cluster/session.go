@@ -9,9 +9,9 @@ import (
 
 	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/cluster/internal/causal"
+	"github.com/anywriter/anywriter/cluster/internal/contention/hotrow"
+	"github.com/anywriter/anywriter/cluster/internal/contention/keyqueue"
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
-	"github.com/anywriter/anywriter/cluster/internal/hotrow"
-	"github.com/anywriter/anywriter/cluster/internal/keyqueue"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )

@@ -4,10 +4,10 @@ import (
 	"math"
 	"time"
 
+	"github.com/anywriter/anywriter/cluster/internal/contention/keyqueue"
 	"github.com/anywriter/anywriter/cluster/internal/discovery"
-	"github.com/anywriter/anywriter/cluster/internal/errtext"
 	"github.com/anywriter/anywriter/cluster/internal/histogram"
-	"github.com/anywriter/anywriter/cluster/internal/keyqueue"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/health"
 )
@@ -168,7 +168,7 @@ func nodeError(err error) error {
 	if err == nil {
 		return nil
 	}
-	return errtext.Short(publicError(err))
+	return pgerr.Short(publicError(err))
 }
 
 // Leases returns how many server connections are in use.

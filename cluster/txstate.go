@@ -3,7 +3,7 @@ package cluster
 import (
 	"github.com/jackc/pgx/v5"
 
-	"github.com/anywriter/anywriter/cluster/internal/xid"
+	"github.com/anywriter/anywriter/cluster/internal/commitfence/xid"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 

@@ -26,12 +26,12 @@ var forbidden = []struct {
 	{"cluster/...", []string{"simnode/...", "sqltest/...", "driver/...", "internal/pgtest"}, "cluster stands below driver and knows no simulator"},
 	{"cluster/internal/...", []string{"cluster"}, "operations stand above their mechanisms"},
 	{"cluster/internal/topology", []string{
-		"cluster/internal/exchange", "cluster/internal/commitfence", "cluster/internal/prepared", "cluster/internal/stmtcache",
-		"cluster/internal/bundle", "internal/stmtclass", "internal/fence", "internal/retry",
+		"cluster/internal/exchange", "cluster/internal/commitfence/...", "cluster/internal/wire/prepared",
+		"cluster/internal/wire/bundle", "internal/stmtclass", "internal/fence", "internal/retry",
 	}, "the topology knows nothing of statements"},
 	{"cluster/internal/exchange", []string{"balancer", "health", "internal/retry"}, "an exchange neither picks a node nor tries again"},
 	{"cluster", []string{
-		"cluster/internal/pool", "cluster/internal/socket", "cluster/internal/dials", "cluster/internal/admission",
+		"cluster/internal/transport/pool", "cluster/internal/transport/socket", "cluster/internal/transport/dials", "cluster/internal/topology/admission",
 	}, "operations get connections from the topology"},
 	{"health/...", []string{"simnode/...", "sqltest/...", "driver/...", "cluster/...", "balancer/..."}, "health stands below cluster"},
 	{"balancer/...", []string{"..."}, "pickers are pure and import nothing of ours"},
@@ -45,7 +45,7 @@ var forbidden = []struct {
 // pure lists the packages that are functions of values: no network, no files,
 // no clock, no locks.
 var pure = []string{
-	"balancer", "cluster/internal/role", "internal/outcome", "internal/sqlstate", "internal/stmtclass",
+	"balancer", "cluster/internal/topology/role", "internal/outcome", "internal/sqlstate", "internal/stmtclass",
 	"simnode/internal/message", "simnode/internal/certify", "simnode/internal/origin",
 	"simnode/internal/volume", "simnode/internal/member",
 }

@@ -3,8 +3,8 @@
 //
 // It owns the rules that no general linter knows: which package may import
 // which (arrows.go), that the client's files refer to each other without a
-// cycle (cycles.go), how long functions and files may be and how deep they may
-// nest (size.go), that exported names are documented, that every goroutine says
+// cycle (cycles.go), how deep functions may
+// nest (nesting.go), that exported names are documented, that every goroutine says
 // what ends it, and that nothing sleeps to synchronise (prose.go). Each check
 // is a function from parsed files to findings, tested on planted violations.
 //

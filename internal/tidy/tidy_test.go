@@ -13,7 +13,7 @@ import (
 var checks = map[string]func([]*tidy.File) []tidy.Finding{
 	"arrows":     tidy.Arrows,
 	"cycles":     tidy.Cycles,
-	"size":       tidy.Size,
+	"nesting":    tidy.Nesting,
 	"docs":       tidy.Docs,
 	"sleeps":     tidy.Sleeps,
 	"bubbles":    tidy.Bubbles,
@@ -48,11 +48,9 @@ func TestPlantedViolations(t *testing.T) {
 		{"arrows", "simnode/internal/certify/x.go", "package certify\nimport _ \"sync\"\n", "the package is pure"},
 		{"arrows", "simnode/internal/certify/x.go", "package certify\nimport \"time\"\nvar x = time.Now\n", "takes the time as a parameter"},
 		{"arrows", "cluster/x.go", "package cluster\nimport _ \"database/sql/driver\"\n", "only driver"},
-		{"arrows", "cluster/x.go", "package cluster\nimport _ \"github.com/anywriter/anywriter/cluster/internal/pool\"\n", "from the topology"},
+		{"arrows", "cluster/x.go", "package cluster\nimport _ \"github.com/anywriter/anywriter/cluster/internal/transport/pool\"\n", "from the topology"},
 		{"arrows", "cluster/internal/topology/x.go", "package topology\nimport _ \"github.com/anywriter/anywriter/internal/stmtclass\"\n", "nothing of statements"},
-		{"size", "p/x.go", "package p\nfunc f() {\n" + strings.Repeat("_ = 0\n", 80) + "}\n", "f has 82 lines"},
-		{"size", "p/x.go", "package p\n" + strings.Repeat("\n", 500), "501 lines"},
-		{"size", "p/x.go", deep, "nests 5 deep"},
+		{"nesting", "p/x.go", deep, "nests 5 deep"},
 		{"docs", "p/doc.go", "// Package p is a package.\npackage p\nfunc F() {}\n", "exported F"},
 		{"docs", "p/doc.go", "// Package p is a package.\npackage p\ntype t struct{}\n// T is a type.\ntype T struct{}\nfunc (T) M() {}\nfunc (t) M() {}\n", "exported M"},
 		{"docs", "p/x.go", "package p\n", "no doc.go"},
@@ -80,7 +78,7 @@ func TestAllowed(t *testing.T) {
 		{"sleeps", "p/x_test.go", "package p\nimport (\n\"testing/synctest\"\n\"time\"\n)\nvar _ = synctest.Test\nfunc f() { time.Sleep(1) }\n"},
 		{"goroutines", "p/x.go", "package p\nfunc f() {\n\t// Ends with f.\n\tgo f()\n}\n"},
 		{"goroutines", "driver/x.go", "package driver\nfunc init() {}\n"},
-		{"size", "p/x.go", "package p\nfunc f(a int) {\n\tif a == 1 {\n\t} else if a == 2 {\n\t} else if a == 3 {\n\t} else if a == 4 {\n\t} else if a == 5 {\n\t}\n}\n"},
+		{"nesting", "p/x.go", "package p\nfunc f(a int) {\n\tif a == 1 {\n\t} else if a == 2 {\n\t} else if a == 3 {\n\t} else if a == 4 {\n\t} else if a == 5 {\n\t}\n}\n"},
 	} {
 		file, err := tidy.Parse(c.path, []byte(c.source))
 		require.NoError(t, err)

@@ -30,7 +30,6 @@ type File struct {
 	Package   string // directory relative to the module root
 	Test      bool   // ends in _test.go
 	Generated bool
-	Lines     int
 	Set       *token.FileSet
 	Syntax    *ast.File
 
@@ -59,7 +58,6 @@ func Parse(path string, source []byte) (*File, error) {
 		Package:   filepath.ToSlash(filepath.Dir(path)),
 		Test:      strings.HasSuffix(path, "_test.go"),
 		Generated: generated.Match(source),
-		Lines:     strings.Count(string(source), "\n"),
 		Set:       set,
 		Syntax:    syntax,
 		source:    source,

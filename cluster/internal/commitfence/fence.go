@@ -9,12 +9,11 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/anywriter/anywriter/cluster/internal/bundle"
-	"github.com/anywriter/anywriter/cluster/internal/fencetable"
+	"github.com/anywriter/anywriter/cluster/internal/commitfence/xid"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
-	"github.com/anywriter/anywriter/cluster/internal/prepared"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
-	"github.com/anywriter/anywriter/cluster/internal/xid"
+	"github.com/anywriter/anywriter/cluster/internal/wire/bundle"
+	"github.com/anywriter/anywriter/cluster/internal/wire/prepared"
 	"github.com/anywriter/anywriter/internal/dsn"
 	"github.com/anywriter/anywriter/internal/fence"
 )
@@ -83,7 +82,7 @@ func (f *Fence) examineTable(ctx context.Context, n *topology.Node, conn *pgconn
 	if !profile.Fence.Valid {
 		return fmt.Errorf("it decides nothing on engine %s: %s", profile, profile.Fence.Why)
 	}
-	relation, err := fencetable.Read(ctx, conn, f.Table)
+	relation, err := readTable(ctx, conn, f.Table)
 	if err != nil {
 		return err
 	}

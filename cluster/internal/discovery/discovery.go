@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/anywriter/anywriter/cluster/internal/errtext"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/dsn"
 )
@@ -208,7 +208,7 @@ func (d *Discovery) record(err error) {
 	if err == nil {
 		s.Answered, s.Error = time.Now(), ""
 	} else {
-		err = fmt.Errorf("discovery has failed: %w", errtext.Short(err))
+		err = fmt.Errorf("discovery has failed: %w", pgerr.Short(err))
 		if s.Error == "" {
 			d.warn(err.Error())
 		}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/anywriter/anywriter/cluster/internal/errtext"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/dsn"
 )
@@ -73,7 +73,7 @@ func (s *sqlSource) mesh(ctx context.Context, seeds Seeds, from dsn.Node, peers 
 	self, found, confirmed := peers[0], false, make(map[string]bool)
 	for i, e := range listed {
 		if errs[i] != nil && !s.peers[e.Name] {
-			unused[e.Name] = errtext.Text(errs[i])
+			unused[e.Name] = pgerr.Text(errs[i])
 		} else if why := objection(replies[i].peers, ids[i], self.id); errs[i] == nil && why != "" {
 			unused[e.Name] = why
 		} else {

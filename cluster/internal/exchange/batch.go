@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/anywriter/anywriter/cluster/internal/stmtcache"
+	"github.com/anywriter/anywriter/cluster/internal/wire/prepared"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
@@ -31,7 +31,7 @@ type item struct {
 	sql   string
 	args  []any
 	info  stmtclass.Info
-	entry *stmtcache.Entry // nil if it is sent without a description
+	entry *prepared.Entry // nil if it is sent without a description
 
 	values          [][]byte
 	params, columns []int16 // wire formats

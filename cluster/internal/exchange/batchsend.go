@@ -8,8 +8,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/anywriter/anywriter/cluster/internal/bundle"
-	"github.com/anywriter/anywriter/cluster/internal/stmtcache"
+	"github.com/anywriter/anywriter/cluster/internal/wire/bundle"
+	"github.com/anywriter/anywriter/cluster/internal/wire/prepared"
 )
 
 func (b *Batch) send(ctx context.Context, x *Exchange) error {
@@ -115,7 +115,7 @@ func (x *Exchange) describeItems(ctx context.Context, items []*item) error {
 	if err != nil {
 		return err
 	}
-	found := map[string]*stmtcache.Entry{first.sql: entry}
+	found := map[string]*prepared.Entry{first.sql: entry}
 	var rest []string
 	for _, it := range items {
 		if _, seen := found[it.sql]; !seen {

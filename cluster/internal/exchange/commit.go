@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/anywriter/anywriter/cluster/internal/bundle"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+	"github.com/anywriter/anywriter/cluster/internal/wire/bundle"
 )
 
 // CommitOn makes a zero exchange that of a COMMIT which is sent by itself. It has no rows to read.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/anywriter/anywriter/cluster/internal/copystream"
+	"github.com/anywriter/anywriter/cluster/internal/wire/copystream"
 )
 
 // Copy is COPY FROM STDIN with rows of the application.

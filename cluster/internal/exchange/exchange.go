@@ -6,11 +6,11 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/anywriter/anywriter/cluster/internal/bundle"
 	"github.com/anywriter/anywriter/cluster/internal/commitfence"
+	"github.com/anywriter/anywriter/cluster/internal/commitfence/xid"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
-	"github.com/anywriter/anywriter/cluster/internal/trace"
-	"github.com/anywriter/anywriter/cluster/internal/xid"
+	"github.com/anywriter/anywriter/cluster/internal/wire/bundle"
+	"github.com/anywriter/anywriter/cluster/internal/wire/trace"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 

@@ -4,13 +4,12 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/anywriter/anywriter/cluster/internal/prepared"
-	"github.com/anywriter/anywriter/cluster/internal/stmtcache"
+	"github.com/anywriter/anywriter/cluster/internal/wire/prepared"
 )
 
 // formats returns the wire formats of the columns. If the text doesn't determine the
 // columns, their number may have changed, so all are requested as text.
-func (x *Exchange) formats(e *stmtcache.Entry) []int16 {
+func (x *Exchange) formats(e *prepared.Entry) []int16 {
 	switch {
 	case !x.Info.DML:
 		return nil
@@ -23,7 +22,7 @@ func (x *Exchange) formats(e *stmtcache.Entry) []int16 {
 
 // nativeFormats returns the wire formats that pgx would ask for. The arguments have just
 // been encoded.
-func (x *Exchange) nativeFormats(e *stmtcache.Entry) []int16 {
+func (x *Exchange) nativeFormats(e *prepared.Entry) []int16 {
 	formats := x.Conn.encoder.ResultFormats
 	switch chosen := x.Formats.(type) {
 	case pgx.QueryResultFormats:

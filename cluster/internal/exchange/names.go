@@ -1,14 +1,14 @@
 package exchange
 
 import (
-	"github.com/anywriter/anywriter/cluster/internal/pgxfield"
-	"github.com/anywriter/anywriter/cluster/internal/stmtcache"
+	"github.com/anywriter/anywriter/cluster/internal/wire/pgxfield"
+	"github.com/anywriter/anywriter/cluster/internal/wire/prepared"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
 // lookUp returns the statement's cached description, or nil. It replaces the name of a
 // prepared statement by its text.
-func (x *Exchange) lookUp() *stmtcache.Entry {
+func (x *Exchange) lookUp() *prepared.Entry {
 	if entry := x.Conn.Stmts.Get(x.SQL); entry != nil || !x.Native {
 		return entry
 	}

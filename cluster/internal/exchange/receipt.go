@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/anywriter/anywriter/cluster/internal/bundle"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
-	"github.com/anywriter/anywriter/cluster/internal/prepared"
+	"github.com/anywriter/anywriter/cluster/internal/wire/bundle"
+	"github.com/anywriter/anywriter/cluster/internal/wire/prepared"
 )
 
 // minCacheForQuestion is the smallest statement cache in which the question for a

@@ -6,10 +6,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/anywriter/anywriter/cluster/internal/bundle"
-	"github.com/anywriter/anywriter/cluster/internal/prepared"
-	"github.com/anywriter/anywriter/cluster/internal/stmtcache"
-	"github.com/anywriter/anywriter/cluster/internal/trace"
+	"github.com/anywriter/anywriter/cluster/internal/wire/bundle"
+	"github.com/anywriter/anywriter/cluster/internal/wire/prepared"
+	"github.com/anywriter/anywriter/cluster/internal/wire/trace"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
@@ -65,7 +64,7 @@ func (x *Exchange) allowsSeveral() bool {
 
 // Describe returns the description of the statement for the three modes that
 // need one.
-func (x *Exchange) Describe(ctx context.Context, entry *stmtcache.Entry) (*stmtcache.Entry, error) {
+func (x *Exchange) Describe(ctx context.Context, entry *prepared.Entry) (*prepared.Entry, error) {
 	if x.Cached && entry != nil {
 		return entry, nil
 	}
@@ -88,7 +87,7 @@ func (x *Exchange) Describe(ctx context.Context, entry *stmtcache.Entry) (*stmtc
 }
 
 // sendDescribed runs a statement whose parameter types are known.
-func (x *Exchange) sendDescribed(ctx context.Context, e *stmtcache.Entry) error {
+func (x *Exchange) sendDescribed(ctx context.Context, e *prepared.Entry) error {
 	if err := x.Conn.encode(e.Desc, x.Args); err != nil {
 		// The types may have changed since the statement was prepared.
 		x.Conn.Stmts.Drop(x.SQL)
@@ -124,7 +123,7 @@ func (x *Exchange) sendDescribed(ctx context.Context, e *stmtcache.Entry) error 
 // add adds a described statement with its encoded arguments to a bundle. A statement
 // without a name is parsed again: behind a pooler, the unnamed statement of the session
 // may be another client's by now.
-func (x *Exchange) add(to *bundle.Bundle, e *stmtcache.Entry) {
+func (x *Exchange) add(to *bundle.Bundle, e *prepared.Entry) {
 	b := &x.Conn.encoder
 	if e.Desc.Name == "" {
 		to.Params(x.SQL, b.ParamValues, e.Desc.ParamOIDs, b.ParamFormats, x.formats(e))

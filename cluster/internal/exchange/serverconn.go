@@ -8,21 +8,20 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/anywriter/anywriter/cluster/internal/bundle"
 	"github.com/anywriter/anywriter/cluster/internal/causal"
 	"github.com/anywriter/anywriter/cluster/internal/commitfence"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
-	"github.com/anywriter/anywriter/cluster/internal/prepared"
-	"github.com/anywriter/anywriter/cluster/internal/stmtcache"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
-	"github.com/anywriter/anywriter/cluster/internal/trace"
+	"github.com/anywriter/anywriter/cluster/internal/wire/bundle"
+	"github.com/anywriter/anywriter/cluster/internal/wire/prepared"
+	"github.com/anywriter/anywriter/cluster/internal/wire/trace"
 )
 
 // ServerConn is a pooled connection with its prepared statements and its encoder. It has
 // one user at a time.
 type ServerConn struct {
 	*topology.Conn
-	Stmts    *stmtcache.Cache
+	Stmts    *prepared.Cache
 	Preparer *prepared.Preparer
 	Causal   causal.Server
 	Prepared bool // the application used PREPARE: the reset must drop its names
@@ -40,7 +39,7 @@ type ServerConn struct {
 // Attach returns the ServerConn of a new connection, for topology.Config.
 func Attach(conn *topology.Conn, f *commitfence.Fence) *ServerConn {
 	config := conn.Node.ConnConfig()
-	stmts := stmtcache.New(config.StatementCacheCapacity)
+	stmts := prepared.NewCache(config.StatementCacheCapacity)
 	return &ServerConn{
 		Conn: conn, Stmts: stmts, Preparer: prepared.New(conn.PG, stmts), Causal: causal.NewServer(conn),
 		fence: f, tracer: trace.New(config.Tracer), bundle: bundle.New(conn.PG),
@@ -118,7 +117,7 @@ func (sc *ServerConn) readProcess(b *bundle.Bundle) error {
 
 // describe has the server describe a text, and prepares it under a name if named and
 // the server session keeps it. With begin set, BEGIN is sent in the same flush.
-func (sc *ServerConn) describe(ctx context.Context, sql, begin string, named bool) (*stmtcache.Entry, error) {
+func (sc *ServerConn) describe(ctx context.Context, sql, begin string, named bool) (*prepared.Entry, error) {
 	span := sc.tracer.Prepare(ctx, sc.Pgx, "", sql)
 	ctx = span.Context(ctx)
 	entry, err := sc.Preparer.Describe(ctx, prepared.Request{

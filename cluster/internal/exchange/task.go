@@ -6,7 +6,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/anywriter/anywriter/cluster/internal/stmtcache"
+	"github.com/anywriter/anywriter/cluster/internal/wire/prepared"
 )
 
 // BeginOnly sends the pending BEGIN by the simple protocol, and nothing else.
@@ -41,7 +41,7 @@ func (p *Prepare) send(ctx context.Context, x *Exchange) error {
 }
 
 // describeOther has another text than the statement's described, with the pending BEGIN.
-func (x *Exchange) describeOther(ctx context.Context, sql string, mode pgx.QueryExecMode) (*stmtcache.Entry, error) {
+func (x *Exchange) describeOther(ctx context.Context, sql string, mode pgx.QueryExecMode) (*prepared.Entry, error) {
 	other := Exchange{Conn: x.Conn, Statement: Statement{SQL: sql, Mode: mode, Begin: x.Begin}}
 	other.Class()
 	entry, err := other.Describe(ctx, nil)

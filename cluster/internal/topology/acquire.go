@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/balancer"
-	"github.com/anywriter/anywriter/cluster/internal/pool"
+	"github.com/anywriter/anywriter/cluster/internal/transport/pool"
 	"github.com/anywriter/anywriter/health"
 )
 

@@ -9,9 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster/engine"
-	"github.com/anywriter/anywriter/cluster/internal/clock"
-	"github.com/anywriter/anywriter/cluster/internal/dials"
-	"github.com/anywriter/anywriter/cluster/internal/socket"
+	"github.com/anywriter/anywriter/cluster/internal/transport/dials"
+	"github.com/anywriter/anywriter/cluster/internal/transport/socket"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 )
@@ -20,7 +19,7 @@ import (
 // they came before the statement was sent: with the answer of an earlier one.
 func TestAnsweredAt(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		c := &Topology{clock: clock.New()}
+		c := &Topology{clock: NewClock()}
 		time.Sleep(time.Second)
 		pulse := health.NewPulse()
 		near, far := net.Pipe()

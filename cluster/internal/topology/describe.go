@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/anywriter/anywriter/cluster/internal/errtext"
-	"github.com/anywriter/anywriter/cluster/internal/role"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/health"
 )
 
@@ -19,7 +19,7 @@ func (n *Node) describe() string {
 		return n.topology.mismatchError(*stranger).Error()
 	}
 	if err := n.denied.Load(); err != nil {
-		return errtext.Text(*err)
+		return pgerr.Text(*err)
 	}
 	if err := n.astray.Load(); err != nil {
 		return err.Error()
@@ -39,7 +39,7 @@ func (n *Node) describe() string {
 		s += "; takes no writes: " + why
 	}
 	if err := n.lastError.Load(); err != nil && !report.State.Serving() {
-		s += "; last error: " + errtext.Text(*err)
+		s += "; last error: " + pgerr.Text(*err)
 	} else if report.State == health.Unknown {
 		s += "; " + n.prober.silence()
 	}

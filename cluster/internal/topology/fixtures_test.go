@@ -11,8 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/cluster/internal/clock"
-	"github.com/anywriter/anywriter/cluster/internal/role"
+	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/dsn"
 )
@@ -27,7 +26,7 @@ func open(t *testing.T, name string, dial DialFunc) (*Topology, *eventLog) {
 	require.NoError(t, err)
 	log := new(eventLog)
 	top, err := Open(Config{
-		Nodes: parsed.Nodes, Settings: parsed.Settings, Seed: 1, Clock: clock.New(), Dial: dial, Events: log,
+		Nodes: parsed.Nodes, Settings: parsed.Settings, Seed: 1, Clock: NewClock(), Dial: dial, Events: log,
 		Attach:   func(*Conn) Attachment { return new(attachment) },
 		Mismatch: func(m Mismatch) error { return fmt.Errorf("%v", m) },
 	})

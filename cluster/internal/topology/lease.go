@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/anywriter/anywriter/cluster/internal/pool"
+	"github.com/anywriter/anywriter/cluster/internal/transport/pool"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/dsn"
 	"github.com/anywriter/anywriter/internal/sqlstate"

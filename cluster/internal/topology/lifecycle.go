@@ -7,12 +7,12 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/cluster/engine"
-	"github.com/anywriter/anywriter/cluster/internal/addresses"
-	"github.com/anywriter/anywriter/cluster/internal/dials"
-	"github.com/anywriter/anywriter/cluster/internal/hook"
-	"github.com/anywriter/anywriter/cluster/internal/pool"
-	"github.com/anywriter/anywriter/cluster/internal/role"
-	"github.com/anywriter/anywriter/cluster/internal/socket"
+	"github.com/anywriter/anywriter/cluster/internal/topology/addresses"
+	"github.com/anywriter/anywriter/cluster/internal/topology/role"
+	"github.com/anywriter/anywriter/cluster/internal/transport/dials"
+	"github.com/anywriter/anywriter/cluster/internal/transport/hook"
+	"github.com/anywriter/anywriter/cluster/internal/transport/pool"
+	"github.com/anywriter/anywriter/cluster/internal/transport/socket"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/dsn"
 )

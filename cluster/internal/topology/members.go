@@ -8,9 +8,9 @@ import (
 	"sync"
 
 	"github.com/anywriter/anywriter/balancer"
-	"github.com/anywriter/anywriter/cluster/internal/errtext"
-	"github.com/anywriter/anywriter/cluster/internal/pool"
-	"github.com/anywriter/anywriter/cluster/internal/role"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+	"github.com/anywriter/anywriter/cluster/internal/topology/role"
+	"github.com/anywriter/anywriter/cluster/internal/transport/pool"
 	"github.com/anywriter/anywriter/internal/dsn"
 )
 
@@ -170,11 +170,11 @@ func (v *view) missing(nodes []*Node) (*Node, error) {
 	var missing *Node
 	for _, n := range nodes {
 		if denied := n.denied.Load(); denied != nil {
-			return nil, fmt.Errorf("anywriter: SetNodes: nothing has changed, since node %s refuses this client: %w", n.addr, errtext.Short(*denied))
+			return nil, fmt.Errorf("anywriter: SetNodes: nothing has changed, since node %s refuses this client: %w", n.addr, pgerr.Short(*denied))
 		}
 		var stranger *MismatchError
 		if last := n.lastError.Load(); last != nil && errors.As(*last, &stranger) {
-			return nil, fmt.Errorf("anywriter: SetNodes: nothing has changed: %w", errtext.Short(stranger))
+			return nil, fmt.Errorf("anywriter: SetNodes: nothing has changed: %w", pgerr.Short(stranger))
 		}
 		r := reportOf(v.health, n)
 		well := r.Serving() && n.role.Load().Role != role.Unknown
@@ -205,7 +205,7 @@ func (n *Node) fill(ctx context.Context) error {
 	}
 	for _, err := range errs {
 		if err != nil {
-			return fmt.Errorf("anywriter: SetNodes: nothing has changed, since node %s gives no connection: %w", n.addr, errtext.Short(err))
+			return fmt.Errorf("anywriter: SetNodes: nothing has changed, since node %s gives no connection: %w", n.addr, pgerr.Short(err))
 		}
 	}
 	return nil

@@ -7,7 +7,7 @@ import (
 
 	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/cluster/engine"
-	"github.com/anywriter/anywriter/cluster/internal/admission"
+	"github.com/anywriter/anywriter/cluster/internal/topology/admission"
 	"github.com/anywriter/anywriter/health"
 )
 

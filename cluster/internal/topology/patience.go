@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/anywriter/anywriter/cluster/internal/dials"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+	"github.com/anywriter/anywriter/cluster/internal/transport/dials"
 	"github.com/anywriter/anywriter/health"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/anywriter/anywriter/cluster/internal/role"
+	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/health"
 )
 

@@ -11,13 +11,11 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/anywriter/anywriter/cluster/internal/dials"
-	"github.com/anywriter/anywriter/cluster/internal/errtext"
-	"github.com/anywriter/anywriter/cluster/internal/handover"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
-	"github.com/anywriter/anywriter/cluster/internal/reach"
-	"github.com/anywriter/anywriter/cluster/internal/role"
-	"github.com/anywriter/anywriter/cluster/internal/socket"
+	"github.com/anywriter/anywriter/cluster/internal/topology/reach"
+	"github.com/anywriter/anywriter/cluster/internal/topology/role"
+	"github.com/anywriter/anywriter/cluster/internal/transport/dials"
+	"github.com/anywriter/anywriter/cluster/internal/transport/socket"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
@@ -26,7 +24,7 @@ func (p *prober) init(n *Node, dial DialFunc) {
 	p.node = n
 	p.dials = dials.New(dials.Config{Max: maxDials})
 	p.sockets = socket.New(dial, p.dials, n.pulse)
-	p.offer = handover.New(n.traffic)
+	p.offer = reach.NewOffer(n.traffic)
 	p.config = n.config.Copy()
 	p.config.DialFunc = p.sockets.Dial
 	if p.config.ConnectTimeout <= 0 {
@@ -110,7 +108,7 @@ func (p *prober) accept(denial error) {
 	}
 	if old := p.node.denied.Swap(next); (old == nil) != (next == nil) {
 		if denial != nil {
-			p.node.topology.events.Warn(fmt.Sprintf("node %s refuses this client: %s", p.node.addr, errtext.Text(denial)))
+			p.node.topology.events.Warn(fmt.Sprintf("node %s refuses this client: %s", p.node.addr, pgerr.Text(denial)))
 		}
 		p.node.topology.publish()
 	}

@@ -5,9 +5,8 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/balancer"
-	"github.com/anywriter/anywriter/cluster/internal/admission"
-	"github.com/anywriter/anywriter/cluster/internal/firstround"
-	"github.com/anywriter/anywriter/cluster/internal/role"
+	"github.com/anywriter/anywriter/cluster/internal/topology/admission"
+	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/dsn"
 )
@@ -129,12 +128,12 @@ func (t *Topology) openGate(v *view) {
 
 func (r *round) begin(t *Topology) {
 	r.began, r.running = t.clock.Nanos(), true
-	r.timer = time.AfterFunc(firstround.Brief, t.publish)
+	r.timer = time.AfterFunc(briefRound, t.publish)
 }
 
 // advance ends the first round when there is no answer left to wait for, and reports
 // whether operations may look for a node. If no node has told its identity after
-// firstround.Brief they may as well, so that acquire_timeout limits their wait. The
+// briefRound they may as well, so that acquire_timeout limits their wait. The
 // caller holds publishing.
 func (t *Topology) advance(reports *health.View) (goes bool) {
 	r := &t.round
@@ -145,29 +144,29 @@ func (t *Topology) advance(reports *health.View) (goes bool) {
 		return false // whatever the others say
 	}
 	elapsed, first := t.clock.Since(r.began), time.Duration(r.first.Load())
-	nodes := make([]firstround.Node, len(t.nodes))
+	nodes := make([]introduction, len(t.nodes))
 	for i, n := range t.nodes {
 		nodes[i] = n.introduced(reports)
 	}
-	left := firstround.Left(nodes, elapsed, first, firstround.Brief+t.settings.AcquireTimeout*3/4)
+	left := roundLeft(nodes, elapsed, first, briefRound+t.settings.AcquireTimeout*3/4)
 	if r.running = left > 0; !r.running {
 		return true
 	}
-	if late := elapsed >= firstround.Brief; late && first == 0 {
+	if late := elapsed >= briefRound; late && first == 0 {
 		return true // the first answer publishes again
 	} else if !late {
-		left = min(left, firstround.Brief-elapsed)
+		left = min(left, briefRound-elapsed)
 	}
 	r.timer.Reset(left)
 	return false
 }
 
 // introduced returns how far the node is with the first questions.
-func (n *Node) introduced(reports *health.View) firstround.Node {
+func (n *Node) introduced(reports *health.View) introduction {
 	preparing := time.Since(n.prober.held.Until()) < time.Millisecond
 	r := reportOf(reports, n)
 	silent := r.State == health.Down && (r.Reason == health.ReasonLate || r.Reason == health.ReasonFrozen)
-	return firstround.Node{
+	return introduction{
 		Settled: r.State != health.Unknown && !silent || n.duplicateOf.Load() != nil || n.denied.Load() != nil,
 		Known:   n.met.Load() || n.topology.mixed,
 		Reached: n.prober.sockets.Count() > 0 || preparing,

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/balancer"
-	"github.com/anywriter/anywriter/cluster/internal/admission"
+	"github.com/anywriter/anywriter/cluster/internal/topology/admission"
 )
 
 // retryRefused is how soon nodes are asked again after all that could be

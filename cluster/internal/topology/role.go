@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/anywriter/anywriter/cluster/internal/role"
+	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 )
 
 // refusalHold is how long a refused write counts on an engine whose probe doesn't

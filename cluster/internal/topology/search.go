@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/balancer"
-	"github.com/anywriter/anywriter/cluster/internal/admission"
+	"github.com/anywriter/anywriter/cluster/internal/topology/admission"
 )
 
 // Request says what an operation needs. The zero value asks for any node that takes writes.

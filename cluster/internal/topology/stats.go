@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/cluster/internal/histogram"
-	"github.com/anywriter/anywriter/cluster/internal/pool"
-	"github.com/anywriter/anywriter/cluster/internal/role"
+	"github.com/anywriter/anywriter/cluster/internal/topology/role"
+	"github.com/anywriter/anywriter/cluster/internal/transport/pool"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/outcome"
 )

@@ -5,7 +5,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/anywriter/anywriter/cluster/internal/pool"
+	"github.com/anywriter/anywriter/cluster/internal/transport/pool"
 	"github.com/anywriter/anywriter/health"
 )
 

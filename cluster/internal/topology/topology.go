@@ -11,16 +11,15 @@ import (
 
 	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/cluster/engine"
-	"github.com/anywriter/anywriter/cluster/internal/addresses"
-	"github.com/anywriter/anywriter/cluster/internal/admission"
-	"github.com/anywriter/anywriter/cluster/internal/clock"
-	"github.com/anywriter/anywriter/cluster/internal/dials"
-	"github.com/anywriter/anywriter/cluster/internal/handover"
 	"github.com/anywriter/anywriter/cluster/internal/hedge"
-	"github.com/anywriter/anywriter/cluster/internal/hook"
-	"github.com/anywriter/anywriter/cluster/internal/pool"
-	"github.com/anywriter/anywriter/cluster/internal/role"
-	"github.com/anywriter/anywriter/cluster/internal/socket"
+	"github.com/anywriter/anywriter/cluster/internal/topology/addresses"
+	"github.com/anywriter/anywriter/cluster/internal/topology/admission"
+	"github.com/anywriter/anywriter/cluster/internal/topology/reach"
+	"github.com/anywriter/anywriter/cluster/internal/topology/role"
+	"github.com/anywriter/anywriter/cluster/internal/transport/dials"
+	"github.com/anywriter/anywriter/cluster/internal/transport/hook"
+	"github.com/anywriter/anywriter/cluster/internal/transport/pool"
+	"github.com/anywriter/anywriter/cluster/internal/transport/socket"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/dsn"
 )
@@ -31,7 +30,7 @@ type Config struct {
 	Settings dsn.Settings // valid, with defaults filled in
 	Mixed    bool         // the nodes may belong to different clusters
 	Seed     uint64
-	Clock    clock.Clock
+	Clock    Clock
 	Dial     DialFunc
 	Hooks    hook.Hooks
 	Events   Events
@@ -76,7 +75,7 @@ type Topology struct {
 	named    *engine.Profile // the one that the configuration names; nil to find it
 	picker   balancer.Picker
 	seed     uint64
-	clock    clock.Clock
+	clock    Clock
 	monitor  *health.Monitor
 	gate     *admission.Gate // the slots of the nodes, and the queue for them
 	events   Events
@@ -200,10 +199,10 @@ type prober struct {
 	conn    *pgconn.PgConn
 	opened  time.Time // conn
 	held    hook.Held
-	offer   *handover.Offer // of conn, from the first probe to the second
-	resets  int32           // the node's, when conn was opened
-	cluster string          // the latest that a server of the node has named
-	system  string          // the system identifier of conn's server, which its physical copies share
+	offer   *reach.Offer // of conn, from the first probe to the second
+	resets  int32        // the node's, when conn was opened
+	cluster string       // the latest that a server of the node has named
+	system  string       // the system identifier of conn's server, which its physical copies share
 
 	// What was found out since conn was opened and the server last became a
 	// writer.

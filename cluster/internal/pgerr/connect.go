@@ -1,0 +1,67 @@
+package pgerr
+
+import (
+	"crypto/tls"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+// Text returns an error's text. For a connection that couldn't be opened it has only
+// the reasons, each once: pgx repeats user, database and address for every attempt.
+func Text(err error) string {
+	text := err.Error()
+	var connect *pgconn.ConnectError
+	if !errors.As(err, &connect) {
+		return text
+	}
+	attempts := []error{connect.Unwrap()}
+	if all, ok := attempts[0].(interface{ Unwrap() []error }); ok {
+		attempts = all.Unwrap()
+	}
+	var reasons []string
+	for i, attempt := range attempts {
+		if errors.Is(attempt, ErrPostponed) && len(attempts) > i+1 {
+			continue
+		}
+		// pgx names its hook, and has no cause for a protocol that is too old.
+		reason := strings.TrimSuffix(strings.TrimPrefix(reasonOf(attempt), "ValidateConnect failed: "), ": %!w(<nil>)")
+		if !slices.Contains(reasons, reason) {
+			reasons = append(reasons, reason)
+		}
+	}
+	return strings.Replace(text, connect.Error(), strings.Join(reasons, "; "), 1)
+}
+
+// ErrPostponed ends a login that has to wait for another one. Text leaves it out if that follows.
+var ErrPostponed = errors.New("another server of the name has to answer first")
+
+// reasonOf returns why an attempt has failed: what the server said, or else pgx's reason
+// without the address.
+func reasonOf(attempt error) string {
+	var said *pgconn.PgError
+	if errors.As(attempt, &said) {
+		return said.Error()
+	}
+	var untrusted *tls.CertificateVerificationError
+	if errors.As(attempt, &untrusted) { // its own text names the failed write
+		return untrusted.Error()
+	}
+	if reason := errors.Unwrap(attempt); reason != nil && strings.HasSuffix(attempt.Error(), "): "+reason.Error()) {
+		return reason.Error()
+	}
+	return attempt.Error()
+}
+
+// Short returns err for the inside of another text: that of Text, without the prefix.
+func Short(err error) error { return short{err} }
+
+type short struct{ error }
+
+// Error returns the text.
+func (s short) Error() string { return strings.ReplaceAll(Text(s.error), Prefix, "") }
+
+// Unwrap returns the error.
+func (s short) Unwrap() error { return s.error }

@@ -1,0 +1,33 @@
+package pgerr
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"testing"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/stretchr/testify/require"
+)
+
+// TestTextOfConnections holds that the reason is said without the user, the database and
+// the address, and once if several attempts have failed for it.
+func TestTextOfConnections(t *testing.T) {
+	config, err := pgconn.ParseConfig("postgres://someone@127.0.0.1:1/somewhere?sslmode=prefer")
+	require.NoError(t, err)
+	config.DialFunc = func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("no route") }
+	_, err = pgconn.ConnectConfig(t.Context(), config)
+	require.ErrorContains(t, err, "somewhere")
+	require.Equal(t, "dial error: no route", Text(err))
+	require.Equal(t, "login: dial error: no route", Text(fmt.Errorf("login: %w", err)))
+	var connect *pgconn.ConnectError
+	require.ErrorAs(t, Short(err), &connect)
+	require.EqualError(t, Short(fmt.Errorf(Prefix+"login: %w", err)), "login: dial error: no route")
+	config.LookupFunc = func(context.Context, string) ([]string, error) { return nil, errors.New("no such host") }
+	config.Host = "absent"
+	config.Fallbacks = nil
+	_, err = pgconn.ConnectConfig(t.Context(), config)
+	require.Equal(t, "hostname resolving error: no such host", Text(err))
+	require.Equal(t, "no such table", Text(errors.New("no such table")))
+}

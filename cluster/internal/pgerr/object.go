@@ -1,0 +1,39 @@
+package pgerr
+
+import (
+	"encoding/json"
+	"errors"
+
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+// Object is an error in JSON. Code, Severity and Message have the names that pgx gives
+// them, because libraries look for those names if they don't know an error's type.
+type Object struct {
+	Code, Severity          string `json:",omitempty"`
+	Message                 string
+	Detail, Hint            string `json:",omitempty"`
+	SchemaName, TableName   string `json:",omitempty"`
+	ColumnName              string `json:",omitempty"`
+	ConstraintName          string `json:",omitempty"`
+	Outcome, Node, SQLState string `json:",omitempty"`
+	Attempts                int    `json:",omitempty"`
+	Earlier                 any    `json:",omitempty"`
+}
+
+// ObjectOf returns the object of an error: what the server said, if it said anything, or else
+// the error's text.
+func ObjectOf(err error) Object {
+	var said *pgconn.PgError
+	if !errors.As(err, &said) {
+		return Object{Message: err.Error()}
+	}
+	return Object{
+		Code: said.Code, Severity: said.Severity, Message: said.Message, Detail: said.Detail, Hint: said.Hint,
+		SchemaName: said.SchemaName, TableName: said.TableName, ColumnName: said.ColumnName,
+		ConstraintName: said.ConstraintName, SQLState: said.Code,
+	}
+}
+
+// Marshal returns the object's JSON.
+func (o Object) Marshal() ([]byte, error) { return json.Marshal(o) }

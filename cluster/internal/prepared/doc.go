@@ -1,9 +1,0 @@
-// Package prepared lets a server describe statements, and keeps them prepared by name
-// if the connection has a server session of its own.
-//
-// Behind a pooler in transaction mode each flush may reach another server session, in
-// which a prepared statement is missing, or belongs to another client. So the first
-// description on a connection also asks for the session's process ID, which shows
-// whether there is a pooler. If there is, no statement is kept by name. The package
-// owns that decision. It runs no statement. Open prepared.go.
-package prepared

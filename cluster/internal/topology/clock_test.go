@@ -1,0 +1,25 @@
+package topology_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/internal/virtualtime"
+)
+
+func TestClock(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		c := topology.NewClock()
+		began := c.Nanos()
+		require.Equal(t, time.Now().UnixNano(), began)
+		require.True(t, c.Time(began).Equal(time.Now()))
+		require.Equal(t, began-int64(time.Second), c.At(time.Now().Add(-time.Second)))
+		time.Sleep(1500 * time.Millisecond)
+		require.Equal(t, began+1_500_000_000, c.Nanos())
+		require.Equal(t, 1500*time.Millisecond, c.Since(began))
+		require.Equal(t, 1500*time.Millisecond, time.Since(c.Time(began)))
+	})
+}

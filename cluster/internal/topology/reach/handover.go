@@ -1,0 +1,105 @@
+package reach
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/cluster/internal/transport/socket"
+)
+
+// offerKey is where a connection keeps the pgx.Conn around it.
+const offerKey = "anywriter.handover"
+
+// Offer offers one connection to a pool. Create it with New. The pool may call Take at
+// any time; the other methods are for the prober, one call at a time.
+type Offer struct {
+	traffic *socket.Set
+	made    bool
+	pending bool // the prober doesn't know yet whether the connection was taken
+	conn    atomic.Pointer[Conn]
+	taken   atomic.Bool
+}
+
+// Conn is a connection that was handed over.
+type Conn struct {
+	*pgx.Conn
+	// Opened is when the login ended.
+	Opened time.Time
+
+	socket *socket.Conn
+}
+
+// NewOffer returns an offer to a pool. traffic is the set of the pool's sockets.
+func NewOffer(traffic *socket.Set) *Offer { return &Offer{traffic: traffic} }
+
+// Open opens a connection for the prober. Until a connection has been offered, it opens
+// them as the pool would.
+func (o *Offer) Open(ctx context.Context, config *pgx.ConnConfig) (*pgconn.PgConn, error) {
+	if o.made {
+		return pgconn.ConnectConfig(ctx, &config.Config)
+	}
+	dial := config.DialFunc
+	config.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+		if o.taken.Load() { // the pool owns the connection: this dial is for a cancel request
+			return o.traffic.Dial(ctx, network, address)
+		}
+		return dial(ctx, network, address)
+	}
+	conn, err := pgx.ConnectConfig(ctx, config)
+	if err != nil {
+		return nil, err
+	}
+	conn.PgConn().CustomData()[offerKey] = &Conn{Conn: conn, Opened: time.Now(), socket: socket.Find(conn.PgConn().Conn())}
+	return conn.PgConn(), nil
+}
+
+// Made reports whether a connection has been offered. No probe has succeeded before.
+func (o *Offer) Made() bool { return o.made }
+
+// Make offers the prober's connection to the pool, once, if it is idle and unbroken.
+// The prober must call Withdraw before it uses the connection again.
+func (o *Offer) Make(conn *pgconn.PgConn) {
+	if o.made || conn.IsClosed() || conn.IsBusy() || conn.TxStatus() != 'I' {
+		return
+	}
+	offered, _ := conn.CustomData()[offerKey].(*Conn)
+	if offered == nil || offered.socket == nil {
+		return
+	}
+	delete(conn.CustomData(), offerKey)
+	o.made, o.pending = true, true
+	o.conn.Store(offered)
+}
+
+// Withdraw ends the offer. It returns true, once for each offer, if the pool has taken
+// the connection: then the prober must not use it any more.
+func (o *Offer) Withdraw() (taken bool) {
+	taken = o.pending && o.conn.Swap(nil) == nil
+	o.pending = false
+	return taken
+}
+
+// Take returns the offered connection, which then belongs to the caller, or nil if
+// there is none or it is dead.
+func (o *Offer) Take() *Conn {
+	conn := o.conn.Swap(nil)
+	if conn == nil {
+		return nil
+	}
+	o.taken.Store(true)
+	_, encrypted := conn.PgConn().Conn().(*tls.Conn)
+	if !conn.socket.Gone(encrypted) && conn.socket.Move(o.traffic) == nil {
+		return conn
+	}
+	conn.socket.Reset()
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel() // its socket is gone already
+	_ = conn.Close(ctx)
+	return nil
+}

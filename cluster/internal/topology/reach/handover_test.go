@@ -1,0 +1,147 @@
+package reach
+
+import (
+	"context"
+	"net"
+	"sync"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgproto3"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/cluster/internal/transport/dials"
+	"github.com/anywriter/anywriter/cluster/internal/transport/socket"
+	"github.com/anywriter/anywriter/health"
+)
+
+// party is a prober and a pool of the same node. Its server accepts every login.
+type party struct {
+	probeDials, trafficDials *dials.Governor
+
+	t               *testing.T
+	probes, traffic *socket.Set
+	*Offer
+}
+
+func meet(t *testing.T) *party {
+	dial := func(context.Context, string, string) (net.Conn, error) {
+		ours, theirs := net.Pipe()
+		go serve(theirs) // ends with its connection
+		return ours, nil
+	}
+	pulse := health.NewPulse()
+	p := &party{t: t, probeDials: dials.New(dials.Config{Max: 8}), trafficDials: dials.New(dials.Config{Max: 8})}
+	p.probes, p.traffic = socket.New(dial, p.probeDials, pulse), socket.New(dial, p.trafficDials, pulse)
+	p.Offer = NewOffer(p.traffic)
+	t.Cleanup(func() {
+		p.probes.Cut()
+		p.traffic.Cut()
+	})
+	return p
+}
+
+func serve(conn net.Conn) {
+	defer conn.Close()
+	b := pgproto3.NewBackend(conn, conn)
+	if _, err := b.ReceiveStartupMessage(); err != nil {
+		return
+	}
+	b.Send(&pgproto3.AuthenticationOk{})
+	b.Send(&pgproto3.ReadyForQuery{TxStatus: 'I'})
+	for b.Flush() == nil {
+		if _, err := b.Receive(); err != nil {
+			return
+		}
+	}
+}
+
+// login opens a connection of the prober's.
+func (p *party) login() *pgconn.PgConn {
+	p.t.Helper()
+	config, err := pgx.ParseConfig("postgres://u@h/d?sslmode=disable")
+	require.NoError(p.t, err)
+	config.DialFunc = p.probes.Dial
+	config.LookupFunc = func(_ context.Context, host string) ([]string, error) { return []string{host}, nil }
+	conn, err := p.Open(p.t.Context(), config)
+	require.NoError(p.t, err)
+	return conn
+}
+
+// TestTaken: the pool gets the connection, with its socket and what is dialed to cancel its
+// statements. It is the only one that is offered.
+func TestTaken(t *testing.T) {
+	p := meet(t)
+	require.Nil(t, p.Take())
+	require.False(t, p.Withdraw())
+	conn := p.login()
+	require.False(t, p.Made())
+	p.Make(conn)
+	require.True(t, p.Made())
+	require.Equal(t, []int{1, 0}, []int{p.probes.Count(), p.traffic.Count()})
+	taken := p.Take()
+	require.Same(t, conn, taken.PgConn())
+	require.False(t, taken.Opened.IsZero())
+	require.Equal(t, []int{0, 1}, []int{p.probes.Count(), p.traffic.Count()})
+	require.Nil(t, p.Take())
+	require.True(t, p.Withdraw())
+	require.False(t, p.Withdraw(), "the prober's next connection is its own")
+
+	p.probeDials.Refuse(net.ErrClosed)
+	_, err := taken.Config().DialFunc(t.Context(), "tcp", "h:1")
+	require.NoError(t, err, "the pool's cancel requests")
+	p.probeDials.Allow()
+
+	next := p.login()
+	p.Make(next)
+	require.Nil(t, p.Take())
+	require.False(t, p.Withdraw())
+}
+
+// TestWithdrawn: what the pool hasn't taken stays the prober's.
+func TestWithdrawn(t *testing.T) {
+	p := meet(t)
+	conn := p.login()
+	p.Make(conn)
+	require.False(t, p.Withdraw())
+	require.Nil(t, p.Take())
+	require.False(t, conn.IsClosed())
+	require.Equal(t, 1, p.probes.Count())
+}
+
+// TestCut: neither side gets a connection that was cut, or whose node takes no more.
+func TestCut(t *testing.T) {
+	for name, cut := range map[string]func(*party){
+		"the prober's":  func(p *party) { p.probes.Cut() },
+		"no more dials": func(p *party) { p.trafficDials.Refuse(net.ErrClosed) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := meet(t)
+			conn := p.login()
+			p.Make(conn)
+			cut(p)
+			require.Nil(t, p.Take())
+			require.True(t, p.Withdraw())
+			require.True(t, conn.IsClosed())
+			require.Zero(t, p.probes.Count()+p.traffic.Count())
+		})
+	}
+}
+
+// TestOneOwner: at whatever moment the pool comes, the connection has one owner.
+func TestOneOwner(t *testing.T) {
+	for range 200 {
+		p := meet(t)
+		p.Make(p.login())
+		var given [2]bool
+		var running sync.WaitGroup
+		for i := range given {
+			running.Go(func() { given[i] = p.Take() != nil }) // ends at once
+		}
+		taken := p.Withdraw()
+		running.Wait()
+		require.Equal(t, taken, given[0] != given[1])
+		require.False(t, given[0] && given[1])
+	}
+}

@@ -1,0 +1,281 @@
+package hook
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/cluster/internal/wire/syncrep"
+	"github.com/anywriter/anywriter/internal/sqlstate"
+)
+
+// Dialer is what the hooks are to one node. It remembers how they fared last, and what
+// the server said to the last credential: a pool's dial often fails after its operation
+// has given up. The zero value has no hooks. It is safe for concurrent use.
+type Dialer struct {
+	Hooks
+	// Engine is the profile of the node's server; nil if it is to be detected by the host
+	// name.
+	Engine *engine.Profile
+	// Login, if set, completes the configuration of each dial after Before.
+	Login func(*pgconn.Config)
+
+	refused       atomic.Pointer[refusal] // nil: the credential was accepted
+	before, after atomic.Pointer[failure] // nil: success
+	limit         limit
+}
+
+// failure is how a hook failed last.
+type failure struct {
+	err error
+	at  time.Time
+}
+
+// refusal is a server's refusal of a credential.
+type refusal struct {
+	failure
+	told bool // Before had been told of the previous refusal
+}
+
+// prepare waits if the server has refused logins for coming too fast, and lets Before
+// change the configuration of one dial. It reports whether Before was told of a refused
+// credential. Before can't change the address or the dial function.
+func (d *Dialer) prepare(ctx context.Context, config *pgx.ConnConfig) (told bool, err error) {
+	if err := d.limit.wait(ctx); err != nil {
+		return false, err
+	}
+	if last := d.refused.Load(); last != nil {
+		told, ctx = true, context.WithValue(ctx, refusedKey{}, last.err)
+	}
+	ours := *config
+	err = note(&d.before, d.Hooks.BeforeConnect(ctx, config))
+	config.Host, config.Port, config.Fallbacks = ours.Host, ours.Port, ours.Fallbacks
+	config.DialFunc, config.LookupFunc = ours.DialFunc, ours.LookupFunc
+	if d.Login != nil {
+		d.Login(&config.Config)
+	}
+	config.OnNotice = syncrep.Listen(config.OnNotice) // also if Before has set its own
+	return told, err
+}
+
+// answered notes how the server took the credential of a dial, and returns the error.
+func (d *Dialer) answered(told bool, err error) error {
+	if err != nil && d.Engine != nil {
+		err = &said{error: err, engine: d.Engine}
+	}
+	switch {
+	case err == nil:
+		d.refused.Store(nil)
+	case codeOf(err) == codeTooSoon:
+		d.limit.note(err)
+	case isCredential(err):
+		d.refused.Store(&refusal{failure: failure{err: err, at: time.Now()}, told: told})
+	}
+	return err
+}
+
+// said is the error of a dial if the configuration names the engine.
+type said struct {
+	error
+	engine *engine.Profile
+}
+
+// Unwrap returns the error itself.
+func (s *said) Unwrap() error { return s.error }
+
+// EngineOf returns the profile by which to interpret a server's answer to a dial, when
+// the server hasn't told its engine yet. For other errors it returns nil.
+func EngineOf(err error) *engine.Profile {
+	var known *said
+	var connect *pgconn.ConnectError
+	switch {
+	case errors.As(err, &known):
+		return known.engine
+	case errors.As(err, &connect):
+		expected := engine.Expect(connect.Config.Host)
+		return &expected
+	default:
+		return nil
+	}
+}
+
+// Prepare prepares one dial for a pool, which dials itself. The caller must pass the
+// result of the dial to ended, which returns it.
+func (d *Dialer) Prepare(ctx context.Context, config *pgx.ConnConfig) (ended func(error) error, err error) {
+	told, err := d.prepare(ctx, config)
+	return func(err error) error { return d.answered(told, err) }, err
+}
+
+// AfterConnect prepares a new connection of a pool. It is an error if the hook leaves a
+// transaction open, because later statements would be lost with it.
+func (d *Dialer) AfterConnect(ctx context.Context, conn *pgx.Conn) error {
+	err := d.Hooks.AfterConnect(ctx, conn)
+	if err == nil && d.After != nil {
+		if pc := conn.PgConn(); pc.IsClosed() || pc.IsBusy() || pc.TxStatus() != 'I' {
+			err = &Error{Hook: "AfterConnect", Err: errLeftOpen}
+		}
+	}
+	return note(&d.after, err)
+}
+
+var errLeftOpen = errors.New("it has left the connection closed, busy or inside a transaction")
+
+// note keeps an error, or that there is none, and returns it.
+func note(last *atomic.Pointer[failure], err error) error {
+	if err == nil {
+		last.Store(nil)
+	} else {
+		last.Store(&failure{err: err, at: time.Now()})
+	}
+	return err
+}
+
+// Connect opens a connection of our own, outside any pool. After a refused credential
+// it calls Before and tries again, once. If the server limits logins it waits. held,
+// which may be nil, records the time that Before and this wait take.
+func (d *Dialer) Connect(ctx context.Context, from *pgx.ConnConfig, held *Held) (*pgconn.PgConn, error) {
+	return d.ConnectBy(ctx, from, held, plain)
+}
+
+// Open opens a connection. It may change the configuration.
+type Open func(context.Context, *pgx.ConnConfig) (*pgconn.PgConn, error)
+
+// plain is pgconn.ConnectConfig.
+func plain(ctx context.Context, config *pgx.ConnConfig) (*pgconn.PgConn, error) {
+	return pgconn.ConnectConfig(ctx, &config.Config)
+}
+
+// ConnectBy is Connect with another function that opens the connection.
+func (d *Dialer) ConnectBy(ctx context.Context, from *pgx.ConnConfig, held *Held, open Open) (*pgconn.PgConn, error) {
+	conn, err := d.connect(ctx, from, held, open)
+	for refreshed := false; err != nil && ctx.Err() == nil; {
+		switch {
+		case codeOf(err) == codeTooSoon:
+		case !refreshed && d.MayRefresh(err):
+			refreshed = true
+		default:
+			return conn, err
+		}
+		conn, err = d.connect(ctx, from, held, open)
+	}
+	return conn, err
+}
+
+func (d *Dialer) connect(ctx context.Context, from *pgx.ConnConfig, held *Held, open Open) (*pgconn.PgConn, error) {
+	config := from.Copy()
+	if d.Before == nil && !d.limit.pending() {
+		held = nil // there is nothing to wait for
+	}
+	told, err := d.held(ctx, config, held)
+	if err != nil {
+		return nil, err
+	}
+	conn, err := open(ctx, config)
+	return conn, d.answered(told, err)
+}
+
+// held calls prepare and records its duration, even if Before ends the goroutine.
+func (d *Dialer) held(ctx context.Context, config *pgx.ConnConfig, held *Held) (told bool, err error) {
+	held.begin()
+	defer held.end()
+	return d.prepare(ctx, config)
+}
+
+// MayRefresh reports whether an error of opening a connection is the server's
+// refusal of a credential, and Before hasn't been told yet.
+func (d *Dialer) MayRefresh(err error) bool {
+	if d.Before == nil || !isCredential(err) {
+		return false
+	}
+	last := d.refused.Load()
+	return last == nil || !last.told
+}
+
+// Trouble returns why dials of this node have failed since a point in time for
+// no fault of its own, and none has succeeded after that: the last error of a
+// hook, or the refusal of a refreshed credential; nil if there is no such
+// reason.
+func (d *Dialer) Trouble(since time.Time) error {
+	if last := d.before.Load(); last != nil && !last.at.Before(since) {
+		return last.err
+	}
+	if last := d.refused.Load(); last != nil && last.told && !last.at.Before(since) {
+		return last.err
+	}
+	if last := d.after.Load(); last != nil && !last.at.Before(since) {
+		return last.err
+	}
+	return nil
+}
+
+// codeTooSoon is the SQLSTATE with which a server refuses logins that come too often.
+const codeTooSoon = "53400"
+
+// isCredential reports whether a server refused a connection because of its
+// credential.
+func isCredential(err error) bool { return answer(err).Kind == sqlstate.Auth }
+
+// answer is what a server's refusal of a connection means in the dialect of its engine;
+// the zero value if it hasn't answered with one.
+func answer(err error) sqlstate.Verdict {
+	code, by := codeOf(err), EngineOf(err)
+	if code == "" || by == nil {
+		return sqlstate.Verdict{}
+	}
+	return sqlstate.Classify(sqlstate.Facts{Code: code, Severity: "FATAL", Phase: sqlstate.PhaseConnect, Dialect: &by.Dialect})
+}
+
+// codeOf returns the SQLSTATE of a server's error, or "".
+func codeOf(err error) string {
+	var pgErr *pgconn.PgError
+	if !errors.As(err, &pgErr) {
+		return ""
+	}
+	return pgErr.Code
+}
+
+// refusedKey is where a context keeps the answer to the last credential.
+type refusedKey struct{}
+
+// RefusedCredential returns the refusal that a call of Before is told of, or
+// nil.
+func RefusedCredential(ctx context.Context) error {
+	err, _ := ctx.Value(refusedKey{}).(error)
+	return err
+}
+
+// Held is the record of when a dial waited for Before and not for its node. It goes by
+// the monotonic clock: set back, the other one would make a wait that is over last on.
+// The zero value is ready; a nil one keeps nothing.
+type Held struct{ until atomic.Pointer[time.Time] } // nil: never; the zero time: now
+
+func (h *Held) begin() {
+	if h != nil {
+		h.until.Store(&time.Time{})
+	}
+}
+
+func (h *Held) end() {
+	if h != nil {
+		now := time.Now()
+		h.until.Store(&now)
+	}
+}
+
+// Until returns until when it lasted: the present if it still does, the zero
+// time if there was no such wait.
+func (h *Held) Until() time.Time {
+	switch until := h.until.Load(); {
+	case until == nil:
+		return time.Time{}
+	case until.IsZero():
+		return time.Now()
+	default:
+		return *until
+	}
+}

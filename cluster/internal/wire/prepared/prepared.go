@@ -1,0 +1,244 @@
+package prepared
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/anywriter/anywriter/cluster/internal/wire/trace"
+)
+
+// Preparer prepares the statements of one server connection. Only the connection's user
+// may call it. Create it with New.
+type Preparer struct {
+	conn  *pgconn.PgConn
+	cache *Cache
+	owner owner
+}
+
+// New returns the preparer of a connection, whose statements are kept in cache.
+func New(conn *pgconn.PgConn, cache *Cache) *Preparer {
+	return &Preparer{conn: conn, cache: cache}
+}
+
+// Request is a statement to be described.
+type Request struct {
+	// SQL is its text.
+	SQL string
+	// Begin is sent before it in the same flush; "" for nothing.
+	Begin string
+	// Named asks for a statement that stays on the server.
+	Named bool
+	// Alone says that the server is known to give each connection a session of its own.
+	Alone bool
+	// Began starts the trace span of Begin, which ends with the server's answer.
+	Began func() trace.Span
+}
+
+// Pooled reports whether the server session may be another one after each flush
+// outside a transaction.
+func (p *Preparer) Pooled() bool { return p.owner == pooler }
+
+// Missing notes that the server doesn't know a prepared statement. From then on the
+// connection counts as one to a pooler. If the application has dropped the statement
+// itself, with DISCARD for example, that only costs a little time.
+func (p *Preparer) Missing() {
+	p.owner = pooler
+	p.cache.Forget()
+}
+
+// Describe lets the server describe a statement. The description has a name if the
+// statement stays prepared on the server. After an error, a transaction that Begin has
+// opened is still open.
+func (p *Preparer) Describe(ctx context.Context, r Request) (*Entry, error) {
+	if r.Alone && p.owner == unknown {
+		p.owner = assumed
+	}
+	open := p.conn.TxStatus() != 'I'
+	if r.Named && p.owner == unknown && open {
+		// Ask first: if the name is taken, the error would abort the transaction.
+		if err := p.ask(ctx); err != nil {
+			return nil, err
+		}
+	}
+	name := ""
+	if r.Named && p.owner != pooler {
+		name = Name(r.SQL)
+	}
+	desc, err := p.prepare(ctx, r, name)
+	if name != "" && isTaken(err) {
+		p.owner = pooler
+		p.cache.Forget()
+		if open {
+			return nil, err
+		}
+		if err := p.rollback(ctx); err != nil {
+			return nil, err
+		}
+		name = ""
+		desc, err = p.prepare(ctx, r, name)
+	}
+	if err != nil {
+		if name != "" {
+			p.cache.Abandon(name) // the server may have prepared it
+		}
+		return nil, err
+	}
+	desc.Name, desc.SQL = name, r.SQL
+	if p.owner == pooler {
+		desc.Name = ""
+	}
+	return entry(desc), nil
+}
+
+// entry completes a description with the formats in which its columns are asked for.
+func entry(desc *pgconn.StatementDescription) *Entry {
+	e := &Entry{Desc: desc, Formats: make([]int16, len(desc.Fields))}
+	for i := range desc.Fields {
+		e.Formats[i] = resultFormat(desc.Fields[i].DataTypeOID)
+	}
+	return e
+}
+
+// isTaken reports whether an error says that a statement of that name exists. Names are
+// hashes of the text, and new on this connection, so the statement must be another
+// client's.
+func isTaken(err error) bool {
+	var refusal *pgconn.PgError
+	return errors.As(err, &refusal) && refusal.Code == "42P05"
+}
+
+// rollbackTimeout bounds the ROLLBACK of a transaction that has done nothing yet.
+const rollbackTimeout = time.Second
+
+// rollback ends the transaction that Begin has opened, if there is one.
+func (p *Preparer) rollback(ctx context.Context) error {
+	if p.conn.TxStatus() == 'I' {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, rollbackTimeout)
+	defer cancel()
+	return p.conn.Exec(ctx, "rollback").Close()
+}
+
+// prepare sends the statement, in one flush with the deallocation of old statements,
+// with Begin, and with the question for the session's process ID if it hasn't been
+// asked.
+func (p *Preparer) prepare(ctx context.Context, r Request, name string) (*pgconn.StatementDescription, error) {
+	if p.owner == pooler {
+		p.cache.Deallocated() // they are in another session
+	}
+	asks := r.Named && p.owner == unknown
+	if r.Begin == "" && !asks && len(p.cache.Stale()) == 0 {
+		return p.conn.Prepare(ctx, name, r.SQL, nil)
+	}
+	pipe := p.conn.StartPipeline(ctx)
+	if asks {
+		pipe.SendQueryParams(question, nil, nil, nil, nil)
+		pipe.SendPipelineSync()
+	}
+	for _, old := range p.cache.Stale() {
+		pipe.SendDeallocate(old)
+	}
+	var span trace.Span
+	if r.Begin != "" {
+		span = r.Began()
+		pipe.SendQueryParams(r.Begin, nil, nil, nil, nil)
+	}
+	pipe.SendPrepare(name, r.SQL, nil)
+	if err := pipe.Sync(); err != nil {
+		span.EndCommand("BEGIN", err)
+		return nil, Abandon(pipe, err)
+	}
+	if asks {
+		if err := p.answered(pipe); err != nil {
+			span.EndCommand("BEGIN", err)
+			return nil, Abandon(pipe, err)
+		}
+	}
+	desc, err := readPrepared(pipe, &span)
+	closeErr := pipe.Close()
+	if err != nil {
+		return nil, err
+	}
+	if closeErr != nil {
+		return nil, closeErr
+	}
+	p.cache.Deallocated()
+	return desc, nil
+}
+
+// Abandon closes a pipeline whose first error is already known, and returns that; closing
+// it reads the rest of the answers.
+func Abandon(pipe *pgconn.Pipeline, err error) error {
+	_ = pipe.Close() // repeats err
+	return err
+}
+
+var errNoDescription = errors.New("prepare: the server ended the exchange without a statement description")
+
+// readPrepared reads results up to the statement description, and ends the span
+// of BEGIN.
+func readPrepared(pipe *pgconn.Pipeline, begin *trace.Span) (*pgconn.StatementDescription, error) {
+	for {
+		res, err := pipe.GetResults()
+		if err != nil {
+			begin.EndCommand("BEGIN", err) // does nothing if BEGIN was answered
+			return nil, err
+		}
+		switch res := res.(type) {
+		case *pgconn.StatementDescription:
+			return res, nil
+		case *pgconn.ResultReader: // BEGIN
+			_, err := res.Close()
+			begin.EndCommand("BEGIN", err)
+			if err != nil {
+				return nil, err
+			}
+		case *pgconn.CloseComplete:
+		default:
+			return nil, errNoDescription
+		}
+	}
+}
+
+// Fits reports whether the columns of a result can be read in the formats in which they
+// came. Where a table has changed since the statement was described, a type may have been
+// asked for in binary form of which only the text is understood.
+func Fits(fields []pgconn.FieldDescription) bool {
+	for i := range fields {
+		if fields[i].Format == pgtype.BinaryFormatCode && !hasReadableForm(fields[i].DataTypeOID) {
+			return false
+		}
+	}
+	return true
+}
+
+// hasReadableForm reports whether the binary form of a type makes the same value as its text.
+func hasReadableForm(oid uint32) bool {
+	switch oid {
+	case pgtype.TextOID, pgtype.VarcharOID, pgtype.BPCharOID, pgtype.NameOID, pgtype.QCharOID, pgtype.UnknownOID,
+		pgtype.JSONOID, pgtype.JSONBOID, pgtype.XMLOID, pgtype.NumericOID, pgtype.UUIDOID:
+		return true
+	default:
+		return resultFormat(oid) == pgtype.BinaryFormatCode
+	}
+}
+
+// resultFormat is the wire format in which a column is asked for: binary for
+// the types that database/sql scans without text, text for everything else,
+// the same choice that pgx's stdlib makes.
+func resultFormat(oid uint32) int16 {
+	switch oid {
+	case pgtype.BoolOID, pgtype.ByteaOID, pgtype.CIDOID, pgtype.DateOID,
+		pgtype.Float4OID, pgtype.Float8OID, pgtype.Int2OID, pgtype.Int4OID,
+		pgtype.Int8OID, pgtype.OIDOID, pgtype.TimestampOID,
+		pgtype.TimestamptzOID, pgtype.XIDOID:
+		return pgtype.BinaryFormatCode
+	default:
+		return pgtype.TextFormatCode
+	}
+}
