@@ -3,6 +3,7 @@ package workload_test
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
 	"strings"
@@ -10,7 +11,8 @@ import (
 	"testing"
 	"time"
 
-	_ "github.com/jackc/pgx/v5/stdlib"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
@@ -160,15 +162,42 @@ func TestCounterUnderCuts(t *testing.T) {
 	require.NoError(t, counter.Teardown(w.ctx))
 }
 
-// TestPlainPgxWritesTwice shows that the unique ids workload finds a statement
-// that ran twice: plain pgx repeats an argument-less INSERT whose reply was
-// lost (pgx 5.9 to 5.12). With arguments it doesn't.
-func TestPlainPgxWritesTwice(t *testing.T) {
+// repeater is pgx with a defect: it has database/sql run each failed Exec again.
+type repeater struct{ driver.Connector }
+
+func (r repeater) Connect(ctx context.Context) (driver.Conn, error) {
+	conn, err := r.Connector.Connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return repeatingConn{conn.(*stdlib.Conn)}, nil
+}
+
+type repeatingConn struct{ *stdlib.Conn }
+
+func (c repeatingConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
+	result, err := c.Conn.ExecContext(ctx, query, args)
+	if err != nil {
+		return nil, driver.ErrBadConn
+	}
+	return result, nil
+}
+
+// TestRepeatedWriteIsFound shows that the unique ids workload finds an INSERT that a driver
+// has run again after its answer was lost, and nothing if the driver reports the error.
+func TestRepeatedWriteIsFound(t *testing.T) {
 	for _, withoutArguments := range []bool{true, false} {
 		t.Run(fmt.Sprintf("withoutArguments=%v", withoutArguments), func(t *testing.T) {
 			w := newWorld(t)
+			db := w.faulted
+			if withoutArguments {
+				config, err := pgx.ParseConfig("postgres://postgres@" + w.proxy.Addr().String() + "/postgres?sslmode=disable")
+				require.NoError(t, err)
+				db = sql.OpenDB(repeater{stdlib.GetConnector(*config)})
+				defer db.Close()
+			}
 			ids, err := workload.NewUniqueIDs(workload.Config{
-				DB: w.faulted, Control: w.direct, Seed: 1, Clients: 4, Rate: 300, Ops: 50,
+				DB: db, Control: w.direct, Seed: 1, Clients: 4, Rate: 300, Ops: 50,
 			}, withoutArguments)
 			require.NoError(t, err)
 			require.NoError(t, ids.Setup(w.ctx))
