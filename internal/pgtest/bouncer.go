@@ -19,9 +19,6 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// ErrNoBouncer is returned, wrapped, when PgBouncer isn't found.
-var ErrNoBouncer = errors.New("no pgbouncer found in PATH or /usr/sbin")
-
 // BouncerOptions are what a PgBouncer can be started with. The zero value has
 // PgBouncer's own defaults and trusts every local client.
 type BouncerOptions struct {
@@ -64,14 +61,11 @@ cd / && rm -rf "$2"
 `
 
 // OpenBouncer is Bouncer for callers without a test; they must call Close. The error
-// wraps ErrNoBouncer if PgBouncer isn't installed.
+// wraps ErrNoProgram if PgBouncer isn't installed.
 func (s *Server) OpenBouncer(opts BouncerOptions) (*Bouncer, error) {
-	program, err := exec.LookPath("pgbouncer")
+	program, err := findProgram("pgbouncer")
 	if err != nil {
-		program, err = exec.LookPath("/usr/sbin/pgbouncer")
-	}
-	if err != nil {
-		return nil, ErrNoBouncer
+		return nil, err
 	}
 	for range portAttempts - 1 {
 		b, err := s.tryBouncer(program, opts)

@@ -51,7 +51,7 @@ func TestBouncerThatCantStart(t *testing.T) {
 	t.Run("servers", func(t *testing.T) {
 		server := pgtest.Start(t, pgtest.Options{})
 		_, err := server.OpenBouncer(pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": "nosuch"}})
-		if errors.Is(err, pgtest.ErrNoBouncer) {
+		if errors.Is(err, pgtest.ErrNoProgram) {
 			t.Skip(err)
 		}
 		require.ErrorContains(t, err, "pool_mode")

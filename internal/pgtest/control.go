@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"syscall"
 	"time"
 )
 
@@ -40,24 +41,12 @@ func (s *Server) Kill() error {
 	if !s.Running() {
 		return nil
 	}
-	// A stopped postmaster starts no backend that the list would miss.
-	if err := s.stopProcess(s.pid); err != nil {
+	pids, err := stopTree(s.pid)
+	if err != nil {
 		return err
 	}
-	kids, err := children(s.pid)
-	if err != nil {
-		return errors.Join(err, signal(s.pid, sigCont))
-	}
-	errs := []error{signal(s.pid, sigKill)}
-	for _, pid := range kids {
-		errs = append(errs, signal(pid, sigKill))
-	}
 	s.frozen = nil
-	errs = append(errs, s.waitExit())
-	for _, pid := range kids {
-		errs = append(errs, poll(func() bool { return gone(pid) }, "end of a killed backend"))
-	}
-	return errors.Join(errs...)
+	return errors.Join(killAll(pids), s.waitExit())
 }
 
 // Freeze stops (SIGSTOP) the postmaster and all its processes and returns when
@@ -70,31 +59,16 @@ func (s *Server) Freeze() error {
 	if s.frozen != nil {
 		return nil
 	}
-	s.frozen = []int{s.pid}
-	if err := s.stopProcess(s.pid); err != nil {
-		return errors.Join(err, s.Thaw())
-	}
-	kids, err := children(s.pid)
-	if err != nil {
-		return errors.Join(err, s.Thaw())
-	}
-	s.frozen = append(kids, s.pid)
-	for _, pid := range kids {
-		if err := s.stopProcess(pid); err != nil {
-			return errors.Join(err, s.Thaw())
-		}
-	}
-	return nil
+	var err error
+	s.frozen, err = stopTree(s.pid)
+	return err
 }
 
 // Thaw lets a frozen server go on; a server that isn't frozen is no error.
 func (s *Server) Thaw() error {
-	var errs []error
-	for _, pid := range s.frozen {
-		errs = append(errs, signal(pid, sigCont))
-	}
+	err := signalAll(s.frozen, sigCont)
 	s.frozen = nil
-	return errors.Join(errs...)
+	return err
 }
 
 // Restart starts a stopped or killed server again, on the same port and data;
@@ -140,8 +114,41 @@ func (s *Server) waitExit() error {
 	return errors.Join(fmt.Errorf("the server didn't end within %v and was killed", startTimeout), err)
 }
 
+// stopTree stops a postmaster and its children, and returns their IDs. After an error none
+// of them is stopped.
+func stopTree(postmaster int) ([]int, error) {
+	// A stopped postmaster starts no backend that the list would miss.
+	stopErr := stopProcess(postmaster)
+	pids, err := children(postmaster)
+	err = errors.Join(stopErr, err)
+	for _, pid := range pids {
+		err = errors.Join(err, stopProcess(pid))
+	}
+	pids = append(pids, postmaster)
+	if err != nil {
+		return nil, errors.Join(err, signalAll(pids, sigCont))
+	}
+	return pids, nil
+}
+
+// killAll sends SIGKILL and waits until the processes are gone.
+func killAll(pids []int) error {
+	err := signalAll(pids, sigKill)
+	for _, pid := range pids {
+		err = errors.Join(err, poll(func() bool { return gone(pid) }, "end of a killed process"))
+	}
+	return err
+}
+
+func signalAll(pids []int, sig syscall.Signal) (err error) {
+	for _, pid := range pids {
+		err = errors.Join(err, signal(pid, sig))
+	}
+	return err
+}
+
 // stopProcess sends SIGSTOP and waits until the process stands still.
-func (s *Server) stopProcess(pid int) error {
+func stopProcess(pid int) error {
 	if err := signal(pid, sigStop); err != nil {
 		return err
 	}

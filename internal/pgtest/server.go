@@ -72,22 +72,27 @@ func Start(t testing.TB, opts Options) *Server {
 func Referee(t testing.TB) *Server {
 	t.Helper()
 	if found, err := Find(); err == nil && found.Major != MinMajor {
-		lend[*Server](t, "PostgreSQL", nil, fmt.Errorf("%w: the simulator answers as version %d, not as %d", ErrNotFound, MinMajor, found.Major))
+		need(t, "PostgreSQL", fmt.Errorf("%w: the simulator answers as version %d, not as %d", ErrNotFound, MinMajor, found.Major))
 	}
 	return Start(t, Options{})
 }
 
-// lend gives a test what was started for it, if err is nil, and has t.Cleanup end it. Where
-// the program isn't installed, the test is skipped with one line, or fails if
-// ANYWRITER_PG_REQUIRE is set.
-func lend[T io.Closer](t testing.TB, name string, started T, err error) T {
+// need ends a test if err isn't nil. Where a program isn't installed, the test is skipped
+// with one line, or fails if ANYWRITER_PG_REQUIRE is set.
+func need(t testing.TB, name string, err error) {
 	t.Helper()
-	if (errors.Is(err, ErrNotFound) || errors.Is(err, ErrNoBouncer)) && os.Getenv(RequireEnv) == "" {
+	if (errors.Is(err, ErrNotFound) || errors.Is(err, ErrNoProgram)) && os.Getenv(RequireEnv) == "" {
 		t.Skip(err)
 	}
 	if err != nil {
 		t.Fatalf("start %s: %v", name, err)
 	}
+}
+
+// lend gives a test what was started for it, if err is nil, and has t.Cleanup end it.
+func lend[T io.Closer](t testing.TB, name string, started T, err error) T {
+	t.Helper()
+	need(t, name, err)
 	t.Cleanup(func() {
 		if err := started.Close(); err != nil {
 			t.Errorf("end %s: %v", name, err)
