@@ -1,0 +1,73 @@
+package failover
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/pgtest"
+)
+
+// TestPatroni takes the leader away in three ways, and lets it return as a standby.
+func TestPatroni(t *testing.T) {
+	longtest.Skip(t)
+	p := pgtest.StartPatroni(t)
+	var addrs []string
+	for _, m := range p.Members {
+		addrs = append(addrs, m.Addr)
+	}
+	programs := append(programs(strings.Join(addrs, ",")),
+		ours("HAProxy, no keys", p.Proxy, ""), ours("HAProxy, table", p.Proxy, "&commit_fence=table"), pgx("HAProxy, pgx", p.Proxy))
+	installFence(t, direct(t, p.Settle(t).Addr))
+
+	for _, fault := range []struct {
+		name string
+		play func(*testing.T, banks, *pgtest.Member)
+	}{
+		{"switchover", func(t *testing.T, _ banks, leader *pgtest.Member) { p.Switchover(t, leader) }},
+		{"kill", func(t *testing.T, all banks, leader *pgtest.Member) {
+			duringCommits(t, p, leader, len(all), leader.Kill)
+			p.Leader(t, leader)
+			leader.Start(t)
+		}},
+		{"freeze", func(t *testing.T, all banks, leader *pgtest.Member) {
+			duringCommits(t, p, leader, len(all), leader.Freeze)
+			p.Leader(t, leader)
+			all.ours().progress(t) // pgx may wait for the frozen server until the deadline
+			leader.Thaw(t)
+		}},
+	} {
+		settled := false
+		t.Run(fault.name, func(t *testing.T) {
+			all := openBanks(t, programs, direct(t, p.Settle(t).Addr))
+			all.run(t, func() {
+				fault.play(t, all, p.Settle(t))
+				p.Settle(t)
+			})
+			settled = true
+			all.judge(t, direct(t, p.Settle(t).Addr))
+		})
+		if !settled {
+			return
+		}
+	}
+}
+
+// duringCommits plays a fault while the programs wait for the answer to a COMMIT that the
+// standbys will apply. These are the transfers that a careless retry runs twice.
+func duringCommits(t *testing.T, p *pgtest.Patroni, leader *pgtest.Member, programs int, fault func(testing.TB)) {
+	for _, m := range p.Members {
+		if m != leader {
+			defer m.HoldReplication(t)()
+		}
+	}
+	db := direct(t, leader.Addr)
+	assert.EventuallyWithT(t, func(t *assert.CollectT) {
+		assert.Equal(t, programs, number(t, db,
+			"select count(distinct application_name) from pg_stat_activity where wait_event = 'SyncRep' and application_name like 'bank%'"))
+	}, deadline, 20*time.Millisecond)
+	fault(t)
+}
