@@ -112,7 +112,7 @@ func retryOn(ctx context.Context, c *Cluster, opts *RetryOptions, fn func(ctx co
 	if opts == nil {
 		opts = &RetryOptions{}
 	}
-	l := &loop{opts: opts, began: time.Now(), outer: loopOf(ctx), queues: c != nil}
+	l := &loop{opts: opts, caller: ctx, began: time.Now(), outer: loopOf(ctx), queues: c != nil}
 	l.cluster.Store(c)
 	l.watch.loop = l
 	ctx = context.WithValue(ctx, watchKey{}, &l.watch)

@@ -194,6 +194,7 @@ func (t *transaction) ending() (txEnding, error) {
 // loop is one call of Retry.
 type loop struct {
 	opts    *RetryOptions
+	caller  context.Context         // of Retry, without AttemptTimeout
 	watch   TxWatch                 // of transactions without a watch of their own
 	cluster atomic.Pointer[Cluster] // of the first transaction that was begun in it
 	began   time.Time

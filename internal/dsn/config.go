@@ -52,6 +52,9 @@ type Settings struct {
 	MaxConnsPerNode int
 	// MinIdle is how many idle connections to each node are kept warm.
 	MinIdle int
+	// MinIdleSet is true if the application has set MinIdle. A value other than the
+	// default always counts as set.
+	MinIdleSet bool
 	// MaxConnLifetime is the age at which a connection is closed; 0 means an hour. Up to
 	// MaxConnLifetimeJitter is added at random; 0 means a fifth of the lifetime.
 	MaxConnLifetime, MaxConnLifetimeJitter time.Duration
@@ -75,6 +78,9 @@ type Settings struct {
 	DiscoverQuery string
 	// RetryMaxAttempts counts the attempts of one operation, the first included.
 	RetryMaxAttempts int
+	// RetryMaxAttemptsSet is true if the application has set RetryMaxAttempts to its
+	// default. Any other value always counts as set.
+	RetryMaxAttemptsSet bool
 	// RetryBase is the upper bound of the first wait between attempts.
 	RetryBase time.Duration
 	// RetryCap is the upper bound of every wait between attempts.
