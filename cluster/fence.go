@@ -13,7 +13,6 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/wire/syncrep"
 	"github.com/anywriter/anywriter/internal/sqlstate"
-	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
 // chooseFence notes by which means the commit of an operation's work is fenced.
@@ -53,7 +52,7 @@ func (s *Session) noteReadOnly(o *operation) {
 // can't ask the lost session: it may have changed synchronous_commit, or begun a
 // transaction with another ID, as COMMIT AND CHAIN does.
 func (s *Session) noteForFence(o *operation) {
-	if !o.Info.DML || o.Info.Dirt&stmtclass.DirtSetting != 0 {
+	if !o.Info.DML || o.Info.Configures {
 		syncrep.Choose(o.Conn.PG, o.SQL)
 	}
 	s.tx.wrote = s.tx.wrote || s.tx.receipt.Known() // whatever the texts have shown

@@ -88,6 +88,10 @@ func (c *classifier) call() {
 	}
 	switch builtIn(name) {
 	case harmless:
+		if c.last[1].kind != tokenDot {
+			c.info.Calls |= nameOf(name)
+		}
+		c.info.NeedsPrimary = c.info.NeedsPrimary || needsPrimary(name)
 		return
 	case notBuiltIn:
 		// In the definition of a table, most words before a parenthesis aren't
@@ -102,12 +106,40 @@ func (c *classifier) call() {
 	}
 	switch string(name) {
 	case "set_config":
-		c.cmd.dirt |= DirtSetting
+		c.beginSetConfig()
 	case "nextval", "setval":
 		c.cmd.dirt |= DirtSequence
 	case "pg_advisory_lock", "pg_advisory_lock_shared",
 		"pg_try_advisory_lock", "pg_try_advisory_lock_shared":
 		c.cmd.dirt |= DirtAdvisory
+	}
+}
+
+// beginSetConfig handles the parenthesis behind set_config. Its last argument decides
+// about the dirt.
+func (c *classifier) beginSetConfig() {
+	if c.cmd.configs |= c.level(); c.level() == 0 {
+		c.cmd.dirt |= DirtSetting
+	}
+	ahead := c.lex
+	name := ahead.next()
+	if name.kind != tokenString || c.lex.text[name.start] != '\'' || ahead.next().kind != tokenComma {
+		c.info.ConfiguresAny = true
+	}
+}
+
+// endSetConfig handles the parenthesis that ends the arguments of set_config.
+func (c *classifier) endSetConfig() {
+	c.cmd.configs &^= c.level()
+	last := c.last[:]
+	if last[1].kind == tokenCast && (c.isWord(last[0], "bool") || c.isWord(last[0], "boolean")) {
+		last = last[2:]
+	}
+	text := c.lex.text[last[0].start:last[0].end]
+	if last[1].kind == tokenComma && (c.isWord(last[0], "true") || text == "'true'" || text == "'t'" || text == "'on'") {
+		c.cmd.local = true
+	} else {
+		c.cmd.dirt |= DirtSetting
 	}
 }
 
@@ -162,6 +194,16 @@ func harmlessVolatile(name []byte) bool {
 		"pg_last_wal_replay_lsn", "pg_last_wal_receive_lsn", "pg_current_wal_lsn",
 		"pg_last_xact_replay_timestamp", "pg_control_checkpoint", "pg_control_system",
 		"pg_blocking_pids", "pg_isolation_test_session_is_blocked":
+		return true
+	}
+	return false
+}
+
+// needsPrimary lists the harmless functions that fail during recovery. The volatile
+// ones of their kind, such as pg_switch_wal, make a text a Write.
+func needsPrimary(name []byte) bool {
+	switch string(name) {
+	case "pg_current_wal_lsn", "pg_walfile_name", "pg_walfile_name_offset":
 		return true
 	}
 	return false

@@ -84,20 +84,20 @@ func (c Control) String() string {
 }
 
 // Dirt is a set of reasons for which the server session may differ from a fresh
-// one after a text ran. The zero value is none.
+// one after a text ran and its transaction has ended. The zero value is none.
 type Dirt uint16
 
 const (
 	// DirtSetting: SET (not SET LOCAL, not SET TRANSACTION), SET SESSION
-	// AUTHORIZATION, SET ROLE, or a call of set_config.
+	// AUTHORIZATION, SET ROLE, or a call of set_config whose last argument isn't true.
 	DirtSetting Dirt = 1 << iota
 	// DirtListen: LISTEN.
 	DirtListen
 	// DirtPrepare: PREPARE.
 	DirtPrepare
-	// DirtCursor: DECLARE.
+	// DirtCursor: DECLARE … WITH HOLD.
 	DirtCursor
-	// DirtTemp: a temporary object, or SELECT … INTO.
+	// DirtTemp: a temporary object without ON COMMIT DROP, or SELECT … INTO.
 	DirtTemp
 	// DirtAdvisory: a call that takes a session-level advisory lock.
 	DirtAdvisory
@@ -149,6 +149,9 @@ func (d Dirt) String() string {
 type Info struct {
 	// Commands counts the commands between semicolons; empty ones don't count.
 	Commands int
+	// Calls has the built-in functions that are taken to change nothing, and are called
+	// without their schema: a function of the application may have the same name.
+	Calls Names
 	// Class says what the text may do as a whole.
 	Class Class
 	// Control says which transaction command it is, if it is one.
@@ -172,6 +175,16 @@ type Info struct {
 	// ONLY, and everything that has the name of such a setting in it. It is also
 	// true of some texts that do nothing of the kind.
 	SetsReadOnly bool
+	// Configures is true if the text may change a setting, if only for its transaction.
+	Configures bool
+	// ConfiguresAny is true if the text doesn't show which setting that is, as in
+	// set_config($1, $2, true).
+	ConfiguresAny bool
+	// Declares is true if any of the commands is DECLARE.
+	Declares bool
+	// NeedsPrimary is true if the text calls a function that a standby refuses although
+	// it changes nothing, such as pg_current_wal_lsn.
+	NeedsPrimary bool
 	// Changes is true if the text itself shows a change of data: INSERT, UPDATE,
 	// DELETE, MERGE or INTO stands in it, whatever its functions do.
 	Changes bool

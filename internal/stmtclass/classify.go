@@ -86,6 +86,10 @@ type command struct {
 	block   int  // nesting of BEGIN ATOMIC … END
 	dirt    Dirt
 	ctes    uint64 // bit d: at parenthesis depth d a WITH list is being read
+	configs uint64 // bit d: the parenthesis that opens at depth d is set_config's
+	local   bool   // set_config(…, true) was seen
+	drops   bool   // ON COMMIT DROP was seen
+	holds   bool   // WITH HOLD was seen
 }
 
 // classifier holds the state of one Classify call.
@@ -139,10 +143,12 @@ func (c *classifier) word(s seen) {
 	if c.cmd.verb == kwCopy {
 		c.info.CopyIn = c.info.CopyIn || c.copiesIn(s.token)
 	}
+	before := c.last[0].kw
 	if s.kw == kwNone {
+		c.cmd.holds = c.cmd.holds || before == kwWith && c.isWord(s, "hold")
+		c.cmd.drops = c.cmd.drops || before == kwCommit && c.isWord(c.last[1], "on") && c.isWord(s, "drop")
 		return
 	}
-	before := c.last[0].kw
 	switch s.kw {
 	case kwSelect, kwValues, kwTable:
 		c.subquery()
@@ -221,7 +227,7 @@ func (c *classifier) setsReadOnly() bool {
 	switch c.cmd.verb {
 	case kwSet, kwReset, kwBegin, kwStart:
 	default:
-		if c.cmd.dirt&DirtSetting == 0 {
+		if c.cmd.dirt&DirtSetting == 0 && !c.cmd.local {
 			return false
 		}
 	}
@@ -272,6 +278,9 @@ func (c *classifier) close() {
 		return
 	}
 	c.depth--
+	if c.cmd.configs&c.level() != 0 {
+		c.endSetConfig()
+	}
 	c.closed = parenGroup
 	if c.depth < maxDepth {
 		c.closed = c.parens[c.depth]
@@ -284,6 +293,10 @@ func (c *classifier) endCommand() {
 		c.info.Commands++
 		if c.cmd.sets && c.cmd.changes {
 			c.cmd.dirt |= DirtSetting
+			c.info.ConfiguresAny = true
+		}
+		if c.cmd.drops && c.cmd.verb == kwCreate && !c.cmd.routine {
+			c.cmd.dirt &^= DirtTemp
 		}
 		class, control := c.judge()
 		c.info.Class, c.info.Control = class, control
@@ -292,6 +305,8 @@ func (c *classifier) endCommand() {
 		c.info.ControlsTx = c.info.ControlsTx || control != ControlNone
 		c.info.EndsTx = c.info.EndsTx || control == ControlCommit || control == ControlRollback || control == ControlPrepare
 		c.info.SetsReadOnly = c.info.SetsReadOnly || c.setsReadOnly()
+		c.info.Configures = c.info.Configures || c.cmd.local || c.cmd.verb == kwSet || c.cmd.dirt&DirtSetting != 0
+		c.info.Declares = c.info.Declares || c.cmd.verb == kwDeclare
 		c.info.Changes = c.info.Changes || c.cmd.changes
 		c.info.Copy = c.info.Copy || c.cmd.verb == kwCopy
 		c.info.DML = c.cmd.verb.dml()

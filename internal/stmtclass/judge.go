@@ -17,7 +17,10 @@ func (c *classifier) judge() (Class, Control) {
 	case kwListen:
 		return cmd.session(DirtListen)
 	case kwDeclare:
-		return cmd.session(DirtCursor)
+		if cmd.holds {
+			return cmd.session(DirtCursor)
+		}
+		return Session, ControlNone
 	case kwLoad:
 		return cmd.session(DirtLoad)
 	case kwDiscard, kwDeallocate:

@@ -88,6 +88,9 @@ func (b *Batch) classify(st *Statement) {
 		}
 		all.Commands += it.info.Commands
 		all.Dirt |= it.info.Dirt
+		all.Calls |= it.info.Calls
+		all.NeedsPrimary = all.NeedsPrimary || it.info.NeedsPrimary
+		all.Configures, all.ConfiguresAny = all.Configures || it.info.Configures, all.ConfiguresAny || it.info.ConfiguresAny
 		all.DML = all.DML && it.info.DML
 		all.Changes, all.SetsReadOnly = all.Changes || it.info.Changes, all.SetsReadOnly || it.info.SetsReadOnly
 		all.ControlsTx, all.EndsTx = all.ControlsTx || it.info.ControlsTx, all.EndsTx || it.info.EndsTx
@@ -96,6 +99,9 @@ func (b *Batch) classify(st *Statement) {
 	if len(b.items) == 1 || all.DML && all.Dirt&stmtclass.Always == 0 {
 		st.SQL, st.Info = chief.sql, chief.info
 		st.Info.Dirt, st.Info.Changes, st.Info.SetsReadOnly = all.Dirt, all.Changes, all.SetsReadOnly
+		st.Info.Calls, st.Info.NeedsPrimary = all.Calls, all.NeedsPrimary
+		// The text of one statement doesn't show what the others set.
+		st.Info.Configures, st.Info.ConfiguresAny = all.Configures, all.ConfiguresAny || all.Configures && len(b.items) > 1
 		return
 	}
 	texts := make([]string, len(b.items))

@@ -42,7 +42,7 @@ func (st *Statement) MayReplan() bool { return st.Cached && (!st.InTx || st.Firs
 // transaction decides. The query of a cursor may, too: it runs with FETCH, or even
 // at COMMIT (WITH HOLD).
 func (st *Statement) MayWrite() bool {
-	return !st.ReadOnly && (st.Info.Class == stmtclass.Write || st.Info.Dirt&stmtclass.DirtCursor != 0)
+	return !st.ReadOnly && (st.Info.Class == stmtclass.Write || st.Info.Declares)
 }
 
 // CommitsInside reports whether the text may have committed something before the
