@@ -132,6 +132,13 @@ func (all banks) progress(t *testing.T) {
 	})
 }
 
+// awaitAll waits until every program has a session on the server with the given wait event.
+func (all banks) awaitAll(t *testing.T, server *sql.DB, event string) {
+	t.Helper()
+	const waiting = "select count(distinct application_name) from pg_stat_activity where wait_event = $1 and application_name like 'bank%'"
+	eventually(t, func(t *assert.CollectT) { assert.Equal(t, len(all), number(t, server, waiting, event)) })
+}
+
 // ours returns the banks that use the driver.
 func (all banks) ours() (out banks) {
 	for _, b := range all {

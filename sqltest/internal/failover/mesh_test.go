@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/internal/longtest"
@@ -102,11 +101,7 @@ func TestLogicalMesh(t *testing.T) {
 	for _, fault := range faults {
 		t.Run(fault.name, func(t *testing.T) {
 			m := startMesh(t)
-			m.banks.run(t, func() {
-				require.NoError(t, fault.begin(m.servers[0]))
-				m.banks.ours().progress(t)
-				require.NoError(t, fault.end(m.servers[0]))
-			})
+			m.banks.run(t, func() { fault.play(t, m.servers[0], m.banks, func() { m.banks.ours().progress(t) }) })
 			m.converge(t)
 			for _, b := range m.banks {
 				b.judgeLedger(t, m.direct)

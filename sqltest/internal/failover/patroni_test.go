@@ -3,9 +3,6 @@ package failover
 import (
 	"strings"
 	"testing"
-	"time"
-
-	"github.com/stretchr/testify/assert"
 
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
@@ -29,12 +26,12 @@ func TestPatroni(t *testing.T) {
 	}{
 		{"switchover", func(t *testing.T, _ banks, leader *pgtest.Member) { p.Switchover(t, leader) }},
 		{"kill", func(t *testing.T, all banks, leader *pgtest.Member) {
-			duringCommits(t, p, leader, len(all), leader.Kill)
+			duringCommits(t, p, leader, all, leader.Kill)
 			p.Leader(t, leader)
 			leader.Start(t)
 		}},
 		{"freeze", func(t *testing.T, all banks, leader *pgtest.Member) {
-			duringCommits(t, p, leader, len(all), leader.Freeze)
+			duringCommits(t, p, leader, all, leader.Freeze)
 			p.Leader(t, leader)
 			all.ours().progress(t) // pgx may wait for the frozen server until the deadline
 			leader.Thaw(t)
@@ -58,16 +55,12 @@ func TestPatroni(t *testing.T) {
 
 // duringCommits plays a fault while the programs wait for the answer to a COMMIT that the
 // standbys will apply. These are the transfers that a careless retry runs twice.
-func duringCommits(t *testing.T, p *pgtest.Patroni, leader *pgtest.Member, programs int, fault func(testing.TB)) {
+func duringCommits(t *testing.T, p *pgtest.Patroni, leader *pgtest.Member, all banks, fault func(testing.TB)) {
 	for _, m := range p.Members {
 		if m != leader {
 			defer m.HoldReplication(t)()
 		}
 	}
-	db := direct(t, leader.Addr)
-	assert.EventuallyWithT(t, func(t *assert.CollectT) {
-		assert.Equal(t, programs, number(t, db,
-			"select count(distinct application_name) from pg_stat_activity where wait_event = 'SyncRep' and application_name like 'bank%'"))
-	}, deadline, 20*time.Millisecond)
+	all.awaitAll(t, direct(t, leader.Addr), "SyncRep")
 	fault(t)
 }
