@@ -52,7 +52,7 @@ func (s *Session) ended(ctx context.Context, o *operation) {
 	}
 	s.open = nil
 	if s.key.parting {
-		s.key.leave()
+		defer s.key.leave() // after the error is judged
 	}
 	result := &topology.Result{Started: o.Started, Answered: o.Answered, Ended: s.endedAt(o)}
 	if o.Info.Dirt != 0 {
@@ -318,7 +318,7 @@ func (s *Session) divides(o *operation) bool {
 
 // endedWithCommit keeps the result of a COMMIT that travelled with a statement.
 func (s *Session) endedWithCommit(ctx context.Context, o *operation) {
-	s.key.leave() // the transaction is over in any case
+	defer s.key.leave() // the transaction is over in any case
 	if o.Committed {
 		err := s.unreplicated(ctx, o)
 		s.tx.commitSent(err)

@@ -91,7 +91,8 @@ func (c *classifier) call() {
 		if c.last[1].kind != tokenDot {
 			c.info.Calls |= nameOf(name)
 		}
-		c.info.NeedsPrimary = c.info.NeedsPrimary || needsPrimary(name)
+		c.asksRole = c.asksRole || string(name) == "pg_is_in_recovery"
+		c.info.NeedsPrimary = (c.info.NeedsPrimary || needsPrimary(name)) && !c.asksRole
 		return
 	case notBuiltIn:
 		// In the definition of a table, most words before a parenthesis aren't

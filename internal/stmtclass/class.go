@@ -183,7 +183,8 @@ type Info struct {
 	// Declares is true if any of the commands is DECLARE.
 	Declares bool
 	// NeedsPrimary is true if the text calls a function that a standby refuses although
-	// it changes nothing, such as pg_current_wal_lsn.
+	// it changes nothing, such as pg_current_wal_lsn. A text that also calls
+	// pg_is_in_recovery is written for both kinds of server.
 	NeedsPrimary bool
 	// Changes is true if the text itself shows a change of data: INSERT, UPDATE,
 	// DELETE, MERGE or INTO stands in it, whatever its functions do.

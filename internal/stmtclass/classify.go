@@ -101,6 +101,8 @@ type classifier struct {
 	closed parenKind
 	depth  int
 	parens [maxDepth]parenKind
+
+	asksRole bool // pg_is_in_recovery is called
 }
 
 // take handles one token of a command.

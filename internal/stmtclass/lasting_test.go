@@ -61,3 +61,14 @@ func TestCallsThatAnApplicationMayHaveOverloaded(t *testing.T) {
 	}
 	assert.Zero(t, NameOf([]byte("transfer")), "a call of it is a write anyway")
 }
+
+func TestNeedsPrimary(t *testing.T) {
+	for sql, want := range map[string]bool{
+		"select pg_current_wal_lsn()":                                            true,
+		"select pg_catalog.pg_walfile_name('0/1'), now()":                        true,
+		"select pg_last_wal_replay_lsn()":                                        false,
+		"select case when not pg_is_in_recovery() then pg_current_wal_lsn() end": false,
+	} {
+		assert.Equal(t, want, Classify(sql).NeedsPrimary, sql)
+	}
+}

@@ -13,8 +13,11 @@ func NameOf(name []byte) Names {
 	return nameOf(name)
 }
 
-// nameOf hashes a name by FNV-1a.
+// nameOf hashes a name by FNV-1a. Names that begin with pg_ are the system's.
 func nameOf(name []byte) Names {
+	if len(name) > 3 && string(name[:3]) == "pg_" {
+		return 0
+	}
 	h := uint32(2166136261)
 	for _, c := range name {
 		h = (h ^ uint32(c)) * 16777619

@@ -15,6 +15,8 @@ import (
 // Batch is statements that are sent in one flush. Outside a transaction they run in one
 // implicit transaction. The zero value is ready for Load.
 type Batch struct {
+	Args []any // of the statement that represents the batch
+
 	source  *pgx.Batch
 	items   []item
 	at      int // the item whose answer is being read; those before it are complete
@@ -61,13 +63,16 @@ func (b *Batch) Load(st *Statement, source *pgx.Batch, queued []*pgx.QueuedQuery
 // Len returns the number of statements.
 func (b *Batch) Len() int { return len(b.items) }
 
+// SQL returns the text of statement i.
+func (b *Batch) SQL(i int) string { return b.items[i].sql }
+
 // Reset forgets the statements and their results.
 func (b *Batch) Reset() {
 	if b.source == nil {
 		return
 	}
 	clear(b.items)
-	b.source, b.items, b.at = nil, b.items[:0], 0
+	b.Args, b.source, b.items, b.at = nil, nil, b.items[:0], 0
 	b.tape.Reset()
 }
 
@@ -96,6 +101,7 @@ func (b *Batch) classify(st *Statement) {
 		all.ControlsTx, all.EndsTx = all.ControlsTx || it.info.ControlsTx, all.EndsTx || it.info.EndsTx
 		all.Copy, all.CopyIn = all.Copy || it.info.Copy, all.CopyIn || it.info.CopyIn
 	}
+	b.Args = chief.args
 	if len(b.items) == 1 || all.DML && all.Dirt&stmtclass.Always == 0 {
 		st.SQL, st.Info = chief.sql, chief.info
 		st.Info.Dirt, st.Info.Changes, st.Info.SetsReadOnly = all.Dirt, all.Changes, all.SetsReadOnly

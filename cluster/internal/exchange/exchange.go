@@ -26,6 +26,10 @@ type Exchange struct {
 	Committed bool  // the COMMIT that was sent with the statement was confirmed
 	CommitErr error // or refused, and this is why
 
+	// Watched asks the server whether a statement that looks like a read has written, and
+	// ReadOnlyProven is set if it hasn't. A Task and the simple protocol can't ask.
+	Watched, ReadOnlyProven bool
+
 	span   trace.Span
 	rr     *pgconn.ResultReader
 	bundle *bundle.Bundle // in which the statement was sent with others
@@ -67,6 +71,7 @@ type Statement struct {
 	FenceRows     bool           // the node has the fence table
 	IDs           *xid.Server    // set if its transaction is fenced by its ID
 	Receipt       *xid.Receipt   // the transaction's, if IDs is set
+	Unchecked     bool           // an earlier attempt was lost, and the catalog couldn't say whether it was a read
 	sentFrom      topology.Mark
 	Sent          bool  // the attempt came as far as sending the statement itself
 	Started       int64 // by the cluster's clock

@@ -1,6 +1,10 @@
 package exchange
 
-import "context"
+import (
+	"context"
+
+	"github.com/anywriter/anywriter/cluster/internal/wire/trace"
+)
 
 // Finish reads through to ReadyForQuery and sets Tag and Err. It may be called once.
 func (x *Exchange) Finish() {
@@ -28,6 +32,9 @@ func (x *Exchange) Finish() {
 
 // finishBundle reads what travelled behind the statement.
 func (x *Exchange) finishBundle() {
+	if x.Err == nil && x.Watched {
+		x.Err = x.readWrote(x.bundle)
+	}
 	if x.Err == nil && x.WithCommit {
 		x.CommitErr = x.readCommit(x.bundle)
 		x.Committed = x.CommitErr == nil
@@ -48,6 +55,13 @@ func (x *Exchange) finishBundle() {
 	case x.CommitErr == nil && x.Err == nil:
 		x.Err = err
 	}
+}
+
+// KeepTrace hands the span of a query to the caller, which ends it when the rows are closed.
+func (x *Exchange) KeepTrace() trace.Span {
+	span := x.span
+	x.span = trace.Span{}
+	return span
 }
 
 // EndTrace tells the configuration's tracer how the exchange ended.

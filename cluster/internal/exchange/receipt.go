@@ -64,3 +64,13 @@ func (x *Exchange) DemandReceipt(ctx context.Context) (err error) {
 	}
 	return nil
 }
+
+// wroteQuestion is answered with t if the transaction has written.
+const wroteQuestion = "select pg_catalog.txid_current_if_assigned() is not null"
+
+// readWrote reads the answer to wroteQuestion.
+func (x *Exchange) readWrote(b *bundle.Bundle) error {
+	wrote, err := b.Value()
+	x.ReadOnlyProven = wrote == "f"
+	return err
+}

@@ -150,7 +150,7 @@ func (x *Exchange) sendUndescribed(ctx context.Context) error {
 
 // together reports whether something must travel with the statement.
 func (x *Exchange) together() bool {
-	return x.Begin != "" || x.processCheck != "" || x.Last || x.wantsFence() || x.wantsReceipt()
+	return x.Begin != "" || x.processCheck != "" || x.Last || x.Watched || x.wantsFence() || x.wantsReceipt()
 }
 
 // sendTogether sends one statement in one flush with what belongs to it: BEGIN
@@ -169,6 +169,9 @@ func (x *Exchange) sendTogether(ctx context.Context, add func(*bundle.Bundle)) e
 		b.Command(x.processCheck)
 	}
 	add(b)
+	if x.Watched {
+		b.Command(wroteQuestion)
+	}
 	if x.wantsFence() {
 		x.addFence(b)
 	} else if x.wantsReceipt() {
