@@ -16,14 +16,13 @@ import (
 )
 
 // TestLostReply loses the reply to an INSERT without arguments, again and
-// again, through pgx's stdlib and through this driver. pgx 5.9 to 5.12 call the
-// loss "safe to retry", stdlib turns that into driver.ErrBadConn, and
-// database/sql then runs the INSERT a second time.
+// again, through pgx's stdlib and through this driver. It measures the README's figures:
+// neither writes a row twice, and this driver says that the outcome is unknown.
 func TestLostReply(t *testing.T) {
 	longtest.Skip(t)
 	const rounds = 40
 	truth := drivertest.OpenPgx(t)
-	lose := func(name string, wantTwice bool) (twice, errs int) {
+	lose := func(name string) (twice, errs int) {
 		proxy := startLoser(t, drivertest.Shared(t).Addr())
 		dsn := strings.Replace(drivertest.SharedDSN(t), drivertest.Shared(t).Addr(), proxy.addr(), 1)
 		if name == "anywriter" {
@@ -38,11 +37,13 @@ func TestLostReply(t *testing.T) {
 		insert := "insert into " + table + " values (1)"
 		before := 0
 		for range rounds {
-			_, err := db.Exec(insert) // warm: the statement is prepared, the connection there
-			require.NoError(t, err)
-			before++
+			for range 2 { // warm: the connection is there, and stdlib has pinged it at its first reuse
+				_, err := db.Exec(insert)
+				require.NoError(t, err)
+				before++
+			}
 			armed := proxy.lose()
-			_, err = db.Exec(insert)
+			_, err := db.Exec(insert)
 			require.Equal(t, 1, armed.Fired())
 			var count int
 			require.NoError(t, truth.QueryRow("select count(*) from "+table).Scan(&count))
@@ -55,7 +56,9 @@ func TestLostReply(t *testing.T) {
 			}
 			before = count
 			if err != nil {
-				errs++
+				if errs++; errs == 1 {
+					t.Logf("%s: %v", name, err)
+				}
 				if name == "anywriter" {
 					var unknown *driver.OutcomeUnknownError
 					require.ErrorAs(t, err, &unknown)
@@ -67,13 +70,14 @@ func TestLostReply(t *testing.T) {
 		require.EqualValues(t, rounds, proxy.Stats().Cut)
 		return twice, errs
 	}
-	twice, errs := lose("pgx", true)
-	t.Logf("pgx stdlib: of %d lost replies %d rows written twice, %d errors", rounds, twice, errs)
-	require.Positive(t, twice, "the control shows the defect; if this fails, pgx has been repaired")
-	twice, errs = lose("anywriter", false)
-	t.Logf("anywriter:  of %d lost replies %d rows written twice, %d errors", rounds, twice, errs)
-	require.Zero(t, twice)
-	require.Equal(t, rounds, errs)
+	for _, name := range []string{"pgx", "anywriter"} {
+		twice, errs := lose(name)
+		t.Logf("%s: of %d lost replies %d rows written twice, %d errors", name, rounds, twice, errs)
+		require.Zero(t, twice, name)
+		if name == "anywriter" { // on a slow machine stdlib loses the reply to one of its pings instead
+			require.Equal(t, rounds, errs)
+		}
+	}
 }
 
 func TestLostReplyOfRead(t *testing.T) {

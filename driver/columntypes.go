@@ -22,6 +22,9 @@ var (
 // scale that it keeps in a type modifier.
 const typeModifierHeader = 4
 
+// noTypeModifier is the modifier of a type that was named without a length or precision.
+const noTypeModifier = -1
+
 // ColumnTypeDatabaseTypeName returns the type's name in capitals, or its OID
 // in digits if the name isn't known.
 func (r *rows) ColumnTypeDatabaseTypeName(index int) string {
@@ -32,29 +35,39 @@ func (r *rows) ColumnTypeDatabaseTypeName(index int) string {
 	return strconv.FormatUint(uint64(oid), 10)
 }
 
-// ColumnTypeLength returns the length limit of a type of variable length.
+// ColumnTypeLength returns the length limit of a type of variable length, which is
+// math.MaxInt64 if there is none.
 func (r *rows) ColumnTypeLength(index int) (int64, bool) {
-	f := &r.fields[index]
+	f, header := &r.fields[index], int32(typeModifierHeader)
 	switch f.DataTypeOID {
 	case pgtype.TextOID, pgtype.ByteaOID:
 		return math.MaxInt64, true
 	case pgtype.VarcharOID, pgtype.BPCharOID:
-		return int64(f.TypeModifier - typeModifierHeader), true
 	case pgtype.VarbitOID:
-		return int64(f.TypeModifier), true
+		header = 0
 	default:
 		return 0, false
 	}
+	if f.TypeModifier == noTypeModifier {
+		return math.MaxInt64, true
+	}
+	return int64(f.TypeModifier - header), true
 }
 
-// ColumnTypePrecisionScale returns the precision and scale of a numeric.
+// ColumnTypePrecisionScale returns the precision and scale of a numeric that has them.
+// For times and intervals the scale is the number of fractional digits of a second.
 func (r *rows) ColumnTypePrecisionScale(index int) (precision, scale int64, ok bool) {
-	f := &r.fields[index]
-	if f.DataTypeOID != pgtype.NumericOID {
-		return 0, 0, false
+	const low, mostDigits = 0xffff, 6
+	switch f := &r.fields[index]; f.DataTypeOID {
+	case pgtype.NumericOID:
+		if mod := f.TypeModifier - typeModifierHeader; f.TypeModifier != noTypeModifier {
+			return int64(mod >> 16 & low), int64(mod & low), true
+		}
+	case pgtype.TimestampOID, pgtype.TimestamptzOID, pgtype.TimeOID, pgtype.TimetzOID, pgtype.IntervalOID:
+		// An interval has its fields in the high bits. Without a precision all low bits are set.
+		return 0, min(int64(f.TypeModifier&low), mostDigits), true
 	}
-	mod := f.TypeModifier - typeModifierHeader
-	return int64((mod >> 16) & 0xffff), int64(mod & 0xffff), true
+	return 0, 0, false
 }
 
 // ColumnTypeScanType returns a Go type into which the column can be scanned.
