@@ -16,6 +16,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/engine"
 	"github.com/anywriter/anywriter/cluster/internal/commitfence/xid"
 	"github.com/anywriter/anywriter/cluster/internal/discovery"
+	"github.com/anywriter/anywriter/cluster/internal/wire/pgxfield"
 	"github.com/anywriter/anywriter/internal/dsn"
 )
 
@@ -82,7 +83,9 @@ type Config struct {
 	// undone (see session_reset): what it sets with SET would be gone otherwise.
 	// It may register types on the connection's TypeMap. It must not keep the
 	// connection nor leave a transaction open, which is an error, and must be safe
-	// for concurrent use.
+	// for concurrent use. Like BeforeConnect it has the time of connect_timeout, or 10 s.
+	// If a repeated call fails, the connection is closed and no operation fails. The
+	// AfterConnect and ValidateConnect of Nodes[i].Conn are repeated too, before it.
 	AfterConnect func(ctx context.Context, conn *pgx.Conn) error
 	// Discover, if set, returns the nodes of the cluster; see docs/discovery.md. It is called
 	// after Open and then every discover_interval, one call at a time. It must return when
@@ -126,7 +129,7 @@ func (c Config) GoString() string { return c.String() }
 func (c Config) MarshalText() ([]byte, error) { return []byte(c.String()), nil }
 
 // ParseConfig reads data source names. No error shows any text of them except
-// names of keys.
+// names of keys and of a missing service.
 func ParseConfig(names ...string) (Config, error) {
 	parsed, err := dsn.ParseList(names)
 	if err != nil {
@@ -141,6 +144,9 @@ func ParseConfig(names ...string) (Config, error) {
 // resolve fills in what Open needs and checks the rest; it also returns what
 // is odd but harmless.
 func (c Config) resolve() (Config, []string, error) {
+	if err := pgxfield.Check(); err != nil {
+		return c, nil, err
+	}
 	warnings := slices.Clip(c.warnings)
 	base := dsn.DefaultSettings()
 	if len(c.Nodes) == 0 {
@@ -153,6 +159,7 @@ func (c Config) resolve() (Config, []string, error) {
 		}
 		c.Nodes, base, warnings = parsed.Nodes, parsed.Settings, parsed.Warnings
 	}
+	c.Nodes = slices.Clone(c.Nodes)
 	for _, n := range c.Nodes {
 		if n.Conn == nil {
 			return c, nil, errors.New("anywriter: Config.Nodes has an entry without Conn")
@@ -185,7 +192,6 @@ func (c *Config) resolveDiscovery() error {
 		c.Settings.Discover = dsn.DiscoverByFunc
 	}
 	if c.Resolver != nil {
-		c.Nodes = slices.Clone(c.Nodes)
 		for i := range c.Nodes {
 			c.Nodes[i].Conn = c.Nodes[i].Conn.Copy()
 			c.Nodes[i].Conn.LookupFunc = lookupWith(c.Resolver)
@@ -252,6 +258,7 @@ func overlay(base, over Settings) Settings {
 	set(&base.ReadFrom, over.ReadFrom)
 	set(&base.MaxConnsPerNode, over.MaxConnsPerNode)
 	set(&base.MinIdle, over.MinIdle)
+	set(&base.MinIdleSet, over.MinIdleSet)
 	base.MinIdle = min(base.MinIdle, base.MaxConnsPerNode)
 	set(&base.MaxConnLifetime, over.MaxConnLifetime)
 	set(&base.MaxConnLifetimeJitter, over.MaxConnLifetimeJitter)
@@ -264,6 +271,7 @@ func overlay(base, over Settings) Settings {
 	set(&base.DiscoverInterval, over.DiscoverInterval)
 	set(&base.DiscoverQuery, over.DiscoverQuery)
 	set(&base.RetryMaxAttempts, over.RetryMaxAttempts)
+	set(&base.RetryMaxAttemptsSet, over.RetryMaxAttemptsSet)
 	set(&base.RetryBase, over.RetryBase)
 	set(&base.RetryCap, over.RetryCap)
 	set(&base.KeyQueue, over.KeyQueue)

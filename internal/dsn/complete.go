@@ -1,6 +1,7 @@
 package dsn
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -10,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 )
 
 // entry is one data source name, completed from the environment and a service file.
@@ -17,36 +19,41 @@ type entry struct {
 	pairs []pair
 	// all is pgx's reading of the pairs, for all hosts.
 	all *pgx.ConnConfig
-	// dropped are keys of a service file that pgx doesn't know and we do.
-	dropped []string
 	// addresses are the values of hostaddr, one for each host, or none.
 	addresses []string
 	tls       tlsVersions
+	tcp       tcpOptions
+	// passfile is nil if a password is given.
+	passfile *passfile
 }
 
 // complete adds the environment and a service file to the pairs. pgx does most of it;
 // complete adds what libpq reads and pgx doesn't.
 func complete(pairs []pair) (*entry, error) {
-	written, fallback, err := translateAll(pairs)
+	written, service, err := takeService(pairs)
 	if err != nil {
 		return nil, err
 	}
-	if written, err = splitPorts(written); err != nil {
-		return nil, err
+	if _, overridden := last(written, "host"); overridden { // and so is a port in it
+		service = slices.DeleteFunc(service, func(p pair) bool { return p.key == "host" })
 	}
-	e := &entry{pairs: written}
+	e, fallback := &entry{}, ""
+	for _, layer := range [][]pair{service, written} { // what the name says counts more
+		layer, name, err := translateAll(layer)
+		if err == nil {
+			layer, err = splitPorts(layer)
+		}
+		if err != nil {
+			return nil, err
+		}
+		e.pairs, fallback = append(e.pairs, layer...), cmp.Or(name, fallback)
+	}
 	if e.all, err = parse(e.pairs); err != nil {
 		return nil, err
 	}
 	added := len(e.pairs)
 	if err := e.splitMerged(); err != nil {
 		return nil, err
-	}
-	if err := e.fromService(); err != nil {
-		return nil, err
-	}
-	if fallback == "" {
-		fallback = e.all.RuntimeParams[fallbackName]
 	}
 	e.fromEnvironment(fallback)
 	if err := e.takeAddresses(); err != nil {
@@ -55,14 +62,22 @@ func complete(pairs []pair) (*entry, error) {
 	if e.tls, err = takeTLSVersions(e.all.RuntimeParams); err != nil {
 		return nil, err
 	}
+	if e.tcp, err = readTCPOptions(e.all.RuntimeParams); err != nil {
+		return nil, err
+	}
+	if e.all.Password == "" {
+		e.passfile = readPassfile(e.pairs)
+	}
 	if err := checkNegotiation(e.all); err != nil {
 		return nil, err
 	}
 	if len(e.pairs) != added {
-		e.all, err = parse(e.pairs)
+		if e.all, err = parse(e.pairs); err != nil {
+			return nil, err
+		}
 	}
-	e.clean(e.all)
-	return e, err
+	dropLibpqKeys(e.all)
+	return e, nil
 }
 
 // checkNegotiation refuses what libpq refuses and pgx ignores.
@@ -131,8 +146,8 @@ func splitPorts(pairs []pair) ([]pair, error) {
 	return append(pairs, pair{key: "host", value: strings.Join(hosts, ",")}, pair{key: "port", value: list}), nil
 }
 
-// splitMerged does what splitPorts does with the hosts of the environment or a service
-// file, which pgx has merged.
+// splitMerged does what splitPorts does with the hosts of the environment, which pgx has
+// merged.
 func (e *entry) splitMerged() error {
 	hosts := slices.Compact(hostnames(e.all))
 	value := strings.Join(hosts, ",")
@@ -145,29 +160,6 @@ func (e *entry) splitMerged() error {
 	}
 	e.pairs = append(e.pairs, more[1:]...)
 	return err
-}
-
-// fromService translates the keys of a service file, which pgx has merged.
-func (e *entry) fromService() error {
-	var more []pair
-	for key, value := range e.all.RuntimeParams {
-		if _, written := last(e.pairs, key); written {
-			continue
-		}
-		p, err := translate(pair{key: key, value: value})
-		if err != nil {
-			return err
-		}
-		if p.key == key {
-			continue
-		}
-		e.dropped = append(e.dropped, key)
-		if p.key != "" {
-			more = append(more, p)
-		}
-	}
-	e.pairs = slices.Concat(more, e.pairs) // what the name says counts more
-	return nil
 }
 
 // fromEnvironment adds parameters that libpq takes from the environment and pgx
@@ -247,12 +239,19 @@ type host struct {
 	address string
 }
 
-// connection returns pgx's configuration for one host alone.
-func (e *entry) connection(h host) (*pgx.ConnConfig, error) {
+// node returns the node of one host.
+func (e *entry) node(h host) (Node, error) {
 	config, err := parse(append(slices.Clip(e.pairs),
 		pair{key: "host", value: h.name}, pair{key: "port", value: strconv.Itoa(int(h.port))}))
 	if err != nil {
-		return nil, err
+		return Node{}, err
+	}
+	if e.passfile != nil {
+		hosts := []string{h.name, "*"}
+		if network, _ := pgconn.NetworkAddress(h.name, h.port); network == "unix" {
+			hosts = append(hosts, "localhost")
+		}
+		config.Password, _ = e.passfile.find(config, hosts...)
 	}
 	if h.address != "" {
 		config.Host = h.address
@@ -261,17 +260,18 @@ func (e *entry) connection(h host) (*pgx.ConnConfig, error) {
 		}
 	}
 	e.tls.apply(config)
-	e.clean(config)
+	e.tcp.apply(config)
+	dropLibpqKeys(config)
 	for name := range ownNames() {
 		delete(config.RuntimeParams, name)
 	}
 	config.ValidateConnect = nil // would ask on each new connection what the prober knows
-	return config, nil
+	return Node{Name: address(config.Host, config.Port), Conn: config}, nil
 }
 
-// clean removes parameters that pgx doesn't know and would send to the server.
-func (e *entry) clean(config *pgx.ConnConfig) {
-	for _, key := range append([]string{"hostaddr", fallbackName, minTLS, maxTLS}, e.dropped...) {
+// dropLibpqKeys removes parameters that pgx doesn't know and would send to the server.
+func dropLibpqKeys(config *pgx.ConnConfig) {
+	for _, key := range append(tcpKeys(), "hostaddr", minTLS, maxTLS) {
 		delete(config.RuntimeParams, key)
 	}
 }

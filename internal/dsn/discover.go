@@ -64,7 +64,14 @@ func (n Node) At(host string, port uint16, serverName string) Node {
 		f.Host, f.Port = host, port
 		rename(f.TLSConfig)
 	}
-	return Node{Name: address(host, port), Conn: conn}
+	n.Name, n.Conn = address(host, port), conn
+	return n
+}
+
+// filedPassword is what a password file has given for the host of a data source name.
+type filedPassword struct {
+	file  *passfile
+	value string
 }
 
 // ServerName returns the name that the node's TLS connections ask for, if there is one.

@@ -4,8 +4,8 @@
 // It reads the forms of the name (one URL or keyword/value string with a list of
 // hosts, several of them separated by ";") into pairs of a key and a value, refuses
 // what can't be meant (misplaced.go), translates the keys of other tools (foreign.go)
-// and adds what the environment and service files say (complete.go). pgx gets the pairs
+// and adds what the environment and libpq's files say (complete.go). pgx gets the pairs
 // of one host at a time and knows the rest. The table of our own keys is in keys.go and
 // balance.go. The package never dials, never resolves a host name, and never lets any
-// text of the name into an error, except names of keys. Open parse.go first.
+// text of the name into an error, except names of keys and services. Open parse.go first.
 package dsn

@@ -7,9 +7,16 @@ import (
 	"slices"
 )
 
+// hidden is what pgx's configuration keeps in functions, where Equal can't compare it.
+type hidden struct {
+	tcp               tcpOptions
+	certFile, keyFile string
+	certificates      string // see Presenting
+}
+
 // Equal reports whether two nodes are the same address, reached in the same way:
 // by all that a data source name can say of a connection, the contents of
-// certificate files included. Functions in the configurations aren't compared.
+// certificate files included (see Presenting). Functions in the configurations aren't compared.
 func (n Node) Equal(other Node) bool {
 	a, b := n.Conn, other.Conn
 	return n.Name == other.Name && sameFields(*a, *b) && sameFields(a.Config, b.Config) &&
@@ -56,6 +63,7 @@ func sameTLS(a, b *tls.Config) bool {
 	return a.ServerName == b.ServerName && a.InsecureSkipVerify == b.InsecureSkipVerify &&
 		a.MinVersion == b.MinVersion && a.MaxVersion == b.MaxVersion &&
 		(a.VerifyPeerCertificate == nil) == (b.VerifyPeerCertificate == nil) &&
+		(a.GetClientCertificate == nil) == (b.GetClientCertificate == nil) &&
 		samePool(a.RootCAs, b.RootCAs) &&
 		slices.EqualFunc(a.Certificates, b.Certificates, func(x, y tls.Certificate) bool {
 			return slices.EqualFunc(x.Certificate, y.Certificate, slices.Equal)

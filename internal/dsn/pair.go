@@ -41,10 +41,13 @@ func read(name string) ([]pair, error) {
 	return pairs, nil
 }
 
-// parse has pgx read the pairs. The last of several values counts.
+// parse has pgx read the pairs. The last of several values counts. pgx reads neither a
+// service file nor a password file.
 func parse(pairs []pair) (*pgx.ConnConfig, error) {
+	hiding, remove := hideService()
+	defer remove()
 	var b strings.Builder
-	for _, p := range pairs {
+	for _, p := range slices.Concat(pairs, hiding, []pair{{key: "passfile"}}) {
 		b.WriteString(p.key + "='")
 		for i := range len(p.value) {
 			if c := p.value[i]; c == '\'' || c == '\\' {

@@ -17,7 +17,7 @@ const maxNodes = 256
 // comes from the PG… environment variables, a service file and pgx's defaults.
 // It reads the files that the name points to (certificates, .pgpass), but
 // doesn't dial or resolve names. No error shows any text of the name except the
-// names of keys. It is safe for concurrent use.
+// names of keys and of a missing service. It is safe for concurrent use.
 func Parse(name string) (*Config, error) { return ParseList([]string{name}) }
 
 // ParseList is Parse for several names, which may differ in everything but our
@@ -56,7 +56,7 @@ func ParseList(names []string) (*Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Config{Nodes: b.nodes, Settings: settings, Warnings: b.warnings}, nil
+	return &Config{Nodes: b.nodes, Settings: settings, Warnings: slices.Compact(b.warnings)}, nil
 }
 
 // builder collects the nodes and settings of several names.
@@ -99,12 +99,15 @@ func (b *builder) add(name string, several bool) error {
 	if strings.HasSuffix(e.all.Password, "\n") {
 		b.warnings = append(b.warnings, "the password ends with a line break, which may come from the file that holds it")
 	}
+	if e.passfile != nil && e.passfile.exposed() {
+		b.warnings = append(b.warnings, fmt.Sprintf("other users have access to the password file %q, so libpq ignores it: set its mode to 0600", e.passfile.path))
+	}
 	for _, h := range hosts {
-		config, err := e.connection(h)
+		n, err := e.node(h)
 		if err != nil {
 			return err
 		}
-		b.addNode(Node{Name: address(config.Host, config.Port), Conn: config})
+		b.addNode(n)
 	}
 	return nil
 }
@@ -164,7 +167,7 @@ func (b *builder) takeKeys(e *entry, doubtful bool) error {
 			}
 		}
 	}
-	for _, key := range slices.Sorted(maps.Keys(e.all.RuntimeParams)) { // what a service file adds, too
+	for _, key := range slices.Sorted(maps.Keys(e.all.RuntimeParams)) { // what the environment adds, too
 		value := e.all.RuntimeParams[key]
 		if !isOwn(key) {
 			if err := checkForeignKey(key, doubtful); err != nil {

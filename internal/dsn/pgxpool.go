@@ -2,6 +2,7 @@ package dsn
 
 import (
 	"errors"
+	"strings"
 	"time"
 )
 
@@ -52,6 +53,7 @@ func (b *builder) applyPgxpool(s *Settings) error {
 		if !k.set(s, value) || !k.valid(s) {
 			return k.notAllowed(s)
 		}
+		s.MinIdleSet = s.MinIdleSet || strings.HasPrefix(k.Name, "pool_min_")
 		if k.Name == "pool_min_conns" {
 			least = s.MinIdle
 		}

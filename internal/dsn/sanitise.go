@@ -54,11 +54,17 @@ func sanitise(err error) error {
 			}
 		}
 	}
+	return errors.New("dsn: " + message + fileTrouble(err))
+}
+
+// fileTrouble returns what to add to a message if err is about a file.
+func fileTrouble(err error) string {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		message += "; a file that is named there doesn't exist"
+		return "; a file that is named there doesn't exist"
 	case errors.Is(err, fs.ErrPermission):
-		message += "; a file that is named there may not be read"
+		return "; a file that is named there may not be read"
+	default:
+		return ""
 	}
-	return errors.New("dsn: " + message)
 }

@@ -7,7 +7,7 @@ import (
 	"sync"
 )
 
-// pgxKeys are the keys that pgx itself understands (version 5.12).
+// pgxKeys are the keys that pgx itself understands (version 5.13).
 func pgxKeys() []string {
 	return []string{
 		"host", "port", "database", "dbname", "user", "password", "passfile", "connect_timeout",
@@ -24,19 +24,14 @@ func startupKeys() []string { return []string{"options"} }
 // unavailable lists keys that are known but can't be used, with the reason.
 func unavailable() map[string]string {
 	return map[string]string{
-		"keepalives":          "it is libpq's; health is probed (probe_interval)",
-		"keepalives_idle":     "it is libpq's; health is probed (probe_interval)",
-		"keepalives_interval": "it is libpq's; health is probed (probe_interval)",
-		"keepalives_count":    "it is libpq's; health is probed (probe_interval)",
-		"tcp_user_timeout":    "it is libpq's; health is probed (probe_interval)",
-		"gssencmode":          "encryption by GSSAPI isn't implemented; allowed are disable and prefer",
-		"gsslib":              "it is libpq's and not implemented",
-		"gssdelegation":       "it is libpq's and not implemented",
-		"sslcompression":      "it isn't implemented; allowed is 0",
-		"sslcrl":              "it is libpq's and not implemented",
-		"sslcrldir":           "it is libpq's and not implemented",
-		"requiressl":          "it is libpq's; use sslmode",
-		"requirepeer":         "it is libpq's and not implemented",
+		"gssencmode":     "encryption by GSSAPI isn't implemented; allowed are disable and prefer",
+		"gsslib":         "it is libpq's and not implemented",
+		"gssdelegation":  "it is libpq's and not implemented",
+		"sslcompression": "it isn't implemented; allowed is 0",
+		"sslcrl":         "it is libpq's and not implemented",
+		"sslcrldir":      "it is libpq's and not implemented",
+		"requiressl":     "it is libpq's; use sslmode",
+		"requirepeer":    "it is libpq's and not implemented",
 	}
 }
 
@@ -90,10 +85,10 @@ var ownNames = sync.OnceValue(func() map[string]bool {
 // isOwn reports whether a key is one of our own.
 func isOwn(key string) bool { return ownNames()[key] }
 
-// isKnown reports whether a key is ours, pgx's, or a setting of the server, and so
+// isKnown reports whether a key is ours, pgx's, libpq's, or a setting of the server, and so
 // surely no part of a password.
 func isKnown(key string) bool {
-	return isOwn(key) || slices.Contains(pgxKeys(), key) || slices.Contains(startupKeys(), key) || isServerSetting(strings.ToLower(key))
+	return isOwn(key) || slices.Contains(slices.Concat(pgxKeys(), tcpKeys(), startupKeys()), key) || isServerSetting(strings.ToLower(key))
 }
 
 // isPlainKey reports whether key looks like one.
@@ -125,7 +120,7 @@ func nearestKey(key string) (string, int) {
 	for _, k := range append(Keys(), pgxpoolKeys()...) {
 		consider(k.Name)
 	}
-	for _, k := range pgxKeys() {
+	for _, k := range append(pgxKeys(), tcpKeys()...) {
 		consider(k)
 	}
 	for _, k := range commonSettings() {

@@ -16,6 +16,7 @@ var (
 		`or a ":" that must not be: expected is postgres://user:password@host`)
 	errURLHost = errors.New("dsn: the host in the URL can't be read: an IPv6 address stands in brackets, [::1]:5432, " +
 		`and a "/", "@" or "?" in a user name or password is written %2F, %40 or %3F`)
+	errURLs     = errors.New(`dsn: the host, a parameter or the database in the URL goes on with another URL: several URLs are separated by ";"`)
 	errURLQuery = errors.New(`dsn: the parameters of the URL can't be read: expected is ?key=value&key=value, ` +
 		`with "&", "=", "#" and white space in a value written %26, %3D, %23 and %20`)
 )
@@ -26,6 +27,11 @@ var (
 // only be a mistake, above all the rest of a password that isn't encoded.
 func readURL(text string) ([]pair, error) {
 	kind, rest, _ := cutScheme(text)
+	for i := range len(rest) {
+		if strings.IndexByte(",|"+spaces, rest[i]) >= 0 && isURL(rest[i+1:]) {
+			return nil, errURLs
+		}
+	}
 	if strings.ContainsFunc(text, isControl) {
 		return nil, errors.New("dsn: the URL holds a line break or another control character")
 	}

@@ -1,0 +1,78 @@
+package dsn
+
+import (
+	"cmp"
+	"os"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// passfile is a password file (PostgreSQL manual, "The Password File"). It is immutable.
+type passfile struct {
+	path string
+	text string // when the data source name was read
+}
+
+// readPassfile reads the file that the pairs or the environment name, or else the user's.
+// A file that can't be read has no lines, as in libpq.
+func readPassfile(pairs []pair) *passfile {
+	path := cmp.Or(setting(pairs, "passfile", "PGPASSFILE"), userFile(".pgpass", "pgpass.conf"))
+	return (&passfile{path: path}).again()
+}
+
+// again returns the file as it is now, or f if it can't be read.
+func (f *passfile) again() *passfile {
+	if info, err := os.Stat(f.path); err != nil || f.text != "" && !info.Mode().IsRegular() {
+		return f // a pipe gives its text once
+	}
+	text, err := os.ReadFile(f.path)
+	if err != nil {
+		return f
+	}
+	return &passfile{path: f.path, text: string(text)}
+}
+
+// exposed reports whether other users have access to the file. libpq ignores such a file.
+// The driver uses it, because the secrets of containers often have that mode.
+func (f *passfile) exposed() bool {
+	info, err := os.Stat(f.path)
+	return f.text != "" && runtime.GOOS != "windows" && err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o077 != 0
+}
+
+// find returns the password of the first line for one of the hosts, and for the port,
+// database and user of config. The host "*" stands for the lines that are for every host.
+func (f *passfile) find(config *pgx.ConnConfig, hosts ...string) (password string, found bool) {
+	wanted := [][]string{hosts, {strconv.Itoa(int(config.Port)), "*"}, {cmp.Or(config.Database, config.User), "*"}, {config.User, "*"}}
+	for line := range strings.Lines(f.text) {
+		fields := passwordFields(strings.TrimRight(trimSpace(line), "\r\n"))
+		matches := len(fields) > len(wanted) && !strings.HasPrefix(fields[0], "#")
+		for i, values := range wanted {
+			matches = matches && slices.Contains(values, fields[i])
+		}
+		if matches {
+			return fields[len(wanted)], true
+		}
+	}
+	return "", false
+}
+
+// passwordFields cuts a line at the colons that no backslash escapes.
+func passwordFields(line string) (fields []string) {
+	var b strings.Builder
+	for i := 0; i < len(line); i++ {
+		if line[i] == ':' {
+			fields = append(fields, b.String())
+			b.Reset()
+			continue
+		}
+		if line[i] == '\\' && i+1 < len(line) {
+			i++
+		}
+		b.WriteByte(line[i])
+	}
+	return append(fields, b.String())
+}
