@@ -102,7 +102,8 @@ func TestAliasOutlivesItsOriginal(t *testing.T) {
 
 func TestSimulatorBehindLoadBalancer(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.open("host=silent,b discover=sql balancer=round_robin")
+		w.route("localhost", w.sim, 2) // the simulator lists loopback addresses
+		w.open("host=silent,localhost discover=sql balancer=round_robin")
 		require.NoError(w, w.cluster.WaitDiscovery(w.Context()))
 		w.has("127.0.0.1:6432 127.0.0.1:6433 127.0.0.1:6434")
 		require.Equal(w, map[string]int{"1": 20, "2": 20, "3": 20}, w.spread(nodeID))

@@ -38,7 +38,7 @@ func (s *dnsSource) list(ctx context.Context, seeds Seeds, _ bool) ([]entry, err
 				out = append(out, seeds.entry(i))
 			}
 		}
-		part, err := Seeds{Nodes: seeds.Nodes[i : i+1]}.completeAll(found[i])
+		part, err := Seeds{Nodes: seeds.Nodes[i : i+1], resolved: !seeds.isService(seed)}.completeAll(found[i])
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", seed.Conn.Host, err)
 		}

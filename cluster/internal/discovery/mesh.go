@@ -57,7 +57,7 @@ func objection(catalog []peer, id, informant string) string {
 // no identity, and a provider may be a database of its own that only sends changes. A peer
 // that can't be asked counts as it did before.
 func (s *sqlSource) mesh(ctx context.Context, seeds Seeds, from dsn.Node, peers []peer) ([]entry, error) {
-	listed, ids, unused := candidates(seeds, peers)
+	listed, ids, unused := candidates(ctx, seeds, s.informant(from), peers)
 	nodes, _ := s.topology.Survey()
 	replies, errs := askAll(ctx, len(listed), seeds.Settings.DialTimeout, func(ctx context.Context, i int) (reply, error) {
 		addr := listed[i].Name
@@ -87,23 +87,33 @@ func (s *sqlSource) mesh(ctx context.Context, seeds Seeds, from dsn.Node, peers 
 	}
 	// A server may know itself by an address that works only on its own machine.
 	e, err := seeds.complete(Node{Addr: from.Name, Zone: self.zone})
-	return append(out, e), err
+	if err != nil {
+		return nil, err
+	}
+	return append(out, s.informant(from).admit(ctx, seeds, []entry{e}, notes{})...), nil
 }
 
 var errUnwell = errors.New("the node fails its probes")
 
 // candidates returns the addresses of the peers with the ID that each should have, and
-// notes on providers without one.
-func candidates(seeds Seeds, peers []peer) (listed []entry, ids []string, unused notes) {
+// notes on providers without one that may be dialed.
+func candidates(ctx context.Context, seeds Seeds, from *informant, peers []peer) (listed []entry, ids []string, unused notes) {
 	unused = notes{}
 	for i, p := range peers {
+		var found []entry
 		for _, addr := range p.addrs {
 			if e, err := seeds.complete(Node{Addr: addr, Zone: p.zone}); err == nil {
-				listed, ids = append(listed, e), append(ids, p.id)
+				found = append(found, e)
 			}
 		}
-		if i > 0 && !slices.Contains(ids, p.id) {
+		refused := unused
+		if i == 0 {
+			refused = notes{} // the informant is used at the address at which it has answered
+		} else if len(found) == 0 {
 			unused[p.id] = "its connection string names no TCP host"
+		}
+		for _, e := range from.admit(ctx, seeds, found, refused) {
+			listed, ids = append(listed, e), append(ids, p.id)
 		}
 	}
 	return listed, ids, unused

@@ -155,6 +155,7 @@ func (r *roster) reseeded(seeds Seeds) []entry {
 	for i, e := range list {
 		if next, err := seeds.complete(Node{Addr: e.Name, ServerName: e.ServerName()}); err == nil {
 			list[i].Node = next.Node
+			list[i].guard()
 		}
 	}
 	return list

@@ -40,6 +40,7 @@ type Node struct {
 type entry struct {
 	topology.Listed
 	priority int
+	listedBy *informant // nil unless a server has listed it
 }
 
 // Seeds are the hosts of the configuration. Discovery starts from them, and discovered
@@ -47,6 +48,8 @@ type entry struct {
 type Seeds struct {
 	Nodes    []dsn.Node
 	Settings dsn.Settings
+
+	resolved bool // the nodes to complete are addresses of the first seed's name
 }
 
 // Check returns an error if discovery is on and can't work with these seeds.
@@ -105,7 +108,7 @@ func (s Seeds) entry(i int) entry {
 }
 
 // complete returns the entry of a node. It is reached like the seed with the same
-// address, or else like the first seed.
+// address, or else like the first seed, but with its own line of the password file.
 func (s Seeds) complete(n Node) (entry, error) {
 	host, port, err := splitAddr(n.Addr, s.Nodes[0].Conn.Port)
 	if err != nil {
@@ -115,10 +118,9 @@ func (s Seeds) complete(n Node) (entry, error) {
 		return entry{}, errWeight
 	}
 	e := entry{Listed: topology.Listed{Node: s.Nodes[0], Weight: 1}}
-	for i, seed := range s.Nodes {
-		if strings.EqualFold(seed.Conn.Host, host) && seed.Conn.Port == port {
-			e, host = s.entry(i), seed.Conn.Host
-		}
+	seed := slices.IndexFunc(s.Nodes, func(n dsn.Node) bool { return strings.EqualFold(n.Conn.Host, host) && n.Conn.Port == port })
+	if seed >= 0 {
+		e, host = s.entry(seed), s.Nodes[seed].Conn.Host
 	}
 	e.Node = e.At(host, port, n.ServerName)
 	e.Zone, e.Weight, e.priority = cmp.Or(n.Zone, e.Zone), cmp.Or(n.Weight, e.Weight), n.Priority

@@ -57,10 +57,34 @@ func (s *sqlSource) list(ctx context.Context, seeds Seeds, doubted bool) ([]entr
 		case replies[0].peers != nil:
 			return s.mesh(ctx, seeds, from, replies[0].peers)
 		default:
-			return seeds.completeAll(replies[0].nodes)
+			return s.plain(ctx, seeds, from, replies[0].nodes)
 		}
 	}
 	return nil, first
+}
+
+// plain returns the entries of a server's list.
+func (s *sqlSource) plain(ctx context.Context, seeds Seeds, from dsn.Node, nodes []Node) ([]entry, error) {
+	list, err := seeds.completeAll(nodes)
+	if err != nil {
+		return nil, err
+	}
+	unused := notes{}
+	list = s.informant(from).admit(ctx, seeds, list, unused)
+	s.warned.replace(unused, s.warn)
+	if len(list) == 0 && len(unused) > 0 {
+		return nil, fmt.Errorf("node %s is on another machine, and lists only loopback addresses", from.Name)
+	}
+	return list, nil
+}
+
+// informant describes a server that has answered.
+func (s *sqlSource) informant(from dsn.Node) *informant {
+	i := &informant{host: from.Conn.Host}
+	if s.topology.LooksUp() {
+		i.lookup = from.Conn.LookupFunc
+	}
+	return i
 }
 
 // informants returns the servers to ask, in order: members that take writes, or else the

@@ -153,3 +153,7 @@ func (t *Topology) Discovered() {
 	t.discovered.Store(true)
 	t.publish()
 }
+
+// LooksUp reports whether host names are looked up before a dial, as they are without
+// Config.Dial.
+func (t *Topology) LooksUp() bool { return t.config.Dial == nil }

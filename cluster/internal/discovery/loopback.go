@@ -1,0 +1,84 @@
+package discovery
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+// A server that lists a loopback address means its own machine. On the client's machine
+// any user's process may listen at that address, and would be sent the password.
+
+var errLoopback = errors.New("a server on another machine lists it, and here it is a loopback address")
+
+// isLoopback reports whether an address, or a name of RFC 6761, leads to the machine that
+// dials it.
+func isLoopback(host string) bool {
+	if with, err := netip.ParseAddrPort(host); err == nil { // pgx allows a lookup to give ports
+		host = with.Addr().String()
+	}
+	if ip, err := netip.ParseAddr(host); err == nil {
+		ip = ip.WithZone("").Unmap()
+		return ip.IsLoopback() || ip.IsUnspecified()
+	}
+	return strings.HasSuffix("."+strings.ToLower(strings.TrimSuffix(host, ".")), ".localhost")
+}
+
+// informant is a server that has listed nodes.
+type informant struct {
+	host   string
+	lookup pgconn.LookupFunc // nil if the application dials, and so names aren't looked up
+}
+
+// local reports whether the informant is known to be on this machine.
+func (i *informant) local(ctx context.Context) bool {
+	if isLoopback(i.host) || i.lookup == nil {
+		return isLoopback(i.host)
+	}
+	found, err := i.lookup(ctx, i.host)
+	return err == nil && len(found) > 0 && !slices.ContainsFunc(found, func(a string) bool { return !isLoopback(a) })
+}
+
+// admit returns the entries that may be dialed, and notes the others as unused. The seeds
+// always may: the application has named them.
+func (i *informant) admit(ctx context.Context, seeds Seeds, list []entry, unused notes) (out []entry) {
+	ctx, cancel := context.WithTimeout(ctx, seeds.Settings.DialTimeout)
+	defer cancel()
+	named := addrs(seeds.list())
+	for _, e := range list {
+		switch {
+		case slices.Contains(named, e.Name):
+		case !isLoopback(e.Conn.Host):
+			e.listedBy = i
+			e.guard()
+		case !i.local(ctx):
+			unused[e.Name] = errLoopback.Error()
+			continue
+		}
+		out = append(out, e)
+	}
+	return out
+}
+
+// guard makes each lookup of the entry's name leave out loopback addresses, unless its
+// informant is on this machine.
+func (e *entry) guard() {
+	lookup, from := e.Conn.LookupFunc, e.listedBy
+	if from == nil {
+		return
+	}
+	e.Conn.LookupFunc = func(ctx context.Context, host string) ([]string, error) {
+		found, err := lookup(ctx, host)
+		if err != nil || !slices.ContainsFunc(found, isLoopback) || from.local(ctx) {
+			return found, err
+		}
+		if found = slices.DeleteFunc(slices.Clone(found), isLoopback); len(found) == 0 {
+			return nil, errLoopback
+		}
+		return found, nil
+	}
+}
