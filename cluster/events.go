@@ -54,6 +54,30 @@ type EventListener struct {
 	// Attempted: one attempt of an operation has ended, that of a query with its last row.
 	// The context is the operation's, for a rollback that of Begin, and may be done.
 	Attempted func(ctx context.Context, attempt AttemptEvent)
+	// Calling: an operation begins. Its attempts run with the returned context, which must be
+	// derived from ctx, and Attempted gets that context. end is called once, when the operation
+	// has ended, a query with its last row. Both results may be nil.
+	Calling func(ctx context.Context, call CallEvent) (_ context.Context, end func(CallEvent))
+}
+
+// CallEvent describes an operation with all its attempts, as its caller sees it. It has no
+// arguments of statements. Only Command, SQL, Batch, Database and Start are set before the
+// operation has ended.
+type CallEvent struct {
+	// Command and SQL are as in AttemptEvent.
+	Command, SQL string
+	// Batch has the texts of a batch's statements, and must not be changed.
+	Batch []string
+	// Node, Engine and Database are those of the attempt that has succeeded, or else of the last.
+	Node, Engine, Database string
+	// Attempts is the number of attempts, without hedges.
+	Attempts int
+	// Start and Duration include the waits between attempts.
+	Start    time.Time
+	Duration time.Duration
+	// Outcome and Err are as in AttemptEvent, but for the whole operation.
+	Outcome Outcome
+	Err     error
 }
 
 // AttemptEvent describes one attempt of an operation. It has no arguments of statements.
@@ -96,15 +120,15 @@ type AttemptEvent struct {
 type events struct {
 	log      atomic.Pointer[slog.Logger]
 	panicked sync.Map    // the names of functions of which a panic was logged
-	attempts atomic.Bool // a listener has Attempted
+	attempts atomic.Bool // a listener has Attempted or Calling
+	calls    atomic.Bool // a listener has Calling
 
 	mu        sync.Mutex                       // serialises changes of the list
 	listeners atomic.Pointer[[]*EventListener] // never nil; what it points to doesn't change
 }
 
 func (e *events) init(to EventListener, log *slog.Logger) {
-	e.listeners.Store(&[]*EventListener{&to})
-	e.attempts.Store(to.Attempted != nil)
+	e.publish([]*EventListener{&to})
 	e.setLogger(log)
 }
 
@@ -119,9 +143,13 @@ func (e *events) setLogger(log *slog.Logger) {
 func (e *events) change(edit func(old []*EventListener) []*EventListener) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	next := edit(slices.Clone(*e.listeners.Load()))
-	e.listeners.Store(&next)
-	e.attempts.Store(slices.ContainsFunc(next, func(l *EventListener) bool { return l.Attempted != nil }))
+	e.publish(edit(slices.Clone(*e.listeners.Load())))
+}
+
+func (e *events) publish(list []*EventListener) {
+	e.listeners.Store(&list)
+	e.calls.Store(slices.ContainsFunc(list, func(l *EventListener) bool { return l.Calling != nil }))
+	e.attempts.Store(slices.ContainsFunc(list, func(l *EventListener) bool { return l.Attempted != nil || l.Calling != nil }))
 }
 
 // tell calls one function of each listener, whose name is for the log.

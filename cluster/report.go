@@ -21,11 +21,28 @@ func (c *Cluster) attemptStart() int64 {
 	return max(c.clock.Nanos(), 1)
 }
 
+// calling tells the listeners that an operation begins, and returns the context for its
+// attempts. The caller must call returned.
+func (c *Cluster) calling(ctx context.Context, o *operation) (context.Context, *call) {
+	a := o.event()
+	event := CallEvent{Command: a.Command, SQL: a.SQL, Database: database(c.config.Nodes[0]), Start: time.Now()}
+	if b, ok := o.Task.(*exchange.Batch); ok {
+		for i := range b.Len() {
+			event.Batch = append(event.Batch, b.SQL(i))
+		}
+	}
+	return c.events.calling(ctx, event)
+}
+
 // attempted completes an event and tells the listeners, unless start is 0. n may be nil.
 func (c *Cluster) attempted(ctx context.Context, start int64, n *topology.Node, a AttemptEvent) {
-	if start == 0 {
-		return
+	if start != 0 {
+		c.events.attempted(ctx, nil, c.completed(start, n, a))
 	}
+}
+
+// completed adds the time and the node to the event of an attempt that has just ended.
+func (c *Cluster) completed(start int64, n *topology.Node, a AttemptEvent) AttemptEvent {
 	a.Number, a.Duration = max(a.Number, 1), max(c.clock.Since(start), 0)
 	a.Start = time.Now().Add(-a.Duration)
 	if n != nil {
@@ -37,11 +54,7 @@ func (c *Cluster) attempted(ctx context.Context, start int64, n *topology.Node, 
 	if a.Err != nil && a.Outcome == Unknown {
 		a.Outcome = OutcomeOf(a.Err)
 	}
-	c.events.tell("Attempted", func(l *EventListener) {
-		if l.Attempted != nil {
-			l.Attempted(ctx, a)
-		}
-	})
+	return a
 }
 
 // event returns what is known of the operation's attempt before it has a node.
@@ -86,5 +99,7 @@ func (s *Session) reportAttempt(ctx context.Context, o *operation) {
 	case o.resolved, s.lease.Held() && o.Commits():
 		a.Outcome = Committed
 	}
-	s.cluster.attempted(ctx, start, o.Conn.Node, a)
+	if start != 0 {
+		s.cluster.events.attempted(ctx, o, s.cluster.completed(start, o.Conn.Node, a))
+	}
 }
