@@ -10,6 +10,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
 	"github.com/anywriter/anywriter/cluster/internal/native"
+	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/cluster/internal/wire/pgxfield"
 )
 
@@ -35,6 +36,9 @@ type checkout struct {
 	kept    bool    // by a Conn
 	calls   int     // that run code of the application and go on afterwards
 	exposed bool    // the application has the *pgx.Conn
+
+	work    *topology.Calls
+	counted bool // in work, so that Close waits for it
 }
 
 // poolTx is a session's transaction, or a savepoint in it, as a pgx.Tx.
@@ -57,9 +61,11 @@ type access struct {
 func (c *Cluster) checkout() access {
 	k, ok := c.checkouts.Get().(*checkout)
 	if !ok {
-		k = &checkout{session: Session{cluster: c}}
+		k = &checkout{session: Session{cluster: c}, work: c.topology.Calls()}
 		k.reader.Host = k
 	}
+	k.counted = k.work.Begin()
+	k.session.started = k.counted
 	return access{checkout: k}
 }
 
@@ -72,8 +78,20 @@ func (k *checkout) access() access {
 
 // settle ends the checkout if nothing uses it.
 func (k *checkout) settle() {
-	if !k.kept && k.calls == 0 && k.tx == nil && !k.reader.Busy() {
+	switch {
+	case k.kept, k.calls > 0, k.tx != nil:
+	case !k.reader.Busy():
 		k.release()
+	case !k.session.lease.Held():
+		k.uncount() // a result that is all in memory needn't be read before Close
+	}
+}
+
+// uncount lets Close go on without the checkout.
+func (k *checkout) uncount() {
+	if k.counted {
+		k.counted = false
+		k.work.End()
 	}
 }
 
@@ -94,6 +112,7 @@ func (k *checkout) release() {
 	k.rows = Rows{}
 	k.kept, k.exposed = false, false
 	if k.calls == 0 {
+		k.uncount()
 		k.session.cluster.checkouts.Put(k)
 	}
 }
@@ -157,7 +176,7 @@ func (k *checkout) begin(ctx context.Context, opts *pgx.TxOptions) error {
 	if err := ctx.Err(); err != nil {
 		return notSent(err)
 	}
-	if s.cluster.topology.Context().Err() != nil {
+	if s.started = k.counted; s.tooLate() {
 		return ErrClosed
 	}
 	if err := s.begin(ctx, opts, ""); err != nil {

@@ -29,8 +29,8 @@ import (
 )
 
 // Cluster is the client's side of a set of nodes: pools, health, choice. Open
-// one per program and cluster; it is safe for concurrent use. It has the methods of
-// pgxpool.Pool; see docs/pgx.md.
+// one per program and cluster; it is safe for concurrent use. It has most methods of
+// pgxpool.Pool; docs/pgx.md lists the differences.
 type Cluster struct {
 	config   Config
 	settings Settings
@@ -46,6 +46,7 @@ type Cluster struct {
 
 	hedger    hedger
 	causality causalCounters
+	overloads overloads
 
 	discovery *discovery.Discovery // nil without discover
 
@@ -163,15 +164,32 @@ func (c *Cluster) WaitDiscovery(ctx context.Context) error {
 	return c.discovery.Wait(ctx)
 }
 
-// Close refuses new operations, waits for those under way, and closes all
-// connections. Operations that take longer than five seconds are cut. It
-// returns when every goroutine of the cluster has ended and every lease has
-// been given back; calling it again waits for the same. Only a connection of DialFunc
-// whose Close doesn't return is left behind, after a second and with a warning.
+// Close refuses new operations, waits for those that have started, and closes all
+// connections. Like pgxpool's Close it waits for as long as a statement runs, a transaction
+// is open or a Conn is held; Shutdown has a limit. An operation for which no node is
+// available fails with ErrClosed.
+//
+// Close returns when every goroutine of the cluster has ended; calling it again waits for the
+// same. Only a connection of DialFunc whose Close doesn't return is left behind, after a
+// second and with a warning.
 func (c *Cluster) Close() {
 	c.topology.Close()
 	c.hedger.racing.Wait()
 }
+
+// Shutdown is Close with a limit. If work is left when ctx ends, Shutdown cuts its
+// connections and returns the context's error; the outcome of a write is unknown then. It
+// still waits until the callers have given the connections back.
+func (c *Cluster) Shutdown(ctx context.Context) error {
+	defer c.hedger.racing.Wait()
+	return c.topology.Shutdown(ctx)
+}
+
+// KeepIdle says whether the cluster keeps connections while nothing uses it, as it does at
+// first. If not, it closes all of them after 50 ms without an operation, the probes' too,
+// unless min_idle is set above zero. The next operation connects again. Package driver calls
+// KeepIdle(false) while database/sql keeps no handle.
+func (c *Cluster) KeepIdle(keep bool) { c.topology.KeepIdle(keep) }
 
 // SetNodes replaces the nodes by those of another configuration, make before break:
 // a node that is new, or that is reached in another way than before (another user,
@@ -211,7 +229,7 @@ func (c *Cluster) sameButNodes(next Config) error {
 	was, now := reflect.ValueOf(c.settings), reflect.ValueOf(next.Settings)
 	for i := range was.NumField() {
 		switch name := was.Type().Field(i).Name; name {
-		case "Weights", "Zones":
+		case "Weights", "Zones", "MinIdleSet":
 		default:
 			if !reflect.DeepEqual(was.Field(i).Interface(), now.Field(i).Interface()) {
 				return fmt.Errorf("anywriter: SetNodes: Settings.%s can't be changed from %v to %v: "+

@@ -76,6 +76,9 @@ func (c *Cluster) RunTx(ctx context.Context, opts *RunOptions, fn func(ctx conte
 func (c *Cluster) Acquire(ctx context.Context) (*Conn, error) {
 	k := c.checkout().checkout
 	defer k.settle()
+	if !k.counted {
+		return nil, ErrClosed
+	}
 	var o *operation // without one, WithReadOnly is ignored
 	if hintsOf(ctx).readOnly {
 		o = k.operation("", nil)
@@ -177,8 +180,8 @@ func (c *Conn) Conn() *pgx.Conn {
 }
 
 // Hijack releases c and takes its server connection out of the pool; the caller must close
-// that. It is still cut when its node is declared down or the cluster is closed. Hijack
-// returns nil where Conn does.
+// that. The cluster neither counts nor cuts it any more, even if its node is declared down.
+// Hijack returns nil where Conn does.
 func (c *Conn) Hijack() *pgx.Conn {
 	conn := c.Conn()
 	if k := c.checkout; k != nil && k.session.lease.Held() && k.session.conn.Pgx == conn {

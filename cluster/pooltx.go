@@ -29,7 +29,11 @@ func (a access) runTx(ctx context.Context, opts *RunOptions, fn func(context.Con
 	}
 	a.hold()
 	defer a.unhold()
+	if !a.counted {
+		return ErrClosed
+	}
 	return RunTx(ctx, &a.session, opts, func(ctx context.Context, _ *Session) error {
+		a.session.started = true // RunTx releases the session between attempts
 		if a.exposed && a.kept {
 			if err := a.sendBegin(ctx); err != nil {
 				return err

@@ -33,6 +33,7 @@ type Session struct {
 	dirty   bool                 // session state must be undone before anyone else
 	lost    error                // the connection broke after use: nothing more can run
 	broken  *pgx.Conn            // the last connection that broke
+	started bool                 // its call began before Close, which waits for it
 	open    *operation           // whose exchange is under way
 	exec    *operation           // see blankOperation; it outlives Release
 
@@ -212,9 +213,16 @@ func (s *Session) enter() error {
 		return abortedError(s.tx.err, nil)
 	case s.tx.state == txEnded:
 		return errTxOver
+	case s.tooLate():
+		return ErrClosed
 	default:
 		return nil
 	}
+}
+
+// tooLate reports whether the cluster is being closed, and doesn't wait for this session.
+func (s *Session) tooLate() bool {
+	return !s.started && !s.lease.Held() && s.cluster.topology.Closing()
 }
 
 func (s *Session) lostError() error {

@@ -17,10 +17,11 @@ type conn struct {
 	session *cluster.Session
 	opener  *Connector // whose cluster is closed when nothing refers to it any more
 	ended   func()     // called by Close; nil for handles of a sql.DB
-	tx      tx         // of the current checkout; database/sql has one at a time
-	args    []any      // memory for the arguments of a call
-	rows    rows       // the same for a result; see QueryContext
-	scratch scratch    // the same for its values
+	closed  bool
+	tx      tx      // of the current checkout; database/sql has one at a time
+	args    []any   // memory for the arguments of a call
+	rows    rows    // the same for a result; see QueryContext
+	scratch scratch // the same for its values
 
 	bracket bracket // whether it is told of the end of a checkout
 }
@@ -61,9 +62,13 @@ func (c *conn) IsValid() bool {
 func (c *conn) Close() error {
 	c.session.Release()
 	c.bracket.room.Close()
+	if c.closed { // wrappers may close twice
+		return nil
+	}
+	c.closed = true
+	c.opener.leave()
 	if c.ended != nil {
 		c.ended()
-		c.ended = nil // wrappers may close twice
 	}
 	return nil
 }

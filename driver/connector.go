@@ -18,6 +18,7 @@ type Connector struct {
 	mu      sync.Mutex
 	cluster *cluster.Cluster
 	closed  bool
+	handles int // that are open
 
 	signs signs     // of its handles
 	used  sync.Once // Connect was called
@@ -38,7 +39,7 @@ func (c *Connector) GoString() string { return c.String() }
 // Connect returns a handle. It dials nothing: handles hold no server
 // connection of their own.
 func (c *Connector) Connect(ctx context.Context) (driver.Conn, error) {
-	opened, err := c.open(ctx)
+	opened, err := c.join(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -55,12 +56,42 @@ func (c *Connector) Driver() driver.Driver { return boundDriver{connector: c} }
 
 // Cluster returns the connector's cluster, which it opens if need be; see FromDB. The
 // cluster belongs to the connector: don't close it.
-func (c *Connector) Cluster() (*cluster.Cluster, error) { return c.open(context.Background()) }
-
-// open opens the cluster once.
-func (c *Connector) open(ctx context.Context) (*cluster.Cluster, error) {
+func (c *Connector) Cluster() (*cluster.Cluster, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	return c.open(context.Background())
+}
+
+// join returns the cluster for a new handle, which must call leave when it is closed.
+func (c *Connector) join(ctx context.Context) (*cluster.Cluster, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	opened, err := c.open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if c.handles++; c.handles == 1 {
+		opened.KeepIdle(true)
+	}
+	return opened, nil
+}
+
+// leave counts a handle out. database/sql tells a driver of SetMaxIdleConns and
+// SetConnMaxIdleTime only by closing handles, so without one the cluster keeps no connection.
+func (c *Connector) leave() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.handles--; c.handles > 0 {
+		return
+	}
+	c.cluster.KeepIdle(false)
+	if c.closed {
+		go c.cluster.Close() // ends with the work of FromDB's callers, if there is any
+	}
+}
+
+// open opens the cluster once. The caller holds the mutex.
+func (c *Connector) open(ctx context.Context) (*cluster.Cluster, error) {
 	if c.closed {
 		return nil, cluster.ErrClosed
 	}
@@ -75,22 +106,23 @@ func (c *Connector) open(ctx context.Context) (*cluster.Cluster, error) {
 	return opened, nil
 }
 
-// Close closes the cluster. If handles are in use it returns at once, and the
-// cluster is closed when the last of them has come back; otherwise everything
-// has ended when it returns.
+// Close closes the cluster. If handles are still open it returns at once: their statements
+// and transactions go on, and the cluster is closed with the last handle. Otherwise
+// everything has ended when it returns, unless a caller of FromDB holds a connection.
 func (c *Connector) Close() error {
 	c.mu.Lock()
-	opened := c.cluster
+	opened, handles := c.cluster, c.handles
 	c.closed = true
 	c.mu.Unlock()
-	if opened == nil {
-		return nil
-	}
-	if opened.Leases() > 0 {
+	switch {
+	case opened == nil:
+	case handles > 0:
+		opened.KeepIdle(false)
+	case opened.Leases() > 0:
 		go opened.Close() // ends when the last lease is given back
-		return nil
+	default:
+		opened.Close()
 	}
-	opened.Close()
 	return nil
 }
 

@@ -82,6 +82,10 @@ type Node struct {
 	// another name of one: it doesn't count when it is asked how many nodes there are
 	// and how many of them serve. It must not block.
 	Outside func() bool
+	// Intact, if not nil, reports whether the node has open connections that may work
+	// although it turns new ones away, as a proxy does while it is being stopped. They are
+	// cut only if the node is silent, too. It must not block.
+	Intact func() bool
 	// Pulse is touched whenever one of the node's sockets is read; nil means that only
 	// probes prove life.
 	Pulse *Pulse

@@ -69,6 +69,9 @@ type Event struct {
 	// Alive is true if the node sent a byte on any socket after the trouble that
 	// the event reports began: then it isn't gone, whatever one socket says.
 	Alive bool
+	// Intact is true if the node has open connections against which nothing speaks:
+	// then a dial that is turned away doesn't cut them.
+	Intact bool
 	// Probe is true if the prober reports the event, false for the data path.
 	Probe bool
 	// Short is true if fewer than half of all nodes serve at the moment: then a

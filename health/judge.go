@@ -28,7 +28,7 @@ func (m *Monitor) judge(w *watched, now time.Time) {
 	}
 	outlook := Outlook{
 		Nodes: m.count(), OthersServing: m.serving(w.index), OtherAnswered: m.answeredSince(w.index, begun),
-		Liveness: m.liveness(w, now.Sub(begun), now),
+		Liveness: m.liveness(w, now.Sub(begun), now), Refuses: w.machine.refusals > 0,
 	}
 	judgement := Judge(now.Sub(begun), w.detector, outlook)
 	switch judgement {

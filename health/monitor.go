@@ -34,6 +34,8 @@ type Monitor struct {
 	life    time.Time     // the last byte from any node
 	dirty   bool
 	pending []pendingAction
+	paused  bool
+	quiet   chan struct{} // closed, and then nil, when no probe is under way after Pause
 }
 
 // pendingAction is an action that waits for the next View to be published.
@@ -136,6 +138,11 @@ func (m *Monitor) run() {
 		case <-timer.C:
 			m.noticeStall(time.Now())
 		}
+		if m.paused {
+			timer.Stop()
+			m.noticeQuiet()
+			continue
+		}
 		now := time.Now()
 		m.noticeLife(now)
 		m.advance(now)
@@ -158,6 +165,9 @@ func (m *Monitor) end() {
 // noticeStall grants every node a fresh start if this goroutine was late: then
 // the process stood still, and what looks like a silence is our own.
 func (m *Monitor) noticeStall(now time.Time) {
+	if m.paused {
+		m.ran, m.expects = now, now
+	}
 	m.awake += min(now.Sub(m.ran), heartbeat+stallLimit)
 	m.ran = now
 	if now.Sub(m.expects) > stallLimit {
@@ -188,6 +198,12 @@ func (m *Monitor) handle(msg message, now time.Time) {
 	if w == nil || msg.from != nil && msg.from != w {
 		return // of a node that was removed
 	}
+	if m.paused {
+		if msg.probe {
+			w.cancel = nil // Pause has called it
+		}
+		return
+	}
 	if msg.check != nil {
 		w.checked(msg, now)
 		return
@@ -197,6 +213,7 @@ func (m *Monitor) handle(msg message, now time.Time) {
 		RoundTrip: msg.roundTrip,
 		Probe:     msg.probe,
 		Alive:     w.node.Pulse.Last().After(msg.since),
+		Intact:    w.node.Intact != nil && w.node.Intact(),
 		Short:     2*m.serving(w.index) < m.count(),
 		Alone:     m.serving(w.index) == 0,
 	}

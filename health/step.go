@@ -258,14 +258,22 @@ func (m Machine) refused(ev Event, now time.Time) (Machine, []Action) {
 	gone := m.refusals >= 2 || m.State == Unknown || m.State == Draining ||
 		!m.lastReset.IsZero() && now.Sub(m.lastReset) <= refusalWindow
 	switch {
-	case gone && !ev.Alive:
-		return m.fall(ReasonRefused, now, ActionCut)
+	case gone && !ev.Alive && (ev.Probe || !ev.Intact): // else the probe's connection may still answer
+		return m.turnsAway(ReasonRefused, ev, now)
 	case m.State.Serving():
 		return m.to(Suspect, ReasonRefused, now), []Action{ActionProbe}
 	case m.State == Suspect:
 		return m, []Action{ActionProbe}
 	}
 	return m, nil
+}
+
+// turnsAway takes a node down that accepts no connection. Intact connections are left alone.
+func (m Machine) turnsAway(r Reason, ev Event, now time.Time) (Machine, []Action) {
+	if ev.Intact {
+		return m.fall(r, now)
+	}
+	return m.fall(r, now, ActionCut)
 }
 
 // broke handles a broken connection, and a dial without an answer.
@@ -287,7 +295,9 @@ func (m Machine) broke(ev Event, now time.Time) (Machine, []Action) {
 	case (m.State == Suspect || m.State == Draining) && m.failures >= failedProbes:
 		// Something accepts connections and closes them, such as a proxy in front of a dead
 		// server. As Down it is probed at growing intervals.
-		return m.fall(reason, now, ActionCut)
+		return m.turnsAway(reason, ev, now)
+	case m.State == Down && ev.Probe && !ev.Intact && m.Reason == ReasonReset:
+		return m.fall(reason, now, ActionCut) // the connections that were spared have ended
 	case m.State == Draining, m.State == Suspect && m.failures <= 1:
 		return m, []Action{ActionProbe}
 	case m.State == Unknown && ev.Probe:

@@ -36,6 +36,9 @@ type Outlook struct {
 	// OtherAnswered is true if another node sent a byte after the silence began:
 	// then the trouble is the node's, not ours.
 	OtherAnswered bool
+	// Refuses is true if the silent node has refused a dial since its last answer. That
+	// shows, too, that the trouble isn't ours.
+	Refuses bool
 	// Liveness is the result of the silent node's liveness check.
 	Liveness Liveness
 }
@@ -45,9 +48,9 @@ type Outlook struct {
 // on any socket (proof of life), or from the last moment at which our own
 // process was found to have stood still, whichever is latest. A node is cut off
 // only if it has left a liveness check unanswered, too, where it can be checked; if
-// another one answered meanwhile; and if at least half of all would still serve. After
-// Ceiling the others no longer matter: no answer is to be expected then, and it is the
-// only bound in a cluster of one.
+// another one answered meanwhile; and if at least half of all would still serve. The
+// others don't matter if the node refuses dials, nor after Ceiling: no answer is to be
+// expected then, and it is the only bound in a cluster of one.
 func Judge(silence time.Duration, d Detector, o Outlook) Judgement {
 	mute := o.Liveness == LivenessUnknown || o.Liveness == LivenessLost
 	switch {
@@ -55,7 +58,7 @@ func Judge(silence time.Duration, d Detector, o Outlook) Judgement {
 		return Busy
 	case mute && silence >= Ceiling:
 		return Frozen
-	case mute && silence >= d.CutAfter() && o.OtherAnswered && 2*o.OthersServing >= o.Nodes:
+	case mute && silence >= d.CutAfter() && (o.Refuses || o.OtherAnswered && 2*o.OthersServing >= o.Nodes):
 		return Frozen
 	case silence >= d.SuspectAfter():
 		return Late

@@ -28,6 +28,8 @@ type ServerConn struct {
 	Loaded   bool // the application used LOAD, which nothing undoes
 	Tape     Tape // for the rows of a Native statement that are read ahead
 
+	LastError *pgconn.PgError // that the server has sent
+
 	fence   *commitfence.Fence
 	tracer  trace.Tracer
 	encoder pgx.ExtendedQueryBuilder
@@ -54,7 +56,10 @@ func Checkout(conn *topology.Conn) *ServerConn {
 }
 
 // Refused implements topology.Attachment.
-func (sc *ServerConn) Refused(err *pgconn.PgError) { sc.bundle.Refused(err) }
+func (sc *ServerConn) Refused(err *pgconn.PgError) {
+	sc.LastError = err
+	sc.bundle.Refused(err)
+}
 
 // Resettable implements topology.Attachment.
 func (sc *ServerConn) Resettable() bool { return !sc.Loaded }
@@ -65,7 +70,7 @@ func (sc *ServerConn) Reset(ctx context.Context) error {
 	if sc.Prepared && sc.mixed() {
 		return errPooledNames
 	}
-	if _, err := sc.PG.Exec(ctx, sc.Node.Profile().Reset).ReadAll(); err != nil {
+	if err := sc.undo(ctx); err != nil {
 		return err
 	}
 	if sc.Prepared {
@@ -81,6 +86,26 @@ func (sc *ServerConn) Reset(ctx context.Context) error {
 	sc.dropNotifications()
 	return nil
 }
+
+// undo sends the reset text. An event trigger on login (PostgreSQL 17) may have set up the
+// session, and can't be run again: then undo fails, and a new connection takes this one's place.
+func (sc *ServerConn) undo(ctx context.Context) error {
+	profile := sc.Node.Profile()
+	var major int
+	_, _ = fmt.Sscanf(sc.PG.ParameterStatus("server_version"), "%d", &major) // 0 if there is no number
+	if major < 17 || !profile.Processes || sc.mixed() {
+		return sc.PG.Exec(ctx, profile.Reset).Close()
+	}
+	results, err := sc.PG.Exec(ctx, profile.Reset+"; "+loginTriggerSQL).ReadAll()
+	if err == nil && len(results) > 0 && len(results[len(results)-1].Rows) > 0 {
+		return errLoginTrigger
+	}
+	return err
+}
+
+const loginTriggerSQL = "select from pg_catalog.pg_database where dathasloginevt and datname = pg_catalog.current_database()"
+
+var errLoginTrigger = errors.New("the database has an event trigger on login")
 
 // errPooledNames closes a connection to a pooler on which statements were prepared by
 // name: DEALLOCATE ALL would also remove those of other clients.

@@ -34,6 +34,7 @@ func (t *Topology) acquire(ctx context.Context, r *Request, note *Choice) (Lease
 	if note != nil {
 		note.view = nil
 	}
+	seq := t.sequence.Add(1) // before admit: see awaitUnused
 	if err := t.admit(ctx); err != nil {
 		return Lease{}, err
 	}
@@ -41,7 +42,7 @@ func (t *Topology) acquire(ctx context.Context, r *Request, note *Choice) (Lease
 	var s search // filled in place: a literal would be built aside and then copied
 	s.Request = *r
 	s.topology, s.began, s.asked, s.view = t, now, now, t.view.Load()
-	s.draw.Seq, s.draw.Seed, s.draw.NowNanos = t.sequence.Add(1), t.seed, now
+	s.draw.Seq, s.draw.Seed, s.draw.NowNanos = seq, t.seed, now
 	if r.Key != "" {
 		s.draw.Key, s.draw.Keyed = balancer.KeyOf(r.Key), true
 	}
@@ -54,6 +55,7 @@ func (t *Topology) acquire(ctx context.Context, r *Request, note *Choice) (Lease
 	s.widen()
 	defer s.stop()
 	i, err := s.search(ctx)
+	t.rest.rouse() // in case this goroutine stood still for long enough
 	if l := &s.lease; l.Ready > now {
 		l.Node.counters.waits.Add(1)
 		l.Node.counters.waitedNanos.Add(l.Ready - now)
@@ -70,6 +72,9 @@ func (t *Topology) acquire(ctx context.Context, r *Request, note *Choice) (Lease
 // search returns the index of the node that gave a connection, or None.
 func (s *search) search(ctx context.Context) (int, error) {
 	for {
+		if now := s.asked; s.topology.Closing() && !s.serving(now) && s.starting(now) <= 0 {
+			return balancer.None, ErrClosed // Close doesn't wait for a node to come back
+		}
 		i, since, err := s.next(ctx)
 		if err != nil {
 			return balancer.None, err
@@ -103,17 +108,33 @@ func (s *search) search(ctx context.Context) (int, error) {
 // composition is noticed before anything is written and the first operations
 // are spread over all nodes.
 func (t *Topology) admit(ctx context.Context) error {
-	if !t.settled.Load() {
-		select {
-		case <-t.firstRound:
-		case <-ctx.Done():
-			return t.noNode(0, ctx.Err(), nil)
+	if t.rest.asleep() || !t.settled.Load() {
+		if err := t.awaitRound(ctx); err != nil {
+			return err
 		}
 	}
 	if err := t.fatal.Load(); err != nil {
 		return *err
 	}
 	return nil
+}
+
+// awaitRound wakes the topology if it sleeps, and waits for the first round of probes.
+func (t *Topology) awaitRound(ctx context.Context) error {
+	if err := t.awake(ctx); errors.Is(err, ErrClosed) {
+		return err
+	} else if err != nil {
+		return t.noNode(0, err, nil)
+	}
+	t.publishing.Lock()
+	round := t.firstRound
+	t.publishing.Unlock()
+	select {
+	case <-round:
+		return nil
+	case <-ctx.Done():
+		return t.noNode(0, ctx.Err(), nil)
+	}
 }
 
 func (s *search) stop() {

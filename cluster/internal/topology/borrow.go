@@ -24,11 +24,16 @@ func (n *Node) Borrow(ctx context.Context) (*pgconn.PgConn, func(), error) {
 		}
 		return l.Conn.PG, func() { l.Release(false) }, nil
 	}
+	calls := n.topology.Calls()
+	calls.add()
+	defer calls.End()
 	conn, err := n.hooks.Connect(ctx, n.config, nil)
 	if err != nil {
 		return nil, nil, err
 	}
+	calls.add()
 	return conn, func() {
+		defer calls.End()
 		closing, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
 		_ = conn.Close(closing) // it was ours alone
@@ -62,7 +67,7 @@ func (t *Topology) Visit(ctx context.Context, server dsn.Node, ask func(*pgconn.
 	}
 	// A node without a pool, which isn't watched: only its prober's connection is used.
 	n := &Node{topology: t, addr: server.Name, config: server.Conn.Copy(), pulse: health.NewPulse()}
-	n.hooks.Hooks, n.hooks.Engine = t.config.Hooks, t.named
+	n.hooks.Hooks, n.hooks.Engine = t.config.Hooks.Within(server.Conn.ConnectTimeout, t.settings.DialTimeout), t.named
 	dial := DialFunc(n.config.DialFunc)
 	if t.config.Dial != nil {
 		dial, n.config.LookupFunc = DialFunc(hook.Dial(t.config.Dial).Guarded()), literalLookup

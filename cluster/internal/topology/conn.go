@@ -135,7 +135,13 @@ func (n *Node) reset() {
 }
 
 // Hijack makes the next Release take the connection out of its pool without closing it.
-func (c *Conn) Hijack() { c.hijacked = true }
+// Nothing that happens to the node or the topology cuts it any more.
+func (c *Conn) Hijack() {
+	c.hijacked = true
+	if c.sock != nil {
+		c.sock.Detach()
+	}
+}
 
 // provenFor is how long after an answer an idle connection is used without a test, if
 // its socket shows no error. Proxies, firewalls and load balancers drop idle

@@ -37,8 +37,9 @@ func (n *Node) connect(ctx context.Context) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+	config.DialFunc = socket.Detachable(config.DialFunc)
 	conn, err := n.dial(ctx, config)
-	if err = ended(err); err != nil {
+	if err = n.dialed(ended(err)); err != nil {
 		return nil, err
 	}
 	return n.prepare(ctx, conn, time.Now(), false)
@@ -105,12 +106,12 @@ func (n *Node) connectFailure(ctx context.Context, err error) health.Kind {
 const unreadyGrace = 250 * time.Millisecond
 
 // linger returns the context for a login or a probe that should end with ctx. If that is
-// so because the cluster is closed, what is under way on a socket may come to its end: the
-// server would note a connection that breaks in its log.
+// so because the cluster is closed or goes to sleep, what is under way on a socket may come to
+// its end: the server would note a connection that breaks in its log.
 func (t *Topology) linger(ctx context.Context, sockets *socket.Set) (context.Context, context.CancelFunc) {
 	lingering, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() {
-		if t.closed() && sockets.Count() > 0 {
+		if (t.closed() || t.rest.asleep()) && sockets.Count() > 0 {
 			time.AfterFunc(unreadyGrace, cancel)
 		} else {
 			cancel()

@@ -18,6 +18,9 @@ import (
 
 // dialKind says which event the error of a dial means.
 func dialKind(err error) health.Kind {
+	if errors.As(err, new(*closedPortError)) {
+		return health.EventFull
+	}
 	facts, pgErr := pgerr.Facts(err)
 	if pgErr == nil {
 		return health.KindOf(err)

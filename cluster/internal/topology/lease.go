@@ -136,6 +136,7 @@ func (l *Lease) FreeSlot() {
 func (l *Lease) Release(dirty bool) {
 	node := l.Node
 	node.load.End()
+	node.topology.work.note()
 	l.settle(health.BreakerIgnore)
 	if dirty && node.topology.settings.SessionReset != dsn.ResetOff && l.Conn.Reusable() {
 		if l.Conn.Attachment.Resettable() {
@@ -171,19 +172,21 @@ const resetTimeout = 2 * time.Second
 // resetInBackground undoes what a checkout left in its server session and then gives
 // the connection back. No operation waits for it.
 func (t *Topology) resetInBackground(l Lease) {
-	// Ends after one round trip or resetTimeout.
+	// Ends after one round trip or resetTimeout, and the hooks, which Close cuts short.
 	started := t.background.start(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), resetTimeout)
+		ctx, cancel := t.linger(t.context, l.Node.traffic)
 		defer cancel()
+		brief, cancelBrief := context.WithTimeout(context.Background(), resetTimeout)
+		defer cancelBrief()
 		clean := false
-		defer func() { // also if AfterConnect ends the goroutine
+		defer func() { // also if a hook ends the goroutine
 			if !clean {
 				l.Conn.Destroy() // its state is unknown: no other session may use it
 			}
 			l.giveBack()
 		}()
 		// The application sets up again what it sets up on every connection.
-		clean = l.Conn.Attachment.Reset(ctx) == nil && l.Node.hooks.AfterConnect(ctx, l.Conn.Pgx) == nil
+		clean = l.Conn.Attachment.Reset(brief) == nil && l.Node.hooks.Repeat(ctx, l.Conn.Pgx) == nil
 	})
 	if !started { // the cluster is closing: the pool won't keep it anyway
 		l.Conn.Destroy()

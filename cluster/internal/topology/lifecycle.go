@@ -38,7 +38,7 @@ const idleAfter = 250 * time.Millisecond
 // newNode makes a node and starts its pool, which soon opens the first min_idle
 // connections.
 func newNode(t *Topology, index int, from dsn.Node) *Node {
-	n := &Node{topology: t, index: index, addr: from.Name, origin: from}
+	n := &Node{topology: t, index: index, addr: from.Name, origin: from, unwatch: make(chan struct{}, 1)}
 	expected := engine.Expect(from.Conn.Host)
 	if t.named != nil {
 		expected = *t.named
@@ -50,7 +50,7 @@ func newNode(t *Topology, index int, from dsn.Node) *Node {
 		jitter = min(jitter, lifetime/5) // ConnLifetime leaves no room for more
 	}
 	n.role.Store(&role.Assignment{})
-	n.hooks.Hooks, n.hooks.Engine = t.config.Hooks, t.named
+	n.hooks.Hooks, n.hooks.Engine = t.config.Hooks.Within(from.Conn.ConnectTimeout, t.settings.DialTimeout), t.named
 	n.pulse = health.NewPulse()
 	n.load = t.gate.Load(index)
 	n.load.Reset() // a node that has left may have had the index
@@ -72,7 +72,7 @@ func newNode(t *Topology, index int, from dsn.Node) *Node {
 	n.prober.init(n, dial)
 	n.config.DialFunc = n.traffic.Dial
 	n.pool = pool.New(pool.Config[*Conn]{
-		Open: n.connect, Close: (*Conn).close, Governor: n.dials, Now: t.clock.Nanos,
+		Open: n.connect, Close: (*Conn).close, Governor: n.dials, Now: t.clock.Nanos, Frugal: t.frugal,
 		Max: t.settings.MaxConnsPerNode, MinIdle: min(t.settings.MinIdle, t.settings.MaxConnsPerNode),
 		IdleAfter: idleAfter, MaxAge: lifetime, AgeJitter: jitter, MaxIdle: cmp.Or(t.settings.MaxConnIdleTime, maxConnIdle),
 	})
@@ -84,12 +84,17 @@ func newNode(t *Topology, index int, from dsn.Node) *Node {
 func (n *Node) watch() health.Node {
 	return health.Node{
 		Name: n.addr, Probe: n.prober.probe, Cut: n.cut, Allow: n.allow, Forget: n.load.Reset,
-		OnProbe: n.probed, OnLate: n.probed, Held: n.prober.held.Until, Outside: n.outside, Pulse: n.pulse, Breaker: n.breaker,
+		OnProbe: n.probed, OnLate: n.probed, Held: n.prober.held.Until, Outside: n.outside, Intact: n.intact,
+		Pulse: n.pulse, Breaker: n.breaker,
 	}
 }
 
 // unprobe closes the prober's connection, once no probe is under way any more.
-func (n *Node) unprobe() { n.unwatch.Do(n.prober.leave) }
+func (n *Node) unprobe() {
+	n.unwatch <- struct{}{}
+	defer func() { <-n.unwatch }()
+	n.prober.leave()
+}
 
 // sever refuses further dials and resets whatever is still open.
 func (n *Node) sever() {

@@ -17,12 +17,20 @@ import (
 // SetNodes replaces the nodes, as described at cluster.Cluster.SetNodes. Of the settings
 // it reads the weights and zones. It reports the warnings when the change begins.
 func (t *Topology) SetNodes(ctx context.Context, nodes []dsn.Node, settings dsn.Settings, warnings []string) error {
+	calls := t.Calls() // keeps the topology awake
+	if !calls.Begin() {
+		return ErrClosed
+	}
+	defer calls.End()
+	if err := t.awake(ctx); err != nil {
+		return fmt.Errorf("anywriter: SetNodes: nothing has changed: %w", err)
+	}
 	select {
 	case t.changing <- struct{}{}:
 		defer func() { <-t.changing }()
 	case <-ctx.Done():
 		return fmt.Errorf("anywriter: SetNodes: another change of the nodes is under way: %w", ctx.Err())
-	case <-t.closing:
+	case <-t.work.accepting.Done():
 		return ErrClosed
 	}
 	for _, w := range warnings {
@@ -32,7 +40,7 @@ func (t *Topology) SetNodes(ctx context.Context, nodes []dsn.Node, settings dsn.
 	if err == nil {
 		err = t.ready(ctx, next)
 	}
-	if t.closed() {
+	if t.Closing() {
 		err = ErrClosed
 	}
 	if err != nil {
@@ -149,7 +157,7 @@ func (t *Topology) ready(ctx context.Context, next []*Node) error {
 		case <-ctx.Done():
 			return fmt.Errorf("anywriter: SetNodes: nothing has changed, since node %s isn't ready (%s): %w",
 				missing.addr, missing.describe(), ctx.Err())
-		case <-t.closing:
+		case <-t.work.accepting.Done():
 			return ErrClosed
 		}
 	}
@@ -189,7 +197,7 @@ func (v *view) missing(nodes []*Node) (*Node, error) {
 func (n *Node) fill(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(n.topology.context, cancel)()
+	defer context.AfterFunc(n.topology.work.accepting, cancel)()
 	conns := make([]*pool.Conn[*Conn], min(n.topology.settings.MinIdle, n.topology.settings.MaxConnsPerNode))
 	errs := make([]error, len(conns))
 	var all sync.WaitGroup

@@ -2,8 +2,6 @@ package topology
 
 import (
 	"context"
-	"sync"
-	"time"
 
 	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/cluster/engine"
@@ -27,16 +25,18 @@ func Open(config Config) (*Topology, error) {
 		t.named = &profile
 	}
 	t.context, t.cancel = context.WithCancel(context.Background())
+	t.work.init()
+	t.rest.warm, t.rest.changed = keepsWarm(&t.settings), make(chan struct{}, 1)
 	t.start()
 	return t, nil
 }
 
-// Context returns a context that is cancelled when Close begins.
+// Context returns a context that is cancelled when Close no longer waits for started work.
 func (t *Topology) Context() context.Context { return t.context }
 
-// Background runs f in a goroutine. Close cancels its context and waits for it.
+// Background runs f in a goroutine. Close cancels its context at once, and waits for it.
 func (t *Topology) Background(f func(context.Context)) {
-	t.background.start(func() { f(t.context) })
+	t.background.start(func() { f(t.work.accepting) })
 }
 
 // Seed returns a seed for random waits that follows from Config.Seed and the number of
@@ -62,73 +62,15 @@ func (t *Topology) start() {
 	t.round.begin(t)
 	t.publish()
 	t.monitor.Start()
+	t.background.start(t.tend) // ends with the context
 }
 
 // changed is called by the monitor when the report on node i has changed.
 func (t *Topology) changed(v *health.View, i int) {
 	t.publish()
-	if n, r := t.nodeAt(i), v.Reports[i]; n != nil && n.reported != r.State {
+	if n, r := t.nodeAt(i), v.Reports[i]; n != nil && n.reported != r.State && r.State != health.Unknown { // waking is no news
 		n.reported = r.State
 		n.pace(r.State)
 		t.events.StateChanged(n.addr, r)
 	}
-}
-
-// closeGrace is how long Close lets operations that are under way go on before
-// it cuts their connections.
-const closeGrace = 5 * time.Second
-
-// drainLimit is how long Close waits in the end for connections of DialFunc whose own
-// Close takes its time. Those of the system close at once.
-const drainLimit = time.Second
-
-// Close refuses new operations, waits for those under way, and closes all
-// connections. Operations that take longer than five seconds are cut. It
-// returns when every goroutine of the cluster has ended and every lease has
-// been given back; calling it again waits for the same. Only a connection of DialFunc
-// whose Close doesn't return is left behind, after a second and with a warning.
-func (t *Topology) Close() { t.closeOnce.Do(t.shutDown) }
-
-// shutDown does the work of Close; a second Close waits for it.
-func (t *Topology) shutDown() {
-	err := ErrClosed
-	t.fatal.Store(&err)
-	t.settle()
-	close(t.closing)
-	t.round.timer.Stop()
-	overdue := time.AfterFunc(closeGrace, func() {
-		for _, n := range t.roster() {
-			n.sever()
-		}
-	})
-	defer overdue.Stop()
-	unready := time.AfterFunc(unreadyGrace, func() {
-		for _, n := range t.roster() {
-			n.traffic.CutUnready()
-		}
-	})
-	defer unready.Stop()
-	t.cancel()
-	t.monitor.Close()
-	nodes := t.roster()
-	ofAll(nodes, (*Node).unprobe)
-	t.background.close()
-	ofAll(nodes, func(n *Node) { n.pool.Close() }) // ends when the node's last lease is given back
-	for _, n := range nodes {                      // cancel requests of dials that failed
-		n.sever()
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), drainLimit)
-	defer cancel()
-	for _, n := range nodes {
-		n.drain(ctx)
-	}
-}
-
-// ofAll calls f with all nodes at the same time.
-func ofAll(nodes []*Node, f func(*Node)) {
-	var all sync.WaitGroup
-	for _, n := range nodes {
-		all.Go(func() { f(n) }) // ends with f, whose caller says what ends that
-	}
-	all.Wait()
 }

@@ -20,6 +20,14 @@ const pingTimeout = time.Second
 // Ping returns nil as soon as a node that suits the request says that it takes writes.
 // Its limits are described at cluster.Cluster.Ping; its errors are those of Acquire.
 func (t *Topology) Ping(ctx context.Context, r Request) error {
+	calls := t.Calls()
+	if !calls.Begin() {
+		return ErrClosed
+	}
+	defer calls.End()
+	if err := t.awake(ctx); errors.Is(err, ErrClosed) { // acquire reports the end of ctx
+		return err
+	}
 	if !t.settings.AcquireLimited() && !slices.ContainsFunc(t.Members(), func(n *Node) bool { return n.met.Load() }) {
 		l, err := t.acquire(ctx, &r, nil)
 		if err != nil {

@@ -33,7 +33,7 @@ func (p *prober) init(n *Node, dial DialFunc) {
 	n.pulse.CheckBy(func(ctx context.Context) error {
 		ctx, cancel := n.topology.linger(ctx, p.sockets)
 		defer cancel()
-		return reach.Check(ctx, &p.config.Config)
+		return n.checked(reach.Check(ctx, &p.config.Config))
 	})
 }
 
@@ -57,7 +57,8 @@ func (p *prober) probe(ctx context.Context) error {
 			p.drop()
 		}
 	}()
-	err := p.check(ctx)
+	began := p.node.topology.clock.Nanos()
+	err := p.node.probeEnded(ctx, began, p.check(ctx))
 	returned = true
 	switch {
 	case err != nil || p.conn == nil:
@@ -154,7 +155,7 @@ func (p *prober) roundTrip(ctx context.Context) error {
 // program's first answer.
 func (p *prober) told() (role.Claim, bool) {
 	t := p.node.topology
-	if p.offer.Made() || t.settings.Discovers() || t.config.Examine != nil || p.node.profile.Load().Name != "postgres" || len(t.all()) > 1 || p.node.servers.Several() {
+	if p.offer.Made() || t.rest.woke.Load() != 0 || t.settings.Discovers() || t.config.Examine != nil || p.node.profile.Load().Name != "postgres" || len(t.all()) > 1 || p.node.servers.Several() {
 		return role.Claim{}, false
 	}
 	return role.Reported(p.conn.ParameterStatus)

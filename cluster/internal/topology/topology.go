@@ -85,8 +85,8 @@ type Topology struct {
 	canceled atomic.Int64 // searches that their context has ended
 	fatal    atomic.Pointer[error]
 
-	settled    atomic.Bool // operations may look for a node
-	firstRound chan struct{}
+	settled    atomic.Bool   // operations may look for a node
+	firstRound chan struct{} // closed with settled; replaced under publishing
 	round      round
 
 	discovered     atomic.Bool // the first request for the list of nodes has had its effect
@@ -94,6 +94,8 @@ type Topology struct {
 
 	closing    chan struct{}
 	closeOnce  sync.Once
+	work       work
+	rest       rest
 	background tasks // resets, warm-ups
 	context    context.Context
 	cancel     context.CancelFunc
@@ -110,7 +112,7 @@ type Topology struct {
 	_        [64]byte
 }
 
-// closed reports whether Close has begun.
+// closed reports whether Close has begun to close connections; see Closing.
 func (t *Topology) closed() bool {
 	select {
 	case <-t.closing:
@@ -137,6 +139,7 @@ type Node struct {
 	pulse    *health.Pulse
 	load     *balancer.Load
 	breaker  *health.Breaker
+	port     port
 
 	findings   atomic.Value // of Config.Examine
 	implicitTx atomic.Bool  // several statements before one Sync were seen to be one transaction
@@ -160,7 +163,7 @@ type Node struct {
 	membership atomic.Uint32 // a standing
 	share      int           // of the operations, by weight; guarded by the topology's publishing
 	local      bool          // whether it is in the client's zone; the same
-	unwatch    sync.Once     // when its probes have ended
+	unwatch    chan struct{} // has one element while unprobe runs
 
 	known   identity   // guarded by the topology's identities
 	claim   role.Claim // what it said of its role last; guarded by the topology's roles

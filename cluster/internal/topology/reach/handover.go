@@ -23,7 +23,6 @@ type Offer struct {
 	made    bool
 	pending bool // the prober doesn't know yet whether the connection was taken
 	conn    atomic.Pointer[Conn]
-	taken   atomic.Bool
 }
 
 // Conn is a connection that was handed over.
@@ -33,6 +32,7 @@ type Conn struct {
 	Opened time.Time
 
 	socket *socket.Conn
+	taken  atomic.Bool
 }
 
 // NewOffer returns an offer to a pool. traffic is the set of the pool's sockets.
@@ -44,20 +44,24 @@ func (o *Offer) Open(ctx context.Context, config *pgx.ConnConfig) (*pgconn.PgCon
 	if o.made {
 		return pgconn.ConnectConfig(ctx, &config.Config)
 	}
-	dial := config.DialFunc
-	config.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
-		if o.taken.Load() { // the pool owns the connection: this dial is for a cancel request
+	dial, offered := config.DialFunc, new(Conn)
+	config.DialFunc = socket.Detachable(func(ctx context.Context, network, address string) (net.Conn, error) {
+		if offered.taken.Load() { // the pool owns the connection: this dial is for a cancel request
 			return o.traffic.Dial(ctx, network, address)
 		}
 		return dial(ctx, network, address)
-	}
+	})
 	conn, err := pgx.ConnectConfig(ctx, config)
 	if err != nil {
 		return nil, err
 	}
-	conn.PgConn().CustomData()[offerKey] = &Conn{Conn: conn, Opened: time.Now(), socket: socket.Find(conn.PgConn().Conn())}
+	offered.Conn, offered.Opened, offered.socket = conn, time.Now(), socket.Find(conn.PgConn().Conn())
+	conn.PgConn().CustomData()[offerKey] = offered
 	return conn.PgConn(), nil
 }
+
+// Renew allows another offer. The prober has no connection, and has withdrawn its offer.
+func (o *Offer) Renew() { o.made = false }
 
 // Made reports whether a connection has been offered. No probe has succeeded before.
 func (o *Offer) Made() bool { return o.made }
@@ -92,7 +96,7 @@ func (o *Offer) Take() *Conn {
 	if conn == nil {
 		return nil
 	}
-	o.taken.Store(true)
+	conn.taken.Store(true)
 	_, encrypted := conn.PgConn().Conn().(*tls.Conn)
 	if !conn.socket.Gone(encrypted) && conn.socket.Move(o.traffic) == nil {
 		return conn

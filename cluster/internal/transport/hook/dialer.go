@@ -56,6 +56,7 @@ func (d *Dialer) prepare(ctx context.Context, config *pgx.ConnConfig) (told bool
 	err = note(&d.before, d.Hooks.BeforeConnect(ctx, config))
 	config.Host, config.Port, config.Fallbacks = ours.Host, ours.Port, ours.Fallbacks
 	config.DialFunc, config.LookupFunc = ours.DialFunc, ours.LookupFunc
+	d.remember(&config.Config)
 	if d.Login != nil {
 		d.Login(&config.Config)
 	}
@@ -116,11 +117,17 @@ func (d *Dialer) Prepare(ctx context.Context, config *pgx.ConnConfig) (ended fun
 func (d *Dialer) AfterConnect(ctx context.Context, conn *pgx.Conn) error {
 	err := d.Hooks.AfterConnect(ctx, conn)
 	if err == nil && d.After != nil {
-		if pc := conn.PgConn(); pc.IsClosed() || pc.IsBusy() || pc.TxStatus() != 'I' {
-			err = &Error{Hook: "AfterConnect", Err: errLeftOpen}
-		}
+		err = leftOpen(conn.PgConn())
 	}
 	return note(&d.after, err)
+}
+
+// leftOpen returns an error if a hook has left a connection unfit for other statements.
+func leftOpen(conn *pgconn.PgConn) error {
+	if conn.IsClosed() || conn.IsBusy() || conn.TxStatus() != 'I' {
+		return &Error{Hook: "AfterConnect", Err: errLeftOpen}
+	}
+	return nil
 }
 
 var errLeftOpen = errors.New("it has left the connection closed, busy or inside a transaction")

@@ -1,6 +1,7 @@
 package hook
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -16,12 +17,14 @@ type Hooks struct {
 	Before func(context.Context, *pgx.ConnConfig) error
 	// After prepares an opened connection.
 	After func(context.Context, *pgx.Conn) error
+	// Timeout bounds one call of a hook; zero means ten seconds.
+	Timeout time.Duration
 }
 
 // Error says that a hook has failed or panicked. It unwraps to the hook's error
 // or, if that was an error, to what it panicked with.
 type Error struct {
-	// Hook is the field of the configuration: BeforeConnect or AfterConnect.
+	// Hook is the field of the configuration: BeforeConnect, ValidateConnect or AfterConnect.
 	Hook string
 	// Err is the cause.
 	Err error
@@ -38,7 +41,7 @@ func (h Hooks) BeforeConnect(ctx context.Context, config *pgx.ConnConfig) error 
 	if h.Before == nil {
 		return nil
 	}
-	return guarded(ctx, "BeforeConnect", func(ctx context.Context) error { return h.Before(ctx, config) })
+	return h.guarded(ctx, "BeforeConnect", func(ctx context.Context) error { return h.Before(ctx, config) })
 }
 
 // AfterConnect calls After, if it is set. The error is an *Error.
@@ -46,7 +49,7 @@ func (h Hooks) AfterConnect(ctx context.Context, conn *pgx.Conn) error {
 	if h.After == nil {
 		return nil
 	}
-	return guarded(ctx, "AfterConnect", func(ctx context.Context) error { return h.After(ctx, conn) })
+	return h.guarded(ctx, "AfterConnect", func(ctx context.Context) error { return h.After(ctx, conn) })
 }
 
 // Dial is the application's function that dials a node.
@@ -77,15 +80,21 @@ func caught(v any) error {
 	}
 }
 
-// timeout bounds one call of a hook. No statement waits that long for one node, but a
-// hook that never returned would keep its node's prober from ever asking again.
-// Services that issue tokens answer within a second.
+// timeout is the default of Hooks.Timeout. A hook that never returned would keep its
+// node's prober from ever asking again. Services that issue tokens answer within a second.
 const timeout = 10 * time.Second
+
+// Within returns the hooks with the time of a login: connect_timeout if it is set, and
+// otherwise dial_timeout, but no less than the default.
+func (h Hooks) Within(connectTimeout, dialTimeout time.Duration) Hooks {
+	h.Timeout = cmp.Or(connectTimeout, max(dialTimeout, timeout))
+	return h
+}
 
 // guarded turns a panic into an error: most connections are opened by
 // goroutines in which it would end the process.
-func guarded(ctx context.Context, name string, call func(context.Context) error) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+func (h Hooks) guarded(ctx context.Context, name string, call func(context.Context) error) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(h.Timeout, timeout))
 	defer cancel()
 	defer func() {
 		if cause := caught(recover()); cause != nil {

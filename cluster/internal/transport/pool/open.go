@@ -76,7 +76,11 @@ func (p *Pool[T]) create(ctx context.Context, lend bool) (*Conn[T], error) {
 	c := &Conn[T]{Value: value, expires: now + int64(age)}
 	p.conns = append(p.conns, c)
 	p.counts.Opened++
-	if !lend {
+	switch {
+	case lend:
+	case p.config.Frugal() && p.waiting.Len() == 0:
+		p.retire(c)
+	default:
 		p.put(c, now)
 	}
 	return c, nil
@@ -86,7 +90,7 @@ func (p *Pool[T]) create(ctx context.Context, lend bool) (*Conn[T], error) {
 // MinIdle are idle. Before IdleAfter it opens none.
 func (p *Pool[T]) Grow(ctx context.Context) error {
 	p.mu.Lock()
-	if p.early || p.closed.Load() || p.config.Governor.MayOpen(p.config.Now(), p.opening) != nil ||
+	if p.early || p.config.Frugal() || p.closed.Load() || p.config.Governor.MayOpen(p.config.Now(), p.opening) != nil ||
 		p.total >= p.config.Max || p.idle()+p.opening >= p.config.MinIdle {
 		p.mu.Unlock()
 		return nil

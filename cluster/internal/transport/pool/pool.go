@@ -16,7 +16,7 @@ import (
 var ErrClosed = errors.New("the pool is closed")
 
 // Config says what a pool holds and for how long. Every field is required but
-// Governor, MinIdle, IdleAfter and AgeJitter.
+// Governor, MinIdle, Frugal, IdleAfter and AgeJitter.
 type Config[T any] struct {
 	// Open opens a connection, in a goroutine of its own. The context has the values of
 	// the caller's, but ends only with the pool: a connection whose caller has given up is
@@ -31,6 +31,9 @@ type Config[T any] struct {
 	// Max bounds the connections, MinIdle says how many are kept idle if Max leaves
 	// room for them.
 	Max, MinIdle int
+	// Frugal reports whether idle connections are unwanted at the moment: none is opened
+	// for MinIdle, and unused ones are closed soon. It must not block; nil means never.
+	Frugal func() bool
 	// IdleAfter is how long after Start the first of MinIdle are opened.
 	IdleAfter time.Duration
 	// MaxAge is when a connection is closed once it is idle, plus up to AgeJitter by
@@ -100,6 +103,9 @@ type Pool[T any] struct {
 func New[T any](config Config[T]) *Pool[T] {
 	if config.Governor == nil {
 		config.Governor = dials.New(dials.Config{})
+	}
+	if config.Frugal == nil {
+		config.Frugal = func() bool { return false }
 	}
 	p := &Pool[T]{config: config, nudge: make(chan struct{}, 1), empty: make(chan struct{})}
 	p.context, p.cancel = context.WithCancel(context.Background())

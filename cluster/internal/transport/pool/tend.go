@@ -14,6 +14,9 @@ const (
 	// one for MinIdle. Connections that end together are replaced together, and a server
 	// that ends all sessions isn't dialed in a loop.
 	refillDelay = 500 * time.Millisecond
+	// frugalIdle is MaxIdle while the pool is frugal: it spares the connections of work
+	// that is going on.
+	frugalIdle = time.Second
 	// fillTimeout bounds one attempt to open connections in the background.
 	fillTimeout = time.Minute
 )
@@ -68,13 +71,16 @@ func (p *Pool[T]) sweep() {
 	now := p.config.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	spare := p.idle() - p.config.MinIdle
+	spare, longest := p.idle()-p.config.MinIdle, p.config.MaxIdle
+	if p.config.Frugal() {
+		longest = min(longest, frugalIdle)
+	}
 	for _, c := range slices.Clone(p.conns) {
 		since := c.idle.Load()
 		if since == 0 {
 			continue
 		}
-		over := now >= c.expires || now-since > int64(p.config.MaxIdle) || p.spared(c, now-since, spare)
+		over := now >= c.expires || now-since > int64(longest) || p.spared(c, now-since, spare)
 		if over && c.idle.CompareAndSwap(since, 0) {
 			p.retire(c)
 			spare--

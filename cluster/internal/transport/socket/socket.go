@@ -25,7 +25,8 @@ type Conn struct {
 	addr  string          // as it was dialed
 	raw   syscall.RawConn // nil where the connection isn't a kernel socket
 	peek  peeker
-	beat  *health.Beat // of the node's Pulse
+	beat  *health.Beat         // of the node's Pulse
+	left  *atomic.Pointer[Set] // tells Detachable of Detach; may be nil
 
 	sent    atomic.Int64 // bytes written since the dial
 	heard   atomic.Int64 // when bytes last came, a time.Duration since the pulse's base
@@ -268,6 +269,19 @@ func (t *Set) Count() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return len(t.open)
+}
+
+// Heard returns when bytes last came on a socket that has a session and is still open, as
+// Conn.Heard does.
+func (t *Set) Heard() (last time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for c := range t.open {
+		if c.ready.Load() {
+			last = max(last, c.Heard())
+		}
+	}
+	return last
 }
 
 // Find returns the tracked socket under a connection that may be wrapped

@@ -1,0 +1,128 @@
+package topology
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/cluster/internal/topology/role"
+	"github.com/anywriter/anywriter/cluster/internal/transport/socket"
+	"github.com/anywriter/anywriter/health"
+)
+
+// port is what is known of an address that turns new connections away. A dead server does
+// that, but so does a proxy that is being stopped and still serves its open connections.
+// Times are by the topology's clock.
+type port struct {
+	closed   atomic.Int64 // when a dial was first turned away; 0 if the last one wasn't
+	answered atomic.Int64 // when the last probe began, if it succeeded; otherwise 0
+	// forgot is set if the peer has reset a probe's connection since the last success. A host
+	// that has taken the address over does so, and tells no connection that only waits.
+	forgot atomic.Bool
+	probed int64 // when the last probe ended; the prober's
+}
+
+// closedPortError is a dial that was turned away although the node's open connections answer.
+// It counts as the refusal of a full server: operations wait for a connection in use.
+type closedPortError struct{ error }
+
+// Unwrap returns the dial's own error.
+func (e *closedPortError) Unwrap() error { return e.error }
+
+// note records the result of a dial, and reports whether it was refused or hung up on.
+func (p *port) note(now int64, err error) (turnedAway bool) {
+	kind := health.KindOf(err)
+	turnedAway = (kind == health.EventRefused || kind == health.EventReset) &&
+		errors.As(err, new(*pgconn.ConnectError)) && !errors.Is(err, socket.ErrCut)
+	if turnedAway {
+		p.closed.CompareAndSwap(0, now)
+	}
+	return turnedAway
+}
+
+// dialed takes the result of one of the pool's dials, and returns its error.
+func (n *Node) dialed(err error) error {
+	p := &n.port
+	if err == nil {
+		p.closed.Store(0)
+	}
+	if p.note(n.topology.clock.Nanos(), err) && p.answered.Load() > p.closed.Load() {
+		if s := n.pool.Stat(); s.Idle+s.Lent > 0 {
+			return &closedPortError{err}
+		}
+	}
+	return err
+}
+
+// intact reports whether the node has connections that may work although dials fail.
+func (n *Node) intact() bool { return n.traffic.Count() > 0 && !n.port.forgot.Load() }
+
+// probeEnded takes the result of a probe. If the prober was turned away, the pool's
+// connections answer in its place.
+func (n *Node) probeEnded(ctx context.Context, began int64, err error) error {
+	p := &n.port
+	if p.note(n.topology.clock.Nanos(), err) {
+		if n.met.Load() && (n.answersIdle(ctx) || n.heardSince(max(p.probed, p.closed.Load()))) {
+			err = nil
+		}
+	} else if errors.Is(err, syscall.ECONNRESET) {
+		p.forgot.Store(true)
+	}
+	p.probed = n.topology.clock.Nanos()
+	if err != nil {
+		p.answered.Store(0)
+		return err
+	}
+	p.answered.Store(began)
+	p.forgot.Store(false)
+	return nil
+}
+
+// answersIdle sends the probe over an idle connection of the pool, and reports whether the
+// server has answered. Connections that fail are closed.
+func (n *Node) answersIdle(ctx context.Context) bool {
+	t := n.topology
+	for ctx.Err() == nil {
+		now := t.clock.Nanos()
+		idle := n.pool.Take(now)
+		if idle == nil {
+			break
+		}
+		if c := idle.Value; c.sock == nil || c.sock.Blind() || !c.Gone(now) {
+			claim, err := n.ask(ctx, c.PG)
+			if err == nil {
+				if claim.Role != role.Writer {
+					t.refusedWrite(n, time.Now())
+				}
+				c.Heard(now)
+				n.pool.Release(idle, c.heard)
+				return true
+			}
+			if errors.Is(err, syscall.ECONNRESET) {
+				n.port.forgot.Store(true)
+			}
+		}
+		idle.Value.Destroy()
+		n.pool.Discard(idle)
+	}
+	return false
+}
+
+// heardSince reports whether the server has sent anything on a connection of the pool.
+func (n *Node) heardSince(then int64) bool {
+	return n.topology.clock.At(n.pulse.Base())+int64(n.traffic.Heard()) > then
+}
+
+// checked takes the result of a liveness check. Probes queue at a busy pooler, which is told
+// from a frozen one by a new connection. The port of a frozen process stays open, so a refusal
+// counts as the pooler's answer.
+func (n *Node) checked(err error) error {
+	if n.pooler.Load() && health.KindOf(err) == health.EventRefused {
+		return nil
+	}
+	return err
+}

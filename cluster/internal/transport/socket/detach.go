@@ -1,0 +1,36 @@
+package socket
+
+import (
+	"context"
+	"net"
+	"sync/atomic"
+)
+
+// Dial opens a connection.
+type Dial = func(ctx context.Context, network, address string) (net.Conn, error)
+
+// Detachable returns the dial function for one server connection and its cancel requests.
+// After Detach of that connection it dials past the set, which may refuse dials by then.
+func Detachable(dial Dial) Dial {
+	left := new(atomic.Pointer[Set])
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		if set := left.Load(); set != nil {
+			return set.dialer(ctx, network, address)
+		}
+		conn, err := dial(ctx, network, address)
+		if s, ok := conn.(*Conn); ok {
+			s.left = left
+		}
+		return conn, err
+	}
+}
+
+// Detach takes the connection out of its set for good: nothing cuts it any more.
+func (c *Conn) Detach() {
+	c.ending.mu.Lock()
+	defer c.ending.mu.Unlock()
+	c.owner.remove(c)
+	if c.left != nil {
+		c.left.Store(c.owner)
+	}
+}
