@@ -109,11 +109,11 @@ func fenceStatus(ctx context.Context, c *cluster.Cluster, stdout io.Writer) erro
 		switch {
 		case n.Err != nil:
 			usable = false
-			_, _ = fmt.Fprintf(stdout, "%s (%s): %s\n", n.Addr, n.Engine, textOf(n.Err))
+			printLine(stdout, "%s (%s): %s", n.Addr, n.Engine, textOf(n.Err))
 		case n.Autocommit:
-			_, _ = fmt.Fprintf(stdout, "%s (%s): fences transactions and single statements\n", n.Addr, n.Engine)
+			printLine(stdout, "%s (%s): fences transactions and single statements", n.Addr, n.Engine)
 		default:
-			_, _ = fmt.Fprintf(stdout, "%s (%s): fences transactions\n", n.Addr, n.Engine)
+			printLine(stdout, "%s (%s): fences transactions", n.Addr, n.Engine)
 		}
 	}
 	if !usable {
@@ -123,6 +123,6 @@ func fenceStatus(ctx context.Context, c *cluster.Cluster, stdout io.Writer) erro
 	if err != nil {
 		return err
 	}
-	_, _ = fmt.Fprintln(stdout, status)
+	printLine(stdout, "%v", status)
 	return nil
 }

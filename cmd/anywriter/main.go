@@ -10,6 +10,8 @@ import (
 	"os/signal"
 	"strings"
 	"syscall"
+
+	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
 )
 
 const usage = `usage: anywriter <command> [flags]
@@ -87,6 +89,11 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 
 // textOf returns an error's text without the module's name, which stands before it already.
 func textOf(err error) string { return strings.ReplaceAll(err.Error(), "anywriter: ", "") }
+
+// printLine prints one line that may quote a server.
+func printLine(w io.Writer, format string, args ...any) {
+	_, _ = fmt.Fprintln(w, status.Printable(fmt.Sprintf(format, args...)))
+}
 
 // parseFlags parses a command's flags and refuses what is left over.
 func parseFlags(flags *flag.FlagSet, args []string, stderr io.Writer) error {

@@ -2,12 +2,16 @@ package main
 
 import (
 	"io"
+	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
 )
 
 // redactor is a writer that leaves out arguments that may hold a password. Messages
 // about a wrong command line, the flag package's among them, quote what was misplaced.
+// It also replaces control characters but for line breaks and tabs, because errors quote servers.
 type redactor struct {
 	w       io.Writer
 	secrets *strings.Replacer
@@ -26,7 +30,9 @@ func newRedactor(w io.Writer, args []string) redactor {
 	return redactor{w, strings.NewReplacer(pairs...)}
 }
 
+var betweenBreaks = regexp.MustCompile(`[^\n\t]+`)
+
 func (r redactor) Write(p []byte) (int, error) {
-	_, err := io.WriteString(r.w, r.secrets.Replace(string(p)))
+	_, err := io.WriteString(r.w, betweenBreaks.ReplaceAllStringFunc(r.secrets.Replace(string(p)), status.Printable))
 	return len(p), err
 }

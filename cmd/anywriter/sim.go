@@ -99,7 +99,7 @@ func printEvents(ctx context.Context, w io.Writer, sim *simnode.Sim) {
 	defer stop()
 	var printed uint64
 	for _, e := range sim.Events() {
-		_, _ = fmt.Fprintln(w, e)
+		printLine(w, "%v", e)
 		printed = e.Seq
 	}
 	for {
@@ -111,7 +111,7 @@ func printEvents(ctx context.Context, w io.Writer, sim *simnode.Sim) {
 				return
 			}
 			if e.Seq > printed {
-				_, _ = fmt.Fprintln(w, e)
+				printLine(w, "%v", e)
 			}
 		}
 	}

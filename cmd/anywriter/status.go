@@ -104,7 +104,11 @@ func (f statusFlags) follow(ctx context.Context, observer *status.Observer, stdo
 
 func (f statusFlags) print(w io.Writer, r status.Report, footer string) error {
 	if f.json {
-		return json.NewEncoder(w).Encode(r)
+		line, err := json.Marshal(r)
+		if err == nil {
+			_, err = fmt.Fprintln(w, status.Printable(string(line))) // JSON escapes only the controls of ASCII
+		}
+		return err
 	}
 	text := r.String() + footer
 	if f.watch {

@@ -22,7 +22,8 @@ func explain(err error) (f Finding, known bool) {
 	switch {
 	case errors.As(err, new(*cluster.IdentityError)):
 		f = problem("The nodes belong to different clusters: a write on one would never appear on the other.",
-			"Remove the wrong address. If the servers replicate to each other, set engine=mesh.")
+			"Find out what each server is before you change the list. If they replicate to each other, set engine=mesh. "+
+				"If they are nodes of Citus, name the database that has the extension. Only a server of another system doesn't belong in the list.")
 	case errors.As(err, new(*cluster.FenceError)):
 		f = problem("The commit fence can't be used here.",
 			`For a missing table run "anywriter fence install". Otherwise grant what the error names, or choose another commit_fence.`)

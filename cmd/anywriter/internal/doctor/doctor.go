@@ -24,6 +24,7 @@ func BadName(err error) Diagnosis {
 type examination struct {
 	config   cluster.Config
 	observer *status.Observer
+	physical func() bool // see onlyPhysical
 
 	mu       sync.Mutex
 	warnings []string // the driver's
@@ -44,6 +45,7 @@ func Examine(ctx context.Context, config cluster.Config, limit time.Duration) Di
 
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
+	e.physical = sync.OnceValue(func() bool { return e.onlyPhysical(ctx, report) })
 	d := make(Diagnosis, len(report.Nodes))
 	var all sync.WaitGroup
 	for i, n := range report.Nodes {
@@ -72,8 +74,35 @@ func (e *examination) rivals(ctx context.Context, r status.Report) []Finding {
 	if len(starts) < 2 {
 		return nil
 	}
+	if !e.physical() {
+		return []Finding{problem("Several PostgreSQL servers take writes, and the driver doesn't know them as a mesh.", meshRemedy)}
+	}
 	return []Finding{problem("Several separate PostgreSQL servers take writes, so their data will diverge.",
-		"Keep one primary and make the others its standbys. If they replicate to each other, set engine=mesh.")}
+		"List only the server that should be the primary. Back the others up before you make them its standbys: each may have commits of its own.")}
+}
+
+// meshRemedy is for servers that may be members of a mesh. Rebuilding one would destroy the
+// commits that the others haven't received.
+const meshRemedy = "Don't rebuild any of these servers: they may use logical replication. If they replicate to each other, set engine=mesh. " +
+	"Otherwise list only the primary and its standbys."
+
+// logicalLinks counts the subscriptions and logical slots of a server's database.
+const logicalLinks = `select (select count(*) from pg_catalog.pg_replication_slots where database = current_database())
+	+ (select count(*) from pg_catalog.pg_subscription s, pg_catalog.pg_database d where d.oid = s.subdbid and datname = current_database())`
+
+// onlyPhysical reports whether the writers have all said that they take no part in logical
+// replication.
+func (e *examination) onlyPhysical(ctx context.Context, r status.Report) (physical bool) {
+	for _, n := range r.Nodes {
+		if n.Role != cluster.RoleWriter || !n.Askable() {
+			continue
+		}
+		if links, _ := e.observer.Ask(ctx, n.Addr, logicalLinks); links == nil || *links > 0 {
+			return false
+		}
+		physical = true
+	}
+	return physical
 }
 
 func (e *examination) warned(message string) {
@@ -83,6 +112,9 @@ func (e *examination) warned(message string) {
 		e.warnings = append(e.warnings, message)
 	}
 }
+
+// promotion is a warning: a primary that this machine can't reach may still serve others.
+const promotion = "Promote a standby only if the primary is certainly stopped, and through the failover manager if there is one."
 
 // whole returns the findings about the cluster.
 func (e *examination) whole(r status.Report) []Finding {
@@ -94,10 +126,10 @@ func (e *examination) whole(r status.Report) []Finding {
 		out = append(out, problem("No node gets writes.", "Solve the problem of the commit fence above."))
 	case len(r.Reads) > 0:
 		out = append(out, problem(fmt.Sprintf("No node takes writes. Reads can go to %d of %d nodes.", len(r.Reads), len(r.Nodes)),
-			"If the program writes, bring a writer back or add it to the list, or promote a standby."))
+			"If the program writes, bring a writer back or add it to the list. "+promotion))
 	case slices.ContainsFunc(r.Nodes, func(n status.Node) bool { return n.Askable() }):
 		out = append(out, problem("No node takes writes.",
-			"Bring a writer back or add it to the list, or promote a standby. For reads alone, set read_from=any."))
+			"Bring a writer back or add it to the list. For reads alone, set read_from=any. "+promotion))
 	default:
 		out = append(out, problem("No node can be used.", "Solve the problems above."))
 	}
@@ -127,8 +159,11 @@ func (e *examination) node(ctx context.Context, n status.Node) []Finding {
 	switch {
 	case n.Stats.SameAs != "":
 		return append(out, warning("It is the same server as "+n.Stats.SameAs+", so it adds no redundancy.", "List each server once."))
+	case n.Role == cluster.RoleSuperseded && !e.physical():
+		return append(out, problem("It "+n.Note+".", meshRemedy))
 	case n.Role == cluster.RoleSuperseded:
-		return append(out, problem("It "+n.Note+".", "Stop this server, and rebuild it as a standby of the new primary (pg_rewind)."))
+		return append(out, problem("It "+n.Note+".", "Stop this server and back it up: it may have commits that the new primary lacks. "+
+			"Then let your failover manager make it a standby, or do so with pg_rewind, which discards these commits."))
 	case !n.Askable():
 		return out
 	case n.Role == cluster.RoleReadOnly:

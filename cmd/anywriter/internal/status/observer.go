@@ -27,6 +27,7 @@ type question struct{ node, sql string }
 // Open starts watching with a parsed configuration. It keeps no idle connections ready.
 func Open(ctx context.Context, config cluster.Config) (*Observer, error) {
 	config.Settings.MinIdle = 0
+	config.Settings.MaxConnIdleTime = 100 * 365 * 24 * time.Hour // an unused cluster would stop probing
 	c, err := cluster.Open(ctx, config)
 	if err != nil {
 		return nil, err

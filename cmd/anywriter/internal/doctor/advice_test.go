@@ -1,0 +1,56 @@
+package doctor
+
+import (
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
+)
+
+const patient = "&acquire_timeout=60s&dial_timeout=60s&max_conns_per_node=4"
+
+func execOn(t *testing.T, s *pgtest.Server, sql string) {
+	t.Helper()
+	conn, err := pgconn.Connect(t.Context(), s.DSN())
+	require.NoError(t, err)
+	defer conn.Close(t.Context())
+	require.NoError(t, conn.Exec(t.Context(), sql).Close())
+}
+
+func TestNoRebuildIsAdvisedWithLogicalReplication(t *testing.T) {
+	longtest.Skip(t)
+	old := pgtest.Start(t, pgtest.Options{})
+	promoted := old.Standby(t)
+	require.NoError(t, promoted.Promote())
+	require.Regexp(t, "back it up.*pg_rewind", diagnose(t, nil, old.DSN()+patient, promoted.DSN()))
+
+	execOn(t, promoted, "create subscription s connection 'host=/nowhere' publication p with (connect = false)")
+	text := diagnose(t, nil, old.DSN()+patient, promoted.DSN())
+	require.NotContains(t, text, "pg_rewind")
+	require.NotContains(t, text, "make them its standbys")
+}
+
+func TestNoRemovalIsAdvisedForOtherIdentifiers(t *testing.T) {
+	f, _ := explain(new(cluster.IdentityError))
+	require.NotContains(t, f.Remedy, "Remove")
+	require.Contains(t, f.Remedy, "Citus")
+}
+
+func TestExposedPasswordFile(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "passwords")
+	require.NoError(t, os.WriteFile(file, []byte("*:*:*:*:secret\n"), 0o600))
+	require.NoError(t, os.Chmod(file, 0o644))
+	t.Setenv("PGPASSWORD", "")
+	t.Setenv("PGPASSFILE", file)
+	virtualtime.Test(t, func(t *testing.T) {
+		require.Regexp(t, "warning .*other users .* password file .*0600", diagnose(t, failing(syscall.ECONNREFUSED), "host=n1"))
+	})
+}
