@@ -47,9 +47,14 @@ func (s *Session) QueryInto(ctx context.Context, r *Rows, sql string, args []any
 }
 
 // run carries a statement out, attempt by attempt. rows is nil if the caller wants none.
-func (s *Session) run(ctx context.Context, o *operation, rows *Rows) error {
+func (s *Session) run(ctx context.Context, o *operation, rows *Rows) (result error) {
 	if err := s.enter(); err != nil {
 		return err
+	}
+	if s.cluster.events.calls.Load() {
+		var c *call
+		ctx, c = s.cluster.calling(ctx, o)
+		defer func() { c.returned(result, s.open) }()
 	}
 	o.Mode = s.cluster.execMode
 	if err := s.takeTurn(ctx, o); err != nil {
@@ -251,7 +256,12 @@ func (s *Session) Prepare(ctx context.Context, sql string) error {
 }
 
 // check lets a server check a statement, and another one if the first fails.
-func (s *Session) check(ctx context.Context, o *operation) error {
+func (s *Session) check(ctx context.Context, o *operation) (result error) {
+	if s.cluster.events.calls.Load() {
+		var c *call
+		ctx, c = s.cluster.calling(ctx, o)
+		defer func() { c.returned(result, nil) }()
+	}
 	writable := s.cluster.topology.Writable
 	if !writable() {
 		ctx = WithReadOnly(ctx) // any server can check a write

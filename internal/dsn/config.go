@@ -31,6 +31,9 @@ type Node struct {
 	// Conn is pgx's configuration for this one host. Its Fallbacks hold at most
 	// the same host without or with TLS, as sslmode asks.
 	Conn *pgx.ConnConfig
+
+	hidden   hidden
+	password *filedPassword // nil if the data source name gives a password
 }
 
 // Settings are the values of our own keys. Parse fills in the defaults and
