@@ -51,8 +51,9 @@ func poolKeys() []Key {
 			func(s *Settings) *int { return &s.MaxConnsPerNode }),
 		// Two warm connections take the first operations after a failover while
 		// more are dialed.
-		intKey("min_idle", 2, 0, 10000, "Idle connections kept open to each node; at most max_conns_per_node.",
+		noting(intKey("min_idle", 2, 0, 10000, "Idle connections kept open to each node; at most max_conns_per_node.",
 			func(s *Settings) *int { return &s.MinIdle }),
+			func(s *Settings) { s.MinIdleSet = s.MinIdle > 0 }),
 		chosen(durationKey("acquire_timeout", defaultAcquireTimeout, time.Millisecond, time.Hour,
 			"How long an operation waits for a node and a connection before it fails. If it isn't set, the default limits only the wait while no node is available; for a free connection an operation waits for as long as its context allows.",
 			func(s *Settings) *time.Duration { return &s.AcquireTimeout }),
@@ -224,6 +225,16 @@ func chosen(k Key, field func(*Settings) *bool) Key {
 	return k
 }
 
+// noting makes a key also call note after it was set.
+func noting(k Key, note func(*Settings)) Key {
+	set := k.set
+	k.set = func(s *Settings, v string) bool {
+		defer note(s)
+		return set(s, v)
+	}
+	return k
+}
+
 // parseDuration reads Go's notation, or a plain number of seconds.
 func parseDuration(v string) (time.Duration, bool) {
 	if seconds, err := strconv.ParseFloat(v, 64); err == nil {
@@ -252,6 +263,7 @@ func DefaultSettings() Settings {
 	for _, k := range Keys() {
 		k.set(&s, k.Default)
 	}
+	s.MinIdleSet = false
 	s.AcquireTimeoutSet = false
 	return s
 }
