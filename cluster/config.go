@@ -160,10 +160,11 @@ func (c Config) resolve() (Config, []string, error) {
 		c.Nodes, base, warnings = parsed.Nodes, parsed.Settings, parsed.Warnings
 	}
 	c.Nodes = slices.Clone(c.Nodes)
-	for _, n := range c.Nodes {
+	for i, n := range c.Nodes {
 		if n.Conn == nil {
 			return c, nil, errors.New("anywriter: Config.Nodes has an entry without Conn")
 		}
+		c.Nodes[i] = dsn.Presenting(n, pgxfield.ClientCertificates(&n.Conn.Config))
 	}
 	if c.parsed {
 		base.MinIdle = c.Settings.MinIdle // zero isn't "not said"

@@ -266,7 +266,13 @@ func (e *entry) node(h host) (Node, error) {
 		delete(config.RuntimeParams, name)
 	}
 	config.ValidateConnect = nil // would ask on each new connection what the prober knows
-	return Node{Name: address(config.Host, config.Port), Conn: config}, nil
+	n := Node{Name: address(config.Host, config.Port), Conn: config, hidden: hidden{
+		tcp: e.tcp, certFile: setting(e.pairs, "sslcert", "PGSSLCERT"), keyFile: setting(e.pairs, "sslkey", "PGSSLKEY"),
+	}}
+	if e.passfile != nil {
+		n.password = &filedPassword{file: e.passfile, value: config.Password}
+	}
+	return n, nil
 }
 
 // dropLibpqKeys removes parameters that pgx doesn't know and would send to the server.

@@ -14,12 +14,19 @@ type hidden struct {
 	certificates      string // see Presenting
 }
 
+// Presenting returns n with a note of the client certificates that its files hold now.
+// pgx reads them for each connection, so only the note shows later that they have changed.
+func Presenting(n Node, certificates [][]byte) Node {
+	n.hidden.certificates = string(slices.Concat(certificates...))
+	return n
+}
+
 // Equal reports whether two nodes are the same address, reached in the same way:
 // by all that a data source name can say of a connection, the contents of
 // certificate files included (see Presenting). Functions in the configurations aren't compared.
 func (n Node) Equal(other Node) bool {
 	a, b := n.Conn, other.Conn
-	return n.Name == other.Name && sameFields(*a, *b) && sameFields(a.Config, b.Config) &&
+	return n.Name == other.Name && n.hidden == other.hidden && sameFields(*a, *b) && sameFields(a.Config, b.Config) &&
 		sameTLS(a.TLSConfig, b.TLSConfig) && len(a.Fallbacks) == len(b.Fallbacks) && sameFallbacks(n, other)
 }
 

@@ -40,6 +40,7 @@ func TestTCPKeysReachTheSocket(t *testing.T) {
 	require.Zero(t, off[0])
 	require.Equal(t, off[1], options("keepalives_idle=0")[1], "the system's default")
 
+	require.False(t, one(t, "host=h keepalives_idle=1").Equal(one(t, "host=h keepalives_idle=2")))
 	_, err = Parse("host=h keepalives_idle=1m")
 	require.ErrorContains(t, err, "keepalives_idle must be a whole number")
 }

@@ -5,10 +5,13 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
@@ -82,6 +85,48 @@ func TestLoopbackOfLocalServerIsUsed(t *testing.T) {
 				w.records.Store("here", []string{"127.0.0.1"})
 				w.listing(seed, true, "127.0.0.1:6433", "here:6434")
 				w.has("127.0.0.1:6433 here:6434")
+			})
+		})
+	}
+}
+
+func TestPasswordFileIsReadForEachHost(t *testing.T) {
+	const lines = "name:*:*:*:of-seed\nb:5432:*:*:of-b\n"
+	for name, c := range map[string]struct{ keys, later, want string }{
+		"listed":           {"discover=func", "", "map[a:of-seed b:of-b c:of-seed]"},
+		"line added later": {"discover=func", "*:*:*:*:of-all\n", "map[a:of-all b:of-b c:of-all]"},
+		"given":            {"discover=func password=given", "", "map[a:given b:given c:given]"},
+		"set in code":      {"discover=func", "", "map[a:code b:code c:code]"},
+		"addresses":        {"discover=dns", "*:*:*:*:of-all\n", "map[a:of-seed b:of-b c:of-seed]"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			file := filepath.Join(t.TempDir(), "passwords")
+			require.NoError(t, os.WriteFile(file, []byte(lines), 0o600))
+			inWorld(t, func(w *world) {
+				w.records.Store("name", []string{"a", "b", "c"})
+				cfg := w.config("host=name passfile='" + file + "' " + c.keys)
+				require.NoError(w, os.WriteFile(file, []byte(lines+c.later), 0o600))
+				if name == "set in code" {
+					cfg.Nodes[0].Conn.Password = "code"
+				}
+				if cfg.Settings.Discover == "func" {
+					cfg.Discover = func(context.Context) ([]cluster.DiscoveredNode, error) {
+						return []cluster.DiscoveredNode{{Addr: "a"}, {Addr: "b"}, {Addr: "c"}}, nil
+					}
+				}
+				var passwords sync.Map
+				cfg.DialFunc, cfg.Resolver = w.dial, w
+				cfg.BeforeConnect = func(_ context.Context, config *pgx.ConnConfig) error {
+					passwords.Store(config.Host, config.Password)
+					return nil
+				}
+				opened, err := cluster.Open(w.Context(), cfg)
+				require.NoError(w, err)
+				defer opened.Close()
+				w.settle()
+				found := maps.Collect(passwords.Range)
+				delete(found, "name")
+				require.Equal(w, c.want, fmt.Sprint(found))
 			})
 		})
 	}

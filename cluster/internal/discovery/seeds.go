@@ -122,7 +122,13 @@ func (s Seeds) complete(n Node) (entry, error) {
 	if seed >= 0 {
 		e, host = s.entry(seed), s.Nodes[seed].Conn.Host
 	}
-	e.Node = e.At(host, port, n.ServerName)
+	switch e.Node = e.At(host, port, n.ServerName); {
+	case seed >= 0:
+	case s.resolved:
+		dsn.Refile(e.Node, host) // the name's line counts more than one for every host
+	default:
+		dsn.Refile(e.Node, host, "*")
+	}
 	e.Zone, e.Weight, e.priority = cmp.Or(n.Zone, e.Zone), cmp.Or(n.Weight, e.Weight), n.Priority
 	return e, nil
 }
