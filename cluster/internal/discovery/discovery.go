@@ -106,6 +106,7 @@ func (d *Discovery) run(ctx context.Context) {
 	d.awaitSeeds(ctx)
 	random := rand.New(rand.NewPCG(d.topology.Seed(), 0))
 	for retry := firstRetry; ctx.Err() == nil; {
+		d.topology.AwaitUse(ctx) // a cluster that sleeps asks for no list
 		d.turn <- struct{}{}
 		failed := !d.refresh(ctx)
 		<-d.turn
