@@ -19,36 +19,50 @@ const (
 	clusterKey   = attribute.Key("anywriter.cluster")
 	nodeKey      = attribute.Key("anywriter.node")
 	attemptKey   = attribute.Key("anywriter.attempt")
+	attemptsKey  = attribute.Key("anywriter.attempts")
 	hedgeKey     = attribute.Key("anywriter.hedge")
 	abandonedKey = attribute.Key("anywriter.abandoned")
 	outcomeKey   = attribute.Key("anywriter.outcome")
 )
 
-// attributes returns those that spans and metrics share. Each has few possible values.
-func (r *reporter) attributes(a cluster.AttemptEvent, operation string) []attribute.KeyValue {
+// callAttributes returns those that the span and the metric of a call share. Each has few
+// possible values.
+func (r *reporter) callAttributes(c cluster.CallEvent, operation string) []attribute.KeyValue {
 	system := semconv.DBSystemNamePostgreSQL
-	if a.Engine == "cockroachdb" {
+	if c.Engine == "cockroachdb" {
 		system = semconv.DBSystemNameCockroachDB
 	}
-	out := append(make([]attribute.KeyValue, 0, 10), system, semconv.DBNamespace(a.Database), clusterKey.String(r.name))
+	out := append(r.result(c.Node, c.Outcome, c.Err), system, semconv.DBNamespace(c.Database))
 	if operation != "" {
 		out = append(out, semconv.DBOperationName(operation))
 	}
-	if a.Node != "" {
-		out = appendServer(out, a.Node)
-	}
+	return out
+}
+
+// attemptAttributes is callAttributes for an attempt.
+func (r *reporter) attemptAttributes(a cluster.AttemptEvent) []attribute.KeyValue {
+	out := r.result(a.Node, a.Outcome, a.Err)
 	if a.Hedge {
 		out = append(out, hedgeKey.Bool(true))
 	}
 	if a.Abandoned {
 		out = append(out, abandonedKey.Bool(true))
 	}
-	if a.Outcome != cluster.Unknown {
-		out = append(out, outcomeKey.String(a.Outcome.String()))
+	return out
+}
+
+// result returns where and how a call or an attempt has ended.
+func (r *reporter) result(node string, outcome cluster.Outcome, err error) []attribute.KeyValue {
+	out := append(make([]attribute.KeyValue, 0, 10), clusterKey.String(r.name))
+	if node != "" {
+		out = appendServer(out, node)
 	}
-	if a.Err != nil {
-		out = append(out, semconv.ErrorTypeKey.String(errorType(a.Err)))
-		if code := sqlState(a.Err); code != "" {
+	if outcome != cluster.Unknown {
+		out = append(out, outcomeKey.String(outcome.String()))
+	}
+	if err != nil {
+		out = append(out, semconv.ErrorTypeKey.String(errorType(err)))
+		if code := sqlState(err); code != "" {
 			out = append(out, semconv.DBResponseStatusCode(code))
 		}
 	}

@@ -1,5 +1,5 @@
 // Package otel reports a cluster's work to OpenTelemetry, by the semantic conventions for
-// database clients: a span for each attempt, with its node and its outcome, and metrics of
+// database clients: a span for each call, with its attempts below it, and metrics of
 // operations and connections.
 //
 // It never records the arguments of a statement, and by default no literals or error

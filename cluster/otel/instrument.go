@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 
 	global "go.opentelemetry.io/otel"
@@ -65,61 +66,88 @@ func Instrument(c *cluster.Cluster, config Config) (stop func() error, err error
 	if err != nil {
 		return nil, fmt.Errorf("anywriter: otel.Instrument: %w", err)
 	}
-	stopListening := c.Listen(cluster.EventListener{Attempted: r.attempted})
+	stopListening := c.Listen(cluster.EventListener{Calling: r.calling, Attempted: r.attempted})
 	return sync.OnceValue(func() error {
 		stopListening()
 		return registration.Unregister()
 	}), nil
 }
 
-// reporter turns the attempts of one cluster into spans and measurements.
+// reporter turns the calls and attempts of one cluster into spans and measurements.
 type reporter struct {
-	name           string
-	text           Text
-	tracer         trace.Tracer
-	duration, wait metric.Float64Histogram
+	name                    string
+	text                    Text
+	tracer                  trace.Tracer
+	duration, attempt, wait metric.Float64Histogram
 }
 
-func (r *reporter) attempted(ctx context.Context, a cluster.AttemptEvent) {
-	operation := cmp.Or(a.Command, operationOf(a.SQL))
-	if a.Batch > 1 {
-		operation = "BATCH"
+// calling starts the span of a call.
+func (r *reporter) calling(ctx context.Context, c cluster.CallEvent) (context.Context, func(cluster.CallEvent)) {
+	operation := cmp.Or(c.Command, nameOf(textsOf(c)))
+	ctx, span := r.tracer.Start(ctx, cmp.Or(operation, c.Database, "postgresql"),
+		trace.WithSpanKind(trace.SpanKindClient), trace.WithTimestamp(c.Start), trace.WithAttributes(r.callAttributes(c, operation)...))
+	return ctx, func(c cluster.CallEvent) {
+		attrs := r.callAttributes(c, operation)
+		if span.IsRecording() {
+			span.SetAttributes(attrs...)
+			r.describe(span, c)
+		}
+		span.End(trace.WithTimestamp(c.Start.Add(c.Duration)))
+		r.duration.Record(ctx, c.Duration.Seconds(), metric.WithAttributeSet(attribute.NewSet(attrs...)))
 	}
-	attrs := r.attributes(a, operation)
-	ctx, span := r.tracer.Start(ctx, cmp.Or(operation, a.Database, "postgresql"),
-		trace.WithSpanKind(trace.SpanKindClient), trace.WithTimestamp(a.Start), trace.WithAttributes(attrs...))
+}
+
+// textsOf returns the texts of a batch, or the one text of another call.
+func textsOf(c cluster.CallEvent) []string {
+	if len(c.Batch) > 1 {
+		return c.Batch
+	}
+	return []string{c.SQL}
+}
+
+// describe adds what is too expensive for a span that isn't sampled, or too varied for a metric.
+func (r *reporter) describe(span trace.Span, c cluster.CallEvent) {
+	span.SetAttributes(attemptsKey.Int(c.Attempts))
+	r.setStatus(span, c.Err)
+	if len(c.Batch) > 1 {
+		span.SetAttributes(semconv.DBOperationBatchSize(len(c.Batch)))
+	}
+	if c.SQL == "" || r.text == TextNone {
+		return
+	}
+	if summary := summaryOf(textsOf(c)); summary != "" {
+		span.SetAttributes(semconv.DBQuerySummary(summary))
+		span.SetName(strings.TrimSpace(c.Command + " " + summary))
+	}
+	show := sanitize
+	if r.text == TextFull {
+		show = clip
+	}
+	span.SetAttributes(semconv.DBQueryText(joined(textsOf(c), show)))
+}
+
+// attempted records an attempt below the span of its call. It is no client span, so that
+// a call counts once.
+func (r *reporter) attempted(ctx context.Context, a cluster.AttemptEvent) {
+	attrs := r.attemptAttributes(a)
+	ctx, span := r.tracer.Start(ctx, "attempt", trace.WithTimestamp(a.Start), trace.WithAttributes(attrs...))
 	if span.IsRecording() {
-		r.describe(span, a, operation)
+		span.SetAttributes(attemptKey.Int(a.Number))
+		r.setStatus(span, a.Err)
 	}
 	span.End(trace.WithTimestamp(a.Start.Add(a.Duration)))
-	r.duration.Record(ctx, a.Duration.Seconds(), metric.WithAttributeSet(attribute.NewSet(attrs...)))
+	r.attempt.Record(ctx, a.Duration.Seconds(), metric.WithAttributeSet(attribute.NewSet(attrs...)))
 	if a.Waited > 0 && a.Node != "" {
 		r.wait.Record(ctx, a.Waited.Seconds(), metric.WithAttributes(r.pool(a.Node)))
 	}
 }
 
-// describe adds what is too expensive for a span that isn't sampled, or too varied for a metric.
-func (r *reporter) describe(span trace.Span, a cluster.AttemptEvent, operation string) {
-	span.SetAttributes(attemptKey.Int(a.Number))
-	if a.Batch > 1 {
-		span.SetAttributes(semconv.DBOperationBatchSize(a.Batch))
-	}
-	if a.SQL != "" && r.text != TextNone {
-		text := sanitize(a.SQL)
-		if table := tableOf(text); table != "" && operation != "" {
-			span.SetName(operation + " " + table)
-			span.SetAttributes(semconv.DBQuerySummary(operation + " " + table))
-		}
-		if r.text == TextFull {
-			text = clip(a.SQL)
-		}
-		span.SetAttributes(semconv.DBQueryText(text))
-	}
+func (r *reporter) setStatus(span trace.Span, err error) {
 	switch {
-	case a.Err == nil:
+	case err == nil:
 	case r.text == TextFull:
-		span.SetStatus(codes.Error, clip(a.Err.Error()))
+		span.SetStatus(codes.Error, clip(err.Error()))
 	default:
-		span.SetStatus(codes.Error, errorType(a.Err))
+		span.SetStatus(codes.Error, errorType(err))
 	}
 }

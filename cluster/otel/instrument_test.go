@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -77,11 +78,26 @@ func attributesOf(span sdktrace.ReadOnlySpan) map[string]string {
 	return out
 }
 
-// lines returns name, attempt, outcome and error of each span.
+// calls returns the spans of the calls.
+func (f *fixture) calls() []sdktrace.ReadOnlySpan {
+	return slices.DeleteFunc(f.spans.Ended(), func(s sdktrace.ReadOnlySpan) bool { return s.SpanKind() != trace.SpanKindClient })
+}
+
+// lines returns name, outcome and error of each call, and number, outcome and error of
+// the attempts below it.
 func (f *fixture) lines() (out []string) {
-	for _, span := range f.spans.Ended() {
+	describe := func(name string, span sdktrace.ReadOnlySpan) string {
 		a := attributesOf(span)
-		out = append(out, strings.TrimSpace(fmt.Sprintln(span.Name(), a["anywriter.attempt"], a["anywriter.outcome"], a["error.type"])))
+		return strings.TrimSpace(fmt.Sprintln(name, a["anywriter.outcome"], a["error.type"]))
+	}
+	for _, call := range f.calls() {
+		line := describe(call.Name(), call)
+		for _, span := range f.spans.Ended() {
+			if span.Parent().Equal(call.SpanContext()) {
+				line += ", " + describe(attributesOf(span)["anywriter.attempt"], span)
+			}
+		}
+		out = append(out, line)
 	}
 	return out
 }
@@ -106,7 +122,7 @@ func (f *fixture) sums(t *testing.T) map[string]float64 {
 	return out
 }
 
-func TestSpanPerAttempt(t *testing.T) {
+func TestSpanPerCallWithItsAttempts(t *testing.T) {
 	instrumented(t, TextSanitized, func(t *testing.T, f *fixture) {
 		const insert = "insert into t values ('secret', $1)"
 		must := func(_ any, err error) { t.Helper(); require.NoError(t, err) }
@@ -127,22 +143,41 @@ func TestSpanPerAttempt(t *testing.T) {
 		require.Error(t, f.db.PingContext(ctx))
 
 		require.Equal(t, []string{
-			"INSERT t 1 DefinitelyAborted 40001", "INSERT t 2 Committed", "DELETE t 1", "COMMIT 1 Committed",
-			"DELETE t 1", "ROLLBACK 1 DefinitelyAborted", "INSERT t 1 CommitSent connection", "PING 1 NotSent no_node",
+			"INSERT t Committed, 1 DefinitelyAborted 40001, 2 Committed",
+			"DELETE t, 1", "COMMIT Committed, 1 Committed", "DELETE t, 1", "ROLLBACK DefinitelyAborted, 1 DefinitelyAborted",
+			"INSERT t CommitSent connection, 1 CommitSent connection", "PING NotSent no_node, 1 NotSent no_node",
 		}, f.lines())
-		for _, span := range f.spans.Ended() {
+		for _, span := range f.calls() {
 			require.Equal(t, parent.SpanContext(), span.Parent())
-			require.Equal(t, trace.SpanKindClient, span.SpanKind())
+		}
+		for _, span := range f.spans.Ended() {
 			require.Equal(t, attributesOf(span)["error.type"] != "", span.Status().Code == codes.Error)
 		}
 		host, port, _ := net.SplitHostPort(f.node.Addr())
 		require.Equal(t, map[string]string{
 			"db.system.name": "postgresql", "db.namespace": "postgres", "db.operation.name": "INSERT",
-			"db.query.summary": "INSERT t", "db.query.text": "insert into t values (?, $1)",
+			"db.query.summary": "INSERT t", "db.query.text": "insert into t values (?, $1)", "server.address": host, "server.port": port,
+			"anywriter.cluster": "default", "anywriter.node": f.node.Addr(), "anywriter.attempts": "2", "anywriter.outcome": "Committed",
+		}, attributesOf(f.calls()[0]))
+		require.Equal(t, map[string]string{
 			"db.response.status_code": "40001", "error.type": "40001", "server.address": host, "server.port": port,
 			"anywriter.cluster": "default", "anywriter.node": f.node.Addr(), "anywriter.attempt": "1",
 			"anywriter.outcome": "DefinitelyAborted",
 		}, attributesOf(f.spans.Ended()[0]))
+	})
+}
+
+func TestSpanOfQueryEndsWithItsRows(t *testing.T) {
+	instrumented(t, TextSanitized, func(t *testing.T, f *fixture) {
+		stmt, err := f.db.Prepare("select n from generate_series(1, 3) n")
+		require.NoError(t, err)
+		rows, err := stmt.Query()
+		require.NoError(t, err)
+		require.Len(t, f.calls(), 1)
+		time.Sleep(time.Second)
+		require.NoError(t, rows.Close())
+		require.Equal(t, []string{"PREPARE SELECT generate_series, 1", "SELECT generate_series Committed, 1 Committed"}, f.lines())
+		require.GreaterOrEqual(t, f.calls()[1].EndTime().Sub(f.calls()[1].StartTime()), time.Second)
 	})
 }
 
@@ -154,8 +189,8 @@ func TestSpansOfThePool(t *testing.T) {
 		require.NoError(t, f.cluster.SendBatch(t.Context(), &batch).Close())
 		_, err := f.cluster.CopyFrom(t.Context(), pgx.Identifier{"t"}, []string{"a"}, pgx.CopyFromRows([][]any{{"x"}}))
 		require.NoError(t, err)
-		require.Equal(t, []string{"BATCH t 1 Committed", `COPY "t" 1 Committed`}, f.lines())
-		require.Equal(t, "2", attributesOf(f.spans.Ended()[0])["db.operation.batch.size"])
+		require.Equal(t, []string{"BATCH Committed, 1 Committed", `COPY "t" Committed, 1 Committed`}, f.lines())
+		require.Subset(t, attributesOf(f.calls()[0]), map[string]string{"db.operation.batch.size": "2", "db.query.text": "delete from t; select ?"})
 	})
 }
 
@@ -164,7 +199,7 @@ func TestValuesAreShownOnlyOnRequest(t *testing.T) {
 		instrumented(t, text, func(t *testing.T, f *fixture) {
 			_, err := f.db.Exec("select 'secret'::int")
 			require.ErrorContains(t, err, "secret")
-			span := f.spans.Ended()[0]
+			span := f.calls()[0]
 			require.Equal(t, want, attributesOf(span)["db.query.text"])
 			require.Equal(t, text == TextFull, strings.Contains(span.Status().Description, "secret"))
 		})
@@ -183,19 +218,19 @@ func TestMetrics(t *testing.T) {
 		want := map[string]float64{
 			"db.client.operation.duration": 3, "db.client.connection.wait_time": 1, "db.client.connection.count": 1,
 			"db.client.connection.max": 1, "db.client.connection.pending_requests": 0, "db.client.connection.timeouts": 0,
-			"anywriter.node.up": 1, "anywriter.node.retries": 0,
+			"anywriter.attempt.duration": 3, "anywriter.node.up": 1, "anywriter.node.retries": 0,
 		}
 		for _, total := range totalsOf(cluster.Stats{}) {
 			want["anywriter."+total.name] = 0
 		}
 		require.InDeltaMapValues(t, want, f.sums(t), 0.1)
-		span := f.spans.Ended()[1]
+		span := f.calls()[1]
 		require.InDelta(t, 3, span.EndTime().Sub(span.StartTime()).Seconds(), 0.1)
 
 		require.NoError(t, f.stop())
 		require.NoError(t, f.stop())
 		require.NoError(t, f.db.Ping())
-		require.Len(t, f.spans.Ended(), 2)
+		require.Len(t, f.spans.Ended(), 4)
 		require.NotContains(t, f.sums(t), "anywriter.node.up")
 	})
 }
@@ -220,7 +255,8 @@ func TestHedgedRead(t *testing.T) {
 		}
 		require.NotEmpty(t, hedges)
 		require.NotContains(t, hedges, f.node.Addr())
-		require.Len(t, f.spans.Ended(), 303+len(hedges))
+		require.Len(t, f.calls(), 303)
+		require.Len(t, f.spans.Ended(), 2*303+len(hedges))
 		sent := float64(len(hedges))
 		require.Subset(t, f.sums(t), map[string]float64{"anywriter.hedge.reads": 303, "anywriter.hedge.sent": sent, "anywriter.hedge.won": sent})
 	})
@@ -262,7 +298,7 @@ func TestReadBehindItsToken(t *testing.T) {
 		defer cancel()
 		_, err = f.db.ExecContext(cluster.WithNode(ctx, late.Addr()), "select a from t")
 		require.ErrorIs(t, err, cluster.ErrBehind)
-		require.Equal(t, []string{"INSERT t 1 Committed", "SELECT t 1 NotSent behind"}, f.lines())
+		require.Equal(t, []string{"INSERT t Committed, 1 Committed", "SELECT t NotSent behind, 1 NotSent behind"}, f.lines())
 		require.Subset(t, f.sums(t), map[string]float64{
 			"anywriter.causality.writes": 1, "anywriter.causality.behind": 1, "anywriter.causality.failed": 1,
 		})

@@ -13,7 +13,8 @@ import (
 // register creates the instruments, and has those of the pools read from Stats.
 func (r *reporter) register(meter metric.Meter, c *cluster.Cluster) (metric.Registration, error) {
 	b := builder{meter: meter}
-	r.duration = b.seconds("db.client.operation.duration", "Duration of each attempt of an operation.")
+	r.duration = b.seconds("db.client.operation.duration", "Duration of a call with all its attempts.")
+	r.attempt = b.seconds("anywriter.attempt.duration", "Duration of each attempt of a call.")
 	r.wait = b.seconds("db.client.connection.wait_time", "Time until an attempt had its connection.")
 	var (
 		count    = b.level("db.client.connection.count", "{connection}", "Connections by state.")

@@ -1,6 +1,8 @@
 package otel
 
 import (
+	"cmp"
+	"slices"
 	"strings"
 )
 
@@ -12,18 +14,60 @@ func clip(text string) string {
 	return strings.ToValidUTF8(text[:min(len(text), maxTextBytes)], "")
 }
 
+// joined returns db.query.text for one text or a batch: what show makes of each, or of one
+// if they are all the same.
+func joined(texts []string, show func(string) string) string {
+	if !slices.ContainsFunc(texts, func(sql string) bool { return sql != texts[0] }) {
+		return show(texts[0])
+	}
+	all := show(texts[0])
+	for i := 1; i < len(texts) && len(all) < maxTextBytes; i++ {
+		all = strings.TrimSuffix(all, ";") + "; " + show(texts[i])
+	}
+	return clip(all)
+}
+
 // sanitize replaces each literal by ?, and comments and white space by one space.
 func sanitize(sql string) string {
 	var b strings.Builder
+	var words wordReader
 	for space := false; sql != "" && b.Len() < maxTextBytes; {
 		shown, size := nextToken(sql)
 		if shown != "" && space && b.Len() > 0 {
 			b.WriteByte(' ')
 		}
+		if shown != "" && words.isLiteral(strings.ToLower(shown)) {
+			shown = "?"
+		}
 		b.WriteString(shown)
 		sql, space = sql[size:], shown == ""
 	}
 	return clip(b.String())
+}
+
+// wordReader finds the literals that look like names. The zero value is at the beginning of
+// a text.
+type wordReader struct {
+	command, previous string
+	values            bool // behind the = or TO of a SET command
+}
+
+// isLiteral takes the next token, in lower case.
+func (r *wordReader) isLiteral(token string) bool {
+	previous := r.previous
+	r.command, r.previous = cmp.Or(r.command, token), token
+	switch {
+	case token == ";":
+		*r = wordReader{}
+		return false
+	case r.values:
+		return isWordByte(token[0]) || token[0] == '"'
+	case token == "null": // IS NULL and NOT NULL are operators and constraints
+		return previous != "is" && previous != "not"
+	default:
+		r.values = r.command == "set" && (token == "=" || token == "to")
+		return token == "true" || token == "false"
+	}
 }
 
 // nextToken returns what may be shown of the first token of s, and the token's length.
@@ -45,14 +89,25 @@ func nextToken(s string) (shown string, size int) {
 		if size < len(s) && s[size] == '$' {
 			return "?", after(s, size+1, s[:size+1])
 		}
-	case '0' <= c && c <= '9':
-		return "?", skip(s, 1, func(c byte) bool { return isWordByte(c) || c == '.' })
+	case isDigit(c), c == '.' && len(s) > 1 && isDigit(s[1]):
+		return "?", numberEnd(s)
 	case isWordByte(c):
 		size = skip(s, 1, func(c byte) bool { return isWordByte(c) || c == '$' })
 	default:
 		size = 1
 	}
 	return s[:size], size
+}
+
+func isDigit(c byte) bool { return '0' <= c && c <= '9' }
+
+// numberEnd returns the length of a number, with the sign of its exponent.
+func numberEnd(s string) int {
+	end := skip(s, 1, func(c byte) bool { return isWordByte(c) || c == '.' })
+	if end+1 < len(s) && s[end-1]|0x20 == 'e' && (s[end] == '-' || s[end] == '+') {
+		return skip(s, end+1, isWordByte)
+	}
+	return end
 }
 
 func isWordByte(c byte) bool {
@@ -99,66 +154,4 @@ func commentEnd(s string) int {
 		}
 	}
 	return len(s)
-}
-
-// commands are the words that PostgreSQL's statements begin with, the frequent ones first.
-const commands = "SELECT INSERT UPDATE DELETE WITH ABORT ALTER ANALYZE BEGIN CALL CHECKPOINT CLOSE CLUSTER COMMENT " +
-	"COMMIT COPY CREATE DEALLOCATE DECLARE DISCARD DO DROP END EXECUTE EXPLAIN FETCH GRANT IMPORT LISTEN LOAD LOCK " +
-	"MERGE MOVE NOTIFY PREPARE REASSIGN REFRESH REINDEX RELEASE RESET REVOKE ROLLBACK SAVEPOINT SECURITY SET SHOW " +
-	"START TABLE TRUNCATE UNLISTEN UPSERT VACUUM VALUES"
-
-// operationOf returns the first word of a text if that is a command, so that wrong texts
-// can't multiply the series of a metric.
-func operationOf(sql string) string {
-	word := ""
-	for size := 0; sql != "" && (word == "" || word == "("); sql = sql[size:] {
-		word, size = nextToken(sql)
-	}
-	for command := range strings.SplitSeq(commands, " ") {
-		if strings.EqualFold(command, word) {
-			return command
-		}
-	}
-	return ""
-}
-
-// tableOf returns the first table outside parentheses that a sanitized text reads or
-// changes, or "".
-func tableOf(text string) string {
-	switch operationOf(text) {
-	case "SELECT", "INSERT", "UPDATE", "DELETE", "MERGE", "UPSERT", "COPY":
-	default:
-		return ""
-	}
-	for depth, previous := 0, ""; text != ""; {
-		word, size := nextToken(text)
-		text, word = text[size:], strings.ToLower(word)
-		switch word {
-		case "":
-			continue
-		case "(":
-			depth++
-		case ")":
-			depth--
-		case "from", "into", "update", "copy":
-			if depth == 0 && previous != "distinct" {
-				return leadingName(strings.TrimSpace(text))
-			}
-		}
-		previous = word
-	}
-	return ""
-}
-
-// leadingName returns the qualified name that a sanitized text begins with, after ONLY.
-func leadingName(text string) string {
-	end := 0
-	for end < len(text) && (isWordByte(text[end]) || text[end] == '"' || text[end] == '.') {
-		_, size := nextToken(text[end:])
-		end += size
-	}
-	if strings.EqualFold(text[:end], "only") {
-		return leadingName(strings.TrimSpace(text[end:]))
-	}
-	return text[:end]
 }
