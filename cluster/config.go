@@ -169,6 +169,7 @@ func (c Config) resolve() (Config, []string, error) {
 	if c.parsed {
 		base.MinIdle = c.Settings.MinIdle // zero isn't "not said"
 	}
+	base.BalancerSet = base.BalancerSet || !c.parsed && c.Settings.Balancer != ""
 	c.Settings = overlay(base, c.Settings)
 	if err := c.Settings.Validate(); err != nil {
 		return c, nil, err
@@ -253,6 +254,9 @@ func (c *Config) fenceUseless() error {
 // overlay returns base with the fields of over that aren't zero.
 func overlay(base, over Settings) Settings {
 	set(&base.Balancer, over.Balancer)
+	set(&base.BalancerSet, over.BalancerSet)
+	set(&base.MaxWriters, over.MaxWriters)
+	set(&base.MaxLag, over.MaxLag)
 	setList(&base.Weights, over.Weights)
 	set(&base.Zone, over.Zone)
 	setList(&base.Zones, over.Zones)
@@ -285,6 +289,7 @@ func overlay(base, over Settings) Settings {
 	set(&base.FenceTable, over.FenceTable)
 	set(&base.FenceOwner, over.FenceOwner)
 	set(&base.FenceResolveTimeout, over.FenceResolveTimeout)
+	set(&base.FenceResolveTimeoutSet, over.FenceResolveTimeoutSet)
 	return base
 }
 

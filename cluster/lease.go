@@ -20,7 +20,12 @@ func (s *Session) anyLease(ctx context.Context, o *operation) error {
 	if s.lease.Held() {
 		stands := s.stands(ctx, o)
 		if stands && !s.mustMove(ctx, o) {
-			return nil
+			if !s.lease.Node.Worker() {
+				return nil
+			}
+			if leaves, err := s.leavesWorker(ctx, o); !leaves {
+				return err
+			}
 		}
 		if !stands && (s.bound || s.dirty || s.tx.started()) {
 			return s.unproven(ctx)
@@ -30,6 +35,7 @@ func (s *Session) anyLease(ctx context.Context, o *operation) error {
 	h := hintsOf(ctx)
 	var r topology.Request
 	r.Node, r.Key = h.node, h.key
+	r.Chosen = h.key != "" || s.key.tx.key != ""
 	r.Avoid = s.avoid
 	r.Renew = s.renew
 	// The application's hooks get this context if a connection has to be opened.
@@ -39,7 +45,7 @@ func (s *Session) anyLease(ctx context.Context, o *operation) error {
 	if key := s.key.own(); r.Key == "" && key != "" {
 		r.Key, ctx = key, WithKey(ctx, key)
 	}
-	if err := s.acquire(ctx, need{op: o, readOnly: h.readOnly}, &r); err != nil {
+	if err := s.acquire(ctx, need{op: o, readOnly: h.readOnly, keyed: r.Chosen}, &r); err != nil {
 		return publicError(err)
 	}
 	s.avoid, s.renew = balancer.Set{}, topology.Renewal{}
@@ -57,7 +63,7 @@ func (s *Session) spareLease(ctx context.Context, o *operation, except balancer.
 
 // acquire gets a server connection for a session that holds none.
 func (s *Session) acquire(ctx context.Context, n need, r *topology.Request) (err error) {
-	s.need, r.Reads = n, (*searching)(s)
+	s.need, r.Work = n, (*searching)(s)
 	s.lease, err = s.cluster.topology.Acquire(ctx, r, &s.choice)
 	s.need = need{}
 	if err == nil {
@@ -71,6 +77,9 @@ type searching Session
 
 // ReadOK reports whether a node that takes no writes will do.
 func (s *searching) ReadOK() bool { return (*Session)(s).mayRead(s.need.op, s.need.readOnly) }
+
+// Lead says what the work needs of a cluster with a coordinator.
+func (s *searching) Lead() topology.Lead { return (*Session)(s).lead(s.need.op, s.need.keyed) }
 
 // mayRead reports whether a statement may run on a node that takes no writes.
 // nil is a statement of which nothing is known; hinted is its WithReadOnly.

@@ -93,6 +93,7 @@ func (o *operation) commitPart() *operation { return &operation{Exchange: o.Comm
 type need struct {
 	op       *operation // nil if nothing is known of the work
 	readOnly bool       // WithReadOnly
+	keyed    bool       // the program has named a key
 }
 
 // keyState is what a session knows of keys: that of its transaction, and its turn.

@@ -68,6 +68,17 @@ type NodeStats struct {
 	Err error `json:"-"`
 	// Role says what it may be given.
 	Role Role
+	// Lag is the age of the oldest change that the node is known to lack, if LagKnown: it
+	// is a standby or a node of a mesh. Lagging says that max_lag keeps work from it.
+	Lag               time.Duration
+	LagKnown, Lagging bool
+	// ReplicationStopped says that the node isn't connected to a server that it follows,
+	// or that its replay is paused.
+	ReplicationStopped bool
+	// Reserve says that the node takes writes, but isn't among the first max_writers.
+	Reserve bool
+	// Coordinator says that the node is the one of a Citus cluster that takes schema changes.
+	Coordinator bool
 	// State, Reason and Since say what is believed of the node and why.
 	State  health.State
 	Reason health.Reason
@@ -158,6 +169,8 @@ func (c *Cluster) Stats() Stats {
 			P50: n.P50, P99: n.P99, Latency: Latency(n.Latency),
 			Version: n.Version, Zone: n.Zone, Pooler: n.Pooler, SameAs: n.SameAs,
 			GetsWrites: n.GetsWrites, GetsReads: n.GetsReads, Err: nodeError(n.Err),
+			Lag: n.Lag.Age, LagKnown: n.Lag.Known, ReplicationStopped: n.Lag.Stopped, Lagging: n.Lagging,
+			Reserve: n.Reserve, Coordinator: n.Coordinator,
 		})
 	}
 	return out

@@ -47,7 +47,7 @@ func isDSQLHost(host string) bool {
 }
 
 // Refine returns the profile of a PostgreSQL server on which the given
-// replication extensions are installed, a comma-separated list as Identity
+// extensions are installed, a comma-separated list as Identity
 // gives it. Other profiles stay as they are.
 func (p Profile) Refine(extensions string) Profile {
 	if p.Name != "postgres" {
@@ -57,7 +57,7 @@ func (p Profile) Refine(extensions string) Profile {
 	for _, known := range []struct {
 		extension string
 		profile   Profile
-	}{{"bdr", pgd()}, {"spock", spock()}, {"pglogical", pglogical()}} {
+	}{{"citus", citus()}, {"bdr", pgd()}, {"spock", spock()}, {"pglogical", pglogical()}} {
 		for _, name := range installed {
 			if name == known.extension {
 				return known.profile

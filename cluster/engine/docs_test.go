@@ -100,12 +100,14 @@ func reset(p Profile) string {
 
 // topics says which claims of a profile each of its sources is for.
 var topics = map[string]string{
-	"https://www.postgresql.org/docs/15/index-unique-checks.html":                 "unique keys",
-	"https://www.postgresql.org/docs/15/protocol-flow.html":                       "commits and errors in the protocol",
-	"https://www.postgresql.org/docs/15/functions-info.html":                      "identity and timeline",
-	"https://www.postgresql.org/docs/15/hot-standby.html":                         "roles",
-	"https://www.postgresql.org/docs/15/mvcc-serialization-failure-handling.html": "codes of conflicts",
-	"https://www.postgresql.org/docs/15/sql-discard.html":                         "session state",
+	"https://www.postgresql.org/docs/15/index-unique-checks.html":                                               "unique keys",
+	"https://www.postgresql.org/docs/15/protocol-flow.html":                                                     "commits and errors in the protocol",
+	"https://www.postgresql.org/docs/15/functions-info.html":                                                    "identity and timeline",
+	"https://www.postgresql.org/docs/15/hot-standby.html":                                                       "roles",
+	"https://www.postgresql.org/docs/15/mvcc-serialization-failure-handling.html":                               "codes of conflicts",
+	"https://www.postgresql.org/docs/15/sql-discard.html":                                                       "session state",
+	"https://github.com/citusdata/citus/blob/main/src/backend/distributed/transaction/transaction_management.c": "the order of commits",
+	"https://github.com/citusdata/citus/blob/main/src/backend/distributed/README.md":                            "schema changes and queries from any node",
 	"docs/protocol.md": "the protocol",
 	"https://www.cockroachlabs.com/docs/stable/transaction-retry-error-reference":                         "codes of conflicts",
 	"https://www.cockroachlabs.com/docs/stable/common-errors#result-is-ambiguous":                         "unknown outcomes",
@@ -160,7 +162,7 @@ func foundBy(name string) string {
 		return "host name `*.dsql.*.on.aws`"
 	case "pgd":
 		return "extension `bdr`"
-	case "spock", "pglogical":
+	case "citus", "spock", "pglogical":
 		return "extension `" + name + "`"
 	default:
 		return "`server_version`, and none of the others"

@@ -9,8 +9,11 @@ type Members struct {
 	Query string
 	// Mesh is set if a server knows only itself and the nodes whose changes it receives.
 	// The columns are then a connection string, which may hold a password, the zone, the
-	// node's ID, and whether it is the server itself.
+	// node's ID, whether it is the server itself, and whether the subscription is enabled.
 	Mesh bool
+	// Coordinator is set if a row with an empty address stands for a coordinator that the
+	// catalog doesn't list.
+	Coordinator bool
 	// Needs names what a role must have to run Query, for the text of an error.
 	Needs string
 }
@@ -24,6 +27,8 @@ func (p Profile) Members() Members {
 		return Members{Query: cockroachMembers, Needs: "the right to read crdb_internal and, from v26.1 on, the setting allow_unsafe_internals"}
 	case "yugabyte":
 		return Members{Query: "select host, port, zone from yb_servers() where node_type = 'primary'"}
+	case "citus":
+		return Members{Query: citusMembers, Coordinator: true}
 	case "spock":
 		return meshMembers("spock", "n.location")
 	case "pglogical":
@@ -43,7 +48,8 @@ const cockroachMembers = "select n.advertise_sql_address, coalesce(" +
 // meshMembers lists the server and its providers from the catalog that pglogical and
 // Spock have in common. A provider counts once the first copy from it is ready.
 func meshMembers(schema, zone string) Members {
-	query := "select i.if_dsn, " + zone + ", n.node_id, n.node_id = l.node_id " +
+	query := "select i.if_dsn, " + zone + ", n.node_id, n.node_id = l.node_id, " +
+		"i.if_id = l.node_local_interface or exists (select from @.subscription s where s.sub_origin_if = i.if_id and s.sub_enabled) " +
 		"from @.local_node l, @.node n join @.node_interface i on i.if_nodeid = n.node_id " +
 		"where i.if_id = l.node_local_interface or i.if_id in (" +
 		"select s.sub_origin_if from @.subscription s join @.local_sync_status y on y.sync_subid = s.sub_id " +

@@ -19,7 +19,7 @@ func mesh(name, why string, sources ...string) Profile {
 	p := postgres()
 	p.Name = name
 	p.Identity = postgresIdentity("null::pg_catalog.text")
-	p.Timeline = "" // these servers aren't copies of one another
+	p.Mesh = true
 	p.Limits = []string{"The servers don't tell which mesh they belong to. The driver can't recognise nodes of different meshes in one list."}
 	p.Fence = Support{Why: why}
 	p.Causality = Support{Why: why}

@@ -8,6 +8,8 @@ func postgres() Profile {
 		Probe:    postgresProbe(""),
 		Roles:    true,
 		Timeline: postgresTimeline,
+		History:  postgresHistory,
+		Progress: postgresProgress(logicalProgress),
 		Identity: postgresIdentity("c.system_identifier::pg_catalog.text"),
 		Reset:    postgresReset,
 		Fence: Support{
@@ -68,6 +70,31 @@ func postgresProbe(closed string) string {
 const postgresTimeline = "select greatest(c.timeline_id::pg_catalog.int8, ('x' || pg_catalog.substr(" +
 	"pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_insert_lsn()), 1, 8))::pg_catalog.bit(32)::pg_catalog.int8) " +
 	"from pg_catalog.pg_control_checkpoint() c"
+
+// postgresHistory adds the timeline of a standby. Its last restart point may be older than
+// a promotion; the end of recovery and the WAL receiver are not, but only some roles see
+// the receiver's.
+const postgresHistory = "select case when pg_catalog.pg_is_in_recovery() then (" +
+	"select greatest(c.timeline_id, r.min_recovery_end_timeline, (select w.received_tli from pg_catalog.pg_stat_wal_receiver w)) " +
+	"from pg_catalog.pg_control_checkpoint() c, pg_catalog.pg_control_recovery() r) else (" + postgresTimeline + ") end"
+
+// postgresProgress needs no privileges. logical gives the last two columns.
+func postgresProgress(logical string) string {
+	return "select pg_catalog.timestamptz_send(pg_catalog.pg_postmaster_start_time()), " +
+		"case when r then pg_catalog.pg_last_wal_replay_lsn() else pg_catalog.pg_current_wal_flush_lsn() end, " +
+		"case when r then pg_catalog.pg_last_wal_receive_lsn() end, " +
+		"case when r then pg_catalog.pg_is_wal_replay_paused() or not exists (select from pg_catalog.pg_stat_wal_receiver) end, " +
+		"case when r then pg_catalog.date_part('epoch', pg_catalog.now() - pg_catalog.pg_last_xact_replay_timestamp()) end, " +
+		logical + " from pg_catalog.pg_is_in_recovery() r"
+}
+
+// logicalProgress names slots. PostgreSQL's subscriptions know their slot; pglogical and
+// Spock give a replication origin the name of its slot.
+const logicalProgress = "pg_catalog.array_to_string(array(" +
+	"select s.subslotname::pg_catalog.text from pg_catalog.pg_subscription s union all " +
+	"select o.roname from pg_catalog.pg_replication_origin o where o.roname !~ '^pg_'), ','), " +
+	"pg_catalog.array_to_string(array(select pg_catalog.concat(s.slot_name, ':', s.confirmed_flush_lsn, ':', s.active) " +
+	"from pg_catalog.pg_replication_slots s where s.database = pg_catalog.current_database()), ',')"
 
 // postgresIdentity is the identity query of servers that are PostgreSQL with or
 // without extensions; cluster is the expression of what their cluster shares.

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"strings"
 	"time"
 
 	"github.com/anywriter/anywriter/internal/sqlstate"
@@ -22,9 +23,24 @@ type Profile struct {
 	// servers it is believed until they refuse a write.
 	Roles bool
 	// Timeline asks a server that takes writes for a whole number that grows with
-	// each promotion among the servers that share what Identity answers first.
+	// each promotion among the servers that have the same System.
 	// Empty if there is no such thing.
 	Timeline string
+	// History is like Timeline, but a standby answers it too, with the timeline that it
+	// has reached.
+	History string
+	// Progress asks a server how far replication is. It answers with one row: the end of
+	// its own part of Identity, which changes when it restarts; the position up to which it
+	// has written or, as a standby, replayed the log; a standby's position of receipt,
+	// whether its replication has stopped, and the seconds since the last commit that it has
+	// replayed; the names of the logical slots that it reads on other servers; and its own
+	// such slots, each as name:position:active. Lists are comma-separated. Empty if the
+	// servers don't lag, or can't tell.
+	Progress string
+	// Peers asks a server of a cluster whose servers have different identifiers for one
+	// row: whether it is the coordinator, and the comma-separated addresses of all nodes.
+	// Two servers that list the same address belong together. Empty for other engines.
+	Peers string
 	// Identity asks a server who it is. It answers with one row of three texts:
 	// what is the same on every server of a cluster, what is the server's alone,
 	// and a comma-separated list of replication extensions that Refine looks
@@ -47,6 +63,11 @@ type Profile struct {
 	// Causality tells whether a read on any node sees every commit that was
 	// answered before it began.
 	Causality Support
+	// Mesh is set if each server commits by itself, and tells the others afterwards.
+	Mesh bool
+	// CommitsInParts is set if other servers may commit their parts of a transaction before
+	// the server that the client talks to. Only its "committed" is decisive then.
+	CommitsInParts bool
 	// CommitsBeforeSchemaChange is set if the server may commit an open transaction
 	// before it runs a schema change in it. The schema change and the statements after it
 	// are then in no transaction.
@@ -81,6 +102,17 @@ func (p Profile) String() string {
 	return p.Name
 }
 
+// System returns what a server has in common with its physical copies, given the second
+// answer of Identity, and what tells it from such copies on the same machine without
+// changing at a restart. On other engines the system is empty.
+func (p Profile) System(node string) (system, lasting string) {
+	if p.Timeline == "" {
+		return "", node
+	}
+	system, _, _ = strings.Cut(node, "/")
+	return system, node[:max(0, strings.LastIndex(node, "/"))]
+}
+
 // ConnLifetime returns the age at which a connection is replaced, where most is the
 // client's own limit. The pool adds up to a fifth at random, so an idle connection is
 // closed at nine tenths of SessionLife at the latest, before the server ends it.
@@ -108,7 +140,7 @@ func Unknown() Profile {
 // documentation.
 func All() []Profile {
 	return []Profile{
-		postgres(), simnode(), cockroachdb(), yugabyte(), dsql(), pgd(), spock(), pglogical(),
+		postgres(), simnode(), cockroachdb(), yugabyte(), dsql(), citus(), pgd(), spock(), pglogical(),
 	}
 }
 

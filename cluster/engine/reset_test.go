@@ -36,6 +36,7 @@ var resets = map[string][]left{
 	"":          {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
 	"simnode":   {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
 	"postgres":  {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
+	"citus":     {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
 	"pgd":       {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
 	"spock":     {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
 	"pglogical": {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},

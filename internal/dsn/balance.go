@@ -13,6 +13,13 @@ const (
 	byZone   = "zone"
 )
 
+const defaultBalancer = "p2c"
+
+// BalancerNamed reports whether the application has named a balancer.
+func (s *Settings) BalancerNamed() bool {
+	return s.BalancerSet || s.Balancer != "" && s.Balancer != defaultBalancer
+}
+
 // maxWeight bounds a weight: a node that should get less than a thousandth of
 // what another one gets is better left out.
 const maxWeight = 1000
@@ -20,10 +27,14 @@ const maxWeight = 1000
 // balanceKeys holds the keys that say how the node for an operation is picked.
 func balanceKeys() []Key {
 	return []Key{
-		nameKey("balancer", []string{
-			"p2c", "least_inflight", "round_robin", byWeight, "random", byZone, "affinity",
-		}, "p2c", "How a node is chosen for an operation; see [balancing.md](balancing.md).",
+		chosen(nameKey("balancer", []string{
+			defaultBalancer, "least_inflight", "round_robin", byWeight, "random", byZone, "affinity",
+		}, defaultBalancer, "How a node is chosen for an operation; see [balancing.md](balancing.md).",
 			func(s *Settings) *string { return &s.Balancer }),
+			func(s *Settings) *bool { return &s.BalancerSet }),
+		intKey("max_writers", 0, 0, 1000,
+			"How many of the healthy nodes that take writes get work; 0 is all, or one on an asynchronous mesh. See [roles.md](roles.md#fewer-writers).",
+			func(s *Settings) *int { return &s.MaxWriters }),
 		{
 			Name: "weights", Type: "list of whole numbers", Default: "none",
 			Range: fmt.Sprintf("1 to %d, one for each host", maxWeight),

@@ -42,6 +42,14 @@ type Node struct {
 type Settings struct {
 	// Balancer is the name of the picker.
 	Balancer string
+	// BalancerSet is true if the application has named Balancer. A value other than the
+	// default always counts as named.
+	BalancerSet bool
+	// MaxWriters is how many of the nodes that take writes get work; 0 means all of them,
+	// or one on an asynchronous mesh.
+	MaxWriters int
+	// MaxLag is the replication lag at which a node gets no more work; 0 means no limit.
+	MaxLag time.Duration
 	// Weights are the nodes' shares of the operations with the picker weighted, in
 	// the order of the nodes.
 	Weights []int
@@ -110,6 +118,9 @@ type Settings struct {
 	FenceOwner string
 	// FenceResolveTimeout bounds finding out what became of a lost commit.
 	FenceResolveTimeout time.Duration
+	// FenceResolveTimeoutSet is true if the application has set FenceResolveTimeout. A
+	// value other than the default always counts as set.
+	FenceResolveTimeoutSet bool
 }
 
 // Fenced reports whether commits are fenced.
@@ -123,8 +134,17 @@ func (s Settings) AcquireLimited() bool {
 	return s.AcquireTimeoutSet || s.AcquireTimeout != defaultAcquireTimeout
 }
 
-// defaultAcquireTimeout is enough for a failover, and short enough to answer a user
-// when no node is available.
+// FenceResolveLimited reports whether the application has set FenceResolveTimeout. If it
+// hasn't, the caller's deadline may prolong it.
+func (s Settings) FenceResolveLimited() bool {
+	return s.FenceResolveTimeoutSet || s.FenceResolveTimeout != defaultFenceResolveTimeout
+}
+
+// defaultFenceResolveTimeout is the longest that a frozen node may stay undetected.
+const defaultFenceResolveTimeout = 2 * time.Second
+
+// defaultAcquireTimeout is enough to move to another writer, and short enough to answer
+// a user when no node is available.
 const defaultAcquireTimeout = time.Second
 
 // The values of prepare.

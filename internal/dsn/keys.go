@@ -45,6 +45,9 @@ func poolKeys() []Key {
 		nameKey("read_from", []string{ReadFromWriters, ReadFromAny, ReadFromPreferReplicas}, ReadFromWriters,
 			"Which nodes get reads: those that take writes, all, or those that take none if one is available; see [roles.md](roles.md#where-reads-go).",
 			func(s *Settings) *string { return &s.ReadFrom }),
+		durationKey("max_lag", 0, 0, 24*time.Hour,
+			"The replication lag at which a standby or a node of a mesh gets no more work; 0 is no limit. See [roles.md](roles.md#lag).",
+			func(s *Settings) *time.Duration { return &s.MaxLag }),
 		// 16 connections to each of three nodes are 48 of the 100 that
 		// PostgreSQL allows by default.
 		intKey("max_conns_per_node", 16, 1, 10000, "Server connections to each node, at most.",
@@ -55,7 +58,7 @@ func poolKeys() []Key {
 			func(s *Settings) *int { return &s.MinIdle }),
 			func(s *Settings) { s.MinIdleSet = s.MinIdle > 0 }),
 		chosen(durationKey("acquire_timeout", defaultAcquireTimeout, time.Millisecond, time.Hour,
-			"How long an operation waits for a node and a connection before it fails. If it isn't set, the default limits only the wait while no node is available; for a free connection an operation waits for as long as its context allows.",
+			"How long an operation waits for a node and a connection before it fails. If it isn't set, the default limits only the wait while no node is available, and only if the context has no deadline or no node has worked yet; otherwise an operation waits for as long as its context allows.",
 			func(s *Settings) *time.Duration { return &s.AcquireTimeout }),
 			func(s *Settings) *bool { return &s.AcquireTimeoutSet }),
 		// Four probes a second cost a node less than 0.1 % of a core and find a
@@ -69,7 +72,7 @@ func poolKeys() []Key {
 			"How long opening a server connection may take, with TLS and login, unless `connect_timeout` is set. Operations don't wait that long: they use other nodes meanwhile.",
 			func(s *Settings) *time.Duration { return &s.DialTimeout }),
 		nameKey("engine", []string{
-			"auto", "postgres", "simnode", "cockroachdb", "yugabyte", "dsql", "pgd", "spock", "pglogical",
+			"auto", "postgres", "simnode", "cockroachdb", "yugabyte", "dsql", "citus", "pgd", "spock", "pglogical",
 			"mesh", "independent",
 		}, "auto", "The kind of the servers; see [engines.md](engines.md). mesh and independent allow nodes of different clusters.",
 			func(s *Settings) *string { return &s.Engine }),
@@ -158,10 +161,10 @@ func fenceKeys() []Key {
 			},
 			valid: func(*Settings) bool { return true },
 		},
-		// 2 s is the longest that a frozen node may stay undetected.
-		durationKey("fence_resolve_timeout", 2*time.Second, time.Millisecond, time.Minute,
-			"How long the driver tries to find the outcome of a commit whose answer is lost, even if the caller's context has ended.",
+		chosen(durationKey("fence_resolve_timeout", defaultFenceResolveTimeout, time.Millisecond, time.Minute,
+			"How long the driver tries to find the outcome of a commit whose answer is lost, even if the caller's context has ended. If it isn't set, a later deadline of the caller counts instead.",
 			func(s *Settings) *time.Duration { return &s.FenceResolveTimeout }),
+			func(s *Settings) *bool { return &s.FenceResolveTimeoutSet }),
 	}
 }
 
@@ -263,8 +266,7 @@ func DefaultSettings() Settings {
 	for _, k := range Keys() {
 		k.set(&s, k.Default)
 	}
-	s.MinIdleSet = false
-	s.AcquireTimeoutSet = false
+	s.MinIdleSet, s.AcquireTimeoutSet, s.FenceResolveTimeoutSet, s.BalancerSet = false, false, false, false
 	return s
 }
 

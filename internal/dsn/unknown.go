@@ -67,7 +67,7 @@ func unknownKey(key string, doubtful bool) error {
 	if distance <= max(2, len(nearest)/4) {
 		return fmt.Errorf("dsn: unknown key%s; did you mean %s? (%s)", shown, nearest, hint)
 	}
-	if 3*distance >= 2*max(len(key), len(nearest)) { // they have too little in common
+	if 5*distance >= 3*max(len(key), len(nearest)) { // they have too little in common
 		return fmt.Errorf("dsn: unknown key%s (%s)", shown, hint)
 	}
 	return fmt.Errorf("dsn: unknown key%s; the nearest known key is %s (%s)", shown, nearest, hint)

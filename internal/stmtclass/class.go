@@ -189,6 +189,9 @@ type Info struct {
 	// Changes is true if the text itself shows a change of data: INSERT, UPDATE,
 	// DELETE, MERGE or INTO stands in it, whatever its functions do.
 	Changes bool
+	// Schema is true if any of the commands creates, changes or drops an object or a
+	// privilege, except for one that creates a temporary object.
+	Schema bool
 	// Copy is true if any of the commands is COPY.
 	Copy bool
 	// CopyIn is true if any of the commands is COPY … FROM STDIN: after it the

@@ -60,3 +60,13 @@ func (l *lexer) follows(word string) bool {
 		}
 	}
 }
+
+// definesSchema reports whether a command that begins with a word changes the catalog.
+func definesSchema(verb string) bool {
+	for _, known := range [...]string{"create", "alter", "drop", "grant", "revoke", "comment", "security", "import", "reassign"} {
+		if strings.EqualFold(verb, known) {
+			return true
+		}
+	}
+	return false
+}

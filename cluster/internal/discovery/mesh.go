@@ -1,8 +1,10 @@
 package discovery
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -17,6 +19,7 @@ import (
 type peer struct {
 	id, zone string
 	addrs    []string
+	disabled bool // the subscription to it
 }
 
 // readPeers reads the rows of a mesh's query. Of the connection strings, which may hold
@@ -24,10 +27,10 @@ type peer struct {
 func readPeers(result *pgconn.Result) ([]peer, error) {
 	var self, others []peer
 	for _, row := range result.Rows {
-		if len(row) != 4 {
+		if len(row) != 5 {
 			break
 		}
-		p := peer{addrs: dsn.Addresses(string(row[0])), zone: string(row[1]), id: string(row[2])}
+		p := peer{addrs: dsn.Addresses(string(row[0])), zone: string(row[1]), id: string(row[2]), disabled: string(row[4]) == "f"}
 		if string(row[3]) == "t" {
 			self = append(self, p)
 		} else {
@@ -53,6 +56,28 @@ func objection(catalog []peer, id, informant string) string {
 	}
 }
 
+// cutOff returns the IDs of the nodes to leave out, so that no subscription among the others
+// is disabled. replies has the catalog of each ID, if it has answered. The node with the most
+// disabled subscriptions goes first, and of two the one that doesn't receive.
+func cutOff(ids []string, replies []reply) map[string]bool {
+	out := map[string]bool{}
+	for {
+		blame := map[string]int{}
+		for i, id := range ids {
+			for _, p := range replies[i].peers {
+				if p.disabled && !out[id] && !out[p.id] && slices.Contains(ids, p.id) && slices.Index(ids, id) == i {
+					blame[id] += len(ids) + 1
+					blame[p.id] += len(ids)
+				}
+			}
+		}
+		if len(blame) == 0 {
+			return out
+		}
+		out[slices.MaxFunc(slices.Sorted(maps.Keys(blame)), func(a, b string) int { return cmp.Compare(blame[a], blame[b]) })] = true
+	}
+}
+
 // mesh returns the peers of an informant that list it in turn. The servers of a mesh share
 // no identity, and a provider may be a database of its own that only sends changes. A peer
 // that can't be asked counts as it did before.
@@ -69,6 +94,7 @@ func (s *sqlSource) mesh(ctx context.Context, seeds Seeds, from dsn.Node, peers 
 		}
 		return s.ask(ctx, listed[i].Node, "")
 	})
+	deaf := cutOff(ids, replies)
 	var out []entry
 	self, found, confirmed := peers[0], false, make(map[string]bool)
 	for i, e := range listed {
@@ -76,6 +102,8 @@ func (s *sqlSource) mesh(ctx context.Context, seeds Seeds, from dsn.Node, peers 
 			unused[e.Name] = pgerr.Text(errs[i])
 		} else if why := objection(replies[i].peers, ids[i], self.id); errs[i] == nil && why != "" {
 			unused[e.Name] = why
+		} else if deaf[ids[i]] {
+			unused[e.Name], found = "subscriptions between it and the other nodes are disabled", found || ids[i] == self.id
 		} else {
 			out, found, confirmed[e.Name] = append(out, e), found || ids[i] == self.id, true
 		}

@@ -56,7 +56,7 @@ create schema spock;
 create table spock.node (node_id, location) as values (1, 'east'), (2, 'west');
 create table spock.node_interface (if_id, if_nodeid, if_dsn) as values (11, 1, 'host=a password=secret'), (12, 2, 'host=b');
 create table spock.local_node (node_id, node_local_interface) as values (1, 11);
-create table spock.subscription (sub_id, sub_origin_if) as values (21, 12);
+create table spock.subscription (sub_id, sub_origin_if, sub_enabled) as values (21, 12, true);
 create table spock.local_sync_status (sync_subid, sync_relname, sync_status) as values (21, null, 'r')`
 
 func TestBuiltInQueries(t *testing.T) {

@@ -128,11 +128,30 @@ func (s *sqlSource) ask(ctx context.Context, server dsn.Node, query string) (r r
 		case members.Mesh:
 			r.peers, err = readPeers(result)
 		default:
-			r.nodes, err = readNodes(result)
+			if r.nodes, err = readNodes(result); members.Coordinator {
+				r.nodes = s.withCoordinator(r.nodes)
+			}
 		}
 		return err
 	})
 	return r, err
+}
+
+// withCoordinator replaces the node without an address by the members that are the
+// coordinator or may turn out to be.
+func (s *sqlSource) withCoordinator(nodes []Node) []Node {
+	listed := slices.DeleteFunc(slices.Clone(nodes), func(n Node) bool { return n.Addr == "" })
+	if len(listed) == len(nodes) {
+		return nodes
+	}
+	known, _ := s.topology.Survey()
+	for _, n := range known {
+		other := slices.ContainsFunc(listed, func(l Node) bool { return l.Addr == n.Addr })
+		if n.Member && !other && (n.Coordinator || !n.Identified) {
+			listed = append(listed, Node{Addr: n.Addr})
+		}
+	}
+	return listed
 }
 
 // readNodes reads the rows of a query. The first column has addresses, separated by

@@ -28,6 +28,9 @@ type Choice struct {
 // Made reports whether there has been a search for a node.
 func (ch *Choice) Made() bool { return ch.view != nil }
 
+// Hinted reports whether the request has named the node.
+func (ch *Choice) Hinted() bool { return ch.hint != "" }
+
 // Candidate is one node in a Choice. It converts to cluster.Candidate.
 type Candidate struct {
 	Node     string
@@ -85,10 +88,18 @@ func (ch *Choice) outsider(n *Node) string {
 		return "another name of a node in the list"
 	case n.role.Load().Role == role.Superseded:
 		return "left out, " + why
-	case ch.read:
+	case n.lagging():
+		return "left out, it " + n.whyLagging()
+	case ch.read && why != "":
 		return "left out by read_from"
 	case why != "":
 		return "left out, it takes no writes: " + why
+	case n.Worker():
+		return "left out, it isn't the coordinator"
+	case ch.view.inReserve(n):
+		return "left out, " + inReserve
+	case ch.read:
+		return "left out by read_from"
 	default:
 		return "left out, it took no writes then"
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/anywriter/anywriter/cluster/internal/topology/addresses"
+	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/cluster/internal/transport/socket"
 )
 
@@ -108,7 +109,7 @@ const freshFor = 100 * time.Microsecond
 // together keep the node's breaker open for a long time.
 func (c *Conn) Gone(now int64) bool {
 	switch {
-	case c.PG.IsClosed(), c.Node.servers.Outdated(c.server), c.obsolete():
+	case c.PG.IsClosed(), c.Node.servers.Outdated(c.server), c.obsolete(), c.reader && c.Node.role.Load().Role == role.Writer:
 		return true
 	case c.sock == nil || c.sock.Blind():
 		return c.heard < c.Node.broke.Load() || c.sock != nil && c.sock.Cut()

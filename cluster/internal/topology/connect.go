@@ -56,9 +56,10 @@ func (n *Node) prepare(ctx context.Context, conn *pgx.Conn, opened time.Time, kn
 	}()
 	c := newConn(n, conn)
 	if !known {
-		if err := n.verify(ctx, c.PG); err != nil {
+		if err := n.verify(ctx, c); err != nil {
 			return nil, err
 		}
+		c.resets = n.resets.Load() // the node may have moved to its server
 	}
 	c.born, c.heard = opened, c.AnsweredAt(0)
 	if err := n.hooks.AfterConnect(ctx, conn); err != nil {

@@ -38,6 +38,9 @@ func (n *Node) describe() string {
 	if why := n.whyReadOnly(); why != "" {
 		s += "; takes no writes: " + why
 	}
+	if why := n.whyLagging(); why != "" {
+		s += "; " + why
+	}
 	if err := n.lastError.Load(); err != nil && !report.State.Serving() {
 		s += "; last error: " + pgerr.Text(*err)
 	} else if report.State == health.Unknown {
@@ -55,9 +58,15 @@ func (n *Node) describe() string {
 	return s
 }
 
+// inReserve says why a healthy writer gets no work.
+const inReserve = "in reserve: it isn't among the first max_writers"
+
 // whyReadOnly completes "takes no writes: ..."; empty if it takes them.
 func (n *Node) whyReadOnly() string {
 	v := n.role.Load()
+	if v.Role == role.Superseded && v.New == 0 {
+		return errOldPrimary.Error()
+	}
 	if v.Role == role.Superseded {
 		by := "another node"
 		if o := n.topology.nodeAt(v.By); o != nil {

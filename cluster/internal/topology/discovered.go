@@ -22,16 +22,17 @@ type Status struct {
 	Addr   string
 	Origin dsn.Node
 
-	Member     bool   // it is in the set
-	Listed     bool   // it is expected to be
-	Pending    bool   // it has neither answered nor failed yet
-	Ready      bool   // it can be given work
-	Suspect    bool   // it isn't ready, but not down either
-	Writer     bool   // it took writes when it last answered
-	Writes     bool   // it is a writer, and ready
-	Identified bool   // it has told its identity, and belongs to the cluster
-	Stranger   bool   // it belongs to another cluster
-	Why        string // why it can't join, if it is neither a member nor ready
+	Member      bool   // it is in the set
+	Listed      bool   // it is expected to be
+	Pending     bool   // it has neither answered nor failed yet
+	Ready       bool   // it can be given work
+	Suspect     bool   // it isn't ready, but not down either
+	Writer      bool   // it took writes when it last answered
+	Writes      bool   // it is a writer, and ready
+	Identified  bool   // it has told its identity, and belongs to the cluster
+	Coordinator bool   // its server is the coordinator of its cluster
+	Stranger    bool   // it belongs to another cluster
+	Why         string // why it can't join, if it is neither a member nor ready
 
 	node *Node
 }
@@ -53,6 +54,7 @@ func (n *Node) status(r health.Report) Status {
 	s := Status{
 		node: n, Addr: n.addr, Origin: n.origin, Member: n.standing().present(), Listed: n.standing() != retiring,
 		Identified: n.met.Load(), Stranger: n.stranger.Load() != nil, Suspect: r.State == health.Suspect,
+		Coordinator: n.duty.Load() == coordinates,
 	}
 	given := cmp.Or(n.duplicateOf.Load(), n).role.Load().Role
 	if !s.Member && s.Identified {
@@ -73,14 +75,12 @@ func (n *Node) status(r health.Report) Status {
 // may be stale, so the members that it no longer has count, too.
 func (n *Node) misfit() string {
 	t := n.topology
-	t.roles.mu.Lock()
-	defer t.roles.mu.Unlock()
 	for _, o := range t.Members() {
-		switch ours, theirs := n.claim, o.claim; {
+		switch ours, theirs := n.claimed(), o.claimed(); {
 		case t.mixed || !o.met.Load():
 		case n.Profile().Name != o.Profile().Name:
 			return fmt.Sprintf("its engine is %s, that of node %s is %s", n.Profile(), o.addr, o.Profile())
-		case ours.System != "" && ours.System == theirs.System && ours.Timeline > 0 && ours.Timeline < theirs.Timeline:
+		case theirs.Supersedes(ours):
 			return fmt.Sprintf("it is an old primary; node %s has been promoted", o.addr)
 		}
 	}

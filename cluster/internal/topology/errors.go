@@ -106,3 +106,12 @@ var errNoSpare = errors.New("no other node has a free connection")
 
 // ErrBusy is the error of a Request with Linger whose turn didn't come in time.
 var ErrBusy = errors.New("all connections of another node were in use")
+
+// These refuse a new connection whose server mustn't get the node's work.
+var (
+	errNoWriter   = errors.New("the address now leads to a server that takes no writes")
+	errOldPrimary = errors.New("the address now leads to an old primary, and has led to a promoted server before")
+)
+
+// isElsewhere reports whether a new connection was refused for its server's role.
+func isElsewhere(err error) bool { return errors.Is(err, errNoWriter) || errors.Is(err, errOldPrimary) }

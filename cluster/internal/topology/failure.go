@@ -62,8 +62,8 @@ func endsSessions(kind health.Kind) bool {
 }
 
 // isCrowded reports whether a server has answered that it has no room for another
-// connection.
-func isCrowded(err error) bool { return dialKind(err) == health.EventFull }
+// connection, or the address leads elsewhere for now. Operations wait for the open ones.
+func isCrowded(err error) bool { return isElsewhere(err) || dialKind(err) == health.EventFull }
 
 // isDenial reports whether a connection failed for a reason that waiting doesn't cure:
 // wrong credentials, a missing database, a certificate that can't be verified, a server

@@ -1,10 +1,11 @@
 package topology
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -42,37 +43,90 @@ func (n *Node) identify(ctx context.Context, conn *pgconn.PgConn) (engine.Profil
 			n.pooler.Store(true)
 		}
 		id.cluster, id.node = string(res.Rows[0][0]), string(res.Rows[0][1])
-		if refined := profile.Refine(string(res.Rows[0][2])); named == nil && refined.Name != profile.Name {
-			// Each server of a mesh is a PostgreSQL cluster of its own.
-			profile, id.engine, id.cluster = refined, refined.Name, ""
+		refined := profile.Refine(string(res.Rows[0][2]))
+		if named == nil {
+			profile, id.engine = refined, refined.Name
+		}
+		profile.CommitsInParts = refined.CommitsInParts // whatever the engine was said to be
+		if profile.Mesh {
+			id.cluster = "" // each server of a mesh is a PostgreSQL cluster of its own
 		}
 	}
-	return profile, id, nil
+	return profile, id, askPeers(ctx, conn, profile.Peers, &id)
 }
 
-// verify refuses a new connection that leads to another cluster than the prober's, as it does
-// after a change of the name service or of a proxy. The servers of a name with several addresses
-// are examined at the login. A pooler isn't asked: a new connection may have no server yet.
-func (n *Node) verify(ctx context.Context, conn *pgconn.PgConn) error {
+// askPeers completes the identity of a server whose cluster has a coordinator.
+func askPeers(ctx context.Context, conn *pgconn.PgConn, question string, id *identity) error {
+	if question == "" {
+		return nil
+	}
+	res := conn.ExecParams(ctx, question, nil, nil, nil, nil).Read()
+	if _, refusal := pgerr.Facts(res.Err); res.Err != nil && (refusal == nil || conn.IsClosed()) {
+		return res.Err
+	}
+	if len(res.Rows) == 1 && len(res.Rows[0]) == 2 {
+		id.duty, id.peers = works, string(res.Rows[0][1])
+		if string(res.Rows[0][0]) == "t" {
+			id.duty = coordinates
+		}
+	}
+	return nil
+}
+
+// foreign reports whether two servers are known to belong to different clusters.
+func (id identity) foreign(other identity) bool {
+	theirs := strings.Split(other.peers, ",")
+	return id.cluster != "" && other.cluster != "" && id.cluster != other.cluster &&
+		!slices.ContainsFunc(strings.Split(id.peers, ","), func(addr string) bool { return addr != "" && slices.Contains(theirs, addr) })
+}
+
+// verify refuses a new connection that leads to another cluster than the prober's, or to a
+// server whose role doesn't fit the node's, as it may after a change of the name service or of
+// a proxy. The servers of a name with several addresses are examined at the login. A pooler
+// is asked later, when the connection has a server.
+func (n *Node) verify(ctx context.Context, c *Conn) (err error) {
 	if stranger := n.stranger.Load(); stranger != nil {
 		return n.topology.mismatchError(*stranger)
 	}
-	if n.ClusterID() == "" || n.topology.mixed || n.servers.Several() || n.pooled(conn.PID()) {
-		return nil
+	switch {
+	case n.servers.Several(), n.pooled(c.PG.PID()):
+	case !n.met.Load():
+		c.reader = c.PG.ParameterStatus("in_hot_standby") == "on"
+	default:
+		ctx, cancel := context.WithTimeout(ctx, n.prober.config.ConnectTimeout)
+		defer cancel()
+		c.reader, err = n.compareServer(ctx, c.PG)
 	}
-	ctx, cancel := context.WithTimeout(ctx, n.prober.config.ConnectTimeout)
-	defer cancel()
-	_, id, err := n.identify(ctx, conn)
-	if err != nil {
-		return fmt.Errorf("%w: %w", errUnserved, err)
+	return err
+}
+
+// compareServer compares the server of a new connection with the prober's. Its results are
+// those of verifyRole.
+func (n *Node) compareServer(ctx context.Context, conn *pgconn.PgConn) (reader bool, err error) {
+	known, copies := n.identity(), n.Profile().Timeline != ""
+	var id identity
+	if known.node != "" && copies || known.cluster != "" && !n.topology.mixed {
+		if _, id, err = n.identify(ctx, conn); err != nil {
+			return false, fmt.Errorf("%w: %w", errUnserved, err)
+		}
 	}
-	known := n.ClusterID()
-	if id.cluster == "" || known == "" || id.cluster == known {
-		n.astray.Store(nil)
-		return nil
+	if known = n.identity(); id.foreign(known) && !n.topology.mixed {
+		return false, n.strayed(known.cluster, id.cluster)
 	}
+	n.astray.Store(nil)
+	if !copies {
+		return false, nil
+	}
+	if reader, err = n.verifyRole(ctx, conn, id, known); err == nil {
+		n.stranded.Store(false)
+	}
+	return reader, err
+}
+
+// strayed notes that the node's new connections lead to another cluster.
+func (n *Node) strayed(known, found string) error {
 	astray := &astrayError{
-		mismatch: n.topology.mismatchError(Mismatch{NodeA: n.addr, ClusterA: known, NodeB: n.addr + " on new connections", ClusterB: id.cluster}),
+		mismatch: n.topology.mismatchError(Mismatch{NodeA: n.addr, ClusterA: known, NodeB: n.addr + " on new connections", ClusterB: found}),
 		found:    n.topology.clock.Nanos(),
 	}
 	if n.astray.Swap(astray) == nil {
@@ -81,16 +135,22 @@ func (n *Node) verify(ctx context.Context, conn *pgconn.PgConn) error {
 	return astray
 }
 
-// follow gives up the connections of a node whose prober has found another cluster than before.
+// follow gives up the connections of a node whose prober has found another server than
+// before: those of another cluster, and those of a physical copy, which may have another role.
 func (p *prober) follow(id identity) {
-	n, was := p.node, p.cluster
-	p.cluster = cmp.Or(id.cluster, was)
-	if was == "" || was == p.cluster || n.topology.mixed {
+	n, server, was := p.node, p.met.node, p.cluster
+	if p.met = id; id.cluster != "" {
+		p.cluster = id
+	}
+	if !id.foreign(was) || n.topology.mixed {
+		if server != "" && id.node != server && n.Profile().Timeline != "" && !n.servers.Several() && !n.pooled(p.conn.PID()) {
+			n.reset()
+		}
 		return
 	}
 	n.astray.Store(nil)
 	n.reset()
-	n.topology.events.Warn(fmt.Sprintf("node %s now belongs to cluster %s, not to %s; its connections are replaced", n.addr, p.cluster, was))
+	n.topology.events.Warn(fmt.Sprintf("node %s now belongs to cluster %s, not to %s; its connections are replaced", n.addr, id.cluster, was.cluster))
 }
 
 // meet compares what a server says about itself with what the others said. An
@@ -101,13 +161,21 @@ func (t *Topology) meet(n *Node, id identity) error {
 	}
 	t.identities.Lock()
 	duplicate, stranger := t.compare(n, id)
+	moved := n.known.node != id.node
 	n.known = id
 	if stranger != nil {
 		n.known = identity{} // it says nothing about the cluster
 	}
 	old, was := n.duplicateOf.Swap(duplicate), n.stranger.Swap(stranger)
+	_, place := n.Profile().System(id.node)
+	n.place.Store(&place)
+	n.duty.Store(id.duty)
 	n.met.Store(stranger == nil)
+	parted := t.part(n, old, moved)
 	t.identities.Unlock()
+	if len(parted) > 0 {
+		t.forgetRuns(parted)
+	}
 
 	news := t.round.first.CompareAndSwap(0, max(1, int64(t.clock.Since(t.round.began)))) || old != duplicate || was != stranger
 	if old != duplicate && duplicate != nil {
@@ -129,6 +197,25 @@ func (t *Topology) meet(n *Node, id identity) error {
 	}
 	t.publish()
 	return err
+}
+
+// part separates a node that has moved to another server from the other names of its former
+// one, and returns those. The caller holds identities.
+func (t *Topology) part(n, original *Node, moved bool) (parted []*Node) {
+	if !moved {
+		return nil
+	}
+	if original != nil && original != n.duplicateOf.Load() {
+		parted = append(parted, original)
+	}
+	for _, o := range t.all() {
+		if o.duplicateOf.Load() == n && o.known.node != n.known.node {
+			duplicate, _ := t.compare(o, o.known)
+			o.duplicateOf.Store(duplicate)
+			parted = append(parted, o)
+		}
+	}
+	return parted
 }
 
 // refuseAll makes all operations fail if no node has got a statement yet: an error is
@@ -173,7 +260,7 @@ func (t *Topology) compare(n *Node, id identity) (*Node, *Mismatch) {
 		if same && o.duplicateOf.Load() == nil {
 			return o, nil // the node that was known first stays
 		}
-		if id.cluster != "" && other.cluster != "" && id.cluster != other.cluster && !t.mixed {
+		if id.foreign(other) && !t.mixed {
 			return nil, &Mismatch{NodeA: o.addr, ClusterA: other.cluster, NodeB: n.addr, ClusterB: id.cluster}
 		}
 	}
@@ -181,8 +268,10 @@ func (t *Topology) compare(n *Node, id identity) (*Node, *Mismatch) {
 }
 
 // ClusterID returns what the server says is the same on all nodes of its cluster, or "".
-func (n *Node) ClusterID() string {
+func (n *Node) ClusterID() string { return n.identity().cluster }
+
+func (n *Node) identity() identity {
 	n.topology.identities.Lock()
 	defer n.topology.identities.Unlock()
-	return n.known.cluster
+	return n.known
 }

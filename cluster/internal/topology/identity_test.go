@@ -13,21 +13,21 @@ func TestCompareIdentities(t *testing.T) {
 		c.nodes = append(c.nodes, &Node{index: i, addr: string(rune('a' + i))})
 	}
 	c.view.Store(&view{nodes: c.nodes})
-	a := identity{"postgres", "x", "1"}
+	a := identity{engine: "postgres", cluster: "x", node: "1"}
 	c.nodes[0].known = a
 	dup, stranger := c.compare(c.nodes[1], a)
 	require.Same(t, c.nodes[0], dup)
 	require.Nil(t, stranger)
-	dup, stranger = c.compare(c.nodes[1], identity{"postgres", "x", "2"})
+	dup, stranger = c.compare(c.nodes[1], identity{engine: "postgres", cluster: "x", node: "2"})
 	require.Nil(t, dup)
 	require.Nil(t, stranger)
-	_, stranger = c.compare(c.nodes[1], identity{"postgres", "y", "1"})
+	_, stranger = c.compare(c.nodes[1], identity{engine: "postgres", cluster: "y", node: "1"})
 	require.NotNil(t, stranger)
 	require.Equal(t, Mismatch{NodeA: "a", ClusterA: "x", NodeB: "b", ClusterB: "y"}, *stranger)
 	_, stranger = c.compare(c.nodes[1], identity{engine: "postgres"})
 	require.Nil(t, stranger, "an identity that isn't known fits everywhere")
 	c.mixed = true
-	_, stranger = c.compare(c.nodes[1], identity{"postgres", "y", "1"})
+	_, stranger = c.compare(c.nodes[1], identity{engine: "postgres", cluster: "y", node: "1"})
 	require.Nil(t, stranger)
 	for joined, met := range map[standing][]standing{
 		member: {member, retiring}, joining: {member, joining}, retiring: {member, retiring}, leaving: nil,

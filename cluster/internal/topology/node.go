@@ -2,6 +2,8 @@ package topology
 
 import (
 	"errors"
+	"fmt"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -48,6 +50,19 @@ func (n *Node) Widen(delta int) { n.pool.Widen(delta) }
 func (n *Node) TakesWrites() bool {
 	r := n.role.Load().Role
 	return r == role.Writer || r == role.Unknown
+}
+
+// Worker reports whether the node belongs to a cluster with a coordinator, and isn't that.
+func (n *Node) Worker() bool { return n.duty.Load() == works }
+
+// claimed returns what the node last said of its role.
+func (n *Node) claimed() role.Claim { return valueOf(n.claim.Load()) }
+
+func valueOf[T any](p *T) (v T) {
+	if p != nil {
+		v = *p
+	}
+	return v
 }
 
 func (n *Node) standing() standing { return standing(n.membership.Load()) }
@@ -101,4 +116,16 @@ func Addrs(nodes []*Node) []string {
 		out[i] = n.addr
 	}
 	return out
+}
+
+// lagging reports whether the node is further behind than max_lag allows.
+func (n *Node) lagging() bool { return valueOf(n.lag.Load()).out }
+
+// whyLagging completes "node n ..."; empty if it isn't lagging.
+func (n *Node) whyLagging() string {
+	l := valueOf(n.lag.Load())
+	if !l.out {
+		return ""
+	}
+	return fmt.Sprintf("lags by %v; max_lag is %v", l.Age.Round(time.Millisecond), n.topology.settings.MaxLag)
 }

@@ -19,7 +19,10 @@ func (p *patience) stop() {
 
 // expiry returns the channel that limits the wait that begins now; nil if only the
 // context does.
-func (s *search) expiry() <-chan time.Time {
+func (s *search) expiry(ctx context.Context) <-chan time.Time {
+	if _, ends := ctx.Deadline(); ends && s.topology.worked.Load() && !s.topology.settings.AcquireLimited() {
+		return nil // a failover may take many seconds, and the caller has said how many it has
+	}
 	now := s.topology.clock.Nanos()
 	switch limited := s.topology.settings.AcquireLimited(); {
 	case limited || s.alone == 0:
@@ -157,5 +160,8 @@ func (s *search) failure(ctx context.Context, err error) error {
 	}
 	e := s.topology.noNode(s.topology.clock.Since(s.began), ctx.Err(), causes)
 	e.Writes = !s.read && s.view.apart(true)
+	if s.class() == coordinatorClass {
+		e.Nodes = append(e.Nodes, NodeReason{Addr: "coordinator", Reason: "no worker may run this statement; the list needs a coordinator that is up"})
+	}
 	return e
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"strconv"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -121,7 +120,7 @@ func (p *prober) roundTrip(ctx context.Context) error {
 	} else if p.conn != nil && p.node.servers.Reconsider(p.conn, time.Since(p.opened)) {
 		p.drop()
 	}
-	if p.resets != p.node.resets.Load() {
+	if p.resets != p.node.resets.Load() || p.node.moving.Load() {
 		p.part() // Reset is for this connection too: the address may lead elsewhere now
 	}
 	if p.conn == nil {
@@ -134,19 +133,29 @@ func (p *prober) roundTrip(ctx context.Context) error {
 		p.node.topology.claim(p.node, claim, asked)
 		return nil
 	}
-	claim, err := p.node.ask(ctx, p.conn)
-	if err != nil {
+	claim, err := p.inquire(ctx)
+	if errors.Is(err, errOtherServer) {
+		if err = p.introduce(ctx); err == nil {
+			claim, err = p.inquire(ctx)
+		}
+	}
+	if err != nil && !errors.Is(err, errOtherServer) { // a pooler may have several servers
 		return err
 	}
-	claim.System = p.system
-	if claim.Role == role.Writer {
-		if err := p.examine(ctx, &claim); err != nil {
+	if p.node.behindPromoted(claim) {
+		claim.Role, claim.Reason = role.Superseded, role.ReasonTimeline
+	}
+	if claim.Role != role.Writer {
+		p.checked = false // it may be promoted
+	} else if !p.checked {
+		if err := p.examineWriter(ctx, claim.Chosen); err != nil {
 			return err
 		}
-	} else {
-		p.checked, p.timeline = false, 0 // it may be promoted
+		p.checked = true
 	}
 	p.node.topology.claim(p.node, claim, asked)
+	p.noteTwin(asked, claim)
+	p.scout()
 	return nil
 }
 
@@ -159,28 +168,6 @@ func (p *prober) told() (role.Claim, bool) {
 		return role.Claim{}, false
 	}
 	return role.Reported(p.conn.ParameterStatus)
-}
-
-// examine completes the claim of a server that takes writes, before it gets any:
-// it must pass Config.Examine and tell its timeline. That doesn't change as
-// long as a server takes writes, but where two do that shouldn't they are asked
-// each time: a name may lead to another server meanwhile.
-func (p *prober) examine(ctx context.Context, claim *role.Claim) error {
-	if !p.checked {
-		if err := p.examineWriter(ctx, claim.Chosen); err != nil {
-			return err
-		}
-		p.checked = true
-	}
-	if p.timeline == 0 && !p.muted || p.node.topology.rivalled(p.node) {
-		timeline, err := p.askTimeline(ctx)
-		if err != nil {
-			return err
-		}
-		p.timeline = timeline
-	}
-	claim.Timeline = p.timeline
-	return nil
 }
 
 // examineWriter calls Config.Examine on the prober's connection. Where the client's
@@ -212,6 +199,12 @@ func (p *prober) connect(ctx context.Context) error {
 		return err
 	}
 	p.conn, p.opened = conn, time.Now()
+	return p.introduce(ctx)
+}
+
+// introduce identifies the server of the prober's connection.
+func (p *prober) introduce(ctx context.Context) error {
+	conn := p.conn
 	profile, id, err := p.node.identify(ctx, conn)
 	if err != nil {
 		p.drop()
@@ -220,12 +213,10 @@ func (p *prober) connect(ctx context.Context) error {
 	version := conn.ParameterStatus("server_version")
 	p.node.version.Store(&version)
 	p.node.profile.Store(&profile)
-	p.checked, p.timeline, p.system = false, 0, ""
-	if profile.Timeline != "" && !p.node.topology.mixed { // or copies may be independent
-		p.system = id.cluster
-	}
+	p.checked, p.inquired, p.history, p.progress, p.run = false, false, question{}, question{}, ""
 	err = p.node.topology.meet(p.node, id)
 	p.follow(id)
+	p.node.moving.Store(false)
 	p.resets = p.node.resets.Load()
 	if err != nil {
 		p.drop() // it is asked again whether it belongs here
@@ -287,61 +278,4 @@ func (p *prober) drop() {
 	case <-conn.CleanupDone():
 	case <-ctx.Done():
 	}
-}
-
-// ask sends the node's probe over one of its connections and returns what the
-// server says of itself. An error means that it takes no work.
-func (n *Node) ask(ctx context.Context, conn *pgconn.PgConn) (role.Claim, error) {
-	profile := n.profile.Load()
-	result := conn.ExecParams(ctx, profile.Probe, nil, nil, nil, nil).Read()
-	if result.Err != nil {
-		return role.Claim{}, result.Err
-	}
-	if !profile.Roles {
-		return role.Claim{Role: role.Writer}, nil
-	}
-	if answer, ok := oneValue(result); ok {
-		if claim, known := role.Answered(answer); known {
-			return claim, nil
-		}
-	}
-	return role.Claim{}, errStrangeAnswer
-}
-
-// errStrangeAnswer is a probe's answer that isn't one of those that it can have.
-var errStrangeAnswer = errors.New("the server's answer to the probe can't be read: check that the key engine says what the server is")
-
-func oneValue(result *pgconn.Result) (string, bool) {
-	if len(result.Rows) != 1 || len(result.Rows[0]) != 1 {
-		return "", false
-	}
-	return string(result.Rows[0][0]), true
-}
-
-// askTimeline asks a server that takes writes for its timeline. 0 means that it
-// isn't known, which is said once; an error means that the connection is of no
-// use.
-func (p *prober) askTimeline(ctx context.Context) (uint32, error) {
-	query := p.node.profile.Load().Timeline
-	if query == "" {
-		return 0, nil
-	}
-	result := p.conn.ExecParams(ctx, query, nil, nil, nil, nil).Read()
-	if result.Err != nil {
-		if _, pgErr := pgerr.Facts(result.Err); pgErr == nil || p.conn.IsClosed() {
-			return 0, result.Err
-		}
-		if !p.muted {
-			p.muted = true
-			p.node.topology.events.Warn(fmt.Sprintf("node %s doesn't tell its timeline (%v): "+
-				"an old primary that is started again can't be told from the new one", p.node.addr, result.Err))
-		}
-		return 0, nil
-	}
-	answer, _ := oneValue(result)
-	timeline, err := strconv.ParseUint(answer, 10, 32)
-	if err != nil {
-		return 0, errStrangeAnswer
-	}
-	return uint32(timeline), nil
 }

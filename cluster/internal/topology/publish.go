@@ -6,9 +6,7 @@ import (
 
 	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/cluster/internal/topology/admission"
-	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/health"
-	"github.com/anywriter/anywriter/internal/dsn"
 )
 
 // publish builds a view from the monitor's reports and makes it the current
@@ -24,81 +22,12 @@ func (t *Topology) publish() {
 		close(old.superseded)
 	}
 	t.openGate(next)
+	if slices.ContainsFunc(next.hinted[0].nodes, func(n *Node) bool { return n.met.Load() && fitness(n, reports) != unfit }) {
+		t.worked.Store(true)
+	}
 	if goes {
 		t.settle()
 	}
-}
-
-func (t *Topology) buildView(reports *health.View) *view {
-	v := &view{health: reports, nodes: t.nodes, superseded: make(chan struct{})}
-	var all, writers, readOnly, current, former []*Node
-	for _, n := range t.nodes {
-		if !n.standing().present() || n.duplicateOf.Load() != nil || n.stranger.Load() != nil {
-			continue // not ours, or one server, one candidate
-		}
-		switch r := n.role.Load(); {
-		case r.Role == role.Superseded:
-			continue // what it has is history
-		case r.Role == role.ReadOnly:
-			readOnly = append(readOnly, n)
-			switch r.Reason {
-			case role.ReasonMinority:
-				current = append(current, n)
-			case role.ReasonRecovery:
-			default:
-				former = append(former, n)
-			}
-		default:
-			writers = append(writers, n)
-		}
-		all = append(all, n)
-	}
-	first := t.group(writers, reports)
-	v.writes = []*group{first}
-	if len(readOnly) == 0 {
-		v.reads, v.hinted = v.writes, v.writes
-		return v
-	}
-	everyone := t.group(all, reports)
-	v.hinted = []*group{everyone}
-	switch t.settings.ReadFrom {
-	case dsn.ReadFromAny:
-		v.reads = v.hinted
-	case dsn.ReadFromPreferReplicas:
-		v.reads = []*group{t.group(readOnly, reports), first}
-		if v.reads[0].picks.Eligible() == 0 {
-			slices.Reverse(v.reads) // rather a writer than a read-only node in doubt
-		}
-	default:
-		v.reads = v.writes
-		if len(writers) == 0 {
-			// While no node takes writes, a server that was made read-only has the latest data.
-			// As soon as another node takes writes it may be an old primary.
-			current = append(current, former...)
-		}
-		if len(current) > 0 {
-			v.reads = []*group{first, t.group(current, reports)}
-		}
-	}
-	return v
-}
-
-// group makes a group of some nodes with the health that is reported of them.
-func (t *Topology) group(nodes []*Node, reports *health.View) *group {
-	candidates := make([]balancer.Candidate, 0, len(nodes))
-	for _, n := range nodes {
-		r := reportOf(reports, n)
-		state := balancer.State(r.State)
-		if n.denied.Load() != nil || t.round.running {
-			state = balancer.Unknown
-		}
-		candidates = append(candidates, balancer.Candidate{
-			Name: n.addr, State: state, Weight: r.Weight, Load: n.load,
-			BreakerOpen: r.Breaker == health.BreakerOpen,
-			Share:       n.share, Local: n.local, Limit: int64(t.settings.MaxConnsPerNode),
-		})
-	}
-	return &group{nodes: nodes, picks: balancer.NewView(candidates)}
 }
 
 // What an operation in the queue may be given; see view.
@@ -106,14 +35,38 @@ const (
 	writesClass admission.Class = 1 << iota
 	readsClass
 	hintedClass
+	anyWriterClass
+	keyedClass
+	ledClass
+	coordinatorClass
 )
+
+// lane returns the groups of a class.
+func (v *view) lane(class admission.Class) []*group {
+	switch class {
+	case writesClass:
+		return v.writes
+	case readsClass:
+		return v.reads
+	case hintedClass:
+		return v.hinted
+	case anyWriterClass:
+		return v.anyWriter
+	case keyedClass:
+		return v.keyed
+	case ledClass:
+		return v.led
+	default:
+		return v.coordinator
+	}
+}
 
 // openGate lets the queue go to the nodes of a view. A node takes what it is picked
 // for, whether its slots are free or not.
 func (t *Topology) openGate(v *view) {
 	var classes [balancer.MaxCandidates]admission.Class // by index; nodes without a class stay closed
-	for class, groups := range map[admission.Class][]*group{writesClass: v.writes, readsClass: v.reads, hintedClass: v.hinted} {
-		for _, g := range groups {
+	for class := writesClass; class <= coordinatorClass; class <<= 1 {
+		for _, g := range v.lane(class) {
 			for i, n := range g.nodes {
 				if g.picks.Pickable(i) {
 					classes[n.index] |= class

@@ -17,18 +17,6 @@ const retryRefused = 20 * time.Millisecond
 // and an operation that could have made it is worse than one that waits in vain.
 const shedFactor = 2
 
-// class is what the search's operation is in the queue.
-func (s *search) class() admission.Class {
-	switch {
-	case !s.read:
-		return writesClass
-	case s.Node != "":
-		return hintedClass
-	default:
-		return readsClass
-	}
-}
-
 // enter takes a slot of a node. Of a node that has none, or none but for those that
 // wait already, the search spills to the others.
 func (s *search) enter(n *Node) bool {
@@ -183,6 +171,11 @@ func (s *search) wait(ctx context.Context) (int, error) {
 	if err := s.queue(ctx); err != nil {
 		return balancer.None, err
 	}
+	if t := s.topology; !s.read && !t.Writable() {
+		t.writerWanted.Store(t.clock.Nanos())
+		t.seekers.Add(1)
+		defer t.seekers.Add(-1)
+	}
 	var soon <-chan time.Time
 	if len(s.causes) > 0 {
 		t := time.NewTimer(retryRefused)
@@ -194,7 +187,7 @@ func (s *search) wait(ctx context.Context) (int, error) {
 		return s.settleAt(node)
 	case <-s.view.superseded:
 	case <-soon:
-	case <-s.expiry():
+	case <-s.expiry(ctx):
 		return balancer.None, s.failure(ctx, nil)
 	case <-ctx.Done():
 		return balancer.None, s.failure(ctx, nil)

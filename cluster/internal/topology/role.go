@@ -34,9 +34,16 @@ func (t *Topology) claim(n *Node, claim role.Claim, asked time.Time) {
 		}
 		n.refused = time.Time{}
 	}
+	was := n.claimed()
+	claim = claim.After(was)
 	changes, twin := t.replaceClaim(n, claim)
 	r.mu.Unlock()
-	t.roleChanged(changes)
+	if claim.Role == role.Writer {
+		t.hadWriter.Store(true)
+	}
+	if t.roleChanged(changes); len(changes) == 0 && claim != was {
+		t.publish() // it may show a second authority
+	}
 	if twin != nil {
 		t.events.Warn(fmt.Sprintf("nodes %s and %s both take writes and are on the same timeline of the same system: "+
 			"one is a copy of the other, and what is written to one is never seen on the other", n.addr, twin.addr))
@@ -53,7 +60,9 @@ func (t *Topology) refusedWrite(n *Node, now time.Time) {
 		return // it was known
 	}
 	n.refused = now
-	changes, _ := t.replaceClaim(n, role.Claim{Role: role.ReadOnly, Reason: role.ReasonRefused})
+	claim := n.claimed() // its timeline still counts
+	claim.Role, claim.Reason, claim.Chosen = role.ReadOnly, role.ReasonRefused, false
+	changes, _ := t.replaceClaim(n, claim)
 	r.mu.Unlock()
 	t.roleChanged(changes)
 }
@@ -63,11 +72,11 @@ func (t *Topology) refusedWrite(n *Node, now time.Time) {
 // there should be one only, the first time. The caller holds roles.
 func (t *Topology) replaceClaim(n *Node, claim role.Claim) (changes []change, twin *Node) {
 	r := &t.roles
-	n.claim = claim
+	n.claim.Store(&claim)
 	changes = t.assignRoles()
 	claims := t.claimsFor(n)
 	i := role.Rival(claims, n.index)
-	if !r.twins && n.standing() != leaving && i >= 0 && claims[i].Timeline == claim.Timeline && claim.Timeline > 0 {
+	if !r.twins && n.standing() != leaving && i >= 0 && claims[i].Timeline == claim.Timeline && claim.Timeline > 0 && claim.Feeds == "" {
 		if o := t.nodeAt(i); !n.servers.Several() && !o.servers.Several() { // servers behind such a name may be the same
 			r.twins, twin = true, o
 		}
@@ -95,7 +104,7 @@ func (t *Topology) claimsFor(n *Node) []role.Claim {
 	for _, o := range t.all() {
 		if o.duplicateOf.Load() == nil && (o == n || n.standing().heeds(o.standing())) {
 			claims = append(claims, make([]role.Claim, max(0, o.index+1-len(claims)))...)
-			claims[o.index] = o.claim
+			claims[o.index] = o.claimed()
 		}
 	}
 	return claims
@@ -116,10 +125,17 @@ func (t *Topology) roleChanged(changes []change) {
 	}
 }
 
-// rivalled reports whether another node says, too, that it is the writer of the
-// same system.
-func (t *Topology) rivalled(n *Node) bool {
+// forgetRuns keeps nodes from counting as servers of their own until their next probe: the
+// server that they have last reached may be the one that another node has found restarted.
+func (t *Topology) forgetRuns(nodes []*Node) {
 	t.roles.mu.Lock()
-	defer t.roles.mu.Unlock()
-	return role.Rival(t.claimsFor(n), n.index) >= 0
+	for _, n := range nodes {
+		claim := n.claimed()
+		claim.Run = ""
+		n.claim.Store(&claim)
+	}
+	changes := t.assignRoles()
+	t.roles.mu.Unlock()
+	t.roleChanged(changes)
+	t.publish()
 }

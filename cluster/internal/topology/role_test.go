@@ -71,10 +71,9 @@ func TestClaims(t *testing.T) {
 		}, log())
 		says(c, 1, primary(3))
 		require.Empty(t, log(), "it was said")
-		require.True(t, c.rivalled(c.nodes[0]))
 		c.nodes[1].duplicateOf.Store(c.nodes[0])
-		says(c, 1, primary(3))
-		require.False(t, c.rivalled(c.nodes[0]), "another name of a node is nobody's rival")
+		says(c, 1, primary(4))
+		require.Equal(t, role.Writer, c.nodes[0].Role().Role, "another name of a node is nobody's rival")
 	})
 }
 

@@ -14,15 +14,37 @@ type Request struct {
 	Key   string       // requests with the same key go to the same node; "" is none
 	Avoid balancer.Set // nodes that are taken only if there is no other
 	Renew Renewal
+	// Chosen says that Key is the program's own, and not one that was learned.
+	Chosen bool
 	// Spare, if set, makes Avoid strict and ends the search where it would join the queue.
 	// It says why the nodes are avoided, for the Choice.
 	Spare string
 	// Linger is how long a request with Spare may queue at a busy node after all.
 	Linger time.Duration
-	// Reads, if set, says whether a node that takes no writes will do. It is asked only
-	// if there are such nodes. It is an interface because a closure would be allocated.
-	Reads interface{ ReadOK() bool }
+	// Work, if set, tells more about the operation where that makes a difference. It is an
+	// interface because a closure would be allocated.
+	Work Work
 }
+
+// Work describes an operation.
+type Work interface {
+	// ReadOK reports whether a node that takes no writes will do.
+	ReadOK() bool
+	// Lead says what the operation needs of a cluster with a coordinator.
+	Lead() Lead
+}
+
+// Lead says whether an operation should run on the coordinator. The zero value is AnyNode.
+type Lead uint8
+
+const (
+	// AnyNode: a worker is as good.
+	AnyNode Lead = iota
+	// RatherCoordinator: a worker gets it only while the coordinator is down.
+	RatherCoordinator
+	// Coordinator: no worker gets it.
+	Coordinator
+)
 
 // Renewal asks for a new connection to a node whose server has ended a session. It is
 // dropped if the node can't be picked or fails. The zero value asks for nothing.
@@ -35,7 +57,8 @@ type Renewal struct {
 type search struct {
 	Request
 	topology *Topology
-	read     bool  // a node for reads will do
+	read     bool // a node for reads will do
+	lead     Lead
 	began    int64 // by the topology's clock
 	asked    int64 // when the node that is asked now was picked
 	draw     balancer.Request
@@ -89,18 +112,31 @@ func (s *search) find(n *Node) int {
 	return balancer.None
 }
 
-// groups returns the groups of nodes to choose from, in the order in which they
-// are tried.
-func (s *search) groups() []*group {
+// class is what the search's operation is in the queue.
+func (s *search) class() admission.Class {
 	switch {
-	case !s.read:
-		return s.view.writes
+	case s.read && s.Node != "":
+		return hintedClass
+	case s.read:
+		return readsClass
+	case s.Node != "" && s.view.anyWriter[0] != s.view.writes[0]:
+		return anyWriterClass
 	case s.Node != "":
-		return s.view.hinted
+		return writesClass
+	case s.lead == Coordinator && s.view.coordinator != nil:
+		return coordinatorClass
+	case s.lead == RatherCoordinator && s.view.led != nil:
+		return ledClass
+	case s.Chosen && s.view.keyed != nil:
+		return keyedClass
 	default:
-		return s.view.reads
+		return writesClass
 	}
 }
+
+// groups returns the groups of nodes to choose from, in the order in which they
+// are tried.
+func (s *search) groups() []*group { return s.view.lane(s.class()) }
 
 // allows reports whether this round of the search may take a node.
 func (s *search) allows(n *Node) bool {
@@ -166,9 +202,15 @@ func (s *search) nextRound() {
 	}
 }
 
-// widen asks whether a node for reads will do, as soon as that makes a difference.
+// widen asks what kind of node will do, as soon as that makes a difference.
 func (s *search) widen() {
-	if !s.read && s.Reads != nil && s.view.apart(s.Node != "") {
-		s.read = s.Reads.ReadOK()
+	if s.Work == nil {
+		return
+	}
+	if !s.read && s.view.apart(s.Node != "") {
+		s.read = s.Work.ReadOK()
+	}
+	if s.view.coordinator != nil {
+		s.lead = s.Work.Lead()
 	}
 }

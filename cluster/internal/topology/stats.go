@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/cluster/internal/histogram"
+	"github.com/anywriter/anywriter/cluster/internal/topology/lag"
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/cluster/internal/transport/pool"
 	"github.com/anywriter/anywriter/health"
@@ -28,6 +29,8 @@ type NodeStats struct {
 	Version, Zone, SameAs                       string
 	Pooler, GetsWrites, GetsReads               bool
 	Err                                         error
+	Lag                                         lag.Lag
+	Lagging, Reserve, Coordinator               bool
 	Latency                                     histogram.Coarse
 	Role                                        role.Role
 	State                                       health.State
@@ -89,6 +92,8 @@ func (n *Node) stats(r health.Report) NodeStats {
 		s.Note, s.SameAs = "same server as "+d.addr, d.addr
 	} else if err := n.denied.Load(); err != nil {
 		s.Note = (*err).Error()
+	} else if why := n.whyLagging(); why != "" {
+		s.Note = why
 	} else if why := n.whyReadOnly(); why != "" {
 		s.Note = "takes no writes: " + why
 	} else if hang := n.dials.Hang(n.topology.clock.Nanos()); hang != nil {
@@ -99,6 +104,11 @@ func (n *Node) stats(r health.Report) NodeStats {
 	s.Version, s.Zone = valueOf(n.version.Load()), valueOf(n.zone.Load())
 	v := n.topology.view.Load()
 	s.GetsWrites, s.GetsReads = n.preferredIn(v.writes), n.preferredIn(v.reads)
+	s.Lag, s.Lagging, s.Coordinator = valueOf(n.lag.Load()).Lag, n.lagging(), n.duty.Load() == coordinates
+	s.Reserve = v.inReserve(n) && r.State.Serving()
+	if s.Reserve && s.Note == "" {
+		s.Note = inReserve
+	}
 	denied := n.denied.Load()
 	if !r.State.Serving() && (denied == nil || denied == n.topology.fatal.Load()) { // that is about other nodes
 		denied = cmp.Or(n.lastError.Load(), denied)
@@ -109,13 +119,6 @@ func (n *Node) stats(r health.Report) NodeStats {
 		s.Err = valueOf(denied)
 	}
 	return s
-}
-
-func valueOf[T any](p *T) (v T) {
-	if p != nil {
-		v = *p
-	}
-	return v
 }
 
 // preferredIn reports whether the node can be picked in the first group that has such a node.

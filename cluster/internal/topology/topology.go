@@ -14,6 +14,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/hedge"
 	"github.com/anywriter/anywriter/cluster/internal/topology/addresses"
 	"github.com/anywriter/anywriter/cluster/internal/topology/admission"
+	"github.com/anywriter/anywriter/cluster/internal/topology/lag"
 	"github.com/anywriter/anywriter/cluster/internal/topology/reach"
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/cluster/internal/transport/dials"
@@ -106,6 +107,11 @@ type Topology struct {
 
 	identities sync.Mutex // guards what servers said about themselves
 	roles      roles
+	lags       sync.Mutex // guards the nodes' progress
+
+	worked, hadWriter atomic.Bool  // a node has been well; one has said that it takes writes
+	seekers           atomic.Int32 // operations that wait while no node takes writes
+	writerWanted      atomic.Int64 // when a writer was last missed, by the topology's clock
 
 	_        [64]byte      // every operation changes what follows, and none what precedes
 	sequence atomic.Uint64 // numbers the operations
@@ -165,12 +171,55 @@ type Node struct {
 	local      bool          // whether it is in the client's zone; the same
 	unwatch    chan struct{} // has one element while unprobe runs
 
-	known   identity   // guarded by the topology's identities
-	claim   role.Claim // what it said of its role last; guarded by the topology's roles
-	refused time.Time  // when it last refused a write; the same
+	known   identity  // guarded by the topology's identities
+	refused time.Time // when it last refused a write; guarded by the topology's roles
+
+	claim atomic.Pointer[role.Claim] // what it said of its role last; changed under the topology's roles
+	place atomic.Pointer[string]     // what orders it among the writers
+	duty  atomic.Uint32              // a duty
+
+	progress lag.Server // guarded by the topology's lags
+	system   string     // of progress; the same
+	lag      atomic.Pointer[lagState]
+
+	// What is known of other servers behind its address; see elsewhere.go.
+	promoted atomic.Pointer[promoted]
+	twin     atomic.Pointer[twin]
+	moving   atomic.Bool // the prober is about to connect again
+	scouting atomic.Bool
+	stranded atomic.Bool // its pool is empty, and a new connection has led to a standby
 
 	// Reads has the durations of the reads that could have been hedged.
 	Reads hedge.Latencies
+}
+
+// duty says what a node of a cluster with a coordinator is. The zero value is for other clusters.
+type duty = uint32
+
+const (
+	coordinates duty = iota + 1
+	works
+)
+
+// lagState is a node's lag, and what follows from it.
+type lagState struct {
+	lag.Lag
+	out      bool      // max_lag keeps work from it
+	returned time.Time // when it came back, if it hasn't caught up since
+}
+
+// promoted is the latest timeline on which an address has led to a writer.
+type promoted struct {
+	system   string
+	timeline uint32
+	seen     time.Time
+}
+
+// twin notes a second writer behind the address of the server beside.
+type twin struct {
+	beside  string
+	seen    time.Time
+	certain bool // the first has answered since
 }
 
 // Conn is a connection of a node's pool. It has one user at a time.
@@ -185,6 +234,7 @@ type Conn struct {
 	sock      *socket.Conn
 	server    *addresses.Session
 	encrypted bool
+	reader    bool  // its server takes no writes, and isn't the prober's
 	resets    int32 // the node's, when it was opened
 	hijacked  bool  // the application closes it
 	pulsed    int64 // the base of the node's pulse, by the topology's clock
@@ -204,27 +254,43 @@ type prober struct {
 	held    hook.Held
 	offer   *reach.Offer // of conn, from the first probe to the second
 	resets  int32        // the node's, when conn was opened
-	cluster string       // the latest that a server of the node has named
-	system  string       // the system identifier of conn's server, which its physical copies share
+	met     identity     // of conn's server, or of the last one
+	cluster identity     // the latest that has named a cluster
 
-	// What was found out since conn was opened and the server last became a
-	// writer.
-	checked  bool   // it has passed Config.Examine
-	timeline uint32 // 0: not known
+	// What was found out since conn was opened.
+	checked           bool // it has passed Config.Examine since it last became a writer
+	history, progress question
+	inquired          bool   // history has been answered
+	run, feeds        string // see role.Claim
 
-	muted   bool // the warning that the node doesn't tell its timeline was logged
-	yielded bool // the pool has closed a connection to make room for the prober's
+	scouted time.Time // see scout
+	muted   bool      // the warning that the node doesn't tell its timeline was logged
+	yielded bool      // the pool has closed a connection to make room for the prober's
+}
+
+// question is a query that travels with the probe, and its last answer.
+type question struct {
+	sql   string
+	row   [][]byte
+	err   error         // the server's refusal
+	pause time.Duration // after the last refusal
+	next  time.Time     // when it may be asked again
 }
 
 // view is an immutable picture of the cluster. Operations load it from an atomic
 // pointer; superseded is closed when there is a newer one.
 type view struct {
-	health     *health.View
-	nodes      []*Node  // all, members first; what they stand for is theirs
-	writes     []*group // where writes go: those that take them
-	reads      []*group // where reads go: to the first group that has a node for them
-	hinted     []*group // where reads may go that ask for a node
-	superseded chan struct{}
+	health    *health.View
+	nodes     []*Node  // all, members first; what they stand for is theirs
+	writes    []*group // where writes go: those that take them
+	reads     []*group // where reads go: to the first group that has a node for them
+	hinted    []*group // where reads may go that ask for a node
+	anyWriter []*group // where writes may go that ask for a node
+	// These replace writes for some operations; nil where they would be the same.
+	keyed            []*group // for a key of the program's, on a mesh
+	led, coordinator []*group // for RatherCoordinator and Coordinator
+	divided          error    // see Topology.Divided
+	superseded       chan struct{}
 }
 
 // group is a set of nodes among which the balancer chooses.
@@ -239,6 +305,8 @@ type identity struct {
 	engine  string // the profile's name
 	cluster string
 	node    string
+	peers   string // see engine.Profile.Peers
+	duty    duty
 }
 
 // round is the first round of questions to the nodes. While it runs, no node gets a

@@ -1,6 +1,9 @@
 package topology
 
 import (
+	"fmt"
+	"slices"
+
 	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/health"
 )
@@ -57,11 +60,10 @@ func (t *Topology) NodeByAddr(addr string) *Node {
 
 // apart reports whether reads have another choice of nodes than writes.
 func (v *view) apart(hinted bool) bool {
-	reads := v.reads
 	if hinted {
-		reads = v.hinted
+		return v.hinted[0] != v.anyWriter[0]
 	}
-	return len(reads) > 1 || reads[0] != v.writes[0]
+	return len(v.reads) > 1 || v.reads[0] != v.writes[0]
 }
 
 // reportOf returns what is reported of a node: nothing if it wasn't watched yet.
@@ -82,6 +84,15 @@ func (v *view) breakerOf(n *Node) (state health.BreakerState) {
 
 // Writable reports whether a node that takes writes can be picked.
 func (t *Topology) Writable() bool { return t.view.Load().writes[0].picks.Eligible() > 0 }
+
+// Divided returns an error if more than one server may decide commits, so that none of
+// them can speak for the others.
+func (t *Topology) Divided() error {
+	if t.mixed {
+		return fmt.Errorf("with engine=%s the nodes have no common log", t.settings.Engine)
+	}
+	return t.view.Load().divided
+}
 
 // Readers returns the number of nodes to which read_from lets reads go, well or not.
 func (t *Topology) Readers() int {
@@ -105,4 +116,10 @@ func (t *Topology) PickWriter(failed *balancer.Set) *Node {
 		return nil
 	}
 	return writers.nodes[i]
+}
+
+// inReserve reports whether max_writers keeps work from a writer.
+func (v *view) inReserve(n *Node) bool {
+	has := func(g *group) bool { return slices.Contains(g.nodes, n) }
+	return !n.lagging() && slices.ContainsFunc(v.anyWriter, has) && !slices.ContainsFunc(v.writes, has)
 }

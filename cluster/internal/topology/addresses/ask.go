@@ -23,8 +23,9 @@ func ask(ctx context.Context, conn *pgconn.PgConn, profile engine.Profile) (serv
 		}
 		if row != nil {
 			s.system = row[0]
-			if refined := profile.Refine(row[2]); refined.Name != profile.Name {
-				profile, s.system = refined, "" // each server of a mesh is a cluster of its own
+			s.copyOf, _ = profile.System(row[1])
+			if profile = profile.Refine(row[2]); profile.Mesh || profile.Peers != "" {
+				s.system = "" // each server has an identifier of its own
 			}
 		}
 	}
@@ -38,8 +39,8 @@ func ask(ctx context.Context, conn *pgconn.PgConn, profile engine.Profile) (serv
 			s.writes = claim.Role == role.Writer
 		}
 	}
-	if s.writes && profile.Timeline != "" {
-		row, err := row(ctx, conn, profile.Timeline, 1)
+	if profile.History != "" {
+		row, err := row(ctx, conn, profile.History, 1)
 		if err != nil {
 			return s, err
 		}

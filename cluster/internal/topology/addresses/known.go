@@ -26,8 +26,9 @@ const (
 // server is the identity and role of a server. It is comparable.
 type server struct {
 	system   string // the identity of its cluster; "" if unknown
+	copyOf   string // what it has in common with its physical copies
 	writes   bool   // it takes writes
-	timeline uint32 // of a server that takes writes; 0 if unknown
+	timeline uint32 // 0 if unknown
 }
 
 // address is what is known of one address of the name.
@@ -134,7 +135,7 @@ func (s server) unfit(known map[string]*address) error {
 		switch {
 		case s.system != "" && other.system != "" && s.system != other.system:
 			return errOld
-		case s.writes && s.timeline > 0 && other.timeline > s.timeline:
+		case s.writes && s.timeline > 0 && other.timeline > s.timeline && other.copyOf == s.copyOf:
 			return errOld
 		case !s.writes && other.writes:
 			return errLesser

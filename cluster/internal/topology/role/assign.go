@@ -1,5 +1,10 @@
 package role
 
+import (
+	"slices"
+	"strings"
+)
+
 // Assignment is the role that a node is given. It is comparable.
 type Assignment struct {
 	// Role and Reason are the node's.
@@ -14,7 +19,7 @@ type Assignment struct {
 }
 
 // Assign gives node i its role. A node keeps its claim, except a writer that
-// has the same System as another writer of a higher Timeline: that one was
+// has the same System as another node of a higher Timeline: a server was
 // promoted, and whatever the first still takes is lost to it. Writers whose
 // Timelines are equal or not known can't be told apart.
 //
@@ -31,22 +36,54 @@ func Assign(claims []Claim, i int) Assignment {
 	return Assignment{Role: c.Role, Reason: c.Reason, Chosen: c.Chosen}
 }
 
-// newest returns the index of the writer that supersedes c, or -1. Of several it
+// newest returns the index of the node that supersedes c, or -1. Of several it
 // is the one of the highest timeline, the first of equals.
 func newest(claims []Claim, c Claim) int {
 	best, highest := -1, c.Timeline
 	for i, other := range claims {
-		if c.rival(other) && c.Timeline > 0 && other.Timeline > highest {
+		if other.Supersedes(c) && other.Timeline > highest {
 			best, highest = i, other.Timeline
 		}
 	}
 	return best
 }
 
+// Supersedes reports whether a node shows that the writer of another claim is an old primary.
+func (c Claim) Supersedes(old Claim) bool {
+	return old.Role == Writer && old.Timeline > 0 && c.Timeline > old.Timeline && c.related(old)
+}
+
+// related reports whether two servers are physical copies of one server. Copies of which each
+// has a subscription that the other lacks have become members of a mesh.
+func (c Claim) related(other Claim) bool {
+	lacks := func(a, b Claim) bool {
+		has := strings.Split(a.Feeds, ",")
+		return b.Feeds != "" && slices.ContainsFunc(strings.Split(b.Feeds, ","), func(f string) bool { return !slices.Contains(has, f) })
+	}
+	return c.System != "" && c.System == other.System && (!lacks(c, other) || !lacks(other, c))
+}
+
+// Divided returns the indices of two servers of which each has a log of its own, or -1 twice.
+// A standby has none, and that of an old primary is history.
+func Divided(claims []Claim) (int, int) {
+	own := func(c Claim) bool {
+		return c.Run != "" && (c.Role == Writer || c.Reason == ReasonDefault) &&
+			!slices.ContainsFunc(claims, func(o Claim) bool { return c.Timeline > 0 && o.Timeline > c.Timeline && o.related(c) })
+	}
+	for i, a := range claims {
+		for k, b := range claims[:i] {
+			if a.Run != b.Run && own(a) && own(b) {
+				return k, i
+			}
+		}
+	}
+	return -1, -1
+}
+
 // rival reports whether both nodes say that they are the writer of one and the
 // same physical history.
 func (c Claim) rival(other Claim) bool {
-	return c.Role == Writer && other.Role == Writer && c.System != "" && c.System == other.System
+	return c.Role == Writer && other.Role == Writer && c.related(other)
 }
 
 // Rival returns the index of a node that says that it is the writer of the same

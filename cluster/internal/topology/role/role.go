@@ -61,7 +61,8 @@ func (r Reason) String() string {
 // Claim is what one node last said of itself. The zero value is a node that has
 // said nothing.
 type Claim struct {
-	// Role is Writer, ReadOnly or Unknown.
+	// Role is Writer, ReadOnly or Unknown; Superseded if the node itself has shown a later
+	// timeline before.
 	Role Role
 	// Reason says why it takes no writes.
 	Reason Reason
@@ -72,8 +73,22 @@ type Claim struct {
 	// physical copies, such as PostgreSQL's system identifier; empty if the node
 	// has no such thing.
 	System string
-	// Timeline is a writer's; 0 if it isn't known. It grows with each promotion.
+	// Timeline is 0 if it isn't known. It grows with each promotion.
 	Timeline uint32
+	// Run tells a running server from all others; empty if it isn't known, or if the
+	// engine's servers decide together.
+	Run string
+	// Feeds are the server's logical subscriptions, comma-separated.
+	Feeds string
+}
+
+// After returns a claim that follows another one of the same node. If it lacks a timeline it
+// keeps the earlier one, except for a writer that may have been promoted since.
+func (c Claim) After(was Claim) Claim {
+	if c.Timeline == 0 && c.System == was.System && (c.Role != Writer || was.Reason != ReasonRecovery && c.Run == was.Run) {
+		c.Timeline = was.Timeline
+	}
+	return c
 }
 
 // The answers to the probe of an engine whose servers tell their role.

@@ -32,10 +32,20 @@ func TestAssign(t *testing.T) {
 		"other systems":               {[]Claim{writer("a", 1), writer("b", 2)}, []Role{Writer, Writer}, nil},
 		"no systems":                  {[]Claim{writer("", 1), writer("", 2)}, []Role{Writer, Writer}, nil},
 		"an unknown timeline":         {[]Claim{writer("a", 0), writer("a", 2)}, []Role{Writer, Writer}, nil},
-		"a former primary that follows": {
+		"a standby on a later timeline": {
 			[]Claim{{Role: ReadOnly, Reason: ReasonRecovery, System: "a", Timeline: 5}, writer("a", 2)},
-			[]Role{ReadOnly, Writer},
+			[]Role{ReadOnly, Superseded},
+			[]int{0},
+		},
+		"copies that have become a mesh": {
+			[]Claim{{Role: Writer, System: "a", Timeline: 1, Feeds: "b,c"}, {Role: Writer, System: "a", Timeline: 2, Feeds: "a,c"}},
+			[]Role{Writer, Writer},
 			nil,
+		},
+		"a subscriber whose standby was promoted": {
+			[]Claim{{Role: Writer, System: "a", Timeline: 1, Feeds: "b"}, {Role: Writer, System: "a", Timeline: 2, Feeds: "b,c"}},
+			[]Role{Superseded, Writer},
+			[]int{1},
 		},
 		"a read-only node that refuses": {
 			[]Claim{{Role: ReadOnly, Reason: ReasonRefused, System: "a"}, writer("a", 1)}, []Role{ReadOnly, Writer}, nil,

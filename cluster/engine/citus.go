@@ -1,0 +1,38 @@
+package engine
+
+import "github.com/anywriter/anywriter/internal/sqlstate"
+
+// citus is the profile of Citus, found by its extension. Each node is a PostgreSQL server
+// with a system identifier, and perhaps standbys, of its own.
+func citus() Profile {
+	p := postgres()
+	p.Name = "citus"
+	p.Peers = citusPeers
+	p.Progress = postgresProgress("'', ''") // subscriptions move shards here; they copy no node
+	p.CommitsInParts = true
+	p.Dialect = sqlstate.Dialect{FaultsInDoubt: true} // a worker may have committed before its connection broke
+	p.Fence.Why = "the coordinator commits last; but a worker may commit before it, so what the coordinator hasn't committed stays unknown"
+	p.Causality.Why = "the coordinator answers when the workers have committed"
+	p.Limits = []string{
+		"Schema changes go to the coordinator, and most other work prefers it ([roles.md](roles.md#citus)).",
+		"The commit fence and causality tokens need a list with one Citus node, which may have standbys.",
+		"Nodes belong together if their `pg_dist_node` have an address in common. A worker without metadata counts as another cluster.",
+	}
+	p.Sources = append([]string{
+		"https://github.com/citusdata/citus/blob/main/src/backend/distributed/transaction/transaction_management.c",
+		"https://github.com/citusdata/citus/blob/main/src/backend/distributed/README.md",
+	}, p.Sources...)
+	return p
+}
+
+// citusPeers lists no addresses of a server by itself, which calls itself localhost.
+const citusPeers = "select (select g.groupid = 0 from pg_catalog.pg_dist_local_group g), " +
+	"case when pg_catalog.count(*) filter (where n.groupid <> 0) > 0 " +
+	"then pg_catalog.string_agg(pg_catalog.concat(n.nodename, ':', n.nodeport), ',') end from pg_catalog.pg_dist_node n"
+
+// citusMembers lists the nodes that can run any query: those with current metadata. The
+// coordinator is in the catalog only after citus_set_coordinator_host.
+const citusMembers = "with listed as (select n.nodename, n.nodeport, n.groupid from pg_catalog.pg_dist_node n " +
+	"where n.isactive and n.noderole = 'primary' and (n.groupid = 0 or n.hasmetadata and n.metadatasynced) " +
+	"and exists (select from pg_catalog.pg_dist_node w where w.groupid <> 0)) " +
+	"select nodename, nodeport as port from listed union all select '', null where not exists (select from listed where groupid = 0)"

@@ -1,0 +1,69 @@
+package lag
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Report is a server's answer to engine.Profile.Progress.
+type Report struct {
+	// Run changes when the server restarts.
+	Run string
+	// Position is the end of the log or, on a standby, of what it has replayed. Received
+	// is the end of what a standby has received.
+	Position, Received uint64
+	// Standby is set during recovery, and Stopped if a standby has no WAL receiver or its
+	// replay is paused.
+	Standby, Stopped bool
+	// Replayed is the age of the last commit that a standby has replayed; 0 if there is none.
+	Replayed time.Duration
+	// Feeds are the names of the logical slots that the server reads on others, sorted.
+	Feeds []string
+	// Slots are the logical slots that others read on the server, by name.
+	Slots map[string]Slot
+}
+
+// Slot is a logical replication slot.
+type Slot struct {
+	// Confirmed is the position up to which its reader has all changes.
+	Confirmed uint64
+	// Active is set while its reader is connected.
+	Active bool
+}
+
+// Read reads the row of an answer, and reports whether it is one.
+func Read(row [][]byte) (Report, bool) {
+	if len(row) != 7 {
+		return Report{}, false
+	}
+	r := Report{
+		Run: string(row[0]), Position: position(string(row[1])), Received: position(string(row[2])),
+		Standby: len(row[3]) > 0, Stopped: string(row[3]) == "t", Feeds: list(row[5]), Slots: map[string]Slot{},
+	}
+	if seconds, err := strconv.ParseFloat(string(row[4]), 64); err == nil && seconds > 0 {
+		r.Replayed = time.Duration(seconds * float64(time.Second))
+	}
+	slices.Sort(r.Feeds)
+	for _, slot := range list(row[6]) {
+		if parts := strings.Split(slot, ":"); len(parts) == 3 && parts[1] != "" { // a new slot has no position yet
+			r.Slots[parts[0]] = Slot{Confirmed: position(parts[1]), Active: parts[2] == "t"}
+		}
+	}
+	return r, true
+}
+
+func list(text []byte) []string {
+	return strings.FieldsFunc(string(text), func(c rune) bool { return c == ',' })
+}
+
+// position reads a pg_lsn; 0 is NULL.
+func position(text string) uint64 {
+	var high, low uint64
+	if _, err := fmt.Sscanf(text, "%X/%X", &high, &low); err != nil {
+		return 0
+	}
+	return high<<32 | low
+}
