@@ -89,7 +89,7 @@ type Dirt uint16
 
 const (
 	// DirtSetting: SET (not SET LOCAL, not SET TRANSACTION), SET SESSION
-	// AUTHORIZATION, SET ROLE, or a call of set_config whose last argument isn't true.
+	// AUTHORIZATION, SET ROLE, RESET, UNLISTEN, or a call of set_config whose last argument isn't true.
 	DirtSetting Dirt = 1 << iota
 	// DirtListen: LISTEN.
 	DirtListen

@@ -12,7 +12,9 @@ func (c *classifier) judge() (Class, Control) {
 		return Write, ControlNone
 	case kwSet:
 		return cmd.judgeSet()
-	case kwReset, kwUnlisten, kwFetch, kwMove, kwClose:
+	case kwReset, kwUnlisten: // they may undo what a login hook has set
+		return cmd.session(DirtSetting)
+	case kwFetch, kwMove, kwClose:
 		return Session, ControlNone
 	case kwListen:
 		return cmd.session(DirtListen)
