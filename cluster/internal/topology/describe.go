@@ -108,6 +108,8 @@ func (t *Topology) noNode(waited time.Duration, cause error, causes []error) *Un
 			e.Denied = cmp.Or(e.Denied, *denied)
 		} else if astray := n.astray.Load(); astray != nil {
 			e.Causes = append(e.Causes, astray)
+		} else if last := n.lastError.Load(); last != nil && !reportOf(t.view.Load().health, n).State.Serving() {
+			e.Causes = append(e.Causes, foundEarlier{*last})
 		}
 	}
 	return e

@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -35,6 +36,19 @@ func (e *UnavailableError) Error() string { return ErrNoNode.Error() }
 
 // Unwrap returns ErrNoNode and the errors of the nodes.
 func (e *UnavailableError) Unwrap() []error { return append([]error{ErrNoNode}, e.Causes...) }
+
+// foundEarlier is why a node was down before an operation looked for one. errors.As finds
+// what is in it. errors.Is doesn't find a context's error, which is a probe's and not the
+// operation's.
+type foundEarlier struct{ error }
+
+// As implements errors.As.
+func (e foundEarlier) As(target any) bool { return errors.As(e.error, target) }
+
+// Is implements errors.Is.
+func (e foundEarlier) Is(target error) bool {
+	return target != context.Canceled && target != context.DeadlineExceeded && errors.Is(e.error, target)
+}
 
 // RefusedError says that waiting wouldn't help a request: the nodes refuse this client,
 // or the node that it names doesn't exist.
