@@ -12,6 +12,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/causal"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
@@ -150,6 +151,8 @@ func (s *Session) hasWrites(ctx context.Context, t *Token, want *causal.State) (
 		return false, fmt.Errorf("%w: the engine is %v, where %s", ErrNoCausality, profile, profile.Causality.Why)
 	case c.config.mixed():
 		return false, fmt.Errorf("%w: with engine=%s the nodes have no common log", ErrNoCausality, c.settings.Engine)
+	case c.topology.Divided() != nil:
+		return false, withReason(ErrNoCausality, c.topology.Divided())
 	case !want.Fits(server.Cluster()):
 		return false, ErrForeignToken
 	case !server.HasPositions(), server.Known(*want):
@@ -176,6 +179,19 @@ func (o *operation) noteCausality(behind bool, first string, took time.Duration)
 	}
 }
 
+// watchForWrites has the server say whether a statement that looks like a read has written,
+// through a view for example. The question shares the statement's flush.
+func (s *Session) watchForWrites(o *operation) {
+	o.Watched = s.mayHideWrite(o) && o.Task == nil && o.Info.DML && !(o.InTx && (s.tx.wrote || s.tx.unseen))
+}
+
+// mayHideWrite reports whether a statement that isn't known as a write may be one.
+func (s *Session) mayHideWrite(o *operation) bool {
+	info := o.Class()
+	looksRead := info.Class == stmtclass.Read && info.DML || info.Class == stmtclass.Write && o.ReadOnly && !info.Changes
+	return looksRead && !s.tx.readOnly() && o.Conn.Node.Role().Reason != role.ReasonRecovery && o.Conn.Causal.HasPositions()
+}
+
 // advanceTokens adds what an exchange may have committed to the tokens. It never fails
 // the operation: a write whose position can't be learned is added as unlocated.
 func (s *Session) advanceTokens(ctx context.Context, o *operation) {
@@ -184,7 +200,9 @@ func (s *Session) advanceTokens(ctx context.Context, o *operation) {
 	if !inTx {
 		s.tokens.owed = nil
 	}
-	wrote := o.InTx && s.tx.wrote || !s.harmless(o) && o.Info.Class != stmtclass.Session
+	unseen := !o.ReadOnlyProven && o.Sent && !o.Commit && s.mayHideWrite(o) || o.InTx && s.tx.unseen
+	s.tx.unseen = unseen && inTx
+	wrote := unseen || o.InTx && s.tx.wrote || !s.harmless(o) && o.Info.Class != stmtclass.Session
 	undone := o.Err != nil && OutcomeOf(o.Err).SafeToRepeat()
 	if !wrote || undone || inTx && !o.Info.EndsTx {
 		return

@@ -11,13 +11,44 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/commitfence"
 	"github.com/anywriter/anywriter/cluster/internal/commitfence/xid"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/cluster/internal/wire/syncrep"
+	"github.com/anywriter/anywriter/internal/dsn"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 
+// fenceRefusal returns an error if the configuration demands a fence, and the servers show
+// that it would decide nothing. With commit_fence=auto the work goes on without one.
+func (s *Session) fenceRefusal() error {
+	c := s.cluster
+	why := c.topology.Divided()
+	switch {
+	case why == nil:
+		return nil
+	case c.settings.CommitFence == dsn.FenceAuto:
+		if c.fence.FirstRefusal() {
+			c.events.Warn(fmt.Sprintf("commit_fence=auto fences nothing: %v", why))
+		}
+		return nil
+	default:
+		return c.fenceError(s.lease.Node, why)
+	}
+}
+
+// fenceError returns the error for a node on which the fence can't be used.
+func (c *Cluster) fenceError(n *topology.Node, why error) *FenceError {
+	if c.settings.CommitFence == dsn.FenceByXID {
+		return &FenceError{Node: n.Addr(), Err: why}
+	}
+	return &FenceError{Node: n.Addr(), Table: c.fence.Table.String(), Err: why}
+}
+
 // chooseFence notes by which means the commit of an operation's work is fenced.
 func (s *Session) chooseFence(o *operation) {
-	means := s.cluster.fence.Means(s.conn.Node)
+	var means commitfence.Means
+	if s.cluster.topology.Divided() == nil {
+		means = s.cluster.fence.Means(s.conn.Node)
+	}
 	o.FenceRows, o.IDs, o.Receipt, o.MayBeReadOnly = means.Rows, nil, nil, false
 	if s.conn.Prepared || !o.InTx {
 		// With the connection in its hands, the application can begin another
@@ -52,8 +83,9 @@ func (s *Session) noteReadOnly(o *operation) {
 // can't ask the lost session: it may have changed synchronous_commit, or begun a
 // transaction with another ID, as COMMIT AND CHAIN does.
 func (s *Session) noteForFence(o *operation) {
-	if !o.Info.DML || o.Info.Configures {
-		syncrep.Choose(o.Conn.PG, o.SQL)
+	syncrep.Choose(o.Conn.PG, o.SQL, &o.Info)
+	if o.Err == nil && o.Sent && s.tx.receipt.Known() {
+		s.tx.receipt.Answered(s.cluster.clock.Time(o.Started), time.Duration(o.Conn.AnsweredAt(o.Started)-o.Started))
 	}
 	s.tx.wrote = s.tx.wrote || s.tx.receipt.Known() // whatever the texts have shown
 	if !o.Fenced && (o.Info.EndsTx || o.Info.Malformed) {
@@ -65,14 +97,19 @@ func (s *Session) noteForFence(o *operation) {
 // transaction that has failed the row can't be inserted, and COMMIT rolls back. In
 // a read-only one it can't either; if that is possible and Begin was told nothing
 // of it, the server is asked, which costs a round trip. An error means that it gave
-// no answer. A transaction whose ID is known needs no row; without a table the ID is
-// asked for now if need be.
+// no answer, or that the fence is refused. A transaction whose ID is known needs no row; without a table the ID is
+// asked for now if need be. An old receipt is renewed.
 func (s *Session) commitsFenced(ctx context.Context, o *operation) (bool, error) {
 	conn := s.conn
 	if !s.cluster.fence.On || !s.tx.wrote || s.tx.readOnly() || conn.PG.TxStatus() == 'I' {
 		return false, nil
 	}
+	if err := s.fenceRefusal(); err != nil {
+		return false, err
+	}
 	switch s.chooseFence(o); {
+	case o.Receipt.Old() && conn.PG.TxStatus() == 'T':
+		return false, o.DemandReceipt(ctx)
 	case o.Receipt.Known(), conn.PG.TxStatus() != 'T', !o.FenceRows && o.IDs == nil:
 		return false, nil
 	case !o.FenceRows:
@@ -111,21 +148,28 @@ func (s *Session) unreplicated(ctx context.Context, o *operation) error {
 		return unknown
 	}
 	o.resolved = true
-	return s.resolve(o.commitPart(), unknown) // the statement's own rows have been read
+	return s.resolve(ctx, o.commitPart(), unknown) // the statement's own rows have been read
 }
 
 // resolve finds out what became of fenced work whose final answer is lost, and turns
-// the error that says so into what is known then. The caller's context plays no part: a
-// caller that has cancelled it needs the outcome as well.
-func (s *Session) resolve(o *operation, lost error) error {
+// the error that says so into what is known then. The caller's context can only prolong
+// that: a caller that has cancelled it needs the outcome as well.
+func (s *Session) resolve(ctx context.Context, o *operation, lost error) error {
 	o.resolved = true
 	var unknown *OutcomeUnknownError
 	if !errors.As(lost, &unknown) {
 		return lost
 	}
 	began := time.Now()
-	tx := commitfence.Lost{ID: o.FenceID, Receipt: o.Receipt, Node: o.Conn.Node, At: began, Chosen: syncrep.Chosen(o.Conn.PG)}
-	out, err := s.cluster.fence.Decide(s.cluster.topology, tx)
+	tx := commitfence.Lost{ID: o.FenceID, Receipt: o.Receipt, Node: o.Conn.Node, At: began}
+	// The session doesn't see what the application does on the connection itself.
+	tx.Chosen = syncrep.Chosen(o.Conn.PG) || o.Conn.Prepared || s.cluster.config.AfterConnect != nil
+	if l := loopOf(ctx); l != nil {
+		if _, bounded := l.caller.Deadline(); bounded {
+			ctx = l.caller // AttemptTimeout limits the work, not the search for its outcome
+		}
+	}
+	out, err := s.cluster.fence.Decide(ctx, s.cluster.topology, tx)
 	o.Conn.Node.CountResolved(out)
 	s.cluster.events.resolved(o.Conn.Node, out, time.Since(began))
 	switch {
@@ -133,12 +177,12 @@ func (s *Session) resolve(o *operation, lost error) error {
 		return o.committedUnheard(unknown)
 	case out == DefinitelyAborted:
 		return unheardAbort(unknown)
-	case errors.Is(err, xid.ErrUndecidable):
+	case errors.Is(err, xid.ErrUndecidable), errors.Is(err, commitfence.ErrNoAuthority):
 		unknown.Err = fmt.Errorf("%w (and %w)", unknown.Err, err)
 		return unknown
 	default:
 		unknown.Err = fmt.Errorf("%w (and the commit fence gave no answer within %v: %w)",
-			unknown.Err, s.cluster.settings.FenceResolveTimeout, err)
+			unknown.Err, max(s.cluster.settings.FenceResolveTimeout, time.Since(began).Truncate(time.Second)), err)
 		return unknown
 	}
 }
@@ -196,3 +240,9 @@ func (e *ruledOut) Error() string {
 
 // Unwrap returns why the fence had to be asked.
 func (e *ruledOut) Unwrap() error { return e.err }
+
+// mayCommitWrite reports whether a statement may write, or takes the COMMIT of a write with it.
+func (s *Session) mayCommitWrite(o *operation) bool {
+	info := o.Class()
+	return !s.tx.readOnly() && (o.MayWrite() || info.Changes || o.Last && s.tx.wrote)
+}

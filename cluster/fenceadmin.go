@@ -112,6 +112,11 @@ func (c *Cluster) CheckFence(ctx context.Context) ([]FenceNode, error) {
 		})
 	}
 	all.Wait()
+	if why := c.topology.Divided(); why != nil {
+		for i, n := range members {
+			out[i] = FenceNode{Addr: out[i].Addr, Engine: out[i].Engine, Err: either(out[i].Err, c.fenceError(n, why))}
+		}
+	}
 	return out, nil
 }
 

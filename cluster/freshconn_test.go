@@ -54,7 +54,7 @@ func cannedPair(t *testing.T, end func(node int, sql string) string, picked func
 // same node, although the balancer's turn is the other's.
 func TestFreshConnectionSameNode(t *testing.T) {
 	drivertest.CheckGoroutines(t)
-	for _, code := range []string{"57P05", "25P03", "25P04"} {
+	for _, code := range []string{"57P05", "25P03"} {
 		var armed atomic.Bool
 		var picks []string
 		db := cannedPair(t, func(_ int, sql string) string {

@@ -62,6 +62,9 @@ func (s *Session) ended(ctx context.Context, o *operation) {
 		s.noteForFence(o)
 	}
 	s.tx.wrote = s.tx.wrote || o.Sent && o.MayWrite()
+	if o.InTx && !o.ReadOnly {
+		s.tx.calls |= o.Info.Calls
+	}
 	s.modes = s.modes || o.Sent && o.Info.SetsReadOnly
 	if o.Err == nil && o.RolledBack(o.Tag) {
 		o.Err = withReason(ErrTxAborted, s.tx.err)
@@ -133,7 +136,7 @@ func (s *Session) failed(ctx context.Context, o *operation, result *topology.Res
 		s.loseLease(final)
 	}
 	if o.Fenced && OutcomeOf(final) == CommitSent && verdict.Kind != sqlstate.Foreign {
-		o.Err = s.resolve(o, final)
+		o.Err = s.resolve(ctx, o, final)
 		if s.lost == final {
 			s.lost = errors.Unwrap(final) // how the commit ended is no news of the session
 		}
@@ -196,15 +199,13 @@ func (s *Session) noteDirt(o *operation) {
 func (s *Session) judge(ctx context.Context, o *operation, err error) (sqlstate.Verdict, error) {
 	conn := o.Conn
 	facts, pgErr := pgerr.Facts(err)
-	facts.Phase, facts.InTx, facts.FirstInTx = sqlstate.PhaseStatement, o.InTx, o.First
+	facts.Phase, facts.MayCommit = o.Phase(pgErr)
+	facts.InTx, facts.FirstInTx = o.InTx, o.First
 	facts.OwnCancel = ctx.Err() != nil
 	facts.Open = !conn.PG.IsClosed() && !conn.PG.IsBusy()
 	facts.Block = facts.Open && conn.PG.TxStatus() == 'E'
 	facts.Raised = pgErr != nil && pgErr.File != "" && pgErr.Routine != ""
-	facts.Dialect = &conn.Node.Profile().Dialect
-	if o.Commit {
-		facts.Phase = sqlstate.PhaseCommit
-	}
+	facts.Dialect, facts.InParts = &conn.Node.Profile().Dialect, conn.Node.Profile().CommitsInParts
 	rec := o.Record()
 	var verdict sqlstate.Verdict
 	switch {
@@ -226,7 +227,8 @@ func (s *Session) judge(ctx context.Context, o *operation, err error) (sqlstate.
 			err = fmt.Errorf("%w: %w", errBound, err)
 		}
 	}
-	if facts.Code == "0A000" && s.mayLeaveStandby(ctx, o) {
+	// 55000 is the code of "recovery is in progress".
+	if (facts.Code == "0A000" || facts.Code == "55000") && s.mayLeaveStandby(ctx, o) {
 		verdict.Kind, verdict.Retry = sqlstate.NotWritable, sqlstate.RetryOtherNode
 	}
 	if s.lackedByWorker(o, facts.Code) {
@@ -240,10 +242,16 @@ func (s *Session) judge(ctx context.Context, o *operation, err error) (sqlstate.
 	}
 	rec = rec.Step(verdict.Event())
 	out := rec.Outcome()
-	if out == CommitSent && s.harmless(o) {
+	switch {
+	case out != CommitSent:
+	case !s.harmless(o):
+		if !o.WithCommit && errors.Is(err, exchange.ErrReshaped) {
+			out = Committed // it was read to its end
+		}
+	case s.calledOverload(ctx, o):
+		err = fmt.Errorf("%w (%w)", err, errOverloaded)
+	default:
 		out = DefinitelyAborted // nothing can have been committed
-	} else if out == CommitSent && !o.WithCommit && errors.Is(err, exchange.ErrReshaped) {
-		out = Committed // it was read to its end
 	}
 	if out == DefinitelyAborted && pgErr != nil && o.Sent && o.CommitsInside() && !o.AtOnce(verdict, pgErr) {
 		out = CommitSent // the failing part was undone; what came before may stand
@@ -332,7 +340,7 @@ func (s *Session) endedWithCommit(ctx context.Context, o *operation) {
 	commit := o.commitPart() // the statement's own rows have been read
 	verdict, err := s.judge(ctx, commit, o.CommitErr)
 	if o.Fenced && OutcomeOf(err) == CommitSent && verdict.Kind != sqlstate.Foreign {
-		err = s.resolve(commit, err)
+		err = s.resolve(ctx, commit, err)
 	}
 	s.tx.commitSent(err)
 	o.Conn.CountOutcome(OutcomeOf(err))

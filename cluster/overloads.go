@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -10,7 +11,10 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
@@ -65,4 +69,71 @@ func (v *overloads) ask(ctx context.Context, conn *pgconn.PgConn, now int64) err
 	}
 	v.last.Store(answer)
 	return nil
+}
+
+// These bound the question to the catalog after a lost answer. The first leaves room for a
+// dial. A caller whose context is over should hardly notice the second.
+const (
+	overloadsPatience = 500 * time.Millisecond
+	overloadsHaste    = 100 * time.Millisecond
+)
+
+// calledOverload reports whether work that looks harmless, and whose final answer is lost,
+// may have written. If no node can tell, that is assumed of a transaction. A statement by
+// itself is checked again before its next attempt.
+func (s *Session) calledOverload(ctx context.Context, o *operation) bool {
+	c, calls := s.cluster, s.tx.calls
+	if !o.InTx && !o.ReadOnly {
+		calls = o.Info.Calls
+	}
+	if calls == 0 || o.InTx && s.tx.readOnly() || o.Conn.Node.Role().Reason == role.ReasonRecovery {
+		return false
+	}
+	since, patience := o.Started, overloadsPatience
+	if ctx.Err() != nil && !o.InTx {
+		since, patience = c.clock.Nanos()-int64(overloadsFor), overloadsHaste
+	}
+	if !c.overloads.since(since) && !c.askOverloads(o.Conn.Node, patience) {
+		o.Unchecked = true
+		return o.InTx || c.overloads.among(calls)
+	}
+	return c.overloads.among(calls)
+}
+
+// askOverloads asks a node, if possible another than the one that has failed, and reports
+// whether it has answered.
+func (c *Cluster) askOverloads(failed *topology.Node, patience time.Duration) bool {
+	ctx, cancel := context.WithTimeout(c.topology.Context(), patience)
+	defer cancel()
+	others := balancer.Set{}.With(failed.Index())
+	n := c.topology.PickWriter(&others)
+	if n == nil {
+		n = failed
+	}
+	now := c.clock.Nanos()
+	conn, giveBack, err := n.Borrow(ctx)
+	if err != nil {
+		return false
+	}
+	defer giveBack()
+	return c.overloads.ask(ctx, conn, now) == nil
+}
+
+// checkOverloads is called before a read runs a second time, as a hedge or although
+// calledOverload got no answer. It returns an error if the read may be a write.
+func (s *Session) checkOverloads(ctx context.Context, o *operation) error {
+	c := s.cluster
+	if now := c.clock.Nanos(); o.Unchecked || !c.overloads.since(now-int64(overloadsFor)) {
+		if err := c.overloads.ask(ctx, o.Conn.PG, now); err != nil {
+			return s.abort(ctx, o, err)
+		}
+	}
+	if o.Unchecked = false; !c.overloads.among(o.Info.Calls) {
+		return nil
+	}
+	o.Fail(&OutcomeUnknownError{
+		Node: s.Node(), Attempts: o.attempts, Earlier: o.earlier,
+		Err: fmt.Errorf("an earlier attempt got no answer, and %w", errOverloaded),
+	})
+	return o.Err
 }

@@ -132,7 +132,7 @@ func (r *Rows) preload() error {
 			return r.op.Err
 		}
 	}
-	if r.op.Several() || !r.op.InTx && !r.op.MayWrite() {
+	if r.op.Several() || !r.op.InTx && !r.op.MayWrite() && !r.op.Watched {
 		r.more = r.Next()
 	} else if r.more = r.op.NextRow(); !r.more {
 		// The answers to what was sent behind the statement overwrite its columns.

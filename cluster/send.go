@@ -30,9 +30,20 @@ func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
 	o.InTx = s.tx.pending() || o.Conn.PG.TxStatus() != 'I'
 	o.First = s.tx.pending()
 	if s.cluster.fence.On {
+		if err := s.fenceRefusal(); err != nil && s.mayCommitWrite(o) {
+			return s.abort(ctx, o, err)
+		}
 		s.chooseFence(o)
 	}
 	o.scope = s.scopeOf(o)
+	if o.Unchecked && !hints.idempotent || o.hedge && o.Class().Calls != 0 {
+		if err := s.checkOverloads(ctx, o); err != nil {
+			return err
+		}
+	}
+	if s.tokens.owed != nil {
+		s.watchForWrites(o)
+	}
 	s.open = o
 	err := o.Send(ctx)
 	if o.Begin == "" {

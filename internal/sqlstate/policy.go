@@ -28,7 +28,7 @@ const (
 // variable, so that nothing can change it; the rows are built on the error path
 // only.
 func policy() []row {
-	return slices.Concat(connectRows(), transactionRows(), nodeRows(), planRows(), otherRows())
+	return slices.Concat(connectRows(), transactionRows(), nodeRows(), commitRows(), planRows(), otherRows())
 }
 
 // connectRows holds what is special while a session is being opened.
@@ -118,6 +118,16 @@ func nodeRows() []row {
 			document: "57P03 that ends an open session: by what had been flushed",
 		},
 		{
+			codes:    []string{"25P04"},
+			verdict:  Verdict{Kind: SessionEnded, Effect: ByFlush, DiscardSession: true},
+			document: "25P04: the transaction took too long, and would again: reported",
+		},
+		{
+			codes: []string{"25P03"}, fatal: onlyFatal, when: func(f Facts) bool { return !canReplan(f) },
+			verdict:  Verdict{Kind: SessionEnded, Effect: Undone, DiscardSession: true},
+			document: "25P03 later in a transaction: it was idle for too long, and would be again: reported",
+		},
+		{
 			// A server sends these while the session is idle, before it has read
 			// what was sent to it, and not while anything runs.
 			codes: []string{"57P05", "25P03"}, fatal: onlyFatal,
@@ -125,9 +135,9 @@ func nodeRows() []row {
 			document: "57P05, 25P03: session ended while idle: nothing was run; fresh connection, same node",
 		},
 		{
-			codes:    []string{"57P05", "25P03", "25P04"},
+			codes:    []string{"57P05", "25P03"},
 			verdict:  Verdict{Kind: SessionEnded, Effect: ByFlush, Retry: RetryFreshSession, DiscardSession: true},
-			document: "57P05, 25P03, 25P04: session ended: fresh connection, same node",
+			document: "57P05, 25P03: session ended: fresh connection, same node",
 		},
 		{
 			codes: []string{"08P01"}, fatal: onlyError, when: func(f Facts) bool { return f.Open },
@@ -166,6 +176,51 @@ func nodeRows() []row {
 			document: "an error of the dialect's own routines that refuse writes (Spock's): like 25006",
 		},
 	}
+}
+
+// commitRows holds errors that leave a commit unknown. A server may commit on others before
+// it does itself, as Citus and postgres_fdw do, and reports their faults as its own.
+func commitRows() []row {
+	return []row{
+		{
+			codes: []string{"58", "XX", "HV"}, fatal: onlyError, when: mayHideCommit,
+			verdict:  Verdict{Kind: ServerFault, Effect: Doubtful},
+			document: "58xxx, XXxxx, HVxxx with severity ERROR where a commit may have been under way: unknown",
+		},
+		{
+			codes: []string{"53", "57014"}, fatal: onlyError, when: endsElsewhere,
+			verdict:  Verdict{Kind: Resource, Effect: Doubtful},
+			document: "53xxx, 57014 at a commit or outside a transaction, where other servers take part: unknown",
+		},
+		{
+			phase: PhaseCommit, fatal: onlyError, when: func(f Facts) bool { return !rollsBack(f.Code) },
+			verdict:  Verdict{Kind: Unclassified, Effect: Doubtful},
+			document: "any other ERROR at a commit, unless its code is known to mean a rollback: unknown",
+		},
+	}
+}
+
+// rollsBack reports whether a code that answers a commit is known to come before the commit:
+// from a deferred constraint or trigger, a cursor WITH HOLD, a lock or a limit. The classes are
+// those of appendix A of the PostgreSQL manual.
+func rollsBack(code string) bool {
+	return matchesCode([]string{
+		"03", "09", "0A", "0B", "0F", "0L", "0P", "0Z", "20", "21", "22", "23", "24", "25", "26", "27", "28", "2B", "2D", "2F",
+		"34", "38", "39", "3B", "3D", "3F", "40000", "40002", "42", "44", "53", "54", "55", "57014", "72", "P0",
+	}, code)
+}
+
+// endsElsewhere reports whether the error may have met a commit that other servers carry out.
+func endsElsewhere(f Facts) bool {
+	return f.Dialect.faultInDoubt(f) || f.InParts && (f.Phase == PhaseCommit || !f.InTx)
+}
+
+// mayHideCommit reports whether a fault of the server may have come during a commit. Two are
+// known not to: CockroachDB's code for ordinary errors without one, and PostgreSQL's
+// message, which is never translated, for a statement whose types have been dropped.
+func mayHideCommit(f Facts) bool {
+	return f.Phase == PhaseCommit || endsElsewhere(f) ||
+		f.MayCommit && f.Code != "XXUUU" && !strings.HasPrefix(f.Message, "cache lookup failed")
 }
 
 // planRows holds prepared statements that no longer fit.
@@ -208,14 +263,9 @@ func otherRows() []row {
 			document: "53100, 53200, 53400: the statement's own error",
 		},
 		{
-			codes: []string{"58", "XX"}, fatal: onlyError, when: func(f Facts) bool { return f.Dialect.faultInDoubt(f) },
-			verdict:  Verdict{Kind: ServerFault, Effect: Doubtful},
-			document: "58xxx, XX000 with severity ERROR at a commit, where the profile says so: unknown",
-		},
-		{
 			codes: []string{"58", "XX"}, fatal: onlyError,
 			verdict:  Verdict{Kind: ServerFault, Effect: Undone},
-			document: "58xxx, XXxxx with severity ERROR: definite abort",
+			document: "58xxx, XXxxx with severity ERROR before the commit: definite abort",
 		},
 		{
 			codes: []string{"58", "XX"}, fatal: onlyFatal,

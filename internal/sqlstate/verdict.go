@@ -11,9 +11,9 @@ const (
 	PhaseUnknown Phase = iota
 	// PhaseConnect covers dialing, TLS, authentication and start-up.
 	PhaseConnect
-	// PhaseStatement covers any statement except COMMIT.
+	// PhaseStatement covers any statement, as long as it isn't known to be at its commit.
 	PhaseStatement
-	// PhaseCommit covers COMMIT of an explicit transaction.
+	// PhaseCommit covers COMMIT, and the commit of an autocommit statement that is complete.
 	PhaseCommit
 )
 
@@ -63,6 +63,11 @@ type Facts struct {
 	// Raised is true if the error bears the marks of a database server's own code:
 	// the source file and routine that raised it, which poolers leave out.
 	Raised bool
+	// MayCommit is true for an autocommit write if nothing shows whether the error came
+	// before its commit.
+	MayCommit bool
+	// InParts is true if other servers may commit a part of the work before this one does.
+	InParts bool
 	// OwnCancel is true if our own cancel request (a cancelled context) may
 	// have caused the error.
 	OwnCancel bool
@@ -90,7 +95,8 @@ const (
 	// NodeFull is 53300 and 53400 while connecting: no room for another session, or
 	// not so soon.
 	NodeFull
-	// Resource is 53100, 53200, 53400: the statement's own error.
+	// Resource is 53100, 53200, 53400: the statement's own error. Where other servers take
+	// part in a commit, it is also a cancel (57014) that leaves the commit unknown.
 	Resource
 	// SessionEnded is 57P05, 25P03, 25P04: the server closed this session only.
 	SessionEnded

@@ -52,7 +52,7 @@ func (s *Server) Cluster() uint64 {
 // HasPositions reports whether the engine's nodes may lag and can say by how much.
 func (s *Server) HasPositions() bool {
 	name := s.conn.Node.Profile().Name
-	return name == "postgres" || name == "simnode" && s.conn.PG.ParameterStatus("simnode.storage") == ""
+	return name == "postgres" || name == "citus" || name == "simnode" && s.conn.PG.ParameterStatus("simnode.storage") == ""
 }
 
 // Known reports whether earlier answers show that the server has the writes of a state.

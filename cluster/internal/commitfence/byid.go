@@ -25,15 +25,21 @@ func askByID(ctx context.Context, conn *pgconn.PgConn, tx Lost, sameNode bool) (
 	if err != nil {
 		return outcome.CommitSent, err
 	}
-	out, err := tx.Receipt.Decide(answer, tx.At, sameNode)
+	out, err := tx.Receipt.Decide(answer, sameNode)
 	switch {
 	case errors.Is(err, xid.ErrRunning) && time.Since(tx.At) >= terminateAfter:
 		if refusal := q.Terminate(ctx); refusal != nil {
 			// Not wrapped, which would make it hopeless: the transaction may end by itself.
 			err = fmt.Errorf("%w, and its session can't be ended: %v", err, refusal)
 		}
-	case out == outcome.Committed && answer.Standbys && (answer.Waits || tx.Chosen):
-		return confirmed(conn, func() error { return q.AwaitStandbys(ctx, answer) })
+	case out == outcome.Committed && answer.Standbys:
+		await := func() (outcome.Outcome, error) {
+			return confirmed(conn, func() error { return q.AwaitStandbys(ctx, answer) })
+		}
+		if answer.Waits {
+			return await()
+		}
+		return tx.ifRaised(ctx, conn, await)
 	}
 	return out, err
 }

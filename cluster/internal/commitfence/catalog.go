@@ -2,12 +2,14 @@ package commitfence
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/fence"
 )
 
@@ -107,6 +109,19 @@ func readColumns(ctx context.Context, conn *pgconn.PgConn, r *fence.Relation, oi
 		if attributes := strings.Fields(u[0]); len(attributes) > 0 && attributes[0] == key {
 			r.UniqueOnID = true
 		}
+	}
+	return err
+}
+
+// checkUnsubscribed returns an error if logical replication writes to the table. Another
+// server then decides its keys too, even if the driver has never met that server.
+func checkUnsubscribed(ctx context.Context, n *topology.Node, conn *pgconn.PgConn, t fence.Table) error {
+	if !hasStandbys(n) {
+		return nil // it isn't PostgreSQL
+	}
+	rows, err := lookup(ctx, conn, "select true from pg_catalog.pg_subscription_rel where srrelid = $1::pg_catalog.regclass", t.String())
+	if len(rows) > 0 {
+		return errors.New("a subscription writes to it, so another server takes writes too and decides a unique key by itself")
 	}
 	return err
 }

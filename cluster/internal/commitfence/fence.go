@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -27,6 +28,8 @@ type Fence struct {
 	owner   string
 	insert  string
 	timeout time.Duration // of Decide
+	patient bool          // the caller's deadline may prolong the timeout
+	refused *atomic.Bool
 }
 
 // New prepares the fence of a valid configuration.
@@ -35,8 +38,15 @@ func New(s dsn.Settings) (Fence, error) {
 		return Fence{}, nil
 	}
 	table, err := fence.ParseTable(s.FenceTable)
-	return Fence{On: true, Table: table, mode: s.CommitFence, owner: s.FenceOwner, insert: table.Insert(), timeout: s.FenceResolveTimeout}, err
+	return Fence{
+		On: true, Table: table, mode: s.CommitFence, owner: s.FenceOwner, insert: table.Insert(),
+		timeout: s.FenceResolveTimeout, patient: !s.FenceResolveLimited(), refused: new(atomic.Bool),
+	}, err
 }
+
+// FirstRefusal returns true the first time that it is called, so that one warning says why
+// nothing is fenced.
+func (f *Fence) FirstRefusal() bool { return !f.refused.Load() && !f.refused.Swap(true) }
 
 // ID names one transaction in the fence table. Two must never be the same, so
 // it is 122 random bits (a version 4 UUID, RFC 9562 section 5.4) and not drawn
@@ -89,6 +99,9 @@ func (f *Fence) examineTable(ctx context.Context, n *topology.Node, conn *pgconn
 	if err := relation.Check(f.owner); err != nil {
 		return err
 	}
+	if err := checkUnsubscribed(ctx, n, conn, f.Table); err != nil {
+		return err
+	}
 	implicit, err := f.probe(ctx, conn)
 	if err == nil {
 		// An examination that breaks off has seen nothing: what the one before
@@ -103,10 +116,10 @@ func (f *Fence) examineTable(ctx context.Context, n *topology.Node, conn *pgconn
 var errRowGone = errors.New("the transaction's row isn't in the fence table any more: it may have been purged too early")
 
 // hopeless reports whether asking again can't help: the table is gone or may
-// not be used, or the ID proves nothing.
+// not be used, or no answer proves anything.
 func hopeless(err error) bool {
 	code := pgerr.Code(err)
-	return errors.Is(err, errRowGone) || errors.Is(err, xid.ErrUndecidable) ||
+	return errors.Is(err, errRowGone) || errors.Is(err, xid.ErrUndecidable) || errors.Is(err, ErrNoAuthority) ||
 		len(code) == 5 && (code[:2] == "42" || code[:2] == "3F" || code[:2] == "0A" || code[:2] == "22")
 }
 

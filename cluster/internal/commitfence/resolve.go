@@ -15,6 +15,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/cluster/internal/wire/prepared"
+	"github.com/anywriter/anywriter/cluster/internal/wire/syncrep"
 	"github.com/anywriter/anywriter/internal/outcome"
 	"github.com/anywriter/anywriter/internal/retry"
 )
@@ -41,6 +42,11 @@ const (
 // backoff.Permanent from one of the application's hooks, which would end the attempts.
 var errUndecided = errors.New("no node has decided yet")
 
+// ErrNoAuthority is wrapped by errors which say that no single server decides a commit.
+var ErrNoAuthority = errors.New("the commit fence can't decide")
+
+var errInParts = fmt.Errorf("%w: the node hasn't committed it, but a worker may have, because workers commit first", ErrNoAuthority)
+
 // Lost is a transaction whose outcome the fence is asked for.
 type Lost struct {
 	ID      ID // of its row, unless Receipt is known
@@ -53,8 +59,8 @@ type Lost struct {
 // Decide asks the fence for the outcome of a transaction, and aborts the transaction if
 // it isn't committed yet. It returns Committed, DefinitelyAborted, or, if no node
 // answered in time, CommitSent and the last error.
-func (f *Fence) Decide(t *topology.Topology, tx Lost) (outcome.Outcome, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), f.timeout)
+func (f *Fence) Decide(caller context.Context, t *topology.Topology, tx Lost) (outcome.Outcome, error) {
+	ctx, cancel := f.limit(caller)
 	defer cancel()
 	// Close ends the waits, but lets a question that is under way be answered.
 	waiting, stop := context.WithCancel(ctx)
@@ -67,11 +73,16 @@ func (f *Fence) Decide(t *topology.Topology, tx Lost) (outcome.Outcome, error) {
 	patience := askPatience
 	out, err := backoff.RetryWithData(func() (outcome.Outcome, error) {
 		n := t.PickWriter(&failed)
+		if err := t.Divided(); err != nil { // after the pick: a node's identity is known before it can be picked
+			return outcome.CommitSent, backoff.Permanent(fmt.Errorf("%w: %w", ErrNoAuthority, err))
+		}
 		if n == nil {
 			return outcome.CommitSent, errUndecided
 		}
 		out, err := f.askWithin(ctx, n, patience, tx)
 		switch {
+		case err == nil && out == outcome.DefinitelyAborted && tx.Node.Profile().CommitsInParts:
+			return outcome.CommitSent, backoff.Permanent(errInParts)
 		case err == nil:
 			return out, nil
 		case hopeless(err):
@@ -95,6 +106,31 @@ func (f *Fence) Decide(t *topology.Topology, tx Lost) (outcome.Outcome, error) {
 		return outcome.CommitSent, last
 	default:
 		return outcome.CommitSent, topology.ErrClosed
+	}
+}
+
+// limit returns the context of Decide. It lasts for fence_resolve_timeout. Unless the
+// application has set that, it goes on for as long as a caller's context with a deadline
+// does, because a failover takes longer.
+func (f *Fence) limit(caller context.Context) (context.Context, context.CancelFunc) {
+	deadline, bounded := caller.Deadline()
+	if !f.patient || !bounded || time.Until(deadline) <= f.timeout {
+		return context.WithTimeout(context.Background(), f.timeout)
+	}
+	ctx, cancel := context.WithDeadline(context.Background(), deadline)
+	least := time.Now().Add(f.timeout)
+	stop := context.AfterFunc(caller, func() { // ends with ctx at the latest
+		select {
+		case <-time.After(time.Until(least)):
+			if errors.Is(caller.Err(), context.Canceled) {
+				cancel()
+			}
+		case <-ctx.Done():
+		}
+	})
+	return ctx, func() {
+		stop()
+		cancel()
 	}
 }
 
@@ -136,11 +172,25 @@ func (f *Fence) ask(ctx context.Context, n *topology.Node, tx Lost) (outcome.Out
 		return outcome.Committed, nil
 	case string(rows[0][2]) == "t":
 		return f.awaitStandby(ctx, n, conn)
-	case tx.Chosen:
-		return f.awaitStandby(ctx, n, conn, "set local synchronous_commit = on")
 	default:
-		return outcome.Committed, nil
+		return tx.ifRaised(ctx, conn, func() (outcome.Outcome, error) {
+			return f.awaitStandby(ctx, n, conn, "set local synchronous_commit = on")
+		})
 	}
+}
+
+// ifRaised decides a transaction that is committed on a server with synchronous standbys,
+// for which sessions don't wait by default. It calls await unless the transaction can't
+// have raised synchronous_commit.
+func (tx Lost) ifRaised(ctx context.Context, conn *pgconn.PgConn, await func() (outcome.Outcome, error)) (outcome.Outcome, error) {
+	if !tx.Chosen {
+		if hidden, err := syncrep.Hidden(ctx, conn); err != nil {
+			return outcome.CommitSent, err
+		} else if !hidden {
+			return outcome.Committed, nil
+		}
+	}
+	return await()
 }
 
 // hasStandbys reports whether a standby that lacks some commits may replace the node.

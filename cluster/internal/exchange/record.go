@@ -1,6 +1,7 @@
 package exchange
 
 import (
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/internal/outcome"
@@ -56,4 +57,26 @@ func (st *Statement) AtOnce(v sqlstate.Verdict, e *pgconn.PgError) bool {
 // function executes.
 func ofGrammar(e *pgconn.PgError) bool {
 	return e.Code == "42601" && e.Routine == "scanner_yyerror" && e.InternalQuery == "" && e.Where == ""
+}
+
+// Phase says how far the work had come when it met an error of the server, e, which may be
+// nil. mayCommit is set for an autocommit write if that can't be told.
+func (x *Exchange) Phase(e *pgconn.PgError) (phase sqlstate.Phase, mayCommit bool) {
+	control, single := x.Info.Control, x.Task == nil && x.Info.Commands == 1
+	switch {
+	case x.Commit:
+		return sqlstate.PhaseCommit, false
+	case !x.Sent || e == nil:
+		return sqlstate.PhaseStatement, false
+	case control == stmtclass.ControlCommit, control == stmtclass.ControlPrepare, control == stmtclass.ControlPrepared:
+		return sqlstate.PhaseCommit, false
+	case x.InTx || !x.MayWrite():
+		return sqlstate.PhaseStatement, false
+	case single && x.Tag.String() != "":
+		return sqlstate.PhaseCommit, false
+	default:
+		// By the simple protocol the commit comes before the command tag.
+		inStatement := e.Position > 0 || e.Where != "" && single && x.Mode != pgx.QueryExecModeSimpleProtocol
+		return sqlstate.PhaseStatement, !inStatement
+	}
 }

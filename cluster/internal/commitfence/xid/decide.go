@@ -30,10 +30,26 @@ type Receipt struct {
 	lsn      int64 // end of a log record that has the ID; 0 if none is known
 	atMicros int64 // by the server's clock, after that record
 	received time.Time
+	lasted   time.Duration // from received to the start of the last statement that was answered
 }
 
 // Known reports whether the receipt has an ID. A nil receipt has none.
 func (r *Receipt) Known() bool { return r != nil && r.id != 0 }
+
+// Answered notes that the server has answered a statement of the transaction. The receipt's
+// run lasted at least until the statement began; an answer may be held up on its way.
+func (r *Receipt) Answered(began time.Time, took time.Duration) {
+	r.lasted = max(r.lasted, began.Sub(r.received))
+	if quickest := r.server.quickest.Load(); quickest == 0 || int64(took) < quickest {
+		r.server.quickest.Store(int64(took))
+	}
+}
+
+// Old reports whether the last sign of the receipt's run is so old that a commit which is
+// sent now couldn't be recognised after a promotion. A nil receipt isn't old.
+func (r *Receipt) Old() bool {
+	return r.Known() && r.lsn != 0 && time.Since(r.received)-r.lasted > renewAfter+time.Duration(r.server.quickest.Load())
+}
 
 // The values of pg_xact_status, and one for its error.
 const (
@@ -67,15 +83,18 @@ var (
 	errUnrelated = errors.New("the server isn't known to continue the log of the one that ran the transaction")
 )
 
-// lossSlack allows for transactions that end on a dying server just after the client has
-// lost its connection: sessions end one by one. 50 ms are too short for a server to recover
-// from a crash and get its clients back.
-const lossSlack = 50 * time.Millisecond
+const (
+	// quickestRecovery is less than a server takes to crash, recover, and commit a client's
+	// transaction: it ends all processes, replays its log and writes a checkpoint.
+	quickestRecovery = 40 * time.Millisecond
+	// renewAfter leaves most of that time for the commit.
+	renewAfter = 10 * time.Millisecond
+)
 
 // Decide returns Committed or DefinitelyAborted if an answer proves it, or else CommitSent
-// and the reason. lostAt is when the client gave up waiting for COMMIT, and sameNode says
-// that the answer comes from the address at which the transaction ran.
-func (r *Receipt) Decide(a Answer, lostAt time.Time, sameNode bool) (outcome.Outcome, error) {
+// and the reason. sameNode says that the answer comes from the address at which the
+// transaction ran.
+func (r *Receipt) Decide(a Answer, sameNode bool) (outcome.Outcome, error) {
 	was, now := r.server.history, a.history
 	// What the examination found holds for the transaction only if it met the same run.
 	related := r.server.run == r.run && was.system != "" && was.system == now.system
@@ -94,7 +113,7 @@ func (r *Receipt) Decide(a Answer, lostAt time.Time, sameNode bool) (outcome.Out
 		return outcome.CommitSent, errForgotten
 	case a.status == statusRunning && sameRun:
 		return outcome.CommitSent, ErrRunning
-	case a.status == statusCommitted && (sameRun || restarted && r.shutDown(a) || promoted && r.replayed(a, lostAt)):
+	case a.status == statusCommitted && (sameRun || restarted && r.shutDown(a) || promoted && r.replayed(a)):
 		return outcome.Committed, nil
 	default:
 		return outcome.CommitSent, errReused
@@ -110,9 +129,10 @@ func (r *Receipt) shutDown(a Answer) bool {
 // replayed reports whether a promoted standby has replayed the record with the ID, so that
 // it can't have given the ID out again. The position alone isn't enough: the primary may
 // have lost the record in a crash and written others in its place. So the last transaction
-// that the standby has replayed must have ended while the receipt's connection lasted.
-func (r *Receipt) replayed(a Answer, lostAt time.Time) bool {
-	lostMicros := r.atMicros + (lostAt.Sub(r.received) + lossSlack).Microseconds()
+// that the standby has replayed must have ended in the receipt's run. Only answers show how
+// long that lasted: behind a proxy, a connection can outlive its server.
+func (r *Receipt) replayed(a Answer) bool {
+	aliveMicros := max(r.atMicros+r.lasted.Microseconds(), r.server.aliveMicros.Load())
 	return a.history.timeline == r.server.history.timeline+1 && r.lsn != 0 && a.run.recoveredLSN >= r.lsn &&
-		r.atMicros <= a.replayedMicros && a.replayedMicros <= lostMicros
+		r.atMicros <= a.replayedMicros && a.replayedMicros <= aliveMicros+quickestRecovery.Microseconds()
 }

@@ -38,6 +38,21 @@ func TestDecide(t *testing.T) {
 		{"two promotions", "UAUAU", true, func(_ *Receipt, a *Answer) { promote(a); a.history.timeline++ }},
 		{"crash and promotion", "UAUAU", true, func(_ *Receipt, a *Answer) { promote(a); a.replayedMicros = 999 }},
 		{"crash, commits and promotion", "UAUAU", true, func(_ *Receipt, a *Answer) { promote(a); a.replayedMicros = 60_000 }},
+		{"promotion after a later statement", "CAUAU", true, func(r *Receipt, a *Answer) {
+			promote(a)
+			a.replayedMicros = 60_000
+			r.Answered(r.received.Add(50*time.Millisecond), time.Millisecond)
+		}},
+		{"promotion after a late answer", "UAUAU", true, func(r *Receipt, a *Answer) {
+			promote(a)
+			a.replayedMicros = 60_000
+			r.Answered(r.received, 50*time.Millisecond)
+		}},
+		{"promotion after another receipt", "CAUAU", true, func(r *Receipt, a *Answer) {
+			promote(a)
+			a.replayedMicros = 60_000
+			r.server.aliveMicros.Store(50_000)
+		}},
 		{"another simulator", "EEEEE", false, func(r *Receipt, a *Answer) { r.server.Simulated, a.history.system = true, "b" }},
 	} {
 		server := &Server{run: run{1, 0}, history: history{"a", 3, 7}}
@@ -46,7 +61,7 @@ func TestDecide(t *testing.T) {
 		c.change(r, &a)
 		got := ""
 		for _, a.status = range statuses {
-			out, err := r.Decide(a, r.received.Add(time.Millisecond), !c.otherNode)
+			out, err := r.Decide(a, !c.otherNode)
 			got += map[outcome.Outcome]string{outcome.Committed: "C", outcome.DefinitelyAborted: "A"}[out] +
 				map[error]string{ErrRunning: "T", errReused: "U", errForgotten: "U", errUnrelated: "E"}[err]
 		}

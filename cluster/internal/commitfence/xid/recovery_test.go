@@ -1,6 +1,7 @@
 package xid_test
 
 import (
+	"context"
 	"os"
 	"strconv"
 	"testing"
@@ -164,4 +165,53 @@ func TestSynchronousStandby(t *testing.T) {
 		require.NoError(t, <-ended)
 		until(t, primary, "count(*) = 0"+waiting)
 	}
+}
+
+// TestReusedIDOnAPromotedStandby has the primary crash, recover and give the ID to another
+// transaction, which the standby replays, before the client notices anything.
+func TestReusedIDOnAPromotedStandby(t *testing.T) {
+	longtest.Skip(t)
+	for tries := 0; ; tries++ { // the ID isn't reused if the server happens to write its log
+		require.Less(t, tries, 10)
+		primary := startPostgres(t)
+		standby := primary.Standby(t)
+		require.NoError(t, standby.Set("wal_retrieve_retry_interval", "20ms"))
+		r := open(t, "", primary, standby)
+		ctx, giveUp := context.WithCancel(t.Context())
+		release := r.holdResolver()
+		ended := r.commit(ctx, t, r.begin(t, insert), faultproxy.Hold)
+		id := ask(t, primary, "select backend_xid"+ofWriter)
+		crashSession(t, primary)
+		reused := reuse(t, primary, id)
+		ask(t, primary, "create table later as select 1")
+		until(t, standby, "to_regclass('later') is not null")
+		giveUp()
+		require.NoError(t, primary.Kill())
+		require.NoError(t, standby.Promote())
+		release()
+		err := <-ended
+		require.Equal(t, "0", ask(t, standby, count))
+		if reused {
+			requireOutcome(t, cluster.CommitSent, err)
+			return
+		}
+		r.close()
+	}
+}
+
+// A transaction that was idle before its COMMIT is still recognised after a promotion.
+func TestPromotionAfterAnIdleTransaction(t *testing.T) {
+	longtest.Skip(t)
+	primary := startPostgres(t)
+	standby := primary.Standby(t)
+	r := open(t, "", primary, standby)
+	release := r.holdResolver()
+	s := r.begin(t, insert)
+	ask(t, primary, "select pg_sleep(0.3)")
+	ended := r.commit(t.Context(), t, s, faultproxy.DropReply)
+	until(t, standby, "count(*) = 1 from t")
+	require.NoError(t, primary.Kill())
+	require.NoError(t, standby.Promote())
+	release()
+	require.NoError(t, <-ended)
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -24,7 +25,7 @@ const (
 	logRecord = "pg_catalog.pg_logical_emit_message(true, 'anywriter', ''::pg_catalog.text)"
 )
 
-// Server is what an examination has found out about a server. It is immutable.
+// Server is what an examination has found out about a server. It is safe for concurrent use.
 type Server struct {
 	// Question asks for a Receipt, which has no ID if the transaction hasn't written yet.
 	// Demand gives the transaction an ID if it has none. Both take Formats.
@@ -39,12 +40,15 @@ type Server struct {
 
 	run     run
 	history history
+
+	aliveMicros atomic.Int64 // the time of a recent receipt of that run
+	quickest    atomic.Int64 // the shortest time that a statement took, which stands for a round trip
 }
 
 // Supports returns an error unless IDs decide outcomes on an engine.
 func Supports(p *engine.Profile) error {
 	switch {
-	case p.Name == "postgres", p.Name == "simnode":
+	case p.Name == "postgres", p.Name == "citus", p.Name == "simnode":
 		return nil
 	case p.Fence.Valid:
 		return errors.New("it has no pg_xact_status that holds for all nodes; use commit_fence=table")
@@ -128,6 +132,9 @@ func (s *Server) Read(answer *pgconn.ResultReader) (Receipt, error) {
 	}
 	if _, err := answer.Close(); err != nil {
 		return Receipt{}, err
+	}
+	if (run{v[1], v[2]}) == s.run && v[4] > s.aliveMicros.Load() {
+		s.aliveMicros.Store(v[4]) // of two at once either will do
 	}
 	return Receipt{id: v[0], server: s, run: run{v[1], v[2]}, lsn: v[3], atMicros: v[4], received: time.Now()}, nil
 }

@@ -1,10 +1,13 @@
 package syncrep
 
 import (
+	"context"
 	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
 // Warning is a server's warning that a commit may not have reached a standby.
@@ -21,12 +24,24 @@ const (
 	chosenKey = "anywriter.syncrep.chosen"
 )
 
-// Choose notes a text that has run on a connection. If it contains synchronous_commit,
-// the application may have changed what its transactions wait for.
-func Choose(conn *pgconn.PgConn, sql string) {
-	if strings.Contains(strings.ToLower(sql), "synchronous_commit") {
+// Choose notes a text that has run on a connection, if it may have changed what the
+// connection's transactions wait for: it names synchronous_commit, doesn't show which setting
+// it changes, or runs the application's code.
+func Choose(conn *pgconn.PgConn, sql string, info *stmtclass.Info) {
+	if info.ConfiguresAny || info.Dirt&stmtclass.DirtUnknownCall != 0 ||
+		(info.Configures || !info.DML) && strings.Contains(strings.ToLower(sql), "synchronous_commit") {
 		conn.CustomData()[chosenKey] = true
 	}
+}
+
+// Hidden reports whether a statement can run the application's code without naming it: the
+// database has a trigger, view, default, constraint or policy that calls such a function.
+func Hidden(ctx context.Context, conn *pgconn.PgConn) (bool, error) {
+	result := conn.ExecParams(ctx, "select from pg_catalog.pg_depend "+
+		"where refclassid = 'pg_catalog.pg_proc'::pg_catalog.regclass and refobjid >= 16384 and classid = any("+
+		"'{pg_catalog.pg_trigger,pg_catalog.pg_rewrite,pg_catalog.pg_attrdef,pg_catalog.pg_constraint,pg_catalog.pg_policy}'"+
+		"::pg_catalog.regclass[]::pg_catalog.oid[]) limit 1", nil, nil, nil, nil).Read()
+	return result.CommandTag.RowsAffected() > 0, result.Err
 }
 
 // Chosen reports whether a transaction on the connection may wait for more than the
@@ -40,6 +55,7 @@ func Listen(then pgconn.NoticeHandler) pgconn.NoticeHandler {
 	return func(conn *pgconn.PgConn, notice *pgconn.Notice) {
 		if isWarning(notice) {
 			conn.CustomData()[key] = &Warning{At: time.Now(), Code: notice.Code}
+			conn.CustomData()[chosenKey] = true
 		}
 		if then != nil {
 			then(conn, notice)

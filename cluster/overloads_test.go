@@ -1,0 +1,62 @@
+package cluster_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/sqltest/faultproxy"
+)
+
+// TestOverloadedBuiltIn loses the answer to a call of the application's log(text, text),
+// which inserts a row. The function is created after the pool was opened.
+func TestOverloadedBuiltIn(t *testing.T) {
+	server := pgtest.Start(t, pgtest.Options{})
+	db, proxy := throughProxy(t, server.DSN(), server.Addr())
+	lose := func(text string) *faultproxy.Armed {
+		return proxy.MustAdd(atSync(text, faultproxy.CutReply, faultproxy.After))
+	}
+	armed := lose("lost answer")
+	require.NoError(t, errorOnly(db.Exec("select log(2, 8), $1::text", "lost answer")), "the built-in function is tried again")
+	require.Equal(t, 1, armed.Fired())
+
+	drivertest.Control(t, server, "create table entries (way text)")
+	drivertest.Control(t, server, "create function log(text, text) returns int language sql as 'insert into entries values ($1) returning 1'")
+	for way, run := range commitWays(t, db) {
+		switch way {
+		case "RunTx", "as text":
+			lose("commit\x00")
+		default:
+			lose("lost answer")
+		}
+		err := run("select log($1, $2)", way, "lost answer")
+		if way == "as text" {
+			require.Error(t, err)
+		}
+		assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "%s: %v", way, err)
+		assert.Equal(t, "1", drivertest.Control(t, server, "select count(*) from entries where way = '"+way+"'"), way)
+	}
+	for _, text := range []string{"select pg_catalog.log(2, 8), $1::text", "select lower($1)"} {
+		armed := lose("lost answer")
+		require.NoError(t, errorOnly(db.Exec(text, "lost answer")), text)
+		require.Equal(t, 1, armed.Fired())
+	}
+}
+
+// The first question to the catalog is lost too, so the next attempt asks before it runs.
+func TestOverloadedBuiltInWhileNoNodeAnswers(t *testing.T) {
+	server := pgtest.Start(t, pgtest.Options{})
+	drivertest.Control(t, server, "create table entries (way text)")
+	drivertest.Control(t, server, "create function log(text, text) returns int language sql as 'insert into entries values ($1) returning 1'")
+	db, proxy := throughProxy(t, server.DSN(), server.Addr())
+	proxy.MustAdd(atSync("lost answer", faultproxy.CutReply, faultproxy.After))
+	proxy.MustAdd(atSync("provolatile", faultproxy.CutReply, faultproxy.After))
+	_, err := db.Exec("select log('a', $1)", "lost answer")
+	require.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "%v", err)
+	require.Equal(t, "1", drivertest.Control(t, server, "select count(*) from entries"))
+	drivertest.CheckIdle(t, db)
+}
