@@ -121,7 +121,8 @@ postgresql:
     wal_retrieve_retry_interval: 500ms
 `
 
-// haproxyConfig asks Patroni for the leader, and ends the sessions of a member that no longer is.
+// haproxyConfig asks Patroni for the leader. Like a DNS name or a Kubernetes service, it leads to
+// an old leader for some seconds, and leaves the open connections to it alone.
 const haproxyConfig = `
 global
   maxconn 200
@@ -133,7 +134,7 @@ listen primary
   timeout client 30m
   timeout server 30m
   option httpchk GET /primary
-  default-server inter 1s fall 3 rise 2 on-marked-down shutdown-sessions
+  default-server inter 1s fall 3 rise 2
 `
 
 func (p *Patroni) find() (err error) {
