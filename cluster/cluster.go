@@ -40,7 +40,7 @@ type Cluster struct {
 	fence    commitfence.Fence
 	retrier  retrier
 	keys     *keyqueue.Queues
-	rows     *hotrow.Memory  // nil without conflict_affinity
+	rows     *hotrow.Memory  // nil with conflict_affinity=off
 	checked  *prepared.Texts // texts that Prepare needn't check again
 	events   events
 
@@ -96,7 +96,7 @@ func Open(_ context.Context, config Config) (*Cluster, error) {
 	c.keys = keyqueue.New(s.KeyQueue, c.topology.Context().Done())
 	c.hedger.on = s.Hedges()
 	if s.LearnsConflicts() {
-		c.rows = hotrow.New()
+		c.rows = c.newMemory()
 	}
 	c.retrier = retrier{
 		policy: retry.Policy{Base: s.RetryBase, Cap: s.RetryCap, MaxAttempts: s.RetryMaxAttempts},

@@ -9,8 +9,6 @@ import (
 
 	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/cluster/internal/causal"
-	"github.com/anywriter/anywriter/cluster/internal/contention/hotrow"
-	"github.com/anywriter/anywriter/cluster/internal/contention/keyqueue"
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/stmtclass"
@@ -94,24 +92,6 @@ type need struct {
 	op       *operation // nil if nothing is known of the work
 	readOnly bool       // WithReadOnly
 	keyed    bool       // the program has named a key
-}
-
-// keyState is what a session knows of keys: that of its transaction, and its turn.
-type keyState struct {
-	tx      txKey
-	op      hotrow.Op      // what the statement or transaction began with
-	row     string         // that it is about, if that was learned
-	turn    *keyqueue.Turn // of the transaction, or of the statement
-	queued  time.Duration  // how long the last statement waited for it
-	parting bool           // the turn ends with the open rows
-}
-
-// txKey is what Begin said about keys.
-type txKey struct {
-	key     string
-	row     string          // learned by the RunTx that it belongs to
-	hasTurn bool            // it belongs to a RunTx that has its turn
-	begun   context.Context // Begin's; nil without a key
 }
 
 // tokenState is what a session knows of tokens.
