@@ -127,6 +127,7 @@ func (t *poolTx) Rollback(ctx context.Context) error {
 	defer k.settle()
 	k.closeTx()
 	k.dropResult()
+	k.session.begun = ctx // for tracers and listeners
 	return k.session.Rollback()
 }
 

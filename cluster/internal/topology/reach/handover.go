@@ -42,7 +42,11 @@ func NewOffer(traffic *socket.Set) *Offer { return &Offer{traffic: traffic} }
 // them as the pool would.
 func (o *Offer) Open(ctx context.Context, config *pgx.ConnConfig) (*pgconn.PgConn, error) {
 	if o.made {
-		return pgconn.ConnectConfig(ctx, &config.Config)
+		conn, err := pgx.ConnectConfig(ctx, config) // not pgconn's, which has no tracer
+		if err != nil {
+			return nil, err
+		}
+		return conn.PgConn(), nil
 	}
 	dial, offered := config.DialFunc, new(Conn)
 	config.DialFunc = socket.Detachable(func(ctx context.Context, network, address string) (net.Conn, error) {
