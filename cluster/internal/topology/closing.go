@@ -16,6 +16,7 @@ type work struct {
 	giveUp    context.CancelFunc // ends patience, when the time of Shutdown is up
 	cut       bool               // work was left then; written by Close
 	ended     chan struct{}      // some work has ended since Close began
+	done      chan struct{}      // closed when Close has ended
 
 	calls [8]Calls // several, so that processors seldom write to the same one
 	next  atomic.Uint32
@@ -24,7 +25,7 @@ type work struct {
 func (w *work) init() {
 	w.accepting, w.refuse = context.WithCancel(context.Background())
 	w.patience, w.giveUp = context.WithCancel(context.Background())
-	w.ended = make(chan struct{}, 1)
+	w.ended, w.done = make(chan struct{}, 1), make(chan struct{})
 	for i := range w.calls {
 		w.calls[i].work = w
 	}
@@ -106,7 +107,13 @@ const drainLimit = time.Second
 
 // Close refuses new calls, waits for started work, and closes all connections, as described
 // at cluster.Cluster.Close.
-func (t *Topology) Close() { t.closeOnce.Do(t.shutDown) }
+func (t *Topology) Close() {
+	if t.work.closing.CompareAndSwap(false, true) {
+		t.shutDown()
+		close(t.work.done)
+	}
+	<-t.work.done
+}
 
 // Shutdown is Close, but cuts the work that is left when ctx ends, and returns its error then.
 func (t *Topology) Shutdown(ctx context.Context) error {
@@ -123,7 +130,6 @@ func (t *Topology) Shutdown(ctx context.Context) error {
 // meanwhile, so work on a frozen one ends as usual.
 func (t *Topology) finish() {
 	w := &t.work
-	w.closing.Store(true)
 	w.refuse()
 	t.publish() // operations that wait for a node look again
 	for t.busy() {
@@ -136,7 +142,7 @@ func (t *Topology) finish() {
 	}
 }
 
-// shutDown does the work of Close; a second Close waits for it.
+// shutDown does the work of Close.
 func (t *Topology) shutDown() {
 	grace := closeGrace
 	if t.finish(); t.work.cut {

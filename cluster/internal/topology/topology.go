@@ -94,7 +94,6 @@ type Topology struct {
 	discoveryError atomic.Pointer[error]
 
 	closing    chan struct{}
-	closeOnce  sync.Once
 	work       work
 	rest       rest
 	background tasks // resets, warm-ups
