@@ -31,13 +31,18 @@ type client struct {
 	warnings sync.Map
 }
 
-// open connects with rare probes, so that a stalled machine isn't taken for a frozen node.
+// open connects with a named balancer, so that all servers get work.
 func open(t *testing.T, hosts, keys string) *client {
+	return connect(t, hosts, "&balancer=round_robin"+keys)
+}
+
+// connect connects with rare probes, so that a stalled machine isn't taken for a frozen node.
+func connect(t *testing.T, hosts, keys string) *client {
 	if !strings.Contains(keys, "probe_interval") {
 		keys += "&probe_interval=1m"
 	}
 	cfg, err := driver.ParseConfig("postgres://app:app@" + hosts +
-		"/postgres?sslmode=disable&balancer=round_robin&acquire_timeout=1m&dial_timeout=1m&discover_interval=50ms" + keys)
+		"/postgres?sslmode=disable&acquire_timeout=1m&dial_timeout=1m&discover_interval=50ms" + keys)
 	require.NoError(t, err)
 	c := &client{Recorder: history.NewRecorder()}
 	cfg.Events.Warned = func(message string) { c.warnings.Store(message, true) }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -27,6 +28,7 @@ func TestMesh(t *testing.T) {
 		run  func(*testing.T)
 	}{
 		{"discovery", m.discovery},
+		{"one writer", m.oneWriter},
 		{"routing", m.routing},
 		{"stale read", m.staleRead},
 		{"lost update", m.lostUpdate},
@@ -34,6 +36,7 @@ func TestMesh(t *testing.T) {
 		{"money from nothing", m.moneyFromNothing},
 		{"WithKey", m.withKey},
 		{"no fence", m.noFence},
+		{"max_lag", m.maxLag},
 		{"roles", m.roles},
 		{"failover", m.failover},
 	} {
@@ -77,6 +80,27 @@ func (m *mesh) discovery(t *testing.T) {
 	breaks(t, c.checkIDs(t, m.servers...))
 }
 
+// oneWriter has two programs with different lists share a counter while nothing is replicated.
+func (m *mesh) oneWriter(t *testing.T) {
+	lists := []string{m.addrs(0, 1, 2), m.addrs(2, 1, 0)}
+	programs := []*client{connect(t, lists[0], ""), connect(t, lists[1], "")}
+	programs[1].Recorder = programs[0].Recorder
+	for i, c := range programs {
+		c.awaitNodes(t, lists[i])
+	}
+	m.lagging(t, func() {
+		_, err := programs[0].Exec("insert into counters values ($1, 0)", t.Name())
+		require.NoError(t, err)
+		for i := range 12 {
+			programs[i%2].do(t.Context(), history.Op{Kind: history.Increment}, incrementCounter, t.Name())
+			programs[1-i%2].do(t.Context(), history.Op{Kind: history.Read}, readCounter, t.Name())
+		}
+	})
+	for _, s := range m.servers {
+		breaks(t, check.Counter(programs[0].Ops(), s.number(t, readCounter, t.Name())))
+	}
+}
+
 func (m *mesh) routing(t *testing.T) {
 	c := m.open(t)
 	m.lagging(t, func() {
@@ -91,7 +115,10 @@ func (m *mesh) routing(t *testing.T) {
 	}
 }
 
-const readCounter = "select n from counters where run = $1"
+const (
+	readCounter      = "select n from counters where run = $1"
+	incrementCounter = "update counters set n = n + 1 where run = $1 returning n"
+)
 
 // counter calls f while replication lags, and checks a counter on every server afterwards.
 func (m *mesh) counter(t *testing.T, f func(increment, read func(context.Context)), broken ...check.Invariant) {
@@ -99,7 +126,7 @@ func (m *mesh) counter(t *testing.T, f func(increment, read func(context.Context
 	m.servers[0].exec(t, "insert into counters values ($1, 0)", t.Name())
 	m.lagging(t, func() {
 		f(func(ctx context.Context) {
-			c.do(ctx, history.Op{Kind: history.Increment}, "update counters set n = n + 1 where run = $1 returning n", t.Name())
+			c.do(ctx, history.Op{Kind: history.Increment}, incrementCounter, t.Name())
 		}, func(ctx context.Context) {
 			c.do(ctx, history.Op{Kind: history.Read}, readCounter, t.Name())
 		})
@@ -168,6 +195,29 @@ func (m *mesh) noFence(t *testing.T) {
 	err := open(t, m.addrs(0, 1, 2), "&commit_fence=table").Ping()
 	require.ErrorAs(t, err, new(*cluster.FenceError))
 	require.ErrorContains(t, err, "replication is asynchronous")
+}
+
+// maxLag stops the replication to one server, and starts it again.
+func (m *mesh) maxLag(t *testing.T) {
+	c := open(t, m.addrs(0, 1, 2), "&max_lag=2s&probe_interval=250ms")
+	c.awaitNodes(t, m.addrs(0, 1, 2))
+	behind := m.servers[2]
+	behind.exec(t, "select pglogical.alter_subscription_disable($1, true)", subscription(2, 0))
+	m.servers[0].await(t, 1, "select count(*) from pg_replication_slots where active")
+	m.servers[0].exec(t, "insert into counters values ($1, 1)", t.Name())
+	eventually(t, func(t *assert.CollectT) {
+		nodes := c.cluster.Stats().Nodes
+		assert.Greater(t, nodes[2].Lag, 2*time.Second)
+		assert.Equal(t, []bool{true, true, false}, []bool{nodes[0].GetsReads, nodes[1].GetsReads, nodes[2].GetsReads})
+	})
+	for range 9 {
+		require.NoError(t, c.QueryRow(readCounter, t.Name()).Scan(new(int)))
+	}
+
+	behind.exec(t, "select pglogical.alter_subscription_enable($1, true)", subscription(2, 0))
+	m.awaitReplication(t, 2, 0)
+	eventually(t, func(t *assert.CollectT) { assert.True(t, c.cluster.Stats().Nodes[2].GetsWrites) })
+	require.NoError(t, c.QueryRowContext(m.on(2), readCounter, t.Name()).Scan(new(int)))
 }
 
 // roles closes one server to writes, and opens it again.

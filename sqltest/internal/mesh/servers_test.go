@@ -122,8 +122,13 @@ func subscription(to, from int) string { return fmt.Sprintf("to%d_from%d", to, f
 
 // subscribe makes one server receive the changes that are made on another.
 func (m *mesh) subscribe(t *testing.T, to, from int) {
+	m.servers[to].exec(t, "select pglogical.create_subscription($1, $2, synchronize_data => false, forward_origins => '{}')",
+		subscription(to, from), m.servers[from].conninfo())
+	m.awaitReplication(t, to, from)
+}
+
+func (m *mesh) awaitReplication(t *testing.T, to, from int) {
 	s, name := m.servers[to], subscription(to, from)
-	s.exec(t, "select pglogical.create_subscription($1, $2, synchronize_data => false, forward_origins => '{}')", name, m.servers[from].conninfo())
 	const status = "select count(*) from pglogical.show_subscription_status($1) where status = $2"
 	eventually(t, func(t *assert.CollectT) {
 		// pglogical's manager can miss its wake-up while it starts another worker, and then
