@@ -17,6 +17,7 @@ type work struct {
 	cut       bool               // work was left then; written by Close
 	ended     chan struct{}      // some work has ended since Close began
 	done      chan struct{}      // closed when Close has ended
+	over      atomic.Bool        // done is closed, or about to be
 
 	calls [8]Calls // several, so that processors seldom write to the same one
 	next  atomic.Uint32
@@ -110,9 +111,12 @@ const drainLimit = time.Second
 func (t *Topology) Close() {
 	if t.work.closing.CompareAndSwap(false, true) {
 		t.shutDown()
+		t.work.over.Store(true)
 		close(t.work.done)
 	}
-	<-t.work.done
+	if !t.work.over.Load() { // a cleanup may call it from outside the channel's synctest bubble
+		<-t.work.done
+	}
 }
 
 // Shutdown is Close, but cuts the work that is left when ctx ends, and returns its error then.
