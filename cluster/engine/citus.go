@@ -1,7 +1,5 @@
 package engine
 
-import "github.com/anywriter/anywriter/internal/sqlstate"
-
 // citus is the profile of Citus, found by its extension. Each node is a PostgreSQL server
 // with a system identifier, and perhaps standbys, of its own.
 func citus() Profile {
@@ -10,7 +8,6 @@ func citus() Profile {
 	p.Peers = citusPeers
 	p.Progress = postgresProgress("'', ''") // subscriptions move shards here; they copy no node
 	p.CommitsInParts = true
-	p.Dialect = sqlstate.Dialect{FaultsInDoubt: true} // a worker may have committed before its connection broke
 	p.Fence.Why = "the coordinator commits last; but a worker may commit before it, so what the coordinator hasn't committed stays unknown"
 	p.Causality.Why = "the coordinator answers when the workers have committed"
 	p.Limits = []string{

@@ -2,7 +2,9 @@ package discovery
 
 import (
 	"context"
+	"maps"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 
@@ -119,4 +121,19 @@ func TestServerNames(t *testing.T) {
 	found := targets(seeds.entry(0), "db.test", []*net.SRV{{Target: "n1.db.test.", Port: 1}, {Target: "otherdb.test.", Port: 1}})
 	assert.Equal(t, "n1.db.test", name(seeds, found[0]))
 	assert.Equal(t, "db.test", name(seeds, found[1]))
+}
+
+func TestCutOff(t *testing.T) {
+	// Each pair is a node and a provider whose subscription is disabled there.
+	for disabled, want := range map[string]string{
+		"": "", "ab": "a", "ba bc": "b", "ac bc": "c", "ca cb ac bc": "c", "ax": "", "ab ac ba bc ca cb": "ab",
+	} {
+		ids := []string{"a", "b", "c"}
+		replies := make([]reply, len(ids))
+		for pair := range strings.FieldsSeq(disabled) {
+			r := &replies[pair[0]-'a']
+			r.peers = append(r.peers, peer{id: pair[1:], disabled: true})
+		}
+		require.Equal(t, want, strings.Join(slices.Sorted(maps.Keys(cutOff(ids, replies))), ""), disabled)
+	}
 }

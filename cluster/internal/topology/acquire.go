@@ -153,6 +153,10 @@ func (s *search) take(ctx context.Context, n *Node, since time.Time) error {
 	}
 	l := &s.lease
 	err := n.acquire(ctx, l, since, s.asked, s.waiter != nil)
+	if err == nil && !s.read && !n.TakesWrites() { // its role has changed since it was picked
+		l.Release(false)
+		*l, err = Lease{}, errNoWriter
+	}
 	if err == nil {
 		l.done, l.entered = done, s.asked
 		l.Conn.tally.picks.Add(1)

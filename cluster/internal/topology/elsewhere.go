@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -31,8 +32,8 @@ const (
 // server's, and known the prober's. It reports whether the connection serves only as long
 // as the node takes no writes.
 func (n *Node) verifyRole(ctx context.Context, conn *pgconn.PgConn, id, known identity) (reader bool, err error) {
-	if id.node != "" && id.node == known.node {
-		return false, nil
+	if run := n.claimed().Run; run != "" && strings.HasSuffix(id.node, run) {
+		return false, nil // the node's role is this server's
 	}
 	t := n.topology
 	theirs, err := n.claimOf(ctx, conn, id)
@@ -55,7 +56,7 @@ func (n *Node) verifyRole(ctx context.Context, conn *pgconn.PgConn, id, known id
 		n.move()
 	case writer && ours.Timeline > 0 && theirs.Timeline > ours.Timeline && theirs.System == ours.System:
 		n.move()
-	case writer && id.node != "" && theirs.Timeline == ours.Timeline:
+	case writer && id.node != "" && id.node != known.node && theirs.Timeline == ours.Timeline:
 		n.twin.CompareAndSwap(nil, &twin{beside: known.node, seen: time.Now()})
 	}
 	return false, nil

@@ -100,6 +100,14 @@ func (n *Node) verify(ctx context.Context, c *Conn) (err error) {
 	return err
 }
 
+// verifyPooled is verify for a connection to a pooler that has got a server session.
+func (n *Node) verifyPooled(ctx context.Context, c *Conn) (err error) {
+	if n.met.Load() && !n.servers.Several() {
+		c.reader, err = n.compareServer(ctx, c.PG)
+	}
+	return err
+}
+
 // compareServer compares the server of a new connection with the prober's. Its results are
 // those of verifyRole.
 func (n *Node) compareServer(ctx context.Context, conn *pgconn.PgConn) (reader bool, err error) {
@@ -137,13 +145,14 @@ func (n *Node) strayed(known, found string) error {
 
 // follow gives up the connections of a node whose prober has found another server than
 // before: those of another cluster, and those of a physical copy, which may have another role.
-func (p *prober) follow(id identity) {
+// If it has not dialed, a pooler has changed its server for all of them.
+func (p *prober) follow(id identity, dialed bool) {
 	n, server, was := p.node, p.met.node, p.cluster
 	if p.met = id; id.cluster != "" {
 		p.cluster = id
 	}
 	if !id.foreign(was) || n.topology.mixed {
-		if server != "" && id.node != server && n.Profile().Timeline != "" && !n.servers.Several() && !n.pooled(p.conn.PID()) {
+		if server != "" && id.node != server && n.Profile().Timeline != "" && !n.servers.Several() && dialed {
 			n.reset()
 		}
 		return

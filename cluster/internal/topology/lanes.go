@@ -35,7 +35,7 @@ func (t *Topology) buildView(reports *health.View) *view {
 	if len(current) < len(writers) && slices.ContainsFunc(current, func(n *Node) bool { return fitness(n, reports) != unfit }) {
 		writers, v.writes = current, []*group{t.group(current, reports)}
 	}
-	all = slices.DeleteFunc(all, func(n *Node) bool { return n.lagging() && !slices.Contains(writers, n) })
+	all = slices.DeleteFunc(slices.Clone(all), func(n *Node) bool { return n.lagging() && !slices.Contains(writers, n) })
 	t.limitWriters(v, writers, mesh)
 	t.placeReads(v, all)
 	return v

@@ -74,7 +74,7 @@ const roomPatience = time.Minute
 // new connections, even if slowly.
 func (s *search) serving(now int64) bool {
 	return s.any(func(n *Node) bool {
-		return !s.trouble[n] && n.dials.Silence(now) < n.topology.settings.DialTimeout
+		return !s.trouble[n] && n.dials.Silence(now) < max(n.topology.settings.DialTimeout, n.config.ConnectTimeout)
 	})
 }
 

@@ -135,7 +135,7 @@ func (p *prober) roundTrip(ctx context.Context) error {
 	}
 	claim, err := p.inquire(ctx)
 	if errors.Is(err, errOtherServer) {
-		if err = p.introduce(ctx); err == nil {
+		if err = p.introduce(ctx, false); err == nil {
 			claim, err = p.inquire(ctx)
 		}
 	}
@@ -199,11 +199,11 @@ func (p *prober) connect(ctx context.Context) error {
 		return err
 	}
 	p.conn, p.opened = conn, time.Now()
-	return p.introduce(ctx)
+	return p.introduce(ctx, true)
 }
 
-// introduce identifies the server of the prober's connection.
-func (p *prober) introduce(ctx context.Context) error {
+// introduce identifies the server of the prober's connection, which is new if dialed.
+func (p *prober) introduce(ctx context.Context, dialed bool) error {
 	conn := p.conn
 	profile, id, err := p.node.identify(ctx, conn)
 	if err != nil {
@@ -215,7 +215,7 @@ func (p *prober) introduce(ctx context.Context) error {
 	p.node.profile.Store(&profile)
 	p.checked, p.inquired, p.history, p.progress, p.run = false, false, question{}, question{}, ""
 	err = p.node.topology.meet(p.node, id)
-	p.follow(id)
+	p.follow(id, dialed)
 	p.node.moving.Store(false)
 	p.resets = p.node.resets.Load()
 	if err != nil {

@@ -2,6 +2,7 @@ package topology
 
 import (
 	"context"
+	"errors"
 	"math"
 	"time"
 
@@ -74,13 +75,21 @@ const sessionPatience = 2 * time.Minute
 func (n *Node) admitted(ctx context.Context, conn *pool.Conn[*Conn]) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, acquireBound)
 	defer cancel()
-	return n.pool.Admit(ctx, conn, func(ctx context.Context, c *Conn) bool {
+	var refusal error // read only if the function has answered
+	ok, err := n.pool.Admit(ctx, conn, func(ctx context.Context, c *Conn) bool {
 		if c.prove(ctx, sessionPatience) {
-			return true
+			if refusal = n.verifyPooled(ctx, c); refusal == nil {
+				return true
+			}
 		}
 		c.Destroy()
 		return false
 	})
+	if err == nil && refusal != nil && !errors.Is(refusal, errUnserved) {
+		n.pool.Discard(conn)
+		return false, refusal
+	}
+	return ok, err
 }
 
 const (

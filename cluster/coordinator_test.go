@@ -1,0 +1,136 @@
+package cluster_test
+
+import (
+	"database/sql"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/pgtest"
+)
+
+// citusNodes starts servers that show what Citus's do: its extension, its catalog and
+// different identifiers. The first is the coordinator, which the catalog may not list.
+func citusNodes(t *testing.T, n int, listsCoordinator bool) []*pgtest.Server {
+	longtest.Skip(t)
+	var servers []*pgtest.Server
+	for range n {
+		servers = append(servers, pgtest.Start(t, pgtest.Options{Settings: map[string]string{"allow_system_table_mods": "on"}}))
+	}
+	for group, s := range servers {
+		for _, statement := range []string{
+			"update pg_extension set extname = 'citus'",
+			"alter function pg_control_system rename to control",
+			fmt.Sprintf("create function pg_catalog.pg_control_system(out system_identifier int8) language sql as 'select %d'", s.Port()),
+			fmt.Sprintf("create table pg_catalog.pg_dist_local_group as select %d as groupid", group),
+			"create table pg_catalog.pg_dist_node (groupid int, nodeport int, nodename text default '127.0.0.1', noderole text default 'primary'," +
+				" isactive bool default true, hasmetadata bool default true, metadatasynced bool default true)",
+			"create table distributed (id int)",
+		} {
+			drivertest.Control(t, s, statement)
+		}
+		for k, peer := range servers {
+			if k > 0 || listsCoordinator {
+				drivertest.Control(t, s, fmt.Sprintf("insert into pg_dist_node values (%d, %d)", k, peer.Port()))
+			}
+		}
+	}
+	return servers
+}
+
+func TestCitusRouting(t *testing.T) {
+	servers := citusNodes(t, 3, true)
+	db := drivertest.OpenDSN(t, drivertest.Listed(servers, "balancer=round_robin"))
+	drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleWriter, cluster.RoleWriter)
+	c, ctx := drivertest.ClusterOf(t, db), t.Context()
+	require.Equal(t, "citus", c.Stats().Nodes[1].Engine)
+	require.True(t, c.Stats().Nodes[0].Coordinator)
+	for i := range 6 {
+		for _, statement := range []string{
+			"insert into distributed values (1)",
+			fmt.Sprintf("/* first */ CREATE TABLE local_a%d (id int)", i),
+			fmt.Sprintf("insert into local_a%d values (1)", i), // a worker doesn't have it
+			fmt.Sprintf("select 1; create table local_b%d ()", i),
+			fmt.Sprintf("select 1 into local_c%d", i),
+		} {
+			_, err := db.ExecContext(ctx, statement)
+			require.NoError(t, err, statement)
+		}
+		var batch pgx.Batch
+		batch.Queue("select 1")
+		batch.Queue(fmt.Sprintf("create table local_d%d ()", i))
+		require.NoError(t, c.SendBatch(ctx, &batch).Close())
+
+		conn, err := db.Conn(ctx)
+		require.NoError(t, err)
+		for _, statement := range []string{"select 1", fmt.Sprintf("create table local_e%d ()", i)} {
+			_, err = conn.ExecContext(ctx, statement)
+			require.NoError(t, err)
+		}
+		require.NoError(t, conn.Close())
+	}
+	for i, s := range servers {
+		require.Equal(t, []string{"30", "0", "0"}[i], drivertest.Control(t, s, "select count(*) from pg_tables where tablename like 'local%'"))
+	}
+	for range 30 {
+		_, err := db.ExecContext(ctx, "insert into distributed values (2)")
+		require.NoError(t, err)
+	}
+	for _, s := range servers {
+		require.Equal(t, "10", drivertest.Control(t, s, "select count(*) from distributed where id = 2"))
+	}
+
+	migrate := func(db *sql.DB) error {
+		tx, err := db.BeginTx(ctx, nil)
+		require.NoError(t, err)
+		defer func() { require.NoError(t, tx.Rollback()) }()
+		_, err = tx.ExecContext(ctx, "insert into distributed values (3)")
+		require.NoError(t, err)
+		_, err = tx.ExecContext(ctx, "create table migrated ()")
+		return err
+	}
+	plain := drivertest.OpenDSN(t, drivertest.Listed(servers))
+	for range 6 {
+		require.NoError(t, migrate(plain), "with no key set a transaction begins on the coordinator")
+	}
+
+	require.NoError(t, servers[0].Kill())
+	require.Eventually(t, func() bool { return !c.Stats().Nodes[0].GetsWrites }, 20*time.Second, time.Millisecond)
+	require.ErrorContains(t, migrate(db), "must run on the coordinator")
+	_, err := db.ExecContext(drivertest.Briefly(t), "create table late ()")
+	require.ErrorIs(t, err, driver.ErrNoNode)
+	require.ErrorContains(t, err, "coordinator")
+	_, err = db.ExecContext(driver.WithNode(ctx, servers[1].Addr()), "create table on_purpose ()")
+	require.NoError(t, err)
+}
+
+func TestCitusDiscovery(t *testing.T) {
+	for _, listsCoordinator := range []bool{true, false} {
+		servers := citusNodes(t, 3, listsCoordinator)
+		db := drivertest.OpenDSN(t, drivertest.Listed(servers[:1], "discover=sql", "discover_interval=20ms"))
+		drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleWriter, cluster.RoleWriter)
+		for _, s := range servers {
+			drivertest.Control(t, s, "update pg_dist_node set isactive = false where groupid = 2")
+		}
+		drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleWriter)
+		_, err := db.ExecContext(t.Context(), "create table local ()")
+		require.NoError(t, err)
+		require.Equal(t, "0", drivertest.Control(t, servers[0], "select count(*) from local"))
+	}
+}
+
+func TestTwoCitusClusters(t *testing.T) {
+	db := drivertest.OpenDSN(t, drivertest.Listed([]*pgtest.Server{citusNodes(t, 2, true)[0], citusNodes(t, 2, true)[1]}))
+	c := drivertest.ClusterOf(t, db)
+	require.Eventually(t, func() bool {
+		return errors.As(c.Stats().Nodes[0].Err, new(*cluster.IdentityError)) || errors.As(c.Stats().Nodes[1].Err, new(*cluster.IdentityError))
+	}, 20*time.Second, time.Millisecond)
+}
