@@ -91,6 +91,8 @@ func (s *Session) mayRead(o *operation, hinted bool) bool {
 		return s.tx.readOnly() || s.tx.access == "" && s.cluster.config.readsOnly()
 	case o == nil:
 		return false
+	case o.Class().NeedsPrimary && s.cluster.topology.Writable():
+		return false
 	case hinted:
 		return true
 	}
@@ -133,7 +135,7 @@ func (s *Session) stands(ctx context.Context, o *operation) bool {
 
 // unproven gives up a connection that doesn't stand, and returns the session's error.
 func (s *Session) unproven(ctx context.Context) error {
-	s.loseLease(withReason(errUnproven, ctx.Err()))
+	s.loseLease(s.whyUnproven(ctx))
 	return s.lostError()
 }
 
