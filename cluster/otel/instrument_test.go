@@ -22,6 +22,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -112,6 +113,10 @@ func (f *fixture) sums(t *testing.T) map[string]float64 {
 		case metricdata.Sum[int64]:
 			for _, p := range d.DataPoints {
 				out[m.Name] += float64(p.Value)
+			}
+		case metricdata.Gauge[float64]:
+			for _, p := range d.DataPoints {
+				out[m.Name] += p.Value
 			}
 		case metricdata.Histogram[float64]:
 			for _, p := range d.DataPoints {
@@ -219,6 +224,7 @@ func TestMetrics(t *testing.T) {
 			"db.client.operation.duration": 3, "db.client.connection.wait_time": 1, "db.client.connection.count": 1,
 			"db.client.connection.max": 1, "db.client.connection.pending_requests": 0, "db.client.connection.timeouts": 0,
 			"anywriter.attempt.duration": 3, "anywriter.node.up": 1, "anywriter.node.retries": 0,
+			"anywriter.node.replication_stopped": 0, "anywriter.node.lagging": 0, "anywriter.node.reserve": 0,
 		}
 		for _, total := range totalsOf(cluster.Stats{}) {
 			want["anywriter."+total.name] = 0
@@ -310,4 +316,26 @@ func TestBadConfig(t *testing.T) {
 	require.ErrorContains(t, err, "the cluster is nil")
 	_, err = Instrument(new(cluster.Cluster), Config{Text: 9})
 	require.ErrorContains(t, err, "Text is 9")
+}
+
+func TestLagOfStandby(t *testing.T) {
+	primary := pgtest.Start(t, pgtest.Options{})
+	standby := primary.Standby(t)
+	c, err := cluster.Open(t.Context(), cluster.Config{DSNs: []string{primary.DSN() + "&acquire_timeout=60s&max_lag=1s", standby.DSN()}})
+	require.NoError(t, err)
+	defer c.Close()
+	f := &fixture{metrics: sdkmetric.NewManualReader()}
+	_, err = Instrument(c, Config{MeterProvider: sdkmetric.NewMeterProvider(sdkmetric.WithReader(f.metrics))})
+	require.NoError(t, err)
+	conn, err := pgx.Connect(t.Context(), standby.DSN())
+	require.NoError(t, err)
+	defer conn.Close(t.Context())
+	_, err = conn.Exec(t.Context(), "select pg_wal_replay_pause()")
+	require.NoError(t, err)
+	_, err = c.Exec(t.Context(), "create table t ()")
+	require.NoError(t, err)
+	require.Eventually(t, func() bool {
+		sums := f.sums(t)
+		return sums["anywriter.node.replication_lag"] > 1 && sums["anywriter.node.replication_stopped"] == 1 && sums["anywriter.node.lagging"] == 1
+	}, time.Minute, 50*time.Millisecond)
 }

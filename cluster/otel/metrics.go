@@ -22,6 +22,10 @@ func (r *reporter) register(meter metric.Meter, c *cluster.Cluster) (metric.Regi
 		pending  = b.level("db.client.connection.pending_requests", "{request}", "Operations that wait for a connection.")
 		timeouts = b.total("db.client.connection.timeouts", "{timeout}", "Operations for which no node was found.")
 		up       = b.level("anywriter.node.up", "{node}", "1 if the node is Up or Recovering and accepts this client.")
+		stopped  = b.level("anywriter.node.replication_stopped", "{node}", "1 if the node receives or applies no changes.")
+		lagging  = b.level("anywriter.node.lagging", "{node}", "1 if max_lag has taken the node out.")
+		reserve  = b.level("anywriter.node.reserve", "{node}", "1 if max_writers keeps the node without work.")
+		lag      = b.age("anywriter.node.replication_lag", "How far the node's replication is behind.")
 		retries  = b.total("anywriter.node.retries", "{retry}", "Failed work that was tried again.")
 	)
 	var totals []metric.Int64Observable
@@ -49,14 +53,23 @@ func (r *reporter) register(meter metric.Meter, c *cluster.Cluster) (metric.Regi
 			o.ObserveInt64(count, int64(n.InFlight), metric.WithAttributes(pool, semconv.DBClientConnectionStateUsed))
 			o.ObserveInt64(limit, int64(stats.MaxConnsPerNode), metric.WithAttributes(pool))
 			o.ObserveInt64(retries, n.Retries, node)
-			if n.State.Serving() && n.Err == nil {
-				o.ObserveInt64(up, 1, node)
-			} else {
-				o.ObserveInt64(up, 0, node)
+			o.ObserveInt64(up, bit(n.State.Serving() && n.Err == nil), node)
+			o.ObserveInt64(stopped, bit(n.ReplicationStopped), node)
+			o.ObserveInt64(lagging, bit(n.Lagging), node)
+			o.ObserveInt64(reserve, bit(n.Reserve), node)
+			if n.LagKnown {
+				o.ObserveFloat64(lag, n.Lag.Seconds(), node)
 			}
 		}
 		return nil
 	}, b.observed...)
+}
+
+func bit(b bool) int64 {
+	if b {
+		return 1
+	}
+	return 0
 }
 
 // total is a counter of the whole cluster.
@@ -94,6 +107,12 @@ func (b *builder) seconds(name, about string) metric.Float64Histogram {
 		metric.WithExplicitBucketBoundaries(0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10))
 	b.err = errors.Join(b.err, err)
 	return h
+}
+
+func (b *builder) age(name, about string) metric.Float64Observable {
+	g, err := b.meter.Float64ObservableGauge(name, metric.WithUnit("s"), metric.WithDescription(about))
+	b.observed, b.err = append(b.observed, g), errors.Join(b.err, err)
+	return g
 }
 
 func (b *builder) level(name, unit, about string) metric.Int64Observable {

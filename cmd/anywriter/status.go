@@ -55,6 +55,7 @@ func runStatus(ctx context.Context, args []string, stdout, stderr io.Writer) err
 	if f.watch || f.http.on() {
 		return f.follow(ctx, observer, stdout, stderr)
 	}
+	observer.MeasureLag(ctx, f.timeout)
 	report := observer.Report(ctx, f.timeout)
 	if ctx.Err() != nil {
 		return errInterrupted

@@ -23,8 +23,8 @@ type Collector struct {
 // several clusters can share a registry.
 func NewCollector(source Source, name string) *Collector {
 	c := &Collector{source: source, descs: map[string]*prom.Desc{}}
-	// Every node has every metric, so an empty one shows them all.
-	for _, s := range samplesOf(cluster.Stats{Nodes: make([]cluster.NodeStats, 1)}) {
+	// A node whose lag is known has every metric.
+	for _, s := range samplesOf(cluster.Stats{Nodes: []cluster.NodeStats{{LagKnown: true}}}) {
 		var labels []string
 		for _, l := range s.labels {
 			labels = append(labels, l.name)

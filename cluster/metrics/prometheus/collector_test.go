@@ -63,6 +63,20 @@ func TestScrape(t *testing.T) {
 	}
 }
 
+func TestLag(t *testing.T) {
+	text := scrape(t, NewCollector(fixed{Nodes: []cluster.NodeStats{
+		{Addr: "a", Lag: 2500 * time.Millisecond, LagKnown: true, Lagging: true, ReplicationStopped: true},
+		{Addr: "b", Reserve: true},
+	}}, "x"))
+	for _, line := range []string{
+		`replication_lag_seconds{cluster="x",node="a"} 2.5`, `replication_stopped{cluster="x",node="a"} 1`,
+		`lagging{cluster="x",node="a"} 1`, `lagging{cluster="x",node="b"} 0`, `reserve{cluster="x",node="b"} 1`,
+	} {
+		require.Contains(t, text, "\nanywriter_node_"+line+"\n")
+	}
+	require.NotContains(t, text, `lag_seconds{cluster="x",node="b"}`)
+}
+
 func TestHedgesAndCausality(t *testing.T) {
 	text := scrape(t, NewCollector(fixed{
 		Hedges:    cluster.HedgeStats{Reads: 1, Sent: 2, Won: 3, Denied: 4, Cancelled: 5},

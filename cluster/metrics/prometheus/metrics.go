@@ -66,6 +66,10 @@ func nodeSamples(n cluster.NodeStats) []sample {
 		}),
 		one("breaker_open", "1 if the node's breaker is open.", bit(n.Breaker == health.BreakerOpen)),
 		one("round_trip_seconds", "Mean round trip of the recent probes.", n.RoundTrip.Seconds()),
+		lag(n),
+		one("replication_stopped", "1 if the node receives or applies no changes.", bit(n.ReplicationStopped)),
+		one("lagging", "1 if max_lag has taken the node out.", bit(n.Lagging)),
+		one("reserve", "1 if max_writers keeps the node without work.", bit(n.Reserve)),
 		by("connections", "Connections of the node's pool.", "state", map[string]int64{
 			"idle": int64(n.Idle), "used": int64(n.InFlight),
 		}),
@@ -85,6 +89,14 @@ func nodeSamples(n cluster.NodeStats) []sample {
 		}),
 		[]sample{{name: "latency_seconds", help: "Time to a statement's first answer.", latency: &n.Latency}},
 	)
+}
+
+// lag has no series while the lag isn't known: 0 would say that the node is up to date.
+func lag(n cluster.NodeStats) []sample {
+	if !n.LagKnown {
+		return nil
+	}
+	return one("replication_lag_seconds", "How far the node's replication is behind.", n.Lag.Seconds())
 }
 
 // one returns a metric with one series.

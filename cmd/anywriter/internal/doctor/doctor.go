@@ -30,8 +30,8 @@ type examination struct {
 	warnings []string // the driver's
 }
 
-// Examine diagnoses the cluster of a parsed configuration. Each of its three steps (the
-// nodes' first answers, their figures, further questions) takes limit at most.
+// Examine diagnoses the cluster of a parsed configuration. Each of its four steps (the
+// nodes' first answers, their lag, their figures, further questions) takes limit at most.
 func Examine(ctx context.Context, config cluster.Config, limit time.Duration) Diagnosis {
 	e := &examination{config: config}
 	config.Events.Warned = e.warned
@@ -41,6 +41,7 @@ func Examine(ctx context.Context, config cluster.Config, limit time.Duration) Di
 	}
 	defer e.observer.Close()
 	e.observer.Settle(ctx, limit)
+	e.observer.MeasureLag(ctx, limit)
 	report := e.observer.Report(ctx, limit)
 
 	ctx, cancel := context.WithTimeout(ctx, limit)
@@ -64,7 +65,7 @@ func (e *examination) rivals(ctx context.Context, r status.Report) []Finding {
 	}
 	starts := map[int64]bool{}
 	for _, n := range r.Nodes {
-		if n.Engine != "postgres" || !n.Stats.GetsWrites {
+		if n.Engine != "postgres" || n.Role != cluster.RoleWriter || !n.Askable() {
 			continue
 		}
 		if at, _ := e.observer.Ask(ctx, n.Addr, "select (extract(epoch from pg_postmaster_start_time()) * 1e6)::int8"); at != nil {
@@ -142,7 +143,10 @@ func (e *examination) whole(r status.Report) []Finding {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, message := range e.warnings {
-		quoted := func(n status.Node) bool { return n.Stats.Err != nil && strings.HasSuffix(message, n.Stats.Err.Error()) }
+		quoted := func(n status.Node) bool {
+			return n.Stats.Err != nil && strings.HasSuffix(message, n.Stats.Err.Error()) ||
+				n.Stats.Lagging && strings.HasPrefix(message, "node "+n.Addr+" lags")
+		}
 		if !slices.ContainsFunc(r.Nodes, quoted) && (r.DiscoveryError == "" || !strings.Contains(message, r.DiscoveryError)) {
 			out = append(out, warning("The driver warns: "+message, ""))
 		}
@@ -165,15 +169,17 @@ func (e *examination) node(ctx context.Context, n status.Node) []Finding {
 		return append(out, problem("It "+n.Note+".", "Stop this server and back it up: it may have commits that the new primary lacks. "+
 			"Then let your failover manager make it a standby, or do so with pg_rewind, which discards these commits."))
 	case !n.Askable():
-		return out
-	case n.Role == cluster.RoleReadOnly:
+		return append(out, e.replication(ctx, n)...)
+	case n.Stats.Reserve:
+		out[0].What += " max_writers keeps it in reserve."
+	case n.Role == cluster.RoleReadOnly && !n.Stats.Lagging:
 		out[0].What += " It " + n.Note + "."
 	}
 	// The prober's connection may have been the last that the server allows.
 	if _, n.Stats.Err = e.observer.Ask(ctx, n.Addr, "select 1"); n.Stats.Err != nil {
 		return []Finding{e.failure(ctx, n.Stats)}
 	}
-	return append(out, e.settings(ctx, n)...)
+	return slices.Concat(out, e.replication(ctx, n), e.settings(ctx, n))
 }
 
 // failure explains a node that can't be used.
@@ -222,9 +228,6 @@ func (e *examination) settings(ctx context.Context, n status.Node) (out []Findin
 		and not exists (select from pg_stat_replication where sync_state is distinct from 'async')`) {
 		out = append(out, problem("Commits wait for a synchronous standby, and none is connected.",
 			"Start the standby, or correct synchronous_standby_names."))
-	}
-	if holds("pg_is_in_recovery() and not exists (select from pg_stat_wal_receiver)") {
-		out = append(out, warning("The standby isn't streaming from a primary, so its data may be old.", "Check primary_conninfo and the standby's log."))
 	}
 	return out
 }

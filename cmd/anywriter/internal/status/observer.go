@@ -18,7 +18,7 @@ import (
 // Observer watches a cluster. It is safe for concurrent use and must be closed.
 type Observer struct {
 	cluster  *cluster.Cluster
-	balancer string
+	settings cluster.Settings
 	refused  sync.Map // questions that a node can't answer; repeating them would fill its log
 }
 
@@ -32,7 +32,7 @@ func Open(ctx context.Context, config cluster.Config) (*Observer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Observer{cluster: c, balancer: config.Settings.Balancer}, nil
+	return &Observer{cluster: c, settings: config.Settings}, nil
 }
 
 // Close closes all connections.
@@ -66,9 +66,33 @@ func settled(nodes []cluster.NodeStats) bool {
 		if full(n) {
 			return false
 		}
-		unrouted := Usable(n) && n.Role == cluster.RoleWriter && n.SameAs == "" && !n.GetsWrites && !mixed
+		unrouted := Usable(n) && n.Role == cluster.RoleWriter && n.SameAs == "" && !n.GetsWrites && !n.Reserve && !n.Lagging && !mixed
 		return unrouted || Silent(n) || n.State == health.Suspect
 	})
+}
+
+// NotableLag is more than a healthy subscriber shows, which confirms its position about
+// once a second.
+const NotableLag = 2 * time.Second
+
+// MeasureLag waits until the probes can show a lag of NotableLag, for limit at most. A new
+// client sees lag grow from zero, so the wait is short only if no node is behind.
+func (o *Observer) MeasureLag(ctx context.Context, limit time.Duration) {
+	if len(o.cluster.Stats().Nodes) < 2 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, min(limit, NotableLag+time.Second))
+	defer cancel()
+	for wait := min(3*o.settings.ProbeInterval, time.Second); ; wait = settlePoll {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(wait):
+		}
+		if !slices.ContainsFunc(o.cluster.Stats().Nodes, func(n cluster.NodeStats) bool { return n.Lag > 0 && n.Lag < NotableLag }) {
+			return
+		}
+	}
 }
 
 // Report returns the state now. Servers have limit to tell their own figures.
@@ -76,7 +100,7 @@ func (o *Observer) Report(ctx context.Context, limit time.Duration) Report {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	r := Of(o.cluster.Stats(), time.Now())
-	r.Balancer = o.balancer
+	r.Balancer = o.settings.Balancer
 	var all sync.WaitGroup
 	for i := range r.Nodes {
 		if n := &r.Nodes[i]; n.Askable() {
@@ -89,7 +113,7 @@ func (o *Observer) Report(ctx context.Context, limit time.Duration) Report {
 
 // Askable reports whether the driver would send a read to a node if that were named.
 func (n Node) Askable() bool {
-	return Usable(n.Stats) && n.Stats.SameAs == "" && (n.Stats.GetsWrites || n.Role == cluster.RoleReadOnly)
+	return Usable(n.Stats) && n.Stats.SameAs == "" && (n.Stats.GetsWrites || n.Stats.Reserve || n.Role == cluster.RoleReadOnly)
 }
 
 // addFigures leaves out those that the server doesn't tell.

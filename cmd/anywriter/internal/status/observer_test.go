@@ -1,6 +1,7 @@
 package status
 
 import (
+	"encoding/json"
 	"testing"
 	"time"
 
@@ -44,4 +45,15 @@ func TestReport(t *testing.T) {
 func TestServerTextCannotCommandTheTerminal(t *testing.T) {
 	text := Report{Nodes: []Node{{Version: "\x1b[2J", Note: "\x1b]0;x\a"}}}.String()
 	require.NotContains(t, text, "\x1b")
+}
+
+func TestLagIsShown(t *testing.T) {
+	r := Of(cluster.Stats{Nodes: []cluster.NodeStats{
+		{Addr: "a", Reserve: true},
+		{Addr: "b", Lag: 2500 * time.Millisecond, LagKnown: true, ReplicationStopped: true},
+	}}, time.Time{})
+	require.Regexp(t, `GETS +LAG\na .* nothing \(reserve\) +-\nb .* nothing +2.5 s \(stopped\)\n`, r.String())
+	text, err := json.Marshal(r)
+	require.NoError(t, err)
+	require.Regexp(t, `"lag_seconds":null.*"lag_seconds":2.5,"replication_stopped":true`, string(text))
 }

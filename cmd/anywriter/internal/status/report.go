@@ -3,6 +3,7 @@ package status
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -37,6 +38,10 @@ type Node struct {
 	Gets            string       `json:"gets"`
 	Note            string       `json:"note"`
 
+	// LagSeconds is how far the node's replication is behind; nil if that isn't known.
+	LagSeconds         *float64 `json:"lag_seconds"`
+	ReplicationStopped bool     `json:"replication_stopped"`
+
 	// The server's own figures, for all its clients; nil if it doesn't tell them.
 	Connections    *int64 `json:"connections"`
 	MaxConnections *int64 `json:"max_connections"`
@@ -64,7 +69,10 @@ func nodeOf(s cluster.NodeStats) Node {
 	version, _, _ := strings.Cut(s.Version, " ")
 	n := Node{
 		Addr: s.Addr, State: s.State.String(), Role: s.Role, Zone: s.Zone, Engine: s.Engine, Version: version,
-		Pooler: s.Pooler, Gets: "nothing", Note: s.Note, Stats: s,
+		Pooler: s.Pooler, Gets: "nothing", Note: s.Note, Stats: s, ReplicationStopped: s.ReplicationStopped,
+	}
+	if seconds := s.Lag.Seconds(); s.LagKnown {
+		n.LagSeconds = &seconds
 	}
 	switch {
 	case Usable(s):
@@ -85,6 +93,8 @@ func nodeOf(s cluster.NodeStats) Node {
 		n.Gets = "writes"
 	case s.GetsReads:
 		n.Gets = "reads"
+	case s.Reserve:
+		n.Gets = "nothing (reserve)"
 	}
 	return n
 }
@@ -104,9 +114,17 @@ func full(n cluster.NodeStats) bool { return n.Err != nil && health.KindOf(n.Err
 func (r Report) String() string {
 	var b, notes strings.Builder
 	table := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	_, _ = fmt.Fprintln(table, "NODE\tSTATE\tROLE\tZONE\tVERSION\tROUND TRIP\tCONNECTIONS\tGETS")
+	header := "NODE\tSTATE\tROLE\tZONE\tVERSION\tROUND TRIP\tCONNECTIONS\tGETS"
+	lags := slices.ContainsFunc(r.Nodes, func(n Node) bool { return n.LagSeconds != nil })
+	if lags {
+		header += "\tLAG"
+	}
+	_, _ = fmt.Fprintln(table, header)
 	for _, n := range r.Nodes {
 		cells := []string{n.Addr, n.State, n.Role.String(), n.Zone, n.Server(), n.roundTrip(), n.connections(), n.Gets}
+		if lags {
+			cells = append(cells, n.lag())
+		}
 		for i, cell := range cells {
 			cells[i] = cmp.Or(Printable(cell), "-")
 		}
@@ -151,6 +169,16 @@ func (n Node) roundTrip() string {
 		return ""
 	}
 	return fmt.Sprintf("%.2f ms", n.RoundTripMillis)
+}
+
+func (n Node) lag() (text string) {
+	if n.LagSeconds != nil {
+		text = fmt.Sprintf("%.1f s", *n.LagSeconds)
+	}
+	if n.ReplicationStopped {
+		text += " (stopped)"
+	}
+	return strings.TrimSpace(text)
 }
 
 func (n Node) connections() string {

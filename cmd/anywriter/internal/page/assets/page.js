@@ -83,6 +83,7 @@ function showNodes(frame) {
       about: about.filter(Boolean).join(" · "),
       gets: n.gets,
       trip: figure(n.round_trip_ms || null, " ms"),
+      replication: figure(n.lag_seconds, " s") + (n.replication_stopped ? " (stopped)" : ""),
       connections: figure(n.connections, n.max_connections ? ` of ${n.max_connections}` : ""),
       rate: figure(n.rate, "/s"),
       latency: figure(n.latency_ms, " ms"),
