@@ -78,9 +78,7 @@ func (s *Session) begin(ctx context.Context, opts *pgx.TxOptions, key string) er
 	s.tokens.begun, s.tokens.owed = h.token, nil
 	s.key.begin(ctx, cmp.Or(key, h.key))
 	s.watched(ctx)
-	if s.begun = nil; s.cluster.events.attempts.Load() {
-		s.begun = ctx
-	}
+	s.begun = ctx
 	return nil
 }
 
@@ -203,7 +201,7 @@ func (s *Session) Rollback() error {
 // sendRollback rolls the server's transaction back, or gives the connection
 // up.
 func (s *Session) sendRollback() error {
-	ctx, cancel := context.WithTimeout(context.Background(), rollbackTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(cmp.Or(s.begun, context.Background())), rollbackTimeout)
 	defer cancel()
 	conn, start := s.conn, s.cluster.attemptStart()
 	err := conn.Rollback(ctx)
