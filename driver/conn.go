@@ -41,6 +41,9 @@ var (
 // ResetSession is called at the beginning of each checkout but the handle's first. The
 // previous checkout has ended by IsValid, unless a wrapper doesn't forward that.
 func (c *conn) ResetSession(context.Context) error {
+	if c.opener.closed.Load() {
+		return driver.ErrBadConn // the application has closed the connector, but not the DB
+	}
 	if c.bracket.hidden {
 		c.begun()
 	}

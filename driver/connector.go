@@ -5,6 +5,7 @@ import (
 	"database/sql/driver"
 	"runtime"
 	"sync"
+	"sync/atomic"
 
 	"github.com/anywriter/anywriter/cluster"
 )
@@ -17,8 +18,8 @@ type Connector struct {
 
 	mu      sync.Mutex
 	cluster *cluster.Cluster
-	closed  bool
-	handles int // that are open
+	closed  atomic.Bool // written under the mutex
+	handles int         // that are open
 
 	signs signs     // of its handles
 	used  sync.Once // Connect was called
@@ -85,14 +86,14 @@ func (c *Connector) leave() {
 		return
 	}
 	c.cluster.KeepIdle(false)
-	if c.closed {
+	if c.closed.Load() {
 		go c.cluster.Close() // ends with the work of FromDB's callers, if there is any
 	}
 }
 
 // open opens the cluster once. The caller holds the mutex.
 func (c *Connector) open(ctx context.Context) (*cluster.Cluster, error) {
-	if c.closed {
+	if c.closed.Load() {
 		return nil, cluster.ErrClosed
 	}
 	if c.cluster != nil {
@@ -112,7 +113,7 @@ func (c *Connector) open(ctx context.Context) (*cluster.Cluster, error) {
 func (c *Connector) Close() error {
 	c.mu.Lock()
 	opened, handles := c.cluster, c.handles
-	c.closed = true
+	c.closed.Store(true)
 	c.mu.Unlock()
 	switch {
 	case opened == nil:

@@ -1,6 +1,7 @@
 package topology_test
 
 import (
+	"bytes"
 	"context"
 	"database/sql"
 	"io"
@@ -24,11 +25,12 @@ import (
 
 // doorway is a proxy in front of the simulator, as a dial function. It knows its connections.
 type doorway struct {
-	sim  *simnode.Sim
-	shut atomic.Pointer[func() (net.Conn, error)] // what a dial gets instead
+	sim    *simnode.Sim
+	shut   atomic.Pointer[func() (net.Conn, error)] // what a dial gets instead
+	probed atomic.Pointer[passage]                  // the connection of the last probe
 
 	mu    sync.Mutex
-	conns []*passage // that are open, the oldest first
+	conns []*passage // that are open
 	dials int
 }
 
@@ -74,11 +76,21 @@ func (d *doorway) count() (open, dials int) {
 	return len(d.conns), d.dials
 }
 
-// endOldest ends the oldest connection: the prober's, unless the pool has taken that over.
-func (d *doorway) endOldest(with error) {
+// forget resets each connection when it is next used, as a host does that doesn't know them.
+func (d *doorway) forget() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.conns[0].end.Store(&with)
+	var reset error = &net.OpError{Op: "read", Err: syscall.ECONNRESET}
+	for _, p := range d.conns {
+		p.end.Store(&reset)
+	}
+}
+
+func (p *passage) Write(b []byte) (int, error) {
+	if bytes.Contains(b, []byte("show simnode.role")) {
+		p.door.probed.Store(p)
+	}
+	return p.Conn.Write(b)
 }
 
 func (p *passage) Read(b []byte) (int, error) {
@@ -157,7 +169,7 @@ func TestClosedPortLeavesConnectionsAlone(t *testing.T) {
 					}
 					workThrough(t, db, slowInsert, func() {
 						if door.close(how); prober == "disconnected" {
-							door.endOldest(io.EOF)
+							door.probed.Load().end.Store(&io.EOF)
 							time.Sleep(time.Second)
 						}
 					})
@@ -184,10 +196,8 @@ func TestClosedPortOfALostNode(t *testing.T) {
 		fault  func(*doorway)
 		within time.Duration
 	}{
-		"frozen": {func(d *doorway) { d.sim.Node(1).Freeze() }, 750 * time.Millisecond},
-		"another host has the address": {func(d *doorway) {
-			d.endOldest(&net.OpError{Op: "read", Err: syscall.ECONNRESET})
-		}, 300 * time.Millisecond},
+		"frozen":                       {func(d *doorway) { d.sim.Node(1).Freeze() }, 750 * time.Millisecond},
+		"another host has the address": {(*doorway).forget, 300 * time.Millisecond},
 	} {
 		t.Run(name, func(t *testing.T) {
 			virtualtime.Test(t, func(t *testing.T) {

@@ -2,6 +2,7 @@ package topology_test
 
 import (
 	"context"
+	"database/sql"
 	"testing"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
@@ -161,5 +163,20 @@ func TestShutdownSaysWhyItCuts(t *testing.T) {
 		require.ErrorContains(t, err, "the cluster was closed, so the driver has cut the connection")
 		require.ErrorIs(t, <-done, context.DeadlineExceeded)
 		require.Equal(t, 6*time.Second, time.Since(began).Round(time.Second))
+	})
+}
+
+func TestClosedConnectorStartsNothing(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		sim := startRows(t)
+		config := drivertest.Config(t, sim.DSN())
+		config.DialFunc = sim.Dial
+		connector := driver.NewConnector(config)
+		db := sql.OpenDB(connector)
+		defer drivertest.ClusterOf(t, db).Close()
+		defer db.Close()
+		require.NoError(t, db.Ping())
+		require.NoError(t, connector.Close())
+		require.ErrorIs(t, db.Ping(), driver.ErrClosed)
 	})
 }

@@ -3,12 +3,14 @@
 package topology_test
 
 import (
-	"context"
 	"fmt"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -57,29 +59,36 @@ func TestSoftStopOfHAProxy(t *testing.T) {
 	})
 }
 
+// After SIGINT PgBouncer starts no transaction, and exits when the open ones have ended.
 func TestShutdownOfPgBouncer(t *testing.T) {
 	longtest.Skip(t)
-	// With three server connections the probes queue behind the work.
-	for _, size := range []string{"20", "3"} {
-		t.Run(size+" server connections", func(t *testing.T) {
-			server := pgtest.Start(t, pgtest.Options{})
-			drivertest.Control(t, server, "create table rows (id int primary key)")
-			bouncer := server.Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": "transaction", "default_pool_size": size}})
-			version, err := bouncer.Command(t.Context(), "show version")
-			require.NoError(t, err)
-			var major, minor int
-			_, err = fmt.Sscanf(string(version[0][0]), "PgBouncer %d.%d", &major, &minor)
-			require.NoError(t, err)
-			if major == 1 && minor < 23 {
-				t.Skip("PgBouncer serves its clients during a shutdown from version 1.23 on")
-			}
-			db := drivertest.OpenDSN(t, bouncer.DSN())
-			workThrough(t, db, "insert into rows select 1 from pg_sleep(3)", func() {
-				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-				defer cancel()
-				_, _ = bouncer.Command(ctx, "shutdown wait_for_clients") // it may not answer
-				awaitPort(t, bouncer.Addr(), false)
-			})
-		})
+	server := pgtest.Start(t, pgtest.Options{})
+	drivertest.Control(t, server, "create table rows (id int primary key)")
+	bouncer := server.Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": "transaction"}})
+	settings, err := bouncer.Command(t.Context(), "show config")
+	require.NoError(t, err)
+	text, err := os.ReadFile(string(settings[slices.IndexFunc(settings, func(row [][]byte) bool { return string(row[0]) == "pidfile" })][1]))
+	require.NoError(t, err)
+	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
+	require.NoError(t, err)
+
+	db := drivertest.OpenDSN(t, bouncer.DSN())
+	tx, err := db.BeginTx(t.Context(), nil)
+	require.NoError(t, err)
+	defer tx.Rollback()
+	_, err = tx.Exec("insert into rows values (2)")
+	require.NoError(t, err)
+	written := make(chan error, 1)
+	go func() {
+		_, err := db.Exec(slowInsert)
+		written <- err
+	}()
+	drivertest.Replicated(t, server, "select count(*) from pg_stat_activity where wait_event = 'PgSleep'", "1")
+	require.NoError(t, syscall.Kill(pid, syscall.SIGINT))
+	for range 3 { // new connections
+		require.Error(t, db.QueryRowContext(drivertest.Briefly(t), "select 1").Scan(new(int)))
 	}
+	require.NoError(t, <-written)
+	require.NoError(t, tx.Commit())
+	require.Equal(t, "2", drivertest.Control(t, server, "select count(*) from rows"))
 }

@@ -98,6 +98,8 @@ func (n *Node) stats(r health.Report) NodeStats {
 		s.Note = "takes no writes: " + why
 	} else if hang := n.dials.Hang(n.topology.clock.Nanos()); hang != nil {
 		s.Note = hang.Error()
+	} else if n.topology.rest.asleep() {
+		s.Note = "isn't probed while the pool is unused"
 	}
 	s.Role = n.role.Load().Role
 	s.Engine, s.Pooler = n.profile.Load().String(), n.pooled(0)
