@@ -47,6 +47,7 @@ func startMesh(t *testing.T) *mesh {
 	}
 	m.banks = openBanks(t, []program{ours("engine=mesh", m.hosts, "&engine=mesh"), pgx("pgx", m.hosts)}, m.direct...)
 	for _, db := range m.direct {
+		installFence(t, db)
 		exec(t, db, "create table marks (origin int primary key)", "create publication mesh for all tables")
 	}
 	for to, db := range m.direct {
@@ -92,10 +93,13 @@ func TestLogicalMesh(t *testing.T) {
 		for _, db := range m.direct {
 			m.banks.judge(t, db)
 		}
-		installFence(t, m.direct[0])
+		// The servers are copies of one another, and the program doesn't say that they are a mesh.
 		for _, kind := range []string{"table", "xid"} {
-			err := open(t, "anywriter", dsn(m.hosts, "&engine=mesh&commit_fence="+kind)).PingContext(t.Context())
-			assert.ErrorAs(t, err, new(*cluster.FenceError), kind)
+			db := open(t, "anywriter", dsn(m.hosts, "&commit_fence="+kind))
+			eventually(t, func(t *assert.CollectT) { // once a second server has answered
+				_, err := db.Exec("delete from marks where false")
+				assert.ErrorAs(t, err, new(*cluster.FenceError), kind)
+			})
 		}
 	})
 	for _, fault := range faults {
