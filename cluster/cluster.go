@@ -42,6 +42,7 @@ type Cluster struct {
 	keys     *keyqueue.Queues
 	rows     *hotrow.Memory  // nil with conflict_affinity=off
 	checked  *prepared.Texts // texts that Prepare needn't check again
+	lacked   *prepared.Texts // texts that only a coordinator can run
 	events   events
 
 	hedger    hedger
@@ -79,7 +80,8 @@ func Open(_ context.Context, config Config) (*Cluster, error) {
 		seed = rand.Uint64()
 	}
 	c := &Cluster{
-		config: config, settings: config.Settings, execMode: config.execMode(), clock: topology.NewClock(), checked: prepared.NewTexts(),
+		config: config, settings: config.Settings, execMode: config.execMode(), clock: topology.NewClock(),
+		checked: prepared.NewTexts(), lacked: prepared.NewTexts(),
 	}
 	if c.fence, err = commitfence.New(config.Settings); err != nil {
 		return nil, err

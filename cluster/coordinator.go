@@ -5,6 +5,8 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 )
 
@@ -17,7 +19,7 @@ func (s *Session) lead(o *operation, keyed bool) topology.Lead {
 	switch info := o.Class(); {
 	case info.Schema:
 		return topology.Coordinator
-	case !info.DML, info.Dirt != 0, readsCatalog(o.SQL):
+	case !info.DML, info.Dirt != 0, readsCatalog(o.SQL), s.cluster.lacked.Has(o.SQL):
 		return topology.RatherCoordinator
 	case s.tx.active() && !keyed && !s.cluster.settings.BalancerNamed():
 		return topology.RatherCoordinator // its later statements aren't known
@@ -52,8 +54,17 @@ func (s *Session) leavesWorker(ctx context.Context, o *operation) (bool, error) 
 }
 
 // lackedByWorker reports whether the coordinator may run a statement that a worker has
-// refused: only the coordinator has the tables and functions that aren't distributed.
-func (s *Session) lackedByWorker(o *operation, code string) bool {
-	lacks := strings.HasPrefix(code, "42") || code == "0A000" || code == "3F000"
-	return lacks && o.Conn.Node.Worker() && (!o.InTx || o.First) && !s.bound && !s.dirty && !s.toWrite && !o.Spent() && !s.choice.Hinted()
+// refused, and remembers its text if so. Only the coordinator has the tables and functions
+// that aren't distributed, and the sequences of serial columns. The errors of the named
+// routines have no code of their own; they come before anything is written.
+func (s *Session) lackedByWorker(o *operation, refusal *pgconn.PgError) bool {
+	if refusal == nil || !o.Conn.Node.Worker() || s.choice.Hinted() || o.CommitsInside() || o.Commit {
+		return false
+	}
+	code, routine := refusal.Code, refusal.Routine
+	if !strings.HasPrefix(code, "42") && code != "0A000" && code != "3F000" && routine != "worker_nextval" && routine != "EnsureCoordinator" {
+		return false
+	}
+	s.cluster.lacked.Add(o.SQL)
+	return (!o.InTx || o.First) && !s.bound && !s.dirty && !s.toWrite && !o.Spent()
 }

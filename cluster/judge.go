@@ -231,8 +231,8 @@ func (s *Session) judge(ctx context.Context, o *operation, err error) (sqlstate.
 	if (facts.Code == "0A000" || facts.Code == "55000") && s.mayLeaveStandby(ctx, o) {
 		verdict.Kind, verdict.Retry = sqlstate.NotWritable, sqlstate.RetryOtherNode
 	}
-	if s.lackedByWorker(o, facts.Code) {
-		verdict.Kind, verdict.Retry = sqlstate.NotWritable, sqlstate.RetryOtherNode
+	if s.lackedByWorker(o, pgErr) {
+		verdict = sqlstate.Verdict{Kind: sqlstate.NotWritable, Effect: sqlstate.Undone, Node: sqlstate.NodeFine, Retry: sqlstate.RetryOtherNode}
 	}
 	if verdict.Effect == sqlstate.Undone {
 		rec = rec.Step(outcome.EventFlush) // an answer proves that the server has received something, if only Parse

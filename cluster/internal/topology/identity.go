@@ -231,7 +231,7 @@ func (t *Topology) part(n, original *Node, moved bool) (parted []*Node) {
 // better than writes that only some of the readers see.
 func (t *Topology) refuseAll(err error) {
 	t.publishing.Lock()
-	early := t.round.running || t.sequence.Load() == 0
+	early := t.round.running && t.rest.woke.Load() == 0 || t.sequence.Load() == 0
 	if early = early && t.fatal.CompareAndSwap(nil, &err); early {
 		t.round.running = true
 	}

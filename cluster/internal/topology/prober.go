@@ -164,7 +164,7 @@ func (p *prober) roundTrip(ctx context.Context) error {
 // program's first answer.
 func (p *prober) told() (role.Claim, bool) {
 	t := p.node.topology
-	if p.offer.Made() || t.rest.woke.Load() != 0 || t.settings.Discovers() || t.config.Examine != nil || p.node.profile.Load().Name != "postgres" || len(t.all()) > 1 || p.node.servers.Several() {
+	if p.offer.Made() || p.node.promoted.Load() != nil || t.rest.woke.Load() != 0 || t.settings.Discovers() || t.config.Examine != nil || p.node.profile.Load().Name != "postgres" || len(t.all()) > 1 || p.node.servers.Several() {
 		return role.Claim{}, false
 	}
 	return role.Reported(p.conn.ParameterStatus)
