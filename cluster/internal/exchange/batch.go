@@ -25,6 +25,7 @@ type Batch struct {
 	classes map[string]stmtclass.Info // of recent texts; it outlives Reset
 
 	traced    context.Context // nil without a pgx.BatchTracer
+	told      int             // how many items the tracer knows the result of
 	readSince time.Time
 }
 
@@ -39,6 +40,7 @@ type item struct {
 	params, columns []int16 // wire formats
 
 	result Result
+	err    error // the server's, for the tracer
 }
 
 // Result is the answer to one statement of a batch, as far as it has been read.

@@ -42,9 +42,7 @@ func (b *Batch) Advance(x *Exchange) bool {
 		return false
 	}
 	x.Tag, result.Complete = result.Tag, x.misfit == nil
-	if result.Complete {
-		b.traceItem(x, nil)
-	} else {
+	if !result.Complete {
 		b.failed(x, x.misfit)
 	}
 	if b.at++; b.at == len(b.items) {
@@ -61,26 +59,40 @@ func (b *Batch) Advance(x *Exchange) bool {
 // failed notes the error of the current statement. Unless that is about the data, any of the
 // descriptions may be outdated.
 func (b *Batch) failed(x *Exchange, err error) {
-	b.traceItem(x, err)
+	b.items[b.at].err = err
 	if code := pgerr.Code(err); !strings.HasPrefix(code, "23") && !strings.HasPrefix(code, "40") {
 		b.dropStatements(x.Conn)
 	}
 }
 
-func (b *Batch) traceItem(x *Exchange, err error) {
-	if b.traced == nil {
+// TraceItem tells the tracer that the caller has read the result of the i-th statement,
+// and with which error. As in pgx, no statement after an error is traced.
+func (b *Batch) TraceItem(x *Exchange, i int, err error) {
+	if b.traced == nil || i != b.told {
 		return
 	}
-	it := &b.items[b.at]
+	if b.told++; err != nil {
+		b.told = len(b.items)
+	}
+	it := &b.items[i]
 	x.Conn.tracer.Batch.TraceBatchQuery(b.traced, x.Conn.Pgx, pgx.TraceBatchQueryData{
 		SQL: it.sql, Args: it.args, CommandTag: it.result.Tag, Err: err, ReadStartTime: b.readSince,
 	})
 	b.readSince = time.Now()
 }
 
-func (b *Batch) endTrace(x *Exchange) {
-	if ctx := b.traced; ctx != nil {
-		b.traced = nil
-		x.Conn.tracer.Batch.TraceBatchEnd(ctx, x.Conn.Pgx, pgx.TraceBatchEndData{Err: x.Err})
+// endTrace ends the trace of the batch, after the answers that the caller hasn't read.
+func (b *Batch) endTrace(x *Exchange, err error) {
+	ctx := b.traced
+	if ctx == nil {
+		return
 	}
+	for i := b.told; i < len(b.items) && i <= b.at; i++ {
+		if it := &b.items[i]; i < b.at || it.err != nil {
+			b.TraceItem(x, i, it.err)
+			it.err = nil // of this attempt
+		}
+	}
+	b.traced, b.told = nil, 0
+	x.Conn.tracer.Batch.TraceBatchEnd(ctx, x.Conn.Pgx, pgx.TraceBatchEndData{Err: err})
 }

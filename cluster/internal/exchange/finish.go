@@ -1,10 +1,6 @@
 package exchange
 
-import (
-	"context"
-
-	"github.com/anywriter/anywriter/cluster/internal/wire/trace"
-)
+import "context"
 
 // Finish reads through to ReadyForQuery and sets Tag and Err. It may be called once.
 func (x *Exchange) Finish() {
@@ -57,23 +53,17 @@ func (x *Exchange) finishBundle() {
 	}
 }
 
-// KeepTrace hands the span of a query to the caller, which ends it when the rows are closed.
-func (x *Exchange) KeepTrace() trace.Span {
-	span := x.span
-	x.span = trace.Span{}
-	return span
-}
-
-// EndTrace tells the configuration's tracer how the exchange ended.
-func (x *Exchange) EndTrace(ctx context.Context) {
+// EndTrace tells the configuration's tracer how the exchange ended. If unread is set, a
+// result without an error stays open until EndResult: the caller may yet fail to scan it.
+func (x *Exchange) EndTrace(ctx context.Context, unread bool) {
 	if !x.Conn.tracer.Off() {
-		x.endTrace(ctx)
+		x.endTrace(ctx, unread && x.Err == nil)
 	}
 }
 
-func (x *Exchange) endTrace(ctx context.Context) {
-	if b, ok := x.Task.(*Batch); ok {
-		b.endTrace(x)
+func (x *Exchange) endTrace(ctx context.Context, unread bool) {
+	if b, ok := x.Task.(*Batch); ok && !unread {
+		b.endTrace(x, x.Err)
 	}
 	if x.WithCommit {
 		err := x.CommitErr
@@ -85,7 +75,16 @@ func (x *Exchange) endTrace(ctx context.Context) {
 	}
 	if x.Commit {
 		x.span.EndCommand("COMMIT", x.Err)
-		return
+	} else if !unread {
+		x.span.End(x.Tag, x.Err)
 	}
-	x.span.End(x.Tag, x.Err)
+}
+
+// EndResult tells the tracer that the caller has closed the rows or the batch, and with
+// which error. Only the first call counts.
+func (x *Exchange) EndResult(err error) {
+	if b, ok := x.Task.(*Batch); ok {
+		b.endTrace(x, err)
+	}
+	x.span.End(x.Tag, err)
 }

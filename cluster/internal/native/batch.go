@@ -67,7 +67,7 @@ func (b *Batch) advance() error {
 		return nil
 	}
 	b.cursor.batch = b.sent.Exchange.Task.(*exchange.Batch)
-	b.cursor.result = b.cursor.batch.Result(i)
+	b.cursor.index, b.cursor.result = i, b.cursor.batch.Result(i)
 	return nil
 }
 
@@ -76,7 +76,8 @@ func (b *Batch) Exec() (pgconn.CommandTag, error) {
 	if err := b.advance(); err != nil {
 		return pgconn.CommandTag{}, err
 	}
-	if b.err = b.cursor.end(); b.err != nil {
+	b.err = b.cursor.end()
+	if b.cursor.trace(b.err); b.err != nil {
 		return pgconn.CommandTag{}, b.err
 	}
 	if !b.cursor.result.Complete {
@@ -142,6 +143,7 @@ func (b *Batch) end() error {
 	b.reader, d.batch = nil, nil
 	if b.sent.Exchange != nil {
 		b.err = join(b.err, d.Host.Finish())
+		d.Host.Ended(b.err)
 	}
 	return b.err
 }
@@ -152,6 +154,7 @@ type cursor struct {
 	host   Host
 	x      *exchange.Exchange
 	batch  *exchange.Batch
+	index  int // in batch
 	result *exchange.Result
 	row    [][]byte
 	last   bool
@@ -159,6 +162,13 @@ type cursor struct {
 
 // live reports whether the server is still sending the result.
 func (c *cursor) live() bool { return !c.result.Complete && !c.x.Done() }
+
+// trace tells the tracer that the result has been read.
+func (c *cursor) trace(err error) {
+	if c.batch != nil {
+		c.batch.TraceItem(c.x, c.index, err)
+	}
+}
 
 // Fields implements Source.
 func (c *cursor) Fields() []pgconn.FieldDescription { return c.result.Fields }

@@ -23,6 +23,8 @@ type Host interface {
 	Finish() error
 	// RowsLost returns the error for rows of a batch that was committed without an answer.
 	RowsLost() error
+	// Ended says with which error, that of a scan included, the result has ended.
+	Ended(err error)
 	// Closed says that the application has closed the result.
 	Closed()
 }
@@ -47,14 +49,24 @@ type plan struct {
 // Busy reports whether a result is open.
 func (d *Reader) Busy() bool { return d.rows != nil || d.batch != nil }
 
-// Abandon ends the open result with an error, without reading it or telling the host.
+// Abandon ends the open result with an error, without reading it or calling Closed.
 func (d *Reader) Abandon(err error) {
+	if d.Busy() {
+		d.ended(err)
+	}
 	if r := d.rows; r != nil {
 		r.err = err
 		r.detach()
 	}
 	if b := d.batch; b != nil {
 		b.err, b.reader, d.batch = err, nil, nil
+	}
+}
+
+// ended tells the host of the end of the open result, unless nothing was sent for it.
+func (d *Reader) ended(err error) {
+	if d.batch == nil || d.batch.sent.Exchange != nil {
+		d.Host.Ended(err)
 	}
 }
 

@@ -47,6 +47,9 @@ func (r *Rows) Close() {
 	r.err, r.tag = join(r.err, source.Close()), source.Tag()
 	if d.batch != nil {
 		d.batch.err = r.err
+		d.batch.cursor.trace(r.err)
+	} else {
+		d.ended(r.err)
 	}
 }
 
