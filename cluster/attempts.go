@@ -11,6 +11,7 @@ import (
 
 	"github.com/cenkalti/backoff/v4"
 
+	"github.com/anywriter/anywriter/cluster/internal/contention/keyqueue"
 	"github.com/anywriter/anywriter/internal/retry"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
@@ -94,6 +95,28 @@ func (p *pacer) nextUncharged(ctx context.Context, now time.Time, atOnce bool) (
 	default:
 		return d, StopUnknown
 	}
+}
+
+// afterConflict is next for work that has lost against other work. Contention is no
+// failure: a wait that doesn't fit is shortened as long as an attempt, which took that
+// long, does. least is the shortest wait otherwise.
+func (p *pacer) afterConflict(ctx context.Context, now time.Time, free bool, least, took time.Duration) (time.Duration, Stop) {
+	d, stop := p.nextUncharged(ctx, now, false)
+	if least == keyqueue.AtOnce {
+		d = 0
+	}
+	if stop == StopUnknown && retry.FitsContext(ctx, now, least+took) && retry.FitsDeadline(now, least, p.limit) {
+		d = max(d, least)
+	}
+	if deadline, _ := ctx.Deadline(); stop == StopDeadline {
+		if d = deadline.Sub(now) / 2; d > 2*took+time.Millisecond && retry.FitsDeadline(now, d, p.limit) {
+			stop = StopUnknown
+		}
+	}
+	if stop == StopUnknown && !free && !p.budget.Withdraw(now) {
+		stop = StopBudget
+	}
+	return d, stop
 }
 
 // pause waits for d and reports whether the context lasted.

@@ -159,8 +159,8 @@ func TestLearnedRow(t *testing.T) {
 	}, "conflict_affinity=on")
 }
 
-// Without the setting nothing is learned, whatever the server says.
-func TestNothingIsLearnedUnasked(t *testing.T) {
+// With conflict_affinity=off nothing is learned, whatever the server says.
+func TestNothingIsLearnedIfOff(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, l *ledger) {
 		runs, err := l.run(t.Context(), nil, func(_ context.Context, _ *sql.Tx, run int) error {
 			if run == 1 {
@@ -173,5 +173,5 @@ func TestNothingIsLearnedUnasked(t *testing.T) {
 		stats := drivertest.ClusterOf(t, l.db).Stats()
 		require.Zero(t, stats.LearnedRows)
 		require.Zero(t, stats.Keys.Entered)
-	})
+	}, "conflict_affinity=off")
 }

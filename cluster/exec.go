@@ -57,10 +57,10 @@ func (s *Session) run(ctx context.Context, o *operation, rows *Rows) (result err
 		defer func() { c.returned(result, s.open) }()
 	}
 	o.Mode = s.cluster.execMode
+	defer s.ran()
 	if err := s.takeTurn(ctx, o); err != nil {
 		return s.conclude(o, s.reportUnsent(ctx, o, err))
 	}
-	defer s.ran()
 	if err := s.applyOptions(ctx, o); err != nil {
 		return s.conclude(o, s.reportUnsent(ctx, o, s.refused(o, err)))
 	}
@@ -80,6 +80,7 @@ func (s *Session) retry(ctx context.Context, o *operation, rows *Rows, err error
 	tries := s.cluster.retrier.tries()
 	var unknown *OutcomeUnknownError // an idempotent write's earlier attempt that may have been committed
 	for ; err != nil; err = s.attempt(ctx, o, rows) {
+		o.EndResult(err) // an error may have been found after the server's answer
 		o.outdated(err)
 		if !s.again(ctx, o, err, &tries) {
 			if s.lease.Held() && o.Sent {
@@ -150,6 +151,16 @@ func (s *Session) attempt(ctx context.Context, o *operation, rows *Rows) error {
 		return s.reportUnsent(ctx, o, err)
 	}
 	o.searched = s.conn != before
+	if s.key.unaware && o.searched {
+		if again, err := s.outrun(ctx); again {
+			if err == nil {
+				err = s.ensureLease(ctx, o)
+			}
+			if err != nil {
+				return s.reportUnsent(ctx, o, err)
+			}
+		}
+	}
 	if o.attempts > 1 {
 		o.Exchange = exchange.Exchange{Statement: o.Statement}
 	}

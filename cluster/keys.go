@@ -6,10 +6,9 @@ import (
 	"errors"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgconn"
-
 	"github.com/anywriter/anywriter/cluster/internal/contention/hotrow"
 	"github.com/anywriter/anywriter/cluster/internal/contention/keyqueue"
+	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 
@@ -27,100 +26,106 @@ var (
 	ErrKeyQueueLate = keyqueue.ErrLate
 )
 
+// keyState is what a session knows of keys and contention.
+type keyState struct {
+	tx      txKey
+	turn    *keyqueue.Turn // on the key of the transaction, or of the statement
+	queued  time.Duration  // how long the last statement waited for its turns
+	parting bool           // the turns end with the open rows
+
+	unaware bool          // the work may turn out to be contended before it is sent
+	lessons uint32        // of the cluster's memory, when the work began
+	op      hotrow.Op     // what the statement or transaction began with
+	claim   *hotrow.Claim // nil unless that is contended
+	loss    *loss         // its last conflict
+}
+
+// txKey is what Begin said about keys.
+type txKey struct {
+	key    string
+	loop   *loop           // the Retry that it belongs to
+	nested bool            // it runs inside another transaction of a Retry
+	begun  context.Context // Begin's, if that bounds the transaction
+}
+
 // begin notes the key of a transaction.
 func (p *keyState) begin(ctx context.Context, key string) {
-	l := loopOf(ctx)
-	if row := l.learnedRow(); key != "" || row != "" {
-		p.tx = txKey{key: key, row: row, hasTurn: l.hasTurn(), begun: ctx}
-	}
+	p.tx.key, p.tx.loop, p.tx.begun = key, loopOf(ctx), ctx
 }
 
-// own returns the key that counts for a statement without WithKey, or "".
-func (p *keyState) own() string {
-	if p.tx.key != "" {
+// ownKey returns the key that counts for a statement without WithKey, or "".
+func (s *Session) ownKey() string {
+	switch p := &s.key; {
+	case p.tx.key != "" || p.claim == nil:
 		return p.tx.key
+	case p.claim.Row != "" && s.cluster.settings.FollowsRows():
+		return p.claim.Row
+	default:
+		return topology.HomeKey
 	}
-	return p.row
 }
 
-// leave gives up the turn, if there is one.
+// leave gives up the turns, if there are any.
 func (p *keyState) leave() {
-	p.turn.Leave()
-	p.turn, p.parting = nil, false
+	if p.turn != nil || p.claim != nil {
+		p.turn.Leave()
+		p.claim.Leave()
+	}
+	p.turn, p.claim, p.loss, p.parting = nil, nil, nil, false
+	p.op.Clear()
 }
 
-// takeTurn waits for the turn on the key of what begins with the statement, if that has
-// one: an autocommit statement or a transaction. It doesn't wait inside a running
+// takeTurn waits for the turn of what begins with the statement, if that has a key or is
+// contended: an autocommit statement or a transaction. It doesn't wait inside a running
 // transaction, which may hold locks that others wait for.
 func (s *Session) takeTurn(ctx context.Context, o *operation) error {
 	p := &s.key
-	p.queued = 0
-	if p.turn != nil || !s.tx.pending() && (s.tx.active() || s.lease.Held() && s.conn.PG.TxStatus() != 'I') {
+	p.queued, p.unaware = 0, false
+	if p.turn != nil || p.claim != nil || !s.tx.pending() && (s.tx.active() || s.lease.Held() && s.conn.PG.TxStatus() != 'I') {
 		return nil
 	}
 	h := hintsOf(ctx)
-	key := cmp.Or(h.key, p.tx.key)
-	p.op, p.row = 0, ""
-	if rows := s.cluster.rows; rows != nil && key == "" {
-		p.op = rows.Op(s.tx.active(), o.SQL, o.Args)
-		s.takeLearned(ctx, cmp.Or(p.tx.row, rows.Recall(p.op, time.Now())))
+	if l := p.tx.loop; l != nil {
+		s.follow(ctx, l)
+	}
+	if h.readOnly && !s.tx.active() || s.tx.active() && s.tx.readOnly() {
 		return nil
 	}
-	if key == "" || h.readOnly || s.tx.active() && (s.tx.readOnly() || p.tx.hasTurn) || loopOf(ctx).hasTurn() {
-		return nil
-	}
-	if p.tx.begun != nil && p.tx.begun != ctx {
-		// Many statements of transactions are run without a context.
-		both, stop := within(ctx, p.tx.begun)
-		defer stop()
-		ctx = both
-	}
+	s.noteOp(o)
 	var err error
-	p.turn, err = s.cluster.keys.Enter(ctx, key)
-	p.queued = p.turn.Waited()
-	if err == nil {
-		return nil
+	if key := cmp.Or(h.key, p.tx.key); key == "" {
+		p.unaware = s.cluster.rows != nil
+	} else if !h.readOnly && !p.tx.loop.hasTurn() && !loopOf(ctx).hasTurn() {
+		both, stop := p.bounded(ctx)
+		defer stop()
+		p.turn, err = s.cluster.keys.Enter(both, key)
+		p.queued = p.turn.Waited()
 	}
-	err = notInTurn(err)
-	s.tx.lose(err)
+	if err == nil && (p.loss != nil || p.unaware && !s.cluster.rows.Empty()) {
+		err = s.takeLanes(ctx)
+	}
+	if l := p.tx.loop; l != nil {
+		l.working.Store(true)
+	}
+	return s.missedTurn(err)
+}
+
+// missedTurn returns the error of an operation that didn't get its turn, or nil for nil.
+func (s *Session) missedTurn(err error) error {
+	if err != nil {
+		err = notInTurn(err)
+		s.tx.lose(err)
+	}
 	return err
 }
 
-// takeLearned makes a row the key of the work, if it has no other. The turn is
-// for its own good: if it can't be had, it goes on without.
-func (s *Session) takeLearned(ctx context.Context, row string) {
-	p, h := &s.key, hintsOf(ctx)
-	if row == "" || p.turn != nil || cmp.Or(h.key, p.tx.key) != "" {
-		return
+// bounded returns a context that also ends with that of Begin: many statements of
+// transactions are run without a context.
+func (p *keyState) bounded(ctx context.Context) (context.Context, func()) {
+	if p.tx.begun == nil || p.tx.begun == ctx {
+		return ctx, func() {}
 	}
-	if p.row = row; h.readOnly || s.tx.active() && (s.tx.readOnly() || p.tx.hasTurn) || loopOf(ctx).hasTurn() {
-		return
-	}
-	p.turn, _ = s.cluster.keys.Enter(ctx, row)
-	if waited := p.turn.Waited(); waited > 0 {
-		p.queued += waited
-		s.cluster.rows.Renew(p.op, time.Now())
-	}
-}
-
-// learn notes the row that a conflict names, for what begins like this work, and
-// returns it for the next attempt.
-func (s *Session) learn(v sqlstate.Verdict, err *pgconn.PgError) string {
-	if s.cluster.rows == nil || err == nil || v.Kind != sqlstate.Conflict {
-		return ""
-	}
-	row := hotrow.Row(err.Detail)
-	s.cluster.rows.Learn(s.key.op, row, time.Now())
-	return row
-}
-
-// rowOf returns the row that a conflict was about, if it is to be learned.
-func rowOf(err error) string {
-	var op *OpError
-	if errors.As(err, &op) {
-		return op.row
-	}
-	return ""
+	return within(ctx, p.tx.begun)
 }
 
 // within returns a context like ctx that ends, at the latest, with other.
@@ -147,16 +152,25 @@ func notInTurn(err error) error {
 	if errors.Is(err, keyqueue.ErrClosed) {
 		return ErrClosed
 	}
-	return &OpError{Outcome: NotSent, Attempts: 1, Err: err}
+	e := &OpError{Outcome: NotSent, Attempts: 1, Err: err}
+	if unpaid, ok := err.(*unpaidError); ok {
+		e.SQLState, e.verdict.Kind = unpaid.Code, sqlstate.Conflict
+	}
+	if e.SQLState != "" || err == errQueued {
+		e.verdict.Retry = sqlstate.RetryAnyNode
+	}
+	return e
 }
 
 // ran lets the next one have the key when an autocommit statement has ended;
 // one whose rows are still being read ends with them.
 func (s *Session) ran() {
-	if s.key.turn == nil || s.tx.active() {
+	p := &s.key
+	if s.tx.active() {
 		return
 	}
-	if s.key.parting = s.open != nil; !s.key.parting {
-		s.key.leave()
+	p.op.Clear() // the caller may reuse the arguments
+	if p.parting = s.open != nil && (p.turn != nil || p.claim != nil); !p.parting {
+		p.leave()
 	}
 }

@@ -42,8 +42,11 @@ func (s *Session) anyLease(ctx context.Context, o *operation) error {
 	if r.Node == "" && s.node != "" {
 		r.Node, ctx = s.node, WithNode(ctx, s.node)
 	}
-	if key := s.key.own(); r.Key == "" && key != "" {
-		r.Key, ctx = key, WithKey(ctx, key)
+	if key := s.key.tx.key; r.Key == "" && key != "" {
+		ctx = WithKey(ctx, key)
+	}
+	if r.Key == "" {
+		r.Key = s.ownKey()
 	}
 	if err := s.acquire(ctx, need{op: o, readOnly: h.readOnly, keyed: r.Chosen}, &r); err != nil {
 		return publicError(err)
@@ -57,7 +60,7 @@ func (s *Session) anyLease(ctx context.Context, o *operation) error {
 func (s *Session) spareLease(ctx context.Context, o *operation, except balancer.Set, why string, linger time.Duration) error {
 	h := hintsOf(ctx)
 	return s.acquire(ctx, need{op: o, readOnly: h.readOnly}, &topology.Request{
-		Key: cmp.Or(h.key, s.key.own()), Avoid: except, Spare: why, Linger: linger,
+		Key: cmp.Or(h.key, s.ownKey()), Avoid: except, Spare: why, Linger: linger,
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -20,10 +21,14 @@ type tries struct {
 	replanned bool // a stale plan was dropped once
 	renewed   bool // a session that the server had ended was replaced once
 	declined  int  // how many nodes have said that they take no writes
+	cancelled int  // how often a standby has cancelled it
+	counted   int  // the failed attempts that count for retry_max_attempts
 }
 
 func (r *retrier) tries() tries {
-	return tries{pacer: pacer{policy: r.policy, budget: r.budget, seed: r.seed}}
+	t := tries{pacer: pacer{policy: r.policy, budget: r.budget, seed: r.seed}}
+	t.policy.MaxAttempts = math.MaxInt // see counted
+	return t
 }
 
 // again decides whether a failed attempt is followed by another one, and gets
@@ -31,6 +36,11 @@ func (r *retrier) tries() tries {
 func (s *Session) again(ctx context.Context, o *operation, err error, t *tries) bool {
 	verdict, ended := verdictOf(err), time.Now()
 	began := ended.Add(-s.cluster.clock.Since(o.Started)) // by the wall clock, which people read
+	standby := s.cluster.cancelledBy(err)
+	if standby != nil {
+		verdict.Retry = sqlstate.RetryOtherNode
+		t.cancelled++
+	}
 	if s.divides(o) {
 		s.divide()
 		o.stop = StopFinal
@@ -47,18 +57,60 @@ func (s *Session) again(ctx context.Context, o *operation, err error, t *tries) 
 		o.followed(err, began, ended, 0)
 		return true
 	}
+	lost := s.key.loss
+	if verdict.Kind != sqlstate.Conflict || standby != nil {
+		lost = nil
+	} else if lost != nil && s.nested(ctx) {
+		lost = &loss{Loss: lost.Loss, err: lost.err}
+		s.key.loss = lost
+	}
 	var wait time.Duration
-	if wait, o.stop = t.next(ctx, ended, verdict.Retry != sqlstate.RetryAnyNode); o.stop != StopUnknown {
+	if wait, o.stop = s.pace(ctx, t, verdict, lost, standby != nil, began, ended); o.stop != StopUnknown {
 		return false
+	}
+	if lost != nil { // others may have the turn and the connection meanwhile
+		s.key.claim.Leave()
+		if s.lease.Held() && !s.used && !s.dirty {
+			s.releaseLease(false)
+		}
 	}
 	if !pause(ctx, wait) {
 		o.stop = StopContext
 		return false
 	}
+	if lost != nil {
+		if missed := s.takeLanes(ctx); missed != nil {
+			if o.stop = StopContext; errors.As(missed, new(*unpaidError)) {
+				o.stop = StopBudget
+			}
+			return false
+		}
+	}
 	o.followed(err, began, ended, wait)
 	s.restart(verdict, o.Conn.Node)
-	s.takeLearned(ctx, rowOf(err))
+	if standby != nil {
+		s.leaveStandby(ctx, standby, t.cancelled)
+	}
 	return true
+}
+
+// pace returns the wait before the next attempt of a statement, or why there is none. lost
+// is set if the statement has lost against other work, cancelled if a standby has ended it.
+func (s *Session) pace(ctx context.Context, t *tries, v sqlstate.Verdict, lost *loss, cancelled bool, began, ended time.Time) (time.Duration, Stop) {
+	settings := &s.cluster.settings
+	if _, deadline := ctx.Deadline(); lost == nil || !deadline || settings.AttemptsLimited() {
+		if t.counted++; t.counted >= settings.RetryMaxAttempts && ctx.Err() == nil {
+			return 0, StopAttempts
+		}
+	}
+	switch {
+	case lost != nil:
+		return t.afterConflict(ctx, ended, lost.free, lost.Pause, ended.Sub(began))
+	case cancelled && t.cancelled <= standbyMoves:
+		return t.nextUncharged(ctx, ended, true)
+	default:
+		return t.next(ctx, ended, v.Retry != sqlstate.RetryAnyNode)
+	}
 }
 
 // mayTryAgain says why a failed attempt can't be followed by another one, or
@@ -110,7 +162,9 @@ func (s *Session) mayTryAgain(ctx context.Context, o *operation, verdict sqlstat
 func (s *Session) repeatable(ctx context.Context, o *operation, err error) bool {
 	out := OutcomeOf(err)
 	switch {
-	case s.used && (s.bound || verdictOf(err).Kind != sqlstate.NotWritable):
+	case s.used && s.key.loss != nil && verdictOf(err).Kind == sqlstate.Conflict:
+		return s.lease.Held() && !s.tx.active() && !o.InTx && out.SafeToRepeat() // on the same connection
+	case s.used && (s.bound || verdictOf(err).Kind != sqlstate.NotWritable && s.cluster.cancelledBy(err) == nil):
 		return false // what ran before is bound to this connection
 	case s.tx.active():
 		// Only a transaction that has done nothing yet may move: not sent, or
@@ -129,6 +183,9 @@ func (s *Session) repeatable(ctx context.Context, o *operation, err error) bool 
 func (s *Session) restart(verdict sqlstate.Verdict, node *topology.Node) {
 	node.CountRetry()
 	s.cluster.events.retry(node, verdict)
+	if s.used && verdict.Retry == sqlstate.RetryAnyNode {
+		return // the session stays on its connection
+	}
 	if s.lease.Held() {
 		s.releaseLease(s.dirty)
 	}

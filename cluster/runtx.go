@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/retry"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
@@ -121,20 +122,23 @@ func retryOn(ctx context.Context, c *Cluster, opts *RetryOptions, fn func(ctx co
 		if err := l.takeTurn(ctx); err != nil {
 			return l.fail(ctx, err, StopFinal)
 		}
-		began := time.Now()
+		began, lost := time.Now(), l.loss.Load()
 		err, timedOut := l.attempt(ctx, fn)
 		if err == nil {
 			return nil
 		}
 		reason := reasonOf(err)
 		switch {
+		case errors.Is(reason, errQueued) && IsRetryable(reason) && l.lost == nil && l.inTime():
+			l.made-- // no node has seen it
+			continue
 		case !mayRepeat(reason, timedOut), noNode(reason) && !timedOut && !l.bounded(ctx):
 			return l.fail(ctx, err, StopFinal)
 		case l.lost != nil:
 			return l.fail(ctx, err, StopSession)
 		}
 		ended := time.Now()
-		wait, stop := l.next(ctx, reason, ended)
+		wait, stop := l.next(ctx, reason, lost, began, ended)
 		if stop != StopUnknown {
 			return l.fail(ctx, err, stop)
 		}
@@ -144,42 +148,22 @@ func retryOn(ctx context.Context, c *Cluster, opts *RetryOptions, fn func(ctx co
 		if !pause(ctx, wait) {
 			return l.fail(ctx, err, StopContext)
 		}
-		l.learn(ctx, reason)
 		l.earlier = remember(l.earlier, failedAttempt(l.made, err, began, ended, wait))
 	}
 }
 
 // takeTurn waits for the turn on the key of the work, if it has one.
 func (l *loop) takeTurn(ctx context.Context) error {
-	c, h, row := l.cluster.Load(), hintsOf(ctx), l.learnedRow()
-	key := h.key
-	if key == "" {
-		key = row
-	} else if row = ""; !l.queues {
+	h := hintsOf(ctx)
+	if h.key == "" || !l.queues || h.readOnly || l.hasTurn() {
 		return nil
 	}
-	if key == "" || h.readOnly || l.hasTurn() {
-		return nil
-	}
-	turn, err := c.keys.Enter(ctx, key)
-	switch {
-	case err == nil:
-		l.turn.Store(turn)
-	case row == "": // one that was learned is for its own good
+	turn, err := l.cluster.Load().keys.Enter(ctx, h.key)
+	if err != nil {
 		return notInTurn(err)
 	}
+	l.turn.Store(turn)
 	return nil
-}
-
-// learn keeps the row that a conflict was about for the next attempt. The turn on
-// another one that was learned before is of no use any more.
-func (l *loop) learn(ctx context.Context, err error) {
-	row := rowOf(err)
-	if row == "" || row == l.learnedRow() || hintsOf(ctx).key != "" {
-		return
-	}
-	l.leaveKey()
-	l.row.Store(&row)
 }
 
 // leaveKey gives up the turn, if there is one. A context that is kept after the end of
@@ -192,6 +176,7 @@ func (l *loop) attempt(ctx context.Context, fn func(context.Context) error) (err
 	l.made++
 	l.begun.Store(0)
 	l.commits.Store(0)
+	defer l.working.Store(false)
 	own := ctx
 	if l.opts.AttemptTimeout > 0 {
 		var cancel context.CancelFunc
@@ -232,6 +217,11 @@ func mayRepeat(err error, timedOut bool) bool {
 // be had within acquire_timeout.
 func noNode(err error) bool { return errors.Is(err, ErrNoNode) }
 
+// inTime reports whether MaxElapsed allows another attempt.
+func (l *loop) inTime() bool {
+	return l.opts.MaxElapsed <= 0 || time.Since(l.began) < l.opts.MaxElapsed
+}
+
 // bounded reports whether the caller has said for how long to try. If not, a cluster
 // without a node is reported after acquire_timeout, as by every other operation: the
 // thirty attempts that a conflict is worth would mean half a minute of waiting that the
@@ -241,21 +231,44 @@ func (l *loop) bounded(ctx context.Context) bool {
 	return deadline || l.opts.MaxElapsed > 0 || l.opts.MaxAttempts > 0
 }
 
-// next returns the wait before the next attempt, or why there is none.
-func (l *loop) next(ctx context.Context, reason error, now time.Time) (time.Duration, Stop) {
+// next returns the wait before the next attempt, or why there is none. before is the last
+// conflict before the attempt.
+func (l *loop) next(ctx context.Context, reason error, before *loss, began, now time.Time) (wait time.Duration, stop Stop) {
 	c := l.cluster.Load()
 	if l.made == 1 {
 		l.pace = l.pacer(ctx, c)
 	}
-	pace := l.pace.next
-	if noNode(reason) {
-		pace = l.pace.nextUncharged // no node has had any work from it
+	retry := verdictOf(reason).Retry
+	switch lost, standby := l.loss.Load(), c.cancelledBy(reason); {
+	case errors.As(reason, new(*unpaidError)):
+		stop = StopBudget
+	case standby != nil && l.noteCancelled(c, standby) <= standbyMoves:
+		wait, stop = l.pace.nextUncharged(ctx, now, true)
+	case lost != before && retry == sqlstate.RetryAnyNode:
+		least := lost.Pause
+		if l.opts.BackoffBase != 0 || l.opts.BackoffCap != 0 {
+			least = 0
+		}
+		wait, stop = l.pace.afterConflict(ctx, now, lost.free, least, now.Sub(began))
+	case noNode(reason): // no node has had any work from it
+		wait, stop = l.pace.nextUncharged(ctx, now, false)
+	default:
+		wait, stop = l.pace.next(ctx, now, retry == sqlstate.RetryOtherNode)
 	}
-	wait, stop := pace(ctx, now, verdictOf(reason).Retry == sqlstate.RetryOtherNode)
 	if stop == StopUnknown && c != nil {
 		c.countRetry(reason)
 	}
 	return wait, stop
+}
+
+// noteCancelled notes that a standby has cancelled an attempt, and returns how many were.
+func (l *loop) noteCancelled(c *Cluster, standby *topology.Node) int {
+	next := &cancellation{cluster: c, node: standby, times: 1}
+	if last := l.cancelled.Load(); last != nil {
+		next.times += last.times
+	}
+	l.cancelled.Store(next)
+	return next.times
 }
 
 // pacer makes the pacer of a loop from its options and, for what they leave

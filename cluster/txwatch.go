@@ -203,7 +203,10 @@ type loop struct {
 	queues bool  // it waits for its turn on the key of the context
 	outer  *loop // the Retry in whose function this one was called
 	turn   atomic.Pointer[keyqueue.Turn]
-	row    atomic.Pointer[string] // that the last conflict was about; see conflict_affinity
+
+	working   atomic.Bool          // a transaction of the attempt has run a statement
+	loss      atomic.Pointer[loss] // its last conflict
+	cancelled atomic.Pointer[cancellation]
 
 	// What was begun with the context of the attempt, RunTx's own apart, and how
 	// often a commit was asked for.
@@ -222,12 +225,14 @@ func loopOf(ctx context.Context) *loop {
 	return nil
 }
 
-// learnedRow returns the row that the last conflict was about, or "".
-func (l *loop) learnedRow() string {
-	if l == nil || l.row.Load() == nil {
-		return ""
+// nested reports whether a transaction of the work, or of what it is a part of, is running.
+func (l *loop) nested() bool {
+	for ; l != nil; l = l.outer {
+		if l.working.Load() {
+			return true
+		}
 	}
-	return *l.row.Load()
+	return false
 }
 
 // hasTurn reports whether the work, or what it is a part of, has its turn on a key.

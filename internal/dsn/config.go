@@ -98,8 +98,8 @@ type Settings struct {
 	RetryCap time.Duration
 	// KeyQueue bounds how many operations wait for their turn on one key.
 	KeyQueue int
-	// ConflictAffinity is on if the rows that conflicts name are learned, else
-	// off (or empty).
+	// ConflictAffinity says what follows from conflicts: with auto contended work queues and
+	// goes to one node, with on to the node of its row, and with off nothing is learned.
 	ConflictAffinity string
 	// Hedge is p95 if slow reads are sent to a second node, else off (or empty).
 	Hedge string
@@ -160,8 +160,20 @@ const (
 	ReadFromPreferReplicas = "prefer_replicas"
 )
 
-// LearnsConflicts reports whether the rows that conflicts name are learned.
-func (s Settings) LearnsConflicts() bool { return s.ConflictAffinity == switchedOn }
+// LearnsConflicts reports whether contended work is recognised by its conflicts.
+func (s Settings) LearnsConflicts() bool { return s.ConflictAffinity != "off" }
+
+// FollowsRows reports whether a row that a conflict names chooses the node, like a key.
+func (s Settings) FollowsRows() bool { return s.ConflictAffinity == switchedOn }
+
+// AttemptsLimited reports whether the application has set RetryMaxAttempts. If it hasn't,
+// conflicts of a statement with a deadline don't count.
+func (s Settings) AttemptsLimited() bool {
+	return s.RetryMaxAttemptsSet || s.RetryMaxAttempts != defaultRetryMaxAttempts
+}
+
+// defaultRetryMaxAttempts wait for about 3 s: longer than a dead node's reservations live.
+const defaultRetryMaxAttempts = 30
 
 // switchedOn is the value of a key that is off or on.
 const switchedOn = "on"

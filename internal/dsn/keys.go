@@ -85,11 +85,10 @@ func retryKeys() []Key {
 		nameKey("prepare", []string{PrepareEager, PrepareLazy}, PrepareEager,
 			"When a server checks a statement that is given to `Prepare`: at once, or at its first execution.",
 			func(s *Settings) *string { return &s.Prepare }),
-		// Thirty attempts wait for about 3 s: longer than a dead node's
-		// reservations live.
-		intKey("retry_max_attempts", 30, 1, 1000, "Attempts of one autocommit statement, the first included; the context's "+
-			"deadline and the retry budget (a fifth of the traffic and ten a second) may end them earlier.",
+		noting(intKey("retry_max_attempts", defaultRetryMaxAttempts, 1, 1000, "Attempts of one autocommit statement, the first included; "+
+			"the context's deadline and the retry budget may end them earlier. If it isn't set, conflicts don't count for a statement with a deadline.",
 			func(s *Settings) *int { return &s.RetryMaxAttempts }),
+			func(s *Settings) { s.RetryMaxAttemptsSet = s.RetryMaxAttempts == defaultRetryMaxAttempts }),
 		// A few round trips inside a data centre.
 		durationKey("retry_base", 2*time.Millisecond, 100*time.Microsecond, time.Minute,
 			"Upper bound of the first wait between attempts; it doubles with each.",
@@ -123,8 +122,8 @@ func hotKeys() []Key {
 		intKey("key_queue", 1000, 1, 1_000_000,
 			"How many operations may wait for their turn on one key of WithKey; see [hot-keys.md](hot-keys.md).",
 			func(s *Settings) *int { return &s.KeyQueue }),
-		nameKey("conflict_affinity", []string{"off", switchedOn}, "off",
-			"Whether the row that a server names in a conflict becomes the key of the next attempts, and for a while of similar operations; see [hot-keys.md](hot-keys.md).",
+		nameKey("conflict_affinity", []string{"off", switchedOn, "auto"}, "auto",
+			"What follows from conflicts: contended work queues and goes to one node (auto), or to the node of the row that the server names (on), or it is only tried again (off); see [hot-keys.md](hot-keys.md).",
 			func(s *Settings) *string { return &s.ConflictAffinity }),
 	}
 }
@@ -267,6 +266,7 @@ func DefaultSettings() Settings {
 		k.set(&s, k.Default)
 	}
 	s.MinIdleSet, s.AcquireTimeoutSet, s.FenceResolveTimeoutSet, s.BalancerSet = false, false, false, false
+	s.RetryMaxAttemptsSet = false
 	return s
 }
 

@@ -32,7 +32,11 @@ func (s *search) enter(n *Node) bool {
 // search with a place in the queue waits there.
 func (s *search) next(ctx context.Context) (int, time.Time, error) {
 	if s.waiter == nil {
-		if i, since := s.pick(); i != balancer.None {
+		if i := s.home(); i != balancer.None {
+			if s.enter(s.group.nodes[i]) {
+				return i, time.Time{}, nil
+			}
+		} else if i, since := s.pick(); i != balancer.None {
 			if !s.enter(s.group.nodes[i]) {
 				i = balancer.None
 			}
@@ -101,6 +105,9 @@ func (s *search) shed(ctx context.Context, only int) error {
 
 // only returns the index of the only node that is wanted, or Anywhere.
 func (s *search) only() (int, error) {
+	if i := s.home(); i != balancer.None {
+		return s.group.nodes[i].index, nil
+	}
 	if s.Node == "" {
 		return admission.Anywhere, nil
 	}
@@ -179,6 +186,10 @@ func (s *search) wait(ctx context.Context) (int, error) {
 	var soon <-chan time.Time
 	if len(s.causes) > 0 {
 		t := time.NewTimer(retryRefused)
+		defer t.Stop()
+		soon = t.C
+	} else if s.Key == HomeKey && s.homeLeft() > 0 {
+		t := time.NewTimer(s.homeLeft())
 		defer t.Stop()
 		soon = t.C
 	}

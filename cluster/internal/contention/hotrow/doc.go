@@ -1,8 +1,8 @@
-// Package hotrow learns from conflicts which row a transaction is about: the
-// server names it in the DETAIL of its error, and the same statement with the
-// same arguments will most likely begin a transaction about the same row.
+// Package hotrow learns from conflicts which work is contended, and gives that work its
+// lanes. It knows work by the statement that it begins with: exactly, with its arguments,
+// and by its shape. A row that the server names joins different statements.
 //
-// It owns the reading of such a DETAIL and the memory of what began with what,
-// which is bounded and forgets. It doesn't decide what is done about it, and
-// never keeps a statement or its arguments. Open hotrow.go.
+// It owns the memory of conflicts, which is bounded and forgets, and the reading of an
+// error's DETAIL. It knows no node and keeps only hashes of statements and arguments.
+// Open hotrow.go, then claim.go.
 package hotrow

@@ -2,14 +2,18 @@ package hotrow
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 
 	"go.uber.org/goleak"
+
+	"github.com/anywriter/anywriter/cluster/internal/contention/keyqueue"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -42,82 +46,145 @@ func FuzzRow(f *testing.F) {
 	})
 }
 
-func TestOp(t *testing.T) {
+func featuresOf(tx bool, sql string, args ...any) features {
+	var op Op
+	op.Set(tx, sql, args)
+	return op.features()
+}
+
+func TestFeatures(t *testing.T) {
 	type id int64
-	m := New()
-	same := func(args ...any) Op { return m.Op(true, "select", args) }
-	different := []Op{
-		same(), same(nil), same(1), same(2), same("1"), same([]byte("1")), same(1, 2), same(12),
-		same("a", "b"), same("ab", ""), same([]byte("a"), []byte("b")), same(true), same(1.0), same([16]byte{1}),
-		same(time.Unix(1, 0)), m.Op(true, "select ", nil), m.Op(false, "select", nil),
+	exact := func(args ...any) uint64 { return featuresOf(true, "select", args...).exact }
+	seen := make(map[uint64]int)
+	for i, hash := range []uint64{
+		exact(), exact(1), exact(2), exact("1"), exact(1, 2), exact(2, 1), exact("a", "b"), exact("ab", ""), exact(1.5),
+		exact([16]byte{1}), exact([16]byte{2}), exact(time.Unix(1, 0)), featuresOf(false, "select").exact,
+		featuresOf(true, "select 1").exact, featuresOf(true, "select 2").exact, featuresOf(true, "select '2'").exact,
+		exact(1, 2, 3, 4, 5, 6, 7, 8, 9), exact(1, 2, 3, 4, 5, 6, 7, 8, 10),
+	} {
+		assert.NotContains(t, seen, hash, "%d and %d", i, seen[hash])
+		seen[hash] = i
 	}
-	seen := make(map[Op]int)
-	for i, op := range different {
-		assert.NotZero(t, op, i)
-		assert.NotContains(t, seen, op, "%d and %d", i, seen[op])
-		seen[op] = i
+	one := 1
+	for _, a := range []any{int64(1), id(1), uint8(1), &one} {
+		assert.Equal(t, exact(1), exact(a), "%T is the same to the server", a)
 	}
-	assert.Equal(t, same(1), same(id(1)), "it is the same to the server")
-	assert.Equal(t, same("a", 7, []byte("x"), time.Unix(5, 0)), same("a", 7, []byte("x"), time.Unix(5, 0).UTC()))
-	for _, a := range []any{&m, []int{1}, map[string]int{}, struct{ x any }{[]int{}}, [1]any{1}, func() {}} {
-		assert.Zero(t, same(a), "%T", a)
+	for _, a := range []any{[]int{1}, map[string]int{}, (*int)(nil), func() {}} {
+		assert.Equal(t, exact(nil), exact(a), "%T isn't looked at", a)
 	}
-	assert.Zero(t, (*Memory)(nil).Op(true, "select", nil))
+
+	shape := func(sql string) uint64 { return featuresOf(false, sql).shape }
+	const text = "update t set n = n + 1 where k = 'a'"
+	assert.Equal(t, shape(text), shape("/* 7 */ update t\n\tset n=n+2.5 -- more\n where k = 'it''s'"))
+	assert.NotEqual(t, shape(text), shape("update t2 set n = n + 1 where k = 'a'"))
+	assert.NotEqual(t, shape("select $1"), shape("select $2"))
+}
+
+func FuzzFeatures(f *testing.F) {
+	f.Add("select 'open /* -- $1 1e")
+	f.Fuzz(func(t *testing.T, sql string) {
+		assert.Equal(t, featuresOf(true, sql).values, featuresOf(false, sql).values)
+	})
+}
+
+func TestSetAllocatesNothing(t *testing.T) {
+	var op Op
+	args := []any{1000, "text", []byte("bytes"), time.Now(), [16]byte{}}
+	assert.Zero(t, testing.AllocsPerRun(10, func() { op.Set(true, "select", args) }))
+}
+
+// memory is a Memory with short ways to use it.
+type memory struct{ *Memory }
+
+func newMemory() memory {
+	return memory{New(Config{Queues: keyqueue.New(1, nil), Widest: 16, LongestPause: time.Second, Seed: rand.Uint64})}
+}
+
+func opOf(sql string, args ...any) *Op {
+	op := new(Op)
+	op.Set(true, sql, args)
+	return op
+}
+
+func (m memory) lose(op *Op, detail string) *Loss {
+	return m.Lose(op, nil, nil, Conflict{Detail: detail})
+}
+
+// runs returns for how many runs an op stays contended.
+func (m memory) runs(op *Op) (n int) {
+	for m.Claim(op, nil) != nil {
+		n++
+	}
+	return n
+}
+
+func TestDebtsArePaidOff(t *testing.T) {
+	m, op := newMemory(), opOf("update", 1)
+	assert.True(t, m.Empty())
+	m.lose(op, "")
+	assert.Zero(t, m.runs(opOf("update", 2)))
+	assert.Equal(t, exactDebt, m.runs(op))
+
+	for range 100 {
+		m.Claim(op, nil)
+	}
+	m.lose(op, "")
+	assert.Zero(t, m.runs(op), "a rare conflict is paid from savings")
+
+	for range 1000 {
+		m.lose(op, "")
+	}
+	assert.Equal(t, mostDebt, m.runs(op))
+}
+
+func TestShapeKeepsWhatItsConflictsHaveInCommon(t *testing.T) {
+	m := newMemory()
+	for amount := range savings + 1 {
+		assert.False(t, m.Knows(opOf("update", 99, "hot")))
+		m.lose(opOf("update", amount, "hot"), "")
+	}
+	assert.True(t, m.Knows(opOf("update", 99, "hot")))
+	assert.False(t, m.Knows(opOf("update", 99, "cold")))
+	assert.False(t, m.Knows(opOf("delete", 99, "hot")))
+	assert.Equal(t, shapeTerm+2*shapeDebt, m.runs(opOf("update", 99, "hot")))
+}
+
+func TestRowJoinsStatements(t *testing.T) {
+	m := newMemory()
+	const detail = `Conflict on table "t", key (id)=(%d): transaction 2.1/99 is committing it.`
+	first, second, other := m.lose(opOf("a"), fmt.Sprintf(detail, 1)), m.lose(opOf("b"), fmt.Sprintf(detail, 1)), m.lose(opOf("c"), fmt.Sprintf(detail, 2))
+	assert.Same(t, first.lane, second.lane)
+	assert.NotSame(t, first.lane, other.lane)
+	assert.Equal(t, `table "t", key (id)=(1)`, m.Claim(opOf("b"), nil).Row)
 }
 
 func TestMemoryForgets(t *testing.T) {
-	m := New()
-	now := time.Unix(100, 0)
-	assert.Empty(t, m.Recall(7, now))
-	m.Learn(7, "a", now)
-	m.Learn(7, "b", now)
-	assert.Equal(t, "b", m.Recall(7, now.Add(Age-1)), "the last conflict counts")
-	assert.Equal(t, 1, m.Len())
-	m.Renew(7, now.Add(Age-1))
-	assert.Equal(t, "b", m.Recall(7, now.Add(2*Age-2)))
-	assert.Empty(t, m.Recall(7, now.Add(2*Age-1)), "its time is over")
-	m.Renew(7, now)
-	assert.Empty(t, m.Recall(7, now))
-	assert.Zero(t, m.Len())
-	m.Learn(0, "a", now)
-	m.Learn(8, "", now)
-	assert.Zero(t, m.Len(), "nothing is learned of nothing")
-
-	var none *Memory
-	none.Learn(7, "a", now)
-	none.Renew(7, now)
-	assert.Empty(t, none.Recall(7, now))
-	assert.Zero(t, none.Len())
+	synctest.Test(t, func(t *testing.T) {
+		m, op := newMemory(), opOf("update")
+		m.lose(op, "")
+		time.Sleep(Age - 1)
+		assert.NotNil(t, m.Claim(op, nil))
+		assert.Equal(t, 1, m.Len())
+		time.Sleep(1)
+		assert.Nil(t, m.Claim(op, nil))
+		assert.Zero(t, m.Len())
+		assert.True(t, m.Empty())
+	})
 }
 
 func TestMemoryIsBounded(t *testing.T) {
-	m := New()
-	now := time.Unix(100, 0)
-	for i := range 3 * Size {
-		m.Learn(Op(i+1), fmt.Sprint(i), now)
-		assert.Equal(t, "0", m.Recall(1, now), "what is used stays")
-	}
-	assert.Equal(t, Size, m.Len())
-	assert.Len(t, m.known, Size)
-	assert.Empty(t, m.Recall(2, now))
-	assert.Equal(t, fmt.Sprint(3*Size-1), m.Recall(3*Size, now))
-}
-
-func TestMemoryTogether(t *testing.T) {
-	m := New()
+	m, used := newMemory(), opOf("used")
+	m.lose(used, "")
 	var running sync.WaitGroup
-	for g := range 8 {
+	for g := range 4 {
 		running.Go(func() { // ends after its rounds
-			for i := range 5000 {
-				op := Op(1 + (g*31+i)%(2*Size))
-				m.Learn(op, fmt.Sprint(op), time.Now())
-				m.Renew(op, time.Now())
-				if row := m.Recall(op, time.Now()); row != "" {
-					assert.Equal(t, fmt.Sprint(op), row)
-				}
+			for i := range Size {
+				m.lose(opOf("update", g, i), "")
+				assert.True(t, m.Knows(used), "what is used stays")
 			}
 		})
 	}
 	running.Wait()
-	assert.Equal(t, Size, m.Len())
+	assert.Len(t, m.known, Size)
+	assert.Equal(t, Size, m.order.Len())
 }

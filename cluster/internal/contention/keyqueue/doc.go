@@ -3,8 +3,8 @@
 // one that waits here for the other loses a moment, the one that doesn't loses
 // everything it has done.
 //
-// It owns the queues, one for each key that is in use and none for any other, and what
-// is counted of them. It starts no goroutine, knows no server and no node, and does
-// everything in the caller's goroutine: an operation that leaves wakes the next one.
-// Open keyqueue.go.
+// It owns the queues, one for each key that is in use and none for any other, the lanes
+// for work that is only believed to conflict, and what is counted of both. It starts no
+// goroutine and knows no server and no node: an operation that leaves wakes the next one.
+// Open keyqueue.go, then lane.go.
 package keyqueue

@@ -29,6 +29,12 @@ type counts struct {
 	waitedNanos, longestNanos, longestQueue atomic.Int64
 }
 
+func (c *counts) addWait(d time.Duration) {
+	c.waited.Add(1)
+	c.waitedNanos.Add(int64(d))
+	raise(&c.longestNanos, int64(d))
+}
+
 type shard struct {
 	mu    sync.Mutex
 	lines map[string]*line // of the keys in use
@@ -116,9 +122,7 @@ func (q *Queues) Enter(ctx context.Context, key string) (*Turn, error) {
 	}
 	t.waited = time.Since(now)
 	q.counts.entered.Add(1)
-	q.counts.waited.Add(1)
-	q.counts.waitedNanos.Add(int64(t.waited))
-	raise(&q.counts.longestNanos, int64(t.waited))
+	q.counts.addWait(t.waited)
 	return t, nil
 }
 

@@ -1,0 +1,187 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/cluster/internal/contention/hotrow"
+	"github.com/anywriter/anywriter/cluster/internal/exchange"
+	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/cluster/internal/topology/role"
+	"github.com/anywriter/anywriter/internal/retry"
+	"github.com/anywriter/anywriter/internal/sqlstate"
+)
+
+// loss is the last conflict of a statement or a Retry. It is immutable.
+type loss struct {
+	*hotrow.Loss
+	err *pgconn.PgError
+	// free says that the next attempt costs no retry budget, because it waits for a turn.
+	free bool
+}
+
+// newMemory returns the memory of contended work.
+func (c *Cluster) newMemory() *hotrow.Memory {
+	longest := c.settings.RetryCap
+	if longest == retry.DefaultCap {
+		longest = longestPause
+	}
+	return hotrow.New(hotrow.Config{Queues: c.keys, Widest: c.settings.MaxConnsPerNode, LongestPause: longest, Seed: c.topology.Seed})
+}
+
+// longestPause is for how long a program leaves a row to others at most, unless retry_cap
+// says otherwise. It is 50 transactions of 20 ms.
+const longestPause = time.Second
+
+// noteOp remembers the statement that work begins with, in case it meets a conflict.
+func (s *Session) noteOp(o *operation) {
+	if s.cluster.rows == nil {
+		return
+	}
+	args := o.Args
+	if b, ok := o.Task.(*exchange.Batch); ok {
+		args = b.Args
+	}
+	s.key.op.Set(s.tx.active(), o.SQL, args)
+	s.key.lessons = s.cluster.rows.Lessons()
+}
+
+// follow lets a transaction go on from the earlier attempts of its Retry.
+func (s *Session) follow(ctx context.Context, l *loop) {
+	if s.key.tx.nested = l.nested(); !s.key.tx.nested {
+		s.key.loss = l.loss.Load()
+	}
+	if c := l.cancelled.Load(); c != nil && c.cluster == s.cluster {
+		s.leaveStandby(ctx, c.node, c.times)
+	}
+}
+
+// takeLanes gives contended work its node and waits for its turns. Work inside a running
+// transaction gets the node only: the turns may depend on that transaction's locks.
+func (s *Session) takeLanes(ctx context.Context) error {
+	p := &s.key
+	p.claim.Leave()
+	p.claim = s.cluster.rows.Claim(&p.op, p.loss.before())
+	if p.claim != nil && !s.nested(ctx) {
+		if err := p.wait(ctx); err != nil {
+			return err
+		}
+		p.queued += p.claim.Waited
+	}
+	// If all the work of the lanes fails, the cluster is failing, and this attempt pays.
+	if p.loss != nil && p.loss.free && p.claim.Hopeless() && !s.cluster.retrier.budget.Withdraw(time.Now()) {
+		return &unpaidError{p.loss.err}
+	}
+	return nil
+}
+
+// wait waits for the turns of the claim. A transaction with an AttemptTimeout waits for half of
+// that at most, or its COMMIT could be cut short; its Retry then begins the attempt anew.
+func (p *keyState) wait(ctx context.Context) error {
+	ctx, stop := p.bounded(ctx)
+	defer stop()
+	l := p.tx.loop
+	if l == nil {
+		return p.claim.Wait(ctx, time.Time{})
+	}
+	if half := l.opts.AttemptTimeout / 2; half > 0 {
+		ctx, stop = context.WithTimeout(ctx, half)
+		defer stop()
+	}
+	err := p.claim.Wait(ctx, l.began)
+	if errors.Is(err, context.DeadlineExceeded) && l.opts.AttemptTimeout > 0 && l.caller.Err() == nil {
+		return errQueued
+	}
+	return err
+}
+
+// errQueued ends an attempt that has spent too much of its time in a queue.
+var errQueued = errors.New("the transaction is contended, and its turn hasn't come in half of AttemptTimeout")
+
+// unpaidError is the last conflict of work whose next attempt the retry budget has refused.
+type unpaidError struct{ *pgconn.PgError }
+
+// Unwrap returns the conflict.
+func (e *unpaidError) Unwrap() error { return e.PgError }
+
+func (l *loss) before() *hotrow.Loss {
+	if l == nil {
+		return nil
+	}
+	return l.Loss
+}
+
+// nested reports whether the work runs inside the transaction of a Retry.
+func (s *Session) nested(ctx context.Context) bool {
+	if s.tx.active() {
+		return s.key.tx.nested
+	}
+	return loopOf(ctx).nested()
+}
+
+// outrun reports whether work has become contended while it waited for its first
+// connection. It has then given the connection back and waited for its turns.
+func (s *Session) outrun(ctx context.Context) (bool, error) {
+	p := &s.key
+	if p.unaware = false; p.claim != nil || s.used || p.lessons == s.cluster.rows.Lessons() {
+		return false, nil
+	}
+	if !s.cluster.rows.Knows(&p.op) {
+		return false, nil
+	}
+	s.releaseLease(s.dirty)
+	return true, s.missedTurn(s.takeLanes(ctx))
+}
+
+// learn notes a conflict, for the next attempt and for similar work.
+func (s *Session) learn(v sqlstate.Verdict, err *pgconn.PgError) string {
+	p := &s.key
+	if s.cluster.rows == nil || err == nil || v.Kind != sqlstate.Conflict || !s.lease.Held() || !s.lease.Node.TakesWrites() {
+		return ""
+	}
+	learned := s.cluster.rows.Lose(&p.op, p.claim, p.loss.before(), hotrow.Conflict{Detail: err.Detail, Deadlock: err.Code == "40P01"})
+	if learned == nil {
+		return ""
+	}
+	p.loss = &loss{Loss: learned, err: err, free: learned.Queued}
+	if l := p.tx.loop; l != nil && !p.tx.nested {
+		l.loss.Store(p.loss)
+	}
+	return ""
+}
+
+// cancellation says which standby has last cancelled the work of a Retry, and how often
+// standbys have. It is immutable.
+type cancellation struct {
+	cluster *Cluster
+	node    *topology.Node
+	times   int
+}
+
+// standbyMoves is how many cancellations lead to a node that takes writes. Other standbys
+// replay the same changes, so one of them is worth a try, but not all.
+const standbyMoves = 2
+
+// cancelledBy returns the standby that has ended work for a conflict with recovery, or nil.
+// The server ends either the statement or the session.
+func (c *Cluster) cancelledBy(err error) *topology.Node {
+	var op *OpError
+	if c == nil || !errors.As(err, &op) || op.SQLState != "40001" && op.SQLState != "40P01" {
+		return nil
+	}
+	if n := c.topology.NodeByAddr(op.Node); n != nil && n.Role().Reason == role.ReasonRecovery {
+		return n
+	}
+	return nil
+}
+
+// leaveStandby sends the next attempt of work that standbys have cancelled to another node.
+func (s *Session) leaveStandby(ctx context.Context, standby *topology.Node, times int) {
+	s.avoid, s.renew = s.avoid.With(standby.Index()), topology.Renewal{}
+	if times >= standbyMoves && hintsOf(ctx).node == "" && s.node == "" && s.cluster.topology.Writable() {
+		s.toWrite = true
+	}
+}

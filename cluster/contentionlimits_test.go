@@ -1,0 +1,249 @@
+package cluster_test
+
+import (
+	"context"
+	"database/sql"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/simnode"
+)
+
+// No limit of the driver's turns contention into errors.
+func TestContentionIsNoError(t *testing.T) {
+	t.Run("more callers than key_queue", func(t *testing.T) {
+		longtest.Skip(t)
+		inArena(t, 1, false, func(t *testing.T, a *arena) { a.getsThrough(1200, 1, statement) })
+	})
+	t.Run("no deadline", func(t *testing.T) {
+		inArena(t, 3, false, func(t *testing.T, a *arena) {
+			a.deadline = 0
+			require.NoError(t, a.run(9, 25, readAndWrite(driver.TxOptions{})).err)
+		})
+	})
+	t.Run("few handles", func(t *testing.T) {
+		inArena(t, 1, false, func(t *testing.T, a *arena) {
+			a.programs[0].db.SetMaxOpenConns(4)
+			require.Less(t, a.getsThrough(16, 15, readAndWrite(driver.TxOptions{})).longest, time.Second)
+		})
+	})
+	t.Run("attempts shorter than the queue", func(t *testing.T) {
+		inArena(t, 1, false, func(t *testing.T, a *arena) {
+			a.getsThrough(32, 8, readAndWrite(driver.TxOptions{AttemptTimeout: 100 * time.Millisecond}))
+		})
+	})
+	t.Run("one key in three programs", func(t *testing.T) {
+		inArena(t, 3, false, func(t *testing.T, a *arena) {
+			require.NoError(t, a.run(9, 40, readAndWrite(driver.TxOptions{Key: "t/1"})).err)
+		})
+	})
+	t.Run("connections that have been used", func(t *testing.T) {
+		inArena(t, 1, false, func(t *testing.T, a *arena) {
+			require.NoError(t, a.run(8, 20, func(ctx context.Context, p program, _ *rand.Rand) error {
+				conn, err := p.db.Conn(ctx)
+				require.NoError(t, err)
+				defer conn.Close()
+				_, err = conn.ExecContext(ctx, "set application_name = 'mine'")
+				require.NoError(t, err)
+				_, err = conn.ExecContext(ctx, increment+" and current_setting('application_name') = 'mine'")
+				return err
+			}).err)
+		})
+	})
+}
+
+// failUpdates makes some nodes answer that many updates, or all, with a conflict.
+func (a *arena) failUpdates(times int, nodes ...int) {
+	for _, node := range nodes {
+		_, err := a.sim.Node(node).Fail(simnode.Commands("update"), "40001", times)
+		require.NoError(a, err)
+	}
+}
+
+// retry_max_attempts limits conflicts if it is set, or if nothing else does.
+func TestAttemptsOfAConflict(t *testing.T) {
+	for name, c := range map[string]struct {
+		params   []string
+		deadline time.Duration
+		attempts int
+	}{
+		"a deadline":            {deadline: time.Minute},
+		"no deadline":           {attempts: 30},
+		"the default, set":      {params: []string{"retry_max_attempts=30"}, deadline: time.Minute, attempts: 30},
+		"conflict_affinity=off": {params: []string{"conflict_affinity=off"}, deadline: time.Minute, attempts: 30},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inArena(t, 1, false, func(t *testing.T, a *arena) {
+				a.deadline = c.deadline
+				a.failUpdates(35, 1, 2, 3)
+				err := a.run(1, 1, statement).err
+				if c.attempts == 0 {
+					require.NoError(t, err)
+					return
+				}
+				var op *driver.OpError
+				require.ErrorAs(t, err, &op)
+				require.Equal(t, []any{"40001", c.attempts}, []any{op.SQLState, op.Attempts})
+			}, c.params...)
+		})
+	}
+}
+
+// Conflicts that nothing wins are a failure of the cluster, and the budget ends them.
+func TestBudgetEndsConflictsWithoutAWinner(t *testing.T) {
+	for name, do := range map[string]work{"statements": statement, "transactions": transfer(sql.LevelDefault)} {
+		t.Run(name, func(t *testing.T) {
+			inArena(t, 1, false, func(t *testing.T, a *arena) {
+				a.failUpdates(0, 1, 2, 3)
+				const operations = 400
+				f := a.run(40, operations/40, do)
+				require.Equal(t, operations, f.failed)
+				require.ErrorContains(t, f.err, "40001")
+				require.True(t, driver.IsRetryable(f.err))
+				require.Less(t, f.longest, 20*time.Second)
+				// The budget's savings, its rate and a fifth of all attempts; and the turns until the lanes close.
+				attempts := (f.attempts - 1) * operations
+				require.Less(t, attempts, operations+100+10*f.took.Seconds()+attempts/5+32)
+			})
+		})
+	}
+}
+
+// home returns the node to which contended work goes.
+func (a *arena) home() int {
+	a.run(8, 5, statement)
+	var node int
+	require.NoError(a, driver.RunTx(driver.WithKey(a.Context(), "\x00home"), a.programs[0].db, nil, func(ctx context.Context, tx *sql.Tx) error {
+		return tx.QueryRowContext(ctx, "show simnode.node_id").Scan(&node)
+	}))
+	return node
+}
+
+func TestContendedWorkOutlivesItsNode(t *testing.T) {
+	t.Run("dead", func(t *testing.T) {
+		inArena(t, 3, false, func(t *testing.T, a *arena) {
+			a.sim.Node(a.home()).Kill()
+			<-time.After(2 * time.Second)
+			a.getsThrough(9, 60, statement)
+		})
+	})
+	t.Run("only conflicts", func(t *testing.T) {
+		inArena(t, 1, false, func(t *testing.T, a *arena) {
+			a.failUpdates(0, a.home())
+			require.NoError(t, a.run(1, 3, statement).err)
+		})
+	})
+}
+
+// ownRows is a run in which each goroutine changes a row of its own. It returns how many
+// nodes had a fair share of the work.
+func (a *arena) ownRows(times int, change func(ctx context.Context, db *sql.DB, row int32) error) (f figures, nodes int) {
+	var rows sync.Map // by the goroutine's generator
+	var last atomic.Int32
+	before := a.programs[0].pool.Stats().Nodes
+	f = a.getsThrough(12, times, func(ctx context.Context, p program, rng *rand.Rand) error {
+		row, known := rows.Load(rng)
+		if !known {
+			row = 100 + last.Add(1)
+			rows.Store(rng, row)
+		}
+		return change(ctx, p.db, row.(int32))
+	})
+	for i, n := range a.programs[0].pool.Stats().Nodes {
+		if int(n.Picks-before[i].Picks) > f.done/6 {
+			nodes++
+		}
+	}
+	return f, nodes
+}
+
+func TestOtherWorkStaysFree(t *testing.T) {
+	byStatement := func(ctx context.Context, db *sql.DB, row int32) error {
+		_, err := db.ExecContext(ctx, "update t set n = n + 1 where id = $1", row)
+		return err
+	}
+	t.Run("other rows of the same statement", func(t *testing.T) {
+		inArena(t, 1, false, func(t *testing.T, a *arena) {
+			a.getsThrough(16, 10, func(ctx context.Context, p program, _ *rand.Rand) error { return byStatement(ctx, p.db, 1) })
+			entered := a.programs[0].pool.Stats().Keys.Entered
+			_, nodes := a.ownRows(10, byStatement)
+			require.Equal(t, 3, nodes)
+			require.Equal(t, entered, a.programs[0].pool.Stats().Keys.Entered)
+		})
+	})
+	t.Run("transactions that only begin alike", func(t *testing.T) {
+		alike := func(ctx context.Context, db *sql.DB, row int32) error {
+			return driver.RunTx(ctx, db, nil, func(ctx context.Context, tx *sql.Tx) error {
+				_, err := tx.ExecContext(ctx, "set local lock_timeout = '5s'")
+				if err == nil {
+					_, err = tx.ExecContext(ctx, "update t set n = n + 1 where id = $1", row)
+				}
+				return err
+			})
+		}
+		inArena(t, 1, false, func(t *testing.T, a *arena) {
+			free, _ := a.ownRows(10, alike)
+			a.run(4, 5, func(ctx context.Context, p program, _ *rand.Rand) error { return alike(ctx, p.db, 1) })
+			f, _ := a.ownRows(50, alike)
+			require.Less(t, f.took, 3*5*free.took, "one at a time would take twelve times as long")
+			_, nodes := a.ownRows(10, alike)
+			require.Equal(t, 3, nodes, "although the load has never paused")
+		})
+	})
+}
+
+// Work that the holder of a turn waits for gets through, whether the driver can see that or not.
+func TestLearnedTurnsDontDeadlock(t *testing.T) {
+	t.Run("in the context of RunTx", func(t *testing.T) {
+		inArena(t, 1, false, func(t *testing.T, a *arena) {
+			a.run(8, 2, readAndWrite(driver.TxOptions{}))
+			p, began := a.programs[0], time.Now()
+			require.NoError(t, driver.RunTx(t.Context(), p.db, nil, func(ctx context.Context, tx *sql.Tx) error {
+				require.NoError(t, tx.QueryRowContext(ctx, "select n from t where id = $1", 1).Scan(new(int)))
+				require.Positive(t, p.pool.Stats().Keys.Keys, "it has the turn")
+				return readAndWrite(driver.TxOptions{})(ctx, p, nil)
+			}))
+			require.Less(t, time.Since(began), 100*time.Millisecond)
+		})
+	})
+	for name, deadline := range map[string]time.Duration{"unseen": 0, "unseen, with little time": 400 * time.Millisecond} {
+		t.Run(name, func(t *testing.T) {
+			inArena(t, 1, false, func(t *testing.T, a *arena) {
+				a.run(8, 2, readAndWrite(driver.TxOptions{}))
+				outer, err := a.programs[0].db.Begin()
+				require.NoError(t, err)
+				require.NoError(t, outer.QueryRow("select n from t where id = $1", 1).Scan(new(int)))
+				require.Positive(t, a.programs[0].pool.Stats().Keys.Keys, "it has the turn")
+				a.deadline = deadline
+				f := a.run(2, 1, readAndWrite(driver.TxOptions{}))
+				require.NoError(t, f.err)
+				require.Less(t, f.longest, 3*time.Second, "each of two lanes has stood still once")
+				require.NoError(t, outer.Rollback())
+			})
+		})
+	}
+}
+
+// On one server there is no node to choose, and the queue alone prevents the conflicts.
+func TestContentionOnOneServer(t *testing.T) {
+	for name, do := range map[string]work{
+		"statement": statement, "read and write": readAndWrite(driver.TxOptions{}), "other texts": contendedWork()["other texts"],
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, err := drivertest.OpenPgx(t).Exec("drop table if exists t cascade; " + arenaTable)
+			require.NoError(t, err)
+			db := drivertest.OpenShared(t, "default_transaction_isolation=serializable")
+			a := &arena{T: t, programs: []program{{db, drivertest.ClusterOf(t, db)}}, deadline: time.Minute}
+			a.getsThrough(16, 100, do)
+		})
+	}
+}
+

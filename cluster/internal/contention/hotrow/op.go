@@ -1,0 +1,169 @@
+package hotrow
+
+import (
+	"reflect"
+	"strings"
+	"time"
+)
+
+// places is how many arguments, and how many literals, are told apart. Further ones
+// share the last place.
+const places = 8
+
+// Op is a statement by itself, or the first statement of a transaction. The zero value
+// is none. Setting it costs next to nothing, because most never meet a conflict.
+type Op struct {
+	sql    string
+	args   []any
+	values [places]uint32 // of the arguments, once args is nil
+	tx     bool
+}
+
+// Set makes o a statement. The arguments of a transaction are hashed at once, because its
+// conflict may come at COMMIT. Those of another statement must last until Clear.
+func (o *Op) Set(tx bool, sql string, args []any) {
+	o.sql, o.args, o.values, o.tx = sql, args, [places]uint32{}, tx
+	if tx {
+		o.hashArgs()
+	}
+}
+
+// Clear makes o none.
+func (o *Op) Clear() { o.sql, o.args = "", nil }
+
+func (o *Op) hashArgs() {
+	for i, a := range o.args {
+		v := &o.values[min(i, places-1)]
+		*v = uint32(mix(uint64(*v), hashValue(a)) >> 32)
+	}
+	o.args = nil
+}
+
+// hashValue hashes numbers, booleans, texts, bytes, times, and arrays of these or pointers
+// to them. Values of other types count as equal.
+func hashValue(a any) uint64 {
+	switch a := a.(type) {
+	case int64:
+		return uint64(a)
+	case []byte:
+		return hashText(a)
+	case time.Time:
+		return uint64(a.UnixNano())
+	default:
+		return hashReflected(reflect.Indirect(reflect.ValueOf(a)))
+	}
+}
+
+func hashReflected(v reflect.Value) (h uint64) {
+	switch {
+	case v.Kind() == reflect.String:
+		return hashText(v.String())
+	case v.CanInt():
+		return uint64(v.Int())
+	case v.CanUint():
+		return v.Uint()
+	case v.CanFloat():
+		return uint64(int64(v.Float() * 1e6))
+	case v.Kind() == reflect.Bool && v.Bool():
+		return 1
+	case v.Kind() == reflect.Array:
+		for i := range min(v.Len(), longestValue) {
+			h = mix(h, hashReflected(v.Index(i)))
+		}
+	}
+	return h
+}
+
+// Texts that differ only behind these many bytes count as equal, which bounds the cost.
+const (
+	longestValue = 64
+	longestText  = 1024
+)
+
+func hashText[T string | []byte](text T) uint64 {
+	h := uint64(len(text))
+	for i := range min(len(text), longestValue) {
+		h = mix(h, uint64(text[i]))
+	}
+	return h
+}
+
+// mix adds a word to a hash. It need not be good: a collision only makes unrelated work
+// share a lane, which then widens.
+func mix(h, word uint64) uint64 { return (h ^ h>>29 ^ word + 1) * 0x9e3779b97f4a7c15 }
+
+// features describe an Op by hashes.
+type features struct {
+	shape  uint64             // of the text without literals, comments and spaces
+	values [2 * places]uint32 // the arguments, then the literals
+	exact  uint64             // of both
+}
+
+func (o *Op) features() (f features) {
+	o.hashArgs()
+	copy(f.values[:], o.values[:])
+	if o.tx {
+		f.shape = 1 // a plain SELECT isn't what a transaction makes of it
+	}
+	literals := 0
+	for text := o.sql[:min(len(o.sql), longestText)]; text != ""; {
+		n, kind := token(text)
+		switch kind {
+		case word:
+			f.shape = mix(f.shape, hashText(text[:n]))
+		case literal:
+			v := &f.values[places+min(literals, places-1)]
+			*v = uint32(mix(uint64(*v), hashText(text[:n])) >> 32)
+			literals++
+		}
+		text = text[n:]
+	}
+	f.exact = f.shape
+	for _, v := range f.values {
+		f.exact = mix(f.exact, uint64(v))
+	}
+	return f
+}
+
+type tokenKind uint8
+
+const (
+	blank tokenKind = iota
+	word
+	literal
+)
+
+// token returns the length and kind of what a text begins with. It is rougher than the
+// server's scanner: a mistake only changes which statements count as similar.
+func token(text string) (int, tokenKind) {
+	through := func(from int, end string) int {
+		if i := strings.Index(text[from:], end); i >= 0 {
+			return from + i + len(end)
+		}
+		return len(text)
+	}
+	switch c := text[0]; {
+	case c <= ' ':
+		return 1, blank
+	case c == '\'':
+		return through(1, "'"), literal
+	case strings.HasPrefix(text, "--"):
+		return through(2, "\n"), blank
+	case strings.HasPrefix(text, "/*"):
+		return through(2, "*/"), blank
+	case !inWord(c):
+		return 1, word
+	}
+	n := 1
+	for n < len(text) && inWord(text[n]) {
+		n++
+	}
+	if text[0] >= '0' && text[0] <= '9' {
+		return n, literal
+	}
+	return n, word
+}
+
+func inWord(c byte) bool {
+	return c|0x20 >= 'a' && c|0x20 <= 'z' || c >= '0' && c <= '9' || c == '_' || c == '$' || c == '.' || c >= 0x80
+}
