@@ -295,7 +295,7 @@ func inherit(e *OpError, cause error) {
 	case errors.Is(cause, errUnproven):
 		e.verdict.Retry = sqlstate.RetryOtherNode
 	case errors.As(cause, &op):
-		e.Node, e.SQLState, e.verdict.Retry, e.row, e.explained = op.Node, op.SQLState, op.verdict.Retry, op.row, op.explained
+		e.Node, e.SQLState, e.verdict.Retry, e.explained = op.Node, op.SQLState, op.verdict.Retry, op.explained
 	}
 }
 
