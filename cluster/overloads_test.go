@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -34,9 +35,6 @@ func TestOverloadedBuiltIn(t *testing.T) {
 			lose("lost answer")
 		}
 		err := run("select log($1, $2)", way, "lost answer")
-		if way == "as text" {
-			require.Error(t, err)
-		}
 		assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "%s: %v", way, err)
 		assert.Equal(t, "1", drivertest.Control(t, server, "select count(*) from entries where way = '"+way+"'"), way)
 	}
@@ -59,4 +57,21 @@ func TestOverloadedBuiltInWhileNoNodeAnswers(t *testing.T) {
 	require.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "%v", err)
 	require.Equal(t, "1", drivertest.Control(t, server, "select count(*) from entries"))
 	drivertest.CheckIdle(t, db)
+}
+
+func TestOverloadedBuiltInIsNotHedged(t *testing.T) {
+	t.Parallel()
+	onWarmBed(t, nil, func(b readBed) {
+		require.NoError(b, errorOnly(b.db.Exec("create table entries (id serial primary key); "+
+			"create function log(text, text) returns int language sql as 'insert into entries default values returning 1'")))
+		<-time.After(100 * time.Millisecond)
+		b.stall(50*time.Millisecond, b.nextNode())
+		require.NoError(b, b.db.QueryRow("select log('kv', 'a')").Scan(new(int)))
+		<-time.After(time.Second)
+		var rows int
+		require.NoError(b, b.db.QueryRow("select count(*) from entries").Scan(&rows))
+		require.Equal(b, 1, rows)
+		require.EqualValues(b, 1, b.pool.Stats().Hedges.Sent, "the read was slow enough for a hedge")
+		drivertest.CheckIdle(b, b.db)
+	})
 }

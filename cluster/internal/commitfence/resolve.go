@@ -45,7 +45,8 @@ var errUndecided = errors.New("no node has decided yet")
 // ErrNoAuthority is wrapped by errors which say that no single server decides a commit.
 var ErrNoAuthority = errors.New("the commit fence can't decide")
 
-var errInParts = fmt.Errorf("%w: the node hasn't committed it, but a worker may have, because workers commit first", ErrNoAuthority)
+var errInParts = fmt.Errorf("%w: the node hasn't committed it, "+
+	"but a Citus worker or a foreign server may have, because they commit first", ErrNoAuthority)
 
 // Lost is a transaction whose outcome the fence is asked for.
 type Lost struct {
@@ -81,8 +82,6 @@ func (f *Fence) Decide(caller context.Context, t *topology.Topology, tx Lost) (o
 		}
 		out, err := f.askWithin(ctx, n, patience, tx)
 		switch {
-		case err == nil && out == outcome.DefinitelyAborted && tx.Node.Profile().CommitsInParts:
-			return outcome.CommitSent, backoff.Permanent(errInParts)
 		case err == nil:
 			return out, nil
 		case hopeless(err):
@@ -134,25 +133,33 @@ func (f *Fence) limit(caller context.Context) (context.Context, context.CancelFu
 	}
 }
 
-// askWithin is ask with a limit of its own.
+// askWithin asks one node, with a limit of its own.
 func (f *Fence) askWithin(ctx context.Context, n *topology.Node, limit time.Duration, tx Lost) (outcome.Outcome, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	return f.ask(ctx, n, tx)
-}
-
-// ask puts the mark on one node and reads the decision. The mark is in a
-// transaction of its own, and the question in another that begins after it: so
-// the question sees whichever row stands.
-func (f *Fence) ask(ctx context.Context, n *topology.Node, tx Lost) (outcome.Outcome, error) {
 	conn, giveBack, err := n.Borrow(ctx)
 	if err != nil {
 		return outcome.CommitSent, err
 	}
 	defer giveBack()
+	var out outcome.Outcome
 	if tx.Receipt.Known() {
-		return askByID(ctx, conn, tx, n == tx.Node)
+		out, err = askByID(ctx, conn, tx, n == tx.Node)
+	} else {
+		out, err = f.askByRow(ctx, n, conn, tx)
 	}
+	if out == outcome.DefinitelyAborted {
+		if err := checkCommitsAlone(ctx, n, conn); err != nil {
+			return outcome.CommitSent, err
+		}
+	}
+	return out, err
+}
+
+// askByRow puts the mark on one node and reads the decision. The mark is in a
+// transaction of its own, and the question in another that begins after it: so
+// the question sees whichever row stands.
+func (f *Fence) askByRow(ctx context.Context, n *topology.Node, conn *pgconn.PgConn, tx Lost) (outcome.Outcome, error) {
 	if err := f.markAborted(ctx, n, conn, &tx.ID); err != nil {
 		return outcome.CommitSent, err
 	}
