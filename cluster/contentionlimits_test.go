@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"context"
 	"database/sql"
+	"fmt"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -232,18 +233,34 @@ func TestLearnedTurnsDontDeadlock(t *testing.T) {
 	}
 }
 
+// onOneServer returns programs on one PostgreSQL server.
+func onOneServer(t *testing.T, programs int, params ...string) *arena {
+	_, err := drivertest.OpenPgx(t).Exec("drop table if exists t cascade; " + arenaTable + "; analyze t")
+	require.NoError(t, err)
+	a := &arena{T: t, deadline: time.Minute}
+	for range programs {
+		db := drivertest.OpenShared(t, params...)
+		a.programs = append(a.programs, program{db, drivertest.ClusterOf(t, db)})
+	}
+	return a
+}
+
 // On one server there is no node to choose, and the queue alone prevents the conflicts.
 func TestContentionOnOneServer(t *testing.T) {
-	for name, do := range map[string]work{
-		"statement": statement, "read and write": readAndWrite(driver.TxOptions{}), "other texts": contendedWork()["other texts"],
-	} {
-		t.Run(name, func(t *testing.T) {
-			_, err := drivertest.OpenPgx(t).Exec("drop table if exists t cascade; " + arenaTable)
-			require.NoError(t, err)
-			db := drivertest.OpenShared(t, "default_transaction_isolation=serializable")
-			a := &arena{T: t, programs: []program{{db, drivertest.ClusterOf(t, db)}}, deadline: time.Minute}
-			a.getsThrough(16, 100, do)
-		})
+	all := contendedWork()
+	for _, name := range []string{"statement", "serializable", "other texts", "batch"} {
+		for _, programs := range []int{1, 3} {
+			t.Run(fmt.Sprintf("%s/programs=%d", name, programs), func(t *testing.T) {
+				onOneServer(t, programs, "default_transaction_isolation=serializable").getsThrough(18, 100, all[name])
+			})
+		}
 	}
 }
 
+// Each deadlock costs the server's deadlock_timeout, so the queue must soon stop provoking them.
+func TestDeadlocksOnOneServer(t *testing.T) {
+	longtest.Skip(t)
+	for _, name := range []string{"transfers", "serializable transfers"} {
+		t.Run(name, func(t *testing.T) { onOneServer(t, 1).getsThrough(16, 100, contendedWork()[name]) })
+	}
+}

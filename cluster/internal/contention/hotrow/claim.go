@@ -188,7 +188,7 @@ func (m *Memory) Lose(op *Op, c *Claim, before *Loss, conflict Conflict) *Loss {
 	case !patient:
 		own.Excuse()
 		shared.Excuse()
-	case own != nil && !own.Alone():
+	case own != nil && !own.Alone() && (shared == nil || !conflict.Deadlock):
 		own.Lose(conflict.Deadlock, jitter)
 		shared.Excuse()
 	default:
@@ -196,6 +196,10 @@ func (m *Memory) Lose(op *Op, c *Claim, before *Loss, conflict Conflict) *Loss {
 		loss.Pause = shared.Lose(conflict.Deadlock, jitter)
 	}
 	loss.lane = m.learn(&f, loss.row, patient && own.Alone(), patient && shared != nil, now)
+	if conflict.Deadlock {
+		m.shared.Deadlocked(now)
+		loss.lane.Deadlocked(now)
+	}
 	loss.Queued = patient && !loss.lane.Closed(now) && !m.shared.Closed(now)
 	return loss
 }

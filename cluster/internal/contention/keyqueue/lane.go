@@ -62,19 +62,20 @@ type Lane struct {
 	queues *Queues
 	policy LanePolicy
 
-	mu      sync.Mutex
-	queue   list.List // of *Pass, the oldest work first
-	level   float64   // log2 of the turns at a time; below 0, of the pause
-	running int
-	era     int                       // turns of an earlier era don't count as running
-	streak  int                       // turns lost since the last one was won
-	moved   time.Time                 // when a turn last began or ended
-	paused  time.Time                 // no turn begins before it
-	calm    time.Time                 // the lane doesn't widen before it
-	closed  time.Time                 // there are no turns before it
-	worked  [remembered]time.Duration // a ring
-	count   int                       // of turns that have ended
-	inUse   bool                      // it counts as a key
+	mu         sync.Mutex
+	queue      list.List // of *Pass, the oldest work first
+	level      float64   // log2 of the turns at a time; below 0, of the pause
+	running    int
+	era        int                       // turns of an earlier era don't count as running
+	streak     int                       // turns lost since the last one was won
+	moved      time.Time                 // when a turn last began or ended
+	paused     time.Time                 // no turn begins before it
+	calm       time.Time                 // the lane doesn't widen before it
+	closed     time.Time                 // there are no turns before it
+	worked     [remembered]time.Duration // a ring
+	count      int                       // of turns that have ended
+	deadlocked time.Time                 // when a deadlock was last reported
+	inUse      bool                      // it counts as a key
 }
 
 // NewLane returns a lane that lets one operation work at a time. It is counted and closed
@@ -105,12 +106,12 @@ func (l *Lane) Enter(ctx context.Context, since time.Time, eager bool) (*Pass, e
 	l.mu.Lock()
 	l.insert(p)
 	l.admit(now)
-	waits, patience := p.place != nil, l.patience()
+	waits := p.place != nil
 	raise(&counts.longestQueue, int64(l.queue.Len()))
 	l.mu.Unlock()
 	if waits {
 		counts.waiting.Add(1)
-		err := p.wait(ctx, patience)
+		err := p.wait(ctx)
 		counts.waiting.Add(-1)
 		waited := time.Since(now)
 		if err != nil {
@@ -169,8 +170,11 @@ func (l *Lane) dismiss(p *Pass) {
 
 // patience goes by the shortest of the last turns: longer ones may have stood still
 // themselves. The caller holds mu.
-func (l *Lane) patience() time.Duration {
-	if l.count == 0 {
+func (l *Lane) patience(now time.Time) time.Duration {
+	switch {
+	case now.Sub(l.deadlocked) < maxPatience:
+		return maxPatience
+	case l.count == 0:
 		return minPatience
 	}
 	return min(max(4*slices.Min(l.worked[:min(l.count, remembered)]), minPatience), maxPatience)
@@ -178,18 +182,19 @@ func (l *Lane) patience() time.Duration {
 
 // wait returns nil when the pass has left the queue, with a turn or without. If the lane
 // stands still, it gives up after half of the time that the context has left.
-func (p *Pass) wait(ctx context.Context, patience time.Duration) error {
+func (p *Pass) wait(ctx context.Context) error {
+	limit := maxPatience
 	if deadline, ok := ctx.Deadline(); ok {
-		patience = min(patience, max(time.Until(deadline)/2, time.Millisecond))
+		limit = min(limit, max(time.Until(deadline)/2, time.Millisecond))
 	}
-	timer := time.NewTimer(patience)
+	timer := time.NewTimer(min(limit, minPatience))
 	defer timer.Stop()
 	for {
 		select {
 		case <-p.ready:
 			return nil
 		case <-timer.C:
-			timer.Reset(p.check(patience))
+			timer.Reset(p.check(limit))
 		case <-ctx.Done():
 			p.end(false)
 			return ctx.Err()
@@ -200,18 +205,19 @@ func (p *Pass) wait(ctx context.Context, patience time.Duration) error {
 	}
 }
 
-// check ends the wait if the lane has stood still for that long, and returns when to look
+// check ends the wait if the lane has stood still for limit, and returns when to look
 // again. After the lane's own patience it ends all waits: the running turns may depend on
 // any of them.
-func (p *Pass) check(patience time.Duration) time.Duration {
+func (p *Pass) check(limit time.Duration) time.Duration {
 	l, now := p.lane, time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	patience := l.patience(now)
 	switch still := now.Sub(l.moved); {
 	case p.place == nil:
-	case still < patience:
-		return patience - still
-	case still < l.patience() || l.running == 0:
+	case still < min(limit, patience):
+		return min(limit, patience) - still
+	case still < patience || l.running == 0:
 		l.dismiss(p)
 	default:
 		l.era, l.running, l.level = l.era+1, 0, stalledLevel
@@ -317,6 +323,14 @@ func (p *Pass) end(used bool) {
 		}
 	}
 	l.admit(now)
+}
+
+// Deadlocked notes that a server has just ended a deadlock, in a turn or not. A turn that
+// stands still now probably waits for another one, and more work would only join that.
+func (l *Lane) Deadlocked(now time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.deadlocked, l.moved = now, now
 }
 
 // Closed reports whether the lane gives no turns, because none was won for a long time.
