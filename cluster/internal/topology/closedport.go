@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -23,7 +22,8 @@ type port struct {
 	// forgot is set if the peer has reset a probe's connection since the last success. A host
 	// that has taken the address over does so, and tells no connection that only waits.
 	forgot atomic.Bool
-	probed int64 // when the last probe ended; the prober's
+	probed int64     // when the last probe ended; the prober's
+	lost   lostProbe // the same
 }
 
 // closedPortError is a dial that was turned away although the node's open connections answer.
@@ -42,6 +42,13 @@ func (p *port) note(now int64, err error) (turnedAway bool) {
 		p.closed.CompareAndSwap(0, now)
 	}
 	return turnedAway
+}
+
+// broke notes how a connection has failed on which a probe was sent.
+func (p *port) broke(conn *pgconn.PgConn) {
+	if socket.Find(conn.Conn()).Disowned() {
+		p.forgot.Store(true)
+	}
 }
 
 // dialed takes the result of one of the pool's dials, and returns its error.
@@ -65,12 +72,8 @@ func (n *Node) intact() bool { return n.traffic.Count() > 0 && !n.port.forgot.Lo
 // connections answer in its place.
 func (n *Node) probeEnded(ctx context.Context, began int64, err error) error {
 	p := &n.port
-	if p.note(n.topology.clock.Nanos(), err) {
-		if n.met.Load() && (n.answersIdle(ctx) || n.heardSince(max(p.probed, p.closed.Load()))) {
-			err = nil
-		}
-	} else if errors.Is(err, syscall.ECONNRESET) {
-		p.forgot.Store(true)
+	if p.note(n.topology.clock.Nanos(), err) && n.met.Load() && (n.answersIdle(ctx) || n.heardSince(max(p.probed, p.closed.Load()))) {
+		err = nil
 	}
 	p.probed = n.topology.clock.Nanos()
 	if err != nil {
@@ -102,9 +105,7 @@ func (n *Node) answersIdle(ctx context.Context) bool {
 				n.pool.Release(idle, c.heard)
 				return true
 			}
-			if errors.Is(err, syscall.ECONNRESET) {
-				n.port.forgot.Store(true)
-			}
+			n.port.broke(c.PG)
 		}
 		idle.Value.Destroy()
 		n.pool.Discard(idle)

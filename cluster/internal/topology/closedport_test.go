@@ -95,7 +95,7 @@ func (p *passage) Write(b []byte) (int, error) {
 
 func (p *passage) Read(b []byte) (int, error) {
 	n, err := p.Conn.Read(b)
-	if end := p.end.Load(); end != nil {
+	if end := p.end.Load(); end != nil && err == nil {
 		return 0, *end
 	}
 	return n, err

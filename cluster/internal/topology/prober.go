@@ -58,6 +58,7 @@ func (p *prober) probe(ctx context.Context) error {
 	}()
 	began := p.node.topology.clock.Nanos()
 	err := p.node.probeEnded(ctx, began, p.check(ctx))
+	p.node.leaveFrozen(began, err)
 	returned = true
 	switch {
 	case err != nil || p.conn == nil:
@@ -85,6 +86,7 @@ func (p *prober) check(ctx context.Context) error {
 	}
 	p.node.lastError.Store(&err)
 	if p.conn != nil && p.conn.IsClosed() {
+		p.node.port.broke(p.conn)
 		if endsSessions(health.KindOf(err)) {
 			p.node.broke.Store(p.node.topology.clock.Nanos())
 		}

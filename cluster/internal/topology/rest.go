@@ -178,6 +178,7 @@ func (t *Topology) sleep() {
 		if n.standing() != leaving { // otherwise discharge does it
 			n.unprobe()
 			n.prober.offer.Renew()
+			n.port.lost = lostProbe{} // Pause may have ended it
 			n.pool.Weed(func(*Conn) bool { return true })
 		}
 	})

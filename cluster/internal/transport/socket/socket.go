@@ -2,7 +2,9 @@ package socket
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"math"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -36,6 +38,8 @@ type Conn struct {
 	why     atomic.Pointer[string] // it was cut, if CutFor has said so
 	asked   atomic.Bool            // it proves itself; see Ask
 	ending  ending
+
+	disowned atomic.Bool // see Disowned
 }
 
 // Ask begins a question whether the connection is alive, with nothing under way on it. Until
@@ -68,14 +72,29 @@ func (c *Conn) Read(b []byte) (int, error) {
 	if n > 0 {
 		c.heard.Store(int64(c.beat.Touch()))
 	}
-	if err != nil && c.cutByUs.Load() {
-		err = c.cutError()
+	if err == nil {
+		return n, nil
 	}
-	if err != nil && c.asked.Load() {
+	if err = c.failed(err); c.asked.Load() {
 		err = silent{err}
 	}
 	return n, err
 }
+
+// failed takes the error of a read or write, and returns the one to report.
+func (c *Conn) failed(err error) error {
+	if c.cutByUs.Load() {
+		return c.cutError()
+	}
+	if errors.Is(err, syscall.ECONNRESET) {
+		c.disowned.Store(true)
+	}
+	return err
+}
+
+// Disowned reports whether the peer has reset the connection. pgx doesn't always keep that
+// error. It is false for nil.
+func (c *Conn) Disowned() bool { return c != nil && c.disowned.Load() }
 
 // Write writes to the node and records the bytes that left. After a failed
 // write nothing is counted any more: pgx sends a farewell on such a
@@ -93,10 +112,7 @@ func (c *Conn) Write(b []byte) (int, error) {
 		return n, nil
 	}
 	c.broken.Store(true)
-	if c.cutByUs.Load() {
-		return n, c.cutError()
-	}
-	return n, err
+	return n, c.failed(err)
 }
 
 func (c *Conn) cutError() error {
@@ -227,8 +243,14 @@ func (t *Set) CutUnready() { t.cut(func(c *Conn) bool { return !c.ready.Load() }
 func (t *Set) Cut() int { return t.cut(func(*Conn) bool { return true }) }
 
 // CutFor is Cut with a reason, a clause with which the errors of reads and writes begin.
-func (t *Set) CutFor(why string) int {
+func (t *Set) CutFor(why string) int { return t.CutSilent(math.MaxInt64, why) }
+
+// CutSilent is CutFor, but spares the sockets on which bytes came after a time as of Conn.Heard.
+func (t *Set) CutSilent(since time.Duration, why string) int {
 	return t.cut(func(c *Conn) bool {
+		if c.Heard() > since {
+			return false
+		}
 		c.why.CompareAndSwap(nil, &why)
 		return true
 	})
