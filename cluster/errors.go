@@ -62,7 +62,6 @@ type OpError struct {
 	Err error
 
 	verdict   sqlstate.Verdict
-	row       string // the row of a conflict, if conflict_affinity is on
 	explained *Explanation
 }
 
@@ -82,16 +81,6 @@ func (e *OpError) Unwrap() error { return e.Err }
 // Ambiguous is always false: what happened is known. See
 // OutcomeUnknownError.Ambiguous.
 func (e *OpError) Ambiguous() bool { return false }
-
-// SafeToRetry answers pgconn.SafeToRetry in place of the cause: it is true if the outcome is
-// NotSent. IsRetryable also accepts work that was sent and undone.
-func (e *OpError) SafeToRetry() bool { return OutcomeOf(e) == NotSent }
-
-// SafeToRetry is that of OpError.
-func (e *RetryError) SafeToRetry() bool { return OutcomeOf(e) == NotSent }
-
-// SafeToRetry is always false: the closure has run.
-func (e *ClosureError) SafeToRetry() bool { return false }
 
 // SQLStateCode returns the server's code or "".
 func (e *OpError) SQLStateCode() string { return e.SQLState }
@@ -220,9 +209,6 @@ func (e *NoNodeError) Error() string {
 // Ambiguous is always false: nothing was sent, and earlier attempts were
 // certainly without effect, unless the work was marked as idempotent.
 func (e *NoNodeError) Ambiguous() bool { return false }
-
-// SafeToRetry is always true; see OpError.
-func (e *NoNodeError) SafeToRetry() bool { return true }
 
 // Is matches ErrNoNode.
 func (e *NoNodeError) Is(target error) bool { return target == ErrNoNode }

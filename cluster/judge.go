@@ -268,9 +268,10 @@ func (s *Session) judge(ctx context.Context, o *operation, err error) (sqlstate.
 			Node: conn.Node.Addr(), SQLState: facts.Code, Attempts: o.attempts, Earlier: o.earlier, Err: err, verdict: verdict,
 		}
 	}
+	s.learn(verdict, pgErr)
 	return verdict, &OpError{
 		Node: conn.Node.Addr(), SQLState: facts.Code, Outcome: out, Attempts: o.attempts, Earlier: o.earlier, Err: err,
-		verdict: verdict, row: s.learn(verdict, pgErr),
+		verdict: verdict,
 	}
 }
 
