@@ -246,7 +246,7 @@ func TestParseSettings(t *testing.T) {
 		Discover: "off", DiscoverInterval: 5 * time.Second,
 		Balancer: "p2c", ReadFrom: "writers", MaxConnsPerNode: 16, MinIdle: 2, AcquireTimeout: time.Second,
 		ProbeInterval: 250 * time.Millisecond, DialTimeout: 10 * time.Second, RetryMaxAttempts: 30,
-		RetryBase: 2 * time.Millisecond, RetryCap: 250 * time.Millisecond, KeyQueue: 1000, ConflictAffinity: "off", Hedge: "off", Prepare: "eager", SessionReset: ResetAuto, Engine: "auto",
+		RetryBase: 2 * time.Millisecond, RetryCap: 250 * time.Millisecond, KeyQueue: 1000, ConflictAffinity: "auto", Hedge: "off", Prepare: "eager", SessionReset: ResetAuto, Engine: "auto",
 		CommitFence: "off", FenceTable: "anywriter.fence", FenceResolveTimeout: 2 * time.Second,
 	}, c.Settings)
 	require.NoError(t, c.Settings.Validate())
@@ -327,7 +327,7 @@ func TestTable(t *testing.T) {
 func TestParseErrors(t *testing.T) {
 	clearEnv(t)
 	for dsn, want := range map[string]string{
-		"postgres://a/db?conflict_affinity=yes":                      "conflict_affinity is unknown; allowed are off, on",
+		"postgres://a/db?conflict_affinity=yes":                      "conflict_affinity is unknown; allowed are off, on, auto",
 		"postgres://a/db?hedge=p50":                                  "hedge is unknown; allowed are off, p95",
 		"postgres://a/db?key_queue=0":                                "key_queue must be a whole number from 1 to 1000000",
 		"postgres://a/db?fence_table=fence":                          "fence_table must be a qualified name: schema.name",
