@@ -179,7 +179,7 @@ func (t *Topology) sleep() {
 			n.unprobe()
 			n.prober.offer.Renew()
 			n.port.lost = lostProbe{} // Pause may have ended it
-			n.pool.Weed(func(*Conn) bool { return true })
+			n.pool.CloseIdle()
 		}
 	})
 }

@@ -91,6 +91,16 @@ func (p *Pool[T]) sweep() {
 	}
 }
 
+// CloseIdle closes all idle connections for lack of use.
+func (p *Pool[T]) CloseIdle() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, c := range p.claimIdle() {
+		p.retire(c.conn)
+		p.counts.Unused++
+	}
+}
+
 // fill begins to open what is missing to MinIdle. It doesn't wait: an Open may ignore
 // its context, and the other connections are to be looked after. A failure is left to
 // the next round: the node's health is watched by others.
