@@ -28,7 +28,7 @@ func startMesh(t *testing.T) *mesh {
 	m := &mesh{}
 	for range 3 {
 		s := pgtest.Start(t, pgtest.Options{Settings: map[string]string{
-			"wal_level": "logical", "wal_retrieve_retry_interval": "200ms", "wal_writer_delay": "10ms",
+			"wal_level": "logical", "wal_retrieve_retry_interval": "200ms", "wal_writer_delay": "10ms", "wal_receiver_status_interval": "1s",
 		}})
 		if s.Major() < 16 {
 			t.Skipf("origin = none needs PostgreSQL 16 or newer: set %s", pgtest.BinEnv)
