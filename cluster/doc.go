@@ -5,7 +5,7 @@
 // It owns sessions, their transactions, and the decision what an error means. It never
 // returns driver.ErrBadConn, never relies on pgx's SafeToRetry, and never runs a write
 // twice that may have been committed: it counts the bytes on each socket to know what
-// was sent. It doesn't use database/sql; a Cluster has the methods of pgxpool.Pool (pool.go).
+// was sent. It doesn't use database/sql; a Cluster has the everyday methods of pgxpool.Pool (pool.go).
 //
 // A statement's way begins in exec.go: lease.go gets a connection from
 // internal/topology, send.go hands the statement to internal/exchange, judge.go decides

@@ -100,7 +100,7 @@ func (c *Cluster) AcquireFunc(ctx context.Context, fn func(*Conn) error) error {
 	return fn(conn)
 }
 
-// Conn is a Session with the methods of pgxpool.Conn. Its first statement may still move to
+// Conn is a Session with the everyday methods of pgxpool.Conn. Its first statement may still move to
 // another node; after that, a broken connection is ErrSessionLost. It belongs to one
 // goroutine at a time.
 type Conn struct {

@@ -72,7 +72,7 @@ func (n *Node) whyReadOnly() string {
 		if o := n.topology.nodeAt(v.By); o != nil {
 			by = "node " + o.addr
 		}
-		return fmt.Sprintf("it is an old primary on timeline %d; %s has been promoted to timeline %d", v.Old, by, v.New)
+		return fmt.Sprintf("it is an old primary on timeline %d; %s is on timeline %d", v.Old, by, v.New)
 	}
 	return v.Reason.String()
 }

@@ -222,7 +222,7 @@ func oldPrimaryReturns(t *testing.T, db *sql.DB, log *drivertest.RoleLog, l *jou
 	why, said := log.Why(nodes[0].Addr(), cluster.RoleSuperseded)
 	require.True(t, said, "an event says so")
 	require.Contains(t, why, "old primary on timeline 1")
-	require.Contains(t, why, nodes[1].Addr()+" has been promoted to timeline 2")
+	require.Contains(t, why, nodes[1].Addr()+" is on timeline 2")
 	require.Contains(t, drivertest.ClusterOf(t, db).Stats().Nodes[0].Note, "old primary")
 	acked := l.count()
 	require.Eventually(t, func() bool { return l.count() > acked+200 }, 20*time.Second, time.Millisecond)

@@ -49,7 +49,7 @@ func TestClaims(t *testing.T) {
 		says(c, 1, standby())
 		require.Equal(t, []string{"a:1 Writer ", "b:2 ReadOnly it is a standby"}, log(), "what is no news isn't told")
 		says(c, 1, primary(2)) // the old one has said nothing since
-		old := "a:1 Superseded it is an old primary on timeline 1; node b:2 has been promoted to timeline 2"
+		old := "a:1 Superseded it is an old primary on timeline 1; node b:2 is on timeline 2"
 		require.Equal(t, []string{old, "b:2 Writer "}, log())
 		says(c, 0, primary(1)) // it is back
 		require.Empty(t, log())
