@@ -11,30 +11,13 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
-	"github.com/anywriter/anywriter/internal/retry"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 
-// loss is the last conflict of a statement or a Retry. It is immutable.
-type loss struct {
-	*hotrow.Loss
-	err *pgconn.PgError
-	// free says that the next attempt costs no retry budget, because it waits for a turn.
-	free bool
-}
-
 // newMemory returns the memory of contended work.
 func (c *Cluster) newMemory() *hotrow.Memory {
-	longest := c.settings.RetryCap
-	if longest == retry.DefaultCap {
-		longest = longestPause
-	}
-	return hotrow.New(hotrow.Config{Queues: c.keys, Widest: c.settings.MaxConnsPerNode, LongestPause: longest, Seed: c.topology.Seed})
+	return hotrow.New(hotrow.Config{Queues: c.keys, Widest: c.settings.MaxConnsPerNode, RetryCap: c.settings.RetryCap, Seed: c.topology.Seed})
 }
-
-// longestPause is for how long a program leaves a row to others at most, unless retry_cap
-// says otherwise. It is 50 transactions of 20 ms.
-const longestPause = time.Second
 
 // noteOp remembers the statement that work begins with, in case it meets a conflict.
 func (s *Session) noteOp(o *operation) {
@@ -122,43 +105,20 @@ func (s *Session) nested(ctx context.Context) bool {
 	return loopOf(ctx).nested()
 }
 
-// outrun reports whether work has become contended while it waited for its first
-// connection. It has then given the connection back and waited for its turns.
-func (s *Session) outrun(ctx context.Context) (bool, error) {
-	p := &s.key
-	if p.unaware = false; p.claim != nil || s.used || p.lessons == s.cluster.rows.Lessons() {
-		return false, nil
-	}
-	if !s.cluster.rows.Knows(&p.op) {
-		return false, nil
-	}
-	s.releaseLease(s.dirty)
-	return true, s.missedTurn(s.takeLanes(ctx))
-}
-
 // learn notes a conflict, for the next attempt and for similar work.
-func (s *Session) learn(v sqlstate.Verdict, err *pgconn.PgError) string {
+func (s *Session) learn(v sqlstate.Verdict, err *pgconn.PgError) {
 	p := &s.key
 	if s.cluster.rows == nil || err == nil || v.Kind != sqlstate.Conflict || !s.lease.Held() || !s.lease.Node.TakesWrites() {
-		return ""
+		return
 	}
 	learned := s.cluster.rows.Lose(&p.op, p.claim, p.loss.before(), hotrow.Conflict{Detail: err.Detail, Deadlock: err.Code == "40P01"})
 	if learned == nil {
-		return ""
+		return
 	}
 	p.loss = &loss{Loss: learned, err: err, free: learned.Queued}
 	if l := p.tx.loop; l != nil && !p.tx.nested {
 		l.loss.Store(p.loss)
 	}
-	return ""
-}
-
-// cancellation says which standby has last cancelled the work of a Retry, and how often
-// standbys have. It is immutable.
-type cancellation struct {
-	cluster *Cluster
-	node    *topology.Node
-	times   int
 }
 
 // standbyMoves is how many cancellations lead to a node that takes writes. Other standbys

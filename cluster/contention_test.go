@@ -251,4 +251,3 @@ func TestContentionGetsThrough(t *testing.T) {
 		}
 	}
 }
-

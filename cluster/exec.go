@@ -170,6 +170,20 @@ func (s *Session) attempt(ctx context.Context, o *operation, rows *Rows) error {
 	return s.send(ctx, o, rows)
 }
 
+// outrun reports whether work has become contended while it waited for its first
+// connection. It has then given the connection back and waited for its turns.
+func (s *Session) outrun(ctx context.Context) (bool, error) {
+	p := &s.key
+	if p.unaware = false; p.claim != nil || s.used || p.lessons == s.cluster.rows.Lessons() {
+		return false, nil
+	}
+	if !s.cluster.rows.Knows(&p.op) {
+		return false, nil
+	}
+	s.releaseLease(s.dirty)
+	return true, s.missedTurn(s.takeLanes(ctx))
+}
+
 // refused wraps an error that came before any attempt.
 func (s *Session) refused(o *operation, err error) error {
 	if _, ours := err.(*NoNodeError); ours || OutcomeOf(err) != Unknown {

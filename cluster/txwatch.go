@@ -7,7 +7,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/cluster/internal/contention/hotrow"
 	"github.com/anywriter/anywriter/cluster/internal/contention/keyqueue"
+	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
@@ -243,4 +247,20 @@ func (l *loop) hasTurn() bool {
 		}
 	}
 	return false
+}
+
+// loss is the last conflict of a statement or a Retry. It is immutable.
+type loss struct {
+	*hotrow.Loss
+	err *pgconn.PgError
+	// free says that the next attempt costs no retry budget, because it waits for a turn.
+	free bool
+}
+
+// cancellation says which standby has last cancelled the work of a Retry, and how often
+// standbys have. It is immutable.
+type cancellation struct {
+	cluster *Cluster
+	node    *topology.Node
+	times   int
 }

@@ -9,7 +9,11 @@ import (
 
 // patientLosses is how many conflicts of one operation are taken for contention. An
 // operation that loses more often may never succeed, and must not slow the lanes.
-const patientLosses = 12
+const patientLosses = 24
+
+// strayEvery is after how many conflicts of one operation an attempt goes to any node: the
+// trouble may be with the node of contended work.
+const strayEvery = 13
 
 // Claim is one attempt of contended work: its lanes, and its turns in them. A nil Claim is
 // an attempt of other work. It belongs to one goroutine.
@@ -36,8 +40,9 @@ type Loss struct {
 	// Queued says that the lanes will pace the next attempt.
 	Queued bool
 
-	count int // of the operation's conflicts
-	since time.Time
+	count int       // of the operation's conflicts
+	since time.Time // when the operation began
+	at    time.Time // when it lost
 	row   string
 	lane  *keyqueue.Lane
 }
@@ -48,8 +53,8 @@ func (m *Memory) Claim(op *Op, before *Loss) *Claim {
 	if m == nil || op.sql == "" {
 		return nil
 	}
-	if before != nil && before.count > patientLosses && before.count%4 == 1 {
-		return nil // the trouble may be with the node of contended work
+	if before != nil && before.count%strayEvery == 0 {
+		return nil
 	}
 	f, now := op.features(), time.Now()
 	if before == nil && !m.mayKnow(f.shape, now) {
@@ -109,34 +114,39 @@ func (c *Claim) Wait(ctx context.Context, since time.Time) (err error) {
 	if !since.IsZero() {
 		c.since = since
 	}
-	for i, lane := range c.lanes {
-		if lane == nil {
+	var lostAt time.Time
+	if c.before != nil && c.before.Pause > 0 {
+		lostAt = c.before.at
+	}
+	for i := range c.lanes {
+		if c.lanes[i] == nil {
 			continue
 		}
-		// An attempt that has made the lane pause has had a pause of its own.
-		if c.passes[i], err = lane.Enter(ctx, c.since, c.before != nil && c.before.Pause > 0); err != nil {
+		if c.passes[i], err = c.lanes[i].Enter(ctx, c.since, lostAt); err != nil {
 			c.passes[0].Cancel()
 			c.passes[0] = nil
 			return err
 		}
-	}
-	now := time.Now()
-	if c.Waited = now.Sub(began); c.Waited > time.Millisecond {
-		c.memory.renew(&c.features, now)
+		now := time.Now()
+		if c.Waited = now.Sub(began); c.Waited > time.Millisecond && c.memory.renew(&c.features, now) {
+			c.Row, c.lanes[1] = "", c.memory.shared
+		}
 	}
 	return nil
 }
 
-// renew keeps work in memory that others still want, because it had to wait.
-func (m *Memory) renew(f *features, now time.Time) {
+// renew keeps work in memory that others still want, because it had to wait. It reports
+// whether the statement needs the shared lane by now.
+func (m *Memory) renew(f *features, now time.Time) (shared bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.announce(f.shape, now)
 	for _, id := range [...]uint64{f.exact, f.shape} {
 		if e := m.find(id, now); e != nil {
-			e.until = now.Add(Age)
+			e.until, shared = now.Add(Age), shared || e.shared > 0
 		}
 	}
+	return shared
 }
 
 // Hopeless reports whether there is no claim, or one of its lanes is closed because all
@@ -184,18 +194,15 @@ func (m *Memory) Lose(op *Op, c *Claim, before *Loss, conflict Conflict) *Loss {
 	}
 	patient := loss.count <= patientLosses
 	jitter := float64(m.config.Seed()>>11) / (1 << 53)
-	switch {
-	case !patient:
-		own.Excuse()
-		shared.Excuse()
-	case own != nil && !own.Alone() && (shared == nil || !conflict.Deadlock):
+	if patient {
 		own.Lose(conflict.Deadlock, jitter)
-		shared.Excuse()
-	default:
-		own.Excuse()
 		loss.Pause = shared.Lose(conflict.Deadlock, jitter)
+	} else {
+		own.Excuse()
+		shared.Excuse()
 	}
-	loss.lane = m.learn(&f, loss.row, patient && own.Alone(), patient && shared != nil, now)
+	loss.at = time.Now()
+	loss.lane = m.learn(&f, loss.row, patient && (own.Alone() || shared.Alone()), patient && shared != nil, now)
 	if conflict.Deadlock {
 		m.shared.Deadlocked(now)
 		loss.lane.Deadlocked(now)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/cluster/internal/contention/keyqueue"
+	"github.com/anywriter/anywriter/internal/retry"
 )
 
 // Row returns what a conflict was about, by the DETAIL of a 40001: table and key,
@@ -58,14 +59,18 @@ const (
 	mostDebt = 4096
 )
 
+// longestPause is for how long a program leaves a row to others at most: 50 transactions
+// of 20 ms.
+const longestPause = time.Second
+
 // Config configures a Memory.
 type Config struct {
 	// Queues counts and closes the lanes.
 	Queues *keyqueue.Queues
 	// Widest is how many operations one node can run at a time.
 	Widest int
-	// LongestPause bounds the pause after a conflict with another program.
-	LongestPause time.Duration
+	// RetryCap, unless it is the default, bounds the pause after a conflict with another program.
+	RetryCap time.Duration
 	// Seed returns random numbers.
 	Seed func() uint64
 }
@@ -107,7 +112,11 @@ type entry struct {
 
 // New returns an empty memory.
 func New(config Config) *Memory {
-	shared := config.Queues.NewLane(keyqueue.LanePolicy{Widest: config.Widest, Wins: shapeDebt, Longest: config.LongestPause})
+	longest := config.RetryCap
+	if longest == retry.DefaultCap {
+		longest = longestPause
+	}
+	shared := config.Queues.NewLane(keyqueue.LanePolicy{Widest: config.Widest, Wins: shapeDebt, Longest: longest})
 	return &Memory{config: config, born: time.Now(), shared: shared, known: make(map[uint64]*list.Element)}
 }
 
@@ -213,7 +222,7 @@ func (e *entry) pay(perConflict int, held bool) bool {
 }
 
 // learn notes a conflict, and returns the lane of the statement. beaten says that the
-// statement was alone in that lane, shared that it had a turn in the shared lane.
+// statement was alone in a lane, shared that it had a turn in the shared lane.
 func (m *Memory) learn(f *features, row string, beaten, shared bool, now time.Time) *keyqueue.Lane {
 	m.mu.Lock()
 	defer m.mu.Unlock()

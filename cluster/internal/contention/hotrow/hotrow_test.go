@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -14,6 +13,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/anywriter/anywriter/cluster/internal/contention/keyqueue"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -97,7 +97,7 @@ func TestSetAllocatesNothing(t *testing.T) {
 type memory struct{ *Memory }
 
 func newMemory() memory {
-	return memory{New(Config{Queues: keyqueue.New(1, nil), Widest: 16, LongestPause: time.Second, Seed: rand.Uint64})}
+	return memory{New(Config{Queues: keyqueue.New(1, nil), Widest: 16, RetryCap: time.Second, Seed: rand.Uint64})}
 }
 
 func opOf(sql string, args ...any) *Op {
@@ -159,7 +159,7 @@ func TestRowJoinsStatements(t *testing.T) {
 }
 
 func TestMemoryForgets(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		m, op := newMemory(), opOf("update")
 		m.lose(op, "")
 		time.Sleep(Age - 1)

@@ -26,10 +26,10 @@ const (
 	deadlockCalm = 10
 
 	// A pause lets another program work undisturbed. It quadruples with each loss, up to the
-	// time of pauseTurns turns: then a program that waits costs 2 % more attempts.
-	pauseStep   = 2
-	pauseLevels = 6
-	pauseTurns  = 64
+	// time of pauseTurns turns: then a program that waits costs 2 % more attempts. It
+	// begins anew after rivalGone without a loss.
+	pauseTurns = 64
+	rivalGone  = 2 * time.Second
 	// shortestTurn keeps the longest pause at a quarter of a second or more: a loser's turn
 	// may be much shorter than the winner's.
 	shortestTurn = 4 * time.Millisecond
@@ -37,6 +37,10 @@ const (
 	// contest is after how many losses in a row the next turn follows at once. The winner
 	// has just committed, and if it never rests there is no other moment to get ahead.
 	contest = 3
+
+	// lowestLevel is the level after a turn that was lost alone: the lane takes three times
+	// as long to widen.
+	lowestLevel = -2
 
 	// stalledLevel is the level after a standstill: a thousand turns at a time.
 	stalledLevel = 10
@@ -64,12 +68,14 @@ type Lane struct {
 
 	mu         sync.Mutex
 	queue      list.List // of *Pass, the oldest work first
-	level      float64   // log2 of the turns at a time; below 0, of the pause
+	level      float64   // log2 of the turns at a time
+	pause      int       // the length of the last pause, in turns
 	running    int
 	era        int                       // turns of an earlier era don't count as running
 	streak     int                       // turns lost since the last one was won
 	moved      time.Time                 // when a turn last began or ended
 	paused     time.Time                 // no turn begins before it
+	pausedAt   time.Time                 // when that pause began
 	calm       time.Time                 // the lane doesn't widen before it
 	closed     time.Time                 // there are no turns before it
 	worked     [remembered]time.Duration // a ring
@@ -84,10 +90,10 @@ func (q *Queues) NewLane(policy LanePolicy) *Lane { return &Lane{queues: q, poli
 
 // Pass is one operation's turn in a Lane. A nil Pass is no turn.
 type Pass struct {
-	lane  *Lane
-	since time.Time
-	eager bool
-	ready chan struct{}
+	lane   *Lane
+	since  time.Time
+	lostAt time.Time
+	ready  chan struct{}
 
 	// Guarded by lane.mu.
 	place *list.Element
@@ -98,11 +104,12 @@ type Pass struct {
 }
 
 // Enter waits for a turn, which must be ended by Leave. Work that began earlier, as since
-// says, goes first; eager work ignores a pause. Enter returns no turn if the lane is closed
-// or stands still. The error is an *Error: the context has ended or the queues are closed.
-func (l *Lane) Enter(ctx context.Context, since time.Time, eager bool) (*Pass, error) {
+// says, goes first. lostAt is when its last turn was lost, or zero: it ignores the pause that
+// it has caused itself. Enter returns no turn if the lane is closed or stands still.
+// The error is an *Error: the context has ended or the queues are closed.
+func (l *Lane) Enter(ctx context.Context, since, lostAt time.Time) (*Pass, error) {
 	now, counts := time.Now(), &l.queues.counts
-	p := &Pass{lane: l, since: since, eager: eager, ready: make(chan struct{})}
+	p := &Pass{lane: l, since: since, lostAt: lostAt, ready: make(chan struct{})}
 	l.mu.Lock()
 	l.insert(p)
 	l.admit(now)
@@ -146,7 +153,7 @@ func (l *Lane) admit(now time.Time) {
 		switch e = e.Next(); {
 		case now.Before(l.closed):
 			l.dismiss(p)
-		case p.eager || !now.Before(l.paused):
+		case !now.Before(l.paused) || !p.lostAt.Before(l.pausedAt):
 			p.began, p.era, p.alone, l.moved = now, l.era, width == 1, now
 			l.running++
 			l.dismiss(p)
@@ -269,13 +276,17 @@ func (p *Pass) Lose(deadlock bool, jitter float64) time.Duration {
 		l.level = max(min(l.level, l.widest())-1, min(l.level, 0))
 		return 0
 	}
-	l.level = max(min(l.level, 0)-pauseStep, -pauseLevels)
+	if now.Sub(l.paused) > rivalGone {
+		l.pause = 1
+	}
+	l.level, l.pause = lowestLevel, min(4*l.pause, pauseTurns)
 	if l.streak%contest == 0 {
+		l.paused = now
 		return AtOnce
 	}
-	bound := float64(max(now.Sub(p.began), shortestTurn)) * pauseTurns * math.Exp2(-l.level-pauseLevels)
+	bound := float64(max(now.Sub(p.began), shortestTurn)) * float64(l.pause)
 	pause := time.Duration(min(bound, float64(l.policy.Longest)) * (1 + jitter) / 2)
-	l.paused = now.Add(pause)
+	l.pausedAt, l.paused = now, now.Add(pause)
 	time.AfterFunc(pause, func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()

@@ -8,11 +8,13 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
 // inLane runs a test with a lane in virtual time, and checks that it leaves the lane unused.
 func inLane(t *testing.T, test func(t *testing.T, l *Lane)) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		q := New(1, nil)
 		test(t, q.NewLane(LanePolicy{Widest: 8, Wins: 4, Longest: time.Second}))
 		require.Equal(t, []int{0, 0}, []int{q.Stats().Keys, q.Stats().Waiting})
@@ -20,7 +22,7 @@ func inLane(t *testing.T, test func(t *testing.T, l *Lane)) {
 }
 
 func enterLane(t *testing.T, l *Lane) *Pass {
-	p, err := l.Enter(t.Context(), time.Now(), false)
+	p, err := l.Enter(t.Context(), time.Now(), time.Time{})
 	require.NoError(t, err)
 	return p
 }
@@ -69,7 +71,7 @@ func TestLaneLetsOlderWorkGoFirst(t *testing.T) {
 		holder, order := enterLane(t, l), make(chan int, 3)
 		for _, age := range []int{2, 1, 3} {
 			go func() { // ends with its turn
-				p, _ := l.Enter(t.Context(), time.Now().Add(-time.Duration(age)), false)
+				p, _ := l.Enter(t.Context(), time.Now().Add(-time.Duration(age)), time.Time{})
 				order <- age
 				p.Cancel()
 			}()
@@ -118,12 +120,12 @@ func TestLaneThatStandsStill(t *testing.T) {
 		holder, began := enterLane(t, l), time.Now()
 		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 		defer cancel()
-		p, err := l.Enter(ctx, began, false)
+		p, err := l.Enter(ctx, began, time.Time{})
 		require.Equal(t, []any{(*Pass)(nil), nil, 100 * time.Millisecond}, []any{p, err, time.Since(began)})
 
 		ended, end := context.WithCancel(t.Context())
 		time.AfterFunc(time.Millisecond, end)
-		_, err = l.Enter(ended, began, false)
+		_, err = l.Enter(ended, began, time.Time{})
 		require.ErrorIs(t, err, context.Canceled)
 
 		began = time.Now()
