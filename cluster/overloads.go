@@ -89,6 +89,9 @@ func (s *Session) calledOverload(ctx context.Context, o *operation) bool {
 	if calls == 0 || o.InTx && s.tx.readOnly() || o.Conn.Node.Role().Reason == role.ReasonRecovery {
 		return false
 	}
+	if ctx.Err() != nil && o.Query && s.used && !o.InTx {
+		return c.overloads.among(calls) // database/sql may be waiting to close the rows
+	}
 	since, patience := o.Started, overloadsPatience
 	if ctx.Err() != nil && !o.InTx {
 		since, patience = c.clock.Nanos()-int64(overloadsFor), overloadsHaste

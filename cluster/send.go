@@ -64,7 +64,7 @@ func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
 	}
 	rows.readState = readState{}
 	o.Answered = o.Conn.AnsweredAt(o.Started)
-	if !o.InTx && o.Info.Class != stmtclass.Read && !o.Several() {
+	if !s.used && !o.InTx && o.Info.Class != stmtclass.Read && !o.Several() {
 		err = rows.readAhead()
 	} else {
 		err = rows.preload()
