@@ -129,7 +129,7 @@ func (s *sqlSource) ask(ctx context.Context, server dsn.Node, query string) (r r
 			r.peers, err = readPeers(result)
 		default:
 			if r.nodes, err = readNodes(result); members.Coordinator {
-				r.nodes = s.withCoordinator(r.nodes)
+				r.nodes = s.withCoordinator(r.nodes, func() bool { return !s.informant(server).local(ctx) })
 			}
 		}
 		return err
@@ -138,10 +138,15 @@ func (s *sqlSource) ask(ctx context.Context, server dsn.Node, query string) (r r
 }
 
 // withCoordinator replaces the node without an address by the members that are the
-// coordinator or may turn out to be.
-func (s *sqlSource) withCoordinator(nodes []Node) []Node {
+// coordinator or may turn out to be. They also stay if a remote server lists a loopback
+// address, which is usually what the coordinator calls itself.
+func (s *sqlSource) withCoordinator(nodes []Node, remote func() bool) []Node {
 	listed := slices.DeleteFunc(slices.Clone(nodes), func(n Node) bool { return n.Addr == "" })
-	if len(listed) == len(nodes) {
+	loops := slices.ContainsFunc(listed, func(n Node) bool {
+		host, _, _ := splitAddr(n.Addr, 1) // a bad address fails the request later
+		return isLoopback(host)
+	})
+	if len(listed) == len(nodes) && !(loops && remote()) {
 		return nodes
 	}
 	known, _ := s.topology.Survey()
