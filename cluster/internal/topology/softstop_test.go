@@ -3,6 +3,7 @@
 package topology_test
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"os"
@@ -11,12 +12,14 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
@@ -91,4 +94,30 @@ func TestShutdownOfPgBouncer(t *testing.T) {
 	require.NoError(t, <-written)
 	require.NoError(t, tx.Commit())
 	require.Equal(t, "2", drivertest.Control(t, server, "select count(*) from rows"))
+}
+
+// The write has the pooler's only server connection, so probes queue while the port is closed.
+func TestClosedPortOfABusyPooler(t *testing.T) {
+	longtest.Skip(t)
+	server := pgtest.Start(t, pgtest.Options{})
+	drivertest.Control(t, server, "create table rows (id int primary key)")
+	bouncer := server.Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": "transaction", "default_pool_size": "1"}})
+	var closed atomic.Bool
+	db := drivertest.OpenWith(t, bouncer.DSN(), func(c *driver.Config) {
+		c.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+			if closed.Load() {
+				return refused()
+			}
+			return new(net.Dialer).DialContext(ctx, network, address)
+		}
+	})
+	drivertest.Probed(t, db, 3)
+	written := make(chan error, 1)
+	go func() {
+		_, err := db.Exec(slowInsert)
+		written <- err
+	}()
+	drivertest.Replicated(t, server, "select count(*) from pg_stat_activity where wait_event = 'PgSleep'", "1")
+	closed.Store(true)
+	require.NoError(t, <-written)
 }
