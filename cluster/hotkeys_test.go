@@ -98,7 +98,7 @@ func hot(t testing.TB, rows int, trip time.Duration) *hotBed {
 		proxy.SetLatency(faultproxy.ToClient, trip/2)
 		dsn = strings.Replace(dsn, drivertest.Shared(t).Addr(), proxy.Addr().String(), 1)
 	}
-	b.ours, err = sql.Open(driver.Name, drivertest.Patient(drivertest.WithParams(dsn, fmt.Sprint("min_idle=", hotWorkers))))
+	b.ours, err = sql.Open(driver.Name, drivertest.Patient(drivertest.WithParams(dsn, "conflict_affinity=off", fmt.Sprint("min_idle=", hotWorkers))))
 	require.NoError(t, err)
 	b.theirs, err = sql.Open("pgx", dsn)
 	require.NoError(t, err)

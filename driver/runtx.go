@@ -60,7 +60,8 @@ func (o *TxOptions) retry() *cluster.RetryOptions {
 // until it succeeds, the attempts, MaxElapsed or the retry budget are used up,
 // or the context's deadline leaves no time for the next wait. Without a deadline,
 // MaxElapsed and MaxAttempts it doesn't try again after acquire_timeout has
-// passed without any node.
+// passed without any node. Transactions that conflict often take turns on one
+// node, and their attempts then cost no retry budget; see docs/hot-keys.md.
 //
 // # What may stand in fn
 //

@@ -273,7 +273,11 @@ func (p *Pass) Lose(deadlock bool, jitter float64) time.Duration {
 		l.calm = now.Add(deadlockCalm * min(now.Sub(p.began), minPatience))
 	}
 	if !p.alone || l.policy.Longest == 0 {
-		l.level = max(min(l.level, l.widest())-1, min(l.level, 0))
+		if half := min(l.level, l.widest()) - 1; half >= 1 {
+			l.level = half
+		} else { // two at a time are too many: wait twice as long before the next try
+			l.level = min(l.level, -1)
+		}
 		return 0
 	}
 	if now.Sub(l.paused) > rivalGone {
