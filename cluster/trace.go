@@ -19,6 +19,3 @@ func (o *operation) EndTrace(ctx context.Context) {
 	}
 	o.Exchange.EndTrace(ctx, unread)
 }
-
-// Ended implements native.Host.
-func (k *checkout) Ended(err error) { k.rows.op.EndResult(err) }
