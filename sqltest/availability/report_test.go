@@ -94,7 +94,11 @@ func (g *target) report(f fault, who string, r *result) {
 // head says what the tables mean.
 const head = `# Fault matrix
 
-How a program fares while one of three nodes fails: with anywriter, with pgx and a list
+While one of three nodes fails, anywriter goes on with the other two. It writes no row twice,
+and only writes that were under way on the failed node stay unknown. pgx nearly stands still
+when its node freezes, becomes unreachable or is slow.
+
+The tables show how a program fares while one of three nodes fails: with anywriter, with pgx and a list
 of the three hosts, and with pgx and one sql.DB for each node, used in turn. 16
 goroutines begin an operation every 5 ms each: half are INSERTs outside a transaction,
 half read one row. An operation has a deadline of 2 s, or 4 s where two nodes freeze,
@@ -103,7 +107,7 @@ because the driver gives up the second one after 2 s at the earliest. The fault 
 
     go test ./sqltest/availability -run 'TestMatrix|TestTwoOfThree|TestMajorityLost|TestAllDown' -matrix.write -v -timeout 60m
 
-on %s. Client and servers share %d cores, so compare rows of the same table only. In
+on %s with pgx %s. Client and servers share %d cores, so compare rows of the same table only. In
 virtual time, with an operation every 20 ms, no duration depends on the machine, but
 counts may differ a little from run to run.
 
@@ -124,7 +128,8 @@ counts may differ a little from run to run.
 // headPool is head for -matrix.pgx.
 const headPool = `# Fault matrix of pgx's interface
 
-The faults of the [fault matrix](fault-matrix.md) for a program that uses anywriter
+A program fares as well with pgx's interface as with database/sql. These are the faults of the
+[fault matrix](fault-matrix.md) for a program that uses anywriter
 [in place of pgxpool](pgx.md). That page explains the load and the columns. Made by
 
     go test ./sqltest/availability -run 'TestMatrix|TestTwoOfThree|TestMajorityLost|TestAllDown' -matrix.write -matrix.pgx -v -timeout 60m
@@ -134,7 +139,8 @@ The faults of the [fault matrix](fault-matrix.md) for a program that uses anywri
 const headSlow = `
 ## A slow node's first %v
 
-The beginning of the faults in the tables above. Operations that were sent to the node
+anywriter avoids a slow node after its first slow answers. This is the beginning of the
+faults in the tables above. Operations that were sent to the node
 before its first slow answer are slow themselves; **slow** is the number of operations
 that took 100 ms or longer.
 
@@ -146,6 +152,7 @@ that took 100 ms or longer.
 const headLost = `
 ## The simulator without a majority
 
+With anywriter reads go on, and writes succeed soon after the majority is back.
 A commit needs a majority of the nodes: while two of three are down, for 10 s, the
 third one can read but not commit. In virtual time, with the same operations as above.
 
@@ -156,6 +163,14 @@ third one can read but not commit. In virtual time, with the same operations as 
 |---|---|---|---|---|---|---|---|---|---|---|
 `
 
+// pgxVersion returns the version of the peer, or "" if go.mod can't be read.
+func pgxVersion() string {
+	mod, _ := os.ReadFile("../../go.mod")
+	_, rest, _ := strings.Cut(string(mod), "github.com/jackc/pgx/v5 ")
+	version, _, _ := strings.Cut(rest, "\n")
+	return version
+}
+
 // writeReport writes the page of the interface that was measured.
 func writeReport() error {
 	var b strings.Builder
@@ -164,7 +179,7 @@ func writeReport() error {
 		path = "../../docs/fault-matrix-pgx.md"
 		b.WriteString(headPool)
 	} else {
-		fmt.Fprintf(&b, head, phasesOf(&target{}, fault{}).hurt, slowTime, "Linux", runtime.NumCPU())
+		fmt.Fprintf(&b, head, phasesOf(&target{}, fault{}).hurt, slowTime, "Linux", pgxVersion(), runtime.NumCPU())
 	}
 	for _, name := range slices.Sorted(maps.Keys(reported)) {
 		fmt.Fprintf(&b, "\n## %s\n\n", name)
@@ -181,7 +196,8 @@ func writeReport() error {
 	for _, l := range reportedLost {
 		b.WriteString(l + "\n")
 	}
-	b.WriteString("\n## All nodes down\n\nOperations one after the other while all nodes are down, and after one or more of them have returned.\n\n" +
+	b.WriteString("\n## All nodes down\n\nAn operation without a deadline fails after a second, and the next one succeeds soon after a
+node is back. Operations run one after the other while all nodes are down, and after one or more of them have returned.\n\n" +
 		"| nodes | driver | ErrNoNode after | first success after their return |\n|---|---|---|---|\n")
 	for _, l := range reportedDown {
 		b.WriteString(l + "\n")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -35,7 +36,10 @@ func working(t *testing.T, db *sql.DB) (nodes []int) {
 }
 
 func TestMaxWriters(t *testing.T) {
-	drivertest.InVirtualTime(t, []string{"max_writers=1"}, func(t *testing.T, sim *simnode.Sim, db *sql.DB) {
+	virtualtime.Test(t, func(t *testing.T) {
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Latency: 100 * time.Microsecond})
+		db := drivertest.OpenSim(t, sim, true, "max_writers=1")
+		defer func() { require.NoError(t, db.Close()) }()
 		require.Equal(t, []int{1}, working(t, db))
 		time.Sleep(time.Second)
 		next := drivertest.ClusterOf(t, db).Stats().Nodes[1]
