@@ -98,7 +98,7 @@ func Open(_ context.Context, config Config) (*Cluster, error) {
 	c.keys = keyqueue.New(s.KeyQueue, c.topology.Context().Done())
 	c.hedger.on = s.Hedges()
 	if s.LearnsConflicts() {
-		c.rows = c.newMemory()
+		c.rows = hotrow.New(hotrow.Config{Queues: c.keys, Widest: s.MaxConnsPerNode, RetryCap: s.RetryCap, Seed: c.topology.Seed})
 	}
 	c.retrier = retrier{
 		policy: retry.Policy{Base: s.RetryBase, Cap: s.RetryCap, MaxAttempts: s.RetryMaxAttempts},

@@ -26,6 +26,13 @@ type port struct {
 	lost   lostProbe // the same
 }
 
+// lostProbe is the first probe since the last success that a server has left unanswered. The
+// zero value says that there is none.
+type lostProbe struct {
+	began  int64  // by the topology's clock
+	server string // as its identity names it
+}
+
 // closedPortError is a dial that was turned away although the node's open connections answer.
 // It counts as the refusal of a full server: operations wait for a connection in use.
 type closedPortError struct{ error }

@@ -6,13 +6,6 @@ import (
 	"github.com/anywriter/anywriter/health"
 )
 
-// lostProbe is the first probe since the last success that a server has left unanswered. The
-// zero value says that there is none.
-type lostProbe struct {
-	began  int64  // by the topology's clock
-	server string // as its identity names it
-}
-
 // leaveFrozen takes the result of a probe. If an address begins to lead to another server
 // soon after the first has frozen, new connections are answered, and the node is never
 // declared down. So leaveFrozen cuts the connections that have been silent since the lost
