@@ -14,11 +14,6 @@ import (
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 
-// newMemory returns the memory of contended work.
-func (c *Cluster) newMemory() *hotrow.Memory {
-	return hotrow.New(hotrow.Config{Queues: c.keys, Widest: c.settings.MaxConnsPerNode, RetryCap: c.settings.RetryCap, Seed: c.topology.Seed})
-}
-
 // noteOp remembers the statement that work begins with, in case it meets a conflict.
 func (s *Session) noteOp(o *operation) {
 	if s.cluster.rows == nil {
