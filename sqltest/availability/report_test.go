@@ -196,8 +196,7 @@ func writeReport() error {
 	for _, l := range reportedLost {
 		b.WriteString(l + "\n")
 	}
-	b.WriteString("\n## All nodes down\n\nAn operation without a deadline fails after a second, and the next one succeeds soon after a
-node is back. Operations run one after the other while all nodes are down, and after one or more of them have returned.\n\n" +
+	b.WriteString("\n## All nodes down\n\nAn operation without a deadline fails after a second, and the next one succeeds soon after a\nnode is back. Operations run one after the other while all nodes are down, and after one or more of them have returned.\n\n" +
 		"| nodes | driver | ErrNoNode after | first success after their return |\n|---|---|---|---|\n")
 	for _, l := range reportedDown {
 		b.WriteString(l + "\n")
