@@ -226,12 +226,3 @@ func (s *Session) endTx() {
 	s.tokens.begun, s.tokens.owed = nil, nil
 	s.key.tx, s.node, s.loop = txKey{}, "", nil
 }
-
-// whyUnproven returns why the session's idle connection has failed its test. If the server
-// has ended the session because of a limit on its transaction, another attempt would end alike.
-func (s *Session) whyUnproven(ctx context.Context) error {
-	if said := s.conn.LastError; said != nil && (said.Code == "25P03" || said.Code == "25P04") {
-		return &OpError{Node: s.Node(), SQLState: said.Code, Outcome: DefinitelyAborted, Attempts: 1, Err: said}
-	}
-	return withReason(errUnproven, ctx.Err())
-}
