@@ -165,7 +165,7 @@ func TestMemoryForgets(t *testing.T) {
 		time.Sleep(Age - 1)
 		assert.NotNil(t, m.Claim(op, nil))
 		assert.Equal(t, 1, m.Len())
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		assert.Nil(t, m.Claim(op, nil))
 		assert.Zero(t, m.Len())
 		assert.True(t, m.Empty())
@@ -180,7 +180,7 @@ func TestMemoryIsBounded(t *testing.T) {
 		running.Go(func() { // ends after its rounds
 			for i := range Size {
 				m.lose(opOf("update", g, i), "")
-				assert.True(t, m.Knows(used), "what is used stays")
+				assert.True(t, m.Knows(opOf("used")), "what is used stays")
 			}
 		})
 	}

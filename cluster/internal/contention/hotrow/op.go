@@ -11,7 +11,8 @@ import (
 const places = 8
 
 // Op is a statement by itself, or the first statement of a transaction. The zero value
-// is none. Setting it costs next to nothing, because most never meet a conflict.
+// is none. Setting it costs next to nothing, because most never meet a conflict. It belongs
+// to one goroutine.
 type Op struct {
 	sql    string
 	args   []any
