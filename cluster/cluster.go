@@ -26,6 +26,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/wire/prepared"
 	"github.com/anywriter/anywriter/internal/dsn"
 	"github.com/anywriter/anywriter/internal/retry"
+	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
 // Cluster is the client's side of a set of nodes: pools, health, choice. Open
@@ -61,6 +62,20 @@ type hedger struct {
 	racing sync.WaitGroup // the races and their legs
 
 	reads, sent, won, denied, cancelled atomic.Int64
+}
+
+// overloads knows the application's volatile functions that have the name of a built-in
+// one, such as log(text, text). A text that calls one looks like a read. The catalog is
+// asked only when that matters: before such a read is run twice, or reported as without
+// effect. The zero value knows none, and it is safe for concurrent use.
+type overloads struct {
+	last atomic.Pointer[overloaded]
+}
+
+// overloaded is one answer of the catalog.
+type overloaded struct {
+	names []stmtclass.Names
+	asked int64 // when, by the cluster's clock
 }
 
 type causalCounters struct {
@@ -136,14 +151,10 @@ func (c *Cluster) examineFence(ctx context.Context, n *topology.Node, conn *pgco
 	if lacks := c.fence.Means(n).Lacks; lacks != nil && !warned {
 		c.events.Warn(fmt.Sprintf("commit_fence=auto fences nothing on node %s: %v", n.Addr(), lacks))
 	}
-	switch {
-	case err == nil || commitfence.Interrupted(ctx, conn, err):
+	if err == nil || commitfence.Interrupted(ctx, conn, err) {
 		return err
-	case c.settings.CommitFence == dsn.FenceByXID:
-		return &FenceError{Node: n.Addr(), Err: err}
-	default:
-		return &FenceError{Node: n.Addr(), Table: c.fence.Table.String(), Err: err}
 	}
+	return c.fenceError(n, err)
 }
 
 // startDiscovery starts discovery if it is configured. It ends with the topology.
@@ -280,3 +291,11 @@ type Node topology.Node
 
 // Addr returns the node's address as the DSN names it.
 func (n *Node) Addr() string { return (*topology.Node)(n).Addr() }
+
+// fenceError returns the error for a node on which the fence can't be used.
+func (c *Cluster) fenceError(n *topology.Node, why error) *FenceError {
+	if c.settings.CommitFence == dsn.FenceByXID {
+		return &FenceError{Node: n.Addr(), Err: why}
+	}
+	return &FenceError{Node: n.Addr(), Table: c.fence.Table.String(), Err: why}
+}

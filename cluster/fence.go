@@ -11,7 +11,6 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/commitfence"
 	"github.com/anywriter/anywriter/cluster/internal/commitfence/xid"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
-	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/cluster/internal/wire/syncrep"
 	"github.com/anywriter/anywriter/internal/dsn"
 	"github.com/anywriter/anywriter/internal/sqlstate"
@@ -33,14 +32,6 @@ func (s *Session) fenceRefusal() error {
 	default:
 		return c.fenceError(s.lease.Node, why)
 	}
-}
-
-// fenceError returns the error for a node on which the fence can't be used.
-func (c *Cluster) fenceError(n *topology.Node, why error) *FenceError {
-	if c.settings.CommitFence == dsn.FenceByXID {
-		return &FenceError{Node: n.Addr(), Err: why}
-	}
-	return &FenceError{Node: n.Addr(), Table: c.fence.Table.String(), Err: why}
 }
 
 // chooseFence notes by which means the commit of an operation's work is fenced.

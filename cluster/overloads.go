@@ -3,10 +3,8 @@ package cluster
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -17,20 +15,6 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
-
-// overloads knows the application's volatile functions that have the name of a built-in
-// one, such as log(text, text). A text that calls one looks like a read. The catalog is
-// asked only when that matters: before such a read is run twice, or reported as without
-// effect. The zero value knows none, and it is safe for concurrent use.
-type overloads struct {
-	last atomic.Pointer[overloaded]
-}
-
-// overloaded is one answer of the catalog.
-type overloaded struct {
-	names []stmtclass.Names
-	asked int64 // when, by the cluster's clock
-}
 
 const overloadsSQL = "select p.proname from pg_catalog.pg_proc p, pg_catalog.pg_namespace n " +
 	"where p.provolatile = 'v' and n.oid = p.pronamespace and n.nspname <> 'pg_catalog'"
@@ -120,23 +104,4 @@ func (c *Cluster) askOverloads(failed *topology.Node, patience time.Duration) bo
 	}
 	defer giveBack()
 	return c.overloads.ask(ctx, conn, now) == nil
-}
-
-// checkOverloads is called before a read runs a second time, as a hedge or although
-// calledOverload got no answer. It returns an error if the read may be a write.
-func (s *Session) checkOverloads(ctx context.Context, o *operation) error {
-	c := s.cluster
-	if now := c.clock.Nanos(); o.Unchecked || !c.overloads.since(now-int64(overloadsFor)) {
-		if err := c.overloads.ask(ctx, o.Conn.PG, now); err != nil {
-			return s.abort(ctx, o, err)
-		}
-	}
-	if o.Unchecked = false; !c.overloads.among(o.Info.Calls) {
-		return nil
-	}
-	o.Fail(&OutcomeUnknownError{
-		Node: s.Node(), Attempts: o.attempts, Earlier: o.earlier,
-		Err: fmt.Errorf("an earlier attempt got no answer, and %w", errOverloaded),
-	})
-	return o.Err
 }

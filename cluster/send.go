@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
@@ -73,4 +74,23 @@ func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
 		s.lease.Answered() // rows have come; reading them may take for ever
 	}
 	return err
+}
+
+// checkOverloads is called before a read runs a second time, as a hedge or although
+// calledOverload got no answer. It returns an error if the read may be a write.
+func (s *Session) checkOverloads(ctx context.Context, o *operation) error {
+	c := s.cluster
+	if now := c.clock.Nanos(); o.Unchecked || !c.overloads.since(now-int64(overloadsFor)) {
+		if err := c.overloads.ask(ctx, o.Conn.PG, now); err != nil {
+			return s.abort(ctx, o, err)
+		}
+	}
+	if o.Unchecked = false; !c.overloads.among(o.Info.Calls) {
+		return nil
+	}
+	o.Fail(&OutcomeUnknownError{
+		Node: s.Node(), Attempts: o.attempts, Earlier: o.earlier,
+		Err: fmt.Errorf("an earlier attempt got no answer, and %w", errOverloaded),
+	})
+	return o.Err
 }

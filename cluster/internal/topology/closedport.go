@@ -3,7 +3,6 @@ package topology
 import (
 	"context"
 	"errors"
-	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -12,33 +11,6 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/transport/socket"
 	"github.com/anywriter/anywriter/health"
 )
-
-// port is what is known of an address that turns new connections away. A dead server does
-// that, but so does a proxy that is being stopped and still serves its open connections.
-// Times are by the topology's clock.
-type port struct {
-	closed   atomic.Int64 // when a dial was first turned away; 0 if the last one wasn't
-	answered atomic.Int64 // when the last probe began, if it succeeded; otherwise 0
-	// forgot is set if the peer has reset a probe's connection since the last success. A host
-	// that has taken the address over does so, and tells no connection that only waits.
-	forgot atomic.Bool
-	probed int64     // when the last probe ended; the prober's
-	lost   lostProbe // the same
-}
-
-// lostProbe is the first probe since the last success that a server has left unanswered. The
-// zero value says that there is none.
-type lostProbe struct {
-	began  int64  // by the topology's clock
-	server string // as its identity names it
-}
-
-// closedPortError is a dial that was turned away although the node's open connections answer.
-// It counts as the refusal of a full server: operations wait for a connection in use.
-type closedPortError struct{ error }
-
-// Unwrap returns the dial's own error.
-func (e *closedPortError) Unwrap() error { return e.error }
 
 // note records the result of a dial, and reports whether it was refused or hung up on.
 func (p *port) note(now int64, err error) (turnedAway bool) {

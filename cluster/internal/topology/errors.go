@@ -129,3 +129,10 @@ var (
 
 // isElsewhere reports whether a new connection was refused for its server's role.
 func isElsewhere(err error) bool { return errors.Is(err, errNoWriter) || errors.Is(err, errOldPrimary) }
+
+// closedPortError is a dial that was turned away although the node's open connections answer.
+// It counts as the refusal of a full server: operations wait for a connection in use.
+type closedPortError struct{ error }
+
+// Unwrap returns the dial's own error.
+func (e *closedPortError) Unwrap() error { return e.error }

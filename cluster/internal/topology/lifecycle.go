@@ -89,13 +89,6 @@ func (n *Node) watch() health.Node {
 	}
 }
 
-// unprobe closes the prober's connection, once no probe is under way any more.
-func (n *Node) unprobe() {
-	n.unwatch <- struct{}{}
-	defer func() { <-n.unwatch }()
-	n.prober.leave()
-}
-
 // sever refuses further dials and resets whatever is still open.
 func (n *Node) sever() {
 	n.dials.Refuse(ErrClosed)
@@ -171,4 +164,11 @@ func (t *Topology) warm(n *Node) {
 			})
 		}
 	})
+}
+
+// frugal reports whether the pools should do without idle connections. After a sleep they
+// wait as after the start: the topology may soon sleep again.
+func (t *Topology) frugal() bool {
+	r := &t.rest
+	return r.asleep() || t.Closing() || r.dismissed.Load() && !r.warm || t.clock.Since(r.woke.Load()) < idleAfter
 }

@@ -127,13 +127,6 @@ func (t *Topology) enrol(n *Node) bool {
 	return true
 }
 
-// roster returns all nodes that there will ever be, once Close has begun.
-func (t *Topology) roster() []*Node {
-	t.publishing.Lock()
-	defer t.publishing.Unlock()
-	return t.nodes
-}
-
 // ready waits until the nodes that are joining can be given work, and have their
 // idle connections.
 func (t *Topology) ready(ctx context.Context, next []*Node) error {

@@ -281,3 +281,10 @@ func (p *prober) drop() {
 	case <-ctx.Done():
 	}
 }
+
+// unprobe closes the prober's connection, once no probe is under way any more.
+func (n *Node) unprobe() {
+	n.unwatch <- struct{}{}
+	defer func() { <-n.unwatch }()
+	n.prober.leave()
+}

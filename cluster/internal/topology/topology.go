@@ -192,6 +192,26 @@ type Node struct {
 	Reads hedge.Latencies
 }
 
+// port is what is known of an address that turns new connections away. A dead server does
+// that, but so does a proxy that is being stopped and still serves its open connections.
+// Times are by the topology's clock.
+type port struct {
+	closed   atomic.Int64 // when a dial was first turned away; 0 if the last one wasn't
+	answered atomic.Int64 // when the last probe began, if it succeeded; otherwise 0
+	// forgot is set if the peer has reset a probe's connection since the last success. A host
+	// that has taken the address over does so, and tells no connection that only waits.
+	forgot atomic.Bool
+	probed int64     // when the last probe ended; the prober's
+	lost   lostProbe // the same
+}
+
+// lostProbe is the first probe since the last success that a server has left unanswered. The
+// zero value says that there is none.
+type lostProbe struct {
+	began  int64  // by the topology's clock
+	server string // as its identity names it
+}
+
 // duty says what a node of a cluster with a coordinator is. The zero value is for other clusters.
 type duty = uint32
 

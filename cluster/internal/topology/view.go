@@ -123,3 +123,7 @@ func (v *view) inReserve(n *Node) bool {
 	has := func(g *group) bool { return slices.Contains(g.nodes, n) }
 	return !n.lagging() && slices.ContainsFunc(v.anyWriter, has) && !slices.ContainsFunc(v.writes, has)
 }
+
+// Closing reports whether Close has begun. Acquire serves started work until that has ended,
+// so its callers have to refuse new work.
+func (t *Topology) Closing() bool { return t.work.closing.Load() }
