@@ -89,6 +89,7 @@ type figures struct {
 	err           error
 	attempts      float64 // for each operation
 	took, longest time.Duration
+	waited        time.Duration // by all operations together
 }
 
 // run lets goroutines, spread over the programs, each do the work some times.
@@ -109,6 +110,7 @@ func (a *arena) run(goroutines, times int, do work) (f figures) {
 				err := do(ctx, a.programs[g%len(a.programs)], rng)
 				cancel()
 				mu.Lock()
+				f.waited += time.Since(start)
 				if f.longest = max(f.longest, time.Since(start)); err == nil {
 					f.done++
 				} else {

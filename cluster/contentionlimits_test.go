@@ -109,7 +109,8 @@ func TestBudgetEndsConflictsWithoutAWinner(t *testing.T) {
 				require.Equal(t, operations, f.failed)
 				require.ErrorContains(t, f.err, "40001")
 				require.True(t, driver.IsRetryable(f.err))
-				require.Less(t, f.longest, 20*time.Second)
+				// The budget's rate suffices for the last goroutine, which then uses all of its time.
+				require.Less(t, f.waited/operations, a.deadline/10)
 				// The budget's savings, its rate and a fifth of all attempts; and the turns until the lanes close.
 				attempts := (f.attempts - 1) * operations
 				require.Less(t, attempts, operations+100+10*f.took.Seconds()+attempts/5+32)
