@@ -65,7 +65,7 @@ func (r *wordReader) isLiteral(token string) bool {
 	case token == "null": // IS NULL and NOT NULL are operators and constraints
 		return previous != "is" && previous != "not"
 	default:
-		r.values = r.command == "set" && (token == "=" || token == "to")
+		r.values = r.command == "set" && (token == "=" || token == "to" || token == "zone" || token == "role" || token == "authorization")
 		return token == "true" || token == "false"
 	}
 }
