@@ -346,3 +346,6 @@ func (a access) copyFrom(ctx context.Context, table pgx.Identifier, columns []st
 	}
 	return o.Tag.RowsAffected(), nil
 }
+
+// Ended implements native.Host. It ends the trace that operation.EndTrace has left open.
+func (k *checkout) Ended(err error) { k.rows.op.EndResult(err) }

@@ -69,7 +69,9 @@ type hedger struct {
 // asked only when that matters: before such a read is run twice, or reported as without
 // effect. The zero value knows none, and it is safe for concurrent use.
 type overloads struct {
-	last atomic.Pointer[overloaded]
+	last   atomic.Pointer[overloaded]
+	asking atomic.Pointer[chan struct{}] // closed when the question that is under way has ended
+	missed atomic.Int64                  // when a question last failed
 }
 
 // overloaded is one answer of the catalog.
@@ -146,6 +148,9 @@ func (c *Cluster) topologyConfig(seed uint64) topology.Config {
 // examineFence returns a *FenceError if the engine or the table of a node doesn't allow a
 // fence. A broken connection or a probe that runs out of time says nothing about that.
 func (c *Cluster) examineFence(ctx context.Context, n *topology.Node, conn *pgconn.PgConn) error {
+	if n.Worker() && c.settings.CommitFence != dsn.FenceAuto && (len(c.config.Nodes) > 1 || c.settings.Discovers()) {
+		return c.fenceError(n, errors.New("the node is a worker, which decides no commit of other nodes: list only the coordinator, without discovery"))
+	}
 	warned := c.fence.Means(n).Lacks != nil
 	err := c.fence.Examine(ctx, n, conn)
 	if lacks := c.fence.Means(n).Lacks; lacks != nil && !warned {

@@ -65,12 +65,12 @@ func (p *keyState) wait(ctx context.Context) error {
 	if l == nil {
 		return p.claim.Wait(ctx, time.Time{})
 	}
-	if half := l.opts.AttemptTimeout / 2; half > 0 {
-		ctx, stop = context.WithTimeout(ctx, half)
+	if half := l.opts.AttemptTimeout / 2; half > 0 && l.opts.MaxAttempts != 1 {
+		ctx, stop = context.WithTimeoutCause(ctx, half, errQueued)
 		defer stop()
 	}
 	err := p.claim.Wait(ctx, l.began)
-	if errors.Is(err, context.DeadlineExceeded) && l.opts.AttemptTimeout > 0 && l.caller.Err() == nil {
+	if err != nil && errors.Is(context.Cause(ctx), errQueued) {
 		return errQueued
 	}
 	return err

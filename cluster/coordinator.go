@@ -13,13 +13,13 @@ import (
 // lead says what the work needs of a cluster with a coordinator. A worker has the distributed
 // tables, but its catalog, its locks and what is created there are its own.
 func (s *Session) lead(o *operation, keyed bool) topology.Lead {
-	if o == nil || s.toWrite {
+	if o == nil {
 		return topology.RatherCoordinator
 	}
 	switch info := o.Class(); {
 	case info.Schema:
 		return topology.Coordinator
-	case !info.DML, info.Dirt != 0, readsCatalog(o.SQL), s.cluster.lacked.Has(o.SQL):
+	case s.toWrite, !info.DML, info.Dirt != 0, readsCatalog(o.SQL), s.cluster.lacked.Has(o.SQL):
 		return topology.RatherCoordinator
 	case s.tx.active() && !keyed && !s.cluster.settings.BalancerNamed():
 		return topology.RatherCoordinator // its later statements aren't known
@@ -30,7 +30,7 @@ func (s *Session) lead(o *operation, keyed bool) topology.Lead {
 
 func readsCatalog(sql string) bool {
 	sql = strings.ToLower(sql)
-	return strings.Contains(sql, "pg_") || strings.Contains(sql, "information_schema")
+	return strings.Contains(sql, "pg_") || strings.Contains(sql, "to_reg") || strings.Contains(sql, "information_schema")
 }
 
 // errOnWorker refuses a schema change in a session that can't move to the coordinator.

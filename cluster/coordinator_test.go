@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"context"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -64,6 +65,9 @@ func TestCitusRouting(t *testing.T) {
 			_, err := db.ExecContext(ctx, statement)
 			require.NoError(t, err, statement)
 		}
+		var exists bool
+		require.NoError(t, db.QueryRowContext(ctx, "select to_regclass('local_a0') is not null").Scan(&exists))
+		require.True(t, exists)
 		var batch pgx.Batch
 		batch.Queue("select 1")
 		batch.Queue(fmt.Sprintf("create table local_d%d ()", i))
@@ -133,4 +137,16 @@ func TestTwoCitusClusters(t *testing.T) {
 	require.Eventually(t, func() bool {
 		return errors.As(c.Stats().Nodes[0].Err, new(*cluster.IdentityError)) || errors.As(c.Stats().Nodes[1].Err, new(*cluster.IdentityError))
 	}, 20*time.Second, time.Millisecond)
+}
+
+func TestFenceLeavesCitusWorkersOut(t *testing.T) {
+	servers := citusNodes(t, 2, true)
+	db := drivertest.OpenDSN(t, drivertest.Listed(servers, "commit_fence=xid"))
+	c := drivertest.ClusterOf(t, db)
+	require.Eventually(t, func() bool { return c.Stats().Nodes[1].Err != nil }, 20*time.Second, time.Millisecond)
+	require.ErrorContains(t, c.Stats().Nodes[1].Err, "only the coordinator")
+	require.NoError(t, driver.RunTx(t.Context(), db, nil, func(ctx context.Context, tx *sql.Tx) error {
+		_, err := tx.ExecContext(ctx, "insert into distributed values (1)")
+		return err
+	}))
 }

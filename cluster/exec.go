@@ -89,7 +89,7 @@ func (s *Session) retry(ctx context.Context, o *operation, rows *Rows, err error
 			if !s.lease.Held() && s.lost == nil {
 				s.tx.lose(err)
 			}
-			return s.conclude(o, o.stillUnknown(unknown, o.withEarlier(err)))
+			return s.conclude(o, o.stillUnknown(unknown, s.unchecked(ctx, o, o.withEarlier(err))))
 		}
 		unknown = doubtIn(err, unknown)
 	}

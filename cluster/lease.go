@@ -84,6 +84,14 @@ func (s *searching) ReadOK() bool { return (*Session)(s).mayRead(s.need.op, s.ne
 // Lead says what the work needs of a cluster with a coordinator.
 func (s *searching) Lead() topology.Lead { return (*Session)(s).lead(s.need.op, s.need.keyed) }
 
+// Bound returns the context of Begin, if it bounds the transaction.
+func (s *searching) Bound() context.Context {
+	if !s.tx.pending() {
+		return nil
+	}
+	return s.key.tx.begun
+}
+
 // mayRead reports whether a statement may run on a node that takes no writes.
 // nil is a statement of which nothing is known; hinted is its WithReadOnly.
 func (s *Session) mayRead(o *operation, hinted bool) bool {

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -17,7 +18,7 @@ import (
 )
 
 const overloadsSQL = "select p.proname from pg_catalog.pg_proc p, pg_catalog.pg_namespace n " +
-	"where p.provolatile = 'v' and n.oid = p.pronamespace and n.nspname <> 'pg_catalog'"
+	"where p.provolatile <> 'i' and n.oid = p.pronamespace and n.nspname <> 'pg_catalog'"
 
 // errOverloaded explains the unknown outcome of work that looked like a read.
 var errOverloaded = errors.New("it may have called a volatile function of the application that has the name of a built-in one; " +
@@ -80,18 +81,60 @@ func (s *Session) calledOverload(ctx context.Context, o *operation) bool {
 	if ctx.Err() != nil && !o.InTx {
 		since, patience = c.clock.Nanos()-int64(overloadsFor), overloadsHaste
 	}
-	if !c.overloads.since(since) && !c.askOverloads(o.Conn.Node, patience) {
-		o.Unchecked = true
+	if !c.learnOverloads(o.Conn.Node, since, patience) {
+		o.Unchecked, o.lostOn = true, nil
+		if ctx.Err() == nil {
+			o.lostOn = o.Conn.Node
+		}
 		return o.InTx || c.overloads.among(calls)
 	}
 	return c.overloads.among(calls)
 }
 
-// askOverloads asks a node, if possible another than the one that has failed, and reports
-// whether it has answered.
-func (c *Cluster) askOverloads(failed *topology.Node, patience time.Duration) bool {
+// unchecked turns the last error of a statement into an unknown outcome if its answer was
+// lost, and the catalog has never told whether it has called a function of the application.
+func (s *Session) unchecked(ctx context.Context, o *operation, err error) error {
+	if o.lostOn == nil || o.InTx || s.cluster.overloads.last.Load() != nil || hintsOf(ctx).idempotent || OutcomeOf(err) == CommitSent {
+		return err
+	}
+	return &OutcomeUnknownError{Node: o.lostOn.Addr(), Attempts: o.attempts, Earlier: o.earlier, Err: fmt.Errorf("%w (%w)", err, errOverloaded)}
+}
+
+// learnOverloads reports whether there is an answer to a question that was asked at or after
+// a time. Only one caller asks at a time, since a question may need a login; and callers in
+// haste don't ask again soon after a failure.
+func (c *Cluster) learnOverloads(failed *topology.Node, since int64, patience time.Duration) bool {
+	v := &c.overloads
 	ctx, cancel := context.WithTimeout(c.topology.Context(), patience)
 	defer cancel()
+	for !v.since(since) {
+		if missed := v.missed.Load(); patience == overloadsHaste && missed != 0 && missed >= since {
+			return false
+		}
+		own := make(chan struct{})
+		if v.asking.CompareAndSwap(nil, &own) {
+			answered := c.askOverloads(ctx, failed)
+			if !answered {
+				v.missed.Store(c.clock.Nanos())
+			}
+			v.asking.Store(nil)
+			close(own)
+			return answered
+		}
+		if other := v.asking.Load(); other != nil {
+			select {
+			case <-*other:
+			case <-ctx.Done():
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// askOverloads asks a node, if possible another than the one that has failed, and reports
+// whether it has answered.
+func (c *Cluster) askOverloads(ctx context.Context, failed *topology.Node) bool {
 	others := balancer.Set{}.With(failed.Index())
 	n := c.topology.PickWriter(&others)
 	if n == nil {

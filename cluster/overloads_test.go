@@ -75,3 +75,19 @@ func TestOverloadedBuiltInIsNotHedged(t *testing.T) {
 		drivertest.CheckIdle(b, b.db)
 	})
 }
+
+// No further attempt follows in a used session, and the catalog has never answered.
+func TestOverloadedBuiltInWithoutAnotherAttempt(t *testing.T) {
+	server := pgtest.Start(t, pgtest.Options{})
+	drivertest.Control(t, server, "create table entries (way text)")
+	drivertest.Control(t, server, "create function log(text, text) returns int language sql as 'insert into entries values ($1) returning 1'")
+	db, proxy := throughProxy(t, server.DSN(), server.Addr())
+	conn, err := db.Conn(t.Context())
+	require.NoError(t, err)
+	defer conn.Close()
+	require.NoError(t, errorOnly(conn.ExecContext(t.Context(), "select 1")))
+	proxy.MustAdd(atSync("lost answer", faultproxy.CutReply, faultproxy.After))
+	proxy.MustAdd(atSync("provolatile", faultproxy.CutReply, faultproxy.After))
+	_, err = conn.ExecContext(t.Context(), "select log('a', $1)", "lost answer")
+	require.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "%v", err)
+}

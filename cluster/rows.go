@@ -5,6 +5,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
+	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 
 // Rows reads the result of one statement, or the results of a text of several
@@ -154,8 +155,9 @@ func (r *Rows) tape(own *exchange.Tape) *exchange.Tape {
 
 // readAhead reads the rows of an autocommit write, if they are few, to the end
 // of the exchange. Its commit comes after its rows: only when that is known can
-// the statement still be tried again.
-func (r *Rows) readAhead() error {
+// the statement still be tried again. In a used session only a conflict is, and other errors
+// follow the rows.
+func (r *Rows) readAhead(used bool) error {
 	tape := r.tape(new(exchange.Tape))
 	for !tape.Full() {
 		if !r.op.NextRow() {
@@ -166,6 +168,9 @@ func (r *Rows) readAhead() error {
 		tape.Add(r.Values())
 	}
 	r.queue = tape.Rows
+	if r.op.Err != nil && used && len(r.queue) > 0 && verdictOf(r.op.Err).Kind != sqlstate.Conflict {
+		return nil
+	}
 	if r.op.Err != nil {
 		r.queue = nil
 	}

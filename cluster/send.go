@@ -65,8 +65,8 @@ func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
 	}
 	rows.readState = readState{}
 	o.Answered = o.Conn.AnsweredAt(o.Started)
-	if !s.used && !o.InTx && o.Info.Class != stmtclass.Read && !o.Several() {
-		err = rows.readAhead()
+	if (!s.used || o.Info.Changes) && !o.InTx && o.Info.Class != stmtclass.Read && !o.Several() {
+		err = rows.readAhead(s.used)
 	} else {
 		err = rows.preload()
 	}

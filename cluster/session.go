@@ -61,6 +61,7 @@ type operation struct {
 	attempts int
 	earlier  []Attempt // those before this one
 	notes    *notes
+	lostOn   *topology.Node // where its answer was lost while the catalog could not be asked for overloads
 	scope    scope
 	stop     Stop // why it isn't tried again
 	searched bool // it took the session's connection

@@ -119,8 +119,8 @@ func (c *Connector) Close() error {
 	case opened == nil:
 	case handles > 0:
 		opened.KeepIdle(false)
-	case opened.Leases() > 0:
-		go opened.Close() // ends when the last lease is given back
+	case opened.Busy():
+		go opened.Close() // ends with the started work
 	default:
 		opened.Close()
 	}

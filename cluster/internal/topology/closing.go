@@ -11,8 +11,8 @@ func (t *Topology) Calls() *Calls {
 	return &t.work.calls[t.work.next.Add(1)%uint32(len(t.work.calls))]
 }
 
-// busy reports whether there is a call or a lease.
-func (t *Topology) busy() bool {
+// Busy reports whether there is a call or a lease.
+func (t *Topology) Busy() bool {
 	for i := range t.work.calls {
 		if t.work.calls[i].running.Load() > 0 {
 			return true
@@ -64,7 +64,7 @@ func (t *Topology) finish() {
 	w := &t.work
 	w.refuse()
 	t.publish() // operations that wait for a node look again
-	for t.busy() {
+	for t.Busy() {
 		select {
 		case <-w.ended:
 		case <-w.patience.Done():

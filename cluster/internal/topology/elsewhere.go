@@ -32,7 +32,7 @@ const (
 // server's, and known the prober's. It reports whether the connection serves only as long
 // as the node takes no writes.
 func (n *Node) verifyRole(ctx context.Context, conn *pgconn.PgConn, id, known identity) (reader bool, err error) {
-	if run := n.claimed().Run; run != "" && strings.HasSuffix(id.node, run) {
+	if run := n.claimed().Run; run != "" && id.node == known.node && strings.HasSuffix(id.node, run) {
 		return false, nil // the node's role is this server's
 	}
 	t := n.topology
@@ -42,7 +42,7 @@ func (n *Node) verifyRole(ctx context.Context, conn *pgconn.PgConn, id, known id
 	}
 	ours, writer := n.claimed(), n.role.Load().Role == role.Writer
 	switch {
-	case n.behindPromoted(theirs):
+	case writer && ours.Supersedes(theirs), n.behindPromoted(theirs):
 		return false, errOldPrimary
 	case theirs.Role != role.Writer && writer:
 		t.writerWanted.Store(t.clock.Nanos())
@@ -54,8 +54,11 @@ func (n *Node) verifyRole(ctx context.Context, conn *pgconn.PgConn, id, known id
 		return true, nil
 	case !writer && t.lacksWriter():
 		n.move()
-	case writer && ours.Timeline > 0 && theirs.Timeline > ours.Timeline && theirs.System == ours.System:
-		n.move()
+	case writer && theirs.Supersedes(ours):
+		if id.node != known.node {
+			n.move()
+		}
+		return false, errPromoted // the prober will cut all connections
 	case writer && id.node != "" && id.node != known.node && theirs.Timeline == ours.Timeline:
 		n.twin.CompareAndSwap(nil, &twin{beside: known.node, seen: time.Now()})
 	}
@@ -72,6 +75,7 @@ func (n *Node) claimOf(ctx context.Context, conn *pgconn.PgConn, id identity) (r
 	claim, err := n.ask(ctx, conn, more...)
 	claim.System, _ = n.Profile().System(id.node)
 	claim.Timeline = history.timeline()
+	claim.Feeds = n.claimed().Feeds // not asked: behind one address they tell no mesh from a failover
 	return claim, err
 }
 
@@ -115,6 +119,15 @@ func (t *Topology) lacksWriter() bool { return !t.Writable() || t.wantsWriter() 
 func (t *Topology) wantsWriter() bool {
 	at := t.writerWanted.Load()
 	return t.seekers.Load() > 0 || at != 0 && t.clock.Since(at) < scoutPause
+}
+
+// leaveOldPrimary cuts the connections in use if the prober has gone from a primary to a
+// promoted server: what they commit is lost. A pooler may have moved them itself.
+func (p *prober) leaveOldPrimary(claim role.Claim) {
+	n := p.node
+	if was := n.claimed(); claim.Supersedes(was) && claim.Run != was.Run && !n.servers.Several() && !n.pooler.Load() {
+		n.counters.cuts.Add(int64(n.traffic.CutFor("the address leads to a promoted server")))
+	}
 }
 
 // noteTwin notes that the prober's server still takes writes although another one behind the

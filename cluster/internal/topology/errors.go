@@ -124,11 +124,14 @@ var ErrBusy = errors.New("all connections of another node were in use")
 // These refuse a new connection whose server mustn't get the node's work.
 var (
 	errNoWriter   = errors.New("the address now leads to a server that takes no writes")
+	errPromoted   = errors.New("the address now leads to a promoted server, to which the node is moving")
 	errOldPrimary = errors.New("the address now leads to an old primary, and has led to a promoted server before")
 )
 
 // isElsewhere reports whether a new connection was refused for its server's role.
-func isElsewhere(err error) bool { return errors.Is(err, errNoWriter) || errors.Is(err, errOldPrimary) }
+func isElsewhere(err error) bool {
+	return errors.Is(err, errNoWriter) || errors.Is(err, errOldPrimary) || errors.Is(err, errPromoted)
+}
 
 // closedPortError is a dial that was turned away although the node's open connections answer.
 // It counts as the refusal of a full server: operations wait for a connection in use.

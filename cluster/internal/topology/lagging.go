@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/cluster/internal/topology/lag"
-	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/health"
 )
 
@@ -19,30 +18,53 @@ const (
 )
 
 // progressed records how far a node's replication is, and publishes what follows from it.
+// A node's first answer may show at once that others lag.
 func (t *Topology) progressed(n *Node, system string, r lag.Report) {
 	now, reports := time.Now(), t.monitor.View()
+	changed, nodes := false, []*Node{n}
+	var warnings []string
 	t.lags.Lock()
-	n.progress.Add(r, now)
 	n.system = system
-	was := valueOf(n.lag.Load())
-	next := lagState{Lag: n.progress.Lag(t.followedBy(n, reports)), returned: was.returned}
-	if most := t.settings.MaxLag; most > 0 {
-		next.out = next.Age > most || was.out && next.Age > most/2 // a node at the limit mustn't flap
+	if n.progress.Add(r, now, time.Second+2*t.settings.ProbeInterval) || n.lag.Load() == nil {
+		nodes = t.all()
 	}
-	switch state := reportOf(reports, n).State; {
-	case state == health.Down, state == health.Draining, state == health.Recovering:
-		next.returned = now
-	case next.Age <= caughtUp, now.Sub(next.returned) > catchUpLimit:
-		next.returned = time.Time{}
+	for _, o := range nodes {
+		if o != n && o.lag.Load() == nil {
+			continue // it hasn't answered
+		}
+		was := valueOf(o.lag.Load())
+		next := was.next(o.progress.Lag(t.followedBy(o, reports)), t.settings.MaxLag, reportOf(reports, o).State, now)
+		changed = changed || next.out != was.out || next.returned.IsZero() != was.returned.IsZero()
+		if most := t.settings.MaxLag; next.out && next.Age > most && !was.warned {
+			next.warned = true
+			warnings = append(warnings, fmt.Sprintf("node %s %s", o.addr, next.why(most)))
+		}
+		o.lag.Store(&next)
 	}
-	n.lag.Store(&next)
 	t.lags.Unlock()
-	if next.out != was.out || next.returned.IsZero() != was.returned.IsZero() {
+	if changed {
 		t.publish()
 	}
-	if next.out && !was.out {
-		t.events.Warn(fmt.Sprintf("node %s %s", n.addr, n.whyLagging()))
+	for _, w := range warnings {
+		t.events.Warn(w)
 	}
+}
+
+// next returns the state after a measurement. most is max_lag.
+func (was lagState) next(l lag.Lag, most time.Duration, state health.State, now time.Time) lagState {
+	next := lagState{Lag: l, returned: was.returned}
+	if most > 0 {
+		next.out = l.Age > most || was.out && l.Age > most/2 || // a node at the limit mustn't flap
+			l.Unseen && (l.Most == 0 || l.Most > most)
+		next.warned = was.warned && next.out
+	}
+	switch {
+	case state == health.Down, state == health.Draining, state == health.Recovering:
+		next.returned = now
+	case l.Age <= caughtUp, now.Sub(next.returned) > catchUpLimit:
+		next.returned = time.Time{}
+	}
+	return next
 }
 
 // followedBy returns the primary of a node's system, if there is exactly one, and the other
@@ -53,11 +75,11 @@ func (t *Topology) followedBy(n *Node, reports *health.View) (primary *lag.Serve
 		if o == n || o.outside() || o == n.duplicateOf.Load() {
 			continue
 		}
-		if o.system == n.system && o.role.Load().Role == role.Writer {
+		if o.system == n.system && o.progress.Primary() && o.TakesWrites() {
 			primary = &o.progress
 			primaries++
 		}
-		if state := reportOf(reports, o).State; state.Serving() || state == health.Suspect {
+		if state := reportOf(reports, o).State; state != health.Down && state != health.Draining {
 			others = append(others, &o.progress)
 		}
 	}

@@ -64,6 +64,9 @@ func TestStandbyLags(t *testing.T) {
 			return db.QueryRowContext(driver.WithNode(t.Context(), standby.Addr()), whichPort)
 		}))
 
+		started := drivertest.OpenDSN(t, list+"&max_lag=1s")
+		require.Equal(t, []int{primary.Port()}, readPorts(t, started), "from a program's first read on")
+
 		drivertest.Control(t, standby, resume)
 		drivertest.Control(t, standby, "select pg_reload_conf()")
 	}

@@ -44,10 +44,12 @@ func (t *Topology) buildView(reports *health.View) *view {
 // limitWriters applies max_writers, and finds the coordinator.
 func (t *Topology) limitWriters(v *view, writers []*Node, mesh bool) {
 	most := t.settings.MaxWriters
-	if most == 0 && mesh && !t.settings.BalancerNamed() && len(writers) > 1 {
+	if most == 0 && mesh && !t.settings.BalancerNamed() {
 		most, v.keyed = 1, v.writes
 	}
-	if most > 0 && most < len(writers) {
+	if most > 0 && t.settings.Discovers() && !t.discovered.Load() {
+		v.writes = []*group{t.group(nil, v.health)} // the first writer may not be among the seeds
+	} else if most > 0 && most < len(writers) {
 		v.writes = []*group{t.group(first(writers, most, v.health), v.health)}
 	}
 	if !slices.ContainsFunc(writers, (*Node).Worker) {

@@ -82,6 +82,14 @@ func TestDeadlineOutlastsFailover(t *testing.T) {
 					assert.NoError(t, sim.Node(i+1).Start())
 				}
 			})
+			restart.Go(func() { // ends with its transaction
+				tx, err := db.BeginTx(within(t, 30*time.Second), nil)
+				if assert.NoError(t, err) {
+					_, err = tx.Exec("select 1")
+					assert.ErrorIs(t, err, want, "the deadline of BeginTx")
+					assert.NoError(t, tx.Rollback())
+				}
+			})
 			_, err = db.ExecContext(within(t, 30*time.Second), "select 1")
 			require.ErrorIs(t, err, want)
 		})

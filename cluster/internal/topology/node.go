@@ -123,9 +123,15 @@ func (n *Node) lagging() bool { return valueOf(n.lag.Load()).out }
 
 // whyLagging completes "node n ..."; empty if it isn't lagging.
 func (n *Node) whyLagging() string {
-	l := valueOf(n.lag.Load())
-	if !l.out {
-		return ""
+	if l := valueOf(n.lag.Load()); l.out {
+		return l.why(n.topology.settings.MaxLag)
 	}
-	return fmt.Sprintf("lags by %v; max_lag is %v", l.Age.Round(time.Millisecond), n.topology.settings.MaxLag)
+	return ""
+}
+
+func (l lagState) why(most time.Duration) string {
+	if l.Unseen && l.Age <= most {
+		return fmt.Sprintf("was behind before this client looked; max_lag is %v", most)
+	}
+	return fmt.Sprintf("lags by %v; max_lag is %v", l.Age.Round(time.Millisecond), most)
 }

@@ -17,6 +17,29 @@ func (p *patience) stop() {
 	}
 }
 
+// bounded gives a context without a deadline that of the operation's transaction: BEGIN waits
+// for the first statement, which may have no context of its own.
+func (s *search) bounded(ctx context.Context) (context.Context, func()) {
+	var outer context.Context
+	if _, own := ctx.Deadline(); !own && s.Work != nil {
+		outer = s.Work.Bound()
+	}
+	if outer == nil {
+		return ctx, func() {}
+	}
+	deadline, ok := outer.Deadline()
+	if !ok {
+		return ctx, func() {}
+	}
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	stop := context.AfterFunc(outer, func() {
+		if errors.Is(outer.Err(), context.Canceled) {
+			cancel()
+		}
+	})
+	return ctx, func() { stop(); cancel() }
+}
+
 // expiry returns the channel that limits the wait that begins now; nil if only the
 // context does.
 func (s *search) expiry(ctx context.Context) <-chan time.Time {

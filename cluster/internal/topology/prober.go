@@ -144,7 +144,7 @@ func (p *prober) roundTrip(ctx context.Context) error {
 	if err != nil && !errors.Is(err, errOtherServer) { // a pooler may have several servers
 		return err
 	}
-	if p.node.behindPromoted(claim) {
+	if claim = claim.After(p.node.claimed()); p.node.behindPromoted(claim) {
 		claim.Role, claim.Reason = role.Superseded, role.ReasonTimeline
 	}
 	if claim.Role != role.Writer {
@@ -155,6 +155,7 @@ func (p *prober) roundTrip(ctx context.Context) error {
 		}
 		p.checked = true
 	}
+	p.leaveOldPrimary(claim)
 	p.node.topology.claim(p.node, claim, asked)
 	p.noteTwin(asked, claim)
 	p.scout()

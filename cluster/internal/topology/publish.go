@@ -120,7 +120,7 @@ func (n *Node) introduced(reports *health.View) introduction {
 	r := reportOf(reports, n)
 	silent := r.State == health.Down && (r.Reason == health.ReasonLate || r.Reason == health.ReasonFrozen)
 	return introduction{
-		Settled: r.State != health.Unknown && !silent || n.duplicateOf.Load() != nil || n.denied.Load() != nil,
+		Settled: r.State != health.Unknown && !silent || n.duplicateOf.Load() != nil || n.denied.Load() != nil || n.missed,
 		Known:   n.met.Load() || n.topology.mixed,
 		Reached: n.prober.sockets.Count() > 0 || preparing,
 	}

@@ -175,6 +175,8 @@ func (s *search) wait(ctx context.Context) (int, error) {
 	if denied := s.turnedAway(); denied != nil {
 		return balancer.None, denied
 	}
+	ctx, stop := s.bounded(ctx)
+	defer stop()
 	if err := s.queue(ctx); err != nil {
 		return balancer.None, err
 	}

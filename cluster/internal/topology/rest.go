@@ -14,6 +14,9 @@ const (
 	dismissedIdle = 50 * time.Millisecond
 	// sparingIdle is that time with min_idle=0: a login costs a few thousandths of it.
 	sparingIdle = time.Second
+	// patientWakes is how often a waking topology waits for a node that did not serve before.
+	// A frozen node would otherwise delay every operation that follows a pause.
+	patientWakes = 10 * time.Second
 	// looks is how often in such a time the topology looks whether it was used.
 	looks = 4
 )
@@ -25,6 +28,7 @@ type rest struct {
 	door      atomic.Pointer[door] // nil while it is awake
 	dismissed atomic.Bool          // see KeepIdle
 	changed   chan struct{}        // dismissed was set
+	waited    int64                // when it last woke and waited for all nodes; of the goroutine that wakes it
 	woke      atomic.Int64         // when it last did, by the topology's clock; 0: it never slept
 }
 

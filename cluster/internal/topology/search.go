@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -32,6 +33,8 @@ type Work interface {
 	ReadOK() bool
 	// Lead says what the operation needs of a cluster with a coordinator.
 	Lead() Lead
+	// Bound returns the context of the operation's transaction if that limits it too, or nil.
+	Bound() context.Context
 }
 
 // Lead says whether an operation should run on the coordinator. The zero value is AnyNode.

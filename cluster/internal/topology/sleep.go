@@ -74,7 +74,7 @@ func (t *Topology) awaitUnused() *door {
 	unused := func() bool {
 		last := seen
 		seen = t.sequence.Load()
-		return seen == last && !t.busy() && !t.searching()
+		return seen == last && !t.Busy() && !t.searching()
 	}
 	for {
 		var look <-chan time.Time
@@ -121,6 +121,9 @@ func (t *Topology) searching() bool {
 // sleep stops the probes and closes all connections.
 func (t *Topology) sleep() {
 	t.monitor.Pause()
+	if t.context.Err() != nil {
+		return // a probe may still run; Close does the rest when it has ended
+	}
 	ofAll(t.all(), func(n *Node) {
 		if n.standing() != leaving { // otherwise discharge does it
 			n.unprobe()
@@ -134,11 +137,17 @@ func (t *Topology) sleep() {
 // wake forgets the health of the nodes and begins another first round, in which each tells
 // its identity and its role again. Their last claims are kept: an old primary stays one.
 func (t *Topology) wake() {
+	before, now := t.monitor.View(), t.clock.Nanos()
 	t.monitor.Forget()
-	t.rest.woke.Store(t.clock.Nanos())
+	t.rest.woke.Store(now)
+	patient := now-t.rest.waited >= int64(patientWakes)
+	if patient {
+		t.rest.waited = now
+	}
 	t.publishing.Lock()
 	if t.fatal.Load() == nil {
 		for _, n := range t.nodes {
+			n.missed = !patient && !reportOf(before, n).State.Serving()
 			n.met.Store(false)
 			n.lastError.Store(nil)
 			n.denied.Store(nil)

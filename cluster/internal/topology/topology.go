@@ -168,6 +168,7 @@ type Node struct {
 	membership atomic.Uint32 // a standing
 	share      int           // of the operations, by weight; guarded by the topology's publishing
 	local      bool          // whether it is in the client's zone; the same
+	missed     bool          // it did not serve before the last sleep, and this round does not wait for it; the same
 	unwatch    chan struct{} // has one element while unprobe runs
 
 	known   identity  // guarded by the topology's identities
@@ -224,6 +225,7 @@ const (
 type lagState struct {
 	lag.Lag
 	out      bool      // max_lag keeps work from it
+	warned   bool      // of that
 	returned time.Time // when it came back, if it hasn't caught up since
 }
 

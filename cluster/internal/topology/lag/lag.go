@@ -13,6 +13,10 @@ type Lag struct {
 	Known bool
 	// Age is that of the oldest change that the node is known to lack.
 	Age time.Duration
+	// Unseen is set if the node may have been behind before this client looked, so that Age
+	// may be too low. Most is then an upper bound, or 0 if there is none.
+	Unseen bool
+	Most   time.Duration
 	// Stopped is set if it isn't connected to a server that it follows, or its replay is paused.
 	Stopped bool
 }
@@ -29,6 +33,7 @@ type Server struct {
 type sample struct {
 	position uint64
 	at       time.Time
+	first    bool // the log wasn't watched just before
 }
 
 const (
@@ -43,8 +48,9 @@ const (
 	stuck = 500 * time.Millisecond
 )
 
-// Add records a server's answer.
-func (s *Server) Add(r Report, now time.Time) {
+// Add records a server's answer, and reports whether it is the first for longer than gap.
+func (s *Server) Add(r Report, now time.Time, gap time.Duration) (first bool) {
+	first = now.Sub(s.at) > gap
 	reached := r.Position
 	if r.Standby {
 		reached = max(reached, r.Received)
@@ -59,13 +65,17 @@ func (s *Server) Add(r Report, now time.Time) {
 		s.thin()
 	}
 	if len(s.samples) == 0 || reached > s.samples[len(s.samples)-1].position {
-		s.samples = append(s.samples, sample{reached, now})
+		s.samples = append(s.samples, sample{reached, now, first || len(s.samples) == 0})
 	}
 	if !r.Stopped || !s.last.Stopped {
 		s.stopped = now
 	}
 	s.last, s.at = r, now
+	return first
 }
+
+// Primary reports whether the server has a log of its own.
+func (s *Server) Primary() bool { return !s.at.IsZero() && !s.last.Standby }
 
 // thin drops every second sample of the older half.
 func (s *Server) thin() {
@@ -79,14 +89,14 @@ func (s *Server) thin() {
 }
 
 // beyond returns for how long the log had been beyond a position at a time, and whether it
-// was so from the first sample on. A server that no longer answers adds no time.
+// was so when the client began to look. A server that no longer answers adds no time.
 func (s *Server) beyond(position uint64, at time.Time) (age time.Duration, always bool) {
 	i := sort.Search(len(s.samples), func(i int) bool { return s.samples[i].position > position })
 	if i == len(s.samples) {
 		return 0, false
 	}
 	since := s.samples[i].at
-	return max(0, min(at.Sub(since), s.at.Sub(since))), i == 0
+	return max(0, min(at.Sub(since), s.at.Sub(since))), s.samples[i].first
 }
 
 // Lag returns the lag of a server at its last answer. primary is the server that it would
@@ -102,7 +112,11 @@ func (s *Server) Lag(primary *Server, others []*Server) Lag {
 	if primary == nil {
 		age = max(age, s.at.Sub(s.stopped)) // what it misses meanwhile can't be seen
 	}
-	return Lag{Known: true, Age: age, Stopped: s.last.Stopped}
+	l := Lag{Known: true, Age: age, Stopped: s.last.Stopped}
+	if always || primary == nil && s.last.Stopped {
+		l.Unseen, l.Most = true, s.last.Replayed
+	}
+	return l
 }
 
 // ofSubscriber returns the greatest lag of a server's subscriptions. Of slots with the same
@@ -111,15 +125,15 @@ func (s *Server) ofSubscriber(others []*Server) Lag {
 	var worst Lag
 	for _, feed := range s.last.Feeds {
 		var ages []time.Duration
-		stopped := true
+		stopped, unseen := true, true
 		for _, provider := range others {
 			if slot, has := provider.last.Slots[feed]; has && !provider.last.Standby {
-				age, _ := provider.beyond(slot.Confirmed, provider.at)
-				ages, stopped = append(ages, age), stopped && !slot.Active
+				age, always := provider.beyond(slot.Confirmed, provider.at)
+				ages, stopped, unseen = append(ages, age), stopped && !slot.Active, unseen && always
 			}
 		}
 		if len(ages) > 0 {
-			worst = Lag{Known: true, Age: max(worst.Age, slices.Min(ages)), Stopped: worst.Stopped || stopped}
+			worst = Lag{Known: true, Age: max(worst.Age, slices.Min(ages)), Stopped: worst.Stopped || stopped, Unseen: worst.Unseen || unseen && stopped}
 		}
 	}
 	return worst

@@ -13,7 +13,7 @@ func second(n int) time.Time { return time.Unix(int64(n), 0) }
 func seen(reports ...Report) *Server {
 	s := new(Server)
 	for i, r := range reports {
-		s.Add(r, second(i+1))
+		s.Add(r, second(i+1), time.Minute)
 	}
 	return s
 }
@@ -46,7 +46,11 @@ func TestStandby(t *testing.T) {
 	} {
 		r := c.standby
 		r.Standby = true
-		require.Equal(t, Lag{Known: true, Age: c.want, Stopped: r.Stopped}, seen(r, r, r, r).Lag(c.primary, nil), name)
+		want := Lag{Known: true, Age: c.want, Stopped: r.Stopped}
+		if name == "it was behind before" || c.primary == nil && c.want > 0 {
+			want.Unseen, want.Most = true, r.Replayed
+		}
+		require.Equal(t, want, seen(r, r, r, r).Lag(c.primary, nil), name)
 	}
 }
 
@@ -66,11 +70,11 @@ func TestHistoryIsBounded(t *testing.T) {
 	var primary, standby Server
 	const day = 86400
 	for i := 1; i <= day; i++ {
-		primary.Add(Report{Position: uint64(2*i + 1)}, second(i))
+		primary.Add(Report{Position: uint64(2*i + 1)}, second(i), time.Minute)
 	}
 	require.LessOrEqual(t, len(primary.samples), maxSamples)
 	for position, want := range map[uint64]time.Duration{1: (day - 1) * time.Second, 2 * (day - 100): 100 * time.Second} {
-		standby.Add(Report{Standby: true, Position: position}, second(day))
+		standby.Add(Report{Standby: true, Position: position}, second(day), time.Minute)
 		require.Equal(t, want, standby.Lag(&primary, nil).Age)
 	}
 }

@@ -26,7 +26,7 @@ func explain(err error) (f Finding, known bool) {
 				"If they are nodes of Citus, name the database that has the extension. Only a server of another system doesn't belong in the list.")
 	case errors.As(err, new(*cluster.FenceError)):
 		f = problem("The commit fence can't be used here.",
-			`For a missing table run "anywriter fence install". Otherwise grant what the error names, or choose another commit_fence.`)
+			`For a missing table run "anywriter fence install". Otherwise do what the error says, or choose another commit_fence.`)
 	case errors.As(err, &said):
 		f = explainCode(said.Code)
 	case errors.As(err, &name) && name.IsNotFound:

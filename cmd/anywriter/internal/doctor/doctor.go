@@ -85,7 +85,7 @@ func (e *examination) rivals(ctx context.Context, r status.Report) []Finding {
 // meshRemedy is for servers that may be members of a mesh. Rebuilding one would destroy the
 // commits that the others haven't received.
 const meshRemedy = "Don't rebuild any of these servers: they may use logical replication. If they replicate to each other, set engine=mesh. " +
-	"Otherwise list only the primary and its standbys."
+	"Otherwise list only the primary and its standbys, and stop any old primary: other programs may still write to it."
 
 // logicalLinks counts the subscriptions and logical slots of a server's database.
 const logicalLinks = `select (select count(*) from pg_catalog.pg_replication_slots where database = current_database())

@@ -1,0 +1,33 @@
+package topology_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
+	"github.com/anywriter/anywriter/simnode"
+)
+
+func TestWakingPoolSkipsAFrozenNode(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		sim := drivertest.StartSim(t, simnode.Config{InMemory: true})
+		db := drivertest.OpenSim(t, sim, true)
+		defer func() { require.NoError(t, db.Close()) }()
+		db.SetMaxIdleConns(0)
+		require.NoError(t, db.Ping())
+		defer sim.Node(1).Freeze()()
+		time.Sleep(5 * time.Second)
+		for i := range 8 {
+			began := time.Now()
+			_, err := db.Exec("select 1")
+			require.NoError(t, err)
+			if i > 0 {
+				require.Less(t, time.Since(began), 250*time.Millisecond)
+			}
+			time.Sleep(200 * time.Millisecond)
+		}
+	})
+}
