@@ -3,7 +3,6 @@ package workload_test
 import (
 	"context"
 	"database/sql"
-	"database/sql/driver"
 	"errors"
 	"fmt"
 	"strings"
@@ -11,11 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/stdlib"
+	_ "github.com/jackc/pgx/v5/stdlib"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/sqltest/check"
@@ -162,27 +161,6 @@ func TestCounterUnderCuts(t *testing.T) {
 	require.NoError(t, counter.Teardown(w.ctx))
 }
 
-// repeater is pgx with a defect: it has database/sql run each failed Exec again.
-type repeater struct{ driver.Connector }
-
-func (r repeater) Connect(ctx context.Context) (driver.Conn, error) {
-	conn, err := r.Connector.Connect(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return repeatingConn{conn.(*stdlib.Conn)}, nil
-}
-
-type repeatingConn struct{ *stdlib.Conn }
-
-func (c repeatingConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
-	result, err := c.Conn.ExecContext(ctx, query, args)
-	if err != nil {
-		return nil, driver.ErrBadConn
-	}
-	return result, nil
-}
-
 // TestRepeatedWriteIsFound shows that the unique ids workload finds an INSERT that a driver
 // has run again after its answer was lost, and nothing if the driver reports the error.
 func TestRepeatedWriteIsFound(t *testing.T) {
@@ -191,9 +169,9 @@ func TestRepeatedWriteIsFound(t *testing.T) {
 			w := newWorld(t)
 			db := w.faulted
 			if withoutArguments {
-				config, err := pgx.ParseConfig("postgres://postgres@" + w.proxy.Addr().String() + "/postgres?sslmode=disable")
+				var err error
+				db, err = drivertest.OpenRepeater("postgres://postgres@" + w.proxy.Addr().String() + "/postgres?sslmode=disable")
 				require.NoError(t, err)
-				db = sql.OpenDB(repeater{stdlib.GetConnector(*config)})
 				defer db.Close()
 			}
 			ids, err := workload.NewUniqueIDs(workload.Config{

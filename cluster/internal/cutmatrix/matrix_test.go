@@ -50,7 +50,7 @@ func cutMatrix(t *testing.T, server *cutServer) {
 	var workers sync.WaitGroup
 	for slot := range server.workers {
 		workers.Go(func() { // ends when no block is left
-			w := &cutWorker{t: t, server: server, slot: slot, driver: "anywriter", ledger: ledger}
+			w := &cutWorker{t: t, server: server, slot: slot, ledger: ledger}
 			defer w.close()
 			for from := int(next.Add(cutBlock)); from < to && !t.Failed(); from = int(next.Add(cutBlock)) {
 				w.block(from, min(from+cutBlock, to))
@@ -85,7 +85,7 @@ type cutWorker struct {
 	t      *testing.T
 	server *cutServer
 	slot   int
-	driver string
+	faulty bool // it uses a driver that repeats writes
 	ledger *cutLedger
 
 	// Of the current block:
@@ -138,8 +138,8 @@ func (w *cutWorker) open(c cutConfig) {
 		hosts = append(hosts, addr.String())
 	}
 	dsn := drivertest.WithParams(w.server.dsn(strings.Join(hosts, ",")), c.params...)
-	if w.driver != "anywriter" {
-		if w.db, err = sql.Open(w.driver, dsn); err != nil {
+	if w.faulty {
+		if w.db, err = drivertest.OpenRepeater(dsn); err != nil {
 			w.t.Error(err)
 		}
 		return
@@ -315,13 +315,12 @@ func after(event, over <-chan struct{}, d time.Duration, f func()) {
 }
 
 // TestCutMatrixSees shows that the matrix finds what it looks for: the same
-// harness over pgx's stdlib finds INSERTs that were carried out twice, because
-// pgx calls a lost reply on the simple protocol safe to retry.
+// harness over a driver that repeats writes finds INSERTs that were carried out twice.
 func TestCutMatrixSees(t *testing.T) {
 	longtest.Skip(t)
 	server := postgresCuts(t)
 	server.prepare(t)
-	w := &cutWorker{t: t, server: server, driver: "pgx", ledger: &cutLedger{}}
+	w := &cutWorker{t: t, server: server, faulty: true, ledger: &cutLedger{}}
 	for id := range 40 {
 		w.cut(&cutPlan{
 			id: id, kind: cutExec, writes: "i", warm: true, cutConfig: cutConfig{params: []string{"sslmode=disable"}},
@@ -346,9 +345,6 @@ func TestCutMatrixSees(t *testing.T) {
 			told++
 		}
 	}
-	t.Logf("pgx stdlib: of 40 lost replies %d rows written twice, %d errors", twice, told)
-	if told == 40 {
-		t.Skip("pgx reports every lost reply: it has been repaired, and this control shows nothing any more")
-	}
+	t.Logf("of 40 lost replies %d rows written twice, %d errors", twice, told)
 	require.Positive(t, twice, fmt.Sprint(told))
 }
