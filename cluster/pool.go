@@ -198,6 +198,3 @@ func (c *Conn) Explain() Explanation {
 	}
 	return c.checkout.session.Explain()
 }
-
-// SafeToRetry is always false. It answers pgconn.SafeToRetry in place of the cause.
-func (e *OutcomeUnknownError) SafeToRetry() bool { return false }

@@ -12,3 +12,6 @@ func (e *ClosureError) SafeToRetry() bool { return false }
 
 // SafeToRetry is always true; see OpError.
 func (e *NoNodeError) SafeToRetry() bool { return true }
+
+// SafeToRetry is always false. It answers pgconn.SafeToRetry in place of the cause.
+func (e *OutcomeUnknownError) SafeToRetry() bool { return false }
