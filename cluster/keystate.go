@@ -2,11 +2,11 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/anywriter/anywriter/cluster/internal/contention/hotrow"
 	"github.com/anywriter/anywriter/cluster/internal/contention/keyqueue"
+	"github.com/anywriter/anywriter/cluster/internal/topology"
 )
 
 // keyState is what a session knows of keys and contention.
@@ -37,24 +37,5 @@ func (p *keyState) bounded(ctx context.Context) (context.Context, func()) {
 	if p.tx.begun == nil || p.tx.begun == ctx {
 		return ctx, func() {}
 	}
-	return within(ctx, p.tx.begun)
-}
-
-// within returns a context like ctx that ends, at the latest, with other.
-func within(ctx, other context.Context) (context.Context, func()) {
-	undo := func() {}
-	if deadline, ok := other.Deadline(); ok {
-		ctx, undo = context.WithDeadline(ctx, deadline)
-	}
-	both, cancel := context.WithCancel(ctx)
-	unlink := context.AfterFunc(other, func() {
-		if !errors.Is(other.Err(), context.DeadlineExceeded) { // which both has itself
-			cancel()
-		}
-	})
-	return both, func() {
-		unlink()
-		cancel()
-		undo()
-	}
+	return topology.Within(ctx, p.tx.begun)
 }

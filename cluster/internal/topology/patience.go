@@ -20,24 +20,14 @@ func (p *patience) stop() {
 // bounded gives a context without a deadline that of the operation's transaction: BEGIN waits
 // for the first statement, which may have no context of its own.
 func (s *search) bounded(ctx context.Context) (context.Context, func()) {
-	var outer context.Context
 	if _, own := ctx.Deadline(); !own && s.Work != nil {
-		outer = s.Work.Bound()
-	}
-	if outer == nil {
-		return ctx, func() {}
-	}
-	deadline, ok := outer.Deadline()
-	if !ok {
-		return ctx, func() {}
-	}
-	ctx, cancel := context.WithDeadline(ctx, deadline)
-	stop := context.AfterFunc(outer, func() {
-		if errors.Is(outer.Err(), context.Canceled) {
-			cancel()
+		if outer := s.Work.Bound(); outer != nil {
+			if _, ends := outer.Deadline(); ends {
+				return Within(ctx, outer)
+			}
 		}
-	})
-	return ctx, func() { stop(); cancel() }
+	}
+	return ctx, func() {}
 }
 
 // expiry returns the channel that limits the wait that begins now; nil if only the
@@ -187,4 +177,23 @@ func (s *search) failure(ctx context.Context, err error) error {
 		e.Nodes = append(e.Nodes, NodeReason{Addr: "coordinator", Reason: "no worker may run this statement; the list needs a coordinator that is up"})
 	}
 	return e
+}
+
+// Within returns a context like ctx that ends, at the latest, with other.
+func Within(ctx, other context.Context) (context.Context, func()) {
+	undo := func() {}
+	if deadline, ok := other.Deadline(); ok {
+		ctx, undo = context.WithDeadline(ctx, deadline)
+	}
+	both, cancel := context.WithCancel(ctx)
+	unlink := context.AfterFunc(other, func() {
+		if !errors.Is(other.Err(), context.DeadlineExceeded) { // which both has itself
+			cancel()
+		}
+	})
+	return both, func() {
+		unlink()
+		cancel()
+		undo()
+	}
 }
