@@ -219,12 +219,7 @@ func durationKey(name string, def, low, high time.Duration, doc string, field fu
 
 // chosen makes a key also record that it was set.
 func chosen(k Key, field func(*Settings) *bool) Key {
-	set := k.set
-	k.set = func(s *Settings, v string) bool {
-		*field(s) = true
-		return set(s, v)
-	}
-	return k
+	return noting(k, func(s *Settings) { *field(s) = true })
 }
 
 // noting makes a key also call note after it was set.
