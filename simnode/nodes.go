@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/detached"
+	"github.com/anywriter/anywriter/simnode/internal/define"
 	"github.com/anywriter/anywriter/simnode/internal/evlog"
 	"github.com/anywriter/anywriter/simnode/internal/message"
 	"github.com/anywriter/anywriter/simnode/internal/node"
@@ -112,7 +112,7 @@ func (n *Node) launch() (*process, error) {
 	core, err := node.Start(node.Config{
 		ID: message.NodeID(n.number), Members: members, ClusterID: n.sim.clusterID,
 		Fabric: n.sim.fabric, Clock: n.sim.clock, Mode: mode, Log: n.sim.log, Ledger: &n.sim.ledger,
-		Compile: detached.Computed,
+		Compile: define.Computed,
 		Tamper:  n.sim.cfg.Sabotage.tamper(n.number == n.sim.cfg.Nodes),
 		// Every life needs a seed of its own, none of them 0.
 		Seed: (n.sim.cfg.Seed+1)<<20 | uint64(n.number)<<12 | n.lives&0xfff | 1<<62,

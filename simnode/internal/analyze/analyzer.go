@@ -13,7 +13,6 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/privilege"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/tree"
-	"github.com/anywriter/anywriter/simnode/internal/typename"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
@@ -258,8 +257,8 @@ func (a *analyzer) typeOfColumn(n ast.TypeName) (types.OID, int32, error) {
 	return t.Columns[i].Type, t.Columns[i].TypMod, nil
 }
 
-func (a *analyzer) typeNames() typename.Resolver {
-	return typename.Resolver{Catalog: a.Catalog, Path: a.Path, Values: a.Values}
+func (a *analyzer) typeNames() typeResolver {
+	return typeResolver{Catalog: a.Catalog, Path: a.Path, Values: a.Values}
 }
 
 // typeName resolves a type as written.

@@ -4,7 +4,6 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/builtin"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/colname"
 	"github.com/anywriter/anywriter/simnode/internal/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/tree"
@@ -120,7 +119,7 @@ func hasStableText(t types.Info) bool {
 
 // NameOf gives the name that an index or a column gets from an expression, "" for none.
 func NameOf(e ast.Expr) string {
-	name, _ := colname.Figure(e)
+	name, _ := figureName(e)
 	return name
 }
 
@@ -136,7 +135,7 @@ func ParseExpr(c Context, text string) (ast.Expr, error) {
 
 // ColumnName gives the name that a column gets of an expression, "" for none that fits.
 func ColumnName(e ast.Expr) string {
-	if name := colname.Of(e); name != "?column?" {
+	if name := outputName(e); name != anonymous {
 		return name
 	}
 	return ""

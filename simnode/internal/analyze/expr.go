@@ -9,7 +9,6 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/convert"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/tree"
-	"github.com/anywriter/anywriter/simnode/internal/typename"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
@@ -373,7 +372,7 @@ func (s *scope) currentTime(e *ast.Value, oid types.OID) (tree.Expr, error) {
 	if now, err = s.Coerce(now, oid, types.Explicit, e.Position()); err != nil || e.Precision < 0 {
 		return now, err
 	}
-	precision, err := typename.TimePrecision(e.Precision, oid, e.Position())
+	precision, err := timePrecision(e.Precision, oid, e.Position())
 	if err != nil {
 		return nil, err
 	}

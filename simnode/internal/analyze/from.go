@@ -8,7 +8,6 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/colname"
 	"github.com/anywriter/anywriter/simnode/internal/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/privilege"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
@@ -234,7 +233,7 @@ func spreadUnnest(calls []ast.FromCall) []ast.FromCall {
 }
 
 func (s *scope) fromCall(c ast.FromCall, alias ast.Alias) (*tree.FromCall, []tree.OutputColumn, string, error) {
-	name := colname.Of(c.Call)
+	name := outputName(c.Call)
 	sets := len(s.query.SetCalls)
 	e, err := s.expr(c.Call)
 	if err != nil {

@@ -6,7 +6,6 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/builtin"
 	"github.com/anywriter/anywriter/simnode/internal/convert"
-	"github.com/anywriter/anywriter/simnode/internal/grouping"
 	"github.com/anywriter/anywriter/simnode/internal/library"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/tree"
@@ -175,7 +174,7 @@ func (s *scope) addAggregate(e *ast.Func, g *tree.Aggregate, t types.OID) (tree.
 		}
 	}
 	level.query.Grouped = true
-	return &tree.AggRef{T: t, Index: grouping.AddAggregate(level.query, g), Up: up, Bytes: tree.AnyByBytes(g.Args)}, nil
+	return &tree.AggRef{T: t, Index: addAggregate(level.query, g), Up: up, Bytes: tree.AnyByBytes(g.Args)}, nil
 }
 
 // aggregateLevel finds the innermost query whose columns an aggregate uses; without any it

@@ -8,7 +8,6 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/builtin"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/inherit"
 	"github.com/anywriter/anywriter/simnode/internal/privilege"
 	"github.com/anywriter/anywriter/simnode/internal/rewrite"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
@@ -71,7 +70,7 @@ func noRows() tree.Expr { return &tree.Const{T: types.Bool, Value: false} }
 
 func (s *scope) familyRows(t *catalog.Table, oids bool) (*tree.Query, error) {
 	defer s.asStored(t)()
-	return (&scope{analyzer: s.analyzer}).subquery(inherit.Rows(t, t.Heirs(s.Catalog), oids))
+	return (&scope{analyzer: s.analyzer}).subquery(rewrite.InheritedRows(t, t.Heirs(s.Catalog), oids))
 }
 
 // heirColumn is a system column of a table with heirs. Only tableoid is carried along.
@@ -303,7 +302,7 @@ func (s *scope) secureFound(command byte, only bool) error {
 	if only && s.written.Kind() == catalog.KindPartitioned {
 		s.guardBy(noRows())
 	}
-	if !only && s.written.Heirs(s.Catalog) != nil && s.reads == nil { // callers that run the statement use inherit.Expand
+	if !only && s.written.Heirs(s.Catalog) != nil && s.reads == nil { // callers that run the statement use rewrite.ExpandHeirs
 		return sqlerr.Unsupported("a plan for the change of inheriting tables")
 	}
 	if !s.secured(s.written) {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/colname"
 	"github.com/anywriter/anywriter/simnode/internal/privilege"
 	"github.com/anywriter/anywriter/simnode/internal/rewrite"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
@@ -355,13 +354,13 @@ func (s *scope) meant(c *ast.ColumnRef, err *sqlerr.Error) error {
 		for _, r := range level.query.Rels {
 			apart := 0
 			if c.Table != "" {
-				apart = colname.Distance(c.Table, r.Name)
+				apart = nameDistance(c.Table, r.Name)
 			}
 			for _, column := range r.Columns {
 				if column.Name == c.Name && apart == 0 {
 					return err.WithHint("There is a column named \"%s\" in table \"%s\", but it cannot be referenced from this part of the query.", c.Name, r.Name)
 				}
-				letters := colname.Distance(column.Name, c.Name)
+				letters := nameDistance(column.Name, c.Name)
 				if letters > utf8.RuneCountInString(c.Name)/2 || letters+apart > best {
 					continue
 				}

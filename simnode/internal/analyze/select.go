@@ -5,8 +5,6 @@ import (
 	"strconv"
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
-	"github.com/anywriter/anywriter/simnode/internal/colname"
-	"github.com/anywriter/anywriter/simnode/internal/grouping"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/tree"
 	"github.com/anywriter/anywriter/simnode/internal/types"
@@ -87,7 +85,7 @@ func (s *scope) plainQuery(n *ast.Select, keepUnknown bool) error {
 			return err
 		}
 	}
-	if err := grouping.Rewrite(q, s.noteKey); err != nil {
+	if err := rewriteGrouped(q, s.noteKey); err != nil {
 		return err
 	}
 	if err := s.limits(n); err != nil {
@@ -333,7 +331,7 @@ func (a *analyzer) settleTargets(exprs []tree.Expr, columns []tree.OutputColumn,
 func (s *scope) outputColumn(t ast.Target, e tree.Expr) tree.OutputColumn {
 	out := tree.OutputColumn{Name: t.Name, Type: e.Type(), TypMod: tree.TypmodOf(e)}
 	if out.Name == "" {
-		out.Name = colname.Of(t.Expr)
+		out.Name = outputName(t.Expr)
 		if sub, ok := e.(*tree.Subquery); ok && sub.Kind == tree.SubScalar && out.Name == "?column?" { // (SELECT * …)
 			out.Name = sub.Query.Columns[0].Name
 		}

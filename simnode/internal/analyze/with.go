@@ -4,9 +4,8 @@ import (
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/ast"
-	"github.com/anywriter/anywriter/simnode/internal/inherit"
+	"github.com/anywriter/anywriter/simnode/internal/rewrite"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
-	"github.com/anywriter/anywriter/simnode/internal/trail"
 	"github.com/anywriter/anywriter/simnode/internal/tree"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
@@ -17,7 +16,7 @@ func (s *scope) withClause(w *ast.With) error {
 	if w == nil {
 		return nil
 	}
-	all, err := inherit.ExpandWith(s.Catalog, s.findTable, inOrder(w))
+	all, err := rewrite.ExpandHeirsWith(s.Catalog, s.findTable, inOrder(w))
 	if err != nil {
 		return err
 	}
@@ -172,7 +171,7 @@ func (s *scope) recursiveTerm(c *tree.CTE, n *ast.CTE, set *ast.SetOperation) (*
 		return nil, sqlerr.New("42601", "with a SEARCH or CYCLE clause, the right side of the UNION must be a SELECT")
 	}
 	own := len(c.Columns)
-	if err := trail.Add(c, n, &s.Converter, s.expr); err != nil {
+	if err := addTrail(c, n, &s.Converter, s.expr); err != nil {
 		return nil, err
 	}
 	c.Trail.Hidden = len(c.Columns) - own

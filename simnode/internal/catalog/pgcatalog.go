@@ -7,7 +7,6 @@ import (
 	"sync"
 
 	"github.com/anywriter/anywriter/simnode/internal/pgdata"
-	"github.com/anywriter/anywriter/simnode/internal/sysviews"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
@@ -16,7 +15,7 @@ const SchemaInformation = "information_schema"
 
 // system holds PostgreSQL's own catalogs, tables and views, which queries can read like
 // any other. Nothing is stored: package pgcatalog makes the rows of the tables, and package
-// sysviews has the queries of the views. It never changes.
+// catalog has the queries of the views. It never changes.
 type system struct {
 	byName map[string]*Relation // with the schema
 	byOID  map[uint32]*Relation
@@ -32,7 +31,7 @@ var catalogs = sync.OnceValue(func() *system {
 		if r.Kind == byte(KindTable) {
 			t.Columns = append(t.Columns, Column{Name: "tableoid", Type: types.OidOID, TypMod: types.NoTypmod, NotNull: true, Hidden: true})
 		}
-		if sql := sysviews.Query(r.Schema, r.Name); sql != "" {
+		if sql := viewQuery(r.Schema, r.Name); sql != "" {
 			t.View = &View{SQL: sql, Path: []string{SchemaCatalog}}
 		}
 		rel := &Relation{OID: r.OID, Schema: r.Schema, Name: r.Name, Kind: t.system, Table: t.Seal()}

@@ -10,8 +10,8 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/define/event"
 	"github.com/anywriter/anywriter/simnode/internal/define/relation"
 	"github.com/anywriter/anywriter/simnode/internal/exec"
-	"github.com/anywriter/anywriter/simnode/internal/inherit"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/rewrite"
 	"github.com/anywriter/anywriter/simnode/internal/routine"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/tree"
@@ -37,7 +37,7 @@ func Prepare(env *exec.Env, tx *mvcc.Txn, stmt ast.Statement, params []types.OID
 		return prepareDatabaseUpdate(env, tx, n, stmt.Params, params)
 	}
 	find := func(n ast.TableName) (*catalog.Table, error) { return analyze.FindTable(env.Meaning(tx), n) }
-	q, returns, err := inherit.Expand(tx, find, stmt.Node)
+	q, returns, err := rewrite.ExpandHeirs(tx, find, stmt.Node)
 	if err != nil {
 		return nil, err
 	}

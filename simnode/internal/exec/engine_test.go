@@ -13,7 +13,6 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/builtin"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/define"
-	"github.com/anywriter/anywriter/simnode/internal/detached"
 	"github.com/anywriter/anywriter/simnode/internal/exec"
 	"github.com/anywriter/anywriter/simnode/internal/lock"
 	"github.com/anywriter/anywriter/simnode/internal/message"
@@ -41,7 +40,7 @@ type engine struct {
 func newEngine(t testing.TB) *engine {
 	e := &engine{store: mvcc.NewStore(), parser: parse.NewParser(256), next: map[uint32]int64{}, index: map[message.Key]message.LSN{}}
 	e.store.SetIdentity(1, 1)
-	e.store.SetCompile(detached.Computed)
+	e.store.SetCompile(define.Computed)
 	e.seqs = sequence.NewAllocator(func(_ context.Context, seq uint32, count int64) (int64, error) {
 		e.mu.Lock()
 		defer e.mu.Unlock()
@@ -55,7 +54,7 @@ func newEngine(t testing.TB) *engine {
 // withPeer adds another node, which gets the same log.
 func (e *engine) withPeer() *engine {
 	e.peer = mvcc.NewStore()
-	e.peer.SetCompile(detached.Computed)
+	e.peer.SetCompile(define.Computed)
 	return e
 }
 

@@ -10,7 +10,6 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/analyze"
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/fold"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/operator"
 	"github.com/anywriter/anywriter/simnode/internal/plan"
@@ -94,7 +93,7 @@ func (c *compiler) program(env *Env, tx *mvcc.Txn, s *tree.Statement) (*Program,
 			p.classes = append(p.classes, rel)
 		}
 	}
-	p.foldable, p.needs, p.choices = fold.Candidates(s.Command), s.Needs, s.Choices
+	p.foldable, p.needs, p.choices = foldCandidates(s.Command), s.Needs, s.Choices
 	ReadyIndexes(s.Tables, tx)
 	c.Planner.Ctx, c.Planner.Functions = env.Ctx, s.Functions
 	c.Values = env.values(nil)
@@ -318,5 +317,5 @@ func (p *Program) Fold(env *Env, params []types.Datum) error {
 	if len(p.foldable) == 0 {
 		return nil
 	}
-	return fold.Check(p.foldable, &env.Context, env.values(nil), params)
+	return checkConstants(p.foldable, &env.Context, env.values(nil), params)
 }

@@ -15,14 +15,13 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/functions/systems"
 	"github.com/anywriter/anywriter/simnode/internal/functions/texts"
 	"github.com/anywriter/anywriter/simnode/internal/functions/times"
-	"github.com/anywriter/anywriter/simnode/internal/functions/usertypes"
 	"github.com/anywriter/anywriter/simnode/internal/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
 // tables are the packages of functions.
 var tables = []func() builtin.Table{
-	jsons.Table, numbers.Table, times.Table, arrays.Table, texts.Table, systems.Table, scalars.Table, usertypes.Table, extensions.Table,
+	jsons.Table, numbers.Table, times.Table, arrays.Table, texts.Table, systems.Table, scalars.Table, arrays.EnumTable, extensions.Table,
 }
 
 var all = sync.OnceValue(func() builtin.Table {

@@ -10,7 +10,6 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/lock"
 	"github.com/anywriter/anywriter/simnode/internal/message"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
-	"github.com/anywriter/anywriter/simnode/internal/touched"
 )
 
 // Statements lock their tables on their own node, and LOCK TABLE in the whole cluster
@@ -123,7 +122,7 @@ func (t *Txn) shutOutWriters(ctx context.Context, key message.Key) error {
 	}
 	err := t.cluster.Certify(ctx, message.KeyRef{Key: key, Mode: message.ModeLocked})
 	if err == nil && wrote {
-		t.touched.Set(key, touched.Use{Mode: use.Mode, Base: t.store.Applied()})
+		t.touched.Set(key, keyUse{Mode: use.Mode, Base: t.store.Applied()})
 	}
 	return err
 }

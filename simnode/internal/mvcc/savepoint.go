@@ -5,7 +5,6 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/index"
 	"github.com/anywriter/anywriter/simnode/internal/lock"
 	"github.com/anywriter/anywriter/simnode/internal/message"
-	"github.com/anywriter/anywriter/simnode/internal/touched"
 )
 
 // putStep is the step that gave a row its newest state.
@@ -17,9 +16,9 @@ type putStep struct {
 // undoStep takes back anything else, as a rule the touch of a key.
 type undoStep struct {
 	key    message.Key
-	before touched.Use // zero: the key was not touched
-	notice bool        // the newest notification
-	other  func()      // runs instead, if it is set
+	before keyUse // zero: the key was not touched
+	notice bool   // the newest notification
+	other  func() // runs instead, if it is set
 }
 
 // Mark is a point in a transaction to which it can be rolled back. It belongs to
@@ -68,7 +67,7 @@ func (t *Txn) RollbackTo(m Mark) {
 func (t *Txn) untouch(key message.Key) {
 	if place, _, _, _ := index.Split(key); t.serializable() && place == catalog.RelationsOID {
 		use, _ := t.touched.Get(key)
-		t.touched.Set(key, touched.Use{Mode: message.ModeShared, Base: use.Base})
+		t.touched.Set(key, keyUse{Mode: message.ModeShared, Base: use.Base})
 		return
 	}
 	t.touched.Remove(key)

@@ -10,7 +10,6 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/notify"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/stack"
-	"github.com/anywriter/anywriter/simnode/internal/touched"
 )
 
 // Isolation is the isolation level of a transaction.
@@ -74,7 +73,7 @@ type Txn struct {
 
 // notes are what every statement leaves in its transaction. Small ones are used again.
 type notes struct {
-	touched touched.Keys
+	touched touchedKeys
 	undo    stack.Of[undoStep]
 	tables  []TableUse
 	scratch []byte // for keys
@@ -208,11 +207,11 @@ func (t *Txn) touch(key message.Key, mode message.Mode, base message.LSN) {
 		if strength(before.Mode) >= strength(mode) {
 			return
 		}
-		t.touched.Set(key, touched.Use{Mode: mode, Base: before.Base})
+		t.touched.Set(key, keyUse{Mode: mode, Base: before.Base})
 	} else if place, _, _, _ := index.Split(key); t.ownRowOf(place, key) != nil {
 		return // the row was inserted, and has its base
 	} else {
-		t.touched.Add(key, touched.Use{Mode: mode, Base: base}, t.store.many)
+		t.touched.Add(key, keyUse{Mode: mode, Base: base}, t.store.many)
 	}
 	t.undo.Push(undoStep{key: key, before: before})
 }

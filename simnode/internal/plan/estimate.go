@@ -3,7 +3,6 @@ package plan
 import (
 	"slices"
 
-	"github.com/anywriter/anywriter/simnode/internal/stats"
 	"github.com/anywriter/anywriter/simnode/internal/tree"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
@@ -95,7 +94,7 @@ func (c condition) test() func(types.Datum) bool {
 }
 
 // sampleOf gives the sample that has a key's values, nil for none.
-func (t *table) sampleOf(key int) *stats.Sample {
+func (t *table) sampleOf(key int) *Sample {
 	if key >= len(t.Columns) || !t.p.large() {
 		return nil
 	}

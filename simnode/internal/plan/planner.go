@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/stats"
 	"github.com/anywriter/anywriter/simnode/internal/tree"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
@@ -32,7 +31,7 @@ type Planner struct {
 	Actuals    Actuals
 	needed     map[*tree.Query]*tree.Query
 	plans      map[*tree.Query]*Plan
-	samples    map[*catalog.Table]*stats.Sample
+	samples    map[*catalog.Table]*Sample
 	candidates map[*tree.Subquery]*tree.Subquery
 	rounds     []*tree.CTE // the recursive queries that are being planned
 	err        error
@@ -82,11 +81,11 @@ func (pl *Planner) rows(t *catalog.Table) int {
 }
 
 // sample gives nil for a table with too few rows.
-func (pl *Planner) sample(t *catalog.Table) *stats.Sample {
+func (pl *Planner) sample(t *catalog.Table) *Sample {
 	s, ok := pl.samples[t]
 	if !ok {
-		if rows := pl.DB.Sample(t, stats.SampleSize); len(rows) > 1 {
-			s = stats.New(t, max(pl.rows(t), len(rows)), rows)
+		if rows := pl.DB.Sample(t, sampleSize); len(rows) > 1 {
+			s = newSample(t, max(pl.rows(t), len(rows)), rows)
 		}
 		put(&pl.samples, t, s)
 	}

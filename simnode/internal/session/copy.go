@@ -10,7 +10,6 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/ast"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/copydata"
-	"github.com/anywriter/anywriter/simnode/internal/copytable"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/txblock"
@@ -41,7 +40,7 @@ func (s *Session) copyCommand(ctx context.Context, node *ast.Copy, x execution) 
 	if err != nil {
 		return "", cmp.Or(missingSchema(txn, node.Table), at(err, node.Table.Position()))
 	}
-	table, err := copytable.New(t, node.Columns, options)
+	table, err := copydata.NewTable(t, node.Columns, options)
 	if err != nil {
 		return "", err
 	}
@@ -74,7 +73,7 @@ type feeder interface {
 }
 
 // copyFrom goes through an INSERT, so that a row passes everything that stands before a table.
-func (s *Session) copyFrom(ctx context.Context, table *copytable.Table, where string, out Output) (string, error) {
+func (s *Session) copyFrom(ctx context.Context, table *copydata.Table, where string, out Output) (string, error) {
 	if s.tx.readOnly && !table.Temporary() {
 		return "", sqlerr.New("25006", "cannot execute COPY FROM in a read-only transaction")
 	}

@@ -4,8 +4,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
-
-	"github.com/anywriter/anywriter/simnode/internal/arraytext"
 )
 
 // Array is a value of an array type: Items in row-major order. It is never changed once
@@ -37,12 +35,6 @@ func (a *Array) Appended(d Datum) *Array {
 	r.items[n] = d
 	return &Array{Elem: a.Elem, Dims: []Dim{{Length: int32(n + 1), Lower: a.Dims[0].Lower}}, Items: r.items[: n+1 : n+1], room: r}
 }
-
-// Dim is one dimension of an array.
-type Dim = arraytext.Dim
-
-// MaxDims is the most dimensions that an array has.
-const MaxDims = arraytext.MaxDims
 
 // NewArray makes an array of one dimension that counts from 1, or an empty one.
 func NewArray(elem OID, items []Datum) *Array {
@@ -180,7 +172,7 @@ func parseArray(oid, elem OID, s string, env Env) (Datum, error) {
 	if oid == Int2Vector || oid == OIDVector {
 		return parseVector(elem, s, env)
 	}
-	r := arraytext.NewReader(s, delimiter(elem))
+	r := newArrayReader(s, delimiter(elem))
 	dims, err := r.Dims()
 	if err != nil {
 		return nil, err

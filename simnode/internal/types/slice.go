@@ -3,7 +3,6 @@ package types
 import (
 	"slices"
 
-	"github.com/anywriter/anywriter/simnode/internal/arraytext"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
 
@@ -216,7 +215,7 @@ func Stackable(parts []Datum) error {
 		case len(last.Dims) == 0:
 			return sqlerr.New("2202E", "cannot accumulate empty arrays")
 		case len(last.Dims) == MaxDims:
-			return arraytext.TooManyDims(MaxDims + 1)
+			return tooManyDims(MaxDims + 1)
 		}
 		return nil
 	}

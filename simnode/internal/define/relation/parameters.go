@@ -5,21 +5,20 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/analyze"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/reloption"
 )
 
 // checkParameters checks the storage parameters of a table or a view.
 func (c *Command) checkParameters(t *catalog.Table) error {
 	switch t.Kind() {
 	case catalog.KindPartitioned:
-		return reloption.Check("", t.With)
+		return checkParameters("", t.With)
 	case catalog.KindView:
-		if err := reloption.Check(reloption.View, t.With); err != nil || catalog.Option(t.With, "check_option") == "" {
+		if err := checkParameters(View, t.With); err != nil || catalog.Option(t.With, "check_option") == "" {
 			return err
 		}
 		return analyze.Updatable(c.Meaning(), t)
 	}
-	return reloption.Check(reloption.Table, t.With)
+	return checkParameters(Table, t.With)
 }
 
 func (d *draft) setParameters(options []string) error {
@@ -30,5 +29,5 @@ func (d *draft) setParameters(options []string) error {
 }
 
 func checkIndexParameters(ix *catalog.Index) error {
-	return reloption.Check(cmp.Or(ix.Method, "btree"), ix.With)
+	return checkParameters(cmp.Or(ix.Method, "btree"), ix.With)
 }

@@ -1,4 +1,4 @@
-package reloption
+package relation
 
 import (
 	"math"
@@ -16,8 +16,8 @@ const (
 	View  = "view"
 )
 
-// values are what a parameter can be: one of the words, a Boolean, or a number in a range.
-type values struct {
+// parameterValues are what a parameter can be: one of the words, a Boolean, or a number in a range.
+type parameterValues struct {
 	words    []string
 	boolean  bool
 	real     bool // the number need not be an integer
@@ -25,14 +25,14 @@ type values struct {
 }
 
 var (
-	boolean    = values{boolean: true}
-	count      = values{max: math.MaxInt32}
-	factor     = values{real: true, max: 100}
-	fillfactor = values{min: 10, max: 100}
-	age        = values{max: 2e9}
+	boolean    = parameterValues{boolean: true}
+	count      = parameterValues{max: math.MaxInt32}
+	factor     = parameterValues{real: true, max: 100}
+	fillfactor = parameterValues{min: 10, max: 100}
+	age        = parameterValues{max: 2e9}
 )
 
-var parameters = map[string]map[string]values{
+var knownParameters = map[string]map[string]parameterValues{
 	Table: {
 		"fillfactor": fillfactor, "toast_tuple_target": {min: 128, max: 8160}, "parallel_workers": {max: 1024},
 		"autovacuum_enabled": boolean, "vacuum_truncate": boolean, "user_catalog_table": boolean,
@@ -54,13 +54,13 @@ var parameters = map[string]map[string]values{
 	"brin":   {"pages_per_range": {min: 1, max: 131072}, "autosummarize": boolean},
 }
 
-// Check returns 22023 unless the owner takes each name=value of a list. A name alone resets a
+// checkParameters returns 22023 unless the owner takes each name=value of a list. A name alone resets a
 // parameter and always passes. An unknown owner takes none.
-func Check(owner string, list []string) error {
+func checkParameters(owner string, list []string) error {
 	var seen []string
 	for _, option := range list {
 		name, value, set := strings.Cut(option, "=")
-		allowed, known := parameters[owner][name]
+		allowed, known := knownParameters[owner][name]
 		switch {
 		case !set:
 			continue
@@ -77,7 +77,7 @@ func Check(owner string, list []string) error {
 	return nil
 }
 
-func (v values) check(name, value string) error {
+func (v parameterValues) check(name, value string) error {
 	if slices.Contains(v.words, strings.ToLower(value)) {
 		return nil
 	}
@@ -94,7 +94,7 @@ func (v values) check(name, value string) error {
 	return nil
 }
 
-func (v values) number(text string) (float64, bool) {
+func (v parameterValues) number(text string) (float64, bool) {
 	if n, rest, ok := types.CutBased(text); ok && (!v.real || strings.ContainsAny(text, "xX")) {
 		return n, rest == ""
 	}

@@ -1,4 +1,4 @@
-package trail
+package analyze
 
 import (
 	"cmp"
@@ -11,9 +11,9 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
-// Add sets the Trail of c from the clauses of n, and appends their columns. analyse gives the
+// addTrail sets the Trail of c from the clauses of n, and appends their columns. analyse gives the
 // marks of CYCLE their meaning.
-func Add(c *tree.CTE, n *ast.CTE, v *convert.Converter, analyse func(ast.Expr) (tree.Expr, error)) error {
+func addTrail(c *tree.CTE, n *ast.CTE, v *convert.Converter, analyse func(ast.Expr) (tree.Expr, error)) error {
 	own := slices.Clip(c.Columns)
 	c.Trail = &tree.Trail{}
 	return cmp.Or(searchClause(c, n.Search), cycleClause(c, own, n.Cycle, v, analyse))

@@ -1,4 +1,4 @@
-package touched
+package mvcc
 
 import (
 	"cmp"
@@ -11,16 +11,16 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/stack"
 )
 
-// Use is how a key was used, and since when: the protocol's (mode, base).
-type Use struct {
+// keyUse is how a key was used, and since when: the protocol's (mode, base).
+type keyUse struct {
 	Mode message.Mode
 	Base message.LSN
 }
 
-// Keys is the keys that a transaction has used. A large one takes most keys of an index in
+// touchedKeys is the keys that a transaction has used. A large one takes most keys of an index in
 // rising order; those need neither hashing nor sorting. The zero value is empty.
-type Keys struct {
-	hashed map[message.Key]Use
+type touchedKeys struct {
+	hashed map[message.Key]keyUse
 	runs   []*keyRun // by their keys
 }
 
@@ -35,12 +35,12 @@ type keyRun struct {
 func (r *keyRun) last() *message.KeyRef { return r.At(r.Len() - 1) }
 
 // runOf finds the run of a key's index, or the place for it.
-func (s *Keys) runOf(key message.Key) (int, bool) {
+func (s *touchedKeys) runOf(key message.Key) (int, bool) {
 	return slices.BinarySearchFunc(s.runs, index.Header(key), func(r *keyRun, h message.Key) int { return cmp.Compare(r.header, h) })
 }
 
 // inRun gives a key's entry in a run, nil if it has none.
-func (s *Keys) inRun(key message.Key) *message.KeyRef {
+func (s *touchedKeys) inRun(key message.Key) *message.KeyRef {
 	at, ok := s.runOf(key)
 	if !ok {
 		return nil
@@ -60,16 +60,16 @@ func (s *Keys) inRun(key message.Key) *message.KeyRef {
 }
 
 // Get gives the use of a key, if it has one.
-func (s *Keys) Get(key message.Key) (Use, bool) {
+func (s *touchedKeys) Get(key message.Key) (keyUse, bool) {
 	if ref := s.inRun(key); ref != nil {
-		return Use{ref.Mode, ref.Base}, true
+		return keyUse{ref.Mode, ref.Base}, true
 	}
 	use, ok := s.hashed[key]
 	return use, ok
 }
 
 // Set changes a key that is there.
-func (s *Keys) Set(key message.Key, use Use) {
+func (s *touchedKeys) Set(key message.Key, use keyUse) {
 	if ref := s.inRun(key); ref != nil {
 		ref.Mode, ref.Base = use.Mode, use.Base
 		return
@@ -78,11 +78,11 @@ func (s *Keys) Set(key message.Key, use Use) {
 }
 
 // Add enters a new key. Runs begin after so many others.
-func (s *Keys) Add(key message.Key, use Use, many int) {
+func (s *touchedKeys) Add(key message.Key, use keyUse, many int) {
 	at, ok := s.runOf(key)
 	if len(s.hashed) < many {
 		if s.hashed == nil {
-			s.hashed = make(map[message.Key]Use)
+			s.hashed = make(map[message.Key]keyUse)
 		}
 		s.hashed[key] = use
 		return
@@ -100,7 +100,7 @@ func (s *Keys) Add(key message.Key, use Use, many int) {
 }
 
 // Remove takes the newest key of an index out.
-func (s *Keys) Remove(key message.Key) {
+func (s *touchedKeys) Remove(key message.Key) {
 	at, ok := s.runOf(key)
 	if !ok || s.runs[at].last().Key != key {
 		delete(s.hashed, key)
@@ -115,13 +115,13 @@ func (s *Keys) Remove(key message.Key) {
 }
 
 // Clear takes all keys out, and keeps the memory that a small transaction needs.
-func (s *Keys) Clear() {
+func (s *touchedKeys) Clear() {
 	clear(s.hashed)
 	s.runs = nil
 }
 
 // OnlyShared reports whether no key is written or locked.
-func (s *Keys) OnlyShared() bool {
+func (s *touchedKeys) OnlyShared() bool {
 	for _, use := range s.hashed {
 		if use.Mode != message.ModeShared {
 			return false
@@ -139,7 +139,7 @@ func (s *Keys) OnlyShared() bool {
 
 // Sorted lists the keys and some more, in order. It calls stop at each step; once that has
 // returned true it must go on doing so, and the result is void.
-func (s *Keys) Sorted(stop func() bool, more []message.KeyRef) []message.KeyRef {
+func (s *touchedKeys) Sorted(stop func() bool, more []message.KeyRef) []message.KeyRef {
 	more = slices.Grow(more, len(s.hashed))
 	for key, use := range s.hashed {
 		more = append(more, message.KeyRef{Key: key, Mode: use.Mode, Base: use.Base})

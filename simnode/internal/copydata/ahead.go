@@ -1,7 +1,6 @@
-package copytable
+package copydata
 
 import (
-	"github.com/anywriter/anywriter/simnode/internal/copydata"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
@@ -20,15 +19,15 @@ const (
 
 // Rows gives the rows of a COPY FROM to one goroutine. Call Wait when it is no longer used.
 type Rows struct {
-	in           *parser
+	in           *rowParser
 	values       []types.Datum
-	places       []copydata.Place // after each row
-	progress     chan int         // rising numbers of rows; nil without a goroutine
+	places       []Place  // after each row
+	progress     chan int // rising numbers of rows; nil without a goroutine
 	taken, ready int
 }
 
 // parsesAlone reports whether values of all columns are parsed without the catalog.
-func (c *parser) parsesAlone() bool {
+func (c *rowParser) parsesAlone() bool {
 	for _, i := range c.columns {
 		switch c.table.Columns[i].Type {
 		case types.Bool, types.Int2, types.Int4, types.Int8, types.Float4, types.Float8, types.Numeric, types.UUID,
@@ -65,7 +64,7 @@ func (a *Rows) row(i int) []types.Datum {
 
 func (a *Rows) start() {
 	if a.values == nil {
-		a.values, a.places = make([]types.Datum, aheadValues), make([]copydata.Place, aheadValues/len(a.in.columns))
+		a.values, a.places = make([]types.Datum, aheadValues), make([]Place, aheadValues/len(a.in.columns))
 	}
 	a.progress = make(chan int, len(a.places)/aheadBatch+1)
 	fork, in := *a, *a.in

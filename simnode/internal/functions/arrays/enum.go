@@ -1,4 +1,4 @@
-package usertypes
+package arrays
 
 import (
 	"github.com/anywriter/anywriter/simnode/internal/builtin"
@@ -6,8 +6,8 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
-// Table gives the functions.
-func Table() builtin.Table {
+// EnumTable gives the functions.
+func EnumTable() builtin.Table {
 	code := map[string]builtin.Code{
 		"enum_cmp":     compared(func(n int, _, _ types.Datum) types.Datum { return int32(n) }),
 		"enum_larger":  compared(func(n int, l, r types.Datum) types.Datum { return pick(n > 0, l, r) }),

@@ -1,4 +1,4 @@
-package arraytext
+package types
 
 import (
 	"slices"
@@ -14,9 +14,9 @@ type Dim struct{ Length, Lower int32 }
 // MaxDims is PostgreSQL's MAXDIM.
 const MaxDims = 6
 
-// Reader reads array_in's form: first its shape, then its elements, so that a wrong
+// arrayReader reads array_in's form: first its shape, then its elements, so that a wrong
 // brace is found before a wrong element.
-type Reader struct {
+type arrayReader struct {
 	text      string
 	at        int
 	delimiter byte
@@ -25,11 +25,13 @@ type Reader struct {
 	lengths map[int]int32
 }
 
-// NewReader reads a text in which delimiter stands between the elements.
-func NewReader(text string, delimiter byte) *Reader { return &Reader{text: text, delimiter: delimiter} }
+// newArrayReader reads a text in which delimiter stands between the elements.
+func newArrayReader(text string, delimiter byte) *arrayReader {
+	return &arrayReader{text: text, delimiter: delimiter}
+}
 
 // Dims checks the whole text and gives the dimensions. Call it once, before Items.
-func (r *Reader) Dims() ([]Dim, error) {
+func (r *arrayReader) Dims() ([]Dim, error) {
 	given, err := r.bounds()
 	if err != nil {
 		return nil, err
@@ -53,27 +55,27 @@ func (r *Reader) Dims() ([]Dim, error) {
 	return r.dims, nil
 }
 
-func isSpace(c byte) bool { return c == ' ' || c >= '\t' && c <= '\r' }
+func isArraySpace(c byte) bool { return c == ' ' || c >= '\t' && c <= '\r' }
 
-func (r *Reader) malformed(detail string, args ...any) error {
+func (r *arrayReader) malformed(detail string, args ...any) error {
 	return sqlerr.New("22P02", "malformed array literal: \"%s\"", r.text).WithDetail(detail, args...)
 }
 
-func (r *Reader) peek() byte {
+func (r *arrayReader) peek() byte {
 	if r.at < len(r.text) {
 		return r.text[r.at]
 	}
 	return 0
 }
 
-func (r *Reader) space() {
-	for r.at < len(r.text) && isSpace(r.text[r.at]) {
+func (r *arrayReader) space() {
+	for r.at < len(r.text) && isArraySpace(r.text[r.at]) {
 		r.at++
 	}
 }
 
 // number reads the digits and signs of a bound. ok is false if there are none.
-func (r *Reader) number() (n int32, ok bool) {
+func (r *arrayReader) number() (n int32, ok bool) {
 	from := r.at
 	for r.at < len(r.text) && strings.IndexByte("0123456789+-", r.text[r.at]) >= 0 {
 		r.at++
@@ -86,11 +88,11 @@ func (r *Reader) number() (n int32, ok bool) {
 }
 
 // bounds reads [1:2][3:4]=, nil if there is none.
-func (r *Reader) bounds() ([]Dim, error) {
+func (r *arrayReader) bounds() ([]Dim, error) {
 	var out []Dim
 	for r.space(); r.peek() == '['; r.space() {
 		if r.at++; len(out) == MaxDims {
-			return nil, TooManyDims(len(out) + 1)
+			return nil, tooManyDims(len(out) + 1)
 		}
 		high, ok := r.number()
 		low := int32(1)
@@ -123,39 +125,39 @@ func (r *Reader) bounds() ([]Dim, error) {
 	return out, nil
 }
 
-// TooManyDims is the error for an array of n dimensions, more than MaxDims.
-func TooManyDims(n int) error {
+// tooManyDims is the error for an array of n dimensions, more than MaxDims.
+func tooManyDims(n int) error {
 	return sqlerr.New("54000", "number of array dimensions (%d) exceeds the maximum allowed (%d)", n, MaxDims)
 }
 
-// part is what stands before a character of an array's text, spaces aside.
-type part string
+// arrayPart is what stands before a character of an array's text, spaces aside.
+type arrayPart string
 
 // The parts. None at the beginning.
 const (
-	partOpen       part = "{"
-	partWord       part = "word" // an element without quotes, perhaps not at its end
-	partQuoted     part = "quoted"
-	partComma      part = ","
-	partClose      part = "}"
-	partLevelComma part = "},"
+	partOpen       arrayPart = "{"
+	partWord       arrayPart = "word" // an element without quotes, perhaps not at its end
+	partQuoted     arrayPart = "quoted"
+	partComma      arrayPart = ","
+	partClose      arrayPart = "}"
+	partLevelComma arrayPart = "},"
 )
 
 // shape counts the dimensions, from the first brace to the end of the text.
-func (r *Reader) shape() error {
+func (r *arrayReader) shape() error {
 	var counts [MaxDims]int32
-	before, depth, leaves := part(""), 0, 0
-	after := func(parts ...part) bool { return slices.Contains(parts, before) }
+	before, depth, leaves := arrayPart(""), 0, 0
+	after := func(parts ...arrayPart) bool { return slices.Contains(parts, before) }
 	for i := r.at; i < len(r.text); i++ {
 		c := r.text[i]
 		switch {
-		case isSpace(c):
+		case isArraySpace(c):
 		case c == '{':
 			switch {
 			case !after("", partOpen, partLevelComma):
 				return r.malformed("Unexpected \"{\" character.")
 			case depth == MaxDims:
-				return TooManyDims(depth + 1)
+				return tooManyDims(depth + 1)
 			}
 			counts[depth] = 0
 			before, depth = partOpen, depth+1
@@ -208,7 +210,7 @@ func (r *Reader) shape() error {
 
 // closeLevel notes the length of a level, which all at its depth must have. The inner ones
 // come first.
-func (r *Reader) closeLevel(depth int, count int32) error {
+func (r *arrayReader) closeLevel(depth int, count int32) error {
 	if count == 0 {
 		return nil // only {} itself
 	}
@@ -227,7 +229,7 @@ func (r *Reader) closeLevel(depth int, count int32) error {
 
 // skipWord checks a character of an element, or a whole quoted one, and gives the last
 // position that belongs to it.
-func (r *Reader) skipWord(i int, before part) (int, error) {
+func (r *arrayReader) skipWord(i int, before arrayPart) (int, error) {
 	starts := before == partOpen || before == partComma
 	switch c := r.text[i]; {
 	case c == '\\' && !starts && before != partWord:
@@ -250,9 +252,9 @@ func (r *Reader) skipWord(i int, before part) (int, error) {
 }
 
 // Items yields the elements of an array whose shape is right.
-func (r *Reader) Items(yield func(text string, null bool) bool) {
+func (r *arrayReader) Items(yield func(text string, null bool) bool) {
 	for ; r.at < len(r.text); r.at++ {
-		if c := r.peek(); isSpace(c) || c == '{' || c == '}' || c == r.delimiter {
+		if c := r.peek(); isArraySpace(c) || c == '{' || c == '}' || c == r.delimiter {
 			continue
 		}
 		text, quoted := r.word()
@@ -263,7 +265,7 @@ func (r *Reader) Items(yield func(text string, null bool) bool) {
 }
 
 // word reads an element's text up to what ends it.
-func (r *Reader) word() (text string, escaped bool) {
+func (r *arrayReader) word() (text string, escaped bool) {
 	var b strings.Builder
 	end, quoted := 0, false // end of what is kept: space without quotes at the end isn't
 	for ; r.at < len(r.text); r.at++ {
@@ -280,7 +282,7 @@ func (r *Reader) word() (text string, escaped bool) {
 			return b.String()[:end], escaped
 		default:
 			b.WriteByte(c)
-			if quoted || !isSpace(c) {
+			if quoted || !isArraySpace(c) {
 				end = b.Len()
 			}
 		}

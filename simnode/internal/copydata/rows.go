@@ -1,18 +1,17 @@
-package copytable
+package copydata
 
 import (
 	"errors"
 	"strings"
 
-	"github.com/anywriter/anywriter/simnode/internal/copydata"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
-// parser turns the fields of the data into values.
-type parser struct {
+// rowParser turns the fields of the data into values.
+type rowParser struct {
 	*Table
-	reader *copydata.Reader
+	reader *Reader
 	values types.Env
 	params []types.Datum // of the present row
 }
@@ -23,11 +22,11 @@ func (c *Table) Read(receive func() ([]byte, error), values types.Env) *Rows {
 	for _, i := range c.columns {
 		names = append(names, c.table.Columns[i].Name)
 	}
-	return &Rows{in: &parser{c, copydata.NewReader(receive, c.options, names), values, make([]types.Datum, len(names))}}
+	return &Rows{in: &rowParser{c, NewReader(receive, c.options, names), values, make([]types.Datum, len(names))}}
 }
 
 // next gives the values of the next row.
-func (c *parser) next() ([]types.Datum, error) {
+func (c *rowParser) next() ([]types.Datum, error) {
 	fields, err := c.reader.Next()
 	if err != nil {
 		return nil, err

@@ -1,4 +1,4 @@
-package stats
+package plan
 
 import (
 	"hash/fnv"
@@ -8,9 +8,9 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
-// SampleSize is how many rows are drawn. They make 32,640 pairs, enough to tell a column with
+// sampleSize is how many rows are drawn. They make 32,640 pairs, enough to tell a column with
 // a thousand values from a unique one.
-const SampleSize = 256
+const sampleSize = 256
 
 // Sample is some rows of a table. It is not safe for concurrent use.
 type Sample struct {
@@ -20,8 +20,8 @@ type Sample struct {
 	equal map[int]float64
 }
 
-// New describes a table of size rows by some of them, at least two.
-func New(table *catalog.Table, size int, rows []types.Row) *Sample {
+// newSample describes a table of size rows by some of them, at least two.
+func newSample(table *catalog.Table, size int, rows []types.Row) *Sample {
 	return &Sample{table: table, size: float64(size), rows: rows, equal: map[int]float64{}}
 }
 

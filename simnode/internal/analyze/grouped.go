@@ -1,4 +1,4 @@
-package grouping
+package analyze
 
 import (
 	"cmp"
@@ -9,10 +9,10 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/tree"
 )
 
-// Rewrite makes sure that a grouped query looks at nothing that differs within a
+// rewriteGrouped makes sure that a grouped query looks at nothing that differs within a
 // group, and makes it read its grouping expressions from the group.
 // keyed is told of each table whose primary key the query relies on.
-func Rewrite(q *tree.Query, keyed func(table uint32)) error {
+func rewriteGrouped(q *tree.Query, keyed func(table uint32)) error {
 	if err := liftSets(q); err != nil || !q.Grouped {
 		return err
 	}

@@ -1,4 +1,4 @@
-package fold
+package exec
 
 import (
 	"slices"
@@ -10,8 +10,8 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
-// Check computes the constant parts of expressions and returns the first error.
-func Check(es []tree.Expr, c *builtin.Context, values types.Env, params []types.Datum) error {
+// checkConstants computes the constant parts of expressions and returns the first error.
+func checkConstants(es []tree.Expr, c *builtin.Context, values types.Env, params []types.Datum) error {
 	fo := &folder{c: c, values: values, params: params, held: make(map[int]types.Datum)}
 	for _, e := range es {
 		if _, _, err := fo.fold(e); err != nil {
@@ -21,8 +21,8 @@ func Check(es []tree.Expr, c *builtin.Context, values types.Env, params []types.
 	return nil
 }
 
-// Candidates keeps the expressions that have a constant part which could fail.
-func Candidates(c tree.Command) []tree.Expr {
+// foldCandidates keeps the expressions that have a constant part which could fail.
+func foldCandidates(c tree.Command) []tree.Expr {
 	var out []tree.Expr
 	tree.Expressions(c, func(e tree.Expr) {
 		if e != nil && tree.Any(e, canFail) {

@@ -1,11 +1,10 @@
-package copytable
+package copydata
 
 import (
 	"fmt"
 	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/copydata"
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
@@ -14,12 +13,12 @@ import (
 type Table struct {
 	table   *catalog.Table
 	columns []int
-	options *copydata.Options
+	options *Options
 }
 
-// New checks the column names of a COPY and its options. Nil names stand for all columns that are
+// NewTable checks the column names of a COPY and its options. Nil names stand for all columns that are
 // not generated.
-func New(t *catalog.Table, names []string, o *copydata.Options) (*Table, error) {
+func NewTable(t *catalog.Table, names []string, o *Options) (*Table, error) {
 	columns, err := copyColumns(t, names)
 	if err != nil {
 		return nil, err
@@ -39,7 +38,7 @@ func (c *Table) Types() (out []types.OID) {
 }
 
 // Binary reports whether the data has the binary format.
-func (c *Table) Binary() bool { return c.options.Format == copydata.Binary }
+func (c *Table) Binary() bool { return c.options.Format == Binary }
 
 // Select writes the query that gives the rows.
 func (c *Table) Select() string {
@@ -130,7 +129,7 @@ func copyColumns(t *catalog.Table, names []string) ([]int, error) {
 }
 
 // checkForced checks the columns that options name.
-func checkForced(t *catalog.Table, columns []int, o *copydata.Options) error {
+func checkForced(t *catalog.Table, columns []int, o *Options) error {
 	for _, list := range []struct {
 		option string
 		names  []string

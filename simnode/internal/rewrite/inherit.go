@@ -1,4 +1,4 @@
-package inherit
+package rewrite
 
 import (
 	"cmp"
@@ -10,9 +10,9 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
 )
 
-// Rows returns the query for the rows of a table and its heirs. With oids the last column is
+// InheritedRows returns the query for the rows of a table and its heirs. With oids the last column is
 // tableoid.
-func Rows(t *catalog.Table, heirs []*catalog.Table, oids bool) *ast.Select {
+func InheritedRows(t *catalog.Table, heirs []*catalog.Table, oids bool) *ast.Select {
 	targets := columns(t, "")
 	if oids {
 		targets = append(targets, ast.Target{Expr: &ast.ColumnRef{Name: "tableoid"}})
@@ -24,13 +24,13 @@ func Rows(t *catalog.Table, heirs []*catalog.Table, oids bool) *ast.Select {
 	return union(all)
 }
 
-// Find gives the table that a statement means by a name.
-type Find func(ast.TableName) (*catalog.Table, error)
+// FindTable gives the table that a statement means by a name.
+type FindTable func(ast.TableName) (*catalog.Table, error)
 
-// Expand turns UPDATE or DELETE of a table with heirs into a query that changes each of them in
+// ExpandHeirs turns UPDATE or DELETE of a table with heirs into a query that changes each of them in
 // WITH, and has a row for each changed one. It returns nil for any other statement. returns
 // reports whether the statement has RETURNING.
-func Expand(r catalog.Reader, find Find, node ast.Node) (q *ast.Select, returns bool, err error) {
+func ExpandHeirs(r catalog.Reader, find FindTable, node ast.Node) (q *ast.Select, returns bool, err error) {
 	var n ast.Update
 	switch node := node.(type) {
 	case *ast.Update:
@@ -77,11 +77,11 @@ func Expand(r catalog.Reader, find Find, node ast.Node) (q *ast.Select, returns 
 	return q, returns, nil
 }
 
-// ExpandWith applies Expand to the commands of a WITH.
-func ExpandWith(r catalog.Reader, find Find, ctes []*ast.CTE) ([]*ast.CTE, error) {
+// ExpandHeirsWith applies Expand to the commands of a WITH.
+func ExpandHeirsWith(r catalog.Reader, find FindTable, ctes []*ast.CTE) ([]*ast.CTE, error) {
 	var out []*ast.CTE
 	for _, c := range ctes {
-		q, _, err := Expand(r, find, c.Query)
+		q, _, err := ExpandHeirs(r, find, c.Query)
 		if err != nil {
 			return nil, err
 		}

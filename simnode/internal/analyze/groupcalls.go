@@ -1,4 +1,4 @@
-package grouping
+package analyze
 
 import (
 	"slices"
@@ -11,9 +11,9 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
-// AddAggregate returns the position of an aggregate among those of a query. It adds the aggregate
+// addAggregate returns the position of an aggregate among those of a query. It adds the aggregate
 // unless an equal one is there, so that ORDER BY and HAVING share the select list's.
-func AddAggregate(q *tree.Query, g *tree.Aggregate) int {
+func addAggregate(q *tree.Query, g *tree.Aggregate) int {
 	i := slices.IndexFunc(q.Aggregates, func(have *tree.Aggregate) bool {
 		return have.Name == g.Name && have.Distinct == g.Distinct && sameValue(have.Filter, g.Filter) &&
 			slices.EqualFunc(have.Args, g.Args, sameValue) && slices.EqualFunc(have.Direct, g.Direct, sameValue) &&

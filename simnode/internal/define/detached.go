@@ -1,4 +1,4 @@
-package detached
+package define
 
 import (
 	"context"
@@ -8,7 +8,6 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/builtin"
 	"github.com/anywriter/anywriter/simnode/internal/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/define"
 	"github.com/anywriter/anywriter/simnode/internal/exec"
 	"github.com/anywriter/anywriter/simnode/internal/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/routine"
@@ -18,13 +17,13 @@ import (
 
 // Computed implements mvcc.Compile, for indexes that may call the functions of users.
 func Computed(t *catalog.Table, r catalog.Reader) (catalog.Computed, error) {
-	return exec.ComputedWith(t, r, caller)
+	return exec.ComputedWith(t, r, detachedCaller)
 }
 
-// caller runs functions in a private store that has copies of the schemas, types and
+// detachedCaller runs functions in a private store that has copies of the schemas, types and
 // functions, but no tables. Every node keeps its indexes while it applies the log, where no
 // transaction runs, and an immutable function needs no more than that.
-func caller(r catalog.Reader, path catalog.Path) (exec.Caller, error) {
+func detachedCaller(r catalog.Reader, path catalog.Path) (exec.Caller, error) {
 	ctx := context.Background()
 	tx := mvcc.NewStore().Begin(mvcc.RepeatableRead, false)
 	tx.SetSnapshot(0)
@@ -39,7 +38,7 @@ func caller(r catalog.Reader, path catalog.Path) (exec.Caller, error) {
 			}
 		}
 	}
-	env := &exec.Env{Prepare: define.Prepare}
+	env := &exec.Env{Prepare: Prepare}
 	env.Path, env.Location = path, time.UTC
 	routine.Install(env)
 	var mu sync.Mutex // guards env and tx

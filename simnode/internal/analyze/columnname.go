@@ -1,4 +1,4 @@
-package colname
+package analyze
 
 import (
 	"github.com/anywriter/anywriter/simnode/internal/ast"
@@ -7,17 +7,17 @@ import (
 // anonymous is what PostgreSQL calls a column for which no better name is found.
 const anonymous = "?column?"
 
-// Of is the name that PostgreSQL gives an output column without an alias.
-func Of(e ast.Expr) string {
-	if name, _ := Figure(e); name != "" {
+// outputName is the name that PostgreSQL gives an output column without an alias.
+func outputName(e ast.Expr) string {
+	if name, _ := figureName(e); name != "" {
 		return name
 	}
 	return anonymous
 }
 
-// Figure returns a name and how good it is: 2 for one that the user chose, 1
+// figureName returns a name and how good it is: 2 for one that the user chose, 1
 // for that of a type or construct, 0 for none.
-func Figure(e ast.Expr) (string, int) {
+func figureName(e ast.Expr) (string, int) {
 	switch e := e.(type) {
 	case *ast.ColumnRef:
 		return e.Name, 2
@@ -37,19 +37,19 @@ func Figure(e ast.Expr) (string, int) {
 	case *ast.Value:
 		return e.Name, 2
 	case *ast.Cast:
-		if name, strength := Figure(e.Arg); strength > 1 {
+		if name, strength := figureName(e.Arg); strength > 1 {
 			return name, strength
 		}
 		return e.Type.Name, 1
 	case *ast.Case:
 		if e.Else != nil {
-			if name, strength := Figure(e.Else); strength > 1 {
+			if name, strength := figureName(e.Else); strength > 1 {
 				return name, strength
 			}
 		}
 		return "case", 1
 	case *ast.Collate:
-		return Figure(e.Arg)
+		return figureName(e.Arg)
 	case *ast.Array:
 		return "array", 2
 	case *ast.Row:
@@ -64,7 +64,7 @@ func Figure(e ast.Expr) (string, int) {
 				return e.Steps[i].Name, 2
 			}
 		}
-		return Figure(e.Arg)
+		return figureName(e.Arg)
 	default:
 		return "", 0
 	}
@@ -85,14 +85,14 @@ func subqueryName(e *ast.Subquery) (string, int) {
 			if q.Targets[0].Name != "" {
 				return q.Targets[0].Name, 2
 			}
-			return Figure(q.Targets[0].Expr)
+			return figureName(q.Targets[0].Expr)
 		}
 	}
 	return "", 0
 }
 
-// Distance is how many letters to add, take away or change to make b of a.
-func Distance(a, b string) int {
+// nameDistance is how many letters to add, take away or change to make b of a.
+func nameDistance(a, b string) int {
 	to := []rune(b)
 	row := make([]int, len(to)+1)
 	for j := range row {

@@ -1,4 +1,4 @@
-package typename
+package analyze
 
 import (
 	"github.com/anywriter/anywriter/simnode/internal/ast"
@@ -7,8 +7,8 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/types"
 )
 
-// Resolver finds types as one statement sees them.
-type Resolver struct {
+// typeResolver finds types as one statement sees them.
+type typeResolver struct {
 	Catalog catalog.Reader
 	Path    catalog.Path
 	Values  types.Env
@@ -25,7 +25,7 @@ var standardDomains = map[string]ast.TypeName{
 }
 
 // Resolve resolves a type as written.
-func (r Resolver) Resolve(n ast.TypeName) (types.OID, int32, error) {
+func (r typeResolver) Resolve(n ast.TypeName) (types.OID, int32, error) {
 	if base, ok := standardDomains[n.Name]; ok && n.Schema == catalog.SchemaInformation && len(n.Mods) == 0 {
 		n.Schema, n.Name, n.Mods = catalog.SchemaCatalog, base.Name, base.Mods
 	}
@@ -45,7 +45,7 @@ func (r Resolver) Resolve(n ast.TypeName) (types.OID, int32, error) {
 }
 
 // Named finds a type by its name, without modifier and array bounds.
-func (r Resolver) Named(n ast.TypeName) (types.OID, error) {
+func (r typeResolver) Named(n ast.TypeName) (types.OID, error) {
 	name := n.Name
 	if n.Schema != "" {
 		if err := catalog.CheckSchema(r.Catalog, n.Schema); err != nil {
@@ -78,7 +78,7 @@ func (r Resolver) Named(n ast.TypeName) (types.OID, error) {
 	return 0, sqlerr.New("42704", "type \"%s\" does not exist", name).At(n.Position())
 }
 
-func (r Resolver) typmodFor(oid types.OID, n ast.TypeName) (int32, error) {
+func (r typeResolver) typmodFor(oid types.OID, n ast.TypeName) (int32, error) {
 	if len(n.Mods) == 0 {
 		if oid == types.Bpchar && n.Schema == catalog.SchemaCatalog && n.Name == "bpchar" {
 			return types.NoTypmod, nil
@@ -100,7 +100,7 @@ func (r Resolver) typmodFor(oid types.OID, n ast.TypeName) (int32, error) {
 	case oid == types.Numeric:
 		return 0, sqlerr.New("22023", "invalid NUMERIC type modifier").At(n.Position())
 	case (oid == types.Timestamptz || oid == types.TimestampOID || oid == types.Time || oid == types.Timetz) && one:
-		return TimePrecision(n.Mods[0], oid, n.Position())
+		return timePrecision(n.Mods[0], oid, n.Position())
 	case oid == types.IntervalOID:
 		m, err := types.IntervalTypmod(n.Mods)
 		return m, sqlerr.Placed(err, n.Position())
@@ -117,8 +117,8 @@ func (r Resolver) typmodFor(oid types.OID, n ast.TypeName) (int32, error) {
 // maxTimePrecision is PostgreSQL's: microseconds.
 const maxTimePrecision = 6
 
-// TimePrecision checks the precision of a time or timestamp type.
-func TimePrecision(n int32, oid types.OID, position int32) (int32, error) {
+// timePrecision checks the precision of a time or timestamp type.
+func timePrecision(n int32, oid types.OID, position int32) (int32, error) {
 	if n < 0 {
 		name, zone := "TIMESTAMP", ""
 		if oid == types.Time || oid == types.Timetz {
