@@ -5,9 +5,9 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/anywriter/anywriter/simnode/internal/evlog"
-	"github.com/anywriter/anywriter/simnode/internal/session"
-	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/server/session"
+	"github.com/anywriter/anywriter/simnode/internal/world/evlog"
 )
 
 // CommitPoint says on which side of its commit point a commit loses its reply:

@@ -3,10 +3,10 @@ package simnode
 import (
 	"fmt"
 
-	"github.com/anywriter/anywriter/simnode/internal/fabric"
-	"github.com/anywriter/anywriter/simnode/internal/segment"
+	"github.com/anywriter/anywriter/simnode/internal/storage/service"
+	"github.com/anywriter/anywriter/simnode/internal/world/fabric"
 
-	"github.com/anywriter/anywriter/simnode/internal/message"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
 )
 
 // storageNodes is the number of storage nodes of the volume, in storageAZs
@@ -44,16 +44,16 @@ func AtClients() Endpoint { return Endpoint{"clients", []fabric.Addr{clientAddr(
 
 // AtStorage is the whole volume: its head and all storage nodes.
 func AtStorage() Endpoint {
-	addrs := []fabric.Addr{segment.HeadAddr()}
+	addrs := []fabric.Addr{service.HeadAddr()}
 	for id := range storageNodes {
-		addrs = append(addrs, segment.StorageAddr(message.StorageID(id+1)))
+		addrs = append(addrs, service.StorageAddr(message.StorageID(id+1)))
 	}
 	return Endpoint{"storage", addrs}
 }
 
 // AtStorageNode is storage node n, 1 to 6, without the head.
 func AtStorageNode(n int) Endpoint {
-	return Endpoint{fmt.Sprintf("storage node %d", n), []fabric.Addr{segment.StorageAddr(message.StorageID(n))}}
+	return Endpoint{fmt.Sprintf("storage node %d", n), []fabric.Addr{service.StorageAddr(message.StorageID(n))}}
 }
 
 func nodeAddr(n int) fabric.Addr {

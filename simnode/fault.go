@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/evlog"
-	"github.com/anywriter/anywriter/simnode/internal/fabric"
-	"github.com/anywriter/anywriter/simnode/internal/message"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
+	"github.com/anywriter/anywriter/simnode/internal/world/evlog"
+	"github.com/anywriter/anywriter/simnode/internal/world/fabric"
 )
 
 // Undo takes one fault back. It is idempotent and safe for concurrent use.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/anywriter/anywriter/internal/word"
-	"github.com/anywriter/anywriter/simnode/internal/message"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
 )
 
 // State says what a node's process does.

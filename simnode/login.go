@@ -1,11 +1,11 @@
 package simnode
 
 import (
-	"github.com/anywriter/anywriter/simnode/internal/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/node"
-	"github.com/anywriter/anywriter/simnode/internal/privilege"
-	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/schema/privilege"
 )
 
 // withNewest calls f with the newest catalog that a node has, unless none runs.

@@ -10,12 +10,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/define"
-	"github.com/anywriter/anywriter/simnode/internal/evlog"
-	"github.com/anywriter/anywriter/simnode/internal/message"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
 	"github.com/anywriter/anywriter/simnode/internal/node"
-	"github.com/anywriter/anywriter/simnode/internal/session"
-	"github.com/anywriter/anywriter/simnode/internal/wire"
+	"github.com/anywriter/anywriter/simnode/internal/server/session"
+	"github.com/anywriter/anywriter/simnode/internal/server/wire"
+	"github.com/anywriter/anywriter/simnode/internal/sql/execute/define"
+	"github.com/anywriter/anywriter/simnode/internal/world/evlog"
 )
 
 // version is what nodes report as simnode.version.
@@ -110,7 +111,7 @@ func (n *Node) launch() (*process, error) {
 		mode = node.Eventual
 	}
 	core, err := node.Start(node.Config{
-		ID: message.NodeID(n.number), Members: members, ClusterID: n.sim.clusterID,
+		ID: txlog.NodeID(n.number), Members: members, ClusterID: n.sim.clusterID,
 		Fabric: n.sim.fabric, Clock: n.sim.clock, Mode: mode, Log: n.sim.log, Ledger: &n.sim.ledger,
 		Compile: define.Computed,
 		Tamper:  n.sim.cfg.Sabotage.tamper(n.number == n.sim.cfg.Nodes),
@@ -212,7 +213,7 @@ func (n *Node) stop(closing bool) {
 	n.down = n.sim.fabric.Down(nodeAddr(n.number))
 	p.cancel()
 	p.node.Close()
-	n.sim.volume.Release(message.NodeID(n.number), p.node.Incarnation())
+	n.sim.volume.Release(txlog.NodeID(n.number), p.node.Incarnation())
 	if !closing {
 		n.sim.record(n.String(), "kill", "the process was killed")
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/parse"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/syntax/parse"
 	"github.com/anywriter/anywriter/sqltest/pgdiff"
 )
 

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"strconv"
 
-	"github.com/anywriter/anywriter/simnode/internal/evlog"
 	"github.com/anywriter/anywriter/simnode/internal/node"
-	"github.com/anywriter/anywriter/simnode/internal/relay"
-	"github.com/anywriter/anywriter/simnode/internal/session"
+	"github.com/anywriter/anywriter/simnode/internal/server/relay"
+	"github.com/anywriter/anywriter/simnode/internal/server/session"
+	"github.com/anywriter/anywriter/simnode/internal/world/evlog"
 )
 
 // ErrNotSimulated is the error of faults and inspections of caches and storage nodes if

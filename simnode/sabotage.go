@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/anywriter/anywriter/simnode/internal/message"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 )
 
 // Sabotage breaks the cluster on purpose, so that a test can show that its oracle
@@ -57,7 +57,7 @@ const (
 )
 
 // tamper gives what a node does to a record before it applies it; nil for nothing.
-func (s Sabotage) tamper(last bool) func(message.LSN, []message.Write) []message.Write {
+func (s Sabotage) tamper(last bool) func(txlog.LSN, []txlog.Write) []txlog.Write {
 	switch s {
 	case LostWrite:
 		return onSome(dropRows)
@@ -71,8 +71,8 @@ func (s Sabotage) tamper(last bool) func(message.LSN, []message.Write) []message
 	return nil
 }
 
-func onSome(act func([]message.Write) []message.Write) func(message.LSN, []message.Write) []message.Write {
-	return func(lsn message.LSN, writes []message.Write) []message.Write {
+func onSome(act func([]txlog.Write) []txlog.Write) func(txlog.LSN, []txlog.Write) []txlog.Write {
+	return func(lsn txlog.LSN, writes []txlog.Write) []txlog.Write {
 		if lsn%sabotageEvery != 0 {
 			return writes
 		}
@@ -85,11 +85,11 @@ func onSome(act func([]message.Write) []message.Write) func(message.LSN, []messa
 	}
 }
 
-func dropRows([]message.Write) []message.Write { return nil }
+func dropRows([]txlog.Write) []txlog.Write { return nil }
 
 // doubleRows adds a copy of every row under a key of its own, as if the insert had
 // run twice and the unique index had looked away.
-func doubleRows(writes []message.Write) []message.Write {
+func doubleRows(writes []txlog.Write) []txlog.Write {
 	out := writes
 	for _, w := range writes {
 		if w.Row != nil {

@@ -15,18 +15,19 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/anywriter/anywriter/simnode/internal/auth"
-	"github.com/anywriter/anywriter/simnode/internal/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/clock"
-	"github.com/anywriter/anywriter/simnode/internal/evlog"
-	"github.com/anywriter/anywriter/simnode/internal/fabric"
-	"github.com/anywriter/anywriter/simnode/internal/message"
-	"github.com/anywriter/anywriter/simnode/internal/occupancy"
-	"github.com/anywriter/anywriter/simnode/internal/relay"
-	"github.com/anywriter/anywriter/simnode/internal/segment"
-	"github.com/anywriter/anywriter/simnode/internal/session"
-	"github.com/anywriter/anywriter/simnode/internal/wire"
-	"github.com/anywriter/anywriter/simnode/internal/xact"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
+	"github.com/anywriter/anywriter/simnode/internal/cache/occupancy"
+	"github.com/anywriter/anywriter/simnode/internal/cache/xact"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/server/auth"
+	"github.com/anywriter/anywriter/simnode/internal/server/relay"
+	"github.com/anywriter/anywriter/simnode/internal/server/session"
+	"github.com/anywriter/anywriter/simnode/internal/server/wire"
+	"github.com/anywriter/anywriter/simnode/internal/storage/service"
+	"github.com/anywriter/anywriter/simnode/internal/world/clock"
+	"github.com/anywriter/anywriter/simnode/internal/world/evlog"
+	"github.com/anywriter/anywriter/simnode/internal/world/fabric"
 )
 
 // ErrClosed is returned by calls on a cluster that was closed.
@@ -39,7 +40,7 @@ type Sim struct {
 	clusterID string
 	fabric    *fabric.Fabric
 	clock     *clock.Clock
-	volume    *segment.Volume
+	volume    *service.Volume
 	auth      *auth.Store
 	ledger    xact.Ledger
 	occupancy occupancy.Register
@@ -115,11 +116,11 @@ func build(cfg Config) (*Sim, error) {
 		over:      make(chan struct{}),
 	}
 	store.Created = s.admitCreated
-	members := make([]message.NodeID, cfg.Nodes)
+	members := make([]txlog.NodeID, cfg.Nodes)
 	for i := range members {
-		members[i] = message.NodeID(i + 1)
+		members[i] = txlog.NodeID(i + 1)
 	}
-	s.volume, err = segment.Start(segment.Config{Fabric: s.fabric, Clock: s.clock, Members: members, StorageNodes: storageNodes, AZs: storageAZs, Log: s.log})
+	s.volume, err = service.Start(service.Config{Fabric: s.fabric, Clock: s.clock, Members: members, StorageNodes: storageNodes, AZs: storageAZs, Log: s.log})
 	if err != nil {
 		for _, ln := range listeners {
 			if ln != nil {

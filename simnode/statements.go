@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/internal/stmtclass"
-	"github.com/anywriter/anywriter/simnode/internal/evlog"
-	"github.com/anywriter/anywriter/simnode/internal/session"
-	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/server/session"
+	"github.com/anywriter/anywriter/simnode/internal/world/evlog"
 )
 
 // Selector says which statements a fault meets. Case, comments and the width of white space

@@ -38,16 +38,16 @@ var forbidden = []struct {
 	{"simnode/...", []string{"driver/...", "cluster/...", "health/...", "balancer/...", "sqltest/..."}, "the simulator is a server and knows no client"},
 	{"sqltest/...", []string{"driver/...", "cluster/...", "health/...", "balancer/...", "simnode/..."}, "the test kit serves any database/sql driver"},
 	{"internal/...", []string{"driver/...", "cluster/...", "simnode/...", "sqltest/...", "health/...", "balancer/..."}, "internal packages stand at the bottom"},
-	{"simnode/internal/node/...", []string{"simnode/internal/segment", "simnode"}, "nodes share no memory with storage"},
-	{"simnode/internal/volume/...", []string{"simnode/internal/fabric", "simnode/internal/segment", "simnode/internal/node"}, "the volume's core is pure"},
+	{"simnode/internal/node/...", []string{"simnode/internal/storage/service", "simnode"}, "nodes share no memory with storage"},
+	{"simnode/internal/storage/volume/...", []string{"simnode/internal/world/fabric", "simnode/internal/storage/service", "simnode/internal/node"}, "the volume's core is pure"},
 }
 
 // pure lists the packages that are functions of values: no network, no files,
 // no clock, no locks.
 var pure = []string{
 	"balancer", "cluster/internal/topology/role", "internal/outcome", "internal/sqlstate", "internal/stmtclass",
-	"simnode/internal/message", "simnode/internal/certify", "simnode/internal/origin",
-	"simnode/internal/volume", "simnode/internal/member",
+	"simnode/internal/quorum/message", "simnode/internal/quorum/certify", "simnode/internal/quorum/origin",
+	"simnode/internal/storage/volume", "simnode/internal/quorum/member",
 }
 
 var impureImports = []string{"net", "os", "os/exec", "syscall", "sync", "database/sql", "math/rand"}
@@ -61,10 +61,10 @@ var pureAllows = map[string][]string{
 // ownedImports gives the packages that alone may import something.
 var ownedImports = map[string][]string{
 	"database/sql/driver":                 {"driver", "sqltest/availability", fixtures}, // the kit needs ErrBadConn only
-	"github.com/pganalyze/pg_query_go/v6": {"simnode/internal/grammar", "simnode/internal/parse"},
-	"github.com/wasilibs/go-pgquery":      {"simnode/internal/grammar"},
+	"github.com/pganalyze/pg_query_go/v6": {"simnode/internal/syntax/grammar", "simnode/internal/syntax/parse"},
+	"github.com/wasilibs/go-pgquery":      {"simnode/internal/syntax/grammar"},
 	"github.com/sony/gobreaker/v2":        {"health"},
-	"github.com/xdg-go/scram":             {"simnode/internal/auth"},
+	"github.com/xdg-go/scram":             {"simnode/internal/server/auth"},
 }
 
 // Arrows finds imports that point the wrong way, impure imports and clock reads

@@ -44,9 +44,9 @@ func TestPlantedViolations(t *testing.T) {
 	}{
 		{"arrows", "driver/x.go", "package driver\nimport _ \"github.com/anywriter/anywriter/simnode\"\n", "must not link the simulator"},
 		{"arrows", "balancer/x.go", "package balancer\nimport _ \"github.com/anywriter/anywriter/health\"\n", "import nothing of ours"},
-		{"arrows", "simnode/internal/node/x.go", "package node\nimport _ \"github.com/anywriter/anywriter/simnode/internal/segment\"\n", "share no memory"},
-		{"arrows", "simnode/internal/certify/x.go", "package certify\nimport _ \"sync\"\n", "the package is pure"},
-		{"arrows", "simnode/internal/certify/x.go", "package certify\nimport \"time\"\nvar x = time.Now\n", "takes the time as a parameter"},
+		{"arrows", "simnode/internal/node/x.go", "package node\nimport _ \"github.com/anywriter/anywriter/simnode/internal/storage/service\"\n", "share no memory"},
+		{"arrows", "simnode/internal/quorum/certify/x.go", "package certify\nimport _ \"sync\"\n", "the package is pure"},
+		{"arrows", "simnode/internal/quorum/certify/x.go", "package certify\nimport \"time\"\nvar x = time.Now\n", "takes the time as a parameter"},
 		{"arrows", "cluster/x.go", "package cluster\nimport _ \"database/sql/driver\"\n", "only driver"},
 		{"arrows", "cluster/x.go", "package cluster\nimport _ \"github.com/anywriter/anywriter/cluster/internal/transport/pool\"\n", "from the topology"},
 		{"arrows", "cluster/internal/topology/x.go", "package topology\nimport _ \"github.com/anywriter/anywriter/internal/stmtclass\"\n", "nothing of statements"},

@@ -3,14 +3,16 @@ package node
 import (
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/member"
-	"github.com/anywriter/anywriter/simnode/internal/message"
-	"github.com/anywriter/anywriter/simnode/internal/replica"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
+	"github.com/anywriter/anywriter/simnode/internal/quorum/member"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/replica"
 )
 
 // offer hands a durable record to the replica; one that was applied before its
 // holders were known still learns them.
-func (c *core) offer(lsn message.LSN, r message.Record, holders []message.NodeID, all bool, now time.Duration) {
+func (c *core) offer(lsn txlog.LSN, r message.Record, holders []txlog.NodeID, all bool, now time.Duration) {
 	if lsn <= c.replica.Taken() {
 		if !all {
 			c.member.Narrow(lsn, holders)

@@ -7,18 +7,19 @@ import (
 	"testing"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
-	"github.com/anywriter/anywriter/simnode/internal/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/fabric"
-	"github.com/anywriter/anywriter/simnode/internal/index"
-	"github.com/anywriter/anywriter/simnode/internal/message"
-	"github.com/anywriter/anywriter/simnode/internal/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/cache/index"
+	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/node"
-	"github.com/anywriter/anywriter/simnode/internal/segment"
-	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
-	"github.com/anywriter/anywriter/simnode/internal/types"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/storage/service"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+	"github.com/anywriter/anywriter/simnode/internal/world/fabric"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -27,7 +28,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 type bed struct {
 	t      testing.TB
 	fabric *fabric.Fabric
-	volume *segment.Volume
+	volume *service.Volume
 	nodes  []*node.Node // by id - 1
 	mode   node.Mode
 	seed   uint64
@@ -36,11 +37,11 @@ type bed struct {
 func newBed(t testing.TB, count int, mode node.Mode, link fabric.Link) *bed {
 	b := &bed{t: t, fabric: fabric.New(fabric.Config{Seed: 1, Link: link}), mode: mode}
 	var err error
-	b.volume, err = segment.Start(segment.Config{Fabric: b.fabric, Members: b.members(count)})
+	b.volume, err = service.Start(service.Config{Fabric: b.fabric, Members: b.members(count)})
 	require.NoError(t, err)
 	b.nodes = make([]*node.Node, count)
 	for id := range b.members(count) {
-		b.start(message.NodeID(id + 1))
+		b.start(txlog.NodeID(id + 1))
 	}
 	for _, n := range b.nodes {
 		b.ready(n)
@@ -49,15 +50,15 @@ func newBed(t testing.TB, count int, mode node.Mode, link fabric.Link) *bed {
 	return b
 }
 
-func (b *bed) members(count int) []message.NodeID {
-	var ids []message.NodeID
+func (b *bed) members(count int) []txlog.NodeID {
+	var ids []txlog.NodeID
 	for i := range count {
-		ids = append(ids, message.NodeID(i+1))
+		ids = append(ids, txlog.NodeID(i+1))
 	}
 	return ids
 }
 
-func (b *bed) start(id message.NodeID) *node.Node {
+func (b *bed) start(id txlog.NodeID) *node.Node {
 	b.seed++
 	n, err := node.Start(node.Config{
 		ID: id, Members: b.members(len(b.nodes)), ClusterID: "bed",
@@ -130,7 +131,7 @@ func begin(n *node.Node) (*mvcc.Txn, *catalog.Table, error) {
 	return tx, rel.Table, nil
 }
 
-func rowKey(table *catalog.Table, id int32) message.Key {
+func rowKey(table *catalog.Table, id int32) txlog.Key {
 	key, _ := index.RowKey(table, types.Row{id, nil})
 	return key
 }
@@ -151,7 +152,7 @@ func put(tx *mvcc.Txn, table *catalog.Table, id, balance int32) error {
 }
 
 // set commits one row.
-func set(n *node.Node, id, balance int32) (message.LSN, error) {
+func set(n *node.Node, id, balance int32) (txlog.LSN, error) {
 	tx, table, err := begin(n)
 	if err != nil {
 		return 0, err

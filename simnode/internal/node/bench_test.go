@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/simnode/internal/fabric"
 	"github.com/anywriter/anywriter/simnode/internal/node"
+	"github.com/anywriter/anywriter/simnode/internal/world/fabric"
 )
 
 // One client, three nodes, no latency configured: what a strict commit costs.

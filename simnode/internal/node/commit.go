@@ -3,15 +3,17 @@ package node
 import (
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/message"
-	"github.com/anywriter/anywriter/simnode/internal/mutant"
-	"github.com/anywriter/anywriter/simnode/internal/origin"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
+	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/mutant"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/origin"
 )
 
 // pending is a transaction of this node, or its request for a sequence block, from
 // COMMIT until nothing more is to be said about it.
 type pending struct {
-	txid     message.TxID
+	txid     txlog.TxID
 	deadline time.Duration // when the client hears "in doubt"
 	told     bool          // the client has its answer
 	parts    bool          // it has parts in the log, which need an outcome there
@@ -23,7 +25,7 @@ type pending struct {
 // event tells the shell about a pending transaction. done comes once, released once
 // or, after doubt, twice.
 type event struct {
-	txid     message.TxID
+	txid     txlog.TxID
 	released bool          // its outcome is applied here, or in doubt: local locks may go
 	done     bool          // result is the answer to the client
 	result   origin.Result // with done
@@ -31,7 +33,7 @@ type event struct {
 
 // commit takes a transaction from its session (rule 3). Its events follow, maybe
 // before commit returns.
-func (c *core) commit(keys []message.KeyRef, writes []message.Write, wall time.Time, now time.Duration) message.TxID {
+func (c *core) commit(keys []txlog.KeyRef, writes []txlog.Write, wall time.Time, now time.Duration) txlog.TxID {
 	id := c.origin.NextTxID()
 	c.begin(origin.Request{TxID: id, Keys: keys, Writes: writes, Committed: wall}, now)
 	return id
@@ -51,13 +53,13 @@ func (c *core) begin(r origin.Request, now time.Duration) {
 }
 
 // cancel gives a transaction up if nothing was appended yet.
-func (c *core) cancel(txid message.TxID, now time.Duration) {
+func (c *core) cancel(txid txlog.TxID, now time.Duration) {
 	c.carryOut(c.origin.Cancel(txid), now)
 }
 
 // allocate asks for a block of sequence units. A node that doesn't know its
 // incarnation yet has no names to ask under: an earlier life may have used them.
-func (c *core) allocate(sequence uint32, start, count int64, now time.Duration) message.TxID {
+func (c *core) allocate(sequence uint32, start, count int64, now time.Duration) txlog.TxID {
 	if c.phase != serving {
 		id := c.origin.NextTxID()
 		c.pending[id] = &pending{txid: id}
@@ -125,7 +127,7 @@ func (c *core) tell(p *pending, r origin.Result) {
 }
 
 // ownApplied takes in that a commit of this node stands in its cache.
-func (c *core) ownApplied(txid message.TxID) {
+func (c *core) ownApplied(txid txlog.TxID) {
 	if p := c.pending[txid]; p != nil && p.decided {
 		p.applied = true
 		delete(c.pending, txid)
@@ -134,7 +136,7 @@ func (c *core) ownApplied(txid message.TxID) {
 }
 
 // answerable reports whether the client may hear of the commit (rule 15).
-func (c *core) answerable(p *pending, stable message.LSN) bool {
+func (c *core) answerable(p *pending, stable txlog.LSN) bool {
 	if c.cfg.eventual || c.cfg.mutants.Has(mutant.StrictNoWait) {
 		return p.applied
 	}

@@ -6,16 +6,18 @@ import (
 	"slices"
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/certify"
-	"github.com/anywriter/anywriter/simnode/internal/clock"
-	"github.com/anywriter/anywriter/simnode/internal/evlog"
-	"github.com/anywriter/anywriter/simnode/internal/fabric"
-	"github.com/anywriter/anywriter/simnode/internal/member"
-	"github.com/anywriter/anywriter/simnode/internal/message"
-	"github.com/anywriter/anywriter/simnode/internal/mvcc"
-	"github.com/anywriter/anywriter/simnode/internal/origin"
-	"github.com/anywriter/anywriter/simnode/internal/replica"
-	"github.com/anywriter/anywriter/simnode/internal/xact"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
+	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/cache/xact"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/certify"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/member"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/origin"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/replica"
+	"github.com/anywriter/anywriter/simnode/internal/world/clock"
+	"github.com/anywriter/anywriter/simnode/internal/world/evlog"
+	"github.com/anywriter/anywriter/simnode/internal/world/fabric"
 )
 
 // Mode says when a statement may be answered.
@@ -56,8 +58,8 @@ type Timers struct {
 
 // Config of a node. ID, Members, Fabric and Seed are required.
 type Config struct {
-	ID        message.NodeID
-	Members   []message.NodeID // of config epoch 1, ID among them
+	ID        txlog.NodeID
+	Members   []txlog.NodeID // of config epoch 1, ID among them
 	ClusterID string
 	Fabric    *fabric.Fabric
 	Mode      Mode
@@ -76,7 +78,7 @@ type Config struct {
 	// Tamper changes what the node writes to its cache, to show that an oracle
 	// notices; nil changes nothing. It gets the rows of a commit and returns those
 	// to apply, and must not change what it gets.
-	Tamper func(lsn message.LSN, writes []message.Write) []message.Write
+	Tamper func(lsn txlog.LSN, writes []txlog.Write) []txlog.Write
 	// Compile computes the indexes of tables that have expressions or conditions; see
 	// mvcc.Store. Nil: such tables can't be used.
 	Compile mvcc.Compile

@@ -3,13 +3,15 @@ package node
 import (
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/certify"
-	"github.com/anywriter/anywriter/simnode/internal/fabric"
-	"github.com/anywriter/anywriter/simnode/internal/member"
-	"github.com/anywriter/anywriter/simnode/internal/message"
-	"github.com/anywriter/anywriter/simnode/internal/mutant"
-	"github.com/anywriter/anywriter/simnode/internal/origin"
-	"github.com/anywriter/anywriter/simnode/internal/replica"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
+	"github.com/anywriter/anywriter/simnode/internal/quorum/certify"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/member"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/mutant"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/origin"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/replica"
+	"github.com/anywriter/anywriter/simnode/internal/world/fabric"
 )
 
 // phase is how far a node's start has come (rule 16).
@@ -37,13 +39,13 @@ func (p phase) String() string {
 // store is the node's cache, as far as the core needs it. Apply is called once
 // for every LSN, in order, and doesn't keep the pointer.
 type store interface {
-	Apply(lsn message.LSN, record *message.Record) error
+	Apply(lsn txlog.LSN, record *message.Record) error
 }
 
 // coreConfig is what a core is made of.
 type coreConfig struct {
-	self     message.NodeID
-	members  []message.NodeID
+	self     txlog.NodeID
+	members  []txlog.NodeID
 	epoch    message.Epoch // config epoch
 	storage  []message.StorageID
 	bootID   uint64
@@ -59,7 +61,7 @@ type coreConfig struct {
 	replica replica.Config
 	mutants mutant.Set // for tests only
 	// ended hears that a node's lives up to one are over; nil for nobody.
-	ended func(message.NodeID, message.Incarnation)
+	ended func(txlog.NodeID, txlog.Incarnation)
 }
 
 // defaultPatience is many times what the storage needs, and short enough for a
@@ -83,15 +85,15 @@ type core struct {
 	replica *replica.Replica
 
 	phase   phase
-	inc     message.Incarnation // while fencing: the newest one that the storage told of
-	life    message.Incarnation // the last one that was this process's own; 0: none yet
+	inc     txlog.Incarnation // while fencing: the newest one that the storage told of
+	life    txlog.Incarnation // the last one that was this process's own; 0: none yet
 	bootID  uint64
-	fence   message.LSN   // of the own FenceRecord
+	fence   txlog.LSN     // of the own FenceRecord
 	fenceAt time.Duration // next request, while fencing
 
-	pending  map[message.TxID]*pending
+	pending  map[txlog.TxID]*pending
 	awaiting []*pending // decided in our favour, client not told; in LSN order
-	told     message.LSN
+	told     txlog.LSN
 	applying replica.Entry // drain's; a variable there would be allocated for every message
 	failed   error         // the cache refused a record: the node can serve no more
 
@@ -106,7 +108,7 @@ type envelope struct {
 	msg message.Message
 }
 
-func nodeAddr(id message.NodeID) fabric.Addr {
+func nodeAddr(id txlog.NodeID) fabric.Addr {
 	return fabric.Addr{Kind: fabric.KindNode, ID: uint16(id)}
 }
 
@@ -139,7 +141,7 @@ func newCore(cfg coreConfig, now time.Duration) *core {
 		phase:   fencing,
 		bootID:  cfg.bootID,
 		fenceAt: now,
-		pending: make(map[message.TxID]*pending),
+		pending: make(map[txlog.TxID]*pending),
 	}
 	for _, id := range cfg.members {
 		if id != cfg.self {
@@ -159,7 +161,7 @@ func (c *core) send(m message.Message, to ...fabric.Addr) {
 func (c *core) receive(from fabric.Addr, m message.Message, now time.Duration) {
 	switch from.Kind {
 	case fabric.KindNode:
-		c.fromPeer(message.NodeID(from.ID), m, now)
+		c.fromPeer(txlog.NodeID(from.ID), m, now)
 	case fabric.KindHead:
 		c.fromHead(m, now)
 	case fabric.KindStorage:
@@ -188,7 +190,7 @@ func (c *core) released(from fabric.Addr, r message.Release) {
 	}
 }
 
-func (c *core) fromPeer(from message.NodeID, m message.Message, now time.Duration) {
+func (c *core) fromPeer(from txlog.NodeID, m message.Message, now time.Duration) {
 	c.member.Heard(from, now)
 	switch m := m.(type) {
 	case message.Propose:
@@ -259,7 +261,7 @@ func (c *core) vote(p message.Propose, now time.Duration) message.Vote {
 
 // snapshot gives the LSN that a statement arriving at now may read at (rule 1):
 // first the lease is checked against the clock, then the applied LSN is read.
-func (c *core) snapshot(now time.Duration) (message.LSN, bool) {
+func (c *core) snapshot(now time.Duration) (txlog.LSN, bool) {
 	if !c.cfg.eventual && now >= c.leaseUntil() {
 		return 0, false
 	}

@@ -5,30 +5,32 @@ import (
 	"testing"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/simnode/internal/fabric"
-	"github.com/anywriter/anywriter/simnode/internal/message"
-	"github.com/anywriter/anywriter/simnode/internal/mutant"
-	"github.com/anywriter/anywriter/simnode/internal/origin"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/mutant"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/origin"
+	"github.com/anywriter/anywriter/simnode/internal/world/fabric"
 )
 
 // anyStore takes every record.
 type anyStore struct{}
 
-func (anyStore) Apply(message.LSN, *message.Record) error { return nil }
+func (anyStore) Apply(txlog.LSN, *message.Record) error { return nil }
 
 // stableAfterRelease gives how far a core of three is stable after the log has
 // brought its peers' first lives and one commit, and somebody has said that node 3
 // has ended.
-func stableAfterRelease(from fabric.Addr, m mutant.Set) message.LSN {
+func stableAfterRelease(from fabric.Addr, m mutant.Set) txlog.LSN {
 	c := newCore(coreConfig{
-		self: 1, members: []message.NodeID{1, 2, 3}, epoch: 1, bootID: 1, store: anyStore{}, mutants: m,
+		self: 1, members: []txlog.NodeID{1, 2, 3}, epoch: 1, bootID: 1, store: anyStore{}, mutants: m,
 	}, 0)
 	log := []message.Record{
 		{Kind: message.RecordFence, Node: 2, Inc: 1, BootID: 2},
 		{Kind: message.RecordFence, Node: 3, Inc: 1, BootID: 3},
-		{Kind: message.RecordCommit, TxID: message.TxID{Origin: 2, Inc: 1, Seq: 1}},
+		{Kind: message.RecordCommit, TxID: txlog.TxID{Origin: 2, Inc: 1, Seq: 1}},
 	}
 	c.receive(headAddr(), message.FetchReply{Records: log, VDL: 3}, 0)
 	c.receive(nodeAddr(2), message.Applied{Node: 2, Inc: 1, LSN: 3}, 0)
@@ -53,8 +55,8 @@ func TestReleaseIsBelievedFromTheSupervisorOnly(t *testing.T) {
 // A deposed node tells nobody how far it has applied the log until it serves again:
 // it would be taken for the word of the process in its place.
 func TestDeposedNodeKeepsSilent(t *testing.T) {
-	c := newCore(coreConfig{self: 1, members: []message.NodeID{1, 2}, epoch: 1, bootID: 7, store: anyStore{}}, 0)
-	told := func() (newest message.LSN) {
+	c := newCore(coreConfig{self: 1, members: []txlog.NodeID{1, 2}, epoch: 1, bootID: 7, store: anyStore{}}, 0)
+	told := func() (newest txlog.LSN) {
 		for _, e := range c.out {
 			if a, ok := e.msg.(message.Applied); ok {
 				newest = max(newest, a.LSN)
@@ -73,7 +75,7 @@ func TestDeposedNodeKeepsSilent(t *testing.T) {
 	require.EqualValues(t, 1, told())
 	log := []message.Record{
 		{Kind: message.RecordFence, Node: 1, Inc: 2, BootID: 8},
-		{Kind: message.RecordCommit, TxID: message.TxID{Origin: 2, Inc: 1, Seq: 1}},
+		{Kind: message.RecordCommit, TxID: txlog.TxID{Origin: 2, Inc: 1, Seq: 1}},
 	}
 	step(time.Millisecond, message.FetchReply{From: 1, Records: log, VDL: 3})
 	require.Equal(t, fencing, c.phase)
@@ -89,7 +91,7 @@ func TestDeposedNodeKeepsSilent(t *testing.T) {
 // brokenStore refuses every commit.
 type brokenStore struct{}
 
-func (brokenStore) Apply(_ message.LSN, r *message.Record) error {
+func (brokenStore) Apply(_ txlog.LSN, r *message.Record) error {
 	if r.Kind == message.RecordCommit {
 		return errors.New("no")
 	}
@@ -100,12 +102,12 @@ func (brokenStore) Apply(_ message.LSN, r *message.Record) error {
 // began would never be applied here.
 func TestFailedNodeTakesNoPart(t *testing.T) {
 	c := newCore(coreConfig{
-		self: 1, members: []message.NodeID{1, 2, 3}, epoch: 1, bootID: 7, store: brokenStore{}, eventual: true,
+		self: 1, members: []txlog.NodeID{1, 2, 3}, epoch: 1, bootID: 7, store: brokenStore{}, eventual: true,
 	}, 0)
 	c.receive(headAddr(), message.FenceReply{Node: 1, Inc: 1, BootID: 7, LSN: 1, OK: true}, 0)
 	_, ok := c.snapshot(0)
 	require.True(t, ok)
-	propose := message.Propose{TxID: message.TxID{Origin: 2, Inc: 1, Seq: 1}}
+	propose := message.Propose{TxID: txlog.TxID{Origin: 2, Inc: 1, Seq: 1}}
 	c.out = nil
 	c.receive(nodeAddr(2), propose, 0)
 	require.Len(t, c.out, 1, "a vote")
@@ -117,7 +119,7 @@ func TestFailedNodeTakesNoPart(t *testing.T) {
 	c.out, c.events = nil, nil
 	propose.TxID.Seq++
 	c.receive(nodeAddr(2), propose, 0)
-	id := c.commit([]message.KeyRef{{Key: "k", Mode: message.ModeWritten}}, nil, time.Time{}, 0)
+	id := c.commit([]txlog.KeyRef{{Key: "k", Mode: txlog.ModeWritten}}, nil, time.Time{}, 0)
 	require.Empty(t, c.out)
 	require.Equal(t, []event{
 		{txid: id, released: true, done: true, result: origin.Result{TxID: id, Outcome: origin.NoMajority}},

@@ -3,9 +3,11 @@ package node
 import (
 	"fmt"
 
-	"github.com/anywriter/anywriter/simnode/internal/message"
-	"github.com/anywriter/anywriter/simnode/internal/origin"
-	"github.com/anywriter/anywriter/simnode/internal/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/origin"
 )
 
 // errNotReady is what a node that can't serve says to every statement.
@@ -38,7 +40,7 @@ func errNoBlock(r *origin.Result) error {
 }
 
 // outcome turns the result of a commit into what the session returns.
-func (n *Node) outcome(r *answer) (message.LSN, error) {
+func (n *Node) outcome(r *answer) (txlog.LSN, error) {
 	switch r.Outcome {
 	case origin.Committed:
 		return r.LSN, nil

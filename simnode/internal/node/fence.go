@@ -3,7 +3,9 @@ package node
 import (
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/message"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
+	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
 )
 
 // The node's start (rule 16): it raises its own incarnation by compare-and-set,
@@ -46,7 +48,7 @@ func (c *core) fenced(r message.FenceReply, now time.Duration) {
 
 // followed is called with the applied LSN whenever that may decide: at its own fence the node has
 // seen all that was decided before this life, and begins to serve.
-func (c *core) followed(lsn message.LSN, now time.Duration) {
+func (c *core) followed(lsn txlog.LSN, now time.Duration) {
 	if c.phase == following && lsn >= c.fence {
 		c.phase = serving
 		c.member.Start(c.inc, now)

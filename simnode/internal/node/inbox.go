@@ -4,8 +4,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/fabric"
-	"github.com/anywriter/anywriter/simnode/internal/message"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
+	"github.com/anywriter/anywriter/simnode/internal/world/fabric"
 )
 
 // item is a message from the fabric, or a command (run) of a session.

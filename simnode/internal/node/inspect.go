@@ -4,26 +4,27 @@ import (
 	"context"
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/evlog"
-	"github.com/anywriter/anywriter/simnode/internal/message"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
+	"github.com/anywriter/anywriter/simnode/internal/world/evlog"
 )
 
 // What the simulator and its demo look at, and the faults that need the core.
 
 // ID gives the node's number.
-func (n *Node) ID() message.NodeID { return n.cfg.ID }
+func (n *Node) ID() txlog.NodeID { return n.cfg.ID }
 
 // Applied gives the last LSN in the cache.
-func (n *Node) Applied() message.LSN { return n.store.Applied() }
+func (n *Node) Applied() txlog.LSN { return n.store.Applied() }
 
 // WaitApplied returns when Applied has reached lsn, or with context.Cause(ctx).
-func (n *Node) WaitApplied(ctx context.Context, lsn message.LSN) error {
+func (n *Node) WaitApplied(ctx context.Context, lsn txlog.LSN) error {
 	return n.store.WaitApplied(ctx, lsn)
 }
 
 // Stable gives the LSN below which no node serves anything any more, as far as this
 // node knows. In eventual mode it is kept too, and nobody waits for it.
-func (n *Node) Stable() message.LSN { return message.LSN(n.facts.stable.Load()) }
+func (n *Node) Stable() txlog.LSN { return txlog.LSN(n.facts.stable.Load()) }
 
 // Reservations counts the open transactions that this node has accepted.
 func (n *Node) Reservations() int { return int(n.facts.reservations.Load()) }
@@ -31,13 +32,13 @@ func (n *Node) Reservations() int { return int(n.facts.reservations.Load()) }
 // Incarnation gives which life of the node this is, 0 until the storage has said.
 // After Close it is the one to release: the last that was this process's own, never
 // one that somebody else took in the node's name.
-func (n *Node) Incarnation() message.Incarnation {
-	return message.Incarnation(n.facts.incarnation.Load())
+func (n *Node) Incarnation() txlog.Incarnation {
+	return txlog.Incarnation(n.facts.incarnation.Load())
 }
 
 // Hash gives a digest of all live rows, and the LSN that it is of: equal on all
 // nodes that have applied as far.
-func (n *Node) Hash() ([32]byte, message.LSN) { return n.store.HashAt() }
+func (n *Node) Hash() ([32]byte, txlog.LSN) { return n.store.HashAt() }
 
 // SetLag makes the node's cache take every record that much later than it arrives
 // (the fault "slow cache"); 0 ends it.

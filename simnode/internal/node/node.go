@@ -6,14 +6,16 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/advisory"
-	"github.com/anywriter/anywriter/simnode/internal/fabric"
-	"github.com/anywriter/anywriter/simnode/internal/index"
-	"github.com/anywriter/anywriter/simnode/internal/message"
-	"github.com/anywriter/anywriter/simnode/internal/mvcc"
-	"github.com/anywriter/anywriter/simnode/internal/origin"
-	"github.com/anywriter/anywriter/simnode/internal/sequence"
-	"github.com/anywriter/anywriter/simnode/internal/xact"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
+	"github.com/anywriter/anywriter/simnode/internal/cache/advisory"
+	"github.com/anywriter/anywriter/simnode/internal/cache/index"
+	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/cache/xact"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/origin"
+	"github.com/anywriter/anywriter/simnode/internal/schema/sequence"
+	"github.com/anywriter/anywriter/simnode/internal/world/fabric"
 )
 
 // Node is a running node. Start makes it, Close ends it. All methods are safe for
@@ -37,7 +39,7 @@ type Node struct {
 
 	// loop's own, touched by no other goroutine:
 	core    *core
-	tickets map[message.TxID]*ticket
+	tickets map[txlog.TxID]*ticket
 	stables []stableWait
 	timer   *time.Timer
 	armed   time.Duration // when timer fires; never if it doesn't
@@ -76,7 +78,7 @@ func Start(cfg Config) (*Node, error) {
 		base:    cfg.Clock.Now(),
 		done:    make(chan struct{}),
 		joined:  make(chan struct{}),
-		tickets: make(map[message.TxID]*ticket),
+		tickets: make(map[txlog.TxID]*ticket),
 		armed:   never,
 		timer:   time.NewTimer(time.Hour),
 	}
@@ -87,7 +89,7 @@ func Start(cfg Config) (*Node, error) {
 	n.sequences = sequence.NewAllocator(n.fetchBlock)
 	n.locks = advisory.New(advisory.Config{
 		Commit: n.commitLock, Certify: n.certify, Applied: n.store.Applied, Done: n.done,
-		Self: func() (message.NodeID, message.Incarnation) { return cfg.ID, n.Incarnation() },
+		Self: func() (txlog.NodeID, txlog.Incarnation) { return cfg.ID, n.Incarnation() },
 	})
 	core := cfg.core(cache{n.store, n.sequences, n.locks, cfg.Ledger, cfg.Tamper})
 	core.ended = n.locks.Ended
@@ -263,11 +265,11 @@ type cache struct {
 	sequences *sequence.Allocator
 	locks     *advisory.Table
 	ledger    *xact.Ledger
-	tamper    func(message.LSN, []message.Write) []message.Write
+	tamper    func(txlog.LSN, []txlog.Write) []txlog.Write
 }
 
 // Apply takes a record in; only commits and their parts have writes.
-func (c cache) Apply(lsn message.LSN, r *message.Record) error {
+func (c cache) Apply(lsn txlog.LSN, r *message.Record) error {
 	if r.Kind == message.RecordSequence {
 		c.sequences.Logged(r.Sequence, r.First+r.Count)
 	}
@@ -296,7 +298,7 @@ func (c cache) Apply(lsn message.LSN, r *message.Record) error {
 	}
 }
 
-func (c cache) applyPart(lsn message.LSN, of message.TxID, packed message.Packed) error {
+func (c cache) applyPart(lsn txlog.LSN, of txlog.TxID, packed message.Packed) error {
 	if c.tamper != nil {
 		writes, err := packed.Unpack(nil)
 		if err != nil {

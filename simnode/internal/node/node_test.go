@@ -5,15 +5,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/virtualtime"
-	"github.com/anywriter/anywriter/simnode/internal/fabric"
-	"github.com/anywriter/anywriter/simnode/internal/message"
-	"github.com/anywriter/anywriter/simnode/internal/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/node"
-	"github.com/anywriter/anywriter/simnode/internal/segment"
-	"github.com/anywriter/anywriter/simnode/internal/types"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
+	"github.com/anywriter/anywriter/simnode/internal/storage/service"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+	"github.com/anywriter/anywriter/simnode/internal/world/fabric"
 )
 
 func addr(id uint16) fabric.Addr { return fabric.Addr{Kind: fabric.KindNode, ID: id} }
@@ -273,9 +275,9 @@ func TestCutOffNodeAnswersInTime(t *testing.T) {
 			results <- err
 		}()
 		pass(2500 * time.Microsecond) // the votes are in, the append is on its way
-		others := []fabric.Addr{addr(1), addr(2), segment.HeadAddr()}
+		others := []fabric.Addr{addr(1), addr(2), service.HeadAddr()}
 		for id := range message.StorageID(6) {
-			others = append(others, segment.StorageAddr(id+1))
+			others = append(others, service.StorageAddr(id+1))
 		}
 		heal := b.fabric.Partition([]fabric.Addr{addr(3)}, others)
 		began := time.Now()
@@ -379,7 +381,7 @@ func TestUnknownOutcome(t *testing.T) {
 		defer b.close()
 		_, err := set(b.nodes[0], 7, 1)
 		require.NoError(t, err)
-		head := segment.HeadAddr()
+		head := service.HeadAddr()
 		heal := b.fabric.PartitionOneWay([]fabric.Addr{head}, []fabric.Addr{addr(1), addr(2), addr(3)})
 		began := time.Now()
 		_, err = set(b.nodes[0], 7, 2)
@@ -476,7 +478,7 @@ func TestSequences(t *testing.T) {
 			require.GreaterOrEqual(t, oid, uint32(16384))
 			seen[oid] = true
 		}
-		heal := b.fabric.Isolate(segment.HeadAddr())
+		heal := b.fabric.Isolate(service.HeadAddr())
 		defer heal()
 		for range 300 {
 			if _, err := b.nodes[0].Sequences().NextOID(context.Background()); err != nil {
@@ -539,11 +541,11 @@ func TestDeposedNodeStartsAnew(t *testing.T) {
 		_, err := set(n, 7, 1)
 		require.NoError(t, err)
 		late := message.Encode(message.FenceRequest{Node: 1, Expect: 0, BootID: 98})
-		b.fabric.Send(addr(1), segment.HeadAddr(), late)
+		b.fabric.Send(addr(1), service.HeadAddr(), late)
 		pass(100 * time.Millisecond)
 		require.EqualValues(t, 1, n.Incarnation(), "a late request of an older life changes nothing")
 
-		b.fabric.Send(addr(1), segment.HeadAddr(), message.Encode(message.FenceRequest{Node: 1, Expect: 1, BootID: 99}))
+		b.fabric.Send(addr(1), service.HeadAddr(), message.Encode(message.FenceRequest{Node: 1, Expect: 1, BootID: 99}))
 		pass(100 * time.Millisecond)
 		b.ready(n)
 		require.EqualValues(t, 3, n.Incarnation())
@@ -559,7 +561,7 @@ func TestDeposedSingleNode(t *testing.T) {
 		b := newBed(t, 1, node.Strict, fabric.Link{Latency: time.Millisecond})
 		defer b.close()
 		n := b.nodes[0]
-		b.fabric.Send(addr(1), segment.HeadAddr(), message.Encode(message.FenceRequest{Node: 1, Expect: 1, BootID: 99}))
+		b.fabric.Send(addr(1), service.HeadAddr(), message.Encode(message.FenceRequest{Node: 1, Expect: 1, BootID: 99}))
 		pass(400 * time.Millisecond)
 		b.ready(n)
 		require.EqualValues(t, 3, n.Incarnation())
@@ -577,7 +579,7 @@ func TestStartingNodeServesNothing(t *testing.T) {
 		_, err := set(b.nodes[0], 7, 1)
 		require.NoError(t, err)
 		b.kill(b.nodes[0])
-		heal := b.fabric.Isolate(segment.HeadAddr())
+		heal := b.fabric.Isolate(service.HeadAddr())
 		n := b.start(1)
 		ctx := context.Background()
 		_, err = n.Sequences().NextOID(ctx)
@@ -594,7 +596,7 @@ func TestStartingNodeServesNothing(t *testing.T) {
 func TestConfigIsChecked(t *testing.T) {
 	f := fabric.New(fabric.Config{})
 	defer f.Close()
-	good := node.Config{ID: 1, Members: []message.NodeID{1, 2}, Fabric: f, Seed: 1}
+	good := node.Config{ID: 1, Members: []txlog.NodeID{1, 2}, Fabric: f, Seed: 1}
 	for name, edit := range map[string]func(c *node.Config){
 		"ID":      func(c *node.Config) { c.ID = 0 },
 		"members": func(c *node.Config) { c.ID = 3 },

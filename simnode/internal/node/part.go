@@ -4,10 +4,12 @@ import (
 	"context"
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/message"
-	"github.com/anywriter/anywriter/simnode/internal/mvcc"
-	"github.com/anywriter/anywriter/simnode/internal/origin"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
+	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/origin"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 )
 
 // A transaction with many rows goes to the log in parts before it is proposed (rule 25),
@@ -31,7 +33,7 @@ const (
 
 // part appends some writes of transaction of. It answers like commit, when they are
 // applied wherever statements may be answered from.
-func (c *core) part(of message.TxID, keys []message.KeyRef, writes message.Packed, now time.Duration) message.TxID {
+func (c *core) part(of txlog.TxID, keys []txlog.KeyRef, writes message.Packed, now time.Duration) txlog.TxID {
 	if c.phase != serving || c.failed != nil {
 		id := c.origin.NextTxID()
 		c.pending[id] = &pending{txid: id}
@@ -46,20 +48,20 @@ func (c *core) part(of message.TxID, keys []message.KeyRef, writes message.Packe
 
 // abandon has the storage end a transaction whose parts are in the log. If the request is
 // lost, those who hold its keys will ask.
-func (c *core) abandon(txid message.TxID) { c.send(message.Resolve{TxID: txid}, headAddr()) }
+func (c *core) abandon(txid txlog.TxID) { c.send(message.Resolve{TxID: txid}, headAddr()) }
 
 // partSender takes a large transaction to the log. Nothing can be decided before the last part
 // is in, so that every failure until then is an abort.
 type partSender struct {
 	*Node
-	of          message.TxID    // the loop's own; named with the first part
-	sent        []*ticket       // not answered yet
-	after       message.LSN     // of the newest answered part
-	descriptors []message.Write // the commit has them again
+	of          txlog.TxID    // the loop's own; named with the first part
+	sent        []*ticket     // not answered yet
+	after       txlog.LSN     // of the newest answered part
+	descriptors []txlog.Write // the commit has them again
 }
 
 // send has one part logged.
-func (p *partSender) send(ctx context.Context, keys []message.KeyRef, writes []message.Write) error {
+func (p *partSender) send(ctx context.Context, keys []txlog.KeyRef, writes []txlog.Write) error {
 	for i := 0; i < len(writes) && writes[i].Table == catalog.RelationsOID; i++ {
 		p.descriptors = append(p.descriptors, writes[i])
 	}
@@ -69,7 +71,7 @@ func (p *partSender) send(ctx context.Context, keys []message.KeyRef, writes []m
 	}
 	p.sent = append(p.sent, t)
 	p.inbox.put(item{run: func(now time.Duration) {
-		if p.of == (message.TxID{}) {
+		if p.of == (txlog.TxID{}) {
 			p.of = p.core.origin.NextTxID()
 		}
 		t.txid = p.core.part(p.of, keys, packed, now)
@@ -122,7 +124,7 @@ func (p *partSender) awaitTombstone(ctx context.Context) {
 }
 
 // commit sends the last part and proposes the transaction.
-func (p *partSender) commit(ctx context.Context, tx *mvcc.Txn, keys []message.KeyRef, writes []message.Write) (message.LSN, error) {
+func (p *partSender) commit(ctx context.Context, tx *mvcc.Txn, keys []txlog.KeyRef, writes []txlog.Write) (txlog.LSN, error) {
 	err := p.send(ctx, keys, writes)
 	if err == nil {
 		err = p.wait(ctx, 0)

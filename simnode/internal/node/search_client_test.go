@@ -5,9 +5,11 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/message"
-	"github.com/anywriter/anywriter/simnode/internal/mutant"
-	"github.com/anywriter/anywriter/simnode/internal/origin"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
+	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/mutant"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/origin"
 )
 
 // modelTx is a transaction of a model client: what it touched when (the truth that
@@ -17,9 +19,9 @@ type modelTx struct {
 	node   *modelNode
 	life   int
 	kind   int
-	touch  []message.KeyRef // first touches
-	writes []message.Write
-	newest message.LSN // newest snapshot, for the mutant LastBase
+	touch  []txlog.KeyRef // first touches
+	writes []txlog.Write
+	newest txlog.LSN // newest snapshot, for the mutant LastBase
 	retry  func()
 }
 
@@ -44,13 +46,13 @@ func (w *world) client(id int) func() {
 
 func (tx *modelTx) alive() bool { return tx.node.core != nil && tx.node.life == tx.life }
 
-func (tx *modelTx) key(prefix string, n int) message.Key {
-	return message.Key(fmt.Sprintf("%s/%d", prefix, tx.w.rng.IntN(n)))
+func (tx *modelTx) key(prefix string, n int) txlog.Key {
+	return txlog.Key(fmt.Sprintf("%s/%d", prefix, tx.w.rng.IntN(n)))
 }
 
 // run plays the transaction's statements, then COMMIT.
 func (tx *modelTx) run() {
-	tx.statement(func(s message.LSN) {
+	tx.statement(func(s txlog.LSN) {
 		switch tx.kind {
 		case 0: // read, add one, write
 			tx.increment(tx.key("k", 3), s)
@@ -59,7 +61,7 @@ func (tx *modelTx) run() {
 			first := tx.key("k", 3)
 			tx.increment(first, s)
 			tx.pause(func() {
-				tx.statement(func(s2 message.LSN) {
+				tx.statement(func(s2 txlog.LSN) {
 					if second := tx.key("k", 3); second != first {
 						tx.increment(second, s2)
 					}
@@ -67,14 +69,14 @@ func (tx *modelTx) run() {
 				})
 			})
 		case 2: // a child under a parent
-			tx.ref(tx.key("parent", 2), message.ModeShared, s)
+			tx.ref(tx.key("parent", 2), txlog.ModeShared, s)
 			tx.write(tx.key("child", 1000000), s, "c")
 			tx.commit()
 		case 3: // the parent changes
 			tx.increment(tx.key("parent", 2), s)
 			tx.commit()
 		case 4: // FOR UPDATE of one row guards a write of another
-			tx.ref(tx.key("lock", 2), message.ModeLocked, s)
+			tx.ref(tx.key("lock", 2), txlog.ModeLocked, s)
 			tx.write(tx.key("guarded", 1000000), s, "g")
 			tx.pause(tx.commit)
 		case 5: // a transfer, or a lone write, to one of many rows
@@ -101,9 +103,9 @@ func (tx *modelTx) pause(then func()) {
 }
 
 // statement takes a snapshot, runs, and goes on when the answer may be given.
-func (tx *modelTx) statement(run func(s message.LSN)) {
+func (tx *modelTx) statement(run func(s txlog.LSN)) {
 	floor := tx.w.oracle.answered
-	tx.snapshot(tx.w.now+250*time.Millisecond, func(s message.LSN) {
+	tx.snapshot(tx.w.now+250*time.Millisecond, func(s txlog.LSN) {
 		tx.w.oracle.snapshot(tx.node.id, s, floor)
 		tx.newest = s
 		tx.node.waiters = append(tx.node.waiters, stableWaiter{lsn: s, done: func(ok bool) {
@@ -118,7 +120,7 @@ func (tx *modelTx) statement(run func(s message.LSN)) {
 	})
 }
 
-func (tx *modelTx) snapshot(deadline time.Duration, then func(s message.LSN)) {
+func (tx *modelTx) snapshot(deadline time.Duration, then func(s txlog.LSN)) {
 	if !tx.alive() || tx.w.now > deadline {
 		tx.retry()
 		return
@@ -147,17 +149,17 @@ func (tx *modelTx) snapshot(deadline time.Duration, then func(s message.LSN)) {
 }
 
 // ref notes a touch of a key; only the first counts.
-func (tx *modelTx) ref(key message.Key, mode message.Mode, s message.LSN) {
-	tx.touch = append(tx.touch, message.KeyRef{Key: key, Mode: mode, Base: s})
+func (tx *modelTx) ref(key txlog.Key, mode txlog.Mode, s txlog.LSN) {
+	tx.touch = append(tx.touch, txlog.KeyRef{Key: key, Mode: mode, Base: s})
 }
 
-func (tx *modelTx) write(key message.Key, s message.LSN, value string) {
-	tx.ref(key, message.ModeWritten, s)
-	tx.writes = append(tx.writes, message.Write{Table: 1, Key: key, Row: []byte(value)})
+func (tx *modelTx) write(key txlog.Key, s txlog.LSN, value string) {
+	tx.ref(key, txlog.ModeWritten, s)
+	tx.writes = append(tx.writes, txlog.Write{Table: 1, Key: key, Row: []byte(value)})
 }
 
 // increment writes one more than what the snapshot shows.
-func (tx *modelTx) increment(key message.Key, s message.LSN) {
+func (tx *modelTx) increment(key txlog.Key, s txlog.LSN) {
 	n, _ := strconv.Atoi(tx.node.store.read(key, s))
 	tx.write(key, s, strconv.Itoa(n+1))
 }
@@ -173,7 +175,7 @@ func (tx *modelTx) commit() {
 		})
 		return
 	}
-	keys := append([]message.KeyRef(nil), tx.touch...)
+	keys := append([]txlog.KeyRef(nil), tx.touch...)
 	if tx.w.mutants.Has(mutant.LastBase) {
 		for i := range keys {
 			keys[i].Base = tx.newest
@@ -193,7 +195,7 @@ func (tx *modelTx) commit() {
 }
 
 // await tells the oracle what the client hears, and goes on.
-func (tx *modelTx) await(id message.TxID) {
+func (tx *modelTx) await(id txlog.TxID) {
 	tx.node.commits[id] = func(e event) {
 		tx.w.oracle.told(id, e.result)
 		tx.w.after(0, tx.retry)
@@ -201,11 +203,11 @@ func (tx *modelTx) await(id message.TxID) {
 }
 
 // commitInParts sends one key after the other ahead, then proposes what is left.
-func (tx *modelTx) commitInParts(keys []message.KeyRef) {
+func (tx *modelTx) commitInParts(keys []txlog.KeyRef) {
 	id := tx.node.core.origin.NextTxID()
 	tx.w.oracle.began(id, tx)
 	writes := tx.writes
-	var after message.LSN
+	var after txlog.LSN
 	var next func()
 	next = func() {
 		if len(keys) == 0 {

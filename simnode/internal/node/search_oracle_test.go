@@ -6,35 +6,37 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/message"
-	"github.com/anywriter/anywriter/simnode/internal/origin"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
+	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/origin"
 )
 
 // oracle watches a run and names the first thing that must not be.
 type oracle struct {
 	w         *world
 	violation string
-	answered  message.LSN // newest state that any client was answered from
-	txs       map[message.TxID]*modelTx
-	outcome   map[message.TxID]origin.Outcome // what clients were told
-	decided   map[message.TxID]message.RecordKind
-	where     map[message.TxID]message.LSN
-	touched   map[message.Key]*[4]message.LSN // last LSN per mode W, L, KS
-	values    map[message.Key]string
-	parts     map[message.TxID][]message.Write
+	answered  txlog.LSN // newest state that any client was answered from
+	txs       map[txlog.TxID]*modelTx
+	outcome   map[txlog.TxID]origin.Outcome // what clients were told
+	decided   map[txlog.TxID]message.RecordKind
+	where     map[txlog.TxID]txlog.LSN
+	touched   map[txlog.Key]*[4]txlog.LSN // last LSN per mode W, L, KS
+	values    map[txlog.Key]string
+	parts     map[txlog.TxID][]txlog.Write
 	blocks    map[int64]bool
 	commits   int
-	healed    map[message.NodeID]int // commits per origin after healing
+	healed    map[txlog.NodeID]int // commits per origin after healing
 	healing   time.Duration
 	verdicts  map[origin.Outcome]int
 }
 
 func newOracle(w *world) oracle {
 	return oracle{
-		w: w, txs: map[message.TxID]*modelTx{}, outcome: map[message.TxID]origin.Outcome{},
-		decided: map[message.TxID]message.RecordKind{}, where: map[message.TxID]message.LSN{},
-		touched: map[message.Key]*[4]message.LSN{}, values: map[message.Key]string{}, parts: map[message.TxID][]message.Write{},
-		blocks: map[int64]bool{}, healed: map[message.NodeID]int{}, verdicts: map[origin.Outcome]int{},
+		w: w, txs: map[txlog.TxID]*modelTx{}, outcome: map[txlog.TxID]origin.Outcome{},
+		decided: map[txlog.TxID]message.RecordKind{}, where: map[txlog.TxID]txlog.LSN{},
+		touched: map[txlog.Key]*[4]txlog.LSN{}, values: map[txlog.Key]string{}, parts: map[txlog.TxID][]txlog.Write{},
+		blocks: map[int64]bool{}, healed: map[txlog.NodeID]int{}, verdicts: map[origin.Outcome]int{},
 	}
 }
 
@@ -44,11 +46,11 @@ func (o *oracle) fail(format string, args ...any) {
 	}
 }
 
-func (o *oracle) began(id message.TxID, tx *modelTx) { o.txs[id] = tx }
+func (o *oracle) began(id txlog.TxID, tx *modelTx) { o.txs[id] = tx }
 
 // logged checks a record as it enters the log: one outcome per transaction, and
 // nothing that it rests on has changed since it was first touched.
-func (o *oracle) logged(lsn message.LSN, r *message.Record) {
+func (o *oracle) logged(lsn txlog.LSN, r *message.Record) {
 	if r.Kind == message.RecordPart {
 		if kind, decided := o.decided[r.Of]; decided {
 			o.fail("LSN %d is a part of %v, which was decided before: kind %d", lsn, r.Of, kind)
@@ -85,19 +87,19 @@ func (o *oracle) logged(lsn message.LSN, r *message.Record) {
 	}
 }
 
-func (o *oracle) certify(lsn message.LSN, r *message.Record, tx *modelTx) {
+func (o *oracle) certify(lsn txlog.LSN, r *message.Record, tx *modelTx) {
 	for _, k := range tx.touch {
 		m := o.touched[k.Key]
 		if m == nil {
-			m = &[4]message.LSN{}
+			m = &[4]txlog.LSN{}
 			o.touched[k.Key] = m
 		}
-		var newest message.LSN
+		var newest txlog.LSN
 		switch k.Mode {
-		case message.ModeWritten, message.ModeLocked:
-			newest = max(m[message.ModeWritten], m[message.ModeLocked], m[message.ModeShared])
-		case message.ModeShared:
-			newest = max(m[message.ModeWritten], m[message.ModeLocked])
+		case txlog.ModeWritten, txlog.ModeLocked:
+			newest = max(m[txlog.ModeWritten], m[txlog.ModeLocked], m[txlog.ModeShared])
+		case txlog.ModeShared:
+			newest = max(m[txlog.ModeWritten], m[txlog.ModeLocked])
 		default:
 			o.fail("the model has no mode %v", k.Mode)
 		}
@@ -118,17 +120,17 @@ func (o *oracle) certify(lsn message.LSN, r *message.Record, tx *modelTx) {
 
 // snapshot checks that a statement doesn't go behind what was answered before it
 // arrived.
-func (o *oracle) snapshot(node message.NodeID, s, floor message.LSN) {
+func (o *oracle) snapshot(node txlog.NodeID, s, floor txlog.LSN) {
 	o.w.trace("%v node %d gives snapshot %d, %d was answered", o.w.now, node, s, floor)
 	if s < floor {
 		o.fail("stale snapshot: node %d took %d though %d was answered before", node, s, floor)
 	}
 }
 
-func (o *oracle) answer(s message.LSN) { o.answered = max(o.answered, s) }
+func (o *oracle) answer(s txlog.LSN) { o.answered = max(o.answered, s) }
 
 // told checks the answer to a commit against the log.
-func (o *oracle) told(id message.TxID, r origin.Result) {
+func (o *oracle) told(id txlog.TxID, r origin.Result) {
 	if old, again := o.outcome[id]; again {
 		o.fail("%v told %v, then %v", id, old, r.Outcome)
 	}
@@ -156,7 +158,7 @@ func (o *oracle) block(first, count int64) {
 }
 
 // applied checks a cache against the log, record by record.
-func (o *oracle) applied(node message.NodeID, before, lsn message.LSN, r *message.Record, log []message.Record) {
+func (o *oracle) applied(node txlog.NodeID, before, lsn txlog.LSN, r *message.Record, log []message.Record) {
 	switch {
 	case lsn != before+1:
 		o.fail("node %d applied LSN %d after %d", node, lsn, before)
@@ -180,7 +182,7 @@ func (o *oracle) progress(healed time.Duration) {
 
 // end checks what must hold when all is quiet.
 func (o *oracle) end() {
-	tail := message.LSN(len(o.w.volume.records()))
+	tail := txlog.LSN(len(o.w.volume.records()))
 	for _, n := range o.w.nodes {
 		if o.violation != "" {
 			return
@@ -188,7 +190,7 @@ func (o *oracle) end() {
 		if n.store.applied != tail || n.core.member.Stable() != tail {
 			o.fail("node %d ends at LSN %d (stable %d), the log at %d", n.id, n.store.applied, n.core.member.Stable(), tail)
 		}
-		for _, key := range []message.Key{"k/0", "k/1", "k/2", "parent/0", "parent/1"} {
+		for _, key := range []txlog.Key{"k/0", "k/1", "k/2", "parent/0", "parent/1"} {
 			if got := n.store.read(key, tail); got != o.values[key] {
 				o.fail("node %d has %s = %q, the log %q", n.id, key, got, o.values[key])
 			}

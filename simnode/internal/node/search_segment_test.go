@@ -4,9 +4,11 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/fabric"
-	"github.com/anywriter/anywriter/simnode/internal/message"
-	"github.com/anywriter/anywriter/simnode/internal/volume"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
+	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
+	"github.com/anywriter/anywriter/simnode/internal/storage/volume"
+	"github.com/anywriter/anywriter/simnode/internal/world/fabric"
 )
 
 // realVolume is the volume's own head and storage nodes, joined by the world's
@@ -20,7 +22,7 @@ type realVolume struct {
 	seen    int // records that the oracle has seen
 }
 
-func newRealVolume(w *world, members []message.NodeID, mutants volume.Mutant) *realVolume {
+func newRealVolume(w *world, members []txlog.NodeID, mutants volume.Mutant) *realVolume {
 	v := &realVolume{w: w, mutants: mutants, head: volume.NewHead(volume.HeadConfig{Members: members, Mutants: mutants})}
 	for i := range v.storage {
 		v.start(i)
@@ -41,7 +43,7 @@ func (v *realVolume) start(i int) {
 func party(a fabric.Addr) volume.Party {
 	switch a.Kind {
 	case fabric.KindNode, fabric.KindSupervisor:
-		return volume.NodeParty(message.NodeID(a.ID))
+		return volume.NodeParty(txlog.NodeID(a.ID))
 	case fabric.KindStorage:
 		return volume.StorageParty(message.StorageID(a.ID))
 	default:
@@ -81,7 +83,7 @@ func (v *realVolume) receive(to, from fabric.Addr, m message.Message) {
 	}
 	v.emit(to, v.head.Step(v.w.now, party(from), m))
 	for log := v.head.Log(); v.seen < len(log); v.seen++ {
-		v.w.oracle.logged(message.LSN(v.seen+1), &log[v.seen])
+		v.w.oracle.logged(txlog.LSN(v.seen+1), &log[v.seen])
 	}
 }
 

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/internal/longtest"
-	"github.com/anywriter/anywriter/simnode/internal/mutant"
-	"github.com/anywriter/anywriter/simnode/internal/volume"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/mutant"
+	"github.com/anywriter/anywriter/simnode/internal/storage/volume"
 )
 
 var (

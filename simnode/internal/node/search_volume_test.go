@@ -5,9 +5,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/fabric"
-	"github.com/anywriter/anywriter/simnode/internal/message"
-	"github.com/anywriter/anywriter/simnode/internal/mutant"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
+	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/mutant"
+	"github.com/anywriter/anywriter/simnode/internal/world/fabric"
 )
 
 // atomicVolume is the storage as rules 8, 12 and 13 describe it, with the log made
@@ -15,18 +17,18 @@ import (
 // (the others hear of the record later) and every message on the way.
 type atomicVolume struct {
 	w       *world
-	members []message.NodeID
+	members []txlog.NodeID
 	log     []message.Record
-	known   map[message.TxID]message.Decided
-	lives   map[message.NodeID]message.FenceReply
+	known   map[txlog.TxID]message.Decided
+	lives   map[txlog.NodeID]message.FenceReply
 	next    map[uint32]int64 // sequences
 	storage []*modelStorage
 }
 
 type modelStorage struct {
 	id        message.StorageID
-	tail      message.LSN
-	leases    map[message.NodeID]modelLease
+	tail      txlog.LSN
+	leases    map[txlog.NodeID]modelLease
 	restarted time.Duration // when it lost its leases
 	down      bool
 	nonce     uint64
@@ -34,19 +36,19 @@ type modelStorage struct {
 
 type modelLease struct {
 	until time.Duration
-	tail  message.LSN
+	tail  txlog.LSN
 	nonce uint64
-	inc   message.Incarnation
+	inc   txlog.Incarnation
 }
 
-func newAtomicVolume(w *world, members []message.NodeID) *atomicVolume {
+func newAtomicVolume(w *world, members []txlog.NodeID) *atomicVolume {
 	v := &atomicVolume{
 		w: w, members: members,
-		known: map[message.TxID]message.Decided{}, lives: map[message.NodeID]message.FenceReply{},
+		known: map[txlog.TxID]message.Decided{}, lives: map[txlog.NodeID]message.FenceReply{},
 		next: map[uint32]int64{},
 	}
 	for id := message.StorageID(1); id <= 6; id++ {
-		v.storage = append(v.storage, &modelStorage{id: id, leases: map[message.NodeID]modelLease{}, restarted: -time.Hour})
+		v.storage = append(v.storage, &modelStorage{id: id, leases: map[txlog.NodeID]modelLease{}, restarted: -time.Hour})
 	}
 	return v
 }
@@ -99,7 +101,7 @@ func (v *atomicVolume) decide(m message.Message) message.Message {
 	case message.Fetch:
 		from := min(int(m.From), len(v.log))
 		to := min(from+v.w.fetchLimit, len(v.log))
-		return message.FetchReply{From: message.LSN(from), Records: v.log[from:to], VDL: message.LSN(len(v.log))}
+		return message.FetchReply{From: txlog.LSN(from), Records: v.log[from:to], VDL: txlog.LSN(len(v.log))}
 	default:
 		return nil
 	}
@@ -144,7 +146,7 @@ func (v *atomicVolume) fence(m message.FenceRequest) message.Message {
 	case cur.Inc == m.Expect:
 		r := message.Record{Kind: message.RecordFence, Node: m.Node, Inc: m.Expect + 1, BootID: m.BootID}
 		v.log = append(v.log, r)
-		cur = message.FenceReply{Node: m.Node, Inc: r.Inc, BootID: r.BootID, LSN: message.LSN(len(v.log)), OK: true}
+		cur = message.FenceReply{Node: m.Node, Inc: r.Inc, BootID: r.BootID, LSN: txlog.LSN(len(v.log)), OK: true}
 		v.lives[m.Node] = cur
 		v.replicate()
 	default:
@@ -156,7 +158,7 @@ func (v *atomicVolume) fence(m message.FenceRequest) message.Message {
 // write makes a record durable and remembers what to answer about it.
 func (v *atomicVolume) write(r message.Record, why string) message.Message {
 	v.log = append(v.log, r)
-	lsn := message.LSN(len(v.log))
+	lsn := txlog.LSN(len(v.log))
 	holders, all := v.replicate()
 	d := message.Decided{TxID: r.TxID, LSN: lsn, Kind: r.Kind, First: r.First, Why: why, AllHolders: true}
 	v.known[r.TxID] = d
@@ -167,8 +169,8 @@ func (v *atomicVolume) write(r message.Record, why string) message.Message {
 
 // replicate tells four storage nodes of the new tail, collecting the holders, and
 // the others later.
-func (v *atomicVolume) replicate() (holders []message.NodeID, all bool) {
-	lsn := message.LSN(len(v.log))
+func (v *atomicVolume) replicate() (holders []txlog.NodeID, all bool) {
+	lsn := txlog.LSN(len(v.log))
 	order := v.w.rng.Perm(len(v.storage))
 	slices.SortStableFunc(order, func(a, b int) int {
 		return btoi(v.storage[a].down) - btoi(v.storage[b].down)

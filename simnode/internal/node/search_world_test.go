@@ -8,12 +8,14 @@ import (
 	"slices"
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/certify"
-	"github.com/anywriter/anywriter/simnode/internal/fabric"
-	"github.com/anywriter/anywriter/simnode/internal/message"
-	"github.com/anywriter/anywriter/simnode/internal/mutant"
-	"github.com/anywriter/anywriter/simnode/internal/origin"
-	"github.com/anywriter/anywriter/simnode/internal/volume"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
+	"github.com/anywriter/anywriter/simnode/internal/quorum/certify"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/mutant"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/origin"
+	"github.com/anywriter/anywriter/simnode/internal/storage/volume"
+	"github.com/anywriter/anywriter/simnode/internal/world/fabric"
 )
 
 // world is one run of the search: cores of N nodes, a volume, a network and model
@@ -165,7 +167,7 @@ func (w *world) deliver(from, to fabric.Addr, payload []byte) {
 // modelNode is a node's core in the world, with the sessions that wait on it.
 type modelNode struct {
 	w           *world
-	id          message.NodeID
+	id          txlog.NodeID
 	core        *core
 	life        int // counts cores; timers of an older one are void
 	store       *modelStore
@@ -173,30 +175,30 @@ type modelNode struct {
 	frozenUntil time.Duration
 	wakeAt      time.Duration
 
-	commits map[message.TxID]func(event)
+	commits map[txlog.TxID]func(event)
 	waiters []stableWaiter
 }
 
 type stableWaiter struct {
-	lsn  message.LSN
+	lsn  txlog.LSN
 	done func(ok bool)
 }
 
 // modelStore is a cache of versions, checked against the log as it grows.
 type modelStore struct {
 	w        *world
-	node     message.NodeID
-	applied  message.LSN
-	versions map[message.Key][]version
-	parts    map[message.TxID][]message.Write // of undecided transactions
+	node     txlog.NodeID
+	applied  txlog.LSN
+	versions map[txlog.Key][]version
+	parts    map[txlog.TxID][]txlog.Write // of undecided transactions
 }
 
 type version struct {
-	lsn   message.LSN
+	lsn   txlog.LSN
 	value string
 }
 
-func (s *modelStore) Apply(lsn message.LSN, r *message.Record) error {
+func (s *modelStore) Apply(lsn txlog.LSN, r *message.Record) error {
 	s.w.oracle.applied(s.node, s.applied, lsn, r, s.w.volume.records())
 	s.applied = lsn
 	if r.Kind == message.RecordPart {
@@ -216,7 +218,7 @@ func (s *modelStore) Apply(lsn message.LSN, r *message.Record) error {
 }
 
 // read gives the value that a snapshot sees.
-func (s *modelStore) read(key message.Key, snapshot message.LSN) string {
+func (s *modelStore) read(key txlog.Key, snapshot txlog.LSN) string {
 	versions := s.versions[key]
 	for i := len(versions) - 1; i >= 0; i-- {
 		if versions[i].lsn <= snapshot {
@@ -233,13 +235,13 @@ func (n *modelNode) clock() time.Duration {
 
 func (n *modelNode) start() {
 	n.life++
-	n.store = &modelStore{w: n.w, node: n.id, versions: map[message.Key][]version{}, parts: map[message.TxID][]message.Write{}}
-	n.commits = map[message.TxID]func(event){}
+	n.store = &modelStore{w: n.w, node: n.id, versions: map[txlog.Key][]version{}, parts: map[txlog.TxID][]txlog.Write{}}
+	n.commits = map[txlog.TxID]func(event){}
 	n.waiters = nil
 	n.wakeAt = 1 << 62
-	members := make([]message.NodeID, len(n.w.nodes))
+	members := make([]txlog.NodeID, len(n.w.nodes))
 	for i := range members {
-		members[i] = message.NodeID(i + 1)
+		members[i] = txlog.NodeID(i + 1)
 	}
 	n.core = newCore(coreConfig{
 		self: n.id, members: members, epoch: 1,
@@ -277,7 +279,7 @@ func (n *modelNode) kill() {
 }
 
 // released sends everybody the news that a life of n has ended.
-func (n *modelNode) released(from fabric.Addr, life message.Incarnation) {
+func (n *modelNode) released(from fabric.Addr, life txlog.Incarnation) {
 	r := message.Release{Node: n.id, Inc: life}
 	for id := message.StorageID(1); id <= 6; id++ {
 		n.w.send(from, storageAddr(id), r)
@@ -287,12 +289,12 @@ func (n *modelNode) released(from fabric.Addr, life message.Incarnation) {
 	}
 }
 
-func sortedKeys(m map[message.TxID]func(event)) []message.TxID {
-	var ids []message.TxID
+func sortedKeys(m map[txlog.TxID]func(event)) []txlog.TxID {
+	var ids []txlog.TxID
 	for id := range m {
 		ids = append(ids, id)
 	}
-	slices.SortFunc(ids, func(a, b message.TxID) int {
+	slices.SortFunc(ids, func(a, b txlog.TxID) int {
 		return cmp.Or(cmp.Compare(a.Inc, b.Inc), cmp.Compare(a.Seq, b.Seq))
 	})
 	return ids
@@ -385,9 +387,9 @@ func newWorld(seed uint64, mutants mutant.Set, storage volume.Mutant) *world {
 	}
 	w.fetchLimit = []int{4, 64}[w.rng.IntN(2)]
 	count := []int{3, 3, 3, 5, 2, 1}[w.rng.IntN(6)]
-	var members []message.NodeID
+	var members []txlog.NodeID
 	for i := range count {
-		members = append(members, message.NodeID(i+1))
+		members = append(members, txlog.NodeID(i+1))
 		w.nodes = append(w.nodes, &modelNode{w: w, id: members[i], drift: (w.rng.Float64() - 0.5) * 0.08})
 	}
 	// The atomic volume is faster and holds only what the rules say; the real one
@@ -448,7 +450,7 @@ func (w *world) faults() {
 	case impostorFault: // somebody else takes a life in the node's name, or tries
 		if n.core != nil {
 			w.send(nodeAddr(n.id), headAddr(), message.FenceRequest{
-				Node: n.id, Expect: n.core.inc - message.Incarnation(w.rng.IntN(2)), BootID: w.rng.Uint64(),
+				Node: n.id, Expect: n.core.inc - txlog.Incarnation(w.rng.IntN(2)), BootID: w.rng.Uint64(),
 			})
 		}
 	case slanderFault: // a peer thinks that a node is dead, and says so

@@ -6,12 +6,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/advisory"
-	"github.com/anywriter/anywriter/simnode/internal/message"
-	"github.com/anywriter/anywriter/simnode/internal/mvcc"
-	"github.com/anywriter/anywriter/simnode/internal/notify"
-	"github.com/anywriter/anywriter/simnode/internal/origin"
-	"github.com/anywriter/anywriter/simnode/internal/sequence"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
+	"github.com/anywriter/anywriter/simnode/internal/cache/advisory"
+	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/cache/notify"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/origin"
+	"github.com/anywriter/anywriter/simnode/internal/schema/sequence"
 )
 
 // What sessions ask of their node.
@@ -19,7 +20,7 @@ import (
 // ticket is a session's wait for the outcome of its transaction or block.
 type ticket struct {
 	tx    *mvcc.Txn // nil for a sequence block
-	txid  message.TxID
+	txid  txlog.TxID
 	reply chan answer // has room for the one answer
 	// large transactions are finished by their session: that takes long.
 	large bool
@@ -36,7 +37,7 @@ type answer struct {
 
 // stableWait is a statement that waits for its snapshot to become stable.
 type stableWait struct {
-	lsn  message.LSN
+	lsn  txlog.LSN
 	done chan struct{}
 }
 
@@ -65,7 +66,7 @@ func (n *Node) Begin(iso mvcc.Isolation, readOnly bool) *mvcc.Txn {
 }
 
 // Identity names the cluster and the node.
-func (n *Node) Identity() (clusterID string, node message.NodeID) {
+func (n *Node) Identity() (clusterID string, node txlog.NodeID) {
 	return n.cfg.ClusterID, n.cfg.ID
 }
 
@@ -112,7 +113,7 @@ func (n *Node) Reads() error {
 // Snapshot gives the LSN that a statement arriving now may read at (rule 1). In
 // strict mode it needs a lease and waits for one up to 250 ms; then, or when ctx
 // ends, it fails: 57P03, or context.Cause(ctx).
-func (n *Node) Snapshot(ctx context.Context) (message.LSN, error) {
+func (n *Node) Snapshot(ctx context.Context) (txlog.LSN, error) {
 	if err := n.gate(ctx); err != nil {
 		return 0, err
 	}
@@ -165,7 +166,7 @@ func (n *Node) mayRead() bool {
 // WaitStable returns when no node can serve anything older than lsn (rule 15); at
 // once in eventual mode. It takes at most 220 ms from when this node applied lsn.
 // Errors: context.Cause(ctx), and 57P01 when the node ends.
-func (n *Node) WaitStable(ctx context.Context, lsn message.LSN) error {
+func (n *Node) WaitStable(ctx context.Context, lsn txlog.LSN) error {
 	if err := n.gate(ctx); err != nil {
 		return err
 	}
@@ -212,7 +213,7 @@ func (n *Node) wakeWaiters(now time.Duration) {
 // message. Errors: 40001 (conflict, no majority, refused by the storage), 57014 when
 // ctx ended before anything was appended, 40003 when the outcome is unknown and
 // goes on being resolved, 08007 when the node ended meanwhile.
-func (n *Node) Commit(ctx context.Context, tx *mvcc.Txn) (message.LSN, error) {
+func (n *Node) Commit(ctx context.Context, tx *mvcc.Txn) (txlog.LSN, error) {
 	if err := n.gate(ctx); err != nil {
 		tx.Finish()
 		return 0, err
@@ -223,7 +224,7 @@ func (n *Node) Commit(ctx context.Context, tx *mvcc.Txn) (message.LSN, error) {
 		return lsn, nil
 	}
 	var parts *partSender
-	keys, writes, err := tx.ProposalInParts(ctx, partKeys, partSize, func(keys []message.KeyRef, writes []message.Write) error {
+	keys, writes, err := tx.ProposalInParts(ctx, partKeys, partSize, func(keys []txlog.KeyRef, writes []txlog.Write) error {
 		if parts == nil {
 			parts = &partSender{Node: n}
 		}
@@ -245,15 +246,15 @@ func (n *Node) Commit(ctx context.Context, tx *mvcc.Txn) (message.LSN, error) {
 func (n *Node) Vote(ctx context.Context) error {
 	key := make([]byte, 24) // of no table
 	_, _ = rand.Read(key[8:])
-	return n.certify(ctx, message.KeyRef{Key: message.Key(key), Mode: message.ModeLocked, Base: n.store.Applied()})
+	return n.certify(ctx, txlog.KeyRef{Key: txlog.Key(key), Mode: txlog.ModeLocked, Base: n.store.Applied()})
 }
 
 // certify commits the use of one key, without a write.
-func (n *Node) certify(ctx context.Context, key message.KeyRef) error {
+func (n *Node) certify(ctx context.Context, key txlog.KeyRef) error {
 	if err := n.gate(ctx); err != nil {
 		return err
 	}
-	_, err := n.propose(ctx, nil, []message.KeyRef{key}, nil)
+	_, err := n.propose(ctx, nil, []txlog.KeyRef{key}, nil)
 	return err
 }
 
@@ -261,17 +262,17 @@ func (n *Node) certify(ctx context.Context, key message.KeyRef) error {
 func (n *Node) Locks() *advisory.Table { return n.locks }
 
 // commitLock writes the row of an advisory lock, as advisory.Config has it.
-func (n *Node) commitLock(ctx context.Context, key message.Key, base message.LSN, row []byte) error {
+func (n *Node) commitLock(ctx context.Context, key txlog.Key, base txlog.LSN, row []byte) error {
 	if err := n.gate(ctx); err != nil {
 		return err
 	}
-	_, err := n.propose(ctx, nil, []message.KeyRef{{Key: key, Mode: message.ModeWritten, Base: base}},
-		[]message.Write{{Table: advisory.TableOID, Key: key, Row: row}})
+	_, err := n.propose(ctx, nil, []txlog.KeyRef{{Key: key, Mode: txlog.ModeWritten, Base: base}},
+		[]txlog.Write{{Table: advisory.TableOID, Key: key, Row: row}})
 	return err
 }
 
 // propose takes a transaction, or nil, to the quorum and waits for the answer.
-func (n *Node) propose(ctx context.Context, tx *mvcc.Txn, keys []message.KeyRef, writes []message.Write) (message.LSN, error) {
+func (n *Node) propose(ctx context.Context, tx *mvcc.Txn, keys []txlog.KeyRef, writes []txlog.Write) (txlog.LSN, error) {
 	t := &ticket{tx: tx, reply: make(chan answer, 1)}
 	n.inbox.put(item{run: func(now time.Duration) {
 		t.txid = n.core.commit(keys, writes, time.Now().UTC(), now)

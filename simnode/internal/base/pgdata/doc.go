@@ -1,0 +1,15 @@
+// Package pgdata is what PostgreSQL 15 says of itself in its catalogs: its types,
+// functions, operators, casts and aggregates, and the columns of the catalogs. The
+// simulated nodes choose among overloaded functions by these tables and answer
+// queries of pg_catalog from them.
+//
+// It owns the facts only: package types reads and writes the values of a type, package
+// core has the code of functions. The tables are text files written by
+// TestData -write from a running PostgreSQL; they are read when first needed, and
+// nothing changes afterwards.
+//
+// The data, with the lists of stop words and the rules of unaccent, is the work of the
+// PostgreSQL Global Development Group, under the PostgreSQL Licence.
+//
+// Open types.go and procs.go first.
+package pgdata

@@ -1,0 +1,123 @@
+package pgdata_test
+
+import (
+	"archive/zip"
+	"bytes"
+	"cmp"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
+)
+
+// extensions are those that the cluster has. New ones go to the end: their order decides the
+// OIDs of the types, which are constants in the packages of their values.
+var extensions = []string{
+	"citext", "hstore", "ltree", "intarray", "btree_gin", "btree_gist", "fuzzystrmatch", "moddatetime", "pg_stat_statements",
+	"pg_trgm", "pgcrypto", "unaccent", "uuid-ossp", "tsm_system_rows",
+}
+
+// members leaves out what only indexes use: their own types, and functions of those or of internal.
+const members = `create view members as
+	with keys as (select oid, typarray from pg_type where typname ~ '^(ghstore|gtrgm|ltree_gist|intbig_gkey|gbtreekey)')
+	select extname, unnest(array[objid, (select typarray from pg_type where oid = objid)]) as member
+	from pg_depend join pg_extension x on x.oid = refobjid and deptype = 'e' and x.oid >= 16384
+	where objid not in (select oid from keys union select oid from pg_type where typtype = 'c' or typname ~ '^_'
+		union select oid from pg_proc where (proargtypes::oid[] || prorettype) && (array(select oid from keys) || 2281::oid)
+			and oid not in (select typreceive from pg_type))`
+
+// parts has all that extensions bring but their views.
+const parts = `create view parts as
+	select extname, unnest(array[objid, (select typarray from pg_type where oid = objid)]) as part
+	from pg_depend join pg_extension x on x.oid = refobjid and deptype = 'e' and x.oid >= 16384
+	where objid not in (select oid from pg_type where typtype = 'c' or typname ~ '^_' union select oid from pg_class)`
+
+// extensionRows is TestFixedRows for the rows that extensions add.
+func extensionRows(t *testing.T, conn *pgx.Conn, renumber func(string) string) {
+	keys := map[string]string{"pg_amop": "amopfamily", "pg_amproc": "amprocfamily", "pg_description": "objoid", "pg_depend": "deptype = 'e' and objid"}
+	var packed bytes.Buffer
+	archive := zip.NewWriter(&packed)
+	for _, name := range slices.DeleteFunc(slices.Sorted(maps.Keys(fixed)), func(name string) bool { return !pgdata.Extends(name) }) {
+		for _, x := range extensions {
+			var text strings.Builder
+			where := cmp.Or(keys[name], "oid") + " in (select part from parts where extname = '" + x + "')"
+			_, err := conn.PgConn().CopyTo(t.Context(), &text, copyOf(t, conn, name, where))
+			require.NoError(t, err)
+			if !*write {
+				require.Len(t, pgdata.ExtensionRows(x, name), strings.Count(text.String(), "\n"), "%s of %s", name, x)
+			} else if text.Len() > 0 {
+				w, err := archive.Create(x + "/" + name)
+				require.NoError(t, err)
+				_, err = w.Write([]byte(renumber(text.String())))
+				require.NoError(t, err)
+			}
+		}
+	}
+	require.NoError(t, archive.Close())
+	if *write {
+		require.NoError(t, os.WriteFile(filepath.Join("data", "extensions", "catalogs.zip"), packed.Bytes(), 0o644))
+	}
+}
+
+// TestExtensions is TestData for what extensions bring.
+func TestExtensions(t *testing.T) {
+	longtest.Skip(t)
+	conn, err := pgx.Connect(t.Context(), pgtest.Referee(t).DSN())
+	require.NoError(t, err)
+	defer func() { require.NoError(t, conn.Close(t.Context())) }()
+	_, err = conn.Exec(t.Context(), `create extension "`+strings.Join(extensions, `"; create extension "`)+`";`+members+";"+parts)
+	require.NoError(t, err)
+	ask := func(query string) string {
+		rows, err := conn.Query(t.Context(), query)
+		require.NoError(t, err)
+		all, err := pgx.CollectRows(rows, pgx.RowTo[string])
+		require.NoError(t, err)
+		return strings.Join(all, "\n") + "\n"
+	}
+	tables := map[string]string{
+		"names": ask(`select concat_ws(e'\t', name, version, trusted, comment) from pg_available_extension_versions
+			where installed and name <> 'plpgsql' order by name`),
+		"unaccent": ask(`select i || e'\t' || unaccent(chr(i)) from generate_series(128, 131071) i
+			where case when i not between 55296 and 57343 then unaccent(chr(i)) <> chr(i) end`),
+	}
+	fixed := map[string]string{}
+	renumber := func(text string) string {
+		return regexp.MustCompile(`\b\d{5}\b`).ReplaceAllStringFunc(text, func(oid string) string {
+			if fixed[oid] == "" {
+				fixed[oid] = strconv.Itoa(int(pgdata.FirstExtensionOID) + len(fixed))
+			}
+			return fixed[oid]
+		})
+	}
+	adapt := strings.NewReplacer("< 16384", ">= 16384", "case when prolang", "case when prokind = 'a' then aggtransfn::text when prolang")
+	for _, name := range []string{"types", "procs", "operators", "casts", "opclasses"} {
+		text := ask(`select extname || e'\t' || r from (` + adapt.Replace(queries[name]) + `) q(r)
+			join members on member::text = split_part(r, e'\t', 1) order by member`)
+		tables[name] = renumber(text)
+	}
+	for _, name := range []string{"types", "procs"} {
+		tables["support"+name] = renumber(ask(`select extname || e'\t' || r from (` + adapt.Replace(queries[name]) + `) q(r)
+			join parts on part::text = split_part(r, e'\t', 1) where part not in (select member from members where member > 0) order by part`))
+	}
+	extensionRows(t, conn, renumber)
+	for name, text := range tables {
+		file := filepath.Join("data", "extensions", name+".tsv")
+		if *write {
+			require.NoError(t, os.WriteFile(file, []byte(text), 0o644))
+		}
+		have, err := os.ReadFile(file)
+		require.NoError(t, err)
+		require.Equal(t, text, string(have), "%s: go test ./simnode/internal/base/pgdata -write", name)
+	}
+}

@@ -1,0 +1,191 @@
+package mvcc
+
+import (
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
+	"github.com/tidwall/btree"
+
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// ownTable is what a transaction wrote to one table.
+type ownTable struct {
+	database uint32
+	table    *catalog.Table
+	rows     btree.Map[txlog.Key, *ownRow]
+	indexes  []*btree.Map[string, ownIndexEntry] // as tableData.indexes
+	// buffer has further rows, all written after some of those above; nil for most.
+	buffer *buffer
+	unread int // rows added since the last scan
+}
+
+type ownIndexEntry struct {
+	row  *ownRow
+	size int // length of the tuple within the key
+}
+
+// ownRow is the states that a transaction gave one row, oldest first, never empty.
+type ownRow struct {
+	key txlog.Key
+	// base is that of the row's key, unless the key is among the touched ones.
+	base   txlog.LSN
+	states []ownState
+	first  [1]ownState // where states begins
+}
+
+type ownState struct {
+	command int32
+	row     types.Row // nil: deleted
+	tuples  []string
+	rel     *catalog.Relation // system table only
+	movedTo *txlog.Key        // set if the row is deleted here because it got this key
+}
+
+func (r *ownRow) latest() *ownState { return &r.states[len(r.states)-1] }
+
+// destination gives the key to which the committed row has moved, "" if it hasn't.
+func (r *ownRow) destination() txlog.Key {
+	for i := range r.states {
+		if s := &r.states[i]; s.movedTo != nil {
+			return *s.movedTo
+		} else if s.row == nil {
+			break
+		}
+	}
+	return ""
+}
+
+// before gives the newest state that a command sees, nil if it sees none of them
+// and the committed row counts.
+func (r *ownRow) before(command int32) *ownState {
+	for i := len(r.states) - 1; i >= 0; i-- {
+		if r.states[i].command < command {
+			return &r.states[i]
+		}
+	}
+	return nil
+}
+
+// own gives the transaction's writes to a table, nil without any. All are in its trees.
+func (t *Txn) own(oid uint32) *ownTable {
+	own := t.writes[oid]
+	if own != nil {
+		t.unbuffer(nil, own)
+	}
+	return own
+}
+
+func (own *ownTable) len() int { return own.rows.Len() + own.buffer.len() }
+
+// ownRowOf gives the transaction's states of one row, nil without any.
+func (t *Txn) ownRowOf(oid uint32, key txlog.Key) *ownRow {
+	return t.seekOwnRow(nil, oid, key)
+}
+
+// seekOwnRow is ownRowOf for a row that may be the first one needed of a load.
+func (t *Txn) seekOwnRow(w *watch, oid uint32, key txlog.Key) *ownRow {
+	own := t.writes[oid]
+	if own == nil {
+		return nil
+	}
+	if own.buffer.mayHave(w, key) {
+		t.unbuffer(w, own)
+	}
+	return lookUp(&own.rows, key)
+}
+
+// put gives a row a new state, and so writes its key. base is never if the key is touched
+// already. It fails if an index can't compute its key or the log can't
+// hold the row, and does nothing then.
+func (t *Txn) put(table *catalog.Table, key txlog.Key, base txlog.LSN, state ownState) error {
+	if err := types.CheckRow(state.row, table.ColumnTypes()); err != nil {
+		return err
+	}
+	if own := t.writes[table.Place()]; own != nil && own.buffer != nil && state.movedTo == nil &&
+		!own.buffer.mayHave(nil, key) && own.rows.Len() > 0 && lookUp(&own.rows, key) == nil {
+		own.buffer.add(table, key, state.row, buffered{command: t.command, put: int32(t.puts.Len()), base: base})
+		t.puts.Push(putStep{own: own})
+		return nil
+	}
+	if err := t.store.compute(table, t); err != nil {
+		return err
+	}
+	tuples, err := tuplesOf(table, state.row)
+	if err != nil {
+		return err
+	}
+	own := t.writes[table.Place()]
+	if own == nil {
+		own = &ownTable{database: t.database, table: table}
+		for range secondary(table) {
+			own.indexes = append(own.indexes, new(btree.Map[string, ownIndexEntry]))
+		}
+		if t.writes == nil {
+			t.writes = make(map[uint32]*ownTable)
+		}
+		t.writes[table.Place()] = own
+	}
+	state.command, state.tuples = t.command, tuples
+	t.puts.Push(putStep{own, own.push(t.ownRowOf(table.Place(), key), key, base, state)})
+	if own.unread++; own.unread == t.store.many && buffers(table) {
+		own.buffer = new(buffer)
+	}
+	return nil
+}
+
+// push adds a state to a row, or with nil to a new row, and gives the row.
+func (own *ownTable) push(r *ownRow, key txlog.Key, base txlog.LSN, state ownState) *ownRow {
+	if r == nil {
+		r = &ownRow{key: key, base: base}
+		r.states = r.first[:0]
+		own.rows.Load(key, r)
+	}
+	r.states = append(r.states, state)
+	for i, tuple := range state.tuples {
+		for part := range entriesOf(own.table, i, tuple) {
+			own.indexes[i].Load(part+string(key), ownIndexEntry{r, len(part)})
+		}
+	}
+	return r
+}
+
+// pop takes the newest state of a row back; nil stands for the newest buffered row.
+func (own *ownTable) pop(r *ownRow) {
+	if r == nil {
+		own.buffer.pop()
+		return
+	}
+	gone := r.latest()
+	r.states = r.states[:len(r.states)-1]
+	for i, tuple := range gone.tuples {
+		for part := range entriesOf(own.table, i, tuple) {
+			if !slices.ContainsFunc(r.states, func(s ownState) bool { return hasEntry(own.table, i, s.tuples, part) }) {
+				own.indexes[i].Delete(part + string(r.key))
+			}
+		}
+	}
+	if len(r.states) == 0 {
+		own.rows.Delete(r.key)
+	}
+}
+
+// ownDescriptor is all that Relations reads of a descriptor that the transaction has written.
+type ownDescriptor struct {
+	key              txlog.Key
+	latest           *catalog.Relation
+	earlier, deleted bool // an earlier command has written it, and has left no row
+}
+
+func (t *Txn) ownDescriptors() (out []ownDescriptor) {
+	if own := t.own(catalog.RelationsOID); own != nil {
+		own.rows.Scan(func(key txlog.Key, r *ownRow) bool {
+			seen := r.before(t.command)
+			out = append(out, ownDescriptor{key, r.latest().rel, seen != nil, seen != nil && seen.row == nil})
+			return true
+		})
+	}
+	return out
+}

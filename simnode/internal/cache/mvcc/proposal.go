@@ -1,0 +1,187 @@
+package mvcc
+
+import (
+	"context"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
+	"github.com/anywriter/anywriter/simnode/internal/cache/notify"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// Proposal gives the keys that certification must judge and the writes of the commit
+// record, both sorted by key, so that equal transactions give equal records. Rows
+// that were made and deleted again are not written.
+func (t *Txn) Proposal() (keys []txlog.KeyRef, writes []txlog.Write) {
+	keys, writes, _ = t.ProposalInParts(context.Background(), math.MaxInt, math.MaxInt, nil)
+	return keys, writes
+}
+
+// ProposalInParts is Proposal that hands full parts to send as it goes, and returns the rest:
+// all, if it fits into one. send may keep the slice of keys, but not that of writes. Its error
+// ends the work, and so does ctx if there is much.
+func (t *Txn) ProposalInParts(
+	ctx context.Context, maxKeys, maxWrites int, send func([]txlog.KeyRef, []txlog.Write) error,
+) ([]txlog.KeyRef, []txlog.Write, error) {
+	p := proposer{Txn: t, maxKeys: maxKeys, maxWrites: maxWrites, send: send, watch: watch{ctx: ctx}}
+	if p.rest = t.touched.Sorted(p.over, t.granuleKeys(&p.watch)); p.err != nil {
+		return nil, nil, p.err
+	}
+	p.arena.free, p.keys = make([]byte, 0, 64), make([]txlog.KeyRef, 0, min(len(p.rest)+1, maxKeys))
+	// The table's OID leads every key, so descriptors come before rows.
+	for _, oid := range slices.Sorted(maps.Keys(t.writes)) {
+		p.addTable(t.writes[oid])
+	}
+	for _, n := range t.notices {
+		p.addWrite(n.Write())
+	}
+	for _, k := range p.rest {
+		p.addKey(k)
+	}
+	return p.keys, p.out, p.err
+}
+
+// Large reports whether the transaction has written or touched so much that its commit takes a while.
+func (t *Txn) Large() bool { return max(t.puts.Len(), t.undo.Len(), len(t.granules)) > manyRows }
+
+// proposer is one call of ProposalInParts.
+type proposer struct {
+	*Txn
+	watch              // its err is also that of send
+	maxKeys, maxWrites int
+	send               func([]txlog.KeyRef, []txlog.Write) error
+	rest               []txlog.KeyRef // touched, and not added yet
+	keys               []txlog.KeyRef
+	out                []txlog.Write
+	arena              rowArena
+}
+
+func (p *proposer) flush() {
+	if p.err == nil {
+		p.err = p.send(p.keys, p.out)
+	}
+	p.keys, p.out = make([]txlog.KeyRef, 0, len(p.keys)), p.out[:0]
+}
+
+func (p *proposer) addKey(k txlog.KeyRef) {
+	if len(p.keys) == p.maxKeys {
+		p.flush()
+	}
+	p.keys = append(p.keys, k)
+}
+
+func (p *proposer) addWrite(w txlog.Write) {
+	if len(p.out) == p.maxWrites {
+		p.flush()
+	}
+	p.out = append(p.out, w)
+}
+
+// addTable merges the rows of a table's tree and buffer.
+func (p *proposer) addTable(own *ownTable) {
+	table, b := own.table, own.buffer
+	survives, order, next := p.tableSurvives(own.database, table), b.order(&p.watch), 0
+	add := func(w txlog.Write, base txlog.LSN) {
+		if base = p.addRowKey(table, w.Key, base); survives && (w.Row != nil || p.existed(table, w.Key, base)) {
+			p.addWrite(w)
+		}
+	}
+	addBuffered := func(below txlog.Key) { // "": all
+		for ; next < b.len() && p.err == nil; next++ {
+			i := next
+			if order != nil {
+				i = order[next].row
+			}
+			w := b.write(i)
+			if below != "" && w.Key > below {
+				return
+			}
+			add(w, b.at(i).base)
+		}
+	}
+	own.rows.Scan(func(key txlog.Key, r *ownRow) bool {
+		addBuffered(key)
+		add(txlog.Write{Table: table.Place(), Key: key, Row: p.arena.encode(table, r.latest().row), MovedTo: r.movedTo()}, r.base)
+		return p.err == nil
+	})
+	addBuffered("")
+}
+
+// addRowKey adds the key of a written row after the touched keys below it, and gives its base.
+func (p *proposer) addRowKey(table *catalog.Table, key txlog.Key, base txlog.LSN) txlog.LSN {
+	known := base == never || table.Clustered() != nil // no other transaction can know a new hidden key
+	for ; len(p.rest) > 0 && p.rest[0].Key <= key; p.rest = p.rest[1:] {
+		if p.rest[0].Key < key {
+			p.addKey(p.rest[0])
+		} else {
+			base = p.rest[0].Base
+		}
+	}
+	if known {
+		p.addKey(txlog.KeyRef{Key: key, Mode: txlog.ModeWritten, Base: base})
+	}
+	return base
+}
+
+// movedTo gives txlog.Write.MovedTo.
+func (r *ownRow) movedTo() txlog.Key {
+	to := r.destination()
+	if to == "" && r.base == never && r.latest().row != nil && slices.ContainsFunc(r.states, func(s ownState) bool { return s.row == nil }) {
+		return r.key
+	}
+	return to
+}
+
+// existed reports whether a row was there at base.
+func (t *Txn) existed(table *catalog.Table, key txlog.Key, base txlog.LSN) bool {
+	entry := t.find(table, key)
+	return entry != nil && entry.at(base) != nil
+}
+
+// rowArena encodes many rows into few arrays.
+type rowArena struct {
+	free []byte
+	used int
+}
+
+// encode gives the log's form of a row, nil for nil.
+func (a *rowArena) encode(table *catalog.Table, row types.Row) []byte {
+	if row == nil {
+		return nil
+	}
+	b := types.AppendRow(a.free, row, table.ColumnTypes())
+	if a.used += len(b); len(b) > cap(a.free) {
+		a.free = make([]byte, 0, min(a.used, 32<<10))
+	} else {
+		a.free = b[len(b):]
+	}
+	return slices.Clip(b)
+}
+
+// tableSurvives is false for a table that this transaction drops: its rows go with
+// it, unwritten.
+func (t *Txn) tableSurvives(database uint32, table *catalog.Table) bool {
+	if table.OID == catalog.RelationsOID {
+		return true
+	}
+	rel, ok := t.relationIn(database, table.OID)
+	return ok && rel.Table.Place() == table.Place()
+}
+
+// Notify sends a notification to the database when the transaction commits. One that equals an
+// earlier one is left out.
+func (t *Txn) Notify(n notify.Notification) {
+	if n.Database = t.database; t.noticed[n] {
+		return
+	}
+	if t.noticed == nil {
+		t.noticed = map[notify.Notification]bool{}
+	}
+	t.noticed[n] = true
+	t.notices = append(t.notices, n)
+	t.undo.Push(undoStep{notice: true})
+}

@@ -1,0 +1,181 @@
+package mvcc
+
+import (
+	"context"
+	"iter"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
+	"github.com/anywriter/anywriter/simnode/internal/cache/index"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// Get gives the row with a row key as the running command sees it. The row must not
+// be changed.
+func (t *Txn) Get(table *catalog.Table, key txlog.Key) (types.Row, bool) {
+	t.readRow(table, key)
+	if r := t.ownRowOf(table.Place(), key); r != nil {
+		if state := r.before(t.command); state != nil {
+			return state.row, state.row != nil
+		}
+	}
+	td := t.store.table(table.Place())
+	if td == nil {
+		return nil, false
+	}
+	entry := td.find(key)
+	if entry == nil {
+		return nil, false
+	}
+	v := entry.at(t.snapshot)
+	if v == nil {
+		return nil, false
+	}
+	return v.row(table), true
+}
+
+// WrittenAt returns the LSN of the commit that wrote a row which the transaction has read,
+// locked or written under key. It is 0 if the transaction wrote the row itself.
+func (t *Txn) WrittenAt(key txlog.Key, row types.Row) txlog.LSN {
+	place, _, _, _ := index.Split(key)
+	own, td := t.ownRowOf(place, key), t.store.table(place)
+	if td == nil || own != nil && sameSlice(own.latest().row, row) {
+		return 0
+	}
+	entry := td.find(key)
+	if entry == nil {
+		return 0
+	}
+	// After a wait for its lock, the row may be newer than the snapshot.
+	for v := entry.newest.Load(); v != nil; v = v.older.Load() {
+		if decoded := v.decoded.Load(); decoded != nil && sameSlice(*decoded, row) {
+			return v.since()
+		}
+	}
+	if v := entry.at(t.snapshot); v != nil && own == nil {
+		return v.since()
+	}
+	return 0
+}
+
+func sameSlice(a, b types.Row) bool { return len(a) > 0 && len(b) > 0 && &a[0] == &b[0] }
+
+// Scan gives every row that the running command sees, in the order of the row keys
+// (reverse: downwards). The loop may write to the table and may be broken off.
+func (t *Txn) Scan(table *catalog.Table, reverse bool) iter.Seq2[txlog.Key, types.Row] {
+	return t.scanRows(table, table.Place(), index.Range{Reverse: reverse})
+}
+
+// Each calls do with the rows of Scan. It stops with the first error, or with the cause of ctx.
+func (t *Txn) Each(ctx context.Context, table *catalog.Table, do func(txlog.Key, types.Row) error) error {
+	if err := t.Unbuffer(ctx, table); err != nil {
+		return err
+	}
+	w := watch{ctx: ctx}
+	for key, row := range t.Scan(table, false) {
+		if w.over() {
+			break
+		}
+		if err := do(key, row); err != nil {
+			return err
+		}
+	}
+	return w.err
+}
+
+// ScanIndex gives the rows of a range of an index that the running command sees, in
+// the order of the index, each with its row key.
+func (t *Txn) ScanIndex(table *catalog.Table, ix *catalog.Index, r index.Range) iter.Seq2[txlog.Key, types.Row] {
+	if ix.Clustered() {
+		return t.scanRows(table, ix.OID, r)
+	}
+	return t.scanEntries(table, secondaryPosition(table, ix.OID), r)
+}
+
+// scanRows walks the rows' own tree, between the keys of a range of the primary key
+// or over everything.
+func (t *Txn) scanRows(table *catalog.Table, indexOID uint32, r index.Range) iter.Seq2[txlog.Key, types.Row] {
+	if indexOID == table.Place() && table.Clustered() != nil {
+		indexOID = table.Clustered().OID
+	}
+	t.readRange(table, rowKeys, r)
+	header := index.AppendHeader(nil, table.Place(), indexOID)
+	bounds := span[txlog.Key]{from: txlog.Key(header) + txlog.Key(r.From), reverse: r.Reverse}
+	if r.To != nil {
+		bounds.to = txlog.Key(header) + txlog.Key(r.To)
+	} else {
+		bounds.to = txlog.Key(index.Successor(header))
+	}
+	return func(yield func(txlog.Key, types.Row) bool) {
+		committed := rowCursor(t.store.table(table.Place()), bounds)
+		own := ownRowCursor(t.own(table.Place()), bounds)
+		for c, o := range merge(committed, own, bounds.reverse) {
+			key, row := t.visibleRow(table, c, o)
+			if row != nil && !yield(key, row) {
+				return
+			}
+		}
+	}
+}
+
+// visibleRow picks between the committed row and the transaction's own states of it;
+// either may be missing.
+func (t *Txn) visibleRow(table *catalog.Table, c *item[txlog.Key, *rowEntry], o *item[txlog.Key, *ownRow]) (txlog.Key, types.Row) {
+	if o != nil {
+		if state := o.value.before(t.command); state != nil {
+			return o.key, state.row
+		}
+	}
+	if c != nil {
+		if v := c.value.at(t.snapshot); v != nil {
+			return c.key, v.row(table)
+		}
+	}
+	return "", nil
+}
+
+// scanEntries walks a secondary index. An entry counts when the state of the row
+// that the command sees has the entry's tuple.
+func (t *Txn) scanEntries(table *catalog.Table, position int, r index.Range) iter.Seq2[txlog.Key, types.Row] {
+	t.readRange(table, position, r)
+	bounds := span[string]{from: string(r.From), to: string(r.To), open: r.To == nil, reverse: r.Reverse}
+	return func(yield func(txlog.Key, types.Row) bool) {
+		committed := entryCursor(t.store.table(table.Place()), position, bounds)
+		own := ownEntryCursor(t.own(table.Place()), position, bounds)
+		for c, o := range merge(committed, own, bounds.reverse) {
+			key, row := t.visibleEntry(table, position, c, o)
+			if row != nil && !yield(key, row) {
+				return
+			}
+		}
+	}
+}
+
+func (t *Txn) visibleEntry(
+	table *catalog.Table, position int, c *item[string, indexEntry], o *item[string, ownIndexEntry],
+) (txlog.Key, types.Row) {
+	var tuple string
+	var key txlog.Key
+	if c != nil {
+		tuple, key = c.key[:c.value.size], c.value.row.key
+	} else {
+		tuple, key = o.key[:o.value.size], o.value.row.key
+	}
+	if r := t.ownRowOf(table.Place(), key); r != nil {
+		if state := r.before(t.command); state != nil {
+			if state.row == nil || state.tuples[position] != tuple {
+				return "", nil
+			}
+			return key, state.row
+		}
+	}
+	if c == nil {
+		return "", nil
+	}
+	v := c.value.row.at(t.snapshot)
+	if v == nil || v.tuples[position] != tuple {
+		return "", nil
+	}
+	return key, v.row(table)
+}

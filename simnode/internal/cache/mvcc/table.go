@@ -1,0 +1,205 @@
+package mvcc
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
+	"github.com/tidwall/btree"
+
+	"github.com/anywriter/anywriter/simnode/internal/cache/index"
+	"github.com/anywriter/anywriter/simnode/internal/cache/inverted"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// tableData is the rows of one table.
+//
+// Readers take the lock for one lookup or one batch of a scan (up to maxBatch
+// entries), never for a whole statement, so a long scan holds up neither Apply nor
+// other readers. The alternative, a copy-on-write snapshot of the tree per scan,
+// makes every Apply after it copy a path of nodes, and is not needed for
+// consistency: what a batch boundary lets in is newer than the snapshot, and what
+// garbage collection takes out is older than every snapshot.
+type tableData struct {
+	database uint32
+	table    *catalog.Table
+	// descriptor is the table's row in the system table, nil for that table itself and while
+	// there is only a part of the transaction that makes it.
+	descriptor atomic.Pointer[rowEntry]
+	ready      bool // its indexes can be computed; guarded by Store.applyMu
+
+	mu   sync.RWMutex
+	rows btree.Map[txlog.Key, *rowEntry]
+	// blocks are those that are packed, by key. No key of rows lies within one.
+	blocks []*block
+	packed int // rows in them
+	// indexes holds the secondary indexes in the order of secondary(table); keys
+	// are the tuple followed by the row key.
+	indexes []*btree.Map[string, indexEntry]
+}
+
+// indexEntry leads from an index to a row. It stays while any version of the row has
+// the tuple, so a reader must compare with the tuple of the version that it sees.
+type indexEntry struct {
+	row  *rowEntry
+	size int // length of the tuple within the key
+}
+
+func newTableData(database uint32, table *catalog.Table, descriptor *rowEntry) *tableData {
+	td := &tableData{database: database, table: table}
+	td.descriptor.Store(descriptor)
+	for range secondary(table) {
+		td.indexes = append(td.indexes, new(btree.Map[string, indexEntry]))
+	}
+	return td
+}
+
+// secondary gives the indexes of a table other than its primary key.
+func secondary(table *catalog.Table) []catalog.Index {
+	if table.Clustered() != nil {
+		return table.Indexes[1:]
+	}
+	return table.Indexes
+}
+
+// secondaryPosition gives an index's place in secondary(table), -1 for the primary.
+func secondaryPosition(table *catalog.Table, oid uint32) int {
+	for i, ix := range secondary(table) {
+		if ix.OID == oid {
+			return i
+		}
+	}
+	return -1
+}
+
+// tuplesOf encodes a row for every secondary index: "" where the index doesn't keep it, or
+// where its key can't be computed, which is the error.
+func tuplesOf(table *catalog.Table, row types.Row) ([]string, error) {
+	list := secondary(table)
+	if len(list) == 0 || row == nil {
+		return nil, nil
+	}
+	tuples := make([]string, len(list))
+	var failed error
+	for i := range list {
+		if inverted.Keeps(table, &list[i]) {
+			tuples[i] = inverted.Terms(table, &list[i], row)
+			continue
+		}
+		var err error
+		if tuples[i], _, err = index.Tuple(table, &list[i], row); err != nil {
+			failed = err
+		}
+	}
+	return tuples, failed
+}
+
+// lookUp gives the row of a key, nil without one. New keys are often the highest ones, which
+// one comparison tells.
+func lookUp[R any](rows *btree.Map[txlog.Key, *R], key txlog.Key) *R {
+	if highest, _, _ := rows.Max(); key > highest {
+		return nil
+	}
+	row, _ := rows.Get(key)
+	return row
+}
+
+// find gives the entry of a row, nil without one.
+func (td *tableData) find(key txlog.Key) *rowEntry {
+	td.mu.RLock()
+	entry, b := lookUp(&td.rows, key), td.around(key)
+	td.mu.RUnlock()
+	if b != nil {
+		b.unpack()
+		return td.find(key)
+	}
+	return entry
+}
+
+// push adds a version on top of a row's chain and its index entries.
+func (td *tableData) push(key txlog.Key, v *version) *rowEntry { return td.pushWith(key, v, nil) }
+
+// pushWith is push for the row that an intake has just indexed.
+func (td *tableData) pushWith(key txlog.Key, v *version, in *intake) *rowEntry {
+	td.mu.Lock()
+	defer td.mu.Unlock()
+	if b := td.around(key); b != nil {
+		b.unpackLocked()
+	}
+	entry := lookUp(&td.rows, key)
+	if entry == nil {
+		entry = in.newEntry()
+		entry.key = key
+		td.rows.Load(key, entry)
+	}
+	older := entry.newest.Load()
+	for i, tuple := range v.tuples {
+		if tuple == "" {
+			continue
+		}
+		if older != nil && older.tuples != nil && older.tuples[i] == tuple {
+			v.tuples[i] = older.tuples[i] // the entry is there: most updates change no index
+			continue
+		}
+		if in != nil && in.keys != nil {
+			td.indexes[i].Load(in.keys[i], indexEntry{entry, len(tuple)})
+			continue
+		}
+		for part := range entriesOf(td.table, i, tuple) {
+			whole := part + string(key)
+			td.indexes[i].Load(whole, indexEntry{entry, len(part)})
+			if len(part) == len(tuple) {
+				v.tuples[i] = whole[:len(part)] // one copy is enough
+			}
+		}
+	}
+	v.older.Store(older)
+	entry.newest.Store(v)
+	return entry
+}
+
+// prune drops the versions that no snapshot from horizon on can see, the index
+// entries that only they had, and the row itself if nothing is left of it.
+func (td *tableData) prune(entry *rowEntry, horizon txlog.LSN) {
+	td.mu.Lock()
+	defer td.mu.Unlock()
+	keep := entry.newest.Load()
+	for keep != nil && keep.since() > horizon {
+		keep = keep.older.Load()
+	}
+	if keep == nil {
+		return
+	}
+	dropped := keep.older.Load()
+	keep.older.Store(nil)
+	for v := dropped; v != nil; v = v.older.Load() {
+		td.unindex(entry, v)
+	}
+	// An earlier call may have removed the entry, and the key may have a new one by now.
+	if keep.deleted() && entry.newest.Load() == keep && lookUp(&td.rows, entry.key) == entry {
+		td.rows.Delete(entry.key)
+	}
+}
+
+// unindex removes the index entries of a dropped version unless a version that
+// stays has the same tuple.
+func (td *tableData) unindex(entry *rowEntry, dropped *version) {
+	for i, tuple := range dropped.tuples {
+		for part := range entriesOf(td.table, i, tuple) {
+			used := false
+			for v := entry.newest.Load(); v != nil && !used; v = v.older.Load() {
+				used = hasEntry(td.table, i, v.tuples, part)
+			}
+			if used {
+				continue
+			}
+			// The row may be gone by now, and a new one have the same key and tuple.
+			key := part + string(entry.key)
+			if e, ok := td.indexes[i].Delete(key); ok && e.row != entry {
+				td.indexes[i].Set(key, e)
+			}
+		}
+	}
+}

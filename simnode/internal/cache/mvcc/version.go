@@ -1,0 +1,99 @@
+package mvcc
+
+import (
+	"sync/atomic"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// version is one committed state of a row, immutable but for the link to the state
+// before it, which garbage collection cuts, and the decoded row.
+type version struct {
+	lsn     txlog.LSN // unless part is set; see since
+	part    *part     // whose commit decides when it begins
+	encoded []byte    // the row as the log has it; nil: the row is deleted
+	decoded atomic.Pointer[types.Row]
+	tuples  []string          // per secondary index, the row's tuple
+	rel     *catalog.Relation // system table only: the decoded descriptor
+	movedTo *txlog.Key        // as txlog.Write.MovedTo; nil for most
+	older   atomic.Pointer[version]
+}
+
+func (v *version) deleted() bool { return v.encoded == nil }
+
+// row gives the values of a row that isn't deleted. Those of a large transaction are decoded
+// when they are first read: most are never read on most nodes.
+func (v *version) row(table *catalog.Table) types.Row {
+	if row := v.decoded.Load(); row != nil {
+		return *row
+	}
+	row := decodeRow(table, v.encoded)
+	v.decoded.CompareAndSwap(nil, &row) // all readers get one slice, by which WrittenAt knows v
+	return *v.decoded.Load()
+}
+
+func decodeRow(table *catalog.Table, encoded []byte) types.Row {
+	row, err := types.DecodeRow(encoded, table.ColumnTypes())
+	if err != nil {
+		panic(err) // Txn.put takes no such row
+	}
+	return row
+}
+
+// since gives the LSN at which the state began; never is in no snapshot.
+func (v *version) since() txlog.LSN {
+	if v.part != nil {
+		return txlog.LSN(v.part.lsn.Load())
+	}
+	return v.lsn
+}
+
+// rowEntry is a row's chain of versions, newest first.
+type rowEntry struct {
+	key    txlog.Key
+	newest atomic.Pointer[version]
+}
+
+// at gives the state of the row at a snapshot, nil if it did not exist then.
+func (r *rowEntry) at(snapshot txlog.LSN) *version {
+	for v := r.newest.Load(); v != nil; v = v.older.Load() {
+		if v.since() <= snapshot {
+			if v.deleted() {
+				return nil
+			}
+			return v
+		}
+	}
+	return nil
+}
+
+// firstEnd gives the oldest version after one LSN and up to another by which the row got a
+// new key or was deleted, nil if there is none. r may be nil.
+func (r *rowEntry) firstEnd(after, upTo txlog.LSN) (end *version) {
+	if r == nil {
+		return nil
+	}
+	for v := r.newest.Load(); v != nil && v.since() > after; v = v.older.Load() {
+		if (v.movedTo != nil || v.deleted()) && v.since() <= upTo {
+			end = v
+		}
+	}
+	return end
+}
+
+// moves reports whether the row that had a key got another one by v, which may be nil.
+func (v *version) moves(key txlog.Key) bool {
+	return v != nil && v.movedTo != nil && *v.movedTo != key
+}
+
+// destination is txlog.Write.MovedTo as a version keeps it.
+func destination(key txlog.Key) *txlog.Key {
+	if key == "" {
+		return nil
+	}
+	to := key // only a move allocates
+	return &to
+}

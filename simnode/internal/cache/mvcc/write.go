@@ -1,0 +1,248 @@
+package mvcc
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
+	"github.com/anywriter/anywriter/simnode/internal/cache/index"
+	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// Insert adds a row, whose values fit the table's columns, and gives its key. For
+// each unique key it waits for a local transaction that holds it, then looks at its
+// own writes and at the newest applied state: a holder is *UniqueViolation, with
+// everything that the call locked released again. Indexes named as arbiters (OIDs)
+// are looked at first, for ON CONFLICT. Other errors: 40001 (REPEATABLE READ, and the
+// key was freed after the snapshot), 40P01, 25006, context.Cause(ctx).
+func (t *Txn) Insert(ctx context.Context, table *catalog.Table, row types.Row, arbiters ...uint32) (txlog.Key, error) {
+	if err := t.mayWrite(ctx, table); err != nil {
+		return "", err
+	}
+	mark := t.Savepoint()
+	key, err := t.insert(ctx, table, row, ownState{row: row}, arbiters)
+	if err != nil {
+		t.RollbackTo(mark)
+		return "", err
+	}
+	return key, nil
+}
+
+// mayWrite comes before each write, so that no loop of writes outlasts its context.
+func (t *Txn) mayWrite(ctx context.Context, table *catalog.Table) error {
+	if t.puts.Len()%manyRows == manyRows-1 && ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	if t.readOnly && catalog.IsTemporary(table.Schema) {
+		return nil
+	}
+	return t.writable()
+}
+
+func (t *Txn) insert(
+	ctx context.Context, table *catalog.Table, row types.Row, state ownState, arbiters []uint32,
+) (txlog.Key, error) {
+	keys, err := t.uniqueKeys(make([]uniqueKey, 0, fewKeys), table, row, arbiters)
+	if err != nil {
+		return "", err
+	}
+	key, base := txlog.Key(""), t.snapshot
+	for _, u := range keys {
+		free, err := t.claim(ctx, table, u, "")
+		switch {
+		case err != nil:
+			return "", err
+		case u.index.Clustered():
+			key, base = u.key, free
+		default:
+			t.touch(u.key, txlog.ModeWritten, free)
+		}
+	}
+	if key == "" {
+		key = index.HiddenKey(table.Place(), t.store.appendRowID(make([]byte, 0, 24)))
+	}
+	return key, t.put(table, key, base, state)
+}
+
+// claim locks a unique key and gives the base at which it is free, or says who holds it.
+func (t *Txn) claim(ctx context.Context, table *catalog.Table, u uniqueKey, except txlog.Key) (txlog.LSN, error) {
+	if err := t.acquire(ctx, u.key, lock.Exclusive); err != nil {
+		return 0, err
+	}
+	// After the lock: what a local predecessor committed is in.
+	at := t.appliedNow()
+	base := at
+	if t.iso == RepeatableRead {
+		base = t.snapshot
+	}
+	if u.index.Deferrable { // Duplicate looks for others later
+		return base, nil
+	}
+	v, err := t.holder(ctx, table, u, at, except)
+	if err != nil {
+		return 0, err
+	}
+	if v != nil {
+		if t.serializable() && !v.Visible && t.ownRowOf(table.Place(), v.Key) == nil {
+			return 0, t.errSerialize(u.key, 0) // the snapshot doesn't show that holder
+		}
+		return 0, v
+	}
+	// The key is free now. If it wasn't at the base, the row was deleted since, and
+	// certification would refuse the key.
+	if at > base {
+		if v, err = t.holder(ctx, table, u, base, except); v != nil {
+			return 0, t.errSerialize(u.key, 0)
+		}
+	}
+	return base, err
+}
+
+// Update replaces a row that LockRow has locked and gives its key, which is a new
+// one if the primary key changed. Errors are as of Insert; after an error nothing of
+// the call remains.
+func (t *Txn) Update(ctx context.Context, table *catalog.Table, key txlog.Key, row types.Row) (txlog.Key, error) {
+	if err := t.mayWrite(ctx, table); err != nil {
+		return "", err
+	}
+	return t.update(ctx, table, key, ownState{row: row})
+}
+
+func (t *Txn) update(ctx context.Context, table *catalog.Table, key txlog.Key, state ownState) (txlog.Key, error) {
+	old, err := t.lockedRow(table, key)
+	if err != nil {
+		return "", err
+	}
+	mark := t.Savepoint()
+	t.touch(key, txlog.ModeWritten, t.snapshot)
+	newKey, err := t.moveKeys(ctx, table, key, old, state.row)
+	if err == nil && newKey != key {
+		to := newKey
+		err = t.put(table, key, never, ownState{movedTo: &to})
+	}
+	if err == nil {
+		err = t.put(table, newKey, never, state)
+	}
+	if err != nil {
+		t.RollbackTo(mark)
+		return "", err
+	}
+	return newKey, nil
+}
+
+// moveKeys gives up the unique keys that a row loses and claims those that it gains.
+func (t *Txn) moveKeys(ctx context.Context, table *catalog.Table, key txlog.Key, old, row types.Row) (txlog.Key, error) {
+	newKey, ok := index.RowKey(table, row)
+	if !ok {
+		newKey = key
+	}
+	before, err := t.uniqueKeys(make([]uniqueKey, 0, fewKeys), table, old, nil)
+	if err != nil {
+		return "", err
+	}
+	after, err := t.uniqueKeys(make([]uniqueKey, 0, fewKeys), table, row, nil)
+	if err != nil {
+		return "", err
+	}
+	if newKey != key {
+		if err := t.giveUpReferred(ctx, table, key); err != nil {
+			return "", err
+		}
+	}
+	for _, u := range before {
+		if !hasKey(after, u.key) {
+			if err := t.acquire(ctx, key, lock.Exclusive); err != nil { // FOR KEY SHARE holds every unique key
+				return "", err
+			}
+			if err := t.giveUp(ctx, u.key); err != nil {
+				return "", err
+			}
+		}
+	}
+	for _, u := range after {
+		if hasKey(before, u.key) {
+			continue
+		}
+		free, err := t.claim(ctx, table, u, key)
+		if err != nil {
+			return "", err
+		}
+		t.touch(u.key, txlog.ModeWritten, free)
+	}
+	return newKey, nil
+}
+
+func hasKey(keys []uniqueKey, key txlog.Key) bool {
+	for i := range keys {
+		if keys[i].key == key {
+			return true
+		}
+	}
+	return false
+}
+
+// giveUp notes that a unique key becomes free: who wants it waits for the outcome.
+func (t *Txn) giveUp(ctx context.Context, key txlog.Key) error {
+	if err := t.acquire(ctx, key, lock.Exclusive); err != nil {
+		return err
+	}
+	t.touch(key, txlog.ModeWritten, t.lockBase())
+	return nil
+}
+
+// lockBase gives the base of a key that was just locked.
+func (t *Txn) lockBase() txlog.LSN {
+	if t.iso == ReadCommitted {
+		return t.appliedNow()
+	}
+	return t.snapshot
+}
+
+// Delete removes a row that LockRow has locked. Errors: 40P01, 25006,
+// context.Cause(ctx).
+func (t *Txn) Delete(ctx context.Context, table *catalog.Table, key txlog.Key) error {
+	if err := t.mayWrite(ctx, table); err != nil {
+		return err
+	}
+	old, err := t.lockedRow(table, key)
+	if err != nil {
+		return err
+	}
+	keys, err := t.uniqueKeys(make([]uniqueKey, 0, fewKeys), table, old, nil)
+	if err != nil {
+		return err
+	}
+	mark := t.Savepoint()
+	t.touch(key, txlog.ModeWritten, t.snapshot)
+	err = t.giveUpReferred(ctx, table, key)
+	for i := 0; i < len(keys) && err == nil; i++ {
+		err = t.giveUp(ctx, keys[i].key)
+	}
+	if err != nil {
+		t.RollbackTo(mark)
+		return err
+	}
+	return t.put(table, key, never, ownState{})
+}
+
+// lockedRow gives the state of a row that the transaction has locked: its own newest
+// one, or the committed one at the base of the lock.
+func (t *Txn) lockedRow(table *catalog.Table, key txlog.Key) (types.Row, error) {
+	if r := t.ownRowOf(table.Place(), key); r != nil {
+		if row := r.latest().row; row != nil {
+			return row, nil
+		}
+		return nil, fmt.Errorf("mvcc: row %x of %q is deleted in this transaction", string(key), table.Name)
+	}
+	if use, ok := t.touched.Get(key); ok && strength(use.Mode) >= strength(txlog.ModeLocked) {
+		if entry := t.find(table, key); entry != nil {
+			if v := entry.at(use.Base); v != nil {
+				return v.row(table), nil
+			}
+		}
+	}
+	return nil, fmt.Errorf("mvcc: row %x of %q is not locked", string(key), table.Name)
+}

@@ -1,0 +1,175 @@
+package occupancy
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+)
+
+// Register has the sessions by the names of their databases, which don't change while there are
+// any. The zero value is ready. It is safe for concurrent use.
+type Register struct {
+	mu     sync.Mutex
+	names  map[string]*place
+	latest txlog.LSN     // the highest of place.changed
+	news   chan struct{} // closed when an occupant leaves or releases; nil while none waits
+}
+
+// place is one name.
+type place struct {
+	occupants map[*Occupant]struct{}
+	reserver  *Occupant
+	// changed includes what all reservers have committed, left what all former occupants have.
+	changed, left txlog.LSN
+}
+
+// Occupant is one session. Role and End may be used by any goroutine, the methods by one at a time.
+type Occupant struct {
+	// Role is the one that has logged in.
+	Role string
+	// End tells the session to end, and doesn't wait for it.
+	End func()
+
+	register *Register
+	name     string
+	reserved []string
+}
+
+// await calls done under the mutex until it returns true. The error is context.Cause(ctx).
+func (r *Register) await(ctx context.Context, done func() bool) error {
+	for {
+		r.mu.Lock()
+		if done() {
+			r.mu.Unlock()
+			return nil
+		}
+		if r.news == nil {
+			r.news = make(chan struct{})
+		}
+		news := r.news
+		r.mu.Unlock()
+		select {
+		case <-news:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// place finds or makes the place of a name; mu is held.
+func (r *Register) place(name string) *place {
+	if r.names[name] == nil {
+		if r.names == nil {
+			r.names = map[string]*place{}
+		}
+		r.names[name] = &place{occupants: map[*Occupant]struct{}{}}
+	}
+	return r.names[name]
+}
+
+// freed wakes all that wait, and forgets a name that says nothing; mu is held.
+func (r *Register) freed(name string) {
+	if p := r.names[name]; len(p.occupants) == 0 && p.reserver == nil && p.changed == 0 && p.left == 0 {
+		delete(r.names, name)
+	}
+	if r.news != nil {
+		close(r.news)
+		r.news = nil
+	}
+}
+
+// Enter adds o to a database when its name isn't reserved; Leave undoes that. A node knows what the
+// name means when it has applied the returned LSN. The error is context.Cause(ctx).
+func (r *Register) Enter(ctx context.Context, name string, o *Occupant) (changed txlog.LSN, err error) {
+	o.register, o.name = r, name
+	err = r.await(ctx, func() bool {
+		p := r.place(name)
+		if p.reserver == nil {
+			p.occupants[o], changed = struct{}{}, p.changed
+		}
+		return p.reserver == nil
+	})
+	return changed, err
+}
+
+// Leave ends an occupant that has nothing reserved. applied includes all that it has committed.
+func (o *Occupant) Leave(applied txlog.LSN) {
+	r := o.register
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p := r.place(o.name)
+	delete(p.occupants, o)
+	p.left = max(p.left, applied)
+	r.freed(o.name)
+}
+
+// Reserve waits until no other occupant has reserved any of the names, and takes them until Release.
+// The returned LSN includes what the reservers of any name have committed. The error is
+// context.Cause(ctx).
+func (o *Occupant) Reserve(ctx context.Context, names []string) (changed txlog.LSN, err error) {
+	r := o.register
+	err = r.await(ctx, func() bool {
+		if slices.ContainsFunc(names, func(name string) bool {
+			p := r.names[name]
+			return p != nil && p.reserver != nil && p.reserver != o
+		}) {
+			return false
+		}
+		for _, name := range names {
+			if p := r.place(name); p.reserver == nil {
+				p.reserver, o.reserved = o, append(o.reserved, name)
+			}
+		}
+		changed = r.latest
+		return true
+	})
+	return changed, err
+}
+
+// Reserves reports whether there is anything to release.
+func (o *Occupant) Reserves() bool { return len(o.reserved) > 0 }
+
+// Release gives the reserved names back. committed includes what was done with them, 0 if nothing was.
+func (o *Occupant) Release(committed txlog.LSN) {
+	r := o.register
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, name := range o.reserved {
+		p := r.names[name]
+		p.reserver, p.changed = nil, max(p.changed, committed)
+		r.freed(name)
+	}
+	o.reserved, r.latest = nil, max(r.latest, committed)
+}
+
+// Others returns the other occupants of a database, and an LSN that includes what its former ones
+// have committed.
+func (o *Occupant) Others(name string) (others []*Occupant, left txlog.LSN) {
+	o.register.mu.Lock()
+	defer o.register.mu.Unlock()
+	return o.others(name)
+}
+
+func (o *Occupant) others(name string) (others []*Occupant, left txlog.LSN) {
+	p := o.register.names[name]
+	if p == nil {
+		return nil, 0
+	}
+	for other := range p.occupants {
+		if other != o {
+			others = append(others, other)
+		}
+	}
+	return others, p.left
+}
+
+// AwaitAlone is Others when there are none, or when ctx ends.
+func (o *Occupant) AwaitAlone(ctx context.Context, name string) (others []*Occupant, left txlog.LSN) {
+	_ = o.register.await(ctx, func() bool {
+		others, left = o.others(name)
+		return len(others) == 0
+	})
+	return others, left
+}

@@ -1,9 +1,0 @@
-// Package define carries out the commands that define things: DDL and its kin. They are
-// analysed when they run, at the snapshot of their transaction.
-//
-// It owns these commands, one file for each kind of thing, and Prepare, by which a session
-// gets the program of any statement: queries are package exec's. Descriptors are package
-// catalog's, storing them is package mvcc's. Package relation has the commands on tables.
-//
-// Open program.go first.
-package define

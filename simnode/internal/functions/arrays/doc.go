@@ -1,4 +1,0 @@
-// Package arrays has the functions of arrays, ranges, enums and composites.
-// Table gives their code by the source of each function in PostgreSQL, as package library
-// wants it. It owns the code only: which signatures exist is package pgdata's.
-package arrays

@@ -1,0 +1,272 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"io"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"github.com/anywriter/anywriter/internal/stmtclass"
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/server/session"
+)
+
+// series is what a client sends by the extended protocol up to a Sync, while the node
+// judges commits. Relay may divide it by a Sync of its own.
+type series struct {
+	*relayed
+	part   *held // what was sent since the last Sync; nil if nothing was
+	begun  bool  // the open transaction is relay's
+	open   bool  // the client has bound BEGIN
+	ahead  bool  // a statement that commits on its own was bound
+	chains bool  // it ends the client's transaction, and may begin the next
+	over   bool  // the node has refused one that ends the client's transaction
+	undone bool  // ROLLBACK was bound, so open and begun may be out of date
+	unread int64 // bytes of the present message that are yet to be read
+	fed    int   // ends of COPY data that came before the server's wish for it
+}
+
+// judgeSeries carries out a series, of which m is the first message.
+func (r *relayed) judgeSeries(m *message) error {
+	s := &series{relayed: r, open: r.status.Load() != 'I'}
+	r.midway = true
+	defer func() { r.midway = false }()
+	for {
+		if over, err := s.step(m); over || err != nil {
+			return err
+		}
+		next, err := r.up.next()
+		if err != nil {
+			return err
+		}
+		if err := r.prepare(&next); err != nil {
+			return err
+		}
+		m = &next
+	}
+}
+
+func (s *series) step(m *message) (over bool, err error) {
+	if m.kind == 'S' && s.part == nil {
+		return true, s.end()
+	}
+	s.unread = m.more
+	if (m.kind == 'B' || m.kind == 'Q') && s.undone {
+		if failed, err := s.cut(); failed || err != nil {
+			return true, err
+		}
+		s.undone, s.begun, s.open = false, false, s.status.Load() != 'I'
+	}
+	if m.kind == 'Q' {
+		if over, err := s.query(m); over || err != nil {
+			return true, err
+		}
+	}
+	if m.kind == 'B' && !s.doomed {
+		if answered, over, err := s.bind(m); answered || err != nil {
+			return over, err
+		}
+	}
+	if s.part == nil {
+		s.part = newHeld(false, false)
+		s.held.Store(s.part)
+	}
+	switch m.kind {
+	case 'H':
+		s.part.flushes.Store(true)
+	case 'c', 'f':
+		s.fed++
+	}
+	if err := s.up.pass(m, s.to); err != nil {
+		return true, err
+	}
+	if m.kind != 'S' && m.kind != 'Q' && m.kind != 'F' {
+		return false, nil
+	}
+	if _, err := s.wait(); err != nil {
+		return true, err
+	}
+	return true, s.end()
+}
+
+// query judges a Query that ends the series. over is false if it is yet to be sent.
+func (s *series) query(m *message) (over bool, err error) {
+	if failed, err := s.cut(); failed || err != nil {
+		return true, err
+	}
+	return s.judge(m)
+}
+
+// bind does what a statement needs before it is bound. answered is set if the client has
+// its answer and the message isn't sent.
+func (s *series) bind(m *message) (answered, over bool, err error) {
+	switch kind := classify(s.statements[statementOf(m)].text, s.open); {
+	case kind == rollsBack:
+		s.undone = true
+	case kind == begins:
+		s.open = true
+	case kind == alone:
+		refused := s.while(func(ctx context.Context) error { return s.cfg.Commit(ctx, s.pid) })
+		if errors.Is(refused, session.ErrCut) {
+			return true, true, refused
+		} else if refused != nil {
+			s.over = stmtclass.Classify(s.statements[statementOf(m)].text).EndsTx
+			return false, false, s.refuse(m, refused)
+		}
+		s.ahead, s.chains = true, stmtclass.Classify(s.statements[statementOf(m)].text).EndsTx
+	case kind == commits && (s.open || s.begun):
+		if failed, err := s.cut(); failed || err != nil {
+			return true, true, err
+		}
+		if s.status.Load() == 'E' { // it rolls back
+			s.undone = true
+			return false, false, nil
+		}
+		over, err = s.commitBound()
+		return true, over, err
+	case kind == plain && !s.open && !s.begun:
+		if failed, err := s.cut(); failed || err != nil {
+			return true, true, err
+		}
+		s.begun = true
+		return false, false, s.demand("begin")
+	}
+	return false, false, nil
+}
+
+// wait waits for the end of the part, whose Sync is sent.
+func (s *series) wait() (*held, error) {
+	part := s.part
+	status, err := s.await(part)
+	for ; err == nil && status == 'G'; status, err = s.await(part) {
+		if s.fed--; s.fed < 0 { // the server has ignored the Sync, and wants its data
+			if err := s.feed("S"); err != nil {
+				return part, err
+			}
+		}
+	}
+	s.part, s.fed = nil, 0
+	s.ahead = s.ahead && err == nil && part.failure == nil
+	s.open = s.open && part.began || status == 'T' && !s.begun
+	s.status.Store(uint32(status))
+	return part, err
+}
+
+// cut ends the part by a Sync of relay's own. If it has failed, the client's other messages
+// are skipped, as the server would, and the series is over.
+func (s *series) cut() (failed bool, err error) {
+	if s.part == nil {
+		return false, nil
+	}
+	_, _ = s.to.Write(encode(&pgproto3.Sync{})) // an error stays with the writer
+	part, err := s.wait()
+	if err != nil || part.failure == nil {
+		return false, err
+	}
+	if err := s.discard(); err != nil {
+		return true, err
+	}
+	return true, s.end()
+}
+
+// end ends a transaction of relay's, and tells the client that the server is ready.
+func (s *series) end() error {
+	switch status := s.status.Load(); {
+	case (s.begun && !s.open || s.over) && status == 'E':
+		if err := s.demand("rollback"); err != nil {
+			return err
+		}
+	case s.begun && !s.open && status == 'T':
+		end, failed, err := s.commit()
+		if err != nil {
+			return err
+		}
+		if failed {
+			return s.reply(end, s.readyNow())
+		}
+	case s.ahead && (status == 'I' || s.chains) && s.cfg.Committed(s.pid):
+		return session.ErrCut
+	}
+	return s.reply(s.readyNow())
+}
+
+// commitBound ends the transaction where the client has bound COMMIT. The Bind, and what
+// follows it up to Execute, isn't sent: relay answers it.
+func (s *series) commitBound() (over bool, err error) {
+	answers := encode(&pgproto3.BindComplete{})
+	for {
+		m, err := s.up.next()
+		if err != nil {
+			return true, err
+		}
+		switch m.kind {
+		case 'D':
+			if body := m.body(); len(body) > 0 && body[0] == 'S' {
+				answers = append(answers, encode(&pgproto3.ParameterDescription{})...)
+			}
+			answers = append(answers, encode(&pgproto3.NoData{})...)
+		case 'C':
+			answers = append(answers, encode(&pgproto3.CloseComplete{})...)
+		case 'H':
+			if err := s.reply(answers); err != nil {
+				return true, err
+			}
+			answers = nil
+		case 'S': // bound, and never executed
+			return true, s.reply(answers, s.readyNow())
+		case 'E':
+			return s.executeCommit(answers)
+		default:
+			return true, sqlerr.Fatal("0A000", "the simulated node can't judge a COMMIT that is bound and not executed at once")
+		}
+	}
+}
+
+// executeCommit ends the transaction. answers are what the client hears before that.
+func (s *series) executeCommit(answers []byte) (over bool, err error) {
+	end, failed := []byte(nil), true
+	refused := s.act("commit")
+	switch {
+	case errors.Is(refused, session.ErrCut):
+		return true, refused
+	case refused != nil:
+		end, err = errorResponse(refused), s.demand("rollback")
+	default:
+		end, failed, err = s.commit()
+	}
+	if err != nil {
+		return true, err
+	}
+	s.begun, s.open = false, false
+	if !failed {
+		return false, s.reply(answers, end)
+	}
+	if err := s.reply(answers, end); err != nil {
+		return true, err
+	}
+	if err := s.discard(); err != nil {
+		return true, err
+	}
+	return true, s.reply(s.readyNow())
+}
+
+// discard reads the client's messages up to Sync, as a server does after an error.
+func (s *series) discard() error {
+	if _, err := io.CopyN(io.Discard, s.up.r, s.unread); err != nil {
+		return err
+	}
+	for {
+		m, err := s.up.next()
+		if err != nil {
+			return err
+		}
+		if _, err := io.CopyN(io.Discard, s.up.r, m.more); err != nil {
+			return err
+		}
+		if m.kind == 'S' {
+			s.doomed = false
+			return nil
+		}
+	}
+}

@@ -1,0 +1,343 @@
+package relay
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"io"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/server/session"
+)
+
+// Config speaks for a node. Its functions must be set, and safe for concurrent use.
+type Config struct {
+	Server *Server
+	// Parameters are reported to each client at its login.
+	Parameters []session.Parameter
+	// Show answers SHOW for a setting of the simulator; ok is false if there is no such
+	// setting.
+	Show func(name string) (value string, ok bool)
+	// Statement is asked what happens to each statement before it runs.
+	Statement func(sql string) session.Act
+	// Strikes reports whether Statement may answer with a fault now.
+	Strikes func() bool
+	// ReadOnly reports whether new transactions may not write.
+	ReadOnly func() bool
+	// Judges reports whether Commit and Committed want to hear of commits now.
+	Judges func() bool
+	// Commit is asked before a transaction that has written something commits, and before
+	// a statement that commits on its own. It
+	// returns nil, session.ErrCut, or the error with which the transaction ends.
+	Commit func(ctx context.Context, pid uint32) error
+	// Committed is told that such a transaction is committed, before its client is. True
+	// cuts the client's connection.
+	Committed func(pid uint32) (cut bool)
+}
+
+// Client is a client that a node has admitted.
+type Client struct {
+	Conn net.Conn
+	// In is what the client sends after its startup message.
+	In io.Reader
+	// Startup is the startup message with its length.
+	Startup []byte
+	// Watch ends the context of Serve as soon as the client has gone. It lasts until the next
+	// read of In.
+	Watch func()
+	// Opened is told the key of the client's session, and what a cancel request with
+	// that key must call.
+	Opened func(pid uint32, secret []byte, cancel func())
+}
+
+// relayed is one client with its session on the server. Two goroutines serve it: one
+// passes on what the client sends, the other what the server sends.
+type relayed struct {
+	cfg      *Config
+	ctx      context.Context
+	client   Client
+	server   net.Conn
+	up       *source       // from the client
+	to       *bufio.Writer // to the server
+	down     *source       // from the server
+	over     chan struct{} // closed when the server sends nothing more
+	answered chan struct{} // gets a signal at each ReadyForQuery
+	ending   sync.Once
+
+	// These belong to the goroutine that reads from the client.
+	statements map[string]prepared // the client's, by name
+	portals    map[string]*portal  // the client's, by name
+	midway     bool                // messages were passed on that no Sync has followed yet
+	doomed     bool                // the server skips everything up to the next Sync
+	uncounted  bool                // turns may be too high: the server skips a Query in a series that has failed
+	refusals   int                 // how many messages were made to fail
+
+	writing sync.Mutex    // held while a message is written to the client
+	out     *bufio.Writer // guarded by writing
+
+	pid      uint32 // set before the first ReadyForQuery
+	secret   []byte // likewise
+	loggedIn bool   // the answering goroutine's
+	readOnly atomic.Bool
+	status   atomic.Uint32 // of the last ReadyForQuery; 0 before the first
+	held     atomic.Pointer[held]
+	waiting  atomic.Pointer[context.CancelCauseFunc] // ends a wait of relay's own
+	refused  sync.Map                                // answers to messages that were made to fail, by number
+	// mute says which ReadyForQuery the client's connection is cut instead of, counted from
+	// 1; from the one before it on the client hears nothing. 0 is none.
+	mute atomic.Int32
+
+	mu      sync.Mutex
+	turns   int  // guarded by mu: how often the server still has to say ReadyForQuery
+	simple  bool // guarded by mu: the last of them is for a Query
+	copying bool // guarded by mu: the server takes COPY data, and no Sync
+}
+
+// Serve passes on what the client and a session of its own on the server have to say to
+// each other, until one of them or ctx ends. session.ErrCut asks for a cut of the
+// client's connection; a *sqlerr.Error is for the client.
+func (c *Config) Serve(ctx context.Context, client Client) error {
+	server, err := c.Server.dial(ctx)
+	if err != nil {
+		return sqlerr.Fatal("57P03", "the node can't reach its PostgreSQL server").WithDetail("%v", err)
+	}
+	r := &relayed{
+		cfg: c, ctx: ctx, client: client, server: server, over: make(chan struct{}), answered: make(chan struct{}, 1),
+		to: bufio.NewWriterSize(server, bufferBytes), out: bufio.NewWriterSize(client.Conn, bufferBytes),
+		statements: map[string]prepared{}, portals: map[string]*portal{},
+	}
+	r.setTurns(1) // the login
+	defer r.setTurns(0)
+	r.up, r.down = newSource(client.In, r.sender()), newSource(server, r.deliverer())
+	stop := context.AfterFunc(ctx, r.abandon)
+	defer stop()
+	torn := false
+	go func() { // ends with the server's connection
+		defer close(r.over)
+		torn = r.answers()
+		_ = client.Conn.SetReadDeadline(time.Now()) // wakes the other one
+	}()
+	_, _ = r.to.Write(client.Startup) // an error stays with the writer
+	err = r.requests()
+	if errors.Is(err, session.ErrCut) {
+		r.forget()
+	}
+	_ = r.to.Flush() // Terminate
+	r.abandon()
+	<-r.over
+	var refusal *sqlerr.Error
+	switch {
+	case torn:
+		return session.ErrCut
+	case errors.Is(err, session.ErrCut) || errors.As(err, &refusal):
+		return err
+	default:
+		return nil // one of the two connections has ended
+	}
+}
+
+// abandon ends the session on the server. What it still does there is cancelled: the client
+// or the node has gone. It returns when that is done, whichever goroutine has called it
+// first.
+func (r *relayed) abandon() {
+	r.ending.Do(func() {
+		if r.status.Load() != 0 && (!r.quiet() || r.held.Load() != nil) {
+			r.cfg.Server.cancel(r.pid, r.secret)
+			select { // what has ended before the cancel request came is still told
+			case <-r.over:
+			case <-time.After(time.Second):
+			}
+		}
+		_ = r.server.Close()
+	})
+}
+
+// forget drops what is written to the client and not sent.
+func (r *relayed) forget() {
+	r.writing.Lock()
+	defer r.writing.Unlock()
+	r.out.Reset(io.Discard)
+}
+
+// flush sends what is written to the client, unless relay has yet to decide about it.
+func (r *relayed) flush() error {
+	if h := r.held.Load(); h != nil && !h.flushes.Load() {
+		return nil
+	}
+	r.writing.Lock()
+	defer r.writing.Unlock()
+	return r.out.Flush()
+}
+
+// answers passes on what the server sends. torn reports that the client's connection must
+// be cut, because the end has come in the middle of a message or a fault wants it.
+func (r *relayed) answers() (torn bool) {
+	defer func() { _ = r.flush() }()
+	for {
+		m, err := r.down.next()
+		if err != nil {
+			return false
+		}
+		if err := r.answer(&m); err != nil {
+			return !errors.Is(err, errEnded)
+		}
+	}
+}
+
+// errEnded ends the answers between two messages when the session's time is over. The node
+// tells the client why.
+var errEnded = errors.New("relay: the session is over")
+
+func (r *relayed) answer(m *message) error {
+	r.writing.Lock()
+	defer r.writing.Unlock()
+	if m.kind == 'E' {
+		r.explain(m)
+	}
+	if !r.loggedIn {
+		r.login(m)
+		return r.down.pass(m, r.out)
+	}
+	if h := r.held.Load(); h != nil {
+		return h.take(r, m)
+	}
+	ending := r.ctx.Err() != nil
+	switch m.kind {
+	case 'E':
+		if ending {
+			return errEnded
+		}
+	case 'G':
+		r.copyBegins()
+	case 'Z':
+		switch r.mute.Load() {
+		case 0:
+		case 1:
+			return session.ErrCut
+		default:
+			r.mute.Add(-1)
+		}
+		r.ready(m.raw[5])
+	}
+	if err := r.tell(m); err != nil || !ending || m.kind != 'Z' {
+		return err
+	}
+	return errEnded
+}
+
+// tell writes a message of the server to the client, if that may still hear it.
+func (r *relayed) tell(m *message) error {
+	if r.mute.Load() == 1 && m.kind != 'G' { // without CopyInResponse a client waits for ever
+		_, err := io.CopyN(io.Discard, r.down.r, m.more)
+		return err
+	}
+	if err := r.down.pass(m, r.out); err != nil || m.kind != 'G' {
+		return err
+	}
+	return r.out.Flush()
+}
+
+// login changes what the server says until its first ReadyForQuery.
+func (r *relayed) login(m *message) {
+	switch m.kind {
+	case 'R':
+		m.raw = withoutBinding(m.raw)
+	case 'K':
+		if key := m.body(); len(key) > 4 {
+			r.pid, r.secret = binary.BigEndian.Uint32(key), bytes.Clone(key[4:])
+			r.client.Opened(r.pid, r.secret, r.cancel)
+		}
+	case 'Z':
+		r.loggedIn = true
+		var told []byte
+		for _, p := range r.cfg.Parameters {
+			told = append(told, encode(&pgproto3.ParameterStatus{Name: p.Name, Value: p.Value})...)
+		}
+		m.raw = append(told, m.raw...)
+		r.ready(m.raw[len(m.raw)-1])
+	}
+}
+
+// withoutBinding takes the mechanisms with channel binding out of an offer of SASL: they
+// need TLS on the client's side, where a node has none.
+func withoutBinding(raw []byte) []byte {
+	var offer pgproto3.AuthenticationSASL
+	if offer.Decode(raw[5:]) != nil {
+		return raw // it is another request, or OK
+	}
+	offer.AuthMechanisms = slices.DeleteFunc(offer.AuthMechanisms, func(name string) bool { return name == "SCRAM-SHA-256-PLUS" })
+	return encode(&offer)
+}
+
+// requests passes on what the client sends.
+func (r *relayed) requests() error {
+	for {
+		m, err := r.up.next()
+		if err != nil {
+			return err
+		}
+		if err := r.request(&m); err != nil {
+			return err
+		}
+		if m.kind == 'X' {
+			return nil
+		}
+	}
+}
+
+func (r *relayed) request(m *message) error {
+	if r.status.Load() == 0 {
+		return r.up.pass(m, r.to) // the login
+	}
+	if err := r.prepare(m); err != nil {
+		return err
+	}
+	if strings.IndexByte("QPBDECF", m.kind) >= 0 && !r.midway && r.caughtUp() {
+		if err := r.settle(); err != nil {
+			return err
+		}
+		if r.cfg.Judges() || r.cfg.Strikes() && r.preparesCommit(m) {
+			if done, err := r.judge(m); done || err != nil {
+				return err
+			}
+		}
+	}
+	r.uncounted = r.uncounted || r.midway && (m.kind == 'Q' || m.kind == 'F')
+	r.expect(m.kind)
+	r.midway = strings.IndexByte("PBDECH", m.kind) >= 0
+	return r.up.pass(m, r.to)
+}
+
+// caughtUp is quiet, but waits for the answers if a fault concerns the next transaction. A
+// client that pipelines would get past the fault otherwise.
+func (r *relayed) caughtUp() bool {
+	if r.quiet() {
+		r.uncounted = false
+		return true
+	}
+	faulty := r.cfg.Judges() || r.cfg.ReadOnly() || r.readOnly.Load()
+	if !faulty || r.uncounted || r.to.Flush() != nil {
+		return false
+	}
+	r.client.Watch()
+	for !r.quiet() {
+		select {
+		case <-r.answered:
+		case <-r.over:
+			r.abandon() // nothing more may reach the server
+			return false
+		}
+	}
+	_ = r.flush() // before the next exchange is held; an error stays with the writer
+	return true
+}

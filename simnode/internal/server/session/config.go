@@ -1,0 +1,218 @@
+package session
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
+	"github.com/anywriter/anywriter/simnode/internal/cache/advisory"
+	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/cache/notify"
+	"github.com/anywriter/anywriter/simnode/internal/cache/occupancy"
+	"github.com/anywriter/anywriter/simnode/internal/cache/xact"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/schema/sequence"
+	"github.com/anywriter/anywriter/simnode/internal/server/setting"
+	"github.com/anywriter/anywriter/simnode/internal/sql/execute/define"
+	"github.com/anywriter/anywriter/simnode/internal/sql/execute/dml"
+	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+	"github.com/anywriter/anywriter/simnode/internal/syntax/parse"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// Node is the database node that a session runs on. Its methods are safe for
+// concurrent use; errors are *sqlerr.Error where a client should see them.
+type Node interface {
+	// Begin starts a transaction of this node.
+	Begin(iso mvcc.Isolation, readOnly bool) *mvcc.Txn
+	// Snapshot gives the LSN that a new statement may read at: it checks the
+	// node's lease, waits a while for one, then fails with 57P03.
+	Snapshot(ctx context.Context) (txlog.LSN, error)
+	// Applied is the newest LSN in the node's cache.
+	Applied() txlog.LSN
+	// WaitApplied returns when Applied has reached lsn, or with context.Cause(ctx).
+	WaitApplied(ctx context.Context, lsn txlog.LSN) error
+	// WaitStable returns once no node can serve anything older than lsn.
+	WaitStable(ctx context.Context, lsn txlog.LSN) error
+	// Commit carries a transaction through the quorum and takes it over: whatever
+	// it answers, the session does not touch tx again.
+	Commit(ctx context.Context, tx *mvcc.Txn) (txlog.LSN, error)
+	// Ready is nil, or why the node cannot serve now; Reads is nil, or why it cannot
+	// even answer reads.
+	Ready() error
+	Reads() error
+	// HearsMajority reports whether a commit can get its votes.
+	HearsMajority() bool
+	// Identity says which node of which cluster this is.
+	Identity() (clusterID string, node txlog.NodeID)
+	// Sequences hands out sequence values and object identifiers.
+	Sequences() *sequence.Allocator
+	// Notices is where notifications come from.
+	Notices() *notify.Hub
+}
+
+// Engine turns text into statements and statements into programs.
+type Engine interface {
+	Parse(sql string) ([]ast.Statement, error)
+	// Prepare analyses a statement at tx's snapshot. A parameter type of 0 is to be
+	// found out.
+	Prepare(env *Env, tx *mvcc.Txn, stmt ast.Statement, params []types.OID) (Program, error)
+}
+
+// Program is a statement that is ready to run.
+type Program = dml.Statement
+
+// Hooks let a fault act at the points where a client's knowledge of a commit
+// breaks off. They are called from the session's goroutine, for commits that
+// write something; nil ones are not called. Returning true cuts the client's
+// connection at once and without a word.
+type Hooks struct {
+	// Statement is asked what happens to a statement, a whole Query text or that of an
+	// Execute, before it runs.
+	Statement func(s Startup, sql string) Act
+	// RefuseCommit comes first of all at a commit: its error ends the transaction.
+	RefuseCommit func(Startup) error
+	// BeforeCommitPoint comes before the proposal: cut here, the transaction is
+	// rolled back.
+	BeforeCommitPoint func(Startup) (cut bool)
+	// AfterCommitPoint comes when the commit is decided, with its error, and
+	// before the reply: cut here, the client cannot know.
+	AfterCommitPoint func(s Startup, err error) (cut bool)
+}
+
+// Act is what a fault does to a statement. The zero value does nothing.
+type Act struct {
+	// Delay is how long the statement waits before anything else.
+	Delay time.Duration
+	// Err ends it before it runs; ErrCut cuts the connection.
+	Err error
+	// CutAfter cuts the connection when the client would be told that the server is
+	// ready again.
+	CutAfter bool
+}
+
+// Wait waits for the delay, or until ctx ends, and returns what the statement ends with.
+func (a Act) Wait(ctx context.Context) error {
+	if a.Delay > 0 {
+		timer := time.NewTimer(a.Delay)
+		defer timer.Stop()
+		select {
+		case <-timer.C:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	return a.Err
+}
+
+// ErrCut ends a connection whose reply a hook suppressed.
+var ErrCut = errors.New("session: the connection was cut by a fault")
+
+// Config is what the sessions of one node share. Node and Engine must be set.
+type Config struct {
+	Node   Node
+	Engine Engine
+	Hooks  Hooks
+	// Locks are the cluster's advisory locks. Nil: there are none.
+	Locks *advisory.Table
+	// Ledger numbers transactions; it is the one that Node has. Nil means one of its own.
+	Ledger *xact.Ledger
+	// Occupancy is shared by all nodes of the cluster. Nil means one of its own.
+	Occupancy *occupancy.Register
+	// LogEnd returns the last durable LSN. Nil means the last one that Node has applied.
+	LogEnd func() uint64
+	// Roles are those of the cluster. Nil means catalog.Roles of nobody else.
+	Roles []catalog.Role
+	// Version is reported as simnode.version; "" means "dev".
+	Version string
+	// Nodes is shown as simnode.nodes.
+	Nodes string
+	// ReadOnly, if not nil, is asked at the start of each transaction whether the
+	// node takes no writes: then transactions are read only.
+	ReadOnly func() bool
+	// MaxBufferedBytes bounds the rows that a session holds back (RETURNING, FOR
+	// UPDATE, Execute with a row limit). 0 means 256 MiB.
+	MaxBufferedBytes int
+}
+
+const defaultMaxBufferedBytes = 256 << 20
+
+// Parameter is the name and the value of a setting.
+type Parameter = setting.Parameter
+
+// Startup is what is known of a client when its session opens.
+type Startup struct {
+	User     string
+	Database string
+	PID      uint32
+	// Settings are those of the startup message, in its order.
+	Settings []Parameter
+	// Client takes notices; it must be set.
+	Client Client
+	// Wake, if not nil, is called from any goroutine when there are notifications; it must
+	// not wait.
+	Wake func()
+	// Signal, if not nil, is core.Backend's.
+	Signal func(pid uint32, terminate bool) bool
+	// Terminate is called from any goroutine to end the session; it must be set, and must not wait.
+	Terminate func()
+}
+
+// Factory opens the sessions of one node. It is safe for concurrent use.
+type Factory struct {
+	cfg  Config
+	defs setting.Catalogue
+
+	board board
+}
+
+// NewFactory checks the configuration and builds a Factory.
+func NewFactory(cfg Config) (*Factory, error) {
+	switch {
+	case cfg.Node == nil:
+		return nil, errors.New("session: Config.Node is not set")
+	case cfg.Engine == nil:
+		return nil, errors.New("session: Config.Engine is not set")
+	case cfg.MaxBufferedBytes < 0:
+		return nil, errors.New("session: Config.MaxBufferedBytes is negative, allowed is 1 and more, or 0 for 256 MiB")
+	}
+	if cfg.Roles == nil {
+		cfg.Roles = catalog.Roles(nil)
+	}
+	if cfg.Version == "" {
+		cfg.Version = "dev"
+	}
+	if cfg.MaxBufferedBytes == 0 {
+		cfg.MaxBufferedBytes = defaultMaxBufferedBytes
+	}
+	cfg.Ledger = cmp.Or(cfg.Ledger, new(xact.Ledger))
+	cfg.Occupancy = cmp.Or(cfg.Occupancy, new(occupancy.Register))
+	clusterID, node := cfg.Node.Identity()
+	return &Factory{cfg: cfg, defs: setting.NewCatalogue(clusterID, nodeName(node), cfg.Version).WithNodes(cfg.Nodes)}, nil
+}
+
+// now is the wall clock in what a timestamptz holds: whole microseconds, UTC.
+func now() time.Time { return time.UnixMicro(time.Now().UnixMicro()).UTC() }
+
+// parsedTexts is how many query strings a node remembers parsed: more than the
+// distinct statements of an ordinary application.
+const parsedTexts = 1024
+
+// SQL is the Engine of packages parse, define and exec. It is safe for concurrent use; all
+// sessions of a node share one. Create it with NewSQL.
+type SQL struct{ parser *parse.Parser }
+
+// NewSQL gives an engine with an empty cache of parsed texts.
+func NewSQL() *SQL { return &SQL{parser: parse.NewParser(parsedTexts)} }
+
+// Parse implements Engine.
+func (e *SQL) Parse(sql string) ([]ast.Statement, error) { return e.parser.Parse(sql) }
+
+// Prepare implements Engine.
+func (e *SQL) Prepare(env *Env, tx *mvcc.Txn, stmt ast.Statement, params []types.OID) (Program, error) {
+	env.Parser = e.parser
+	return define.Prepare(env, tx, stmt, params)
+}

@@ -1,0 +1,200 @@
+package session
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/server/session/txblock"
+	"github.com/anywriter/anywriter/simnode/internal/sql/execute/copydata"
+	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// copyCommand is COPY.
+func (s *Session) copyCommand(ctx context.Context, node *ast.Copy, x execution) (string, error) {
+	if node.Server {
+		return "", sqlerr.Unsupported("COPY with a file or a program of the server")
+	}
+	options, err := copydata.NewOptions(node.Options, node.From)
+	if err != nil {
+		return "", err
+	}
+	if node.Query != nil {
+		return s.copyQuery(ctx, *node.Query, options, x.out)
+	}
+	if err := s.awaitCopy(ctx, node); err != nil {
+		return "", err
+	}
+	txn, err := s.snapshot(ctx)
+	if err != nil {
+		return "", err
+	}
+	s.refreshEnv(ctx)
+	t, err := catalog.FindTable(txn, s.env.Path, node.Table.Schema, node.Table.Name)
+	if err != nil {
+		return "", cmp.Or(missingSchema(txn, node.Table), at(err, node.Table.Position()))
+	}
+	table, err := copydata.NewTable(t, node.Columns, options)
+	if err != nil {
+		return "", err
+	}
+	if node.From {
+		return s.copyFrom(ctx, table, node.Where, x.out)
+	}
+	if err := table.Readable(); err != nil {
+		return "", err
+	}
+	stmts, err := s.cfg.Engine.Parse(table.Select())
+	if err != nil {
+		return "", err
+	}
+	return s.copyQuery(ctx, stmts[0], options, x.out)
+}
+
+// at adds a position to an error that has none.
+func at(err error, position int32) error {
+	if e, ok := err.(*sqlerr.Error); ok && e.Position == 0 { //nolint:errorlint // made by us a moment ago
+		copied := *e
+		copied.Position = position
+		return &copied
+	}
+	return err
+}
+
+// feeder is a program that takes its rows from outside.
+type feeder interface {
+	Feed(ctx context.Context, env *Env, tx *mvcc.Txn, next func() ([]types.Datum, error)) (string, error)
+}
+
+// copyFrom goes through an INSERT, so that a row passes everything that stands before a table.
+func (s *Session) copyFrom(ctx context.Context, table *copydata.Table, where string, out Output) (string, error) {
+	if s.tx.readOnly && !table.Temporary() {
+		return "", sqlerr.New("25006", "cannot execute COPY FROM in a read-only transaction")
+	}
+	if err := table.Writable(); err != nil {
+		return "", err
+	}
+	stmts, err := s.cfg.Engine.Parse(table.Insert(where))
+	if err != nil {
+		return "", err
+	}
+	columns := table.Types()
+	p := &prepared{stmt: &stmts[0], given: columns}
+	if err := s.compile(ctx, p); err != nil {
+		return "", err
+	}
+	txn, err := s.ready(ctx, p)
+	if err != nil {
+		return "", err
+	}
+	program, ok := p.program.(feeder)
+	if !ok {
+		return "", sqlerr.Unsupported("COPY to this relation")
+	}
+	values := s.env.Meaning(txn).Values
+	if err := s.settle(ctx); err != nil {
+		return "", err
+	}
+	receive, err := out.CopyIn(table.Binary(), len(columns))
+	if err != nil {
+		return "", err
+	}
+	rows := table.Read(func() ([]byte, error) { return receive(ctx) }, values)
+	defer rows.Wait()
+	tag, err := program.Feed(ctx, &s.env, txn, rows.Next)
+	if err != nil {
+		return "", rows.Located(err)
+	}
+	if s.block == txblock.Open {
+		return fmt.Sprintf("COPY %d", rowsOf(tag)), s.settle(ctx)
+	}
+	s.owed = max(s.owed, s.lastSeen())
+	return fmt.Sprintf("COPY %d", rowsOf(tag)), nil
+}
+
+// copyQuery sends the rows of a statement to the client.
+func (s *Session) copyQuery(ctx context.Context, stmt ast.Statement, o *copydata.Options, out Output) (string, error) {
+	stmt.Params = 0 // COPY takes none
+	p := &prepared{stmt: &stmt}
+	if err := s.compile(ctx, p); err != nil {
+		return "", err
+	}
+	if p.program.Columns() == nil {
+		return "", sqlerr.New("0A000", "COPY query must have a RETURNING clause")
+	}
+	rows := &copyOut{Output: out, options: o}
+	tag, err := s.run(ctx, execution{prepared: p, out: rows, describe: true})
+	if err != nil {
+		return "", err
+	}
+	if tail := rows.writer.AppendTail(nil); tail != nil {
+		if err := out.CopyData(tail); err != nil {
+			return "", err
+		}
+	}
+	out.CopyDone()
+	return "COPY " + tag[strings.LastIndexByte(tag, ' ')+1:], nil
+}
+
+// copyOut sends rows as the data of a COPY.
+type copyOut struct {
+	Output
+	options *copydata.Options
+	writer  *copydata.Writer
+	result  Result
+	buf     []byte
+	fields  []copydata.Field
+}
+
+// Begin implements Output.
+func (c *copyOut) Begin(r Result) {
+	var names []string
+	for _, column := range r.Columns {
+		names = append(names, column.Name)
+	}
+	c.result, c.writer = r, copydata.NewWriter(c.options, names)
+	c.fields = make([]copydata.Field, len(names))
+	c.buf = c.writer.AppendHead(c.buf)
+	c.CopyOut(c.options.Format == copydata.Binary, len(names))
+	if c.options.Format != copydata.Binary && len(c.buf) > 0 {
+		_ = c.CopyData(c.buf) // the next row meets the same error
+		c.buf = c.buf[:0]
+	}
+}
+
+// Row implements Output.
+func (c *copyOut) Row(row types.Row) error {
+	for i, d := range row {
+		c.fields[i] = copydata.Field{Null: d == nil}
+		if d == nil {
+			continue
+		}
+		var value []byte
+		var err error
+		if oid := c.result.Columns[i].Type; c.options.Format == copydata.Binary {
+			value, err = types.AppendBinary(nil, oid, d)
+		} else {
+			value, err = c.result.Style.AppendText(nil, oid, d)
+		}
+		if err != nil {
+			return err
+		}
+		c.fields[i].Value = string(value)
+	}
+	c.buf = c.writer.AppendRow(c.buf, c.fields)
+	err := c.CopyData(c.buf)
+	c.buf = c.buf[:0]
+	return err
+}
+
+// rowsOf gives the number at the end of a tag.
+func rowsOf(tag string) int {
+	n, _ := strconv.Atoi(tag[strings.LastIndexByte(tag, ' ')+1:])
+	return n
+}

@@ -1,0 +1,213 @@
+package session
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/server/session/txblock"
+	"github.com/anywriter/anywriter/simnode/internal/sql/execute/cursor"
+	"github.com/anywriter/anywriter/simnode/internal/sql/execute/dml"
+	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
+	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
+	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// declareCommand is DECLARE CURSOR. params are those of an extended command.
+func (s *Session) declareCommand(ctx context.Context, node *ast.Declare, x execution) error {
+	if node.Scroll && node.NoScroll {
+		return sqlerr.New("42P11", "cannot specify both SCROLL and NO SCROLL")
+	}
+	stmt := node.Query
+	p := &prepared{stmt: &stmt, source: s.source, made: now()}
+	if x.portal != nil {
+		p.given = x.portal.prepared.params
+	}
+	stmt.Params = len(p.given)
+	if err := s.compile(ctx, p); err != nil {
+		return err
+	}
+	if _, err := s.ready(ctx, p); err != nil {
+		return err
+	}
+	query, ok := p.program.(*dml.Program)
+	if !ok {
+		return sqlerr.Unsupported("a cursor for this statement")
+	}
+	if err := declarable(node, query.Traits()); err != nil {
+		return err
+	}
+	if !node.Hold && s.block == txblock.Single {
+		return sqlerr.New("25P01", txblock.OutsideFormat, node.Tag())
+	}
+	if err := s.nameIsFree(node.Name); err != nil {
+		return err
+	}
+	if err := s.mayRun(p); err != nil {
+		return err
+	}
+	var params []types.Datum
+	if x.portal != nil {
+		params = x.portal.params
+	}
+	c := &cursor.Cursor{Cursor: core.Cursor{
+		Name: node.Name, Text: p.source, Made: p.made, Hold: node.Hold, Binary: node.Binary,
+		Scroll: node.Scroll || !node.NoScroll && query.Traits().Backward,
+	}}
+	if err := query.Open(ctx, &s.env, s.data(), params, c); err != nil {
+		return err
+	}
+	s.data().OnRollback(c.Close)
+	return s.settle(ctx)
+}
+
+// nameIsFree checks the name of a new cursor or portal.
+func (s *Session) nameIsFree(name string) error {
+	if s.portals[name] != nil || s.env.Open.Get(name) != nil {
+		return sqlerr.New("42P03", "cursor \"%s\" already exists", name)
+	}
+	return nil
+}
+
+// declarable checks that a cursor can have such a query.
+func declarable(node *ast.Declare, t tree.Traits) error {
+	switch {
+	case t.Writes:
+		return sqlerr.New("0A000", "DECLARE CURSOR must not contain data-modifying statements in WITH")
+	case t.Locks && node.Hold:
+		return sqlerr.New("0A000", "DECLARE CURSOR WITH HOLD ... FOR UPDATE is not supported").
+			WithDetail("Holdable cursors must be READ ONLY.")
+	case t.Locks && node.Scroll:
+		return sqlerr.New("0A000", "DECLARE SCROLL CURSOR ... FOR UPDATE is not supported").
+			WithDetail("Scrollable cursors must be READ ONLY.")
+	}
+	return nil
+}
+
+// formatsOf gives the formats that a cursor was declared with.
+func formatsOf(c *cursor.Cursor) []Format {
+	if !c.Binary {
+		return nil
+	}
+	return slices.Repeat([]Format{FormatBinary}, len(c.Columns))
+}
+
+// fetchCommand is FETCH and MOVE.
+func (s *Session) fetchCommand(ctx context.Context, node *ast.Fetch, x execution) (string, error) {
+	c, err := s.env.Open.Find(node.Name)
+	if err != nil {
+		return "", err
+	}
+	b := &batch{session: s, ctx: ctx, out: x.out, result: Result{Columns: c.Columns, Formats: formatsOf(c), Describe: x.describe}}
+	if x.portal != nil && len(x.formats) > 0 {
+		b.result.Formats = x.formats
+	}
+	b.begun = node.Move
+	n, err := s.walk(c, *node, b)
+	if err != nil {
+		return "", err
+	}
+	return fmt.Sprintf("%s %d", node.Tag(), n), b.flush()
+}
+
+// pull is Execute for a portal that has a cursor.
+func (s *Session) pull(ctx context.Context, c *cursor.Cursor, formats []Format, maxRows int, out Output) error {
+	f := ast.Fetch{From: ast.FetchForward, Count: ast.FetchAll}
+	if maxRows > 0 {
+		f.Count = int64(maxRows)
+	}
+	s.source = c.Text
+	b := &batch{session: s, ctx: ctx, out: out, result: Result{Columns: c.Columns, Formats: formats}}
+	n, err := s.walk(c, f, b)
+	if err = cmp.Or(err, b.flush()); err != nil { // unlike FETCH, Execute sends the rows before an error
+		return err
+	}
+	if n == f.Count {
+		out.Suspended()
+	} else {
+		out.Complete(fmt.Sprintf("SELECT %d", n))
+	}
+	return nil
+}
+
+// walk moves a cursor, and so runs its query.
+func (s *Session) walk(c *cursor.Cursor, f ast.Fetch, b *batch) (int64, error) {
+	if _, inFunction := b.out.(*collector); !inFunction {
+		s.refreshEnv(b.ctx)
+		s.starts(s.source)
+		defer s.rests()
+	}
+	if c.Source != nil {
+		s.data().SetLockTimeout(s.settings.Cached.LockTimeout)
+	}
+	return c.Fetch(b.ctx, f, b.take)
+}
+
+// batchBytes is how much of a FETCH is held back. PostgreSQL sends no rows of a FETCH that
+// fails; only a larger one sends some here.
+const batchBytes = 1 << 20
+
+// batch passes the rows of a cursor on to the client, each time after what they show is stable.
+type batch struct {
+	session *Session
+	ctx     context.Context
+	out     Output
+	result  Result
+	begun   bool
+	rows    []types.Row
+	bytes   int
+}
+
+func (b *batch) take(row types.Row) error {
+	b.rows = append(b.rows, row)
+	if b.bytes += cursor.RowBytes(row); b.bytes < batchBytes {
+		return nil
+	}
+	return b.flush()
+}
+
+func (b *batch) flush() error {
+	rows := b.rows
+	b.rows, b.bytes = rows[:0], 0
+	if err := b.session.settle(b.ctx); err != nil {
+		return err
+	}
+	if !b.begun {
+		b.begun, b.result.Style = true, b.session.Style()
+		b.out.Begin(b.result)
+	}
+	for _, row := range rows {
+		if err := b.out.Row(row); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// closeCursor is CLOSE.
+func (s *Session) closeCursor(node *ast.CloseCursor) error {
+	defer maps.DeleteFunc(s.portals, func(name string, p *portal) bool { return p.cursor != nil && s.env.Open.Get(name) == nil })
+	if node.Name == "" {
+		return s.env.Open.CloseAll()
+	}
+	return s.env.Open.Close(node.Name)
+}
+
+// beforeCommit runs deferred triggers and the queries of cursors WITH HOLD, each of which can
+// add to the other.
+func (s *Session) beforeCommit(ctx context.Context, txn *mvcc.Txn) error {
+	for {
+		if err := txn.RunDeferred(ctx); err != nil {
+			return err
+		}
+		if ran, err := s.env.Open.BeforeCommit(ctx); !ran {
+			return err
+		}
+		s.owed = max(s.owed, s.lastSeen())
+	}
+}

@@ -1,0 +1,190 @@
+package session
+
+import (
+	"context"
+	"time"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/sql/execute/dml"
+	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
+)
+
+// Env is what a program sees of its session.
+type Env = dml.Env
+
+// initEnv fills what stays the same for the whole session.
+func (s *Session) initEnv() {
+	allocator := s.cfg.Node.Sequences()
+	s.seqs = allocator.NewSession()
+	s.env.Notice = s.notice
+	s.env.Host = host{s}
+	if s.cfg.Locks != nil {
+		s.locks = s.cfg.Locks.Session(s.database)
+		s.locks.PID = s.start.PID
+	}
+	s.env.Advisory = s.locks
+	s.env.Sequences = allocator
+	s.env.User, s.env.SessionUser = s.start.User, s.start.User
+	s.env.Database = s.start.Database
+	s.env.Roles = s.cfg.Roles
+	s.env.BackendPID = s.start.PID
+	s.env.Setting = s.currentSetting
+	s.env.SetSetting, s.env.ResetSetting = s.setConfig, s.resetConfig
+	s.env.Notify = s.notify
+	s.env.Listening = s.listeningChannels
+	s.env.Settings, s.env.Activities = s.listSettings, s.board.list
+	s.env.Statements, s.env.Cursors = s.listStatements, s.listCursors
+	s.env.Nextval = s.nextval
+	s.env.Currval = s.currval
+	s.env.Lastval = s.seqs.Lastval
+	s.env.Setval = s.setval
+	s.env.Backend = backend{s}
+}
+
+// refreshEnv fills what may change with each statement.
+func (s *Session) refreshEnv(ctx context.Context) {
+	s.env.Ctx = ctx
+	s.env.TxTime = s.tx.began
+	s.env.StmtTime = now()
+	s.refreshSettings()
+}
+
+// refreshSettings fills what follows the settings, which a function can change.
+func (s *Session) refreshSettings() {
+	s.env.Replica = s.settings.Cached.Replica
+	s.followRoles()
+	s.env.LockTimeout = s.settings.Cached.LockTimeout
+	s.env.Location, s.env.Times = s.settings.Cached.Style.Location, s.settings.Cached.Style.Times
+	s.env.Path = s.path()
+}
+
+// currentSetting is current_setting().
+func (s *Session) currentSetting(name string) (string, bool) {
+	_, value, err := s.show(name)
+	return value, err == nil
+}
+
+// listSettings is what pg_settings shows.
+func (s *Session) listSettings() []core.Setting {
+	var out []core.Setting
+	for _, row := range s.allSettings() {
+		out = append(out, core.Setting{Name: row[0].(string), Value: row[1].(string), Description: row[2].(string)})
+	}
+	return out
+}
+
+// resetConfig is set_config() with NULL for the value.
+func (s *Session) resetConfig(name string, local bool) (string, error) {
+	if err := s.reset(name, local); err != nil {
+		return "", err
+	}
+	return s.takeEffect(name)
+}
+
+// setConfig is set_config().
+func (s *Session) setConfig(name, value string, local bool) (string, error) {
+	if err := s.assign(name, value, local); err != nil {
+		return "", err
+	}
+	return s.takeEffect(name)
+}
+
+// takeEffect lets the running statement see a changed setting, and gives its value.
+func (s *Session) takeEffect(name string) (string, error) {
+	s.refreshSettings()
+	_, value, err := s.show(name)
+	return value, err
+}
+
+func (s *Session) nextval(ctx context.Context, name string) (int64, error) {
+	seq, txn, err := s.sequenceNamed(name, "nextval()")
+	if err != nil {
+		return 0, err
+	}
+	return s.seqs.Nextval(ctx, txn.NewestSequence(seq))
+}
+
+func (s *Session) currval(name string) (int64, error) {
+	seq, _, err := s.sequenceNamed(name, "")
+	if err != nil {
+		return 0, err
+	}
+	return s.seqs.Currval(seq)
+}
+
+// setval restarts a sequence by writing its descriptor anew. That is committed at once, so that
+// ROLLBACK doesn't undo it, unless the transaction has changed or locked the sequence, or keeps
+// one snapshot: it would then conflict with its own setval.
+func (s *Session) setval(ctx context.Context, name string, value int64, called bool) (int64, error) {
+	seq, txn, err := s.sequenceNamed(name, "setval()")
+	if err != nil {
+		return 0, err
+	}
+	restart := func(in *mvcc.Txn) error {
+		restarted, err := s.cfg.Node.Sequences().Restart(ctx, in.NewestSequence(seq), value, called)
+		if err != nil {
+			return err
+		}
+		return in.ReplaceSequence(ctx, restarted)
+	}
+	probe := *seq // NewestSequence returns its argument for a sequence that txn has written
+	if s.tx.oneSnapshot() || txn.NewestSequence(&probe) == &probe {
+		err = restart(txn)
+	} else if err = s.aside(ctx, restart); sqlerr.HasCode(err, "55P03") {
+		err = restart(txn)
+	}
+	if err == nil && called {
+		s.seqs.Set(seq, value)
+	}
+	return value, err
+}
+
+const (
+	// asideWait outlasts another session's commit. A lock that is held longer may be the session's own.
+	asideWait = 100 * time.Millisecond
+	// asideAttempts lets some dozen sessions of a node contend for one descriptor.
+	asideAttempts = 50
+)
+
+// aside runs write in a transaction of its own and commits that. It starts again if another
+// session of the node has come first.
+func (s *Session) aside(ctx context.Context, write func(*mvcc.Txn) error) error {
+	for attempt := 1; ; attempt++ {
+		side := s.newTxn(mvcc.ReadCommitted, false)
+		side.SetLockTimeout(asideWait)
+		lsn, err := s.cfg.Node.Snapshot(ctx)
+		if err == nil {
+			side.SetSnapshot(lsn)
+			err = write(side)
+		}
+		if err == nil && side.HasWrites() {
+			_, err = s.cfg.Node.Commit(s.base, side)
+			return err
+		}
+		side.Finish()
+		if !sqlerr.HasCode(err, "40001") || attempt == asideAttempts || ctx.Err() != nil {
+			return err
+		}
+	}
+}
+
+// sequenceNamed finds a sequence by the text that a regclass argument would be.
+// writes names the function if it needs a transaction that may write.
+func (s *Session) sequenceNamed(text, writes string) (*catalog.Sequence, *mvcc.Txn, error) {
+	parts, ok := catalog.SplitName(text)
+	if !ok || len(parts) > 2 {
+		return nil, nil, sqlerr.New("42602", "invalid name syntax")
+	}
+	schema := ""
+	if len(parts) == 2 {
+		schema = parts[0]
+	}
+	txn := s.data()
+	seq, err := catalog.FindSequence(txn, s.path(), schema, parts[len(parts)-1])
+	if err == nil && writes != "" && s.tx.readOnly && !catalog.IsTemporary(seq.Schema) {
+		err = sqlerr.New("25006", "cannot execute %s in a read-only transaction", writes)
+	}
+	return seq, txn, err
+}

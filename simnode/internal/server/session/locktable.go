@@ -1,0 +1,128 @@
+package session
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
+	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/schema/privilege"
+	"github.com/anywriter/anywriter/simnode/internal/server/session/txblock"
+	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+)
+
+// awaitCopy waits for the lock of the table of COPY, which reads the table's columns before it has a program.
+func (s *Session) awaitCopy(ctx context.Context, node *ast.Copy) error {
+	txn, err := s.snapshot(ctx)
+	if err != nil {
+		return err
+	}
+	rel, ok := s.path().Lookup(txn, node.Table.Schema, node.Table.Name)
+	if !ok || rel.Table == nil {
+		return nil // COPY reports it
+	}
+	mode := lock.AccessShare
+	if node.From {
+		mode = lock.RowExclusive
+	}
+	txn.SetLockTimeout(s.settings.Cached.LockTimeout)
+	return txn.UseTable(ctx, txn.Use(rel.Table, mode))
+}
+
+// lockTable is LOCK TABLE.
+func (s *Session) lockTable(ctx context.Context, node *ast.LockTable) error {
+	if s.block == txblock.Single {
+		return sqlerr.New("25P01", txblock.OutsideFormat, node.Tag())
+	}
+	mode, wait := lock.AccessShare<<(node.Mode-1), mvcc.Block
+	if node.NoWait {
+		wait = mvcc.NoWait
+	}
+	s.refreshSettings()
+	s.data().SetLockTimeout(s.settings.Cached.LockTimeout)
+	for i, name := range node.Tables {
+		// The name is looked up again after each lock, whose holder may have dropped or renamed the table.
+		for locked := []uint32(nil); ; {
+			tables, err := s.tablesToLock(ctx, name, mode)
+			if err != nil {
+				return err
+			}
+			if node.Only[i] && tables[0].View == nil {
+				tables = tables[:1]
+			}
+			next := slices.IndexFunc(tables, func(t *catalog.Table) bool { return !slices.Contains(locked, t.OID) })
+			if next < 0 {
+				break
+			}
+			if err := s.data().LockTable(ctx, tables[next], mode, wait); err != nil {
+				return err
+			}
+			locked = append(locked, tables[next].OID)
+		}
+	}
+	return nil
+}
+
+// tablesToLock gives a table with its heirs, a view with what it reads, and for a partition the
+// table that has its rows. As in PostgreSQL, it doesn't fix the snapshot of REPEATABLE READ.
+func (s *Session) tablesToLock(ctx context.Context, name ast.TableName, mode lock.Mode) ([]*catalog.Table, error) {
+	defer func(before bool) { s.tx.queried = before }(s.tx.queried)
+	txn, err := s.snapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	rel, ok := s.path().Lookup(txn, name.Schema, name.Name)
+	if !ok {
+		return nil, missingRelation(name)
+	}
+	if err := lockable(rel); err != nil {
+		return nil, err
+	}
+	user := s.currentUser(txn)
+	if err := cmp.Or(user.RequireSchema(rel.Schema, "U"), user.Require(privilege.On(txn, rel), rightsToLock(mode))); err != nil {
+		return nil, err
+	}
+	tables := []*catalog.Table{rel.Table}
+	for i := 0; i < len(tables); i++ {
+		if tables[i].IsPart() {
+			tables[i], _ = tables[i].Within(txn)
+		}
+		more := slices.Clone(tables[i].Children)
+		if tables[i].Kind() == catalog.KindView && tables[i].View != nil {
+			for _, read := range tables[i].View.Tables {
+				more = append(more, read.OID)
+			}
+		}
+		for _, t := range catalog.Tables(txn, more) {
+			if !slices.Contains(tables, t) && tables[i].Partition == nil {
+				tables = append(tables, t)
+			}
+		}
+	}
+	return tables, nil
+}
+
+// rightsToLock gives the privileges of which LOCK TABLE needs one, as letters of an ACL.
+func rightsToLock(mode lock.Mode) string {
+	switch mode {
+	case lock.AccessShare:
+		return "r"
+	case lock.RowExclusive:
+		return "awdD"
+	}
+	return "wdD"
+}
+
+func lockable(rel *catalog.Relation) error {
+	kinds := map[catalog.Kind]string{catalog.KindSequence: "sequences", catalog.KindIndex: "indexes", catalog.KindMaterialized: "materialized views"}
+	if what := kinds[rel.Kind]; what != "" {
+		return sqlerr.New("42809", "cannot lock relation \"%s\"", rel.Name).WithDetail("This operation is not supported for %s.", what)
+	}
+	if rel.Table == nil {
+		return sqlerr.New("42809", "cannot lock relation \"%s\"", rel.Name)
+	}
+	return nil
+}

@@ -1,0 +1,121 @@
+package session
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/schema/privilege"
+	"github.com/anywriter/anywriter/simnode/internal/server/session/txblock"
+	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+)
+
+// inBlock reports whether commands that want a transaction of their own are refused.
+func (s *Session) inBlock() bool { return s.block == txblock.Open || s.block == txblock.Series }
+
+// maintain is VACUUM, ANALYZE, REINDEX, CLUSTER and CHECKPOINT. Nodes keep their data in
+// memory and collect garbage by themselves, so that only the names are checked.
+func (s *Session) maintain(ctx context.Context, node *ast.Maintenance) error {
+	if node.Alone != "" && s.inBlock() {
+		return sqlerr.New("25001", "%s cannot run inside a transaction block", node.Alone)
+	}
+	txn, err := s.snapshot(ctx)
+	if err != nil {
+		return err
+	}
+	if node.Schema != "" {
+		if _, ok := catalog.FindSchema(txn, node.Schema); !ok {
+			return sqlerr.New("3F000", "schema \"%s\" does not exist", node.Schema)
+		}
+	}
+	if node.Database != "" && node.Database != s.start.Database {
+		return sqlerr.New("0A000", "can only reindex the currently open database")
+	}
+	user := s.currentUser(txn)
+	if node.Command == "CHECKPOINT" && !user.MayCheckpoint() {
+		return sqlerr.New("42501", "must be superuser or have privileges of pg_checkpoint to do CHECKPOINT")
+	}
+	for i := range node.Tables {
+		t := &node.Tables[i]
+		rel, ok := s.path().Lookup(txn, t.Schema, t.Name)
+		if !ok {
+			return cmp.Or(missingSchema(txn, t.TableName), missingRelation(t.TableName))
+		}
+		if err := user.RequireOwner(privilege.On(txn, rel)); err != nil && (node.Command == "REINDEX" || node.Command == "CLUSTER") {
+			return err
+		}
+		if err := s.maintainOne(node, rel, t.Columns); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func missingRelation(t ast.TableName) error {
+	name := t.Name
+	if t.Schema != "" {
+		name = t.Schema + "." + name
+	}
+	return sqlerr.New("42P01", "relation \"%s\" does not exist", name)
+}
+
+func (s *Session) maintainOne(node *ast.Maintenance, rel *catalog.Relation, columns []string) error {
+	table := rel.Kind == catalog.KindTable || rel.Kind == catalog.KindMaterialized || rel.Kind == catalog.KindPartitioned
+	switch node.Command {
+	case "REINDEX":
+		if node.Index && rel.Kind != catalog.KindIndex {
+			return sqlerr.New("42809", "\"%s\" is not an index", rel.Name)
+		}
+		if !node.Index && !table {
+			return sqlerr.New("42809", "\"%s\" is not a table or materialized view", rel.Name)
+		}
+		return nil
+	case "CLUSTER":
+		if err := clusterable(node, rel); err != nil {
+			return err
+		}
+		return s.env.Unread(node.Command, rel.Table)
+	}
+	if !table {
+		what := map[string]string{"VACUUM": "vacuum", "ANALYZE": "analyze"}[node.Command]
+		s.notice(&sqlerr.Error{
+			Severity: "WARNING", Code: "01000",
+			Message: "skipping \"" + rel.Name + "\" --- cannot " + what + " non-tables or special system tables",
+		})
+		return nil
+	}
+	if columns != nil && !node.Analyze {
+		return sqlerr.New("0A000", "ANALYZE option must be specified when a column list is provided")
+	}
+	for i, name := range columns {
+		if _, ok := rel.Table.Column(name); !ok {
+			return sqlerr.New("42703", "column \"%s\" of relation \"%s\" does not exist", name, rel.Name)
+		}
+		if slices.Contains(columns[:i], name) {
+			return sqlerr.New("42701", "column \"%s\" of relation \"%s\" appears more than once", name, rel.Name)
+		}
+	}
+	return nil
+}
+
+func clusterable(node *ast.Maintenance, rel *catalog.Relation) error {
+	switch {
+	case rel.Table == nil || !rel.HasRows():
+		return sqlerr.New("42809", "\"%s\" is not a table or materialized view", rel.Name)
+	case node.Using == "":
+		return sqlerr.Unsupported("CLUSTER without USING")
+	case !slices.ContainsFunc(rel.Table.Indexes, func(i catalog.Index) bool { return i.Name == node.Using }):
+		return sqlerr.New("42704", "index \"%s\" for table \"%s\" does not exist", node.Using, rel.Name)
+	}
+	return nil
+}
+
+// missingSchema is 3F000 if a command names a schema that doesn't exist.
+func missingSchema(r catalog.Reader, n ast.TableName) error {
+	if n.Schema == "" {
+		return nil
+	}
+	return catalog.CheckSchema(r, n.Schema)
+}

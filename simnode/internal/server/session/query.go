@@ -1,0 +1,111 @@
+package session
+
+import (
+	"context"
+
+	"github.com/anywriter/anywriter/simnode/internal/server/session/txblock"
+	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+)
+
+// Query carries out a query string of the simple protocol. Several commands are
+// one implicit transaction; a command's completion is told after the commit that
+// it causes.
+func (s *Session) Query(ctx context.Context, sql string, out Output) (err error) {
+	// The unnamed statement and portal do not outlive a simple Query.
+	delete(s.prepared, "")
+	s.ClosePortal("")
+	s.source = sql
+	stmts, err := s.statements(ctx, sql)
+	if err != nil {
+		return s.failed(ctx, err)
+	}
+	if len(stmts) == 0 {
+		out.Empty()
+		return nil
+	}
+	defer func() {
+		if s.cutting {
+			err = ErrCut
+		}
+	}()
+	if err := s.struck(ctx, sql, stmts[0].Node); err != nil {
+		return s.failed(ctx, err)
+	}
+	event := txblock.OnCommand
+	if len(stmts) > 1 {
+		event = txblock.OnSeries
+	}
+	for i, stmt := range stmts {
+		tag, err := s.simple(ctx, stmt, event, out)
+		if err == nil && i == len(stmts)-1 {
+			err = s.finish(ctx, txblock.Step(s.block, txblock.OnEnd))
+		}
+		if err != nil {
+			return s.failed(ctx, err)
+		}
+		out.Complete(tag)
+	}
+	return nil
+}
+
+// simple carries out one command of a simple Query.
+func (s *Session) simple(ctx context.Context, stmt ast.Statement, event txblock.Event, out Output) (string, error) {
+	ctx, stop := s.limited(ctx)
+	defer stop()
+	if !endsBlock(stmt) {
+		if err := s.enter(event); err != nil {
+			return "", err
+		}
+	}
+	tag, err := s.oneCommand(ctx, stmt, out)
+	if err != nil {
+		return "", clientError(ctx, err)
+	}
+	return tag, nil
+}
+
+func (s *Session) oneCommand(ctx context.Context, stmt ast.Statement, out Output) (string, error) {
+	if stmt.Kind.IsSession() {
+		return s.utility(ctx, stmt, out, true, nil)
+	}
+	stmt.Params = 0 // the simple protocol has no values for any
+	p := &prepared{stmt: &stmt}
+	if err := s.compile(ctx, p); err != nil {
+		return "", err
+	}
+	return s.run(ctx, execution{prepared: p, out: out, describe: true})
+}
+
+// endsBlock reports whether a command is allowed in a failed block.
+func endsBlock(stmt ast.Statement) bool {
+	t, ok := stmt.Node.(*ast.Transaction)
+	return ok && (t.Op == ast.OpCommit || t.Op == ast.OpRollback || t.Op == ast.OpRollbackTo)
+}
+
+// Sync ends a sequence of extended commands: an implicit transaction commits.
+func (s *Session) Sync(ctx context.Context) error {
+	err := s.finish(ctx, txblock.Step(s.block, txblock.OnEnd))
+	if s.cutting {
+		return ErrCut
+	}
+	if err != nil {
+		return s.failed(ctx, err)
+	}
+	return nil
+}
+
+// struck lets faults act on a text with a first command. A COMMIT that fails ends its
+// transaction.
+func (s *Session) struck(ctx context.Context, sql string, first ast.Node) error {
+	if s.cfg.Hooks.Statement == nil {
+		return nil
+	}
+	act := s.cfg.Hooks.Statement(s.start, sql)
+	s.cutting = s.cutting || act.CutAfter
+	err := act.Wait(ctx)
+	if t, ok := first.(*ast.Transaction); err != nil && ok && t.Op == ast.OpCommit && s.Status() != 'I' {
+		s.block = txblock.Idle
+		s.rollback()
+	}
+	return err
+}

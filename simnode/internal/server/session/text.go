@@ -1,0 +1,18 @@
+package session
+
+import (
+	"context"
+
+	"github.com/anywriter/anywriter/simnode/internal/sql/execute/dml"
+	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+)
+
+// statements parses a client's text.
+func (s *Session) statements(ctx context.Context, sql string) ([]ast.Statement, error) {
+	if len(sql) < dml.LongText {
+		return s.cfg.Engine.Parse(sql)
+	}
+	ctx, stop := s.limited(ctx)
+	defer stop()
+	return dml.Read(ctx, &s.env, sql, s.cfg.Engine.Parse)
+}

@@ -1,0 +1,381 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/cache/advisory"
+	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/server/session/txblock"
+	"github.com/anywriter/anywriter/simnode/internal/server/setting"
+	"github.com/anywriter/anywriter/simnode/internal/sql/execute/define"
+)
+
+// transaction is what belongs to the present transaction and is gone with it.
+type transaction struct {
+	began      time.Time // now()
+	isolation  string
+	readOnly   bool
+	deferrable bool
+	txn        *mvcc.Txn // nil until a command needs data
+	queried    bool      // a snapshot was taken
+	numbering  numbering
+	settings   setting.Mark
+	savepoints []savepoint
+	listening  []listening
+}
+
+// oneSnapshot reports whether all statements read at the snapshot of the first.
+func (t *transaction) oneSnapshot() bool {
+	return t.isolation == setting.RepeatableRead || t.isolation == setting.Serializable
+}
+
+func (t *transaction) level() mvcc.Isolation {
+	if t.oneSnapshot() {
+		return mvcc.RepeatableRead
+	}
+	return mvcc.ReadCommitted
+}
+
+type savepoint struct {
+	name     string
+	mark     mvcc.Mark
+	locks    advisory.Mark
+	settings setting.Mark
+	readOnly bool
+	listens  int // length of transaction.listening
+}
+
+// enter begins a command: it moves the block and starts the transaction that the
+// command will run in.
+func (s *Session) enter(e txblock.Event) error {
+	before := s.block
+	moved := txblock.Step(before, e)
+	if moved.Err != nil {
+		return moved.Err
+	}
+	s.block = moved.Next
+	if before == txblock.Idle {
+		s.tx = s.newTransaction()
+	}
+	return nil
+}
+
+func (s *Session) newTransaction() transaction {
+	v := &s.settings.Cached
+	return transaction{
+		began:      now(),
+		isolation:  v.Isolation,
+		readOnly:   v.ReadOnly || s.cfg.ReadOnly != nil && s.cfg.ReadOnly(),
+		deferrable: v.Deferrable,
+		settings:   s.settings.Mark(),
+	}
+}
+
+// data makes sure that there is a transaction on the node.
+func (s *Session) data() *mvcc.Txn {
+	if s.tx.txn == nil {
+		s.tx.txn = s.newTxn(s.tx.level(), s.tx.readOnly)
+		s.tx.txn.SetPID(s.start.PID)
+		if s.locks != nil {
+			s.tx.txn.SetClusterLocks(s.locks)
+		}
+		if s.tx.isolation == setting.Serializable {
+			s.tx.txn.Serialize()
+		}
+	}
+	return s.tx.txn
+}
+
+// snapshot gives the transaction the snapshot of a new statement: a new one in
+// READ COMMITTED, the first one in REPEATABLE READ.
+func (s *Session) snapshot(ctx context.Context) (*mvcc.Txn, error) {
+	txn := s.data()
+	if s.tx.queried && s.tx.oneSnapshot() {
+		return txn, nil
+	}
+	lsn, err := s.cfg.Node.Snapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	txn.SetSnapshot(lsn)
+	s.tx.queried, s.tx.numbering.seen = true, nil
+	return txn, nil
+}
+
+// settle waits until what the statements so far have seen may be told. A
+// transaction that was taken over by a commit has nothing left to settle.
+func (s *Session) settle(ctx context.Context) error {
+	lsn := s.owed
+	if s.tx.txn != nil && s.tx.queried {
+		lsn = max(lsn, s.tx.txn.Snapshot(), s.tx.txn.Seen())
+	}
+	s.owed = 0
+	if lsn == 0 {
+		return nil
+	}
+	return s.cfg.Node.WaitStable(ctx, lsn)
+}
+
+// Flush waits until everything answered so far may leave for the client.
+func (s *Session) Flush(ctx context.Context) error {
+	if s.owed == 0 {
+		return nil
+	}
+	if err := s.settle(ctx); err != nil {
+		return s.failed(ctx, err)
+	}
+	return nil
+}
+
+// finish carries a block's effect out: it commits or rolls back.
+func (s *Session) finish(ctx context.Context, moved txblock.Move) error {
+	if moved.Warning != nil {
+		s.notice(moved.Warning)
+	}
+	s.block = moved.Next
+	switch moved.Effect {
+	case txblock.EffectCommit:
+		return s.commit(ctx)
+	case txblock.EffectRollback:
+		s.rollback()
+	}
+	return nil
+}
+
+// commit ends the transaction and makes it durable. After an error it is over all
+// the same.
+func (s *Session) commit(ctx context.Context) error {
+	tuned := s.tune()
+	err := s.commitData(ctx)
+	tuned(err == nil)
+	if err != nil {
+		s.settings.RollbackTo(s.tx.settings)
+	}
+	s.over(err == nil)
+	return err
+}
+
+func (s *Session) commitData(ctx context.Context) error {
+	txn := s.tx.txn
+	if txn == nil {
+		return nil
+	}
+	if err := s.beforeCommit(ctx, txn); err != nil {
+		txn.Finish()
+		return err
+	}
+	if err := define.EndTransaction(ctx, &s.env, txn); err != nil {
+		txn.Finish()
+		return err
+	}
+	if !txn.HasWrites() {
+		var err error
+		if s.owed != 0 {
+			err = s.settle(ctx)
+		}
+		txn.Finish()
+		return err
+	}
+	hooks := &s.cfg.Hooks
+	if hooks.RefuseCommit != nil {
+		if err := hooks.RefuseCommit(s.start); err != nil {
+			txn.Finish()
+			return err
+		}
+	}
+	if hooks.BeforeCommitPoint != nil && hooks.BeforeCommitPoint(s.start) {
+		txn.Finish()
+		return ErrCut
+	}
+	s.tx.txn = nil
+	err := s.propose(ctx, txn)
+	s.releaseDatabases(err == nil) // a lost reply doesn't undo the commit
+	if hooks.AfterCommitPoint != nil && hooks.AfterCommitPoint(s.start, err) {
+		return ErrCut
+	}
+	return err
+}
+
+// propose hands the transaction to the node. A small one is given up only at the end of the
+// connection's life. A large one is also on a cancel, while the node can still abort it. As in
+// PostgreSQL, statement_timeout doesn't apply.
+func (s *Session) propose(ctx context.Context, txn *mvcc.Txn) error {
+	if !txn.Large() {
+		_, err := s.cfg.Node.Commit(s.base, txn)
+		return err
+	}
+	untimed, cancel := context.WithCancelCause(s.base)
+	defer cancel(nil)
+	defer context.AfterFunc(ctx, func() {
+		if errors.Is(ctx.Err(), context.Canceled) {
+			cancel(context.Cause(ctx))
+		}
+	})()
+	_, err := s.cfg.Node.Commit(untimed, txn)
+	if sqlerr.HasCode(err, "57014") && untimed.Err() != nil {
+		return context.Cause(untimed) // it may also end the session
+	}
+	return err
+}
+
+// rollback gives the transaction up.
+func (s *Session) rollback() {
+	if s.tx.txn != nil {
+		s.tx.txn.Finish()
+	}
+	if !s.tx.began.IsZero() {
+		s.settings.RollbackTo(s.tx.settings)
+	}
+	s.over(false)
+}
+
+// over forgets the transaction and what lives only as long as it.
+func (s *Session) over(committed bool) {
+	s.endNumber(committed)
+	s.releaseDatabases(false) // unless a commit has
+	s.locks.ReleaseTo(s.base, 0)
+	s.tx = transaction{}
+	s.owed = 0
+	s.settings.End()
+	clear(s.portals)
+	s.unnamed.portal.params, s.unnamed.portal.rows = nil, nil
+	s.env.Open.End(committed)
+	s.rests()
+}
+
+// failed ends a command that failed: its implicit transaction is rolled back, a
+// block waits for ROLLBACK. It gives the error that the client sees.
+func (s *Session) failed(ctx context.Context, err error) error {
+	err = clientError(ctx, err)
+	if errors.Is(err, ErrCut) {
+		s.block = txblock.Idle
+		s.rollback()
+		return err
+	}
+	if ctx.Err() == nil && s.tx.txn != nil && s.tx.queried {
+		// An error tells of the data as a result does.
+		if serr := s.settle(ctx); serr != nil {
+			err = clientError(ctx, serr)
+		}
+	}
+	if n := len(s.tx.savepoints); n > 0 {
+		s.settings.RollbackTo(s.tx.savepoints[n-1].settings)
+	} else if s.block == txblock.Open {
+		s.settings.RollbackTo(s.tx.settings)
+	}
+	moved := txblock.Step(s.block, txblock.OnError)
+	s.block = moved.Next
+	switch {
+	case moved.Effect == txblock.EffectRollback:
+		s.rollback()
+	case s.tx.txn == nil:
+	case len(s.tx.savepoints) > 0:
+		last := &s.tx.savepoints[len(s.tx.savepoints)-1]
+		s.tx.txn.RollbackTo(last.mark)
+		s.locks.ReleaseTo(s.base, last.locks)
+	default:
+		// Nothing can be saved: others need not wait for our locks.
+		s.endNumber(false)
+		s.releaseDatabases(false)
+		s.tx.txn.Finish()
+		s.locks.ReleaseTo(s.base, 0)
+		s.tx.txn = nil
+		s.tx.queried = false
+	}
+	s.owed = 0
+	return err
+}
+
+// Fail tells the session that a message was refused before it reached it.
+func (s *Session) Fail() {
+	s.endDecoding()
+	_ = s.failed(s.base, sqlerr.New("08P01", "the message was refused"))
+}
+
+// clientError gives an error the form that a client sees: the reason of a cancel
+// stands for whatever the cancel made fail.
+func clientError(ctx context.Context, err error) error {
+	if errors.Is(err, ErrCut) {
+		return ErrCut
+	}
+	var e *sqlerr.Error
+	if errors.As(err, &e) {
+		return e
+	}
+	if ctx.Err() != nil && errors.As(context.Cause(ctx), &e) {
+		return e
+	}
+	if errors.Is(err, context.Canceled) {
+		return sqlerr.Fatal("57P01", "terminating connection due to administrator command")
+	}
+	return sqlerr.New("XX000", "internal error: %v", err)
+}
+
+// savepointNamed finds the newest savepoint of that name.
+func (s *Session) savepointNamed(name string) (int, error) {
+	for i, p := range slices.Backward(s.tx.savepoints) {
+		if p.name == name {
+			return i, nil
+		}
+	}
+	return 0, sqlerr.New("3B001", "savepoint \"%s\" does not exist", name)
+}
+
+func (s *Session) defineSavepoint(name string) {
+	s.tx.savepoints = append(s.tx.savepoints, savepoint{
+		name:     name,
+		mark:     s.data().Savepoint(),
+		locks:    s.locks.Mark(),
+		settings: s.settings.Mark(),
+		readOnly: s.tx.readOnly,
+		listens:  len(s.tx.listening),
+	})
+}
+
+func (s *Session) releaseSavepoint(name string) error {
+	i, err := s.savepointNamed(name)
+	if err != nil {
+		return err
+	}
+	s.tx.readOnly = s.tx.savepoints[i].readOnly // SET TRANSACTION READ ONLY ends with its subtransaction
+	s.tx.savepoints = s.tx.savepoints[:i]
+	for _, p := range s.portals {
+		p.depth = min(p.depth, i)
+	}
+	return nil
+}
+
+func (s *Session) rollbackToSavepoint(name string) error {
+	i, err := s.savepointNamed(name)
+	if err != nil {
+		return err
+	}
+	p := s.tx.savepoints[i]
+	s.tx.savepoints = s.tx.savepoints[:i+1]
+	s.data().RollbackTo(p.mark)
+	s.locks.ReleaseTo(s.base, p.locks)
+	s.settings.RollbackTo(p.settings)
+	s.tx.readOnly = p.readOnly
+	s.tx.listening = s.tx.listening[:p.listens]
+	for key, portal := range s.portals {
+		if portal.depth > i {
+			s.ClosePortal(key)
+		}
+	}
+	return nil
+}
+
+// lastSeen is for statements that read nothing new: it names the newest LSN that
+// the open transaction has looked at, 0 if none.
+func (s *Session) lastSeen() txlog.LSN {
+	if s.tx.txn == nil || !s.tx.queried {
+		return 0
+	}
+	return max(s.tx.txn.Snapshot(), s.tx.txn.Seen())
+}

@@ -1,0 +1,70 @@
+package setting
+
+import (
+	_ "embed" // for the settings
+	"math"
+	"strconv"
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+)
+
+// standardSettings has PostgreSQL's settings that mean nothing here: name, user or fixed,
+// type, unit, least and greatest value, the words of an enum, the value, the description.
+//
+//go:embed settings.tsv
+var standardSettings string
+
+// onlyDefault are settings that would change results: they keep their values.
+const onlyDefault = ` array_nulls transform_null_equals quote_all_identifiers backslash_quote allow_system_table_mods
+ timezone_abbreviations lc_monetary lc_numeric lc_time temp_tablespaces default_toast_compression exit_on_error `
+
+// standard lists them.
+func standard() []Definition {
+	var out []Definition
+	for line := range strings.Lines(standardSettings) {
+		f := strings.Split(strings.TrimSuffix(line, "\n"), "\t")
+		d := Definition{Name: f[0], boot: f[7], Description: f[8]}
+		if f[1] == "user" {
+			d.check = standardCheck(f)
+		}
+		out = append(out, d)
+	}
+	return out
+}
+
+func standardCheck(f []string) func(name, value string) (string, error) {
+	switch kind, base := f[2], f[3]; {
+	case strings.Contains(onlyDefault, " "+f[0]+" "), strings.Contains(onlyDefault, " "+f[0]+"\n"):
+		return checkOnly(f[7])
+	case kind == "bool":
+		return checkBool
+	case kind == "enum":
+		return checkEnum(strings.Split(f[6], ",")...)
+	case kind == "string":
+		return func(_, value string) (string, error) { return value, nil }
+	case kind == "real" && base == "":
+		return checkReal(f[4], f[5])
+	case kind == "integer" && (base == "" || base == "ms" || base == "kB"):
+		low, _ := strconv.ParseInt(f[4], 10, 64)
+		high, _ := strconv.ParseInt(f[5], 10, 64)
+		return checkInt(low, high, map[string]unit{"": unitNone, "ms": unitMillis, "kB": unitKilobytes}[base])
+	}
+	return checkOnly(f[7])
+}
+
+// checkReal takes a number between two others.
+func checkReal(low, high string) func(name, value string) (string, error) {
+	least, _ := strconv.ParseFloat(low, 64)
+	most, _ := strconv.ParseFloat(high, 64)
+	return func(name, value string) (string, error) {
+		v, err := strconv.ParseFloat(strings.TrimSpace(value), 64)
+		if err != nil || math.IsNaN(v) {
+			return "", invalidValue(name, value)
+		}
+		if v < least || v > most {
+			return "", sqlerr.New("22023", "%g is outside the valid range for parameter \"%s\" (%s .. %s)", v, name, low, high)
+		}
+		return strconv.FormatFloat(v, 'g', -1, 64), nil
+	}
+}

@@ -1,0 +1,34 @@
+package wire
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"time"
+
+	"github.com/anywriter/anywriter/simnode/internal/server/relay"
+	"github.com/anywriter/anywriter/simnode/internal/server/session"
+)
+
+// relay leaves an admitted client to another server.
+func (c *conn) relay(start *startup) error {
+	c.intr.setReadDeadline(time.Time{}) // the server bounds the rest of the login
+	ctx := c.intr.enter()
+	defer c.intr.leave()
+	err := c.cfg.Relay(ctx, relay.Client{
+		Conn:    c.nc,
+		In:      io.MultiReader(bytes.NewReader(c.in.buf[c.in.r:c.in.w]), c.ahead),
+		Startup: start.packet,
+		Watch:   c.ahead.watch,
+		Opened: func(pid uint32, secret []byte, cancel func()) {
+			c.cfg.Cancel.enter(pid, secret, cancel)
+			c.server.opened(c, pid)
+		},
+	})
+	if errors.Is(err, session.ErrCut) {
+		c.kill(true)
+	} else if f := c.intr.terminated(); f != nil {
+		return f
+	}
+	return err
+}

@@ -1,0 +1,239 @@
+package define
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/schema/privilege"
+	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+)
+
+// granted returns the OID of an object that GRANT names.
+func (c *command) granted(o *ast.Object) (uint32, error) {
+	switch {
+	case isRoutine(o.Kind):
+		f, err := c.routine(o)
+		if err != nil {
+			return 0, err
+		}
+		return f.OID, nil
+	case o.Kind == ast.ObjectDatabase:
+		e, err := catalog.FindDatabase(c.Tx, o.Name)
+		if err != nil {
+			return 0, err
+		}
+		return e.OID, nil
+	case o.Kind == ast.ObjectTable: // of every kind
+		if rel, ok := c.Env.Path.Lookup(c.Tx, o.Schema, o.Name); ok {
+			return rel.OID, nil
+		}
+	}
+	rel, err := c.find(o)
+	if err != nil {
+		return 0, err
+	}
+	return rel.OID, nil
+}
+
+// aclKinds maps kinds of objects to the letters of catalog.AllRights.
+var aclKinds = map[ast.ObjectKind]byte{
+	ast.ObjectTable: 'r', ast.ObjectSequence: 'S', ast.ObjectSchema: 'n', ast.ObjectType: 'T', ast.ObjectDomain: 'T',
+	ast.ObjectFunction: 'f', ast.ObjectProcedure: 'f', ast.ObjectRoutine: 'f', ast.ObjectDatabase: 'd',
+}
+
+// forget removes roles from the object's privileges and policies.
+func (h held) forget(roles []uint32) {
+	named := func(g catalog.Grant) bool { return slices.Contains(roles, g.Role) }
+	if *h.acl = slices.DeleteFunc(*h.acl, named); h.table == nil {
+		return
+	}
+	for i, c := range h.table.Columns {
+		h.table.Columns[i].ACL = slices.DeleteFunc(c.ACL, named)
+	}
+	for i, p := range h.table.Policies {
+		h.table.Policies[i].Roles = slices.DeleteFunc(p.Roles, func(oid uint32) bool { return slices.Contains(roles, oid) })
+	}
+	h.table.Policies = slices.DeleteFunc(h.table.Policies, func(p catalog.Policy) bool { return len(p.Roles) == 0 })
+}
+
+// grant records GRANT and REVOKE.
+func (c *command) grant(n *ast.Grant) error {
+	if n.OfRoles {
+		return c.grantRoles(n)
+	}
+	for _, name := range n.Schemas {
+		if err := catalog.CheckSchema(c.Tx, name); err != nil {
+			return err
+		}
+	}
+	var objects []uint32
+	for i := range n.Objects {
+		oid, err := c.granted(&n.Objects[i])
+		if err != nil {
+			return err
+		}
+		objects = append(objects, oid)
+	}
+	for _, p := range n.Privileges {
+		if p != "" && privilege.Letter(p) == "" {
+			return sqlerr.New("42601", "unrecognized privilege type \"%s\"", p)
+		}
+		if kind := aclKinds[n.Kind]; !strings.Contains(catalog.AllRights(kind), privilege.Letter(p)) && (kind != 'r' || p != "usage") {
+			return sqlerr.New("0LP01", "invalid privilege type %s for %s", strings.ToUpper(p), n.Kind)
+		}
+	}
+	roles, err := c.roleOIDs(n.Grantees)
+	if err != nil {
+		return err
+	}
+	switch {
+	case n.Option && !n.Revoke && slices.Contains(roles, catalog.Public):
+		return sqlerr.New("0LP01", "grant options can only be granted to roles")
+	case n.Default:
+		return c.grantDefaults(n, roles)
+	case n.Kind == ast.ObjectDatabase:
+		for _, o := range n.Objects {
+			if err := c.grantDatabase(o.Name, n, roles); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	return c.grantObjects(n, objects, roles)
+}
+
+func (c *command) grantDatabase(name string, n *ast.Grant, roles []uint32) error {
+	e := catalog.FindEntry(c.Tx, catalog.ClassDatabase, "", name)
+	if may, err := c.mayGrant(privilege.OnDatabase(e), n); !may {
+		return err
+	}
+	if err := c.grantOn(held{kind: 'd', owner: &e.Owner, acl: &e.ACL}, n, roles); err != nil {
+		return err
+	}
+	return c.storeEntry(e)
+}
+
+func (c *command) grantObjects(n *ast.Grant, objects, roles []uint32) error {
+	for _, rel := range c.Tx.Relations() {
+		meant := func(h held) bool {
+			return slices.Contains(objects, h.oid) || slices.Contains(n.Schemas, rel.Schema) && h.kind == aclKinds[n.Kind] &&
+				(h.function == nil || n.Kind == ast.ObjectRoutine || (h.function.Kind == 'p') == (n.Kind == ast.ObjectProcedure))
+		}
+		if !slices.ContainsFunc(heldIn(rel), meant) {
+			continue
+		}
+		err := c.changeHeld(rel, func(h held) error {
+			if !meant(h) {
+				return nil
+			}
+			if may, err := c.mayGrant(c.objectOf(rel, h), n); !may {
+				return err
+			}
+			return c.grantOn(h, n, roles)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *command) grantOn(h held, n *ast.Grant, roles []uint32) error {
+	owner := c.RoleOID(*h.owner)
+	whole := func(word string) {
+		*h.acl = changedACL(*h.acl, h.kind, word, n, roles, owner)
+		for i := 0; n.Revoke && h.table != nil && i < len(h.table.Columns); i++ {
+			h.table.Columns[i].ACL = changedACL(h.table.Columns[i].ACL, 'c', word, n, roles, owner)
+		}
+	}
+	if n.Privileges == nil {
+		whole("")
+	}
+	for i, word := range n.Privileges {
+		if n.Columns[i] == nil {
+			whole(word)
+		} else if h.table == nil {
+			return sqlerr.New("0LP01", "column privileges are only valid for relations")
+		} else if !strings.Contains(catalog.AllRights('c'), privilege.Letter(word)) {
+			return sqlerr.New("0LP01", "invalid privilege type %s for column", strings.ToUpper(word))
+		}
+		for _, name := range n.Columns[i] {
+			at, ok := h.table.Column(name)
+			if !ok {
+				return sqlerr.New("42703", "column \"%s\" of relation \"%s\" does not exist", name, h.table.Name)
+			}
+			h.table.Columns[at].ACL = changedACL(h.table.Columns[at].ACL, 'c', word, n, roles, owner)
+		}
+	}
+	return nil
+}
+
+// changedACL grants or revokes one privilege, or all of them for "".
+func changedACL(acl catalog.ACL, kind byte, word string, n *ast.Grant, roles []uint32, owner uint32) catalog.ACL {
+	rights := cmp.Or(privilege.Letter(word), catalog.AllRights(kind))
+	if !strings.Contains(catalog.AllRights(kind), rights) {
+		return acl
+	}
+	for _, role := range roles {
+		g := catalog.Grant{Role: role}
+		if role == owner {
+			g.Role = catalog.Owner
+		}
+		if !n.Revoke || !n.Option {
+			g.Rights = rights
+		}
+		if n.Revoke || n.Option {
+			g.Grantable = rights
+		}
+		acl = acl.OrDefault(kind).Change(g, !n.Revoke)
+	}
+	return acl
+}
+
+func (c *command) grantRoles(n *ast.Grant) error {
+	for _, role := range n.Privileges {
+		for _, member := range n.Grantees {
+			if err := c.setMember(ast.Role{Name: role}, member, !n.Revoke); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// grantDefaults is ALTER DEFAULT PRIVILEGES. What it says for a schema adds to what holds for all.
+func (c *command) grantDefaults(n *ast.Grant, roles []uint32) error {
+	owners, schemas, kind := n.For, n.Schemas, aclKinds[n.Kind]
+	if owners == nil {
+		owners = []ast.Role{{Current: true}}
+	}
+	if schemas == nil {
+		schemas = []string{""}
+	}
+	for _, role := range owners {
+		owner, err := c.RoleName(role)
+		if err != nil {
+			return err
+		}
+		for _, name := range schemas {
+			oids := []uint32{c.RoleOID(owner), 0}
+			if s, ok := catalog.FindSchema(c.Tx, name); ok {
+				oids[1] = s.OID
+			}
+			e := catalog.FindEntry(c.Tx, catalog.ClassDefaultACL, "", oids[0], oids[1], kind)
+			if e.OIDs, e.Options = oids, []string{string(rune(kind))}; e.ACL == nil && name != "" {
+				e.ACL = catalog.ACL{}
+			}
+			if err := c.grantOn(held{kind: kind, owner: &owner, acl: &e.ACL}, n, roles); err != nil {
+				return err
+			}
+			if err := c.storeEntry(e); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

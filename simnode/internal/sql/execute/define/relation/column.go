@@ -1,0 +1,255 @@
+package relation
+
+import (
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/sql/query/analyze"
+	"github.com/anywriter/anywriter/simnode/internal/sql/query/storedsql"
+	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
+	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// systemColumns are the names that every table's own columns can't have.
+var systemColumns = []string{"tableoid", "cmax", "xmax", "cmin", "xmin", "ctid"}
+
+// addColumn adds a column without its keys and checks.
+func (d *draft) addColumn(def *ast.ColumnDef) error {
+	if _, ok := d.Column(def.Name); ok {
+		return sqlerr.New("42701", "column \"%s\" specified more than once", def.Name)
+	}
+	if slices.Contains(systemColumns, def.Name) {
+		return sqlerr.New("42701", "column name \"%s\" conflicts with a system column name", def.Name)
+	}
+	oid, serial := serialType(def.Type)
+	typmod := types.NoTypmod
+	if !serial {
+		var err error
+		if oid, typmod, err = d.columnType(def); err != nil {
+			return err
+		}
+		if err := d.collation(def, oid); err != nil {
+			return err
+		}
+	}
+	column := catalog.Column{
+		Name: def.Name, Type: oid, TypMod: typmod, NotNull: def.NotNull || serial || def.Identity != nil, Collation: def.Collation.Name,
+	}
+	clash := ""
+	switch {
+	case (serial || def.Identity != nil) && def.Null:
+		clash = "conflicting NULL/NOT NULL declarations"
+	case serial && def.Default != nil:
+		clash = "multiple default values specified"
+	case serial && def.Identity != nil:
+		clash = "both default and identity specified"
+	case serial && def.Generated != nil:
+		clash = "both default and generation expression specified"
+	}
+	if clash != "" {
+		return sqlerr.New("42601", clash+" for column \"%s\" of table \"%s\"", def.Name, d.Name)
+	}
+	if d.old != nil {
+		column.Num = d.nextNumber()
+	}
+	d.Columns, d.fills = append(d.Columns, column), append(d.fills, fill{from: -1})
+	d.moved = d.old != nil
+	i := len(d.Columns) - 1
+	switch {
+	case serial:
+		return d.addSequence(i, nil)
+	case def.Identity != nil:
+		return d.addIdentity(i, def.Identity)
+	case def.Generated != nil:
+		// Columns that it reads may come later: see checkGenerated.
+		d.Columns[i].Generated = def.GeneratedSQL
+	case def.Default != nil:
+		return d.setDefault(i, def.Default, def.DefaultSQL)
+	}
+	return nil
+}
+
+// nextNumber gives the number of a new column in pg_attribute.
+func (d *draft) nextNumber() int16 {
+	last := d.LastNumber
+	for i := range d.Columns {
+		last = max(last, d.Number(i))
+	}
+	return last + 1
+}
+
+// collation checks that a column can have the collation that was given.
+func (c *Command) collation(def *ast.ColumnDef, oid types.OID) error {
+	if def.Collation.Name == "" {
+		return nil
+	}
+	values := c.Meaning().Values
+	if t := pgdata.TypeByOID(values.BaseType(oid)); t == nil || t.Collation == 0 {
+		return sqlerr.New("42804", "collations are not supported by type %s", values.Format(oid, types.NoTypmod)).At(def.CollationAt.Position())
+	}
+	if schema := def.Collation.Schema; schema != "" && schema != catalog.SchemaCatalog {
+		return sqlerr.New("42704", "collation \"%s.%s\" for encoding \"UTF8\" does not exist", schema, def.Collation.Name).At(def.CollationAt.Position())
+	}
+	switch def.Collation.Name {
+	case "C", "POSIX", "default", "ucs_basic":
+		return nil
+	}
+	return sqlerr.Unsupported("collation " + def.Collation.Name).At(def.CollationAt.Position())
+}
+
+// columnType gives the type of a column, which can't be every one.
+func (d *draft) columnType(def *ast.ColumnDef) (types.OID, int32, error) {
+	oid, typmod, err := analyze.Type(d.Meaning(), def.Type)
+	if err != nil {
+		return 0, 0, err
+	}
+	if info := d.Meaning().Values.Info(oid); info.Kind == 'p' || oid == types.Unknown {
+		return 0, 0, sqlerr.New("42P16", "column \"%s\" has pseudo-type %s", def.Name, info.SQLName)
+	}
+	return oid, typmod, nil
+}
+
+func serialType(n ast.TypeName) (types.OID, bool) {
+	if n.Schema != "" {
+		return 0, false
+	}
+	switch n.Name {
+	case "serial", "serial4":
+		return types.Int4, true
+	case "bigserial", "serial8":
+		return types.Int8, true
+	case "smallserial", "serial2":
+		return types.Int2, true
+	}
+	return 0, false
+}
+
+// setDefault gives a column a default. That of a sequence's next value is kept as the
+// sequence, so that it can be renamed.
+func (d *draft) setDefault(i int, e ast.Expr, text string) error {
+	column := &d.Columns[i]
+	x, err := d.CheckDefault(column, e)
+	if err != nil {
+		return err
+	}
+	if text, err = storedsql.BindDefault(d.Meaning(), text, column.Type); err != nil {
+		return err
+	}
+	if d.plainNull(x, column) {
+		text = ""
+	}
+	column.Default, column.Serial = text, 0
+	if sequence := nextOf(x); sequence != 0 && d.isSequence(sequence) {
+		column.Default, column.Serial = "", sequence
+	}
+	return nil
+}
+
+// plainNull reports whether a default is a NULL that needs no conversion, which PostgreSQL doesn't
+// record. In a column of a domain it counts, since it overrides the domain's default.
+func (d *draft) plainNull(x tree.Expr, column *catalog.Column) bool {
+	if c, ok := x.(*tree.Cast); ok && c.TypMod < 0 && c.Arg.Type() == c.To {
+		x = c.Arg
+	}
+	c, ok := x.(*tree.Const)
+	return ok && c.Value == nil && (c.T == types.Unknown || c.T == column.Type) &&
+		(column.TypMod < 0 || column.Type == types.IntervalOID) && d.Meaning().Values.BaseType(column.Type) == column.Type
+}
+
+// CheckDefault analyses a default and looks whether a column can have it.
+func (c *Command) CheckDefault(column *catalog.Column, e ast.Expr) (tree.Expr, error) {
+	m := c.Meaning()
+	x, _, err := analyze.Default(m, e)
+	if err != nil {
+		return nil, err
+	}
+	if x.Type() != types.Unknown && m.Values.CastKind(x.Type(), column.Type) < types.Assignment {
+		return nil, sqlerr.New("42804", "column \"%s\" is of type %s but default expression is of type %s",
+			column.Name, m.Values.Format(column.Type, types.NoTypmod), m.Values.Format(x.Type(), types.NoTypmod)).
+			WithHint("You will need to rewrite or cast the expression.")
+	}
+	_, err = analyze.Assign(m, x, column.Type, types.NoTypmod, column.Name, e)
+	return x, err
+}
+
+// nextOf gives the sequence of nextval('name'), 0 for any other expression.
+func nextOf(x tree.Expr) uint32 {
+	call, ok := x.(*tree.Call)
+	if !ok || call.Fn.Name != "nextval" || len(call.Args) != 1 {
+		return 0
+	}
+	if c, ok := call.Args[0].(*tree.Const); ok {
+		if class, ok := c.Value.(types.Regclass); ok {
+			return class.OID
+		}
+	}
+	return 0
+}
+
+func (c *Command) isSequence(oid uint32) bool {
+	rel, ok := c.Tx.RelationByOID(oid)
+	return ok && rel.Sequence != nil
+}
+
+// checkGenerated looks at the expression of a generated column when all columns are there.
+func (d *draft) checkGenerated(def *ast.ColumnDef) error {
+	if def.Generated == nil {
+		return nil
+	}
+	i, _ := d.Column(def.Name)
+	column, m := &d.Columns[i], d.Meaning()
+	x, _, err := analyze.OverTable(m, def.Generated, d.Table, analyze.InGenerated)
+	if err != nil {
+		return err
+	}
+	for _, used := range columnsOf(x) {
+		if d.Columns[used].Generated != "" {
+			return sqlerr.New("42P17", "cannot use generated column \"%s\" in column generation expression", d.Columns[used].Name).
+				WithDetail("A generated column cannot reference another generated column.").At(positionOf(def.Generated, d.Columns[used].Name))
+		}
+	}
+	if !analyze.Immutable(m.Values, x) {
+		return sqlerr.New("42P17", "generation expression is not immutable")
+	}
+	if x.Type() != types.Unknown && m.Values.CastKind(x.Type(), column.Type) < types.Assignment {
+		return sqlerr.New("42804", "column \"%s\" is of type %s but default expression is of type %s",
+			column.Name, m.Values.Format(column.Type, types.NoTypmod), m.Values.Format(x.Type(), types.NoTypmod)).
+			WithHint("You will need to rewrite or cast the expression.")
+	}
+	if _, err := analyze.Assign(m, x, column.Type, column.TypMod, column.Name, def.Generated); err != nil {
+		return err
+	}
+	column.Generated, err = d.plainSQL(def.GeneratedSQL)
+	return err
+}
+
+// positionOf finds where an expression names a column.
+func positionOf(e ast.Expr, column string) int32 {
+	if r, ok := e.(*ast.ColumnRef); ok && r.Name == column {
+		return r.Position()
+	}
+	for _, child := range ast.Children(e) {
+		if child == nil {
+			continue
+		}
+		if at := positionOf(child, column); at != 0 {
+			return at
+		}
+	}
+	return 0
+}
+
+// columnsOf gives the columns of the table that an expression reads, each once.
+func columnsOf(x tree.Expr) []int {
+	var out []int
+	tree.Any(x, func(e tree.Expr) bool {
+		if c, ok := e.(*tree.Column); ok && !slices.Contains(out, c.Attr) {
+			out = append(out, c.Attr)
+		}
+		return false
+	})
+	return out
+}

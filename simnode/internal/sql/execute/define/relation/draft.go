@@ -1,0 +1,328 @@
+package relation
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/sql/execute/dml"
+	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// draft is a table while a command makes or changes it.
+type draft struct {
+	*Command
+	*catalog.Table                // as it will be
+	old            *catalog.Table // as it was; nil for a new one
+	// fills say where the values of each column come from when the rows are written anew.
+	fills []fill
+	moved bool // the form of the rows or indexes changes: they are written anew
+	// sequences are made together with the table.
+	sequences []*catalog.Sequence
+	// parents are the tables that new foreign keys lead to.
+	parents []uint32
+	// notNull and checks are what all rows must be looked at for; checks have names.
+	notNull []string
+	checks  []string
+	foreign []string
+	// exclusions are the OIDs of new exclusion constraints.
+	exclusions []uint32
+	users      []keyUser // foreign keys of other tables to look at
+	likes      []likedIndex
+	// dropped are sequences that go with columns; shifted says that columns have moved up,
+	// those of sequences too.
+	dropped []uint32
+	shifted bool
+	// passed are the commands that apply to the partitions too.
+	passed []ast.AlterCommand
+	// later are commands that come after what is under way.
+	later []ast.AlterCommand
+}
+
+// fill says where the values of a column come from.
+type fill struct {
+	from  int // position in the old row; -1 for a new column
+	using ast.Expr
+	// added is a new column as ADD COLUMN made it: a later SET DEFAULT doesn't fill the old rows.
+	added *catalog.Column
+	// cast says that the old value must become one of another type.
+	cast bool
+}
+
+// computes reports whether the column gets values that the old rows don't have, other than NULL.
+func (f fill) computes() bool {
+	c := f.added
+	return f.cast || c != nil && (c.Serial != 0 || c.Generated != "" || c.Default != "" && !strings.EqualFold(c.Default, "null"))
+}
+
+// alter locks a table and begins to change it.
+func (c *Command) alter(t *catalog.Table) (*draft, error) {
+	t, err := c.LockTable(t)
+	if err != nil {
+		return nil, err
+	}
+	copied, err := clone(t.Own())
+	if err != nil {
+		return nil, err
+	}
+	d := &draft{Command: c, Table: copied, old: t}
+	d.moved = len(copied.Indexes) < len(t.Indexes) // those of partitions are made anew
+	for i := range t.Columns {
+		d.fills = append(d.fills, fill{from: i})
+	}
+	return d, nil
+}
+
+// LockTable keeps the table as it is until this transaction ends, and gives its newest
+// descriptor. What is read from then on is as new as the lock. The tables above a partition
+// are locked too, since who writes to them may write to it.
+func (c *Command) LockTable(t *catalog.Table) (*catalog.Table, error) {
+	if t.IsPart() {
+		if parent, ok := c.Tx.RelationByOID(t.Parents[0]); ok {
+			if _, err := c.LockTable(parent.Table); err != nil {
+				return nil, err
+			}
+		}
+	}
+	if err := c.Tx.LockDescriptor(c.Ctx, t.OID); err != nil {
+		return nil, err
+	}
+	rel, ok := c.Tx.RelationByOID(t.OID)
+	if !ok {
+		return nil, sqlerr.New("42P01", "relation \"%s\" does not exist", t.Name)
+	}
+	return rel.Table, nil
+}
+
+// clone copies a descriptor so that it can be changed.
+func clone(t *catalog.Table) (*catalog.Table, error) {
+	row, err := catalog.EncodeRelation(t.Relation())
+	if err != nil {
+		return nil, err
+	}
+	rel, err := catalog.DecodeRelation(row)
+	if err != nil {
+		return nil, err
+	}
+	return rel.Table, nil
+}
+
+// store writes the changed descriptor down, and the rows if their form has changed.
+func (d *draft) store() error {
+	if err := d.CheckMember(d.RowType, d.Fields()); err != nil {
+		return err
+	}
+	if d.Partition != nil { // the partitions get its columns
+		for _, part := range d.AllParts(d.Tx) {
+			if err := d.CheckMember(part.RowType, d.Fields()); err != nil {
+				return err
+			}
+		}
+	}
+	if d.moved {
+		oid, err := d.NextOID()
+		if err != nil {
+			return err
+		}
+		d.Storage = oid
+	}
+	for _, s := range d.sequences {
+		if err := d.Tx.CreateSequence(d.Ctx, s); err != nil {
+			return err
+		}
+	}
+	if err := d.Tx.ReplaceTable(d.Ctx, d.Table); err != nil {
+		return err
+	}
+	if err := d.tellParts(d.Table); err != nil {
+		return err
+	}
+	if err := d.MirrorParts(d.OID); err != nil {
+		return err
+	}
+	rel, ok := d.Tx.RelationByOID(d.OID)
+	if !ok {
+		return sqlerr.New("42P01", "relation \"%s\" does not exist", d.Name)
+	}
+	d.Table = rel.Table
+	if err := d.ownSequences(); err != nil {
+		return err
+	}
+	if err := d.reshapeHeld(); err != nil {
+		return err
+	}
+	return d.rows()
+}
+
+// ownSequences drops the sequences of dropped columns, and tells the others where their
+// columns are now.
+func (d *draft) ownSequences() error {
+	for _, oid := range d.dropped {
+		rel, ok := d.Tx.RelationByOID(oid)
+		if !ok || rel.Sequence == nil || rel.Sequence.OwnedByTable != d.OID {
+			continue
+		}
+		if err := d.Tx.DropRelation(d.Ctx, oid); err != nil {
+			return err
+		}
+	}
+	if !d.shifted {
+		return nil
+	}
+	for _, rel := range d.Tx.Relations() {
+		if rel.Sequence == nil || rel.Sequence.OwnedByTable != d.OID {
+			continue
+		}
+		at := slices.IndexFunc(d.fills, func(f fill) bool { return f.from == rel.Sequence.OwnedByColumn })
+		changed := *rel.Sequence
+		changed.OwnedByColumn = at
+		var err error
+		switch {
+		case slices.ContainsFunc(d.sequences, func(s *catalog.Sequence) bool { return s.OID == rel.OID }):
+		case at < 0:
+			err = d.Tx.DropRelation(d.Ctx, rel.OID)
+		case at != rel.Sequence.OwnedByColumn:
+			err = d.Tx.ReplaceSequence(d.Ctx, &changed)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// rows looks at every row, and writes it anew if need be.
+func (d *draft) rows() error {
+	if !d.moved && len(d.notNull)+len(d.checks) == 0 {
+		return nil
+	}
+	form, err := d.form()
+	if err != nil {
+		return err
+	}
+	if d.IsPart() {
+		return d.scanPart(d.Table, func(_ *catalog.Table, _ txlog.Key, row types.Row) error {
+			_, err := form.next(row)
+			return err
+		})
+	}
+	if err := d.Tx.Unbuffer(d.Ctx, d.old); err != nil {
+		return err
+	}
+	for _, row := range d.Tx.Scan(d.old, false) {
+		next, err := form.next(row)
+		if err = cmp.Or(err, context.Cause(d.Ctx)); err != nil {
+			return err
+		}
+		if !d.moved {
+			continue
+		}
+		if err := d.put(next); err != nil {
+			return d.duplicated(err)
+		}
+	}
+	if d.moved {
+		defer d.Tx.NextCommand() // the rest of the statement checks the new rows, or writes them anew again
+	}
+	for _, oid := range d.exclusions {
+		if err := dml.ValidateExclusion(d.Ctx, d.Env, d.Tx, d.Table, d.Index(oid)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// put stores a row in its new form.
+func (d *draft) put(row types.Row) error {
+	key, err := d.Tx.Insert(d.Ctx, d.Table, row)
+	for i := 0; i < len(d.Indexes) && err == nil; i++ {
+		if ix := &d.Indexes[i]; ix.Deferrable && ix.Unique {
+			err = d.Tx.Duplicate(d.Table, ix, key, row)
+		}
+	}
+	return err
+}
+
+// duplicated words a unique violation as that of an index that is being made.
+func (d *draft) duplicated(err error) error {
+	v := (*mvcc.UniqueViolation)(nil)
+	if !errors.As(err, &v) {
+		return err
+	}
+	e := v.SQL(d.Env.Location)
+	out := sqlerr.New("23505", "could not create unique index \"%s\"", v.Index.Name)
+	out.Detail = duplicateDetail(e.Detail)
+	out.Schema, out.Table, out.Constraint = e.Schema, e.Table, e.Constraint
+	return out
+}
+
+func duplicateDetail(s string) string {
+	const ending = " already exists."
+	return s[:len(s)-len(ending)] + " is duplicated."
+}
+
+// form makes new rows of old ones.
+type form struct {
+	*draft
+	fills     []func(old, next types.Row) (types.Datum, error)
+	generated []rowRule
+	notNull   []int
+	checks    []rowRule
+}
+
+// rowRule is an expression over the new row.
+type rowRule struct {
+	column int    // that gets the value, or
+	name   string // of the constraint
+	value  func(row types.Row) (types.Datum, error)
+}
+
+func (f *form) next(old types.Row) (types.Row, error) {
+	old, err := f.Env.Values.Named(old)
+	if err != nil {
+		return nil, err
+	}
+	next := make(types.Row, len(f.fills))
+	for i, value := range f.fills {
+		if value == nil {
+			continue
+		}
+		var err error
+		if next[i], err = value(old, next); err != nil {
+			return nil, err
+		}
+	}
+	for _, g := range f.generated {
+		var err error
+		if next[g.column], err = g.value(next); err != nil {
+			return nil, err
+		}
+	}
+	for _, i := range f.notNull {
+		if next[i] == nil {
+			err := sqlerr.New("23502", "column \"%s\" of relation \"%s\" contains null values", f.Columns[i].Name, f.Name)
+			err.Schema, err.Table, err.Column = f.Schema, f.Name, f.Columns[i].Name
+			return nil, err
+		}
+	}
+	for _, c := range f.checks {
+		d, err := c.value(next)
+		if err != nil {
+			return nil, err
+		}
+		if d == false {
+			err := sqlerr.New("23514", "check constraint \"%s\" of relation \"%s\" is violated by some row", c.name, f.Name)
+			err.Schema, err.Table, err.Constraint = f.Schema, f.Name, c.name
+			return nil, err
+		}
+	}
+	return next, nil
+}

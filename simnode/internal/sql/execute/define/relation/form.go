@@ -1,0 +1,164 @@
+package relation
+
+import (
+	"cmp"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/sql/query/analyze"
+	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
+	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// form compiles what makes new rows of old ones.
+func (d *draft) form() (*form, error) {
+	f := &form{draft: d, fills: make([]func(old, next types.Row) (types.Datum, error), len(d.Columns))}
+	for i := range d.Columns {
+		if err := f.column(i); err != nil {
+			return nil, err
+		}
+	}
+	for _, name := range d.notNull {
+		if i, ok := d.Column(name); ok {
+			f.notNull = append(f.notNull, i)
+		}
+	}
+	for _, c := range d.Checks {
+		for _, name := range d.checks {
+			if c.Name != name {
+				continue
+			}
+			value, err := d.overRow(c.SQL, analyze.InCheck)
+			if err != nil {
+				return nil, err
+			}
+			f.checks = append(f.checks, rowRule{name: name, value: value})
+		}
+	}
+	return f, nil
+}
+
+func (f *form) column(i int) error {
+	c, from := &f.Columns[i], f.draft.fills[i]
+	switch {
+	case c.Generated != "":
+		if from.from >= 0 && !from.cast {
+			break
+		}
+		value, err := f.generatedValue(i)
+		f.generated = append(f.generated, rowRule{column: i, value: value})
+		return err
+	case from.from < 0:
+		value, err := f.defaultValue(cmp.Or(from.added, c))
+		if value != nil {
+			f.fills[i] = func(types.Row, types.Row) (types.Datum, error) { return value(nil) }
+		}
+		return err
+	case from.cast:
+		value, err := f.converted(i)
+		f.fills[i] = func(old, _ types.Row) (types.Datum, error) { return value(old) }
+		return err
+	}
+	f.fills[i] = func(old, _ types.Row) (types.Datum, error) { return old[from.from], nil }
+	return nil
+}
+
+// overRow compiles a stored expression over the new row.
+func (d *draft) overRow(text, clause string) (func(types.Row) (types.Datum, error), error) {
+	m := d.Meaning()
+	e, err := analyze.ParseExpr(m, text)
+	if err != nil {
+		return nil, err
+	}
+	x, slots, err := analyze.OverTable(m, e, d.Table, clause)
+	if err != nil {
+		return nil, err
+	}
+	return d.compile(x, slots)
+}
+
+func (c *Command) compile(x tree.Expr, slots int) (func(types.Row) (types.Datum, error), error) {
+	code, err := c.Env.Expression(c.Ctx, c.Tx, x, slots)
+	if err != nil {
+		return nil, err
+	}
+	return code.Eval, nil
+}
+
+// generatedValue compiles the expression of a generated column.
+func (d *draft) generatedValue(i int) (func(types.Row) (types.Datum, error), error) {
+	m, c := d.Meaning(), &d.Columns[i]
+	e, err := analyze.ParseExpr(m, c.Generated)
+	if err != nil {
+		return nil, err
+	}
+	x, slots, err := analyze.OverTable(m, e, d.Table, analyze.InGenerated)
+	if err != nil {
+		return nil, err
+	}
+	if x, err = analyze.Assign(m, x, c.Type, c.TypMod, c.Name, e); err != nil {
+		return nil, err
+	}
+	return d.compile(x, slots)
+}
+
+// defaultValue compiles the default of a new column, nil if it is NULL.
+func (d *draft) defaultValue(c *catalog.Column) (func(types.Row) (types.Datum, error), error) {
+	if c.Serial != 0 {
+		return d.compile(&tree.Nextval{T: c.Type, Sequence: c.Serial}, 0)
+	}
+	text := c.Default
+	if rel, ok := d.Tx.RelationByOID(c.Type); ok && rel.Type != nil && rel.Type.Kind == 'd' {
+		text = cmp.Or(text, rel.Type.Default, "NULL")
+	}
+	if text == "" {
+		return nil, nil
+	}
+	m := d.Meaning()
+	e, err := analyze.ParseExpr(m, text)
+	if err != nil {
+		return nil, err
+	}
+	x, slots, err := analyze.Default(m, e)
+	if err != nil {
+		return nil, err
+	}
+	if x, err = analyze.Assign(m, x, c.Type, c.TypMod, c.Name, e); err != nil {
+		return nil, err
+	}
+	return d.compile(x, slots)
+}
+
+// converted compiles what ALTER COLUMN TYPE makes of a column, over the old row.
+func (f *form) converted(i int) (func(types.Row) (types.Datum, error), error) {
+	c, from := &f.Columns[i], f.draft.fills[i]
+	x, slots, err := f.conversion(c, from)
+	if err != nil {
+		return nil, err
+	}
+	return f.compile(x, slots)
+}
+
+// conversion gives the expression that makes the new value of a column of the old row.
+func (d *draft) conversion(c *catalog.Column, from fill) (tree.Expr, int, error) {
+	m, e := d.Meaning(), from.using
+	if e == nil {
+		e = &ast.ColumnRef{Name: d.old.Columns[from.from].Name}
+	}
+	x, slots, err := analyze.OverTable(m, e, d.old, analyze.InTransform)
+	if err != nil {
+		return nil, 0, err
+	}
+	out, err := analyze.Assign(m, x, c.Type, c.TypMod, c.Name, e)
+	if err == nil || x.Type() == types.Unknown { // an invalid literal has an error of its own
+		return out, slots, err
+	}
+	name := m.Values.Format(c.Type, types.NoTypmod)
+	if from.using == nil {
+		return nil, 0, sqlerr.New("42804", "column \"%s\" cannot be cast automatically to type %s", c.Name, name).
+			WithHint("You might need to specify \"USING %s::%s\".", catalog.QuoteIdentifier(c.Name), m.Values.Format(c.Type, c.TypMod))
+	}
+	return nil, 0, sqlerr.New("42804", "result of USING clause for column \"%s\" cannot be cast automatically to type %s", c.Name, name).
+		WithHint("You might need to add an explicit cast.")
+}

@@ -1,0 +1,373 @@
+package relation
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/sql/query/analyze"
+	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+	"github.com/anywriter/anywriter/simnode/internal/value/citext"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// maxIndexKeys is PostgreSQL's INDEX_MAX_KEYS.
+const maxIndexKeys = 32
+
+// newIndex is an index that is being made.
+type newIndex struct {
+	catalog.Index
+	keys    []ast.IndexKey
+	include []string
+	where   ast.Expr
+	names   []string // of its columns, by which it may be named
+}
+
+// CreateIndex carries out CREATE INDEX.
+func (c *Command) CreateIndex(n *ast.CreateIndex) error {
+	t, err := c.FindTable(n.Table)
+	if err != nil {
+		return err
+	}
+
+	if kind := t.Kind(); kind != catalog.KindTable && kind != catalog.KindMaterialized && kind != catalog.KindPartitioned {
+		return sqlerr.New("42809", "cannot create index on relation \"%s\"", t.Name).
+			WithDetail("This operation is not supported for %ss.", kind)
+	}
+	if err := c.Settled("CREATE INDEX", t); err != nil {
+		return err
+	}
+	d, err := c.alter(t)
+	if err != nil {
+		return err
+	}
+	if n.Name != "" && n.IfNotExists {
+		if _, taken := c.Tx.RelationByName(t.Schema, n.Name); taken {
+			c.Env.Tell(sqlerr.New("42P07", "relation \"%s\" already exists, skipping", n.Name))
+			return nil
+		}
+	}
+	ix := &newIndex{keys: n.Keys, include: n.Include, where: n.Where}
+	ix.Name, ix.Method, ix.Unique, ix.Where, ix.NullsNotDistinct = n.Name, n.Method, n.Unique, n.WhereSQL, n.NullsNotDistinct
+	ix.With = n.With
+	if err := d.addIndex(ix, "idx"); err != nil {
+		return err
+	}
+	if err := d.store(); err != nil {
+		return err
+	}
+	return c.passNewIndexes(t, n.Only)
+}
+
+// FindTable finds a table that a command is about.
+func (c *Command) FindTable(n ast.TableName) (*catalog.Table, error) {
+	t, err := catalog.FindTable(c.Tx, c.Env.Path, n.Schema, n.Name)
+	if err != nil {
+		return nil, c.missing(n)
+	}
+	if t.System() {
+		return nil, sqlerr.New("42501", "permission denied: \"%s\" is a system catalog", t.Name)
+	}
+	return t, nil
+}
+
+// addIndex completes an index and adds it. label ends the name that is chosen for one
+// without a name.
+func (d *draft) addIndex(ix *newIndex, label string) error {
+	if ix.Method == "btree" {
+		ix.Method = ""
+	}
+	if len(ix.keys)+len(ix.include) > maxIndexKeys {
+		return sqlerr.New("54011", "cannot use more than %d columns in an index", maxIndexKeys)
+	}
+	if err := cmp.Or(ix.checkMethod(), checkIndexParameters(&ix.Index)); err != nil {
+		return err
+	}
+	if ix.where != nil {
+		if err := d.predicate(ix); err != nil {
+			return err
+		}
+	}
+	options := ""
+	for _, k := range ix.keys {
+		if err := d.indexKey(ix, k); err != nil {
+			return err
+		}
+		options += keyOption(k)
+	}
+	if strings.Trim(options, "a") != "" {
+		ix.Options = options
+	}
+	for _, name := range ix.include {
+		i, ok := d.Column(name)
+		if !ok {
+			return sqlerr.New("42703", "column \"%s\" does not exist", name)
+		}
+		ix.Include, ix.names = append(ix.Include, i), append(ix.names, name)
+	}
+	if err := d.checkPartitionKeys(ix); err != nil {
+		return err
+	}
+	ix.Classes, ix.Collations = trimEmpty(ix.Classes), trimEmpty(ix.Collations)
+	if err := d.nameIndex(ix, label); err != nil {
+		return err
+	}
+	var err error
+	if ix.OID, err = d.NextOID(); err != nil {
+		return err
+	}
+	if ix.Primary {
+		d.Indexes = append([]catalog.Index{ix.Index}, d.Indexes...)
+	} else {
+		d.Indexes = append(d.Indexes, ix.Index)
+	}
+	d.moved = true
+	return nil
+}
+
+// trimEmpty gives nil for a list of empty strings.
+func trimEmpty(list []string) []string {
+	if strings.Join(list, "") == "" {
+		return nil
+	}
+	return list
+}
+
+func keyOption(k ast.IndexKey) string {
+	letter := "a"
+	if k.Desc {
+		letter = "d"
+	}
+	if k.NullsFirst {
+		letter = strings.ToUpper(letter)
+	}
+	return letter
+}
+
+// checkMethod refuses what an access method can't do.
+func (ix *newIndex) checkMethod() error {
+	if ix.Method == "" {
+		return nil
+	}
+	refuse := func(what string) error {
+		return sqlerr.New("0A000", "access method \"%s\" does not support %s", ix.Method, what)
+	}
+	switch {
+	case !pgdata.IsMethod(ix.Method):
+		return sqlerr.New("42704", "access method \"%s\" does not exist", ix.Method)
+	case ix.Unique:
+		return refuse("unique indexes")
+	case len(ix.include) > 0 && ix.Method != "gist" && ix.Method != "spgist":
+		return refuse("included columns")
+	case len(ix.keys) > 1 && (ix.Method == "hash" || ix.Method == "spgist"):
+		return refuse("multicolumn indexes")
+	}
+	for _, k := range ix.keys {
+		if k.Desc {
+			return refuse("ASC/DESC options")
+		}
+		if k.NullsFirst {
+			return refuse("NULLS FIRST/LAST options")
+		}
+	}
+	return nil
+}
+
+func (d *draft) predicate(ix *newIndex) error {
+	x, _, err := analyze.ConditionOver(d.Meaning(), ix.where, d.Table, analyze.InPredicate, "WHERE")
+	if err != nil {
+		return err
+	}
+	if !analyze.Immutable(d.Meaning().Values, x) {
+		return sqlerr.New("42P17", "functions in index predicate must be marked IMMUTABLE")
+	}
+	ix.Where, err = d.fixedSQL(ix.Where, x)
+	return err
+}
+
+// indexKey adds a key to an index.
+func (d *draft) indexKey(ix *newIndex, k ast.IndexKey) error {
+	oid, name := types.OID(0), k.Column
+	if c, ok := k.Expr.(*ast.Collate); ok && k.Collation.Name == "" {
+		if i := strings.LastIndex(k.SQL, " COLLATE "); i >= 0 {
+			k.Expr, k.SQL, k.Collation = c.Arg, k.SQL[:i], c.Collation
+		}
+	}
+	if k.Expr != nil {
+		if c, ok := k.Expr.(*ast.ColumnRef); ok { // (a) is a column all the same
+			k.Column, k.Expr, name = c.Name, nil, c.Name
+		}
+	}
+	if k.Expr == nil {
+		i, ok := d.Column(k.Column)
+		if !ok {
+			return sqlerr.New("42703", "column \"%s\" does not exist", k.Column)
+		}
+		ix.Columns, oid = append(ix.Columns, i), d.Columns[i].Type
+	} else {
+		x, _, err := analyze.OverTable(d.Meaning(), k.Expr, d.Table, analyze.InIndex)
+		if err != nil {
+			return err
+		}
+		if !analyze.Immutable(d.Meaning().Values, x) {
+			return sqlerr.New("42P17", "functions in index expression must be marked IMMUTABLE")
+		}
+		text, err := d.fixedSQL(k.SQL, x)
+		if err != nil {
+			return err
+		}
+		if oid = x.Type(); oid == types.Unknown {
+			oid = types.Text
+		}
+		ix.Columns, ix.Exprs, ix.Types = append(ix.Columns, -1), append(ix.Exprs, text), append(ix.Types, oid)
+		if name = analyze.NameOf(k.Expr); name == "" {
+			name = "expr"
+		}
+	}
+	if err := d.indexCollation(k, oid); err != nil {
+		return err
+	}
+	class, err := d.opClass(ix, k.Class, oid)
+	if err != nil {
+		return err
+	}
+	ix.Classes, ix.Collations = append(ix.Classes, class), append(ix.Collations, k.Collation.Name)
+	ix.names = append(ix.names, differentName(ix.names, name))
+	return nil
+}
+
+// indexCollation checks the collation that a key was given.
+func (c *Command) indexCollation(k ast.IndexKey, oid types.OID) error {
+	def := ast.ColumnDef{Collation: k.Collation}
+	return c.collation(&def, oid)
+}
+
+// differentName numbers a name that another column of the index has.
+func differentName(taken []string, name string) string {
+	out := name
+	for n := 1; slices.Contains(taken, out); n++ {
+		out = name + strconv.Itoa(n)
+	}
+	return out
+}
+
+// opClass checks the operator class of a key. It gives "" for the default one.
+func (d *draft) opClass(ix *newIndex, class ast.Name, key types.OID) (string, error) {
+	values := d.Meaning().Values
+	method, info := ix.Method, values.Info(values.BaseType(key))
+	if method == "" {
+		method = "btree"
+	}
+	found := false
+	for _, c := range d.opClasses() {
+		if c.Method != method {
+			continue
+		}
+		fits := keyFits(c.Type, info)
+		switch {
+		case class.Name == "" && c.Default && fits:
+			return "", nil
+		case class.Name != c.Name:
+			continue
+		case fits && c.Default:
+			return "", nil
+		case fits:
+			return c.Name, nil
+		}
+		found = true
+	}
+	switch {
+	case class.Name == "":
+		return "", sqlerr.New("42704", "data type %s has no default operator class for access method \"%s\"", info.SQLName, method).
+			WithHint("You must specify an operator class for the index or define a default operator class for the data type.")
+	case found:
+		return "", sqlerr.New("42804", "operator class \"%s\" does not accept data type %s", class.Name, info.SQLName)
+	}
+	return "", sqlerr.New("42704", "operator class \"%s\" does not exist for access method \"%s\"", class.Name, method)
+}
+
+// opClasses lists PostgreSQL's operator classes and those of the database's extensions.
+func (c *Command) opClasses() []*pgdata.OpClass {
+	all := slices.Clip(pgdata.OpClasses())
+	for _, x := range pgdata.Extensions() {
+		if catalog.FindExtension(c.Tx, x.Name) != nil {
+			all = append(all, x.OpClasses...)
+		}
+	}
+	return all
+}
+
+// keyFits reports whether an operator class for one type takes keys of another.
+func keyFits(class types.OID, key types.Info) bool {
+	base := key.OID
+	if base == types.Varchar {
+		base = types.Text
+	}
+	if class == base || class == key.OID {
+		return true
+	}
+	switch pgdata.TypeByOID(class).Name {
+	case "anyarray":
+		return key.Category == types.CategoryArray
+	case "anyenum":
+		return key.Kind == 'e'
+	case "anyrange":
+		return key.Kind == 'r'
+	case "anymultirange":
+		return key.Kind == 'm'
+	case "record":
+		return key.Kind == 'c'
+	case "text":
+		return key.OID == citext.OID
+	case "oid":
+		return types.IsObject(key.OID)
+	case "inet":
+		return key.Name == "cidr"
+	}
+	return false
+}
+
+// nameIndex chooses a name as PostgreSQL does, or checks the one given.
+func (d *draft) nameIndex(ix *newIndex, label string) error {
+	taken := func(name string) bool {
+		return name == d.Name || slices.ContainsFunc(d.Indexes, func(have catalog.Index) bool { return have.Name == name })
+	}
+	if ix.Name != "" {
+		rel, exists := d.Tx.RelationByName(d.Schema, ix.Name)
+		if exists && rel.IndexOf == d.OID && d.Index(rel.OID) == nil {
+			exists = false // the same command drops it
+		}
+		if exists || taken(ix.Name) {
+			return catalog.Duplicate(ix.Name)
+		}
+		return nil
+	}
+	second := joinNames(ix.names)
+	if ix.Primary {
+		second, label = "", "pkey"
+	}
+	ix.Name = catalog.ChooseConstraintName(d.Name, second, label, func(name string) bool {
+		rel, exists := d.Tx.RelationByName(d.Schema, name)
+		return taken(name) || exists && rel.IndexOf != d.OID
+	})
+	return nil
+}
+
+// joinNames joins the names of columns up to the length of a name.
+func joinNames(names []string) string {
+	const nameSize = 64 // NAMEDATALEN
+	out := ""
+	for i, n := range names {
+		if i > 0 {
+			out += "_"
+		}
+		if out += n; len(out) >= nameSize {
+			break
+		}
+	}
+	return out
+}

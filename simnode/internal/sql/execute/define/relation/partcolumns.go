@@ -1,0 +1,157 @@
+package relation
+
+import (
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+)
+
+// A partition has the columns of its parent, under the same numbers. Their defaults, NOT NULL,
+// comments and privileges are its own.
+
+// columnOptions applies what CREATE TABLE … PARTITION OF says of columns.
+func (d *draft) columnOptions(defs []ast.ColumnDef) error {
+	for n, def := range defs {
+		i, ok := d.Column(def.Name)
+		switch {
+		case def.Identity != nil:
+			return sqlerr.New("0A000", "identity columns are not supported on partitions")
+		case def.Generated != nil:
+			return sqlerr.New("0A000", "generated columns are not supported on partitions")
+		case slices.ContainsFunc(defs[:n], func(before ast.ColumnDef) bool { return before.Name == def.Name }):
+			return sqlerr.New("42701", "column \"%s\" specified more than once", def.Name)
+		case !ok:
+			return sqlerr.New("42703", "column \"%s\" does not exist", def.Name)
+		}
+		d.Columns[i].NotNull = d.Columns[i].NotNull || def.NotNull
+		if def.Default == nil {
+			continue
+		}
+		if !ownDefault(&d.Columns[i]) {
+			return sqlerr.Unsupported("a partition's default for an identity or generated column")
+		}
+		if err := d.setDefault(i, def.Default, def.DefaultSQL); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ownDefault reports whether a partition can have another default for a column than its parent.
+func ownDefault(c *catalog.Column) bool { return c.Identity == 0 && c.Generated == "" }
+
+// newPartColumn returns a parent's column as a partition gets it.
+func newPartColumn(c catalog.Column) catalog.Column {
+	c.Comment, c.ACL, c.Statistics = "", nil, nil
+	return c
+}
+
+// partColumn returns a parent's column with what the partition has of its own.
+func partColumn(parent, own catalog.Column) catalog.Column {
+	parent.NotNull = parent.NotNull || own.NotNull
+	parent.Comment, parent.ACL, parent.Statistics, parent.Storage = own.Comment, own.ACL, own.Statistics, own.Storage
+	if ownDefault(&parent) && ownDefault(&own) {
+		parent.Default, parent.Serial = own.Default, own.Serial
+	}
+	return parent
+}
+
+// tellParts gives the partitions of t, which is the draft or lies below it, the columns of t.
+func (d *draft) tellParts(t *catalog.Table) error {
+	if t.Partition == nil {
+		return nil
+	}
+	for _, part := range catalog.Tables(d.Tx, t.Partition.Parts) {
+		storage, err := d.NextOID() // an empty one: the form of rows never changes within a storage
+		if err != nil {
+			return err
+		}
+		columns, err := d.columnsBelow(t, part)
+		if err != nil {
+			return err
+		}
+		if err := d.ChangeTable(part.OID, func(part *catalog.Table) { part.Columns, part.Storage = columns, storage }); err != nil {
+			return err
+		}
+		if rel, ok := d.Tx.RelationByOID(part.OID); ok {
+			if err := d.tellParts(rel.Table); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// columnsBelow returns the columns of a partition after the draft's changes.
+func (d *draft) columnsBelow(parent, part *catalog.Table) ([]catalog.Column, error) {
+	out := make([]catalog.Column, len(parent.Columns))
+	for i, c := range parent.Columns {
+		from := d.fills[i].from
+		at, has := part.Column(c.Name) // it has lost dropped columns already
+		if from < 0 || !has {
+			out[i] = newPartColumn(c)
+			continue
+		}
+		own, old := part.Columns[at], &d.old.Columns[from]
+		passed := func(actions ...ast.AlterAction) bool {
+			return slices.ContainsFunc(d.passed, func(a ast.AlterCommand) bool { return a.Name == c.Name && slices.Contains(actions, a.Action) })
+		}
+		if passed(ast.SetDefault, ast.DropDefault) || passed(ast.AlterType) && own.Default == old.Default && own.Serial == old.Serial {
+			own.Default, own.Serial = c.Default, c.Serial
+		}
+		if out[i] = partColumn(c, own); passed(ast.AlterType) {
+			if err := d.retypeDefault(&out[i]); err != nil {
+				return nil, err
+			}
+		}
+		if passed(ast.DropNotNull) {
+			if key := part.Primary(); key != nil && slices.Contains(key.Columns, at) && d.old.Index(key.Parent) == nil {
+				return nil, sqlerr.New("42P16", "column \"%s\" is in a primary key", c.Name)
+			}
+			out[i].NotNull = c.NotNull
+		}
+		if passed(ast.SetStorage) {
+			out[i].Storage = c.Storage
+		}
+		if passed(ast.SetStatistics) {
+			out[i].Statistics = c.Statistics
+		}
+	}
+	return out, nil
+}
+
+// checkNotNull refuses a change of NOT NULL after which a partition would allow more than its parent.
+func (d *draft) checkNotNull(a *ast.AlterCommand, only bool) error {
+	i, ok := d.Column(a.Name)
+	if !ok || d.Partition == nil {
+		return nil
+	}
+	var skipped []*catalog.Table
+	if only {
+		skipped = d.AllParts(d.Tx)
+	}
+	switch {
+	case a.Action == ast.SetNotNull && slices.ContainsFunc(skipped, func(t *catalog.Table) bool { return !t.Columns[i].NotNull }):
+		return sqlerr.New("42P16", "constraint must be added to child tables too")
+	case a.Action == ast.DropNotNull && skipped != nil:
+		return sqlerr.New("42P16", "cannot remove constraint from only the partitioned table when partitions exist").
+			WithHint("Do not specify the ONLY keyword.")
+	case a.Action == ast.DropNotNull && d.IsPart() && catalog.Tables(d.Tx, d.Parents)[0].Columns[i].NotNull:
+		return sqlerr.New("42P16", "column \"%s\" is marked NOT NULL in parent table", a.Name)
+	}
+	return nil
+}
+
+// mirrorNotNull returns a check for each column that a partition requires and the topmost table doesn't.
+func (c *Command) mirrorNotNull(top, part *catalog.Table) (out []catalog.Check) {
+	for i := range part.Columns {
+		if name := part.Columns[i].Name; part.Columns[i].NotNull && !top.Columns[i].NotNull {
+			_, within := part.Within(c.Tx)
+			sql := "CASE WHEN " + within + " THEN pg_catalog.num_nulls(" + catalog.QuoteIdentifier(name) + ") = 0 END"
+			out = append(out, catalog.Check{Name: name, SQL: sql, Part: part.OID, NotNull: true})
+		}
+	}
+	return out
+}

@@ -1,0 +1,202 @@
+package relation
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/sql/query/analyze"
+	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+)
+
+// The topmost table's indexes serve all its partitions. The indexes of a partition are
+// descriptors without entries until it is detached. For a unique one that the topmost table
+// lacks, that table keeps a partial index of the partition's rows.
+
+// passNewIndexes gives partitions the indexes that a table has gained since it was old.
+func (c *Command) passNewIndexes(old *catalog.Table, only bool) error {
+	if only || old.Kind() != catalog.KindPartitioned {
+		return nil
+	}
+	rel, _ := c.Tx.RelationByOID(old.OID)
+	gained := slices.DeleteFunc(slices.Clone(rel.Table.Indexes), func(ix catalog.Index) bool { return old.Index(ix.OID) != nil })
+	return c.passIndexes(gained, old.Partition.Parts...)
+}
+
+// passIndexes gives partitions, and theirs in turn, an index for each of some of their parent's.
+func (c *Command) passIndexes(indexes []catalog.Index, parts ...uint32) error {
+	indexes = slices.DeleteFunc(slices.Clone(indexes), func(ix catalog.Index) bool { return ix.Part != 0 })
+	if len(indexes) == 0 {
+		return nil
+	}
+	for _, t := range catalog.Tables(c.Tx, parts) {
+		if err := c.changePart(t, func(part *draft) error { return part.copyIndexes(indexes) }); err != nil {
+			return err
+		}
+		if err := c.passNewIndexes(t, false); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// dropOrphans drops the indexes of partitions whose parents' indexes have gone.
+func (c *Command) dropOrphans(top *catalog.Table) error {
+	orphan := func(ix catalog.Index) bool {
+		_, ok := c.Tx.RelationByOID(ix.Parent)
+		return ix.Parent != 0 && !ok
+	}
+	for _, t := range top.AllParts(c.Tx) {
+		if !slices.ContainsFunc(t.Indexes, orphan) {
+			continue
+		}
+		err := c.changePart(t, func(part *draft) error {
+			part.Indexes = slices.DeleteFunc(part.Indexes, orphan)
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// attachIndex is ALTER INDEX … ATTACH PARTITION.
+func (c *Command) attachIndex(parent *catalog.Relation, name ast.TableName) error {
+	rel, ok := c.Env.Path.Lookup(c.Tx, name.Schema, name.Name)
+	if !ok {
+		return sqlerr.New("42P01", "relation \"%s\" does not exist", name.Name)
+	}
+	const refusal = "cannot attach index \"%s\" as a partition of index \"%s\""
+	switch on := catalog.Tables(c.Tx, []uint32{rel.IndexOf, parent.IndexOf}); {
+	case rel.Kind != catalog.KindIndex:
+		return sqlerr.New("42P17", "\"%s\" is not an index", rel.Name)
+	case !on[0].IsPart() || on[0].Parents[0] != parent.IndexOf:
+		return sqlerr.New("55000", refusal, rel.Name, parent.Name)
+	case !alike(on[0].Index(rel.OID), on[1].Index(parent.OID)):
+		return sqlerr.New("42P17", refusal, rel.Name, parent.Name).WithDetail("The index definitions do not match.")
+	}
+	return c.ChangeTable(rel.IndexOf, func(t *catalog.Table) {
+		t.Indexes = slices.Clone(t.Indexes)
+		t.Index(rel.OID).Parent = parent.OID
+	})
+}
+
+// copyIndexes gives a partition an index for each of its parent's, unless it has one that fits.
+func (d *draft) copyIndexes(indexes []catalog.Index) error {
+	for _, ix := range indexes {
+		fits := func(have catalog.Index) bool { return have.Parent == ix.OID || have.Parent == 0 && alike(&have, &ix) }
+		if i := slices.IndexFunc(d.Indexes, fits); i >= 0 {
+			d.Indexes[i].Parent = ix.OID
+			continue
+		}
+		if ix.Primary && d.Primary() != nil {
+			return d.secondPrimary()
+		}
+		ix.Parent, ix.Comment, ix.KeyComment = ix.OID, "", ""
+		names, err := d.keyNames(&ix)
+		if err != nil {
+			return err
+		}
+		second, label := joinNames(names), "idx"
+		switch {
+		case ix.Primary:
+			second, label = "", "pkey"
+		case ix.Constraint:
+			label = "key"
+		}
+		taken := func(name string) bool {
+			return name == d.Name || slices.ContainsFunc(d.Indexes, func(have catalog.Index) bool { return have.Name == name })
+		}
+		ix.Name = catalog.ChooseName(d.Tx, d.Schema, d.Name, second, label, taken)
+		if ix.OID, err = d.NextOID(); err != nil {
+			return err
+		}
+		at := len(d.Indexes)
+		if ix.Primary {
+			at = 0
+		}
+		d.Indexes = slices.Insert(d.Indexes, at, ix)
+	}
+	return nil
+}
+
+// keyNames returns the names of an index's columns, which its own name is made of.
+func (d *draft) keyNames(ix *catalog.Index) ([]string, error) {
+	var names []string
+	exprs := ix.Exprs
+	for _, c := range slices.Concat(ix.Columns, ix.Include) {
+		var base string
+		if c >= 0 {
+			base = d.Columns[c].Name
+		} else {
+			e, err := analyze.ParseExpr(d.Meaning(), exprs[0])
+			if err != nil {
+				return nil, err
+			}
+			base, exprs = cmp.Or(analyze.NameOf(e), "expr"), exprs[1:]
+		}
+		name := base
+		for n := 1; slices.Contains(names, name); n++ {
+			name = base + strconv.Itoa(n)
+		}
+		names = append(names, name)
+	}
+	return names, nil
+}
+
+// alike reports whether two indexes have the same keys and rows.
+func alike(a, b *catalog.Index) bool {
+	same := func(x, y string) bool { return x == y || x == "("+y+")" || y == "("+x+")" }
+	return a.Unique == b.Unique && a.Method == b.Method && slices.Equal(a.Columns, b.Columns) && slices.EqualFunc(a.Exprs, b.Exprs, same) &&
+		same(a.Where, b.Where) && a.NullsNotDistinct == b.NullsNotDistinct
+}
+
+// canMirror refuses a partition's key that a partial index of the topmost table can't enforce.
+func (d *draft) canMirror(ix *catalog.Index) error {
+	switch {
+	case ix.Deferrable || ix.Operators != nil:
+		return sqlerr.Unsupported("a deferrable key or an exclusion constraint on a partition alone")
+	case d.Partition.Strategy != "":
+		return sqlerr.Unsupported("a unique index on a partitioned partition alone")
+	}
+	return nil
+}
+
+// mirrorKeys returns the partial indexes that top needs beside its own.
+func (c *Command) mirrorKeys(top *catalog.Table) (out []catalog.Index) {
+	for _, part := range top.AllParts(c.Tx) {
+		for _, ix := range part.Indexes {
+			if !ix.Unique || ix.Parent != 0 || slices.ContainsFunc(top.Indexes, func(have catalog.Index) bool { return alike(&have, &ix) }) {
+				continue
+			}
+			_, within := part.Within(c.Tx)
+			if ix.Where != "" {
+				within += " AND (" + ix.Where + ")"
+			}
+			ix.Part, ix.Where, ix.Primary = part.OID, within, false
+			out = append(out, ix)
+		}
+	}
+	return out
+}
+
+// reindex stores a table with other indexes, and writes its rows anew.
+func (c *Command) reindex(old, next *catalog.Table) error {
+	d, err := c.alter(old)
+	if err != nil {
+		return err
+	}
+	if next.Storage, err = c.NextOID(); err != nil {
+		return err
+	}
+	if err := c.Tx.ReplaceTable(c.Ctx, next.Seal()); err != nil {
+		return err
+	}
+	c.Tx.NextCommand() // to see what the command has done to the rows so far
+	rel, _ := c.Tx.RelationByOID(old.OID)
+	d.Table, d.moved = rel.Table, true
+	return d.rows()
+}

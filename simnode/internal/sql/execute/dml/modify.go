@@ -1,0 +1,278 @@
+package dml
+
+import (
+	"errors"
+	"strconv"
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/sql/execute/eval"
+	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// assignment sets one column.
+type assignment struct {
+	column int
+	value  eval.Eval
+}
+
+func (c *compiler) set(set []tree.SetColumn) []assignment {
+	var out []assignment
+	for _, s := range set {
+		out = append(out, assignment{s.Column, c.Expr(s.Value)})
+	}
+	return out
+}
+
+// apply gives the row with the assignments made. The old row is the frame's first.
+func apply(set []assignment, f *eval.Frame) (types.Row, error) {
+	next := append(types.Row(nil), f.Rows[0]...)
+	for _, a := range set {
+		d, err := a.value(f)
+		if err != nil {
+			return nil, err
+		}
+		next[a.column] = d
+	}
+	return next, nil
+}
+
+// fit completes a new row, which is the caller's to change, and looks at the constraints
+// that concern it alone.
+func (r *run) fit(t *catalog.Table, row types.Row) error {
+	if err := r.generate(t, row); err != nil {
+		return err
+	}
+	return r.checkRules(t, row)
+}
+
+// check is 23502 if a column that must not be NULL is.
+func (r *run) check(t *catalog.Table, row types.Row) error {
+	for i := range t.Columns {
+		if row[i] == nil && t.Columns[i].NotNull {
+			return r.nullViolation(t, t.Columns[i].Name, row)
+		}
+	}
+	return nil
+}
+
+func (r *run) nullViolation(t *catalog.Table, column string, row types.Row) error {
+	err := sqlerr.New("23502", "null value in column \"%s\" of relation \"%s\" violates not-null constraint", column, t.Name).
+		WithDetail("Failing row contains (%s).", r.rowText(t, row))
+	err.Schema, err.Table, err.Column = t.Schema, t.Name, column
+	return err
+}
+
+// maxFieldChars is how much of a value PostgreSQL shows in a failing row.
+const maxFieldChars = 64
+
+func (r *run) rowText(t *catalog.Table, row types.Row) string {
+	parts := make([]string, len(row))
+	for i, d := range row {
+		if d == nil {
+			parts[i] = "null"
+			continue
+		}
+		parts[i] = types.FormatText(t.Columns[i].Type, d, r.env.Location)
+		if chars := []rune(parts[i]); len(parts[i]) > maxFieldChars && len(chars) > maxFieldChars {
+			parts[i] = string(chars[:maxFieldChars]) + "..."
+		}
+	}
+	return strings.Join(parts, ", ")
+}
+
+// violation turns a unique violation into the client's error.
+func (r *run) violation(err error) error {
+	v := (*mvcc.UniqueViolation)(nil)
+	if errors.As(err, &v) {
+		return v.SQL(r.env.Location)
+	}
+	return err
+}
+
+// update checks and stores a new state of a locked row, whose generated columns it sets.
+func (r *run) update(t *catalog.Table, key txlog.Key, next types.Row) error {
+	if err := r.fit(t, next); err != nil {
+		return err
+	}
+	return r.violation(r.replace(t, key, next))
+}
+
+// give emits a RETURNING list over the table's row.
+func give(f *eval.Frame, list []eval.Eval, row types.Row, emit func(types.Row) error) error {
+	if list == nil {
+		return nil
+	}
+	f.Rows[0] = row
+	out, err := eval.EvalRow(list, f)
+	if err != nil {
+		return err
+	}
+	return emit(out)
+}
+
+// targets are the rows that UPDATE or DELETE looks for: those of relation 0, with what
+// they are joined with.
+type targets struct {
+	query   *eval.Query
+	table   *catalog.Table
+	recheck eval.Eval
+	hooks   *hooks
+	mode    mvcc.LockMode
+}
+
+func (c *compiler) targets(t *catalog.Table, q *tree.Query, mode mvcc.LockMode) targets {
+	return targets{query: c.Query(q), table: t, recheck: c.Expr(c.Planner.Recheck(q)), mode: mode}
+}
+
+// each finds all rows first and changes them then, so that the statement never
+// walks over its own writes. do is called with a locked row; it reports whether the row
+// counts.
+func (t targets) each(r *run, around *eval.Frame, do func(f *eval.Frame, g *firing) (bool, error)) (int, error) {
+	f, err := t.query.Begin(&r.Run, around)
+	if err != nil {
+		return 0, err
+	}
+	g, err := t.hooks.begin(r)
+	if err != nil {
+		return 0, err
+	}
+	found, err := t.query.FindAll(f)
+	if err != nil {
+		return 0, err
+	}
+	n := 0
+	for i := range found.Count {
+		if err := f.Alive(); err != nil {
+			return 0, err
+		}
+		found.Show(f, i)
+		ok, err := true, error(nil)
+		if !t.hooks.replaces() { // a view has no rows to lock
+			ok, err = f.Lock(t.table, 0, t.recheck, mvcc.LockOptions{Mode: t.mode, Wait: mvcc.Block})
+		}
+		if err != nil {
+			return 0, err
+		}
+		if !ok {
+			continue
+		}
+		if ok, err = do(f, g); err != nil {
+			return 0, err
+		}
+		if ok {
+			n++
+		}
+	}
+	return n, g.done()
+}
+
+// before fires the triggers before the frame's row is changed, and locks the row again if
+// one of their functions may have changed it.
+func (t targets) before(f *eval.Frame, g *firing, next types.Row) (types.Row, bool, error) {
+	next, keep, err := g.before(f.Rows[0], next)
+	if err == nil && keep && g.changes() {
+		keep, err = f.Lock(t.table, 0, nil, mvcc.LockOptions{Mode: t.mode, Wait: mvcc.Block})
+	}
+	return next, keep, err
+}
+
+// updateCommand is a compiled UPDATE.
+type updateCommand struct {
+	targets
+	queries   []*eval.Subquery // that give several columns at once
+	set       []assignment
+	part      *part
+	returning []eval.Eval
+}
+
+func (c *compiler) update(u *tree.Update) command {
+	out := &updateCommand{targets: c.targets(u.Table, u.Query, mvcc.ForNoKeyUpdate), set: c.set(u.Set), returning: c.Exprs(u.Returning)}
+	out.hooks, out.part = hooksOf(u.Table, "UPDATE", out.set).through(u.Part), c.part(u.Part, u.Table, u.Check)
+	for _, q := range u.Rows {
+		out.queries = append(out.queries, c.SubqueryOf(q))
+	}
+	return out
+}
+
+func (c *updateCommand) run(r *run, around *eval.Frame, emit func(types.Row) error) (string, error) {
+	n, err := c.each(r, around, func(f *eval.Frame, g *firing) (bool, error) {
+		for _, q := range c.queries {
+			if err := q.Fill(f); err != nil {
+				return false, err
+			}
+		}
+		next, err := apply(c.set, f)
+		if err != nil {
+			return false, err
+		}
+		if c.hooks.replaces() {
+			next, done, err := g.instead(f.Rows[0], next)
+			if err != nil || !done {
+				return false, err
+			}
+			return true, give(f, c.returning, next, emit)
+		}
+		next, keep, err := c.before(f, g, next)
+		if err != nil || !keep {
+			return false, err
+		}
+		if err := c.part.check(f, next); err != nil {
+			return false, err
+		}
+		if err := r.update(c.table, f.Keys[0], next); err != nil {
+			return false, err
+		}
+		if err := c.part.checkView(f, next); err != nil {
+			return false, err
+		}
+		if err := g.after(f.Rows[0], next); err != nil {
+			return false, err
+		}
+		return true, give(f, c.returning, next, emit)
+	})
+	if n == 1 {
+		return "UPDATE 1", err // without an allocation
+	}
+	return "UPDATE " + strconv.Itoa(n), err
+}
+
+// deleteCommand is a compiled DELETE.
+type deleteCommand struct {
+	targets
+	returning []eval.Eval
+}
+
+func (c *compiler) deleteStmt(d *tree.Delete) command {
+	out := &deleteCommand{c.targets(d.Table, d.Query, mvcc.ForUpdate), c.Exprs(d.Returning)}
+	out.hooks = hooksOf(d.Table, "DELETE", nil).through(d.Part)
+	return out
+}
+
+func (c *deleteCommand) run(r *run, around *eval.Frame, emit func(types.Row) error) (string, error) {
+	n, err := c.each(r, around, func(f *eval.Frame, g *firing) (bool, error) {
+		if c.hooks.replaces() {
+			if _, done, err := g.instead(f.Rows[0], nil); err != nil || !done {
+				return false, err
+			}
+			return true, give(f, c.returning, f.Rows[0], emit)
+		}
+		if _, keep, err := c.before(f, g, nil); err != nil || !keep {
+			return false, err
+		}
+		if err := r.remove(c.table, f.Keys[0]); err != nil {
+			return false, err
+		}
+		if err := g.after(f.Rows[0], nil); err != nil {
+			return false, err
+		}
+		f.Ended = true
+		return true, give(f, c.returning, f.Rows[0], emit)
+	})
+	return "DELETE " + strconv.Itoa(n), err
+}

@@ -1,0 +1,376 @@
+package dml
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/cache/index"
+	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/sql/execute/eval"
+	"github.com/anywriter/anywriter/simnode/internal/sql/query/analyze"
+	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
+	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// rules are what a table asks of its rows: CHECK constraints, by name as PostgreSQL looks at
+// them, and generated columns. They are compiled once for each descriptor.
+type rules struct {
+	checks    []rule
+	generated []rule
+	notNull   []rule // of single partitions
+	// taken says whether there is a partition for a row; nil: for each.
+	taken *stored
+	// part gives the OID of a row's partition; nil unless the table has partitions and triggers.
+	part *stored
+}
+
+type rule struct {
+	stored
+	name   string // of a check
+	part   uint32 // the partition that requires the column name
+	column int    // that is generated
+}
+
+// rulesOf gives the rules of a table, nil if it has none.
+func (r *run) rulesOf(t *catalog.Table) (*rules, error) {
+	if !t.HasRules() {
+		return nil, nil
+	}
+	if have, ok := t.Rules().(*rules); ok {
+		return have, nil
+	}
+	out, err := compileRules(r.env.meaning(r.Tx), t)
+	if err == nil {
+		t.KeepRules(out)
+	}
+	return out, err
+}
+
+func compileRules(c analyze.Context, t *catalog.Table) (*rules, error) {
+	c.Path = storedPath(t)
+	out := &rules{}
+	for i := range t.Checks {
+		s, err := storedOver(c, t, t.Checks[i].SQL)
+		if err != nil {
+			return nil, err
+		}
+		if check := &t.Checks[i]; check.NotNull {
+			out.notNull = append(out.notNull, rule{stored: s, name: check.Name, part: check.Part})
+		} else {
+			out.checks = append(out.checks, rule{stored: s, name: check.Name})
+		}
+	}
+	if t.Kind() == catalog.KindPartitioned {
+		if text := t.Taken(c.Catalog); text != "" {
+			s, err := storedOver(c, t, text)
+			if err != nil {
+				return nil, err
+			}
+			out.taken = &s
+		}
+	}
+	if t.Kind() == catalog.KindPartitioned && len(t.Triggers) > 0 {
+		x, slots, err := analyze.OverTable(c, &ast.ColumnRef{Name: "tableoid"}, t, "SELECT")
+		if err != nil {
+			return nil, err
+		}
+		to := &compiler{}
+		if out.part = (&stored{x, to.Expr(x), slots}); to.Err != nil {
+			return nil, to.Err
+		}
+	}
+	slices.SortFunc(out.checks, func(a, b rule) int { return cmp.Compare(a.name, b.name) })
+	for i := range t.Columns {
+		column := &t.Columns[i]
+		if column.Generated == "" {
+			continue
+		}
+		e, err := analyze.ParseExpr(c, column.Generated)
+		if err != nil {
+			return nil, err
+		}
+		x, slots, err := analyze.OverTable(c, e, t, analyze.InGenerated)
+		if err != nil {
+			return nil, err
+		}
+		if x, err = analyze.Assign(c, x, column.Type, column.TypMod, column.Name, e); err != nil {
+			return nil, err
+		}
+		to := &compiler{}
+		out.generated = append(out.generated, rule{stored: stored{x, to.Expr(x), slots}, column: i})
+		if to.Err != nil {
+			return nil, to.Err
+		}
+	}
+	return out, nil
+}
+
+// value evaluates a stored expression over a row, in a statement that runs.
+func (s stored) value(r *run, row types.Row) (types.Datum, error) {
+	inner := r.Run
+	inner.Slots, inner.Params = make([]types.Datum, s.slots), nil
+	f := inner.NewFrame(nil, 1)
+	f.Rows[0] = row
+	return s.code(f)
+}
+
+// generate sets the generated columns of a new row, which is the caller's to change.
+func (r *run) generate(t *catalog.Table, row types.Row) error {
+	rules, err := r.rulesOf(t)
+	if err != nil || rules == nil {
+		return err
+	}
+	for _, g := range rules.generated {
+		if row[g.column], err = g.value(r, row); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkRules fails if no partition takes a row, or if it violates NOT NULL or a CHECK constraint.
+func (r *run) checkRules(t *catalog.Table, row types.Row) error {
+	rules, err := r.rulesOf(t)
+	if err != nil {
+		return err
+	}
+	if rules == nil {
+		return r.check(t, row)
+	}
+	if rules.taken != nil {
+		if d, err := rules.taken.value(r, row); err != nil || d != true {
+			return cmp.Or(err, r.noPartition(t, row))
+		}
+	}
+	if err := r.check(t, row); err != nil {
+		return err
+	}
+	for _, c := range rules.notNull {
+		if d, err := c.value(r, row); err != nil || d == false {
+			return cmp.Or(err, r.nullViolation(catalog.Tables(r.Tx, []uint32{c.part})[0], c.name, row))
+		}
+	}
+	for _, c := range rules.checks {
+		d, err := c.value(r, row)
+		if err != nil {
+			return err
+		}
+		if d != false {
+			continue
+		}
+		err = sqlerr.New("23514", "new row for relation \"%s\" violates check constraint \"%s\"", t.Name, c.name).
+			WithDetail("Failing row contains (%s).", r.rowText(t, row))
+		e := err.(*sqlerr.Error) //nolint:errorlint // made here
+		e.Schema, e.Table, e.Constraint = t.Schema, t.Name, c.name
+		return e
+	}
+	return nil
+}
+
+// compare holds the keys of a stored row against other rows, now or later, where storing it
+// hasn't done so: those of deferrable and of exclusion constraints.
+func (r *run) compare(t *catalog.Table, key txlog.Key, old, row types.Row) error {
+	for i := range t.Indexes {
+		ix := &t.Indexes[i]
+		if !ix.Deferrable && ix.Operators == nil {
+			continue
+		}
+		if old != nil && ix.Where == "" && len(ix.Exprs) == 0 && sameKey(t, ix.Columns, old, row) {
+			continue
+		}
+		check := func(r *run, row types.Row) error {
+			if ix.Operators != nil {
+				return r.exclude(t, ix, row, false)
+			}
+			return r.violation(r.Tx.Duplicate(t, ix, key, row))
+		}
+		if !ix.Deferrable {
+			if err := r.inside(func(r *run) error { return check(r, row) }); err != nil {
+				return err
+			}
+			continue
+		}
+		// In PostgreSQL it is pending only for a likely duplicate, so here it holds no table.
+		r.atEnd(ix.OID, 0, true, ix.Deferred, func(r *run) error {
+			if err := r.Tx.Unbuffer(r.Ctx, t); err != nil {
+				return err
+			}
+			if now := r.Tx.Current(t, key); now != nil {
+				return check(r, now)
+			}
+			return nil
+		})
+	}
+	return nil
+}
+
+// exclude is 23P01 if another row conflicts with one that was stored. creating says that the
+// constraint is new.
+func (r *run) exclude(t *catalog.Table, ix *catalog.Index, row types.Row, creating bool) error {
+	own, found, err := r.conflicting(t, ix, row, true)
+	if err != nil || found == nil {
+		return err
+	}
+	e := sqlerr.New("23P01", "conflicting key value violates exclusion constraint \"%s\"", ix.Name).WithDetail(
+		"Key %s conflicts with existing key %s.", index.FormatKey(t, ix, own, r.env.Location), index.FormatKey(t, ix, found, r.env.Location))
+	if creating {
+		e = sqlerr.New("23P01", "could not create exclusion constraint \"%s\"", ix.Name).WithDetail(
+			"Key %s conflicts with key %s.", index.FormatKey(t, ix, own, r.env.Location), index.FormatKey(t, ix, found, r.env.Location))
+	}
+	e.Schema, e.Table, e.Constraint = t.Schema, t.Name, ix.Name
+	return e
+}
+
+// exclusionQuery finds the keys that conflict with given ones.
+func exclusionQuery(t *catalog.Table, ix *catalog.Index) string {
+	exprs := ix.Exprs
+	keys, where := make([]string, len(ix.Columns)), make([]string, len(ix.Columns))
+	for i, c := range ix.Columns {
+		if c >= 0 {
+			keys[i] = catalog.QuoteIdentifier(t.Columns[c].Name)
+		} else {
+			keys[i], exprs = "("+exprs[0]+")", exprs[1:]
+		}
+		where[i] = keys[i] + " " + ix.Operators[i] + " $" + strconv.Itoa(i+1)
+	}
+	if ix.Where != "" {
+		where = append(where, "("+ix.Where+")")
+	}
+	return "SELECT " + strings.Join(keys, ", ") + " FROM " + t.WithoutHeirs() + " WHERE " + strings.Join(where, " AND ")
+}
+
+// ValidateExclusion is 23P01 if rows of a table conflict with each other.
+func ValidateExclusion(ctx context.Context, env *Env, tx *mvcc.Txn, t *catalog.Table, ix *catalog.Index) error {
+	r := env.newRun(ctx, tx, env.values(tx), 0, &queue{})
+	return r.inside(func(r *run) error {
+		return tx.Each(ctx, t, func(_ txlog.Key, row types.Row) error { return r.exclude(t, ix, row, true) })
+	})
+}
+
+// part is the partition, or the view WITH CHECK OPTION, that a statement names: new rows must
+// belong to it.
+type part struct {
+	table     *catalog.Table
+	stored    *catalog.Table // that has the rows
+	condition eval.Eval
+}
+
+func (c *compiler) part(t, stored *catalog.Table, condition tree.Expr) *part {
+	if t == nil {
+		return nil
+	}
+	return &part{table: t, stored: stored, condition: c.Expr(condition)}
+}
+
+// check is 23514 for a row that doesn't belong to the partition. Nil takes every row.
+func (p *part) check(f *eval.Frame, row types.Row) error {
+	if p == nil || p.table.View != nil {
+		return nil
+	}
+	return p.checkRow(f, row)
+}
+
+// checkView is 44000 for a row that was stored and that the view doesn't show.
+func (p *part) checkView(f *eval.Frame, row types.Row) error {
+	if p == nil || p.table.View == nil {
+		return nil
+	}
+	return p.checkRow(f, row)
+}
+
+func (p *part) checkRow(f *eval.Frame, row types.Row) error {
+	before := f.Rows[0]
+	f.Rows[0] = row
+	d, err := p.condition(f)
+	f.Rows[0] = before
+	if err != nil || d == true {
+		return err
+	}
+	if p.table.View != nil {
+		if d == nil {
+			return nil
+		}
+		return sqlerr.New("44000", "new row violates check option for view \"%s\"", d).
+			WithDetail("Failing row contains (%s).", runOf(f).rowText(p.stored, row))
+	}
+	e := sqlerr.New("23514", "new row for relation \"%s\" violates partition constraint", p.table.Name).
+		WithDetail("Failing row contains (%s).", runOf(f).rowText(p.table, row))
+	e.Schema, e.Table = p.table.Schema, p.table.Name
+	return e
+}
+
+// noPartition is 23514 for a row that no partition takes.
+func (r *run) noPartition(t *catalog.Table, row types.Row) error {
+	err := sqlerr.New("23514", "no partition of relation \"%s\" found for row", t.Name)
+	err.Schema, err.Table = t.Schema, t.Name
+	var values []string
+	for _, key := range t.Partition.Keys {
+		s, e := storedOver(r.env.meaning(r.Tx), t, key)
+		if e != nil {
+			return e
+		}
+		d, e := s.value(r, row)
+		if e != nil {
+			return e
+		}
+		column := catalog.Column{Type: types.Text}
+		if i, ok := t.Column(key); ok {
+			column = t.Columns[i]
+		}
+		values = append(values, r.rowText(&catalog.Table{Columns: []catalog.Column{column}}, types.Row{d}))
+	}
+	return err.WithDetail("Partition key of the failing row contains (%s) = (%s).", strings.Join(t.Partition.Keys, ", "), strings.Join(values, ", "))
+}
+
+// conflicting returns the key of a row, and that of another row that conflicts with it, if any.
+// stored says that the row is in the table already.
+func (r *run) conflicting(t *catalog.Table, ix *catalog.Index, row types.Row, stored bool) ([]types.Datum, types.Row, error) {
+	if t.Computed() == nil && (ix.Where != "" || len(ix.Exprs) > 0) {
+		return nil, nil, sqlerr.Unsupported("ON CONFLICT with this exclusion constraint")
+	}
+	if ix.Where != "" {
+		if holds, err := t.Computed().Holds(ix, row); err != nil || !holds {
+			return nil, nil, err
+		}
+	}
+	own, err := index.Values(t, ix, row)
+	if err != nil || slices.Contains(own, nil) {
+		return nil, nil, err
+	}
+	if err := r.Tx.Guard(r.Ctx, t, ix, own); err != nil {
+		return nil, nil, err
+	}
+	r.Tx.NextCommand() // what was committed before the guard was ours
+	oids := index.Columns(t, ix)
+	equal := func(other types.Row) bool {
+		for i := range own {
+			if other[i] == nil || types.Compare(own[i], other[i], oids[i]) != 0 {
+				return false
+			}
+		}
+		return true
+	}
+	p, err := r.env.action(r, exclusionQuery(t, ix), oids)
+	if err != nil {
+		return nil, nil, err
+	}
+	var found types.Row
+	itself := !stored
+	err = r.nested(p, own, func(other types.Row) error {
+		if !itself && equal(other) {
+			itself = true // if the row conflicts with its like, it is among those found
+		} else if found == nil {
+			found = slices.Clone(other)
+		}
+		return nil
+	})
+	return own, found, err
+}

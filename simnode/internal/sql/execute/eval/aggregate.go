@@ -1,0 +1,345 @@
+package eval
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
+	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// grouping is GROUP BY with the aggregates of a query.
+type grouping struct {
+	exprs  []tree.Expr
+	groups []Eval // of exprs
+	types  []types.OID
+	sets   [][]int  // grouping sets: positions in groups
+	lacks  [][]bool // for each set
+	aggs   []*aggregate
+	// sorted is the order of the input, by values that the rows of a group share. All groups so far
+	// are complete when one of these changes.
+	sorted []sortExpr
+}
+
+// aggregate is a compiled aggregate call.
+type aggregate struct {
+	fresh    func(c *core.Context, direct []types.Datum) core.Accumulator
+	args     []Eval
+	types    []types.OID // of args
+	direct   []Eval
+	filter   Eval
+	distinct bool
+	sort     []sortExpr
+}
+
+// sortExpr is a key of an order inside a query.
+type sortExpr struct {
+	Eval
+	of               types.OID
+	desc, nullsFirst bool
+}
+
+// orderType is tree.OrderType, with a domain over a text in the order of that text.
+func (c *Compiler) orderType(e tree.Expr) types.OID {
+	if base := c.Planner.Base(e.Type()); base != e.Type() && tree.IsText(base) {
+		e = &tree.Cast{To: base, Arg: e}
+	}
+	return tree.OrderType(e)
+}
+
+func (c *Compiler) sortExprs(keys []tree.SortExpr) []sortExpr {
+	var out []sortExpr
+	for _, k := range keys {
+		out = append(out, sortExpr{c.Expr(k.Expr), c.orderType(k.Expr), k.Desc, k.NullsFirst})
+	}
+	return out
+}
+
+func (c *Compiler) grouping(q *tree.Query, sorted int) *grouping {
+	g := &grouping{exprs: q.Groups, groups: c.Exprs(q.Groups), sets: q.Sets}
+	for _, x := range q.Groups {
+		g.types = append(g.types, x.Type())
+	}
+	for _, a := range q.Aggregates {
+		g.aggs = append(g.aggs, c.aggregate(a))
+	}
+	for _, k := range q.Sort[:sorted] {
+		e := q.Ungrouped(q.Targets[k.Target])
+		g.sorted = append(g.sorted, sortExpr{Eval: c.Expr(e), of: e.Type()})
+	}
+	if g.sets == nil {
+		g.sets = [][]int{nil}
+		for i := range g.groups {
+			g.sets[0] = append(g.sets[0], i)
+		}
+	}
+	for _, set := range g.sets {
+		g.lacks = append(g.lacks, lacking(set, len(g.groups)))
+	}
+	return g
+}
+
+func (c *Compiler) aggregate(a *tree.Aggregate) *aggregate {
+	out := &aggregate{
+		fresh: a.New, args: c.Exprs(a.Args), direct: c.Exprs(a.Direct), filter: c.Expr(a.Filter),
+		distinct: a.Distinct, sort: c.sortExprs(a.Sort),
+	}
+	for _, x := range a.Args {
+		out.types = append(out.types, c.orderType(x))
+	}
+	return out
+}
+
+// group is the state of one group.
+type group struct {
+	values []types.Datum // of the grouping expressions, NULL for those that the set lacks
+	lacks  []bool        // the grouping expressions that the set is without
+	first  State         // the row that made it
+	accs   []accumulator
+}
+
+// each implements the step between the rows of FROM and HAVING: the frame shows one group
+// after the other, in the order of their first rows.
+func (g *grouping) each(f *Frame, in source, yield func() (bool, error)) error {
+	t := &groupTable{grouping: g, found: map[string]*group{}, values: make(types.Row, len(g.groups)), last: make(types.Row, len(g.sorted))}
+	for n, set := range g.sets {
+		if len(set) > 0 {
+			continue
+		}
+		clear(f.Rows) // a set of nothing has a group even without rows
+		if _, err := t.find(f, n); err != nil {
+			return err
+		}
+	}
+	more, err := in.each(f, func() (bool, error) {
+		if more, err := t.advance(f, yield); err != nil || !more {
+			return false, err
+		}
+		return true, t.add(f)
+	})
+	if err == nil && more {
+		_, err = g.finish(f, t.order, yield)
+	}
+	return err
+}
+
+// groupTable has the groups that aren't complete.
+type groupTable struct {
+	*grouping
+	found  map[string]*group
+	order  []*group
+	values types.Row // of the grouping expressions, for the current row
+	last   types.Row // of sorted, for the row before
+	key    []byte
+}
+
+// advance passes on the groups that the current row shows to be complete.
+func (t *groupTable) advance(f *Frame, yield func() (bool, error)) (bool, error) {
+	changed := false
+	for i, s := range t.sorted {
+		d, err := s.Eval(f)
+		if err != nil {
+			return false, err
+		}
+		changed, t.last[i] = changed || compare(d, t.last[i], s.of, false, false) != 0, d
+	}
+	if !changed {
+		return true, nil
+	}
+	defer f.Restore(f.Save())
+	complete := t.order
+	t.found, t.order = map[string]*group{}, nil
+	return t.finish(f, complete, yield)
+}
+
+func (t *groupTable) add(f *Frame) (err error) {
+	for i, e := range t.groups {
+		if t.values[i], err = e(f); err != nil {
+			return err
+		}
+	}
+	for n := range t.sets {
+		x, err := t.find(f, n)
+		if err != nil {
+			return err
+		}
+		for _, acc := range x.accs {
+			if err := acc.add(f); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// find gives the group of the current row in grouping set n.
+func (t *groupTable) find(f *Frame, n int) (*group, error) {
+	t.key = append(t.key[:0], byte(n), byte(n>>8))
+	for _, i := range t.sets[n] {
+		t.key = appendKey(t.key, t.types[i], t.values[i])
+	}
+	if x := t.found[string(t.key)]; x != nil {
+		return x, nil
+	}
+	x := &group{values: make(types.Row, len(t.values)), lacks: t.lacks[n], first: f.Save()}
+	for _, i := range t.sets[n] {
+		x.values[i] = t.values[i]
+	}
+	t.found[string(t.key)], t.order = x, append(t.order, x)
+	return x, t.begin(f, x)
+}
+
+// lacking marks which of n grouping expressions a set is without.
+func lacking(set []int, n int) []bool {
+	out := make([]bool, n)
+	for i := range out {
+		out[i] = !slices.Contains(set, i)
+	}
+	return out
+}
+
+func (g *grouping) begin(f *Frame, x *group) error {
+	for _, a := range g.aggs {
+		acc, err := a.begin(f, x.values)
+		if err != nil {
+			return err
+		}
+		x.accs = append(x.accs, acc)
+	}
+	return nil
+}
+
+func (g *grouping) finish(f *Frame, order []*group, yield func() (bool, error)) (bool, error) {
+	for _, x := range order {
+		if err := f.Alive(); err != nil {
+			return false, err
+		}
+		f.Restore(x.first)
+		g.blank(f, x.lacks)
+		f.groups, f.lacks, f.aggs = x.values, x.lacks, make([]types.Datum, len(x.accs))
+		for i, acc := range x.accs {
+			var err error
+			if f.aggs[i], err = acc.result(f); err != nil {
+				return false, err
+			}
+		}
+		if more, err := yield(); err != nil || !more {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// blank sets the columns that a grouping set lacks to NULL in the frame's rows, where
+// subqueries read them.
+func (g *grouping) blank(f *Frame, lacks []bool) {
+	for i, e := range g.exprs {
+		if c, ok := e.(*tree.Column); ok && lacks[i] && c.Up == 0 && c.Attr >= 0 && f.Rows[c.Rel] != nil {
+			f.Rows[c.Rel] = slices.Clone(f.Rows[c.Rel])
+			f.Rows[c.Rel][c.Attr] = nil
+		}
+	}
+}
+
+// accumulator feeds one aggregate of one group.
+type accumulator struct {
+	*aggregate
+	core.Accumulator
+	args []types.Datum // of the row that is added
+	kept *[]keptArgs   // with DISTINCT or ORDER BY: the arguments so far
+	seen map[string]bool
+}
+
+type keptArgs struct{ args, sort []types.Datum }
+
+func (a *aggregate) begin(f *Frame, values []types.Datum) (accumulator, error) {
+	var direct []types.Datum
+	if a.direct != nil {
+		before := f.groups
+		f.groups = values // what direct arguments may use
+		var err error
+		direct, err = EvalRow(a.direct, f)
+		f.groups = before
+		if err != nil {
+			return accumulator{}, err
+		}
+	}
+	out := accumulator{aggregate: a, Accumulator: a.fresh(f.Session, direct), args: make([]types.Datum, len(a.args))}
+	if a.distinct {
+		out.seen = map[string]bool{}
+	}
+	if a.distinct || a.sort != nil {
+		out.kept = &[]keptArgs{}
+	}
+	return out, nil
+}
+
+// load evaluates the arguments for the current row, if that passes FILTER.
+func (a accumulator) load(f *Frame) (bool, error) {
+	ok, err := Test(a.filter, f)
+	for i := 0; ok && err == nil && i < len(a.args); i++ {
+		a.args[i], err = a.aggregate.args[i](f)
+	}
+	return ok, err
+}
+
+func (a accumulator) add(f *Frame) error {
+	if ok, err := a.load(f); err != nil || !ok {
+		return err
+	}
+	args := a.args
+	if a.kept == nil {
+		return a.Add(args)
+	}
+	args = slices.Clone(args)
+	if a.distinct {
+		var key []byte
+		for i, d := range args {
+			key = appendKey(key, a.types[i], d)
+		}
+		if a.seen[string(key)] {
+			return nil
+		}
+		a.seen[string(key)] = true
+	}
+	k := keptArgs{args: args}
+	for _, s := range a.sort {
+		d, err := s.Eval(f)
+		if err != nil {
+			return err
+		}
+		k.sort = append(k.sort, d)
+	}
+	*a.kept = append(*a.kept, k)
+	return nil
+}
+
+func (a accumulator) result(f *Frame) (types.Datum, error) {
+	if a.kept == nil {
+		return a.Result()
+	}
+	err := sortStable(f.Run, *a.kept, func(x, y keptArgs) int {
+		for i, s := range a.sort {
+			if n := compare(x.sort[i], y.sort[i], s.of, s.desc, s.nullsFirst); n != 0 {
+				return n
+			}
+		}
+		for i := range x.args { // DISTINCT sorts, too
+			if n := compare(x.args[i], y.args[i], a.types[i], false, false); n != 0 && a.distinct {
+				return n
+			}
+		}
+		return 0
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, k := range *a.kept {
+		if err := cmp.Or(a.Add(k.args), f.Alive()); err != nil {
+			return nil, err
+		}
+	}
+	*a.kept = nil
+	return a.Result()
+}

@@ -1,0 +1,193 @@
+package eval
+
+import (
+	"context"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
+	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
+	"github.com/anywriter/anywriter/simnode/internal/value/sysid"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// checkEvery is how many rows a loop handles between looks at its context: a look
+// costs some 10 ns, a cancel may take the time of that many rows.
+const checkEvery = 16
+
+// Run is one execution of a statement. It belongs to one goroutine.
+type Run struct {
+	Ctx     context.Context
+	Tx      *mvcc.Txn
+	Session *core.Context
+	Values  types.Env
+	Params  []types.Datum
+	Slots   []types.Datum // held values
+	// kept has the results of queries that depend on no row around them.
+	kept   map[*Subquery]*keptRows
+	unread []func() error // see FinishCTEs
+	// lookups and lists have the hash tables that are built once for a statement.
+	lookups map[*lookup]*lookupTable
+	lists   map[*list]*keySet
+	seen    int // rows that loops have handled
+	// catalogs has the rows of system catalogs as they were when a cursor was opened.
+	catalogs map[*catalog.Table][]types.Row
+	first    smallFrame // most statements need no other
+	// Owner is what the caller keeps of the run. A Command finds it there.
+	Owner any
+}
+
+// Alive looks at the context now and then.
+func (r *Run) Alive() error {
+	if r.seen++; r.seen%checkEvery == 0 && r.Ctx.Err() != nil {
+		return context.Cause(r.Ctx)
+	}
+	return nil
+}
+
+// Frame is what the expressions of one query see while it runs.
+type Frame struct {
+	*Run
+	outer *Frame
+	// Rows and Keys are the current row of each relation, and its key if it is a stored
+	// table's. A nil row is that of an outer join without a partner.
+	Rows []types.Row
+	Keys []txlog.Key
+	// What the steps of a query have computed: aggregates and grouping expressions of the
+	// current group, window calls and set-returning calls of the current row.
+	aggs, groups, windows, sets []types.Datum
+	// lacks marks the grouping expressions that the current group's set is without.
+	lacks []bool
+	// Ended says that the transaction is the xmax of the row of relation 0: DELETE has removed
+	// it, or ON CONFLICT DO UPDATE has locked the one whose place it took.
+	Ended bool
+	// positioned asks that Keys belong to each row of the result when it comes out.
+	positioned bool
+	ctes       map[*tree.CTE]*cteRows
+}
+
+// smallFrame is a frame with room for the rows of two relations.
+type smallFrame struct {
+	Frame
+	rows [2]types.Row
+	keys [2]txlog.Key
+}
+
+// NewFrame makes the frame of a query with so many relations.
+func (r *Run) NewFrame(outer *Frame, rels int) *Frame {
+	small := &r.first
+	if small.Run != nil {
+		small = new(smallFrame)
+	}
+	f := &small.Frame
+	f.Run, f.outer = r, outer
+	if rels <= len(small.rows) {
+		f.Rows, f.Keys = small.rows[:rels], small.keys[:rels]
+	} else {
+		f.Rows, f.Keys = make([]types.Row, rels), make([]txlog.Key, rels)
+	}
+	return f
+}
+
+// up gives the frame some levels out.
+func (f *Frame) up(levels int) *Frame {
+	for range levels {
+		f = f.outer
+	}
+	return f
+}
+
+// State is what a frame shows at one moment, for steps that keep rows.
+type State struct {
+	rows         []types.Row
+	keys         []txlog.Key
+	aggs, groups []types.Datum
+	windows      []types.Datum
+	lacks        []bool
+}
+
+// Save copies what the frame shows.
+func (f *Frame) Save() State {
+	return State{
+		rows: append([]types.Row(nil), f.Rows...), keys: append([]txlog.Key(nil), f.Keys...),
+		aggs: f.aggs, groups: f.groups, windows: f.windows, lacks: f.lacks,
+	}
+}
+
+// Restore shows a saved state again.
+func (f *Frame) Restore(s State) {
+	copy(f.Rows, s.rows)
+	copy(f.Keys, s.keys)
+	f.aggs, f.groups, f.windows, f.lacks = s.aggs, s.groups, s.windows, s.lacks
+}
+
+// Eval is a compiled expression. It is immutable and safe for concurrent use, each
+// caller with a frame of its own.
+type Eval func(f *Frame) (types.Datum, error)
+
+// source finds rows: each sets the frame's relations to one combination after the other
+// and calls yield, until that returns false or an error. more is false if it did.
+type source interface {
+	each(f *Frame, yield func() (bool, error)) (more bool, err error)
+}
+
+// Test evaluates a condition: NULL counts as false.
+func Test(cond Eval, f *Frame) (bool, error) {
+	if cond == nil {
+		return true, nil
+	}
+	d, err := cond(f)
+	if err != nil {
+		return false, err
+	}
+	return d == true, nil
+}
+
+// EvalRow evaluates several expressions to a row.
+func EvalRow(es []Eval, f *Frame) (types.Row, error) {
+	out := make(types.Row, len(es))
+	for i, e := range es {
+		d, err := e(f)
+		if err != nil {
+			return nil, err
+		}
+		out[i] = d
+	}
+	return out, nil
+}
+
+// systemColumn reads a column that tables have without naming it. A ctid stands for the key
+// of the row, and so stays the same when the row changes; xmax is 0 unless Frame.Ended is set.
+func (c *Compiler) systemColumn(e *tree.Column) Eval {
+	rel, up, attr := e.Rel, e.Up, e.Attr
+	return func(f *Frame) (types.Datum, error) {
+		f = f.up(up)
+		switch {
+		case f.Rows[rel] == nil:
+			return nil, nil
+		case attr == tree.CTID:
+			return sysid.ID{OID: types.TID, Number: mvcc.Address(f.Keys[rel])}, nil
+		case attr == tree.XMin:
+			return f.writer(f.Tx.WrittenAt(f.Keys[rel], f.Rows[rel]))
+		case f.Ended && rel == 0:
+			return f.writer(0)
+		}
+		return sysid.ID{OID: types.XID}, nil
+	}
+}
+
+// writer returns the number of the transaction that has committed at lsn, or for 0 that of the
+// running one.
+func (r *Run) writer(lsn txlog.LSN) (types.Datum, error) {
+	backend := r.Session.Backend
+	switch {
+	case backend == nil:
+		return nil, sqlerr.Unsupported("a transaction's number here")
+	case lsn == 0:
+		return sysid.ID{OID: types.XID, Number: backend.TransactionNumber(true)}, nil
+	}
+	return sysid.ID{OID: types.XID, Number: backend.TransactionAt(uint64(lsn))}, nil
+}

@@ -1,0 +1,167 @@
+package eval
+
+import (
+	"github.com/anywriter/anywriter/simnode/internal/cache/index"
+	"github.com/anywriter/anywriter/simnode/internal/sql/query/plan"
+	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// hashJoin joins by looking for partners in a table of the inner side.
+type hashJoin struct {
+	outer, inner         side
+	kind                 ast.JoinKind
+	outerKeys, innerKeys []Eval
+	types                []types.OID
+	on, filter           Eval
+}
+
+func (c *Compiler) hashJoin(n *plan.HashJoin) source {
+	out := &hashJoin{
+		outer: c.side(n.Outer), inner: c.side(n.Inner), kind: n.Kind,
+		outerKeys: c.Exprs(n.OuterKeys), innerKeys: c.Exprs(n.InnerKeys), on: c.Expr(n.On), filter: c.Expr(n.Filter),
+	}
+	for _, k := range n.InnerKeys {
+		out.types = append(out.types, k.Type())
+	}
+	return out
+}
+
+// bucket has the rows of the inner side with one key.
+type bucket struct {
+	rows    []tuple
+	matched []bool // of a full join
+}
+
+// each reads the inner side when the first outer row comes, and no further outer rows of an inner
+// join if that side is empty. As in PostgreSQL, the other side may then be endless or faulty.
+func (j *hashJoin) each(f *Frame, yield func() (bool, error)) (bool, error) {
+	var table map[string]*bucket
+	var order []*bucket
+	empty := false
+	more, err := j.outer.each(f, func() (_ bool, err error) {
+		if table == nil {
+			table, order, err = j.build(f)
+			if empty = len(table) == 0 && j.kind == ast.JoinInner; err != nil || empty {
+				return false, err
+			}
+		}
+		key, ok, err := hashKey(f, j.outerKeys, j.types)
+		if err != nil {
+			return false, err
+		}
+		matched := false
+		if b := table[key]; ok && b != nil {
+			more, err := j.partners(f, b, &matched, yield)
+			if err != nil || !more {
+				return false, err
+			}
+		}
+		if matched || j.kind == ast.JoinInner {
+			return true, nil
+		}
+		j.inner.missing(f)
+		return pass(f, j.filter, yield)
+	})
+	if err != nil || !more || j.kind != ast.JoinFull {
+		return err == nil && (more || empty), err
+	}
+	if table == nil {
+		if _, order, err = j.build(f); err != nil {
+			return false, err
+		}
+	}
+	j.outer.missing(f)
+	for _, b := range order {
+		for i, t := range b.rows {
+			if err := f.Alive(); err != nil {
+				return false, err
+			}
+			if b.matched[i] {
+				continue
+			}
+			j.inner.restore(f, t)
+			if more, err := pass(f, j.filter, yield); err != nil || !more {
+				return false, err
+			}
+		}
+	}
+	return true, nil
+}
+
+func (j *hashJoin) partners(f *Frame, b *bucket, matched *bool, yield func() (bool, error)) (bool, error) {
+	for i, t := range b.rows {
+		if err := f.Alive(); err != nil {
+			return false, err
+		}
+		j.inner.restore(f, t)
+		ok, err := Test(j.on, f)
+		if err != nil {
+			return false, err
+		}
+		if !ok {
+			continue
+		}
+		*matched, b.matched[i] = true, true
+		if more, err := pass(f, j.filter, yield); err != nil || !more {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+func (j *hashJoin) build(f *Frame) (map[string]*bucket, []*bucket, error) {
+	table := map[string]*bucket{}
+	var order []*bucket
+	add := func(key string) *bucket {
+		b := table[key]
+		if b == nil {
+			b = &bucket{}
+			table[key], order = b, append(order, b)
+		}
+		return b
+	}
+	_, err := j.inner.each(f, func() (bool, error) {
+		key, ok, err := hashKey(f, j.innerKeys, j.types)
+		if err != nil {
+			return false, err
+		}
+		if !ok {
+			if j.kind != ast.JoinFull {
+				return true, nil
+			}
+			key = "" // a key with a NULL has no partner, but comes out
+			if len(j.innerKeys) > 0 {
+				key = "null"
+			}
+		}
+		b := add(key)
+		b.rows, b.matched = append(b.rows, j.inner.save(f)), append(b.matched, false)
+		return true, nil
+	})
+	return table, order, err
+}
+
+// hashKey encodes values so that equal ones have equal keys. ok is false if one is NULL.
+func hashKey(f *Frame, es []Eval, of []types.OID) (key string, ok bool, err error) {
+	buf := make([]byte, 0, 32)
+	for i, e := range es {
+		d, err := e(f)
+		if err != nil || d == nil {
+			return "", false, err
+		}
+		buf = appendKey(buf, of[i], d)
+	}
+	return string(buf), true, nil
+}
+
+// appendKey is index.AppendDatum with one form for integers of all widths.
+func appendKey(buf []byte, t types.OID, d types.Datum) []byte {
+	switch v := d.(type) {
+	case int16:
+		return index.AppendDatum(buf, types.Int8, int64(v))
+	case int32:
+		return index.AppendDatum(buf, types.Int8, int64(v))
+	}
+	return index.AppendDatum(buf, t, d)
+}

@@ -1,0 +1,88 @@
+package eval
+
+import (
+	"errors"
+	"math"
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/sql/query/plan"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// lookup searches a relation again and again, by a hash table once that pays: see plan.Lookup.
+type lookup struct {
+	scan          // for rel and filter
+	direct, input source
+	budget        int
+	keys, values  []Eval
+	types         []types.OID
+}
+
+// lookupTable is what a run has of a lookup.
+type lookupTable struct {
+	spent int
+	rows  map[string][]keyedRow // nil until it is built
+}
+
+func (c *Compiler) lookup(n *plan.Lookup) source {
+	l := &lookup{
+		scan: scan{rel: n.Rel, filter: c.Expr(n.Filter)}, input: c.node(n.Input), budget: int(min(n.Budget, math.MaxInt32)),
+		keys: c.Exprs(n.Keys), values: c.Exprs(n.Values),
+	}
+	if n.Direct != nil {
+		l.direct = c.node(n.Direct)
+	}
+	for _, k := range n.Keys {
+		l.types = append(l.types, k.Type())
+	}
+	return l
+}
+
+func (l *lookup) each(f *Frame, yield func() (bool, error)) (bool, error) {
+	t := f.lookups[l]
+	if t == nil {
+		if t = new(lookupTable); f.lookups == nil {
+			f.lookups = map[*lookup]*lookupTable{}
+		}
+		f.lookups[l] = t
+	}
+	if t.rows == nil && t.spent > l.budget {
+		if err := l.build(f, t); err != nil {
+			return false, err
+		}
+	}
+	if t.rows != nil {
+		// An error is left to the filter, which raises it if a row gets that far.
+		if key, ok, err := hashKey(f, l.values, l.types); ok {
+			return l.offerAll(f, t.rows[key], yield)
+		} else if err == nil {
+			return true, nil
+		}
+	}
+	before := f.seen
+	defer func() { t.spent += f.seen - before + 1 }()
+	if l.direct != nil {
+		return l.direct.each(f, yield)
+	}
+	return l.input.each(f, func() (bool, error) { return pass(f, l.filter, yield) })
+}
+
+// build hashes the input. It sees rows that a search might never reach, so a data exception in
+// one of them only means that the searches go on without a table.
+func (l *lookup) build(f *Frame, t *lookupTable) error {
+	rows := map[string][]keyedRow{}
+	_, err := l.input.each(f, func() (bool, error) {
+		key, ok, err := hashKey(f, l.keys, l.types)
+		if ok {
+			rows[key] = append(rows[key], keyedRow{f.Keys[l.rel], f.Rows[l.rel]})
+		}
+		return true, err
+	})
+	if e := (*sqlerr.Error)(nil); l.direct != nil && errors.As(err, &e) && strings.HasPrefix(e.Code, "22") {
+		t.spent = math.MinInt
+		return nil
+	}
+	t.rows = rows
+	return err
+}

@@ -1,0 +1,157 @@
+package eval
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/sql/query/plan"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// scan reads a whole table. Every row must meet filter.
+type scan struct {
+	rel     int
+	table   *catalog.Table
+	reverse bool
+	filter  Eval
+	// objects says that rows hold a regclass or its kin, which are stored without their names.
+	objects bool
+}
+
+func (c *Compiler) scan(n *plan.Scan) source {
+	s := scan{rel: n.Rel, table: n.Table, filter: c.Expr(n.Filter)}
+	s.objects = slices.ContainsFunc(n.Table.ColumnTypes(), c.Values.HoldsObjects)
+	out := c.path(s, n.Path)
+	for _, short := range slices.Backward(n.Shortcuts) {
+		out = &shortcut{unless: c.Expr(short.Unless), short: c.path(s, short.Path), usual: out}
+	}
+	return out
+}
+
+func (c *Compiler) path(s scan, p plan.Path) source {
+	s.reverse = p.Reverse
+	switch {
+	case p.Cursor != nil:
+		return &currentScan{s, c.Expr(p.Cursor)}
+	case p.Terms != nil:
+		return c.termScan(s, p.Terms)
+	case p.Index != nil:
+		return c.indexScan(s, p)
+	case p.Any != nil:
+		out := &unionScan{scan: s}
+		for _, part := range p.Any {
+			out.parts = append(out.parts, c.path(scan{rel: s.rel, table: s.table}, part))
+		}
+		return out
+	}
+	whole := s
+	return &whole
+}
+
+func (s *scan) each(f *Frame, yield func() (bool, error)) (more bool, err error) {
+	if err := f.Tx.Unbuffer(f.Ctx, s.table); err != nil {
+		return false, err
+	}
+	return s.walk(f, f.Tx.Scan(s.table, s.reverse), yield)
+}
+
+// offer yields the row if it meets the condition, and reports whether to go on.
+func (s *scan) offer(key txlog.Key, row types.Row, f *Frame, yield func() (bool, error)) (bool, error) {
+	if s.objects {
+		var err error
+		if row, err = f.Values.Named(row); err != nil {
+			return false, err
+		}
+	}
+	f.Rows[s.rel], f.Keys[s.rel] = row, key
+	ok, err := Test(s.filter, f)
+	if err != nil || !ok {
+		return err == nil, err
+	}
+	return yield()
+}
+
+func (s *scan) walk(f *Frame, seq iter.Seq2[txlog.Key, types.Row], yield func() (bool, error)) (more bool, err error) {
+	for key, row := range seq {
+		if err := f.Alive(); err != nil {
+			return false, err
+		}
+		if more, err := s.offer(key, row, f, yield); err != nil || !more {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// shortcut chooses between two paths when it runs.
+type shortcut struct {
+	unless       Eval
+	short, usual source
+}
+
+func (s *shortcut) each(f *Frame, yield func() (bool, error)) (bool, error) {
+	// An error is left to the filter, which raises it if a row gets that far.
+	if barred, err := Test(s.unless, f); barred || err != nil {
+		return s.usual.each(f, yield)
+	}
+	return s.short.each(f, yield)
+}
+
+// unionScan gives the rows that any of several paths finds, each once, in the table's order.
+type unionScan struct {
+	scan
+	parts []source
+}
+
+func (s *unionScan) each(f *Frame, yield func() (bool, error)) (bool, error) {
+	var found []keyedRow
+	for _, part := range s.parts {
+		if _, err := part.each(f, func() (bool, error) {
+			found = append(found, keyedRow{f.Keys[s.rel], f.Rows[s.rel]})
+			return true, nil
+		}); err != nil {
+			return false, err
+		}
+	}
+	if err := sortStable(f.Run, found, func(a, b keyedRow) int { return cmp.Compare(a.key, b.key) }); err != nil {
+		return false, err
+	}
+	return s.offerAll(f, slices.CompactFunc(found, func(a, b keyedRow) bool { return a.key == b.key }), yield)
+}
+
+type keyedRow struct {
+	key txlog.Key
+	row types.Row
+}
+
+func (s *scan) offerAll(f *Frame, rows []keyedRow, yield func() (bool, error)) (bool, error) {
+	for _, r := range rows {
+		if err := f.Alive(); err != nil {
+			return false, err
+		}
+		if more, err := s.offer(r.key, r.row, f, yield); err != nil || !more {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// ends gives the first row of each of its scans.
+type ends []source
+
+func (e ends) each(f *Frame, yield func() (bool, error)) (bool, error) {
+	for _, in := range e {
+		more := true
+		if _, err := in.each(f, func() (_ bool, err error) {
+			more, err = yield()
+			return false, err
+		}); err != nil || !more {
+			return false, err
+		}
+	}
+	return true, nil
+}

@@ -1,0 +1,90 @@
+package eval
+
+import (
+	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
+	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// setOperation is UNION, INTERSECT and EXCEPT.
+func (c *Compiler) setOperation(r *tree.Rel) producer {
+	set := r.Set
+	s := &setSides{left: c.Query(set.Left), right: c.Query(set.Right)}
+	for _, column := range r.Columns {
+		s.types = append(s.types, column.Type)
+	}
+	switch {
+	case set.Kind == ast.SetUnion && set.All:
+		return s.unionAll
+	case set.Kind == ast.SetUnion:
+		return s.union
+	}
+	return func(f *Frame, yield func(types.Row) (bool, error)) error {
+		return s.compare(f, set.Kind == ast.SetIntersect, set.All, yield)
+	}
+}
+
+type setSides struct {
+	left, right *Query
+	types       []types.OID
+}
+
+func (s *setSides) key(row types.Row) string {
+	var key []byte
+	for i, d := range row {
+		key = appendKey(key, s.types[i], d)
+	}
+	return string(key)
+}
+
+func (s *setSides) unionAll(f *Frame, yield func(types.Row) (bool, error)) error {
+	stopped := false
+	take := func(row types.Row) (bool, error) {
+		more, err := yield(row)
+		stopped = !more
+		return more, err
+	}
+	if err := s.left.Rows(f.Run, f, take); err != nil || stopped {
+		return err
+	}
+	return s.right.Rows(f.Run, f, take)
+}
+
+func (s *setSides) union(f *Frame, yield func(types.Row) (bool, error)) error {
+	seen := map[string]bool{}
+	return s.unionAll(f, func(row types.Row) (bool, error) {
+		key := s.key(row)
+		if seen[key] {
+			return true, nil
+		}
+		seen[key] = true
+		return yield(row)
+	})
+}
+
+// compare counts the rows of the right side, then passes on those of the left one that
+// are among them (INTERSECT) or aren't (EXCEPT); without ALL each once.
+func (s *setSides) compare(f *Frame, want, all bool, yield func(types.Row) (bool, error)) error {
+	counts := map[string]int{}
+	if err := s.right.Rows(f.Run, f, func(row types.Row) (bool, error) {
+		counts[s.key(row)]++
+		return true, nil
+	}); err != nil {
+		return err
+	}
+	seen := map[string]bool{}
+	return s.left.Rows(f.Run, f, func(row types.Row) (bool, error) {
+		key := s.key(row)
+		found := counts[key] > 0
+		if all && found {
+			counts[key]--
+		}
+		if found != want || !all && seen[key] {
+			return true, nil
+		}
+		if !all {
+			seen[key] = true
+		}
+		return yield(row)
+	})
+}

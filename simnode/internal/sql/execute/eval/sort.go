@@ -1,0 +1,280 @@
+package eval
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/internal/cache/index"
+	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// ordering is DISTINCT and ORDER BY.
+type ordering struct {
+	distinct []int // positions in the targets; nil: no DISTINCT
+	sort     []sortKey
+	sorted   int // the input is in the order of so many keys
+	late     []lateTarget
+	lateSets bool // set-returning calls are made for the rows that DISTINCT ON has left
+}
+
+type sortKey struct {
+	target           int
+	desc, nullsFirst bool
+}
+
+func orderingOf(q *tree.Query, sorted int) *ordering {
+	out := &ordering{sorted: sorted}
+	if q.Distinct {
+		if out.distinct = q.DistinctOn; out.distinct == nil {
+			out.distinct = []int{}
+			for i := range q.Columns {
+				out.distinct = append(out.distinct, i)
+			}
+		}
+	}
+	if sorted < len(q.Sort) || q.Ties || q.DistinctOn != nil && (q.SetCalls != nil || slices.ContainsFunc(q.Targets, tree.Volatile)) {
+		for _, k := range q.Sort {
+			out.sort = append(out.sort, sortKey{k.Target, k.Desc, k.NullsFirst})
+		}
+	}
+	if out.distinct == nil && out.sort == nil {
+		return nil
+	}
+	return out
+}
+
+// lateTarget is an output that is computed after the sort.
+type lateTarget struct {
+	target int
+	value  Eval
+}
+
+// postpone takes the outputs out of targets that PostgreSQL computes after a sort: volatile
+// ones, whose effects then follow the order, subqueries, of which a limit may need few, and
+// sets, all values of which DISTINCT ON keeps.
+func (o *ordering) postpone(q *tree.Query, targets []Eval) {
+	if o == nil || o.sort == nil || q.DistinctOn == nil && (q.Distinct || q.SetCalls != nil) {
+		return
+	}
+	keys := slices.Clone(o.distinct)
+	for _, k := range o.sort {
+		keys = append(keys, k.target)
+	}
+	if slices.ContainsFunc(keys, func(i int) bool { return tree.Has[*tree.SetRef](q.Targets[i]) }) {
+		return
+	}
+	o.lateSets = q.SetCalls != nil
+	for i, t := range q.Targets {
+		if !slices.Contains(keys, i) && (tree.Volatile(t) || tree.Has[*tree.SetRef](t) || q.Limit != nil && tree.Has[*tree.Subquery](t)) {
+			o.late, targets[i] = append(o.late, lateTarget{i, targets[i]}), constant(nil)
+		}
+	}
+}
+
+// sortedRow is a row of the result, and what the frame showed if its sources are still to
+// be locked or read.
+type sortedRow struct {
+	out  types.Row
+	from *State
+}
+
+// ordered produces the rows of a query with DISTINCT or ORDER BY.
+func (q *Query) ordered(f *Frame, w *limits) error {
+	if q.order.sort == nil && q.locks == nil {
+		seen := map[string]bool{}
+		return q.outputs(f, func(row types.Row) (bool, error) {
+			key := string(q.key(row))
+			if seen[key] {
+				return true, nil
+			}
+			seen[key] = true
+			return w.put(row[:q.visible:q.visible])
+		})
+	}
+	s := &sorter{Query: q, f: f, w: w, seen: map[string]bool{}, more: true}
+	if err := q.outputs(f, s.add); err != nil || !s.more {
+		return err
+	}
+	return s.flush()
+}
+
+// sorter is one execution of a sort. It sorts each run of rows that agree in the keys by which
+// the input is ordered already. With a limit it keeps no more than about twice the rows that
+// can come out.
+type sorter struct {
+	*Query
+	f     *Frame
+	w     *limits
+	rows  []sortedRow
+	worst types.Row       // only a row before this one can come out; nil: any
+	seen  map[string]bool // for DISTINCT
+	more  bool
+}
+
+func (s *sorter) add(out types.Row) (bool, error) {
+	if len(s.rows) > 0 && compareRows(s.order.sort[:s.order.sorted], s.rows[0].out, out, s.types) != 0 {
+		current := s.f.Save()
+		if err := s.flush(); err != nil || !s.more {
+			return false, err
+		}
+		s.f.Restore(current)
+	}
+	row := sortedRow{out: out}
+	if s.worst != nil && s.compare(row, sortedRow{out: s.worst}) >= 0 {
+		return true, nil
+	}
+	if s.locks != nil || s.order.late != nil || s.f.positioned {
+		from := s.f.Save()
+		row.from = &from
+	}
+	s.rows = append(s.rows, row)
+	keep := s.w.skip + s.w.left
+	if s.w.left > 0 && keep > 0 && keep < int64(len(s.rows))/2-32 && s.locks == nil && !s.ties && s.order.distinct == nil {
+		if err := sortStable(s.f.Run, s.rows, s.compare); err != nil {
+			return false, err
+		}
+		s.rows, s.worst = s.rows[:keep], s.rows[keep-1].out
+	}
+	return true, nil
+}
+
+func (s *sorter) compare(a, b sortedRow) int { return compareRows(s.order.sort, a.out, b.out, s.types) }
+
+// flush sorts the rows that are kept and passes them on.
+func (s *sorter) flush() error {
+	rows := s.rows
+	s.rows, s.worst = s.rows[:0], nil
+	err := sortStable(s.f.Run, rows, s.compare)
+	if err == nil && s.order.distinct != nil {
+		rows, err = s.unseen(rows)
+	}
+	for i := 0; err == nil && s.more && i < len(rows); i++ {
+		tied := s.ties && i+1 < len(rows) && s.compare(rows[i], rows[i+1]) == 0
+		err = cmp.Or(s.put(rows[i], tied), s.f.Alive())
+	}
+	return err
+}
+
+func (s *sorter) unseen(rows []sortedRow) ([]sortedRow, error) {
+	out := rows[:0]
+	for _, row := range rows {
+		if err := s.f.Alive(); err != nil {
+			return nil, err
+		}
+		if key := s.key(row.out); !s.seen[string(key)] {
+			s.seen[string(key)], out = true, append(out, row)
+		}
+	}
+	return out, nil
+}
+
+// put locks a row's sources and passes it on. tied says that WITH TIES takes the next one too.
+func (s *sorter) put(row sortedRow, tied bool) (err error) {
+	if row.from != nil {
+		s.f.Restore(*row.from)
+	}
+	if s.locks == nil {
+		return s.pass(row, tied)
+	}
+	_, err = s.lock(s.f, func() (_ bool, err error) {
+		if row.out, err = EvalRow(s.targets, s.f); err != nil {
+			return false, err
+		}
+		return true, s.pass(row, tied)
+	})
+	return err
+}
+
+// pass completes a row whose sources the frame shows, and hands it to the limits.
+func (s *sorter) pass(row sortedRow, tied bool) (err error) {
+	if tied && s.w.left == 1 && s.w.skip == 0 {
+		s.w.left++
+	}
+	if s.order.lateSets {
+		s.more, err = s.spread(s.f, func() (bool, error) { return s.finish(slices.Clone(row.out)) })
+	} else {
+		s.more, err = s.finish(row.out)
+	}
+	return err
+}
+
+// finish computes the postponed outputs of a row and passes it on.
+func (s *sorter) finish(out types.Row) (more bool, err error) {
+	for _, late := range s.order.late {
+		if out[late.target], err = late.value(s.f); err != nil {
+			return false, err
+		}
+	}
+	return s.w.put(out[:s.visible:s.visible])
+}
+
+// key encodes what DISTINCT compares.
+func (q *Query) key(row types.Row) []byte {
+	var key []byte
+	for _, i := range q.order.distinct {
+		key = index.AppendDatum(key, q.types[i], row[i])
+	}
+	return key
+}
+
+// sortStable is a merge sort that ends when the statement is cancelled, which those of package
+// slices cannot. After an error the list is of no use.
+func sortStable[T any](r *Run, list []T, order func(a, b T) int) error {
+	var spare []T
+	return mergeSort(r, list, &spare, order)
+}
+
+func mergeSort[T any](r *Run, list []T, spare *[]T, order func(a, b T) int) error {
+	const short = 8
+	if len(list) <= short {
+		slices.SortStableFunc(list, order)
+		return r.Alive()
+	}
+	left, right := list[:len(list)/2], list[len(list)/2:]
+	if err := mergeSort(r, left, spare, order); err != nil {
+		return err
+	}
+	if err := mergeSort(r, right, spare, order); err != nil || order(left[len(left)-1], right[0]) <= 0 {
+		return err
+	}
+	*spare = append((*spare)[:0], left...)
+	for left = *spare; len(left) > 0; list = list[1:] {
+		if err := r.Alive(); err != nil {
+			return err
+		}
+		if len(right) > 0 && order(right[0], left[0]) < 0 {
+			list[0], right = right[0], right[1:]
+		} else {
+			list[0], left = left[0], left[1:]
+		}
+	}
+	return nil
+}
+
+func compareRows(keys []sortKey, a, b types.Row, of []types.OID) int {
+	for _, k := range keys {
+		if n := compare(a[k.target], b[k.target], of[k.target], k.desc, k.nullsFirst); n != 0 {
+			return n
+		}
+	}
+	return 0
+}
+
+// compare orders two values of a sort key.
+func compare(a, b types.Datum, t types.OID, desc, nullsFirst bool) int {
+	switch {
+	case a == nil && b == nil:
+		return 0
+	case a == nil || b == nil:
+		if (a == nil) == nullsFirst {
+			return -1
+		}
+		return 1
+	}
+	n := types.Compare(a, b, t)
+	if desc {
+		return -n
+	}
+	return n
+}

@@ -1,0 +1,109 @@
+package core
+
+import (
+	"time"
+
+	"github.com/anywriter/anywriter/simnode/internal/value/datetime"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// comparisons are the six operators with the outcomes of Compare that satisfy
+// them.
+var comparisons = []struct {
+	name string
+	ok   func(order int) bool
+}{
+	{"=", func(o int) bool { return o == 0 }},
+	{"<>", func(o int) bool { return o != 0 }},
+	{"<", func(o int) bool { return o < 0 }},
+	{"<=", func(o int) bool { return o <= 0 }},
+	{">", func(o int) bool { return o > 0 }},
+	{">=", func(o int) bool { return o >= 0 }},
+}
+
+func addComparison(r *Registry) {
+	same := []types.OID{
+		types.Float8, types.Numeric, types.Text, types.Name, types.Bool, types.Bytea,
+		types.TimestampOID, types.Timestamptz, types.DateOID, types.UUID, types.OidOID, types.CharOID,
+		types.Time, types.Timetz, types.IntervalOID,
+	}
+	for _, oid := range same {
+		r.comparison(oid, oid, func(_ *Context, a, b types.Datum) int { return types.Compare(a, b, oid) })
+	}
+	integers := []types.OID{types.Int2, types.Int4, types.Int8}
+	for _, left := range integers {
+		for _, right := range integers {
+			r.comparison(left, right, func(_ *Context, a, b types.Datum) int { return compareInts(toInt64(a), toInt64(b)) })
+		}
+	}
+	text := func(_ *Context, a, b types.Datum) int { return types.Compare(a, b, types.Name) }
+	r.comparison(types.Name, types.Text, text)
+	r.comparison(types.Text, types.Name, text)
+	times := []types.OID{types.DateOID, types.TimestampOID, types.Timestamptz}
+	for _, left := range times {
+		for _, right := range times {
+			if left != right {
+				r.comparison(left, right, func(c *Context, a, b types.Datum) int {
+					return instant(c, a).Compare(instant(c, b))
+				})
+			}
+		}
+	}
+}
+
+func (r *Registry) comparison(left, right types.OID, compare func(c *Context, a, b types.Datum) int) {
+	for _, op := range comparisons {
+		r.operator(op.name, left, right, types.Bool, func(c *Context, a, b types.Datum) (types.Datum, error) {
+			return op.ok(compare(c, a, b)), nil
+		})
+	}
+}
+
+func compareInts(a, b int64) int {
+	switch {
+	case a < b:
+		return -1
+	case a > b:
+		return 1
+	default:
+		return 0
+	}
+}
+
+func toInt64(d types.Datum) int64 {
+	switch v := d.(type) {
+	case int16:
+		return int64(v)
+	case int32:
+		return int64(v)
+	default:
+		return d.(int64)
+	}
+}
+
+// instant is when a date or a timestamp is in the session's time zone.
+func instant(c *Context, d types.Datum) time.Time {
+	switch v := d.(type) {
+	case types.Date:
+		return midnight(c, v)
+	case types.Timestamp:
+		t, err := v.Time(c.location())
+		if err != nil { // out of range there, and in order all the same
+			t = datetime.FromMicros(int64(v))
+		}
+		return t
+	default:
+		return d.(time.Time)
+	}
+}
+
+// midnight is the start of a day in the session's time zone.
+func midnight(c *Context, d types.Date) time.Time {
+	switch d {
+	case datetime.DateInfinity:
+		return datetime.Infinity()
+	case datetime.DateNegInfinity:
+		return datetime.NegInfinity()
+	}
+	return time.Date(2000, time.January, 1+int(d), 0, 0, 0, 0, c.location()).UTC()
+}

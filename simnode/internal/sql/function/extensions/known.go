@@ -1,0 +1,65 @@
+package extensions
+
+import (
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// Bodies has PL/pgSQL for the functions of triggers, by their sources.
+var Bodies = map[string]string{"moddatetime.moddatetime": `
+declare
+	kind regtype := (select atttypid from pg_catalog.pg_attribute where attrelid = tg_relid and attname = tg_argv[0]);
+begin
+	if tg_level <> 'ROW' or tg_when <> 'BEFORE' or tg_op <> 'UPDATE' or tg_nargs <> 1 then
+		raise internal_error using message = 'moddatetime: must be fired before update for each row, with one argument';
+	elsif kind is null then
+		raise triggered_action_exception using message = format('"%s" has no attribute "%s"', tg_table_name, tg_argv[0]);
+	elsif kind not in ('timestamp'::regtype, 'timestamptz'::regtype) then
+		raise triggered_action_exception using message =
+			format('attribute "%s" of "%s" must be type TIMESTAMP or TIMESTAMPTZ', tg_argv[0], tg_table_name);
+	end if;
+	return jsonb_populate_record(new, jsonb_build_object(tg_argv[0], now()));
+end`}
+
+// Views has the statements that make an extension's views; %[1]s is its schema.
+var Views = map[string]string{"pg_stat_statements": `
+create view %[1]s.pg_stat_statements as select * from %[1]s.pg_stat_statements(true);
+create view %[1]s.pg_stat_statements_info as select * from %[1]s.pg_stat_statements_info()`}
+
+// statistics is pg_stat_statements as on a server that hasn't loaded it at its start.
+func statistics() table {
+	unloaded := func() error {
+		return sqlerr.New("55000", "pg_stat_statements must be loaded via shared_preload_libraries")
+	}
+	one := core.Code{Fn: func(*core.Context, []types.Datum) (types.Datum, error) { return nil, unloaded() }}
+	return table{
+		"pg_stat_statements_reset_1_7": one, "pg_stat_statements_info": one,
+		"pg_stat_statements_1_10": core.Listed(func(*core.Context, []types.Datum) ([]types.Datum, error) { return nil, unloaded() }),
+	}
+}
+
+// available lists the extensions that the cluster has, with the details of their versions or without.
+func available(details bool) core.Code {
+	return core.Records(func(*core.Context, []types.Datum) [][]types.Datum {
+		rows := [][]types.Datum{{"plpgsql", "1.0", true, true, false, "pg_catalog", nil, "PL/pgSQL procedural language"}}
+		for _, x := range pgdata.Extensions() {
+			rows = append(rows, []types.Datum{x.Name, x.Version, true, x.Trusted, true, nil, nil, x.Comment})
+		}
+		for i, row := range rows {
+			if !details {
+				rows[i] = append(row[:2], row[len(row)-1])
+			}
+		}
+		return rows
+	})
+}
+
+// Foreign are others that PostgreSQL comes with. To ask for one is no mistake.
+var Foreign = []string{
+	"adminpack", "amcheck", "autoinc", "bloom", "cube", "dblink", "dict_int", "dict_xsyn", "earthdistance", "file_fdw",
+	"insert_username", "intagg", "isn", "lo", "old_snapshot", "pageinspect", "pg_buffercache",
+	"pg_freespacemap", "pg_prewarm", "pg_surgery", "pg_visibility", "pg_walinspect", "pgrowlocks", "pgstattuple",
+	"postgres_fdw", "refint", "seg", "sslinfo", "tablefunc", "tcn", "tsm_system_time", "xml2",
+}

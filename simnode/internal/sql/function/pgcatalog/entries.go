@@ -1,0 +1,118 @@
+package pgcatalog
+
+import (
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// entryClasses are the OIDs of the catalogs of the entries that can have a comment.
+var entryClasses = map[catalog.Class]uint32{
+	catalog.ClassCast: 2605, catalog.ClassStatistics: 3381, catalog.ClassDictionary: 3600, catalog.ClassConfiguration: 3602,
+	catalog.ClassPublication: 6104, catalog.ClassCollation: 3456, catalog.ClassEventTrigger: 3466,
+}
+
+func (s *Source) entries(class catalog.Class) []*catalog.Entry {
+	var out []*catalog.Entry
+	for _, r := range s.relations(catalog.KindEntry) {
+		if r.Entry.Class == class {
+			out = append(out, r.Entry)
+		}
+	}
+	return out
+}
+
+func (s *Source) collations(to *rows) error {
+	for _, e := range s.entries(catalog.ClassCollation) {
+		to.add("oid", e.OID, "collname", e.Name, "collnamespace", s.schema(e.Schema), "collowner", s.owner(e.Owner), "collprovider", "i",
+			"collisdeterministic", catalog.IsOn(e.Options, "deterministic"), "collencoding", int32(-1), "colliculocale", catalog.Option(e.Options, "locale"))
+	}
+	return nil
+}
+
+func (s *Source) publications(to *rows) error {
+	for _, e := range s.entries(catalog.ClassPublication) {
+		cells := []any{
+			"oid", e.OID, "pubname", e.Name, "pubowner", s.owner(e.Owner), "puballtables", catalog.IsOn(e.Options, "all"),
+			"pubviaroot", catalog.IsOn(e.Options, "publish_via_partition_root"),
+		}
+		for _, action := range []string{"insert", "update", "delete", "truncate"} {
+			cells = append(cells, "pub"+action, strings.Contains(catalog.Option(e.Options, "publish"), action))
+		}
+		to.add(cells...)
+	}
+	return nil
+}
+
+func (s *Source) eventTriggers(to *rows) error {
+	for _, e := range s.entries(catalog.ClassEventTrigger) {
+		var tags types.Datum
+		if e.Tags != nil {
+			tags = types.NewArray(types.Text, datums(e.Tags))
+		}
+		to.add("oid", e.OID, "evtname", e.Name, "evtevent", catalog.Option(e.Options, "event"), "evtowner", s.owner(e.Owner),
+			"evtfoid", e.OIDs[0], "evtenabled", catalog.Option(e.Options, "enabled"), "evttags", tags)
+	}
+	return nil
+}
+
+func (s *Source) published(to *rows) error {
+	for _, e := range s.entries(catalog.ClassPublication) {
+		for i, t := range catalog.Tables(s.Reader, e.OIDs) {
+			to.add("oid", derived(e.OID, i), "prpubid", e.OID, "prrelid", t.OID)
+		}
+	}
+	return nil
+}
+
+func (s *Source) statistics(to *rows) error {
+	for _, e := range s.entries(catalog.ClassStatistics) {
+		var kinds []types.Datum
+		for _, kind := range e.Options {
+			kinds = append(kinds, map[string]string{"ndistinct": "d", "dependencies": "f", "mcv": "m"}[kind])
+		}
+		to.add("oid", e.OID, "stxrelid", e.OIDs[0], "stxname", e.Name, "stxnamespace", s.schema(e.Schema), "stxowner", s.owner(e.Owner),
+			"stxstattarget", int32(-1), "stxkeys", types.NewVector(types.Int2, datums(e.Keys.Tables[0].Used)), "stxkind", types.NewArray(types.CharOID, kinds))
+	}
+	return nil
+}
+
+// StatisticsKeys writes the keys of extended statistics, "" if there are no such statistics.
+func (s *Source) StatisticsKeys(oid uint32, _ bool) (string, error) {
+	r, ok := s.Reader.RelationByOID(oid)
+	if !ok || r.Entry == nil || r.Entry.Keys == nil {
+		return "", nil
+	}
+	return s.write(core.Kept{Table: r.Entry.OIDs[0], Policy: r.Entry.Keys})
+}
+
+// StatisticsDefinition writes CREATE STATISTICS, "" if there are no such statistics.
+func (s *Source) StatisticsDefinition(oid uint32, pretty bool) (string, error) {
+	keys, err := s.StatisticsKeys(oid, pretty)
+	if keys == "" {
+		return "", err
+	}
+	r, _ := s.Reader.RelationByOID(oid)
+	out := "CREATE STATISTICS " + qualified(r.Schema, r.Entry.Name)
+	if n := len(r.Entry.Options); n == 1 || n == 2 {
+		out += " (" + strings.Join(r.Entry.Options, ", ") + ")"
+	}
+	return out + " ON " + keys + " FROM " + s.TableName(r.Entry.OIDs[0]), err
+}
+
+func (s *Source) casts(to *rows) error {
+	for _, r := range s.relations(catalog.KindFunctions) {
+		for _, f := range r.Functions.All {
+			if strings.HasSuffix(f.Source, "multirange_constructor1") {
+				to.add("oid", f.OID, "castsource", f.Args[0], "casttarget", f.Result, "castfunc", f.OID, "castcontext", "e", "castmethod", "f")
+			}
+		}
+	}
+	for _, e := range s.entries(catalog.ClassCast) {
+		to.add("oid", e.OID, "castsource", e.OIDs[0], "casttarget", e.OIDs[1], "castfunc", e.OIDs[2], "castcontext", e.Options[0],
+			"castmethod", map[bool]string{true: "i", false: "f"}[e.OIDs[2] == 0])
+	}
+	return nil
+}

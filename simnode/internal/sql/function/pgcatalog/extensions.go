@@ -1,0 +1,58 @@
+package pgcatalog
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// extensionRows adds what the database's extensions have in a catalog.
+func (s *Source) extensionRows(t *catalog.Table, to *rows) {
+	if !pgdata.Extends(t.Name) {
+		return
+	}
+	for _, r := range s.relations(catalog.KindExtension) {
+		for _, text := range pgdata.ExtensionRows(r.Name, t.Name) {
+			row := slices.Clone(to.zero)
+			for i, field := range text {
+				switch c := t.Columns[i]; {
+				case strings.HasSuffix(c.Name, "namespace"):
+					row[i] = s.schema(r.Extension.Schema)
+				case c.Name == "refobjid":
+					row[i] = r.OID
+				case c.Type == types.RegprocOID && field != "0":
+					oid := fixedValue(types.OidOID, field).(uint32)
+					row[i] = types.Object{Of: c.Type, OID: oid, Name: s.ObjectName(c.Type, oid)}
+				default:
+					row[i] = fixedValue(c.Type, field)
+				}
+			}
+			to.all = append(to.all, row)
+		}
+	}
+}
+
+// amend changes the owner and privileges in the row of an extension's type or function. prefix
+// begins the names of the catalog's columns.
+func (s *Source) amend(to *rows, prefix string, oid uint32, owner string, acl catalog.ACL) {
+	for _, row := range to.all[len(to.fixed):] {
+		if row[0] == oid {
+			row[to.at[prefix+"owner"]], row[to.at[prefix+"acl"]] = s.owner(owner), s.acl(acl, owner)
+		}
+	}
+}
+
+// Cell returns a column of the row that has an OID in a catalog; nil if there is no such row.
+func (s *Source) Cell(table string, oid uint32, column string) types.Datum {
+	t := catalog.SystemTable(table)
+	all, _ := s.Rows(t)
+	for _, row := range all {
+		if row[0] == oid {
+			return row[formOf(t).at[column]]
+		}
+	}
+	return nil
+}

@@ -1,0 +1,159 @@
+package pgcatalog
+
+import (
+	"sync"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// form is what is the same for all rows of a catalog.
+type form struct {
+	at    map[string]int // positions of the columns
+	zero  types.Row      // what columns hold of which nothing is said
+	fixed []types.Row
+}
+
+var forms sync.Map // of *form, by the OID of the catalog
+
+func formOf(t *catalog.Table) *form {
+	if f, ok := forms.Load(t.OID); ok {
+		return f.(*form)
+	}
+	f := &form{at: map[string]int{}, zero: make(types.Row, len(t.Columns))}
+	for i, c := range t.Columns {
+		f.at[c.Name] = i
+		switch {
+		case c.Hidden:
+			f.zero[i] = t.OID
+		case c.NotNull:
+			f.zero[i] = zeroOf(c.Type)
+		}
+	}
+	for _, text := range pgdata.Rows(t.Name) {
+		row := append(types.Row{}, f.zero...)
+		for i, field := range text {
+			row[i] = fixedValue(t.Columns[i].Type, field)
+		}
+		f.fixed = append(f.fixed, row)
+	}
+	kept, _ := forms.LoadOrStore(t.OID, f)
+	return kept.(*form)
+}
+
+// zeroOf is the value of a NOT NULL column that means nothing.
+func zeroOf(oid types.OID) types.Datum {
+	switch oid {
+	case types.RegprocOID:
+		return types.Object{Of: oid, Name: "-"}
+	case types.Int2Vector:
+		return types.NewVector(types.Int2, nil)
+	case types.OIDVector:
+		return types.NewVector(types.OidOID, nil)
+	case types.CharOID, types.Text, types.Name, types.Bytea, types.NodeTree:
+		return fixedValue(oid, "")
+	case types.Bool:
+		return false
+	case types.Timestamptz:
+		return nil
+	}
+	return fixedValue(oid, "0")
+}
+
+// fixedValue reads a value as pgdata gives it. Of types whose values the cluster doesn't
+// have there are only NULLs.
+func fixedValue(oid types.OID, text string) types.Datum {
+	switch {
+	case text == pgdata.Null:
+		return nil
+	case oid == types.NodeTree:
+		return text
+	case oid == types.RegprocOID:
+		d, err := types.ParseText(types.OidOID, types.NoTypmod, text)
+		if err != nil {
+			panic(err)
+		}
+		return procOf(d.(uint32))
+	}
+	d, err := types.ParseText(oid, types.NoTypmod, text)
+	if err != nil {
+		return nil
+	}
+	return d
+}
+
+// procOf gives one of PostgreSQL's functions as a regproc.
+func procOf(oid uint32) types.Object {
+	p := pgdata.ProcByOID(oid)
+	switch {
+	case p == nil:
+		return types.Object{Of: types.RegprocOID, Name: "-"}
+	case len(pgdata.ProcsNamed(p.Name)) > 1:
+		return types.Object{Of: types.RegprocOID, OID: oid, Name: catalog.SchemaCatalog + "." + p.Name}
+	}
+	return types.Object{Of: types.RegprocOID, OID: oid, Name: p.Name}
+}
+
+// proc is procOf for a name that only one function has.
+func proc(name string) types.Object {
+	if found := pgdata.ProcsNamed(name); len(found) > 0 {
+		return procOf(found[0].OID)
+	}
+	return procOf(0)
+}
+
+// rows are the rows of a catalog that is asked for.
+type rows struct {
+	*form
+	all []types.Row
+}
+
+// add appends a row of names of columns, each followed by its value.
+func (r *rows) add(cells ...any) {
+	row := append(types.Row{}, r.zero...)
+	for i := 0; i < len(cells); i += 2 {
+		row[r.at[cells[i].(string)]] = cells[i+1]
+	}
+	r.all = append(r.all, row)
+}
+
+// letter gives a value of type "char".
+func letter(b byte) string {
+	if b == 0 {
+		return ""
+	}
+	return string(rune(b))
+}
+
+// textOr gives NULL for an empty text.
+func textOr(s string) types.Datum {
+	if s == "" {
+		return nil
+	}
+	return s
+}
+
+// numbers gives an array of int2.
+func numbers(ns []int16) types.Datum {
+	if ns == nil {
+		return nil
+	}
+	return types.NewArray(types.Int2, datums(ns))
+}
+
+func datums[T any](in []T) []types.Datum {
+	out := make([]types.Datum, len(in))
+	for i, v := range in {
+		out[i] = v
+	}
+	return out
+}
+
+// texts gives an array of text, NULL for an empty list.
+func texts(list []string) types.Datum {
+	if len(list) == 0 {
+		return nil
+	}
+	return types.NewArray(types.Text, datums(list))
+}

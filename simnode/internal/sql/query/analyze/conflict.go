@@ -1,0 +1,265 @@
+package analyze
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
+	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+)
+
+func (s *scope) conflict(out *tree.Insert, n *ast.Insert) error {
+	c := n.Conflict
+	if c == nil {
+		return nil
+	}
+	t := out.Table
+	named := *t
+	named.Indexes = slices.Clone(t.Indexes)
+	for i, ix := range t.Indexes { // the key of a partition counts only where the statement names it
+		if out.Part != nil && ix.Part == out.Part.OID {
+			named.Indexes[i] = *out.Part.Index(ix.OID)
+		} else if ix.Part != 0 {
+			named.Indexes[i].Unique = false
+		}
+	}
+	if c.Keys != nil {
+		named.Name = cmp.Or(n.Alias, t.Name)
+	}
+	arbiters, err := s.findArbiters(&named, c)
+	if err != nil {
+		return err
+	}
+	for i := range t.Indexes {
+		if t.Indexes[i].Operators != nil && c.Update && slices.Contains(arbiters, i) {
+			return sqlerr.New("42809", "ON CONFLICT DO UPDATE not supported with exclusion constraints")
+		}
+		if t.Indexes[i].Deferrable && (arbiters == nil || slices.Contains(arbiters, i)) {
+			err := sqlerr.New("55000", "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters")
+			err.Schema, err.Table, err.Constraint = t.Schema, t.Name, t.Indexes[i].Name
+			return err
+		}
+	}
+	for _, i := range arbiters {
+		need := s.needWrite("r")
+		for _, column := range t.Indexes[i].Columns {
+			if column >= 0 {
+				need.Use(t.Columns[column].Name)
+			}
+		}
+	}
+	out.Conflict = &tree.Conflict{Arbiters: arbiters, Update: c.Update}
+	if !c.Update {
+		return nil
+	}
+	level := &scope{analyzer: s.analyzer, parent: s.parent, query: &tree.Query{}, ctes: s.ctes, clause: "UPDATE"}
+	target, err := level.targetItem(t, n.Alias)
+	if err != nil {
+		return err
+	}
+	excluded, err := level.targetItem(t, "excluded")
+	if err != nil {
+		return err
+	}
+	excluded.oid = 0
+	level.items = []*item{s.former.item(target), s.former.item(excluded)}
+	if out.Conflict.Set, _, err = level.set(t, oneByOne(c.Set)); err != nil {
+		return err
+	}
+	if c.Where != nil {
+		out.Conflict.Where, err = level.with("WHERE", level.items).condition(c.Where, "WHERE")
+	}
+	return err
+}
+
+// findArbiters gives the unique indexes that ON CONFLICT speaks of.
+func (a *analyzer) findArbiters(t *catalog.Table, c *ast.OnConflict) ([]int, error) {
+	switch {
+	case c.Constraint != "":
+		for i := range t.Indexes {
+			if t.Indexes[i].Name == c.Constraint && (t.Indexes[i].Unique || t.Indexes[i].Operators != nil) {
+				return []int{i}, nil
+			}
+		}
+		return nil, sqlerr.New("42704", "constraint \"%s\" for table \"%s\" does not exist", c.Constraint, t.Name)
+	case c.Keys != nil:
+		return a.inferArbiters(t, c)
+	case c.Update:
+		return nil, sqlerr.New("42601", "ON CONFLICT DO UPDATE requires inference specification or constraint name").
+			WithHint("For example, ON CONFLICT (column_name).").At(c.Position())
+	default:
+		return nil, nil
+	}
+}
+
+// inference is what ON CONFLICT (…) WHERE … asks of an index.
+type inference struct {
+	columns map[int]bool
+	exprs   []tree.Expr
+	where   []tree.Expr // conjuncts
+}
+
+// inferArbiters finds the unique indexes of the given keys.
+func (a *analyzer) inferArbiters(t *catalog.Table, c *ast.OnConflict) ([]int, error) {
+	want, known := inference{columns: make(map[int]bool)}, a.former.described(t)
+	for _, n := range c.Keys {
+		if r, ok := n.Expr.(*ast.ColumnRef); ok {
+			n.Column, n.Expr = r.Name, nil
+		}
+		if n.Expr != nil {
+			x, _, err := OverTable(a.Context, n.Expr, known, InIndex)
+			if err != nil {
+				return nil, err
+			}
+			want.exprs = append(want.exprs, x)
+			continue
+		}
+		i, ok := known.Column(n.Column)
+		if !ok {
+			return nil, sqlerr.New("42703", "column \"%s\" does not exist", n.Column).At(n.Position())
+		}
+		want.columns[i] = true
+		a.noteWritten(t.Columns[i].Name)
+	}
+	if c.KeysWhere != nil {
+		x, _, err := ConditionOver(a.Context, c.KeysWhere, known, InPredicate, "WHERE")
+		if err != nil {
+			return nil, err
+		}
+		want.where = conjuncts(x)
+	}
+	var out []int
+	for i := range t.Indexes {
+		fits, err := a.matches(t, &t.Indexes[i], &want)
+		if err != nil {
+			return nil, err
+		}
+		if fits {
+			out = append(out, i)
+		}
+	}
+	if out == nil {
+		return nil, sqlerr.New("42P10", "there is no unique or exclusion constraint matching the ON CONFLICT specification")
+	}
+	return out, nil
+}
+
+// matches reports whether an index has exactly the wanted keys, and no rows but those that
+// the condition lets in.
+func (a *analyzer) matches(t *catalog.Table, ix *catalog.Index, want *inference) (bool, error) {
+	if !ix.Unique || !coversExactly(ix.Columns, want.columns) {
+		return false, nil
+	}
+	for _, o := range a.opened {
+		if o.view.OID == t.OID {
+			t = o.table // the index has the table's names
+		}
+	}
+	exprs, err := a.storedOver(t, ix.Exprs, InIndex)
+	if err != nil || !subset(exprs, want.exprs) || !subset(want.exprs, exprs) {
+		return false, err
+	}
+	if ix.Where == "" {
+		return true, nil
+	}
+	where, err := a.storedOver(t, []string{ix.Where}, InPredicate)
+	return err == nil && !slices.ContainsFunc(conjuncts(where[0]), func(x tree.Expr) bool { return !implied(x, want.where) }), err
+}
+
+// storedOver analyses expressions that a table keeps.
+func (a *analyzer) storedOver(t *catalog.Table, texts []string, clause string) ([]tree.Expr, error) {
+	var out []tree.Expr
+	for _, text := range texts {
+		e, err := a.parseExpr(text)
+		if err != nil {
+			return nil, err
+		}
+		x, _, err := OverTable(a.Context, e, t, clause)
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, x)
+	}
+	return out, nil
+}
+
+// subset reports whether each of some expressions is among others.
+func subset(some, others []tree.Expr) bool {
+	return !slices.ContainsFunc(some, func(x tree.Expr) bool {
+		return !slices.ContainsFunc(others, func(y tree.Expr) bool { return tree.Same(x, y) })
+	})
+}
+
+// conjuncts takes an AND apart.
+func conjuncts(x tree.Expr) []tree.Expr {
+	l, ok := x.(*tree.Logic)
+	if !ok || l.Or {
+		return []tree.Expr{x}
+	}
+	var out []tree.Expr
+	for _, arg := range l.Args {
+		out = append(out, conjuncts(arg)...)
+	}
+	return out
+}
+
+// coversExactly reports whether the columns among an index's keys are the wanted ones.
+func coversExactly(columns []int, want map[int]bool) bool {
+	have := make(map[int]bool)
+	for _, c := range columns {
+		if c < 0 {
+			continue
+		}
+		have[c] = true
+		if !want[c] {
+			return false
+		}
+	}
+	return len(have) == len(want)
+}
+
+// oneByOne turns (a, b) = (SELECT …) into a subquery for each column: tree.Conflict has no
+// subqueries that fill several.
+func oneByOne(set []ast.Assignment) []ast.Assignment {
+	var out []ast.Assignment
+	for _, x := range set {
+		sub, ok := x.Value.(*ast.Subquery)
+		if !ok || len(x.Columns) == 1 {
+			out = append(out, x)
+			continue
+		}
+		from := &ast.FromQuery{Query: sub.Query, Alias: ast.Alias{Name: "*SET*"}}
+		for i, column := range x.Columns {
+			from.Alias.Columns = append(from.Alias.Columns, strconv.Itoa(i))
+			q := &ast.Select{Targets: []ast.Target{{Expr: &ast.ColumnRef{Name: strconv.Itoa(i)}}}, From: []ast.FromItem{from}}
+			out = append(out, ast.Assignment{Columns: []ast.ColumnName{column}, Value: &ast.Subquery{At: sub.At, Kind: ast.SubScalar, Query: q}})
+		}
+	}
+	return out
+}
+
+// implied reports whether a condition follows from one of some others.
+func implied(x tree.Expr, given []tree.Expr) bool {
+	return slices.ContainsFunc(given, func(y tree.Expr) bool {
+		null, _ := x.(*tree.IsNull)
+		if call, ok := y.(*tree.Call); ok && call.Fn.Strict && null != nil && null.Not && subset([]tree.Expr{null.Arg}, call.Args) {
+			return true
+		}
+		return tree.Same(plainCondition(x), plainCondition(y))
+	})
+}
+
+// plainCondition turns x = true into x, and x = false into NOT x.
+func plainCondition(x tree.Expr) tree.Expr {
+	if call, ok := x.(*tree.Call); ok && call.Op == "=" && len(call.Args) == 2 {
+		if c, ok := call.Args[1].(*tree.Const); ok && c.Value == true {
+			return call.Args[0]
+		} else if ok && c.Value == false {
+			return &tree.Not{Arg: call.Args[0]}
+		}
+	}
+	return x
+}

@@ -1,0 +1,169 @@
+package analyze
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
+)
+
+// rewriteGrouped makes sure that a grouped query looks at nothing that differs within a
+// group, and makes it read its grouping expressions from the group.
+// keyed is told of each table whose primary key the query relies on.
+func rewriteGrouped(q *tree.Query, keyed func(table uint32)) error {
+	if err := liftSets(q); err != nil || !q.Grouped {
+		return err
+	}
+	g := &grouped{query: q, keyed: keyed}
+	for _, e := range q.Groups {
+		eachGroupingRef(e, func(*tree.GroupingRef) {
+			g.err = sqlerr.New("42803", "grouping operations are not allowed in GROUP BY")
+		})
+	}
+	for i := range q.Targets {
+		q.Targets[i] = g.expr(q.Targets[i])
+	}
+	q.Having = g.expr(q.Having)
+	for i := range q.SetCalls {
+		q.SetCalls[i] = g.expr(q.SetCalls[i]).(*tree.Call)
+	}
+	for _, w := range q.Windows {
+		w.Partition = tree.MapAll(w.Partition, g.expr)
+		for i := range w.Sort {
+			w.Sort[i].Expr = g.expr(w.Sort[i].Expr)
+		}
+	}
+	for _, a := range q.Aggregates {
+		before := g.err
+		a.Direct = tree.MapAll(a.Direct, g.expr)
+		if e, ok := g.err.(*sqlerr.Error); ok && before == nil {
+			e.Detail = "Direct arguments of an ordered-set aggregate must use only grouped columns."
+		}
+	}
+	for _, c := range q.WindowCalls {
+		c.Args = tree.MapAll(c.Args, g.expr)
+		if c.Aggregate != nil {
+			c.Aggregate.Args, c.Aggregate.Filter = tree.MapAll(c.Aggregate.Args, g.expr), g.expr(c.Aggregate.Filter)
+		}
+	}
+	return g.err
+}
+
+// grouped rewrites expressions for a query with groups.
+type grouped struct {
+	query *tree.Query
+	keyed func(table uint32)
+	err   error
+}
+
+func (g *grouped) expr(e tree.Expr) tree.Expr {
+	if e == nil || g.err != nil {
+		return e
+	}
+	q := g.query
+	for i, x := range q.Groups {
+		if tree.Same(x, e) {
+			return &tree.GroupRef{T: e.Type(), Index: i, Bytes: tree.ByBytes(e)}
+		}
+	}
+	switch e := e.(type) {
+	case *tree.GroupingRef:
+		if e.Up > 0 {
+			return e
+		}
+		return g.groupingRef(e)
+	case *tree.Column:
+		if e.Up == 0 && !g.dependent(e) {
+			g.fail(e, "column \"%s\" must appear in the GROUP BY clause or be used in an aggregate function")
+		}
+		return e
+	case *tree.WholeRow:
+		if e.Up == 0 && !g.dependent(&tree.Column{Rel: e.Rel}) {
+			g.fail(&tree.Column{Rel: e.Rel, At: e.At}, "column \"%s\" must appear in the GROUP BY clause or be used in an aggregate function")
+		}
+		return e
+	case *tree.Subquery:
+		g.subquery(e.Query)
+		eachGroupingRef(&tree.Subquery{Query: e.Query}, func(ref *tree.GroupingRef) {
+			ref.Groups, ref.Args = g.groupingRef(ref).Groups, nil
+		})
+	}
+	return tree.MapChildren(e, g.expr)
+}
+
+// eachGroupingRef calls f with each GROUPING in e that belongs to the query of e and is not resolved yet.
+func eachGroupingRef(e tree.Expr, f func(*tree.GroupingRef)) {
+	tree.Walk(e, func(e tree.Expr, depth int) {
+		if ref, ok := e.(*tree.GroupingRef); ok && ref.Up == depth && ref.Args != nil {
+			f(ref)
+		}
+	}, nil)
+}
+
+// groupingRef finds the arguments of GROUPING among the grouping expressions.
+func (g *grouped) groupingRef(e *tree.GroupingRef) *tree.GroupingRef {
+	out := &tree.GroupingRef{}
+	for _, arg := range e.Args {
+		i := slices.IndexFunc(g.query.Groups, func(x tree.Expr) bool { return tree.Same(x, arg) })
+		// As in PostgreSQL, a subquery can name only the plain columns among them.
+		if _, plain := arg.(*tree.Column); i < 0 || e.Up > 0 && !plain {
+			if g.err == nil {
+				g.err = sqlerr.New("42803", "arguments to GROUPING must be grouping expressions of the associated query level").At(columnPlace(arg))
+			}
+			return e
+		}
+		out.Groups = append(out.Groups, i)
+	}
+	return out
+}
+
+// columnPlace is where a column is written, 0 for any other expression.
+func columnPlace(e tree.Expr) int32 {
+	if c, ok := e.(*tree.Column); ok {
+		return c.At
+	}
+	return 0
+}
+
+func (g *grouped) fail(c *tree.Column, text string) {
+	r := g.query.Rels[c.Rel]
+	name := tree.SystemName(c.Attr)
+	if c.Attr >= 0 {
+		name = r.Columns[c.Attr].Name
+	}
+	g.err = sqlerr.New("42803", text, r.Name+"."+name).At(c.At)
+}
+
+// dependent reports whether a column is the same in all of a group: it is a grouping
+// column, or its table's primary key is grouped by.
+func (g *grouped) dependent(c *tree.Column) bool {
+	q := g.query
+	groups := func(attr int) bool {
+		return slices.ContainsFunc(q.Groups, func(x tree.Expr) bool {
+			have, ok := x.(*tree.Column)
+			return ok && have.Up == 0 && have.Rel == c.Rel && have.Attr == attr
+		})
+	}
+	if groups(c.Attr) {
+		return true
+	}
+	t := cmp.Or(q.Rels[c.Rel].Table, q.Rels[c.Rel].View) // a partition is read as a view is
+	if t == nil || t.Kind() == catalog.KindView || q.Sets != nil {
+		return false
+	}
+	pk := t.KeyColumns()
+	g.keyed(t.OID)
+	return pk != nil && !slices.ContainsFunc(pk, func(i int) bool { return !groups(i) })
+}
+
+// subquery checks what a query inside reads of the groups. It sees a row of the group, so
+// that nothing needs to be rewritten.
+func (g *grouped) subquery(q *tree.Query) {
+	tree.Refs(q, func(c *tree.Column) {
+		if c.Up == 0 && g.err == nil && !g.dependent(c) {
+			g.fail(c, "subquery uses ungrouped column \"%s\" from outer query")
+		}
+	})
+}

@@ -1,0 +1,89 @@
+package convert
+
+import (
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// Operator picks the operator for the operand types: one for a prefix operator, else
+// two.
+func (v *Converter) Operator(name string, inputs []types.OID, position int32) (Candidate, error) {
+	if o := exactOperator(pgdata.OperatorsNamed(name), inputs); o != nil {
+		return operatorCandidate(o, len(inputs)), nil
+	}
+	all, bases := v.operators(name), slices.Clone(inputs)
+	for i, t := range inputs {
+		if slices.Contains(inputs, types.Unknown) { // beside a literal, a domain counts as its base type
+			bases[i] = v.values.BaseType(t)
+		}
+	}
+	if o := exactOperator(all, bases); o != nil {
+		return operatorCandidate(o, len(inputs)), nil
+	}
+	var candidates []Candidate
+	for _, o := range all {
+		if (o.Left == 0) == (len(inputs) == 1) {
+			candidates = append(candidates, operatorCandidate(o, len(inputs)))
+		}
+	}
+	switch fits := v.choose(candidates, inputs); len(fits) {
+	case 1:
+		return fits[0], nil
+	case 0:
+		err := sqlerr.New("42883", "operator does not exist: %s", v.OperatorText(name, inputs))
+		if len(inputs) == 1 {
+			return Candidate{}, err.WithHint("No operator matches the given name and argument type. You might need to add an explicit type cast.").At(position)
+		}
+		return Candidate{}, err.WithHint("No operator matches the given name and argument types. You might need to add explicit type casts.").At(position)
+	default:
+		return Candidate{}, sqlerr.New("42725", "operator is not unique: %s", v.OperatorText(name, inputs)).
+			WithHint("Could not choose a best candidate operator. You might need to add explicit type casts.").At(position)
+	}
+}
+
+// operators lists those of a name: PostgreSQL's, and those of the database's extensions in
+// whatever schema.
+func (v *Converter) operators(name string) []*pgdata.Operator {
+	all := slices.Clip(pgdata.OperatorsNamed(name))
+	for _, o := range pgdata.ExtensionOperators(name) {
+		if v.values.Types != nil && v.values.Types.HasExtension(o.Extension) {
+			all = append(all, o)
+		}
+	}
+	return all
+}
+
+// exactOperator finds an operator of exactly the input types, taking an unknown
+// side to be of the other side's type.
+func exactOperator(all []*pgdata.Operator, inputs []types.OID) *pgdata.Operator {
+	left, right := types.OID(0), inputs[len(inputs)-1]
+	if len(inputs) == 2 {
+		if left = inputs[0]; left == types.Unknown {
+			left = right
+		} else if right == types.Unknown {
+			right = left
+		}
+	}
+	for _, o := range all {
+		if o.Left == left && o.Right == right {
+			return o
+		}
+	}
+	return nil
+}
+
+func operatorCandidate(o *pgdata.Operator, inputs int) Candidate {
+	args := []types.OID{o.Left, o.Right}
+	return Candidate{Proc: pgdata.ProcByOID(o.Proc), Op: o, Args: args[len(args)-inputs:]}
+}
+
+// OperatorText writes an operator with its operand types, for messages.
+func (v *Converter) OperatorText(name string, inputs []types.OID) string {
+	if len(inputs) == 1 {
+		return name + " " + v.NameOf(inputs[0])
+	}
+	return v.NameOf(inputs[0]) + " " + name + " " + v.NameOf(inputs[1])
+}

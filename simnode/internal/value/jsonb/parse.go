@@ -1,0 +1,194 @@
+package jsonb
+
+import (
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/value/decimal"
+)
+
+// maxDepth is about where PostgreSQL's stack of 2 MB ends.
+const maxDepth = 13000
+
+// Check reports whether s is a json text: 22P02 if not. Escapes that stand for no character
+// of a text are allowed.
+func Check(s string) error {
+	_, err := parse(s, false)
+	return err
+}
+
+// ParseParts reads a json text whose parts keep their spelling. Only with escapes do strings
+// and keys have their values. Errors are 22P02, and 22P05 for an escape that stands for no
+// character of a text.
+func ParseParts(s string, escapes bool) (*Value, error) { return parse(s, escapes) }
+
+// Parse reads a jsonb. Errors are those of ParseParts, and 22003 for a number beyond
+// numeric.
+func Parse(s string) (*Value, error) {
+	v, err := parse(s, true)
+	if err != nil {
+		return nil, err
+	}
+	return v.JSONB()
+}
+
+// ParseBinary reads jsonb's binary form.
+func ParseBinary(b []byte) (*Value, error) {
+	if len(b) == 0 {
+		return nil, sqlerr.New("08P01", "no data left in message")
+	}
+	if b[0] != binaryVersion {
+		return nil, sqlerr.New("XX000", "unsupported jsonb version number %d", b[0])
+	}
+	return Parse(string(b[1:]))
+}
+
+// JSONB makes a jsonb of a part of a json text. Any other value is one already.
+func (v *Value) JSONB() (*Value, error) {
+	if v.Raw == "" {
+		return v, nil
+	}
+	out := &Value{Kind: v.Kind, True: v.True, Str: v.Str}
+	if v.Kind == Number {
+		d, _, err := decimal.Parse(v.Raw)
+		if err != nil {
+			return nil, err
+		}
+		out.Num = d
+		return out, nil
+	}
+	if len(v.Items) == 0 {
+		return out, nil
+	}
+	out.Items = make([]*Value, len(v.Items))
+	for i, item := range v.Items {
+		var err error
+		if out.Items[i], err = item.JSONB(); err != nil {
+			return nil, err
+		}
+	}
+	if v.Kind == Object {
+		return NewObject(append([]string(nil), v.Keys...), out.Items), nil
+	}
+	return out, nil
+}
+
+func parse(s string, decode bool) (*Value, error) {
+	l := &lexer{text: s, decode: decode}
+	if err := l.next(); err != nil {
+		return nil, err
+	}
+	v, err := l.value(0)
+	if err == nil && l.token != end {
+		err = l.expected("end of input")
+	}
+	if err != nil {
+		return nil, err
+	}
+	return v, nil
+}
+
+func (l *lexer) expected(what string) error {
+	if l.token == end {
+		return invalid("The input string ended unexpectedly.")
+	}
+	return invalid("Expected %s, but found \"%s\".", what, l.word())
+}
+
+// value reads a value and the token behind it.
+func (l *lexer) value(depth int) (*Value, error) {
+	if depth > maxDepth {
+		return nil, sqlerr.New("54001", "stack depth limit exceeded").
+			WithHint("Increase the configuration parameter \"max_stack_depth\" (currently 2048kB), after ensuring the platform's stack depth limit is adequate.")
+	}
+	v, from := &Value{}, l.start
+	var err error
+	switch l.token {
+	case '{':
+		v.Kind = Object
+		err = l.object(v, depth)
+	case '[':
+		v.Kind = Array
+		err = l.array(v, depth)
+	case text:
+		v.Kind, v.Str = String, l.str
+	case number:
+		v.Kind = Number
+	case isTrue, isFalse:
+		v.Kind, v.True = Bool, l.token == isTrue
+	case isNull:
+	default:
+		return nil, l.expected("JSON value")
+	}
+	if err == nil {
+		err = l.next()
+	}
+	v.Raw = l.text[from:l.last]
+	return v, err
+}
+
+// object reads up to the closing brace.
+func (l *lexer) object(v *Value, depth int) error {
+	if err := l.next(); err != nil || l.token == '}' {
+		return err
+	}
+	what := "string or \"}\""
+	for {
+		if l.token != text {
+			return l.expected(what)
+		}
+		v.Keys = append(v.Keys, l.str)
+		if err := l.next(); err != nil {
+			return err
+		}
+		if l.token != ':' {
+			return l.expected("\":\"")
+		}
+		if err := l.item(v, depth); err != nil {
+			return err
+		}
+		switch l.token {
+		case '}':
+			return nil
+		case ',':
+		default:
+			return l.expected("\",\" or \"}\"")
+		}
+		what = "string"
+		if err := l.next(); err != nil {
+			return err
+		}
+	}
+}
+
+// item reads what stands behind the current token into v.
+func (l *lexer) item(v *Value, depth int) error {
+	if err := l.next(); err != nil {
+		return err
+	}
+	x, err := l.value(depth + 1)
+	v.Items = append(v.Items, x)
+	return err
+}
+
+// array reads up to the closing bracket.
+func (l *lexer) array(v *Value, depth int) error {
+	if err := l.next(); err != nil || l.token == ']' {
+		return err
+	}
+	for {
+		x, err := l.value(depth + 1)
+		if err != nil {
+			return err
+		}
+		v.Items = append(v.Items, x)
+		switch l.token {
+		case ']':
+			return nil
+		case ',':
+		default:
+			return l.expected("\",\" or \"]\"")
+		}
+		if err := l.next(); err != nil {
+			return err
+		}
+	}
+}

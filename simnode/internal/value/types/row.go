@@ -1,0 +1,253 @@
+package types
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/cockroachdb/apd/v3"
+
+	"github.com/anywriter/anywriter/simnode/internal/value/datetime"
+)
+
+var errShortRow = errors.New("types: encoded row ends early")
+
+// EncodeRow gives the row form of commit records: a NULL bitmap, then each value
+// that is not NULL; integers as varints, strings with their length. Equal rows give
+// equal bytes; the scale of a numeric is kept. A datum that does not fit its OID is
+// a defect of the caller and panics.
+func EncodeRow(row Row, oids []OID) []byte {
+	return AppendRow(make([]byte, 0, 16+8*len(oids)), row, oids)
+}
+
+// AppendRow appends what EncodeRow gives.
+func AppendRow(buf []byte, row Row, oids []OID) []byte {
+	start := len(buf)
+	buf = append(buf, make([]byte, (len(oids)+7)/8)...)
+	for i, d := range row {
+		if d == nil {
+			buf[start+i/8] |= 1 << (i % 8)
+		}
+	}
+	for i, d := range row {
+		switch {
+		case d == nil:
+		case hasRowForm(oids[i]):
+			buf = appendValue(buf, oids[i], d)
+		default:
+			buf = appendTagged(buf, d)
+		}
+	}
+	return buf
+}
+
+// CheckRow tells whether a row will come back from its row form. Functions make values that
+// clients can't send, and what reads a row refuses those; in the log it would be too late.
+func CheckRow(row Row, oids []OID) error {
+	for i, d := range row {
+		switch v := d.(type) {
+		case nil:
+			continue
+		case Value, *Array, *Record:
+		case *apd.Decimal:
+			if oids[i] == Numeric && v.Exponent <= 0 && v.Exponent >= -MaxNumericScale {
+				continue
+			}
+		default:
+			if form := TypeOf(d); form == oids[i] || form == Text && isText(oids[i]) || !hasRowForm(oids[i]) {
+				continue
+			}
+		}
+		if _, err := DecodeRow(EncodeRow(row[i:i+1], oids[i:i+1]), oids[i:i+1]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func isText(oid OID) bool {
+	switch oid {
+	case Text, Varchar, Bpchar, Name, Unknown, CharOID:
+		return true
+	}
+	return false
+}
+
+func appendValue(buf []byte, oid OID, d Datum) []byte {
+	switch v := d.(type) {
+	case float32:
+		return binary.BigEndian.AppendUint32(buf, math.Float32bits(v))
+	case Regclass:
+		return binary.AppendVarint(buf, int64(v.OID))
+	case Value:
+		body := v.AppendBinary(nil)
+		buf = binary.AppendUvarint(buf, uint64(len(body)))
+		return append(buf, body...)
+	case int16, int32, int64, uint32:
+		return binary.AppendVarint(buf, toInt64(d))
+	case string:
+		buf = binary.AppendUvarint(buf, uint64(len(v)))
+		return append(buf, v...)
+	case []byte:
+		buf = binary.AppendUvarint(buf, uint64(len(v)))
+		return append(buf, v...)
+	case float64:
+		return binary.BigEndian.AppendUint64(buf, math.Float64bits(v))
+	case *apd.Decimal:
+		number := appendNumericBinary(nil, v)
+		buf = binary.AppendUvarint(buf, uint64(len(number)))
+		return append(buf, number...)
+	case bool:
+		if v {
+			return append(buf, 1)
+		}
+		return append(buf, 0)
+	case time.Time:
+		return binary.AppendVarint(buf, datetime.Micros(v))
+	case Timestamp:
+		return binary.AppendVarint(buf, int64(v))
+	case Date:
+		return binary.AppendVarint(buf, int64(v))
+	case [16]byte:
+		return append(buf, v[:]...)
+	case Void:
+		return buf
+	}
+	panic(fmt.Sprintf("types: cannot encode %T as type %d", d, oid))
+}
+
+// DecodeRow is the inverse of EncodeRow for the same types. It never keeps b. An
+// error means that the bytes are not a row of these types.
+func DecodeRow(b []byte, oids []OID) (Row, error) {
+	return DecodeColumns(make(Row, len(oids)), b, oids, nil)
+}
+
+// DecodeColumns is DecodeRow into a row of the right length. Columns that aren't wanted may be
+// left NULL; nil wants all.
+func DecodeColumns(row Row, b []byte, oids []OID, wanted []bool) (Row, error) {
+	size := (len(oids) + 7) / 8
+	if len(b) < size {
+		return nil, errShortRow
+	}
+	nulls, rest := b[:size], b[size:]
+	clear(row)
+	var err error
+	for i, oid := range oids {
+		if nulls[i/8]&(1<<(i%8)) != 0 {
+			continue
+		}
+		if wanted != nil && !wanted[i] {
+			if n := valueSize(rest, oid); n > 0 {
+				rest = rest[n:]
+				continue
+			}
+		}
+		if !hasRowForm(oid) {
+			r := taggedReader{rest: rest}
+			if row[i], rest, err = r.value(), r.rest, r.err; err != nil {
+				return nil, err
+			}
+			continue
+		}
+		if row[i], rest, err = readValue(rest, oid); err != nil {
+			return nil, err
+		}
+	}
+	if len(rest) > 0 {
+		return nil, fmt.Errorf("types: %d bytes left after a row of %d columns", len(rest), len(oids))
+	}
+	return row, nil
+}
+
+// valueSize gives the length of the value that b begins with. It is not positive if the value has
+// to be read for that, or is damaged.
+func valueSize(b []byte, oid OID) int {
+	n, size := binary.Uvarint(b)
+	switch oid {
+	case Int2, Int4, Int8, DateOID, TimestampOID, Timestamptz:
+		return size
+	case Text, Varchar, Bpchar, Bytea, Numeric:
+		if size > 0 && n <= uint64(len(b)-size) {
+			return size + int(n)
+		}
+	}
+	return 0
+}
+
+func readValue(b []byte, oid OID) (Datum, []byte, error) {
+	if r, ok := readerOf(oid); ok {
+		n, k := binary.Uvarint(b)
+		if k <= 0 || n > uint64(len(b)-k) {
+			return nil, nil, errShortRow
+		}
+		d, err := r.binary(b[k : k+int(n)])
+		return d, b[k+int(n):], err
+	}
+	switch oid {
+	case Int2, Int4, Int8, OidOID, DateOID, TimestampOID, Timestamptz, RegclassOID:
+		v, n := binary.Varint(b)
+		if n <= 0 {
+			return nil, nil, errShortRow
+		}
+		return integerValue(v, oid), b[n:], nil
+	case Text, Varchar, Bpchar, Name, Unknown, CharOID, Bytea, Numeric:
+		n, k := binary.Uvarint(b)
+		if k <= 0 || n > uint64(len(b)-k) {
+			return nil, nil, errShortRow
+		}
+		value, rest := b[k:k+int(n)], b[k+int(n):]
+		switch oid {
+		case Bytea:
+			return append([]byte{}, value...), rest, nil
+		case Numeric:
+			d, err := decodeNumericBinary(value)
+			return d, rest, err
+		}
+		return string(value), rest, nil
+	case Float4:
+		if len(b) < 4 {
+			return nil, nil, errShortRow
+		}
+		return math.Float32frombits(binary.BigEndian.Uint32(b)), b[4:], nil
+	case Float8:
+		if len(b) < 8 {
+			return nil, nil, errShortRow
+		}
+		return math.Float64frombits(binary.BigEndian.Uint64(b)), b[8:], nil
+	case Bool:
+		if len(b) < 1 {
+			return nil, nil, errShortRow
+		}
+		return b[0] != 0, b[1:], nil
+	case UUID:
+		if len(b) < 16 {
+			return nil, nil, errShortRow
+		}
+		return [16]byte(b), b[16:], nil
+	case VoidOID:
+		return Void{}, b, nil
+	}
+	return nil, nil, fmt.Errorf("types: no row form for type %d", oid)
+}
+
+func integerValue(v int64, oid OID) Datum {
+	switch oid {
+	case Int2:
+		return int16(v)
+	case Int4:
+		return int32(v)
+	case OidOID:
+		return uint32(v)
+	case DateOID:
+		return Date(v)
+	case TimestampOID:
+		return Timestamp(v)
+	case Timestamptz:
+		return datetime.FromMicros(v)
+	case RegclassOID:
+		return Regclass{OID: uint32(v), Open: true}
+	}
+	return v
+}

@@ -1,0 +1,168 @@
+package types
+
+import (
+	"time"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/value/datetime"
+	"github.com/anywriter/anywriter/simnode/internal/value/interval"
+)
+
+// Date is the Datum of a date.
+type Date = datetime.Date
+
+// Timestamp is the Datum of a timestamp without time zone.
+type Timestamp = datetime.Timestamp
+
+// TimeStyle is how a session reads and writes dates, times and intervals.
+type TimeStyle = datetime.TimeStyle
+
+// DateStyle is the first part of the setting DateStyle.
+type DateStyle = datetime.DateStyle
+
+// DateOrder is the second part of the setting DateStyle.
+type DateOrder = datetime.DateOrder
+
+// Values of these types.
+const (
+	DateInfinity    = datetime.DateInfinity
+	DateNegInfinity = datetime.DateNegInfinity
+	DayMonthYear    = datetime.DayMonthYear
+	YearMonthDay    = datetime.YearMonthDay
+	SQLDates        = datetime.SQLDates
+	PostgresDates   = datetime.PostgresDates
+	GermanDates     = datetime.GermanDates
+)
+
+// Infinity is [datetime.Infinity].
+func Infinity() time.Time { return datetime.Infinity() }
+
+// NegInfinity is [datetime.NegInfinity].
+func NegInfinity() time.Time { return datetime.NegInfinity() }
+
+// Micros is [datetime.Micros].
+func Micros(t time.Time) int64 { return datetime.Micros(t) }
+
+// FromMicros is [datetime.FromMicros].
+func FromMicros(us int64) time.Time { return datetime.FromMicros(us) }
+
+// TitledZone is [datetime.TitledZone].
+func TitledZone(name string) string { return datetime.TitledZone(name) }
+
+func (e Env) dates() datetime.Env {
+	return datetime.Env{Location: e.location(), Now: e.Now, Order: e.Order}
+}
+
+// addTimes adds time, timetz and interval.
+func addTimes() {
+	tables.readers[Time] = reader{
+		text: func(s string, env Env) (Datum, error) {
+			t, err := datetime.ParseClock(s, false, env.dates())
+			return t.Time, err
+		},
+		binary: func(b []byte) (Datum, error) { return interval.DecodeTime(b) },
+		typmod: func(d Datum, typmod int32, _ bool) (Datum, error) {
+			return interval.Time(interval.Round(int64(d.(interval.Time)), typmod)), nil
+		},
+	}
+	tables.readers[Timetz] = reader{
+		text:   func(s string, env Env) (Datum, error) { return datetime.ParseClock(s, true, env.dates()) },
+		binary: func(b []byte) (Datum, error) { return interval.DecodeTimetz(b) },
+		typmod: func(d Datum, typmod int32, _ bool) (Datum, error) {
+			t := d.(interval.Timetz)
+			t.Time = interval.Time(interval.Round(int64(t.Time), typmod))
+			return t, nil
+		},
+	}
+	tables.readers[IntervalOID] = reader{
+		text: func(s string, env Env) (Datum, error) {
+			v, err := interval.ParseInterval(s, NoTypmod)
+			if err == nil && env.Times.Intervals == interval.SQLStandard {
+				v = v.AsStandard(s)
+			}
+			return v, err
+		},
+		binary: func(b []byte) (Datum, error) { return interval.DecodeInterval(b) },
+		typmod: func(d Datum, typmod int32, _ bool) (Datum, error) { return d.(interval.Interval).Fit(typmod), nil },
+	}
+	addTimeCasts()
+}
+
+func addTimeCasts() {
+	cast := func(from, to OID, f castFunc) { tables.casts[castPair{from, to}] = f }
+	cast(Time, IntervalOID, func(d Datum, _ Env) (Datum, error) { return interval.Interval{Micros: int64(d.(interval.Time))}, nil })
+	cast(IntervalOID, Time, func(d Datum, _ Env) (Datum, error) { return interval.Time(0).Add(d.(interval.Interval)), nil })
+	cast(Time, Timetz, func(d Datum, env Env) (Datum, error) {
+		t := d.(interval.Time)
+		now := env.Now.In(env.location())
+		year, month, day := now.Date()
+		naive := time.Date(year, month, day, 0, 0, 0, 0, time.UTC).Add(time.Duration(t) * time.Microsecond)
+		return interval.Timetz{Time: t, West: datetime.WestAt(naive, env.location())}, nil
+	})
+	cast(Timetz, Time, func(d Datum, _ Env) (Datum, error) { return d.(interval.Timetz).Time, nil })
+	cast(TimestampOID, Time, func(d Datum, _ Env) (Datum, error) { return timeOfDay(d.(Timestamp)), nil })
+	cast(Timestamptz, Time, func(d Datum, env Env) (Datum, error) {
+		t, err := datetime.TimestampOf(d.(time.Time), env.location())
+		if err != nil {
+			return nil, err
+		}
+		return timeOfDay(t), nil
+	})
+	cast(Timestamptz, Timetz, func(d Datum, env Env) (Datum, error) {
+		t, err := datetime.TimestampOf(d.(time.Time), env.location())
+		if err != nil || t.IsInfinite() {
+			return nil, err
+		}
+		_, offset := d.(time.Time).In(env.location()).Zone()
+		return interval.Timetz{Time: timeOfDay(t).(interval.Time), West: int32(-offset)}, nil
+	})
+}
+
+// timeOfDay is NULL for the infinite timestamps.
+func timeOfDay(t Timestamp) Datum {
+	if t.IsInfinite() {
+		return nil
+	}
+	return interval.Time(0).Add(interval.Interval{Micros: int64(t)})
+}
+
+// ParseInterval reads an interval whose last number takes its unit from a type modifier.
+func ParseInterval(s string, typmod int32) (Datum, error) {
+	if _, err := checkString(s); err != nil {
+		return nil, err
+	}
+	v, err := interval.ParseInterval(s, typmod)
+	if err != nil {
+		return nil, err
+	}
+	return v, nil
+}
+
+// shiftRange moves by the offset of a window frame. Times of day don't begin again at
+// midnight here.
+func shiftRange(d Datum, by interval.Interval, sign int, loc *time.Location) (Datum, error) {
+	negative := by.Compare(interval.Interval{}) < 0
+	t, isTime := d.(interval.Time)
+	tz, isTimetz := d.(interval.Timetz)
+	if isTime || isTimetz {
+		negative = by.Micros < 0
+	}
+	if negative {
+		return nil, badOffset()
+	}
+	const farthest = 4 * interval.Day
+	move := interval.Time(int64(sign) * min(by.Micros, farthest))
+	switch {
+	case isTime:
+		return t + move, nil
+	case isTimetz:
+		tz.Time += move
+		return tz, nil
+	}
+	return datetime.ShiftTime(d, by, sign, loc)
+}
+
+// badOffset says that an interval can't be the offset of a window frame.
+func badOffset() error {
+	return sqlerr.New("22013", "invalid preceding or following size in window function")
+}
