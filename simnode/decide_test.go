@@ -17,6 +17,7 @@ import (
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
+	"github.com/anywriter/anywriter/simnode/internal/simtest"
 )
 
 // The statements by which a client decides what became of a transaction: the
@@ -39,15 +40,15 @@ func uuidOf(n int) (id [16]byte) {
 
 func TestDecisionsInEveryExecMode(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		sim := start(t, simnode.Config{InMemory: true})
-		exec(t, connect(t, sim, 1), decisions)
+		sim := simtest.Start(t, simnode.Config{InMemory: true})
+		simtest.Exec(t, simtest.Connect(t, sim, 1), decisions)
 		n := 0
 		for _, mode := range []pgx.QueryExecMode{
 			pgx.QueryExecModeCacheStatement, pgx.QueryExecModeCacheDescribe, pgx.QueryExecModeDescribeExec,
 			pgx.QueryExecModeExec, pgx.QueryExecModeSimpleProtocol,
 		} {
 			ctx := context.Background()
-			here, there := connect(t, sim, 1), connect(t, sim, 2)
+			here, there := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
 			affected := func(conn *pgx.Conn, sql string, id any) int64 {
 				t.Helper()
 				tag, err := conn.Exec(ctx, sql, mode, id)
@@ -76,11 +77,11 @@ func TestDecisionsInEveryExecMode(t *testing.T) {
 				require.EqualValues(t, 1, affected(there, markID, ids[1]))
 				require.EqualValues(t, 0, affected(here, markID, ids[1]))
 				require.True(t, aborted(here, ids[1]))
-				e := fails(t, here, "23505", insertID, mode, ids[1])
+				e := simtest.Fails(t, here, "23505", insertID, mode, ids[1])
 				require.Equal(t, "t_pkey", e.ConstraintName)
 			}
 		}
-		require.Equal(t, fmt.Sprint(n), value(t, connect(t, sim, 3), "select count(*) from s.t where at is not null"))
+		require.Equal(t, fmt.Sprint(n), simtest.Value(t, simtest.Connect(t, sim, 3), "select count(*) from s.t where at is not null"))
 	})
 }
 
@@ -92,15 +93,15 @@ func TestMarkWaitsForALocalTransaction(t *testing.T) {
 		aborted bool
 	}{{"commit", false}, {"rollback", true}, {"select 1/0; commit", true}} {
 		t.Run(c.end, func(t *testing.T) {
-			virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+			simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
 				ctx := context.Background()
-				owner, marker := connect(t, sim, 1), connect(t, sim, 1)
-				exec(t, owner, decisions)
-				exec(t, owner, "begin")
-				exec(t, owner, insertID, uuidOf(1))
-				exec(t, marker, "begin; set local lock_timeout = 20")
-				fails(t, marker, "55P03", markID, uuidOf(1))
-				exec(t, marker, "rollback")
+				owner, marker := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 1)
+				simtest.Exec(t, owner, decisions)
+				simtest.Exec(t, owner, "begin")
+				simtest.Exec(t, owner, insertID, uuidOf(1))
+				simtest.Exec(t, marker, "begin; set local lock_timeout = 20")
+				simtest.Fails(t, marker, "55P03", markID, uuidOf(1))
+				simtest.Exec(t, marker, "rollback")
 				marked := make(chan pgconn.CommandTag, 1)
 				// Ends when the owner's transaction does.
 				go func() {
@@ -115,13 +116,13 @@ func TestMarkWaitsForALocalTransaction(t *testing.T) {
 				require.Empty(t, marked)
 				_, _ = owner.PgConn().Exec(ctx, c.end).ReadAll() // one of them fails on purpose
 				if owner.PgConn().TxStatus() != 'I' {
-					exec(t, owner, "rollback")
+					simtest.Exec(t, owner, "rollback")
 				}
 				tag := <-marked
 				require.Equal(t, c.aborted, tag.RowsAffected() == 1)
 				for n := range sim.Nodes() {
 					var aborted bool
-					require.NoError(t, connect(t, sim, n+1).QueryRow(ctx, askID, uuidOf(1)).Scan(&aborted))
+					require.NoError(t, simtest.Connect(t, sim, n+1).QueryRow(ctx, askID, uuidOf(1)).Scan(&aborted))
 					require.Equal(t, c.aborted, aborted)
 				}
 			})
@@ -132,11 +133,11 @@ func TestMarkWaitsForALocalTransaction(t *testing.T) {
 // A transaction that lost against another node lets the mark on its own node see the
 // winner.
 func TestMarkSeesTheWinnerOnAnotherNode(t *testing.T) {
-	virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		owner, marker, other := connect(t, sim, 1), connect(t, sim, 1), connect(t, sim, 2)
-		exec(t, owner, decisions)
-		exec(t, owner, "begin")
-		exec(t, owner, insertID, uuidOf(1))
+	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		owner, marker, other := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
+		simtest.Exec(t, owner, decisions)
+		simtest.Exec(t, owner, "begin")
+		simtest.Exec(t, owner, insertID, uuidOf(1))
 		marked := make(chan error, 1)
 		// Ends when the owner's transaction does.
 		go func() {
@@ -147,10 +148,10 @@ func TestMarkSeesTheWinnerOnAnotherNode(t *testing.T) {
 			marked <- err
 		}()
 		synctest.Wait()
-		exec(t, other, markID, uuidOf(1))
-		fails(t, owner, "40001", "commit")
+		simtest.Exec(t, other, markID, uuidOf(1))
+		simtest.Fails(t, owner, "40001", "commit")
 		require.NoError(t, <-marked)
-		fails(t, owner, "23505", insertID, uuidOf(1))
+		simtest.Fails(t, owner, "23505", insertID, uuidOf(1))
 	})
 }
 
@@ -158,12 +159,12 @@ func TestMarkSeesTheWinnerOnAnotherNode(t *testing.T) {
 // heard of the other's, and one commits.
 func TestTwoNodesInsertTheSameID(t *testing.T) {
 	for _, second := range []string{insertID, markID} {
-		virtual(t, simnode.Config{Latency: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
+		simtest.Virtual(t, simnode.Config{Latency: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
 			ctx := context.Background()
-			conns := []*pgx.Conn{connect(t, sim, 1), connect(t, sim, 2)}
-			exec(t, conns[0], decisions)
+			conns := []*pgx.Conn{simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)}
+			simtest.Exec(t, conns[0], decisions)
 			for i, sql := range []string{insertID, second} {
-				exec(t, conns[i], "begin")
+				simtest.Exec(t, conns[i], "begin")
 				tag, err := conns[i].Exec(ctx, sql, uuidOf(1))
 				require.NoError(t, err)
 				require.EqualValues(t, 1, tag.RowsAffected())
@@ -177,23 +178,23 @@ func TestTwoNodesInsertTheSameID(t *testing.T) {
 			commits.Wait()
 			won := 0
 			for _, err := range errs {
-				require.Contains(t, []string{"", "40001", "23505"}, sqlState(err))
+				require.Contains(t, []string{"", "40001", "23505"}, simtest.SQLState(err))
 				if err == nil {
 					won++
 				}
 			}
 			require.LessOrEqual(t, won, 1)
 			if won == 0 { // each has voted for itself
-				exec(t, conns[1], second, uuidOf(1))
+				simtest.Exec(t, conns[1], second, uuidOf(1))
 			}
 			for _, conn := range conns {
 				tag, err := conn.Exec(ctx, markID, uuidOf(1))
 				require.NoError(t, err)
 				require.Zero(t, tag.RowsAffected(), "after a retry it sees the row")
-				fails(t, conn, "23505", insertID, uuidOf(1))
+				simtest.Fails(t, conn, "23505", insertID, uuidOf(1))
 			}
-			require.Equal(t, "1", value(t, connect(t, sim, 3), "select count(*) from s.t"))
-			equalCaches(t, sim)
+			require.Equal(t, "1", simtest.Value(t, simtest.Connect(t, sim, 3), "select count(*) from s.t"))
+			simtest.EqualCaches(t, sim)
 		})
 	}
 }
@@ -203,8 +204,8 @@ func TestDecisionRace(t *testing.T) {
 	for seed := uint64(1); seed <= 6; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			cfg := simnode.Config{Seed: seed, Latency: time.Millisecond, Jitter: 2 * time.Millisecond}
-			virtual(t, cfg, func(t *testing.T, sim *simnode.Sim) {
-				exec(t, connect(t, sim, 1), decisions)
+			simtest.Virtual(t, cfg, func(t *testing.T, sim *simnode.Sim) {
+				simtest.Exec(t, simtest.Connect(t, sim, 1), decisions)
 				r := &decisionRace{sim: sim, seed: seed, said: map[int]string{}, found: map[int][]bool{}}
 				r.run(t)
 				r.judge(t)
@@ -236,7 +237,7 @@ func (r *decisionRace) run(t *testing.T) {
 	var all sync.WaitGroup
 	for n := range raceKeys {
 		home := 1 + random.IntN(3)
-		owner := connect(t, r.sim, home)
+		owner := simtest.Connect(t, r.sim, home)
 		pause := time.Duration(random.IntN(8000)) * time.Microsecond
 		all.Go(func() { r.own(owner, n, pause) }) // ends with its transaction
 		for range raceMarkers {
@@ -274,7 +275,7 @@ func (r *decisionRace) own(conn *pgx.Conn, n int, pause time.Duration) {
 	if err == nil {
 		_, err = conn.Exec(ctx, "commit")
 	}
-	said := sqlState(err)
+	said := simtest.SQLState(err)
 	if conn.IsClosed() {
 		said = "lost"
 	}
@@ -304,7 +305,7 @@ func (r *decisionRace) mark(t *testing.T, node, n int, pause time.Duration) {
 
 func markAndAsk(sim *simnode.Sim, node, n int) (aborted bool, err error) {
 	ctx := context.Background()
-	conn, err := open(sim, node)
+	conn, err := simtest.Open(sim, node)
 	if err != nil {
 		return false, err
 	}
@@ -322,7 +323,7 @@ func (r *decisionRace) judge(t *testing.T) {
 	ctx := context.Background()
 	kinds := map[string]int{}
 	for node := range r.sim.Nodes() {
-		conn := connect(t, r.sim, node+1)
+		conn := simtest.Connect(t, r.sim, node+1)
 		for n := range raceKeys {
 			var aborted bool
 			require.NoError(t, conn.QueryRow(ctx, askID, uuidOf(n)).Scan(&aborted), replay)
@@ -346,5 +347,5 @@ func (r *decisionRace) judge(t *testing.T) {
 	}
 	t.Logf("%v, %s", kinds, replay)
 	require.GreaterOrEqual(t, len(kinds), 3, "a race with one outcome is none: %v, %s", kinds, replay)
-	equalCaches(t, r.sim)
+	simtest.EqualCaches(t, r.sim)
 }

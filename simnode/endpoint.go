@@ -3,10 +3,9 @@ package simnode
 import (
 	"fmt"
 
+	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
 	"github.com/anywriter/anywriter/simnode/internal/storage/service"
 	"github.com/anywriter/anywriter/simnode/internal/world/fabric"
-
-	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
 )
 
 // storageNodes is the number of storage nodes of the volume, in storageAZs

@@ -16,51 +16,8 @@ import (
 
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
+	"github.com/anywriter/anywriter/simnode/internal/simtest"
 )
-
-// virtual runs a test on a cluster in virtual time, with one row in table t.
-func virtual(t *testing.T, cfg simnode.Config, run func(t *testing.T, sim *simnode.Sim)) {
-	t.Helper()
-	cfg.InMemory = true
-	virtualtime.Test(t, func(t *testing.T) {
-		sim := start(t, cfg)
-		conn := connect(t, sim, 1)
-		exec(t, conn, "create table t(id int primary key, n int)")
-		exec(t, conn, "insert into t values (1, 0)")
-		run(t, sim)
-	})
-}
-
-// ready waits until every node that runs serves.
-func ready(t *testing.T, sim *simnode.Sim) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-	defer cancel()
-	require.NoError(t, sim.WaitReady(ctx))
-}
-
-// equalCaches waits until all running nodes have applied the whole log, and holds
-// their caches against each other.
-func equalCaches(t *testing.T, sim *simnode.Sim) {
-	t.Helper()
-	first := ""
-	for _, n := range sim.Nodes() {
-		var digest string
-		for {
-			got, applied, err := n.CacheDigest()
-			require.NoError(t, err)
-			if applied == sim.LogLength() {
-				digest = got
-				break
-			}
-			<-time.After(5 * time.Millisecond)
-		}
-		if first == "" {
-			first = digest
-		}
-		require.Equal(t, first, digest, "the cache of %v", n)
-	}
-}
 
 // attempt runs a statement with a bound on its time.
 func attempt(conn *pgx.Conn, sql string, bound time.Duration) (took time.Duration, err error) {
@@ -72,9 +29,9 @@ func attempt(conn *pgx.Conn, sql string, bound time.Duration) (took time.Duratio
 }
 
 func TestKillAndStartWithAColdCache(t *testing.T) {
-	virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		doomed, other := connect(t, sim, 3), connect(t, sim, 1)
-		exec(t, doomed, "begin; update t set n = 100 where id = 1")
+	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		doomed, other := simtest.Connect(t, sim, 3), simtest.Connect(t, sim, 1)
+		simtest.Exec(t, doomed, "begin; update t set n = 100 where id = 1")
 		undo := sim.Node(3).Kill()
 		_, err := attempt(doomed, "commit", time.Second)
 		require.Error(t, err)
@@ -89,19 +46,19 @@ func TestKillAndStartWithAColdCache(t *testing.T) {
 		require.Zero(t, before)
 		undo()
 		undo() // idempotent
-		ready(t, sim)
-		require.Equal(t, "1", value(t, connect(t, sim, 3), "select n from t"), "the cache was rebuilt from the log")
+		simtest.Ready(t, sim)
+		require.Equal(t, "1", simtest.Value(t, simtest.Connect(t, sim, 3), "select n from t"), "the cache was rebuilt from the log")
 		require.EqualValues(t, 2, sim.Node(3).Status().Incarnation)
-		exec(t, connect(t, sim, 3), "update t set n = n + 1 where id = 1")
-		equalCaches(t, sim)
+		simtest.Exec(t, simtest.Connect(t, sim, 3), "update t set n = n + 1 where id = 1")
+		simtest.EqualCaches(t, sim)
 	})
 }
 
 func TestKillDuringStatements(t *testing.T) {
-	virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
 		for _, sql := range []string{"select pg_sleep(100)", "update t set n = 5"} {
-			holder, busy := connect(t, sim, 2), connect(t, sim, 2)
-			exec(t, holder, "begin; update t set n = 1")
+			holder, busy := simtest.Connect(t, sim, 2), simtest.Connect(t, sim, 2)
+			simtest.Exec(t, holder, "begin; update t set n = 1")
 			done := make(chan error, 1)
 			// Ends with the node.
 			go func() {
@@ -115,14 +72,14 @@ func TestKillDuringStatements(t *testing.T) {
 			var pg *pgconn.PgError
 			require.False(t, errors.As(err, &pg), "a killed process says nothing: %v", err)
 			undo()
-			ready(t, sim)
+			simtest.Ready(t, sim)
 		}
 	})
 }
 
 func TestTwoOfThreeKilled(t *testing.T) {
-	virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		last := connect(t, sim, 1)
+	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		last := simtest.Connect(t, sim, 1)
 		sim.Node(2).Kill()
 		sim.Node(3).Kill()
 		<-time.After(time.Second)
@@ -132,15 +89,15 @@ func TestTwoOfThreeKilled(t *testing.T) {
 		require.Contains(t, []string{"40001", "57P03"}, pg.Code)
 		require.Error(t, sim.Node(1).Status().Err)
 		require.NoError(t, sim.Node(2).Start())
-		ready(t, sim)
-		exec(t, last, "update t set n = 1")
+		simtest.Ready(t, sim)
+		simtest.Exec(t, last, "update t set n = 1")
 	})
 }
 
 func TestFreezeAndThaw(t *testing.T) {
-	virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		frozen, other := connect(t, sim, 2), connect(t, sim, 1)
-		exec(t, frozen, "begin; update t set n = n + 100 where id = 1")
+	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		frozen, other := simtest.Connect(t, sim, 2), simtest.Connect(t, sim, 1)
+		simtest.Exec(t, frozen, "begin; update t set n = n + 100 where id = 1")
 		undo := sim.Node(2).Freeze()
 		sim.Node(2).Freeze() // once is enough
 		require.Equal(t, simnode.StateFrozen, sim.Node(2).Status().State)
@@ -152,16 +109,16 @@ func TestFreezeAndThaw(t *testing.T) {
 		require.Less(t, took, 50*time.Millisecond)
 		undo()
 		undo()
-		e := fails(t, frozen, "40001", "commit")
+		e := simtest.Fails(t, frozen, "40001", "commit")
 		require.Contains(t, e.Detail, `table "t"`)
-		ready(t, sim)
-		require.Equal(t, "2", value(t, frozen, "select n from t"))
-		equalCaches(t, sim)
+		simtest.Ready(t, sim)
+		require.Equal(t, "2", simtest.Value(t, frozen, "select n from t"))
+		simtest.EqualCaches(t, sim)
 	})
 }
 
 func TestAFrozenNodeTakesConnectionsAndSaysNothing(t *testing.T) {
-	virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
 		undo := sim.Node(2).Freeze()
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
@@ -185,88 +142,88 @@ func TestAFrozenNodeTakesConnectionsAndSaysNothing(t *testing.T) {
 }
 
 func TestKillOfAFrozenNode(t *testing.T) {
-	virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
 		thaw := sim.Node(2).Freeze()
 		start := sim.Node(2).Kill()
 		thaw()
 		require.Equal(t, simnode.StateKilled, sim.Node(2).Status().State)
 		start()
-		ready(t, sim)
-		require.Equal(t, "0", value(t, connect(t, sim, 2), "select n from t"))
+		simtest.Ready(t, sim)
+		require.Equal(t, "0", simtest.Value(t, simtest.Connect(t, sim, 2), "select n from t"))
 	})
 }
 
 func TestACutOffNodeRefusesToServe(t *testing.T) {
-	virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		alone, writing, other := connect(t, sim, 3), connect(t, sim, 3), connect(t, sim, 1)
-		exec(t, writing, "begin; update t set n = 100 where id = 1")
+	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		alone, writing, other := simtest.Connect(t, sim, 3), simtest.Connect(t, sim, 3), simtest.Connect(t, sim, 1)
+		simtest.Exec(t, writing, "begin; update t set n = 100 where id = 1")
 		heal := sim.Partition([]simnode.Endpoint{simnode.AtNode(3)},
 			[]simnode.Endpoint{simnode.AtNode(1), simnode.AtNode(2), simnode.AtStorage()})
 		<-time.After(600 * time.Millisecond)
 		for _, sql := range []string{"select 1", "show simnode.ready", "select n from t", "update t set n = 5"} {
 			took, err := attempt(alone, sql, 2*time.Second)
 			require.Error(t, err, sql)
-			serverError(t, err, "57P03")
+			simtest.ServerError(t, err, "57P03")
 			require.LessOrEqual(t, took, 300*time.Millisecond, sql)
 		}
 		took, err := attempt(writing, "commit", 2*time.Second)
-		e := serverError(t, err, "40001")
+		e := simtest.ServerError(t, err, "40001")
 		require.Equal(t, "no majority of votes", e.Detail)
 		require.Less(t, took, 400*time.Millisecond)
 		_, err = attempt(other, "update t set n = n + 1 where id = 1", time.Second)
 		require.NoError(t, err)
 		heal()
-		ready(t, sim)
-		require.Equal(t, "1", value(t, alone, "select n from t"))
-		equalCaches(t, sim)
+		simtest.Ready(t, sim)
+		require.Equal(t, "1", simtest.Value(t, alone, "select n from t"))
+		simtest.EqualCaches(t, sim)
 	})
 }
 
 func TestANodeWithoutStorageRefusesToServe(t *testing.T) {
-	virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		alone := connect(t, sim, 3)
+	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		alone := simtest.Connect(t, sim, 3)
 		heal := sim.Partition([]simnode.Endpoint{simnode.AtNode(3)}, []simnode.Endpoint{simnode.AtStorage()})
 		<-time.After(600 * time.Millisecond)
 		_, err := attempt(alone, "select n from t", 2*time.Second)
-		serverError(t, err, "57P03")
+		simtest.ServerError(t, err, "57P03")
 		heal()
-		ready(t, sim)
-		require.Equal(t, "0", value(t, alone, "select n from t"))
+		simtest.Ready(t, sim)
+		require.Equal(t, "0", simtest.Value(t, alone, "select n from t"))
 	})
 }
 
 // A node that hears no other node has the storage's lease all the same: it reads what
 // the others commit, and commits nothing.
 func TestANodeThatHearsNoNodeReads(t *testing.T) {
-	virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		alone, other := connect(t, sim, 3), connect(t, sim, 1)
-		require.Equal(t, "writer", value(t, alone, "show simnode.role"))
+	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		alone, other := simtest.Connect(t, sim, 3), simtest.Connect(t, sim, 1)
+		require.Equal(t, "writer", simtest.Value(t, alone, "show simnode.role"))
 		sim.Partition([]simnode.Endpoint{simnode.AtNode(3)}, []simnode.Endpoint{simnode.AtNode(1), simnode.AtNode(2)})
 		<-time.After(600 * time.Millisecond)
 		withoutMajority(t, sim, alone)
 		for n := range 10 {
-			exec(t, other, "update t set n = "+strconv.Itoa(n)+" where id = 1")
-			require.Equal(t, strconv.Itoa(n), value(t, alone, "select n from t"), "it reads what was committed before")
+			simtest.Exec(t, other, "update t set n = "+strconv.Itoa(n)+" where id = 1")
+			require.Equal(t, strconv.Itoa(n), simtest.Value(t, alone, "select n from t"), "it reads what was committed before")
 		}
-		require.Equal(t, "writer", value(t, other, "show simnode.role"))
+		require.Equal(t, "writer", simtest.Value(t, other, "show simnode.role"))
 		sim.Heal()
-		ready(t, sim)
-		require.Equal(t, "writer", value(t, alone, "show simnode.role"))
-		exec(t, alone, "update t set n = 1")
+		simtest.Ready(t, sim)
+		require.Equal(t, "writer", simtest.Value(t, alone, "show simnode.role"))
+		simtest.Exec(t, alone, "update t set n = 1")
 	})
 }
 
 func TestTheLastNodeReads(t *testing.T) {
-	virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		alone := connect(t, sim, 3)
+	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		alone := simtest.Connect(t, sim, 3)
 		restart := []simnode.Undo{sim.Node(1).Kill(), sim.Node(2).Kill()}
 		<-time.After(600 * time.Millisecond)
 		withoutMajority(t, sim, alone)
 		for _, undo := range restart {
 			undo()
 		}
-		ready(t, sim)
-		exec(t, alone, "update t set n = 1")
+		simtest.Ready(t, sim)
+		simtest.Exec(t, alone, "update t set n = 1")
 	})
 }
 
@@ -274,54 +231,54 @@ func TestTheLastNodeReads(t *testing.T) {
 func withoutMajority(t *testing.T, sim *simnode.Sim, alone *pgx.Conn) {
 	t.Helper()
 	_, err := attempt(alone, "show simnode.ready", time.Second)
-	serverError(t, err, "57P03")
-	require.Equal(t, "no majority", value(t, alone, "show simnode.role"))
-	require.Equal(t, "0", value(t, connect(t, sim, 3), "select n from t"), "on a new connection")
+	simtest.ServerError(t, err, "57P03")
+	require.Equal(t, "no majority", simtest.Value(t, alone, "show simnode.role"))
+	require.Equal(t, "0", simtest.Value(t, simtest.Connect(t, sim, 3), "select n from t"), "on a new connection")
 	for _, begin := range []string{"begin", "begin read only", "begin isolation level repeatable read"} {
-		exec(t, alone, begin)
-		require.Equal(t, "0", value(t, alone, "select n from t"), begin)
-		exec(t, alone, "commit")
+		simtest.Exec(t, alone, begin)
+		require.Equal(t, "0", simtest.Value(t, alone, "select n from t"), begin)
+		simtest.Exec(t, alone, "commit")
 	}
 	for _, write := range []string{"update t set n = 5", "insert into t values (2, 0)", "select n from t for update", "create table u (id int)"} {
 		took, err := attempt(alone, write, 2*time.Second)
-		e := serverError(t, err, "40001")
+		e := simtest.ServerError(t, err, "40001")
 		require.Equal(t, "no majority of votes", e.Detail, write)
 		require.Less(t, took, 200*time.Millisecond, write)
 	}
 }
 
 func TestAReadOnlyNode(t *testing.T) {
-	virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		conn, open, other := connect(t, sim, 2), connect(t, sim, 2), connect(t, sim, 1)
-		exec(t, open, "begin; update t set n = 1 where id = 1")
+	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		conn, open, other := simtest.Connect(t, sim, 2), simtest.Connect(t, sim, 2), simtest.Connect(t, sim, 1)
+		simtest.Exec(t, open, "begin; update t set n = 1 where id = 1")
 		undo, second := sim.Node(2).SetReadOnly(), sim.Node(2).SetReadOnly()
-		require.Equal(t, "read-only", value(t, conn, "show simnode.role"))
+		require.Equal(t, "read-only", simtest.Value(t, conn, "show simnode.role"))
 		for _, write := range []string{"update t set n = 5", "insert into t values (2, 0)", "select n from t for update", "create table u (id int)", "begin read write"} {
 			_, err := attempt(conn, write, time.Second)
-			serverError(t, err, "25006")
-			exec(t, conn, "rollback")
+			simtest.ServerError(t, err, "25006")
+			simtest.Exec(t, conn, "rollback")
 		}
-		exec(t, open, "commit")
-		require.Equal(t, "1", value(t, conn, "select n from t"))
+		simtest.Exec(t, open, "commit")
+		require.Equal(t, "1", simtest.Value(t, conn, "select n from t"))
 		sim.Node(3).Kill() // node 2's vote is needed now
-		exec(t, other, "update t set n = 2")
-		require.Equal(t, "2", value(t, conn, "select n from t"))
+		simtest.Exec(t, other, "update t set n = 2")
+		require.Equal(t, "2", simtest.Value(t, conn, "select n from t"))
 		sim.Node(2).Kill()()
-		ready(t, sim)
-		conn = connect(t, sim, 2)
-		require.Equal(t, "read-only", value(t, conn, "show simnode.role"), "after a restart")
+		simtest.Ready(t, sim)
+		conn = simtest.Connect(t, sim, 2)
+		require.Equal(t, "read-only", simtest.Value(t, conn, "show simnode.role"), "after a restart")
 		undo()
 		undo()
-		require.Equal(t, "read-only", value(t, conn, "show simnode.role"), "one of two is still in force")
+		require.Equal(t, "read-only", simtest.Value(t, conn, "show simnode.role"), "one of two is still in force")
 		second()
-		require.Equal(t, "writer", value(t, conn, "show simnode.role"))
-		exec(t, conn, "update t set n = 3")
+		require.Equal(t, "writer", simtest.Value(t, conn, "show simnode.role"))
+		simtest.Exec(t, conn, "update t set n = 3")
 	})
 }
 
 func TestIsolateIsSilentToClients(t *testing.T) {
-	virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		conn := connect(t, sim, 2)
+	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		conn := simtest.Connect(t, sim, 2)
 		sim.Node(2).Isolate()
 		_, err := attempt(conn, "select 1", time.Second)
 		require.True(t, pgconn.Timeout(err), err)
@@ -330,14 +287,14 @@ func TestIsolateIsSilentToClients(t *testing.T) {
 		_, err = sim.Dial(ctx, "tcp", sim.Node(2).Addr())
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		sim.Heal()
-		ready(t, sim)
-		require.Equal(t, "0", value(t, connect(t, sim, 2), "select n from t"))
+		simtest.Ready(t, sim)
+		require.Equal(t, "0", simtest.Value(t, simtest.Connect(t, sim, 2), "select n from t"))
 	})
 }
 
 func TestLatencyAndLoss(t *testing.T) {
-	virtual(t, simnode.Config{Seed: 3}, func(t *testing.T, sim *simnode.Sim) {
-		conn := connect(t, sim, 1)
+	simtest.Virtual(t, simnode.Config{Seed: 3}, func(t *testing.T, sim *simnode.Sim) {
+		conn := simtest.Connect(t, sim, 1)
 		undo, err := sim.SetLatency(simnode.AtClients(), simnode.AtNode(1), 30*time.Millisecond, 0)
 		require.NoError(t, err)
 		took, err := attempt(conn, "select 1", time.Second)
@@ -362,19 +319,19 @@ func TestLatencyAndLoss(t *testing.T) {
 			if _, err := attempt(conn, "update t set n = n + 1", 3*time.Second); err == nil {
 				done++
 			} else {
-				serverError(t, err, "40001")
+				simtest.ServerError(t, err, "40001")
 			}
 		}
 		require.Greater(t, done, 25)
 		sim.Heal()
-		require.Equal(t, done, atoi(t, value(t, connect(t, sim, 2), "select n from t")))
-		equalCaches(t, sim)
+		require.Equal(t, done, atoi(t, simtest.Value(t, simtest.Connect(t, sim, 2), "select n from t")))
+		simtest.EqualCaches(t, sim)
 	})
 }
 
 func TestStorageNodesAndZonesDown(t *testing.T) {
-	virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		conn := connect(t, sim, 1)
+	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		conn := simtest.Connect(t, sim, 1)
 		upAZ, err := sim.StopAZ(1)
 		require.NoError(t, err)
 		took, err := attempt(conn, "update t set n = 1", time.Second)
@@ -382,14 +339,14 @@ func TestStorageNodesAndZonesDown(t *testing.T) {
 		require.Less(t, took, 300*time.Millisecond)
 		up, err := sim.StopStorage(6)
 		require.NoError(t, err)
-		_, err = attempt(connect(t, sim, 2), "update t set n = 2", 4*time.Second)
+		_, err = attempt(simtest.Connect(t, sim, 2), "update t set n = 2", 4*time.Second)
 		require.Error(t, err, "three of six are not")
 		up()
 		up()
 		upAZ()
-		ready(t, sim)
-		exec(t, connect(t, sim, 3), "update t set n = 3")
-		require.Equal(t, "3", value(t, connect(t, sim, 2), "select n from t"))
+		simtest.Ready(t, sim)
+		simtest.Exec(t, simtest.Connect(t, sim, 3), "update t set n = 3")
+		require.Equal(t, "3", simtest.Value(t, simtest.Connect(t, sim, 2), "select n from t"))
 		for _, bad := range []int{0, 7} {
 			_, err = sim.StopStorage(bad)
 			require.ErrorContains(t, err, "simnode")
@@ -400,9 +357,9 @@ func TestStorageNodesAndZonesDown(t *testing.T) {
 }
 
 func TestCommitDuringStorageOutageIsOfUnknownOutcome(t *testing.T) {
-	virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		conn := connect(t, sim, 1)
-		exec(t, conn, "begin; update t set n = 7 where id = 1")
+	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		conn := simtest.Connect(t, sim, 1)
+		simtest.Exec(t, conn, "begin; update t set n = 7 where id = 1")
 		var ups []simnode.Undo
 		for az := 1; az <= 2; az++ {
 			up, err := sim.StopAZ(az)
@@ -410,26 +367,26 @@ func TestCommitDuringStorageOutageIsOfUnknownOutcome(t *testing.T) {
 			ups = append(ups, up)
 		}
 		_, err := attempt(conn, "commit", 10*time.Second)
-		e := serverError(t, err, "40003")
+		e := simtest.ServerError(t, err, "40003")
 		require.Contains(t, e.Message, "unknown")
 		for _, up := range ups {
 			up()
 		}
-		ready(t, sim)
+		simtest.Ready(t, sim)
 		<-time.After(time.Second) // until then its keys are reserved, and a writer gets 40001
-		require.Contains(t, []string{"0", "7"}, value(t, connect(t, sim, 2), "select n from t"))
-		exec(t, connect(t, sim, 3), "update t set n = 8 where id = 1")
+		require.Contains(t, []string{"0", "7"}, simtest.Value(t, simtest.Connect(t, sim, 2), "select n from t"))
+		simtest.Exec(t, simtest.Connect(t, sim, 3), "update t set n = 8 where id = 1")
 	})
 }
 
 func TestResetAndMaxConnections(t *testing.T) {
-	virtual(t, simnode.Config{MaxConnections: 2}, func(t *testing.T, sim *simnode.Sim) {
-		one, two := connect(t, sim, 2), connect(t, sim, 2)
+	simtest.Virtual(t, simnode.Config{MaxConnections: 2}, func(t *testing.T, sim *simnode.Sim) {
+		one, two := simtest.Connect(t, sim, 2), simtest.Connect(t, sim, 2)
 		cfg, err := pgx.ParseConfig("postgres://postgres@" + sim.Node(2).Addr() + "/postgres?sslmode=disable")
 		require.NoError(t, err)
 		cfg.DialFunc = sim.Dial
 		_, err = pgx.ConnectConfig(context.Background(), cfg)
-		serverError(t, err, "53300")
+		simtest.ServerError(t, err, "53300")
 		synctest.Wait() // the refused one is gone
 		require.Equal(t, 2, sim.Node(2).Status().Connections)
 		sim.Node(2).Reset()
@@ -438,75 +395,75 @@ func TestResetAndMaxConnections(t *testing.T) {
 			require.Error(t, err)
 		}
 		synctest.Wait()
-		connect(t, sim, 2)
+		simtest.Connect(t, sim, 2)
 		undo, err := sim.Node(2).SetMaxConnections(1)
 		require.NoError(t, err)
 		_, err = pgx.ConnectConfig(context.Background(), cfg)
-		serverError(t, err, "53300")
+		simtest.ServerError(t, err, "53300")
 		undo()
-		connect(t, sim, 2)
+		simtest.Connect(t, sim, 2)
 	})
 }
 
 func TestDrain(t *testing.T) {
-	virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		conn := connect(t, sim, 2)
-		exec(t, conn, "begin; update t set n = 9")
+	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		conn := simtest.Connect(t, sim, 2)
+		simtest.Exec(t, conn, "begin; update t set n = 9")
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
 		undo, err := sim.Node(2).Drain(ctx)
 		require.NoError(t, err)
 		_, err = attempt(conn, "commit", time.Second)
-		serverError(t, err, "57P01")
+		simtest.ServerError(t, err, "57P01")
 		cfg, err := pgx.ParseConfig("postgres://postgres@" + sim.Node(2).Addr() + "/postgres?sslmode=disable")
 		require.NoError(t, err)
 		cfg.DialFunc = sim.Dial
 		_, err = pgx.ConnectConfig(context.Background(), cfg)
-		serverError(t, err, "57P03")
+		simtest.ServerError(t, err, "57P03")
 		undo()
-		require.Equal(t, "0", value(t, connect(t, sim, 2), "select n from t"))
+		require.Equal(t, "0", simtest.Value(t, simtest.Connect(t, sim, 2), "select n from t"))
 	})
 }
 
 func TestLagCostsWritersOneLeaseAtMost(t *testing.T) {
-	virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
 		require.NoError(t, sim.Node(3).SetLag(5*time.Second))
 		require.Error(t, sim.Node(3).SetLag(-1))
-		took, err := attempt(connect(t, sim, 1), "update t set n = 4", 2*time.Second)
+		took, err := attempt(simtest.Connect(t, sim, 1), "update t set n = 4", 2*time.Second)
 		require.NoError(t, err)
 		require.Less(t, took, 300*time.Millisecond)
-		_, err = attempt(connect(t, sim, 3), "select n from t", 2*time.Second)
-		serverError(t, err, "57P03") // strict: rather no answer than an old one
+		_, err = attempt(simtest.Connect(t, sim, 3), "select n from t", 2*time.Second)
+		simtest.ServerError(t, err, "57P03") // strict: rather no answer than an old one
 		require.NoError(t, sim.Node(3).SetLag(0))
 		<-time.After(6 * time.Second)
-		ready(t, sim)
-		require.Equal(t, "4", value(t, connect(t, sim, 3), "select n from t"))
+		simtest.Ready(t, sim)
+		require.Equal(t, "4", simtest.Value(t, simtest.Connect(t, sim, 3), "select n from t"))
 	})
 }
 
 func TestEventualModeLetsALaggingNodeAnswerLate(t *testing.T) {
-	virtual(t, simnode.Config{Mode: simnode.Eventual}, func(t *testing.T, sim *simnode.Sim) {
-		equalCaches(t, sim)
+	simtest.Virtual(t, simnode.Config{Mode: simnode.Eventual}, func(t *testing.T, sim *simnode.Sim) {
+		simtest.EqualCaches(t, sim)
 		require.NoError(t, sim.Node(3).SetLag(300*time.Millisecond))
-		exec(t, connect(t, sim, 1), "update t set n = 4")
-		require.Equal(t, "0", value(t, connect(t, sim, 3), "select n from t"))
+		simtest.Exec(t, simtest.Connect(t, sim, 1), "update t set n = 4")
+		require.Equal(t, "0", simtest.Value(t, simtest.Connect(t, sim, 3), "select n from t"))
 		<-time.After(400 * time.Millisecond)
-		require.Equal(t, "4", value(t, connect(t, sim, 3), "select n from t"))
+		require.Equal(t, "4", simtest.Value(t, simtest.Connect(t, sim, 3), "select n from t"))
 	})
 }
 
 func TestAClientThatVanishesReleasesItsLocks(t *testing.T) {
 	for _, cfg := range []simnode.Config{{}, {InMemory: true}} {
-		sim := start(t, cfg)
-		gone, waiter := connect(t, sim, 1), connect(t, sim, 1)
-		exec(t, gone, "create table l(id int primary key, n int); insert into l values (1, 0)")
-		exec(t, gone, "begin; update l set n = 1")
+		sim := simtest.Start(t, cfg)
+		gone, waiter := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 1)
+		simtest.Exec(t, gone, "create table l(id int primary key, n int); insert into l values (1, 0)")
+		simtest.Exec(t, gone, "begin; update l set n = 1")
 		require.NoError(t, gone.PgConn().Conn().Close())
 		_, err := attempt(waiter, "update l set n = 2", 20*time.Second)
 		require.NoError(t, err)
 		// The same while a statement of its is running.
-		gone = connect(t, sim, 1)
-		exec(t, gone, "begin; update l set n = 1")
+		gone = simtest.Connect(t, sim, 1)
+		simtest.Exec(t, gone, "begin; update l set n = 1")
 		gone.PgConn().Frontend().SendQuery(&pgproto3.Query{String: "select pg_sleep(600)"})
 		require.NoError(t, gone.PgConn().Frontend().Flush())
 		<-time.After(20 * time.Millisecond)
@@ -517,7 +474,7 @@ func TestAClientThatVanishesReleasesItsLocks(t *testing.T) {
 }
 
 func TestWatchAndEvents(t *testing.T) {
-	virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
 		events, stop := sim.Watch()
 		sim.Node(2).Freeze()()
 		var kinds []string
@@ -548,14 +505,14 @@ func atoi(t *testing.T, s string) int {
 
 func TestLossLeavesLatency(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		sim := start(t, simnode.Config{InMemory: true})
-		conn := connect(t, sim, 1)
+		sim := simtest.Start(t, simnode.Config{InMemory: true})
+		conn := simtest.Connect(t, sim, 1)
 		_, err := sim.SetLatency(simnode.AtClients(), simnode.AtNode(1), time.Second, 0)
 		require.NoError(t, err)
 		_, err = sim.SetLoss(simnode.AtClients(), simnode.AtNode(1), 1e-9)
 		require.NoError(t, err)
 		began := time.Now()
-		exec(t, conn, "select 1")
+		simtest.Exec(t, conn, "select 1")
 		require.Equal(t, 2*time.Second, time.Since(began))
 	})
 }

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/anywriter/anywriter/simnode/internal/node"
 	"github.com/anywriter/anywriter/simnode/internal/server/session"
 	"github.com/anywriter/anywriter/simnode/internal/server/wire"

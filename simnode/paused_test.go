@@ -14,6 +14,7 @@ import (
 
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/simnode"
+	"github.com/anywriter/anywriter/simnode/internal/simtest"
 )
 
 // TestPausedProcess stops the whole process, as a debugger does, for longer than votes
@@ -28,7 +29,7 @@ func TestPausedProcess(t *testing.T) {
 		require.NoError(t, err, "%s", out)
 		return
 	}
-	conn := connect(t, start(t, simnode.Config{Latency: time.Millisecond}), 1)
+	conn := simtest.Connect(t, simtest.Start(t, simnode.Config{Latency: time.Millisecond}), 1)
 	_, err := conn.Exec(t.Context(), "create table t (id int primary key)")
 	require.NoError(t, err)
 	pauses := osexec.Command("sh", "-c", "for i in 1 2 3 4 5 6; do sleep 0.3; kill -STOP $0; sleep 0.4; kill -CONT $0; done", strconv.Itoa(os.Getpid()))

@@ -16,7 +16,6 @@ import (
 	"sync/atomic"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/anywriter/anywriter/simnode/internal/cache/occupancy"
 	"github.com/anywriter/anywriter/simnode/internal/cache/xact"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"

@@ -12,6 +12,9 @@ const Module = "github.com/anywriter/anywriter"
 // fixtures is the package that serves tests alone, and so may import both halves.
 const fixtures = "internal/drivertest"
 
+// simFixtures serves the simulator's tests alone, and so stands in no wing.
+const simFixtures = simulator + "simtest"
+
 // virtualTime is the package through which tests enter testing/synctest.
 const virtualTime = "internal/virtualtime"
 
@@ -38,8 +41,7 @@ var forbidden = []struct {
 	{"simnode/...", []string{"driver/...", "cluster/...", "health/...", "balancer/...", "sqltest/..."}, "the simulator is a server and knows no client"},
 	{"sqltest/...", []string{"driver/...", "cluster/...", "health/...", "balancer/...", "simnode/..."}, "the test kit serves any database/sql driver"},
 	{"internal/...", []string{"driver/...", "cluster/...", "simnode/...", "sqltest/...", "health/...", "balancer/..."}, "internal packages stand at the bottom"},
-	{"simnode/internal/node/...", []string{"simnode/internal/storage/service", "simnode"}, "nodes share no memory with storage"},
-	{"simnode/internal/storage/volume/...", []string{"simnode/internal/world/fabric", "simnode/internal/storage/service", "simnode/internal/node"}, "the volume's core is pure"},
+	{"simnode/internal/storage/volume", []string{"simnode/internal/world/...", "simnode/internal/storage/service"}, "the volume's core is pure"},
 }
 
 // pure lists the packages that are functions of values: no network, no files,
@@ -104,9 +106,9 @@ func forbiddenImport(from, path string) string {
 	}
 	local = strings.TrimPrefix(local, "/")
 	switch {
-	case from == fixtures, from == virtualTime:
+	case from == fixtures, from == simFixtures, from == virtualTime:
 		return ""
-	case local == fixtures, local == virtualTime, local == "internal/longtest":
+	case local == fixtures, local == simFixtures, local == virtualTime, local == "internal/longtest":
 		return "only tests may"
 	}
 	for _, rule := range forbidden {
@@ -119,7 +121,7 @@ func forbiddenImport(from, path string) string {
 			}
 		}
 	}
-	return ""
+	return acrossWings(from, local)
 }
 
 // covers reports whether pattern names pkg.

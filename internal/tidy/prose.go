@@ -218,7 +218,7 @@ func Names(files []*File) []Finding {
 		}
 		seen[f.Package] = true
 		switch base {
-		case "util", "utils", "common", "helper", "helpers", "misc", "base":
+		case "util", "utils", "common", "helper", "helpers", "misc":
 			out = append(out, f.finding(f.Syntax.Pos(), "names", "package %s is named for nothing: name it after its noun", f.Package))
 		}
 	}

@@ -44,7 +44,9 @@ func TestPlantedViolations(t *testing.T) {
 	}{
 		{"arrows", "driver/x.go", "package driver\nimport _ \"github.com/anywriter/anywriter/simnode\"\n", "must not link the simulator"},
 		{"arrows", "balancer/x.go", "package balancer\nimport _ \"github.com/anywriter/anywriter/health\"\n", "import nothing of ours"},
-		{"arrows", "simnode/internal/node/x.go", "package node\nimport _ \"github.com/anywriter/anywriter/simnode/internal/storage/service\"\n", "share no memory"},
+		{"arrows", "simnode/internal/node/x.go", "package node\nimport _ \"github.com/anywriter/anywriter/simnode/internal/storage/service\"\n", "the wing node imports only"},
+		{"arrows", "simnode/internal/sql/query/plan/x.go", "package plan\nimport _ \"github.com/anywriter/anywriter/simnode/internal/quorum/message\"\n", "the wing sql/query imports only"},
+		{"arrows", "simnode/internal/loose/x.go", "package loose\nimport _ \"github.com/anywriter/anywriter/simnode/internal/base/sqlerr\"\n", "stands in no wing"},
 		{"arrows", "simnode/internal/quorum/certify/x.go", "package certify\nimport _ \"sync\"\n", "the package is pure"},
 		{"arrows", "simnode/internal/quorum/certify/x.go", "package certify\nimport \"time\"\nvar x = time.Now\n", "takes the time as a parameter"},
 		{"arrows", "cluster/x.go", "package cluster\nimport _ \"database/sql/driver\"\n", "only driver"},

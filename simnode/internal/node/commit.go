@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/mutant"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/origin"

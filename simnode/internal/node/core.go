@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/anywriter/anywriter/simnode/internal/quorum/certify"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/member"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/message"

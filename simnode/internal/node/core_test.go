@@ -5,10 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/mutant"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/origin"

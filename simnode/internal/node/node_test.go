@@ -5,11 +5,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/virtualtime"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/node"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/message"

@@ -7,9 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 )
 
 // refusals is how many writes in a row may fail before a session hears of it: with the

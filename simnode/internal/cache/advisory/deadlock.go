@@ -6,9 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 )
 
 // A session that holds a lock and has long waited for another says so in the log, in a second

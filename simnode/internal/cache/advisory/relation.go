@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	locks "github.com/anywriter/anywriter/simnode/internal/cache/lock"
 )
 

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	locks "github.com/anywriter/anywriter/simnode/internal/cache/lock"
 )
 

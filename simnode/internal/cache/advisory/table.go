@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	locks "github.com/anywriter/anywriter/simnode/internal/cache/lock"
 )
 

@@ -4,13 +4,12 @@ import (
 	"context"
 	"testing"
 
-	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+	"go.uber.org/goleak"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/cache/index"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
-
-	"go.uber.org/goleak"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"iter"
 
-	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/tidwall/btree"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 )
 
 // span is a stretch of keys: from is in, to is out; open means without an end.

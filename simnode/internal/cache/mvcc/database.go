@@ -5,9 +5,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/cache/index"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 

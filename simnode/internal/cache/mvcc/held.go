@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 )
 

@@ -8,12 +8,11 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/cache/index"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"

@@ -5,7 +5,6 @@ import (
 	"iter"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/anywriter/anywriter/simnode/internal/cache/index"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"

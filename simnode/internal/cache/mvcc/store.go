@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/anywriter/anywriter/simnode/internal/cache/index"
 	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/cache/notify"

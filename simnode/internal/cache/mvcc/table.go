@@ -4,10 +4,9 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/tidwall/btree"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/cache/index"
 	"github.com/anywriter/anywriter/simnode/internal/cache/inverted"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"

@@ -4,7 +4,6 @@ import (
 	"iter"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/anywriter/anywriter/simnode/internal/cache/inverted"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 )

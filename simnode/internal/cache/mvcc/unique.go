@@ -7,11 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/tidwall/btree"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/cache/index"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"

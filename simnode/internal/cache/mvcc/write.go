@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/anywriter/anywriter/simnode/internal/cache/index"
 	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"

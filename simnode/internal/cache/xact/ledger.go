@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/anywriter/anywriter/simnode/internal/value/sysid"
 )
 

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/mutant"
 )

@@ -6,11 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/cockroachdb/datadriven"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/member"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/mutant"

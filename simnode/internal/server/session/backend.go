@@ -5,9 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/value/sysid"

@@ -4,9 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/cache/notify"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 )

@@ -5,9 +5,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/cache/advisory"
 	"github.com/anywriter/anywriter/simnode/internal/cache/notify"
 	"github.com/anywriter/anywriter/simnode/internal/cache/occupancy"

@@ -6,11 +6,10 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/cache/notify"
 	"github.com/anywriter/anywriter/simnode/internal/schema/sequence"

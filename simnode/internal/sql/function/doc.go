@@ -1,7 +1,9 @@
-// Package function is all functions, operators and aggregates of the simulated nodes: it
-// puts the tables of package core and of the packages below functions together.
+// Package function is the stage of built-in functions, operators and aggregates. The package
+// itself finds the code of one; package core has the calling convention and the operators of
+// the basic types, pgcatalog the rows of the system catalogs, and each of the others one area.
 //
-// It owns the list of these tables and nothing else. A package of functions gives its
-// code by the source of each function in PostgreSQL (pgdata.Proc.Source), and its
-// aggregates by name; adding one is a line here.
+// An area gives its code by the source of each function in PostgreSQL (pgdata.Proc.Source),
+// and its aggregates by name; adding an area is one line in bind.go.
+//
+// The stage imports cache, schema and value.
 package function

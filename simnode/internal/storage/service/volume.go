@@ -7,7 +7,6 @@ import (
 	"sync"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
 	"github.com/anywriter/anywriter/simnode/internal/storage/volume"
 	"github.com/anywriter/anywriter/simnode/internal/world/clock"

@@ -7,13 +7,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
 	"github.com/anywriter/anywriter/internal/virtualtime"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
 	"github.com/anywriter/anywriter/simnode/internal/storage/volume"
 	"github.com/anywriter/anywriter/simnode/internal/world/evlog"

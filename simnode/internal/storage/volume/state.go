@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
 )
 

@@ -47,7 +47,7 @@ func TestTrees(t *testing.T) {
 
 // corpus is every SQL text of the executor's scripts.
 func corpus(t testing.TB) []string {
-	files, err := filepath.Glob("../exec/testdata/*")
+	files, err := filepath.Glob("../../sql/execute/dml/testdata/*")
 	require.NoError(t, err)
 	require.NotEmpty(t, files)
 	var out []string

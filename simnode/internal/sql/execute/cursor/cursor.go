@@ -4,9 +4,8 @@ import (
 	"context"
 	"math"
 
-	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"

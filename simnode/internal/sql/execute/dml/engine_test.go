@@ -7,11 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/cache/xact"

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/plan"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-
 	"github.com/anywriter/anywriter/simnode/internal/cache/inverted"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/plan"

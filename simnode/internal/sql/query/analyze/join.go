@@ -3,9 +3,8 @@ package analyze
 import (
 	"slices"
 
-	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
-
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 )
 

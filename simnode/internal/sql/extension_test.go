@@ -1,0 +1,38 @@
+package sql_test
+
+import (
+	"testing"
+
+	"github.com/jackc/pgx/v5/pgtype"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/simnode"
+	"github.com/anywriter/anywriter/simnode/internal/simtest"
+)
+
+// Two spellings of a citext are one key in the votes too, and a client that looks up the OID of
+// hstore can use its binary form.
+func TestExtensionTypesAcrossNodes(t *testing.T) {
+	_, a, b, c := simtest.Trio(t, simnode.Config{InMemory: true})
+	ctx := t.Context()
+	_, err := a.Exec(ctx, "create extension citext; create extension hstore; create table users (email citext unique, h hstore)")
+	require.NoError(t, err)
+	var oid uint32
+	require.NoError(t, c.QueryRow(ctx, "select oid from pg_type where typname = 'hstore'").Scan(&oid))
+	a.TypeMap().RegisterType(&pgtype.Type{Name: "hstore", OID: oid, Codec: pgtype.HstoreCodec{}})
+
+	_, err = b.Exec(ctx, "begin; insert into users values ('ANN')")
+	require.NoError(t, err)
+	value := "é"
+	sent := pgtype.Hstore{"a": &value, "b": nil}
+	_, err = a.Exec(ctx, "insert into users values ($1, $2)", "Ann", sent)
+	require.NoError(t, err)
+	_, err = b.Exec(ctx, "commit")
+	require.Equal(t, "40001", simtest.CodeOf(err))
+
+	var email string
+	var got pgtype.Hstore
+	require.NoError(t, c.QueryRow(ctx, "select email, h from users where email = $1", "aNN").Scan(&email, &got))
+	require.Equal(t, "Ann", email)
+	require.Equal(t, sent, got)
+}

@@ -1,0 +1,137 @@
+package sql_test
+
+import (
+	"context"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/datadriven"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
+	"github.com/anywriter/anywriter/simnode"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/syntax/parse"
+	"github.com/anywriter/anywriter/sqltest/pgdiff"
+)
+
+// referee starts the PostgreSQL whose answers count.
+func referee(t *testing.T) *pgtest.Server {
+	return pgtest.Referee(t).AmericanEnglish(t)
+}
+
+// outcomes runs steps on PostgreSQL and, in virtual time, on a new cluster.
+func outcomes(t *testing.T, server *pgtest.Server, steps []pgdiff.Step) (want, got []pgdiff.Outcome) {
+	steps = append([]pgdiff.Step{{SQL: "drop schema public cascade; create schema public; set timezone to 'UTC'"}}, steps...)
+	want, err := pgdiff.Run(t.Context(), func(ctx context.Context) (*pgconn.PgConn, error) {
+		return pgconn.Connect(ctx, server.DSN())
+	}, pgdiff.Simple, steps)
+	require.NoError(t, err)
+	today := time.Now()
+	virtualtime.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(today))
+		sim := simtest.Start(t, simnode.Config{InMemory: true})
+		got, err = pgdiff.Run(t.Context(), func(context.Context) (*pgconn.PgConn, error) {
+			return simtest.Connect(t, sim, 1).PgConn(), nil
+		}, pgdiff.Simple, steps)
+		require.NoError(t, err)
+	})
+	return want[1:], got[1:]
+}
+
+// levelled takes out of descriptions what testdata/differences.sql says of constant
+// expressions, and the numbers of users' types. The executor's own test compares the lengths.
+func levelled(all []pgdiff.Outcome) []pgdiff.Outcome {
+	for _, outcome := range all {
+		for i, result := range outcome.Results {
+			for k, c := range result.Columns {
+				result.Columns[k] = pgdiff.Column{Name: c.Name, TypeOID: min(c.TypeOID, catalog.FirstUserOID)}
+			}
+			if result.SQLState != "" {
+				outcome.Results[i].Columns = nil
+			}
+		}
+	}
+	return all
+}
+
+// stepsOf reads one of the executor's scripts, without its answers, for a minor version of PostgreSQL.
+func stepsOf(t *testing.T, path string, minor int) (steps []pgdiff.Step) {
+	datadriven.RunTest(t, path, func(_ *testing.T, d *datadriven.TestData) string {
+		since := 0
+		if d.MaybeScanArgs(t, "since", &since); d.Cmd != "sql" || minor < since {
+			return d.Expected
+		}
+		step := pgdiff.Step{SQL: d.Input}
+		params, _ := d.Arg("params")
+		for _, p := range params.Vals {
+			if step.Args = append(step.Args, &p); p == "NULL" {
+				step.Args[len(step.Args)-1] = nil
+			}
+		}
+		stmts, err := parse.Parse(d.Input)
+		if err != nil {
+			steps = append(steps, step)
+		}
+		for _, s := range stmts {
+			step.SQL = s.Text
+			steps = append(steps, step)
+		}
+		return d.Expected
+	})
+	return steps
+}
+
+// The executor's scripts, as a client of three nodes sees them.
+func TestScriptsThroughACluster(t *testing.T) {
+	longtest.Skip(t)
+	server, statements := referee(t), 0
+	datadriven.Walk(t, "execute/dml/testdata", func(t *testing.T, path string) {
+		steps := stepsOf(t, path, server.Minor())
+		statements += len(steps)
+		want, got := outcomes(t, server, steps)
+		for _, d := range pgdiff.Compare(steps, levelled(want), levelled(got), pgdiff.Options{}) {
+			t.Error(d)
+		}
+	})
+	t.Logf("%d statements", statements)
+}
+
+// Each known difference still is one, and has its reason.
+func TestKnownDifferences(t *testing.T) {
+	script, err := os.ReadFile("testdata/differences.sql")
+	require.NoError(t, err)
+	steps, err := pgdiff.Parse(string(script))
+	require.NoError(t, err)
+	differs := map[int]bool{}
+	want, got := outcomes(t, referee(t), steps)
+	for _, d := range pgdiff.Compare(steps, want, got, pgdiff.Options{}) {
+		differs[d.Step.Line] = true
+		t.Log(d)
+	}
+	for _, step := range steps {
+		assert.Equal(t, strings.HasPrefix(step.SQL, "-- Differs: "), differs[step.Line], "line %d: %s", step.Line, step.SQL)
+	}
+}
+
+// Scripts that need a whole session, or several, have PostgreSQL's answers.
+func TestSessionScripts(t *testing.T) {
+	server := referee(t)
+	datadriven.Walk(t, "testdata/sessions", func(t *testing.T, path string) {
+		script, err := os.ReadFile(path)
+		require.NoError(t, err)
+		steps, err := pgdiff.Parse(string(script))
+		require.NoError(t, err)
+		want, got := outcomes(t, server, steps)
+		for _, d := range pgdiff.Compare(steps, levelled(want), levelled(got), pgdiff.Options{}) {
+			t.Error(d)
+		}
+	})
+}

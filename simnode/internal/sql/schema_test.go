@@ -1,0 +1,252 @@
+package sql_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/simnode"
+	"github.com/anywriter/anywriter/simnode/internal/simtest"
+)
+
+func TestSchemasOnEveryNodeAndAfterRestarts(t *testing.T) {
+	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		a, b := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
+		simtest.Exec(t, a, "create schema app; create schema gone; create table app.t (id serial primary key, v text default 'x')")
+		simtest.Exec(t, b, "insert into app.t default values; drop schema gone; set search_path = app")
+		require.Equal(t, "x", simtest.Value(t, b, "select v from t where app.t.id = 1"))
+		holds := func() {
+			t.Helper()
+			for n := range sim.Nodes() {
+				conn := simtest.Connect(t, sim, n+1)
+				simtest.Fails(t, conn, "42P06", "create schema app")
+				simtest.Fails(t, conn, "3F000", "drop schema gone")
+				simtest.Fails(t, conn, "2BP01", "drop schema app")
+				require.Equal(t, "1", simtest.Value(t, conn, "select count(*) from app.t"))
+			}
+			simtest.EqualCaches(t, sim)
+		}
+		holds()
+		for n := range sim.Nodes() {
+			sim.Node(n + 1).Kill()()
+			simtest.Ready(t, sim)
+			thaw := sim.Node(n + 1).Freeze()
+			<-time.After(500 * time.Millisecond)
+			thaw()
+			simtest.Ready(t, sim)
+		}
+		holds()
+		var starts []simnode.Undo
+		for _, n := range sim.Nodes() {
+			starts = append(starts, n.Kill())
+		}
+		for _, start := range starts {
+			start()
+		}
+		simtest.Ready(t, sim)
+		holds()
+	})
+}
+
+func TestTwoNodesCreateTheSame(t *testing.T) {
+	for what, ddl := range map[string]string{
+		"schema":       "create schema same",
+		"table":        "create table app.same (id int primary key)",
+		"table in one": "create schema if not exists same; create table same.t (id int primary key)",
+	} {
+		t.Run(what, func(t *testing.T) {
+			simtest.Virtual(t, simnode.Config{Latency: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
+				conns := []*pgx.Conn{simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2), simtest.Connect(t, sim, 3)}
+				simtest.Exec(t, conns[0], "create schema app")
+				for _, conn := range conns {
+					simtest.Exec(t, conn, "begin; "+ddl)
+				}
+				errs := make([]error, len(conns))
+				var commits sync.WaitGroup
+				for i, conn := range conns {
+					// Ends with the answer to COMMIT.
+					commits.Go(func() { _, errs[i] = conn.Exec(context.Background(), "commit") })
+				}
+				commits.Wait()
+				won := 0
+				for _, err := range errs {
+					require.Contains(t, []string{"", "40001"}, simtest.SQLState(err))
+					if err == nil {
+						won++
+					}
+				}
+				require.LessOrEqual(t, won, 1, "%v", errs)
+				if won == 0 {
+					simtest.Exec(t, conns[2], ddl)
+				}
+				simtest.Exec(t, conns[0], "begin")
+				_, err := conns[0].Exec(context.Background(), ddl)
+				require.Contains(t, []string{"42P06", "42P07"}, simtest.SQLState(err))
+				simtest.EqualCaches(t, sim)
+			})
+		})
+	}
+}
+
+// A schema never goes while something is being made in it elsewhere, and nothing is
+// ever in a schema that is gone.
+func TestCreateInASchemaThatAnotherNodeDrops(t *testing.T) {
+	for _, order := range []string{"create first", "drop first"} {
+		for _, drop := range []string{"drop schema app", "drop schema app cascade"} {
+			t.Run(order+", "+drop, func(t *testing.T) {
+				simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+					creator, dropper := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
+					simtest.Exec(t, creator, "create schema app")
+					simtest.Exec(t, creator, "begin; create table app.t (id int primary key); insert into app.t values (1)")
+					simtest.Exec(t, dropper, "begin; "+drop)
+					first, second := creator, dropper
+					if order == "drop first" {
+						first, second = dropper, creator
+					}
+					simtest.Exec(t, first, "commit")
+					e := simtest.Fails(t, second, "40001", "commit")
+					require.Regexp(t, `Conflict on (schema "app"|relation with OID \d+)`, e.Detail)
+					probe := simtest.Connect(t, sim, 3)
+					if order == "create first" {
+						require.Equal(t, "1", simtest.Value(t, probe, "select count(*) from app.t"))
+					} else {
+						simtest.Fails(t, probe, "42P01", "select * from app.t")
+						simtest.Exec(t, probe, "create schema app; create table app.t (other int)")
+					}
+					simtest.EqualCaches(t, sim)
+				})
+			})
+		}
+	}
+}
+
+func TestWritesInASchemaThatAnotherNodeDrops(t *testing.T) {
+	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		writer, dropper := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
+		simtest.Exec(t, writer, "create schema app; create table app.t (id int primary key)")
+		simtest.Exec(t, writer, "begin; insert into app.t values (1)")
+		simtest.Exec(t, dropper, "drop schema app cascade")
+		simtest.Fails(t, writer, "40001", "commit")
+		simtest.Fails(t, writer, "42P01", "insert into app.t values (1)")
+		simtest.EqualCaches(t, sim)
+	})
+}
+
+// On one node the second waits for the first, and then sees what it did.
+func TestCreateAndDropOfASchemaOnOneNode(t *testing.T) {
+	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		one, two := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 1)
+		waits := func(conn *pgx.Conn, sql string) (wait func() error) {
+			done := make(chan error, 1)
+			// Ends with the statement.
+			go func() {
+				_, err := conn.Exec(context.Background(), sql)
+				done <- err
+			}()
+			synctest.Wait()
+			require.Empty(t, done, "%s must wait", sql)
+			return func() error { return <-done }
+		}
+		simtest.Exec(t, one, "create schema app")
+		simtest.Exec(t, one, "begin; create table app.t (id int)")
+		dropped := waits(two, "drop schema app")
+		simtest.Exec(t, one, "commit")
+		e := simtest.ServerError(t, dropped(), "2BP01")
+		require.Equal(t, "table app.t depends on schema app", e.Detail)
+
+		simtest.Exec(t, one, "begin; create table app.u (id int)")
+		dropped = waits(two, "drop schema app cascade")
+		simtest.Exec(t, one, "commit")
+		require.NoError(t, dropped())
+		simtest.Fails(t, one, "3F000", "create table app.u (id int)")
+
+		simtest.Exec(t, one, "create schema app")
+		simtest.Exec(t, one, "begin; drop schema app")
+		created := waits(two, "create table app.t (id int)")
+		simtest.Exec(t, one, "commit")
+		simtest.ServerError(t, created(), "3F000")
+
+		simtest.Exec(t, one, "begin; create schema app")
+		created = waits(two, "create schema app")
+		simtest.Exec(t, one, "rollback")
+		require.NoError(t, created())
+		simtest.Exec(t, one, "begin; drop schema app; create schema app")
+		created = waits(two, "create schema if not exists app; create table app.t (id int)")
+		simtest.Exec(t, one, "commit")
+		// The drop and the new schema have committed behind its back.
+		require.Contains(t, []string{"", "3F000", "40001"}, simtest.SQLState(created()))
+		simtest.EqualCaches(t, sim)
+	})
+}
+
+// Clients on every node create and drop the same schemas and tables: what is left
+// stands in a schema that is there, on every node alike.
+func TestSchemaRace(t *testing.T) {
+	for seed := uint64(1); seed <= 4; seed++ {
+		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
+			simtest.Virtual(t, simnode.Config{Seed: seed, Latency: time.Millisecond, Jitter: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
+				schemaRace(t, sim, seed)
+			})
+		})
+	}
+}
+
+func schemaRace(t *testing.T, sim *simnode.Sim, seed uint64) {
+	var clients sync.WaitGroup
+	done := make([]map[string]int, 6)
+	for i := range done {
+		conn, random := simtest.Connect(t, sim, 1+i%3), rand.New(rand.NewPCG(seed, uint64(i)))
+		done[i] = map[string]int{}
+		// Ends after its statements.
+		clients.Go(func() {
+			for range 60 {
+				schema, table := "s"+string(rune('a'+random.IntN(2))), "t"+string(rune('a'+random.IntN(2)))
+				sql := []string{
+					"create schema " + schema, "drop schema " + schema, "drop schema " + schema + " cascade",
+					fmt.Sprintf("create table %s.%s (id serial primary key)", schema, table),
+					fmt.Sprintf("drop table %s.%s", schema, table),
+					fmt.Sprintf("insert into %s.%s default values", schema, table),
+				}[random.IntN(6)]
+				_, err := conn.Exec(context.Background(), sql)
+				code := simtest.SQLState(err)
+				switch code {
+				case "", "40001", "42P06", "3F000", "2BP01", "42P07", "42P01", "40P01":
+				default:
+					t.Errorf("%s: %v", sql, err)
+				}
+				done[i][code]++
+			}
+		})
+	}
+	clients.Wait()
+	total := map[string]int{}
+	for _, counts := range done {
+		for code, n := range counts {
+			total[code] += n
+		}
+	}
+	t.Logf("SQLSTATEs: %v (replay: go test ./simnode/internal/sql -run 'TestSchemaRace/seed=%d')", total, seed)
+	require.Positive(t, total[""])
+	require.Positive(t, total["40001"], "a race without a conflict is none")
+	probe := simtest.Connect(t, sim, 2)
+	for _, schema := range []string{"sa", "sb"} {
+		_, err := probe.Exec(context.Background(), "drop schema "+schema+" cascade")
+		require.Contains(t, []string{"", "3F000"}, simtest.SQLState(err))
+		for _, table := range []string{"ta", "tb"} {
+			simtest.Fails(t, probe, "42P01", fmt.Sprintf("select * from %s.%s", schema, table))
+		}
+		// Every name is free again: nothing was left behind without a schema.
+		simtest.Exec(t, probe, "create schema "+schema)
+		for _, table := range []string{"ta", "tb"} {
+			simtest.Exec(t, probe, fmt.Sprintf("create table %s.%s (id serial primary key)", schema, table))
+		}
+	}
+	simtest.EqualCaches(t, sim)
+}
