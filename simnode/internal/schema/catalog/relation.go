@@ -144,6 +144,11 @@ type Sequence struct {
 	Unlogged      bool   `json:",omitempty"`
 	Cache         int64  `json:",omitempty"`
 	Comment       string `json:",omitempty"`
+	// Called says that Base was given out already.
+	Called bool `json:",omitempty"`
+	// Version rises with each ALTER SEQUENCE. Run is the Version of the last RESTART.
+	Version uint64 `json:",omitempty"`
+	Run     uint64 `json:",omitempty"`
 	// Counter names the units in the volume, 0 is the OID. A copy in another database has its own.
 	Counter uint32 `json:",omitempty"`
 }

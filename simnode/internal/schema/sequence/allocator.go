@@ -18,30 +18,18 @@ type Fetch func(ctx context.Context, sequenceOID uint32, count int64) (first int
 // oidSequence is the sequence that numbers relations.
 const oidSequence uint32 = 0
 
-// The length of a block doubles with each fetch, from the first to the last of
-// these: a sequence that is used once wastes at most 7 values when the node ends, and
-// a busy one writes one log record in 256 values.
-const (
-	firstBlock = 8
-	lastBlock  = 256
-)
-
-// A block has at most one in so many of the values that are left. The 16 nodes of the largest
-// cluster then take a quarter of them at once, and the last 127 values go one by one.
-const shares = 64
-
 // Allocator is a node's stock of sequence values. Use NewAllocator. It is safe for
 // concurrent use; no mutex is held while it fetches.
 type Allocator struct {
 	fetch Fetch
 
 	mu     sync.Mutex
-	blocks map[uint32]*block // guarded by mu
+	blocks map[uint32]*units // guarded by mu
 	taken  map[uint32]int64  // the first unit that no node is known to have; guarded by mu
 }
 
 // block is the units in stock of one sequence: next … end-1.
-type block struct {
+type units struct {
 	next, end int64
 	size      int64 // of the last fetch
 	// fetching is closed when the fetch that is under way has ended; nil without one.
@@ -50,7 +38,7 @@ type block struct {
 
 // NewAllocator makes an empty stock.
 func NewAllocator(fetch Fetch) *Allocator {
-	return &Allocator{fetch: fetch, blocks: make(map[uint32]*block), taken: make(map[uint32]int64)}
+	return &Allocator{fetch: fetch, blocks: make(map[uint32]*units), taken: make(map[uint32]int64)}
 }
 
 // Logged tells of a block that some node has reserved, in the order of the log. end is the unit
@@ -124,7 +112,7 @@ func (a *Allocator) Position(ctx context.Context, s *catalog.Sequence, restart b
 		}
 	case restart || b != nil && (b.fetching != nil || b.next < b.end && b.end > s.BaseUnit):
 	default:
-		a.blocks[s.Units()] = &block{next: unit, end: unit + 1, size: firstBlock / 2}
+		a.blocks[s.Units()] = &units{next: unit, end: unit + 1, size: firstBlock / 2}
 	}
 	a.mu.Unlock()
 	last, called = lastValue(s, used)
@@ -189,12 +177,12 @@ func (a *Allocator) unit(ctx context.Context, s *catalog.Sequence) (int64, error
 
 // take gives a unit; or the block that the caller must refill; or a channel that is
 // closed when another caller's refill has ended.
-func (a *Allocator) take(s *catalog.Sequence) (u int64, refill *block, wait <-chan struct{}) {
+func (a *Allocator) take(s *catalog.Sequence) (u int64, refill *units, wait <-chan struct{}) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	b := a.blocks[s.Units()]
 	if b == nil {
-		b = &block{size: firstBlock / 2}
+		b = &units{size: firstBlock / 2}
 		a.blocks[s.Units()] = b
 	}
 	b.next = max(b.next, min(s.BaseUnit, b.end))
@@ -233,7 +221,7 @@ func steps(s *catalog.Sequence) (ahead, round uint64) {
 }
 
 // refill fetches a block; only the caller that take chose is here.
-func (a *Allocator) refill(ctx context.Context, oid uint32, b *block) error {
+func (a *Allocator) refill(ctx context.Context, oid uint32, b *units) error {
 	first, err := a.fetch(ctx, oid, b.size)
 	a.mu.Lock()
 	defer a.mu.Unlock()
