@@ -69,6 +69,12 @@ type Config struct {
 	// Latency and Jitter of every link between nodes and to the storage, one way.
 	// Client links are not delayed; SetLatency does that.
 	Latency, Jitter time.Duration
+	// SequenceBlocks lets each node take the values of a sequence in blocks of up to 256, as
+	// many real clusters do: they are then unique, but not in order across nodes.
+	SequenceBlocks bool
+	// StatementMemoryBytes limits what one statement may hold in memory; past it the statement
+	// ends with 53200. 0 means 1 GiB, the least is 1 MiB.
+	StatementMemoryBytes int64
 	// Sabotage breaks the cluster on purpose.
 	Sabotage Sabotage
 	// Logger is told about membership and faults. Nil is silent.
@@ -106,6 +112,10 @@ func (c Config) validate() error {
 		return errors.New("simnode: Roles are set together with Postgres, whose server has its own")
 	case c.Postgres != "" && c.Sabotage != 0:
 		return fmt.Errorf("simnode: Sabotage is %v, which needs the simulated storage, not Postgres", c.Sabotage)
+	case c.StatementMemoryBytes != 0 && c.StatementMemoryBytes < 1<<20:
+		return fmt.Errorf("simnode: StatementMemoryBytes is %d, allowed are 1 MiB and more, or 0 for 1 GiB", c.StatementMemoryBytes)
+	case c.Postgres != "" && (c.SequenceBlocks || c.StatementMemoryBytes != 0):
+		return errors.New("simnode: SequenceBlocks and StatementMemoryBytes need the simulated storage, not Postgres")
 	case c.InMemory && c.Port != 0:
 		return fmt.Errorf("simnode: Port %d is set together with InMemory, which has no listeners", c.Port)
 	}

@@ -127,6 +127,9 @@ func (n *Node) launch() (*process, error) {
 		LogEnd:    func() uint64 { return uint64(n.sim.volume.VDL()) },
 		Nodes:     n.sim.addresses(),
 		ReadOnly:  func() bool { return n.readOnly.Load() > 0 },
+		Sequences: n.sim.sequences.Stock(n.number, n.sim.cfg.SequenceBlocks),
+
+		StatementMemoryBytes: n.sim.cfg.StatementMemoryBytes,
 	})
 	if err != nil {
 		core.Close()

@@ -19,6 +19,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/cache/occupancy"
 	"github.com/anywriter/anywriter/simnode/internal/cache/xact"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/schema/sequence"
 	"github.com/anywriter/anywriter/simnode/internal/server/auth"
 	"github.com/anywriter/anywriter/simnode/internal/server/relay"
 	"github.com/anywriter/anywriter/simnode/internal/server/session"
@@ -43,6 +44,7 @@ type Sim struct {
 	auth      *auth.Store
 	ledger    xact.Ledger
 	occupancy occupancy.Register
+	sequences sequence.Counters
 	cancels   *wire.CancelRegistry
 	engine    *session.SQL
 	roles     []catalog.Role

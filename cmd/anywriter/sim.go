@@ -25,6 +25,8 @@ func runSim(ctx context.Context, args []string, stdout, stderr io.Writer) error 
 	port := flags.Int("port", 6432, "TCP port of node 1; the others follow; 0 takes free ports")
 	eventual := flags.Bool("eventual", false, "answer commits before the other nodes' caches have them")
 	postgres := flags.String("postgres", "", "URL of a PostgreSQL server that runs the SQL and stands for the storage")
+	blocks := flags.Bool("sequence-blocks", false, "let each node take sequence values in blocks, out of order across nodes")
+	memory := flags.Int64("statement-memory-mb", 0, "memory limit of a statement in MiB (default 1024)")
 	var http httpFlag
 	if err := parseFlags(flags, http.define(flags, args), stderr); err != nil {
 		return err
@@ -35,7 +37,10 @@ func runSim(ctx context.Context, args []string, stdout, stderr io.Writer) error 
 	if *port < 0 || *port+*nodes-1 > 65535 {
 		return badUsage(stderr, "--port is %d, allowed are 0 to %d with %d nodes", *port, 65536-*nodes, *nodes)
 	}
-	cfg := simnode.Config{Nodes: *nodes, Port: *port, Postgres: *postgres}
+	if *memory < 0 || *memory > 1<<20 {
+		return badUsage(stderr, "--statement-memory-mb is %d, allowed are 1 to 1048576", *memory)
+	}
+	cfg := simnode.Config{Nodes: *nodes, Port: *port, Postgres: *postgres, SequenceBlocks: *blocks, StatementMemoryBytes: *memory << 20}
 	if *eventual {
 		cfg.Mode = simnode.Eventual
 	}

@@ -47,7 +47,7 @@ type Node interface {
 	HearsMajority() bool
 	// Identity says which node of which cluster this is.
 	Identity() (clusterID string, node txlog.NodeID)
-	// Sequences hands out sequence values and object identifiers.
+	// Sequences hands out object identifiers.
 	Sequences() *sequence.Allocator
 	// Notices is where notifications come from.
 	Notices() *notify.Hub
@@ -132,6 +132,12 @@ type Config struct {
 	// ReadOnly, if not nil, is asked at the start of each transaction whether the
 	// node takes no writes: then transactions are read only.
 	ReadOnly func() bool
+	// Sequences is the node's way to the cluster's sequences. Nil means counters of its own.
+	Sequences *sequence.Stock
+	// StatementMemoryBytes bounds what a statement holds in memory. 0 means 1 GiB.
+	StatementMemoryBytes int64
+	// CutOff, if not nil, reports whether a fault keeps the log from the node.
+	CutOff func() bool
 	// MaxBufferedBytes bounds the rows that a session holds back (RETURNING, FOR
 	// UPDATE, Execute with a row limit). 0 means 256 MiB.
 	MaxBufferedBytes int
@@ -187,6 +193,8 @@ func NewFactory(cfg Config) (*Factory, error) {
 	if cfg.MaxBufferedBytes == 0 {
 		cfg.MaxBufferedBytes = defaultMaxBufferedBytes
 	}
+	cfg.Sequences = cmp.Or(cfg.Sequences, new(sequence.Counters).Stock(0, false))
+	cfg.StatementMemoryBytes = cmp.Or(cfg.StatementMemoryBytes, 1<<30)
 	cfg.Ledger = cmp.Or(cfg.Ledger, new(xact.Ledger))
 	cfg.Occupancy = cmp.Or(cfg.Occupancy, new(occupancy.Register))
 	clusterID, node := cfg.Node.Identity()

@@ -98,6 +98,10 @@ func (s *Session) assignTransaction(key, value string) (handled bool, err error)
 		return true, s.setModes(ast.TransactionModes{ReadOnly: &on})
 	case setting.KeyTxDeferrable:
 		return true, s.setModes(ast.TransactionModes{Deferrable: &on})
+	case setting.KeyReadAfter:
+		if s.tx.queried && s.tx.oneSnapshot() && s.inBlock() && value != s.settings.Value(key) {
+			return true, sqlerr.New("25001", "%s must be set before the transaction's first query", key)
+		}
 	}
 	return false, nil
 }

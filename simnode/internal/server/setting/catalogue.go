@@ -41,6 +41,7 @@ const (
 	KeyReady       = "simnode.ready"
 	KeyRole        = "simnode.role"
 	KeyPosition    = "simnode.position"
+	KeyReadAfter   = "simnode.read_after_write"
 	KeyAuthorized  = "session_authorization"
 	KeyCurrentRole = "role"
 	KeySuperuser   = "is_superuser"
@@ -95,6 +96,7 @@ func effective() []Definition {
 		{KeyIdleSession, "0", false, millis, "Sets the maximum allowed idle time between queries, when not in a transaction."},
 		{"IntervalStyle", "postgres", true, checkEnum("postgres", "postgres_verbose", "sql_standard", "iso_8601"), "Sets the display format for interval values."},
 		{KeyLockTimeout, "0", false, millis, "Sets the maximum allowed duration of any wait for a lock."},
+		{KeyReadAfter, "node", false, checkEnum("node", "cluster"), "Sets whose earlier commits a statement sees for certain: those of its node, or of all nodes."},
 		{KeySearchPath, `"$user", public`, false, checkSearchPath, "Sets the schema search order for names that are not schema-qualified."},
 		{KeyStatementTimeout, "0", false, millis, "Sets the maximum allowed duration of any statement."},
 		{"TimeZone", "UTC", true, checkTimeZone, "Sets the time zone for displaying and interpreting time stamps."},

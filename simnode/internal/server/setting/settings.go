@@ -35,6 +35,7 @@ type Decoded struct {
 	Replica                       bool   // session_replication_role
 	Path                          catalog.Path
 	ReadOnly, Deferrable          bool
+	ReadsCluster                  bool // simnode.read_after_write is cluster
 }
 
 // Parameter is the name and the value of a setting.
@@ -227,14 +228,15 @@ func (s *Values) refresh() {
 			Times:       timeStyle(s.Value(KeyDateStyle), s.Value("intervalstyle")),
 			DateOrder:   timeStyle(s.Value(KeyDateStyle), "").Order,
 		},
-		MinLevel:    NoticeLevel(s.Value(KeyClientMin)),
-		Isolation:   s.Value(KeyDefaultIsolation),
-		Path:        searchPath(s.Value(KeySearchPath), user),
-		User:        user,
-		SessionUser: s.Value(KeyAuthorized),
-		Replica:     s.Value("session_replication_role") == "replica",
-		ReadOnly:    s.Value(KeyDefaultReadOnly) == "on",
-		Deferrable:  s.Value(KeyDefaultDefer) == "on",
+		MinLevel:     NoticeLevel(s.Value(KeyClientMin)),
+		Isolation:    s.Value(KeyDefaultIsolation),
+		Path:         searchPath(s.Value(KeySearchPath), user),
+		User:         user,
+		SessionUser:  s.Value(KeyAuthorized),
+		Replica:      s.Value("session_replication_role") == "replica",
+		ReadOnly:     s.Value(KeyDefaultReadOnly) == "on",
+		Deferrable:   s.Value(KeyDefaultDefer) == "on",
+		ReadsCluster: s.Value(KeyReadAfter) == "cluster",
 	}
 }
 
