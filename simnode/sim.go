@@ -104,11 +104,12 @@ func build(cfg Config) (*Sim, error) {
 			return nil, err
 		}
 	}
+	common := clock.New(cfg.Latency + cfg.Jitter)
 	s := &Sim{
 		cfg:       cfg,
 		clusterID: clusterID(),
-		fabric:    fabric.New(fabric.Config{Seed: cfg.Seed, Link: fabric.Link{Latency: cfg.Latency, Jitter: cfg.Jitter}}),
-		clock:     clock.Start(),
+		fabric:    fabric.New(fabric.Config{Seed: cfg.Seed, Clock: common, Link: fabric.Link{Latency: cfg.Latency, Jitter: cfg.Jitter}}),
+		clock:     common,
 		auth:      store,
 		cancels:   wire.NewCancelRegistry(),
 		engine:    session.NewSQL(),
@@ -129,7 +130,6 @@ func build(cfg Config) (*Sim, error) {
 			}
 		}
 		s.fabric.Close()
-		s.clock.Close()
 		return nil, fmt.Errorf("simnode: %w", err)
 	}
 	for i, ln := range listeners {
@@ -246,7 +246,6 @@ func (s *Sim) Close() error {
 	}
 	s.volume.Close()
 	s.fabric.Close()
-	s.clock.Close()
 	for _, stop := range watchers {
 		stop()
 	}

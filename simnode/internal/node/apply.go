@@ -23,16 +23,17 @@ func (c *core) offer(lsn txlog.LSN, r message.Record, holders []txlog.NodeID, al
 
 // drain applies every record whose turn it is (rule 9).
 func (c *core) drain(now time.Duration) {
-	e := &c.applying
+	e, before := &c.applying, c.replica.Taken()
 	for c.failed == nil {
 		var ok bool
 		if *e, ok = c.replica.Pop(now); !ok {
-			return
+			break
 		}
 		if c.failed = c.cfg.store.Apply(e.LSN, &e.Record); c.failed != nil {
 			return
 		}
 		c.certify.Apply(e.LSN, &e.Record)
+		c.forgetEarly(e.Record.TxID)
 		if e.Record.Kind == message.RecordPart {
 			c.certify.Part(&e.Record, now)
 		}
@@ -43,12 +44,18 @@ func (c *core) drain(now time.Duration) {
 		case message.RecordCommit, message.RecordPart:
 			c.ownApplied(e.Record.TxID)
 		case message.RecordFence:
+			c.met(e.Record.Node)
 			c.member.Fenced(e.Record.Node, e.Record.Inc, e.LSN)
 			c.certify.Ended(e.Record.Node, e.Record.Inc)
 			c.deposed(&e.Record, now)
+		case message.RecordConfig:
+			c.reconfigure(&e.Record, now)
 		default: // concerns nobody's transaction
 		}
 		c.followed(e.LSN, now)
+	}
+	if c.replica.Taken() > before {
+		c.answerEarly(now)
 	}
 }
 
@@ -86,6 +93,7 @@ func (c *core) beat(out member.Output, now time.Duration) {
 	for _, m := range out.Peers {
 		c.told = c.member.Applied()
 		c.send(m, c.peers...)
+		c.detour(now, true)
 	}
 	if len(out.Leases) > 0 && now >= c.leaseUntil() {
 		c.send(c.replica.Poll(), headAddr())
@@ -100,6 +108,7 @@ func (c *core) settle(now time.Duration) {
 	if applied := c.member.Applied(); applied > c.told && c.phase == serving {
 		c.told = applied
 		c.send(c.member.Heartbeat(), c.peers...)
+		c.detour(now, false)
 	}
 	c.reply(now)
 }

@@ -41,8 +41,12 @@ func (c *core) commit(keys []txlog.KeyRef, writes []txlog.Write, wall time.Time,
 // begin is commit for a request that has its name.
 func (c *core) begin(r origin.Request, now time.Duration) {
 	c.pending[r.TxID] = &pending{txid: r.TxID, deadline: now + c.cfg.patience, parts: r.After > 0}
-	if c.phase != serving || c.failed != nil {
+	if c.phase != serving || c.failed != nil || !c.isMember() {
 		c.result(origin.Result{TxID: r.TxID, Outcome: origin.NoMajority}, now)
+		return
+	}
+	if c.holds > 0 {
+		c.held = append(c.held, r)
 		return
 	}
 	c.tally.Proposals++
@@ -53,6 +57,7 @@ func (c *core) begin(r origin.Request, now time.Duration) {
 
 // cancel gives a transaction up if nothing was appended yet.
 func (c *core) cancel(txid txlog.TxID, now time.Duration) {
+	c.cancelHeld(txid, now)
 	c.carryOut(c.origin.Cancel(txid), now)
 }
 

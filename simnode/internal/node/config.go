@@ -3,7 +3,6 @@ package node
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
@@ -58,7 +57,7 @@ type Timers struct {
 // Config of a node. ID, Members, Fabric and Seed are required.
 type Config struct {
 	ID        txlog.NodeID
-	Members   []txlog.NodeID // of config epoch 1, ID among them
+	Members   []txlog.NodeID // of config epoch 1; without ID the node begins as a follower
 	ClusterID string
 	Fabric    *fabric.Fabric
 	Mode      Mode
@@ -87,8 +86,8 @@ func (c Config) validate() error {
 	switch {
 	case c.ID == 0:
 		return errors.New("node: Config.ID is 0, nodes are numbered from 1")
-	case !slices.Contains(c.Members, c.ID):
-		return fmt.Errorf("node: Config.ID %d is not one of the members %v", c.ID, c.Members)
+	case len(c.Members) == 0:
+		return errors.New("node: Config.Members is empty")
 	case c.Fabric == nil:
 		return errors.New("node: Config.Fabric is required")
 	case c.Seed == 0:

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"slices"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
@@ -91,6 +92,9 @@ type core struct {
 	fenceAt time.Duration // next request, while fencing
 
 	pending  map[txlog.TxID]*pending
+	early    []message.Propose // of peers; see answerEarly
+	holds    int               // see Node.Hold
+	held     []origin.Request
 	awaiting []*pending // decided in our favour, client not told; in LSN order
 	told     txlog.LSN
 	applying replica.Entry // drain's; a variable there would be allocated for every message
@@ -143,9 +147,7 @@ func newCore(cfg coreConfig, now time.Duration) *core {
 		pending: make(map[txlog.TxID]*pending),
 	}
 	for _, id := range cfg.members {
-		if id != cfg.self {
-			c.peers = append(c.peers, nodeAddr(id))
-		}
+		c.met(id)
 	}
 	return c
 }
@@ -164,10 +166,7 @@ func (c *core) receive(from fabric.Addr, m message.Message, now time.Duration) {
 	case fabric.KindHead:
 		c.fromHead(m, now)
 	case fabric.KindStorage:
-		if g, ok := m.(message.LeaseGrant); ok && uint16(g.Storage) == from.ID {
-			c.member.Grant(g, now)
-			c.replica.Reach(c.member.Tail(), now)
-		}
+		c.fromStorage(message.StorageID(from.ID), m, now)
 	default: // clients have nothing to say to a core, supervisors only what follows
 	}
 	if r, ok := m.(message.Release); ok {
@@ -203,6 +202,7 @@ func (c *core) fromPeer(from txlog.NodeID, m message.Message, now time.Duration)
 	case message.Abort:
 		if m.TxID.Origin == from { // only the origin's own word frees keys
 			c.certify.Abort(m.TxID)
+			c.forgetEarly(m.TxID)
 		}
 	case message.Committed:
 		c.offer(m.LSN, m.Record, m.Holders, m.AllHolders, now)
@@ -212,6 +212,31 @@ func (c *core) fromPeer(from txlog.NodeID, m message.Message, now time.Duration)
 			c.replica.Reach(m.LSN, now)
 		}
 	default: // not for a node to hear from another
+	}
+}
+
+func (c *core) fromStorage(from message.StorageID, m message.Message, now time.Duration) {
+	switch m := m.(type) {
+	case message.LeaseGrant:
+		if m.Storage == from {
+			c.member.Grant(m, now)
+			c.replica.Reach(c.member.Tail(), now)
+		}
+	case message.Forward:
+		c.member.Forwarded(m, now)
+		if m.Applied.LSN > c.replica.Target() { // the record itself won't come from that peer
+			c.replica.Follow(m.Applied.LSN, now)
+		}
+	default: // not for a node to hear from a storage node
+	}
+}
+
+// detour sends this node's Applied by way of the storage to the peers that need it.
+func (c *core) detour(now time.Duration, probe bool) {
+	for _, f := range c.member.Detours(now, probe) {
+		for _, id := range c.cfg.storage {
+			c.send(f, storageAddr(id))
+		}
 	}
 }
 
@@ -233,7 +258,7 @@ func (c *core) fromHead(m message.Message, now time.Duration) {
 // own fence knows too little to vote, and keeps silent (rule 4). So does one whose
 // cache has failed: it would keep every reservation for ever.
 func (c *core) answer(p message.Propose, now time.Duration) {
-	if c.failed != nil {
+	if c.failed != nil || !c.isMember() {
 		return
 	}
 	if c.phase != serving && !c.cfg.mutants.Has(mutant.VoteBeforeRebuilt) {
@@ -242,7 +267,32 @@ func (c *core) answer(p message.Propose, now time.Duration) {
 	if p.After > c.member.Applied() && !c.cfg.mutants.Has(mutant.VoteBeforeParts) {
 		return // it will be asked again
 	}
-	c.send(c.vote(p, now), nodeAddr(p.TxID.Origin))
+	v := c.vote(p, now)
+	if v.Reason == message.RejectReserved && c.lagsBehind(p, v.Key) {
+		// The holder may have committed before the transaction began.
+		c.forgetEarly(p.TxID)
+		c.early = append(c.early, p)
+		return
+	}
+	c.send(v, nodeAddr(p.TxID.Origin))
+}
+
+// answerEarly votes on the proposals that came before the records which they had seen.
+func (c *core) answerEarly(now time.Duration) {
+	early := c.early
+	c.early = nil
+	for _, p := range early {
+		c.answer(p, now)
+	}
+}
+
+func (c *core) forgetEarly(txid txlog.TxID) {
+	c.early = slices.DeleteFunc(c.early, func(p message.Propose) bool { return p.TxID == txid })
+}
+
+// lagsBehind reports whether a transaction has seen a later state of a key than this node has.
+func (c *core) lagsBehind(p message.Propose, key txlog.Key) bool {
+	return slices.ContainsFunc(p.Keys, func(k txlog.KeyRef) bool { return k.Base > c.member.Applied() && k.Key == key })
 }
 
 func (c *core) vote(p message.Propose, now time.Duration) message.Vote {

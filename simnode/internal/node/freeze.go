@@ -58,11 +58,13 @@ func (n *Node) ended() error {
 func (n *Node) Freeze() {
 	ch := make(chan struct{})
 	n.frozen.thaw.CompareAndSwap(nil, &ch)
+	n.inbox.duty.Suspend(true)
 }
 
 // Thaw lets a frozen node go on, with whatever the clock says by then.
 func (n *Node) Thaw() {
 	if ch := n.frozen.thaw.Swap(nil); ch != nil {
+		n.inbox.duty.Suspend(false)
 		close(*ch)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
+	"github.com/anywriter/anywriter/simnode/internal/world/clock"
 	"github.com/anywriter/anywriter/simnode/internal/world/fabric"
 )
 
@@ -18,6 +19,7 @@ type item struct {
 // inbox is the queue in front of the loop. It never blocks who puts.
 type inbox struct {
 	wake chan struct{} // has room for one token
+	duty *clock.Duty   // of the loop
 
 	mu    sync.Mutex
 	items []item // guarded by mu
@@ -27,6 +29,7 @@ type inbox struct {
 func (in *inbox) put(it item) {
 	in.mu.Lock()
 	in.items = append(in.items, it)
+	in.duty.Arrive()
 	in.mu.Unlock()
 	select {
 	case in.wake <- struct{}{}:
@@ -38,6 +41,7 @@ func (in *inbox) put(it item) {
 func (in *inbox) take() []item {
 	in.mu.Lock()
 	defer in.mu.Unlock()
+	in.duty.Take()
 	clear(in.spare)
 	batch := in.items
 	in.items, in.spare = in.spare[:0], batch

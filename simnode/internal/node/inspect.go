@@ -42,7 +42,7 @@ func (n *Node) Hash() ([32]byte, txlog.LSN) { return n.store.HashAt() }
 // SetLag makes the node's cache take every record that much later than it arrives
 // (the fault "slow cache"); 0 ends it.
 func (n *Node) SetLag(lag time.Duration) {
-	n.inbox.put(item{run: func(time.Duration) { n.core.replica.SetLag(lag) }})
+	n.inbox.put(item{run: func(time.Duration) { n.core.replica.SetLag(n.cfg.Clock.Of(lag)) }})
 }
 
 // record notes changes of phase and lease in the event log.

@@ -55,6 +55,7 @@ type facts struct {
 	leaseUntil    atomic.Int64 // on the core's clock
 	majorityUntil atomic.Int64
 	phase         atomic.Uint32
+	member        atomic.Bool
 	incarnation   atomic.Uint32
 	reservations  atomic.Int64
 	proposals     atomic.Int64
@@ -83,7 +84,7 @@ func Start(cfg Config) (*Node, error) {
 	}
 	n.store.SetCompile(cfg.Compile)
 	n.timer.Stop()
-	n.inbox.wake = make(chan struct{}, 1)
+	n.inbox.wake, n.inbox.duty = make(chan struct{}, 1), cfg.Clock.Duty()
 	n.lease.renew()
 	n.sequences = sequence.NewAllocator(n.fetchBlock)
 	n.locks = advisory.New(advisory.Config{
@@ -226,6 +227,7 @@ func (n *Node) publish(now time.Duration) {
 		n.store.SetIdentity(n.cfg.ID, c.inc)
 	}
 	n.facts.incarnation.Store(uint32(c.life))
+	n.facts.member.Store(c.isMember())
 	n.facts.phase.Store(uint32(c.phase))
 	if c.failed != nil && n.facts.failure.Load() == nil {
 		text := c.failed.Error()
@@ -238,11 +240,16 @@ func (n *Node) publish(now time.Duration) {
 // arm sets the timer if the core wants to be called before it fires.
 func (n *Node) arm(now time.Duration) {
 	next := n.core.next()
+	if next == never {
+		n.inbox.duty.Idle()
+	} else {
+		n.inbox.duty.Next(n.base.Add(max(next, now)))
+	}
 	if next >= n.armed {
 		return
 	}
 	n.armed = next
-	n.timer.Reset(max(next-now, 0))
+	n.timer.Reset(n.cfg.Clock.Sleep(next - now))
 }
 
 // release ends the loop's life: local locks go to those who wait for them, and
@@ -250,6 +257,7 @@ func (n *Node) arm(now time.Duration) {
 // supervisor may say so once Close has returned.
 func (n *Node) release() {
 	n.facts.leaseUntil.Store(0)
+	n.inbox.duty.Close()
 	n.timer.Stop()
 	for _, t := range n.tickets {
 		if t.tx != nil && !t.released && !t.large {

@@ -598,7 +598,7 @@ func TestConfigIsChecked(t *testing.T) {
 	good := node.Config{ID: 1, Members: []txlog.NodeID{1, 2}, Fabric: f, Seed: 1}
 	for name, edit := range map[string]func(c *node.Config){
 		"ID":      func(c *node.Config) { c.ID = 0 },
-		"members": func(c *node.Config) { c.ID = 3 },
+		"Members": func(c *node.Config) { c.Members = nil },
 		"Fabric":  func(c *node.Config) { c.Fabric = nil },
 		"Seed":    func(c *node.Config) { c.Seed = 0 },
 		"Mode":    func(c *node.Config) { c.Mode = 7 },

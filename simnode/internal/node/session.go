@@ -125,7 +125,7 @@ func (n *Node) Snapshot(ctx context.Context) (txlog.LSN, error) {
 	if pause == 0 {
 		pause = 250 * time.Millisecond
 	}
-	deadline, timer := n.now()+pause, time.NewTimer(pause)
+	deadline, timer := n.now()+pause, time.NewTimer(n.cfg.Clock.Sleep(pause))
 	defer timer.Stop()
 	n.lease.waiting.Add(1)
 	defer n.lease.waiting.Add(-1)
@@ -138,8 +138,8 @@ func (n *Node) Snapshot(ctx context.Context) (txlog.LSN, error) {
 		select {
 		case <-gained:
 		case <-timer.C:
-			if rest := deadline - n.now(); rest > 0 { // the process has stood still
-				timer.Reset(rest)
+			if rest := deadline - n.now(); rest > 0 { // the clock has waited
+				timer.Reset(n.cfg.Clock.Sleep(rest))
 				continue
 			}
 			if err := n.Reads(); err != nil {

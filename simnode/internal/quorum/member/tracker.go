@@ -12,7 +12,7 @@ import (
 // Config sets a tracker up. Self, Members and Storage are required.
 type Config struct {
 	Self    txlog.NodeID
-	Members []txlog.NodeID      // of the config epoch, Self among them
+	Members []txlog.NodeID      // of the config epoch
 	Epoch   message.Epoch       // config epoch that heartbeats carry; 0 means 1
 	Storage []message.StorageID // the storage nodes to ask for leases
 
@@ -49,7 +49,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// peer is another member as this node sees it.
+// peer is another node, a member or a follower, as this node sees it.
 type peer struct {
 	id       txlog.NodeID
 	applied  txlog.LSN
@@ -57,6 +57,8 @@ type peer struct {
 	life     txlog.Incarnation // newest one that it spoke in
 	released txlog.Incarnation // this life and all before have ended; 0: none
 	fences   []fence           // of the lives after it, as applied here
+	// detourUntil is how long it needs this node's Applied by way of the storage.
+	detourUntil time.Duration
 }
 
 // never is a time before any other.
@@ -68,6 +70,7 @@ type Tracker struct {
 	cfg       Config
 	inc       txlog.Incarnation
 	started   bool
+	startedAt time.Duration
 	beatAt    time.Duration
 	applied   txlog.LSN
 	peers     []peer
@@ -79,17 +82,28 @@ type Tracker struct {
 func New(cfg Config) *Tracker {
 	t := &Tracker{cfg: cfg.withDefaults(), leases: leases{nonces: make(map[message.StorageID]nonce)}}
 	for _, id := range cfg.Members {
-		if id != cfg.Self {
-			t.peers = append(t.peers, peer{id: id, heardAt: never})
-		}
+		t.Meet(id)
 	}
 	return t
+}
+
+// Meet makes a node a peer, unless it is one.
+func (t *Tracker) Meet(id txlog.NodeID) {
+	if id != t.cfg.Self && t.peer(id) == nil {
+		t.peers = append(t.peers, peer{id: id, heardAt: never})
+	}
+}
+
+// Reconfigure takes in the members of a new config epoch, which must have been met. Those who
+// leave stay peers: they may go on reading.
+func (t *Tracker) Reconfigure(epoch message.Epoch, members []txlog.NodeID) {
+	t.cfg.Epoch, t.cfg.Members = epoch, members
 }
 
 // Start begins a life of the node: leases are asked for in the name of inc, and
 // those of an earlier life are forgotten. The first heartbeat is due at once.
 func (t *Tracker) Start(inc txlog.Incarnation, now time.Duration) {
-	t.inc, t.started, t.beatAt = inc, true, now
+	t.inc, t.started, t.startedAt, t.beatAt = inc, true, now, now
 	t.leases.restart(inc, t.cfg.Mutants)
 }
 
@@ -184,7 +198,7 @@ func (t *Tracker) PeerApplied(a message.Applied) {
 // itself does. Nothing that must be right may rest on it.
 func (t *Tracker) Answers(id txlog.NodeID, now time.Duration) bool {
 	p := t.peer(id)
-	return p == nil || p.life > p.released && now <= p.heardAt+3*t.cfg.Heartbeat
+	return p == nil || p.life > p.released && !t.silent(p, now)
 }
 
 // Fenced takes in that a FenceRecord of a peer stands in the log applied here. It
@@ -227,19 +241,19 @@ func (t *Tracker) Stable() txlog.LSN { return t.stability.stable }
 // Applied gives the last LSN that Learn was told.
 func (t *Tracker) Applied() txlog.LSN { return t.applied }
 
-// MajorityUntil gives the time until which a majority of the members, this node
-// among them, counts as heard. A cluster of one hears itself for ever.
+// MajorityUntil gives the time until which a majority of the members counts as heard. A node
+// hears itself for ever.
 func (t *Tracker) MajorityUntil() time.Duration {
-	needed := len(t.cfg.Members) / 2 // others, beside this node
-	if needed == 0 {
-		return time.Duration(1<<63 - 1)
-	}
 	heard := make([]time.Duration, 0, 8)
-	for i := range t.peers {
-		heard = append(heard, t.peers[i].heardAt)
+	for _, id := range t.cfg.Members {
+		until := time.Duration(1<<63 - 1)
+		if p := t.peer(id); p != nil {
+			until = p.heardAt + t.cfg.HeardWithin
+		}
+		heard = append(heard, until)
 	}
 	slices.Sort(heard)
-	return heard[len(heard)-needed] + t.cfg.HeardWithin
+	return heard[(len(heard)-1)/2]
 }
 
 // Next gives the time at which Tick or Advance has something to do, if it ever

@@ -44,6 +44,7 @@ const (
 	tagLeaseRequest
 	tagLeaseGrant
 	tagRelease
+	tagForward
 )
 
 // encodable is what every message of this package implements beside Message:
@@ -176,6 +177,8 @@ func (r *reader) message(t tag) Message {
 		return getLeaseGrant(r)
 	case tagRelease:
 		return getRelease(r)
+	case tagForward:
+		return getForward(r)
 	default:
 		return nil
 	}

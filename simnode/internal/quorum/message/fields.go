@@ -230,3 +230,11 @@ func getRelease(r *reader) (m Release) {
 	m.Node, m.Inc = r.node(), r.inc()
 	return m
 }
+
+func (Forward) tag() tag        { return tagForward }
+func (m Forward) put(w *writer) { w.node(m.To); w.bool(m.Deaf); m.Applied.put(w) }
+
+func getForward(r *reader) (m Forward) {
+	m.To, m.Deaf, m.Applied = r.node(), r.bool(), getApplied(r)
+	return m
+}

@@ -199,6 +199,13 @@ type (
 		Nonce   uint64
 		Refused bool
 	}
+	// Forward is an Applied that a storage node passes on to node To (rule 14). Deaf says that
+	// the sender doesn't hear that node.
+	Forward struct {
+		To      txlog.NodeID
+		Deaf    bool
+		Applied Applied
+	}
 	// Release ends a node's lease; only its host's supervisor sends it, after
 	// the process has exited.
 	Release struct {
@@ -224,3 +231,4 @@ func (Accepted) message()     {}
 func (LeaseRequest) message() {}
 func (LeaseGrant) message()   {}
 func (Release) message()      {}
+func (Forward) message()      {}

@@ -12,7 +12,7 @@ import (
 // Config sets a machine up. Self and Members are required, the rest has defaults.
 type Config struct {
 	Self    txlog.NodeID
-	Members []txlog.NodeID // of the present config epoch, Self among them
+	Members []txlog.NodeID // of the present config epoch
 
 	// VoteTimeout is how long a proposal waits for a majority. 0 means 120 ms:
 	// many round trips inside a region, and less than half of the orphan age.
@@ -67,6 +67,7 @@ const never = time.Duration(1<<63 - 1)
 type Machine struct {
 	cfg   Config
 	inc   txlog.Incarnation
+	epoch message.Epoch // config epoch
 	seq   uint64
 	open  map[txlog.TxID]*commit
 	order []*commit     // the same, by age; done ones are swept in Tick
@@ -75,7 +76,7 @@ type Machine struct {
 
 // New gives a machine without transactions.
 func New(cfg Config) *Machine {
-	return &Machine{cfg: cfg.withDefaults(), open: make(map[txlog.TxID]*commit), wake: never}
+	return &Machine{cfg: cfg.withDefaults(), epoch: 1, open: make(map[txlog.TxID]*commit), wake: never}
 }
 
 // Restart begins a life of the node: transactions take their names from inc from
@@ -90,6 +91,17 @@ func (m *Machine) Restart(inc txlog.Incarnation) Output {
 		}
 	}
 	return out
+}
+
+// Reconfigure takes in the members of a new config epoch (rule 17). The votes so far are of
+// the old one, so transactions that were not appended are proposed again at the next Tick.
+func (m *Machine) Reconfigure(epoch message.Epoch, members []txlog.NodeID, now time.Duration) {
+	m.epoch, m.cfg.Members = epoch, members
+	for _, c := range m.open {
+		if c.phase == voting {
+			c.accepts, c.rejects, c.repeat, m.wake = nil, nil, now, now
+		}
+	}
 }
 
 // NextTxID names a new attempt. Names are never used twice.
@@ -156,6 +168,9 @@ func (m *Machine) Vote(v message.Vote, now time.Duration) Output {
 	}
 	if final(v) {
 		return m.giveUp(c, c.rejection(v))
+	}
+	if max(v.ConfigEpoch, 1) != m.epoch {
+		return Output{} // one of the two has yet to apply the change; the proposal is repeated
 	}
 	c.take(v)
 	switch {

@@ -19,6 +19,7 @@ const tick = 20 * time.Millisecond
 type head struct {
 	fabric *fabric.Fabric
 	clock  *clock.Clock
+	duty   *clock.Duty
 	start  time.Time
 	detach func()
 
@@ -42,6 +43,7 @@ func startHead(cfg Config, start time.Time) *head {
 	h := &head{
 		fabric:  cfg.Fabric,
 		clock:   cfg.Clock,
+		duty:    cfg.Clock.Duty(),
 		start:   start,
 		news:    make(chan struct{}, 1),
 		asks:    make(chan func(*volume.Head)),
@@ -63,6 +65,7 @@ func (h *head) receive(from fabric.Addr, payload []byte) {
 	}
 	h.mu.Lock()
 	h.queue = append(h.queue, delivery{from, m})
+	h.duty.Arrive()
 	h.mu.Unlock()
 	select {
 	case h.news <- struct{}{}:
@@ -72,6 +75,7 @@ func (h *head) receive(from fabric.Addr, payload []byte) {
 
 func (h *head) run() {
 	defer close(h.done)
+	defer h.duty.Close()
 	timer := time.NewTimer(tick)
 	defer timer.Stop()
 	var batch []delivery
@@ -100,11 +104,13 @@ func (h *head) run() {
 func (h *head) work(batch []delivery) []delivery {
 	h.mu.Lock()
 	batch, h.queue = h.queue, batch[:0]
+	h.duty.Take()
 	h.mu.Unlock()
 	now := h.clock.Since(h.start)
 	for i := range batch {
 		h.send(h.machine.Step(now, partyOf(batch[i].from), batch[i].msg))
 	}
+	h.duty.Idle()
 	clear(batch)
 	return batch
 }

@@ -79,6 +79,10 @@ func (s *StorageNode) Step(now time.Duration, from Party, m message.Message) []O
 		s.lease(now, from, &m)
 	case message.Release:
 		s.end(m.Node, m.Inc)
+	case message.Forward:
+		if m.To != 0 && from == NodeParty(m.Applied.Node) {
+			s.send(NodeParty(m.To), m)
+		}
 	}
 	return s.out
 }

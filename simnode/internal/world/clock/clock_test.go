@@ -2,35 +2,53 @@ package clock
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"go.uber.org/goleak"
 
 	"github.com/anywriter/anywriter/internal/virtualtime"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
-
-func TestPausesAreLeftOut(t *testing.T) {
+func TestClockWaitsForDuties(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		c := Start()
-		began := c.Now()
-		time.Sleep(time.Second)
-		synctest.Wait()
-		require.Equal(t, time.Second, c.Since(began))
+		c := New(0)
+		d := c.Duty()
+		runs := func(want time.Duration, why string) {
+			t.Helper()
+			began := c.Now()
+			time.Sleep(time.Second)
+			require.Equal(t, want, c.Since(began), why)
+		}
+		runs(time.Second, "nothing to do")
+		d.Arrive()
+		runs(slack, "work in the queue")
+		d.Arrive()
+		d.Take()
+		runs(0, "the same work in hand")
+		require.Equal(t, shortestSleep, c.Sleep(time.Nanosecond), "a timer doesn't spin meanwhile")
+		d.Next(c.Now().Add(50 * time.Millisecond))
+		runs(50*time.Millisecond+slack, "a timer that is not served")
+		d.Suspend(true)
+		runs(time.Second, "frozen")
+		d.Suspend(false)
+		runs(slack, "thawed with old work")
+		d.Idle()
+		runs(time.Second, "done")
+		d.Arrive()
+		d.Close()
+		runs(time.Second, "ended")
+	})
+}
 
-		c.Close() // no beats, as in a process that stands still
-		want := time.Second
-		for range 2 {
-			time.Sleep(time.Minute)
-			want += reserve
-			require.Equal(t, want, c.Since(began), "before the pause is noticed")
-			c.wind()
-			require.Equal(t, want, c.Since(began), "after it")
-			time.Sleep(beat)
-			require.Equal(t, want+beat, c.Since(began))
+func TestClockFollowsTheLatency(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		for latency, want := range map[time.Duration]time.Duration{0: 1, latencyBorne: 1, 10 * latencyBorne: 10} {
+			c := New(latency)
+			began := c.Now()
+			require.Equal(t, want*time.Second, c.Sleep(time.Second))
+			time.Sleep(want * time.Second)
+			require.Equal(t, time.Second, c.Since(began))
+			require.Equal(t, time.Second, c.Of(want*time.Second))
 		}
 	})
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/anywriter/anywriter/simnode/internal/world/clock"
 )
 
 // Config of a Fabric. The zero value is a perfect network with seed 0.
@@ -12,6 +14,8 @@ type Config struct {
 	Seed uint64
 	// Link is how two addresses are joined unless SetLink says otherwise.
 	Link Link
+	// Clock waits for the delivery of messages. Nil: there is none to wait.
+	Clock *clock.Clock
 }
 
 // Fabric is the network. All methods are safe for concurrent use, unless one
@@ -130,6 +134,7 @@ func (f *Fabric) attach(addr Addr, in *inbox) (detach func()) {
 	if f.inboxes[addr] != nil {
 		panic(fmt.Sprintf("fabric.Attach: %v is attached already", addr))
 	}
+	in.clock, in.duty = f.cfg.Clock, f.cfg.Clock.Duty()
 	in.setPaused(f.frozen[addr] > 0)
 	f.inboxes[addr] = in
 	// Ends with in.stop, which detach and Close call.

@@ -3,6 +3,8 @@ package fabric
 import (
 	"sync"
 	"time"
+
+	"github.com/anywriter/anywriter/simnode/internal/world/clock"
 )
 
 // envelope is a message on its way. A zero at means that it is there.
@@ -10,7 +12,8 @@ type envelope struct {
 	from    Addr
 	payload []byte
 	at      time.Time
-	seq     uint64 // order of equal arrivals
+	due     time.Time // when it arrives, by the cluster's clock
+	seq     uint64    // order of equal arrivals
 }
 
 // inbox delivers the messages of one address, one at a time. Messages
@@ -21,6 +24,8 @@ type inbox struct {
 	news   chan struct{} // capacity 1: something changed
 	done   chan struct{} // run has returned
 	direct bool          // senders may call recv
+	clock  *clock.Clock
+	duty   *clock.Duty // of run
 
 	mu      sync.Mutex
 	ready   []envelope
@@ -43,15 +48,34 @@ func (in *inbox) push(env envelope) {
 		in.mu.Unlock()
 		return
 	}
+	env.due = in.clock.Now()
 	if env.at.IsZero() {
 		in.ready = append(in.ready, env)
 	} else {
+		env.due = env.due.Add(in.clock.Of(time.Until(env.at)))
 		in.seq++
 		env.seq = in.seq
 		in.later = heapPush(in.later, env)
 	}
+	if !in.busy {
+		in.owe()
+	}
 	in.mu.Unlock()
 	signal(in.news)
+}
+
+// owe tells the clock of the oldest message that waits; the mutex is held. While recv runs, the
+// clock waits for that message, or for its sender.
+func (in *inbox) owe() {
+	ready, later := in.head < len(in.ready), len(in.later) > 0
+	switch {
+	case ready && (!later || in.ready[in.head].due.Before(in.later[0].due)):
+		in.duty.Next(in.ready[in.head].due)
+	case later:
+		in.duty.Next(in.later[0].due)
+	default:
+		in.duty.Idle()
+	}
 }
 
 // claim reports whether the caller may deliver a message itself. If so, it must.
@@ -73,6 +97,7 @@ func (in *inbox) deliver(from Addr, payload []byte) {
 	in.recv(from, payload)
 	in.mu.Lock()
 	in.busy = false
+	in.owe()
 	due := in.due()
 	in.mu.Unlock()
 	if due {
@@ -84,6 +109,7 @@ func (in *inbox) setPaused(paused bool) {
 	in.mu.Lock()
 	changed := in.paused != paused
 	in.paused = paused
+	in.duty.Suspend(paused)
 	in.mu.Unlock()
 	if changed {
 		signal(in.news)
@@ -94,6 +120,7 @@ func (in *inbox) setPaused(paused bool) {
 func (in *inbox) clear() {
 	in.mu.Lock()
 	in.ready, in.head, in.later = nil, 0, nil
+	in.owe()
 	in.mu.Unlock()
 }
 
@@ -108,6 +135,7 @@ func (in *inbox) stop() {
 
 func (in *inbox) run() {
 	defer close(in.done)
+	defer in.duty.Close()
 	var timer *time.Timer
 	for {
 		env, what, wait := in.next()
