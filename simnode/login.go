@@ -11,7 +11,7 @@ import (
 // withNewest calls f with the newest catalog that a node has, unless none runs.
 func (s *Sim) withNewest(f func(catalog.Reader)) {
 	var newest *node.Node
-	for _, n := range s.nodes {
+	for _, n := range s.Nodes() {
 		if p := n.process.Load(); p != nil && (newest == nil || p.node.Applied() > newest.Applied()) {
 			newest = p.node
 		}

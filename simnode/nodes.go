@@ -42,6 +42,8 @@ type Node struct {
 
 	process  atomic.Pointer[process] // nil while killed
 	frozen   atomic.Bool
+	listed   atomic.Bool // Sim.Nodes names it
+	removed  atomic.Bool
 	drops    drops
 	strikes  strikes
 	readOnly atomic.Int32 // how many SetReadOnly are in force
@@ -81,6 +83,9 @@ func (n *Node) start() error {
 	}
 	if n.sim.isClosed() {
 		return ErrClosed // Close has been here, or waits for the turn
+	}
+	if n.removed.Load() {
+		return fmt.Errorf("%w: node %d", ErrRemoved, n.number)
 	}
 	if n.tcp == nil && !n.sim.cfg.InMemory {
 		ln, err := listenPort(n.port)
@@ -125,7 +130,8 @@ func (n *Node) launch() (*process, error) {
 		Ledger:    &n.sim.ledger,
 		Occupancy: &n.sim.occupancy,
 		LogEnd:    func() uint64 { return uint64(n.sim.volume.VDL()) },
-		Nodes:     n.sim.addresses(),
+		Nodes:     n.sim.addresses,
+		Leaving:   func() bool { return !n.listed.Load() },
 		ReadOnly:  func() bool { return n.readOnly.Load() > 0 },
 		Sequences: n.sim.sequences.Stock(n.number, n.sim.cfg.SequenceBlocks),
 

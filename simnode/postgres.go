@@ -72,7 +72,7 @@ func (n *Node) role(core *node.Node) string {
 	switch {
 	case !core.HearsMajority():
 		return "no majority"
-	case n.readOnly.Load() > 0:
+	case n.readOnly.Load() > 0, !n.listed.Load():
 		return "read-only"
 	default:
 		return "writer"
@@ -107,7 +107,7 @@ func (s *Sim) troubled() bool {
 	if s.troubles.Load() > 0 {
 		return true
 	}
-	for _, n := range s.nodes {
+	for _, n := range s.Nodes() {
 		if n.frozen.Load() || n.process.Load() == nil {
 			return true
 		}

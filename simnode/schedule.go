@@ -139,8 +139,8 @@ func NewSchedule(sim *Sim, faults []Fault) (*Schedule, error) {
 		switch {
 		case f.Kind == FaultUnknown || f.Kind > FaultReadOnly:
 			return nil, fmt.Errorf("simnode: fault %d has no kind", i+1)
-		case f.Node < 1 || f.Node > len(sim.nodes):
-			return nil, fmt.Errorf("simnode: fault %d is on node %d, the nodes are 1 to %d", i+1, f.Node, len(sim.nodes))
+		case f.Node < 1 || f.Node > len(sim.everyNode()):
+			return nil, fmt.Errorf("simnode: fault %d is on node %d, the nodes are 1 to %d", i+1, f.Node, len(sim.everyNode()))
 		case f.From < last || f.Until < f.From:
 			return nil, fmt.Errorf("simnode: fault %d is from %v until %v, allowed are times in order, without overlap", i+1, f.From, f.Until)
 		case f.Kind.commitPoint() != CommitPointUnknown && f.Commits < 1:
@@ -197,7 +197,7 @@ func (s *Schedule) inject(f Fault) Undo {
 		// Clients still reach the node, which can no longer do anything for them:
 		// the harder half of a partition.
 		others := []Endpoint{AtStorage()}
-		for _, n := range s.sim.nodes {
+		for _, n := range s.sim.Nodes() {
 			if n.number != f.Node {
 				others = append(others, AtNode(n.number))
 			}

@@ -49,9 +49,10 @@ type Sim struct {
 	engine    *session.SQL
 	roles     []catalog.Role
 	log       *evlog.Log
-	nodes     []*Node
-	postgres  *relay.Server // nil without Config.Postgres
-	troubles  atomic.Int64  // faults of the network that are in force
+	roster    atomic.Pointer[[]*Node] // see everyNode
+	changing  chan struct{}           // holds a token during AddNode and RemoveNode
+	postgres  *relay.Server           // nil without Config.Postgres
+	troubles  atomic.Int64            // faults of the network that are in force
 
 	over chan struct{} // closed when Close has taken everything down
 
@@ -81,7 +82,7 @@ func Start(ctx context.Context, cfg Config) (*Sim, error) {
 		return nil, err
 	}
 	s.postgres = server
-	for _, n := range s.nodes {
+	for _, n := range s.Nodes() {
 		if err := n.start(); err != nil {
 			return nil, errors.Join(err, s.Close())
 		}
@@ -115,6 +116,7 @@ func build(cfg Config) (*Sim, error) {
 		engine:    session.NewSQL(),
 		roles:     catalog.Roles(slices.Collect(maps.Keys(cfg.Roles))),
 		log:       evlog.New(0),
+		changing:  make(chan struct{}, 1),
 		over:      make(chan struct{}),
 	}
 	store.Created = s.admitCreated
@@ -132,13 +134,8 @@ func build(cfg Config) (*Sim, error) {
 		s.fabric.Close()
 		return nil, fmt.Errorf("simnode: %w", err)
 	}
-	for i, ln := range listeners {
-		port := memoryPort + i
-		if ln != nil {
-			port = portOf(ln)
-		}
-		s.nodes = append(s.nodes, &Node{sim: s, number: i + 1, port: port, tcp: ln})
-		s.clientLinks(i + 1)
+	for _, ln := range listeners {
+		s.enrol(ln).listed.Store(true)
 	}
 	return s, nil
 }
@@ -184,43 +181,23 @@ func (s *Sim) DSN() string {
 	return u.String()
 }
 
-// Nodes lists the nodes, node 1 first.
-func (s *Sim) Nodes() []*Node { return append([]*Node(nil), s.nodes...) }
-
-// Node is node n, counted from 1. It panics if there is no such node, as an index
-// out of range does.
-func (s *Sim) Node(n int) *Node {
-	if n < 1 || n > len(s.nodes) {
-		panic(fmt.Sprintf("simnode: node %d of a cluster with nodes 1 to %d", n, len(s.nodes)))
-	}
-	return s.nodes[n-1]
-}
-
 // Dial connects to a node in memory, without a socket, by its address in DSN. It
 // has the signature of a DialFunc, for pgx and for the driver, and works in
 // testing/synctest. Errors are those of a network: connection refused by a killed
 // node, the context's error across a black hole.
 func (s *Sim) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
-	for _, n := range s.nodes {
+	for _, n := range s.everyNode() {
 		if addr == n.Addr() || addr == nodeAddr(n.number).String() {
 			return s.fabric.Dial(ctx, clientAddr(), nodeAddr(n.number))
 		}
 	}
-	return nil, &net.OpError{Op: "dial", Net: network, Err: fmt.Errorf("simnode: no node has the address %q, the addresses are %s", addr, s.addrs())}
-}
-
-func (s *Sim) addrs() string {
-	out := make([]string, len(s.nodes))
-	for i, n := range s.nodes {
-		out[i] = n.Addr()
-	}
-	return strings.Join(out, ", ")
+	return nil, &net.OpError{Op: "dial", Net: network, Err: fmt.Errorf("simnode: no node has the address %q, the addresses are %s", addr, s.addresses())}
 }
 
 // WaitReady returns when every node that is not killed serves, or with ctx's
 // error and the reason of the first node that does not.
 func (s *Sim) WaitReady(ctx context.Context) error {
-	for _, n := range s.nodes {
+	for _, n := range s.Nodes() {
 		if err := n.waitReady(ctx); err != nil {
 			return err
 		}
@@ -241,7 +218,7 @@ func (s *Sim) Close() error {
 	}
 	defer close(s.over)
 	s.Heal()
-	for _, n := range s.nodes {
+	for _, n := range s.everyNode() {
 		n.stop(true)
 	}
 	s.volume.Close()
@@ -272,9 +249,9 @@ func hostPort(port int) string { return net.JoinHostPort(loopback, strconv.Itoa(
 
 // addresses returns those of all nodes, separated by commas.
 func (s *Sim) addresses() string {
-	hosts := make([]string, len(s.nodes))
-	for i, n := range s.nodes {
-		hosts[i] = n.Addr()
+	var hosts []string
+	for _, n := range s.Nodes() {
+		hosts = append(hosts, n.Addr())
 	}
 	return strings.Join(hosts, ",")
 }

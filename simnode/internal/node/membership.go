@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
@@ -13,6 +14,9 @@ import (
 // The configuration (rule 17) names the members, whose votes count. Any other node that has
 // started is a follower: it applies the log and reads under a lease, so that it is a peer of
 // all, but it neither votes nor commits.
+
+// briefWait is twice what a vote may take.
+const briefWait = 240 * time.Millisecond
 
 // reconfigure takes a Config record in. Proposals that are under way ask for new votes.
 func (c *core) reconfigure(r *message.Record, now time.Duration) {
@@ -64,22 +68,25 @@ func (n *Node) Hold() (resume func()) {
 	return func() { n.inbox.put(item{run: n.core.resume}) }
 }
 
-// WaitDecided returns when none of the node's transactions is on its way through the quorum,
-// or a vote's time has passed twice: a fault must not keep a change of members waiting.
+// WaitDecided returns when none of the node's transactions is on its way through the quorum.
 func (n *Node) WaitDecided(ctx context.Context) {
-	for deadline := n.now() + tombstoneWait; n.now() < deadline && ctx.Err() == nil; {
-		open := make(chan int, 1)
-		n.inbox.put(item{run: func(time.Duration) { open <- n.core.origin.Open() }})
-		pause := time.After(n.cfg.Clock.Sleep(time.Millisecond))
-		select {
-		case count := <-open:
-			if count == 0 {
-				return
-			}
-			<-pause
-		case <-time.After(n.cfg.Clock.Sleep(tombstoneWait)):
-		case <-n.done:
-			return
-		}
+	n.waitBriefly(ctx, func() bool { return n.core.origin.Open() == 0 })
+}
+
+// WaitReconfigured returns when the node has applied a configuration with these members.
+func (n *Node) WaitReconfigured(ctx context.Context, members []txlog.NodeID) {
+	n.waitBriefly(ctx, func() bool { return slices.Equal(n.core.cfg.members, members) })
+}
+
+// waitBriefly has the loop look at a condition until it holds, but not for longer than
+// briefWait: a node with a fault must not keep a change of members waiting.
+func (n *Node) waitBriefly(ctx context.Context, holds func() bool) {
+	var held atomic.Bool
+	deadline := n.now() + briefWait
+	ticker := time.NewTicker(n.cfg.Clock.Sleep(time.Millisecond) / 4)
+	defer ticker.Stop()
+	for !held.Load() && n.now() < deadline && n.ended() == nil && ctx.Err() == nil {
+		n.inbox.put(item{run: func(time.Duration) { held.Store(holds()) }})
+		<-ticker.C
 	}
 }

@@ -127,8 +127,11 @@ type Config struct {
 	Roles []catalog.Role
 	// Version is reported as simnode.version; "" means "dev".
 	Version string
-	// Nodes is shown as simnode.nodes.
-	Nodes string
+	// Nodes gives what simnode.nodes shows. Nil: nothing.
+	Nodes func() string
+	// Leaving tells whether the node is about to be removed, so that probes are told to bring
+	// no more writes. Nil: never.
+	Leaving func() bool
 	// ReadOnly, if not nil, is asked at the start of each transaction whether the
 	// node takes no writes: then transactions are read only.
 	ReadOnly func() bool
@@ -198,7 +201,7 @@ func NewFactory(cfg Config) (*Factory, error) {
 	cfg.Ledger = cmp.Or(cfg.Ledger, new(xact.Ledger))
 	cfg.Occupancy = cmp.Or(cfg.Occupancy, new(occupancy.Register))
 	clusterID, node := cfg.Node.Identity()
-	return &Factory{cfg: cfg, defs: setting.NewCatalogue(clusterID, nodeName(node), cfg.Version).WithNodes(cfg.Nodes)}, nil
+	return &Factory{cfg: cfg, defs: setting.NewCatalogue(clusterID, nodeName(node), cfg.Version).WithNodes()}, nil
 }
 
 // now is the wall clock in what a timestamptz holds: whole microseconds, UTC.

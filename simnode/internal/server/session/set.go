@@ -169,6 +169,10 @@ func (s *Session) show(name string) (canonical, value string, err error) {
 		return d.Name, "on", s.cfg.Node.Ready()
 	case setting.KeyRole:
 		return d.Name, s.role(), s.cfg.Node.Reads()
+	case setting.KeyNodes:
+		if s.cfg.Nodes != nil {
+			return d.Name, s.cfg.Nodes(), nil
+		}
 	case setting.KeyPosition:
 		return d.Name, s.position(), nil
 	}
@@ -181,7 +185,7 @@ func (s *Session) role() string {
 	switch {
 	case !s.cfg.Node.HearsMajority():
 		return "no majority"
-	case s.cfg.ReadOnly != nil && s.cfg.ReadOnly():
+	case s.cfg.ReadOnly != nil && s.cfg.ReadOnly(), s.cfg.Leaving != nil && s.cfg.Leaving():
 		return "read-only"
 	case s.settings.Cached.ReadOnly:
 		return "writer, read-only by choice"

@@ -39,6 +39,7 @@ const (
 	KeyTxReadOnly       = "transaction_read_only"
 
 	KeyReady       = "simnode.ready"
+	KeyNodes       = "simnode.nodes"
 	KeyRole        = "simnode.role"
 	KeyPosition    = "simnode.position"
 	KeyReadAfter   = "simnode.read_after_write"
@@ -62,8 +63,8 @@ func NewCatalogue(clusterID, nodeID, version string) Catalogue {
 }
 
 // WithNodes adds simnode.nodes to c and returns c.
-func (c Catalogue) WithNodes(addresses string) Catalogue {
-	c["simnode.nodes"] = &Definition{"simnode.nodes", addresses, false, nil, "Shows the addresses of all nodes of the simulated cluster."}
+func (c Catalogue) WithNodes() Catalogue {
+	c[KeyNodes] = &Definition{KeyNodes, "", false, nil, "Shows the addresses of all nodes of the simulated cluster."}
 	return c
 }
 

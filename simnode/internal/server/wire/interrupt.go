@@ -17,6 +17,7 @@ type interrupt struct {
 
 	mu      sync.Mutex
 	running bool // a command is being carried out
+	engaged bool // from a command until the end of its transaction
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
 	resting bool          // a wake may end the read that waits for the next message
@@ -35,7 +36,7 @@ func newInterrupt(base context.Context, nc net.Conn) *interrupt {
 func (i *interrupt) enter() context.Context {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.running = true
+	i.running, i.engaged = true, true
 	if i.fatal == nil && i.ctx.Err() != nil && i.base.Err() == nil {
 		i.ctx, i.cancel = context.WithCancelCause(i.base)
 	}
@@ -43,10 +44,24 @@ func (i *interrupt) enter() context.Context {
 }
 
 // leave ends a command: a cancel that comes now is ignored.
-func (i *interrupt) leave() {
+// engaged says that its transaction goes on.
+func (i *interrupt) leave(engaged bool) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.running = false
+	i.running, i.engaged = false, engaged
+}
+
+// terminateIdle is terminate for a session that has no transaction; it leaves others alone.
+func (i *interrupt) terminateIdle(fatal *sqlerr.Error) {
+	i.mu.Lock()
+	idle := !i.engaged && i.fatal == nil
+	if idle {
+		i.fatal = fatal
+	}
+	i.mu.Unlock()
+	if idle {
+		i.terminate(fatal)
+	}
 }
 
 // stop cancels the command that runs, if one does.

@@ -31,7 +31,7 @@ func (c *conn) loop() error {
 		}
 		c.ctx = c.intr.enter()
 		err = c.guarded(kind, data)
-		c.intr.leave()
+		c.intr.leave(!c.idle || c.sess.Status() != 'I')
 		if f := c.intr.terminated(); f != nil {
 			return f
 		}

@@ -14,7 +14,7 @@ import (
 func (c *conn) relay(start *startup) error {
 	c.intr.setReadDeadline(time.Time{}) // the server bounds the rest of the login
 	ctx := c.intr.enter()
-	defer c.intr.leave()
+	defer c.intr.leave(true)
 	err := c.cfg.Relay(ctx, relay.Client{
 		Conn:    c.nc,
 		In:      io.MultiReader(bytes.NewReader(c.in.buf[c.in.r:c.in.w]), c.ahead),

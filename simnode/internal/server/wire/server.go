@@ -237,6 +237,16 @@ func (s *Server) Drain(ctx context.Context) error {
 	return err
 }
 
+// DrainIdle is Drain for the sessions that have no transaction. It does not wait.
+func (s *Server) DrainIdle() {
+	s.mu.Lock()
+	s.draining = true
+	s.mu.Unlock()
+	for _, c := range s.snapshot() {
+		c.intr.terminateIdle(shutdownError())
+	}
+}
+
 // Resume ends a Drain: clients are accepted again.
 func (s *Server) Resume() {
 	s.mu.Lock()
