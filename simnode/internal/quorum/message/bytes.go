@@ -227,7 +227,7 @@ func (r *reader) mode() txlog.Mode {
 
 func (r *reader) kind() RecordKind {
 	k := RecordKind(r.u8())
-	if r.err == nil && (k == RecordUnknown || k > RecordPart) {
+	if r.err == nil && (k == RecordUnknown || k > RecordMark) {
 		r.fail(fmt.Errorf("kind %d of a record: %w", k, ErrMalformed))
 	}
 	return k

@@ -86,6 +86,12 @@ func sizeHint(m Message) int {
 			size += recordSize(&m.Records[i])
 		}
 		return size
+	case Checkpoint:
+		return fields + piecesSize(m.Pieces) + 16*len(m.Outcomes)
+	case Promise:
+		return fields + piecesSize(m.Slots)
+	case Filled:
+		return fields + piecesSize(m.Slots)
 	default:
 		return fields
 	}
@@ -180,6 +186,6 @@ func (r *reader) message(t tag) Message {
 	case tagForward:
 		return getForward(r)
 	default:
-		return nil
+		return r.storageMessage(t)
 	}
 }

@@ -57,6 +57,20 @@ func everyMessage() []message.Message {
 		message.LeaseRequest{Node: 1, Inc: 1, ReqID: 10, Nonce: 11},
 		message.LeaseGrant{Storage: 1, ReqID: 10, Tail: 3, Nonce: 12, Refused: true},
 		message.Release{Node: 1, Inc: 1},
+		message.Accept{Epoch: 1, Round: 2, Volume: 3, LSN: 5, Tail: 6, VDL: 4, Record: message.Record{Kind: message.RecordMark, Node: 2, TxID: tx}},
+		message.Accepted{Storage: 6, Epoch: 1, Round: 2, Volume: 3, LSN: 4},
+		message.Reign{Epoch: 5},
+		message.Follow{Applied: 9, Open: tx},
+		message.Declined{TxID: tx, Epoch: 2, LSN: 3, Why: "why"},
+		message.Checkpoint{LSN: 4, Pieces: [][]byte{{1}, {}}, VDL: 5, Outcomes: []message.Outcome{{TxID: tx, LSN: 3, Kind: message.RecordSequence, First: 7}}},
+		message.Reconfigure{Expect: 1, Members: []txlog.NodeID{2}},
+		message.Configured{Epoch: 2, Members: []txlog.NodeID{3}},
+		message.Pulse{Epoch: 1, Round: 2, Volume: 3, Tail: 5, VDL: 4, Stalled: true},
+		message.Standing{Storage: 1, Promised: 2, Volume: 3, Led: true},
+		message.Prepare{Epoch: 1, Volume: 2},
+		message.Promise{Storage: 1, Promised: 2, Volume: 3, TailEpoch: 4, Round: 5, Tail: 6, Settled: 7, Slots: [][]byte{{8}}},
+		message.Fill{From: 1},
+		message.Filled{Slots: [][]byte{{1, 2}}},
 	}
 }
 
@@ -68,7 +82,7 @@ func TestRoundTripOfEveryKind(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, m, got)
 	}
-	require.Len(t, kinds, 17, "a kind of message without a round trip")
+	require.Len(t, kinds, 29, "a kind of message without a round trip")
 }
 
 func TestDecodeRefuses(t *testing.T) {

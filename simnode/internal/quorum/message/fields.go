@@ -63,18 +63,20 @@ func (m Applied) put(w *writer) {
 	w.inc(m.Inc)
 	w.lsn(m.LSN)
 	w.epoch(m.ConfigEpoch)
+	w.lsn(m.Oldest)
 }
 
 func getApplied(r *reader) (m Applied) {
 	m.Node, m.Inc, m.LSN, m.ConfigEpoch = r.node(), r.inc(), r.lsn(), r.epoch()
+	m.Oldest = r.lsn()
 	return m
 }
 
 func (Append) tag() tag        { return tagAppend }
-func (m Append) put(w *writer) { w.record(&m.Record) }
+func (m Append) put(w *writer) { w.record(&m.Record); w.epoch(m.Epoch) }
 
 func getAppend(r *reader) (m Append) {
-	m.Record = r.record()
+	m.Record, m.Epoch = r.record(), r.epoch()
 	return m
 }
 
@@ -167,13 +169,17 @@ func (Accept) tag() tag { return tagAccept }
 
 func (m Accept) put(w *writer) {
 	w.epoch(m.Epoch)
+	w.epoch(m.Round)
+	w.epoch(m.Volume)
 	w.lsn(m.LSN)
 	w.lsn(m.Tail)
+	w.lsn(m.VDL)
 	w.record(&m.Record)
 }
 
 func getAccept(r *reader) (m Accept) {
-	m.Epoch, m.LSN, m.Tail, m.Record = r.epoch(), r.lsn(), r.lsn(), r.record()
+	m.Epoch, m.Round, m.Volume = r.epoch(), r.epoch(), r.epoch()
+	m.LSN, m.Tail, m.VDL, m.Record = r.lsn(), r.lsn(), r.lsn(), r.record()
 	return m
 }
 
@@ -182,13 +188,15 @@ func (Accepted) tag() tag { return tagAccepted }
 func (m Accepted) put(w *writer) {
 	w.uint(uint64(m.Storage))
 	w.epoch(m.Epoch)
+	w.epoch(m.Round)
+	w.epoch(m.Volume)
 	w.lsn(m.LSN)
 	w.nodes(m.Holders)
 	w.bool(m.AllHolders)
 }
 
 func getAccepted(r *reader) (m Accepted) {
-	m.Storage, m.Epoch, m.LSN = r.storage(), r.epoch(), r.lsn()
+	m.Storage, m.Epoch, m.Round, m.Volume, m.LSN = r.storage(), r.epoch(), r.epoch(), r.epoch(), r.lsn()
 	m.Holders, m.AllHolders = r.nodes(), r.bool()
 	return m
 }

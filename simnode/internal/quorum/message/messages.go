@@ -9,8 +9,7 @@ import (
 // RecordKind says what a log record does.
 type RecordKind uint8
 
-// The kinds of the protocol's log. Config and Barrier records are reserved for
-// membership changes and takeovers.
+// The kinds of the protocol's log.
 const (
 	RecordUnknown   RecordKind = iota
 	RecordCommit               // a transaction's writes
@@ -20,6 +19,7 @@ const (
 	RecordBarrier              // first record of a head's reign
 	RecordSequence             // a block of sequence values for TxID
 	RecordPart                 // some writes of transaction Of, which is not decided yet
+	RecordMark                 // the outcomes of Node's transactions up to TxID are forgotten
 )
 
 // VoteRef is an accept as the commit record lists it.
@@ -33,7 +33,7 @@ type VoteRef struct {
 // on Kind.
 type Record struct {
 	Kind      RecordKind
-	TxID      txlog.TxID     // Commit, Tombstone, Sequence, Part
+	TxID      txlog.TxID     // Commit, Tombstone, Sequence, Part, Mark
 	Of        txlog.TxID     // Part
 	Keys      []txlog.KeyRef // Commit, Part
 	Writes    []txlog.Write  // Commit
@@ -41,7 +41,7 @@ type Record struct {
 	Votes     []VoteRef      // Commit
 	Committed time.Time      // Commit: origin's wall clock, for display only
 
-	Node   txlog.NodeID      // Fence
+	Node   txlog.NodeID      // Fence, Mark
 	Inc    txlog.Incarnation // Fence
 	BootID uint64            // Fence
 
@@ -107,14 +107,19 @@ type (
 		Inc         txlog.Incarnation
 		LSN         txlog.LSN
 		ConfigEpoch Epoch
+		Oldest      txlog.LSN // the oldest base of the node's open transactions
 	}
 )
 
 // Node to the volume's head, and back.
 type (
 	// Append asks for a record to be logged (rule 7): Kind is Commit, Sequence or
-	// Part. Repeated unchanged until answered.
-	Append struct{ Record Record }
+	// Part. Repeated until answered. With an Epoch only the head of that epoch takes it,
+	// and may decline it (rule 28).
+	Append struct {
+		Record Record
+		Epoch  Epoch
+	}
 	// Resolve asks what became of TxID, and settles it with a tombstone if
 	// nothing did (rule 11).
 	Resolve struct{ TxID txlog.TxID }
@@ -165,8 +170,11 @@ type (
 	// Accept stores a record in a slot (rule 18).
 	Accept struct {
 		Epoch  Epoch
+		Round  Epoch // raised when the head takes its tail back (rule 28)
+		Volume Epoch // raised when a storage node is replaced (rule 24)
 		LSN    txlog.LSN
 		Tail   txlog.LSN
+		VDL    txlog.LSN
 		Record Record // at the end: see OutlineAccept
 	}
 	// Accepted answers Accept with the nodes that hold a lease below LSN
@@ -174,6 +182,8 @@ type (
 	Accepted struct {
 		Storage    StorageID
 		Epoch      Epoch
+		Round      Epoch
+		Volume     Epoch
 		LSN        txlog.LSN
 		Holders    []txlog.NodeID
 		AllHolders bool

@@ -14,6 +14,9 @@ func (w *writer) record(v *Record) {
 		w.commit(v)
 	case RecordTombstone:
 		w.txid(v.TxID)
+	case RecordMark:
+		w.node(v.Node)
+		w.txid(v.TxID)
 	case RecordFence:
 		w.node(v.Node)
 		w.inc(v.Inc)
@@ -60,6 +63,8 @@ func (r *reader) record() Record {
 		r.commit(&v)
 	case RecordTombstone:
 		v.TxID = r.txid()
+	case RecordMark:
+		v.Node, v.TxID = r.node(), r.txid()
 	case RecordFence:
 		v.Node, v.Inc, v.BootID = r.node(), r.inc(), r.u64()
 	case RecordConfig:
