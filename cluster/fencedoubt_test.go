@@ -177,11 +177,16 @@ func TestFencedCounterInDoubt(t *testing.T) {
 				defer func() { require.NoError(t, db.Close()) }()
 				replay := fmt.Sprintf("go test ./cluster -run TestFencedCounterInDoubt -bank.seed %d", seed)
 				random := rand.New(rand.NewPCG(seed, 0x40003))
+				// Which commits meet a fault depends on the scheduler, so the work goes on until
+				// the fence has found both outcomes.
+				sawBoth := func() bool { return counts.retried.Load() > 0 && counts.found[driver.Committed].Load() > 0 }
 				var joined sync.WaitGroup
+				var added atomic.Int64
 				for w := range workers {
 					own := rand.New(rand.NewPCG(seed, uint64(w)))
 					joined.Go(func() { // ends after its rounds
-						for range rounds {
+						for round := 0; round < rounds || round < 30*rounds && !sawBoth(); round++ {
+							added.Add(1)
 							write := doubtWrites[own.IntN(len(doubtWrites))]
 							if err := write.run(t.Context(), db, own.IntN(counters), nil); err != nil {
 								t.Errorf("%s: %v\nreplay: %s", write.name, err, replay)
@@ -208,7 +213,7 @@ func TestFencedCounterInDoubt(t *testing.T) {
 				close(stop)
 				<-faults
 				require.NoError(t, sim.WaitReady(t.Context()))
-				require.EqualValues(t, workers*rounds, readCounters(t, db), "replay: %s", replay)
+				require.EqualValues(t, added.Load(), readCounters(t, db), "replay: %s", replay)
 				found := counts.found[driver.Committed].Load()
 				t.Logf("found %d aborted and %d committed, %d tried again after 40003",
 					counts.found[driver.DefinitelyAborted].Load(), found, counts.retried.Load())
