@@ -46,10 +46,12 @@ type Txn struct {
 	iso      Isolation
 	readOnly bool
 	finished bool
+	aurora   bool // see SetAurora
 
 	lockTimeout time.Duration // 0: none
 	snapshot    txlog.LSN
 	pinned      txlog.LSN // what the store keeps versions for
+	began       txlog.LSN // no key of the transaction has an older base
 	seen        txlog.LSN
 	command     int32   // the running command; a statement sees writes of earlier ones
 	last        int32   // the newest command, which may run inside the running one
@@ -94,7 +96,7 @@ func (s *Store) Begin(iso Isolation, readOnly bool) *Txn {
 	s.snapMu.Lock()
 	defer s.snapMu.Unlock()
 	t.snapshot = s.Applied()
-	s.pins[t], t.pinned = t.snapshot, t.snapshot
+	s.pins[t], t.pinned, t.began = t.snapshot, t.snapshot, t.snapshot
 	return t
 }
 

@@ -98,7 +98,7 @@ func (s *Session) snapshot(ctx context.Context) (*mvcc.Txn, error) {
 	if s.tx.queried && s.tx.oneSnapshot() {
 		return txn, nil
 	}
-	lsn, err := s.cfg.Node.Snapshot(ctx)
+	lsn, err := s.newSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -193,7 +193,9 @@ func (s *Session) commitData(ctx context.Context) error {
 		return ErrCut
 	}
 	s.tx.txn = nil
+	committed := s.endSequences(txn)
 	err := s.propose(ctx, txn)
+	committed(err == nil)
 	s.releaseDatabases(err == nil) // a lost reply doesn't undo the commit
 	if hooks.AfterCommitPoint != nil && hooks.AfterCommitPoint(s.start, err) {
 		return ErrCut
@@ -225,6 +227,7 @@ func (s *Session) propose(ctx context.Context, txn *mvcc.Txn) error {
 
 // rollback gives the transaction up.
 func (s *Session) rollback() {
+	s.undoSequences()
 	if s.tx.txn != nil {
 		s.tx.txn.Finish()
 	}
