@@ -117,7 +117,7 @@ func (p *partSender) giveUp(ctx context.Context) {
 // whose keys only the tombstone frees. An empty commit follows that into the log, and returns
 // when the nodes have applied both.
 func (p *partSender) awaitTombstone(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), p.cfg.Clock.Sleep(tombstoneWait))
+	ctx, cancel := p.WithTimeout(context.WithoutCancel(ctx), tombstoneWait, nil)
 	defer cancel()
 	_ = p.Vote(ctx) // the transaction is aborted either way
 }

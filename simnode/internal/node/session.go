@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"sync/atomic"
@@ -121,12 +122,8 @@ func (n *Node) Snapshot(ctx context.Context) (txlog.LSN, error) {
 	if n.mayRead() {
 		return n.store.Applied(), nil
 	}
-	pause := n.cfg.Timers.LeasePause
-	if pause == 0 {
-		pause = 250 * time.Millisecond
-	}
-	deadline, timer := n.now()+pause, time.NewTimer(n.cfg.Clock.Sleep(pause))
-	defer timer.Stop()
+	paused, cancel := n.WithTimeout(context.WithoutCancel(ctx), cmp.Or(n.cfg.Timers.LeasePause, 250*time.Millisecond), nil)
+	defer cancel()
 	n.lease.waiting.Add(1)
 	defer n.lease.waiting.Add(-1)
 	for {
@@ -137,11 +134,7 @@ func (n *Node) Snapshot(ctx context.Context) (txlog.LSN, error) {
 		}
 		select {
 		case <-gained:
-		case <-timer.C:
-			if rest := deadline - n.now(); rest > 0 { // the clock has waited
-				timer.Reset(n.cfg.Clock.Sleep(rest))
-				continue
-			}
+		case <-paused.Done():
 			if err := n.Reads(); err != nil {
 				return 0, err
 			}
@@ -152,6 +145,12 @@ func (n *Node) Snapshot(ctx context.Context) (txlog.LSN, error) {
 			return 0, errEnded()
 		}
 	}
+}
+
+// WithTimeout is context.WithTimeoutCause by the cluster's clock, for a wait that only a fault
+// may end: load and long links make it longer.
+func (n *Node) WithTimeout(ctx context.Context, d time.Duration, cause error) (context.Context, context.CancelFunc) {
+	return n.cfg.Clock.WithTimeout(ctx, d, cause)
 }
 
 // mayRead reports whether a snapshot may be taken now.

@@ -34,6 +34,8 @@ type Node interface {
 	Applied() txlog.LSN
 	// WaitApplied returns when Applied has reached lsn, or with context.Cause(ctx).
 	WaitApplied(ctx context.Context, lsn txlog.LSN) error
+	// WithTimeout limits a wait that only a fault may end, by the cluster's clock.
+	WithTimeout(ctx context.Context, d time.Duration, cause error) (context.Context, context.CancelFunc)
 	// WaitStable returns once no node can serve anything older than lsn.
 	WaitStable(ctx context.Context, lsn txlog.LSN) error
 	// Commit carries a transaction through the quorum and takes it over: whatever

@@ -70,7 +70,7 @@ func (s *Session) catchUp(ctx context.Context, lsn txlog.LSN) error {
 	if s.cfg.Node.Applied() >= lsn {
 		return nil
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, catchUpWait, sqlerr.New("57P03", "the database system is not accepting connections").
+	ctx, cancel := s.cfg.Node.WithTimeout(ctx, catchUpWait, sqlerr.New("57P03", "the database system is not accepting connections").
 		WithDetail("The node has not applied the last change of the database."))
 	defer cancel()
 	return s.cfg.Node.WaitApplied(ctx, lsn)

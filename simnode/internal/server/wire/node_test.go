@@ -99,6 +99,10 @@ func (n *soloNode) Ready() error {
 
 func (n *soloNode) Reads() error { return n.Ready() }
 
+func (n *soloNode) WithTimeout(ctx context.Context, d time.Duration, cause error) (context.Context, context.CancelFunc) {
+	return context.WithTimeoutCause(ctx, d, cause)
+}
+
 func (n *soloNode) HearsMajority() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -1,6 +1,7 @@
 package clock
 
 import (
+	"context"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -64,6 +65,26 @@ func (c *Clock) Sleep(d time.Duration) time.Duration {
 		d = max(d, shortestSleep)
 	}
 	return d * c.slowdown
+}
+
+// WithTimeout is context.WithTimeoutCause by this clock.
+func (c *Clock) WithTimeout(ctx context.Context, d time.Duration, cause error) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	deadline, ended := c.Now().Add(d), make(chan struct{})
+	go func() { // ends with ctx
+		defer close(ended)
+		for ctx.Err() == nil && c.Now().Before(deadline) {
+			select {
+			case <-time.After(c.Sleep(deadline.Sub(c.Now()))):
+			case <-ctx.Done():
+			}
+		}
+		cancel(cause)
+	}()
+	return ctx, func() {
+		cancel(nil)
+		<-ended
+	}
 }
 
 // Of returns how far the clock runs in a span of real time.

@@ -1,13 +1,18 @@
 package clock
 
 import (
+	"context"
+	"errors"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
 
 	"github.com/anywriter/anywriter/internal/virtualtime"
 )
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func TestClockWaitsForDuties(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
@@ -50,5 +55,23 @@ func TestClockFollowsTheLatency(t *testing.T) {
 			require.Equal(t, time.Second, c.Since(began))
 			require.Equal(t, time.Second, c.Of(want*time.Second))
 		}
+	})
+}
+
+func TestTimeoutWaitsWithTheClock(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		c, late := New(0), errors.New("late")
+		d := c.Duty()
+		d.Arrive()
+		ctx, cancel := c.WithTimeout(t.Context(), time.Second, late)
+		defer cancel()
+		time.Sleep(time.Minute)
+		require.NoError(t, ctx.Err())
+		c.Now()
+		d.Close()
+		began := time.Now()
+		<-ctx.Done()
+		require.Equal(t, time.Second-slack, time.Since(began))
+		require.Equal(t, late, context.Cause(ctx))
 	})
 }
