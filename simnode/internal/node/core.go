@@ -100,6 +100,7 @@ type core struct {
 	applying replica.Entry // drain's; a variable there would be allocated for every message
 	failed   error         // the cache refused a record: the node can serve no more
 
+	reign  reign
 	peers  []fabric.Addr
 	out    []envelope
 	events []event
@@ -119,6 +120,7 @@ func storageAddr(id message.StorageID) fabric.Addr {
 	return fabric.Addr{Kind: fabric.KindStorage, ID: uint16(id)}
 }
 
+// headAddr stands for whichever head leads: see toHead.
 func headAddr() fabric.Addr { return fabric.Addr{Kind: fabric.KindHead} }
 
 // newCore gives a core at the empty database that begins to start at now.
@@ -153,6 +155,9 @@ func newCore(cfg coreConfig, now time.Duration) *core {
 }
 
 func (c *core) send(m message.Message, to ...fabric.Addr) {
+	if len(to) == 1 && to[0] == headAddr() {
+		m, to = c.toHead(m)
+	}
 	if len(to) > 0 {
 		c.out = append(c.out, envelope{to: to, msg: m})
 	}
@@ -250,7 +255,8 @@ func (c *core) fromHead(m message.Message, now time.Duration) {
 		c.fenced(m, now)
 	case message.FetchReply:
 		c.replica.Fetched(m, now)
-	default: // not for a node to hear from the head
+	default:
+		c.notice(m, now)
 	}
 }
 

@@ -48,7 +48,7 @@ func (n *Node) outcome(r *answer) (txlog.LSN, error) {
 	case origin.NoMajority:
 		return 0, sqlerr.Conflict().WithDetail("no majority of votes")
 	case origin.Refused:
-		return 0, sqlerr.Conflict().WithDetail("the storage refused the transaction: %s", r.Why)
+		return 0, errRefused(r.Why)
 	case origin.Cancelled:
 		return 0, sqlerr.New("57014", "canceling statement due to user request")
 	default:

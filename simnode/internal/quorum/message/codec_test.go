@@ -44,7 +44,7 @@ func everyMessage() []message.Message {
 		message.Decided{TxID: tx, LSN: 4, Kind: message.RecordTombstone, AllHolders: true, Why: "fenced"},
 		message.FenceRequest{Node: 1, Expect: 2, BootID: math.MaxUint64},
 		message.FenceReply{Node: 1, Inc: 3, BootID: 9, LSN: 77, OK: true},
-		message.Fetch{From: 5, Limit: math.MaxUint32},
+		message.Fetch{From: 5, Limit: math.MaxUint32, Wait: true},
 		message.FetchReply{From: 5, VDL: 7, Records: []message.Record{
 			commit,
 			{Kind: message.RecordTombstone, TxID: tx},
@@ -57,7 +57,7 @@ func everyMessage() []message.Message {
 		message.LeaseRequest{Node: 1, Inc: 1, ReqID: 10, Nonce: 11},
 		message.LeaseGrant{Storage: 1, ReqID: 10, Tail: 3, Nonce: 12, Refused: true},
 		message.Release{Node: 1, Inc: 1},
-		message.Accept{Epoch: 1, Round: 2, Volume: 3, LSN: 5, Tail: 6, VDL: 4, Record: message.Record{Kind: message.RecordMark, Node: 2, TxID: tx}},
+		message.Accept{Epoch: 1, Round: 2, Volume: 3, LSN: 5, Tail: 6, VDL: 4, Record: message.Record{Kind: message.RecordMark, Node: 2, Of: tx}},
 		message.Accepted{Storage: 6, Epoch: 1, Round: 2, Volume: 3, LSN: 4},
 		message.Reign{Epoch: 5},
 		message.Follow{Applied: 9, Open: tx},

@@ -135,10 +135,10 @@ func getFenceReply(r *reader) (m FenceReply) {
 }
 
 func (Fetch) tag() tag        { return tagFetch }
-func (m Fetch) put(w *writer) { w.lsn(m.From); w.uint(uint64(m.Limit)) }
+func (m Fetch) put(w *writer) { w.lsn(m.From); w.uint(uint64(m.Limit)); w.bool(m.Wait) }
 
 func getFetch(r *reader) (m Fetch) {
-	m.From, m.Limit = r.lsn(), r.u32()
+	m.From, m.Limit, m.Wait = r.lsn(), r.u32(), r.bool()
 	return m
 }
 

@@ -19,7 +19,7 @@ const (
 	RecordBarrier              // first record of a head's reign
 	RecordSequence             // a block of sequence values for TxID
 	RecordPart                 // some writes of transaction Of, which is not decided yet
-	RecordMark                 // the outcomes of Node's transactions up to TxID are forgotten
+	RecordMark                 // the outcomes of Node's transactions up to Of are forgotten
 )
 
 // VoteRef is an accept as the commit record lists it.
@@ -33,8 +33,8 @@ type VoteRef struct {
 // on Kind.
 type Record struct {
 	Kind      RecordKind
-	TxID      txlog.TxID     // Commit, Tombstone, Sequence, Part, Mark
-	Of        txlog.TxID     // Part
+	TxID      txlog.TxID     // Commit, Tombstone, Sequence, Part
+	Of        txlog.TxID     // Part, Mark
 	Keys      []txlog.KeyRef // Commit, Part
 	Writes    []txlog.Write  // Commit
 	Packed    Packed         // Part: its writes
@@ -155,6 +155,7 @@ type (
 	Fetch struct {
 		From  txlog.LSN
 		Limit uint32 // records; 0 means the head's own limit
+		Wait  bool   // if there is nothing yet, the head answers when there is
 	}
 	// FetchReply carries Records From+1, From+2, …; VDL is how far the log is
 	// durable.

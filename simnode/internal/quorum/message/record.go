@@ -16,7 +16,7 @@ func (w *writer) record(v *Record) {
 		w.txid(v.TxID)
 	case RecordMark:
 		w.node(v.Node)
-		w.txid(v.TxID)
+		w.txid(v.Of)
 	case RecordFence:
 		w.node(v.Node)
 		w.inc(v.Inc)
@@ -64,7 +64,7 @@ func (r *reader) record() Record {
 	case RecordTombstone:
 		v.TxID = r.txid()
 	case RecordMark:
-		v.Node, v.TxID = r.node(), r.txid()
+		v.Node, v.Of = r.node(), r.txid()
 	case RecordFence:
 		v.Node, v.Inc, v.BootID = r.node(), r.inc(), r.u64()
 	case RecordConfig:

@@ -2,8 +2,7 @@ package message
 
 import "github.com/anywriter/anywriter/simnode/internal/base/txlog"
 
-// Heads is the number of processes that can be the volume's head, one in each
-// availability zone. They are numbered from 0.
+// Heads is the number of processes that can be the volume's head, numbered from 0.
 const Heads = 3
 
 // Head gives the process that storage epoch e belongs to (rule 18). e must not be 0.

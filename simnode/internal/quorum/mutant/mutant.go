@@ -74,6 +74,12 @@ const (
 	PartOvertaken
 	// VoteBeforeParts: a voter does not wait for the parts of what it votes on (rule 25).
 	VoteBeforeParts
+	// StaleDecline: a head's refusal without a record counts although another head has had
+	// the append (rule 28).
+	StaleDecline
+	// ForgottenBeforeApply: the reservation of a forgotten transaction goes before the log
+	// is applied up to the mark (rule 29).
+	ForgottenBeforeApply
 )
 
 // Has reports whether every mutant of m is in s.
@@ -87,7 +93,7 @@ func names() []string {
 		"MinorityQuorum", "AppendTimeoutAborts", "LastBase", "LeaseFromReply", "NoDriftMargin",
 		"LeaseWithoutTail", "StrictNoWait", "SnapshotThenLease", "ReadUnstable", "ResetIsDeath",
 		"RequestIDsRestart", "ReleaseOutlives", "ReleaseFromAnybody", "PartUnreserved",
-		"PartOvertaken", "VoteBeforeParts",
+		"PartOvertaken", "VoteBeforeParts", "StaleDecline", "ForgottenBeforeApply",
 	}
 }
 
