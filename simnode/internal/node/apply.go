@@ -29,33 +29,51 @@ func (c *core) drain(now time.Duration) {
 		if *e, ok = c.replica.Pop(now); !ok {
 			break
 		}
-		if c.failed = c.cfg.store.Apply(e.LSN, &e.Record); c.failed != nil {
+		if e.Checkpoint != nil {
+			c.failed = c.load(c.member.Applied(), e.Checkpoint, now)
+		} else {
+			c.failed = c.apply(e, now)
+		}
+		if c.failed != nil {
 			return
-		}
-		c.certify.Apply(e.LSN, &e.Record)
-		c.forgetEarly(e.Record.TxID)
-		if e.Record.Kind == message.RecordPart {
-			c.certify.Part(&e.Record, now)
-		}
-		c.member.Learn(e.LSN, e.Holders, e.All, now)
-		// The record may be the first news of a transaction whose answer was lost.
-		c.carryOut(c.origin.Logged(e.LSN, &e.Record), now)
-		switch e.Record.Kind {
-		case message.RecordCommit, message.RecordPart:
-			c.ownApplied(e.Record.TxID)
-		case message.RecordFence:
-			c.met(e.Record.Node)
-			c.member.Fenced(e.Record.Node, e.Record.Inc, e.LSN)
-			c.certify.Ended(e.Record.Node, e.Record.Inc)
-			c.deposed(&e.Record, now)
-		case message.RecordConfig:
-			c.reconfigure(&e.Record, now)
-		default: // concerns nobody's transaction
 		}
 		c.followed(e.LSN, now)
 	}
 	if c.replica.Taken() > before {
 		c.answerEarly(now)
+	}
+}
+
+// apply takes the next record in.
+func (c *core) apply(e *replica.Entry, now time.Duration) error {
+	if err := c.cfg.store.Apply(e.LSN, &e.Record); err != nil {
+		return err
+	}
+	c.certify.Apply(e.LSN, &e.Record)
+	c.forgetEarly(e.Record.TxID)
+	c.member.Learn(e.LSN, e.Holders, e.All, now)
+	// The record may be the first news of a transaction whose answer was lost.
+	c.carryOut(c.origin.Logged(e.LSN, &e.Record), now)
+	if e.Record.Kind == message.RecordCommit || e.Record.Kind == message.RecordPart {
+		c.ownApplied(e.Record.TxID)
+	}
+	c.observe(e.LSN, &e.Record, now)
+	return nil
+}
+
+// observe takes in the kinds of records that a checkpoint keeps.
+func (c *core) observe(lsn txlog.LSN, r *message.Record, now time.Duration) {
+	switch r.Kind {
+	case message.RecordPart:
+		c.certify.Part(r, now)
+	case message.RecordFence:
+		c.met(r.Node)
+		c.member.Fenced(r.Node, r.Inc, lsn)
+		c.certify.Ended(r.Node, r.Inc)
+		c.deposed(r, now)
+	case message.RecordConfig:
+		c.reconfigure(r, now)
+	default: // concerns only its transaction, or the storage
 	}
 }
 
@@ -87,6 +105,9 @@ func (c *core) tick(now time.Duration) {
 // log, for one reason to have none is that somebody took a life in its name: the
 // storage nodes refuse it then, and if no peer is there to tell, only the log does.
 func (c *core) beat(out member.Output, now time.Duration) {
+	if len(out.Peers) > 0 {
+		c.forget()
+	}
 	for _, l := range out.Leases {
 		c.send(l.Request, storageAddr(l.To))
 	}
@@ -105,6 +126,9 @@ func (c *core) beat(out member.Output, now time.Duration) {
 // apply what stands above its fence, and were it a deposed one, what it has applied
 // would say nothing of the process that took its place.
 func (c *core) settle(now time.Duration) {
+	if c.member.Applied() >= c.forgotAt+forgetEvery {
+		c.forget()
+	}
 	if applied := c.member.Applied(); applied > c.told && c.phase == serving {
 		c.told = applied
 		c.send(c.member.Heartbeat(), c.peers...)

@@ -107,6 +107,7 @@ func (c *core) result(r origin.Result, now time.Duration) {
 	case origin.Committed:
 		p.result, p.decided = r, true
 		c.awaiting = append(c.awaiting, p)
+		c.ownSkipped(p)
 	default:
 		if r.Outcome == origin.Refused {
 			c.certify.Abort(r.TxID)

@@ -64,7 +64,7 @@ type Config struct {
 	Timers    Timers
 	// Clock must be that of the other nodes and the storage. Nil is the real time.
 	Clock *clock.Clock
-	// Horizon is how many LSNs back a transaction may have begun; 0 means 262,144.
+	// Horizon is certify.Config.Horizon.
 	Horizon uint64
 	// Seed makes the boot id that tells this start of the node from every other:
 	// two starts of one node must have different seeds, and none may be 0.

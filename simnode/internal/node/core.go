@@ -97,6 +97,7 @@ type core struct {
 	held     []origin.Request
 	awaiting []*pending // decided in our favour, client not told; in LSN order
 	told     txlog.LSN
+	forgotAt txlog.LSN     // see forget
 	applying replica.Entry // drain's; a variable there would be allocated for every message
 	failed   error         // the cache refused a record: the node can serve no more
 
@@ -255,6 +256,8 @@ func (c *core) fromHead(m message.Message, now time.Duration) {
 		c.fenced(m, now)
 	case message.FetchReply:
 		c.replica.Fetched(m, now)
+	case message.Checkpoint:
+		c.checkpointed(m, now)
 	default:
 		c.notice(m, now)
 	}

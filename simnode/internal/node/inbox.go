@@ -11,24 +11,31 @@ import (
 
 // item is a message from the fabric, or a command (run) of a session.
 type item struct {
-	from fabric.Addr
-	msg  message.Message
-	run  func(now time.Duration)
+	from  fabric.Addr
+	msg   message.Message
+	bytes int // of msg on the fabric
+	run   func(now time.Duration)
 }
 
-// inbox is the queue in front of the loop. It never blocks who puts.
+// inbox is the queue in front of the loop. It never blocks who puts: when it is full, messages
+// are lost. Each session has only a few commands in it.
 type inbox struct {
 	wake chan struct{} // has room for one token
 	duty *clock.Duty   // of the loop
 
 	mu    sync.Mutex
 	items []item // guarded by mu
+	bytes int    // guarded by mu: of items
 	spare []item // guarded by mu: the slice that the loop has finished with
 }
 
 func (in *inbox) put(it item) {
 	in.mu.Lock()
-	in.items = append(in.items, it)
+	if it.run == nil && fabric.Overflows(len(in.items), in.bytes) {
+		in.mu.Unlock()
+		return
+	}
+	in.items, in.bytes = append(in.items, it), in.bytes+it.bytes
 	in.duty.Arrive()
 	in.mu.Unlock()
 	select {
@@ -44,6 +51,6 @@ func (in *inbox) take() []item {
 	in.duty.Take()
 	clear(in.spare)
 	batch := in.items
-	in.items, in.spare = in.spare[:0], batch
+	in.items, in.spare, in.bytes = in.spare[:0], batch, 0
 	return batch
 }

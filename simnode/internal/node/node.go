@@ -94,7 +94,7 @@ func Start(cfg Config) (*Node, error) {
 	core := cfg.core(cache{n.store, n.sequences, n.locks, cfg.Ledger, cfg.Tamper})
 	core.ended = n.locks.Ended
 	n.core = newCore(core, n.now())
-	n.detach = cfg.Fabric.AttachDirect(n.addr, n.receive)
+	n.detach = cfg.Fabric.AttachShared(n.addr, n.receive)
 	go n.loop() // ends when Close closes done
 	return n, nil
 }
@@ -115,13 +115,13 @@ func (n *Node) Close() {
 func (n *Node) now() time.Duration { return n.cfg.Clock.Since(n.base) }
 
 // receive takes a message from the fabric.
-func (n *Node) receive(from fabric.Addr, payload []byte) {
-	m, err := message.Decode(payload)
+func (n *Node) receive(from fabric.Addr, payload, attachment []byte) {
+	m, err := message.DecodeShared(payload, attachment)
 	if err != nil {
 		n.cfg.Log.Add(n.addr.String(), "garbage", err.Error())
 		return
 	}
-	n.inbox.put(item{from: from, msg: m})
+	n.inbox.put(item{from: from, msg: m, bytes: len(payload) + len(attachment)})
 }
 
 // loop is the one goroutine that touches the core.
@@ -168,9 +168,12 @@ func (n *Node) turn(batch []item) {
 func (n *Node) deliver() {
 	for i := range n.core.out {
 		e := &n.core.out[i]
-		payload := message.Encode(e.msg)
+		payload, attachment := message.EncodeShared(e.msg)
+		if _, ok := e.msg.(message.Append); ok && attachment != nil { // until the head takes attachments
+			payload, attachment = message.Encode(e.msg), nil
+		}
 		for _, to := range e.to {
-			n.cfg.Fabric.Send(n.addr, to, payload)
+			n.cfg.Fabric.SendShared(n.addr, to, payload, attachment)
 		}
 		*e = envelope{}
 	}
@@ -281,8 +284,7 @@ func (c cache) Apply(lsn txlog.LSN, r *message.Record) error {
 		c.sequences.Logged(r.Sequence, r.First+r.Count)
 	}
 	if r.Kind == message.RecordFence {
-		c.locks.Ended(r.Node, r.Inc-1)
-		c.ledger.Fence(r.Node, r.Inc)
+		c.fence(r)
 	}
 	if r.Kind == message.RecordPart {
 		return c.applyPart(lsn, r.Of, r.Packed)
@@ -303,6 +305,11 @@ func (c cache) Apply(lsn txlog.LSN, r *message.Record) error {
 		c.ledger.Decide(r.TxID, lsn)
 		return c.store.ApplyCommit(lsn, r.TxID, writes)
 	}
+}
+
+func (c cache) fence(r *message.Record) {
+	c.locks.Ended(r.Node, r.Inc-1)
+	c.ledger.Fence(r.Node, r.Inc)
 }
 
 func (c cache) applyPart(lsn txlog.LSN, of txlog.TxID, packed message.Packed) error {

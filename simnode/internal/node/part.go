@@ -8,10 +8,9 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/origin"
-	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 )
 
-// A transaction with many rows goes to the log in parts before it is proposed (rule 25),
+// A transaction with many rows or bytes goes to the log in parts before it is proposed (rule 25),
 // so that nobody's commit waits for longer than one part takes.
 
 const (
@@ -53,17 +52,13 @@ func (c *core) abandon(txid txlog.TxID) { c.send(message.Resolve{TxID: txid}, he
 // is in, so that every failure until then is an abort.
 type partSender struct {
 	*Node
-	of          txlog.TxID    // the loop's own; named with the first part
-	sent        []*ticket     // not answered yet
-	after       txlog.LSN     // of the newest answered part
-	descriptors []txlog.Write // the commit has them again
+	of    txlog.TxID // the loop's own; named with the first part
+	sent  []*ticket  // not answered yet
+	after txlog.LSN  // of the newest answered part
 }
 
 // send has one part logged.
 func (p *partSender) send(ctx context.Context, keys []txlog.KeyRef, writes []txlog.Write) error {
-	for i := 0; i < len(writes) && writes[i].Table == catalog.RelationsOID; i++ {
-		p.descriptors = append(p.descriptors, writes[i])
-	}
 	t, packed := &ticket{reply: make(chan answer, 1)}, message.Pack(writes)
 	if err := p.wait(ctx, partsOnWay-1); err != nil {
 		return err
@@ -124,7 +119,10 @@ func (p *partSender) awaitTombstone(ctx context.Context) {
 
 // commit sends the last part and proposes the transaction.
 func (p *partSender) commit(ctx context.Context, tx *mvcc.Txn, keys []txlog.KeyRef, writes []txlog.Write) (txlog.LSN, error) {
-	err := p.send(ctx, keys, writes)
+	var err error
+	if len(keys)+len(writes) > 0 {
+		err = p.send(ctx, keys, writes)
+	}
 	if err == nil {
 		err = p.wait(ctx, 0)
 	}
@@ -136,7 +134,7 @@ func (p *partSender) commit(ctx context.Context, tx *mvcc.Txn, keys []txlog.KeyR
 	p.inbox.put(item{run: func(now time.Duration) {
 		t.txid, p.tickets[p.of] = p.of, t
 		p.cfg.Ledger.Propose(tx, p.of)
-		p.core.begin(origin.Request{TxID: p.of, Writes: p.descriptors, Committed: time.Now().UTC(), After: p.after}, now)
+		p.core.begin(origin.Request{TxID: p.of, Committed: time.Now().UTC(), After: p.after}, now)
 	}})
 	r, err := p.await(ctx, t)
 	if err != nil {

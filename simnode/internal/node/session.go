@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -242,9 +243,9 @@ func (n *Node) Commit(ctx context.Context, tx *mvcc.Txn) (txlog.LSN, error) {
 // Vote carries a proposal without content through the quorum. Its errors are those of
 // Commit, but never a conflict.
 func (n *Node) Vote(ctx context.Context) error {
-	key := make([]byte, 24) // of no table
+	key := make([]byte, 24) // of no table, and so never written: any base is right
 	_, _ = rand.Read(key[8:])
-	return n.certify(ctx, txlog.KeyRef{Key: txlog.Key(key), Mode: txlog.ModeLocked, Base: n.store.Applied()})
+	return n.certify(ctx, txlog.KeyRef{Key: txlog.Key(key), Mode: txlog.ModeLocked, Base: math.MaxUint64})
 }
 
 // certify commits the use of one key, without a write.

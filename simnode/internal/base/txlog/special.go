@@ -9,19 +9,17 @@ const (
 	Notice = ^uint32(0) - iota
 	// EndedStorage says that the rows of a table go: the table was dropped or written anew.
 	EndedStorage
-	// EndedCounter says that no sequence draws from a counter any more.
-	EndedCounter
 	// Buried has the keys of deleted rows that every cluster begins with. No record has written
 	// those rows, so a checkpoint can't tell their end by their absence.
 	Buried
 )
 
-// End returns the write that ends a storage or a counter. table is EndedStorage or EndedCounter.
-func End(table, oid uint32) Write {
-	return Write{Table: table, Key: Key(binary.BigEndian.AppendUint32(nil, oid))}
+// End returns the write that ends a storage.
+func End(storage uint32) Write {
+	return Write{Table: EndedStorage, Key: Key(binary.BigEndian.AppendUint32(nil, storage))}
 }
 
-// Ended returns the storage or counter that a write of End names, or 0 for a malformed write.
+// Ended returns the storage that a write of End names, or 0 for a malformed write.
 func Ended(w Write) uint32 {
 	if len(w.Key) != 4 {
 		return 0

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-	"github.com/anywriter/anywriter/simnode/internal/cache/notify"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
@@ -34,7 +33,7 @@ func (s *Store) apply(lsn txlog.LSN, writes []txlog.Write, last func()) error {
 	last()
 	s.publish(lsn)
 	s.notices.Deliver(lsn, writes)
-	s.collect(gcPerApply)
+	s.collect(gcPerApply + 2*len(writes))
 	return nil
 }
 
@@ -50,7 +49,7 @@ func (s *Store) publish(lsn txlog.LSN) {
 }
 
 func (s *Store) applyWrite(lsn txlog.LSN, w *txlog.Write) error {
-	if w.Table == notify.Table {
+	if w.Table >= txlog.Buried { // no row
 		return nil
 	}
 	td := s.table(w.Table)
@@ -108,13 +107,7 @@ func (s *Store) applyRelation(td *tableData, key txlog.Key, v *version) error {
 // follow begins the storage that a new descriptor names, and ends the one that only the
 // old one does.
 func (s *Store) follow(v *version, entry *rowEntry) error {
-	var old, now uint32
-	if before := v.older.Load(); before != nil && before.rel != nil && before.rel.HasRows() {
-		old = before.rel.Table.Place()
-	}
-	if v.rel != nil && v.rel.HasRows() {
-		now = v.rel.Table.Place()
-	}
+	old, now := v.older.Load().storage(), v.storage()
 	if old != 0 && old != now {
 		s.garbage = append(s.garbage, garbage{lsn: v.lsn, dropped: old})
 	}
@@ -135,6 +128,21 @@ func (s *Store) follow(v *version, entry *rowEntry) error {
 		s.begun = append(s.begun, td)
 	}
 	return nil
+}
+
+// storage returns the storage that a descriptor names, 0 for none. v may be nil.
+func (v *version) storage() uint32 {
+	if v == nil {
+		return 0
+	}
+	return storageOf(v.rel)
+}
+
+func storageOf(rel *catalog.Relation) uint32 {
+	if rel == nil || !rel.HasRows() {
+		return 0
+	}
+	return rel.Table.Place()
 }
 
 // fits is nil unless a descriptor names a storage that its rows don't fit: no node could

@@ -5,6 +5,7 @@ import (
 	"sort"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/checkpoint"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
 )
 
@@ -19,6 +20,8 @@ type block struct {
 	size        int            // in rows
 	packed      message.Packed // by key; nil once the rows are in the tree
 	rows        []placed       // from then on
+	// page has the rows' LSNs if they come from a checkpoint. part is nil then.
+	page *checkpoint.Page
 }
 
 // reaching gives the position of the first packed block that doesn't end below key.
@@ -92,7 +95,12 @@ func (b *block) unpackLocked() {
 	writes, _ := b.packed.Unpack(nil) // ApplyPart has read them
 	b.take()
 	entries, versions := make([]rowEntry, len(writes)), make([]version, len(writes))
-	undecided := b.part.lsn.Load() == never
+	undecided := b.part != nil && b.part.lsn.Load() == never
+	if b.page != nil {
+		for i, r := range b.page.AppendRows(nil) {
+			versions[i].lsn = r.LSN
+		}
+	}
 	for i, w := range writes {
 		entry, v := &entries[i], &versions[i]
 		entry.key, v.part, v.encoded = w.Key, b.part, w.Row

@@ -63,7 +63,7 @@ func TestDropFreesTheDataLater(t *testing.T) {
 	tx := f.begin(ReadCommitted)
 	require.NoError(t, tx.DropRelation(t.Context(), f.table.OID))
 	_, writes := tx.Proposal()
-	require.Len(t, writes, 4, "table and three indexes, no rows")
+	require.Len(t, writes, 5, "table, three indexes and the end of the storage, no rows")
 	f.commit(tx)
 	f.store.Collect()
 	row, ok := old.Get(f.table, f.key(1))

@@ -18,8 +18,8 @@ type garbage struct {
 }
 
 // gcPerApply bounds how long collecting can hold up one Apply: pruning a row takes
-// about 1 µs, so 256 of them are a quarter of a millisecond. It is far above the
-// number of rows that a usual record supersedes, so a backlog shrinks.
+// about 1 µs, so 256 of them are a quarter of a millisecond. A record adds twice
+// its own rows, so a backlog shrinks.
 const gcPerApply = 256
 
 // Horizon gives the oldest snapshot that a transaction still holds, Applied without
@@ -32,6 +32,18 @@ func (s *Store) Horizon() txlog.LSN {
 		horizon = min(horizon, pin)
 	}
 	return horizon
+}
+
+// Oldest returns an LSN at or below the base of every key that a transaction of this store can
+// still propose.
+func (s *Store) Oldest() txlog.LSN {
+	s.snapMu.Lock()
+	defer s.snapMu.Unlock()
+	oldest := s.Applied()
+	for t := range s.pins {
+		oldest = min(oldest, t.began)
+	}
+	return oldest
 }
 
 // Collect drops everything that no live snapshot can see and returns the number of
@@ -60,7 +72,9 @@ func (s *Store) collect(limit int) {
 		*g = garbage{}
 		done++
 	}
-	if rest := s.garbage[done:]; len(rest) <= done {
+	if rest := s.garbage[done:]; len(rest) == 0 && cap(s.garbage) > 4*gcPerApply {
+		s.garbage = nil
+	} else if len(rest) <= done {
 		// The queue is short as a rule, and then stays in one array.
 		s.garbage = slices.Delete(s.garbage, 0, done)
 	} else {

@@ -41,14 +41,23 @@ type placed struct {
 const never = math.MaxUint64
 
 // ApplyPart puts rows of transaction of into the cache, where nobody sees them yet, and
-// advances Applied. The descriptors of tables that the transaction creates come with the
-// rows, and again with its commit.
+// advances Applied. Descriptors wait for the commit, but begin the storages of new tables.
 func (s *Store) ApplyPart(lsn txlog.LSN, of txlog.TxID, packed message.Packed) error {
 	s.applyMu.Lock()
 	defer s.applyMu.Unlock()
 	if err := s.follows(lsn); err != nil {
 		return err
 	}
+	if err := s.takeIn(lsn, of, packed); err != nil {
+		return err
+	}
+	s.publish(lsn)
+	s.collect(gcPerApply + 2*len(s.unpacked))
+	return nil
+}
+
+// takeIn places the writes of a part; applyMu is held.
+func (s *Store) takeIn(lsn txlog.LSN, of txlog.TxID, packed message.Packed) error {
 	writes, err := packed.Unpack(s.unpacked[:0])
 	if err != nil {
 		return fmt.Errorf("mvcc: apply LSN %d: %w", lsn, err)
@@ -71,13 +80,12 @@ func (s *Store) ApplyPart(lsn txlog.LSN, of txlog.TxID, packed message.Packed) e
 		s.place(p, lsn, writes[:n], packed)
 		writes = writes[n:]
 	}
-	s.publish(lsn)
-	s.collect(gcPerApply)
+	clear(s.unpacked) // it would keep the part alive
 	return nil
 }
 
 // announce begins the storage of a table that the transaction creates. Whatever is wrong
-// with the descriptor is said when the commit brings it.
+// with the descriptor is said at the commit.
 func (s *Store) announce(p *part, w *txlog.Write) {
 	system := s.table(catalog.RelationsOID)
 	v, err := s.decode(system, 0, w)
@@ -99,6 +107,7 @@ func (s *Store) place(p *part, lsn txlog.LSN, writes []txlog.Write, packed messa
 		for i := range writes {
 			s.announce(p, &writes[i])
 		}
+		p.later = append(p.later, writes...)
 		return
 	}
 	td := s.table(writes[0].Table)
@@ -203,13 +212,13 @@ func (s *Store) ApplyCommit(lsn txlog.LSN, of txlog.TxID, writes []txlog.Write) 
 	if p == nil {
 		return s.Apply(lsn, writes)
 	}
-	all := append(writes[:len(writes):len(writes)], p.later...)
+	all := append(p.later, writes...) //nolint:gocritic // p is done with
 	return s.apply(lsn, all, func() {
 		p.lsn.Store(uint64(lsn))
 		for _, rows := range p.replaced {
 			s.garbage = append(s.garbage, garbage{lsn: lsn, rows: rows})
 		}
-		p.blocks, p.replaced = nil, nil
+		p.blocks, p.replaced, p.later = nil, nil, nil
 	})
 }
 
@@ -217,18 +226,22 @@ func (s *Store) ApplyCommit(lsn txlog.LSN, of txlog.TxID, writes []txlog.Write) 
 func (s *Store) ApplyAbort(lsn txlog.LSN, of txlog.TxID) error {
 	p := s.takePart(of)
 	return s.apply(lsn, nil, func() {
-		if p == nil {
-			return
-		}
-		for _, place := range p.tables {
-			s.setTable(place, nil)
-		}
-		for _, b := range p.blocks {
-			if rows := b.discard(); len(rows) > 0 {
-				s.garbage = append(s.garbage, garbage{lsn: lsn, rows: rows})
-			}
+		if p != nil {
+			s.discard(p, lsn)
 		}
 	})
+}
+
+// discard removes what the parts of a transaction have brought; applyMu is held.
+func (s *Store) discard(p *part, lsn txlog.LSN) {
+	for _, place := range p.tables {
+		s.setTable(place, nil)
+	}
+	for _, b := range p.blocks {
+		if rows := b.discard(); len(rows) > 0 {
+			s.garbage = append(s.garbage, garbage{lsn: lsn, rows: rows})
+		}
+	}
 }
 
 func (s *Store) takePart(of txlog.TxID) *part {

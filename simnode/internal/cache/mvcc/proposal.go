@@ -35,17 +35,27 @@ func (t *Txn) ProposalInParts(
 	for _, oid := range slices.Sorted(maps.Keys(t.writes)) {
 		p.addTable(t.writes[oid])
 	}
+	for _, w := range p.ends {
+		p.addWrite(w)
+	}
 	for _, n := range t.notices {
 		p.addWrite(n.Write())
 	}
 	for _, k := range p.rest {
 		p.addKey(k)
 	}
+	if p.full(0) { // one large row: only a part is passed on without copies
+		p.flush()
+	}
 	return p.keys, p.out, p.err
 }
 
 // Large reports whether the transaction has written or touched so much that its commit takes a while.
 func (t *Txn) Large() bool { return max(t.puts.Len(), t.undo.Len(), len(t.granules)) > manyRows }
+
+// partBytes ends a part, unless it has only one row. Copying so much takes a fraction of a
+// millisecond at each stop.
+const partBytes = 512 << 10
 
 // proposer is one call of ProposalInParts.
 type proposer struct {
@@ -56,6 +66,8 @@ type proposer struct {
 	rest               []txlog.KeyRef // touched, and not added yet
 	keys               []txlog.KeyRef
 	out                []txlog.Write
+	bytes              int           // of keys and out
+	ends               []txlog.Write // see addEnds
 	arena              rowArena
 }
 
@@ -63,21 +75,25 @@ func (p *proposer) flush() {
 	if p.err == nil {
 		p.err = p.send(p.keys, p.out)
 	}
-	p.keys, p.out = make([]txlog.KeyRef, 0, len(p.keys)), p.out[:0]
+	p.keys, p.out, p.bytes = make([]txlog.KeyRef, 0, len(p.keys)), p.out[:0], 0
 }
 
+// full reports whether more bytes need a part of their own.
+func (p *proposer) full(more int) bool { return p.send != nil && p.bytes+more > partBytes }
+
 func (p *proposer) addKey(k txlog.KeyRef) {
-	if len(p.keys) == p.maxKeys {
+	if len(p.keys) == p.maxKeys || len(p.keys) > 0 && p.full(len(k.Key)) {
 		p.flush()
 	}
-	p.keys = append(p.keys, k)
+	p.keys, p.bytes = append(p.keys, k), p.bytes+len(k.Key)
 }
 
 func (p *proposer) addWrite(w txlog.Write) {
-	if len(p.out) == p.maxWrites {
+	size := len(w.Key) + len(w.Row) + len(w.MovedTo)
+	if len(p.out) == p.maxWrites || len(p.out) > 0 && p.full(size) {
 		p.flush()
 	}
-	p.out = append(p.out, w)
+	p.out, p.bytes = append(p.out, w), p.bytes+size
 }
 
 // addTable merges the rows of a table's tree and buffer.
@@ -87,6 +103,9 @@ func (p *proposer) addTable(own *ownTable) {
 	add := func(w txlog.Write, base txlog.LSN) {
 		if base = p.addRowKey(table, w.Key, base); survives && (w.Row != nil || p.existed(table, w.Key, base)) {
 			p.addWrite(w)
+		}
+		if table.OID == catalog.RelationsOID {
+			p.addEnds(w.Key, lookUp(&own.rows, w.Key).latest().rel, base)
 		}
 	}
 	addBuffered := func(below txlog.Key) { // "": all
@@ -108,6 +127,19 @@ func (p *proposer) addTable(own *ownTable) {
 		return p.err == nil
 	})
 	addBuffered("")
+}
+
+// addEnds notes what a new descriptor, or nil, ends. The storage can't read descriptors, and
+// needs to be told what its checkpoints may drop.
+func (p *proposer) addEnds(key txlog.Key, rel *catalog.Relation, base txlog.LSN) {
+	if entry := p.find(catalog.Relations(), key); entry != nil {
+		if old := entry.at(base).storage(); old != 0 && old != storageOf(rel) {
+			p.ends = append(p.ends, txlog.End(old))
+		}
+	}
+	if rel == nil && p.store.initial[key] {
+		p.ends = append(p.ends, txlog.Write{Table: txlog.Buried, Key: key, Row: []byte{}})
+	}
 }
 
 // addRowKey adds the key of a written row after the touched keys below it, and gives its base.

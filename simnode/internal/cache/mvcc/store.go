@@ -33,7 +33,8 @@ type Store struct {
 	descriptors directory[rowEntry]
 	identity    atomic.Pointer[identity]
 	compile     Compile
-	many        int // manyRows, but for tests
+	initial     map[txlog.Key]bool // the descriptors that every cluster begins with
+	many        int                // manyRows, but for tests
 	rowIDs      atomic.Uint32
 	notes       sync.Pool // of *notes
 
@@ -60,6 +61,7 @@ type identity struct {
 func NewStore() *Store {
 	s := &Store{many: manyRows, locks: lock.NewManager(), pins: make(map[*Txn]txlog.LSN), parts: make(map[txlog.TxID]*part)}
 	s.identity.Store(&identity{})
+	s.initial = map[txlog.Key]bool{}
 	system := newTableData(catalog.Shared, catalog.Relations(), nil)
 	for _, rel := range catalog.Initial() {
 		row, err := catalog.EncodeRelation(rel)
@@ -67,6 +69,7 @@ func NewStore() *Store {
 			panic(err) // they are our own
 		}
 		tuples, _ := tuplesOf(system.table, row) // it has no indexes that could fail
+		s.initial[relationKey(rel.Database, rel.OID)] = true
 		system.push(relationKey(rel.Database, rel.OID), &version{encoded: types.EncodeRow(row, system.table.ColumnTypes()), rel: rel, tuples: tuples})
 	}
 	s.setTable(catalog.RelationsOID, system)

@@ -202,3 +202,10 @@ func (td *tableData) unindex(entry *rowEntry, dropped *version) {
 		}
 	}
 }
+
+// empty reports whether the table has no version of any row.
+func (td *tableData) empty() bool {
+	td.mu.RLock()
+	defer td.mu.RUnlock()
+	return td.rows.Len()+td.packed == 0
+}

@@ -3,13 +3,18 @@ package notify
 import (
 	"encoding/binary"
 	"slices"
+	"strings"
 	"sync"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 )
 
 // Table stands in txlog.Write.Table for a notification. No table has this OID.
-const Table = ^uint32(0)
+const Table = txlog.Notice
+
+// queueBytes bounds what a listener has not taken. PostgreSQL's queue is on disk and has 8 GB.
+const queueBytes = 256 << 20
 
 // Notification is what NOTIFY sends.
 type Notification struct {
@@ -27,13 +32,15 @@ func (n Notification) Write() txlog.Write {
 	}
 }
 
+func (n Notification) size() int { return 48 + len(n.Channel) + len(n.Payload) }
+
 // read is the inverse of Write.
 func read(lsn txlog.LSN, w *txlog.Write) (Notification, bool) {
 	if w.Table != Table || len(w.Row) < 8 {
 		return Notification{}, false
 	}
 	return Notification{
-		Channel: string(w.Key), Payload: string(w.Row[8:]), LSN: lsn,
+		Channel: strings.Clone(string(w.Key)), Payload: string(w.Row[8:]), LSN: lsn,
 		PID: binary.BigEndian.Uint32(w.Row), Database: binary.BigEndian.Uint32(w.Row[4:]),
 	}, true
 }
@@ -54,6 +61,8 @@ type Listener struct {
 	// The hub's mutex guards these:
 	channels []string
 	queue    []Notification
+	bytes    int  // of queue
+	lost     bool // see Take
 }
 
 // Join adds a listener of a database, without channels; Leave ends it.
@@ -82,16 +91,46 @@ func (h *Hub) Deliver(lsn txlog.LSN, writes []txlog.Write) {
 func (h *Hub) deliver(lsn txlog.LSN, writes []txlog.Write) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if len(h.listeners) == 0 {
+		return
+	}
+	list := make([]Notification, 0, len(writes))
+	for i := range writes {
+		if n, ok := read(lsn, &writes[i]); ok {
+			list = append(list, n)
+		}
+	}
 	for l := range h.listeners {
-		before := len(l.queue)
-		for i := range writes {
-			if n, ok := read(lsn, &writes[i]); ok && n.Database == l.database && slices.Contains(l.channels, n.Channel) {
-				l.queue = append(l.queue, n)
-			}
+		l.offer(list)
+	}
+}
+
+// offer queues the notifications that the listener wants; the hub's mutex is held.
+func (l *Listener) offer(list []Notification) {
+	before := len(l.queue)
+	for _, n := range list {
+		if !l.lost && n.Database == l.database && slices.Contains(l.channels, n.Channel) {
+			l.queue, l.bytes = append(l.queue, n), l.bytes+n.size()
 		}
-		if len(l.queue) > before {
-			l.wake()
-		}
+	}
+	if l.bytes > queueBytes {
+		l.lose()
+	} else if len(l.queue) > before {
+		l.wake()
+	}
+}
+
+func (l *Listener) lose() {
+	l.queue, l.bytes, l.lost = nil, 0, true
+	l.wake()
+}
+
+// Lose takes in that the node has skipped notifications: no listener can be served any more.
+func (h *Hub) Lose() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for l := range h.listeners {
+		l.lose()
 	}
 }
 
@@ -109,13 +148,18 @@ func (l *Listener) Listen(channels []string) {
 	l.channels = channels
 }
 
-// Take gives what has come since the last call.
-func (l *Listener) Take() []Notification {
+// Take gives what has come since the last call. Once a notification is lost, the error is a FATAL
+// 54000: a client that connects anew knows that it may have missed some.
+func (l *Listener) Take() ([]Notification, error) {
 	l.hub.mu.Lock()
 	defer l.hub.mu.Unlock()
+	if l.lost {
+		return nil, sqlerr.Fatal("54000", "too many notifications in the NOTIFY queue").
+			WithDetail("The session or its node was too far behind, and has missed notifications.")
+	}
 	out := l.queue
-	l.queue = nil
-	return out
+	l.queue, l.bytes = nil, 0
+	return out, nil
 }
 
 // Return gives back what Take gave last: it comes again with the next Take.
@@ -123,6 +167,9 @@ func (l *Listener) Return(list []Notification) {
 	l.hub.mu.Lock()
 	defer l.hub.mu.Unlock()
 	l.queue = append(list[:len(list):len(list)], l.queue...)
+	for _, n := range list {
+		l.bytes += n.size()
+	}
 }
 
 // Leave ends the listener.

@@ -1,6 +1,7 @@
 package occupancy
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -13,17 +14,27 @@ import (
 type Register struct {
 	mu     sync.Mutex
 	names  map[string]*place
-	latest txlog.LSN     // the highest of place.changed
-	news   chan struct{} // closed when an occupant leaves or releases; nil while none waits
+	latest txlog.LSN // the highest of place.changed
+	// forgotten has the highest LSNs of the names that were dropped. A new place begins with them.
+	forgotten marks
+	sweepAt   int           // so many names make forget look at them
+	news      chan struct{} // closed when an occupant leaves or releases; nil while none waits
 }
 
 // place is one name.
 type place struct {
 	occupants map[*Occupant]struct{}
 	reserver  *Occupant
-	// changed includes what all reservers have committed, left what all former occupants have.
-	changed, left txlog.LSN
+	marks
 }
+
+// marks are what a name remembers: changed includes what all reservers have committed, left
+// what all former occupants have.
+type marks struct{ changed, left txlog.LSN }
+
+// keptNames is how many unused names are remembered. A login to an older one waits until its node
+// has applied what happened to all forgotten names, which only a node far behind notices.
+const keptNames = 512
 
 // Occupant is one session. Role and End may be used by any goroutine, the methods by one at a time.
 type Occupant struct {
@@ -64,14 +75,36 @@ func (r *Register) place(name string) *place {
 		if r.names == nil {
 			r.names = map[string]*place{}
 		}
-		r.names[name] = &place{occupants: map[*Occupant]struct{}{}}
+		r.forget()
+		r.names[name] = &place{occupants: map[*Occupant]struct{}{}, marks: r.forgotten}
 	}
 	return r.names[name]
 }
 
+// forget drops the unused names beyond keptNames, the oldest first; mu is held.
+func (r *Register) forget() {
+	if len(r.names) < r.sweepAt {
+		return
+	}
+	var unused []string
+	for name, p := range r.names {
+		if len(p.occupants) == 0 && p.reserver == nil {
+			unused = append(unused, name)
+		}
+	}
+	age := func(name string) txlog.LSN { return max(r.names[name].changed, r.names[name].left) }
+	slices.SortFunc(unused, func(a, b string) int { return cmp.Compare(age(a), age(b)) })
+	for _, name := range unused[:max(len(unused)-keptNames, 0)] {
+		p := r.names[name]
+		r.forgotten = marks{max(r.forgotten.changed, p.changed), max(r.forgotten.left, p.left)}
+		delete(r.names, name)
+	}
+	r.sweepAt = len(r.names) + keptNames
+}
+
 // freed wakes all that wait, and forgets a name that says nothing; mu is held.
 func (r *Register) freed(name string) {
-	if p := r.names[name]; len(p.occupants) == 0 && p.reserver == nil && p.changed == 0 && p.left == 0 {
+	if p := r.names[name]; len(p.occupants) == 0 && p.reserver == nil && p.marks == r.forgotten {
 		delete(r.names, name)
 	}
 	if r.news != nil {
@@ -155,7 +188,7 @@ func (o *Occupant) Others(name string) (others []*Occupant, left txlog.LSN) {
 func (o *Occupant) others(name string) (others []*Occupant, left txlog.LSN) {
 	p := o.register.names[name]
 	if p == nil {
-		return nil, 0
+		return nil, o.register.forgotten.left
 	}
 	for other := range p.occupants {
 		if other != o {

@@ -20,10 +20,11 @@ type Ledger struct {
 	open atomic.Int64
 
 	mu       sync.Mutex
-	aborted  []bool                // by number, from First
+	given    uint64                // how many numbers
+	aborted  []uint64              // a bit for each number, up to the last aborted one
 	running  map[any]uint64        // by what their sessions call them
 	proposed map[txlog.TxID]uint64 // the log decides these
-	records  []uint64              // the numbers of the log's records, from LSN 1
+	records  records
 }
 
 // Begin numbers a transaction on a node that has applied lsn. tx stands for it until End.
@@ -36,18 +37,26 @@ func (l *Ledger) Begin(tx any, lsn txlog.LSN) uint64 {
 	}
 	l.open.Add(1)
 	l.running[tx] = l.next()
-	l.aborted = append(l.aborted, false)
+	l.given++
 	return l.running[tx]
 }
 
-func (l *Ledger) next() uint64 { return First + uint64(len(l.aborted)) }
+func (l *Ledger) next() uint64 { return First + l.given }
+
+func (l *Ledger) abort(number uint64) {
+	for uint64(len(l.aborted)) <= number/64 {
+		l.aborted = append(l.aborted, 0)
+	}
+	l.aborted[number/64] |= 1 << (number % 64)
+}
 
 // catchUp numbers the records up to lsn, which some node has applied, whose transactions have
 // not asked for a number.
 func (l *Ledger) catchUp(lsn txlog.LSN) {
-	for txlog.LSN(len(l.records)) < lsn {
-		l.records = append(l.records, l.next())
-		l.aborted = append(l.aborted, false)
+	if l.records.end < lsn {
+		count := uint64(lsn - l.records.end)
+		l.records.add(l.next(), count)
+		l.given += count
 	}
 }
 
@@ -56,7 +65,7 @@ func (l *Ledger) Writer(lsn txlog.LSN) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.catchUp(lsn)
-	return l.records[lsn-1]
+	return l.records.number(lsn)
 }
 
 // End takes in the outcome of a transaction, unless it was proposed.
@@ -66,7 +75,9 @@ func (l *Ledger) End(tx any, committed bool) {
 	if n, ok := l.running[tx]; ok {
 		delete(l.running, tx)
 		l.open.Add(-1)
-		l.aborted[n-First] = !committed
+		if !committed {
+			l.abort(n)
+		}
 	}
 }
 
@@ -94,9 +105,11 @@ func (l *Ledger) Decide(txid txlog.TxID, lsn txlog.LSN) {
 	if n, ok := l.proposed[txid]; ok {
 		delete(l.proposed, txid)
 		l.open.Add(-1)
-		if l.aborted[n-First] = lsn == 0; lsn > 0 {
+		if lsn == 0 {
+			l.abort(n)
+		} else if lsn > l.records.end {
 			l.catchUp(lsn - 1)
-			l.records = append(l.records, n)
+			l.records.add(n, 1)
 		}
 	}
 }
@@ -109,7 +122,7 @@ func (l *Ledger) Fence(node txlog.NodeID, inc txlog.Incarnation) {
 		if txid.Origin == node && txid.Inc < inc {
 			delete(l.proposed, txid)
 			l.open.Add(-1)
-			l.aborted[n-First] = true
+			l.abort(n)
 		}
 	}
 }
@@ -118,7 +131,7 @@ func (l *Ledger) Fence(node txlog.NodeID, inc txlog.Incarnation) {
 func (l *Ledger) unfinished(lsn txlog.LSN) []uint64 {
 	list := slices.AppendSeq(slices.Collect(maps.Values(l.running)), maps.Values(l.proposed))
 	l.catchUp(lsn)
-	list = append(list, l.records[lsn:]...)
+	list = l.records.appendAfter(list, lsn)
 	slices.Sort(list)
 	return list
 }
@@ -148,7 +161,7 @@ func (l *Ledger) Status(number uint64, lsn txlog.LSN) string {
 		return ""
 	case slices.Contains(l.unfinished(lsn), number):
 		return "in progress"
-	case number >= First && l.aborted[number-First]:
+	case number/64 < uint64(len(l.aborted)) && l.aborted[number/64]&(1<<(number%64)) != 0:
 		return "aborted"
 	}
 	return "committed"

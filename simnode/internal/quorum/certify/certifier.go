@@ -10,9 +10,9 @@ import (
 
 // Config sets the certifier up. The zero value is usable.
 type Config struct {
-	// Horizon is how many LSNs the index looks back. A transaction whose first
-	// snapshot is older than that is refused. 0 means 262,144: at 10,000 commits a
-	// second it lets a transaction stay open for 26 s, for some 30 MB of index.
+	// Horizon is how many LSNs the index looks back at most, whatever Forget was told. A
+	// transaction whose first snapshot is older than that is refused. 0 means that the index
+	// looks back 262,144 LSNs, and further while it has fewer than 262,144 keys, some 30 MB.
 	Horizon uint64
 	// OrphanAfter is the age at which a reservation makes the node ask the storage
 	// for the outcome, and how often it asks again. 0 means 250 ms: at least twice
@@ -27,9 +27,6 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
-	if c.Horizon == 0 {
-		c.Horizon = 1 << 18
-	}
 	if c.OrphanAfter == 0 {
 		c.OrphanAfter = 250 * time.Millisecond
 	}
@@ -104,12 +101,7 @@ func (c *Certifier) Apply(lsn txlog.LSN, record *message.Record) {
 		c.reservations.drop(record.TxID)
 	default: // says nothing about keys
 	}
-	// Pruning a quarter at a time keeps its cost off the path of most commits.
-	if uint64(lsn-c.index.floor) > c.cfg.Horizon+c.cfg.Horizon/4 {
-		floor := lsn - txlog.LSN(c.cfg.Horizon)
-		c.index.prune(floor)
-		c.prune(floor)
-	}
+	c.limit()
 }
 
 // Abort drops the reservation of a transaction whose origin has given it up. Only

@@ -1,51 +1,71 @@
 package certify
 
 import (
-	"slices"
-	"sort"
-
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/mutant"
 )
 
-// marks are the last LSNs at which a key was written (W), locked (L) and shared
-// (KS); 0 if not since the floor.
-type marks struct{ written, locked, shared txlog.LSN }
-
-func (m marks) newest() txlog.LSN { return max(m.written, m.locked, m.shared) }
-
-// conflict gives the LSN, above base, that forbids touching the key in mode; 0 if
-// none does (rule 9). A shared touch conflicts with writes and locks, any other with
-// everything: a shared commit leaves a mark too, or a parent could be deleted under a
-// child that was inserted meanwhile.
-func (m marks) conflict(mode txlog.Mode, base txlog.LSN) txlog.LSN {
-	newest := m.newest()
-	if mode == txlog.ModeShared {
-		newest = max(m.written, m.locked)
-	}
-	if newest > base {
-		return newest
-	}
-	return 0
-}
-
-// committed is what the index remembers of one commit record, for pruning and for
-// naming the winner.
-type committed struct {
+// mark is a commit that has touched a key; the zero value is none.
+type mark struct {
 	lsn  txlog.LSN
 	txid txlog.TxID
-	keys []txlog.KeyRef
 }
 
-// index is what was committed since the floor. Everything at or below the floor
-// is forgotten.
+func later(a, b mark) mark {
+	if a.lsn >= b.lsn {
+		return a
+	}
+	return b
+}
+
+// marks are the last commits that have written (W) or locked (L) a key, and shared it (KS).
+type marks struct{ exclusive, shared mark }
+
+// conflict gives the commit, above base, that forbids touching the key in mode (rule 9). A
+// shared touch conflicts with writes and locks, any other with everything: a shared commit leaves
+// a mark too, or a parent could be deleted under a child that was inserted meanwhile.
+func (m marks) conflict(k txlog.KeyRef) (Verdict, bool) {
+	winner := m.exclusive
+	if k.Mode != txlog.ModeShared {
+		winner = later(winner, m.shared)
+	}
+	if winner.lsn <= k.Base {
+		return Verdict{}, false
+	}
+	return Verdict{Reason: message.RejectCommitted, Key: k.Key, Winner: winner.txid, WinnerLSN: winner.lsn}, true
+}
+
+// touch takes in that a commit has touched the key; false if that leaves no trace.
+func (m *marks) touch(by mark, mode txlog.Mode, mutants mutant.Set) bool {
+	switch {
+	case mode == txlog.ModeWritten, mode == txlog.ModeLocked && !mutants.Has(mutant.ForUpdateNotIndexed):
+		m.exclusive = by
+	case mode == txlog.ModeShared && !mutants.Has(mutant.SharedNotIndexed):
+		m.shared = by
+	default:
+		return false // reads leave no trace: serial order is LSN order
+	}
+	return true
+}
+
+// index is what was committed since the floor. Marks at or below the floor mean nothing, and
+// go at the next sweep.
 type index struct {
-	marks   map[txlog.Key]marks
-	history []committed // in LSN order, all above floor
-	floor   txlog.LSN
+	marks map[txlog.Key]marks
+	floor txlog.LSN
+	swept txlog.LSN // the floor at the last sweep
+	// credit is how many keys may come before a sweep is worth its time.
+	credit  int
 	mutants mutant.Set
 }
+
+const (
+	// sweepKeys is the least credit: 100 KB of marks.
+	sweepKeys = 1024
+	// bytesPerKey of rows count as a key, since a key keeps the bytes of its record alive.
+	bytesPerKey = 1024
+)
 
 func newIndex(mutants mutant.Set) index {
 	return index{marks: make(map[txlog.Key]marks), mutants: mutants}
@@ -55,47 +75,25 @@ func newIndex(mutants mutant.Set) index {
 func (x *index) add(lsn txlog.LSN, record *message.Record) {
 	for _, k := range record.Keys {
 		m := x.marks[k.Key]
-		if m.touch(lsn, k.Mode, x.mutants) {
+		if m.touch(mark{lsn, record.TxID}, k.Mode, x.mutants) {
 			x.marks[k.Key] = m
 		}
 	}
-	if len(x.history) == cap(x.history) {
-		x.history = slices.Grow(x.history, len(x.history)) // append would add only a quarter
+	x.credit -= len(record.Keys)
+	for i := range record.Writes {
+		x.credit -= len(record.Writes[i].Row) / bytesPerKey
 	}
-	x.history = append(x.history, committed{lsn: lsn, txid: record.TxID, keys: record.Keys})
 }
 
-// touch takes in that the key was touched at lsn; false if that leaves no trace.
-func (m *marks) touch(lsn txlog.LSN, mode txlog.Mode, mutants mutant.Set) bool {
-	switch {
-	case mode == txlog.ModeWritten:
-		m.written = lsn
-	case mode == txlog.ModeLocked && !mutants.Has(mutant.ForUpdateNotIndexed):
-		m.locked = lsn
-	case mode == txlog.ModeShared && !mutants.Has(mutant.SharedNotIndexed):
-		m.shared = lsn
-	default:
-		return false // reads leave no trace: serial order is LSN order
-	}
-	return true
-}
-
-// prune raises the floor and forgets what is at or below it.
-func (x *index) prune(floor txlog.LSN) {
-	if floor <= x.floor {
-		return
-	}
-	x.floor = floor
-	n := 0
-	for ; n < len(x.history) && x.history[n].lsn <= floor; n++ {
-		for _, k := range x.history[n].keys {
-			if m, ok := x.marks[k.Key]; ok && m.newest() <= floor {
-				delete(x.marks, k.Key)
-			}
+// sweep drops the marks that the floor has passed. It makes a new map, as a map never shrinks.
+func (x *index) sweep() {
+	kept := make(map[txlog.Key]marks)
+	for key, m := range x.marks {
+		if later(m.exclusive, m.shared).lsn > x.floor {
+			kept[key] = m
 		}
-		x.history[n] = committed{}
 	}
-	x.history = x.history[n:]
+	x.marks, x.swept, x.credit = kept, x.floor, len(kept)+sweepKeys
 }
 
 // check gives the rejection of a proposal by what is committed, and whether there
@@ -105,18 +103,9 @@ func (x *index) check(keys []txlog.KeyRef) (Verdict, bool) {
 		if k.Base < x.floor && !x.mutants.Has(mutant.PruneNoReject) {
 			return Verdict{Reason: message.RejectTooOld, Key: k.Key, WinnerLSN: x.floor}, true
 		}
-		if lsn := x.marks[k.Key].conflict(k.Mode, k.Base); lsn > 0 {
-			return Verdict{Reason: message.RejectCommitted, Key: k.Key, Winner: x.txid(lsn), WinnerLSN: lsn}, true
+		if v, refused := x.marks[k.Key].conflict(k); refused {
+			return v, true
 		}
 	}
 	return Verdict{}, false
-}
-
-// txid names the transaction that committed at lsn, zero if it is forgotten.
-func (x *index) txid(lsn txlog.LSN) txlog.TxID {
-	i := sort.Search(len(x.history), func(i int) bool { return x.history[i].lsn >= lsn })
-	if i < len(x.history) && x.history[i].lsn == lsn {
-		return x.history[i].txid
-	}
-	return txlog.TxID{}
 }

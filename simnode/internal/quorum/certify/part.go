@@ -74,8 +74,11 @@ func (c *Certifier) refuses(txid txlog.TxID, keys []txlog.KeyRef) (Verdict, bool
 	for _, k := range keys {
 		for i := len(c.committed) - 1; i >= 0 && c.committed[i].lsn > k.Base; i-- {
 			s, m := &c.committed[i], marks{}
-			if mode, ok := s.keys.mode(k.Key); ok && m.touch(s.lsn, mode, c.cfg.Mutants) && m.conflict(k.Mode, k.Base) > 0 {
-				return Verdict{Reason: message.RejectCommitted, Key: k.Key, Winner: s.txid, WinnerLSN: s.lsn}, true
+			if mode, ok := s.keys.mode(k.Key); ok {
+				m.touch(mark{s.lsn, s.txid}, mode, c.cfg.Mutants)
+			}
+			if v, refused := m.conflict(k); refused {
+				return v, true
 			}
 		}
 	}
@@ -147,11 +150,6 @@ func (c *Certifier) settle(txid txlog.TxID, lsn txlog.LSN) {
 	if late := slices.Concat(p.refused, c.reservations.keys[txid]); len(late) > 0 {
 		c.committed = append(c.committed, settled{txid, lsn, runs(nil).with(late)})
 	}
-}
-
-// prune lets those go that the index would forget at floor.
-func (c *Certifier) prune(floor txlog.LSN) {
-	c.committed = slices.DeleteFunc(c.committed, func(s settled) bool { return s.lsn <= floor })
 }
 
 // Ended takes in that lives of a node before inc are over: what they left undecided in

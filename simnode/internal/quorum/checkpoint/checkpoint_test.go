@@ -63,7 +63,7 @@ func (m *model) step() {
 	switch n := m.IntN(40); {
 	case n == 0 && len(m.open) == 0:
 		i := m.IntN(3)
-		m.commit(commit(txlog.End(txlog.EndedStorage, m.tables[i])))
+		m.commit(commit(txlog.End(m.tables[i])))
 		maps.DeleteFunc(m.rows, func(_ string, r Row) bool { return r.Table == m.tables[i] })
 		m.tables[i] += 3
 	case n < 5 && m.open[txid] == nil:
@@ -113,11 +113,10 @@ func TestFoldKeepsTheLastRecordOfEachSubject(t *testing.T) {
 		{Kind: message.RecordSequence, Sequence: 8, First: 1, Count: 8},
 		{Kind: message.RecordFence, Node: 1, Inc: 2},
 		{Kind: message.RecordSequence, Sequence: 7, First: 9, Count: 16},
-		commit(txlog.End(txlog.EndedCounter, 8)),
 	}
 	c, err := Decode(l.fold(nil).Encode())
 	require.NoError(t, err)
-	require.Equal(t, []Logged{{2, l[1]}, {5, l[4]}, {6, l[5]}}, c.Records())
+	require.Equal(t, []Logged{{2, l[1]}, {4, l[3]}, {5, l[4]}, {6, l[5]}}, c.Records())
 }
 
 func TestFoldKeepsTheNewestNotifications(t *testing.T) {

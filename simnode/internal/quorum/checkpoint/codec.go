@@ -3,6 +3,7 @@ package checkpoint
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
@@ -29,7 +30,8 @@ func (c *Checkpoint) Encode() [][]byte {
 	return pieces
 }
 
-// Decode reads what Encode has returned. The result aliases the pieces, which must never change.
+// Decode reads what Encode has returned. It copies each piece, so that a row which stays in use
+// doesn't keep the whole message alive.
 // Errors wrap those of message.Decode.
 func Decode(pieces [][]byte) (*Checkpoint, error) {
 	if len(pieces) == 0 || len(pieces[0]) != 3*8 {
@@ -42,13 +44,13 @@ func Decode(pieces [][]byte) (*Checkpoint, error) {
 		return nil, malformed("number of pieces")
 	}
 	for _, piece := range rest[:records] {
-		if err := c.decodeRecord(piece); err != nil {
+		if err := c.decodeRecord(slices.Clone(piece)); err != nil {
 			return nil, err
 		}
 	}
 	var room []txlog.Write
 	for rest = rest[records:]; len(rest) > 0; rest = rest[2:] {
-		p, last := pageOf(rest[0], rest[1], &room), len(c.pages)-1
+		p, last := pageOf(slices.Clone(rest[0]), slices.Clone(rest[1]), &room), len(c.pages)-1
 		if p == nil || p.Newest > c.lsn || last >= 0 && order(c.pages[last].Table, c.pages[last].Last, p.Table, p.First) >= 0 {
 			return nil, malformed("page")
 		}

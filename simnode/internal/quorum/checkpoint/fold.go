@@ -106,8 +106,6 @@ func (f *folder) write(w txlog.Write) {
 		f.notices = append(f.notices, Row{w, f.lsn})
 	case txlog.EndedStorage:
 		f.ended[txlog.Ended(w)] = true
-	case txlog.EndedCounter:
-		delete(f.standing, subject{kind: message.RecordSequence, sequence: txlog.Ended(w)})
 	default:
 		if f.changes = append(f.changes, Row{w, f.lsn}); len(f.changes) == batchRows {
 			f.flush()

@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -14,6 +15,7 @@ type applied struct {
 	learnedAt time.Duration
 	holders   []txlog.NodeID // nodes that may still read below lsn
 	all       bool           // any node may
+	skips     bool           // it is a checkpoint's, and stands for the LSNs before it too
 }
 
 // holds reports whether node may still read below the LSN.
@@ -45,14 +47,15 @@ func (p *peer) gone(lsn txlog.LSN, m mutant.Set) bool {
 // stability advances over applied LSNs in order (rule 14).
 type stability struct {
 	stable txlog.LSN
-	queue  []applied // stable+1, stable+2, …
+	queue  []applied // by LSN
 }
 
 func (s *stability) learn(a applied) { s.queue = append(s.queue, a) }
 
 // narrow replaces "any node" by what the storage knew when it decided lsn.
 func (s *stability) narrow(lsn txlog.LSN, holders []txlog.NodeID) {
-	if i := int(lsn) - int(s.stable) - 1; lsn > s.stable && i < len(s.queue) && s.queue[i].all {
+	i, found := slices.BinarySearchFunc(s.queue, lsn, func(a applied, lsn txlog.LSN) int { return cmp.Compare(a.lsn, lsn) })
+	if found && s.queue[i].all && !s.queue[i].skips {
 		s.queue[i].holders, s.queue[i].all = holders, false
 	}
 }

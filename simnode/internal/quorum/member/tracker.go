@@ -53,6 +53,7 @@ func (c Config) withDefaults() Config {
 type peer struct {
 	id       txlog.NodeID
 	applied  txlog.LSN
+	oldest   txlog.LSN // see Tracker.Oldest
 	heardAt  time.Duration
 	life     txlog.Incarnation // newest one that it spoke in
 	released txlog.Incarnation // this life and all before have ended; 0: none
@@ -73,6 +74,7 @@ type Tracker struct {
 	startedAt time.Duration
 	beatAt    time.Duration
 	applied   txlog.LSN
+	oldest    txlog.LSN // see Oldest
 	peers     []peer
 	leases    leases
 	stability stability
@@ -146,7 +148,7 @@ func (t *Tracker) Tick(now time.Duration) Output {
 
 // Heartbeat is what the peers are told: on every heartbeat, and on apply.
 func (t *Tracker) Heartbeat() message.Applied {
-	return message.Applied{Node: t.cfg.Self, Inc: t.inc, LSN: t.applied, ConfigEpoch: t.cfg.Epoch}
+	return message.Applied{Node: t.cfg.Self, Inc: t.inc, LSN: t.applied, Oldest: t.oldest, ConfigEpoch: t.cfg.Epoch}
 }
 
 // Grant takes a storage node's answer in and reports whether it completed a lease.
@@ -167,8 +169,8 @@ func (t *Tracker) LeaseUntil() time.Duration {
 // Learn takes in that lsn has been applied here. holders are the nodes that may
 // still read below it, as the storage said; all means that any may.
 func (t *Tracker) Learn(lsn txlog.LSN, holders []txlog.NodeID, all bool, now time.Duration) {
+	t.stability.learn(applied{lsn: lsn, learnedAt: now, holders: holders, all: all, skips: lsn > t.applied+1})
 	t.applied = lsn
-	t.stability.learn(applied{lsn: lsn, learnedAt: now, holders: holders, all: all})
 }
 
 // Narrow takes in the holders of an LSN that was applied without knowing them.
@@ -189,6 +191,7 @@ func (t *Tracker) Heard(id txlog.NodeID, now time.Duration) {
 func (t *Tracker) PeerApplied(a message.Applied) {
 	if p := t.peer(a.Node); p != nil {
 		p.applied = max(p.applied, a.LSN)
+		p.oldest = max(p.oldest, a.Oldest)
 		p.life = max(p.life, a.Inc)
 	}
 }

@@ -147,9 +147,10 @@ func (m *Machine) Begin(r Request, own message.Vote, now time.Duration) Output {
 }
 
 // final reports whether a rejection ends the transaction whatever the others say:
-// what is committed stays committed (rule 6).
+// what is committed stays committed (rule 6). TooOld is not: a voter that has loaded a checkpoint
+// knows less than the others.
 func final(v message.Vote) bool {
-	return !v.Accept && (v.Reason == message.RejectCommitted || v.Reason == message.RejectTooOld)
+	return !v.Accept && v.Reason == message.RejectCommitted
 }
 
 func (m *Machine) track(c *commit) {
@@ -158,8 +159,8 @@ func (m *Machine) track(c *commit) {
 	m.wake = min(m.wake, c.next(m.cfg.Patience))
 }
 
-// Vote counts a member's vote (rule 6): a conflict with something committed or too
-// old aborts, conflicts with reservations abort when a majority is not to be had any
+// Vote counts a member's vote (rule 6): a conflict with something committed
+// aborts, other rejections abort when a majority is not to be had any
 // more, a majority of accepts appends (rule 7).
 func (m *Machine) Vote(v message.Vote, now time.Duration) Output {
 	c := m.open[v.TxID]

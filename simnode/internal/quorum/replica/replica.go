@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/checkpoint"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
 )
 
@@ -40,6 +41,8 @@ type Entry struct {
 	Record  message.Record
 	Holders []txlog.NodeID
 	All     bool // any node may
+	// Checkpoint, if set, stands for all records up to LSN, and Record is empty.
+	Checkpoint *checkpoint.Checkpoint
 	// At is when the entry came in.
 	At time.Duration
 }
@@ -51,11 +54,24 @@ type Replica struct {
 	taken   txlog.LSN // last LSN handed out by Pop
 	target  txlog.LSN // the log is known to reach this far
 	waiting map[txlog.LSN]*Entry
+	bytes   int    // of the rows that wait
+	jump    *Entry // a checkpoint that waits
 	spare   *Entry // memory for the next one: a map would allocate each
 	lag     time.Duration
 	fetchAt time.Duration // when to fetch, if anything is missing
 	behind  bool          // something is missing: fetchAt means something
 	eager   bool          // the last answer to a Fetch was not the end of the log
+}
+
+// windowBytes bounds the rows that wait. Records beyond it are fetched in their turn.
+const windowBytes = 64 << 20
+
+func rowBytes(r *message.Record) int {
+	n := len(r.Packed)
+	for i := range r.Writes {
+		n += len(r.Writes[i].Row)
+	}
+	return n
 }
 
 // New gives a replica of the empty database.
@@ -76,12 +92,33 @@ func (r *Replica) Offer(e Entry, now time.Duration) {
 			return
 		}
 		e.At = old.At
+	} else if size := rowBytes(&e.Record); r.bytes+size <= windowBytes || e.LSN == r.taken+1 {
+		r.bytes += size
+	} else {
+		return
 	}
 	if r.spare == nil {
 		r.spare = new(Entry)
 	}
 	*r.spare = e
 	r.waiting[e.LSN], r.spare = r.spare, nil
+}
+
+// Wants reports whether a checkpoint at lsn would close a gap.
+func (r *Replica) Wants(lsn txlog.LSN) bool { return r.jump == nil && lsn > r.contiguous() }
+
+// Jump takes in a checkpoint that Wants has asked for, of a log that is durable up to vdl.
+func (r *Replica) Jump(c *checkpoint.Checkpoint, vdl txlog.LSN, now time.Duration) {
+	r.jump = &Entry{LSN: c.LSN(), Checkpoint: c, All: true, At: now}
+	r.Follow(max(vdl, c.LSN()), now)
+}
+
+// next gives the entry whose turn it is, or nil.
+func (r *Replica) next() *Entry {
+	if e := r.waiting[r.taken+1]; e != nil {
+		return e
+	}
+	return r.jump
 }
 
 // Reach takes in that the log is durable up to lsn.
@@ -98,27 +135,45 @@ func (r *Replica) Reach(lsn txlog.LSN, now time.Duration) {
 
 // missing reports whether the next record is known to exist and isn't here.
 func (r *Replica) missing() bool {
-	if r.target <= r.taken {
-		return false
-	}
-	_, here := r.waiting[r.taken+1]
-	return !here
+	return r.target > r.taken && r.next() == nil
 }
 
-// Pop gives the next record in LSN order, if it is here and its lag has passed.
+// Pop gives the next record in LSN order, or a checkpoint in place of missing ones, if it is
+// here and its lag has passed.
 func (r *Replica) Pop(now time.Duration) (Entry, bool) {
-	e, ok := r.waiting[r.taken+1]
-	if !ok || now < e.At+r.lag {
+	e := r.next()
+	if e == nil || now < e.At+r.lag {
 		return Entry{}, false
 	}
-	delete(r.waiting, e.LSN)
 	r.taken = e.LSN
+	if e != r.jump {
+		r.remove(e)
+	} else {
+		r.removeTaken()
+	}
+	if r.jump != nil && r.jump.LSN <= r.taken {
+		r.jump = nil
+	}
 	// Progress: whatever is missing now is another gap with patience of its own.
 	r.behind = false
 	r.Reach(r.target, now)
 	out := *e
 	*e, r.spare = Entry{}, e
 	return out, true
+}
+
+func (r *Replica) remove(e *Entry) {
+	r.bytes -= rowBytes(&e.Record)
+	delete(r.waiting, e.LSN)
+}
+
+// removeTaken drops the records that a checkpoint has passed.
+func (r *Replica) removeTaken() {
+	for lsn, e := range r.waiting {
+		if lsn <= r.taken {
+			r.remove(e)
+		}
+	}
 }
 
 // Fetched takes in an answer to a Fetch. If the log goes on behind it, the next
@@ -160,6 +215,9 @@ func (r *Replica) gap() bool { return r.contiguous() < r.target }
 // contiguous is the last LSN before the first missing one.
 func (r *Replica) contiguous() txlog.LSN {
 	lsn := r.taken
+	if r.jump != nil {
+		lsn = r.jump.LSN
+	}
 	for {
 		if _, ok := r.waiting[lsn+1]; !ok {
 			return lsn
@@ -170,7 +228,7 @@ func (r *Replica) contiguous() txlog.LSN {
 
 // Next gives the time at which Tick or Pop has something to do, if it ever will.
 func (r *Replica) Next() (time.Duration, bool) {
-	if e, ok := r.waiting[r.taken+1]; ok {
+	if e := r.next(); e != nil {
 		return e.At + r.lag, true
 	}
 	return r.fetchAt, r.behind

@@ -106,9 +106,13 @@ func (s *Session) Notifications(ctx context.Context) ([]notify.Notification, err
 	if s.listener == nil || s.Status() != 'I' {
 		return nil, nil
 	}
+	got, err := s.listener.Take()
+	if err != nil {
+		return nil, err
+	}
 	channels := s.listener.Channels()
 	var newest txlog.LSN
-	got := slices.DeleteFunc(s.listener.Take(), func(n notify.Notification) bool {
+	got = slices.DeleteFunc(got, func(n notify.Notification) bool {
 		newest = max(newest, n.LSN)
 		return !slices.Contains(channels, n.Channel)
 	})

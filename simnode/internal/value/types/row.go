@@ -6,11 +6,21 @@ import (
 	"fmt"
 	"math"
 	"time"
+	"unsafe"
 
 	"github.com/cockroachdb/apd/v3"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/value/datetime"
 )
+
+// MaxRowBytes bounds the values of a stored row. A row can't be cut into parts, so every other
+// commit waits while it is copied: some ten milliseconds at this size.
+const MaxRowBytes = 64 << 20
+
+// sharedBytes is the size from which a decoded text or bytea aliases its row form. Otherwise
+// each node would hold a second copy of it.
+const sharedBytes = 2 << 10
 
 var errShortRow = errors.New("types: encoded row ends early")
 
@@ -45,8 +55,16 @@ func AppendRow(buf []byte, row Row, oids []OID) []byte {
 
 // CheckRow tells whether a row will come back from its row form. Functions make values that
 // clients can't send, and what reads a row refuses those; in the log it would be too late.
+// A row above MaxRowBytes is 54000.
 func CheckRow(row Row, oids []OID) error {
+	size := 0
 	for i, d := range row {
+		switch v := d.(type) {
+		case string:
+			size += len(v)
+		case []byte:
+			size += len(v)
+		}
 		switch v := d.(type) {
 		case nil:
 			continue
@@ -60,9 +78,16 @@ func CheckRow(row Row, oids []OID) error {
 				continue
 			}
 		}
-		if _, err := DecodeRow(EncodeRow(row[i:i+1], oids[i:i+1]), oids[i:i+1]); err != nil {
+		encoded := EncodeRow(row[i:i+1], oids[i:i+1])
+		if size += len(encoded); size > MaxRowBytes {
+			break
+		}
+		if _, err := DecodeRow(encoded, oids[i:i+1]); err != nil {
 			return err
 		}
+	}
+	if size > MaxRowBytes {
+		return sqlerr.New("54000", "row is too big: size %d, maximum size %d", size, MaxRowBytes)
 	}
 	return nil
 }
@@ -198,12 +223,16 @@ func readValue(b []byte, oid OID) (Datum, []byte, error) {
 			return nil, nil, errShortRow
 		}
 		value, rest := b[k:k+int(n)], b[k+int(n):]
-		switch oid {
-		case Bytea:
-			return append([]byte{}, value...), rest, nil
-		case Numeric:
+		switch {
+		case oid == Numeric:
 			d, err := decodeNumericBinary(value)
 			return d, rest, err
+		case oid == Bytea && n >= sharedBytes:
+			return value[:n:n], rest, nil
+		case oid == Bytea:
+			return append([]byte{}, value...), rest, nil
+		case n >= sharedBytes:
+			return unsafe.String(&value[0], n), rest, nil
 		}
 		return string(value), rest, nil
 	case Float4:

@@ -48,8 +48,8 @@ type faulted interface {
 }
 
 type heldMessage struct {
-	to      Addr
-	payload []byte
+	to                  Addr
+	payload, attachment []byte
 }
 
 // New makes a fabric without addresses; it starts no goroutine. It panics if
@@ -113,13 +113,18 @@ func (f *Fabric) Close() {
 // Attach panics if addr is attached already: two owners of one address are a
 // mistake of the program's. On a closed fabric it does nothing.
 func (f *Fabric) Attach(addr Addr, recv func(from Addr, payload []byte)) (detach func()) {
-	return f.attach(addr, newInbox(recv))
+	return f.attach(addr, newInbox(func(from Addr, payload, _ []byte) { recv(from, payload) }))
 }
 
 // AttachDirect is Attach for a recv that never waits. A short message that no fault and no
 // other message holds up is given to it on the sender's goroutine, which saves waking
 // another one. Calls of recv still don't overlap.
 func (f *Fabric) AttachDirect(addr Addr, recv func(from Addr, payload []byte)) (detach func()) {
+	return f.AttachShared(addr, func(from Addr, payload, _ []byte) { recv(from, payload) })
+}
+
+// AttachShared is AttachDirect for a recv that takes the attachments of SendShared.
+func (f *Fabric) AttachShared(addr Addr, recv func(from Addr, payload, attachment []byte)) (detach func()) {
 	in := newInbox(recv)
 	in.direct = true
 	return f.attach(addr, in)
@@ -154,10 +159,15 @@ func (f *Fabric) attach(addr Addr, in *inbox) (detach func()) {
 const directBytes = 4 << 10
 
 // Send passes payload from one address to another and never blocks. The message
-// is lost if the link loses it, an end is down or nobody is attached. The fabric
+// is lost if the link loses it, an end is down, nobody is attached or its queue is full.
+// The fabric
 // keeps payload: the caller must not change it afterwards, but may send the same
 // bytes to several addresses.
-func (f *Fabric) Send(from, to Addr, payload []byte) {
+func (f *Fabric) Send(from, to Addr, payload []byte) { f.SendShared(from, to, payload, nil) }
+
+// SendShared is Send for a message in two pieces, so that bytes which several messages have in
+// common need not be copied into each.
+func (f *Fabric) SendShared(from, to Addr, payload, attachment []byte) {
 	f.mu.RLock()
 	l := f.links[keyOf(from, to)]
 	if l == nil {
@@ -166,21 +176,21 @@ func (f *Fabric) Send(from, to Addr, payload []byte) {
 		f.mu.RLock()
 	} else if in := f.inboxes[to]; in != nil && len(payload) <= directBytes && l.faultless && in.claim() {
 		f.mu.RUnlock()
-		in.deliver(from, payload)
+		in.deliver(from, payload, attachment)
 		return
 	}
-	f.routeLocked(from, to, payload)
+	f.routeLocked(from, to, payload, attachment)
 	f.mu.RUnlock()
 }
 
 // routeLocked needs mu held, for reading at least, and the link made.
-func (f *Fabric) routeLocked(from, to Addr, payload []byte) {
+func (f *Fabric) routeLocked(from, to Addr, payload, attachment []byte) {
 	if f.closed || f.down[from] > 0 || f.down[to] > 0 {
 		return
 	}
 	if f.frozen[from] > 0 {
 		f.heldMu.Lock()
-		f.held[from] = append(f.held[from], heldMessage{to, payload})
+		f.held[from] = append(f.held[from], heldMessage{to, payload, attachment})
 		f.heldMu.Unlock()
 		return
 	}
@@ -189,12 +199,12 @@ func (f *Fabric) routeLocked(from, to Addr, payload []byte) {
 		return
 	}
 	if l.plain.Load() {
-		in.push(envelope{from: from, payload: payload})
+		in.push(envelope{from: from, payload: payload, attachment: attachment})
 		return
 	}
 	copies, delays := l.message()
 	for i := range copies {
-		env := envelope{from: from, payload: payload}
+		env := envelope{from: from, payload: payload, attachment: attachment}
 		if delays[i] > 0 {
 			env.at = time.Now().Add(delays[i])
 		}

@@ -205,7 +205,7 @@ func TestBlackHolePartitionIsolate(t *testing.T) {
 func newProbe(f *Fabric, addr Addr, hit *bool) (restore func()) {
 	in := f.inboxes[addr]
 	old := in.recv
-	in.recv = func(Addr, []byte) { *hit = true }
+	in.recv = func(Addr, []byte, []byte) { *hit = true }
 	return func() { in.recv = old }
 }
 

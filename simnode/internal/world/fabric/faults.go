@@ -173,7 +173,7 @@ func (f *Fabric) releaseHeldLocked() {
 	for from, list := range free {
 		for _, m := range list {
 			f.linkLocked(from, m.to)
-			f.routeLocked(from, m.to, m.payload)
+			f.routeLocked(from, m.to, m.payload, m.attachment)
 		}
 	}
 }

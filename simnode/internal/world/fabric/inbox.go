@@ -9,18 +9,19 @@ import (
 
 // envelope is a message on its way. A zero at means that it is there.
 type envelope struct {
-	from    Addr
-	payload []byte
-	at      time.Time
-	due     time.Time // when it arrives, by the cluster's clock
-	seq     uint64    // order of equal arrivals
+	from       Addr
+	payload    []byte
+	attachment []byte
+	at         time.Time
+	due        time.Time // when it arrives, by the cluster's clock
+	seq        uint64    // order of equal arrivals
 }
 
 // inbox delivers the messages of one address, one at a time. Messages
 // without delay pass through ready, the others wait in later: neither needs a
 // goroutine or a timer of its own.
 type inbox struct {
-	recv   func(from Addr, payload []byte)
+	recv   func(from Addr, payload, attachment []byte)
 	news   chan struct{} // capacity 1: something changed
 	done   chan struct{} // run has returned
 	direct bool          // senders may call recv
@@ -31,23 +32,43 @@ type inbox struct {
 	ready   []envelope
 	head    int        // of ready
 	later   []envelope // heap by (at, seq)
+	bytes   int        // of ready and later
 	seq     uint64
 	busy    bool // recv runs
 	paused  bool
 	stopped bool
 }
 
-func newInbox(recv func(Addr, []byte)) *inbox {
+// Bounds of a queue of messages. The protocol has far less under way, and repeats what is lost.
+// A frozen receiver gets less room, like a process whose socket buffers fill.
+const (
+	queueMessages, queueBytes   = 1 << 17, 256 << 20
+	frozenMessages, frozenBytes = 1 << 13, 8 << 20
+)
+
+// Overflows reports whether a queue of so many messages and bytes drops further ones.
+func Overflows(messages, bytes int) bool { return messages >= queueMessages || bytes >= queueBytes }
+
+// full reports whether the next message is lost; the mutex is held.
+func (in *inbox) full() bool {
+	messages := len(in.ready) - in.head + len(in.later)
+	return Overflows(messages, in.bytes) || in.paused && (messages >= frozenMessages || in.bytes >= frozenBytes)
+}
+
+func (e *envelope) size() int { return len(e.payload) + len(e.attachment) }
+
+func newInbox(recv func(Addr, []byte, []byte)) *inbox {
 	return &inbox{recv: recv, news: make(chan struct{}, 1), done: make(chan struct{})}
 }
 
-// push takes a message in; it never blocks.
+// push takes a message in, or drops it; it never blocks.
 func (in *inbox) push(env envelope) {
 	in.mu.Lock()
-	if in.stopped {
+	if in.stopped || in.full() {
 		in.mu.Unlock()
 		return
 	}
+	in.bytes += env.size()
 	env.due = in.clock.Now()
 	if env.at.IsZero() {
 		in.ready = append(in.ready, env)
@@ -93,8 +114,8 @@ func (in *inbox) claim() bool {
 func (in *inbox) due() bool { return in.stopped || in.head < len(in.ready) || len(in.later) > 0 }
 
 // deliver calls recv after claim or next.
-func (in *inbox) deliver(from Addr, payload []byte) {
-	in.recv(from, payload)
+func (in *inbox) deliver(from Addr, payload, attachment []byte) {
+	in.recv(from, payload, attachment)
 	in.mu.Lock()
 	in.busy = false
 	in.owe()
@@ -119,7 +140,7 @@ func (in *inbox) setPaused(paused bool) {
 // clear drops everything that was not delivered yet.
 func (in *inbox) clear() {
 	in.mu.Lock()
-	in.ready, in.head, in.later = nil, 0, nil
+	in.ready, in.head, in.later, in.bytes = nil, 0, nil, 0
 	in.owe()
 	in.mu.Unlock()
 }
@@ -143,7 +164,7 @@ func (in *inbox) run() {
 		case what == nextStop:
 			return
 		case what == nextMessage:
-			in.deliver(env.from, env.payload)
+			in.deliver(env.from, env.payload, env.attachment)
 		case wait == 0:
 			<-in.news
 		default:
@@ -205,6 +226,7 @@ func (in *inbox) next() (env envelope, what nextKind, wait time.Duration) {
 	env = in.ready[in.head]
 	in.ready[in.head] = envelope{}
 	in.head++
+	in.bytes -= env.size()
 	// Half of it delivered: move the rest down, so that a queue that never runs
 	// empty doesn't grow for ever.
 	if in.head*2 >= len(in.ready) {
