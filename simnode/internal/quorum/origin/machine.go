@@ -70,7 +70,7 @@ type Machine struct {
 	epoch message.Epoch // config epoch
 	seq   uint64
 	open  map[txlog.TxID]*commit
-	order []*commit     // the same, by age; done ones are swept in Tick
+	order []*commit     // the same, by age; done ones are swept later
 	wake  time.Duration // no tick is needed before
 }
 
@@ -154,6 +154,9 @@ func final(v message.Vote) bool {
 }
 
 func (m *Machine) track(c *commit) {
+	if len(m.order) > 2*len(m.open) { // Tick is not enough: virtual time may stand still under load
+		m.order = slices.DeleteFunc(m.order, func(c *commit) bool { return m.open[c.txid] != c })
+	}
 	m.open[c.txid] = c
 	m.order = append(m.order, c)
 	m.wake = min(m.wake, c.next(m.cfg.Patience))
