@@ -41,16 +41,16 @@ func AtNode(n int) Endpoint {
 // AtClients is every client, on TCP and in memory.
 func AtClients() Endpoint { return Endpoint{"clients", []fabric.Addr{clientAddr()}} }
 
-// AtStorage is the whole volume: its head and all storage nodes.
+// AtStorage is the whole volume: its heads and all storage nodes.
 func AtStorage() Endpoint {
-	addrs := []fabric.Addr{service.HeadAddr()}
+	addrs := service.HeadAddrs()
 	for id := range storageNodes {
 		addrs = append(addrs, service.StorageAddr(message.StorageID(id+1)))
 	}
 	return Endpoint{"storage", addrs}
 }
 
-// AtStorageNode is storage node n, 1 to 6, without the head.
+// AtStorageNode is storage node n, 1 to 6, without the heads.
 func AtStorageNode(n int) Endpoint {
 	return Endpoint{fmt.Sprintf("storage node %d", n), []fabric.Addr{service.StorageAddr(message.StorageID(n))}}
 }

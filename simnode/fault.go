@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
 	"github.com/anywriter/anywriter/simnode/internal/world/evlog"
 	"github.com/anywriter/anywriter/simnode/internal/world/fabric"
 )
@@ -95,32 +94,6 @@ func (s *Sim) Heal() {
 	for _, heal := range heals {
 		heal()
 	}
-}
-
-// StopStorage stops storage node n, 1 to 6, as a crash would: what it stored is
-// kept, its leases are forgotten. With four of six running writes go on, with
-// fewer they wait.
-func (s *Sim) StopStorage(n int) (Undo, error) {
-	if s.postgres != nil {
-		return nil, fmt.Errorf("simnode: StopStorage: %w", ErrNotSimulated)
-	}
-	id := message.StorageID(n)
-	if err := s.volume.StopStorage(id); err != nil {
-		return nil, fmt.Errorf("simnode: %w", err)
-	}
-	// Starting a storage node that exists cannot fail.
-	return sync.OnceFunc(func() { _ = s.volume.StartStorage(id) }), nil
-}
-
-// StopAZ stops every storage node of an availability zone, 1 to 3.
-func (s *Sim) StopAZ(az int) (Undo, error) {
-	if s.postgres != nil {
-		return nil, fmt.Errorf("simnode: StopAZ: %w", ErrNotSimulated)
-	}
-	if err := s.volume.StopAZ(az); err != nil {
-		return nil, fmt.Errorf("simnode: %w", err)
-	}
-	return sync.OnceFunc(func() { _ = s.volume.StartAZ(az) }), nil
 }
 
 // Event is something that happened to the cluster, such as a fault.

@@ -361,8 +361,8 @@ func TestCommitDuringStorageOutageIsOfUnknownOutcome(t *testing.T) {
 		conn := simtest.Connect(t, sim, 1)
 		simtest.Exec(t, conn, "begin; update t set n = 7 where id = 1")
 		var ups []simnode.Undo
-		for az := 1; az <= 2; az++ {
-			up, err := sim.StopAZ(az)
+		for n := 1; n <= 4; n++ { // silently, so that the head sends the record
+			up, err := sim.FailStorage(n, 1)
 			require.NoError(t, err)
 			ups = append(ups, up)
 		}

@@ -98,7 +98,7 @@ func (n *Node) CacheDigest() (digest string, applied uint64, err error) {
 	return hex.EncodeToString(sum[:]), uint64(lsn), nil
 }
 
-// LogLength is the number of records in the volume's log that are durable.
+// LogLength is the position up to which the volume's log is durable.
 func (s *Sim) LogLength() uint64 { return uint64(s.volume.VDL()) }
 
 // StorageStatus is the state of a storage node at one moment.
@@ -106,8 +106,11 @@ type StorageStatus struct {
 	// Number and AZ count from 1.
 	Number, AZ int
 	Running    bool
-	// Stored is the highest log position that it has.
-	Stored uint64
+	// Refilling says that it was replaced, and takes no part until it has read three others.
+	Refilling bool
+	// Stored is the highest log position that it has. Up to Complete it has the durable log
+	// without a gap, and up to Cut as a checkpoint.
+	Stored, Complete, Cut uint64
 }
 
 // Storage returns the storage nodes; none if a PostgreSQL server stands for them.
@@ -118,8 +121,11 @@ func (s *Sim) Storage() []StorageStatus {
 	out := make([]StorageStatus, storageNodes)
 	for i := range out {
 		id := message.StorageID(i + 1)
-		running, stored := s.volume.Storage(id)
-		out[i] = StorageStatus{Number: i + 1, AZ: s.volume.AZ(id), Running: running, Stored: stored}
+		n := s.volume.Storage(id)
+		out[i] = StorageStatus{
+			Number: i + 1, AZ: s.volume.AZ(id), Running: n.Running, Refilling: n.Refilling,
+			Stored: n.Tail, Complete: n.Settled, Cut: n.Cut,
+		}
 	}
 	return out
 }

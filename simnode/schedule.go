@@ -21,12 +21,33 @@ const (
 	FaultDropBefore           // Node.DropCommitReply with BeforeCommit
 	FaultDropAfter            // Node.DropCommitReply with AfterCommit
 	FaultReadOnly             // Node.SetReadOnly
+
+	FaultKillHead       // Sim.KillHead of the head that leads
+	FaultFreezeHead     // Sim.FreezeHead of the head that leads
+	FaultIsolateHead    // Sim.IsolateHead of the head that leads
+	FaultReplaceStorage // Sim.StopStorage, and at the end Sim.ReplaceStorage
+	FaultSlowStorage    // Sim.SlowStorage by 100 ms
+	FaultLossyStorage   // Sim.FailStorage of half the requests
+	FaultNoQuorum       // the storage node and another zone stop, so that writes fail; at the end the node is replaced
+
+	faultKinds
 )
 
-// AllFaults gives every kind.
+// AllFaults gives every kind that strikes a node. StorageFaults has the others.
 func AllFaults() []FaultKind {
 	return []FaultKind{FaultKill, FaultFreeze, FaultPartition, FaultIsolate, FaultDropBefore, FaultDropAfter, FaultReadOnly}
 }
+
+// StorageFaults gives the kinds that strike the storage. Only FaultNoQuorum makes statements fail.
+func StorageFaults() []FaultKind {
+	return []FaultKind{
+		FaultKillHead, FaultFreezeHead, FaultIsolateHead, FaultReplaceStorage, FaultSlowStorage, FaultLossyStorage, FaultNoQuorum,
+	}
+}
+
+func (k FaultKind) onHead() bool { return k >= FaultKillHead && k <= FaultIsolateHead }
+
+func (k FaultKind) onStorageNode() bool { return k >= FaultReplaceStorage && k <= FaultNoQuorum }
 
 // String gives the kind in one word.
 func (k FaultKind) String() string {
@@ -45,6 +66,20 @@ func (k FaultKind) String() string {
 		return "drop-after"
 	case FaultReadOnly:
 		return "read-only"
+	case FaultKillHead:
+		return "kill-head"
+	case FaultFreezeHead:
+		return "freeze-head"
+	case FaultIsolateHead:
+		return "isolate-head"
+	case FaultReplaceStorage:
+		return "replace"
+	case FaultSlowStorage:
+		return "slow"
+	case FaultLossyStorage:
+		return "lossy"
+	case FaultNoQuorum:
+		return "no-quorum"
 	default:
 		return "unknown"
 	}
@@ -65,7 +100,9 @@ func (k FaultKind) commitPoint() CommitPoint {
 // Fault is one fault of a schedule and what came of it. Times count from the
 // start of Play.
 type Fault struct {
-	Kind        FaultKind
+	Kind FaultKind
+	// Node is the number of the node, or of the storage node for the kinds that strike one.
+	// The kinds that strike the head ignore it.
 	Node        int
 	From, Until time.Duration
 	// Commits is how many commits lose their replies, for the kinds that drop them;
@@ -84,7 +121,19 @@ func (f Fault) String() string {
 	case f.Fired:
 		state = "IN FORCE"
 	}
-	return fmt.Sprintf("%5.1fs - %5.1fs  %-11s node %d  %s", f.From.Seconds(), f.Until.Seconds(), f.Kind, f.Node, state)
+	return fmt.Sprintf("%5.1fs - %5.1fs  %-11s %s  %s", f.From.Seconds(), f.Until.Seconds(), f.Kind, f.Target(), state)
+}
+
+// Target names what the fault strikes, such as "node 2", "storage node 5" or "the head".
+func (f Fault) Target() string {
+	switch {
+	case f.Kind.onHead():
+		return "the head"
+	case f.Kind.onStorageNode():
+		return AtStorageNode(f.Node).String()
+	default:
+		return AtNode(f.Node).String()
+	}
 }
 
 // The parts of a cycle: each fault has an equal slot, begins a little after its
@@ -100,6 +149,13 @@ const (
 // client meets the fault again while it finds out about the first.
 const plannedDrops = 3
 
+// What a planned fault does to a storage node: far more than a commit takes, and enough
+// loss for gaps in every heartbeat.
+const (
+	plannedDelay = 100 * time.Millisecond
+	plannedLoss  = 0.5
+)
+
 // Plan draws the faults of a run: in each cycle of about ten seconds every kind
 // once, one after the other, on nodes drawn from the seed. A shorter run is one
 // cycle. The last fault ends well before the run does.
@@ -111,7 +167,13 @@ func Plan(duration time.Duration, nodes int, seed uint64, kinds ...FaultKind) []
 	for range cycles {
 		for _, kind := range kinds {
 			from := time.Duration(len(out))*slot + share(slot, slotDelay)
-			f := Fault{Kind: kind, Node: 1 + random.IntN(nodes), From: from, Until: from + share(slot, slotLength)}
+			f := Fault{Kind: kind, From: from, Until: from + share(slot, slotLength)}
+			switch {
+			case kind.onStorageNode():
+				f.Node = 1 + random.IntN(storageNodes)
+			case !kind.onHead():
+				f.Node = 1 + random.IntN(nodes)
+			}
 			if kind.commitPoint() != CommitPointUnknown {
 				f.Commits = plannedDrops
 			}
@@ -137,9 +199,13 @@ func NewSchedule(sim *Sim, faults []Fault) (*Schedule, error) {
 	var last time.Duration
 	for i, f := range faults {
 		switch {
-		case f.Kind == FaultUnknown || f.Kind > FaultReadOnly:
+		case f.Kind == FaultUnknown || f.Kind >= faultKinds:
 			return nil, fmt.Errorf("simnode: fault %d has no kind", i+1)
-		case f.Node < 1 || f.Node > len(sim.everyNode()):
+		case (f.Kind.onHead() || f.Kind.onStorageNode()) && sim.postgres != nil:
+			return nil, fmt.Errorf("simnode: fault %d is of kind %v: %w", i+1, f.Kind, ErrNotSimulated)
+		case f.Kind.onStorageNode() && (f.Node < 1 || f.Node > storageNodes):
+			return nil, fmt.Errorf("simnode: fault %d is on storage node %d, the storage nodes are 1 to %d", i+1, f.Node, storageNodes)
+		case f.Kind <= FaultReadOnly && (f.Node < 1 || f.Node > len(sim.everyNode())):
 			return nil, fmt.Errorf("simnode: fault %d is on node %d, the nodes are 1 to %d", i+1, f.Node, len(sim.everyNode()))
 		case f.From < last || f.Until < f.From:
 			return nil, fmt.Errorf("simnode: fault %d is from %v until %v, allowed are times in order, without overlap", i+1, f.From, f.Until)
@@ -180,6 +246,13 @@ func (s *Schedule) Play(ctx context.Context) {
 }
 
 func (s *Schedule) inject(f Fault) Undo {
+	if f.Kind.onHead() || f.Kind.onStorageNode() {
+		undo, err := s.sim.storageFault(f)
+		if err != nil { // NewSchedule has checked all but that the cluster runs
+			return func() {}
+		}
+		return undo
+	}
 	node := s.sim.Node(f.Node)
 	switch f.Kind {
 	case FaultKill:
@@ -204,6 +277,40 @@ func (s *Schedule) inject(f Fault) Undo {
 		}
 		return s.sim.Partition([]Endpoint{AtNode(f.Node)}, others)
 	}
+}
+
+func (s *Sim) storageFault(f Fault) (Undo, error) {
+	switch f.Kind {
+	case FaultKillHead:
+		return s.KillHead(s.Head())
+	case FaultFreezeHead:
+		return s.FreezeHead(s.Head())
+	case FaultIsolateHead:
+		return s.IsolateHead(s.Head())
+	case FaultSlowStorage:
+		return s.SlowStorage(f.Node, plannedDelay)
+	case FaultLossyStorage:
+		return s.FailStorage(f.Node, plannedLoss)
+	case FaultReplaceStorage:
+		return s.loseStorage(f.Node)
+	default:
+		replace, err := s.loseStorage(f.Node)
+		if err != nil {
+			return nil, err
+		}
+		start, err := s.StopAZ(f.Node%storageAZs + 1) // the zone after its own
+		return func() { replace(); start() }, err
+	}
+}
+
+// loseStorage stops a storage node. Undo replaces it, or starts it if its data is needed.
+func (s *Sim) loseStorage(n int) (Undo, error) {
+	start, err := s.StopStorage(n)
+	return func() {
+		if s.ReplaceStorage(n) != nil {
+			start()
+		}
+	}, err
 }
 
 func (s *Schedule) mark(i int, change func(*Fault)) {

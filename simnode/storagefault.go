@@ -2,10 +2,48 @@ package simnode
 
 import (
 	"fmt"
+	"sync"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
 	"github.com/anywriter/anywriter/simnode/internal/world/fabric"
 )
+
+// StopStorage stops storage node n, 1 to 6, as a crash would: what it stored is kept, its
+// leases are forgotten. With four of six running, writes go on. With three, reads go on and a
+// write ends with SQLSTATE 53000, not committed.
+func (s *Sim) StopStorage(n int) (Undo, error) {
+	if err := s.checkStorage("StopStorage", n); err != nil {
+		return nil, err
+	}
+	id := message.StorageID(n)
+	// Stopping and starting a storage node that exists cannot fail.
+	_ = s.volume.StopStorage(id)
+	return sync.OnceFunc(func() { _ = s.volume.StartStorage(id) }), nil
+}
+
+// StopAZ stops every storage node of an availability zone, 1 to 3.
+func (s *Sim) StopAZ(az int) (Undo, error) {
+	if err := s.checkPart("StopAZ", "AZ", az, storageAZs); err != nil {
+		return nil, err
+	}
+	// Stopping and starting a zone that exists cannot fail.
+	_ = s.volume.StopAZ(az)
+	return sync.OnceFunc(func() { _ = s.volume.StartAZ(az) }), nil
+}
+
+// ReplaceStorage wipes storage node n, 1 to 6, running or stopped, and starts an empty one in
+// its place. That refills itself from three others before it takes part: see
+// StorageStatus.Refilling. The call is refused if fewer than three others have their data.
+func (s *Sim) ReplaceStorage(n int) error {
+	if err := s.checkStorage("ReplaceStorage", n); err != nil {
+		return err
+	}
+	if err := s.volume.ReplaceStorage(message.StorageID(n)); err != nil {
+		return fmt.Errorf("simnode: %w", err)
+	}
+	return nil
+}
 
 // FailStorage makes storage node n, 1 to 6, lose that share (0 to 1) of the requests to it.
 // It fills the gaps from its peers, and clients notice nothing while four others answer.
@@ -47,15 +85,19 @@ func (s *Sim) impairStorage(call, kind string, n int, how string, change func(*f
 	}), nil
 }
 
-// checkStorage reports whether a fault of storage node n is possible.
 func (s *Sim) checkStorage(call string, n int) error {
+	return s.checkPart(call, "storage node", n, storageNodes)
+}
+
+// checkPart reports whether a fault is possible for number n of count parts of the storage.
+func (s *Sim) checkPart(call, part string, n, count int) error {
 	switch {
 	case s.postgres != nil:
 		return fmt.Errorf("simnode: %s: %w", call, ErrNotSimulated)
 	case s.isClosed():
 		return ErrClosed
-	case n < 1 || n > storageNodes:
-		return fmt.Errorf("simnode: %s: there is no storage node %d (1 to %d exist)", call, n, storageNodes)
+	case n < 1 || n > count:
+		return fmt.Errorf("simnode: %s: there is no %s %d (1 to %d exist)", call, part, n, count)
 	}
 	return nil
 }

@@ -274,7 +274,7 @@ func TestCutOffNodeAnswersInTime(t *testing.T) {
 			results <- err
 		}()
 		pass(2500 * time.Microsecond) // the votes are in, the append is on its way
-		others := []fabric.Addr{addr(1), addr(2), service.HeadAddr()}
+		others := append(service.HeadAddrs(), addr(1), addr(2))
 		for id := range message.StorageID(6) {
 			others = append(others, service.StorageAddr(id+1))
 		}
@@ -380,8 +380,7 @@ func TestUnknownOutcome(t *testing.T) {
 		defer b.close()
 		_, err := set(b.nodes[0], 7, 1)
 		require.NoError(t, err)
-		head := service.HeadAddr()
-		heal := b.fabric.PartitionOneWay([]fabric.Addr{head}, []fabric.Addr{addr(1), addr(2), addr(3)})
+		heal := b.fabric.PartitionOneWay(service.HeadAddrs(), []fabric.Addr{addr(1), addr(2), addr(3)})
 		began := time.Now()
 		_, err = set(b.nodes[0], 7, 2)
 		requireState(t, err, "40003")
@@ -477,7 +476,7 @@ func TestSequences(t *testing.T) {
 			require.GreaterOrEqual(t, oid, uint32(16384))
 			seen[oid] = true
 		}
-		heal := b.fabric.Isolate(service.HeadAddr())
+		heal := b.fabric.Partition(service.HeadAddrs(), []fabric.Addr{addr(1), addr(2), addr(3)})
 		defer heal()
 		for range 300 {
 			if _, err := b.nodes[0].Sequences().NextOID(context.Background()); err != nil {
@@ -520,12 +519,12 @@ func TestStorageNodesDown(t *testing.T) {
 		}
 		require.NoError(t, b.volume.StopStorage(2))
 		_, err := set(b.nodes[0], 7, 9)
-		requireState(t, err, "40003")
+		requireState(t, err, "53000")
 		require.NoError(t, b.volume.StartStorage(2))
 		pass(300 * time.Millisecond)
 		got, err := get(b.nodes[1], 7)
 		require.NoError(t, err)
-		require.Equal(t, int32(9), got)
+		require.Equal(t, int32(4), got)
 		b.sameCaches()
 	})
 }
@@ -578,7 +577,7 @@ func TestStartingNodeServesNothing(t *testing.T) {
 		_, err := set(b.nodes[0], 7, 1)
 		require.NoError(t, err)
 		b.kill(b.nodes[0])
-		heal := b.fabric.Isolate(service.HeadAddr())
+		heal := b.fabric.Partition(service.HeadAddrs(), []fabric.Addr{addr(1), addr(2), addr(3)})
 		n := b.start(1)
 		ctx := context.Background()
 		_, err = n.Sequences().NextOID(ctx)

@@ -3,10 +3,13 @@ package node
 import (
 	"bytes"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/checkpoint"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/origin"
 )
@@ -25,6 +28,7 @@ type oracle struct {
 	parts     map[txlog.TxID][]txlog.Write
 	blocks    map[int64]bool
 	commits   int
+	loads     int                  // of checkpoints
 	healed    map[txlog.NodeID]int // commits per origin after healing
 	healing   time.Duration
 	verdicts  map[origin.Outcome]int
@@ -166,6 +170,29 @@ func (o *oracle) applied(node txlog.NodeID, before, lsn txlog.LSN, r *message.Re
 	case log[lsn-1].Kind != r.Kind || log[lsn-1].TxID != r.TxID || len(log[lsn-1].Writes) != len(r.Writes) ||
 		!bytes.Equal(log[lsn-1].Packed, r.Packed):
 		o.fail("node %d applied another record at LSN %d", node, lsn)
+	}
+}
+
+// loaded checks a checkpoint against the log.
+func (o *oracle) loaded(node txlog.NodeID, c *checkpoint.Checkpoint, log []message.Record) {
+	o.loads++
+	if int(c.LSN()) > len(log) {
+		o.fail("node %d loaded a checkpoint at %d, the log ends at %d", node, c.LSN(), len(log))
+		return
+	}
+	want, got := map[txlog.Key]string{}, map[txlog.Key]string{}
+	for _, r := range log[:c.LSN()] {
+		if r.Kind == message.RecordCommit {
+			for _, w := range slices.Concat(o.parts[r.TxID], r.Writes) {
+				want[w.Key] = string(w.Row)
+			}
+		}
+	}
+	for row := range c.Rows() {
+		got[row.Key] = string(row.Row)
+	}
+	if !maps.Equal(want, got) {
+		o.fail("node %d loaded a checkpoint at %d with other rows than the log's", node, c.LSN())
 	}
 }
 

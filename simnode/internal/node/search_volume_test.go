@@ -60,6 +60,9 @@ func (v *atomicVolume) receive(to, from fabric.Addr, m message.Message) {
 		}
 		return
 	}
+	if to != headAddr() {
+		return
+	}
 	if reply := v.decide(m); reply != nil {
 		v.w.send(to, from, reply)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/certify"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/checkpoint"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/mutant"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/origin"
@@ -27,6 +28,7 @@ type world struct {
 	queue   eventQueue
 	events  uint64
 	nodes   []*modelNode
+	members []txlog.NodeID // of the first configuration
 	volume  volumeModel
 	net     network
 	oracle  oracle
@@ -43,11 +45,17 @@ type world struct {
 type volumeModel interface {
 	receive(to, from fabric.Addr, m message.Message)
 	restartStorage(rng *rand.Rand)
+	fault(kind int)
 	heal()
+	end()
 	records() []message.Record
 }
 
 func (v *atomicVolume) records() []message.Record { return v.log }
+
+func (v *atomicVolume) fault(int) {}
+
+func (v *atomicVolume) end() {}
 
 func (v *atomicVolume) heal() {
 	for _, s := range v.storage {
@@ -115,8 +123,9 @@ func (w *world) runUntil(end time.Duration) {
 }
 
 // send puts a message on the network, as bytes.
-func (w *world) send(from, to fabric.Addr, m message.Message) {
-	payload := message.Encode(m)
+func (w *world) send(from, to fabric.Addr, m message.Message) { w.post(from, to, message.Encode(m)) }
+
+func (w *world) post(from, to fabric.Addr, payload []byte) {
 	copies := 1
 	if !w.healing {
 		if w.net.cut[[2]fabric.Addr{from, to}] || w.rng.Float64() < w.net.loss {
@@ -216,6 +225,24 @@ func (s *modelStore) Apply(lsn txlog.LSN, r *message.Record) error {
 	return nil
 }
 
+// Load implements loader. The rows must be those of the log.
+func (s *modelStore) Load(c *checkpoint.Checkpoint) error {
+	s.w.oracle.loaded(s.node, c, s.w.volume.records())
+	for row := range c.Rows() {
+		if row.LSN > s.applied {
+			s.versions[row.Key] = append(s.versions[row.Key], version{lsn: row.LSN, value: string(row.Row)})
+		}
+	}
+	s.applied = c.LSN()
+	clear(s.parts)
+	for _, logged := range c.Records() {
+		if r := &logged.Record; r.Kind == message.RecordPart {
+			s.parts[r.Of], _ = r.Packed.Unpack(s.parts[r.Of]) // a wrong row shows at the end
+		}
+	}
+	return nil
+}
+
 // read gives the value that a snapshot sees.
 func (s *modelStore) read(key txlog.Key, snapshot txlog.LSN) string {
 	versions := s.versions[key]
@@ -238,12 +265,8 @@ func (n *modelNode) start() {
 	n.commits = map[txlog.TxID]func(event){}
 	n.waiters = nil
 	n.wakeAt = 1 << 62
-	members := make([]txlog.NodeID, len(n.w.nodes))
-	for i := range members {
-		members[i] = txlog.NodeID(i + 1)
-	}
 	n.core = newCore(coreConfig{
-		self: n.id, members: members, epoch: 1,
+		self: n.id, members: n.w.members, epoch: 1,
 		storage:  []message.StorageID{1, 2, 3, 4, 5, 6},
 		bootID:   uint64(n.id)<<32 | uint64(n.life),
 		store:    n.store,
@@ -386,23 +409,37 @@ func newWorld(seed uint64, mutants mutant.Set, storage volume.Mutant) *world {
 	}
 	w.fetchLimit = []int{4, 64}[w.rng.IntN(2)]
 	count := []int{3, 3, 3, 5, 2, 1}[w.rng.IntN(6)]
-	var members []txlog.NodeID
 	for i := range count {
-		members = append(members, txlog.NodeID(i+1))
-		w.nodes = append(w.nodes, &modelNode{w: w, id: members[i], drift: (w.rng.Float64() - 0.5) * 0.08})
+		w.nodes = append(w.nodes, &modelNode{w: w, id: txlog.NodeID(i + 1), drift: (w.rng.Float64() - 0.5) * 0.08})
 	}
+	w.members = w.everyNode()
 	// The atomic volume is faster and holds only what the rules say; the real one
 	// adds everything that lies between an append and its durability. The atomic one
 	// also lets a minority's votes pass with that mutant, which the real one checks.
 	if storage == 0 && (seed%2 == 0 || mutants.Has(mutant.MinorityQuorum)) {
-		w.volume = newAtomicVolume(w, members)
+		w.volume = newAtomicVolume(w, w.members)
 	} else {
-		w.volume = newRealVolume(w, members, storage)
+		for _, kind := range []int{headFault, headFault, wipeFault, quorumFault, memberFault} {
+			for range []int{0, 1, 1, 2}[w.rng.IntN(4)] {
+				w.mix = append(w.mix, kind)
+			}
+		}
+		if count > 1 && slices.Contains(w.mix, memberFault) {
+			w.members = w.members[:count-1] // the last one begins as a follower
+		}
+		w.volume = newRealVolume(w, storage)
 	}
 	for _, n := range w.nodes {
 		w.after(w.upTo(5*time.Millisecond), n.start)
 	}
 	return w
+}
+
+func (w *world) everyNode() (ids []txlog.NodeID) {
+	for _, n := range w.nodes {
+		ids = append(ids, n.id)
+	}
+	return ids
 }
 
 // The kinds of fault.
@@ -420,6 +457,11 @@ const (
 
 	rebirthFault // too special for the mix of a run, there for one mutant
 	longLagFault // likewise: longer than a lease, so that commits stop waiting for the node
+
+	headFault // these are the real volume's
+	wipeFault
+	quorumFault
+	memberFault
 )
 
 // faults plays one fault and plans the next.
@@ -468,6 +510,8 @@ func (w *world) faults() {
 		if n.core != nil {
 			n.core.replica.SetLag([]time.Duration{0, 5 * time.Millisecond, 60 * time.Millisecond}[w.rng.IntN(3)])
 		}
+	default:
+		w.volume.fault(kind)
 	}
 	w.after(w.upTo(120*time.Millisecond), w.faults)
 }
@@ -570,8 +614,27 @@ func (w *world) partition(n *modelNode) {
 	})
 }
 
-// impair makes one direction late, or cuts it.
+// impair makes one direction late, or cuts it. headAddr stands for every head.
 func (w *world) impair(from, to fabric.Addr, late time.Duration) {
+	for id := range message.Heads {
+		link := [2]fabric.Addr{from, to}
+		if i := slices.Index(link[:], headAddr()); i >= 0 {
+			link[i] = headAt(id)
+		}
+		w.impairLink(link[0], link[1], late)
+	}
+}
+
+// impairFor impairs one link for a while.
+func (w *world) impairFor(length time.Duration, from, to fabric.Addr, late time.Duration) {
+	w.impairLink(from, to, late)
+	w.after(length, func() {
+		delete(w.net.cut, [2]fabric.Addr{from, to})
+		delete(w.net.late, [2]fabric.Addr{from, to})
+	})
+}
+
+func (w *world) impairLink(from, to fabric.Addr, late time.Duration) {
 	if late > 0 {
 		w.net.late[[2]fabric.Addr{from, to}] = late
 		return
@@ -602,6 +665,7 @@ func (w *world) run(length time.Duration) string {
 	w.clients = 0 // clients stop at their next transaction
 	w.runUntil(w.now + 2*time.Second)
 	w.oracle.end()
+	w.volume.end()
 	return w.oracle.violation
 }
 

@@ -89,9 +89,9 @@ func sizeHint(m Message) int {
 	case Checkpoint:
 		return fields + piecesSize(m.Pieces) + 16*len(m.Outcomes)
 	case Promise:
-		return fields + piecesSize(m.Slots)
+		return fields + slotsSize(m.Slots)
 	case Filled:
-		return fields + piecesSize(m.Slots)
+		return fields + slotsSize(m.Slots)
 	default:
 		return fields
 	}

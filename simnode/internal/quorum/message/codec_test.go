@@ -68,9 +68,9 @@ func everyMessage() []message.Message {
 		message.Pulse{Epoch: 1, Round: 2, Volume: 3, Tail: 5, VDL: 4, Stalled: true},
 		message.Standing{Storage: 1, Promised: 2, Volume: 3, Led: true},
 		message.Prepare{Epoch: 1, Volume: 2},
-		message.Promise{Storage: 1, Promised: 2, Volume: 3, TailEpoch: 4, Round: 5, Tail: 6, Settled: 7, Slots: [][]byte{{8}}},
+		message.Promise{Storage: 1, Promised: 2, Volume: 3, TailEpoch: 4, Round: 5, Tail: 6, Settled: 7, Slots: []message.Slot{{Payload: []byte{8}}}},
 		message.Fill{From: 1},
-		message.Filled{Slots: [][]byte{{1, 2}}},
+		message.Filled{Slots: []message.Slot{{Payload: []byte{1}, Attachment: []byte{2}}}},
 	}
 }
 

@@ -48,6 +48,12 @@ type Outcome struct {
 	First int64      // Sequence: first unit of the block
 }
 
+// Slot is an Accept as EncodeShared has returned it. Its bytes never change.
+type Slot struct{ Payload, Attachment []byte }
+
+// Size is the length of both pieces in bytes.
+func (s Slot) Size() int { return len(s.Payload) + len(s.Attachment) }
+
 // Between the operator and the head.
 type (
 	// Reconfigure asks for a Config record if Expect is the present config epoch (rule 17).
@@ -82,18 +88,18 @@ type (
 	// sends one with Epoch 0 (rule 24).
 	Prepare struct{ Epoch, Volume Epoch }
 	// Promise answers Prepare with the storage node's state. Its log is durable up to
-	// Settled, and Slots are the encoded Accepts that it has above.
+	// Settled, and Slots are what it has above.
 	Promise struct {
 		Storage          StorageID
 		Promised, Volume Epoch
 		TailEpoch, Round Epoch
 		Tail, Settled    txlog.LSN
-		Slots            [][]byte
+		Slots            []Slot
 	}
 	// Fill asks for the durable log after From (rule 30).
 	Fill struct{ From txlog.LSN }
-	// Filled answers Fill with the encoded Accepts of durable records, in order.
-	Filled struct{ Slots [][]byte }
+	// Filled answers Fill with durable records, in order.
+	Filled struct{ Slots []Slot }
 )
 
 func (Reign) message()       {}

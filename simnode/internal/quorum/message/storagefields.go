@@ -39,11 +39,11 @@ func (r *reader) storageMessage(t tag) Message {
 	case tagPrepare:
 		return Prepare{r.epoch(), r.epoch()}
 	case tagPromise:
-		return Promise{r.storage(), r.epoch(), r.epoch(), r.epoch(), r.epoch(), r.lsn(), r.lsn(), r.pieces()}
+		return Promise{r.storage(), r.epoch(), r.epoch(), r.epoch(), r.epoch(), r.lsn(), r.lsn(), r.slots()}
 	case tagFill:
 		return Fill{r.lsn()}
 	case tagFilled:
-		return Filled{r.pieces()}
+		return Filled{r.slots()}
 	default:
 		return nil
 	}
@@ -111,12 +111,12 @@ func (m Promise) put(w *writer) {
 	w.epoch(m.Round)
 	w.lsn(m.Tail)
 	w.lsn(m.Settled)
-	w.pieces(m.Slots)
+	w.slots(m.Slots)
 }
 
 func (m Fill) put(w *writer) { w.lsn(m.From) }
 
-func (m Filled) put(w *writer) { w.pieces(m.Slots) }
+func (m Filled) put(w *writer) { w.slots(m.Slots) }
 
 func (w *writer) storage(v StorageID) { w.uint(uint64(v)) }
 
@@ -138,6 +138,29 @@ func piecesSize(v [][]byte) int {
 	size := 0
 	for _, piece := range v {
 		size += 5 + len(piece)
+	}
+	return size
+}
+
+func (w *writer) slots(v []Slot) {
+	w.uint(uint64(len(v)))
+	for _, s := range v {
+		w.row(s.Payload)
+		w.row(s.Attachment)
+	}
+}
+
+func (r *reader) slots() (v []Slot) {
+	for n := r.count(2); n > 0 && r.err == nil; n-- {
+		v = append(v, Slot{r.row(), r.row()})
+	}
+	return v
+}
+
+func slotsSize(v []Slot) int {
+	size := 0
+	for _, s := range v {
+		size += 10 + s.Size()
 	}
 	return size
 }

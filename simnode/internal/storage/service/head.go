@@ -1,34 +1,38 @@
 package service
 
 import (
+	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
 	"github.com/anywriter/anywriter/simnode/internal/storage/volume"
 	"github.com/anywriter/anywriter/simnode/internal/world/clock"
+	"github.com/anywriter/anywriter/simnode/internal/world/evlog"
 	"github.com/anywriter/anywriter/simnode/internal/world/fabric"
 )
 
-// tick is how often storage nodes that have not answered are looked at: a third
-// of the protocol's append retry, so that an Accept is late by at most that.
-const tick = 20 * time.Millisecond
-
-// head runs the volume's head: messages are decoded where the fabric delivers them, and
-// acted on in a goroutine of the head's own, which takes all that is queued at once.
+// head runs one process that can be the volume's head: messages are decoded where the fabric
+// delivers them, and acted on in a goroutine of its own, which takes all that is queued at once.
 type head struct {
-	fabric *fabric.Fabric
-	clock  *clock.Clock
+	v      *Volume
+	id     uint8
+	addr   fabric.Addr
 	duty   *clock.Duty
-	start  time.Time
 	detach func()
 
 	news    chan struct{} // capacity 1
-	asks    chan func(*volume.Head)
+	asks    chan func()
 	closing chan struct{}
 	done    chan struct{}
 
-	machine *volume.Head // run's; when done is closed anyone's, to read
+	// run's own:
+	machine        *volume.Candidate // nil while killed
+	used           message.Epoch     // its disk
+	kills, freezes int               // faults in force
+	leads          message.Epoch     // as last published; 0 for a standby
+	status         atomic.Pointer[HeadStatus]
 
 	mu    sync.Mutex
 	queue []delivery
@@ -39,27 +43,29 @@ type delivery struct {
 	msg  message.Message
 }
 
-func startHead(cfg Config, start time.Time) *head {
+// HeadStatus is how a head stands at one moment.
+type HeadStatus struct {
+	Killed, Frozen bool
+	// Leads is the epoch in which it takes itself for the head; 0 if it stands by.
+	Leads message.Epoch
+}
+
+func startHead(v *Volume, id uint8) *head {
 	h := &head{
-		fabric:  cfg.Fabric,
-		clock:   cfg.Clock,
-		duty:    cfg.Clock.Duty(),
-		start:   start,
-		news:    make(chan struct{}, 1),
-		asks:    make(chan func(*volume.Head)),
-		closing: make(chan struct{}),
-		done:    make(chan struct{}),
-		machine: volume.NewHead(volume.HeadConfig{Members: cfg.Members, Mutants: cfg.Mutants}),
+		v: v, id: id, addr: addrOf(volume.Party{Head: id}), duty: v.cfg.Clock.Duty(),
+		news: make(chan struct{}, 1), asks: make(chan func()), closing: make(chan struct{}), done: make(chan struct{}),
 	}
+	h.machine = volume.NewCandidate(v.shared, id, &h.used, v.now())
+	h.publish()
+	h.detach = v.cfg.Fabric.AttachShared(h.addr, h.receive)
 	// Ends when close closes closing.
 	go h.run()
-	h.detach = cfg.Fabric.AttachDirect(HeadAddr(), h.receive)
 	return h
 }
 
 // receive drops what is not a message: a sender's bug must not stop the storage.
-func (h *head) receive(from fabric.Addr, payload []byte) {
-	m, err := message.Decode(payload)
+func (h *head) receive(from fabric.Addr, payload, attachment []byte) {
+	m, err := message.DecodeShared(payload, attachment)
 	if err != nil {
 		return
 	}
@@ -67,6 +73,10 @@ func (h *head) receive(from fabric.Addr, payload []byte) {
 	h.queue = append(h.queue, delivery{from, m})
 	h.duty.Arrive()
 	h.mu.Unlock()
+	h.wake()
+}
+
+func (h *head) wake() {
 	select {
 	case h.news <- struct{}{}:
 	default:
@@ -76,68 +86,153 @@ func (h *head) receive(from fabric.Addr, payload []byte) {
 func (h *head) run() {
 	defer close(h.done)
 	defer h.duty.Close()
-	timer := time.NewTimer(tick)
+	timer := time.NewTimer(0)
 	defer timer.Stop()
 	var batch []delivery
+	armed := time.Duration(0) // when timer fires
 	for {
-		// Without anything to repeat there is no tick, so that an idle volume
-		// costs nothing in virtual time.
-		var due <-chan time.Time
-		if !h.machine.Idle() {
-			due = timer.C
-		}
 		select {
 		case <-h.news:
-			batch = h.work(batch)
-		case <-due:
-			timer.Reset(tick)
-			h.send(h.machine.Tick(h.clock.Since(h.start)))
+		case <-timer.C:
+			armed = never
 		case ask := <-h.asks:
-			ask(h.machine)
+			ask()
 		case <-h.closing:
 			return
+		}
+		if h.kills+h.freezes > 0 {
+			continue
+		}
+		batch = h.work(batch)
+		next := h.machine.Next()
+		h.duty.Next(h.v.start.Add(next))
+		if next < armed {
+			armed = next
+			timer.Reset(h.v.cfg.Clock.Sleep(next - h.v.now()))
 		}
 	}
 }
 
-// work does what is queued; it gives batch back to be used again.
+// never is a time that no volume lives to see.
+const never = time.Duration(1<<63 - 1)
+
+// work does what is queued and what is due; it gives batch back to be used again.
 func (h *head) work(batch []delivery) []delivery {
 	h.mu.Lock()
 	batch, h.queue = h.queue, batch[:0]
 	h.duty.Take()
 	h.mu.Unlock()
-	now := h.clock.Since(h.start)
+	now := h.v.now()
+	// After the batch is taken: a write that follows StopStorage must find it known.
+	h.send(h.machine.SetStopped(now, volume.StorageSet(h.v.stopped.Load())))
 	for i := range batch {
 		h.send(h.machine.Step(now, partyOf(batch[i].from), batch[i].msg))
 	}
-	h.duty.Idle()
+	h.send(h.machine.Tick(now))
 	clear(batch)
 	return batch
 }
 
+// send publishes first, so that Volume.VDL covers whatever a client is told.
 func (h *head) send(out []volume.Output) {
-	for _, o := range out {
-		payload := message.Encode(o.Msg)
-		for _, to := range o.To {
-			h.fabric.Send(HeadAddr(), addrOf(to), payload)
-		}
+	m := h.machine.Head()
+	if m == nil && h.leads != 0 || m != nil && m.Epoch() != h.leads {
+		h.publish()
+	}
+	if m != nil {
+		h.v.facts.learn(m)
+	}
+	h.v.send(h.addr, out)
+}
+
+// publish lets Heads see the role and the faults, and records a change of role.
+func (h *head) publish() {
+	was := h.leads
+	h.leads = 0
+	if h.machine != nil && h.machine.Head() != nil {
+		h.leads = h.machine.Head().Epoch()
+	}
+	h.status.Store(&HeadStatus{Killed: h.kills > 0, Frozen: h.freezes > 0, Leads: h.leads})
+	switch {
+	case h.leads > max(was, 1):
+		h.record("takeover", evlog.F("epoch", h.leads), evlog.F("lsn", h.machine.Head().State().Length()))
+	case h.leads < was && h.machine != nil:
+		h.record("step-down", evlog.F("epoch", was))
 	}
 }
 
-// ask runs f, which only reads, where it may look at the machine; after close
-// too.
-func (h *head) ask(f func(*volume.Head)) {
+// record counts heads from 1, as users do.
+func (h *head) record(kind string, fields ...evlog.Field) {
+	h.v.cfg.Log.Add(fmt.Sprint("head/", h.id+1), kind, "", fields...)
+}
+
+// ask runs f where it may use the machine, unless the head is closed.
+func (h *head) ask(f func()) {
 	finished := make(chan struct{})
 	select {
-	case h.asks <- func(m *volume.Head) { f(m); close(finished) }:
+	case h.asks <- func() { f(); close(finished) }:
 		<-finished
 	case <-h.done:
-		f(h.machine) // nobody changes it any more
 	}
+}
+
+// fault changes the numbers of kills and freezes that are in force.
+func (h *head) fault(kind string, kills, freezes int) {
+	h.ask(func() {
+		h.kills, h.freezes = h.kills+kills, h.freezes+freezes
+		if h.kills > 0 || h.machine == nil { // a process begins and ends with an empty queue
+			h.mu.Lock()
+			h.machine, h.queue = nil, nil
+			h.duty.Take()
+			h.mu.Unlock()
+		}
+		if h.kills == 0 && h.machine == nil {
+			h.machine = volume.NewCandidate(h.v.shared, h.id, &h.used, h.v.now())
+		}
+		h.duty.Suspend(h.kills+h.freezes > 0)
+		h.record(kind)
+		h.publish()
+	})
 }
 
 func (h *head) close() {
 	h.detach()
 	close(h.closing)
 	<-h.done
+}
+
+// Heads returns how the heads stand, head 0 first.
+func (v *Volume) Heads() []HeadStatus {
+	list := make([]HeadStatus, len(v.heads))
+	for i, h := range v.heads {
+		list[i] = *h.status.Load()
+	}
+	return list
+}
+
+// Leader returns the head that has taken over last, whether or not it still runs.
+func (v *Volume) Leader() uint8 { return message.Epoch(max(v.facts.epoch.Load(), 1)).Head() }
+
+// KillHead ends the process of a head, which must exist. restart starts another, as a standby,
+// and may be called once.
+func (v *Volume) KillHead(id uint8) (restart func()) {
+	h := v.heads[id]
+	h.fault("kill", 1, 0)
+	up := v.cfg.Fabric.Down(h.addr)
+	return func() {
+		up()
+		h.fault("restart", -1, 0)
+	}
+}
+
+// FreezeHead stops the process of a head, which must exist. thaw lets it go on with all the
+// messages that have waited, and may be called once.
+func (v *Volume) FreezeHead(id uint8) (thaw func()) {
+	h := v.heads[id]
+	h.fault("freeze", 0, 1)
+	flow := v.cfg.Fabric.Freeze(h.addr)
+	return func() {
+		h.fault("thaw", 0, -1)
+		flow()
+	}
 }

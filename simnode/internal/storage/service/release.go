@@ -64,7 +64,7 @@ func (v *Volume) sendRelease(node txlog.NodeID, payload []byte) {
 	for _, s := range v.storage {
 		v.cfg.Fabric.Send(from, StorageAddr(s.id), payload)
 	}
-	for _, peer := range v.cfg.Members {
+	for _, peer := range v.nodes() {
 		if peer != node {
 			v.cfg.Fabric.Send(from, fabric.Addr{Kind: fabric.KindNode, ID: uint16(peer)}, payload)
 		}

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"context"
 	"fmt"
 	"sync"
 	"testing"
@@ -36,7 +37,9 @@ func newClient(f *fabric.Fabric, id txlog.NodeID) *client {
 		if err != nil {
 			panic(err)
 		}
-		if _, ok := m.(message.Release); !ok { // those are for a node to judge
+		switch m.(type) {
+		case message.Release, message.Reign, message.Committed: // those are for a node to judge
+		default:
 			c.got <- m
 		}
 	})
@@ -76,6 +79,16 @@ func bubble(t *testing.T, link fabric.Link, test func(t *testing.T, f *fabric.Fa
 	})
 }
 
+// requireCopies waits a moment, closes the volume, and wants the whole log on every storage node.
+func requireCopies(t *testing.T, v *Volume, length txlog.LSN) {
+	t.Helper()
+	time.Sleep(500 * time.Millisecond)
+	v.Close()
+	for _, s := range v.storage {
+		require.Equal(t, length, s.durable.Settled(), "storage node %d", s.id)
+	}
+}
+
 func TestAppends10k(t *testing.T) {
 	bubble(t, fabric.Link{}, func(t *testing.T, f *fabric.Fabric, v *Volume, c *client) {
 		const n = 10_000
@@ -90,19 +103,11 @@ func TestAppends10k(t *testing.T) {
 			require.Empty(t, d.Holders)
 		}
 		assert.Equal(t, txlog.LSN(n+1), v.VDL())
-		log := v.Log()
-		require.Len(t, log, n+1)
-		assert.Equal(t, message.RecordFence, log[0].Kind)
-		synctest.Wait()
-		v.Close()
-		assert.Len(t, v.Log(), n+1, "a closed volume can be looked at")
+		requireCopies(t, v, n+1)
 		for _, s := range v.storage {
-			require.Len(t, s.durable.Slots, n+1)
-			for i := range log {
-				r, ok := s.durable.Record(txlog.LSN(i + 1))
-				require.True(t, ok)
-				require.Equal(t, log[i], r)
-			}
+			assert.Equal(t, txlog.LSN(n+1-4096), s.durable.Cut())
+			r, _ := s.durable.Record(n + 1)
+			assert.Equal(t, c.commit(n).Record.Writes, r.Writes)
 		}
 	})
 }
@@ -121,19 +126,14 @@ func TestAnAZDownAndOneMore(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		assert.Empty(t, c.got, "three storage nodes are no write quorum")
 		assert.Equal(t, txlog.LSN(2), v.VDL())
-		assert.Equal(t, txlog.LSN(3), v.Tail())
 
-		start = time.Now()
 		require.NoError(t, v.StartStorage(2))
+		time.Sleep(5 * time.Millisecond)
+		c.send(HeadAddr(), c.commit(2))
 		assert.Equal(t, txlog.LSN(3), c.decided().LSN)
-		assert.LessOrEqual(t, time.Since(start), 100*time.Millisecond)
 		require.NoError(t, v.StartAZ(2))
 		require.NoError(t, v.StartStorage(1))
-		time.Sleep(time.Second)
-		v.Close()
-		for _, s := range v.storage {
-			assert.Len(t, s.durable.Slots, 3, "storage node %d was not brought up to date", s.id)
-		}
+		requireCopies(t, v, 3)
 	})
 }
 
@@ -149,16 +149,19 @@ func TestCatchUp(t *testing.T) {
 		for range n {
 			c.decided()
 		}
+		f.PartitionOneWay([]fabric.Addr{StorageAddr(6)}, HeadAddrs()) // so it has only its peers to ask
 		require.NoError(t, v.StartStorage(6))
-		time.Sleep(500 * time.Millisecond)
-		v.Close()
-		assert.Len(t, v.storage[5].durable.Slots, n+1)
+		time.Sleep(300 * time.Millisecond)
+		assert.EqualValues(t, n+1, v.Storage(6).Settled)
+		assert.Positive(t, v.Storage(6).Cut)
 	})
 }
 
 func TestLossyLinks(t *testing.T) {
 	link := fabric.Link{Latency: time.Millisecond, Jitter: 5 * time.Millisecond, Loss: 0.2, Duplicate: 0.2}
 	bubble(t, fabric.Link{}, func(t *testing.T, f *fabric.Fabric, v *Volume, c *client) {
+		v.KillHead(1) // this client knows the first head only
+		v.KillHead(2)
 		for i := range message.StorageID(6) {
 			f.SetLink(HeadAddr(), StorageAddr(i+1), link)
 			f.SetLink(StorageAddr(i+1), HeadAddr(), link)
@@ -170,11 +173,8 @@ func TestLossyLinks(t *testing.T) {
 		for seq := uint64(1); seq <= n; seq++ {
 			assert.Equal(t, txlog.LSN(seq+1), c.decided().LSN)
 		}
-		time.Sleep(30 * time.Second)
-		v.Close()
-		for _, s := range v.storage {
-			assert.Len(t, s.durable.Slots, n+1)
-		}
+		time.Sleep(3 * time.Second)
+		requireCopies(t, v, n+1)
 	})
 }
 
@@ -257,7 +257,11 @@ func TestReleaseIsRepeated(t *testing.T) {
 		defer v.Close()
 		heard := make(chan time.Duration, 8)
 		began := time.Now()
-		detach := f.Attach(fabric.Addr{Kind: fabric.KindNode, ID: 1}, func(fabric.Addr, []byte) { heard <- time.Since(began) })
+		detach := f.Attach(fabric.Addr{Kind: fabric.KindNode, ID: 1}, func(from fabric.Addr, _ []byte) {
+			if from.Kind == fabric.KindSupervisor {
+				heard <- time.Since(began)
+			}
+		})
 		defer detach()
 		undo := f.Isolate(fabric.Addr{Kind: fabric.KindSupervisor, ID: 3})
 		v.Release(3, 1)
@@ -273,7 +277,9 @@ func TestReleaseIsRepeated(t *testing.T) {
 
 func TestFrozenHeadAndGarbage(t *testing.T) {
 	bubble(t, fabric.Link{}, func(t *testing.T, f *fabric.Fabric, v *Volume, c *client) {
-		thaw := f.Freeze(HeadAddr())
+		v.KillHead(1)
+		v.KillHead(2)
+		thaw := v.FreezeHead(0)
 		c.send(HeadAddr(), c.commit(1))
 		time.Sleep(5 * time.Second)
 		assert.Empty(t, c.got)
@@ -287,7 +293,31 @@ func TestFrozenHeadAndGarbage(t *testing.T) {
 		c.send(HeadAddr(), c.commit(2))
 		assert.Equal(t, txlog.LSN(3), c.decided().LSN)
 		assert.Equal(t, []txlog.NodeID{1}, v.Members())
-		assert.Equal(t, volume.Life{Inc: 1, BootID: 1, LSN: 1}, v.Life(1))
+	})
+}
+
+func TestReconfigure(t *testing.T) {
+	bubble(t, fabric.Link{Latency: time.Millisecond}, func(t *testing.T, f *fabric.Fabric, v *Volume, c *client) {
+		require.NoError(t, v.Reconfigure(t.Context(), []txlog.NodeID{2, 1}))
+		assert.Equal(t, []txlog.NodeID{1, 2}, v.Members())
+		require.NoError(t, v.Reconfigure(t.Context(), []txlog.NodeID{1, 2}))
+		assert.Equal(t, txlog.LSN(2), v.VDL(), "the same members need no record")
+		c.send(HeadAddr(), c.commit(1))
+		assert.Equal(t, message.RecordTombstone, c.decided().Kind, "its vote is of the first configuration")
+
+		v.KillHead(0)
+		require.NoError(t, v.Reconfigure(t.Context(), []txlog.NodeID{3}))
+		assert.Equal(t, []txlog.NodeID{3}, v.Members())
+
+		require.NoError(t, v.StopAZ(1))
+		require.NoError(t, v.StopAZ(2))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		require.ErrorIs(t, v.Reconfigure(ctx, []txlog.NodeID{1}), context.DeadlineExceeded)
+		assert.Equal(t, []txlog.NodeID{3}, v.Members())
+		require.ErrorContains(t, v.Reconfigure(ctx, nil), "at least one node")
+		v.Close()
+		require.ErrorIs(t, v.Reconfigure(t.Context(), []txlog.NodeID{1}), ErrClosed)
 	})
 }
 
@@ -336,7 +366,7 @@ func TestConcurrentUse(t *testing.T) {
 		wg.Go(func() { // ends after its rounds
 			for range 20 {
 				assert.NoError(t, v.StopStorage(2))
-				_, _, _, _ = v.VDL(), v.Tail(), v.Log(), v.Members()
+				_, _, _, _ = v.VDL(), v.Heads(), v.Storage(2), v.Members()
 				assert.NoError(t, v.StartStorage(2))
 				v.Release(3, 1)
 			}

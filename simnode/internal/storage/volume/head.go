@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -8,129 +9,111 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
 )
 
-// HeadConfig of a Head. Members is required.
-type HeadConfig struct {
-	// Members vote; their config epoch is FirstConfigEpoch.
-	Members []txlog.NodeID
-	// Retry is how long an Accept may stay unanswered. 0 means 60 ms, the
-	// protocol's append retry: several round trips even across AZs.
-	Retry time.Duration
-	// FetchLimit bounds the records of one FetchReply; 0 means 256, some 100 KiB
-	// of small transactions.
-	FetchLimit uint32
-	// Mutants break rules on purpose, in tests.
-	Mutants Mutant
-}
+// fetchRecords bounds one FetchReply: some 100 KiB of small transactions.
+const fetchRecords = 256
 
-// fetchBytes of rows end a FetchReply, so that one answer is never much larger
-// than the largest transaction.
-const fetchBytes = 1 << 20
-
-func (c HeadConfig) withDefaults() HeadConfig {
-	if c.Retry == 0 {
-		c.Retry = 60 * time.Millisecond
-	}
-	if c.FetchLimit == 0 {
-		c.FetchLimit = 256
-	}
-	return c
-}
-
-// Head is the sequencer of the log: it decides in which order records stand and
+// Head is the sequencer of one epoch: it decides in which order records stand and
 // which transactions are refused (rule 8), has them stored (rule 18) and answers
 // when everything an answer rests on is durable (rule 19). It is pure and not
 // safe for concurrent use.
 type Head struct {
-	cfg   HeadConfig
-	epoch message.Epoch
-	state *State
-	log   []message.Record // log[i] is LSN i+1
+	outbox
+	cfg                  *Config
+	epoch, round, volume message.Epoch
+	log                  *Log
+	state                *State
+	adopted              txlog.LSN // earlier heads may have answered up to here
+	nodes                []Party   // that have had a life, or are members
 
 	quorum  quorum
 	answers fifo[answer] // in the order of their LSNs
 	asked   map[question]bool
-	out     []Output
+	parked  []parked // one for each node
+
+	health   health
+	declined map[txlog.NodeID]txlog.TxID // the highest of each origin
+	resendAt time.Duration
 }
 
-// answer waits for the log to be durable up to lsn.
-type answer struct {
-	lsn txlog.LSN
-	to  Party
-	ask question
-	// holdersOf is the LSN whose holders the answer tells; 0: all nodes.
-	holdersOf txlog.LSN
-	decided   message.Decided
-	fence     message.FenceReply
-}
-
-// question is what an answer is for; a repetition needs no second one while the
-// first is waiting.
-type question struct {
-	from   Party
-	tx     txlog.TxID
-	bootID uint64
-	expect txlog.Incarnation
+// parked is a Fetch that waits for the next durable record.
+type parked struct {
+	from  Party
+	fetch message.Fetch
 }
 
 // NewHead makes the head of an empty log, in epoch 1.
-func NewHead(cfg HeadConfig) *Head {
-	cfg = cfg.withDefaults()
-	return &Head{
-		cfg:    cfg,
-		epoch:  1,
-		state:  NewState(cfg.Members),
-		quorum: newQuorum(cfg),
-		asked:  map[question]bool{},
-	}
+func NewHead(cfg Config) *Head {
+	log := new(Log)
+	log.use(cfg.withDefaults())
+	return newHead(log, 1, 0)
 }
 
-// State is the fold of the whole log, also of what is not durable yet. It is the
-// head's own: read it only.
+func newHead(log *Log, epoch, volume message.Epoch) *Head {
+	h := &Head{
+		cfg: log.cfg, epoch: epoch, volume: volume, log: log, state: log.state(),
+		quorum:   newQuorum(log.Settled(), log.cfg.Mutants),
+		asked:    map[question]bool{},
+		health:   health{reachable: allStorage, parties: allStorage.parties()},
+		declined: map[txlog.NodeID]txlog.TxID{},
+	}
+	h.meet()
+	return h
+}
+
+// Epoch is the head's own.
+func (h *Head) Epoch() message.Epoch { return h.epoch }
+
+// State is the fold of the whole log, also of what is not durable yet. Read it only.
 func (h *Head) State() *State { return h.state }
 
-// Log is every record so far; the first VDL of them are durable. Read it only.
-func (h *Head) Log() []message.Record { return h.log }
+// Log is the head's copy of the log. Read it only.
+func (h *Head) Log() *Log { return h.log }
+
+// Nodes lists the members and every node that has had a life. Read it only.
+func (h *Head) Nodes() []Party { return h.nodes }
 
 // VDL is the volume's durable LSN: everything up to it is on four storage nodes.
 func (h *Head) VDL() txlog.LSN { return h.quorum.vdl }
 
-// Idle reports whether Tick has nothing to do until the next Step.
-func (h *Head) Idle() bool { return h.quorum.complete(h.state.Length()) }
-
 // Step takes a message in and gives those to send. The slice is valid until the
 // next call. Messages that a head has no use for are ignored.
 func (h *Head) Step(now time.Duration, from Party, m message.Message) []Output {
-	h.out = h.out[:0]
+	h.begin()
+	h.log.compact()
+	if from.Node != 0 {
+		h.health.followed, h.health.shunned = true, 0
+	}
 	switch m := m.(type) {
 	case message.Append:
-		h.append(now, from, m.Record)
+		h.append(now, from, &m)
 	case message.Resolve:
 		h.resolve(now, from, m.TxID)
 	case message.FenceRequest:
 		h.fence(now, from, m)
+	case message.Reconfigure:
+		h.reconfigure(now, from, m)
+	case message.Follow:
+		h.mark(now, from.Node, m)
 	case message.Fetch:
-		h.fetch(from, m)
+		h.fetch(now, from, m)
+	case message.Fill:
+		h.log.fill(&h.outbox, now, from, m.From)
 	case message.Accepted:
-		h.accepted(now, m)
+		h.accepted(now, &m)
+	case message.Standing:
+		h.standing(now, m)
 	}
 	return h.out
 }
 
-// Tick sends again what storage nodes have not answered. Call it every Retry or
-// more often, unless Idle. The slice is valid until the next call.
-func (h *Head) Tick(now time.Duration) []Output {
-	h.out = h.out[:0]
-	for i := range h.quorum.replicas {
-		for _, lsn := range h.quorum.overdue(i, now) {
-			h.send(h.accept(lsn), h.quorum.replicas[i].party)
-		}
+// append is rule 8: unless it is declined, the transaction is decided in the log.
+func (h *Head) append(now time.Duration, from Party, m *message.Append) {
+	r := &m.Record
+	if !decides(r.Kind) || r.Kind == message.RecordTombstone || r.TxID.IsZero() {
+		return
 	}
-	return h.out
-}
-
-// append is rule 8: every way out of it leaves the transaction decided in the log.
-func (h *Head) append(now time.Duration, from Party, r message.Record) {
-	if !appendable(r.Kind) || r.TxID.IsZero() {
+	if m.Epoch != 0 && m.Epoch != h.epoch {
+		h.send(message.Reign{Epoch: h.epoch}, from)
 		return
 	}
 	q := question{from: from, tx: r.TxID}
@@ -138,31 +121,32 @@ func (h *Head) append(now time.Duration, from Party, r message.Record) {
 		return
 	}
 	if o, known := h.outcome(r.TxID); known {
-		h.answerOutcome(q, r.TxID, o)
+		h.answerOutcome(q, o)
 		return
 	}
-	if why := h.refusal(&r); why != "" {
-		h.write(now, message.Record{Kind: message.RecordTombstone, TxID: r.TxID})
-		h.answer(answer{ask: q, to: from, decided: message.Decided{
-			TxID: r.TxID, LSN: h.state.Length(), Kind: message.RecordTombstone, AllHolders: true, Why: why,
+	if h.answerForgotten(q) {
+		return
+	}
+	if h.health.stalled() {
+		h.decline(from, m)
+		return
+	}
+	if why := h.refusal(r); why != "" {
+		lsn := h.write(now, message.Record{Kind: message.RecordTombstone, TxID: r.TxID})
+		h.answer(answer{ask: q, decided: message.Decided{
+			TxID: r.TxID, LSN: lsn, Kind: message.RecordTombstone, AllHolders: true, Why: why,
 		}})
 		return
 	}
 	if r.Kind == message.RecordSequence {
 		r.First, _ = h.state.block(r.Sequence, r.First, r.Count)
 	}
-	lsn := h.write(now, r)
-	h.answer(answer{ask: q, to: from, holdersOf: lsn, decided: message.Decided{
-		TxID: r.TxID, LSN: lsn, Kind: r.Kind, First: r.First,
-	}})
-}
-
-func appendable(k message.RecordKind) bool {
-	return k == message.RecordCommit || k == message.RecordSequence || k == message.RecordPart
+	lsn := h.write(now, *r)
+	h.answer(answer{ask: q, holdersOf: lsn, decided: message.Decided{TxID: r.TxID, LSN: lsn, Kind: r.Kind, First: r.First}})
 }
 
 // outcome is State.Outcome, with the bugs of the mutants.
-func (h *Head) outcome(id txlog.TxID) (Outcome, bool) {
+func (h *Head) outcome(id txlog.TxID) (message.Outcome, bool) {
 	o, known := h.state.Outcome(id)
 	if known && o.Kind == message.RecordTombstone && h.cfg.Mutants.has(MutantNoTombstoneCheck) ||
 		o.Kind != message.RecordTombstone && h.cfg.Mutants.has(MutantDupAppend) {
@@ -173,8 +157,11 @@ func (h *Head) outcome(id txlog.TxID) (Outcome, bool) {
 
 // refusal says why a new record may not enter the log; empty if it may.
 func (h *Head) refusal(r *message.Record) string {
-	if h.state.belowLowWater(r.TxID) && !h.cfg.Mutants.has(MutantNoLowWater) {
+	if h.state.ended(r.TxID) && !h.cfg.Mutants.has(MutantNoLowWater) {
 		return whyEnded(r.TxID)
+	}
+	if covers(h.declined[r.TxID.Origin], r.TxID) {
+		return whyDeclined
 	}
 	if r.Kind == message.RecordSequence {
 		if _, err := h.state.block(r.Sequence, r.First, r.Count); err != nil {
@@ -183,12 +170,12 @@ func (h *Head) refusal(r *message.Record) string {
 		return ""
 	}
 	if r.Kind == message.RecordPart {
-		if _, decided := h.state.Outcome(r.Of); decided {
+		if _, decided := h.state.Outcome(r.Of); decided || h.state.forgotten(r.Of) {
 			return whyDecided
 		}
 		return ""
 	}
-	votes := h.state.countVotes(r.Votes, h.cfg.Mutants.has(MutantFencedVotes))
+	votes := h.state.countVotes(r.Votes, h.cfg.Mutants)
 	if votes < h.state.majority() {
 		return whyVotes(votes, len(r.Votes), h.state)
 	}
@@ -198,31 +185,29 @@ func (h *Head) refusal(r *message.Record) string {
 // resolve is rule 11: whatever is not in the log yet never will be.
 func (h *Head) resolve(now time.Duration, from Party, id txlog.TxID) {
 	q := question{from: from, tx: id}
-	if id.IsZero() || h.asked[q] {
+	if id.IsZero() || h.asked[q] || h.answerForgotten(q) {
 		return
 	}
 	o, known := h.state.Outcome(id)
+	if !known && h.health.stalled() {
+		return
+	}
 	if !known {
 		lsn := h.write(now, message.Record{Kind: message.RecordTombstone, TxID: id})
-		o = Outcome{LSN: lsn, Kind: message.RecordTombstone}
+		o = message.Outcome{TxID: id, LSN: lsn, Kind: message.RecordTombstone}
 	}
-	h.answerOutcome(q, id, o)
-}
-
-func (h *Head) answerOutcome(q question, id txlog.TxID, o Outcome) {
-	d := message.Decided{TxID: id, LSN: o.LSN, Kind: o.Kind, First: o.First, AllHolders: true}
-	if o.Kind == message.RecordTombstone {
-		d.Why = whyResolved
-	}
-	h.answer(answer{ask: q, to: q.from, decided: d})
+	h.answerOutcome(q, o)
 }
 
 // fence is rules 15 and 16: compare and set. The same boot asking again gets the
 // same answer; a late request of an earlier boot changes nothing.
 func (h *Head) fence(now time.Duration, from Party, m message.FenceRequest) {
 	q := question{from: from, bootID: m.BootID, expect: m.Expect}
-	if m.Node == 0 || h.asked[q] {
+	if m.Node == 0 || h.asked[q] || h.health.stalled() {
 		return
+	}
+	if h.epoch > 1 { // a node that starts knows of no takeover
+		h.send(message.Reign{Epoch: h.epoch}, from)
 	}
 	life := h.state.Life(m.Node)
 	ours := life.Inc == m.Expect+1 && life.BootID == m.BootID
@@ -232,121 +217,142 @@ func (h *Head) fence(now time.Duration, from Party, m message.FenceRequest) {
 			Kind: message.RecordFence, Node: m.Node, Inc: life.Inc, BootID: life.BootID,
 		})
 		ours = true
+		h.meet()
 	}
-	h.answer(answer{ask: q, to: from, fence: message.FenceReply{
+	h.answer(answer{ask: q, msg: message.FenceReply{
 		Node: m.Node, Inc: life.Inc, BootID: life.BootID, LSN: life.LSN, OK: ours,
 	}})
 }
 
-// fetch answers at once: up to the VDL nothing can change any more.
-func (h *Head) fetch(from Party, m message.Fetch) {
-	limit := h.cfg.FetchLimit
-	if m.Limit > 0 {
-		limit = min(limit, m.Limit)
-	}
-	vdl := h.quorum.vdl
-	lo := min(m.From, vdl)
-	hi := lo
-	for size := 0; hi < vdl && hi < lo+txlog.LSN(limit) && size < fetchBytes; hi++ {
-		size += rowBytes(&h.log[hi])
-	}
-	h.send(message.FetchReply{From: m.From, Records: slices.Clip(h.log[lo:hi]), VDL: vdl}, from)
-}
-
-// rowBytes is the part of a record's size that users decide.
-func rowBytes(r *message.Record) int {
-	n := len(r.Packed)
-	for i := range r.Writes {
-		n += len(r.Writes[i].Key) + len(r.Writes[i].Row)
-	}
-	return n
-}
-
-func (h *Head) accepted(now time.Duration, m message.Accepted) {
-	if m.Epoch != h.epoch {
+// reconfigure is rule 17, a compare and set too: a late request must not undo a later change.
+func (h *Head) reconfigure(now time.Duration, from Party, m message.Reconfigure) {
+	q := question{from: from}
+	if len(m.Members) == 0 || h.asked[q] || h.health.stalled() {
 		return
 	}
-	i := int(m.Storage) - 1
-	for _, lsn := range h.quorum.accepted(i, now, h.state.Length(), &m) {
-		h.send(h.accept(lsn), h.quorum.replicas[i].party)
+	if m.Expect == h.state.config {
+		h.announce(now, message.Record{Kind: message.RecordConfig, ConfigEpoch: m.Expect + 1, Members: m.Members})
+		h.meet()
 	}
+	h.answer(answer{ask: q, msg: message.Configured{Epoch: h.state.config, Members: h.state.Members()}})
+}
+
+// mark is rule 29: it forgets the outcomes that a node has learnt, half a segment at a time.
+func (h *Head) mark(now time.Duration, node txlog.NodeID, m message.Follow) {
+	if len(h.state.outcomes[node]) < h.cfg.Segment/2 || h.health.stalled() {
+		return
+	}
+	if h.cfg.Mutants.has(MutantMarkUnheard) {
+		m = message.Follow{Applied: h.state.length, Open: txlog.TxID{Origin: node, Inc: h.state.Life(node).Inc + 1}}
+	}
+	if id := h.state.learnt(node, m); !id.IsZero() {
+		h.announce(now, message.Record{Kind: message.RecordMark, Node: node, Of: id})
+	}
+}
+
+// fetch answers at once: up to the VDL nothing can change any more.
+func (h *Head) fetch(now time.Duration, from Party, m message.Fetch) {
+	if m.From < h.log.cut || m.From == 0 && h.log.checkpoint != nil {
+		h.log.sendCheckpoint(&h.outbox, now, from)
+		return
+	}
+	if m.Wait && m.From >= h.VDL() {
+		h.parked = append(slices.DeleteFunc(h.parked, func(p parked) bool { return p.from == from }), parked{from, m})
+		return
+	}
+	limit := int(min(cmp.Or(m.Limit, fetchRecords), fetchRecords))
+	reply := message.FetchReply{From: m.From, VDL: h.VDL()}
+	for lsn, size := m.From, 0; lsn < reply.VDL && len(reply.Records) < limit && size < fetchBytes; lsn++ {
+		s := h.log.slot(lsn + 1)
+		reply.Records, size = append(reply.Records, s.record()), size+s.accept.Size()
+	}
+	h.send(reply, from)
+}
+
+func (h *Head) accepted(now time.Duration, m *message.Accepted) {
+	if m.Epoch != h.epoch || Only(m.Storage) == 0 {
+		return
+	}
+	h.heard(now, m.Storage, m.Volume)
+	stale := m.Round != h.round && !h.cfg.Mutants.has(MutantRoundKeepsAnswers) ||
+		m.Volume != h.volume && !h.cfg.Mutants.has(MutantNoVolumeEpoch)
+	if stale {
+		return
+	}
+	before := h.VDL()
+	h.quorum.accepted(m)
+	h.log.settle(h.epoch, h.quorum.vdl)
 	h.release()
 	h.quorum.trim()
+	if waiting := h.parked; h.VDL() > before {
+		h.parked = nil
+		for _, p := range waiting {
+			h.fetch(now, p.from, p.fetch)
+		}
+	}
 }
 
 // write puts r at the end of the log and on its way to the storage nodes.
 func (h *Head) write(now time.Duration, r message.Record) txlog.LSN {
 	r.OrigEpoch, r.PrevOrigEpoch = h.epoch, h.state.epoch
-	h.log = append(roomy(h.log), r)
 	h.state.Apply(&r)
-	lsn := h.state.Length()
-	if to := h.quorum.written(lsn, now); len(to) > 0 {
-		h.out = append(h.out, Output{To: to, Msg: h.accept(lsn)})
+	h.replicate(now, &r)
+	if h.state.length%txlog.LSN(h.cfg.Segment) == 0 {
+		h.send(message.Reign{Epoch: h.epoch}, h.nodes...) // their answers allow marks, however little time passes
 	}
-	return lsn
+	return h.state.length
 }
 
-// accept carries the present tail, not that of the record's time: a grant that
-// follows must name every record that may be durable by then.
-func (h *Head) accept(lsn txlog.LSN) message.Accept {
-	return message.Accept{Epoch: h.epoch, LSN: lsn, Record: h.log[lsn-1], Tail: h.state.Length()}
+// replicate sends the next record. The tail is the present one, which after a takeover is
+// beyond the record: a grant that follows must name every record that may be durable.
+func (h *Head) replicate(now time.Duration, r *message.Record) {
+	h.quorum.tallies.push(tally{due: now + Retry})
+	a := h.accept(h.quorum.length(), r)
+	m := message.Message(a)
+	encoded := encode(m)
+	h.log.put(&a, encoded)
+	h.sendEncoded(m, encoded, h.health.parties...)
 }
 
-// answer queues a for when the log is durable as it stands now: also an answer
-// about an old record may rest on newer ones (hole 20).
-func (h *Head) answer(a answer) {
-	a.lsn = h.state.Length()
-	refused := a.decided.Kind == message.RecordTombstone
-	if refused && h.cfg.Mutants.has(MutantRefuseBeforeDurable) {
-		h.deliver(&a)
+func (h *Head) accept(lsn txlog.LSN, r *message.Record) message.Accept {
+	return message.Accept{
+		Epoch: h.epoch, Round: h.round, Volume: h.volume, LSN: lsn, Tail: h.state.length, VDL: h.VDL(), Record: *r,
+	}
+}
+
+// Resend sends again what storage nodes have not answered. The slice is valid until the next call.
+func (h *Head) Resend(now time.Duration) []Output {
+	h.begin()
+	h.resend(now)
+	return h.out
+}
+
+func (h *Head) resend(now time.Duration) {
+	h.resendAt = now + Retry/3 // so that an Accept is late by at most that
+	if h.health.stalled() {
 		return
 	}
-	h.asked[a.ask] = true
-	h.answers.push(a)
-	h.release()
-}
-
-// release gives the answers that the VDL has reached.
-func (h *Head) release() {
-	if h.cfg.Mutants.has(MutantAckWithoutVDL) {
-		h.releaseStored()
-		return
-	}
-	n := 0
-	for n < h.answers.len() && h.answers.at(n).lsn <= h.quorum.vdl {
-		delete(h.asked, h.answers.at(n).ask)
-		h.deliver(h.answers.at(n))
-		n++
-	}
-	h.answers.drop(n)
-}
-
-// releaseStored is release of MutantAckWithoutVDL.
-func (h *Head) releaseStored() {
-	var rest fifo[answer]
-	for i := range h.answers.len() {
-		a := h.answers.at(i)
-		if !h.quorum.stored(a.lsn) {
-			rest.push(*a)
+	for lsn := h.VDL() + 1; lsn <= h.quorum.length(); lsn++ {
+		t := h.quorum.tally(lsn)
+		if h.quorum.stored(lsn) || now < t.due {
 			continue
 		}
-		delete(h.asked, a.ask)
-		h.deliver(a)
+		t.due = now + Retry
+		s := h.log.open[lsn]
+		a := s.decode()
+		if a.Round != h.round || a.Volume != h.volume {
+			a = h.accept(lsn, &a.Record)
+			s.accept = encode(a)
+			h.log.open[lsn] = s
+		}
+		h.sendEncoded(a, s.accept, (h.health.reachable &^ t.accepted).parties()...)
 	}
-	h.answers = rest
 }
 
-func (h *Head) deliver(a *answer) {
-	if a.decided.Kind == message.RecordUnknown {
-		h.send(a.fence, a.to)
-		return
+// meet brings the list of nodes up to date.
+func (h *Head) meet() {
+	h.nodes = nil
+	for _, id := range h.state.Nodes() {
+		h.nodes = append(h.nodes, NodeParty(id))
 	}
-	if a.holdersOf != 0 {
-		a.decided.Holders, a.decided.AllHolders = h.quorum.holders(a.holdersOf)
-	}
-	h.send(a.decided, a.to)
-}
-
-func (h *Head) send(m message.Message, to Party) {
-	h.out = append(h.out, Output{To: []Party{to}, Msg: m})
 }

@@ -2,7 +2,7 @@ package volume
 
 // Mutant is a set of deliberate bugs, one per rule, which the searches of this
 // package and of the node's core must catch. Production code leaves it zero.
-type Mutant uint16
+type Mutant uint32
 
 // The bugs.
 const (
@@ -30,6 +30,34 @@ const (
 	MutantFencedVotes
 	// MutantNoLowWater lets a life that is over still commit.
 	MutantNoLowWater
+	// MutantOldConfigVotes counts the votes of an earlier configuration (rule 17).
+	MutantOldConfigVotes
+	// MutantNoPromise makes a storage node accept below its promise (rule 18).
+	MutantNoPromise
+	// MutantTwoPromises takes over with two promises (rule 20).
+	MutantTwoPromises
+	// MutantOldestSlot adopts the slot with the lowest epoch (rule 20).
+	MutantOldestSlot
+	// MutantNoPredecessor adopts a record that followed another than the one before it (rule 20).
+	MutantNoPredecessor
+	// MutantNoRewrite takes what it has adopted for durable (rule 21).
+	MutantNoRewrite
+	// MutantNoRefill lets a replaced storage node take part while it is empty (rule 24).
+	MutantNoRefill
+	// MutantNoVolumeEpoch counts the answers of a storage node that was replaced since (rule 24).
+	MutantNoVolumeEpoch
+	// MutantDeclineForgets logs a late copy of an append that was declined (rule 28).
+	MutantDeclineForgets
+	// MutantRoundKeepsAnswers counts answers from before the tail was taken back (rule 28).
+	MutantRoundKeepsAnswers
+	// MutantMarkUnheard forgets outcomes that their origin has not learnt (rule 29).
+	MutantMarkUnheard
+	// MutantNoMarkCheck takes a forgotten transaction for a new one (rule 29).
+	MutantNoMarkCheck
+	// MutantCheckpointForgets leaves the outcomes out of a checkpoint (rule 29).
+	MutantCheckpointForgets
+	// MutantSettleAnyEpoch takes a slot of an earlier epoch for the durable record (rule 30).
+	MutantSettleAnyEpoch
 )
 
 func (m Mutant) has(bug Mutant) bool { return m&bug != 0 }

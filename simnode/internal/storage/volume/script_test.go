@@ -98,7 +98,7 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 	case "start":
 		s.w.start(message.StorageID(num(t, arg(d, "storage", ""))))
 	case "log":
-		for i, r := range s.w.head.Log() {
+		for i, r := range s.w.log() {
 			fmt.Fprintf(&s.out, "%d %s epoch %d after %d\n", i+1, recordText(&r), r.OrigEpoch, r.PrevOrigEpoch)
 		}
 		fmt.Fprintf(&s.out, "VDL %d\n", s.w.head.VDL())

@@ -424,7 +424,7 @@ func (s *search) settle() {
 		s.w.now += 20 * time.Millisecond
 		s.post(Party{}, s.w.tick())
 	}
-	if s.err == nil && (!s.w.head.Idle() || s.w.head.answers.len() > 0 || s.w.head.VDL() != s.w.head.State().Length()) {
+	if s.err == nil && (s.w.head.answers.len() > 0 || s.w.head.VDL() != s.w.head.State().Length()) {
 		s.fail("no progress: VDL %d of %d, %d answers owed", s.w.head.VDL(), s.w.head.State().Length(), s.w.head.answers.len())
 	}
 }
@@ -435,7 +435,7 @@ func (s *search) checkLog() {
 	inc := map[txlog.NodeID]txlog.Incarnation{}
 	seen := map[txlog.TxID]int{}
 	next := map[uint32]int64{}
-	for i, r := range s.w.head.Log() {
+	for i, r := range s.w.log() {
 		if r.Kind == message.RecordFence {
 			if r.Inc != inc[r.Node]+1 {
 				s.fail("LSN %d starts life %d of node %d after life %d", i+1, r.Inc, r.Node, inc[r.Node])
@@ -525,7 +525,7 @@ func TestSearchIsDeterministic(t *testing.T) {
 	run := func() []message.Record {
 		s := newSearch(42, 0)
 		require.NoError(t, s.play(600))
-		return s.w.head.Log()
+		return s.w.log()
 	}
 	assert.Equal(t, run(), run())
 }

@@ -97,12 +97,11 @@ func TestCountVotes(t *testing.T) {
 		"config epoch before, after":  {[]message.VoteRef{v(1, 0, 0), v(3, 0, 2)}, 0},
 		"wrong epoch, then the right": {[]message.VoteRef{v(1, 0, 0), v(1, 0, 1)}, 1},
 	} {
-		assert.Equal(t, c.want, s.countVotes(c.votes, false), name)
+		assert.Equal(t, c.want, s.countVotes(c.votes, 0), name)
 	}
-	assert.Equal(t, 1, s.countVotes([]message.VoteRef{v(2, 1, 1)}, true))
+	assert.Equal(t, 1, s.countVotes([]message.VoteRef{v(2, 1, 1)}, MutantFencedVotes))
 }
 
-// State folds records of membership changes too, although no head writes them yet.
 func TestStateConfigRecord(t *testing.T) {
 	s := NewState([]txlog.NodeID{3, 1, 2})
 	assert.Equal(t, []txlog.NodeID{1, 2, 3}, s.Members())
@@ -114,13 +113,13 @@ func TestStateConfigRecord(t *testing.T) {
 	assert.Equal(t, message.Epoch(2), s.ConfigEpoch())
 	assert.Equal(t, 3, s.majority())
 	assert.Equal(t, txlog.LSN(2), s.Length())
-	assert.Zero(t, s.countVotes([]message.VoteRef{{Voter: 1, ConfigEpoch: 1}}, false), "votes of the old config")
+	assert.Zero(t, s.countVotes([]message.VoteRef{{Voter: 1, ConfigEpoch: 1}}, 0), "votes of the old config")
 }
 
-// Promises, epochs and tails of rule 18, as a takeover will use them.
+// Promises, epochs and tails of rule 18.
 func TestStorageNodeEpochs(t *testing.T) {
 	var d Durable
-	s := NewStorageNode(1, &d, 0, 0)
+	s := NewStorageNode(Config{}, 1, &d, 0)
 	accept := func(epoch message.Epoch, lsn, tail txlog.LSN, seq uint64) int {
 		return len(s.Step(0, Party{}, message.Accept{Epoch: epoch, LSN: lsn, Tail: tail, Record: message.Record{
 			Kind: message.RecordTombstone, TxID: txlog.TxID{Origin: 1, Seq: seq}, OrigEpoch: epoch,
@@ -132,9 +131,9 @@ func TestStorageNodeEpochs(t *testing.T) {
 		return r.TxID.Seq
 	}
 	assert.Equal(t, 1, accept(1, 3, 40, 7))
-	assert.Equal(t, txlog.LSN(40), s.Tail())
+	assert.Equal(t, txlog.LSN(40), d.Tail)
 	assert.Equal(t, 1, accept(1, 2, 2, 5))
-	assert.Equal(t, txlog.LSN(40), s.Tail(), "within an epoch the tail only grows")
+	assert.Equal(t, txlog.LSN(40), d.Tail, "within an epoch the tail only grows")
 	assert.Equal(t, 1, accept(1, 3, 40, 8), "a repetition is answered")
 	assert.Equal(t, uint64(7), seq(3), "and changes nothing")
 	_, ok := d.Record(1)
@@ -144,22 +143,22 @@ func TestStorageNodeEpochs(t *testing.T) {
 
 	assert.Equal(t, 1, accept(2, 3, 27, 9), "a newer head replaces the record")
 	assert.Equal(t, uint64(9), seq(3))
-	assert.Equal(t, txlog.LSN(27), s.Tail(), "and the tail: a dead one would make leases useless")
+	assert.Equal(t, txlog.LSN(27), d.Tail, "and the tail: a dead one would make leases useless")
 	assert.Equal(t, message.Epoch(2), d.Promised)
 	assert.Zero(t, accept(1, 4, 41, 10), "the older head is not answered any more")
 	assert.Zero(t, accept(0, 4, 41, 10))
 	assert.Zero(t, accept(2, 0, 41, 10))
 	assert.Zero(t, accept(2, 4, 3, 10), "a tail below the record itself")
 
-	s = NewStorageNode(1, &d, 0, 0)
+	s = NewStorageNode(Config{}, 1, &d, 0)
 	assert.Zero(t, accept(1, 4, 41, 10), "the promise outlives a restart")
-	assert.Equal(t, txlog.LSN(27), s.Tail())
+	assert.Equal(t, txlog.LSN(27), d.Tail)
 }
 
 func TestForeignMessagesAreIgnored(t *testing.T) {
-	h := NewHead(HeadConfig{Members: []txlog.NodeID{1}})
+	h := NewHead(Config{Members: []txlog.NodeID{1}})
 	var d Durable
-	s := NewStorageNode(1, &d, 0, 0)
+	s := NewStorageNode(Config{}, 1, &d, 0)
 	for _, m := range []message.Message{
 		message.Propose{},
 		message.Vote{},
@@ -183,46 +182,6 @@ func TestForeignMessagesAreIgnored(t *testing.T) {
 		assert.Empty(t, s.Step(0, NodeParty(1), m), "%T", m)
 	}
 	assert.Zero(t, h.State().Length())
-	assert.True(t, h.Idle())
-}
-
-// A storage node that was down for long gets what it missed in windows that its
-// answers open, and a silent one only a few records every retry.
-func TestCatchUpWindows(t *testing.T) {
-	w := newWorld([]txlog.NodeID{1}, 0)
-	w.stop(6)
-	const n = 3000
-	round := func() {
-		for _, p := range []message.StorageID{1, 2, 3, 4, 5, 6} {
-			for _, e := range w.take(StorageParty(p)) {
-				w.post(e.to, w.step(e.to, e.from, e.msg))
-			}
-		}
-		for _, e := range w.take(Party{}) {
-			w.post(Party{}, w.step(Party{}, e.from, e.msg))
-		}
-	}
-	for i := range uint64(n) {
-		w.post(Party{}, w.step(Party{}, NodeParty(1), message.Resolve{TxID: txlog.TxID{Origin: 1, Seq: i + 1}}))
-		round()
-	}
-	require.Equal(t, txlog.LSN(n), w.head.VDL())
-	require.False(t, w.head.Idle())
-	for range 10 {
-		w.now += 60 * time.Millisecond
-		out := w.tick()
-		assert.Len(t, out, probeWindow)
-		assert.Empty(t, w.tick(), "not before the next retry")
-	}
-	w.start(6)
-	w.now += 60 * time.Millisecond
-	w.post(Party{}, w.tick())
-	rounds := 0
-	for ; !w.head.Idle() && rounds < 100; rounds++ {
-		round()
-	}
-	assert.LessOrEqual(t, rounds, 15, "the window must double with every round trip")
-	assert.Len(t, w.durable[5].Slots, n)
 }
 
 func TestFifo(t *testing.T) {
@@ -246,7 +205,7 @@ func TestFifo(t *testing.T) {
 
 func TestFetchIsBounded(t *testing.T) {
 	w := newWorld([]txlog.NodeID{1}, 0)
-	for i := range uint64(600) {
+	for i := range uint64(510) {
 		r := message.Record{Kind: message.RecordCommit, TxID: txlog.TxID{Origin: 1, Seq: i + 1}, Votes: []message.VoteRef{{Voter: 1, ConfigEpoch: 1}}}
 		if i >= 500 {
 			r.Writes = []txlog.Write{{Key: "k", Row: make([]byte, 400<<10)}}
@@ -259,7 +218,7 @@ func TestFetchIsBounded(t *testing.T) {
 		}
 	}
 	var sizes []int
-	for from := txlog.LSN(0); from < 600; {
+	for from := txlog.LSN(0); from < 510; {
 		m := w.step(Party{}, NodeParty(1), message.Fetch{From: from})[0].Msg.(message.FetchReply)
 		require.Equal(t, from, m.From)
 		require.NotEmpty(t, m.Records)

@@ -24,7 +24,7 @@ type posted struct {
 }
 
 func newWorld(members []txlog.NodeID, mutants Mutant) *world {
-	w := &world{mutants: mutants, head: NewHead(HeadConfig{Members: members, Mutants: mutants})}
+	w := &world{mutants: mutants, head: NewHead(Config{Members: members, Mutants: mutants})}
 	for i := range w.storage {
 		w.start(message.StorageID(i + 1))
 	}
@@ -32,7 +32,7 @@ func newWorld(members []txlog.NodeID, mutants Mutant) *world {
 }
 
 func (w *world) start(id message.StorageID) {
-	w.storage[id-1] = NewStorageNode(id, &w.durable[id-1], w.now, w.mutants)
+	w.storage[id-1] = NewStorageNode(*w.head.cfg, id, &w.durable[id-1], w.now)
 }
 
 func (w *world) stop(id message.StorageID) { w.storage[id-1] = nil }
@@ -48,7 +48,16 @@ func (w *world) step(to, from Party, m message.Message) []Output {
 	}
 }
 
-func (w *world) tick() []Output { return w.head.Tick(w.now) }
+func (w *world) tick() []Output { return w.head.Resend(w.now) }
+
+// log gives the head's records, durable or not.
+func (w *world) log() (records []message.Record) {
+	for lsn := txlog.LSN(1); lsn <= w.head.state.length; lsn++ {
+		r, _ := w.head.log.Record(lsn)
+		records = append(records, r)
+	}
+	return records
+}
 
 // post puts messages on their way, except those to nodes, which are the tests'.
 func (w *world) post(from Party, outs []Output) {

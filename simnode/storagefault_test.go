@@ -1,0 +1,283 @@
+package simnode_test
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/simnode"
+	"github.com/anywriter/anywriter/simnode/internal/simtest"
+)
+
+// counters has one client on each node count in a row of its own. stop returns the longest
+// time that a write took, and wants no error and each write exactly once.
+func counters(t *testing.T, sim *simnode.Sim) (stop func() time.Duration) {
+	var (
+		over    atomic.Bool
+		joined  sync.WaitGroup
+		counts  [3]int
+		longest [3]time.Duration
+	)
+	for i := range counts {
+		conn := simtest.Connect(t, sim, i+1)
+		simtest.Exec(t, conn, "insert into t values ($1, 0)", 10+i)
+		joined.Go(func() { // ends with stop
+			for !over.Load() {
+				took, err := attempt(conn, fmt.Sprint("update t set n = n + 1 where id = ", 10+i), 5*time.Second)
+				if !assert.NoError(t, err) {
+					return
+				}
+				counts[i], longest[i] = counts[i]+1, max(longest[i], took)
+				<-time.After(15 * time.Millisecond)
+			}
+		})
+	}
+	<-time.After(70 * time.Millisecond)
+	return func() time.Duration {
+		over.Store(true)
+		joined.Wait()
+		conn := simtest.Connect(t, sim, 1)
+		for i, n := range counts {
+			require.Equal(t, strconv.Itoa(n), simtest.Value(t, conn, fmt.Sprint("select n from t where id = ", 10+i)))
+		}
+		simtest.EqualCaches(t, sim)
+		return max(longest[0], longest[1], longest[2])
+	}
+}
+
+func withLatency() simnode.Config {
+	return simnode.Config{Latency: time.Millisecond, Jitter: time.Millisecond}
+}
+
+func headFaults() map[string]func(*simnode.Sim, int) (simnode.Undo, error) {
+	cut := func(from func(head int) (a, b []simnode.Endpoint)) func(*simnode.Sim, int) (simnode.Undo, error) {
+		return func(sim *simnode.Sim, head int) (simnode.Undo, error) { return sim.PartitionOneWay(from(head)), nil }
+	}
+	at := func(places ...simnode.Endpoint) []simnode.Endpoint { return places }
+	return map[string]func(*simnode.Sim, int) (simnode.Undo, error){
+		"kill": (*simnode.Sim).KillHead, "freeze": (*simnode.Sim).FreezeHead, "isolate": (*simnode.Sim).IsolateHead,
+		"deaf to the storage nodes": cut(func(head int) (a, b []simnode.Endpoint) {
+			return at(simnode.AtStorageNode(1), simnode.AtStorageNode(2), simnode.AtStorageNode(3)), at(simnode.AtHead(head))
+		}),
+		"unheard by the storage nodes": cut(func(head int) (a, b []simnode.Endpoint) {
+			return at(simnode.AtHead(head)), at(simnode.AtStorageNode(1), simnode.AtStorageNode(2), simnode.AtStorageNode(3))
+		}),
+		"deaf to the nodes": cut(func(head int) (a, b []simnode.Endpoint) {
+			return at(simnode.AtNode(1), simnode.AtNode(2), simnode.AtNode(3)), at(simnode.AtHead(head))
+		}),
+	}
+}
+
+// Each head fails in turn, and comes back while its successor leads.
+func TestHeadFailsOver(t *testing.T) {
+	for name, fault := range headFaults() {
+		t.Run(name, func(t *testing.T) {
+			simtest.Virtual(t, withLatency(), func(t *testing.T, sim *simnode.Sim) {
+				stop := counters(t, sim)
+				for range 3 {
+					head := sim.Head()
+					undo, err := fault(sim, head)
+					require.NoError(t, err)
+					<-time.After(610 * time.Millisecond)
+					successor := sim.Head()
+					assert.NotEqual(t, head, successor)
+					undo()
+					<-time.After(300 * time.Millisecond)
+					assert.Equal(t, successor, sim.Head(), "the old head deposes no one")
+					assert.Zero(t, sim.Heads()[head-1].Epoch, "the old head stands by")
+				}
+				longest := stop()
+				t.Log(longest)
+				require.Less(t, longest, 500*time.Millisecond)
+			})
+		})
+	}
+}
+
+// The second head fails at each moment of its takeover: before, with and after its promises.
+func TestTakeoverIsInterrupted(t *testing.T) {
+	for _, name := range []string{"kill", "freeze"} {
+		fault := headFaults()[name]
+		for after := time.Duration(0); after <= 12*time.Millisecond; after += 2 * time.Millisecond {
+			simtest.Virtual(t, withLatency(), func(t *testing.T, sim *simnode.Sim) {
+				stop := counters(t, sim)
+				first, err := fault(sim, 1)
+				require.NoError(t, err)
+				<-time.After(128*time.Millisecond + after)
+				second, err := fault(sim, 2)
+				require.NoError(t, err)
+				<-time.After(400 * time.Millisecond)
+				assert.Equal(t, 3, sim.Head())
+				first()
+				second()
+				<-time.After(100 * time.Millisecond)
+				longest := stop()
+				t.Log(name, after, longest, sim.Heads())
+				require.Less(t, longest, 500*time.Millisecond)
+			})
+		}
+	}
+}
+
+func TestNodeStartsAfterATakeover(t *testing.T) {
+	simtest.Virtual(t, withLatency(), func(t *testing.T, sim *simnode.Sim) {
+		restart := sim.Node(2).Kill()
+		_, err := sim.KillHead(1)
+		require.NoError(t, err)
+		restart()
+		simtest.Ready(t, sim)
+		simtest.Exec(t, simtest.Connect(t, sim, 2), "update t set n = 1")
+		require.Equal(t, []simnode.HeadStatus{
+			{Number: 1, State: simnode.StateKilled},
+			{Number: 2, State: simnode.StateRunning, Leads: true, Epoch: 2},
+			{Number: 3, State: simnode.StateRunning},
+		}, sim.Heads())
+	})
+}
+
+func requireComplete(t *testing.T, sim *simnode.Sim) {
+	t.Helper()
+	<-time.After(400 * time.Millisecond)
+	for _, s := range sim.Storage() {
+		require.False(t, s.Refilling, "%+v", s)
+		require.Equal(t, sim.LogLength(), s.Complete, "%+v", s)
+	}
+}
+
+// After all six are replaced, a new head and a cold node have nothing but the refilled copies.
+func TestStorageFaultsGoUnnoticed(t *testing.T) {
+	simtest.Virtual(t, withLatency(), func(t *testing.T, sim *simnode.Sim) {
+		stop := counters(t, sim)
+		fast, err := sim.SlowStorage(1, 300*time.Millisecond)
+		require.NoError(t, err)
+		whole, err := sim.FailStorage(2, 0.5)
+		require.NoError(t, err)
+		<-time.After(time.Second)
+		require.Greater(t, sim.Storage()[1].Complete, sim.LogLength()/2, "it fills its gaps meanwhile")
+		fast()
+		whole()
+		for n := 1; n <= 6; n++ {
+			require.NoError(t, sim.ReplaceStorage(n))
+			<-time.After(100 * time.Millisecond)
+		}
+		require.Less(t, stop(), 100*time.Millisecond)
+		requireComplete(t, sim)
+
+		_, err = sim.KillHead(sim.Head())
+		require.NoError(t, err)
+		sim.Node(3).Kill()()
+		simtest.Ready(t, sim)
+		simtest.EqualCaches(t, sim)
+	})
+}
+
+func TestZoneAndOneMoreLost(t *testing.T) {
+	for _, cfg := range []simnode.Config{{}, withLatency(), {Nodes: 1}} {
+		simtest.Virtual(t, cfg, func(t *testing.T, sim *simnode.Sim) {
+			conn, other := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, len(sim.Nodes()))
+			_, err := sim.StopAZ(1)
+			require.NoError(t, err)
+			_, err = sim.StopStorage(2)
+			require.NoError(t, err)
+			for _, write := range []string{
+				"update t set n = 1", "update t set n = 2", "create table u(id serial)",
+				"insert into t select g, g from generate_series(2, 2000) g",
+			} {
+				e := simtest.Fails(t, conn, "53000", write)
+				require.Contains(t, e.Message, "not committed")
+				require.Contains(t, e.Message, "no write quorum: 3 of 6 storage nodes answer, 4 are needed (missing: 1, 2, 4)")
+				<-time.After(300 * time.Millisecond)
+				require.Equal(t, "0", simtest.Value(t, other, "select sum(n) from t"))
+			}
+			require.NoError(t, sim.ReplaceStorage(2))
+			simtest.Exec(t, conn, "update t set n = n + 10")
+			require.NoError(t, sim.ReplaceStorage(1))
+			require.NoError(t, sim.ReplaceStorage(4))
+			requireComplete(t, sim)
+			require.Equal(t, "10", simtest.Value(t, other, "select sum(n) from t"))
+		})
+	}
+}
+
+// A record on three storage nodes is in doubt. It must not keep the nodes from their leases.
+func TestReadsGoOnBehindARecordInDoubt(t *testing.T) {
+	simtest.Virtual(t, withLatency(), func(t *testing.T, sim *simnode.Sim) {
+		writer, reader := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
+		for n := 1; n <= 3; n++ {
+			_, err := sim.FailStorage(n, 1)
+			require.NoError(t, err)
+		}
+		var joined sync.WaitGroup
+		joined.Go(func() { // ends with the statement
+			_, err := attempt(writer, "update t set n = 1", 5*time.Second)
+			assert.Equal(t, "40003", simtest.SQLState(err))
+		})
+		for range 100 {
+			require.Equal(t, "0", simtest.Value(t, reader, "select n from t"))
+			<-time.After(15 * time.Millisecond)
+		}
+		joined.Wait()
+		simtest.Fails(t, reader, "53000", "insert into t values (2, 2)")
+		sim.Heal()
+		requireComplete(t, sim)
+		require.Equal(t, "1", simtest.Value(t, reader, "select sum(n) from t"))
+	})
+}
+
+func TestStorageFaultsCheckTheirArguments(t *testing.T) {
+	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		errOf := func(_ simnode.Undo, err error) error { return err }
+		require.ErrorContains(t, errOf(sim.KillHead(0)), "no head 0 (1 to 3 exist)")
+		require.ErrorContains(t, errOf(sim.FreezeHead(4)), "no head 4")
+		require.ErrorContains(t, errOf(sim.IsolateHead(-1)), "no head -1")
+		require.ErrorContains(t, errOf(sim.StopStorage(257)), "no storage node 257")
+		require.ErrorContains(t, errOf(sim.SlowStorage(1, -1)), "the delay")
+		require.ErrorContains(t, errOf(sim.FailStorage(1, 1.5)), "1.5")
+		require.ErrorContains(t, sim.ReplaceStorage(7), "no storage node 7")
+		_, err := sim.StopAZ(1)
+		require.NoError(t, err)
+		_, err = sim.StopAZ(2)
+		require.NoError(t, err)
+		for _, n := range []int{1, 2, 3} {
+			require.NoError(t, sim.ReplaceStorage(n))
+		}
+		require.ErrorContains(t, sim.ReplaceStorage(4), "could lose commits")
+		thaw, err := sim.FreezeHead(1)
+		require.NoError(t, err)
+		require.NoError(t, sim.Close())
+		thaw()
+		require.ErrorIs(t, errOf(sim.KillHead(1)), simnode.ErrClosed)
+	})
+}
+
+func TestScheduleOfStorageFaults(t *testing.T) {
+	simtest.Virtual(t, withLatency(), func(t *testing.T, sim *simnode.Sim) {
+		play := func(length time.Duration, kinds ...simnode.FaultKind) {
+			schedule, err := simnode.NewSchedule(sim, simnode.Plan(length, 3, 5, kinds...))
+			require.NoError(t, err)
+			schedule.Play(context.Background())
+		}
+		kinds := simnode.StorageFaults()
+		stop := counters(t, sim)
+		play(6*time.Second, kinds[:len(kinds)-1]...)
+		require.Less(t, stop(), 500*time.Millisecond)
+		play(time.Second, simnode.FaultNoQuorum)
+		requireComplete(t, sim)
+		seen := map[string]int{}
+		for _, e := range sim.Events() {
+			seen[e.Kind]++
+		}
+		for kind, want := range map[string]int{"takeover": 3, "stop": 4, "replace": 2, "refilled": 2, "latency": 1, "loss": 1} {
+			assert.Equal(t, want, seen[kind], kind)
+		}
+		_, err := simnode.NewSchedule(sim, []simnode.Fault{{Kind: simnode.FaultSlowStorage, Node: 7}})
+		require.ErrorContains(t, err, "fault 1 is on storage node 7")
+	})
+}
