@@ -9,5 +9,5 @@
 // themselves are ended by relay. The package doesn't know the node: a
 // Config of functions speaks for it.
 //
-// Open session.go first, then judge.go and series.go; poll.go for what keeps a node quick.
+// Open session.go first, then judge.go and series.go.
 package relay

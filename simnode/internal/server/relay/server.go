@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -22,7 +21,6 @@ const dialLimit = 10 * time.Second
 type Server struct {
 	config *pgconn.Config
 	places []place
-	busy   atomic.Int32 // sessions that it owes an answer
 }
 
 // place is a host with or without TLS, in the order in which they are tried.

@@ -115,10 +115,9 @@ func (c *Config) Serve(ctx context.Context, client Client) error {
 		cfg: c, ctx: ctx, client: client, server: server, over: make(chan struct{}), answered: make(chan struct{}, 1),
 		to: bufio.NewWriterSize(server, bufferBytes), out: bufio.NewWriterSize(client.Conn, bufferBytes),
 		statements: map[string]prepared{}, portals: map[string]*portal{},
+		turns: 1, // the login
 	}
-	r.setTurns(1) // the login
-	defer r.setTurns(0)
-	r.up, r.down = newSource(client.In, r.sender()), newSource(server, r.deliverer())
+	r.up, r.down = newSource(client.In, r.to.Flush), newSource(server, r.flush)
 	stop := context.AfterFunc(ctx, r.abandon)
 	defer stop()
 	torn := false

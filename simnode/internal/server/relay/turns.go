@@ -7,22 +7,6 @@ func (r *relayed) quiet() bool {
 	return r.turns <= 0 && !r.copying
 }
 
-// working reports whether the server has all that it needs for an answer, and hasn't given it.
-func (r *relayed) working() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.turns > 0 && !r.copying
-}
-
-// setTurns keeps the server's count of busy sessions in step with turns. The caller holds mu,
-// or is the session's only goroutine.
-func (r *relayed) setTurns(turns int) {
-	if change := min(turns, 1) - min(r.turns, 1); change != 0 {
-		r.cfg.Server.busy.Add(int32(change))
-	}
-	r.turns = turns
-}
-
 // expect counts the messages that the server answers with ReadyForQuery. While it takes
 // COPY data it ignores Sync.
 func (r *relayed) expect(kind byte) {
@@ -35,7 +19,7 @@ func (r *relayed) expect(kind byte) {
 	case kind == 'c' || kind == 'f':
 		r.copying = false
 	case kind != 'S' || !r.copying:
-		r.setTurns(r.turns + 1)
+		r.turns++
 		r.simple = kind == 'Q'
 	}
 }
@@ -46,7 +30,7 @@ func (r *relayed) copyBegins() {
 	defer r.mu.Unlock()
 	r.copying = true
 	if !r.simple {
-		r.setTurns(0)
+		r.turns = 0
 	}
 }
 
@@ -55,7 +39,7 @@ func (r *relayed) ready(status byte) {
 	r.status.Store(uint32(status))
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.setTurns(max(r.turns-1, 0))
+	r.turns = max(r.turns-1, 0)
 	r.copying = false
 	select {
 	case r.answered <- struct{}{}:
