@@ -66,12 +66,16 @@ var fixed = map[string]struct {
 	instead      map[string]string
 }{
 	"pg_aggregate": {}, "pg_am": {}, "pg_amop": {}, "pg_amproc": {}, "pg_cast": {}, "pg_constraint": {}, "pg_conversion": {},
-	"pg_auth_members": {}, "pg_description": {}, "pg_extension": {}, "pg_index": {}, "pg_language": {}, "pg_opclass": {order: "ctid"}, "pg_operator": {},
-	"pg_opfamily": {}, "pg_proc": {instead: map[string]string{"prosqlbody": "null"}},
-	"pg_range": {}, "pg_tablespace": {}, "pg_ts_config": {}, "pg_ts_config_map": {},
+	"pg_auth_members": {}, "pg_extension": {}, "pg_index": {}, "pg_language": {}, "pg_opclass": {order: "ctid"}, "pg_operator": {},
+	"pg_opfamily": {},
+	"pg_range":    {}, "pg_tablespace": {}, "pg_ts_config": {}, "pg_ts_config_map": {},
 	"pg_ts_dict": {}, "pg_ts_parser": {}, "pg_ts_template": {}, "pg_type": {}, "pg_namespace": {}, "pg_depend": {}, "pg_init_privs": {},
-	"pg_attribute": {where: "attnum > 0 and attrelid < 16384"},
-	"pg_collation": {where: "collname in ('default', 'C', 'POSIX', 'ucs_basic')"},
+	// PostgreSQL's sentences and code are not carried over. pg_dump compares the comment of the
+	// schema public with the one that it knows, and dumps any other.
+	"pg_description": {where: "classoid = 'pg_namespace'::regclass and objoid = 2200"},
+	"pg_proc":        {instead: map[string]string{"prosqlbody": "null", "prosrc": "case when prolang in (12, 13) then prosrc else '' end"}},
+	"pg_attribute":   {where: "attnum > 0 and attrelid < 16384"},
+	"pg_collation":   {where: "collname in ('default', 'C', 'POSIX', 'ucs_basic')"},
 	"pg_class": {where: "oid < 16384", instead: map[string]string{
 		"relpages": "0", "reltuples": "-1", "relallvisible": "0", "relfilenode": "0", "relfrozenxid": "0", "relminmxid": "0",
 	}},
@@ -180,4 +184,17 @@ func TestLookups(t *testing.T) {
 	require.NotEmpty(t, pgdata.OperatorsNamed("->>"))
 	require.NotNil(t, pgdata.FindCast(23, 20))
 	require.NotEmpty(t, pgdata.Relations())
+}
+
+func TestNoSentencesAndNoCode(t *testing.T) {
+	require.Len(t, pgdata.Rows("pg_description"), 1, "only the comment of the schema public")
+	procs := pgdata.Rows("pg_proc")
+	for _, x := range pgdata.Extensions() {
+		require.Empty(t, pgdata.ExtensionRows(x.Name, "pg_description"))
+		procs = append(procs, pgdata.ExtensionRows(x.Name, "pg_proc")...)
+	}
+	const name, source = 1, 25
+	for _, row := range procs {
+		require.Regexp(t, `^\w*$`, row[source], "%s may name its symbol in C, and nothing else", row[name])
+	}
 }

@@ -9,7 +9,8 @@
 // nothing changes afterwards.
 //
 // The data, with the lists of stop words and the rules of unaccent, is the work of the
-// PostgreSQL Global Development Group, under the PostgreSQL Licence.
+// PostgreSQL Global Development Group; the file NOTICE of the repository has its licence.
+// PostgreSQL's comments on its objects and the bodies of its SQL functions are left out.
 //
 // Open types.go and procs.go first.
 package pgdata

@@ -16,9 +16,9 @@ func OfExtension(oid OID) bool { return oid >= FirstExtensionOID }
 // Extension is what CREATE EXTENSION adds to the catalogs, without the support functions of
 // indexes. It must not be changed.
 type Extension struct {
-	Name, Version, Comment string
-	Trusted                bool
-	Types                  []*Type // with their arrays
+	Name, Version string
+	Trusted       bool
+	Types         []*Type // with their arrays
 	// Procs have the extension's name and a dot in front of their Source. That of a function in SQL
 	// is its name, that of an aggregate its state function's.
 	Procs     []*Proc
@@ -51,8 +51,8 @@ var extensionsOnce = sync.OnceValue(func() *extensionTable {
 		byName: map[string]*Extension{}, types: map[OID]*Type{}, procs: map[OID]*Proc{},
 		operators: map[string][]*Operator{}, casts: map[castKey]*Cast{}, owners: map[OID]string{}, byOID: map[OID]*Operator{},
 	}
-	lines("extensions/names", 4, func(l line) {
-		x := &Extension{Name: l[0], Version: l[1], Trusted: l.bool(2), Comment: l[3]}
+	lines("extensions/names", 3, func(l line) {
+		x := &Extension{Name: l[0], Version: l[1], Trusted: l.bool(2)}
 		t.all, t.byName[x.Name] = append(t.all, x), x
 	})
 	lines("extensions/types", 17, func(l line) {

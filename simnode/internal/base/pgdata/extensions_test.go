@@ -45,7 +45,7 @@ const parts = `create view parts as
 
 // extensionRows is TestFixedRows for the rows that extensions add.
 func extensionRows(t *testing.T, conn *pgx.Conn, renumber func(string) string) {
-	keys := map[string]string{"pg_amop": "amopfamily", "pg_amproc": "amprocfamily", "pg_description": "objoid", "pg_depend": "deptype = 'e' and objid"}
+	keys := map[string]string{"pg_amop": "amopfamily", "pg_amproc": "amprocfamily", "pg_depend": "deptype = 'e' and objid"}
 	var packed bytes.Buffer
 	archive := zip.NewWriter(&packed)
 	for _, name := range slices.DeleteFunc(slices.Sorted(maps.Keys(fixed)), func(name string) bool { return !pgdata.Extends(name) }) {
@@ -86,7 +86,7 @@ func TestExtensions(t *testing.T) {
 		return strings.Join(all, "\n") + "\n"
 	}
 	tables := map[string]string{
-		"names": ask(`select concat_ws(e'\t', name, version, trusted, comment) from pg_available_extension_versions
+		"names": ask(`select concat_ws(e'\t', name, version, trusted) from pg_available_extension_versions
 			where installed and name <> 'plpgsql' order by name`),
 		"unaccent": ask(`select i || e'\t' || unaccent(chr(i)) from generate_series(128, 131071) i
 			where case when i not between 55296 and 57343 then unaccent(chr(i)) <> chr(i) end`),

@@ -24,7 +24,7 @@ func ExtensionRows(extension, catalog string) [][]string {
 // Extends reports whether ExtensionRows has rows of a catalog.
 func Extends(catalog string) bool {
 	switch catalog {
-	case "pg_amop", "pg_amproc", "pg_cast", "pg_depend", "pg_description", "pg_opclass", "pg_operator", "pg_opfamily",
+	case "pg_amop", "pg_amproc", "pg_cast", "pg_depend", "pg_opclass", "pg_operator", "pg_opfamily",
 		"pg_proc", "pg_ts_dict", "pg_ts_template", "pg_type":
 		return true
 	}

@@ -1,69 +1,62 @@
 -- view pg_tables
-SELECT n.nspname AS schemaname, c.relname AS tablename, pg_get_userbyid(c.relowner) AS tableowner, t.spcname AS tablespace,
-       c.relhasindex AS hasindexes, c.relhasrules AS hasrules, c.relhastriggers AS hastriggers, c.relrowsecurity AS rowsecurity
-FROM pg_class c
-     LEFT JOIN pg_namespace n ON n.oid = c.relnamespace
-     LEFT JOIN pg_tablespace t ON t.oid = c.reltablespace
-WHERE c.relkind IN ('r', 'p')
+SELECT nspname, relname, pg_get_userbyid(relowner), CASE WHEN relisshared THEN 'pg_global' END,
+       relhasindex, relhasrules, relhastriggers, relrowsecurity
+FROM pg_class JOIN pg_namespace home ON home.oid = relnamespace
+WHERE relkind IN ('p', 'r')
 
 -- view pg_views
-SELECT n.nspname AS schemaname, c.relname AS viewname, pg_get_userbyid(c.relowner) AS viewowner, pg_get_viewdef(c.oid) AS definition
-FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-WHERE c.relkind = 'v'
+SELECT nspname, relname, pg_get_userbyid(relowner), pg_get_viewdef(pg_class.oid)
+FROM pg_class JOIN pg_namespace home ON home.oid = relnamespace
+WHERE relkind = 'v'
 
 -- view pg_matviews
-SELECT n.nspname AS schemaname, c.relname AS matviewname, pg_get_userbyid(c.relowner) AS matviewowner, t.spcname AS tablespace,
-       c.relhasindex AS hasindexes, c.relispopulated AS ispopulated, pg_get_viewdef(c.oid) AS definition
-FROM pg_class c
-     LEFT JOIN pg_namespace n ON n.oid = c.relnamespace
-     LEFT JOIN pg_tablespace t ON t.oid = c.reltablespace
-WHERE c.relkind = 'm'
+SELECT nspname, relname, pg_get_userbyid(relowner), NULL::name, relhasindex, relispopulated, pg_get_viewdef(pg_class.oid)
+FROM pg_class JOIN pg_namespace home ON home.oid = relnamespace
+WHERE relkind = 'm'
 
 -- view pg_indexes
-SELECT n.nspname AS schemaname, c.relname AS tablename, i.relname AS indexname, t.spcname AS tablespace, pg_get_indexdef(i.oid) AS indexdef
-FROM pg_index x
-     JOIN pg_class c ON c.oid = x.indrelid
-     JOIN pg_class i ON i.oid = x.indexrelid
-     LEFT JOIN pg_namespace n ON n.oid = c.relnamespace
-     LEFT JOIN pg_tablespace t ON t.oid = i.reltablespace
-WHERE c.relkind IN ('r', 'm', 'p') AND i.relkind IN ('i', 'I')
+SELECT nspname, tab.relname, idx.relname, CASE WHEN tab.relisshared THEN 'pg_global' END, pg_get_indexdef(indexrelid)
+FROM pg_index
+     JOIN pg_class tab ON tab.oid = indrelid
+     JOIN pg_class idx ON idx.oid = indexrelid
+     JOIN pg_namespace home ON home.oid = tab.relnamespace
+WHERE tab.relkind <> 't'
 
 -- view pg_sequences
-SELECT n.nspname AS schemaname, c.relname AS sequencename, pg_get_userbyid(c.relowner) AS sequenceowner, s.seqtypid::regtype AS data_type,
-       s.seqstart AS start_value, s.seqmin AS min_value, s.seqmax AS max_value, s.seqincrement AS increment_by, s.seqcycle AS cycle,
-       s.seqcache AS cache_size, CASE WHEN has_sequence_privilege(c.oid, 'usage, select') THEN pg_sequence_last_value(c.oid) END AS last_value
-FROM pg_sequence s JOIN pg_class c ON c.oid = s.seqrelid LEFT JOIN pg_namespace n ON n.oid = c.relnamespace
+SELECT nspname, relname, pg_get_userbyid(relowner), seqtypid::regtype, seqstart, seqmin, seqmax, seqincrement, seqcycle, seqcache,
+       CASE WHEN has_sequence_privilege(seqrelid, 'usage, select') THEN pg_sequence_last_value(seqrelid) END
+FROM pg_class JOIN pg_namespace home ON home.oid = relnamespace JOIN pg_sequence ON seqrelid = pg_class.oid
 
 -- view pg_rules
-SELECT n.nspname AS schemaname, c.relname AS tablename, r.rulename, pg_get_ruledef(r.oid) AS definition
-FROM pg_rewrite r JOIN pg_class c ON c.oid = r.ev_class LEFT JOIN pg_namespace n ON n.oid = c.relnamespace
-WHERE r.rulename <> '_RETURN'
+SELECT NULL::name, NULL::name, NULL::name, NULL::text WHERE false
 
 -- view pg_roles
-SELECT rolname, rolsuper, rolinherit, rolcreaterole, rolcreatedb, rolcanlogin, rolreplication, rolconnlimit, '********'::text AS rolpassword,
-       rolvaliduntil, rolbypassrls, NULL::text[] AS rolconfig, oid
-FROM pg_authid
+SELECT r.rolname, r.rolsuper, r.rolinherit, r.rolcreaterole, r.rolcreatedb, r.rolcanlogin, r.rolreplication, r.rolconnlimit,
+       repeat('*', 8), r.rolvaliduntil, r.rolbypassrls, (SELECT setconfig FROM pg_db_role_setting WHERE setrole = r.oid AND setdatabase = 0), r.oid
+FROM pg_authid r
 
 -- view pg_shadow
-SELECT rolname AS usename, oid AS usesysid, rolcreatedb AS usecreatedb, rolsuper AS usesuper, rolreplication AS userepl,
-       rolbypassrls AS usebypassrls, rolpassword AS passwd, rolvaliduntil AS valuntil, NULL::text[] AS useconfig
-FROM pg_authid WHERE rolcanlogin
+SELECT rolname, oid, rolcreatedb, rolsuper, rolreplication, rolbypassrls, secret.rolpassword, rolvaliduntil, rolconfig
+FROM pg_roles JOIN (SELECT oid, rolpassword FROM pg_authid) secret USING (oid)
+WHERE rolcanlogin
 
 -- view pg_user
-SELECT usename, usesysid, usecreatedb, usesuper, userepl, usebypassrls, '********'::text AS passwd, valuntil, useconfig
-FROM pg_shadow
+SELECT rolname, oid, rolcreatedb, rolsuper, rolreplication, rolbypassrls, rolpassword, rolvaliduntil, rolconfig
+FROM pg_roles
+WHERE rolcanlogin
 
 -- view pg_group
-SELECT rolname AS groname, oid AS grosysid, ARRAY(SELECT m.member FROM pg_auth_members m WHERE m.roleid = a.oid) AS grolist
-FROM pg_authid a WHERE NOT rolcanlogin
+SELECT rolname, oid, ARRAY(SELECT member FROM pg_auth_members WHERE roleid = pg_roles.oid)
+FROM pg_roles
+WHERE NOT rolcanlogin
 
 -- view pg_available_extension_versions
-SELECT e.name, e.version, x.extname IS NOT NULL AS installed, e.superuser, e.trusted, e.relocatable, e.schema, e.requires, e.comment
-FROM pg_available_extension_versions() e LEFT JOIN pg_extension x ON x.extname = e.name AND x.extversion = e.version
+SELECT name, version, name IN (SELECT extname FROM pg_extension), superuser, trusted, relocatable, schema, requires, comment
+FROM pg_available_extension_versions()
 
 -- view pg_available_extensions
-SELECT e.name, e.default_version, x.extversion AS installed_version, e.comment
-FROM pg_available_extensions() e LEFT JOIN pg_extension x ON x.extname = e.name
+SELECT name, default_version, (SELECT extversion FROM pg_extension WHERE extname = name), comment
+FROM pg_available_extensions()
 
 -- view pg_stat_all_tables
 SELECT c.oid AS relid, n.nspname AS schemaname, c.relname, 0 AS seq_scan, 0 AS seq_tup_read, CASE WHEN c.relhasindex THEN 0 END AS idx_scan,
@@ -102,13 +95,12 @@ SELECT * FROM pg_statio_all_tables WHERE schemaname NOT IN ('pg_catalog', 'infor
 SELECT * FROM pg_statio_all_tables WHERE schemaname IN ('pg_catalog', 'information_schema', 'pg_toast')
 
 -- view pg_stat_all_indexes
-SELECT c.oid AS relid, i.oid AS indexrelid, n.nspname AS schemaname, c.relname, i.relname AS indexrelname, 0 AS idx_scan, 0 AS idx_tup_read,
-       0 AS idx_tup_fetch
-FROM pg_index x
-     JOIN pg_class c ON c.oid = x.indrelid
-     JOIN pg_class i ON i.oid = x.indexrelid
-     LEFT JOIN pg_namespace n ON n.oid = c.relnamespace
-WHERE c.relkind IN ('r', 't', 'm')
+SELECT indrelid, indexrelid, nspname, tab.relname, idx.relname, 0 AS idx_scan, 0 AS idx_tup_read, 0 AS idx_tup_fetch
+FROM pg_index
+     JOIN pg_class tab ON tab.oid = indrelid
+     JOIN pg_class idx ON idx.oid = indexrelid
+     JOIN pg_namespace home ON home.oid = tab.relnamespace
+WHERE tab.relkind <> 'p'
 
 -- view pg_stat_user_indexes
 SELECT * FROM pg_stat_all_indexes WHERE schemaname NOT IN ('pg_catalog', 'information_schema', 'pg_toast')

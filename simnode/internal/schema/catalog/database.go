@@ -37,9 +37,9 @@ func Initial() (out []*Relation) {
 	const template = OptionTemplate + "=true"
 	connect := ACL{{Role: Public, Rights: "c"}, {Role: Owner, Rights: AllRights('d')}}
 	for _, d := range []*Entry{
-		{OID: PostgresOID, Name: "postgres", Comment: "default administrative connection database"},
-		{OID: template1OID, Name: DefaultTemplate, Comment: "default template for new databases", ACL: connect, Options: []string{template}},
-		{OID: template0OID, Name: "template0", Comment: "unmodifiable empty database", ACL: connect, Options: []string{template, OptionConnections + "=false"}},
+		{OID: PostgresOID, Name: "postgres"},
+		{OID: template1OID, Name: DefaultTemplate, ACL: connect, Options: []string{template}},
+		{OID: template0OID, Name: "template0", ACL: connect, Options: []string{template, OptionConnections + "=false"}},
 	} {
 		schema := &Schema{OID: SchemaPublicOID, Name: SchemaPublic, Owner: publicOwner, ACL: ACL{{Role: Owner, Rights: "UC"}, {Role: Public, Rights: "U"}}}
 		public := schema.Relation()

@@ -1,7 +1,7 @@
 package catalog
 
 import (
-	_ "embed" // for the two files
+	_ "embed" // for the queries
 	"strings"
 	"sync"
 )
@@ -15,7 +15,9 @@ var accessViews string
 //go:embed information.sql
 var informationViews string
 
-// viewQueries has them by the schema and the name of the view.
+// viewQueries has them by the schema and the name of the view. A query gives the columns in their
+// order; their names and types come from package pgdata. The queries are written from what the
+// PostgreSQL manual says of each view, and TestViewsAreNotCopied keeps PostgreSQL's own text out.
 var viewQueries = sync.OnceValue(func() map[string]string {
 	out := map[string]string{}
 	for schema, text := range map[string]string{"pg_catalog": catalogViews + "\n" + accessViews, "information_schema": informationViews} {

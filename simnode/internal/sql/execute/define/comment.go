@@ -95,7 +95,7 @@ func (c *command) comment(n *ast.Comment) error {
 		return c.changeDatabase(o.Name, func(e *catalog.Entry) { e.Comment = n.Text })
 	}
 	if o.Kind == ast.ObjectExtension && o.Name == "plpgsql" {
-		if n.Text == "PL/pgSQL procedural language" { // its comment already, which old dumps repeat
+		if n.Text == "PL/pgSQL procedural language" { // PostgreSQL's comment, which old dumps repeat
 			return nil
 		}
 		return sqlerr.Unsupported("a comment on what every database has")

@@ -34,7 +34,7 @@ func (c *command) createExtension(n *ast.CreateExtension) error {
 	if n.Version != "" && n.Version != def.Version {
 		return sqlerr.Unsupported("version " + n.Version + " of extension " + n.Name)
 	}
-	x := &catalog.Extension{Name: n.Name, Version: def.Version, Schema: n.Schema, Comment: def.Comment, Owner: c.Env.User}
+	x := &catalog.Extension{Name: n.Name, Version: def.Version, Schema: n.Schema, Owner: c.Env.User}
 	if x.Schema == "" {
 		if x.Schema = c.Env.Path.Creation(c.Tx); x.Schema == "" {
 			return sqlerr.New("3F000", "no schema has been selected to create in")

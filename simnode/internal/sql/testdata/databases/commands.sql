@@ -9,7 +9,7 @@ create database three owner default template default is_template true allow_conn
 
 select datname, datdba, encoding, datistemplate, datallowconn, datconnlimit, datacl from pg_database order by 1
 
-select oid, datname, shobj_description(oid, 'pg_database') from pg_database where datname like 'template_' order by 1
+select oid, datname from pg_database where datname like 'template_' order by 1
 
 create database bad template nowhere
 
