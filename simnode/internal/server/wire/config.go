@@ -79,8 +79,8 @@ type Config struct {
 	// MaxConnections is how many clients may be connected; more are refused with
 	// 53300. 0 means 100, which is PostgreSQL's default.
 	MaxConnections int
-	// MaxMessageBytes bounds one message of a client. 0 means 64 MiB: far above
-	// any sane statement, far below what hurts the host.
+	// MaxMessageBytes bounds one message of a client; a longer one fails with 54000.
+	// 0 means 256 MiB: room for the arguments of a transaction of 100 MB in hexadecimal.
 	MaxMessageBytes int
 	// HandshakeTimeout is how long a client may take until it is authenticated.
 	// 0 means 60 s, PostgreSQL's authentication_timeout.
@@ -92,7 +92,7 @@ type Config struct {
 
 const (
 	defaultMaxConnections   = 100
-	defaultMaxMessageBytes  = 64 << 20
+	defaultMaxMessageBytes  = 256 << 20
 	defaultHandshakeTimeout = time.Minute
 	// maxStartupBytes is PostgreSQL's MAX_STARTUP_PACKET_LENGTH.
 	maxStartupBytes = 10_000

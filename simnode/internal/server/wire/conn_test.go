@@ -258,7 +258,8 @@ func TestMalformed(t *testing.T) {
 		{"unknown type", "invalid frontend message type 33", frame('!', "")},
 		{"length below 4", "invalid message length 3 in Query message, at least 4 is allowed", []byte("Q\x00\x00\x00\x03")},
 		{"negative length", "invalid message length -1 in Query message, at least 4 is allowed", []byte("Q\xff\xff\xff\xff")},
-		{"too long", "Query message of 1048577 bytes is too long, allowed are 1048576", []byte("Q\x00\x10\x00\x05")},
+		{"too long", "Query message of 1073741825 bytes is too long, allowed are 1048576", []byte("Q\x40\x00\x00\x05")},
+		{"too long and cut off", "incomplete Query message from client", []byte("Q\x00\x10\x00\x05")},
 		{"too long for its kind", "Sync message of 10001 bytes is too long, allowed are 10000", []byte("S\x00\x00\x27\x15")},
 		{"header cut off", "incomplete message header from client", []byte("Q\x00\x00")},
 		{"body cut off", "incomplete Query message from client", []byte("Q\x00\x00\x00\x10sel")},
@@ -345,7 +346,7 @@ func TestOversizedIsTold(t *testing.T) {
 	f := serveFakes(t, nil)
 	r := rawDial(t, f.addr())
 	r.send(packet(version30, startBody), []byte("Q\x7f\xff\xff\xff"), make([]byte, 64<<10))
-	require.Contains(t, r.rest(), "FATAL 08P01 Query message of 2147483643 bytes is too long, allowed are 67108864")
+	require.Contains(t, r.rest(), "FATAL 08P01 Query message of 2147483643 bytes is too long, allowed are 268435456")
 }
 
 func TestErrorFields(t *testing.T) {
@@ -606,7 +607,7 @@ func TestBadConfig(t *testing.T) {
 		"wire: Config.Auth is not set":                                              {Open: open},
 		"wire: Config.Open is not set":                                              {Auth: store},
 		"wire: MaxConnections is -1, allowed is 1 and more, or 0 for 100":           {Auth: store, Open: open, MaxConnections: -1},
-		"wire: MaxMessageBytes is 5, allowed is 10000 and more, or 0 for 67108864":  {Auth: store, Open: open, MaxMessageBytes: 5},
+		"wire: MaxMessageBytes is 5, allowed is 10000 and more, or 0 for 268435456": {Auth: store, Open: open, MaxMessageBytes: 5},
 		"wire: HandshakeTimeout is -1ns, allowed is a positive time, or 0 for 1m0s": {Auth: store, Open: open, HandshakeTimeout: -1},
 	} {
 		_, err := wire.NewServer(cfg)

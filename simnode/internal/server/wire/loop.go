@@ -19,7 +19,7 @@ var errTerminated = errors.New("wire: the client has sent Terminate")
 func (c *conn) loop() error {
 	for {
 		kind, data, err := c.receive()
-		if err != nil {
+		if err != nil && !oversized(err) {
 			return err
 		}
 		if f := c.intr.terminated(); f != nil {
@@ -30,7 +30,11 @@ func (c *conn) loop() error {
 			continue
 		}
 		c.ctx = c.intr.enter()
-		err = c.guarded(kind, data)
+		if err != nil {
+			err = c.refuseMessage(kind, err)
+		} else {
+			err = c.guarded(kind, data)
+		}
 		c.intr.leave(!c.idle || c.sess.Status() != 'I')
 		if f := c.intr.terminated(); f != nil {
 			return f
@@ -58,7 +62,7 @@ func (c *conn) receive() (byte, []byte, error) {
 		}
 	}
 	kind, data, err := c.in.message()
-	if err != nil {
+	if err != nil && !oversized(err) {
 		if errors.Is(err, os.ErrDeadlineExceeded) && c.idleErr != nil {
 			err = c.idleErr
 		}
@@ -70,7 +74,22 @@ func (c *conn) receive() (byte, []byte, error) {
 		c.intr.setReadDeadline(time.Time{})
 	}
 	c.ahead.watch()
-	return kind, data, nil
+	return kind, data, err
+}
+
+// refuseMessage answers a message that was not read as it would answer one that has failed.
+func (c *conn) refuseMessage(kind byte, why error) error {
+	if kind == 'd' { // no COPY waits for it
+		return nil
+	}
+	if err := c.report(c.refused(why)); err != nil {
+		return err
+	}
+	if kind == 'Q' || kind == 'F' {
+		return c.ready()
+	}
+	c.skipping, c.owed = true, true
+	return nil
 }
 
 // bound sets how long an idle client may be silent.

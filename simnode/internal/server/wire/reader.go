@@ -10,6 +10,9 @@ import (
 
 const readerBytes = 8 << 10 // as PostgreSQL's receive buffer
 
+// maxSkippedBytes is PostgreSQL's limit for a message. A longer one is taken for a broken stream.
+const maxSkippedBytes = 1 << 30
+
 // reader cuts messages out of the byte stream. What it returns is valid until its
 // next call.
 type reader struct {
@@ -75,8 +78,9 @@ func (r *reader) makeRoom(n int) {
 	}
 }
 
-// message gives the next message's type and body. A *sqlerr.Error is the FATAL
-// that the client must see; other errors are the connection's own.
+// message gives the next message's type and body. A *sqlerr.Error is for the client:
+// after one that is oversized the next message can be read, any other is FATAL. Other errors
+// are the connection's own.
 func (r *reader) message() (byte, []byte, error) {
 	head, err := r.next(5)
 	if errors.Is(err, io.ErrUnexpectedEOF) {
@@ -93,10 +97,15 @@ func (r *reader) message() (byte, []byte, error) {
 	switch {
 	case size < 4:
 		return kind, nil, sqlerr.Fatal("08P01", "invalid message length %d in %s message, at least 4 is allowed", size, messageName(kind))
-	case size-4 > limit:
+	case size-4 > limit && (!carriesData(kind) || size-4 > maxSkippedBytes):
 		return kind, nil, sqlerr.Fatal("08P01", "%s message of %d bytes is too long, allowed are %d", messageName(kind), size-4, limit)
 	}
-	body, err := r.next(size - 4)
+	var body []byte
+	if size-4 <= limit {
+		body, err = r.next(size - 4)
+	} else if err = r.skip(size - 4); err == nil {
+		err = sqlerr.New("54000", "%s message of %d bytes is longer than the %d bytes that the simulated cluster takes", messageName(kind), size-4, limit)
+	}
 	if errors.Is(err, io.EOF) {
 		err = io.ErrUnexpectedEOF
 	}
@@ -106,12 +115,34 @@ func (r *reader) message() (byte, []byte, error) {
 	return kind, body, err
 }
 
+// oversized reports whether an error of message is about one that was skipped for its length.
+func oversized(err error) bool {
+	var e *sqlerr.Error
+	return errors.As(err, &e) && e.Code == "54000"
+}
+
+// skip reads n bytes and keeps none of them.
+func (r *reader) skip(n int) error {
+	for ; n > 0; n -= readerBytes {
+		if _, err := r.next(min(n, readerBytes)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// carriesData reports whether messages of a kind hold statements or values.
+func carriesData(kind byte) bool {
+	return kind == 'Q' || kind == 'P' || kind == 'B' || kind == 'd' || kind == 'F'
+}
+
 // limit is how long a message's body may be; 0 means that there is no such
 // message.
 func (r *reader) limit(kind byte) int {
-	switch kind {
-	case 'Q', 'P', 'B', 'd', 'F':
+	if carriesData(kind) {
 		return r.max
+	}
+	switch kind {
 	case 'p':
 		return maxAuthBytes
 	case 'D', 'E', 'C', 'f', 'c', 'H', 'S', 'X':
