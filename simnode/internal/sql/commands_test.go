@@ -3,10 +3,13 @@ package sql_test
 import (
 	"bytes"
 	"context"
+	"encoding/hex"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/cockroachdb/datadriven"
 	"github.com/jackc/pgx/v5"
@@ -65,6 +68,14 @@ func commands(t *testing.T, cfg *pgx.ConnConfig, postgres bool) {
 	})
 }
 
+// hexByte stands for a byte that is no text in a script: in the data of `copyin`, and of `copyout bytes`.
+var hexByte = regexp.MustCompile(`<[0-9A-F]{2}>`)
+
+func byteOf(mark string) string {
+	b, _ := hex.DecodeString(mark[1:3])
+	return string(b)
+}
+
 // commander runs the commands of one script.
 type commander struct {
 	conn *pgconn.PgConn
@@ -82,10 +93,18 @@ func (r *commander) command(t *testing.T, d *datadriven.TestData) string {
 			data += "\n"
 		}
 		data = strings.NewReplacer("<CR>", "\r", "<EMPTY>", "", "<LAST>\n", "").Replace(data)
-		tag, err := r.conn.CopyFrom(t.Context(), strings.NewReader(data), sql)
+		tag, err := r.conn.CopyFrom(t.Context(), strings.NewReader(hexByte.ReplaceAllStringFunc(data, byteOf)), sql)
 		r.end(tag, err)
 	case "copyout":
-		tag, err := r.conn.CopyTo(t.Context(), &r.out, d.Input)
+		var data bytes.Buffer
+		tag, err := r.conn.CopyTo(t.Context(), &data, d.Input)
+		for _, b := range data.Bytes() {
+			if b >= utf8.RuneSelf && d.HasArg("bytes") {
+				fmt.Fprintf(&r.out, "<%02X>", b)
+			} else {
+				r.out.WriteByte(b)
+			}
+		}
 		r.end(tag, err)
 	default:
 		t.Fatalf("unknown command %q", d.Cmd)

@@ -27,6 +27,9 @@ type Error struct {
 	// in it as Position.
 	InternalQuery    string
 	InternalPosition int32
+	// Routine is the function of PostgreSQL that raises the error. It is set only where
+	// clients act on it.
+	Routine string
 }
 
 // New builds an Error of severity ERROR.
@@ -60,6 +63,12 @@ func (e *Error) WithDetail(format string, args ...any) *Error {
 // WithHint returns e with the hint set.
 func (e *Error) WithHint(format string, args ...any) *Error {
 	e.Hint = fmt.Sprintf(format, args...)
+	return e
+}
+
+// From returns e with the routine set.
+func (e *Error) From(routine string) *Error {
+	e.Routine = routine
 	return e
 }
 
@@ -100,5 +109,6 @@ func (e *Error) Response() *pgproto3.ErrorResponse {
 		Where:               e.Where,
 		InternalPosition:    e.InternalPosition,
 		InternalQuery:       e.InternalQuery,
+		Routine:             e.Routine,
 	}
 }

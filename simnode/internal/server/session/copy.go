@@ -133,6 +133,9 @@ func (s *Session) copyQuery(ctx context.Context, stmt ast.Statement, o *copydata
 	if err != nil {
 		return "", err
 	}
+	if rows.err != nil {
+		return "", rows.err
+	}
 	if tail := rows.writer.AppendTail(nil); tail != nil {
 		if err := out.CopyData(tail); err != nil {
 			return "", err
@@ -150,6 +153,7 @@ type copyOut struct {
 	result  Result
 	buf     []byte
 	fields  []copydata.Field
+	err     error // of the header
 }
 
 // Begin implements Output.
@@ -163,13 +167,15 @@ func (c *copyOut) Begin(r Result) {
 	c.buf = c.writer.AppendHead(c.buf)
 	c.CopyOut(c.options.Format == copydata.Binary, len(names))
 	if c.options.Format != copydata.Binary && len(c.buf) > 0 {
-		_ = c.CopyData(c.buf) // the next row meets the same error
-		c.buf = c.buf[:0]
+		c.err = c.send()
 	}
 }
 
 // Row implements Output.
 func (c *copyOut) Row(row types.Row) error {
+	if c.err != nil {
+		return c.err
+	}
 	for i, d := range row {
 		c.fields[i] = copydata.Field{Null: d == nil}
 		if d == nil {
@@ -188,9 +194,16 @@ func (c *copyOut) Row(row types.Row) error {
 		c.fields[i].Value = string(value)
 	}
 	c.buf = c.writer.AppendRow(c.buf, c.fields)
-	err := c.CopyData(c.buf)
-	c.buf = c.buf[:0]
-	return err
+	return c.send()
+}
+
+// send passes on the line in buf, in the encoding of the COPY.
+func (c *copyOut) send() error {
+	line, err := c.options.Encoding.Encode(c.buf)
+	if c.buf = c.buf[:0]; err != nil {
+		return err
+	}
+	return c.CopyData(line)
 }
 
 // rowsOf gives the number at the end of a tag.

@@ -97,9 +97,74 @@ func formatsOf(c *cursor.Cursor) []Format {
 	return slices.Repeat([]Format{FormatBinary}, len(c.Columns))
 }
 
+// fetchable returns the portal of a name if FETCH can read it, otherwise nil. A portal that is
+// itself a FETCH could name itself.
+func (s *Session) fetchable(name string) *portal {
+	p := s.portals[name]
+	if p == nil || p.prepared.stmt == nil {
+		return nil
+	}
+	if _, fetches := p.prepared.stmt.Node.(*ast.Fetch); fetches || s.columns(p.prepared) == nil {
+		return nil
+	}
+	return p
+}
+
+// cursorColumns returns the columns of a cursor or portal, nil if there is none.
+func (s *Session) cursorColumns(name string) []Column {
+	if c := s.env.Open.Get(name); c != nil {
+		return c.Columns
+	}
+	if p := s.fetchable(name); p != nil {
+		return s.columns(p.prepared)
+	}
+	return nil
+}
+
+// cursorNamed finds a cursor. A portal of the protocol gets one, which Execute then reads too.
+func (s *Session) cursorNamed(ctx context.Context, name string) (*cursor.Cursor, error) {
+	if s.portals[name] == nil || s.env.Open.Get(name) != nil {
+		return s.env.Open.Find(name)
+	}
+	p := s.fetchable(name)
+	if p == nil {
+		return nil, sqlerr.New("55000", "portal \"%s\" cannot be run", name)
+	}
+	if !p.ran {
+		if err := s.startHeld(ctx, p); err != nil {
+			return nil, err
+		}
+	}
+	if p.cursor == nil {
+		p.cursor = &cursor.Cursor{Cursor: p.described(), Columns: s.columns(p.prepared)}
+		p.cursor.Fill(p.rows)
+		p.rows = nil
+		s.env.Open.Add(p.cursor)
+	}
+	return p.cursor, nil
+}
+
+// startHeld runs the statement of a portal, and leaves its rows or its cursor in the portal.
+func (s *Session) startHeld(ctx context.Context, p *portal) (err error) {
+	stmt := p.prepared.stmt
+	if err := s.struck(ctx, stmt.Text, stmt.Node); err != nil {
+		return err
+	}
+	defer func(source string) { s.source = source }(s.source)
+	p.ran, s.source = true, p.prepared.source
+	if !stmt.Kind.IsSession() {
+		p.tag, err = s.run(ctx, execution{prepared: p.prepared, params: p.params, hold: p})
+		return err
+	}
+	out := &collector{}
+	p.tag, err = s.utility(ctx, *stmt, out, false, p)
+	p.rows = out.rows
+	return err
+}
+
 // fetchCommand is FETCH and MOVE.
 func (s *Session) fetchCommand(ctx context.Context, node *ast.Fetch, x execution) (string, error) {
-	c, err := s.env.Open.Find(node.Name)
+	c, err := s.cursorNamed(ctx, node.Name)
 	if err != nil {
 		return "", err
 	}
@@ -116,13 +181,14 @@ func (s *Session) fetchCommand(ctx context.Context, node *ast.Fetch, x execution
 }
 
 // pull is Execute for a portal that has a cursor.
-func (s *Session) pull(ctx context.Context, c *cursor.Cursor, formats []Format, maxRows int, out Output) error {
+func (s *Session) pull(ctx context.Context, p *portal, maxRows int, out Output) error {
+	c := p.cursor
 	f := ast.Fetch{From: ast.FetchForward, Count: ast.FetchAll}
 	if maxRows > 0 {
 		f.Count = int64(maxRows)
 	}
 	s.source = c.Text
-	b := &batch{session: s, ctx: ctx, out: out, result: Result{Columns: c.Columns, Formats: formats}}
+	b := &batch{session: s, ctx: ctx, out: out, result: Result{Columns: c.Columns, Formats: p.formats}}
 	n, err := s.walk(c, f, b)
 	if err = cmp.Or(err, b.flush()); err != nil { // unlike FETCH, Execute sends the rows before an error
 		return err
@@ -130,7 +196,7 @@ func (s *Session) pull(ctx context.Context, c *cursor.Cursor, formats []Format, 
 	if n == f.Count {
 		out.Suspended()
 	} else {
-		out.Complete(fmt.Sprintf("SELECT %d", n))
+		out.Complete(countedTag(cmp.Or(p.tag, "SELECT 0"), int(n)))
 	}
 	return nil
 }
@@ -191,11 +257,17 @@ func (b *batch) flush() error {
 
 // closeCursor is CLOSE.
 func (s *Session) closeCursor(node *ast.CloseCursor) error {
-	defer maps.DeleteFunc(s.portals, func(name string, p *portal) bool { return p.cursor != nil && s.env.Open.Get(name) == nil })
-	if node.Name == "" {
-		return s.env.Open.CloseAll()
+	var err error
+	switch {
+	case node.Name == "":
+		err = s.env.Open.CloseAll()
+	case s.portals[node.Name] == nil || s.env.Open.Get(node.Name) != nil:
+		err = s.env.Open.Close(node.Name)
 	}
-	return s.env.Open.Close(node.Name)
+	maps.DeleteFunc(s.portals, func(name string, _ *portal) bool {
+		return (node.Name == "" || node.Name == name) && s.env.Open.Get(name) == nil
+	})
+	return err
 }
 
 // beforeCommit runs deferred triggers and the queries of cursors WITH HOLD, each of which can

@@ -29,6 +29,11 @@ type portal struct {
 	cursor *cursor.Cursor // of a query that runs only as far as it is fetched
 }
 
+// described is the portal as pg_cursors shows it.
+func (p *portal) described() core.Cursor {
+	return core.Cursor{Name: p.name, Text: p.prepared.source, Made: p.prepared.made}
+}
+
 // bound is a portal with a copy of its statement, which lives on when PREPARE or Parse
 // replaces the original.
 type bound struct {
@@ -208,7 +213,7 @@ func (s *Session) open(ctx context.Context, p *portal) (opened bool, err error) 
 	if !ok || !query.Pausable() || query.Single() || s.env.Open.Get(p.name) != nil {
 		return false, nil
 	}
-	c := &cursor.Cursor{Cursor: core.Cursor{Name: p.name, Text: p.prepared.source, Made: p.prepared.made}}
+	c := &cursor.Cursor{Cursor: p.described()}
 	if err := query.Open(ctx, &s.env, s.data(), p.params, c); err != nil {
 		return false, err
 	}
@@ -219,7 +224,7 @@ func (s *Session) open(ctx context.Context, p *portal) (opened bool, err error) 
 // fetch sends the next rows of a portal.
 func (s *Session) fetch(ctx context.Context, p *portal, maxRows int, out Output) error {
 	if p.cursor != nil {
-		return s.pull(ctx, p.cursor, p.formats, maxRows, out)
+		return s.pull(ctx, p, maxRows, out)
 	}
 	n := len(p.rows)
 	if maxRows > 0 {

@@ -73,7 +73,8 @@ func (s *Session) renew(p *prepared, txn *mvcc.Txn) error {
 		return err
 	}
 	if !slices.EqualFunc(p.program.Columns(), program.Columns(), sameColumn) {
-		return sqlerr.New("0A000", "cached plan must not change result type")
+		// JDBC, asyncpg and ActiveRecord prepare the statement again when they see this routine.
+		return sqlerr.New("0A000", "cached plan must not change result type").From("RevalidateCachedQuery")
 	}
 	p.program = program
 	return nil
@@ -97,8 +98,8 @@ func (s *Session) columns(p *prepared) []Column {
 	case *ast.Explain:
 		return explainColumns(node)
 	case *ast.Fetch:
-		if c := s.env.Open.Get(node.Name); c != nil && !node.Move {
-			return c.Columns
+		if !node.Move {
+			return s.cursorColumns(node.Name)
 		}
 	case *ast.Execute:
 		if target, ok := s.prepared[node.Name]; ok && node.Name != "" {
@@ -173,7 +174,7 @@ func (s *Session) statement(name string) (*prepared, error) {
 	case name == "":
 		return nil, sqlerr.New("26000", "unnamed prepared statement does not exist")
 	default:
-		return nil, sqlerr.New("26000", "prepared statement \"%s\" does not exist", name)
+		return nil, sqlerr.New("26000", "prepared statement \"%s\" does not exist", name).From("FetchPreparedStatement")
 	}
 }
 

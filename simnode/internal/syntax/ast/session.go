@@ -55,6 +55,8 @@ type Set struct {
 	Current bool     // SET … FROM CURRENT, in a definition
 	Reset   bool     // RESET: as Default, with its own command tag
 	Modes   TransactionModes
+	// Interval is the type, with its fields, of the one value of SET TIME ZONE INTERVAL; otherwise nil.
+	Interval *TypeName
 }
 
 // Show is SHOW. Name is "all" for SHOW ALL.

@@ -96,6 +96,8 @@ type Maintenance struct {
 	Index bool
 	// Analyze is set if columns may be named.
 	Analyze bool
+	// Full and SkipLocked are the options FULL and SKIP_LOCKED.
+	Full, SkipLocked bool
 	// Using is the index of CLUSTER; Schema and Database are those of REINDEX.
 	Using, Schema, Database string
 }

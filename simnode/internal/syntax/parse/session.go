@@ -75,6 +75,10 @@ func (t *translator) set(s *pgquery.VariableSetStmt) *ast.Set {
 	switch s.Kind {
 	case pgquery.VariableSetKind_VAR_SET_VALUE:
 		for _, n := range s.Args {
+			if cast := n.GetTypeCast(); cast != nil {
+				name := t.typeName(cast.TypeName)
+				out.Interval, n = &name, cast.Arg
+			}
 			out.Values = append(out.Values, t.setting(n))
 		}
 	case pgquery.VariableSetKind_VAR_SET_DEFAULT:

@@ -169,6 +169,13 @@ func (t *translator) vacuum(s *pgquery.VacuumStmt) ast.Utility {
 			t.fail(sqlerr.New("42601", "unrecognized %s option \"%s\"", out.Command, o.Name).At(o.Position()))
 		}
 		out.Analyze = out.Analyze || o.Name == "analyze"
+		on := !slices.Contains([]string{"false", "off", "0"}, strings.ToLower(o.Value))
+		switch o.Name {
+		case "full":
+			out.Full = on
+		case "skip_locked":
+			out.SkipLocked = on
+		}
 	}
 	for _, n := range s.Rels {
 		r := n.GetVacuumRelation()

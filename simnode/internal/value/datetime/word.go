@@ -173,7 +173,7 @@ func AtZone(t time.Time, name string) (any, error) {
 		return nil, err
 	}
 	if abbrev != "" && IsInfinite(t) == 0 {
-		zone = time.FixedZone(abbrev, abbreviated(t, abbrev, zone))
+		zone = time.FixedZone(abbrev, abbreviatedAt(t, abbrev, zone))
 	}
 	shown, err := TimestampOf(t, zone)
 	if err != nil {
@@ -198,11 +198,17 @@ func FromZone(t Timestamp, name string) (any, error) {
 	return at, nil
 }
 
-// abbreviated is the offset that an abbreviation had in its zone at a local time: that of
-// the last use of it before, or of its first use, or else the zone's own at that time.
+// abbreviated is abbreviatedAt for a local time.
 func abbreviated(naive time.Time, abbrev string, zone *time.Location) int {
-	at := resolveLocal(naive, zone)
-	_, own := at.In(zone).Zone()
+	return abbreviatedAt(resolveLocal(naive, zone), abbrev, zone)
+}
+
+// abbreviatedAt is the offset that an abbreviation had in its zone at an instant: that of
+// the last use of it before, or of its first use, or else the zone's own at that local time, which
+// in an hour that comes twice is the later one, as in PostgreSQL.
+func abbreviatedAt(at time.Time, abbrev string, zone *time.Location) int {
+	_, east := at.In(zone).Zone()
+	_, own := resolveLocal(at.UTC().Add(time.Duration(east)*time.Second), zone).In(zone).Zone()
 	for at := at.In(zone); ; {
 		name, offset := at.Zone()
 		if name == abbrev {

@@ -2,11 +2,6 @@ package types
 
 import (
 	"time"
-
-	"github.com/cockroachdb/apd/v3"
-
-	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
-	"github.com/anywriter/anywriter/simnode/internal/value/interval"
 )
 
 // Datum is one SQL value. nil is NULL; otherwise the type's OID decides the Go
@@ -51,58 +46,4 @@ func (e Env) location() *time.Location {
 		return time.UTC
 	}
 	return e.Location
-}
-
-// Shift moves a value by an offset of RANGE frames, forwards or (sign -1) backwards.
-// Numbers go by numbers, times by intervals; a date gives a timestamp. The result isn't cut
-// to the range of the type.
-func Shift(d, offset Datum, sign int, oid OID, env Env) (Datum, error) {
-	if by, ok := offset.(interval.Interval); ok {
-		return shiftRange(d, by, sign, env.location())
-	}
-	by, err := decimalOf(offset)
-	if err != nil {
-		return nil, err
-	}
-	if by.Negative && by.Coeff.Sign() != 0 {
-		return nil, badOffset()
-	}
-	value, err := decimalOf(d)
-	if err != nil {
-		return nil, err
-	}
-	out := new(apd.Decimal)
-	context := apd.BaseContext.WithPrecision(1000)
-	if sign < 0 {
-		_, err = context.Sub(out, value, by)
-	} else {
-		_, err = context.Add(out, value, by)
-	}
-	if err != nil {
-		return nil, err
-	}
-	shifted, err := Cast(out, Numeric, oid, NoTypmod, Explicit, env)
-	if err == nil {
-		return shifted, nil
-	}
-	// Past the type's end: nothing is there.
-	limit := int64(1)<<62 - 1
-	if sign < 0 {
-		limit = -limit
-	}
-	switch oid {
-	case Int2:
-		return int16(limit >> 47), nil
-	case Int4:
-		return int32(limit >> 31), nil
-	}
-	return limit, nil
-}
-
-func decimalOf(d Datum) (*apd.Decimal, error) {
-	v, err := convert(d, TypeOf(d), Numeric, Env{})
-	if n, ok := v.(*apd.Decimal); ok && err == nil {
-		return n, nil
-	}
-	return nil, sqlerr.Unsupported("RANGE with an offset for this type")
 }

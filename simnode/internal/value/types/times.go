@@ -3,7 +3,6 @@ package types
 import (
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/value/datetime"
 	"github.com/anywriter/anywriter/simnode/internal/value/interval"
 )
@@ -136,33 +135,4 @@ func ParseInterval(s string, typmod int32) (Datum, error) {
 		return nil, err
 	}
 	return v, nil
-}
-
-// shiftRange moves by the offset of a window frame. Times of day don't begin again at
-// midnight here.
-func shiftRange(d Datum, by interval.Interval, sign int, loc *time.Location) (Datum, error) {
-	negative := by.Compare(interval.Interval{}) < 0
-	t, isTime := d.(interval.Time)
-	tz, isTimetz := d.(interval.Timetz)
-	if isTime || isTimetz {
-		negative = by.Micros < 0
-	}
-	if negative {
-		return nil, badOffset()
-	}
-	const farthest = 4 * interval.Day
-	move := interval.Time(int64(sign) * min(by.Micros, farthest))
-	switch {
-	case isTime:
-		return t + move, nil
-	case isTimetz:
-		tz.Time += move
-		return tz, nil
-	}
-	return datetime.ShiftTime(d, by, sign, loc)
-}
-
-// badOffset says that an interval can't be the offset of a window frame.
-func badOffset() error {
-	return sqlerr.New("22013", "invalid preceding or following size in window function")
 }

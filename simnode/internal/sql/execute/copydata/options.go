@@ -1,10 +1,12 @@
 package copydata
 
 import (
+	"errors"
 	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+	"github.com/anywriter/anywriter/simnode/internal/value/charset"
 )
 
 // Format is the format of the data.
@@ -39,6 +41,7 @@ type Options struct {
 	ForceQuote       []string
 	ForceNotNull     []string
 	ForceNull        []string
+	Encoding         charset.Encoding // of text and csv
 	delimiter, quote string
 	escape           string
 	null             *string
@@ -62,6 +65,7 @@ func NewOptions(list []ast.Option, from bool) (*Options, error) {
 		o.Format = Text
 	}
 	if o.Format == Binary {
+		o.Encoding = charset.Encoding{}
 		switch {
 		case seen["delimiter"]:
 			return nil, sqlerr.New("42601", "cannot specify DELIMITER in BINARY mode")
@@ -110,13 +114,22 @@ func (o *Options) take(option ast.Option) error {
 		o.ForceNull = option.List
 		return names(option, false)
 	case "encoding":
-		if name := strings.ToLower(strings.NewReplacer("-", "", "_", "").Replace(option.Value)); name != "utf8" && name != "unicode" {
-			return sqlerr.Unsupported("COPY with encoding " + option.Value)
-		}
+		return o.takeEncoding(option)
 	default:
 		return sqlerr.New("42601", "option \"%s\" not recognized", option.Name).At(option.Position())
 	}
 	return nil
+}
+
+func (o *Options) takeEncoding(option ast.Option) (err error) {
+	if err := given(option); err != nil {
+		return err
+	}
+	o.Encoding, err = charset.Named(option.Value, "encoding")
+	if e := (*sqlerr.Error)(nil); errors.As(err, &e) && e.Code == "22023" {
+		return sqlerr.New("22023", "argument to option \"encoding\" must be a valid encoding name").At(option.Position())
+	}
+	return err
 }
 
 func given(option ast.Option) error {

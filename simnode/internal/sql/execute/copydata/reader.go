@@ -198,6 +198,10 @@ func (r *Reader) readLine() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The marks of lines and fields are the same bytes in all encodings.
+	if line, err = r.o.Encoding.Decode(line); err != nil {
+		return nil, err
+	}
 	r.text = line
 	if !utf8.Valid(line) {
 		_, err := types.ParseText(types.Text, types.NoTypmod, string(line))

@@ -54,12 +54,7 @@ func (c *command) routineOptions(f *catalog.Function, o *ast.RoutineOptions) err
 
 // setInRoutine carries out a SET or RESET clause. A setting keeps its place among the others.
 func (c *command) setInRoutine(f *catalog.Function, s *ast.Set) error {
-	name := strings.ToLower(s.Name)
-	for _, spelled := range []string{"DateStyle", "IntervalStyle", "TimeZone"} {
-		if strings.EqualFold(strings.ReplaceAll(name, " ", ""), spelled) {
-			name = spelled
-		}
-	}
+	name := settingName(s)
 	same := func(have string) bool { return name == "" || strings.HasPrefix(have, name+"=") }
 	if f.Settings = slices.Clone(f.Settings); s.Default {
 		f.Settings = slices.DeleteFunc(f.Settings, same)
@@ -313,6 +308,16 @@ func article(f *catalog.Function) string {
 	return "a"
 }
 
+// settingName returns the name that a SET clause stores.
+func settingName(s *ast.Set) string {
+	for _, spelled := range []string{"DateStyle", "IntervalStyle", "TimeZone"} {
+		if strings.EqualFold(strings.ReplaceAll(s.Name, " ", ""), spelled) {
+			return spelled
+		}
+	}
+	return strings.ToLower(s.Name)
+}
+
 // settingValue returns the value that a SET clause stores.
 func (c *command) settingValue(s *ast.Set) (string, error) {
 	if s.Current {
@@ -323,11 +328,11 @@ func (c *command) settingValue(s *ast.Set) (string, error) {
 		}
 		return "", sqlerr.New("42704", "unrecognized configuration parameter \"%s\"", s.Name)
 	}
-	values := slices.Clone(s.Values)
+	values, err := analyze.SetValues(s)
 	if s.Name == "search_path" {
 		for i := range values {
 			values[i] = catalog.QuoteIdentifier(values[i])
 		}
 	}
-	return strings.Join(values, ", "), nil
+	return strings.Join(values, ", "), err
 }

@@ -238,7 +238,7 @@ func (c *command) alterSettings(n *ast.AlterSettings) error {
 	}
 	e := catalog.FindEntry(c.Tx, catalog.ClassSettings, "", database, role)
 	e.OIDs = []uint32{database, role}
-	option := strings.ToLower(n.Set.Name)
+	option := settingName(n.Set)
 	if !n.Set.Default {
 		value, err := c.settingValue(n.Set)
 		if err == nil && c.Env.Host != nil {

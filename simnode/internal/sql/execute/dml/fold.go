@@ -1,8 +1,10 @@
 package dml
 
 import (
+	"errors"
 	"slices"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/eval"
 	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
@@ -122,6 +124,9 @@ func (fo *folder) call(e *tree.Call) (types.Datum, bool, error) {
 		d, err = e.Fn.Two(fo.c, ds[0], nil)
 	default:
 		d, err = e.Fn.Two(fo.c, ds[0], ds[1])
+	}
+	if refusal := (*sqlerr.Error)(nil); fo.c.Catalog == nil && errors.As(err, &refusal) && refusal.Code == "0A000" {
+		return nil, false, nil // an immutable function may read the catalogs, as acldefault does for names
 	}
 	return d, err == nil, err
 }

@@ -61,7 +61,10 @@ func (c *Compiler) Query(q *tree.Query) *Query {
 		out.types = append(out.types, c.orderType(t))
 	}
 	out.order = orderingOf(q, p.Sorted)
-	if out.order.postpone(q, out.targets); q.Ties && out.order.lateSets {
+	if len(q.OrderBy()) > 0 { // the sort of DISTINCT ON alone postpones nothing
+		out.order.postpone(q, out.targets)
+	}
+	if q.Ties && out.order.lateSets {
 		c.Fail(sqlerr.Unsupported("WITH TIES together with DISTINCT ON and a set-returning function"))
 	}
 	out.limit, out.offset, out.ties = c.Expr(q.Limit), c.Expr(q.Offset), q.Ties

@@ -201,12 +201,19 @@ func (p *partition) rangeBound(f *Frame, i int, offset types.Datum, sign int, en
 	if key.desc {
 		sign = -sign
 	}
-	limit, err := types.Shift(current, offset, sign, key.of, f.Values)
+	order, err := types.FrameBound{Value: current, Offset: offset, Type: key.of, Sign: sign, Upper: end != key.desc}.Order(f.Values)
 	if err != nil {
 		return 0, err
 	}
 	return sort.Search(p.size(), func(k int) bool {
-		n := compare(p.row(k).values[len(p.partition)], limit, key.of, key.desc, key.nullsFirst)
+		v := p.row(k).values[len(p.partition)]
+		if v == nil {
+			return !key.nullsFirst
+		}
+		n := order(v)
+		if key.desc {
+			n = -n
+		}
 		if end {
 			return n > 0
 		}

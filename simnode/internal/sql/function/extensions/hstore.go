@@ -34,7 +34,7 @@ func hstores() table {
 		"hstore_contains":      contains, "hstore_contained": core.Swapped(contains),
 
 		"hstore_from_text": {Two: fromPair}, "hstore_from_arrays": {Two: fromArrays}, "hstore_from_array": cast(types.TextArray, hstore.OID),
-		"hstore_from_record": ofRecord(fromRecord), "hstore_populate_record": ofRecord(populate),
+		"hstore_from_record": ofRecord(fromRecord), "hstore_populate_record": checked(ofRecord(populate)),
 		"hstore_to_json": cast(hstore.OID, types.JSON), "hstore_to_jsonb": cast(hstore.OID, types.JSONB),
 		"hstore_to_json_loose": core.Unary(looseJSON),
 		"hstore_to_jsonb_loose": {Two: func(_ *core.Context, m, _ types.Datum) (types.Datum, error) {
@@ -148,6 +148,20 @@ func ofRecord(f func(env types.Env, row *types.Record, args []types.Datum) (type
 				return nil, sqlerr.New("42804", "first argument must be a rowtype")
 			}
 			return f(c.Values, &types.Record{Fields: t.Fields, Values: make([]types.Datum, len(t.Fields))}, args)
+		}}
+	}}
+}
+
+// checked makes code check its result, if that is of a domain.
+func checked(code core.Code) core.Code {
+	return core.Code{Bind: func(call core.Call) core.Code {
+		fn := code.Bind(call).Fn
+		return core.Code{Fn: func(c *core.Context, args []types.Datum) (types.Datum, error) {
+			d, err := fn(c, args)
+			if t := c.Values.User(call.Result); err == nil && t != nil && t.Check != nil {
+				err = t.Check(d)
+			}
+			return d, err
 		}}
 	}}
 }

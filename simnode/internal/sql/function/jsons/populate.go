@@ -56,15 +56,7 @@ func recordOf(name string, at int) core.Code {
 			if err != nil {
 				return nil, err
 			}
-			p := populator{c: c}
-			r, err := p.record(fields, base, v)
-			if err != nil {
-				return nil, err
-			}
-			if t := c.Values.User(call.Result); t != nil && t.Check != nil {
-				return r, t.Check(r)
-			}
-			return r, nil
+			return populated(c, call, fields, base, v)
 		}}
 	}}
 }
@@ -95,8 +87,7 @@ func recordsOf(name string, at int) core.Code {
 				if item.Kind != jsonb.Object {
 					return nil, refused("argument of %s must be an array of objects", name)
 				}
-				p := populator{c: c}
-				r, err := p.record(fields, base, item)
+				r, err := populated(c, call, fields, base, item)
 				if err != nil {
 					return nil, err
 				}
@@ -105,6 +96,18 @@ func recordsOf(name string, at int) core.Code {
 			return out, nil
 		})
 	}}
+}
+
+// populated makes one record of the call's result, which may be of a domain.
+func populated(c *core.Context, call core.Call, fields []types.Field, base *types.Record, v *jsonb.Value) (types.Datum, error) {
+	r, err := (&populator{c: c}).record(fields, base, v)
+	if err != nil {
+		return nil, err
+	}
+	if t := c.Values.User(call.Result); t != nil && t.Check != nil {
+		return r, t.Check(r)
+	}
+	return r, nil
 }
 
 // populator makes SQL values of parts of a json. key is the field that it is at.
@@ -123,25 +126,29 @@ func (p *populator) record(fields []types.Field, base *types.Record, v *jsonb.Va
 	out := &types.Record{Fields: fields, Values: make([]types.Datum, len(fields))}
 	for i, f := range fields {
 		item := v.Field(f.Name)
-		if item == nil && base != nil && i < len(base.Values) {
-			out.Values[i] = base.Values[i]
-			continue
+		var before *types.Record
+		if base != nil && i < len(base.Values) {
+			if out.Values[i] = base.Values[i]; item == nil {
+				continue
+			}
+			before, _ = base.Values[i].(*types.Record)
 		}
 		var err error
 		p.key = f.Name
-		if out.Values[i], err = p.value(item, f.Type, f.TypMod); err != nil {
+		if out.Values[i], err = p.value(item, f.Type, f.TypMod, before); err != nil {
 			return nil, err
 		}
 	}
 	return out, nil
 }
 
-// value makes a value of a type; v is nil if there is none.
-func (p *populator) value(v *jsonb.Value, oid types.OID, typmod int32) (types.Datum, error) {
+// value makes a value of a type; v is nil if there is none. A record takes missing fields from
+// base, which may be nil.
+func (p *populator) value(v *jsonb.Value, oid types.OID, typmod int32, base *types.Record) (types.Datum, error) {
 	env := p.c.Values
 	user := env.User(oid)
 	if user != nil && user.Kind == 'd' {
-		d, err := p.value(v, user.Base, user.TypMod)
+		d, err := p.value(v, user.Base, user.TypMod, base)
 		if err == nil && user.Check != nil {
 			err = user.Check(d)
 		}
@@ -160,7 +167,7 @@ func (p *populator) value(v *jsonb.Value, oid types.OID, typmod int32) (types.Da
 	case env.Elem(oid) != 0:
 		return p.array(v, env.Elem(oid), typmod)
 	case user != nil && user.Kind == 'c':
-		r, err := p.record(user.Fields, nil, v)
+		r, err := p.record(user.Fields, base, v)
 		if err != nil {
 			return nil, err
 		}
@@ -223,7 +230,7 @@ func (b *arrayBuilder) level(v *jsonb.Value, dim int) error {
 	for i, item := range v.Items {
 		b.at[dim-1] = i
 		if b.depth == 0 && item.Kind != jsonb.Array || b.depth > 0 && dim >= b.depth {
-			d, err := b.value(item, b.elem, b.typmod)
+			d, err := b.value(item, b.elem, b.typmod, nil)
 			if err != nil {
 				return err
 			}

@@ -17,6 +17,7 @@ import (
 // call resolves a call of a function, an aggregate or a window function, or a cast in
 // function notation.
 func (s *scope) call(e *ast.Func) (tree.Expr, error) {
+	e = s.withoutVoid(e)
 	procs := s.procs(e.Schema, e.Name)
 	args, w, err := s.callArgs(e, procs)
 	if err != nil {
@@ -61,6 +62,23 @@ func (s *scope) call(e *ast.Func) (tree.Expr, error) {
 		return nil, sqlerr.New("42809", "window function %s requires an OVER clause", e.Name).At(e.Position())
 	}
 	return s.bind(c, args, e.Args, e.Position())
+}
+
+// voidParam reports whether an argument is a parameter that the client has declared void. JDBC
+// passes one for each output of {call …}.
+func (s *scope) voidParam(arg ast.Expr) bool {
+	p, ok := arg.(*ast.Param)
+	return ok && s.Variables == nil && p.N >= 1 && p.N <= len(s.Params) && s.Params[p.N-1] == types.VoidOID
+}
+
+// withoutVoid returns a call without such arguments.
+func (s *scope) withoutVoid(e *ast.Func) *ast.Func {
+	if e.Within || !slices.ContainsFunc(e.Args, s.voidParam) {
+		return e
+	}
+	out := *e
+	out.Args = slices.DeleteFunc(slices.Clone(e.Args), s.voidParam)
+	return &out
 }
 
 // onlyAggregates refuses what a plain function can't have.
@@ -327,7 +345,7 @@ func (s *scope) arrange(c convert.Candidate, args []tree.Expr) ([]tree.Expr, err
 // resultFields describes a result that is a composite, or a record by parameters for
 // output.
 func (s *scope) resultFields(p *pgdata.Proc, result types.OID, inputs []types.OID) []types.Field {
-	if t := s.Values.User(result); t != nil && t.Kind == 'c' {
+	if t := s.Values.User(s.Values.BaseType(result)); t != nil && t.Kind == 'c' {
 		return t.Fields
 	}
 	if result != types.RecordOID || p.Modes == "" {

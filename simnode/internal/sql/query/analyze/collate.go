@@ -2,6 +2,7 @@ package analyze
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -40,14 +41,39 @@ func (s *scope) collate(e *ast.Collate) (tree.Expr, error) {
 	if _, ok := s.icuNamed(e.Collation); ok {
 		return nil, sqlerr.Unsupported("collation " + e.Collation.Name + " other than in ORDER BY or a comparison").At(e.Position())
 	}
-	return collated(&tree.Collate{Arg: x, Collation: e.Collation.Name}, e.Position())
+	if _, err := s.Collation(e.Collation); err != nil {
+		return nil, sqlerr.Placed(err, e.Position())
+	}
+	return &tree.Collate{Arg: x, Collation: e.Collation.Name}, nil
 }
 
-func collated(c *tree.Collate, position int32) (tree.Expr, error) {
-	if !slices.Contains([]string{"C", "POSIX", "default", "ucs_basic", "en_US", "en_US.utf8"}, c.Collation) {
-		return nil, sqlerr.Unsupported("collation " + c.Collation).At(position)
+// builtinCollations maps the collations that a value can have to the name that a column keeps.
+var builtinCollations = map[string]string{
+	"C": "C", "POSIX": "POSIX", "ucs_basic": "ucs_basic", "default": "default", "en_US": "default", "en_US.utf8": "default",
+}
+
+// localeName matches the collations that PostgreSQL may have from its operating system or from ICU.
+var localeName = regexp.MustCompile(`^([a-z]{2,3}_[A-Z]{2}([.@].*)?|C\.(utf8|UTF-8)|[a-z]{2,3}(-\w+)*-x-icu)$`)
+
+// Collation checks the collation of a COLLATE clause, if any, and returns the name that a column or an index
+// keeps of it. The error is 0A000 for a collation that no value can have, 42704 for an unknown one.
+func (c Context) Collation(n ast.Name) (string, error) {
+	if n.Name == "" {
+		return "", nil
 	}
-	return c, nil
+	builtin := n.Schema == "" || n.Schema == catalog.SchemaCatalog
+	if kept, ok := builtinCollations[n.Name]; ok && builtin {
+		return kept, nil
+	}
+	if _, made := c.icuNamed(n); made || builtin && localeName.MatchString(n.Name) {
+		return "", sqlerr.Unsupported("collation " + n.Name)
+	}
+	if !builtin && c.Catalog != nil {
+		if err := catalog.CheckSchema(c.Catalog, n.Schema); err != nil {
+			return "", err
+		}
+	}
+	return "", sqlerr.New("42704", "collation \"%s\" for encoding \"UTF8\" does not exist", strings.TrimPrefix(n.Schema+"."+n.Name, "."))
 }
 
 // icu is an ICU collation that a statement names.
@@ -57,24 +83,24 @@ type icu struct {
 	oid  uint32 // 0 for one of PostgreSQL's
 }
 
-func (s *scope) icuNamed(n ast.Name) (icu, bool) {
+func (c Context) icuNamed(n ast.Name) (icu, bool) {
 	if locale, ok := strings.CutSuffix(n.Name, "-x-icu"); ok && (n.Schema == "" || n.Schema == catalog.SchemaCatalog) {
 		if slices.Contains([]string{"und", "en", "en-US", "en-GB"}, locale) {
 			return icu{name: n.Name}, true
 		}
 	}
-	if _, err := collated(&tree.Collate{Collation: n.Name}, 0); s.Catalog == nil || err == nil && n.Schema == "" {
+	if c.Catalog == nil || builtinCollations[n.Name] != "" && n.Schema == "" {
 		return icu{}, false
 	}
 	schemas := []string{n.Schema}
 	if n.Schema == "" {
-		schemas = s.Path.Existing(s.Catalog, false)
+		schemas = c.Path.Existing(c.Catalog, false)
 	}
 	for _, schema := range schemas {
-		if e := catalog.FindEntry(s.Catalog, catalog.ClassCollation, schema, n.Name); e.OID != 0 {
-			c, _ := collation.ParseICU(catalog.Option(e.Options, "locale"))
-			c.Loose = !catalog.IsOn(e.Options, "deterministic")
-			return icu{c, n.Name, e.OID}, true
+		if e := catalog.FindEntry(c.Catalog, catalog.ClassCollation, schema, n.Name); e.OID != 0 {
+			order, _ := collation.ParseICU(catalog.Option(e.Options, "locale"))
+			order.Loose = !catalog.IsOn(e.Options, "deterministic")
+			return icu{order, n.Name, e.OID}, true
 		}
 	}
 	return icu{}, false

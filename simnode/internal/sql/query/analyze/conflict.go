@@ -106,6 +106,9 @@ type inference struct {
 func (a *analyzer) inferArbiters(t *catalog.Table, c *ast.OnConflict) ([]int, error) {
 	want, known := inference{columns: make(map[int]bool)}, a.former.described(t)
 	for _, n := range c.Keys {
+		if _, err := a.Collation(n.Collation); err != nil {
+			return nil, sqlerr.Placed(err, n.Position())
+		}
 		if r, ok := n.Expr.(*ast.ColumnRef); ok {
 			n.Column, n.Expr = r.Name, nil
 		}

@@ -139,7 +139,11 @@ func (s *scope) groupingCall(e *ast.Grouping) (tree.Expr, error) {
 	if err != nil {
 		return nil, err
 	}
-	up, level := aggregateLevel(&tree.Aggregate{Args: args}), s
+	up, err := aggregateLevel(&tree.Aggregate{Args: args})
+	if err != nil {
+		return nil, sqlerr.Placed(err, e.Position())
+	}
+	level := s
 	for range up {
 		level = level.parent
 	}

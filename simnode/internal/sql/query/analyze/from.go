@@ -15,6 +15,9 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
+// clauseFromCall is where a function in FROM and its arguments stand.
+const clauseFromCall = "functions in FROM"
+
 // from analyses FROM and adds its names to the scope.
 func (s *scope) from(list []ast.FromItem) error {
 	for _, f := range list {
@@ -192,7 +195,7 @@ func (s *scope) queryRel(f *ast.FromQuery, before []*item) (*tree.Rel, error) {
 // before them.
 func (s *scope) functionsRel(f *ast.FromFunctions, before []*item) (*tree.Rel, error) {
 	r := &tree.Rel{Lateral: true, Ordinality: f.Ordinality}
-	inner := s.with("functions in FROM", before)
+	inner := s.with(clauseFromCall, before)
 	inner.setting = true
 	calls, alias := spreadUnnest(f.Calls), f.Alias
 	if len(calls) > 1 {

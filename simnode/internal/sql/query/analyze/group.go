@@ -1,12 +1,14 @@
 package analyze
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/sql/function"
 	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/convert"
+	"github.com/anywriter/anywriter/simnode/internal/sql/query/rewrite"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
@@ -92,10 +94,7 @@ func (s *scope) aggregateCall(e *ast.Func, c convert.Candidate, args []tree.Expr
 
 // aggregateFilter analyses FILTER, whose rows aren't grouped yet.
 func (s *scope) aggregateFilter(e ast.Expr) (tree.Expr, error) {
-	clause, grouping := s.clause, s.grouping
-	s.clause, s.grouping, s.aggregate = "FILTER", false, false
-	defer func() { s.clause, s.grouping = clause, grouping }()
-	return s.condition(e, "FILTER")
+	return s.with("FILTER", s.items).condition(e, "FILTER")
 }
 
 // overAggregate refuses what an aggregate over a window can't have.
@@ -154,20 +153,26 @@ func (s *scope) sortExprs(keys []ast.SortBy) ([]tree.SortExpr, error) {
 }
 
 func (s *scope) addAggregate(e *ast.Func, g *tree.Aggregate, t types.OID) (tree.Expr, error) {
-	up := aggregateLevel(g)
+	up, err := aggregateLevel(g)
+	if err != nil {
+		return nil, sqlerr.Placed(err, e.Position())
+	}
 	level := s
 	for range up {
+		if readsCTE(g, level.query) {
+			return nil, sqlerr.Unsupported("an aggregate of an outer query that reads a WITH query of an inner one").At(e.Position())
+		}
 		level = level.parent
 	}
 	switch {
 	case level.aggregate:
 		return nil, sqlerr.New("42803", "aggregate function calls cannot be nested").At(e.Position())
 	case !level.grouping:
-		clause := level.clause
+		clause := cmp.Or(level.clause, "FROM clause of their own query level")
 		return nil, sqlerr.New("42803", "aggregate functions are not allowed in %s", clause).At(e.Position())
 	}
 	if up > 0 {
-		lower := func(x tree.Expr) tree.Expr { return tree.Raise(x, -up) }
+		lower := func(x tree.Expr) tree.Expr { return rewrite.Shift(x, -up, 0) }
 		g.Args, g.Direct, g.Filter = tree.MapAll(g.Args, lower), tree.MapAll(g.Direct, lower), tree.MapOptional(g.Filter, lower)
 		for i := range g.Sort {
 			g.Sort[i].Expr = lower(g.Sort[i].Expr)
@@ -177,29 +182,11 @@ func (s *scope) addAggregate(e *ast.Func, g *tree.Aggregate, t types.OID) (tree.
 	return &tree.AggRef{T: t, Index: addAggregate(level.query, g), Up: up, Bytes: tree.AnyByBytes(g.Args)}, nil
 }
 
-// aggregateLevel finds the innermost query whose columns an aggregate uses; without any it
-// belongs to its own.
-func aggregateLevel(g *tree.Aggregate) int {
-	level := -1
-	for _, x := range append(slices.Clone(g.Args), g.Filter) {
-		tree.Any(x, func(e tree.Expr) bool {
-			up := -1
-			switch e := e.(type) {
-			case *tree.Column:
-				up = e.Up
-			case *tree.WholeRow:
-				up = e.Up
-			case *tree.Subquery:
-				up = 0
-			}
-			if up >= 0 && (level < 0 || up < level) {
-				level = up
-			}
-			return false
-		})
-	}
-	return max(level, 0)
-}
+// PostgreSQL's limits for grouping sets.
+const (
+	maxCube         = 12
+	maxGroupingSets = 1 << maxCube
+)
 
 // groupBy analyses GROUP BY.
 func (s *scope) groupBy(n *ast.Select) error {
@@ -214,6 +201,9 @@ func (s *scope) groupBy(n *ast.Select) error {
 		more, err := s.groupingSets(n, e)
 		if err != nil {
 			return err
+		}
+		if len(sets)*len(more) > maxGroupingSets {
+			return sqlerr.New("54001", "too many grouping sets present (maximum %d)", maxGroupingSets).At(ast.Locate(e))
 		}
 		sets = cross(sets, more)
 	}
@@ -294,6 +284,9 @@ func (s *scope) groupingSet(n *ast.Select, g *ast.GroupingSet) ([][]int, error) 
 			out = append(out, set)
 		}
 	default: // CUBE
+		if len(parts) > maxCube {
+			return nil, sqlerr.New("54011", "CUBE is limited to %d elements", maxCube).At(ast.Locate(g))
+		}
 		for bits := 1<<len(parts) - 1; bits >= 0; bits-- {
 			var set []int
 			for i, p := range parts {
@@ -307,57 +300,67 @@ func (s *scope) groupingSet(n *ast.Select, g *ast.GroupingSet) ([][]int, error) 
 	return out, nil
 }
 
-// group finds or adds a grouping expression: a number means an output, a name a column of
-// FROM before one of the output.
+// group finds or adds a grouping expression. Two outputs that are written alike are two of them,
+// since a grouping set may have one and lack the other.
 func (s *scope) group(n *ast.Select, e ast.Expr) (int, error) {
+	q := s.query
+	target, err := s.groupOutput(e)
+	if err != nil {
+		return 0, err
+	}
 	var x tree.Expr
-	switch c := e.(type) {
-	case *ast.Const:
-		target, err := s.position(c)
-		if err != nil {
-			return 0, err
-		}
-		if err := s.settleTarget(target, e); err != nil {
-			return 0, err
-		}
-		x = s.query.Targets[target]
-	case *ast.ColumnRef:
-		if found, err := s.find(c); c.Table == "" && (found == nil && err == nil) {
-			target, err := outputNamed(s.query, c, s.clause)
-			if err != nil {
-				return 0, err
-			}
-			if target >= 0 {
-				if err := s.settleTarget(target, e); err != nil {
-					return 0, err
-				}
-				x = s.query.Targets[target]
-			}
-		}
+	if target >= 0 {
+		err = s.settleTarget(target, e)
+		x = q.Targets[target]
+	} else if x, err = s.groupExpr(n, e); err == nil {
+		target = slices.IndexFunc(q.Targets, func(t tree.Expr) bool { return tree.Same(t, x) })
 	}
-	if x == nil {
-		var err error
-		if x, err = s.expr(e); err != nil {
-			return 0, err
-		}
-		if x, err = s.known(x, e); err != nil {
-			return 0, err
-		}
-		if i := s.writtenTarget(n, e); i >= 0 && s.query.Targets[i].Type() == x.Type() {
-			x = s.query.Targets[i]
-		}
+	if err != nil {
+		return 0, err
 	}
-	if tree.Any(x, func(e tree.Expr) bool { r, ok := e.(*tree.AggRef); return ok && r.Up == 0 }) {
+	switch {
+	case levelsOf(x).aggregate == 0:
 		return 0, sqlerr.New("42803", "aggregate functions are not allowed in GROUP BY").At(ast.Locate(e))
+	case tree.Has[*tree.WindowRef](x):
+		return 0, sqlerr.New("42P20", "window functions are not allowed in GROUP BY").At(ast.Locate(e))
 	}
 	if err := s.NeedEquality(x.Type(), ast.Locate(e)); err != nil {
 		return 0, err
 	}
-	for i, have := range s.query.Groups {
-		if tree.Same(have, x) {
+	for i, have := range q.Groups {
+		if s.groupTargets[i] == target && tree.Same(have, x) {
 			return i, nil
 		}
 	}
-	s.query.Groups = append(s.query.Groups, x)
-	return len(s.query.Groups) - 1, nil
+	q.Groups, s.groupTargets = append(q.Groups, x), append(s.groupTargets, target)
+	return len(q.Groups) - 1, nil
+}
+
+// groupOutput finds the output that an entry of GROUP BY names, -1 if it names none: a number means
+// an output, a name a column of FROM before one of the output.
+func (s *scope) groupOutput(e ast.Expr) (int, error) {
+	switch c := e.(type) {
+	case *ast.Const:
+		return s.position(c)
+	case *ast.ColumnRef:
+		if found, err := s.find(c); c.Table == "" && found == nil && err == nil {
+			return outputNamed(s.query, c, s.clause)
+		}
+	}
+	return -1, nil
+}
+
+// groupExpr analyses an entry of GROUP BY that names no output.
+func (s *scope) groupExpr(n *ast.Select, e ast.Expr) (tree.Expr, error) {
+	x, err := s.expr(e)
+	if err != nil {
+		return nil, err
+	}
+	if x, err = s.known(x, e); err != nil {
+		return nil, err
+	}
+	if i := s.writtenTarget(n, e); i >= 0 && s.query.Targets[i].Type() == x.Type() {
+		return s.query.Targets[i], nil
+	}
+	return x, nil
 }

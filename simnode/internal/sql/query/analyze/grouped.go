@@ -11,19 +11,23 @@ import (
 
 // rewriteGrouped makes sure that a grouped query looks at nothing that differs within a
 // group, and makes it read its grouping expressions from the group.
-// keyed is told of each table whose primary key the query relies on.
-func rewriteGrouped(q *tree.Query, keyed func(table uint32)) error {
+func (s *scope) rewriteGrouped() error {
+	q := s.query
 	if err := liftSets(q); err != nil || !q.Grouped {
 		return err
 	}
-	g := &grouped{query: q, keyed: keyed}
+	g := &grouped{query: q, targets: s.groupTargets, keyed: s.noteKey}
 	for _, e := range q.Groups {
 		eachGroupingRef(e, func(*tree.GroupingRef) {
 			g.err = sqlerr.New("42803", "grouping operations are not allowed in GROUP BY")
 		})
 	}
 	for i := range q.Targets {
-		q.Targets[i] = g.expr(q.Targets[i])
+		if k := slices.Index(g.targets, i); k >= 0 {
+			q.Targets[i] = g.ref(k)
+		} else {
+			q.Targets[i] = g.expr(q.Targets[i])
+		}
 	}
 	q.Having = g.expr(q.Having)
 	for i := range q.SetCalls {
@@ -53,20 +57,30 @@ func rewriteGrouped(q *tree.Query, keyed func(table uint32)) error {
 
 // grouped rewrites expressions for a query with groups.
 type grouped struct {
-	query *tree.Query
-	keyed func(table uint32)
-	err   error
+	query   *tree.Query
+	targets []int              // see scope.groupTargets
+	keyed   func(table uint32) // is told of each table whose primary key the query relies on
+	err     error
+}
+
+// ref reads grouping expression i.
+func (g *grouped) ref(i int) tree.Expr {
+	x := g.query.Groups[i]
+	return &tree.GroupRef{T: x.Type(), Index: i, Bytes: tree.ByBytes(x)}
 }
 
 func (g *grouped) expr(e tree.Expr) tree.Expr {
 	if e == nil || g.err != nil {
 		return e
 	}
-	q := g.query
-	for i, x := range q.Groups {
-		if tree.Same(x, e) {
-			return &tree.GroupRef{T: e.Type(), Index: i, Bytes: tree.ByBytes(e)}
+	found := -1
+	for i, x := range g.query.Groups { // of several alike, the one that is the first output
+		if (found < 0 || g.targets[i] < g.targets[found]) && tree.Same(x, e) {
+			found = i
 		}
+	}
+	if found >= 0 {
+		return g.ref(found)
 	}
 	switch e := e.(type) {
 	case *tree.GroupingRef:

@@ -28,8 +28,11 @@ type scope struct {
 	grouping, windowing, setting bool
 	// aggregate and window are set inside the arguments of one.
 	aggregate, window bool
-	windows           []*ast.Window // of WINDOW
-	through           *opening      // the view that UPDATE or DELETE names, nil for a table
+	windows           []*ast.Window        // of WINDOW
+	namedWindows      map[*ast.Window]bool // those of them that a call has named
+	// groupTargets has for each grouping expression the output that it is, or -1.
+	groupTargets []int
+	through      *opening // the view that UPDATE or DELETE names, nil for a table
 }
 
 // item is a name in FROM: of a relation or of a join.

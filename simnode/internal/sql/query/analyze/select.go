@@ -58,7 +58,9 @@ func (s *scope) plainQuery(n *ast.Select, keepUnknown bool) error {
 	if err := s.from(n.From); err != nil {
 		return err
 	}
-	s.windows = n.Windows
+	if err := s.defineWindows(n.Windows); err != nil {
+		return err
+	}
 	places, err := s.selectList(n)
 	if err != nil {
 		return err
@@ -80,17 +82,21 @@ func (s *scope) plainQuery(n *ast.Select, keepUnknown bool) error {
 	if err := s.distinctClause(n); err != nil {
 		return err
 	}
+	if err := s.checkUnusedWindows(); err != nil {
+		return err
+	}
 	if !keepUnknown || q.Distinct && q.DistinctOn == nil {
 		if err := s.settleTargets(q.Targets, q.Columns, places); err != nil {
 			return err
 		}
 	}
-	if err := rewriteGrouped(q, s.noteKey); err != nil {
+	if err := s.rewriteGrouped(); err != nil {
 		return err
 	}
 	if err := s.limits(n); err != nil {
 		return err
 	}
+	s.sortDistinct()
 	return s.locks(n)
 }
 

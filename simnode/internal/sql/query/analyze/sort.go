@@ -175,6 +175,20 @@ func (s *scope) distinctClause(n *ast.Select) error {
 	return nil
 }
 
+// sortDistinct adds the keys of DISTINCT ON that ORDER BY lacks to the sort, as PostgreSQL does
+// if all of them have an order. WITH TIES compares the written keys only.
+func (s *scope) sortDistinct() {
+	q := s.query
+	if q.Ties || slices.ContainsFunc(q.DistinctOn, func(i int) bool { return s.NeedOrder(q.Targets[i].Type(), 0) != nil }) {
+		return
+	}
+	for _, target := range q.DistinctOn {
+		if !slices.ContainsFunc(q.Sort, func(k tree.SortKey) bool { return k.Target == target }) {
+			q.Sort = append(q.Sort, tree.SortKey{Target: target, Implied: true})
+		}
+	}
+}
+
 func (s *scope) limits(n *ast.Select) error {
 	q := s.query
 	var err error
@@ -201,18 +215,17 @@ func (s *scope) limit(construct string, e ast.Expr) (tree.Expr, error) {
 	if x, err = s.Specific(x, types.Int8, construct, e); err != nil {
 		return nil, err
 	}
-	var column *tree.Column
-	tree.Any(x, func(e tree.Expr) bool {
-		c, ok := e.(*tree.Column)
-		if ok && c.Up == 0 && column == nil {
-			column = c
+	return x, withoutColumns(x, construct)
+}
+
+// withoutColumns refuses a count of rows that depends on a row of its own query.
+func withoutColumns(x tree.Expr, construct string) (err error) {
+	tree.ExprRefs(x, func(c *tree.Column) {
+		if c.Up == 0 && err == nil {
+			err = sqlerr.New("42P10", "argument of %s must not contain variables", construct).At(c.At)
 		}
-		return false
 	})
-	if column != nil {
-		return nil, sqlerr.New("42P10", "argument of %s must not contain variables", construct).At(column.At)
-	}
-	return x, nil
+	return err
 }
 
 // writtenTarget finds the output that is written like a key, -1 if there is none. Subqueries and

@@ -31,6 +31,11 @@ func (a *analyzer) callStmt(n *ast.Call) (*tree.Query, error) {
 		a.functions[&full] = f
 		all = append(all, &full)
 	}
+	for _, arg := range e.Args {
+		if s.voidParam(arg) { // it stands for an output, and takes the type of that
+			s.Params[arg.(*ast.Param).N-1] = types.Unknown
+		}
+	}
 	args, w, err := s.callArgs(e, all)
 	if err != nil {
 		return nil, err
@@ -151,6 +156,9 @@ func (s *scope) inlined(f *catalog.Function, call *tree.Call) tree.Expr {
 	if f.Language != "sql" || f.Kind != 'f' || f.ReturnsSet || f.Strict || f.Definer || len(f.Settings) > 0 ||
 		call.Fields != nil || call.T == types.RecordOID || slices.Contains(s.inlining, f) {
 		return nil
+	}
+	if s.clause == clauseFromCall && f.Modes != "" {
+		return nil // the column is called as the function's output
 	}
 	stmts, err := s.Parse(f.Body)
 	if err != nil || len(stmts) != 1 {

@@ -51,7 +51,11 @@ func (a *analyzer) variable(names ...string) (tree.Expr, error) {
 		return nil, err
 	}
 	if v.Collation != "" && tree.IsText(a.Values.BaseType(v.Type)) {
-		return collated(&tree.Collate{Arg: a.read(v), Collation: v.Collation, Implicit: true}, 0)
+		name, err := a.Collation(ast.Name{Name: v.Collation})
+		if err != nil {
+			return nil, err
+		}
+		return &tree.Collate{Arg: a.read(v), Collation: name, Implicit: true}, nil
 	}
 	return a.read(v), nil
 }

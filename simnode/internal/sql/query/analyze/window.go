@@ -29,15 +29,25 @@ func (s *scope) windowCall(e *ast.Func, c convert.Candidate, args []tree.Expr) (
 }
 
 func (s *scope) addWindowCall(e *ast.Func, c *tree.WindowCall) (tree.Expr, error) {
+	args := c.Args
+	if c.Aggregate != nil {
+		args = c.Aggregate.Args
+	}
 	switch {
-	case s.window || s.aggregate:
+	case s.aggregate:
+		return nil, sqlerr.New("42803", "aggregate function calls cannot contain window function calls").At(e.Position())
+	case s.window:
+		return nil, sqlerr.New("42P20", "window functions are not allowed in window definitions").At(e.Position())
+	case slices.ContainsFunc(args, tree.Has[*tree.WindowRef]):
 		return nil, sqlerr.New("42P20", "window function calls cannot be nested").At(e.Position())
+	case readsSet(args, -1):
+		return nil, sqlerr.New("0A000", "window function calls cannot contain set-returning function calls").At(e.Position())
 	case !s.windowing:
 		return nil, sqlerr.New("42P20", "window functions are not allowed in %s", s.clause).At(e.Position())
 	}
 	s.window = true
 	defer func() { s.window = false }()
-	w, err := s.over(e.Over)
+	w, err := s.over(e.Over, s.windows)
 	if err != nil {
 		return nil, err
 	}
@@ -45,6 +55,38 @@ func (s *scope) addWindowCall(e *ast.Func, c *tree.WindowCall) (tree.Expr, error
 	s.query.WindowCalls = append(s.query.WindowCalls, c)
 	bytes := tree.AnyByBytes(c.Args) || c.Aggregate != nil && tree.AnyByBytes(c.Aggregate.Args)
 	return &tree.WindowRef{T: c.T, Bytes: bytes, Index: len(s.query.WindowCalls) - 1}, nil
+}
+
+// defineWindows takes the windows of WINDOW. Each is analysed where a call names it.
+func (s *scope) defineWindows(all []*ast.Window) error {
+	for i, w := range all {
+		if windowNamed(all[:i], w.Name) >= 0 {
+			return sqlerr.New("42P20", "window \"%s\" is already defined", w.Name).At(w.Position())
+		}
+	}
+	if s.windows = all; all != nil {
+		s.namedWindows = map[*ast.Window]bool{}
+	}
+	return nil
+}
+
+func windowNamed(all []*ast.Window, name string) int {
+	return slices.IndexFunc(all, func(w *ast.Window) bool { return w.Name == name })
+}
+
+// checkUnusedWindows finds the mistakes in the windows that no call names.
+func (s *scope) checkUnusedWindows() error {
+	s.grouping, s.window, s.clause = true, true, "window definitions"
+	defer func() { s.grouping, s.window = false, false }()
+	for i, w := range s.windows {
+		if s.namedWindows[w] {
+			continue
+		}
+		if _, err := s.over(w, s.windows[:i]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // addWindow finds an equal window of the query, which then need not be sorted twice.
@@ -71,15 +113,16 @@ func sameOptional(a, b tree.Expr) bool {
 	return a == nil && b == nil || a != nil && b != nil && tree.Same(a, b)
 }
 
-// over analyses a window, with what it takes from the one that it names.
-func (s *scope) over(n *ast.Window) (*tree.Window, error) {
+// over analyses a window, with what it takes from the one of known that it names.
+func (s *scope) over(n *ast.Window, known []*ast.Window) (*tree.Window, error) {
 	out := &tree.Window{}
 	if n.Ref != "" {
-		i := slices.IndexFunc(s.windows, func(w *ast.Window) bool { return w.Name == n.Ref })
+		i := windowNamed(known, n.Ref)
 		if i < 0 {
 			return nil, sqlerr.New("42704", "window \"%s\" does not exist", n.Ref).At(n.Position())
 		}
-		base, err := s.over(s.windows[i])
+		s.namedWindows[known[i]] = true
+		base, err := s.over(known[i], known[:i])
 		if err != nil || n.Plain {
 			return base, err
 		}
@@ -101,6 +144,9 @@ func (s *scope) over(n *ast.Window) (*tree.Window, error) {
 		if x, err = s.known(x, e); err != nil {
 			return nil, err
 		}
+		if err := s.NeedEquality(x.Type(), ast.Locate(e)); err != nil {
+			return nil, err
+		}
 		out.Partition = append(out.Partition, x)
 	}
 	if n.OrderBy != nil {
@@ -108,6 +154,9 @@ func (s *scope) over(n *ast.Window) (*tree.Window, error) {
 		if out.Sort, err = s.sortExprs(n.OrderBy); err != nil {
 			return nil, err
 		}
+	}
+	if slices.ContainsFunc(out.Keys(), func(k tree.SortExpr) bool { return tree.Has[*tree.SetRef](k.Expr) }) {
+		return nil, sqlerr.Unsupported("a set-returning function in a window's PARTITION BY or ORDER BY").At(n.Position())
 	}
 	return out, s.frame(out, n)
 }
@@ -133,25 +182,31 @@ func (s *scope) frame(out *tree.Window, n *ast.Window) error {
 		if o.from == nil {
 			continue
 		}
-		x, err := s.expr(o.from)
-		if err != nil {
-			return err
-		}
-		if f.Mode != ast.FrameRange {
-			mode := "ROWS"
-			if f.Mode == ast.FrameGroups {
-				mode = "GROUPS"
-			}
-			x, err = s.Specific(x, types.Int8, mode, o.from)
-		} else {
-			x, err = s.rangeOffset(x, out.Sort[0].Expr.Type(), ast.Locate(o.from))
-		}
+		x, err := s.frameOffset(out, o.from)
 		if err != nil {
 			return err
 		}
 		*o.to = x
 	}
 	return nil
+}
+
+// frameOffset analyses one offset, which is the same for all rows.
+func (s *scope) frameOffset(w *tree.Window, e ast.Expr) (tree.Expr, error) {
+	mode := [...]string{ast.FrameRange: "RANGE", ast.FrameRows: "ROWS", ast.FrameGroups: "GROUPS"}[w.Frame.Mode]
+	x, err := s.with("window "+mode, s.items).expr(e)
+	if err != nil {
+		return nil, err
+	}
+	if w.Frame.Mode == ast.FrameRange {
+		x, err = s.rangeOffset(x, w.Sort[0].Expr.Type(), ast.Locate(e))
+	} else {
+		x, err = s.Specific(x, types.Int8, mode, e)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return x, withoutColumns(x, mode)
 }
 
 // rangeOffset gives the offset of a RANGE frame the type that goes with the sorted column.

@@ -16,7 +16,11 @@ func (s *scope) withClause(w *ast.With) error {
 	if w == nil {
 		return nil
 	}
-	all, err := rewrite.ExpandHeirsWith(s.Catalog, s.findTable, inOrder(w))
+	ordered, err := inOrder(w)
+	if err != nil {
+		return err
+	}
+	all, err := rewrite.ExpandHeirsWith(s.Catalog, s.findTable, ordered)
 	if err != nil {
 		return err
 	}
@@ -54,6 +58,12 @@ func renameCTE(c *tree.CTE, n *ast.CTE) error {
 func (s *scope) withQuery(c *tree.CTE, n *ast.CTE, recursive bool) error {
 	around := *s
 	around.items = nil
+	if recursive && mentions(n.Query, c.Name) {
+		if err := checkRecursion(n); err != nil {
+			return err
+		}
+		return around.recursive(c, n, n.Query.(*ast.Select))
+	}
 	q, ok := n.Query.(*ast.Select)
 	if !ok {
 		var err error
@@ -62,9 +72,6 @@ func (s *scope) withQuery(c *tree.CTE, n *ast.CTE, recursive bool) error {
 		}
 		c.Columns = tree.ColumnsOf(c.Command)
 		return nil
-	}
-	if recursive && mentions(q, c.Name) {
-		return around.recursive(c, n, q)
 	}
 	var err error
 	if c.Query, err = around.subquery(q); err != nil {
@@ -77,12 +84,6 @@ func (s *scope) withQuery(c *tree.CTE, n *ast.CTE, recursive bool) error {
 // recursive analyses a query that reads itself: the left side of its union says what
 // columns there are.
 func (s *scope) recursive(c *tree.CTE, n *ast.CTE, q *ast.Select) error {
-	if q.Set == nil || q.Set.Kind != ast.SetUnion {
-		return sqlerr.New("42P19", "recursive query \"%s\" does not have the form non-recursive-term UNION [ALL] recursive-term", c.Name).At(n.Position())
-	}
-	if q.OrderBy != nil || q.Limit != nil || q.Offset != nil || q.Locks != nil {
-		return sqlerr.New("0A000", "ORDER BY in a recursive query is not implemented").At(n.Position())
-	}
 	outer := &tree.Query{}
 	level := &scope{analyzer: s.analyzer, parent: s, query: outer}
 	if err := level.withClause(q.With); err != nil {
@@ -118,7 +119,7 @@ func (s *scope) recursive(c *tree.CTE, n *ast.CTE, q *ast.Select) error {
 	if err != nil {
 		return err
 	}
-	if len(right.Aggregates) > 0 && slices.ContainsFunc(right.Rels, func(r *tree.Rel) bool { return r.CTE == c }) {
+	if aggregatesOver(right, c) {
 		return sqlerr.New("42P19", "aggregate functions are not allowed in a recursive query's recursive term")
 	}
 	for i, l := range left.Columns {
@@ -132,30 +133,6 @@ func (s *scope) recursive(c *tree.CTE, n *ast.CTE, q *ast.Select) error {
 func errTermType(c *tree.CTE, q *ast.Select, column int, first, overall string) error {
 	return sqlerr.New("42804", "recursive query \"%s\" column %d has type %s in non-recursive term but type %s overall", c.Name, column+1, first, overall).
 		WithHint("Cast the output of the non-recursive term to the correct type.").At(firstTarget(q.Set.Left))
-}
-
-// mentions reports whether a query reads a relation of that name without a schema.
-func mentions(q *ast.Select, name string) bool {
-	found := false
-	ast.Tables(q, func(t ast.TableName) { found = found || t.Schema == "" && t.Name == name })
-	return found
-}
-
-// inOrder puts each query of WITH RECURSIVE after those that it reads.
-func inOrder(w *ast.With) []*ast.CTE {
-	if !w.Recursive {
-		return w.CTEs
-	}
-	var out []*ast.CTE
-	for left := slices.Clone(w.CTEs); len(left) > 0; {
-		i := max(0, slices.IndexFunc(left, func(c *ast.CTE) bool {
-			q, _ := c.Query.(*ast.Select)
-			return !slices.ContainsFunc(left, func(other *ast.CTE) bool { return other != c && mentions(q, other.Name) })
-		}))
-		out = append(out, left[i])
-		left = slices.Delete(left, i, i+1)
-	}
-	return out
 }
 
 // recursiveTerm analyses the right side of a recursive union, and adds the columns of SEARCH and

@@ -172,7 +172,7 @@ func (v *Converter) Assign(e tree.Expr, to types.OID, typmod int32, column strin
 	if !v.CanCoerce(e.Type(), to, types.Assignment) {
 		return nil, sqlerr.New("42804", "column \"%s\" is of type %s but expression is of type %s",
 			column, v.NameOf(to), v.NameOf(e.Type())).
-			WithHint("You will need to rewrite or cast the expression.").At(position)
+			WithHint("You will need to rewrite or cast the expression.").At(position).From("transformAssignedExpr")
 	}
 	out, err := v.Coerce(e, to, types.Assignment, position)
 	if err != nil {

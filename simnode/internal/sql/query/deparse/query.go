@@ -70,9 +70,9 @@ func (w *writer) query(q *tree.Query, columns []string) {
 	} else {
 		w.plain(q, columns)
 	}
-	if len(q.Sort) > 0 {
+	if keys := q.OrderBy(); len(keys) > 0 {
 		w.clause("ORDER BY ", 2, func() {
-			for i, k := range q.Sort {
+			for i, k := range keys {
 				w.comma(i)
 				if set != nil {
 					w.put(strconv.Itoa(k.Target + 1))

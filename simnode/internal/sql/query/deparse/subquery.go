@@ -93,7 +93,7 @@ func (w *writer) setOperation(s *tree.SetOperation, columns []string) {
 func sameSet(a, b *tree.SetOperation) bool { return a.Kind == b.Kind && a.All == b.All }
 
 func (w *writer) side(q *tree.Query, columns []string, bare bool) {
-	if !bare && q.Sort == nil && q.Limit == nil && q.Offset == nil && q.CTEs == nil { // a set operation of another kind
+	if !bare && len(q.OrderBy()) == 0 && q.Limit == nil && q.Offset == nil && q.CTEs == nil { // a set operation of another kind
 		w.put("(")
 		w.newline("", wide, 0)
 		w.query(q, columns)
@@ -101,7 +101,7 @@ func (w *writer) side(q *tree.Query, columns []string, bare bool) {
 		w.put(" ")
 		return
 	}
-	if bare = bare && q.Sort == nil && q.Limit == nil && q.Offset == nil && q.CTEs == nil; !bare {
+	if bare = bare && len(q.OrderBy()) == 0 && q.Limit == nil && q.Offset == nil && q.CTEs == nil; !bare {
 		w.put("(")
 	}
 	w.query(q, columns)

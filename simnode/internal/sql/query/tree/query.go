@@ -173,6 +173,17 @@ type SortKey struct {
 	Target     int // position in Query.Targets
 	Desc       bool
 	NullsFirst bool
+	Implied    bool // by DISTINCT ON; such keys come last
+}
+
+// OrderBy returns the keys of Sort that ORDER BY has.
+func (q *Query) OrderBy() []SortKey {
+	for i, k := range q.Sort {
+		if k.Implied {
+			return q.Sort[:i]
+		}
+	}
+	return q.Sort
 }
 
 // Window is a window of a query.

@@ -29,3 +29,14 @@ select refclassid::regclass::text, coalesce(relname, proname), refobjsubid, dept
 
 -- A text made of a catalog's OID has the collation of the database, unlike a name.
 create table o_z (); create table ob (); select array_agg(oid::regclass::text order by oid::regclass::text), array_agg(relname order by relname::text) from pg_class where relname in ('o_z', 'ob')
+
+-- The views of roles show the settings of each.
+create role tuned login; alter role tuned set timezone = 'Asia/Tokyo'; alter role tuned set work_mem = '5MB'; alter role tuned reset work_mem
+
+select rolconfig, rolpassword, u.useconfig, u.passwd, s.useconfig, s.passwd from pg_roles join pg_user u on usesysid = oid join pg_shadow s using (usesysid) where rolname = 'tuned'
+
+drop role tuned
+
+select * from pg_tables where tablename in ('pg_class', 'pg_database', 'notes') order by 2
+
+select * from pg_indexes where tablename in ('pg_am', 'pg_database') order by 3

@@ -138,6 +138,10 @@ func (d *draft) alterType(i int, a *ast.AlterCommand) error {
 	if err != nil {
 		return err
 	}
+	collation, err := d.collation(&a.Column, oid)
+	if err != nil {
+		return err
+	}
 	c := &d.Columns[i]
 	for _, other := range d.Columns {
 		if other.Name != c.Name && d.names(other.Generated, c.Name) {
@@ -164,7 +168,7 @@ func (d *draft) alterType(i int, a *ast.AlterCommand) error {
 	if err := d.keepDefaultType(c); err != nil {
 		return err
 	}
-	c.Type, c.TypMod, c.Collation = oid, typmod, a.Column.Collation.Name
+	c.Type, c.TypMod, c.Collation = oid, typmod, collation
 	d.fills[i].cast, d.fills[i].using, d.moved = true, a.Using, true
 	if c.Generated != "" {
 		return nil

@@ -31,12 +31,13 @@ func (d *draft) addColumn(def *ast.ColumnDef) error {
 		if oid, typmod, err = d.columnType(def); err != nil {
 			return err
 		}
-		if err := d.collation(def, oid); err != nil {
-			return err
-		}
+	}
+	collation, err := d.collation(def, oid)
+	if err != nil {
+		return err
 	}
 	column := catalog.Column{
-		Name: def.Name, Type: oid, TypMod: typmod, NotNull: def.NotNull || serial || def.Identity != nil, Collation: def.Collation.Name,
+		Name: def.Name, Type: oid, TypMod: typmod, NotNull: def.NotNull || serial || def.Identity != nil, Collation: collation,
 	}
 	clash := ""
 	switch {
@@ -81,23 +82,20 @@ func (d *draft) nextNumber() int16 {
 	return last + 1
 }
 
-// collation checks that a column can have the collation that was given.
-func (c *Command) collation(def *ast.ColumnDef, oid types.OID) error {
+// collation checks that a column can have the collation that was given, and returns the name to keep.
+func (c *Command) collation(def *ast.ColumnDef, oid types.OID) (string, error) {
 	if def.Collation.Name == "" {
-		return nil
+		return "", nil
 	}
-	values := c.Meaning().Values
-	if t := pgdata.TypeByOID(values.BaseType(oid)); t == nil || t.Collation == 0 {
-		return sqlerr.New("42804", "collations are not supported by type %s", values.Format(oid, types.NoTypmod)).At(def.CollationAt.Position())
+	meaning := c.Meaning()
+	name, err := meaning.Collation(def.Collation)
+	if err != nil {
+		return "", sqlerr.Placed(err, def.CollationAt.Position())
 	}
-	if schema := def.Collation.Schema; schema != "" && schema != catalog.SchemaCatalog {
-		return sqlerr.New("42704", "collation \"%s.%s\" for encoding \"UTF8\" does not exist", schema, def.Collation.Name).At(def.CollationAt.Position())
+	if t := pgdata.TypeByOID(meaning.Values.BaseType(oid)); t == nil || t.Collation == 0 {
+		return "", sqlerr.New("42804", "collations are not supported by type %s", meaning.Values.Format(oid, types.NoTypmod)).At(def.CollationAt.Position())
 	}
-	switch def.Collation.Name {
-	case "C", "POSIX", "default", "ucs_basic":
-		return nil
-	}
-	return sqlerr.Unsupported("collation " + def.Collation.Name).At(def.CollationAt.Position())
+	return name, nil
 }
 
 // columnType gives the type of a column, which can't be every one.

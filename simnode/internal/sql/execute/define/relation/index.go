@@ -228,22 +228,17 @@ func (d *draft) indexKey(ix *newIndex, k ast.IndexKey) error {
 			name = "expr"
 		}
 	}
-	if err := d.indexCollation(k, oid); err != nil {
+	collation, err := d.collation(&ast.ColumnDef{Collation: k.Collation}, oid)
+	if err != nil {
 		return err
 	}
 	class, err := d.opClass(ix, k.Class, oid)
 	if err != nil {
 		return err
 	}
-	ix.Classes, ix.Collations = append(ix.Classes, class), append(ix.Collations, k.Collation.Name)
+	ix.Classes, ix.Collations = append(ix.Classes, class), append(ix.Collations, collation)
 	ix.names = append(ix.names, differentName(ix.names, name))
 	return nil
-}
-
-// indexCollation checks the collation that a key was given.
-func (c *Command) indexCollation(k ast.IndexKey, oid types.OID) error {
-	def := ast.ColumnDef{Collation: k.Collation}
-	return c.collation(&def, oid)
 }
 
 // differentName numbers a name that another column of the index has.
