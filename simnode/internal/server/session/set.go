@@ -9,6 +9,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/server/session/txblock"
 	"github.com/anywriter/anywriter/simnode/internal/server/setting"
+	"github.com/anywriter/anywriter/simnode/internal/sql/query/analyze"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
@@ -53,18 +54,21 @@ func outsideWarning(command string) *sqlerr.Error {
 
 // joined makes one text of SET's values: only lists take several.
 func (s *Session) joined(node *ast.Set) (string, error) {
-	if len(node.Values) == 1 && !strings.EqualFold(node.Name, "search_path") {
-		return node.Values[0], nil
+	values, err := analyze.SetValues(node)
+	if err != nil {
+		return "", err
+	}
+	if len(values) == 1 && !strings.EqualFold(node.Name, "search_path") {
+		return values[0], nil
 	}
 	switch strings.ToLower(node.Name) {
 	case "search_path":
-		quoted := make([]string, len(node.Values))
-		for i, v := range node.Values {
-			quoted[i] = catalog.QuoteIdentifier(v)
+		for i, v := range values {
+			values[i] = catalog.QuoteIdentifier(v)
 		}
-		return strings.Join(quoted, ", "), nil
+		return strings.Join(values, ", "), nil
 	case "datestyle":
-		return strings.Join(node.Values, ", "), nil
+		return strings.Join(values, ", "), nil
 	}
 	return "", sqlerr.New("22023", "SET %s takes only one argument", node.Name)
 }

@@ -241,7 +241,7 @@ func (s *Session) deallocate(node *ast.Deallocate) (string, error) {
 		return "DEALLOCATE ALL", nil
 	}
 	if _, ok := s.prepared[node.Name]; !ok {
-		return "", sqlerr.New("26000", "prepared statement \"%s\" does not exist", node.Name)
+		return "", sqlerr.New("26000", "prepared statement \"%s\" does not exist", node.Name).From("FetchPreparedStatement")
 	}
 	delete(s.prepared, node.Name)
 	return "DEALLOCATE", nil

@@ -51,6 +51,12 @@ const (
 	maxMillisRange = 1<<31 - 1
 )
 
+// Descriptions that many settings share. PostgreSQL's own sentences are not carried over.
+const (
+	noEffect = "Has no effect on a simulated node."
+	constant = "Is the same on every simulated node."
+)
+
 // NewCatalogue builds the definitions; identity is that of the node.
 func NewCatalogue(clusterID, nodeID, version string) Catalogue {
 	c := Catalogue{}
@@ -84,54 +90,54 @@ func (c Catalogue) Sorted() []*Definition {
 func effective() []Definition {
 	millis := checkInt(0, maxMillisRange, unitMillis)
 	return []Definition{
-		{KeyApplicationName, "", true, checkASCII, "Sets the application name to be reported in statistics and logs."},
-		{KeyByteaOutput, "hex", false, checkEnum("escape", "hex"), "Sets the output format for bytea."},
-		{"client_encoding", "UTF8", true, checkEncoding, "Sets the client's character set encoding."},
-		{KeyClientMin, "notice", false, checkLevel, "Sets the message levels that are sent to the client."},
-		{"DateStyle", "ISO, MDY", true, checkDateStyle, "Sets the display format for date and time values."},
-		{KeyDefaultDefer, "off", false, checkBool, "Sets the default deferrable status of new transactions."},
-		{KeyDefaultIsolation, ReadCommitted, false, CheckIsolation, "Sets the transaction isolation level of each new transaction."},
-		{KeyDefaultReadOnly, "off", true, checkBool, "Sets the default read-only status of new transactions."},
-		{KeyFloatDigits, "1", false, checkInt(-15, 3, unitNone), "Sets the number of digits displayed for floating-point values."},
-		{KeyIdleInTx, "0", false, millis, "Sets the maximum allowed idle time between queries, when in a transaction."},
-		{KeyIdleSession, "0", false, millis, "Sets the maximum allowed idle time between queries, when not in a transaction."},
-		{"IntervalStyle", "postgres", true, checkEnum("postgres", "postgres_verbose", "sql_standard", "iso_8601"), "Sets the display format for interval values."},
-		{KeyLockTimeout, "0", false, millis, "Sets the maximum allowed duration of any wait for a lock."},
+		{KeyApplicationName, "", true, checkASCII, "The name that pg_stat_activity shows for the session."},
+		{KeyByteaOutput, "hex", false, checkEnum("escape", "hex"), "How bytea is written as text."},
+		{"client_encoding", "UTF8", true, checkEncoding, "UTF8 or SQL_ASCII."},
+		{KeyClientMin, "notice", false, checkLevel, "The least severe notice that the client gets."},
+		{"DateStyle", "ISO, MDY", true, checkDateStyle, "How dates are written, and the order of day and month."},
+		{KeyDefaultDefer, "off", false, checkBool, "What transaction_deferrable begins with."},
+		{KeyDefaultIsolation, ReadCommitted, false, CheckIsolation, "What transaction_isolation begins with."},
+		{KeyDefaultReadOnly, "off", true, checkBool, "What transaction_read_only begins with."},
+		{KeyFloatDigits, "1", false, checkInt(-15, 3, unitNone), "Above 0, floats are written exactly; otherwise they are rounded."},
+		{KeyIdleInTx, "0", false, millis, "Ends a session that is silent for so long in a transaction."},
+		{KeyIdleSession, "0", false, millis, "Ends a session that is silent for so long outside a transaction."},
+		{"IntervalStyle", "postgres", true, checkEnum("postgres", "postgres_verbose", "sql_standard", "iso_8601"), "How intervals are written."},
+		{KeyLockTimeout, "0", false, millis, "Fails a statement that waits so long for a lock."},
 		{KeyReadAfter, "node", false, checkEnum("node", "cluster"), "Sets whose earlier commits a statement sees for certain: those of its node, or of all nodes."},
-		{KeySearchPath, `"$user", public`, false, checkSearchPath, "Sets the schema search order for names that are not schema-qualified."},
-		{KeyStatementTimeout, "0", false, millis, "Sets the maximum allowed duration of any statement."},
-		{"TimeZone", "UTC", true, checkTimeZone, "Sets the time zone for displaying and interpreting time stamps."},
-		{KeyTxDeferrable, "off", false, checkBool, "Whether to defer a read-only serializable transaction until it can be executed with no possible serialization failures."},
-		{KeyTxIsolation, ReadCommitted, false, CheckIsolation, "Sets the current transaction's isolation level."},
-		{KeyTxReadOnly, "off", false, checkBool, "Sets the current transaction's read-only status."},
+		{KeySearchPath, `"$user", public`, false, checkSearchPath, "The schemas in which a bare name is looked up."},
+		{KeyStatementTimeout, "0", false, millis, "Cancels a statement that runs so long."},
+		{"TimeZone", "UTC", true, checkTimeZone, "The zone in which timestamptz is read and written."},
+		{KeyTxDeferrable, "off", false, checkBool, "Whether this transaction is DEFERRABLE."},
+		{KeyTxIsolation, ReadCommitted, false, CheckIsolation, "The isolation level of this transaction."},
+		{KeyTxReadOnly, "off", false, checkBool, "Whether this transaction refuses writes."},
 	}
 }
 
 // fixed lists the settings that no client can change.
 func fixed(clusterID, nodeID, version string) []Definition {
 	return []Definition{
-		{"block_size", "8192", false, nil, "Shows the size of a disk block."},
-		{"in_hot_standby", "off", true, nil, "Shows whether hot standby is currently active."},
-		{"integer_datetimes", "on", true, nil, "Shows whether datetimes are integer based."},
-		{KeySuperuser, "on", true, nil, "Shows whether the current user is a superuser."},
-		{"lc_collate", "en_US.UTF-8", false, nil, "Shows the collation order locale."},
-		{"lc_ctype", "en_US.UTF-8", false, nil, "Shows the character classification and case conversion locale."},
-		{"max_identifier_length", "63", false, nil, "Shows the maximum identifier length."},
-		{"max_index_keys", "32", false, nil, "Shows the maximum number of index keys."},
-		{"max_prepared_transactions", "0", false, nil, "Sets the maximum number of simultaneously prepared transactions."},
-		{"server_encoding", "UTF8", true, nil, "Shows the server (database) character set encoding."},
-		{"server_version", serverVersion, true, nil, "Shows the server version."},
-		{"server_version_num", versionNumber, false, nil, "Shows the server version as an integer."},
-		{KeyCurrentRole, "none", false, func(_, name string) (string, error) { return name, nil }, "Sets the current role."},
-		{"default_with_oids", "off", false, checkBool, "WITH OIDS is no longer supported; this can only be false."},
-		{KeyAuthorized, "", true, func(_, name string) (string, error) { return name, nil }, "Sets the session user name."},
+		{"block_size", "8192", false, nil, constant},
+		{"in_hot_standby", "off", true, nil, "Whether this node is a replica."},
+		{"integer_datetimes", "on", true, nil, constant},
+		{KeySuperuser, "on", true, nil, "Whether the present role bypasses privileges."},
+		{"lc_collate", "en_US.UTF-8", false, nil, constant},
+		{"lc_ctype", "en_US.UTF-8", false, nil, constant},
+		{"max_identifier_length", "63", false, nil, constant},
+		{"max_index_keys", "32", false, nil, constant},
+		{"max_prepared_transactions", "0", false, nil, constant},
+		{"server_encoding", "UTF8", true, nil, constant},
+		{"server_version", serverVersion, true, nil, constant},
+		{"server_version_num", versionNumber, false, nil, constant},
+		{KeyCurrentRole, "none", false, func(_, name string) (string, error) { return name, nil }, "The role of SET ROLE."},
+		{"default_with_oids", "off", false, checkBool, constant},
+		{KeyAuthorized, "", true, func(_, name string) (string, error) { return name, nil }, "The role of SET SESSION AUTHORIZATION."},
 		{"simnode.cluster_id", clusterID, true, nil, "Shows the simulated cluster that this node belongs to."},
 		{"simnode.node_id", nodeID, true, nil, "Shows the number of this node."},
 		{KeyPosition, "", false, nil, "Shows the LSN that this node has applied, and the durable end of the log."},
 		{KeyReady, "", false, nil, "Shows whether this node can serve now; an error says why not."},
 		{KeyRole, "", false, nil, "Shows what this node takes now; an error says why it takes nothing."},
 		{"simnode.version", version, true, nil, "Shows the simulator's version."},
-		{"wal_level", "replica", false, nil, "Sets the level of information written to the WAL."},
+		{"wal_level", "replica", false, nil, constant},
 	}
 }
 
@@ -143,22 +149,22 @@ func ineffective() []Definition {
 	memory := checkInt(64, maxMillisRange, unitKilobytes)
 	on := []string{"enable_bitmapscan", "enable_hashagg", "enable_hashjoin", "enable_indexonlyscan", "enable_indexscan", "enable_material", "enable_mergejoin", "enable_nestloop", "enable_seqscan", "enable_sort"}
 	out := []Definition{
-		{"check_function_bodies", "on", false, checkBool, "Check routine bodies during CREATE FUNCTION and CREATE PROCEDURE."},
-		{"default_table_access_method", "heap", false, checkOnly("heap"), "Sets the default table access method for new tables."},
-		{"default_text_search_config", "pg_catalog.english", false, checkSearchConfig, "Sets default text search configuration."},
-		{"default_tablespace", "", false, checkOnly(""), "Sets the default tablespace to create tables and indexes in."},
-		{"escape_string_warning", "on", false, checkBool, "Warn about backslash escapes in ordinary string literals."},
-		{"jit", "on", false, checkBool, "Allow JIT compilation."},
-		{"lc_messages", "C", false, checkOnly("C", "POSIX"), "Sets the language in which messages are displayed."},
-		{"maintenance_work_mem", "64MB", false, memory, "Sets the maximum memory to be used for maintenance operations."},
-		{"plan_cache_mode", "auto", false, checkEnum("auto", "force_generic_plan", "force_custom_plan"), "Controls the planner's selection of custom or generic plan."},
-		{"row_security", "on", false, checkBool, "Enable row security."},
-		{"session_replication_role", "origin", false, checkEnum("origin", "replica", "local"), "Sets the session's behavior for triggers and rewrite rules."},
-		{"standard_conforming_strings", "on", true, checkOnly("on"), "Causes '...' strings to treat backslashes literally."},
-		{"synchronize_seqscans", "on", false, checkBool, "Enable synchronized sequential scans."},
-		{"synchronous_commit", "on", false, checkSynchronous, "Sets the current transaction's synchronization level."},
-		{"work_mem", "4MB", false, memory, "Sets the maximum memory to be used for query workspaces."},
-		{"xmloption", "content", false, checkEnum("content", "document"), "Sets whether XML data in implicit parsing and serialization operations is to be considered as documents or content fragments."},
+		{"check_function_bodies", "on", false, checkBool, "Whether a new function has its body checked."},
+		{"default_table_access_method", "heap", false, checkOnly("heap"), noEffect},
+		{"default_text_search_config", "pg_catalog.english", false, checkSearchConfig, "The configuration that text search uses if none is named."},
+		{"default_tablespace", "", false, checkOnly(""), noEffect},
+		{"escape_string_warning", "on", false, checkBool, noEffect},
+		{"jit", "on", false, checkBool, noEffect},
+		{"lc_messages", "C", false, checkOnly("C", "POSIX"), noEffect},
+		{"maintenance_work_mem", "64MB", false, memory, noEffect},
+		{"plan_cache_mode", "auto", false, checkEnum("auto", "force_generic_plan", "force_custom_plan"), noEffect},
+		{"row_security", "on", false, checkBool, "If off, a query that a policy would filter fails."},
+		{"session_replication_role", "origin", false, checkEnum("origin", "replica", "local"), "Which triggers fire."},
+		{"standard_conforming_strings", "on", true, checkOnly("on"), noEffect},
+		{"synchronize_seqscans", "on", false, checkBool, noEffect},
+		{"synchronous_commit", "on", false, checkSynchronous, noEffect},
+		{"work_mem", "4MB", false, memory, noEffect},
+		{"xmloption", "content", false, checkEnum("content", "document"), noEffect},
 	}
 	for _, name := range on {
 		out = append(out, Definition{name, "on", false, checkBool, "Has no effect: a node plans without costs."})

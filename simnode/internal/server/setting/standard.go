@@ -10,7 +10,7 @@ import (
 )
 
 // standardSettings has PostgreSQL's settings that mean nothing here: name, user or fixed,
-// type, unit, least and greatest value, the words of an enum, the value, the description.
+// type, unit, least and greatest value, the words of an enum, the value.
 //
 //go:embed settings.tsv
 var standardSettings string
@@ -24,7 +24,7 @@ func standard() []Definition {
 	var out []Definition
 	for line := range strings.Lines(standardSettings) {
 		f := strings.Split(strings.TrimSuffix(line, "\n"), "\t")
-		d := Definition{Name: f[0], boot: f[7], Description: f[8]}
+		d := Definition{Name: f[0], boot: f[7], Description: noEffect}
 		if f[1] == "user" {
 			d.check = standardCheck(f)
 		}

@@ -1,18 +1,49 @@
 package setting
 
 import (
+	"cmp"
 	"fmt"
+	"math"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/internal/value/interval"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
 // checkTimeZone takes the name of a zone of the tz database, or an offset.
 func checkTimeZone(name, value string) (string, error) {
+	if text, ok := intervalText(value); ok {
+		return intervalZone(name, value, text)
+	}
 	canonical, _, ok := parseZone(value)
 	if !ok {
+		return "", invalidValue(name, value)
+	}
+	return canonical, nil
+}
+
+// intervalText returns the literal of a value such as INTERVAL '+02:00'.
+func intervalText(value string) (string, bool) {
+	const word = "interval"
+	if len(value) < len(word) || !strings.EqualFold(value[:len(word)], word) {
+		return "", false
+	}
+	text, opened := strings.CutPrefix(strings.TrimSpace(value[len(word):]), "'")
+	text, closed := strings.CutSuffix(text, "'")
+	return text, opened && closed
+}
+
+// intervalZone names the zone that lies an interval east of UTC.
+func intervalZone(name, value, text string) (string, error) {
+	east, err := interval.ParseInterval(text, types.NoTypmod)
+	if err != nil {
+		return "", err
+	}
+	canonical, _, ok := fixedZone(float64(east.Micros / interval.Second))
+	if !ok || east.Months != 0 || east.Days != 0 {
 		return "", invalidValue(name, value)
 	}
 	return canonical, nil
@@ -29,9 +60,6 @@ func location(value string) *time.Location {
 
 func parseZone(value string) (canonical string, loc *time.Location, ok bool) {
 	text := strings.TrimSpace(value)
-	if rest, is := strings.CutPrefix(strings.ToLower(text), "interval"); is {
-		text = strings.Trim(strings.TrimSpace(rest), "'")
-	}
 	switch strings.ToUpper(text) {
 	case "":
 		return "", nil, false
@@ -40,30 +68,31 @@ func parseZone(value string) (canonical string, loc *time.Location, ok bool) {
 	case "LOCAL", "DEFAULT", "ETC/UTC":
 		return "UTC", time.UTC, true
 	}
-	if canonical, loc, ok := parsePosix(text); ok {
-		return canonical, loc, true
-	}
 	if hours, err := strconv.ParseFloat(text, 64); err == nil {
-		return fixedZone(int(hours*3600), text)
+		return fixedZone(hours * 3600)
 	}
-	if strings.EqualFold(text, "local") {
-		return "", nil, false
+	if strings.HasPrefix(text, "<") || strings.Contains(text, ":") { // spares the search for a file
+		return parsePosix(text)
 	}
 	for _, spelling := range []string{text, types.TitledZone(text)} {
 		if loc, err := time.LoadLocation(spelling); err == nil {
 			return spelling, loc, true
 		}
 	}
-	return "", nil, false
+	return parsePosix(text)
 }
 
 // fixedZone is a zone that is seconds east of UTC, under the name that PostgreSQL
 // gives it: <+05:30>-05:30.
-func fixedZone(seconds int, _ string) (string, *time.Location, bool) {
-	if seconds < -168*3600 || seconds > 168*3600 {
+func fixedZone(exact float64) (string, *time.Location, bool) {
+	if math.IsNaN(exact) || math.Abs(exact) >= 168*3600 {
 		return "", nil, false
 	}
+	seconds := int(exact)
 	east, west := offset(seconds), offset(-seconds)
+	if seconds == 0 {
+		west = "-00"
+	}
 	return "<" + east + ">" + west, time.FixedZone(east, seconds), true
 }
 
@@ -76,39 +105,32 @@ func offset(seconds int) string {
 	if seconds%3600 != 0 {
 		s += fmt.Sprintf(":%02d", seconds/60%60)
 	}
+	if seconds%60 != 0 {
+		s += fmt.Sprintf(":%02d", seconds%60)
+	}
 	return s
 }
 
-// parsePosix reads "<name>offset" and "+hh:mm", whose offsets count west of UTC,
+// posixZone matches a name in brackets or of letters, a sign, hours, minutes and seconds.
+var posixZone = regexp.MustCompile(`^(?:<([^>]*)>|([A-Za-z]*))([+-]?)(\d{1,3})(?::([0-5]?\d)(?::([0-5]?\d))?)?$`)
+
+// parsePosix reads "<name>offset", "UTC+3" and "+hh:mm", whose offsets count west of UTC,
 // as POSIX has it.
 func parsePosix(text string) (string, *time.Location, bool) {
-	label, rest := "", text
-	if name, after, ok := strings.Cut(text, ">"); ok && strings.HasPrefix(name, "<") {
-		label, rest = name[1:], after
-	} else if !strings.Contains(text, ":") {
+	parts := posixZone.FindStringSubmatch(strings.ToUpper(text))
+	if parts == nil {
 		return "", nil, false
 	}
-	sign := -1
-	switch {
-	case strings.HasPrefix(rest, "+"):
-		rest = rest[1:]
-	case strings.HasPrefix(rest, "-"):
-		sign, rest = 1, rest[1:]
+	seconds := 0
+	for _, digits := range parts[4:] {
+		n, _ := strconv.Atoi(digits) // 0 if they are left out
+		seconds = seconds*60 + n
 	}
-	hours, minutes, _ := strings.Cut(rest, ":")
-	h, err := strconv.Atoi(hours)
-	if err != nil || h > 167 || h < 0 {
+	if seconds >= 168*3600 {
 		return "", nil, false
 	}
-	m := 0
-	if minutes != "" {
-		if m, err = strconv.Atoi(minutes); err != nil || m > 59 || m < 0 {
-			return "", nil, false
-		}
+	if parts[3] != "-" {
+		seconds = -seconds
 	}
-	seconds := sign * (h*3600 + m*60)
-	if label == "" {
-		label = offset(seconds)
-	}
-	return text, time.FixedZone(label, seconds), true
+	return parts[0], time.FixedZone(cmp.Or(parts[1], parts[2], offset(seconds)), seconds), true
 }
