@@ -17,6 +17,13 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/simtest"
 )
 
+// forgetText takes out of a PostgreSQL server what the simulator doesn't carry over: the comments on
+// built-in objects and extensions, and the bodies of their SQL functions.
+const forgetText = `create temporary view theirs as select objid from pg_depend where deptype = 'e' union select oid from pg_extension;
+	delete from pg_description where objoid <> 'public'::regnamespace and (objoid < 16384 or objoid in (table theirs));
+	delete from pg_shdescription where objoid < 16384;
+	update pg_proc set prosrc = '' where prolang = 14 and oid in (table theirs)`
+
 // incidental matches what depends on the server or the run: sizes on disk, the OID in the
 // constraint of a hash partition, the minor version, and pg_dump's random key.
 var incidental = regexp.MustCompile(`\d+ (bytes|kB)|'\d+'::oid|Dumped from .*|\\(un)?restrict .*`)
@@ -50,6 +57,7 @@ func TestClientTools(t *testing.T) {
 	for _, dsn := range []string{theirs, ours} {
 		output(t, "", psql, "-Xq", "-v", "ON_ERROR_STOP=1", "-f", "testdata/tools/schema.sql", dsn)
 	}
+	output(t, forgetText, psql, "-Xq", "-v", "ON_ERROR_STOP=1", theirs)
 	same := func(name string, ask func(t *testing.T, dsn string) string) {
 		t.Run(name, func(t *testing.T) { assert.Equal(t, ask(t, theirs), ask(t, ours)) })
 	}
@@ -73,6 +81,10 @@ func TestClientTools(t *testing.T) {
 		out := output(t, "\\c copy\n\\l copy\n\\d", psql, "-XAq", dsn) +
 			output(t, "", filepath.Join(binaries.Dir, "pg_dump"), "--schema-only", "--create", strings.Replace(dsn, "/postgres?", "/copy?", 1))
 		return out + output(t, "", filepath.Join(binaries.Dir, "dropdb"), maintenance, "--force", "copy") + output(t, "\\l copy", psql, "-XA", dsn)
+	})
+	same("pg_dumpall", func(t *testing.T, dsn string) string {
+		output(t, "", psql, "-Xq", "-v", "ON_ERROR_STOP=1", "-f", "testdata/tools/cluster.sql", dsn)
+		return output(t, "", filepath.Join(binaries.Dir, "pg_dumpall"), "--exclude-database=postgres", "--no-role-passwords", "-d", dsn)
 	})
 	same("completion", func(t *testing.T, dsn string) string { return completions(t, psql, dsn) })
 }

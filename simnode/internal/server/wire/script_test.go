@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -313,6 +314,10 @@ func describeError(e *pgproto3.ErrorResponse) string {
 		if f.value != "" {
 			s += fmt.Sprintf(" | %s: %s", f.name, f.value)
 		}
+	}
+	// Clients act on these routines; PostgreSQL names one in every error.
+	if slices.Contains([]string{"RevalidateCachedQuery", "FetchPreparedStatement", "transformAssignedExpr"}, e.Routine) {
+		s += " | in " + e.Routine
 	}
 	if e.Position != 0 {
 		s += fmt.Sprintf(" | at %d", e.Position)
