@@ -39,6 +39,14 @@ func BenchmarkUpdate(b *testing.B) {
 	})
 }
 
+// BenchmarkSerialInsert measures one-row inserts whose key comes from a sequence.
+func BenchmarkSerialInsert(b *testing.B) {
+	onBoth(b, func(b *testing.B, conn *pgx.Conn, i int64) error {
+		_, err := conn.Exec(b.Context(), "insert into entries (n) values ($1)", i)
+		return err
+	})
+}
+
 // operation is statement number i of a benchmark.
 type operation func(b *testing.B, conn *pgx.Conn, i int64) error
 
@@ -68,7 +76,7 @@ func inTurns(b *testing.B, connections int, op operation) {
 	}
 }
 
-// clients makes the table and opens n connections.
+// clients makes the tables and opens n connections.
 func clients(b *testing.B, dsn string, n int) []*pgx.Conn {
 	conns := make([]*pgx.Conn, n)
 	for i := range conns {
@@ -78,6 +86,7 @@ func clients(b *testing.B, dsn string, n int) []*pgx.Conn {
 		conns[i] = conn
 	}
 	_, err := conns[0].Exec(b.Context(), fmt.Sprintf(`create table bench(id int primary key, v text not null, n int not null);
+		create table entries(id bigserial primary key, n int not null);
 		insert into bench select i, 'value ' || i, 0 from generate_series(0, %d) i`, benchRows-1))
 	require.NoError(b, err)
 	return conns

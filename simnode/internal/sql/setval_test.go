@@ -31,7 +31,7 @@ func TestSetvalAndAnalyzeAtOnce(t *testing.T) {
 	})
 }
 
-// No node keeps the few values that a sequence has left from the others.
+// With blocks, no node keeps the few values that a sequence has left from the others.
 func TestNodesShareASmallSequence(t *testing.T) {
 	for _, c := range []struct{ setup, want string }{
 		{"create sequence s maxvalue 5", "1 2 3 4 5 2200H"},
@@ -42,7 +42,7 @@ func TestNodesShareASmallSequence(t *testing.T) {
 		{"create sequence s; select nextval('s'); alter sequence s maxvalue 4", "2 3 4 2200H"},
 	} {
 		t.Run(c.setup, func(t *testing.T) {
-			simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+			simtest.Virtual(t, simnode.Config{SequenceBlocks: true}, func(t *testing.T, sim *simnode.Sim) {
 				simtest.Exec(t, simtest.Connect(t, sim, 3), c.setup)
 				var got []string
 				for i := range strings.Fields(c.want) {

@@ -50,7 +50,7 @@ func relations() names {
 	}
 	sequence := &catalog.Sequence{
 		OID: 16386, Schema: "public", Name: "t_id_seq", Type: types.Int4, Start: 1, Increment: 1, Min: 1, Max: 1<<31 - 1,
-		BaseUnit: 1, Base: 1, OwnedByTable: 16384,
+		Base: 1, OwnedByTable: 16384,
 	}
 	return names{
 		catalog.Initial()[0],

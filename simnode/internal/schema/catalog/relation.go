@@ -1,7 +1,6 @@
 package catalog
 
 import (
-	"cmp"
 
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
@@ -121,10 +120,8 @@ type Table struct {
 	system      Kind     // of a catalog of PostgreSQL's; KindUnknown for a user's table
 }
 
-// Sequence describes a sequence. Values are counted in units that the volume
-// hands out in blocks: unit BaseUnit is the value Base, the next one is
-// Base+Increment. CREATE SEQUENCE leaves BaseUnit 1 and Base = Start; setval
-// moves both.
+// Sequence describes a sequence. Its position is not here: package sequence keeps that, and
+// begins it at Base.
 type Sequence struct {
 	OID           uint32
 	Schema        string
@@ -135,7 +132,7 @@ type Sequence struct {
 	Min           int64
 	Max           int64
 	Cycle         bool
-	BaseUnit      int64
+	BaseUnit      int64 // unused
 	Base          int64
 	OwnedByTable  uint32 // dropped with that table; 0 for none
 	OwnedByColumn int    // position in its Columns
@@ -149,12 +146,7 @@ type Sequence struct {
 	// Version rises with each ALTER SEQUENCE. Run is the Version of the last RESTART.
 	Version uint64 `json:",omitempty"`
 	Run     uint64 `json:",omitempty"`
-	// Counter names the units in the volume, 0 is the OID. A copy in another database has its own.
-	Counter uint32 `json:",omitempty"`
 }
-
-// Units gives the number by which the volume counts the sequence's units.
-func (s *Sequence) Units() uint32 { return cmp.Or(s.Counter, s.OID) }
 
 // Schema describes a schema, a space of names for relations.
 type Schema struct {

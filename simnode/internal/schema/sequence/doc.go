@@ -1,13 +1,10 @@
-// Package sequence hands out the values of sequences and the OIDs of new relations
-// on one node.
+// Package sequence hands out the values of sequences and the OIDs of new relations.
 //
-// The volume's log gives whole blocks of units to nodes; an Allocator takes units
-// from its block and fetches the next one when it is used up, so values are unique
-// in the cluster, rise on each node, and leave gaps where a node ends or a
-// transaction rolls back, as in PostgreSQL with CACHE. It owns the blocks and the
-// mapping from units to values, and a session's currval. It never reads the catalog
-// (descriptors are passed in) and never talks to the volume itself: the node gives
-// it a Fetch.
+// The position of a sequence is in Counters, which all nodes share; its descriptor in the
+// catalog says only where it begins and how it steps. A Session draws from the counters through
+// its node's Stock: one value at a time, as many as CACHE says, or out of a block of the node.
+// OIDs come from the log, in blocks, by an Allocator. The package never reads the catalog and
+// never talks to the storage itself: descriptors and a Fetch are passed in.
 //
-// Open allocator.go first, then session.go.
+// Open session.go first, then counters.go. docs/adr/0029 has the reasons.
 package sequence

@@ -4,13 +4,11 @@ import (
 	"context"
 	"errors"
 	"math"
-	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
@@ -41,7 +39,7 @@ func (l *tape) fetch(_ context.Context, oid uint32, count int64) (int64, error) 
 }
 
 func ascending() *catalog.Sequence {
-	return &catalog.Sequence{OID: 17000, Name: "s", Start: 1, Increment: 1, Min: 1, Max: math.MaxInt64, BaseUnit: 1, Base: 1}
+	return &catalog.Sequence{OID: 17000, Name: "s", Start: 1, Increment: 1, Min: 1, Max: math.MaxInt64, Base: 1}
 }
 
 func requireCode(t *testing.T, err error, code, message string) {
@@ -52,53 +50,86 @@ func requireCode(t *testing.T, err error, code, message string) {
 	require.Equal(t, message, e.Message)
 }
 
-func TestValuesRunOnAndBlocksGrow(t *testing.T) {
-	l := &tape{}
-	a := NewAllocator(l.fetch)
-	for want := int64(1); want <= 1000; want++ {
-		v, err := a.Next(t.Context(), ascending())
-		require.NoError(t, err)
-		require.Equal(t, want, v)
-	}
-	require.Equal(t, 8, l.fetches, "8+16+32+64+128+256+256+256")
-	oid, err := a.NextOID(t.Context())
-	require.NoError(t, err)
-	require.Equal(t, catalog.FirstUserOID, oid)
+// host has one descriptor, and no faults.
+type host struct {
+	*Allocator
+	seq       *catalog.Sequence
+	committed bool
 }
 
-func TestTwoNodesNeverShareAValue(t *testing.T) {
+func (h *host) Newest(uint32) (*catalog.Sequence, bool) { return h.seq, h.committed }
+
+func (c *Counters) session(seq *catalog.Sequence) (*Session, *host) {
+	h := &host{NewAllocator((&tape{}).fetch), seq, true}
+	return c.Stock(1, false).NewSession(h, 5), h
+}
+
+func next(t *testing.T, s *Session) int64 {
+	t.Helper()
+	v, err := s.Nextval(t.Context(), ascending())
+	require.NoError(t, err)
+	return v
+}
+
+func TestBlocksOfOIDsGrow(t *testing.T) {
 	l := &tape{}
-	nodes := []*Allocator{NewAllocator(l.fetch), NewAllocator(l.fetch)}
-	var mu sync.Mutex
-	seen := map[int64]bool{}
-	var wg sync.WaitGroup
-	for i := range 8 {
-		wg.Go(func() { // ends after its values
-			last := int64(0)
-			for range 500 {
-				v, err := nodes[i%2].Next(context.Background(), ascending())
-				assert.NoError(t, err)
-				assert.Greater(t, v, last, "values rise for each caller")
-				last = v
-				mu.Lock()
-				assert.False(t, seen[v], "%d twice", v)
-				seen[v] = true
-				mu.Unlock()
-			}
-		})
+	a := NewAllocator(l.fetch)
+	for i := range uint32(1000) {
+		oid, err := a.NextOID(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, catalog.FirstUserOID+i, oid)
 	}
-	wg.Wait()
-	require.Len(t, seen, 4000)
+	require.Equal(t, 8, l.fetches, "8+16+32+64+128+256+256+256")
+}
+
+// A node that has lost a lock, or lags, draws by an old descriptor.
+func TestOldDescriptorsRepeatNoValue(t *testing.T) {
+	var c Counters
+	a, h := c.session(ascending())
+	b, _ := c.session(ascending())
+	h.seq, h.committed = ascending(), false
+	require.NoError(t, a.Alter(t.Context(), h.seq))
+	require.Equal(t, []int64{1, 2, 3}, []int64{next(t, a), next(t, b), next(t, a)})
+	a.Rollback()
+	require.EqualValues(t, 4, next(t, b), "the rollback takes back no value of another session")
+
+	require.NoError(t, a.Restart(h.seq, 100))
+	require.Equal(t, []int64{100, 5}, []int64{next(t, a), next(t, b)})
+	a.Prepare(h.Newest)
+	h.committed = true
+	require.Equal(t, []int64{101, 102}, []int64{next(t, a), next(t, b)})
+}
+
+func TestCountersAreFreed(t *testing.T) {
+	var c Counters
+	s, h := c.session(ascending())
+	for range 100 {
+		require.NoError(t, s.Restart(h.seq, 1))
+		s.Prepare(h.Newest)
+		next(t, s)
+	}
+	require.Len(t, c.databases[5][h.seq.OID].runs, 1)
+	for range 3 * lingering {
+		h.seq.OID++
+		s.Create(h.seq)
+		next(t, s)
+		s.Rollback()
+	}
+	require.Len(t, c.databases[5], 1+lingering)
+	for i := range uint32(1 + lingering) {
+		s.Dropped(5 + i) // the database first
+	}
+	require.Empty(t, c.databases)
 }
 
 func TestBoundsAndCycles(t *testing.T) {
 	take := func(s catalog.Sequence, n int) (values []int64, err error) {
-		s.OID, s.BaseUnit, s.Name = 1, 1, "s"
+		s.OID, s.Name = 1, "s"
 		s.Base = s.Start
-		a := NewAllocator((&tape{}).fetch)
+		a, _ := new(Counters).session(&s)
 		for range n {
 			var v int64
-			if v, err = a.Next(context.Background(), &s); err != nil {
+			if v, err = a.Nextval(context.Background(), &s); err != nil {
 				return values, err
 			}
 			values = append(values, v)
@@ -130,34 +161,6 @@ func TestBoundsAndCycles(t *testing.T) {
 	require.Error(t, err)
 }
 
-// setval: other nodes throw away what they have in stock as soon as they use the new
-// descriptor.
-func TestRestart(t *testing.T) {
-	l := &tape{}
-	a, b := NewAllocator(l.fetch), NewAllocator(l.fetch)
-	s := ascending()
-	for _, n := range []*Allocator{a, b} {
-		_, err := n.Next(t.Context(), s)
-		require.NoError(t, err)
-	}
-	called, err := a.Restart(t.Context(), s, 500, true)
-	require.NoError(t, err)
-	v, err := b.Next(t.Context(), called)
-	require.NoError(t, err)
-	require.Greater(t, v, int64(500))
-	require.Less(t, v, int64(540))
-	back, err := b.Restart(t.Context(), called, 3, false)
-	require.NoError(t, err)
-	v, err = b.Next(t.Context(), back)
-	require.NoError(t, err)
-	require.Equal(t, int64(3), v)
-	v, err = a.Next(t.Context(), back)
-	require.NoError(t, err)
-	require.Greater(t, v, int64(3))
-	_, err = a.Restart(t.Context(), s, 0, false)
-	requireCode(t, err, "22003", `setval: value 0 is out of bounds for sequence "s" (1..9223372036854775807)`)
-}
-
 func TestOneFetchForManyWaiters(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		l := &tape{}
@@ -175,7 +178,7 @@ func TestOneFetchForManyWaiters(t *testing.T) {
 		results := make(chan error, 5)
 		for range 5 {
 			go func() { // ends with its value
-				_, err := a.Next(t.Context(), ascending())
+				_, err := a.NextOID(t.Context())
 				results <- err
 			}()
 		}
@@ -205,34 +208,4 @@ func TestWaiterGivesUp(t *testing.T) {
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		close(release)
 	})
-}
-
-func TestSession(t *testing.T) {
-	a := NewAllocator((&tape{}).fetch)
-	s := a.NewSession()
-	one, two := ascending(), ascending()
-	two.OID, two.Name = 17001, "two"
-	_, err := s.Currval(one)
-	requireCode(t, err, "55000", `currval of sequence "s" is not yet defined in this session`)
-	_, err = s.Lastval()
-	requireCode(t, err, "55000", "lastval is not yet defined in this session")
-	var got []int64
-	for _, seq := range []*catalog.Sequence{one, one, two} {
-		v, err := s.Nextval(t.Context(), seq)
-		require.NoError(t, err)
-		got = append(got, v)
-	}
-	v, err := s.Currval(one)
-	require.NoError(t, err)
-	got = append(got, v)
-	v, err = s.Lastval()
-	require.NoError(t, err)
-	require.Equal(t, []int64{1, 2, 1, 2, 1}, slices.Concat(got, []int64{v}))
-	s.Set(one, 77)
-	v, err = s.Currval(one)
-	require.NoError(t, err)
-	require.EqualValues(t, 77, v)
-	s.Discard()
-	_, err = s.Lastval()
-	require.Error(t, err)
 }

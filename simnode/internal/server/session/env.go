@@ -6,7 +6,6 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
-	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/dml"
 	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
 )
@@ -16,8 +15,7 @@ type Env = dml.Env
 
 // initEnv fills what stays the same for the whole session.
 func (s *Session) initEnv() {
-	allocator := s.cfg.Node.Sequences()
-	s.seqs = allocator.NewSession()
+	s.seqs = s.cfg.Sequences.NewSession(sequenceHost{s}, s.database)
 	s.env.Notice = s.notice
 	s.env.Host = host{s}
 	if s.cfg.Locks != nil {
@@ -25,7 +23,7 @@ func (s *Session) initEnv() {
 		s.locks.PID = s.start.PID
 	}
 	s.env.Advisory = s.locks
-	s.env.Sequences = allocator
+	s.env.Sequences = s.seqs
 	s.env.User, s.env.SessionUser = s.start.User, s.start.User
 	s.env.Database = s.start.Database
 	s.env.Roles = s.cfg.Roles
@@ -98,49 +96,6 @@ func (s *Session) takeEffect(name string) (string, error) {
 	return value, err
 }
 
-func (s *Session) nextval(ctx context.Context, name string) (int64, error) {
-	seq, txn, err := s.sequenceNamed(name, "nextval()")
-	if err != nil {
-		return 0, err
-	}
-	return s.seqs.Nextval(ctx, txn.NewestSequence(seq))
-}
-
-func (s *Session) currval(name string) (int64, error) {
-	seq, _, err := s.sequenceNamed(name, "")
-	if err != nil {
-		return 0, err
-	}
-	return s.seqs.Currval(seq)
-}
-
-// setval restarts a sequence by writing its descriptor anew. That is committed at once, so that
-// ROLLBACK doesn't undo it, unless the transaction has changed or locked the sequence, or keeps
-// one snapshot: it would then conflict with its own setval.
-func (s *Session) setval(ctx context.Context, name string, value int64, called bool) (int64, error) {
-	seq, txn, err := s.sequenceNamed(name, "setval()")
-	if err != nil {
-		return 0, err
-	}
-	restart := func(in *mvcc.Txn) error {
-		restarted, err := s.cfg.Node.Sequences().Restart(ctx, in.NewestSequence(seq), value, called)
-		if err != nil {
-			return err
-		}
-		return in.ReplaceSequence(ctx, restarted)
-	}
-	probe := *seq // NewestSequence returns its argument for a sequence that txn has written
-	if s.tx.oneSnapshot() || txn.NewestSequence(&probe) == &probe {
-		err = restart(txn)
-	} else if err = s.aside(ctx, restart); sqlerr.HasCode(err, "55P03") {
-		err = restart(txn)
-	}
-	if err == nil && called {
-		s.seqs.Set(seq, value)
-	}
-	return value, err
-}
-
 const (
 	// asideWait outlasts another session's commit. A lock that is held longer may be the session's own.
 	asideWait = 100 * time.Millisecond
@@ -168,23 +123,4 @@ func (s *Session) aside(ctx context.Context, write func(*mvcc.Txn) error) error 
 			return err
 		}
 	}
-}
-
-// sequenceNamed finds a sequence by the text that a regclass argument would be.
-// writes names the function if it needs a transaction that may write.
-func (s *Session) sequenceNamed(text, writes string) (*catalog.Sequence, *mvcc.Txn, error) {
-	parts, ok := catalog.SplitName(text)
-	if !ok || len(parts) > 2 {
-		return nil, nil, sqlerr.New("42602", "invalid name syntax")
-	}
-	schema := ""
-	if len(parts) == 2 {
-		schema = parts[0]
-	}
-	txn := s.data()
-	seq, err := catalog.FindSequence(txn, s.path(), schema, parts[len(parts)-1])
-	if err == nil && writes != "" && s.tx.readOnly && !catalog.IsTemporary(seq.Schema) {
-		err = sqlerr.New("25006", "cannot execute %s in a read-only transaction", writes)
-	}
-	return seq, txn, err
 }

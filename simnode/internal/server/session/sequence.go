@@ -1,7 +1,88 @@
 package session
 
-import "github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
+import (
+	"context"
 
-func (s *Session) endSequences(*mvcc.Txn) (committed func(bool)) { return func(bool) {} }
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+)
 
-func (s *Session) undoSequences() {}
+// sequenceHost is the session as a sequence.Host.
+type sequenceHost struct{ *Session }
+
+// Newest implements sequence.Host.
+func (h sequenceHost) Newest(oid uint32) (*catalog.Sequence, bool) { return h.data().Sequence(oid) }
+
+// Reach implements sequence.Host. A read lease shows that the storage has just answered.
+func (h sequenceHost) Reach(ctx context.Context) error {
+	if h.cfg.Node.Reads() == nil {
+		return nil
+	}
+	return h.cfg.Node.Sequences().Reach(ctx)
+}
+
+// NextOID implements sequence.Host.
+func (h sequenceHost) NextOID(ctx context.Context) (uint32, error) {
+	return h.cfg.Node.Sequences().NextOID(ctx)
+}
+
+func (s *Session) nextval(ctx context.Context, name string) (int64, error) {
+	seq, err := s.sequenceNamed(name, "nextval()")
+	if err != nil {
+		return 0, err
+	}
+	return s.seqs.Nextval(ctx, seq)
+}
+
+func (s *Session) currval(name string) (int64, error) {
+	seq, err := s.sequenceNamed(name, "")
+	if err != nil {
+		return 0, err
+	}
+	return s.seqs.Currval(seq)
+}
+
+func (s *Session) setval(ctx context.Context, name string, value int64, called bool) (int64, error) {
+	seq, err := s.sequenceNamed(name, "setval()")
+	if err != nil {
+		return 0, err
+	}
+	return value, s.seqs.Setval(ctx, seq, value, called)
+}
+
+// sequenceNamed finds a sequence by the text that a regclass argument would be.
+// writes names the function if it needs a transaction that may write.
+func (s *Session) sequenceNamed(text, writes string) (*catalog.Sequence, error) {
+	parts, ok := catalog.SplitName(text)
+	if !ok || len(parts) > 2 {
+		return nil, sqlerr.New("42602", "invalid name syntax")
+	}
+	schema := ""
+	if len(parts) == 2 {
+		schema = parts[0]
+	}
+	seq, err := catalog.FindSequence(s.data(), s.path(), schema, parts[len(parts)-1])
+	if err == nil && writes != "" && s.tx.readOnly && !catalog.IsTemporary(seq.Schema) {
+		err = sqlerr.New("25006", "cannot execute %s in a read-only transaction", writes)
+	}
+	return seq, err
+}
+
+// endSequences comes before a transaction is proposed. The caller tells ended whether it is known
+// to have committed.
+func (s *Session) endSequences(txn *mvcc.Txn) (ended func(committed bool)) {
+	dropped := txn.DroppedCounters()
+	s.seqs.Prepare(txn.Sequence)
+	if dropped == nil {
+		return func(bool) {}
+	}
+	return func(committed bool) {
+		for i := 0; committed && i < len(dropped); i++ {
+			s.seqs.Dropped(dropped[i])
+		}
+	}
+}
+
+// undoSequences comes with a rollback.
+func (s *Session) undoSequences() { s.seqs.Rollback() }

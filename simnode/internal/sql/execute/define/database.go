@@ -54,7 +54,7 @@ func (c *command) createDatabase(n *ast.CreateDatabase) error {
 		case rel.HasRows():
 			rel.Table.Storage, err = c.NextOID()
 		case rel.Sequence != nil:
-			err = c.Env.Sequences.Fork(c.Ctx, rel.Sequence)
+			c.Env.Sequences.Fork(template.OID, rel.Sequence)
 		}
 		return err
 	})

@@ -27,10 +27,11 @@ import (
 // engine is one node without a cluster: it commits each transaction's proposal at
 // the next LSN.
 type engine struct {
-	store  *mvcc.Store
-	seqs   *sequence.Allocator
-	parser *parse.Parser
-	peer   *mvcc.Store // of another node, which gets the same log; may be nil
+	store    *mvcc.Store
+	seqs     *sequence.Allocator
+	counters sequence.Counters
+	parser   *parse.Parser
+	peer     *mvcc.Store // of another node, which gets the same log; may be nil
 
 	mu    sync.Mutex
 	next  map[uint32]int64 // units handed out per sequence
@@ -117,12 +118,13 @@ func (numbered) TransactionNumber(bool) uint64 { return xact.First }
 func (numbered) Claims() []lock.Claim          { return nil }
 
 func (e *engine) client() *client {
-	c := &client{e: e, seq: e.seqs.NewSession(), iso: mvcc.ReadCommitted}
+	c := &client{e: e, iso: mvcc.ReadCommitted}
+	c.seq = e.counters.Stock(1, false).NewSession(c, 0)
 	c.env.User, c.env.SessionUser, c.env.Database = "postgres", "postgres", "postgres"
 	c.env.Roles = catalog.Roles(nil)
 	c.env.Location, c.env.BackendPID, c.env.Backend = time.UTC, 1, numbered{}
 	c.env.Setting = func(string) (string, bool) { return "", false }
-	c.env.Sequences, c.env.Parser = e.seqs, e.parser
+	c.env.Sequences, c.env.Parser = c.seq, e.parser
 	c.env.Notice = func(n *sqlerr.Error) { c.notices = append(c.notices, noticeText(n.Severity, n.Message, n.Detail)) }
 	c.env.Nextval = func(ctx context.Context, name string) (int64, error) {
 		s, err := c.sequence(name)
@@ -144,16 +146,14 @@ func (e *engine) client() *client {
 		if err != nil {
 			return 0, err
 		}
-		if s, err = c.e.seqs.Restart(ctx, s, value, called); err != nil {
-			return 0, err
-		}
-		if called {
-			c.seq.Set(s, value)
-		}
-		return value, c.current.ReplaceSequence(ctx, s)
+		return value, c.seq.Setval(ctx, s, value, called)
 	}
 	return c
 }
+
+func (c *client) Newest(oid uint32) (*catalog.Sequence, bool) { return c.current.Sequence(oid) }
+func (c *client) Reach(context.Context) error                 { return nil }
+func (c *client) NextOID(ctx context.Context) (uint32, error) { return c.e.seqs.NextOID(ctx) }
 
 func (c *client) sequence(name string) (*catalog.Sequence, error) {
 	schema, name, qualified := strings.Cut(strings.ReplaceAll(name, `"`, ""), ".")

@@ -27,8 +27,8 @@ type (
 // to it; the session may change it between calls.
 type Env struct {
 	core.Context
-	// Sequences hands out OIDs and blocks of sequence values. Only DDL needs it.
-	Sequences *sequence.Allocator
+	// Sequences hands out OIDs, and has the positions of sequences. It may be nil without DDL.
+	Sequences *sequence.Session
 	// Parser reads the text of column defaults. Nil parses without a cache.
 	Parser *parse.Parser
 	// Background has the work that a cancel has left behind. The session waits for it at its end.
@@ -145,8 +145,7 @@ func (e *Env) lastValue(s *catalog.Sequence) (last int64, called bool, err error
 	if e.Sequences == nil {
 		return 0, false, sqlerr.Unsupported("the state of a sequence in this context")
 	}
-	last, called, _, err = e.Sequences.Position(e.Ctx, s, false)
-	return last, called, err
+	return e.Sequences.Position(e.Ctx, s)
 }
 
 // outside is what an Env was before a statement.

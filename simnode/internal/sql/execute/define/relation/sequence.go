@@ -7,6 +7,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/schema/sequence"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/analyze"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
@@ -28,7 +29,7 @@ func (c *Command) CreateSequence(n *ast.CreateSequence) error {
 		return err
 	}
 
-	s.BaseUnit, s.Base, s.Unlogged = 1, s.Start, n.Unlogged
+	s.Unlogged = n.Unlogged
 	if _, taken := c.Tx.RelationByName(schema, s.Name); taken {
 		return catalog.Duplicate(s.Name)
 	}
@@ -38,10 +39,17 @@ func (c *Command) CreateSequence(n *ast.CreateSequence) error {
 	if err := c.own(s, o.owner); err != nil {
 		return err
 	}
-	if err := c.Tx.CreateSequence(c.Ctx, s); err != nil || o.restart == "" {
+	if err := c.beginSequence(s, o); err != nil {
 		return err
 	}
-	return c.changeSequence(s, []ast.SequenceOption{{Name: "restart", Value: o.restart}}, "sequence")
+	return c.Tx.CreateSequence(c.Ctx, s)
+}
+
+// beginSequence sets the first value of a new sequence, which has its OID.
+func (c *Command) beginSequence(s *catalog.Sequence, o sequenceChange) error {
+	s.Base = o.first(s)
+	c.Env.Sequences.Create(s)
+	return sequence.Within(s, s.Base)
 }
 
 // AlterSequence carries out ALTER SEQUENCE.
@@ -70,24 +78,14 @@ func (c *Command) changeSequence(old *catalog.Sequence, options []ast.SequenceOp
 	if c.Env.Sequences == nil {
 		return sqlerr.Unsupported("DDL in this context")
 	}
-	last, called, unit, err := c.Env.Sequences.Position(c.Ctx, old, true)
+	switch {
+	case o.restart != "":
+		err = c.Env.Sequences.Restart(&s, o.first(&s))
+	case len(options) > 1 || o.owner == nil:
+		err = c.Env.Sequences.Alter(c.Ctx, &s)
+	}
 	if err != nil {
 		return err
-	}
-	if o.restart != "" {
-		last, called = s.Start, false
-		if o.restart != "start" {
-			last, _ = strconv.ParseInt(o.restart, 10, 64)
-		}
-	}
-	switch {
-	case last < s.Min:
-		return sqlerr.New("22023", "RESTART value (%d) cannot be less than MINVALUE (%d)", last, s.Min)
-	case last > s.Max:
-		return sqlerr.New("22023", "RESTART value (%d) cannot be greater than MAXVALUE (%d)", last, s.Max)
-	}
-	if s.Base, s.BaseUnit = last, unit; !called {
-		s.BaseUnit++
 	}
 	if len(o.owner) > 0 {
 		if err := c.own(&s, o.owner); err != nil {
@@ -101,6 +99,14 @@ func (c *Command) changeSequence(old *catalog.Sequence, options []ast.SequenceOp
 type sequenceChange struct {
 	restart string // a number, or start; "" for none
 	owner   []string
+}
+
+// first gives the value at which a sequence begins or restarts.
+func (o sequenceChange) first(s *catalog.Sequence) int64 {
+	if n, err := strconv.ParseInt(o.restart, 10, 64); err == nil {
+		return n
+	}
+	return s.Start
 }
 
 // sequenceOptions applies options to a sequence. One with Min and Max 0 is new. what is
@@ -274,16 +280,16 @@ func (d *draft) addSequence(i int, options []ast.SequenceOption) error {
 	s := &catalog.Sequence{
 		Unlogged: d.Unlogged,
 		OID:      oid, Schema: d.Schema, Name: catalog.ChooseName(d.Tx, d.Schema, d.Name, column.Name, "seq", taken),
-		Type: column.Type, Increment: 1, BaseUnit: 1,
+		Type: column.Type, Increment: 1,
 		OwnedByTable: d.OID, OwnedByColumn: i, Owner: d.Owner, ACL: d.InitialACL('S', d.Schema),
 	}
-	if _, err := d.sequenceOptions(s, options, "identity column"); err != nil {
+	o, err := d.sequenceOptions(s, options, "identity column")
+	if err != nil {
 		return err
 	}
-	s.Base = s.Start
 	column.Serial = oid
 	d.sequences = append(d.sequences, s)
-	return nil
+	return d.beginSequence(s, o)
 }
 
 func maxOf(t types.OID) int64 {
