@@ -66,8 +66,9 @@ func (c *Certifier) Part(r *message.Record, now time.Duration) {
 	}
 }
 
-// refuses gives the rejection of a transaction's keys by what is committed and reserved.
-func (c *Certifier) refuses(txid txlog.TxID, keys []txlog.KeyRef) (Verdict, bool) {
+// Outdated gives the rejection of keys by what is committed, and whether there is one. It
+// reserves nothing.
+func (c *Certifier) Outdated(keys []txlog.KeyRef) (Verdict, bool) {
 	if v, refused := c.index.check(keys); refused {
 		return v, true
 	}
@@ -81,6 +82,14 @@ func (c *Certifier) refuses(txid txlog.TxID, keys []txlog.KeyRef) (Verdict, bool
 				return v, true
 			}
 		}
+	}
+	return Verdict{}, false
+}
+
+// refuses gives the rejection of a transaction's keys by what is committed and reserved.
+func (c *Certifier) refuses(txid txlog.TxID, keys []txlog.KeyRef) (Verdict, bool) {
+	if v, refused := c.Outdated(keys); refused {
+		return v, true
 	}
 	for _, p := range c.parts {
 		if key, ok := c.collision(p, txid, keys); ok {
