@@ -172,7 +172,7 @@ func (d *directory[V]) get(key uint64) *V {
 func (d *directory[V]) set(key uint64, v *V) {
 	next := map[uint64]*V{}
 	if m := d.shard(key).Load(); m != nil {
-		next = maps.Clone(*m)
+		maps.Copy(next, *m) // a clone would keep the room of deleted keys
 	}
 	if next[key] = v; v == nil {
 		delete(next, key)
