@@ -109,7 +109,7 @@ func TestCutOffPeerCostsOneLease(t *testing.T) {
 			simtest.Virtual(t, simnode.Config{Latency: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
 				writer, reader := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 3)
 				cut(sim)
-				const commits, usual, lease = 100, 16 * time.Millisecond, 220 * time.Millisecond
+				const commits, usual, lease = 100, 8 * time.Millisecond, 220 * time.Millisecond
 				var took time.Duration
 				for i := 1; i <= commits; i++ {
 					began := time.Now()
@@ -117,8 +117,7 @@ func TestCutOffPeerCostsOneLease(t *testing.T) {
 					took += time.Since(began)
 					require.Equal(t, i, simtest.Ask(t, reader, "select n from t"))
 				}
-				t.Log(took / commits)
-				require.Less(t, took, commits*usual+lease)
+				require.LessOrEqual(t, took, commits*usual+lease)
 			})
 		})
 	}

@@ -212,6 +212,9 @@ func (n *Node) stop(closing bool) {
 	defer n.turn.enter()()
 	p := n.process.Load()
 	if p == nil {
+		if n.tcp != nil { // it has never started
+			_ = n.tcp.Close()
+		}
 		return
 	}
 	n.process.Store(nil)

@@ -51,6 +51,7 @@ type Sim struct {
 	log       *evlog.Log
 	roster    atomic.Pointer[[]*Node] // see everyNode
 	changing  chan struct{}           // holds a token during AddNode and RemoveNode
+	unsettled bool                    // guarded by changing; see endChange
 	postgres  *relay.Server           // nil without Config.Postgres
 	troubles  atomic.Int64            // faults of the network that are in force
 
@@ -222,6 +223,7 @@ func (s *Sim) Close() error {
 		n.stop(true)
 	}
 	s.volume.Close()
+	s.changing <- struct{}{} // a change of members ends with the nodes and the volume
 	s.fabric.Close()
 	for _, stop := range watchers {
 		stop()

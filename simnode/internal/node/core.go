@@ -239,6 +239,11 @@ func (c *core) fromStorage(from message.StorageID, m message.Message, now time.D
 
 // detour sends this node's Applied by way of the storage to the peers that need it.
 func (c *core) detour(now time.Duration, probe bool) {
+	if c.member.Bypassed(now) { // the head answers as soon as there is a record
+		next := c.replica.Poll()
+		next.Wait = true
+		c.send(next, headAddr())
+	}
 	for _, f := range c.member.Detours(now, probe) {
 		for _, id := range c.cfg.storage {
 			c.send(f, storageAddr(id))

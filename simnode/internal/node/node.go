@@ -169,9 +169,6 @@ func (n *Node) deliver() {
 	for i := range n.core.out {
 		e := &n.core.out[i]
 		payload, attachment := message.EncodeShared(e.msg)
-		if _, ok := e.msg.(message.Append); ok && attachment != nil { // until the head takes attachments
-			payload, attachment = message.Encode(e.msg), nil
-		}
 		for _, to := range e.to {
 			n.cfg.Fabric.SendShared(n.addr, to, payload, attachment)
 		}

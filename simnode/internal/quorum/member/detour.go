@@ -1,6 +1,7 @@
 package member
 
 import (
+	"slices"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
@@ -29,6 +30,12 @@ func (t *Tracker) Detours(now time.Duration, probe bool) []message.Forward {
 		}
 	}
 	return out
+}
+
+// Bypassed reports whether a detour is in use. The node then waits for records at the head,
+// which makes up for the longer way of its Applied.
+func (t *Tracker) Bypassed(now time.Duration) bool {
+	return slices.ContainsFunc(t.peers, func(p peer) bool { return now < p.detourUntil })
 }
 
 // Forwarded takes in a peer's Applied that has come by way of the storage.

@@ -1,0 +1,194 @@
+package simnode
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+	"github.com/anywriter/anywriter/simnode/internal/node"
+)
+
+const (
+	// farewellNotice is four of the driver's probes: its writes have gone elsewhere by then.
+	farewellNotice = time.Second
+	// farewellLimit is twice the driver's discover_interval.
+	farewellLimit = 10 * time.Second
+	farewellPoll  = 5 * time.Millisecond
+)
+
+// AddNode starts one more node with the next number, and returns when it serves and its vote
+// counts. From then on DSN, Nodes and the setting simnode.nodes name it, so that a driver with
+// discover=sql finds it. Transactions go on meanwhile. If ctx ends first, the node is removed
+// again.
+func (s *Sim) AddNode(ctx context.Context) (*Node, error) {
+	leave, err := s.changeMembers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
+	if len(s.Nodes()) >= MaxNodes {
+		return nil, fmt.Errorf("simnode: AddNode: the cluster has %d nodes, more are not allowed", MaxNodes)
+	}
+	var tcp net.Listener
+	if !s.cfg.InMemory {
+		port := 0
+		if s.cfg.Port != 0 {
+			port = s.cfg.Port + len(s.everyNode())
+		}
+		listeners, err := listen(1, port)
+		if err != nil {
+			return nil, fmt.Errorf("simnode: AddNode: %w", errors.Unwrap(err))
+		}
+		tcp = listeners[0]
+	}
+	n := s.enrol(tcp)
+	if err := s.admit(ctx, n); err != nil {
+		n.retire()
+		return nil, fmt.Errorf("simnode: node %d was not added: %w", n.number, err)
+	}
+	n.listed.Store(true)
+	s.record(n.String(), "add", "the node has joined the cluster")
+	return n, nil
+}
+
+// admit starts a new node as a follower, and makes it a member when it has caught up.
+func (s *Sim) admit(ctx context.Context, n *Node) error {
+	if err := n.start(); err != nil {
+		return err
+	}
+	if err := n.waitReady(ctx); err != nil {
+		return err
+	}
+	return s.reconfigure(ctx, append(s.Nodes(), n))
+}
+
+// RemoveNode takes node n out of the cluster for good, whether it runs or not; it can't be the
+// last one. The node leaves simnode.nodes at once and tells probes that it is read-only. After a
+// second it ends each session between two transactions with 57P01, and after ten the rest. Then
+// it loses its vote and stops. If ctx ends first, the node stays in the cluster.
+func (s *Sim) RemoveNode(ctx context.Context, n int) error {
+	leave, err := s.changeMembers(ctx)
+	if err != nil {
+		return err
+	}
+	defer leave()
+	if count := len(s.everyNode()); n < 1 || n > count {
+		return fmt.Errorf("simnode: RemoveNode: there is no node %d, the nodes are 1 to %d", n, count)
+	}
+	leaving := s.Node(n)
+	switch {
+	case !leaving.listed.Load():
+		return fmt.Errorf("%w: node %d", ErrRemoved, n)
+	case len(s.Nodes()) == 1:
+		return fmt.Errorf("simnode: RemoveNode: node %d is the last one", n)
+	}
+	leaving.listed.Store(false)
+	resume, err := leaving.sendClientsAway(ctx)
+	if err == nil {
+		err = s.reconfigure(ctx, s.Nodes())
+	}
+	if err != nil {
+		leaving.listed.Store(true)
+		resume()
+		return fmt.Errorf("simnode: node %d was not removed: %w", n, err)
+	}
+	leaving.retire()
+	s.record(leaving.String(), "remove", "the node has left the cluster")
+	return nil
+}
+
+// sendClientsAway returns when the node has no clients, or can't tell them anything.
+func (n *Node) sendClientsAway(ctx context.Context) (resume func(), err error) {
+	p := n.process.Load()
+	if p == nil {
+		return func() {}, nil
+	}
+	ticker := time.NewTicker(farewellPoll)
+	defer ticker.Stop()
+	for began := time.Now(); len(p.server.Conns()) > 0 && !n.frozen.Load(); {
+		switch waited := time.Since(began); {
+		case waited >= farewellLimit:
+			return p.server.Resume, p.server.Drain(ctx)
+		case waited >= farewellNotice:
+			p.server.DrainIdle()
+		}
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return p.server.Resume, context.Cause(ctx)
+		}
+	}
+	return p.server.Resume, nil
+}
+
+// changeMembers waits until no other change of members is under way.
+func (s *Sim) changeMembers(ctx context.Context) (leave func(), err error) {
+	select {
+	case s.changing <- struct{}{}:
+	case <-ctx.Done():
+		return nil, fmt.Errorf("simnode: another change of members is under way: %w", context.Cause(ctx))
+	case <-s.over:
+		return nil, ErrClosed
+	}
+	if s.isClosed() || ctx.Err() != nil {
+		<-s.changing
+		return nil, cmp.Or(context.Cause(ctx), ErrClosed)
+	}
+	return s.endChange, nil
+}
+
+// endChange lets the next change of members begin. The storage may still write the configuration
+// of a change that was given up, so that is first put right, as soon as the storage answers.
+func (s *Sim) endChange() {
+	if !s.unsettled {
+		<-s.changing
+		return
+	}
+	s.unsettled = false
+	go func() { // ends with the volume at the latest
+		_ = s.volume.Reconfigure(context.Background(), numbersOf(s.Nodes()))
+		<-s.changing
+	}()
+}
+
+func numbersOf(nodes []*Node) []txlog.NodeID {
+	ids := make([]txlog.NodeID, len(nodes))
+	for i, n := range nodes {
+		ids[i] = txlog.NodeID(n.number)
+	}
+	return ids
+}
+
+// reconfigure writes a configuration to the log (rule 17). Commits wait meanwhile, because
+// the storage would refuse those with the votes of the old one.
+func (s *Sim) reconfigure(ctx context.Context, members []*Node) error {
+	var running []*node.Node
+	for _, n := range s.everyNode() {
+		if p := n.process.Load(); p != nil && !n.frozen.Load() {
+			running = append(running, p.node)
+			defer p.node.Hold()()
+		}
+	}
+	for _, core := range running {
+		core.WaitDecided(ctx)
+	}
+	ids := numbersOf(members)
+	if err := s.volume.Reconfigure(ctx, ids); err != nil {
+		s.unsettled = true
+		return err
+	}
+	for _, core := range running {
+		core.WaitReconfigured(ctx, ids)
+	}
+	return nil
+}
+
+// retire stops a node for good.
+func (n *Node) retire() {
+	n.removed.Store(true)
+	n.stop(true)
+}
