@@ -126,7 +126,7 @@ func (n *Node) launch() (*process, error) {
 		return nil, err
 	}
 	sessions, err := session.NewFactory(session.Config{
-		Node: core, Locks: core.Locks(), Engine: n.sim.engine, Hooks: n.hooks(), Roles: n.sim.roles, Version: version,
+		Node: core, Locks: n.joinLocks(core), Engine: n.sim.engine, Hooks: n.hooks(), Roles: n.sim.roles, Version: version,
 		Ledger:    &n.sim.ledger,
 		Occupancy: &n.sim.occupancy,
 		LogEnd:    func() uint64 { return uint64(n.sim.volume.VDL()) },
@@ -154,6 +154,8 @@ func (n *Node) launch() (*process, error) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &process{node: core, server: server, cancel: cancel}
+	// Ends with cancel.
+	p.joined.Go(func() { sessions.Patrol(ctx) })
 	memory := n.sim.fabric.Listen(nodeAddr(n.number))
 	// Both end when the process is ended: cancel closes their listeners and
 	// connections.

@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/cache/occupancy"
 	"github.com/anywriter/anywriter/simnode/internal/cache/xact"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
@@ -44,6 +45,7 @@ type Sim struct {
 	auth      *auth.Store
 	ledger    xact.Ledger
 	occupancy occupancy.Register
+	locks     *lock.Cluster // nil if the nodes share none
 	sequences sequence.Counters
 	cancels   *wire.CancelRegistry
 	engine    *session.SQL
@@ -82,7 +84,7 @@ func Start(ctx context.Context, cfg Config) (*Sim, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.postgres = server
+	s.postgres, s.locks = server, lock.ClusterFor(ctx)
 	for _, n := range s.Nodes() {
 		if err := n.start(); err != nil {
 			return nil, errors.Join(err, s.Close())

@@ -60,8 +60,6 @@ type coreConfig struct {
 	member  member.Config
 	replica replica.Config
 	mutants mutant.Set // for tests only
-	// ended hears that a node's lives up to one are over; nil for nobody.
-	ended func(txlog.NodeID, txlog.Incarnation)
 }
 
 // defaultPatience is many times what the storage needs, and short enough for a
@@ -188,9 +186,6 @@ func (c *core) released(from fabric.Addr, r message.Release) {
 	supervisor := fabric.Addr{Kind: fabric.KindSupervisor, ID: uint16(r.Node)}
 	if from == supervisor || c.cfg.mutants.Has(mutant.ReleaseFromAnybody) {
 		c.member.Released(r.Node, r.Inc)
-		if c.cfg.ended != nil {
-			c.cfg.ended(r.Node, r.Inc)
-		}
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-	"github.com/anywriter/anywriter/simnode/internal/cache/advisory"
 	"github.com/anywriter/anywriter/simnode/internal/cache/index"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/cache/xact"
@@ -24,7 +23,6 @@ type Node struct {
 	addr      fabric.Addr
 	store     *mvcc.Store
 	sequences *sequence.Allocator
-	locks     *advisory.Table
 	base      time.Time // the core's clock counts from here
 
 	inbox   inbox
@@ -87,12 +85,7 @@ func Start(cfg Config) (*Node, error) {
 	n.inbox.wake, n.inbox.duty = make(chan struct{}, 1), cfg.Clock.Duty()
 	n.lease.renew()
 	n.sequences = sequence.NewAllocator(n.fetchBlock)
-	n.locks = advisory.New(advisory.Config{
-		Commit: n.commitLock, Certify: n.certify, Applied: n.store.Applied, Done: n.done,
-		Self: func() (txlog.NodeID, txlog.Incarnation) { return cfg.ID, n.Incarnation() },
-	})
-	core := cfg.core(cache{n.store, n.sequences, n.locks, cfg.Ledger, cfg.Tamper})
-	core.ended = n.locks.Ended
+	core := cfg.core(cache{n.store, n.sequences, cfg.Ledger, cfg.Tamper})
 	n.core = newCore(core, n.now())
 	n.detach = cfg.Fabric.AttachShared(n.addr, n.receive)
 	go n.loop() // ends when Close closes done
@@ -108,7 +101,6 @@ func (n *Node) Close() {
 		n.detach()
 	})
 	<-n.joined
-	n.locks.Close()
 }
 
 // now is the core's clock: monotonic time since the start.
@@ -270,7 +262,6 @@ func (n *Node) release() {
 type cache struct {
 	store     *mvcc.Store
 	sequences *sequence.Allocator
-	locks     *advisory.Table
 	ledger    *xact.Ledger
 	tamper    func(txlog.LSN, []txlog.Write) []txlog.Write
 }
@@ -287,10 +278,6 @@ func (c cache) Apply(lsn txlog.LSN, r *message.Record) error {
 		return c.applyPart(lsn, r.Of, r.Packed)
 	}
 	writes := r.Writes
-	if len(writes) == 1 && writes[0].Table == advisory.TableOID {
-		c.locks.Apply(&writes[0])
-		writes = nil
-	}
 	if c.tamper != nil {
 		writes = c.tamper(lsn, writes)
 	}
@@ -305,7 +292,6 @@ func (c cache) Apply(lsn txlog.LSN, r *message.Record) error {
 }
 
 func (c cache) fence(r *message.Record) {
-	c.locks.Ended(r.Node, r.Inc-1)
 	c.ledger.Fence(r.Node, r.Inc)
 }
 

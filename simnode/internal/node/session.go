@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-	"github.com/anywriter/anywriter/simnode/internal/cache/advisory"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/cache/notify"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/origin"
@@ -254,19 +253,6 @@ func (n *Node) certify(ctx context.Context, key txlog.KeyRef) error {
 		return err
 	}
 	_, err := n.propose(ctx, nil, []txlog.KeyRef{key}, nil)
-	return err
-}
-
-// Locks gives the cluster's advisory locks.
-func (n *Node) Locks() *advisory.Table { return n.locks }
-
-// commitLock writes the row of an advisory lock, as advisory.Config has it.
-func (n *Node) commitLock(ctx context.Context, key txlog.Key, base txlog.LSN, row []byte) error {
-	if err := n.gate(ctx); err != nil {
-		return err
-	}
-	_, err := n.propose(ctx, nil, []txlog.KeyRef{{Key: key, Mode: txlog.ModeWritten, Base: base}},
-		[]txlog.Write{{Table: advisory.TableOID, Key: key, Row: row}})
 	return err
 }
 

@@ -127,7 +127,7 @@ func TestConstraintsBesideOtherNodes(t *testing.T) {
 				name, first, second = name+", turned", second, first
 			}
 			t.Run(name, func(t *testing.T) {
-				simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+				simtest.Apart(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
 					one, other := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
 					simtest.Exec(t, one, test.schema)
 					simtest.Exec(t, one, "begin; "+first)

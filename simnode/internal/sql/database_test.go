@@ -99,7 +99,7 @@ func TestCopiesDoNotMeet(t *testing.T) {
 			simtest.Exec(t, b, "set lock_timeout = 100; begin; lock t; select pg_advisory_xact_lock(1)")
 			require.Equal(t, "f", simtest.Value(t, beside, "select pg_try_advisory_lock(1)"))
 			require.Equal(t, "copy copy migrated migrated", simtest.Value(t, beside,
-				"select string_agg(datname, ' ' order by datname) from pg_locks join pg_database d on d.oid = database where pid is null"))
+				"select string_agg(datname, ' ' order by datname) from pg_locks join pg_database d on d.oid = database where pid <> pg_backend_pid()"))
 			simtest.Exec(t, a, "commit")
 			simtest.Exec(t, b, "commit")
 
@@ -346,7 +346,7 @@ func TestPreparedStatementsFollowMemberships(t *testing.T) {
 
 // Descriptors have their owners by name, and a rename doesn't reach a copy that it can't see.
 func TestCopyBesideARenamedOwner(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+	simtest.Apart(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
 		admin, template, renamer := withTemplate(t, sim, 3), into(t, sim, 1, "migrated"), simtest.Connect(t, sim, 2)
 		simtest.Exec(t, template, "create role before; alter table t owner to before")
 		require.NoError(t, template.Close(t.Context()))

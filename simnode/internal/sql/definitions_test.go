@@ -94,7 +94,7 @@ func TestDefinitionsBesideOtherNodes(t *testing.T) {
 	} {
 		for _, order := range []string{"definition first", "use first"} {
 			t.Run(test.name+", "+order, func(t *testing.T) {
-				simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+				simtest.Apart(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
 					definer, user := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
 					simtest.Exec(t, definer, test.schema)
 					simtest.Exec(t, definer, "begin; "+test.define)
@@ -119,20 +119,20 @@ func TestDefinitionsBesideOtherNodes(t *testing.T) {
 
 // A definition that has waited for another looks at what that one has left.
 func TestDefinitionsAfterOthers(t *testing.T) {
-	for _, test := range []struct{ first, second string }{
-		{"alter table p drop constraint k", "create table c (p int references p (id))"},
-		{"alter table p drop constraint k", "alter table u add foreign key (p) references p (id)"},
-		{"alter schema app rename to other", "create table app.c (p int)"},
-		{"alter table p drop column id", "create view w as select id from p"},
-		{"drop type m", "create table c (v m)"},
+	for _, test := range []struct{ first, second, want string }{
+		{"alter table p drop constraint k", "create table c (p int references p (id))", "42830"},
+		{"alter table p drop constraint k", "alter table u add foreign key (p) references p (id)", "42830"},
+		{"alter schema app rename to other", "create table app.c (p int)", "3F000"},
+		{"alter table p drop column id", "create view w as select id from p", "42703"},
+		{"drop type m", "create table c (v m)", "42704"},
 	} {
 		simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-			first, second := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 1)
+			first, second := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
 			simtest.Exec(t, first, "create table p (id int constraint k unique); create table u (p int); create schema app; create type m as enum ('a')")
 			simtest.Exec(t, first, "begin; "+test.first)
 			created := begun(second, test.second)
 			simtest.Exec(t, first, "commit")
-			require.Contains(t, []string{"40001", "42830", "3F000"}, simtest.SQLState(created()), test.second)
+			require.Equal(t, test.want, simtest.SQLState(created()), test.second)
 		})
 	}
 }
@@ -285,7 +285,7 @@ func TestDefinitionsThatWait(t *testing.T) {
 		},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+			simtest.Apart(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
 				holder, definer, user := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
 				simtest.Exec(t, holder, test.schema)
 				simtest.Exec(t, holder, "begin; "+test.hold)

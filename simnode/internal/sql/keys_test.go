@@ -202,8 +202,8 @@ func TestAKeyOfAPartitionStaysWhileAnotherNodeRefersToIt(t *testing.T) {
 }
 
 func TestTruncateOfAPartitionConflictsWithANewKeyToItsParent(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
-		_, a, b, _ := simtest.Trio(t, simnode.Config{InMemory: true})
+	simtest.Apart(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		a, b := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
 		simtest.Exec(t, a, `create table p(id int primary key) partition by list (id);
 			create table one partition of p default;
 			create table child(id int);

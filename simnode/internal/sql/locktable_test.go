@@ -42,7 +42,9 @@ func TestModesOfTableLocks(t *testing.T) {
 			simtest.Exec(t, holder, "commit; begin; "+held.statement)
 			for i, asked := range modes {
 				want := held.excludes[i] == 'X' && held.statement != ""
-				require.Equal(t, want, isBlocked(t, near, "lock t in "+asked.name+" mode"), "%v after %v", asked, held)
+				for _, conn := range []*pgx.Conn{near, far} {
+					require.Equal(t, want, isBlocked(t, conn, "lock t in "+asked.name+" mode"), "%v after %v", asked, held)
+				}
 			}
 			simtest.Exec(t, holder, "commit")
 		}
@@ -125,22 +127,38 @@ func TestStatementAfterATableLock(t *testing.T) {
 	}
 }
 
-// A writer that has begun on another node loses, whichever of the two ends first.
+// LOCK TABLE waits for a writer that has begun on another node, and sees its rows.
 func TestTableLockAfterAWriter(t *testing.T) {
 	for _, names := range [][2]string{{"t", "t"}, {"u", "u1"}, {"u1", "u"}} {
-		for _, c := range [][2]string{{"", "commit"}, {"commit", "commit"}, {"commit", "lock " + names[0]}} {
-			simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-				holder, writer := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
-				simtest.Exec(t, holder, "create table u (k int) partition by list (k); create table u1 partition of u default")
-				simtest.Exec(t, writer, "begin; insert into "+names[0]+" values (2)")
-				simtest.Exec(t, holder, fmt.Sprintf("begin; insert into %s values (3); lock %[1]s in share mode; %s", names[1], c[0]))
-				_, err := writer.Exec(t.Context(), c[1])
-				require.Equal(t, "40001", simtest.SQLState(err), "%v %v", names, c)
-				require.Contains(t, fmt.Sprintf("%#v", err), "the lock of table")
-				simtest.Exec(t, holder, "commit")
-			})
-		}
+		simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+			holder, writer := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
+			simtest.Exec(t, holder, "delete from t; create table u (k int) partition by list (k); create table u1 partition of u default")
+			simtest.Exec(t, writer, "begin; insert into "+names[0]+" values (2)")
+			locked := waits(t, holder, fmt.Sprintf("begin; insert into %s values (3); lock %[1]s in share mode", names[1]))
+			simtest.Exec(t, writer, "commit")
+			require.NoError(t, locked())
+			require.Equal(t, "2", simtest.Value(t, holder, "select count(*) from "+names[1]))
+			simtest.Exec(t, holder, "commit")
+		})
 	}
+}
+
+// waits starts a statement that must still run after half a second of virtual time. The result gives
+// its error.
+func waits(t *testing.T, conn *pgx.Conn, sql string) (wait func() error) {
+	t.Helper()
+	done := make(chan error, 1)
+	// Ends with the statement.
+	go func() {
+		_, err := conn.Exec(t.Context(), sql)
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		t.Fatalf("%s must wait, and has ended with %v", sql, err)
+	case <-time.After(500 * time.Millisecond):
+	}
+	return func() error { return <-done }
 }
 
 func TestTableLockNeedsAPrivilege(t *testing.T) {
@@ -168,6 +186,9 @@ func TestDeadlockOfTableLocks(t *testing.T) {
 		first, second [2]string
 	}{
 		{1, [2]string{"lock u", "update t set n = 1"}, [2]string{"update t set n = 2", "table u"}},
+		{1, [2]string{"update t set n = 1", "select pg_advisory_xact_lock(1)"}, [2]string{"select pg_advisory_xact_lock(1)", "update t set n = 2"}},
+		{2, [2]string{"table u", "alter table t add m int"}, [2]string{"table t", "truncate u"}},
+		{2, [2]string{"create table v ()", "select pg_advisory_lock(1)"}, [2]string{"select pg_advisory_xact_lock(1)", "create table if not exists v ()"}},
 		{2, [2]string{"lock t", "lock u"}, [2]string{"lock u", "lock t"}},
 		{2, [2]string{"lock u in share mode", "delete from u"}, [2]string{"lock u in share mode", "delete from u"}},
 		{2, [2]string{"lock u", "select pg_advisory_xact_lock(1)"}, [2]string{"select pg_advisory_xact_lock(1)", "table u"}},
@@ -197,7 +218,7 @@ func TestTableLockAmongWriters(t *testing.T) {
 			wg.Go(func() { // ends after its statements
 				for range 30 {
 					_, err := conn.Exec(context.Background(), "insert into u values (1); select pg_sleep(0.001)")
-					assert.Contains(t, []string{"", "40001"}, simtest.SQLState(err))
+					assert.NoError(t, err)
 				}
 			})
 		}

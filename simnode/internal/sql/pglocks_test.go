@@ -1,6 +1,7 @@
 package sql_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -25,10 +26,7 @@ func TestLocksShowWhoWaitsForWhom(t *testing.T) {
 		virtualtime.Test(t, func(t *testing.T) {
 			sim, watcher, _, _ := simtest.Trio(t, simnode.Config{InMemory: true})
 			holder, waiter := simtest.Connect(t, sim, c.holder), simtest.Connect(t, sim, 1)
-			pid, blocker := simtest.Value(t, waiter, "select pg_backend_pid()"), "0"
-			if c.holder == 1 {
-				blocker = simtest.Value(t, holder, "select pg_backend_pid()")
-			}
+			pid, blocker := simtest.Value(t, waiter, "select pg_backend_pid()"), simtest.Value(t, holder, "select pg_backend_pid()")
 			simtest.Exec(t, watcher, "create table t as select 1 n")
 			simtest.Exec(t, holder, "begin; "+c.sql)
 			done := make(chan error, 1)
@@ -41,6 +39,8 @@ func TestLocksShowWhoWaitsForWhom(t *testing.T) {
 			require.Equal(t, pid+" "+c.kind+" Lock {"+blocker+"}", simtest.Value(t, watcher, `
 				select string_agg(concat_ws(' ', pid, locktype, wait_event_type, pg_blocking_pids(pid)), ';')
 				from pg_locks join pg_stat_activity using (pid) where not granted`))
+			require.Equal(t, "t f", simtest.Value(t, watcher, fmt.Sprintf(`select concat_ws(' ',
+				pg_isolation_test_session_is_blocked(%s, '{%s}'), pg_isolation_test_session_is_blocked(%[1]s, '{%[1]s}'))`, pid, blocker)))
 			simtest.Exec(t, holder, "rollback")
 			require.NoError(t, <-done)
 			require.Equal(t, "0", simtest.Value(t, watcher, "select count(*) from pg_locks where pid is distinct from pg_backend_pid()"))

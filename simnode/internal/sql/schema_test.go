@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -62,7 +61,7 @@ func TestTwoNodesCreateTheSame(t *testing.T) {
 		"table in one": "create schema if not exists same; create table same.t (id int primary key)",
 	} {
 		t.Run(what, func(t *testing.T) {
-			simtest.Virtual(t, simnode.Config{Latency: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
+			simtest.Apart(t, simnode.Config{Latency: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
 				conns := []*pgx.Conn{simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2), simtest.Connect(t, sim, 3)}
 				simtest.Exec(t, conns[0], "create schema app")
 				for _, conn := range conns {
@@ -101,7 +100,7 @@ func TestCreateInASchemaThatAnotherNodeDrops(t *testing.T) {
 	for _, order := range []string{"create first", "drop first"} {
 		for _, drop := range []string{"drop schema app", "drop schema app cascade"} {
 			t.Run(order+", "+drop, func(t *testing.T) {
-				simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+				simtest.Apart(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
 					creator, dropper := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
 					simtest.Exec(t, creator, "create schema app")
 					simtest.Exec(t, creator, "begin; create table app.t (id int primary key); insert into app.t values (1)")
@@ -128,7 +127,7 @@ func TestCreateInASchemaThatAnotherNodeDrops(t *testing.T) {
 }
 
 func TestWritesInASchemaThatAnotherNodeDrops(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+	simtest.Apart(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
 		writer, dropper := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
 		simtest.Exec(t, writer, "create schema app; create table app.t (id int primary key)")
 		simtest.Exec(t, writer, "begin; insert into app.t values (1)")
@@ -139,49 +138,37 @@ func TestWritesInASchemaThatAnotherNodeDrops(t *testing.T) {
 	})
 }
 
-// On one node the second waits for the first, and then sees what it did.
-func TestCreateAndDropOfASchemaOnOneNode(t *testing.T) {
+// The second waits for the first, and then sees what it did.
+func TestCreateAndDropOfASchemaWait(t *testing.T) {
 	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		one, two := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 1)
-		waits := func(conn *pgx.Conn, sql string) (wait func() error) {
-			done := make(chan error, 1)
-			// Ends with the statement.
-			go func() {
-				_, err := conn.Exec(context.Background(), sql)
-				done <- err
-			}()
-			synctest.Wait()
-			require.Empty(t, done, "%s must wait", sql)
-			return func() error { return <-done }
-		}
+		one, two := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
 		simtest.Exec(t, one, "create schema app")
 		simtest.Exec(t, one, "begin; create table app.t (id int)")
-		dropped := waits(two, "drop schema app")
+		dropped := waits(t, two, "drop schema app")
 		simtest.Exec(t, one, "commit")
 		e := simtest.ServerError(t, dropped(), "2BP01")
 		require.Equal(t, "table app.t depends on schema app", e.Detail)
 
 		simtest.Exec(t, one, "begin; create table app.u (id int)")
-		dropped = waits(two, "drop schema app cascade")
+		dropped = waits(t, two, "drop schema app cascade")
 		simtest.Exec(t, one, "commit")
 		require.NoError(t, dropped())
 		simtest.Fails(t, one, "3F000", "create table app.u (id int)")
 
 		simtest.Exec(t, one, "create schema app")
 		simtest.Exec(t, one, "begin; drop schema app")
-		created := waits(two, "create table app.t (id int)")
+		created := waits(t, two, "create table app.t (id int)")
 		simtest.Exec(t, one, "commit")
 		simtest.ServerError(t, created(), "3F000")
 
 		simtest.Exec(t, one, "begin; create schema app")
-		created = waits(two, "create schema app")
+		created = waits(t, two, "create schema app")
 		simtest.Exec(t, one, "rollback")
 		require.NoError(t, created())
 		simtest.Exec(t, one, "begin; drop schema app; create schema app")
-		created = waits(two, "create schema if not exists app; create table app.t (id int)")
+		created = waits(t, two, "create schema if not exists app; create table app.t (id int)")
 		simtest.Exec(t, one, "commit")
-		// The drop and the new schema have committed behind its back.
-		require.Contains(t, []string{"", "3F000", "40001"}, simtest.SQLState(created()))
+		require.NoError(t, created())
 		simtest.EqualCaches(t, sim)
 	})
 }
@@ -217,7 +204,7 @@ func schemaRace(t *testing.T, sim *simnode.Sim, seed uint64) {
 				_, err := conn.Exec(context.Background(), sql)
 				code := simtest.SQLState(err)
 				switch code {
-				case "", "40001", "42P06", "3F000", "2BP01", "42P07", "42P01", "40P01":
+				case "", "42P06", "3F000", "2BP01", "42P07", "42P01", "40P01":
 				default:
 					t.Errorf("%s: %v", sql, err)
 				}
@@ -234,7 +221,7 @@ func schemaRace(t *testing.T, sim *simnode.Sim, seed uint64) {
 	}
 	t.Logf("SQLSTATEs: %v (replay: go test ./simnode/internal/sql -run 'TestSchemaRace/seed=%d')", total, seed)
 	require.Positive(t, total[""])
-	require.Positive(t, total["40001"], "a race without a conflict is none")
+	require.Positive(t, total["42P06"], "a race without a loser is none")
 	probe := simtest.Connect(t, sim, 2)
 	for _, schema := range []string{"sa", "sb"} {
 		_, err := probe.Exec(context.Background(), "drop schema "+schema+" cascade")

@@ -5,7 +5,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simtest"
 )
@@ -60,8 +59,7 @@ func TestSerializableFindsEveryKindOfRead(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			reader, writer := c.read+"; insert into flags values (1)", "table flags; "+c.write
 			for _, order := range [][2]string{{reader, writer}, {writer, reader}} {
-				virtualtime.Test(t, func(t *testing.T) {
-					sim := simtest.Start(t, simnode.Config{InMemory: true})
+				simtest.Apart(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
 					first, second := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
 					simtest.Exec(t, first, skewSchema)
 					simtest.Exec(t, first, "begin isolation level serializable; "+order[0])

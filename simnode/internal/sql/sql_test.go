@@ -120,8 +120,8 @@ func TestConflictNamesTableKeyAndWinner(t *testing.T) {
 // TestConflictWithDrop holds that a conflict names the table also when the
 // winner has dropped it.
 func TestConflictWithDrop(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
-		_, a, b, _ := simtest.Trio(t, simnode.Config{InMemory: true})
+	simtest.Apart(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		a, b := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
 		for _, loser := range []string{"insert into gone values (2)", "update gone set id = 3", "select * from gone for update"} {
 			simtest.Exec(t, a, "create table gone(id int primary key)")
 			simtest.Exec(t, a, "insert into gone values (1)")
@@ -129,7 +129,7 @@ func TestConflictWithDrop(t *testing.T) {
 			simtest.Exec(t, b, loser)
 			simtest.Exec(t, a, "drop table gone")
 			e := simtest.Fails(t, b, "40001", "commit")
-			require.Regexp(t, `^Conflict on (relation|table) "gone"(, key \(id\)=\(\d\))?: transaction 1\.\d+/\d+ committed it at LSN \d+\.$`, e.Detail, loser)
+			require.Regexp(t, `^Conflict on (the lock of |a part of )?table "gone"(, key \(id\)=\(\d\)| that was read)?: transaction 1\.\d+/\d+ committed it at LSN \d+\.$`, e.Detail, loser)
 		}
 	})
 }
@@ -283,8 +283,8 @@ func TestAFailedStatementLeavesNothing(t *testing.T) {
 }
 
 func TestCreateOfTheSameTableOnTwoNodes(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
-		_, a, b, _ := simtest.Trio(t, simnode.Config{InMemory: true})
+	simtest.Apart(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		a, b := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
 		simtest.Exec(t, a, "begin; create table same(id int)")
 		simtest.Exec(t, b, "begin; create table same(id int)")
 		simtest.Exec(t, a, "commit")
@@ -295,8 +295,8 @@ func TestCreateOfTheSameTableOnTwoNodes(t *testing.T) {
 }
 
 func TestDropOfATableInUseOnAnotherNode(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
-		_, a, b, _ := simtest.Trio(t, simnode.Config{InMemory: true})
+	simtest.Apart(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		a, b := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
 		simtest.Exec(t, a, "create table x(id int primary key)")
 		simtest.Exec(t, b, "begin; insert into x values (1)")
 		simtest.Exec(t, a, "drop table x; create table x(id int primary key, v text not null)")

@@ -1,6 +1,8 @@
 package lock
 
-// Claim is a lock that a session holds or waits for. PID 0 is a session of another node.
+import "slices"
+
+// Claim is a lock that a session holds or waits for. PID 0 is a commit whose outcome is unknown.
 type Claim struct {
 	Target
 	PID      uint32
@@ -17,40 +19,58 @@ type Target struct {
 	Key      uint64
 }
 
-// Show makes sure that Claims sees a key which o holds, however many locks came before it.
-func (o *Owner) Show(key string) {
-	if o.Mark() > fewLocks {
-		o.manager.mu.Lock()
-		defer o.manager.mu.Unlock()
-		o.manager.find(key) // gives it an entry
-	}
-}
-
-// Claims lists the locks of tables and all waits. target gives the zero value for the key of a row.
+// Claims lists the locks of tables, the advisory locks and all waits of the cluster. target is asked
+// about the keys of Wide, and gives the zero value for one that is neither.
 func (m *Manager) Claims(target func(key string) Target) (out []Claim) {
-	keys, all := m.claims()
+	keys, all := m.cluster.claims()
 	for i, c := range all {
-		if c.Target = target(keys[i]); c.PID != 0 && (c.Table != 0 || c.Waiting) {
+		if keys[i] != "" {
+			c.Target = target(keys[i])
+		}
+		if c.Target != (Target{}) || c.Waiting {
 			out = append(out, c)
 		}
 	}
 	return out
 }
 
-func (m *Manager) claims() (keys []string, all []Claim) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for key, e := range m.tables {
+// claims gives "" for the key of a row.
+func (c *Cluster) claims() (keys []string, all []Claim) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for key, e := range c.wide.tables {
 		for _, h := range e.holders {
-			keys, all = append(keys, key), append(all, Claim{PID: h.owner.PID, Mode: h.mode})
+			if s := h.owner.session; s != nil && h.owner == s.kept {
+				h.mode &^= e.held(s.tx) // the session has that mode once
+			}
+			if h.mode != Unknown {
+				keys, all = append(keys, key), append(all, Claim{PID: h.owner.pid(), Mode: h.mode})
+			}
 		}
-		for _, w := range e.queue {
-			c := Claim{PID: w.owner.PID, Mode: w.mode, Waiting: true}
-			blockers(w, func(o *Owner) { c.Blockers = append(c.Blockers, o.PID) })
-			keys, all = append(keys, key), append(all, c)
+	}
+	for _, n := range c.nodes {
+		for s := range n.sessions {
+			w := s.tx.waiting
+			if w == nil {
+				continue
+			}
+			claim, key := Claim{PID: s.pid, Mode: w.mode, Waiting: true}, ""
+			blockers(w, func(o *Owner, _ bool) { claim.Blockers = append(claim.Blockers, o.pid()) })
+			slices.Sort(claim.Blockers)
+			if claim.Blockers = slices.Compact(claim.Blockers); w.entry.manager == c.wide {
+				key = w.entry.key
+			}
+			keys, all = append(keys, key), append(all, claim)
 		}
 	}
 	return keys, all
+}
+
+func (o *Owner) pid() uint32 {
+	if o.session == nil {
+		return 0
+	}
+	return o.session.pid
 }
 
 // Names gives the modes in the set as pg_locks writes them.

@@ -1,47 +1,87 @@
 package lock
 
-// blockers calls f for every owner that w waits for: incompatible holders, and the
-// incompatible ones before it in the queue unless it is an upgrade.
-func blockers(w *waiter, f func(*Owner)) {
-	if w == nil {
+import (
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+)
+
+// blockers calls f for the head of every owner that w waits for. queued says that the owner holds
+// nothing against w, and only stands before it in the queue.
+func blockers(w *waiter, f func(head *Owner, queued bool)) {
+	if w.outlasts != nil {
+		for _, h := range w.outlasts {
+			f(h.head, false)
+		}
 		return
 	}
-	for _, h := range w.entry.holders {
-		if h.owner != w.owner && w.mode.Excludes(h.mode) {
-			f(h.owner)
-		}
-	}
+	w.entry.opponents(w.owner, w.mode, func(h *Owner) { f(h.head, false) })
 	for _, q := range w.entry.queue {
-		if q == w || w.entry.held(w.owner) != Unknown {
+		if q == w || w.passes {
 			return
 		}
-		if q.owner != w.owner && w.mode.Excludes(q.mode) {
-			f(q.owner)
+		if q.outlasts == nil && w.mode.Excludes(q.mode) {
+			f(q.owner.head, true)
 		}
 	}
 }
 
-// cycleLength gives the number of transactions in the shortest cycle that the wait w
-// closes, 0 if none. A cycle can come only from a new wait (a grant adds no edge that
-// the queue did not already stand for), so looking once, from the newcomer, finds
-// every deadlock.
-func cycleLength(w *waiter) int {
-	distance := map[*Owner]int{w.owner: 0}
-	for queue := []*Owner{w.owner}; len(queue) > 0; queue = queue[1:] {
-		o, length := queue[0], 0
-		blockers(o.waiting, func(b *Owner) {
-			if b == w.owner {
-				length = distance[o] + 1
-				return
-			}
-			if _, ok := distance[b]; !ok {
-				distance[b] = distance[o] + 1
-				queue = append(queue, b)
+// step is one wait in a cycle, as blockers describes it.
+type step struct {
+	waiter *waiter
+	queued bool
+}
+
+// cycle gives the shortest cycle that the wait w closes, nil if there is none. Without queues, only
+// waits for holders count.
+func cycle(w *waiter, queues bool) (steps []step) {
+	start := w.owner.head
+	reached := map[*Owner]step{}
+	for next := []*waiter{w}; len(next) > 0 && reached[start].waiter == nil; next = next[1:] {
+		blockers(next[0], func(b *Owner, queued bool) {
+			if b.waiting != nil && reached[b].waiter == nil && (queues || !queued) {
+				reached[b], next = step{next[0], queued}, append(next, b.waiting)
 			}
 		})
-		if length > 0 {
-			return length
+	}
+	for s := reached[start]; s.waiter != nil; s = reached[s.waiter.owner.head] {
+		if steps = append(steps, s); s.waiter == w {
+			break
 		}
 	}
-	return 0
+	return steps
+}
+
+// untangle breaks the cycles that a new wait closes. No other event closes one: a grant only makes
+// waiters wait for a session that runs. As in PostgreSQL, a cycle that rests on the order of a
+// queue is no deadlock: a waiter in it passes those before it.
+func untangle(w *waiter) {
+	if !w.owner.head.holdsAny() { // it is last in its queue too, so nothing waits for it
+		return
+	}
+	for w.owner.head.waiting == w {
+		steps := cycle(w, true)
+		if steps == nil {
+			return
+		}
+		if held := cycle(w, false); held != nil {
+			steps = held
+		}
+		if i := slices.IndexFunc(steps, func(s step) bool { return s.waiter.optional }); i >= 0 {
+			steps[i].waiter.fail(errDeadlock(steps))
+		} else if i := slices.IndexFunc(steps, func(s step) bool { return s.queued }); i >= 0 {
+			steps[i].waiter.passes = true
+			steps[i].waiter.entry.wake()
+		} else {
+			w.fail(errDeadlock(steps))
+		}
+	}
+}
+
+// holdsAny reports whether a head or its session has a lock. A session that has a row has its table.
+func (o *Owner) holdsAny() bool { return o.Mark() > 0 || o.session != nil && o.session.keeps > 0 }
+
+func errDeadlock(steps []step) error {
+	return sqlerr.New("40P01", "deadlock detected").
+		WithDetail("Waiting for this lock would close a cycle of %d transactions.", len(steps))
 }

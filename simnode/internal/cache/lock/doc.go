@@ -1,11 +1,11 @@
-// Package lock is the lock table of one node: transactions that run there wait for
-// each other's tables, rows and unique keys in it, first come, first served.
+// Package lock is the lock table of a cluster (docs/protocol.md, rule 27; ADR 0028).
 //
-// It owns who holds and who waits for a key, and finds deadlocks the moment a wait
-// would close a cycle. It knows nothing of rows, visibility or other nodes:
-// conflicts with remote transactions are certification's. No mutex is held while
-// a transaction waits (it waits on a channel), so it works inside
-// testing/synctest, and it has no clock: a lock timeout is the caller's context.
+// Rows and unique keys are locked on their own node, in its Manager: conflicts with other nodes
+// are certification's. Tables, descriptors and advisory locks are locked in the whole Cluster,
+// which all nodes share in memory. One graph has all waits, so a deadlock is found when a wait
+// would close a cycle. The package owns who holds and who waits for a key, and when the sessions
+// of an unreachable node lose their locks. It knows nothing of what a key means and sends nothing.
+// No mutex is held during a wait, and a lock timeout is the caller's context.
 //
-// Open manager.go first, then mode.go, owner.go and deadlock.go.
+// Open manager.go first, then owner.go, session.go and deadlock.go; lost.go for faults.
 package lock

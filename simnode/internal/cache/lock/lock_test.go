@@ -64,7 +64,7 @@ func TestFirstComeFirstServed(t *testing.T) {
 
 func TestSharedHoldersAndNoOvertaking(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		m := NewManager()
+		m := NewManager().Wide()
 		a, b, c := owners(m)
 		granted(t, acquire(t, a, "k", Shared))
 		granted(t, acquire(t, b, "k", Shared))
@@ -147,21 +147,22 @@ func TestDeadlocks(t *testing.T) {
 			a.Release()
 		})
 	})
-	t.Run("through the queue", func(t *testing.T) {
+	t.Run("none through the queue", func(t *testing.T) {
 		virtualtime.Test(t, func(t *testing.T) {
-			m := NewManager()
+			m := NewManager().Wide()
 			a, b, c := owners(m)
 			granted(t, acquire(t, a, "x", Shared))
 			granted(t, acquire(t, c, "y", Exclusive))
 			writer := acquire(t, b, "x", Exclusive) // waits for a
 			reader := acquire(t, c, "x", Shared)    // waits behind b
-			// a would wait for c, c for b in the queue, b for a.
-			isDeadlock(t, acquire(t, a, "y", Exclusive))
+			// a waits for c, c for b in the queue, b for a: so c passes b.
+			last := acquire(t, a, "y", Exclusive)
+			granted(t, reader)
+			c.Release()
+			granted(t, last)
 			a.Release()
 			granted(t, writer)
 			b.Release()
-			granted(t, reader)
-			c.Release()
 			require.Zero(t, m.Len())
 		})
 	})
@@ -169,7 +170,7 @@ func TestDeadlocks(t *testing.T) {
 
 func TestGivingUp(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		m := NewManager()
+		m := NewManager().Wide()
 		a, b, c := owners(m)
 		granted(t, acquire(t, a, "k", Shared))
 		cause := errors.New("statement timeout")
@@ -263,7 +264,7 @@ func TestGivingUpAfterTheGrant(t *testing.T) {
 		m := NewManager()
 		a, b, c := owners(m)
 		granted(t, acquire(t, a, "k", Exclusive))
-		w, err := m.request(b, "k", Exclusive)
+		w, err := m.request(b, "k", Exclusive, false)
 		require.NoError(t, err)
 		third := acquire(t, c, "k", Exclusive)
 		a.Release()

@@ -23,7 +23,7 @@ func (m *Manager) find(key string) *entry {
 	}
 	for _, o := range m.listing {
 		if at, ok := o.position(key); ok {
-			e := &entry{key: key, holders: []holder{{o, o.taken.At(at).mode}}}
+			e := &entry{manager: m, key: key, holders: []holder{{o, o.taken.At(at).mode}}}
 			m.tables[key], o.taken.At(at).entry = e, e
 			return e
 		}
@@ -49,7 +49,7 @@ func (m *Manager) list(o *Owner, key string, mode Mode) bool {
 			return true
 		}
 	}
-	if key == "" || at < fewLocks || m.find(key) != nil {
+	if key == "" || at < fewLocks || m.fair || m.find(key) != nil {
 		return false
 	}
 	if o.listed == nil {

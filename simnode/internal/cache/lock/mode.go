@@ -54,6 +54,9 @@ func (m Mode) excluded() (set Mode) {
 // Excludes reports whether two owners can't hold a key in these modes.
 func (m Mode) Excludes(other Mode) bool { return m.excluded()&other != 0 }
 
+// Strong reports whether m has more than the modes that queries and writes take.
+func (m Mode) Strong() bool { return m > AccessShare|RowShare|RowExclusive }
+
 // covers reports whether m excludes all that other does.
 func (m Mode) covers(other Mode) bool { return other.excluded()&^m.excluded() == 0 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 )
 
@@ -81,7 +82,9 @@ func (t *Txn) LockSchema(ctx context.Context, s *catalog.Schema) error {
 	if err := t.writable(); err != nil {
 		return err
 	}
-	got, err := t.LockRow(ctx, catalog.Relations(), relationKey(t.database, s.OID), LockOptions{Mode: ForUpdate})
+	key := relationKey(t.database, s.OID)
+	shared, _ := t.touched.Get(key)
+	got, err := t.LockRow(ctx, catalog.Relations(), key, LockOptions{Mode: ForUpdate})
 	if err != nil {
 		return err
 	}
@@ -91,6 +94,7 @@ func (t *Txn) LockSchema(ctx context.Context, s *catalog.Schema) error {
 	if t.iso == ReadCommitted {
 		t.SetSnapshot(t.appliedNow())
 	}
+	t.rebase(key, key, shared)
 	return nil
 }
 
@@ -155,7 +159,11 @@ func (t *Txn) ReplaceRelation(ctx context.Context, rel *catalog.Relation) error 
 	}
 	key := t.keyOf(rel.OID)
 	before, _ := t.relationByKey(key)
-	if err := t.lockRelation(ctx, rel.OID); err != nil {
+	least := lock.Unknown
+	if before != nil && before.HasRows() && rel.HasRows() && before.Table.Place() != rel.Table.Place() {
+		least = lock.TableExclusive // the keys of its rows change, and with them their locks
+	}
+	if err := t.lockRelation(ctx, rel.OID, least); err != nil {
 		return err
 	}
 	if err = t.store.fits(state.rel); err == nil {
@@ -289,7 +297,7 @@ func partsOf(rel *catalog.Relation) []uint32 {
 }
 
 func (t *Txn) dropOne(ctx context.Context, oid uint32) error {
-	if err := t.lockRelation(ctx, oid); err != nil {
+	if err := t.lockRelation(ctx, oid, lock.AccessExclusive); err != nil {
 		return err
 	}
 	return t.Delete(ctx, catalog.Relations(), t.keyOf(oid))

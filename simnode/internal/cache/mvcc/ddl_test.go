@@ -40,7 +40,7 @@ func TestDDLIsTransactional(t *testing.T) {
 	requireCode(t, err, "42P01")
 	a.RollbackTo(mark)
 	keys := f.commit(a)
-	require.Len(t, keys, 3, "the schema, descriptor and name; new hidden keys conflict with nothing")
+	require.Len(t, keys, 4, "the schema, descriptor, name and table; new hidden keys conflict with nothing")
 
 	f.next(b)
 	table, err = catalog.FindTable(b, nil, "public", "h")
@@ -102,9 +102,9 @@ func TestDMLAndDropShareAKey(t *testing.T) {
 	require.NoError(t, ddl.DropRelation(t.Context(), f.table.OID))
 	dmlKeys, _ := dml.Proposal()
 	ddlKeys, _ := ddl.Proposal()
-	key := relationKey(catalog.PostgresOID, f.table.OID)
+	key := index.TableKey(catalog.PostgresOID, f.table.OID)
 	require.Equal(t, txlog.ModeShared, modeOf(dmlKeys, key).Mode)
-	require.Equal(t, txlog.ModeWritten, modeOf(ddlKeys, key).Mode)
+	require.Equal(t, txlog.ModeLocked, modeOf(ddlKeys, key).Mode)
 	dml.Finish()
 	ddl.Finish()
 }
@@ -114,7 +114,7 @@ func TestSequencesAndOwnership(t *testing.T) {
 	tx := f.begin(ReadCommitted)
 	seq := &catalog.Sequence{
 		OID: 17001, Schema: "public", Name: "s", Type: types.Int8, Start: 1, Increment: 1, Min: 1, Max: 100,
-		BaseUnit: 1, Base: 1, OwnedByTable: 17000,
+		Base: 1, OwnedByTable: 17000,
 	}
 	require.NoError(t, tx.CreateSequence(t.Context(), seq))
 	table := heapTable(17000, "owner")

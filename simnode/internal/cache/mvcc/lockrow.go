@@ -109,7 +109,7 @@ func (t *Txn) LockRow(ctx context.Context, table *catalog.Table, key txlog.Key, 
 	if own != nil && (o.Mode != ForUpdate || own.base != never) { // an update may have taken a weaker lock
 		return t.lockOwn(own), nil
 	}
-	if err := t.useRows(ctx, table); err != nil {
+	if err := t.useRows(ctx, table, lock.RowShare); err != nil {
 		return Locked{}, err
 	}
 	mark := t.Savepoint()
@@ -204,31 +204,41 @@ func (t *Txn) find(table *catalog.Table, key txlog.Key) *rowEntry {
 	return td.find(key)
 }
 
-// lockKey takes the local lock of a row; false means skipped.
+// lockKey takes the lock of a row; false means skipped.
 func (t *Txn) lockKey(ctx context.Context, table *catalog.Table, key txlog.Key, mode lock.Mode, wait LockWait) (bool, error) {
-	if wait == Block {
-		return true, t.acquire(ctx, key, mode)
+	got, err := t.lockRowKey(ctx, key, mode, wait)
+	if !got && err == nil && wait == NoWait {
+		err = sqlerr.New("55P03", "could not obtain lock on row in relation \"%s\"", table.Name)
 	}
-	if t.store.locks.TryAcquire(t.locks, string(key), mode) {
-		return true, nil
-	}
-	if wait == SkipLocked {
-		return false, nil
-	}
-	return false, sqlerr.New("55P03", "could not obtain lock on row in relation \"%s\"", table.Name)
+	return got, err
 }
 
-// acquire waits for the local lock of a key, at most as long as the lock timeout.
+// acquire waits for the lock of a row or a unique key.
 func (t *Txn) acquire(ctx context.Context, key txlog.Key, mode lock.Mode) error {
-	if t.lockTimeout <= 0 {
-		return t.store.locks.Acquire(ctx, t.locks, string(key), mode)
+	_, err := t.lockRowKey(ctx, key, mode, Block)
+	return err
+}
+
+// lockRowKey locks a key of the system table in the whole cluster, and any other on the node.
+func (t *Txn) lockRowKey(ctx context.Context, key txlog.Key, mode lock.Mode, wait LockWait) (bool, error) {
+	if place, _, _, _ := index.Split(key); place == catalog.RelationsOID {
+		return t.lockWide(ctx, key, mode, wait)
 	}
-	if t.store.locks.TryAcquire(t.locks, string(key), mode) {
-		return nil // the usual case pays for no timer
+	return t.lockIn(ctx, t.locks.Manager(), t.locks, key, mode, wait)
+}
+
+// lockIn takes a lock. With Block it waits, at most as long as the lock timeout.
+func (t *Txn) lockIn(ctx context.Context, m *lock.Manager, o *lock.Owner, key txlog.Key, mode lock.Mode, wait LockWait) (bool, error) {
+	if wait != Block || t.lockTimeout > 0 {
+		if got := m.TryAcquire(o, string(key), mode); got || wait != Block {
+			return got, nil // the usual case pays for no timer
+		}
+		var cancel context.CancelFunc
+		ctx, cancel = t.patient(ctx)
+		defer cancel()
 	}
-	ctx, cancel := t.patient(ctx)
-	defer cancel()
-	return t.store.locks.Acquire(ctx, t.locks, string(key), mode)
+	err := m.Acquire(ctx, o, string(key), mode)
+	return err == nil, err
 }
 
 // patient limits a wait for a lock by the lock timeout.

@@ -33,7 +33,7 @@ func referredKey(table *catalog.Table, ix *catalog.Index, tuple string) txlog.Ke
 func (t *Txn) Refer(ctx context.Context, table *catalog.Table, ix *catalog.Index, row types.Row) (bool, error) {
 	tuple, _, err := index.Tuple(table, ix, row)
 	if err == nil {
-		err = t.useRows(ctx, table)
+		err = t.useRows(ctx, table, lock.RowShare)
 	}
 	if err != nil {
 		return false, err
@@ -71,14 +71,14 @@ func (t *Txn) referable(ctx context.Context, table *catalog.Table, u uniqueKey, 
 	return true, nil
 }
 
-// Has reports whether a table has a row with a key, as Refer does, and locks nothing.
+// Has reports whether the snapshot has a row with a key, which is given as for Refer. It locks nothing.
 func (t *Txn) Has(ctx context.Context, table *catalog.Table, ix *catalog.Index, row types.Row) (bool, error) {
 	tuple, _, err := index.Tuple(table, ix, row)
 	if err != nil {
 		return false, err
 	}
 	u := uniqueKey{ix, tuple, index.Key(table.Place(), ix.OID, []byte(tuple)), row}
-	v, err := t.holder(ctx, table, u, t.appliedNow(), "")
+	v, err := t.holder(ctx, table, u, t.snapshot, "")
 	return v != nil, err
 }
 

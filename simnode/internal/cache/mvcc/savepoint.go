@@ -2,9 +2,7 @@ package mvcc
 
 import (
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-	"github.com/anywriter/anywriter/simnode/internal/cache/index"
 	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
-	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 )
 
 // putStep is the step that gave a row its newest state.
@@ -29,11 +27,12 @@ type Mark struct {
 	deferred int
 	tables   int
 	locks    lock.Mark
+	wide     lock.Mark
 }
 
 // Savepoint marks the present state. It costs nothing to keep.
 func (t *Txn) Savepoint() Mark {
-	return Mark{t.puts.Len(), t.undo.Len(), len(t.deferred), len(t.tables), t.locks.Mark()}
+	return Mark{t.puts.Len(), t.undo.Len(), len(t.deferred), len(t.tables), t.locks.Mark(), t.wide.Mark()}
 }
 
 // RollbackTo undoes everything since the mark: writes, touched keys, and, as
@@ -53,22 +52,14 @@ func (t *Txn) RollbackTo(m Mark) {
 		case step.other != nil:
 			step.other()
 		case step.before.Mode == txlog.ModeUnknown:
-			t.untouch(step.key)
+			t.touched.Remove(step.key)
 		default:
 			t.touched.Set(step.key, step.before)
 		}
 	}
 	t.deferred, t.tables = t.deferred[:m.deferred], t.tables[:min(m.tables, len(t.tables))]
 	t.locks.ReleaseTo(m.locks)
-}
-
-// untouch undoes the first touch of a key. A SERIALIZABLE transaction goes on sharing
-// descriptors: its granules outlast the rollback, and mean nothing once the indexes change.
-func (t *Txn) untouch(key txlog.Key) {
-	if place, _, _, _ := index.Split(key); t.serializable() && place == catalog.RelationsOID {
-		use, _ := t.touched.Get(key)
-		t.touched.Set(key, keyUse{Mode: txlog.ModeShared, Base: use.Base})
-		return
+	if t.change == nil || !t.change.outdated { // its next run must not wait again
+		t.wide.ReleaseTo(m.wide)
 	}
-	t.touched.Remove(key)
 }

@@ -40,7 +40,9 @@ func (i Isolation) String() string {
 type Txn struct {
 	store    *Store
 	locks    *lock.Owner
-	cluster  ClusterLocks // nil: there are no other nodes
+	wide     *lock.Owner   // of the locks of the cluster: the session's, or without one the same as locks
+	session  *lock.Session // may be nil
+	change   *change       // the running schema change, if there is one
 	database uint32
 	visiting bool // database isn't the session's own
 	iso      Isolation
@@ -49,6 +51,7 @@ type Txn struct {
 	aurora   bool // see SetAurora
 
 	lockTimeout time.Duration // 0: none
+	insists     time.Duration // see Insist
 	snapshot    txlog.LSN
 	pinned      txlog.LSN // what the store keeps versions for
 	began       txlog.LSN // no key of the transaction has an older base
@@ -92,7 +95,7 @@ func (s *Store) Begin(iso Isolation, readOnly bool) *Txn {
 	if t.spare, _ = s.notes.Get().(*notes); t.spare == nil {
 		t.spare = new(notes)
 	}
-	t.notes = *t.spare
+	t.notes, t.wide = *t.spare, t.locks
 	s.snapMu.Lock()
 	defer s.snapMu.Unlock()
 	t.snapshot = s.Applied()
@@ -105,7 +108,7 @@ func (t *Txn) Redefine(iso Isolation, readOnly bool) {
 	t.iso, t.readOnly, t.granules = iso, readOnly, nil
 }
 
-// SetLockTimeout limits each wait for a local lock from now on; one that lasts
+// SetLockTimeout limits each wait for a lock from now on; one that lasts
 // longer is 55P03. 0, as at the beginning, is no limit.
 func (t *Txn) SetLockTimeout(d time.Duration) { t.lockTimeout = d }
 
@@ -160,6 +163,9 @@ func (t *Txn) NextCommand() {
 	}
 }
 
+// Started reports whether a statement has run in the transaction.
+func (t *Txn) Started() bool { return t.last > 0 }
+
 // View is what a statement sees, kept while others run inside it.
 type View struct {
 	command  int32
@@ -186,19 +192,6 @@ func (t *Txn) Nested() bool { return t.inside > 0 }
 func (t *Txn) Leave(v View) {
 	t.inside--
 	t.command, t.snapshot, t.fixed = v.command, v.snapshot, v.fixed
-}
-
-// TouchCatalog notes that a statement uses a table: its descriptor must not have
-// changed when the transaction commits.
-func (t *Txn) TouchCatalog(table *catalog.Table) { t.TouchCatalogAt(table, t.snapshot) }
-
-// TouchCatalogAt is TouchCatalog for a table that was looked up at an older snapshot.
-func (t *Txn) TouchCatalogAt(table *catalog.Table, at txlog.LSN) {
-	if entry := t.store.descriptor(t.database, table.OID); entry != nil {
-		t.touch(entry.key, txlog.ModeShared, at)
-		return
-	}
-	t.touch(relationKey(t.database, table.OID), txlog.ModeShared, at)
 }
 
 // touch records the use of a key. The base is that of the first use and never

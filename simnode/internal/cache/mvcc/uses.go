@@ -127,12 +127,10 @@ func (t *Txn) LockDescriptor(ctx context.Context, oid uint32) error {
 		return err
 	}
 	key := t.keyOf(oid)
-	if r := t.ownRowOf(catalog.RelationsOID, key); r != nil {
-		return nil
-	}
-	if err := t.useDescriptor(ctx, oid); err != nil {
+	if err := t.useDescriptor(ctx, oid, lock.Unknown); err != nil || t.ownRowOf(catalog.RelationsOID, key) != nil {
 		return err
 	}
+	shared, _ := t.touched.Get(key)
 	got, err := t.LockRow(ctx, catalog.Relations(), key, LockOptions{Mode: ForUpdate})
 	if err != nil {
 		return err
@@ -143,31 +141,21 @@ func (t *Txn) LockDescriptor(ctx context.Context, oid uint32) error {
 	if t.iso == ReadCommitted {
 		t.SetSnapshot(t.appliedNow())
 	}
+	t.rebase(key, key, shared)
 	return nil
 }
 
-// useDescriptor waits for a LOCK TABLE before a change of a descriptor.
-func (t *Txn) useDescriptor(ctx context.Context, oid uint32) error {
-	if t.visiting {
-		return nil
-	}
-	return t.UseTable(ctx, TableUse{oid: oid, mode: lock.RowExclusive})
-}
-
-// lockRelation locks a descriptor for a change, which rests on what the snapshot shows: who
-// has used the relation since then conflicts.
-func (t *Txn) lockRelation(ctx context.Context, oid uint32) error {
+// lockRelation locks a descriptor for a change, which rests on what the snapshot shows: a
+// transaction that has relied on the descriptor since then conflicts. least is as for useDescriptor.
+func (t *Txn) lockRelation(ctx context.Context, oid uint32, least lock.Mode) error {
 	if err := t.writable(); err != nil {
 		return err
 	}
 	key := t.keyOf(oid)
-	if r := t.ownRowOf(catalog.RelationsOID, key); r != nil {
-		return nil
-	}
-	if err := t.useDescriptor(ctx, oid); err != nil {
+	if err := t.useDescriptor(ctx, oid, least); err != nil || t.ownRowOf(catalog.RelationsOID, key) != nil {
 		return err
 	}
-	t.touch(key, txlog.ModeLocked, t.snapshot)
+	t.touchLocked(key, key)
 	got, err := t.LockRow(ctx, catalog.Relations(), key, LockOptions{Mode: ForUpdate})
 	if err != nil {
 		return err

@@ -35,10 +35,10 @@ func (t *Txn) mayWrite(ctx context.Context, table *catalog.Table) error {
 	if t.puts.Len()%manyRows == manyRows-1 && ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if t.readOnly && catalog.IsTemporary(table.Schema) {
-		return nil
+	if t.readOnly && !catalog.IsTemporary(table.Schema) {
+		return t.writable()
 	}
-	return t.writable()
+	return t.useRows(ctx, table, lock.RowExclusive)
 }
 
 func (t *Txn) insert(

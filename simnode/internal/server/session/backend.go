@@ -7,6 +7,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+	"github.com/anywriter/anywriter/simnode/internal/cache/advisory"
 	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/value/sysid"
@@ -73,11 +74,12 @@ func (s backend) Signal(pid int32, terminate bool) bool {
 
 // Claims implements core.Backend.
 func (s backend) Claims() []lock.Claim {
-	cluster := s.locks.Claims()
-	// A session takes the node's lock of a table before it waits for the cluster's.
-	all := append(slices.DeleteFunc(s.data().Claims(), func(c lock.Claim) bool {
-		return slices.ContainsFunc(cluster, func(w lock.Claim) bool { return w.PID == c.PID && w.Target == c.Target })
-	}), cluster...)
+	all := s.cfg.Locks.Claims(func(key string) lock.Target {
+		if target, ok := advisory.Target(key); ok {
+			return target
+		}
+		return mvcc.TableOf(key)
+	})
 	slices.SortFunc(all, func(a, b lock.Claim) int {
 		return cmp.Or(cmp.Compare(a.PID, b.PID), cmp.Compare(a.Database, b.Database),
 			cmp.Compare(a.Table, b.Table), cmp.Compare(a.Key, b.Key), cmp.Compare(a.Integers, b.Integers))

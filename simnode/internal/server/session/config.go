@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-	"github.com/anywriter/anywriter/simnode/internal/cache/advisory"
+	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/cache/notify"
 	"github.com/anywriter/anywriter/simnode/internal/cache/occupancy"
@@ -117,8 +117,8 @@ type Config struct {
 	Node   Node
 	Engine Engine
 	Hooks  Hooks
-	// Locks are the cluster's advisory locks. Nil: there are none.
-	Locks *advisory.Table
+	// Locks is the node's part of the cluster's lock table. Nil means a cluster of its own.
+	Locks *lock.Manager
 	// Ledger numbers transactions; it is the one that Node has. Nil means one of its own.
 	Ledger *xact.Ledger
 	// Occupancy is shared by all nodes of the cluster. Nil means one of its own.
@@ -200,6 +200,9 @@ func NewFactory(cfg Config) (*Factory, error) {
 	}
 	cfg.Sequences = cmp.Or(cfg.Sequences, new(sequence.Counters).Stock(0, false))
 	cfg.StatementMemoryBytes = cmp.Or(cfg.StatementMemoryBytes, 1<<30)
+	if cfg.Locks == nil {
+		cfg.Locks = lock.NewManager()
+	}
 	cfg.Ledger = cmp.Or(cfg.Ledger, new(xact.Ledger))
 	cfg.Occupancy = cmp.Or(cfg.Occupancy, new(occupancy.Register))
 	clusterID, node := cfg.Node.Identity()

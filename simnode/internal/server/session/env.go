@@ -18,11 +18,7 @@ func (s *Session) initEnv() {
 	s.seqs = s.cfg.Sequences.NewSession(sequenceHost{s}, s.database)
 	s.env.Notice = s.notice
 	s.env.Host = host{s}
-	if s.cfg.Locks != nil {
-		s.locks = s.cfg.Locks.Session(s.database)
-		s.locks.PID = s.start.PID
-	}
-	s.env.Advisory = s.locks
+	s.joinLocks()
 	s.env.Sequences = s.seqs
 	s.env.User, s.env.SessionUser = s.start.User, s.start.User
 	s.env.Database = s.start.Database

@@ -35,9 +35,8 @@ func (h host) Prepared(name string) (ast.Statement, []types.OID, error) {
 func (h host) FollowRoles() { h.followRoles() }
 
 func (h host) Mark() func() {
-	mark, locks := h.settings.Mark(), h.locks.Mark()
+	mark := h.settings.Mark()
 	return func() {
-		h.locks.ReleaseTo(h.base, locks)
 		h.settings.RollbackTo(mark)
 		h.refreshSettings()
 	}

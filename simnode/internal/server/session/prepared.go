@@ -40,7 +40,7 @@ func (s *Session) compile(ctx context.Context, p *prepared) error {
 		return err
 	}
 	p.program, p.params = program, program.ParamTypes()
-	return nil
+	return s.lockCompiled(ctx, p, txn)
 }
 
 // revalidate makes the program anew if a table that it uses has changed.

@@ -27,6 +27,24 @@ type execution struct {
 // run carries out a statement that is not the session's own. Its rows have left
 // for out, or lie in the portal, when it returns.
 func (s *Session) run(ctx context.Context, x execution) (string, error) {
+	txn, text := s.data(), x.prepared.stmt.Text
+	first, rows := !txn.Started(), txn.RowsLocked()
+	txn.Insist(s.cfg.Locks.Insists(text))
+	tag, err := s.runProgram(ctx, x)
+	switch {
+	case txn != s.tx.txn: // a procedure has ended it
+	case err == nil:
+		txn.Insist(0)
+		s.tx.heaviest.weigh(text, txn.RowsLocked()-rows)
+	default:
+		if txn.Insist(0); first { // a later one can't get a new snapshot by insisting
+			s.score(heaviest{text: text}, err)
+		}
+	}
+	return tag, err
+}
+
+func (s *Session) runProgram(ctx context.Context, x execution) (string, error) {
 	p := x.prepared
 	if err := s.mayRun(p); err != nil {
 		return "", err

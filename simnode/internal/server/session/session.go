@@ -7,7 +7,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-	"github.com/anywriter/anywriter/simnode/internal/cache/advisory"
+	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/cache/notify"
 	"github.com/anywriter/anywriter/simnode/internal/cache/occupancy"
 	"github.com/anywriter/anywriter/simnode/internal/schema/sequence"
@@ -36,7 +36,7 @@ type Session struct {
 	seqs     *sequence.Session
 	board    *board
 	activity activity
-	locks    *advisory.Session  // nil if the cluster has none
+	locks    *lock.Session
 	decoded  context.CancelFunc // ends the context in which parameters are decoded; may be nil
 	// owed is the snapshot of answers that are buffered but may not leave yet;
 	// 0 if none.
@@ -49,7 +49,18 @@ type Session struct {
 // client's connection. The error is a *sqlerr.Error for a database or settings of
 // the startup message that cannot be had.
 func (f *Factory) Open(ctx context.Context, start Startup) (*Session, error) {
-	s := &Session{
+	s := f.newSession(ctx, start)
+	if err := s.enterDatabase(ctx); err != nil {
+		return nil, err
+	}
+	s.initEnv()
+	s.env.Open.MaxBytes = f.cfg.MaxBufferedBytes
+	s.board.enter(s)
+	return s, nil
+}
+
+func (f *Factory) newSession(ctx context.Context, start Startup) *Session {
+	return &Session{
 		cfg:      &f.cfg,
 		start:    start,
 		base:     ctx,
@@ -60,13 +71,6 @@ func (f *Factory) Open(ctx context.Context, start Startup) (*Session, error) {
 		roles:    map[string]uint32{},
 		portals:  map[string]*portal{},
 	}
-	if err := s.enterDatabase(ctx); err != nil {
-		return nil, err
-	}
-	s.initEnv()
-	s.env.Open.MaxBytes = f.cfg.MaxBufferedBytes
-	s.board.enter(s)
-	return s, nil
 }
 
 func nodeName(id txlog.NodeID) string { return strconv.Itoa(int(id)) }
@@ -77,6 +81,7 @@ func (s *Session) Close() {
 	s.stopListening()
 	s.block = txblock.Idle
 	s.endTemporary()
+	s.env.Advisory.UnlockAll()
 	s.locks.Close()
 	s.board.leave(s)
 	s.occupant.Leave(s.cfg.Node.Applied())

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/define"
@@ -35,24 +37,49 @@ func (s *Session) discardTemporary(ctx context.Context) error {
 	return define.DropTemporary(ctx, &s.env, txn)
 }
 
-// endTemporary drops the temporary relations of a session that ends. What can't be dropped
-// stays, and no other session finds it.
+// endTemporary drops the temporary relations of a session that ends. If that fails, it becomes a
+// chore of the cluster.
 func (s *Session) endTemporary() {
-	if s.env.Temporary.Schema == "" || s.cfg.ReadOnly != nil && s.cfg.ReadOnly() {
-		return
+	if s.env.Temporary.Schema != "" && s.dropTemporary(context.WithoutCancel(s.base), 0) {
+		s.locks.Leaves(lock.Leftover{})
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(s.base), goodbyeTime)
+}
+
+// dropTemporary drops the temporary relations in a transaction of its own, whose snapshot includes
+// an LSN, and reports whether they are gone.
+func (s *Session) dropTemporary(ctx context.Context, after txlog.LSN) bool {
+	if s.cfg.ReadOnly != nil && s.cfg.ReadOnly() {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, goodbyeTime)
 	defer cancel()
-	lsn, err := s.cfg.Node.Snapshot(ctx)
-	if err != nil {
-		return
-	}
+	defer s.locks.EndTx()
 	txn := s.newTxn(mvcc.ReadCommitted, false)
-	txn.SetSnapshot(lsn)
-	s.refreshEnv(ctx)
-	if err := define.DropTemporary(ctx, &s.env, txn); err != nil || !txn.HasWrites() {
-		txn.Finish()
-		return
+	txn.SetSession(s.locks)
+	err := s.locks.CatchUp(ctx, after)
+	if err == nil {
+		after, err = s.cfg.Node.Snapshot(ctx)
 	}
-	_, _ = s.cfg.Node.Commit(ctx, txn)
+	if err == nil {
+		txn.SetSnapshot(after)
+		s.refreshEnv(ctx)
+		err = define.DropTemporary(ctx, &s.env, txn)
+	}
+	if err != nil || !txn.HasWrites() {
+		txn.Finish()
+		return err == nil
+	}
+	_, err = s.commitFenced(ctx, txn)
+	return err == nil
+}
+
+// dropLeftover drops the temporary relations of a lost session, and reports whether they are gone.
+func (f *Factory) dropLeftover(ctx context.Context, c lock.Chore) bool {
+	s := f.newSession(ctx, Startup{User: catalog.Bootstrap, Terminate: func() {}})
+	s.database = c.Leftover.Database
+	s.initEnv()
+	defer s.locks.Close()
+	defer s.locks.Leaves(lock.Leftover{}) // the chore stands for them
+	s.env.Temporary.Schema = c.Leftover.Schema
+	return s.dropTemporary(ctx, c.After)
 }

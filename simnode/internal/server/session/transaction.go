@@ -8,7 +8,6 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
-	"github.com/anywriter/anywriter/simnode/internal/cache/advisory"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/server/session/txblock"
 	"github.com/anywriter/anywriter/simnode/internal/server/setting"
@@ -24,6 +23,7 @@ type transaction struct {
 	txn        *mvcc.Txn // nil until a command needs data
 	queried    bool      // a snapshot was taken
 	numbering  numbering
+	heaviest   heaviest
 	settings   setting.Mark
 	savepoints []savepoint
 	listening  []listening
@@ -44,7 +44,6 @@ func (t *transaction) level() mvcc.Isolation {
 type savepoint struct {
 	name     string
 	mark     mvcc.Mark
-	locks    advisory.Mark
 	settings setting.Mark
 	readOnly bool
 	listens  int // length of transaction.listening
@@ -80,10 +79,7 @@ func (s *Session) newTransaction() transaction {
 func (s *Session) data() *mvcc.Txn {
 	if s.tx.txn == nil {
 		s.tx.txn = s.newTxn(s.tx.level(), s.tx.readOnly)
-		s.tx.txn.SetPID(s.start.PID)
-		if s.locks != nil {
-			s.tx.txn.SetClusterLocks(s.locks)
-		}
+		s.tx.txn.SetSession(s.locks)
 		if s.tx.isolation == setting.Serializable {
 			s.tx.txn.Serialize()
 		}
@@ -94,6 +90,9 @@ func (s *Session) data() *mvcc.Txn {
 // snapshot gives the transaction the snapshot of a new statement: a new one in
 // READ COMMITTED, the first one in REPEATABLE READ.
 func (s *Session) snapshot(ctx context.Context) (*mvcc.Txn, error) {
+	if err := s.locks.Check(); err != nil {
+		return nil, err
+	}
 	txn := s.data()
 	if s.tx.queried && s.tx.oneSnapshot() {
 		return txn, nil
@@ -174,8 +173,8 @@ func (s *Session) commitData(ctx context.Context) error {
 		return err
 	}
 	if !txn.HasWrites() {
-		var err error
-		if s.owed != 0 {
+		err := s.locks.Check()
+		if err == nil && s.owed != 0 {
 			err = s.settle(ctx)
 		}
 		txn.Finish()
@@ -196,6 +195,7 @@ func (s *Session) commitData(ctx context.Context) error {
 	committed := s.endSequences(txn)
 	err := s.propose(ctx, txn)
 	committed(err == nil)
+	s.score(s.tx.heaviest, err)
 	s.releaseDatabases(err == nil) // a lost reply doesn't undo the commit
 	if hooks.AfterCommitPoint != nil && hooks.AfterCommitPoint(s.start, err) {
 		return ErrCut
@@ -208,7 +208,7 @@ func (s *Session) commitData(ctx context.Context) error {
 // PostgreSQL, statement_timeout doesn't apply.
 func (s *Session) propose(ctx context.Context, txn *mvcc.Txn) error {
 	if !txn.Large() {
-		_, err := s.cfg.Node.Commit(s.base, txn)
+		_, err := s.commitFenced(s.base, txn)
 		return err
 	}
 	untimed, cancel := context.WithCancelCause(s.base)
@@ -218,7 +218,7 @@ func (s *Session) propose(ctx context.Context, txn *mvcc.Txn) error {
 			cancel(context.Cause(ctx))
 		}
 	})()
-	_, err := s.cfg.Node.Commit(untimed, txn)
+	_, err := s.commitFenced(untimed, txn)
 	if sqlerr.HasCode(err, "57014") && untimed.Err() != nil {
 		return context.Cause(untimed) // it may also end the session
 	}
@@ -241,7 +241,7 @@ func (s *Session) rollback() {
 func (s *Session) over(committed bool) {
 	s.endNumber(committed)
 	s.releaseDatabases(false) // unless a commit has
-	s.locks.ReleaseTo(s.base, 0)
+	s.locks.EndTx()
 	s.tx = transaction{}
 	s.owed = 0
 	s.settings.End()
@@ -280,13 +280,12 @@ func (s *Session) failed(ctx context.Context, err error) error {
 	case len(s.tx.savepoints) > 0:
 		last := &s.tx.savepoints[len(s.tx.savepoints)-1]
 		s.tx.txn.RollbackTo(last.mark)
-		s.locks.ReleaseTo(s.base, last.locks)
 	default:
 		// Nothing can be saved: others need not wait for our locks.
 		s.endNumber(false)
 		s.releaseDatabases(false)
 		s.tx.txn.Finish()
-		s.locks.ReleaseTo(s.base, 0)
+		s.locks.EndTx()
 		s.tx.txn = nil
 		s.tx.queried = false
 	}
@@ -333,7 +332,6 @@ func (s *Session) defineSavepoint(name string) {
 	s.tx.savepoints = append(s.tx.savepoints, savepoint{
 		name:     name,
 		mark:     s.data().Savepoint(),
-		locks:    s.locks.Mark(),
 		settings: s.settings.Mark(),
 		readOnly: s.tx.readOnly,
 		listens:  len(s.tx.listening),
@@ -361,7 +359,6 @@ func (s *Session) rollbackToSavepoint(name string) error {
 	p := s.tx.savepoints[i]
 	s.tx.savepoints = s.tx.savepoints[:i+1]
 	s.data().RollbackTo(p.mark)
-	s.locks.ReleaseTo(s.base, p.locks)
 	s.settings.RollbackTo(p.settings)
 	s.tx.readOnly = p.readOnly
 	s.tx.listening = s.tx.listening[:p.listens]

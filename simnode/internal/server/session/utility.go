@@ -256,9 +256,7 @@ func (s *Session) discard(ctx context.Context, node *ast.Discard) (string, error
 		if s.block == txblock.Open || s.block == txblock.Series {
 			return "", sqlerr.New("25001", "DISCARD ALL cannot run inside a transaction block")
 		}
-		if err := s.locks.UnlockAll(ctx); err != nil {
-			return "", err
-		}
+		s.env.Advisory.UnlockAll()
 		s.settings.ResetAll()
 		if err := cmp.Or(s.reset(setting.KeyAuthorized, false), s.reset(setting.KeyCurrentRole, false)); err != nil {
 			return "", err

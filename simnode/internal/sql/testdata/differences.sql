@@ -496,12 +496,7 @@ alter table grown add b int
 -- snapshot shows the definition together with the rows of its time.
 select * from grown
 
-rollback; begin; lock table split1; alter table grown add c int
-
--- session other
--- Differs: a schema change is certified at COMMIT like any write, and takes no lock of the
--- cluster. Until then others use the old definition without waiting.
-set lock_timeout = 1; select count(*) from grown
+rollback; begin; lock table split1
 
 -- session other
 -- Differs: the rows of all partitions lie in their parent, and so does their lock.

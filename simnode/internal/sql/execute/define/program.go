@@ -100,11 +100,14 @@ func (d *definition) Run(ctx context.Context, env *dml.Env, tx *mvcc.Txn, _ []ty
 }
 
 func (d *definition) carryOut(ctx context.Context, env *dml.Env, tx *mvcc.Txn, run func(*command) error) (string, error) {
-	tx.NextCommand()
 	mark := tx.Savepoint()
 	c := &command{Command: relation.Command{Ctx: ctx, Env: env, Tx: tx}}
 	defer env.Enter(ctx, tx)()
-	if err := env.Redefine(tx, d.node, func() error { return c.withEvents(d.node, run) }); err != nil {
+	if err := c.locking(d.node, func() error {
+		tx.NextCommand()
+		c.change, c.fired = nil, false
+		return env.Redefine(tx, d.node, func() error { return c.withEvents(d.node, run) })
+	}); err != nil {
 		if !routine.Ended(env, tx) {
 			tx.RollbackTo(mark)
 		}
@@ -127,6 +130,9 @@ type command struct {
 
 func (c *command) run(n ast.Definition) error {
 	if err := c.authorize(n); err != nil {
+		return err
+	}
+	if err := c.lockNamed(n); err != nil {
 		return err
 	}
 	switch n := n.(type) {

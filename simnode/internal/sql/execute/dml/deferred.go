@@ -3,6 +3,7 @@ package dml
 import (
 	"slices"
 
+	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 )
@@ -34,12 +35,12 @@ func (e *TriggerEvent) renewed(tx *mvcc.Txn) (_ *TriggerEvent, ok bool) {
 // withPresentChild returns the reference with its child as it is now, for an event of the parent.
 // It is nil if the foreign key has been dropped.
 func (ref *reference) withPresentChild(tx *mvcc.Txn) *reference {
-	if !ref.Deferrable {
-		return ref
-	}
 	rel, ok := tx.RelationByOID(ref.child.OID)
 	if !ok {
 		return nil
+	}
+	if rel.Table == ref.child {
+		return ref
 	}
 	i := slices.IndexFunc(rel.Table.ForeignKeys, func(fk catalog.ForeignKey) bool { return fk.OID == ref.OID })
 	if i < 0 {
@@ -50,11 +51,25 @@ func (ref *reference) withPresentChild(tx *mvcc.Txn) *reference {
 	return &now
 }
 
-// withPresentParent is withPresentChild for an event of the child.
-func (ref *reference) withPresentParent(r *run) (*reference, error) {
+// lockChild locks the child's table inside an event of the parent, and then is withPresentChild.
+func (ref *reference) lockChild(r *run, mode lock.Mode) (*reference, error) {
+	top, _ := ref.child.Within(r.Tx)
+	if _, err := r.Tx.UseRelated(r.Ctx, top, mode); err != nil {
+		return nil, err
+	}
+	r.Tx.NextCommand()
+	return ref.withPresentChild(r.Tx), nil
+}
+
+// lockParent is lockChild for an event of the child.
+func (ref *reference) lockParent(r *run) (*reference, error) {
+	if _, err := r.Tx.UseRelated(r.Ctx, ref.stored, lock.RowShare); err != nil {
+		return nil, err
+	}
+	r.Tx.NextCommand()
 	now := ref.withPresentChild(r.Tx)
-	if now == nil || now == ref {
-		return now, nil
+	if now == nil {
+		return nil, nil
 	}
 	fk := *now.ForeignKey
 	fk.Columns = ref.Columns // of the event's row

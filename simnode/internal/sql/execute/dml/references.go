@@ -6,6 +6,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
@@ -194,7 +195,7 @@ func (r *run) referAs(t, child *catalog.Table, key txlog.Key, old, row types.Row
 			return err
 		}
 		if !r.Tx.IsDeferred(fk.OID, fk.Deferrable, fk.Deferred) {
-			if found, err := r.find(ref, row); err != nil || found {
+			if found, err := r.findAtOnce(ref, row); err != nil || found {
 				if err != nil {
 					return err
 				}
@@ -209,7 +210,7 @@ func (r *run) referAs(t, child *catalog.Table, key txlog.Key, old, row types.Row
 			if now == nil || !sameKey(t, fk.Columns, now, row) {
 				return nil // another event speaks of what the row is now
 			}
-			ref, err := ref.withPresentParent(r)
+			ref, err := ref.lockParent(r)
 			if err != nil || ref == nil {
 				return err
 			}
@@ -221,6 +222,15 @@ func (r *run) referAs(t, child *catalog.Table, key txlog.Key, old, row types.Row
 		})
 	}
 	return nil
+}
+
+// findAtOnce is find within the statement. It finds nothing in a parent whose definition has changed
+// since the statement's snapshot.
+func (r *run) findAtOnce(ref *reference, row types.Row) (bool, error) {
+	if current, err := r.Tx.UseRelated(r.Ctx, ref.stored, lock.RowShare); !current {
+		return false, err
+	}
+	return r.find(ref, row)
 }
 
 // find reports whether the row that a child refers to is there, and keeps it there.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
@@ -71,15 +72,24 @@ func (r *run) leaveOne(ref *reference, old, row types.Row) {
 	}
 	if action == catalog.NoAction {
 		r.atEnd(ref.OID, ref.parent.OID, ref.Deferrable, ref.Deferred, func(r *run) error {
-			if now := ref.withPresentChild(r.Tx); now != nil {
-				return r.mustHaveNone(now, old, true)
+			now, err := ref.lockChild(r, lock.RowShare)
+			if now == nil {
+				return err
 			}
-			return nil
+			return r.mustHaveNone(now, old, true)
 		})
 		return
 	}
+	mode := lock.RowExclusive
+	if action == catalog.Restrict {
+		mode = lock.RowShare
+	}
 	r.queue.add(func() error {
 		return r.inside(func(r *run) error {
+			ref, err := ref.lockChild(r, mode)
+			if ref == nil {
+				return err
+			}
 			switch action {
 			case catalog.Cascade:
 				return r.cascade(ref, old, row)
@@ -216,6 +226,9 @@ func (e *Env) action(r *run, text string, oids []types.OID) (*Program, error) {
 func (r *run) nested(p *Program, params []types.Datum, emit func(types.Row) error) error {
 	inner := r.env.newRun(r.Ctx, r.Tx, r.Values, p.slots, r.queue)
 	inner.Params = params
+	if err := p.UseTables(r.Ctx, r.env, r.Tx); err != nil {
+		return err
+	}
 	for _, t := range p.tables {
 		r.Tx.TouchCatalog(t)
 	}

@@ -1,7 +1,7 @@
 package systems
 
 import (
-	"context"
+	"slices"
 	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
@@ -24,8 +24,10 @@ func locks() map[string]core.Code {
 		out["pg_advisory_unlock"+suffix] = unlock("ExclusiveLock", false)
 		out["pg_advisory_unlock_shared"+suffix] = unlock("ShareLock", true)
 	}
-	out["pg_advisory_unlock_all"] = withLocks(func(c *core.Context, s *advisory.Session, _ []types.Datum) (types.Datum, error) {
-		return types.Void{}, s.UnlockAll(c.Ctx)
+	out["pg_isolation_test_session_is_blocked"] = ofBackend(isBlocked)
+	out["pg_advisory_unlock_all"] = withLocks(func(_ *core.Context, s *advisory.Session, _ []types.Datum) (types.Datum, error) {
+		s.UnlockAll()
+		return types.Void{}, nil
 	})
 	return out
 }
@@ -51,14 +53,8 @@ func lockID(args []types.Datum) advisory.ID {
 func takeLock(r advisory.Request) core.Code {
 	return withLocks(func(c *core.Context, s *advisory.Session, args []types.Datum) (types.Datum, error) {
 		r := r
-		r.ID = lockID(args)
-		ctx := c.Ctx
-		if r.Wait {
-			var cancel context.CancelFunc
-			ctx, cancel = lock.WithTimeout(ctx, c.LockTimeout)
-			defer cancel()
-		}
-		ok, err := s.Lock(ctx, r)
+		r.ID, r.Timeout = lockID(args), c.LockTimeout
+		ok, err := s.Lock(c.Ctx, r)
 		switch {
 		case err != nil:
 			return nil, err
@@ -71,10 +67,7 @@ func takeLock(r advisory.Request) core.Code {
 
 func unlock(mode string, shared bool) core.Code {
 	return withLocks(func(c *core.Context, s *advisory.Session, args []types.Datum) (types.Datum, error) {
-		ok, err := s.Unlock(c.Ctx, lockID(args), shared)
-		if err != nil {
-			return nil, err
-		}
+		ok := s.Unlock(lockID(args), shared)
 		if !ok && c.Notice != nil {
 			warning := sqlerr.New("01000", "you don't own a lock of type %s", mode)
 			warning.Severity = "WARNING"
@@ -82,4 +75,17 @@ func unlock(mode string, shared bool) core.Code {
 		}
 		return ok, nil
 	})
+}
+
+// isBlocked reports whether a session waits for one of some others.
+func isBlocked(b core.Backend, _ types.OID, args []types.Datum) (types.Datum, error) {
+	among := args[1].(*types.Array).Items
+	if slices.Contains(among, nil) {
+		return nil, sqlerr.New("XX000", "array must not contain nulls")
+	}
+	return slices.ContainsFunc(b.Claims(), func(c lock.Claim) bool {
+		return int32(c.PID) == args[0] && slices.ContainsFunc(c.Blockers, func(pid uint32) bool {
+			return slices.Contains(among, types.Datum(int32(pid)))
+		})
+	}), nil
 }

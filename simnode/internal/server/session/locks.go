@@ -1,0 +1,117 @@
+package session
+
+import (
+	"context"
+	"time"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+	"github.com/anywriter/anywriter/simnode/internal/cache/advisory"
+	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
+	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/sql/execute/dml"
+)
+
+// joinLocks enters the session into the cluster's lock table. Close takes it out.
+func (s *Session) joinLocks() {
+	s.locks = s.cfg.Locks.Session(s.start.PID, s.cfg.Node, s.start.Terminate)
+	s.env.Advisory = advisory.New(s.locks, s.database)
+}
+
+// lockCompiled takes the locks of a new program's tables, as PostgreSQL does when it analyses a
+// statement. So the client is told the columns that an open schema change leaves.
+func (s *Session) lockCompiled(ctx context.Context, p *prepared, txn *mvcc.Txn) error {
+	txn.SetLockTimeout(s.settings.Cached.LockTimeout)
+	return dml.Ready(ctx, &s.env, txn, p.program, func() error {
+		_, err := s.snapshot(ctx)
+		return err
+	}, func() (Program, error) {
+		program, err := s.cfg.Engine.Prepare(&s.env, txn, *p.stmt, p.given)
+		if err == nil {
+			p.program, p.params = program, program.ParamTypes()
+		}
+		return program, err
+	})
+}
+
+// commitFenced is Node.Commit for a transaction with the session's locks, which stay while the
+// outcome is unknown.
+func (s *Session) commitFenced(ctx context.Context, txn *mvcc.Txn) (lsn txlog.LSN, err error) {
+	if l := (lock.Leftover{Database: s.database, Schema: s.env.Temporary.Schema}); l.Schema != "" {
+		s.locks.Leaves(l)
+	}
+	base := s.cfg.Node.Applied()
+	fence, err := s.locks.BeginCommit()
+	if err != nil {
+		txn.Finish()
+		return 0, err
+	}
+	txn.ShareFence(fence, base)
+	lsn, err = s.cfg.Node.Commit(ctx, txn)
+	s.locks.EndCommit(lsn, err != nil && (sqlerr.HasCode(err, "40003") || sqlerr.HasCode(err, "08007")))
+	return lsn, err
+}
+
+// heaviest is the statement of a transaction that has locked the most rows. A conflict counts
+// against it (docs/protocol.md, rule 23).
+type heaviest struct {
+	text string
+	rows int
+}
+
+// weigh notes a statement that has run.
+func (h *heaviest) weigh(text string, rows int) {
+	if h.text == "" || rows > h.rows {
+		h.text, h.rows = text, rows
+	}
+}
+
+// score tells the cluster how a statement or its commit has ended.
+func (s *Session) score(h heaviest, err error) {
+	switch {
+	case h.text == "":
+	case err == nil:
+		s.cfg.Locks.Win(h.text, h.rows)
+	case sqlerr.HasCode(err, "40001") && !s.cfg.Locks.CutOff():
+		s.cfg.Locks.Lose(h.text, h.rows)
+	}
+}
+
+// Patrol does the node's share of freeing what the sessions of dead and cut-off nodes hold, until
+// ctx ends. Then it takes the node out of the cluster's lock table.
+func (f *Factory) Patrol(ctx context.Context) {
+	locks := f.cfg.Locks
+	defer locks.Leave()
+	ticker := time.NewTicker(lock.PatrolEvery)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+			locks.Patrol()
+		case <-locks.News():
+		case <-ctx.Done():
+			return
+		}
+		chores := locks.Chores()
+		if len(chores) > 0 && chores[0].Fence != "" {
+			f.fence(ctx, chores)
+			continue
+		}
+		for _, c := range chores {
+			locks.Done(c, 0, f.dropLeftover(ctx, c))
+		}
+	}
+}
+
+// fence commits the keys of commits whose outcome is unknown. Each of them is in the log before
+// that, or never.
+func (f *Factory) fence(ctx context.Context, chores []lock.Chore) {
+	txn := f.cfg.Node.Begin(mvcc.ReadCommitted, false)
+	for _, c := range chores {
+		txn.LockFence(c.Fence)
+	}
+	lsn, err := f.cfg.Node.Commit(ctx, txn)
+	for _, c := range chores {
+		f.cfg.Locks.Done(c, lsn, err == nil)
+	}
+}
