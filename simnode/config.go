@@ -1,6 +1,7 @@
 package simnode
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -43,11 +44,24 @@ type Config struct {
 	Nodes int
 	// Mode is Strict unless set.
 	Mode Mode
+	// SingleWriter makes node 1 the only node that takes writes. The others are replicas on the
+	// same storage: they answer reads, may lag, and refuse writes as a standby does. Mode has no
+	// effect. See Sim.ClusterEndpoint and docs/aurora.md.
+	SingleWriter bool
+	// Aurora is SingleWriter with nodes that answer as Aurora PostgreSQL's documents say.
+	Aurora bool
+	// PromoteAfter is how long the single writer must be killed, frozen, drained or cut off from
+	// the storage until a replica takes its place. 0 means 5 s, which keeps a test short: Aurora
+	// typically needs up to 30 s.
+	PromoteAfter time.Duration
+	// EndpointDelay is how late the cluster endpoint and the reader endpoint follow a change.
+	// 0 means 5 s, the time to live of Aurora's DNS records.
+	EndpointDelay time.Duration
 	// Seed drives every random draw: jitter, loss, backoff. 0 is a seed like any
 	// other.
 	Seed uint64
 	// Port is the TCP port of node 1; node i listens on Port+i-1. 0 takes free
-	// ports.
+	// ports. With SingleWriter the cluster endpoint has Port-1, the reader endpoint Port-2.
 	Port int
 	// InMemory leaves the TCP listeners out, so that the cluster can run in
 	// testing/synctest. Clients dial with Sim.Dial; the addresses in DSN are then
@@ -88,6 +102,9 @@ func (c Config) withDefaults() Config {
 	if c.MaxConnections == 0 {
 		c.MaxConnections = 100
 	}
+	if c.SingleWriter = c.SingleWriter || c.Aurora; c.SingleWriter {
+		c.PromoteAfter, c.EndpointDelay = cmp.Or(c.PromoteAfter, 5*time.Second), cmp.Or(c.EndpointDelay, 5*time.Second)
+	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -118,6 +135,20 @@ func (c Config) validate() error {
 		return errors.New("simnode: SequenceBlocks and StatementMemoryBytes need the simulated storage, not Postgres")
 	case c.InMemory && c.Port != 0:
 		return fmt.Errorf("simnode: Port %d is set together with InMemory, which has no listeners", c.Port)
+	}
+	return c.validateSingleWriter()
+}
+
+func (c Config) validateSingleWriter() error {
+	switch {
+	case c.PromoteAfter < 0 || c.EndpointDelay < 0:
+		return fmt.Errorf("simnode: PromoteAfter %v and EndpointDelay %v may not be negative", c.PromoteAfter, c.EndpointDelay)
+	case !c.SingleWriter && (c.PromoteAfter != 0 || c.EndpointDelay != 0):
+		return errors.New("simnode: PromoteAfter and EndpointDelay need SingleWriter or Aurora")
+	case c.SingleWriter && c.Postgres != "":
+		return errors.New("simnode: SingleWriter and Aurora need the simulated storage, not Postgres")
+	case c.SingleWriter && c.Port != 0 && c.Port <= endpoints:
+		return fmt.Errorf("simnode: Port is %d, and the endpoints need the %d ports below it", c.Port, endpoints)
 	}
 	return nil
 }

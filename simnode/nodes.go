@@ -55,6 +55,9 @@ type process struct {
 	server *wire.Server
 	cancel context.CancelFunc
 	joined sync.WaitGroup
+
+	writer  bool // it has started as the single writer
+	drained atomic.Bool
 }
 
 // turnstile is a lock that a goroutine in virtual time can wait for.
@@ -78,6 +81,24 @@ func (n *Node) Addr() string { return hostPort(n.port) }
 // start begins a life of the node; the caller does not hold the turn.
 func (n *Node) start() error {
 	defer n.turn.enter()()
+	return n.begin()
+}
+
+// restart replaces the process, unless it is killed or frozen.
+func (n *Node) restart(why string) {
+	defer n.turn.enter()()
+	if n.process.Load() == nil || n.thaw != nil {
+		return
+	}
+	n.sim.record(n.String(), "restart", why)
+	n.end(true)
+	if err := n.begin(); err != nil {
+		n.sim.record(n.String(), "start", "failed: "+err.Error())
+	}
+}
+
+// begin is start for a caller that holds the turn.
+func (n *Node) begin() error {
 	if n.process.Load() != nil {
 		return nil
 	}
@@ -103,6 +124,7 @@ func (n *Node) start() error {
 		return fmt.Errorf("simnode: node %d: %w", n.number, err)
 	}
 	n.process.Store(p)
+	n.sim.control.look()
 	return nil
 }
 
@@ -111,7 +133,7 @@ func (n *Node) launch() (*process, error) {
 	n.lives++
 	members := n.sim.volume.Members()
 	mode := node.Strict
-	if n.sim.cfg.Mode == Eventual {
+	if n.sim.cfg.Mode == Eventual || n.sim.cfg.SingleWriter {
 		mode = node.Eventual
 	}
 	core, err := node.Start(node.Config{
@@ -125,7 +147,9 @@ func (n *Node) launch() (*process, error) {
 	if err != nil {
 		return nil, err
 	}
-	sessions, err := session.NewFactory(session.Config{
+	ctx, cancel := context.WithCancel(context.Background())
+	p := &process{node: core, cancel: cancel}
+	cfg := session.Config{
 		Node: core, Locks: n.joinLocks(core), Engine: n.sim.engine, Hooks: n.hooks(), Roles: n.sim.roles, Version: version,
 		Ledger:    &n.sim.ledger,
 		Occupancy: &n.sim.occupancy,
@@ -136,8 +160,12 @@ func (n *Node) launch() (*process, error) {
 		Sequences: n.sim.sequences.Stock(n.number, n.sim.cfg.SequenceBlocks),
 
 		StatementMemoryBytes: n.sim.cfg.StatementMemoryBytes,
-	})
+		CutOff:               n.cutOff,
+	}
+	p.writer = n.place(core, &cfg)
+	sessions, err := session.NewFactory(cfg)
 	if err != nil {
+		cancel()
 		core.Close()
 		return nil, err
 	}
@@ -147,13 +175,11 @@ func (n *Node) launch() (*process, error) {
 	if n.sim.postgres != nil {
 		clients.Relay = n.relay(core).Serve
 	}
-	server, err := wire.NewServer(clients)
-	if err != nil {
+	if p.server, err = wire.NewServer(clients); err != nil {
+		cancel()
 		core.Close()
 		return nil, err
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	p := &process{node: core, server: server, cancel: cancel}
 	// Ends with cancel.
 	p.joined.Go(func() { sessions.Patrol(ctx) })
 	memory := n.sim.fabric.Listen(nodeAddr(n.number))
@@ -210,8 +236,13 @@ func (n *Node) Kill() Undo {
 }
 
 // stop ends the process, if there is one.
-func (n *Node) stop(closing bool) {
+func (n *Node) stop(silently bool) {
 	defer n.turn.enter()()
+	n.end(silently)
+}
+
+// end is stop for a caller that holds the turn.
+func (n *Node) end(silently bool) {
 	p := n.process.Load()
 	if p == nil {
 		if n.tcp != nil { // it has never started
@@ -227,7 +258,7 @@ func (n *Node) stop(closing bool) {
 	p.cancel()
 	p.node.Close()
 	n.sim.volume.Release(txlog.NodeID(n.number), p.node.Incarnation())
-	if !closing {
+	if !silently {
 		n.sim.record(n.String(), "kill", "the process was killed")
 	}
 	n.unfreeze()
@@ -328,7 +359,13 @@ func (n *Node) Drain(ctx context.Context) (Undo, error) {
 		return nil, fmt.Errorf("simnode: node %d is not running", n.number)
 	}
 	n.sim.record(n.String(), "drain", "sessions are being ended")
-	return sync.OnceFunc(p.server.Resume), p.server.Drain(ctx)
+	p.drained.Store(true)
+	n.sim.control.look()
+	return sync.OnceFunc(func() {
+		p.server.Resume()
+		p.drained.Store(false)
+		n.sim.control.look()
+	}), p.server.Drain(ctx)
 }
 
 // SetMaxConnections changes how many clients may be connected; those that are stay.
@@ -362,13 +399,19 @@ func (n *Node) String() string { return nodeAddr(n.number).String() }
 // errKilled says why a killed node does not serve.
 var errKilled = errors.New("the process is not running")
 
+// killed reports whether the node has no process, other than in the midst of a restart.
+func (n *Node) killed() bool {
+	defer n.turn.enter()()
+	return n.process.Load() == nil
+}
+
 // waitReady returns when the node serves or is killed.
 func (n *Node) waitReady(ctx context.Context) error {
 	ticker := time.NewTicker(readyPoll)
 	defer ticker.Stop()
 	for {
 		err := n.Status().Err
-		if err == nil || errors.Is(err, errKilled) {
+		if err == nil || errors.Is(err, errKilled) && n.killed() {
 			return nil
 		}
 		select {

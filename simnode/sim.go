@@ -54,6 +54,7 @@ type Sim struct {
 	roster    atomic.Pointer[[]*Node] // see everyNode
 	changing  chan struct{}           // holds a token during AddNode and RemoveNode
 	unsettled bool                    // guarded by changing; see endChange
+	control   *control                // nil without Config.SingleWriter
 	postgres  *relay.Server           // nil without Config.Postgres
 	troubles  atomic.Int64            // faults of the network that are in force
 
@@ -85,11 +86,17 @@ func Start(ctx context.Context, cfg Config) (*Sim, error) {
 		return nil, err
 	}
 	s.postgres, s.locks = server, lock.ClusterFor(ctx)
+	if cfg.SingleWriter {
+		if s.control, err = newControl(s); err != nil {
+			return nil, errors.Join(err, s.Close())
+		}
+	}
 	for _, n := range s.Nodes() {
 		if err := n.start(); err != nil {
 			return nil, errors.Join(err, s.Close())
 		}
 	}
+	s.control.start()
 	if err := s.WaitReady(ctx); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
@@ -126,6 +133,9 @@ func build(cfg Config) (*Sim, error) {
 	members := make([]txlog.NodeID, cfg.Nodes)
 	for i := range members {
 		members[i] = txlog.NodeID(i + 1)
+	}
+	if cfg.SingleWriter {
+		members = members[:1]
 	}
 	s.volume, err = service.Start(service.Config{Fabric: s.fabric, Clock: s.clock, Members: members, StorageNodes: storageNodes, AZs: storageAZs, Log: s.log})
 	if err != nil {
@@ -173,8 +183,14 @@ func clusterID() string {
 
 // DSN is the address list of all nodes, for drivers that take one. With Config.Postgres it
 // has that server's user, password and database.
-func (s *Sim) DSN() string {
-	u := url.URL{Scheme: "postgres", User: url.User("postgres"), Host: s.addresses(), Path: "/postgres", RawQuery: "sslmode=disable"}
+func (s *Sim) DSN() string { return s.dsnOf(s.addresses()) }
+
+// dsnOf returns the data source name of some hosts; "" of none.
+func (s *Sim) dsnOf(hosts string) string {
+	if hosts == "" {
+		return ""
+	}
+	u := url.URL{Scheme: "postgres", User: url.User("postgres"), Host: hosts, Path: "/postgres", RawQuery: "sslmode=disable"}
 	if s.postgres != nil {
 		u.User, u.Path = url.User(s.postgres.User()), "/"+s.postgres.Database()
 		if password := s.postgres.Password(); password != "" {
@@ -188,11 +204,18 @@ func (s *Sim) DSN() string {
 // has the signature of a DialFunc, for pgx and for the driver, and works in
 // testing/synctest. Errors are those of a network: connection refused by a killed
 // node, the context's error across a black hole.
+//
+// It also knows the endpoints of Config.SingleWriter. With Config.Aurora it takes Aurora's host
+// names in any domain and with any port: db.cluster-x.example, db.cluster-ro-x.example and
+// instance-2.x.example.
 func (s *Sim) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	for _, n := range s.everyNode() {
 		if addr == n.Addr() || addr == nodeAddr(n.number).String() {
 			return s.fabric.Dial(ctx, clientAddr(), nodeAddr(n.number))
 		}
+	}
+	if n := s.control.route(addr); n != nil {
+		return s.fabric.Dial(ctx, clientAddr(), nodeAddr(n.number))
 	}
 	return nil, &net.OpError{Op: "dial", Net: network, Err: fmt.Errorf("simnode: no node has the address %q, the addresses are %s", addr, s.addresses())}
 }
@@ -220,10 +243,12 @@ func (s *Sim) Close() error {
 		return nil
 	}
 	defer close(s.over)
+	join := s.control.halt()
 	s.Heal()
 	for _, n := range s.everyNode() {
 		n.stop(true)
 	}
+	join()
 	s.volume.Close()
 	s.changing <- struct{}{} // a change of members ends with the nodes and the volume
 	s.fabric.Close()

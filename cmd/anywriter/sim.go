@@ -27,6 +27,10 @@ func runSim(ctx context.Context, args []string, stdout, stderr io.Writer) error 
 	postgres := flags.String("postgres", "", "URL of a PostgreSQL server that runs the SQL and stands for the storage")
 	blocks := flags.Bool("sequence-blocks", false, "let each node take sequence values in blocks, out of order across nodes")
 	memory := flags.Int64("statement-memory-mb", 0, "memory limit of a statement in MiB (default 1024)")
+	single := flags.Bool("single-writer", false, "let node 1 write and the others be replicas, behind a cluster endpoint and a reader endpoint")
+	aurora := flags.Bool("aurora", false, "like --single-writer, with nodes that answer as Aurora PostgreSQL")
+	promote := flags.Duration("promote-after", 0, "how long the single writer is lost until a replica is promoted (default 5s)")
+	delay := flags.Duration("endpoint-delay", 0, "how late the endpoints follow a failover (default 5s)")
 	var http httpFlag
 	if err := parseFlags(flags, http.define(flags, args), stderr); err != nil {
 		return err
@@ -41,6 +45,10 @@ func runSim(ctx context.Context, args []string, stdout, stderr io.Writer) error 
 		return badUsage(stderr, "--statement-memory-mb is %d, allowed are 1 to 1048576", *memory)
 	}
 	cfg := simnode.Config{Nodes: *nodes, Port: *port, Postgres: *postgres, SequenceBlocks: *blocks, StatementMemoryBytes: *memory << 20}
+	cfg.SingleWriter, cfg.Aurora, cfg.PromoteAfter, cfg.EndpointDelay = *single || *aurora, *aurora, *promote, *delay
+	if err := checkSingleWriter(cfg, stderr); err != nil {
+		return err
+	}
 	if *eventual {
 		cfg.Mode = simnode.Eventual
 	}
@@ -63,6 +71,19 @@ func runSim(ctx context.Context, args []string, stdout, stderr io.Writer) error 
 	_, _ = fmt.Fprintln(stdout, "closing the cluster")
 	farewell(sim)
 	return sim.Close()
+}
+
+// checkSingleWriter refuses flags of the single writer that don't fit the others.
+func checkSingleWriter(cfg simnode.Config, stderr io.Writer) error {
+	switch {
+	case cfg.PromoteAfter < 0 || cfg.EndpointDelay < 0:
+		return badUsage(stderr, "--promote-after and --endpoint-delay may not be negative")
+	case !cfg.SingleWriter && cfg.PromoteAfter+cfg.EndpointDelay != 0:
+		return badUsage(stderr, "--promote-after and --endpoint-delay need --single-writer or --aurora")
+	case cfg.SingleWriter && cfg.Postgres != "":
+		return badUsage(stderr, "--single-writer and --aurora need the simulated storage, not --postgres")
+	}
+	return nil
 }
 
 // farewell tells the clients of every node that it goes, as PostgreSQL does.
@@ -91,6 +112,9 @@ func printCluster(w io.Writer, sim *simnode.Sim, postgres bool) {
 	dsn.User = url.User(dsn.User.Username())
 	_, _ = fmt.Fprintf(w, "  DSN    %s\n", dsn)
 	dsn.RawQuery = ""
+	if sim.Writer() != nil {
+		_, _ = fmt.Fprintf(w, "  writer %s\n  reader %s\n", sim.ClusterDSN(), sim.ReaderDSN())
+	}
 	for _, n := range sim.Nodes() {
 		dsn.Host = n.Addr()
 		_, _ = fmt.Fprintf(w, "  node %d psql \"%s\"\n", n.Number(), dsn)

@@ -17,6 +17,9 @@ var boundQualifier = regexp.MustCompile(`"[^"'#]*#(\d{5,10})"\.|/\*#(\d{5,10})\*
 // BoundQualifier returns the qualifier, with its dot, that binds a name to an object. The
 // schema only speeds up the search.
 func BoundQualifier(schema string, oid uint32) string {
+	if oid < FirstUserOID { // it is never renamed or dropped
+		return QuoteIdentifier(schema) + "."
+	}
 	if strings.ContainsAny(schema, `"'#`) || len(schema) > maxIdentifierSize-len("#4294967295") {
 		schema = ""
 	}

@@ -46,6 +46,9 @@ type Aggregate struct {
 
 // Current reports whether the function is still as r sees it.
 func (f *Function) Current(r Reader) bool {
+	if slices.Contains(AuroraFunctions(r), f) {
+		return true
+	}
 	rel, ok := r.RelationByOID(f.home)
 	return ok && rel.Functions != nil && slices.Contains(rel.Functions.All, f)
 }
@@ -72,6 +75,9 @@ func (f *Functions) seal() {
 
 // FunctionByOID finds a function that a user made by its OID.
 func FunctionByOID(r Reader, oid uint32) (*Function, bool) {
+	if found := auroraFunction(r, func(f *Function) bool { return f.OID == oid }); found != nil {
+		return found[0], true
+	}
 	// The first function of a name usually draws its OID just before the descriptor does.
 	if rel, ok := r.RelationByOID(oid + 1); ok && rel.Functions != nil && rel.Functions.All[0].OID == oid {
 		return rel.Functions.All[0], true
@@ -108,10 +114,14 @@ func FindFunctions(r Reader, path Path, schema, name string) []*Function {
 
 func functionsIn(r Reader, schema, name string) []*Function {
 	rel, ok := r.RelationByName(Space(schema, KindFunctions), name)
-	if !ok {
+	switch {
+	case ok:
+		return rel.Functions.All
+	case schema == SchemaCatalog:
+		return auroraFunction(r, func(f *Function) bool { return f.Name == name })
+	default:
 		return nil
 	}
-	return rel.Functions.All
 }
 
 // ConstructsRange reports whether the function came with a range type, and goes with it.

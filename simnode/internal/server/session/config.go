@@ -141,6 +141,8 @@ type Config struct {
 	Sequences *sequence.Stock
 	// StatementMemoryBytes bounds what a statement holds in memory. 0 means 1 GiB.
 	StatementMemoryBytes int64
+	// SingleWriter is the zero value unless the cluster has a single writer.
+	SingleWriter SingleWriter
 	// CutOff, if not nil, reports whether a fault keeps the log from the node.
 	CutOff func() bool
 	// MaxBufferedBytes bounds the rows that a session holds back (RETURNING, FOR
@@ -206,7 +208,7 @@ func NewFactory(cfg Config) (*Factory, error) {
 	cfg.Ledger = cmp.Or(cfg.Ledger, new(xact.Ledger))
 	cfg.Occupancy = cmp.Or(cfg.Occupancy, new(occupancy.Register))
 	clusterID, node := cfg.Node.Identity()
-	return &Factory{cfg: cfg, defs: setting.NewCatalogue(clusterID, nodeName(node), cfg.Version).WithNodes()}, nil
+	return &Factory{cfg: cfg, defs: cfg.SingleWriter.settings(setting.NewCatalogue(clusterID, nodeName(node), cfg.Version).WithNodes())}, nil
 }
 
 // now is the wall clock in what a timestamptz holds: whole microseconds, UTC.

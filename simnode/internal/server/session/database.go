@@ -24,6 +24,7 @@ const (
 func (s *Session) newTxn(iso mvcc.Isolation, readOnly bool) *mvcc.Txn {
 	txn := s.cfg.Node.Begin(iso, readOnly)
 	txn.SetDatabase(s.database)
+	txn.SetAurora(s.cfg.SingleWriter.Aurora != nil)
 	return txn
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+	"github.com/anywriter/anywriter/simnode/internal/server/setting"
 )
 
 // cutOffCheck is how often a statement that waits for the log looks whether the log can still
@@ -15,6 +16,9 @@ const cutOffCheck = 250 * time.Millisecond
 // newSnapshot returns the LSN that a new statement reads at. With simnode.read_after_write =
 // cluster it first waits until the node has every commit that was answered before the call.
 func (s *Session) newSnapshot(ctx context.Context) (txlog.LSN, error) {
+	if s.cfg.SingleWriter.Standby && s.tx.isolation == setting.Serializable {
+		return 0, sqlerr.New("0A000", "cannot use serializable mode in a hot standby").WithHint("You can use REPEATABLE READ instead.")
+	}
 	if s.settings.Cached.ReadsCluster && s.cfg.LogEnd != nil {
 		if err := s.awaitLog(ctx, txlog.LSN(s.cfg.LogEnd())); err != nil {
 			return 0, err

@@ -177,6 +177,8 @@ func (s *Session) show(name string) (canonical, value string, err error) {
 		if s.cfg.Nodes != nil {
 			return d.Name, s.cfg.Nodes(), nil
 		}
+	case setting.KeyReplicaLag:
+		return d.Name, s.cfg.SingleWriter.lagMillis(), nil
 	case setting.KeyPosition:
 		return d.Name, s.position(), nil
 	}
@@ -187,6 +189,8 @@ func (s *Session) show(name string) (canonical, value string, err error) {
 // why not. A driver's probe asks for it, so the words are part of the interface.
 func (s *Session) role() string {
 	switch {
+	case s.cfg.SingleWriter.Standby:
+		return "standby"
 	case !s.cfg.Node.HearsMajority():
 		return "no majority"
 	case s.cfg.ReadOnly != nil && s.cfg.ReadOnly(), s.cfg.Leaving != nil && s.cfg.Leaving():

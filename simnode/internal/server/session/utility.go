@@ -30,6 +30,9 @@ func (s *Session) utility(ctx context.Context, stmt ast.Statement, out Output, d
 	case *ast.Discard:
 		return s.discard(ctx, node)
 	case ast.Utility:
+		if err := s.standbyRefuses(node); err != nil {
+			return "", err
+		}
 		if _, inFunction := out.(*collector); !inFunction {
 			s.refreshEnv(ctx)
 			s.starts(s.source)
@@ -181,6 +184,8 @@ func (s *Session) setReadOnly(on bool) error {
 		return sqlerr.New("25001", "cannot set transaction read-write mode inside a read-only transaction")
 	case s.tx.queried:
 		return sqlerr.New("25001", "transaction read-write mode must be set before any query")
+	case s.cfg.SingleWriter.Standby:
+		return sqlerr.New("0A000", "cannot set transaction read-write mode during recovery")
 	case s.cfg.ReadOnly != nil && s.cfg.ReadOnly():
 		return sqlerr.New("25006", "cannot set transaction read-write mode on a read-only node")
 	}

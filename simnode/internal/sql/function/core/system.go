@@ -45,8 +45,8 @@ func addSystem(r *Registry) {
 		return class, nil
 	}})
 	stable("pg_backend_pid", types.Int4, func(c *Context) (types.Datum, error) { return int32(c.BackendPID), nil })
-	r.function(Function{Name: "pg_is_in_recovery", Result: types.Bool, Strict: true, Fn: func(*Context, []types.Datum) (types.Datum, error) {
-		return false, nil // every node takes writes
+	r.function(Function{Name: "pg_is_in_recovery", Result: types.Bool, Strict: true, Fn: func(c *Context, _ []types.Datum) (types.Datum, error) {
+		return c.Standby(), nil
 	}})
 	addSettings(r)
 }

@@ -188,6 +188,9 @@ func languageOf(name string) uint32 {
 }
 
 func (s *Source) functions(to *rows) error {
+	for _, f := range catalog.AuroraFunctions(s.Reader) {
+		s.function(to, f)
+	}
 	for _, r := range s.relations(catalog.KindFunctions) {
 		for _, f := range r.Functions.All {
 			if pgdata.OfExtension(f.OID) {

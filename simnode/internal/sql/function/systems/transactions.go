@@ -30,7 +30,7 @@ func transactions() map[string]core.Code {
 			WithHint("Make sure the configuration parameter \"track_commit_timestamp\" is set.")
 	}}
 	return map[string]core.Code{
-		"pg_current_xact_id": number(true), "pg_current_xact_id_if_assigned": number(false),
+		"pg_current_xact_id": onWriter("pg_current_xact_id", number(true)), "pg_current_xact_id_if_assigned": number(false),
 		"pg_cancel_backend": signal(false), "pg_terminate_backend": signal(true),
 		"pg_xact_commit_timestamp": untracked, "pg_xact_commit_timestamp_origin": untracked, "pg_last_committed_xact": untracked,
 		"pg_xact_status": ofBackend(transactionStatus), "pg_blocking_pids": ofBackend(blockingPIDs),
@@ -47,6 +47,19 @@ func transactions() map[string]core.Code {
 			return args[1].(sysid.Snapshot).Sees(numberIn(args[0])), nil
 		}},
 	}
+}
+
+// onWriter makes a result of ofBackend a function that a standby refuses.
+func onWriter(name string, code core.Code) core.Code {
+	return core.Code{Bind: func(call core.Call) core.Code {
+		fn := code.Bind(call).Fn
+		return core.Code{Fn: func(c *core.Context, args []types.Datum) (types.Datum, error) {
+			if c.Standby() {
+				return nil, sqlerr.New("25006", "cannot execute %s() during recovery", name)
+			}
+			return fn(c, args)
+		}}
+	}}
 }
 
 // ofBackend makes a function that needs a session, and the type of its result.
