@@ -77,6 +77,9 @@ func (s *Session) catchUp(ctx context.Context, o *operation, t *Token) error {
 	for asked := 1; ; asked++ {
 		node := s.lease.Node
 		ok, err := s.hasWrites(ctx, t, &want)
+		if !ok && err == nil && s.conn.Causal.NeedsWriter() && !(free && c.topology.HadWriter()) {
+			err = errReplicaOnly
+		}
 		switch {
 		case ok:
 			o.noteCausality(asked > 1, first, c.clock.Since(began))
@@ -120,6 +123,9 @@ func (s *Session) catchUp(ctx context.Context, o *operation, t *Token) error {
 		}
 	}
 }
+
+// errReplicaOnly ends an operation at once that waiting wouldn't help.
+var errReplicaOnly = fmt.Errorf("%w: a replica of Aurora doesn't tell which writes it has, and the operation can't go to the writer", ErrNoCausality)
 
 const lacksWrites = "it lacks the writes of the causality token"
 

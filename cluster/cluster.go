@@ -50,7 +50,7 @@ type Cluster struct {
 	causality causalCounters
 	overloads overloads
 
-	discovery *discovery.Discovery // nil without discover
+	finder finder
 
 	checkouts sync.Pool // of *checkout
 }
@@ -125,7 +125,9 @@ func Open(_ context.Context, config Config) (*Cluster, error) {
 	for _, w := range warnings {
 		c.events.Warn(w)
 	}
-	c.startDiscovery()
+	c.finder.open(c.topology, discovery.Config{
+		Seeds: c.config.seeds(), Func: c.config.Discover, Resolver: c.config.Resolver, Warn: c.events.Warn,
+	})
 	return c, nil
 }
 
@@ -137,6 +139,9 @@ func (c *Cluster) topologyConfig(seed uint64) topology.Config {
 		Hooks:    hook.Hooks{Before: c.config.BeforeConnect, After: c.config.AfterConnect},
 		Attach:   func(conn *topology.Conn) topology.Attachment { return exchange.Attach(conn, &c.fence) },
 		Mismatch: func(m topology.Mismatch) error { return (*IdentityError)(&m) },
+	}
+	if c.settings.Discover == dsn.DiscoverAuto {
+		config.Met = c.finder.met
 	}
 	if c.fence.On {
 		config.Examine = c.examineFence
@@ -162,24 +167,16 @@ func (c *Cluster) examineFence(ctx context.Context, n *topology.Node, conn *pgco
 	return c.fenceError(n, err)
 }
 
-// startDiscovery starts discovery if it is configured. It ends with the topology.
-func (c *Cluster) startDiscovery() {
-	if c.settings.Discovers() {
-		c.discovery = discovery.Start(c.topology, discovery.Config{
-			Seeds: c.config.seeds(), Func: c.config.Discover, Resolver: c.config.Resolver, Warn: c.events.Warn,
-		})
-	}
-}
-
 // WaitDiscovery waits until the first request for the list of nodes has had its effect, or
 // has failed. It returns the error of the latest request. Operations don't need it; it
 // is for programs that look at Stats or use WithNode right after Open. Without discovery
-// it returns nil at once.
+// it returns nil at once. With discover=auto, call it after a Ping: only a server's answer
+// shows whether there is a list.
 func (c *Cluster) WaitDiscovery(ctx context.Context) error {
-	if c.discovery == nil {
-		return nil
+	if d := c.finder.running.Load(); d != nil {
+		return d.Wait(ctx)
 	}
-	return c.discovery.Wait(ctx)
+	return nil
 }
 
 // Close refuses new operations, waits for those that have started, and closes all
@@ -235,10 +232,7 @@ func (c *Cluster) SetNodes(ctx context.Context, config Config) error {
 	if err := c.sameButNodes(config); err != nil {
 		return err
 	}
-	if c.discovery != nil {
-		return c.discovery.SetSeeds(ctx, config.seeds(), warnings)
-	}
-	return c.topology.SetNodes(ctx, config.Nodes, config.Settings, warnings)
+	return c.finder.setSeeds(ctx, config.seeds(), warnings)
 }
 
 // sameButNodes returns an error if more than the nodes differ from the configuration

@@ -155,7 +155,7 @@ func (c *Cluster) Stats() Stats {
 	t := c.topology.Stats()
 	out := Stats{
 		Leases: t.Leases, Queue: t.Queue, NoNode: t.NoNode, Stalls: t.Stalls, LastStall: t.LastStall,
-		Keys: c.keys.Stats(), LearnedRows: c.rows.Len(), Discovery: c.discovery.Stats(), MaxConnsPerNode: c.settings.MaxConnsPerNode,
+		Keys: c.keys.Stats(), LearnedRows: c.rows.Len(), Discovery: c.finder.running.Load().Stats(), MaxConnsPerNode: c.settings.MaxConnsPerNode,
 		Hedges: c.hedger.stats(), Causality: c.causality.stats(),
 	}
 	for _, n := range t.Nodes {

@@ -11,6 +11,8 @@ func Detect(parameter func(name string) string, host string) Profile {
 	switch {
 	case parameter("simnode.storage") == "postgres":
 		return simnodeOverPostgres()
+	case parameter("simnode.version") != "" && parameter("simnode.cluster_endpoint") != "":
+		return simnodeSingleWriter()
 	case parameter("simnode.version") != "":
 		return simnode()
 	case parameter("crdb_version") != "":
@@ -57,7 +59,7 @@ func (p Profile) Refine(extensions string) Profile {
 	for _, known := range []struct {
 		extension string
 		profile   Profile
-	}{{"citus", citus()}, {"bdr", pgd()}, {"spock", spock()}, {"pglogical", pglogical()}} {
+	}{{auroraMarker, aurora()}, {"citus", citus()}, {"bdr", pgd()}, {"spock", spock()}, {"pglogical", pglogical()}} {
 		for _, name := range installed {
 			if name == known.extension {
 				return known.profile

@@ -109,6 +109,8 @@ var topics = map[string]string{
 	"https://github.com/citusdata/citus/blob/main/src/backend/distributed/transaction/transaction_management.c": "the order of commits",
 	"https://github.com/citusdata/citus/blob/main/src/backend/distributed/README.md":                            "schema changes and queries from any node",
 	"docs/protocol.md": "the protocol",
+	"https://docs.aws.amazon.com/AmazonRDS/latest/AuroraUserGuide/aurora_replica_status.html":             "instances and lag",
+	"https://github.com/aws/aws-advanced-go-wrapper":                                                      "host names and roles",
 	"https://www.cockroachlabs.com/docs/stable/transaction-retry-error-reference":                         "codes of conflicts",
 	"https://www.cockroachlabs.com/docs/stable/common-errors#result-is-ambiguous":                         "unknown outcomes",
 	"https://www.cockroachlabs.com/docs/stable/architecture/transaction-layer":                            "unique keys and reads",
@@ -154,6 +156,8 @@ func foundBy(name string) string {
 	switch name {
 	case "simnode":
 		return "parameter `simnode.version`"
+	case "aurora":
+		return "function `aurora_replica_status`"
 	case "cockroachdb":
 		return "parameter `crdb_version`"
 	case "yugabyte":

@@ -14,6 +14,8 @@ type Members struct {
 	// Coordinator is set if a row with an empty address stands for a coordinator that the
 	// catalog doesn't list.
 	Coordinator bool
+	// Instances is set if the query gives identifiers, which are the first labels of host names.
+	Instances bool
 	// Needs names what a role must have to run Query, for the text of an error.
 	Needs string
 }
@@ -23,6 +25,8 @@ func (p Profile) Members() Members {
 	switch p.Name {
 	case "simnode":
 		return Members{Query: "show simnode.nodes"}
+	case "aurora":
+		return Members{Query: auroraMembers, Instances: true}
 	case "cockroachdb":
 		return Members{Query: cockroachMembers, Needs: "the right to read crdb_internal and, from v26.1 on, the setting allow_unsafe_internals"}
 	case "yugabyte":

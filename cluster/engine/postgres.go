@@ -109,6 +109,7 @@ const logicalProgress = "pg_catalog.array_to_string(array(" +
 func postgresIdentity(cluster string) string {
 	return "select " + cluster + ", pg_catalog.concat_ws('/', c.system_identifier, pg_catalog.current_setting('port'), " +
 		"pg_catalog.timestamptz_send(pg_catalog.pg_postmaster_start_time())), " +
-		"pg_catalog.array_to_string(array(select extname from pg_catalog.pg_extension), ',') " +
+		"pg_catalog.concat_ws(',', pg_catalog.array_to_string(array(select extname from pg_catalog.pg_extension), ','), " +
+		"pg_catalog.to_regproc('pg_catalog." + auroraMarker + "')) as extensions " +
 		"from pg_catalog.pg_control_system() c"
 }

@@ -22,6 +22,9 @@ type Profile struct {
 	// role or its database), "read-only", "standby" or "no majority". Of other
 	// servers it is believed until they refuse a write.
 	Roles bool
+	// SharedStorage is set if one server takes writes and its standbys read the same storage. A
+	// promotion then loses no commit and shuts the old writer out, so there are no timelines.
+	SharedStorage bool
 	// Timeline asks a server that takes writes for a whole number that grows with
 	// each promotion among the servers that have the same System.
 	// Empty if there is no such thing.
@@ -34,8 +37,9 @@ type Profile struct {
 	// has written or, as a standby, replayed the log; a standby's position of receipt,
 	// whether its replication has stopped, and the seconds since the last commit that it has
 	// replayed; the names of the logical slots that it reads on other servers; and its own
-	// such slots, each as name:position:active. Lists are comma-separated. Empty if the
-	// servers don't lag, or can't tell.
+	// such slots, each as name:position:active. Lists are comma-separated. With
+	// SharedStorage the row says only whether the server is a standby, and its lag in
+	// milliseconds. Empty if the servers don't lag, or can't tell.
 	Progress string
 	// Peers asks a server of a cluster whose servers have different identifiers for one
 	// row: whether it is the coordinator, and the comma-separated addresses of all nodes.
@@ -102,6 +106,9 @@ func (p Profile) String() string {
 	return p.Name
 }
 
+// HasStandbys reports whether a server may be a standby, and take the place of the writer.
+func (p Profile) HasStandbys() bool { return p.Timeline != "" || p.SharedStorage }
+
 // System returns what a server has in common with its physical copies, given the second
 // answer of Identity, and what tells it from such copies on the same machine without
 // changing at a restart. On other engines the system is empty.
@@ -140,7 +147,7 @@ func Unknown() Profile {
 // documentation.
 func All() []Profile {
 	return []Profile{
-		postgres(), simnode(), cockroachdb(), yugabyte(), dsql(), citus(), pgd(), spock(), pglogical(),
+		postgres(), aurora(), simnode(), cockroachdb(), yugabyte(), dsql(), citus(), pgd(), spock(), pglogical(),
 	}
 }
 

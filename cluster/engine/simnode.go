@@ -33,3 +33,13 @@ func simnodeOverPostgres() Profile {
 	p.Causality.Why = "all nodes read from one PostgreSQL server"
 	return p
 }
+
+// simnodeSingleWriter is the profile of a simulated cluster with one writer and its replicas.
+func simnodeSingleWriter() Profile {
+	p := simnode()
+	p.SharedStorage = true
+	p.Progress = "select pg_catalog.pg_is_in_recovery(), pg_catalog.current_setting('simnode.replica_lag_ms')"
+	p.Fence.Why = "one writer decides a unique key, and a failover loses no commit"
+	p.Causality.Why = "all writers are one server"
+	return p
+}

@@ -81,7 +81,7 @@ type Settings struct {
 	// DialTimeout bounds opening one server connection, where the connection's own
 	// ConnectTimeout doesn't.
 	DialTimeout time.Duration
-	// Discover says where the list of nodes comes from: dns, sql, func, or off (or empty).
+	// Discover says where the list of nodes comes from: auto, dns, sql, func, or off (or empty).
 	Discover string
 	// DiscoverInterval is the time between two requests for that list.
 	DiscoverInterval time.Duration

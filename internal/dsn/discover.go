@@ -15,14 +15,19 @@ const (
 	DiscoverByFunc = "func"
 )
 
-// Discovers reports whether the nodes are discovered.
-func (s Settings) Discovers() bool { return s.Discover != "" && s.Discover != "off" }
+// DiscoverAuto is DiscoverBySQL if a host turns out to be a cluster endpoint, and off otherwise.
+const DiscoverAuto = "auto"
+
+// Discovers reports whether the nodes are discovered, whatever the servers turn out to be.
+func (s Settings) Discovers() bool {
+	return s.Discover != "" && s.Discover != "off" && s.Discover != DiscoverAuto
+}
 
 // discoverKeys holds the keys about finding nodes.
 func discoverKeys() []Key {
 	return []Key{
-		nameKey("discover", []string{"off", DiscoverByDNS, DiscoverBySQL, DiscoverByFunc}, "off",
-			"Where the list of nodes comes from: the data source name alone, DNS, a query, or `Config.Discover`; see [discovery.md](discovery.md).",
+		nameKey("discover", []string{DiscoverAuto, "off", DiscoverByDNS, DiscoverBySQL, DiscoverByFunc}, DiscoverAuto,
+			"Where the list of nodes comes from: the data source name alone, DNS, a query, or `Config.Discover`. auto is sql on Aurora's cluster endpoint, and off elsewhere. See [discovery.md](discovery.md).",
 			func(s *Settings) *string { return &s.Discover }),
 		// One question in 5 s is a twentieth of the probes of one node. Failures are found
 		// by the probes, so only planned changes wait that long.

@@ -72,7 +72,7 @@ func poolKeys() []Key {
 			"How long opening a server connection may take, with TLS and login, unless `connect_timeout` is set. Operations don't wait that long: they use other nodes meanwhile.",
 			func(s *Settings) *time.Duration { return &s.DialTimeout }),
 		nameKey("engine", []string{
-			"auto", "postgres", "simnode", "cockroachdb", "yugabyte", "dsql", "citus", "pgd", "spock", "pglogical",
+			"auto", "postgres", "aurora", "simnode", "cockroachdb", "yugabyte", "dsql", "citus", "pgd", "spock", "pglogical",
 			"mesh", "independent",
 		}, "auto", "The kind of the servers; see [engines.md](engines.md). mesh and independent allow nodes of different clusters.",
 			func(s *Settings) *string { return &s.Engine }),

@@ -231,7 +231,7 @@ func TestParseSettings(t *testing.T) {
 		"max_writers=2 max_lag=3s read_from=any commit_fence=table fence_table=a.b fence_owner=ops fence_resolve_timeout=500ms")
 	require.NoError(t, err)
 	assert.Equal(t, Settings{
-		Discover: "off", DiscoverInterval: 5 * time.Second,
+		Discover: "auto", DiscoverInterval: 5 * time.Second,
 		Balancer: "round_robin", BalancerSet: true, MaxWriters: 2, MaxLag: 3 * time.Second, FenceResolveTimeoutSet: true, ReadFrom: "any", Weights: []int{7}, Zone: "x", Zones: []string{"x"}, MaxConnsPerNode: 5, MinIdle: 0, AcquireTimeout: 2 * time.Second, AcquireTimeoutSet: true,
 		ProbeInterval: 100 * time.Millisecond, DialTimeout: time.Minute, RetryMaxAttempts: 3,
 		RetryBase: time.Millisecond, RetryCap: 500 * time.Millisecond, KeyQueue: 9, ConflictAffinity: "on", Hedge: "p95", Prepare: "lazy", SessionReset: ResetStrict, Engine: "mesh",
@@ -243,7 +243,7 @@ func TestParseSettings(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, DefaultSettings(), c.Settings)
 	assert.Equal(t, Settings{
-		Discover: "off", DiscoverInterval: 5 * time.Second,
+		Discover: "auto", DiscoverInterval: 5 * time.Second,
 		Balancer: "p2c", ReadFrom: "writers", MaxConnsPerNode: 16, MinIdle: 2, AcquireTimeout: time.Second,
 		ProbeInterval: 250 * time.Millisecond, DialTimeout: 10 * time.Second, RetryMaxAttempts: 30,
 		RetryBase: 2 * time.Millisecond, RetryCap: 250 * time.Millisecond, KeyQueue: 1000, ConflictAffinity: "auto", Hedge: "off", Prepare: "eager", SessionReset: ResetAuto, Engine: "auto",

@@ -163,6 +163,9 @@ third one can read but not commit. In virtual time, with the same operations as 
 |---|---|---|---|---|---|---|---|---|---|---|
 `
 
+// headKept begins the end of the page, which is measured with a driver that this module doesn't import.
+const headKept = "\n## Failover of a single writer\n"
+
 // pgxVersion returns the version of the peer, or "" if go.mod can't be read.
 func pgxVersion() string {
 	mod, _ := os.ReadFile("../../go.mod")
@@ -200,6 +203,10 @@ func writeReport() error {
 		"| nodes | driver | ErrNoNode after | first success after their return |\n|---|---|---|---|\n")
 	for _, l := range reportedDown {
 		b.WriteString(l + "\n")
+	}
+	old, _ := os.ReadFile(path) // a page that is missing has nothing to keep
+	if _, section, ok := strings.Cut(string(old), headKept); ok {
+		b.WriteString(headKept + section)
 	}
 	return os.WriteFile(cmp.Or(*reportPath, path), []byte(b.String()), 0o644)
 }

@@ -52,7 +52,24 @@ func (s *Server) Cluster() uint64 {
 // HasPositions reports whether the engine's nodes may lag and can say by how much.
 func (s *Server) HasPositions() bool {
 	name := s.conn.Node.Profile().Name
-	return name == "postgres" || name == "citus" || name == "simnode" && s.conn.PG.ParameterStatus("simnode.storage") == ""
+	return name == "postgres" || name == "citus" || s.NeedsWriter() || name == "simnode" && s.conn.PG.ParameterStatus("simnode.storage") == ""
+}
+
+// NeedsWriter reports whether only the writer is known to have a write. Aurora tells no positions
+// in its log, so all writes count as being at one, which no replica reaches.
+func (s *Server) NeedsWriter() bool { return s.conn.Node.Profile().Name == "aurora" }
+
+// askRole is ask if NeedsWriter is true. An instance that stops being the writer ends its sessions.
+func (s *Server) askRole(ctx context.Context) (Position, error) {
+	if s.visible == (Position{}) || s.conn.Pooled() {
+		s.visible = Position{}
+		var standby string
+		if err := s.scan(ctx, "select pg_catalog.pg_is_in_recovery()", "%s", &standby); err != nil || standby != "f" {
+			return Position{}, err
+		}
+	}
+	s.visible = Position{1, math.MaxUint64}
+	return Position{1, 1}, nil
 }
 
 // Known reports whether earlier answers show that the server has the writes of a state.
@@ -89,6 +106,9 @@ func (s *Server) Written(ctx context.Context) (Position, error) {
 // ask updates visible and returns the end of the log, which is zero on a standby. A
 // standby counts as being on the first timeline unless promoted is set.
 func (s *Server) ask(ctx context.Context, promoted bool) (Position, error) {
+	if s.NeedsWriter() {
+		return s.askRole(ctx)
+	}
 	if s.conn.Node.Profile().Name == "simnode" {
 		var applied, end uint64
 		if err := s.scan(ctx, simnodePosition, "%d %d", &applied, &end); err != nil {

@@ -113,11 +113,14 @@ func readColumns(ctx context.Context, conn *pgconn.PgConn, r *fence.Relation, oi
 	return err
 }
 
+// isPostgres reports whether the node has PostgreSQL's subscriptions and foreign tables.
+func isPostgres(n *topology.Node) bool { return hasStandbys(n) || n.Profile().Name == "aurora" }
+
 // checkUnsubscribed returns an error if logical replication writes to the table. Another
 // server then decides its keys too, even if the driver has never met that server.
 func checkUnsubscribed(ctx context.Context, n *topology.Node, conn *pgconn.PgConn, t fence.Table) error {
-	if !hasStandbys(n) {
-		return nil // it isn't PostgreSQL
+	if !isPostgres(n) {
+		return nil
 	}
 	rows, err := lookup(ctx, conn, "select true from pg_catalog.pg_subscription_rel where srrelid = $1::pg_catalog.regclass", t.String())
 	if len(rows) > 0 {
@@ -133,8 +136,8 @@ func checkCommitsAlone(ctx context.Context, n *topology.Node, conn *pgconn.PgCon
 	if n.Profile().CommitsInParts {
 		return errInParts
 	}
-	if !hasStandbys(n) {
-		return nil // it isn't PostgreSQL
+	if !isPostgres(n) {
+		return nil
 	}
 	rows, err := lookup(ctx, conn, "select true from pg_catalog.pg_extension where extname = 'citus' union all "+
 		"select true from pg_catalog.pg_foreign_table t join pg_catalog.pg_foreign_server s on s.oid = t.ftserver "+

@@ -92,7 +92,7 @@ func (s *sqlSource) mesh(ctx context.Context, seeds Seeds, from dsn.Node, peers 
 		if s.peers[addr] && slices.ContainsFunc(nodes, func(n topology.Status) bool { return n.Addr == addr && !n.Ready }) {
 			return reply{}, errUnwell
 		}
-		return s.ask(ctx, listed[i].Node, "")
+		return s.ask(ctx, listed[i].Node, Seeds{})
 	})
 	deaf := cutOff(ids, replies)
 	var out []entry

@@ -48,7 +48,7 @@ func (s *sqlSource) list(ctx context.Context, seeds Seeds, doubted bool) ([]entr
 	nodes, _ := s.topology.Survey()
 	for _, from := range informants(nodes, seeds, s.asked, doubted || s.failed) {
 		replies, errs := askAll(ctx, 1, seeds.Settings.DialTimeout, func(ctx context.Context, _ int) (reply, error) {
-			return s.ask(ctx, from, seeds.Settings.DiscoverQuery)
+			return s.ask(ctx, from, seeds)
 		})
 		s.asked, s.failed = from.Name, errs[0] != nil
 		switch {
@@ -111,8 +111,9 @@ func informants(nodes []topology.Status, seeds Seeds, last string, another bool)
 	return slices.Concat(out[i:], out[:i])[:min(len(out), maxInformants)]
 }
 
-// ask sends a query to one server: the engine's, if it is empty.
-func (s *sqlSource) ask(ctx context.Context, server dsn.Node, query string) (r reply, err error) {
+// ask sends discover_query, or else the engine's query, to one server.
+func (s *sqlSource) ask(ctx context.Context, server dsn.Node, seeds Seeds) (r reply, err error) {
+	query := seeds.Settings.DiscoverQuery
 	err = s.topology.Visit(ctx, server, func(conn *pgconn.PgConn, profile engine.Profile) (err error) {
 		members := engine.Members{Query: query}
 		if query == "" {
@@ -127,6 +128,8 @@ func (s *sqlSource) ask(ctx context.Context, server dsn.Node, query string) (r r
 			return result.Err
 		case members.Mesh:
 			r.peers, err = readPeers(result)
+		case members.Instances:
+			r.nodes, err = readInstances(ctx, conn, result, append([]dsn.Node{server}, seeds.Nodes...))
 		default:
 			if r.nodes, err = readNodes(result); members.Coordinator {
 				r.nodes = s.withCoordinator(r.nodes, func() bool { return !s.informant(server).local(ctx) })

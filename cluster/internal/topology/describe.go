@@ -99,7 +99,7 @@ func (t *Topology) noNode(waited time.Duration, cause error, causes []error) *Un
 		e.Nodes, e.Causes = append(e.Nodes, NodeReason{Addr: "discover=" + t.settings.Discover, Reason: err.Error()}), append(e.Causes, err)
 	}
 	for _, n := range t.all() {
-		if s := n.standing(); s == leaving || s == joining && !t.settings.Discovers() {
+		if s := n.standing(); s == leaving || s == joining && !t.settings.Discovers() && !t.discovered.Load() {
 			continue
 		}
 		e.Nodes = append(e.Nodes, NodeReason{Addr: n.addr, Reason: n.describe()})

@@ -69,7 +69,7 @@ func (n *Node) verifyRole(ctx context.Context, conn *pgconn.PgConn, id, known id
 func (n *Node) claimOf(ctx context.Context, conn *pgconn.PgConn, id identity) (role.Claim, error) {
 	history := &question{sql: n.Profile().History}
 	var more []*question
-	if id.node != "" && !n.topology.mixed {
+	if history.sql != "" && id.node != "" && !n.topology.mixed {
 		more = append(more, history)
 	}
 	claim, err := n.ask(ctx, conn, more...)

@@ -17,10 +17,14 @@ import (
 // question its identity stays unknown; an error means that the connection can't be
 // used. If the session's process ID isn't that of the login, it notes the node as a pooler.
 func (n *Node) identify(ctx context.Context, conn *pgconn.PgConn) (engine.Profile, identity, error) {
-	profile, named := engine.Detect(conn.ParameterStatus, n.config.Host), n.topology.named
-	if named != nil {
-		profile = *named
+	if named := n.topology.named; named != nil {
+		return n.identifyAs(ctx, conn, *named)
 	}
+	return n.identifyAs(ctx, conn, engine.Detect(conn.ParameterStatus, n.config.Host))
+}
+
+// identifyAs is identify with the questions of a profile.
+func (n *Node) identifyAs(ctx context.Context, conn *pgconn.PgConn, profile engine.Profile) (engine.Profile, identity, error) {
 	id := identity{engine: profile.Name}
 	if profile.Identity == "" {
 		id.cluster = conn.ParameterStatus(profile.ClusterParameter)
@@ -44,7 +48,10 @@ func (n *Node) identify(ctx context.Context, conn *pgconn.PgConn) (engine.Profil
 		}
 		id.cluster, id.node = string(res.Rows[0][0]), string(res.Rows[0][1])
 		refined := profile.Refine(string(res.Rows[0][2]))
-		if named == nil {
+		if n.topology.named == nil {
+			if refined.SharedStorage && !profile.SharedStorage { // its servers have names
+				return n.identifyAs(ctx, conn, refined)
+			}
 			profile, id.engine = refined, refined.Name
 		}
 		profile.CommitsInParts = refined.CommitsInParts // whatever the engine was said to be
@@ -111,7 +118,7 @@ func (n *Node) verifyPooled(ctx context.Context, c *Conn) (err error) {
 // compareServer compares the server of a new connection with the prober's. Its results are
 // those of verifyRole.
 func (n *Node) compareServer(ctx context.Context, conn *pgconn.PgConn) (reader bool, err error) {
-	known, copies := n.identity(), n.Profile().Timeline != ""
+	known, copies := n.identity(), n.Profile().HasStandbys()
 	var id identity
 	if known.node != "" && copies || known.cluster != "" && !n.topology.mixed {
 		if _, id, err = n.identify(ctx, conn); err != nil {
@@ -152,7 +159,7 @@ func (p *prober) follow(id identity, dialed bool) {
 		p.cluster = id
 	}
 	if !id.foreign(was) || n.topology.mixed {
-		if server != "" && id.node != server && n.Profile().Timeline != "" && !n.servers.Several() && dialed {
+		if server != "" && id.node != server && n.Profile().HasStandbys() && !n.servers.Several() && dialed {
 			n.reset()
 		}
 		return

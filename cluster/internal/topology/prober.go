@@ -155,6 +155,9 @@ func (p *prober) roundTrip(ctx context.Context) error {
 		}
 		p.checked = true
 	}
+	if met := p.node.topology.config.Met; met != nil {
+		met(p.node, p.node.origin, p.conn)
+	}
 	p.leaveOldPrimary(claim)
 	p.node.topology.claim(p.node, claim, asked)
 	p.noteTwin(asked, claim)

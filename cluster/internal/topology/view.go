@@ -85,6 +85,9 @@ func (v *view) breakerOf(n *Node) (state health.BreakerState) {
 // Writable reports whether a node that takes writes can be picked.
 func (t *Topology) Writable() bool { return t.view.Load().writes[0].picks.Eligible() > 0 }
 
+// HadWriter reports whether a node has ever taken writes.
+func (t *Topology) HadWriter() bool { return t.hadWriter.Load() }
+
 // Divided returns an error if more than one server may decide commits, so that none of
 // them can speak for the others.
 func (t *Topology) Divided() error {

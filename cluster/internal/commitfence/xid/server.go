@@ -50,6 +50,8 @@ func Supports(p *engine.Profile) error {
 	switch {
 	case p.Name == "postgres", p.Name == "citus", p.Name == "simnode":
 		return nil
+	case p.Name == "aurora":
+		return errors.New("it has no functions of the write-ahead log; use commit_fence=table")
 	case p.Fence.Valid:
 		return errors.New("it has no pg_xact_status that holds for all nodes; use commit_fence=table")
 	default:

@@ -102,6 +102,9 @@ func (s *Server) beyond(position uint64, at time.Time) (age time.Duration, alway
 // Lag returns the lag of a server at its last answer. primary is the server that it would
 // follow as a standby, or nil if that isn't known. others are the servers that answer.
 func (s *Server) Lag(primary *Server, others []*Server) Lag {
+	if s.last.Told != nil {
+		return *s.last.Told
+	}
 	if !s.last.Standby {
 		return s.ofSubscriber(others)
 	}

@@ -20,6 +20,8 @@ type Report struct {
 	Standby, Stopped bool
 	// Replayed is the age of the last commit that a standby has replayed; 0 if there is none.
 	Replayed time.Duration
+	// Told is what a server says of its lag, if it knows that itself. Only Standby is set beside it.
+	Told *Lag
 	// Feeds are the names of the logical slots that the server reads on others, sorted.
 	Feeds []string
 	// Slots are the logical slots that others read on the server, by name.
@@ -34,8 +36,18 @@ type Slot struct {
 	Active bool
 }
 
+// maxToldMillis is a year. It keeps any number within a Duration.
+const maxToldMillis = 365 * 24 * 3600 * 1000
+
 // Read reads the row of an answer, and reports whether it is one.
 func Read(row [][]byte) (Report, bool) {
+	if len(row) == 2 {
+		r := Report{Standby: string(row[0]) == "t", Told: new(Lag)}
+		if millis, err := strconv.ParseFloat(string(row[1]), 64); r.Standby && err == nil && millis >= 0 {
+			r.Told.Known, r.Told.Age = true, time.Duration(min(millis, maxToldMillis)*float64(time.Millisecond))
+		}
+		return r, true
+	}
 	if len(row) != 7 {
 		return Report{}, false
 	}

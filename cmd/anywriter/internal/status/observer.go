@@ -45,8 +45,8 @@ const settlePoll = 25 * time.Millisecond
 func (o *Observer) Settle(ctx context.Context, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	_ = o.cluster.WaitDiscovery(ctx) // the report has its error
 	for was := false; ; {
+		_ = o.cluster.WaitDiscovery(ctx) // the report has its error; a node's answer may start it
 		now := settled(o.cluster.Stats().Nodes)
 		if was && now { // twice, because the routing follows the nodes' health
 			return

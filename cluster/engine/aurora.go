@@ -1,0 +1,43 @@
+package engine
+
+// aurora is the profile of Amazon Aurora PostgreSQL: one writer and its replicas on one volume.
+// It refuses the functions of the write-ahead log, so nothing here calls them.
+func aurora() Profile {
+	return Profile{
+		Name:          "aurora",
+		Probe:         postgresProbe(""),
+		Roles:         true,
+		SharedStorage: true,
+		Progress: "select r, case when r then (select s.replica_lag_in_msec from pg_catalog.aurora_replica_status() s " +
+			"where s.server_id = pg_catalog.aurora_db_instance_identifier()) end from pg_catalog.pg_is_in_recovery() r",
+		Identity: "select c.system_identifier::pg_catalog.text, pg_catalog.aurora_db_instance_identifier(), null::pg_catalog.text as extensions " +
+			"from pg_catalog.pg_control_system() c",
+		Reset: postgresReset,
+		Fence: Support{
+			Valid: true,
+			Why:   "one writer decides a unique key, and a failover loses no commit",
+		},
+		Causality: Support{
+			Valid: true,
+			Why:   "an operation with a token that has a write runs on the writer",
+		},
+		LockTimeout: true,
+		Processes:   true,
+		Limits: []string{
+			"The driver finds the instances from the cluster endpoint, and follows a promotion without DNS ([aurora.md](aurora.md#the-driver-on-aurora)).",
+			"`commit_fence=xid` is refused, because Aurora has no functions of the write-ahead log. `commit_fence=table` works.",
+		},
+		Sources: []string{
+			"https://docs.aws.amazon.com/AmazonRDS/latest/AuroraUserGuide/aurora_replica_status.html",
+			"https://github.com/aws/aws-advanced-go-wrapper",
+		},
+	}
+}
+
+// auroraMarker is a function that only Aurora has. Identity lists it among the extensions.
+const auroraMarker = "aurora_replica_status"
+
+// auroraMembers leaves out instances that have been silent for five minutes: a deleted one stays
+// listed for a while. The instance that answers may have no time of its own.
+const auroraMembers = "select s.server_id from pg_catalog.aurora_replica_status() s where s.session_id = 'MASTER_SESSION_ID' " +
+	"or s.last_update_timestamp is null or s.last_update_timestamp > pg_catalog.now() - interval '5 minutes'"
