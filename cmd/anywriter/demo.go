@@ -47,6 +47,7 @@ type demoFlags struct {
 	plain    bool
 	http     httpFlag
 	sabotage simnode.Sabotage
+	compare  compareFlags
 }
 
 func parseDemo(args []string, stderr io.Writer) (demoFlags, error) {
@@ -58,7 +59,11 @@ func parseDemo(args []string, stderr io.Writer) (demoFlags, error) {
 	flags.DurationVar(&f.duration, "duration", 30*time.Second, "how long the bank works, "+shortestDemo.String()+" or more")
 	flags.BoolVar(&f.plain, "plain", false, "print lines instead of redrawing the screen, also on a terminal")
 	flags.StringVar(&sabotage, "sabotage", "", "break the cluster on purpose: lost-write, double-apply or stale-cache")
+	f.compare.define(flags)
 	if err := parseFlags(flags, f.http.define(flags, args), stderr); err != nil {
+		return f, err
+	}
+	if err := f.compare.check(flags, stderr); err != nil {
 		return f, err
 	}
 	var err error
@@ -99,6 +104,9 @@ func runDemo(ctx context.Context, args []string, stdout, stderr io.Writer) error
 	flags, err := parseDemo(args, stderr)
 	if err != nil {
 		return err
+	}
+	if flags.compare.on {
+		return runCompare(ctx, flags, stdout, stderr)
 	}
 	d := &demo{flags: flags, view: newView(stdout, flags.plain)}
 	defer d.close()

@@ -20,7 +20,8 @@ commands:
   status  show each node of a cluster, and where the driver would send work
   doctor  explain why a data source name or a cluster doesn't work
   demo    run a bank on a simulated cluster while its nodes are killed, frozen
-          and partitioned; exit status 0 only if nothing was lost
+          and partitioned; exit status 0 only if nothing was lost. With
+          --compare, measure a single writer beside it
   sim     keep a simulated cluster on loopback ports, for psql and programs
   fence   install, inspect or purge the table of the commit fence
   version print the version
