@@ -150,7 +150,7 @@ func (n *Node) launch() (*process, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &process{node: core, cancel: cancel}
 	cfg := session.Config{
-		Node: core, Locks: n.joinLocks(core), Engine: n.sim.engine, Hooks: n.hooks(), Roles: n.sim.roles, Version: version,
+		Node: core, Engine: n.sim.engine, Hooks: n.hooks(), Roles: n.sim.roles, Version: version,
 		Ledger:    &n.sim.ledger,
 		Occupancy: &n.sim.occupancy,
 		LogEnd:    func() uint64 { return uint64(n.sim.volume.VDL()) },
@@ -163,6 +163,9 @@ func (n *Node) launch() (*process, error) {
 		CutOff:               n.cutOff,
 	}
 	p.writer = n.place(core, &cfg)
+	if !cfg.SingleWriter.Standby { // a standby's locks are its own
+		cfg.Locks = n.joinLocks(core)
+	}
 	sessions, err := session.NewFactory(cfg)
 	if err != nil {
 		cancel()

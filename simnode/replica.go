@@ -31,8 +31,7 @@ func (n *Node) place(core *node.Node, cfg *session.Config) (writer bool) {
 	if writer {
 		cfg.Node = writerCore{core, n}
 	} else {
-		// As on a standby, its locks are its own.
-		cfg.Node, cfg.Locks, cfg.ReadOnly = replicaCore{core}, nil, func() bool { return true }
+		cfg.Node, cfg.ReadOnly = replicaCore{core}, func() bool { return true }
 	}
 	return writer
 }
