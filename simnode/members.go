@@ -23,7 +23,7 @@ const (
 // AddNode starts one more node with the next number, and returns when it serves and its vote
 // counts. From then on DSN, Nodes and the setting simnode.nodes name it, so that a driver with
 // discover=sql finds it. Transactions go on meanwhile. If ctx ends first, the node is removed
-// again.
+// again. With Config.SingleWriter the node is a replica.
 func (s *Sim) AddNode(ctx context.Context) (*Node, error) {
 	leave, err := s.changeMembers(ctx)
 	if err != nil {
@@ -85,8 +85,11 @@ func (s *Sim) RemoveNode(ctx context.Context, n int) error {
 		return fmt.Errorf("%w: node %d", ErrRemoved, n)
 	case len(s.Nodes()) == 1:
 		return fmt.Errorf("simnode: RemoveNode: node %d is the last one", n)
+	case leaving == s.Writer():
+		return fmt.Errorf("simnode: RemoveNode: node %d is the single writer; call Failover first", n)
 	}
 	leaving.listed.Store(false)
+	s.control.look()
 	resume, err := leaving.sendClientsAway(ctx)
 	if err == nil {
 		err = s.reconfigure(ctx, s.Nodes())
@@ -144,6 +147,7 @@ func (s *Sim) changeMembers(ctx context.Context) (leave func(), err error) {
 // endChange lets the next change of members begin. The storage may still write the configuration
 // of a change that was given up, so that is first put right, as soon as the storage answers.
 func (s *Sim) endChange() {
+	s.control.look()
 	if !s.unsettled {
 		<-s.changing
 		return
@@ -166,6 +170,9 @@ func numbersOf(nodes []*Node) []txlog.NodeID {
 // reconfigure writes a configuration to the log (rule 17). Commits wait meanwhile, because
 // the storage would refuse those with the votes of the old one.
 func (s *Sim) reconfigure(ctx context.Context, members []*Node) error {
+	if s.control != nil {
+		return nil // replicas are no members
+	}
 	var running []*node.Node
 	for _, n := range s.everyNode() {
 		if p := n.process.Load(); p != nil && !n.frozen.Load() {

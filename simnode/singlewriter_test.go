@@ -197,6 +197,26 @@ func TestPromotionWaitsForAReplica(t *testing.T) {
 	})
 }
 
+func TestReplicasComeAndGo(t *testing.T) {
+	simtest.Virtual(t, singleWriter(), func(t *testing.T, sim *simnode.Sim) {
+		added, err := sim.AddNode(t.Context())
+		require.NoError(t, err)
+		simtest.Fails(t, simtest.Connect(t, sim, 4), "25006", "update t set n = 1")
+		require.ErrorContains(t, sim.RemoveNode(t.Context(), 1), "single writer")
+		require.NoError(t, sim.RemoveNode(t.Context(), 2))
+		require.NoError(t, sim.RemoveNode(t.Context(), 3))
+		<-time.After(endpointDelay + time.Second)
+		for range 2 {
+			require.Equal(t, "4", nodeBehind(sim.ReaderEndpoint(), sim.Dial))
+		}
+		thaw := added.Freeze()
+		simtest.Exec(t, simtest.Connect(t, sim, 1), "update t set n = 1")
+		thaw()
+		require.NoError(t, sim.Failover(t.Context()))
+		require.Equal(t, "2", simtest.Value(t, simtest.Connect(t, sim, 4), "update t set n = n + 1 returning n"))
+	})
+}
+
 func TestSingleWriterKeepsEveryCommitUnderThePlan(t *testing.T) {
 	cfg := singleWriter()
 	cfg.PromoteAfter = 300 * time.Millisecond
