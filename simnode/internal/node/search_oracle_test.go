@@ -121,6 +121,23 @@ func (o *oracle) certify(lsn txlog.LSN, r *message.Record, tx *modelTx) {
 	}
 }
 
+// accepted checks a vote: the voter holds the keys of what it has voted for until it has applied that.
+func (o *oracle) accepted(v message.Vote, applied txlog.LSN) {
+	tx, log := o.txs[v.TxID], o.w.volume.records()
+	for i := int(applied); tx != nil && i < len(log); i++ {
+		r := &log[i]
+		if r.TxID == v.TxID {
+			return // a repeated vote
+		}
+		voted := slices.ContainsFunc(r.Votes, func(w message.VoteRef) bool { return w.Voter == v.Voter && w.Inc == v.Inc })
+		for _, k := range r.Keys {
+			if voted && k.Mode == txlog.ModeWritten && slices.ContainsFunc(tx.writes, func(w txlog.Write) bool { return w.Key == k.Key }) {
+				o.fail("node %d accepts %v over %s, which it has promised to LSN %d and not applied", v.Voter, v.TxID, k.Key, i+1)
+			}
+		}
+	}
+}
+
 // snapshot checks that a statement doesn't go behind what was answered before it
 // arrived.
 func (o *oracle) snapshot(node txlog.NodeID, s, floor txlog.LSN) {

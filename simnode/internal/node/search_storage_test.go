@@ -22,6 +22,9 @@ type realVolume struct {
 	checked [volume.StorageNodes]txlog.LSN           // their durable logs were compared up to here
 	stopped volume.StorageSet                        // as the heads are told
 
+	// acceptLoss is how many Accepts are lost on top, so that takeovers find gaps and lone records.
+	acceptLoss float64
+
 	log          []message.Record // what any head has had durable
 	epoch        message.Epoch    // of the latest head
 	replacements message.Epoch
@@ -42,13 +45,15 @@ var operator = fabric.Addr{Kind: fabric.KindSupervisor}
 func newRealVolume(w *world, mutants volume.Mutant) *realVolume {
 	v := &realVolume{w: w, cfg: volume.Config{Members: w.members, Mutants: mutants}}
 	v.cfg.Segment = []int{4, 16, 0}[w.rng.IntN(3)]
-	v.cfg.Keep = v.cfg.Segment
-	for i := range v.storage {
-		v.start(i)
-	}
-	for id := range v.heads {
-		w.after(0, func() { v.startHead(id) })
-	}
+	v.cfg.Keep, v.acceptLoss = v.cfg.Segment, []float64{0, 0.3}[w.rng.IntN(2)]
+	w.after(0, func() { // a test may change cfg until then
+		for i := range v.storage {
+			v.start(i)
+		}
+		for id := range v.heads {
+			v.startHead(id)
+		}
+	})
 	return v
 }
 
@@ -93,7 +98,11 @@ func address(p volume.Party) fabric.Addr {
 func (v *realVolume) emit(from fabric.Addr, outs []volume.Output) {
 	for _, o := range outs {
 		payload := message.Encode(o.Msg)
+		_, accept := o.Msg.(message.Accept)
 		for _, to := range o.To {
+			if accept && !v.w.healing && v.w.rng.Float64() < v.acceptLoss {
+				continue
+			}
 			v.w.post(from, address(to), payload)
 		}
 	}
@@ -165,7 +174,10 @@ func (v *realVolume) checkHead(h *modelHead) {
 		h.checked = 0
 		return
 	}
-	v.epoch = max(v.epoch, head.Epoch())
+	if head.Epoch() > v.epoch {
+		v.epoch = head.Epoch()
+		v.checkAdopted(head)
+	}
 	for h.checked = max(h.checked, head.Log().Cut()); h.checked < head.VDL(); {
 		h.checked++
 		r, _ := head.Log().Record(h.checked)
@@ -175,6 +187,22 @@ func (v *realVolume) checkHead(h *modelHead) {
 			v.checkCopies(h.checked)
 		}
 		v.compare("a head", h.checked, &r)
+	}
+}
+
+// checkAdopted wants all that is durable in the log of the latest head.
+func (v *realVolume) checkAdopted(head *volume.Head) {
+	for lsn := head.VDL() + 1; int(lsn) <= len(v.log); lsn++ {
+		r, _ := head.Log().Record(lsn)
+		v.compare("a new head", lsn, &r)
+	}
+	epoch := message.Epoch(0)
+	for lsn := max(head.VDL(), head.Log().Cut()+1); lsn <= head.State().Length(); lsn++ {
+		r, _ := head.Log().Record(lsn)
+		if epoch != 0 && r.PrevOrigEpoch != epoch {
+			v.w.oracle.fail("a new head has LSN %d behind another record than it was decided after", lsn)
+		}
+		epoch = r.OrigEpoch
 	}
 }
 
@@ -253,6 +281,10 @@ func (v *realVolume) fault(kind int) {
 		v.failHead()
 	case wipeFault:
 		v.wipe(v.w.rng.IntN(volume.StorageNodes))
+	case straddleFault:
+		v.straddle()
+	case declineFault:
+		v.declineLate()
 	case quorumFault:
 		v.loseQuorum()
 	case memberFault:
@@ -268,7 +300,7 @@ func (v *realVolume) failHead() {
 	w := v.w
 	id := slices.IndexFunc(v.heads[:], func(h modelHead) bool { return h.machine != nil && h.machine.Bidding() })
 	if id < 0 {
-		id = int(max(v.epoch, 1).Head())
+		id = v.leader()
 	}
 	if w.rng.IntN(5) == 0 {
 		id = w.rng.IntN(message.Heads)
@@ -281,8 +313,11 @@ func (v *realVolume) failHead() {
 	case 1:
 		h.frozenUntil = max(h.frozenUntil, w.now+length)
 	default: // its last records reach some storage nodes only, now or late
-		late := []time.Duration{0, 0, w.upTo(400 * time.Millisecond)}[w.rng.IntN(3)]
-		for _, i := range w.rng.Perm(volume.StorageNodes)[w.rng.IntN(4):] {
+		late := []time.Duration{0, w.upTo(600 * time.Millisecond)}[w.rng.IntN(2)]
+		for other := range v.heads {
+			w.impairFor(length, headAt(other), headAt(id), 0)
+		}
+		for _, i := range w.rng.Perm(volume.StorageNodes)[w.rng.IntN(2)*w.rng.IntN(4):] {
 			w.impairFor(length, headAt(id), storageAddr(message.StorageID(i+1)), late)
 		}
 	}
@@ -301,6 +336,39 @@ func (v *realVolume) wipe(i int) {
 		v.checkAllCopies()
 	}
 }
+
+// straddle wipes one of three storage nodes that have the last records, and has it refilled from
+// the three that get them late.
+func (v *realVolume) straddle() {
+	w, order := v.w, v.w.rng.Perm(volume.StorageNodes)
+	at := func(n int) fabric.Addr { return storageAddr(message.StorageID(order[n] + 1)) }
+	for n := 3; n < volume.StorageNodes; n++ {
+		w.impairFor(100*time.Millisecond, headAt(v.leader()), at(n), 100*time.Millisecond+w.upTo(40*time.Millisecond))
+	}
+	w.impairFor(150*time.Millisecond, at(1), at(0), 0)
+	w.impairFor(150*time.Millisecond, at(2), at(0), 0)
+	w.after(30*time.Millisecond, func() { v.wipe(order[0]) })
+}
+
+// declineLate has a head decline appends and die. Its answers arrive while the same appends are
+// on their way to its successor.
+func (v *realVolume) declineLate() {
+	w, old := v.w, v.leader()
+	if v.stopped != 0 || v.heads[old].machine == nil {
+		return
+	}
+	for _, n := range w.nodes {
+		w.impairFor(50*time.Millisecond, headAt(old), nodeAddr(n.id), 400*time.Millisecond)
+		for _, id := range []int{(old + 1) % message.Heads, (old + 2) % message.Heads} {
+			w.impairFor(450*time.Millisecond, nodeAddr(n.id), headAt(id), 200*time.Millisecond)
+		}
+	}
+	v.stopped = volume.Only(1) | volume.Only(2) | volume.Only(3)
+	w.after(50*time.Millisecond, func() { v.heads[old].machine, v.heads[old].checked, v.stopped = nil, 0, 0 })
+	w.after(time.Second, func() { v.startHead(old) })
+}
+
+func (v *realVolume) leader() int { return int(max(v.epoch, 1).Head()) }
 
 // loseQuorum stops three storage nodes for a while, with or without a word to the heads.
 func (v *realVolume) loseQuorum() {

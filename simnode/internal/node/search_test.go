@@ -6,7 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/mutant"
 	"github.com/anywriter/anywriter/simnode/internal/storage/volume"
 )
@@ -50,6 +53,7 @@ func TestSearch(t *testing.T) {
 	}
 	commits := 0
 	var events uint64
+	seen := map[string]int{}
 	for seed := *firstSeed; seed < *firstSeed+seeds; seed++ {
 		w := newWorld(seed, 0, 0)
 		if v := w.run(runLength); v != "" {
@@ -57,14 +61,37 @@ func TestSearch(t *testing.T) {
 		}
 		commits += w.oracle.commits
 		events += w.events
+		w.count(seen)
 		if done := seed - *firstSeed + 1; done%*everySeeds == 0 && testing.Verbose() {
 			fmt.Printf("%d seeds done (%d to %d), %d commits, %d events, no violation\n", done, *firstSeed, seed, commits, events)
 		}
 	}
-	t.Logf("%d seeds, %d commits, %d events", seeds, commits, events)
+	t.Logf("%d seeds, %d commits, %d events, %v", seeds, commits, events, seen)
+	for what, n := range seen {
+		if n == 0 && seeds >= 20 {
+			t.Errorf("no %s in %d seeds", what, seeds)
+		}
+	}
 	if commits < int(seeds)*50 {
 		t.Fatalf("only %d commits in %d seeds: the search exercises nothing", commits, seeds)
 	}
+}
+
+// count adds up how often a run has met the rarer parts of the protocol.
+func (w *world) count(seen map[string]int) {
+	v, ok := w.volume.(*realVolume)
+	if !ok {
+		return
+	}
+	kinds := map[message.RecordKind]int{}
+	for i := range v.log {
+		kinds[v.log[i].Kind]++
+	}
+	seen["takeovers"] += kinds[message.RecordBarrier]
+	seen["configurations"] += kinds[message.RecordConfig]
+	seen["marks"] += kinds[message.RecordMark]
+	seen["wipes"] += int(v.replacements)
+	seen["checkpoints loaded"] += w.oracle.loads
 }
 
 // focus arranges a run so that a mutant comes out soon; most do under any faults.
@@ -88,6 +115,11 @@ func focus(w *world, m mutant.Set) {
 		w.mix = []int{longLagFault}
 	case mutant.LeaseFromReply, mutant.NoDriftMargin:
 		w.mix = []int{deafFault}
+	case mutant.StaleDecline:
+		w.mix = []int{declineFault, idleFault, idleFault, idleFault}
+	case mutant.ForgottenBeforeApply:
+		w.mix, w.net.loss, w.net.slow = []int{longLagFault, idleFault, idleFault}, 0, 0
+		focusStorage(w, volume.MutantNoMarkCheck)
 	default: // whatever the seed says
 	}
 }
@@ -106,6 +138,8 @@ func soon(m mutant.Set) uint64 {
 		return 94
 	case mutant.RequestIDsRestart:
 		return 196
+	case mutant.ForgottenBeforeApply:
+		return 11
 	case mutant.PartOvertaken:
 		return 130
 	default:
@@ -136,6 +170,9 @@ func TestSearchCatchesMutants(t *testing.T) {
 // The bugs of the storage that a node can see are caught here too; the others are
 // the volume's own search's.
 func TestSearchCatchesStorageMutants(t *testing.T) {
+	heads, quorum := []int{headFault, idleFault}, []int{quorumFault, idleFault, idleFault, idleFault}
+	const rare = volume.MutantOldConfigVotes | volume.MutantOldestSlot | volume.MutantNoPredecessor | volume.MutantSettleAnyEpoch
+	behind := []int{deafFault, freezeFault, partitionFault}
 	for _, c := range []struct {
 		name   string
 		mutant volume.Mutant
@@ -143,23 +180,66 @@ func TestSearchCatchesStorageMutants(t *testing.T) {
 	}{
 		{"DupAppend", volume.MutantDupAppend, nil},
 		{"NoTombstoneCheck", volume.MutantNoTombstoneCheck, []int{freezeFault, partitionFault}},
-		{"LeaseWithoutTail", volume.MutantLeaseWithoutTail, nil},
-		{"RefuseBeforeDurable", volume.MutantRefuseBeforeDurable, nil},
+		{"LeaseWithoutTail", volume.MutantLeaseWithoutTail, behind},
+		{"RefuseBeforeDurable", volume.MutantRefuseBeforeDurable, []int{memberFault, idleFault}},
+		{"OldConfigVotes", volume.MutantOldConfigVotes, []int{memberFault, memberFault, memberFault, partitionFault}},
+		{"NoPromise", volume.MutantNoPromise, heads},
+		{"TwoPromises", volume.MutantTwoPromises, heads},
+		{"OldestSlot", volume.MutantOldestSlot, heads},
+		{"NoPredecessor", volume.MutantNoPredecessor, heads},
+		{"NoRewrite", volume.MutantNoRewrite, heads},
+		{"NoRefill", volume.MutantNoRefill, []int{wipeFault}},
+		{"NoVolumeEpoch", volume.MutantNoVolumeEpoch, []int{straddleFault, idleFault, idleFault}},
+		{"DeclineForgets", volume.MutantDeclineForgets, quorum},
+		{"RoundKeepsAnswers", volume.MutantRoundKeepsAnswers, quorum},
+		{"MarkUnheard", volume.MutantMarkUnheard, behind},
+		{"NoMarkCheck", volume.MutantNoMarkCheck, behind},
+		{"CheckpointForgets", volume.MutantCheckpointForgets, []int{headFault, deafFault, idleFault, idleFault}},
+		{"SettleAnyEpoch", volume.MutantSettleAnyEpoch, heads},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			const within = 60
-			for seed := uint64(1); seed <= within; seed++ {
+			if c.mutant&rare != 0 {
+				longtest.Skip(t)
+			}
+			world := func(seed uint64) *world {
 				w := newWorld(seed, 0, c.mutant)
 				if c.mix != nil {
 					w.mix = c.mix
 				}
-				if v := w.run(runLength); v != "" {
+				focusStorage(w, c.mutant)
+				return w
+			}
+			const within = 500
+			for seed := uint64(1); seed <= within; seed++ {
+				w := world(seed)
+				if v := w.strain(runLength); v != "" {
 					t.Logf("seed %d: %s", seed, v)
+					w = world(seed)
+					w.volume.(*realVolume).cfg.Mutants = 0
+					require.Empty(t, w.strain(runLength), "without the mutant")
 					return
 				}
 			}
 			t.Fatalf("not caught in %d seeds", within)
 		})
+	}
+}
+
+// focusStorage is focus for a bug of the storage.
+func focusStorage(w *world, m volume.Mutant) {
+	v := w.volume.(*realVolume)
+	switch m {
+	case volume.MutantNoPromise:
+		v.acceptLoss, w.net.loss, w.net.slow = 0, 0, 0
+	case volume.MutantTwoPromises, volume.MutantOldestSlot, volume.MutantNoPredecessor, volume.MutantSettleAnyEpoch,
+		volume.MutantRefuseBeforeDurable:
+		v.acceptLoss, w.net.loss, w.net.slow = 0.4, 0, 0.3
+	case volume.MutantDeclineForgets:
+		v.acceptLoss, w.net.dup, w.net.slow = 0, 0.5, 0.3
+	case volume.MutantMarkUnheard, volume.MutantNoMarkCheck, volume.MutantCheckpointForgets:
+		v.cfg.Segment, v.cfg.Keep, v.acceptLoss = 2, 2, 0
+	default:
+		v.acceptLoss = 0
 	}
 }
 

@@ -332,6 +332,9 @@ func (n *modelNode) step() {
 		out, events := c.out, c.events
 		c.out, c.events = nil, nil
 		for _, e := range out {
+			if v, ok := e.msg.(message.Vote); ok && v.Accept {
+				n.w.oracle.accepted(v, n.store.applied)
+			}
 			for _, to := range e.to {
 				n.w.send(nodeAddr(n.id), to, e.msg)
 			}
@@ -416,11 +419,12 @@ func newWorld(seed uint64, mutants mutant.Set, storage volume.Mutant) *world {
 	// The atomic volume is faster and holds only what the rules say; the real one
 	// adds everything that lies between an append and its durability. The atomic one
 	// also lets a minority's votes pass with that mutant, which the real one checks.
-	if storage == 0 && (seed%2 == 0 || mutants.Has(mutant.MinorityQuorum)) {
+	needsReal := storage != 0 || mutants&(mutant.StaleDecline|mutant.ForgottenBeforeApply) != 0
+	if !needsReal && (seed%2 == 0 || mutants.Has(mutant.MinorityQuorum)) {
 		w.volume = newAtomicVolume(w, w.members)
 	} else {
-		for _, kind := range []int{headFault, headFault, wipeFault, quorumFault, memberFault} {
-			for range []int{0, 1, 1, 2}[w.rng.IntN(4)] {
+		for _, kind := range []int{headFault, headFault, wipeFault, quorumFault, memberFault, straddleFault, declineFault} {
+			for range []int{0, 0, 1, 2}[w.rng.IntN(4)] {
 				w.mix = append(w.mix, kind)
 			}
 		}
@@ -462,6 +466,9 @@ const (
 	wipeFault
 	quorumFault
 	memberFault
+	straddleFault
+	declineFault
+	idleFault // gives the others time
 )
 
 // faults plays one fault and plans the next.
@@ -642,15 +649,20 @@ func (w *world) impairLink(from, to fabric.Addr, late time.Duration) {
 	w.net.cut[[2]fabric.Addr{from, to}] = true
 }
 
-// run plays a whole search run: load under faults, healing, and the checks of the
-// end. It gives the first violation, or "".
-func (w *world) run(length time.Duration) string {
+// strain plays load under faults. It gives the first violation, or "".
+func (w *world) strain(length time.Duration) string {
 	w.after(20*time.Millisecond, w.faults)
 	for range 2 + w.rng.IntN(5) {
 		w.clients++
 		w.after(w.upTo(10*time.Millisecond), w.client(w.clients))
 	}
 	w.runUntil(length)
+	return w.oracle.violation
+}
+
+// run plays a whole search run: strain, healing, and the checks of the end.
+func (w *world) run(length time.Duration) string {
+	w.strain(length)
 	w.healing = true
 	w.volume.heal()
 	clear(w.net.cut)

@@ -197,8 +197,11 @@ func (c *Candidate) collect(now time.Duration, from Party, m message.Message) []
 		b.promise(&c.outbox, &p)
 	}
 	need := WriteQuorum
-	if c.cfg.Mutants.has(MutantTwoPromises) {
+	switch {
+	case c.cfg.Mutants.has(MutantTwoPromises):
 		need = 2
+	case c.cfg.Mutants.has(MutantThreePromises):
+		need = 3
 	}
 	if b.read() < need {
 		return c.out

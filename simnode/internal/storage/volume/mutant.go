@@ -36,6 +36,8 @@ const (
 	MutantNoPromise
 	// MutantTwoPromises takes over with two promises (rule 20).
 	MutantTwoPromises
+	// MutantThreePromises takes over with three, which a wipe can undo (hole 23).
+	MutantThreePromises
 	// MutantOldestSlot adopts the slot with the lowest epoch (rule 20).
 	MutantOldestSlot
 	// MutantNoPredecessor adopts a record that followed another than the one before it (rule 20).
