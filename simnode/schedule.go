@@ -30,10 +30,13 @@ const (
 	FaultLossyStorage   // Sim.FailStorage of half the requests
 	FaultNoQuorum       // the storage node and another zone stop, so that writes fail; at the end the node is replaced
 
+	FaultAddNode // Sim.AddNode, and at the end Sim.RemoveNode of that node
+
 	faultKinds
 )
 
-// AllFaults gives every kind that strikes a node. StorageFaults has the others.
+// AllFaults gives every kind that strikes a node. It leaves out StorageFaults and FaultAddNode,
+// so that a seed keeps its plan.
 func AllFaults() []FaultKind {
 	return []FaultKind{FaultKill, FaultFreeze, FaultPartition, FaultIsolate, FaultDropBefore, FaultDropAfter, FaultReadOnly}
 }
@@ -80,6 +83,8 @@ func (k FaultKind) String() string {
 		return "lossy"
 	case FaultNoQuorum:
 		return "no-quorum"
+	case FaultAddNode:
+		return "add-node"
 	default:
 		return "unknown"
 	}
@@ -102,7 +107,7 @@ func (k FaultKind) commitPoint() CommitPoint {
 type Fault struct {
 	Kind FaultKind
 	// Node is the number of the node, or of the storage node for the kinds that strike one.
-	// The kinds that strike the head ignore it.
+	// FaultAddNode and the kinds that strike the head ignore it.
 	Node        int
 	From, Until time.Duration
 	// Commits is how many commits lose their replies, for the kinds that drop them;
@@ -129,6 +134,8 @@ func (f Fault) Target() string {
 	switch {
 	case f.Kind.onHead():
 		return "the head"
+	case f.Kind == FaultAddNode:
+		return "a new node"
 	case f.Kind.onStorageNode():
 		return AtStorageNode(f.Node).String()
 	default:
@@ -171,7 +178,7 @@ func Plan(duration time.Duration, nodes int, seed uint64, kinds ...FaultKind) []
 			switch {
 			case kind.onStorageNode():
 				f.Node = 1 + random.IntN(storageNodes)
-			case !kind.onHead():
+			case !kind.onHead() && kind != FaultAddNode:
 				f.Node = 1 + random.IntN(nodes)
 			}
 			if kind.commitPoint() != CommitPointUnknown {
@@ -234,7 +241,7 @@ func (s *Schedule) Play(ctx context.Context) {
 		if !waitUntil(ctx, start.Add(f.From)) {
 			return
 		}
-		undo := s.inject(f)
+		undo := s.inject(ctx, f)
 		s.mark(i, func(f *Fault) { f.Fired = true })
 		done := waitUntil(ctx, start.Add(f.Until))
 		undo()
@@ -245,7 +252,10 @@ func (s *Schedule) Play(ctx context.Context) {
 	}
 }
 
-func (s *Schedule) inject(f Fault) Undo {
+func (s *Schedule) inject(ctx context.Context, f Fault) Undo {
+	if f.Kind == FaultAddNode {
+		return s.sim.visit(ctx)
+	}
 	if f.Kind.onHead() || f.Kind.onStorageNode() {
 		undo, err := s.sim.storageFault(f)
 		if err != nil { // NewSchedule has checked all but that the cluster runs
@@ -276,6 +286,22 @@ func (s *Schedule) inject(f Fault) Undo {
 			}
 		}
 		return s.sim.Partition([]Endpoint{AtNode(f.Node)}, others)
+	}
+}
+
+// visit adds a node, which Undo removes. The cluster's events tell if either fails.
+func (s *Sim) visit(ctx context.Context) Undo {
+	node, err := s.AddNode(ctx)
+	if err != nil {
+		s.record("schedule", "failed", err.Error())
+		return func() {}
+	}
+	return func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*farewellLimit)
+		defer cancel()
+		if err := s.RemoveNode(ctx, node.number); err != nil {
+			s.record("schedule", "failed", err.Error())
+		}
 	}
 }
 

@@ -2,6 +2,7 @@ package simnode_test
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"strconv"
 	"sync"
@@ -12,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simtest"
 )
@@ -206,6 +208,36 @@ func TestZoneAndOneMoreLost(t *testing.T) {
 	}
 }
 
+func TestDriverWithoutAWriteQuorum(t *testing.T) {
+	simtest.Virtual(t, withLatency(), func(t *testing.T, sim *simnode.Sim) {
+		cfg, err := driver.ParseConfig(sim.DSN())
+		require.NoError(t, err)
+		cfg.DialFunc = sim.Dial
+		db := sql.OpenDB(driver.NewConnector(cfg))
+		defer db.Close()
+		require.NoError(t, db.Ping())
+		repair, err := sim.StopAZ(1)
+		require.NoError(t, err)
+		_, err = sim.StopStorage(2)
+		require.NoError(t, err)
+		for range 10 {
+			_, err = db.Exec("update t set n = n + 1")
+			require.ErrorContains(t, err, "no write quorum")
+			require.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err))
+			tx, err := db.Begin()
+			require.NoError(t, err)
+			_, err = tx.Exec("update t set n = n + 1")
+			require.NoError(t, err)
+			require.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(tx.Commit()))
+			<-time.After(100 * time.Millisecond)
+		}
+		repair()
+		var n int
+		require.NoError(t, db.QueryRow("update t set n = n + 1 returning n").Scan(&n))
+		require.Equal(t, 1, n)
+	})
+}
+
 // A record on three storage nodes is in doubt. It must not keep the nodes from their leases.
 func TestReadsGoOnBehindARecordInDoubt(t *testing.T) {
 	simtest.Virtual(t, withLatency(), func(t *testing.T, sim *simnode.Sim) {
@@ -266,18 +298,28 @@ func TestScheduleOfStorageFaults(t *testing.T) {
 		}
 		kinds := simnode.StorageFaults()
 		stop := counters(t, sim)
-		play(6*time.Second, kinds[:len(kinds)-1]...)
+		play(7*time.Second, append(kinds[:len(kinds)-1], simnode.FaultAddNode)...)
 		require.Less(t, stop(), 500*time.Millisecond)
 		play(time.Second, simnode.FaultNoQuorum)
 		requireComplete(t, sim)
+		require.Len(t, sim.Nodes(), 3)
 		seen := map[string]int{}
 		for _, e := range sim.Events() {
 			seen[e.Kind]++
 		}
-		for kind, want := range map[string]int{"takeover": 3, "stop": 4, "replace": 2, "refilled": 2, "latency": 1, "loss": 1} {
+		for kind, want := range map[string]int{"takeover": 3, "stop": 4, "replace": 2, "refilled": 2, "latency": 1, "loss": 1, "add": 1, "failed": 0} {
 			assert.Equal(t, want, seen[kind], kind)
 		}
 		_, err := simnode.NewSchedule(sim, []simnode.Fault{{Kind: simnode.FaultSlowStorage, Node: 7}})
 		require.ErrorContains(t, err, "fault 1 is on storage node 7")
 	})
+}
+
+// Seeds that users have written down keep their plans.
+func TestPlanKeepsItsDraws(t *testing.T) {
+	var nodes []int
+	for _, f := range simnode.Plan(10*time.Second, 3, 1, simnode.AllFaults()...) {
+		nodes = append(nodes, f.Node)
+	}
+	require.Equal(t, []int{3, 1, 1, 1, 2, 1, 3}, nodes)
 }
