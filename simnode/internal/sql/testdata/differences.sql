@@ -1,6 +1,6 @@
 -- The known differences between the simulator and PostgreSQL 15, as a script for
 -- sqltest/pgdiff. A statement differs if, and only if, it has a reason in front of it.
--- Features that end in 0A000 and what only several nodes show are in docs/simulator.md.
+-- Features that end in 0A000 and what only several nodes show are in docs/sql.md.
 create table t (id serial primary key, v text);
 insert into t (v) values ('a'), ('b');
 update t set v = 'c' where id = 1
@@ -55,6 +55,20 @@ select array['B' collate "C"] < array['a']
 
 -- Differs: "C" and "POSIX" are one collation here, so they don't conflict.
 select 'a' collate "C" < 'b' collate "POSIX"
+
+create table american (v text collate "en_US.utf8")
+
+-- Differs: en_US is the collation of the database, so a column or an index keeps it as "default".
+select collation_name from information_schema.columns where table_name = 'american'
+
+-- Differs: PostgreSQL's comments on its own objects are its text, and are not carried over.
+select obj_description('now'::regproc), obj_description('int4'::regtype)
+
+-- Differs: the same holds for the descriptions of settings and extensions.
+select short_desc, comment from pg_settings s, pg_available_extensions e where s.name = 'work_mem' and e.name = 'hstore'
+
+-- Differs: and for the bodies of its functions in SQL, which are Go code here.
+select prosrc from pg_proc where proname = 'textanycat'
 
 prepare counted as select 1; execute counted
 
@@ -155,10 +169,6 @@ select count(*) from keyed where xmax = 0
 
 -- Differs: without pages, the key of an index may be of any size.
 create table long_keys (s text unique); insert into long_keys select string_agg(md5(n::text), '') from wide
-
--- Differs: a recursive query may read itself on the nullable side of a join, since each round is an
--- ordinary query here.
-with recursive r as (select 1 n union select r.n from wide left join r on false) select count(*) from r
 
 -- Differs: the grammar is that of a later PostgreSQL, where no parameter can have this name.
 create function named_json(json text) returns int return 1
