@@ -60,7 +60,8 @@ func (r *reader) writes(dst []txlog.Write) []txlog.Write {
 func writesSize(writes []txlog.Write) int {
 	size := 2
 	for i := range writes {
-		size += 7 + len(writes[i].Key) + len(writes[i].Row) + len(writes[i].MovedTo)
+		n := len(writes[i].Key) + len(writes[i].Row) + len(writes[i].MovedTo)
+		size += 8 + n + min(n>>7, 8) // longer fields have longer lengths
 	}
 	return size
 }
