@@ -124,11 +124,11 @@ func (o *oracle) certify(lsn txlog.LSN, r *message.Record, tx *modelTx) {
 // accepted checks a vote: the voter holds the keys of what it has voted for until it has applied that.
 func (o *oracle) accepted(v message.Vote, applied txlog.LSN) {
 	tx, log := o.txs[v.TxID], o.w.volume.records()
-	for i := int(applied); tx != nil && i < len(log); i++ {
+	if _, late := o.decided[v.TxID]; late || tx == nil {
+		return
+	}
+	for i := int(applied); i < len(log); i++ {
 		r := &log[i]
-		if r.TxID == v.TxID {
-			return // a repeated vote
-		}
 		voted := slices.ContainsFunc(r.Votes, func(w message.VoteRef) bool { return w.Voter == v.Voter && w.Inc == v.Inc })
 		for _, k := range r.Keys {
 			if voted && k.Mode == txlog.ModeWritten && slices.ContainsFunc(tx.writes, func(w txlog.Write) bool { return w.Key == k.Key }) {

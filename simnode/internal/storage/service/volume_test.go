@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/checkpoint"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
 	"github.com/anywriter/anywriter/simnode/internal/storage/volume"
 	"github.com/anywriter/anywriter/simnode/internal/world/evlog"
@@ -296,6 +298,34 @@ func TestFrozenHeadAndGarbage(t *testing.T) {
 	})
 }
 
+// A new head has the rows and the outcomes from checkpoints that have passed through a refill.
+func TestTakeoverFromRefilledCheckpoints(t *testing.T) {
+	bubble(t, fabric.Link{}, func(t *testing.T, f *fabric.Fabric, v *Volume, c *client) {
+		const n = 5_000
+		for seq := uint64(1); seq <= n; seq++ {
+			c.send(HeadAddr(), c.commit(seq))
+			c.decided()
+		}
+		for id := message.StorageID(1); id <= volume.StorageNodes; id++ {
+			require.NoError(t, v.ReplaceStorage(id))
+			time.Sleep(60 * time.Millisecond)
+			require.Positive(t, v.Storage(id).Cut)
+		}
+		for id := range uint8(message.Heads) {
+			v.KillHead(id)()
+		}
+		time.Sleep(400 * time.Millisecond)
+		head := HeadAddrs()[v.Leader()]
+		c.send(head, c.commit(7))
+		assert.Equal(t, txlog.LSN(8), c.decided().LSN)
+		c.send(head, message.Fetch{})
+		loaded, err := checkpoint.Decode((<-c.got).(message.Checkpoint).Pieces)
+		require.NoError(t, err)
+		assert.Len(t, slices.Collect(loaded.Rows()), int(loaded.LSN())-1)
+		assert.Equal(t, txlog.LSN(n+2), v.VDL(), "the fence, the commits and a barrier")
+	})
+}
+
 func TestReconfigure(t *testing.T) {
 	bubble(t, fabric.Link{Latency: time.Millisecond}, func(t *testing.T, f *fabric.Fabric, v *Volume, c *client) {
 		require.NoError(t, v.Reconfigure(t.Context(), []txlog.NodeID{2, 1}))
@@ -359,6 +389,8 @@ func TestConcurrentUse(t *testing.T) {
 	v, err := Start(Config{Fabric: f, Members: []txlog.NodeID{1}})
 	require.NoError(t, err)
 	defer v.Close()
+	v.KillHead(1) // this client knows the first head only
+	v.KillHead(2)
 	c := newClient(f, 1)
 	c.fence(t)
 	var wg sync.WaitGroup
@@ -369,6 +401,9 @@ func TestConcurrentUse(t *testing.T) {
 				_, _, _, _ = v.VDL(), v.Heads(), v.Storage(2), v.Members()
 				assert.NoError(t, v.StartStorage(2))
 				v.Release(3, 1)
+				v.KillHead(1)()
+				v.FreezeHead(2)()
+				assert.NoError(t, v.ReplaceStorage(3))
 			}
 		})
 	}
