@@ -72,7 +72,7 @@ func TestChangeOfMembersWithoutStorage(t *testing.T) {
 		for _, undo := range undos {
 			undo()
 		}
-		time.Sleep(2 * time.Second)
+		<-time.After(2 * time.Second)
 		simtest.Ready(t, sim)
 		sim.Node(1).Kill()
 		for n := 2; n <= 3; n++ {

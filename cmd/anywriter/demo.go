@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -8,10 +9,14 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/term"
+
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/page"
@@ -30,13 +35,24 @@ const (
 	demoPatience = 10 * time.Second // of one operation
 )
 
+// The SQLSTATE of a storage without a write quorum, and how often the bank then tries again.
+const (
+	noQuorum    = "53000"
+	quorumPause = 50 * time.Millisecond
+)
+
 // shortestDemo leaves each fault 0.9 s, longer than a frozen node takes to be
 // found.
 const shortestDemo = 5 * time.Second
 
-// demoFaults are the kinds of fault that a run must show.
-func demoFaults() []simnode.FaultKind {
-	return []simnode.FaultKind{simnode.FaultKill, simnode.FaultFreeze, simnode.FaultPartition}
+// followMembers makes the driver notice soon that a node was added or removed.
+const followMembers = "&discover=sql&discover_interval=500ms"
+
+// demoFaults are the kinds of fault that a run must show. The groups are played side by side.
+func demoFaults() [][]simnode.FaultKind {
+	return [][]simnode.FaultKind{
+		{simnode.FaultKill, simnode.FaultFreeze, simnode.FaultPartition}, simnode.StorageFaults(), {simnode.FaultAddNode},
+	}
 }
 
 // demoFlags are the command line of demo.
@@ -89,14 +105,15 @@ func (f demoFlags) replay() string {
 
 // demo is one run.
 type demo struct {
-	flags    demoFlags
-	sim      *simnode.Sim
-	db       *sql.DB
-	cluster  *cluster.Cluster
-	bank     *workload.Bank
-	schedule *simnode.Schedule
-	view     view
-	page     string // the address of --http, or ""
+	flags     demoFlags
+	sim       *simnode.Sim
+	db        *sql.DB
+	cluster   *cluster.Cluster
+	bank      *workload.Bank
+	schedules []*simnode.Schedule
+	refused   atomic.Int64 // transfers that met a storage without a quorum
+	view      view
+	page      string // the address of --http, or ""
 }
 
 // runDemo runs the bank and prints the verdict.
@@ -147,7 +164,7 @@ func (d *demo) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	cfg, err := driver.ParseConfig(d.sim.DSN())
+	cfg, err := driver.ParseConfig(d.sim.DSN() + followMembers)
 	if err != nil {
 		return err
 	}
@@ -164,18 +181,49 @@ func (d *demo) open(ctx context.Context) error {
 	d.bank, err = workload.NewBank(workload.BankConfig{
 		Config: workload.Config{
 			DB: d.db, Seed: d.flags.seed, Clients: demoClients, Rate: demoRate, Duration: d.flags.duration,
-			Timeout: demoPatience, Tx: runTx, Replay: d.flags.replay(),
+			Timeout: demoPatience, Tx: d.runTx, Replay: d.flags.replay(),
 		},
 		Accounts: demoAccounts,
 	})
 	if err != nil {
 		return err
 	}
-	plan := simnode.Plan(d.flags.duration, d.flags.nodes, d.flags.seed, demoFaults()...)
-	if d.schedule, err = simnode.NewSchedule(d.sim, plan); err != nil {
-		return err
+	for _, kinds := range demoFaults() {
+		schedule, err := simnode.NewSchedule(d.sim, simnode.Plan(d.flags.duration, d.flags.nodes, d.flags.seed, kinds...))
+		if err != nil {
+			return err
+		}
+		d.schedules = append(d.schedules, schedule)
 	}
 	return d.bank.Setup(starting)
+}
+
+// faults returns those of all schedules in the order of their times.
+func (d *demo) faults() (all []simnode.Fault) {
+	for _, schedule := range d.schedules {
+		all = append(all, schedule.Faults()...)
+	}
+	slices.SortStableFunc(all, func(a, b simnode.Fault) int { return cmp.Compare(a.From, b.From) })
+	return all
+}
+
+// runTx is runTx for a bank that waits while the storage has no quorum: such a transfer is
+// refused as not committed, and no other node could do better.
+func (d *demo) runTx(ctx context.Context, db *sql.DB, opts *sql.TxOptions, fn func(ctx context.Context, tx *sql.Tx) error) error {
+	for first := true; ; first = false {
+		err := runTx(ctx, db, opts, fn)
+		if server := new(pgconn.PgError); !errors.As(err, &server) || server.Code != noQuorum || driver.OutcomeOf(err) != driver.DefinitelyAborted {
+			return err
+		}
+		if first {
+			d.refused.Add(1)
+		}
+		select {
+		case <-ctx.Done():
+			return err
+		case <-time.After(quorumPause):
+		}
+	}
 }
 
 // runTx lets the driver retry what certainly left nothing.
@@ -201,8 +249,9 @@ func (d *demo) work(ctx context.Context, stdout, stderr io.Writer) error {
 	working, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var joined sync.WaitGroup
-	// Ends with the last fault, or with working.
-	joined.Go(func() { d.schedule.Play(working) })
+	for _, schedule := range d.schedules {
+		joined.Go(func() { schedule.Play(working) }) // ends with its last fault, or with working
+	}
 	watching, stopWatching := context.WithCancel(working)
 	// Ends when the bank has ended.
 	joined.Go(func() { d.watch(watching) })
@@ -232,12 +281,15 @@ func (d *demo) watch(ctx context.Context) {
 
 // frame gathers what one drawing shows.
 func (d *demo) frame() frame {
+	known := d.cluster.Stats().Nodes
 	f := frame{
-		flags: d.flags, stats: d.bank.Stats(), faults: d.schedule.Faults(), cluster: d.cluster.Stats(),
-		log: d.sim.LogLength(), page: d.page,
+		flags: d.flags, stats: d.bank.Stats(), faults: d.faults(),
+		log: d.sim.LogLength(), page: d.page, head: d.sim.Head(),
 	}
 	for _, n := range d.sim.Nodes() {
-		f.nodes = append(f.nodes, n.Status())
+		if i := slices.IndexFunc(known, func(k cluster.NodeStats) bool { return k.Addr == n.Addr() }); i >= 0 {
+			f.nodes = append(f.nodes, shownNode{n.Number(), n.Status(), known[i]})
+		}
 	}
 	return f
 }

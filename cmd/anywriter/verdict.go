@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,9 +14,10 @@ import (
 
 // verdict is what a run of the demo ends with.
 type verdict struct {
-	stats  workload.Stats
-	bank   *check.Verdict
-	replay string
+	stats   workload.Stats
+	bank    *check.Verdict
+	replay  string
+	refused int64 // see demo.refused
 	// caches is empty if every node's cache holds the same rows, else what differs.
 	caches string
 	// missing are the kinds of fault that did not fire and heal.
@@ -27,8 +29,9 @@ func (d *demo) judge(ctx context.Context) (*verdict, error) {
 	settling, cancel := context.WithTimeout(ctx, settleTime)
 	defer cancel()
 	v := &verdict{
-		stats:  d.bank.Stats(),
-		replay: d.flags.replay(),
+		stats:   d.bank.Stats(),
+		replay:  d.flags.replay(),
+		refused: d.refused.Load(),
 	}
 	if err := d.sim.WaitReady(settling); err != nil {
 		return nil, err
@@ -38,7 +41,7 @@ func (d *demo) judge(ctx context.Context) (*verdict, error) {
 		return nil, err
 	}
 	v.caches = d.compareCaches(settling)
-	v.missing = missingFaults(d.schedule.Faults())
+	v.missing = missingFaults(d.faults())
 	return v, nil
 }
 
@@ -92,7 +95,7 @@ func missingFaults(faults []simnode.Fault) []string {
 		seen[f.Kind] = seen[f.Kind] || f.Fired && f.Healed
 	}
 	var out []string
-	for _, kind := range demoFaults() {
+	for _, kind := range slices.Concat(demoFaults()...) {
 		if !seen[kind] {
 			out = append(out, kind.String())
 		}
@@ -121,6 +124,7 @@ func (v *verdict) String() string {
 	line(s.SafeFailures == 0, "safe failures", "%d operations failed that could have run elsewhere", s.SafeFailures)
 	line(true, "unknown", "%d commits lost their answer; %d of them took effect", s.Unknown, v.bank.UnknownApplied)
 	line(true, "retried", "%d attempts again, after conflicts and faults", s.Retries)
+	line(true, "no quorum", "%d transfers were refused by the storage as not committed, and waited for its repair", v.refused)
 	line(true, "conflicts", "%d transfers given up, every attempt having lost", s.Conflicts)
 	line(true, "longest gap", "%v without a success; longest single wait %v", s.LongestGap.Round(time.Millisecond), s.LongestWait.Round(time.Millisecond))
 	for _, p := range promises {

@@ -13,13 +13,20 @@ import (
 
 // frame is everything that one drawing shows.
 type frame struct {
-	page    string // the address of --http, or ""
-	flags   demoFlags
-	stats   workload.Stats
-	cluster cluster.Stats
-	nodes   []simnode.Status
-	faults  []simnode.Fault
-	log     uint64
+	page   string // the address of --http, or ""
+	flags  demoFlags
+	stats  workload.Stats
+	nodes  []shownNode
+	head   int
+	faults []simnode.Fault
+	log    uint64
+}
+
+// shownNode is one node: the process as it is, and what the driver makes of it.
+type shownNode struct {
+	number  int
+	process simnode.Status
+	driver  cluster.NodeStats
 }
 
 // view shows frames.
@@ -49,16 +56,16 @@ type rates struct{ samples []sample }
 // sample is every node's count of operations at a time of the run.
 type sample struct {
 	at  time.Duration
-	ops []int64
+	ops map[int]int64 // by the node's number
 }
 
 func (r *rates) next(f frame) []float64 {
-	now := sample{at: f.stats.Elapsed}
-	for _, n := range f.cluster.Nodes {
-		now.ops = append(now.ops, n.Ops)
+	now := sample{at: f.stats.Elapsed, ops: map[int]int64{}}
+	for _, n := range f.nodes {
+		now.ops[n.number] = n.driver.Ops
 	}
 	if r.samples == nil {
-		r.samples = []sample{{ops: make([]int64, len(now.ops))}} // the run began with nothing
+		r.samples = []sample{{}} // the run began with nothing
 	}
 	r.samples = append(r.samples, now)
 	for len(r.samples) > 2 && now.at-r.samples[1].at >= rateWindow {
@@ -67,8 +74,8 @@ func (r *rates) next(f frame) []float64 {
 	oldest := r.samples[0]
 	out := make([]float64, len(now.ops))
 	if seconds := (now.at - oldest.at).Seconds(); seconds > 0 {
-		for i := range out {
-			out[i] = float64(now.ops[i]-oldest.ops[i]) / seconds
+		for i, n := range f.nodes {
+			out[i] = float64(now.ops[n.number]-oldest.ops[n.number]) / seconds
 		}
 	}
 	return out
@@ -100,15 +107,14 @@ func (l *lines) draw(f frame) {
 	_, _ = fmt.Fprintf(l.w, "%6.1fs  bank   %d operations, %d safe failures, %d unknown, %d retried, %d given up, p50 %v, p99 %v, longest gap %v\n",
 		s.Elapsed.Seconds(), s.Ops, s.SafeFailures, s.Unknown, s.Retries, s.Conflicts, short(s.P50), short(s.P99), short(s.LongestGap))
 	for i, rate := range l.rates.next(f) {
-		_, _ = fmt.Fprintf(l.w, "%6.1fs  %s\n", s.Elapsed.Seconds(), nodeLine(f, i, rate))
+		_, _ = fmt.Fprintf(l.w, "%6.1fs  %s\n", s.Elapsed.Seconds(), nodeLine(f.nodes[i], rate))
 	}
 }
 
-// nodeLine shows one node: the process as it is, and what the driver makes of it.
-func nodeLine(f frame, i int, rate float64) string {
-	n, p := f.cluster.Nodes[i], f.nodes[i]
+func nodeLine(shown shownNode, rate float64) string {
+	n, p := shown.driver, shown.process
 	return fmt.Sprintf("node %d  %-8s driver: %-10s breaker %-9s in flight %2d  %6.0f ops/s  p50 %7s  p99 %7s  conflicts %4d  retries %4d",
-		i+1, p.State, n.State, n.Breaker, n.InFlight, rate, short(n.P50), short(n.P99), n.Conflicts, n.Retries)
+		shown.number, p.State, n.State, n.Breaker, n.InFlight, rate, short(n.P50), short(n.P99), n.Conflicts, n.Retries)
 }
 
 // screen redraws a terminal four times a second.
@@ -162,21 +168,28 @@ func (s *screen) content(f frame) []string {
 		"",
 		fmt.Sprintf("bank    %d clients  %d operations  %d safe failures  %d unknown  %d retried", demoClients, st.Ops, st.SafeFailures, st.Unknown, st.Retries),
 		fmt.Sprintf("        p50 %v  p99 %v  longest gap %v  longest wait %v", short(st.P50), short(st.P99), short(st.LongestGap), short(st.LongestWait)),
-		fmt.Sprintf("        %d transfers given up after conflicts  log %d records", st.Conflicts, f.log),
+		fmt.Sprintf("        %d transfers given up after conflicts  log %d records, ordered by head %d", st.Conflicts, f.log, f.head),
 		"",
 		"node process  driver     breaker   in-fl ops/s     p50     p99 conflicts retries",
 	}
 	for i, rate := range s.rates.next(f) {
-		n, p := f.cluster.Nodes[i], f.nodes[i]
+		n, p := f.nodes[i].driver, f.nodes[i].process
 		out = append(out, fmt.Sprintf("%4d %-8s %-10s %-9s %5d %5.0f %7s %7s %9d %7d",
-			i+1, p.State, n.State, n.Breaker, n.InFlight, rate, short(n.P50), short(n.P99), n.Conflicts, n.Retries))
+			f.nodes[i].number, p.State, n.State, n.Breaker, n.InFlight, rate, short(n.P50), short(n.P99), n.Conflicts, n.Retries))
 	}
 	out = append(out, "", "faults")
-	for _, fault := range f.faults {
+	faults := f.faults
+	for len(faults) > pastFaults && faults[0].Healed && faults[pastFaults].Healed {
+		faults = faults[1:]
+	}
+	for _, fault := range faults {
 		out = append(out, "  "+fault.String())
 	}
 	return out
 }
+
+// pastFaults is how many of the faults that are over stay on the screen.
+const pastFaults = 3
 
 // bar draws how much of the run is over.
 func bar(elapsed, total time.Duration) string {

@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster"
-	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/workload"
 )
 
@@ -23,11 +22,10 @@ func busyFrame(nodes int) frame {
 		},
 		log: 20_000,
 	}
-	for range nodes {
-		f.nodes = append(f.nodes, simnode.Status{})
-		f.cluster.Nodes = append(f.cluster.Nodes, cluster.NodeStats{
+	for i := range nodes {
+		f.nodes = append(f.nodes, shownNode{number: i + 1, driver: cluster.NodeStats{
 			Ops: 1000, Conflicts: 12345, Retries: 1234567, P50: 80 * time.Microsecond, P99: 225700 * time.Microsecond,
-		})
+		}})
 	}
 	return f
 }
@@ -64,6 +62,6 @@ func TestRates(t *testing.T) {
 	f := busyFrame(1)
 	require.Equal(t, []float64{500}, r.next(f))
 	f.stats.Elapsed += time.Second
-	f.cluster.Nodes = []cluster.NodeStats{{Ops: 1100}}
+	f.nodes[0].driver.Ops = 1100
 	require.Equal(t, []float64{100}, r.next(f))
 }

@@ -58,6 +58,17 @@ func TestSimulator(t *testing.T) {
 	b.shows("#summary", "^3 of 3")
 	b.shows(field("storage 5", "state"), "running")
 
+	b.click(button("Kill head 1"))
+	b.shows(field("head 2", "role"), "leads")
+	b.click(button("Replace storage 3"))
+	b.shows("#events", "refilled")
+	b.click(button("Add node"))
+	b.shows("#summary", "^4 of 4")
+	b.click(button("Remove node 1"))
+	b.shows("#events", "node 1 has left")
+	b.shows(field("node 4", "proposals"), "[1-9]")
+	b.picture("changed")
+
 	b.resize(320, 900)
 	b.until("innerWidth == 320 && document.documentElement.scrollWidth <= 320")
 	b.picture("narrow")
@@ -76,9 +87,9 @@ func TestKeyboardAndScreenReader(t *testing.T) {
 	b.visit(start(t, "sim", "--port", "0", "--http").printed("page"))
 	b.shows("[role=status]", "^3 of 3")
 	names := b.names()
-	require.Len(t, slices.Compact(slices.Sorted(slices.Values(names["button"]))), 4+3*7+6, "each has its own name")
+	require.Len(t, slices.Compact(slices.Sorted(slices.Values(names["button"]))), 5+3*8+3*3+6*4, "each has its own name")
 	require.Len(t, names["region"], 5)
-	require.Len(t, names["rowheader"], 6)
+	require.Len(t, names["rowheader"], 3+6)
 	require.Contains(t, strings.Join(names["image"], "\n"), "statements per second: node 1:")
 
 	var reached []string

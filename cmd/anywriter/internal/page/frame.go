@@ -21,6 +21,7 @@ type frame struct {
 	Simulated bool          `json:"simulated"`
 	Writers   int           `json:"writers"`
 	Nodes     []node        `json:"nodes"`
+	Heads     []head        `json:"heads"`
 	Storage   []storage     `json:"storage"`
 	Switches  []switchState `json:"switches"`
 	Events    []event       `json:"events"` // the oldest first
@@ -43,12 +44,20 @@ type node struct {
 	LagRecords   *uint64 `json:"lag"`
 }
 
-type storage struct {
+type head struct {
 	Name    string `json:"name"`
-	AZ      int    `json:"az"`
-	Running bool   `json:"running"`
-	Stored  uint64 `json:"stored"`
-	Behind  uint64 `json:"behind"`
+	Process string `json:"process"`
+	Leads   bool   `json:"leads"`
+	Epoch   uint32 `json:"epoch"`
+}
+
+type storage struct {
+	Name      string `json:"name"`
+	AZ        int    `json:"az"`
+	Running   bool   `json:"running"`
+	Refilling bool   `json:"refilling"`
+	Stored    uint64 `json:"stored"`
+	Behind    uint64 `json:"behind"`
 }
 
 type event struct {
@@ -70,7 +79,7 @@ type recorder struct {
 func (r *recorder) next(report status.Report) frame {
 	f := frame{
 		Title: r.config.Title, Time: report.Time, Simulated: r.config.Sim != nil, Writers: len(report.Writes),
-		Nodes: []node{}, Storage: []storage{},
+		Nodes: []node{}, Heads: []head{}, Storage: []storage{},
 	}
 	for _, n := range report.Nodes {
 		f.Nodes = append(f.Nodes, node{Node: n, Name: n.Addr, Server: n.Server()})
@@ -112,8 +121,11 @@ func (r *recorder) note(at time.Time, source, text string) {
 func (r *recorder) addSimulator(f *frame) {
 	sim := r.config.Sim
 	log := sim.LogLength()
+	for _, h := range sim.Heads() {
+		f.Heads = append(f.Heads, head{headName(h), h.State.String(), h.Leads, h.Epoch})
+	}
 	for _, s := range sim.Storage() {
-		f.Storage = append(f.Storage, storage{storageName(s), s.AZ, s.Running, s.Stored, log - min(s.Stored, log)})
+		f.Storage = append(f.Storage, storage{storageName(s), s.AZ, s.Running, s.Refilling, s.Stored, log - min(s.Stored, log)})
 	}
 	for _, simulated := range sim.Nodes() {
 		n, s := f.find(simulated.Addr()), simulated.Status()

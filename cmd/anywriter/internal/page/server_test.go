@@ -100,7 +100,7 @@ func TestEverySwitchShowsAndHeals(t *testing.T) {
 		} {
 			require.NoError(t, switches.set(c.of, c.name, true))
 			require.NoError(t, switches.set(c.of, c.name, true))
-			require.Contains(t, switches.states(), switchState{c.of, c.name, true})
+			require.Contains(t, switches.states(), switchState{c.of, c.name, true, false})
 			require.True(t, c.shows(after(2*time.Second, write)), c.name)
 			switches.heal()
 			require.False(t, c.shows(after(5*time.Second, write)), c.name)

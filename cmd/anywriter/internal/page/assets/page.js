@@ -8,14 +8,18 @@ const token = location.hash.slice(1);
 const samples = [];
 const hints = {
   "Send traffic": "Run sample statements through the driver",
-  Kill: "End the node's process",
+  "Add node": "Start one more node and give it a vote",
+  Remove: "Take the node out of the cluster for good",
+  Kill: "End the process",
   Freeze: "Stop the process and leave its connections open",
-  Isolate: "Cut the node off from clients, nodes and storage",
+  Isolate: "Cut all its links",
   Partition: "Cut the node off from the other nodes",
-  Slow: "Delay the network between the node and its clients",
+  Slow: "Delay its clients' requests",
   "Read-only": "Make the node refuse writes",
   Lag: "Make the node's cache apply the log late",
   Stop: "Stop the storage node; it keeps its records",
+  Lossy: "Lose a share of the storage node's requests",
+  Replace: "Wipe the storage node; it refills itself from the others",
 };
 
 const $ = (selector, root = document) => root.querySelector(selector);
@@ -60,14 +64,14 @@ async function post(path, parameters) {
 }
 
 function showSwitches(parent, frame, of) {
-  showList(parent, "#switch", frame.switches.filter((s) => s.of === of), "name", (button, { name, on }) => {
+  showList(parent, "#switch", frame.switches.filter((s) => s.of === of), "name", (button, { name, on, action }) => {
     setText(button, name);
-    press(button, on);
+    if (!action) press(button, on);
     button.title = hints[name];
     button.setAttribute("aria-label", of === "cluster" ? name : `${name} ${of}`);
     button.onclick = async () => {
       const next = !pressed(button);
-      if (await post("switch", { of, name, on: next })) press(button, next);
+      if (await post("switch", { of, name, on: next }) && !action) press(button, next);
     };
   });
 }
@@ -99,10 +103,15 @@ function showNodes(frame) {
 
 function showStorage(frame) {
   $("#storage").hidden = frame.storage.length === 0;
-  const running = frame.storage.filter((s) => s.running).length;
+  const running = frame.storage.filter((s) => s.running && !s.refilling).length;
   fill($("#storage"), { quorum: `${running} of ${frame.storage.length} running; a commit needs 4` });
-  showList($("#storage tbody"), "#storage-node", frame.storage, "name", (row, s) => {
-    row.dataset.state = s.running ? "running" : "stopped";
+  showList($("#heads"), "#head", frame.heads, "name", (row, h) => {
+    row.dataset.state = h.process;
+    fill(row, { name: h.name, state: h.process, role: h.leads ? `leads in epoch ${h.epoch}` : "stands by" });
+    showSwitches(row.lastElementChild, frame, h.name);
+  });
+  showList($("#storage-nodes"), "#storage-node", frame.storage, "name", (row, s) => {
+    row.dataset.state = !s.running ? "stopped" : s.refilling ? "refilling" : "running";
     fill(row, { name: s.name, az: s.az, state: row.dataset.state, stored: figure(s.stored), behind: figure(s.behind) });
     showSwitches(row.lastElementChild, frame, s.name);
   });
