@@ -107,7 +107,7 @@ function showStorage(frame) {
   fill($("#storage"), { quorum: `${running} of ${frame.storage.length} running; a commit needs 4` });
   showList($("#heads"), "#head", frame.heads, "name", (row, h) => {
     row.dataset.state = h.process;
-    fill(row, { name: h.name, state: h.process, role: h.leads ? `leads in epoch ${h.epoch}` : "stands by" });
+    fill(row, { name: h.name, state: h.process, role: h.leads ? `leads in epoch ${h.epoch}` : h.process === "running" ? "stands by" : "" });
     showSwitches(row.lastElementChild, frame, h.name);
   });
   showList($("#storage-nodes"), "#storage-node", frame.storage, "name", (row, s) => {
