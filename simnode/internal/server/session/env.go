@@ -8,6 +8,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/dml"
 	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
+	"github.com/anywriter/anywriter/simnode/internal/value/memory"
 )
 
 // Env is what a program sees of its session.
@@ -17,6 +18,7 @@ type Env = dml.Env
 func (s *Session) initEnv() {
 	s.seqs = s.cfg.Sequences.NewSession(sequenceHost{s}, s.database)
 	s.env.Notice = s.notice
+	s.env.Memory = memory.NewBudget(s.cfg.StatementMemoryBytes)
 	s.env.Host = host{s}
 	s.joinLocks()
 	s.env.Sequences = s.seqs
@@ -40,6 +42,7 @@ func (s *Session) initEnv() {
 // refreshEnv fills what may change with each statement.
 func (s *Session) refreshEnv(ctx context.Context) {
 	s.env.Ctx = ctx
+	s.env.Memory.Begin()
 	s.env.TxTime = s.tx.began
 	s.env.StmtTime = now()
 	s.refreshSettings()

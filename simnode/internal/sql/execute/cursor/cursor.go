@@ -10,6 +10,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+	"github.com/anywriter/anywriter/simnode/internal/value/memory"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -181,16 +182,5 @@ func (c *Cursor) Current(t *catalog.Table) (txlog.Key, error) {
 
 // RowBytes estimates what a row takes in memory.
 func RowBytes(row types.Row) int {
-	n := 24 + 16*len(row)
-	for _, d := range row {
-		switch v := d.(type) {
-		case string:
-			n += len(v)
-		case []byte:
-			n += len(v)
-		default:
-			n += 16
-		}
-	}
-	return n
+	return memory.SliceBytes + int(memory.Row(row))
 }

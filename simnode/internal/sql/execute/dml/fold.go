@@ -150,6 +150,9 @@ func (fo *folder) cast(e *tree.Cast) (types.Datum, bool, error) {
 			return nil, false, nil
 		}
 	}
+	if err := fo.c.CastFits(d, e.To); err != nil {
+		return nil, false, err
+	}
 	d, err = eval.CastValue(e, d, fo.values)
 	return d, err == nil, err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/eval"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
+	"github.com/anywriter/anywriter/simnode/internal/value/memory"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -78,6 +79,7 @@ func (c *insertCommand) run(r *run, around *eval.Frame, emit func(types.Row) err
 	if err := f.BeginCTEs(c.ctes); err != nil {
 		return "", err
 	}
+	defer f.EndCTEs()
 	in := &insertion{insertCommand: c, Frame: r.NewFrame(around, 2), emit: emit}
 	in.ShareCTEs(f)
 	in.tx = storing{r.Tx, r}
@@ -175,7 +177,7 @@ func (in *insertion) one(row types.Row) (bool, error) {
 		key, err := in.tx.Insert(in.Ctx, in.table, row, arbiters...)
 		if err == nil {
 			in.Keys[0], in.Ended = key, false
-			if err = in.part.checkView(in.Frame, row); err != nil {
+			if err = cmp.Or(in.part.checkView(in.Frame, row), in.count(row)); err != nil {
 				return false, err
 			}
 			if err = in.inserts.after(nil, row); err != nil {
@@ -193,6 +195,15 @@ func (in *insertion) one(row types.Row) (bool, error) {
 		}
 	}
 }
+
+// count tells the statement's budget of an inserted row, and of the checks and triggers that wait for it.
+func (in *insertion) count(row types.Row) error {
+	waiting := int64(len(in.table.ForeignKeys) + len(in.table.Triggers))
+	return in.Session.Memory.Write(memory.Row(row) + in.tx.RowOverhead(in.table) + waiting*waitingBytes)
+}
+
+// waitingBytes is a check or a trigger in a statement's queue.
+const waitingBytes = 200
 
 // covers reports whether ON CONFLICT speaks of the index.
 func (c *conflict) covers(index uint32) bool {

@@ -11,6 +11,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/eval"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
+	"github.com/anywriter/anywriter/simnode/internal/value/memory"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -28,17 +29,22 @@ func (c *compiler) set(set []tree.SetColumn) []assignment {
 	return out
 }
 
+// changeBytes is about what a transaction keeps of a changed row beside its values.
+const changeBytes = 200
+
 // apply gives the row with the assignments made. The old row is the frame's first.
 func apply(set []assignment, f *eval.Frame) (types.Row, error) {
 	next := append(types.Row(nil), f.Rows[0]...)
+	bytes := changeBytes + memory.DatumBytes*int64(len(next))
 	for _, a := range set {
 		d, err := a.value(f)
 		if err != nil {
 			return nil, err
 		}
 		next[a.column] = d
+		bytes += memory.Value(d)
 	}
-	return next, nil
+	return next, f.Session.Memory.Write(bytes)
 }
 
 // fit completes a new row, which is the caller's to change, and looks at the constraints
@@ -137,6 +143,7 @@ func (t targets) each(r *run, around *eval.Frame, do func(f *eval.Frame, g *firi
 	if err != nil {
 		return 0, err
 	}
+	defer f.EndCTEs()
 	g, err := t.hooks.begin(r)
 	if err != nil {
 		return 0, err

@@ -283,6 +283,7 @@ func (p *Program) run(r *run, emit func(types.Row) error) (string, error) {
 	if err := cmp.Or(p.needs.CheckPolicies(r.env.Setting), p.needs.Check(r.Tx)); err != nil {
 		return "", err
 	}
+	defer r.Release()
 	mark := r.Tx.Savepoint()
 	for _, t := range p.tables {
 		r.Tx.TouchCatalogAt(t, r.valid)

@@ -128,6 +128,7 @@ func (s *stream) Rewind() {
 		s.stop()
 	}
 	s.resume, s.err = nil, nil
+	s.run.Release()
 }
 
 func (s *stream) Close() {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
+	"github.com/anywriter/anywriter/simnode/internal/value/memory"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -103,6 +104,7 @@ type group struct {
 // after the other, in the order of their first rows.
 func (g *grouping) each(f *Frame, in source, yield func() (bool, error)) error {
 	t := &groupTable{grouping: g, found: map[string]*group{}, values: make(types.Row, len(g.groups)), last: make(types.Row, len(g.sorted))}
+	defer f.release(&t.held)
 	for n, set := range g.sets {
 		if len(set) > 0 {
 			continue
@@ -132,6 +134,7 @@ type groupTable struct {
 	values types.Row // of the grouping expressions, for the current row
 	last   types.Row // of sorted, for the row before
 	key    []byte
+	held   memory.Hold
 }
 
 // advance passes on the groups that the current row shows to be complete.
@@ -148,6 +151,7 @@ func (t *groupTable) advance(f *Frame, yield func() (bool, error)) (bool, error)
 		return true, nil
 	}
 	defer f.Restore(f.Save())
+	defer f.release(&t.held)
 	complete := t.order
 	t.found, t.order = map[string]*group{}, nil
 	return t.finish(f, complete, yield)
@@ -187,8 +191,14 @@ func (t *groupTable) find(f *Frame, n int) (*group, error) {
 		x.values[i] = t.values[i]
 	}
 	t.found[string(t.key)], t.order = x, append(t.order, x)
-	return x, t.begin(f, x)
+	if err := t.begin(f, x, &t.held); err != nil {
+		return nil, err
+	}
+	return x, f.keep(&t.held, groupBytes+int64(len(t.key)+accumulatorBytes*len(x.accs))+x.first.bytes()+memory.Row(x.values))
 }
+
+// The sizes of a group, and of each of its aggregates, without their values.
+const groupBytes, accumulatorBytes = 160, 160
 
 // lacking marks which of n grouping expressions a set is without.
 func lacking(set []int, n int) []bool {
@@ -199,9 +209,9 @@ func lacking(set []int, n int) []bool {
 	return out
 }
 
-func (g *grouping) begin(f *Frame, x *group) error {
+func (g *grouping) begin(f *Frame, x *group, held *memory.Hold) error {
 	for _, a := range g.aggs {
-		acc, err := a.begin(f, x.values)
+		acc, err := a.begin(f, x.values, held)
 		if err != nil {
 			return err
 		}
@@ -249,11 +259,14 @@ type accumulator struct {
 	args []types.Datum // of the row that is added
 	kept *[]keptArgs   // with DISTINCT or ORDER BY: the arguments so far
 	seen map[string]bool
+	// collector is the Accumulator again if it grows with its rows. held counts that and kept.
+	collector core.Collector
+	held      *memory.Hold
 }
 
 type keptArgs struct{ args, sort []types.Datum }
 
-func (a *aggregate) begin(f *Frame, values []types.Datum) (accumulator, error) {
+func (a *aggregate) begin(f *Frame, values []types.Datum, held *memory.Hold) (accumulator, error) {
 	var direct []types.Datum
 	if a.direct != nil {
 		before := f.groups
@@ -265,7 +278,8 @@ func (a *aggregate) begin(f *Frame, values []types.Datum) (accumulator, error) {
 			return accumulator{}, err
 		}
 	}
-	out := accumulator{aggregate: a, Accumulator: a.fresh(f.Session, direct), args: make([]types.Datum, len(a.args))}
+	out := accumulator{aggregate: a, held: held, Accumulator: a.fresh(f.Session, direct), args: make([]types.Datum, len(a.args))}
+	out.collector, _ = out.Accumulator.(core.Collector)
 	if a.distinct {
 		out.seen = map[string]bool{}
 	}
@@ -290,9 +304,10 @@ func (a accumulator) add(f *Frame) error {
 	}
 	args := a.args
 	if a.kept == nil {
-		return a.Add(args)
+		return a.feed(f, args)
 	}
 	args = slices.Clone(args)
+	bytes := 2 * listed(args)
 	if a.distinct {
 		var key []byte
 		for i, d := range args {
@@ -302,6 +317,7 @@ func (a accumulator) add(f *Frame) error {
 			return nil
 		}
 		a.seen[string(key)] = true
+		bytes += memory.EntryBytes + int64(len(key))
 	}
 	k := keptArgs{args: args}
 	for _, s := range a.sort {
@@ -312,7 +328,15 @@ func (a accumulator) add(f *Frame) error {
 		k.sort = append(k.sort, d)
 	}
 	*a.kept = append(*a.kept, k)
-	return nil
+	return f.keep(a.held, bytes+memory.Row(k.sort))
+}
+
+// feed gives a row's arguments to the function.
+func (a accumulator) feed(f *Frame, args []types.Datum) error {
+	if err := a.Add(args); err != nil || a.collector == nil {
+		return err
+	}
+	return f.Session.Memory.Collect(a.held, a.collector.Keeps(args))
 }
 
 func (a accumulator) result(f *Frame) (types.Datum, error) {
@@ -336,7 +360,7 @@ func (a accumulator) result(f *Frame) (types.Datum, error) {
 		return nil, err
 	}
 	for _, k := range *a.kept {
-		if err := cmp.Or(a.Add(k.args), f.Alive()); err != nil {
+		if err := cmp.Or(a.feed(f, k.args), f.Alive()); err != nil {
 			return nil, err
 		}
 	}

@@ -204,6 +204,9 @@ func (c *Compiler) cast(e *tree.Cast) Eval {
 		if err != nil || d == nil && e.To < catalog.FirstUserOID {
 			return nil, err
 		}
+		if err := f.Session.CastFits(d, e.To); err != nil {
+			return nil, err
+		}
 		return CastValue(e, d, f.Values)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+	"github.com/anywriter/anywriter/simnode/internal/value/memory"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -69,11 +70,12 @@ type cteRows struct {
 	*cte
 	done bool
 	rows []types.Row
+	held memory.Hold
 	// Of a recursive one: the frame of its rounds, the rows of the last round, the rows that
 	// were seen if each may come once, and whether a round runs.
 	around  *Frame
 	working []types.Row
-	seen    map[string]bool
+	seen    seenKeys
 	running bool
 }
 
@@ -96,13 +98,23 @@ func (f *Frame) BeginCTEs(ctes With) error {
 		}
 		if err := c.command(f, func(row types.Row) error {
 			state.rows = append(state.rows, row)
-			return nil
+			return f.keep(&state.held, listed(row))
 		}); err != nil {
 			return err
 		}
 		state.done = true
 	}
 	return nil
+}
+
+// EndCTEs gives the memory of the frame's queries of WITH back to the statement's budget.
+func (f *Frame) EndCTEs() {
+	for _, state := range f.ctes {
+		if f.release(&state.held); state.around != nil {
+			state.seen.release()
+			state.around.EndCTEs()
+		}
+	}
 }
 
 // FinishCTEs runs the commands of WITH whose rows nothing reads. As in PostgreSQL they follow the
@@ -166,7 +178,10 @@ func (s *cteRows) readOn(f *Frame) error {
 		return s.round(f)
 	}
 	had, rows := len(s.rows), []types.Row(nil)
-	if err := s.query.Rows(f.Run, f, keepRows(&rows)); err != nil {
+	if err := s.query.Rows(f.Run, f, func(row types.Row) (bool, error) {
+		rows = append(rows, row)
+		return true, f.keep(&s.held, listed(row))
+	}); err != nil {
 		return err
 	}
 	if s.done = true; had < len(rows) {
@@ -181,19 +196,15 @@ func (s *cteRows) stream(f *Frame, yield func(types.Row) (bool, error)) error {
 	stopped := false
 	err := s.query.Rows(f.Run, f, func(row types.Row) (bool, error) {
 		s.rows = append(s.rows, row)
+		if err := f.keep(&s.held, listed(row)); err != nil {
+			return false, err
+		}
 		more, err := yield(row)
 		stopped = !more
 		return more, err
 	})
 	s.done = err == nil && !stopped
 	return err
-}
-
-func keepRows(to *[]types.Row) func(types.Row) (bool, error) {
-	return func(row types.Row) (bool, error) {
-		*to = append(*to, row)
-		return true, nil
-	}
 }
 
 // round runs the left side, and from then on the right side on what the round before has
@@ -204,7 +215,7 @@ func (s *cteRows) round(f *Frame) error {
 	}
 	side := s.right
 	if s.around == nil {
-		side, s.around, s.seen = s.left, f.NewFrame(f, 1), map[string]bool{}
+		side, s.around, s.seen = s.left, f.NewFrame(f, 1), seenKeys{run: f.Run}
 		if err := s.around.BeginCTEs(s.inner); err != nil {
 			return err
 		}
@@ -215,12 +226,17 @@ func (s *cteRows) round(f *Frame) error {
 	var found, open []types.Row
 	if err := side.Rows(f.Run, s.around, func(row types.Row) (bool, error) {
 		row, goesOn, err := s.trail.extend(f, row)
-		if err == nil && (s.all || s.isNew(row)) {
-			if found = append(found, row); goesOn {
-				open = append(open, row)
-			}
+		fresh := err == nil
+		if fresh && !s.all {
+			fresh, err = s.seen.add(s.keyOf(row))
 		}
-		return err == nil, err
+		if !fresh {
+			return err == nil, err
+		}
+		if found = append(found, row); goesOn {
+			open = append(open, row)
+		}
+		return true, f.keep(&s.held, listed(row))
 	}); err != nil {
 		return err
 	}
@@ -229,14 +245,9 @@ func (s *cteRows) round(f *Frame) error {
 	return nil
 }
 
-func (s *cteRows) isNew(row types.Row) bool {
-	var key []byte
+func (s *cteRows) keyOf(row types.Row) (key []byte) {
 	for i, d := range row {
 		key = appendKey(key, s.key[i], d)
 	}
-	if s.seen[string(key)] {
-		return false
-	}
-	s.seen[string(key)] = true
-	return true
+	return key
 }

@@ -1,6 +1,9 @@
 package eval
 
-import "github.com/anywriter/anywriter/simnode/internal/base/stack"
+import (
+	"github.com/anywriter/anywriter/simnode/internal/base/stack"
+	"github.com/anywriter/anywriter/simnode/internal/value/memory"
+)
 
 // Found is the rows of FROM that meet WHERE, for a command that changes them afterwards.
 type Found struct {
@@ -13,10 +16,12 @@ func (q *Query) FindAll(f *Frame) (*Found, error) {
 	found := &Found{}
 	_, err := q.source.each(f, func() (bool, error) {
 		found.Count++
+		var bytes int64
 		for i, row := range f.Rows {
+			bytes += keyedBytes + memory.Row(row)
 			found.rows.Push(keyedRow{f.Keys[i], row})
 		}
-		return true, nil
+		return true, f.keep(&f.held, bytes)
 	})
 	return found, err
 }

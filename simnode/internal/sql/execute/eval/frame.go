@@ -9,6 +9,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
+	"github.com/anywriter/anywriter/simnode/internal/value/memory"
 	"github.com/anywriter/anywriter/simnode/internal/value/sysid"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
@@ -34,7 +35,9 @@ type Run struct {
 	seen    int // rows that loops have handled
 	// catalogs has the rows of system catalogs as they were when a cursor was opened.
 	catalogs map[*catalog.Table][]types.Row
-	first    smallFrame // most statements need no other
+	// held counts kept, lookups and whatever else may stay until the run ends.
+	held  memory.Hold
+	first smallFrame // most statements need no other
 	// Owner is what the caller keeps of the run. A Command finds it there.
 	Owner any
 }
@@ -46,6 +49,22 @@ func (r *Run) Alive() error {
 	}
 	return nil
 }
+
+// Release tells the statement's budget that the run has ended.
+func (r *Run) Release() { r.release(&r.held) }
+
+// keep counts bytes that a step keeps until it calls release. Its error is 53200.
+func (r *Run) keep(h *memory.Hold, bytes int64) error { return r.Session.Memory.Keep(h, bytes) }
+
+func (r *Run) release(h *memory.Hold) { r.Session.Memory.Release(h) }
+
+// keepKey is keep for an entry of a hash table.
+func (r *Run) keepKey(h *memory.Hold, length int) error {
+	return r.keep(h, memory.EntryBytes+int64(length))
+}
+
+// listed estimates the bytes of a row in a list that grows by copying.
+func listed(row types.Row) int64 { return 2*memory.SliceBytes + memory.Row(row) }
 
 // Frame is what the expressions of one query see while it runs.
 type Frame struct {
@@ -115,6 +134,18 @@ func (f *Frame) Save() State {
 		aggs: f.aggs, groups: f.groups, windows: f.windows, lacks: f.lacks,
 	}
 }
+
+// bytes estimates the memory of a saved state.
+func (s *State) bytes() int64 {
+	n := 6*memory.SliceBytes + memory.Row(s.aggs) + memory.Row(s.groups)
+	for _, row := range s.rows {
+		n += keyedBytes + memory.Row(row)
+	}
+	return n
+}
+
+// keyedBytes is the place of a row and its key.
+const keyedBytes = memory.SliceBytes + memory.DatumBytes
 
 // Restore shows a saved state again.
 func (f *Frame) Restore(s State) {

@@ -4,6 +4,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/cache/index"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/plan"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+	"github.com/anywriter/anywriter/simnode/internal/value/memory"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -38,10 +39,12 @@ type bucket struct {
 func (j *hashJoin) each(f *Frame, yield func() (bool, error)) (bool, error) {
 	var table map[string]*bucket
 	var order []*bucket
+	var held memory.Hold
+	defer f.release(&held)
 	empty := false
 	more, err := j.outer.each(f, func() (_ bool, err error) {
 		if table == nil {
-			table, order, err = j.build(f)
+			table, order, err = j.build(f, &held)
 			if empty = len(table) == 0 && j.kind == ast.JoinInner; err != nil || empty {
 				return false, err
 			}
@@ -67,7 +70,7 @@ func (j *hashJoin) each(f *Frame, yield func() (bool, error)) (bool, error) {
 		return err == nil && (more || empty), err
 	}
 	if table == nil {
-		if _, order, err = j.build(f); err != nil {
+		if _, order, err = j.build(f, &held); err != nil {
 			return false, err
 		}
 	}
@@ -110,17 +113,9 @@ func (j *hashJoin) partners(f *Frame, b *bucket, matched *bool, yield func() (bo
 	return true, nil
 }
 
-func (j *hashJoin) build(f *Frame) (map[string]*bucket, []*bucket, error) {
+func (j *hashJoin) build(f *Frame, held *memory.Hold) (map[string]*bucket, []*bucket, error) {
 	table := map[string]*bucket{}
 	var order []*bucket
-	add := func(key string) *bucket {
-		b := table[key]
-		if b == nil {
-			b = &bucket{}
-			table[key], order = b, append(order, b)
-		}
-		return b
-	}
 	_, err := j.inner.each(f, func() (bool, error) {
 		key, ok, err := hashKey(f, j.innerKeys, j.types)
 		if err != nil {
@@ -135,9 +130,14 @@ func (j *hashJoin) build(f *Frame) (map[string]*bucket, []*bucket, error) {
 				key = "null"
 			}
 		}
-		b := add(key)
-		b.rows, b.matched = append(b.rows, j.inner.save(f)), append(b.matched, false)
-		return true, nil
+		b, t := table[key], j.inner.save(f)
+		bytes := t.bytes()
+		if b == nil {
+			b, bytes = &bucket{}, bytes+2*memory.EntryBytes+int64(len(key))
+			table[key], order = b, append(order, b)
+		}
+		b.rows, b.matched = append(b.rows, t), append(b.matched, false)
+		return true, f.keep(held, bytes)
 	})
 	return table, order, err
 }

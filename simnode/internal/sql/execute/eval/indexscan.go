@@ -10,6 +10,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/cache/index"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/plan"
+	"github.com/anywriter/anywriter/simnode/internal/value/memory"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -159,6 +160,9 @@ func (s *indexScan) prefixes(prefixes [][]byte, f *Frame) ([][]byte, error) {
 }
 
 func combine(f *Frame, prefixes, keys [][]byte) (out [][]byte, err error) {
+	if err := f.Session.Fits(int64(len(prefixes)) * int64(len(keys)) * memory.EntryBytes); err != nil {
+		return nil, err
+	}
 	for _, p := range prefixes {
 		for _, k := range keys {
 			if err := f.Alive(); err != nil {
@@ -191,7 +195,7 @@ func (v values) encoded(f *Frame, fields []index.Field) (keys [][]byte, err erro
 				}
 			}
 			keys = append(keys, key)
-			return true, nil
+			return true, f.Session.Fits(int64(len(keys)) * memory.EntryBytes)
 		})
 		return keys, err
 	case v.array != nil:

@@ -7,6 +7,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/plan"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+	"github.com/anywriter/anywriter/simnode/internal/value/memory"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -53,6 +54,15 @@ func (s side) save(f *Frame) tuple {
 		t.rows[i], t.keys[i] = f.Rows[r], f.Keys[r]
 	}
 	return t
+}
+
+// bytes estimates the memory of a tuple in a list.
+func (t tuple) bytes() int64 {
+	n := int64(3 * memory.SliceBytes)
+	for _, row := range t.rows {
+		n += keyedBytes + memory.Row(row)
+	}
+	return n
 }
 
 func (s side) restore(f *Frame, t tuple) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/plan"
+	"github.com/anywriter/anywriter/simnode/internal/value/memory"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -76,6 +77,7 @@ func (l *lookup) build(f *Frame, t *lookupTable) error {
 		key, ok, err := hashKey(f, l.keys, l.types)
 		if ok {
 			rows[key] = append(rows[key], keyedRow{f.Keys[l.rel], f.Rows[l.rel]})
+			err = f.keep(&f.held, memory.EntryBytes+keyedBytes+int64(len(key))+memory.Row(f.Rows[l.rel]))
 		}
 		return true, err
 	})

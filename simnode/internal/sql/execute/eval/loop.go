@@ -6,6 +6,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/plan"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+	"github.com/anywriter/anywriter/simnode/internal/value/memory"
 )
 
 // loop joins by reading the inner side again for each row of the outer one.
@@ -27,7 +28,9 @@ func (c *Compiler) loop(n *plan.Loop) source {
 func (l *loop) each(f *Frame, yield func() (bool, error)) (bool, error) {
 	inner := l.inner.each
 	if l.keep {
-		inner = l.inner.remember(l.most)
+		held := new(memory.Hold)
+		defer f.release(held)
+		inner = l.inner.remember(l.most, held)
 	}
 	return l.outer.each(f, func() (bool, error) {
 		matched := false
@@ -65,15 +68,19 @@ func mostKept(n plan.Node) int {
 
 // remember gives a source that notes the rows of the side as it passes them on, and from then on
 // repeats them. A side with more than most rows is read again instead.
-func (s side) remember(most int) func(f *Frame, yield func() (bool, error)) (bool, error) {
+func (s side) remember(most int, held *memory.Hold) func(f *Frame, yield func() (bool, error)) (bool, error) {
 	var rows []tuple
 	begun := false
 	return func(f *Frame, yield func() (bool, error)) (bool, error) {
 		if !begun || len(rows) > most {
 			begun = true
 			return s.each(f, func() (bool, error) {
-				if len(rows) <= most {
-					rows = append(rows, s.save(f))
+				if len(rows) > most {
+					return yield()
+				}
+				rows = append(rows, s.save(f))
+				if err := f.keep(held, rows[len(rows)-1].bytes()); err != nil {
+					return false, err
 				}
 				return yield()
 			})

@@ -8,6 +8,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/plan"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+	"github.com/anywriter/anywriter/simnode/internal/value/memory"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -91,6 +92,7 @@ type partition struct {
 type total struct {
 	acc      accumulator
 	from, to int
+	held     memory.Hold
 }
 
 func (p *partition) row(i int) *windowRow { return p.rows[i-p.first] }
@@ -171,7 +173,8 @@ func (p *partition) aggregate(f *Frame, c windowCall, t *total, i int) (types.Da
 		}
 	}
 	if !continued || start != t.from || end < t.to {
-		if t.acc, err = c.agg.begin(f, nil); err != nil {
+		f.release(&t.held)
+		if t.acc, err = c.agg.begin(f, nil, &t.held); err != nil {
 			return nil, err
 		}
 		t.from, t.to = start, start

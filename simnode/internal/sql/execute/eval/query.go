@@ -105,6 +105,9 @@ func (q *Query) rows(r *Run, outer *Frame, yield func(types.Row) (bool, error)) 
 }
 
 func (q *Query) rowsIn(f *Frame, yield func(types.Row) (bool, error)) error {
+	if q.ctes != nil {
+		defer f.EndCTEs()
+	}
 	w, err := q.window(f, yield)
 	if err != nil {
 		return err

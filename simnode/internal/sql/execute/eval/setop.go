@@ -3,6 +3,7 @@ package eval
 import (
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+	"github.com/anywriter/anywriter/simnode/internal/value/memory"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -29,12 +30,12 @@ type setSides struct {
 	types       []types.OID
 }
 
-func (s *setSides) key(row types.Row) string {
+func (s *setSides) key(row types.Row) []byte {
 	var key []byte
 	for i, d := range row {
 		key = appendKey(key, s.types[i], d)
 	}
-	return string(key)
+	return key
 }
 
 func (s *setSides) unionAll(f *Frame, yield func(types.Row) (bool, error)) error {
@@ -51,13 +52,12 @@ func (s *setSides) unionAll(f *Frame, yield func(types.Row) (bool, error)) error
 }
 
 func (s *setSides) union(f *Frame, yield func(types.Row) (bool, error)) error {
-	seen := map[string]bool{}
+	seen := &seenKeys{run: f.Run}
+	defer seen.release()
 	return s.unionAll(f, func(row types.Row) (bool, error) {
-		key := s.key(row)
-		if seen[key] {
-			return true, nil
+		if fresh, err := seen.add(s.key(row)); !fresh {
+			return err == nil, err
 		}
-		seen[key] = true
 		return yield(row)
 	})
 }
@@ -66,24 +66,33 @@ func (s *setSides) union(f *Frame, yield func(types.Row) (bool, error)) error {
 // are among them (INTERSECT) or aren't (EXCEPT); without ALL each once.
 func (s *setSides) compare(f *Frame, want, all bool, yield func(types.Row) (bool, error)) error {
 	counts := map[string]int{}
+	var held memory.Hold
+	defer f.release(&held)
 	if err := s.right.Rows(f.Run, f, func(row types.Row) (bool, error) {
-		counts[s.key(row)]++
-		return true, nil
+		key, before := string(s.key(row)), len(counts)
+		if counts[key]++; len(counts) == before {
+			return true, nil
+		}
+		return true, f.keepKey(&held, len(key))
 	}); err != nil {
 		return err
 	}
-	seen := map[string]bool{}
+	seen := &seenKeys{run: f.Run}
+	defer seen.release()
 	return s.left.Rows(f.Run, f, func(row types.Row) (bool, error) {
 		key := s.key(row)
-		found := counts[key] > 0
+		found := counts[string(key)] > 0
 		if all && found {
-			counts[key]--
+			counts[string(key)]--
 		}
-		if found != want || !all && seen[key] {
+		if found != want {
 			return true, nil
 		}
-		if !all {
-			seen[key] = true
+		if all {
+			return yield(row)
+		}
+		if fresh, err := seen.add(key); !fresh {
+			return err == nil, err
 		}
 		return yield(row)
 	})

@@ -6,6 +6,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/cache/index"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
+	"github.com/anywriter/anywriter/simnode/internal/value/memory"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -79,20 +80,52 @@ type sortedRow struct {
 	from *State
 }
 
+// bytes estimates the memory of the row, and of its places in the lists of a sort.
+func (r sortedRow) bytes() int64 {
+	n := memory.DatumBytes + listed(r.out)
+	if r.from != nil {
+		n += r.from.bytes()
+	}
+	return n
+}
+
+// seenKeys is the keys of the rows that have passed a step which lets each through once.
+type seenKeys struct {
+	run  *Run
+	keys map[string]bool
+	held memory.Hold
+}
+
+// add reports whether a key is new. It is false with an error.
+func (s *seenKeys) add(key []byte) (fresh bool, err error) {
+	if s.keys[string(key)] {
+		return false, nil
+	}
+	if s.keys == nil {
+		s.keys = map[string]bool{}
+	}
+	s.keys[string(key)] = true
+	err = s.run.keepKey(&s.held, len(key))
+	return err == nil, err
+}
+
+func (s *seenKeys) release() { s.run.release(&s.held) }
+
 // ordered produces the rows of a query with DISTINCT or ORDER BY.
 func (q *Query) ordered(f *Frame, w *limits) error {
 	if q.order.sort == nil && q.locks == nil {
-		seen := map[string]bool{}
+		seen := &seenKeys{run: f.Run}
+		defer seen.release()
 		return q.outputs(f, func(row types.Row) (bool, error) {
-			key := string(q.key(row))
-			if seen[key] {
-				return true, nil
+			if fresh, err := seen.add(q.key(row)); !fresh {
+				return err == nil, err
 			}
-			seen[key] = true
 			return w.put(row[:q.visible:q.visible])
 		})
 	}
-	s := &sorter{Query: q, f: f, w: w, seen: map[string]bool{}, more: true}
+	s := &sorter{Query: q, f: f, w: w, seen: seenKeys{run: f.Run}, more: true}
+	defer s.seen.release()
+	defer f.release(&s.held)
 	if err := q.outputs(f, s.add); err != nil || !s.more {
 		return err
 	}
@@ -107,8 +140,9 @@ type sorter struct {
 	f     *Frame
 	w     *limits
 	rows  []sortedRow
-	worst types.Row       // only a row before this one can come out; nil: any
-	seen  map[string]bool // for DISTINCT
+	worst types.Row   // only a row before this one can come out; nil: any
+	seen  seenKeys    // for DISTINCT
+	held  memory.Hold // rows
 	more  bool
 }
 
@@ -129,12 +163,21 @@ func (s *sorter) add(out types.Row) (bool, error) {
 		row.from = &from
 	}
 	s.rows = append(s.rows, row)
+	if err := s.f.keep(&s.held, row.bytes()); err != nil {
+		return false, err
+	}
 	keep := s.w.skip + s.w.left
 	if s.w.left > 0 && keep > 0 && keep < int64(len(s.rows))/2-32 && s.locks == nil && !s.ties && s.order.distinct == nil {
 		if err := sortStable(s.f.Run, s.rows, s.compare); err != nil {
 			return false, err
 		}
 		s.rows, s.worst = s.rows[:keep], s.rows[keep-1].out
+		s.f.release(&s.held)
+		var bytes int64
+		for _, row := range s.rows {
+			bytes += row.bytes()
+		}
+		return true, s.f.keep(&s.held, bytes)
 	}
 	return true, nil
 }
@@ -145,6 +188,7 @@ func (s *sorter) compare(a, b sortedRow) int { return compareRows(s.order.sort, 
 func (s *sorter) flush() error {
 	rows := s.rows
 	s.rows, s.worst = s.rows[:0], nil
+	defer s.f.release(&s.held)
 	err := sortStable(s.f.Run, rows, s.compare)
 	if err == nil && s.order.distinct != nil {
 		rows, err = s.unseen(rows)
@@ -162,8 +206,10 @@ func (s *sorter) unseen(rows []sortedRow) ([]sortedRow, error) {
 		if err := s.f.Alive(); err != nil {
 			return nil, err
 		}
-		if key := s.key(row.out); !s.seen[string(key)] {
-			s.seen[string(key)], out = true, append(out, row)
+		if fresh, err := s.seen.add(s.key(row.out)); err != nil {
+			return nil, err
+		} else if fresh {
+			out = append(out, row)
 		}
 	}
 	return out, nil

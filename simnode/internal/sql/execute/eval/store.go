@@ -4,6 +4,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
 	"github.com/anywriter/anywriter/simnode/internal/value/jsonb"
+	"github.com/anywriter/anywriter/simnode/internal/value/memory"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -85,8 +86,25 @@ func (c *Compiler) store(e *tree.Store) Eval {
 		if before == nil {
 			before = types.NewArray(elem, nil)
 		}
+		if err := f.Session.Fits(Widened(before, low[0])); err != nil {
+			return nil, err
+		}
 		return within(before, low, high, d, slice)
 	}
+}
+
+// Widened estimates the bytes of the NULLs that an array gains by an assignment beyond its bounds.
+func Widened(before, subscript types.Datum) int64 {
+	a, _ := before.(*types.Array)
+	at, ok := subscript.(int32)
+	if a == nil || !ok || len(a.Dims) != 1 {
+		return 0
+	}
+	place := int64(at) - int64(a.Dims[0].Lower)
+	if gap := max(-place, place-int64(len(a.Items))); gap > 0 && gap < types.MaxArrayItems { // more is 54000
+		return memory.DatumBytes * gap
+	}
+	return 0
 }
 
 func storeInJSON(before types.Datum, path, _ []types.Datum, d types.Datum, _ bool) (types.Datum, error) {

@@ -6,6 +6,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/plan"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
+	"github.com/anywriter/anywriter/simnode/internal/value/memory"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -126,7 +127,7 @@ func (s *Subquery) keep(f *Frame) (*keptRows, error) {
 	k := &keptRows{}
 	if err := s.query.Rows(f.Run, f, func(row types.Row) (bool, error) {
 		k.rows = append(k.rows, row)
-		return len(k.rows) != s.enough, nil
+		return len(k.rows) != s.enough, f.keep(&f.held, listed(row))
 	}); err != nil {
 		return nil, err
 	}
@@ -215,9 +216,11 @@ func (s *Subquery) newArray(f *Frame) (types.Datum, error) {
 // column gives the values of the first column.
 func (s *Subquery) column(f *Frame) ([]types.Datum, error) {
 	var out []types.Datum
+	var held memory.Hold
+	defer f.release(&held)
 	err := s.each(f, func(row types.Row) (bool, error) {
 		out = append(out, row[0])
-		return true, nil
+		return true, f.Session.Memory.Collect(&held, memory.DatumBytes+memory.Row(row[:1]))
 	})
 	return out, err
 }
@@ -294,7 +297,7 @@ func (s *Subquery) hashed(f *Frame) (*keptRows, error) {
 		}
 		s.show(f, row)
 		key, ok, err := hashKey(f, s.sides[1], s.types)
-		if err != nil {
+		if err = cmp.Or(err, f.keepKey(&f.held, len(key))); err != nil {
 			return nil, err
 		}
 		if ok {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+	"github.com/anywriter/anywriter/simnode/internal/value/memory"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -115,8 +116,9 @@ func (q *Query) windowed(f *Frame, yield func() (bool, error)) error {
 	}
 	stages := make([]*windowStage, len(q.windows))
 	for i, w := range slices.Backward(q.windows) {
-		stages[i] = &windowStage{f: f, part: partition{window: w, emit: w.bounded(f, put), totals: make([]total, len(w.calls))}}
-		put = stages[i].add
+		s := &windowStage{f: f, next: w.bounded(f, put), part: partition{window: w, totals: make([]total, len(w.calls))}}
+		defer s.release()
+		stages[i], s.part.emit, put = s, s.emit, s.add
 	}
 	var stopped error // the source must not see errEnough: it may have windows of its own
 	err := q.grouped(f, func() (bool, error) {
@@ -166,6 +168,37 @@ type windowStage struct {
 	f    *Frame
 	run  []*windowRow
 	part partition
+	next func(State) error
+	// The stage has present rows. Each is counted with the mean size of all rows so far.
+	held                    memory.Hold
+	present, arrived, bytes int64
+}
+
+func (s *windowStage) release() {
+	s.f.release(&s.held)
+	for i := range s.part.totals {
+		s.f.release(&s.part.totals[i].held)
+	}
+}
+
+// weigh counts more bytes of a row.
+func (s *windowStage) weigh(bytes int64) error {
+	s.bytes += bytes
+	return s.f.Session.Memory.Resize(&s.held, s.bytes/s.arrived*s.present)
+}
+
+// emit passes on a row with its results, which the partition may keep.
+func (s *windowStage) emit(state State) error {
+	var bytes int64
+	for _, c := range s.part.calls {
+		bytes += memory.Shallow(state.windows[c.n])
+	}
+	if bytes > 0 {
+		if err := s.weigh(bytes); err != nil {
+			return err
+		}
+	}
+	return s.next(state)
 }
 
 func (s *windowStage) add(state State) (err error) {
@@ -176,6 +209,10 @@ func (s *windowStage) add(state State) (err error) {
 		if r.values[i], err = k.Eval(s.f); err != nil {
 			return err
 		}
+	}
+	s.arrived, s.present = s.arrived+1, int64(len(s.run)+len(s.part.rows)+1)
+	if err := s.weigh(state.bytes() + listed(r.values) + listed(state.windows)); err != nil {
+		return err
 	}
 	if w.sorted == len(w.keys) {
 		return s.part.add(s.f, r)

@@ -7,6 +7,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/dml"
+	"github.com/anywriter/anywriter/simnode/internal/sql/execute/eval"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/analyze"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/plpgsql"
@@ -54,8 +55,11 @@ func (a *activation) store(index int, d types.Datum, from types.OID) error {
 		if err == nil && d == nil {
 			err = a.checkNull(v.typ)
 		}
-		a.vars[index] = value
-		return err
+		if err != nil {
+			a.vars[index] = value
+			return err
+		}
+		return a.put(index, value)
 	}
 	record, ok := d.(*types.Record)
 	switch {
@@ -105,10 +109,10 @@ func (a *activation) assign(t *plpgsql.Target, d types.Datum, from types.OID) er
 		return unassigned(v.name)
 	}
 	next, err := a.change(a.vars[index], v.typ, v.fields, t.Steps, d, from, v.name)
-	if err == nil {
-		a.vars[index] = next
+	if err != nil {
+		return err
 	}
-	return err
+	return a.put(index, next)
 }
 
 // change gives a composite or an array with one part replaced.
@@ -184,6 +188,9 @@ func (a *activation) changeItem(
 		item, err := a.change(nil, elem, nil, steps, d, from, name)
 		return array.Appended(item), err
 	}
+	if err := a.env.Fits(eval.Widened(array, at[0])); err != nil {
+		return nil, err
+	}
 	out, place, err := grown(array, at)
 	if err != nil {
 		return nil, err
@@ -222,9 +229,7 @@ func grown(array *types.Array, at []int32) (*types.Array, int, error) {
 		dim.Lower, dim.Length = at[0], dim.Length+int32(-place)
 		return out, 0, nil
 	default:
-		for int64(len(out.Items)) <= place {
-			out.Items = append(out.Items, nil)
-		}
+		out.Items = append(out.Items, make([]types.Datum, max(int(place)+1-len(out.Items), 0))...)
 		dim.Length = int32(len(out.Items))
 		return out, int(place), nil
 	}

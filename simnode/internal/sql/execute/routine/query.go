@@ -9,6 +9,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/analyze"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/plpgsql"
+	"github.com/anywriter/anywriter/simnode/internal/value/memory"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -87,9 +88,11 @@ func (a *activation) collect(s *statement, params []types.Datum, most int, out *
 		return s.inside(err)
 	}
 	*out = outcome{columns: s.program.Columns()}
+	var held memory.Hold
+	defer a.env.Memory.Release(&held)
 	out.tag, err = a.execute(s, params, most, func(row types.Row) error {
 		out.rows = append(out.rows, row)
-		return nil
+		return a.env.Memory.Keep(&held, 2*memory.SliceBytes+memory.Row(row))
 	})
 	return err
 }

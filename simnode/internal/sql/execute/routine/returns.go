@@ -92,11 +92,9 @@ func (a *activation) returnNext(s *plpgsql.ReturnNext) error {
 			return sqlerr.New("42601", "RETURN NEXT must have a parameter")
 		}
 		if len(outs) == 1 {
-			a.set = append(a.set, a.vars[outs[0]])
-			return nil
+			return a.yield(a.vars[outs[0]])
 		}
-		a.set = append(a.set, a.outputRow(outs))
-		return nil
+		return a.yield(a.outputRow(outs))
 	}
 	d, from, err := a.expression(s.Value)
 	if err != nil {
@@ -105,8 +103,7 @@ func (a *activation) returnNext(s *plpgsql.ReturnNext) error {
 	if d, err = a.fit(d, from, "wrong record type supplied in RETURN NEXT"); err != nil {
 		return err
 	}
-	a.set = append(a.set, d)
-	return nil
+	return a.yield(d)
 }
 
 func (a *activation) returnQuery(s *plpgsql.ReturnQuery) error {
@@ -124,10 +121,13 @@ func (a *activation) returnQuery(s *plpgsql.ReturnQuery) error {
 	}
 	for _, row := range rows {
 		if a.call.Fields == nil && a.call.Result != types.RecordOID {
-			a.set = append(a.set, row[0])
-			continue
+			err = a.yield(row[0])
+		} else {
+			err = a.yield(&types.Record{Fields: fields, Values: row})
 		}
-		a.set = append(a.set, &types.Record{Fields: fields, Values: row})
+		if err != nil {
+			return err
+		}
 	}
 	return nil
 }

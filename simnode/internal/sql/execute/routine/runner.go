@@ -10,6 +10,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/dml"
 	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
+	"github.com/anywriter/anywriter/simnode/internal/value/memory"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -82,6 +83,7 @@ func (r *runner) rows(f *catalog.Function, args []types.Datum, call core.Call) i
 	return func(yield func(types.Datum, error) bool) {
 		a, err := r.begin(f, args, call, nil)
 		if err == nil {
+			defer r.env.Memory.Release(&a.setHeld)
 			_, err = a.run()
 		}
 		if err != nil {
@@ -126,7 +128,9 @@ type activation struct {
 	call core.Call
 	vars []types.Datum
 	// set are the values of a function that returns a set.
-	set []types.Datum
+	set     []types.Datum
+	setHeld memory.Hold
+	scale   scale
 	// What PL/pgSQL returns, with its type.
 	result     types.Datum
 	resultType types.OID
@@ -165,6 +169,7 @@ func (a *activation) run() (types.Datum, error) {
 			a.tx.Leave(a.view)
 		}
 		r.stack = r.stack[:depth-1]
+		r.env.Memory.Release(&a.scale.held)
 	}()
 	restore, err := a.settings()
 	if err != nil {

@@ -47,11 +47,10 @@ func (a *activation) runSQL() (types.Datum, error) {
 				return nil
 			}
 			d, err := a.outcome(s, row)
-			if f.ReturnsSet {
-				a.set = append(a.set, d)
-			} else {
-				result, found = d, true
+			if err == nil && f.ReturnsSet {
+				return a.yield(d)
 			}
+			result, found = d, true
 			return err
 		})
 		if err != nil {

@@ -76,6 +76,7 @@ func (a *activation) endTransaction(s *plpgsql.Transaction) error {
 		return err
 	}
 	a.env.Catalog = tx
+	a.env.Memory.Ended()
 	for _, b := range a.stack {
 		b.tx, b.view = tx, tx.Enter(false)
 	}

@@ -138,9 +138,6 @@ func replace(array, search, by types.Datum, remove bool) (types.Datum, error) {
 	return out, nil
 }
 
-// maxFill is the largest array that array_fill makes: more doesn't fit a simulated node.
-const maxFill = 1 << 24
-
 func fill(elem types.OID, d, dims, lower types.Datum, bounds bool) (types.Datum, error) {
 	if dims == nil || lower == nil {
 		return nil, sqlerr.New("22004", "dimension array or low bound array cannot be null")
@@ -176,9 +173,6 @@ func fill(elem types.OID, d, dims, lower types.Datum, bounds bool) (types.Datum,
 	}
 	if count == 0 || len(lengths) == 0 {
 		return types.NewArray(elem, nil), nil
-	}
-	if count > maxFill {
-		return nil, sqlerr.Unsupported("an array of so many elements")
 	}
 	out.Items = slices.Repeat([]types.Datum{d}, int(count))
 	return out, nil

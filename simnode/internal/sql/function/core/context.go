@@ -10,6 +10,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/cache/advisory"
 	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/value/memory"
 	"github.com/anywriter/anywriter/simnode/internal/value/netaddr"
 	"github.com/anywriter/anywriter/simnode/internal/value/regex"
 	"github.com/anywriter/anywriter/simnode/internal/value/sysid"
@@ -81,6 +82,8 @@ type Context struct {
 	Rand *rand.Rand
 	// seeded takes its place for random() after setseed().
 	seeded *xoroshiro
+	// Memory counts what the statement holds. Nil means no limit.
+	Memory *memory.Budget
 	// TriggerDepth is pg_trigger_depth().
 	TriggerDepth int32
 	// Event is what the innermost event trigger that runs was called for, nil outside of one.

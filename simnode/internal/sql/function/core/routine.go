@@ -71,6 +71,9 @@ func NewRoutine(p *pgdata.Proc, code Code, call Call) *Routine {
 	if code.Bind != nil {
 		code = code.Bind(call)
 	}
+	if needs := growthOf(p); needs != nil {
+		code = bounded(code, needs)
+	}
 	return &Routine{Name: p.Name, OID: p.OID, Volatility: volatility(p.Volatility), Strict: p.Strict, Code: code}
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
 	"github.com/anywriter/anywriter/simnode/internal/value/jsonb"
+	"github.com/anywriter/anywriter/simnode/internal/value/memory"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -65,6 +66,9 @@ func (a *textAgg) Add(args []types.Datum) error {
 	return a.value(args[0], a.of[0])
 }
 
+// Keeps implements core.Collector. The text grows by copying, and the result is another copy.
+func (a *textAgg) Keeps(args []types.Datum) int64 { return 2 * memory.Row(args) }
+
 // structured reports whether the elements are arrays or records, which get lines of their
 // own.
 func (a *textAgg) structured() bool {
@@ -102,6 +106,11 @@ func (a *treeAgg) Add(args []types.Datum) error {
 	item, err := toJSONB(a.c, args[last], a.of[last])
 	a.items = append(a.items, item)
 	return err
+}
+
+// Keeps implements core.Collector.
+func (a *treeAgg) Keeps([]types.Datum) int64 {
+	return 3*memory.DatumBytes + memory.Value(a.items[len(a.items)-1])
 }
 
 func (a *treeAgg) Result() (types.Datum, error) {

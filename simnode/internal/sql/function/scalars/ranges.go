@@ -5,6 +5,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
+	"github.com/anywriter/anywriter/simnode/internal/value/memory"
 	"github.com/anywriter/anywriter/simnode/internal/value/ranges"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
@@ -173,6 +174,9 @@ func (g *gathered) Add(args []types.Datum) error {
 	}
 	return nil
 }
+
+// Keeps implements core.Collector.
+func (g *gathered) Keeps(args []types.Datum) int64 { return memory.Row(args) }
 
 func (g *gathered) Result() (types.Datum, error) {
 	if !g.any {

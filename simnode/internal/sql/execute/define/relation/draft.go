@@ -13,6 +13,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/dml"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+	"github.com/anywriter/anywriter/simnode/internal/value/memory"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -241,6 +242,9 @@ func (d *draft) rows() error {
 
 // put stores a row in its new form.
 func (d *draft) put(row types.Row) error {
+	if err := d.Env.Memory.Write(memory.Row(row)); err != nil {
+		return err
+	}
 	key, err := d.Tx.Insert(d.Ctx, d.Table, row)
 	for i := 0; i < len(d.Indexes) && err == nil; i++ {
 		if ix := &d.Indexes[i]; ix.Deferrable && ix.Unique {

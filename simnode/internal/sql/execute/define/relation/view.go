@@ -11,6 +11,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/storedsql"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/tree"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+	"github.com/anywriter/anywriter/simnode/internal/value/memory"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -197,7 +198,7 @@ func (c *Command) rowsOf(p dml.Statement, params []types.Datum) ([]types.Row, er
 	var rows []types.Row
 	_, err := p.Run(c.Ctx, c.Env, c.Tx, params, func(row types.Row) error {
 		rows = append(rows, row)
-		return nil
+		return c.Env.Memory.Write(2 * (memory.SliceBytes + memory.Row(row))) // here, and in the transaction
 	})
 	return rows, err
 }

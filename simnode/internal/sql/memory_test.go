@@ -1,0 +1,165 @@
+package sql_test
+
+import (
+	"runtime"
+	"runtime/metrics"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/simnode"
+	"github.com/anywriter/anywriter/simnode/internal/simtest"
+)
+
+const greedySchema = `create table w (id int, v text, a int[]);
+	insert into w select g, 'v', '{1}' from generate_series(1, 300) g;
+	create table parent (id int primary key); insert into parent values (1);
+	create table child (id int references parent); create table indexed (id int); create index on indexed (abs(id));
+	create view many as select g from generate_series(1, 1000000000) g;
+	create function endless() returns setof int language plpgsql as 'begin loop return next 1; end loop; end';
+	create function queried() returns setof int language plpgsql as 'begin return query table many; end';
+	create function listed() returns setof int language sql volatile strict as 'table many'`
+
+// greedy statements would each take gigabytes.
+var greedy = []string{
+	"select a, b from generate_series(1, 100000) a, generate_series(1, 100000) b order by a + b",
+	"select count(*) from (select distinct g from many) x",
+	"select distinct on (g) g from many order by g",
+	"select g, count(*) from many group by g",
+	"select count(distinct g) from many",
+	"select percentile_disc(0.5) within group (order by g) from many",
+	"select array_agg(g) from many",
+	"select array_agg(x) from many, repeat('x', 10000) x",
+	"select string_agg(g::text, ',') from many",
+	"select json_agg(m) from many m",
+	"select jsonb_object_agg(g, m) from many m",
+	"select range_agg(int4range(g, g + 1)) from many",
+	"select array(table many)",
+	"select count(*) from many a full join many b using (g)",
+	"select count(*) from w where id not in (table many)",
+	"select count(*) from (table many union table many) x",
+	"table many except table many",
+	"with m as materialized (table many) select count(*) from m a, m b",
+	"with recursive r (n) as (select 1 union all select n + 1 from r) select count(*) from r",
+	"with recursive r (s) as (select 'x' union select s || s from r) select count(*) from r",
+	"select g, count(*) over () from many",
+	"select rank() over (order by -g) from many",
+	"select count(*) from endless()",
+	"select count(*) from queried()",
+	"select count(*) from listed()",
+	"select array_fill(1, array[100000000])",
+	"select array_fill(repeat('x', 100000), array[100000])",
+	"select replace(repeat('x', 100000), 'x', repeat('y', 100000))",
+	"select regexp_replace(repeat('x', 100000), '.', repeat('y', 100000), 'g')",
+	"select array_to_string(array_fill(1, array[20000]), repeat('y', 200000))",
+	"select format('%1000000000s%1$1000000000s', 'x')",
+	"select ('[' || repeat('1,', 20000000) || '1]')::jsonb",
+	"select string_to_array(repeat('x', 100000000), null)",
+	"update w set a[100000000] = 1",
+	"do $$ declare s text := 'x'; begin loop s := s || s; end loop; end $$",
+	"do $$ declare a int[] := '{1}'; begin loop a := a || a; end loop; end $$",
+	"do $$ declare a text[]; begin loop a := a || repeat('x', 1000); end loop; end $$",
+	"do $$ declare a text[]; begin for i in 1..1000000000 loop a[i] := repeat('x', 1000); end loop; end $$",
+	"do $$ declare a int[] := '{1}'; begin a[100000000] := 1; end $$",
+	"do $$ declare j jsonb := '1'; begin loop j := jsonb_build_array(j, j); end loop; end $$",
+	"do $$ begin loop insert into w values (1, repeat('x', 1000)); end loop; end $$",
+	"insert into w table many",
+	"insert into child select 1 from many",
+	"insert into indexed table many",
+	"update w set v = repeat('x', 500000) from generate_series(1, 1000000000)",
+	"update w set v = repeat('x', 10000000)",
+	"alter table w alter v type text using repeat('x', 10000000)",
+	"create table big as table many",
+}
+
+func TestStatementsEndAtTheMemoryLimit(t *testing.T) {
+	simtest.Virtual(t, simnode.Config{StatementMemoryBytes: 1 << 20}, func(t *testing.T, sim *simnode.Sim) {
+		conn := simtest.Connect(t, sim, 1)
+		simtest.Exec(t, conn, greedySchema)
+		for _, sql := range append([]string{
+			"select repeat('x', 1000000000)", "select lpad('x', 200000000)", "update w set v = repeat('x', 10000)",
+			"select string_agg(repeat('x', 100), '') over (order by id), count(*) over (order by -id) from w",
+			"begin; declare c cursor for select g from many order by -g; fetch c",
+		}, greedy...) {
+			_, err := conn.Exec(t.Context(), sql)
+			assert.Equal(t, "53200", simtest.SQLState(err), sql)
+			simtest.Exec(t, conn, "rollback")
+		}
+		assert.Equal(t, 300, simtest.Ask(t, conn, "select count(*) from w where v = 'v'"))
+	})
+}
+
+// A step that has ended, or passes its rows on, holds nothing: together these handle many times the limit.
+func TestMemoryIsGivenBack(t *testing.T) {
+	simtest.Virtual(t, simnode.Config{StatementMemoryBytes: 1 << 20}, func(t *testing.T, sim *simnode.Sim) {
+		conn := simtest.Connect(t, sim, 1)
+		simtest.Exec(t, conn, greedySchema+`; create view few as table many limit 40000;
+			create function rows_of_w() returns setof w language plpgsql as 'declare s text := repeat(''x'', 20000); begin return query table w; end'`)
+		for _, sql := range []string{
+			"select g from few order by g desc limit 10",
+			"select count(n) from (select lag(g) over () n from few) x",
+			"select count(n) from (select string_agg(repeat(v, 100), '') over (rows 50 preceding) n from w) x",
+			"select g % 10, max(g::text) from few group by 1",
+			"do $$ declare s text; begin for i in 1..1000 loop s := repeat('x', 10000 + i); end loop; end $$",
+			"do $$ begin for i in 1..10 loop insert into child select 1 from w, generate_series(1, 3); commit; end loop; end $$",
+		} {
+			simtest.Exec(t, conn, sql)
+		}
+		for _, step := range []string{
+			"select distinct id from w order by 1",
+			"select array_agg(distinct id) from w group by id % 7",
+			"select id from w union select id from w except select id + 150 from w",
+			"with m as materialized (table w) select a.id from m a full join m b using (id) where a.id not in (select id from w where id > 300)",
+			"with recursive r (n) as (select 1 union select n + 1 from r where n < 300) table r",
+			"select rank() over (order by id) from w",
+			"select id from rows_of_w()",
+		} {
+			simtest.Exec(t, conn, "do $$ begin for i in 1..100 loop perform from ("+step+") x; end loop; end $$")
+		}
+	})
+}
+
+// The estimates are close to what the statements really take.
+func TestHeapStaysNearTheMemoryLimit(t *testing.T) {
+	longtest.Skip(t)
+	const limit = 128 << 20
+	conn := simtest.Connect(t, simtest.Start(t, simnode.Config{StatementMemoryBytes: limit}), 1)
+	simtest.Exec(t, conn, greedySchema)
+	for _, sql := range greedy {
+		var err error
+		began := time.Now()
+		peak := heapGrowth(func() { _, err = conn.Exec(t.Context(), sql) })
+		require.Equal(t, "53200", simtest.SQLState(err), sql)
+		assert.Less(t, peak, int64(2*limit), sql)
+		t.Logf("%3d %% in %v: %s", 100*peak/limit, time.Since(began).Round(time.Millisecond), sql)
+	}
+}
+
+// heapGrowth gives by how many bytes the heap grows at most while work runs.
+func heapGrowth(work func()) (peak int64) {
+	heap := func() int64 {
+		sample := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
+		metrics.Read(sample)
+		return int64(sample[0].Value.Uint64())
+	}
+	runtime.GC()
+	before, done := heap(), make(chan struct{})
+	var wg sync.WaitGroup
+	wg.Go(func() { // ends when done is closed
+		for ended := false; !ended; peak = max(peak, heap()-before) {
+			select {
+			case <-done:
+				ended = true
+			case <-time.After(2 * time.Millisecond):
+			}
+		}
+	})
+	work()
+	close(done)
+	wg.Wait()
+	return peak
+}
