@@ -45,7 +45,6 @@ var greedy = []string{
 	"table many except table many",
 	"with m as materialized (table many) select count(*) from m a, m b",
 	"with recursive r (n) as (select 1 union all select n + 1 from r) select count(*) from r",
-	"with recursive r (s) as (select 'x' union select s || s from r) select count(*) from r",
 	"select g, count(*) over () from many",
 	"select rank() over (order by -g) from many",
 	"select count(*) from endless()",
@@ -83,6 +82,7 @@ func TestStatementsEndAtTheMemoryLimit(t *testing.T) {
 		for _, sql := range append([]string{
 			"select repeat('x', 1000000000)", "select lpad('x', 200000000)", "update w set v = repeat('x', 10000)",
 			"select string_agg(repeat('x', 100), '') over (order by id), count(*) over (order by -id) from w",
+			"with recursive r (s) as (select 'x' union select s || s from r) select count(*) from r",
 			"begin; declare c cursor for select g from many order by -g; fetch c",
 		}, greedy...) {
 			_, err := conn.Exec(t.Context(), sql)

@@ -85,6 +85,41 @@ func TestNoValueComesTwice(t *testing.T) {
 	}
 }
 
+// nextval and the changes of its sequence wait for each other's transactions, on any node.
+func TestNextvalWaitsForChanges(t *testing.T) {
+	for _, c := range []struct{ first, end, second, want string }{
+		{"alter sequence u_id_seq as integer", "commit", "select nextval('u_id_seq')", "2"},
+		{"alter sequence u_id_seq increment 10; select nextval('u_id_seq')", "rollback", "select nextval('u_id_seq')", "2"},
+		{"alter sequence u_id_seq restart 50", "commit", "insert into u default values returning id", "50"},
+		{"truncate u restart identity", "commit", "select nextval('u_id_seq')", "1"},
+		{"truncate u restart identity", "rollback", "insert into u default values returning id", "2"},
+		{"alter sequence u_id_seq restart 50", "commit", "alter sequence u_id_seq increment 2; select nextval('u_id_seq')", "50"},
+		{"select nextval('u_id_seq')", "commit", "alter sequence u_id_seq increment 2; select nextval('u_id_seq')", "4"},
+		{"drop table u", "commit", "select nextval('u_id_seq')", "42P01"},
+	} {
+		t.Run(c.first+"; "+c.end, func(t *testing.T) {
+			simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+				a, b := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
+				simtest.Exec(t, a, "create table u (id bigserial); insert into u default values; commit; begin;"+c.first)
+				var wg sync.WaitGroup
+				wg.Go(func() { // ends with the transaction
+					_, err := a.Exec(t.Context(), "select pg_sleep(1);"+c.end)
+					assert.NoError(t, err)
+				})
+				began := time.Now()
+				results, err := b.PgConn().Exec(t.Context(), c.second).ReadAll()
+				got := simtest.SQLState(err)
+				if err == nil {
+					got = string(results[len(results)-1].Rows[0][0])
+				}
+				assert.Equal(t, c.want, got)
+				assert.GreaterOrEqual(t, time.Since(began), time.Second)
+				wg.Wait()
+			})
+		})
+	}
+}
+
 // The counters stand for the storage: they outlive all nodes, and a node needs the storage to draw.
 func TestSequencesNeedTheStorage(t *testing.T) {
 	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {

@@ -1,7 +1,6 @@
 package catalog
 
 import (
-
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -132,7 +131,6 @@ type Sequence struct {
 	Min           int64
 	Max           int64
 	Cycle         bool
-	BaseUnit      int64 // unused
 	Base          int64
 	OwnedByTable  uint32 // dropped with that table; 0 for none
 	OwnedByColumn int    // position in its Columns

@@ -28,7 +28,7 @@ func (h sequenceHost) NextOID(ctx context.Context) (uint32, error) {
 }
 
 func (s *Session) nextval(ctx context.Context, name string) (int64, error) {
-	seq, err := s.sequenceNamed(name, "nextval()")
+	seq, err := s.sequenceNamed(ctx, name, "nextval()")
 	if err != nil {
 		return 0, err
 	}
@@ -36,7 +36,7 @@ func (s *Session) nextval(ctx context.Context, name string) (int64, error) {
 }
 
 func (s *Session) currval(name string) (int64, error) {
-	seq, err := s.sequenceNamed(name, "")
+	seq, err := s.sequenceNamed(s.env.Ctx, name, "")
 	if err != nil {
 		return 0, err
 	}
@@ -44,16 +44,16 @@ func (s *Session) currval(name string) (int64, error) {
 }
 
 func (s *Session) setval(ctx context.Context, name string, value int64, called bool) (int64, error) {
-	seq, err := s.sequenceNamed(name, "setval()")
+	seq, err := s.sequenceNamed(ctx, name, "setval()")
 	if err != nil {
 		return 0, err
 	}
 	return value, s.seqs.Setval(ctx, seq, value, called)
 }
 
-// sequenceNamed finds a sequence by the text that a regclass argument would be.
+// sequenceNamed finds and locks a sequence by the text that a regclass argument would be.
 // writes names the function if it needs a transaction that may write.
-func (s *Session) sequenceNamed(text, writes string) (*catalog.Sequence, error) {
+func (s *Session) sequenceNamed(ctx context.Context, text, writes string) (*catalog.Sequence, error) {
 	parts, ok := catalog.SplitName(text)
 	if !ok || len(parts) > 2 {
 		return nil, sqlerr.New("42602", "invalid name syntax")
@@ -62,11 +62,21 @@ func (s *Session) sequenceNamed(text, writes string) (*catalog.Sequence, error) 
 	if len(parts) == 2 {
 		schema = parts[0]
 	}
-	seq, err := catalog.FindSequence(s.data(), s.path(), schema, parts[len(parts)-1])
-	if err == nil && writes != "" && s.tx.readOnly && !catalog.IsTemporary(seq.Schema) {
-		err = sqlerr.New("25006", "cannot execute %s in a read-only transaction", writes)
+	txn := s.data()
+	seq, err := catalog.FindSequence(txn, s.path(), schema, parts[len(parts)-1])
+	if err != nil {
+		return nil, err
 	}
-	return seq, err
+	if err := txn.UseSequence(ctx, seq.OID); err != nil {
+		return nil, err
+	}
+	if now, _ := txn.Sequence(seq.OID); now == nil { // dropped since the snapshot
+		return nil, sqlerr.New("42P01", "relation \"%s\" does not exist", seq.Name)
+	}
+	if writes != "" && s.tx.readOnly && !catalog.IsTemporary(seq.Schema) {
+		return nil, sqlerr.New("25006", "cannot execute %s in a read-only transaction", writes)
+	}
+	return seq, nil
 }
 
 // endSequences comes before a transaction is proposed. The caller tells ended whether it is known

@@ -64,7 +64,7 @@ func (r *Run) keepKey(h *memory.Hold, length int) error {
 }
 
 // listed estimates the bytes of a row in a list that grows by copying.
-func listed(row types.Row) int64 { return 2*memory.SliceBytes + memory.Row(row) }
+func listed(row types.Row) int64 { return 3*memory.SliceBytes + memory.Row(row) }
 
 // Frame is what the expressions of one query see while it runs.
 type Frame struct {

@@ -82,7 +82,7 @@ type sortedRow struct {
 
 // bytes estimates the memory of the row, and of its places in the lists of a sort.
 func (r sortedRow) bytes() int64 {
-	n := memory.DatumBytes + listed(r.out)
+	n := listed(r.out)
 	if r.from != nil {
 		n += r.from.bytes()
 	}

@@ -220,7 +220,7 @@ func (s *Subquery) column(f *Frame) ([]types.Datum, error) {
 	defer f.release(&held)
 	err := s.each(f, func(row types.Row) (bool, error) {
 		out = append(out, row[0])
-		return true, f.Session.Memory.Collect(&held, memory.DatumBytes+memory.Row(row[:1]))
+		return true, f.Session.Memory.Collect(&held, 2*memory.DatumBytes+memory.Row(row[:1]))
 	})
 	return out, err
 }

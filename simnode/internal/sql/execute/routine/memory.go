@@ -8,7 +8,7 @@ import (
 // yield adds a value to the set that the function returns.
 func (a *activation) yield(d types.Datum) error {
 	a.set = append(a.set, d)
-	return a.env.Memory.Keep(&a.setHeld, 2*memory.DatumBytes+memory.Value(d))
+	return a.env.Memory.Keep(&a.setHeld, 4*memory.DatumBytes+memory.Value(d))
 }
 
 // scale counts the variables of a call. Measuring an array takes time, so it is done again only

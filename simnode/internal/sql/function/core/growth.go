@@ -21,10 +21,10 @@ type Collector interface {
 }
 
 // Keeps implements Collector. The list of items grows by copying.
-func (*collect) Keeps(args []types.Datum) int64 { return memory.Row(args) + memory.DatumBytes }
+func (*collect) Keeps(args []types.Datum) int64 { return memory.Row(args) + 2*memory.DatumBytes }
 
 // Keeps implements Collector. The text grows by copying, and the result is another copy.
-func (*joined) Keeps(args []types.Datum) int64 { return 2 * shallowSum(nil, args) }
+func (*joined) Keeps(args []types.Datum) int64 { return 3 * shallowSum(nil, args) }
 
 // growth estimates the bytes that a call will allocate. An argument may be NULL.
 type growth func(c *Context, args []types.Datum) int64
