@@ -33,7 +33,7 @@ func errGone() error {
 
 func errNoBlock(r *origin.Result) error {
 	if r.Outcome == origin.Refused {
-		return sqlerr.New("55000", "the storage refused a block of sequence values").WithDetail("%s", r.Why)
+		return errNotReady(r.Why)
 	}
 	return errNotReady("the storage did not answer a request for sequence values")
 }

@@ -69,7 +69,7 @@ func (c *core) ownSkipped(p *pending) {
 func (c cache) Load(cp *checkpoint.Checkpoint) error {
 	for _, r := range cp.Records() {
 		if r.Record.Kind == message.RecordFence {
-			c.fence(&r.Record)
+			c.ledger.Fence(r.Record.Node, r.Record.Inc)
 		}
 	}
 	return c.store.Load(cp)

@@ -85,7 +85,7 @@ func Start(cfg Config) (*Node, error) {
 	n.inbox.wake, n.inbox.duty = make(chan struct{}, 1), cfg.Clock.Duty()
 	n.lease.renew()
 	n.sequences = sequence.NewAllocator(n.fetchBlock)
-	core := cfg.core(cache{n.store, n.sequences, cfg.Ledger, cfg.Tamper})
+	core := cfg.core(cache{n.store, cfg.Ledger, cfg.Tamper})
 	n.core = newCore(core, n.now())
 	n.detach = cfg.Fabric.AttachShared(n.addr, n.receive)
 	go n.loop() // ends when Close closes done
@@ -260,19 +260,15 @@ func (n *Node) release() {
 
 // cache is the store as the core sees it.
 type cache struct {
-	store     *mvcc.Store
-	sequences *sequence.Allocator
-	ledger    *xact.Ledger
-	tamper    func(txlog.LSN, []txlog.Write) []txlog.Write
+	store  *mvcc.Store
+	ledger *xact.Ledger
+	tamper func(txlog.LSN, []txlog.Write) []txlog.Write
 }
 
 // Apply takes a record in; only commits and their parts have writes.
 func (c cache) Apply(lsn txlog.LSN, r *message.Record) error {
-	if r.Kind == message.RecordSequence {
-		c.sequences.Logged(r.Sequence, r.First+r.Count)
-	}
 	if r.Kind == message.RecordFence {
-		c.fence(r)
+		c.ledger.Fence(r.Node, r.Inc)
 	}
 	if r.Kind == message.RecordPart {
 		return c.applyPart(lsn, r.Of, r.Packed)
@@ -289,10 +285,6 @@ func (c cache) Apply(lsn txlog.LSN, r *message.Record) error {
 		c.ledger.Decide(r.TxID, lsn)
 		return c.store.ApplyCommit(lsn, r.TxID, writes)
 	}
-}
-
-func (c cache) fence(r *message.Record) {
-	c.ledger.Fence(r.Node, r.Inc)
 }
 
 func (c cache) applyPart(lsn txlog.LSN, of txlog.TxID, packed message.Packed) error {

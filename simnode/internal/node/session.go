@@ -70,7 +70,7 @@ func (n *Node) Identity() (clusterID string, node txlog.NodeID) {
 	return n.cfg.ClusterID, n.cfg.ID
 }
 
-// Sequences gives the node's stock of sequence values.
+// Sequences gives the node's stock of OIDs.
 func (n *Node) Sequences() *sequence.Allocator { return n.sequences }
 
 // Notices is where LISTEN hears of what transactions of any node notify.

@@ -237,21 +237,6 @@ func (t *Txn) CreateSequence(ctx context.Context, s *catalog.Sequence) error {
 	}, catalog.Duplicate(s.Name))
 }
 
-// NewestSequence gives a sequence as it is now, whatever the snapshot shows: its values belong
-// to no transaction, and one that still drew by an old descriptor would repeat those of others.
-func (t *Txn) NewestSequence(s *catalog.Sequence) *catalog.Sequence {
-	key := relationKey(t.database, s.OID)
-	if t.ownRowOf(catalog.RelationsOID, key) != nil {
-		return s
-	}
-	if entry := t.store.table(catalog.RelationsOID).find(key); entry != nil {
-		if v := entry.at(t.store.Applied()); v != nil && v.rel != nil && v.rel.Sequence != nil {
-			return v.rel.Sequence
-		}
-	}
-	return s
-}
-
 // ReplaceSequence stores a changed descriptor of a sequence, such as setval makes.
 func (t *Txn) ReplaceSequence(ctx context.Context, s *catalog.Sequence) error {
 	return t.ReplaceRelation(ctx, &catalog.Relation{OID: s.OID, Schema: s.Schema, Name: s.Name, Kind: catalog.KindSequence, Sequence: s})

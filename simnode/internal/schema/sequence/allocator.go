@@ -31,9 +31,6 @@ func NewAllocator(fetch Fetch) *Allocator {
 	return &Allocator{fetch: fetch, turn: make(chan struct{}, 1), size: firstBlock / 2}
 }
 
-// Logged does nothing.
-func (a *Allocator) Logged(uint32, int64) {}
-
 // NextOID gives an OID for a new relation, at or above catalog.FirstUserOID. Errors
 // are those of Fetch, and context.Cause(ctx).
 func (a *Allocator) NextOID(ctx context.Context) (uint32, error) {
