@@ -103,9 +103,9 @@ func (b *block) unpackLocked() {
 	}
 	for i, w := range writes {
 		entry, v := &entries[i], &versions[i]
-		entry.key, v.part, v.encoded = w.Key, b.part, w.Row
+		entry.key, v.part, v.encoded = lasting(w.Key, w.Row), b.part, w.Row
 		entry.newest.Store(v)
-		b.table.rows.Load(w.Key, entry)
+		b.table.rows.Load(entry.key, entry)
 		if undecided {
 			b.rows = append(b.rows, placed{b.table, entry, v})
 		}

@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -130,8 +131,8 @@ func (td *tableData) pushWith(key txlog.Key, v *version, in *intake) *rowEntry {
 	entry := lookUp(&td.rows, key)
 	if entry == nil {
 		entry = in.newEntry()
-		entry.key = key
-		td.rows.Load(key, entry)
+		entry.key = lasting(key, v.encoded)
+		td.rows.Load(entry.key, entry)
 	}
 	older := entry.newest.Load()
 	for i, tuple := range v.tuples {
@@ -157,6 +158,15 @@ func (td *tableData) pushWith(key txlog.Key, v *version, in *intake) *rowEntry {
 	v.older.Store(older)
 	entry.newest.Store(v)
 	return entry
+}
+
+// lasting returns the key for a new entry. A key aliases its record, and would keep a wide row
+// alive after an update has replaced it.
+func lasting(key txlog.Key, row []byte) txlog.Key {
+	if len(row) < 1<<10 {
+		return key
+	}
+	return txlog.Key(strings.Clone(string(key)))
 }
 
 // prune drops the versions that no snapshot from horizon on can see, the index

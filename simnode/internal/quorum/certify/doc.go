@@ -7,6 +7,6 @@
 // clock: time comes in as a parameter. It is not safe for concurrent use; the
 // node's core loop is its only caller.
 //
-// Open certifier.go first, then index.go and reservation.go. testdata/ shows the
+// Open certifier.go first, then index.go, floor.go and reservation.go. testdata/ shows the
 // rules as a conversation.
 package certify

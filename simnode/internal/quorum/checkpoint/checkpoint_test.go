@@ -166,3 +166,16 @@ func TestDecodeRefusesBrokenPieces(t *testing.T) {
 		require.Error(t, err, "piece %d", i)
 	}
 }
+
+// BenchmarkFold folds segments of 512 updates of random rows among 100,000.
+func BenchmarkFold(b *testing.B) {
+	writes := make([]txlog.Write, 100_000)
+	for i := range writes {
+		writes[i] = txlog.Write{Table: 9, Key: txlog.Key(fmt.Sprintf("%013d", i)), Row: make([]byte, 90)}
+	}
+	c, random := log{commit(writes...)}.fold(nil), rand.New(rand.NewPCG(1, 1))
+	b.ReportAllocs()
+	for b.Loop() {
+		c = c.Fold(c.LSN()+512, func(txlog.LSN) message.Record { return commit(writes[random.IntN(len(writes))]) })
+	}
+}
