@@ -110,7 +110,7 @@ func focus(w *world, m mutant.Set) {
 	case mutant.ReleaseFromAnybody:
 		w.mix = []int{slanderFault, deafFault, freezeFault, partitionFault}
 	case mutant.RequestIDsRestart:
-		w.mix = []int{rebirthFault, rebirthFault, mendFault}
+		w.mix = []int{rebirthFault, idleFault, idleFault, idleFault}
 	case mutant.VoteBeforeParts:
 		w.mix = []int{longLagFault}
 	case mutant.LeaseFromReply, mutant.NoDriftMargin:
@@ -129,19 +129,21 @@ func focus(w *world, m mutant.Set) {
 func soon(m mutant.Set) uint64 {
 	switch m {
 	case mutant.PruneNoReject:
-		return 107
+		return 110
 	case mutant.OrphanLocalDrop:
-		return 78
+		return 92
 	case mutant.VoteBeforeRebuilt:
-		return 206
+		return 270
 	case mutant.NoDriftMargin:
-		return 94
-	case mutant.RequestIDsRestart:
-		return 196
+		return 96
+	case mutant.LeaseFromReply:
+		return 54
+	case mutant.VoteBeforeParts:
+		return 34
 	case mutant.ForgottenBeforeApply:
 		return 11
 	case mutant.PartOvertaken:
-		return 130
+		return 164
 	default:
 		return 0
 	}

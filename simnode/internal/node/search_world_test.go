@@ -557,7 +557,12 @@ func (w *world) rebirth(n *modelNode) {
 	}
 	again()
 	second := 15*time.Millisecond + w.upTo(70*time.Millisecond)
-	w.after(second, again)
+	w.after(second, func() {
+		again()
+		for id := message.StorageID(1); id <= 6; id++ { // so no storage node knows of the second one's lease
+			w.impair(nodeAddr(n.id), storageAddr(id), 0)
+		}
+	})
 	w.after(second+5*time.Millisecond+w.upTo(60*time.Millisecond), func() {
 		w.impair(headAddr(), nodeAddr(n.id), 0)
 		for _, o := range w.nodes {
