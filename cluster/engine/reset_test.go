@@ -35,6 +35,7 @@ var (
 var resets = map[string][]left{
 	"":          {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
 	"simnode":   {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
+	"aurora":    {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
 	"postgres":  {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
 	"citus":     {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
 	"pgd":       {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},

@@ -368,7 +368,7 @@ func TestParseErrors(t *testing.T) {
 		"postgres://a/db?min_idle=1&max_conns_per_node=5&min_idle=2": "min_idle is given twice with different values",
 		"postgres://a/db?min%5fidle=1&min_idle=%32":                  "min_idle is given twice with different values",
 		"host=a min_idle=1 min_idle = '2'":                           "min_idle is given twice with different values",
-		"host=a discover=yes":                                        "allowed are off, dns, sql, func",
+		"host=a discover=yes":                                        "allowed are auto, off, dns, sql, func",
 		"host=a read_from=standby":                                   "allowed are writers, any, prefer_replicas",
 		"host=a fence_owner=''":                                      "fence_owner must be a role",
 		"host=a max_open_conns=3":                                    "use max_conns_per_node",
