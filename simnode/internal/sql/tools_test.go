@@ -19,10 +19,10 @@ import (
 
 // forgetText takes out of a PostgreSQL server what the simulator doesn't carry over: the comments on
 // built-in objects and extensions, and the bodies of their SQL functions.
-const forgetText = `create temporary view theirs as select objid from pg_depend where deptype = 'e' union select oid from pg_extension;
-	delete from pg_description where objoid <> 'public'::regnamespace and (objoid < 16384 or objoid in (table theirs));
+const forgetText = `delete from pg_description where objoid <> 'public'::regnamespace
+		and (objoid < 16384 or objoid in (select objid from pg_depend where deptype = 'e' union select oid from pg_extension));
 	delete from pg_shdescription where objoid < 16384;
-	update pg_proc set prosrc = '' where prolang = 14 and oid in (table theirs)`
+	update pg_proc set prosrc = '' where prolang = 14 and oid in (select objid from pg_depend where deptype = 'e')`
 
 // incidental matches what depends on the server or the run: sizes on disk, the OID in the
 // constraint of a hash partition, the minor version, and pg_dump's random key.

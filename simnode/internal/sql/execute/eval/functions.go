@@ -52,6 +52,9 @@ func (c *Compiler) functions(r *tree.Rel) producer {
 				return func(yield func(types.Datum, error) bool) { yield(one(f)) }
 			}
 		}
+		if call.Defined {
+			fc.set = defined(fc.set, r.Columns[width:width+call.Width])
+		}
 		calls, width = append(calls, fc), width+call.Width
 	}
 	if r.Ordinality {

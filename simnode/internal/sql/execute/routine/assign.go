@@ -29,7 +29,8 @@ func (a *activation) cast(d types.Datum, from, to types.OID, typmod int32) (type
 	env := a.values()
 	if record, ok := d.(*types.Record); ok {
 		if fields := a.fields(to); fields != nil {
-			return a.convert(record, fields)
+			d, err := a.convert(record, fields)
+			return a.checked(to, d, err)
 		}
 		if to == types.RecordOID {
 			return d, nil
@@ -53,7 +54,7 @@ func (a *activation) store(index int, d types.Datum, from types.OID) error {
 	if !v.isRecord() && v.fields == nil {
 		value, err := a.cast(d, from, v.typ, v.typmod)
 		if err == nil && d == nil {
-			err = a.checkNull(v.typ)
+			_, err = a.checked(v.typ, nil, nil)
 		}
 		if err != nil {
 			a.vars[index] = value
@@ -64,8 +65,7 @@ func (a *activation) store(index int, d types.Datum, from types.OID) error {
 	record, ok := d.(*types.Record)
 	switch {
 	case d == nil:
-		a.vars[index] = nil
-		return nil
+		return a.storeRow(index, nil, nil)
 	case !ok:
 		return sqlerr.New("42804", "cannot assign non-composite value to a record variable")
 	case v.fields == nil:
@@ -73,16 +73,37 @@ func (a *activation) store(index int, d types.Datum, from types.OID) error {
 		return nil
 	}
 	row, err := a.fitRow(v.fields, record.Fields, record.Values)
-	a.vars[index] = row
+	return a.storeRow(index, row, err)
+}
+
+// storeRow gives a variable a row of its fields, or NULL, unless making the row has failed.
+func (a *activation) storeRow(index int, row types.Datum, err error) error {
+	if row, err = a.checked(a.fn.variables[index].typ, row, err); err == nil {
+		a.vars[index] = row
+	}
 	return err
 }
 
-// checkNull asks a domain whether it takes NULL.
-func (a *activation) checkNull(oid types.OID) error {
-	if t := a.values().User(oid); t != nil && t.Kind == 'd' && t.Check != nil {
-		return t.Check(nil)
+// domain returns a type if it is a domain, otherwise nil.
+func (a *activation) domain(oid types.OID) *types.UserType {
+	if oid < catalog.FirstUserOID {
+		return nil
+	}
+	if t := a.values().User(oid); t != nil && t.Kind == 'd' {
+		return t
 	}
 	return nil
+}
+
+// checked passes on a value and the error of making it. If its type is a domain, that checks it first.
+func (a *activation) checked(oid types.OID, d types.Datum, err error) (types.Datum, error) {
+	if err != nil {
+		return d, err
+	}
+	if t := a.domain(oid); t != nil && t.Check != nil {
+		err = t.Check(d)
+	}
+	return d, err
 }
 
 // fitRow puts values into the fields of a row by their places: those too many are dropped,
@@ -108,7 +129,7 @@ func (a *activation) assign(t *plpgsql.Target, d types.Datum, from types.OID) er
 	if v.isRecord() && a.vars[index] == nil && v.fields == nil {
 		return unassigned(v.name)
 	}
-	next, err := a.change(a.vars[index], v.typ, v.fields, t.Steps, d, from, v.name)
+	next, err := a.change(a.vars[index], v.typ, v.typmod, v.fields, t.Steps, d, from, v.name)
 	if err != nil {
 		return err
 	}
@@ -117,16 +138,20 @@ func (a *activation) assign(t *plpgsql.Target, d types.Datum, from types.OID) er
 
 // change gives a composite or an array with one part replaced.
 func (a *activation) change(
-	old types.Datum, oid types.OID, fields []types.Field, steps []plpgsql.Step, d types.Datum, from types.OID, name string,
+	old types.Datum, oid types.OID, typmod int32, fields []types.Field, steps []plpgsql.Step, d types.Datum, from types.OID, name string,
 ) (types.Datum, error) {
 	if len(steps) == 0 {
-		return a.cast(d, from, oid, types.NoTypmod)
+		return a.cast(d, from, oid, typmod)
+	}
+	if t := a.domain(oid); t != nil {
+		next, err := a.change(old, t.Base, t.TypMod, fields, steps, d, from, name)
+		return a.checked(oid, next, err)
 	}
 	if oid == types.JSONB || slices.ContainsFunc(steps, func(s plpgsql.Step) bool { return s.Slice }) {
 		return a.storePart(old, oid, steps, d, from, name)
 	}
 	if steps[0].Field == "" {
-		return a.changeItem(old, oid, steps, d, from, name)
+		return a.changeItem(old, oid, typmod, steps, d, from, name)
 	}
 	record, ok := old.(*types.Record)
 	if !ok {
@@ -146,17 +171,13 @@ func (a *activation) change(
 	out := &types.Record{Fields: record.Fields, Values: slices.Clone(record.Values)}
 	f := record.Fields[i]
 	var err error
-	if len(steps) == 1 {
-		out.Values[i], err = a.cast(d, from, f.Type, f.TypMod)
-		return out, err
-	}
-	out.Values[i], err = a.change(record.Values[i], f.Type, nil, steps[1:], d, from, f.Name)
+	out.Values[i], err = a.change(record.Values[i], f.Type, f.TypMod, nil, steps[1:], d, from, f.Name)
 	return out, err
 }
 
 // changeItem replaces an element of an array, which grows if it must.
 func (a *activation) changeItem(
-	old types.Datum, oid types.OID, steps []plpgsql.Step, d types.Datum, from types.OID, name string,
+	old types.Datum, oid types.OID, typmod int32, steps []plpgsql.Step, d types.Datum, from types.OID, name string,
 ) (types.Datum, error) {
 	elem := a.values().Elem(a.values().BaseType(oid))
 	if elem == 0 {
@@ -185,7 +206,7 @@ func (a *activation) changeItem(
 		return nil, sqlerr.New("2202E", "wrong number of array subscripts")
 	}
 	if len(at) == 1 && len(array.Items) > 0 && int(at[0]) == int(array.Dims[0].Lower)+len(array.Items) {
-		item, err := a.change(nil, elem, nil, steps, d, from, name)
+		item, err := a.change(nil, elem, typmod, nil, steps, d, from, name)
 		return array.Appended(item), err
 	}
 	if err := a.env.Fits(eval.Widened(array, at[0])); err != nil {
@@ -195,7 +216,7 @@ func (a *activation) changeItem(
 	if err != nil {
 		return nil, err
 	}
-	out.Items[place], err = a.change(out.Items[place], elem, nil, steps, d, from, name)
+	out.Items[place], err = a.change(out.Items[place], elem, typmod, nil, steps, d, from, name)
 	return out, err
 }
 
@@ -273,8 +294,7 @@ func (a *activation) intoRow(index int, v *variable, columns []dml.Column, row t
 		}
 	}
 	out, err := a.fitRow(v.fields, fields, row)
-	a.vars[index] = out
-	return err
+	return a.storeRow(index, out, err)
 }
 
 // storePart assigns to a slice of an array or to a path in a jsonb, as UPDATE does.

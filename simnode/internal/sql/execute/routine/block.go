@@ -90,10 +90,8 @@ func (a *activation) declare(v *plpgsql.Variable) error {
 		return nil
 	}
 	if v.Default == nil {
-		if meta.isRecord() || meta.fields != nil {
-			return nil
-		}
-		return a.checkNull(meta.typ)
+		_, err := a.checked(meta.typ, nil, nil)
+		return err
 	}
 	d, from, err := a.expression(v.Default)
 	if err != nil {

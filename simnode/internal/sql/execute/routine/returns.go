@@ -35,7 +35,11 @@ func (a *activation) returned() (types.Datum, error) {
 	case f.Result == types.VoidOID || f.Result == eventTriggerOID || f.Kind == 'p':
 		return types.Void{}, nil
 	}
-	return a.fit(a.result, a.resultType, "returned record type does not match expected record type")
+	d, err := a.fit(a.result, a.resultType, "returned record type does not match expected record type")
+	if a.call.Fields == nil { // fit has cast it
+		return d, err
+	}
+	return a.checked(a.call.Result, d, err)
 }
 
 // outputRow is the parameters for output as one row.

@@ -80,10 +80,16 @@ func (a *activation) allowed(s *statement) error {
 // outcome makes the function's value of a row.
 func (a *activation) outcome(s *statement, row types.Row) (types.Datum, error) {
 	columns := s.program.Columns()
-	fields := a.call.Fields
-	if fields == nil && a.call.Result != types.RecordOID {
+	if a.call.Fields == nil && a.call.Result != types.RecordOID {
 		return a.cast(row[0], columns[0].Type, a.call.Result, types.NoTypmod)
 	}
+	d, err := a.recordOf(columns, row)
+	return a.checked(a.call.Result, d, err)
+}
+
+// recordOf makes the function's record of a row: of its columns, or of its only one.
+func (a *activation) recordOf(columns []dml.Column, row types.Row) (types.Datum, error) {
+	fields := a.call.Fields
 	if len(columns) == 1 && len(fields) != 1 || len(columns) == 1 && a.fields(columns[0].Type) != nil {
 		if record, ok := row[0].(*types.Record); ok {
 			return a.convert(record, fields)

@@ -33,6 +33,11 @@ func shape(c *core.Context, name string, call core.Call, args []types.Datum, at 
 		if base, _ = args[0].(*types.Record); base != nil && fields == nil {
 			fields = base.Fields
 		}
+		if base != nil && call.Args[0] == types.RecordOID {
+			if err := core.CheckRow(c.Values, base, fields); err != nil {
+				return nil, nil, err
+			}
+		}
 	}
 	if fields == nil {
 		return nil, nil, sqlerr.New("0A000", "could not determine row type for result of %s", name).

@@ -68,7 +68,7 @@ func (s *scope) row(e *ast.Row) (tree.Expr, error) {
 		}
 		if spread {
 			for i := range es {
-				addField(out, es[i], types.Field{Name: columns[i].Name, Type: es[i].Type(), TypMod: columns[i].TypMod})
+				addField(out, es[i], types.Field{Type: es[i].Type(), TypMod: columns[i].TypMod})
 			}
 			continue
 		}

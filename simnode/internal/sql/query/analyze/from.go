@@ -94,6 +94,9 @@ func (s *scope) fromItem(f ast.FromItem, before []*item) (tree.FromItem, []*item
 func (s *scope) tableRel(f *ast.FromTable) (*tree.Rel, error) {
 	if f.Table.Schema == "" {
 		if c := s.cte(f.Table.Name); c != nil {
+			if c.Command != nil && len(c.Columns) == 0 {
+				return nil, sqlerr.New("0A000", "WITH query \"%s\" does not have a RETURNING clause", c.Name).At(f.Table.Position())
+			}
 			c.Uses++
 			return &tree.Rel{Name: c.Name, CTE: c, Columns: slices.Clone(c.Columns)}, nil
 		}
@@ -259,6 +262,9 @@ func (s *scope) fromCall(c ast.FromCall, alias ast.Alias) (*tree.FromCall, []tre
 	if c.Columns != nil {
 		if e.Type() != types.RecordOID {
 			return nil, nil, "", sqlerr.New("42601", "a column definition list is only allowed for functions returning \"record\"").At(ast.Locate(c.Call))
+		}
+		if call, ok := e.(*tree.Call); ok && call.Fields != nil {
+			return nil, nil, "", sqlerr.New("42601", "a column definition list is redundant for a function with OUT parameters").At(ast.Locate(c.Call))
 		}
 		fields = nil
 		for _, d := range c.Columns {

@@ -119,6 +119,9 @@ func (s *scope) using(out *tree.Join, j *ast.Join, names []string, left, right [
 	default:
 		out.On = all
 	}
+	if _, err := joined([]*item{merged}, slices.Concat(left, right)); err != nil {
+		return nil, err
+	}
 	rest := &item{rel: -1, open: true, columns: slices.Concat(mine, theirs)}
 	items := []*item{merged, rest}
 	for _, it := range slices.Concat(left, right) {

@@ -267,6 +267,9 @@ func (s *scope) setFromQuery(x ast.Assignment, sub *ast.Subquery) ([]setValue, *
 // mergeStmt analyses MERGE: the source is joined with the table, and each row goes to the first
 // WHEN that is meant for it.
 func (s *scope) mergeStmt(n *ast.Merge) (*tree.Merge, error) {
+	if n.With != nil && n.With.Recursive {
+		return nil, sqlerr.New("42601", "WITH RECURSIVE is not supported for MERGE statement")
+	}
 	if err := s.withClause(n.With); err != nil {
 		return nil, err
 	}

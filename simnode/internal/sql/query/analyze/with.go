@@ -16,6 +16,11 @@ func (s *scope) withClause(w *ast.With) error {
 	if w == nil {
 		return nil
 	}
+	for _, n := range w.CTEs {
+		if _, query := n.Query.(*ast.Select); !query && s.parent != nil {
+			return sqlerr.New("0A000", "WITH clause containing a data-modifying statement must be at the top level").At(n.Position())
+		}
+	}
 	ordered, err := inOrder(w)
 	if err != nil {
 		return err

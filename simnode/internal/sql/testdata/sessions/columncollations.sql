@@ -54,3 +54,16 @@ create table e (v text, exclude (v collate "nonsense" with =))
 insert into u values ('a') on conflict (v collate "nonsense") do nothing
 
 create view w as select v collate "nonsense" from t
+
+-- A partition or an heir has the collations of its parent.
+create table whole (v text) partition by list (v); create table piece (v text collate "C"); create table elder (v text collate "C")
+
+alter table whole attach partition piece for values in ('a')
+
+alter table piece alter v type text; alter table whole attach partition piece for values in ('a')
+
+create table heir (v text) inherits (elder)
+
+create table heir (v text collate "C") inherits (elder); create table second () inherits (elder)
+
+alter table elder alter v type text; insert into heir values ('B'), ('a'); select v from heir order by v

@@ -69,3 +69,24 @@ with recursive r(n) as (with r as (select 5 n) select n from r) select * from r
 with recursive r(n) as (with r as (select 5 n) select n from r union all select n + 1 from r) select * from r
 
 with recursive r(n) as (select 1 union all select n + 1 from r where n < (with recursive r(m) as (select 1 union all select m + 1 from r where m < 3) select max(m) from r)) select * from r
+
+-- Only the outermost WITH can write, and only what has RETURNING can be read.
+create table u (n int)
+
+select * from (with w as (insert into u values (1) returning n) select * from w) s
+
+select (with w as (insert into u values (1) returning n) select n from w)
+
+insert into u with w as (delete from u returning n) select * from w
+
+with v as (with w as (insert into u values (1) returning n) select * from w) select * from v
+
+with w as (insert into u values (1)) select * from w
+
+with recursive w as (select 1 n) merge into u using w on true when not matched then insert values (w.n)
+
+with w as (insert into u values (2) returning n) select n from w union select 3 order by 1
+
+select * from u a join u b using (n) as a
+
+select * from u

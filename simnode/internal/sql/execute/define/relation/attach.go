@@ -130,6 +130,8 @@ func placesIn(part, parent *catalog.Table) ([]int, error) {
 			return nil, sqlerr.New("42804", "child table is missing column \"%s\"", c.Name)
 		case part.Columns[i].Type != c.Type || part.Columns[i].TypMod != c.TypMod:
 			return nil, sqlerr.New("42804", "child table \"%s\" has different type for column \"%s\"", part.Name, c.Name)
+		case !sameCollation(&part.Columns[i], &c):
+			return nil, sqlerr.New("42P21", "child table \"%s\" has different collation for column \"%s\"", part.Name, c.Name)
 		case c.NotNull && !part.Columns[i].NotNull:
 			return nil, sqlerr.New("42804", "column \"%s\" in child table must be marked NOT NULL", c.Name)
 		}

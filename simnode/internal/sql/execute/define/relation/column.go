@@ -1,6 +1,7 @@
 package relation
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
@@ -250,4 +251,9 @@ func columnsOf(x tree.Expr) []int {
 		return false
 	})
 	return out
+}
+
+// sameCollation reports whether two columns of one type have the same collation.
+func sameCollation(a, b *catalog.Column) bool {
+	return cmp.Or(a.Collation, "default") == cmp.Or(b.Collation, "default")
 }

@@ -104,6 +104,9 @@ func (d *draft) mergeColumn(c catalog.Column) error {
 		return sqlerr.New("42804", "%scolumn \"%s\" has a type conflict", map[bool]string{true: "inherited "}[c.Inherited], c.Name).
 			WithDetail("%s versus %s", values.Format(have.Type, have.TypMod), values.Format(c.Type, c.TypMod))
 	}
+	if !sameCollation(have, &c) {
+		return sqlerr.New("42P21", "%scolumn \"%s\" has a collation conflict", map[bool]string{true: "inherited "}[c.Inherited], c.Name)
+	}
 	if d.old != nil {
 		return nil
 	}

@@ -1,0 +1,24 @@
+package core
+
+import (
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// CheckRow returns 42804 unless a record has the fields that a column definition list promises.
+func CheckRow(env types.Env, r *types.Record, want []types.Field) error {
+	mismatch := func(format string, args ...any) error {
+		return sqlerr.New("42804", "function return row and query-specified return row do not match").WithDetail(format, args...)
+	}
+	if len(r.Values) != len(want) {
+		return mismatch("Returned row contains %d attributes, but query expects %d.", len(r.Values), len(want))
+	}
+	isText := func(t types.OID) bool { return t == types.Text || t == types.Varchar }
+	for i, f := range r.Fields {
+		if have := env.BaseType(f.Type); f.Type != want[i].Type && have != want[i].Type && !(isText(have) && isText(want[i].Type)) {
+			return mismatch("Returned type %s at ordinal position %d, but query expects %s.",
+				env.Format(f.Type, types.NoTypmod), i+1, env.Format(want[i].Type, types.NoTypmod))
+		}
+	}
+	return nil
+}
