@@ -30,13 +30,8 @@ func shape(c *core.Context, name string, call core.Call, args []types.Datum, at 
 		if of := c.Values.Info(c.Values.BaseType(call.Args[0])); of.OID != types.RecordOID && of.Kind != 'c' {
 			return nil, nil, sqlerr.New("42804", "first argument of %s must be a row type", name)
 		}
-		if base, _ = args[0].(*types.Record); base != nil && fields == nil {
+		if base, _ = args[0].(*types.Record); base != nil && (fields == nil || call.Args[0] == types.RecordOID) {
 			fields = base.Fields
-		}
-		if base != nil && call.Args[0] == types.RecordOID {
-			if err := core.CheckRow(c.Values, base, fields); err != nil {
-				return nil, nil, err
-			}
 		}
 	}
 	if fields == nil {

@@ -105,7 +105,7 @@ select * from coalesce(row(1, 2, 3)) q(a int, b int)
 
 select * from coalesce(row(1, 2)) q(a int, b float8)
 
-select * from coalesce(row(1, 'a')) q(a int, b varchar)
+select * from coalesce(row(1, 'a'::text)) q(a int, b varchar)
 
 select * from unnest(array[row(1, 2)]) q(a int, b text)
 
