@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
@@ -79,7 +80,7 @@ type Locked struct {
 // errSerialize is what a transaction gets when something that it wants has changed
 // behind the snapshot that it may use. Like a conflict at COMMIT it names table,
 // key and winner, which is known here by its place in the log; 0 if it is not.
-func (t *Txn) errSerialize(key txlog.Key, winner txlog.LSN) error {
+func (t *Txn) errSerialize(key txlog.Key, winner txlog.LSN) *sqlerr.Error {
 	err := sqlerr.Conflict()
 	what := index.Describe(key, t, time.UTC)
 	if winner == 0 {
@@ -151,12 +152,11 @@ func (t *Txn) readLocked(table *catalog.Table, key txlog.Key, o LockOptions, mar
 		v = nil
 	}
 	base, changed := at, v == nil || v.since() > t.snapshot
+	if changed && o.Mode == ForKeyShare && v != nil && (t.iso == RepeatableRead || t.keepsKeys(table, entry, at)) {
+		v, changed = entry.at(t.snapshot), false // it asks only that the row is still there
+	}
 	if t.iso == RepeatableRead {
-		base = t.snapshot
-		if o.Mode == ForKeyShare && v != nil { // it asks only that the row is still there
-			v, changed = entry.at(base), false
-		}
-		if changed {
+		if base = t.snapshot; changed {
 			return Locked{}, t.errSerialize(key, lsnOf(v))
 		}
 	}
@@ -180,6 +180,17 @@ func (t *Txn) readLocked(table *catalog.Table, key txlog.Key, o LockOptions, mar
 		return Locked{v.row(table), Changed}, nil
 	}
 	return Locked{v.row(table), Unchanged}, nil
+}
+
+// keepsKeys reports whether a row of the snapshot is there at an LSN, with the same unique keys.
+func (t *Txn) keepsKeys(table *catalog.Table, entry *rowEntry, at txlog.LSN) bool {
+	seen := entry.at(t.snapshot)
+	if seen == nil || entry.firstEnd(t.snapshot, at) != nil {
+		return false
+	}
+	before, err := t.uniqueKeys(nil, table, seen.row(table), nil)
+	now, err2 := t.uniqueKeys(nil, table, entry.at(at).row(table), nil)
+	return err == nil && err2 == nil && slices.EqualFunc(before, now, func(a, b uniqueKey) bool { return a.key == b.key })
 }
 
 // lockOwn answers for a row that the transaction has written, and so has locked.

@@ -148,6 +148,21 @@ func (t *Txn) TouchCatalogAt(table *catalog.Table, at txlog.LSN) {
 	}
 }
 
+// fewReads is up to how many granules Reads lists: it is called after each statement.
+const fewReads = 64
+
+// Reads gives what a SERIALIZABLE transaction that writes has read, as keys of a proposal. It gives
+// nil for any other, if nothing was committed since the snapshot, or if there is much.
+func (t *Txn) Reads() (keys []txlog.KeyRef) {
+	if !t.serializable() || len(t.granules) > fewReads || t.store.Applied() == t.snapshot || !t.HasWrites() {
+		return nil
+	}
+	for key, mode := range t.granules {
+		keys = append(keys, txlog.KeyRef{Key: key, Mode: mode, Base: t.snapshot})
+	}
+	return keys
+}
+
 // LockTable is LOCK TABLE. Errors are those of UseTable.
 func (t *Txn) LockTable(ctx context.Context, table *catalog.Table, mode lock.Mode, wait LockWait) error {
 	got, err := t.lockWide(ctx, index.TableKey(t.database, table.OID), mode, wait)
@@ -157,12 +172,12 @@ func (t *Txn) LockTable(ctx context.Context, table *catalog.Table, mode lock.Mod
 	return err
 }
 
-// AwaitWriters waits for the open transactions that have written to a table or locked its rows, and
-// delays no other. Errors are those of UseTable.
-func (t *Txn) AwaitWriters(ctx context.Context, table *catalog.Table) error {
+// Outlast waits for the open transactions whose locks of a table a mode excludes, and delays no
+// other. Errors are those of UseTable.
+func (t *Txn) Outlast(ctx context.Context, table *catalog.Table, mode lock.Mode) error {
 	ctx, cancel := t.patient(ctx)
 	defer cancel()
-	return t.locks.Manager().Wide().Outlast(ctx, t.wide, string(index.TableKey(t.database, table.OID)), lock.TableExclusive)
+	return t.locks.Manager().Wide().Outlast(ctx, t.wide, string(index.TableKey(t.database, table.OID)), mode)
 }
 
 // The bounds of how long LockConcurrently lets new writers wait for those that have begun before
@@ -179,7 +194,7 @@ func (t *Txn) LockConcurrently(ctx context.Context, table *catalog.Table) error 
 		return err
 	}
 	for pause := firstPause; ; pause = min(2*pause, longestPause) {
-		if err := t.AwaitWriters(ctx, table); err != nil {
+		if err := t.Outlast(ctx, table, lock.TableExclusive); err != nil {
 			return err
 		}
 		if got, err := t.attempt(ctx, index.TableKey(t.database, table.OID), lock.TableExclusive, pause); got || err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/cache/index"
 	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
@@ -86,7 +87,9 @@ func (t *Txn) claim(ctx context.Context, table *catalog.Table, u uniqueKey, exce
 	}
 	if v != nil {
 		if t.serializable() && !v.Visible && t.ownRowOf(table.Place(), v.Key) == nil {
-			return 0, t.errSerialize(u.key, 0) // the snapshot doesn't show that holder
+			err := t.errSerialize(u.key, 0) // the snapshot doesn't show that holder
+			err.Message = sqlerr.Dependencies().Message
+			return 0, err
 		}
 		return 0, v
 	}

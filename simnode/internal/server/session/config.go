@@ -41,6 +41,8 @@ type Node interface {
 	// Commit carries a transaction through the quorum and takes it over: whatever
 	// it answers, the session does not touch tx again.
 	Commit(ctx context.Context, tx *mvcc.Txn) (txlog.LSN, error)
+	// Doomed is 40001 if the node knows already that tx, which is SERIALIZABLE, can't commit.
+	Doomed(ctx context.Context, tx *mvcc.Txn) error
 	// Ready is nil, or why the node cannot serve now; Reads is nil, or why it cannot
 	// even answer reads.
 	Ready() error

@@ -66,7 +66,7 @@ func (h *heaviest) weigh(text string, rows int) {
 	}
 }
 
-// score tells the cluster how a statement or its commit has ended.
+// score tells the cluster how the commit of a statement has ended.
 func (s *Session) score(h heaviest, err error) {
 	switch {
 	case h.text == "":

@@ -50,7 +50,7 @@ func (s *Session) lockTable(ctx context.Context, node *ast.LockTable) error {
 			if err != nil {
 				return err
 			}
-			if node.Only[i] && tables[0].View == nil {
+			if node.Only[i] && tables[0].View == nil && !tables[0].IsPart() {
 				tables = tables[:1]
 			}
 			next := slices.IndexFunc(tables, func(t *catalog.Table) bool { return !slices.Contains(locked, t.OID) })
@@ -66,7 +66,7 @@ func (s *Session) lockTable(ctx context.Context, node *ast.LockTable) error {
 	return nil
 }
 
-// tablesToLock gives a table with its heirs, a view with what it reads, and for a partition the
+// tablesToLock gives a table with its heirs, a view with what it reads, and a partition with the
 // table that has its rows. As in PostgreSQL, it doesn't fix the snapshot of REPEATABLE READ.
 func (s *Session) tablesToLock(ctx context.Context, name ast.TableName, mode lock.Mode) ([]*catalog.Table, error) {
 	defer func(before bool) { s.tx.queried = before }(s.tx.queried)
@@ -87,8 +87,8 @@ func (s *Session) tablesToLock(ctx context.Context, name ast.TableName, mode loc
 	}
 	tables := []*catalog.Table{rel.Table}
 	for i := 0; i < len(tables); i++ {
-		if tables[i].IsPart() {
-			tables[i], _ = tables[i].Within(txn)
+		if top, _ := tables[i].Within(txn); top != tables[i] && mode != lock.ShareUpdateExclusive && !slices.Contains(tables, top) {
+			tables = append(tables, top)
 		}
 		more := slices.Clone(tables[i].Children)
 		if tables[i].Kind() == catalog.KindView && tables[i].View != nil {
@@ -125,4 +125,20 @@ func lockable(rel *catalog.Relation) error {
 		return sqlerr.New("42809", "cannot lock relation \"%s\"", rel.Name)
 	}
 	return nil
+}
+
+// outlastDetached commits DETACH PARTITION CONCURRENTLY, and then waits for the transactions that
+// may still read the partition through its former parent.
+func (s *Session) outlastDetached(ctx context.Context, node *ast.AlterTable) error {
+	rel, ok := s.path().Lookup(s.data(), node.Table.Schema, node.Table.Name)
+	if !ok || rel.Table == nil {
+		return nil
+	}
+	top, _ := rel.Table.Within(s.data())
+	txn, err := host{s}.Restart(ctx, true, false)
+	if err != nil {
+		return err
+	}
+	txn.SetLockTimeout(s.settings.Cached.LockTimeout)
+	return txn.Outlast(ctx, top, lock.AccessExclusive)
 }

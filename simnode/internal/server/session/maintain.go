@@ -16,7 +16,7 @@ import (
 func (s *Session) inBlock() bool { return s.block == txblock.Open || s.block == txblock.Series }
 
 // maintain is VACUUM, ANALYZE, REINDEX, CLUSTER and CHECKPOINT. Nodes keep their data in
-// memory and collect garbage by themselves, so that only the names are checked.
+// memory and collect garbage by themselves, so they only check names and take locks.
 func (s *Session) maintain(ctx context.Context, node *ast.Maintenance) error {
 	if node.Alone != "" && s.inBlock() {
 		return sqlerr.New("25001", "%s cannot run inside a transaction block", node.Alone)
@@ -37,6 +37,7 @@ func (s *Session) maintain(ctx context.Context, node *ast.Maintenance) error {
 	if node.Command == "CHECKPOINT" && !user.MayCheckpoint() {
 		return sqlerr.New("42501", "must be superuser or have privileges of pg_checkpoint to do CHECKPOINT")
 	}
+	var named []*catalog.Table
 	for i := range node.Tables {
 		t := &node.Tables[i]
 		rel, ok := s.path().Lookup(txn, t.Schema, t.Name)
@@ -49,8 +50,14 @@ func (s *Session) maintain(ctx context.Context, node *ast.Maintenance) error {
 		if err := s.maintainOne(node, rel, t.Columns); err != nil {
 			return err
 		}
+		if rel.Kind == catalog.KindIndex && node.Index {
+			rel, ok = txn.RelationByOID(rel.IndexOf)
+		}
+		if ok && rel.Table != nil && rel.Kind != catalog.KindView && !rel.Table.System() {
+			named = append(named, rel.Table)
+		}
 	}
-	return nil
+	return s.lockMaintained(ctx, node, named)
 }
 
 func missingRelation(t ast.TableName) error {

@@ -6,6 +6,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/server/session/txblock"
+	"github.com/anywriter/anywriter/simnode/internal/server/setting"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/cursor"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/dml"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
@@ -28,18 +29,15 @@ type execution struct {
 // for out, or lie in the portal, when it returns.
 func (s *Session) run(ctx context.Context, x execution) (string, error) {
 	txn, text := s.data(), x.prepared.stmt.Text
-	first, rows := !txn.Started(), txn.RowsLocked()
+	rows := txn.RowsLocked()
 	txn.Insist(s.cfg.Locks.Insists(text))
 	tag, err := s.runProgram(ctx, x)
-	switch {
-	case txn != s.tx.txn: // a procedure has ended it
-	case err == nil:
+	if txn == s.tx.txn { // else a procedure has ended it
 		txn.Insist(0)
 		s.tx.heaviest.weigh(text, txn.RowsLocked()-rows)
-	default:
-		if txn.Insist(0); first { // a later one can't get a new snapshot by insisting
-			s.score(heaviest{text: text}, err)
-		}
+	}
+	if n, ok := x.prepared.stmt.Node.(*ast.AlterTable); ok && err == nil && n.Commands[0].Concurrently {
+		err = s.outlastDetached(ctx, n)
 	}
 	return tag, err
 }
@@ -78,6 +76,9 @@ func (s *Session) runProgram(ctx context.Context, x execution) (string, error) {
 	tag, err := p.program.Run(ctx, &s.env, txn, x.params, rows.emit)
 	if err == nil && ctx.Err() != nil { // it came during work that can't be interrupted
 		err = context.Cause(ctx)
+	}
+	if err == nil && s.block == txblock.Open && s.tx.isolation == setting.Serializable {
+		err = s.cfg.Node.Doomed(ctx, s.data())
 	}
 	if err != nil {
 		return "", err

@@ -1,0 +1,99 @@
+package session
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
+	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/schema/privilege"
+	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+)
+
+// VACUUM, ANALYZE, REINDEX and CLUSTER change nothing here, but wait as they do in PostgreSQL.
+
+// lockMaintained takes the locks of such a command. Without names it is about all tables that the
+// user owns, in its schema if it has one.
+func (s *Session) lockMaintained(ctx context.Context, node *ast.Maintenance, named []*catalog.Table) error {
+	txn := s.data()
+	txn.SetLockTimeout(s.settings.Cached.LockTimeout)
+	tables := named
+	if len(node.Tables) == 0 && (node.Command == "VACUUM" || node.Command == "ANALYZE" || node.Command == "REINDEX") {
+		for _, rel := range txn.Relations() {
+			if rel.HasRows() && !catalog.IsTemporary(rel.Schema) && cmp.Or(node.Schema, rel.Schema) == rel.Schema {
+				tables = append(tables, rel.Table)
+			}
+		}
+	}
+	for _, t := range tables {
+		var parts []*catalog.Table
+		if t.Partition != nil {
+			parts = t.AllParts(txn)
+		}
+		for _, part := range append(parts, t) {
+			skipped, err := s.lockToMaintain(ctx, node, part)
+			if err != nil {
+				return err
+			}
+			if skipped != "" && part == t && named != nil {
+				s.notice(&sqlerr.Error{Severity: "WARNING", Code: "01000", Message: "skipping " + skipped})
+			}
+		}
+	}
+	return nil
+}
+
+// lockToMaintain locks one table, or says why it is skipped. Outside a block each table has a
+// transaction of its own, so the lock goes at once.
+func (s *Session) lockToMaintain(ctx context.Context, node *ast.Maintenance, t *catalog.Table) (skipped string, err error) {
+	txn, err := s.snapshot(ctx)
+	if err != nil {
+		return "", err
+	}
+	verb, user := strings.ToLower(node.Command), s.currentUser(txn)
+	rel, ok := txn.RelationByOID(t.OID)
+	if !ok {
+		return fmt.Sprintf("%s of \"%s\" --- relation no longer exists", verb, t.Name), nil
+	}
+	if user.RequireOwner(privilege.On(txn, rel)) != nil && user.RequireOwner(privilege.OnDatabase(txn.Database())) != nil {
+		return fmt.Sprintf("\"%s\" --- only table or database owner can %s it", t.Name, verb), nil
+	}
+	if !s.inBlock() {
+		defer txn.RollbackTo(txn.Savepoint())
+	}
+	mode, wait := maintenanceMode(node), mvcc.Block
+	if node.SkipLocked {
+		wait = mvcc.NoWait
+	}
+	if t.Kind() == catalog.KindPartitioned && node.Analyze { // it reads the partitions, whatever the options say
+		err = txn.LockTable(ctx, t, lock.AccessShare, mvcc.Block)
+	}
+	if err == nil {
+		err = txn.LockTable(ctx, t, mode, wait)
+	}
+	if node.SkipLocked && sqlerr.HasCode(err, "55P03") {
+		if t.Kind() == catalog.KindPartitioned { // the lock of any partition is one of this table too
+			return "", nil
+		}
+		return fmt.Sprintf("%s of \"%s\" --- lock not available", verb, t.Name), nil
+	}
+	// PostgreSQL waits for the users of the old index twice: before it is marked dead, and dropped.
+	for i := 0; i < 2 && err == nil && node.Alone == "REINDEX CONCURRENTLY"; i++ {
+		err = txn.Outlast(ctx, t, lock.AccessExclusive)
+	}
+	return "", err
+}
+
+func maintenanceMode(node *ast.Maintenance) lock.Mode {
+	switch {
+	case node.Full || node.Command == "CLUSTER":
+		return lock.AccessExclusive
+	case node.Command == "REINDEX" && node.Alone != "REINDEX CONCURRENTLY":
+		return lock.TableShare
+	}
+	return lock.ShareUpdateExclusive
+}
