@@ -76,7 +76,7 @@ func TestStatementAfterASchemaChange(t *testing.T) {
 		{"create extension pgcrypto", "create extension if not exists pgcrypto", ""},
 		{"create function f() returns int return 1", "create or replace function f() returns int return 2", ""},
 		{"grant select on t to public", "grant insert on t to public", ""},
-		{"create table u ()", "grant usage on schema public to public", ""},
+		{"create table u ()", "grant create on schema public to public", ""},
 	} {
 		for _, mode := range []simnode.Mode{simnode.Strict, simnode.Eventual} {
 			simtest.Virtual(t, simnode.Config{Mode: mode, Latency: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {

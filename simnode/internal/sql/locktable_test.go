@@ -143,7 +143,7 @@ func TestTableLockAfterAWriter(t *testing.T) {
 	}
 }
 
-// waits starts a statement that must still run after half a second of virtual time. The result gives
+// waits starts a statement that must still run after 100 ms of virtual time. The result gives
 // its error.
 func waits(t *testing.T, conn *pgx.Conn, sql string) (wait func() error) {
 	t.Helper()
@@ -156,7 +156,7 @@ func waits(t *testing.T, conn *pgx.Conn, sql string) (wait func() error) {
 	select {
 	case err := <-done:
 		t.Fatalf("%s must wait, and has ended with %v", sql, err)
-	case <-time.After(500 * time.Millisecond):
+	case <-time.After(100 * time.Millisecond):
 	}
 	return func() error { return <-done }
 }

@@ -158,11 +158,11 @@ func (m *Manager) entryOf(key string) *entry {
 
 // take gives the lock if nothing stands against it.
 func (m *Manager) take(o *Owner, e *entry, mode Mode) bool {
-	held, free := Unknown, true
+	held, free, excluded := Unknown, true, mode.excluded()
 	for _, h := range e.holders {
 		if h.owner == o {
 			held = h.mode
-		} else if h.owner.head != o.head && mode.Excludes(h.mode) {
+		} else if h.mode&excluded != 0 && h.owner.head != o.head {
 			free = false
 			h.owner.head.wanted = h.owner.head.wanted || m.fair
 		}
@@ -235,7 +235,7 @@ func (e *entry) held(o *Owner) Mode {
 // opponents calls f for the holders that don't allow o the mode.
 func (e *entry) opponents(o *Owner, mode Mode, f func(*Owner)) {
 	for _, h := range e.holders {
-		if h.owner.head != o.head && mode.Excludes(h.mode) {
+		if mode.Excludes(h.mode) && h.owner.head != o.head {
 			f(h.owner)
 		}
 	}

@@ -62,18 +62,21 @@ func (o *Owner) Mark() Mark { return Mark(o.taken.Len()) }
 // ReleaseTo gives back every lock that was taken after the mark, and weakens those
 // that were upgraded after it, as ROLLBACK TO SAVEPOINT does.
 func (o *Owner) ReleaseTo(mark Mark) {
-	if o.Mark() <= mark {
-		return
+	mu := &o.manager.cluster.mu
+	for o.Mark() > mark {
+		mu.Lock()
+		if mark <= fewLocks {
+			o.manager.unlist(o)
+		}
+		o.undoTo(max(mark, o.Mark()-releasedAtOnce))
+		mu.Unlock()
 	}
-	o.manager.cluster.mu.Lock()
-	defer o.manager.cluster.mu.Unlock()
-	o.undoTo(mark)
 }
 
+// releasedAtOnce takes some 100 µs, during which no statement of any node gets a lock.
+const releasedAtOnce = 4096
+
 func (o *Owner) undoTo(mark Mark) {
-	if mark <= fewLocks {
-		o.manager.unlist(o)
-	}
 	for o.Mark() > mark {
 		o.undoLast()
 	}

@@ -237,7 +237,7 @@ func (t *Txn) CreateSequence(ctx context.Context, s *catalog.Sequence) error {
 	}, catalog.Duplicate(s.Name))
 }
 
-// ReplaceSequence stores a changed descriptor of a sequence, such as setval makes.
+// ReplaceSequence stores a changed descriptor of a sequence.
 func (t *Txn) ReplaceSequence(ctx context.Context, s *catalog.Sequence) error {
 	return t.ReplaceRelation(ctx, &catalog.Relation{OID: s.OID, Schema: s.Schema, Name: s.Name, Kind: catalog.KindSequence, Sequence: s})
 }

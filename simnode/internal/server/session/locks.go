@@ -2,6 +2,8 @@ package session
 
 import (
 	"context"
+	"errors"
+	"strings"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
@@ -9,6 +11,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/cache/advisory"
 	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/server/setting"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/dml"
 )
 
@@ -66,14 +69,20 @@ func (h *heaviest) weigh(text string, rows int) {
 	}
 }
 
-// score tells the cluster how the commit of a statement has ended.
-func (s *Session) score(h heaviest, err error) {
-	switch {
-	case h.text == "":
-	case err == nil:
+// score tells the cluster how the commit of the transaction has ended.
+func (s *Session) score(err error) {
+	h := s.tx.heaviest
+	if err == nil {
 		s.cfg.Locks.Win(h.text, h.rows)
-	case sqlerr.HasCode(err, "40001") && !s.cfg.Locks.CutOff():
-		s.cfg.Locks.Lose(h.text, h.rows)
+		return
+	}
+	lost := (*sqlerr.Error)(nil)
+	if !errors.As(err, &lost) || lost.Code != "40001" || !strings.HasPrefix(lost.Detail, "Conflict on") {
+		return // a fault, and not another transaction
+	}
+	s.cfg.Locks.Lose(h.text, h.rows)
+	if s.tx.isolation == setting.Serializable {
+		lost.Message = sqlerr.Dependencies().Message // PostgreSQL has no other at COMMIT
 	}
 }
 

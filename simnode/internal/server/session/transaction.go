@@ -195,10 +195,7 @@ func (s *Session) commitData(ctx context.Context) error {
 	committed := s.endSequences(txn)
 	err := s.propose(ctx, txn)
 	committed(err == nil)
-	s.score(s.tx.heaviest, err)
-	if e := (*sqlerr.Error)(nil); s.tx.isolation == setting.Serializable && errors.As(err, &e) && e.Code == "40001" {
-		e.Message = sqlerr.Dependencies().Message // PostgreSQL has no other at COMMIT
-	}
+	s.score(err)
 	s.releaseDatabases(err == nil) // a lost reply doesn't undo the commit
 	if hooks.AfterCommitPoint != nil && hooks.AfterCommitPoint(s.start, err) {
 		return ErrCut
