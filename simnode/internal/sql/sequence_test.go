@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/simtest"
 )
@@ -50,9 +51,12 @@ func TestOrderOfASequenceAcrossNodes(t *testing.T) {
 // comes twice, and without a fault no nextval fails.
 func TestNoValueComesTwice(t *testing.T) {
 	for _, cfg := range []simnode.Config{{}, {SequenceBlocks: true}, {Mode: simnode.Eventual}} {
-		simtest.Virtual(t, cfg, func(t *testing.T, sim *simnode.Sim) {
+		virtualtime.Test(t, func(t *testing.T) {
+			cfg.InMemory = true
+			sim := simtest.Start(t, cfg)
 			definer := simtest.Connect(t, sim, 1)
 			simtest.Exec(t, definer, "create sequence s")
+			simtest.EqualCaches(t, sim)
 			var seen sync.Map
 			draw := func(node int, faults bool) {
 				conn, err := simtest.Open(sim, node)
@@ -122,7 +126,8 @@ func TestNextvalWaitsForChanges(t *testing.T) {
 
 // The counters stand for the storage: they outlive all nodes, and a node needs the storage to draw.
 func TestSequencesNeedTheStorage(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+	virtualtime.Test(t, func(t *testing.T) {
+		sim := simtest.Start(t, simnode.Config{InMemory: true})
 		conn := simtest.Connect(t, sim, 1)
 		simtest.Exec(t, conn, "create sequence s; commit; begin isolation level repeatable read; select nextval('s')")
 		var stopped []simnode.Undo
