@@ -182,6 +182,21 @@ func TestOldWriterCannotCommit(t *testing.T) {
 	}
 }
 
+// The old writer repeats its append when the network is back. Only the storage can stop that.
+func TestStorageRefusesTheOldWritersCommitInDoubt(t *testing.T) {
+	for outage, want := range map[time.Duration]string{0: "2", promoteAfter: "1"} {
+		simtest.Virtual(t, singleWriter(), func(t *testing.T, sim *simnode.Sim) {
+			old := simtest.Connect(t, sim, 1)
+			heal := writerFaults()["no storage"](sim)
+			simtest.Fails(t, old, "40003", "insert into t values (2, 0)")
+			<-time.After(outage)
+			heal()
+			<-time.After(time.Second)
+			require.Equal(t, want, simtest.Value(t, simtest.Connect(t, sim, sim.Writer().Number()), "select count(*) from t"))
+		})
+	}
+}
+
 func TestPromotionWaitsForAReplica(t *testing.T) {
 	simtest.Virtual(t, singleWriter(), func(t *testing.T, sim *simnode.Sim) {
 		sim.Node(2).Freeze()
