@@ -126,7 +126,8 @@ func parsePosix(text string) (string, *time.Location, bool) {
 		n, _ := strconv.Atoi(digits) // 0 if they are left out
 		seconds = seconds*60 + n
 	}
-	if seconds >= 168*3600 {
+	// PostgreSQL takes odd seconds for leap seconds. Only the name that fixedZone gives an interval has them.
+	if seconds >= 168*3600 || seconds%60 != 0 && parts[1] == "" {
 		return "", nil, false
 	}
 	if parts[3] != "-" {
