@@ -68,6 +68,23 @@ func (c *client) commit(seq uint64) message.Append {
 
 func (c *client) decided() message.Decided { return (<-c.got).(message.Decided) }
 
+// insist repeats an append until it is answered, as a node does.
+func (c *client) insist(a message.Append) message.Decided {
+	for {
+		c.send(HeadAddr(), a)
+		for again := time.After(volume.Retry); again != nil; {
+			select {
+			case m := <-c.got:
+				if d := m.(message.Decided); d.TxID == a.Record.TxID {
+					return d
+				}
+			case <-again:
+				again = nil
+			}
+		}
+	}
+}
+
 func bubble(t *testing.T, link fabric.Link, test func(t *testing.T, f *fabric.Fabric, v *Volume, c *client)) {
 	virtualtime.Test(t, func(t *testing.T) {
 		f := fabric.New(fabric.Config{Seed: 1, Link: link})
@@ -209,6 +226,7 @@ func TestLeasesReleaseAndRestart(t *testing.T) {
 
 		require.NoError(t, v.StopAZ(1))
 		require.NoError(t, v.StartAZ(1))
+		synctest.Wait() // until the head has heard them it drops an append, which this client doesn't repeat
 		require.NoError(t, v.StopAZ(2))
 		c.send(HeadAddr(), c.commit(3))
 		assert.True(t, c.decided().AllHolders, "a restarted storage node can't know")
@@ -408,8 +426,7 @@ func TestConcurrentUse(t *testing.T) {
 		})
 	}
 	for seq := uint64(1); seq <= 200; seq++ {
-		c.send(HeadAddr(), c.commit(seq))
-		assert.Equal(t, txlog.LSN(seq+1), c.decided().LSN)
+		assert.Equal(t, txlog.LSN(seq+1), c.insist(c.commit(seq)).LSN)
 	}
 	wg.Wait()
 }
