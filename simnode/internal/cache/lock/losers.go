@@ -71,8 +71,10 @@ func (l *losers) forget() {
 	}
 }
 
-// Lose notes that a statement which has locked so many rows ended in a conflict.
-func (m *Manager) Lose(sql string, rows int) {
+// Lose notes that a statement which has locked so many rows ended in a conflict. It counts only if
+// its transaction began after the last loss: many clients that contend for a hot row lose together,
+// and none of them is starved.
+func (m *Manager) Lose(sql string, rows int, began time.Time) {
 	l, key := &m.cluster.losers, shape(sql)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -83,7 +85,10 @@ func (m *Manager) Lose(sql string, rows int) {
 	if l.byShape == nil {
 		l.byShape = map[uint64]loser{}
 	}
-	now := loser{old.losses + 1, max(old.rows, rows), time.Now()}
+	now := loser{old.losses, max(old.rows, rows), old.last}
+	if !began.Before(old.last) {
+		now.losses, now.last = now.losses+1, time.Now().Truncate(time.Microsecond) // as coarse as began
+	}
 	if rows >= manyRows {
 		now.losses = max(now.losses, losses)
 	}

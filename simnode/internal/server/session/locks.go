@@ -80,7 +80,7 @@ func (s *Session) score(err error) {
 	if !errors.As(err, &lost) || lost.Code != "40001" || !strings.HasPrefix(lost.Detail, "Conflict on") {
 		return // a fault, and not another transaction
 	}
-	s.cfg.Locks.Lose(h.text, h.rows)
+	s.cfg.Locks.Lose(h.text, h.rows, s.tx.began)
 	if s.tx.isolation == setting.Serializable {
 		lost.Message = sqlerr.Dependencies().Message // PostgreSQL has no other at COMMIT
 	}
