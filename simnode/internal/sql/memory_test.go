@@ -3,6 +3,7 @@ package sql_test
 import (
 	"runtime"
 	"runtime/metrics"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -91,6 +92,14 @@ func TestStatementsEndAtTheMemoryLimit(t *testing.T) {
 		}
 		assert.Equal(t, 300, simtest.Ask(t, conn, "select count(*) from w where v = 'v'"))
 	})
+}
+
+// Large values count while they are alive, also where no step keeps them.
+func TestLargeOperandsCountTogether(t *testing.T) {
+	conn := simtest.Connect(t, simtest.Start(t, simnode.Config{StatementMemoryBytes: 50 << 20}), 1)
+	const large = "repeat('x', 20000000 + g)"
+	simtest.Fails(t, conn, "53200", "select num_nulls("+strings.Repeat(large+", ", 7)+"null) from generate_series(1, 1) g")
+	simtest.Exec(t, conn, "select length("+large+") from generate_series(1, 8) g")
 }
 
 // A step that has ended, or passes its rows on, holds nothing: together these handle many times the limit.

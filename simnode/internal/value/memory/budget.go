@@ -23,6 +23,7 @@ type Budget struct {
 	// copied in full when they are sent or committed.
 	rows, values, written int64
 	next                  int64 // the sum up to which no check is needed
+	large                 int64 // of large values that Fits has allowed, and that may still be alive
 	others                int64 // the heap of the rest of the process, as last measured
 }
 
@@ -65,6 +66,10 @@ func (b *Budget) check(more int64) error {
 	heap, rest := heapBytes(), b.values+b.written
 	// However often rows share a value, they take no more than the process has.
 	used := min(b.rows, heap) + rest
+	if more > max(b.limit/steps, largeBytes/4) && used+more <= b.limit {
+		used += b.admit(used, more)
+		heap = heapBytes()
+	}
 	if used+more > b.limit {
 		return sqlerr.New("53200", "out of memory").
 			WithDetail("The statement needs more than the %d bytes that it may hold.", b.limit).
@@ -77,6 +82,20 @@ func (b *Budget) check(more int64) error {
 		b.others = max(heapBytes()-used, 0)
 	}
 	return nil
+}
+
+// admit notes a large value, and gives the bytes of the earlier ones that are still alive. No step
+// counts the operands of an expression, so only the collector can tell.
+func (b *Budget) admit(used, more int64) (alive int64) {
+	if b.large == 0 || used+b.large+more > b.limit {
+		runtime.GC()
+		rest := max(heapBytes()-used, 0)
+		if b.large = min(b.large, max(rest-b.others, 0)); b.large == 0 {
+			b.others = rest
+		}
+	}
+	b.large += more
+	return b.large - more
 }
 
 // heapBytes measures the objects of the whole process, garbage included.

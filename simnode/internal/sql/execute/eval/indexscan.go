@@ -187,6 +187,8 @@ func (v values) encoded(f *Frame, fields []index.Field) (keys [][]byte, err erro
 	var items []types.Datum
 	switch {
 	case v.query != nil:
+		var held memory.Hold
+		defer f.release(&held)
 		err := v.query.each(f, func(row types.Row) (ok bool, _ error) {
 			var key []byte
 			for i, column := range v.columns {
@@ -195,7 +197,7 @@ func (v values) encoded(f *Frame, fields []index.Field) (keys [][]byte, err erro
 				}
 			}
 			keys = append(keys, key)
-			return true, f.Session.Fits(int64(len(keys)) * memory.EntryBytes)
+			return true, f.keepKey(&held, len(key))
 		})
 		return keys, err
 	case v.array != nil:
