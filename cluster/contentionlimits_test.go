@@ -179,7 +179,7 @@ func TestOtherWorkStaysFree(t *testing.T) {
 			_, nodes := a.ownRows(10, byStatement)
 			require.Equal(t, 3, nodes)
 			require.Equal(t, entered, a.programs[0].pool.Stats().Keys.Entered)
-		})
+		}, "balancer=round_robin") // the default would avoid a node on which the first attempts have queued
 	})
 	t.Run("transactions that only begin alike", func(t *testing.T) {
 		alike := func(ctx context.Context, db *sql.DB, row int32) error {

@@ -70,3 +70,29 @@ func ExampleConfig_postgres() {
 	}
 	defer sim.Close()
 }
+
+func ExampleSim_AddNode() {
+	ctx := context.Background()
+	sim, err := simnode.Start(ctx, simnode.Config{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer sim.Close()
+	added, err := sim.AddNode(ctx) // returns when its vote counts
+	if err == nil {
+		err = sim.RemoveNode(ctx, 1)
+	}
+	fmt.Println(added, sim.Nodes(), err)
+	// Output: node/4 [node/2 node/3 node/4] <nil>
+}
+
+func ExampleConfig_aurora() {
+	ctx := context.Background()
+	sim, err := simnode.Start(ctx, simnode.Config{Aurora: true, PromoteAfter: time.Second})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer sim.Close()
+	fmt.Println(sim.ClusterDSN()) // for your application
+	sim.Writer().Kill()           // a second later a replica takes writes
+}
