@@ -10,7 +10,7 @@ import (
 
 func TestNamesAndConstantsAgree(t *testing.T) {
 	all := mutant.All()
-	require.Equal(t, mutant.VoteBeforeParts, all[len(all)-1], "names() has an entry too many or too few")
+	require.Equal(t, mutant.ForgottenBeforeApply, all[len(all)-1], "names() has an entry too many or too few")
 	for _, m := range all {
 		got, ok := mutant.Parse(m.String())
 		require.True(t, ok)

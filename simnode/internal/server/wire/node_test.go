@@ -104,6 +104,8 @@ func (n *soloNode) WithTimeout(ctx context.Context, d time.Duration, cause error
 	return context.WithTimeoutCause(ctx, d, cause)
 }
 
+func (n *soloNode) Doomed(context.Context, *mvcc.Txn) error { return nil }
+
 func (n *soloNode) HearsMajority() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
