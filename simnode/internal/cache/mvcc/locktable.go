@@ -163,6 +163,17 @@ func (t *Txn) Reads() (keys []txlog.KeyRef) {
 	return keys
 }
 
+// hasRead reports whether a SERIALIZABLE transaction has looked for rows of a table.
+func (t *Txn) hasRead(table *catalog.Table) bool {
+	definition := t.granule(table, serializableReaders, "")
+	for key := range t.granules {
+		if key != definition && index.Header(key) == index.Header(definition) {
+			return true
+		}
+	}
+	return false
+}
+
 // LockTable is LOCK TABLE. Errors are those of UseTable.
 func (t *Txn) LockTable(ctx context.Context, table *catalog.Table, mode lock.Mode, wait LockWait) error {
 	got, err := t.lockWide(ctx, index.TableKey(t.database, table.OID), mode, wait)

@@ -88,7 +88,9 @@ func (t *Txn) claim(ctx context.Context, table *catalog.Table, u uniqueKey, exce
 	if v != nil {
 		if t.serializable() && !v.Visible && t.ownRowOf(table.Place(), v.Key) == nil {
 			err := t.errSerialize(u.key, 0) // the snapshot doesn't show that holder
-			err.Message = sqlerr.Dependencies().Message
+			if t.hasRead(table) {
+				err.Message = sqlerr.Dependencies().Message
+			}
 			return 0, err
 		}
 		return 0, v
