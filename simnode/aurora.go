@@ -66,7 +66,7 @@ func (i instance) FailReplication(name string, share float64, lasts time.Duratio
 	for _, n := range i.sim.Nodes() {
 		if n != writer && (name == "" || name == n.instanceName()) {
 			where := fmt.Sprintf("replication to %v loss=%v", n, share)
-			i.inject("loss", where, lasts, i.changeLinks(nodeAddr(n.number), func(l *fabric.Link) { l.Loss = share }))
+			i.inject("loss", where, lasts, i.sim.changeLinks(nodeAddr(n.number), func(l *fabric.Link) { l.Loss = share }))
 		}
 	}
 }
@@ -86,7 +86,7 @@ const congestionCycle = 97 * time.Millisecond
 func (i instance) CongestStorage(node int, share float64, lasts, least, most time.Duration) {
 	c, at, ended := i.sim.control, AtStorageNode(node+1), make(chan struct{})
 	congest := func() func() {
-		return i.changeLinks(at.addrs[0], func(l *fabric.Link) { l.Latency, l.Jitter = l.Latency+least, l.Jitter+most-least })
+		return i.sim.changeLinks(at.addrs[0], func(l *fabric.Link) { l.Latency, l.Jitter = l.Latency+least, l.Jitter+most-least })
 	}
 	where := fmt.Sprintf("requests to %v share=%v latency=%v jitter=%v", at, share, least, most-least)
 	if share == 1 {
@@ -110,25 +110,6 @@ func (i instance) CongestStorage(node int, share float64, lasts, least, most tim
 			goesOn = pause(congestionCycle - busy)
 		}
 	})
-}
-
-// changeLinks changes the links from all nodes and the storage to one address.
-func (i instance) changeLinks(to fabric.Addr, change func(*fabric.Link)) (undo func()) {
-	senders := AtStorage().addrs
-	for _, n := range i.sim.Nodes() {
-		senders = append(senders, nodeAddr(n.number))
-	}
-	var undos []func()
-	for _, from := range senders {
-		if from != to {
-			undos = append(undos, i.sim.fabric.ChangeLink(from, to, change))
-		}
-	}
-	return func() {
-		for _, u := range undos {
-			u()
-		}
-	}
 }
 
 // inject reports a fault of the network, and takes it back after a time or at Heal.

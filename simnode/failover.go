@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -245,9 +246,14 @@ func (c *control) restart(n *Node) {
 	}
 }
 
-// cutOff reports whether the network keeps the node from all heads of the storage, or from so many
-// storage nodes that it gets no lease.
+// cutOff reports whether the network keeps the node from all heads of the storage, from a head that
+// leads for other nodes, or from so many storage nodes that it gets no lease.
 func (n *Node) cutOff() bool {
+	head := AtHead(n.sim.Head()).addrs[0]
+	reachesHead := func(n *Node) bool { return !n.sim.fabric.Severed(nodeAddr(n.number), head) }
+	if !reachesHead(n) && slices.ContainsFunc(n.sim.Nodes(), reachesHead) {
+		return true
+	}
 	reached := map[fabric.Kind]int{}
 	for _, addr := range AtStorage().addrs {
 		if !n.sim.fabric.Severed(nodeAddr(n.number), addr) {

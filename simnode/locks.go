@@ -16,6 +16,8 @@ func (n *Node) joinLocks(core *node.Node) *lock.Manager {
 			return true
 		case n.sim.troubles.Load() == 0: // a node that only starts or lags can still release its locks
 			return false
+		case n.cutOff():
+			return true
 		case !core.Member():
 			return core.Reads() != nil
 		}

@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net"
+	"sync"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
@@ -17,7 +19,9 @@ const (
 	farewellNotice = time.Second
 	// farewellLimit is twice the driver's discover_interval.
 	farewellLimit = 10 * time.Second
-	farewellPoll  = 5 * time.Millisecond
+	// longestHold is how long commits wait for a change of members: longer than a takeover.
+	longestHold  = time.Second
+	farewellPoll = 5 * time.Millisecond
 )
 
 // AddNode starts one more node with the next number, and returns when it serves and its vote
@@ -62,6 +66,9 @@ func (s *Sim) admit(ctx context.Context, n *Node) error {
 	}
 	if err := n.waitReady(ctx); err != nil {
 		return err
+	}
+	if n.killed() {
+		return errKilled
 	}
 	return s.reconfigure(ctx, append(s.Nodes(), n))
 }
@@ -152,19 +159,11 @@ func (s *Sim) endChange() {
 		<-s.changing
 		return
 	}
-	s.unsettled = false
 	go func() { // ends with the volume at the latest
-		_ = s.volume.Reconfigure(context.Background(), numbersOf(s.Nodes()))
+		_ = s.reconfigure(context.Background(), s.Nodes())
+		s.unsettled = false
 		<-s.changing
 	}()
-}
-
-func numbersOf(nodes []*Node) []txlog.NodeID {
-	ids := make([]txlog.NodeID, len(nodes))
-	for i, n := range nodes {
-		ids[i] = txlog.NodeID(n.number)
-	}
-	return ids
 }
 
 // reconfigure writes a configuration to the log (rule 17). Commits wait meanwhile, because
@@ -173,17 +172,24 @@ func (s *Sim) reconfigure(ctx context.Context, members []*Node) error {
 	if s.control != nil {
 		return nil // replicas are no members
 	}
+	limit, cancel := s.clock.WithTimeout(ctx, longestHold, nil)
+	defer cancel()
 	var running []*node.Node
 	for _, n := range s.everyNode() {
 		if p := n.process.Load(); p != nil && !n.frozen.Load() {
 			running = append(running, p.node)
-			defer p.node.Hold()()
+			resume := sync.OnceFunc(p.node.Hold())
+			defer resume()
+			defer context.AfterFunc(limit, resume)()
 		}
 	}
 	for _, core := range running {
 		core.WaitDecided(ctx)
 	}
-	ids := numbersOf(members)
+	ids := make([]txlog.NodeID, len(members))
+	for i, n := range members {
+		ids[i] = txlog.NodeID(n.number)
+	}
 	if err := s.volume.Reconfigure(ctx, ids); err != nil {
 		s.unsettled = true
 		return err
@@ -198,4 +204,5 @@ func (s *Sim) reconfigure(ctx context.Context, members []*Node) error {
 func (n *Node) retire() {
 	n.removed.Store(true)
 	n.stop(true)
+	n.ended.Store(math.MaxUint32) // also a life whose number it had not heard yet
 }

@@ -80,3 +80,56 @@ func TestChangeOfMembersWithoutStorage(t *testing.T) {
 		}
 	})
 }
+
+// TestGivenUpRemovalLeavesAMember ends the context while the request is on its way to the head.
+func TestGivenUpRemovalLeavesAMember(t *testing.T) {
+	for seed := range uint64(8) {
+		simtest.Virtual(t, simnode.Config{Seed: seed, Latency: time.Millisecond, Jitter: 10 * time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
+			for patience := 5 * time.Millisecond; patience < 30*time.Millisecond; patience += 2 * time.Millisecond {
+				ctx, cancel := context.WithTimeout(t.Context(), patience)
+				err := sim.RemoveNode(ctx, 3)
+				cancel()
+				if err == nil {
+					return
+				}
+				<-time.After(300 * time.Millisecond)
+				conn := simtest.Connect(t, sim, 3)
+				simtest.Exec(t, conn, "update t set n = n + 1")
+				require.NoError(t, conn.Close(t.Context()))
+				<-time.After(time.Millisecond)
+			}
+		})
+	}
+}
+
+// TestLaterNodeDoesNotWaitForARemovedOne commits while the holders of leases are unknown.
+func TestLaterNodeDoesNotWaitForARemovedOne(t *testing.T) {
+	simtest.Virtual(t, simnode.Config{Latency: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
+		require.NoError(t, sim.RemoveNode(t.Context(), 3))
+		<-time.After(time.Second)
+		_, err := sim.AddNode(t.Context())
+		require.NoError(t, err)
+		conn := simtest.Connect(t, sim, 4)
+		<-time.After(time.Second)
+		sim.Node(1).Kill()()
+		for range 10 {
+			took, err := attempt(conn, "update t set n = n + 1", time.Second)
+			require.NoError(t, err)
+			require.Less(t, took, 100*time.Millisecond)
+		}
+	})
+}
+
+func TestChangeOfMembersHoldsCommitsOnlyBriefly(t *testing.T) {
+	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		conn := simtest.Connect(t, sim, 1)
+		loseQuorum(t, sim)
+		removed := make(chan error)
+		go func() { removed <- sim.RemoveNode(t.Context(), 3) }() // ends with the cluster
+		<-time.After(time.Second)
+		_, err := attempt(conn, "update t set n = n + 1", time.Second)
+		simtest.ServerError(t, err, "53000")
+		require.NoError(t, sim.Close())
+		require.Error(t, <-removed)
+	})
+}

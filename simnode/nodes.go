@@ -42,7 +42,8 @@ type Node struct {
 
 	process  atomic.Pointer[process] // nil while killed
 	frozen   atomic.Bool
-	listed   atomic.Bool // Sim.Nodes names it
+	listed   atomic.Bool   // Sim.Nodes names it
+	ended    atomic.Uint32 // the last life that has ended
 	removed  atomic.Bool
 	drops    drops
 	strikes  strikes
@@ -139,6 +140,7 @@ func (n *Node) launch() (*process, error) {
 	core, err := node.Start(node.Config{
 		ID: txlog.NodeID(n.number), Members: members, ClusterID: n.sim.clusterID,
 		Fabric: n.sim.fabric, Clock: n.sim.clock, Mode: mode, Log: n.sim.log, Ledger: &n.sim.ledger,
+		Ended:   func(id txlog.NodeID) txlog.Incarnation { return txlog.Incarnation(n.sim.Node(int(id)).ended.Load()) },
 		Compile: define.Computed,
 		Tamper:  n.sim.cfg.Sabotage.tamper(n.number == n.sim.cfg.Nodes),
 		// Every life needs a seed of its own, none of them 0.
@@ -260,6 +262,7 @@ func (n *Node) end(silently bool) {
 	n.down = n.sim.fabric.Down(nodeAddr(n.number))
 	p.cancel()
 	p.node.Close()
+	n.ended.Store(max(n.ended.Load(), uint32(p.node.Incarnation())))
 	n.sim.volume.Release(txlog.NodeID(n.number), p.node.Incarnation())
 	if !silently {
 		n.sim.record(n.String(), "kill", "the process was killed")
@@ -336,7 +339,8 @@ func (n *Node) Reset() {
 
 // SetLag makes the node's cache take every record that much later than it arrives;
 // 0 ends it. It lasts until the node is killed. In strict mode writers everywhere
-// wait for the lagging cache, up to one lease.
+// wait for the lagging cache, up to one lease. With a lag above a second the node's own
+// commits end with 40003.
 func (n *Node) SetLag(lag time.Duration) error {
 	if lag < 0 {
 		return fmt.Errorf("simnode: a lag of %v, allowed are 0 and more", lag)

@@ -70,19 +70,28 @@ func (s *Sim) impairStorage(call, kind string, n int, how string, change func(*f
 	if err := link.Validate(); err != nil {
 		return nil, fmt.Errorf("simnode: %s: %w", call, err)
 	}
-	to, senders := AtStorageNode(n), AtStorage().addrs
-	for _, node := range s.Nodes() {
-		senders = append(senders, nodeAddr(node.number))
+	to := AtStorageNode(n)
+	return s.network(kind, to.String()+" "+how, s.changeLinks(to.addrs[0], change)), nil
+}
+
+// changeLinks changes the links from all nodes and the storage to one address. A node that is
+// added later has sound ones.
+func (s *Sim) changeLinks(to fabric.Addr, change func(*fabric.Link)) (undo func()) {
+	senders := AtStorage().addrs
+	for _, n := range s.Nodes() {
+		senders = append(senders, nodeAddr(n.number))
 	}
 	var undos []func()
 	for _, from := range senders {
-		undos = append(undos, s.fabric.ChangeLink(from, to.addrs[0], change))
-	}
-	return s.network(kind, to.String()+" "+how, func() {
-		for _, undo := range undos {
-			undo()
+		if from != to {
+			undos = append(undos, s.fabric.ChangeLink(from, to, change))
 		}
-	}), nil
+	}
+	return func() {
+		for _, u := range undos {
+			u()
+		}
+	}
 }
 
 func (s *Sim) checkStorage(call string, n int) error {

@@ -323,3 +323,53 @@ func TestPlanKeepsItsDraws(t *testing.T) {
 	}
 	require.Equal(t, []int{3, 1, 1, 1, 2, 1, 3}, nodes)
 }
+
+// loseQuorum stops three storage nodes.
+func loseQuorum(t *testing.T, sim *simnode.Sim) (repair func()) {
+	zone, err := sim.StopAZ(1)
+	require.NoError(t, err)
+	one, err := sim.StopStorage(2)
+	require.NoError(t, err)
+	return func() { zone(); one() }
+}
+
+func cutFromHead(sim *simnode.Sim, node int) simnode.Undo {
+	return sim.Partition([]simnode.Endpoint{simnode.AtNode(node)}, []simnode.Endpoint{simnode.AtHead(sim.Head())})
+}
+
+// A refusal for lack of a quorum has no tombstone, and may come after the answer "in doubt".
+func TestRefusalAfterDoubtEndsTheTransaction(t *testing.T) {
+	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		conn := simtest.Connect(t, sim, 1)
+		xid := simtest.Value(t, conn, "begin; update t set n = 1; select txid_current()")
+		repair, heal := loseQuorum(t, sim), cutFromHead(sim, 1)
+		simtest.Fails(t, conn, "40003", "commit")
+		heal()
+		<-time.After(time.Second)
+		repair()
+		<-time.After(time.Second)
+		require.Equal(t, "aborted", simtest.Value(t, conn, "select txid_status("+xid+")"))
+	})
+}
+
+// A node that reaches the storage nodes but not the head holds up neither commits nor locks.
+func TestNodeCutOffFromTheHead(t *testing.T) {
+	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		conn := simtest.Connect(t, sim, 2)
+		simtest.Exec(t, simtest.Connect(t, sim, 1), "begin; lock table t")
+		cutFromHead(sim, 1)
+		_, err := attempt(conn, "update t set n = 1", 5*time.Second)
+		require.NoError(t, err)
+		began := time.Now()
+		for range 1000 { // the head writes a mark meanwhile, which node 1 misses
+			simtest.Exec(t, conn, "update t set n = n + 1")
+			<-time.After(time.Millisecond)
+		}
+		require.Less(t, time.Since(began), time.Second+2*220*time.Millisecond)
+	})
+	simtest.Virtual(t, simnode.Config{SingleWriter: true, PromoteAfter: time.Second}, func(t *testing.T, sim *simnode.Sim) {
+		cutFromHead(sim, 1)
+		<-time.After(2 * time.Second)
+		simtest.Exec(t, simtest.Connect(t, sim, 2), "update t set n = 1")
+	})
+}

@@ -108,12 +108,15 @@ func (c *core) beat(out member.Output, now time.Duration) {
 	if len(out.Peers) > 0 {
 		c.forget()
 	}
-	for _, l := range out.Leases {
-		c.send(l.Request, storageAddr(l.To))
+	if len(out.Leases) > 0 && !c.stuck(now) {
+		for _, l := range out.Leases {
+			c.send(l.Request, storageAddr(l.To))
+		}
 	}
 	for _, m := range out.Peers {
 		c.told = c.member.Applied()
 		c.send(m, c.peers...)
+		c.askSupervisors()
 		c.detour(now, true)
 	}
 	if len(out.Leases) > 0 && now >= c.leaseUntil() {

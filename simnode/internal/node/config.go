@@ -64,6 +64,9 @@ type Config struct {
 	Timers    Timers
 	// Clock must be that of the other nodes and the storage. Nil is the real time.
 	Clock *clock.Clock
+	// Ended asks a node's supervisor up to which life it has ended (rule 14), for the Releases
+	// that this life has missed. Nil: there is none to ask.
+	Ended func(txlog.NodeID) txlog.Incarnation
 	// Horizon is certify.Config.Horizon.
 	Horizon uint64
 	// Seed makes the boot id that tells this start of the node from every other:
@@ -113,6 +116,7 @@ func (c Config) core(s store) coreConfig {
 		bootID:   c.Seed * 0x9E3779B97F4A7C15,
 		eventual: c.Mode == Eventual,
 		store:    s,
+		ended:    c.Ended,
 		patience: c.Timers.Patience,
 		certify:  certify.Config{Horizon: c.Horizon, OrphanAfter: c.Timers.Orphan},
 		origin:   origin.Config{VoteTimeout: c.Timers.Vote, AppendRetry: c.Timers.AppendRetry},

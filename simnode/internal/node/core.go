@@ -59,7 +59,8 @@ type coreConfig struct {
 	origin  origin.Config
 	member  member.Config
 	replica replica.Config
-	mutants mutant.Set // for tests only
+	mutants mutant.Set                           // for tests only
+	ended   func(txlog.NodeID) txlog.Incarnation // see Config.Ended
 }
 
 // defaultPatience is many times what the storage needs, and short enough for a
@@ -189,6 +190,16 @@ func (c *core) released(from fabric.Addr, r message.Release) {
 	}
 }
 
+// askSupervisors makes up for the Releases that came before this life, or were lost.
+func (c *core) askSupervisors() {
+	if c.cfg.ended == nil {
+		return
+	}
+	for _, peer := range c.peers {
+		c.member.Released(txlog.NodeID(peer.ID), c.cfg.ended(txlog.NodeID(peer.ID)))
+	}
+}
+
 func (c *core) fromPeer(from txlog.NodeID, m message.Message, now time.Duration) {
 	c.member.Heard(from, now)
 	switch m := m.(type) {
@@ -247,6 +258,7 @@ func (c *core) detour(now time.Duration, probe bool) {
 }
 
 func (c *core) fromHead(m message.Message, now time.Duration) {
+	c.reign.heardAt = now
 	switch m := m.(type) {
 	case message.Decided:
 		c.certify.Decided(m)

@@ -35,7 +35,7 @@ func errNoBlock(r *origin.Result) error {
 	if r.Outcome == origin.Refused {
 		return errNotReady(r.Why)
 	}
-	return errNotReady("the storage did not answer a request for sequence values")
+	return errNotReady("the storage did not answer a request for OIDs or sequence values")
 }
 
 // outcome turns the result of a commit into what the session returns.

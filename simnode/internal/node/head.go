@@ -18,6 +18,16 @@ type reign struct {
 	takenOver message.Epoch // the latest epoch that a head has announced; 0 means 1
 	appended  uint64        // the highest Seq of an append so far
 	before    uint64        // appends up to this Seq may have gone to an earlier head
+	heardAt   time.Duration
+}
+
+// headSilence is three of the head's heartbeats.
+const headSilence = 150 * time.Millisecond
+
+// stuck reports whether the node lacks a record and hears no head that could send it. It can't
+// use a lease then, and each that it took would delay the commits of the others (rule 12).
+func (c *core) stuck(now time.Duration) bool {
+	return now > c.reign.heardAt+headSilence && c.replica.Poll().From < c.replica.Target()
 }
 
 func (r *reign) epoch() message.Epoch { return max(r.takenOver, 1) }

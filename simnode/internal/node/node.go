@@ -178,6 +178,9 @@ func (n *Node) deliver() {
 func (n *Node) tell(e *event) {
 	t := n.tickets[e.txid]
 	if t == nil {
+		if e.result.Outcome == origin.Refused { // after doubt; without a quorum there is no tombstone
+			n.cfg.Ledger.Decide(e.txid, 0)
+		}
 		return
 	}
 	a := answer{Result: e.result}

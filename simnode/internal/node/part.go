@@ -22,11 +22,6 @@ const (
 	// partsOnWay is how many parts may be unanswered: the storage works at one while the
 	// nodes apply the other.
 	partsOnWay = 2
-	// partPatience is how many times the patience for a commit a part may take: nobody
-	// is in doubt meanwhile, and much work would be lost.
-	partPatience = 10
-	// tombstoneWait is twice what a vote may take.
-	tombstoneWait = 240 * time.Millisecond
 )
 
 // part appends some writes of transaction of. It answers like commit, when they are
@@ -39,7 +34,7 @@ func (c *core) part(of txlog.TxID, keys []txlog.KeyRef, writes message.Packed, n
 		return id
 	}
 	id, out := c.origin.Part(of, keys, writes, now)
-	c.pending[id] = &pending{txid: id, deadline: now + partPatience*c.cfg.patience}
+	c.pending[id] = &pending{txid: id, deadline: now + origin.PartPatience*c.cfg.patience}
 	c.carryOut(out, now)
 	return id
 }
@@ -112,7 +107,7 @@ func (p *partSender) giveUp(ctx context.Context) {
 // whose keys only the tombstone frees. An empty commit follows that into the log, and returns
 // when the nodes have applied both.
 func (p *partSender) awaitTombstone(ctx context.Context) {
-	ctx, cancel := p.WithTimeout(context.WithoutCancel(ctx), tombstoneWait, nil)
+	ctx, cancel := p.WithTimeout(context.WithoutCancel(ctx), briefWait, nil)
 	defer cancel()
 	_ = p.Vote(ctx) // the transaction is aborted either way
 }

@@ -23,6 +23,7 @@ const greedySchema = `create table w (id int, v text, a int[]);
 	create view many as select g from generate_series(1, 1000000000) g;
 	create function endless() returns setof int language plpgsql as 'begin loop return next 1; end loop; end';
 	create function queried() returns setof int language plpgsql as 'begin return query table many; end';
+	create function deeper(s text) returns int language plpgsql as 'begin return deeper(s || 1); end';
 	create function listed() returns setof int language sql volatile strict as 'table many'`
 
 // greedy statements would each take gigabytes.
@@ -84,6 +85,8 @@ func TestStatementsEndAtTheMemoryLimit(t *testing.T) {
 			"select repeat('x', 1000000000)", "select lpad('x', 200000000)", "update w set v = repeat('x', 10000)",
 			"select string_agg(repeat('x', 100), '') over (order by id), count(*) over (order by -id) from w",
 			"with recursive r (s) as (select 'x' union select s || s from r) select count(*) from r",
+			"select deeper(repeat('x', 100000))",
+			"select count(pg_notify('c', repeat('x', 7000) || g)) from generate_series(1, 1000) g",
 			"begin; declare c cursor for select g from many order by -g; fetch c",
 		}, greedy...) {
 			_, err := conn.Exec(t.Context(), sql)

@@ -56,8 +56,8 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// partPatience is how many times Patience a part may take: nobody is in doubt meanwhile.
-const partPatience = 10
+// PartPatience is how many times Patience a part may take: nobody is in doubt meanwhile.
+const PartPatience = 10
 
 // never is a time that no node lives to see.
 const never = time.Duration(1<<63 - 1)
@@ -250,7 +250,7 @@ func (m *Machine) Allocate(sequence uint32, start, count int64, now time.Duratio
 
 // Part appends some writes of transaction of, which is proposed later (rule 25).
 func (m *Machine) Part(of txlog.TxID, keys []txlog.KeyRef, writes message.Packed, now time.Duration) (txlog.TxID, Output) {
-	c := &commit{txid: m.NextTxID(), phase: appending, repeat: now + m.cfg.AppendRetry, began: now + partPatience*m.cfg.Patience}
+	c := &commit{txid: m.NextTxID(), phase: appending, repeat: now + m.cfg.AppendRetry, began: now + PartPatience*m.cfg.Patience}
 	c.record = message.Record{Kind: message.RecordPart, TxID: c.txid, Of: of, Keys: keys, Packed: writes}
 	m.track(c)
 	return c.txid, Output{Head: []message.Message{message.Append{Record: c.record}}}

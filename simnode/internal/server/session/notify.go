@@ -35,7 +35,7 @@ func (s *Session) notify(channel, payload string) error {
 		return sqlerr.New("22023", "payload string too long")
 	}
 	s.data().Notify(notify.Notification{Channel: channel, Payload: payload, PID: s.start.PID})
-	return nil
+	return s.env.Memory.Write(int64(len(channel)+len(payload)) + notificationBytes)
 }
 
 // listen is LISTEN and UNLISTEN.
@@ -146,3 +146,6 @@ func (s *Session) notifyCommand(node ast.Utility) error {
 	}
 	return nil
 }
+
+// notificationBytes is about what a transaction keeps for a notification beside its texts.
+const notificationBytes = 200

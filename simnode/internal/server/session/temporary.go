@@ -51,7 +51,7 @@ func (s *Session) dropTemporary(ctx context.Context, after txlog.LSN) bool {
 	if s.cfg.ReadOnly != nil && s.cfg.ReadOnly() {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, goodbyeTime)
+	ctx, cancel := s.cfg.Node.WithTimeout(ctx, goodbyeTime, nil)
 	defer cancel()
 	defer s.locks.EndTx()
 	txn := s.newTxn(mvcc.ReadCommitted, false)

@@ -34,8 +34,9 @@ type head struct {
 	leads          message.Epoch     // as last published; 0 for a standby
 	status         atomic.Pointer[HeadStatus]
 
-	mu    sync.Mutex
-	queue []delivery
+	mu          sync.Mutex
+	queue       []delivery
+	queuedBytes int
 }
 
 type delivery struct {
@@ -70,8 +71,10 @@ func (h *head) receive(from fabric.Addr, payload, attachment []byte) {
 		return
 	}
 	h.mu.Lock()
-	h.queue = append(h.queue, delivery{from, m})
-	h.duty.Arrive()
+	if !fabric.Overflows(len(h.queue), h.queuedBytes) {
+		h.queue, h.queuedBytes = append(h.queue, delivery{from, m}), h.queuedBytes+len(payload)+len(attachment)
+		h.duty.Arrive()
+	}
 	h.mu.Unlock()
 	h.wake()
 }
@@ -119,7 +122,7 @@ const never = time.Duration(1<<63 - 1)
 // work does what is queued and what is due; it gives batch back to be used again.
 func (h *head) work(batch []delivery) []delivery {
 	h.mu.Lock()
-	batch, h.queue = h.queue, batch[:0]
+	batch, h.queue, h.queuedBytes = h.queue, batch[:0], 0
 	h.duty.Take()
 	h.mu.Unlock()
 	now := h.v.now()

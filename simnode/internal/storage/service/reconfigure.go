@@ -47,10 +47,12 @@ func (v *Volume) Reconfigure(ctx context.Context, members []txlog.NodeID) error 
 		}
 		select {
 		case c := <-answers:
-			if c.Epoch >= message.Epoch(v.facts.config.Load()) && slices.Equal(c.Members, request.Members) {
+			// A request of an earlier call may still be on its way, until the epoch has passed it.
+			if c.Epoch > v.expected && c.Epoch >= message.Epoch(v.facts.config.Load()) && slices.Equal(c.Members, request.Members) {
 				return nil
 			}
 			request.Expect = max(request.Expect, c.Epoch)
+			v.expected = max(v.expected, request.Expect)
 		case <-time.After(v.cfg.Clock.Sleep(volume.Retry)):
 		case <-v.supervisors.quit:
 			return ErrClosed

@@ -77,6 +77,7 @@ type Volume struct {
 	closing sync.Once
 
 	operator    chan struct{} // holds a token during Reconfigure
+	expected    message.Epoch // guarded by operator: the highest Expect that was sent
 	supervisors supervisors
 
 	operating    sync.Mutex // held while a storage node starts or stops

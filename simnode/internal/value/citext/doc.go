@@ -1,3 +1,3 @@
 // Package citext has the values of the extension citext: texts that keep their capitals and
-// compare without them. Their functions are in package functions/extensions.
+// compare without them. Their functions are in package extensions.
 package citext

@@ -3,5 +3,5 @@
 //
 // It owns the forms of the two types (vector.go, query.go, read.go) and what text becomes
 // (lexer.go, dictionary.go, config.go). It knows no tables; the functions are in package
-// functions/texts.
+// texts.
 package textsearch

@@ -44,3 +44,12 @@ func (a *activation) put(index int, d types.Datum) error {
 	}
 	return a.env.Memory.Collect(&a.scale.held, memory.Row(a.vars))
 }
+
+// keepArguments counts what a call was given, which in a recursion stays for each level.
+func (a *activation) keepArguments() error {
+	var bytes int64
+	for _, v := range a.vars {
+		bytes += memory.Shallow(v)
+	}
+	return a.env.Memory.Keep(&a.scale.held, bytes)
+}

@@ -171,6 +171,9 @@ func (a *activation) run() (types.Datum, error) {
 		r.stack = r.stack[:depth-1]
 		r.env.Memory.Release(&a.scale.held)
 	}()
+	if err := a.keepArguments(); err != nil {
+		return nil, err
+	}
 	restore, err := a.settings()
 	if err != nil {
 		return nil, err
