@@ -256,6 +256,7 @@ func (n *Node) end(silently bool) {
 		return
 	}
 	n.process.Store(nil)
+	p.node.Freeze() // a session that sees its client go must not begin a commit any more
 	// From here no client hears anything more, and after Close no session can read:
 	// the supervisor need not wait for them to end. They do end now that the node is
 	// closed; one that waited for a commit would not before.
