@@ -44,7 +44,15 @@ func (n *Node) outcome(r *answer) (txlog.LSN, error) {
 	case origin.Committed:
 		return r.LSN, nil
 	case origin.Rejected:
-		return 0, sqlerr.Conflict().WithDetail("%s", r.conflict())
+		err := sqlerr.Conflict().WithDetail("%s", r.conflict())
+		switch r.Reason {
+		case message.RejectCommitted:
+			err.Rival = sqlerr.RivalCommitted
+		case message.RejectReserved:
+			err.Rival = sqlerr.RivalCommitting
+		default: // too old to tell
+		}
+		return 0, err
 	case origin.NoMajority:
 		return 0, sqlerr.Conflict().WithDetail("no majority of votes")
 	case origin.Refused:

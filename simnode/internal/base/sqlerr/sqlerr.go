@@ -30,7 +30,18 @@ type Error struct {
 	// Routine is the function of PostgreSQL that raises the error. It is set only where
 	// clients act on it.
 	Routine string
+	// Rival is set if a commit has lost to another transaction. Clients don't get it.
+	Rival Rival
 }
+
+// Rival says how far the transaction was that a commit has lost to.
+type Rival uint8
+
+// The rivals. The zero value is none.
+const (
+	RivalCommitting Rival = iota + 1 // it may yet fail, or be that of a dead node
+	RivalCommitted
+)
 
 // New builds an Error of severity ERROR.
 func New(code, format string, args ...any) *Error {

@@ -11,10 +11,11 @@ import (
 // the shape of its text.
 
 const (
-	// losses is after how many conflicts in a row a statement insists. One that locks manyRows
-	// insists after the first: it loses to any steady writer, and each attempt is expensive.
-	losses   = 5
-	manyRows = 100
+	// losses is after how many conflicts in a row a statement insists.
+	losses = 5
+	// ManyRows make a statement insist after the first: it loses to any steady writer, and each
+	// attempt is expensive.
+	ManyRows = 100
 	// remembered is how long a loss counts: longer than the pauses of any retry loop.
 	remembered = 10 * time.Second
 	// maxLosers bounds the memory. Further statements aren't counted until some are forgotten.
@@ -89,7 +90,7 @@ func (m *Manager) Lose(sql string, rows int, began time.Time) {
 	if !began.Before(old.last) {
 		now.losses, now.last = now.losses+1, time.Now().Truncate(time.Microsecond) // as coarse as began
 	}
-	if rows >= manyRows {
+	if rows >= ManyRows {
 		now.losses = max(now.losses, losses)
 	}
 	l.set(key, now)
@@ -104,7 +105,7 @@ func (m *Manager) Win(sql string, rows int) {
 	key := shape(sql)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if old, known := l.byShape[key]; known && (old.rows < manyRows || rows >= old.rows/2) {
+	if old, known := l.byShape[key]; known && (old.rows < ManyRows || rows >= old.rows/2) {
 		l.set(key, loser{})
 	}
 }

@@ -3,7 +3,6 @@ package session
 import (
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
@@ -77,10 +76,13 @@ func (s *Session) score(err error) {
 		return
 	}
 	lost := (*sqlerr.Error)(nil)
-	if !errors.As(err, &lost) || lost.Code != "40001" || !strings.HasPrefix(lost.Detail, "Conflict on") {
+	if !errors.As(err, &lost) || lost.Rival == 0 {
 		return // a fault, and not another transaction
 	}
-	s.cfg.Locks.Lose(h.text, h.rows, s.tx.began)
+	// A dead node's reservation fails every attempt for a while, and no lock helps against it.
+	if lost.Rival == sqlerr.RivalCommitted || h.rows >= lock.ManyRows {
+		s.cfg.Locks.Lose(h.text, h.rows, s.tx.began)
+	}
 	if s.tx.isolation == setting.Serializable {
 		lost.Message = sqlerr.Dependencies().Message // PostgreSQL has no other at COMMIT
 	}
