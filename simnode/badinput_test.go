@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // raw is a connection on which a test writes bytes.
@@ -98,7 +98,7 @@ func (r *raw) fatal(t *testing.T) *pgproto3.ErrorResponse {
 }
 
 func TestEncryptionIsRefusedInOneByte(t *testing.T) {
-	sim := simtest.Start(t, simnode.Config{Nodes: 1})
+	sim := simbed.Start(t, simnode.Config{Nodes: 1})
 	r := rawDial(t, sim)
 	for _, code := range []uint32{80877103, 80877104} {
 		r.write(t, message(0, string(binary.BigEndian.AppendUint32(nil, code))))
@@ -116,7 +116,7 @@ func TestEncryptionIsRefusedInOneByte(t *testing.T) {
 }
 
 func TestBadStartup(t *testing.T) {
-	sim := simtest.Start(t, simnode.Config{Nodes: 1})
+	sim := simbed.Start(t, simnode.Config{Nodes: 1})
 	for name, c := range map[string]struct{ bytes, code, says string }{
 		"http":           {"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n", "08P01", "startup"},
 		"tls":            {"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03", "08P01", "startup"},
@@ -140,7 +140,7 @@ func TestBadStartup(t *testing.T) {
 }
 
 func TestBrokenMessagesEndTheConnection(t *testing.T) {
-	sim := simtest.Start(t, simnode.Config{Nodes: 1})
+	sim := simbed.Start(t, simnode.Config{Nodes: 1})
 	for name, bytes := range map[string]string{
 		"unknown type":    message('@', ""),
 		"zero type":       message(0, "\x00\x00\x00\x00"),
@@ -159,8 +159,8 @@ func TestBrokenMessagesEndTheConnection(t *testing.T) {
 }
 
 func TestMessagesOutOfOrder(t *testing.T) {
-	sim := simtest.Start(t, simnode.Config{Nodes: 1})
-	require.Equal(t, "2", simtest.Value(t, simtest.Connect(t, sim, 1), "select 1 + 1"), "the grammar is loaded, which may take longer than r waits")
+	sim := simbed.Start(t, simnode.Config{Nodes: 1})
+	require.Equal(t, "2", simbed.Value(t, simbed.Connect(t, sim, 1), "select 1 + 1"), "the grammar is loaded, which may take longer than r waits")
 	r := session(t, sim)
 	sync := message('S', "")
 	for name, bytes := range map[string]string{
@@ -197,7 +197,7 @@ func TestMessagesOutOfOrder(t *testing.T) {
 }
 
 func TestPipelineSkipsToSync(t *testing.T) {
-	sim := simtest.Start(t, simnode.Config{Nodes: 1})
+	sim := simbed.Start(t, simnode.Config{Nodes: 1})
 	r := session(t, sim)
 	r.write(t, message('Q', "create table p(id int primary key)\x00"))
 	r.until(t, "ReadyForQuery")
@@ -209,13 +209,13 @@ func TestPipelineSkipsToSync(t *testing.T) {
 		run("insert into p values (3)")+sync)
 	require.Equal(t, []string{"23505"}, r.until(t, "ReadyForQuery"))
 	require.Empty(t, r.until(t, "ReadyForQuery"))
-	require.Equal(t, "3", simtest.Value(t, simtest.Connect(t, sim, 1), "select sum(id) from p"), "the first sequence was one transaction")
+	require.Equal(t, "3", simbed.Value(t, simbed.Connect(t, sim, 1), "select sum(id) from p"), "the first sequence was one transaction")
 }
 
 // Text that is deep, wide or long is refused, and the process lives.
 func TestExcessiveStatements(t *testing.T) {
-	sim := simtest.Start(t, simnode.Config{Nodes: 1, InMemory: true})
-	conn := simtest.Connect(t, sim, 1)
+	sim := simbed.Start(t, simnode.Config{Nodes: 1, InMemory: true})
+	conn := simbed.Connect(t, sim, 1)
 	for name, c := range map[string]struct{ sql, code string }{
 		"operators": {"select 1" + strings.Repeat("+1", 100_000), "54001"},
 		"casts":     {"select 1" + strings.Repeat("::int", 100_000), "54001"},
@@ -226,14 +226,14 @@ func TestExcessiveStatements(t *testing.T) {
 	} {
 		_, err := conn.PgConn().Exec(context.Background(), c.sql).ReadAll()
 		require.Error(t, err, name)
-		simtest.ServerError(t, err, c.code)
+		simbed.ServerError(t, err, c.code)
 	}
-	require.Equal(t, "1", simtest.Value(t, conn, "select 1"))
+	require.Equal(t, "1", simbed.Value(t, conn, "select 1"))
 }
 
 func TestSomebodyElsesCancelRequest(t *testing.T) {
-	sim := simtest.Start(t, simnode.Config{Nodes: 1})
-	conn := simtest.Connect(t, sim, 1)
+	sim := simbed.Start(t, simnode.Config{Nodes: 1})
+	conn := simbed.Connect(t, sim, 1)
 	pid := binary.BigEndian.AppendUint32(nil, conn.PgConn().PID())
 	for _, secret := range []string{"\x00\x00\x00\x00", "", "too long for a secret"} {
 		r := rawDial(t, sim)
@@ -241,5 +241,5 @@ func TestSomebodyElsesCancelRequest(t *testing.T) {
 		_, err := r.Read(make([]byte, 1))
 		require.True(t, errors.Is(err, io.EOF) || err != nil, "a cancel request gets no answer")
 	}
-	require.Equal(t, "1", simtest.Value(t, conn, "select 1"))
+	require.Equal(t, "1", simbed.Value(t, conn, "select 1"))
 }

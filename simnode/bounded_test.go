@@ -15,7 +15,7 @@ import (
 
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // These tests measure the heap of the process, so none of them may run in parallel with another.
@@ -41,7 +41,7 @@ func allocatedBytes() int {
 func update(t *testing.T, sim *simnode.Sim, nodes, commits int, returning string) {
 	var wg sync.WaitGroup
 	for w := range 2 * nodes {
-		conn, err := simtest.Open(sim, 1+w%nodes) // a cleanup would keep it alive
+		conn, err := simbed.Open(sim, 1+w%nodes) // a cleanup would keep it alive
 		require.NoError(t, err)
 		wg.Go(func() { // ends with its share
 			defer conn.Close(t.Context())
@@ -60,7 +60,7 @@ func update(t *testing.T, sim *simnode.Sim, nodes, commits int, returning string
 func restartBytes(t *testing.T, sim *simnode.Sim) int {
 	start, before := sim.Node(3).Kill(), allocatedBytes()
 	start()
-	simtest.Ready(t, sim)
+	simbed.Ready(t, sim)
 	return allocatedBytes() - before
 }
 
@@ -83,8 +83,8 @@ func TestMemoryIsFlatOverUpdates(t *testing.T) {
 				longtest.Skip(t)
 				commits = 12000
 			}
-			simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-				simtest.Exec(t, simtest.Connect(t, sim, 1), "insert into t select i, 0 from generate_series(2, 100) i")
+			simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+				simbed.Exec(t, simbed.Connect(t, sim, 1), "insert into t select i, 0 from generate_series(2, 100) i")
 				if c.fault != nil {
 					defer c.fault(sim)()
 				}
@@ -100,8 +100,8 @@ func TestMemoryIsFlatOverUpdates(t *testing.T) {
 }
 
 func TestRestartCostsTheSameAfterMoreCommits(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		simtest.Exec(t, simtest.Connect(t, sim, 1), "insert into t select i, 0 from generate_series(2, 100) i")
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		simbed.Exec(t, simbed.Connect(t, sim, 1), "insert into t select i, 0 from generate_series(2, 100) i")
 		update(t, sim, 2, 1000, "")
 		early := restartBytes(t, sim)
 		update(t, sim, 2, 3000**historyFactor, "")
@@ -113,22 +113,22 @@ func TestRestartCostsTheSameAfterMoreCommits(t *testing.T) {
 
 func TestMemoryIsFlatOverDatabases(t *testing.T) {
 	longtest.Skip(t)
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		admin, made := simtest.Connect(t, sim, 1), 0
-		simtest.Exec(t, admin, "create database source")
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		admin, made := simbed.Connect(t, sim, 1), 0
+		simbed.Exec(t, admin, "create database source")
 		source := connectIn(t, sim, 1, "source")
-		simtest.Exec(t, source, `create table c (id serial primary key, v text unique);
+		simbed.Exec(t, source, `create table c (id serial primary key, v text unique);
 			insert into c (v) select repeat('x', 300) || i from generate_series(1, 50) i`)
 		require.NoError(t, source.Close(t.Context()))
 		churn := func(n int) {
 			for range n {
 				made++
 				name := fmt.Sprint("test", made)
-				simtest.Exec(t, admin, "create database "+name+" template source")
+				simbed.Exec(t, admin, "create database "+name+" template source")
 				conn := connectIn(t, sim, 1+made%3, name)
-				simtest.Exec(t, conn, "insert into c (v) values ($1)", name)
+				simbed.Exec(t, conn, "insert into c (v) values ($1)", name)
 				require.NoError(t, conn.Close(t.Context()))
-				simtest.Exec(t, admin, "drop database "+name+" with (force)")
+				simbed.Exec(t, admin, "drop database "+name+" with (force)")
 			}
 		}
 		churn(1100) // until the log has its full length
@@ -145,21 +145,21 @@ func TestMemoryIsFlatOverDatabases(t *testing.T) {
 func TestWideRowsAreKeptOnce(t *testing.T) {
 	for _, end := range []string{"drop table wide", "update wide set v = ''"} {
 		t.Run(end, func(t *testing.T) {
-			simtest.Virtual(t, simnode.Config{Latency: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
+			simbed.Virtual(t, simnode.Config{Latency: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
 				const size = 400 * 100_000
-				one := simtest.Connect(t, sim, 1)
-				simtest.Exec(t, one, "create table wide (id int primary key, v text); create table filler (id int primary key, v text)")
+				one := simbed.Connect(t, sim, 1)
+				simbed.Exec(t, one, "create table wide (id int primary key, v text); create table filler (id int primary key, v text)")
 				live, allocated := liveBytes(), allocatedBytes()
 				besideUpdates(t, sim, one, "insert into wide select i, repeat(chr(65 + i % 26), 100000) from generate_series(1, 400) i")
 				for node := 1; node <= 3; node++ {
-					require.Equal(t, size, simtest.Ask(t, simtest.Connect(t, sim, node), "select sum(octet_length(v)) from wide"))
+					require.Equal(t, size, simbed.Ask(t, simbed.Connect(t, sim, node), "select sum(octet_length(v)) from wide"))
 				}
 				<-time.After(time.Second) // the nodes hear that no transaction is open
 				t.Logf("%d MB allocated, %d MB kept", (allocatedBytes()-allocated)>>20, (liveBytes()-live)>>20)
 				require.Less(t, allocatedBytes()-allocated, 5*size)
 				require.Less(t, liveBytes()-live, size*3/2)
 
-				simtest.Exec(t, one, end)
+				simbed.Exec(t, one, end)
 				outrunLog(t, one)
 				t.Logf("%d MB left", (liveBytes()-live)>>20)
 				require.Less(t, liveBytes()-live, size*3/4, "only the log's tail may be left")
@@ -170,7 +170,7 @@ func TestWideRowsAreKeptOnce(t *testing.T) {
 
 // besideUpdates runs a statement, and requires that small commits on node 2 go on meanwhile.
 func besideUpdates(t *testing.T, sim *simnode.Sim, conn *pgx.Conn, sql string) {
-	two, done := simtest.Connect(t, sim, 2), make(chan error, 1)
+	two, done := simbed.Connect(t, sim, 2), make(chan error, 1)
 	go func() { // ends with the statement
 		_, err := conn.Exec(t.Context(), sql)
 		done <- err
@@ -178,7 +178,7 @@ func besideUpdates(t *testing.T, sim *simnode.Sim, conn *pgx.Conn, sql string) {
 	written := 0
 	for ; len(done) == 0; written++ {
 		began := time.Now()
-		simtest.Exec(t, two, "update t set n = n + 1")
+		simbed.Exec(t, two, "update t set n = n + 1")
 		require.Less(t, time.Since(began), 20*time.Millisecond)
 	}
 	require.NoError(t, <-done)
@@ -186,13 +186,13 @@ func besideUpdates(t *testing.T, sim *simnode.Sim, conn *pgx.Conn, sql string) {
 }
 
 func TestRowAboveTheLimit(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		conn := simtest.Connect(t, sim, 1)
-		simtest.Exec(t, conn, "create table wide (a text, b bytea)")
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		conn := simbed.Connect(t, sim, 1)
+		simbed.Exec(t, conn, "create table wide (a text, b bytea)")
 		half := strings.Repeat("x", 33<<20)
-		simtest.Fails(t, conn, "54000", "insert into wide values ($1, $2)", half, []byte(half))
-		simtest.Exec(t, conn, "insert into wide values ($1)", half)
-		simtest.Fails(t, conn, "54000", "update wide set a = a || a")
-		require.Equal(t, len(half), simtest.Ask(t, simtest.Connect(t, sim, 2), "select octet_length(a) from wide"))
+		simbed.Fails(t, conn, "54000", "insert into wide values ($1, $2)", half, []byte(half))
+		simbed.Exec(t, conn, "insert into wide values ($1)", half)
+		simbed.Fails(t, conn, "54000", "update wide set a = a || a")
+		require.Equal(t, len(half), simbed.Ask(t, simbed.Connect(t, sim, 2), "select octet_length(a) from wide"))
 	})
 }

@@ -8,14 +8,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // outrunLog commits so many bytes that the storage cuts all earlier records.
 func outrunLog(t *testing.T, conn *pgx.Conn) {
 	t.Helper()
 	for range 60 {
-		simtest.Exec(t, conn, "insert into filler values (1, repeat('x', 450000)) on conflict (id) do update set v = excluded.v")
+		simbed.Exec(t, conn, "insert into filler values (1, repeat('x', 450000)) on conflict (id) do update set v = excluded.v")
 	}
 }
 
@@ -33,9 +33,9 @@ func connectIn(t *testing.T, sim *simnode.Sim, node int, database string) *pgx.C
 func TestNodeLoadsCheckpoint(t *testing.T) {
 	for name, fault := range map[string]func(*simnode.Node) simnode.Undo{"killed": (*simnode.Node).Kill, "isolated": (*simnode.Node).Isolate} {
 		t.Run(name, func(t *testing.T) {
-			simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-				one := simtest.Connect(t, sim, 1)
-				simtest.Exec(t, one, `create table filler (id int primary key, v text);
+			simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+				one := simbed.Connect(t, sim, 1)
+				simbed.Exec(t, one, `create table filler (id int primary key, v text);
 					create function twice(int) returns int immutable language sql as 'select 2 * $1';
 					create type mood as enum ('sad', 'ok');
 					create table a (id serial primary key, n int, tags text[], m mood default 'ok');
@@ -53,37 +53,37 @@ func TestNodeLoadsCheckpoint(t *testing.T) {
 					"insert into heap select generate_series(1, 900)", "insert into heap values (0)", "create database source",
 					"select pg_advisory_lock(7)", "alter database template1 is_template false",
 				} {
-					simtest.Exec(t, one, sql)
+					simbed.Exec(t, one, sql)
 				}
 				source := connectIn(t, sim, 1, "source")
-				simtest.Exec(t, source, `drop schema public; create schema s; create table s.c (id serial primary key, v text);
+				simbed.Exec(t, source, `drop schema public; create schema s; create table s.c (id serial primary key, v text);
 					create unique index on s.c (lower(v)); insert into s.c (v) select 'V' || i from generate_series(1, 700) i`)
 				require.NoError(t, source.Close(t.Context()))
 				for _, sql := range []string{"create database copy template source", "drop database source", "drop database template1"} {
-					simtest.Exec(t, one, sql)
+					simbed.Exec(t, one, sql)
 				}
 				outrunLog(t, one)
 				back()
-				simtest.Ready(t, sim)
-				simtest.EqualCaches(t, sim)
+				simbed.Ready(t, sim)
+				simbed.EqualCaches(t, sim)
 
-				three := simtest.Connect(t, sim, 3)
+				three := simbed.Connect(t, sim, 3)
 				for _, sql := range []string{
 					"select md5(string_agg(id || ':' || xmin, ',' order by id)) from a", "select md5(string_agg(n || ':' || xmin, ',')) from heap",
 					"select id from a where double(n) = 8 and n > 0", "select id from a where tags @> '{t7}'", "select min(id) from a where m < 'ok'",
 					"select count(*) from emptied", "select count(*) from cleared", "select to_regclass('gone')",
 					"select string_agg(datname, ',' order by datname) from pg_database",
 				} {
-					require.Equal(t, simtest.Value(t, one, sql), simtest.Value(t, three, sql), sql)
+					require.Equal(t, simbed.Value(t, one, sql), simbed.Value(t, three, sql), sql)
 				}
-				simtest.Fails(t, three, "23505", "insert into a (n) values (4)")
-				require.Greater(t, simtest.Ask(t, three, "insert into a (n) values (3) returning id"), 1201)
-				require.Equal(t, "f", simtest.Value(t, three, "select pg_try_advisory_lock(7)"))
+				simbed.Fails(t, three, "23505", "insert into a (n) values (4)")
+				require.Greater(t, simbed.Ask(t, three, "insert into a (n) values (3) returning id"), 1201)
+				require.Equal(t, "f", simbed.Value(t, three, "select pg_try_advisory_lock(7)"))
 				copied := connectIn(t, sim, 3, "copy")
-				simtest.Fails(t, copied, "23505", "insert into s.c (v) values ('v700')")
-				require.Zero(t, simtest.Ask(t, copied, "select count(*) from pg_namespace where nspname = 'public'"))
+				simbed.Fails(t, copied, "23505", "insert into s.c (v) values ('v700')")
+				require.Zero(t, simbed.Ask(t, copied, "select count(*) from pg_namespace where nspname = 'public'"))
 				require.NoError(t, copied.Close(t.Context()))
-				simtest.EqualCaches(t, sim)
+				simbed.EqualCaches(t, sim)
 			})
 		})
 	}
@@ -91,24 +91,24 @@ func TestNodeLoadsCheckpoint(t *testing.T) {
 
 // The sessions of a node that was frozen while the log was cut go on.
 func TestSessionsOutliveACheckpoint(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		one, reader, loser, listener := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 3), simtest.Connect(t, sim, 3), simtest.Connect(t, sim, 3)
-		simtest.Exec(t, one, "create table filler (id int primary key, v text); insert into t values (2, 0)")
-		simtest.Exec(t, reader, "begin isolation level repeatable read; select from t")
-		simtest.Exec(t, loser, "begin isolation level repeatable read; select from t")
-		simtest.Exec(t, listener, "listen news")
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		one, reader, loser, listener := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 3), simbed.Connect(t, sim, 3), simbed.Connect(t, sim, 3)
+		simbed.Exec(t, one, "create table filler (id int primary key, v text); insert into t values (2, 0)")
+		simbed.Exec(t, reader, "begin isolation level repeatable read; select from t")
+		simbed.Exec(t, loser, "begin isolation level repeatable read; select from t")
+		simbed.Exec(t, listener, "listen news")
 		thaw := sim.Node(3).Freeze()
 		outrunLog(t, one) // fills the frozen node's queue
-		simtest.Exec(t, one, "update t set n = 1 where id = 1; delete from t where id = 2; notify news, 'skipped'")
+		simbed.Exec(t, one, "update t set n = 1 where id = 1; delete from t where id = 2; notify news, 'skipped'")
 		outrunLog(t, one)
 		thaw()
-		simtest.Ready(t, sim)
-		simtest.EqualCaches(t, sim)
+		simbed.Ready(t, sim)
+		simbed.EqualCaches(t, sim)
 
 		const rows = "select string_agg(id || ':' || n, ',' order by id) from t"
-		require.Equal(t, "1:0,2:0", simtest.Value(t, reader, rows))
-		require.Equal(t, "1:1", simtest.Value(t, reader, "commit;"+rows))
-		simtest.Fails(t, loser, "40001", "update t set n = 9 where id = 1; commit")
+		require.Equal(t, "1:0,2:0", simbed.Value(t, reader, rows))
+		require.Equal(t, "1:1", simbed.Value(t, reader, "commit;"+rows))
+		simbed.Fails(t, loser, "40001", "update t set n = 9 where id = 1; commit")
 		heard, err := listener.WaitForNotification(t.Context())
 		require.NoError(t, err)
 		require.Equal(t, "skipped", heard.Payload)
@@ -116,32 +116,32 @@ func TestSessionsOutliveACheckpoint(t *testing.T) {
 }
 
 func TestListenerHearsOfLostNotifications(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		one, listener := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 3)
-		simtest.Exec(t, one, "create table filler (id int primary key, v text)")
-		simtest.Exec(t, listener, "listen news")
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		one, listener := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 3)
+		simbed.Exec(t, one, "create table filler (id int primary key, v text)")
+		simbed.Exec(t, listener, "listen news")
 		thaw := sim.Node(3).Freeze()
 		outrunLog(t, one)
-		simtest.Exec(t, one, "select pg_notify('news', i || repeat('x', 7000)) from generate_series(1, 200) i")
+		simbed.Exec(t, one, "select pg_notify('news', i || repeat('x', 7000)) from generate_series(1, 200) i")
 		outrunLog(t, one)
 		thaw()
 		_, err := listener.WaitForNotification(t.Context())
-		simtest.ServerError(t, err, "54000")
+		simbed.ServerError(t, err, "54000")
 	})
 }
 
 // A voter that has loaded a checkpoint knows nothing of older commits, and leaves a transaction
 // from before to the others.
 func TestOldTransactionOutlivesARestart(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{Latency: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
-		one, old := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 1)
-		simtest.Exec(t, one, "create table filler (id int primary key, v text)")
-		simtest.Exec(t, old, "begin; update t set n = 5")
+	simbed.Virtual(t, simnode.Config{Latency: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
+		one, old := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 1)
+		simbed.Exec(t, one, "create table filler (id int primary key, v text)")
+		simbed.Exec(t, old, "begin; update t set n = 5")
 		outrunLog(t, one)
 		sim.Node(2).Kill()()
-		simtest.Ready(t, sim)
-		simtest.Exec(t, old, "commit")
-		require.Equal(t, 5, simtest.Ask(t, simtest.Connect(t, sim, 2), "select n from t"))
+		simbed.Ready(t, sim)
+		simbed.Exec(t, old, "commit")
+		require.Equal(t, 5, simbed.Ask(t, simbed.Connect(t, sim, 2), "select n from t"))
 	})
 }
 
@@ -149,8 +149,8 @@ func TestOldTransactionOutlivesARestart(t *testing.T) {
 func TestCheckpointInTheMidstOfALargeTransaction(t *testing.T) {
 	for name, fault := range map[string]func(*simnode.Node) simnode.Undo{"killed": (*simnode.Node).Kill, "isolated": (*simnode.Node).Isolate} {
 		t.Run(name, func(t *testing.T) {
-			simtest.Virtual(t, simnode.Config{Latency: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
-				one, done, began := simtest.Connect(t, sim, 1), make(chan error, 1), sim.LogLength()
+			simbed.Virtual(t, simnode.Config{Latency: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
+				one, done, began := simbed.Connect(t, sim, 1), make(chan error, 1), sim.LogLength()
 				go func() { // ends with the transaction
 					_, err := one.Exec(t.Context(), `create table wide (id int primary key, n int unique, v text); update t set n = 1;
 						insert into wide select i, i, repeat('x', 400000) from generate_series(1, 100) i`)
@@ -170,9 +170,9 @@ func TestCheckpointInTheMidstOfALargeTransaction(t *testing.T) {
 				}
 				require.Empty(t, done, "the transaction has ended before the node was back")
 				require.NoError(t, <-done)
-				simtest.Ready(t, sim)
-				simtest.EqualCaches(t, sim)
-				require.Equal(t, 5, simtest.Ask(t, simtest.Connect(t, sim, 3), "select id from wide where n = 5"))
+				simbed.Ready(t, sim)
+				simbed.EqualCaches(t, sim)
+				require.Equal(t, 5, simbed.Ask(t, simbed.Connect(t, sim, 3), "select id from wide where n = 5"))
 			})
 		})
 	}

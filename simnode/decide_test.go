@@ -17,7 +17,7 @@ import (
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // The statements by which a client decides what became of a transaction: the
@@ -40,15 +40,15 @@ func uuidOf(n int) (id [16]byte) {
 
 func TestDecisionsInEveryExecMode(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		sim := simtest.Start(t, simnode.Config{InMemory: true})
-		simtest.Exec(t, simtest.Connect(t, sim, 1), decisions)
+		sim := simbed.Start(t, simnode.Config{InMemory: true})
+		simbed.Exec(t, simbed.Connect(t, sim, 1), decisions)
 		n := 0
 		for _, mode := range []pgx.QueryExecMode{
 			pgx.QueryExecModeCacheStatement, pgx.QueryExecModeCacheDescribe, pgx.QueryExecModeDescribeExec,
 			pgx.QueryExecModeExec, pgx.QueryExecModeSimpleProtocol,
 		} {
 			ctx := context.Background()
-			here, there := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
+			here, there := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
 			affected := func(conn *pgx.Conn, sql string, id any) int64 {
 				t.Helper()
 				tag, err := conn.Exec(ctx, sql, mode, id)
@@ -77,11 +77,11 @@ func TestDecisionsInEveryExecMode(t *testing.T) {
 				require.EqualValues(t, 1, affected(there, markID, ids[1]))
 				require.EqualValues(t, 0, affected(here, markID, ids[1]))
 				require.True(t, aborted(here, ids[1]))
-				e := simtest.Fails(t, here, "23505", insertID, mode, ids[1])
+				e := simbed.Fails(t, here, "23505", insertID, mode, ids[1])
 				require.Equal(t, "t_pkey", e.ConstraintName)
 			}
 		}
-		require.Equal(t, fmt.Sprint(n), simtest.Value(t, simtest.Connect(t, sim, 3), "select count(*) from s.t where at is not null"))
+		require.Equal(t, fmt.Sprint(n), simbed.Value(t, simbed.Connect(t, sim, 3), "select count(*) from s.t where at is not null"))
 	})
 }
 
@@ -93,15 +93,15 @@ func TestMarkWaitsForALocalTransaction(t *testing.T) {
 		aborted bool
 	}{{"commit", false}, {"rollback", true}, {"select 1/0; commit", true}} {
 		t.Run(c.end, func(t *testing.T) {
-			simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+			simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
 				ctx := context.Background()
-				owner, marker := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 1)
-				simtest.Exec(t, owner, decisions)
-				simtest.Exec(t, owner, "begin")
-				simtest.Exec(t, owner, insertID, uuidOf(1))
-				simtest.Exec(t, marker, "begin; set local lock_timeout = 20")
-				simtest.Fails(t, marker, "55P03", markID, uuidOf(1))
-				simtest.Exec(t, marker, "rollback")
+				owner, marker := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 1)
+				simbed.Exec(t, owner, decisions)
+				simbed.Exec(t, owner, "begin")
+				simbed.Exec(t, owner, insertID, uuidOf(1))
+				simbed.Exec(t, marker, "begin; set local lock_timeout = 20")
+				simbed.Fails(t, marker, "55P03", markID, uuidOf(1))
+				simbed.Exec(t, marker, "rollback")
 				marked := make(chan pgconn.CommandTag, 1)
 				// Ends when the owner's transaction does.
 				go func() {
@@ -116,13 +116,13 @@ func TestMarkWaitsForALocalTransaction(t *testing.T) {
 				require.Empty(t, marked)
 				_, _ = owner.PgConn().Exec(ctx, c.end).ReadAll() // one of them fails on purpose
 				if owner.PgConn().TxStatus() != 'I' {
-					simtest.Exec(t, owner, "rollback")
+					simbed.Exec(t, owner, "rollback")
 				}
 				tag := <-marked
 				require.Equal(t, c.aborted, tag.RowsAffected() == 1)
 				for n := range sim.Nodes() {
 					var aborted bool
-					require.NoError(t, simtest.Connect(t, sim, n+1).QueryRow(ctx, askID, uuidOf(1)).Scan(&aborted))
+					require.NoError(t, simbed.Connect(t, sim, n+1).QueryRow(ctx, askID, uuidOf(1)).Scan(&aborted))
 					require.Equal(t, c.aborted, aborted)
 				}
 			})
@@ -133,11 +133,11 @@ func TestMarkWaitsForALocalTransaction(t *testing.T) {
 // A transaction that lost against another node lets the mark on its own node see the
 // winner.
 func TestMarkSeesTheWinnerOnAnotherNode(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		owner, marker, other := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
-		simtest.Exec(t, owner, decisions)
-		simtest.Exec(t, owner, "begin")
-		simtest.Exec(t, owner, insertID, uuidOf(1))
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		owner, marker, other := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
+		simbed.Exec(t, owner, decisions)
+		simbed.Exec(t, owner, "begin")
+		simbed.Exec(t, owner, insertID, uuidOf(1))
 		marked := make(chan error, 1)
 		// Ends when the owner's transaction does.
 		go func() {
@@ -148,10 +148,10 @@ func TestMarkSeesTheWinnerOnAnotherNode(t *testing.T) {
 			marked <- err
 		}()
 		synctest.Wait()
-		simtest.Exec(t, other, markID, uuidOf(1))
-		simtest.Fails(t, owner, "40001", "commit")
+		simbed.Exec(t, other, markID, uuidOf(1))
+		simbed.Fails(t, owner, "40001", "commit")
 		require.NoError(t, <-marked)
-		simtest.Fails(t, owner, "23505", insertID, uuidOf(1))
+		simbed.Fails(t, owner, "23505", insertID, uuidOf(1))
 	})
 }
 
@@ -159,12 +159,12 @@ func TestMarkSeesTheWinnerOnAnotherNode(t *testing.T) {
 // heard of the other's, and one commits.
 func TestTwoNodesInsertTheSameID(t *testing.T) {
 	for _, second := range []string{insertID, markID} {
-		simtest.Virtual(t, simnode.Config{Latency: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
+		simbed.Virtual(t, simnode.Config{Latency: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
 			ctx := context.Background()
-			conns := []*pgx.Conn{simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)}
-			simtest.Exec(t, conns[0], decisions)
+			conns := []*pgx.Conn{simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)}
+			simbed.Exec(t, conns[0], decisions)
 			for i, sql := range []string{insertID, second} {
-				simtest.Exec(t, conns[i], "begin")
+				simbed.Exec(t, conns[i], "begin")
 				tag, err := conns[i].Exec(ctx, sql, uuidOf(1))
 				require.NoError(t, err)
 				require.EqualValues(t, 1, tag.RowsAffected())
@@ -178,23 +178,23 @@ func TestTwoNodesInsertTheSameID(t *testing.T) {
 			commits.Wait()
 			won := 0
 			for _, err := range errs {
-				require.Contains(t, []string{"", "40001", "23505"}, simtest.SQLState(err))
+				require.Contains(t, []string{"", "40001", "23505"}, simbed.SQLState(err))
 				if err == nil {
 					won++
 				}
 			}
 			require.LessOrEqual(t, won, 1)
 			if won == 0 { // each has voted for itself
-				simtest.Exec(t, conns[1], second, uuidOf(1))
+				simbed.Exec(t, conns[1], second, uuidOf(1))
 			}
 			for _, conn := range conns {
 				tag, err := conn.Exec(ctx, markID, uuidOf(1))
 				require.NoError(t, err)
 				require.Zero(t, tag.RowsAffected(), "after a retry it sees the row")
-				simtest.Fails(t, conn, "23505", insertID, uuidOf(1))
+				simbed.Fails(t, conn, "23505", insertID, uuidOf(1))
 			}
-			require.Equal(t, "1", simtest.Value(t, simtest.Connect(t, sim, 3), "select count(*) from s.t"))
-			simtest.EqualCaches(t, sim)
+			require.Equal(t, "1", simbed.Value(t, simbed.Connect(t, sim, 3), "select count(*) from s.t"))
+			simbed.EqualCaches(t, sim)
 		})
 	}
 }
@@ -204,8 +204,8 @@ func TestDecisionRace(t *testing.T) {
 	for seed := uint64(1); seed <= 6; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			cfg := simnode.Config{Seed: seed, Latency: time.Millisecond, Jitter: 2 * time.Millisecond}
-			simtest.Virtual(t, cfg, func(t *testing.T, sim *simnode.Sim) {
-				simtest.Exec(t, simtest.Connect(t, sim, 1), decisions)
+			simbed.Virtual(t, cfg, func(t *testing.T, sim *simnode.Sim) {
+				simbed.Exec(t, simbed.Connect(t, sim, 1), decisions)
 				r := &decisionRace{sim: sim, seed: seed, said: map[int]string{}, found: map[int][]bool{}}
 				r.run(t)
 				r.judge(t)
@@ -237,7 +237,7 @@ func (r *decisionRace) run(t *testing.T) {
 	var all sync.WaitGroup
 	for n := range raceKeys {
 		home := 1 + random.IntN(3)
-		owner := simtest.Connect(t, r.sim, home)
+		owner := simbed.Connect(t, r.sim, home)
 		pause := time.Duration(random.IntN(8000)) * time.Microsecond
 		all.Go(func() { r.own(owner, n, pause) }) // ends with its transaction
 		for range raceMarkers {
@@ -275,7 +275,7 @@ func (r *decisionRace) own(conn *pgx.Conn, n int, pause time.Duration) {
 	if err == nil {
 		_, err = conn.Exec(ctx, "commit")
 	}
-	said := simtest.SQLState(err)
+	said := simbed.SQLState(err)
 	if conn.IsClosed() {
 		said = "lost"
 	}
@@ -305,7 +305,7 @@ func (r *decisionRace) mark(t *testing.T, node, n int, pause time.Duration) {
 
 func markAndAsk(sim *simnode.Sim, node, n int) (aborted bool, err error) {
 	ctx := context.Background()
-	conn, err := simtest.Open(sim, node)
+	conn, err := simbed.Open(sim, node)
 	if err != nil {
 		return false, err
 	}
@@ -323,7 +323,7 @@ func (r *decisionRace) judge(t *testing.T) {
 	ctx := context.Background()
 	kinds := map[string]int{}
 	for node := range r.sim.Nodes() {
-		conn := simtest.Connect(t, r.sim, node+1)
+		conn := simbed.Connect(t, r.sim, node+1)
 		for n := range raceKeys {
 			var aborted bool
 			require.NoError(t, conn.QueryRow(ctx, askID, uuidOf(n)).Scan(&aborted), replay)
@@ -347,5 +347,5 @@ func (r *decisionRace) judge(t *testing.T) {
 	}
 	t.Logf("%v, %s", kinds, replay)
 	require.GreaterOrEqual(t, len(kinds), 3, "a race with one outcome is none: %v, %s", kinds, replay)
-	simtest.EqualCaches(t, r.sim)
+	simbed.EqualCaches(t, r.sim)
 }

@@ -13,7 +13,7 @@ import (
 
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // commits are the ways in which a client ends a transaction that has inserted a
@@ -67,8 +67,8 @@ func inBlock(ctx context.Context, conn *pgx.Conn, id int, end string) error {
 func dropReplies(t *testing.T, sim *simnode.Sim) {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
-	reader := simtest.Connect(t, sim, 2)
-	simtest.Exec(t, reader, "create table d(id int primary key)")
+	reader := simbed.Connect(t, sim, 2)
+	simbed.Exec(t, reader, "create table d(id int primary key)")
 	id := 0
 	for _, point := range []simnode.CommitPoint{simnode.BeforeCommit, simnode.AfterCommit} {
 		for name, commit := range commits {
@@ -76,7 +76,7 @@ func dropReplies(t *testing.T, sim *simnode.Sim) {
 			require.NoError(t, err)
 			for attempt := range 3 {
 				id++
-				conn := simtest.Connect(t, sim, 1)
+				conn := simbed.Connect(t, sim, 1)
 				require.NoError(t, conn.Ping(ctx), "statements without a commit are answered")
 				err := commit(ctx, conn, id)
 				want := "1"
@@ -88,12 +88,12 @@ func dropReplies(t *testing.T, sim *simnode.Sim) {
 				} else {
 					require.NoError(t, err, "%s, %v: the third commit is answered", name, point)
 				}
-				got := simtest.Value(t, reader, fmt.Sprintf("select count(*) from d where id = %d", id))
+				got := simbed.Value(t, reader, fmt.Sprintf("select count(*) from d where id = %d", id))
 				require.Equal(t, want, got, "%s, %v the commit point, commit %d", name, point, attempt+1)
 			}
 		}
 	}
-	simtest.EqualCaches(t, sim)
+	simbed.EqualCaches(t, sim)
 }
 
 // requireSilence holds that a connection broke and the server did not say why.
@@ -108,49 +108,49 @@ func requireSilence(t *testing.T, conn *pgx.Conn, err error) {
 }
 
 func TestDropCommitReplyOverTCP(t *testing.T) {
-	dropReplies(t, simtest.Start(t, simnode.Config{}))
+	dropReplies(t, simbed.Start(t, simnode.Config{}))
 }
 
 func TestDropCommitReplyInVirtualTime(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		dropReplies(t, simtest.Start(t, simnode.Config{InMemory: true, Latency: time.Millisecond}))
+		dropReplies(t, simbed.Start(t, simnode.Config{InMemory: true, Latency: time.Millisecond}))
 	})
 }
 
 func TestDropCommitReplyCountsOnlyCommitsThatSucceed(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		loser, winner := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		loser, winner := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
 		_, err := sim.Node(1).DropCommitReply(simnode.AfterCommit, 1)
 		require.NoError(t, err)
-		simtest.Exec(t, loser, "begin; select n from t; commit") // wrote nothing
-		simtest.Exec(t, loser, "begin; update t set n = 1; rollback")
-		simtest.Exec(t, loser, "begin; update t set n = 100 where id = 1")
-		simtest.Exec(t, winner, "update t set n = 2 where id = 1")
-		simtest.Fails(t, loser, "40001", "commit")
-		simtest.Fails(t, loser, "23505", "insert into t values (1)")
+		simbed.Exec(t, loser, "begin; select n from t; commit") // wrote nothing
+		simbed.Exec(t, loser, "begin; update t set n = 1; rollback")
+		simbed.Exec(t, loser, "begin; update t set n = 100 where id = 1")
+		simbed.Exec(t, winner, "update t set n = 2 where id = 1")
+		simbed.Fails(t, loser, "40001", "commit")
+		simbed.Fails(t, loser, "23505", "insert into t values (1)")
 		_, err = loser.Exec(context.Background(), "update t set n = n + 1")
 		requireSilence(t, loser, err)
-		require.Equal(t, "3", simtest.Value(t, winner, "select n from t"))
+		require.Equal(t, "3", simbed.Value(t, winner, "select n from t"))
 	})
 }
 
 func TestDropCommitReplyOutlivesTheProcessAndEndsWithItsUndo(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		reader := simtest.Connect(t, sim, 2)
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		reader := simbed.Connect(t, sim, 2)
 		kept, err := sim.Node(1).DropCommitReply(simnode.BeforeCommit, 1)
 		require.NoError(t, err)
 		undo, err := sim.Node(1).DropCommitReply(simnode.BeforeCommit, 100)
 		require.NoError(t, err)
 		sim.Node(1).Kill()()
-		simtest.Ready(t, sim)
+		simbed.Ready(t, sim)
 		undo()
 		undo() // idempotent
-		conn := simtest.Connect(t, sim, 1)
+		conn := simbed.Connect(t, sim, 1)
 		_, err = conn.Exec(context.Background(), "update t set n = 1")
 		requireSilence(t, conn, err)
 		kept()
-		simtest.Exec(t, simtest.Connect(t, sim, 1), "update t set n = n + 2")
-		require.Equal(t, "2", simtest.Value(t, reader, "select n from t"))
+		simbed.Exec(t, simbed.Connect(t, sim, 1), "update t set n = n + 2")
+		require.Equal(t, "2", simbed.Value(t, reader, "select n from t"))
 		var texts []string
 		for _, e := range sim.Events() {
 			if e.Source == "node/1" && (e.Kind == "drop" || e.Kind == "cut") {
@@ -163,7 +163,7 @@ func TestDropCommitReplyOutlivesTheProcessAndEndsWithItsUndo(t *testing.T) {
 }
 
 func TestDropCommitReplyRefusesWhatMeansNothing(t *testing.T) {
-	sim := simtest.Start(t, simnode.Config{Nodes: 1, InMemory: true})
+	sim := simbed.Start(t, simnode.Config{Nodes: 1, InMemory: true})
 	for _, c := range []struct {
 		point   simnode.CommitPoint
 		commits int
@@ -181,7 +181,7 @@ func TestDropCommitReplyRefusesWhatMeansNothing(t *testing.T) {
 }
 
 func TestScheduleDropsCommitReplies(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
 		planned := simnode.Plan(time.Second, 3, 1, simnode.FaultDropAfter)
 		require.Len(t, planned, 1)
 		require.Positive(t, planned[0].Commits)
@@ -199,14 +199,14 @@ func TestScheduleDropsCommitReplies(t *testing.T) {
 		}()
 		for i, want := range []string{"0", "1"} {
 			<-time.After(1500 * time.Millisecond)
-			conn := simtest.Connect(t, sim, i+1)
+			conn := simbed.Connect(t, sim, i+1)
 			_, err = conn.Exec(context.Background(), "update t set n = 1")
 			requireSilence(t, conn, err)
-			require.Equal(t, want, simtest.Value(t, simtest.Connect(t, sim, 3), "select n from t"))
+			require.Equal(t, want, simbed.Value(t, simbed.Connect(t, sim, 3), "select n from t"))
 			<-time.After(500 * time.Millisecond)
 		}
 		<-done
-		simtest.Exec(t, simtest.Connect(t, sim, 3), "update t set n = 2") // the third was taken back
+		simbed.Exec(t, simbed.Connect(t, sim, 3), "update t set n = 2") // the third was taken back
 		synctest.Wait()
 		for _, f := range schedule.Faults() {
 			require.True(t, f.Fired && f.Healed, "%v", f)
@@ -215,7 +215,7 @@ func TestScheduleDropsCommitReplies(t *testing.T) {
 }
 
 func TestScheduleRefusesDropsOfNothing(t *testing.T) {
-	sim := simtest.Start(t, simnode.Config{Nodes: 1, InMemory: true})
+	sim := simbed.Start(t, simnode.Config{Nodes: 1, InMemory: true})
 	for _, f := range []simnode.Fault{
 		{Kind: simnode.FaultDropAfter, Node: 1},
 		{Kind: simnode.FaultDropBefore, Node: 1, Commits: -1},

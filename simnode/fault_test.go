@@ -16,7 +16,7 @@ import (
 
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // attempt runs a statement with a bound on its time.
@@ -29,9 +29,9 @@ func attempt(conn *pgx.Conn, sql string, bound time.Duration) (took time.Duratio
 }
 
 func TestKillAndStartWithAColdCache(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		doomed, other := simtest.Connect(t, sim, 3), simtest.Connect(t, sim, 1)
-		simtest.Exec(t, doomed, "begin; update t set n = 100 where id = 1")
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		doomed, other := simbed.Connect(t, sim, 3), simbed.Connect(t, sim, 1)
+		simbed.Exec(t, doomed, "begin; update t set n = 100 where id = 1")
 		undo := sim.Node(3).Kill()
 		_, err := attempt(doomed, "commit", time.Second)
 		require.Error(t, err)
@@ -46,19 +46,19 @@ func TestKillAndStartWithAColdCache(t *testing.T) {
 		require.Zero(t, before)
 		undo()
 		undo() // idempotent
-		simtest.Ready(t, sim)
-		require.Equal(t, "1", simtest.Value(t, simtest.Connect(t, sim, 3), "select n from t"), "the cache was rebuilt from the log")
+		simbed.Ready(t, sim)
+		require.Equal(t, "1", simbed.Value(t, simbed.Connect(t, sim, 3), "select n from t"), "the cache was rebuilt from the log")
 		require.EqualValues(t, 2, sim.Node(3).Status().Incarnation)
-		simtest.Exec(t, simtest.Connect(t, sim, 3), "update t set n = n + 1 where id = 1")
-		simtest.EqualCaches(t, sim)
+		simbed.Exec(t, simbed.Connect(t, sim, 3), "update t set n = n + 1 where id = 1")
+		simbed.EqualCaches(t, sim)
 	})
 }
 
 func TestKillDuringStatements(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
 		for _, sql := range []string{"select pg_sleep(100)", "update t set n = 5"} {
-			holder, busy := simtest.Connect(t, sim, 2), simtest.Connect(t, sim, 2)
-			simtest.Exec(t, holder, "begin; update t set n = 1")
+			holder, busy := simbed.Connect(t, sim, 2), simbed.Connect(t, sim, 2)
+			simbed.Exec(t, holder, "begin; update t set n = 1")
 			done := make(chan error, 1)
 			// Ends with the node.
 			go func() {
@@ -72,14 +72,14 @@ func TestKillDuringStatements(t *testing.T) {
 			var pg *pgconn.PgError
 			require.False(t, errors.As(err, &pg), "a killed process says nothing: %v", err)
 			undo()
-			simtest.Ready(t, sim)
+			simbed.Ready(t, sim)
 		}
 	})
 }
 
 func TestTwoOfThreeKilled(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		last := simtest.Connect(t, sim, 1)
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		last := simbed.Connect(t, sim, 1)
 		sim.Node(2).Kill()
 		sim.Node(3).Kill()
 		<-time.After(time.Second)
@@ -89,15 +89,15 @@ func TestTwoOfThreeKilled(t *testing.T) {
 		require.Contains(t, []string{"40001", "57P03"}, pg.Code)
 		require.Error(t, sim.Node(1).Status().Err)
 		require.NoError(t, sim.Node(2).Start())
-		simtest.Ready(t, sim)
-		simtest.Exec(t, last, "update t set n = 1")
+		simbed.Ready(t, sim)
+		simbed.Exec(t, last, "update t set n = 1")
 	})
 }
 
 func TestFreezeAndThaw(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		frozen, other := simtest.Connect(t, sim, 2), simtest.Connect(t, sim, 1)
-		simtest.Exec(t, frozen, "begin; update t set n = n + 100 where id = 1")
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		frozen, other := simbed.Connect(t, sim, 2), simbed.Connect(t, sim, 1)
+		simbed.Exec(t, frozen, "begin; update t set n = n + 100 where id = 1")
 		undo := sim.Node(2).Freeze()
 		sim.Node(2).Freeze() // once is enough
 		require.Equal(t, simnode.StateFrozen, sim.Node(2).Status().State)
@@ -109,16 +109,16 @@ func TestFreezeAndThaw(t *testing.T) {
 		require.Less(t, took, 50*time.Millisecond)
 		undo()
 		undo()
-		e := simtest.Fails(t, frozen, "40001", "commit")
+		e := simbed.Fails(t, frozen, "40001", "commit")
 		require.Contains(t, e.Detail, `table "t"`)
-		simtest.Ready(t, sim)
-		require.Equal(t, "2", simtest.Value(t, frozen, "select n from t"))
-		simtest.EqualCaches(t, sim)
+		simbed.Ready(t, sim)
+		require.Equal(t, "2", simbed.Value(t, frozen, "select n from t"))
+		simbed.EqualCaches(t, sim)
 	})
 }
 
 func TestAFrozenNodeTakesConnectionsAndSaysNothing(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
 		undo := sim.Node(2).Freeze()
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
@@ -142,88 +142,88 @@ func TestAFrozenNodeTakesConnectionsAndSaysNothing(t *testing.T) {
 }
 
 func TestKillOfAFrozenNode(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
 		thaw := sim.Node(2).Freeze()
 		start := sim.Node(2).Kill()
 		thaw()
 		require.Equal(t, simnode.StateKilled, sim.Node(2).Status().State)
 		start()
-		simtest.Ready(t, sim)
-		require.Equal(t, "0", simtest.Value(t, simtest.Connect(t, sim, 2), "select n from t"))
+		simbed.Ready(t, sim)
+		require.Equal(t, "0", simbed.Value(t, simbed.Connect(t, sim, 2), "select n from t"))
 	})
 }
 
 func TestACutOffNodeRefusesToServe(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		alone, writing, other := simtest.Connect(t, sim, 3), simtest.Connect(t, sim, 3), simtest.Connect(t, sim, 1)
-		simtest.Exec(t, writing, "begin; update t set n = 100 where id = 1")
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		alone, writing, other := simbed.Connect(t, sim, 3), simbed.Connect(t, sim, 3), simbed.Connect(t, sim, 1)
+		simbed.Exec(t, writing, "begin; update t set n = 100 where id = 1")
 		heal := sim.Partition([]simnode.Endpoint{simnode.AtNode(3)},
 			[]simnode.Endpoint{simnode.AtNode(1), simnode.AtNode(2), simnode.AtStorage()})
 		<-time.After(600 * time.Millisecond)
 		for _, sql := range []string{"select 1", "show simnode.ready", "select n from t", "update t set n = 5"} {
 			took, err := attempt(alone, sql, 2*time.Second)
 			require.Error(t, err, sql)
-			simtest.ServerError(t, err, "57P03")
+			simbed.ServerError(t, err, "57P03")
 			require.LessOrEqual(t, took, 300*time.Millisecond, sql)
 		}
 		took, err := attempt(writing, "commit", 2*time.Second)
-		e := simtest.ServerError(t, err, "40001")
+		e := simbed.ServerError(t, err, "40001")
 		require.Equal(t, "no majority of votes", e.Detail)
 		require.Less(t, took, 400*time.Millisecond)
 		_, err = attempt(other, "update t set n = n + 1 where id = 1", time.Second)
 		require.NoError(t, err)
 		heal()
-		simtest.Ready(t, sim)
-		require.Equal(t, "1", simtest.Value(t, alone, "select n from t"))
-		simtest.EqualCaches(t, sim)
+		simbed.Ready(t, sim)
+		require.Equal(t, "1", simbed.Value(t, alone, "select n from t"))
+		simbed.EqualCaches(t, sim)
 	})
 }
 
 func TestANodeWithoutStorageRefusesToServe(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		alone := simtest.Connect(t, sim, 3)
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		alone := simbed.Connect(t, sim, 3)
 		heal := sim.Partition([]simnode.Endpoint{simnode.AtNode(3)}, []simnode.Endpoint{simnode.AtStorage()})
 		<-time.After(600 * time.Millisecond)
 		_, err := attempt(alone, "select n from t", 2*time.Second)
-		simtest.ServerError(t, err, "57P03")
+		simbed.ServerError(t, err, "57P03")
 		heal()
-		simtest.Ready(t, sim)
-		require.Equal(t, "0", simtest.Value(t, alone, "select n from t"))
+		simbed.Ready(t, sim)
+		require.Equal(t, "0", simbed.Value(t, alone, "select n from t"))
 	})
 }
 
 // A node that hears no other node has the storage's lease all the same: it reads what
 // the others commit, and commits nothing.
 func TestANodeThatHearsNoNodeReads(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		alone, other := simtest.Connect(t, sim, 3), simtest.Connect(t, sim, 1)
-		require.Equal(t, "writer", simtest.Value(t, alone, "show simnode.role"))
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		alone, other := simbed.Connect(t, sim, 3), simbed.Connect(t, sim, 1)
+		require.Equal(t, "writer", simbed.Value(t, alone, "show simnode.role"))
 		sim.Partition([]simnode.Endpoint{simnode.AtNode(3)}, []simnode.Endpoint{simnode.AtNode(1), simnode.AtNode(2)})
 		<-time.After(600 * time.Millisecond)
 		withoutMajority(t, sim, alone)
 		for n := range 10 {
-			simtest.Exec(t, other, "update t set n = "+strconv.Itoa(n)+" where id = 1")
-			require.Equal(t, strconv.Itoa(n), simtest.Value(t, alone, "select n from t"), "it reads what was committed before")
+			simbed.Exec(t, other, "update t set n = "+strconv.Itoa(n)+" where id = 1")
+			require.Equal(t, strconv.Itoa(n), simbed.Value(t, alone, "select n from t"), "it reads what was committed before")
 		}
-		require.Equal(t, "writer", simtest.Value(t, other, "show simnode.role"))
+		require.Equal(t, "writer", simbed.Value(t, other, "show simnode.role"))
 		sim.Heal()
-		simtest.Ready(t, sim)
-		require.Equal(t, "writer", simtest.Value(t, alone, "show simnode.role"))
-		simtest.Exec(t, alone, "update t set n = 1")
+		simbed.Ready(t, sim)
+		require.Equal(t, "writer", simbed.Value(t, alone, "show simnode.role"))
+		simbed.Exec(t, alone, "update t set n = 1")
 	})
 }
 
 func TestTheLastNodeReads(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		alone := simtest.Connect(t, sim, 3)
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		alone := simbed.Connect(t, sim, 3)
 		restart := []simnode.Undo{sim.Node(1).Kill(), sim.Node(2).Kill()}
 		<-time.After(600 * time.Millisecond)
 		withoutMajority(t, sim, alone)
 		for _, undo := range restart {
 			undo()
 		}
-		simtest.Ready(t, sim)
-		simtest.Exec(t, alone, "update t set n = 1")
+		simbed.Ready(t, sim)
+		simbed.Exec(t, alone, "update t set n = 1")
 	})
 }
 
@@ -231,54 +231,54 @@ func TestTheLastNodeReads(t *testing.T) {
 func withoutMajority(t *testing.T, sim *simnode.Sim, alone *pgx.Conn) {
 	t.Helper()
 	_, err := attempt(alone, "show simnode.ready", time.Second)
-	simtest.ServerError(t, err, "57P03")
-	require.Equal(t, "no majority", simtest.Value(t, alone, "show simnode.role"))
-	require.Equal(t, "0", simtest.Value(t, simtest.Connect(t, sim, 3), "select n from t"), "on a new connection")
+	simbed.ServerError(t, err, "57P03")
+	require.Equal(t, "no majority", simbed.Value(t, alone, "show simnode.role"))
+	require.Equal(t, "0", simbed.Value(t, simbed.Connect(t, sim, 3), "select n from t"), "on a new connection")
 	for _, begin := range []string{"begin", "begin read only", "begin isolation level repeatable read"} {
-		simtest.Exec(t, alone, begin)
-		require.Equal(t, "0", simtest.Value(t, alone, "select n from t"), begin)
-		simtest.Exec(t, alone, "commit")
+		simbed.Exec(t, alone, begin)
+		require.Equal(t, "0", simbed.Value(t, alone, "select n from t"), begin)
+		simbed.Exec(t, alone, "commit")
 	}
 	for _, write := range []string{"update t set n = 5", "insert into t values (2, 0)", "select n from t for update", "create table u (id int)"} {
 		took, err := attempt(alone, write, 2*time.Second)
-		e := simtest.ServerError(t, err, "40001")
+		e := simbed.ServerError(t, err, "40001")
 		require.Equal(t, "no majority of votes", e.Detail, write)
 		require.Less(t, took, 200*time.Millisecond, write)
 	}
 }
 
 func TestAReadOnlyNode(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		conn, open, other := simtest.Connect(t, sim, 2), simtest.Connect(t, sim, 2), simtest.Connect(t, sim, 1)
-		simtest.Exec(t, open, "begin; update t set n = 1 where id = 1")
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		conn, open, other := simbed.Connect(t, sim, 2), simbed.Connect(t, sim, 2), simbed.Connect(t, sim, 1)
+		simbed.Exec(t, open, "begin; update t set n = 1 where id = 1")
 		undo, second := sim.Node(2).SetReadOnly(), sim.Node(2).SetReadOnly()
-		require.Equal(t, "read-only", simtest.Value(t, conn, "show simnode.role"))
+		require.Equal(t, "read-only", simbed.Value(t, conn, "show simnode.role"))
 		for _, write := range []string{"update t set n = 5", "insert into t values (2, 0)", "select n from t for update", "create table u (id int)", "begin read write"} {
 			_, err := attempt(conn, write, time.Second)
-			simtest.ServerError(t, err, "25006")
-			simtest.Exec(t, conn, "rollback")
+			simbed.ServerError(t, err, "25006")
+			simbed.Exec(t, conn, "rollback")
 		}
-		simtest.Exec(t, open, "commit")
-		require.Equal(t, "1", simtest.Value(t, conn, "select n from t"))
+		simbed.Exec(t, open, "commit")
+		require.Equal(t, "1", simbed.Value(t, conn, "select n from t"))
 		sim.Node(3).Kill() // node 2's vote is needed now
-		simtest.Exec(t, other, "update t set n = 2")
-		require.Equal(t, "2", simtest.Value(t, conn, "select n from t"))
+		simbed.Exec(t, other, "update t set n = 2")
+		require.Equal(t, "2", simbed.Value(t, conn, "select n from t"))
 		sim.Node(2).Kill()()
-		simtest.Ready(t, sim)
-		conn = simtest.Connect(t, sim, 2)
-		require.Equal(t, "read-only", simtest.Value(t, conn, "show simnode.role"), "after a restart")
+		simbed.Ready(t, sim)
+		conn = simbed.Connect(t, sim, 2)
+		require.Equal(t, "read-only", simbed.Value(t, conn, "show simnode.role"), "after a restart")
 		undo()
 		undo()
-		require.Equal(t, "read-only", simtest.Value(t, conn, "show simnode.role"), "one of two is still in force")
+		require.Equal(t, "read-only", simbed.Value(t, conn, "show simnode.role"), "one of two is still in force")
 		second()
-		require.Equal(t, "writer", simtest.Value(t, conn, "show simnode.role"))
-		simtest.Exec(t, conn, "update t set n = 3")
+		require.Equal(t, "writer", simbed.Value(t, conn, "show simnode.role"))
+		simbed.Exec(t, conn, "update t set n = 3")
 	})
 }
 
 func TestIsolateIsSilentToClients(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		conn := simtest.Connect(t, sim, 2)
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		conn := simbed.Connect(t, sim, 2)
 		sim.Node(2).Isolate()
 		_, err := attempt(conn, "select 1", time.Second)
 		require.True(t, pgconn.Timeout(err), err)
@@ -287,14 +287,14 @@ func TestIsolateIsSilentToClients(t *testing.T) {
 		_, err = sim.Dial(ctx, "tcp", sim.Node(2).Addr())
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		sim.Heal()
-		simtest.Ready(t, sim)
-		require.Equal(t, "0", simtest.Value(t, simtest.Connect(t, sim, 2), "select n from t"))
+		simbed.Ready(t, sim)
+		require.Equal(t, "0", simbed.Value(t, simbed.Connect(t, sim, 2), "select n from t"))
 	})
 }
 
 func TestLatencyAndLoss(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{Seed: 3}, func(t *testing.T, sim *simnode.Sim) {
-		conn := simtest.Connect(t, sim, 1)
+	simbed.Virtual(t, simnode.Config{Seed: 3}, func(t *testing.T, sim *simnode.Sim) {
+		conn := simbed.Connect(t, sim, 1)
 		undo, err := sim.SetLatency(simnode.AtClients(), simnode.AtNode(1), 30*time.Millisecond, 0)
 		require.NoError(t, err)
 		took, err := attempt(conn, "select 1", time.Second)
@@ -319,19 +319,19 @@ func TestLatencyAndLoss(t *testing.T) {
 			if _, err := attempt(conn, "update t set n = n + 1", 3*time.Second); err == nil {
 				done++
 			} else {
-				simtest.ServerError(t, err, "40001")
+				simbed.ServerError(t, err, "40001")
 			}
 		}
 		require.Greater(t, done, 25)
 		sim.Heal()
-		require.Equal(t, done, atoi(t, simtest.Value(t, simtest.Connect(t, sim, 2), "select n from t")))
-		simtest.EqualCaches(t, sim)
+		require.Equal(t, done, atoi(t, simbed.Value(t, simbed.Connect(t, sim, 2), "select n from t")))
+		simbed.EqualCaches(t, sim)
 	})
 }
 
 func TestStorageNodesAndZonesDown(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		conn := simtest.Connect(t, sim, 1)
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		conn := simbed.Connect(t, sim, 1)
 		upAZ, err := sim.StopAZ(1)
 		require.NoError(t, err)
 		took, err := attempt(conn, "update t set n = 1", time.Second)
@@ -339,14 +339,14 @@ func TestStorageNodesAndZonesDown(t *testing.T) {
 		require.Less(t, took, 300*time.Millisecond)
 		up, err := sim.StopStorage(6)
 		require.NoError(t, err)
-		_, err = attempt(simtest.Connect(t, sim, 2), "update t set n = 2", 4*time.Second)
+		_, err = attempt(simbed.Connect(t, sim, 2), "update t set n = 2", 4*time.Second)
 		require.Error(t, err, "three of six are not")
 		up()
 		up()
 		upAZ()
-		simtest.Ready(t, sim)
-		simtest.Exec(t, simtest.Connect(t, sim, 3), "update t set n = 3")
-		require.Equal(t, "3", simtest.Value(t, simtest.Connect(t, sim, 2), "select n from t"))
+		simbed.Ready(t, sim)
+		simbed.Exec(t, simbed.Connect(t, sim, 3), "update t set n = 3")
+		require.Equal(t, "3", simbed.Value(t, simbed.Connect(t, sim, 2), "select n from t"))
 		for _, bad := range []int{0, 7} {
 			_, err = sim.StopStorage(bad)
 			require.ErrorContains(t, err, "simnode")
@@ -357,9 +357,9 @@ func TestStorageNodesAndZonesDown(t *testing.T) {
 }
 
 func TestCommitDuringStorageOutageIsOfUnknownOutcome(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		conn := simtest.Connect(t, sim, 1)
-		simtest.Exec(t, conn, "begin; update t set n = 7 where id = 1")
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		conn := simbed.Connect(t, sim, 1)
+		simbed.Exec(t, conn, "begin; update t set n = 7 where id = 1")
 		var ups []simnode.Undo
 		for n := 1; n <= 4; n++ { // silently, so that the head sends the record
 			up, err := sim.FailStorage(n, 1)
@@ -367,26 +367,26 @@ func TestCommitDuringStorageOutageIsOfUnknownOutcome(t *testing.T) {
 			ups = append(ups, up)
 		}
 		_, err := attempt(conn, "commit", 10*time.Second)
-		e := simtest.ServerError(t, err, "40003")
+		e := simbed.ServerError(t, err, "40003")
 		require.Contains(t, e.Message, "unknown")
 		for _, up := range ups {
 			up()
 		}
-		simtest.Ready(t, sim)
+		simbed.Ready(t, sim)
 		<-time.After(time.Second) // until then its keys are reserved, and a writer gets 40001
-		require.Contains(t, []string{"0", "7"}, simtest.Value(t, simtest.Connect(t, sim, 2), "select n from t"))
-		simtest.Exec(t, simtest.Connect(t, sim, 3), "update t set n = 8 where id = 1")
+		require.Contains(t, []string{"0", "7"}, simbed.Value(t, simbed.Connect(t, sim, 2), "select n from t"))
+		simbed.Exec(t, simbed.Connect(t, sim, 3), "update t set n = 8 where id = 1")
 	})
 }
 
 func TestResetAndMaxConnections(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{MaxConnections: 2}, func(t *testing.T, sim *simnode.Sim) {
-		one, two := simtest.Connect(t, sim, 2), simtest.Connect(t, sim, 2)
+	simbed.Virtual(t, simnode.Config{MaxConnections: 2}, func(t *testing.T, sim *simnode.Sim) {
+		one, two := simbed.Connect(t, sim, 2), simbed.Connect(t, sim, 2)
 		cfg, err := pgx.ParseConfig("postgres://postgres@" + sim.Node(2).Addr() + "/postgres?sslmode=disable")
 		require.NoError(t, err)
 		cfg.DialFunc = sim.Dial
 		_, err = pgx.ConnectConfig(context.Background(), cfg)
-		simtest.ServerError(t, err, "53300")
+		simbed.ServerError(t, err, "53300")
 		synctest.Wait() // the refused one is gone
 		require.Equal(t, 2, sim.Node(2).Status().Connections)
 		sim.Node(2).Reset()
@@ -395,75 +395,75 @@ func TestResetAndMaxConnections(t *testing.T) {
 			require.Error(t, err)
 		}
 		synctest.Wait()
-		simtest.Connect(t, sim, 2)
+		simbed.Connect(t, sim, 2)
 		undo, err := sim.Node(2).SetMaxConnections(1)
 		require.NoError(t, err)
 		_, err = pgx.ConnectConfig(context.Background(), cfg)
-		simtest.ServerError(t, err, "53300")
+		simbed.ServerError(t, err, "53300")
 		undo()
-		simtest.Connect(t, sim, 2)
+		simbed.Connect(t, sim, 2)
 	})
 }
 
 func TestDrain(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		conn := simtest.Connect(t, sim, 2)
-		simtest.Exec(t, conn, "begin; update t set n = 9")
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		conn := simbed.Connect(t, sim, 2)
+		simbed.Exec(t, conn, "begin; update t set n = 9")
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
 		undo, err := sim.Node(2).Drain(ctx)
 		require.NoError(t, err)
 		_, err = attempt(conn, "commit", time.Second)
-		simtest.ServerError(t, err, "57P01")
+		simbed.ServerError(t, err, "57P01")
 		cfg, err := pgx.ParseConfig("postgres://postgres@" + sim.Node(2).Addr() + "/postgres?sslmode=disable")
 		require.NoError(t, err)
 		cfg.DialFunc = sim.Dial
 		_, err = pgx.ConnectConfig(context.Background(), cfg)
-		simtest.ServerError(t, err, "57P03")
+		simbed.ServerError(t, err, "57P03")
 		undo()
-		require.Equal(t, "0", simtest.Value(t, simtest.Connect(t, sim, 2), "select n from t"))
+		require.Equal(t, "0", simbed.Value(t, simbed.Connect(t, sim, 2), "select n from t"))
 	})
 }
 
 func TestLagCostsWritersOneLeaseAtMost(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
 		require.NoError(t, sim.Node(3).SetLag(5*time.Second))
 		require.Error(t, sim.Node(3).SetLag(-1))
-		took, err := attempt(simtest.Connect(t, sim, 1), "update t set n = 4", 2*time.Second)
+		took, err := attempt(simbed.Connect(t, sim, 1), "update t set n = 4", 2*time.Second)
 		require.NoError(t, err)
 		require.Less(t, took, 300*time.Millisecond)
-		_, err = attempt(simtest.Connect(t, sim, 3), "select n from t", 2*time.Second)
-		simtest.ServerError(t, err, "57P03") // strict: rather no answer than an old one
+		_, err = attempt(simbed.Connect(t, sim, 3), "select n from t", 2*time.Second)
+		simbed.ServerError(t, err, "57P03") // strict: rather no answer than an old one
 		require.NoError(t, sim.Node(3).SetLag(0))
 		<-time.After(6 * time.Second)
-		simtest.Ready(t, sim)
-		require.Equal(t, "4", simtest.Value(t, simtest.Connect(t, sim, 3), "select n from t"))
+		simbed.Ready(t, sim)
+		require.Equal(t, "4", simbed.Value(t, simbed.Connect(t, sim, 3), "select n from t"))
 	})
 }
 
 func TestEventualModeLetsALaggingNodeAnswerLate(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{Mode: simnode.Eventual}, func(t *testing.T, sim *simnode.Sim) {
-		simtest.EqualCaches(t, sim)
+	simbed.Virtual(t, simnode.Config{Mode: simnode.Eventual}, func(t *testing.T, sim *simnode.Sim) {
+		simbed.EqualCaches(t, sim)
 		require.NoError(t, sim.Node(3).SetLag(300*time.Millisecond))
-		simtest.Exec(t, simtest.Connect(t, sim, 1), "update t set n = 4")
-		require.Equal(t, "0", simtest.Value(t, simtest.Connect(t, sim, 3), "select n from t"))
+		simbed.Exec(t, simbed.Connect(t, sim, 1), "update t set n = 4")
+		require.Equal(t, "0", simbed.Value(t, simbed.Connect(t, sim, 3), "select n from t"))
 		<-time.After(400 * time.Millisecond)
-		require.Equal(t, "4", simtest.Value(t, simtest.Connect(t, sim, 3), "select n from t"))
+		require.Equal(t, "4", simbed.Value(t, simbed.Connect(t, sim, 3), "select n from t"))
 	})
 }
 
 func TestAClientThatVanishesReleasesItsLocks(t *testing.T) {
 	for _, cfg := range []simnode.Config{{}, {InMemory: true}} {
-		sim := simtest.Start(t, cfg)
-		gone, waiter := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 1)
-		simtest.Exec(t, gone, "create table l(id int primary key, n int); insert into l values (1, 0)")
-		simtest.Exec(t, gone, "begin; update l set n = 1")
+		sim := simbed.Start(t, cfg)
+		gone, waiter := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 1)
+		simbed.Exec(t, gone, "create table l(id int primary key, n int); insert into l values (1, 0)")
+		simbed.Exec(t, gone, "begin; update l set n = 1")
 		require.NoError(t, gone.PgConn().Conn().Close())
 		_, err := attempt(waiter, "update l set n = 2", 20*time.Second)
 		require.NoError(t, err)
 		// The same while a statement of its is running.
-		gone = simtest.Connect(t, sim, 1)
-		simtest.Exec(t, gone, "begin; update l set n = 1")
+		gone = simbed.Connect(t, sim, 1)
+		simbed.Exec(t, gone, "begin; update l set n = 1")
 		gone.PgConn().Frontend().SendQuery(&pgproto3.Query{String: "select pg_sleep(600)"})
 		require.NoError(t, gone.PgConn().Frontend().Flush())
 		<-time.After(20 * time.Millisecond)
@@ -474,7 +474,7 @@ func TestAClientThatVanishesReleasesItsLocks(t *testing.T) {
 }
 
 func TestWatchAndEvents(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
 		events, stop := sim.Watch()
 		sim.Node(2).Freeze()()
 		var kinds []string
@@ -505,14 +505,14 @@ func atoi(t *testing.T, s string) int {
 
 func TestLossLeavesLatency(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		sim := simtest.Start(t, simnode.Config{InMemory: true})
-		conn := simtest.Connect(t, sim, 1)
+		sim := simbed.Start(t, simnode.Config{InMemory: true})
+		conn := simbed.Connect(t, sim, 1)
 		_, err := sim.SetLatency(simnode.AtClients(), simnode.AtNode(1), time.Second, 0)
 		require.NoError(t, err)
 		_, err = sim.SetLoss(simnode.AtClients(), simnode.AtNode(1), 1e-9)
 		require.NoError(t, err)
 		began := time.Now()
-		simtest.Exec(t, conn, "select 1")
+		simbed.Exec(t, conn, "select 1")
 		require.Equal(t, 2*time.Second, time.Since(began))
 	})
 }

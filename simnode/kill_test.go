@@ -13,7 +13,7 @@ import (
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // acks are the times at which commits were acknowledged, from the start of a run.
@@ -70,8 +70,8 @@ func TestKillGap(t *testing.T) {
 }
 
 func killGap(t *testing.T, seed uint64) {
-	sim := simtest.Start(t, simnode.Config{InMemory: true, Seed: seed, Latency: time.Millisecond, Jitter: 500 * time.Microsecond})
-	_, err := simtest.Connect(t, sim, 1).Exec(t.Context(),
+	sim := simbed.Start(t, simnode.Config{InMemory: true, Seed: seed, Latency: time.Millisecond, Jitter: 500 * time.Microsecond})
+	_, err := simbed.Connect(t, sim, 1).Exec(t.Context(),
 		"create table t (id int primary key, n int); insert into t select i, 0 from generate_series(1, 12) i")
 	require.NoError(t, err)
 	const perNode = 4
@@ -80,7 +80,7 @@ func killGap(t *testing.T, seed uint64) {
 	var running sync.WaitGroup
 	for node := range commits {
 		for i := range perNode {
-			conn := simtest.Connect(t, sim, node+1)
+			conn := simbed.Connect(t, sim, node+1)
 			running.Go(func() { load(conn, 1+node*perNode+i, begun, &commits[node], stop) })
 		}
 	}
@@ -100,8 +100,8 @@ func killGap(t *testing.T, seed uint64) {
 // Killing a frozen node works at once: its release ends the waits for its lease.
 func TestKillFrozenNode(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		sim := simtest.Start(t, simnode.Config{InMemory: true, Latency: time.Millisecond})
-		conn, other := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 3)
+		sim := simbed.Start(t, simnode.Config{InMemory: true, Latency: time.Millisecond})
+		conn, other := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 3)
 		_, err := conn.Exec(t.Context(), "create table t (id int primary key)")
 		require.NoError(t, err)
 		asking := make(chan error, 1)
@@ -122,7 +122,7 @@ func TestKillFrozenNode(t *testing.T) {
 		require.NoError(t, sim.Node(3).Start())
 		require.NoError(t, sim.WaitReady(t.Context()))
 		var n int
-		require.NoError(t, simtest.Connect(t, sim, 3).QueryRow(t.Context(), "select count(*) from t").Scan(&n))
+		require.NoError(t, simbed.Connect(t, sim, 3).QueryRow(t.Context(), "select count(*) from t").Scan(&n))
 		require.Equal(t, 1, n)
 	})
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // requireSameCaches compares the caches of all nodes, row by row.
@@ -31,8 +31,8 @@ func requireSameCaches(t *testing.T, sim *simnode.Sim, nodes int) {
 // others write meanwhile.
 func TestLargeTransaction(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		sim := simtest.Start(t, simnode.Config{InMemory: true, Latency: time.Millisecond})
-		one, two := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
+		sim := simbed.Start(t, simnode.Config{InMemory: true, Latency: time.Millisecond})
+		one, two := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
 		_, err := two.Exec(t.Context(), "create table small (id int primary key); create table old (id int primary key, n int)")
 		require.NoError(t, err)
 		_, err = one.Exec(t.Context(), "insert into old select i, 0 from generate_series(1, 3000) i")
@@ -53,21 +53,21 @@ func TestLargeTransaction(t *testing.T) {
 			_, err := two.Exec(t.Context(), "insert into small values ($1)", written)
 			require.NoError(t, err)
 			written++
-			if n := simtest.Ask(t, two, "select count(*) from old where n = 1"); n != 0 {
+			if n := simbed.Ask(t, two, "select count(*) from old where n = 1"); n != 0 {
 				require.Equal(t, 1000, n, "half a transaction is seen")
 			}
 		}
 		require.NoError(t, <-done)
 		require.Greater(t, written, 5, "nobody else could write meanwhile")
 		for i := 1; i <= 3; i++ {
-			conn := simtest.Connect(t, sim, i)
-			require.Equal(t, 6000, simtest.Ask(t, conn, "select count(*) from big"))
-			require.Equal(t, 1, simtest.Ask(t, conn, "select count(*) from big where v = 'v4711'"))
-			require.Equal(t, 2000, simtest.Ask(t, conn, "select count(*) from old"))
-			require.Equal(t, 1000, simtest.Ask(t, conn, "select sum(n) from old"))
+			conn := simbed.Connect(t, sim, i)
+			require.Equal(t, 6000, simbed.Ask(t, conn, "select count(*) from big"))
+			require.Equal(t, 1, simbed.Ask(t, conn, "select count(*) from big where v = 'v4711'"))
+			require.Equal(t, 2000, simbed.Ask(t, conn, "select count(*) from old"))
+			require.Equal(t, 1000, simbed.Ask(t, conn, "select sum(n) from old"))
 		}
 		_, err = two.Exec(t.Context(), "insert into big values (6001, 'v17')")
-		require.Equal(t, "23505", simtest.SQLState(err))
+		require.Equal(t, "23505", simbed.SQLState(err))
 		_, err = two.Exec(t.Context(), "update big set v = 'x' || id; delete from big where id <= 10")
 		require.NoError(t, err)
 		requireSameCaches(t, sim, 3)
@@ -80,7 +80,7 @@ func TestLargeTransactionThatFails(t *testing.T) {
 	const insert = "insert into t select i, 0 from generate_series(%d, 6000) i"
 	for name, spoil := range map[string]func(t *testing.T, sim *simnode.Sim, cancel func()){
 		"conflict": func(t *testing.T, sim *simnode.Sim, _ func()) {
-			_, err := simtest.Connect(t, sim, 2).Exec(t.Context(), "insert into t values (5999, 7)")
+			_, err := simbed.Connect(t, sim, 2).Exec(t.Context(), "insert into t values (5999, 7)")
 			require.NoError(t, err)
 		},
 		"cancel": func(_ *testing.T, _ *simnode.Sim, cancel func()) { cancel() },
@@ -88,8 +88,8 @@ func TestLargeTransactionThatFails(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			virtualtime.Test(t, func(t *testing.T) {
-				sim := simtest.Start(t, simnode.Config{InMemory: true, Latency: time.Millisecond})
-				one := simtest.Connect(t, sim, 1)
+				sim := simbed.Start(t, simnode.Config{InMemory: true, Latency: time.Millisecond})
+				one := simbed.Connect(t, sim, 1)
 				_, err := one.Exec(t.Context(), "create table t (id int primary key, n int)")
 				require.NoError(t, err)
 				ctx, cancel := context.WithCancel(t.Context())
@@ -103,15 +103,15 @@ func TestLargeTransactionThatFails(t *testing.T) {
 				spoil(t, sim, cancel)
 				require.Error(t, <-done)
 
-				two := simtest.Connect(t, sim, 2)
-				left := simtest.Ask(t, two, "select count(*) from t")
+				two := simbed.Connect(t, sim, 2)
+				left := simbed.Ask(t, two, "select count(*) from t")
 				require.LessOrEqual(t, left, 1)
 				time.Sleep(10 * time.Second) // until those who hold its keys have asked
 				_, err = two.Exec(t.Context(), "delete from t")
 				require.NoError(t, err)
 				_, err = two.Exec(t.Context(), fmt.Sprintf(insert, 1))
 				require.NoError(t, err)
-				require.Equal(t, 6000, simtest.Ask(t, two, "select count(*) from t"))
+				require.Equal(t, 6000, simbed.Ask(t, two, "select count(*) from t"))
 				if name == "kill" {
 					require.NoError(t, sim.Node(1).Start())
 				}
@@ -124,49 +124,49 @@ func TestLargeTransactionThatFails(t *testing.T) {
 // Many locks go to the log in parts like many rows, and count like few.
 func TestManyLocks(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		sim := simtest.Start(t, simnode.Config{InMemory: true})
-		one, two := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
-		simtest.Exec(t, one, "create table t (id int primary key); insert into t select generate_series(1, 5000)")
-		simtest.Exec(t, two, "begin; delete from t where id = 4711")
+		sim := simbed.Start(t, simnode.Config{InMemory: true})
+		one, two := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
+		simbed.Exec(t, one, "create table t (id int primary key); insert into t select generate_series(1, 5000)")
+		simbed.Exec(t, two, "begin; delete from t where id = 4711")
 		_, before, err := sim.Node(1).CacheDigest()
 		require.NoError(t, err)
-		simtest.Exec(t, one, "select from t for update")
+		simbed.Exec(t, one, "select from t for update")
 		_, after, err := sim.Node(1).CacheDigest()
 		require.NoError(t, err)
 		require.EqualValues(t, 7, after-before, "six parts, for two keys of each row, and the commit")
 		_, err = two.Exec(t.Context(), "commit")
-		require.Equal(t, "40001", simtest.SQLState(err))
+		require.Equal(t, "40001", simbed.SQLState(err))
 	})
 }
 
 // Old versions are collected a few at a time. A row that comes back meanwhile stays.
 func TestRowThatComesBackIsNotCollected(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		sim := simtest.Start(t, simnode.Config{InMemory: true})
-		conn, reader := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 1)
-		simtest.Exec(t, conn, "create table t (id int primary key, n int); insert into t select generate_series(1, 400)")
-		simtest.Exec(t, reader, "begin isolation level repeatable read; select 1 from t")
-		simtest.Exec(t, conn, "update t set n = 1")
-		simtest.Exec(t, conn, "delete from t")
-		simtest.Exec(t, reader, "commit")
+		sim := simbed.Start(t, simnode.Config{InMemory: true})
+		conn, reader := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 1)
+		simbed.Exec(t, conn, "create table t (id int primary key, n int); insert into t select generate_series(1, 400)")
+		simbed.Exec(t, reader, "begin isolation level repeatable read; select 1 from t")
+		simbed.Exec(t, conn, "update t set n = 1")
+		simbed.Exec(t, conn, "delete from t")
+		simbed.Exec(t, reader, "commit")
 		for id := 1; id <= 5; id++ {
-			simtest.Exec(t, conn, fmt.Sprintf("insert into t values (%d)", id))
+			simbed.Exec(t, conn, fmt.Sprintf("insert into t values (%d)", id))
 		}
-		require.Equal(t, 5, simtest.Ask(t, conn, "select count(*) from t"))
+		require.Equal(t, 5, simbed.Ask(t, conn, "select count(*) from t"))
 	})
 }
 
 // The keys of a large transaction are free when its client hears that it has lost.
 func TestWriteAfterALargeTransactionHasLost(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		sim := simtest.Start(t, simnode.Config{InMemory: true, Latency: time.Millisecond})
-		one, two := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
-		simtest.Exec(t, one, "create table t (id int primary key)")
-		simtest.Exec(t, one, "begin; insert into t select generate_series(1, 1000)")
-		simtest.Exec(t, two, "insert into t values (1)")
+		sim := simbed.Start(t, simnode.Config{InMemory: true, Latency: time.Millisecond})
+		one, two := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
+		simbed.Exec(t, one, "create table t (id int primary key)")
+		simbed.Exec(t, one, "begin; insert into t select generate_series(1, 1000)")
+		simbed.Exec(t, two, "insert into t values (1)")
 		_, err := one.Exec(t.Context(), "commit")
-		require.Equal(t, "40001", simtest.SQLState(err))
-		simtest.Exec(t, two, "insert into t values (2)")
+		require.Equal(t, "40001", simbed.SQLState(err))
+		simbed.Exec(t, two, "insert into t values (2)")
 	})
 }
 
@@ -174,26 +174,26 @@ func TestWriteAfterALargeTransactionHasLost(t *testing.T) {
 func TestCancelOfALargeCommit(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		const load = "begin; insert into t select generate_series(1, 6000)"
-		sim := simtest.Start(t, simnode.Config{InMemory: true, Latency: time.Millisecond})
-		conn := simtest.Connect(t, sim, 1)
-		simtest.Exec(t, conn, "create table t (id int primary key)")
-		simtest.Exec(t, conn, load)
-		other, cancel := simtest.Connect(t, sim, 1), fmt.Sprintf("select pg_sleep(0.01), pg_cancel_backend(%d)", conn.PgConn().PID())
+		sim := simbed.Start(t, simnode.Config{InMemory: true, Latency: time.Millisecond})
+		conn := simbed.Connect(t, sim, 1)
+		simbed.Exec(t, conn, "create table t (id int primary key)")
+		simbed.Exec(t, conn, load)
+		other, cancel := simbed.Connect(t, sim, 1), fmt.Sprintf("select pg_sleep(0.01), pg_cancel_backend(%d)", conn.PgConn().PID())
 		cancelling := other.PgConn().Exec(t.Context(), cancel)
 		_, err := conn.Exec(t.Context(), "commit")
 		require.NoError(t, cancelling.Close())
-		require.Equal(t, "57014", simtest.SQLState(err))
+		require.Equal(t, "57014", simbed.SQLState(err))
 		requireSameCaches(t, sim, 3)
-		require.Zero(t, simtest.Ask(t, other, "select count(*) from t"))
+		require.Zero(t, simbed.Ask(t, other, "select count(*) from t"))
 
-		simtest.Exec(t, conn, load+"; set local statement_timeout = 10; commit")
-		require.Equal(t, 6000, simtest.Ask(t, other, "select count(*) from t"))
+		simbed.Exec(t, conn, load+"; set local statement_timeout = 10; commit")
+		require.Equal(t, 6000, simbed.Ask(t, other, "select count(*) from t"))
 
-		simtest.Exec(t, conn, "begin; delete from t")
+		simbed.Exec(t, conn, "begin; delete from t")
 		ending := other.PgConn().Exec(t.Context(), fmt.Sprintf("select pg_sleep(0.01), pg_terminate_backend(%d)", conn.PgConn().PID()))
 		_, err = conn.Exec(t.Context(), "commit")
 		require.NoError(t, ending.Close())
-		require.Equal(t, "57P01", simtest.SQLState(err))
-		require.Equal(t, 6000, simtest.Ask(t, other, "select count(*) from t"))
+		require.Equal(t, "57P01", simbed.SQLState(err))
+		require.Equal(t, 6000, simbed.Ask(t, other, "select count(*) from t"))
 	})
 }

@@ -15,7 +15,7 @@ import (
 
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 func TestStartRefusesWhatCannotBe(t *testing.T) {
@@ -39,7 +39,7 @@ func TestStartRefusesWhatCannotBe(t *testing.T) {
 }
 
 func TestStartWithABusyPort(t *testing.T) {
-	other := simtest.Start(t, simnode.Config{Nodes: 1})
+	other := simbed.Start(t, simnode.Config{Nodes: 1})
 	_, text, err := net.SplitHostPort(other.Node(1).Addr())
 	require.NoError(t, err)
 	port, err := strconv.Atoi(text)
@@ -68,20 +68,20 @@ func TestStartOnceItsContextIsOver(t *testing.T) {
 
 func TestTwoClustersInOneProcess(t *testing.T) {
 	for range 2 {
-		sim := simtest.Start(t, simnode.Config{})
-		conn := simtest.Connect(t, sim, 1)
-		simtest.Exec(t, conn, "create table same(id int primary key)")
-		simtest.Exec(t, conn, "insert into same values (1)")
-		require.Equal(t, "1", simtest.Value(t, simtest.Connect(t, sim, 3), "select count(*) from same"))
+		sim := simbed.Start(t, simnode.Config{})
+		conn := simbed.Connect(t, sim, 1)
+		simbed.Exec(t, conn, "create table same(id int primary key)")
+		simbed.Exec(t, conn, "insert into same values (1)")
+		require.Equal(t, "1", simbed.Value(t, simbed.Connect(t, sim, 3), "select count(*) from same"))
 	}
 }
 
 func TestClustersOfOneTwoAndFiveNodes(t *testing.T) {
 	for _, nodes := range []int{1, 2, 5} {
-		sim := simtest.Start(t, simnode.Config{Nodes: nodes, InMemory: true})
-		simtest.Exec(t, simtest.Connect(t, sim, 1), "create table t(id int)")
-		simtest.Exec(t, simtest.Connect(t, sim, nodes), "insert into t values (1)")
-		require.Equal(t, "1", simtest.Value(t, simtest.Connect(t, sim, 1), "select count(*) from t"))
+		sim := simbed.Start(t, simnode.Config{Nodes: nodes, InMemory: true})
+		simbed.Exec(t, simbed.Connect(t, sim, 1), "create table t(id int)")
+		simbed.Exec(t, simbed.Connect(t, sim, nodes), "insert into t values (1)")
+		require.Equal(t, "1", simbed.Value(t, simbed.Connect(t, sim, 1), "select count(*) from t"))
 	}
 }
 
@@ -90,11 +90,11 @@ func TestCloseUnderLoad(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		sim, err := simnode.Start(ctx, cfg)
 		require.NoError(t, err)
-		simtest.Exec(t, simtest.Connect(t, sim, 1), "create table t(id int primary key, n int); insert into t values (1, 0)")
+		simbed.Exec(t, simbed.Connect(t, sim, 1), "create table t(id int primary key, n int); insert into t values (1, 0)")
 		var ended sync.WaitGroup
 		begun := make(chan struct{}, 12)
 		for i := range 12 {
-			conn := simtest.Connect(t, sim, 1+i%3)
+			conn := simbed.Connect(t, sim, 1+i%3)
 			// Ends when the cluster is closed.
 			ended.Go(func() {
 				for n := 0; ; n++ {
@@ -172,10 +172,10 @@ func TestStartOfANodeDuringClose(t *testing.T) {
 }
 
 func TestKillDuringCommitIsAtOnceAndSilent(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{Latency: 20 * time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
+	simbed.Virtual(t, simnode.Config{Latency: 20 * time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
 		for i, after := range []time.Duration{5 * time.Millisecond, 50 * time.Millisecond, 90 * time.Millisecond} {
-			conn := simtest.Connect(t, sim, 3)
-			simtest.Exec(t, conn, "begin; update t set n = n + 1 where id = 1")
+			conn := simbed.Connect(t, sim, 3)
+			simbed.Exec(t, conn, "begin; update t set n = n + 1 where id = 1")
 			done := make(chan error, 1)
 			// Ends with the node.
 			go func() {
@@ -191,17 +191,17 @@ func TestKillDuringCommitIsAtOnceAndSilent(t *testing.T) {
 			var pg *pgconn.PgError
 			require.NotErrorAs(t, err, &pg, "a killed process says nothing")
 			undo()
-			simtest.Ready(t, sim)
+			simbed.Ready(t, sim)
 			// What the dead node may have left in the votes of others is cleared.
 			<-time.After(time.Second)
-			simtest.Exec(t, simtest.Connect(t, sim, 1), "update t set n = n + 1 where id = 1")
+			simbed.Exec(t, simbed.Connect(t, sim, 1), "update t set n = n + 1 where id = 1")
 		}
-		simtest.EqualCaches(t, sim)
+		simbed.EqualCaches(t, sim)
 	})
 }
 
 func TestOnlyOneLifeAtATime(t *testing.T) {
-	sim := simtest.Start(t, simnode.Config{InMemory: true})
+	sim := simbed.Start(t, simnode.Config{InMemory: true})
 	var ended sync.WaitGroup
 	for i := range 8 {
 		// All end after one fault each.
@@ -220,9 +220,9 @@ func TestOnlyOneLifeAtATime(t *testing.T) {
 	}
 	ended.Wait()
 	require.NoError(t, sim.Node(2).Start())
-	simtest.Ready(t, sim)
-	simtest.Exec(t, simtest.Connect(t, sim, 2), "create table t(id int)")
-	simtest.EqualCaches(t, sim)
+	simbed.Ready(t, sim)
+	simbed.Exec(t, simbed.Connect(t, sim, 2), "create table t(id int)")
+	simbed.EqualCaches(t, sim)
 }
 
 func TestRolesAndPasswords(t *testing.T) {
@@ -234,7 +234,7 @@ func TestRolesAndPasswords(t *testing.T) {
 	for i, password := range odd {
 		roles[fmt.Sprintf("role%d", i)] = password
 	}
-	sim := simtest.Start(t, simnode.Config{Roles: roles, InMemory: true, Nodes: 1})
+	sim := simbed.Start(t, simnode.Config{Roles: roles, InMemory: true, Nodes: 1})
 	login := func(user, password string) error {
 		cfg, err := pgx.ParseConfig("postgres://" + sim.Node(1).Addr() + "/postgres?sslmode=disable")
 		require.NoError(t, err)
@@ -244,13 +244,13 @@ func TestRolesAndPasswords(t *testing.T) {
 			require.NotContains(t, err.Error(), password)
 			return err
 		}
-		require.Equal(t, user, simtest.Value(t, conn, "select current_user"))
+		require.Equal(t, user, simbed.Value(t, conn, "select current_user"))
 		return conn.Close(context.Background())
 	}
 	for user, password := range roles {
 		require.NoError(t, login(user, password), "%s %q", user, password)
-		e := simtest.ServerError(t, login(user, password+"x"), "28P01")
+		e := simbed.ServerError(t, login(user, password+"x"), "28P01")
 		require.Equal(t, "FATAL", e.Severity)
 	}
-	simtest.ServerError(t, login("nobody", "secret"), "28P01")
+	simbed.ServerError(t, login("nobody", "secret"), "28P01")
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // TestLoadIsNoFault starves the nodes' goroutines, by thousands of clients and by goroutines
@@ -25,8 +25,8 @@ func TestLoadIsNoFault(t *testing.T) {
 	for _, nodes := range []int{3, 2} {
 		t.Run(fmt.Sprintf("%d of 3 nodes", nodes), func(t *testing.T) {
 			const clients, each = 2000, 3
-			sim := simtest.Start(t, simnode.Config{InMemory: true, MaxConnections: clients + 1})
-			simtest.Exec(t, simtest.Connect(t, sim, 1), "create table t (id int primary key)")
+			sim := simbed.Start(t, simnode.Config{InMemory: true, MaxConnections: clients + 1})
+			simbed.Exec(t, simbed.Connect(t, sim, 1), "create table t (id int primary key)")
 			if nodes < 3 {
 				sim.Node(3).Kill()
 			}
@@ -42,12 +42,12 @@ func TestLoadIsNoFault(t *testing.T) {
 			var failures sync.Map
 			for c := range clients {
 				joined.Go(func() { // ends after its inserts
-					conn, err := simtest.Open(sim, 1+c%nodes)
+					conn, err := simbed.Open(sim, 1+c%nodes)
 					for i := 0; i < each && err == nil; i++ {
 						_, err = conn.Exec(t.Context(), "insert into t values ($1)", c*each+i)
 					}
 					if err != nil {
-						failures.Store(simtest.SQLState(err), err)
+						failures.Store(simbed.SQLState(err), err)
 					}
 					if conn != nil {
 						_ = conn.Close(context.Background())
@@ -60,7 +60,7 @@ func TestLoadIsNoFault(t *testing.T) {
 			for _, err := range failures.Range {
 				t.Error(err)
 			}
-			assert.Equal(t, clients*each, simtest.Ask(t, simtest.Connect(t, sim, 2), "select count(*) from t"))
+			assert.Equal(t, clients*each, simbed.Ask(t, simbed.Connect(t, sim, 2), "select count(*) from t"))
 		})
 	}
 }
@@ -76,15 +76,15 @@ func TestTimersFollowTheLatency(t *testing.T) {
 	} {
 		t.Run(fmt.Sprint(link.latency, "+", link.jitter), func(t *testing.T) {
 			virtualtime.Test(t, func(t *testing.T) {
-				sim, a, b, c := simtest.Trio(t, simnode.Config{InMemory: true, Latency: link.latency, Jitter: link.jitter})
-				simtest.Exec(t, a, "create table t (id serial primary key)")
+				sim, a, b, c := simbed.Trio(t, simnode.Config{InMemory: true, Latency: link.latency, Jitter: link.jitter})
+				simbed.Exec(t, a, "create table t (id serial primary key)")
 				for range 5 {
-					simtest.Exec(t, b, "insert into t default values")
-					simtest.Exec(t, c, "insert into t default values")
+					simbed.Exec(t, b, "insert into t default values")
+					simbed.Exec(t, c, "insert into t default values")
 				}
 				sim.Node(3).Kill()
-				simtest.Exec(t, b, "insert into t default values")
-				require.Equal(t, 11, simtest.Ask(t, a, "select count(*) from t"))
+				simbed.Exec(t, b, "insert into t default values")
+				require.Equal(t, 11, simbed.Ask(t, a, "select count(*) from t"))
 			})
 		})
 	}
@@ -106,16 +106,16 @@ func TestCutOffPeerCostsOneLease(t *testing.T) {
 		"mute":      func(s *simnode.Sim) simnode.Undo { return s.PartitionOneWay(at(3), at(1, 2)) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			simtest.Virtual(t, simnode.Config{Latency: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
-				writer, reader := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 3)
+			simbed.Virtual(t, simnode.Config{Latency: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
+				writer, reader := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 3)
 				cut(sim)
 				const commits, usual, lease = 100, 8 * time.Millisecond, 220 * time.Millisecond
 				var took time.Duration
 				for i := 1; i <= commits; i++ {
 					began := time.Now()
-					simtest.Exec(t, writer, "update t set n = n + 1")
+					simbed.Exec(t, writer, "update t set n = n + 1")
 					took += time.Since(began)
-					require.Equal(t, i, simtest.Ask(t, reader, "select n from t"))
+					require.Equal(t, i, simbed.Ask(t, reader, "select n from t"))
 				}
 				require.LessOrEqual(t, took, commits*usual+lease)
 			})

@@ -8,34 +8,34 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // TestMajorityFollowsTheMembers grows a cluster to five nodes and shrinks it to one.
 func TestMajorityFollowsTheMembers(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{Latency: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
+	simbed.Virtual(t, simnode.Config{Latency: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
 		const update = "update t set n = n + 1"
-		old := simtest.Connect(t, sim, 3)
+		old := simbed.Connect(t, sim, 3)
 		for number := 4; number <= 5; number++ {
 			added, err := sim.AddNode(t.Context())
 			require.NoError(t, err)
 			require.Equal(t, number, added.Number())
 			require.Contains(t, sim.DSN(), added.Addr())
-			require.Contains(t, simtest.Value(t, old, "show simnode.nodes"), added.Addr())
-			simtest.Exec(t, simtest.Connect(t, sim, number), update)
+			require.Contains(t, simbed.Value(t, old, "show simnode.nodes"), added.Addr())
+			simbed.Exec(t, simbed.Connect(t, sim, number), update)
 		}
 		sim.Node(1).Kill()
 		sim.Node(2).Kill()
-		simtest.Exec(t, old, update)
+		simbed.Exec(t, old, update)
 		restart := sim.Node(4).Kill()
-		simtest.Fails(t, old, "40001", update)
+		simbed.Fails(t, old, "40001", update)
 
 		for _, dead := range []int{1, 2} {
 			require.NoError(t, sim.RemoveNode(t.Context(), dead))
 		}
-		simtest.Exec(t, old, update)
+		simbed.Exec(t, old, update)
 		restart()
-		simtest.Ready(t, sim)
+		simbed.Ready(t, sim)
 		sim.Node(5).Freeze()
 		require.NoError(t, sim.RemoveNode(t.Context(), 5))
 		require.NoError(t, sim.RemoveNode(t.Context(), 3))
@@ -43,7 +43,7 @@ func TestMajorityFollowsTheMembers(t *testing.T) {
 		require.Error(t, err)
 
 		require.Equal(t, []*simnode.Node{sim.Node(4)}, sim.Nodes())
-		require.Equal(t, "5", simtest.Value(t, simtest.Connect(t, sim, 4), update+" returning n"))
+		require.Equal(t, "5", simbed.Value(t, simbed.Connect(t, sim, 4), update+" returning n"))
 		require.ErrorContains(t, sim.RemoveNode(t.Context(), 4), "the last one")
 		require.ErrorContains(t, sim.RemoveNode(t.Context(), 6), "there is no node 6")
 		require.ErrorIs(t, sim.RemoveNode(t.Context(), 3), simnode.ErrRemoved)
@@ -53,7 +53,7 @@ func TestMajorityFollowsTheMembers(t *testing.T) {
 
 // TestChangeOfMembersWithoutStorage gives up with the context, and leaves a cluster that works.
 func TestChangeOfMembersWithoutStorage(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
 		var undos []simnode.Undo
 		for az := 1; az <= 2; az++ {
 			undo, err := sim.StopAZ(az)
@@ -73,10 +73,10 @@ func TestChangeOfMembersWithoutStorage(t *testing.T) {
 			undo()
 		}
 		<-time.After(2 * time.Second)
-		simtest.Ready(t, sim)
+		simbed.Ready(t, sim)
 		sim.Node(1).Kill()
 		for n := 2; n <= 3; n++ {
-			simtest.Exec(t, simtest.Connect(t, sim, n), "update t set n = n + 1")
+			simbed.Exec(t, simbed.Connect(t, sim, n), "update t set n = n + 1")
 		}
 	})
 }
@@ -84,7 +84,7 @@ func TestChangeOfMembersWithoutStorage(t *testing.T) {
 // TestGivenUpRemovalLeavesAMember ends the context while the request is on its way to the head.
 func TestGivenUpRemovalLeavesAMember(t *testing.T) {
 	for seed := range uint64(8) {
-		simtest.Virtual(t, simnode.Config{Seed: seed, Latency: time.Millisecond, Jitter: 10 * time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
+		simbed.Virtual(t, simnode.Config{Seed: seed, Latency: time.Millisecond, Jitter: 10 * time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
 			for patience := 5 * time.Millisecond; patience < 30*time.Millisecond; patience += 2 * time.Millisecond {
 				ctx, cancel := context.WithTimeout(t.Context(), patience)
 				err := sim.RemoveNode(ctx, 3)
@@ -93,8 +93,8 @@ func TestGivenUpRemovalLeavesAMember(t *testing.T) {
 					return
 				}
 				<-time.After(300 * time.Millisecond)
-				conn := simtest.Connect(t, sim, 3)
-				simtest.Exec(t, conn, "update t set n = n + 1")
+				conn := simbed.Connect(t, sim, 3)
+				simbed.Exec(t, conn, "update t set n = n + 1")
 				require.NoError(t, conn.Close(t.Context()))
 				<-time.After(time.Millisecond)
 			}
@@ -104,12 +104,12 @@ func TestGivenUpRemovalLeavesAMember(t *testing.T) {
 
 // TestLaterNodeDoesNotWaitForARemovedOne commits while the holders of leases are unknown.
 func TestLaterNodeDoesNotWaitForARemovedOne(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{Latency: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
+	simbed.Virtual(t, simnode.Config{Latency: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
 		require.NoError(t, sim.RemoveNode(t.Context(), 3))
 		<-time.After(time.Second)
 		_, err := sim.AddNode(t.Context())
 		require.NoError(t, err)
-		conn := simtest.Connect(t, sim, 4)
+		conn := simbed.Connect(t, sim, 4)
 		<-time.After(time.Second)
 		sim.Node(1).Kill()()
 		for range 10 {
@@ -121,14 +121,14 @@ func TestLaterNodeDoesNotWaitForARemovedOne(t *testing.T) {
 }
 
 func TestChangeOfMembersHoldsCommitsOnlyBriefly(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		conn := simtest.Connect(t, sim, 1)
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		conn := simbed.Connect(t, sim, 1)
 		loseQuorum(t, sim)
 		removed := make(chan error)
 		go func() { removed <- sim.RemoveNode(t.Context(), 3) }() // ends with the cluster
 		<-time.After(time.Second)
 		_, err := attempt(conn, "update t set n = n + 1", time.Second)
-		simtest.ServerError(t, err, "53000")
+		simbed.ServerError(t, err, "53000")
 		require.NoError(t, sim.Close())
 		require.Error(t, <-removed)
 	})

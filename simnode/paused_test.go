@@ -14,7 +14,7 @@ import (
 
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // TestPausedProcess stops the whole process, as a debugger does, for longer than votes
@@ -29,7 +29,7 @@ func TestPausedProcess(t *testing.T) {
 		require.NoError(t, err, "%s", out)
 		return
 	}
-	conn := simtest.Connect(t, simtest.Start(t, simnode.Config{Latency: time.Millisecond}), 1)
+	conn := simbed.Connect(t, simbed.Start(t, simnode.Config{Latency: time.Millisecond}), 1)
 	_, err := conn.Exec(t.Context(), "create table t (id int primary key)")
 	require.NoError(t, err)
 	pauses := osexec.Command("sh", "-c", "for i in 1 2 3 4 5 6; do sleep 0.3; kill -STOP $0; sleep 0.4; kill -CONT $0; done", strconv.Itoa(os.Getpid()))

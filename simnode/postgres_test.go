@@ -14,7 +14,7 @@ import (
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // overPostgres starts a cluster in front of a PostgreSQL server, with a table t, and a
@@ -190,13 +190,13 @@ func TestPostgresCommitFaults(t *testing.T) {
 				conn := connectTo(t, toNode(sim, 1))
 				wrote, err := attempt(conn)
 				require.Error(t, err)
-				require.Empty(t, simtest.CodeOf(err), "the connection is cut: %v", err)
+				require.Empty(t, simbed.CodeOf(err), "the connection is cut: %v", err)
 				require.Equal(t, want, wrote, "%v", point)
 			}
 			conn := connectTo(t, toNode(sim, 1))
 			undo, undoOther := sim.Node(2).Kill(), sim.Node(3).Kill()
 			wrote, err := attempt(conn)
-			require.Equal(t, "40001", simtest.CodeOf(err), "%v", err)
+			require.Equal(t, "40001", simbed.CodeOf(err), "%v", err)
 			require.ErrorContains(t, err, "could not serialize access")
 			require.Zero(t, wrote)
 			var n int
@@ -213,7 +213,7 @@ func TestPostgresCommitFaults(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, 1, wrote)
 			_, err = conn.Exec(ctx, "insert into t values (1), (1)")
-			require.Equal(t, "23505", simtest.CodeOf(err), "found at the end of the transaction")
+			require.Equal(t, "23505", simbed.CodeOf(err), "found at the end of the transaction")
 			_, err = conn.Exec(ctx, "vacuum t")
 			require.NoError(t, err)
 		})

@@ -12,7 +12,7 @@ import (
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // running counts the server's sessions that sleep.
@@ -77,14 +77,14 @@ func TestPostgresNodeFaults(t *testing.T) {
 			if !c.stays {
 				err := <-ended
 				require.Error(t, err)
-				require.Equal(t, c.session, simtest.CodeOf(err), "%v", err)
+				require.Equal(t, c.session, simbed.CodeOf(err), "%v", err)
 				require.Eventually(t, func() bool { return running(t, truth) == 0 }, 10*time.Second, time.Millisecond, "the session's work ends with it")
 			}
 			if err := dial(!c.stays || c.login != ""); c.login == "none" {
 				require.NoError(t, err)
 			} else {
 				require.Error(t, err)
-				require.Equal(t, c.login, simtest.CodeOf(err), "%v", err)
+				require.Equal(t, c.login, simbed.CodeOf(err), "%v", err)
 			}
 			undo()
 			require.NoError(t, sim.WaitReady(ctx))
@@ -110,7 +110,7 @@ func TestPostgresReadOnlyNode(t *testing.T) {
 		_, err := conn.Exec(ctx, before)
 		require.NoError(t, err)
 		_, err = conn.Exec(ctx, "insert into t values (1)", pgx.QueryExecModeExec)
-		require.Equal(t, "25006", simtest.CodeOf(err), "after %s: %v", before, err)
+		require.Equal(t, "25006", simbed.CodeOf(err), "after %s: %v", before, err)
 	}
 	require.NoError(t, conn.QueryRow(ctx, "show simnode.role").Scan(&role))
 	require.Equal(t, "read-only", role)
@@ -128,7 +128,7 @@ func TestPostgresPartition(t *testing.T) {
 	conn := connectTo(t, toNode(sim, 1))
 	undo := sim.Partition([]simnode.Endpoint{simnode.AtNode(1)}, []simnode.Endpoint{simnode.AtNode(2), simnode.AtNode(3)})
 	_, err := conn.Exec(ctx, "insert into t values (1)")
-	require.Equal(t, "40001", simtest.CodeOf(err), "%v", err)
+	require.Equal(t, "40001", simbed.CodeOf(err), "%v", err)
 	var refused *pgconn.PgError
 	require.ErrorAs(t, err, &refused)
 	require.Equal(t, "no majority of votes", refused.Detail)
@@ -157,7 +157,7 @@ func TestPostgresMisused(t *testing.T) {
 		require.NotContains(t, err.Error(), "hunter2")
 		require.NotContains(t, err.Error(), "swordfish")
 	}
-	sim := simtest.Start(t, simnode.Config{Postgres: server.DSN()})
+	sim := simbed.Start(t, simnode.Config{Postgres: server.DSN()})
 	require.ErrorIs(t, sim.Node(1).SetLag(time.Second), simnode.ErrNotSimulated)
 	_, _, err := sim.Node(1).CacheDigest()
 	require.ErrorIs(t, err, simnode.ErrNotSimulated)

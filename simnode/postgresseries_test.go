@@ -11,7 +11,7 @@ import (
 
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // series sends commands by the extended protocol with one Sync, and returns the first error.
@@ -27,7 +27,7 @@ func series(t *testing.T, conn *pgx.Conn, commands ...string) error {
 // TestPostgresSeries sends several commands at once while the node judges commits.
 func TestPostgresSeries(t *testing.T) {
 	sim, truth := overPostgres(t)
-	simtest.Exec(t, truth, "create procedure p() language sql as 'insert into t values (0)'")
+	simbed.Exec(t, truth, "create procedure p() language sql as 'insert into t values (0)'")
 	node := sim.Node(1)
 	for name, c := range map[string]struct {
 		commands []string
@@ -46,14 +46,14 @@ func TestPostgresSeries(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			conn := connectTo(t, toNode(sim, 1))
-			simtest.Exec(t, truth, "truncate t")
+			simbed.Exec(t, truth, "truncate t")
 			undo, err := node.RejectCommits(1)
 			require.NoError(t, err)
 			err = series(t, conn, c.commands...)
 			undo()
-			require.Equal(t, c.code, simtest.CodeOf(err), "%v", err)
+			require.Equal(t, c.code, simbed.CodeOf(err), "%v", err)
 			require.Equal(t, string(c.status), string(conn.PgConn().TxStatus()))
-			simtest.Exec(t, conn, "rollback")
+			simbed.Exec(t, conn, "rollback")
 			require.Zero(t, count(t, truth))
 
 			undo, err = sim.SetLatency(simnode.AtNode(1), simnode.AtNode(2), time.Microsecond, 0)
@@ -61,12 +61,12 @@ func TestPostgresSeries(t *testing.T) {
 			defer undo()
 			_ = series(t, conn, c.commands...)
 			require.Equal(t, string(c.status), string(conn.PgConn().TxStatus()))
-			simtest.Exec(t, conn, "rollback")
+			simbed.Exec(t, conn, "rollback")
 			require.Equal(t, c.wrote, count(t, truth))
 			if c.wrote == 0 || name == "two INSERTs" {
 				return
 			}
-			simtest.Exec(t, truth, "truncate t")
+			simbed.Exec(t, truth, "truncate t")
 			_, err = node.DropCommitReply(simnode.AfterCommit, 1)
 			require.NoError(t, err)
 			requireSilence(t, conn, series(t, conn, c.commands...))
@@ -83,10 +83,10 @@ func TestPostgresRefusedEnds(t *testing.T) {
 		conn := connectTo(t, toNode(sim, 1))
 		undo, err := sim.Node(1).RejectCommits(1)
 		require.NoError(t, err)
-		simtest.Exec(t, conn, "begin; insert into t values (1)")
+		simbed.Exec(t, conn, "begin; insert into t values (1)")
 		require.Equal(t, "T", string(conn.PgConn().TxStatus()))
 		_, err = conn.Exec(t.Context(), "commit and chain", mode)
-		require.Equal(t, "40001", simtest.CodeOf(err), "%v", err)
+		require.Equal(t, "40001", simbed.CodeOf(err), "%v", err)
 		require.Equal(t, "I", string(conn.PgConn().TxStatus()), "%v", mode)
 		require.Zero(t, count(t, truth))
 		undo()
@@ -106,9 +106,9 @@ func TestPostgresLongTexts(t *testing.T) {
 		undo, err := sim.Node(1).RejectCommits(1)
 		require.NoError(t, err)
 		_, err = conn.Exec(t.Context(), sql)
-		require.Equal(t, "40001", simtest.CodeOf(err), "%.40s", sql)
+		require.Equal(t, "40001", simbed.CodeOf(err), "%.40s", sql)
 		undo()
-		simtest.Exec(t, conn, "rollback")
+		simbed.Exec(t, conn, "rollback")
 		require.Zero(t, count(t, truth), "%.40s", sql)
 	}
 }
@@ -117,7 +117,7 @@ func TestPostgresLongTexts(t *testing.T) {
 // connection after the second one.
 func TestStatementFaultsInBatches(t *testing.T) {
 	inBothModes(t, func(t *testing.T, sim *simnode.Sim) {
-		conn, truth := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
+		conn, truth := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
 		batch := func(ids ...int) error {
 			b := new(pgx.Batch)
 			for _, id := range ids {
@@ -127,7 +127,7 @@ func TestStatementFaultsInBatches(t *testing.T) {
 		}
 		undo, err := sim.Node(1).Fail(simnode.Commands("insert"), "53100", 0)
 		require.NoError(t, err)
-		require.Equal(t, "53100", simtest.CodeOf(batch(1, 2, 3)))
+		require.Equal(t, "53100", simbed.CodeOf(batch(1, 2, 3)))
 		undo()
 		require.NoError(t, batch(1, 2, 3))
 
@@ -139,7 +139,7 @@ func TestStatementFaultsInBatches(t *testing.T) {
 			require.NoError(t, p.Sync())
 		}
 		require.Error(t, p.Close())
-		require.Equal(t, "5", simtest.Value(t, truth, "select count(*) from t"))
+		require.Equal(t, "5", simbed.Value(t, truth, "select count(*) from t"))
 	})
 }
 
@@ -147,7 +147,7 @@ func TestStatementFaultsInBatches(t *testing.T) {
 func TestDelayedStatementOfAClientThatGaveUp(t *testing.T) {
 	longtest.Skip(t)
 	inBothModes(t, func(t *testing.T, sim *simnode.Sim) {
-		conn, truth := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
+		conn, truth := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
 		_, err := sim.Node(1).Delay(simnode.Commands("insert"), 2*time.Second, 0)
 		require.NoError(t, err)
 		brief, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
@@ -156,7 +156,7 @@ func TestDelayedStatementOfAClientThatGaveUp(t *testing.T) {
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.Eventually(t, func() bool { return sim.Node(1).Status().Connections == 1 }, 10*time.Second, time.Millisecond, "the one that has made the table stays")
 		<-time.After(2100 * time.Millisecond) // longer than the delay
-		require.Equal(t, "0", simtest.Value(t, truth, "select count(*) from t"))
+		require.Equal(t, "0", simbed.Value(t, truth, "select count(*) from t"))
 	})
 }
 
@@ -174,7 +174,7 @@ func TestPostgresJudgedAnswers(t *testing.T) {
 	} {
 		t.Run(strings.TrimSpace(c.sql), func(t *testing.T) {
 			conn := connectTo(t, toNode(sim, 1))
-			simtest.Exec(t, conn, c.before)
+			simbed.Exec(t, conn, c.before)
 			undo, err := sim.Node(1).DropCommitReply(simnode.AfterCommit, 1)
 			require.NoError(t, err)
 			defer undo()
@@ -182,8 +182,8 @@ func TestPostgresJudgedAnswers(t *testing.T) {
 				requireSilence(t, conn, err)
 				return
 			}
-			require.Equal(t, c.want, simtest.CodeOf(err))
-			simtest.Exec(t, conn, "select 1")
+			require.Equal(t, c.want, simbed.CodeOf(err))
+			simbed.Exec(t, conn, "select 1")
 		})
 	}
 }

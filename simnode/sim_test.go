@@ -10,7 +10,7 @@ import (
 
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -18,24 +18,24 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // writeThenRead writes on one node and reads it on all others.
 func writeThenRead(t *testing.T, sim *simnode.Sim) {
 	ctx := context.Background()
-	writer := simtest.Connect(t, sim, 1)
+	writer := simbed.Connect(t, sim, 1)
 	_, err := writer.Exec(ctx, "create table t(id int primary key, v text)")
 	require.NoError(t, err)
 	_, err = writer.Exec(ctx, "insert into t values ($1, $2)", 1, "hello")
 	require.NoError(t, err)
 	for n := range sim.Nodes() {
 		var v string
-		require.NoError(t, simtest.Connect(t, sim, n+1).QueryRow(ctx, "select v from t where id = $1", 1).Scan(&v))
+		require.NoError(t, simbed.Connect(t, sim, n+1).QueryRow(ctx, "select v from t where id = $1", 1).Scan(&v))
 		require.Equal(t, "hello", v)
 	}
 }
 
 func TestWriteOnOneNodeReadOnAll(t *testing.T) {
-	writeThenRead(t, simtest.Start(t, simnode.Config{}))
+	writeThenRead(t, simbed.Start(t, simnode.Config{}))
 }
 
 func TestInVirtualTime(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		writeThenRead(t, simtest.Start(t, simnode.Config{InMemory: true, Latency: time.Millisecond}))
+		writeThenRead(t, simbed.Start(t, simnode.Config{InMemory: true, Latency: time.Millisecond}))
 	})
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 const (
@@ -41,16 +41,16 @@ func nodeBehind(addr string, dial func(context.Context, string, string) (net.Con
 }
 
 func TestReplicasRefuseWhatAStandbyRefuses(t *testing.T) {
-	simtest.Virtual(t, singleWriter(), func(t *testing.T, sim *simnode.Sim) {
-		simtest.Exec(t, simtest.Connect(t, sim, 1), "create sequence s")
-		simtest.EqualCaches(t, sim)
-		replica, length := simtest.Connect(t, sim, 2), sim.LogLength()
+	simbed.Virtual(t, singleWriter(), func(t *testing.T, sim *simnode.Sim) {
+		simbed.Exec(t, simbed.Connect(t, sim, 1), "create sequence s")
+		simbed.EqualCaches(t, sim)
+		replica, length := simbed.Connect(t, sim, 2), sim.LogLength()
 		require.Equal(t, "on", replica.PgConn().ParameterStatus("in_hot_standby"))
 		for sql, want := range map[string]string{
 			"select pg_is_in_recovery()": "t", "show transaction_read_only": "on", "show simnode.role": "standby", "select n from t": "0",
 			"select pg_last_wal_replay_lsn() is not null": "t", "select pg_is_wal_replay_paused()": "f",
 		} {
-			require.Equal(t, want, simtest.Value(t, replica, sql), sql)
+			require.Equal(t, want, simbed.Value(t, replica, sql), sql)
 		}
 		for sql, code := range map[string]string{
 			"update t set n = 1": "25006", "create table u()": "25006", "create temp table u()": "25006", "select * from t for update": "25006",
@@ -58,42 +58,42 @@ func TestReplicasRefuseWhatAStandbyRefuses(t *testing.T) {
 			"create database d": "25006", "begin; lock t": "25006", "begin read write": "0A000", "select pg_current_wal_lsn()": "55000",
 			"begin isolation level serializable; select 1": "0A000",
 		} {
-			simtest.Fails(t, replica, code, sql)
-			simtest.Exec(t, replica, "rollback")
+			simbed.Fails(t, replica, code, sql)
+			simbed.Exec(t, replica, "rollback")
 		}
 		// A standby's locks are its own.
-		simtest.Exec(t, replica, "begin; lock t in access share mode; select pg_advisory_lock(1); commit")
-		require.Equal(t, "f", simtest.Value(t, simtest.Connect(t, sim, 2), "select pg_try_advisory_lock(1)"))
+		simbed.Exec(t, replica, "begin; lock t in access share mode; select pg_advisory_lock(1); commit")
+		require.Equal(t, "f", simbed.Value(t, simbed.Connect(t, sim, 2), "select pg_try_advisory_lock(1)"))
 		require.Equal(t, length, sim.LogLength(), "the replica has written to the log")
-		require.Equal(t, "t", simtest.Value(t, simtest.Connect(t, sim, 1), "select pg_try_advisory_lock(1) and not pg_is_in_recovery()"))
+		require.Equal(t, "t", simbed.Value(t, simbed.Connect(t, sim, 1), "select pg_try_advisory_lock(1) and not pg_is_in_recovery()"))
 	})
 }
 
 func TestSingleWriterWaitsForNoReplica(t *testing.T) {
-	simtest.Virtual(t, singleWriter(), func(t *testing.T, sim *simnode.Sim) {
-		writer := simtest.Connect(t, sim, 1)
+	simbed.Virtual(t, singleWriter(), func(t *testing.T, sim *simnode.Sim) {
+		writer := simbed.Connect(t, sim, 1)
 		sim.Node(2).Freeze()
 		sim.Node(3).Kill()
 		began := time.Now()
-		simtest.Exec(t, writer, "update t set n = 1; alter table t add m int")
+		simbed.Exec(t, writer, "update t set n = 1; alter table t add m int")
 		require.Less(t, time.Since(began), 10*time.Millisecond)
-		require.Equal(t, "writer", simtest.Value(t, writer, "show simnode.role"))
+		require.Equal(t, "writer", simbed.Value(t, writer, "show simnode.role"))
 	})
 }
 
 func TestReplicaLagsOnCommand(t *testing.T) {
-	simtest.Virtual(t, singleWriter(), func(t *testing.T, sim *simnode.Sim) {
-		simtest.EqualCaches(t, sim)
-		replica := simtest.Connect(t, sim, 2)
+	simbed.Virtual(t, singleWriter(), func(t *testing.T, sim *simnode.Sim) {
+		simbed.EqualCaches(t, sim)
+		replica := simbed.Connect(t, sim, 2)
 		require.NoError(t, sim.Node(2).SetLag(2*time.Second))
-		simtest.Exec(t, simtest.Connect(t, sim, 1), "update t set n = 1")
+		simbed.Exec(t, simbed.Connect(t, sim, 1), "update t set n = 1")
 		<-time.After(1500 * time.Millisecond)
-		require.Equal(t, "0", simtest.Value(t, replica, "select n from t"))
-		require.Equal(t, "standby", simtest.Value(t, replica, "show simnode.role"))
-		require.Equal(t, "1500", simtest.Value(t, replica, "show simnode.replica_lag_ms"))
-		require.Equal(t, "1", simtest.Value(t, simtest.Connect(t, sim, 3), "select n from t"))
+		require.Equal(t, "0", simbed.Value(t, replica, "select n from t"))
+		require.Equal(t, "standby", simbed.Value(t, replica, "show simnode.role"))
+		require.Equal(t, "1500", simbed.Value(t, replica, "show simnode.replica_lag_ms"))
+		require.Equal(t, "1", simbed.Value(t, simbed.Connect(t, sim, 3), "select n from t"))
 		<-time.After(time.Second)
-		require.Equal(t, "1 0", simtest.Value(t, replica, "select n || ' ' || current_setting('simnode.replica_lag_ms') from t"))
+		require.Equal(t, "1 0", simbed.Value(t, replica, "select n || ' ' || current_setting('simnode.replica_lag_ms') from t"))
 	})
 }
 
@@ -116,31 +116,31 @@ func writerFaults() map[string]func(*simnode.Sim) simnode.Undo {
 func TestPromotionAndEndpointsTakeTheirTime(t *testing.T) {
 	for name, inject := range writerFaults() {
 		t.Run(name, func(t *testing.T) {
-			simtest.Virtual(t, singleWriter(), func(t *testing.T, sim *simnode.Sim) {
+			simbed.Virtual(t, singleWriter(), func(t *testing.T, sim *simnode.Sim) {
 				const margin = 200 * time.Millisecond
 				behind := func(addr string) string { return nodeBehind(addr, sim.Dial) }
 				require.Equal(t, "1", behind(sim.ClusterEndpoint()))
 				require.ElementsMatch(t, []string{"2", "3"}, []string{behind(sim.ReaderEndpoint()), behind(sim.ReaderEndpoint())})
 				require.NoError(t, sim.Node(2).SetLag(time.Hour))
-				simtest.Exec(t, simtest.Connect(t, sim, 1), "update t set n = 1")
+				simbed.Exec(t, simbed.Connect(t, sim, 1), "update t set n = 1")
 
 				undo := inject(sim)
 				<-time.After(promoteAfter - margin)
 				require.Equal(t, 1, sim.Writer().Number())
-				require.Equal(t, "1", simtest.Value(t, simtest.Connect(t, sim, 3), "select n from t"), "replicas read without a writer")
+				require.Equal(t, "1", simbed.Value(t, simbed.Connect(t, sim, 3), "select n from t"), "replicas read without a writer")
 				<-time.After(2 * margin)
 				require.Equal(t, 2, sim.Writer().Number())
-				require.Equal(t, "2", simtest.Value(t, simtest.Connect(t, sim, 2), "update t set n = n + 1 returning n"))
+				require.Equal(t, "2", simbed.Value(t, simbed.Connect(t, sim, 2), "update t set n = n + 1 returning n"))
 
 				undo()
 				<-time.After(endpointDelay - 2*margin)
 				require.Equal(t, "1", behind(sim.ClusterEndpoint()))
-				simtest.Fails(t, simtest.Connect(t, sim, 1), "25006", "update t set n = 9")
+				simbed.Fails(t, simbed.Connect(t, sim, 1), "25006", "update t set n = 9")
 				<-time.After(2 * margin)
 				require.Equal(t, "2", behind(sim.ClusterEndpoint()))
 				<-time.After(time.Second)
 				require.ElementsMatch(t, []string{"1", "3"}, []string{behind(sim.ReaderEndpoint()), behind(sim.ReaderEndpoint())})
-				simtest.EqualCaches(t, sim)
+				simbed.EqualCaches(t, sim)
 			})
 		})
 	}
@@ -149,7 +149,7 @@ func TestPromotionAndEndpointsTakeTheirTime(t *testing.T) {
 func TestWriterThatReturnsInTimeStays(t *testing.T) {
 	for name, inject := range writerFaults() {
 		t.Run(name, func(t *testing.T) {
-			simtest.Virtual(t, singleWriter(), func(t *testing.T, sim *simnode.Sim) {
+			simbed.Virtual(t, singleWriter(), func(t *testing.T, sim *simnode.Sim) {
 				for range 2 {
 					undo := inject(sim)
 					<-time.After(promoteAfter * 3 / 4)
@@ -157,7 +157,7 @@ func TestWriterThatReturnsInTimeStays(t *testing.T) {
 					<-time.After(time.Second)
 				}
 				require.Equal(t, 1, sim.Writer().Number())
-				simtest.Exec(t, simtest.Connect(t, sim, 1), "update t set n = 1")
+				simbed.Exec(t, simbed.Connect(t, sim, 1), "update t set n = 1")
 			})
 		})
 	}
@@ -166,17 +166,17 @@ func TestWriterThatReturnsInTimeStays(t *testing.T) {
 func TestOldWriterCannotCommit(t *testing.T) {
 	for _, name := range []string{"freeze", "isolate", "no storage"} {
 		t.Run(name, func(t *testing.T) {
-			simtest.Virtual(t, singleWriter(), func(t *testing.T, sim *simnode.Sim) {
-				old, reader := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 1)
-				simtest.Exec(t, old, "begin; insert into t values (2, 0)")
+			simbed.Virtual(t, singleWriter(), func(t *testing.T, sim *simnode.Sim) {
+				old, reader := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 1)
+				simbed.Exec(t, old, "begin; insert into t values (2, 0)")
 				undo := writerFaults()[name](sim)
 				<-time.After(promoteAfter + time.Second)
-				simtest.Exec(t, simtest.Connect(t, sim, 2), "update t set n = 1")
+				simbed.Exec(t, simbed.Connect(t, sim, 2), "update t set n = 1")
 				undo()
-				simtest.Fails(t, reader, "57P03", "select n from t")
-				simtest.Fails(t, old, "40001", "commit")
+				simbed.Fails(t, reader, "57P03", "select n from t")
+				simbed.Fails(t, old, "40001", "commit")
 				<-time.After(time.Second)
-				require.Equal(t, "1 1", simtest.Value(t, simtest.Connect(t, sim, 1), "select count(*) || ' ' || max(n) from t"))
+				require.Equal(t, "1 1", simbed.Value(t, simbed.Connect(t, sim, 1), "select count(*) || ' ' || max(n) from t"))
 			})
 		})
 	}
@@ -185,20 +185,20 @@ func TestOldWriterCannotCommit(t *testing.T) {
 // The old writer repeats its append when the network is back. Only the storage can stop that.
 func TestStorageRefusesTheOldWritersCommitInDoubt(t *testing.T) {
 	for outage, want := range map[time.Duration]string{0: "2", promoteAfter: "1"} {
-		simtest.Virtual(t, singleWriter(), func(t *testing.T, sim *simnode.Sim) {
-			old := simtest.Connect(t, sim, 1)
+		simbed.Virtual(t, singleWriter(), func(t *testing.T, sim *simnode.Sim) {
+			old := simbed.Connect(t, sim, 1)
 			heal := writerFaults()["no storage"](sim)
-			simtest.Fails(t, old, "40003", "insert into t values (2, 0)")
+			simbed.Fails(t, old, "40003", "insert into t values (2, 0)")
 			<-time.After(outage)
 			heal()
 			<-time.After(time.Second)
-			require.Equal(t, want, simtest.Value(t, simtest.Connect(t, sim, sim.Writer().Number()), "select count(*) from t"))
+			require.Equal(t, want, simbed.Value(t, simbed.Connect(t, sim, sim.Writer().Number()), "select count(*) from t"))
 		})
 	}
 }
 
 func TestPromotionWaitsForAReplica(t *testing.T) {
-	simtest.Virtual(t, singleWriter(), func(t *testing.T, sim *simnode.Sim) {
+	simbed.Virtual(t, singleWriter(), func(t *testing.T, sim *simnode.Sim) {
 		sim.Node(2).Freeze()
 		start := sim.Node(3).Kill()
 		require.ErrorContains(t, sim.Failover(t.Context()), "no replica")
@@ -208,15 +208,15 @@ func TestPromotionWaitsForAReplica(t *testing.T) {
 		start()
 		<-time.After(time.Second)
 		require.Equal(t, 3, sim.Writer().Number())
-		simtest.Exec(t, simtest.Connect(t, sim, 3), "update t set n = 1")
+		simbed.Exec(t, simbed.Connect(t, sim, 3), "update t set n = 1")
 	})
 }
 
 func TestReplicasComeAndGo(t *testing.T) {
-	simtest.Virtual(t, singleWriter(), func(t *testing.T, sim *simnode.Sim) {
+	simbed.Virtual(t, singleWriter(), func(t *testing.T, sim *simnode.Sim) {
 		added, err := sim.AddNode(t.Context())
 		require.NoError(t, err)
-		simtest.Fails(t, simtest.Connect(t, sim, 4), "25006", "update t set n = 1")
+		simbed.Fails(t, simbed.Connect(t, sim, 4), "25006", "update t set n = 1")
 		require.ErrorContains(t, sim.RemoveNode(t.Context(), 1), "single writer")
 		require.NoError(t, sim.RemoveNode(t.Context(), 2))
 		require.NoError(t, sim.RemoveNode(t.Context(), 3))
@@ -225,17 +225,17 @@ func TestReplicasComeAndGo(t *testing.T) {
 			require.Equal(t, "4", nodeBehind(sim.ReaderEndpoint(), sim.Dial))
 		}
 		thaw := added.Freeze()
-		simtest.Exec(t, simtest.Connect(t, sim, 1), "update t set n = 1")
+		simbed.Exec(t, simbed.Connect(t, sim, 1), "update t set n = 1")
 		thaw()
 		require.NoError(t, sim.Failover(t.Context()))
-		require.Equal(t, "2", simtest.Value(t, simtest.Connect(t, sim, 4), "update t set n = n + 1 returning n"))
+		require.Equal(t, "2", simbed.Value(t, simbed.Connect(t, sim, 4), "update t set n = n + 1 returning n"))
 	})
 }
 
 func TestSingleWriterKeepsEveryCommitUnderThePlan(t *testing.T) {
 	cfg := singleWriter()
 	cfg.PromoteAfter = 300 * time.Millisecond
-	simtest.Virtual(t, cfg, func(t *testing.T, sim *simnode.Sim) {
+	simbed.Virtual(t, cfg, func(t *testing.T, sim *simnode.Sim) {
 		const duration = 20 * time.Second
 		schedule, err := simnode.NewSchedule(sim, simnode.Plan(duration, 3, 1, simnode.AllFaults()...))
 		require.NoError(t, err)
@@ -249,7 +249,7 @@ func TestSingleWriterKeepsEveryCommitUnderThePlan(t *testing.T) {
 		for id, end := 2, time.Now().Add(duration); time.Now().Before(end); id++ {
 			<-time.After(100 * time.Millisecond)
 			writer := sim.Writer().Number()
-			if conn, err := simtest.Open(sim, writer); err == nil {
+			if conn, err := simbed.Open(sim, writer); err == nil {
 				if _, err = conn.Exec(t.Context(), fmt.Sprintf("insert into t values (%d, 1)", id)); err == nil {
 					acknowledged, writers[writer] = append(acknowledged, id), true
 				}
@@ -260,15 +260,15 @@ func TestSingleWriterKeepsEveryCommitUnderThePlan(t *testing.T) {
 		<-time.After(time.Second)
 		require.Greater(t, len(writers), 1, "no failover")
 		var found int
-		conn := simtest.Connect(t, sim, sim.Writer().Number())
+		conn := simbed.Connect(t, sim, sim.Writer().Number())
 		require.NoError(t, conn.QueryRow(t.Context(), "select count(*) from t where id = any($1)", acknowledged).Scan(&found))
 		require.Len(t, acknowledged, found)
-		simtest.EqualCaches(t, sim)
+		simbed.EqualCaches(t, sim)
 	})
 }
 
 func TestEndpointsOverTCP(t *testing.T) {
-	sim := simtest.Start(t, simnode.Config{Nodes: 2, SingleWriter: true, PromoteAfter: time.Hour, EndpointDelay: time.Nanosecond})
+	sim := simbed.Start(t, simnode.Config{Nodes: 2, SingleWriter: true, PromoteAfter: time.Hour, EndpointDelay: time.Nanosecond})
 	both := func() []string {
 		return []string{nodeBehind(sim.ClusterEndpoint(), nil), nodeBehind(sim.ReaderEndpoint(), nil)}
 	}
@@ -294,7 +294,7 @@ func TestSingleWriterOptionsAreChecked(t *testing.T) {
 		_, err := simnode.Start(t.Context(), cfg)
 		require.ErrorContains(t, err, want)
 	}
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
 		require.ErrorIs(t, sim.Failover(t.Context()), simnode.ErrMultiWriter)
 		require.Nil(t, sim.Writer())
 		require.Empty(t, sim.ClusterDSN()+sim.ReaderDSN())
@@ -304,26 +304,26 @@ func TestSingleWriterOptionsAreChecked(t *testing.T) {
 func TestReadAfterWriteAcrossTheCluster(t *testing.T) {
 	for name, cfg := range map[string]simnode.Config{"eventual": {Mode: simnode.Eventual}, "replica": singleWriter()} {
 		t.Run(name, func(t *testing.T) {
-			simtest.Virtual(t, cfg, func(t *testing.T, sim *simnode.Sim) {
-				simtest.EqualCaches(t, sim)
-				writer, reader := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
+			simbed.Virtual(t, cfg, func(t *testing.T, sim *simnode.Sim) {
+				simbed.EqualCaches(t, sim)
+				writer, reader := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
 				require.NoError(t, sim.Node(2).SetLag(2*time.Second))
-				simtest.Exec(t, writer, "update t set n = 1; create table u as select 7 n")
-				require.Equal(t, "0", simtest.Value(t, reader, "select n from t"))
-				simtest.Fails(t, reader, "22023", "set simnode.read_after_write = world")
-				simtest.Exec(t, reader, "set simnode.read_after_write = cluster")
-				require.Equal(t, 8, simtest.Ask(t, reader, "select t.n + u.n from t, u"))
+				simbed.Exec(t, writer, "update t set n = 1; create table u as select 7 n")
+				require.Equal(t, "0", simbed.Value(t, reader, "select n from t"))
+				simbed.Fails(t, reader, "22023", "set simnode.read_after_write = world")
+				simbed.Exec(t, reader, "set simnode.read_after_write = cluster")
+				require.Equal(t, 8, simbed.Ask(t, reader, "select t.n + u.n from t, u"))
 
-				simtest.Exec(t, writer, "update t set n = 2")
-				simtest.Fails(t, reader, "57014", "set statement_timeout = 100; select n from t")
-				simtest.Exec(t, reader, "begin isolation level repeatable read")
-				require.Equal(t, "2", simtest.Value(t, reader, "select n from t"))
-				simtest.Fails(t, reader, "25001", "set simnode.read_after_write = node")
-				simtest.Exec(t, reader, "rollback")
+				simbed.Exec(t, writer, "update t set n = 2")
+				simbed.Fails(t, reader, "57014", "set statement_timeout = 100; select n from t")
+				simbed.Exec(t, reader, "begin isolation level repeatable read")
+				require.Equal(t, "2", simbed.Value(t, reader, "select n from t"))
+				simbed.Fails(t, reader, "25001", "set simnode.read_after_write = node")
+				simbed.Exec(t, reader, "rollback")
 
 				sim.Partition([]simnode.Endpoint{simnode.AtNode(2)}, []simnode.Endpoint{simnode.AtStorage(), simnode.AtNode(1), simnode.AtNode(3)})
-				simtest.Exec(t, writer, "update t set n = 3")
-				simtest.Fails(t, reader, "57P03", "select n from t")
+				simbed.Exec(t, writer, "update t set n = 3")
+				simbed.Fails(t, reader, "57P03", "select n from t")
 			})
 		})
 	}

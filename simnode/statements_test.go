@@ -13,20 +13,20 @@ import (
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // inBothModes runs a test on the simulated storage and in front of PostgreSQL, with the
 // table t (id int primary key).
 func inBothModes(t *testing.T, run func(t *testing.T, sim *simnode.Sim)) {
 	t.Run("simulated", func(t *testing.T) {
-		sim := simtest.Start(t, simnode.Config{})
-		simtest.Exec(t, simtest.Connect(t, sim, 1), "create table t (id int primary key)")
+		sim := simbed.Start(t, simnode.Config{})
+		simbed.Exec(t, simbed.Connect(t, sim, 1), "create table t (id int primary key)")
 		run(t, sim)
 	})
 	t.Run("PostgreSQL", func(t *testing.T) {
-		sim := simtest.Start(t, simnode.Config{Postgres: pgtest.Start(t, pgtest.Options{}).DSN()})
-		simtest.Exec(t, simtest.Connect(t, sim, 1), "create table t (id int primary key)")
+		sim := simbed.Start(t, simnode.Config{Postgres: pgtest.Start(t, pgtest.Options{}).DSN()})
+		simbed.Exec(t, simbed.Connect(t, sim, 1), "create table t (id int primary key)")
 		run(t, sim)
 	})
 }
@@ -39,7 +39,7 @@ var protocols = map[string]pgx.QueryExecMode{
 // TestStatementFaults lets statements fail, wait and lose their connection.
 func TestStatementFaults(t *testing.T) {
 	inBothModes(t, func(t *testing.T, sim *simnode.Sim) {
-		id, truth := 0, simtest.Connect(t, sim, 2)
+		id, truth := 0, simbed.Connect(t, sim, 2)
 		there := func() bool {
 			var n int
 			require.NoError(t, truth.QueryRow(t.Context(), "select count(*) from t where id = $1", id).Scan(&n))
@@ -47,7 +47,7 @@ func TestStatementFaults(t *testing.T) {
 		}
 		for name, mode := range protocols {
 			t.Run(name, func(t *testing.T) {
-				conn := simtest.Connect(t, sim, 1)
+				conn := simbed.Connect(t, sim, 1)
 				insert := func() error {
 					id++
 					_, err := conn.Exec(t.Context(), "/* a note */ insert  into T\n(id) values ($1)", mode, id)
@@ -57,13 +57,13 @@ func TestStatementFaults(t *testing.T) {
 
 				_, err := sim.Node(1).Fail(simnode.Statements("INSERT INTO t (id) %"), "53100", 2)
 				require.NoError(t, err)
-				require.Equal(t, "53100", simtest.CodeOf(insert()))
+				require.Equal(t, "53100", simbed.CodeOf(insert()))
 				require.False(t, there())
 				_, err = conn.Exec(t.Context(), "begin")
 				require.NoError(t, err)
-				require.Equal(t, "53100", simtest.CodeOf(insert()))
+				require.Equal(t, "53100", simbed.CodeOf(insert()))
 				_, err = conn.Exec(t.Context(), "select 1")
-				require.Equal(t, "25P02", simtest.CodeOf(err), "the transaction has failed")
+				require.Equal(t, "25P02", simbed.CodeOf(err), "the transaction has failed")
 				_, err = conn.Exec(t.Context(), "rollback")
 				require.NoError(t, err)
 				require.NoError(t, insert(), "two statements have failed")
@@ -80,16 +80,16 @@ func TestStatementFaults(t *testing.T) {
 				requireSilence(t, conn, insert())
 				require.False(t, there())
 
-				conn = simtest.Connect(t, sim, 1)
+				conn = simbed.Connect(t, sim, 1)
 				_, err = sim.Node(1).CutAfter(simnode.Tables("t"), 1)
 				require.NoError(t, err)
 				requireSilence(t, conn, insert())
 				require.True(t, there())
 
-				conn = simtest.Connect(t, sim, 1)
+				conn = simbed.Connect(t, sim, 1)
 				_, err = sim.Node(1).Fail(simnode.Tables("t"), "57P01", 1)
 				require.NoError(t, err)
-				require.Equal(t, "57P01", simtest.CodeOf(insert()))
+				require.Equal(t, "57P01", simbed.CodeOf(insert()))
 				require.Error(t, conn.Ping(t.Context()), "the session has ended")
 			})
 		}
@@ -99,27 +99,27 @@ func TestStatementFaults(t *testing.T) {
 // TestRejectCommits ends commits that write something with 40001.
 func TestRejectCommits(t *testing.T) {
 	inBothModes(t, func(t *testing.T, sim *simnode.Sim) {
-		conn := simtest.Connect(t, sim, 1)
+		conn := simbed.Connect(t, sim, 1)
 		_, err := sim.Node(1).RejectCommits(2)
 		require.NoError(t, err)
-		simtest.Exec(t, conn, "select count(*) from t")
+		simbed.Exec(t, conn, "select count(*) from t")
 		_, err = conn.Exec(t.Context(), "insert into t values (1)")
-		require.Equal(t, "40001", simtest.CodeOf(err))
+		require.Equal(t, "40001", simbed.CodeOf(err))
 		err = pgx.BeginFunc(t.Context(), conn, func(tx pgx.Tx) error {
 			_, err := tx.Exec(t.Context(), "insert into t values (1)")
 			require.NoError(t, err)
 			return err
 		})
-		require.Equal(t, "40001", simtest.CodeOf(err))
-		simtest.Exec(t, conn, "insert into t values (1)")
+		require.Equal(t, "40001", simbed.CodeOf(err))
+		simbed.Exec(t, conn, "insert into t values (1)")
 	})
 }
 
 // TestShareOfStatements draws the same statements from the same seed.
 func TestShareOfStatements(t *testing.T) {
 	draw := func() (failed []int) {
-		sim := simtest.Start(t, simnode.Config{Seed: 7})
-		conn := simtest.Connect(t, sim, 1)
+		sim := simbed.Start(t, simnode.Config{Seed: 7})
+		conn := simbed.Connect(t, sim, 1)
 		_, err := sim.Node(1).Fail(simnode.Statements("select%").Share(0.3), "53100", 0)
 		require.NoError(t, err)
 		for i := range 100 {
@@ -135,7 +135,7 @@ func TestShareOfStatements(t *testing.T) {
 }
 
 func TestStatementFaultsRefuseNonsense(t *testing.T) {
-	n := simtest.Start(t, simnode.Config{}).Node(1)
+	n := simbed.Start(t, simnode.Config{}).Node(1)
 	all := simnode.Statements("%")
 	for want, try := range map[string]func() (simnode.Undo, error){
 		`SQLSTATE "5310"`:   func() (simnode.Undo, error) { return n.Fail(all, "5310", 1) },
@@ -153,8 +153,8 @@ func TestStatementFaultsRefuseNonsense(t *testing.T) {
 
 func TestSelectorsReadSQL(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		sim := simtest.Start(t, simnode.Config{InMemory: true})
-		conn := simtest.Connect(t, sim, 1)
+		sim := simbed.Start(t, simnode.Config{InMemory: true})
+		conn := simbed.Connect(t, sim, 1)
 		for _, c := range []struct {
 			selector  simnode.Selector
 			sql, want string
@@ -170,7 +170,7 @@ func TestSelectorsReadSQL(t *testing.T) {
 			undo, err := sim.Node(1).Fail(c.selector, "53100", 1)
 			require.NoError(t, err)
 			_, err = conn.Exec(t.Context(), c.sql)
-			assert.Equal(t, c.want, simtest.SQLState(err), c.sql)
+			assert.Equal(t, c.want, simbed.SQLState(err), c.sql)
 			undo()
 		}
 		for _, share := range []float64{-0.5, math.NaN()} {

@@ -15,7 +15,7 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // counters has one client on each node count in a row of its own. stop returns the longest
@@ -28,8 +28,8 @@ func counters(t *testing.T, sim *simnode.Sim) (stop func() time.Duration) {
 		longest [3]time.Duration
 	)
 	for i := range counts {
-		conn := simtest.Connect(t, sim, i+1)
-		simtest.Exec(t, conn, "insert into t values ($1, 0)", 10+i)
+		conn := simbed.Connect(t, sim, i+1)
+		simbed.Exec(t, conn, "insert into t values ($1, 0)", 10+i)
 		joined.Go(func() { // ends with stop
 			for !over.Load() {
 				took, err := attempt(conn, fmt.Sprint("update t set n = n + 1 where id = ", 10+i), 5*time.Second)
@@ -45,11 +45,11 @@ func counters(t *testing.T, sim *simnode.Sim) (stop func() time.Duration) {
 	return func() time.Duration {
 		over.Store(true)
 		joined.Wait()
-		conn := simtest.Connect(t, sim, 1)
+		conn := simbed.Connect(t, sim, 1)
 		for i, n := range counts {
-			require.Equal(t, strconv.Itoa(n), simtest.Value(t, conn, fmt.Sprint("select n from t where id = ", 10+i)))
+			require.Equal(t, strconv.Itoa(n), simbed.Value(t, conn, fmt.Sprint("select n from t where id = ", 10+i)))
 		}
-		simtest.EqualCaches(t, sim)
+		simbed.EqualCaches(t, sim)
 		return max(longest[0], longest[1], longest[2])
 	}
 }
@@ -81,7 +81,7 @@ func headFaults() map[string]func(*simnode.Sim, int) (simnode.Undo, error) {
 func TestHeadFailsOver(t *testing.T) {
 	for name, fault := range headFaults() {
 		t.Run(name, func(t *testing.T) {
-			simtest.Virtual(t, withLatency(), func(t *testing.T, sim *simnode.Sim) {
+			simbed.Virtual(t, withLatency(), func(t *testing.T, sim *simnode.Sim) {
 				stop := counters(t, sim)
 				for range 3 {
 					head := sim.Head()
@@ -108,7 +108,7 @@ func TestTakeoverIsInterrupted(t *testing.T) {
 	for _, name := range []string{"kill", "freeze"} {
 		fault := headFaults()[name]
 		for after := time.Duration(0); after <= 12*time.Millisecond; after += 2 * time.Millisecond {
-			simtest.Virtual(t, withLatency(), func(t *testing.T, sim *simnode.Sim) {
+			simbed.Virtual(t, withLatency(), func(t *testing.T, sim *simnode.Sim) {
 				stop := counters(t, sim)
 				first, err := fault(sim, 1)
 				require.NoError(t, err)
@@ -129,13 +129,13 @@ func TestTakeoverIsInterrupted(t *testing.T) {
 }
 
 func TestNodeStartsAfterATakeover(t *testing.T) {
-	simtest.Virtual(t, withLatency(), func(t *testing.T, sim *simnode.Sim) {
+	simbed.Virtual(t, withLatency(), func(t *testing.T, sim *simnode.Sim) {
 		restart := sim.Node(2).Kill()
 		_, err := sim.KillHead(1)
 		require.NoError(t, err)
 		restart()
-		simtest.Ready(t, sim)
-		simtest.Exec(t, simtest.Connect(t, sim, 2), "update t set n = 1")
+		simbed.Ready(t, sim)
+		simbed.Exec(t, simbed.Connect(t, sim, 2), "update t set n = 1")
 		require.Equal(t, []simnode.HeadStatus{
 			{Number: 1, State: simnode.StateKilled},
 			{Number: 2, State: simnode.StateRunning, Leads: true, Epoch: 2},
@@ -155,7 +155,7 @@ func requireComplete(t *testing.T, sim *simnode.Sim) {
 
 // After all six are replaced, a new head and a cold node have nothing but the refilled copies.
 func TestStorageFaultsGoUnnoticed(t *testing.T) {
-	simtest.Virtual(t, withLatency(), func(t *testing.T, sim *simnode.Sim) {
+	simbed.Virtual(t, withLatency(), func(t *testing.T, sim *simnode.Sim) {
 		stop := counters(t, sim)
 		fast, err := sim.SlowStorage(1, 300*time.Millisecond)
 		require.NoError(t, err)
@@ -175,15 +175,15 @@ func TestStorageFaultsGoUnnoticed(t *testing.T) {
 		_, err = sim.KillHead(sim.Head())
 		require.NoError(t, err)
 		sim.Node(3).Kill()()
-		simtest.Ready(t, sim)
-		simtest.EqualCaches(t, sim)
+		simbed.Ready(t, sim)
+		simbed.EqualCaches(t, sim)
 	})
 }
 
 func TestZoneAndOneMoreLost(t *testing.T) {
 	for _, cfg := range []simnode.Config{{}, withLatency(), {Nodes: 1}} {
-		simtest.Virtual(t, cfg, func(t *testing.T, sim *simnode.Sim) {
-			conn, other := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, len(sim.Nodes()))
+		simbed.Virtual(t, cfg, func(t *testing.T, sim *simnode.Sim) {
+			conn, other := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, len(sim.Nodes()))
 			_, err := sim.StopAZ(1)
 			require.NoError(t, err)
 			_, err = sim.StopStorage(2)
@@ -192,24 +192,24 @@ func TestZoneAndOneMoreLost(t *testing.T) {
 				"update t set n = 1", "update t set n = 2", "create table u(id serial)",
 				"insert into t select g, g from generate_series(2, 2000) g",
 			} {
-				e := simtest.Fails(t, conn, "53000", write)
+				e := simbed.Fails(t, conn, "53000", write)
 				require.Contains(t, e.Message, "not committed")
 				require.Contains(t, e.Message, "no write quorum: 3 of 6 storage nodes answer, 4 are needed (missing: 1, 2, 4)")
 				<-time.After(300 * time.Millisecond)
-				require.Equal(t, "0", simtest.Value(t, other, "select sum(n) from t"))
+				require.Equal(t, "0", simbed.Value(t, other, "select sum(n) from t"))
 			}
 			require.NoError(t, sim.ReplaceStorage(2))
-			simtest.Exec(t, conn, "update t set n = n + 10")
+			simbed.Exec(t, conn, "update t set n = n + 10")
 			require.NoError(t, sim.ReplaceStorage(1))
 			require.NoError(t, sim.ReplaceStorage(4))
 			requireComplete(t, sim)
-			require.Equal(t, "10", simtest.Value(t, other, "select sum(n) from t"))
+			require.Equal(t, "10", simbed.Value(t, other, "select sum(n) from t"))
 		})
 	}
 }
 
 func TestDriverWithoutAWriteQuorum(t *testing.T) {
-	simtest.Virtual(t, withLatency(), func(t *testing.T, sim *simnode.Sim) {
+	simbed.Virtual(t, withLatency(), func(t *testing.T, sim *simnode.Sim) {
 		cfg, err := driver.ParseConfig(sim.DSN())
 		require.NoError(t, err)
 		cfg.DialFunc = sim.Dial
@@ -240,8 +240,8 @@ func TestDriverWithoutAWriteQuorum(t *testing.T) {
 
 // A record on three storage nodes is in doubt. It must not keep the nodes from their leases.
 func TestReadsGoOnBehindARecordInDoubt(t *testing.T) {
-	simtest.Virtual(t, withLatency(), func(t *testing.T, sim *simnode.Sim) {
-		writer, reader := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
+	simbed.Virtual(t, withLatency(), func(t *testing.T, sim *simnode.Sim) {
+		writer, reader := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
 		for n := 1; n <= 3; n++ {
 			_, err := sim.FailStorage(n, 1)
 			require.NoError(t, err)
@@ -249,22 +249,22 @@ func TestReadsGoOnBehindARecordInDoubt(t *testing.T) {
 		var joined sync.WaitGroup
 		joined.Go(func() { // ends with the statement
 			_, err := attempt(writer, "update t set n = 1", 5*time.Second)
-			assert.Equal(t, "40003", simtest.SQLState(err))
+			assert.Equal(t, "40003", simbed.SQLState(err))
 		})
 		for range 100 {
-			require.Equal(t, "0", simtest.Value(t, reader, "select n from t"))
+			require.Equal(t, "0", simbed.Value(t, reader, "select n from t"))
 			<-time.After(15 * time.Millisecond)
 		}
 		joined.Wait()
-		simtest.Fails(t, reader, "53000", "insert into t values (2, 2)")
+		simbed.Fails(t, reader, "53000", "insert into t values (2, 2)")
 		sim.Heal()
 		requireComplete(t, sim)
-		require.Equal(t, "1", simtest.Value(t, reader, "select sum(n) from t"))
+		require.Equal(t, "1", simbed.Value(t, reader, "select sum(n) from t"))
 	})
 }
 
 func TestStorageFaultsCheckTheirArguments(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
 		errOf := func(_ simnode.Undo, err error) error { return err }
 		require.ErrorContains(t, errOf(sim.KillHead(0)), "no head 0 (1 to 3 exist)")
 		require.ErrorContains(t, errOf(sim.FreezeHead(4)), "no head 4")
@@ -290,7 +290,7 @@ func TestStorageFaultsCheckTheirArguments(t *testing.T) {
 }
 
 func TestScheduleOfStorageFaults(t *testing.T) {
-	simtest.Virtual(t, withLatency(), func(t *testing.T, sim *simnode.Sim) {
+	simbed.Virtual(t, withLatency(), func(t *testing.T, sim *simnode.Sim) {
 		play := func(length time.Duration, kinds ...simnode.FaultKind) {
 			schedule, err := simnode.NewSchedule(sim, simnode.Plan(length, 3, 5, kinds...))
 			require.NoError(t, err)
@@ -339,37 +339,37 @@ func cutFromHead(sim *simnode.Sim, node int) simnode.Undo {
 
 // A refusal for lack of a quorum has no tombstone, and may come after the answer "in doubt".
 func TestRefusalAfterDoubtEndsTheTransaction(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		conn := simtest.Connect(t, sim, 1)
-		xid := simtest.Value(t, conn, "begin; update t set n = 1; select txid_current()")
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		conn := simbed.Connect(t, sim, 1)
+		xid := simbed.Value(t, conn, "begin; update t set n = 1; select txid_current()")
 		repair, heal := loseQuorum(t, sim), cutFromHead(sim, 1)
-		simtest.Fails(t, conn, "40003", "commit")
+		simbed.Fails(t, conn, "40003", "commit")
 		heal()
 		<-time.After(time.Second)
 		repair()
 		<-time.After(time.Second)
-		require.Equal(t, "aborted", simtest.Value(t, conn, "select txid_status("+xid+")"))
+		require.Equal(t, "aborted", simbed.Value(t, conn, "select txid_status("+xid+")"))
 	})
 }
 
 // A node that reaches the storage nodes but not the head holds up neither commits nor locks.
 func TestNodeCutOffFromTheHead(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		conn := simtest.Connect(t, sim, 2)
-		simtest.Exec(t, simtest.Connect(t, sim, 1), "begin; lock table t")
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		conn := simbed.Connect(t, sim, 2)
+		simbed.Exec(t, simbed.Connect(t, sim, 1), "begin; lock table t")
 		cutFromHead(sim, 1)
 		_, err := attempt(conn, "update t set n = 1", 5*time.Second)
 		require.NoError(t, err)
 		began := time.Now()
 		for range 1000 { // the head writes a mark meanwhile, which node 1 misses
-			simtest.Exec(t, conn, "update t set n = n + 1")
+			simbed.Exec(t, conn, "update t set n = n + 1")
 			<-time.After(time.Millisecond)
 		}
 		require.Less(t, time.Since(began), time.Second+2*220*time.Millisecond)
 	})
-	simtest.Virtual(t, simnode.Config{SingleWriter: true, PromoteAfter: time.Second}, func(t *testing.T, sim *simnode.Sim) {
+	simbed.Virtual(t, simnode.Config{SingleWriter: true, PromoteAfter: time.Second}, func(t *testing.T, sim *simnode.Sim) {
 		cutFromHead(sim, 1)
 		<-time.After(2 * time.Second)
-		simtest.Exec(t, simtest.Connect(t, sim, 2), "update t set n = 1")
+		simbed.Exec(t, simbed.Connect(t, sim, 2), "update t set n = 1")
 	})
 }

@@ -13,7 +13,7 @@ const Module = "github.com/anywriter/anywriter"
 const fixtures = "internal/drivertest"
 
 // simFixtures serves the simulator's tests alone, and so stands in no wing.
-const simFixtures = simulator + "simtest"
+const simFixtures = simulator + "simbed"
 
 // virtualTime is the package through which tests enter testing/synctest.
 const virtualTime = "internal/virtualtime"

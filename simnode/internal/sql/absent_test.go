@@ -10,7 +10,7 @@ import (
 
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // TestAbsentIsNamed compares calls with a real PostgreSQL: what it carries out is
@@ -20,7 +20,7 @@ func TestAbsentIsNamed(t *testing.T) {
 	real, err := pgx.Connect(t.Context(), server.DSN())
 	require.NoError(t, err)
 	defer real.Close(context.Background())
-	_, ours, _, _ := simtest.Trio(t, simnode.Config{InMemory: true})
+	_, ours, _, _ := simbed.Trio(t, simnode.Config{InMemory: true})
 	absent := 0
 	for _, call := range []string{
 		"* from generate_series(now(), now(), '1 day')",
@@ -46,7 +46,7 @@ func TestAbsentIsNamed(t *testing.T) {
 	} {
 		_, refusal := real.Exec(t.Context(), "select "+call)
 		_, err := ours.Exec(t.Context(), "select "+call)
-		want, got := simtest.CodeOf(refusal), simtest.CodeOf(err)
+		want, got := simbed.CodeOf(refusal), simbed.CodeOf(err)
 		if want == "" && got == "0A000" {
 			absent++
 			continue

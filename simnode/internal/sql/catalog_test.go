@@ -11,7 +11,7 @@ import (
 
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // asRole connects to a node as somebody else than postgres.
@@ -62,20 +62,20 @@ func describe(t *testing.T, conn *pgx.Conn, mode pgx.QueryExecMode, schema, tabl
 
 func TestCatalogsOnEveryNode(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		sim := simtest.Start(t, simnode.Config{InMemory: true, Roles: map[string]string{"bob": "", "alice": ""}})
+		sim := simbed.Start(t, simnode.Config{InMemory: true, Roles: map[string]string{"bob": "", "alice": ""}})
 		alice, bob := asRole(t, sim, 1, "alice"), asRole(t, sim, 2, "bob")
-		simtest.Exec(t, alice, "create schema app")
-		simtest.Exec(t, bob, "create table app.t (note text, id uuid primary key, ok bool not null default true)")
+		simbed.Exec(t, alice, "create schema app")
+		simbed.Exec(t, bob, "create table app.t (note text, id uuid primary key, ok bool not null default true)")
 		want := "app of alice, r t of bob, superuser true: note/25/false/false id/2950/true/false ok/16/true/true key 2"
 		for n := range sim.Nodes() {
-			conn := simtest.Connect(t, sim, n+1)
+			conn := simbed.Connect(t, sim, n+1)
 			for _, mode := range []pgx.QueryExecMode{pgx.QueryExecModeCacheStatement, pgx.QueryExecModeExec, pgx.QueryExecModeSimpleProtocol} {
 				require.Equal(t, want, describe(t, conn, mode, "app", "t"), "node %d, %v", n+1, mode)
 			}
-			require.Equal(t, "16384", simtest.Value(t, conn, "select oid from pg_roles where rolname = 'alice'"))
-			require.Equal(t, "16385", simtest.Value(t, conn, "select oid from pg_roles where rolname = 'bob'"))
-			require.Equal(t, "2200", simtest.Value(t, conn, "select oid from pg_namespace where nspname = 'public'"))
-			require.Equal(t, "pg_database_owner", simtest.Value(t, conn, "select pg_get_userbyid(nspowner) from pg_namespace where oid = 2200"))
+			require.Equal(t, "16384", simbed.Value(t, conn, "select oid from pg_roles where rolname = 'alice'"))
+			require.Equal(t, "16385", simbed.Value(t, conn, "select oid from pg_roles where rolname = 'bob'"))
+			require.Equal(t, "2200", simbed.Value(t, conn, "select oid from pg_namespace where nspname = 'public'"))
+			require.Equal(t, "pg_database_owner", simbed.Value(t, conn, "select pg_get_userbyid(nspowner) from pg_namespace where oid = 2200"))
 		}
 		for _, mode := range []pgx.QueryExecMode{pgx.QueryExecModeCacheStatement, pgx.QueryExecModeExec} {
 			var kind rune
@@ -90,22 +90,22 @@ func TestCatalogsOnEveryNode(t *testing.T) {
 // A catalog is read at the statement's snapshot, like any other table.
 func TestCatalogsAreTransactional(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		_, a, b, _ := simtest.Trio(t, simnode.Config{InMemory: true})
+		_, a, b, _ := simbed.Trio(t, simnode.Config{InMemory: true})
 		seen := func(conn *pgx.Conn) string {
 			t.Helper()
-			return simtest.Value(t, conn, "select count(*) from pg_class where relname = 'c'") +
-				simtest.Value(t, conn, "select count(*) from pg_namespace where nspname = 's'") +
-				simtest.Value(t, conn, "select count(*) from pg_attribute where attname = 'only_here'")
+			return simbed.Value(t, conn, "select count(*) from pg_class where relname = 'c'") +
+				simbed.Value(t, conn, "select count(*) from pg_namespace where nspname = 's'") +
+				simbed.Value(t, conn, "select count(*) from pg_attribute where attname = 'only_here'")
 		}
-		simtest.Exec(t, b, "begin isolation level repeatable read")
+		simbed.Exec(t, b, "begin isolation level repeatable read")
 		require.Equal(t, "000", seen(b))
-		simtest.Exec(t, a, "begin; create schema s; create table s.c (only_here int)")
+		simbed.Exec(t, a, "begin; create schema s; create table s.c (only_here int)")
 		require.Equal(t, "111", seen(a), "one's own")
-		simtest.Exec(t, a, "savepoint x; drop table s.c")
+		simbed.Exec(t, a, "savepoint x; drop table s.c")
 		require.Equal(t, "010", seen(a))
-		simtest.Exec(t, a, "rollback to x; commit")
+		simbed.Exec(t, a, "rollback to x; commit")
 		require.Equal(t, "000", seen(b), "the old snapshot")
-		simtest.Exec(t, b, "commit")
+		simbed.Exec(t, b, "commit")
 		require.Equal(t, "111", seen(b))
 	})
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // The scripts in testdata/commands hold what PostgreSQL 15 answers to commands of a
@@ -30,7 +30,7 @@ import (
 // takes PostgreSQL's answers as the truth.
 
 func TestCommands(t *testing.T) {
-	sim := simtest.Start(t, simnode.Config{InMemory: true})
+	sim := simbed.Start(t, simnode.Config{InMemory: true})
 	cfg, err := pgx.ParseConfig("postgres://postgres@" + sim.Node(1).Addr() + "/postgres?sslmode=disable")
 	require.NoError(t, err)
 	cfg.DialFunc = sim.Dial

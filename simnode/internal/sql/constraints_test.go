@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // Two transactions on different nodes that together would break a constraint never both
@@ -127,15 +127,15 @@ func TestConstraintsBesideOtherNodes(t *testing.T) {
 				name, first, second = name+", turned", second, first
 			}
 			t.Run(name, func(t *testing.T) {
-				simtest.Apart(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-					one, other := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
-					simtest.Exec(t, one, test.schema)
-					simtest.Exec(t, one, "begin; "+first)
-					simtest.Exec(t, other, "begin; "+second)
-					simtest.Exec(t, one, "commit")
+				simbed.Apart(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+					one, other := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
+					simbed.Exec(t, one, test.schema)
+					simbed.Exec(t, one, "begin; "+first)
+					simbed.Exec(t, other, "begin; "+second)
+					simbed.Exec(t, one, "commit")
 					_, err := other.Exec(context.Background(), "commit")
-					require.Contains(t, []string{"40001", "23505", "23503", "23P01"}, simtest.SQLState(err))
-					simtest.EqualCaches(t, sim)
+					require.Contains(t, []string{"40001", "23505", "23503", "23P01"}, simbed.SQLState(err))
+					simbed.EqualCaches(t, sim)
 				})
 			})
 		}

@@ -11,15 +11,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // TestCopyBinary writes rows by pgx's CopyFrom and reads them on another node, as rows and
 // as binary data that a further COPY takes.
 func TestCopyBinary(t *testing.T) {
-	_, a, b, c := simtest.Trio(t, simnode.Config{InMemory: true})
-	simtest.Exec(t, a, "create table t (id int8 primary key, v text, at timestamptz, n numeric, raw bytea)")
-	simtest.Exec(t, a, "create table u (like_t int8 primary key, v text, at timestamptz, n numeric, raw bytea)")
+	_, a, b, c := simbed.Trio(t, simnode.Config{InMemory: true})
+	simbed.Exec(t, a, "create table t (id int8 primary key, v text, at timestamptz, n numeric, raw bytea)")
+	simbed.Exec(t, a, "create table u (like_t int8 primary key, v text, at timestamptz, n numeric, raw bytea)")
 	rows := make([][]any, 1000)
 	for i := range rows {
 		rows[i] = []any{int64(i), "row", time.Unix(int64(i), 0), nil, []byte{byte(i), 0}}
@@ -27,7 +27,7 @@ func TestCopyBinary(t *testing.T) {
 	n, err := a.CopyFrom(t.Context(), pgx.Identifier{"t"}, []string{"id", "v", "at", "n", "raw"}, pgx.CopyFromRows(rows))
 	require.NoError(t, err)
 	require.EqualValues(t, len(rows), n)
-	require.Equal(t, "1000", simtest.Value(t, b, "select count(*) from t where at = to_timestamp(id)"))
+	require.Equal(t, "1000", simbed.Value(t, b, "select count(*) from t where at = to_timestamp(id)"))
 
 	var data bytes.Buffer
 	tag, err := b.PgConn().CopyTo(t.Context(), &data, "copy t to stdout binary")
@@ -36,25 +36,25 @@ func TestCopyBinary(t *testing.T) {
 	tag, err = c.PgConn().CopyFrom(t.Context(), bytes.NewReader(data.Bytes()), "copy u from stdin binary")
 	require.NoError(t, err)
 	require.Equal(t, "COPY 1000", tag.String())
-	require.Equal(t, "1000", simtest.Value(t, a, "select count(*) from t join u on id = like_t and t.raw = u.raw"))
+	require.Equal(t, "1000", simbed.Value(t, a, "select count(*) from t join u on id = like_t and t.raw = u.raw"))
 
-	simtest.Exec(t, c, "delete from u")
+	simbed.Exec(t, c, "delete from u")
 	_, err = c.PgConn().CopyFrom(t.Context(), bytes.NewReader(data.Bytes()[:100]), "copy u from stdin binary")
-	require.Contains(t, simtest.ServerError(t, err, "22P04").Where, "COPY u, line")
-	require.Equal(t, "0", simtest.Value(t, c, "select count(*) from u"))
+	require.Contains(t, simbed.ServerError(t, err, "22P04").Where, "COPY u, line")
+	require.Equal(t, "0", simbed.Value(t, c, "select count(*) from u"))
 }
 
 // TestCopyGivenUp ends a COPY from the client's side: nothing of it stays.
 func TestCopyGivenUp(t *testing.T) {
-	sim := simtest.Start(t, simnode.Config{InMemory: true})
-	conn := simtest.Connect(t, sim, 1)
-	simtest.Exec(t, conn, "create table t (id int primary key)")
+	sim := simbed.Start(t, simnode.Config{InMemory: true})
+	conn := simbed.Connect(t, sim, 1)
+	simbed.Exec(t, conn, "create table t (id int primary key)")
 	broken := io.MultiReader(bytes.NewReader([]byte("1\n2\n")), failingReader{})
 	_, err := conn.PgConn().CopyFrom(t.Context(), broken, "copy t from stdin")
-	require.Contains(t, simtest.ServerError(t, err, "57014").Message, "COPY from stdin failed")
+	require.Contains(t, simbed.ServerError(t, err, "57014").Message, "COPY from stdin failed")
 
 	// A client that vanishes in the middle leaves nothing, either.
-	gone := simtest.Connect(t, sim, 2)
+	gone := simbed.Connect(t, sim, 2)
 	ctx, cancel := context.WithCancel(t.Context())
 	r, w := io.Pipe()
 	done := make(chan error, 1)
@@ -67,7 +67,7 @@ func TestCopyGivenUp(t *testing.T) {
 	cancel()
 	_ = w.CloseWithError(io.ErrClosedPipe)
 	require.Error(t, <-done)
-	require.Equal(t, "0", simtest.Value(t, conn, "select count(*) from t"))
+	require.Equal(t, "0", simbed.Value(t, conn, "select count(*) from t"))
 }
 
 type failingReader struct{}

@@ -10,14 +10,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // withTwoSessions runs a test with two sessions of one node, and with two of PostgreSQL.
 func withTwoSessions(t *testing.T, test func(t *testing.T, a, b *pgx.Conn)) {
 	t.Run("simulator", func(t *testing.T) {
-		sim := simtest.Start(t, simnode.Config{Nodes: 1, InMemory: true})
-		test(t, simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 1))
+		sim := simbed.Start(t, simnode.Config{Nodes: 1, InMemory: true})
+		test(t, simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 1))
 	})
 	t.Run("PostgreSQL", func(t *testing.T) {
 		dsn := referee(t).DSN()
@@ -97,7 +97,7 @@ func TestCursorsBesideAnotherSession(t *testing.T) {
 }
 
 func TestCursorsKeepFewRows(t *testing.T) {
-	conn := simtest.Connect(t, simtest.Start(t, simnode.Config{Nodes: 1, InMemory: true}), 1)
+	conn := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1, InMemory: true}), 1)
 	heap := func() int64 {
 		var m runtime.MemStats
 		runtime.GC()
@@ -111,8 +111,8 @@ func TestCursorsKeepFewRows(t *testing.T) {
 		"select lag(x) over (), count(x) over (rows between 5 preceding and 5 following) from " + wide,
 	} {
 		before := heap()
-		simtest.Exec(t, conn, "begin; declare c cursor for "+query+"; move 10000 c") // 100 MB
+		simbed.Exec(t, conn, "begin; declare c cursor for "+query+"; move 10000 c") // 100 MB
 		require.Less(t, heap()-before, int64(30<<20), query)
-		simtest.Exec(t, conn, "rollback")
+		simbed.Exec(t, conn, "rollback")
 	}
 }

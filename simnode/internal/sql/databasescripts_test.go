@@ -14,7 +14,7 @@ import (
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 	"github.com/anywriter/anywriter/sqltest/pgdiff"
 )
 
@@ -44,8 +44,8 @@ func visits(t *testing.T, steps []pgdiff.Step, addr string, dial pgconn.DialFunc
 			return pgconn.ConnectConfig(ctx, cfg)
 		}, pgdiff.Simple, steps[:n])
 		for err != nil && len(got) < n {
-			require.NotEmpty(t, simtest.CodeOf(err), "%v", err)
-			got = append(got, pgdiff.Outcome{Results: []pgdiff.Result{{SQLState: simtest.CodeOf(err)}}})
+			require.NotEmpty(t, simbed.CodeOf(err), "%v", err)
+			got = append(got, pgdiff.Outcome{Results: []pgdiff.Result{{SQLState: simbed.CodeOf(err)}}})
 		}
 		all, steps = append(all, got...), steps[n:]
 	}
@@ -58,11 +58,11 @@ func TestDatabaseScripts(t *testing.T) {
 		steps, server := scriptAt(t, path), referee(t)
 		want := visits(t, steps, server.Addr(), nil)
 		virtualtime.Test(t, func(t *testing.T) {
-			sim := simtest.Start(t, simnode.Config{InMemory: true})
+			sim := simbed.Start(t, simnode.Config{InMemory: true})
 			for _, d := range pgdiff.Compare(steps, want, visits(t, steps, sim.Node(1).Addr(), sim.Dial), pgdiff.Options{}) {
 				t.Error(d)
 			}
-			simtest.EqualCaches(t, sim)
+			simbed.EqualCaches(t, sim)
 		})
 	})
 }
@@ -85,16 +85,16 @@ func TestCopiesOfTheSessionScripts(t *testing.T) {
 	longtest.Skip(t)
 	datadriven.Walk(t, "testdata/sessions", func(t *testing.T, path string) {
 		virtualtime.Test(t, func(t *testing.T) {
-			sim := simtest.Start(t, simnode.Config{InMemory: true})
+			sim := simbed.Start(t, simnode.Config{InMemory: true})
 			_, err := pgdiff.Run(t.Context(), func(context.Context) (*pgconn.PgConn, error) {
-				return simtest.Connect(t, sim, 1).PgConn(), nil
+				return simbed.Connect(t, sim, 1).PgConn(), nil
 			}, pgdiff.Simple, scriptAt(t, path))
 			require.NoError(t, err)
-			original := simtest.Connect(t, sim, 2)
-			simtest.Exec(t, original, "create database copy template postgres")
+			original := simbed.Connect(t, sim, 2)
+			simbed.Exec(t, original, "create database copy template postgres")
 			const quiet = "set session_replication_role = replica;" // no event triggers
-			assert.Equal(t, simtest.Value(t, original, quiet+contents), simtest.Value(t, into(t, sim, 3, "copy"), quiet+contents))
-			simtest.EqualCaches(t, sim)
+			assert.Equal(t, simbed.Value(t, original, quiet+contents), simbed.Value(t, into(t, sim, 3, "copy"), quiet+contents))
+			simbed.EqualCaches(t, sim)
 		})
 	})
 }

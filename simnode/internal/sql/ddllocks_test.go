@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // A command waits for the open transactions of other nodes that its lock excludes, and they wait
@@ -38,17 +38,17 @@ func TestSchemaChangesWaitAndAreWaitedFor(t *testing.T) {
 	} {
 		for i, use := range uses {
 			for _, order := range [][2]string{{c.command, use}, {use, c.command}} {
-				simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-					first, second := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
-					simtest.Exec(t, first, "create table log (n int); create index i on t (n); alter table t add constraint k check (n >= 0) not valid")
-					simtest.Exec(t, first, "begin; "+order[0])
+				simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+					first, second := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
+					simbed.Exec(t, first, "create table log (n int); create index i on t (n); alter table t add constraint k check (n >= 0) not valid")
+					simbed.Exec(t, first, "begin; "+order[0])
 					if c.excludes[i] == 'X' {
 						done := waits(t, second, order[1])
-						simtest.Exec(t, first, "commit")
+						simbed.Exec(t, first, "commit")
 						require.NoError(t, done(), order)
 						return
 					}
-					simtest.Exec(t, second, "set lock_timeout = 100; "+order[1])
+					simbed.Exec(t, second, "set lock_timeout = 100; "+order[1])
 					_, err := first.Exec(t.Context(), "commit")
 					require.NoError(t, err, order)
 				})
@@ -79,14 +79,14 @@ func TestStatementAfterASchemaChange(t *testing.T) {
 		{"create table u ()", "grant create on schema public to public", ""},
 	} {
 		for _, mode := range []simnode.Mode{simnode.Strict, simnode.Eventual} {
-			simtest.Virtual(t, simnode.Config{Mode: mode, Latency: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
-				changer, other := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
-				simtest.Exec(t, changer, "create table child (id int references t on delete cascade deferrable); insert into child values (1)")
-				simtest.EqualCaches(t, sim)
-				simtest.Exec(t, changer, "begin; "+c.change)
+			simbed.Virtual(t, simnode.Config{Mode: mode, Latency: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
+				changer, other := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
+				simbed.Exec(t, changer, "create table child (id int references t on delete cascade deferrable); insert into child values (1)")
+				simbed.EqualCaches(t, sim)
+				simbed.Exec(t, changer, "begin; "+c.change)
 				done := waits(t, other, c.statement)
-				simtest.Exec(t, changer, "commit")
-				assert.Equal(t, c.code, simtest.SQLState(done()), c)
+				simbed.Exec(t, changer, "commit")
+				assert.Equal(t, c.code, simbed.SQLState(done()), c)
 			})
 		}
 	}
@@ -100,7 +100,7 @@ func steadily(t *testing.T, sim *simnode.Sim, format string) (stop func() map[st
 	var mu sync.Mutex
 	codes, quit := map[string]int{}, make(chan struct{})
 	for i := range 6 {
-		conn := simtest.Connect(t, sim, 1+i%3)
+		conn := simbed.Connect(t, sim, 1+i%3)
 		wg.Go(func() { // ends with stop
 			for n, pause := 1+i, time.Duration(2*i); ; n, pause = n+6, 12 {
 				select {
@@ -110,7 +110,7 @@ func steadily(t *testing.T, sim *simnode.Sim, format string) (stop func() map[st
 				}
 				_, err := conn.Exec(t.Context(), fmt.Sprintf(format, n))
 				mu.Lock()
-				codes[simtest.SQLState(err)]++
+				codes[simbed.SQLState(err)]++
 				mu.Unlock()
 			}
 		})
@@ -124,10 +124,10 @@ func steadily(t *testing.T, sim *simnode.Sim, format string) (stop func() map[st
 
 func TestSchemaChangesBesideSteadyWriters(t *testing.T) {
 	for _, mode := range []simnode.Mode{simnode.Strict, simnode.Eventual} {
-		simtest.Virtual(t, simnode.Config{Mode: mode, Latency: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
-			conn := simtest.Connect(t, sim, 1)
-			simtest.Exec(t, conn, "create table u (id int primary key, t int default 1 references t)")
-			simtest.EqualCaches(t, sim)
+		simbed.Virtual(t, simnode.Config{Mode: mode, Latency: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
+			conn := simbed.Connect(t, sim, 1)
+			simbed.Exec(t, conn, "create table u (id int primary key, t int default 1 references t)")
+			simbed.EqualCaches(t, sim)
 			stop := steadily(t, sim, "begin; select from u limit 1; insert into u values (%d); select pg_sleep(0.01); commit")
 			for _, sql := range []string{
 				"alter table u add m int", "create unique index on u (id)", "alter table u alter id type bigint",
@@ -141,8 +141,8 @@ func TestSchemaChangesBesideSteadyWriters(t *testing.T) {
 			}
 			codes := stop()
 			require.Len(t, codes, 1)
-			simtest.EqualCaches(t, sim)
-			require.Equal(t, 1+codes[""], simtest.Ask(t, conn, "select count(*) from u"))
+			simbed.EqualCaches(t, sim)
+			require.Equal(t, 1+codes[""], simbed.Ask(t, conn, "select count(*) from u"))
 		})
 	}
 }
@@ -153,17 +153,17 @@ func TestConcurrentlyDelaysNoWriter(t *testing.T) {
 		"create index concurrently on u (k)", "drop index concurrently i", "reindex table concurrently u",
 		"alter table p detach partition p1 concurrently",
 	} {
-		simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-			changer, early, late := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2), simtest.Connect(t, sim, 3)
-			simtest.Exec(t, changer, `create table u (k int); create index i on u (k);
+		simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+			changer, early, late := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2), simbed.Connect(t, sim, 3)
+			simbed.Exec(t, changer, `create table u (k int); create index i on u (k);
 				create table p (k int) partition by list (k); create table p1 partition of p for values in (1)`)
 			const write = "insert into u values (1); insert into p values (1)"
-			simtest.Exec(t, early, "begin; "+write)
+			simbed.Exec(t, early, "begin; "+write)
 			done := waits(t, changer, sql)
-			simtest.Exec(t, late, "set lock_timeout = 1; "+write)
-			simtest.Exec(t, early, "commit")
+			simbed.Exec(t, late, "set lock_timeout = 1; "+write)
+			simbed.Exec(t, early, "commit")
 			require.NoError(t, done())
-			require.Equal(t, "2 2", simtest.Value(t, late, "select (select count(*) from u) || ' ' || (select count(*) from p1)"))
+			require.Equal(t, "2 2", simbed.Value(t, late, "select (select count(*) from u) || ' ' || (select count(*) from p1)"))
 		})
 	}
 }
@@ -179,13 +179,13 @@ func TestStarvedStatementGetsThrough(t *testing.T) {
 		{200, 2, "begin; select 1; update u set n = n + %d; select pg_sleep(0.1); commit"},
 		{6, 6, "begin; update u set n = n + %d; select pg_sleep(0.1); commit"},
 	} {
-		simtest.Virtual(t, simnode.Config{Latency: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
-			simtest.Exec(t, simtest.Connect(t, sim, 1), fmt.Sprintf("create table u (id int primary key, n int); insert into u select generate_series(0, %d), 0", c.rows-1))
+		simbed.Virtual(t, simnode.Config{Latency: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
+			simbed.Exec(t, simbed.Connect(t, sim, 1), fmt.Sprintf("create table u (id int primary key, n int); insert into u select generate_series(0, %d), 0", c.rows-1))
 			stop := steadily(t, sim, fmt.Sprintf("update u set n = 0 where id = %%d %%%% %d", c.rows))
 			defer stop()
 			for attempt := 1; attempt <= c.attempts; attempt++ {
-				_, err := simtest.Connect(t, sim, 1+attempt%3).Exec(t.Context(), fmt.Sprintf(c.sql, attempt))
-				require.Equal(t, map[bool]string{false: "40001"}[attempt == c.attempts], simtest.SQLState(err), "attempt %d of %v", attempt, c)
+				_, err := simbed.Connect(t, sim, 1+attempt%3).Exec(t.Context(), fmt.Sprintf(c.sql, attempt))
+				require.Equal(t, map[bool]string{false: "40001"}[attempt == c.attempts], simbed.SQLState(err), "attempt %d of %v", attempt, c)
 			}
 		})
 	}
@@ -193,24 +193,24 @@ func TestStarvedStatementGetsThrough(t *testing.T) {
 
 // A statement that insists waits only so long for a writer that PostgreSQL wouldn't wait for.
 func TestStarvedStatementPassesAnIdleWriter(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		loser, other := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
-		simtest.Exec(t, loser, "insert into t select generate_series(2, 200), 0")
-		simtest.Exec(t, loser, "begin; update t set n = 1")
-		simtest.Exec(t, other, "delete from t where id = 1")
-		simtest.Fails(t, loser, "40001", "commit")
-		simtest.Exec(t, other, "begin; insert into t values (0)")
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		loser, other := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
+		simbed.Exec(t, loser, "insert into t select generate_series(2, 200), 0")
+		simbed.Exec(t, loser, "begin; update t set n = 1")
+		simbed.Exec(t, other, "delete from t where id = 1")
+		simbed.Fails(t, loser, "40001", "commit")
+		simbed.Exec(t, other, "begin; insert into t values (0)")
 		require.NoError(t, waits(t, loser, "update t set n = 2")())
-		simtest.Exec(t, other, "commit")
+		simbed.Exec(t, other, "commit")
 	})
 }
 
 // Migrations of all nodes, each in a schema of its own, neither fail nor wait for each other.
 func TestMigrationsInParallelSchemas(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{Latency: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
+	simbed.Virtual(t, simnode.Config{Latency: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
 		var wg sync.WaitGroup
 		for i := range 6 {
-			conn := simtest.Connect(t, sim, 1+i%3)
+			conn := simbed.Connect(t, sim, 1+i%3)
 			wg.Go(func() { // ends after its statements
 				for _, sql := range []string{
 					fmt.Sprintf("set lock_timeout = 1; create schema s%d; set search_path = s%[1]d", i),
@@ -230,13 +230,13 @@ func TestMigrationsInParallelSchemas(t *testing.T) {
 
 // Two readers that each queue behind a change which waits for the other are no deadlock.
 func TestReadersPassTheQueueInACycle(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		one, other := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
-		simtest.Exec(t, one, "create table u ()")
-		simtest.Exec(t, one, "begin; table t")
-		simtest.Exec(t, other, "begin; table u")
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		one, other := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
+		simbed.Exec(t, one, "create table u ()")
+		simbed.Exec(t, one, "begin; table t")
+		simbed.Exec(t, other, "begin; table u")
 		all := []func() error{
-			waits(t, simtest.Connect(t, sim, 3), "truncate t"), waits(t, simtest.Connect(t, sim, 3), "truncate u"),
+			waits(t, simbed.Connect(t, sim, 3), "truncate t"), waits(t, simbed.Connect(t, sim, 3), "truncate u"),
 			waits(t, one, "table u; commit"), begun(other, "table t; commit"),
 		}
 		for _, done := range all {
@@ -247,13 +247,13 @@ func TestReadersPassTheQueueInACycle(t *testing.T) {
 
 func TestSharedRowLockPassesAWaitingWriter(t *testing.T) {
 	for _, share := range []string{"select from t for share", "select from t for key share nowait", "insert into child values (1)"} {
-		simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-			first, second := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 1)
-			simtest.Exec(t, first, "create table child (id int references t on delete cascade)")
-			simtest.Exec(t, first, "begin; "+share)
-			deleted := waits(t, simtest.Connect(t, sim, 1), "delete from t")
-			simtest.Exec(t, second, "set lock_timeout = 100; "+share)
-			simtest.Exec(t, first, "commit")
+		simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+			first, second := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 1)
+			simbed.Exec(t, first, "create table child (id int references t on delete cascade)")
+			simbed.Exec(t, first, "begin; "+share)
+			deleted := waits(t, simbed.Connect(t, sim, 1), "delete from t")
+			simbed.Exec(t, second, "set lock_timeout = 100; "+share)
+			simbed.Exec(t, first, "commit")
 			require.NoError(t, deleted())
 		})
 	}
@@ -261,43 +261,43 @@ func TestSharedRowLockPassesAWaitingWriter(t *testing.T) {
 
 func TestKeyShareKeepsTheRowOfItsSnapshot(t *testing.T) {
 	for update, want := range map[string]string{"n = 5": "0 0", "n = 5, k = 5": "5 5"} {
-		simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-			reader, writer := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 1)
-			simtest.Exec(t, writer, "alter table t add k int unique default 0; create table seen (v text)")
+		simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+			reader, writer := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 1)
+			simbed.Exec(t, writer, "alter table t add k int unique default 0; create table seen (v text)")
 			done := waits(t, reader, "insert into seen select n || ' ' || k from t where pg_sleep(1) is not null for key share")
-			simtest.Exec(t, writer, "update t set "+update)
+			simbed.Exec(t, writer, "update t set "+update)
 			require.NoError(t, done())
-			require.Equal(t, want, simtest.Value(t, writer, "table seen"))
+			require.Equal(t, want, simbed.Value(t, writer, "table seen"))
 		})
 	}
 }
 
 func TestSerializableWriterFailsAtItsStatement(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		conns := []*pgx.Conn{simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2), simtest.Connect(t, sim, 3)}
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		conns := []*pgx.Conn{simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2), simbed.Connect(t, sim, 3)}
 		for _, conn := range conns {
-			simtest.Exec(t, conn, "begin isolation level serializable; table t")
+			simbed.Exec(t, conn, "begin isolation level serializable; table t")
 		}
-		simtest.Exec(t, conns[2], "insert into t values (4)")
-		simtest.Exec(t, conns[0], "insert into t values (2); commit")
-		simtest.Exec(t, conns[1], "table t")
+		simbed.Exec(t, conns[2], "insert into t values (4)")
+		simbed.Exec(t, conns[0], "insert into t values (2); commit")
+		simbed.Exec(t, conns[1], "table t")
 		const want = "could not serialize access due to read/write dependencies among transactions"
-		require.Equal(t, want, simtest.Fails(t, conns[1], "40001", "insert into t values (3)").Message)
-		require.Equal(t, want, simtest.Fails(t, conns[2], "40001", "commit").Message)
+		require.Equal(t, want, simbed.Fails(t, conns[1], "40001", "insert into t values (3)").Message)
+		require.Equal(t, want, simbed.Fails(t, conns[2], "40001", "commit").Message)
 	})
 }
 
 func TestMaintenanceWaitsOrSkips(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		holder, other := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
-		simtest.Exec(t, holder, "create role r")
-		simtest.Exec(t, holder, "begin; lock t in share update exclusive mode")
-		simtest.Exec(t, other, "set lock_timeout = 10")
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		holder, other := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
+		simbed.Exec(t, holder, "create role r")
+		simbed.Exec(t, holder, "begin; lock t in share update exclusive mode")
+		simbed.Exec(t, other, "set lock_timeout = 10")
 		for _, sql := range []string{"vacuum t", "vacuum", "analyze t", "reindex schema public", "reindex index t_pkey"} {
-			simtest.Fails(t, other, "55P03", sql)
+			simbed.Fails(t, other, "55P03", sql)
 		}
 		for _, sql := range []string{"vacuum (skip_locked, full) t", "set role r", "vacuum t"} {
-			simtest.Exec(t, other, sql)
+			simbed.Exec(t, other, sql)
 		}
 	})
 }

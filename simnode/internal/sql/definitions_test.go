@@ -12,7 +12,7 @@ import (
 
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // begun starts a statement and waits until everything stands still. The result gives its error.
@@ -94,23 +94,23 @@ func TestDefinitionsBesideOtherNodes(t *testing.T) {
 	} {
 		for _, order := range []string{"definition first", "use first"} {
 			t.Run(test.name+", "+order, func(t *testing.T) {
-				simtest.Apart(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-					definer, user := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
-					simtest.Exec(t, definer, test.schema)
-					simtest.Exec(t, definer, "begin; "+test.define)
-					simtest.Exec(t, user, "begin; "+test.use)
+				simbed.Apart(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+					definer, user := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
+					simbed.Exec(t, definer, test.schema)
+					simbed.Exec(t, definer, "begin; "+test.define)
+					simbed.Exec(t, user, "begin; "+test.use)
 					first, second := definer, user
 					if order == "use first" {
 						first, second = user, definer
 					}
-					simtest.Exec(t, first, "commit")
+					simbed.Exec(t, first, "commit")
 					_, err := second.Exec(context.Background(), "commit")
 					if err == nil {
-						t.Error("both committed; broken:", simtest.Value(t, simtest.Connect(t, sim, 3), test.broken))
+						t.Error("both committed; broken:", simbed.Value(t, simbed.Connect(t, sim, 3), test.broken))
 					} else {
-						simtest.ServerError(t, err, "40001")
+						simbed.ServerError(t, err, "40001")
 					}
-					simtest.EqualCaches(t, sim)
+					simbed.EqualCaches(t, sim)
 				})
 			})
 		}
@@ -126,27 +126,27 @@ func TestDefinitionsAfterOthers(t *testing.T) {
 		{"alter table p drop column id", "create view w as select id from p", "42703"},
 		{"drop type m", "create table c (v m)", "42704"},
 	} {
-		simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-			first, second := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
-			simtest.Exec(t, first, "create table p (id int constraint k unique); create table u (p int); create schema app; create type m as enum ('a')")
-			simtest.Exec(t, first, "begin; "+test.first)
+		simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+			first, second := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
+			simbed.Exec(t, first, "create table p (id int constraint k unique); create table u (p int); create schema app; create type m as enum ('a')")
+			simbed.Exec(t, first, "begin; "+test.first)
 			created := begun(second, test.second)
-			simtest.Exec(t, first, "commit")
-			require.Equal(t, test.want, simtest.SQLState(created()), test.second)
+			simbed.Exec(t, first, "commit")
+			require.Equal(t, test.want, simbed.SQLState(created()), test.second)
 		})
 	}
 }
 
 // A statement that was prepared before a domain got a check obeys it.
 func TestPreparedBeforeADomainChanges(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		definer, writer := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
-		simtest.Exec(t, definer, "create domain d as int; create table u (v d)")
-		simtest.Exec(t, writer, "prepare w as insert into u values ($1); execute w (-1); delete from u")
-		simtest.Exec(t, writer, "insert into u values ($1)", 1)
-		simtest.Exec(t, definer, "alter domain d add check (value > 0)")
-		simtest.Fails(t, writer, "23514", "execute w (-1)")
-		simtest.Fails(t, writer, "23514", "insert into u values ($1)", -1)
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		definer, writer := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
+		simbed.Exec(t, definer, "create domain d as int; create table u (v d)")
+		simbed.Exec(t, writer, "prepare w as insert into u values ($1); execute w (-1); delete from u")
+		simbed.Exec(t, writer, "insert into u values ($1)", 1)
+		simbed.Exec(t, definer, "alter domain d add check (value > 0)")
+		simbed.Fails(t, writer, "23514", "execute w (-1)")
+		simbed.Fails(t, writer, "23514", "insert into u values ($1)", -1)
 	})
 }
 
@@ -158,16 +158,16 @@ func TestFunctionBesideADefinition(t *testing.T) {
 		{"alter table u add w int default 5", "select count(*) from u where v = -1 and w is distinct from 5"},
 	} {
 		t.Run(test.define, func(t *testing.T) {
-			simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-				caller, definer := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
-				simtest.Exec(t, caller, `create table u (v int); create function f(pause float8, n int) returns void language plpgsql as
+			simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+				caller, definer := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
+				simbed.Exec(t, caller, `create table u (v int); create function f(pause float8, n int) returns void language plpgsql as
 					'begin perform pg_sleep(pause); insert into u values (n); end'`)
-				simtest.Exec(t, caller, "select f(0, 1); select f(0, 2)")
+				simbed.Exec(t, caller, "select f(0, 1); select f(0, 2)")
 				called := begun(caller, "select f(1, -1)")
-				simtest.Exec(t, definer, test.define)
-				require.Contains(t, []string{"", "23514", "40001"}, simtest.SQLState(called()))
-				require.Equal(t, "0", simtest.Value(t, definer, test.broken))
-				simtest.EqualCaches(t, sim)
+				simbed.Exec(t, definer, test.define)
+				require.Contains(t, []string{"", "23514", "40001"}, simbed.SQLState(called()))
+				require.Equal(t, "0", simbed.Value(t, definer, test.broken))
+				simbed.EqualCaches(t, sim)
 			})
 		})
 	}
@@ -176,13 +176,13 @@ func TestFunctionBesideADefinition(t *testing.T) {
 // nextval repeats no value after setval has gone forward on another node, not even in a
 // transaction whose snapshot is older.
 func TestSequenceBesideSetval(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		definer, user := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
-		simtest.Exec(t, definer, "create sequence s")
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		definer, user := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
+		simbed.Exec(t, definer, "create sequence s")
 		seen, highest := map[string]bool{}, 0
 		draw := func(conn *pgx.Conn, n int) {
 			for range n {
-				v := simtest.Value(t, conn, "select nextval('s')")
+				v := simbed.Value(t, conn, "select nextval('s')")
 				require.False(t, seen[v], "twice: %s", v)
 				seen[v] = true
 				number, err := strconv.Atoi(v)
@@ -192,8 +192,8 @@ func TestSequenceBesideSetval(t *testing.T) {
 		}
 		draw(definer, 100)
 		draw(user, 100)
-		simtest.Exec(t, user, "begin isolation level repeatable read; select 1 from pg_class limit 1")
-		simtest.Exec(t, definer, fmt.Sprintf("select setval('s', %d)", highest))
+		simbed.Exec(t, user, "begin isolation level repeatable read; select 1 from pg_class limit 1")
+		simbed.Exec(t, definer, fmt.Sprintf("select setval('s', %d)", highest))
 		draw(definer, 600)
 		draw(user, 600)
 	})
@@ -285,16 +285,16 @@ func TestDefinitionsThatWait(t *testing.T) {
 		},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			simtest.Apart(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-				holder, definer, user := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
-				simtest.Exec(t, holder, test.schema)
-				simtest.Exec(t, holder, "begin; "+test.hold)
+			simbed.Apart(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+				holder, definer, user := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
+				simbed.Exec(t, holder, test.schema)
+				simbed.Exec(t, holder, "begin; "+test.hold)
 				defined := begun(definer, test.define)
-				simtest.Exec(t, user, test.use)
-				simtest.Exec(t, holder, "rollback")
-				require.Contains(t, []string{"", "40001", "23505", "23514", "23503", "23P01", "2BP01"}, simtest.SQLState(defined()))
-				require.Equal(t, test.want, simtest.Value(t, simtest.Connect(t, sim, 3), test.count))
-				simtest.EqualCaches(t, sim)
+				simbed.Exec(t, user, test.use)
+				simbed.Exec(t, holder, "rollback")
+				require.Contains(t, []string{"", "40001", "23505", "23514", "23503", "23P01", "2BP01"}, simbed.SQLState(defined()))
+				require.Equal(t, test.want, simbed.Value(t, simbed.Connect(t, sim, 3), test.count))
+				simbed.EqualCaches(t, sim)
 			})
 		})
 	}
@@ -302,25 +302,25 @@ func TestDefinitionsThatWait(t *testing.T) {
 
 func TestAnEventTriggerFiresOnEveryNode(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		_, a, b, c := simtest.Trio(t, simnode.Config{InMemory: true})
-		simtest.Exec(t, a, `create table log(line text);
+		_, a, b, c := simbed.Trio(t, simnode.Config{InMemory: true})
+		simbed.Exec(t, a, `create table log(line text);
 			create function note() returns event_trigger language plpgsql as
 			$$ begin insert into log select object_identity from pg_event_trigger_ddl_commands(); end $$;
 			create event trigger watch on ddl_command_end when tag in ('create table') execute function note()`)
-		simtest.Exec(t, b, "create table seen(); create view unseen as select")
-		simtest.Exec(t, c, "alter event trigger watch disable")
-		simtest.Exec(t, a, "create table late()")
-		require.Equal(t, "public.seen", simtest.Value(t, c, "select line from log"))
+		simbed.Exec(t, b, "create table seen(); create view unseen as select")
+		simbed.Exec(t, c, "alter event trigger watch disable")
+		simbed.Exec(t, a, "create table late()")
+		require.Equal(t, "public.seen", simbed.Value(t, c, "select line from log"))
 	})
 }
 
 func TestCreateTableAsRefusesAQueryThatItsEventTriggerHasOutdated(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		_, a, _, _ := simtest.Trio(t, simnode.Config{InMemory: true})
-		simtest.Exec(t, a, `create table source(id int);
+		_, a, _, _ := simbed.Trio(t, simnode.Config{InMemory: true})
+		simbed.Exec(t, a, `create table source(id int);
 			create function widen() returns event_trigger language plpgsql as
 			$$ begin alter table source add n int default 5; insert into source values (7); end $$;
 			create event trigger widen on ddl_command_start when tag in ('create table as') execute function widen()`)
-		simtest.Fails(t, a, "0A000", "create table copied as table source")
+		simbed.Fails(t, a, "0A000", "create table copied as table source")
 	})
 }

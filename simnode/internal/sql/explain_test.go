@@ -7,11 +7,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 func TestExplainAnalyzeWithParameters(t *testing.T) {
-	sim := simtest.Start(t, simnode.Config{InMemory: true})
+	sim := simbed.Start(t, simnode.Config{InMemory: true})
 	cfg, err := pgx.ParseConfig("postgres://postgres@" + sim.Node(1).Addr() + "/postgres?sslmode=disable")
 	require.NoError(t, err)
 	cfg.DialFunc = sim.Dial

@@ -7,13 +7,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // Two spellings of a citext are one key in the votes too, and a client that looks up the OID of
 // hstore can use its binary form.
 func TestExtensionTypesAcrossNodes(t *testing.T) {
-	_, a, b, c := simtest.Trio(t, simnode.Config{InMemory: true})
+	_, a, b, c := simbed.Trio(t, simnode.Config{InMemory: true})
 	ctx := t.Context()
 	_, err := a.Exec(ctx, "create extension citext; create extension hstore; create table users (email citext unique, h hstore)")
 	require.NoError(t, err)
@@ -28,7 +28,7 @@ func TestExtensionTypesAcrossNodes(t *testing.T) {
 	_, err = a.Exec(ctx, "insert into users values ($1, $2)", "Ann", sent)
 	require.NoError(t, err)
 	_, err = b.Exec(ctx, "commit")
-	require.Equal(t, "40001", simtest.CodeOf(err))
+	require.Equal(t, "40001", simbed.CodeOf(err))
 
 	var email string
 	var got pgtype.Hstore

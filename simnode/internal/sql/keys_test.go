@@ -17,7 +17,7 @@ import (
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // keysSchema has keys of every kind that writers on different nodes can break together.
@@ -104,7 +104,7 @@ func (w *keysWriter) work(sim *simnode.Sim, node int, stop <-chan struct{}) {
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 		if conn == nil || conn.IsClosed() {
-			conn, _ = simtest.Open(sim, node)
+			conn, _ = simbed.Open(sim, node)
 		} else {
 			var err error
 			if w.random.IntN(8) == 0 {
@@ -147,8 +147,8 @@ func TestKeysAcrossNodes(t *testing.T) {
 }
 
 func keysAcrossNodes(t *testing.T, seed uint64) {
-	sim := simtest.Start(t, simnode.Config{InMemory: true, Seed: seed, Latency: time.Millisecond, Jitter: time.Millisecond})
-	simtest.Exec(t, simtest.Connect(t, sim, 1), keysSchema)
+	sim := simbed.Start(t, simnode.Config{InMemory: true, Seed: seed, Latency: time.Millisecond, Jitter: time.Millisecond})
+	simbed.Exec(t, simbed.Connect(t, sim, 1), keysSchema)
 	const perNode, length = 2, 5 * time.Second
 	writers := make([]*keysWriter, 3*perNode)
 	stop := make(chan struct{})
@@ -165,11 +165,11 @@ func keysAcrossNodes(t *testing.T, seed uint64) {
 	faults.Play(ctx)
 	close(stop)
 	running.Wait()
-	simtest.Ready(t, sim)
-	simtest.EqualCaches(t, sim)
+	simbed.Ready(t, sim)
+	simbed.EqualCaches(t, sim)
 	for node := 1; node <= 3; node++ {
 		last := &keysWriter{}
-		require.NoError(t, last.look(t.Context(), simtest.Connect(t, sim, node)))
+		require.NoError(t, last.look(t.Context(), simbed.Connect(t, sim, node)))
 		require.Empty(t, last.broken, "node %d", node)
 	}
 	committed, refused := 0, 0
@@ -184,32 +184,32 @@ func keysAcrossNodes(t *testing.T, seed uint64) {
 
 func TestAKeyOfAPartitionStaysWhileAnotherNodeRefersToIt(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		_, a, b, c := simtest.Trio(t, simnode.Config{InMemory: true})
-		simtest.Exec(t, a, `create table p(k int, id int) partition by list (k);
+		_, a, b, c := simbed.Trio(t, simnode.Config{InMemory: true})
+		simbed.Exec(t, a, `create table p(k int, id int) partition by list (k);
 			create table one partition of p (primary key (id)) for values in (1);
 			create table two partition of p for values in (2);
 			create table child(id int references one);
 			insert into p values (1, 1), (1, 2), (2, 1)`)
 		for id, change := range map[int]string{1: "delete from one where id = 1", 2: "update p set k = 2 where id = 2"} {
-			simtest.Exec(t, b, "begin")
-			simtest.Exec(t, b, change)
-			simtest.Exec(t, c, "insert into child values ($1)", id)
-			simtest.Fails(t, b, "40001", "commit")
-			simtest.Fails(t, a, "23503", change)
+			simbed.Exec(t, b, "begin")
+			simbed.Exec(t, b, change)
+			simbed.Exec(t, c, "insert into child values ($1)", id)
+			simbed.Fails(t, b, "40001", "commit")
+			simbed.Fails(t, a, "23503", change)
 		}
-		simtest.Exec(t, b, "delete from two")
+		simbed.Exec(t, b, "delete from two")
 	})
 }
 
 func TestTruncateOfAPartitionConflictsWithANewKeyToItsParent(t *testing.T) {
-	simtest.Apart(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		a, b := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
-		simtest.Exec(t, a, `create table p(id int primary key) partition by list (id);
+	simbed.Apart(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		a, b := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
+		simbed.Exec(t, a, `create table p(id int primary key) partition by list (id);
 			create table one partition of p default;
 			create table child(id int);
 			insert into p values (1); insert into child values (1)`)
-		simtest.Exec(t, b, "begin; truncate one")
-		simtest.Exec(t, a, "alter table child add foreign key (id) references p")
-		simtest.Fails(t, b, "40001", "commit")
+		simbed.Exec(t, b, "begin; truncate one")
+		simbed.Exec(t, a, "alter table child add foreign key (id) references p")
+		simbed.Fails(t, b, "40001", "commit")
 	})
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 	"github.com/anywriter/anywriter/sqltest/pgdiff"
 )
 
@@ -39,8 +39,8 @@ func TestRowsOfAnOpenLoad(t *testing.T) {
 // A long COPY is parsed ahead. It still stores every row once, and reports its first error with the line.
 func TestLongCopy(t *testing.T) {
 	// Not in virtual time, which stands still while pgx's CopyFrom waits on its mutex.
-	conn := simtest.Connect(t, simtest.Start(t, simnode.Config{Nodes: 1, InMemory: true}), 1)
-	simtest.Exec(t, conn, "create table u (id int check (id > 0), v text, at timestamptz)")
+	conn := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1, InMemory: true}), 1)
+	simbed.Exec(t, conn, "create table u (id int check (id > 0), v text, at timestamptz)")
 	for format, text := range map[string]string{"text": `a\\"b`, "csv": `"a\""b"`} {
 		for middle, want := range map[string]string{
 			"": "3000 4501500", "\\.\n": "1500 1125750",
@@ -53,14 +53,14 @@ func TestLongCopy(t *testing.T) {
 					data.WriteString(middle)
 				}
 			}
-			simtest.Exec(t, conn, "truncate u")
+			simbed.Exec(t, conn, "truncate u")
 			_, err := conn.PgConn().CopyFrom(t.Context(), strings.NewReader(data.String()), "copy u from stdin (delimiter ',', format "+format+")")
 			if e := (*pgconn.PgError)(nil); err != nil {
 				require.ErrorAs(t, err, &e)
 				require.Equal(t, want, e.Where)
 				continue
 			}
-			require.Equal(t, want, simtest.Value(t, conn, `select count(*) || ' ' || sum(id) from u where v = 'a\"b'`))
+			require.Equal(t, want, simbed.Value(t, conn, `select count(*) || ' ' || sum(id) from u where v = 'a\"b'`))
 		}
 	}
 }

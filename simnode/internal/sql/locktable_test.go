@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // Each mode of LOCK TABLE makes those wait that the table in PostgreSQL's manual names, on
@@ -28,10 +28,10 @@ func TestModesOfTableLocks(t *testing.T) {
 		{"exclusive", ".XXXXXXX", ""},
 		{"access exclusive", "XXXXXXXX", ""},
 	}
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		holder, near, far := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		holder, near, far := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
 		for _, held := range modes {
-			simtest.Exec(t, holder, "begin; lock t in "+held.name+" mode")
+			simbed.Exec(t, holder, "begin; lock t in "+held.name+" mode")
 			for i, asked := range modes {
 				want := held.excludes[i] == 'X'
 				for _, conn := range []*pgx.Conn{near, far} {
@@ -39,14 +39,14 @@ func TestModesOfTableLocks(t *testing.T) {
 					require.Equal(t, want && asked.statement != "", isBlocked(t, conn, asked.statement), "%v beside %v", asked, held)
 				}
 			}
-			simtest.Exec(t, holder, "commit; begin; "+held.statement)
+			simbed.Exec(t, holder, "commit; begin; "+held.statement)
 			for i, asked := range modes {
 				want := held.excludes[i] == 'X' && held.statement != ""
 				for _, conn := range []*pgx.Conn{near, far} {
 					require.Equal(t, want, isBlocked(t, conn, "lock t in "+asked.name+" mode"), "%v after %v", asked, held)
 				}
 			}
-			simtest.Exec(t, holder, "commit")
+			simbed.Exec(t, holder, "commit")
 		}
 	})
 }
@@ -55,15 +55,15 @@ func TestModesOfTableLocks(t *testing.T) {
 func isBlocked(t *testing.T, conn *pgx.Conn, sql string) bool {
 	t.Helper()
 	_, err := conn.Exec(t.Context(), "begin; set local lock_timeout = 50; set local statement_timeout = 900; "+sql)
-	require.Contains(t, []string{"", "55P03"}, simtest.SQLState(err), sql)
-	simtest.Exec(t, conn, "rollback")
+	require.Contains(t, []string{"", "55P03"}, simbed.SQLState(err), sql)
+	simbed.Exec(t, conn, "rollback")
 	return err != nil
 }
 
 func TestReachOfTableLocks(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		holder, other := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
-		simtest.Exec(t, holder, `create view v as select * from t; create table c (id int references t); create table heir () inherits (c);
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		holder, other := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
+		simbed.Exec(t, holder, `create view v as select * from t; create table c (id int references t); create table heir () inherits (c);
 			create table u (k int) partition by list (k); create table u1 partition of u default`)
 		for _, c := range [][2]string{
 			{"v", "table t"},
@@ -80,13 +80,13 @@ func TestReachOfTableLocks(t *testing.T) {
 			{"u1 in share mode", "insert into u values (1)"},
 			{"u in share mode", "insert into u1 values (1)"},
 		} {
-			simtest.Exec(t, holder, "begin; savepoint s; lock "+c[0])
+			simbed.Exec(t, holder, "begin; savepoint s; lock "+c[0])
 			assert.True(t, isBlocked(t, other, c[1]), c)
-			simtest.Exec(t, holder, "rollback to s")
+			simbed.Exec(t, holder, "rollback to s")
 			assert.False(t, isBlocked(t, other, c[1]), c)
-			simtest.Exec(t, holder, "rollback")
+			simbed.Exec(t, holder, "rollback")
 		}
-		simtest.Exec(t, holder, "begin; lock only c")
+		simbed.Exec(t, holder, "begin; lock only c")
 		assert.False(t, isBlocked(t, other, "table heir"))
 	})
 }
@@ -97,10 +97,10 @@ func TestTableLockExcludes(t *testing.T) {
 		"begin; lock t", "begin isolation level repeatable read; lock t", "begin; select from t; lock t in exclusive mode",
 		"begin; lock t in share row exclusive mode; set transaction isolation level serializable",
 	} {
-		simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
 			var wg sync.WaitGroup
 			for i := range 6 {
-				conn := simtest.Connect(t, sim, 1+i%3)
+				conn := simbed.Connect(t, sim, 1+i%3)
 				wg.Go(func() { // ends after five transactions
 					for range 5 {
 						_, err := conn.Exec(context.Background(), begin+"; insert into t select max(id) + 1 from t; commit")
@@ -109,20 +109,20 @@ func TestTableLockExcludes(t *testing.T) {
 				})
 			}
 			wg.Wait()
-			require.Equal(t, "31", simtest.Value(t, simtest.Connect(t, sim, 1), "select max(id) from t"))
+			require.Equal(t, "31", simbed.Value(t, simbed.Connect(t, sim, 1), "select max(id) from t"))
 		})
 	}
 }
 
 func TestStatementAfterATableLock(t *testing.T) {
 	for node := 1; node <= 2; node++ {
-		simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-			holder := simtest.Connect(t, sim, 1)
-			simtest.Exec(t, holder, "begin; lock t; insert into t values (2); alter table t add m int default 7")
-			inserted := begun(simtest.Connect(t, sim, node), "insert into t select max(id) + 1 from t")
-			simtest.Exec(t, holder, "commit")
+		simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+			holder := simbed.Connect(t, sim, 1)
+			simbed.Exec(t, holder, "begin; lock t; insert into t values (2); alter table t add m int default 7")
+			inserted := begun(simbed.Connect(t, sim, node), "insert into t select max(id) + 1 from t")
+			simbed.Exec(t, holder, "commit")
 			require.NoError(t, inserted())
-			require.Equal(t, "7", simtest.Value(t, holder, "select m from t where id = 3"))
+			require.Equal(t, "7", simbed.Value(t, holder, "select m from t where id = 3"))
 		})
 	}
 }
@@ -130,15 +130,15 @@ func TestStatementAfterATableLock(t *testing.T) {
 // LOCK TABLE waits for a writer that has begun on another node, and sees its rows.
 func TestTableLockAfterAWriter(t *testing.T) {
 	for _, names := range [][2]string{{"t", "t"}, {"u", "u1"}, {"u1", "u"}} {
-		simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-			holder, writer := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
-			simtest.Exec(t, holder, "delete from t; create table u (k int) partition by list (k); create table u1 partition of u default")
-			simtest.Exec(t, writer, "begin; insert into "+names[0]+" values (2)")
+		simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+			holder, writer := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
+			simbed.Exec(t, holder, "delete from t; create table u (k int) partition by list (k); create table u1 partition of u default")
+			simbed.Exec(t, writer, "begin; insert into "+names[0]+" values (2)")
 			locked := waits(t, holder, fmt.Sprintf("begin; insert into %s values (3); lock %[1]s in share mode", names[1]))
-			simtest.Exec(t, writer, "commit")
+			simbed.Exec(t, writer, "commit")
 			require.NoError(t, locked())
-			require.Equal(t, "2", simtest.Value(t, holder, "select count(*) from "+names[1]))
-			simtest.Exec(t, holder, "commit")
+			require.Equal(t, "2", simbed.Value(t, holder, "select count(*) from "+names[1]))
+			simbed.Exec(t, holder, "commit")
 		})
 	}
 }
@@ -162,18 +162,18 @@ func waits(t *testing.T, conn *pgx.Conn, sql string) (wait func() error) {
 }
 
 func TestTableLockNeedsAPrivilege(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		conn := simtest.Connect(t, sim, 1)
-		simtest.Exec(t, conn, "create role r; grant select on t to r; set role r; lock t in access share mode")
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		conn := simbed.Connect(t, sim, 1)
+		simbed.Exec(t, conn, "create role r; grant select on t to r; set role r; lock t in access share mode")
 		_, err := conn.Exec(t.Context(), "begin; lock t in share mode")
-		require.Equal(t, "42501", simtest.SQLState(err))
+		require.Equal(t, "42501", simbed.SQLState(err))
 	})
 }
 
 func TestTableLockGoesWithItsNode(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		simtest.Exec(t, simtest.Connect(t, sim, 1), "begin; lock t")
-		updated := begun(simtest.Connect(t, sim, 2), "set lock_timeout = '20s'; update t set n = 1")
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		simbed.Exec(t, simbed.Connect(t, sim, 1), "begin; lock t")
+		updated := begun(simbed.Connect(t, sim, 2), "set lock_timeout = '20s'; update t set n = 1")
 		sim.Node(1).Kill()
 		require.NoError(t, updated())
 	})
@@ -193,28 +193,28 @@ func TestDeadlockOfTableLocks(t *testing.T) {
 		{2, [2]string{"lock u in share mode", "delete from u"}, [2]string{"lock u in share mode", "delete from u"}},
 		{2, [2]string{"lock u", "select pg_advisory_xact_lock(1)"}, [2]string{"select pg_advisory_xact_lock(1)", "table u"}},
 	} {
-		simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-			one, other := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, c.node)
-			simtest.Exec(t, one, "create table u ()")
-			simtest.Exec(t, one, "set lock_timeout = '20s'; begin; "+c.first[0])
-			simtest.Exec(t, other, "begin; "+c.second[0])
+		simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+			one, other := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, c.node)
+			simbed.Exec(t, one, "create table u ()")
+			simbed.Exec(t, one, "set lock_timeout = '20s'; begin; "+c.first[0])
+			simbed.Exec(t, other, "begin; "+c.second[0])
 			first := begun(one, c.first[1]+"; commit")
 			<-time.After(2500 * time.Millisecond) // a long wait alone is no deadlock
 			second := begun(other, c.second[1]+"; commit")
-			require.ElementsMatch(t, []string{"", "40P01"}, []string{simtest.SQLState(first()), simtest.SQLState(second())}, c)
+			require.ElementsMatch(t, []string{"", "40P01"}, []string{simbed.SQLState(first()), simbed.SQLState(second())}, c)
 		})
 	}
 }
 
 // While clients of all nodes write without a lock, nothing changes under a holder, which never fails.
 func TestTableLockAmongWriters(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		holder := simtest.Connect(t, sim, 1)
-		simtest.Exec(t, holder, "create table u (n int)")
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		holder := simbed.Connect(t, sim, 1)
+		simbed.Exec(t, holder, "create table u (n int)")
 		var wg sync.WaitGroup
 		defer wg.Wait()
 		for node := 1; node <= 3; node++ {
-			conn := simtest.Connect(t, sim, node)
+			conn := simbed.Connect(t, sim, node)
 			wg.Go(func() { // ends after its statements
 				for range 30 {
 					_, err := conn.Exec(context.Background(), "insert into u values (1); select pg_sleep(0.001)")
@@ -223,11 +223,11 @@ func TestTableLockAmongWriters(t *testing.T) {
 			})
 		}
 		for range 10 {
-			simtest.Exec(t, holder, "select pg_sleep(0.002); begin; lock u in share mode")
-			before := simtest.Value(t, holder, "select count(*) from u")
-			simtest.Exec(t, holder, "select pg_sleep(0.005); update t set n = n + 1")
-			assert.Equal(t, before, simtest.Value(t, holder, "select count(*) from u"))
-			simtest.Exec(t, holder, "commit")
+			simbed.Exec(t, holder, "select pg_sleep(0.002); begin; lock u in share mode")
+			before := simbed.Value(t, holder, "select count(*) from u")
+			simbed.Exec(t, holder, "select pg_sleep(0.005); update t set n = n + 1")
+			assert.Equal(t, before, simbed.Value(t, holder, "select count(*) from u"))
+			simbed.Exec(t, holder, "commit")
 		}
 	})
 }
@@ -236,11 +236,11 @@ func TestTableLockAmongWriters(t *testing.T) {
 func TestFunctionAfterATableLock(t *testing.T) {
 	for _, count := range []string{"select count(*) into c from t", "execute 'select count(*) from t' into c"} {
 		for node := 1; node <= 2; node++ {
-			simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-				holder := simtest.Connect(t, sim, 1)
-				simtest.Exec(t, holder, "begin; lock t; insert into t values (2); alter table t alter id type bigint")
-				counted := begun(simtest.Connect(t, sim, node), "do $$ declare c int; begin "+count+"; assert c = 2; end $$")
-				simtest.Exec(t, holder, "commit")
+			simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+				holder := simbed.Connect(t, sim, 1)
+				simbed.Exec(t, holder, "begin; lock t; insert into t values (2); alter table t alter id type bigint")
+				counted := begun(simbed.Connect(t, sim, node), "do $$ declare c int; begin "+count+"; assert c = 2; end $$")
+				simbed.Exec(t, holder, "commit")
 				require.NoError(t, counted())
 			})
 		}
@@ -248,9 +248,9 @@ func TestFunctionAfterATableLock(t *testing.T) {
 }
 
 func TestExceptionReleasesLocks(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-		simtest.Exec(t, simtest.Connect(t, sim, 1), `begin; do $$ begin lock t; perform pg_advisory_xact_lock(1); raise 'x';
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+		simbed.Exec(t, simbed.Connect(t, sim, 1), `begin; do $$ begin lock t; perform pg_advisory_xact_lock(1); raise 'x';
 			exception when raise_exception then null; end $$`)
-		simtest.Exec(t, simtest.Connect(t, sim, 2), "set lock_timeout = 1000; table t; select pg_advisory_xact_lock(1)")
+		simbed.Exec(t, simbed.Connect(t, sim, 2), "set lock_timeout = 1000; table t; select pg_advisory_xact_lock(1)")
 	})
 }

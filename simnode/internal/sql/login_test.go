@@ -9,31 +9,31 @@ import (
 
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // A created role has only its privileges, on every node; one of Config.Roles is a superuser.
 func TestPrivilegesOfLogins(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		sim := simtest.Start(t, simnode.Config{InMemory: true, Roles: map[string]string{"boss": ""}})
-		admin := simtest.Connect(t, sim, 1)
-		simtest.Exec(t, admin, "create table t (n int); create user app")
+		sim := simbed.Start(t, simnode.Config{InMemory: true, Roles: map[string]string{"boss": ""}})
+		admin := simbed.Connect(t, sim, 1)
+		simbed.Exec(t, admin, "create table t (n int); create user app")
 		login := func(user string) *pgx.Conn {
-			cfg := simtest.Connect(t, sim, 2).Config()
+			cfg := simbed.Connect(t, sim, 2).Config()
 			cfg.User = user
 			conn, err := pgx.ConnectConfig(t.Context(), cfg)
 			require.NoError(t, err)
 			t.Cleanup(func() { _ = conn.Close(context.Background()) })
 			return conn
 		}
-		simtest.Exec(t, login("boss"), "insert into t values (1)")
+		simbed.Exec(t, login("boss"), "insert into t values (1)")
 		app := login("app")
 		require.Equal(t, "off", app.PgConn().ParameterStatus("is_superuser"))
 		read := func() error { return app.QueryRow(t.Context(), "select n from t").Scan(nil) }
 		require.ErrorContains(t, read(), "42501")
-		simtest.Exec(t, admin, "grant select on t to app")
+		simbed.Exec(t, admin, "grant select on t to app")
 		require.NoError(t, read())
-		simtest.Exec(t, admin, "revoke select on t from app")
+		simbed.Exec(t, admin, "revoke select on t from app")
 		require.ErrorContains(t, read(), "42501")
 		for name, value := range map[string]string{"role": "postgres", "session_replication_role": "replica"} {
 			cfg := app.Config()
@@ -42,12 +42,12 @@ func TestPrivilegesOfLogins(t *testing.T) {
 			require.ErrorContains(t, err, "42501")
 		}
 		for _, step := range [][2]string{{"revoke connect on database postgres from public", "42501"}, {"alter role app nologin", "28000"}} {
-			simtest.Exec(t, admin, step[0])
+			simbed.Exec(t, admin, step[0])
 			_, err := pgx.ConnectConfig(t.Context(), app.Config())
 			require.ErrorContains(t, err, step[1])
 		}
 		for _, sql := range []string{"alter role app rename to former", "drop role former"} {
-			simtest.Exec(t, admin, sql)
+			simbed.Exec(t, admin, sql)
 			require.ErrorContains(t, read(), "42501")
 			_, err := app.Exec(t.Context(), "set session authorization postgres")
 			require.ErrorContains(t, err, "42501")

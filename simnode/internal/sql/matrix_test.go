@@ -17,7 +17,7 @@ import (
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 	"github.com/anywriter/anywriter/sqltest/pgdiff"
 )
 
@@ -74,7 +74,7 @@ func transfers(t *testing.T, conn *pgconn.PgConn) (told []string) {
 	defer conn.Close(t.Context())
 	query := func(sql string, args [][]byte, format int16) [][][]byte {
 		r := conn.ExecParams(t.Context(), sql, args, nil, []int16{1}, []int16{format}).Read()
-		told = append(told, sql+": "+simtest.CodeOf(r.Err))
+		told = append(told, sql+": "+simbed.CodeOf(r.Err))
 		return r.Rows
 	}
 	query("create table base.back (like base.base)", nil, 0)
@@ -83,7 +83,7 @@ func transfers(t *testing.T, conn *pgconn.PgConn) (told []string) {
 		_, out := conn.CopyTo(t.Context(), &data, "copy base.base to stdout (format "+format+")")
 		size := data.Len()
 		_, in := conn.CopyFrom(t.Context(), &data, "copy base.back from stdin (format "+format+")")
-		told = append(told, fmt.Sprint(format, size, simtest.CodeOf(out), simtest.CodeOf(in)))
+		told = append(told, fmt.Sprint(format, size, simbed.CodeOf(out), simbed.CodeOf(in)))
 	}
 	for _, row := range query("select id, v from base.base order by id", nil, 1) {
 		query("insert into base.back values ($1, $2)", row, 0)
@@ -118,11 +118,11 @@ func TestTypesInUses(t *testing.T) {
 			kept := answers(t, onServer(t), again)
 			answers(t, onServer(t), []pgdiff.Step{{SQL: dropUses}})
 			virtualtime.Test(t, func(t *testing.T) {
-				sim := simtest.Start(t, simnode.Config{InMemory: true})
-				answers(t, simtest.Connect(t, sim, 1).PgConn(), setup)
-				void := judge(t, s, steps, want, answers(t, simtest.Connect(t, sim, 1).PgConn(), steps), map[string]bool{})
-				assert.Equal(t, moved, transfers(t, simtest.Connect(t, sim, 1).PgConn()))
-				simtest.Exec(t, simtest.Connect(t, sim, 2), "create database copy template postgres")
+				sim := simbed.Start(t, simnode.Config{InMemory: true})
+				answers(t, simbed.Connect(t, sim, 1).PgConn(), setup)
+				void := judge(t, s, steps, want, answers(t, simbed.Connect(t, sim, 1).PgConn(), steps), map[string]bool{})
+				assert.Equal(t, moved, transfers(t, simbed.Connect(t, sim, 1).PgConn()))
+				simbed.Exec(t, simbed.Connect(t, sim, 2), "create database copy template postgres")
 				judge(t, s, again, kept, answers(t, into(t, sim, 3, "copy").PgConn(), again), void)
 				for _, pair := range strings.Split(matrixFile(t, "known.txt"), "\n") {
 					if use, listed := strings.CutSuffix(pair, " | "+s[0]); listed && longtest.On() {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 const greedySchema = `create table w (id int, v text, a int[]);
@@ -78,9 +78,9 @@ var greedy = []string{
 }
 
 func TestStatementsEndAtTheMemoryLimit(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{StatementMemoryBytes: 1 << 20}, func(t *testing.T, sim *simnode.Sim) {
-		conn := simtest.Connect(t, sim, 1)
-		simtest.Exec(t, conn, greedySchema)
+	simbed.Virtual(t, simnode.Config{StatementMemoryBytes: 1 << 20}, func(t *testing.T, sim *simnode.Sim) {
+		conn := simbed.Connect(t, sim, 1)
+		simbed.Exec(t, conn, greedySchema)
 		for _, sql := range append([]string{
 			"select repeat('x', 1000000000)", "select lpad('x', 200000000)", "update w set v = repeat('x', 10000)",
 			"select string_agg(repeat('x', 100), '') over (order by id), count(*) over (order by -id) from w",
@@ -90,26 +90,26 @@ func TestStatementsEndAtTheMemoryLimit(t *testing.T) {
 			"begin; declare c cursor for select g from many order by -g; fetch c",
 		}, greedy...) {
 			_, err := conn.Exec(t.Context(), sql)
-			assert.Equal(t, "53200", simtest.SQLState(err), sql)
-			simtest.Exec(t, conn, "rollback")
+			assert.Equal(t, "53200", simbed.SQLState(err), sql)
+			simbed.Exec(t, conn, "rollback")
 		}
-		assert.Equal(t, 300, simtest.Ask(t, conn, "select count(*) from w where v = 'v'"))
+		assert.Equal(t, 300, simbed.Ask(t, conn, "select count(*) from w where v = 'v'"))
 	})
 }
 
 // Large values count while they are alive, also where no step keeps them.
 func TestLargeOperandsCountTogether(t *testing.T) {
-	conn := simtest.Connect(t, simtest.Start(t, simnode.Config{StatementMemoryBytes: 50 << 20}), 1)
+	conn := simbed.Connect(t, simbed.Start(t, simnode.Config{StatementMemoryBytes: 50 << 20}), 1)
 	const large = "repeat('x', 20000000 + g)"
-	simtest.Fails(t, conn, "53200", "select num_nulls("+strings.Repeat(large+", ", 7)+"null) from generate_series(1, 1) g")
-	simtest.Exec(t, conn, "select length("+large+") from generate_series(1, 8) g")
+	simbed.Fails(t, conn, "53200", "select num_nulls("+strings.Repeat(large+", ", 7)+"null) from generate_series(1, 1) g")
+	simbed.Exec(t, conn, "select length("+large+") from generate_series(1, 8) g")
 }
 
 // A step that has ended, or passes its rows on, holds nothing: together these handle many times the limit.
 func TestMemoryIsGivenBack(t *testing.T) {
-	simtest.Virtual(t, simnode.Config{StatementMemoryBytes: 1 << 20}, func(t *testing.T, sim *simnode.Sim) {
-		conn := simtest.Connect(t, sim, 1)
-		simtest.Exec(t, conn, greedySchema+`; create view few as table many limit 40000;
+	simbed.Virtual(t, simnode.Config{StatementMemoryBytes: 1 << 20}, func(t *testing.T, sim *simnode.Sim) {
+		conn := simbed.Connect(t, sim, 1)
+		simbed.Exec(t, conn, greedySchema+`; create view few as table many limit 40000;
 			create function rows_of_w() returns setof w language plpgsql as 'declare s text := repeat(''x'', 20000); begin return query table w; end'`)
 		for _, sql := range []string{
 			"select g from few order by g desc limit 10",
@@ -119,7 +119,7 @@ func TestMemoryIsGivenBack(t *testing.T) {
 			"do $$ declare s text; begin for i in 1..1000 loop s := repeat('x', 10000 + i); end loop; end $$",
 			"do $$ begin for i in 1..10 loop insert into child select 1 from w, generate_series(1, 3); commit; end loop; end $$",
 		} {
-			simtest.Exec(t, conn, sql)
+			simbed.Exec(t, conn, sql)
 		}
 		for _, step := range []string{
 			"select distinct id from w order by 1",
@@ -130,7 +130,7 @@ func TestMemoryIsGivenBack(t *testing.T) {
 			"select rank() over (order by id) from w",
 			"select id from rows_of_w()",
 		} {
-			simtest.Exec(t, conn, "do $$ begin for i in 1..100 loop perform from ("+step+") x; end loop; end $$")
+			simbed.Exec(t, conn, "do $$ begin for i in 1..100 loop perform from ("+step+") x; end loop; end $$")
 		}
 	})
 }
@@ -139,13 +139,13 @@ func TestMemoryIsGivenBack(t *testing.T) {
 func TestHeapStaysNearTheMemoryLimit(t *testing.T) {
 	longtest.Skip(t)
 	const limit = 128 << 20
-	conn := simtest.Connect(t, simtest.Start(t, simnode.Config{StatementMemoryBytes: limit}), 1)
-	simtest.Exec(t, conn, greedySchema)
+	conn := simbed.Connect(t, simbed.Start(t, simnode.Config{StatementMemoryBytes: limit}), 1)
+	simbed.Exec(t, conn, greedySchema)
 	for _, sql := range greedy {
 		var err error
 		began := time.Now()
 		peak := heapGrowth(func() { _, err = conn.Exec(t.Context(), sql) })
-		require.Equal(t, "53200", simtest.SQLState(err), sql)
+		require.Equal(t, "53200", simbed.SQLState(err), sql)
 		assert.Less(t, peak, int64(2*limit), sql)
 		t.Logf("%3d %% in %v: %s", 100*peak/limit, time.Since(began).Round(time.Millisecond), sql)
 	}

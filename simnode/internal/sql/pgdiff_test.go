@@ -17,7 +17,7 @@ import (
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/parse"
 	"github.com/anywriter/anywriter/sqltest/pgdiff"
 )
@@ -37,9 +37,9 @@ func outcomes(t *testing.T, server *pgtest.Server, steps []pgdiff.Step) (want, g
 	today := time.Now()
 	virtualtime.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(today))
-		sim := simtest.Start(t, simnode.Config{InMemory: true})
+		sim := simbed.Start(t, simnode.Config{InMemory: true})
 		got, err = pgdiff.Run(t.Context(), func(context.Context) (*pgconn.PgConn, error) {
-			return simtest.Connect(t, sim, 1).PgConn(), nil
+			return simbed.Connect(t, sim, 1).PgConn(), nil
 		}, pgdiff.Simple, steps)
 		require.NoError(t, err)
 	})

@@ -9,7 +9,7 @@ import (
 
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 func TestLocksShowWhoWaitsForWhom(t *testing.T) {
@@ -24,11 +24,11 @@ func TestLocksShowWhoWaitsForWhom(t *testing.T) {
 		{"select pg_advisory_xact_lock(7)", "advisory", 2},
 	} {
 		virtualtime.Test(t, func(t *testing.T) {
-			sim, watcher, _, _ := simtest.Trio(t, simnode.Config{InMemory: true})
-			holder, waiter := simtest.Connect(t, sim, c.holder), simtest.Connect(t, sim, 1)
-			pid, blocker := simtest.Value(t, waiter, "select pg_backend_pid()"), simtest.Value(t, holder, "select pg_backend_pid()")
-			simtest.Exec(t, watcher, "create table t as select 1 n")
-			simtest.Exec(t, holder, "begin; "+c.sql)
+			sim, watcher, _, _ := simbed.Trio(t, simnode.Config{InMemory: true})
+			holder, waiter := simbed.Connect(t, sim, c.holder), simbed.Connect(t, sim, 1)
+			pid, blocker := simbed.Value(t, waiter, "select pg_backend_pid()"), simbed.Value(t, holder, "select pg_backend_pid()")
+			simbed.Exec(t, watcher, "create table t as select 1 n")
+			simbed.Exec(t, holder, "begin; "+c.sql)
 			done := make(chan error, 1)
 			// Ends when the holder rolls back.
 			go func() {
@@ -36,14 +36,14 @@ func TestLocksShowWhoWaitsForWhom(t *testing.T) {
 				done <- err
 			}()
 			time.Sleep(100 * time.Millisecond)
-			require.Equal(t, pid+" "+c.kind+" Lock {"+blocker+"}", simtest.Value(t, watcher, `
+			require.Equal(t, pid+" "+c.kind+" Lock {"+blocker+"}", simbed.Value(t, watcher, `
 				select string_agg(concat_ws(' ', pid, locktype, wait_event_type, pg_blocking_pids(pid)), ';')
 				from pg_locks join pg_stat_activity using (pid) where not granted`))
-			require.Equal(t, "t f", simtest.Value(t, watcher, fmt.Sprintf(`select concat_ws(' ',
+			require.Equal(t, "t f", simbed.Value(t, watcher, fmt.Sprintf(`select concat_ws(' ',
 				pg_isolation_test_session_is_blocked(%s, '{%s}'), pg_isolation_test_session_is_blocked(%[1]s, '{%[1]s}'))`, pid, blocker)))
-			simtest.Exec(t, holder, "rollback")
+			simbed.Exec(t, holder, "rollback")
 			require.NoError(t, <-done)
-			require.Equal(t, "0", simtest.Value(t, watcher, "select count(*) from pg_locks where pid is distinct from pg_backend_pid()"))
+			require.Equal(t, "0", simbed.Value(t, watcher, "select count(*) from pg_locks where pid is distinct from pg_backend_pid()"))
 		})
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 	"github.com/anywriter/anywriter/sqltest/pgdiff"
 )
 
@@ -46,13 +46,13 @@ func TestKeyShareAcrossNodes(t *testing.T) {
 		"select from t for no key update": "", "select from t for update": "40001",
 	} {
 		virtualtime.Test(t, func(t *testing.T) {
-			sim := simtest.Start(t, simnode.Config{InMemory: true})
-			conn := simtest.Connect(t, sim, 1)
-			simtest.Exec(t, conn, "create table t (id int primary key, n int); insert into t values (1)")
-			simtest.Exec(t, conn, "begin; select from t for key share; insert into t values (7)")
-			simtest.Exec(t, simtest.Connect(t, sim, 2), other)
+			sim := simbed.Start(t, simnode.Config{InMemory: true})
+			conn := simbed.Connect(t, sim, 1)
+			simbed.Exec(t, conn, "create table t (id int primary key, n int); insert into t values (1)")
+			simbed.Exec(t, conn, "begin; select from t for key share; insert into t values (7)")
+			simbed.Exec(t, simbed.Connect(t, sim, 2), other)
 			_, err := conn.Exec(t.Context(), "commit")
-			require.Equal(t, want, simtest.SQLState(err), other)
+			require.Equal(t, want, simbed.SQLState(err), other)
 		})
 	}
 }
@@ -68,24 +68,24 @@ func TestWaitForARowThatIsReplaced(t *testing.T) {
 		{"update t set n = 3; savepoint s; " + again + "; rollback to s", "update t set n = n + 1", "4"},
 		{"select from t for key share; insert into t values (3, 3)", "update t set id = 2, n = 1", "4"},
 	} {
-		simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-			conn := simtest.Connect(t, sim, 1)
-			simtest.Exec(t, conn, "begin; "+c.first)
-			done := begun(simtest.Connect(t, sim, 1), c.waiting)
-			simtest.Exec(t, conn, "commit")
+		simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+			conn := simbed.Connect(t, sim, 1)
+			simbed.Exec(t, conn, "begin; "+c.first)
+			done := begun(simbed.Connect(t, sim, 1), c.waiting)
+			simbed.Exec(t, conn, "commit")
 			assert.NoError(t, done(), c)
-			assert.Equal(t, c.want, simtest.Value(t, conn, "select coalesce(sum(n), -1) from t"), c)
+			assert.Equal(t, c.want, simbed.Value(t, conn, "select coalesce(sum(n), -1) from t"), c)
 		})
 	}
-	simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) { // by two transactions of another node
-		conn, far := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
-		simtest.Exec(t, conn, "begin; select from t for update")
-		done := begun(simtest.Connect(t, sim, 1), "update t set n = n + 1")
-		simtest.Exec(t, far, "delete from t")
-		simtest.Exec(t, far, "insert into t values (1, 5)")
-		simtest.Exec(t, conn, "rollback")
+	simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) { // by two transactions of another node
+		conn, far := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
+		simbed.Exec(t, conn, "begin; select from t for update")
+		done := begun(simbed.Connect(t, sim, 1), "update t set n = n + 1")
+		simbed.Exec(t, far, "delete from t")
+		simbed.Exec(t, far, "insert into t values (1, 5)")
+		simbed.Exec(t, conn, "rollback")
 		require.NoError(t, done())
-		require.Equal(t, "5", simtest.Value(t, conn, "select n from t"))
+		require.Equal(t, "5", simbed.Value(t, conn, "select n from t"))
 	})
 }
 
@@ -98,14 +98,14 @@ func TestWaitForBothSidesOfAJoin(t *testing.T) {
 		"delete from sums using " + locked + " where sums.id = s.id":                                  "0",
 		"merge into sums using " + locked + " on sums.id = s.id when matched then update set n = s.n": "5",
 	} {
-		simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-			conn := simtest.Connect(t, sim, 1)
-			simtest.Exec(t, conn, "create table u as table t; create table sums as select 1 id, 7 n")
-			simtest.Exec(t, conn, "begin; update t set n = 5; update u set n = 5")
-			done := begun(simtest.Connect(t, sim, 1), waiting)
-			simtest.Exec(t, conn, "commit")
+		simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+			conn := simbed.Connect(t, sim, 1)
+			simbed.Exec(t, conn, "create table u as table t; create table sums as select 1 id, 7 n")
+			simbed.Exec(t, conn, "begin; update t set n = 5; update u set n = 5")
+			done := begun(simbed.Connect(t, sim, 1), waiting)
+			simbed.Exec(t, conn, "commit")
 			assert.NoError(t, done(), waiting)
-			assert.Equal(t, want, simtest.Value(t, conn, "select coalesce(sum(n), 0) from sums"), waiting)
+			assert.Equal(t, want, simbed.Value(t, conn, "select coalesce(sum(n), 0) from sums"), waiting)
 		})
 	}
 }

@@ -13,15 +13,15 @@ import (
 
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // inTurn runs a query on one node after the other, and joins the values.
 func inTurn(t *testing.T, sim *simnode.Sim, times int, sql string) string {
-	conns := []*pgx.Conn{simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2), simtest.Connect(t, sim, 3)}
+	conns := []*pgx.Conn{simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2), simbed.Connect(t, sim, 3)}
 	var got []string
 	for i := range times {
-		got = append(got, simtest.Value(t, conns[i%3], sql))
+		got = append(got, simbed.Value(t, conns[i%3], sql))
 	}
 	return strings.Join(got, " ")
 }
@@ -39,8 +39,8 @@ func TestOrderOfASequenceAcrossNodes(t *testing.T) {
 		{true, "select nextval('u_id_seq'); select setval('u_id_seq', 100)", "101 109 117 102 110 118"},
 	} {
 		t.Run(fmt.Sprint(c.blocks, " ", c.setup), func(t *testing.T) {
-			simtest.Virtual(t, simnode.Config{SequenceBlocks: c.blocks}, func(t *testing.T, sim *simnode.Sim) {
-				simtest.Exec(t, simtest.Connect(t, sim, 2), "create table u (id serial primary key);"+c.setup)
+			simbed.Virtual(t, simnode.Config{SequenceBlocks: c.blocks}, func(t *testing.T, sim *simnode.Sim) {
+				simbed.Exec(t, simbed.Connect(t, sim, 2), "create table u (id serial primary key);"+c.setup)
 				assert.Equal(t, c.want, inTurn(t, sim, 6, "insert into u default values returning id"))
 			})
 		})
@@ -53,13 +53,13 @@ func TestNoValueComesTwice(t *testing.T) {
 	for _, cfg := range []simnode.Config{{}, {SequenceBlocks: true}, {Mode: simnode.Eventual}} {
 		virtualtime.Test(t, func(t *testing.T) {
 			cfg.InMemory = true
-			sim := simtest.Start(t, cfg)
-			definer := simtest.Connect(t, sim, 1)
-			simtest.Exec(t, definer, "create sequence s")
-			simtest.EqualCaches(t, sim)
+			sim := simbed.Start(t, cfg)
+			definer := simbed.Connect(t, sim, 1)
+			simbed.Exec(t, definer, "create sequence s")
+			simbed.EqualCaches(t, sim)
 			var seen sync.Map
 			draw := func(node int, faults bool) {
-				conn, err := simtest.Open(sim, node)
+				conn, err := simbed.Open(sim, node)
 				for i := 0; err == nil && i < 20; i++ {
 					var v int64
 					if err = conn.QueryRow(t.Context(), "select nextval('s') from pg_sleep(0.02)").Scan(&v); err == nil {
@@ -76,14 +76,14 @@ func TestNoValueComesTwice(t *testing.T) {
 				for n := range 9 {
 					wg.Go(func() { draw(1+n%3, fault != nil) }) // ends after its values
 				}
-				simtest.Exec(t, definer, fmt.Sprintf("select pg_sleep(0.05); alter sequence s as integer cache %d; select pg_sleep(0.1)", 1+i%2))
+				simbed.Exec(t, definer, fmt.Sprintf("select pg_sleep(0.05); alter sequence s as integer cache %d; select pg_sleep(0.1)", 1+i%2))
 				if fault != nil {
 					undo := fault()
 					time.Sleep(time.Second)
 					undo()
 				}
 				wg.Wait()
-				simtest.Ready(t, sim)
+				simbed.Ready(t, sim)
 			}
 		})
 	}
@@ -102,9 +102,9 @@ func TestNextvalWaitsForChanges(t *testing.T) {
 		{"drop table u", "commit", "select nextval('u_id_seq')", "42P01"},
 	} {
 		t.Run(c.first+"; "+c.end, func(t *testing.T) {
-			simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-				a, b := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
-				simtest.Exec(t, a, "create table u (id bigserial); insert into u default values; commit; begin;"+c.first)
+			simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+				a, b := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
+				simbed.Exec(t, a, "create table u (id bigserial); insert into u default values; commit; begin;"+c.first)
 				var wg sync.WaitGroup
 				wg.Go(func() { // ends with the transaction
 					_, err := a.Exec(t.Context(), "select pg_sleep(1);"+c.end)
@@ -112,7 +112,7 @@ func TestNextvalWaitsForChanges(t *testing.T) {
 				})
 				began := time.Now()
 				results, err := b.PgConn().Exec(t.Context(), c.second).ReadAll()
-				got := simtest.SQLState(err)
+				got := simbed.SQLState(err)
 				if err == nil {
 					got = string(results[len(results)-1].Rows[0][0])
 				}
@@ -127,9 +127,9 @@ func TestNextvalWaitsForChanges(t *testing.T) {
 // The counters stand for the storage: they outlive all nodes, and a node needs the storage to draw.
 func TestSequencesNeedTheStorage(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		sim := simtest.Start(t, simnode.Config{InMemory: true})
-		conn := simtest.Connect(t, sim, 1)
-		simtest.Exec(t, conn, "create sequence s; commit; begin isolation level repeatable read; select nextval('s')")
+		sim := simbed.Start(t, simnode.Config{InMemory: true})
+		conn := simbed.Connect(t, sim, 1)
+		simbed.Exec(t, conn, "create sequence s; commit; begin isolation level repeatable read; select nextval('s')")
 		var stopped []simnode.Undo
 		for az := 1; az <= 3; az++ {
 			undo, err := sim.StopAZ(az)
@@ -137,7 +137,7 @@ func TestSequencesNeedTheStorage(t *testing.T) {
 			stopped = append(stopped, undo)
 		}
 		time.Sleep(time.Second)
-		simtest.Fails(t, conn, "57P03", "select nextval('s')")
+		simbed.Fails(t, conn, "57P03", "select nextval('s')")
 		for _, undo := range stopped {
 			undo()
 		}
@@ -147,7 +147,7 @@ func TestSequencesNeedTheStorage(t *testing.T) {
 		for _, n := range sim.Nodes() {
 			require.NoError(t, n.Start())
 		}
-		simtest.Ready(t, sim)
+		simbed.Ready(t, sim)
 		assert.Equal(t, "2 3 4", inTurn(t, sim, 3, "select nextval('s')"))
 	})
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 const shiftsSchema = `create table shifts (id int primary key, day bigint, n int);
@@ -45,32 +45,32 @@ func answerTo(t *testing.T, conn *pgx.Conn, sql string) (text string, err error)
 // interleave runs random transactions on three nodes, and each one that commits again, alone,
 // on a copy. It stops at the first answer that differs there.
 func interleave(t *testing.T, level string, seed uint64) (commits int, anomaly string) {
-	sim := simtest.Start(t, simnode.Config{InMemory: true})
-	alone, conns := simtest.Connect(t, sim, 1), []*pgx.Conn{simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2), simtest.Connect(t, sim, 3)}
-	simtest.Exec(t, alone, shiftsSchema+"; create table log (n int); create schema copy; set search_path = copy;"+shiftsSchema)
+	sim := simbed.Start(t, simnode.Config{InMemory: true})
+	alone, conns := simbed.Connect(t, sim, 1), []*pgx.Conn{simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2), simbed.Connect(t, sim, 3)}
+	simbed.Exec(t, alone, shiftsSchema+"; create table log (n int); create schema copy; set search_path = copy;"+shiftsSchema)
 	r := rand.New(rand.NewPCG(seed, 0))
 	var ran [3][][2]string
 	for range 1500 {
 		i, sql := r.IntN(3), shiftStatement(r)
 		if ran[i] == nil { // it writes, so its place in the serial order is its commit
-			simtest.Exec(t, conns[i], "begin isolation level "+level+"; insert into log values (1)")
+			simbed.Exec(t, conns[i], "begin isolation level "+level+"; insert into log values (1)")
 		} else if len(ran[i]) == 2 {
 			sql = "commit"
 		}
 		got, err := answerTo(t, conns[i], sql)
 		switch {
 		case err != nil:
-			require.Equal(t, "40001", simtest.SQLState(err), sql)
-			simtest.Exec(t, conns[i], "rollback")
+			require.Equal(t, "40001", simbed.SQLState(err), sql)
+			simbed.Exec(t, conns[i], "rollback")
 			ran[i] = nil
 		case sql == "commit":
-			simtest.Exec(t, alone, "begin")
+			simbed.Exec(t, alone, "begin")
 			for _, step := range ran[i] {
 				if want, _ := answerTo(t, alone, step[0]); want != step[1] {
 					return commits, fmt.Sprintf("%s gave %s, and alone %s", step[0], step[1], want)
 				}
 			}
-			simtest.Exec(t, alone, "commit")
+			simbed.Exec(t, alone, "commit")
 			commits, ran[i] = commits+1, nil
 		default:
 			ran[i] = append(ran[i], [2]string{sql, got})
@@ -99,14 +99,14 @@ func TestSerializableConflictsAreNarrow(t *testing.T) {
 		virtualtime.Test(t, func(t *testing.T) {
 			const book = `begin isolation level serializable;
 				insert into shifts select %d, %d, 0 where not exists (select from shifts where day = %[2]d)`
-			sim := simtest.Start(t, simnode.Config{InMemory: true})
-			one, two := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
-			simtest.Exec(t, one, shiftsSchema)
-			simtest.Exec(t, one, fmt.Sprintf(book, 100, 10))
-			simtest.Exec(t, two, fmt.Sprintf(book, 101, day))
-			simtest.Exec(t, one, "commit")
+			sim := simbed.Start(t, simnode.Config{InMemory: true})
+			one, two := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
+			simbed.Exec(t, one, shiftsSchema)
+			simbed.Exec(t, one, fmt.Sprintf(book, 100, 10))
+			simbed.Exec(t, two, fmt.Sprintf(book, 101, day))
+			simbed.Exec(t, one, "commit")
 			_, err := two.Exec(t.Context(), "commit")
-			require.Equal(t, want, simtest.SQLState(err))
+			require.Equal(t, want, simbed.SQLState(err))
 		})
 	}
 }

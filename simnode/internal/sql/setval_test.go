@@ -9,17 +9,17 @@ import (
 
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // Sessions of one node that call setval and ANALYZE at once don't conflict.
 func TestSetvalAndAnalyzeAtOnce(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		sim := simtest.Start(t, simnode.Config{InMemory: true})
-		simtest.Exec(t, simtest.Connect(t, sim, 1), "create table t (n serial)")
+		sim := simbed.Start(t, simnode.Config{InMemory: true})
+		simbed.Exec(t, simbed.Connect(t, sim, 1), "create table t (n serial)")
 		var wg sync.WaitGroup
 		for range 4 {
-			conn := simtest.Connect(t, sim, 1)
+			conn := simbed.Connect(t, sim, 1)
 			wg.Go(func() { // ends after its rounds
 				for range 5 {
 					_, err := conn.Exec(t.Context(), "select setval('t_n_seq', 5); insert into t default values; analyze t")
@@ -42,13 +42,13 @@ func TestNodesShareASmallSequence(t *testing.T) {
 		{"create sequence s; select nextval('s'); alter sequence s maxvalue 4", "2 3 4 2200H"},
 	} {
 		t.Run(c.setup, func(t *testing.T) {
-			simtest.Virtual(t, simnode.Config{SequenceBlocks: true}, func(t *testing.T, sim *simnode.Sim) {
-				simtest.Exec(t, simtest.Connect(t, sim, 3), c.setup)
+			simbed.Virtual(t, simnode.Config{SequenceBlocks: true}, func(t *testing.T, sim *simnode.Sim) {
+				simbed.Exec(t, simbed.Connect(t, sim, 3), c.setup)
 				var got []string
 				for i := range strings.Fields(c.want) {
 					var next string
-					err := simtest.Connect(t, sim, 1+i%3).QueryRow(t.Context(), "select nextval('s')::text").Scan(&next)
-					got = append(got, next+simtest.SQLState(err))
+					err := simbed.Connect(t, sim, 1+i%3).QueryRow(t.Context(), "select nextval('s')::text").Scan(&next)
+					got = append(got, next+simbed.SQLState(err))
 				}
 				assert.Equal(t, c.want, strings.Join(got, " "))
 			})

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 const skewSchema = `create table flags (n int);
@@ -59,14 +59,14 @@ func TestSerializableFindsEveryKindOfRead(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			reader, writer := c.read+"; insert into flags values (1)", "table flags; "+c.write
 			for _, order := range [][2]string{{reader, writer}, {writer, reader}} {
-				simtest.Apart(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-					first, second := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
-					simtest.Exec(t, first, skewSchema)
-					simtest.Exec(t, first, "begin isolation level serializable; "+order[0])
-					simtest.Exec(t, second, "begin isolation level serializable; "+order[1])
-					simtest.Exec(t, first, "commit")
+				simbed.Apart(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+					first, second := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
+					simbed.Exec(t, first, skewSchema)
+					simbed.Exec(t, first, "begin isolation level serializable; "+order[0])
+					simbed.Exec(t, second, "begin isolation level serializable; "+order[1])
+					simbed.Exec(t, first, "commit")
 					_, err := second.Exec(t.Context(), "commit")
-					require.Equal(t, "40001", simtest.SQLState(err), order[1])
+					require.Equal(t, "40001", simbed.SQLState(err), order[1])
 				})
 			}
 		})

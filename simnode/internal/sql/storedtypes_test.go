@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // Stored SQL that uses a type, and a change of that type on another node, never both commit.
@@ -32,15 +32,15 @@ func TestStoredSQLBesideAChangedType(t *testing.T) {
 	} {
 		for _, order := range [][]string{{c.change, c.use}, {c.use, c.change}} {
 			t.Run(order[0], func(t *testing.T) {
-				simtest.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
-					first, second := simtest.Connect(t, sim, 1), simtest.Connect(t, sim, 2)
-					simtest.Exec(t, first, `create type m as enum ('a'); create type pair as (v m);
+				simbed.Virtual(t, simnode.Config{}, func(t *testing.T, sim *simnode.Sim) {
+					first, second := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
+					simbed.Exec(t, first, `create type m as enum ('a'); create type pair as (v m);
 					create function f() returns m immutable language sql as 'select enum_first(null::m)'`)
-					simtest.Exec(t, first, "begin; "+order[0])
-					simtest.Exec(t, second, "begin; "+order[1])
-					simtest.Exec(t, first, "commit")
+					simbed.Exec(t, first, "begin; "+order[0])
+					simbed.Exec(t, second, "begin; "+order[1])
+					simbed.Exec(t, first, "commit")
 					_, err := second.Exec(t.Context(), "commit")
-					assert.Equal(t, "40001", simtest.SQLState(err), order)
+					assert.Equal(t, "40001", simbed.SQLState(err), order)
 				})
 			})
 		}

@@ -14,7 +14,7 @@ import (
 	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode"
-	"github.com/anywriter/anywriter/simnode/internal/simtest"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
 )
 
 // forgetText takes out of a PostgreSQL server what the simulator doesn't carry over: the comments on
@@ -48,7 +48,7 @@ func TestClientTools(t *testing.T) {
 	longtest.Skip(t)
 	theirs := referee(t).DSN()
 	simulated := func() string {
-		return "postgres://postgres@" + simtest.Start(t, simnode.Config{Nodes: 1}).Node(1).Addr() + "/postgres?sslmode=disable"
+		return "postgres://postgres@" + simbed.Start(t, simnode.Config{Nodes: 1}).Node(1).Addr() + "/postgres?sslmode=disable"
 	}
 	ours := simulated()
 	binaries, err := pgtest.Find()
