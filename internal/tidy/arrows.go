@@ -15,6 +15,12 @@ const fixtures = "internal/drivertest"
 // simFixtures serves the simulator's tests alone, and so stands in no wing.
 const simFixtures = simulator + "simbed"
 
+// testPackage gives users the driver on a simulated cluster, and so imports both halves.
+const testPackage = "simnode/simtest"
+
+// seam has the types of the simulator's public seam, which every wing may import.
+const seam = "simnode/hook"
+
 // virtualTime is the package through which tests enter testing/synctest.
 const virtualTime = "internal/virtualtime"
 
@@ -110,6 +116,8 @@ func forbiddenImport(from, path string) string {
 		return ""
 	case local == fixtures, local == simFixtures, local == virtualTime, local == "internal/longtest":
 		return "only tests may"
+	case from == testPackage && (local == "driver" || local == "cluster"), local == seam && covers("simnode/...", from):
+		return ""
 	}
 	for _, rule := range forbidden {
 		if !covers(rule.from, from) {
