@@ -19,8 +19,9 @@ const dialLimit = 10 * time.Second
 
 // Server is the PostgreSQL server behind the nodes. It is safe for concurrent use.
 type Server struct {
-	config *pgconn.Config
-	places []place
+	config   *pgconn.Config
+	places   []place
+	observer observer
 }
 
 // place is a host with or without TLS, in the order in which they are tried.
@@ -40,6 +41,7 @@ func NewServer(dsn string) (*Server, error) {
 		config.ConnectTimeout = dialLimit
 	}
 	s := &Server{config: config, places: []place{{config.Host, config.Port, config.TLSConfig}}}
+	s.observer.turn = make(chan struct{}, 1)
 	for _, f := range config.Fallbacks {
 		if f.Host != config.Host || f.Port != config.Port {
 			return nil, fmt.Errorf("it names several servers (%s:%d and %s:%d), but all nodes need the same one", config.Host, config.Port, f.Host, f.Port)
