@@ -26,7 +26,11 @@ func (e *Error) Error() string {
 	if !errors.As(e.Err, &refused) {
 		return fmt.Sprintf("%s:%d: %v", e.File, e.Line, e.Err)
 	}
-	text := fmt.Sprintf("%s:%d: %s (SQLSTATE %s)", e.File, e.Line, refused.Message, refused.Code)
+	message, _, cut := strings.Cut(refused.Message, "\n") // after an open quote it has the rest of the file
+	if cut {
+		message += "…"
+	}
+	text := fmt.Sprintf("%s:%d: %s (SQLSTATE %s)", e.File, e.Line, message, refused.Code)
 	for _, more := range []string{refused.Detail, refused.Hint} {
 		if more != "" {
 			text += "\n\t" + more
