@@ -8,9 +8,11 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 
+	"github.com/anywriter/anywriter/cmd/anywriter/internal/child"
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
 )
 
@@ -22,7 +24,8 @@ commands:
   demo    run a bank on a simulated cluster while its nodes are killed, frozen
           and partitioned; exit status 0 only if nothing was lost. With
           --compare, measure a single writer beside it
-  sim     keep a simulated cluster on loopback ports, for psql and programs
+  sim     keep a simulated cluster on loopback ports, for psql and programs,
+          or run one command against a fresh cluster
   fence   install, inspect or purge the table of the commit fence
   version print the version
 
@@ -42,7 +45,13 @@ var errUsage = errors.New("usage")
 // errVerdict marks a run whose verdict, already printed, is not clean.
 var errVerdict = errors.New("the verdict is not clean")
 
+// exitStatus ends the command with a status. What there was to say has been printed.
+type exitStatus int
+
+func (s exitStatus) Error() string { return fmt.Sprint("exit status ", int(s)) }
+
 func main() {
+	child.Adopt()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
@@ -54,6 +63,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		_, _ = io.WriteString(stderr, usage)
 		return exitUsage
 	}
+	rawStderr := stderr
 	stderr = newRedactor(stderr, args)
 	var err error
 	switch args[0] {
@@ -66,7 +76,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	case "demo":
 		err = runDemo(ctx, args[1:], stdout, stderr)
 	case "sim":
-		err = runSim(ctx, args[1:], stdout, stderr)
+		err = runSim(ctx, args[1:], stdout, stderr, rawStderr)
 	case "fence":
 		err = runFence(ctx, args[1:], stdout, stderr)
 	case "help", "-h", "-help", "--help":
@@ -75,7 +85,10 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		_, _ = fmt.Fprintf(stderr, "anywriter: unknown command %q\n\n%s", args[0], usage)
 		return exitUsage
 	}
+	var passed exitStatus
 	switch {
+	case errors.As(err, &passed):
+		return int(passed)
 	case err == nil, errors.Is(err, flag.ErrHelp):
 		return exitOK
 	case errors.Is(err, errUsage):
@@ -109,6 +122,14 @@ func parseFlags(flags *flag.FlagSet, args []string, stderr io.Writer) error {
 		return badUsage(stderr, "%s takes no argument %q, only flags", flags.Name(), flags.Arg(0))
 	}
 	return nil
+}
+
+// splitCommand cuts a command line at its first "--". The command is nil if there is no "--".
+func splitCommand(args []string) (own, command []string) {
+	if i := slices.Index(args, "--"); i >= 0 {
+		return args[:i], args[i+1:]
+	}
+	return args, nil
 }
 
 // badUsage prints what is wrong with the command line.

@@ -16,7 +16,10 @@ import (
 	"go.uber.org/goleak"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	playRole()
+	goleak.VerifyTestMain(m)
+}
 
 func command(t *testing.T, args ...string) (status int, stdout, stderr string) {
 	t.Helper()
@@ -110,6 +113,11 @@ func TestBadCommandLines(t *testing.T) {
 		{[]string{"sim", "--nodes", "0"}, "allowed are 1 to 16"},
 		{[]string{"sim", "--port", "65535"}, "allowed are 0 to 65533"},
 		{[]string{"sim", "--http", "70000"}, "want PORT or HOST:PORT"},
+		{[]string{"sim", "--"}, "a command must follow --"},
+		{[]string{"sim", "psql"}, `takes no argument "psql"`},
+		{[]string{"sim", "--faults", "kill,arson"}, `"arson", allowed are all, kill, freeze`},
+		{[]string{"sim", "--faults", "slow", "--postgres", "host=a"}, "needs the simulated storage"},
+		{[]string{"sim", "--init", ""}, "want a file or a folder"},
 		{[]string{"status", ""}, "needs a data source name"},
 		{[]string{"status", "host=a", "--interval", "1ms"}, "allowed are 100ms"},
 		{[]string{"status", "--timeout", "postgres://u:secret@a"}, "invalid value (not shown)"},

@@ -7,8 +7,11 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"os"
+	"sync"
 	"time"
 
+	"github.com/anywriter/anywriter/cmd/anywriter/internal/child"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -18,59 +21,122 @@ const startPatience = 10 * time.Second
 // farewellPatience is how long clients have to read that their node goes.
 const farewellPatience = time.Second
 
-// runSim keeps a cluster until ctx ends.
-func runSim(ctx context.Context, args []string, stdout, stderr io.Writer) error {
-	flags := flag.NewFlagSet("sim", flag.ContinueOnError)
-	nodes := flags.Int("nodes", 3, fmt.Sprintf("database nodes, 1 to %d", simnode.MaxNodes))
-	port := flags.Int("port", 6432, "TCP port of node 1; the others follow; 0 takes free ports")
+// simFlags are the command line of sim.
+type simFlags struct {
+	config  simnode.Config
+	schema  schemaFlag
+	faults  faultsFlag
+	http    httpFlag
+	command []string // nil without "--"
+}
+
+func parseSim(args []string, stderr io.Writer) (f simFlags, err error) {
+	cfg, flags := &f.config, flag.NewFlagSet("sim", flag.ContinueOnError)
+	flags.Usage = func() {
+		_, _ = io.WriteString(stderr, "usage: anywriter sim [flags] [-- COMMAND...]\n\nA command finds node 1 in DATABASE_URL and all nodes in "+dsnVariable+".\n\nflags:\n")
+		flags.PrintDefaults()
+	}
+	args, f.command = splitCommand(args)
+	port := 6432
+	if f.command != nil {
+		port = 0 // so that several can run at once
+	}
+	flags.IntVar(&cfg.Nodes, "nodes", 3, fmt.Sprintf("database nodes, 1 to %d", simnode.MaxNodes))
+	flags.IntVar(&cfg.Port, "port", port, "TCP port of node 1; the others follow; 0 takes free ports, and is the default with a command")
 	eventual := flags.Bool("eventual", false, "answer commits before the other nodes' caches have them")
-	postgres := flags.String("postgres", "", "URL of a PostgreSQL server that runs the SQL and stands for the storage")
-	blocks := flags.Bool("sequence-blocks", false, "let each node take sequence values in blocks, out of order across nodes")
+	flags.StringVar(&cfg.Postgres, "postgres", "", "URL of a PostgreSQL server that runs the SQL and stands for the storage")
+	flags.BoolVar(&cfg.SequenceBlocks, "sequence-blocks", false, "let each node take sequence values in blocks, out of order across nodes")
 	memory := flags.Int64("statement-memory-mb", 0, "memory limit of a statement in MiB (default 1024)")
 	single := flags.Bool("single-writer", false, "let node 1 write and the others be replicas, behind a cluster endpoint and a reader endpoint")
-	aurora := flags.Bool("aurora", false, "like --single-writer, with nodes that answer as Aurora PostgreSQL")
-	promote := flags.Duration("promote-after", 0, "how long the single writer is lost until a replica is promoted (default 5s)")
-	delay := flags.Duration("endpoint-delay", 0, "how late the endpoints follow a failover (default 5s)")
-	var http httpFlag
-	if err := parseFlags(flags, http.define(flags, args), stderr); err != nil {
-		return err
+	flags.BoolVar(&cfg.Aurora, "aurora", false, "like --single-writer, with nodes that answer as Aurora PostgreSQL")
+	flags.DurationVar(&cfg.PromoteAfter, "promote-after", 0, "how long the single writer is lost until a replica is promoted (default 5s)")
+	flags.DurationVar(&cfg.EndpointDelay, "endpoint-delay", 0, "how late the endpoints follow a failover (default 5s)")
+	flags.Uint64Var(&cfg.Seed, "seed", 0, "seed of the cluster and of the schedule of --faults")
+	f.schema.define(flags)
+	if err := parseFlags(flags, f.http.define(flags, f.faults.define(flags, args)), stderr); err != nil {
+		return f, err
 	}
-	if *nodes < 1 || *nodes > simnode.MaxNodes {
-		return badUsage(stderr, "--nodes is %d, allowed are 1 to %d", *nodes, simnode.MaxNodes)
-	}
-	if *port < 0 || *port+*nodes-1 > 65535 {
-		return badUsage(stderr, "--port is %d, allowed are 0 to %d with %d nodes", *port, 65536-*nodes, *nodes)
-	}
-	if *memory < 0 || *memory > 1<<20 {
-		return badUsage(stderr, "--statement-memory-mb is %d, allowed are 1 to 1048576", *memory)
-	}
-	cfg := simnode.Config{Nodes: *nodes, Port: *port, Postgres: *postgres, SequenceBlocks: *blocks, StatementMemoryBytes: *memory << 20}
-	cfg.SingleWriter, cfg.Aurora, cfg.PromoteAfter, cfg.EndpointDelay = *single || *aurora, *aurora, *promote, *delay
-	if err := checkSingleWriter(cfg, stderr); err != nil {
-		return err
-	}
+	cfg.StatementMemoryBytes, cfg.SingleWriter = *memory<<20, *single || cfg.Aurora
 	if *eventual {
 		cfg.Mode = simnode.Eventual
 	}
-	starting, cancel := context.WithTimeout(ctx, startPatience)
-	defer cancel()
-	sim, err := simnode.Start(starting, cfg)
+	switch {
+	case cfg.Nodes < 1 || cfg.Nodes > simnode.MaxNodes:
+		return f, badUsage(stderr, "--nodes is %d, allowed are 1 to %d", cfg.Nodes, simnode.MaxNodes)
+	case cfg.Port < 0 || cfg.Port+cfg.Nodes-1 > 65535:
+		return f, badUsage(stderr, "--port is %d, allowed are 0 to %d with %d nodes", cfg.Port, 65536-cfg.Nodes, cfg.Nodes)
+	case *memory < 0 || *memory > 1<<20:
+		return f, badUsage(stderr, "--statement-memory-mb is %d, allowed are 1 to 1048576", *memory)
+	case f.command != nil && len(f.command) == 0:
+		return f, badUsage(stderr, "a command must follow --")
+	}
+	return f, errors.Join(f.faults.resolve(*cfg, stderr), checkSingleWriter(*cfg, stderr))
+}
+
+// runSim keeps a cluster until ctx ends, or until the command ends if there is one. The command
+// writes to stdout and rawStderr.
+func runSim(ctx context.Context, args []string, stdout, stderr, rawStderr io.Writer) (err error) {
+	f, err := parseSim(args, stderr)
 	if err != nil {
 		return err
 	}
+	starting, cancel := context.WithTimeout(ctx, startPatience)
+	defer cancel()
+	sim, err := simnode.Start(starting, f.config)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		farewell(sim)
+		err = errors.Join(err, sim.Close())
+	}()
+	if err := f.schema.load(ctx, plainURL(sim)); err != nil {
+		return err
+	}
+	// A command may survive Ctrl-C, as psql does, and its cluster must then go on.
+	running, stop := context.WithCancel(context.WithoutCancel(ctx))
+	defer stop()
 	pageLine, stopPage := "", func() {}
-	if http.on() {
-		if pageLine, stopPage, err = serveSim(ctx, http, sim, stderr); err != nil {
-			return errors.Join(err, sim.Close())
+	if f.http.on() {
+		if pageLine, stopPage, err = serveSim(running, f.http, sim, stderr); err != nil {
+			return err
 		}
 	}
-	printCluster(stdout, sim, *postgres != "")
-	_, _ = fmt.Fprintln(stdout, pageLine)
-	printEvents(ctx, stdout, sim)
-	stopPage()
-	_, _ = fmt.Fprintln(stdout, "closing the cluster")
-	farewell(sim)
-	return sim.Close()
+	defer stopPage()
+	var joined sync.WaitGroup
+	defer joined.Wait()
+	defer stop()
+	joined.Go(func() { f.faults.play(running, sim, f.config.Seed) }) // ends with stop
+	if f.command == nil {
+		printCluster(stdout, sim, f.config.Postgres != "")
+		_, _ = fmt.Fprintln(stdout, pageLine)
+		printEvents(ctx, stdout, sim)
+		_, _ = fmt.Fprintln(stdout, "closing the cluster")
+		return nil
+	}
+	_, _ = io.WriteString(stderr, pageLine)
+	if f.faults.kinds != nil {
+		joined.Go(func() { printEvents(running, stderr, sim) }) // ends with stop
+	}
+	env := append(child.Environment(os.Environ(), plainURL(sim)), dsnVariable+"="+sim.DSN())
+	status, err := child.Attach(ctx, f.command, env, stdout, rawStderr)
+	if err != nil {
+		_, _ = fmt.Fprintln(stderr, "anywriter:", err)
+	}
+	return exitStatus(status)
+}
+
+// plainURL returns a URL with one host that takes writes: the cluster endpoint, or node 1.
+func plainURL(sim *simnode.Sim) string {
+	if sim.Writer() != nil {
+		return sim.ClusterDSN()
+	}
+	dsn, err := url.Parse(sim.DSN())
+	if err != nil {
+		return sim.DSN() // the simulator has made it
+	}
+	dsn.Host = sim.Nodes()[0].Addr()
+	return dsn.String()
 }
 
 // checkSingleWriter refuses flags of the single writer that don't fit the others.
@@ -111,12 +177,16 @@ func printCluster(w io.Writer, sim *simnode.Sim, postgres bool) {
 	}
 	dsn.User = url.User(dsn.User.Username())
 	_, _ = fmt.Fprintf(w, "  DSN    %s\n", dsn)
-	dsn.RawQuery = ""
 	if sim.Writer() != nil {
 		_, _ = fmt.Fprintf(w, "  writer %s\n  reader %s\n", sim.ClusterDSN(), sim.ReaderDSN())
 	}
 	for _, n := range sim.Nodes() {
 		dsn.Host = n.Addr()
+		_, _ = fmt.Fprintf(w, "  URL %-2d %s\n", n.Number(), dsn)
+	}
+	_, _ = fmt.Fprintln(w)
+	for _, n := range sim.Nodes() {
+		dsn.Host, dsn.RawQuery = n.Addr(), ""
 		_, _ = fmt.Fprintf(w, "  node %d psql \"%s\"\n", n.Number(), dsn)
 	}
 }

@@ -1,0 +1,91 @@
+package child
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"os/signal"
+	"runtime"
+	"sync"
+	"syscall"
+
+	"golang.org/x/term"
+)
+
+// The exit statuses that shells give.
+const (
+	statusCannotRun = 126
+	statusNotFound  = 127
+	statusSignal    = 128 // plus the signal's number
+)
+
+// Attach runs a program on this process's standard input, passes signals on to it, and returns its
+// exit status as a shell would. It doesn't start the program if ctx has ended; later, the program
+// decides whether a signal ends it. With an error the status is 126, 127 or that of Ctrl-C.
+func Attach(ctx context.Context, argv, env []string, stdout, stderr io.Writer) (status int, err error) {
+	signals := make(chan os.Signal, 8)
+	signal.Notify(signals, Signals()...)
+	defer signal.Stop(signals)
+	if ctx.Err() != nil {
+		return statusSignal + int(syscall.SIGINT), errors.New("interrupted before the command started")
+	}
+	// To read from the terminal, the program must stay in the terminal's process group.
+	apart := !term.IsTerminal(int(os.Stdin.Fd()))
+	cmd := exec.Command(argv[0], argv[1:]...)
+	cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = env, os.Stdin, stdout, stderr
+	cmd.SysProcAttr, cmd.WaitDelay = attributes(apart), draining
+	runtime.LockOSThread() // on Linux the program dies with the thread that has started it
+	defer runtime.UnlockOSThread()
+	if err := cmd.Start(); errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
+		return statusNotFound, fmt.Errorf("%w: %w", ErrStart, err)
+	} else if err != nil {
+		return statusCannotRun, fmt.Errorf("%w: %w", ErrStart, err)
+	}
+	running, ended := context.WithCancel(context.WithoutCancel(ctx))
+	var joined sync.WaitGroup
+	joined.Go(func() { forward(running, signals, cmd.Process, apart) }) // ends with the program
+	joined.Go(func() { reapOrphans(running, cmd.Process.Pid) })         // ends with the program
+	err = cmd.Wait()
+	ended()
+	joined.Wait()
+	if apart {
+		_ = signalGroup(cmd.Process, os.Kill) // mostly it is empty
+	}
+	killOrphans()
+	if cmd.ProcessState == nil {
+		return statusCannotRun, err
+	}
+	if wait, ok := cmd.ProcessState.Sys().(syscall.WaitStatus); ok && wait.Signaled() {
+		return statusSignal + int(wait.Signal()), nil
+	}
+	return cmd.ProcessState.ExitCode(), nil
+}
+
+// Signals returns those that ask a process to end, but for SIGHUP under nohup.
+func Signals() []os.Signal {
+	signals := []os.Signal{os.Interrupt, syscall.SIGTERM, syscall.SIGQUIT}
+	if !signal.Ignored(syscall.SIGHUP) {
+		signals = append(signals, syscall.SIGHUP)
+	}
+	return signals
+}
+
+// forward passes signals on until ctx ends.
+func forward(ctx context.Context, signals <-chan os.Signal, p *os.Process, apart bool) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case s := <-signals:
+			if apart {
+				_ = signalGroup(p, s)
+			} else if s != os.Interrupt && s != syscall.SIGQUIT { // the terminal has sent those to the program too
+				_ = p.Signal(s)
+			}
+		}
+	}
+}

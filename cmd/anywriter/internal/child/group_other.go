@@ -1,0 +1,18 @@
+//go:build !unix
+
+package child
+
+import (
+	"os"
+	"syscall"
+)
+
+func attributes(bool) *syscall.SysProcAttr { return dieWithParent(nil) }
+
+// signalGroup reaches the program alone. The console sends Ctrl-C to all its processes.
+func signalGroup(p *os.Process, s os.Signal) error {
+	if s == os.Interrupt {
+		return nil
+	}
+	return p.Kill()
+}
