@@ -2,6 +2,7 @@ package sqlfile
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io/fs"
 	"path"
@@ -10,8 +11,11 @@ import (
 	"strings"
 )
 
-// find returns the files that the patterns name, each once.
-func find(fsys fs.FS, patterns []string) ([]string, error) {
+// Find returns the files that Load would run, in its order, each once.
+func Find(fsys fs.FS, patterns ...string) ([]string, error) {
+	if fsys == nil {
+		return nil, errors.New("the file system of the SQL files is nil")
+	}
 	if len(patterns) == 0 {
 		patterns = []string{"."}
 	}

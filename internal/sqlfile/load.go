@@ -53,10 +53,7 @@ func (e *Error) Unwrap() error { return e.Err }
 // A migration runs in one transaction where its tool would use one. In the output of pg_dump,
 // owners and privileges of roles that don't exist are skipped, and its settings end with the file.
 func Load(ctx context.Context, conn *pgconn.PgConn, fsys fs.FS, patterns ...string) error {
-	if fsys == nil {
-		return errors.New("the file system of the SQL files is nil")
-	}
-	names, err := find(fsys, patterns)
+	names, err := Find(fsys, patterns...)
 	if err != nil {
 		return err
 	}
