@@ -23,6 +23,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/schema/sequence"
 	"github.com/anywriter/anywriter/simnode/internal/server/auth"
 	"github.com/anywriter/anywriter/simnode/internal/server/relay"
+	"github.com/anywriter/anywriter/simnode/internal/server/seam"
 	"github.com/anywriter/anywriter/simnode/internal/server/session"
 	"github.com/anywriter/anywriter/simnode/internal/server/wire"
 	"github.com/anywriter/anywriter/simnode/internal/storage/service"
@@ -48,6 +49,7 @@ type Sim struct {
 	locks     *lock.Cluster // nil if the nodes share none
 	sequences sequence.Counters
 	cancels   *wire.CancelRegistry
+	seam      seam.Hub
 	engine    *session.SQL
 	roles     []catalog.Role
 	log       *evlog.Log
@@ -249,6 +251,7 @@ func (s *Sim) Close() error {
 		n.stop(true)
 	}
 	join()
+	s.postgres.Close()
 	s.volume.Close()
 	s.changing <- struct{}{} // a change of members ends with the nodes and the volume
 	s.fabric.Close()
