@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"time"
 )
 
@@ -73,6 +74,9 @@ type Config struct {
 	// nodes in front of it. What concerns caches and storage nodes returns
 	// ErrNotSimulated.
 	Postgres string
+	// Image is what the cluster begins with, from Sim.Image. Nil is an empty cluster. The start takes
+	// no longer with more rows.
+	Image *Image
 	// Roles maps further roles to their passwords. As soon as one role has a
 	// password, every client authenticates by SCRAM-SHA-256, and a role without one
 	// cannot log in: put "postgres" here too to keep it. DSN has no password.
@@ -105,6 +109,11 @@ func (c Config) withDefaults() Config {
 	if c.SingleWriter = c.SingleWriter || c.Aurora; c.SingleWriter {
 		c.PromoteAfter, c.EndpointDelay = cmp.Or(c.PromoteAfter, 5*time.Second), cmp.Or(c.EndpointDelay, 5*time.Second)
 	}
+	if c.Image != nil && len(c.Image.roles) > 0 {
+		roles := maps.Clone(c.Image.roles)
+		maps.Copy(roles, c.Roles)
+		c.Roles = roles
+	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -125,6 +134,10 @@ func (c Config) validate() error {
 		return fmt.Errorf("simnode: Latency %v and Jitter %v may not be negative", c.Latency, c.Jitter)
 	case c.Port < 0 || c.Port > 0 && c.Port+c.Nodes-1 > 65535:
 		return fmt.Errorf("simnode: ports %d to %d are asked for, allowed are 1 to 65535", c.Port, c.Port+c.Nodes-1)
+	case c.Image != nil && c.Image.rows == nil:
+		return errors.New("simnode: Image does not come from Sim.Image")
+	case c.Image != nil && c.Postgres != "":
+		return errors.New("simnode: Image needs the simulated storage, not Postgres")
 	case c.Postgres != "" && len(c.Roles) > 0:
 		return errors.New("simnode: Roles are set together with Postgres, whose server has its own")
 	case c.Postgres != "" && c.Sabotage != 0:

@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	mathrand "math/rand/v2"
 	"net"
 	"net/url"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -59,6 +61,10 @@ type Sim struct {
 	control   *control                // nil without Config.SingleWriter
 	postgres  *relay.Server           // nil without Config.Postgres
 	troubles  atomic.Int64            // faults of the network that are in force
+
+	faults     faultBook      // see Injections
+	generation uint64         // how many images lie between an empty cluster and this one
+	random     *mathrand.Rand // see newRandom
 
 	over chan struct{} // closed when Close has taken everything down
 
@@ -132,6 +138,8 @@ func build(cfg Config) (*Sim, error) {
 		over:      make(chan struct{}),
 	}
 	store.Created = s.admitCreated
+	cfg.Image.restore(s)
+	s.random = newRandom(cfg.Seed, s.generation)
 	members := make([]txlog.NodeID, cfg.Nodes)
 	for i := range members {
 		members[i] = txlog.NodeID(i + 1)
@@ -139,7 +147,10 @@ func build(cfg Config) (*Sim, error) {
 	if cfg.SingleWriter {
 		members = members[:1]
 	}
-	s.volume, err = service.Start(service.Config{Fabric: s.fabric, Clock: s.clock, Members: members, StorageNodes: storageNodes, AZs: storageAZs, Log: s.log})
+	s.volume, err = service.Start(service.Config{
+		Fabric: s.fabric, Clock: s.clock, Members: members, Base: cfg.Image.cache().Checkpoint(),
+		StorageNodes: storageNodes, AZs: storageAZs, Log: s.log,
+	})
 	if err != nil {
 		for _, ln := range listeners {
 			if ln != nil {
@@ -205,14 +216,15 @@ func (s *Sim) dsnOf(hosts string) string {
 // Dial connects to a node in memory, without a socket, by its address in DSN. It
 // has the signature of a DialFunc, for pgx and for the driver, and works in
 // testing/synctest. Errors are those of a network: connection refused by a killed
-// node, the context's error across a black hole.
+// node, the context's error across a black hole. A Unix socket in any folder stands for the
+// node with its port.
 //
 // It also knows the endpoints of Config.SingleWriter. With Config.Aurora it takes Aurora's host
 // names in any domain and with any port: db.cluster-x.example, db.cluster-ro-x.example and
 // instance-2.x.example.
 func (s *Sim) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	for _, n := range s.everyNode() {
-		if addr == n.Addr() || addr == nodeAddr(n.number).String() {
+		if addr == n.Addr() || addr == nodeAddr(n.number).String() || network == "unix" && path.Ext(addr) == "."+strconv.Itoa(n.port) {
 			return s.fabric.Dial(ctx, clientAddr(), nodeAddr(n.number))
 		}
 	}

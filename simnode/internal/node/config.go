@@ -80,6 +80,8 @@ type Config struct {
 	// notices; nil changes nothing. It gets the rows of a commit and returns those
 	// to apply, and must not change what it gets.
 	Tamper func(lsn txlog.LSN, writes []txlog.Write) []txlog.Write
+	// Image is what the log begins with. With it the node need not fetch that from the storage.
+	Image *mvcc.Image
 	// Compile computes the indexes of tables that have expressions or conditions; see
 	// mvcc.Store. Nil: such tables can't be used.
 	Compile mvcc.Compile

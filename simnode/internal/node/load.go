@@ -67,6 +67,9 @@ func (c *core) ownSkipped(p *pending) {
 
 // Load implements loader.
 func (c cache) Load(cp *checkpoint.Checkpoint) error {
+	if cp.LSN() == c.store.Applied() {
+		return nil // the store has begun with this image
+	}
 	for _, r := range cp.Records() {
 		if r.Record.Kind == message.RecordFence {
 			c.ledger.Fence(r.Record.Node, r.Record.Inc)

@@ -28,6 +28,7 @@ type Node struct {
 	inbox   inbox
 	done    chan struct{} // closed by Close
 	joined  chan struct{} // closed when the core loop has ended
+	started chan struct{} // closed when the node is ready for the first time
 	closing sync.Once
 	detach  func()
 	frozen  freezer
@@ -42,6 +43,8 @@ type Node struct {
 	armed   time.Duration // when timer fires; never if it doesn't
 	phase   phase         // as last logged
 	leased  bool          // as last logged
+
+	wasReady bool // started is closed
 }
 
 // never is a time that no node lives to see.
@@ -63,7 +66,8 @@ type facts struct {
 }
 
 // Start begins a life of a node: it returns at once, and the node serves when it
-// has its incarnation and has followed the log (see Ready). The cache starts empty.
+// has its incarnation and has followed the log (see Ready). The cache starts
+// with Config.Image.
 func Start(cfg Config) (*Node, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -72,10 +76,11 @@ func Start(cfg Config) (*Node, error) {
 	n := &Node{
 		cfg:     cfg,
 		addr:    nodeAddr(cfg.ID),
-		store:   mvcc.NewStore(),
+		store:   cfg.Image.NewStore(),
 		base:    cfg.Clock.Now(),
 		done:    make(chan struct{}),
 		joined:  make(chan struct{}),
+		started: make(chan struct{}),
 		tickets: make(map[txlog.TxID]*ticket),
 		armed:   never,
 		timer:   time.NewTimer(time.Hour),
@@ -87,6 +92,10 @@ func Start(cfg Config) (*Node, error) {
 	n.sequences = sequence.NewAllocator(n.fetchBlock)
 	core := cfg.core(cache{n.store, cfg.Ledger, cfg.Tamper})
 	n.core = newCore(core, n.now())
+	if base := cfg.Image.Checkpoint(); base.LSN() > 0 {
+		n.core.replica.Jump(base, base.LSN(), n.now())
+		n.core.drain(n.now())
+	}
 	n.detach = cfg.Fabric.AttachShared(n.addr, n.receive)
 	go n.loop() // ends when Close closes done
 	return n, nil
@@ -230,7 +239,14 @@ func (n *Node) publish(now time.Duration) {
 		n.cfg.Log.Add(n.addr.String(), "failed", text)
 	}
 	n.record(now < lease)
+	if !n.wasReady && now < min(lease, c.member.MajorityUntil()) {
+		n.wasReady = true
+		close(n.started)
+	}
 }
+
+// Started returns a channel that is closed when Ready is nil for the first time.
+func (n *Node) Started() <-chan struct{} { return n.started }
 
 // arm sets the timer if the core wants to be called before it fires.
 func (n *Node) arm(now time.Duration) {

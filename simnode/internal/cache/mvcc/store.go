@@ -15,7 +15,6 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/cache/notify"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
-	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
 // Store is one node's cache. NewStore makes an empty one, at LSN 0. It is safe for
@@ -58,21 +57,12 @@ type identity struct {
 
 // NewStore makes the cache of an empty cluster: it holds the system table with the
 // descriptors that every cluster begins with.
-func NewStore() *Store {
+func NewStore() *Store { return emptyImage().NewStore() }
+
+// newBareStore makes a store without any table.
+func newBareStore() *Store {
 	s := &Store{many: manyRows, locks: lock.NewManager(), pins: make(map[*Txn]txlog.LSN), parts: make(map[txlog.TxID]*part)}
 	s.identity.Store(&identity{})
-	s.initial = map[txlog.Key]bool{}
-	system := newTableData(catalog.Shared, catalog.Relations(), nil)
-	for _, rel := range catalog.Initial() {
-		row, err := catalog.EncodeRelation(rel)
-		if err != nil {
-			panic(err) // they are our own
-		}
-		tuples, _ := tuplesOf(system.table, row) // it has no indexes that could fail
-		s.initial[relationKey(rel.Database, rel.OID)] = true
-		system.push(relationKey(rel.Database, rel.OID), &version{encoded: types.EncodeRow(row, system.table.ColumnTypes()), rel: rel, tuples: tuples})
-	}
-	s.setTable(catalog.RelationsOID, system)
 	return s
 }
 

@@ -30,6 +30,9 @@ type tableData struct {
 	descriptor atomic.Pointer[rowEntry]
 	ready      bool // its indexes can be computed; guarded by Store.applyMu
 
+	// shared has the entries that the table has begun with. They are an Image's, and never change.
+	shared *btree.Map[txlog.Key, *rowEntry]
+
 	mu   sync.RWMutex
 	rows btree.Map[txlog.Key, *rowEntry]
 	// blocks are those that are packed, by key. No key of rows lies within one.
@@ -106,7 +109,8 @@ func lookUp[R any](rows *btree.Map[txlog.Key, *R], key txlog.Key) *R {
 	return row
 }
 
-// find gives the entry of a row, nil without one.
+// find gives the entry of a row, nil without one. The entry has every version that is applied at
+// the call, and may lack later ones: see adopt.
 func (td *tableData) find(key txlog.Key) *rowEntry {
 	td.mu.RLock()
 	entry, b := lookUp(&td.rows, key), td.around(key)
@@ -133,6 +137,8 @@ func (td *tableData) pushWith(key txlog.Key, v *version, in *intake) *rowEntry {
 		entry = in.newEntry()
 		entry.key = lasting(key, v.encoded)
 		td.rows.Load(entry.key, entry)
+	} else if td.shared != nil && lookUp(td.shared, key) == entry {
+		entry = td.adopt(entry)
 	}
 	older := entry.newest.Load()
 	for i, tuple := range v.tuples {

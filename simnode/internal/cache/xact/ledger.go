@@ -166,3 +166,18 @@ func (l *Ledger) Status(number uint64, lsn txlog.LSN) string {
 	}
 	return "committed"
 }
+
+// Given returns how many numbers the ledger has given out.
+func (l *Ledger) Given() uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.given
+}
+
+// Continue makes an empty ledger go on after the Given of another, so that no number that a row
+// has stored comes again. The other's transactions count as committed.
+func (l *Ledger) Continue(given uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.given = given
+}

@@ -88,3 +88,12 @@ func (c *Checkpoint) Notices(after txlog.LSN) (list []Row, complete bool) {
 	from, _ := slices.BinarySearchFunc(v.notices, after+1, func(r Row, lsn txlog.LSN) int { return cmp.Compare(r.LSN, lsn) })
 	return slices.Clip(v.notices[from:]), v.dropped <= after
 }
+
+// Base returns the checkpoint with which another log can begin. It has the rows and the counters,
+// and nothing about nodes, undecided transactions or notifications.
+func (c *Checkpoint) Base() *Checkpoint {
+	v := c.value()
+	standing := maps.Clone(v.standing)
+	maps.DeleteFunc(standing, func(s subject, _ Logged) bool { return s.kind != message.RecordSequence })
+	return &Checkpoint{lsn: v.lsn, pages: v.pages, standing: standing}
+}

@@ -28,6 +28,8 @@ type Config struct {
 	Clock *clock.Clock
 	// Members of the cluster: whose votes count until Reconfigure.
 	Members []txlog.NodeID
+	// Base is what the log begins with, from Volume.Base. Nil is the empty log.
+	Base *checkpoint.Checkpoint
 	// StorageNodes must be 0 or 6: the quorums are made for six.
 	StorageNodes int
 	// AZs spreads the storage nodes, 1 to 6; 0 means 3. Storage node i is in AZ
@@ -129,7 +131,7 @@ func addrOf(p volume.Party) fabric.Addr {
 	}
 }
 
-// Start brings up the heads of an empty log and six empty storage nodes. End them
+// Start brings up the heads of a new log and six storage nodes. End them
 // with Close.
 func Start(cfg Config) (*Volume, error) {
 	cfg = cfg.withDefaults()
@@ -139,12 +141,13 @@ func Start(cfg Config) (*Volume, error) {
 	v := &Volume{
 		cfg: cfg, start: cfg.Clock.Now(),
 		shared: volume.Config{
-			Members: cfg.Members, Segment: cfg.Segment, Keep: cfg.Keep, Shelf: new(checkpoint.Shelf), Mutants: cfg.Mutants,
+			Members: cfg.Members, Base: cfg.Base, Segment: cfg.Segment, Keep: cfg.Keep, Shelf: new(checkpoint.Shelf), Mutants: cfg.Mutants,
 		},
 		operator: make(chan struct{}, 1), supervisors: supervisors{quit: make(chan struct{})},
 	}
 	members := slices.Sorted(slices.Values(cfg.Members))
 	v.facts.members, v.facts.nodes = members, members
+	v.facts.vdl.Store(uint64(cfg.Base.LSN()))
 	for id := message.StorageID(1); int(id) <= cfg.StorageNodes; id++ {
 		s := &storageNode{v: v, id: id, addr: StorageAddr(id)}
 		s.run()

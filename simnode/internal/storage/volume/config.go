@@ -39,6 +39,8 @@ const (
 type Config struct {
 	// Members vote until the first Config record.
 	Members []txlog.NodeID
+	// Base is what every copy of the log begins with, a checkpoint.Checkpoint.Base. Nil is the empty log.
+	Base *checkpoint.Checkpoint
 	// Segment is how many records are folded into the checkpoint at a time. 0 means 512,
 	// which takes about a millisecond.
 	Segment int

@@ -41,7 +41,7 @@ type parked struct {
 	fetch message.Fetch
 }
 
-// NewHead makes the head of an empty log, in epoch 1.
+// NewHead makes the head of a new log, in epoch 1.
 func NewHead(cfg Config) *Head {
 	log := new(Log)
 	log.use(cfg.withDefaults())

@@ -66,7 +66,19 @@ func (l *Log) use(cfg *Config) {
 	l.cfg, l.sentAt = cfg, map[Party]time.Duration{}
 	if l.open == nil {
 		l.open, l.lives = map[txlog.LSN]slot{}, map[txlog.NodeID]txlog.Incarnation{}
+		l.begin(cfg.Base)
 	}
+}
+
+// begin makes a checkpoint the whole durable log.
+func (l *Log) begin(c *checkpoint.Checkpoint) {
+	l.checkpoint, l.cut, l.settled, l.bytes = c, c.LSN(), fifo[slot]{}, 0
+	l.foldTo, l.boundary, l.unfinished = c.LSN(), c.LSN(), 0
+}
+
+// Fold returns the checkpoint of the whole durable log.
+func (l *Log) Fold() *checkpoint.Checkpoint {
+	return l.checkpoint.Fold(l.Settled(), func(lsn txlog.LSN) message.Record { return l.slot(lsn).record() })
 }
 
 // Settled is the LSN up to which this copy has the durable log, without a gap.
@@ -223,9 +235,8 @@ func (l *Log) load(m *message.Checkpoint) {
 	if err != nil {
 		return
 	}
-	l.checkpoint, l.outcomes = c, slices.Clone(m.Outcomes)
-	l.cut, l.settled, l.bytes = c.LSN(), fifo[slot]{}, 0
-	l.foldTo, l.boundary, l.unfinished = c.LSN(), c.LSN(), 0
+	l.begin(c)
+	l.outcomes = slices.Clone(m.Outcomes)
 	maps.DeleteFunc(l.open, func(lsn txlog.LSN, _ slot) bool { return lsn <= l.cut })
 	for _, logged := range c.Records() {
 		if r := &logged.Record; r.Kind == message.RecordFence {

@@ -1,0 +1,174 @@
+package mvcc
+
+import (
+	"encoding/binary"
+	"sync"
+
+	"github.com/tidwall/btree"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+	"github.com/anywriter/anywriter/simnode/internal/cache/index"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/checkpoint"
+	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// Image is a cache that never changes. Stores begin with it and share its trees, of which a write
+// copies one path. It is safe for concurrent use. Nil is the image of an empty cluster.
+type Image struct {
+	store      *Store // each row has one version, and no block is packed
+	checkpoint *checkpoint.Checkpoint
+}
+
+var emptyImage = sync.OnceValue(func() *Image {
+	s := newBareStore()
+	s.initial = map[txlog.Key]bool{}
+	system := newTableData(catalog.Shared, catalog.Relations(), nil)
+	for _, rel := range catalog.Initial() {
+		row, err := catalog.EncodeRelation(rel)
+		if err != nil {
+			panic(err) // they are our own
+		}
+		tuples, _ := tuplesOf(system.table, row) // it has no indexes that could fail
+		s.initial[relationKey(rel.Database, rel.OID)] = true
+		system.push(relationKey(rel.Database, rel.OID), &version{encoded: types.EncodeRow(row, system.table.ColumnTypes()), rel: rel, tuples: tuples})
+	}
+	s.setTable(catalog.RelationsOID, system)
+	return &Image{store: s}
+})
+
+// NewImage loads a checkpoint.Checkpoint.Base, and leaves its temporary relations out. Errors are
+// those of Load.
+func NewImage(c *checkpoint.Checkpoint, compile Compile) (*Image, error) {
+	if c.LSN() == 0 {
+		return emptyImage(), nil
+	}
+	s := NewStore()
+	s.SetCompile(compile)
+	if err := s.Load(c); err != nil {
+		return nil, err
+	}
+	if drops := s.dropsOfTemporary(); len(drops) > 0 {
+		c = c.Fold(c.LSN()+1, func(txlog.LSN) message.Record { return message.Record{Kind: message.RecordCommit, Writes: drops} })
+		return NewImage(c, compile)
+	}
+	s.Collect()
+	for _, td := range s.tables.all() {
+		for len(td.blocks) > 0 {
+			td.blocks[0].unpack()
+		}
+		s.rowIDs.Store(max(s.rowIDs.Load(), td.lastRowID()))
+	}
+	return &Image{store: s, checkpoint: c}, nil
+}
+
+// dropsOfTemporary returns the writes that drop all temporary schemas.
+func (s *Store) dropsOfTemporary() (writes []txlog.Write) {
+	s.table(catalog.RelationsOID).rows.Scan(func(key txlog.Key, entry *rowEntry) bool {
+		v := entry.at(s.Applied())
+		if v != nil && (catalog.IsTemporary(v.rel.Schema) || v.rel.Kind == catalog.KindSchema && catalog.IsTemporary(v.rel.Name)) {
+			if writes = append(writes, txlog.Write{Table: catalog.RelationsOID, Key: key}); v.storage() != 0 {
+				writes = append(writes, txlog.End(v.storage()))
+			}
+		}
+		return true
+	})
+	return writes
+}
+
+// lastRowID returns the highest counter in the table's hidden keys. New rows must count on from
+// there, or Address would give two rows the same ctid.
+func (td *tableData) lastRowID() (last uint32) {
+	td.rows.Scan(func(key txlog.Key, _ *rowEntry) bool {
+		place, ix, id, _ := index.Split(key)
+		if ix == place {
+			last = max(last, binary.BigEndian.Uint32([]byte(id[len(id)-4:])))
+		}
+		return ix == place
+	})
+	return last
+}
+
+// Checkpoint returns the same rows as the storage keeps them; nil if there are none.
+func (im *Image) Checkpoint() *checkpoint.Checkpoint {
+	if im == nil {
+		return nil
+	}
+	return im.checkpoint
+}
+
+// NewStore makes a store that has applied the image's checkpoint. Its cost follows the number of
+// descriptors, and not that of the rows.
+func (im *Image) NewStore() *Store {
+	if im == nil {
+		im = emptyImage()
+	}
+	from, s := im.store, newBareStore()
+	s.initial = from.initial
+	s.applied.Store(from.applied.Load())
+	s.rowIDs.Store(from.rowIDs.Load())
+	system := from.table(catalog.RelationsOID).fork()
+	s.setTable(catalog.RelationsOID, system)
+	for _, original := range from.tables.all() {
+		descriptor := original.descriptor.Load()
+		if descriptor == nil {
+			continue // the system table
+		}
+		// The store keeps the entry of a table's descriptor, so that must be its own at once.
+		td, entry := original.fork(), system.adopt(descriptor)
+		if td.table.HasRules() || td.table.Computed() != nil {
+			entry.newest.Store(resealed(entry.newest.Load()))
+			td.table = entry.newest.Load().rel.Table
+		}
+		td.descriptor.Store(entry)
+		s.setDescriptor(td.database, td.table.OID, entry)
+		s.setTable(td.table.Place(), td)
+	}
+	return s
+}
+
+// resealed copies the version of a table's descriptor, so that what one cluster compiles for the
+// table stays with that cluster.
+func resealed(v *version) *version {
+	rel, table := *v.rel, *v.rel.Table
+	rel.Table = &table
+	table.Seal()
+	if original, ok := v.rel.Table.Computed().(*computed); ok {
+		own := &computed{}
+		own.now.Store(original.now.Load())
+		_ = table.Compute(func(*catalog.Table) (catalog.Computed, error) { return own, nil })
+	}
+	return &version{lsn: v.lsn, encoded: v.encoded, tuples: v.tuples, rel: &rel}
+}
+
+// fork returns a table that shares the trees of an image's table.
+func (td *tableData) fork() *tableData {
+	own := &tableData{database: td.database, table: td.table, ready: td.ready, shared: &td.rows, rows: *forkTree(&td.rows)}
+	own.indexes = make([]*btree.Map[string, indexEntry], len(td.indexes))
+	for i, tree := range td.indexes {
+		own.indexes[i] = forkTree(tree)
+	}
+	return own
+}
+
+// forkTree is Copy without its write to the original, which other goroutines fork too.
+func forkTree[K ~string, V any](tree *btree.Map[K, V]) *btree.Map[K, V] {
+	header := *tree
+	return header.Copy()
+}
+
+// adopt puts an entry of the table's own in the place of a shared one, in all trees. A reader that
+// still has the shared entry misses only versions that were not applied when it looked the row up.
+// The caller holds the mutex, or has the only reference to the table.
+func (td *tableData) adopt(shared *rowEntry) *rowEntry {
+	entry, v := &rowEntry{key: shared.key}, shared.newest.Load()
+	entry.newest.Store(v)
+	td.rows.Set(entry.key, entry)
+	for i, tuple := range v.tuples {
+		for part := range entriesOf(td.table, i, tuple) {
+			td.indexes[i].Set(part+string(entry.key), indexEntry{entry, len(part)})
+		}
+	}
+	return entry
+}
