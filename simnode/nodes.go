@@ -52,10 +52,11 @@ type Node struct {
 
 // process is one life of a node.
 type process struct {
-	node   *node.Node
-	server *wire.Server
-	cancel context.CancelFunc
-	joined sync.WaitGroup
+	node     *node.Node
+	server   *wire.Server
+	sessions *session.Factory
+	cancel   context.CancelFunc
+	joined   sync.WaitGroup
 
 	writer  bool // it has started as the single writer
 	drained atomic.Bool
@@ -125,6 +126,7 @@ func (n *Node) begin() error {
 		return fmt.Errorf("simnode: node %d: %w", n.number, err)
 	}
 	n.process.Store(p)
+	p.sessions.KeepVersions()
 	n.sim.control.look()
 	return nil
 }
@@ -153,6 +155,7 @@ func (n *Node) launch() (*process, error) {
 	p := &process{node: core, cancel: cancel}
 	cfg := session.Config{
 		Node: core, Engine: n.sim.engine, Hooks: n.hooks(), Roles: n.sim.roles, Version: version,
+		Seam: &n.sim.seam, Seed: n.sim.cfg.Seed,
 		Ledger:    &n.sim.ledger,
 		Occupancy: &n.sim.occupancy,
 		LogEnd:    func() uint64 { return uint64(n.sim.volume.VDL()) },
@@ -174,7 +177,9 @@ func (n *Node) launch() (*process, error) {
 		core.Close()
 		return nil, err
 	}
+	p.sessions = sessions
 	clients := wire.Config{
+		Seam: &n.sim.seam, Node: n.number,
 		Auth: n.sim.auth, Open: n.opener(sessions), Cancel: n.sim.cancels, MaxConnections: n.sim.cfg.MaxConnections, Panicked: n.panicked,
 	}
 	if n.sim.postgres != nil {

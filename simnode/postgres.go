@@ -36,14 +36,19 @@ func (c Config) server(ctx context.Context) (*relay.Server, error) {
 func (n *Node) relay(core *node.Node) *relay.Config {
 	id := strconv.Itoa(n.number)
 	settings := map[string]string{"simnode.cluster_id": n.sim.clusterID, "simnode.node_id": id, "simnode.version": version}
+	reported := []session.Parameter{
+		{Name: "simnode.cluster_id", Value: n.sim.clusterID},
+		{Name: "simnode.node_id", Value: id},
+		{Name: "simnode.storage", Value: "postgres"},
+		{Name: "simnode.version", Value: version},
+	}
+	if seed := n.sim.cfg.Seed; seed != 0 {
+		settings["simnode.seed"] = strconv.FormatUint(seed, 10)
+		reported = append(reported, session.Parameter{Name: "simnode.seed", Value: settings["simnode.seed"]})
+	}
 	return &relay.Config{
-		Server: n.sim.postgres,
-		Parameters: []session.Parameter{
-			{Name: "simnode.cluster_id", Value: n.sim.clusterID},
-			{Name: "simnode.node_id", Value: id},
-			{Name: "simnode.storage", Value: "postgres"},
-			{Name: "simnode.version", Value: version},
-		},
+		Server:     n.sim.postgres,
+		Parameters: reported,
 		Show: func(name string) (string, bool) {
 			switch name {
 			case "simnode.ready":

@@ -86,6 +86,9 @@ func (c *Call) After(err error) {
 	}
 }
 
+// EndsCopy reports whether a CopyData message has the trailer of the binary format, and so no row.
+func EndsCopy(data []byte) bool { return string(data) == "\xff\xff" }
+
 // merge adds the answer of a set to those of the earlier ones.
 func merge(all *hook.Action, next hook.Action) {
 	all.Delay += max(next.Delay, 0)

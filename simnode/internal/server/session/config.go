@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math/rand/v2"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/hook"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
@@ -14,6 +16,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/cache/xact"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/schema/sequence"
+	"github.com/anywriter/anywriter/simnode/internal/server/seam"
 	"github.com/anywriter/anywriter/simnode/internal/server/setting"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/define"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/dml"
@@ -111,9 +114,6 @@ func (a Act) Wait(ctx context.Context) error {
 	return a.Err
 }
 
-// ErrCut ends a connection whose reply a hook suppressed.
-var ErrCut = errors.New("session: the connection was cut by a fault")
-
 // Config is what the sessions of one node share. Node and Engine must be set.
 type Config struct {
 	Node   Node
@@ -131,6 +131,12 @@ type Config struct {
 	Roles []catalog.Role
 	// Version is reported as simnode.version; "" means "dev".
 	Version string
+	// Seed is reported as simnode.seed unless it is 0.
+	Seed uint64
+	// Random is the source of random() and of UUIDs, safe for concurrent use. Nil means the process's own.
+	Random *rand.Rand
+	// Seam has the sets of the cluster's seam, or is nil.
+	Seam *seam.Hub
 	// Nodes gives what simnode.nodes shows. Nil: nothing.
 	Nodes func() string
 	// Leaving tells whether the node is about to be removed, so that probes are told to bring
@@ -166,6 +172,10 @@ type Startup struct {
 	Settings []Parameter
 	// Client takes notices; it must be set.
 	Client Client
+	// Tap is the session's place on the seam, or nil.
+	Tap *seam.Tap
+	// Mute carries out CutAfter or CutWithin for the statement that is about to run. It must be set if Tap is.
+	Mute func(hook.Action)
 	// Wake, if not nil, is called from any goroutine when there are notifications; it must
 	// not wait.
 	Wake func()
@@ -180,7 +190,8 @@ type Factory struct {
 	cfg  Config
 	defs setting.Catalogue
 
-	board board
+	board    board
+	versions versions
 }
 
 // NewFactory checks the configuration and builds a Factory.
@@ -210,7 +221,7 @@ func NewFactory(cfg Config) (*Factory, error) {
 	cfg.Ledger = cmp.Or(cfg.Ledger, new(xact.Ledger))
 	cfg.Occupancy = cmp.Or(cfg.Occupancy, new(occupancy.Register))
 	clusterID, node := cfg.Node.Identity()
-	return &Factory{cfg: cfg, defs: cfg.SingleWriter.settings(setting.NewCatalogue(clusterID, nodeName(node), cfg.Version).WithNodes())}, nil
+	return &Factory{cfg: cfg, defs: cfg.SingleWriter.settings(setting.NewCatalogue(clusterID, nodeName(node), cfg.Version).WithNodes().WithSeed(cfg.Seed))}, nil
 }
 
 // now is the wall clock in what a timestamptz holds: whole microseconds, UTC.

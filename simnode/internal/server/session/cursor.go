@@ -147,9 +147,6 @@ func (s *Session) cursorNamed(ctx context.Context, name string) (*cursor.Cursor,
 // startHeld runs the statement of a portal, and leaves its rows or its cursor in the portal.
 func (s *Session) startHeld(ctx context.Context, p *portal) (err error) {
 	stmt := p.prepared.stmt
-	if err := s.struck(ctx, stmt.Text, stmt.Node); err != nil {
-		return err
-	}
 	defer func(source string) { s.source = source }(s.source)
 	p.ran, s.source = true, p.prepared.source
 	if !stmt.Kind.IsSession() {

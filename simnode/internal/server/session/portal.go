@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"errors"
 	"strconv"
 	"strings"
 
@@ -58,6 +59,7 @@ func (s *Session) bind(ctx context.Context, name, statement string, params []typ
 	if err != nil {
 		return err
 	}
+	s.concerns(p, params)
 	if p.stmt == nil || !endsBlock(*p.stmt) {
 		if err := s.enterExtended(p); err != nil {
 			return err
@@ -149,16 +151,21 @@ func (s *Session) ClosePortal(name string) {
 func (s *Session) Execute(ctx context.Context, name string, maxRows int, out Output) error {
 	ctx, stop := s.limited(ctx)
 	defer stop()
-	if err := s.execute(ctx, name, maxRows, out); err != nil {
-		return s.failed(ctx, err)
+	err := s.execute(ctx, name, maxRows, out)
+	if err == nil || errors.Is(err, ErrCut) {
+		return err
 	}
-	return nil
+	return s.failed(ctx, err)
 }
 
 func (s *Session) execute(ctx context.Context, name string, maxRows int, out Output) error {
 	p, err := s.portal(name)
 	if err != nil {
 		return err
+	}
+	if s.call != nil {
+		s.concerns(p.prepared, p.params)
+		s.call.Runs = !p.ran
 	}
 	stmt := p.prepared.stmt
 	if stmt == nil {
@@ -173,7 +180,7 @@ func (s *Session) execute(ctx context.Context, name string, maxRows int, out Out
 	if p.ran {
 		return s.resume(ctx, name, p, maxRows, out)
 	}
-	if err := s.struck(ctx, stmt.Text, stmt.Node); err != nil {
+	if err := s.before(ctx, stmt.Text, stmt.Node); err != nil {
 		return err
 	}
 	p.ran, s.source = true, p.prepared.source

@@ -112,6 +112,9 @@ func (s *Session) columns(p *prepared) []Column {
 // Parse prepares a statement of the extended protocol. A parameter type of 0, or
 // one that is missing at the end, is found out.
 func (s *Session) Parse(ctx context.Context, name, sql string, params []types.OID) error {
+	if err := s.arrive(ctx); err != nil {
+		return err
+	}
 	ctx, stop := s.limited(ctx)
 	defer stop()
 	if err := s.parse(ctx, name, sql, params); err != nil {
@@ -185,6 +188,10 @@ func (s *Session) ParamTypes(ctx context.Context, statement string) ([]types.OID
 	if err != nil {
 		return nil, s.failed(ctx, err)
 	}
+	s.concerns(p, nil)
+	if err := s.arrive(ctx); err != nil {
+		return nil, err
+	}
 	if slices.ContainsFunc(p.params, func(t types.OID) bool { return t >= catalog.FirstUserOID }) {
 		if err := s.enterExtended(p); err != nil {
 			return nil, s.failed(ctx, err)
@@ -217,6 +224,7 @@ func (s *Session) Describe(ctx context.Context, statement string) ([]types.OID, 
 	if err != nil {
 		return nil, nil, s.failed(ctx, err)
 	}
+	s.concerns(p, nil)
 	if s.block == txblock.Failed && s.columns(p) != nil {
 		return nil, nil, s.failed(ctx, txblock.Aborted())
 	}

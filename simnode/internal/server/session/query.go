@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"errors"
 
 	"github.com/anywriter/anywriter/simnode/internal/server/session/txblock"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
@@ -10,7 +11,10 @@ import (
 // Query carries out a query string of the simple protocol. Several commands are
 // one implicit transaction; a command's completion is told after the commit that
 // it causes.
-func (s *Session) Query(ctx context.Context, sql string, out Output) (err error) {
+func (s *Session) Query(ctx context.Context, sql string, out Output) error {
+	if err := s.arrive(ctx); err != nil {
+		return err
+	}
 	// The unnamed statement and portal do not outlive a simple Query.
 	delete(s.prepared, "")
 	s.ClosePortal("")
@@ -23,12 +27,9 @@ func (s *Session) Query(ctx context.Context, sql string, out Output) (err error)
 		out.Empty()
 		return nil
 	}
-	defer func() {
-		if s.cutting {
-			err = ErrCut
-		}
-	}()
-	if err := s.struck(ctx, sql, stmts[0].Node); err != nil {
+	if err := s.before(ctx, sql, stmts[0].Node); errors.Is(err, ErrCut) {
+		return err
+	} else if err != nil {
 		return s.failed(ctx, err)
 	}
 	event := txblock.OnCommand
@@ -84,28 +85,9 @@ func endsBlock(stmt ast.Statement) bool {
 
 // Sync ends a sequence of extended commands: an implicit transaction commits.
 func (s *Session) Sync(ctx context.Context) error {
-	err := s.finish(ctx, txblock.Step(s.block, txblock.OnEnd))
-	if s.cutting {
-		return ErrCut
-	}
-	if err != nil {
+	defer s.afterSync()
+	if err := s.finish(ctx, txblock.Step(s.block, txblock.OnEnd)); err != nil {
 		return s.failed(ctx, err)
 	}
 	return nil
-}
-
-// struck lets faults act on a text with a first command. A COMMIT that fails ends its
-// transaction.
-func (s *Session) struck(ctx context.Context, sql string, first ast.Node) error {
-	if s.cfg.Hooks.Statement == nil {
-		return nil
-	}
-	act := s.cfg.Hooks.Statement(s.start, sql)
-	s.cutting = s.cutting || act.CutAfter
-	err := act.Wait(ctx)
-	if t, ok := first.(*ast.Transaction); err != nil && ok && t.Op == ast.OpCommit && s.Status() != 'I' {
-		s.block = txblock.Idle
-		s.rollback()
-	}
-	return err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/cache/notify"
 	"github.com/anywriter/anywriter/simnode/internal/cache/occupancy"
 	"github.com/anywriter/anywriter/simnode/internal/schema/sequence"
+	"github.com/anywriter/anywriter/simnode/internal/server/seam"
 	"github.com/anywriter/anywriter/simnode/internal/server/session/txblock"
 	"github.com/anywriter/anywriter/simnode/internal/server/setting"
 )
@@ -41,8 +42,10 @@ type Session struct {
 	// owed is the snapshot of answers that are buffered but may not leave yet;
 	// 0 if none.
 	owed txlog.LSN
-	// cutting is set if a fault cuts the connection instead of the next ReadyForQuery.
-	cutting bool
+
+	tap    *seam.Tap  // may be nil
+	call   *seam.Call // of the present message; nil while the seam has no set
+	detail detail
 }
 
 // Open builds the session of an authenticated client. ctx lives as long as the
@@ -64,6 +67,7 @@ func (f *Factory) newSession(ctx context.Context, start Startup) *Session {
 		cfg:      &f.cfg,
 		start:    start,
 		base:     ctx,
+		tap:      start.Tap,
 		board:    &f.board,
 		settings: setting.New(f.defs, start.User),
 		block:    txblock.Idle,

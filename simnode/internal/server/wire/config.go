@@ -10,6 +10,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/cache/notify"
 	"github.com/anywriter/anywriter/simnode/internal/server/auth"
 	"github.com/anywriter/anywriter/simnode/internal/server/relay"
+	"github.com/anywriter/anywriter/simnode/internal/server/seam"
 	"github.com/anywriter/anywriter/simnode/internal/server/session"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
@@ -44,6 +45,10 @@ type Session interface {
 	// (a parameter that cannot be decoded): the transaction fails.
 	Fail()
 
+	// BeginCall and EndCall enclose each message that may be a statement, while the seam has a set.
+	BeginCall(*seam.Call)
+	EndCall()
+
 	// Status is the byte of ReadyForQuery: I, T or E.
 	Status() byte
 	// Style is how parameters in text are read, and results written.
@@ -70,9 +75,12 @@ type Config struct {
 	Auth *auth.Store
 	Open Open
 	// Relay, if not nil, leaves each admitted client to another server, which also
-	// authenticates it. It returns when the session has ended. session.ErrCut asks for a
+	// authenticates it. It returns when the session has ended. seam.ErrCut asks for a
 	// cut of the client's connection; a *sqlerr.Error is for the client.
 	Relay func(context.Context, relay.Client) error
+	// Seam, if not nil, is told of each session and statement, as one of the node with this number.
+	Seam *seam.Hub
+	Node int
 	// Cancel finds the connection that a cancel request speaks of. Nil means a
 	// registry of this server's own.
 	Cancel *CancelRegistry

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/server/seam"
 	"github.com/anywriter/anywriter/simnode/internal/server/session"
 )
 
@@ -27,11 +28,15 @@ type conn struct {
 	out    *output
 	sess   Session
 	info   ConnInfo
+	client string    // the name that was given to ServeClient
+	tap    *seam.Tap // nil until there is a session
 	// counted is set by the server, which counts the clients it admitted.
 	counted bool
 
 	binding   bindMessage
 	ctx       context.Context // of the command being carried out
+	call      *seam.Call      // of that command; nil while the seam has no set
+	cut       bool            // a fault has cut the connection
 	skipping  bool            // an extended command failed: ignore until Sync
 	idle      bool            // ReadyForQuery was the last thing sent
 	owed      bool            // an error is buffered that the client waits for
@@ -65,7 +70,12 @@ func (c *conn) run() {
 // close ends the connection and joins its goroutines.
 func (c *conn) close() {
 	if c.sess != nil {
+		status := c.sess.Status()
 		c.sess.Close()
+		c.tap.Close(status)
+	}
+	if c.cut {
+		c.sever()
 	}
 	if c.info.PID != 0 {
 		c.cfg.Cancel.unregister(c.info.PID)
@@ -106,12 +116,15 @@ func (c *conn) handshake() error {
 		return err
 	}
 	pid, secret := c.cfg.Cancel.register(c.cancelStatement)
+	tap := c.newTap(start, pid)
 	sess, err := c.cfg.Open(c.intr.base, session.Startup{
 		User:      start.user,
 		Database:  start.database,
 		PID:       pid,
 		Settings:  start.params,
 		Client:    c.out,
+		Tap:       tap,
+		Mute:      c.out.mute,
 		Wake:      c.intr.wake,
 		Signal:    c.server.signal,
 		Terminate: func() { c.intr.terminate(shutdownError()) },
@@ -120,12 +133,13 @@ func (c *conn) handshake() error {
 		c.cfg.Cancel.unregister(pid)
 		return fatal(err)
 	}
-	c.sess = sess
+	c.sess, c.tap = sess, tap
 	c.server.opened(c, pid)
+	tap.Open()
 	c.intr.setReadDeadline(time.Time{})
 	c.parameters()
 	c.out.send(&pgproto3.BackendKeyData{ProcessID: pid, SecretKey: secret[:]})
-	return c.ready()
+	return c.sendReady()
 }
 
 func (c *conn) cancelStatement() {
@@ -145,8 +159,17 @@ func (c *conn) parameters() {
 	}
 }
 
-// ready tells the client that the next command may come.
+// ready ends a Query or a Sync.
 func (c *conn) ready() error {
+	if c.out.muted != nil {
+		return c.cutOff()
+	}
+	c.tap.Idle(c.sess.Status())
+	return c.sendReady()
+}
+
+// sendReady tells the client that the next command may come.
+func (c *conn) sendReady() error {
 	c.parameters()
 	if err := c.notifications(c.ctx); err != nil && c.ctx.Err() == nil {
 		return err // after a cancel they come later
@@ -159,6 +182,9 @@ func (c *conn) ready() error {
 // goodbye tells the client why the connection ends, where there is something to
 // say and somebody to hear it.
 func (c *conn) goodbye(err error) {
+	if c.cut {
+		return
+	}
 	var e *sqlerr.Error
 	if f := c.intr.terminated(); f != nil {
 		e = f
@@ -176,8 +202,8 @@ func (c *conn) goodbye(err error) {
 	}
 }
 
-// linger reads on for a moment after a broken message: closing with bytes unread
-// would reset the connection, and TCP would drop the error on its way.
+// linger reads on for a moment after the last message: closing with bytes unread
+// would reset the connection, and TCP would drop that message on its way.
 func (c *conn) linger() {
 	half, ok := c.nc.(interface{ CloseWrite() error })
 	if !ok || half.CloseWrite() != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/server/seam"
 )
 
 // copyFormats gives each column of a COPY the same format.
@@ -25,7 +26,11 @@ func copyFormats(binary bool, columns int) (byte, []uint16) {
 // CopyIn implements session.Output.
 func (o *output) CopyIn(binary bool, columns int) (func(context.Context) ([]byte, error), error) {
 	overall, formats := copyFormats(binary, columns)
+	o.censor()
 	o.send(&pgproto3.CopyInResponse{OverallFormat: overall, ColumnFormatCodes: formats})
+	if o.muted != nil {
+		o.muted.keep = len(o.buf)
+	}
 	done := false
 	return func(ctx context.Context) ([]byte, error) {
 		if done {
@@ -85,6 +90,7 @@ func (c *conn) receiveCopy() (byte, []byte, error) {
 func (o *output) CopyOut(binary bool, columns int) {
 	overall, formats := copyFormats(binary, columns)
 	o.send(&pgproto3.CopyOutResponse{OverallFormat: overall, ColumnFormatCodes: formats})
+	o.announced()
 }
 
 // CopyData implements session.Output.
@@ -95,6 +101,9 @@ func (o *output) CopyData(data []byte) error {
 	o.buf = append(o.buf, 'd')
 	o.buf = binary.BigEndian.AppendUint32(o.buf, uint32(len(data)+4))
 	o.buf = append(o.buf, data...)
+	if !seam.EndsCopy(data) {
+		o.counted()
+	}
 	return o.full()
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/cache/notify"
+	"github.com/anywriter/anywriter/simnode/internal/server/seam"
 	"github.com/anywriter/anywriter/simnode/internal/server/session"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
@@ -144,6 +145,8 @@ func (f *fakeSession) CloseStatement(name string)  { delete(f.prepared, name) }
 func (f *fakeSession) ClosePortal(name string)     { delete(f.portals, name) }
 func (f *fakeSession) Flush(context.Context) error { return nil }
 func (f *fakeSession) Sync(context.Context) error  { return nil }
+func (f *fakeSession) BeginCall(*seam.Call)        {}
+func (f *fakeSession) EndCall()                    {}
 func (f *fakeSession) Fail()                       {}
 func (f *fakeSession) Status() byte                { return f.status }
 func (f *fakeSession) Style() session.Style        { return session.Style{Location: time.UTC, FloatDigits: 1} }

@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
-	"github.com/anywriter/anywriter/simnode/internal/server/session"
+	"github.com/anywriter/anywriter/simnode/internal/server/seam"
 )
 
 // errTerminated ends the loop after a Terminate message.
@@ -27,6 +27,9 @@ func (c *conn) loop() error {
 			return f
 		}
 		if c.skipping && kind != 'S' && kind != 'X' && kind != 'p' {
+			if kind == 'H' {
+				c.tap.Idle(c.sess.Status())
+			}
 			continue
 		}
 		c.ctx = c.intr.enter()
@@ -82,6 +85,7 @@ func (c *conn) refuseMessage(kind byte, why error) error {
 	if kind == 'd' { // no COPY waits for it
 		return nil
 	}
+	c.beginCall(kind)
 	if err := c.report(c.refused(why)); err != nil {
 		return err
 	}
@@ -108,6 +112,7 @@ func (c *conn) bound() {
 // dispatch carries out one message. Its error ends the connection; what fails
 // within a command is told to the client here.
 func (c *conn) dispatch(kind byte, data []byte) error {
+	c.beginCall(kind)
 	switch kind {
 	case 'Q':
 		return c.query(data)
@@ -134,6 +139,7 @@ func (c *conn) dispatch(kind byte, data []byte) error {
 // query carries out a simple Query.
 func (c *conn) query(data []byte) error {
 	sql, err := decodeQuery(data)
+	c.concerns(sql)
 	if err == nil {
 		err = checkText(sql)
 	}
@@ -173,12 +179,12 @@ func (c *conn) functionCall() error {
 // report tells the client of a command's error. It gives the error back if it ends
 // the connection.
 func (c *conn) report(err error) error {
+	c.endCall(err)
 	switch {
 	case err == nil, c.out.err != nil:
 		return c.out.err
-	case errors.Is(err, session.ErrCut):
-		c.kill(true)
-		return err
+	case errors.Is(err, seam.ErrCut), c.out.muted != nil:
+		return c.cutOff()
 	}
 	e := asError(err)
 	if e.Severity == "FATAL" || e.Severity == "PANIC" {
@@ -223,6 +229,7 @@ func (c *conn) parse(data []byte) error {
 	if err != nil {
 		return c.refused(err)
 	}
+	c.concerns(m.sql)
 	if err := checkText(m.sql); err != nil {
 		return c.refused(err)
 	}
@@ -312,7 +319,16 @@ func (c *conn) flush(data []byte) error {
 	if err := decodeEmpty("Flush", data); err != nil {
 		return c.refused(err)
 	}
-	if err := c.sess.Flush(c.ctx); err != nil {
+	if c.out.muted != nil {
+		if c.in.buffered() {
+			return nil
+		}
+		// The client waits for answers that it won't get, so its Sync will never come.
+		_ = c.sess.Sync(c.ctx)
+		return seam.ErrCut
+	}
+	err := c.sess.Flush(c.ctx)
+	if c.tap.Idle(c.sess.Status()); err != nil {
 		return err
 	}
 	return c.out.flush()

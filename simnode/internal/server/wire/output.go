@@ -23,6 +23,9 @@ type output struct {
 	buf    []byte
 	err    error // sticky: the client cannot be reached
 	result session.Result
+	tag    string // of the last command
+	rows   int    // how many were sent since the seam has last looked
+	muted  *muted // nil unless the connection will be cut
 	// receive gives the client's next message while a COPY reads its data.
 	receive func() (kind byte, data []byte, err error)
 	// beforeWrite is asked before a write that the protocol did not ask for.
@@ -50,6 +53,10 @@ func (o *output) flush() error {
 	if o.err != nil {
 		return o.err
 	}
+	if o.muted != nil {
+		o.censor()
+		o.muted.keep = 0
+	}
 	if len(o.buf) == 0 {
 		return nil
 	}
@@ -66,10 +73,10 @@ func (o *output) flush() error {
 // Begin implements session.Output.
 func (o *output) Begin(r session.Result) {
 	o.result = r
-	if !r.Describe {
-		return
+	if r.Describe {
+		o.describe(r.Columns, r.Formats)
 	}
-	o.describe(r.Columns, r.Formats)
+	o.announced()
 }
 
 func (o *output) describe(columns []session.Column, formats []session.Format) {
@@ -111,6 +118,7 @@ func (o *output) Row(row types.Row) error {
 		return err
 	}
 	o.buf = buf
+	o.counted()
 	return o.full()
 }
 
@@ -158,6 +166,7 @@ func appendDataRow(buf []byte, row types.Row, r *session.Result) ([]byte, error)
 // Complete implements session.Output.
 func (o *output) Complete(tag string) {
 	o.buf, _ = (&pgproto3.CommandComplete{CommandTag: []byte(tag)}).Encode(o.buf) // a tag is never too long
+	o.completed(tag)
 }
 
 // Suspended implements session.Output.

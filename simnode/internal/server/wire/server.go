@@ -105,8 +105,16 @@ func pause(ctx context.Context, d time.Duration) bool {
 
 // ServeConn serves one connection and returns when it has ended and everything
 // that belonged to it is gone. It closes nc. ctx ends the connection at once.
-func (s *Server) ServeConn(ctx context.Context, nc net.Conn) {
+func (s *Server) ServeConn(ctx context.Context, nc net.Conn) { s.serve(ctx, nc, "", false) }
+
+// ServeClient is ServeConn for a client with a name, which the seam is told. ctx resets the connection.
+func (s *Server) ServeClient(ctx context.Context, nc net.Conn, client string) {
+	s.serve(ctx, nc, client, true)
+}
+
+func (s *Server) serve(ctx context.Context, nc net.Conn, client string, resets bool) {
 	c := newConn(ctx, s, nc)
+	c.client = client
 	c.info = ConnInfo{Remote: nc.RemoteAddr().String(), Since: time.Now()}
 	s.mu.Lock()
 	s.conns[c] = c.info
@@ -115,7 +123,7 @@ func (s *Server) ServeConn(ctx context.Context, nc net.Conn) {
 	if closed {
 		c.kill(reset)
 	}
-	stop := context.AfterFunc(ctx, func() { c.kill(false) })
+	stop := context.AfterFunc(ctx, func() { c.kill(resets) })
 	c.run()
 	stop()
 	s.mu.Lock()
