@@ -15,11 +15,12 @@ import (
 
 // serveSim starts the page of a simulator, with a driver of its own.
 func serveSim(ctx context.Context, http httpFlag, sim *simnode.Sim, stderr io.Writer) (line string, stop func(), err error) {
-	c, err := cluster.Open(ctx, cluster.Config{DSNs: []string{sim.DSN() + followMembers}})
+	c, err := cluster.Open(ctx, cluster.Config{DSNs: []string{sim.DSN() + followMembers + "&application_name=" + page.Application}})
 	if err != nil {
 		return "", nil, err
 	}
 	config := page.Simulated("sim", sim, c)
+	config.Clients = true
 	config.Traffic = traffic{cluster: c, writes: sim.Storage() != nil}.run
 	server, err := http.serve(config, stderr)
 	if err != nil {

@@ -88,13 +88,16 @@ func TestKeyboardAndScreenReader(t *testing.T) {
 	b.shows("[role=status]", "^3 of 3")
 	names := b.names()
 	require.Len(t, slices.Compact(slices.Sorted(slices.Values(names["button"]))), 5+3*8+3*3+6*4, "each has its own name")
-	require.Len(t, names["region"], 5)
+	require.Len(t, names["region"], 6)
 	require.Len(t, names["rowheader"], 3+6)
 	require.Contains(t, strings.Join(names["image"], "\n"), "statements per second: node 1:")
 
 	var reached []string
 	for range names["button"] {
 		b.press("Tab")
+		if b.eval(`document.activeElement.matches("#statements div")`) == true { // it scrolls by keyboard
+			b.press("Tab")
+		}
 		name := fmt.Sprint(b.eval(`$(":focus-visible").ariaLabel ?? document.activeElement.textContent`))
 		if reached = append(reached, name); name == "Freeze node 3" {
 			b.press("Enter")

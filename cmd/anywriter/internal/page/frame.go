@@ -25,6 +25,8 @@ type frame struct {
 	Storage   []storage     `json:"storage"`
 	Switches  []switchState `json:"switches"`
 	Events    []event       `json:"events"` // the oldest first
+	// Statements is the latest of other clients, the newest first; nil without Config.Clients.
+	Statements []statement `json:"statements"`
 }
 
 type node struct {
@@ -42,6 +44,7 @@ type node struct {
 	VotesFor     int64   `json:"votes_for"`
 	VotesAgainst int64   `json:"votes_against"`
 	LagRecords   *uint64 `json:"lag"`
+	others       load    // of other clients, since the previous frame
 }
 
 type head struct {
@@ -70,6 +73,7 @@ type event struct {
 // recorder turns successive reports into frames. It belongs to one goroutine.
 type recorder struct {
 	config   Config
+	clients  *clients // nil without Config.Clients
 	previous frame
 	events   []event
 	lastID   int
@@ -127,12 +131,17 @@ func (r *recorder) addSimulator(f *frame) {
 	for _, s := range sim.Storage() {
 		f.Storage = append(f.Storage, storage{storageName(s), s.AZ, s.Running, s.Refilling, s.Stored, log - min(s.Stored, log)})
 	}
+	var loads map[int]load
+	if r.clients != nil {
+		loads, f.Statements = r.clients.take()
+	}
 	for _, simulated := range sim.Nodes() {
 		n, s := f.find(simulated.Addr()), simulated.Status()
 		if n == nil {
 			continue
 		}
 		n.Name, n.Process, n.Connections = nodeName(simulated), s.State.String(), pointer(int64(s.Connections))
+		n.others = loads[simulated.Number()]
 		n.Proposals, n.VotesFor, n.VotesAgainst = s.Proposals, s.VotesFor, s.VotesAgainst
 		if s.State != simnode.StateKilled && len(f.Storage) > 0 {
 			n.LagRecords = pointer(log - min(s.Applied, log))
@@ -148,12 +157,12 @@ func (r *recorder) addSimulator(f *frame) {
 
 func (n *node) summary() string { return fmt.Sprintf("%s is %s and gets %s", n.Name, n.State, n.Gets) }
 
-// measure sets rate and latency: those of the driver's statements if the traffic is its
-// own, and otherwise the server's transactions and the round trip.
-func (n *node) measure(before *node, seconds float64, own bool) {
-	if own {
-		n.Rate = pointer(float64(n.Stats.Ops-before.Stats.Ops) / seconds)
-		n.LatencyMillis = meanMillis(before.Stats.Latency, n.Stats.Latency)
+// measure sets rate and latency: on a simulator those of the driver's and the other clients'
+// statements, and otherwise the server's transactions and the round trip.
+func (n *node) measure(before *node, seconds float64, simulated bool) {
+	if simulated {
+		n.Rate = pointer(float64(n.Stats.Ops-before.Stats.Ops+n.others.statements) / seconds)
+		n.LatencyMillis = meanMillis(before.Stats.Latency, n.Stats.Latency, n.others)
 		return
 	}
 	if n.Transactions != nil && before.Transactions != nil && *n.Transactions >= *before.Transactions {
@@ -164,15 +173,15 @@ func (n *node) measure(before *node, seconds float64, own bool) {
 	}
 }
 
-func meanMillis(before, now cluster.Latency) *float64 {
-	var count int64
+func meanMillis(before, now cluster.Latency, others load) *float64 {
+	count := others.timed
 	for i := range now.Counts {
 		count += now.Counts[i] - before.Counts[i]
 	}
 	if count <= 0 {
 		return nil
 	}
-	return pointer((now.Sum - before.Sum).Seconds() * 1000 / float64(count))
+	return pointer((now.Sum - before.Sum + others.spent).Seconds() * 1000 / float64(count))
 }
 
 func pointer[T any](v T) *T { return &v }

@@ -33,6 +33,9 @@ type Config struct {
 	// Sim adds the simulator's figures and faults. Traffic is then the driver's, and
 	// otherwise what the servers count.
 	Sim *simnode.Sim
+	// Clients, if set with Sim, adds the traffic and the latest statements of all other clients.
+	// The driver must then be named Application.
+	Clients bool
 	// Traffic, if set with Sim, runs while its switch is on, until its context ends.
 	Traffic func(context.Context)
 }
@@ -53,6 +56,7 @@ type Server struct {
 	controls *controls
 	latest   atomic.Pointer[message]
 	cancel   context.CancelFunc
+	unhook   simnode.Undo
 	joined   sync.WaitGroup
 }
 
@@ -72,7 +76,7 @@ func Start(addr string, config Config) (*Server, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &Server{
 		guard: guard{host: host, token: rand.Text()}, addr: listener.Addr().(*net.TCPAddr),
-		controls: newControls(config), cancel: cancel,
+		controls: newControls(config), cancel: cancel, unhook: func() {},
 	}
 	s.latest.Store(&message{superseded: make(chan struct{})})
 	files, _ := fs.Sub(assets, "assets") // the name is valid
@@ -82,8 +86,13 @@ func Start(addr string, config Config) (*Server, error) {
 	mux.Handle("POST /switch", s.guard.withToken(s.flip))
 	mux.Handle("POST /heal", s.guard.withToken(func(http.ResponseWriter, *http.Request) { s.controls.heal() }))
 	s.http.Handler, s.http.ReadHeaderTimeout, s.http.IdleTimeout = s.guard.sameSite(mux), clientPatience, clientPatience
+	r := recorder{config: config}
+	if config.Clients {
+		r.clients = newClients()
+		s.unhook = config.Sim.Intercept(r.clients.hooks())
+	}
 	s.joined.Go(func() { _ = s.http.Serve(listener) }) // ends with Close
-	s.joined.Go(func() { s.publish(ctx, config) })     // ends with Close
+	s.joined.Go(func() { s.publish(ctx, r) })          // ends with Close
 	return s, nil
 }
 
@@ -104,14 +113,14 @@ func (s *Server) Close() {
 	s.cancel()
 	_ = s.http.Close()
 	s.joined.Wait()
+	s.unhook()
 	s.controls.close()
 }
 
 // publish takes frames until ctx ends.
-func (s *Server) publish(ctx context.Context, config Config) {
-	r := recorder{config: config}
-	for ticks := time.Tick(config.Interval); ; {
-		f := r.next(config.Report(ctx))
+func (s *Server) publish(ctx context.Context, r recorder) {
+	for ticks := time.Tick(r.config.Interval); ; {
+		f := r.next(r.config.Report(ctx))
 		f.Switches = s.controls.states()
 		if data, err := json.Marshal(f); err == nil {
 			close(s.latest.Swap(&message{data, make(chan struct{})}).superseded)

@@ -117,6 +117,17 @@ function showStorage(frame) {
   });
 }
 
+const clock = (time) => new Date(time).toTimeString().slice(0, 8);
+
+function showStatements({ statements }) {
+  $("#statements").hidden = !statements;
+  fill($("#statements"), { about: statements?.length ? "of your clients, newest first" : "none yet: connect a client to a node" });
+  showList($("#statements tbody"), "#statement", statements ?? [], "id", (row, s) => {
+    row.classList.toggle("failed", s.failed);
+    fill(row, { time: clock(s.time), node: s.node, pid: s.pid, sql: s.sql, outcome: s.outcome, ms: figure(s.ms) });
+  });
+}
+
 function showChart(section, field, scale, unit) {
   fill(section, { unit });
   drawChart($("svg", section), samples, field, scale, unit);
@@ -133,10 +144,11 @@ function show(frame) {
   showSwitches($("#cluster-switches"), frame, "cluster");
   showNodes(frame);
   showStorage(frame);
-  showChart($("#traffic"), "rate", linear, frame.simulated ? "this driver's statements per second" : "each server's transactions per second");
+  showStatements(frame);
+  showChart($("#traffic"), "rate", linear, frame.statements ? "statements per second" : frame.simulated ? "this driver's statements per second" : "each server's transactions per second");
   showChart($("#latency"), "latency_ms", logarithmic, frame.simulated ? "mean of a statement in ms" : "round trip in ms");
   showList($("#events"), "#event", frame.events.toReversed(), "id", (item, { time, source, text }) => {
-    fill(item, { time: new Date(time).toTimeString().slice(0, 8), source, text });
+    fill(item, { time: clock(time), source, text });
   });
 }
 

@@ -1,0 +1,127 @@
+package page
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/anywriter/anywriter/simnode/hook"
+)
+
+// Application is the application_name of the page's own driver, which counts its statements itself.
+const Application = "anywriter-page"
+
+const (
+	// keptStatements is a few transactions of several clients.
+	keptStatements = 40
+	// longestText is how many bytes of a statement or of an error are kept: a few lines.
+	longestText = 600
+)
+
+// statement is a client's statement as the browser sees it.
+type statement struct {
+	ID      int       `json:"id"`
+	Time    time.Time `json:"time"`
+	Node    int       `json:"node"`
+	PID     uint32    `json:"pid"`
+	SQL     string    `json:"sql"`
+	Outcome string    `json:"outcome"`
+	Failed  bool      `json:"failed"`
+	Millis  *float64  `json:"ms"` // nil if it has failed before it ran
+}
+
+// load is the statements that a node has answered, and the time that they took.
+type load struct {
+	statements, timed int64
+	spent             time.Duration
+}
+
+// clients records what the simulator's clients do. A statement costs two short locks and no allocation.
+type clients struct {
+	mu     sync.Mutex
+	begun  map[uint32]time.Time // by PID
+	loads  map[int]load         // by node, since the last take
+	count  int
+	latest [keptStatements]ended // a ring
+}
+
+// ended is a statement in the ring.
+type ended struct {
+	at            time.Time
+	spent         time.Duration // negative if it is unknown
+	node          int
+	pid           uint32
+	sql, tag      string
+	code, message string
+	cut           bool
+}
+
+func newClients() *clients { return &clients{begun: map[uint32]time.Time{}, loads: map[int]load{}} }
+
+func (c *clients) hooks() hook.Set { return hook.Set{Before: c.before, After: c.after} }
+
+// ignored is true for the page's own driver, and for the probes of any anywriter driver.
+func ignored(s hook.Statement) bool {
+	return s.Application == Application || strings.HasPrefix(s.SQL, "show simnode.") ||
+		strings.HasSuffix(s.SQL, "current_setting('simnode.replica_lag_ms')")
+}
+
+func (c *clients) before(_ context.Context, s hook.Statement) hook.Action {
+	if !ignored(s) {
+		now := time.Now()
+		c.mu.Lock()
+		c.begun[s.PID] = now
+		c.mu.Unlock()
+	}
+	return hook.Action{}
+}
+
+func (c *clients) after(s hook.Statement, r hook.Result) {
+	if ignored(s) {
+		return
+	}
+	e := ended{time.Now(), -1, s.Node, s.PID, shortened(s.SQL), r.Tag, r.Code, shortened(r.Message), r.Cut}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	l := c.loads[s.Node]
+	l.statements++
+	if begun, ok := c.begun[s.PID]; ok {
+		delete(c.begun, s.PID)
+		e.spent = e.at.Sub(begun)
+		l.timed, l.spent = l.timed+1, l.spent+e.spent
+	}
+	c.loads[s.Node], c.latest[c.count%keptStatements] = l, e
+	c.count++
+}
+
+func shortened(text string) string {
+	if len(text) <= longestText {
+		return text
+	}
+	return strings.ToValidUTF8(text[:longestText], "") + "…"
+}
+
+// take returns each node's load since the last call, and the latest statements, the newest first.
+func (c *clients) take() (loads map[int]load, statements []statement) {
+	c.mu.Lock()
+	loads, latest, count := c.loads, c.latest, c.count
+	c.loads = map[int]load{}
+	c.mu.Unlock()
+	statements = []statement{}
+	for id := count; id > max(count-keptStatements, 0); id-- {
+		e := latest[(id-1)%keptStatements]
+		s := statement{ID: id, Time: e.at, Node: e.node, PID: e.pid, SQL: e.sql, Outcome: e.tag, Failed: e.cut || e.code != ""}
+		if e.cut {
+			s.Outcome = "connection cut"
+		} else if e.code != "" {
+			s.Outcome = fmt.Sprintf("%s (%s)", e.message, e.code)
+		}
+		if e.spent >= 0 {
+			s.Millis = pointer(e.spent.Seconds() * 1000)
+		}
+		statements = append(statements, s)
+	}
+	return loads, statements
+}
