@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/hook"
+	"github.com/anywriter/anywriter/simnode/internal/cache/access"
 	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 )
 
@@ -17,6 +19,9 @@ type ID struct {
 
 // Session is the advisory locks of one client's session. One goroutine uses it at a time.
 type Session struct {
+	// Log, if not nil, notes the locks that are taken, tried and released.
+	Log *access.Log
+
 	locks    *lock.Session
 	database uint32
 	kept     map[ID]counts
@@ -73,13 +78,26 @@ func (s *Session) Lock(ctx context.Context, r Request) (bool, error) {
 	if r.Shared {
 		mode = lock.TableShare
 	}
-	ok, err := s.locks.Take(ctx, s.key(r.ID), mode, !r.Tx, r.Wait, r.Timeout)
+	key := s.key(r.ID)
+	if r.Tx {
+		s.Log.Hold(key, accessMode(r.Shared))
+	} else {
+		s.Log.Note(key, accessMode(r.Shared))
+	}
+	ok, err := s.locks.Take(ctx, key, mode, !r.Tx, r.Wait, r.Timeout)
 	if ok && !r.Tx {
 		c := s.kept[r.ID]
 		*c.of(r.Shared)++
 		s.kept[r.ID] = c
 	}
 	return ok, err
+}
+
+func accessMode(shared bool) hook.Mode {
+	if shared {
+		return hook.Share
+	}
+	return hook.Lock
 }
 
 // Unlock gives a lock of the session back once, and reports whether it had it.
@@ -89,12 +107,14 @@ func (s *Session) Unlock(id ID, shared bool) bool {
 		return false
 	}
 	*c.of(shared)--
+	key := s.key(id)
+	s.Log.Note(key, accessMode(shared))
 	switch s.kept[id] = c; {
 	case c.exclusive > 0:
 	case c.shared > 0:
-		s.locks.Unkeep(s.key(id), lock.TableShare)
+		s.locks.Unkeep(key, lock.TableShare)
 	default:
-		s.locks.Unkeep(s.key(id), lock.Unknown)
+		s.locks.Unkeep(key, lock.Unknown)
 		delete(s.kept, id)
 	}
 	return true
@@ -102,8 +122,10 @@ func (s *Session) Unlock(id ID, shared bool) bool {
 
 // UnlockAll gives back what the session holds for itself.
 func (s *Session) UnlockAll() {
-	for id := range s.kept {
-		s.locks.Unkeep(s.key(id), lock.Unknown)
+	for id, c := range s.kept {
+		key := s.key(id)
+		s.Log.Note(key, accessMode(c.exclusive == 0))
+		s.locks.Unkeep(key, lock.Unknown)
 	}
 	clear(s.kept)
 }

@@ -132,6 +132,13 @@ func (m *Manager) enqueue(w *waiter) {
 
 func (m *Manager) await(ctx context.Context, w *waiter) error {
 	select {
+	case <-w.done: // in a deadlock it hasn't waited
+	default:
+		if s := w.owner.session; s != nil && s.OnWait != nil {
+			s.OnWait()
+		}
+	}
+	select {
 	case <-w.done:
 		return w.err
 	case <-ctx.Done():

@@ -21,6 +21,9 @@ type Cache interface {
 // Session is what one client's session holds in the whole cluster. One goroutine uses it at a
 // time. Manager.Session makes one, Close ends it.
 type Session struct {
+	// OnWait, if not nil, is called when the session has begun to wait for a lock.
+	OnWait func()
+
 	pid   uint32
 	node  *Manager
 	cache Cache

@@ -37,7 +37,7 @@ func (c *change) outdatedBy(lsn txlog.LSN) error {
 // REPEATABLE READ transaction that has run a statement keeps its snapshot, and gets 40001 instead.
 func (t *Txn) Change(mode lock.Mode, run func() error) error {
 	defer func(outer *change) { t.change = outer }(t.change)
-	for movable := t.iso == ReadCommitted || !t.Started(); ; t.SetSnapshot(t.appliedNow()) {
+	for movable := (t.iso == ReadCommitted || !t.Started()) && t.upTo == 0; ; t.SetSnapshot(t.appliedNow()) {
 		mark := t.Savepoint()
 		t.change = &change{snapshot: t.snapshot, mode: mode, movable: movable}
 		if err := run(); !t.change.outdated {
@@ -72,6 +72,7 @@ func (t *Txn) useDescriptor(ctx context.Context, oid uint32, least lock.Mode) er
 		return nil
 	}
 	if rel.Table == nil {
+		t.noteDescriptor(relationKey(t.database, oid), rel)
 		_, err := t.lockWide(ctx, index.TableKey(t.database, oid), mode, Block)
 		return err
 	}

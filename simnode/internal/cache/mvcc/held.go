@@ -3,23 +3,37 @@ package mvcc
 import (
 	"slices"
 
+	"github.com/anywriter/anywriter/simnode/hook"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+	"github.com/anywriter/anywriter/simnode/internal/cache/access"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 )
 
 // Held is the view of a statement that pauses while later ones run: the query of a cursor.
 type Held struct {
-	txn  *Txn
-	view View
-	end  func()
+	txn   *Txn
+	view  View
+	end   func()
+	noted bool // see NoteHeld
 }
 
 // Hold keeps what the running command sees until Release. If the transaction finishes first, it
 // calls end.
 func (t *Txn) Hold(end func()) *Held {
-	h := &Held{t, View{t.command, t.snapshot, t.fixed}, end}
+	h := &Held{txn: t, view: View{t.command, t.snapshot, t.fixed}, end: end}
 	t.held = append(t.held, h)
 	return h
+}
+
+// NoteHeld comes at the end of a statement. A cursor that the statement leaves open may read any
+// row later, as of now.
+func (t *Txn) NoteHeld() {
+	for _, h := range t.held {
+		if !h.noted {
+			h.noted = true
+			t.log.Note(access.Everything, hook.Read)
+		}
+	}
 }
 
 // Enter makes the transaction read at the held view, and returns the view that Txn.Leave restores.

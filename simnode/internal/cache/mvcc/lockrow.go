@@ -232,6 +232,9 @@ func (t *Txn) acquire(ctx context.Context, key txlog.Key, mode lock.Mode) error 
 
 // lockRowKey locks a key of the system table in the whole cluster, and any other on the node.
 func (t *Txn) lockRowKey(ctx context.Context, key txlog.Key, mode lock.Mode, wait LockWait) (bool, error) {
+	if t.log.On() {
+		t.noteLock(key, mode)
+	}
 	if place, _, _, _ := index.Split(key); place == catalog.RelationsOID {
 		return t.lockWide(ctx, key, mode, wait)
 	}

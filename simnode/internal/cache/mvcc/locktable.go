@@ -6,8 +6,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/hook"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+	"github.com/anywriter/anywriter/simnode/internal/cache/access"
 	"github.com/anywriter/anywriter/simnode/internal/cache/index"
 	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
@@ -98,7 +100,7 @@ func (t *Txn) used(oid uint32) TableUse {
 // changedSince reports whether the node has applied a change of a table's descriptor after an LSN.
 func (t *Txn) changedSince(oid uint32, lsn txlog.LSN) bool {
 	entry := t.store.descriptor(t.database, oid)
-	return entry != nil && entry.at(t.store.Applied()) != entry.at(lsn)
+	return entry != nil && entry.at(t.applied()) != entry.at(lsn)
 }
 
 // TablesUsed counts the locks that UseTable has taken.
@@ -176,6 +178,9 @@ func (t *Txn) hasRead(table *catalog.Table) bool {
 
 // LockTable is LOCK TABLE. Errors are those of UseTable.
 func (t *Txn) LockTable(ctx context.Context, table *catalog.Table, mode lock.Mode, wait LockWait) error {
+	if mode.Strong() {
+		t.noteTableLock(table)
+	}
 	got, err := t.lockWide(ctx, index.TableKey(t.database, table.OID), mode, wait)
 	if err == nil && !got {
 		return sqlerr.New("55P03", "could not obtain lock on relation \"%s\"", table.Name)
@@ -186,6 +191,7 @@ func (t *Txn) LockTable(ctx context.Context, table *catalog.Table, mode lock.Mod
 // Outlast waits for the open transactions whose locks of a table a mode excludes, and delays no
 // other. Errors are those of UseTable.
 func (t *Txn) Outlast(ctx context.Context, table *catalog.Table, mode lock.Mode) error {
+	t.noteTableLock(table)
 	ctx, cancel := t.patient(ctx)
 	defer cancel()
 	return t.locks.Manager().Wide().Outlast(ctx, t.wide, string(index.TableKey(t.database, table.OID)), mode)
@@ -240,6 +246,7 @@ func (t *Txn) attempt(ctx context.Context, key txlog.Key, mode lock.Mode, patien
 	if err := t.mayLock(mode); err != nil {
 		return false, err
 	}
+	t.log.Hold(access.Everything, hook.Write)
 	limited, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	if !t.locks.Manager().Wide().Attempt(limited, t.wide, string(key), mode) {

@@ -103,6 +103,9 @@ func (t *Txn) put(table *catalog.Table, key txlog.Key, base txlog.LSN, state own
 	if err := types.CheckRow(state.row, table.ColumnTypes()); err != nil {
 		return err
 	}
+	if table.OID == catalog.RelationsOID {
+		t.noteDescriptor(key, state.rel)
+	}
 	if own := t.writes[table.Place()]; own != nil && own.buffer != nil && state.movedTo == nil &&
 		!own.buffer.mayHave(nil, key) && own.rows.Len() > 0 && lookUp(&own.rows, key) == nil {
 		own.buffer.add(table, key, state.row, buffered{command: t.command, put: int32(t.puts.Len()), base: base})

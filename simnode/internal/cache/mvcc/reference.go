@@ -112,6 +112,10 @@ func (t *Txn) Guard(ctx context.Context, table *catalog.Table, ix *catalog.Index
 // Current gives a row as the transaction would leave it now, nil if there is none: its own
 // newest state, or the one that is committed.
 func (t *Txn) Current(table *catalog.Table, key txlog.Key) types.Row {
+	if t.log.On() {
+		_, _, tuple, _ := index.Split(key)
+		t.noteRead(table, rowKeys, tuple)
+	}
 	if r := t.ownRowOf(table.Place(), key); r != nil {
 		return r.latest().row
 	}

@@ -35,6 +35,7 @@ func (t *Txn) granule(table *catalog.Table, position int, prefix string) txlog.K
 // readPrefix notes a read of tuples that begin with prefix. ROLLBACK TO doesn't undo that:
 // the client has seen them.
 func (t *Txn) readPrefix(table *catalog.Table, position int, prefix string) {
+	t.noteRead(table, position, prefix)
 	if !t.serializable() || t.visiting || table.OID == catalog.RelationsOID {
 		return
 	}
@@ -49,7 +50,7 @@ func (t *Txn) readPrefix(table *catalog.Table, position int, prefix string) {
 
 // readRow notes a read of a row's key, whether the row exists or not.
 func (t *Txn) readRow(table *catalog.Table, key txlog.Key) {
-	if t.serializable() {
+	if t.serializable() || t.log.On() {
 		_, _, tuple, _ := index.Split(key)
 		t.readPrefix(table, rowKeys, tuple)
 	}
@@ -57,7 +58,7 @@ func (t *Txn) readRow(table *catalog.Table, key txlog.Key) {
 
 // readRange notes a read of a range of an index.
 func (t *Txn) readRange(table *catalog.Table, position int, r index.Range) {
-	if !t.serializable() {
+	if !t.serializable() && !t.log.On() {
 		return
 	}
 	n := len(r.From)
@@ -73,11 +74,15 @@ func (t *Txn) readRange(table *catalog.Table, position int, r index.Range) {
 // touches protect the answer, with fewer conflicts than a read. A rollback drops those keys,
 // but the client still knows the answer, so it counts as a read from then on.
 func (t *Txn) readIfUndone(table *catalog.Table, ix *catalog.Index, tuple string) {
-	position := rowKeys
-	if !ix.Clustered() {
-		position = secondaryPosition(table, ix.OID)
+	t.undo.Push(undoStep{other: func() { t.readPrefix(table, positionOf(table, ix), tuple) }})
+}
+
+// positionOf returns the position of a secondary index, or rowKeys.
+func positionOf(table *catalog.Table, ix *catalog.Index) int {
+	if ix.Clustered() {
+		return rowKeys
 	}
-	t.undo.Push(undoStep{other: func() { t.readPrefix(table, position, tuple) }})
+	return secondaryPosition(table, ix.OID)
 }
 
 // wroteTuple notes that a tuple comes, goes, or leads to a changed row.

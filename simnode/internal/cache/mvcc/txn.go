@@ -6,6 +6,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/base/stack"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+	"github.com/anywriter/anywriter/simnode/internal/cache/access"
 	"github.com/anywriter/anywriter/simnode/internal/cache/index"
 	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/cache/notify"
@@ -42,6 +43,7 @@ type Txn struct {
 	locks    *lock.Owner
 	wide     *lock.Owner   // of the locks of the cluster: the session's, or without one the same as locks
 	session  *lock.Session // may be nil
+	log      *access.Log   // may be nil
 	change   *change       // the running schema change, if there is one
 	database uint32
 	visiting bool // database isn't the session's own
@@ -55,6 +57,7 @@ type Txn struct {
 	snapshot    txlog.LSN
 	pinned      txlog.LSN // what the store keeps versions for
 	began       txlog.LSN // no key of the transaction has an older base
+	upTo        txlog.LSN // see Rewind
 	seen        txlog.LSN
 	command     int32   // the running command; a statement sees writes of earlier ones
 	last        int32   // the newest command, which may run inside the running one
@@ -121,7 +124,7 @@ func (t *Txn) Seen() txlog.LSN { return max(t.seen, t.snapshot) }
 // appliedNow reads the newest applied LSN and notes that the transaction looks at
 // the rows as of it.
 func (t *Txn) appliedNow() txlog.LSN {
-	at := t.store.Applied()
+	at := t.applied()
 	t.seen = max(t.seen, at)
 	return at
 }
@@ -135,7 +138,7 @@ func (t *Txn) SetSnapshot(lsn txlog.LSN) {
 	}
 	t.store.snapMu.Lock()
 	defer t.store.snapMu.Unlock()
-	t.snapshot = min(max(lsn, t.snapshot), t.store.Applied())
+	t.snapshot = min(max(lsn, t.snapshot), t.applied())
 	if t.inside == 0 && len(t.held) == 0 { // cursors and the statements around still need what they see
 		t.store.pins[t], t.pinned = t.snapshot, t.snapshot
 	}

@@ -107,6 +107,9 @@ func (t *Txn) holder(ctx context.Context, table *catalog.Table, u uniqueKey, at 
 	if t.serializable() {
 		t.readIfUndone(table, u.index, u.tuple)
 	}
+	if t.log.On() {
+		t.noteRead(table, positionOf(table, u.index), u.tuple)
+	}
 	var v *UniqueViolation
 	w := watch{ctx: ctx}
 	if u.index.Clustered() {

@@ -19,6 +19,8 @@ type Register struct {
 	forgotten marks
 	sweepAt   int           // so many names make forget look at them
 	news      chan struct{} // closed when an occupant leaves or releases; nil while none waits
+	// waiting tells for each occupant in outwait which others it waits for.
+	waiting map[*Occupant]func() []*Occupant
 }
 
 // place is one name.
@@ -42,14 +44,58 @@ type Occupant struct {
 	Role string
 	// End tells the session to end, and doesn't wait for it.
 	End func()
+	// PID names the session in Register.Waits.
+	PID uint32
+	// OnWait, if not nil, is called when Reserve or AwaitAlone has begun to wait.
+	OnWait func()
 
 	register *Register
 	name     string
 	reserved []string
 }
 
-// await calls done under the mutex until it returns true. The error is context.Cause(ctx).
-func (r *Register) await(ctx context.Context, done func() bool) error {
+// Waits adds the occupants that wait for others to a map, by their PIDs.
+func (r *Register) Waits(to map[uint32][]uint32) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for o, blockers := range r.waiting {
+		var pids []uint32
+		for _, other := range blockers() {
+			pids = append(pids, other.PID)
+		}
+		if slices.Sort(pids); pids != nil {
+			to[o.PID] = slices.Compact(pids)
+		}
+	}
+}
+
+// outwait waits until blockers returns none, and then calls do. Both run under the mutex. The error
+// is context.Cause(ctx).
+func (o *Occupant) outwait(ctx context.Context, blockers func() []*Occupant, do func()) error {
+	r := o.register
+	r.mu.Lock()
+	if r.waiting == nil {
+		r.waiting = map[*Occupant]func() []*Occupant{}
+	}
+	r.waiting[o] = blockers
+	r.mu.Unlock()
+	defer func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		delete(r.waiting, o)
+	}()
+	return r.await(ctx, o.OnWait, func() bool {
+		if len(blockers()) > 0 {
+			return false
+		}
+		do()
+		return true
+	})
+}
+
+// await calls done under the mutex until it returns true, and waits, if that isn't nil, before each
+// wait. The error is context.Cause(ctx).
+func (r *Register) await(ctx context.Context, waits func(), done func() bool) error {
 	for {
 		r.mu.Lock()
 		if done() {
@@ -61,6 +107,9 @@ func (r *Register) await(ctx context.Context, done func() bool) error {
 		}
 		news := r.news
 		r.mu.Unlock()
+		if waits != nil {
+			waits()
+		}
 		select {
 		case <-news:
 		case <-ctx.Done():
@@ -117,7 +166,7 @@ func (r *Register) freed(name string) {
 // name means when it has applied the returned LSN. The error is context.Cause(ctx).
 func (r *Register) Enter(ctx context.Context, name string, o *Occupant) (changed txlog.LSN, err error) {
 	o.register, o.name = r, name
-	err = r.await(ctx, func() bool {
+	err = r.await(ctx, nil, func() bool {
 		p := r.place(name)
 		if p.reserver == nil {
 			p.occupants[o], changed = struct{}{}, p.changed
@@ -143,20 +192,20 @@ func (o *Occupant) Leave(applied txlog.LSN) {
 // context.Cause(ctx).
 func (o *Occupant) Reserve(ctx context.Context, names []string) (changed txlog.LSN, err error) {
 	r := o.register
-	err = r.await(ctx, func() bool {
-		if slices.ContainsFunc(names, func(name string) bool {
-			p := r.names[name]
-			return p != nil && p.reserver != nil && p.reserver != o
-		}) {
-			return false
+	err = o.outwait(ctx, func() (reservers []*Occupant) {
+		for _, name := range names {
+			if p := r.names[name]; p != nil && p.reserver != nil && p.reserver != o {
+				reservers = append(reservers, p.reserver)
+			}
 		}
+		return reservers
+	}, func() {
 		for _, name := range names {
 			if p := r.place(name); p.reserver == nil {
 				p.reserver, o.reserved = o, append(o.reserved, name)
 			}
 		}
 		changed = r.latest
-		return true
 	})
 	return changed, err
 }
@@ -200,9 +249,12 @@ func (o *Occupant) others(name string) (others []*Occupant, left txlog.LSN) {
 
 // AwaitAlone is Others when there are none, or when ctx ends.
 func (o *Occupant) AwaitAlone(ctx context.Context, name string) (others []*Occupant, left txlog.LSN) {
-	_ = o.register.await(ctx, func() bool {
-		others, left = o.others(name)
-		return len(others) == 0
-	})
-	return others, left
+	err := o.outwait(ctx, func() []*Occupant {
+		others, _ := o.others(name)
+		return others
+	}, func() { _, left = o.others(name) })
+	if err != nil {
+		return o.Others(name)
+	}
+	return nil, left
 }

@@ -5,11 +5,14 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/anywriter/anywriter/simnode/hook"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+	"github.com/anywriter/anywriter/simnode/internal/cache/access"
 	"github.com/anywriter/anywriter/simnode/internal/cache/advisory"
 	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
 	"github.com/anywriter/anywriter/simnode/internal/value/sysid"
 )
 
@@ -47,6 +50,7 @@ func (s backend) TransactionAt(lsn uint64) uint64 { return s.cfg.Ledger.Writer(t
 
 // TransactionSnapshot implements core.Backend.
 func (s backend) TransactionSnapshot() sysid.Snapshot {
+	s.detail.log.Note(access.Everything, hook.Read)
 	n := &s.tx.numbering
 	if n.seen == nil {
 		seen := s.cfg.Ledger.Snapshot(s.data().Snapshot(), n.number)
@@ -57,14 +61,19 @@ func (s backend) TransactionSnapshot() sysid.Snapshot {
 
 // TransactionStatus implements core.Backend.
 func (s backend) TransactionStatus(number uint64) string {
+	s.detail.log.Note(access.Everything, hook.Read)
 	return s.cfg.Ledger.Status(number, s.cfg.Node.Applied())
 }
 
 // Applied implements core.Backend.
-func (s backend) Applied() uint64 { return uint64(s.cfg.Node.Applied()) }
+func (s backend) Applied() uint64 {
+	s.detail.log.Note(access.Everything, hook.Read)
+	return uint64(s.cfg.Node.Applied())
+}
 
 // Signal implements core.Backend.
 func (s backend) Signal(pid int32, terminate bool) bool {
+	s.concernsAll()
 	if s.start.Signal != nil && s.start.Signal(uint32(pid), terminate) {
 		return true
 	}
@@ -74,6 +83,7 @@ func (s backend) Signal(pid int32, terminate bool) bool {
 
 // Claims implements core.Backend.
 func (s backend) Claims() []lock.Claim {
+	s.concernsAll()
 	all := s.cfg.Locks.Claims(func(key string) lock.Target {
 		if target, ok := advisory.Target(key); ok {
 			return target
@@ -86,6 +96,15 @@ func (s backend) Claims() []lock.Claim {
 	})
 	return all
 }
+
+// listActivities is what pg_stat_activity shows.
+func (s *Session) listActivities() []core.Activity {
+	s.concernsAll()
+	return s.board.list()
+}
+
+// concernsAll notes that the statement looks at other sessions, or acts on them.
+func (s *Session) concernsAll() { s.detail.log.Note(access.Everything, hook.Write) }
 
 // position is the value of simnode.position, by which a driver sees whether the node lags.
 func (s *Session) position() string {

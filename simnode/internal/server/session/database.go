@@ -4,8 +4,10 @@ import (
 	"context"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/hook"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+	"github.com/anywriter/anywriter/simnode/internal/cache/access"
 	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/cache/occupancy"
@@ -30,7 +32,7 @@ func (s *Session) newTxn(iso mvcc.Isolation, readOnly bool) *mvcc.Txn {
 
 // enterDatabase logs in to the database that the client has named.
 func (s *Session) enterDatabase(ctx context.Context) error {
-	s.occupant = occupancy.Occupant{Role: s.start.User, End: s.start.Terminate}
+	s.occupant = occupancy.Occupant{Role: s.start.User, End: s.start.Terminate, PID: s.start.PID}
 	changed, err := s.cfg.Occupancy.Enter(ctx, s.start.Database, &s.occupant)
 	if err != nil {
 		return err
@@ -105,6 +107,7 @@ func (s *Session) releaseDatabases(committed bool) {
 }
 
 func (h host) ReserveDatabases(ctx context.Context, names []string) error {
+	h.detail.log.Hold(access.Everything, hook.Write)
 	waiting, cancel := lock.WithTimeout(ctx, h.settings.Cached.LockTimeout)
 	defer cancel()
 	changed, err := h.occupant.Reserve(waiting, names)

@@ -30,13 +30,14 @@ func (s *Session) initEnv() {
 	s.env.SetSetting, s.env.ResetSetting = s.setConfig, s.resetConfig
 	s.env.Notify = s.notify
 	s.env.Listening = s.listeningChannels
-	s.env.Settings, s.env.Activities = s.listSettings, s.board.list
+	s.env.Settings, s.env.Activities = s.listSettings, s.listActivities
 	s.env.Statements, s.env.Cursors = s.listStatements, s.listCursors
 	s.env.Nextval = s.nextval
 	s.env.Currval = s.currval
 	s.env.Lastval = s.seqs.Lastval
 	s.env.Setval = s.setval
 	s.env.Backend = backend{s}
+	s.env.Rand = s.cfg.Random
 }
 
 // refreshEnv fills what may change with each statement.

@@ -17,7 +17,10 @@ import (
 // joinLocks enters the session into the cluster's lock table. Close takes it out.
 func (s *Session) joinLocks() {
 	s.locks = s.cfg.Locks.Session(s.start.PID, s.cfg.Node, s.start.Terminate)
+	s.locks.OnWait = s.tap.Wait
+	s.occupant.OnWait = s.locks.OnWait
 	s.env.Advisory = advisory.New(s.locks, s.database)
+	s.env.Advisory.Log = &s.detail.log
 }
 
 // lockCompiled takes the locks of a new program's tables, as PostgreSQL does when it analyses a
@@ -50,8 +53,13 @@ func (s *Session) commitFenced(ctx context.Context, txn *mvcc.Txn) (lsn txlog.LS
 	}
 	txn.ShareFence(fence, base)
 	lsn, err = s.cfg.Node.Commit(ctx, txn)
-	s.locks.EndCommit(lsn, err != nil && (sqlerr.HasCode(err, "40003") || sqlerr.HasCode(err, "08007")))
+	s.locks.EndCommit(lsn, err != nil && unknownOutcome(err))
 	return lsn, err
+}
+
+// unknownOutcome reports whether a commit that has ended with an error may happen all the same.
+func unknownOutcome(err error) bool {
+	return sqlerr.HasCode(err, "40003") || sqlerr.HasCode(err, "08007")
 }
 
 // heaviest is the statement of a transaction that has locked the most rows. A conflict counts
@@ -99,6 +107,7 @@ func (f *Factory) Patrol(ctx context.Context) {
 		select {
 		case <-ticker.C:
 			locks.Patrol()
+			f.KeepVersions() // for a node that has started under a Detailed set
 		case <-locks.News():
 		case <-ctx.Done():
 			return

@@ -4,8 +4,10 @@ import (
 	"context"
 	"slices"
 
+	"github.com/anywriter/anywriter/simnode/hook"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+	"github.com/anywriter/anywriter/simnode/internal/cache/access"
 	"github.com/anywriter/anywriter/simnode/internal/cache/notify"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 )
@@ -41,6 +43,7 @@ func (s *Session) notify(channel, payload string) error {
 // listen is LISTEN and UNLISTEN.
 func (s *Session) listen(channel string, on bool) {
 	s.tx.listening = append(s.tx.listening, listening{channel, on})
+	s.detail.log.Hold(access.Channel(s.database, channel), hook.Read)
 }
 
 // channelsAfter gives the channels once the transaction has committed.
@@ -69,6 +72,7 @@ func (s *Session) tune() func(committed bool) {
 	if s.listener == nil {
 		s.listener = s.cfg.Node.Notices().Join(s.database, s.wake)
 	}
+	s.noteChannels()
 	before := s.listener.Channels()
 	after := s.channelsAfter(before)
 	s.listener.Listen(append(slices.Clone(before), after...))
@@ -91,6 +95,7 @@ func (s *Session) wake() {
 
 func (s *Session) stopListening() {
 	if s.listener != nil {
+		s.noteChannels()
 		s.listener.Leave()
 		s.listener = nil
 	}

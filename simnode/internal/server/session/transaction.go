@@ -6,8 +6,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/hook"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+	"github.com/anywriter/anywriter/simnode/internal/cache/access"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/server/session/txblock"
 	"github.com/anywriter/anywriter/simnode/internal/server/setting"
@@ -58,6 +60,7 @@ func (s *Session) enter(e txblock.Event) error {
 		return moved.Err
 	}
 	s.block = moved.Next
+	s.detail.log.Switch(s.tap.Detailed())
 	if before == txblock.Idle {
 		s.tx = s.newTransaction()
 	}
@@ -80,6 +83,8 @@ func (s *Session) data() *mvcc.Txn {
 	if s.tx.txn == nil {
 		s.tx.txn = s.newTxn(s.tx.level(), s.tx.readOnly)
 		s.tx.txn.SetSession(s.locks)
+		s.tx.txn.SetLog(&s.detail.log)
+		s.tx.txn.Rewind(s.detail.asOf)
 		if s.tx.isolation == setting.Serializable {
 			s.tx.txn.Serialize()
 		}
@@ -94,6 +99,7 @@ func (s *Session) snapshot(ctx context.Context) (*mvcc.Txn, error) {
 		return nil, err
 	}
 	txn := s.data()
+	s.detail.log.Hold(access.Schema, hook.Read) // as the locks of its tables are held
 	if s.tx.queried && s.tx.oneSnapshot() {
 		return txn, nil
 	}
@@ -164,12 +170,10 @@ func (s *Session) commitData(ctx context.Context) error {
 	if txn == nil {
 		return nil
 	}
-	if err := s.beforeCommit(ctx, txn); err != nil {
-		txn.Finish()
-		return err
+	if s.detail.log.Switch(s.tap.Detailed()); s.detail.log.On() {
+		defer s.detail.log.Add(s.detail.log.Take()) // they are the statement's, and not the commit's
 	}
-	if err := define.EndTransaction(ctx, &s.env, txn); err != nil {
-		txn.Finish()
+	if err := s.checkCommit(ctx, txn); err != nil {
 		return err
 	}
 	if !txn.HasWrites() {
@@ -180,25 +184,36 @@ func (s *Session) commitData(ctx context.Context) error {
 		txn.Finish()
 		return err
 	}
-	hooks := &s.cfg.Hooks
-	if hooks.RefuseCommit != nil {
-		if err := hooks.RefuseCommit(s.start); err != nil {
-			txn.Finish()
-			return err
-		}
+	var described hook.Commit
+	err := s.askCommit(ctx)
+	if err == nil {
+		described, err = s.describeCommit(ctx, txn)
 	}
-	if hooks.BeforeCommitPoint != nil && hooks.BeforeCommitPoint(s.start) {
+	if err != nil {
 		txn.Finish()
-		return ErrCut
+		return err
 	}
 	s.tx.txn = nil
 	committed := s.endSequences(txn)
-	err := s.propose(ctx, txn)
+	lsn, err := s.propose(ctx, txn)
 	committed(err == nil)
 	s.score(err)
 	s.releaseDatabases(err == nil) // a lost reply doesn't undo the commit
-	if hooks.AfterCommitPoint != nil && hooks.AfterCommitPoint(s.start, err) {
-		return ErrCut
+	return s.tellCommit(s.outcome(described, lsn, err), err)
+}
+
+// checkCommit does what was deferred to the commit. After an error the transaction is finished.
+func (s *Session) checkCommit(ctx context.Context, txn *mvcc.Txn) error {
+	err := s.beforeCommit(ctx, txn)
+	if err == nil {
+		err = define.EndTransaction(ctx, &s.env, txn)
+	}
+	if err == nil {
+		return nil
+	}
+	wrote := txn.HasWrites()
+	if txn.Finish(); wrote {
+		return s.tap.AfterCommit(hook.Commit{Accesses: s.endAccesses()}, err)
 	}
 	return err
 }
@@ -206,10 +221,9 @@ func (s *Session) commitData(ctx context.Context) error {
 // propose hands the transaction to the node. A small one is given up only at the end of the
 // connection's life. A large one is also on a cancel, while the node can still abort it. As in
 // PostgreSQL, statement_timeout doesn't apply.
-func (s *Session) propose(ctx context.Context, txn *mvcc.Txn) error {
+func (s *Session) propose(ctx context.Context, txn *mvcc.Txn) (txlog.LSN, error) {
 	if !txn.Large() {
-		_, err := s.commitFenced(s.base, txn)
-		return err
+		return s.commitFenced(s.base, txn)
 	}
 	untimed, cancel := context.WithCancelCause(s.base)
 	defer cancel(nil)
@@ -218,11 +232,11 @@ func (s *Session) propose(ctx context.Context, txn *mvcc.Txn) error {
 			cancel(context.Cause(ctx))
 		}
 	})()
-	_, err := s.commitFenced(untimed, txn)
+	lsn, err := s.commitFenced(untimed, txn)
 	if sqlerr.HasCode(err, "57014") && untimed.Err() != nil {
-		return context.Cause(untimed) // it may also end the session
+		return 0, context.Cause(untimed) // it may also end the session
 	}
-	return err
+	return lsn, err
 }
 
 // rollback gives the transaction up.
@@ -242,7 +256,8 @@ func (s *Session) over(committed bool) {
 	s.endNumber(committed)
 	s.releaseDatabases(false) // unless a commit has
 	s.locks.EndTx()
-	s.tx = transaction{}
+	s.detail.log.End()
+	s.tx, s.detail.asOf = transaction{}, 0
 	s.owed = 0
 	s.settings.End()
 	clear(s.portals)
@@ -280,12 +295,14 @@ func (s *Session) failed(ctx context.Context, err error) error {
 	case len(s.tx.savepoints) > 0:
 		last := &s.tx.savepoints[len(s.tx.savepoints)-1]
 		s.tx.txn.RollbackTo(last.mark)
+		s.detail.log.Release()
 	default:
 		// Nothing can be saved: others need not wait for our locks.
 		s.endNumber(false)
 		s.releaseDatabases(false)
 		s.tx.txn.Finish()
 		s.locks.EndTx()
+		s.detail.log.End()
 		s.tx.txn = nil
 		s.tx.queried = false
 	}
@@ -359,6 +376,7 @@ func (s *Session) rollbackToSavepoint(name string) error {
 	p := s.tx.savepoints[i]
 	s.tx.savepoints = s.tx.savepoints[:i+1]
 	s.data().RollbackTo(p.mark)
+	s.detail.log.Release()
 	s.settings.RollbackTo(p.settings)
 	s.tx.readOnly = p.readOnly
 	s.tx.listening = s.tx.listening[:p.listens]

@@ -29,8 +29,8 @@ func (r *run) keyedParts(t *catalog.Table) []*catalog.Table {
 	return found
 }
 
-// within compiles the condition that the rows of a partition meet in the topmost table.
-func (e *Env) within(ctx context.Context, tx *mvcc.Txn, part *catalog.Table) (*Expression, error) {
+// Within compiles the condition that the rows of a partition meet in the topmost table.
+func (e *Env) Within(ctx context.Context, tx *mvcc.Txn, part *catalog.Table) (*Expression, error) {
 	top, condition := part.Within(tx)
 	m := e.meaning(tx)
 	m.Variables = nil
@@ -80,7 +80,7 @@ func (r *run) inPart(part *catalog.Table, row types.Row) (bool, error) {
 	holds := r.bounds[part]
 	if holds == nil {
 		var err error
-		if holds, err = r.env.within(r.Ctx, r.Tx, part); err != nil {
+		if holds, err = r.env.Within(r.Ctx, r.Tx, part); err != nil {
 			return false, err
 		}
 		if r.bounds == nil {

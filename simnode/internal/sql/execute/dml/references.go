@@ -271,7 +271,7 @@ func Validate(ctx context.Context, env *Env, tx *mvcc.Txn, t *catalog.Table, fk 
 	top, holds := t, (*Expression)(nil)
 	if t.IsPart() {
 		top, _ = t.Within(tx)
-		if holds, err = env.within(ctx, tx, t); err != nil {
+		if holds, err = env.Within(ctx, tx, t); err != nil {
 			return err
 		}
 	}

@@ -147,28 +147,8 @@ func columnList(t *catalog.Table, columns []int) string {
 // is no such constraint.
 func (s *Source) ConstraintDefinition(oid uint32, pretty bool) (string, error) {
 	for _, t := range s.tables() {
-		for i := range t.Indexes {
-			if ix := &t.Indexes[i]; ix.OID == oid && (ix.Constraint || ix.Primary) {
-				if ix.Operators != nil {
-					return s.exclusionDefinition(t, ix, pretty)
-				}
-				return keyDefinition(t, ix), nil
-			}
-		}
-		for i := range t.Checks {
-			if c := &t.Checks[i]; c.OID == oid {
-				return s.check(c, core.Kept{SQL: c.SQL, Table: t.OID, Pretty: pretty})
-			}
-		}
-		for i := range t.Triggers {
-			if g := &t.Triggers[i]; g.OID == oid {
-				return "TRIGGER" + deferring(g.Deferrable, g.Deferred), nil
-			}
-		}
-		for i := range t.ForeignKeys {
-			if k := &t.ForeignKeys[i]; k.OID == oid {
-				return s.foreignKeyDefinition(t, k), nil
-			}
+		if text, err := s.ConstraintOf(t, oid, pretty); text != "" || err != nil {
+			return text, err
 		}
 	}
 	for _, r := range s.relations(catalog.KindType) {
@@ -176,6 +156,34 @@ func (s *Source) ConstraintDefinition(oid uint32, pretty bool) (string, error) {
 			if c := &r.Type.Checks[i]; c.OID == oid {
 				return s.check(c, core.Kept{SQL: c.SQL, Value: r.Type.Base, Pretty: pretty})
 			}
+		}
+	}
+	return "", nil
+}
+
+// ConstraintOf is ConstraintDefinition for a constraint of one table.
+func (s *Source) ConstraintOf(t *catalog.Table, oid uint32, pretty bool) (string, error) {
+	for i := range t.Indexes {
+		if ix := &t.Indexes[i]; ix.OID == oid && (ix.Constraint || ix.Primary) {
+			if ix.Operators != nil {
+				return s.exclusionDefinition(t, ix, pretty)
+			}
+			return keyDefinition(t, ix), nil
+		}
+	}
+	for i := range t.Checks {
+		if c := &t.Checks[i]; c.OID == oid {
+			return s.check(c, core.Kept{SQL: c.SQL, Table: t.OID, Pretty: pretty})
+		}
+	}
+	for i := range t.Triggers {
+		if g := &t.Triggers[i]; g.OID == oid {
+			return "TRIGGER" + deferring(g.Deferrable, g.Deferred), nil
+		}
+	}
+	for i := range t.ForeignKeys {
+		if k := &t.ForeignKeys[i]; k.OID == oid {
+			return s.foreignKeyDefinition(t, k), nil
 		}
 	}
 	return "", nil
