@@ -21,8 +21,7 @@ import (
 // version is what nodes report as simnode.version.
 const version = "0.1"
 
-// readyPoll is how often a start looks whether its node serves. A node needs a
-// few milliseconds to start, so polling costs at most a tenth of that.
+// readyPoll is how often WaitReady looks at a node that has served before, or has no process.
 const readyPoll = 500 * time.Microsecond
 
 // Node is one database node of a Sim. All methods are safe for concurrent use.
@@ -144,6 +143,7 @@ func (n *Node) launch() (*process, error) {
 		Fabric: n.sim.fabric, Clock: n.sim.clock, Mode: mode, Log: n.sim.log, Ledger: &n.sim.ledger,
 		Ended:   func(id txlog.NodeID) txlog.Incarnation { return txlog.Incarnation(n.sim.Node(int(id)).ended.Load()) },
 		Compile: define.Computed,
+		Image:   n.sim.cfg.Image.cache(),
 		Tamper:  n.sim.cfg.Sabotage.tamper(n.number == n.sim.cfg.Nodes),
 		// Every life needs a seed of its own, none of them 0.
 		Seed: (n.sim.cfg.Seed+1)<<20 | uint64(n.number)<<12 | n.lives&0xfff | 1<<62,
@@ -422,6 +422,10 @@ func (n *Node) killed() bool {
 func (n *Node) waitReady(ctx context.Context) error {
 	ticker := time.NewTicker(readyPoll)
 	defer ticker.Stop()
+	var started <-chan struct{}
+	if p := n.process.Load(); p != nil {
+		started = p.node.Started()
+	}
 	for {
 		err := n.Status().Err
 		if err == nil || errors.Is(err, errKilled) && n.killed() {
@@ -430,6 +434,8 @@ func (n *Node) waitReady(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("simnode: node %d is not ready: %w: %w", n.number, err, context.Cause(ctx))
+		case <-started:
+			started = nil
 		case <-ticker.C:
 		}
 	}
