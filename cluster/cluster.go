@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"reflect"
 	"slices"
 	"sync"
@@ -92,10 +91,6 @@ func Open(_ context.Context, config Config) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	seed := config.Seed
-	if seed == 0 {
-		seed = rand.Uint64()
-	}
 	c := &Cluster{
 		config: config, settings: config.Settings, execMode: config.execMode(), clock: topology.NewClock(),
 		checked: prepared.NewTexts(), lacked: prepared.NewTexts(),
@@ -108,7 +103,7 @@ func Open(_ context.Context, config Config) (*Cluster, error) {
 		c.fence.On, warnings = false, append(warnings, err.Error()) // auto: resolve refuses the others
 	}
 	c.events.init(config.Events, config.Logger)
-	if c.topology, err = topology.Open(c.topologyConfig(seed)); err != nil {
+	if c.topology, err = topology.Open(c.topologyConfig()); err != nil {
 		return nil, err
 	}
 	s := config.Settings
@@ -132,9 +127,9 @@ func Open(_ context.Context, config Config) (*Cluster, error) {
 }
 
 // topologyConfig returns the part of the configuration that concerns the nodes.
-func (c *Cluster) topologyConfig(seed uint64) topology.Config {
+func (c *Cluster) topologyConfig() topology.Config {
 	config := topology.Config{
-		Nodes: c.config.seeds().Servers(), Settings: c.settings, Mixed: c.config.mixed(), Seed: seed, Clock: c.clock,
+		Nodes: c.config.seeds().Servers(), Settings: c.settings, Mixed: c.config.mixed(), Seed: c.config.Seed, Clock: c.clock,
 		Dial: topology.DialFunc(c.config.DialFunc), Events: &c.events,
 		Hooks:    hook.Hooks{Before: c.config.BeforeConnect, After: c.config.AfterConnect},
 		Attach:   func(conn *topology.Conn) topology.Attachment { return exchange.Attach(conn, &c.fence) },

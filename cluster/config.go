@@ -98,7 +98,8 @@ type Config struct {
 	Events EventListener
 	// Logger gets warnings and changes of node states; nil means silence.
 	Logger *slog.Logger
-	// Seed makes the driver's random choices repeatable; 0 means to draw one.
+	// Seed makes the driver's random choices repeatable; 0 means that of a simulated
+	// cluster (simnode.Config.Seed), or else a random one.
 	Seed uint64
 
 	parsed   bool     // Settings came from the DSNs and may have been changed since

@@ -1,7 +1,6 @@
 package health
 
 import (
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,6 +13,7 @@ import (
 type Monitor struct {
 	cfg   Config
 	view  atomic.Pointer[View]
+	seed  atomic.Uint64
 	inbox chan message
 	asked chan func() // runs on the monitor's goroutine
 	stop  chan struct{}
@@ -23,8 +23,7 @@ type Monitor struct {
 	running      sync.WaitGroup
 
 	// What follows belongs to the monitor's goroutine.
-	nodes   []*watched // by index; nil where a node was removed
-	rand    *rand.Rand
+	nodes   []*watched    // by index; nil where a node was removed
 	grace   time.Time     // silences are counted from here at the earliest
 	stalls  uint64        // times that this process stood still
 	stalled time.Time     // the end of the last of them
@@ -53,8 +52,8 @@ func NewMonitor(cfg Config) *Monitor {
 		inbox: make(chan message, queueLength),
 		asked: make(chan func()),
 		stop:  make(chan struct{}),
-		rand:  rand.New(rand.NewPCG(cfg.Seed, 0x9e3779b97f4a7c15)),
 	}
+	m.seed.Store(cfg.Seed)
 	reports := make([]Report, len(cfg.Nodes))
 	for i, n := range cfg.Nodes {
 		m.nodes = append(m.nodes, newWatched(i, n))
@@ -91,6 +90,9 @@ func (m *Monitor) Close() {
 	m.close.Do(func() { close(m.stop) })
 	m.running.Wait()
 }
+
+// Reseed replaces Config.Seed for the pauses that begin after the call.
+func (m *Monitor) Reseed(seed uint64) { m.seed.Store(seed) }
 
 // View returns the current snapshot.
 func (m *Monitor) View() *View { return m.view.Load() }
@@ -223,7 +225,7 @@ func (m *Monitor) handle(msg message, now time.Time) {
 	m.dirty = true
 	m.step(w, ev, now)
 	if msg.probe {
-		w.schedule(now, m.cfg.ProbeInterval, m.rand)
+		w.schedule(now, m.cfg.ProbeInterval, m.seed.Load())
 	}
 	if ev.Kind == EventProbeOK {
 		m.timeCheck(w, now)

@@ -14,6 +14,8 @@ type watched struct {
 	machine  Machine
 	detector Detector
 	breaker  BreakerState
+	jitter   *rand.Rand
+	seed     uint64 // of jitter
 
 	launches chan context.Context
 	removed  chan struct{}      // closed when the node is no longer watched
@@ -92,19 +94,23 @@ func (w *watched) finish(msg message, now time.Time) Kind {
 	return kind
 }
 
-// schedule sets when the next probe is due.
-func (w *watched) schedule(now time.Time, interval time.Duration, r *rand.Rand) {
+// schedule sets when the next probe is due. Each node draws its own jitter, so that the order in
+// which the nodes answer doesn't change it.
+func (w *watched) schedule(now time.Time, interval time.Duration, seed uint64) {
+	if w.jitter == nil || w.seed != seed {
+		w.jitter, w.seed = rand.New(rand.NewPCG(seed, 0x9e3779b97f4a7c15*uint64(w.index+1))), seed
+	}
 	pause := min(suspectInterval, interval)
 	switch {
 	case w.machine.State.Serving():
-		pause = interval - time.Duration(r.Int64N(int64(interval)/5+1))
+		pause = interval - time.Duration(w.jitter.Int64N(int64(interval)/5+1))
 	case w.machine.State == Down && w.misses > 0:
 		longest := maxDownInterval
 		if w.machine.Reason == ReasonHangsUp {
 			longest = maxHungUpInterval
 		}
 		bound := min(suspectInterval<<min(w.misses, 8), longest)
-		pause = bound/2 + time.Duration(r.Int64N(int64(bound)/2+1))
+		pause = bound/2 + time.Duration(w.jitter.Int64N(int64(bound)/2+1))
 	}
 	w.due = now.Add(pause)
 }

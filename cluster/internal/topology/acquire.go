@@ -42,7 +42,10 @@ func (t *Topology) acquire(ctx context.Context, r *Request, note *Choice) (Lease
 	var s search // filled in place: a literal would be built aside and then copied
 	s.Request = *r
 	s.topology, s.began, s.asked, s.view = t, now, now, t.view.Load()
-	s.draw.Seq, s.draw.Seed, s.draw.NowNanos = seq, t.seed, now
+	s.draw.Seq, s.draw.Seed, s.draw.NowNanos = seq, t.seeding.seed.Load(), now
+	if t.seeding.reported.Load() {
+		s.draw.Seq = t.seeding.draws.Add(1)
+	}
 	if r.Key != "" {
 		s.draw.Key, s.draw.Keyed = balancer.KeyOf(r.Key), true
 	}

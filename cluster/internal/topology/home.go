@@ -24,7 +24,7 @@ func (s *search) home() int {
 	for _, g := range s.groups() {
 		best, bestRank := balancer.None, uint64(0)
 		for i, n := range g.nodes {
-			rank := balancer.KeyOf(n.addr)
+			rank := balancer.KeyOf(g.picks.Candidate(i).Name)
 			if rank >= bestRank && g.picks.Pickable(i) && !s.failed.Has(n.index) && !s.Avoid.Has(n.index) {
 				best, bestRank = i, rank
 			}

@@ -188,10 +188,12 @@ func (t *Topology) group(nodes []*Node, reports *health.View) *group {
 			state = balancer.Unknown
 		}
 		candidates = append(candidates, balancer.Candidate{
-			Name: n.addr, State: state, Weight: r.Weight, Load: n.load,
+			Name: n.keyName(), State: state, Weight: r.Weight, Load: n.load,
 			BreakerOpen: r.Breaker == health.BreakerOpen,
 			Share:       n.share, Local: n.local, Limit: int64(t.settings.MaxConnsPerNode),
 		})
 	}
-	return &group{nodes: nodes, picks: balancer.NewView(candidates)}
+	g := &group{nodes: nodes, picks: balancer.NewView(candidates)}
+	g.seeded = t.seededGroup(g)
+	return g
 }

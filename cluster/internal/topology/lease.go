@@ -86,6 +86,9 @@ func (c *Conn) finished(r *Result) {
 	latency := time.Duration(cmp.Or(r.Answered, r.Ended) - r.Started)
 	c.tally.latency.Record(latency)
 	c.Node.load.Observe(r.Ended, latency)
+	if c.Node.topology.repeats() {
+		c.Node.times.Operated(r.Ended, latency)
+	}
 }
 
 // CountFailure counts an error for the node's load, health and role. Lease.Done calls it;
@@ -110,6 +113,9 @@ func (c *Conn) CountFailure(r *Result) {
 	c.tally.errors.Add(1)
 	if endsSessions(kind) {
 		n.broke.Store(now)
+	}
+	if n.topology.forgives() {
+		return
 	}
 	if kind != health.EventDrain { // which may concern this session only
 		n.load.Fail(now)

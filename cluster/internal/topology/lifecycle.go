@@ -107,6 +107,9 @@ func (n *Node) drain(ctx context.Context) {
 // and for each that is late with the silence so far.
 func (n *Node) probed(roundTrip time.Duration) {
 	n.load.ObserveProbe(n.topology.clock.Nanos(), roundTrip)
+	if n.topology.repeats() {
+		n.times.Probed(roundTrip)
+	}
 }
 
 // cut refuses dials to the node and resets all its sockets, so that no operation waits

@@ -1,7 +1,9 @@
 package topology
 
 import (
+	"cmp"
 	"context"
+	"math/rand/v2"
 
 	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/cluster/engine"
@@ -17,10 +19,11 @@ func Open(config Config) (*Topology, error) {
 		return nil, err
 	}
 	t := &Topology{
-		config: config, settings: config.Settings, mixed: config.Mixed, picker: picker, seed: config.Seed,
+		config: config, settings: config.Settings, mixed: config.Mixed, picker: picker,
 		clock: config.Clock, events: config.Events,
 		firstRound: make(chan struct{}), closing: make(chan struct{}), changing: make(chan struct{}, 1),
 	}
+	t.seeding.seed.Store(cmp.Or(config.Seed, rand.Uint64()))
 	if profile, ok := engine.ByName(config.Settings.Engine); ok {
 		t.named = &profile
 	}
@@ -41,10 +44,10 @@ func (t *Topology) Background(f func(context.Context)) {
 
 // Seed returns a seed for random waits that follows from Config.Seed and the number of
 // operations so far.
-func (t *Topology) Seed() uint64 { return t.seed + t.sequence.Load() }
+func (t *Topology) Seed() uint64 { return t.seeding.seed.Load() + t.sequence.Load() }
 
 // NewSeed is like Seed, but counts as an operation, so that no two callers get the same.
-func (t *Topology) NewSeed() uint64 { return t.seed ^ t.sequence.Add(1) }
+func (t *Topology) NewSeed() uint64 { return t.seeding.seed.Load() ^ t.sequence.Add(1) }
 
 // start makes the nodes and begins to watch them.
 func (t *Topology) start() {
@@ -57,7 +60,7 @@ func (t *Topology) start() {
 		watched = append(watched, n.watch())
 	}
 	t.monitor = health.NewMonitor(health.Config{
-		Nodes: watched, ProbeInterval: t.settings.ProbeInterval, OnChange: t.changed, Seed: t.seed,
+		Nodes: watched, ProbeInterval: t.settings.ProbeInterval, OnChange: t.changed, Seed: t.seeding.seed.Load(),
 	})
 	t.round.begin(t)
 	t.publish()

@@ -219,6 +219,7 @@ func (p *prober) introduce(ctx context.Context, dialed bool) error {
 	version := conn.ParameterStatus("server_version")
 	p.node.version.Store(&version)
 	p.node.profile.Store(&profile)
+	p.node.adoptSeed(conn, id)
 	p.checked, p.inquired, p.history, p.progress, p.run = false, false, question{}, question{}, ""
 	err = p.node.topology.meet(p.node, id)
 	p.follow(id, dialed)

@@ -121,7 +121,7 @@ func (n *Node) introduced(reports *health.View) introduction {
 	silent := r.State == health.Down && (r.Reason == health.ReasonLate || r.Reason == health.ReasonFrozen)
 	return introduction{
 		Settled: r.State != health.Unknown && !silent || n.duplicateOf.Load() != nil || n.denied.Load() != nil || n.missed,
-		Known:   n.met.Load() || n.topology.mixed,
+		Known:   (n.met.Load() || n.topology.mixed) && !n.topology.repeats(), // else the first choices need the node
 		Reached: n.prober.sockets.Count() > 0 || preparing,
 	}
 }

@@ -97,7 +97,7 @@ func (s *search) pick() (int, time.Time) {
 	}
 	for _, s.group = range s.groups() {
 		s.exclude()
-		if i := balancer.Pick(s.topology.picker, s.group.picks, s.draw); i != balancer.None {
+		if i := s.topology.pick(s.group, &s.draw); i != balancer.None {
 			return i, time.Time{}
 		}
 	}

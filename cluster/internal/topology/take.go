@@ -142,7 +142,11 @@ func (n *Node) proven(ctx context.Context, c *Conn) bool {
 func (n *Node) await(ctx context.Context, began int64, patient bool) (*pool.Conn[*Conn], error) {
 	settings := &n.topology.settings
 	full := func() bool { return n.pool.Stat().Total >= settings.MaxConnsPerNode }
-	bound, err := n.dials.MayWait(began, min(acquireBound, settings.AcquireTimeout/4), patient, full)
+	bound := acquireBound
+	if n.topology.repeats() {
+		bound = seededBound
+	}
+	bound, err := n.dials.MayWait(began, min(bound, settings.AcquireTimeout/4), patient, full)
 	if err != nil {
 		return nil, err
 	}

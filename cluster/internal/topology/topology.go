@@ -17,6 +17,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/topology/lag"
 	"github.com/anywriter/anywriter/cluster/internal/topology/reach"
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
+	"github.com/anywriter/anywriter/cluster/internal/topology/seeded"
 	"github.com/anywriter/anywriter/cluster/internal/transport/dials"
 	"github.com/anywriter/anywriter/cluster/internal/transport/hook"
 	"github.com/anywriter/anywriter/cluster/internal/transport/pool"
@@ -30,7 +31,7 @@ type Config struct {
 	Nodes    []dsn.Node
 	Settings dsn.Settings // valid, with defaults filled in
 	Mixed    bool         // the nodes may belong to different clusters
-	Seed     uint64
+	Seed     uint64       // 0 means that of a simulated cluster, or a random one
 	Clock    Clock
 	Dial     DialFunc
 	Hooks    hook.Hooks
@@ -78,12 +79,12 @@ type Topology struct {
 	mixed    bool            // nodes may belong to different clusters
 	named    *engine.Profile // the one that the configuration names; nil to find it
 	picker   balancer.Picker
-	seed     uint64
 	clock    Clock
 	monitor  *health.Monitor
 	gate     *admission.Gate // the slots of the nodes, and the queue for them
 	events   Events
 
+	seeding  seeding
 	view     atomic.Pointer[view]
 	unserved atomic.Int64 // operations for which no node was found
 	canceled atomic.Int64 // searches that their context has ended
@@ -146,6 +147,7 @@ type Node struct {
 	prober   prober
 	pulse    *health.Pulse
 	load     *balancer.Load
+	times    seeded.Pace // fed only while Topology.repeats
 	breaker  *health.Breaker
 	port     port
 
@@ -159,6 +161,7 @@ type Node struct {
 	pooler      atomic.Bool                     // a pooler has answered a login; see pooled
 	profile     atomic.Pointer[engine.Profile]  // what kind of server it is; never nil
 	version     atomic.Pointer[string]          // the server's, once it has answered
+	number      atomic.Pointer[string]          // what a simulated node with a seed calls itself
 	zone        atomic.Pointer[string]          // for Stats
 	lastError   atomic.Pointer[error]           // the last failure to connect
 	denied      atomic.Pointer[error]           // why the server turns this client away, if it does
@@ -319,8 +322,9 @@ type view struct {
 
 // group is a set of nodes among which the balancer chooses.
 type group struct {
-	nodes []*Node // by the index of the candidate in picks
-	picks *balancer.View
+	nodes  []*Node // by the index of the candidate in picks
+	picks  *balancer.View
+	seeded *seeded.Group // nil unless Topology.repeats
 }
 
 // identity is what a server says about itself. Empty strings are not known and

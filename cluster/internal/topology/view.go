@@ -110,10 +110,13 @@ func (t *Topology) Readers() int {
 // none, it empties the set and returns nil.
 func (t *Topology) PickWriter(failed *balancer.Set) *Node {
 	v := t.view.Load()
-	request := balancer.Request{Seq: t.sequence.Add(1), Seed: t.seed, NowNanos: t.clock.Nanos()}
+	request := balancer.Request{Seq: t.sequence.Add(1), Seed: t.seeding.seed.Load(), NowNanos: t.clock.Nanos()}
+	if t.seeding.reported.Load() {
+		request.Seq = t.seeding.draws.Load()
+	}
 	writers := v.writes[0]
 	request.Excluded = writers.without(*failed)
-	i := balancer.Pick(t.picker, writers.picks, request)
+	i := t.pick(writers, &request)
 	if i == balancer.None {
 		*failed = balancer.Set{}
 		return nil
