@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
@@ -67,6 +68,7 @@ func sequentialRun(t *testing.T, sim *simnode.Sim, db *sql.DB) (seen []string) {
 	for i := range 18 {
 		if i == 12 {
 			sim.Node(2).Kill()
+			seen = append(seen, nodesOf(t, db, 6)) // a read, or a probe, finds that out
 		}
 		require.NoError(t, note(db.QueryRow(whichNode)))
 		require.NoError(t, note(db.QueryRowContext(driver.WithKey(t.Context(), fmt.Sprint(i)), whichNode)))
@@ -131,6 +133,51 @@ func TestSeedsDifferAndSpreadTheLoad(t *testing.T) {
 		})
 	}
 	require.Len(t, runs, 8)
+}
+
+func TestSeedRepeatsTheNodesInFrontOfPostgres(t *testing.T) {
+	run := func() string {
+		sim := drivertest.StartSim(t, simnode.Config{Seed: 5, Postgres: drivertest.SharedDSN(t)})
+		db, err := sql.Open("anywriter", sim.DSN())
+		require.NoError(t, err)
+		defer func() { require.NoError(t, db.Close()) }()
+		nodes := ""
+		for range 24 {
+			var node string
+			require.NoError(t, db.QueryRow("show simnode.node_id").Scan(&node))
+			nodes += node
+		}
+		return nodes
+	}
+	require.Equal(t, run(), run())
+}
+
+// A lost COMMIT makes the driver ask other nodes, as often as it takes.
+func TestSeedRepeatsARunWithLostCommits(t *testing.T) {
+	run := func(wrap func(net.Conn) net.Conn) (nodes string) {
+		virtualtime.Test(t, func(t *testing.T) {
+			sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Seed: 3})
+			cfg, err := driver.ParseConfig(drivertest.WithParams(sim.DSN(), "commit_fence=table"))
+			require.NoError(t, err)
+			cfg.DialFunc = sim.Dial
+			require.NoError(t, cluster.InstallFence(t.Context(), cfg))
+			db := openSeeded(t, sim, wrap, "commit_fence=table")
+			_, err = db.Exec("create table t(node text)")
+			require.NoError(t, err)
+			for i := range 18 {
+				_, err := sim.Node(i%3+1).DropCommitReply([]simnode.CommitPoint{simnode.BeforeCommit, simnode.AfterCommit}[i%2], 1)
+				require.NoError(t, err)
+				require.NoError(t, driver.RunTx(t.Context(), db, nil, func(_ context.Context, tx *sql.Tx) error {
+					var node string
+					err := tx.QueryRow("insert into t " + whichNode + " returning node").Scan(&node)
+					nodes += node
+					return err
+				}))
+			}
+		})
+		return nodes
+	}
+	require.Equal(t, run(nil), run(func(c net.Conn) net.Conn { return stalling{c} }))
 }
 
 func TestSeedLeavesANamedBalancerAlone(t *testing.T) {

@@ -182,3 +182,21 @@ func TestChangesAddUpToTheDump(t *testing.T) {
 		}
 	})
 }
+
+func BenchmarkDump(b *testing.B) {
+	sim, err := simnode.Start(b.Context(), simnode.Config{InMemory: true})
+	require.NoError(b, err)
+	defer func() { require.NoError(b, sim.Close()) }()
+	conn, err := simbed.Open(sim, 1)
+	require.NoError(b, err)
+	for _, name := range strings.Split("abcde", "") {
+		_, err = conn.Exec(b.Context(), "create table "+name+"(id serial primary key, at timestamptz default now(), n int check (n > 0));"+
+			"insert into "+name+"(n) select generate_series(1, 20)")
+		require.NoError(b, err)
+	}
+	b.ReportAllocs()
+	for b.Loop() {
+		_, err = sim.Dump(b.Context(), "postgres")
+		require.NoError(b, err)
+	}
+}

@@ -84,7 +84,7 @@ func simTargetOf(t *testing.T, cfg simnode.Config, params string) *target {
 	config := func(more string) driver.Config {
 		cfg, err := driver.ParseConfig(sim.DSN() + params + out.patience + more)
 		require.NoError(t, err)
-		cfg.Seed = 1
+		cfg.Seed, cfg.Settings.BalancerSet = 1, true // the figures are those of p2c, also on a seeded cluster
 		if inMemory {
 			cfg.DialFunc = sim.Dial
 		}

@@ -44,7 +44,7 @@ func (t *Topology) acquire(ctx context.Context, r *Request, note *Choice) (Lease
 	s.topology, s.began, s.asked, s.view = t, now, now, t.view.Load()
 	s.draw.Seq, s.draw.Seed, s.draw.NowNanos = seq, t.seeding.seed.Load(), now
 	if t.seeding.reported.Load() {
-		s.draw.Seq = t.seeding.draws.Add(1)
+		s.draw.Seq = t.seeding.draw(!r.Avoid.Empty() || r.Renew.Node != nil)
 	}
 	if r.Key != "" {
 		s.draw.Key, s.draw.Keyed = balancer.KeyOf(r.Key), true

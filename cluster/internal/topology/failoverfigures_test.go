@@ -63,7 +63,7 @@ func TestFigures(t *testing.T) {
 
 func simulatorFigures(t *testing.T, fault string) string {
 	sim := drivertest.StartSim(t, simnode.Config{Seed: 5})
-	db := drivertest.OpenSim(t, sim, false, "acquire_timeout=20s")
+	db := drivertest.OpenSim(t, sim, false, "acquire_timeout=20s", "balancer=p2c")
 	defer func() { require.NoError(t, db.Close()) }()
 	_, err := db.ExecContext(t.Context(), "create table points (id int primary key); create table log (g int, i int); "+
 		"insert into points (id) select i from generate_series(0, 15) i")

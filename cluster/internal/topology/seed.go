@@ -28,6 +28,15 @@ type seeding struct {
 	draws atomic.Uint64
 }
 
+// draw numbers a request. One that follows a failed attempt keeps that attempt's number, so that it
+// doesn't matter whether a dead node was found by a statement or by a probe.
+func (s *seeding) draw(afterFailure bool) uint64 {
+	if afterFailure {
+		return s.draws.Load()
+	}
+	return s.draws.Add(1)
+}
+
 // adoptSeed follows the seed of a simulated cluster, unless the application has set its own. It
 // comes before the node can be picked.
 func (n *Node) adoptSeed(conn *pgconn.PgConn, id identity) {

@@ -1,0 +1,44 @@
+package simnode_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/virtualtime"
+	"github.com/anywriter/anywriter/simnode"
+	"github.com/anywriter/anywriter/simnode/internal/simbed"
+)
+
+func TestSeedRepeatsRandomValuesButNotThoseOfAnImage(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		draw := func(seed uint64, from *simnode.Image, node int) (string, *simnode.Image) {
+			sim := simbed.Start(t, simnode.Config{InMemory: true, Seed: seed, Image: from})
+			value := simbed.Value(t, simbed.Connect(t, sim, node), "select gen_random_uuid() || ' ' || random()")
+			image, err := sim.Image(t.Context())
+			require.NoError(t, err)
+			return value, image
+		}
+		var image *simnode.Image
+		seen := map[string]bool{}
+		for range 3 {
+			value, next := draw(7, image, 1)
+			again, _ := draw(7, image, 2)
+			require.Equal(t, value, again)
+			for _, seed := range []uint64{0, 0, 8} {
+				other, _ := draw(seed, image, 1)
+				seen[other] = true
+			}
+			seen[value], image = true, next
+		}
+		require.Len(t, seen, 12)
+	})
+}
+
+func TestSeedIsReportedUnlessItIsZero(t *testing.T) {
+	for seed, want := range map[uint64]string{0: "", 1 << 63: "9223372036854775808"} {
+		simbed.Virtual(t, simnode.Config{Seed: seed}, func(t *testing.T, sim *simnode.Sim) {
+			require.Equal(t, want, simbed.Connect(t, sim, 2).PgConn().ParameterStatus("simnode.seed"))
+		})
+	}
+}
