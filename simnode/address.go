@@ -1,6 +1,7 @@
 package simnode
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -52,7 +53,9 @@ func listen(nodes, first int) (listeners []net.Listener, err error) {
 }
 
 func listenPort(port int) (net.Listener, error) {
-	return net.Listen("tcp", net.JoinHostPort(loopback, strconv.Itoa(port)))
+	var config net.ListenConfig
+	config.SetMultipathTCP(false) // the loopback has one path, and such a listener takes longer to open
+	return config.Listen(context.Background(), "tcp", net.JoinHostPort(loopback, strconv.Itoa(port)))
 }
 
 // listenFree takes a free port of the range. Which one must differ between

@@ -2,9 +2,11 @@ package simtest
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io/fs"
+	"reflect"
 	"runtime/debug"
 	"slices"
 	"sync"
@@ -38,7 +40,32 @@ func Files(fsys fs.FS, patterns ...string) *Schema {
 		}
 		return errors.Join(sqlfile.Load(ctx, conn, fsys, patterns...), conn.Close(ctx))
 	}
-	return Migrate(load)
+	return &Schema{get: sync.OnceValues(func() (*simnode.Image, error) {
+		key, err := digest(fsys, patterns)
+		if err != nil {
+			return nil, err
+		}
+		return recent.share(key, load)()
+	})}
+}
+
+// digest tells files apart by their names and contents. A file system can't stand for them: it may
+// be made anew in each test, or change.
+func digest(fsys fs.FS, patterns []string) (sum [sha256.Size]byte, err error) {
+	names, err := sqlfile.Find(fsys, patterns...)
+	if err != nil {
+		return sum, err
+	}
+	h := sha256.New()
+	for _, name := range names {
+		text, err := fs.ReadFile(fsys, name)
+		if err != nil {
+			return sum, err
+		}
+		fmt.Fprintf(h, "%q %d\n", name, len(text))
+		h.Write(text)
+	}
+	return [sha256.Size]byte(h.Sum(nil)), nil
 }
 
 // Migrate returns the schema that a function makes, for example with goose, golang-migrate or GORM. dsn
@@ -47,7 +74,40 @@ func Files(fsys fs.FS, patterns ...string) *Schema {
 // Schemas of the same function share one build. A closure that captures variables is a new function
 // each time that it is made: keep its Schema in a variable of the package.
 func Migrate(migrate func(ctx context.Context, dsn string) error) *Schema {
-	return &Schema{get: sync.OnceValues(func() (*simnode.Image, error) { return buildOutside(migrate) })}
+	// Functions can't be compared, but their Values can: they are equal for one and the same closure.
+	return &Schema{get: recent.share(reflect.ValueOf(migrate), migrate)}
+}
+
+// sharedBuilds bounds the images that only recent keeps alive, for a suite with a new schema in each test.
+const sharedBuilds = 32
+
+// recent belongs to the process, because tests have nothing else in common.
+var recent builds
+
+// builds are those of the schemas that were last asked for.
+type builds struct {
+	mu   sync.Mutex
+	list []keyedBuild // the latest last
+}
+
+type keyedBuild struct {
+	key any
+	get func() (*simnode.Image, error)
+}
+
+// share returns the function that builds a schema once. migrate counts only if the key is new.
+func (b *builds) share(key any, migrate func(context.Context, string) error) func() (*simnode.Image, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	entry := keyedBuild{key, sync.OnceValues(func() (*simnode.Image, error) { return buildOutside(migrate) })}
+	if i := slices.IndexFunc(b.list, func(other keyedBuild) bool { return other.key == key }); i >= 0 {
+		entry = b.list[i]
+		b.list = slices.Delete(b.list, i, i+1)
+	} else if len(b.list) == sharedBuilds {
+		b.list = slices.Delete(b.list, 0, 1)
+	}
+	b.list = append(b.list, entry)
+	return entry.get
 }
 
 // image returns what the schema's clusters begin with, or ends the test. s may be nil.

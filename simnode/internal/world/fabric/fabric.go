@@ -172,9 +172,10 @@ func (f *Fabric) SendShared(from, to Addr, payload, attachment []byte) {
 	l := f.links[keyOf(from, to)]
 	if l == nil {
 		f.mu.RUnlock()
-		f.link(from, to)
+		l = f.link(from, to)
 		f.mu.RLock()
-	} else if in := f.inboxes[to]; in != nil && len(payload) <= directBytes && l.faultless && in.claim() {
+	}
+	if in := f.inboxes[to]; in != nil && len(payload) <= directBytes && l.faultless && in.claim() {
 		f.mu.RUnlock()
 		in.deliver(from, payload, attachment)
 		return

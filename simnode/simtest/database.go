@@ -1,0 +1,187 @@
+package simtest
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"net"
+	"net/url"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/simnode"
+)
+
+// noSocket is the folder of the Unix socket in the DSN of a cluster without listeners. It doesn't
+// exist, so a driver that dials by itself reaches no other server, and its error says what to do.
+const noSocket = "/simtest/this-DSN-needs-DB.Dial-as-the-dial-function"
+
+// releaseWait is how long the goroutines of a test that has ended may take to release their connections.
+const releaseWait = time.Second
+
+// DB is the database of one test, on a cluster of its own. All methods are safe for concurrent use. The
+// cluster and all that the methods return are closed when the test ends.
+type DB struct {
+	// Sim is the cluster, for faults. A fault of statements or commits that never fires fails the test.
+	Sim *simnode.Sim
+
+	t        testing.TB
+	settings settings
+	journal  journal
+	attempts *attempts // nil without FailFirstAttempts
+
+	mu   sync.Mutex
+	sql  *sql.DB
+	pool *pgxpool.Pool
+}
+
+// New starts three nodes with a copy of the schema, which may be nil. Inside testing/synctest they run in
+// virtual time. If the schema can't be built or an option is wrong, New ends the test.
+func New(t testing.TB, schema *Schema, options ...Option) *DB {
+	t.Helper()
+	s, err := settle(options)
+	if err != nil {
+		t.Fatalf("simtest: %v", err)
+	}
+	if image := schema.image(t); image != nil {
+		s.cluster.Image = image
+	}
+	s.cluster.InMemory = s.cluster.InMemory || inBubble()
+	db := &DB{t: t, settings: s, journal: journal{began: time.Now()}}
+	if db.Sim, err = simnode.Start(context.Background(), s.cluster); err != nil {
+		t.Fatalf("simtest: %v", err)
+	}
+	t.Cleanup(db.end)
+	db.Sim.Intercept(db.journal.hooks())
+	if s.failFirst {
+		db.attempts = newAttempts()
+		db.Sim.Intercept(db.attempts.hooks())
+	}
+	return db
+}
+
+// SQL returns the database by anywriter's driver, which uses all nodes. Each call returns the same one.
+func (db *DB) SQL() *sql.DB {
+	db.t.Helper()
+	db.mu.Lock()
+	defer db.mu.Unlock()
+	if db.sql == nil {
+		cfg, err := driver.ParseConfig(db.url().String())
+		if err != nil {
+			db.t.Fatalf("simtest: %v", err)
+		}
+		cfg.DialFunc = db.Dial
+		for _, change := range db.settings.driver {
+			change(&cfg)
+		}
+		db.sql = sql.OpenDB(driver.NewConnector(cfg))
+	}
+	return db.sql
+}
+
+// Pool returns the database by pgx, which connects to the first node that answers. Each call returns the
+// same pool. A connection that the test never releases fails it.
+func (db *DB) Pool() *pgxpool.Pool {
+	db.t.Helper()
+	db.mu.Lock()
+	defer db.mu.Unlock()
+	if db.pool == nil {
+		cfg, err := pgxpool.ParseConfig(db.url().String())
+		if err == nil {
+			cfg.ConnConfig.DialFunc = db.Dial
+			db.pool, err = pgxpool.NewWithConfig(context.Background(), cfg)
+		}
+		if err != nil {
+			db.t.Fatalf("simtest: %v", err)
+		}
+	}
+	return db.pool
+}
+
+// DSN returns the database's URL for any driver or program. It has one host: the first node, or the
+// single writer. Sim.DSN has all nodes.
+//
+// Virtual time has no sockets, so inside testing/synctest the driver must connect with Dial.
+func (db *DB) DSN() string {
+	node := db.Sim.Writer()
+	if node == nil {
+		node = db.Sim.Nodes()[0]
+	}
+	u := db.url()
+	if u.Host = node.Addr(); db.settings.cluster.InMemory {
+		u.Host, u.RawQuery = "", u.RawQuery+"&host="+noSocket+"&port="+u.Port()
+	}
+	return u.String()
+}
+
+// url returns the URL with all nodes.
+func (db *DB) url() *url.URL {
+	u := &url.URL{Scheme: "postgres", User: url.User("postgres"), Path: "/postgres", RawQuery: "sslmode=disable"}
+	for _, n := range db.Sim.Nodes() {
+		if u.Host != "" {
+			u.Host += ","
+		}
+		u.Host += n.Addr()
+	}
+	if password := db.settings.cluster.Roles["postgres"]; password != "" {
+		u.User = url.UserPassword("postgres", password)
+	}
+	return u
+}
+
+// Dial connects to an address of DSN or Sim.DSN in memory. It has the signature of pgx's DialFunc.
+func (db *DB) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	conn, err := db.Sim.Dial(ctx, network, addr)
+	if err != nil || db.attempts == nil {
+		return conn, err
+	}
+	return &callerConn{Conn: conn, loggedIn: db.attempts.connected}, nil
+}
+
+// end judges the faults, logs what a failed test has done, and closes everything.
+func (db *DB) end() {
+	t := db.t
+	t.Helper()
+	faults := db.faults()
+	statements := db.journal.String()
+	// The cluster goes first: a client would wait for a node that is frozen or cut off.
+	if err := errors.Join(db.Sim.Close(), db.closeClients()); err != nil {
+		t.Errorf("simtest: %v", err)
+	}
+	if t.Failed() {
+		t.Log("simtest: " + statements + faults)
+	}
+}
+
+func (db *DB) closeClients() (err error) {
+	db.mu.Lock()
+	handle, pool := db.sql, db.pool
+	db.mu.Unlock()
+	if handle != nil {
+		_ = handle.Close() // its connections are reset already
+	}
+	if pool == nil {
+		return nil
+	}
+	closed := make(chan struct{})
+	go func() { // ends when the last connection is released
+		defer close(closed)
+		pool.Close()
+	}()
+	limit := time.NewTicker(releaseWait)
+	defer limit.Stop()
+	for {
+		select {
+		case <-closed:
+			return nil
+		case <-limit.C:
+			if pool.Stat().AcquiredConns() > 0 {
+				return errors.New("a connection of Pool was never released: end each transaction, close each Rows and release each Conn")
+			}
+		}
+	}
+}

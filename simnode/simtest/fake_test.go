@@ -1,0 +1,43 @@
+package simtest_test
+
+import (
+	"fmt"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// inner is a test whose failure and log another test looks at.
+type inner struct {
+	testing.TB
+	log      strings.Builder
+	failed   bool
+	cleanups []func()
+}
+
+// runInner runs a test and its cleanups.
+func runInner(outer testing.TB, test func(t testing.TB)) *inner {
+	t, done := &inner{TB: outer}, make(chan struct{})
+	go func() {
+		defer close(done)
+		defer t.cleanUp()
+		test(t)
+	}()
+	<-done
+	return t
+}
+
+func (t *inner) cleanUp() {
+	for _, cleanup := range slices.Backward(t.cleanups) {
+		cleanup()
+	}
+}
+
+func (t *inner) Helper()                           {}
+func (t *inner) Cleanup(f func())                  { t.cleanups = append(t.cleanups, f) }
+func (t *inner) Failed() bool                      { return t.failed }
+func (t *inner) Log(args ...any)                   { fmt.Fprintln(&t.log, args...) }
+func (t *inner) Error(args ...any)                 { t.failed = true; t.Log(args...) }
+func (t *inner) Errorf(format string, args ...any) { t.Error(fmt.Sprintf(format, args...)) }
+func (t *inner) Fatalf(format string, args ...any) { t.Errorf(format, args...); runtime.Goexit() }

@@ -1,0 +1,116 @@
+package simtest_test
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
+	"sync/atomic"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/virtualtime"
+	"github.com/anywriter/anywriter/simnode/simtest"
+)
+
+const stamped = "create table stamp as select gen_random_uuid()::text as id"
+
+// stampOf tells one build of a schema from another.
+func stampOf(t *testing.T, schema *simtest.Schema) (id string) {
+	t.Helper()
+	require.NoError(t, simtest.New(t, schema).Pool().QueryRow(t.Context(), "select id from stamp").Scan(&id))
+	return id
+}
+
+func execOn(ctx context.Context, dsn, sql string) error {
+	conn, err := pgx.Connect(ctx, dsn)
+	if err != nil {
+		return err
+	}
+	_, err = conn.Exec(ctx, sql)
+	return errors.Join(err, conn.Close(ctx))
+}
+
+func TestEqualFilesAreBuiltOnce(t *testing.T) {
+	dir := t.TempDir()
+	files := func(text string) *simtest.Schema {
+		require.NoError(t, os.WriteFile(filepath.Join(dir, "1.sql"), []byte(text), 0o600))
+		sub, err := fs.Sub(os.DirFS(filepath.Dir(dir)), filepath.Base(dir))
+		require.NoError(t, err)
+		return simtest.Files(sub, "*.sql")
+	}
+	first := stampOf(t, files(stamped))
+	require.Equal(t, first, stampOf(t, files(stamped)))
+	require.Equal(t, first, stampOf(t, sqlText(stamped)))
+	require.NotEqual(t, first, stampOf(t, files(stamped+";")))
+}
+
+func TestAFunctionIsBuiltOnce(t *testing.T) {
+	plain := func() *simtest.Schema {
+		return simtest.Migrate(func(ctx context.Context, dsn string) error { return execOn(ctx, dsn, stamped) })
+	}
+	var stamps []string
+	for _, text := range []string{"a", "b"} {
+		stamps = append(stamps, stampOf(t, plain()))
+		require.Equal(t, text, stampOf(t, simtest.Migrate(func(ctx context.Context, dsn string) error {
+			return execOn(ctx, dsn, "create table stamp as select '"+text+"' as id")
+		})), "closures differ in what they have captured")
+	}
+	require.Equal(t, stamps[0], stamps[1])
+}
+
+func TestASchemaIsBuiltInRealTimeForBubbles(t *testing.T) {
+	var builds, year atomic.Int64
+	schema := simtest.Migrate(func(ctx context.Context, dsn string) error {
+		builds.Add(1)
+		year.Store(int64(time.Now().Year()))
+		return execOn(ctx, dsn, "select pg_sleep(0.02); "+stamped)
+	})
+	t.Cleanup(func() {
+		require.EqualValues(t, 1, builds.Load())
+		require.Greater(t, year.Load(), int64(2000))
+	})
+	for i := range 4 {
+		t.Run(fmt.Sprint(i), func(t *testing.T) {
+			t.Parallel()
+			virtualtime.Test(t, func(t *testing.T) { require.NotEmpty(t, stampOf(t, schema)) })
+		})
+	}
+}
+
+func TestABrokenSchemaFailsEachTest(t *testing.T) {
+	for want, schema := range map[string]*simtest.Schema{
+		`db/2.sql:3: type "nothing" does not exist (SQLSTATE 42704)`: simtest.Files(fstest.MapFS{
+			"db/1.sql": {Data: []byte("create table a(n int)")}, "db/2.sql": {Data: []byte("select 1;\ncreate table b(\nn nothing)")},
+		}, "db"),
+		`no SQL file matches "x"`: simtest.Files(fstest.MapFS{}, "x"),
+		"files is nil":            simtest.Files(nil),
+		"Migrate is nil":          simtest.Migrate(nil),
+		"SQLSTATE 42P01":          simtest.Migrate(func(ctx context.Context, dsn string) error { return execOn(ctx, dsn, "table x") }),
+		"panic: boom":             simtest.Migrate(func(context.Context, string) error { panic("boom") }),
+		"has ended the goroutine": simtest.Migrate(func(context.Context, string) error { runtime.Goexit(); return nil }),
+	} {
+		for range 2 {
+			test := runInner(t, func(t testing.TB) { simtest.New(t, schema) })
+			require.True(t, test.failed, want)
+			require.Contains(t, test.log.String(), want)
+		}
+	}
+}
+
+func TestSchemasOfSingleTestsAreNotKept(t *testing.T) {
+	text := stamped + " -- " + rand.Text()
+	first := stampOf(t, sqlText(text))
+	for i := range 32 {
+		simtest.Migrate(func(context.Context, string) error { return fmt.Errorf("never built: %d", i) })
+	}
+	require.NotEqual(t, first, stampOf(t, sqlText(text)))
+}
