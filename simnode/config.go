@@ -58,8 +58,9 @@ type Config struct {
 	// EndpointDelay is how late the cluster endpoint and the reader endpoint follow a change.
 	// 0 means 5 s, the time to live of Aurora's DNS records.
 	EndpointDelay time.Duration
-	// Seed drives every random draw: jitter, loss, backoff. 0 is a seed like any
-	// other.
+	// Seed drives every random draw: jitter, loss, backoff and the shares of faults. A seed other than 0
+	// also fixes random() and UUIDs, and is reported to anywriter's driver, which then meets the same
+	// nodes in each run of a program that does one thing at a time.
 	Seed uint64
 	// Port is the TCP port of node 1; node i listens on Port+i-1. 0 takes free
 	// ports. With SingleWriter the cluster endpoint has Port-1, the reader endpoint Port-2.
