@@ -88,6 +88,7 @@ func TestDumpDescribesTheSchema(t *testing.T) {
 
 func TestDumpWaitsForNoLockAndHasTheLastCommit(t *testing.T) {
 	simbed.Virtual(t, simnode.Config{Mode: simnode.Eventual}, func(t *testing.T, sim *simnode.Sim) {
+		simbed.EqualCaches(t, sim)
 		require.NoError(t, sim.Node(1).SetLag(500*time.Millisecond))
 		conn := simbed.Connect(t, sim, 2)
 		var inside []string

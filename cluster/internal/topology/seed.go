@@ -3,7 +3,6 @@ package topology
 import (
 	"cmp"
 	"strconv"
-	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -18,15 +17,6 @@ const seedParameter = "simnode.seed"
 // seededBound takes the place of acquireBound: on a busy machine a login may take longer than that,
 // and the operation would meet another node than in the last run.
 const seededBound = 500 * time.Millisecond
-
-// seeding has the seed of the random choices.
-type seeding struct {
-	seed     atomic.Uint64
-	reported atomic.Bool // a node has reported one
-	// draws numbers the operations that package seeded places. Unlike Topology.sequence it leaves out
-	// the driver's own, whose number depends on time.
-	draws atomic.Uint64
-}
 
 // draw numbers a request. One that follows a failed attempt keeps that attempt's number, so that it
 // doesn't matter whether a dead node was found by a statement or by a probe.

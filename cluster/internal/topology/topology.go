@@ -121,6 +121,15 @@ type Topology struct {
 	_        [64]byte
 }
 
+// seeding has the seed of the random choices.
+type seeding struct {
+	seed     atomic.Uint64
+	reported atomic.Bool // a node has reported one
+	// draws numbers the operations that package seeded places. Unlike Topology.sequence it leaves out
+	// the driver's own, whose number depends on time.
+	draws atomic.Uint64
+}
+
 // closed reports whether Close has begun to close connections; see Closing.
 func (t *Topology) closed() bool {
 	select {
