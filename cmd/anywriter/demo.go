@@ -48,6 +48,9 @@ const shortestDemo = 5 * time.Second
 // followMembers makes the driver notice soon that a node was added or removed.
 const followMembers = "&discover=sql&discover_interval=500ms"
 
+// usualBalancer names the default, because on a seeded cluster the driver would pick nodes by the seed.
+const usualBalancer = "&balancer=p2c"
+
 // demoFaults are the kinds of fault that a run must show. The groups are played side by side.
 func demoFaults() [][]simnode.FaultKind {
 	return [][]simnode.FaultKind{
@@ -164,7 +167,7 @@ func (d *demo) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	cfg, err := driver.ParseConfig(d.sim.DSN() + followMembers)
+	cfg, err := driver.ParseConfig(d.sim.DSN() + followMembers + usualBalancer)
 	if err != nil {
 		return err
 	}

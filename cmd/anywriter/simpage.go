@@ -15,7 +15,7 @@ import (
 
 // serveSim starts the page of a simulator, with a driver of its own.
 func serveSim(ctx context.Context, http httpFlag, sim *simnode.Sim, stderr io.Writer) (line string, stop func(), err error) {
-	c, err := cluster.Open(ctx, cluster.Config{DSNs: []string{sim.DSN() + followMembers + "&application_name=" + page.Application}})
+	c, err := cluster.Open(ctx, cluster.Config{DSNs: []string{sim.DSN() + followMembers + usualBalancer + "&application_name=" + page.Application}})
 	if err != nil {
 		return "", nil, err
 	}

@@ -99,7 +99,8 @@ func openDriver(ctx context.Context, sim *simnode.Sim, inMemory bool) (*client, 
 	if sim.Writer() != nil {
 		c.endpoint, name = "cluster", sim.ClusterDSN()
 	}
-	cfg := cluster.Config{DSNs: []string{name + "&read_from=prefer_replicas"}}
+	// p2c is the default, but on a seeded cluster the driver would pick nodes by the seed.
+	cfg := cluster.Config{DSNs: []string{name + "&read_from=prefer_replicas&balancer=p2c"}}
 	if inMemory {
 		cfg.DialFunc = sim.Dial
 	}
