@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"net"
 	"net/url"
 	"sync"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -21,10 +23,11 @@ import (
 const noSocket = "/simtest/this-DSN-needs-DB.Dial-as-the-dial-function"
 
 // releaseWait is how long the goroutines of a test that has ended may take to release their connections.
-const releaseWait = time.Second
+const releaseWait = 2 * time.Second
 
 // DB is the database of one test, on a cluster of its own. All methods are safe for concurrent use. The
-// cluster and all that the methods return are closed when the test ends.
+// cluster and all that the methods return are closed when the test ends. A connection of SQL or Pool that
+// was never released fails the test then.
 type DB struct {
 	// Sim is the cluster, for faults. A fault of statements or commits that never fires fails the test.
 	Sim *simnode.Sim
@@ -34,9 +37,10 @@ type DB struct {
 	journal  journal
 	attempts *attempts // nil without FailFirstAttempts
 
-	mu   sync.Mutex
-	sql  *sql.DB
-	pool *pgxpool.Pool
+	mu    sync.Mutex
+	sql   *sql.DB
+	nodes *cluster.Cluster // of sql
+	pool  *pgxpool.Pool
 }
 
 // New starts three nodes with a copy of the schema, which may be nil. Inside testing/synctest they run in
@@ -78,13 +82,17 @@ func (db *DB) SQL() *sql.DB {
 		for _, change := range db.settings.driver {
 			change(&cfg)
 		}
-		db.sql = sql.OpenDB(driver.NewConnector(cfg))
+		connector := driver.NewConnector(cfg)
+		if db.nodes, err = connector.Cluster(); err != nil {
+			db.t.Fatalf("simtest: %v", err)
+		}
+		db.sql = sql.OpenDB(connector)
 	}
 	return db.sql
 }
 
 // Pool returns the database by pgx, which connects to the first node that answers. Each call returns the
-// same pool. A connection that the test never releases fails it.
+// same pool.
 func (db *DB) Pool() *pgxpool.Pool {
 	db.t.Helper()
 	db.mu.Lock()
@@ -159,18 +167,24 @@ func (db *DB) end() {
 
 func (db *DB) closeClients() (err error) {
 	db.mu.Lock()
-	handle, pool := db.sql, db.pool
+	handle, nodes, pool := db.sql, db.nodes, db.pool
 	db.mu.Unlock()
 	if handle != nil {
-		_ = handle.Close() // its connections are reset already
+		_ = handle.Close() // its connections are reset already, and it doesn't wait for those in use
+		err = closeWhenFree("SQL", nodes.Close, nodes.Busy)
 	}
-	if pool == nil {
-		return nil
+	if pool != nil {
+		err = errors.Join(err, closeWhenFree("Pool", pool.Close, func() bool { return pool.Stat().AcquiredConns() > 0 }))
 	}
+	return err
+}
+
+// closeWhenFree calls a Close that waits for all connections, and gives up if one stays in use.
+func closeWhenFree(name string, closeAll func(), busy func() bool) error {
 	closed := make(chan struct{})
 	go func() { // ends when the last connection is released
 		defer close(closed)
-		pool.Close()
+		closeAll()
 	}()
 	limit := time.NewTicker(releaseWait)
 	defer limit.Stop()
@@ -179,8 +193,8 @@ func (db *DB) closeClients() (err error) {
 		case <-closed:
 			return nil
 		case <-limit.C:
-			if pool.Stat().AcquiredConns() > 0 {
-				return errors.New("a connection of Pool was never released: end each transaction, close each Rows and release each Conn")
+			if busy() {
+				return fmt.Errorf("a connection of %s was never released: end each transaction, and close or release each Rows and Conn", name)
 			}
 		}
 	}

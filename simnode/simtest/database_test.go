@@ -2,6 +2,7 @@ package simtest_test
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"net/url"
 	"strings"
@@ -118,6 +119,23 @@ func TestAConnectionThatIsNeverReleasedFailsTheTest(t *testing.T) {
 		test := runInner(t, func(t testing.TB) { tx, _ = simtest.New(t, items).Pool().Begin(t.Context()) })
 		require.Contains(t, test.log.String(), "a connection of Pool was never released")
 		require.Error(t, tx.Rollback(t.Context()))
+
+		var other *sql.Tx
+		test = runInner(t, func(t testing.TB) {
+			other, _ = simtest.New(t, items).SQL().Begin()
+			_, _ = other.Exec("delete from items")
+		})
+		require.Contains(t, test.log.String(), "a connection of SQL was never released")
+		_ = other.Rollback()
+	})
+}
+
+func TestATransactionMayEndWithTheContextOfItsTest(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		tx, err := simtest.New(t, items).SQL().BeginTx(t.Context(), nil)
+		require.NoError(t, err)
+		_, err = tx.Exec("delete from items")
+		require.NoError(t, err)
 	})
 }
 
