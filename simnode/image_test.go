@@ -195,6 +195,39 @@ func TestADatabaseOfAnImageIsATemplate(t *testing.T) {
 	}
 }
 
+// What a cluster compiles for an index or a check must not reach the next one.
+func TestClustersOfAnImageHaveTheirOwnFunctions(t *testing.T) {
+	const function = "create or replace function f(n int) returns int language plpgsql immutable as 'begin return n %% %d; end'"
+	image := imageOf(t, nil, fmt.Sprintf(function, 10), `
+		create table whole(n int check (f(n) <> 5)) partition by range (n);
+		create table part partition of whole default;
+		create unique index on part(f(n));
+		create materialized view seen as select 1 as n;
+		insert into whole values (1)`)
+	onImage(t, simnode.Config{Image: image}, func(t *testing.T, sim *simnode.Sim, conn *pgx.Conn) {
+		simbed.Exec(t, conn, fmt.Sprintf(function, 100))
+		simbed.Exec(t, conn, "insert into part values (11), (15); refresh materialized view seen")
+		simbed.EqualCaches(t, sim)
+	})
+	onImage(t, simnode.Config{Image: image}, func(t *testing.T, _ *simnode.Sim, conn *pgx.Conn) {
+		simbed.Fails(t, conn, "23505", "insert into whole values (11)")
+		simbed.Fails(t, conn, "23514", "insert into part values (15)")
+	})
+}
+
+func TestAStartWaitsForNoTimer(t *testing.T) {
+	image := imageOf(t, nil, imageSchema)
+	virtualtime.Test(t, func(t *testing.T) {
+		fastest := time.Hour // a message may overtake another, and then waits
+		for range 10 {
+			began := time.Now()
+			require.NoError(t, simbed.Start(t, simnode.Config{InMemory: true, Image: image}).Close())
+			fastest = min(fastest, time.Since(began))
+		}
+		require.Zero(t, fastest)
+	})
+}
+
 func TestASnapshotKeepsTheRowsOfAnImage(t *testing.T) {
 	onImage(t, simnode.Config{Image: imageOf(t, nil, imageSchema)}, func(t *testing.T, sim *simnode.Sim, conn *pgx.Conn) {
 		simbed.Exec(t, conn, "begin isolation level repeatable read; select 1")
