@@ -492,7 +492,7 @@ func seamFlush(t *testing.T, b *seamBed) {
 			}
 		}})()
 		pipeline := conn.PgConn().StartPipeline(b.ctx)
-		for _, c := range [][2]string{{"select 1", "SELECT 1, 1"}, {"select 2", "53100, 0"}} {
+		for _, c := range [][3]string{{"select 1", "SELECT 1, 1", "T"}, {"select 2", "53100, 0", "I"}} {
 			pipeline.SendQueryParams(c[0], nil, nil, nil, nil)
 			pipeline.SendFlushRequest()
 			require.NoError(t, pipeline.Flush())
@@ -500,7 +500,7 @@ func seamFlush(t *testing.T, b *seamBed) {
 				result.(*pgconn.ResultReader).Read()
 			}
 			b.await(idle)
-			require.Equal(t, []string{fmt.Sprintf("after I %s []: %s rows", c[0], c[1]), "idle I"}, log.take("after", "idle"))
+			require.Equal(t, []string{fmt.Sprintf("after I %s []: %s rows", c[0], c[1]), "idle " + c[2]}, log.take("after", "idle"))
 		}
 		require.NoError(t, pipeline.Sync())
 		require.NoError(t, pipeline.Close())

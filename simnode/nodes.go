@@ -154,7 +154,7 @@ func (n *Node) launch() (*process, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &process{node: core, cancel: cancel}
 	cfg := session.Config{
-		Node: core, Engine: n.sim.engine, Hooks: n.hooks(), Roles: n.sim.roles, Version: version,
+		Node: core, Engine: n.sim.engine, Roles: n.sim.roles, Version: version,
 		Seam: &n.sim.seam, Seed: n.sim.cfg.Seed, Random: n.sim.random,
 		Ledger:    &n.sim.ledger,
 		Occupancy: &n.sim.occupancy,

@@ -9,7 +9,6 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/node"
 	"github.com/anywriter/anywriter/simnode/internal/server/relay"
 	"github.com/anywriter/anywriter/simnode/internal/server/session"
-	"github.com/anywriter/anywriter/simnode/internal/world/evlog"
 )
 
 // ErrNotSimulated is the error of faults and inspections of caches and storage nodes if
@@ -61,14 +60,10 @@ func (n *Node) relay(core *node.Node) *relay.Config {
 			value, ok := settings[name]
 			return value, ok
 		},
-		Statement: func(sql string) session.Act { return n.strikes.on(sql, n.seed()) },
-		Strikes:   func() bool { return n.strikes.armed.Load() > 0 },
-		ReadOnly:  func() bool { return n.readOnly.Load() > 0 },
-		Judges:    func() bool { return n.drops.any() || n.sim.troubled() },
-		Commit:    func(ctx context.Context, pid uint32) error { return n.judge(ctx, core, pid) },
-		Committed: func(pid uint32) (cut bool) {
-			return n.cut(AfterCommit, pid)
-		},
+		Seam:     &n.sim.seam,
+		ReadOnly: func() bool { return n.readOnly.Load() > 0 },
+		Troubled: n.sim.troubled,
+		Vote:     core.Vote,
 	}
 }
 
@@ -82,29 +77,6 @@ func (n *Node) role(core *node.Node) string {
 	default:
 		return "writer"
 	}
-}
-
-// judge decides whether a transaction may commit: it needs the votes of a majority.
-func (n *Node) judge(ctx context.Context, core *node.Node, pid uint32) error {
-	if err := n.refusal(pid); err != nil {
-		return err
-	}
-	if n.cut(BeforeCommit, pid) {
-		return session.ErrCut
-	}
-	if !n.sim.troubled() {
-		return nil // all nodes are there and would agree
-	}
-	return core.Vote(ctx)
-}
-
-// cut reports whether a commit loses its reply at a point.
-func (n *Node) cut(point CommitPoint, pid uint32) bool {
-	if !n.drops.take(point) {
-		return false
-	}
-	n.sim.record(n.String(), "cut", "no reply to COMMIT", evlog.F("point", point), evlog.F("pid", pid))
-	return true
 }
 
 // troubled reports whether a fault may keep nodes from hearing each other.

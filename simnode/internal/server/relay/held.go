@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
-	"github.com/anywriter/anywriter/simnode/internal/server/session"
+	"github.com/anywriter/anywriter/simnode/internal/server/seam"
 )
 
 // held is an exchange with the server whose end the client doesn't hear before relay has
@@ -90,9 +90,11 @@ func (r *relayed) await(h *held) (byte, error) {
 	}
 	<-r.over
 	if last := h.kept; last != nil { // a FATAL: the client gets it like any other
-		return 0, errors.Join(errServerGone, r.reply(last))
+		_ = r.tell(&message{kind: last[0], raw: last}) // Serve sends it
 	} else if h.own && h.failure != nil {
-		return 0, errors.Join(errServerGone, r.reply(h.failure))
+		fatal := &message{kind: 'E', raw: h.failure}
+		note(r.call, fatal)
+		_ = r.tell(fatal) // likewise
 	}
 	return 0, errServerGone
 }
@@ -143,18 +145,13 @@ func (r *relayed) demand(sql string) error {
 func (r *relayed) reply(messages ...[]byte) error {
 	r.writing.Lock()
 	defer r.writing.Unlock()
-	if r.mute.Load() == 1 {
-		return session.ErrCut
+	if r.muted.Load() != nil {
+		return seam.ErrCut
 	}
 	for _, m := range messages {
 		_, _ = r.out.Write(m) // an error stays with the writer
 	}
 	return r.out.Flush()
-}
-
-// readyNow is ReadyForQuery with the session's status.
-func (r *relayed) readyNow() []byte {
-	return encode(&pgproto3.ReadyForQuery{TxStatus: byte(r.status.Load())})
 }
 
 // cancel carries out a cancel request of the client: it ends a wait of relay's own, or is

@@ -9,7 +9,8 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/anywriter/anywriter/internal/stmtclass"
-	"github.com/anywriter/anywriter/simnode/internal/server/session"
+	"github.com/anywriter/anywriter/simnode/hook"
+	"github.com/anywriter/anywriter/simnode/internal/server/seam"
 )
 
 // While the node judges commits, a transaction must not commit by itself: relay puts
@@ -62,11 +63,42 @@ func classify(sql string, open bool) statement {
 // words gives a text in lower case, with single blanks and without comments.
 func words(sql string) string { return strings.ToLower(stmtclass.Tidy(sql)) }
 
+// judges reports whether commits are judged now.
+func (r *relayed) judges() bool { return r.tap.Judges() || r.cfg.Troubled() }
+
+// mayCommit asks the seam and the other nodes about a transaction that has written something, or
+// about a statement that commits on its own. The error takes the place of the commit.
+func (r *relayed) mayCommit() error {
+	return r.while(func(ctx context.Context) error {
+		if err := r.tap.BeforeCommit(ctx); err != nil || !r.cfg.Troubled() {
+			return err // without trouble all nodes would agree
+		}
+		if err := r.cfg.Vote(ctx); err != nil {
+			return r.tap.AfterCommit(hook.Commit{}, err)
+		}
+		return nil
+	})
+}
+
+// committed tells the seam how such a commit has ended: with an ErrorResponse, or with nil. It
+// returns seam.ErrCut or nil.
+func (r *relayed) committed(failure []byte) error {
+	var err error
+	if failure != nil {
+		err = errorOf(failure)
+	}
+	if err := r.tap.AfterCommit(hook.Commit{}, err); errors.Is(err, seam.ErrCut) {
+		return err
+	}
+	return nil
+}
+
 // judge carries out an exchange that begins with m, if a commit may be part of it. done is
 // false if m is yet to be sent.
 func (r *relayed) judge(m *message) (done bool, err error) {
 	switch m.kind {
 	case 'Q':
+		r.standing.stamp(r.call)
 		sql, _ := text(m.body())
 		kind := classify(sql, r.status.Load() != 'I')
 		if m.more > 0 && strings.Contains(sql, ";") {
@@ -88,13 +120,13 @@ func (r *relayed) judgeQuery(m *message, kind statement) (done bool, err error) 
 		if err != nil {
 			return true, err
 		}
-		return true, r.reply(end, r.readyNow())
+		return true, r.conclude(end)
 	case kind == alone:
 		return true, r.judgeAhead(m)
 	case status != 'I' || kind != plain:
 		return false, nil
 	}
-	again := message{kind: 'Q', raw: bytes.Clone(m.raw), more: m.more}
+	again := message{kind: 'Q', raw: bytes.Clone(m.raw), more: m.more, about: m.about}
 	if err := r.demand("begin"); err != nil {
 		return true, err
 	}
@@ -110,22 +142,25 @@ func (r *relayed) judgeQuery(m *message, kind statement) (done bool, err error) 
 		if failed {
 			h.kept = end
 		}
-		return true, r.reply(h.kept, r.readyNow())
+		return true, r.conclude(h.kept)
 	}
 	if err := r.demand("rollback"); err != nil {
 		return true, err
 	}
 	if bytes.Contains(h.failure, []byte("\x00C25001\x00")) && again.more == 0 { // it can't run inside a transaction
+		if r.call != nil {
+			r.call.Result.Code, r.call.Result.Message = "", ""
+		}
 		return true, r.judgeAhead(&again)
 	}
-	return true, r.reply(h.kept, r.readyNow())
+	return true, r.conclude(h.kept)
 }
 
 // hold sends a Query, whose end the client doesn't hear of, and waits for it.
 func (r *relayed) hold(m *message) (*held, error) {
 	h := newHeld(false, true)
 	r.held.Store(h)
-	if err := r.up.pass(m, r.to); err != nil {
+	if err := r.pass(m); err != nil {
 		return h, err
 	}
 	status, err := r.await(h)
@@ -145,7 +180,7 @@ func (r *relayed) feed(last string) error {
 		if err != nil {
 			return err
 		}
-		if err := r.up.pass(&m, r.to); err != nil || strings.IndexByte(last, m.kind) >= 0 {
+		if err := r.pass(&m); err != nil || strings.IndexByte(last, m.kind) >= 0 {
 			return err
 		}
 	}
@@ -153,15 +188,15 @@ func (r *relayed) feed(last string) error {
 
 // judgeAhead asks the node about a text that commits on its own before it runs.
 func (r *relayed) judgeAhead(m *message) error {
-	err := r.while(func(ctx context.Context) error { return r.cfg.Commit(ctx, r.pid) })
-	if errors.Is(err, session.ErrCut) {
-		return err
+	refused := r.mayCommit()
+	if r.ends(refused) {
+		return refused
 	}
 	over := false
-	if err != nil {
+	if refused != nil {
 		sql, _ := text(m.body())
 		over = stmtclass.Classify(sql).EndsTx
-		if err := r.refuse(m, err); err != nil {
+		if err := r.refuse(m, refused); err != nil {
 			return err
 		}
 	}
@@ -174,10 +209,13 @@ func (r *relayed) judgeAhead(m *message) error {
 			return err
 		}
 	}
-	if h.failure == nil && r.cfg.Committed(r.pid) {
-		return session.ErrCut
+	if refused == nil {
+		if err := r.committed(h.failure); err != nil {
+			r.standing.become(byte(r.status.Load()))
+			return err
+		}
 	}
-	return r.reply(h.kept, r.readyNow())
+	return r.conclude(h.kept)
 }
 
 // commit ends the open transaction as the node decides. end is what the client hears:
@@ -187,14 +225,15 @@ func (r *relayed) commit() (end []byte, failed bool, err error) {
 	if err != nil {
 		return nil, false, err
 	}
+	r.standing.become('I') // whatever happens now
 	counts := string(wrote.value) == "t"
 	refusal := wrote.failure // a cancel request has hit it
 	if counts {
-		refused := r.while(func(ctx context.Context) error { return r.cfg.Commit(ctx, r.pid) })
+		refused := r.mayCommit()
 		if refused != nil {
 			refusal = errorResponse(refused)
 		}
-		if errors.Is(refused, session.ErrCut) {
+		if r.ends(refused) {
 			return nil, false, errors.Join(refused, r.demand("rollback"))
 		}
 	}
@@ -202,13 +241,14 @@ func (r *relayed) commit() (end []byte, failed bool, err error) {
 		return refusal, true, r.demand("rollback")
 	}
 	done, err := r.ask("commit")
+	if err == nil && counts {
+		err = r.committed(done.failure)
+	}
 	switch {
 	case err != nil:
 		return nil, false, err
 	case done.failure != nil:
 		return done.failure, true, nil
-	case counts && r.cfg.Committed(r.pid):
-		return nil, false, session.ErrCut
 	}
 	return encode(&pgproto3.CommandComplete{CommandTag: []byte("COMMIT")}), false, nil
 }

@@ -19,6 +19,8 @@ type message struct {
 	raw []byte
 	// more is how many bytes follow that raw has no room for.
 	more int64
+	// about is what relay knows of a message of the client.
+	about item
 }
 
 // body is the message without its header.

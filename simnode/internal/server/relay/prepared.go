@@ -2,14 +2,16 @@ package relay
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"io"
 	"strconv"
+	"sync/atomic"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/anywriter/anywriter/simnode/hook"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
-	"github.com/anywriter/anywriter/simnode/internal/server/session"
 )
 
 // textBytes is the length up to which a statement is read whole. Of a longer one, which is mostly
@@ -20,62 +22,112 @@ const textBytes = 1 << 20
 type prepared struct {
 	text string // of a long one the beginning
 	show *shown // nil for most
+	// types are those of the parameters, as the client has named them or the server has described them.
+	types *atomic.Pointer[[]uint32]
 }
 
 // portal is a bound statement.
 type portal struct {
 	text string
+	args func() []hook.Value // nil without parameters, or if the seam had no set at the Bind
 	ran  bool
 }
 
 // prepare looks at a message of the client before it is passed on: it answers SHOW,
-// remembers what is prepared and bound, and lets faults act on statements.
+// remembers what is prepared and bound, and lets the seam act on statements.
 func (r *relayed) prepare(m *message) error {
-	if (m.kind == 'Q' || m.kind == 'P') && m.more <= textBytes {
+	if (m.kind == 'Q' || m.kind == 'P' || m.kind == 'B' && r.tap.Active()) && m.more <= textBytes {
 		if err := r.up.complete(m); err != nil {
 			return err
 		}
 	}
-	show := r.answerShow(m)
+	r.call = nil
 	switch m.kind {
+	case 'Q':
+		r.doomed = false
+		m.about.sql, _ = text(m.body())
+		_, err := r.intercept(m, true, nil)
+		r.answerShow(m)
+		return err
 	case 'P':
-		name, rest := text(m.body())
-		sql, _ := text(rest)
-		r.statements[name] = prepared{text: sql, show: show}
+		return r.parse(m)
 	case 'B':
-		name, _ := text(m.body())
-		statement := r.statements[statementOf(m)]
-		r.portals[name] = &portal{text: statement.text}
-		if statement.show != nil {
-			return r.renew(statementOf(m), statement.show)
+		return r.bind(m)
+	case 'D':
+		if kind, name := targetOf(m); kind == 'S' {
+			m.about.sql, m.about.types = r.statements[name].text, r.statements[name].types
+		} else if p := r.portals[name]; p != nil {
+			m.about.sql = p.text
 		}
+		_, err := r.intercept(m, false, nil)
+		return err
+	case 'E':
+		p, first := r.execute(m)
+		_, err := r.intercept(m, first, p.args)
+		return err
 	case 'C':
-		if body := m.body(); len(body) > 0 {
-			name, _ := text(body[1:])
-			if body[0] == 'S' {
-				delete(r.statements, name)
-			} else {
-				delete(r.portals, name)
-			}
+		if kind, name := targetOf(m); kind == 'S' {
+			delete(r.statements, name)
+		} else {
+			delete(r.portals, name)
 		}
 	case 'S':
 		r.doomed = false
-	case 'Q':
-		r.doomed = false
-		sql, _ := text(m.body())
-		return r.strike(m, sql)
-	case 'E':
-		name, _ := text(m.body())
-		if p := r.portals[name]; p != nil && !p.ran {
-			p.ran = true
-			return r.strike(m, p.text)
-		}
 	case 'H':
-		if r.mute.Load() == 1 { // nothing will be heard, and only Sync commits
+		if r.muted.Load() != nil && r.up.r.Buffered() == 0 { // the client waits in vain, and only Sync commits
 			m.kind, m.raw = 'S', encode(&pgproto3.Sync{})
 		}
 	}
 	return nil
+}
+
+func (r *relayed) parse(m *message) error {
+	name, rest := text(m.body())
+	m.about.sql, rest = text(rest)
+	var oids []uint32
+	for rest = rest[min(2, len(rest)):]; len(rest) >= 4; rest = rest[4:] {
+		oids = append(oids, binary.BigEndian.Uint32(rest))
+	}
+	if refused, err := r.intercept(m, false, nil); refused || err != nil {
+		return err
+	}
+	statement := prepared{text: m.about.sql, show: r.answerShow(m), types: new(atomic.Pointer[[]uint32])}
+	statement.types.Store(&oids)
+	r.statements[name] = statement
+	return nil
+}
+
+func (r *relayed) bind(m *message) error {
+	name, _ := text(m.body())
+	statement := r.statements[statementOf(m)]
+	p := &portal{text: statement.text}
+	if r.tap.Active() {
+		p.args = argumentsOf(m, statement)
+	}
+	r.portals[name], m.about.sql = p, p.text
+	if refused, err := r.intercept(m, false, p.args); refused || err != nil || statement.show == nil {
+		return err
+	}
+	return r.renew(statementOf(m), statement.show)
+}
+
+// execute finds the portal of an Execute. first is set if the message runs its statement.
+func (r *relayed) execute(m *message) (p *portal, first bool) {
+	name, _ := text(m.body())
+	if p = r.portals[name]; p == nil {
+		return new(portal), false
+	}
+	first, p.ran, m.about.sql = !p.ran, true, p.text
+	return p, first
+}
+
+// targetOf reads a Describe or a Close. kind is 'S' for a statement.
+func targetOf(m *message) (kind byte, name string) {
+	if body := m.body(); len(body) > 0 {
+		name, _ = text(body[1:])
+		return body[0], name
+	}
+	return 0, ""
 }
 
 // statementOf names the statement that a Bind message is about.
@@ -85,53 +137,10 @@ func statementOf(m *message) string {
 	return name
 }
 
-// preparesCommit reports whether a message parses or binds COMMIT.
-func (r *relayed) preparesCommit(m *message) bool {
-	name, _ := text(m.body())
-	if m.kind == 'B' {
-		name = statementOf(m)
-	}
-	return (m.kind == 'P' || m.kind == 'B') && classify(r.statements[name].text, true) == commits
-}
-
-// act lets faults act on a statement, and returns what it ends with instead of running.
-func (r *relayed) act(sql string) error {
-	act := r.cfg.Statement(sql)
-	if act.CutAfter {
-		r.mu.Lock()
-		r.mute.Store(int32(r.turns) + 1)
-		r.mu.Unlock()
-	}
-	if act.Delay == 0 {
-		return act.Err
-	}
-	return r.while(act.Wait)
-}
-
-// strike lets faults act on a statement that m would run.
-func (r *relayed) strike(m *message, sql string) error {
-	if r.doomed {
-		return nil // the server skips it
-	}
-	err := r.act(sql)
-	var refusal *sqlerr.Error
-	switch {
-	case err == nil, errors.Is(err, session.ErrCut), errors.As(err, &refusal) && refusal.Severity == "FATAL":
-		return err
-	case r.ctx.Err() != nil:
-		return r.ctx.Err()
-	case m.kind == 'Q' && !r.midway && r.quiet() && r.status.Load() != 'I' && classify(sql, true) == commits:
-		if err := r.demand("rollback"); err != nil { // a COMMIT that fails ends its transaction
-			return err
-		}
-	}
-	return r.refuse(m, err)
-}
-
 // refusedName is the beginning of names that the server doesn't know.
 const refusedName = own + "_refused_"
 
-// refuse makes the server refuse a Query, Bind or Execute, because that fails the
+// refuse makes the server refuse a Query, Parse, Bind or Execute, because that fails the
 // transaction, too: m then uses a name that the server doesn't know. The client gets err in
 // place of the server's error.
 func (r *relayed) refuse(m *message, err error) error {

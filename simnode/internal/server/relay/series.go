@@ -1,15 +1,12 @@
 package relay
 
 import (
-	"context"
-	"errors"
 	"io"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/anywriter/anywriter/internal/stmtclass"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
-	"github.com/anywriter/anywriter/simnode/internal/server/session"
 )
 
 // series is what a client sends by the extended protocol up to a Sync, while the node
@@ -64,7 +61,7 @@ func (s *series) step(m *message) (over bool, err error) {
 		}
 	}
 	if m.kind == 'B' && !s.doomed {
-		if answered, over, err := s.bind(m); answered || err != nil {
+		if answered, over, err := s.bound(m); answered || err != nil {
 			return over, err
 		}
 	}
@@ -78,7 +75,7 @@ func (s *series) step(m *message) (over bool, err error) {
 	case 'c', 'f':
 		s.fed++
 	}
-	if err := s.up.pass(m, s.to); err != nil {
+	if err := s.pass(m); err != nil {
 		return true, err
 	}
 	if m.kind != 'S' && m.kind != 'Q' && m.kind != 'F' {
@@ -98,17 +95,20 @@ func (s *series) query(m *message) (over bool, err error) {
 	return s.judge(m)
 }
 
-// bind does what a statement needs before it is bound. answered is set if the client has
+// bound does what a statement needs before it is bound. answered is set if the client has
 // its answer and the message isn't sent.
-func (s *series) bind(m *message) (answered, over bool, err error) {
+func (s *series) bound(m *message) (answered, over bool, err error) {
 	switch kind := classify(s.statements[statementOf(m)].text, s.open); {
 	case kind == rollsBack:
 		s.undone = true
 	case kind == begins:
 		s.open = true
 	case kind == alone:
-		refused := s.while(func(ctx context.Context) error { return s.cfg.Commit(ctx, s.pid) })
-		if errors.Is(refused, session.ErrCut) {
+		if skipped, err := s.drain(); skipped || err != nil {
+			return false, false, err
+		}
+		refused := s.mayCommit()
+		if s.ends(refused) {
 			return true, true, refused
 		} else if refused != nil {
 			s.over = stmtclass.Classify(s.statements[statementOf(m)].text).EndsTx
@@ -159,11 +159,13 @@ func (s *series) cut() (failed bool, err error) {
 	if s.part == nil {
 		return false, nil
 	}
+	s.agenda.add(item{kind: 'S'})
 	_, _ = s.to.Write(encode(&pgproto3.Sync{})) // an error stays with the writer
 	part, err := s.wait()
 	if err != nil || part.failure == nil {
 		return false, err
 	}
+	s.call = nil // its message is skipped
 	if err := s.discard(); err != nil {
 		return true, err
 	}
@@ -183,12 +185,14 @@ func (s *series) end() error {
 			return err
 		}
 		if failed {
-			return s.reply(end, s.readyNow())
+			return s.conclude(end)
 		}
-	case s.ahead && (status == 'I' || s.chains) && s.cfg.Committed(s.pid):
-		return session.ErrCut
+	case s.ahead && (status == 'I' || s.chains):
+		if err := s.committed(nil); err != nil {
+			return err
+		}
 	}
-	return s.reply(s.readyNow())
+	return s.conclude(nil)
 }
 
 // commitBound ends the transaction where the client has bound COMMIT. The Bind, and what
@@ -209,14 +213,16 @@ func (s *series) commitBound() (over bool, err error) {
 		case 'C':
 			answers = append(answers, encode(&pgproto3.CloseComplete{})...)
 		case 'H':
+			s.flushed()
 			if err := s.reply(answers); err != nil {
 				return true, err
 			}
 			answers = nil
 		case 'S': // bound, and never executed
-			return true, s.reply(answers, s.readyNow())
+			s.call = nil
+			return true, s.conclude(answers)
 		case 'E':
-			return s.executeCommit(answers)
+			return s.executeCommit(&m, answers)
 		default:
 			return true, sqlerr.Fatal("0A000", "the simulated node can't judge a COMMIT that is bound and not executed at once")
 		}
@@ -224,11 +230,16 @@ func (s *series) commitBound() (over bool, err error) {
 }
 
 // executeCommit ends the transaction. answers are what the client hears before that.
-func (s *series) executeCommit(answers []byte) (over bool, err error) {
+func (s *series) executeCommit(m *message, answers []byte) (over bool, err error) {
 	end, failed := []byte(nil), true
-	refused := s.act("commit")
+	p, _ := s.execute(m)
+	if s.call = s.tap.Call(); s.call != nil {
+		s.call.Statement.SQL, s.call.Runs = p.text, true
+		s.standing.stamp(s.call)
+	}
+	refused := s.before(s.call)
 	switch {
-	case errors.Is(refused, session.ErrCut):
+	case s.ends(refused):
 		return true, refused
 	case refused != nil:
 		end, err = errorResponse(refused), s.demand("rollback")
@@ -239,6 +250,8 @@ func (s *series) executeCommit(answers []byte) (over bool, err error) {
 		return true, err
 	}
 	s.begun, s.open = false, false
+	s.endCall(end)
+	s.standing.become('I')
 	if !failed {
 		return false, s.reply(answers, end)
 	}
@@ -248,7 +261,7 @@ func (s *series) executeCommit(answers []byte) (over bool, err error) {
 	if err := s.discard(); err != nil {
 		return true, err
 	}
-	return true, s.reply(s.readyNow())
+	return true, s.conclude(nil)
 }
 
 // discard reads the client's messages up to Sync, as a server does after an error.
@@ -264,9 +277,13 @@ func (s *series) discard() error {
 		if _, err := io.CopyN(io.Discard, s.up.r, m.more); err != nil {
 			return err
 		}
-		if m.kind == 'S' {
+		switch {
+		case m.kind == 'S', m.kind == 'H' && s.muted.Load() != nil:
 			s.doomed = false
 			return nil
+		case m.kind == 'H':
+			s.flushed()
+			_ = s.flush() // an error stays with the writer
 		}
 	}
 }

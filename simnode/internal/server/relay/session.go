@@ -16,7 +16,9 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/anywriter/anywriter/simnode/hook"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/server/seam"
 	"github.com/anywriter/anywriter/simnode/internal/server/session"
 )
 
@@ -28,26 +30,21 @@ type Config struct {
 	// Show answers SHOW for a setting of the simulator; ok is false if there is no such
 	// setting.
 	Show func(name string) (value string, ok bool)
-	// Statement is asked what happens to each statement before it runs.
-	Statement func(sql string) session.Act
-	// Strikes reports whether Statement may answer with a fault now.
-	Strikes func() bool
+	// Seam is told of each session, statement and commit. It may not be nil.
+	Seam *seam.Hub
 	// ReadOnly reports whether new transactions may not write.
 	ReadOnly func() bool
-	// Judges reports whether Commit and Committed want to hear of commits now.
-	Judges func() bool
-	// Commit is asked before a transaction that has written something commits, and before
-	// a statement that commits on its own. It
-	// returns nil, session.ErrCut, or the error with which the transaction ends.
-	Commit func(ctx context.Context, pid uint32) error
-	// Committed is told that such a transaction is committed, before its client is. True
-	// cuts the client's connection.
-	Committed func(pid uint32) (cut bool)
+	// Troubled reports whether a commit may fail to get the votes of a majority now.
+	Troubled func() bool
+	// Vote asks for those votes. Its error ends the transaction.
+	Vote func(context.Context) error
 }
 
 // Client is a client that a node has admitted.
 type Client struct {
 	Conn net.Conn
+	// Session is what the seam is told. Relay adds PID and Application.
+	Session hook.Session
 	// In is what the client sends after its startup message.
 	In io.Reader
 	// Startup is the startup message with its length.
@@ -80,6 +77,8 @@ type relayed struct {
 	midway     bool                // messages were passed on that no Sync has followed yet
 	doomed     bool                // the server skips everything up to the next Sync
 	uncounted  bool                // turns may be too high: the server skips a Query in a series that has failed
+	call       *seam.Call          // of the message in hand, and of a Query that is held
+	last       bool                // the connection is cut at the end of what was passed on
 	refusals   int                 // how many messages were made to fail
 
 	writing sync.Mutex    // held while a message is written to the client
@@ -93,9 +92,13 @@ type relayed struct {
 	held     atomic.Pointer[held]
 	waiting  atomic.Pointer[context.CancelCauseFunc] // ends a wait of relay's own
 	refused  sync.Map                                // answers to messages that were made to fail, by number
-	// mute says which ReadyForQuery the client's connection is cut instead of, counted from
-	// 1; from the one before it on the client hears nothing. 0 is none.
-	mute atomic.Int32
+	muted    atomic.Pointer[muted]                   // nil unless the client's connection will be cut
+	early    atomic.Bool                             // only relay has asked for the answers that come now, so they stay in out
+	withheld atomic.Bool                             // out ends with something that the seam must hear first
+
+	tap      *seam.Tap // set before the first ReadyForQuery
+	agenda   agenda
+	standing standing // the answering goroutine's, and the other's while the agenda is empty
 
 	mu      sync.Mutex
 	turns   int  // guarded by mu: how often the server still has to say ReadyForQuery
@@ -104,7 +107,7 @@ type relayed struct {
 }
 
 // Serve passes on what the client and a session of its own on the server have to say to
-// each other, until one of them or ctx ends. session.ErrCut asks for a cut of the
+// each other, until one of them or ctx ends. seam.ErrCut asks for a cut of the
 // client's connection; a *sqlerr.Error is for the client.
 func (c *Config) Serve(ctx context.Context, client Client) error {
 	server, err := c.Server.dial(ctx)
@@ -117,6 +120,8 @@ func (c *Config) Serve(ctx context.Context, client Client) error {
 		statements: map[string]prepared{}, portals: map[string]*portal{},
 		turns: 1, // the login
 	}
+	defer func() { _ = server.Close() }()
+	r.agenda.emptied = make(chan struct{}, 1)
 	r.up, r.down = newSource(client.In, r.to.Flush), newSource(server, r.flush)
 	stop := context.AfterFunc(ctx, r.abandon)
 	defer stop()
@@ -128,21 +133,28 @@ func (c *Config) Serve(ctx context.Context, client Client) error {
 	}()
 	_, _ = r.to.Write(client.Startup) // an error stays with the writer
 	err = r.requests()
-	if errors.Is(err, session.ErrCut) {
-		r.forget()
+	if errors.Is(err, seam.ErrCut) {
+		r.mute(hook.Action{Cut: hook.CutAfter})
 	}
 	_ = r.to.Flush() // Terminate
 	r.abandon()
 	<-r.over
 	var refusal *sqlerr.Error
 	switch {
-	case torn:
-		return session.ErrCut
-	case errors.Is(err, session.ErrCut) || errors.As(err, &refusal):
-		return err
+	case torn, errors.Is(err, seam.ErrCut), r.muted.Load() != nil:
+		err = seam.ErrCut
+	case errors.As(err, &refusal):
 	default:
-		return nil // one of the two connections has ended
+		err = nil // one of the two connections has ended
 	}
+	r.finish(err)
+	if muted := r.muted.Load(); muted != nil && muted.within {
+		err = ErrCutWithin
+	} else if errors.Is(err, seam.ErrCut) {
+		return err
+	}
+	_ = r.out.Flush() // the client may have gone
+	return err
 }
 
 // abandon ends the session on the server. What it still does there is cancelled: the client
@@ -157,20 +169,13 @@ func (r *relayed) abandon() {
 			case <-time.After(time.Second):
 			}
 		}
-		_ = r.server.Close()
+		_ = r.server.SetDeadline(time.Now()) // ends both goroutines; Serve closes it
 	})
-}
-
-// forget drops what is written to the client and not sent.
-func (r *relayed) forget() {
-	r.writing.Lock()
-	defer r.writing.Unlock()
-	r.out.Reset(io.Discard)
 }
 
 // flush sends what is written to the client, unless relay has yet to decide about it.
 func (r *relayed) flush() error {
-	if h := r.held.Load(); h != nil && !h.flushes.Load() {
+	if h := r.held.Load(); h != nil && !h.flushes.Load() || r.early.Load() || r.withheld.Load() {
 		return nil
 	}
 	r.writing.Lock()
@@ -181,7 +186,6 @@ func (r *relayed) flush() error {
 // answers passes on what the server sends. torn reports that the client's connection must
 // be cut, because the end has come in the middle of a message or a fault wants it.
 func (r *relayed) answers() (torn bool) {
-	defer func() { _ = r.flush() }()
 	for {
 		m, err := r.down.next()
 		if err != nil {
@@ -208,25 +212,23 @@ func (r *relayed) answer(m *message) error {
 		return r.down.pass(m, r.out)
 	}
 	if h := r.held.Load(); h != nil {
+		if !h.own {
+			r.follow(m, true)
+		}
 		return h.take(r, m)
 	}
 	ending := r.ctx.Err() != nil
+	if ending && m.kind == 'E' {
+		return errEnded
+	}
+	r.follow(m, false)
 	switch m.kind {
-	case 'E':
-		if ending {
-			return errEnded
-		}
 	case 'G':
 		r.copyBegins()
 	case 'Z':
-		switch r.mute.Load() {
-		case 0:
-		case 1:
-			return session.ErrCut
-		default:
-			r.mute.Add(-1)
+		if r.ready(m.raw[5]); r.muted.Load() != nil {
+			return seam.ErrCut
 		}
-		r.ready(m.raw[5])
 	}
 	if err := r.tell(m); err != nil || !ending || m.kind != 'Z' {
 		return err
@@ -236,7 +238,7 @@ func (r *relayed) answer(m *message) error {
 
 // tell writes a message of the server to the client, if that may still hear it.
 func (r *relayed) tell(m *message) error {
-	if r.mute.Load() == 1 && m.kind != 'G' { // without CopyInResponse a client waits for ever
+	if muted := r.muted.Load(); muted != nil && !muted.hears(m, r.out) {
 		_, err := io.CopyN(io.Discard, r.down.r, m.more)
 		return err
 	}
@@ -251,13 +253,21 @@ func (r *relayed) login(m *message) {
 	switch m.kind {
 	case 'R':
 		m.raw = withoutBinding(m.raw)
+	case 'S':
+		if name, rest := text(m.body()); name == "application_name" {
+			r.client.Session.Application, _ = text(rest)
+		}
 	case 'K':
 		if key := m.body(); len(key) > 4 {
 			r.pid, r.secret = binary.BigEndian.Uint32(key), bytes.Clone(key[4:])
 			r.client.Opened(r.pid, r.secret, r.cancel)
 		}
 	case 'Z':
-		r.loggedIn = true
+		r.loggedIn, r.client.Session.PID = true, r.pid
+		r.standing.read(string(r.client.Startup))
+		r.standing.become('I')
+		r.tap = r.cfg.Seam.Tap(r.client.Session)
+		r.tap.Open()
 		var told []byte
 		for _, p := range r.cfg.Parameters {
 			told = append(told, encode(&pgproto3.ParameterStatus{Name: p.Name, Value: p.Value})...)
@@ -296,7 +306,13 @@ func (r *relayed) requests() error {
 
 func (r *relayed) request(m *message) error {
 	if r.status.Load() == 0 {
-		return r.up.pass(m, r.to) // the login
+		return r.pass(m) // the login
+	}
+	if r.last && strings.IndexByte("QPBDECF", m.kind) >= 0 {
+		_ = r.to.Flush() // if it fails, the answers end too
+		r.client.Watch()
+		<-r.over
+		return errServerGone
 	}
 	if err := r.prepare(m); err != nil {
 		return err
@@ -305,7 +321,7 @@ func (r *relayed) request(m *message) error {
 		if err := r.settle(); err != nil {
 			return err
 		}
-		if r.cfg.Judges() || r.cfg.Strikes() && r.preparesCommit(m) {
+		if r.judges() {
 			if done, err := r.judge(m); done || err != nil {
 				return err
 			}
@@ -314,7 +330,8 @@ func (r *relayed) request(m *message) error {
 	r.uncounted = r.uncounted || r.midway && (m.kind == 'Q' || m.kind == 'F')
 	r.expect(m.kind)
 	r.midway = strings.IndexByte("PBDECH", m.kind) >= 0
-	return r.up.pass(m, r.to)
+	r.last = r.last || r.muted.Load() != nil && (m.kind == 'Q' || m.kind == 'S')
+	return r.pass(m)
 }
 
 // caughtUp is quiet, but waits for the answers if a fault concerns the next transaction. A
@@ -324,7 +341,7 @@ func (r *relayed) caughtUp() bool {
 		r.uncounted = false
 		return true
 	}
-	faulty := r.cfg.Judges() || r.cfg.ReadOnly() || r.readOnly.Load()
+	faulty := r.judges() || r.cfg.ReadOnly() || r.readOnly.Load()
 	if !faulty || r.uncounted || r.to.Flush() != nil {
 		return false
 	}

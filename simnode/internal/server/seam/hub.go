@@ -20,7 +20,7 @@ type Hub struct {
 type sets struct {
 	all []*hook.Set
 	// Each of these is set if any set has that field. commits stands for both calls of a commit.
-	detailed, arrive, before, commits bool
+	detailed, arrive, before, commits, closes bool
 }
 
 // Add puts a set in force, until remove is called. remove doesn't wait for calls that are under way.
@@ -46,6 +46,7 @@ func (h *Hub) publish(all []*hook.Set) {
 		now.detailed = now.detailed || s.Detailed
 		now.arrive = now.arrive || s.Arrive != nil
 		now.before = now.before || s.Before != nil
+		now.closes = now.closes || s.Close != nil
 		now.commits = now.commits || s.BeforeCommit != nil || s.AfterCommit != nil
 	}
 	h.now.Store(now)

@@ -57,6 +57,15 @@ func (t *Tap) Judges() bool {
 	return now != nil && now.commits
 }
 
+// Closes reports whether a set wants to hear of the session's end.
+func (t *Tap) Closes() bool {
+	now := t.load()
+	return now != nil && now.closes
+}
+
+// Cut reports whether an Action has cut the connection, or is about to.
+func (t *Tap) Cut() bool { return t != nil && t.cut.Load() }
+
 // Open tells that the client has logged in.
 func (t *Tap) Open() {
 	for _, s := range t.sets() {

@@ -71,54 +71,10 @@ type Engine interface {
 // Program is a statement that is ready to run.
 type Program = dml.Statement
 
-// Hooks let a fault act at the points where a client's knowledge of a commit
-// breaks off. They are called from the session's goroutine, for commits that
-// write something; nil ones are not called. Returning true cuts the client's
-// connection at once and without a word.
-type Hooks struct {
-	// Statement is asked what happens to a statement, a whole Query text or that of an
-	// Execute, before it runs.
-	Statement func(s Startup, sql string) Act
-	// RefuseCommit comes first of all at a commit: its error ends the transaction.
-	RefuseCommit func(Startup) error
-	// BeforeCommitPoint comes before the proposal: cut here, the transaction is
-	// rolled back.
-	BeforeCommitPoint func(Startup) (cut bool)
-	// AfterCommitPoint comes when the commit is decided, with its error, and
-	// before the reply: cut here, the client cannot know.
-	AfterCommitPoint func(s Startup, err error) (cut bool)
-}
-
-// Act is what a fault does to a statement. The zero value does nothing.
-type Act struct {
-	// Delay is how long the statement waits before anything else.
-	Delay time.Duration
-	// Err ends it before it runs; ErrCut cuts the connection.
-	Err error
-	// CutAfter cuts the connection when the client would be told that the server is
-	// ready again.
-	CutAfter bool
-}
-
-// Wait waits for the delay, or until ctx ends, and returns what the statement ends with.
-func (a Act) Wait(ctx context.Context) error {
-	if a.Delay > 0 {
-		timer := time.NewTimer(a.Delay)
-		defer timer.Stop()
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-	}
-	return a.Err
-}
-
 // Config is what the sessions of one node share. Node and Engine must be set.
 type Config struct {
 	Node   Node
 	Engine Engine
-	Hooks  Hooks
 	// Locks is the node's part of the cluster's lock table. Nil means a cluster of its own.
 	Locks *lock.Manager
 	// Ledger numbers transactions; it is the one that Node has. Nil means one of its own.

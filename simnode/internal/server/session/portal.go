@@ -180,7 +180,7 @@ func (s *Session) execute(ctx context.Context, name string, maxRows int, out Out
 	if p.ran {
 		return s.resume(ctx, name, p, maxRows, out)
 	}
-	if err := s.before(ctx, stmt.Text, stmt.Node); err != nil {
+	if err := s.before(ctx, stmt.Node); err != nil {
 		return err
 	}
 	p.ran, s.source = true, p.prepared.source

@@ -27,7 +27,7 @@ func (s *Session) Query(ctx context.Context, sql string, out Output) error {
 		out.Empty()
 		return nil
 	}
-	if err := s.before(ctx, sql, stmts[0].Node); errors.Is(err, ErrCut) {
+	if err := s.before(ctx, stmts[0].Node); errors.Is(err, ErrCut) {
 		return err
 	} else if err != nil {
 		return s.failed(ctx, err)

@@ -80,11 +80,11 @@ func (s *Session) arrive(ctx context.Context) error {
 
 // before lets the seam act on a statement that is about to run; first is its first command. A
 // COMMIT that fails ends its transaction.
-func (s *Session) before(ctx context.Context, sql string, first ast.Node) error {
-	err := s.struck(ctx, sql)
-	if s.call != nil && err == nil {
-		err = s.act(ctx)
+func (s *Session) before(ctx context.Context, first ast.Node) error {
+	if s.call == nil {
+		return nil
 	}
+	err := s.act(ctx)
 	if t, ok := first.(*ast.Transaction); err != nil && ok && t.Op == ast.OpCommit && s.Status() != 'I' && !errors.Is(err, ErrCut) {
 		s.block = txblock.Idle
 		s.rollback()
@@ -103,35 +103,10 @@ func (s *Session) act(ctx context.Context) error {
 	return s.readAsOf(action.AsOf)
 }
 
-func (s *Session) struck(ctx context.Context, sql string) error {
-	if s.cfg.Hooks.Statement == nil {
-		return nil
-	}
-	act := s.cfg.Hooks.Statement(s.start, sql)
-	if act.CutAfter {
-		s.start.Mute(hook.Action{Cut: hook.CutAfter})
-	}
-	return act.Wait(ctx)
-}
-
 // askCommit asks the seam whether a transaction that has written may commit.
-func (s *Session) askCommit(ctx context.Context) error {
-	hooks := &s.cfg.Hooks
-	if hooks.RefuseCommit != nil {
-		if err := hooks.RefuseCommit(s.start); err != nil {
-			return err
-		}
-	}
-	if hooks.BeforeCommitPoint != nil && hooks.BeforeCommitPoint(s.start) {
-		return ErrCut
-	}
-	return s.tap.BeforeCommit(ctx)
-}
+func (s *Session) askCommit(ctx context.Context) error { return s.tap.BeforeCommit(ctx) }
 
 // tellCommit tells the seam how such a commit has ended, and returns ErrCut or err.
 func (s *Session) tellCommit(commit hook.Commit, err error) error {
-	if after := s.cfg.Hooks.AfterCommitPoint; after != nil && after(s.start, err) {
-		return ErrCut
-	}
 	return s.tap.AfterCommit(commit, err)
 }

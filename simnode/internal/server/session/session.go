@@ -105,6 +105,14 @@ func (s *Session) Status() byte {
 	}
 }
 
+// StatusAtFlush is Status, but T also in an implicit transaction.
+func (s *Session) StatusAtFlush() byte {
+	if s.block == txblock.Single {
+		return 'T'
+	}
+	return s.Status()
+}
+
 // Style is how the settings want values to be read and written as text.
 func (s *Session) Style() Style {
 	style := s.settings.Cached.Style

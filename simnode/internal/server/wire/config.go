@@ -51,6 +51,8 @@ type Session interface {
 
 	// Status is the byte of ReadyForQuery: I, T or E.
 	Status() byte
+	// StatusAtFlush is Status, but T also in an implicit transaction.
+	StatusAtFlush() byte
 	// Style is how parameters in text are read, and results written.
 	Style() session.Style
 	// Changed gives the reported settings that changed since the last call.

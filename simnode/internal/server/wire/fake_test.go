@@ -147,6 +147,7 @@ func (f *fakeSession) Flush(context.Context) error { return nil }
 func (f *fakeSession) Sync(context.Context) error  { return nil }
 func (f *fakeSession) BeginCall(*seam.Call)        {}
 func (f *fakeSession) EndCall()                    {}
+func (f *fakeSession) StatusAtFlush() byte         { return f.status }
 func (f *fakeSession) Fail()                       {}
 func (f *fakeSession) Status() byte                { return f.status }
 func (f *fakeSession) Style() session.Style        { return session.Style{Location: time.UTC, FloatDigits: 1} }

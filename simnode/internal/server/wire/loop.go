@@ -328,7 +328,7 @@ func (c *conn) flush(data []byte) error {
 		return seam.ErrCut
 	}
 	err := c.sess.Flush(c.ctx)
-	if c.tap.Idle(c.sess.Status()); err != nil {
+	if c.tap.Idle(c.sess.StatusAtFlush()); err != nil {
 		return err
 	}
 	return c.out.flush()

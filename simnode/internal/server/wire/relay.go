@@ -2,12 +2,14 @@ package wire
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"io"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/hook"
 	"github.com/anywriter/anywriter/simnode/internal/server/relay"
-	"github.com/anywriter/anywriter/simnode/internal/server/session"
+	"github.com/anywriter/anywriter/simnode/internal/server/seam"
 )
 
 // relay leaves an admitted client to another server.
@@ -17,6 +19,7 @@ func (c *conn) relay(start *startup) error {
 	defer c.intr.leave(true)
 	err := c.cfg.Relay(ctx, relay.Client{
 		Conn:    c.nc,
+		Session: hook.Session{Node: c.cfg.Node, Client: c.client, User: start.user, Database: cmp.Or(start.database, start.user)},
 		In:      io.MultiReader(bytes.NewReader(c.in.buf[c.in.r:c.in.w]), c.ahead),
 		Startup: start.packet,
 		Watch:   c.ahead.watch,
@@ -25,7 +28,9 @@ func (c *conn) relay(start *startup) error {
 			c.server.opened(c, pid)
 		},
 	})
-	if errors.Is(err, session.ErrCut) {
+	if errors.Is(err, relay.ErrCutWithin) {
+		c.linger()
+	} else if errors.Is(err, seam.ErrCut) {
 		c.kill(true)
 	} else if f := c.intr.terminated(); f != nil {
 		return f

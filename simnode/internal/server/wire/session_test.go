@@ -289,32 +289,6 @@ func TestRole(t *testing.T) {
 	requireCode(t, err, "55P02")
 }
 
-// TestHooks: a reply is lost before or after the commit point.
-func TestHooks(t *testing.T) {
-	var before, after atomic.Bool
-	s := serve(t, options{session: session.Config{Hooks: session.Hooks{
-		BeforeCommitPoint: func(s session.Startup) bool { return before.Load() && s.PID != 0 },
-		AfterCommitPoint:  func(s session.Startup, err error) bool { return after.Load() && err == nil },
-	}}})
-	watch := pgxConnect(t, s, "")
-	mustExec(t, watch, "create table t (id int primary key)")
-	for i, c := range []struct {
-		flag *atomic.Bool
-		rows int
-	}{{&before, 0}, {&after, 1}} {
-		for _, mode := range []string{"simple_protocol", "exec"} {
-			conn := pgxConnect(t, s, "default_query_exec_mode="+mode)
-			c.flag.Store(true)
-			_, err := conn.Exec(t.Context(), "insert into t values ($1)", i)
-			c.flag.Store(false)
-			require.Error(t, err)
-			require.Empty(t, code(err), "the connection is cut without a word: %v", err)
-			require.Equal(t, c.rows, one[int](t, watch, "select count(*) from t"))
-			mustExec(t, watch, "delete from t")
-		}
-	}
-}
-
 func TestReadOnlyNode(t *testing.T) {
 	var readOnly atomic.Bool
 	s := serve(t, options{session: session.Config{ReadOnly: readOnly.Load}})

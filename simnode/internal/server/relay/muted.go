@@ -1,0 +1,55 @@
+package relay
+
+import (
+	"fmt"
+	"io"
+	"sync/atomic"
+
+	"github.com/anywriter/anywriter/simnode/hook"
+	"github.com/anywriter/anywriter/simnode/internal/server/seam"
+)
+
+// ErrCutWithin asks for a cut without a reset, which would drop the rows on their way to the client.
+var ErrCutWithin = fmt.Errorf("%w within a result", seam.ErrCut)
+
+// muted says what a client still hears whose connection is cut instead of the next ReadyForQuery.
+type muted struct {
+	within bool        // it gets the beginning of the first result
+	sealed atomic.Bool // it hears nothing but a CopyInResponse, without which it would wait for ever
+
+	// These belong to the goroutine that answers.
+	rows    int    // how many more rows it gets
+	begun   bool   // the result has begun
+	earlier []byte // the ends of commands without rows, which it gets if a result follows
+}
+
+// mute carries out CutAfter or CutWithin for the next statement. All earlier ones are answered.
+func (r *relayed) mute(action hook.Action) {
+	m := &muted{within: action.Cut == hook.CutWithin, rows: action.Rows}
+	m.sealed.Store(!m.within)
+	r.muted.CompareAndSwap(nil, m)
+}
+
+// hears reports whether the client gets a message. It writes to out what must come before that.
+func (mu *muted) hears(m *message, out io.Writer) bool {
+	row := m.kind == 'D' || m.kind == 'd'
+	switch {
+	case m.kind == 'G':
+		return true
+	case mu.sealed.Load():
+		return false
+	case m.kind == 'C' && !mu.begun:
+		mu.earlier = append(mu.earlier, m.raw...)
+		return false
+	case m.kind == 'C', m.kind == 'E', row && mu.rows == 0:
+		mu.sealed.Store(true)
+		return false
+	case m.kind == 'd' && seam.EndsCopy(m.body()), !row && m.kind != 'T' && m.kind != 'H':
+		return false
+	case row:
+		mu.rows--
+	}
+	_, _ = out.Write(mu.earlier) // an error stays with the writer
+	mu.begun, mu.earlier = true, nil
+	return true
+}
