@@ -1,12 +1,11 @@
 package simnode
 
 import (
+	"context"
 	"fmt"
-	"slices"
 	"sync"
 
-	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
-	"github.com/anywriter/anywriter/simnode/internal/server/session"
+	"github.com/anywriter/anywriter/simnode/hook"
 	"github.com/anywriter/anywriter/simnode/internal/world/evlog"
 )
 
@@ -52,7 +51,7 @@ func (n *Node) DropCommitReply(point CommitPoint, commits int) (Undo, error) {
 	case commits < 1:
 		return nil, fmt.Errorf("simnode: the replies to %d commits, allowed are 1 and more", commits)
 	}
-	undo := n.drops.add(point, commits)
+	undo := n.meetCommits(point, commits)
 	n.sim.record(n.String(), "drop", "replies to COMMIT", evlog.F("point", point), evlog.F("commits", commits))
 	return sync.OnceFunc(func() {
 		undo()
@@ -70,7 +69,7 @@ func (n *Node) RejectCommits(commits int) (Undo, error) {
 	if commits < 1 {
 		return nil, fmt.Errorf("simnode: RejectCommits(%d), allowed are 1 and more", commits)
 	}
-	undo := n.drops.add(refuse, commits)
+	undo := n.meetCommits(refuse, commits)
 	n.sim.record(n.String(), "reject", "commits", evlog.F("commits", commits))
 	return sync.OnceFunc(func() {
 		undo()
@@ -78,71 +77,41 @@ func (n *Node) RejectCommits(commits int) (Undo, error) {
 	}), nil
 }
 
-// refusal is the error of a commit that RejectCommits meets.
-func (n *Node) refusal(pid uint32) error {
-	if !n.drops.take(refuse) {
-		return nil
+// meetCommits acts on the next commits of the node that come to a point.
+func (n *Node) meetCommits(point CommitPoint, commits int) Undo {
+	var mu sync.Mutex
+	var undo Undo
+	meet := func(s hook.Session, action hook.Action) hook.Action {
+		mu.Lock()
+		defer mu.Unlock()
+		if s.Node != n.number || commits == 0 {
+			return hook.Action{}
+		}
+		if commits--; commits == 0 {
+			undo()
+		}
+		if point == refuse {
+			n.sim.record(n.String(), "rejected", "a commit", evlog.F("pid", s.PID))
+		} else {
+			n.sim.record(n.String(), "cut", "no reply to COMMIT", evlog.F("point", point), evlog.F("pid", s.PID))
+		}
+		return action
 	}
-	n.sim.record(n.String(), "rejected", "a commit", evlog.F("pid", pid))
-	return sqlerr.Conflict().WithDetail("The commit was rejected by a simulated fault.")
-}
-
-// seed is the node's own for what a fault leaves to chance.
-func (n *Node) seed() uint64 { return n.sim.cfg.Seed<<8 | uint64(n.number) }
-
-// hooks let the sessions of the node's lives ask for the fault.
-func (n *Node) hooks() session.Hooks {
-	return session.Hooks{
-		Statement:         func(_ session.Startup, sql string) session.Act { return n.strikes.on(sql, n.seed()) },
-		RefuseCommit:      func(s session.Startup) error { return n.refusal(s.PID) },
-		BeforeCommitPoint: func(s session.Startup) bool { return n.cut(BeforeCommit, s.PID) },
-		AfterCommitPoint:  func(s session.Startup, err error) bool { return err == nil && n.cut(AfterCommit, s.PID) },
+	action := hook.Action{Cut: hook.CutBefore}
+	if point == refuse {
+		action = hook.Action{Code: "40001"}
 	}
-}
-
-// drops are the commits of a node that are yet to lose their replies. It is safe
-// for concurrent use; the zero value drops nothing.
-type drops struct {
-	mu    sync.Mutex
-	calls []*drop // guarded by mu
-}
-
-// drop is what is left of one call.
-type drop struct {
-	point CommitPoint
-	left  int
-}
-
-func (d *drops) add(point CommitPoint, commits int) (undo func()) {
-	call := &drop{point, commits}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.calls = append(d.calls, call)
-	return func() {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		d.calls = slices.DeleteFunc(d.calls, func(c *drop) bool { return c == call })
+	set := hook.Set{BeforeCommit: func(_ context.Context, s hook.Session) hook.Action { return meet(s, action) }}
+	if point == AfterCommit {
+		set = hook.Set{AfterCommit: func(s hook.Session, c hook.Commit) hook.Action {
+			if c.Code != "" {
+				return hook.Action{}
+			}
+			return meet(s, hook.Action{Cut: hook.CutAfter})
+		}}
 	}
-}
-
-// any reports whether a commit would lose its reply.
-func (d *drops) any() bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return len(d.calls) > 0
-}
-
-// take counts a commit that has come to a point, and reports whether it loses its
-// reply there.
-func (d *drops) take(point CommitPoint) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	i := slices.IndexFunc(d.calls, func(c *drop) bool { return c.point == point })
-	if i < 0 {
-		return false
-	}
-	if d.calls[i].left--; d.calls[i].left == 0 {
-		d.calls = slices.Delete(d.calls, i, i+1)
-	}
-	return true
+	mu.Lock()
+	defer mu.Unlock()
+	undo = n.sim.Intercept(set)
+	return undo
 }

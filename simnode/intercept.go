@@ -27,10 +27,8 @@ func (s *Sim) Intercept(set hook.Set) Undo {
 
 // keepVersions lets the running nodes keep or give up the old rows that hook.Action.AsOf needs.
 func (s *Sim) keepVersions() {
-	for _, n := range s.everyNode() {
-		if p := n.process.Load(); p != nil {
-			p.sessions.KeepVersions()
-		}
+	for _, p := range s.running() {
+		p.sessions.KeepVersions()
 	}
 }
 

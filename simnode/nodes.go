@@ -44,8 +44,6 @@ type Node struct {
 	listed   atomic.Bool   // Sim.Nodes names it
 	ended    atomic.Uint32 // the last life that has ended
 	removed  atomic.Bool
-	drops    drops
-	strikes  strikes
 	readOnly atomic.Int32 // how many SetReadOnly are in force
 }
 

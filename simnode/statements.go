@@ -1,19 +1,17 @@
 package simnode
 
 import (
+	"context"
 	"fmt"
 	"math"
 	"math/rand/v2"
 	"regexp"
-	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/anywriter/anywriter/internal/stmtclass"
-	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
-	"github.com/anywriter/anywriter/simnode/internal/server/session"
+	"github.com/anywriter/anywriter/simnode/hook"
 	"github.com/anywriter/anywriter/simnode/internal/world/evlog"
 )
 
@@ -67,11 +65,7 @@ func (n *Node) Fail(s Selector, code string, times int) (Undo, error) {
 	if !sqlState.MatchString(code) || code[:2] == "00" {
 		return nil, fmt.Errorf("simnode: SQLSTATE %q, allowed are five digits and capital letters of an error", code)
 	}
-	err := sqlerr.New(code, "a simulated fault has ended the statement")
-	if strings.HasPrefix(code, "57P0") {
-		err = sqlerr.Fatal(code, "a simulated fault has ended the session")
-	}
-	return n.strikeWith(s, session.Act{Err: err}, times, "fail "+code)
+	return n.strikeWith(s, hook.Action{Code: code}, times, "fail "+code)
 }
 
 // Delay makes the next statements that s selects wait before they run. times is how many,
@@ -80,24 +74,24 @@ func (n *Node) Delay(s Selector, wait time.Duration, times int) (Undo, error) {
 	if wait <= 0 {
 		return nil, fmt.Errorf("simnode: a delay of %v, allowed is more than 0", wait)
 	}
-	return n.strikeWith(s, session.Act{Delay: wait}, times, "delay "+wait.String())
+	return n.strikeWith(s, hook.Action{Delay: wait}, times, "delay "+wait.String())
 }
 
 // CutBefore cuts the connection of the next statements that s selects instead of running
 // them. times is how many, and 0 means all until Undo.
 func (n *Node) CutBefore(s Selector, times int) (Undo, error) {
-	return n.strikeWith(s, session.Act{Err: session.ErrCut}, times, "cut before")
+	return n.strikeWith(s, hook.Action{Cut: hook.CutBefore}, times, "cut before")
 }
 
 // CutAfter runs the next statements that s selects, and commits those outside a
 // transaction, but cuts their connections before the client hears of it. times is how many,
 // and 0 means all until Undo.
 func (n *Node) CutAfter(s Selector, times int) (Undo, error) {
-	return n.strikeWith(s, session.Act{CutAfter: true}, times, "cut after")
+	return n.strikeWith(s, hook.Action{Cut: hook.CutAfter}, times, "cut after")
 }
 
 // strikeWith adds a rule.
-func (n *Node) strikeWith(s Selector, act session.Act, times int, what string) (Undo, error) {
+func (n *Node) strikeWith(s Selector, act hook.Action, times int, what string) (Undo, error) {
 	switch {
 	case s.like == nil:
 		return nil, fmt.Errorf("simnode: an empty Selector: use Statements, Commands or Tables")
@@ -107,72 +101,19 @@ func (n *Node) strikeWith(s Selector, act session.Act, times int, what string) (
 		return nil, fmt.Errorf("simnode: a fault for %d statements, allowed are 1 and more, or 0 for all", times)
 	}
 	n.sim.record(n.String(), "statement", what+": "+s.String(), evlog.F("times", times))
-	undo := n.strikes.add(&strike{Selector: s, act: act, left: times, counted: times > 0})
+	var mu sync.Mutex
+	left, random := times, rand.New(rand.NewPCG(n.sim.cfg.Seed<<8|uint64(n.number), 0x5741))
+	undo := n.sim.Intercept(hook.Set{Before: func(_ context.Context, st hook.Statement) hook.Action {
+		mu.Lock()
+		defer mu.Unlock()
+		if st.Node != n.number || times > 0 && left == 0 || !s.like.MatchString(stmtclass.Tidy(st.SQL)) || s.drawn && random.Float64() >= s.share {
+			return hook.Action{}
+		}
+		left--
+		return act
+	}})
 	return sync.OnceFunc(func() {
 		undo()
 		n.sim.record(n.String(), "statement", "no more "+what+": "+s.String())
 	}), nil
-}
-
-// strikes are the faults of a node that name statements. It is safe for concurrent use; the
-// zero value strikes nothing.
-type strikes struct {
-	armed atomic.Int32 // how many there are: most nodes have none
-
-	mu     sync.Mutex
-	rules  []*strike  // guarded by mu
-	random *rand.Rand // guarded by mu
-}
-
-// strike is one of them.
-type strike struct {
-	Selector
-	act     session.Act
-	counted bool
-	left    int
-}
-
-func (s *strikes) add(rule *strike) (undo func()) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.rules = append(s.rules, rule)
-	s.armed.Store(int32(len(s.rules)))
-	return func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.remove(rule)
-	}
-}
-
-// remove takes a rule out; the mutex is held.
-func (s *strikes) remove(rule *strike) {
-	s.rules = slices.DeleteFunc(s.rules, func(r *strike) bool { return r == rule })
-	s.armed.Store(int32(len(s.rules)))
-}
-
-// on returns what happens to a statement.
-func (s *strikes) on(sql string, seed uint64) (act session.Act) {
-	if s.armed.Load() == 0 {
-		return act
-	}
-	sql = stmtclass.Tidy(sql)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.random == nil {
-		s.random = rand.New(rand.NewPCG(seed, 0x5741))
-	}
-	for _, r := range slices.Clone(s.rules) {
-		if !r.like.MatchString(sql) || r.drawn && s.random.Float64() >= r.share {
-			continue
-		}
-		act.Delay += r.act.Delay
-		act.CutAfter = act.CutAfter || r.act.CutAfter
-		if act.Err == nil {
-			act.Err = r.act.Err
-		}
-		if r.left--; r.counted && r.left == 0 {
-			s.remove(r)
-		}
-	}
-	return act
 }
