@@ -17,12 +17,12 @@ import (
 // Dump returns the committed rows and the schema of a database. It waits for no lock and calls no
 // hook. On the simulated storage it has every commit that was decided before the call, so a call
 // from hook.Set.AfterCommit includes that commit. It waits for a node that has them until ctx ends.
+//
+// In front of PostgreSQL, a table that a session holds exclusively has the rows of the last Dump.
+// If no Dump has seen the table, that is an error.
 func (s *Sim) Dump(ctx context.Context, database string) (hook.Dump, error) {
 	if s.isClosed() {
 		return hook.Dump{}, ErrClosed
-	}
-	if s.postgres != nil {
-		return hook.Dump{}, fmt.Errorf("simnode: Dump: %w", ErrNotSimulated)
 	}
 	d, err := s.dump(ctx, database)
 	if err != nil {
@@ -32,6 +32,9 @@ func (s *Sim) Dump(ctx context.Context, database string) (hook.Dump, error) {
 }
 
 func (s *Sim) dump(ctx context.Context, database string) (hook.Dump, error) {
+	if s.postgres != nil {
+		return s.postgres.Dump(ctx, database)
+	}
 	core, err := s.currentNode(ctx)
 	if err != nil {
 		return hook.Dump{}, err

@@ -2,7 +2,6 @@ package simnode
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/anywriter/anywriter/simnode/hook"
 	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
@@ -20,7 +19,7 @@ func (s *Sim) Locks(ctx context.Context) (hook.Locks, error) {
 		return hook.Locks{}, ErrClosed
 	}
 	if s.postgres != nil {
-		return hook.Locks{}, fmt.Errorf("simnode: Locks: %w", ErrNotSimulated)
+		return s.postgresLocks(ctx)
 	}
 	var nodes []*session.Factory
 	for _, p := range s.running() {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/anywriter/anywriter/simnode/hook"
 	"github.com/anywriter/anywriter/simnode/internal/node"
 	"github.com/anywriter/anywriter/simnode/internal/server/relay"
 	"github.com/anywriter/anywriter/simnode/internal/server/session"
@@ -77,6 +78,21 @@ func (n *Node) role(core *node.Node) string {
 	default:
 		return "writer"
 	}
+}
+
+// postgresLocks is Locks in front of a PostgreSQL server.
+func (s *Sim) postgresLocks(ctx context.Context) (hook.Locks, error) {
+	var pids []uint32
+	for _, p := range s.running() {
+		for _, conn := range p.server.Conns() {
+			pids = append(pids, conn.PID)
+		}
+	}
+	locks, err := s.postgres.Locks(ctx, pids)
+	if err != nil {
+		return hook.Locks{}, fmt.Errorf("simnode: Locks: %w", err)
+	}
+	return locks, nil
 }
 
 // troubled reports whether a fault may keep nodes from hearing each other.

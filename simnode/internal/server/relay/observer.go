@@ -10,9 +10,10 @@ import (
 // observer is the cluster's own session on the server, which looks at locks and rows. It connects
 // when it is first used.
 type observer struct {
-	turn   chan struct{}  // holds a token while the session is used
-	conn   *pgconn.PgConn // guarded by turn
-	closed bool           // guarded by turn
+	turn   chan struct{}      // holds a token while the session is used
+	conn   *pgconn.PgConn     // guarded by turn
+	dumps  map[string]*dumped // guarded by turn: the last one of each database
+	closed bool               // guarded by turn
 }
 
 var errClosed = errors.New("the cluster is closed")
@@ -56,11 +57,19 @@ func (s *Server) connect(ctx context.Context, database string) (*pgconn.PgConn, 
 		"application_name": "simnode", "client_encoding": "UTF8", "search_path": "public", "jit": "off",
 		"DateStyle": "ISO", "TimeZone": "UTC", "IntervalStyle": "postgres", "extra_float_digits": "1", "bytea_output": "hex",
 		"default_transaction_isolation": "repeatable read", "statement_timeout": "0",
-		"lock_timeout": "1ms", // the least there is
+		"lock_timeout":    "1ms", // the least there is
+		"plan_cache_mode": "force_generic_plan",
 	} {
 		config.RuntimeParams[name] = value
 	}
-	return pgconn.ConnectConfig(ctx, config)
+	conn, err := pgconn.ConnectConfig(ctx, config)
+	if err != nil {
+		return nil, err
+	}
+	if err := conn.Exec(ctx, prepareLocks+prepareDump).Close(); err != nil {
+		return nil, errors.Join(err, conn.Close(ctx))
+	}
+	return conn, nil
 }
 
 // Close ends the cluster's own session. It does nothing if s is nil.

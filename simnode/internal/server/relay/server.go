@@ -41,7 +41,7 @@ func NewServer(dsn string) (*Server, error) {
 		config.ConnectTimeout = dialLimit
 	}
 	s := &Server{config: config, places: []place{{config.Host, config.Port, config.TLSConfig}}}
-	s.observer.turn = make(chan struct{}, 1)
+	s.observer = observer{turn: make(chan struct{}, 1), dumps: map[string]*dumped{}}
 	for _, f := range config.Fallbacks {
 		if f.Host != config.Host || f.Port != config.Port {
 			return nil, fmt.Errorf("it names several servers (%s:%d and %s:%d), but all nodes need the same one", config.Host, config.Port, f.Host, f.Port)

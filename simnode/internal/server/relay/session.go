@@ -162,20 +162,41 @@ func (c *Config) Serve(ctx context.Context, client Client) error {
 // first.
 func (r *relayed) abandon() {
 	r.ending.Do(func() {
-		if r.status.Load() != 0 && (!r.quiet() || r.held.Load() != nil) {
+		if r.status.Load() != 0 && r.working() {
 			r.cfg.Server.cancel(r.pid, r.secret)
-			select { // what has ended before the cancel request came is still told
-			case <-r.over:
-			case <-time.After(time.Second):
-			}
+			r.hearOut()
 		}
 		_ = r.server.SetDeadline(time.Now()) // ends both goroutines; Serve closes it
 	})
 }
 
+// working reports whether the server has something to answer.
+func (r *relayed) working() bool {
+	busy, _, _ := r.agenda.state()
+	h := r.held.Load()
+	return busy || h != nil && h.own
+}
+
+// hearOut waits a second at most for the last answers: what has ended before the cancel request
+// came is still told.
+func (r *relayed) hearOut() {
+	for limit := time.After(time.Second); r.ctx.Err() != nil || r.working(); {
+		select {
+		case <-r.agenda.emptied:
+		case <-r.over:
+			return
+		case <-limit:
+			return
+		}
+	}
+}
+
 // flush sends what is written to the client, unless relay has yet to decide about it.
 func (r *relayed) flush() error {
 	if h := r.held.Load(); h != nil && !h.flushes.Load() || r.early.Load() || r.withheld.Load() {
+		return nil
+	}
+	if muted := r.muted.Load(); muted != nil && !muted.within {
 		return nil
 	}
 	r.writing.Lock()
