@@ -465,7 +465,7 @@ func seamCopy(t *testing.T, b *seamBed) {
 }
 
 func seamFlush(t *testing.T, b *seamBed) {
-	series := func(sql string, rows uint32) []pgproto3.FrontendMessage {
+	flushed := func(sql string, rows uint32) []pgproto3.FrontendMessage {
 		return []pgproto3.FrontendMessage{&pgproto3.Parse{Query: sql}, &pgproto3.Bind{}, &pgproto3.Execute{MaxRows: rows}, &pgproto3.Flush{}}
 	}
 	for _, judged := range []bool{false, true} {
@@ -474,14 +474,22 @@ func seamFlush(t *testing.T, b *seamBed) {
 			b.watch(0, true)
 		}
 		undo := b.strike("insert", hook.Action{Cut: hook.CutAfter})
-		require.Empty(t, b.converse(series("insert into t values (1)", 0)...))
+		require.Empty(t, b.converse(flushed("insert into t values (1)", 0)...))
 		require.Equal(t, 1, count(t, b.truth))
-		require.Empty(t, b.converse(series("insert into t values (1)", 0)...), "it fails")
+		require.Empty(t, b.converse(flushed("insert into t values (1)", 0)...), "it fails")
 		undo()
 		undo = b.strike("select", hook.Action{Cut: hook.CutWithin, Rows: 3})
-		require.Equal(t, "12DD", b.converse(series("select generate_series(1, 5)", 2)...))
+		require.Equal(t, "12DD", b.converse(flushed("select generate_series(1, 5)", 2)...))
 		undo()
 	}
+
+	listener := b.connect()
+	b.watch(0, true)
+	simbed.Exec(t, listener, "listen news")
+	require.NoError(t, series(t, listener, "begin", "commit"))
+	simbed.Exec(t, b.truth, "notify news")
+	_, err := listener.WaitForNotification(b.ctx)
+	require.NoError(t, err, "nothing is held back from an idle client")
 
 	b.strike("select 2", hook.Action{Code: "53100"})
 	b.eitherWay(func(conn *pgx.Conn, log *seamLog) {

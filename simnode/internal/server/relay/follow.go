@@ -89,6 +89,7 @@ func (r *relayed) flushed() {
 
 // idle tells the seam that a Query or a Sync is answered.
 func (r *relayed) idle(status byte) {
+	r.early.Store(false)
 	if r.standing.become(status); r.muted.Load() == nil {
 		r.tap.Idle(status)
 	}

@@ -90,8 +90,8 @@ func (r *relayed) drain() (skipped bool, err error) {
 			return false, errServerGone
 		}
 	}
-	r.writing.Lock() // the last answer is written
-	r.writing.Unlock()
+	r.writing.Lock()
+	r.writing.Unlock() //nolint:staticcheck // now the last answer is written
 	_ = r.flush() // an error stays with the writer
 	return skipped, nil
 }
@@ -106,7 +106,7 @@ func (r *relayed) pass(m *message) error {
 	if asks(m.kind) {
 		r.early.Store(false)
 	}
-	if r.agenda.add(it) {
+	if r.agenda.add(it) && r.status.Load() != 0 {
 		r.flushed()
 		_ = r.flush() // what drain has fetched; an error stays with the writer
 	}
