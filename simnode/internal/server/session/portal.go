@@ -61,7 +61,7 @@ func (s *Session) bind(ctx context.Context, name, statement string, params []typ
 	}
 	s.concerns(p, params)
 	if p.stmt == nil || !endsBlock(*p.stmt) {
-		if err := s.enterExtended(p); err != nil {
+		if err := s.enter(txblock.OnCommand); err != nil { // unlike Parse, also for an empty text
 			return err
 		}
 	}
