@@ -114,7 +114,7 @@ func (i instance) CongestStorage(node int, share float64, lasts, least, most tim
 
 // inject reports a fault of the network, and takes it back after a time or at Heal.
 func (i instance) inject(kind, where string, lasts time.Duration, undo func()) {
-	i.after(lasts, i.sim.network(kind, where, undo))
+	i.after(lasts, i.sim.network(linkFault{kind: "set_" + kind, event: kind, where: where}, undo))
 }
 
 // after ends a fault when it has lasted for a time.

@@ -1,12 +1,9 @@
 package simnode
 
 import (
-	"context"
 	"fmt"
-	"sync"
 
 	"github.com/anywriter/anywriter/simnode/hook"
-	"github.com/anywriter/anywriter/simnode/internal/world/evlog"
 )
 
 // CommitPoint says on which side of its commit point a commit loses its reply:
@@ -36,82 +33,63 @@ func (p CommitPoint) String() string {
 	}
 }
 
-// DropCommitReply makes the next commits on the node end without a word: their
+// DropCommitReply makes the next commits, on whichever node, end without a word: their
 // clients' connections are reset instead of answered, and only another connection
 // can tell on which side of the commit point that was.
 //
 // A commit is a COMMIT, or the end of the simple query or the Sync that ends an
 // implicit transaction, if the transaction wrote or locked something. AfterCommit
 // counts only those that succeed. commits is how many, 1 and more; calls add up,
-// and a restart of the node changes nothing. Undo lets off those that are left.
+// and a restart of a node changes nothing. Undo lets off those that are left.
+//
+// It is short for CutBefore or CutAfter of Commits(), whose Selector can choose among commits.
+func (s *Sim) DropCommitReply(point CommitPoint, commits int) (Undo, error) {
+	return s.everywhere().dropReply(Commits(), point, commits)
+}
+
+// RejectCommits ends the next commits that write something, on whichever node, with 40001, as if
+// another transaction had won. commits is how many, 1 and more; Undo lets off those that are left.
+//
+// It is short for Fail of Commits(), whose Selector can choose among commits.
+func (s *Sim) RejectCommits(commits int) (Undo, error) {
+	return s.everywhere().reject(Commits(), commits)
+}
+
+// DropCommitReply is Sim.DropCommitReply on this node alone. A driver that knows several nodes
+// may well commit on another.
 func (n *Node) DropCommitReply(point CommitPoint, commits int) (Undo, error) {
+	return n.alone().dropReply(Commits(), point, commits)
+}
+
+// RejectCommits is Sim.RejectCommits on this node alone.
+func (n *Node) RejectCommits(commits int) (Undo, error) {
+	return n.alone().reject(Commits(), commits)
+}
+
+func (at scope) dropReply(sel Selector, point CommitPoint, commits int) (Undo, error) {
 	switch {
 	case point != BeforeCommit && point != AfterCommit:
 		return nil, fmt.Errorf("simnode: commit point %d, allowed are BeforeCommit and AfterCommit", point)
 	case commits < 1:
 		return nil, fmt.Errorf("simnode: the replies to %d commits, allowed are 1 and more", commits)
 	}
-	undo := n.meetCommits(point, commits)
-	n.sim.record(n.String(), "drop", "replies to COMMIT", evlog.F("point", point), evlog.F("commits", commits))
-	return sync.OnceFunc(func() {
-		undo()
-		n.sim.record(n.String(), "drop", "no more replies to COMMIT", evlog.F("point", point))
-	}), nil
+	r := &rule{Selector: sel, action: hook.Action{Cut: hook.CutAfter}, times: commits}
+	if point == BeforeCommit {
+		r.action.Cut = hook.CutBefore
+	}
+	return at.arm(r, "lose_commit_reply", fmt.Sprintf("lose the reply %v the commit point: %v", point, sel), announcement{
+		kind:   "drop",
+		begins: fmt.Sprintf("replies to COMMIT point=%v commits=%d", point, commits),
+		ends:   fmt.Sprintf("no more replies to COMMIT point=%v", point),
+	})
 }
 
-// refuse is the point at which RejectCommits acts.
-const refuse CommitPoint = 0xff
-
-// RejectCommits ends the next commits of the node that write something with 40001, as if
-// another transaction had won. commits is how many, 1 and more; Undo lets off those that
-// are left.
-func (n *Node) RejectCommits(commits int) (Undo, error) {
+func (at scope) reject(sel Selector, commits int) (Undo, error) {
 	if commits < 1 {
 		return nil, fmt.Errorf("simnode: RejectCommits(%d), allowed are 1 and more", commits)
 	}
-	undo := n.meetCommits(refuse, commits)
-	n.sim.record(n.String(), "reject", "commits", evlog.F("commits", commits))
-	return sync.OnceFunc(func() {
-		undo()
-		n.sim.record(n.String(), "reject", "no more commits")
-	}), nil
-}
-
-// meetCommits acts on the next commits of the node that come to a point.
-func (n *Node) meetCommits(point CommitPoint, commits int) Undo {
-	var mu sync.Mutex
-	var undo Undo
-	meet := func(s hook.Session, action hook.Action) hook.Action {
-		mu.Lock()
-		defer mu.Unlock()
-		if s.Node != n.number || commits == 0 {
-			return hook.Action{}
-		}
-		if commits--; commits == 0 {
-			undo()
-		}
-		if point == refuse {
-			n.sim.record(n.String(), "rejected", "a commit", evlog.F("pid", s.PID))
-		} else {
-			n.sim.record(n.String(), "cut", "no reply to COMMIT", evlog.F("point", point), evlog.F("pid", s.PID))
-		}
-		return action
-	}
-	action := hook.Action{Cut: hook.CutBefore}
-	if point == refuse {
-		action = hook.Action{Code: "40001"}
-	}
-	set := hook.Set{BeforeCommit: func(_ context.Context, s hook.Session) hook.Action { return meet(s, action) }}
-	if point == AfterCommit {
-		set = hook.Set{AfterCommit: func(s hook.Session, c hook.Commit) hook.Action {
-			if c.Code != "" {
-				return hook.Action{}
-			}
-			return meet(s, hook.Action{Cut: hook.CutAfter})
-		}}
-	}
-	mu.Lock()
-	defer mu.Unlock()
-	undo = n.sim.Intercept(set)
-	return undo
+	r := &rule{Selector: sel, action: hook.Action{Code: "40001"}, times: commits}
+	return at.arm(r, "reject_commits", "reject with 40001: "+sel.String(), announcement{
+		kind: "reject", begins: fmt.Sprintf("commits commits=%d", commits), ends: "no more commits",
+	})
 }

@@ -44,7 +44,7 @@ func execAt(ctx context.Context, n *simnode.Node, statement string) error {
 }
 
 // Chosen statements fail, or wait.
-func ExampleNode_Fail() {
+func ExampleSim_Fail() {
 	ctx := context.Background()
 	sim, err := simnode.Start(ctx, simnode.Config{Nodes: 3})
 	if err != nil {
@@ -54,8 +54,10 @@ func ExampleNode_Fail() {
 	if err := execAt(ctx, sim.Node(2), "create table orders (id int primary key)"); err != nil {
 		log.Fatal(err)
 	}
-	sim.Node(2).Fail(simnode.Statements("insert into orders%"), "53100", 1)
-	sim.Node(2).Delay(simnode.Tables("orders").Share(0.1), time.Second, 0)
+	sim.Fail(simnode.Statements("insert into orders%"), "53100", 1)
+	sim.Delay(simnode.Tables("orders").Share(0.1), time.Second, 0)
+	sim.CutWithin(simnode.Named("ListOrders"), 2, 1)
+	sim.CutAfter(simnode.Named("ChargeCard").Commits().Nth(2), 1)
 
 	fmt.Println(execAt(ctx, sim.Node(2), "insert into orders values (1)"))
 	// Output: ERROR: a simulated fault has ended the statement (SQLSTATE 53100)

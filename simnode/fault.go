@@ -18,12 +18,14 @@ type Undo func()
 // and bytes vanish without a word, as behind a broken switch. Connections stay
 // open, and go on when it is undone or healed.
 func (s *Sim) Partition(a, b []Endpoint) Undo {
-	return s.network("partition", text(a)+" | "+text(b), s.fabric.Partition(addresses(a), addresses(b)))
+	return s.network(linkFault{kind: "partition", event: "partition", where: text(a) + " | " + text(b)},
+		s.fabric.Partition(addresses(a), addresses(b)))
 }
 
 // PartitionOneWay cuts what from sends to to; the other direction works.
 func (s *Sim) PartitionOneWay(from, to []Endpoint) Undo {
-	return s.network("partition", text(from)+" > "+text(to), s.fabric.PartitionOneWay(addresses(from), addresses(to)))
+	return s.network(linkFault{kind: "partition_one_way", event: "partition", where: text(from) + " > " + text(to)},
+		s.fabric.PartitionOneWay(addresses(from), addresses(to)))
 }
 
 // SetLatency delays everything between two places by latency and up to jitter
@@ -56,27 +58,37 @@ func (s *Sim) setLink(a, b Endpoint, change func(*fabric.Link), kind string) (Un
 		}
 	}
 	where := fmt.Sprintf("%v - %v latency=%v jitter=%v loss=%v", a, b, link.Latency, link.Jitter, link.Loss)
+	f := linkFault{kind: "set_" + kind, event: kind, where: where}
 	if clients := AtClients().addrs; slices.Equal(a.addrs, clients) || slices.Equal(b.addrs, clients) {
-		return s.healable(kind, where, undo), nil // the nodes still hear each other
+		return s.healable(f, undo), nil // the nodes still hear each other
 	}
-	return s.network(kind, where, undo), nil
+	return s.network(f, undo), nil
+}
+
+// linkFault names a fault of the network.
+type linkFault struct {
+	kind  string // of its Injection
+	event string // the kind of its event
+	where string
+	node  int // 0 unless it is about one node
 }
 
 // network is healable for a fault that may keep nodes from hearing each other.
-func (s *Sim) network(kind, where string, undo func()) Undo {
+func (s *Sim) network(f linkFault, undo func()) Undo {
 	s.troubles.Add(1)
-	return s.healable(kind, where, func() {
+	return s.healable(f, func() {
 		undo()
 		s.troubles.Add(-1)
 	})
 }
 
 // healable remembers a network fault for Heal and reports it.
-func (s *Sim) healable(kind, where string, undo func()) Undo {
-	s.record("network", kind, where)
-	once := sync.OnceFunc(func() {
+func (s *Sim) healable(f linkFault, undo func()) Undo {
+	s.record("network", f.event, f.where)
+	what := f.event + " " + f.where
+	once := s.faults.begun(&entry{Injection: Injection{Kind: f.kind, Node: f.node, Text: what}}, func() {
 		undo()
-		s.record("network", "heal", kind+" "+where)
+		s.record("network", "heal", what)
 	})
 	s.mu.Lock()
 	s.heals = append(s.heals, once)
@@ -85,7 +97,8 @@ func (s *Sim) healable(kind, where string, undo func()) Undo {
 }
 
 // Heal takes back every network fault that is still in force: partitions,
-// latency, loss and isolation. Killed and frozen nodes stay as they are.
+// latency, loss and isolation. Killed and frozen nodes stay as they are; EndFaults
+// ends those faults too.
 func (s *Sim) Heal() {
 	s.mu.Lock()
 	heals := s.heals
@@ -134,6 +147,12 @@ func (s *Sim) Watch() (events <-chan Event, stop func()) {
 		sub.Close()
 		joined.Wait()
 	})
+	s.atClose(stop)
+	return out, stop
+}
+
+// atClose calls stop at the end of Close, or at once if the cluster is closed.
+func (s *Sim) atClose(stop func()) {
 	s.mu.Lock()
 	s.watchers = append(s.watchers, stop)
 	closed := s.closed
@@ -141,7 +160,6 @@ func (s *Sim) Watch() (events <-chan Event, stop func()) {
 	if closed {
 		stop()
 	}
-	return out, stop
 }
 
 // Events gives the newest events, oldest first.

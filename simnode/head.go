@@ -2,7 +2,6 @@ package simnode
 
 import (
 	"fmt"
-	"sync"
 
 	"github.com/anywriter/anywriter/simnode/internal/storage/service"
 	"github.com/anywriter/anywriter/simnode/internal/world/fabric"
@@ -51,7 +50,7 @@ func (s *Sim) KillHead(n int) (Undo, error) {
 	if err := s.checkHead("KillHead", n); err != nil {
 		return nil, err
 	}
-	return sync.OnceFunc(s.volume.KillHead(uint8(n - 1))), nil
+	return s.injected("kill_head", n, fmt.Sprintf("head %d is killed", n), s.volume.KillHead(uint8(n-1))), nil
 }
 
 // FreezeHead stops head n as SIGSTOP would. After Undo it goes on as if it still led, until the
@@ -60,7 +59,7 @@ func (s *Sim) FreezeHead(n int) (Undo, error) {
 	if err := s.checkHead("FreezeHead", n); err != nil {
 		return nil, err
 	}
-	return sync.OnceFunc(s.volume.FreezeHead(uint8(n - 1))), nil
+	return s.injected("freeze_head", n, fmt.Sprintf("head %d is frozen", n), s.volume.FreezeHead(uint8(n-1))), nil
 }
 
 // IsolateHead cuts head n off from everything, while it runs. Heal ends that too.
@@ -69,7 +68,7 @@ func (s *Sim) IsolateHead(n int) (Undo, error) {
 		return nil, err
 	}
 	at := AtHead(n)
-	return s.network("isolate", at.String(), s.fabric.Isolate(at.addrs[0])), nil
+	return s.network(linkFault{kind: "isolate_head", event: "isolate", where: at.String()}, s.fabric.Isolate(at.addrs[0])), nil
 }
 
 // AtHead is head n of the storage, 1 to 3.

@@ -87,13 +87,8 @@ func (s *Sim) RemoveNode(ctx context.Context, n int) error {
 		return fmt.Errorf("simnode: RemoveNode: there is no node %d, the nodes are 1 to %d", n, count)
 	}
 	leaving := s.Node(n)
-	switch {
-	case !leaving.listed.Load():
-		return fmt.Errorf("%w: node %d", ErrRemoved, n)
-	case len(s.Nodes()) == 1:
-		return fmt.Errorf("simnode: RemoveNode: node %d is the last one", n)
-	case leaving == s.Writer():
-		return fmt.Errorf("simnode: RemoveNode: node %d is the single writer; call Failover first", n)
+	if err := s.removable(leaving); err != nil {
+		return err
 	}
 	leaving.listed.Store(false)
 	s.control.look()
@@ -108,6 +103,19 @@ func (s *Sim) RemoveNode(ctx context.Context, n int) error {
 	}
 	leaving.retire()
 	s.record(leaving.String(), "remove", "the node has left the cluster")
+	return nil
+}
+
+// removable says why a node can't leave the cluster, or is nil.
+func (s *Sim) removable(n *Node) error {
+	switch {
+	case !n.listed.Load():
+		return fmt.Errorf("%w: node %d", ErrRemoved, n.number)
+	case len(s.Nodes()) == 1:
+		return fmt.Errorf("simnode: RemoveNode: node %d is the last one", n.number)
+	case n == s.Writer():
+		return fmt.Errorf("simnode: RemoveNode: node %d is the single writer; call Failover first", n.number)
+	}
 	return nil
 }
 
@@ -204,5 +212,6 @@ func (s *Sim) reconfigure(ctx context.Context, members []*Node) error {
 func (n *Node) retire() {
 	n.removed.Store(true)
 	n.stop(true)
+	n.sim.faults.ended(n.number, "kill", "set_read_only")
 	n.ended.Store(math.MaxUint32) // also a life whose number it had not heard yet
 }

@@ -123,6 +123,7 @@ func (n *Node) begin() error {
 		return fmt.Errorf("simnode: node %d: %w", n.number, err)
 	}
 	n.process.Store(p)
+	n.sim.faults.ended(n.number, "kill")
 	p.sessions.KeepVersions()
 	n.sim.control.look()
 	return nil
@@ -177,7 +178,7 @@ func (n *Node) launch() (*process, error) {
 	}
 	p.sessions = sessions
 	clients := wire.Config{
-		Seam: &n.sim.seam, Node: n.number,
+		Seam: &n.sim.seam, Node: n.number, Steer: n.sim.desk(),
 		Auth: n.sim.auth, Open: n.opener(sessions), Cancel: n.sim.cancels, MaxConnections: n.sim.cfg.MaxConnections, Panicked: n.panicked,
 	}
 	if n.sim.postgres != nil {
@@ -230,19 +231,6 @@ func (n *Node) serve(ctx context.Context, p *process, ln net.Listener, wrap func
 	}
 }
 
-// Kill ends the node's process at once, as SIGKILL does: its connections are
-// reset, its cache is lost, and nothing is said to anybody. Its host tells the
-// storage that the process is gone, so nobody waits for its lease. Undo starts the
-// node again.
-func (n *Node) Kill() Undo {
-	n.stop(false)
-	return sync.OnceFunc(func() {
-		if err := n.Start(); err != nil {
-			n.sim.record(n.String(), "start", "failed: "+err.Error())
-		}
-	})
-}
-
 // stop ends the process, if there is one.
 func (n *Node) stop(silently bool) {
 	defer n.turn.enter()()
@@ -272,136 +260,10 @@ func (n *Node) end(silently bool) {
 		n.sim.record(n.String(), "kill", "the process was killed")
 	}
 	n.unfreeze()
+	n.sim.faults.ended(n.number, "set_lag", "drain", "set_max_connections")
 	p.server.CloseAll(true)
 	p.joined.Wait()
 	n.tcp = nil
-}
-
-// Start starts a killed node with a cold cache: it takes a new incarnation,
-// follows the log, and only then votes and serves. It returns at once; WaitReady
-// waits. Starting a node that runs does nothing. The error says that its TCP port
-// is taken.
-func (n *Node) Start() error {
-	if n.sim.isClosed() {
-		return ErrClosed
-	}
-	if n.process.Load() != nil {
-		return nil
-	}
-	n.sim.record(n.String(), "start", "the process starts with a cold cache")
-	return n.start()
-}
-
-// Freeze stops the node where it stands, as SIGSTOP does: it takes connections, as
-// its kernel would, and says nothing to anybody. Undo, and Thaw, let it go on.
-func (n *Node) Freeze() Undo {
-	defer n.turn.enter()()
-	p := n.process.Load()
-	if p == nil || n.thaw != nil {
-		return n.Thaw
-	}
-	hold := n.sim.fabric.Freeze(nodeAddr(n.number))
-	p.node.Freeze()
-	n.thaw = func() {
-		p.node.Thaw()
-		hold()
-	}
-	n.frozen.Store(true)
-	n.sim.record(n.String(), "freeze", "the process is stopped")
-	return n.Thaw
-}
-
-// Thaw lets a frozen node go on. On any other node it does nothing.
-func (n *Node) Thaw() {
-	defer n.turn.enter()()
-	if n.thaw != nil {
-		n.unfreeze()
-		n.sim.record(n.String(), "thaw", "the process goes on")
-	}
-}
-
-func (n *Node) unfreeze() {
-	if n.thaw != nil {
-		n.thaw()
-		n.thaw = nil
-		n.frozen.Store(false)
-	}
-}
-
-// Isolate cuts the node off from everybody: clients, nodes and storage. Undo and
-// Sim.Heal take it back.
-func (n *Node) Isolate() Undo {
-	return n.sim.network("isolate", n.String(), n.sim.fabric.Isolate(nodeAddr(n.number)))
-}
-
-// Reset resets every client connection of the node, as a firewall that loses its
-// state does. Clients can connect again at once.
-func (n *Node) Reset() {
-	n.sim.fabric.Reset(clientAddr(), nodeAddr(n.number))
-	n.sim.record(n.String(), "reset", "client connections were reset")
-}
-
-// SetLag makes the node's cache take every record that much later than it arrives;
-// 0 ends it. It lasts until the node is killed. In strict mode writers everywhere
-// wait for the lagging cache, up to one lease. With a lag above a second the node's own
-// commits end with 40003.
-func (n *Node) SetLag(lag time.Duration) error {
-	if lag < 0 {
-		return fmt.Errorf("simnode: a lag of %v, allowed are 0 and more", lag)
-	}
-	if n.sim.postgres != nil {
-		return fmt.Errorf("simnode: SetLag: %w", ErrNotSimulated)
-	}
-	p := n.process.Load()
-	if p == nil {
-		return fmt.Errorf("simnode: node %d is not running", n.number)
-	}
-	p.node.SetLag(lag)
-	n.sim.record(n.String(), "lag", lag.String())
-	return nil
-}
-
-// Drain shuts the node down in good order, as an administrator does: new clients
-// get 57P03, sessions end with 57P01. It returns when all are gone, or with ctx's
-// error after closing those that are not. Undo accepts clients again.
-func (n *Node) Drain(ctx context.Context) (Undo, error) {
-	p := n.process.Load()
-	if p == nil {
-		return nil, fmt.Errorf("simnode: node %d is not running", n.number)
-	}
-	n.sim.record(n.String(), "drain", "sessions are being ended")
-	p.drained.Store(true)
-	n.sim.control.look()
-	return sync.OnceFunc(func() {
-		p.server.Resume()
-		p.drained.Store(false)
-		n.sim.control.look()
-	}), p.server.Drain(ctx)
-}
-
-// SetMaxConnections changes how many clients may be connected; those that are stay.
-func (n *Node) SetMaxConnections(limit int) (Undo, error) {
-	p := n.process.Load()
-	if p == nil {
-		return nil, fmt.Errorf("simnode: node %d is not running", n.number)
-	}
-	before := p.server.SetMaxConnections(limit)
-	n.sim.record(n.String(), "limit", "", evlog.F("max_connections", limit))
-	return sync.OnceFunc(func() { p.server.SetMaxConnections(before) }), nil
-}
-
-// SetReadOnly makes the node refuse writes with 25006, as a server whose configuration
-// says so: it goes on to vote and to answer reads, and transactions that have begun may
-// write to their end. It lasts over a restart of the node. Calls add up; Undo takes
-// one back.
-func (n *Node) SetReadOnly() Undo {
-	n.readOnly.Add(1)
-	n.sim.record(n.String(), "read-only", "writes are refused")
-	return sync.OnceFunc(func() {
-		if n.readOnly.Add(-1) == 0 {
-			n.sim.record(n.String(), "read-only", "writes are taken again")
-		}
-	})
 }
 
 // String names the node as events do, such as "node/2".

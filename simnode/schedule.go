@@ -4,8 +4,11 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
+
+	"github.com/anywriter/anywriter/simnode/internal/world/fabric"
 )
 
 // FaultKind is a kind of fault that a Schedule can play.
@@ -36,7 +39,7 @@ const (
 )
 
 // AllFaults gives every kind that strikes a node. It leaves out StorageFaults and FaultAddNode,
-// so that a seed keeps its plan.
+// so that a seed keeps its plan. Plan without kinds has all three.
 func AllFaults() []FaultKind {
 	return []FaultKind{FaultKill, FaultFreeze, FaultPartition, FaultIsolate, FaultDropBefore, FaultDropAfter, FaultReadOnly}
 }
@@ -115,6 +118,8 @@ type Fault struct {
 	Commits int
 
 	Fired, Healed bool
+
+	implied bool // Plan was given no kinds
 }
 
 // String is the fault's line in a time line.
@@ -166,20 +171,27 @@ const (
 // Plan draws the faults of a run: in each cycle of about ten seconds every kind
 // once, one after the other, on nodes drawn from the seed. A shorter run is one
 // cycle. The last fault ends well before the run does.
+//
+// No kinds means all kinds: AllFaults, StorageFaults and FaultAddNode, in cycles of about twenty
+// seconds. Of such a plan, NewSchedule leaves the storage's faults out if Config.Postgres is set.
 func Plan(duration time.Duration, nodes int, seed uint64, kinds ...FaultKind) []Fault {
 	random := rand.New(rand.NewPCG(seed, 0xfa017))
-	cycles := max(int(duration/cycleLength), 1)
-	slot := duration / time.Duration(cycles*max(len(kinds), 1))
+	cycle, implied := cycleLength, len(kinds) == 0
+	if implied { // twice as many kinds as a list has
+		cycle, kinds = 2*cycleLength, append(append(AllFaults(), StorageFaults()...), FaultAddNode)
+	}
+	cycles := max(int(duration/cycle), 1)
+	slot := duration / time.Duration(cycles*len(kinds))
 	var out []Fault
 	for range cycles {
 		for _, kind := range kinds {
 			from := time.Duration(len(out))*slot + share(slot, slotDelay)
-			f := Fault{Kind: kind, From: from, Until: from + share(slot, slotLength)}
+			f := Fault{Kind: kind, From: from, Until: from + share(slot, slotLength), implied: implied}
 			switch {
 			case kind.onStorageNode():
 				f.Node = 1 + random.IntN(storageNodes)
 			case !kind.onHead() && kind != FaultAddNode:
-				f.Node = 1 + random.IntN(nodes)
+				f.Node = 1 + random.IntN(max(nodes, 1))
 			}
 			if kind.commitPoint() != CommitPointUnknown {
 				f.Commits = plannedDrops
@@ -203,6 +215,9 @@ type Schedule struct {
 // NewSchedule makes a schedule of faults in the order of their times, which do
 // not overlap. The error names the first fault that cannot be played.
 func NewSchedule(sim *Sim, faults []Fault) (*Schedule, error) {
+	faults = slices.DeleteFunc(slices.Clone(faults), func(f Fault) bool {
+		return f.implied && sim.postgres != nil && (f.Kind.onHead() || f.Kind.onStorageNode())
+	})
 	var last time.Duration
 	for i, f := range faults {
 		switch {
@@ -223,7 +238,7 @@ func NewSchedule(sim *Sim, faults []Fault) (*Schedule, error) {
 		}
 		last = f.Until
 	}
-	return &Schedule{sim: sim, faults: append([]Fault(nil), faults...)}, nil
+	return &Schedule{sim: sim, faults: faults}, nil
 }
 
 // Faults gives the schedule with what has come of it so far.
@@ -274,19 +289,25 @@ func (s *Schedule) inject(ctx context.Context, f Fault) Undo {
 	case FaultReadOnly:
 		return node.SetReadOnly()
 	case FaultDropBefore, FaultDropAfter:
-		undo, _ := node.DropCommitReply(f.Kind.commitPoint(), f.Commits) // NewSchedule has checked both
+		undo, _ := node.alone().dropReply(Commits().Optional(), f.Kind.commitPoint(), f.Commits) // NewSchedule has checked both
 		return undo
 	default:
 		// Clients still reach the node, which can no longer do anything for them:
 		// the harder half of a partition.
-		others := []Endpoint{AtStorage()}
-		for _, n := range s.sim.Nodes() {
-			if n.number != f.Node {
-				others = append(others, AtNode(n.number))
-			}
-		}
-		return s.sim.Partition([]Endpoint{AtNode(f.Node)}, others)
+		side := []Endpoint{AtNode(f.Node)}
+		return s.sim.Partition(side, s.sim.besides(side))
 	}
+}
+
+// besides returns the storage and the nodes, without those among some places.
+func (s *Sim) besides(places []Endpoint) []Endpoint {
+	rest, taken := []Endpoint{AtStorage()}, addresses(places)
+	for _, n := range s.Nodes() {
+		rest = append(rest, AtNode(n.number))
+	}
+	return slices.DeleteFunc(rest, func(at Endpoint) bool {
+		return slices.ContainsFunc(at.addrs, func(addr fabric.Addr) bool { return slices.Contains(taken, addr) })
+	})
 }
 
 // visit adds a node, which Undo removes. The cluster's events tell if either fails.

@@ -1,119 +1,132 @@
 package simnode
 
 import (
-	"context"
+	"errors"
 	"fmt"
-	"math"
-	"math/rand/v2"
 	"regexp"
-	"strings"
-	"sync"
 	"time"
 
-	"github.com/anywriter/anywriter/internal/stmtclass"
 	"github.com/anywriter/anywriter/simnode/hook"
-	"github.com/anywriter/anywriter/simnode/internal/world/evlog"
 )
 
-// Selector says which statements a fault meets. Case, comments and the width of white space
-// don't count. A text of several commands is one statement.
-type Selector struct {
-	text  string
-	like  *regexp.Regexp
-	drawn bool // share counts
-	share float64
+// Fail ends the next statements or commits that sel selects, on whichever node, with an SQLSTATE
+// instead of running them; 57P01 to 57P05 end the session, too. times is how many in the whole
+// cluster, and 0 means all until Undo.
+//
+// This holds for all faults that take a Selector. They last over restarts and reach nodes that are
+// added later. Delays add up; of the other faults that select one statement the oldest meets it,
+// and the others wait for the next. The probes and pings of drivers pass, unless the selector has
+// "simnode", "pg_" or "aurora_" in its text.
+func (s *Sim) Fail(sel Selector, code string, times int) (Undo, error) {
+	return s.everywhere().fail(sel, code, times)
 }
 
-// Statements selects the statements whose text matches a pattern as LIKE reads it: %
-// stands for anything, _ for one character, and \% and \_ for those two signs.
-func Statements(like string) Selector {
-	// QuoteMeta has doubled each backslash.
-	expr := strings.NewReplacer(`\\%`, "%", `\\_`, "_", "%", ".*", "_", ".").Replace(regexp.QuoteMeta(stmtclass.Tidy(like)))
-	return Selector{text: "statements like " + like, like: regexp.MustCompile("(?is)^" + expr + "$")}
+// Delay makes the next statements or commits that sel selects wait before they run. See Fail.
+func (s *Sim) Delay(sel Selector, wait time.Duration, times int) (Undo, error) {
+	return s.everywhere().delay(sel, wait, times)
 }
 
-// Commands selects the statements that begin with these words, such as "insert" or "create
-// table".
-func Commands(words string) Selector {
-	return Selector{text: "commands " + words, like: regexp.MustCompile(`(?i)^` + regexp.QuoteMeta(stmtclass.Tidy(words)) + `\b`)}
+// CutBefore cuts the connection of the next statements or commits that sel selects instead of
+// running them. See Fail.
+func (s *Sim) CutBefore(sel Selector, times int) (Undo, error) {
+	return s.everywhere().cutBefore(sel, times)
 }
 
-// Tables selects the statements that contain a name, quoted or not.
-func Tables(name string) Selector {
-	return Selector{text: "statements with " + name, like: regexp.MustCompile(`(?i)(^|[^\w$[:^ascii:]])` + regexp.QuoteMeta(name) + `($|[^\w$[:^ascii:]])`)}
+// CutAfter runs the next statements or commits that sel selects, and commits a statement outside
+// a transaction, but cuts the connection before the client hears of it. Of commits it counts only
+// those that succeed. See Fail.
+func (s *Sim) CutAfter(sel Selector, times int) (Undo, error) {
+	return s.everywhere().cutAfter(sel, times)
 }
 
-// Share selects each statement with a probability, 0 to 1, drawn from Config.Seed.
-func (s Selector) Share(probability float64) Selector {
-	s.drawn, s.share = true, probability
-	return s
+// CutWithin is CutAfter for statements, but the client gets the first rows of the result, or all
+// if it has fewer. That shows a loop which doesn't check rows.Err.
+func (s *Sim) CutWithin(sel Selector, rows, times int) (Undo, error) {
+	return s.everywhere().cutWithin(sel, rows, times)
 }
 
-// String describes the selection.
-func (s Selector) String() string {
-	if s.drawn {
-		return fmt.Sprintf("%s, each with probability %v", s.text, s.share)
+// Fail is Sim.Fail on this node alone. With times 0 and without Selector.Nth, a fault of one node
+// stands for a sick node and meets the probes of drivers too.
+func (n *Node) Fail(s Selector, code string, times int) (Undo, error) {
+	return n.alone().fail(s, code, times)
+}
+
+// Delay is Sim.Delay on this node alone. See Node.Fail.
+func (n *Node) Delay(s Selector, wait time.Duration, times int) (Undo, error) {
+	return n.alone().delay(s, wait, times)
+}
+
+// CutBefore is Sim.CutBefore on this node alone. See Node.Fail.
+func (n *Node) CutBefore(s Selector, times int) (Undo, error) {
+	return n.alone().cutBefore(s, times)
+}
+
+// CutAfter is Sim.CutAfter on this node alone. See Node.Fail.
+func (n *Node) CutAfter(s Selector, times int) (Undo, error) {
+	return n.alone().cutAfter(s, times)
+}
+
+// CutWithin is Sim.CutWithin on this node alone. See Node.Fail.
+func (n *Node) CutWithin(s Selector, rows, times int) (Undo, error) {
+	return n.alone().cutWithin(s, rows, times)
+}
+
+// scope is where a fault of statements or commits acts.
+type scope struct {
+	sim  *Sim
+	node int // 0: on whichever node
+}
+
+func (s *Sim) everywhere() scope { return scope{sim: s} }
+
+func (n *Node) alone() scope { return scope{n.sim, n.number} }
+
+// String names the scope as events do.
+func (at scope) String() string {
+	if at.node == 0 {
+		return "cluster"
 	}
-	return s.text
+	return nodeAddr(at.node).String()
 }
 
 var sqlState = regexp.MustCompile(`^[0-9A-Z]{5}$`)
 
-// Fail ends the next statements that s selects with an SQLSTATE instead of running them;
-// 57P01 to 57P05 end the session, too. times is how many, and 0 means all until Undo.
-func (n *Node) Fail(s Selector, code string, times int) (Undo, error) {
+func (at scope) fail(sel Selector, code string, times int) (Undo, error) {
 	if !sqlState.MatchString(code) || code[:2] == "00" {
 		return nil, fmt.Errorf("simnode: SQLSTATE %q, allowed are five digits and capital letters of an error", code)
 	}
-	return n.strikeWith(s, hook.Action{Code: code}, times, "fail "+code)
+	return at.strike("fail", "fail "+code, sel, hook.Action{Code: code}, times)
 }
 
-// Delay makes the next statements that s selects wait before they run. times is how many,
-// and 0 means all until Undo.
-func (n *Node) Delay(s Selector, wait time.Duration, times int) (Undo, error) {
+func (at scope) delay(sel Selector, wait time.Duration, times int) (Undo, error) {
 	if wait <= 0 {
 		return nil, fmt.Errorf("simnode: a delay of %v, allowed is more than 0", wait)
 	}
-	return n.strikeWith(s, hook.Action{Delay: wait}, times, "delay "+wait.String())
+	return at.strike("delay", "delay "+wait.String(), sel, hook.Action{Delay: wait}, times)
 }
 
-// CutBefore cuts the connection of the next statements that s selects instead of running
-// them. times is how many, and 0 means all until Undo.
-func (n *Node) CutBefore(s Selector, times int) (Undo, error) {
-	return n.strikeWith(s, hook.Action{Cut: hook.CutBefore}, times, "cut before")
+func (at scope) cutBefore(sel Selector, times int) (Undo, error) {
+	return at.strike("cut_before", "cut before", sel, hook.Action{Cut: hook.CutBefore}, times)
 }
 
-// CutAfter runs the next statements that s selects, and commits those outside a
-// transaction, but cuts their connections before the client hears of it. times is how many,
-// and 0 means all until Undo.
-func (n *Node) CutAfter(s Selector, times int) (Undo, error) {
-	return n.strikeWith(s, hook.Action{Cut: hook.CutAfter}, times, "cut after")
+func (at scope) cutAfter(sel Selector, times int) (Undo, error) {
+	return at.strike("cut_after", "cut after", sel, hook.Action{Cut: hook.CutAfter}, times)
 }
 
-// strikeWith adds a rule.
-func (n *Node) strikeWith(s Selector, act hook.Action, times int, what string) (Undo, error) {
+func (at scope) cutWithin(sel Selector, rows, times int) (Undo, error) {
 	switch {
-	case s.like == nil:
-		return nil, fmt.Errorf("simnode: an empty Selector: use Statements, Commands or Tables")
-	case s.share > 1 || s.share < 0 || math.IsNaN(s.share):
-		return nil, fmt.Errorf("simnode: a probability of %v, allowed are 0 to 1", s.share)
-	case times < 0:
-		return nil, fmt.Errorf("simnode: a fault for %d statements, allowed are 1 and more, or 0 for all", times)
+	case rows < 0:
+		return nil, fmt.Errorf("simnode: a cut after %d rows, allowed are 0 and more", rows)
+	case sel.commits:
+		return nil, errors.New("simnode: a commit has no rows to cut within: use CutAfter")
 	}
-	n.sim.record(n.String(), "statement", what+": "+s.String(), evlog.F("times", times))
-	var mu sync.Mutex
-	left, random := times, rand.New(rand.NewPCG(n.sim.cfg.Seed<<8|uint64(n.number), 0x5741))
-	undo := n.sim.Intercept(hook.Set{Before: func(_ context.Context, st hook.Statement) hook.Action {
-		mu.Lock()
-		defer mu.Unlock()
-		if st.Node != n.number || times > 0 && left == 0 || !s.like.MatchString(stmtclass.Tidy(st.SQL)) || s.drawn && random.Float64() >= s.share {
-			return hook.Action{}
-		}
-		left--
-		return act
-	}})
-	return sync.OnceFunc(func() {
-		undo()
-		n.sim.record(n.String(), "statement", "no more "+what+": "+s.String())
-	}), nil
+	return at.strike("cut_within", fmt.Sprintf("cut after row %d", rows), sel, hook.Action{Cut: hook.CutWithin, Rows: rows}, times)
+}
+
+// strike sets a fault, with the events that tell of its beginning and its end.
+func (at scope) strike(kind, what string, sel Selector, action hook.Action, times int) (Undo, error) {
+	what += ": " + sel.String()
+	return at.arm(&rule{Selector: sel, action: action, times: times}, kind, what, announcement{
+		kind: "statement", begins: fmt.Sprintf("%s times=%d", what, times), ends: "no more " + what,
+	})
 }

@@ -2,7 +2,6 @@ package simnode
 
 import (
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
@@ -19,7 +18,7 @@ func (s *Sim) StopStorage(n int) (Undo, error) {
 	id := message.StorageID(n)
 	// Stopping and starting a storage node that exists cannot fail.
 	_ = s.volume.StopStorage(id)
-	return sync.OnceFunc(func() { _ = s.volume.StartStorage(id) }), nil
+	return s.injected("stop_storage", n, fmt.Sprintf("storage node %d is stopped", n), func() { _ = s.volume.StartStorage(id) }), nil
 }
 
 // StopAZ stops every storage node of an availability zone, 1 to 3.
@@ -29,7 +28,7 @@ func (s *Sim) StopAZ(az int) (Undo, error) {
 	}
 	// Stopping and starting a zone that exists cannot fail.
 	_ = s.volume.StopAZ(az)
-	return sync.OnceFunc(func() { _ = s.volume.StartAZ(az) }), nil
+	return s.injected("stop_az", az, fmt.Sprintf("zone %d is stopped", az), func() { _ = s.volume.StartAZ(az) }), nil
 }
 
 // ReplaceStorage wipes storage node n, 1 to 6, running or stopped, and starts an empty one in
@@ -42,13 +41,15 @@ func (s *Sim) ReplaceStorage(n int) error {
 	if err := s.volume.ReplaceStorage(message.StorageID(n)); err != nil {
 		return fmt.Errorf("simnode: %w", err)
 	}
+	s.faults.ended(n, "stop_storage")
+	s.injected("replace_storage", n, fmt.Sprintf("storage node %d is replaced", n), nil)
 	return nil
 }
 
 // FailStorage makes storage node n, 1 to 6, lose that share (0 to 1) of the requests to it.
 // It fills the gaps from its peers, and clients notice nothing while four others answer.
 func (s *Sim) FailStorage(n int, share float64) (Undo, error) {
-	return s.impairStorage("FailStorage", "loss", n, fmt.Sprint("loss=", share), func(l *fabric.Link) { l.Loss = share })
+	return s.impairStorage("FailStorage", "fail_storage", "loss", n, fmt.Sprint("loss=", share), func(l *fabric.Link) { l.Loss = share })
 }
 
 // SlowStorage makes storage node n, 1 to 6, get every request later by delay. A commit waits
@@ -57,11 +58,11 @@ func (s *Sim) SlowStorage(n int, delay time.Duration) (Undo, error) {
 	if delay < 0 {
 		return nil, fmt.Errorf("simnode: SlowStorage: the delay is %v, allowed are 0 and more", delay)
 	}
-	return s.impairStorage("SlowStorage", "latency", n, fmt.Sprint("delay=", delay), func(l *fabric.Link) { l.Latency += delay })
+	return s.impairStorage("SlowStorage", "slow_storage", "latency", n, fmt.Sprint("delay=", delay), func(l *fabric.Link) { l.Latency += delay })
 }
 
 // impairStorage changes the links from all machines of the cluster to storage node n.
-func (s *Sim) impairStorage(call, kind string, n int, how string, change func(*fabric.Link)) (Undo, error) {
+func (s *Sim) impairStorage(call, kind, event string, n int, how string, change func(*fabric.Link)) (Undo, error) {
 	if err := s.checkStorage(call, n); err != nil {
 		return nil, err
 	}
@@ -71,7 +72,7 @@ func (s *Sim) impairStorage(call, kind string, n int, how string, change func(*f
 		return nil, fmt.Errorf("simnode: %s: %w", call, err)
 	}
 	to := AtStorageNode(n)
-	return s.network(kind, to.String()+" "+how, s.changeLinks(to.addrs[0], change)), nil
+	return s.network(linkFault{kind: kind, event: event, where: to.String() + " " + how}, s.changeLinks(to.addrs[0], change)), nil
 }
 
 // changeLinks changes the links from all nodes and the storage to one address. A node that is

@@ -42,6 +42,9 @@ func (r *relayed) prepare(m *message) error {
 		}
 	}
 	r.call = nil
+	if done, err := r.steer(m); done || err != nil {
+		return err
+	}
 	switch m.kind {
 	case 'Q':
 		r.doomed = false

@@ -52,6 +52,8 @@ type Client struct {
 	// Watch ends the context of Serve as soon as the client has gone. It lasts until the next
 	// read of In.
 	Watch func()
+	// Steering answers the statements that name the schema simnode.
+	Steering Steering
 	// Opened is told the key of the client's session, and what a cancel request with
 	// that key must call.
 	Opened func(pid uint32, secret []byte, cancel func())
@@ -96,9 +98,10 @@ type relayed struct {
 	early    atomic.Bool                             // only relay has asked for the answers that come now, so they stay in out
 	withheld atomic.Bool                             // out ends with something that the seam must hear first
 
-	tap      *seam.Tap // set before the first ReadyForQuery
-	agenda   agenda
-	standing standing // the answering goroutine's, and the other's while the agenda is empty
+	tap       *seam.Tap // set before the first ReadyForQuery
+	agenda    agenda
+	superuser atomic.Bool
+	standing  standing // the answering goroutine's, and the other's while the agenda is empty
 
 	mu      sync.Mutex
 	turns   int  // guarded by mu: how often the server still has to say ReadyForQuery
@@ -227,6 +230,8 @@ func (r *relayed) answer(m *message) error {
 	defer r.writing.Unlock()
 	if m.kind == 'E' {
 		r.explain(m)
+	} else if m.kind == 'S' {
+		r.noteRole(m)
 	}
 	if !r.loggedIn {
 		r.login(m)
@@ -319,6 +324,9 @@ func (r *relayed) requests() error {
 		if err := r.request(&m); err != nil {
 			return err
 		}
+		if err := r.steered(&m); err != nil {
+			return err
+		}
 		if m.kind == 'X' {
 			return nil
 		}
@@ -335,7 +343,7 @@ func (r *relayed) request(m *message) error {
 		<-r.over
 		return errServerGone
 	}
-	if err := r.prepare(m); err != nil {
+	if err := r.prepare(m); err != nil || m.raw == nil {
 		return err
 	}
 	if strings.IndexByte("QPBDECF", m.kind) >= 0 && !r.midway && r.caughtUp() {

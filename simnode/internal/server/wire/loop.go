@@ -112,6 +112,9 @@ func (c *conn) bound() {
 // dispatch carries out one message. Its error ends the connection; what fails
 // within a command is told to the client here.
 func (c *conn) dispatch(kind byte, data []byte) error {
+	if c.steering.Claims(kind, data) {
+		return c.steer(kind, data)
+	}
 	c.beginCall(kind)
 	switch kind {
 	case 'Q':

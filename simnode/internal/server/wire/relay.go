@@ -18,11 +18,12 @@ func (c *conn) relay(start *startup) error {
 	ctx := c.intr.enter()
 	defer c.intr.leave(true)
 	err := c.cfg.Relay(ctx, relay.Client{
-		Conn:    c.nc,
-		Session: hook.Session{Node: c.cfg.Node, Client: c.client, User: start.user, Database: cmp.Or(start.database, start.user)},
-		In:      io.MultiReader(bytes.NewReader(c.in.buf[c.in.r:c.in.w]), c.ahead),
-		Startup: start.packet,
-		Watch:   c.ahead.watch,
+		Conn:     c.nc,
+		Session:  hook.Session{Node: c.cfg.Node, Client: c.client, User: start.user, Database: cmp.Or(start.database, start.user)},
+		In:       io.MultiReader(bytes.NewReader(c.in.buf[c.in.r:c.in.w]), c.ahead),
+		Startup:  start.packet,
+		Watch:    c.ahead.watch,
+		Steering: &c.steering,
 		Opened: func(pid uint32, secret []byte, cancel func()) {
 			c.cfg.Cancel.enter(pid, secret, cancel)
 			c.server.opened(c, pid)

@@ -64,7 +64,7 @@ func (c *Conn) read(p []byte) (int, error) {
 			return 0, nil
 		}
 		c.pair.mu.Lock()
-		full := h.buffered() >= window
+		full := h.buffered() >= window || h.awaited
 		n, again, err := h.take(p)
 		more := h.readable()
 		c.pair.mu.Unlock()
@@ -129,6 +129,22 @@ func (c *Conn) write(p []byte) (int, error) {
 		}
 		waited = true
 		c.wait(h.canWrite, &c.writeDeadline, again)
+	}
+}
+
+// AwaitRead returns when the peer has read all that was written, or after limit. Until then a fault
+// can hold the bytes back or destroy them.
+func (c *Conn) AwaitRead(limit time.Duration) {
+	h, until := c.out(), time.Now().Add(limit)
+	for c.dead(&c.writeDeadline) == nil && time.Now().Before(until) {
+		c.pair.mu.Lock()
+		h.awaited = h.buffered() > 0
+		unread := h.awaited
+		c.pair.mu.Unlock()
+		if !unread {
+			return
+		}
+		c.wait(h.canWrite, &c.writeDeadline, until)
 	}
 }
 

@@ -45,6 +45,7 @@ type half struct {
 	endAt  time.Time
 
 	refused bool // the receiver had closed when something was sent
+	awaited bool // the sender has called AwaitRead
 }
 
 // pair is a connection: half[i] carries what side i writes.

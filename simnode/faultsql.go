@@ -1,0 +1,393 @@
+package simnode
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/server/steer"
+)
+
+// faultSQL holds what answers the statements that name the schema simnode.
+type faultSQL struct {
+	once sync.Once
+	desk *steer.Desk
+}
+
+func (s *Sim) desk() *steer.Desk {
+	sql := &s.faults.sql
+	sql.once.Do(func() {
+		sql.desk = steer.NewDesk(func() *steer.Schema {
+			functions := slices.Concat(s.nodeFunctions(), s.linkFunctions(), s.statementFunctions(), s.storageFunctions(), s.endFunctions())
+			return &steer.Schema{Functions: functions, Views: s.views()}
+		}, func(err error) { s.record("cluster", "failed", err.Error()) })
+		s.atClose(sql.desk.Close)
+	})
+	return sql.desk
+}
+
+func (s *Sim) views() []steer.View {
+	return []steer.View{{
+		Name: "nodes",
+		Columns: []string{
+			"node integer", "address text", "state text", "ready boolean", "reason text", "read_only boolean",
+			"connections integer", "applied bigint",
+		},
+		Rows: func() (rows [][]any) {
+			for _, n := range s.Nodes() {
+				status, reason := n.Status(), any(nil)
+				if refusal := (*sqlerr.Error)(nil); errors.As(status.Err, &refusal) {
+					reason = refusal.Detail
+				} else if status.Err != nil {
+					reason = status.Err.Error()
+				} else if status.State == StateFrozen {
+					reason = "the process is stopped"
+				}
+				readOnly := n.readOnly.Load() > 0 || s.control != nil && s.Writer() != n
+				rows = append(rows, []any{n.number, n.Addr(), status.State, reason == nil, reason, readOnly, status.Connections, status.Applied})
+			}
+			return rows
+		},
+	}, {
+		Name:    "storage",
+		Columns: []string{"node integer", "az integer", "running boolean", "refilling boolean", "stored bigint", "complete bigint"},
+		Rows: func() (rows [][]any) {
+			for _, n := range s.Storage() {
+				rows = append(rows, []any{n.Number, n.AZ, n.Running, n.Refilling, n.Stored, n.Complete})
+			}
+			return rows
+		},
+	}, {
+		Name:    "heads",
+		Columns: []string{"head integer", "state text", "leads boolean"},
+		Rows: func() (rows [][]any) {
+			for _, h := range s.Heads() {
+				rows = append(rows, []any{h.Number, h.State, h.Leads})
+			}
+			return rows
+		},
+	}, {
+		Name:    "faults",
+		Columns: []string{"id integer", "kind text", "node integer", "description text", "hits integer", "active boolean"},
+		Rows: func() (rows [][]any) {
+			for _, f := range s.Injections() {
+				node := any(nil)
+				if f.Node != 0 {
+					node = f.Node
+				}
+				rows = append(rows, []any{f.ID, f.Kind, node, f.Text, f.Hits, f.Active})
+			}
+			return rows
+		},
+	}}
+}
+
+// act makes an Act of work that has no result.
+func act(when steer.When, do func(context.Context) error) steer.Act {
+	return steer.Act{When: when, Do: func(ctx context.Context) (string, error) { return "", forClient(do(ctx)) }}
+}
+
+// forClient gives an error of this package an SQLSTATE.
+func forClient(err error) error {
+	var known *sqlerr.Error
+	code := "22023"
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, ErrNotSimulated):
+		code = "0A000"
+	case errors.Is(err, ErrClosed) || errors.Is(err, context.DeadlineExceeded) || errors.As(err, &known):
+		code = "55000"
+	}
+	return sqlerr.New(code, "%s", strings.TrimPrefix(err.Error(), "simnode: "))
+}
+
+// errOf drops the Undo: the book keeps it.
+func errOf(_ Undo, err error) error { return err }
+
+// nodeOf returns the node with a number, or refuses the call and returns nil.
+func (s *Sim) nodeOf(a *steer.Args, number int) *Node {
+	var numbers []string
+	for _, n := range s.Nodes() {
+		if n.number == number {
+			return n
+		}
+		numbers = append(numbers, strconv.Itoa(n.number))
+	}
+	a.Refuse("there is no node %d, the nodes are %s", number, strings.Join(numbers, ", "))
+	return nil
+}
+
+// readyLimit bounds the wait for nodes that other faults keep from serving.
+const readyLimit = 10 * time.Second
+
+func (s *Sim) nodeFunctions() []steer.Function {
+	// own is when the function acts if the node is the caller's.
+	of := func(name string, own steer.When, do func(context.Context, *Node) error) steer.Function {
+		return steer.Function{Name: name, Params: []string{"node bigint"}, Plan: func(a *steer.Args) steer.Act {
+			n, when := s.nodeOf(a, a.Int("node")), steer.AtOnce
+			if a.Int("node") == a.Caller {
+				when = own
+			}
+			return act(when, func(ctx context.Context) error { return do(ctx, n) })
+		}}
+	}
+	sure := func(fault func(*Node) Undo) func(context.Context, *Node) error {
+		return func(_ context.Context, n *Node) error { return errOf(fault(n), nil) }
+	}
+	remove := of("remove_node", steer.Meanwhile, func(ctx context.Context, n *Node) error { return s.RemoveNode(ctx, n.number) })
+	return []steer.Function{
+		of("kill", steer.AfterHangUp, sure((*Node).Kill)),
+		of("freeze", steer.AfterAnswer, sure((*Node).Freeze)),
+		of("isolate", steer.AfterAnswer, sure((*Node).Isolate)),
+		of("set_read_only", steer.AtOnce, sure((*Node).SetReadOnly)),
+		of("reset", steer.AfterHangUp, func(_ context.Context, n *Node) error { n.Reset(); return nil }),
+		of("thaw", steer.AtOnce, func(_ context.Context, n *Node) error { n.Thaw(); return nil }),
+		of("drain", steer.AfterAnswer, func(ctx context.Context, n *Node) error { return errOf(n.Drain(ctx)) }),
+		of("start", steer.AtOnce, func(ctx context.Context, n *Node) error {
+			if err := n.Start(); err != nil {
+				return err
+			}
+			ctx, cancel := s.clock.WithTimeout(ctx, readyLimit, context.DeadlineExceeded)
+			defer cancel()
+			return n.waitReady(ctx)
+		}),
+		{Name: "set_lag", Params: []string{"node bigint", "lag interval"}, Plan: func(a *steer.Args) steer.Act {
+			n, lag := s.nodeOf(a, a.Int("node")), a.Duration("lag")
+			return act(steer.AtOnce, func(context.Context) error { return n.SetLag(lag) })
+		}},
+		{Name: "set_max_connections", Params: []string{"node bigint", "connections bigint"}, Plan: func(a *steer.Args) steer.Act {
+			n, limit := s.nodeOf(a, a.Int("node")), a.Int("connections")
+			if limit < 0 {
+				a.Refuse("a limit of %d connections, allowed are 0 and more", limit)
+			}
+			return act(steer.AtOnce, func(context.Context) error { return errOf(n.SetMaxConnections(limit)) })
+		}},
+		{Name: "add_node", Returns: "integer", Plan: func(*steer.Args) steer.Act {
+			return steer.Act{Do: func(ctx context.Context) (string, error) {
+				ctx, cancel := s.clock.WithTimeout(ctx, readyLimit, context.DeadlineExceeded)
+				defer cancel()
+				n, err := s.AddNode(ctx)
+				if err != nil {
+					return "", forClient(err)
+				}
+				return strconv.Itoa(n.number), nil
+			}}
+		}},
+		{Name: remove.Name, Params: remove.Params, Plan: func(a *steer.Args) steer.Act {
+			if n := s.nodeOf(a, a.Int("node")); n != nil {
+				if err := s.removable(n); err != nil { // the caller's own node leaves after the answer
+					return act(steer.AtOnce, func(context.Context) error { return err })
+				}
+			}
+			return remove.Plan(a)
+		}},
+	}
+}
+
+func (s *Sim) endFunctions() []steer.Function {
+	return []steer.Function{
+		{Name: "heal", Plan: func(*steer.Args) steer.Act {
+			return act(steer.AtOnce, func(ctx context.Context) error {
+				ctx, cancel := s.clock.WithTimeout(ctx, readyLimit, context.DeadlineExceeded)
+				defer cancel()
+				return s.EndFaults(ctx)
+			})
+		}},
+		{Name: "undo", Params: []string{"id bigint"}, Plan: func(a *steer.Args) steer.Act {
+			id := a.Int("id")
+			chosen := func(f Injection) bool { return f.ID == id }
+			if !slices.ContainsFunc(s.Injections(), chosen) {
+				a.Refuse("there is no fault %d in simnode.faults", id)
+			}
+			return act(steer.AtOnce, func(context.Context) error { s.faults.undo(chosen); return nil })
+		}},
+	}
+}
+
+func (s *Sim) storageFunctions() []steer.Function {
+	of := func(name, param string, fault func(int) (Undo, error)) steer.Function {
+		return steer.Function{Name: name, Params: []string{param}, Plan: func(a *steer.Args) steer.Act {
+			name, _, _ := strings.Cut(param, " ")
+			number := a.Int(name)
+			if !a.Has(name) {
+				number = s.Head()
+			}
+			return act(steer.AtOnce, func(context.Context) error { return errOf(fault(number)) })
+		}}
+	}
+	return []steer.Function{
+		of("kill_head", "head bigint = null", s.KillHead),
+		of("freeze_head", "head bigint = null", s.FreezeHead),
+		of("isolate_head", "head bigint = null", s.IsolateHead),
+		of("stop_storage", "node bigint", s.StopStorage),
+		of("stop_az", "az bigint", s.StopAZ),
+		of("replace_storage", "node bigint", func(n int) (Undo, error) { return nil, s.ReplaceStorage(n) }),
+		{Name: "slow_storage", Params: []string{"node bigint", "delay interval"}, Plan: func(a *steer.Args) steer.Act {
+			n, delay := a.Int("node"), a.Duration("delay")
+			return act(steer.AtOnce, func(context.Context) error { return errOf(s.SlowStorage(n, delay)) })
+		}},
+		{Name: "fail_storage", Params: []string{"node bigint", "share float8"}, Plan: func(a *steer.Args) steer.Act {
+			n, share := a.Int("node"), a.Float("share")
+			return act(steer.AtOnce, func(context.Context) error { return errOf(s.FailStorage(n, share)) })
+		}},
+	}
+}
+
+// statementFunctions gives the faults that take a Selector.
+func (s *Sim) statementFunctions() []steer.Function {
+	type fault func(at scope, sel Selector, times int) (Undo, error)
+	choice := []string{
+		"times bigint = 1", "node bigint = null", "nth bigint = 1", "query_name text = null", "table_name text = null",
+		"pid bigint = null", "application_name text = null", "share float8 = null",
+	}
+	of := func(name string, params []string, read func(*steer.Args) fault) steer.Function {
+		return steer.Function{Name: name, Params: params, Plan: func(a *steer.Args) steer.Act {
+			at, sel, times, set := s.everywhere(), selectorOf(a), a.Int("times"), read(a)
+			if a.Has("node") {
+				s.nodeOf(a, a.Int("node"))
+				at.node = a.Int("node")
+			}
+			return act(steer.AtOnce, func(context.Context) error { return errOf(set(at, sel, times)) })
+		}}
+	}
+	const pattern = "pattern text = null"
+	params := func(own ...string) []string {
+		return slices.Concat([]string{pattern}, own, choice, []string{"commits boolean = false"})
+	}
+	return []steer.Function{
+		of("fail", params("sqlstate text = '40001'"), func(a *steer.Args) fault {
+			code := a.Text("sqlstate")
+			return func(at scope, sel Selector, times int) (Undo, error) { return at.fail(sel, code, times) }
+		}),
+		of("delay", params("wait interval = '1s'"), func(a *steer.Args) fault {
+			wait := a.Duration("wait")
+			return func(at scope, sel Selector, times int) (Undo, error) { return at.delay(sel, wait, times) }
+		}),
+		of("cut_before", params(), func(*steer.Args) fault { return scope.cutBefore }),
+		of("cut_after", params(), func(*steer.Args) fault { return scope.cutAfter }),
+		of("cut_within", params("rows bigint = 1"), func(a *steer.Args) fault {
+			rows := a.Int("rows")
+			return func(at scope, sel Selector, times int) (Undo, error) { return at.cutWithin(sel, rows, times) }
+		}),
+		of("lose_commit_reply", slices.Concat(choice, []string{pattern, "committed boolean = true"}), func(a *steer.Args) fault {
+			point := BeforeCommit
+			if a.Bool("committed") {
+				point = AfterCommit
+			}
+			return func(at scope, sel Selector, times int) (Undo, error) {
+				return at.dropReply(sel.Commits(), point, times)
+			}
+		}),
+		of("reject_commits", slices.Concat(choice, []string{pattern}), func(*steer.Args) fault {
+			return func(at scope, sel Selector, times int) (Undo, error) { return at.reject(sel.Commits(), times) }
+		}),
+	}
+}
+
+// selectorOf reads the arguments that choose statements or commits.
+func selectorOf(a *steer.Args) Selector {
+	sel, given := Statements("%"), 0
+	for name, selects := range map[string]func(string) Selector{"pattern": Statements, "query_name": Named, "table_name": Tables} {
+		if a.Has(name) {
+			sel, given = selects(a.Text(name)), given+1
+		}
+	}
+	if given > 1 {
+		a.Refuse("only one of pattern, query_name and table_name can be given")
+	}
+	if ofCommits := a.Bool("commits") || !a.Has("commits"); ofCommits && given == 0 {
+		sel = Commits()
+	} else if ofCommits {
+		sel = sel.Commits()
+	}
+	if a.Has("pid") {
+		sel = sel.Session(uint32(a.Int("pid")))
+	}
+	if a.Has("application_name") {
+		sel = sel.Application(a.Text("application_name"))
+	}
+	if a.Has("share") {
+		sel = sel.Share(a.Float("share"))
+	}
+	return sel.Nth(a.Int("nth"))
+}
+
+// linkFunctions gives the faults between two groups of places. A group is a node's number, an
+// array of them, or a text.
+func (s *Sim) linkFunctions() (all []steer.Function) {
+	type fault func(a, b []Endpoint) (Undo, error)
+	groups := []string{"bigint", "bigint[]", "text"}
+	plan := func(read func(*steer.Args) fault) func(*steer.Args) steer.Act {
+		return func(args *steer.Args) steer.Act {
+			a, set, when := s.places(args, "a"), read(args), steer.AtOnce
+			b := s.besides(a)
+			if args.Has("b") {
+				b = s.places(args, "b")
+			}
+			if both := addresses(slices.Concat(a, b)); slices.Contains(both, clientAddr()) && slices.Contains(both, nodeAddr(args.Caller)) {
+				when = steer.AfterAnswer
+			}
+			return act(when, func(context.Context) error { return errOf(set(a, b)) })
+		}
+	}
+	add := func(name string, params []string, read func(*steer.Args) fault) {
+		for _, a := range groups {
+			if params == nil {
+				all = append(all, steer.Function{Name: name, Params: []string{"a " + a}, Plan: plan(read)})
+			}
+			for _, b := range groups {
+				all = append(all, steer.Function{Name: name, Params: append([]string{"a " + a, "b " + b}, params...), Plan: plan(read)})
+			}
+		}
+	}
+	add("partition", nil, func(*steer.Args) fault {
+		return func(a, b []Endpoint) (Undo, error) { return s.Partition(a, b), nil }
+	})
+	add("partition_one_way", nil, func(*steer.Args) fault {
+		return func(a, b []Endpoint) (Undo, error) { return s.PartitionOneWay(a, b), nil }
+	})
+	together := func(places []Endpoint) Endpoint { return Endpoint{text(places), addresses(places)} }
+	add("set_latency", []string{"latency interval", "jitter interval = '0'"}, func(args *steer.Args) fault {
+		latency, jitter := args.Duration("latency"), args.Duration("jitter")
+		return func(a, b []Endpoint) (Undo, error) { return s.SetLatency(together(a), together(b), latency, jitter) }
+	})
+	add("set_loss", []string{"share float8"}, func(args *steer.Args) fault {
+		share := args.Float("share")
+		if share < 0 || share > 1 {
+			args.Refuse("a share of %v, allowed are 0 to 1", share)
+		}
+		return func(a, b []Endpoint) (Undo, error) { return s.SetLoss(together(a), together(b), share) }
+	})
+	return all
+}
+
+// places reads a group such as 2, [1,2], '{1,2}' or 'clients, storage 3'.
+func (s *Sim) places(a *steer.Args, param string) (group []Endpoint) {
+	for place := range strings.SplitSeq(strings.Trim(strings.ToLower(a.Text(param)), "[]{} "), ",") {
+		place = strings.Join(strings.Fields(place), " ")
+		word := strings.TrimRight(place, "0123456789")
+		number, err := strconv.Atoi(place[len(word):])
+		switch word = strings.TrimSpace(word); {
+		case place == "clients":
+			group = append(group, AtClients())
+		case place == "storage":
+			group = append(group, AtStorage())
+		case err == nil && (word == "" || word == "node"):
+			s.nodeOf(a, number)
+			group = append(group, AtNode(number))
+		case err == nil && (word == "storage" || word == "storage node") && number >= 1 && number <= storageNodes:
+			group = append(group, AtStorageNode(number))
+		case err == nil && word == "head" && AtHead(number).addrs != nil:
+			group = append(group, AtHead(number))
+		default:
+			a.Refuse(`there is no place "%s", allowed are the number of a node, clients, storage, storage 1 to 6 and head 1 to 3`, place)
+		}
+	}
+	return group
+}

@@ -1,0 +1,84 @@
+package relay
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/server/seam"
+)
+
+// Steering answers one client's statements that name the schema simnode, which the server doesn't have.
+type Steering interface {
+	// Claims reports whether a message is about such a statement. It must see every message.
+	Claims(kind byte, body []byte) bool
+	// Answer carries out a claimed message in a session with that status. said is for the client,
+	// also before an error, and is valid until the next call. rest is the end of a Query that is yet to run.
+	Answer(ctx context.Context, kind byte, body []byte, status byte, superuser bool) (said []byte, rest string, err error)
+	// Due reports whether the end of the exchange must go through Conclude.
+	Due() bool
+	// Conclude calls send, which gives the client its ReadyForQuery, and does what has waited for that.
+	Conclude(ctx context.Context, send func() error) error
+}
+
+// steer lets Steering answer a message, and changes the message into what the server must get in its
+// place; that is nothing if its raw is nil. done is set if no more is to be prepared.
+func (r *relayed) steer(m *message) (done bool, err error) {
+	if !r.client.Steering.Claims(m.kind, m.body()) {
+		return false, nil
+	}
+	if m.more > textBytes {
+		return true, r.refuse(m, sqlerr.New("54000", "a statement that names the schema simnode is limited to 1 MiB"))
+	}
+	if err := r.up.complete(m); err != nil {
+		return true, err
+	}
+	if skipped, err := r.drain(); skipped || err != nil {
+		*m = message{}
+		return true, err
+	}
+	var said []byte
+	var rest string
+	refusal := r.while(func(ctx context.Context) (err error) {
+		said, rest, err = r.client.Steering.Answer(ctx, m.kind, m.body(), r.standing.status, r.superuser.Load())
+		return err
+	})
+	if r.muted.Load() != nil {
+		return true, seam.ErrCut
+	}
+	r.writing.Lock()
+	_, _ = r.out.Write(said) // an error stays with the writer
+	r.writing.Unlock()
+	switch {
+	case r.ends(refusal):
+		return true, refusal
+	case refusal != nil:
+		return true, r.refuse(m, refusal)
+	case rest != "":
+		m.raw = encode(&pgproto3.Query{String: rest})
+	case m.kind == 'Q': // the server says that it is ready
+		m.kind, m.raw = 'S', encode(&pgproto3.Sync{})
+	default:
+		*m = message{}
+	}
+	return m.raw == nil, nil
+}
+
+// steered carries out the faults that wait for the end of an exchange, if m has ended one.
+func (r *relayed) steered(m *message) error {
+	if m.raw == nil || r.midway || !r.client.Steering.Due() {
+		return nil
+	}
+	return r.client.Steering.Conclude(r.ctx, func() error {
+		_, err := r.drain()
+		return err
+	})
+}
+
+// noteRole follows the setting is_superuser, which the server reports.
+func (r *relayed) noteRole(m *message) {
+	if name, rest := text(m.body()); name == "is_superuser" {
+		r.superuser.Store(string(rest) == "on\x00")
+	}
+}

@@ -1,0 +1,192 @@
+package wire
+
+import (
+	"bytes"
+	"context"
+	"strings"
+	"time"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/server/session/txblock"
+	"github.com/anywriter/anywriter/simnode/internal/server/steer"
+)
+
+// steering takes the messages about control statements away from a client's session, before the
+// seam sees them, and lets a session of package steer answer. It implements relay.Steering.
+type steering struct {
+	client *conn
+
+	// The rest is nil until the first control statement.
+	sess  *steer.Session
+	aside *conn // decodes messages for sess, and encodes its answers to said
+	said  *bytes.Buffer
+	names map[target]bool // the statements and portals that are sess's
+}
+
+// target is a prepared statement (S) or a portal (P).
+type target struct {
+	kind byte
+	name string
+}
+
+// cut cuts a zero-terminated string off.
+func cut(data []byte) (first, rest []byte) {
+	first, rest, _ = bytes.Cut(data, []byte{0})
+	return first, rest
+}
+
+// Claims implements relay.Steering.
+func (s *steering) Claims(kind byte, data []byte) bool {
+	if s.client.cfg.Steer == nil || s.names == nil && kind != 'Q' && kind != 'P' {
+		return false
+	}
+	first, rest := cut(data)
+	second, _ := cut(rest)
+	switch kind {
+	case 'Q':
+		return s.controls(first)
+	case 'P':
+		delete(s.names, target{'S', string(first)})
+		return s.controls(second)
+	case 'B':
+		delete(s.names, target{'P', string(first)})
+		return s.names[target{'S', string(second)}]
+	case 'E':
+		return s.names[target{'P', string(first)}]
+	case 'D', 'C':
+		return len(first) > 0 && s.names[target{first[0], string(first[1:])}]
+	}
+	return false
+}
+
+func (s *steering) controls(sql []byte) bool {
+	if !steer.Mentions(sql) {
+		return false
+	}
+	control, _, err := s.client.cfg.Steer.Split(string(sql))
+	return control != "" || err != nil
+}
+
+// Answer implements relay.Steering.
+func (s *steering) Answer(ctx context.Context, kind byte, data []byte, status byte, superuser bool) (said []byte, rest string, err error) {
+	switch {
+	case kind != 'C' && status == 'E':
+		return nil, "", txblock.Aborted()
+	case kind != 'C' && !superuser:
+		return nil, "", steer.Denied()
+	}
+	if err := s.open(); err != nil {
+		return nil, "", err
+	}
+	if kind == 'B' && status == 'I' && bytes.HasPrefix(data, []byte{0}) {
+		_ = s.sess.Sync(ctx) // it only ends the transaction of the last statement
+	}
+	s.said.Reset()
+	s.aside.ctx = ctx
+	rest, err = s.carryOut(kind, data)
+	_ = s.aside.out.flush() // to a buffer
+	if err != nil {
+		err = explained(asError(err))
+	}
+	return s.said.Bytes(), rest, err
+}
+
+func (s *steering) open() error {
+	if s.sess != nil {
+		return nil
+	}
+	c, said := s.client, new(bytes.Buffer)
+	out := &output{w: said, beforeWrite: func() error { return nil }}
+	sess, err := c.cfg.Steer.Open(c.intr.base, c.cfg.Node, c.server.infoOf(c).PID, out)
+	if err == nil {
+		s.sess, s.said, s.names = sess, said, map[target]bool{}
+		s.aside = &conn{cfg: c.cfg, sess: sess.Session, out: out}
+	}
+	return err
+}
+
+func (s *steering) carryOut(kind byte, data []byte) (rest string, err error) {
+	defer func() {
+		if p := recover(); p != nil { // as guarded, which a relayed client doesn't pass
+			s.sess.Fail()
+			err = sqlerr.New("XX000", "internal error: %v", p)
+		}
+	}()
+	first, _ := cut(data)
+	name := string(first)
+	switch kind {
+	case 'Q':
+		control, rest, err := s.client.cfg.Steer.Split(name)
+		if err != nil {
+			return "", err
+		}
+		return rest, s.sess.Query(s.aside.ctx, control, s.aside.out)
+	case 'P':
+		s.sess.CloseStatement(name) // DEALLOCATE ALL goes to the client's own session
+		err = s.aside.parse(data)
+		s.names[target{'S', name}] = err == nil
+	case 'B':
+		s.sess.ClosePortal(name)
+		err = s.aside.bind(data)
+		s.names[target{'P', name}] = err == nil
+	case 'D':
+		err = s.aside.describe(data)
+	case 'E':
+		err = s.aside.execute(data)
+	default:
+		delete(s.names, target{name[0], name[1:]})
+		err = s.aside.closeTarget(data)
+	}
+	return "", err
+}
+
+// explained fits an error of the private engine to what the client has written.
+func explained(e *sqlerr.Error) *sqlerr.Error {
+	told := *e
+	told.Where = "" // the bodies of the functions say nothing
+	if e.Code == "42P01" && !strings.Contains(e.Message, "simnode.") {
+		told.Hint = "A statement that names the schema simnode sees none of the database's own tables."
+	}
+	return &told
+}
+
+// Due implements relay.Steering.
+func (s *steering) Due() bool { return s.sess != nil && s.sess.Due() }
+
+// Conclude implements relay.Steering.
+func (s *steering) Conclude(ctx context.Context, send func() error) (err error) {
+	nc := s.client.nc
+	s.sess.Conclude(ctx, func() {
+		err = send()
+		if inMemory, ok := nc.(interface{ AwaitRead(time.Duration) }); ok { // a socket's bytes have left the node
+			inMemory.AwaitRead(time.Second)
+		}
+	}, func() { _ = nc.Close() })
+	return err
+}
+
+func (s *steering) close() {
+	if s.sess != nil {
+		s.sess.Close()
+	}
+}
+
+// steer carries out a message that steering claims. An error fails the client's own transaction.
+func (c *conn) steer(kind byte, data []byte) error {
+	role, ok := c.sess.(interface{ Superuser() bool })
+	said, rest, err := c.steering.Answer(c.ctx, kind, data, c.sess.Status(), ok && role.Superuser())
+	c.out.buf = append(c.out.buf, said...)
+	if err == nil && rest != "" {
+		return c.dispatch('Q', append([]byte(rest), 0))
+	}
+	if err != nil {
+		c.sess.Fail()
+	}
+	if kind != 'Q' && err != nil {
+		c.skipping, c.owed = true, true
+	}
+	if err := c.report(err); err != nil || kind != 'Q' {
+		return err
+	}
+	return c.ready()
+}
