@@ -370,7 +370,7 @@ func (s *Sim) linkFunctions() (all []steer.Function) {
 // places reads a group such as 2, [1,2], '{1,2}' or 'clients, storage 3'.
 func (s *Sim) places(a *steer.Args, param string) (group []Endpoint) {
 	for place := range strings.SplitSeq(strings.Trim(strings.ToLower(a.Text(param)), "[]{} "), ",") {
-		place = strings.Join(strings.Fields(place), " ")
+		place = strings.Join(strings.Fields(strings.Trim(place, `" `)), " ")
 		word := strings.TrimRight(place, "0123456789")
 		number, err := strconv.Atoi(place[len(word):])
 		switch word = strings.TrimSpace(word); {

@@ -24,7 +24,7 @@ func TestFaultsBySQL(t *testing.T) {
 	casesInBothModes(t, map[string]func(*testing.T, *simnode.Sim){
 		"kill and heal": killAndHealBySQL, "lost reply": loseCommitReplyBySQL, "selectors": selectorsBySQL, "own node": ownNodeBySQL,
 		"transactions": steeringInTransactions, "refusals": steeringRefuses,
-		"no trace": steeringLeavesNoTrace, "driver": steeringByTheDriver,
+		"no trace": steeringLeavesNoTrace, "driver": steeringByTheDriver, "among other commands": steeringAmongCommands,
 	})
 }
 
@@ -142,6 +142,35 @@ func steeringInTransactions(t *testing.T, sim *simnode.Sim) {
 	}
 }
 
+func steeringAmongCommands(t *testing.T, sim *simnode.Sim) {
+	for _, judged := range []bool{false, true} {
+		conn := simbed.Connect(t, sim, 1)
+		if simbed.Exec(t, conn, "delete from t"); judged {
+			armed(t)(sim.CutAfter(simnode.Commits().Nth(99), 1))
+		}
+		results, err := conn.PgConn().Exec(t.Context(),
+			"insert into t values (1); table simnode.nodes; select simnode.thaw(2);; table t; select 1; select simnode.thaw(2) -- end").ReadAll()
+		require.NoError(t, err)
+		var tags []string
+		for _, r := range results {
+			tags = append(tags, r.CommandTag.String())
+		}
+		require.Equal(t, []string{"INSERT 0 1", "SELECT 3", "SELECT 1", "SELECT 1", "SELECT 1", "SELECT 1"}, tags)
+		require.Equal(t, "23505", stateOf(conn, "insert into t values (1); select simnode.kill(2)"))
+		require.Equal(t, "40001", stateOf(conn, "begin; insert into t values (2); select simnode.reject_commits(); commit"))
+		require.Equal(t, "40001", stateOf(conn, "select simnode.reject_commits(); insert into t values (2); select simnode.kill(2)"))
+		require.Equal(t, "1", simbed.Value(t, conn, "select count(*) from t"))
+
+		_, err = conn.Prepare(t.Context(), "pdo_1", "table simnode.nodes")
+		require.NoError(t, err)
+		simbed.Exec(t, conn, "DEALLOCATE pdo_1")
+		require.Equal(t, "26000", stateOf(conn, "DEALLOCATE pdo_1"))
+
+		require.Equal(t, "cut", stateOf(conn, "select simnode.cut_after('insert%'); insert into t values (3); select simnode.kill(2)"))
+		require.Equal(t, simnode.StateRunning, sim.Node(2).Status().State)
+	}
+}
+
 func steeringRefuses(t *testing.T, sim *simnode.Sim) {
 	conn := simbed.Connect(t, sim, 1)
 	for sql, want := range map[string]string{
@@ -158,7 +187,6 @@ func steeringRefuses(t *testing.T, sim *simnode.Sim) {
 		"select simnode.partition('1', 'moon')":                  `22023 there is no place "moon"`,
 		"select simnode.undo(0)":                                 "22023 there is no fault 0",
 		"select * from simnode.nodes, t":                         "42P01",
-		"select 1; select simnode.kill(2)":                       "0A000 a statement that names the schema simnode can't follow",
 		"select * into x from simnode.nodes":                     "25006",
 		"select set_config('call.99', '', true), simnode.heal()": "0A000",
 	} {
@@ -179,6 +207,8 @@ func steeringRefuses(t *testing.T, sim *simnode.Sim) {
 		assert.Equal(t, "42501", stateOf(conn, "select simnode.thaw($1)", mode, 2))
 		assert.Equal(t, "42501", stateOf(conn, "table simnode.faults", mode))
 	}
+	simbed.Exec(t, conn, "reset role; select simnode.thaw(2)")
+	assert.Equal(t, "42501", stateOf(conn, "set role clerk; select simnode.kill(2)"))
 	simbed.Exec(t, conn, "reset role")
 	require.Empty(t, simbed.Value(t, conn, activeKinds))
 }
@@ -215,7 +245,7 @@ func TestEachFaultHasAFunction(t *testing.T) {
 		var kinds []string
 		for _, call := range []string{
 			"set_lag(2, '1s')", "set_max_connections(2, 0)", "freeze(2)", "isolate(2)", "partition(array[1], array[2, 3])",
-			"partition_one_way('storage 2, head 1', 1)", "set_latency(1, 2, '5ms', jitter => '1ms')", "set_loss('{1,2}', 'storage', 0.5)",
+			"partition_one_way('storage 2, head 1', 1)", "set_latency(1, 2, '5ms', jitter => '1ms')", "set_loss('{\"1\",2}', 'storage', 0.5)",
 			"kill_head()", "freeze_head(2)", "isolate_head(3)", "stop_storage(1)", "stop_az(2)", "stop_az(3)",
 			"slow_storage(4, '1s')", "fail_storage(4, 1)",
 		} {

@@ -149,7 +149,9 @@ func (r *relayed) reply(messages ...[]byte) error {
 		return seam.ErrCut
 	}
 	for _, m := range messages {
-		_, _ = r.out.Write(m) // an error stays with the writer
+		if len(m) > 0 && !r.spares(m[0]) {
+			_, _ = r.out.Write(m) // an error stays with the writer
+		}
 	}
 	return r.out.Flush()
 }

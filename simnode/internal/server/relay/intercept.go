@@ -92,7 +92,7 @@ func (r *relayed) drain() (skipped bool, err error) {
 	}
 	r.writing.Lock()
 	r.writing.Unlock() //nolint:staticcheck // now the last answer is written
-	_ = r.flush() // an error stays with the writer
+	_ = r.flush()      // an error stays with the writer
 	return skipped, nil
 }
 

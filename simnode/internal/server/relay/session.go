@@ -98,10 +98,13 @@ type relayed struct {
 	early    atomic.Bool                             // only relay has asked for the answers that come now, so they stay in out
 	withheld atomic.Bool                             // out ends with something that the seam must hear first
 
-	tap       *seam.Tap // set before the first ReadyForQuery
-	agenda    agenda
-	superuser atomic.Bool
-	standing  standing // the answering goroutine's, and the other's while the agenda is empty
+	tap      *seam.Tap // set before the first ReadyForQuery
+	agenda   agenda
+	standing standing // the answering goroutine's, and the other's while the agenda is empty
+
+	superuser atomic.Bool // the session's role is one
+	interim   atomic.Bool // the server answers only the beginning of the client's Query
+	erred     atomic.Bool // the client has got an error for that
 
 	mu      sync.Mutex
 	turns   int  // guarded by mu: how often the server still has to say ReadyForQuery
@@ -264,7 +267,7 @@ func (r *relayed) answer(m *message) error {
 
 // tell writes a message of the server to the client, if that may still hear it.
 func (r *relayed) tell(m *message) error {
-	if muted := r.muted.Load(); muted != nil && !muted.hears(m, r.out) {
+	if muted := r.muted.Load(); r.spares(m.kind) || muted != nil && !muted.hears(m, r.out) {
 		_, err := io.CopyN(io.Discard, r.down.r, m.more)
 		return err
 	}

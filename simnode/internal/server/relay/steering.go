@@ -5,6 +5,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/anywriter/anywriter/internal/stmtclass"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/server/seam"
 )
@@ -13,7 +14,10 @@ import (
 type Steering interface {
 	// Claims reports whether a message is about such a statement. It must see every message.
 	Claims(kind byte, body []byte) bool
-	// Answer carries out a claimed message in a session with that status. said is for the client,
+	// Lead gives the other commands with which a claimed Query begins, and what follows them; "" if
+	// there are none.
+	Lead(query []byte) (lead, rest string)
+	// Answer carries out any other claimed message in a session with that status. said is for the client,
 	// also before an error, and is valid until the next call. rest is the end of a Query that is yet to run.
 	Answer(ctx context.Context, kind byte, body []byte, status byte, superuser bool) (said []byte, rest string, err error)
 	// Due reports whether the end of the exchange must go through Conclude.
@@ -38,6 +42,11 @@ func (r *relayed) steer(m *message) (done bool, err error) {
 		*m = message{}
 		return true, err
 	}
+	if m.kind == 'Q' {
+		if lead, rest := r.client.Steering.Lead(m.body()); lead != "" {
+			return r.leadUpTo(m, lead, rest)
+		}
+	}
 	var said []byte
 	var rest string
 	refusal := r.while(func(ctx context.Context) (err error) {
@@ -57,12 +66,46 @@ func (r *relayed) steer(m *message) (done bool, err error) {
 		return true, r.refuse(m, refusal)
 	case rest != "":
 		m.raw = encode(&pgproto3.Query{String: rest})
+		return r.steer(m)
 	case m.kind == 'Q': // the server says that it is ready
 		m.kind, m.raw = 'S', encode(&pgproto3.Sync{})
 	default:
 		*m = message{}
 	}
 	return m.raw == nil, nil
+}
+
+// leadUpTo passes the commands before a control statement on as a Query of their own. Unless they
+// fail, it is then steer for the rest.
+func (r *relayed) leadUpTo(m *message, lead, rest string) (done bool, err error) {
+	if r.midway || stmtclass.Classify(lead).CopyIn {
+		return true, r.refuse(m, sqlerr.New("0A000", "a statement that names the schema simnode needs a query string of its own here"))
+	}
+	r.interim.Store(true)
+	r.erred.Store(false)
+	if err = r.request(&message{kind: 'Q', raw: encode(&pgproto3.Query{String: lead})}); err == nil {
+		_, err = r.drain()
+	}
+	r.interim.Store(false)
+	switch {
+	case err != nil:
+		return true, err
+	case r.muted.Load() != nil:
+		return true, seam.ErrCut
+	case r.erred.Load():
+		m.kind, m.raw = 'S', encode(&pgproto3.Sync{})
+		return false, nil
+	}
+	m.raw = encode(&pgproto3.Query{String: rest})
+	return r.steer(m)
+}
+
+// spares reports whether the client doesn't get a message of this kind, and notes an error for leadUpTo.
+func (r *relayed) spares(kind byte) bool {
+	if kind == 'E' {
+		r.erred.Store(true)
+	}
+	return kind == 'Z' && r.interim.Load()
 }
 
 // steered carries out the faults that wait for the end of an exchange, if m has ended one.

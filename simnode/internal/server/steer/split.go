@@ -6,7 +6,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/grammar"
 )
 
@@ -32,36 +31,29 @@ func Mentions(message []byte) bool {
 	}
 }
 
-// Split divides a text into the control statements with which it begins, and the rest. Either is ""
-// if there is none. Blanks stand for the first part in the second, so that the positions of errors
-// hold. The error says that a control statement follows another statement.
-func (d *Desk) Split(sql string) (control, rest string, err error) {
+// Split cuts a text where control statements and other commands meet for the first time. control
+// tells of which sort first is. Blanks stand for first in rest, so that the positions of errors
+// hold; rest is "" if all commands are of one sort.
+func (d *Desk) Split(sql string) (first string, control bool, rest string) {
 	tokens, err := grammar.Tokens(sql)
 	if err != nil {
-		return "", sql, nil // the client's own session says what is wrong
+		return sql, false, "" // the client's own session says what is wrong
 	}
-	end, others := 0, false
-	for len(tokens) > 0 {
+	for end := 0; len(tokens) > 0; {
 		n := slices.IndexFunc(tokens, func(t grammar.Token) bool { return is(t, ";") })
 		command, behind := tokens, len(sql)
 		if tokens = nil; n >= 0 {
 			command, tokens, behind = command[:n], command[n+1:], command[n].End
 		}
-		switch {
-		case len(command) == 0:
-		case !d.controls(command):
-			others = true
-		case others:
-			return "", "", sqlerr.New("0A000", "a statement that names the schema simnode can't follow another in one query string").
-				WithHint("Send it first, or by itself.")
-		default:
-			end = behind
+		if len(command) == 0 {
+			continue
 		}
+		if end > 0 && d.controls(command) != control {
+			return sql[:end], control, strings.Repeat(" ", utf8.RuneCountInString(sql[:end])) + sql[end:]
+		}
+		control, end = d.controls(command), behind
 	}
-	if end > 0 && !others {
-		return sql, "", nil
-	}
-	return sql[:end], strings.Repeat(" ", utf8.RuneCountInString(sql[:end])) + sql[end:], nil
+	return sql, control, ""
 }
 
 // controls reports whether a command is a query that calls a function of the schema or reads one of

@@ -3,6 +3,7 @@ package wire
 import (
 	"bytes"
 	"context"
+	"regexp"
 	"strings"
 	"time"
 
@@ -44,7 +45,8 @@ func (s *steering) Claims(kind byte, data []byte) bool {
 	second, _ := cut(rest)
 	switch kind {
 	case 'Q':
-		return s.controls(first)
+		_, deallocates := s.deallocated(first)
+		return deallocates || s.controls(first)
 	case 'P':
 		delete(s.names, target{'S', string(first)})
 		return s.controls(second)
@@ -63,8 +65,31 @@ func (s *steering) controls(sql []byte) bool {
 	if !steer.Mentions(sql) {
 		return false
 	}
-	control, _, err := s.client.cfg.Steer.Split(string(sql))
-	return control != "" || err != nil
+	_, control, rest := s.client.cfg.Steer.Split(string(sql))
+	return control || rest != ""
+}
+
+var deallocate = regexp.MustCompile(`(?i)^\s*deallocate\s+(?:prepare\s+)?"?([^\s";]+)"?[\s;]*$`)
+
+// deallocated gives the control statement that a text deallocates, as PHP does after each use.
+func (s *steering) deallocated(sql []byte) (statement target, ok bool) {
+	if len(s.names) == 0 {
+		return target{}, false
+	}
+	if found := deallocate.FindSubmatch(sql); found != nil {
+		statement = target{'S', string(found[1])}
+	}
+	return statement, s.names[statement]
+}
+
+// Lead implements relay.Steering.
+func (s *steering) Lead(query []byte) (lead, rest string) {
+	sql, _ := cut(query)
+	lead, control, rest := s.client.cfg.Steer.Split(string(sql))
+	if control || rest == "" {
+		return "", ""
+	}
+	return lead, rest
 }
 
 // Answer implements relay.Steering.
@@ -116,10 +141,10 @@ func (s *steering) carryOut(kind byte, data []byte) (rest string, err error) {
 	name := string(first)
 	switch kind {
 	case 'Q':
-		control, rest, err := s.client.cfg.Steer.Split(name)
-		if err != nil {
-			return "", err
+		if statement, ok := s.deallocated(first); ok {
+			delete(s.names, statement)
 		}
+		control, _, rest := s.client.cfg.Steer.Split(name)
 		return rest, s.sess.Query(s.aside.ctx, control, s.aside.out)
 	case 'P':
 		s.sess.CloseStatement(name) // DEALLOCATE ALL goes to the client's own session
@@ -173,6 +198,11 @@ func (s *steering) close() {
 
 // steer carries out a message that steering claims. An error fails the client's own transaction.
 func (c *conn) steer(kind byte, data []byte) error {
+	if kind == 'Q' {
+		if lead, rest := c.steering.Lead(data); lead != "" {
+			return c.leadUpTo(lead, rest)
+		}
+	}
 	role, ok := c.sess.(interface{ Superuser() bool })
 	said, rest, err := c.steering.Answer(c.ctx, kind, data, c.sess.Status(), ok && role.Superuser())
 	c.out.buf = append(c.out.buf, said...)
@@ -189,4 +219,20 @@ func (c *conn) steer(kind byte, data []byte) error {
 		return err
 	}
 	return c.ready()
+}
+
+// leadUpTo carries out the commands before a control statement as a Query of their own, and goes on
+// with the rest unless they fail.
+func (c *conn) leadUpTo(lead, rest string) error {
+	c.beginCall('Q')
+	c.concerns(lead)
+	failure := c.sess.Query(c.ctx, lead, c.out)
+	if err := c.report(failure); err != nil {
+		return err
+	}
+	if failure != nil || c.out.muted != nil {
+		return c.ready()
+	}
+	c.tap.Idle(c.sess.Status())
+	return c.dispatch('Q', append([]byte(rest), 0))
 }
