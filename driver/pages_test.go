@@ -17,7 +17,7 @@ func TestPagesShowCompiledCode(t *testing.T) {
 	var sources []string
 	for _, pattern := range []string{
 		"../cluster/otel/example_test.go", "../cluster/metrics/*/example_test.go",
-		"example*_test.go", "../*/example*_test.go", "../internal/apps/*_test.go",
+		"example*_test.go", "../*/example*_test.go", "../simnode/*/example*_test.go", "../internal/apps/*_test.go",
 	} {
 		paths, err := filepath.Glob(pattern)
 		require.NoError(t, err)

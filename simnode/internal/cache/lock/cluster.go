@@ -15,8 +15,8 @@ type Cluster struct {
 	mu     sync.Mutex // guards the managers, their owners and their sessions too
 	wide   *Manager   // has the keys that hold on all nodes
 	nodes  []*Manager
-	stamps [stampSlots]*stamp
-	fences uint64 // how many fence keys were given out
+	stamps []*stamp // nil until a key needs one: many tables never do
+	fences uint64   // how many fence keys were given out
 	chores []*Chore
 	latest txlog.LSN     // includes the commits of all sessions that have left a chore
 	news   chan struct{} // gets a value with a new chore; has room for one
@@ -54,6 +54,9 @@ func (c *Cluster) stampOf(key string) *stamp {
 	hash := uint32(2166136261) // FNV-1a: the same in every run
 	for i := range len(key) {
 		hash = (hash ^ uint32(key[i])) * 16777619
+	}
+	if c.stamps == nil {
+		c.stamps = make([]*stamp, stampSlots)
 	}
 	at := &c.stamps[hash%stampSlots]
 	if *at == nil {

@@ -1,8 +1,10 @@
 package setting
 
 import (
+	"maps"
 	"slices"
 	"strings"
+	"sync"
 )
 
 // Definition is what is known of one setting. check gives a value its canonical
@@ -59,14 +61,21 @@ const (
 
 // NewCatalogue builds the definitions; identity is that of the node.
 func NewCatalogue(clusterID, nodeID, version string) Catalogue {
-	c := Catalogue{}
-	for _, group := range [][]Definition{effective(), fixed(clusterID, nodeID, version), ineffective(), standard()} {
-		for _, d := range group {
-			c[strings.ToLower(d.Name)] = &d
-		}
+	c := maps.Clone(common())
+	for _, d := range fixed(clusterID, nodeID, version) {
+		c.add(d)
 	}
 	return c
 }
+
+// common has the definitions that all nodes share. Building them would be half of a node's start.
+var common = sync.OnceValue(func() Catalogue {
+	c := Catalogue{}
+	for _, d := range slices.Concat(effective(), ineffective(), standard()) {
+		c.add(d)
+	}
+	return c
+})
 
 // WithNodes adds simnode.nodes to c and returns c.
 func (c Catalogue) WithNodes() Catalogue {
