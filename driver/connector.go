@@ -23,6 +23,8 @@ type Connector struct {
 
 	signs signs     // of its handles
 	used  sync.Once // Connect was called
+	// orphaned closes the cluster if the connector becomes garbage without Close. Set under used.
+	orphaned runtime.Cleanup
 }
 
 var _ driver.Connector = (*Connector)(nil)
@@ -47,7 +49,7 @@ func (c *Connector) Connect(ctx context.Context) (driver.Conn, error) {
 	c.used.Do(func() {
 		// A wrapper of this connector may have no Close, so that sql.DB doesn't close it. An
 		// open DB is never garbage, so the cluster is closed in time.
-		runtime.AddCleanup(c, func(cluster *cluster.Cluster) { go cluster.Close() }, opened) // ends within seconds: no lease is left
+		c.orphaned = runtime.AddCleanup(c, func(cluster *cluster.Cluster) { go cluster.Close() }, opened) // ends within seconds: no lease is left
 	})
 	return &conn{cluster: opened, session: opened.NewSession(), opener: c, bracket: c.signs.bracket()}, nil
 }
@@ -115,6 +117,10 @@ func (c *Connector) Close() error {
 	opened, handles := c.cluster, c.handles
 	c.closed.Store(true)
 	c.mu.Unlock()
+	// The cleanup holds the cluster, and with it all that a callback of the configuration refers to.
+	// If that is the sql.DB, neither would ever be freed.
+	c.used.Do(func() {})
+	c.orphaned.Stop()
 	switch {
 	case opened == nil:
 	case handles > 0:
