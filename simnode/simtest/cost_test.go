@@ -3,10 +3,12 @@ package simtest_test
 import (
 	"fmt"
 	"runtime"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/longtest"
@@ -75,29 +77,27 @@ func BenchmarkFreshCopy(b *testing.B) {
 	}
 }
 
-// TestMemoryIsFlat runs 10,000 tests that write, and of which every third uses a socket.
+// TestMemoryIsFlat runs 10,000 tests that write, by each kind of connection, three at a time.
 func TestMemoryIsFlat(t *testing.T) {
 	longtest.Skip(t)
+	const update = "update orders set customer = 0 where id = 7"
 	schema := sqlText(shop(1_000))
+	ways := []func(*simtest.DB) error{
+		func(db *simtest.DB) error { _, err := db.SQL().Exec(update); return err },
+		func(db *simtest.DB) error { _, err := db.Pool().Exec(t.Context(), update); return err },
+		func(db *simtest.DB) error { return execOn(t.Context(), db.DSN(), update) },
+	}
 	heapAfter := func(tests int) int64 {
-		for i := range tests {
-			test := runInner(t, func(t testing.TB) {
-				db, sql := simtest.New(t, schema), "update orders set customer = 0 where id = 7"
-				var err error
-				switch i % 3 {
-				case 0:
-					_, err = db.SQL().Exec(sql)
-				case 1:
-					_, err = db.Pool().Exec(t.Context(), sql)
-				default:
-					err = execOn(t.Context(), db.DSN(), sql)
-				}
-				if err != nil {
-					t.Error(err)
+		var all sync.WaitGroup
+		for _, write := range ways {
+			all.Go(func() {
+				for i := 0; i < tests && !t.Failed(); i += len(ways) {
+					test := runInner(t, func(inner testing.TB) { assert.NoError(t, write(simtest.New(inner, schema))) })
+					assert.False(t, test.failed, test.log.String())
 				}
 			})
-			require.False(t, test.failed, test.log.String())
 		}
+		all.Wait()
 		var stats runtime.MemStats
 		runtime.GC()
 		runtime.GC() // for sync.Pool

@@ -154,6 +154,9 @@ func (db *DB) Dial(ctx context.Context, network, addr string) (net.Conn, error) 
 func (db *DB) end() {
 	t := db.t
 	t.Helper()
+	if err := db.Sim.Unfired(); err != nil {
+		t.Error(err)
+	}
 	faults := db.faults()
 	statements := db.journal.String()
 	// The cluster goes first: a client would wait for a node that is frozen or cut off.

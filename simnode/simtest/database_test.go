@@ -181,3 +181,13 @@ func TestTheLogHasNoProbes(t *testing.T) {
 		})
 	}
 }
+
+func TestAFaultThatNeverFiresFailsTheTest(t *testing.T) {
+	test := runInner(t, func(t testing.TB) {
+		db := simtest.New(t, items)
+		db.Sim.Node(1).Fail(simnode.Statements("delete from item"), "53100", 1)
+		_, _ = db.Pool().Exec(t.Context(), "delete from items")
+	})
+	require.True(t, test.failed)
+	require.Contains(t, test.log.String(), "delete from items")
+}

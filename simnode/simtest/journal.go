@@ -117,6 +117,9 @@ func (db *DB) faults() string {
 	if db.attempts != nil {
 		lines = append(lines, fmt.Sprintf("FailFirstAttempts is on, and has failed %d commits with 40001", db.attempts.failures()))
 	}
+	for _, fault := range db.Sim.Injections() {
+		lines = append(lines, fault.String())
+	}
 	for _, e := range db.Sim.Events() {
 		if !slices.Contains([]string{"phase", "lease", "lease-lost"}, e.Kind) { // each start has these
 			events = append(events, e.String())

@@ -98,6 +98,10 @@ func TestRunTxRunsEachClosureTwice(t *testing.T) {
 				call(i)
 			}
 			together(call)
+			if fence == "table" { // the resolver of a lost COMMIT works too
+				_, err := db.Sim.DropCommitReply(simnode.AfterCommit, 1)
+				require.NoError(t, err)
+			}
 			call(0)
 			var sum int
 			require.NoError(t, db.SQL().QueryRow("select sum(n) from items").Scan(&sum))
