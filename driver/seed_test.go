@@ -180,6 +180,27 @@ func TestSeedRepeatsARunWithLostCommits(t *testing.T) {
 	require.Equal(t, run(nil), run(func(c net.Conn) net.Conn { return stalling{c} }))
 }
 
+// Pauses bring probes and pings, which are no statements of the program.
+func TestSeedRepeatsSharesWhateverThePauses(t *testing.T) {
+	run := func(pause time.Duration) (failed []bool) {
+		virtualtime.Test(t, func(t *testing.T) {
+			sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Seed: 2})
+			db := openSeeded(t, sim, nil)
+			_, err := sim.Fail(simnode.Statements("%").Share(0.3), "22012", 0)
+			require.NoError(t, err)
+			for range 30 {
+				_, err := db.Exec("select 1")
+				failed = append(failed, err != nil)
+				<-time.After(pause)
+			}
+		})
+		return failed
+	}
+	failed := run(0)
+	require.Contains(t, failed, true)
+	require.Equal(t, failed, run(1500*time.Millisecond))
+}
+
 func TestSeedLeavesANamedBalancerAlone(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		sim := drivertest.StartSim(t, simnode.Config{InMemory: true, Seed: 1})
