@@ -56,6 +56,8 @@ var pure = []string{
 	"balancer", "cluster/internal/topology/role", "internal/outcome", "internal/sqlstate", "internal/stmtclass",
 	"simnode/internal/quorum/message", "simnode/internal/quorum/certify", "simnode/internal/quorum/origin",
 	"simnode/internal/storage/volume", "simnode/internal/quorum/member",
+	"simnode/explore/internal/record", "simnode/explore/internal/search", "simnode/explore/internal/mask",
+	"simnode/explore/internal/oracle", "simnode/explore/internal/explain", "simnode/explore/report",
 }
 
 var impureImports = []string{"net", "os", "os/exec", "syscall", "sync", "database/sql", "math/rand"}

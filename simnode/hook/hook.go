@@ -40,8 +40,8 @@ type Set struct {
 	// BeforeCommit decides what happens to a transaction that has written or locked something and
 	// is about to commit. Code and CutBefore roll it back.
 	BeforeCommit func(context.Context, Session) Action
-	// AfterCommit is called when such a commit is decided, before its client hears of it. Of the
-	// answer only CutAfter counts.
+	// AfterCommit is called when such a commit is decided, or when a deferred check has refused it,
+	// before its client hears of it. Of the answer only CutAfter counts.
 	AfterCommit func(Session, Commit) Action
 }
 
@@ -100,7 +100,7 @@ type Result struct {
 	// OneSnapshot is set if the statement has run in a REPEATABLE READ or SERIALIZABLE transaction.
 	OneSnapshot bool
 	// Accesses is what it has read, locked or tried to lock, also if it has failed, and the
-	// advisory locks that it has released. It needs Set.Detailed.
+	// locks that it has released. It needs Set.Detailed.
 	Accesses []Access
 }
 
@@ -116,7 +116,7 @@ type Commit struct {
 	// Changes is what it has done to the rows of tables that aren't temporary. It needs
 	// Set.Detailed.
 	Changes []Change
-	// Schema is set instead of Changes if it has changed the schema or truncated a table. Sim.Dump
+	// Schema is set instead of Changes if it has changed the schema. Sim.Dump
 	// tells the rows then. It needs Set.Detailed.
 	Schema bool
 }

@@ -94,7 +94,7 @@ type Step struct {
 // Copy tells how a copy of the program has ended.
 type Copy struct {
 	Number int `json:"number"`
-	// Status is "success", "error" or "no end".
+	// Status is "success", "error", "no end" or "not started".
 	Status string `json:"status"`
 	Result string `json:"result,omitempty"`
 	Error  string `json:"error,omitempty"`

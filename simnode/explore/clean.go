@@ -1,0 +1,184 @@
+package explore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/anywriter/anywriter/internal/fence"
+	"github.com/anywriter/anywriter/simnode"
+	"github.com/anywriter/anywriter/simnode/explore/internal/explain"
+	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
+	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/explore/report"
+)
+
+// prepare loads the schema and makes the clean run: without a fault, one copy after the other.
+func (e *exploration) prepare(empty database) (clean *record.Run, err error) {
+	e.phase = "the clean run"
+	moves, all, err := e.load(empty)
+	if err != nil {
+		return nil, err
+	}
+	if clean, err = e.perform(record.Clean(len(e.Programs))); err != nil {
+		return nil, err
+	}
+	if err := e.usable(clean); err != nil {
+		return nil, err
+	}
+	ignored, err := e.ignored(clean)
+	if err != nil {
+		return nil, err
+	}
+	e.stage.Usual = max(1, len(clean.Statements))
+	e.masks = mask.New(e.database.Rows(), ignored)
+	e.masks.Unmoved = func(string) bool { return true }
+	e.oracle = &oracle.Oracle{Masks: e.masks, AllOrNothing: e.AllOrNothing, NoContention: e.NoContention}
+	e.oracle.Refer(clean)
+	if v, _ := e.oracle.Judge(clean); v.Kind != "" && v.Kind != report.Invariant { // it needs no masks
+		return clean, nil
+	}
+	if clean, err = e.refer(clean.Plan); err != nil {
+		return nil, err
+	}
+	allMoved, err := e.moveSequences(moves, clean)
+	if err != nil {
+		return nil, err
+	}
+	known := e.tables(nil)
+	e.masks.Ranges, e.masks.Unmoved = e.ranges, func(table string) bool { return !all || !allMoved || known[table] == nil }
+	e.oracle.Forget()
+	if _, err := e.refer(clean.Plan); err != nil {
+		return nil, err
+	}
+	return e.refer(clean.Plan)
+}
+
+// load makes the database that runs begin with, and finds a range for each of its sequences.
+func (e *exploration) load(empty database) (moves []move, all bool, err error) {
+	e.database, err = empty.derive(e.ctx, func(sim *simnode.Sim) error {
+		if e.Init != nil {
+			if err := e.visit(sim, e.Init); err != nil {
+				return err
+			}
+		}
+		return e.visit(sim, func(ctx context.Context, url string) (err error) {
+			moves, all, err = movesOf(ctx, url)
+			return err
+		})
+	})
+	return moves, all, err
+}
+
+func (e *exploration) visit(sim *simnode.Sim, visitor func(context.Context, string) error) error {
+	return e.stage.Visit(e.ctx, sim, func(ctx context.Context, url string) (string, error) { return "", visitor(ctx, url) })
+}
+
+func panicked(run *record.Run) bool {
+	return slices.ContainsFunc(run.Copies, func(c record.Copy) bool { return c.Status == record.Panicked })
+}
+
+// usable says why nothing can be compared with a clean run. A copy may fail in it, as the second one
+// does that books the same seat, if it succeeds alone.
+func (e *exploration) usable(clean *record.Run) error {
+	if clean.SelfLocked || panicked(clean) {
+		return nil
+	}
+	where := e.option("the URL that it is given", "DATABASE_URL")
+	for i, c := range clean.Copies {
+		who := "the program"
+		if len(clean.Copies) > 1 {
+			who = fmt.Sprintf("copy %d", i+1)
+		}
+		if c.Status == record.Failed && i > 0 {
+			alone, err := e.perform(record.Plan{Serial: []int{i + 1}})
+			if err != nil {
+				return err
+			}
+			c = alone.Copies[i]
+		}
+		switch {
+		case c.Status == record.Stopped && !c.Connected:
+			return fmt.Errorf("%s never connects: it was stopped after %v. It must use %s; %s gives it more time", who, e.Timeout, where, e.option("Timeout", "--timeout"))
+		case c.Status == record.Stopped:
+			return fmt.Errorf("%s never ends in the clean run, and was stopped: %s; %s gives it more time", who, clean.Hang, e.option("Timeout", "--timeout"))
+		case c.Status == record.Failed && !c.Connected:
+			return fmt.Errorf("the clean run fails, and %s never connects to %s: %s", who, where, c.Error)
+		case c.Status == record.Failed:
+			return fmt.Errorf("the clean run fails, without any fault: %s: %s", who, c.Error)
+		}
+	}
+	if !slices.ContainsFunc(clean.Copies, func(c record.Copy) bool { return c.Connected }) {
+		return fmt.Errorf("the program never connects, so there is nothing to explore: it must use %s", where)
+	}
+	return nil
+}
+
+// tables returns the columns of each table that the database begins with, or that a run has made.
+func (e *exploration) tables(run *record.Run) map[string][]string {
+	rows := []record.Delta{e.database.Rows()}
+	if run != nil {
+		for _, commit := range run.Commits {
+			rows = append(rows, commit.Rows)
+		}
+	}
+	tables := map[string][]string{}
+	for _, delta := range rows {
+		for _, row := range delta {
+			if table, column, ok := row.Defines(); ok {
+				tables[table] = append(tables[table], column)
+			}
+		}
+	}
+	return tables
+}
+
+// ignored checks the names to ignore, and returns them as the masks want them.
+func (e *exploration) ignored(clean *record.Run) ([]string, error) {
+	tables := e.tables(clean)
+	known := func(name string) bool {
+		dot := strings.LastIndexByte(name, '.')
+		return tables[name] != nil || dot > 0 && slices.Contains(tables[name[:dot]], name[dot+1:])
+	}
+	names := []string{fence.DefaultTable} // the driver writes there when it resolves a lost commit
+	for _, given := range e.Ignore {
+		name := strings.TrimSpace(given)
+		spellings := []string{name, strings.TrimPrefix(name, "public."), strings.TrimPrefix(strings.ToLower(name), "public.")}
+		i := slices.IndexFunc(spellings, known)
+		if i < 0 {
+			return nil, fmt.Errorf("%s names %q, which is no table and no table.column; the tables are: %s",
+				e.option("Ignore", "--ignore"), given, strings.Join(slices.Sorted(maps.Keys(tables)), ", "))
+		}
+		names = append(names, spellings[i])
+	}
+	return names, nil
+}
+
+// errNotRepeatable begins the error for a program whose clean runs differ.
+var errNotRepeatable = errors.New("the clean run isn't repeatable")
+
+// refer makes a run that others are compared with. If its plan has run before, both must end alike.
+func (e *exploration) refer(plan record.Plan) (*record.Run, error) {
+	run, err := e.perform(plan)
+	if err != nil {
+		return nil, err
+	}
+	d, repeats := e.oracle.Refer(run)
+	if repeats {
+		return run, nil
+	}
+	what := explain.Difference(d)
+	switch {
+	case what != "":
+		what = "between two runs " + mask.MoveBack(what, e.masks.Ranges) + "; " + e.option("Ignore", "--ignore") + " names tables and columns that may differ"
+	case len(d.Results) > 0:
+		what = "two runs have results that differ in more than times and random values"
+	default:
+		what = "it succeeds in one run and fails in another"
+	}
+	return nil, fmt.Errorf("%w: %s. Each run must begin afresh, with nothing kept outside the database", errNotRepeatable, what)
+}

@@ -1,0 +1,8 @@
+// Package mask compares what two runs have left, apart from what differs between any two runs:
+// times, random ids, the values of sequences, and what the user ignores.
+//
+// It learns from repeated runs which tokens of a column vary, and hides only those. A hidden id is
+// named by the rows in which it stands, so a reference to the wrong row still shows.
+//
+// It is pure, and doesn't know what a difference means. Open masks.go first, then form.go.
+package mask

@@ -1,0 +1,200 @@
+package mask
+
+import (
+	"cmp"
+	"fmt"
+	"hash/fnv"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/hook"
+)
+
+// Difference is what one outcome has and its reference hasn't, and the reverse.
+type Difference struct {
+	// Extra has the rows that only the run has, Missing those that only the reference has. Their
+	// counts are positive, and ignored columns are left out.
+	Extra, Missing []record.Row
+	// Results has the copies whose results differ.
+	Results []int
+}
+
+// Size is 0 if there is no difference.
+func (d Difference) Size() int { return len(d.Extra) + len(d.Missing) + len(d.Results) }
+
+// Compare returns how an outcome differs from a reference.
+func (m *Masks) Compare(run, reference Outcome) Difference { return m.compare(run, reference, false) }
+
+// Repeats reports whether two outcomes of one plan are equal. A time that the first run has written
+// may be that of the initial data by chance, so all times that vary are hidden.
+func (m *Masks) Repeats(a, b Outcome) Difference { return m.compare(a, b, true) }
+
+func (m *Masks) compare(run, reference Outcome, anyTime bool) Difference {
+	sameCount := func(a, b record.Row) bool { return a.Count == b.Count }
+	if maps.EqualFunc(run.Rows, reference.Rows, sameCount) && maps.Equal(run.Results, reference.Results) {
+		return Difference{}
+	}
+	a, b := m.lines(run, anyTime), m.lines(reference, anyTime)
+	m.hideUnmoved(a, b)
+	// Names spread one difference to all rows that refer to each other, so they come last.
+	if d := subtract(a, b, nil, nil); d.Size() > 0 {
+		return d
+	}
+	rowsOf := func(lines []line) []line {
+		return slices.DeleteFunc(slices.Clone(lines), func(l line) bool { return l.copy != 0 })
+	}
+	if d := subtract(a, b, names(rowsOf(a)), names(rowsOf(b))); len(d.Extra)+len(d.Missing) > 0 {
+		return d
+	}
+	d := subtract(a, b, names(a), names(b))
+	d.Extra, d.Missing = nil, nil
+	return d
+}
+
+// line is a row or a result in pieces.
+type line struct {
+	row    record.Row
+	copy   int       // of a result
+	values [][]piece // nil for NULL
+}
+
+func (m *Masks) lines(o Outcome, anyTime bool) (lines []line) {
+	for _, row := range m.withoutIgnored(o.Rows).Sorted() {
+		l := line{row: row}
+		for i, v := range row.Values {
+			var pieces []piece
+			if !v.Null {
+				pieces = append([]piece{{}}, m.pieces(columnName(row.Table, i), v.Text, anyTime)...)
+			}
+			l.values = append(l.values, pieces)
+		}
+		lines = append(lines, l)
+	}
+	for _, number := range slices.Sorted(maps.Keys(o.Results)) {
+		l := line{row: record.Row{Table: &hook.Table{Name: resultColumn + strconv.Itoa(number)}, Count: 1}, copy: number}
+		for text := range strings.SplitSeq(o.Results[number], "\n") {
+			l.values = append(l.values, m.pieces(resultColumn, text, anyTime))
+		}
+		lines = append(lines, l)
+	}
+	return lines
+}
+
+func (m *Masks) withoutIgnored(rows record.Delta) record.Delta {
+	kept := record.Delta{}
+	for _, row := range rows {
+		if m.ignored[row.Table.Name] {
+			continue
+		}
+		table, values := &hook.Table{Name: row.Table.Name}, []hook.Value(nil)
+		for i, c := range row.Table.Columns {
+			if !m.ignored[columnName(row.Table, i)] {
+				table.Columns, values = append(table.Columns, c), append(values, row.Values[i])
+			}
+		}
+		kept.Add(table, values, row.Count)
+	}
+	return kept
+}
+
+// identity is "" for a piece that isn't an id. Short random words and times may be equal by chance.
+func (p piece) identity() string {
+	switch {
+	case !p.hidden:
+		return ""
+	case p.kind == id:
+		return strconv.Itoa(p.sequence) + ":" + strings.TrimLeft(p.text, "0")
+	case p.kind == uuid, p.kind == word && len(p.text) >= 8:
+		return strings.ToLower(p.text)
+	default:
+		return ""
+	}
+}
+
+// text is the line with names in the place of its ids.
+func (l line) text(names map[string]uint64) string {
+	var b strings.Builder
+	b.WriteString(l.row.Table.Name)
+	for _, value := range l.values {
+		b.WriteByte(0)
+		for _, p := range value {
+			switch {
+			case p.hidden:
+				fmt.Fprintf(&b, "\x01%d.%d.%x\x02", p.kind, p.sequence, names[p.identity()])
+			case p.text == "":
+				b.WriteByte(3) // not NULL
+			default:
+				b.WriteString(p.text)
+			}
+		}
+	}
+	return b.String()
+}
+
+// names names each id by the lines in which it stands, and those by their other ids, three times
+// over (colour refinement). The names don't depend on the ids' values.
+func names(lines []line) map[string]uint64 {
+	var named map[string]uint64
+	for range 3 {
+		next := map[string]uint64{}
+		for _, l := range lines {
+			text := l.text(named)
+			for i, p := range slices.Concat(l.values...) {
+				if who := p.identity(); who != "" {
+					h := fnv.New64a()
+					_, _ = fmt.Fprint(h, i, l.row.Count, text)
+					next[who] += h.Sum64()
+				}
+			}
+		}
+		named = next
+	}
+	return named
+}
+
+// subtract compares two multisets of lines.
+func subtract(run, reference []line, runNames, referenceNames map[string]uint64) (d Difference) {
+	type side struct {
+		lines []line
+		names map[string]uint64
+		sign  int
+	}
+	sides := []side{{run, runNames, 1}, {reference, referenceNames, -1}}
+	surplus := map[string]int{}
+	for _, s := range sides {
+		for _, l := range s.lines {
+			surplus[l.text(s.names)] += s.sign * l.row.Count
+		}
+	}
+	for _, s := range sides {
+		for _, l := range slices.Backward(s.lines) { // of two equal rows, the later one is too many
+			text, count := l.text(s.names), s.sign*l.row.Count
+			if surplus[text]*count <= 0 {
+				continue
+			}
+			sign := cmp.Compare(count, 0)
+			l.row.Count = min(count*sign, surplus[text]*sign)
+			surplus[text] -= sign * l.row.Count
+			d.add(l, sign > 0)
+		}
+	}
+	slices.Reverse(d.Extra)
+	slices.Reverse(d.Missing)
+	slices.Sort(d.Results)
+	d.Results = slices.Compact(d.Results)
+	return d
+}
+
+func (d *Difference) add(l line, extra bool) {
+	switch {
+	case l.copy != 0:
+		d.Results = append(d.Results, l.copy)
+	case extra:
+		d.Extra = append(d.Extra, l.row)
+	default:
+		d.Missing = append(d.Missing, l.row)
+	}
+}

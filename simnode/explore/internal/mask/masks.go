@@ -1,0 +1,247 @@
+package mask
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/hook"
+)
+
+// Masks is what is known about the values that vary. Create it with New.
+type Masks struct {
+	// Ranges are those of the sequences that were moved.
+	Ranges []Range
+	// Unmoved reports whether a table may get ids from a sequence that wasn't moved.
+	Unmoved func(table string) bool
+
+	ignored map[string]bool // "table" and "table.column"
+	data    record.Delta
+	initial map[string]bool // the tokens of data, once they are needed
+	columns map[string]*column
+}
+
+// column is what varies in one column.
+type column struct {
+	varies [id]bool // by kind
+	// steady tells of each token that was seen whether two runs have always had it equally often.
+	steady  map[string]bool
+	numbers map[place]bool
+}
+
+// place is where a number stands: in a text of some skeleton, after so many other numbers.
+type place struct {
+	column, skeleton string
+	index            int
+}
+
+// New returns masks that hide only what is ignored: tables, and columns as table.column. data is
+// what each run begins with; its times and ids are never hidden.
+func New(data record.Delta, ignored []string) *Masks {
+	m := &Masks{data: data, ignored: map[string]bool{}, columns: map[string]*column{}, Unmoved: func(string) bool { return false }}
+	for _, name := range ignored {
+		m.ignored[name] = true
+	}
+	return m
+}
+
+// Outcome is what a run has left.
+type Outcome struct {
+	Rows record.Delta
+	// Results has the results that count, by the number of the copy.
+	Results map[int]string
+}
+
+// resultColumn stands for the lines of all results.
+const resultColumn = "(result)"
+
+// Learn compares two runs of one plan, and hides from now on the tokens that differ between them.
+// It learns nothing from a table in which they have written different numbers of rows.
+func (m *Masks) Learn(a, b *record.Run) {
+	first, second := written(a), written(b)
+	for name, values := range first {
+		if others := second[name]; len(others) == len(values) && !slices.Equal(values, others) {
+			m.learnColumn(name, values, others)
+		} else if c := m.columns[name]; c != nil && len(others) == len(values) {
+			c.learnTokens(m.count(values), m.count(others))
+		}
+	}
+}
+
+// written returns the values that a run has ever written or returned, sorted, by their column.
+func written(run *record.Run) map[string][]string {
+	values := map[string][]string{}
+	for _, commit := range run.Commits {
+		for _, row := range commit.Rows {
+			for i, v := range row.Values {
+				name := columnName(row.Table, i)
+				values[name] = append(values[name], slices.Repeat([]string{v.Text}, max(row.Count, 0))...)
+			}
+		}
+	}
+	for _, c := range run.Copies {
+		if c.Status == record.Succeeded {
+			values[resultColumn] = append(values[resultColumn], strings.Split(c.Result, "\n")...)
+		}
+	}
+	for _, list := range values {
+		slices.Sort(list)
+	}
+	return values
+}
+
+func columnName(t *hook.Table, i int) string { return t.Name + "." + t.Columns[i].Name }
+
+func (m *Masks) learnColumn(name string, a, b []string) {
+	c := m.columns[name]
+	if c == nil {
+		c = &column{steady: map[string]bool{}, numbers: map[place]bool{}}
+		m.columns[name] = c
+	}
+	c.learnTokens(m.count(a), m.count(b))
+	// Now that the words which vary are hidden, the skeletons are the same in each run.
+	first, second := m.numbersOf(name, a), m.numbersOf(name, b)
+	for at, numbers := range first {
+		if !slices.Equal(numbers, second[at]) && len(numbers) == len(second[at]) {
+			c.numbers[at] = true
+		}
+	}
+}
+
+func (m *Masks) count(values []string) map[token]int {
+	counts := map[token]int{}
+	for _, v := range values {
+		for _, t := range scan(v, m.Ranges) {
+			if t.kind != other && t.kind != id {
+				counts[t]++
+			}
+		}
+	}
+	return counts
+}
+
+func (c *column) learnTokens(a, b map[token]int) {
+	all := maps.Clone(a)
+	maps.Copy(all, b)
+	for t := range all {
+		if a[t] != b[t] {
+			c.varies[t.kind], c.steady[t.text] = true, false
+		} else if _, seen := c.steady[t.text]; !seen {
+			c.steady[t.text] = true
+		}
+	}
+}
+
+// numbersOf returns the numbers of some values, sorted, by their place.
+func (m *Masks) numbersOf(name string, values []string) map[place][]string {
+	numbers := map[place][]string{}
+	for _, v := range values {
+		for _, p := range m.pieces(name, v, false) {
+			if p.kind == number && !p.hidden {
+				numbers[p.at] = append(numbers[p.at], p.text)
+			}
+		}
+	}
+	for _, list := range numbers {
+		slices.Sort(list)
+	}
+	return numbers
+}
+
+// piece is a token with what the masks make of it.
+type piece struct {
+	token
+	hidden bool
+	at     place // of a number
+}
+
+// glue is what joins the parts of a random word in base64 and its kin.
+const glue = "-_+/=.$"
+
+// pieces splits a value and hides what varies. With anyTime the initial data's times are hidden too.
+func (m *Masks) pieces(name, value string, anyTime bool) []piece {
+	c := m.columns[name]
+	var pieces []piece
+	for _, t := range scan(value, m.Ranges) {
+		p := piece{token: t, hidden: t.kind == id}
+		switch {
+		case c == nil, t.kind == other, t.kind == id:
+		case t.kind == instant && c.varies[instant]:
+			// Times in whole seconds may be equal in two runs by chance.
+			p.hidden = anyTime || !m.isInitial(t.text)
+		case t.kind == uuid:
+			p.hidden = c.varies[uuid] && !c.steady[t.text] && !m.isInitial(t.text)
+		case c.varies[word] && !c.steady[t.text] && (len(t.text) < 8 || !m.isInitial(t.text)):
+			p.hidden, p.kind = true, word // a random word may be all digits
+		}
+		pieces = append(pieces, p)
+	}
+	if c != nil && c.varies[word] {
+		pieces = joinWords(pieces)
+	}
+	placeNumbers(name, pieces)
+	for i := range pieces {
+		pieces[i].hidden = pieces[i].hidden || c != nil && pieces[i].kind == number && c.numbers[pieces[i].at]
+	}
+	return pieces
+}
+
+// joinWords makes one piece of hidden words with glue between them, and drops the glue around it.
+func joinWords(pieces []piece) (joined []piece) {
+	random := func(i int) bool { return i >= 0 && i < len(pieces) && pieces[i].hidden && pieces[i].kind == word }
+	for i, p := range pieces {
+		if p.kind == other && random(i-1) {
+			p.text = strings.TrimLeft(p.text, glue)
+		}
+		if p.kind == other && random(i+1) {
+			p.text = strings.TrimRight(p.text, glue)
+		}
+		switch last := len(joined) - 1; {
+		case p.text == "":
+		case random(i) && last >= 0 && joined[last].hidden && joined[last].kind == word:
+			joined[last].text += p.text
+		default:
+			joined = append(joined, p)
+		}
+	}
+	return joined
+}
+
+func placeNumbers(name string, pieces []piece) {
+	var skeleton strings.Builder
+	for _, p := range pieces {
+		if p.hidden || p.kind != word && p.kind != other {
+			skeleton.WriteByte(0)
+		} else {
+			skeleton.WriteString(p.text)
+		}
+	}
+	index := 0
+	for i := range pieces {
+		if pieces[i].kind == number {
+			pieces[i].at = place{name, skeleton.String(), index}
+			index++
+		}
+	}
+}
+
+func (m *Masks) isInitial(text string) bool {
+	if m.initial == nil {
+		m.initial = map[string]bool{}
+		for _, row := range m.data {
+			for _, v := range row.Values {
+				m.noteInitial(v.Text)
+			}
+		}
+	}
+	return m.initial[text]
+}
+
+func (m *Masks) noteInitial(value string) {
+	for _, t := range scan(value, nil) {
+		if len(t.text) >= 8 {
+			m.initial[t.text] = true
+		}
+	}
+}

@@ -1,0 +1,141 @@
+package mask
+
+import (
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+// kind is that of a token.
+type kind uint8
+
+const (
+	other kind = iota // punctuation and blanks
+	word
+	number
+	instant // a date, a time or a duration
+	uuid
+	id // a number in a Range
+)
+
+type token struct {
+	kind kind
+	text string
+	// sequence is the number, from 1, of the Range of an id.
+	sequence int
+}
+
+// Range is the values that one sequence gives out after it was moved.
+type Range struct {
+	First, Last int64
+	// Offset is by how much it was moved.
+	Offset int64
+}
+
+var (
+	uuidToken    = regexp.MustCompile(`^(?i)[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
+	instantToken = regexp.MustCompile(`^(?:(?:\d{4}[-/]\d\d[-/]\d\d(?:[T ]\d\d:\d\d(?::\d\d)?)?|\d+:\d\d:\d\d)` +
+		`(?:\.\d+)?(?:Z|[+-]\d\d(?::?\d\d)?| [+-]\d{4})?(?: m=[+-][\d.]+)?|(?:\d+(?:\.\d+)?(?:ns|[µu]s|ms|s|m|h))+\b)`)
+	numberToken = regexp.MustCompile(`^\d+(?:\.\d+)?(?:e[+-]\d+)?\b`)
+	wordWithID  = regexp.MustCompile(`^(\D*)(\d+)(\D*)$`)
+)
+
+func digit(c byte) bool { return c >= '0' && c <= '9' }
+
+func alphanumeric(c byte) bool { return digit(c) || c|0x20 >= 'a' && c|0x20 <= 'z' || c >= 0x80 }
+
+// scan splits a text into tokens.
+func scan(text string, ranges []Range) (tokens []token) {
+	for text != "" {
+		t := firstToken(text)
+		text = text[len(t.text):]
+		if (t.kind == word || t.kind == number) && len(ranges) > 0 && len(t.text) >= 5 {
+			tokens = appendWithID(tokens, t, ranges)
+		} else {
+			tokens = append(tokens, t)
+		}
+	}
+	return tokens
+}
+
+func firstToken(text string) token {
+	n, digits := 0, 0
+	for ; n < len(text) && alphanumeric(text[n]) == alphanumeric(text[0]); n++ {
+		if digit(text[n]) {
+			digits++
+		}
+	}
+	next := byte(' ')
+	if n < len(text) {
+		next = text[n]
+	}
+	switch {
+	case !alphanumeric(text[0]):
+		return token{kind: other, text: text[:n]}
+	case n == 8 && next == '-' && uuidToken.MatchString(text):
+		return token{kind: uuid, text: text[:36]}
+	case !digit(text[0]):
+		return token{kind: word, text: text[:n]}
+	case digits == n && !strings.ContainsRune("-/:.", rune(next)):
+		return token{kind: number, text: text[:n]}
+	}
+	if m := instantToken.FindString(text); m != "" {
+		return token{kind: instant, text: m}
+	}
+	if m := numberToken.FindString(text); m != "" {
+		return token{kind: number, text: m}
+	}
+	if digits == n {
+		return token{kind: number, text: text[:n]}
+	}
+	return token{kind: word, text: text[:n]}
+}
+
+// appendWithID appends a token, or its parts if one of them is an id, as in PO613008.
+func appendWithID(tokens []token, t token, ranges []Range) []token {
+	m := wordWithID.FindStringSubmatch(t.text)
+	if m == nil {
+		return append(tokens, t)
+	}
+	value, _ := strconv.ParseInt(m[2], 10, 64) // too large a number is in no range
+	for i, r := range ranges {
+		if value < r.First || value > r.Last {
+			continue
+		}
+		for _, part := range []token{{kind: word, text: m[1]}, {id, m[2], i + 1}, {kind: word, text: m[3]}} {
+			if part.text != "" {
+				tokens = append(tokens, part)
+			}
+		}
+		return tokens
+	}
+	return append(tokens, t)
+}
+
+// MoveBack returns a text with the ids that it would have if no sequence had been moved.
+func MoveBack(text string, ranges []Range) string {
+	if len(ranges) == 0 {
+		return text
+	}
+	var b strings.Builder
+	for _, t := range scan(text, ranges) {
+		if t.kind != id {
+			b.WriteString(t.text)
+			continue
+		}
+		value, _ := strconv.ParseInt(t.text, 10, 64) // it is in a range
+		width := 0
+		if t.text[0] == '0' {
+			width = len(t.text)
+		}
+		fmt.Fprintf(&b, "%0*d", width, value-ranges[t.sequence-1].Offset)
+	}
+	return b.String()
+}
+
+// MayVary reports whether a value is one time or one UUID, and so says little to a reader.
+func MayVary(value string) bool {
+	tokens := scan(value, nil)
+	return len(tokens) == 1 && (tokens[0].kind == instant || tokens[0].kind == uuid)
+}

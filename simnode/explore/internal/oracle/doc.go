@@ -1,0 +1,6 @@
+// Package oracle judges a recorded run without an assertion of the user's: by comparing it with
+// runs in which nothing failed and the copies came one after the other.
+//
+// It is pure: if it lacks such a reference, it returns the plan to run. It says which anomaly a
+// run shows; package explain puts that into words. Open oracle.go first, then references.go.
+package oracle

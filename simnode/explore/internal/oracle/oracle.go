@@ -1,0 +1,219 @@
+package oracle
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/explore/report"
+)
+
+// Oracle judges runs. Masks must be set.
+type Oracle struct {
+	Masks *mask.Masks
+	// AllOrNothing refuses the rows of a copy that has failed halfway.
+	AllOrNothing bool
+	// NoContention refuses a failure without a fault that no serial order has.
+	NoContention bool
+
+	references map[string]*record.Run // the latest of each plan
+}
+
+// Verdict is the anomaly of a run. Its Kind is "" if there is none.
+type Verdict struct {
+	Kind report.Kind
+	// Statement is the one that an open transaction ends with, or that lacks a lock; else nil.
+	Statement *record.Statement
+	// Reference is the nearest one if rows or results are wrong; else nil. Partial says that only
+	// some of its commits were compared.
+	Reference  *record.Run
+	Partial    bool
+	Difference mask.Difference
+}
+
+// Refer takes a run as the reference for its plan. If there is one already, the masks learn from
+// both, and the answer tells what differs all the same.
+func (o *Oracle) Refer(run *record.Run) (d mask.Difference, repeats bool) {
+	if o.references == nil {
+		o.references = map[string]*record.Run{}
+	}
+	key := run.Plan.String()
+	before := o.references[key]
+	o.references[key] = run
+	if before == nil {
+		return d, true
+	}
+	o.Masks.Learn(before, run)
+	d = o.Masks.Repeats(Outcome(run), Outcome(before))
+	return d, d.Size() == 0 && SameStatuses(run, before)
+}
+
+// Forget drops all references.
+func (o *Oracle) Forget() { clear(o.references) }
+
+// Judge returns the verdict on a run, or the plan of a reference that it needs for that.
+func (o *Oracle) Judge(run *record.Run) (_ Verdict, needed *record.Plan) {
+	if slices.ContainsFunc(run.Copies, func(c record.Copy) bool { return c.Status == record.Panicked }) {
+		return Verdict{Kind: report.Panic}, nil
+	}
+	if run.Hang != "" {
+		return Verdict{Kind: report.Hang}, nil
+	}
+	for _, c := range run.Copies {
+		if c.LeftOpen > 0 {
+			return Verdict{Kind: report.OpenTransaction, Statement: &run.Statements[c.LeftOpen-1]}, nil
+		}
+	}
+	v, needed := o.judgeOutcome(run)
+	if v.Reference != nil {
+		v, needed = o.judgePeeks(run, v)
+	}
+	if v.Kind != "" || needed != nil {
+		return v, needed
+	}
+	if run.Broken != "" {
+		return Verdict{Kind: report.Invariant}, nil
+	}
+	if st := o.unlocked(run); st != nil {
+		return Verdict{Kind: report.LostLock, Statement: st}, nil
+	}
+	return Verdict{}, nil
+}
+
+// judgeOutcome looks for a reference with the same rows and results.
+func (o *Oracle) judgeOutcome(run *record.Run) (Verdict, *record.Plan) {
+	got := Outcome(run)
+	var nearest Verdict
+	var excused report.Kind // the oracle on request that has refused a reference
+	distance := 0
+	for plan := range serialPlans(run) {
+		ref := o.references[plan.String()]
+		if ref == nil {
+			return Verdict{}, &plan
+		}
+		for _, commits := range ends(run, ref) {
+			d := o.Masks.Compare(got, expected(run, ref, commits))
+			far := 2*len(d.Extra) + 2*len(d.Missing) + len(d.Results) + 1000*failures(run, ref)
+			v := Verdict{Reference: ref, Partial: commits < len(ref.Commits), Difference: d}
+			if far > 0 && (nearest.Reference == nil || far < distance) {
+				nearest, distance = v, far
+			}
+			if far > 0 {
+				continue
+			}
+			if excused = o.objection(run, ref, commits); excused == "" {
+				return Verdict{}, nil
+			}
+		}
+	}
+	switch {
+	case excused == report.HalfDone:
+		return o.halfDone(run), nil
+	case excused != "":
+		return Verdict{Kind: excused}, nil
+	case nearest.Reference == nil: // no serial order ends, so there is nothing to compare with
+		return Verdict{}, nil
+	}
+	nearest.Kind = anomaly(run, nearest)
+	return nearest, nil
+}
+
+// judgePeeks withdraws a verdict if a copy has given way to another's lock on purpose, by SKIP LOCKED
+// or a try-lock, which no serial order shows. A copy that has then done nothing counts as absent. If
+// the lock's holder has failed, rows may be left that each serial order would have taken first.
+func (o *Oracle) judgePeeks(run *record.Run, v Verdict) (Verdict, *record.Plan) {
+	if run.Switches() == 0 {
+		return v, nil
+	}
+	lenient := *run
+	lenient.Copies = slices.Clone(run.Copies)
+	failed := slices.ContainsFunc(run.Copies, func(c record.Copy) bool { return c.Status == record.Failed })
+	for _, st := range run.Statements {
+		c := &lenient.Copies[st.At.Copy-1]
+		switch {
+		case !st.Peeks || run.Copies[st.At.Copy-1].Status != record.Succeeded:
+		case failed && strings.Contains(strings.ToLower(st.SQL), "skip"):
+			return Verdict{}, nil
+		case !o.leavesRows(run.Commits, st.At.Copy):
+			c.Status = record.Failed
+		}
+	}
+	if SameStatuses(run, &lenient) {
+		return v, nil
+	}
+	plain := Oracle{Masks: o.Masks, references: o.references}
+	if again, needed := plain.judgeOutcome(&lenient); again.Kind == "" {
+		return again, needed
+	}
+	return v, nil
+}
+
+// objection returns the oracle on request that refuses a reference with the run's outcome, or "".
+func (o *Oracle) objection(run, ref *record.Run, commits int) report.Kind {
+	for i, c := range run.Copies {
+		if c.Status != record.Failed || !o.AllOrNothing {
+			continue
+		}
+		made := func(c record.Commit) bool { return c.Copy == i+1 }
+		whole := ref.Copies[i].Status == record.Succeeded && !slices.ContainsFunc(ref.Commits[commits:], made)
+		if !whole && o.leavesRows(ref.Commits[:commits], i+1) {
+			return report.HalfDone
+		}
+	}
+	if o.NoContention && len(run.Struck()) == 0 && (!SameStatuses(run, ref) || commits < len(ref.Commits)) {
+		return report.Contention
+	}
+	return ""
+}
+
+// leavesRows reports whether the commits of a copy change anything that counts.
+func (o *Oracle) leavesRows(commits []record.Commit, number int) bool {
+	return o.Masks.Compare(mask.Outcome{Rows: rowsOf(commits, number)}, mask.Outcome{}).Size() > 0
+}
+
+func rowsOf(commits []record.Commit, number int) record.Delta {
+	rows := record.Delta{}
+	for _, c := range commits {
+		if c.Copy == number {
+			rows.Merge(c.Rows, 1)
+		}
+	}
+	return rows
+}
+
+// halfDone shows what the copies that failed have left.
+func (o *Oracle) halfDone(run *record.Run) Verdict {
+	left := record.Delta{}
+	for i, c := range run.Copies {
+		if c.Status == record.Failed {
+			left.Merge(rowsOf(run.Commits, i+1), 1)
+		}
+	}
+	return Verdict{Kind: report.HalfDone, Difference: o.Masks.Compare(mask.Outcome{Rows: left}, mask.Outcome{})}
+}
+
+// unlocked returns a committed write without an advisory lock that its copy has always made with
+// one in the references.
+func (o *Oracle) unlocked(run *record.Run) *record.Statement {
+	if !slices.ContainsFunc(run.Statements, func(st record.Statement) bool { return st.Locked }) && len(run.Struck()) == 0 {
+		return nil
+	}
+	always := map[record.Point]bool{}
+	for _, ref := range o.references {
+		for i := range ref.Statements {
+			if st := &ref.Statements[i]; st.Wrote() {
+				at := record.Point{Copy: st.At.Copy, Shape: st.Shape}
+				locked, seen := always[at]
+				always[at] = st.Locked && (locked || !seen)
+			}
+		}
+	}
+	for i := range run.Statements {
+		st := &run.Statements[i]
+		if st.Committed && st.Wrote() && !st.Locked && always[record.Point{Copy: st.At.Copy, Shape: st.Shape}] {
+			return st
+		}
+	}
+	return nil
+}

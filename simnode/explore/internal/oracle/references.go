@@ -1,0 +1,129 @@
+package oracle
+
+import (
+	"iter"
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+)
+
+// A run is right if it ends like some serial order of its copies. A copy that has failed may stand
+// in that order whole, not at all, or up to any of its commits: it may have committed something and
+// then failed honestly. The last copy of an order needs no run of its own for that, since its
+// reference has the rows after each commit.
+
+// Outcome returns the rows at the end of a run, and the results of the copies that have succeeded.
+func Outcome(run *record.Run) mask.Outcome { return expected(run, run, len(run.Commits)) }
+
+// expected returns the rows after some commits of a reference, with its results for the copies that
+// have succeeded in a run.
+func expected(run, ref *record.Run, commits int) mask.Outcome {
+	o := mask.Outcome{Rows: ref.Rows(commits), Results: map[int]string{}}
+	for i, c := range run.Copies {
+		if c.Status == record.Succeeded {
+			o.Results[i+1] = ref.Copies[i].Result
+		}
+	}
+	return o
+}
+
+// failures counts the copies that have succeeded in a run and not in a reference.
+func failures(run, ref *record.Run) (n int) {
+	for i, c := range run.Copies {
+		if c.Status == record.Succeeded && ref.Copies[i].Status != record.Succeeded {
+			n++
+		}
+	}
+	return n
+}
+
+// SameStatuses reports whether the same copies have succeeded and failed in two runs.
+func SameStatuses(a, b *record.Run) bool {
+	return slices.EqualFunc(a.Copies, b.Copies, func(a, b record.Copy) bool { return a.Status == b.Status })
+}
+
+// ends returns after how many of a reference's commits its rows may be those of a run, most first.
+func ends(run, ref *record.Run) []int {
+	if ref.Hang != "" {
+		return nil
+	}
+	n := len(ref.Commits)
+	all := []int{n}
+	last := ref.Plan.Serial[len(ref.Plan.Serial)-1]
+	for ; run.Copies[last-1].Status == record.Failed && n > 0 && ref.Commits[n-1].Copy == last; n-- {
+		all = append(all, n-1)
+	}
+	return all
+}
+
+// absent stands in a plan's Halt, while it is made, for a copy that doesn't take part.
+const absent = -1
+
+// serialPlans gives the plans of the references that a run may end like, the likeliest first.
+func serialPlans(run *record.Run) iter.Seq[record.Plan] {
+	return func(yield func(record.Plan) bool) {
+		for _, halts := range haltsOf(run) {
+			var plan record.Plan
+			present := slices.DeleteFunc(byEnd(run), func(number int) bool { return halts[number] == absent })
+			for _, number := range present {
+				plan.Halt[number] = halts[number]
+			}
+			for plan.Serial = range permutations(present) {
+				if len(present) > 0 && plan.Halt[plan.Serial[len(present)-1]] == 0 && !yield(plan) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// haltsOf returns each way to let the copies that have failed run whole, not at all, or in part.
+func haltsOf(run *record.Run) [][record.MaxCopies + 1]int {
+	all := [][record.MaxCopies + 1]int{{}}
+	for i, c := range run.Copies {
+		if c.Status != record.Failed {
+			continue
+		}
+		choices := []int{absent}
+		for _, commit := range run.Commits {
+			if commit.Copy == i+1 {
+				choices = append(choices, len(choices))
+			}
+		}
+		for _, halts := range slices.Clone(all) {
+			for _, halts[i+1] = range choices {
+				all = append(all, halts)
+			}
+		}
+	}
+	return all
+}
+
+// byEnd returns the copies in the order of their last steps.
+func byEnd(run *record.Run) (order []int) {
+	for _, step := range slices.Backward(run.Steps) {
+		if !slices.Contains(order, step.Copy) {
+			order = append(order, step.Copy)
+		}
+	}
+	slices.Reverse(order)
+	return order
+}
+
+// permutations gives each order of some copies, theirs first.
+func permutations(copies []int) iter.Seq[[]int] {
+	return func(yield func([]int) bool) {
+		if len(copies) <= 1 {
+			yield(copies)
+			return
+		}
+		for i, first := range copies {
+			for rest := range permutations(slices.Concat(copies[:i], copies[i+1:])) {
+				if !yield(append([]int{first}, rest...)) {
+					return
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,144 @@
+package record
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// MaxCopies keeps the serial orders, each of which may be needed as a reference, at 720.
+const MaxCopies = 6
+
+// Plan says how one run goes. Copies are numbered from 1.
+type Plan struct {
+	// Serial names the copies that take part, in the order in which they begin unless Order differs.
+	Serial []int
+	// Order gives the copy of each of the first steps. After them a copy runs for as long as it can.
+	Order  []int
+	Faults []Fault
+	// Halt gives, by a copy's number, after how many commits it is stopped; 0 means never.
+	Halt [MaxCopies + 1]int
+}
+
+// Clean returns the plan in which n copies run one after the other.
+func Clean(n int) Plan {
+	var p Plan
+	for c := range n {
+		p.Serial = append(p.Serial, c+1)
+	}
+	return p
+}
+
+// With returns the plan with one more fault.
+func (p Plan) With(f Fault) Plan {
+	p.Faults = append(slices.Clip(p.Faults), f)
+	return p
+}
+
+// String is equal for equal plans.
+func (p Plan) String() string { return fmt.Sprint(p.Serial, p.Halt, p.Token()) }
+
+// FaultKind is a way in which a statement fails.
+type FaultKind uint8
+
+// The kinds of fault.
+const (
+	NoFault FaultKind = iota
+	Conflict
+	CutBefore
+	CutAfter
+	CutWithin
+	Lag
+)
+
+var faultNames = []string{"none", "40001", "before", "after", "within", "lag"}
+
+// String gives the kind's word in a token.
+func (k FaultKind) String() string { return faultNames[k] }
+
+// Point names a statement so that another run finds it again: a text with a time in it would never
+// come again, and a count over all statements shifts with pools and retries.
+type Point struct {
+	Copy int
+	// Shape is ShapeOf its text, and Nth counts the copy's statements of that shape from 1.
+	Shape uint32
+	Nth   int
+}
+
+// Fault is a failure at a point.
+type Fault struct {
+	Kind FaultKind
+	At   Point
+}
+
+// tokenVersion begins each token. docs/explore.md describes the format.
+const tokenVersion = "v1"
+
+// Token encodes Order and Faults in letters, digits, dots and hyphens.
+func (p Plan) Token() string {
+	parts := []string{tokenVersion}
+	if len(p.Order) > 0 {
+		var order strings.Builder
+		for _, turn := range Turns(p.Order) {
+			fmt.Fprintf(&order, "%c%d", letter(turn[0]), len(turn))
+		}
+		parts = append(parts, order.String())
+	}
+	for _, f := range p.Faults {
+		parts = append(parts, fmt.Sprintf("%c-%v-%08x-%d", letter(f.At.Copy), f.Kind, f.At.Shape, f.At.Nth))
+	}
+	return strings.Join(parts, ".")
+}
+
+func letter(number int) byte { return byte('a' + number - 1) }
+
+// Turns splits an order where it goes from one copy to another.
+func Turns(order []int) (turns [][]int) {
+	for from, i := 0, 1; i <= len(order); i++ {
+		if i == len(order) || order[i] != order[from] {
+			turns, from = append(turns, order[from:i:i]), i
+		}
+	}
+	return turns
+}
+
+var (
+	orderPart = regexp.MustCompile(`^([a-z][1-9]\d{0,4})+$`)
+	turnPart  = regexp.MustCompile(`([a-z])(\d+)`)
+	faultPart = regexp.MustCompile(`^([a-z])-(40001|before|after|within|lag)-([0-9a-f]{8})-([1-9]\d{0,6})$`)
+)
+
+// ParseToken returns the plan of a token, for a number of copies.
+func ParseToken(token string, copies int) (Plan, error) {
+	parts := strings.Split(token, ".")
+	if parts[0] != tokenVersion {
+		return Plan{}, fmt.Errorf("the replay token %q doesn't begin with %s", token, tokenVersion)
+	}
+	p, highest := Clean(copies), 0
+	number := func(letter string) int {
+		highest = max(highest, int(letter[0]-'a')+1)
+		return int(letter[0]-'a') + 1
+	}
+	for i, part := range parts[1:] {
+		// The patterns leave no number that can't be parsed.
+		if m := faultPart.FindStringSubmatch(part); m != nil {
+			shape, _ := strconv.ParseUint(m[3], 16, 32)
+			nth, _ := strconv.Atoi(m[4])
+			p = p.With(Fault{FaultKind(slices.Index(faultNames, m[2])), Point{number(m[1]), uint32(shape), nth}})
+			continue
+		}
+		if i > 0 || !orderPart.MatchString(part) {
+			return Plan{}, fmt.Errorf("the replay token %q has the part %q, which is no order and no fault", token, part)
+		}
+		for _, m := range turnPart.FindAllStringSubmatch(part, -1) {
+			steps, _ := strconv.Atoi(m[2])
+			p.Order = append(p.Order, slices.Repeat([]int{number(m[1])}, steps)...)
+		}
+	}
+	if highest > copies {
+		return Plan{}, fmt.Errorf("the replay token %q needs %d copies, not %d", token, highest, copies)
+	}
+	return p, nil
+}

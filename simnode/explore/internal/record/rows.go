@@ -1,0 +1,106 @@
+package record
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode/hook"
+)
+
+// SchemaTable is the name of the table whose rows are the lines of hook.Dump.Schema.
+const SchemaTable = "(schema)"
+
+// Row is a row that has come Count times, or has gone if Count is negative.
+type Row struct {
+	Table  *hook.Table
+	Values []hook.Value
+	Count  int
+}
+
+// Delta is a multiset of rows that have come and gone. Its keys have no meaning.
+type Delta map[string]Row
+
+// Add counts a row.
+func (d Delta) Add(table *hook.Table, values []hook.Value, count int) {
+	key := []byte(table.Name)
+	for i, v := range values {
+		key = append(append(append(key, 0), table.Columns[i].Name...), 0)
+		if !v.Null {
+			key = append(append(strconv.AppendInt(key, int64(len(v.Text)), 10), ':'), v.Text...)
+		}
+	}
+	d.add(string(key), Row{table, values, count})
+}
+
+func (d Delta) add(key string, r Row) {
+	if r.Count += d[key].Count; r.Count == 0 {
+		delete(d, key)
+	} else {
+		d[key] = r
+	}
+}
+
+// Merge adds the rows of another Delta, their counts multiplied by sign.
+func (d Delta) Merge(other Delta, sign int) {
+	for key, r := range other {
+		r.Count *= sign
+		d.add(key, r)
+	}
+}
+
+// Sorted returns the rows by table and values.
+func (d Delta) Sorted() []Row {
+	rows := make([]Row, 0, len(d))
+	for _, key := range slices.Sorted(maps.Keys(d)) {
+		rows = append(rows, d[key])
+	}
+	return rows
+}
+
+// Dumped returns all rows of a dump, and its schema as rows of SchemaTable.
+func Dumped(dump hook.Dump) Delta {
+	d := Delta{}
+	for _, t := range dump.Tables {
+		for _, values := range t.Rows {
+			d.Add(t.Table, values, 1)
+		}
+	}
+	schema := &hook.Table{Name: SchemaTable, Columns: []hook.Column{{Name: "definition"}}}
+	for _, line := range dump.Schema {
+		d.Add(schema, []hook.Value{{Text: line}}, 1)
+	}
+	return d
+}
+
+// Key identifies the row in its table by its primary key, such as "id=1"; "" without one.
+func (r Row) Key() (key string) {
+	for i, c := range r.Table.Columns {
+		if c.Key {
+			key += " " + c.Name + "=" + r.Values[i].Text
+		}
+	}
+	return key[min(1, len(key)):]
+}
+
+// Removes reports whether any row has gone or has changed.
+func (d Delta) Removes() bool {
+	for _, r := range d {
+		if r.Count < 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// Defines returns the table and the column that a row of SchemaTable describes, if it does.
+func (r Row) Defines() (table, column string, ok bool) {
+	if r.Table.Name != SchemaTable {
+		return "", "", false
+	}
+	rest, ok := strings.CutPrefix(r.Values[0].Text, "column ")
+	name, _, _ := strings.Cut(rest, " ")
+	dot := strings.LastIndexByte(name, '.')
+	return name[:max(dot, 0)], name[dot+1:], ok && dot > 0
+}

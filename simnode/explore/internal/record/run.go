@@ -1,0 +1,125 @@
+package record
+
+import (
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/hook"
+)
+
+// Run is what has happened under a Plan.
+type Run struct {
+	Plan Plan
+	// Copies has the copy with number n at n-1, also if it hasn't taken part.
+	Copies     []Copy
+	Statements []Statement
+	Steps      []Step
+	// Commits has those that have changed rows.
+	Commits []Commit
+	// Steered counts the steps up to the last one that Plan.Order was needed for.
+	Steered int
+	// Hang says why the run was stopped; "" if it has ended by itself.
+	Hang string
+	// SelfLocked is set if it has hung because a copy waited for a lock of its own.
+	SelfLocked bool
+	// Broken is the error of the user's invariant, or "".
+	Broken string
+	// Unruly is set if a copy was passed over because it was silent for too long.
+	Unruly bool
+}
+
+// Status is how a copy has ended.
+type Status uint8
+
+// The ends of a copy.
+const (
+	Absent Status = iota
+	Succeeded
+	Failed
+	Panicked
+	// Stopped: by Plan.Halt, or because the run hung.
+	Stopped
+)
+
+// Copy is what one copy of the program has done.
+type Copy struct {
+	Status        Status
+	Result, Error string
+	Connected     bool
+	// LeftOpen is the number, from 1, of the last statement of a transaction that it never ended.
+	LeftOpen int
+}
+
+// Step is what a copy does between two decisions about the order: one statement, as a rule.
+type Step struct {
+	Copy     int
+	Accesses []hook.Access
+	// WokenBy is the number, from 1, of the step that has ended a wait for a lock, if this step is
+	// the rest of the statement that waited. No decision comes before such a step.
+	WokenBy int
+	// Switch is set if another copy was interrupted for it.
+	Switch bool
+	// Polls is set if it repeats a request as a loop does that waits for another copy.
+	Polls bool
+}
+
+// Commit is the change of rows by a commit.
+type Commit struct {
+	Copy int
+	Rows Delta
+}
+
+// Switches counts how often a copy was interrupted that could have gone on.
+func (r *Run) Switches() (n int) {
+	for _, s := range r.Steps {
+		if s.Switch {
+			n++
+		}
+	}
+	return n
+}
+
+// Struck returns the statements that have met a fault.
+func (r *Run) Struck() (struck []*Statement) {
+	for i := range r.Statements {
+		if r.Statements[i].Fault != NoFault {
+			struck = append(struck, &r.Statements[i])
+		}
+	}
+	return struck
+}
+
+// Order returns the copy of each step that was decided.
+func (r *Run) Order() (order []int) {
+	for _, s := range r.Steps {
+		if s.WokenBy == 0 {
+			order = append(order, s.Copy)
+		}
+	}
+	return order
+}
+
+// Again returns the shortest plan that repeats the run.
+func (r *Run) Again() Plan {
+	p := Plan{Serial: r.Plan.Serial, Halt: r.Plan.Halt, Order: r.Order()[:r.Steered]}
+	for _, s := range r.Struck() {
+		p = p.With(Fault{s.Fault, s.At})
+	}
+	return p
+}
+
+// Rows returns the change that the first n commits have made together.
+func (r *Run) Rows(n int) Delta {
+	sum := Delta{}
+	for _, c := range r.Commits[:n] {
+		sum.Merge(c.Rows, 1)
+	}
+	return sum
+}
+
+// SameCourse reports whether two runs have had the same statements with the same ends.
+func (r *Run) SameCourse(other *Run) bool {
+	return slices.EqualFunc(r.Copies, other.Copies, func(a, b Copy) bool { return a.Status == b.Status }) &&
+		slices.EqualFunc(r.Statements, other.Statements, func(a, b Statement) bool {
+			return a.At == b.At && a.Tag == b.Tag && a.Code == b.Code
+		})
+}

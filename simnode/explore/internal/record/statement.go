@@ -1,0 +1,129 @@
+package record
+
+import (
+	"hash/fnv"
+	"regexp"
+	"strings"
+
+	"github.com/anywriter/anywriter/internal/stmtclass"
+	"github.com/anywriter/anywriter/simnode/hook"
+)
+
+// Role is what a statement means to an exploration.
+type Role uint8
+
+// The roles.
+const (
+	RoleUnknown Role = iota
+	// Ping is a statement of a pool or a driver that touches no data. It isn't recorded.
+	Ping
+	// Setup concerns only its own session, as BEGIN and SET do. Its order can't matter.
+	Setup
+	// Reads changes nothing.
+	Reads
+	// Works is every other statement inside or outside a transaction.
+	Works
+	Commits
+	RollsBack
+)
+
+var (
+	ping    = regexp.MustCompile(`(?i)^(show\b.*|select [^(]*|deallocate\b.*)$`)
+	hasFrom = regexp.MustCompile(`(?i)\bfrom\b`)
+	setting = regexp.MustCompile(`(?i)^(set|reset)\b`)
+	peek    = regexp.MustCompile(`\b(skip locked|nowait|pg_try_advisory_\w+)\b`)
+	literal = regexp.MustCompile(`'(?:[^']|'')*'|\w*\d\w*`)
+)
+
+// Text is what follows from a statement's text.
+type Text struct {
+	Role Role
+	// Shape is equal for texts that differ only in literals, comments and generated names.
+	Shape uint32
+	// ReadOnly is set for the BEGIN of a read-only transaction.
+	ReadOnly bool
+	// Peeks is set if it takes a lock only when that is free, and so tells what others hold.
+	Peeks bool
+}
+
+// ReadText classifies a statement.
+func ReadText(sql string) Text {
+	tidy := strings.ToLower(stmtclass.Tidy(sql))
+	shape := fnv.New32a()
+	_, _ = shape.Write([]byte(literal.ReplaceAllString(tidy, "?")))
+	info := stmtclass.Classify(sql)
+	return Text{
+		Role: roleOf(tidy, info), Shape: shape.Sum32(),
+		ReadOnly: info.Control == stmtclass.ControlBegin && strings.Contains(tidy, "read only"), Peeks: peek.MatchString(tidy),
+	}
+}
+
+func roleOf(tidy string, info stmtclass.Info) Role {
+	switch {
+	case info.Class == stmtclass.Empty, info.Commands == 1 && info.Class != stmtclass.Write && ping.MatchString(tidy) && !hasFrom.MatchString(tidy):
+		return Ping
+	case info.Class == stmtclass.Read:
+		return Reads
+	case info.Commands > 1, strings.HasPrefix(tidy, "set constraints"):
+		return Works
+	case info.Control == stmtclass.ControlCommit:
+		return Commits
+	case info.Control == stmtclass.ControlRollback, info.Control == stmtclass.ControlRollbackTo:
+		return RollsBack
+	case info.Class == stmtclass.Transaction, info.Class == stmtclass.Session && setting.MatchString(tidy):
+		return Setup
+	default:
+		return Works
+	}
+}
+
+// Statement is a statement of a run.
+type Statement struct {
+	Text
+	// At has no Nth if the statement has failed before a fault could meet it.
+	At   Point
+	SQL  string
+	Args []hook.Value
+	// Autocommit is set if it has found its session outside a transaction.
+	Autocommit bool
+	// Locked is set if its copy has held an advisory lock before it.
+	Locked bool
+	// MayLag is set if a lagging node would hide a commit of its copy from it. Elsewhere adds that
+	// its session has neither made nor seen that commit.
+	MayLag, Elsewhere bool
+	Fault             FaultKind
+
+	// Ended is set unless it was still running or waiting at the end of the run.
+	Ended         bool
+	Tag           string
+	Rows          int
+	Code, Message string
+	// Waited is set if it has waited for a lock of another copy.
+	Waited bool
+	// Committed is set if it has succeeded and its transaction was committed.
+	Committed bool
+}
+
+// Wrote reports whether the statement has changed rows or the schema, as far as its tag tells.
+func (s *Statement) Wrote() bool {
+	command, _, _ := strings.Cut(s.Tag, " ")
+	switch command {
+	case "INSERT", "UPDATE", "DELETE", "MERGE":
+		return !strings.HasSuffix(s.Tag, " 0")
+	case "COPY":
+		return hasFrom.MatchString(s.SQL) && s.Rows == 0 && !strings.Contains(strings.ToLower(s.SQL), "stdout")
+	default:
+		return s.Defines()
+	}
+}
+
+// Defines reports whether the statement has changed the schema, as far as its tag tells.
+func (s *Statement) Defines() bool {
+	command, _, _ := strings.Cut(s.Tag, " ")
+	return command == "CREATE" || command == "ALTER" || command == "DROP" || command == "TRUNCATE"
+}
+
+// MayCommit reports whether something may be committed when the statement ends.
+func (s *Statement) MayCommit() bool {
+	return s.Role == Commits || s.Role == Works && (s.Autocommit || s.Tag == "COMMIT")
+}

@@ -1,0 +1,140 @@
+package stage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"runtime/debug"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/anywriter/anywriter/simnode"
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+)
+
+// Source gives each run a database with the same rows.
+type Source interface {
+	// Start starts a cluster of one node, whose DSN leads to that database. end closes it.
+	Start(ctx context.Context) (sim *simnode.Sim, end func() error, err error)
+	// Rows returns what the database begins with.
+	Rows() record.Delta
+	// Simulated is false in front of a PostgreSQL server, where the seam tells no details.
+	Simulated() bool
+}
+
+// Program is one copy. It connects to a URL, and returns when ctx ends.
+type Program func(ctx context.Context, url string) (result string, err error)
+
+// Abort is an error of a program that ends the exploration.
+type Abort struct{ Err error }
+
+// Error gives the text of Err.
+func (a *Abort) Error() string { return a.Err.Error() }
+
+// Unwrap gives Err.
+func (a *Abort) Unwrap() error { return a.Err }
+
+// Stage performs the runs of one exploration, one at a time. Set its fields before Open, and end it
+// with Close.
+type Stage struct {
+	Programs []Program
+	// Invariant, if not nil, is run after each run that has ended by itself.
+	Invariant Program
+	// Timeout is how long a run may make no progress.
+	Timeout time.Duration
+	// Processes says that the end of a program closes its connections.
+	Processes bool
+	// Usual is how many statements the clean run has; 0 while that isn't known.
+	Usual int
+
+	doors []*door // the invariant's, then one for each copy
+	// silence is the longest time for which each copy was silent while it was the only one.
+	silence [record.MaxCopies + 1]time.Duration
+	// waitsOutside has the points, as copy and step, at which a copy has outlasted the patience.
+	waitsOutside map[[2]int]bool
+
+	texts     sync.Map // record.Text by SQL
+	textCount atomic.Int64
+}
+
+// Open opens a port for each copy. The ports stay the same for all runs, so that thousands of
+// runs don't use them up.
+func (s *Stage) Open() error {
+	s.waitsOutside = map[[2]int]bool{}
+	for range len(s.Programs) + 1 {
+		d, err := openDoor()
+		if err != nil {
+			s.Close()
+			return err
+		}
+		s.doors = append(s.doors, d)
+	}
+	return nil
+}
+
+// Close closes the ports.
+func (s *Stage) Close() {
+	for _, d := range s.doors {
+		d.close()
+	}
+}
+
+// Perform runs a plan on a fresh database.
+func (s *Stage) Perform(ctx context.Context, source Source, plan record.Plan) (_ *record.Run, err error) {
+	sim, end, err := source.Start(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, end()) }()
+	address, err := url.Parse(sim.DSN())
+	if err != nil {
+		return nil, errors.New("the cluster's data source name is no URL")
+	}
+	p := newPerformance(ctx, s, source, sim, *address, plan)
+	defer sim.Intercept(p.calls())()
+	err = p.direct()
+	if err = errors.Join(err, p.dismiss()); err == nil {
+		err = p.conclude()
+	}
+	return &p.run, err
+}
+
+// Visit runs a function of the explorer's own on a cluster, unrecorded.
+func (s *Stage) Visit(ctx context.Context, sim *simnode.Sim, visitor Program) error {
+	address, err := url.Parse(sim.DSN())
+	if err != nil {
+		return errors.New("the cluster's data source name is no URL")
+	}
+	ctx, hangUp := context.WithCancel(ctx)
+	defer s.doors[0].admit(ctx, sim.Node(1), "", func(int) {})()
+	defer hangUp()
+	address.Host = s.doors[0].address()
+	var end ending
+	var joined sync.WaitGroup
+	// Ends with the visitor, which may call runtime.Goexit.
+	joined.Go(func() { call(ctx, visitor, address.String(), func(e ending) { end = e }) })
+	joined.Wait()
+	return end.err
+}
+
+// ending is how a program has ended.
+type ending struct {
+	result   string
+	err      error
+	panicked bool
+}
+
+// call runs a program, and calls ended however that ends.
+func call(ctx context.Context, program Program, url string, ended func(ending)) {
+	end := ending{err: &Abort{errors.New("a function has called t.Fatal or runtime.Goexit: return an error instead")}}
+	defer func() {
+		if value := recover(); value != nil {
+			end = ending{err: fmt.Errorf("panic: %v\n%s", value, debug.Stack()), panicked: true}
+		}
+		ended(end)
+	}()
+	result, err := program(ctx, url)
+	end = ending{result: result, err: err}
+}

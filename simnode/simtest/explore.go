@@ -1,0 +1,246 @@
+package simtest
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"encoding/json"
+	"fmt"
+	"os"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/simnode/explore"
+	"github.com/anywriter/anywriter/simnode/explore/report"
+)
+
+// Func is code to explore. It is called hundreds of times, each time on a fresh database, and must
+// keep nothing from one call to the next. It reports a failure by its error, never by t. Its result
+// is compared between runs: a text as it is, any other value as JSON.
+type Func func(ctx context.Context, c *Copy) (result any, err error)
+
+// Explore runs a function under every failure that its statements can meet. Several functions run at
+// once, in every order that can differ. The first anomaly fails the test, with a report and a command
+// that replays it. It is Explorer.Run without options.
+func Explore(t testing.TB, schema *Schema, funcs ...Func) {
+	t.Helper()
+	Explorer{Schema: schema}.Run(t, funcs...)
+}
+
+// Explorer is Explore with options. explore.Config describes those that it passes on.
+type Explorer struct {
+	Schema *Schema
+	// Invariant, if not nil, is checked after each run, also one in which a function has failed.
+	Invariant func(ctx context.Context, c *Copy) error
+	// Ignore names tables, and columns as table.column, that may differ between runs.
+	Ignore []string
+	// AllOrNothing refuses a half state after an error, and NoContention a failure that only
+	// concurrency causes. Lag lets any read outside a transaction reach a node that lags.
+	AllOrNothing, NoContention, Lag bool
+	Budget                          explore.Budget
+	Timeout                         time.Duration
+	// Replay is the token of a finding; "" means that of the variable ANYWRITER_REPLAY, if any.
+	Replay string
+}
+
+// Run explores the functions, and fails the test if it finds an anomaly or can't judge them.
+func (e Explorer) Run(t testing.TB, funcs ...Func) {
+	t.Helper()
+	if r := e.Report(t, funcs...); r.Finding != nil {
+		t.Error("\n" + r.String())
+	} else {
+		t.Log(r)
+	}
+}
+
+// Report is Run, but returns a finding instead of failing the test.
+func (e Explorer) Report(t testing.TB, funcs ...Func) *report.Report {
+	t.Helper()
+	if inBubble() {
+		t.Fatal("simtest: Explore runs in real time: call it outside of testing/synctest")
+	}
+	call := calls.next(t)
+	cfg := explore.Config{
+		Image: e.Schema.image(t), Ignore: e.Ignore, AllOrNothing: e.AllOrNothing, NoContention: e.NoContention, Lag: e.Lag,
+		Budget: e.Budget, Timeout: e.Timeout, Replay: cmp.Or(e.Replay, tokenFor(call, os.Getenv(replayVariable))),
+		ReplayLine: func(token string) string { return replayLine(t.Name(), call, token) },
+	}
+	var closing sync.WaitGroup
+	defer waitAWhile(&closing)
+	for _, f := range funcs {
+		cfg.Programs = append(cfg.Programs, program(f, &closing))
+	}
+	if e.Invariant != nil {
+		check := program(func(ctx context.Context, c *Copy) (any, error) { return nil, e.Invariant(ctx, c) }, &closing)
+		cfg.Invariant = func(ctx context.Context, url string) error {
+			_, err := check(ctx, explore.Copy{URL: url})
+			return err
+		}
+	}
+	r, err := explore.Run(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+// program adapts a function. closing counts the copies whose pools aren't closed yet.
+func program(f Func, closing *sync.WaitGroup) explore.Program {
+	if f == nil {
+		return nil
+	}
+	return func(ctx context.Context, own explore.Copy) (string, error) {
+		c := &Copy{Number: own.Number, url: own.URL}
+		closing.Add(1)
+		context.AfterFunc(ctx, func() {
+			defer closing.Done()
+			c.close()
+		})
+		result, err := f(ctx, c)
+		if err != nil {
+			return "", err
+		}
+		return resultText(result), nil
+	}
+}
+
+// resultText shows what pointers lead to, and a value without exported fields too.
+func resultText(result any) string {
+	switch result := result.(type) {
+	case nil:
+		return ""
+	case string:
+		return result
+	case []byte:
+		return string(result)
+	}
+	if text, err := json.Marshal(result); err == nil && !strings.Contains(string(text), "{}") {
+		return string(text)
+	}
+	return address.ReplaceAllString(fmt.Sprintf("%+v", result), "(pointer)")
+}
+
+var address = regexp.MustCompile(`\b0x[0-9a-f]{6,}\b`)
+
+// waitAWhile doesn't wait for ever: a pool of pgx isn't closed until all its connections are released.
+func waitAWhile(closing *sync.WaitGroup) {
+	closed := make(chan struct{})
+	go func() { // ends with the last pool
+		defer close(closed)
+		closing.Wait()
+	}()
+	select {
+	case <-closed:
+	case <-time.After(releaseWait):
+	}
+}
+
+// Copy is one function's way to the database in one run. All methods are safe for concurrent use.
+// What they return is closed after the run.
+type Copy struct {
+	// Number is the function's place among those that run at once, from 1; 0 for the invariant.
+	Number int
+
+	url  string
+	mu   sync.Mutex
+	sql  *sql.DB
+	pool *pgxpool.Pool
+}
+
+// DSN returns the database's URL for any driver. It has one host, which is the copy's own.
+func (c *Copy) DSN() string { return c.url }
+
+// SQL returns the database by anywriter's driver. Each call returns the same one.
+func (c *Copy) SQL() *sql.DB {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.sql == nil {
+		cfg, err := driver.ParseConfig(c.url)
+		if err != nil {
+			panic(err) // a variable such as PGSSLMODE is wrong
+		}
+		c.sql = sql.OpenDB(driver.NewConnector(cfg))
+	}
+	return c.sql
+}
+
+// Pool returns the database by pgx. Each call returns the same pool.
+func (c *Copy) Pool() *pgxpool.Pool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.pool == nil {
+		pool, err := pgxpool.New(context.Background(), c.url)
+		if err != nil {
+			panic(err) // as in SQL
+		}
+		c.pool = pool
+	}
+	return c.pool
+}
+
+func (c *Copy) close() {
+	c.mu.Lock()
+	handle, pool := c.sql, c.pool
+	c.mu.Unlock()
+	if handle != nil {
+		_ = handle.Close() // its connections are reset already
+	}
+	if pool != nil {
+		pool.Close()
+	}
+}
+
+// replayVariable has a token. For any but a test's first exploration its number and a colon come first.
+const replayVariable = "ANYWRITER_REPLAY"
+
+// calls belongs to the process, because a test has no place for a count.
+var calls callCounts
+
+// callCounts counts the explorations of each running test.
+type callCounts struct {
+	mu     sync.Mutex
+	byTest map[testing.TB]int
+}
+
+func (c *callCounts) next(t testing.TB) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.byTest == nil {
+		c.byTest = map[testing.TB]int{}
+	}
+	if c.byTest[t]++; c.byTest[t] == 1 {
+		t.Cleanup(func() {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			delete(c.byTest, t)
+		})
+	}
+	return c.byTest[t]
+}
+
+// tokenFor returns the token in the variable's value if it is for this call, or "".
+func tokenFor(call int, value string) string {
+	number, token, ok := strings.Cut(value, ":")
+	if !ok {
+		number, token = "1", value
+	}
+	if number != strconv.Itoa(call) {
+		return ""
+	}
+	return token
+}
+
+func replayLine(test string, call int, token string) string {
+	if call > 1 {
+		token = strconv.Itoa(call) + ":" + token
+	}
+	pattern := "^" + strings.ReplaceAll(regexp.QuoteMeta(test), "/", "$/^") + "$"
+	return fmt.Sprintf("%s=%s go test -run '%s'", replayVariable, token, strings.ReplaceAll(pattern, "'", `'\''`))
+}
