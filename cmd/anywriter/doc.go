@@ -4,11 +4,12 @@
 //	anywriter doctor  explains why a data source name or a cluster doesn't work
 //	anywriter demo    transfers money on a cluster whose nodes are killed, frozen and cut off
 //	anywriter sim     runs a cluster on loopback ports, for psql and your own programs
+//	anywriter explore runs a program under every failure and order, and reports what goes wrong
 //	anywriter fence   creates, inspects or purges the table of the commit fence
 //	anywriter version prints the version
 //
 // It owns flags, output and exit codes, and nothing else: the cluster is
 // simnode's, the driver is driver's, the bank and its oracle are sqltest's. Open
-// main.go first; each command has a file of its name. Reports, diagnoses and the page of
-// --http are in internal.
+// main.go first; each command has a file of its name. Reports, diagnoses, the pages and the
+// handling of other programs' processes are in internal.
 package main

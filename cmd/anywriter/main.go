@@ -26,6 +26,8 @@ commands:
           --compare, measure a single writer beside it
   sim     keep a simulated cluster on loopback ports, for psql and programs,
           or run one command against a fresh cluster
+  explore run a program under every failure of its database and every order of
+          its statements, and report what goes wrong
   fence   install, inspect or purge the table of the commit fence
   version print the version
 
@@ -77,6 +79,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		err = runDemo(ctx, args[1:], stdout, stderr)
 	case "sim":
 		err = runSim(ctx, args[1:], stdout, stderr, rawStderr)
+	case "explore":
+		err = runExplore(ctx, args[1:], stdout, stderr, rawStderr)
 	case "fence":
 		err = runFence(ctx, args[1:], stdout, stderr)
 	case "help", "-h", "-help", "--help":

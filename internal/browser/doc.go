@@ -1,4 +1,4 @@
-// Package browser tests the page of the anywriter command in Chromium.
+// Package browser tests the pages of the anywriter command in Chromium.
 //
 // The tests build the command and run it as a user does. They speak the DevTools protocol
 // over a pipe (chromium_test.go). The package is a module of its own, so that the main

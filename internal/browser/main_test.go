@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// scratch holds the built command and the browser's profiles.
+// scratch holds the built programs and the browser's profiles.
 var scratch string
 
 func TestMain(m *testing.M) {
@@ -22,10 +22,15 @@ func TestMain(m *testing.M) {
 		log.Fatal(err)
 	}
 	defer os.RemoveAll(scratch)
-	if out, err := exec.Command("go", "build", "-C", "../..", "-o", scratch, "./cmd/anywriter").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-C", "../..", "-o", scratch, "./cmd/anywriter", "./cmd/anywriter/testdata/charge").CombinedOutput(); err != nil {
 		log.Panicf("%v: %s", err, out)
 	}
 	m.Run()
+}
+
+// program returns the command of a program that TestMain has built.
+func program(name string, args ...string) *exec.Cmd {
+	return exec.Command(filepath.Join(scratch, name), args...)
 }
 
 // process is a running anywriter command.
@@ -39,7 +44,7 @@ func start(t *testing.T, args ...string) process {
 	output, err := os.CreateTemp(scratch, "output")
 	require.NoError(t, err)
 	defer output.Close()
-	cmd := exec.Command(filepath.Join(scratch, "anywriter"), args...)
+	cmd := program("anywriter", args...)
 	cmd.Stdout, cmd.Stderr = output, output
 	require.NoError(t, cmd.Start())
 	p := process{t, output.Name(), sync.OnceValue(func() error {

@@ -1,0 +1,63 @@
+package reportpage
+
+import (
+	_ "embed" // for the template
+	"fmt"
+	"html/template"
+	"io"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"github.com/anywriter/anywriter/simnode/explore/report"
+)
+
+//go:embed page.html
+var source string
+
+// longestText is how many characters of one text are shown: several screens.
+const longestText = 20_000
+
+// Page is what the file shows.
+type Page struct {
+	// Command is the explored command.
+	Command string
+	// Report is nil if the exploration couldn't judge. Reason then says why.
+	Report *report.Report
+	Reason string
+}
+
+// Write writes the page.
+func Write(w io.Writer, p Page) error {
+	t, err := template.New("page").Funcs(template.FuncMap{
+		"text": visible, "count": count, "next": func(i int) int { return i + 1 },
+	}).Parse(source)
+	if err != nil {
+		return err
+	}
+	return t.Execute(w, p)
+}
+
+// visible escapes the characters that a browser would hide or that would reorder the text around them.
+func visible(text string) string {
+	var out strings.Builder
+	characters := []rune(strings.TrimRight(strings.ReplaceAll(text, "\r\n", "\n"), "\n"))
+	for _, c := range characters[:min(len(characters), longestText)] {
+		if c != '\n' && c != '\t' && unicode.In(c, unicode.Cc, unicode.Bidi_Control, unicode.Zl, unicode.Zp) {
+			out.WriteString(strings.Trim(strconv.QuoteRuneToASCII(c), "'"))
+		} else {
+			out.WriteRune(c)
+		}
+	}
+	if left := len(characters) - longestText; left > 0 {
+		fmt.Fprintf(&out, "… (%d more characters)", left)
+	}
+	return out.String()
+}
+
+func count(n int, one, several string) string {
+	if n == 1 {
+		return "1 " + one
+	}
+	return fmt.Sprint(n, " ", several)
+}

@@ -1,0 +1,31 @@
+package reportpage
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/simnode/explore/report"
+)
+
+func TestEveryTextIsEscaped(t *testing.T) {
+	const x, shown = "<i>\x1b\u202e", `&lt;i&gt;\x1b\u202e`
+	expected := x
+	finding := &report.Finding{
+		Title: x, Text: x, Reference: x, Mend: x, Replay: "<i>",
+		Steps:  []report.Step{{Copy: 2, SQL: x, Args: []string{x}, Outcome: x, Fault: x}},
+		Copies: []report.Copy{{Number: 1, Status: "error", Error: x}, {Number: 2, Status: "success", Result: x, Expected: &expected}},
+		Rows:   []report.Row{{Table: x, Text: x}},
+	}
+	for times, page := range map[int]Page{
+		17: {Command: x, Report: &report.Report{Finding: finding, End: report.Found, Notes: []string{x}}},
+		2:  {Command: x, Reason: x},
+		1:  {Command: x, Report: &report.Report{End: report.Complete}},
+	} {
+		var out strings.Builder
+		require.NoError(t, Write(&out, page))
+		require.NotContains(t, out.String(), "<i>")
+		require.Equal(t, times, strings.Count(out.String(), shown))
+	}
+}

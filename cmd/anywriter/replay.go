@@ -1,0 +1,132 @@
+package main
+
+import (
+	"fmt"
+	"net/url"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
+)
+
+// replayLine returns the shell command that repeats the run of a token. It has no password: that
+// of --postgres is left to PGPASSWORD, and one in the command to the variable PASSWORD.
+func (f exploreFlags) replayLine(token string) string {
+	words := []string{ownName(), "explore"}
+	each := func(name string, values ...string) {
+		for _, value := range values {
+			if value != "" {
+				words = append(words, name, value)
+			}
+		}
+	}
+	when := func(on bool, more ...string) {
+		if on {
+			words = append(words, more...)
+		}
+	}
+	each("--init", f.schema...)
+	when(f.copies > 1, "--copies", strconv.Itoa(f.copies))
+	each("--ignore", strings.Join(f.config.Ignore, ","))
+	each("--invariant", f.invariants...)
+	when(f.config.AllOrNothing, "--all-or-nothing")
+	when(f.config.NoContention, "--no-contention")
+	when(f.config.Lag, "--lag")
+	when(f.config.Timeout > 0, "--timeout", f.config.Timeout.String())
+	each("--postgres", withoutPassword(f.config.Postgres))
+	each("--replay", token)
+	for i, word := range words {
+		words[i] = shellWord(word)
+	}
+	return strings.Join(words, " ") + " -- " + f.shownCommand()
+}
+
+// ownName returns how the user has called this program, unless that is a file of go run.
+func ownName() string {
+	if strings.Contains(os.Args[0], "go-build") {
+		return "anywriter"
+	}
+	return os.Args[0]
+}
+
+// passwordInArgument matches a URL's password, and an argument that sets nothing but a password.
+// A value that begins with $ is a variable of a script.
+var passwordInArgument = regexp.MustCompile(`://[^\s:/@]*:([^\s/$][^\s/]*)@|(?i)^[\w-]*password=([^\s$]\S*)$|\bPGPASSWORD=([^\s$'"][^\s;]*)|[?&]password=([^\s&$'"]+)`)
+
+// shownCommand returns the command as a shell reads it, with "$PASSWORD" for each password.
+func (f exploreFlags) shownCommand() string {
+	var words []string
+	for _, arg := range f.command {
+		word, from := "", 0
+		for _, match := range passwordInArgument.FindAllStringSubmatchIndex(arg, -1) {
+			group := 2 + slices.IndexFunc(match[2:], func(at int) bool { return at >= 0 })
+			word, from = word+shellWord(arg[from:match[group]])+`"$PASSWORD"`, match[group+1]
+		}
+		if from < len(arg) || word == "" {
+			word += shellWord(arg[from:])
+		}
+		words = append(words, word)
+	}
+	return strings.Join(words, " ")
+}
+
+var (
+	passwordInURL     = regexp.MustCompile(`^(\w+://[^:/]*):[^/]*@`)
+	passwordParameter = regexp.MustCompile(`([?&])(?:ssl)?password=[^&]*&?`)
+	passwordKeyword   = regexp.MustCompile(`(?:^|\s+)(?:ssl)?password\s*=\s*(?:'(?:\\.|[^'\\])*'|(?:\\.|\S)*)`)
+)
+
+// withoutPassword returns a URL or a keyword/value string without its passwords.
+func withoutPassword(dsn string) string {
+	if !strings.HasPrefix(dsn, "postgres://") && !strings.HasPrefix(dsn, "postgresql://") {
+		return strings.TrimSpace(passwordKeyword.ReplaceAllString(dsn, ""))
+	}
+	for passwordParameter.MatchString(dsn) {
+		dsn = passwordParameter.ReplaceAllString(dsn, "$1")
+	}
+	return strings.TrimRight(passwordInURL.ReplaceAllString(dsn, "$1@"), "?&")
+}
+
+// withoutPasswordOf hides the password of a URL where a program has printed that URL.
+func withoutPasswordOf(server, text string) string {
+	u, err := url.Parse(server)
+	if err != nil {
+		return text
+	}
+	if _, password, ok := strings.Cut(u.User.String(), ":"); ok {
+		return strings.ReplaceAll(text, ":"+password+"@", ":xxxxx@")
+	}
+	return text
+}
+
+var plainWord = regexp.MustCompile(`^[\w@%+:,./-][\w@%+=:,./-]*$`)
+
+// shellWord quotes a word for a POSIX shell, on one line and without control characters. The shell
+// drops line breaks at the end of such a word.
+func shellWord(word string) string {
+	if plainWord.MatchString(word) {
+		return word
+	}
+	if utf8.ValidString(word) && status.Printable(word) == word {
+		if strings.Contains(word, "'") && !strings.ContainsAny(word, "\"$`\\!") {
+			return `"` + word + `"`
+		}
+		return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+	}
+	var escaped strings.Builder
+	for _, c := range []byte(word) {
+		switch {
+		case c == '\n':
+			escaped.WriteString(`\n`)
+		case c < ' ' || c > '~' || c == '\\' || c == '\'':
+			fmt.Fprintf(&escaped, `\0%03o`, c)
+		default:
+			escaped.WriteByte(c)
+		}
+	}
+	return `"$(printf %b '` + escaped.String() + `')"`
+}
