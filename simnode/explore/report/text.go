@@ -51,7 +51,7 @@ func (r *Report) Summary() string {
 	case r.End == Replayed:
 		return "No finding in the replay, after " + runs + "."
 	case r.End == Found:
-		return "Found in " + runs + "; the search is not complete, because it stops at the first finding."
+		return "Found in " + runs + ". The search stops at its first finding."
 	case r.End == Complete:
 		return "No finding in " + runs + "; the search is complete."
 	default:

@@ -135,15 +135,21 @@ func (l line) text(names map[string]uint64) string {
 }
 
 // names names each id by the lines in which it stands, and those by their other ids, three times
-// over (colour refinement). The names don't depend on the ids' values.
-func names(lines []line) map[string]uint64 {
-	var named map[string]uint64
+// over (colour refinement). The names don't depend on the ids' values. An id that stands only once
+// has none.
+func names(lines []line) (named map[string]uint64) {
+	uses := map[string]int{}
+	for _, l := range lines {
+		for _, p := range slices.Concat(l.values...) {
+			uses[p.identity()]++
+		}
+	}
 	for range 3 {
 		next := map[string]uint64{}
 		for _, l := range lines {
 			text := l.text(named)
 			for i, p := range slices.Concat(l.values...) {
-				if who := p.identity(); who != "" {
+				if who := p.identity(); who != "" && uses[who] > 1 {
 					h := fnv.New64a()
 					_, _ = fmt.Fprint(h, i, l.row.Count, text)
 					next[who] += h.Sum64()

@@ -1,0 +1,215 @@
+package explore_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
+
+	"github.com/anywriter/anywriter/simnode/explore"
+	"github.com/anywriter/anywriter/simnode/explore/report"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+func load(ctx context.Context, url string) error {
+	_, err := script(`create table accounts (id int primary key, balance int not null);
+		insert into accounts values (1, 100), (2, 100);
+		create table entries (id serial primary key, account int references accounts, at timestamptz default now())`)(ctx, explore.Copy{URL: url})
+	return err
+}
+
+// connected makes a program of a function with one connection.
+func connected(f func(context.Context, *pgx.Conn) (string, error)) explore.Program {
+	return func(ctx context.Context, c explore.Copy) (string, error) {
+		conn, err := pgx.Connect(ctx, c.URL)
+		if err != nil {
+			return "", err
+		}
+		defer conn.Close(ctx)
+		return f(ctx, conn)
+	}
+}
+
+func script(statements ...string) explore.Program {
+	return connected(func(ctx context.Context, conn *pgx.Conn) (string, error) {
+		for _, sql := range statements {
+			if _, err := conn.Exec(ctx, sql); err != nil {
+				return "", err
+			}
+		}
+		return "", nil
+	})
+}
+
+func debit(id int) explore.Program {
+	return script("begin", fmt.Sprintf("update accounts set balance = balance - 10 where id = %d", id),
+		fmt.Sprintf("insert into entries (account) values (%d)", id), "commit")
+}
+
+// twice tries again after any error.
+func twice(p explore.Program) explore.Program {
+	return func(ctx context.Context, c explore.Copy) (string, error) {
+		if result, err := p(ctx, c); err == nil {
+			return result, nil
+		}
+		return p(ctx, c)
+	}
+}
+
+// readThenWrite is a transaction of five statements.
+func readThenWrite(lock string) explore.Program {
+	return connected(func(ctx context.Context, conn *pgx.Conn) (string, error) {
+		return "", pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
+			var balance int
+			if err := tx.QueryRow(ctx, "select balance from accounts where id = 1"+lock).Scan(&balance); err != nil {
+				return err
+			}
+			if _, err := tx.Exec(ctx, "update accounts set balance = $1 where id = 1", balance-10); err != nil {
+				return err
+			}
+			_, err := tx.Exec(ctx, "insert into entries (account) values ($1)", 1)
+			return err
+		})
+	})
+}
+
+func run(t testing.TB, cfg explore.Config, programs ...explore.Program) *report.Report {
+	t.Helper()
+	cfg.Init, cfg.Programs = load, programs
+	r, err := explore.Run(t.Context(), cfg)
+	require.NoError(t, err)
+	return r
+}
+
+func TestOrdersThatCannotDifferAreSkipped(t *testing.T) {
+	apart := run(t, explore.Config{}, debit(1), debit(2))
+	require.Nil(t, apart.Finding)
+	require.Equal(t, report.Complete, apart.End)
+	require.Equal(t, 1, apart.Orders)
+
+	together := run(t, explore.Config{}, debit(1), debit(1))
+	require.Nil(t, together.Finding)
+	require.Equal(t, 4, together.Orders, "either comes first, and the other waits or doesn't")
+}
+
+func TestReportSpeaksOfRows(t *testing.T) {
+	f := run(t, explore.Config{}, twice(debit(1))).Finding
+	require.Equal(t, "written twice after a lost COMMIT: accounts.balance is 80 instead of 90 where id=1, and entries has 1 row too many", f.Title)
+	require.Len(t, f.Rows, 3)
+	require.Contains(t, f.Rows[2].Text, "id=2 account=1 ", "with the id that the program would see")
+}
+
+func TestReplayOfAMendedProgram(t *testing.T) {
+	token := run(t, explore.Config{}, readThenWrite(""), readThenWrite("")).Finding.Token
+	require.Equal(t, report.LostUpdate, run(t, explore.Config{Replay: token}, readThenWrite(""), readThenWrite("")).Finding.Kind)
+	r := run(t, explore.Config{Replay: token}, readThenWrite(" for update"), readThenWrite(" for update"))
+	require.Nil(t, r.Finding)
+	require.Equal(t, report.Replayed, r.End)
+
+	r = run(t, explore.Config{Replay: "v1.a-after-00000001-1"}, debit(1))
+	require.Contains(t, r.String(), "didn't reach its statement")
+}
+
+func TestBudget(t *testing.T) {
+	var told int
+	r := run(t, explore.Config{Budget: explore.Budget{Runs: 8}, Progress: func(p explore.Progress) { told = p.Runs }}, debit(1))
+	require.Equal(t, [3]any{8, 8, report.OutOfBudget}, [3]any{r.Runs, told, r.End})
+	require.Contains(t, r.Summary(), "the budget ran out")
+}
+
+func TestStaleResultNeedsLag(t *testing.T) {
+	program := connected(func(ctx context.Context, conn *pgx.Conn) (balance string, err error) {
+		if _, err := conn.Exec(ctx, "update accounts set balance = 5 where id = 1"); err != nil {
+			return "", err
+		}
+		return balance, conn.QueryRow(ctx, "select balance::text from accounts where id = 1").Scan(&balance)
+	})
+	r := run(t, explore.Config{}, program)
+	require.Nil(t, r.Finding)
+	require.Contains(t, r.Notes[0], "With Lag that is a finding")
+	require.Equal(t, `stale read: the result is "100" instead of "5"`, run(t, explore.Config{Lag: true}, program).Finding.Title)
+}
+
+func TestCopyThatGivesWayIsNoFinding(t *testing.T) {
+	leader := connected(func(ctx context.Context, conn *pgx.Conn) (string, error) {
+		var leads bool
+		if err := conn.QueryRow(ctx, "select pg_try_advisory_lock(1)").Scan(&leads); err != nil || !leads {
+			return "busy", err
+		}
+		_, err := conn.Exec(ctx, "update accounts set balance = balance + 1")
+		return "done", err
+	})
+	r := run(t, explore.Config{}, leader, leader)
+	require.Nil(t, r.Finding, "%v", r)
+	require.Greater(t, r.Orders, 2)
+}
+
+func TestNoVerdict(t *testing.T) {
+	var calls atomic.Int64
+	one := func(p explore.Program) []explore.Program { return []explore.Program{p} }
+	waits := func(ctx context.Context, _ explore.Copy) (string, error) { <-ctx.Done(); return "", ctx.Err() }
+	const short = 200 * time.Millisecond
+	for want, cfg := range map[string]explore.Config{
+		"allowed are 1 to 6":        {},
+		"a program is nil":          {Programs: one(nil)},
+		"doesn't begin with v1":     {Programs: one(debit(1)), Replay: "x"},
+		`names "accounts.total"`:    {Programs: one(debit(1)), Ignore: []string{"public.entries.at", "accounts.total"}},
+		`without any fault: copy 2`: {Programs: []explore.Program{debit(1), script("select * from nothing")}},
+		"nothing to explore":        {Programs: one(func(context.Context, explore.Copy) (string, error) { return "", nil })},
+		"never connects: it was":    {Programs: one(waits), Timeout: short},
+		"has called t.Fatal":        {Programs: one(func(context.Context, explore.Copy) (string, error) { runtime.Goexit(); return "", nil })},
+		"too loud":                  {Programs: one(func(context.Context, explore.Copy) (string, error) { return "", explore.Abort(errors.New("too loud")) })},
+		"repeated the same statements": {Timeout: 5 * short, Programs: one(connected(func(ctx context.Context, conn *pgx.Conn) (string, error) {
+			for {
+				if _, err := conn.Exec(ctx, "select pg_sleep(0.01) from accounts"); err != nil {
+					return "", err
+				}
+			}
+		}))},
+		"isn't repeatable: between two runs entries has 1 row too many": {Programs: one(func(ctx context.Context, c explore.Copy) (string, error) {
+			return script(strings.Repeat("insert into entries default values;", int(calls.Add(1))))(ctx, c)
+		})},
+	} {
+		cfg.Init = load
+		_, err := explore.Run(t.Context(), cfg)
+		require.ErrorContains(t, err, want)
+	}
+}
+
+func TestEndOfContextEndsARun(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	_, err := explore.Run(ctx, explore.Config{Programs: []explore.Program{connected(func(ctx context.Context, conn *pgx.Conn) (string, error) {
+		cancel()
+		return "", conn.Ping(ctx)
+	})}})
+	require.ErrorIs(t, err, context.Canceled)
+}
+
+// BenchmarkRuns explores a transaction of five statements with a retry, each run with a connection of its own.
+func BenchmarkRuns(b *testing.B) {
+	idempotent := twice(script("begin", "select balance from accounts where id = 1", "update accounts set balance = 5 where id = 1",
+		"insert into entries (id, account) values (1, 1) on conflict do nothing", "commit"))
+	for name, programs := range map[string][]explore.Program{
+		"faults": {idempotent},
+		"orders": {readThenWrite(" for update"), readThenWrite(" for update")},
+	} {
+		b.Run(name, func(b *testing.B) {
+			runs := 0
+			for b.Loop() {
+				r := run(b, explore.Config{}, programs...)
+				require.Equal(b, report.Complete, r.End)
+				runs += r.Runs
+			}
+			b.ReportMetric(float64(runs)/b.Elapsed().Seconds(), "runs/s")
+		})
+	}
+}

@@ -1,0 +1,127 @@
+package mask_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/hook"
+)
+
+// outcome reads "table: value | value; table: value; => result". The first column of a table
+// named orders is a serial key.
+func outcome(text string) mask.Outcome {
+	o := mask.Outcome{Rows: record.Delta{}, Results: map[int]string{}}
+	for part := range strings.SplitSeq(text, "; ") {
+		if result, ok := strings.CutPrefix(part, "=> "); ok {
+			o.Results[1] = result
+			continue
+		}
+		name, row, _ := strings.Cut(part, ": ")
+		table, values := &hook.Table{Name: name}, []hook.Value(nil)
+		for i, v := range strings.Split(row, " | ") {
+			serial := name == "orders" && i == 0
+			table.Columns = append(table.Columns, hook.Column{Name: string(rune('a' + i)), Key: serial, Serial: serial})
+			values = append(values, hook.Value{Text: strings.TrimPrefix(v, "NULL"), Null: v == "NULL"})
+		}
+		o.Rows.Add(table, values, 1)
+	}
+	return o
+}
+
+func run(text string) *record.Run {
+	o := outcome(text)
+	return &record.Run{Commits: []record.Commit{{Copy: 1, Rows: o.Rows}}, Copies: []record.Copy{{Status: record.Succeeded, Result: o.Results[1]}}}
+}
+
+var ranges = []mask.Range{{First: 613_007, Last: 618_009, Offset: 613_006}}
+
+func TestMasks(t *testing.T) {
+	const (
+		u1, u2 = "0a1b2c3d-0000-4000-8000-000000000001", "0a1b2c3d-0000-4000-8000-000000000002"
+		u3, u4 = "ffffffff-0000-4000-8000-000000000003", "12345678-0000-4000-8000-000000000004"
+	)
+	for _, c := range []struct {
+		name         string
+		clean, again string // again is "" for the same
+		same, differ []string
+		ignore       []string
+		unmoved      bool
+	}{
+		{name: "nothing varies", clean: "t: 1 | ; t: 2 | x", same: []string{"t: 2 | x; t: 1 | "}, differ: []string{"t: 1 | NULL; t: 2 | x", "t: 1 | ; t: 2 | x; t: 2 | x"}},
+		{
+			name: "a time beside an amount", clean: "t: paid 30 at 2026-01-02 10:00:00.5+00", again: "t: paid 30 at 2026-01-02 10:00:01+00",
+			same:   []string{"t: paid 30 at 2026-01-03 00:00:00.123456+00"},
+			differ: []string{"t: paid 60 at 2026-01-02 10:00:01+00", "t: paid 30 at 2020-01-01 00:00:00+00"}, // the initial data's time
+		},
+		{
+			name: "a number that varies beside one that doesn't", clean: `t: {"cents": 3, "ms": 3}`, again: `t: {"cents": 3, "ms": 4}`,
+			same: []string{`t: {"cents": 3, "ms": 51}`}, differ: []string{`t: {"cents": 6, "ms": 3}`},
+		},
+		{name: "durations", clean: "=> took 980µs", again: "=> took 1.2ms", same: []string{"=> took 1m2.5s"}, differ: []string{"=> failed 1.2ms"}},
+		{
+			name: "random words", clean: "t: tok_9f3aZ-c2 active", again: "t: tok_-Qx81_bb7= active",
+			same: []string{"t: tok_12345678 active"}, differ: []string{"t: tok_9f3aZ-c2 revoked", "t: tok_9f3aZ-c2"},
+		},
+		{
+			name: "a UUID that travels", clean: "p: " + u1 + "; c: " + u1 + "; => " + u1, again: "p: " + u2 + "; c: " + u2 + "; => " + u2,
+			same:   []string{"p: " + u3 + "; c: " + u3 + "; => " + u3},
+			differ: []string{"p: " + u3 + "; c: " + u4 + "; => " + u3, "p: " + u3 + "; c: " + u3 + "; => " + u4},
+		},
+		{
+			name: "an id that travels", clean: "orders: 613007 | x; log: PO0613007; => order 613007",
+			same:   []string{"orders: 613008 | x; log: PO0613008; => order 613008"},
+			differ: []string{"orders: 613008 | x; log: PO0613007; => order 613008", "orders: 613008 | x; log: PO0613008; => order 613007"},
+		},
+		{
+			name: "ids that change places", clean: "orders: 613007 | x; orders: 613008 | y; item: 613007",
+			same: []string{"orders: 613008 | x; orders: 613007 | y; item: 613008"}, differ: []string{"orders: 613008 | x; orders: 613007 | y; item: 613007"},
+		},
+		{
+			name: "ids that weren't moved", clean: "orders: 1 | 1; => order 1", unmoved: true,
+			same: []string{"orders: 2 | 1; => order 2"}, differ: []string{"orders: 2 | 5; => order 2", "orders: 1 | 1; orders: 2 | 1; => order 2"},
+		},
+		{name: "a counter beside such ids", clean: "orders: 1 | x; orders: 2 | x; n: 2", unmoved: true, differ: []string{"orders: 1 | x; orders: 2 | x; n: 1"}},
+		{name: "ignored", clean: "t: 1 | x; log: a", ignore: []string{"log", "t.b"}, same: []string{"t: 1 | y"}, differ: []string{"t: 2 | x; log: a"}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			m := mask.New(outcome("t: 2020-01-01 00:00:00+00").Rows, c.ignore)
+			m.Ranges, m.Unmoved = ranges, func(string) bool { return c.unmoved }
+			if c.again != "" {
+				require.NotZero(t, m.Compare(outcome(c.again), outcome(c.clean)).Size(), "before it has learnt")
+				m.Learn(run(c.clean), run(c.again))
+				c.same = append(c.same, c.again)
+			}
+			for _, text := range c.same {
+				require.Zero(t, m.Compare(outcome(text), outcome(c.clean)), text)
+			}
+			for _, text := range c.differ {
+				require.NotZero(t, m.Compare(outcome(text), outcome(c.clean)).Size(), text)
+			}
+		})
+	}
+}
+
+func TestDifferenceHasOnlyTheRowTooMany(t *testing.T) {
+	m := mask.New(nil, nil)
+	m.Ranges = ranges
+	d := m.Compare(outcome("orders: 613007 | x; orders: 613008 | x"), outcome("orders: 613007 | x"))
+	require.Len(t, d.Extra, 1)
+	require.Equal(t, "613008", d.Extra[0].Values[0].Text)
+	require.Empty(t, d.Missing)
+}
+
+func FuzzMoveBack(f *testing.F) {
+	f.Add(`{"id": 613008, "at": "2026-01-02T10:00:00Z", "n": "PO-00613009", "µ": 1.5e+3}`)
+	f.Fuzz(func(t *testing.T, text string) {
+		still := []mask.Range{{First: 613_007, Last: 618_009}}
+		require.Equal(t, text, mask.MoveBack(text, still), "tokens add up to their text")
+	})
+}
+
+func TestMoveBack(t *testing.T) {
+	require.Equal(t, "id=2 PO-00000003 6130070", mask.MoveBack("id=613008 PO-00613009 6130070", ranges))
+}

@@ -1,0 +1,68 @@
+package record
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// A token of version 1 must open in every later version.
+func TestTokenV1(t *testing.T) {
+	const token = "v1.a2b1.b-after-00c0ffee-3.a-40001-0000002a-1"
+	plan, err := ParseToken(token, 2)
+	require.NoError(t, err)
+	require.Equal(t, Plan{Serial: []int{1, 2}, Order: []int{1, 1, 2}, Faults: []Fault{
+		{CutAfter, Point{2, 0xc0ffee, 3}}, {Conflict, Point{1, 42, 1}},
+	}}, plan)
+	require.Equal(t, token, plan.Token())
+	require.Equal(t, uint32(0x281eaa33), ReadText("UPDATE accounts SET balance = balance + 10 WHERE id = 2").Shape)
+}
+
+func TestBadTokens(t *testing.T) {
+	for token, want := range map[string]string{
+		"":                       "doesn't begin with v1",
+		"v2.a1":                  "doesn't begin with v1",
+		"v1.":                    "no order and no fault",
+		"v1.a0":                  "no order and no fault",
+		"v1.a1.b1":               "no order and no fault",
+		"v1.a-none-00000000-1":   "no order and no fault",
+		"v1.c1":                  "needs 3 copies, not 2",
+		"v1.z-before-00000000-1": "needs 26 copies, not 2",
+	} {
+		_, err := ParseToken(token, 2)
+		require.ErrorContains(t, err, want, token)
+	}
+}
+
+func FuzzParseToken(f *testing.F) {
+	f.Add("v1.a2b1.b-after-00c0ffee-3")
+	f.Add("v1.a1a1")
+	f.Fuzz(func(t *testing.T, token string) {
+		plan, err := ParseToken(token, MaxCopies)
+		if err != nil || len(plan.Order) > 99_999 {
+			return
+		}
+		again, err := ParseToken(plan.Token(), MaxCopies)
+		require.NoError(t, err)
+		require.Equal(t, plan, again)
+	})
+}
+
+func TestRoles(t *testing.T) {
+	for sql, want := range map[string]Role{
+		"-- ping": Ping, ";": Ping, "select 1": Ping, "SHOW simnode.role": Ping, `deallocate "s1"`: Ping,
+		"begin isolation level serializable": Setup, "set search_path = a": Setup, "savepoint a": Setup,
+		"select 1 from t": Reads, "select now()": Reads,
+		"select 1 from t for update": Works, "select pg_advisory_lock(1)": Works, "begin; delete from t": Works,
+		"fetch 1 from c": Works, "execute p": Works, "set constraints all immediate": Works, "discard all": Works,
+		"end": Commits, "rollback": RollsBack, "rollback to a": RollsBack,
+	} {
+		require.Equal(t, want, ReadText(sql).Role, sql)
+	}
+}
+
+func TestShapeLeavesOutLiterals(t *testing.T) {
+	shape := ReadText("insert into t values (1, 'it''s 12:00') /* trace 4 */").Shape
+	require.Equal(t, shape, ReadText("INSERT INTO t VALUES (250, 'x');").Shape)
+	require.NotEqual(t, shape, ReadText("insert into u values (1, 'x')").Shape)
+}
