@@ -143,7 +143,7 @@ func (f exploreFlags) explore(ctx context.Context, shown *progress) (*report.Rep
 	}
 	r, err := explore.Run(ctx, cfg)
 	if err != nil && p.printing.Load() {
-		err = fmt.Errorf("%w; it prints without end, and was stopped", err)
+		err = fmt.Errorf("%w. It also prints without end", err)
 	}
 	return r, err
 }

@@ -44,7 +44,7 @@ func TestReportKeepsTheProgramsTextAsText(t *testing.T) {
 	url, err := explored(t, "--copies", "2")
 	require.EqualError(t, err, "exit status 1")
 	visit(url)
-	contains("#steps", "-- "+shownMarkup)
+	contains("#steps", "$$"+shownMarkup)
 	contains("#steps", "$2 = ")
 	contains("#rows", "<b>a")
 	contains("#rows", "<img src=x")

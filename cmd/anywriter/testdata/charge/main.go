@@ -19,7 +19,7 @@ func main() {
 	}
 	defer conn.Close(ctx)
 	var n int
-	if err := conn.QueryRow(ctx, `select n from "<b>a" where id = 1 -- `+text).Scan(&n); err != nil {
+	if err := conn.QueryRow(ctx, `select n from "<b>a" where id = 1 and note <> $$`+text+`!$$`).Scan(&n); err != nil {
 		log.Fatal(err)
 	}
 	if _, err := conn.Exec(ctx, `update "<b>a" set n = $1, note = $2 where id = 1`, n-10, text); err != nil {
