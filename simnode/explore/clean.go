@@ -1,6 +1,7 @@
 package explore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -109,7 +110,7 @@ func (e *exploration) usable(clean *record.Run) error {
 		case c.Status == record.Failed && !c.Connected:
 			return fmt.Errorf("the clean run fails, and %s never connects to %s: %s", who, where, c.Error)
 		case c.Status == record.Failed:
-			return fmt.Errorf("the clean run fails, without any fault: %s: %s", who, c.Error)
+			return fmt.Errorf("the clean run fails, without any fault: %s", strings.TrimPrefix(who+": ", "the program: ")+c.Error)
 		}
 	}
 	if !slices.ContainsFunc(clean.Copies, func(c record.Copy) bool { return c.Connected }) {
@@ -167,18 +168,41 @@ func (e *exploration) refer(plan record.Plan) (*record.Run, error) {
 	if err != nil {
 		return nil, err
 	}
-	d, repeats := e.oracle.Refer(run)
-	if repeats {
-		return run, nil
-	}
+	before, d := e.oracle.Refer(run)
 	what := explain.Difference(d)
 	switch {
+	case before == nil, d.Size() == 0 && oracle.SameStatuses(before, run):
+		return run, nil
+	case !oracle.SameStatuses(before, run):
+		what = "it succeeds in one run and not in another" + reason(before) + reason(run)
 	case what != "":
 		what = "between two runs " + mask.MoveBack(what, e.masks.Ranges) + "; " + e.option("Ignore", "--ignore") + " names tables and columns that may differ"
-	case len(d.Results) > 0:
-		what = "two runs have results that differ in more than times and random values"
 	default:
-		what = "it succeeds in one run and fails in another"
+		what = resultsDiffer(before.Copies[d.Results[0]-1].Result, run.Copies[d.Results[0]-1].Result) + e.option("", "; logs belong on standard error")
+		what = mask.MoveBack(what, e.masks.Ranges)
 	}
 	return nil, fmt.Errorf("%w: %s. Each run must begin afresh, with nothing kept outside the database", errNotRepeatable, what)
+}
+
+// reason is why a copy hasn't succeeded in a run, in parentheses; "" if all have.
+func reason(run *record.Run) string {
+	for _, c := range run.Copies {
+		if why := cmp.Or(c.Error, run.Hang); why != "" {
+			return " (" + why + ")"
+		}
+	}
+	return ""
+}
+
+// resultsDiffer quotes the first lines in which two results differ.
+func resultsDiffer(a, b string) string {
+	first, second := strings.Split(strings.TrimSuffix(a, "\n"), "\n"), strings.Split(strings.TrimSuffix(b, "\n"), "\n")
+	if len(first) != len(second) {
+		return fmt.Sprintf("the result has %d lines in one run and %d in another", len(first), len(second))
+	}
+	i := 0
+	for i < len(first)-1 && first[i] == second[i] {
+		i++
+	}
+	return fmt.Sprintf("the result has %.100q in one run and %.100q in another", first[i], second[i])
 }

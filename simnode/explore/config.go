@@ -60,7 +60,7 @@ type Config struct {
 
 	Budget Budget
 	// Timeout is how long a run may make no progress until it counts as hung; a whole run may take
-	// six times that. 0 means 10 s, twice the pause of tools that poll for a migration lock.
+	// three times that. 0 means 10 s, twice the pause of tools that poll for a migration lock.
 	Timeout time.Duration
 	// Processes says that the programs are processes: their end closes their connections, and errors
 	// name the flags of the command.

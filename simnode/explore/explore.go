@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/explain"
@@ -163,6 +164,9 @@ func (e *exploration) note(s *search.Search) {
 			e.report.Notes = append(e.report.Notes, fmt.Sprintf(format, args...))
 		}
 	}
+	blind := e.masks.Blind()
+	add(e.report.End == report.Complete && e.report.Faults == 0, "The program sends no statement that reads or writes data, so nothing was tried.")
+	add(e.report.Finding == nil && blind != nil, "Numbers that differ between clean runs aren't compared, in %s.", strings.Join(blind, ", "))
 	add(s.Unreached > 0, "%d faults didn't reach their statement, because the program doesn't send the same statements in each run.", s.Unreached)
 	add(s.TooLong, "Orders weren't tried, because a run has too many statements.")
 	add(e.unruly > 0, "In %d runs a copy was silent for so long that another went on. Orders in which it comes first may be missing.", e.unruly)

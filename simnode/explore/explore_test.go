@@ -14,6 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode/explore"
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
@@ -151,6 +153,45 @@ func TestCopyThatGivesWayIsNoFinding(t *testing.T) {
 	r := run(t, explore.Config{}, leader, leader)
 	require.Nil(t, r.Finding, "%v", r)
 	require.Greater(t, r.Orders, 2)
+}
+
+// The first copy fails between its two commits, and the second has seen the first of them.
+func TestCopyMayFailBetweenItsCommits(t *testing.T) {
+	first := script("update accounts set balance = 1 where id = 1", "insert into entries (account) values (1)")
+	second := script("update accounts set balance = balance * 2 where id = 1")
+	r := run(t, explore.Config{}, first, second)
+	require.Nil(t, r.Finding, "%v", r)
+	require.Equal(t, report.HalfDone, run(t, explore.Config{AllOrNothing: true}, first, second).Finding.Kind)
+}
+
+func TestForgottenCommitBehindAQuery(t *testing.T) {
+	require.Equal(t, report.OpenTransaction, run(t, explore.Config{}, script("begin; delete from accounts; select 1")).Finding.Kind)
+	require.Nil(t, run(t, explore.Config{}, script("begin", "select * from accounts")).Finding, "as psycopg leaves a read")
+}
+
+func TestNotesTellWhatWasNotCompared(t *testing.T) {
+	require.Contains(t, run(t, explore.Config{}, script("select 1")).String(), "nothing was tried")
+	require.Contains(t, run(t, explore.Config{}, script("update accounts set balance = random() * 1e9")).String(), "aren't compared, in accounts.balance")
+}
+
+func TestOnPostgreSQL(t *testing.T) {
+	server := pgtest.Start(t, pgtest.Options{})
+	cfg := explore.Config{Postgres: server.DSN()}
+	require.Equal(t, report.LostUpdate, run(t, cfg, readThenWrite(""), readThenWrite("")).Finding.Kind)
+	t.Run("more", func(t *testing.T) {
+		longtest.Skip(t)
+		require.Equal(t, report.WrittenTwice, run(t, cfg, twice(debit(1))).Finding.Kind)
+		cfg.Budget.Runs = 60
+		r := run(t, cfg, readThenWrite(" for update"), readThenWrite(" for update"))
+		require.Nil(t, r.Finding, "%v", r)
+		require.Empty(t, r.Notes, "a wait for a lock is seen, and needs no patience")
+		require.Greater(t, r.Orders, 3)
+	})
+	left, err := connected(func(ctx context.Context, conn *pgx.Conn) (names string, err error) {
+		return names, conn.QueryRow(ctx, "select coalesce(string_agg(datname, ' '), '') from pg_database where datname like 'anywriter_explore%'").Scan(&names)
+	})(t.Context(), explore.Copy{URL: server.DSN()})
+	require.NoError(t, err)
+	require.Empty(t, left)
 }
 
 func TestNoVerdict(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"runtime/debug"
 	"strconv"
 	"strings"
 	"sync"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/simnode/explore"
 	"github.com/anywriter/anywriter/simnode/explore/report"
@@ -129,7 +131,7 @@ func resultText(result any) string {
 
 var address = regexp.MustCompile(`\b0x[0-9a-f]{6,}\b`)
 
-// waitAWhile doesn't wait for ever: a pool of pgx isn't closed until all its connections are released.
+// waitAWhile doesn't wait for ever: a pool isn't closed until all its connections are released.
 func waitAWhile(closing *sync.WaitGroup) {
 	closed := make(chan struct{})
 	go func() { // ends with the last pool
@@ -148,10 +150,11 @@ type Copy struct {
 	// Number is the function's place among those that run at once, from 1; 0 for the invariant.
 	Number int
 
-	url  string
-	mu   sync.Mutex
-	sql  *sql.DB
-	pool *pgxpool.Pool
+	url   string
+	mu    sync.Mutex
+	sql   *sql.DB
+	nodes *cluster.Cluster // of sql
+	pool  *pgxpool.Pool
 }
 
 // DSN returns the database's URL for any driver. It has one host, which is the copy's own.
@@ -163,10 +166,14 @@ func (c *Copy) SQL() *sql.DB {
 	defer c.mu.Unlock()
 	if c.sql == nil {
 		cfg, err := driver.ParseConfig(c.url)
+		connector := driver.NewConnector(cfg)
+		if err == nil {
+			c.nodes, err = connector.Cluster()
+		}
 		if err != nil {
 			panic(err) // a variable such as PGSSLMODE is wrong
 		}
-		c.sql = sql.OpenDB(driver.NewConnector(cfg))
+		c.sql = sql.OpenDB(connector)
 	}
 	return c.sql
 }
@@ -187,10 +194,11 @@ func (c *Copy) Pool() *pgxpool.Pool {
 
 func (c *Copy) close() {
 	c.mu.Lock()
-	handle, pool := c.sql, c.pool
+	handle, nodes, pool := c.sql, c.nodes, c.pool
 	c.mu.Unlock()
 	if handle != nil {
 		_ = handle.Close() // its connections are reset already
+		nodes.Close()
 	}
 	if pool != nil {
 		pool.Close()
@@ -242,5 +250,15 @@ func replayLine(test string, call int, token string) string {
 		token = strconv.Itoa(call) + ":" + token
 	}
 	pattern := "^" + strings.ReplaceAll(regexp.QuoteMeta(test), "/", "$/^") + "$"
-	return fmt.Sprintf("%s=%s go test -run '%s'", replayVariable, token, strings.ReplaceAll(pattern, "'", `'\''`))
+	return fmt.Sprintf("%s=%s go test -run '%s' %s", replayVariable, token, strings.ReplaceAll(pattern, "'", `'\''`), testedPackage())
+}
+
+// testedPackage returns a pattern for the package of the running test that works anywhere in its module.
+func testedPackage() string {
+	if info, ok := debug.ReadBuildInfo(); ok && info.Path != "command-line-arguments.test" {
+		if path, ok := strings.CutSuffix(info.Path, ".test"); ok {
+			return path
+		}
+	}
+	return "./..."
 }

@@ -42,8 +42,13 @@ func (r *Report) String() string {
 // Summary says in a line how many runs there were, and how the search has ended.
 func (r *Report) Summary() string {
 	runs := count(r.Runs, "run")
-	if r.End != Replayed {
-		runs += fmt.Sprintf(" (%d with faults, %s)", r.Faults, count(r.Orders, "order"))
+	switch {
+	case r.Faults > 0 && r.Orders > 1:
+		runs += fmt.Sprintf(" (%d with faults, %d orders)", r.Faults, r.Orders)
+	case r.Faults > 0:
+		runs += fmt.Sprintf(" (%d with faults)", r.Faults)
+	case r.Orders > 1:
+		runs += fmt.Sprintf(" (%d orders)", r.Orders)
 	}
 	switch {
 	case r.End == Replayed && r.Finding != nil:

@@ -2,6 +2,7 @@ package explain
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -56,8 +57,17 @@ func Finding(run *record.Run, v oracle.Verdict, ranges []mask.Range) *report.Fin
 
 func (s story) plain(text string) string { return mask.MoveBack(text, s.ranges) }
 
+// queryName finds the name that sqlc has given a query.
+var queryName = regexp.MustCompile(`^\s*(?:--|/\*) name: (\w+)`)
+
 func (s story) step(st *record.Statement) report.Step {
 	step := report.Step{Copy: st.At.Copy, SQL: s.plain(stmtclass.Tidy(st.SQL)), Outcome: st.Tag, Fault: faultWords(st)}
+	if name := queryName.FindStringSubmatch(st.SQL); name != nil {
+		step.SQL = "/* " + name[1] + " */ " + step.SQL
+	}
+	if strings.HasPrefix(st.Tag, "SELECT ") {
+		step.Outcome = count(st.Rows, "row")
+	}
 	for _, arg := range st.Args {
 		step.Args = append(step.Args, s.plain(value(arg)))
 	}

@@ -54,7 +54,7 @@ type Outcome struct {
 }
 
 // resultColumn stands for the lines of all results.
-const resultColumn = "(result)"
+const resultColumn = "the result"
 
 // Learn compares two runs of one plan, and hides from now on the tokens that differ between them.
 // It learns nothing from a table in which they have written different numbers of rows.
@@ -67,6 +67,18 @@ func (m *Masks) Learn(a, b *record.Run) {
 			c.learnTokens(m.count(values), m.count(others))
 		}
 	}
+}
+
+// Blind returns the columns in which a number is hidden. It may be a random amount, which would hide
+// a wrong sum too.
+func (m *Masks) Blind() (names []string) {
+	for name, c := range m.columns {
+		if len(c.numbers) > 0 && !m.ignored[name] && !m.ignored[name[:max(strings.LastIndexByte(name, '.'), 0)]] {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 // written returns the values that a run has ever written or returned, sorted, by their column.

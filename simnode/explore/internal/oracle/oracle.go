@@ -32,21 +32,20 @@ type Verdict struct {
 	Difference mask.Difference
 }
 
-// Refer takes a run as the reference for its plan. If there is one already, the masks learn from
-// both, and the answer tells what differs all the same.
-func (o *Oracle) Refer(run *record.Run) (d mask.Difference, repeats bool) {
+// Refer takes a run as the reference for its plan. If there was one before, the masks learn from
+// both, and d is what differs all the same.
+func (o *Oracle) Refer(run *record.Run) (before *record.Run, d mask.Difference) {
 	if o.references == nil {
 		o.references = map[string]*record.Run{}
 	}
 	key := run.Plan.String()
-	before := o.references[key]
+	before = o.references[key]
 	o.references[key] = run
 	if before == nil {
-		return d, true
+		return nil, d
 	}
 	o.Masks.Learn(before, run)
-	d = o.Masks.Repeats(Outcome(run), Outcome(before))
-	return d, d.Size() == 0 && SameStatuses(run, before)
+	return before, o.Masks.Repeats(Outcome(run), Outcome(before))
 }
 
 // Forget drops all references.

@@ -32,6 +32,7 @@ var (
 	hasFrom = regexp.MustCompile(`(?i)\bfrom\b`)
 	setting = regexp.MustCompile(`(?i)^(set|reset)\b`)
 	peek    = regexp.MustCompile(`\b(skip locked|nowait|pg_try_advisory_\w+)\b`)
+	write   = regexp.MustCompile(`\b(insert into|delete from|update \S+ set)\b`)
 	literal = regexp.MustCompile(`'(?:[^']|'')*'|\w*\d\w*`)
 )
 
@@ -44,6 +45,8 @@ type Text struct {
 	ReadOnly bool
 	// Peeks is set if it takes a lock only when that is free, and so tells what others hold.
 	Peeks bool
+	// HidesWrite is set if it has a write that its tag may not tell of: in WITH, or before another command.
+	HidesWrite bool
 }
 
 // ReadText classifies a statement.
@@ -55,6 +58,7 @@ func ReadText(sql string) Text {
 	return Text{
 		Role: roleOf(tidy, info), Shape: shape.Sum32(),
 		ReadOnly: info.Control == stmtclass.ControlBegin && strings.Contains(tidy, "read only"), Peeks: peek.MatchString(tidy),
+		HidesWrite: (info.Commands > 1 || strings.HasPrefix(tidy, "with")) && write.MatchString(tidy),
 	}
 }
 

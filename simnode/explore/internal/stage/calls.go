@@ -125,6 +125,10 @@ func (p *performance) before(_ context.Context, st hook.Statement) (action hook.
 		args = st.Args()
 	}
 	p.with(st.Session, func(s *session) {
+		if s.dismissed { // it was halted at the gate
+			action.Cut = hook.CutBefore
+			return
+		}
 		p.resume(s)
 		s.counts[text.Shape]++
 		r := p.begin(s, st, text, args)
@@ -193,6 +197,9 @@ func (p *performance) after(st hook.Statement, result hook.Result) {
 		return
 	}
 	p.with(st.Session, func(s *session) {
+		if s.dismissed && s.running == 0 {
+			return
+		}
 		waited := s.blocked
 		p.resume(s)
 		if s.running == 0 {

@@ -26,7 +26,7 @@ const (
 	// database/sql rolls back in a goroutine of its own when a context ends.
 	grace = 500 * time.Millisecond
 	// timeoutsPerRun bounds a whole run, in units of Stage.Timeout.
-	timeoutsPerRun = 6
+	timeoutsPerRun = 3
 	// mostStatements bounds the record of a run that loops without a pause, at some 50 MB.
 	mostStatements = 100_000
 )
@@ -197,7 +197,7 @@ func (p *performance) forgot(s *session) bool {
 	if s.status == hook.Aborted {
 		return s.outlived
 	}
-	return slices.ContainsFunc(s.transaction, func(i int) bool { return p.run.Statements[i].Wrote() })
+	return slices.ContainsFunc(s.transaction, func(i int) bool { return p.run.Statements[i].Wrote() || p.run.Statements[i].HidesWrite })
 }
 
 // decide lets one copy take a step, and reports whether there was one that could.
