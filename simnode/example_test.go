@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -97,4 +98,20 @@ func ExampleConfig_aurora() {
 	defer sim.Close()
 	fmt.Println(sim.ClusterDSN()) // for your application
 	sim.Writer().Kill()           // a second later a replica takes writes
+}
+
+// TestFirstExample is the beginning of docs/simulator.md.
+func TestFirstExample(t *testing.T) {
+	ctx := t.Context()
+	sim, err := simnode.Start(ctx, simnode.Config{Nodes: 3})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { sim.Close() })
+	sim.RequireFired(t)                         // a fault that never fires fails the test
+	sim.DropCommitReply(simnode.AfterCommit, 1) // the next COMMIT, on whichever node, loses its answer
+
+	if execAt(ctx, sim.Node(3), "create table t (id int)") == nil {
+		t.Error("the commit was answered")
+	}
 }

@@ -158,10 +158,13 @@ func Difference(d mask.Difference) string {
 		tables = append(tables, row.Table.Name)
 	}
 	slices.Sort(tables)
+	if tables = slices.Compact(tables); d.Links && tables != nil {
+		return "in " + strings.Join(tables, " and ") + " an id refers to the wrong row, or to one that was rolled back"
+	}
 	var parts []string
-	for _, table := range slices.Compact(tables) {
+	for _, table := range tables {
 		elsewhere := func(r record.Row) bool { return r.Table.Name != table }
-		parts = append(parts, tableDifference(table, slices.DeleteFunc(slices.Clone(d.Extra), elsewhere), slices.DeleteFunc(slices.Clone(d.Missing), elsewhere)))
+		parts = append(parts, tableDifference(table, d.Hidden, slices.DeleteFunc(slices.Clone(d.Extra), elsewhere), slices.DeleteFunc(slices.Clone(d.Missing), elsewhere)))
 	}
 	if len(parts) > 3 {
 		parts = append(parts[:2], fmt.Sprintf("%d more tables differ", len(parts)-2))
@@ -169,7 +172,7 @@ func Difference(d mask.Difference) string {
 	return strings.Join(parts, ", and ")
 }
 
-func tableDifference(table string, extra, missing []record.Row) string {
+func tableDifference(table string, hidden map[string]bool, extra, missing []record.Row) string {
 	surplus := 0
 	for _, row := range extra {
 		surplus += row.Count
@@ -191,11 +194,10 @@ func tableDifference(table string, extra, missing []record.Row) string {
 	}
 	var differing []int
 	for i := range got.Values {
-		if len(got.Values) == len(want.Values) && got.Values[i] != want.Values[i] && !mask.MayVary(got.Values[i].Text) {
+		if len(got.Values) == len(want.Values) && got.Values[i] != want.Values[i] && !hidden[table+"."+got.Table.Columns[i].Name] {
 			differing = append(differing, i)
 		}
 	}
-	differing = slices.DeleteFunc(differing, func(i int) bool { return got.Table.Columns[i].Key && got.Table.Columns[i].Serial })
 	if len(differing) == 0 || len(got.Values[differing[0]].Text)+len(want.Values[differing[0]].Text) > 60 {
 		return fmt.Sprintf("%s has %s with other values", table, count(len(extra), "row"))
 	}

@@ -56,6 +56,9 @@ func (s story) after() string {
 	if faults == nil {
 		return ""
 	}
+	if len(faults) == 2 && faults[0] == faults[1] {
+		faults[1] = "another"
+	}
 	return " after " + strings.Join(faults, " and ")
 }
 
@@ -79,6 +82,9 @@ func (s story) title() string {
 	case report.HalfDone:
 		detail = "the program fails, and keeps a part of its writes"
 	}
+	if detail == "" && s.bothWin() {
+		detail = "a copy succeeds that would fail if they came one after the other"
+	}
 	if detail == "" && len(s.Difference.Results) > 0 {
 		detail = s.resultDifference(s.Difference.Results[0])
 	}
@@ -88,10 +94,20 @@ func (s story) title() string {
 	return strings.TrimSuffix(name+": "+detail, ": ")
 }
 
+// bothWin reports whether a copy has succeeded that fails in the reference, as when a token is used twice.
+func (s story) bothWin() bool {
+	for i, c := range s.run.Copies {
+		if s.Reference != nil && c.Status == record.Succeeded && s.Reference.Copies[i].Status != record.Succeeded {
+			return true
+		}
+	}
+	return false
+}
+
 func (s story) resultDifference(number int) string {
 	got, want := s.run.Copies[number-1], s.Reference.Copies[number-1]
-	if want.Status != record.Succeeded {
-		return s.who(number) + " succeeds, and fails in that order"
+	if s.Difference.Links {
+		return "the result has the id of the wrong row, or of one that was rolled back"
 	}
 	a, b := strings.TrimSpace(got.Result), strings.TrimSpace(want.Result)
 	if len(a)+len(b) > 80 || a == b {
@@ -162,6 +178,9 @@ func (s story) cause() string {
 	case report.WriteSkew:
 		return "Each copy has decided on rows that the other one changed meanwhile. No order of the copies, one after the other, ends like this."
 	case report.NotSerial:
+		if s.bothWin() {
+			return "Each copy has checked before the other had written, so both have got what only one should."
+		}
 		return "A copy has seen the rows at two different times. No order of the copies, one after the other, ends like this."
 	case report.Contention:
 		return "A copy fails only because another runs at the same time."
@@ -194,6 +213,8 @@ func (s story) mend() string {
 		return "After an error at COMMIT the outcome is unknown. Retry only 40001 and 40P01, or make the work idempotent: give it a key that a unique index refuses the second time."
 	case s.Kind == report.WrongAfterError && lost:
 		return "After an error at COMMIT the outcome is unknown. Find out what has happened before you undo or compensate anything."
+	case s.Kind == report.NotSerial && s.bothWin():
+		return "Check and write in one statement (UPDATE ... WHERE the condition) and look at the number of rows, or lock the row with SELECT ... FOR UPDATE."
 	case s.Kind == report.Hang && !s.run.SelfLocked:
 		return "Bound each retry loop, begin a new transaction for each attempt, and release locks on every path. If the program only needs more time, raise the timeout."
 	default:

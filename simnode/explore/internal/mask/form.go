@@ -20,6 +20,10 @@ type Difference struct {
 	Extra, Missing []record.Row
 	// Results has the copies whose results differ.
 	Results []int
+	// Hidden has the columns, as table.column, whose whole value is hidden in one of those rows.
+	Hidden map[string]bool
+	// Links is set if rows and results differ only in which of them have the same ids.
+	Links bool
 }
 
 // Size is 0 if there is no difference.
@@ -46,11 +50,11 @@ func (m *Masks) compare(run, reference Outcome, anyTime bool) Difference {
 	rowsOf := func(lines []line) []line {
 		return slices.DeleteFunc(slices.Clone(lines), func(l line) bool { return l.copy != 0 })
 	}
-	if d := subtract(a, b, names(rowsOf(a)), names(rowsOf(b))); len(d.Extra)+len(d.Missing) > 0 {
-		return d
+	d := subtract(a, b, names(rowsOf(a)), names(rowsOf(b)))
+	if len(d.Extra)+len(d.Missing) == 0 {
+		d = Difference{Results: subtract(a, b, names(a), names(b)).Results}
 	}
-	d := subtract(a, b, names(a), names(b))
-	d.Extra, d.Missing = nil, nil
+	d.Links = d.Size() > 0
 	return d
 }
 
@@ -195,6 +199,14 @@ func subtract(run, reference []line, runNames, referenceNames map[string]uint64)
 }
 
 func (d *Difference) add(l line, extra bool) {
+	for i := range l.row.Table.Columns {
+		if value := l.values[i]; len(value) == 2 && value[1].hidden {
+			if d.Hidden == nil {
+				d.Hidden = map[string]bool{}
+			}
+			d.Hidden[columnName(l.row.Table, i)] = true
+		}
+	}
 	switch {
 	case l.copy != 0:
 		d.Results = append(d.Results, l.copy)

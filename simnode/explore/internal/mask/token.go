@@ -133,9 +133,3 @@ func MoveBack(text string, ranges []Range) string {
 	}
 	return b.String()
 }
-
-// MayVary reports whether a value is one time or one UUID, and so says little to a reader.
-func MayVary(value string) bool {
-	tokens := scan(value, nil)
-	return len(tokens) == 1 && (tokens[0].kind == instant || tokens[0].kind == uuid)
-}

@@ -128,9 +128,17 @@ func raceOf(run *record.Run, v Verdict) report.Kind {
 // overwrote reports whether a copy has updated rows to the values that they had, as the second of
 // two equal lost updates does.
 func overwrote(run *record.Run) bool {
+	for i := range run.Copies {
+		if updates(run, i+1) && !rowsOf(run.Commits, i+1).Removes() {
+			return true
+		}
+	}
+	return false
+}
+
+// updates reports whether a copy has committed an update of rows, with new values or not.
+func updates(run *record.Run, number int) bool {
 	return slices.ContainsFunc(run.Statements, func(st record.Statement) bool {
-		return st.Committed && st.Wrote() && st.Tag[0] == 'U' && !slices.ContainsFunc(run.Commits, func(c record.Commit) bool {
-			return c.Copy == st.At.Copy && c.Rows.Removes()
-		})
+		return st.At.Copy == number && st.Committed && st.Wrote() && strings.HasPrefix(st.Tag, "UPDATE")
 	})
 }

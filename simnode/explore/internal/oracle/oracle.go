@@ -134,7 +134,7 @@ func (o *Oracle) judgePeeks(run *record.Run, v Verdict) (Verdict, *record.Plan) 
 		case !st.Peeks || run.Copies[st.At.Copy-1].Status != record.Succeeded:
 		case failed && strings.Contains(strings.ToLower(st.SQL), "skip"):
 			return Verdict{}, nil
-		case !o.leavesRows(run.Commits, st.At.Copy):
+		case !o.leavesRows(run.Commits, st.At.Copy) && !updates(run, st.At.Copy):
 			c.Status = record.Failed
 		}
 	}

@@ -81,6 +81,9 @@ func (p *performance) look() (calm bool, err error) {
 	}
 	p.mu.Lock()
 	calm = events == p.events && p.everyPlayer(func(c *player) bool { return p.still(c, &locks) })
+	if events == p.events {
+		p.selfLocked = p.waitsForItself(locks)
+	}
 	if calm {
 		p.noteLocks(locks)
 		p.unseen = nil
@@ -286,26 +289,29 @@ func (p *performance) hangs() bool {
 		p.run.Hang = fmt.Sprintf("it has sent %d statements and goes on", len(p.run.Statements))
 	case time.Since(p.began) > timeoutsPerRun*p.Timeout:
 		p.run.Hang = fmt.Sprintf("it still sends statements after %v", timeoutsPerRun*p.Timeout)
-	case time.Since(p.progress) > p.Timeout:
-		p.run.Hang = p.standstill()
+	case p.selfLocked != nil && len(p.selfLocked.gates) == 0 && time.Since(p.selfLocked.heard) > p.Timeout/3+3*p.silence[p.selfLocked.number]:
+		p.run.Hang, p.run.SelfLocked = "it waits for a lock that it holds itself, on another connection", true
+		if running := p.selfLocked.running; running > 0 {
+			p.run.Statements[running-1].Waited = true
+		}
+	case time.Since(p.progress) <= p.Timeout:
+	case !p.everyPlayer(func(c *player) bool { return c.gone() || c.repeats <= pollsAfter }):
+		p.run.Hang = fmt.Sprintf("it has repeated the same statements for %v", p.Timeout)
+	default:
+		p.run.Hang = fmt.Sprintf("it has made no progress for %v", p.Timeout)
 	}
 	return p.run.Hang != ""
 }
 
-// standstill says what the copies do instead of going on.
-func (p *performance) standstill() string {
-	locks, _ := p.sim.Locks(p.ctx) // without them the reason is a less exact one
-	for pid, s := range p.sessions {
-		if holders := locks.Waiting[pid]; holders != nil && !p.waitsForOther(s, holders) {
-			if s.running > 0 {
-				p.run.Statements[s.running-1].Waited = true
-			}
-			p.run.SelfLocked = true
-			return fmt.Sprintf("it has waited %v for a lock that it holds itself, on another connection", p.Timeout)
+// waitsForItself returns a session that waits only for idle sessions of its own copy, or nil.
+func (p *performance) waitsForItself(locks hook.Locks) *session {
+	for pid, holders := range locks.Waiting {
+		s := p.sessions[pid]
+		if s != nil && !slices.ContainsFunc(holders, func(pid uint32) bool {
+			return p.sessions[pid] == nil || p.sessions[pid].player != s.player || p.sessions[pid].busy
+		}) {
+			return s
 		}
 	}
-	if !p.everyPlayer(func(c *player) bool { return c.gone() || c.repeats <= pollsAfter }) {
-		return fmt.Sprintf("it has repeated the same statements for %v", p.Timeout)
-	}
-	return fmt.Sprintf("it has made no progress for %v", p.Timeout)
+	return nil
 }

@@ -26,18 +26,19 @@ type performance struct {
 	began   time.Time
 	changed chan struct{} // gets a value when something has happened; has room for one
 
-	mu       sync.Mutex // guards all below, and the players and sessions
-	run      record.Run
-	players  []*player // by number; nil for a copy that takes no part
-	sessions map[uint32]*session
-	events   int
-	decided  int       // the latest step that was decided
-	progress time.Time // of the last statement that was no repetition
-	waited   bool      // some session has waited for a lock
-	dumped   bool      // rows were taken from a dump
-	unseen   *player   // has committed on a PostgreSQL server since the last dump
-	failure  error     // ends the exploration
-	over     bool      // nothing is recorded any more
+	mu         sync.Mutex // guards all below, and the players and sessions
+	run        record.Run
+	players    []*player // by number; nil for a copy that takes no part
+	sessions   map[uint32]*session
+	events     int
+	decided    int       // the latest step that was decided
+	progress   time.Time // of the last statement that was no repetition
+	waited     bool      // some session has waited for a lock
+	dumped     bool      // rows were taken from a dump
+	unseen     *player   // has committed on a PostgreSQL server since the last dump
+	selfLocked *session  // has waited for a lock of its own copy at the last look, and nothing has happened since
+	failure    error     // ends the exploration
+	over       bool      // nothing is recorded any more
 }
 
 // player is a copy of the program in one run.
@@ -121,7 +122,7 @@ func (p *performance) happened(c *player) {
 
 // wake wakes the director; the mutex is held.
 func (p *performance) wake() {
-	p.events++
+	p.events, p.selfLocked = p.events+1, nil
 	select {
 	case p.changed <- struct{}{}:
 	default:
@@ -135,7 +136,7 @@ func (p *performance) alone(c *player) bool {
 			return false
 		}
 	}
-	return c.turn == c.steps
+	return c.turn == c.steps && c.step == p.decided && !c.away
 }
 
 func (c *player) started() bool { return c.ended != nil }
