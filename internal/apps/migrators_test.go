@@ -116,4 +116,3 @@ var (
 func (m tool) schema(n int) *simtest.Schema {
 	return simtest.Migrate(func(ctx context.Context, dsn string) error { return m.apply(ctx, dsn, prices(n, m.suffix, m.up)) })
 }
-
