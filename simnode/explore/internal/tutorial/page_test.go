@@ -1,0 +1,58 @@
+package tutorial_test
+
+import (
+	"flag"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// showRed is set in the environment of the process that runs the red test.
+const showRed = "TUTORIAL_RED"
+
+func TestMain(m *testing.M) {
+	flag.Parse()
+	if skip := flag.Lookup("test.skip").Value; os.Getenv(showRed) == "" {
+		if err := skip.Set(strings.TrimSuffix("^TestPlaceOrder$|"+skip.String(), "|")); err != nil {
+			panic(err)
+		}
+	}
+	os.Exit(m.Run())
+}
+
+// red returns what TestPlaceOrder prints.
+func red(t *testing.T, env ...string) string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestPlaceOrder$")
+	cmd.Env = append(append(os.Environ(), showRed+"=1"), env...)
+	out, err := cmd.CombinedOutput()
+	require.ErrorAs(t, err, new(*exec.ExitError), "%s", out)
+	return string(out)
+}
+
+func words(text string) string { return strings.Join(strings.Fields(text), " ") }
+
+func TestPageShowsTheReport(t *testing.T) {
+	page, err := os.ReadFile("../../../../docs/tutorial.md")
+	require.NoError(t, err)
+	block := func(language string) string {
+		_, rest, found := strings.Cut(string(page), "\n```"+language+"\n")
+		require.True(t, found, language)
+		text, _, _ := strings.Cut(rest, "```")
+		return text
+	}
+	script, err := os.ReadFile("testdata/schema.sql")
+	require.NoError(t, err)
+	require.Equal(t, string(script), block("sql"))
+
+	printed := red(t)
+	require.Contains(t, words(printed), words(block("text")), "the test prints:\n%s", printed)
+
+	replay := regexp.MustCompile(`ANYWRITER_REPLAY=\S+`).FindString(printed)
+	title, _, _ := strings.Cut(block("text"), "\n")
+	require.Contains(t, red(t, strings.ReplaceAll(replay, "'", "")), title)
+}
