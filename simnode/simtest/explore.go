@@ -160,12 +160,15 @@ type Copy struct {
 // DSN returns the database's URL for any driver. It has one host, which is the copy's own.
 func (c *Copy) DSN() string { return c.url }
 
+// briefLife suits the driver to a life of milliseconds: no spare connections, and short pauses.
+const briefLife = "&min_idle=0&retry_base=100us"
+
 // SQL returns the database by anywriter's driver. Each call returns the same one.
 func (c *Copy) SQL() *sql.DB {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.sql == nil {
-		cfg, err := driver.ParseConfig(c.url)
+		cfg, err := driver.ParseConfig(c.url + briefLife)
 		connector := driver.NewConnector(cfg)
 		if err == nil {
 			c.nodes, err = connector.Cluster()
