@@ -55,7 +55,7 @@ func ownName() string {
 
 // passwordInArgument matches a URL's password, and an argument that sets nothing but a password.
 // A value that begins with $ is a variable of a script.
-var passwordInArgument = regexp.MustCompile(`://[^\s:/@]*:([^\s/$][^\s/]*)@|(?i)^[\w-]*password=([^\s$]\S*)$|\bPGPASSWORD=([^\s$'"][^\s;]*)|[?&]password=([^\s&$'"]+)`)
+var passwordInArgument = regexp.MustCompile(`://[^\s:/@]*:([^\s/$][^\s/]*)@|(?i)^[\w-]*password=([^\s$]\S*)$|\bPGPASSWORD=([^\s$'"][^\s;]*)|[?&\s]password=([^\s&$'"]+)|\bPGPASSWORD=["']([^$'"]+)`)
 
 // shownCommand returns the command as a shell reads it, with "$PASSWORD" for each password.
 func (f exploreFlags) shownCommand() string {
@@ -91,16 +91,23 @@ func withoutPassword(dsn string) string {
 	return strings.TrimRight(passwordInURL.ReplaceAllString(dsn, "$1@"), "?&")
 }
 
-// withoutPasswordOf hides the password of a URL where a program has printed that URL.
+// withoutPasswordOf hides the password of a URL where a program has printed it: in that URL, or alone,
+// as with its environment. A short one is hidden only as a value, since it may be any word.
 func withoutPasswordOf(server, text string) string {
 	u, err := url.Parse(server)
 	if err != nil {
 		return text
 	}
-	if _, password, ok := strings.Cut(u.User.String(), ":"); ok {
-		return strings.ReplaceAll(text, ":"+password+"@", ":xxxxx@")
+	password, _ := u.User.Password()
+	if password == "" {
+		return text
 	}
-	return text
+	_, escaped, _ := strings.Cut(u.User.String(), ":")
+	text = strings.ReplaceAll(text, ":"+escaped+"@", ":xxxxx@")
+	if len(password) >= 8 && password != u.User.Username() {
+		return strings.ReplaceAll(text, password, "xxxxx")
+	}
+	return regexp.MustCompile(`(?i)(pass\w*["']?\s*[=:]\s*["']?)`+regexp.QuoteMeta(strings.ToValidUTF8(password, ""))).ReplaceAllString(text, "${1}xxxxx")
 }
 
 var plainWord = regexp.MustCompile(`^[\w@%+:,./-][\w@%+=:,./-]*$`)

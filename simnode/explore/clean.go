@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -21,7 +22,7 @@ import (
 // prepare loads the schema and makes the clean run: without a fault, one copy after the other.
 func (e *exploration) prepare(empty database) (clean *record.Run, err error) {
 	e.phase = "the clean run"
-	moves, all, err := e.load(empty)
+	sequences, err := e.load(empty)
 	if err != nil {
 		return nil, err
 	}
@@ -35,9 +36,10 @@ func (e *exploration) prepare(empty database) (clean *record.Run, err error) {
 	if err != nil {
 		return nil, err
 	}
-	e.stage.Usual = max(1, len(clean.Statements))
+	e.stage.Expect(clean)
 	e.masks = mask.New(e.database.Rows(), ignored)
-	e.masks.Unmoved = func(string) bool { return true }
+	counted := e.columns(clean, fromCounter)
+	e.masks.Unmoved = counted
 	e.oracle = &oracle.Oracle{Masks: e.masks, AllOrNothing: e.AllOrNothing, NoContention: e.NoContention}
 	e.oracle.Refer(clean)
 	if v, _ := e.oracle.Judge(clean); v.Kind != "" && v.Kind != report.Invariant { // it needs no masks
@@ -46,12 +48,17 @@ func (e *exploration) prepare(empty database) (clean *record.Run, err error) {
 	if clean, err = e.refer(clean.Plan); err != nil {
 		return nil, err
 	}
-	allMoved, err := e.moveSequences(moves, clean)
+	moves := movesOf(sequences, clean)
+	allMoved, err := e.moveSequences(e.database, moves, clean)
 	if err != nil {
 		return nil, err
 	}
-	known := e.tables(nil)
-	e.masks.Ranges, e.masks.Unmoved = e.ranges, func(table string) bool { return !all || !allMoved || known[table] == nil }
+	if allMoved && len(moves) == len(sequences) {
+		for name := range e.columns(nil, fromSequence) {
+			delete(counted, name)
+		}
+	}
+	e.masks.Ranges = e.ranges
 	e.oracle.Forget()
 	if _, err := e.refer(clean.Plan); err != nil {
 		return nil, err
@@ -59,8 +66,8 @@ func (e *exploration) prepare(empty database) (clean *record.Run, err error) {
 	return e.refer(clean.Plan)
 }
 
-// load makes the database that runs begin with, and finds a range for each of its sequences.
-func (e *exploration) load(empty database) (moves []move, all bool, err error) {
+// load makes the database that runs begin with, and lists its sequences.
+func (e *exploration) load(empty database) (sequences []sequence, err error) {
 	e.database, err = empty.derive(e.ctx, func(sim *simnode.Sim) error {
 		if e.Init != nil {
 			if err := e.visit(sim, e.Init); err != nil {
@@ -68,11 +75,11 @@ func (e *exploration) load(empty database) (moves []move, all bool, err error) {
 			}
 		}
 		return e.visit(sim, func(ctx context.Context, url string) (err error) {
-			moves, all, err = movesOf(ctx, url)
+			sequences, err = sequencesOf(ctx, url)
 			return err
 		})
 	})
-	return moves, all, err
+	return sequences, err
 }
 
 func (e *exploration) visit(sim *simnode.Sim, visitor func(context.Context, string) error) error {
@@ -119,32 +126,41 @@ func (e *exploration) usable(clean *record.Run) error {
 	return nil
 }
 
-// tables returns the columns of each table that the database begins with, or that a run has made.
-func (e *exploration) tables(run *record.Run) map[string][]string {
+// The definitions of columns whose values come from a sequence, from that or the numbers of
+// transactions, and from anywhere.
+var (
+	fromSequence = regexp.MustCompile(`(?i)\b(nextval\(|identity\b)`)
+	fromCounter  = regexp.MustCompile(fromSequence.String() + `|\b(xid8|pg_current_xact_id|txid_current)\b`)
+	fromAnywhere = regexp.MustCompile(``)
+)
+
+// columns returns, as table.column, the columns with a kind of definition that the database begins
+// with, or that a run has made.
+func (e *exploration) columns(run *record.Run, definition *regexp.Regexp) map[string]bool {
 	rows := []record.Delta{e.database.Rows()}
 	if run != nil {
 		for _, commit := range run.Commits {
 			rows = append(rows, commit.Rows)
 		}
 	}
-	tables := map[string][]string{}
+	columns := map[string]bool{}
 	for _, delta := range rows {
 		for _, row := range delta {
-			if table, column, ok := row.Defines(); ok {
-				tables[table] = append(tables[table], column)
+			if name, rest, ok := row.Defines(); ok && definition.MatchString(rest) {
+				columns[name] = true
 			}
 		}
 	}
-	return tables
+	return columns
 }
 
 // ignored checks the names to ignore, and returns them as the masks want them.
 func (e *exploration) ignored(clean *record.Run) ([]string, error) {
-	tables := e.tables(clean)
-	known := func(name string) bool {
-		dot := strings.LastIndexByte(name, '.')
-		return tables[name] != nil || dot > 0 && slices.Contains(tables[name[:dot]], name[dot+1:])
+	columns, tables := e.columns(clean, fromAnywhere), map[string]bool{}
+	for name := range columns {
+		tables[name[:strings.LastIndexByte(name, '.')]] = true
 	}
+	known := func(name string) bool { return tables[name] || columns[name] }
 	names := []string{fence.DefaultTable} // the driver writes there when it resolves a lost commit
 	for _, given := range e.Ignore {
 		name := strings.TrimSpace(given)

@@ -166,6 +166,7 @@ func (e *exploration) note(s *search.Search) {
 	}
 	blind := e.masks.Blind()
 	add(e.report.End == report.Complete && e.report.Faults == 0, "The program sends no statement that reads or writes data, so nothing was tried.")
+	add(e.report.End == report.OutOfBudget && e.report.Faults == 0, "The budget ran out before any fault was tried.")
 	add(e.report.Finding == nil && blind != nil, "Numbers that differ between clean runs aren't compared, in %s.", strings.Join(blind, ", "))
 	add(s.Unreached > 0, "%d faults didn't reach their statement, because the program doesn't send the same statements in each run.", s.Unreached)
 	add(s.TooLong, "Orders weren't tried, because a run has too many statements.")
@@ -255,6 +256,9 @@ func (e *exploration) confirm(run *record.Run) (*record.Run, oracle.Verdict, err
 	if first.Kind == report.Hang || first.Kind == report.OpenTransaction { // each waits, and has no masks to learn
 		rounds = 1
 	}
+	if err == nil && first.Reference != nil { // the oldest reference shows what has changed with time
+		_, err = e.refer(record.Clean(len(e.Programs)))
+	}
 	for v := first; rounds > 0 && v.Kind != "" && err == nil; rounds-- {
 		if v.Reference != nil {
 			if _, err := e.refer(v.Reference.Plan); err != nil {
@@ -269,7 +273,7 @@ func (e *exploration) confirm(run *record.Run) (*record.Run, oracle.Verdict, err
 			return nil, v, err
 		}
 		if run.SameCourse(earlier) {
-			e.masks.Learn(earlier, run)
+			e.masks.LearnResults(earlier, run)
 		}
 		if v, err = e.judge(run); err == nil && v.Kind == "" && !run.SameCourse(earlier) {
 			e.unsteady++

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
@@ -172,6 +173,123 @@ func TestForgottenCommitBehindAQuery(t *testing.T) {
 func TestNotesTellWhatWasNotCompared(t *testing.T) {
 	require.Contains(t, run(t, explore.Config{}, script("select 1")).String(), "nothing was tried")
 	require.Contains(t, run(t, explore.Config{}, script("update accounts set balance = random() * 1e9")).String(), "aren't compared, in accounts.balance")
+}
+
+func TestCountersRaiseNoAlarm(t *testing.T) {
+	for _, c := range []struct{ table, rows string }{
+		{"id serial primary key", "2000"},
+		{"id bigint generated always as identity (increment by 1000) primary key", "3"},
+		{"id bigint generated always as identity (cache 10000) primary key", "1"},
+		{"x xid8 default pg_current_xact_id()", "1"},
+	} {
+		insert := connected(func(ctx context.Context, conn *pgx.Conn) (_ string, err error) {
+			for range 3 {
+				err = pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
+					_, err := tx.Exec(ctx, "insert into t (v) select generate_series(1, "+c.rows+")")
+					return err
+				})
+				if e := new(*pgconn.PgError); !errors.As(err, e) {
+					break
+				}
+			}
+			return "", err
+		})
+		r, err := explore.Run(t.Context(), explore.Config{Programs: []explore.Program{insert}, Budget: explore.Budget{Runs: 13}, Init: func(ctx context.Context, url string) error {
+			_, err := script("create table t (v int, "+c.table+")")(ctx, explore.Copy{URL: url})
+			return err
+		}})
+		require.NoError(t, err)
+		require.Nil(t, r.Finding, "%s: %v", c.table, r)
+	}
+}
+
+// A clock in whole seconds ticks once, at any moment of the exploration.
+func TestTickOfTheClockRaisesNoAlarm(t *testing.T) {
+	longtest.Skip(t)
+	for tick := int64(1); tick < 40; tick++ {
+		var calls atomic.Int64
+		count := connected(func(ctx context.Context, conn *pgx.Conn) (n string, err error) {
+			second := 1_700_000_000 + min(calls.Add(1)/tick, 1)
+			return n, conn.QueryRow(ctx, `with new as (update accounts set balance = balance + 1 where id = 1 returning balance)
+				insert into accounts select balance, $1 from new returning id::text`, second).Scan(&n)
+		})
+		r := run(t, explore.Config{Budget: explore.Budget{Runs: 25}}, count, count, count)
+		require.Nil(t, r.Finding, "tick %d: %v", tick, r)
+	}
+}
+
+func TestCopyWhoseStatementWaitsForItsClient(t *testing.T) {
+	program := func(ctx context.Context, c explore.Copy) (string, error) {
+		return connected(func(ctx context.Context, conn *pgx.Conn) (string, error) {
+			asked := false
+			_, err := conn.CopyFrom(ctx, pgx.Identifier{"entries"}, []string{"account"}, pgx.CopyFromFunc(func() ([]any, error) {
+				if asked {
+					return nil, nil
+				}
+				asked = true
+				_, err := script("select * from accounts")(ctx, c)
+				return []any{1}, err
+			}))
+			return "", err
+		})(ctx, c)
+	}
+	require.Nil(t, run(t, explore.Config{Budget: explore.Budget{Runs: 8}}, program).Finding)
+}
+
+func TestRepeatedReadsAreNoPolls(t *testing.T) {
+	program := connected(func(ctx context.Context, conn *pgx.Conn) (string, error) {
+		var balance int
+		for range 4 {
+			if err := conn.QueryRow(ctx, "select balance from accounts where id = 1").Scan(&balance); err != nil {
+				return "", err
+			}
+		}
+		_, err := conn.Exec(ctx, "update accounts set balance = $1 where id = 1", balance-10)
+		return "", err
+	})
+	require.Equal(t, report.LostUpdate, run(t, explore.Config{}, program, program).Finding.Kind)
+}
+
+func TestTimeThatIsMovedTwice(t *testing.T) {
+	extend := func(ctx context.Context, c explore.Copy) (string, error) {
+		if _, err := script("insert into entries default values")(ctx, c); err != nil {
+			return "", err
+		}
+		return twice(script("update entries set at = at + interval '30 days'"))(ctx, c)
+	}
+	require.Equal(t, report.WrittenTwice, run(t, explore.Config{}, extend).Finding.Kind)
+}
+
+func TestWritesInNoFixedOrder(t *testing.T) {
+	inTurn := func(each func(explore.Program) explore.Program) explore.Program {
+		var calls atomic.Int64
+		return func(ctx context.Context, c explore.Copy) (_ string, err error) {
+			for i, first := int64(0), calls.Add(1); i < 2 && err == nil; i++ {
+				_, err = each(script(fmt.Sprint("update accounts set balance = balance + 1 where id = ", 1+(first+i)%2)))(ctx, c)
+			}
+			return "", err
+		}
+	}
+	require.Nil(t, run(t, explore.Config{}, inTurn(func(p explore.Program) explore.Program { return p })).Finding)
+	require.Equal(t, report.WrittenTwice, run(t, explore.Config{}, inTurn(twice)).Finding.Kind)
+}
+
+func TestConnectionForEachStatementIsNotStale(t *testing.T) {
+	program := func(ctx context.Context, c explore.Copy) (string, error) {
+		if _, err := script("update accounts set balance = 2 where id = 1")(ctx, c); err != nil {
+			return "", err
+		}
+		return connected(func(ctx context.Context, conn *pgx.Conn) (string, error) {
+			var balance int
+			err := conn.QueryRow(ctx, "select balance from accounts where id = 1").Scan(&balance)
+			if err == nil {
+				_, err = conn.Exec(ctx, "update accounts set balance = $1 where id = 2", balance)
+			}
+			return "", err
+		})(ctx, c)
+	}
+	require.Nil(t, run(t, explore.Config{}, program).Finding)
+	require.Equal(t, report.StaleRead, run(t, explore.Config{Lag: true}, program).Finding.Kind)
 }
 
 func TestOnPostgreSQL(t *testing.T) {

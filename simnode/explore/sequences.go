@@ -25,48 +25,62 @@ type move struct {
 	mask.Range
 }
 
+// sequence is one that the database begins with.
+type sequence struct {
+	Name                   string
+	Increment, Most, Cache int64
+	next                   int64
+}
+
+func sequencesOf(ctx context.Context, url string) (sequences []sequence, err error) {
+	conn, err := pgx.Connect(ctx, url)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, conn.Close(ctx)) }()
+	list, _ := conn.Query(ctx, "select seqrelid::regclass::text, seqincrement, seqmax, seqcache from pg_sequence order by 1") // the rows have the error
+	sequences, err = pgx.CollectRows(list, pgx.RowToStructByPos[sequence])
+	for i := 0; i < len(sequences) && err == nil; i++ {
+		s := &sequences[i]
+		err = conn.QueryRow(ctx, "select last_value + is_called::int * $1::int8 from "+s.Name, s.Increment).Scan(&s.next)
+	}
+	return sequences, err
+}
+
 // The ranges: far from round numbers, short enough for texts of six digits, and for smallserial.
 const (
 	firstID, idsPerSequence           = 613_007, 5_003
 	firstSmallID, smallIDsPerSequence = 21_011, 503
+	// attempts is how many times over a range has room for the ids of the clean run, and for the cache
+	// of a session.
+	attempts = 32
 )
 
-// movesOf returns a range for each sequence that has room for one, and whether all have.
-func movesOf(ctx context.Context, url string) (moves []move, all bool, err error) {
-	conn, err := pgx.Connect(ctx, url)
-	if err != nil {
-		return nil, false, err
-	}
-	defer func() { err = errors.Join(err, conn.Close(ctx)) }()
-	type sequence struct {
-		Name            string
-		Increment, Most int64
-	}
-	list, _ := conn.Query(ctx, "select seqrelid::regclass::text, seqincrement, seqmax from pg_sequence order by 1") // the rows have the error
-	sequences, err := pgx.CollectRows(list, pgx.RowToStructByPos[sequence])
-	if err != nil {
-		return nil, false, err
+// movesOf returns a range for each sequence that has room for one.
+func movesOf(sequences []sequence, clean *record.Run) (moves []move) {
+	var written int64
+	for _, commit := range clean.Commits {
+		written += int64(len(commit.Rows))
 	}
 	large, small := int64(firstID), int64(firstSmallID)
 	for _, s := range sequences {
-		var next int64
-		if err := conn.QueryRow(ctx, "select last_value + is_called::int * $1::int8 from "+s.Name, s.Increment).Scan(&next); err != nil {
-			return nil, false, err
+		if s.Increment < 1 || s.Increment > 1<<20 || s.Cache > 1<<20 || s.next < 0 || s.next > s.Most/2 {
+			continue
 		}
 		free, size := &large, int64(idsPerSequence)
 		if s.Most <= 1<<15 {
 			free, size = &small, smallIDsPerSequence
 		}
-		first := *free
-		if next > first/2 { // ids of the initial rows must not fall into a range
-			first += next + firstID*10
+		first, size := *free, max(size, attempts*(written+s.Cache)*s.Increment)
+		if s.next > first/2 { // ids of the initial rows must not fall into a range
+			first += s.next + firstID*10
 		}
-		if s.Increment > 0 && next >= 0 && first > next && first < s.Most-size {
-			moves = append(moves, move{s.Name, mask.Range{First: first, Last: first + size - 1, Offset: first - next}})
+		if first < s.Most-size {
+			moves = append(moves, move{s.Name, mask.Range{First: first, Last: first + size - 1, Offset: first - s.next}})
 			*free += size
 		}
 	}
-	return moves, len(moves) == len(sequences), nil
+	return moves
 }
 
 // moved returns the database with some sequences moved.
@@ -87,7 +101,7 @@ func (e *exploration) moved(d database, moves []move) (database, error) {
 }
 
 // moveSequences moves each sequence whose move the clean run doesn't notice.
-func (e *exploration) moveSequences(moves []move, clean *record.Run) (all bool, err error) {
+func (e *exploration) moveSequences(natural database, moves []move, clean *record.Run) (all bool, err error) {
 	if len(moves) == 0 {
 		return true, nil
 	}
@@ -104,28 +118,36 @@ func (e *exploration) moveSequences(moves []move, clean *record.Run) (all bool, 
 		ranges = append(ranges, m.Range)
 	}
 	back := movedBack(run, ranges)
-	sameCourse := run.Hang == "" && run.Broken == clean.Broken && run.SameCourse(clean)
-	if run.Hang == "" && run.Broken == clean.Broken && oracle.SameStatuses(run, clean) && e.masks.Repeats(oracle.Outcome(back), oracle.Outcome(clean)).Size() == 0 {
+	sound := run.Hang == "" && run.Broken == clean.Broken && oracle.SameStatuses(run, clean)
+	same := func() bool { return sound && e.masks.Repeats(oracle.Outcome(back), oracle.Outcome(clean)).Size() == 0 }
+	if sound && !same() { // a time in whole seconds may have changed since the clean run
+		again, err := e.performOn(natural, clean.Plan)
+		if err != nil {
+			return false, err
+		}
+		e.masks.Learn(clean, again)
+	}
+	if same() {
 		e.database, e.ranges = d, ranges
 		return true, nil
 	}
 	if len(moves) == 1 {
-		if sameCourse { // the program computes something from an id, which a retry would change too
+		if sound && run.SameCourse(clean) { // the program computes something from an id, which a retry would change too
 			e.masks.Learn(back, clean)
 		}
 		return false, nil
 	}
-	first, err := e.moveSequences(moves[:len(moves)/2], clean)
+	first, err := e.moveSequences(natural, moves[:len(moves)/2], clean)
 	if err != nil {
 		return false, err
 	}
-	second, err := e.moveSequences(moves[len(moves)/2:], clean)
+	second, err := e.moveSequences(natural, moves[len(moves)/2:], clean)
 	return first && second, err
 }
 
 // movedBack returns the rows and results of a run as they would be if no sequence had been moved.
 func movedBack(run *record.Run, ranges []mask.Range) *record.Run {
-	back := &record.Run{Copies: slices.Clone(run.Copies)}
+	back := &record.Run{Began: run.Began, Copies: slices.Clone(run.Copies)}
 	for i, c := range back.Copies {
 		back.Copies[i].Result = mask.MoveBack(c.Result, ranges)
 	}

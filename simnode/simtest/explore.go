@@ -123,10 +123,11 @@ func resultText(result any) string {
 	case []byte:
 		return string(result)
 	}
-	if text, err := json.Marshal(result); err == nil && !strings.Contains(string(text), "{}") {
+	text, err := json.Marshal(result)
+	if err == nil && !strings.Contains(string(text), "{}") {
 		return string(text)
 	}
-	return address.ReplaceAllString(fmt.Sprintf("%+v", result), "(pointer)")
+	return string(text) + address.ReplaceAllString(fmt.Sprintf("%+v", result), "(pointer)")
 }
 
 var address = regexp.MustCompile(`\b0x[0-9a-f]{6,}\b`)

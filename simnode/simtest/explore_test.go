@@ -55,8 +55,9 @@ func TestResultsAreComparedByValue(t *testing.T) {
 		where *int
 	}
 	for name, result := range map[string]func(int) any{
-		"a pointer":         func(tries int) any { return &tries },
-		"unexported fields": func(tries int) any { return hidden{tries, new(int)} },
+		"a pointer":                             func(tries int) any { return &tries },
+		"behind a pointer, beside an empty map": func(tries int) any { return []*[]any{{tries, map[string]int{}}} },
+		"unexported fields":                     func(tries int) any { return hidden{tries, new(int)} },
 	} {
 		tries := func(counts bool) simtest.Func {
 			return func(ctx context.Context, c *simtest.Copy) (any, error) {

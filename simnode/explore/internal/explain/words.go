@@ -104,6 +104,20 @@ func (s story) bothWin() bool {
 	return false
 }
 
+// bothWrite reports whether more copies have written than in the reference.
+func (s story) bothWrite() bool {
+	writers := func(run *record.Run) int {
+		copies := map[int]bool{}
+		for i := range run.Statements {
+			if st := &run.Statements[i]; st.Committed && st.Wrote() {
+				copies[st.At.Copy] = true
+			}
+		}
+		return len(copies)
+	}
+	return s.Reference != nil && writers(s.run) > max(1, writers(s.Reference))
+}
+
 func (s story) resultDifference(number int) string {
 	got, want := s.run.Copies[number-1], s.Reference.Copies[number-1]
 	if s.Difference.Links {
@@ -178,14 +192,14 @@ func (s story) cause() string {
 	case report.WriteSkew:
 		return "Each copy has decided on rows that the other one changed meanwhile. No order of the copies, one after the other, ends like this."
 	case report.NotSerial:
-		if s.bothWin() {
+		if s.bothWin() || s.bothWrite() {
 			return "Each copy has checked before the other had written, so both have got what only one should."
 		}
 		return "A copy has seen the rows at two different times. No order of the copies, one after the other, ends like this."
 	case report.Contention:
 		return "A copy fails only because another runs at the same time."
 	case report.Hang:
-		return "The program doesn't end."
+		return "The program didn't end, and was stopped."
 	case report.OpenTransaction:
 		return fmt.Sprintf("No COMMIT or ROLLBACK follows %q. Its writes are lost, and it keeps its connection and its locks.", Short(s.Statement.SQL))
 	case report.LostLock:
@@ -213,7 +227,7 @@ func (s story) mend() string {
 		return "After an error at COMMIT the outcome is unknown. Retry only 40001 and 40P01, or make the work idempotent: give it a key that a unique index refuses the second time."
 	case s.Kind == report.WrongAfterError && lost:
 		return "After an error at COMMIT the outcome is unknown. Find out what has happened before you undo or compensate anything."
-	case s.Kind == report.NotSerial && s.bothWin():
+	case s.Kind == report.NotSerial && (s.bothWin() || s.bothWrite()):
 		return "Check and write in one statement (UPDATE ... WHERE the condition) and look at the number of rows, or lock the row with SELECT ... FOR UPDATE."
 	case s.Kind == report.Hang && !s.run.SelfLocked:
 		return "Bound each retry loop, begin a new transaction for each attempt, and release locks on every path. If the program only needs more time, raise the timeout."

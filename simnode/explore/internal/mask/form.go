@@ -66,12 +66,18 @@ type line struct {
 }
 
 func (m *Masks) lines(o Outcome, anyTime bool) (lines []line) {
+	split := func(name, value string) []piece {
+		if anyTime {
+			return m.pieces(name, value, true)
+		}
+		return m.date(name, m.pieces(name, value, false), o.Began)
+	}
 	for _, row := range m.withoutIgnored(o.Rows).Sorted() {
 		l := line{row: row}
 		for i, v := range row.Values {
 			var pieces []piece
 			if !v.Null {
-				pieces = append([]piece{{}}, m.pieces(columnName(row.Table, i), v.Text, anyTime)...)
+				pieces = append([]piece{{}}, split(columnName(row.Table, i), v.Text)...)
 			}
 			l.values = append(l.values, pieces)
 		}
@@ -80,7 +86,7 @@ func (m *Masks) lines(o Outcome, anyTime bool) (lines []line) {
 	for _, number := range slices.Sorted(maps.Keys(o.Results)) {
 		l := line{row: record.Row{Table: &hook.Table{Name: resultColumn + strconv.Itoa(number)}, Count: 1}, copy: number}
 		for text := range strings.SplitSeq(o.Results[number], "\n") {
-			l.values = append(l.values, m.pieces(resultColumn, text, anyTime))
+			l.values = append(l.values, split(resultColumn, text))
 		}
 		lines = append(lines, l)
 	}
@@ -127,7 +133,7 @@ func (l line) text(names map[string]uint64) string {
 		for _, p := range value {
 			switch {
 			case p.hidden:
-				fmt.Fprintf(&b, "\x01%d.%d.%x\x02", p.kind, p.sequence, names[p.identity()])
+				fmt.Fprintf(&b, "\x01%d.%d.%d.%x\x02", p.kind, p.sequence, p.hours, names[p.identity()])
 			case p.text == "":
 				b.WriteByte(3) // not NULL
 			default:
@@ -200,7 +206,7 @@ func subtract(run, reference []line, runNames, referenceNames map[string]uint64)
 
 func (d *Difference) add(l line, extra bool) {
 	for i := range l.row.Table.Columns {
-		if value := l.values[i]; len(value) == 2 && value[1].hidden {
+		if value := l.values[i]; len(value) == 2 && value[1].hidden && value[1].hours == 0 {
 			if d.Hidden == nil {
 				d.Hidden = map[string]bool{}
 			}

@@ -11,8 +11,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/hook"
 )
 
-// outcome reads "table: value | value; table: value; => result". The first column of a table
-// named orders is a serial key.
+// outcome reads "table: value | value; table: value; => result".
 func outcome(text string) mask.Outcome {
 	o := mask.Outcome{Rows: record.Delta{}, Results: map[int]string{}}
 	for part := range strings.SplitSeq(text, "; ") {
@@ -23,8 +22,7 @@ func outcome(text string) mask.Outcome {
 		name, row, _ := strings.Cut(part, ": ")
 		table, values := &hook.Table{Name: name}, []hook.Value(nil)
 		for i, v := range strings.Split(row, " | ") {
-			serial := name == "orders" && i == 0
-			table.Columns = append(table.Columns, hook.Column{Name: string(rune('a' + i)), Key: serial, Serial: serial})
+			table.Columns = append(table.Columns, hook.Column{Name: string(rune('a' + i))})
 			values = append(values, hook.Value{Text: strings.TrimPrefix(v, "NULL"), Null: v == "NULL"})
 		}
 		o.Rows.Add(table, values, 1)
@@ -54,14 +52,15 @@ func TestMasks(t *testing.T) {
 		{name: "nothing varies", clean: "t: 1 | ; t: 2 | x", same: []string{"t: 2 | x; t: 1 | "}, differ: []string{"t: 1 | NULL; t: 2 | x", "t: 1 | ; t: 2 | x; t: 2 | x"}},
 		{
 			name: "a time beside an amount", clean: "t: paid 30 at 2026-01-02 10:00:00.5+00", again: "t: paid 30 at 2026-01-02 10:00:01+00",
-			same:   []string{"t: paid 30 at 2026-01-03 00:00:00.123456+00"},
-			differ: []string{"t: paid 60 at 2026-01-02 10:00:01+00", "t: paid 30 at 2020-01-01 00:00:00+00"}, // the initial data's time
+			same:   []string{"t: paid 30 at 2026-01-02 10:01:00.123456+00"},
+			differ: []string{"t: paid 30 at 2026-02-01 10:00:01+00", "t: paid 60 at 2026-01-02 10:00:01+00", "t: paid 30 at 2020-01-01 00:00:00+00"}, // the initial data's time
 		},
 		{
 			name: "a number that varies beside one that doesn't", clean: `t: {"cents": 3, "ms": 3}`, again: `t: {"cents": 3, "ms": 4}`,
 			same: []string{`t: {"cents": 3, "ms": 51}`}, differ: []string{`t: {"cents": 6, "ms": 3}`},
 		},
-		{name: "durations", clean: "=> took 980µs", again: "=> took 1.2ms", same: []string{"=> took 1m2.5s"}, differ: []string{"=> failed 1.2ms"}},
+		{name: "random times", clean: "t: 2026-01-02 10:00:00", again: "t: 2021-05-06 07:08:09", same: []string{"t: 2030-01-01 00:00:00"}},
+		{name: "durations", clean: `=> ok (0.0s) {"elapsed_s": 0}`, same: []string{`=> ok (1m2.5s) {"elapsed_s": 62}`}, differ: []string{`=> no (0.0s) {"elapsed_s": 0}`}},
 		{
 			name: "random words", clean: "t: tok_9f3aZ-c2 active", again: "t: tok_-Qx81_bb7= active",
 			same: []string{"t: tok_12345678 active"}, differ: []string{"t: tok_9f3aZ-c2 revoked", "t: tok_9f3aZ-c2"},
@@ -89,7 +88,7 @@ func TestMasks(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			m := mask.New(outcome("t: 2020-01-01 00:00:00+00").Rows, c.ignore)
-			m.Ranges, m.Unmoved = ranges, func(string) bool { return c.unmoved }
+			m.Ranges, m.Unmoved = ranges, map[string]bool{"orders.a": c.unmoved}
 			if c.again != "" {
 				require.NotZero(t, m.Compare(outcome(c.again), outcome(c.clean)).Size(), "before it has learnt")
 				m.Learn(run(c.clean), run(c.again))

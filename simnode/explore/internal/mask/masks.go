@@ -2,8 +2,10 @@ package mask
 
 import (
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/hook"
@@ -13,8 +15,8 @@ import (
 type Masks struct {
 	// Ranges are those of the sequences that were moved.
 	Ranges []Range
-	// Unmoved reports whether a table may get ids from a sequence that wasn't moved.
-	Unmoved func(table string) bool
+	// Unmoved has the columns, as table.column, that may get ids from a counter that wasn't moved.
+	Unmoved map[string]bool
 
 	ignored map[string]bool // "table" and "table.column"
 	data    record.Delta
@@ -28,6 +30,8 @@ type column struct {
 	// steady tells of each token that was seen whether two runs have always had it equally often.
 	steady  map[string]bool
 	numbers map[place]bool
+	// scattered is set if its times differ by hours.
+	scattered bool
 }
 
 // place is where a number stands: in a text of some skeleton, after so many other numbers.
@@ -39,7 +43,7 @@ type place struct {
 // New returns masks that hide only what is ignored: tables, and columns as table.column. data is
 // what each run begins with; its times and ids are never hidden.
 func New(data record.Delta, ignored []string) *Masks {
-	m := &Masks{data: data, ignored: map[string]bool{}, columns: map[string]*column{}, Unmoved: func(string) bool { return false }}
+	m := &Masks{data: data, ignored: map[string]bool{}, columns: map[string]*column{}}
 	for _, name := range ignored {
 		m.ignored[name] = true
 	}
@@ -48,7 +52,9 @@ func New(data record.Delta, ignored []string) *Masks {
 
 // Outcome is what a run has left.
 type Outcome struct {
-	Rows record.Delta
+	// Began is when the run began.
+	Began time.Time
+	Rows  record.Delta
 	// Results has the results that count, by the number of the copy.
 	Results map[int]string
 }
@@ -62,11 +68,17 @@ func (m *Masks) Learn(a, b *record.Run) {
 	first, second := written(a), written(b)
 	for name, values := range first {
 		if others := second[name]; len(others) == len(values) && !slices.Equal(values, others) {
-			m.learnColumn(name, values, others)
+			c := m.learnColumn(name, values, others)
+			c.scattered = c.scattered || !slices.Equal(hoursOf(values, a.Began), hoursOf(others, b.Began))
 		} else if c := m.columns[name]; c != nil && len(others) == len(values) {
 			c.learnTokens(m.count(values), m.count(others))
 		}
 	}
+}
+
+// LearnResults is Learn for two runs with a fault, whose rows may differ by where it has struck.
+func (m *Masks) LearnResults(a, b *record.Run) {
+	m.Learn(&record.Run{Began: a.Began, Copies: a.Copies}, &record.Run{Began: b.Began, Copies: b.Copies})
 }
 
 // Blind returns the columns in which a number is hidden. It may be a random amount, which would hide
@@ -81,16 +93,24 @@ func (m *Masks) Blind() (names []string) {
 	return names
 }
 
-// written returns the values that a run has ever written or returned, sorted, by their column.
+var amount = regexp.MustCompile(`^-?[\d.]{1,8}$`)
+
+// written returns the values that a run has ever written or returned, sorted, by their column. Of
+// amounts it has only the last ones: those in between follow the order of the statements, which may vary.
 func written(run *record.Run) map[string][]string {
 	values := map[string][]string{}
-	for _, commit := range run.Commits {
-		for _, row := range commit.Rows {
+	add := func(rows record.Delta, amounts bool) {
+		for _, row := range rows {
 			for i, v := range row.Values {
-				name := columnName(row.Table, i)
-				values[name] = append(values[name], slices.Repeat([]string{v.Text}, max(row.Count, 0))...)
+				if name := columnName(row.Table, i); amount.MatchString(v.Text) == amounts {
+					values[name] = append(values[name], slices.Repeat([]string{v.Text}, max(row.Count, 0))...)
+				}
 			}
 		}
+	}
+	add(run.Rows(len(run.Commits)), true)
+	for _, commit := range run.Commits {
+		add(commit.Rows, false)
 	}
 	for _, c := range run.Copies {
 		if c.Status == record.Succeeded {
@@ -105,7 +125,7 @@ func written(run *record.Run) map[string][]string {
 
 func columnName(t *hook.Table, i int) string { return t.Name + "." + t.Columns[i].Name }
 
-func (m *Masks) learnColumn(name string, a, b []string) {
+func (m *Masks) learnColumn(name string, a, b []string) *column {
 	c := m.columns[name]
 	if c == nil {
 		c = &column{steady: map[string]bool{}, numbers: map[place]bool{}}
@@ -119,6 +139,7 @@ func (m *Masks) learnColumn(name string, a, b []string) {
 			c.numbers[at] = true
 		}
 	}
+	return c
 }
 
 func (m *Masks) count(values []string) map[token]int {
@@ -166,6 +187,7 @@ type piece struct {
 	token
 	hidden bool
 	at     place // of a number
+	hours  int   // of a hidden time: see hoursAfter
 }
 
 // glue is what joins the parts of a random word in base64 and its kin.
@@ -178,6 +200,8 @@ func (m *Masks) pieces(name, value string, anyTime bool) []piece {
 	for _, t := range scan(value, m.Ranges) {
 		p := piece{token: t, hidden: t.kind == id}
 		switch {
+		case name == resultColumn && isElapsed(t, pieces): // it may be 0 in each clean run, and 1 after a pause
+			p.hidden, p.kind = true, instant
 		case c == nil, t.kind == other, t.kind == id:
 		case t.kind == instant && c.varies[instant]:
 			// Times in whole seconds may be equal in two runs by chance.
@@ -197,6 +221,16 @@ func (m *Masks) pieces(name, value string, anyTime bool) []piece {
 		pieces[i].hidden = pieces[i].hidden || c != nil && pieces[i].kind == number && c.numbers[pieces[i].at]
 	}
 	return pieces
+}
+
+var elapsed = regexp.MustCompile(`(?i)elapsed|duration|took|latency`)
+
+// isElapsed reports whether a token is a duration, by its unit or by the words before it.
+func isElapsed(t token, before []piece) bool {
+	if t.kind == instant {
+		return !strings.ContainsAny(t.text, "-/:") && strings.HasSuffix(t.text, "s")
+	}
+	return t.kind == number && slices.ContainsFunc(before[max(len(before)-4, 0):], func(p piece) bool { return elapsed.MatchString(p.text) })
 }
 
 // joinWords makes one piece of hidden words with glue between them, and drops the glue around it.

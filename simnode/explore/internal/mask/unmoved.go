@@ -8,14 +8,14 @@ import (
 )
 
 // The ids of a sequence that wasn't moved can't be told from other numbers by their values: the
-// program has created the sequence itself, or expects id 1. So a place is taken to hold a table's
-// ids if it has, in both outcomes, only new ids of that table, and those of the same ranks.
+// program has created the sequence itself, or expects id 1. So a place is taken to hold a column's
+// ids if it has, in both outcomes, only new ids of that column, and those of the same ranks.
 
 // hideUnmoved hides such ids in two outcomes.
 func (m *Masks) hideUnmoved(a, b []line) {
 	first, second := m.newIDs(a), m.newIDs(b)
-	for i, table := range slices.Sorted(maps.Keys(first)) {
-		here, there := ranks(a, first[table]), ranks(b, second[table])
+	for i, name := range slices.Sorted(maps.Keys(first)) {
+		here, there := ranks(a, first[name]), ranks(b, second[name])
 		for _, p := range append(openNumbers(a), openNumbers(b)...) {
 			if list := here[p.at]; len(list) > 0 && list[0] >= 0 && slices.Equal(list, there[p.at]) {
 				p.hidden, p.kind, p.sequence = true, id, len(m.Ranges)+1+i
@@ -24,21 +24,21 @@ func (m *Masks) hideUnmoved(a, b []line) {
 	}
 }
 
-// newIDs returns, in rising order by table, the serial keys of the rows that were inserted.
+// newIDs returns, in rising order by column, the new values of unmoved counters.
 func (m *Masks) newIDs(lines []line) map[string][]string {
-	type key struct{ table, id string }
+	type key struct{ column, id string }
 	counts := map[key]int{}
 	for _, l := range lines {
-		for i, c := range l.row.Table.Columns {
-			if value := l.values[i]; c.Serial && c.Key && len(value) == 2 && value[1].kind == number && m.Unmoved(l.row.Table.Name) {
-				counts[key{l.row.Table.Name, value[1].text}] += l.row.Count
+		for i := range l.row.Table.Columns {
+			if value := l.values[i]; len(value) == 2 && value[1].kind == number && m.Unmoved[columnName(l.row.Table, i)] {
+				counts[key{columnName(l.row.Table, i), value[1].text}] += l.row.Count
 			}
 		}
 	}
 	ids := map[string][]string{}
 	for k, count := range counts {
 		if count > 0 {
-			ids[k.table] = append(ids[k.table], k.id)
+			ids[k.column] = append(ids[k.column], k.id)
 		}
 	}
 	for _, list := range ids {

@@ -17,7 +17,7 @@ func anomaly(run *record.Run, v Verdict) report.Kind {
 	}
 	wrongRows := len(v.Difference.Extra)+len(v.Difference.Missing) > 0
 	more, fewer := compareWrites(run, v.Reference)
-	failed := slices.ContainsFunc(run.Copies, func(c record.Copy) bool { return c.Status == record.Failed })
+	failed := run.Failed()
 	switch {
 	case met(record.Lag):
 		return report.StaleRead

@@ -18,6 +18,9 @@ type Oracle struct {
 	NoContention bool
 
 	references map[string]*record.Run // the latest of each plan
+	// unordered is set if a copy's commits don't always come in one order, as from goroutines or a map.
+	// Then a copy that fails may leave any of them.
+	unordered bool
 }
 
 // Verdict is the anomaly of a run. Its Kind is "" if there is none.
@@ -40,11 +43,14 @@ func (o *Oracle) Refer(run *record.Run) (before *record.Run, d mask.Difference) 
 	}
 	key := run.Plan.String()
 	before = o.references[key]
-	o.references[key] = run
+	o.references[key], o.unordered = run, o.unordered || run.Parallel
 	if before == nil {
 		return nil, d
 	}
 	o.Masks.Learn(before, run)
+	o.unordered = o.unordered || !slices.EqualFunc(before.Commits, run.Commits, func(a, b record.Commit) bool {
+		return o.Masks.Repeats(mask.Outcome{Rows: a.Rows}, mask.Outcome{Rows: b.Rows}).Size() == 0
+	})
 	return before, o.Masks.Repeats(Outcome(run), Outcome(before))
 }
 
@@ -113,6 +119,8 @@ func (o *Oracle) judgeOutcome(run *record.Run) (Verdict, *record.Plan) {
 		return Verdict{Kind: excused}, nil
 	case nearest.Reference == nil: // no serial order ends, so there is nothing to compare with
 		return Verdict{}, nil
+	case o.unordered && run.Failed() && !o.AllOrNothing && !repeatsWrite(run):
+		return Verdict{}, nil
 	}
 	nearest.Kind = anomaly(run, nearest)
 	return nearest, nil
@@ -127,12 +135,11 @@ func (o *Oracle) judgePeeks(run *record.Run, v Verdict) (Verdict, *record.Plan) 
 	}
 	lenient := *run
 	lenient.Copies = slices.Clone(run.Copies)
-	failed := slices.ContainsFunc(run.Copies, func(c record.Copy) bool { return c.Status == record.Failed })
 	for _, st := range run.Statements {
 		c := &lenient.Copies[st.At.Copy-1]
 		switch {
 		case !st.Peeks || run.Copies[st.At.Copy-1].Status != record.Succeeded:
-		case failed && strings.Contains(strings.ToLower(st.SQL), "skip"):
+		case run.Failed() && strings.Contains(strings.ToLower(st.SQL), "skip"):
 			return Verdict{}, nil
 		case !o.leavesRows(run.Commits, st.At.Copy) && !updates(run, st.At.Copy):
 			c.Status = record.Failed
@@ -141,7 +148,7 @@ func (o *Oracle) judgePeeks(run *record.Run, v Verdict) (Verdict, *record.Plan) 
 	if SameStatuses(run, &lenient) {
 		return v, nil
 	}
-	plain := Oracle{Masks: o.Masks, references: o.references}
+	plain := Oracle{Masks: o.Masks, references: o.references, unordered: o.unordered}
 	if again, needed := plain.judgeOutcome(&lenient); again.Kind == "" {
 		return again, needed
 	}

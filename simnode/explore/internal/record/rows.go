@@ -94,13 +94,13 @@ func (d Delta) Removes() bool {
 	return false
 }
 
-// Defines returns the table and the column that a row of SchemaTable describes, if it does.
-func (r Row) Defines() (table, column string, ok bool) {
+// Defines returns the column, as table.column, that a row of SchemaTable describes, if it does, and
+// the rest of its definition.
+func (r Row) Defines() (column, definition string, ok bool) {
 	if r.Table.Name != SchemaTable {
 		return "", "", false
 	}
 	rest, ok := strings.CutPrefix(r.Values[0].Text, "column ")
-	name, _, _ := strings.Cut(rest, " ")
-	dot := strings.LastIndexByte(name, '.')
-	return name[:max(dot, 0)], name[dot+1:], ok && dot > 0
+	column, definition, _ = strings.Cut(rest, " ")
+	return column, definition, ok && strings.Contains(column, ".")
 }

@@ -2,13 +2,15 @@ package record
 
 import (
 	"slices"
+	"time"
 
 	"github.com/anywriter/anywriter/simnode/hook"
 )
 
 // Run is what has happened under a Plan.
 type Run struct {
-	Plan Plan
+	Plan  Plan
+	Began time.Time
 	// Copies has the copy with number n at n-1, also if it hasn't taken part.
 	Copies     []Copy
 	Statements []Statement
@@ -25,6 +27,8 @@ type Run struct {
 	Broken string
 	// Unruly is set if a copy was passed over because it was silent for too long.
 	Unruly bool
+	// Parallel is set if a copy has sent statements on two connections at once.
+	Parallel bool
 }
 
 // Status is how a copy has ended.
@@ -76,6 +80,11 @@ func (r *Run) Switches() (n int) {
 		}
 	}
 	return n
+}
+
+// Failed reports whether some copy has returned an error.
+func (r *Run) Failed() bool {
+	return slices.ContainsFunc(r.Copies, func(c Copy) bool { return c.Status == Failed })
 }
 
 // Struck returns the statements that have met a fault.

@@ -28,7 +28,7 @@ const (
 )
 
 var (
-	ping    = regexp.MustCompile(`(?i)^(show\b.*|select [^(]*|deallocate\b.*)$`)
+	ping    = regexp.MustCompile(`(?i)^(show\b.*|select [^(]*|select (pg_catalog\.)?pg_backend_pid\(\)|deallocate\b.*)$`)
 	hasFrom = regexp.MustCompile(`(?i)\bfrom\b`)
 	setting = regexp.MustCompile(`(?i)^(set|reset)\b`)
 	peek    = regexp.MustCompile(`\b(skip locked|nowait|pg_try_advisory_\w+)\b`)
@@ -64,7 +64,7 @@ func ReadText(sql string) Text {
 
 func roleOf(tidy string, info stmtclass.Info) Role {
 	switch {
-	case info.Class == stmtclass.Empty, info.Commands == 1 && info.Class != stmtclass.Write && ping.MatchString(tidy) && !hasFrom.MatchString(tidy):
+	case info.Class == stmtclass.Empty, info.Commands == 1 && !strings.Contains(tidy, " into ") && ping.MatchString(tidy) && !hasFrom.MatchString(tidy):
 		return Ping
 	case info.Class == stmtclass.Read:
 		return Reads
@@ -93,9 +93,11 @@ type Statement struct {
 	// Locked is set if its copy has held an advisory lock before it.
 	Locked bool
 	// MayLag is set if a lagging node would hide a commit of its copy from it. Elsewhere adds that
-	// its session has neither made nor seen that commit.
+	// its session hasn't seen that commit, and is open beside the one that has made it.
 	MayLag, Elsewhere bool
 	Fault             FaultKind
+	// Repeats counts the equal requests of its copy since that has last written, itself included.
+	Repeats int
 
 	// Ended is set unless it was still running or waiting at the end of the run.
 	Ended         bool

@@ -64,6 +64,7 @@ func (p *performance) arrive(ctx context.Context, who hook.Session, sql string) 
 			s.credit = false
 			s.pass(sql)
 		default:
+			p.run.Parallel = p.run.Parallel || len(s.gates) > 0
 			s.busy, s.gate, s.gates, waits = false, make(chan struct{}), append(s.gates, s), s
 		}
 	})
@@ -114,6 +115,9 @@ func (p *performance) resume(s *session) {
 // pollsAfter is the number of equal requests from which a copy is taken to wait for another. With
 // two, the race of a program that looks twice before it writes would be hidden.
 const pollsAfter = 3
+
+// mostRepeats is how many equal requests of the clean run are taken for its work, and not for polls.
+const mostRepeats = 20
 
 func (p *performance) before(_ context.Context, st hook.Statement) (action hook.Action) {
 	text := p.read(st.SQL)
@@ -171,7 +175,7 @@ func (p *performance) begin(s *session, st hook.Statement, text record.Text, arg
 	}
 	// The holder of a lock sees what was committed before, on any node.
 	r.MayLag = r.Autocommit && (r.Role == record.Reads || r.ReadOnly) && s.latest.lsn > 1 && !s.locked
-	r.Elsewhere = r.MayLag && !s.latest.seen[s]
+	r.Elsewhere = r.MayLag && !s.latest.seen[s] && p.sessions[s.latest.by] != nil
 	s.running, s.transaction = len(p.run.Statements)+1, append(s.transaction, len(p.run.Statements))
 	p.run.Statements = append(p.run.Statements, r)
 	s.lastSession = s
@@ -181,10 +185,11 @@ func (p *performance) begin(s *session, st hook.Statement, text record.Text, arg
 	if r.Role == record.Reads || r.Role == record.Works {
 		request := fmt.Sprint(st.SQL, args)
 		s.requests[request]++
-		s.repeats = s.requests[request]
+		p.run.Statements[s.running-1].Repeats = s.requests[request]
+		s.repeats = s.requests[request] - max(0, min(p.Stage.repeats[text.Shape], mostRepeats)+1-pollsAfter)
 		p.run.Steps[s.player.step].Polls = s.repeats >= pollsAfter
 		// A program that retries for ever with new arguments makes no progress either.
-		if s.repeats <= pollsAfter && (p.Usual == 0 || len(p.run.Statements) < 1000+10*p.Usual) {
+		if s.repeats <= pollsAfter && (p.usual == 0 || len(p.run.Statements) < 1000+10*p.usual) {
 			p.progress = time.Now()
 		}
 	}
@@ -284,7 +289,7 @@ func (p *performance) committed(who hook.Session, commit hook.Commit) hook.Actio
 		case commit.Schema:
 			c, s.latest.lsn = s.player, 0
 		case len(rows) > 0:
-			s.latest.lsn, s.latest.seen = commit.LSN, map[*session]bool{s: true}
+			s.latest.lsn, s.latest.by, s.latest.seen = commit.LSN, who.PID, map[*session]bool{s: true}
 		}
 	})
 	if c != nil {
@@ -313,7 +318,7 @@ func (p *performance) idle(who hook.Session, status hook.Status) {
 			}
 		}
 		if s.busy && !s.cut {
-			s.busy = false
+			s.busy, s.stalled = false, false
 			p.happened(s.player)
 		}
 	})

@@ -104,7 +104,7 @@ func (p *performance) still(c *player, locks *hook.Locks) bool {
 	waits := len(c.gates) > 0
 	for pid, s := range p.sessions {
 		switch {
-		case s.player != c || !s.busy:
+		case s.player != c || !s.busy || p.isStalled(s):
 		case locks == nil && !p.waited && p.source.Simulated(), locks != nil && locks.Waiting[pid] == nil:
 			return false
 		case locks == nil:
@@ -116,6 +116,19 @@ func (p *performance) still(c *player, locks *hook.Locks) bool {
 		}
 	}
 	return !c.dismissed && (waits || p.isAway(c))
+}
+
+// isStalled reports whether a statement seems to wait for its client: to read a large result, or to
+// send the rows of a COPY. The client may first need an answer on another connection.
+func (p *performance) isStalled(s *session) bool {
+	limit := min(patience, p.Timeout/2)
+	if p.stalls[s.number] {
+		limit = shortPatience
+	}
+	if !s.stalled && len(s.gates) > 0 && !s.blocked && time.Since(s.heard) > limit {
+		s.stalled, p.stalls[s.number] = true, true
+	}
+	return s.stalled
 }
 
 func (p *performance) waitsForOther(s *session, holders []uint32) bool {
@@ -159,7 +172,7 @@ func (p *performance) noteLocks(locks hook.Locks) {
 		s.blocked = s.busy && p.waitsForOther(s, locks.Waiting[pid])
 		s.advisory = s.advisory || locks.Advisory[pid] > 0
 		s.locked = s.locked || locks.Advisory[pid] > 0
-		if s.running > 0 && s.busy {
+		if s.running > 0 && locks.Waiting[pid] != nil {
 			p.run.Statements[s.running-1].Waited = true
 		}
 	}
@@ -216,7 +229,7 @@ func (p *performance) decide(order *[]int) bool {
 	if len(p.run.Steps) > 0 {
 		last = p.players[p.run.Steps[p.decided].Copy]
 	}
-	next := p.usual(last)
+	next := p.byDefault(last)
 	for next != nil && len(*order) > 0 {
 		wanted := p.players[(*order)[0]]
 		if *order = (*order)[1:]; wanted.ready() {
@@ -245,9 +258,9 @@ func (p *performance) decide(order *[]int) bool {
 
 func (c *player) ready() bool { return !c.started() || len(c.gates) > 0 }
 
-// usual returns the copy that goes on unless the plan says otherwise: the last one, then one that
+// byDefault returns the copy that goes on unless the plan says otherwise: the last one, then one that
 // has started, then a new one. It is nil if none can.
-func (p *performance) usual(last *player) *player {
+func (p *performance) byDefault(last *player) *player {
 	if last != nil && last.ready() && !p.yields(last) {
 		return last
 	}
@@ -279,13 +292,13 @@ func (p *performance) usual(last *player) *player {
 
 // yields reports whether a copy seems to wait in a loop for another one.
 func (p *performance) yields(c *player) bool {
-	return c.repeats >= pollsAfter || p.Usual > 0 && c.turn > 50+2*p.Usual
+	return c.repeats >= pollsAfter || p.usual > 0 && c.turn > 50+2*p.usual
 }
 
 // hangs reports whether the run has to be stopped, and records why.
 func (p *performance) hangs() bool {
 	switch {
-	case len(p.run.Statements) > mostStatements+10*p.Usual:
+	case len(p.run.Statements) > mostStatements+10*p.usual:
 		p.run.Hang = fmt.Sprintf("it has sent %d statements and goes on", len(p.run.Statements))
 	case time.Since(p.began) > timeoutsPerRun*p.Timeout:
 		p.run.Hang = fmt.Sprintf("it still sends statements after %v", timeoutsPerRun*p.Timeout)

@@ -69,6 +69,7 @@ type player struct {
 	commits  int
 	latest   struct { // its last commit of rows
 		lsn  uint64
+		by   uint32
 		seen map[*session]bool
 	}
 	lastSession *session
@@ -81,6 +82,7 @@ type session struct {
 	gate    chan struct{} // closed when it is its turn
 	busy    bool          // a statement is under way
 	blocked bool          // by another copy, at the last look
+	stalled bool          // it seems to wait for its client, which waits at the gate with another session
 	cut     bool          // it is busy until it is closed
 	status  hook.Status
 
@@ -103,7 +105,7 @@ func newPerformance(ctx context.Context, s *Stage, source Source, sim *simnode.S
 	p := &performance{
 		Stage: s, ctx: ctx, source: source, sim: sim, address: address, began: time.Now(), progress: time.Now(),
 		changed: make(chan struct{}, 1), sessions: map[uint32]*session{}, players: make([]*player, len(s.Programs)+1),
-		run: record.Run{Plan: plan, Copies: make([]record.Copy, len(s.Programs))},
+		run: record.Run{Plan: plan, Began: time.Now(), Copies: make([]record.Copy, len(s.Programs))},
 	}
 	for _, number := range plan.Serial {
 		p.players[number] = &player{number: number, record: &p.run.Copies[number-1], counts: map[uint32]int{}, requests: map[string]int{}}

@@ -46,14 +46,16 @@ type Stage struct {
 	Timeout time.Duration
 	// Processes says that the end of a program closes its connections.
 	Processes bool
-	// Usual is how many statements the clean run has; 0 while that isn't known.
-	Usual int
 
-	doors []*door // the invariant's, then one for each copy
+	usual   int            // how many statements the clean run has; 0 while that isn't known
+	repeats map[uint32]int // how often it sends one request, by the shape
+	doors   []*door        // the invariant's, then one for each copy
 	// silence is the longest time for which each copy was silent while it was the only one.
 	silence [record.MaxCopies + 1]time.Duration
 	// waitsOutside has the points, as copy and step, at which a copy has outlasted the patience.
 	waitsOutside map[[2]int]bool
+	// stalls is set for a copy that has left a statement half done to send another one.
+	stalls [record.MaxCopies + 1]bool
 
 	texts     sync.Map // record.Text by SQL
 	textCount atomic.Int64
@@ -72,6 +74,15 @@ func (s *Stage) Open() error {
 		s.doors = append(s.doors, d)
 	}
 	return nil
+}
+
+// Expect tells what the clean run looks like, so that later runs can tell a loop that waits from the
+// program's ordinary work.
+func (s *Stage) Expect(clean *record.Run) {
+	s.usual, s.repeats = max(1, len(clean.Statements)), map[uint32]int{}
+	for _, st := range clean.Statements {
+		s.repeats[st.Shape] = max(s.repeats[st.Shape], st.Repeats)
+	}
 }
 
 // Close closes the ports.
