@@ -90,18 +90,11 @@ func (r *relayed) drain() (skipped bool, err error) {
 			return false, errServerGone
 		}
 	}
-	r.flushLast()
-	return skipped, nil
-}
-
-// flushLast is flush for an answer that the other goroutine may still be writing. It looks for a held
-// exchange only after that.
-func (r *relayed) flushLast() {
 	r.writing.Lock()
-	defer r.writing.Unlock()
-	if h := r.held.Load(); h == nil || h.flushes.Load() {
-		_ = r.out.Flush() // an error stays with the writer
-	}
+	//lint:ignore SA2001 the lock is free when the last answer is written
+	r.writing.Unlock()
+	_ = r.flush() // an error stays with the writer
+	return skipped, nil
 }
 
 // pass sends a message of the client to the server.
