@@ -56,11 +56,11 @@ func TestDumpDescribesTheSchema(t *testing.T) {
 		d, err := sim.Dump(t.Context(), "postgres")
 		require.NoError(t, err)
 		require.Equal(t, []hook.Contents{
-			{Table: &hook.Table{Name: "orders", Columns: []hook.Column{{Name: "n", Serial: true}, {Name: "who", Serial: true}, {Name: "total"}}}},
-			{Table: &hook.Table{Name: "shop.users", Columns: []hook.Column{{Name: "id", Key: true, Serial: true}, {Name: "name"}, {Name: "m"}}}},
+			{Table: &hook.Table{Name: "orders", Columns: []hook.Column{{Name: "n"}, {Name: "who"}, {Name: "total"}}}},
+			{Table: &hook.Table{Name: "shop.users", Columns: []hook.Column{{Name: "id", Key: true}, {Name: "name"}, {Name: "m"}}}},
 		}, d.Tables)
 		require.Equal(t, []string{
-			"column orders.n integer not null",
+			"column orders.n integer not null identity",
 			"column orders.total price",
 			"column orders.who integer not null",
 			"column shop.users.id integer not null default nextval('shop.users_id_seq'::regclass)",

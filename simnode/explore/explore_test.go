@@ -203,6 +203,24 @@ func TestCountersRaiseNoAlarm(t *testing.T) {
 	}
 }
 
+func TestIDsOfATableThatTheProgramCreates(t *testing.T) {
+	for _, id := range []string{"serial", "int generated always as identity"} {
+		program := connected(func(ctx context.Context, conn *pgx.Conn) (result string, err error) {
+			if _, err := conn.Exec(ctx, "create table t (id "+id+", v text)"); err != nil {
+				return "", err
+			}
+			for conflict := true; conflict; conflict = errors.As(err, new(*pgconn.PgError)) {
+				err = pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
+					return tx.QueryRow(ctx, "insert into t (v) values ('x') returning 'order ' || id").Scan(&result)
+				})
+			}
+			return result, err
+		})
+		r := run(t, explore.Config{}, program)
+		require.Nil(t, r.Finding, "%s: %v", id, r)
+	}
+}
+
 // A clock in whole seconds ticks once, at any moment of the exploration.
 func TestTickOfTheClockRaisesNoAlarm(t *testing.T) {
 	longtest.Skip(t)

@@ -53,8 +53,6 @@ type Column struct {
 	Name string
 	// Key is set for the columns of the primary key.
 	Key bool
-	// Serial is set if a sequence gives the column's default, or that of a column that it references.
-	Serial bool
 }
 
 // Change is what a commit has done to one row. Old is nil for a new row, New for a deleted one.

@@ -117,7 +117,7 @@ func tablesOf(rows [][][]byte) (tables []table) {
 			tables = append(tables, table{Table: &hook.Table{Name: string(row[1]), Columns: []hook.Column{}}, oid: oid, quoted: string(row[2]), locked: string(row[3]) == "t"})
 		}
 		if t := tables[len(tables)-1]; row[4] != nil {
-			t.Columns = append(t.Columns, hook.Column{Name: string(row[4]), Key: string(row[5]) == "t", Serial: string(row[6]) == "t"})
+			t.Columns = append(t.Columns, hook.Column{Name: string(row[4]), Key: string(row[5]) == "t"})
 		}
 	}
 	return tables

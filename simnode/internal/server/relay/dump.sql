@@ -1,28 +1,12 @@
 -- dump_tables gives a row for each column of each table, and one for a table without columns.
 prepare dump_tables as
-with recursive serial(rel, num) as (
-	select attrelid, attnum from pg_attribute where attrelid >= 16384 and attidentity <> ''
-	union
-	select adrelid, adnum from pg_attrdef a
-	join pg_depend d on d.classid = 'pg_attrdef'::regclass and d.objid = a.oid and d.refclassid = 'pg_class'::regclass
-	join pg_sequence s on s.seqrelid = d.refobjid
-	union
-	select e.rel, e.num from serial s join (
-		select conrelid, unnest(conkey), confrelid, unnest(confkey) from pg_constraint where contype = 'f'
-		union all
-		select inhrelid, own.attnum, inhparent, parent.attnum from pg_inherits
-		join pg_attribute own on own.attrelid = inhrelid
-		join pg_attribute parent on parent.attrelid = inhparent and parent.attname = own.attname
-	) e(rel, num, to_rel, to_num) on (e.to_rel, e.to_num) = (s.rel, s.num)
-)
 select c.oid, case when nspname = 'public' then '' else nspname || '.' end || relname, format('%I.%I', nspname, relname),
 	c.oid in (
 		select relation from pg_locks
 		where mode = 'AccessExclusiveLock' and database = (select oid from pg_database where datname = current_database())
 	),
 	attname,
-	exists (select from pg_constraint where conrelid = c.oid and contype = 'p' and attnum = any (conkey)),
-	(c.oid, attnum) in (select * from serial)
+	exists (select from pg_constraint where conrelid = c.oid and contype = 'p' and attnum = any (conkey))
 from pg_class c
 join pg_namespace n on n.oid = relnamespace
 left join pg_attribute on attrelid = c.oid and attnum > 0 and not attisdropped
@@ -57,7 +41,8 @@ select 'schema ' || nspname, '' from spaces where nspname <> 'public' and oid no
 union all
 select 'table ' || name, '' from relations where relkind in ('r', 'p')
 union all
-select format('column %s.%s %s', name, attname, format_type(atttypid, atttypmod)) || case when attnotnull then ' not null' else '' end,
+select format('column %s.%s %s', name, attname, format_type(atttypid, atttypmod)) || case when attnotnull then ' not null' else '' end
+		|| case when attidentity <> '' then ' identity' else '' end,
 	case when adbin is null then '' when free then ' default ' || pg_get_expr(adbin, adrelid) end
 from relations r
 join pg_attribute on attrelid = r.oid and attnum > 0 and not attisdropped

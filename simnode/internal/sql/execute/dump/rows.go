@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/hook"
@@ -164,30 +163,9 @@ func (r *reader) describe(t *catalog.Table) *hook.Table {
 	out := &hook.Table{Name: nameOf(t.Schema, t.Name), Columns: make([]hook.Column, len(t.Columns))}
 	key := t.Primary()
 	for i, c := range t.Columns {
-		out.Columns[i] = hook.Column{Name: c.Name, Key: key != nil && slices.Contains(key.Columns, i), Serial: r.serial(t, i, nil)}
+		out.Columns[i] = hook.Column{Name: c.Name, Key: key != nil && slices.Contains(key.Columns, i)}
 	}
 	return out
-}
-
-// serial reports whether a sequence feeds a column, or one that it refers to. followed has the
-// foreign keys that have led here.
-func (r *reader) serial(t *catalog.Table, column int, followed []uint32) bool {
-	for _, t := range t.Lineage(r.tx) {
-		if c := &t.Columns[column]; c.Serial != 0 || strings.Contains(strings.ToLower(c.Default), "nextval(") {
-			return true
-		}
-		for _, k := range t.ForeignKeys {
-			at := slices.Index(k.Columns, column)
-			rel, ok := r.tx.RelationByOID(k.Table)
-			if at < 0 || !ok || rel.Table.Index(k.Key) == nil || slices.Contains(followed, k.OID) {
-				continue
-			}
-			if r.serial(rel.Table, k.Referred(rel.Table.Index(k.Key))[at], append(followed, k.OID)) {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 func nameOf(schema, name string) string {

@@ -93,6 +93,9 @@ func (o *outline) column(t *catalog.Table, c *catalog.Column) string {
 	if c.NotNull {
 		line += " not null"
 	}
+	if c.Identity != 0 {
+		line += " identity"
+	}
 	if sql := o.DefaultOf(c); sql != "" {
 		e, err := o.Session.Describe(core.Kept{SQL: sql, Table: t.OID, To: c.Type, TypMod: c.TypMod})
 		line += " default " + o.text(e.SQL, err)
