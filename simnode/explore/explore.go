@@ -199,10 +199,11 @@ func (e *exploration) examine(run *record.Run) (found bool, err error) {
 		return false, err
 	}
 	e.phase = "confirming"
+	needsLag := e.onlyOnLaggingCluster(run, v)
 	if run, v, err = e.confirm(run); err != nil || v.Kind == "" {
 		return false, err
 	}
-	if e.onlyOnLaggingCluster(run, v) {
+	if len(run.Struck()) > 0 && needsLag || e.onlyOnLaggingCluster(run, v) {
 		e.staleNoted = true
 		e.report.Notes = append(e.report.Notes, fmt.Sprintf("If a node that lags answers %q, the program goes wrong. With %s that is a finding.",
 			explain.Short(run.Struck()[0].SQL), e.option("Lag", "--lag")))

@@ -142,6 +142,9 @@ func (p *performance) before(_ context.Context, st hook.Statement) (action hook.
 				r.Fault, action = f.Kind, actionOf(f.Kind, s.latest.lsn)
 			}
 		}
+		if r.Fault == record.Lag && r.Elsewhere {
+			action.Delay = closeNoticed
+		}
 		if action.Cut != hook.NoCut {
 			s.cut, s.busy = true, true
 		}
@@ -151,6 +154,9 @@ func (p *performance) before(_ context.Context, st hook.Statement) (action hook.
 	})
 	return action
 }
+
+// closeNoticed is for the writer's session to end, if its client has closed it before the read.
+const closeNoticed = 30 * time.Millisecond
 
 func actionOf(kind record.FaultKind, lsn uint64) hook.Action {
 	switch kind {
@@ -214,6 +220,7 @@ func (p *performance) after(st hook.Statement, result hook.Result) {
 		s.running = 0
 		r.Ended, r.Tag, r.Rows, r.Code, r.Message = true, result.Tag, result.Rows, result.Code, result.Message
 		r.Waited = r.Waited || waited
+		r.Elsewhere = r.Elsewhere && p.sessions[s.latest.by] != nil
 		if r.Wrote() {
 			clear(s.requests)
 			s.repeats, p.run.Steps[s.player.step].Polls = 0, false
