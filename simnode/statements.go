@@ -3,10 +3,10 @@ package simnode
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/hook"
+	"github.com/anywriter/anywriter/simnode/internal/server/seam"
 )
 
 // Fail ends the next statements or commits that sel selects, on whichever node, with an SQLSTATE
@@ -89,10 +89,8 @@ func (at scope) String() string {
 	return nodeAddr(at.node).String()
 }
 
-var sqlState = regexp.MustCompile(`^[0-9A-Z]{5}$`)
-
 func (at scope) fail(sel Selector, code string, times int) (Undo, error) {
-	if !sqlState.MatchString(code) || code[:2] == "00" {
+	if !seam.IsErrorCode(code) {
 		return nil, fmt.Errorf("simnode: SQLSTATE %q, allowed are five digits and capital letters of an error", code)
 	}
 	return at.strike("fail", "fail "+code, sel, hook.Action{Code: code}, times)

@@ -117,7 +117,7 @@ func (t *Tap) carryOut(ctx context.Context, action hook.Action) error {
 		return ErrCut
 	case code == "":
 		return nil
-	case !sqlState.MatchString(code) || code[:2] == "00":
+	case !IsErrorCode(code):
 		return sqlerr.New("XX000", "a hook has answered with the SQLSTATE %q, allowed are five digits and capital letters of an error", code)
 	case code[:4] == "57P0":
 		return sqlerr.Fatal(code, "a simulated fault has ended the session")
@@ -127,3 +127,6 @@ func (t *Tap) carryOut(ctx context.Context, action hook.Action) error {
 }
 
 var sqlState = regexp.MustCompile(`^[0-9A-Z]{5}$`)
+
+// IsErrorCode reports whether a text is the SQLSTATE of an error.
+func IsErrorCode(code string) bool { return sqlState.MatchString(code) && code[:2] != "00" }
