@@ -86,14 +86,10 @@ func (e *exploration) visit(sim *simnode.Sim, visitor func(context.Context, stri
 	return e.stage.Visit(e.ctx, sim, func(ctx context.Context, url string) (string, error) { return "", visitor(ctx, url) })
 }
 
-func panicked(run *record.Run) bool {
-	return slices.ContainsFunc(run.Copies, func(c record.Copy) bool { return c.Status == record.Panicked })
-}
-
 // usable says why nothing can be compared with a clean run. A copy may fail in it, as the second one
 // does that books the same seat, if it succeeds alone.
 func (e *exploration) usable(clean *record.Run) error {
-	if clean.SelfLocked || panicked(clean) {
+	if clean.SelfLocked || clean.Panicked() {
 		return nil
 	}
 	where := e.option("the URL that it is given", "DATABASE_URL")

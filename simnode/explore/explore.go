@@ -252,15 +252,15 @@ const confirmations = 4
 // confirm repeats a run and its reference, so that the masks learn what varies by now, and returns
 // the verdict that holds each time. A false alarm is worse than a miss.
 func (e *exploration) confirm(run *record.Run) (*record.Run, oracle.Verdict, error) {
-	first, err := e.judge(run)
+	v, err := e.judge(run)
 	rounds := confirmations
-	if first.Kind == report.Hang || first.Kind == report.OpenTransaction { // each waits, and has no masks to learn
+	if v.Kind == report.Hang || v.Kind == report.OpenTransaction { // each waits, and has no masks to learn
 		rounds = 1
 	}
-	if err == nil && first.Reference != nil { // the oldest reference shows what has changed with time
+	if err == nil && v.Reference != nil { // the oldest reference shows what has changed with time
 		_, err = e.refer(record.Clean(len(e.Programs)))
 	}
-	for v := first; rounds > 0 && v.Kind != "" && err == nil; rounds-- {
+	for ; rounds > 0 && v.Kind != "" && err == nil; rounds-- {
 		if v.Reference != nil {
 			if _, err := e.refer(v.Reference.Plan); err != nil {
 				return nil, v, err
@@ -279,9 +279,8 @@ func (e *exploration) confirm(run *record.Run) (*record.Run, oracle.Verdict, err
 		if v, err = e.judge(run); err == nil && v.Kind == "" && !run.SameCourse(earlier) {
 			e.unsteady++
 		}
-		first = v
 	}
-	return run, first, err
+	return run, v, err
 }
 
 // shrink returns a run with an anomaly that needs as few faults and switches as it can find.

@@ -59,7 +59,7 @@ func (o *Oracle) Forget() { clear(o.references) }
 
 // Judge returns the verdict on a run, or the plan of a reference that it needs for that.
 func (o *Oracle) Judge(run *record.Run) (_ Verdict, needed *record.Plan) {
-	if slices.ContainsFunc(run.Copies, func(c record.Copy) bool { return c.Status == record.Panicked }) {
+	if run.Panicked() {
 		return Verdict{Kind: report.Panic}, nil
 	}
 	if run.Hang != "" {

@@ -87,6 +87,11 @@ func (r *Run) Failed() bool {
 	return slices.ContainsFunc(r.Copies, func(c Copy) bool { return c.Status == Failed })
 }
 
+// Panicked reports whether some copy has panicked.
+func (r *Run) Panicked() bool {
+	return slices.ContainsFunc(r.Copies, func(c Copy) bool { return c.Status == Panicked })
+}
+
 // Struck returns the statements that have met a fault.
 func (r *Run) Struck() (struck []*Statement) {
 	for i := range r.Statements {
