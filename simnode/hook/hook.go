@@ -15,6 +15,8 @@ type Set struct {
 	// keeps the old rows that Action.AsOf needs. It costs time and memory, and has no effect in
 	// front of a PostgreSQL server.
 	Detailed bool
+	// SampleRows asks for the first rows of each result, at most this many, in Result.Sample.
+	SampleRows int
 
 	// Open is called when a client has logged in.
 	Open func(Session)
@@ -93,6 +95,8 @@ type Result struct {
 	Tag string
 	// Rows is how many rows the statement has returned.
 	Rows int
+	// Sample has the first rows that the statement has returned. It needs Set.SampleRows.
+	Sample Sample
 	// Code is the SQLSTATE of its error, and Message the text. Both are "" without an error.
 	Code, Message string
 	// Cut is set if an Action has cut the connection, or is about to.
@@ -102,6 +106,12 @@ type Result struct {
 	// Accesses is what it has read, locked or tried to lock, also if it has failed, and the
 	// locks that it has released. It needs Set.Detailed.
 	Accesses []Access
+}
+
+// Sample is the beginning of a result.
+type Sample struct {
+	Columns []string
+	Rows    [][]Value
 }
 
 // Commit tells how a commit has ended.
@@ -130,6 +140,8 @@ type Action struct {
 	Code string
 	// Cut says where its connection is cut.
 	Cut Cut
+	// CutMode says what the client sees of the cut.
+	CutMode CutMode
 	// Rows is how many rows the client gets before CutWithin.
 	Rows int
 	// AsOf, if not 0, makes a statement read what a node shows that has applied the log only up to
@@ -150,4 +162,19 @@ const (
 	CutAfter
 	// CutWithin is CutAfter, but the client gets the first Action.Rows rows of the result.
 	CutWithin
+)
+
+// CutMode is the way in which a cut ends a connection. Drivers tell the modes apart: some send a
+// statement again after an ordinary close, but not after a reset.
+type CutMode uint8
+
+// The modes of a cut.
+const (
+	// CutByReset resets the TCP connection, as a host does that has lost its state.
+	CutByReset CutMode = iota
+	// CutByClose closes the connection in the ordinary way, as a proxy or a crashed backend does.
+	CutByClose
+	// CutByShutdown sends the FATAL error 57P01 and then closes the connection, as a fast shutdown
+	// or pg_terminate_backend does.
+	CutByShutdown
 )
