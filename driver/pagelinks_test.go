@@ -20,7 +20,7 @@ var (
 // TestPageLinks checks that the links between the pages lead to a file and, where they
 // name one, to a heading.
 func TestPageLinks(t *testing.T) {
-	for _, pattern := range []string{"../*.md", "../docs/*.md", "../docs/*/*.md"} {
+	for _, pattern := range []string{"../*.md", "../docs/*.md", "../docs/*/*.md", "../docs/internals/adr/*.md"} {
 		pages, err := filepath.Glob(pattern)
 		require.NoError(t, err)
 		require.NotEmpty(t, pages)

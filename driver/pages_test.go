@@ -34,7 +34,7 @@ func TestPagesShowCompiledCode(t *testing.T) {
 	reference, err := filepath.Glob("../docs/reference/*.md")
 	require.NoError(t, err)
 	blocks := 0
-	for _, page := range slices.Concat(pages, guides, reference, []string{"../README.md"}) {
+	for _, page := range slices.Concat(pages, guides, reference, []string{"../README.md", "../docs/internals/testing.md"}) {
 		for _, block := range goBlocks(readPage(t, page)) {
 			blocks++
 			for _, part := range strings.Split(block, "\n...\n") {

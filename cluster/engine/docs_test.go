@@ -113,7 +113,7 @@ var topics = map[string]string{
 	"https://www.postgresql.org/docs/15/sql-discard.html":                                                       "session state",
 	"https://github.com/citusdata/citus/blob/main/src/backend/distributed/transaction/transaction_management.c": "the order of commits",
 	"https://github.com/citusdata/citus/blob/main/src/backend/distributed/README.md":                            "schema changes, queries from any node and recovery of prepared transactions",
-	"docs/protocol.md": "the protocol",
+	"docs/internals/protocol.md": "the protocol",
 	"https://docs.aws.amazon.com/AmazonRDS/latest/AuroraUserGuide/aurora_replica_status.html": "instances and lag",
 
 	"https://docs.amazonaws.cn/en_us/AmazonRDS/latest/AuroraUserGuide/aurora-global-database-disaster-recovery.html": "failover of a global database",
@@ -155,7 +155,7 @@ func links(p Profile) string {
 		if p.Name != "postgres" && slices.Contains(postgres().Sources, s) {
 			continue
 		}
-		out = append(out, fmt.Sprintf("[%s](%s)", topics[s], strings.Replace(s, "docs/protocol.md", "../protocol.md", 1)))
+		out = append(out, fmt.Sprintf("[%s](%s)", topics[s], strings.Replace(s, "docs/internals/protocol.md", "../internals/protocol.md", 1)))
 	}
 	return strings.Join(out, ", ")
 }

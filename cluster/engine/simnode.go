@@ -20,7 +20,7 @@ func simnode() Profile {
 			Why:   "in strict mode an answer waits until no node can serve an older state (rules 12 to 15 of the protocol)",
 		},
 		LockTimeout: true,
-		Sources:     []string{"docs/protocol.md"},
+		Sources:     []string{"docs/internals/protocol.md"},
 	}
 }
 

@@ -19,7 +19,7 @@ import (
 )
 
 var (
-	write      = flag.Bool("matrix.write", false, "measure for longer, beside peers, and write docs/fault-matrix.md; with -matrix.pgx, docs/fault-matrix-pgx.md")
+	write      = flag.Bool("matrix.write", false, "measure for longer, beside peers, and write docs/internals/fault-matrix.md; with -matrix.pgx, docs/internals/fault-matrix-pgx.md")
 	reportPath = flag.String("matrix.report", "", "where -matrix.write writes instead")
 )
 
@@ -130,7 +130,7 @@ const headPool = `# Fault matrix of pgx's interface
 
 A program fares as well with pgx's interface as with database/sql. These are the faults of the
 [fault matrix](fault-matrix.md) for a program that uses anywriter
-[in place of pgxpool](guides/migrating.md#from-pgxpool). That page explains the load and the columns. Made by
+[in place of pgxpool](../guides/migrating.md#from-pgxpool). That page explains the load and the columns. Made by
 
     go test ./sqltest/availability -run 'TestMatrix|TestTwoOfThree|TestMajorityLost|TestAllDown' -matrix.write -matrix.pgx -v -timeout 60m
 `
@@ -177,9 +177,9 @@ func pgxVersion() string {
 // writeReport writes the page of the interface that was measured.
 func writeReport() error {
 	var b strings.Builder
-	path := "../../docs/fault-matrix.md"
+	path := "../../docs/internals/fault-matrix.md"
 	if *asPool {
-		path = "../../docs/fault-matrix-pgx.md"
+		path = "../../docs/internals/fault-matrix-pgx.md"
 		b.WriteString(headPool)
 	} else {
 		fmt.Fprintf(&b, head, phasesOf(&target{}, fault{}).hurt, slowTime, "Linux", pgxVersion(), runtime.NumCPU())

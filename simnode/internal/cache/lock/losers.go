@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// A statement that keeps losing to other nodes locks its tables first (docs/protocol.md, rule 23).
+// A statement that keeps losing to other nodes locks its tables first (docs/internals/protocol.md, rule 23).
 // The client may repeat it on any connection and with other constants, so the cluster knows it by
 // the shape of its text.
 

@@ -77,7 +77,7 @@ func (t *Txn) CreateSchema(ctx context.Context, s *catalog.Schema) error {
 // LockSchema keeps everybody from making anything in a schema until this transaction
 // has dropped it. In READ COMMITTED the statement sees from here on what was
 // committed before the lock: what the schema holds, it finds after this. That is
-// rule 2 of docs/protocol.md for the key of a parent. A schema that is gone is 3F000.
+// rule 2 of docs/internals/protocol.md for the key of a parent. A schema that is gone is 3F000.
 func (t *Txn) LockSchema(ctx context.Context, s *catalog.Schema) error {
 	if err := t.writable(); err != nil {
 		return err

@@ -15,7 +15,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 )
 
-// Tables and descriptors are locked in the whole cluster, rows on their own node (docs/protocol.md,
+// Tables and descriptors are locked in the whole cluster, rows on their own node (docs/internals/protocol.md,
 // rule 27). Certification mirrors the locks of tables with three keys for each: a statement touches
 // the one for what it does, and a schema change locks those of the statements that it would break.
 
@@ -220,7 +220,7 @@ func (t *Txn) LockConcurrently(ctx context.Context, table *catalog.Table) error 
 	}
 }
 
-// Insist makes UseTable try for so long to keep all other writers out (docs/protocol.md, rule 23).
+// Insist makes UseTable try for so long to keep all other writers out (docs/internals/protocol.md, rule 23).
 // 0 ends that.
 func (t *Txn) Insist(patience time.Duration) { t.insists = patience }
 

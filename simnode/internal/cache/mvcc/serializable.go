@@ -10,7 +10,7 @@ import (
 )
 
 // A SERIALIZABLE transaction that writes commits only if no other one has written, since its
-// snapshot, into anything that it has read (docs/protocol.md, rule 26). Both sides name
+// snapshot, into anything that it has read (docs/internals/protocol.md, rule 26). Both sides name
 // granules: all tuples of an index that begin with the same bytes. A reader names the
 // smallest granule around each range, a writer every granule around each tuple.
 

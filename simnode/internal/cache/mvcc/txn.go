@@ -118,7 +118,7 @@ func (t *Txn) SetLockTimeout(d time.Duration) { t.lockTimeout = d }
 // Seen gives an LSN at or above every version that the transaction's statements
 // have looked at: its newest snapshot, and what it read newer than that after
 // taking a lock. What a statement returns may go to a client when this is stable
-// (docs/protocol.md, rule 15).
+// (docs/internals/protocol.md, rule 15).
 func (t *Txn) Seen() txlog.LSN { return max(t.seen, t.snapshot) }
 
 // appliedNow reads the newest applied LSN and notes that the transaction looks at
@@ -215,7 +215,7 @@ func (t *Txn) touch(key txlog.Key, mode txlog.Mode, base txlog.LSN) {
 }
 
 // strength orders the modes: each conflicts with everything that the ones below it
-// conflict with (docs/protocol.md, rules 5 and 9).
+// conflict with (docs/internals/protocol.md, rules 5 and 9).
 func strength(m txlog.Mode) int {
 	switch m {
 	case txlog.ModeShared:

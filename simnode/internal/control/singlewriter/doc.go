@@ -2,7 +2,7 @@
 // promotes a replica when the writer fails, serves the cluster endpoint and the reader endpoint,
 // gives each new process its role, and implements Aurora's functions.
 //
-// The writer is the only member of the storage's configuration (rule 17 of docs/protocol.md), so it
+// The writer is the only member of the storage's configuration (rule 17 of docs/internals/protocol.md), so it
 // needs no vote but its own, and a promotion shuts the old writer out (rule 8). A process keeps its
 // role for life: a node changes its role by a restart.
 //

@@ -6,5 +6,5 @@
 // OIDs come from the log, in blocks, by an Allocator. The package never reads the catalog and
 // never talks to the storage itself: descriptors and a Fetch are passed in.
 //
-// Open session.go first, then counters.go. docs/adr/0029 has the reasons.
+// Open session.go first, then counters.go. docs/internals/adr/0029 has the reasons.
 package sequence

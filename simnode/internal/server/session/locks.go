@@ -63,7 +63,7 @@ func unknownOutcome(err error) bool {
 }
 
 // heaviest is the statement of a transaction that has locked the most rows. A conflict counts
-// against it (docs/protocol.md, rule 23).
+// against it (docs/internals/protocol.md, rule 23).
 type heaviest struct {
 	text string
 	rows int
