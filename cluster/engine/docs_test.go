@@ -113,8 +113,8 @@ var topics = map[string]string{
 	"https://www.postgresql.org/docs/15/sql-discard.html":                                                       "session state",
 	"https://github.com/citusdata/citus/blob/main/src/backend/distributed/transaction/transaction_management.c": "the order of commits",
 	"https://github.com/citusdata/citus/blob/main/src/backend/distributed/README.md":                            "schema changes, queries from any node and recovery of prepared transactions",
-	"docs/internals/protocol.md": "the protocol",
-	"https://docs.aws.amazon.com/AmazonRDS/latest/AuroraUserGuide/aurora_replica_status.html": "instances and lag",
+	"docs/internals/protocol.md":                                                                                "the protocol",
+	"https://docs.aws.amazon.com/AmazonRDS/latest/AuroraUserGuide/aurora_replica_status.html":                   "instances and lag",
 
 	"https://docs.amazonaws.cn/en_us/AmazonRDS/latest/AuroraUserGuide/aurora-global-database-disaster-recovery.html": "failover of a global database",
 
