@@ -26,7 +26,7 @@ func (e *exploration) prepare(empty database) (clean *record.Run, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if clean, err = e.perform(record.Clean(len(e.Programs))); err != nil {
+	if clean, err = e.execute(record.Clean(len(e.Programs))); err != nil {
 		return nil, err
 	}
 	if err := e.usable(clean); err != nil {
@@ -36,7 +36,7 @@ func (e *exploration) prepare(empty database) (clean *record.Run, err error) {
 	if err != nil {
 		return nil, err
 	}
-	e.stage.Expect(clean)
+	e.runner.Expect(clean)
 	e.masks = mask.New(e.database.Rows(), ignored)
 	counted := e.columns(clean, fromCounter)
 	e.masks.Unmoved = counted
@@ -83,7 +83,7 @@ func (e *exploration) load(empty database) (sequences []sequence, err error) {
 }
 
 func (e *exploration) visit(sim *simnode.Sim, visitor func(context.Context, string) error) error {
-	return e.stage.Visit(e.ctx, sim, func(ctx context.Context, url string) (string, error) { return "", visitor(ctx, url) })
+	return e.runner.Visit(e.ctx, sim, func(ctx context.Context, url string) (string, error) { return "", visitor(ctx, url) })
 }
 
 // usable says why nothing can be compared with a clean run. A copy may fail in it, as the second one
@@ -99,7 +99,7 @@ func (e *exploration) usable(clean *record.Run) error {
 			who = fmt.Sprintf("copy %d", i+1)
 		}
 		if c.Status == record.Failed && i > 0 {
-			alone, err := e.perform(record.Plan{Serial: []int{i + 1}})
+			alone, err := e.execute(record.Plan{Serial: []int{i + 1}})
 			if err != nil {
 				return err
 			}
@@ -176,7 +176,7 @@ var errNotRepeatable = errors.New("the clean run isn't repeatable")
 
 // refer makes a run that others are compared with. If its plan has run before, both must end alike.
 func (e *exploration) refer(plan record.Plan) (*record.Run, error) {
-	run, err := e.perform(plan)
+	run, err := e.execute(plan)
 	if err != nil {
 		return nil, err
 	}

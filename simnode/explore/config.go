@@ -11,7 +11,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
-	"github.com/anywriter/anywriter/simnode/explore/internal/stage"
+	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
 )
 
 // MaxCopies is how many programs may run at once. Nearly every race needs only two.
@@ -34,7 +34,7 @@ type Copy struct {
 type Program func(ctx context.Context, c Copy) (result string, err error)
 
 // Abort wraps an error with which a Program or an invariant ends the exploration without a verdict.
-func Abort(err error) error { return &stage.Abort{Err: err} }
+func Abort(err error) error { return &runner.Abort{Err: err} }
 
 // Config says what Run explores. Only Programs must be set.
 type Config struct {

@@ -7,7 +7,7 @@ import (
 	"github.com/anywriter/anywriter/internal/scratchdb"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
-	"github.com/anywriter/anywriter/simnode/explore/internal/stage"
+	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
 )
 
 // All copies run on one node. There they meet as on PostgreSQL, with waits for locks, and the
@@ -15,7 +15,7 @@ import (
 
 // database is what runs begin with.
 type database interface {
-	stage.Source
+	runner.Source
 	// derive returns a database that is this one after a change.
 	derive(ctx context.Context, change func(*simnode.Sim) error) (database, error)
 }

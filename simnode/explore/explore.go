@@ -14,8 +14,8 @@ import (
 	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
 	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
 	"github.com/anywriter/anywriter/simnode/explore/internal/search"
-	"github.com/anywriter/anywriter/simnode/explore/internal/stage"
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
@@ -24,7 +24,7 @@ type exploration struct {
 	Config
 	ctx      context.Context
 	began    time.Time
-	stage    *stage.Stage
+	runner   *runner.Runner
 	database database
 	ranges   []mask.Range // of the sequences that are moved in database
 	masks    *mask.Masks
@@ -32,8 +32,8 @@ type exploration struct {
 	phase    string
 	report   report.Report
 
-	unruly, unsteady int  // runs in which a copy was passed over; suspects that didn't come again
-	staleNoted       bool // a stale read that is no finding has its note
+	stalledRuns, flakyRuns int  // runs in which a copy was passed over; suspects that didn't come again
+	staleNoted             bool // a stale read that is no finding has its note
 }
 
 // Run explores the programs until the first finding, the end of the search or the end of the budget.
@@ -59,11 +59,11 @@ func (e *exploration) run() (err error) {
 			return err
 		}
 	}
-	e.stage = e.newStage()
-	if err := e.stage.Open(); err != nil {
+	e.runner = e.newRunner()
+	if err := e.runner.Open(); err != nil {
 		return err
 	}
-	defer e.stage.Close()
+	defer e.runner.Close()
 	var empty database = simulated{image: e.Image}
 	if e.Postgres != "" {
 		owner, failed := scratchdb.Open(e.ctx, e.Postgres, "explore")
@@ -83,8 +83,8 @@ func (e *exploration) run() (err error) {
 	return e.search(clean)
 }
 
-func (e *exploration) newStage() *stage.Stage {
-	s := &stage.Stage{Timeout: e.Timeout, Processes: e.Processes}
+func (e *exploration) newRunner() *runner.Runner {
+	s := &runner.Runner{Timeout: e.Timeout, Processes: e.Processes}
 	for i, program := range e.Programs {
 		s.Programs = append(s.Programs, func(ctx context.Context, url string) (string, error) { return program(ctx, Copy{i + 1, url}) })
 	}
@@ -94,20 +94,20 @@ func (e *exploration) newStage() *stage.Stage {
 	return s
 }
 
-func (e *exploration) perform(plan record.Plan) (*record.Run, error) {
-	return e.performOn(e.database, plan)
+func (e *exploration) execute(plan record.Plan) (*record.Run, error) {
+	return e.executeOn(e.database, plan)
 }
 
-func (e *exploration) performOn(d database, plan record.Plan) (*record.Run, error) {
-	run, err := e.stage.Perform(e.ctx, d, plan)
+func (e *exploration) executeOn(d database, plan record.Plan) (*record.Run, error) {
+	run, err := e.runner.Run(e.ctx, d, plan)
 	if e.ctx.Err() != nil { // whatever the run shows comes from that
 		return nil, context.Cause(e.ctx)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if e.report.Runs++; run.Unruly {
-		e.unruly++
+	if e.report.Runs++; run.Stalled {
+		e.stalledRuns++
 	}
 	if e.Progress != nil {
 		e.Progress(Progress{e.report.Runs, e.phase})
@@ -135,7 +135,7 @@ func (e *exploration) search(clean *record.Run) error {
 		}
 		e.phase = phaseOf(plan)
 		var err error
-		if run, err = e.perform(plan); err != nil {
+		if run, err = e.execute(plan); err != nil {
 			return err
 		}
 		if len(plan.Faults) > 0 {
@@ -175,15 +175,15 @@ func (e *exploration) note(s *search.Search) {
 	add(e.report.Finding == nil && blind != nil, "Numbers that differ between clean runs aren't compared, in %s.", strings.Join(blind, ", "))
 	add(s.Unreached > 0, "%d faults didn't reach their statement, because the program doesn't send the same statements in each run.", s.Unreached)
 	add(s.TooLong, "Orders weren't tried, because a run has too many statements.")
-	add(e.unruly > 0, "In %d runs a copy was silent for so long that another went on. Orders in which it comes first may be missing.", e.unruly)
-	add(e.unsteady > 0, "%d runs looked wrong, but not when they were repeated. They don't count.", e.unsteady)
+	add(e.stalledRuns > 0, "In %d runs a copy was silent for so long that another went on. Orders in which it comes first may be missing.", e.stalledRuns)
+	add(e.flakyRuns > 0, "%d runs looked wrong, but not when they were repeated. They don't count.", e.flakyRuns)
 	add(e.Postgres != "" && e.Lag, "Reads from a lagging node weren't tried: they need the simulated storage.")
 }
 
 // replay makes one run and judges it.
 func (e *exploration) replay(plan record.Plan) error {
 	e.phase, e.report.End = "the replay", report.Replayed
-	run, err := e.perform(plan)
+	run, err := e.execute(plan)
 	if err != nil {
 		return err
 	}
@@ -275,14 +275,14 @@ func (e *exploration) confirm(run *record.Run) (*record.Run, oracle.Verdict, err
 			return run, v, err
 		}
 		earlier := run
-		if run, err = e.perform(run.Again()); err != nil {
+		if run, err = e.execute(run.Again()); err != nil {
 			return nil, v, err
 		}
 		if run.SameCourse(earlier) {
 			e.masks.LearnResults(earlier, run)
 		}
 		if v, err = e.judge(run); err == nil && v.Kind == "" && !run.SameCourse(earlier) {
-			e.unsteady++
+			e.flakyRuns++
 		}
 	}
 	return run, v, err
@@ -293,7 +293,7 @@ func (e *exploration) shrink(run *record.Run, v oracle.Verdict) (*record.Run, or
 	cost := func(r *record.Run) int { return len(r.Struck()) + r.Switches() }
 	plans := search.Simpler(run.Again())
 	for len(plans) > 0 && cost(run) > 1 {
-		simpler, err := e.perform(plans[0])
+		simpler, err := e.execute(plans[0])
 		if plans = slices.Delete(plans, 0, 1); err == nil && cost(simpler) >= cost(run) {
 			continue
 		}

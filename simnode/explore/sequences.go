@@ -109,7 +109,7 @@ func (e *exploration) moveSequences(natural database, moves []move, clean *recor
 	if err != nil {
 		return false, fmt.Errorf("moving the sequences: %w", err)
 	}
-	run, err := e.performOn(d, clean.Plan)
+	run, err := e.executeOn(d, clean.Plan)
 	if err != nil {
 		return false, err
 	}
@@ -121,7 +121,7 @@ func (e *exploration) moveSequences(natural database, moves []move, clean *recor
 	sound := run.Hang == "" && run.Broken == clean.Broken && oracle.SameStatuses(run, clean)
 	same := func() bool { return sound && e.masks.Repeats(oracle.Outcome(back), oracle.Outcome(clean)).Size() == 0 }
 	if sound && !same() { // a time in whole seconds may have changed since the clean run
-		again, err := e.performOn(natural, clean.Plan)
+		again, err := e.executeOn(natural, clean.Plan)
 		if err != nil {
 			return false, err
 		}

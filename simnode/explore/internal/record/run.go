@@ -25,8 +25,8 @@ type Run struct {
 	SelfLocked bool
 	// Broken is the error of the user's invariant, or "".
 	Broken string
-	// Unruly is set if a copy was passed over because it was silent for too long.
-	Unruly bool
+	// Stalled is set if a copy was passed over because it was silent for too long.
+	Stalled bool
 	// Parallel is set if a copy has sent statements on two connections at once.
 	Parallel bool
 }

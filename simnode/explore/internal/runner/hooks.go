@@ -1,4 +1,4 @@
-package stage
+package runner
 
 import (
 	"context"
@@ -12,59 +12,59 @@ import (
 	"github.com/anywriter/anywriter/simnode/hook"
 )
 
-// calls returns the performance's side of the seam.
-func (p *performance) calls() hook.Set {
+// calls returns the execution's side of the seam.
+func (e *execution) hooks() hook.Set {
 	set := hook.Set{
-		Detailed: true, Open: p.opened, Close: p.closed, Arrive: p.arrive, Before: p.before, After: p.after, Idle: p.idle,
-		Wait: func(who hook.Session) {
-			p.with(who, func(s *session) {
-				p.waited = true
-				p.happened(s.player)
+		Detailed: true, Open: e.opened, Close: e.closed, Arrive: e.arrive, Before: e.before, After: e.after, Idle: e.idle,
+		Wait: func(client hook.Session) {
+			e.with(client, func(s *session) {
+				e.waited = true
+				e.noteEvent(s.copyState)
 			})
 		},
 	}
-	if p.source.Simulated() { // a PostgreSQL server would get other SQL for this call
-		set.AfterCommit = p.committed
+	if e.source.Simulated() { // a PostgreSQL server would get other SQL for this call
+		set.AfterCommit = e.committed
 	}
 	return set
 }
 
 // with calls f under the mutex, if a session is a copy's and the run goes on.
-func (p *performance) with(who hook.Session, f func(*session)) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if s := p.sessions[who.PID]; s != nil && !p.over {
+func (e *execution) with(client hook.Session, f func(*session)) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if s := e.sessions[client.PID]; s != nil && !e.over {
 		f(s)
 	}
 }
 
-func (p *performance) opened(who hook.Session) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if number, err := strconv.Atoi(who.Client); err == nil && !p.over {
-		c := p.players[number]
-		p.sessions[who.PID] = &session{player: c, status: hook.NoTransaction}
+func (e *execution) opened(client hook.Session) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if number, err := strconv.Atoi(client.Client); err == nil && !e.over {
+		c := e.copies[number]
+		e.sessions[client.PID] = &session{copyState: c, status: hook.NoTransaction}
 		c.record.Connected = true
 	}
 }
 
 // arrive is the gate. A statement passes it once, at its first message: Parse takes the snapshot.
-func (p *performance) arrive(ctx context.Context, who hook.Session, sql string) {
-	if role := p.read(sql).Role; role == record.Ping || role == record.Setup {
+func (e *execution) arrive(ctx context.Context, client hook.Session, sql string) {
+	if role := e.classify(sql).Role; role == record.Ping || role == record.Setup {
 		return
 	}
 	var waits *session
-	p.with(who, func(s *session) {
-		p.resume(s)
-		defer p.happened(s.player)
+	e.with(client, func(s *session) {
+		e.resume(s)
+		defer e.noteEvent(s.copyState)
 		switch {
-		case s.passed == sql && s.step == s.player.step:
+		case s.passed == sql && s.step == s.copyState.step:
 			s.busy = true
-		case s.credit || !s.returned.IsZero():
-			s.credit = false
+		case s.justStarted || !s.returned.IsZero():
+			s.justStarted = false
 			s.pass(sql)
 		default:
-			p.run.Parallel = p.run.Parallel || len(s.gates) > 0
+			e.run.Parallel = e.run.Parallel || len(s.gates) > 0
 			s.busy, s.gate, s.gates, waits = false, make(chan struct{}), append(s.gates, s), s
 		}
 	})
@@ -75,52 +75,52 @@ func (p *performance) arrive(ctx context.Context, who hook.Session, sql string) 
 	case <-waits.gate:
 	case <-ctx.Done():
 	}
-	p.with(who, func(s *session) {
+	e.with(client, func(s *session) {
 		s.gates = slices.DeleteFunc(s.gates, func(other *session) bool { return other == s })
 		s.pass(sql)
 	})
 }
 
 func (s *session) pass(sql string) {
-	s.busy, s.passed, s.step = true, sql, s.player.step
+	s.busy, s.passed, s.step = true, sql, s.copyState.step
 	if s.firstStep == 0 {
 		s.firstStep = s.step + 1
 	}
 }
 
 // read is record.ReadText. Each run asks for the same few texts several times.
-func (p *performance) read(sql string) record.Text {
-	if text, ok := p.texts.Load(sql); ok {
+func (e *execution) classify(sql string) record.Text {
+	if text, ok := e.texts.Load(sql); ok {
 		return text.(record.Text)
 	}
 	text := record.ReadText(sql)
-	if p.textCount.Add(1) < keptTexts {
-		p.texts.Store(sql, text)
+	if e.textCount.Add(1) < maxCachedTexts {
+		e.texts.Store(sql, text)
 	}
 	return text
 }
 
-// keptTexts bounds the memory for programs that put their values into their texts.
-const keptTexts = 10_000
+// maxCachedTexts bounds the memory for programs that put their values into their texts.
+const maxCachedTexts = 10_000
 
 // resume begins a step for the rest of a statement that has waited for another copy.
-func (p *performance) resume(s *session) {
+func (e *execution) resume(s *session) {
 	if !s.blocked {
 		return
 	}
-	s.blocked, s.player.step = false, len(p.run.Steps)
-	p.run.Steps = append(p.run.Steps, record.Step{Copy: s.number, WokenBy: p.decided + 1})
+	s.blocked, s.copyState.step = false, len(e.run.Steps)
+	e.run.Steps = append(e.run.Steps, record.Step{Copy: s.number, WokenBy: e.decided + 1})
 }
 
 // pollsAfter is the number of equal requests from which a copy is taken to wait for another. With
 // two, the race of a program that looks twice before it writes would be hidden.
 const pollsAfter = 3
 
-// mostRepeats is how many equal requests of the clean run are taken for its work, and not for polls.
-const mostRepeats = 20
+// maxRepeats is how many equal requests of the clean run are taken for its work, and not for polls.
+const maxRepeats = 20
 
-func (p *performance) before(_ context.Context, st hook.Statement) (action hook.Action) {
-	text := p.read(st.SQL)
+func (e *execution) before(_ context.Context, st hook.Statement) (action hook.Action) {
+	text := e.classify(st.SQL)
 	if text.Role == record.Ping {
 		return action
 	}
@@ -128,22 +128,22 @@ func (p *performance) before(_ context.Context, st hook.Statement) (action hook.
 	if st.Args != nil {
 		args = st.Args()
 	}
-	p.with(st.Session, func(s *session) {
-		if s.dismissed { // it was halted at the gate
+	e.with(st.Session, func(s *session) {
+		if s.stopped { // it was halted at the gate
 			action.Cut = hook.CutBefore
 			return
 		}
-		p.resume(s)
+		e.resume(s)
 		s.counts[text.Shape]++
-		r := p.begin(s, st, text, args)
+		r := e.begin(s, st, text, args)
 		r.At.Nth = s.counts[text.Shape]
-		for _, f := range p.run.Plan.Faults {
+		for _, f := range e.run.Plan.Faults {
 			if f.At == r.At && (f.Kind != record.Lag || r.MayLag) {
 				r.Fault, action = f.Kind, actionOf(f.Kind, s.latest.lsn)
 			}
 		}
 		if r.Fault == record.Lag && r.Elsewhere {
-			action.Delay = closeNoticed
+			action.Delay = closeDelay
 		}
 		if action.Cut != hook.NoCut {
 			s.cut, s.busy = true, true
@@ -155,8 +155,8 @@ func (p *performance) before(_ context.Context, st hook.Statement) (action hook.
 	return action
 }
 
-// closeNoticed is for the writer's session to end, if its client has closed it before the read.
-const closeNoticed = 30 * time.Millisecond
+// closeDelay is for the writer's session to end, if its client has closed it before the read.
+const closeDelay = 30 * time.Millisecond
 
 func actionOf(kind record.FaultKind, lsn uint64) hook.Action {
 	switch kind {
@@ -174,16 +174,16 @@ func actionOf(kind record.FaultKind, lsn uint64) hook.Action {
 }
 
 // begin records a statement.
-func (p *performance) begin(s *session, st hook.Statement, text record.Text, args []hook.Value) *record.Statement {
+func (e *execution) begin(s *session, st hook.Statement, text record.Text, args []hook.Value) *record.Statement {
 	r := record.Statement{
 		Text: text, At: record.Point{Copy: s.number, Shape: text.Shape}, SQL: st.SQL, Args: args,
 		Autocommit: st.Status == hook.NoTransaction, Locked: s.locked,
 	}
 	// The holder of a lock sees what was committed before, on any node.
 	r.MayLag = r.Autocommit && (r.Role == record.Reads || r.ReadOnly) && s.latest.lsn > 1 && !s.locked
-	r.Elsewhere = r.MayLag && !s.latest.seen[s] && p.sessions[s.latest.by] != nil
-	s.running, s.transaction = len(p.run.Statements)+1, append(s.transaction, len(p.run.Statements))
-	p.run.Statements = append(p.run.Statements, r)
+	r.Elsewhere = r.MayLag && !s.latest.seen[s] && e.sessions[s.latest.by] != nil
+	s.running, s.transaction = len(e.run.Statements)+1, append(s.transaction, len(e.run.Statements))
+	e.run.Statements = append(e.run.Statements, r)
 	s.lastSession = s
 	if r.Role != record.Setup {
 		s.passed = ""
@@ -191,59 +191,59 @@ func (p *performance) begin(s *session, st hook.Statement, text record.Text, arg
 	if r.Role == record.Reads || r.Role == record.Works {
 		request := fmt.Sprint(st.SQL, args)
 		s.requests[request]++
-		p.run.Statements[s.running-1].Repeats = s.requests[request]
-		s.repeats = s.requests[request] - max(0, min(p.Stage.repeats[text.Shape], mostRepeats)+1-pollsAfter)
-		p.run.Steps[s.player.step].Polls = s.repeats >= pollsAfter
+		e.run.Statements[s.running-1].Repeats = s.requests[request]
+		s.repeats = s.requests[request] - max(0, min(e.Runner.repeats[text.Shape], maxRepeats)+1-pollsAfter)
+		e.run.Steps[s.copyState.step].Polls = s.repeats >= pollsAfter
 		// A program that retries for ever with new arguments makes no progress either.
-		if s.repeats <= pollsAfter && (p.usual == 0 || len(p.run.Statements) < 1000+10*p.usual) {
-			p.progress = time.Now()
+		if s.repeats <= pollsAfter && (e.cleanLength == 0 || len(e.run.Statements) < 1000+10*e.cleanLength) {
+			e.progress = time.Now()
 		}
 	}
-	return &p.run.Statements[s.running-1]
+	return &e.run.Statements[s.running-1]
 }
 
-func (p *performance) after(st hook.Statement, result hook.Result) {
-	text := p.read(st.SQL)
+func (e *execution) after(st hook.Statement, result hook.Result) {
+	text := e.classify(st.SQL)
 	if text.Role == record.Ping {
 		return
 	}
-	p.with(st.Session, func(s *session) {
-		if s.dismissed && s.running == 0 {
+	e.with(st.Session, func(s *session) {
+		if s.stopped && s.running == 0 {
 			return
 		}
 		waited := s.blocked
-		p.resume(s)
+		e.resume(s)
 		if s.running == 0 {
-			p.begin(s, st, text, nil)
+			e.begin(s, st, text, nil)
 		}
-		r := &p.run.Statements[s.running-1]
+		r := &e.run.Statements[s.running-1]
 		s.running = 0
 		r.Ended, r.Tag, r.Rows, r.Code, r.Message = true, result.Tag, result.Rows, result.Code, result.Message
 		r.Waited = r.Waited || waited
-		r.Elsewhere = r.Elsewhere && p.sessions[s.latest.by] != nil
+		r.Elsewhere = r.Elsewhere && e.sessions[s.latest.by] != nil
 		if r.Wrote() {
 			clear(s.requests)
-			s.repeats, p.run.Steps[s.player.step].Polls = 0, false
+			s.repeats, e.run.Steps[s.copyState.step].Polls = 0, false
 		}
 		if r.Role != record.Setup {
-			p.access(s, p.accessesOf(r, result), result.OneSnapshot)
+			e.access(s, e.accessesOf(r, result), result.OneSnapshot)
 		}
 		s.advisory = s.advisory || strings.Contains(strings.ToLower(r.SQL), "advisory")
 		s.wrote = s.wrote || r.Role == record.Works
 		if r.Code == "" && r.Tag != "" && r.MayCommit() && r.Tag != "ROLLBACK" {
 			for _, i := range s.transaction {
-				p.run.Statements[i].Committed = p.run.Statements[i].Code == "" && p.run.Statements[i].Tag != ""
+				e.run.Statements[i].Committed = e.run.Statements[i].Code == "" && e.run.Statements[i].Tag != ""
 			}
-			p.leaves(s)
+			e.noteCommit(s)
 		}
-		p.happened(s.player)
+		e.noteEvent(s.copyState)
 	})
 }
 
 // accessesOf returns what a statement has touched. Of one on a PostgreSQL server only its kind is known.
-func (p *performance) accessesOf(r *record.Statement, result hook.Result) []hook.Access {
+func (e *execution) accessesOf(r *record.Statement, result hook.Result) []hook.Access {
 	switch {
-	case p.source.Simulated():
+	case e.source.Simulated():
 		return result.Accesses
 	case r.MayCommit() || r.Defines() || r.Role == record.RollsBack:
 		return []hook.Access{{Mode: hook.Write}}
@@ -255,12 +255,12 @@ func (p *performance) accessesOf(r *record.Statement, result hook.Result) []hook
 }
 
 // access adds accesses to the steps of a session's statement.
-func (p *performance) access(s *session, accesses []hook.Access, oneSnapshot bool) {
+func (e *execution) access(s *session, accesses []hook.Access, oneSnapshot bool) {
 	add := func(step int, accesses []hook.Access) {
-		p.run.Steps[step].Accesses = append(p.run.Steps[step].Accesses, accesses...)
+		e.run.Steps[step].Accesses = append(e.run.Steps[step].Accesses, accesses...)
 	}
-	add(s.player.step, accesses)
-	if s.step != s.player.step { // it has waited
+	add(s.copyState.step, accesses)
+	if s.step != s.copyState.step { // it has waited
 		add(s.step, accesses)
 	}
 	for _, a := range accesses {
@@ -276,11 +276,11 @@ func (p *performance) access(s *session, accesses []hook.Access, oneSnapshot boo
 	}
 }
 
-func (p *performance) committed(who hook.Session, commit hook.Commit) hook.Action {
-	var c *player
-	p.with(who, func(s *session) {
-		p.resume(s)
-		p.access(s, append(slices.Clip(commit.Accesses), s.reads...), false)
+func (e *execution) committed(client hook.Session, commit hook.Commit) hook.Action {
+	var c *copyState
+	e.with(client, func(s *session) {
+		e.resume(s)
+		e.access(s, append(slices.Clip(commit.Accesses), s.reads...), false)
 		rows := record.Delta{}
 		for _, change := range commit.Changes {
 			if change.Old != nil {
@@ -290,35 +290,35 @@ func (p *performance) committed(who hook.Session, commit hook.Commit) hook.Actio
 				rows.Add(change.Table, change.New, 1)
 			}
 		}
-		p.commit(s.player, rows)
+		e.commit(s.copyState, rows)
 		switch {
 		case commit.Code != "":
 		case commit.Schema:
-			c, s.latest.lsn = s.player, 0
+			c, s.latest.lsn = s.copyState, 0
 		case len(rows) > 0:
-			s.latest.lsn, s.latest.by, s.latest.seen = commit.LSN, who.PID, map[*session]bool{s: true}
+			s.latest.lsn, s.latest.by, s.latest.seen = commit.LSN, client.PID, map[*session]bool{s: true}
 		}
 	})
 	if c != nil {
-		if err := p.dump(c); err != nil {
-			p.with(who, func(*session) { p.failure = err })
+		if err := e.dump(c); err != nil {
+			e.with(client, func(*session) { e.failure = err })
 		}
 	}
 	return hook.Action{}
 }
 
 // leaves notes that a session may have committed on a PostgreSQL server.
-func (p *performance) leaves(s *session) {
-	if s.wrote && !p.source.Simulated() {
-		p.unseen = s.player
+func (e *execution) noteCommit(s *session) {
+	if s.wrote && !e.source.Simulated() {
+		e.undumped = s.copyState
 	}
 }
 
-func (p *performance) idle(who hook.Session, status hook.Status) {
-	p.with(who, func(s *session) {
-		p.resume(s)
+func (e *execution) idle(client hook.Session, status hook.Status) {
+	e.with(client, func(s *session) {
+		e.resume(s)
 		if s.status = status; status == hook.NoTransaction {
-			p.leaves(s)
+			e.noteCommit(s)
 			s.wrote, s.transaction, s.firstStep, s.reads = false, nil, 0, nil
 			if !s.advisory {
 				s.locks = nil
@@ -326,24 +326,24 @@ func (p *performance) idle(who hook.Session, status hook.Status) {
 		}
 		if s.busy && !s.cut {
 			s.busy, s.stalled = false, false
-			p.happened(s.player)
+			e.noteEvent(s.copyState)
 		}
 	})
 }
 
-func (p *performance) closed(who hook.Session, end hook.End) {
-	p.with(who, func(s *session) {
-		p.resume(s)
-		delete(p.sessions, who.PID)
-		p.leaves(s)
-		step := &p.run.Steps[s.player.step]
+func (e *execution) closed(client hook.Session, end hook.End) {
+	e.with(client, func(s *session) {
+		e.resume(s)
+		delete(e.sessions, client.PID)
+		e.noteCommit(s)
+		step := &e.run.Steps[s.copyState.step]
 		step.Accesses = append(step.Accesses, s.locks...)
-		if s.status = end.Status; !end.Cut && !s.cut && !s.dismissed && end.Status != hook.NoTransaction {
+		if s.status = end.Status; !end.Cut && !s.cut && !s.stopped && end.Status != hook.NoTransaction {
 			s.abandoned = append(s.abandoned, s)
 			s.outlived = s.lastSession != s
 		}
 		if s.busy || len(s.locks) > 0 {
-			p.happened(s.player)
+			e.noteEvent(s.copyState)
 		}
 	})
 }

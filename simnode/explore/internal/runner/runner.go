@@ -1,4 +1,4 @@
-package stage
+package runner
 
 import (
 	"context"
@@ -36,9 +36,9 @@ func (a *Abort) Error() string { return a.Err.Error() }
 // Unwrap gives Err.
 func (a *Abort) Unwrap() error { return a.Err }
 
-// Stage performs the runs of one exploration, one at a time. Set its fields before Open, and end it
+// Runner performs the runs of one exploration, one at a time. Set its fields before Open, and end it
 // with Close.
-type Stage struct {
+type Runner struct {
 	Programs []Program
 	// Invariant, if not nil, is run after each run that has ended by itself.
 	Invariant Program
@@ -47,13 +47,13 @@ type Stage struct {
 	// Processes says that the end of a program closes its connections.
 	Processes bool
 
-	usual   int            // how many statements the clean run has; 0 while that isn't known
-	repeats map[uint32]int // how often it sends one request, by the shape
-	doors   []*door        // the invariant's, then one for each copy
+	cleanLength int            // how many statements the clean run has; 0 while that isn't known
+	repeats     map[uint32]int // how often it sends one request, by the shape
+	ports       []*port        // the invariant's, then one for each copy
 	// silence is the longest time for which each copy was silent while it was the only one.
 	silence [record.MaxCopies + 1]time.Duration
-	// waitsOutside has the points, as copy and step, at which a copy has outlasted the patience.
-	waitsOutside map[[2]int]bool
+	// silentPoints has the points, as copy and step, at which a copy has outlasted the silenceLimit.
+	silentPoints map[[2]int]bool
 	// stalls is set for a copy that has left a statement half done to send another one.
 	stalls [record.MaxCopies + 1]bool
 
@@ -63,37 +63,37 @@ type Stage struct {
 
 // Open opens a port for each copy. The ports stay the same for all runs, so that thousands of
 // runs don't use them up.
-func (s *Stage) Open() error {
-	s.waitsOutside = map[[2]int]bool{}
-	for range len(s.Programs) + 1 {
-		d, err := openDoor()
+func (r *Runner) Open() error {
+	r.silentPoints = map[[2]int]bool{}
+	for range len(r.Programs) + 1 {
+		d, err := openPort()
 		if err != nil {
-			s.Close()
+			r.Close()
 			return err
 		}
-		s.doors = append(s.doors, d)
+		r.ports = append(r.ports, d)
 	}
 	return nil
 }
 
 // Expect tells what the clean run looks like, so that later runs can tell a loop that waits from the
 // program's ordinary work.
-func (s *Stage) Expect(clean *record.Run) {
-	s.usual, s.repeats = max(1, len(clean.Statements)), map[uint32]int{}
+func (r *Runner) Expect(clean *record.Run) {
+	r.cleanLength, r.repeats = max(1, len(clean.Statements)), map[uint32]int{}
 	for _, st := range clean.Statements {
-		s.repeats[st.Shape] = max(s.repeats[st.Shape], st.Repeats)
+		r.repeats[st.Shape] = max(r.repeats[st.Shape], st.Repeats)
 	}
 }
 
 // Close closes the ports.
-func (s *Stage) Close() {
-	for _, d := range s.doors {
+func (r *Runner) Close() {
+	for _, d := range r.ports {
 		d.close()
 	}
 }
 
-// Perform runs a plan on a fresh database.
-func (s *Stage) Perform(ctx context.Context, source Source, plan record.Plan) (_ *record.Run, err error) {
+// Run runs a plan on a fresh database.
+func (r *Runner) Run(ctx context.Context, source Source, plan record.Plan) (_ *record.Run, err error) {
 	sim, end, err := source.Start(ctx)
 	if err != nil {
 		return nil, err
@@ -103,49 +103,49 @@ func (s *Stage) Perform(ctx context.Context, source Source, plan record.Plan) (_
 	if err != nil {
 		return nil, errors.New("the cluster's data source name is no URL")
 	}
-	p := newPerformance(ctx, s, source, sim, *address, plan)
-	defer sim.Intercept(p.calls())()
-	err = p.direct()
-	if err = errors.Join(err, p.dismiss()); err == nil {
-		err = p.conclude()
+	e := newExecution(ctx, r, source, sim, *address, plan)
+	defer sim.Intercept(e.hooks())()
+	err = e.schedule()
+	if err = errors.Join(err, e.dismiss()); err == nil {
+		err = e.conclude()
 	}
-	return &p.run, err
+	return &e.run, err
 }
 
 // Visit runs a function of the explorer's own on a cluster, unrecorded.
-func (s *Stage) Visit(ctx context.Context, sim *simnode.Sim, visitor Program) error {
+func (r *Runner) Visit(ctx context.Context, sim *simnode.Sim, visitor Program) error {
 	address, err := url.Parse(sim.DSN())
 	if err != nil {
 		return errors.New("the cluster's data source name is no URL")
 	}
-	ctx, hangUp := context.WithCancel(ctx)
-	defer s.doors[0].admit(ctx, sim.Node(1), "", func(int) {})()
-	defer hangUp()
-	address.Host = s.doors[0].address()
-	var end ending
+	ctx, disconnect := context.WithCancel(ctx)
+	defer r.ports[0].admit(ctx, sim.Node(1), "", func(int) {})()
+	defer disconnect()
+	address.Host = r.ports[0].address()
+	var end exit
 	var joined sync.WaitGroup
 	// Ends with the visitor, which may call runtime.Goexit.
-	joined.Go(func() { call(ctx, visitor, address.String(), func(e ending) { end = e }) })
+	joined.Go(func() { call(ctx, visitor, address.String(), func(x exit) { end = x }) })
 	joined.Wait()
 	return end.err
 }
 
 // ending is how a program has ended.
-type ending struct {
+type exit struct {
 	result   string
 	err      error
 	panicked bool
 }
 
 // call runs a program, and calls ended however that ends.
-func call(ctx context.Context, program Program, url string, ended func(ending)) {
-	end := ending{err: &Abort{errors.New("a function has called t.Fatal or runtime.Goexit: return an error instead")}}
+func call(ctx context.Context, program Program, url string, ended func(exit)) {
+	end := exit{err: &Abort{errors.New("a function has called t.Fatal or runtime.Goexit: return an error instead")}}
 	defer func() {
 		if value := recover(); value != nil {
-			end = ending{err: fmt.Errorf("panic: %v\n%s", value, debug.Stack()), panicked: true}
+			end = exit{err: fmt.Errorf("panic: %v\n%s", value, debug.Stack()), panicked: true}
 		}
 		ended(end)
 	}()
 	result, err := program(ctx, url)
-	end = ending{result: result, err: err}
+	end = exit{result: result, err: err}
 }

@@ -1,4 +1,4 @@
-package stage
+package runner
 
 import (
 	"context"
@@ -11,8 +11,8 @@ import (
 	"github.com/anywriter/anywriter/simnode"
 )
 
-// door is the port of one copy, which tells its connections from the others' with any driver.
-type door struct {
+// port is the port of one copy, which tells its connections from the others' with any driver.
+type port struct {
 	listener net.Listener
 	cancel   context.CancelFunc // interrupts the backoff after a failed Accept
 	accepts  sync.WaitGroup
@@ -21,23 +21,23 @@ type door struct {
 	serve func(net.Conn) // guarded by mu; nil between two runs. It doesn't wait
 }
 
-func openDoor() (*door, error) {
+func openPort() (*port, error) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, fmt.Errorf("a port for the program: %w", err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	d := &door{listener: listener, cancel: cancel}
+	p := &port{listener: listener, cancel: cancel}
 	// Ends when close closes the listener.
-	d.accepts.Go(func() { d.accept(ctx) })
-	return d, nil
+	p.accepts.Go(func() { p.accept(ctx) })
+	return p, nil
 }
 
-func (d *door) address() string { return d.listener.Addr().String() }
+func (p *port) address() string { return p.listener.Addr().String() }
 
-func (d *door) accept(ctx context.Context) {
+func (p *port) accept(ctx context.Context) {
 	for {
-		conn, err := d.listener.Accept()
+		conn, err := p.listener.Accept()
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
@@ -49,24 +49,24 @@ func (d *door) accept(ctx context.Context) {
 				return
 			}
 		}
-		d.mu.Lock()
-		if d.serve != nil {
-			d.serve(conn)
+		p.mu.Lock()
+		if p.serve != nil {
+			p.serve(conn)
 		} else {
 			_ = conn.Close()
 		}
-		d.mu.Unlock()
+		p.mu.Unlock()
 	}
 }
 
 // admit passes connections to a node, which serves them until ctx ends. count is told +1 for each,
 // and -1 when its session is gone. shut admits no more, and waits until all are gone.
-func (d *door) admit(ctx context.Context, node *simnode.Node, client string, count func(int)) (shut func()) {
+func (p *port) admit(ctx context.Context, node *simnode.Node, client string, count func(int)) (shut func()) {
 	var served sync.WaitGroup
 	set := func(serve func(net.Conn)) {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		d.serve = serve
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.serve = serve
 	}
 	set(func(conn net.Conn) {
 		// Ends with the connection, or with ctx.
@@ -82,8 +82,8 @@ func (d *door) admit(ctx context.Context, node *simnode.Node, client string, cou
 	}
 }
 
-func (d *door) close() {
-	d.cancel()
-	_ = d.listener.Close()
-	d.accepts.Wait()
+func (p *port) close() {
+	p.cancel()
+	_ = p.listener.Close()
+	p.accepts.Wait()
 }
