@@ -2,16 +2,12 @@ package explore
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/anywriter/anywriter/internal/fence"
-	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/explore/internal/explain"
 	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
 	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
@@ -19,13 +15,9 @@ import (
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
-// prepare loads the schema and makes the clean run: without a fault, one copy after the other.
-func (e *exploration) prepare(empty database) (clean *record.Run, err error) {
+// prepare makes the clean run: without a fault, one copy after the other.
+func (e *exploration) prepare(sequences []sequence) (clean *record.Run, err error) {
 	e.phase = "the clean run"
-	sequences, err := e.load(empty)
-	if err != nil {
-		return nil, err
-	}
 	if clean, err = e.execute(record.Clean(len(e.Programs))); err != nil {
 		return nil, err
 	}
@@ -66,30 +58,10 @@ func (e *exploration) prepare(empty database) (clean *record.Run, err error) {
 	return e.refer(clean.Plan)
 }
 
-// load makes the database that runs begin with, and lists its sequences.
-func (e *exploration) load(empty database) (sequences []sequence, err error) {
-	e.database, err = empty.derive(e.ctx, func(sim *simnode.Sim) error {
-		if e.Init != nil {
-			if err := e.visit(sim, e.Init); err != nil {
-				return err
-			}
-		}
-		return e.visit(sim, func(ctx context.Context, url string) (err error) {
-			sequences, err = sequencesOf(ctx, url)
-			return err
-		})
-	})
-	return sequences, err
-}
-
-func (e *exploration) visit(sim *simnode.Sim, visitor func(context.Context, string) error) error {
-	return e.runner.Visit(e.ctx, sim, func(ctx context.Context, url string) (string, error) { return "", visitor(ctx, url) })
-}
-
 // usable says why nothing can be compared with a clean run. A copy may fail in it, as the second one
 // does that books the same seat, if it succeeds alone.
 func (e *exploration) usable(clean *record.Run) error {
-	if clean.SelfLocked || clean.Panicked() {
+	if clean.SelfLocked || clean.Panicked() || clean.Crashed() && len(clean.Statements) > 0 {
 		return nil
 	}
 	where := e.option("the URL that it is given", "DATABASE_URL")
@@ -110,6 +82,8 @@ func (e *exploration) usable(clean *record.Run) error {
 			return fmt.Errorf("%s never connects: it was stopped after %v. It must use %s; %s gives it more time", who, e.Timeout, where, e.option("Timeout", "--timeout"))
 		case c.Status == record.Stopped:
 			return fmt.Errorf("%s never ends in the clean run, and was stopped: %s; %s gives it more time", who, clean.Hang, e.option("Timeout", "--timeout"))
+		case c.Status == record.Crashed:
+			return fmt.Errorf("the clean run fails: %s crashes before its first statement: %s", who, c.Error)
 		case c.Status == record.Failed && !c.Connected:
 			return fmt.Errorf("the clean run fails, and %s never connects to %s: %s", who, where, c.Error)
 		case c.Status == record.Failed:
@@ -148,27 +122,6 @@ func (e *exploration) columns(run *record.Run, definition *regexp.Regexp) map[st
 		}
 	}
 	return columns
-}
-
-// ignored checks the names to ignore, and returns them as the masks want them.
-func (e *exploration) ignored(clean *record.Run) ([]string, error) {
-	columns, tables := e.columns(clean, fromAnywhere), map[string]bool{}
-	for name := range columns {
-		tables[name[:strings.LastIndexByte(name, '.')]] = true
-	}
-	known := func(name string) bool { return tables[name] || columns[name] }
-	names := []string{fence.DefaultTable} // the driver writes there when it resolves a lost commit
-	for _, given := range e.Ignore {
-		name := strings.TrimSpace(given)
-		spellings := []string{name, strings.TrimPrefix(name, "public."), strings.TrimPrefix(strings.ToLower(name), "public.")}
-		i := slices.IndexFunc(spellings, known)
-		if i < 0 {
-			return nil, fmt.Errorf("%s names %q, which is no table and no table.column; the tables are: %s",
-				e.option("Ignore", "--ignore"), given, strings.Join(slices.Sorted(maps.Keys(tables)), ", "))
-		}
-		names = append(names, spellings[i])
-	}
-	return names, nil
 }
 
 // errNotRepeatable begins the error for a program whose clean runs differ.

@@ -17,6 +17,9 @@ import (
 // MaxCopies is how many programs may run at once. Nearly every race needs only two.
 const MaxCopies = 6
 
+// MaxJobs is how many runs may be made in parallel.
+const MaxJobs = 64
+
 // The array types differ, and the package doesn't compile, unless the two limits are equal.
 var _ [MaxCopies]struct{} = [record.MaxCopies]struct{}{}
 
@@ -26,6 +29,22 @@ type Copy struct {
 	Number int
 	// URL has one host. The copy must make all its connections to it, and share none with another.
 	URL string
+	// ServiceURL is the address of Config.Service, such as http://127.0.0.1:41234, or "".
+	ServiceURL string
+
+	stubs *map[string]string // a pointer keeps Copy comparable
+}
+
+func copyOf(env runner.Env) Copy {
+	return Copy{Number: env.Number, URL: env.URL, ServiceURL: env.ServiceURL, stubs: &env.Stubs}
+}
+
+// StubURL returns the address of the stub with that name, or "" if Config.Stubs has none.
+func (c Copy) StubURL(name string) string {
+	if c.stubs == nil {
+		return ""
+	}
+	return (*c.stubs)[name]
 }
 
 // Program is what is explored. It is called once in each run, and must begin afresh each time. It
@@ -36,10 +55,40 @@ type Program func(ctx context.Context, c Copy) (result string, err error)
 // Abort wraps an error with which a Program or an invariant ends the exploration without a verdict.
 func Abort(err error) error { return &runner.Abort{Err: err} }
 
+// Crash wraps the error of a Program that has died instead of reporting a failure, as a process does
+// after a signal or an unhandled error event. A crash is a finding.
+func Crash(err error) error { return &runner.Crash{Err: err} }
+
+// Service is a server under test. It connects to c.URL, listens on the port of c.ServiceURL, and
+// serves until ctx ends. It is ready when its port accepts a connection. c.Number is 0.
+type Service func(ctx context.Context, c Copy) error
+
+// Stub is an HTTP server on the loopback that stands in for a service outside the database. It
+// answers every request with status 200 and forwards nothing. Each call that isn't a GET counts as a
+// write that no rollback undoes, and calls with the same Idempotency-Key header count once.
+type Stub struct {
+	// Name is the argument of [Copy.StubURL].
+	Name string
+	// Response is the body of every response. nil means {}.
+	Response []byte
+}
+
 // Config says what Run explores. Only Programs must be set.
 type Config struct {
 	// Programs run at once, 1 to MaxCopies of them.
 	Programs []Program
+	// Worker says that the programs take jobs from a queue. A worker needn't return: it is done when it
+	// only polls or listens. After the faults of a run, the database's clock jumps forward and the worker
+	// runs again until the rows stop changing. A worker may also be killed at any statement.
+	Worker bool
+	// Service, if not nil, is started once, and each program is a request to it. The database is reset
+	// under the running service. If the service's own state makes runs differ, it is restarted for each.
+	Service Service
+	// Retry repeats a failed request to the Service once, as a client would.
+	Retry bool
+	// Stubs record the calls that the programs or the Service make to other services.
+	Stubs []Stub
+
 	// Image, if not nil, is the data that each run begins with, in the database postgres.
 	Image *simnode.Image
 	// Init, if not nil, is called once to load the schema and the rows that each run begins with.
@@ -54,7 +103,8 @@ type Config struct {
 	// Invariant, if not nil, is called after each run, also one in which a program has failed. Its
 	// error is a finding.
 	Invariant func(ctx context.Context, url string) error
-	// Ignore names tables, and columns as table.column, that may differ between runs.
+	// Ignore names tables, and columns as table.column, that may differ between runs. In a name, * stands
+	// for any text, as in queue.* and *.updated_at.
 	Ignore []string
 	// AllOrNothing makes it a finding if a program fails and keeps a part of its writes.
 	AllOrNothing bool
@@ -65,6 +115,11 @@ type Config struct {
 	Lag bool
 
 	Budget Budget
+	// KeepGoing continues the search after a finding, and reports each distinct finding once.
+	KeepGoing bool
+	// Jobs is how many runs are made in parallel, 1 to MaxJobs. It changes neither the verdict nor the
+	// token. 0 means 1. Each job has its own Service and Stubs.
+	Jobs int
 	// Timeout is how long a run may make no progress until it counts as hung; a whole run may take
 	// three times that. 0 means 10 s, twice the pause of tools that poll for a migration lock.
 	Timeout time.Duration
@@ -74,6 +129,8 @@ type Config struct {
 
 	// Replay is the token of a finding. If it is set, only that run and its references are made.
 	Replay string
+	// Once makes only the run of Replay, for a debugger. The run has no time limit, and isn't compared.
+	Once bool
 	// ReplayLine, if not nil, gives the command that replays a token, for the report's last line.
 	ReplayLine func(token string) string
 	// Progress, if not nil, is called after each run, from the goroutine of Run.
@@ -108,6 +165,7 @@ func ParseBudget(text string) (Budget, error) {
 
 func (c Config) withDefaults() Config {
 	c.Timeout = cmp.Or(c.Timeout, 10*time.Second)
+	c.Jobs = cmp.Or(c.Jobs, 1)
 	c.Budget = cmp.Or(c.Budget, Budget{Runs: 2000, Time: time.Minute})
 	if c.ReplayLine == nil {
 		c.ReplayLine = func(token string) string { return "set Config.Replay to " + token }
@@ -127,6 +185,22 @@ func (c Config) validate() error {
 		return errors.New("a Template needs Postgres")
 	case c.Timeout < 0 || c.Budget.Runs < 0 || c.Budget.Time < 0:
 		return errors.New("the timeout and the budget may not be negative")
+	case c.Jobs < 1 || c.Jobs > MaxJobs:
+		return fmt.Errorf("%s is %d, allowed are 1 to %d", c.option("Jobs", "--jobs"), c.Jobs, MaxJobs)
+	case c.Worker && c.Service != nil:
+		return fmt.Errorf("%s and %s can't be used together", c.option("Worker", "--worker"), c.option("Service", "--serve"))
+	case c.Retry && c.Service == nil:
+		return fmt.Errorf("%s repeats a request, so it needs %s", c.option("Retry", "--retry"), c.option("Service", "--serve"))
+	case c.Once && c.Replay == "":
+		return fmt.Errorf("%s needs the token of a run in %s", c.option("Once", "--once"), c.option("Replay", "--replay"))
+	}
+	for i, s := range c.Stubs {
+		if s.Name == "" {
+			return errors.New("a stub has no name")
+		}
+		if slices.ContainsFunc(c.Stubs[:i], func(other Stub) bool { return other.Name == s.Name }) {
+			return fmt.Errorf("two stubs have the name %q", s.Name)
+		}
 	}
 	return nil
 }

@@ -105,3 +105,23 @@ func (d template) derive(ctx context.Context, change func(*simnode.Sim) error) (
 	d.rows, err = changed(ctx, sim, d.name, change)
 	return d, errors.Join(err, sim.Close())
 }
+
+// load makes the database that runs begin with, and lists its sequences.
+func (e *exploration) load(empty database) (sequences []sequence, err error) {
+	e.database, err = empty.derive(e.ctx, func(sim *simnode.Sim) error {
+		if e.Init != nil {
+			if err := e.visit(sim, e.Init); err != nil {
+				return err
+			}
+		}
+		return e.visit(sim, func(ctx context.Context, url string) (err error) {
+			sequences, err = sequencesOf(ctx, url)
+			return err
+		})
+	})
+	return sequences, err
+}
+
+func (e *exploration) visit(sim *simnode.Sim, visitor func(context.Context, string) error) error {
+	return e.runner.Visit(e.ctx, sim, func(ctx context.Context, env runner.Env) (string, error) { return "", visitor(ctx, env.URL) })
+}

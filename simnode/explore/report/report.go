@@ -8,6 +8,11 @@ type Report struct {
 	Version int `json:"version"`
 	// Finding is nil if nothing was found.
 	Finding *Finding `json:"finding"`
+	// Findings has each distinct finding of a search that keeps going. Finding is its first element.
+	Findings []*Finding `json:"findings,omitempty"`
+	// Points counts the failure points that the search knows, and PointsTried those that it has tried.
+	Points      int `json:"points"`
+	PointsTried int `json:"points_tried"`
 	// Runs counts all runs, those that served as references too.
 	Runs int `json:"runs"`
 	// Faults counts the runs with a fault, and Orders the different orders without one.
@@ -53,6 +58,8 @@ const (
 	LostLock        Kind = "lost lock"
 	Invariant       Kind = "invariant"
 	Panic           Kind = "panic"
+	Crash           Kind = "crash"
+	Outage          Kind = "outage"
 )
 
 // Finding is one anomaly with the smallest run that shows it.

@@ -33,6 +33,8 @@ type Verdict struct {
 	Reference  *record.Run
 	Partial    bool
 	Difference mask.Difference
+	// Hint is a sentence that the report adds, or "".
+	Hint string
 }
 
 // Refer takes a run as the reference for its plan. If there was one before, the masks learn from
@@ -62,6 +64,9 @@ func (o *Oracle) Judge(run *record.Run) (_ Verdict, needed *record.Plan) {
 	if run.Panicked() {
 		return Verdict{Kind: report.Panic}, nil
 	}
+	if run.Crashed() {
+		return Verdict{Kind: report.Crash}, nil
+	}
 	if run.Hang != "" {
 		return Verdict{Kind: report.Hang}, nil
 	}
@@ -69,6 +74,9 @@ func (o *Oracle) Judge(run *record.Run) (_ Verdict, needed *record.Plan) {
 		if c.LeftOpen > 0 {
 			return Verdict{Kind: report.OpenTransaction, Statement: &run.Statements[c.LeftOpen-1]}, nil
 		}
+	}
+	if run.Outage != "" {
+		return Verdict{Kind: report.Outage}, nil
 	}
 	v, needed := o.judgeOutcome(run)
 	if v.Reference != nil {
@@ -88,7 +96,6 @@ func (o *Oracle) Judge(run *record.Run) (_ Verdict, needed *record.Plan) {
 
 // judgeOutcome looks for a reference with the same rows and results.
 func (o *Oracle) judgeOutcome(run *record.Run) (Verdict, *record.Plan) {
-	got := Outcome(run)
 	var nearest Verdict
 	var excused report.Kind // the oracle on request that has refused a reference
 	distance := 0
@@ -97,6 +104,8 @@ func (o *Oracle) judgeOutcome(run *record.Run) (Verdict, *record.Plan) {
 		if ref == nil {
 			return Verdict{}, &plan
 		}
+		got := Outcome(run)
+		got.Rows = withoutCompensations(run, ref, got.Rows)
 		for _, commits := range ends(run, ref) {
 			d := o.Masks.Compare(got, expected(run, ref, commits))
 			far := 2*len(d.Extra) + 2*len(d.Missing) + len(d.Results) + 1000*failures(run, ref)

@@ -20,6 +20,8 @@ type Plan struct {
 	Faults []Fault
 	// Halt gives, by a copy's number, after how many commits it is stopped; 0 means never.
 	Halt [MaxCopies + 1]int
+	// Locate asks for Statement.Location, which takes time. It doesn't change the run.
+	Locate bool
 }
 
 // Clean returns the plan in which n copies run one after the other.
@@ -58,6 +60,26 @@ var faultNames = []string{"none", "40001", "before", "after", "within", "lag"}
 // String gives the kind's word in a token.
 func (k FaultKind) String() string { return faultNames[k] }
 
+// Ending is the way in which a cut ends the connection.
+type Ending uint8
+
+// The endings of CutBefore and CutAfter.
+const (
+	// Reset is a TCP reset, and the ending of all other faults.
+	Reset Ending = iota
+	// Close is an ordinary close.
+	Close
+	// Shutdown is the error 57P01, and then an ordinary close.
+	Shutdown
+	// Kill ends the whole copy. Only workers meet it.
+	Kill
+)
+
+var endingNames = []string{"reset", "close", "57P01", "kill"}
+
+// String gives the ending's word in a token.
+func (e Ending) String() string { return endingNames[e] }
+
 // Point names a statement so that another run finds it again: a text with a time in it would never
 // come again, and a count over all statements shifts with pools and retries.
 type Point struct {
@@ -69,16 +91,21 @@ type Point struct {
 
 // Fault is a failure at a point.
 type Fault struct {
-	Kind FaultKind
-	At   Point
+	Kind   FaultKind
+	At     Point
+	Ending Ending
 }
 
-// tokenVersion begins each token. docs/explore.md describes the format.
-const tokenVersion = "v1"
+// The versions of a token. Version 2 adds endings, and a plan that has none gets version 1.
+// docs/reference/explore.md describes the format.
+const (
+	tokenV1 = "v1"
+	tokenV2 = "v2"
+)
 
 // Token encodes Order and Faults in letters, digits, dots and hyphens.
 func (p Plan) Token() string {
-	parts := []string{tokenVersion}
+	parts := []string{tokenV1}
 	if len(p.Order) > 0 {
 		var order strings.Builder
 		for _, turn := range Turns(p.Order) {
@@ -87,7 +114,11 @@ func (p Plan) Token() string {
 		parts = append(parts, order.String())
 	}
 	for _, f := range p.Faults {
-		parts = append(parts, fmt.Sprintf("%c-%v-%08x-%d", letter(f.At.Copy), f.Kind, f.At.Shape, f.At.Nth))
+		part := fmt.Sprintf("%c-%v-%08x-%d", letter(f.At.Copy), f.Kind, f.At.Shape, f.At.Nth)
+		if f.Ending != Reset {
+			parts[0], part = tokenV2, part+"-"+f.Ending.String()
+		}
+		parts = append(parts, part)
 	}
 	return strings.Join(parts, ".")
 }
@@ -107,14 +138,14 @@ func Turns(order []int) (turns [][]int) {
 var (
 	orderPart = regexp.MustCompile(`^([a-z][1-9]\d{0,4})+$`)
 	turnPart  = regexp.MustCompile(`([a-z])(\d+)`)
-	faultPart = regexp.MustCompile(`^([a-z])-(40001|before|after|within|lag)-([0-9a-f]{8})-([1-9]\d{0,6})$`)
+	faultPart = regexp.MustCompile(`^([a-z])-(40001|before|after|within|lag)-([0-9a-f]{8})-([1-9]\d{0,6})(?:-(close|57P01|kill))?$`)
 )
 
 // ParseToken returns the plan of a token, for a number of copies.
 func ParseToken(token string, copies int) (Plan, error) {
 	parts := strings.Split(token, ".")
-	if parts[0] != tokenVersion {
-		return Plan{}, fmt.Errorf("the replay token %q doesn't begin with %s", token, tokenVersion)
+	if parts[0] != tokenV1 && parts[0] != tokenV2 {
+		return Plan{}, fmt.Errorf("the replay token %q doesn't begin with %s or %s", token, tokenV1, tokenV2)
 	}
 	p, highest := Clean(copies), 0
 	number := func(letter string) int {
@@ -123,10 +154,11 @@ func ParseToken(token string, copies int) (Plan, error) {
 	}
 	for i, part := range parts[1:] {
 		// The patterns leave no number that can't be parsed.
-		if m := faultPart.FindStringSubmatch(part); m != nil {
+		if m := faultPart.FindStringSubmatch(part); m != nil && (m[5] == "" || parts[0] == tokenV2 && (m[2] == "before" || m[2] == "after")) {
 			shape, _ := strconv.ParseUint(m[3], 16, 32)
 			nth, _ := strconv.Atoi(m[4])
-			p = p.With(Fault{FaultKind(slices.Index(faultNames, m[2])), Point{number(m[1]), uint32(shape), nth}})
+			ending := Ending(max(0, slices.Index(endingNames, m[5])))
+			p = p.With(Fault{FaultKind(slices.Index(faultNames, m[2])), Point{number(m[1]), uint32(shape), nth}, ending})
 			continue
 		}
 		if i > 0 || !orderPart.MatchString(part) {

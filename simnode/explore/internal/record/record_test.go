@@ -12,22 +12,32 @@ func TestTokenV1(t *testing.T) {
 	plan, err := ParseToken(token, 2)
 	require.NoError(t, err)
 	require.Equal(t, Plan{Serial: []int{1, 2}, Order: []int{1, 1, 2}, Faults: []Fault{
-		{CutAfter, Point{2, 0xc0ffee, 3}}, {Conflict, Point{1, 42, 1}},
+		{CutAfter, Point{2, 0xc0ffee, 3}, Reset}, {Conflict, Point{1, 42, 1}, Reset},
 	}}, plan)
 	require.Equal(t, token, plan.Token())
 	require.Equal(t, uint32(0x281eaa33), ReadText("UPDATE accounts SET balance = balance + 10 WHERE id = 2").Shape)
 }
 
+func TestTokenV2(t *testing.T) {
+	const token = "v2.a1.a-after-00c0ffee-3-57P01.a-before-0000002a-1"
+	plan, err := ParseToken(token, 1)
+	require.NoError(t, err)
+	require.Equal(t, []Fault{{CutAfter, Point{1, 0xc0ffee, 3}, Shutdown}, {CutBefore, Point{1, 42, 1}, Reset}}, plan.Faults)
+	require.Equal(t, token, plan.Token())
+}
+
 func TestBadTokens(t *testing.T) {
 	for token, want := range map[string]string{
-		"":                       "doesn't begin with v1",
-		"v2.a1":                  "doesn't begin with v1",
-		"v1.":                    "no order and no fault",
-		"v1.a0":                  "no order and no fault",
-		"v1.a1.b1":               "no order and no fault",
-		"v1.a-none-00000000-1":   "no order and no fault",
-		"v1.c1":                  "needs 3 copies, not 2",
-		"v1.z-before-00000000-1": "needs 26 copies, not 2",
+		"":                            "doesn't begin with v1",
+		"v1.a-after-00000000-1-close": "no order and no fault",
+		"v2.a-40001-00000000-1-close": "no order and no fault",
+		"v3.a1":                       "doesn't begin with v1",
+		"v1.":                         "no order and no fault",
+		"v1.a0":                       "no order and no fault",
+		"v1.a1.b1":                    "no order and no fault",
+		"v1.a-none-00000000-1":        "no order and no fault",
+		"v1.c1":                       "needs 3 copies, not 2",
+		"v1.z-before-00000000-1":      "needs 26 copies, not 2",
 	} {
 		_, err := ParseToken(token, 2)
 		require.ErrorContains(t, err, want, token)
@@ -37,6 +47,7 @@ func TestBadTokens(t *testing.T) {
 func FuzzParseToken(f *testing.F) {
 	f.Add("v1.a2b1.b-after-00c0ffee-3")
 	f.Add("v1.a1a1")
+	f.Add("v2.a-before-00c0ffee-1-kill")
 	f.Fuzz(func(t *testing.T, token string) {
 		plan, err := ParseToken(token, MaxCopies)
 		if err != nil || len(plan.Order) > 99_999 {

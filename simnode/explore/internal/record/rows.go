@@ -12,6 +12,9 @@ import (
 // SchemaTable is the name of the table whose rows are the lines of hook.Dump.Schema.
 const SchemaTable = "(schema)"
 
+// CallTable is the name of the table whose rows are the calls of stubs. Each call is a commit of its own.
+const CallTable = "(calls)"
+
 // Row is a row that has come Count times, or has gone if Count is negative.
 type Row struct {
 	Table  *hook.Table

@@ -25,6 +25,10 @@ type Run struct {
 	SelfLocked bool
 	// Broken is the error of the user's invariant, or "".
 	Broken string
+	// ServiceCrash is the error with which the service has ended during the run, or "".
+	ServiceCrash string
+	// Outage is the error of a request without a fault that the service has failed after the run, or "".
+	Outage string
 	// Stalled is set if a copy was passed over because it was silent for too long.
 	Stalled bool
 	// Parallel is set if a copy has sent statements on two connections at once.
@@ -42,6 +46,8 @@ const (
 	Panicked
 	// Stopped: by Plan.Halt, or because the run hung.
 	Stopped
+	// Crashed is a process that has died instead of reporting a failure.
+	Crashed
 )
 
 // Copy is what one copy of the program has done.
@@ -49,6 +55,8 @@ type Copy struct {
 	Status        Status
 	Result, Error string
 	Connected     bool
+	// ResultIgnored is set if Result isn't compared, as that of a request that was repeated.
+	ResultIgnored bool
 	// LeftOpen is the number, from 1, of the last statement of a transaction that it never ended.
 	LeftOpen int
 }
@@ -92,6 +100,11 @@ func (r *Run) Panicked() bool {
 	return slices.ContainsFunc(r.Copies, func(c Copy) bool { return c.Status == Panicked })
 }
 
+// Crashed reports whether some copy or the service has crashed.
+func (r *Run) Crashed() bool {
+	return r.ServiceCrash != "" || slices.ContainsFunc(r.Copies, func(c Copy) bool { return c.Status == Crashed })
+}
+
 // Struck returns the statements that have met a fault.
 func (r *Run) Struck() (struck []*Statement) {
 	for i := range r.Statements {
@@ -116,7 +129,7 @@ func (r *Run) Order() (order []int) {
 func (r *Run) Again() Plan {
 	p := Plan{Serial: r.Plan.Serial, Halt: r.Plan.Halt, Order: r.Order()[:r.Steered]}
 	for _, s := range r.Struck() {
-		p = p.With(Fault{s.Fault, s.At})
+		p = p.With(Fault{s.Fault, s.At, s.Ending})
 	}
 	return p
 }

@@ -105,6 +105,9 @@ type Statement struct {
 	// its session hasn't seen that commit, and is open beside the one that has made it.
 	MayLag, Elsewhere bool
 	Fault             FaultKind
+	Ending            Ending
+	// Location is the file and line of the Go code that has sent it, if Plan.Locate has asked for that.
+	Location string
 	// Repeats counts the equal requests of its copy since that has last written, itself included.
 	Repeats int
 
@@ -113,6 +116,8 @@ type Statement struct {
 	Tag           string
 	Rows          int
 	Code, Message string
+	// Sample has the first rows that it has returned.
+	Sample hook.Sample
 	// Waited is set if it has waited for a lock of another copy.
 	Waited bool
 	// Committed is set if it has succeeded and its transaction was committed.

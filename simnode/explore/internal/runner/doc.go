@@ -1,6 +1,7 @@
-// Package runner performs one Plan: it starts a cluster, runs the copies of the program on it, holds
-// their statements at a gate so that one runs at a time, injects the faults, and records the Run.
+// Package runner executes one record.Plan. It starts the copies of the program on a cluster, holds
+// their statements at a gate so that one runs at a time, injects the faults, and records the run.
 //
-// It has the sockets, goroutines and timers of an exploration, and sees the cluster only through
-// package hook. It judges nothing. Open stage.go first, then direct.go and calls.go.
+// It owns the sockets, goroutines and timers of an exploration, and sees the cluster only through
+// package hook. It judges nothing. A Subject says what a copy is: a function, a process, a worker or
+// a request to a service. Open runner.go first, then subject.go, schedule.go and hooks.go.
 package runner

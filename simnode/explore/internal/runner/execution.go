@@ -5,18 +5,19 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode"
+	"github.com/anywriter/anywriter/simnode/explore/internal/callsite"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/explore/internal/stub"
 	"github.com/anywriter/anywriter/simnode/hook"
 )
 
-// execution is one run. The director, in the goroutine of Run, decides; the sessions and the
-// programs tell it what they do.
+// execution is the state of one run. The scheduler, in the goroutine of Run, makes all decisions.
+// The hooks and the programs only record events and wake it.
 type execution struct {
 	*Runner
 	ctx     context.Context
@@ -25,46 +26,52 @@ type execution struct {
 	address url.URL
 	began   time.Time
 	changed chan struct{} // gets a value when something has happened; has room for one
+	ended   chan struct{} // closed when the run is over
 
-	mu         sync.Mutex // guards all below, and the copies and sessions
-	run        record.Run
-	copies     []*copyState // by number; nil for a copy that takes no part
-	sessions   map[uint32]*session
-	events     int
-	decided    int        // the latest step that was decided
-	progress   time.Time  // of the last statement that was no repetition
-	waited     bool       // some session has waited for a lock
-	dumped     bool       // rows were taken from a dump
-	undumped   *copyState // has committed on a PostgreSQL server since the last dump
-	selfLocked *session   // has waited for a lock of its own copy at the last look, and nothing has happened since
-	failure    error      // ends the exploration
-	over       bool       // nothing is recorded any more
+	mu       sync.Mutex // guards the fields below, the copies and the sessions
+	run      record.Run
+	copies   []*copyState        // by number; nil for a copy that takes no part
+	sessions map[uint32]*session // by PID; only those that belong to a copy
+	current  *copyState          // the copy that was last allowed to continue
+	callKeys map[string]bool     // the idempotency keys that the stubs have seen
+	events   int
+	decided  int       // the index of the latest step that was decided
+	progress time.Time // of the last statement that was no repetition
+	waited   bool      // some session has waited for a lock
+	dumped   bool      // rows were taken from a dump
+	// undumped is the copy that has committed on a PostgreSQL server since the last dump.
+	undumped *copyState
+	// selfLocked is a session that waits for a lock of its own copy, if nothing has happened since.
+	selfLocked *session
+	failure    error // ends the exploration
+	over       bool  // nothing is recorded any more
 }
 
-// player is a copy of the program in one run.
+// copyState is a copy of the program in one run.
 type copyState struct {
 	number     int
 	record     *record.Copy
-	stop       context.CancelFunc // ends the program's context
-	disconnect context.CancelFunc // ends its connections
-	shut       func()             // see port.admit; nil until it has started
-	ended      chan struct{}      // closed when the program has returned
+	cancel     context.CancelFunc // ends the program's context
+	disconnect context.CancelFunc // resets its connections; nil if it has none of its own
+	closePort  func()             // see port.admit; nil if it has no port of its own
+	exited     chan struct{}      // closed when the program has returned; nil until it has started
 
 	returned    time.Time // zero while it runs
+	halted      bool      // it has reached Plan.Halt, and its statements fail
 	stopped     bool      // its connections are being ended
 	connections int
 	lastEvent   time.Time
 	silent      bool // it seems to wait for another copy outside the database
 
-	gates       []*session // that wait for their turn, in the order of their arrival
-	justStarted bool       // it has just started, so its first statement needs no decision
-	step        int        // its latest
+	gates       []*session // wait for their turn, in the order of their arrival
+	justStarted bool       // its first statement needs no decision
+	step        int        // the index of its latest step
 	steps       int
 	turn        int // how many steps it has made in a row
 
 	counts   map[uint32]int // of its statements, by shape
-	requests map[string]int // how often it has sent each since its last write
-	repeats  int            // that count of its latest statement
+	requests map[string]int // how often it has sent each request since its last write
+	repeats  int            // that count for its latest statement
 	locked   bool           // it holds an advisory lock
 	commits  int
 	latest   struct { // its last commit of rows
@@ -73,10 +80,10 @@ type copyState struct {
 		seen map[*session]bool
 	}
 	lastSession *session
-	abandoned   []*session // that were in a transaction when the client closed them
+	abandoned   []*session // were in a transaction when the client closed them
 }
 
-// session is one of a player's.
+// session is a database session that belongs to a copy.
 type session struct {
 	*copyState
 	gate    chan struct{} // closed when it is its turn
@@ -101,11 +108,12 @@ type session struct {
 	wrote       bool          // it may have changes that no dump has seen
 }
 
-func newExecution(ctx context.Context, s *Runner, source Source, sim *simnode.Sim, address url.URL, plan record.Plan) *execution {
+func newExecution(ctx context.Context, r *Runner, source Source, sim *simnode.Sim, address url.URL, plan record.Plan) *execution {
 	e := &execution{
-		Runner: s, ctx: ctx, source: source, sim: sim, address: address, began: time.Now(), progress: time.Now(),
-		changed: make(chan struct{}, 1), sessions: map[uint32]*session{}, copies: make([]*copyState, len(s.Programs)+1),
-		run: record.Run{Plan: plan, Began: time.Now(), Copies: make([]record.Copy, len(s.Programs))},
+		Runner: r, ctx: ctx, source: source, sim: sim, address: address, began: time.Now(), progress: time.Now(),
+		changed: make(chan struct{}, 1), ended: make(chan struct{}),
+		sessions: map[uint32]*session{}, callKeys: map[string]bool{}, copies: make([]*copyState, len(r.Programs)+1),
+		run: record.Run{Plan: plan, Began: time.Now(), Copies: make([]record.Copy, len(r.Programs))},
 	}
 	for _, number := range plan.Serial {
 		e.copies[number] = &copyState{number: number, record: &e.run.Copies[number-1], counts: map[uint32]int{}, requests: map[string]int{}}
@@ -113,7 +121,7 @@ func newExecution(ctx context.Context, s *Runner, source Source, sim *simnode.Si
 	return e
 }
 
-// happened notes that a copy has done something; the mutex is held.
+// noteEvent notes that a copy has done something; the mutex is held.
 func (e *execution) noteEvent(c *copyState) {
 	if e.alone(c) {
 		e.silence[c.number] = max(e.silence[c.number], time.Since(c.lastEvent))
@@ -122,7 +130,7 @@ func (e *execution) noteEvent(c *copyState) {
 	e.wake()
 }
 
-// wake wakes the director; the mutex is held.
+// wake wakes the scheduler; the mutex is held.
 func (e *execution) wake() {
 	e.events, e.selfLocked = e.events+1, nil
 	select {
@@ -141,42 +149,48 @@ func (e *execution) alone(c *copyState) bool {
 	return c.turn == c.steps && c.step == e.decided && !c.silent
 }
 
-func (c *copyState) started() bool { return c.ended != nil }
+func (c *copyState) started() bool { return c.exited != nil }
 
 func (c *copyState) done() bool { return c.stopped && c.connections == 0 }
 
-// start starts a copy; the mutex is held.
-func (e *execution) start(c *copyState) {
-	ctx, stop := context.WithCancel(e.ctx)
-	line, disconnect := context.WithCancel(e.ctx)
-	c.stop, c.disconnect, c.ended, c.justStarted, c.lastEvent = stop, disconnect, make(chan struct{}), true, time.Now()
+// launch calls the program of a copy in a new goroutine; the mutex is held.
+func (e *execution) launch(c *copyState, env Env) {
+	ctx, cancel := context.WithCancel(e.ctx)
+	exited := make(chan struct{})
+	c.cancel, c.exited, c.justStarted, c.lastEvent = cancel, exited, true, time.Now()
 	c.record.Status = record.Stopped
-	c.shut = e.ports[c.number].admit(line, e.sim.Node(1), strconv.Itoa(c.number), func(n int) {
-		e.mu.Lock()
-		defer e.mu.Unlock()
-		c.connections += n
-		e.wake()
-	})
-	address := e.address
-	address.Host = e.ports[c.number].address()
-	// Ends with the program, which dismiss stops. One that ignores that is left behind.
-	go call(ctx, e.Programs[c.number-1], address.String(), func(end exit) {
-		defer close(c.ended)
-		e.mu.Lock()
-		defer e.mu.Unlock()
-		e.noteExit(c, end)
+	// Ends with the program, which stop cancels. A program that ignores its context is left behind.
+	go callsite.Label(ctx, e.label(c), func(ctx context.Context) {
+		call(ctx, e.Programs[c.number-1], env, func(end exit) {
+			defer close(exited)
+			e.mu.Lock()
+			defer e.mu.Unlock()
+			e.noteExit(c, end)
+		})
 	})
 }
 
-// returns notes the end of a program; the mutex is held.
+// label names the goroutines that send the statements of a copy, among those of all Runners.
+func (e *execution) label(c *copyState) string {
+	if c.disconnect == nil { // the service sends them
+		return e.ports[0].address()
+	}
+	return e.ports[c.number].address()
+}
+
+// noteExit notes the end of a program; the mutex is held.
 func (e *execution) noteExit(c *copyState, end exit) {
 	if c.stopped {
 		return
 	}
 	var abort *Abort
+	var crash *Crash
 	switch {
 	case errors.As(end.err, &abort):
 		e.failure = abort
+	case c.halted:
+	case errors.As(end.err, &crash):
+		c.record.Status, c.record.Error = record.Crashed, end.err.Error()
 	case end.panicked:
 		c.record.Status, c.record.Error = record.Panicked, end.err.Error()
 	case end.err != nil:
@@ -186,9 +200,6 @@ func (e *execution) noteExit(c *copyState, end exit) {
 	}
 	e.noteEvent(c)
 	c.returned, e.progress = time.Now(), time.Now()
-	for len(c.gates) > 0 { // a server would run what a client has sent before it went
-		c.release()
-	}
 }
 
 // release lets the copy's first session through the gate.
@@ -198,24 +209,27 @@ func (c *copyState) release() {
 	close(s.gate)
 }
 
-// dismiss ends a copy's context and connections; the mutex is held.
-func (c *copyState) dismiss() {
+// stop ends a copy's context and connections; the mutex is held.
+func (c *copyState) stop() {
 	c.stopped = true
-	c.disconnect()
-	c.stop()
+	if c.disconnect != nil {
+		c.disconnect()
+	}
+	c.cancel()
 }
 
 // stopTimeout is how long a program has to return after its context has ended.
 const stopTimeout = 2 * time.Second
 
-// dismiss ends all copies, and waits for them.
-func (e *execution) dismiss() (err error) {
+// stopAll ends all copies, and waits for them.
+func (e *execution) stopAll() (err error) {
 	e.mu.Lock()
 	e.over = true
+	close(e.ended)
 	var started []*copyState
 	for _, c := range e.copies {
 		if c != nil && c.started() {
-			c.dismiss()
+			c.stop()
 			started = append(started, c)
 		}
 	}
@@ -223,9 +237,11 @@ func (e *execution) dismiss() (err error) {
 	limit, cancel := context.WithTimeout(context.Background(), stopTimeout)
 	defer cancel()
 	for _, c := range started {
-		c.shut()
+		if c.closePort != nil {
+			c.closePort()
+		}
 		select {
-		case <-c.ended:
+		case <-c.exited:
 		case <-limit.Done(): // it must not find the next run
 			e.ports[c.number].close()
 			if d, failed := openPort(); failed != nil {
@@ -286,4 +302,17 @@ func (e *execution) commit(c *copyState, rows record.Delta) {
 		e.run.Commits = append(e.run.Commits, record.Commit{Copy: c.number, Rows: rows})
 		c.commits++
 	}
+}
+
+// noteCall records the call of a stub as a commit of the copy that is running.
+func (e *execution) noteCall(call stub.Call) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.over || e.current == nil || e.current.halted || e.callKeys[call.Key] {
+		return
+	}
+	if call.Key != "" {
+		e.callKeys[call.Key] = true
+	}
+	e.commit(e.current, call.Rows)
 }

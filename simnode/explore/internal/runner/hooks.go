@@ -4,18 +4,22 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/explore/internal/callsite"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/hook"
 )
 
-// calls returns the execution's side of the seam.
+// sampleRows is how many rows of a result a report can show.
+const sampleRows = 3
+
+// hooks returns the functions that the cluster calls during the run.
 func (e *execution) hooks() hook.Set {
 	set := hook.Set{
-		Detailed: true, Open: e.opened, Close: e.closed, Arrive: e.arrive, Before: e.before, After: e.after, Idle: e.idle,
+		Detailed: true, SampleRows: sampleRows,
+		Open: e.opened, Close: e.closed, Arrive: e.arrive, Before: e.before, After: e.after, Idle: e.idle,
 		Wait: func(client hook.Session) {
 			e.with(client, func(s *session) {
 				e.waited = true
@@ -38,19 +42,34 @@ func (e *execution) with(client hook.Session, f func(*session)) {
 	}
 }
 
-func (e *execution) opened(client hook.Session) {
+func (e *execution) opened(client hook.Session) { e.assign(client, "", record.Text{}) }
+
+// assign decides which copy a session belongs to. A transaction stays with the copy that began it.
+func (e *execution) assign(client hook.Session, sql string, text record.Text) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if number, err := strconv.Atoi(client.Client); err == nil && !e.over {
-		c := e.copies[number]
+	s := e.sessions[client.PID]
+	if e.over || s != nil && (s.busy || s.status != hook.NoTransaction || s.passed == sql) {
+		return
+	}
+	switch c := e.Subject.owner(e, client, text); {
+	case c == nil:
+		delete(e.sessions, client.PID)
+	case s == nil:
 		e.sessions[client.PID] = &session{copyState: c, status: hook.NoTransaction}
 		c.record.Connected = true
+	default:
+		s.copyState, c.record.Connected = c, true
 	}
 }
 
 // arrive is the gate. A statement passes it once, at its first message: Parse takes the snapshot.
 func (e *execution) arrive(ctx context.Context, client hook.Session, sql string) {
-	if role := e.classify(sql).Role; role == record.Ping || role == record.Setup {
+	text := e.classify(sql)
+	if text.Role == record.Ping {
+		return
+	}
+	if e.assign(client, sql, text); text.Role == record.Setup {
 		return
 	}
 	var waits *session
@@ -60,7 +79,7 @@ func (e *execution) arrive(ctx context.Context, client hook.Session, sql string)
 		switch {
 		case s.passed == sql && s.step == s.copyState.step:
 			s.busy = true
-		case s.justStarted || !s.returned.IsZero():
+		case s.justStarted || s.halted || s.stopped:
 			s.justStarted = false
 			s.pass(sql)
 		default:
@@ -73,6 +92,7 @@ func (e *execution) arrive(ctx context.Context, client hook.Session, sql string)
 	}
 	select {
 	case <-waits.gate:
+	case <-e.ended:
 	case <-ctx.Done():
 	}
 	e.with(client, func(s *session) {
@@ -88,7 +108,7 @@ func (s *session) pass(sql string) {
 	}
 }
 
-// read is record.ReadText. Each run asks for the same few texts several times.
+// classify is record.ReadText. Each run asks for the same few texts several times.
 func (e *execution) classify(sql string) record.Text {
 	if text, ok := e.texts.Load(sql); ok {
 		return text.(record.Text)
@@ -128,18 +148,22 @@ func (e *execution) before(_ context.Context, st hook.Statement) (action hook.Ac
 	if st.Args != nil {
 		args = st.Args()
 	}
+	location := e.locate(st.Session)
 	e.with(st.Session, func(s *session) {
-		if s.stopped { // it was halted at the gate
-			action.Cut = hook.CutBefore
+		if s.halted || s.stopped {
+			if text.Role != record.RollsBack {
+				action.Code = "57014" // query_canceled, which clients don't retry
+			}
 			return
 		}
 		e.resume(s)
 		s.counts[text.Shape]++
 		r := e.begin(s, st, text, args)
-		r.At.Nth = s.counts[text.Shape]
+		r.At.Nth, r.Location = s.counts[text.Shape], location
 		for _, f := range e.run.Plan.Faults {
 			if f.At == r.At && (f.Kind != record.Lag || r.MayLag) {
-				r.Fault, action = f.Kind, actionOf(f.Kind, s.latest.lsn)
+				r.Fault, r.Ending, action = f.Kind, f.Ending, actionOf(f.Kind, s.latest.lsn)
+				action.CutMode = cutModes[f.Ending]
 			}
 		}
 		if r.Fault == record.Lag && r.Elsewhere {
@@ -157,6 +181,21 @@ func (e *execution) before(_ context.Context, st hook.Statement) (action hook.Ac
 
 // closeDelay is for the writer's session to end, if its client has closed it before the read.
 const closeDelay = 30 * time.Millisecond
+
+var cutModes = map[record.Ending]hook.CutMode{record.Close: hook.CutByClose, record.Shutdown: hook.CutByShutdown}
+
+// locate returns the line of code that has sent the session's statement, if the plan asks for it.
+func (e *execution) locate(client hook.Session) string {
+	if !e.run.Plan.Locate {
+		return ""
+	}
+	var label string
+	e.with(client, func(s *session) { label = e.label(s.copyState) })
+	if label == "" {
+		return ""
+	}
+	return callsite.Find(label)
+}
 
 func actionOf(kind record.FaultKind, lsn uint64) hook.Action {
 	switch kind {
@@ -208,7 +247,7 @@ func (e *execution) after(st hook.Statement, result hook.Result) {
 		return
 	}
 	e.with(st.Session, func(s *session) {
-		if s.stopped && s.running == 0 {
+		if (s.stopped || s.halted) && s.running == 0 {
 			return
 		}
 		waited := s.blocked
@@ -219,7 +258,7 @@ func (e *execution) after(st hook.Statement, result hook.Result) {
 		r := &e.run.Statements[s.running-1]
 		s.running = 0
 		r.Ended, r.Tag, r.Rows, r.Code, r.Message = true, result.Tag, result.Rows, result.Code, result.Message
-		r.Waited = r.Waited || waited
+		r.Sample, r.Waited = result.Sample, r.Waited || waited
 		r.Elsewhere = r.Elsewhere && e.sessions[s.latest.by] != nil
 		if r.Wrote() {
 			clear(s.requests)
@@ -307,7 +346,7 @@ func (e *execution) committed(client hook.Session, commit hook.Commit) hook.Acti
 	return hook.Action{}
 }
 
-// leaves notes that a session may have committed on a PostgreSQL server.
+// noteCommit notes that a session may have committed on a PostgreSQL server.
 func (e *execution) noteCommit(s *session) {
 	if s.wrote && !e.source.Simulated() {
 		e.undumped = s.copyState

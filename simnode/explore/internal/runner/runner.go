@@ -3,56 +3,50 @@ package runner
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/url"
-	"runtime/debug"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/explore/internal/stub"
 )
 
 // Source gives each run a database with the same rows.
 type Source interface {
-	// Start starts a cluster of one node, whose DSN leads to that database. end closes it.
-	Start(ctx context.Context) (sim *simnode.Sim, end func() error, err error)
-	// Rows returns what the database begins with.
+	// Start starts a cluster of one node, whose DSN leads to that database.
+	Start(ctx context.Context) (sim *simnode.Sim, closeSim func() error, err error)
+	// Rows returns the rows that the database begins with.
 	Rows() record.Delta
-	// Simulated is false in front of a PostgreSQL server, where the seam tells no details.
+	// Simulated is false in front of a PostgreSQL server, where the hooks give no details.
 	Simulated() bool
 }
 
-// Program is one copy. It connects to a URL, and returns when ctx ends.
-type Program func(ctx context.Context, url string) (result string, err error)
-
-// Abort is an error of a program that ends the exploration.
-type Abort struct{ Err error }
-
-// Error gives the text of Err.
-func (a *Abort) Error() string { return a.Err.Error() }
-
-// Unwrap gives Err.
-func (a *Abort) Unwrap() error { return a.Err }
-
-// Runner performs the runs of one exploration, one at a time. Set its fields before Open, and end it
-// with Close.
+// Runner executes plans, one at a time. Set its fields before Open, and end it with Close. Several
+// Runners can use one Source at the same time.
 type Runner struct {
+	Subject  Subject
 	Programs []Program
-	// Invariant, if not nil, is run after each run that has ended by itself.
+	// Invariant, if not nil, is run after each run that didn't hang.
 	Invariant Program
+	// Stubs are the HTTP servers whose calls count as writes.
+	Stubs []stub.Config
 	// Timeout is how long a run may make no progress.
 	Timeout time.Duration
-	// Processes says that the end of a program closes its connections.
-	Processes bool
 
-	cleanLength int            // how many statements the clean run has; 0 while that isn't known
-	repeats     map[uint32]int // how often it sends one request, by the shape
-	ports       []*port        // the invariant's, then one for each copy
-	// silence is the longest time for which each copy was silent while it was the only one.
+	ports    []*port // port 0 serves Visit, and port n serves copy n
+	stubs    []*stub.Server
+	stubURLs map[string]string
+	active   atomic.Pointer[execution] // receives the calls of the stubs
+
+	// cleanLength is the number of statements in the clean run, or 0 before Expect.
+	cleanLength int
+	// repeats is how often the clean run sends one request, by its shape.
+	repeats map[uint32]int
+	// silence is the longest time for which each copy was silent while no other copy ran.
 	silence [record.MaxCopies + 1]time.Duration
-	// silentPoints has the points, as copy and step, at which a copy has outlasted the silenceLimit.
+	// silentPoints has the points, as copy and step, at which a copy has exceeded silenceLimit.
 	silentPoints map[[2]int]bool
 	// stalls is set for a copy that has left a statement half done to send another one.
 	stalls [record.MaxCopies + 1]bool
@@ -61,23 +55,37 @@ type Runner struct {
 	textCount atomic.Int64
 }
 
-// Open opens a port for each copy. The ports stay the same for all runs, so that thousands of
-// runs don't use them up.
-func (r *Runner) Open() error {
-	r.silentPoints = map[[2]int]bool{}
-	for range len(r.Programs) + 1 {
-		d, err := openPort()
+// Open opens the ports of the copies and the stubs. The ports stay the same for all runs, so that
+// thousands of runs don't exhaust them.
+func (r *Runner) Open() (err error) {
+	defer func() {
 		if err != nil {
-			r.Close()
+			err = errors.Join(err, r.Close())
+		}
+	}()
+	r.silentPoints, r.stubURLs = map[[2]int]bool{}, map[string]string{}
+	for range len(r.Programs) + 1 {
+		p, err := openPort()
+		if err != nil {
 			return err
 		}
-		r.ports = append(r.ports, d)
+		r.ports = append(r.ports, p)
+	}
+	for _, cfg := range r.Stubs {
+		s, err := stub.Start(cfg, func(call stub.Call) {
+			if e := r.active.Load(); e != nil {
+				e.noteCall(call)
+			}
+		})
+		if err != nil {
+			return err
+		}
+		r.stubs, r.stubURLs[cfg.Name] = append(r.stubs, s), s.URL()
 	}
 	return nil
 }
 
-// Expect tells what the clean run looks like, so that later runs can tell a loop that waits from the
-// program's ordinary work.
+// Expect describes the clean run, so that later runs can tell a polling loop from ordinary work.
 func (r *Runner) Expect(clean *record.Run) {
 	r.cleanLength, r.repeats = max(1, len(clean.Statements)), map[uint32]int{}
 	for _, st := range clean.Statements {
@@ -85,67 +93,69 @@ func (r *Runner) Expect(clean *record.Run) {
 	}
 }
 
-// Close closes the ports.
-func (r *Runner) Close() {
-	for _, d := range r.ports {
-		d.close()
+// Close stops what the Subject keeps between runs, and closes the ports.
+func (r *Runner) Close() (err error) {
+	if s, ok := r.Subject.(interface{ close() error }); ok {
+		err = s.close()
 	}
+	for _, p := range r.ports {
+		p.close()
+	}
+	for _, s := range r.stubs {
+		s.Close()
+	}
+	return err
 }
 
-// Run runs a plan on a fresh database.
-func (r *Runner) Run(ctx context.Context, source Source, plan record.Plan) (_ *record.Run, err error) {
-	sim, end, err := source.Start(ctx)
+// Run executes a plan on a database with the rows of source.
+func (r *Runner) Run(ctx context.Context, source Source, plan record.Plan) (*record.Run, error) {
+	return r.Subject.run(ctx, r, source, plan)
+}
+
+// execute runs the copies of a plan on a cluster, and then checks the invariant.
+func (r *Runner) execute(ctx context.Context, source Source, sim *simnode.Sim, plan record.Plan) (*record.Run, error) {
+	address, err := addressOf(sim)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, end()) }()
-	address, err := url.Parse(sim.DSN())
-	if err != nil {
-		return nil, errors.New("the cluster's data source name is no URL")
-	}
-	e := newExecution(ctx, r, source, sim, *address, plan)
+	e := newExecution(ctx, r, source, sim, address, plan)
+	r.active.Store(e)
+	defer r.active.Store(nil)
 	defer sim.Intercept(e.hooks())()
 	err = e.schedule()
-	if err = errors.Join(err, e.dismiss()); err == nil {
+	if err = errors.Join(err, e.stopAll()); err == nil {
 		err = e.conclude()
 	}
 	return &e.run, err
 }
 
-// Visit runs a function of the explorer's own on a cluster, unrecorded.
+// Visit runs a program on a cluster without faults, and doesn't record it.
 func (r *Runner) Visit(ctx context.Context, sim *simnode.Sim, visitor Program) error {
-	address, err := url.Parse(sim.DSN())
+	address, err := addressOf(sim)
 	if err != nil {
-		return errors.New("the cluster's data source name is no URL")
+		return err
 	}
 	ctx, disconnect := context.WithCancel(ctx)
 	defer r.ports[0].admit(ctx, sim.Node(1), "", func(int) {})()
 	defer disconnect()
-	address.Host = r.ports[0].address()
 	var end exit
 	var joined sync.WaitGroup
 	// Ends with the visitor, which may call runtime.Goexit.
-	joined.Go(func() { call(ctx, visitor, address.String(), func(x exit) { end = x }) })
+	joined.Go(func() { call(ctx, visitor, r.env(address, r.ports[0], 0), func(x exit) { end = x }) })
 	joined.Wait()
 	return end.err
 }
 
-// ending is how a program has ended.
-type exit struct {
-	result   string
-	err      error
-	panicked bool
+// env returns the environment of a program that reaches the database through a port.
+func (r *Runner) env(database url.URL, p *port, number int) Env {
+	database.Host = p.address()
+	return Env{Number: number, URL: database.String(), Stubs: r.stubURLs}
 }
 
-// call runs a program, and calls ended however that ends.
-func call(ctx context.Context, program Program, url string, ended func(exit)) {
-	end := exit{err: &Abort{errors.New("a function has called t.Fatal or runtime.Goexit: return an error instead")}}
-	defer func() {
-		if value := recover(); value != nil {
-			end = exit{err: fmt.Errorf("panic: %v\n%s", value, debug.Stack()), panicked: true}
-		}
-		ended(end)
-	}()
-	result, err := program(ctx, url)
-	end = exit{result: result, err: err}
+func addressOf(sim *simnode.Sim) (url.URL, error) {
+	address, err := url.Parse(sim.DSN())
+	if err != nil {
+		return url.URL{}, errors.New("the cluster's data source name is no URL")
+	}
+	return *address, nil
 }

@@ -10,12 +10,12 @@ import (
 	"github.com/anywriter/anywriter/simnode/hook"
 )
 
-// The director decides only when each copy waits at the gate, waits for another copy's lock, or
+// The scheduler decides only when each copy waits at the gate, waits for another copy's lock, or
 // has ended with its sessions gone. So no timer decides an order. The exception is a copy that
-// waits for another one outside the database, for a mutex perhaps: without silenceLimit it would hang.
+// waits for another one outside the database, for a mutex perhaps: without a time limit it would hang.
 
 const (
-	// tick is how often the director looks at its clocks while nothing happens.
+	// tick is how often the scheduler looks at its clocks while nothing happens.
 	tick = 10 * time.Millisecond
 	// lockPollInterval is how often it asks a PostgreSQL server whether a statement waits for a lock.
 	lockPollInterval = 2 * time.Millisecond
@@ -31,7 +31,7 @@ const (
 	maxStatements = 100_000
 )
 
-// direct carries the plan out, until all copies are gone or the run hangs.
+// schedule carries the plan out, until all copies are gone or the run hangs.
 func (e *execution) schedule() error {
 	order := e.run.Plan.Order
 	timer := time.NewTimer(tick)
@@ -65,7 +65,7 @@ func (e *execution) allCopies(holds func(*copyState) bool) bool {
 	return !slices.ContainsFunc(e.copies, func(c *copyState) bool { return c != nil && !holds(c) })
 }
 
-// look reports whether every copy stands still, and then brings locks and rows up to date.
+// inspect reports whether every copy is blocked, and then brings locks and rows up to date.
 func (e *execution) inspect() (quiescent bool, err error) {
 	e.mu.Lock()
 	e.stopFinished()
@@ -95,7 +95,7 @@ func (e *execution) inspect() (quiescent bool, err error) {
 	return quiescent, err
 }
 
-// still reports whether a copy does nothing before the next decision. Without locks it assumes
+// isBlocked reports whether a copy does nothing before the next decision. Without locks it assumes
 // that a statement which may wait for a lock does so.
 func (e *execution) isBlocked(c *copyState, locks *hook.Locks) bool {
 	if !c.started() || c.done() {
@@ -178,30 +178,38 @@ func (e *execution) noteLocks(locks hook.Locks) {
 	}
 }
 
-// stopFinished ends the sessions of each program that has returned, as the end of a process would, and
-// notes a transaction that it has left open.
+// stopFinished stops each copy that has done its work, and notes a transaction that it has left open.
 func (e *execution) stopFinished() {
 	for _, c := range e.copies {
-		if c == nil || c.returned.IsZero() || c.stopped {
+		if c == nil || !c.started() || c.stopped || !e.Subject.finished(e, c) {
 			continue
 		}
-		var open []*session
-		busy := e.Processes && c.connections > 0
-		for _, s := range e.sessions {
-			busy = busy || s.copyState == c && s.busy
-			if s.copyState == c && s.status != hook.NoTransaction && !s.cut && len(s.transaction) > 0 {
-				open = append(open, s)
+		if !c.halted {
+			for _, s := range append(e.openTransactions(c), slices.DeleteFunc(c.abandoned, func(s *session) bool { return !e.leaked(s) })...) {
+				c.record.LeftOpen = max(c.record.LeftOpen, s.transaction[len(s.transaction)-1]+1)
 			}
 		}
-		if (busy || open != nil) && time.Since(c.returned) < rollbackGrace {
-			continue
-		}
-		open = append(open, slices.DeleteFunc(c.abandoned, func(s *session) bool { return !e.leaked(s) })...)
-		for _, s := range open {
-			c.record.LeftOpen = max(c.record.LeftOpen, s.transaction[len(s.transaction)-1]+1)
-		}
-		c.dismiss()
+		c.stop()
 	}
+}
+
+// isSettled reports whether a copy has neither a statement nor a transaction in progress.
+func (e *execution) isSettled(c *copyState) bool {
+	for _, s := range e.sessions {
+		if s.copyState == c && s.busy {
+			return false
+		}
+	}
+	return e.openTransactions(c) == nil
+}
+
+func (e *execution) openTransactions(c *copyState) (open []*session) {
+	for _, s := range e.sessions {
+		if s.copyState == c && s.status != hook.NoTransaction && !s.cut && len(s.transaction) > 0 {
+			open = append(open, s)
+		}
+	}
+	return open
 }
 
 // leaked reports whether a client that has closed a session inside a transaction has made a mistake.
@@ -220,8 +228,12 @@ func (e *execution) leaked(s *session) bool {
 func (e *execution) decide(order *[]int) bool {
 	for _, c := range e.copies {
 		if c != nil && len(c.gates) > 0 && e.run.Plan.Halt[c.number] > 0 && c.commits >= e.run.Plan.Halt[c.number] {
-			c.gates = nil
-			c.dismiss()
+			c.halted, e.current = true, c
+			for len(c.gates) > 0 {
+				c.release()
+			}
+			e.stopFinished()
+			e.wake()
 			return true
 		}
 	}
@@ -247,11 +259,12 @@ func (e *execution) decide(order *[]int) bool {
 	}
 	next.turn, next.steps, next.step, e.decided = next.turn+1, next.steps+1, len(e.run.Steps), len(e.run.Steps)
 	e.run.Steps = append(e.run.Steps, record.Step{Copy: next.number, Switch: last != nil && next != last && last.ready() && !e.yields(last)})
-	if next.lastEvent = time.Now(); next.started() {
+	e.current, next.lastEvent = next, time.Now()
+	if next.started() {
 		next.release()
 	} else {
 		e.progress = time.Now()
-		e.start(next)
+		e.Subject.start(e, next)
 	}
 	return true
 }
@@ -295,7 +308,7 @@ func (e *execution) yields(c *copyState) bool {
 	return c.repeats >= pollsAfter || e.cleanLength > 0 && c.turn > 50+2*e.cleanLength
 }
 
-// hangs reports whether the run has to be stopped, and records why.
+// isHung reports whether the run has to be stopped, and records why.
 func (e *execution) isHung() bool {
 	switch {
 	case len(e.run.Statements) > maxStatements+10*e.cleanLength:

@@ -1,0 +1,80 @@
+package stub
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/hook"
+)
+
+// maxBodyBytes is how much of a request's body is recorded.
+const maxBodyBytes = 64 << 10
+
+// Config describes a stub.
+type Config struct {
+	Name string
+	// Response is the body of every response. nil means {}.
+	Response []byte
+}
+
+// Call is a request that may have an effect.
+type Call struct {
+	// Key is equal for calls that count once. It is "" if the request has no Idempotency-Key.
+	Key string
+	// Rows has the call as one row of record.CallTable.
+	Rows record.Delta
+}
+
+// Server is a running stub.
+type Server struct {
+	cfg    Config
+	url    string
+	report func(Call)
+	http   http.Server
+	served sync.WaitGroup
+}
+
+// Start starts a stub. It calls report, concurrently, before it responds to a call.
+func Start(cfg Config, report func(Call)) (*Server, error) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return nil, fmt.Errorf("a port for the stub %s: %w", cfg.Name, err)
+	}
+	if cfg.Response == nil {
+		cfg.Response = []byte("{}")
+	}
+	s := &Server{cfg: cfg, url: "http://" + listener.Addr().String(), report: report}
+	s.http.Handler, s.http.ReadHeaderTimeout = http.HandlerFunc(s.serve), time.Minute
+	s.served.Go(func() { _ = s.http.Serve(listener) }) // ends with Close
+	return s, nil
+}
+
+// URL returns the stub's address, without a path.
+func (s *Server) URL() string { return s.url }
+
+// Close closes the listener and all connections.
+func (s *Server) Close() {
+	_ = s.http.Close()
+	s.served.Wait()
+}
+
+var callTable = &hook.Table{Name: record.CallTable, Columns: []hook.Column{{Name: "stub"}, {Name: "request"}, {Name: "body"}}}
+
+func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
+	body, _ := io.ReadAll(io.LimitReader(r.Body, maxBodyBytes)) // a call that breaks off may have its effect too
+	if r.Method != http.MethodGet {
+		call := Call{Rows: record.Delta{}}
+		if key := r.Header.Get("Idempotency-Key"); key != "" {
+			call.Key = s.cfg.Name + " " + key
+		}
+		call.Rows.Add(callTable, []hook.Value{{Text: s.cfg.Name}, {Text: r.Method + " " + r.URL.RequestURI()}, {Text: string(body)}}, 1)
+		s.report(call)
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_, _ = w.Write(s.cfg.Response)
+}
