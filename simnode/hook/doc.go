@@ -39,10 +39,20 @@
 //
 // # Cuts
 //
-// With [CutBefore] and [CutAfter] the client's connection is reset. With [CutWithin] the client
-// gets the first Action.Rows rows of the first result, and then the connection ends. The client
-// never gets the end of the result, even if the result has fewer rows. The header line of a COPY
-// counts as a row.
+// With [CutBefore] and [CutAfter] the client gets nothing of the statement's result. With
+// [CutWithin] it gets the first Action.Rows rows of the first result. It never gets the end of the
+// result, even if the result has fewer rows. The header line of a COPY counts as a row. A cut at a
+// commit hides the last statement's result, except for what a Flush or a full buffer has sent.
+//
+// Action.CutMode says how the connection then ends:
+//
+//   - [CutByReset], the default: the client reads ECONNRESET. A reset would drop the rows of
+//     CutWithin, so that cut closes the connection instead.
+//   - [CutByClose]: the client reads EOF. The node discards further input until the client closes
+//     or has sent nothing for 200 ms, for at most 5 s, so a client can finish writing its pipeline.
+//   - [CutByShutdown]: the client gets the buffered responses to earlier messages, such as
+//     BindComplete, and the FATAL error 57P01. The connection then ends as with CutByClose.
+//     Result.Code doesn't report that error.
 //
 // The rest of a batch runs up to its Sync. If the client waits after a Flush, the Flush counts as
 // that Sync. The client notices a cut only after Close, so the session's locks are free when the

@@ -43,7 +43,7 @@ type Set struct {
 	// is about to commit. Code and CutBefore roll it back.
 	BeforeCommit func(context.Context, Session) Action
 	// AfterCommit is called when such a commit is decided, or when a deferred check has refused it,
-	// before its client hears of it. Of the answer only CutAfter counts.
+	// before its client hears of it. Of the answer only CutAfter and its CutMode count.
 	AfterCommit func(Session, Commit) Action
 }
 
@@ -140,7 +140,7 @@ type Action struct {
 	Code string
 	// Cut says where its connection is cut.
 	Cut Cut
-	// CutMode says what the client sees of the cut.
+	// CutMode says what the client sees of the cut. It is taken from the same answer as Cut.
 	CutMode CutMode
 	// Rows is how many rows the client gets before CutWithin.
 	Rows int
@@ -150,7 +150,7 @@ type Action struct {
 	AsOf uint64
 }
 
-// Cut is a point at which a connection ends without a word.
+// Cut is a point at which a connection ends.
 type Cut uint8
 
 // The points of a cut.

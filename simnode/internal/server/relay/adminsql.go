@@ -57,7 +57,7 @@ func (r *relayed) answerAdminSQL(m *message) (done bool, err error) {
 		return true, seam.ErrCut
 	}
 	r.writing.Lock()
-	_, _ = r.out.Write(said) // an error stays with the writer
+	r.out.writeMessages(said)
 	r.writing.Unlock()
 	switch {
 	case r.ends(refusal):

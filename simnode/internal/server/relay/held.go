@@ -150,7 +150,7 @@ func (r *relayed) reply(messages ...[]byte) error {
 	}
 	for _, m := range messages {
 		if len(m) > 0 && !r.spares(m[0]) {
-			_, _ = r.out.Write(m) // an error stays with the writer
+			r.out.writeMessages(m)
 		}
 	}
 	return r.out.Flush()

@@ -163,6 +163,7 @@ func (r *relayed) hold(m *message) (*held, error) {
 	if err := r.pass(m); err != nil {
 		return h, err
 	}
+	r.early.Store(true) // a cut at the commit hides the result
 	status, err := r.await(h)
 	for ; err == nil && status == 'G'; status, err = r.await(h) {
 		if err := r.feed("cf"); err != nil {

@@ -1,7 +1,6 @@
 package relay
 
 import (
-	"fmt"
 	"io"
 	"sync/atomic"
 
@@ -9,8 +8,27 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/server/seam"
 )
 
-// ErrCutWithin asks for a cut without a reset, which would drop the rows on their way to the client.
-var ErrCutWithin = fmt.Errorf("%w within a result", seam.ErrCut)
+// CutError asks the caller of Serve to cut the client's connection.
+type CutError struct {
+	Mode hook.CutMode
+}
+
+func (*CutError) Error() string { return seam.ErrCut.Error() }
+
+// flushBeforeCut sends the buffered responses that the client gets before its connection is cut.
+// Both goroutines are done.
+func (r *relayed) flushBeforeCut() *CutError {
+	muted := r.muted.Load()
+	within := muted != nil && muted.within
+	mode, flush := seam.Ending(r.tap.CutMode(), within)
+	if !within {
+		r.out.dropResult()
+	}
+	if flush && r.out.Flush() != nil {
+		mode = hook.CutByReset
+	}
+	return &CutError{Mode: mode}
+}
 
 // muted says what a client still hears whose connection is cut instead of the next ReadyForQuery.
 type muted struct {

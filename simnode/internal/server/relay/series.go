@@ -81,6 +81,7 @@ func (s *series) step(m *message) (over bool, err error) {
 	if m.kind != 'S' && m.kind != 'Q' && m.kind != 'F' {
 		return false, nil
 	}
+	s.early.Store(true) // a cut at the commit hides the result
 	if _, err := s.wait(); err != nil {
 		return true, err
 	}
@@ -231,6 +232,10 @@ func (s *series) commitBound() (over bool, err error) {
 
 // executeCommit ends the transaction. answers are what the client hears before that.
 func (s *series) executeCommit(m *message, answers []byte) (over bool, err error) {
+	s.early.Store(true) // the client gets answers with the end of the commit, or with a FATAL error
+	s.writing.Lock()
+	s.out.writeMessages(answers)
+	s.writing.Unlock()
 	end, failed := []byte(nil), true
 	p, _ := s.execute(m)
 	if s.call = s.tap.Call(); s.call != nil {
@@ -253,9 +258,9 @@ func (s *series) executeCommit(m *message, answers []byte) (over bool, err error
 	s.endCall(end)
 	s.standing.become('I')
 	if !failed {
-		return false, s.reply(answers, end)
+		return false, s.reply(end)
 	}
-	if err := s.reply(answers, end); err != nil {
+	if err := s.reply(end); err != nil {
 		return true, err
 	}
 	if err := s.discard(); err != nil {

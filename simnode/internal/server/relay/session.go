@@ -83,8 +83,8 @@ type relayed struct {
 	last       bool                // the connection is cut at the end of what was passed on
 	refusals   int                 // how many messages were made to fail
 
-	writing sync.Mutex    // held while a message is written to the client
-	out     *bufio.Writer // guarded by writing
+	writing sync.Mutex // held while a message is written to the client
+	out     *output    // guarded by writing
 
 	pid      uint32 // set before the first ReadyForQuery
 	secret   []byte // likewise
@@ -113,7 +113,7 @@ type relayed struct {
 }
 
 // Serve passes on what the client and a session of its own on the server have to say to
-// each other, until one of them or ctx ends. seam.ErrCut asks for a cut of the
+// each other, until one of them or ctx ends. A *CutError asks for a cut of the
 // client's connection; a *sqlerr.Error is for the client.
 func (c *Config) Serve(ctx context.Context, client Client) error {
 	server, err := c.Server.dial(ctx)
@@ -122,7 +122,7 @@ func (c *Config) Serve(ctx context.Context, client Client) error {
 	}
 	r := &relayed{
 		cfg: c, ctx: ctx, client: client, server: server, over: make(chan struct{}), answered: make(chan struct{}, 1),
-		to: bufio.NewWriterSize(server, bufferBytes), out: bufio.NewWriterSize(client.Conn, bufferBytes),
+		to: bufio.NewWriterSize(server, bufferBytes), out: newOutput(client.Conn),
 		statements: map[string]prepared{}, portals: map[string]*portal{},
 		turns: 1, // the login
 	}
@@ -154,10 +154,8 @@ func (c *Config) Serve(ctx context.Context, client Client) error {
 		err = nil // one of the two connections has ended
 	}
 	r.finish(err)
-	if muted := r.muted.Load(); muted != nil && muted.within {
-		err = ErrCutWithin
-	} else if errors.Is(err, seam.ErrCut) {
-		return err
+	if errors.Is(err, seam.ErrCut) {
+		return r.flushBeforeCut()
 	}
 	_ = r.out.Flush() // the client may have gone
 	return err
@@ -238,7 +236,7 @@ func (r *relayed) answer(m *message) error {
 	}
 	if !r.loggedIn {
 		r.login(m)
-		return r.down.pass(m, r.out)
+		return r.writeToClient(m)
 	}
 	if h := r.held.Load(); h != nil {
 		if !h.own {
@@ -271,10 +269,16 @@ func (r *relayed) tell(m *message) error {
 		_, err := io.CopyN(io.Discard, r.down.r, m.more)
 		return err
 	}
-	if err := r.down.pass(m, r.out); err != nil || m.kind != 'G' {
+	if err := r.writeToClient(m); err != nil || m.kind != 'G' {
 		return err
 	}
 	return r.out.Flush()
+}
+
+func (r *relayed) writeToClient(m *message) error {
+	err := r.down.pass(m, r.out.Writer)
+	r.out.endMessage(m.kind)
+	return err
 }
 
 // login changes what the server says until its first ReadyForQuery.

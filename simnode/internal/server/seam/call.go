@@ -64,7 +64,7 @@ func (c *Call) Before(ctx context.Context) (action hook.Action, err error) {
 		}
 	}
 	if action.Cut > hook.CutBefore {
-		c.tap.cut.Store(true)
+		c.tap.markCut(action)
 	}
 	return action, c.tap.carryOut(ctx, action)
 }
@@ -89,12 +89,23 @@ func (c *Call) After(err error) {
 // EndsCopy reports whether a CopyData message has the trailer of the binary format, and so no row.
 func EndsCopy(data []byte) bool { return string(data) == "\xff\xff" }
 
+// Ending returns the mode in which a cut ends the connection, and whether the client first gets the
+// buffered responses that the cut doesn't hide. within is set for CutWithin, which never resets: a
+// reset would drop the rows in transit. PostgreSQL flushes its buffer with a FATAL error, and a
+// driver may conclude from a missing BindComplete that its statement hasn't run.
+func Ending(asked hook.CutMode, within bool) (mode hook.CutMode, flush bool) {
+	if within && asked == hook.CutByReset {
+		return hook.CutByClose, true
+	}
+	return asked, within || asked == hook.CutByShutdown
+}
+
 // merge adds the answer of a set to those of the earlier ones.
 func merge(all *hook.Action, next hook.Action) {
 	all.Delay += max(next.Delay, 0)
 	all.Code, all.AsOf = cmp.Or(all.Code, next.Code), cmp.Or(all.AsOf, next.AsOf)
 	if all.Cut == hook.NoCut && next.Cut <= hook.CutWithin {
-		all.Cut, all.Rows = next.Cut, max(next.Rows, 0)
+		all.Cut, all.CutMode, all.Rows = next.Cut, next.CutMode, max(next.Rows, 0)
 	}
 }
 
@@ -113,7 +124,7 @@ func (t *Tap) carryOut(ctx context.Context, action hook.Action) error {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case action.Cut == hook.CutBefore:
-		t.cut.Store(true)
+		t.markCut(action)
 		return ErrCut
 	case code == "":
 		return nil

@@ -9,7 +9,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 )
 
-// ErrCut ends a connection without a word to its client.
+// ErrCut ends a connection that an Action has cut. Tap.CutMode says what the client sees.
 var ErrCut = errors.New("seam: the connection was cut by a fault")
 
 // Tap makes the calls about one session. The caller makes them one after the other. A nil Tap
@@ -18,9 +18,9 @@ type Tap struct {
 	hub     *Hub
 	session hook.Session
 
-	cut        atomic.Bool // an Action has cut the connection, or is about to
-	unanswered bool        // a statement has ended since the last call of Idle
-	cutsCommit bool        // BeforeCommit has asked for a cut after the commit
+	cut          atomic.Pointer[hook.CutMode] // nil until an Action cuts the connection
+	unanswered   bool                         // a statement has ended since the last call of Idle
+	commitAction hook.Action                  // the last answer of BeforeCommit
 }
 
 // Tap returns the Tap of a session, or nil if h is nil.
@@ -64,7 +64,24 @@ func (t *Tap) Closes() bool {
 }
 
 // Cut reports whether an Action has cut the connection, or is about to.
-func (t *Tap) Cut() bool { return t != nil && t.cut.Load() }
+func (t *Tap) Cut() bool { return t != nil && t.cut.Load() != nil }
+
+// CutMode returns the mode of the first Action that has cut the connection, or CutByReset if none has.
+func (t *Tap) CutMode() hook.CutMode {
+	if !t.Cut() {
+		return hook.CutByReset
+	}
+	return *t.cut.Load()
+}
+
+// markCut records that an Action cuts the connection. An unknown mode counts as CutByReset.
+func (t *Tap) markCut(action hook.Action) {
+	mode := action.CutMode
+	if mode > hook.CutByShutdown {
+		mode = hook.CutByReset
+	}
+	t.cut.CompareAndSwap(nil, &mode)
+}
 
 // Open tells that the client has logged in.
 func (t *Tap) Open() {
@@ -83,7 +100,7 @@ func (t *Tap) Close(status byte) {
 	}
 	for _, s := range t.sets() {
 		if s.Close != nil {
-			s.Close(t.session, hook.End{Status: hook.Status(status), Cut: t.cut.Load()})
+			s.Close(t.session, hook.End{Status: hook.Status(status), Cut: t.Cut()})
 		}
 	}
 }
@@ -119,12 +136,13 @@ func (t *Tap) BeforeCommit(ctx context.Context) error {
 			merge(&action, s.BeforeCommit(ctx, t.session))
 		}
 	}
+	t.commitAction = action
 	err := t.carryOut(ctx, action)
 	if action.Code == "40001" && sqlerr.HasCode(err, action.Code) {
 		err = sqlerr.Conflict().WithDetail("The commit was rejected by a simulated fault.")
 	}
-	if t.cutsCommit = action.Cut > hook.CutBefore; t.cutsCommit && err != nil {
-		t.cut.Store(true)
+	if action.Cut > hook.CutBefore && err != nil {
+		t.markCut(action)
 		return ErrCut
 	}
 	return err
@@ -139,14 +157,17 @@ func (t *Tap) AfterCommit(commit hook.Commit, err error) error {
 		commit.Code, _ = describe(err)
 		commit.LSN = 0
 	}
-	cut := t.cutsCommit
+	action := t.commitAction
 	for _, s := range t.sets() {
-		if s.AfterCommit != nil && s.AfterCommit(t.session, commit).Cut == hook.CutAfter {
-			cut = true
+		if s.AfterCommit == nil {
+			continue
+		}
+		if next := s.AfterCommit(t.session, commit); next.Cut == hook.CutAfter {
+			merge(&action, next)
 		}
 	}
-	if cut {
-		t.cut.Store(true)
+	if action.Cut > hook.CutBefore {
+		t.markCut(action)
 		return ErrCut
 	}
 	return err

@@ -78,8 +78,8 @@ type Config struct {
 	Auth *auth.Store
 	Open Open
 	// Relay, if not nil, leaves each admitted client to another server, which also
-	// authenticates it. It returns when the session has ended. seam.ErrCut asks for a
-	// cut of the client's connection; a *sqlerr.Error is for the client.
+	// authenticates it. It returns when the session has ended. A *relay.CutError asks for
+	// a cut of the client's connection; a *sqlerr.Error is for the client.
 	Relay func(context.Context, relay.Client) error
 	// Seam, if not nil, is told of each session and statement, as one of the node with this number.
 	Seam *seam.Hub

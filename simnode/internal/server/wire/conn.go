@@ -208,15 +208,27 @@ func (c *conn) goodbye(err error) {
 	}
 }
 
-// linger reads on for a moment after the last message: closing with bytes unread
-// would reset the connection, and TCP would drop that message on its way.
+const (
+	// lingerIdle is how long linger waits for more input: many round trips on a local network.
+	lingerIdle = 200 * time.Millisecond
+	// lingerLimit ends linger for a client that never stops writing.
+	lingerLimit = 5 * time.Second
+)
+
+// linger closes the writing side, and discards input until the client closes or stops writing.
+// Closing with unread input would reset the connection, and TCP would drop the last message.
 func (c *conn) linger() {
 	half, ok := c.nc.(interface{ CloseWrite() error })
 	if !ok || half.CloseWrite() != nil {
 		return
 	}
-	c.intr.setReadDeadline(time.Now().Add(200 * time.Millisecond))
-	_, _ = io.CopyN(io.Discard, c.ahead, 1<<20)
+	discarded := make([]byte, readerBytes)
+	for began := time.Now(); time.Since(began) < lingerLimit; {
+		c.intr.setReadDeadline(time.Now().Add(lingerIdle))
+		if _, err := c.ahead.Read(discarded); err != nil {
+			return
+		}
+	}
 }
 
 // incomplete names the message in which the client stopped.

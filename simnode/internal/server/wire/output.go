@@ -26,6 +26,8 @@ type output struct {
 	tag    string // of the last command
 	rows   int    // how many were sent since the seam has last looked
 	muted  *muted // nil unless the connection will be cut
+	// responseStart is the offset in buf of the response to the last Query or Execute.
+	responseStart int
 	// receive gives the client's next message while a COPY reads its data.
 	receive func() (kind byte, data []byte, err error)
 	// beforeWrite is asked before a write that the protocol did not ask for.
@@ -66,7 +68,7 @@ func (o *output) flush() error {
 	if cap(o.buf) > 4*outputBytes {
 		o.buf = nil
 	}
-	o.buf = o.buf[:0]
+	o.buf, o.responseStart = o.buf[:0], 0
 	return o.err
 }
 

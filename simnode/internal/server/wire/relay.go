@@ -9,7 +9,6 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/hook"
 	"github.com/anywriter/anywriter/simnode/internal/server/relay"
-	"github.com/anywriter/anywriter/simnode/internal/server/seam"
 )
 
 // relay leaves an admitted client to another server.
@@ -29,10 +28,9 @@ func (c *conn) relay(start *startup) error {
 			c.server.opened(c, pid)
 		},
 	})
-	if errors.Is(err, relay.ErrCutWithin) {
-		c.linger()
-	} else if errors.Is(err, seam.ErrCut) {
-		c.kill(true)
+	var cut *relay.CutError
+	if errors.As(err, &cut) {
+		c.disconnect(cut.Mode)
 	} else if f := c.intr.terminated(); f != nil {
 		return f
 	}

@@ -28,6 +28,9 @@ func (c *conn) beginCall(kind byte) {
 	if c.call = c.tap.Call(); c.call != nil {
 		c.call.Runs = kind == 'Q'
 		c.out.tag, c.out.rows = "", 0
+		if kind == 'Q' || kind == 'E' {
+			c.out.responseStart = len(c.out.buf)
+		}
 		c.sess.BeginCall(c.call)
 	}
 }
@@ -70,13 +73,29 @@ func (c *conn) cutOff() error {
 	return seam.ErrCut
 }
 
-// sever cuts the connection. After CutWithin it sends no reset, which would drop the rows on their way.
+// sever cuts the connection of a simulated session.
 func (c *conn) sever() {
-	if m := c.out.muted; m != nil && m.within && c.out.flush() == nil {
-		c.linger()
+	if c.out.muted == nil { // the cut is before a statement, or at a commit
+		c.out.muted = &muted{sealed: true, keep: c.out.responseStart}
+	}
+	mode, flush := seam.Ending(c.tap.CutMode(), c.out.muted.within)
+	if flush && c.out.flush() != nil {
+		mode = hook.CutByReset
+	}
+	c.disconnect(mode)
+}
+
+// disconnect ends the connection in the given mode. It doesn't send buffered output.
+func (c *conn) disconnect(mode hook.CutMode) {
+	if mode == hook.CutByReset {
+		c.kill(true)
 		return
 	}
-	c.kill(true)
+	if mode == hook.CutByShutdown {
+		fatal, _ := shutdownError().Response().Encode(nil) // it fails only for more than 1 GiB
+		_, _ = c.nc.Write(fatal)                           // the client may have gone
+	}
+	c.linger()
 }
 
 // muted says what a client still hears whose connection will be cut.
