@@ -33,6 +33,7 @@ func TestIntercept(t *testing.T) {
 			"endings":         seamEndings,
 			"exec modes":      seamExecModes,
 			"arguments":       seamArguments,
+			"samples":         seamSamples,
 			"batch":           seamBatch,
 			"actions":         seamActions,
 			"commits":         seamCommits,

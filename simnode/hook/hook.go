@@ -108,10 +108,15 @@ type Result struct {
 	Accesses []Access
 }
 
-// Sample is the beginning of a result.
+// Sample is the beginning of a result, as text, also if the client has asked for the binary format.
+// Of a Query with several commands it is the first result that has a row. COPY has no Sample.
+// A Set may keep a Sample, but must not change it.
 type Sample struct {
+	// Columns has the names of the result's columns, also if there is no row.
 	Columns []string
-	Rows    [][]Value
+	// Rows has at most Set.SampleRows rows, including those that a cut hides from the client. A value
+	// of more than 256 bytes is truncated, and ends with "…".
+	Rows [][]Value
 }
 
 // Commit tells how a commit has ended.

@@ -16,6 +16,10 @@ type item struct {
 	call *seam.Call // nil while the seam has no set. A Sync has that of a message that has failed.
 	// types is where a Describe of a statement leaves the types of the parameters.
 	types *atomic.Pointer[[]uint32]
+	// columns is where a Describe leaves the columns of the result.
+	columns *atomic.Pointer[[]column]
+	// portal is that of an Execute whose rows can be sampled, or nil.
+	portal *portal
 }
 
 // agenda has the items in the order in which the server comes to them. The goroutine that reads

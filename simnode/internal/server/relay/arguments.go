@@ -28,7 +28,7 @@ func argumentsOf(m *message, statement prepared) func() []hook.Value {
 			switch {
 			case raw == nil:
 				values[i].Null = true
-			case len(formats) == 0 || formats[min(i, len(formats)-1)] == pgproto3.TextFormat:
+			case formatAt(formats, i) == pgproto3.TextFormat:
 				values[i].Text = string(raw)
 			case i < len(oids):
 				values[i].Text = binaryAsText(oids[i], raw)

@@ -22,6 +22,7 @@ func (r *relayed) follow(m *message, held bool) {
 		return
 	}
 	note(it.call, m)
+	r.sampler.observe(it, m)
 	// The client hears the end of a Query only after the seam, which hears it at ReadyForQuery.
 	r.withheld.Store(it.call != nil && asks(it.kind) && (m.kind == 'C' || m.kind == 'E'))
 	switch {

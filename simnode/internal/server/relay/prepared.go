@@ -24,6 +24,8 @@ type prepared struct {
 	show *shown // nil for most
 	// types are those of the parameters, as the client has named them or the server has described them.
 	types *atomic.Pointer[[]uint32]
+	// columns are those of the result, as the server has described them.
+	columns *atomic.Pointer[[]column]
 }
 
 // portal is a bound statement.
@@ -31,6 +33,11 @@ type portal struct {
 	text string
 	args func() []hook.Value // nil without parameters, or if the seam had no set at the Bind
 	ran  bool
+
+	// sampled is set if the seam asked for samples at the Bind. The next two fields are valid only then.
+	sampled       bool
+	resultFormats []int16
+	columns       *atomic.Pointer[[]column] // shared with the statement
 }
 
 // prepare looks at a message of the client before it is passed on: it answers SHOW,
@@ -58,14 +65,18 @@ func (r *relayed) prepare(m *message) error {
 		return r.bind(m)
 	case 'D':
 		if kind, name := targetOf(m); kind == 'S' {
-			m.about.sql, m.about.types = r.statements[name].text, r.statements[name].types
+			statement := r.statements[name]
+			m.about.sql, m.about.types, m.about.columns = statement.text, statement.types, statement.columns
 		} else if p := r.portals[name]; p != nil {
-			m.about.sql = p.text
+			m.about.sql, m.about.columns = p.text, p.columns
 		}
 		_, err := r.intercept(m, false, nil)
 		return err
 	case 'E':
 		p, first := r.execute(m)
+		if p.sampled {
+			m.about.portal = p
+		}
 		_, err := r.intercept(m, first, p.args)
 		return err
 	case 'C':
@@ -94,7 +105,9 @@ func (r *relayed) parse(m *message) error {
 	if refused, err := r.intercept(m, false, nil); refused || err != nil {
 		return err
 	}
-	statement := prepared{text: m.about.sql, show: r.answerShow(m), types: new(atomic.Pointer[[]uint32])}
+	statement := prepared{
+		text: m.about.sql, show: r.answerShow(m), types: new(atomic.Pointer[[]uint32]), columns: new(atomic.Pointer[[]column]),
+	}
 	statement.types.Store(&oids)
 	r.statements[name] = statement
 	return nil
@@ -106,6 +119,10 @@ func (r *relayed) bind(m *message) error {
 	p := &portal{text: statement.text}
 	if r.tap.Active() {
 		p.args = argumentsOf(m, statement)
+	}
+	if r.tap.Samples() {
+		p.columns = statement.columns
+		p.resultFormats, p.sampled = resultFormatsOf(m)
 	}
 	r.portals[name], m.about.sql = p, p.text
 	if refused, err := r.intercept(m, false, p.args); refused || err != nil || statement.show == nil {

@@ -100,6 +100,7 @@ type relayed struct {
 
 	tap      *seam.Tap // set before the first ReadyForQuery
 	agenda   agenda
+	sampler  sampler
 	standing standing // the answering goroutine's, and the other's while the agenda is empty
 
 	superuser atomic.Bool // the session's role is one

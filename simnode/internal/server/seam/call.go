@@ -21,6 +21,8 @@ type Call struct {
 
 	tap  *Tap
 	sets *sets
+	// sampleClosed is set when a second result has begun.
+	sampleClosed bool
 }
 
 // Call begins a message. Without a set it returns nil, at the cost of one atomic load.
@@ -81,7 +83,7 @@ func (c *Call) After(err error) {
 	c.tap.unanswered = true
 	for _, s := range c.sets.all {
 		if s.After != nil {
-			s.After(c.Statement, c.Result)
+			s.After(c.Statement, c.resultFor(s))
 		}
 	}
 }

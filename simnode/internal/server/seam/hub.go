@@ -21,6 +21,8 @@ type sets struct {
 	all []*hook.Set
 	// Each of these is set if any set has that field. commits stands for both calls of a commit.
 	detailed, arrive, before, commits, closes bool
+	// sampleRows is the largest SampleRows.
+	sampleRows int
 }
 
 // Add puts a set in force, until remove is called. remove doesn't wait for calls that are under way.
@@ -44,6 +46,7 @@ func (h *Hub) publish(all []*hook.Set) {
 	now := &sets{all: all}
 	for _, s := range all {
 		now.detailed = now.detailed || s.Detailed
+		now.sampleRows = max(now.sampleRows, s.SampleRows)
 		now.arrive = now.arrive || s.Arrive != nil
 		now.before = now.before || s.Before != nil
 		now.closes = now.closes || s.Close != nil

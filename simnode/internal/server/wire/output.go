@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/server/seam"
 	"github.com/anywriter/anywriter/simnode/internal/server/session"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
@@ -26,6 +27,8 @@ type output struct {
 	tag    string // of the last command
 	rows   int    // how many were sent since the seam has last looked
 	muted  *muted // nil unless the connection will be cut
+	// call is the message that is being answered; nil while the seam has no set.
+	call *seam.Call
 	// responseStart is the offset in buf of the response to the last Query or Execute.
 	responseStart int
 	// receive gives the client's next message while a COPY reads its data.
@@ -78,6 +81,9 @@ func (o *output) Begin(r session.Result) {
 	if r.Describe {
 		o.describe(r.Columns, r.Formats)
 	}
+	if o.call.WantsRow() {
+		o.sampleColumns()
+	}
 	o.announced()
 }
 
@@ -120,6 +126,9 @@ func (o *output) Row(row types.Row) error {
 		return err
 	}
 	o.buf = buf
+	if o.call.WantsRow() {
+		o.sampleRow(row)
+	}
 	o.counted()
 	return o.full()
 }

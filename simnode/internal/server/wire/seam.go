@@ -27,7 +27,7 @@ func (c *conn) beginCall(kind byte) {
 	}
 	if c.call = c.tap.Call(); c.call != nil {
 		c.call.Runs = kind == 'Q'
-		c.out.tag, c.out.rows = "", 0
+		c.out.call, c.out.tag, c.out.rows = c.call, "", 0
 		if kind == 'Q' || kind == 'E' {
 			c.out.responseStart = len(c.out.buf)
 		}
@@ -48,7 +48,7 @@ func (c *conn) endCall(err error) {
 	if call == nil {
 		return
 	}
-	c.call = nil
+	c.call, c.out.call = nil, nil
 	call.Runs = call.Runs || err != nil
 	c.sess.EndCall()
 	if c.out.muted != nil {
