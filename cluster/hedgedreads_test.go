@@ -99,7 +99,7 @@ func (b readBed) opened() (sockets int64) {
 	return sockets
 }
 
-// TestHedgeCutsTheTail prints the figures of docs/performance.md with -long.
+// TestHedgeCutsTheTail prints the figures of docs/internals/measurements.md with -long.
 func TestHedgeCutsTheTail(t *testing.T) {
 	longtest.Skip(t)
 	t.Parallel()

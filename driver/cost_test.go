@@ -180,7 +180,7 @@ func compare(b *testing.B, n int, gangs ...gang) []cost {
 func micros(d time.Duration) string { return fmt.Sprintf("%.2f", float64(d)/1e3) }
 
 // BenchmarkCost compares this driver with pgx's stdlib in one run and prints the
-// tables of docs/performance.md:
+// tables of docs/benchmarks.md and docs/internals/measurements.md:
 //
 //	go test ./driver -run '^$' -bench 'Cost$' -benchtime 200x -v
 //

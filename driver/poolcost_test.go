@@ -93,7 +93,8 @@ func instantPools(t testing.TB) (ours, theirs []poolOp) {
 	return poolOps(c), poolOps(p)
 }
 
-// BenchmarkPool is BenchmarkCost/canned for pgx's interface. It prints a table of docs/performance.md:
+// BenchmarkPool is BenchmarkCost/canned for pgx's interface. It prints a table of
+// docs/internals/measurements.md:
 //
 //	go test ./driver -run '^$' -bench 'Pool$' -benchtime 200x -v
 func BenchmarkPool(b *testing.B) {
