@@ -24,12 +24,11 @@ func (e *exploration) prepare(sequences []sequence) (clean *record.Run, err erro
 	if err := e.usable(clean); err != nil {
 		return nil, err
 	}
-	ignored, err := e.ignored(clean)
-	if err != nil {
+	e.runner.Expect(clean)
+	e.masks = mask.New(e.database.Rows(), nil)
+	if err := e.applyIgnore(clean); err != nil {
 		return nil, err
 	}
-	e.runner.Expect(clean)
-	e.masks = mask.New(e.database.Rows(), ignored)
 	counted := e.columns(clean, fromCounter)
 	e.masks.Unmoved = counted
 	e.oracle = &oracle.Oracle{Masks: e.masks, AllOrNothing: e.AllOrNothing, NoContention: e.NoContention}

@@ -1,36 +1,120 @@
 package explore
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/anywriter/anywriter/internal/fence"
+	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 )
 
-// ignored checks the names to ignore, and returns them as the masks want them.
-func (e *exploration) ignored(clean *record.Run) ([]string, error) {
-	columns, tables := e.columns(clean, fromAnywhere), map[string]bool{}
-	for name := range columns {
-		tables[name[:strings.LastIndexByte(name, '.')]] = true
+// applyIgnore checks the names in Config.Ignore, and passes them to the masks.
+func (e *exploration) applyIgnore(clean *record.Run) (err error) {
+	e.masks.Ignore(fence.DefaultTable) // the driver writes there when it resolves a lost commit
+	if len(e.Ignore) == 0 {
+		return nil
 	}
-	known := func(name string) bool { return tables[name] || columns[name] }
-	names := []string{fence.DefaultTable} // the driver writes there when it resolves a lost commit
+	known := e.ignorable(clean)
+	// A program that defines tables may create one only after a fault. checkIgnoreMatched waits for that.
+	defines := slices.ContainsFunc(clean.Statements, func(st record.Statement) bool { return st.Defines() })
 	for _, given := range e.Ignore {
-		name := strings.TrimSpace(given)
-		spellings := []string{name, strings.TrimPrefix(name, "public."), strings.TrimPrefix(strings.ToLower(name), "public.")}
-		i := slices.IndexFunc(spellings, known)
-		if i < 0 {
-			return nil, fmt.Errorf("%s names %q, which is no table and no table.column; the tables are: %s",
-				e.option("Ignore", "--ignore"), given, strings.Join(slices.Sorted(maps.Keys(tables)), ", "))
+		switch name, ok := known.resolve(given); {
+		case ok:
+			e.masks.Ignore(name)
+		case defines:
+			e.masks.IgnoreUnknown(name)
+		default:
+			return e.noMatchError(given, known)
 		}
-		names = append(names, spellings[i])
 	}
-	return names, nil
+	if e.masks.Parents, err = e.partitions(); err != nil {
+		return fmt.Errorf("listing the partitions: %w", err)
+	}
+	return nil
+}
+
+// checkIgnoreMatched returns an error for a name in Config.Ignore that has matched nothing in any run.
+func (e *exploration) checkIgnoreMatched() error {
+	if names := e.masks.Unmatched(); len(names) > 0 {
+		return e.noMatchError(names[0], e.ignorable(nil))
+	}
+	return nil
+}
+
+// catalog has the columns of each table. A stub is a table without columns.
+type catalog map[string][]string
+
+// ignorable returns what the database begins with, what the clean run creates, and the stubs.
+func (e *exploration) ignorable(clean *record.Run) catalog {
+	known := catalog{}
+	for _, name := range slices.Sorted(maps.Keys(e.columns(clean, fromAnywhere))) {
+		dot := strings.LastIndexByte(name, '.')
+		known[name[:dot]] = append(known[name[:dot]], name[dot+1:])
+	}
+	for _, s := range e.Stubs {
+		known[s.Name] = append(known[s.Name], "")
+	}
+	return known
+}
+
+// resolve returns the spelling of a name or pattern that matches something. As in SQL, a name that
+// doesn't exist in upper case is tried in lower case.
+func (c catalog) resolve(given string) (name string, ok bool) {
+	given = strings.TrimSpace(given)
+	for _, name := range []string{given, strings.ToLower(given)} {
+		for table, columns := range c {
+			if slices.ContainsFunc(columns, func(column string) bool { return mask.Matches(name, table, column) }) {
+				return name, true
+			}
+		}
+	}
+	return given, given == record.SchemaTable
+}
+
+func (e *exploration) noMatchError(given string, known catalog) error {
+	what, candidates := "the tables", slices.Sorted(maps.Keys(known))
+	if len(e.Stubs) > 0 {
+		what = "the tables and stubs"
+	}
+	if dot := strings.LastIndexByte(given, '.'); dot > 0 && known[given[:dot]] != nil {
+		what, candidates = "the columns of "+given[:dot], known[given[:dot]]
+	}
+	return fmt.Errorf("%s names %q, which matches no table and no table.column; %s are: %s",
+		e.option("Ignore", "--ignore"), given, what, strings.Join(candidates, ", "))
+}
+
+// partitions returns the parent of each partition that the database begins with.
+func (e *exploration) partitions() (parents map[string]string, err error) {
+	sim, closeSim, err := e.database.Start(e.ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, closeSim()) }()
+	parents = map[string]string{}
+	return parents, e.visit(sim, func(ctx context.Context, url string) error {
+		conn, err := pgx.Connect(ctx, url)
+		if err != nil {
+			return err
+		}
+		var child, parent string
+		rows, _ := conn.Query(ctx, `select cn.nspname || '.' || c.relname, pn.nspname || '.' || p.relname from pg_inherits i
+			join pg_class c on c.oid = i.inhrelid join pg_namespace cn on cn.oid = c.relnamespace
+			join pg_class p on p.oid = i.inhparent join pg_namespace pn on pn.oid = p.relnamespace`) // the rows have the error
+		_, err = pgx.ForEachRow(rows, []any{&child, &parent}, func() error {
+			parents[strings.TrimPrefix(child, "public.")] = strings.TrimPrefix(parent, "public.")
+			return nil
+		})
+		return errors.Join(err, conn.Close(ctx))
+	})
 }
 
 // checkHiddenNumbers returns an error if a search without a finding has no verdict, because numbers
 // that vary between clean runs could hide a wrong amount.
-func (e *exploration) checkHiddenNumbers() error { return nil }
+func (e *exploration) checkHiddenNumbers() error { return e.checkIgnoreMatched() }

@@ -24,6 +24,8 @@ type Difference struct {
 	Hidden map[string]bool
 	// Links is set if rows and results differ only in which of them have the same ids.
 	Links bool
+
+	run, reference []line // what was compared
 }
 
 // Size is 0 if there is no difference.
@@ -43,6 +45,14 @@ func (m *Masks) compare(run, reference Outcome, anyTime bool) Difference {
 	}
 	a, b := m.lines(run, anyTime), m.lines(reference, anyTime)
 	m.hideUnmoved(a, b)
+	d := compareLines(a, b)
+	if d.Size() > 0 {
+		d.run, d.reference = a, b
+	}
+	return d
+}
+
+func compareLines(a, b []line) Difference {
 	// Names spread one difference to all rows that refer to each other, so they come last.
 	if d := subtract(a, b, nil, nil); d.Size() > 0 {
 		return d
@@ -91,23 +101,6 @@ func (m *Masks) lines(o Outcome, anyTime bool) (lines []line) {
 		lines = append(lines, l)
 	}
 	return lines
-}
-
-func (m *Masks) withoutIgnored(rows record.Delta) record.Delta {
-	kept := record.Delta{}
-	for _, row := range rows {
-		if m.ignored[row.Table.Name] {
-			continue
-		}
-		table, values := &hook.Table{Name: row.Table.Name}, []hook.Value(nil)
-		for i, c := range row.Table.Columns {
-			if !m.ignored[columnName(row.Table, i)] {
-				table.Columns, values = append(table.Columns, c), append(values, row.Values[i])
-			}
-		}
-		kept.Add(table, values, row.Count)
-	}
-	return kept
 }
 
 // identity is "" for a piece that isn't an id. Short random words and times may be equal by chance.

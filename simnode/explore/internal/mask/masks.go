@@ -17,11 +17,15 @@ type Masks struct {
 	Ranges []Range
 	// Unmoved has the columns, as table.column, that may get ids from a counter that wasn't moved.
 	Unmoved map[string]bool
+	// Parents has the partitioned table of each partition.
+	Parents map[string]string
 
-	ignored map[string]bool // "table" and "table.column"
-	data    record.Delta
-	initial map[string]bool // the tokens of data, once they are needed
-	columns map[string]*column
+	patterns  []string        // the arguments of Ignore
+	unmatched map[string]bool // see IgnoreUnknown
+	ignored   map[field]bool  // caches the answers of isIgnored
+	data      record.Delta
+	initial   map[string]bool // the tokens of data, once they are needed
+	columns   map[string]*column
 }
 
 // column is what varies in one column.
@@ -40,13 +44,11 @@ type place struct {
 	index            int
 }
 
-// New returns masks that hide only what is ignored: tables, and columns as table.column. data is
+// New returns masks that hide only what is ignored: see Ignore. data is
 // what each run begins with; its times and ids are never hidden.
 func New(data record.Delta, ignored []string) *Masks {
-	m := &Masks{data: data, ignored: map[string]bool{}, columns: map[string]*column{}}
-	for _, name := range ignored {
-		m.ignored[name] = true
-	}
+	m := &Masks{data: data, unmatched: map[string]bool{}, ignored: map[field]bool{}, columns: map[string]*column{}}
+	m.Ignore(ignored...)
 	return m
 }
 
@@ -85,7 +87,7 @@ func (m *Masks) LearnResults(a, b *record.Run) {
 // a wrong sum too.
 func (m *Masks) Blind() (names []string) {
 	for name, c := range m.columns {
-		if len(c.numbers) > 0 && !m.ignored[name] && !m.ignored[name[:max(strings.LastIndexByte(name, '.'), 0)]] {
+		if len(c.numbers) > 0 && !m.isIgnored(fieldOf(name)) {
 			names = append(names, name)
 		}
 	}
@@ -124,6 +126,15 @@ func written(run *record.Run) map[string][]string {
 }
 
 func columnName(t *hook.Table, i int) string { return t.Name + "." + t.Columns[i].Name }
+
+// fieldOf is the inverse of columnName.
+func fieldOf(name string) field {
+	i := strings.LastIndexByte(name, '.')
+	if i < 0 {
+		return field{table: name}
+	}
+	return field{name[:i], name[i+1:]}
+}
 
 func (m *Masks) learnColumn(name string, a, b []string) *column {
 	c := m.columns[name]
