@@ -229,10 +229,17 @@ func TestStandbyIsPromoted(t *testing.T) {
 
 func TestSetReachesSessions(t *testing.T) {
 	s := pgtest.Start(t, pgtest.Options{})
-	require.NoError(t, s.Set("application_name", "it's"))
-	require.Eventually(t, func() bool {
-		got, err := tryQuery(s, "select reset_val from pg_settings where name = 'application_name'", limit)
-		return err == nil && got == "it's"
-	}, limit, 5*time.Millisecond)
+	open, err := pgconn.Connect(t.Context(), s.DSN())
+	require.NoError(t, err)
+	defer open.Close(t.Context())
+	const setting = "select reset_val from pg_settings where name = 'application_name'"
+	for i := range 20 { // a reload that Set doesn't wait for often comes too late for the open session
+		value := fmt.Sprint("it's ", i)
+		require.NoError(t, s.Set("application_name", value))
+		result := open.ExecParams(t.Context(), setting, nil, nil, nil, nil).Read()
+		require.NoError(t, result.Err)
+		require.Equal(t, value, string(result.Rows[0][0]), "an open session")
+		require.Equal(t, value, query(t, s, setting), "a new session")
+	}
 	require.ErrorContains(t, s.Set("no_such_setting", "1"), "no_such_setting")
 }

@@ -63,24 +63,41 @@ func (s *Server) Promote() error {
 	return err
 }
 
-// Set changes a setting of a running server for good (ALTER SYSTEM) and makes it
-// read its configuration again; sessions see the change soon after.
+// Set changes a setting of a running server with ALTER SYSTEM, and waits until the server has
+// reloaded its configuration and signalled its processes. Sessions use the new value from their
+// next statement on.
 func (s *Server) Set(name, value string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
-	conn, err := pgconn.Connect(ctx, s.socketDSN())
+	// ALTER SYSTEM takes no parameters, and must be the only command of its query.
+	if _, err := s.queryValue(ctx, "alter system set "+name+" = "+quote(value)); err != nil {
+		return err
+	}
+	requested, err := s.queryValue(ctx, "select extract(epoch from pg_catalog.now()), pg_catalog.pg_reload_conf()")
 	if err != nil {
 		return err
 	}
-	for _, sql := range []string{
-		"alter system set " + name + " = " + quote(value), // ALTER SYSTEM takes no parameters and no company
-		"select pg_catalog.pg_reload_conf()",
-	} {
-		if _, err = conn.Exec(ctx, sql).ReadAll(); err != nil {
-			break
-		}
+	// A new session inherits the postmaster's load time, and the postmaster starts no session
+	// before it has passed the signal on.
+	timeout := poll(func() bool {
+		var reloaded string
+		reloaded, err = s.queryValue(ctx, "select extract(epoch from pg_catalog.pg_conf_load_time()) >= "+requested)
+		return err != nil || reloaded == "t"
+	}, "reload of the configuration")
+	return errors.Join(err, timeout)
+}
+
+// queryValue runs a command in a new session, and returns its first value, or "" if it has none.
+func (s *Server) queryValue(ctx context.Context, sql string) (value string, err error) {
+	conn, err := pgconn.Connect(ctx, s.socketDSN())
+	if err != nil {
+		return "", err
 	}
-	return errors.Join(err, conn.Close(ctx))
+	result := conn.ExecParams(ctx, sql, nil, nil, nil, nil).Read()
+	if len(result.Rows) > 0 {
+		value = string(result.Rows[0][0])
+	}
+	return value, errors.Join(result.Err, conn.Close(ctx))
 }
 
 // writeHBA says who may connect.
