@@ -29,10 +29,22 @@ type Run struct {
 	ServiceCrash string
 	// Outage is the error of a request without a fault that the service has failed after the run, or "".
 	Outage string
+	// Recovery is nil unless the copies are workers.
+	Recovery *Recovery
 	// Stalled is set if a copy was passed over because it was silent for too long.
 	Stalled bool
 	// Parallel is set if a copy has sent statements on two connections at once.
 	Parallel bool
+}
+
+// Recovery describes the rounds in which workers were restarted without faults. The statements and
+// commits of all rounds are in the Run, but only the first round has steps.
+type Recovery struct {
+	Rounds int
+	// JobTables has the tables in which the workers find their jobs.
+	JobTables []string
+	// Error is the error with which a worker has exited in the last round, or "".
+	Error string
 }
 
 // Status is how a copy has ended.
@@ -78,6 +90,9 @@ type Step struct {
 type Commit struct {
 	Copy int
 	Rows Delta
+	// Transaction is the Statement.Transaction of the statements that have made it, or 0 if no
+	// statement has.
+	Transaction int
 }
 
 // Switches counts how often a copy was interrupted that could have gone on.

@@ -108,6 +108,13 @@ type Statement struct {
 	Ending            Ending
 	// Location is the file and line of the Go code that has sent it, if Plan.Locate has asked for that.
 	Location string
+	// Transaction is equal for the statements of one transaction, and differs between transactions.
+	Transaction int
+	// Round is 0 in a worker's first run, and counts its restarts.
+	Round int
+	// Maintenance is set for a statement of a worker that isn't part of a job: start-up, an empty
+	// poll, a heartbeat.
+	Maintenance bool
 	// Repeats counts the equal requests of its copy since that has last written, itself included.
 	Repeats int
 

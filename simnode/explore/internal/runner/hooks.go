@@ -223,6 +223,7 @@ func (e *execution) begin(s *session, st hook.Statement, text record.Text, args 
 	r.Elsewhere = r.MayLag && !s.latest.seen[s] && e.sessions[s.latest.by] != nil
 	s.running, s.transaction = len(e.run.Statements)+1, append(s.transaction, len(e.run.Statements))
 	e.run.Statements = append(e.run.Statements, r)
+	e.run.Statements[s.running-1].Transaction = s.transaction[0] + 1
 	s.lastSession = s
 	if r.Role != record.Setup {
 		s.passed = ""
