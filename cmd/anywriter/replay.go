@@ -13,16 +13,19 @@ import (
 )
 
 // replayLine returns the shell command that repeats the run of a token. It has no password: that
-// of --postgres is left to PGPASSWORD, and one in the command to the variable PASSWORD.
+// of --postgres is left to PGPASSWORD, and one in a command to the variable PASSWORD.
 func (f exploreFlags) replayLine(token string) string {
-	words := []string{ownName(), "explore"}
-	each := func(name string, values ...string) {
-		for _, value := range values {
-			if value != "" {
-				words = append(words, name, value)
+	words := []string{shellWord(ownName()), "explore"}
+	quotedBy := func(quote func(string) string) func(string, ...string) {
+		return func(name string, values ...string) {
+			for _, value := range values {
+				if value != "" {
+					words = append(words, name, quote(value))
+				}
 			}
 		}
 	}
+	each, commandLines := quotedBy(shellWord), quotedBy(shellWordWithoutPassword)
 	when := func(on bool, more ...string) {
 		if on {
 			words = append(words, more...)
@@ -30,6 +33,11 @@ func (f exploreFlags) replayLine(token string) string {
 	}
 	each("--init", f.schema.patterns...)
 	each("--migration-tool", f.schema.tool)
+	commandLines("--setup", f.setup...)
+	when(f.config.Worker, "--worker")
+	commandLines("--serve", f.serve)
+	when(f.config.Retry, "--retry")
+	each("--stub", f.stubs...)
 	when(f.copies > 1, "--copies", strconv.Itoa(f.copies))
 	each("--ignore", strings.Join(f.config.Ignore, ","))
 	each("--invariant", f.invariants...)
@@ -39,9 +47,6 @@ func (f exploreFlags) replayLine(token string) string {
 	when(f.config.Timeout > 0, "--timeout", f.config.Timeout.String())
 	each("--postgres", withoutPassword(f.config.Postgres))
 	each("--replay", token)
-	for i, word := range words {
-		words[i] = shellWord(word)
-	}
 	return strings.Join(words, " ") + " -- " + f.shownCommand()
 }
 
@@ -61,17 +66,22 @@ var passwordInArgument = regexp.MustCompile(`://[^\s:/@]*:([^\s/$][^\s/]*)@|(?i)
 func (f exploreFlags) shownCommand() string {
 	var words []string
 	for _, arg := range f.command {
-		word, from := "", 0
-		for _, match := range passwordInArgument.FindAllStringSubmatchIndex(arg, -1) {
-			group := 2 + slices.IndexFunc(match[2:], func(at int) bool { return at >= 0 })
-			word, from = word+shellWord(arg[from:match[group]])+`"$PASSWORD"`, match[group+1]
-		}
-		if from < len(arg) || word == "" {
-			word += shellWord(arg[from:])
-		}
-		words = append(words, word)
+		words = append(words, shellWordWithoutPassword(arg))
 	}
 	return strings.Join(words, " ")
+}
+
+// shellWordWithoutPassword is shellWord with "$PASSWORD" for each password.
+func shellWordWithoutPassword(arg string) string {
+	word, from := "", 0
+	for _, match := range passwordInArgument.FindAllStringSubmatchIndex(arg, -1) {
+		group := 2 + slices.IndexFunc(match[2:], func(at int) bool { return at >= 0 })
+		word, from = word+shellWord(arg[from:match[group]])+`"$PASSWORD"`, match[group+1]
+	}
+	if from < len(arg) || word == "" {
+		word += shellWord(arg[from:])
+	}
+	return word
 }
 
 var (

@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"os"
 	"regexp"
 	"runtime/debug"
@@ -40,17 +41,37 @@ func Explore(t testing.TB, schema *Schema, funcs ...Func) {
 // Explorer is Explore with options. explore.Config describes those that it passes on.
 type Explorer struct {
 	Schema *Schema
+	// Worker says that the functions take jobs from a queue. A worker needn't return before ctx ends,
+	// and is called again after the faults of a run.
+	Worker bool
+	// Service, if not nil, builds the handler of an HTTP service, and each function is a request to
+	// [Copy.ServiceURL]; see [Request]. The handler serves many runs, until ctx ends. It must reach the
+	// database through c. A handler's panic fails its request, as under any [http.Server].
+	Service func(ctx context.Context, c *Copy) (http.Handler, error)
+	// Retry repeats a failed request to the Service once, as a client would.
+	Retry bool
+	// Stubs record the calls that the functions or the Service make to [Copy.StubURL].
+	Stubs []explore.Stub
 	// Invariant, if not nil, is checked after each run, also one in which a function has failed.
 	Invariant func(ctx context.Context, c *Copy) error
-	// Ignore names tables, and columns as table.column, that may differ between runs.
+	// Ignore names tables, and columns as table.column, that may differ between runs. In a name, * matches
+	// any text.
 	Ignore []string
 	// AllOrNothing refuses a half state after an error, and NoContention a failure that only
 	// concurrency causes. Lag lets any read outside a transaction reach a node that lags.
 	AllOrNothing, NoContention, Lag bool
 	Budget                          explore.Budget
 	Timeout                         time.Duration
+	// KeepGoing continues the search after a finding, and reports each distinct finding once.
+	KeepGoing bool
+	// Jobs is how many runs are made in parallel; 0 means 1. With more, the functions must share no
+	// state between runs, and Service is called for each job.
+	Jobs int
 	// Replay is the token of a finding; "" means that of the variable ANYWRITER_REPLAY, if any.
 	Replay string
+	// Once makes only the run of the token, without a time limit, for a debugger. ANYWRITER_ONCE=1 sets
+	// it for an exploration that has a token.
+	Once bool
 	// Options may hold [OnPostgres]. The other options are for New, and end the test.
 	Options []Option
 }
@@ -80,12 +101,18 @@ func (e Explorer) Report(t testing.TB, funcs ...Func) *report.Report {
 	call := calls.next(t)
 	cfg := explore.Config{
 		Postgres: s.postgres, Template: built.template, Image: built.image,
+		Worker: e.Worker, Retry: e.Retry, Stubs: e.Stubs, KeepGoing: e.KeepGoing, Jobs: e.Jobs,
 		Ignore: e.Ignore, AllOrNothing: e.AllOrNothing, NoContention: e.NoContention, Lag: e.Lag,
 		Budget: e.Budget, Timeout: e.Timeout, Replay: cmp.Or(e.Replay, tokenFor(call, os.Getenv(replayVariable))),
 		ReplayLine: func(token string) string { return replayLine(t.Name(), call, token) },
 	}
+	cfg.Once = e.Once || cfg.Replay != "" && os.Getenv(onceVariable) == "1"
 	var closing sync.WaitGroup
 	defer waitAWhile(&closing)
+	served := &service{newHandler: e.Service, closing: &closing}
+	if e.Service != nil {
+		cfg.Service = served.serve
+	}
 	for _, f := range funcs {
 		cfg.Programs = append(cfg.Programs, program(f, &closing))
 	}
@@ -97,6 +124,7 @@ func (e Explorer) Report(t testing.TB, funcs ...Func) *report.Report {
 		}
 	}
 	r, err := explore.Run(t.Context(), cfg)
+	served.logFirstError(t)
 	if err != nil || r.Finding != nil {
 		e.Schema.logSummary(t) // before the report, which ends with the line that replays it
 	}
@@ -112,13 +140,7 @@ func program(f Func, closing *sync.WaitGroup) explore.Program {
 		return nil
 	}
 	return func(ctx context.Context, own explore.Copy) (string, error) {
-		c := &Copy{Number: own.Number, url: own.URL}
-		closing.Add(1)
-		context.AfterFunc(ctx, func() {
-			defer closing.Done()
-			c.close()
-		})
-		result, err := f(ctx, c)
+		result, err := f(ctx, newCopy(ctx, own, closing))
 		if err != nil {
 			return "", redactedError{err, own.URL}
 		}
@@ -161,18 +183,37 @@ func waitAWhile(closing *sync.WaitGroup) {
 // Copy is one function's way to the database in one run. All methods are safe for concurrent use.
 // What they return is closed after the run.
 type Copy struct {
-	// Number is the function's place among those that run at once, from 1; 0 for the invariant.
+	// Number is the function's place among those that run at once, from 1; 0 for the invariant and
+	// the service.
 	Number int
 
-	url   string
+	env explore.Copy
+
 	mu    sync.Mutex
 	sql   *sql.DB
 	nodes *cluster.Cluster // of sql
 	pool  *pgxpool.Pool
 }
 
+// newCopy returns a Copy that is closed when ctx ends. closing counts it until then.
+func newCopy(ctx context.Context, env explore.Copy, closing *sync.WaitGroup) *Copy {
+	c := &Copy{Number: env.Number, env: env}
+	closing.Add(1)
+	context.AfterFunc(ctx, func() {
+		defer closing.Done()
+		c.close()
+	})
+	return c
+}
+
+// ServiceURL returns the address of Explorer.Service, such as http://127.0.0.1:41234, or "".
+func (c *Copy) ServiceURL() string { return c.env.ServiceURL }
+
+// StubURL returns the address of the stub with that name, or "" if Explorer.Stubs has none.
+func (c *Copy) StubURL(name string) string { return c.env.StubURL(name) }
+
 // DSN returns the database's URL for any driver. It has one host, which is the copy's own.
-func (c *Copy) DSN() string { return c.url }
+func (c *Copy) DSN() string { return c.env.URL }
 
 // briefLife suits the driver to a life of milliseconds: no spare connections, and short pauses.
 const briefLife = "&min_idle=0&retry_base=100us"
@@ -182,7 +223,7 @@ func (c *Copy) SQL() *sql.DB {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.sql == nil {
-		cfg, err := driver.ParseConfig(c.url + briefLife)
+		cfg, err := driver.ParseConfig(c.env.URL + briefLife)
 		connector := driver.NewConnector(cfg)
 		if err == nil {
 			c.nodes, err = connector.Cluster()
@@ -200,7 +241,7 @@ func (c *Copy) Pool() *pgxpool.Pool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.pool == nil {
-		pool, err := pgxpool.New(context.Background(), c.url)
+		pool, err := pgxpool.New(context.Background(), c.env.URL)
 		if err != nil {
 			panic(err) // as in SQL
 		}
@@ -224,6 +265,9 @@ func (c *Copy) close() {
 
 // replayVariable has a token. For any but a test's first exploration its number and a colon come first.
 const replayVariable = "ANYWRITER_REPLAY"
+
+// onceVariable is 1 if a replay is to make only the run of its token.
+const onceVariable = "ANYWRITER_ONCE"
 
 // calls belongs to the process, because a test has no place for a count.
 var calls callCounts

@@ -24,3 +24,6 @@ func Environment(inherited []string, server string) []string {
 	return append(env, "PGHOST="+u.Hostname(), "PGPORT="+u.Port(), "PGUSER="+u.User.Username(),
 		"PGDATABASE="+strings.TrimPrefix(u.Path, "/"), "PGPASSWORD="+password, "PGSSLMODE=disable")
 }
+
+// SelectsDatabase reports whether Environment sets or removes the variable with that name.
+func SelectsDatabase(name string) bool { return elsewhere.MatchString(name + "=") }
