@@ -108,17 +108,23 @@ func (d template) derive(ctx context.Context, change func(*simnode.Sim) error) (
 
 // load makes the database that runs begin with, and lists its sequences.
 func (e *exploration) load(empty database) (sequences []sequence, err error) {
+	listSequences := func(sim *simnode.Sim) error {
+		return e.visit(sim, func(ctx context.Context, url string) (err error) {
+			sequences, err = sequencesOf(ctx, url)
+			return err
+		})
+	}
 	e.database, err = empty.derive(e.ctx, func(sim *simnode.Sim) error {
 		if e.Init != nil {
 			if err := e.visit(sim, e.Init); err != nil {
 				return err
 			}
 		}
-		return e.visit(sim, func(ctx context.Context, url string) (err error) {
-			sequences, err = sequencesOf(ctx, url)
-			return err
-		})
+		return listSequences(sim)
 	})
+	if err == nil && e.Service != nil { // the service may migrate the database when it starts
+		e.database, err = served{database: e.database, runner: e.runner}.derive(e.ctx, listSequences)
+	}
 	return sequences, err
 }
 

@@ -23,7 +23,8 @@ type exploration struct {
 	began    time.Time
 	runner   *runner.Runner
 	database database
-	ranges   []mask.Range // of the sequences that are moved in database
+	ranges   []mask.Range   // of the sequences that are moved in database
+	profile  runner.Profile // of Service
 	masks    *mask.Masks
 	oracle   *oracle.Oracle
 	phase    string
@@ -56,11 +57,6 @@ func (e *exploration) run() (err error) {
 			return err
 		}
 	}
-	e.runner = e.newRunner()
-	if err := e.runner.Open(); err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, e.runner.Close()) }()
 	var empty database = simulated{image: e.Image}
 	if e.Postgres != "" {
 		owner, failed := scratchdb.Open(e.ctx, e.Postgres, "explore")
@@ -70,6 +66,11 @@ func (e *exploration) run() (err error) {
 		defer func() { err = errors.Join(err, owner.Close(e.ctx)) }()
 		empty = template{owner: owner, name: cmp.Or(e.Template, scratchdb.DefaultTemplate)}
 	}
+	e.runner = e.newRunner()
+	if err := e.runner.Open(); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, e.runner.Close()) }()
 	sequences, err := e.load(empty)
 	if err != nil {
 		return err
@@ -77,7 +78,18 @@ func (e *exploration) run() (err error) {
 	if e.Once {
 		return e.runOnce(replay)
 	}
+	if e.Service != nil {
+		return e.exploreService(sequences, replay)
+	}
+	return e.explore(sequences, replay)
+}
+
+// explore makes the clean runs, and then the replay or the search.
+func (e *exploration) explore(sequences []sequence, replay record.Plan) error {
 	clean, err := e.prepare(sequences)
+	if err == nil {
+		err = e.checkServiceState()
+	}
 	if err != nil {
 		return err
 	}
@@ -106,6 +118,9 @@ func (e *exploration) newRunner() *runner.Runner {
 }
 
 func (e *exploration) newSubject() runner.Subject {
+	if e.Service != nil {
+		return e.newService()
+	}
 	if e.Processes {
 		return e.asWorker(runner.Process{})
 	}

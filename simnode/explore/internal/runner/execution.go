@@ -154,14 +154,14 @@ func (c *copyState) started() bool { return c.exited != nil }
 func (c *copyState) done() bool { return c.stopped && c.connections == 0 }
 
 // launch calls the program of a copy in a new goroutine; the mutex is held.
-func (e *execution) launch(c *copyState, env Env) {
+func (e *execution) launch(c *copyState, program Program, env Env) {
 	ctx, cancel := context.WithCancel(e.ctx)
 	exited := make(chan struct{})
 	c.cancel, c.exited, c.justStarted, c.lastEvent = cancel, exited, true, time.Now()
 	c.record.Status = record.Stopped
 	// Ends with the program, which stop cancels. A program that ignores its context is left behind.
 	go callsite.Label(ctx, e.label(c), func(ctx context.Context) {
-		call(ctx, e.Programs[c.number-1], env, func(end exit) {
+		call(ctx, program, env, func(end exit) {
 			defer close(exited)
 			e.mu.Lock()
 			defer e.mu.Unlock()

@@ -108,21 +108,6 @@ func (s *session) pass(sql string) {
 	}
 }
 
-// classify is record.ReadText. Each run asks for the same few texts several times.
-func (e *execution) classify(sql string) record.Text {
-	if text, ok := e.texts.Load(sql); ok {
-		return text.(record.Text)
-	}
-	text := record.ReadText(sql)
-	if e.textCount.Add(1) < maxCachedTexts {
-		e.texts.Store(sql, text)
-	}
-	return text
-}
-
-// maxCachedTexts bounds the memory for programs that put their values into their texts.
-const maxCachedTexts = 10_000
-
 // resume begins a step for the rest of a statement that has waited for another copy.
 func (e *execution) resume(s *session) {
 	if !s.blocked {

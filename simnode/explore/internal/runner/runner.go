@@ -159,3 +159,18 @@ func addressOf(sim *simnode.Sim) (url.URL, error) {
 	}
 	return *address, nil
 }
+
+// classify is record.ReadText. Each run asks for the same few texts several times.
+func (r *Runner) classify(sql string) record.Text {
+	if text, ok := r.texts.Load(sql); ok {
+		return text.(record.Text)
+	}
+	text := record.ReadText(sql)
+	if r.textCount.Add(1) < maxCachedTexts {
+		r.texts.Store(sql, text)
+	}
+	return text
+}
+
+// maxCachedTexts bounds the memory for programs that put their values into their texts.
+const maxCachedTexts = 10_000

@@ -47,7 +47,7 @@ func (Function) start(e *execution, c *copyState) {
 		c.connections += n
 		e.wake()
 	})
-	e.launch(c, e.env(e.address, port, c.number))
+	e.launch(c, e.Programs[c.number-1], e.env(e.address, port, c.number))
 }
 
 func (Function) owner(e *execution, client hook.Session, _ record.Text) *copyState {

@@ -1,0 +1,215 @@
+package runner
+
+import (
+	"context"
+	"regexp"
+	"sync"
+	"time"
+
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/hook"
+)
+
+// A service sends statements of its own, such as those of pollers and heartbeats. If they ran during
+// a run, the rows would depend on timers. So the backgroundGate holds them until the run has ended,
+// unless a request seems to wait for them.
+
+// gateMode is what the backgroundGate does with a statement outside a transaction.
+type gateMode uint8
+
+const (
+	// modeBooting passes all statements and learns nothing. The service doesn't listen yet.
+	modeBooting gateMode = iota
+	// modeStarted and modeIdle pass all statements, which are background statements.
+	modeStarted
+	modeIdle
+	// modeResetting holds all statements, which are background statements.
+	modeResetting
+	// modeRunning holds the known background statements. All others are a request's.
+	modeRunning
+	// modeYielding is modeRunning, but holds nothing until a request sends a statement.
+	modeYielding
+)
+
+// backgroundGate tells the background statements of one process from those of its requests.
+type backgroundGate struct {
+	profile  *Profile
+	classify func(sql string) record.Text
+
+	mu       sync.Mutex
+	mode     gateMode
+	sessions map[uint32]*pooledSession // by PID
+	released chan struct{}             // closed and replaced when the held statements may run
+	changed  chan struct{}             // gets a value when a session becomes idle; has room for one
+	// shapes has the statements that the process has sent, and lastNew is when one was last added.
+	shapes      map[uint32]bool
+	lastNew     time.Time
+	lastArrival time.Time
+}
+
+// pooledSession is a session of the service.
+type pooledSession struct {
+	// active is set during a statement or transaction, and assigned once its origin is known.
+	active, assigned bool
+	request          bool
+	// held is the statement that waits at the gate, and heldInRun is set if it has arrived during a run.
+	held      *record.Text
+	heldInRun bool
+	// longLived is set if its transaction has outlasted a wait for it.
+	longLived bool
+}
+
+func newBackgroundGate(profile *Profile, classify func(string) record.Text) *backgroundGate {
+	return &backgroundGate{
+		profile: profile, classify: classify, sessions: map[uint32]*pooledSession{}, shapes: map[uint32]bool{},
+		released: make(chan struct{}), changed: make(chan struct{}, 1), lastArrival: time.Now(),
+	}
+}
+
+// hooks must be installed before those of an execution.
+func (g *backgroundGate) hooks() hook.Set {
+	return hook.Set{
+		Arrive: g.arrive,
+		Idle: func(client hook.Session, status hook.Status) {
+			if status == hook.NoTransaction {
+				g.forget(client)
+			}
+		},
+		Close: func(client hook.Session, _ hook.End) { g.forget(client) },
+	}
+}
+
+// catalogRead matches what drivers and ORMs read on a new connection or for a cache.
+var catalogRead = regexp.MustCompile(`(?i)\b(from|join)\s+("?(pg_catalog|information_schema)"?\.|pg_(type|class|attribute|namespace|range)\b)`)
+
+func (g *backgroundGate) arrive(ctx context.Context, client hook.Session, sql string) {
+	text := g.classify(sql)
+	if client.Client != serviceClient || text.Role == record.Ping {
+		return
+	}
+	if released := g.admit(client.PID, sql, text); released != nil {
+		select {
+		case <-released:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// admit assigns a statement to a request or to the background. It returns nil if the statement may run.
+func (g *backgroundGate) admit(pid uint32, sql string, text record.Text) (released <-chan struct{}) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	s := g.sessions[pid]
+	if s == nil {
+		s = &pooledSession{}
+		g.sessions[pid] = s
+	}
+	if g.lastArrival = time.Now(); !g.shapes[text.Shape] {
+		g.shapes[text.Shape], g.lastNew = true, time.Now()
+	}
+	if s.active = true; s.assigned || text.Role == record.Reads && catalogRead.MatchString(sql) {
+		return nil
+	}
+	running := g.mode >= modeRunning
+	switch {
+	case g.mode == modeStarted:
+		g.profile.sawIdle(sql, text, originStartup)
+	case g.mode != modeBooting && !running:
+		g.profile.sawIdle(sql, text, originBackground)
+	}
+	s.request = running && !g.profile.isBackground(text.Shape)
+	// After a BEGIN that the background also sends, the next statement decides.
+	s.assigned = s.request || text.Role != record.Setup
+	switch {
+	case s.request:
+		g.mode = modeRunning
+	case s.assigned && (g.mode == modeResetting || g.mode == modeRunning):
+		s.held, s.heldInRun = &text, running
+		return g.released
+	}
+	return nil
+}
+
+func (g *backgroundGate) forget(client hook.Session) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	delete(g.sessions, client.PID)
+	select {
+	case g.changed <- struct{}{}:
+	default:
+	}
+}
+
+// isRequest reports whether the session's current statement is a request's.
+func (g *backgroundGate) isRequest(pid uint32) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.sessions[pid] != nil && g.sessions[pid].request
+}
+
+// setMode changes the mode. A mode that holds nothing releases the held statements.
+func (g *backgroundGate) setMode(mode gateMode) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.mode = mode; mode == modeResetting || mode == modeRunning {
+		return
+	}
+	for _, s := range g.sessions {
+		s.held = nil
+	}
+	close(g.released)
+	g.released = make(chan struct{})
+}
+
+// held reports whether any statement is held, and returns those that have arrived during the run.
+func (g *backgroundGate) held() (inRun []record.Text, any bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, s := range g.sessions {
+		if any = any || s.held != nil; s.held != nil && s.heldInRun {
+			inRun = append(inRun, *s.held)
+		}
+	}
+	return inRun, any
+}
+
+// times returns when the last statement has arrived, and the last one of a new shape.
+func (g *backgroundGate) times() (last, lastNew time.Time) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.lastArrival, g.lastNew
+}
+
+// drainTimeout is how long a reset waits for a background transaction. A longer one probably holds
+// only an advisory lock.
+const drainTimeout = time.Second
+
+// drain lets the held statements run, holds all later ones, and waits until none is in progress.
+func (g *backgroundGate) drain(ctx context.Context) {
+	g.setMode(modeIdle)
+	g.setMode(modeResetting)
+	timeout := time.NewTimer(drainTimeout)
+	defer timeout.Stop()
+	for expired := false; g.anyActive(expired); {
+		select {
+		case <-g.changed:
+		case <-time.After(tick): // a session becomes held without a signal
+		case <-timeout.C:
+			expired = true
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// anyActive reports whether drain has to wait. With giveUp it marks the active sessions as long-lived.
+func (g *backgroundGate) anyActive(giveUp bool) (active bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, s := range g.sessions {
+		if s.active && s.held == nil && !s.longLived {
+			s.longLived, active = giveUp, !giveUp
+		}
+	}
+	return active
+}

@@ -1,0 +1,250 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/anywriter/anywriter/simnode"
+	"github.com/anywriter/anywriter/simnode/explore/internal/callsite"
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/hook"
+)
+
+// serviceClient is hook.Session.Client for the sessions of a service.
+const serviceClient = "service"
+
+// serviceProcess is one start of a service, with the cluster that it uses until it ends.
+type serviceProcess struct {
+	sim      *simnode.Sim
+	closeSim func() error
+	admin    *pgx.Conn // resets the database
+	gate     *backgroundGate
+	port     *port // of the database
+	url      string
+	started  time.Time
+
+	cancel     context.CancelFunc // stops the service
+	disconnect func()             // resets its connections and waits for their sessions
+	exited     chan struct{}      // closed when the service has returned; exit may be read then
+	exit       exit
+
+	// restored is the snapshot that the database was last reset to.
+	restored *Snapshot
+	// runs counts the runs that the process has served, and faultedRuns those with a fault.
+	runs, faultedRuns int
+
+	mu            sync.Mutex
+	changedTables map[string]bool // since the last reset; only on the simulated storage
+	schemaChanged bool
+}
+
+// startService starts a cluster and the service, and waits until the service listens on httpPort.
+func startService(ctx context.Context, r *Runner, s *Service, source Source) (_ *serviceProcess, err error) {
+	p := &serviceProcess{gate: newBackgroundGate(s.Profile, r.classify), changedTables: map[string]bool{}, started: time.Now()}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, p.stop())
+		}
+	}()
+	if p.sim, p.closeSim, err = source.Start(ctx); err != nil {
+		return nil, err
+	}
+	address, err := addressOf(p.sim)
+	if err != nil {
+		return nil, err
+	}
+	cfg, err := pgx.ParseConfig(p.sim.DSN())
+	if err != nil {
+		return nil, err
+	}
+	cfg.DialFunc, cfg.DefaultQueryExecMode = p.sim.Dial, pgx.QueryExecModeExec
+	cfg.LookupFunc = func(_ context.Context, host string) ([]string, error) { return []string{host}, nil }
+	if p.admin, err = pgx.ConnectConfig(ctx, cfg); err != nil {
+		return nil, err
+	}
+	if p.port, err = openPort(); err != nil {
+		return nil, err
+	}
+	p.sim.Intercept(p.gate.hooks())
+	if source.Simulated() {
+		p.sim.Intercept(hook.Set{Detailed: true, AfterCommit: p.committed})
+	}
+	sessionCtx, cancelSessions := context.WithCancel(context.WithoutCancel(ctx)) // they outlive this run
+	closePort := p.port.admit(sessionCtx, p.sim.Node(1), serviceClient, func(int) {})
+	p.disconnect = func() {
+		cancelSessions()
+		closePort()
+	}
+
+	env := r.env(address, p.port, 0)
+	env.ServiceURL = "http://" + net.JoinHostPort("127.0.0.1", s.httpPort)
+	serviceCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	p.cancel, p.exited = cancel, make(chan struct{})
+	// Ends with the service, which stop cancels. A service that ignores its context is left behind.
+	go callsite.Label(serviceCtx, r.ports[0].address(), func(ctx context.Context) {
+		call(ctx, s.Program, env, func(end exit) {
+			p.exit = end
+			close(p.exited)
+		})
+	})
+	return p, p.waitUntilListening(ctx, s.httpPort, r.Timeout)
+}
+
+// waitUntilListening waits for as long as the service sends statements, as it does for migrations.
+func (p *serviceProcess) waitUntilListening(ctx context.Context, httpPort string, timeout time.Duration) error {
+	for {
+		for _, host := range []string{"127.0.0.1", "::1"} { // "localhost" may be either
+			address := net.JoinHostPort(host, httpPort)
+			if conn, err := net.DialTimeout("tcp", address, timeout); err == nil {
+				p.url = "http://" + address
+				return conn.Close()
+			}
+		}
+		last, _ := p.gate.times()
+		if time.Since(last) > timeout || time.Since(p.started) > timeoutsPerRun*timeout {
+			err := fmt.Errorf("the service never listens on its port %s: it was stopped after %v", httpPort, time.Since(p.started).Round(time.Second))
+			if p.stopService(); p.hasExited() && p.exit.err != nil && !errors.Is(p.exit.err, context.Canceled) {
+				err = fmt.Errorf("%w (%w)", err, p.exit.err)
+			}
+			return err
+		}
+		if err := p.sleep(ctx, tick); err != nil {
+			return err
+		}
+	}
+}
+
+// sleep waits between runs. It returns an error if the service ends meanwhile.
+func (p *serviceProcess) sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-p.exited:
+		return fmt.Errorf("the service has ended without a request: %w", p.exitError())
+	}
+}
+
+// settle waits until the service has sent no statement of a new shape for a while.
+func (p *serviceProcess) settle(ctx context.Context, quiet, limit time.Duration) error {
+	p.gate.setMode(modeStarted)
+	began := time.Now()
+	for wait := quiet / 2; wait > 0 && time.Since(began) < limit; {
+		if err := p.sleep(ctx, wait); err != nil {
+			return err
+		}
+		_, lastNew := p.gate.times()
+		wait = quiet/2 - time.Since(lastNew)
+	}
+	p.gate.setMode(modeIdle)
+	return p.sleep(ctx, quiet/2)
+}
+
+func (p *serviceProcess) hasExited() bool {
+	select {
+	case <-p.exited:
+		return true
+	default:
+		return false
+	}
+}
+
+// exitError says why the service has ended. It may be called only after hasExited.
+func (p *serviceProcess) exitError() error {
+	if p.exit.err == nil {
+		return errors.New("it has returned without an error")
+	}
+	return p.exit.err
+}
+
+func (p *serviceProcess) committed(client hook.Session, commit hook.Commit) hook.Action {
+	if client.PID == p.admin.PgConn().PID() {
+		return hook.Action{}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.schemaChanged = p.schemaChanged || commit.Schema
+	for _, change := range commit.Changes {
+		p.changedTables[change.Table.Name] = true
+	}
+	return hook.Action{}
+}
+
+// errSchemaChanged says that a Snapshot can't undo what has happened to the database.
+var errSchemaChanged = errors.New("the service has changed the schema")
+
+// reset gives the database the rows of source, and leaves the gate holding all statements.
+func (p *serviceProcess) reset(ctx context.Context, source ServiceSource, timeout time.Duration) error {
+	p.gate.drain(ctx)
+	p.mu.Lock()
+	tables, useDump := p.changedTables, p.schemaChanged || !source.Simulated()
+	p.changedTables, p.schemaChanged = map[string]bool{}, false
+	p.mu.Unlock()
+	snapshot := source.Snapshot()
+	if snapshot == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeoutsPerRun*timeout)
+	defer cancel()
+	if useDump { // a commit of a temporary table also changes the schema, and needs no new process
+		dump, err := p.sim.Dump(ctx, p.admin.Config().Database)
+		if err != nil {
+			return err
+		}
+		changes := record.Dumped(dump)
+		changes.Merge(source.Rows(), -1)
+		for _, row := range changes {
+			tables[row.Table.Name] = true
+		}
+		if tables[record.SchemaTable] && p.runs > 0 {
+			return errSchemaChanged
+		}
+	}
+	names := slices.Sorted(maps.Keys(tables))
+	if p.restored != snapshot {
+		p.restored, names = snapshot, snapshot.tableNames()
+	}
+	if err := snapshot.restore(ctx, p.admin, names); err != nil {
+		return fmt.Errorf("resetting the database under the service: %w", err)
+	}
+	return nil
+}
+
+// stopService ends the service, and waits a limited time for it.
+func (p *serviceProcess) stopService() {
+	if p.cancel == nil {
+		return
+	}
+	p.cancel()
+	p.disconnect()
+	select {
+	case <-p.exited:
+	case <-time.After(stopTimeout):
+	}
+}
+
+// stop ends the service and its cluster.
+func (p *serviceProcess) stop() error {
+	p.stopService()
+	if p.port != nil {
+		p.port.close()
+	}
+	if p.admin != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
+		defer cancel()
+		_ = p.admin.Close(ctx) // the end of the cluster ends the session in any case
+	}
+	if p.closeSim == nil {
+		return nil
+	}
+	return p.closeSim()
+}

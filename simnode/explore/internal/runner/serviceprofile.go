@@ -1,0 +1,199 @@
+package runner
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+)
+
+// origin says why a service sends the statements of one shape.
+type origin uint8
+
+const (
+	originUnknown origin = iota
+	// originFirstRequest is a statement that only the first request of a process has sent so far.
+	originFirstRequest
+	// originUnconfirmed is a statement that has arrived during one run. It may be a slow poller's.
+	originUnconfirmed
+	originRequest
+	// originStartup is a statement that has arrived without a request, but only just after the start.
+	originStartup
+	originBackground
+)
+
+// transition is two statements that a request has sent one after the other, by their shapes.
+type transition struct {
+	previous, next uint32
+	// parallel is set if the previous statement was still in progress.
+	parallel bool
+}
+
+// lastStatement is how a request's statements have ended.
+type lastStatement struct {
+	shape  uint32
+	nth    int
+	fault  record.FaultKind
+	status record.Status
+}
+
+// Profile is what has been learned about a service. It outlives the service's processes, and the
+// Runners of one exploration share it. The zero value is ready, and is safe for concurrent use.
+type Profile struct {
+	mu          sync.Mutex
+	origins     map[uint32]origin // by shape
+	idleSQL     map[uint32]string // an example of each statement that has arrived without a request
+	transitions map[transition]bool
+	// endings has the last statements after which a request has sent nothing more.
+	endings map[lastStatement]bool
+	// leftoverDelay is the longest pause before a statement that has followed the response.
+	leftoverDelay time.Duration
+	// needsBackground is set if a request has waited for a background statement.
+	needsBackground bool
+	// firstRun is the first run of the first process, and repeatable is set if its first request has
+	// succeeded again on a process that had served requests before.
+	firstRun   *record.Run
+	repeatable bool
+	restarts   bool
+	// repetitions is, by plan, how many runs with a fault a process had seen when it stopped working.
+	repetitions map[string]int
+}
+
+// lock locks the profile until the returned function is called.
+func (p *Profile) lock() (unlock func()) {
+	p.mu.Lock()
+	if p.origins == nil {
+		p.origins, p.idleSQL, p.transitions = map[uint32]origin{}, map[uint32]string{}, map[transition]bool{}
+		p.endings, p.repetitions = map[lastStatement]bool{}, map[string]int{}
+	}
+	return p.mu.Unlock
+}
+
+// RestartForEachRun gives each later run a new process.
+func (p *Profile) RestartForEachRun() {
+	defer p.lock()()
+	p.restarts = true
+}
+
+// Restarts reports whether each run gets a new process.
+func (p *Profile) Restarts() bool {
+	defer p.lock()()
+	return p.restarts
+}
+
+// Repeat makes each later run of a plan repeat, up to n times, until the service stops working.
+func (p *Profile) Repeat(plan record.Plan, n int) {
+	defer p.lock()()
+	p.repetitions[plan.Token()] = max(p.repetitions[plan.Token()], n)
+}
+
+// FirstRun returns the first run of the first process, or nil.
+func (p *Profile) FirstRun() *record.Run {
+	defer p.lock()()
+	return p.firstRun
+}
+
+// OnlyInFirstRequest reports whether only the first request of a process sends a statement, as for a
+// lazy initialization. A plan with a fault at that statement gets a new process.
+func (p *Profile) OnlyInFirstRequest(st *record.Statement) bool {
+	defer p.lock()()
+	return !p.restarts && p.origins[st.Shape] == originFirstRequest
+}
+
+// Background returns an example of each statement that the service keeps sending without a request.
+func (p *Profile) Background() (sql []string) {
+	defer p.lock()()
+	for _, shape := range slices.Sorted(maps.Keys(p.idleSQL)) {
+		if p.origins[shape] == originBackground {
+			sql = append(sql, p.idleSQL[shape])
+		}
+	}
+	return sql
+}
+
+// needsNewProcess reports whether a plan must meet a process that has served no request.
+func (p *Profile) needsNewProcess(plan record.Plan) bool {
+	defer p.lock()()
+	return p.restarts || p.firstRun == nil ||
+		slices.ContainsFunc(plan.Faults, func(f record.Fault) bool { return p.origins[f.At.Shape] == originFirstRequest })
+}
+
+func (p *Profile) isBackground(shape uint32) bool {
+	defer p.lock()()
+	return p.origins[shape] >= originStartup
+}
+
+// sawIdle notes a statement that has arrived without a request.
+func (p *Profile) sawIdle(sql string, text record.Text, o origin) {
+	defer p.lock()()
+	// A request's BEGIN can't be told from a poller's.
+	if p.origins[text.Shape] != originRequest || text.Role == record.Setup {
+		p.origins[text.Shape] = max(p.origins[text.Shape], o)
+	}
+	if text.Role != record.Setup {
+		p.idleSQL[text.Shape] = sql
+	}
+}
+
+// sawBlocking notes background statements for which a request seems to have waited. Such a statement
+// may hold the pool's only connection, or the request may have sent it. It is taken for the request's
+// where a mistake would raise no alarm, and the result reports whether any was.
+func (p *Profile) sawBlocking(held []record.Text) (reassigned bool) {
+	defer p.lock()()
+	for _, text := range held {
+		if o := p.origins[text.Shape]; o == originStartup || o == originBackground && text.Role == record.Reads {
+			p.origins[text.Shape], reassigned = originRequest, true
+		}
+	}
+	p.needsBackground = p.needsBackground || !reassigned
+	return reassigned
+}
+
+// learn takes the statements of a run, and reports whether the run has to be repeated. A statement
+// that is new belongs to a request only if it comes again.
+func (p *Profile) learn(run *record.Run, firstOfProcess bool) (repeat bool) {
+	defer p.lock()()
+	sent := map[uint32]bool{}
+	for _, st := range run.Statements {
+		sent[st.Shape] = true
+	}
+	for shape := range sent {
+		switch o := p.origins[shape]; {
+		case o == originUnknown && firstOfProcess:
+			p.origins[shape] = originFirstRequest
+		case o == originUnknown:
+			p.origins[shape], repeat = originUnconfirmed, true
+		case o <= originUnconfirmed && !firstOfProcess:
+			p.origins[shape] = originRequest
+		}
+	}
+	if p.firstRun == nil {
+		p.firstRun = run
+	}
+	p.repeatable = p.repeatable || !firstOfProcess && len(run.Plan.Faults) == 0 && run.Copies[0].Status == record.Succeeded
+	return repeat
+}
+
+// sawOnce takes the statements of a run that its repetition hasn't confirmed for background statements.
+func (p *Profile) sawOnce(run *record.Run) {
+	defer p.lock()()
+	var setup []uint32
+	for _, st := range run.Statements {
+		if st.Role == record.Setup {
+			setup = append(setup, st.Shape)
+		}
+		if p.origins[st.Shape] != originUnconfirmed {
+			continue
+		}
+		switch {
+		case st.Role != record.Reads && st.Role != record.Works: // it only begins or ends a transaction
+			p.origins[st.Shape] = originRequest
+		case st.Autocommit:
+			p.origins[st.Shape] = originBackground
+		case len(setup) > 0: // a transaction that a request has begun would stay the request's
+			p.origins[st.Shape], p.origins[setup[len(setup)-1]] = originBackground, originBackground
+		}
+	}
+}

@@ -1,0 +1,102 @@
+package explore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode"
+	"github.com/anywriter/anywriter/simnode/explore/internal/explain"
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
+	"github.com/anywriter/anywriter/simnode/explore/report"
+)
+
+func (e *exploration) newService() *runner.Service {
+	return &runner.Service{Retry: e.Retry, Profile: &e.profile, Program: func(ctx context.Context, env runner.Env) (string, error) {
+		return "", e.Service(ctx, copyOf(env))
+	}}
+}
+
+// served is the database under a running service. The embedded database is the one that the service
+// starts on, before its own migrations.
+type served struct {
+	database
+	initial  record.Delta
+	snapshot *runner.Snapshot
+	runner   *runner.Runner
+}
+
+func (d served) Rows() record.Delta { return d.initial }
+
+func (d served) Snapshot() *runner.Snapshot { return d.snapshot }
+
+func (d served) derive(ctx context.Context, change func(*simnode.Sim) error) (_ database, err error) {
+	var after rows
+	d.snapshot, err = d.runner.Subject.(*runner.Service).Modify(ctx, d.runner, d, func(sim *simnode.Sim) error {
+		address, err := url.Parse(sim.DSN())
+		if err == nil {
+			after, err = changed(ctx, sim, strings.TrimPrefix(address.Path, "/"), change)
+		}
+		return err
+	})
+	d.initial = after.initial
+	return d, err
+}
+
+// refreshService gives the next run a new process of the service, if there is a service.
+func (e *exploration) refreshService() error {
+	if s, ok := e.runner.Subject.(*runner.Service); ok {
+		return s.Refresh()
+	}
+	return nil
+}
+
+// errServiceHasState says that a number varies between the clean runs of one process.
+var errServiceHasState = fmt.Errorf("%w: a number varies", errNotRepeatable)
+
+// maxLeakRepetitions is how often a replay repeats its fault to use up a pool. Few pools are larger.
+const maxLeakRepetitions = 100
+
+// exploreService explores the requests to one process of the service. If the runs differ, it looks
+// for a slow poller as the cause, and then gives each run a process of its own.
+func (e *exploration) exploreService(sequences []sequence, replay record.Plan) error {
+	service, start := e.runner.Subject.(*runner.Service), e.database
+	err := e.explore(sequences, replay)
+	for observed := false; errors.Is(err, errNotRepeatable) && !e.profile.Restarts(); observed = true {
+		found := false
+		if !observed {
+			if found, err = service.Observe(e.ctx); err != nil {
+				return err
+			}
+		}
+		if !found {
+			e.profile.RestartForEachRun()
+		}
+		e.database, e.ranges, e.report = start, nil, report.Report{Version: report.Version, Orders: 1, Runs: e.report.Runs}
+		err = e.explore(sequences, replay)
+	}
+	if err == nil && e.Replay != "" && e.report.Finding == nil && len(replay.Faults) > 0 && !e.profile.Restarts() {
+		e.profile.Repeat(replay, maxLeakRepetitions)
+		e.report.Notes = nil
+		err = e.replay(replay)
+	}
+	if e.profile.Restarts() {
+		e.report.Notes = append(e.report.Notes, "The service keeps state that makes runs differ, so it was restarted for each run.")
+	}
+	if background := e.profile.Background(); background != nil {
+		e.report.Notes = append(e.report.Notes, fmt.Sprintf("The service sends statements without a request, such as %q. They meet no fault, and their writes aren't compared.",
+			explain.Short(background[0])))
+	}
+	return err
+}
+
+// checkServiceState returns errServiceHasState if restarts of the service may make a varying number stable.
+func (e *exploration) checkServiceState() error {
+	if e.Service != nil && !e.profile.Restarts() && e.masks.Blind() != nil {
+		return errServiceHasState
+	}
+	return nil
+}
