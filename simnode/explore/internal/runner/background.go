@@ -40,7 +40,7 @@ type backgroundGate struct {
 	mode     gateMode
 	sessions map[uint32]*pooledSession // by PID
 	released chan struct{}             // closed and replaced when the held statements may run
-	changed  chan struct{}             // gets a value when a session becomes idle; has room for one
+	changed  chan struct{}             // gets a value when a session becomes idle or held; has room for one
 	// shapes has the statements that the process has sent, and lastNew is when one was last added.
 	shapes      map[uint32]bool
 	lastNew     time.Time
@@ -125,6 +125,7 @@ func (g *backgroundGate) admit(pid uint32, sql string, text record.Text) (releas
 		g.mode = modeRunning
 	case s.assigned && (g.mode == modeResetting || g.mode == modeRunning):
 		s.held, s.heldInRun = &text, running
+		g.signal()
 		return g.released
 	}
 	return nil
@@ -134,6 +135,10 @@ func (g *backgroundGate) forget(client hook.Session) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	delete(g.sessions, client.PID)
+	g.signal()
+}
+
+func (g *backgroundGate) signal() {
 	select {
 	case g.changed <- struct{}{}:
 	default:
@@ -161,16 +166,19 @@ func (g *backgroundGate) setMode(mode gateMode) {
 	g.released = make(chan struct{})
 }
 
-// held reports whether any statement is held, and returns those that have arrived during the run.
-func (g *backgroundGate) held() (inRun []record.Text, any bool) {
+// held returns the held statements that have arrived during the run, and the number of all held ones.
+func (g *backgroundGate) held() (inRun []record.Text, total int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, s := range g.sessions {
-		if any = any || s.held != nil; s.held != nil && s.heldInRun {
+		if s.held == nil {
+			continue
+		}
+		if total++; s.heldInRun {
 			inRun = append(inRun, *s.held)
 		}
 	}
-	return inRun, any
+	return inRun, total
 }
 
 // times returns when the last statement has arrived, and the last one of a new shape.
@@ -186,18 +194,26 @@ const drainTimeout = time.Second
 
 // drain lets the held statements run, holds all later ones, and waits until none is in progress.
 func (g *backgroundGate) drain(ctx context.Context) {
-	g.setMode(modeIdle)
-	g.setMode(modeResetting)
-	timeout := time.NewTimer(drainTimeout)
-	defer timeout.Stop()
-	for expired := false; g.anyActive(expired); {
+	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
+	defer cancel()
+	for backlog := true; backlog; {
+		// A poller that doesn't wait for its last statement may have more waiting for a connection.
+		_, held := g.held()
+		backlog = held > 1 && ctx.Err() == nil
+		g.setMode(modeIdle)
+		if backlog {
+			g.waitUntilInactive(ctx)
+		}
+		g.setMode(modeResetting)
+		g.waitUntilInactive(ctx)
+	}
+}
+
+func (g *backgroundGate) waitUntilInactive(ctx context.Context) {
+	for g.anyActive(ctx.Err() != nil) {
 		select {
 		case <-g.changed:
-		case <-time.After(tick): // a session becomes held without a signal
-		case <-timeout.C:
-			expired = true
 		case <-ctx.Done():
-			return
 		}
 	}
 }

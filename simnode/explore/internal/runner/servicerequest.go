@@ -140,14 +140,8 @@ func (s *Service) finished(e *execution, c *copyState) bool {
 	if s.process.hasExited() {
 		return !c.returned.IsZero()
 	}
-	if e.hasStatementInProgress(c) {
-		if c == e.current && len(c.gates) == 0 { // it may wait for a background session's advisory lock
-			s.yieldIfSilent(c)
-		}
-		return false
-	}
-	if c.returned.IsZero() {
-		if c == e.current {
+	if c.returned.IsZero() || e.hasStatementInProgress(c) {
+		if c == e.current && len(c.gates) == 0 {
 			s.yieldIfSilent(c)
 		}
 		return false
@@ -185,14 +179,14 @@ func (s *Service) leftoverWait(ending lastStatement) time.Duration {
 
 // yieldIfSilent lets the held background statements run if a request seems to wait for them.
 func (s *Service) yieldIfSilent(c *copyState) {
-	inRun, any := s.process.gate.held()
+	inRun, held := s.process.gate.held()
 	limit := yieldAfter
 	unlock := s.Profile.lock()
 	if s.Profile.needsBackground {
 		limit = knownYieldAfter
 	}
 	unlock()
-	if any && time.Since(c.lastEvent) > limit {
+	if held > 0 && time.Since(c.lastEvent) > limit {
 		s.requests.blocking, s.requests.yielded = append(s.requests.blocking, inRun...), true
 		s.process.gate.setMode(modeYielding)
 	}
