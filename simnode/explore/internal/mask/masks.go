@@ -57,6 +57,8 @@ type Outcome struct {
 	// Began is when the run began.
 	Began time.Time
 	Rows  record.Delta
+	// Commits are those that have led to Rows. nil means one commit.
+	Commits []record.Commit
 	// Results has the results that count, by the number of the copy.
 	Results map[int]string
 }
