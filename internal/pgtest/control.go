@@ -181,7 +181,7 @@ func standsStill(pid int) bool {
 	return !ok || state == 'T' || state == 't' || state == 'Z' || state == 'X'
 }
 
-// gone tells whether a process has ended, also if nobody has waited for it.
+// gone tells whether a process has ended, also if it is a zombie.
 func gone(pid int) bool {
 	state, ok := processState(pid)
 	return !alive(pid) || ok && (state == 'Z' || state == 'X')

@@ -25,7 +25,7 @@ import (
 const startTimeout = 60 * time.Second
 
 // portAttempts is how many ports are tried: between the choice of a free port
-// and the server's bind, somebody else may take it.
+// and the server's bind, another process may take it.
 const portAttempts = 5
 
 // Options are what a server can be started with. The zero value is a server

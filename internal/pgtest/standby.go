@@ -100,7 +100,7 @@ func (s *Server) queryValue(ctx context.Context, sql string) (value string, err 
 	return value, errors.Join(result.Err, conn.Close(ctx))
 }
 
-// writeHBA says who may connect.
+// writeHBA writes pg_hba.conf.
 func (s *Server) writeHBA() error {
 	method := "trust"
 	if s.opts.Password != "" {

@@ -28,14 +28,14 @@ type Set struct {
 	Arrive func(ctx context.Context, s Session, sql string)
 	// Before decides what happens to a statement that is about to run.
 	Before func(context.Context, Statement) Action
-	// After is called when a statement has ended in any way, before its client hears of it. A
+	// After is called when a statement has ended in any way, before its client gets the result. A
 	// Parse or Bind that fails counts as a statement too, without a call of Before. The commit of
 	// an autocommit Query comes before After; that of an Execute comes later, with its Sync.
 	After func(Statement, Result)
 	// Idle is called when the session has answered a Query, a Sync or a Flush, before the answer
 	// is sent.
 	Idle func(Session, Status)
-	// Wait is called when the session has begun to wait for a lock. Sim.Locks tells who waits now.
+	// Wait is called when the session has begun to wait for a lock. Sim.Locks reports the waits.
 	// It isn't called in front of a PostgreSQL server.
 	Wait func(Session)
 
@@ -43,7 +43,7 @@ type Set struct {
 	// is about to commit. Code and CutBefore roll it back.
 	BeforeCommit func(context.Context, Session) Action
 	// AfterCommit is called when such a commit is decided, or when a deferred check has refused it,
-	// before its client hears of it. Of the answer only CutAfter and its CutMode count.
+	// before its client gets the result. Only CutAfter and its CutMode count in the Action.
 	AfterCommit func(Session, Commit) Action
 }
 
@@ -163,7 +163,7 @@ const (
 	NoCut Cut = iota
 	// CutBefore: the statement doesn't run.
 	CutBefore
-	// CutAfter: the statement runs, and commits if it is autocommit. The client hears nothing of it.
+	// CutAfter: the statement runs, and commits if it is autocommit. The client gets no result.
 	CutAfter
 	// CutWithin is CutAfter, but the client gets the first Action.Rows rows of the result.
 	CutWithin

@@ -44,13 +44,13 @@ func (r *relayed) answerAdminSQL(m *message) (done bool, err error) {
 	}
 	if m.kind == 'Q' {
 		if lead, rest := r.client.AdminSQL.Lead(m.body()); lead != "" {
-			return r.leadUpTo(m, lead, rest)
+			return r.runLeadingCommands(m, lead, rest)
 		}
 	}
 	var said []byte
 	var rest string
 	refusal := r.while(func(ctx context.Context) (err error) {
-		said, rest, err = r.client.AdminSQL.Answer(ctx, m.kind, m.body(), r.standing.status, r.superuser.Load())
+		said, rest, err = r.client.AdminSQL.Answer(ctx, m.kind, m.body(), r.txState.status, r.superuser.Load())
 		return err
 	})
 	if r.muted.Load() != nil {
@@ -60,7 +60,7 @@ func (r *relayed) answerAdminSQL(m *message) (done bool, err error) {
 	r.out.writeMessages(said)
 	r.writing.Unlock()
 	switch {
-	case r.ends(refusal):
+	case r.endsSession(refusal):
 		return true, refusal
 	case refusal != nil:
 		return true, r.refuse(m, refusal)
@@ -75,14 +75,14 @@ func (r *relayed) answerAdminSQL(m *message) (done bool, err error) {
 	return m.raw == nil, nil
 }
 
-// leadUpTo passes the commands before a control statement on as a Query of their own. Unless they
+// runLeadingCommands passes the commands before a control statement on as a Query of their own. Unless they
 // fail, it then handles the rest as answerAdminSQL does.
-func (r *relayed) leadUpTo(m *message, lead, rest string) (done bool, err error) {
-	if r.midway || stmtclass.Classify(lead).CopyIn {
+func (r *relayed) runLeadingCommands(m *message, lead, rest string) (done bool, err error) {
+	if r.unsynced || stmtclass.Classify(lead).CopyIn {
 		return true, r.refuse(m, sqlerr.New("0A000", "a statement that names the schema simnode needs a query string of its own here"))
 	}
 	r.interim.Store(true)
-	r.erred.Store(false)
+	r.sentError.Store(false)
 	if err = r.request(&message{kind: 'Q', raw: encode(&pgproto3.Query{String: lead})}); err == nil {
 		_, err = r.drain()
 	}
@@ -92,7 +92,7 @@ func (r *relayed) leadUpTo(m *message, lead, rest string) (done bool, err error)
 		return true, err
 	case r.muted.Load() != nil:
 		return true, seam.ErrCut
-	case r.erred.Load():
+	case r.sentError.Load():
 		m.kind, m.raw = 'S', encode(&pgproto3.Sync{})
 		return false, nil
 	}
@@ -100,17 +100,17 @@ func (r *relayed) leadUpTo(m *message, lead, rest string) (done bool, err error)
 	return r.answerAdminSQL(m)
 }
 
-// spares reports whether the client doesn't get a message of this kind, and notes an error for leadUpTo.
-func (r *relayed) spares(kind byte) bool {
+// suppresses reports whether the client doesn't get a message of this kind, and notes an error for runLeadingCommands.
+func (r *relayed) suppresses(kind byte) bool {
 	if kind == 'E' {
-		r.erred.Store(true)
+		r.sentError.Store(true)
 	}
 	return kind == 'Z' && r.interim.Load()
 }
 
 // concludeAdminSQL carries out the faults that wait for the end of an exchange, if m has ended one.
 func (r *relayed) concludeAdminSQL(m *message) error {
-	if m.raw == nil || r.midway || !r.client.AdminSQL.Due() {
+	if m.raw == nil || r.unsynced || !r.client.AdminSQL.Due() {
 		return nil
 	}
 	return r.client.AdminSQL.Conclude(r.ctx, func() error {

@@ -17,17 +17,17 @@ var lastAnswers = [256]string{'P': "1", 'B': "2", 'C': "3", 'D': "Tn", 'E': "CIs
 // follow matches an answer of the server with the client's message, and tells the seam what has
 // ended. held is set if relay has yet to decide about the end of the exchange.
 func (r *relayed) follow(m *message, held bool) {
-	it := r.agenda.head()
+	it := r.pendingQueue.head()
 	if it.kind == 0 {
 		return
 	}
 	note(it.call, m)
 	r.sampler.observe(it, m)
-	// The client hears the end of a Query only after the seam, which hears it at ReadyForQuery.
-	r.withheld.Store(it.call != nil && asks(it.kind) && (m.kind == 'C' || m.kind == 'E'))
+	// The client gets the end of a Query only after the After hook, which runs at ReadyForQuery.
+	r.withheld.Store(it.call != nil && expectsResponse(it.kind) && (m.kind == 'C' || m.kind == 'E'))
 	switch {
 	case m.kind == 'G':
-		r.agenda.copyBegins()
+		r.pendingQueue.copyBegins()
 	case m.kind == 't' && it.types != nil:
 		var types pgproto3.ParameterDescription
 		if types.Decode(m.body()) == nil {
@@ -35,13 +35,13 @@ func (r *relayed) follow(m *message, held bool) {
 		}
 	case m.kind == 'Z':
 		r.followReady(it, m.raw[5], held)
-	case asks(it.kind):
+	case expectsResponse(it.kind):
 	case m.kind == 'E':
 		r.followError(it)
 	case strings.IndexByte(lastAnswers[it.kind], m.kind) >= 0:
 		r.after(it.call, nil)
-		if r.standing.implicit = true; m.kind == 'C' {
-			r.standing.completed(it.sql, m.body())
+		if r.txState.implicit = true; m.kind == 'C' {
+			r.txState.completed(it.sql, m.body())
 		}
 		r.advance()
 	}
@@ -63,10 +63,10 @@ func (r *relayed) followError(it item) {
 	r.early.Store(false)
 	if it.call != nil {
 		it.call.Runs = true
-		r.standing.stamp(it.call)
+		r.txState.fillCall(it.call)
 	}
-	r.standing.failed(it.kind == 'E' && classify(it.sql, true) == commits)
-	if r.agenda.fail() {
+	r.txState.failed(it.kind == 'E' && classify(it.sql, true) == commits)
+	if r.pendingQueue.fail() {
 		r.withheld.Store(it.call != nil)
 		return
 	}
@@ -76,7 +76,7 @@ func (r *relayed) followError(it item) {
 
 // advance goes on to the next message that the server answers.
 func (r *relayed) advance() {
-	for r.agenda.pop() == 'H' {
+	for r.pendingQueue.pop() == 'H' {
 		r.flushed()
 	}
 }
@@ -84,14 +84,14 @@ func (r *relayed) advance() {
 // flushed tells the seam that a Flush is answered.
 func (r *relayed) flushed() {
 	if r.muted.Load() == nil {
-		r.tap.Idle(r.standing.atFlush())
+		r.tap.Idle(r.txState.atFlush())
 	}
 }
 
 // idle tells the seam that a Query or a Sync is answered.
 func (r *relayed) idle(status byte) {
 	r.early.Store(false)
-	if r.standing.become(status); r.muted.Load() == nil {
+	if r.txState.setStatus(status); r.muted.Load() == nil {
 		r.tap.Idle(status)
 	}
 }
@@ -101,9 +101,9 @@ func (r *relayed) after(call *seam.Call, err error) {
 	if call == nil || !call.Runs {
 		return
 	}
-	r.standing.stamp(call)
+	r.txState.fillCall(call)
 	if err == nil && call.Result.Code == "" {
-		r.standing.choose(call)
+		r.txState.noteIsolation(call)
 	}
 	if m := r.muted.Load(); m != nil {
 		call.Result.Cut = true

@@ -13,10 +13,10 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/server/seam"
 )
 
-// held is an exchange with the server whose end the client doesn't hear before relay has
+// held is an exchange with the server whose end the client doesn't get before relay has
 // decided about it. There is one at a time, and nothing else is under way.
 type held struct {
-	// own is set if relay itself has asked, so that the client hears nothing of it.
+	// own is set if relay itself has asked, so that the client gets none of the responses.
 	own bool
 	// last keeps the end of a simple query, CommandComplete or ErrorResponse, back.
 	last bool
@@ -43,7 +43,7 @@ func (h *held) take(r *relayed, m *message) error {
 		h.events <- m.raw[5]
 		return nil
 	case 'S', 'A', 'N': // settings, notifications and notices are always the client's
-		return r.tell(m)
+		return r.forward(m)
 	case 'G':
 		h.events <- 'G' // once in an exchange that a client can go on with
 	case 'E':
@@ -63,7 +63,7 @@ func (h *held) take(r *relayed, m *message) error {
 		return err
 	}
 	if h.kept != nil {
-		if err := r.tell(&message{kind: h.kept[0], raw: h.kept}); err != nil {
+		if err := r.forward(&message{kind: h.kept[0], raw: h.kept}); err != nil {
 			return err
 		}
 		h.kept = nil
@@ -72,7 +72,7 @@ func (h *held) take(r *relayed, m *message) error {
 		h.kept = bytes.Clone(m.raw)
 		return nil
 	}
-	return r.tell(m)
+	return r.forward(m)
 }
 
 // errServerGone ends a client's connection whose session on the server has ended.
@@ -90,11 +90,11 @@ func (r *relayed) await(h *held) (byte, error) {
 	}
 	<-r.over
 	if last := h.kept; last != nil { // a FATAL: the client gets it like any other
-		_ = r.tell(&message{kind: last[0], raw: last}) // Serve sends it
+		_ = r.forward(&message{kind: last[0], raw: last}) // Serve sends it
 	} else if h.own && h.failure != nil {
 		fatal := &message{kind: 'E', raw: h.failure}
 		note(r.call, fatal)
-		_ = r.tell(fatal) // likewise
+		_ = r.forward(fatal) // likewise
 	}
 	return 0, errServerGone
 }
@@ -103,10 +103,10 @@ func (r *relayed) await(h *held) (byte, error) {
 // the client's unnamed ones stay.
 const own = "anywriter_relay"
 
-// ask runs a command of relay's own in the client's session, between two exchanges. A
+// execOwn runs a command of relay's own in the client's session, between two exchanges. A
 // cancel request that was meant for the client's last statement may hit it: then it is
 // repeated, unless a transaction has failed by that.
-func (r *relayed) ask(sql string) (h *held, err error) {
+func (r *relayed) execOwn(sql string) (h *held, err error) {
 	for range 5 {
 		h, err = r.exchange(
 			&pgproto3.Close{ObjectType: 'S', Name: own}, // left over if the last one failed
@@ -132,9 +132,9 @@ func (r *relayed) exchange(messages ...pgproto3.Message) (*held, error) {
 	return h, err
 }
 
-// demand is ask for commands that can't fail in a sound session.
-func (r *relayed) demand(sql string) error {
-	h, err := r.ask(sql)
+// execOrFatal is execOwn for commands that can't fail in a sound session.
+func (r *relayed) execOrFatal(sql string) error {
+	h, err := r.execOwn(sql)
 	if err == nil && h.failure != nil {
 		err = sqlerr.Fatal("XX000", "the PostgreSQL server refuses a command of the simulated node").WithDetail("%s", sql)
 	}
@@ -149,7 +149,7 @@ func (r *relayed) reply(messages ...[]byte) error {
 		return seam.ErrCut
 	}
 	for _, m := range messages {
-		if len(m) > 0 && !r.spares(m[0]) {
+		if len(m) > 0 && !r.suppresses(m[0]) {
 			r.out.writeMessages(m)
 		}
 	}

@@ -25,12 +25,12 @@ func (r *relayed) intercept(m *message, runs bool, args func() []hook.Value) (re
 		return false, nil
 	}
 	call.Statement.SQL, call.Statement.Args, call.Runs = m.about.sql, args, runs
-	arrives := call.Arrives() && strings.IndexByte("QPB", m.kind) >= 0
-	if arrives || runs && call.Decides() {
+	arrives := call.HasArriveHook() && strings.IndexByte("QPB", m.kind) >= 0
+	if arrives || runs && call.HasBeforeHook() {
 		if skipped, err := r.drain(); skipped || err != nil {
 			return false, err
 		}
-		r.standing.stamp(call)
+		r.txState.fillCall(call)
 	}
 	r.call, m.about.call = call, call
 	if arrives {
@@ -38,15 +38,15 @@ func (r *relayed) intercept(m *message, runs bool, args func() []hook.Value) (re
 	}
 	if err == nil && runs {
 		err = r.before(call)
-		if err != nil && !r.ends(err) && r.standing.status != 'I' && r.held.Load() == nil && classify(m.about.sql, true) == commits {
-			r.standing.become('I')
-			err = cmp.Or(r.demand("rollback"), err) // a COMMIT that fails ends its transaction
+		if err != nil && !r.endsSession(err) && r.txState.status != 'I' && r.held.Load() == nil && classify(m.about.sql, true) == commits {
+			r.txState.setStatus('I')
+			err = cmp.Or(r.execOrFatal("rollback"), err) // a COMMIT that fails ends its transaction
 		}
 	}
 	if err == nil {
 		return false, nil
 	}
-	if call.Runs = true; r.ends(err) {
+	if call.Runs = true; r.endsSession(err) {
 		return false, err
 	}
 	return true, r.refuse(m, err)
@@ -54,7 +54,7 @@ func (r *relayed) intercept(m *message, runs bool, args func() []hook.Value) (re
 
 // before asks the seam what happens to a statement, and returns what that ends with instead of running.
 func (r *relayed) before(call *seam.Call) error {
-	if call == nil || !call.Decides() || stmtclass.Classify(call.Statement.SQL).Commands == 0 {
+	if call == nil || !call.HasBeforeHook() || stmtclass.Classify(call.Statement.SQL).Commands == 0 {
 		return nil
 	}
 	return r.while(func(ctx context.Context) error {
@@ -66,16 +66,16 @@ func (r *relayed) before(call *seam.Call) error {
 	})
 }
 
-// ends reports whether an error ends the session, and not only a statement.
-func (r *relayed) ends(err error) bool {
+// endsSession reports whether an error ends the session, and not only a statement.
+func (r *relayed) endsSession(err error) bool {
 	var refusal *sqlerr.Error
 	return err != nil && (r.ctx.Err() != nil || !errors.As(err, &refusal) || refusal.Severity == "FATAL")
 }
 
-// drain waits until the server has answered all earlier messages, and the seam has heard of them.
+// drain waits until the server has answered all earlier messages, and their hooks have run.
 // skipped is set if one has failed, so that the server skips the next.
 func (r *relayed) drain() (skipped bool, err error) {
-	busy, asked, skipped := r.agenda.state()
+	busy, asked, skipped := r.pendingQueue.state()
 	if busy {
 		_ = r.flush() // an error stays with the writer
 		r.early.Store(!asked)
@@ -83,9 +83,9 @@ func (r *relayed) drain() (skipped bool, err error) {
 		_ = r.to.Flush()                             // if it fails, the answers end too
 		r.client.Watch()
 	}
-	for ; busy; busy, _, skipped = r.agenda.state() {
+	for ; busy; busy, _, skipped = r.pendingQueue.state() {
 		select {
-		case <-r.agenda.emptied:
+		case <-r.pendingQueue.emptied:
 		case <-r.over:
 			return false, errServerGone
 		}
@@ -104,10 +104,10 @@ func (r *relayed) pass(m *message) error {
 	if it.call == r.call && (m.kind != 'Q' || r.held.Load() == nil) {
 		r.call = nil // the goroutine that answers ends it
 	}
-	if asks(m.kind) {
+	if expectsResponse(m.kind) {
 		r.early.Store(false)
 	}
-	if r.agenda.add(it) && r.status.Load() != 0 {
+	if r.pendingQueue.add(it) && r.status.Load() != 0 {
 		r.flushed()
 		_ = r.flush() // what drain has fetched; an error stays with the writer
 	}
@@ -138,32 +138,32 @@ func (r *relayed) finish(err error) {
 	if r.tap == nil {
 		return
 	}
-	if r.tap.Closes() {
-		r.outlast()
+	if r.tap.HasCloseHook() {
+		r.awaitBackendExit()
 	}
 	if !r.tap.Cut() && errors.Is(err, seam.ErrCut) { // a connection has broken
 		err = nil
 	}
 	err = cmp.Or(err, context.Cause(r.ctx), errServerGone)
-	if call := cmp.Or(r.agenda.unfinished(), r.call); call != nil && call.Result.Code != "" {
+	if call := cmp.Or(r.pendingQueue.unfinished(), r.call); call != nil && call.Result.Code != "" {
 		r.after(call, nil)
 	} else {
 		r.after(call, err)
 	}
-	r.tap.Close(r.standing.status)
+	r.tap.Close(r.txState.status)
 }
 
 const (
-	// outlastLimit bounds the wait for a backend's exit, which takes a millisecond on a sound server.
-	outlastLimit = 5 * time.Second
+	// backendExitTimeout bounds the wait for a backend's exit, which takes a millisecond on a sound server.
+	backendExitTimeout = 5 * time.Second
 	// cancelAgain is how often a backend that doesn't exit is cancelled: it may have begun another
 	// statement of a pipeline.
 	cancelAgain = 100 * time.Millisecond
 )
 
-// outlast waits until the backend has released its locks. It leaves its socket open until it exits.
-func (r *relayed) outlast() {
-	limit := time.Now().Add(outlastLimit)
+// awaitBackendExit waits until the backend has released its locks. It leaves its socket open until it exits.
+func (r *relayed) awaitBackendExit() {
+	limit := time.Now().Add(backendExitTimeout)
 	_ = r.server.SetDeadline(limit)
 	if half, ok := r.server.(interface{ CloseWrite() error }); !ok || half.CloseWrite() != nil {
 		return

@@ -30,10 +30,10 @@ func (r *relayed) flushBeforeCut() *CutError {
 	return &CutError{Mode: mode}
 }
 
-// muted says what a client still hears whose connection is cut instead of the next ReadyForQuery.
+// muted says what a client still gets before a cut replaces the next ReadyForQuery.
 type muted struct {
 	within bool        // it gets the beginning of the first result
-	sealed atomic.Bool // it hears nothing but a CopyInResponse, without which it would wait for ever
+	sealed atomic.Bool // it gets nothing but a CopyInResponse, without which it would wait for ever
 
 	// These belong to the goroutine that answers.
 	rows    int    // how many more rows it gets
@@ -48,8 +48,8 @@ func (r *relayed) mute(action hook.Action) {
 	r.muted.CompareAndSwap(nil, m)
 }
 
-// hears reports whether the client gets a message. It writes to out what must come before that.
-func (mu *muted) hears(m *message, out io.Writer) bool {
+// allows reports whether the client gets a message. It writes to out what must come before that.
+func (mu *muted) allows(m *message, out io.Writer) bool {
 	row := m.kind == 'D' || m.kind == 'd'
 	switch {
 	case m.kind == 'G':

@@ -54,7 +54,7 @@ func (r *relayed) prepare(m *message) error {
 	}
 	switch m.kind {
 	case 'Q':
-		r.doomed = false
+		r.skipping = false
 		m.about.sql, _ = text(m.body())
 		_, err := r.intercept(m, true, nil)
 		r.answerShow(m)
@@ -86,7 +86,7 @@ func (r *relayed) prepare(m *message) error {
 			delete(r.portals, name)
 		}
 	case 'S':
-		r.doomed = false
+		r.skipping = false
 	case 'H':
 		if r.muted.Load() != nil && r.up.r.Buffered() == 0 { // the client waits in vain, and only Sync commits
 			m.kind, m.raw = 'S', encode(&pgproto3.Sync{})
@@ -128,7 +128,7 @@ func (r *relayed) bind(m *message) error {
 	if refused, err := r.intercept(m, false, p.args); refused || err != nil || statement.show == nil {
 		return err
 	}
-	return r.renew(statementOf(m), statement.show)
+	return r.reprepareShow(statementOf(m), statement.show)
 }
 
 // execute finds the portal of an Execute. first is set if the message runs its statement.
@@ -180,12 +180,12 @@ func (r *relayed) refuse(m *message, err error) error {
 	default:
 		m.raw = encode(&pgproto3.Execute{Portal: name})
 	}
-	r.doomed = true
+	r.skipping = true
 	return nil
 }
 
-// explain puts the error of refuse in the place of the server's.
-func (r *relayed) explain(m *message) {
+// substituteError puts the error of refuse in the place of the server's.
+func (r *relayed) substituteError(m *message) {
 	_, rest, found := bytes.Cut(m.raw, []byte(refusedName))
 	if !found {
 		return

@@ -10,7 +10,7 @@ import (
 )
 
 // series is what a client sends by the extended protocol up to a Sync, while the node
-// judges commits. Relay may divide it by a Sync of its own.
+// intercepts commits. Relay may divide it by a Sync of its own.
 type series struct {
 	*relayed
 	part   *held // what was sent since the last Sync; nil if nothing was
@@ -24,11 +24,11 @@ type series struct {
 	fed    int   // ends of COPY data that came before the server's wish for it
 }
 
-// judgeSeries carries out a series, of which m is the first message.
-func (r *relayed) judgeSeries(m *message) error {
+// interceptSeriesCommit carries out a series, of which m is the first message.
+func (r *relayed) interceptSeriesCommit(m *message) error {
 	s := &series{relayed: r, open: r.status.Load() != 'I'}
-	r.midway = true
-	defer func() { r.midway = false }()
+	r.unsynced = true
+	defer func() { r.unsynced = false }()
 	for {
 		if over, err := s.step(m); over || err != nil {
 			return err
@@ -60,7 +60,7 @@ func (s *series) step(m *message) (over bool, err error) {
 			return true, err
 		}
 	}
-	if m.kind == 'B' && !s.doomed {
+	if m.kind == 'B' && !s.skipping {
 		if answered, over, err := s.bound(m); answered || err != nil {
 			return over, err
 		}
@@ -88,12 +88,12 @@ func (s *series) step(m *message) (over bool, err error) {
 	return true, s.end()
 }
 
-// query judges a Query that ends the series. over is false if it is yet to be sent.
+// query handles a Query that ends the series. over is false if it is yet to be sent.
 func (s *series) query(m *message) (over bool, err error) {
 	if failed, err := s.cut(); failed || err != nil {
 		return true, err
 	}
-	return s.judge(m)
+	return s.interceptCommit(m)
 }
 
 // bound does what a statement needs before it is bound. answered is set if the client has
@@ -109,7 +109,7 @@ func (s *series) bound(m *message) (answered, over bool, err error) {
 			return false, false, err
 		}
 		refused := s.mayCommit()
-		if s.ends(refused) {
+		if s.endsSession(refused) {
 			return true, true, refused
 		} else if refused != nil {
 			s.over = stmtclass.Classify(s.statements[statementOf(m)].text).EndsTx
@@ -131,7 +131,7 @@ func (s *series) bound(m *message) (answered, over bool, err error) {
 			return true, true, err
 		}
 		s.begun = true
-		return false, false, s.demand("begin")
+		return false, false, s.execOrFatal("begin")
 	}
 	return false, false, nil
 }
@@ -160,7 +160,7 @@ func (s *series) cut() (failed bool, err error) {
 	if s.part == nil {
 		return false, nil
 	}
-	s.agenda.add(item{kind: 'S'})
+	s.pendingQueue.add(item{kind: 'S'})
 	_, _ = s.to.Write(encode(&pgproto3.Sync{})) // an error stays with the writer
 	part, err := s.wait()
 	if err != nil || part.failure == nil {
@@ -177,7 +177,7 @@ func (s *series) cut() (failed bool, err error) {
 func (s *series) end() error {
 	switch status := s.status.Load(); {
 	case (s.begun && !s.open || s.over) && status == 'E':
-		if err := s.demand("rollback"); err != nil {
+		if err := s.execOrFatal("rollback"); err != nil {
 			return err
 		}
 	case s.begun && !s.open && status == 'T':
@@ -230,7 +230,7 @@ func (s *series) commitBound() (over bool, err error) {
 	}
 }
 
-// executeCommit ends the transaction. answers are what the client hears before that.
+// executeCommit ends the transaction. answers are what the client gets before that.
 func (s *series) executeCommit(m *message, answers []byte) (over bool, err error) {
 	s.early.Store(true) // the client gets answers with the end of the commit, or with a FATAL error
 	s.writing.Lock()
@@ -240,14 +240,14 @@ func (s *series) executeCommit(m *message, answers []byte) (over bool, err error
 	p, _ := s.execute(m)
 	if s.call = s.tap.Call(); s.call != nil {
 		s.call.Statement.SQL, s.call.Runs = p.text, true
-		s.standing.stamp(s.call)
+		s.txState.fillCall(s.call)
 	}
 	refused := s.before(s.call)
 	switch {
-	case s.ends(refused):
+	case s.endsSession(refused):
 		return true, refused
 	case refused != nil:
-		end, err = errorResponse(refused), s.demand("rollback")
+		end, err = errorResponse(refused), s.execOrFatal("rollback")
 	default:
 		end, failed, err = s.commit()
 	}
@@ -256,7 +256,7 @@ func (s *series) executeCommit(m *message, answers []byte) (over bool, err error
 	}
 	s.begun, s.open = false, false
 	s.endCall(end)
-	s.standing.become('I')
+	s.txState.setStatus('I')
 	if !failed {
 		return false, s.reply(end)
 	}
@@ -284,7 +284,7 @@ func (s *series) discard() error {
 		}
 		switch {
 		case m.kind == 'S', m.kind == 'H' && s.muted.Load() != nil:
-			s.doomed = false
+			s.skipping = false
 			return nil
 		case m.kind == 'H':
 			s.flushed()

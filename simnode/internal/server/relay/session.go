@@ -76,9 +76,9 @@ type relayed struct {
 	// These belong to the goroutine that reads from the client.
 	statements map[string]prepared // the client's, by name
 	portals    map[string]*portal  // the client's, by name
-	midway     bool                // messages were passed on that no Sync has followed yet
-	doomed     bool                // the server skips everything up to the next Sync
-	uncounted  bool                // turns may be too high: the server skips a Query in a series that has failed
+	unsynced   bool                // messages were passed on that no Sync has followed yet
+	skipping   bool                // the server skips everything up to the next Sync
+	uncounted  bool                // pendingReady may be too high: the server skips a Query in a series that has failed
 	call       *seam.Call          // of the message in hand, and of a Query that is held
 	last       bool                // the connection is cut at the end of what was passed on
 	refusals   int                 // how many messages were made to fail
@@ -96,21 +96,21 @@ type relayed struct {
 	refused  sync.Map                                // answers to messages that were made to fail, by number
 	muted    atomic.Pointer[muted]                   // nil unless the client's connection will be cut
 	early    atomic.Bool                             // only relay has asked for the answers that come now, so they stay in out
-	withheld atomic.Bool                             // out ends with something that the seam must hear first
+	withheld atomic.Bool                             // out ends with a response whose After hook is yet to run
 
-	tap      *seam.Tap // set before the first ReadyForQuery
-	agenda   agenda
-	sampler  sampler
-	standing standing // the answering goroutine's, and the other's while the agenda is empty
+	tap          *seam.Tap // set before the first ReadyForQuery
+	pendingQueue pendingQueue
+	sampler      sampler
+	txState      txState // the answering goroutine's, and the other's while the pendingQueue is empty
 
 	superuser atomic.Bool // the session's role is one
 	interim   atomic.Bool // the server answers only the beginning of the client's Query
-	erred     atomic.Bool // the client has got an error for that
+	sentError atomic.Bool // the client has got an error for that
 
-	mu      sync.Mutex
-	turns   int  // guarded by mu: how often the server still has to say ReadyForQuery
-	simple  bool // guarded by mu: the last of them is for a Query
-	copying bool // guarded by mu: the server takes COPY data, and no Sync
+	mu           sync.Mutex
+	pendingReady int  // guarded by mu: how often the server still has to say ReadyForQuery
+	simple       bool // guarded by mu: the last of them is for a Query
+	copying      bool // guarded by mu: the server takes COPY data, and no Sync
 }
 
 // Serve passes on what the client and a session of its own on the server have to say to
@@ -125,17 +125,17 @@ func (c *Config) Serve(ctx context.Context, client Client) error {
 		cfg: c, ctx: ctx, client: client, server: server, over: make(chan struct{}), answered: make(chan struct{}, 1),
 		to: bufio.NewWriterSize(server, bufferBytes), out: newOutput(client.Conn),
 		statements: map[string]prepared{}, portals: map[string]*portal{},
-		turns: 1, // the login
+		pendingReady: 1, // the login
 	}
 	defer func() { _ = server.Close() }()
-	r.agenda.emptied = make(chan struct{}, 1)
+	r.pendingQueue.emptied = make(chan struct{}, 1)
 	r.up, r.down = newSource(client.In, r.to.Flush), newSource(server, r.flush)
 	stop := context.AfterFunc(ctx, r.abandon)
 	defer stop()
-	torn := false
+	mustCut := false
 	go func() { // ends with the server's connection
 		defer close(r.over)
-		torn = r.answers()
+		mustCut = r.answers()
 		_ = client.Conn.SetReadDeadline(time.Now()) // wakes the other one
 	}()
 	_, _ = r.to.Write(client.Startup) // an error stays with the writer
@@ -148,7 +148,7 @@ func (c *Config) Serve(ctx context.Context, client Client) error {
 	<-r.over
 	var refusal *sqlerr.Error
 	switch {
-	case torn, errors.Is(err, seam.ErrCut), r.muted.Load() != nil:
+	case mustCut, errors.Is(err, seam.ErrCut), r.muted.Load() != nil:
 		err = seam.ErrCut
 	case errors.As(err, &refusal):
 	default:
@@ -169,7 +169,7 @@ func (r *relayed) abandon() {
 	r.ending.Do(func() {
 		if r.status.Load() != 0 && r.working() {
 			r.cfg.Server.cancel(r.pid, r.secret)
-			r.hearOut()
+			r.awaitLastResponses()
 		}
 		_ = r.server.SetDeadline(time.Now()) // ends both goroutines; Serve closes it
 	})
@@ -177,17 +177,17 @@ func (r *relayed) abandon() {
 
 // working reports whether the server has something to answer.
 func (r *relayed) working() bool {
-	busy, _, _ := r.agenda.state()
+	busy, _, _ := r.pendingQueue.state()
 	h := r.held.Load()
 	return busy || h != nil && h.own
 }
 
-// hearOut waits a second at most for the last answers: what has ended before the cancel request
+// awaitLastResponses waits a second at most for the last answers: what has ended before the cancel request
 // came is still told.
-func (r *relayed) hearOut() {
+func (r *relayed) awaitLastResponses() {
 	for limit := time.After(time.Second); r.ctx.Err() != nil || r.working(); {
 		select {
-		case <-r.agenda.emptied:
+		case <-r.pendingQueue.emptied:
 		case <-r.over:
 			return
 		case <-limit:
@@ -209,9 +209,9 @@ func (r *relayed) flush() error {
 	return r.out.Flush()
 }
 
-// answers passes on what the server sends. torn reports that the client's connection must
+// answers passes on what the server sends. mustCut reports that the client's connection must
 // be cut, because the end has come in the middle of a message or a fault wants it.
-func (r *relayed) answers() (torn bool) {
+func (r *relayed) answers() (mustCut bool) {
 	for {
 		m, err := r.down.next()
 		if err != nil {
@@ -231,7 +231,7 @@ func (r *relayed) answer(m *message) error {
 	r.writing.Lock()
 	defer r.writing.Unlock()
 	if m.kind == 'E' {
-		r.explain(m)
+		r.substituteError(m)
 	} else if m.kind == 'S' {
 		r.noteRole(m)
 	}
@@ -258,15 +258,15 @@ func (r *relayed) answer(m *message) error {
 			return seam.ErrCut
 		}
 	}
-	if err := r.tell(m); err != nil || !ending || m.kind != 'Z' {
+	if err := r.forward(m); err != nil || !ending || m.kind != 'Z' {
 		return err
 	}
 	return errEnded
 }
 
-// tell writes a message of the server to the client, if that may still hear it.
-func (r *relayed) tell(m *message) error {
-	if muted := r.muted.Load(); r.spares(m.kind) || muted != nil && !muted.hears(m, r.out) {
+// forward writes a message of the server to the client, unless a cut hides it.
+func (r *relayed) forward(m *message) error {
+	if muted := r.muted.Load(); r.suppresses(m.kind) || muted != nil && !muted.allows(m, r.out) {
 		_, err := io.CopyN(io.Discard, r.down.r, m.more)
 		return err
 	}
@@ -298,8 +298,8 @@ func (r *relayed) login(m *message) {
 		}
 	case 'Z':
 		r.loggedIn, r.client.Session.PID = true, r.pid
-		r.standing.read(string(r.client.Startup))
-		r.standing.become('I')
+		r.txState.read(string(r.client.Startup))
+		r.txState.setStatus('I')
 		r.tap = r.cfg.Seam.Tap(r.client.Session)
 		r.tap.Open()
 		var told []byte
@@ -354,36 +354,36 @@ func (r *relayed) request(m *message) error {
 	if err := r.prepare(m); err != nil || m.raw == nil {
 		return err
 	}
-	if strings.IndexByte("QPBDECF", m.kind) >= 0 && !r.midway && r.caughtUp() {
-		if err := r.settle(); err != nil {
+	if strings.IndexByte("QPBDECF", m.kind) >= 0 && !r.unsynced && r.caughtUp() {
+		if err := r.syncReadOnly(); err != nil {
 			return err
 		}
-		if r.judges() {
-			if done, err := r.judge(m); done || err != nil {
+		if r.interceptsCommits() {
+			if done, err := r.interceptCommit(m); done || err != nil {
 				return err
 			}
 		}
 	}
-	r.uncounted = r.uncounted || r.midway && (m.kind == 'Q' || m.kind == 'F')
+	r.uncounted = r.uncounted || r.unsynced && (m.kind == 'Q' || m.kind == 'F')
 	r.expect(m.kind)
-	r.midway = strings.IndexByte("PBDECH", m.kind) >= 0
+	r.unsynced = strings.IndexByte("PBDECH", m.kind) >= 0
 	r.last = r.last || r.muted.Load() != nil && (m.kind == 'Q' || m.kind == 'S')
 	return r.pass(m)
 }
 
-// caughtUp is quiet, but waits for the answers if a fault concerns the next transaction. A
+// caughtUp is allAnswered, but waits for the answers if a fault concerns the next transaction. A
 // client that pipelines would get past the fault otherwise.
 func (r *relayed) caughtUp() bool {
-	if r.quiet() {
+	if r.allAnswered() {
 		r.uncounted = false
 		return true
 	}
-	faulty := r.judges() || r.cfg.ReadOnly() || r.readOnly.Load()
+	faulty := r.interceptsCommits() || r.cfg.ReadOnly() || r.readOnly.Load()
 	if !faulty || r.uncounted || r.to.Flush() != nil {
 		return false
 	}
 	r.client.Watch()
-	for !r.quiet() {
+	for !r.allAnswered() {
 		select {
 		case <-r.answered:
 		case <-r.over:

@@ -58,10 +58,10 @@ func namesSetting(raw []byte) bool {
 	return bytes.Contains(lower[:len(raw)], []byte("simnode"))
 }
 
-// renew prepares a SHOW again if its value has changed since.
-func (r *relayed) renew(name string, s *shown) error {
+// reprepareShow prepares a SHOW again if its value has changed since.
+func (r *relayed) reprepareShow(name string, s *shown) error {
 	value, _ := r.cfg.Show(s.setting)
-	if value == s.value || r.midway || r.status.Load() == 'E' || !r.quiet() {
+	if value == s.value || r.unsynced || r.status.Load() == 'E' || !r.allAnswered() {
 		return nil
 	}
 	s.value = value
@@ -69,8 +69,8 @@ func (r *relayed) renew(name string, s *shown) error {
 	return err
 }
 
-// settle makes the session's next transactions read-only while the node is.
-func (r *relayed) settle() error {
+// syncReadOnly makes the session's next transactions read-only while the node is.
+func (r *relayed) syncReadOnly() error {
 	want := r.cfg.ReadOnly()
 	if r.status.Load() != 'I' || !want && !r.readOnly.Load() {
 		return nil
@@ -79,7 +79,7 @@ func (r *relayed) settle() error {
 	if want {
 		sql = "set default_transaction_read_only = on" // each time: the client may have reset it
 	}
-	if err := r.demand(sql); err != nil {
+	if err := r.execOrFatal(sql); err != nil {
 		return err
 	}
 	r.readOnly.Store(want)

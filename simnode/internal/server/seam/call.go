@@ -34,11 +34,11 @@ func (t *Tap) Call() *Call {
 	return &Call{Statement: hook.Statement{Session: t.session}, tap: t, sets: now}
 }
 
-// Arrives reports whether Arrive calls anything.
-func (c *Call) Arrives() bool { return c.sets.arrive }
+// HasArriveHook reports whether Arrive calls anything.
+func (c *Call) HasArriveHook() bool { return c.sets.arrive }
 
-// Decides reports whether Before calls anything.
-func (c *Call) Decides() bool { return c.sets.before }
+// HasBeforeHook reports whether Before calls anything.
+func (c *Call) HasBeforeHook() bool { return c.sets.before }
 
 // Arrive tells that a Parse, Bind or Query has come. The error is the cause of ctx.
 func (c *Call) Arrive(ctx context.Context) error {
@@ -68,7 +68,7 @@ func (c *Call) Before(ctx context.Context) (action hook.Action, err error) {
 	if action.Cut > hook.CutBefore {
 		c.tap.markCut(action)
 	}
-	return action, c.tap.carryOut(ctx, action)
+	return action, c.tap.apply(ctx, action)
 }
 
 // After tells how the statement has ended. err, if not nil, takes the place of Result's tag.
@@ -111,9 +111,9 @@ func merge(all *hook.Action, next hook.Action) {
 	}
 }
 
-// carryOut waits for an action's delay, and returns the error that takes the place of the statement
+// apply waits for an action's delay, and returns the error that takes the place of the statement
 // or the commit.
-func (t *Tap) carryOut(ctx context.Context, action hook.Action) error {
+func (t *Tap) apply(ctx context.Context, action hook.Action) error {
 	if action.Delay > 0 {
 		timer := time.NewTimer(action.Delay)
 		defer timer.Stop()

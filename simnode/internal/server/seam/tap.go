@@ -51,14 +51,14 @@ func (t *Tap) Active() bool { return t.load() != nil }
 // Detailed reports whether a set asks for accesses and changes.
 func (t *Tap) Detailed() bool { return t != nil && t.hub.Detailed() }
 
-// Judges reports whether a set wants to hear of commits.
-func (t *Tap) Judges() bool {
+// HasCommitHooks reports whether a set has BeforeCommit or AfterCommit.
+func (t *Tap) HasCommitHooks() bool {
 	now := t.load()
 	return now != nil && now.commits
 }
 
-// Closes reports whether a set wants to hear of the session's end.
-func (t *Tap) Closes() bool {
+// HasCloseHook reports whether a set has Close.
+func (t *Tap) HasCloseHook() bool {
 	now := t.load()
 	return now != nil && now.closes
 }
@@ -127,7 +127,7 @@ func (t *Tap) Wait() {
 // BeforeCommit asks whether a transaction may commit, and waits for the delay. The error is ErrCut,
 // the cause of ctx, or what the client gets.
 func (t *Tap) BeforeCommit(ctx context.Context) error {
-	if !t.Judges() {
+	if !t.HasCommitHooks() {
 		return nil
 	}
 	var action hook.Action
@@ -137,7 +137,7 @@ func (t *Tap) BeforeCommit(ctx context.Context) error {
 		}
 	}
 	t.commitAction = action
-	err := t.carryOut(ctx, action)
+	err := t.apply(ctx, action)
 	if action.Code == "40001" && sqlerr.HasCode(err, action.Code) {
 		err = sqlerr.Conflict().WithDetail("The commit was rejected by a simulated fault.")
 	}

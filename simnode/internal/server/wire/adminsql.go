@@ -200,7 +200,7 @@ func (s *adminSQL) close() {
 func (c *conn) answerAdminSQL(kind byte, data []byte) error {
 	if kind == 'Q' {
 		if lead, rest := c.adminSQL.Lead(data); lead != "" {
-			return c.leadUpTo(lead, rest)
+			return c.runLeadingCommands(lead, rest)
 		}
 	}
 	role, ok := c.sess.(interface{ Superuser() bool })
@@ -213,7 +213,7 @@ func (c *conn) answerAdminSQL(kind byte, data []byte) error {
 		c.sess.Fail()
 	}
 	if kind != 'Q' && err != nil {
-		c.skipping, c.owed = true, true
+		c.skipping, c.errorPending = true, true
 	}
 	if err := c.report(err); err != nil || kind != 'Q' {
 		return err
@@ -221,11 +221,11 @@ func (c *conn) answerAdminSQL(kind byte, data []byte) error {
 	return c.ready()
 }
 
-// leadUpTo carries out the commands before a control statement as a Query of their own, and goes on
+// runLeadingCommands carries out the commands before a control statement as a Query of their own, and goes on
 // with the rest unless they fail.
-func (c *conn) leadUpTo(lead, rest string) error {
+func (c *conn) runLeadingCommands(lead, rest string) error {
 	c.beginCall('Q')
-	c.concerns(lead)
+	c.noteSQL(lead)
 	failure := c.sess.Query(c.ctx, lead, c.out)
 	if err := c.report(failure); err != nil {
 		return err

@@ -55,7 +55,7 @@ func (r *CancelRegistry) unregister(pid uint32) {
 }
 
 // cancel cancels the running statement of a connection. A wrong process ID or
-// secret does nothing, and nobody is told.
+// secret does nothing, and gets no error.
 func (r *CancelRegistry) cancel(pid uint32, secret []byte) {
 	r.mu.Lock()
 	entry, ok := r.entries[pid]

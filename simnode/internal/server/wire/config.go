@@ -62,7 +62,7 @@ type Session interface {
 	// the error that ends it then; 0 means for ever.
 	IdleTimeout() (time.Duration, *sqlerr.Error)
 	// Listening reports whether notifications may come while the client is silent;
-	// Notifications gives those that it may hear of now.
+	// Notifications gives those that may be sent now.
 	Listening() bool
 	Notifications(ctx context.Context) ([]notify.Notification, error)
 	// Close rolls back and gives everything back.

@@ -33,20 +33,20 @@ type conn struct {
 	// counted is set by the server, which counts the clients it admitted.
 	counted bool
 
-	adminSQL  adminSQL
-	binding   bindMessage
-	ctx       context.Context // of the command being carried out
-	call      *seam.Call      // of that command; nil while the seam has no set
-	cut       bool            // a fault has cut the connection
-	skipping  bool            // an extended command failed: ignore until Sync
-	idle      bool            // ReadyForQuery was the last thing sent
-	owed      bool            // an error is buffered that the client waits for
-	idleErr   *sqlerr.Error   // what ends the wait for the next message
-	deadlined bool            // a read deadline is set
+	adminSQL     adminSQL
+	binding      bindMessage
+	ctx          context.Context // of the command being carried out
+	call         *seam.Call      // of that command; nil while the seam has no set
+	cut          bool            // a fault has cut the connection
+	skipping     bool            // an extended command failed: ignore until Sync
+	idle         bool            // ReadyForQuery was the last thing sent
+	errorPending bool            // an error is buffered that the client waits for
+	idleErr      *sqlerr.Error   // what ends the wait for the next message
+	hasDeadline  bool            // a read deadline is set
 }
 
 func newConn(ctx context.Context, s *Server, nc net.Conn) *conn {
-	// kill ends it, after the socket: nobody hears of the end.
+	// kill cancels ctx after it has closed the socket, so the client gets no error message.
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	c := &conn{cfg: &s.cfg, server: s, nc: nc, cancel: cancel, intr: newInterrupt(ctx, nc)}
 	c.adminSQL.client = c
@@ -60,13 +60,13 @@ func newConn(ctx context.Context, s *Server, nc net.Conn) *conn {
 func (c *conn) run() {
 	defer c.close()
 	if err := c.handshake(); err != nil {
-		c.goodbye(err)
+		c.sendFatal(err)
 		return
 	}
 	if c.sess == nil {
 		return
 	}
-	c.goodbye(c.loop())
+	c.sendFatal(c.loop())
 }
 
 // close ends the connection and joins its goroutines.
@@ -78,7 +78,7 @@ func (c *conn) close() {
 		c.tap.Close(status)
 	}
 	if c.cut {
-		c.sever()
+		c.cutConnection()
 	}
 	if c.info.PID != 0 {
 		c.cfg.Cancel.unregister(c.info.PID)
@@ -89,7 +89,7 @@ func (c *conn) close() {
 	c.cancel()
 }
 
-// kill ends the connection from outside, at once and without a word; with reset,
+// kill ends the connection from outside, at once and with no message; with reset,
 // what the client has not read yet is lost, as when a process dies.
 func (c *conn) kill(reset bool) {
 	if l, ok := c.nc.(interface{ SetLinger(int) error }); ok && reset {
@@ -178,16 +178,16 @@ func (c *conn) sendReady() error {
 		return err // after a cancel they come later
 	}
 	c.out.send(&pgproto3.ReadyForQuery{TxStatus: c.sess.Status()})
-	c.idle, c.owed = true, false
+	c.idle, c.errorPending = true, false
 	if c.adminSQL.Due() {
 		return c.adminSQL.Conclude(c.ctx, c.out.flush)
 	}
 	return c.out.flush()
 }
 
-// goodbye tells the client why the connection ends, where there is something to
-// say and somebody to hear it.
-func (c *conn) goodbye(err error) {
+// sendFatal tells the client why the connection ends, if err is one for the client
+// and the connection isn't cut.
+func (c *conn) sendFatal(err error) {
 	if c.cut {
 		return
 	}

@@ -26,7 +26,7 @@ func copyFormats(binary bool, columns int) (byte, []uint16) {
 // CopyIn implements session.Output.
 func (o *output) CopyIn(binary bool, columns int) (func(context.Context) ([]byte, error), error) {
 	overall, formats := copyFormats(binary, columns)
-	o.censor()
+	o.dropHidden()
 	o.send(&pgproto3.CopyInResponse{OverallFormat: overall, ColumnFormatCodes: formats})
 	if o.muted != nil {
 		o.muted.keep = len(o.buf)

@@ -40,6 +40,6 @@ func (c *conn) panicked(kind byte, p any, stack []byte) (err error) {
 	if kind == 'Q' || kind == 'S' || kind == 'F' {
 		return c.ready()
 	}
-	c.skipping, c.owed = true, true
+	c.skipping, c.errorPending = true, true
 	return nil
 }

@@ -32,7 +32,7 @@ func newInterrupt(base context.Context, nc net.Conn) *interrupt {
 }
 
 // enter begins a command and gives its context, whose cause is a *sqlerr.Error
-// when it is cancelled. Commands that nobody cancels share one context.
+// when it is cancelled. Commands that aren't cancelled share one context.
 func (i *interrupt) enter() context.Context {
 	i.mu.Lock()
 	defer i.mu.Unlock()

@@ -14,7 +14,7 @@ import (
 func (c *conn) listen() error {
 	for {
 		c.intr.rest(true)
-		// What came before the line above woke nobody.
+		// A notification that came before the line above didn't wake this goroutine.
 		if err := errors.Join(c.notifications(c.intr.base), c.out.flush()); err != nil {
 			return err
 		}
@@ -25,12 +25,12 @@ func (c *conn) listen() error {
 			c.bound()
 		}
 		if !woken || !errors.Is(err, os.ErrDeadlineExceeded) {
-			return nil // who reads the message meets the same error
+			return nil // the next read returns the same error
 		}
 	}
 }
 
-// notifications sends those that the client may hear of now.
+// notifications sends the notifications that the client may get now.
 func (c *conn) notifications(ctx context.Context) error {
 	list, err := c.sess.Notifications(ctx)
 	if err != nil {

@@ -51,8 +51,8 @@ func (c *conn) loop() error {
 // receive waits for the next message.
 func (c *conn) receive() (byte, []byte, error) {
 	if !c.in.buffered() {
-		if c.owed {
-			c.owed = false
+		if c.errorPending {
+			c.errorPending = false
 			if err := c.out.flush(); err != nil {
 				return 0, nil, err
 			}
@@ -72,8 +72,8 @@ func (c *conn) receive() (byte, []byte, error) {
 		return 0, nil, err
 	}
 	c.idle = false
-	if c.deadlined {
-		c.deadlined = false
+	if c.hasDeadline {
+		c.hasDeadline = false
 		c.intr.setReadDeadline(time.Time{})
 	}
 	c.ahead.watch()
@@ -92,7 +92,7 @@ func (c *conn) refuseMessage(kind byte, why error) error {
 	if kind == 'Q' || kind == 'F' {
 		return c.ready()
 	}
-	c.skipping, c.owed = true, true
+	c.skipping, c.errorPending = true, true
 	return nil
 }
 
@@ -104,7 +104,7 @@ func (c *conn) bound() {
 	wait, err := c.sess.IdleTimeout()
 	c.idleErr = err
 	if wait > 0 {
-		c.deadlined = true
+		c.hasDeadline = true
 		c.intr.setReadDeadline(time.Now().Add(wait))
 	}
 }
@@ -126,7 +126,7 @@ func (c *conn) dispatch(kind byte, data []byte) error {
 	case 'F':
 		return c.functionCall()
 	case 'X':
-		if c.owed { // an error that nothing has been waited behind yet
+		if c.errorPending { // an error that nothing has been waited behind yet
 			_ = c.out.flush()
 		}
 		return errTerminated
@@ -134,7 +134,7 @@ func (c *conn) dispatch(kind byte, data []byte) error {
 		return sqlerr.Fatal("08P01", "unexpected password message: authentication is over")
 	default:
 		// CopyData, CopyDone and CopyFail that no COPY waits for: a client may have
-		// sent them before it heard that its COPY failed.
+		// sent them before it learned that its COPY failed.
 		return nil
 	}
 }
@@ -142,7 +142,7 @@ func (c *conn) dispatch(kind byte, data []byte) error {
 // query carries out a simple Query.
 func (c *conn) query(data []byte) error {
 	sql, err := decodeQuery(data)
-	c.concerns(sql)
+	c.noteSQL(sql)
 	if err == nil {
 		err = checkText(sql)
 	}
@@ -216,7 +216,7 @@ func (c *conn) extended(kind byte, data []byte) error {
 		err = c.flush(data)
 	}
 	if err != nil {
-		c.skipping, c.owed = true, true
+		c.skipping, c.errorPending = true, true
 	}
 	return c.report(err)
 }
@@ -232,7 +232,7 @@ func (c *conn) parse(data []byte) error {
 	if err != nil {
 		return c.refused(err)
 	}
-	c.concerns(m.sql)
+	c.noteSQL(m.sql)
 	if err := checkText(m.sql); err != nil {
 		return c.refused(err)
 	}

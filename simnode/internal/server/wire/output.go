@@ -13,7 +13,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
-// outputBytes is when the buffer is written although nobody waits for it yet, as
+// outputBytes is when the buffer is written although the client hasn't asked for it, as
 // PostgreSQL's 8 KiB send buffer, but larger: rows in bulk cost fewer writes.
 const outputBytes = 32 << 10
 
@@ -59,7 +59,7 @@ func (o *output) flush() error {
 		return o.err
 	}
 	if o.muted != nil {
-		o.censor()
+		o.dropHidden()
 		o.muted.keep = 0
 	}
 	if len(o.buf) == 0 {

@@ -35,8 +35,8 @@ func (c *conn) beginCall(kind byte) {
 	}
 }
 
-// concerns notes the text of a Query or a Parse.
-func (c *conn) concerns(sql string) {
+// noteSQL notes the text of a Query or a Parse.
+func (c *conn) noteSQL(sql string) {
 	if c.call != nil {
 		c.call.Statement.SQL = sql
 	}
@@ -73,8 +73,8 @@ func (c *conn) cutOff() error {
 	return seam.ErrCut
 }
 
-// sever cuts the connection of a simulated session.
-func (c *conn) sever() {
+// cutConnection cuts the connection of a simulated session.
+func (c *conn) cutConnection() {
 	if c.out.muted == nil { // the cut is before a statement, or at a commit
 		c.out.muted = &muted{sealed: true, keep: c.out.responseStart}
 	}
@@ -98,13 +98,13 @@ func (c *conn) disconnect(mode hook.CutMode) {
 	c.linger()
 }
 
-// muted says what a client still hears whose connection will be cut.
+// muted says what a client still gets before its connection is cut.
 type muted struct {
 	within bool // it gets the beginning of the first result
 	rows   int  // how many more rows of that
-	sealed bool // it hears nothing but a CopyInResponse, without which it would wait for ever
+	sealed bool // it gets nothing but a CopyInResponse, without which it would wait for ever
 	begun  bool // that result has begun
-	keep   int  // how many bytes of the buffer it may hear
+	keep   int  // how many bytes of the buffer it may get
 }
 
 // mute carries out CutAfter or CutWithin for the statement that is about to run.
@@ -140,8 +140,8 @@ func (o *output) completed(tag string) {
 	}
 }
 
-// censor drops from the buffer what a muted client may not hear.
-func (o *output) censor() {
+// dropHidden drops from the buffer what a muted client may not get.
+func (o *output) dropHidden() {
 	if m := o.muted; m != nil {
 		o.buf = o.buf[:m.keep]
 	}

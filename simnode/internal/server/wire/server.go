@@ -12,7 +12,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 )
 
-// Server serves the clients of one life of a node: after CloseAll it serves nobody
+// Server serves the clients of one life of a node: after CloseAll it serves no client
 // any more. It is safe for concurrent use; create it with NewServer. It starts no
 // goroutine until Serve or ServeConn is called.
 type Server struct {
@@ -63,7 +63,7 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener, wrap func(net.Conn)
 			switch {
 			case ctx.Err() != nil || errors.Is(err, net.ErrClosed):
 				return nil
-			case passing(err) && pause(ctx, acceptPause):
+			case isTemporary(err) && pause(ctx, acceptPause):
 				continue
 			}
 			return err
@@ -80,9 +80,9 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener, wrap func(net.Conn)
 // descriptors back, as PostgreSQL's postmaster does.
 const acceptPause = 100 * time.Millisecond
 
-// passing reports whether accepting may work again: the process is out of
+// isTemporary reports whether accepting may work again: the process is out of
 // descriptors, or a client went before it was accepted.
-func passing(err error) bool {
+func isTemporary(err error) bool {
 	for _, errno := range []syscall.Errno{syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM, syscall.ECONNABORTED} {
 		if errors.Is(err, errno) {
 			return true

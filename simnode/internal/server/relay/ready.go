@@ -1,10 +1,10 @@
 package relay
 
-// quiet reports whether the server has answered everything.
-func (r *relayed) quiet() bool {
+// allAnswered reports whether the server has answered everything.
+func (r *relayed) allAnswered() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.turns <= 0 && !r.copying
+	return r.pendingReady <= 0 && !r.copying
 }
 
 // expect counts the messages that the server answers with ReadyForQuery. While it takes
@@ -19,7 +19,7 @@ func (r *relayed) expect(kind byte) {
 	case kind == 'c' || kind == 'f':
 		r.copying = false
 	case kind != 'S' || !r.copying:
-		r.turns++
+		r.pendingReady++
 		r.simple = kind == 'Q'
 	}
 }
@@ -30,7 +30,7 @@ func (r *relayed) copyBegins() {
 	defer r.mu.Unlock()
 	r.copying = true
 	if !r.simple {
-		r.turns = 0
+		r.pendingReady = 0
 	}
 }
 
@@ -39,7 +39,7 @@ func (r *relayed) ready(status byte) {
 	r.status.Store(uint32(status))
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.turns = max(r.turns-1, 0)
+	r.pendingReady = max(r.pendingReady-1, 0)
 	r.copying = false
 	select {
 	case r.answered <- struct{}{}:

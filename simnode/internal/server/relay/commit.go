@@ -13,7 +13,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/server/seam"
 )
 
-// While the node judges commits, a transaction must not commit by itself: relay puts
+// While the node intercepts commits, a transaction must not commit by itself: relay puts
 // BEGIN before what would be one of its own, and says COMMIT when the node agrees.
 
 // statement is what relay must know of a statement.
@@ -63,8 +63,8 @@ func classify(sql string, open bool) statement {
 // words gives a text in lower case, with single blanks and without comments.
 func words(sql string) string { return strings.ToLower(stmtclass.Tidy(sql)) }
 
-// judges reports whether commits are judged now.
-func (r *relayed) judges() bool { return r.tap.Judges() || r.cfg.Troubled() }
+// interceptsCommits reports whether a hook or a fault may refuse a commit now.
+func (r *relayed) interceptsCommits() bool { return r.tap.HasCommitHooks() || r.cfg.Troubled() }
 
 // mayCommit asks the seam and the other nodes about a transaction that has written something, or
 // about a statement that commits on its own. The error takes the place of the commit.
@@ -93,26 +93,26 @@ func (r *relayed) committed(failure []byte) error {
 	return nil
 }
 
-// judge carries out an exchange that begins with m, if a commit may be part of it. done is
+// interceptCommit carries out an exchange that begins with m, if a commit may be part of it. done is
 // false if m is yet to be sent.
-func (r *relayed) judge(m *message) (done bool, err error) {
+func (r *relayed) interceptCommit(m *message) (done bool, err error) {
 	switch m.kind {
 	case 'Q':
-		r.standing.stamp(r.call)
+		r.txState.fillCall(r.call)
 		sql, _ := text(m.body())
 		kind := classify(sql, r.status.Load() != 'I')
 		if m.more > 0 && strings.Contains(sql, ";") {
 			kind = alone // a COMMIT may follow
 		}
-		return r.judgeQuery(m, kind)
+		return r.interceptQueryCommit(m, kind)
 	case 'F':
 		return false, nil
 	default:
-		return true, r.judgeSeries(m)
+		return true, r.interceptSeriesCommit(m)
 	}
 }
 
-func (r *relayed) judgeQuery(m *message, kind statement) (done bool, err error) {
+func (r *relayed) interceptQueryCommit(m *message, kind statement) (done bool, err error) {
 	status := r.status.Load()
 	switch {
 	case status == 'T' && kind == commits:
@@ -122,12 +122,12 @@ func (r *relayed) judgeQuery(m *message, kind statement) (done bool, err error) 
 		}
 		return true, r.conclude(end)
 	case kind == alone:
-		return true, r.judgeAhead(m)
+		return true, r.interceptSelfCommit(m)
 	case status != 'I' || kind != plain:
 		return false, nil
 	}
 	again := message{kind: 'Q', raw: bytes.Clone(m.raw), more: m.more, about: m.about}
-	if err := r.demand("begin"); err != nil {
+	if err := r.execOrFatal("begin"); err != nil {
 		return true, err
 	}
 	h, err := r.hold(m)
@@ -144,19 +144,19 @@ func (r *relayed) judgeQuery(m *message, kind statement) (done bool, err error) 
 		}
 		return true, r.conclude(h.kept)
 	}
-	if err := r.demand("rollback"); err != nil {
+	if err := r.execOrFatal("rollback"); err != nil {
 		return true, err
 	}
 	if bytes.Contains(h.failure, []byte("\x00C25001\x00")) && again.more == 0 { // it can't run inside a transaction
 		if r.call != nil {
 			r.call.Result.Code, r.call.Result.Message = "", ""
 		}
-		return true, r.judgeAhead(&again)
+		return true, r.interceptSelfCommit(&again)
 	}
 	return true, r.conclude(h.kept)
 }
 
-// hold sends a Query, whose end the client doesn't hear of, and waits for it.
+// hold sends a Query, holds its last response back, and waits for it.
 func (r *relayed) hold(m *message) (*held, error) {
 	h := newHeld(false, true)
 	r.held.Store(h)
@@ -187,10 +187,10 @@ func (r *relayed) feed(last string) error {
 	}
 }
 
-// judgeAhead asks the node about a text that commits on its own before it runs.
-func (r *relayed) judgeAhead(m *message) error {
+// interceptSelfCommit asks the node about a text that commits on its own before it runs.
+func (r *relayed) interceptSelfCommit(m *message) error {
 	refused := r.mayCommit()
-	if r.ends(refused) {
+	if r.endsSession(refused) {
 		return refused
 	}
 	over := false
@@ -206,27 +206,27 @@ func (r *relayed) judgeAhead(m *message) error {
 		return err
 	}
 	if over && r.status.Load() == 'E' { // as after a COMMIT that fails
-		if err := r.demand("rollback"); err != nil {
+		if err := r.execOrFatal("rollback"); err != nil {
 			return err
 		}
 	}
 	if refused == nil {
 		if err := r.committed(h.failure); err != nil {
-			r.standing.become(byte(r.status.Load()))
+			r.txState.setStatus(byte(r.status.Load()))
 			return err
 		}
 	}
 	return r.conclude(h.kept)
 }
 
-// commit ends the open transaction as the node decides. end is what the client hears:
+// commit ends the open transaction as the node decides. end is what the client gets:
 // CommandComplete, or ErrorResponse if it failed.
 func (r *relayed) commit() (end []byte, failed bool, err error) {
-	wrote, err := r.ask("select pg_catalog.txid_current_if_assigned() is not null")
+	wrote, err := r.execOwn("select pg_catalog.txid_current_if_assigned() is not null")
 	if err != nil {
 		return nil, false, err
 	}
-	r.standing.become('I') // whatever happens now
+	r.txState.setStatus('I') // whatever happens now
 	counts := string(wrote.value) == "t"
 	refusal := wrote.failure // a cancel request has hit it
 	if counts {
@@ -234,14 +234,14 @@ func (r *relayed) commit() (end []byte, failed bool, err error) {
 		if refused != nil {
 			refusal = errorResponse(refused)
 		}
-		if r.ends(refused) {
-			return nil, false, errors.Join(refused, r.demand("rollback"))
+		if r.endsSession(refused) {
+			return nil, false, errors.Join(refused, r.execOrFatal("rollback"))
 		}
 	}
 	if refusal != nil {
-		return refusal, true, r.demand("rollback")
+		return refusal, true, r.execOrFatal("rollback")
 	}
-	done, err := r.ask("commit")
+	done, err := r.execOwn("commit")
 	if err == nil && counts {
 		err = r.committed(done.failure)
 	}

@@ -22,10 +22,10 @@ type item struct {
 	portal *portal
 }
 
-// agenda has the items in the order in which the server comes to them. The goroutine that reads
+// pendingQueue has the items in the order in which the server comes to them. The goroutine that reads
 // from the client adds them. The other one removes each when it has made its calls of the seam, so
-// an empty agenda also says that no such call is under way.
-type agenda struct {
+// an empty pendingQueue also says that no such call is under way.
+type pendingQueue struct {
 	emptied chan struct{} // gets a signal when there is nothing more to wait for
 
 	mu       sync.Mutex
@@ -36,7 +36,7 @@ type agenda struct {
 
 // add takes a message that is about to be sent. It reports whether that is a Flush behind which
 // nothing is left to answer.
-func (a *agenda) add(it item) (flushed bool) {
+func (a *pendingQueue) add(it item) (flushed bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	switch {
@@ -62,7 +62,7 @@ func (a *agenda) add(it item) (flushed bool) {
 }
 
 // head gives the item that the server works on. Its kind is 0 if there is none.
-func (a *agenda) head() item {
+func (a *pendingQueue) head() item {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if len(a.items) == 0 {
@@ -72,7 +72,7 @@ func (a *agenda) head() item {
 }
 
 // pop removes the head, and gives the kind of the next one.
-func (a *agenda) pop() byte {
+func (a *pendingQueue) pop() byte {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for more := true; more; more = len(a.items) > 0 && a.items[0].kind == 'c' {
@@ -87,7 +87,7 @@ func (a *agenda) pop() byte {
 	return 0
 }
 
-func (a *agenda) signal() {
+func (a *pendingQueue) signal() {
 	select {
 	case a.emptied <- struct{}{}:
 	default:
@@ -96,7 +96,7 @@ func (a *agenda) signal() {
 
 // fail removes what the server skips because the head has failed. If a Sync is on its way, that
 // becomes the head and takes over the call.
-func (a *agenda) fail() (synced bool) {
+func (a *pendingQueue) fail() (synced bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.copying = false
@@ -111,7 +111,7 @@ func (a *agenda) fail() (synced bool) {
 }
 
 // copyBegins removes what the server ignores while the head takes COPY data.
-func (a *agenda) copyBegins() {
+func (a *pendingQueue) copyBegins() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	end := 1
@@ -127,15 +127,15 @@ func (a *agenda) copyBegins() {
 
 // state reports whether answers will come without another message, whether the client has asked
 // for some of them, and whether the server skips the next message.
-func (a *agenda) state() (busy, asked, skipping bool) {
+func (a *pendingQueue) state() (busy, asked, skipping bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	asked = slices.ContainsFunc(a.items, func(it item) bool { return asks(it.kind) })
+	asked = slices.ContainsFunc(a.items, func(it item) bool { return expectsResponse(it.kind) })
 	return len(a.items) > 0 && !a.copying, asked, a.skipping
 }
 
 // unfinished gives the call of the first statement that the server hasn't answered, or nil.
-func (a *agenda) unfinished() *seam.Call {
+func (a *pendingQueue) unfinished() *seam.Call {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, it := range a.items {
@@ -146,5 +146,5 @@ func (a *agenda) unfinished() *seam.Call {
 	return nil
 }
 
-// asks reports whether a client may wait for answers after a message of this kind.
-func asks(kind byte) bool { return kind == 'S' || kind == 'H' || kind == 'Q' || kind == 'F' }
+// expectsResponse reports whether a client may wait for answers after a message of this kind.
+func expectsResponse(kind byte) bool { return kind == 'S' || kind == 'H' || kind == 'Q' || kind == 'F' }
