@@ -76,7 +76,7 @@
 //   - Result.Sample has text values as the server sent them, in the session's DateStyle and
 //     TimeZone. A binary value of a type that isn't built in is hexadecimal. If the client has
 //     described neither the statement nor the portal, Columns is nil and every binary value is
-//     hexadecimal. A value beyond the first 16 KiB of a row is "…". A Bind above 1 MiB has no Sample.
+//     hexadecimal. A value beyond the first 16 KiB of a row is "…". A Bind above 1 MiB has no sample.
 //   - Result.OneSnapshot is inferred from the client's statements and startup message. The node
 //     doesn't see a default of the server, the database or the role.
 //   - Sim.Locks leaves out the server's other clients, and doesn't report a session that waits only

@@ -13,6 +13,7 @@ type CutError struct {
 	Mode hook.CutMode
 }
 
+// Error implements error.
 func (*CutError) Error() string { return seam.ErrCut.Error() }
 
 // flushBeforeCut sends the buffered responses that the client gets before its connection is cut.

@@ -23,13 +23,16 @@ func newOutput(conn io.Writer) *output {
 	return o
 }
 
-// endMessage records that the buffer ends with a whole message of the given kind.
-func (o *output) endMessage(kind byte) {
+// position returns the position in the stream of the next byte that is written.
+func (o *output) position() int64 { return o.conn.written + int64(o.Buffered()) }
+
+// endMessage records that the buffer ends with a whole message, which began at the position start.
+func (o *output) endMessage(kind byte, start int64) {
 	describes := kind == 'T' && (o.lastKind == '2' || o.lastKind == 't')
 	precedesResult := describes || strings.IndexByte("123tnZ", kind) >= 0
 	// If the buffer has overflowed, the client may have a part of this message and needs the rest.
-	if precedesResult || o.conn.written > o.resultStart {
-		o.resultStart = o.conn.written + int64(o.Buffered())
+	if precedesResult || o.conn.written > start {
+		o.resultStart = o.position()
 	}
 	o.lastKind = kind
 }
@@ -37,7 +40,7 @@ func (o *output) endMessage(kind byte) {
 // writeMessages buffers whole messages of the relay's own. An error stays with the writer.
 func (o *output) writeMessages(messages []byte) {
 	_, _ = o.Write(messages)
-	o.resultStart = o.conn.written + int64(o.Buffered())
+	o.resultStart = o.position()
 }
 
 // dropResult discards the buffered part of the last statement's result, and all later output.

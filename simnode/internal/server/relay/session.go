@@ -277,8 +277,9 @@ func (r *relayed) forward(m *message) error {
 }
 
 func (r *relayed) writeToClient(m *message) error {
+	start := r.out.position()
 	err := r.down.pass(m, r.out.Writer)
-	r.out.endMessage(m.kind)
+	r.out.endMessage(m.kind, start)
 	return err
 }
 
