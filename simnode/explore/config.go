@@ -146,7 +146,8 @@ type Progress struct {
 
 // Budget bounds a search. A field that is 0 sets no bound, but the zero value means 2,000 runs or a
 // minute: a small program needs less, and a test should end. The clean runs come first in any case,
-// and a finding is confirmed and shrunk beyond the budget.
+// and a finding is confirmed and shrunk beyond the budget. A search whose budget ends before its first
+// fault has no verdict.
 type Budget struct {
 	Runs int
 	Time time.Duration

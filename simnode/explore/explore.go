@@ -40,7 +40,7 @@ type exploration struct {
 // An error says why there is no verdict: the configuration is wrong, the clean run fails, hangs or
 // isn't repeatable, a program has returned Abort, or ctx has ended.
 func Run(ctx context.Context, cfg Config) (*report.Report, error) {
-	e := &exploration{Config: cfg.withDefaults(), ctx: ctx, began: time.Now(), report: report.Report{Version: report.Version, Orders: 1}}
+	e := &exploration{Config: cfg.withDefaults(), ctx: ctx, report: report.Report{Version: report.Version, Orders: 1}}
 	if err := e.run(); err != nil {
 		return nil, fmt.Errorf("explore: %w", err)
 	}
@@ -75,6 +75,7 @@ func (e *exploration) run() (err error) {
 	if err != nil {
 		return err
 	}
+	e.began = time.Now() // the budget doesn't include Init and the start of a service
 	if e.Once {
 		return e.runOnce(replay)
 	}
@@ -139,11 +140,16 @@ func (e *exploration) executeOn(d database, plan record.Plan) (*record.Run, erro
 	if err != nil {
 		return nil, err
 	}
+	e.count(run)
+	return run, nil
+}
+
+// count adds a run to the report, and shows the progress.
+func (e *exploration) count(run *record.Run) {
 	if e.report.Runs++; run.Stalled {
 		e.stalledRuns++
 	}
 	if e.Progress != nil {
 		e.Progress(Progress{e.report.Runs, e.phase})
 	}
-	return run, nil
 }
