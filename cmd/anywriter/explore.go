@@ -35,8 +35,17 @@ func runExplore(ctx context.Context, args []string, stdout, stderr, rawStderr io
 	}
 	ctx, stop := signal.NotifyContext(ctx, child.Signals()...)
 	defer stop()
+	p := &processes{argv: f.command, serviceLine: f.serve, stubs: f.config.Stubs}
+	progressOutput := rawStderr
+	if f.config.Once {
+		p.console, progressOutput = &child.Console{Stdin: os.Stdin, Stdout: stdout, Stderr: rawStderr}, io.Discard
+		if f.json {
+			p.console.Stdout = rawStderr
+		}
+		defer p.console.Open()()
+	}
 	var o outcome
-	switch o.report, err = f.explore(ctx, newProgress(rawStderr), stderr); {
+	switch o.report, err = f.explore(ctx, p, newProgress(progressOutput), stderr); {
 	case ctx.Err() != nil:
 		o = outcome{reason: errInterrupted.Error()}
 	case err != nil:
@@ -51,9 +60,11 @@ func runExplore(ctx context.Context, args []string, stdout, stderr, rawStderr io
 }
 
 // explore runs the search.
-func (f exploreFlags) explore(ctx context.Context, shown *progress, stderr io.Writer) (*report.Report, error) {
+func (f exploreFlags) explore(ctx context.Context, p *processes, shown *progress, stderr io.Writer) (*report.Report, error) {
 	defer shown.clear()
-	p := &processes{argv: f.command, serviceLine: f.serve, stubs: f.config.Stubs}
+	defer p.family.Close()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	cfg := f.config
 	cfg.Processes, cfg.ReplayLine, cfg.Progress = true, f.replayLine, shown.show
 	for range f.copies {
@@ -71,7 +82,13 @@ func (f exploreFlags) explore(ctx context.Context, shown *progress, stderr io.Wr
 			if err := f.schema.load(ctx, url, stderr); err != nil {
 				return err
 			}
-			return p.runSetup(ctx, url, f.setup)
+			for _, line := range f.setup {
+				shown.draw("exploring: running --setup")
+				if err := p.runSetup(ctx, url, line); err != nil {
+					return err
+				}
+			}
+			return nil
 		}
 	}
 	if len(f.invariants) > 0 {

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"os"
 	"strconv"
+	"strings"
 	"sync/atomic"
 
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/child"
@@ -14,11 +15,19 @@ import (
 	"github.com/anywriter/anywriter/simnode/explore"
 )
 
+const (
+	// serviceBytesPerSecond lets a service log 40 KiB for each of 100 requests a second, for any length of time.
+	serviceBytesPerSecond = 4 << 20
+	// setupLimitBytes is more than a verbose migration prints, and still ends a command such as yes.
+	setupLimitBytes = 1 << 30
+)
+
 // processes runs the user's commands for an exploration: the copies, the service and the setup.
 type processes struct {
 	argv        []string // of a copy
 	serviceLine string
 	stubs       []explore.Stub
+	console     *child.Console // for the copies and the service; nil without --once
 
 	family   child.Family
 	printing atomic.Bool // a copy was still printing when it was stopped
@@ -26,53 +35,95 @@ type processes struct {
 
 // runCopy is an explore.Program.
 func (p *processes) runCopy(ctx context.Context, c explore.Copy) (string, error) {
-	result, err := p.family.Capture(ctx, p.argv, append(p.environment(c), "ANYWRITER_COPY="+strconv.Itoa(c.Number)))
-	var failure *child.Failure
-	if errors.As(err, &failure) {
-		failure.Stderr = dsn.HidePassword(c.URL, failure.Stderr)
+	result, err := p.family.Capture(ctx, child.Command{
+		Name: "the program", Argv: p.argv, Limit: child.Limit{Bytes: child.ResultLimitBytes}, Console: p.console,
+		Env: append(p.environment(c.URL, c.StubURL), copyVariables(c)...),
+	})
+	if failure := redactedFailure(err, c.URL); failure != nil {
 		p.printing.CompareAndSwap(false, failure.Printing)
+		if failure.Crashed {
+			err = explore.Crash(err)
+		}
 	} else if err != nil {
 		return "", explore.Abort(err)
 	}
 	return dsn.HidePassword(c.URL, result), err
 }
 
-// runService is an explore.Service.
+func copyVariables(c explore.Copy) []string {
+	variables := []string{"ANYWRITER_COPY=" + strconv.Itoa(c.Number)}
+	if c.ServiceURL != "" {
+		variables = append(variables, "SERVICE_URL="+c.ServiceURL)
+	}
+	return variables
+}
+
+// runService is an explore.Service. After ctx has ended, its error has the end of the service's output,
+// which may say why the service never listened.
 func (p *processes) runService(ctx context.Context, c explore.Copy) error {
 	address, err := url.Parse(c.ServiceURL)
 	if err != nil {
 		return explore.Abort(err)
 	}
-	_, err = p.family.Capture(ctx, []string{"sh", "-c", p.serviceLine}, append(p.environment(c), "PORT="+address.Port()))
-	var failure *child.Failure
-	switch {
-	case err == nil:
-		return errors.New("exit status 0")
-	case errors.As(err, &failure):
-		failure.Stderr = dsn.HidePassword(c.URL, failure.Stderr)
+	command := shellCommand("the service", p.serviceLine, append(p.environment(c.URL, c.StubURL), "PORT="+address.Port(), "SERVICE_URL="+c.ServiceURL))
+	command.Limit, command.Console = child.Limit{Bytes: child.ResultLimitBytes, BytesPerSecond: serviceBytesPerSecond}, p.console
+	command.NeverExits = true
+	_, err = p.family.Capture(ctx, command)
+	switch failure := redactedFailure(err, c.URL); {
+	case failure == nil:
+		return explore.Abort(err)
+	case failure.Stopped && failure.Stderr == "":
+		return ctx.Err()
+	case failure.Stopped:
+		return errors.New("its output ends with: " + failure.Stderr)
+	case failure.NotRunnable:
+		return explore.Abort(fmt.Errorf("%s %w: %w", command.Name, child.ErrStart, failure))
+	default:
+		if failure.Message == "" { // the lines before the last are mostly the log of earlier requests
+			failure.Message = failure.Stderr[strings.LastIndexByte(failure.Stderr, '\n')+1:]
+		}
 		return failure
 	}
-	return explore.Abort(err)
 }
 
-// runSetup runs the command lines of --setup on a database.
-func (p *processes) runSetup(ctx context.Context, url string, lines []string) error {
-	for _, line := range lines {
-		if _, err := p.family.Capture(ctx, []string{"sh", "-c", line}, p.environment(explore.Copy{URL: url})); err != nil {
-			return fmt.Errorf("--setup %s failed: %s", shellWordWithoutPassword(line), dsn.HidePassword(url, err.Error()))
-		}
+// runSetup runs a command line of --setup on a database. An application may need its stubs' variables
+// to load, so they point to servers that record nothing.
+func (p *processes) runSetup(ctx context.Context, databaseURL, line string) error {
+	stubURL, closeStubs, err := serveSetupStubs(p.stubs)
+	if err != nil {
+		return err
+	}
+	defer closeStubs()
+	command := shellCommand("it", line, p.environment(databaseURL, stubURL))
+	command.Limit = child.Limit{Bytes: setupLimitBytes}
+	if _, err := p.family.Capture(ctx, command); err != nil {
+		return fmt.Errorf("--setup %s failed: %s", shellWordWithoutPassword(line), dsn.HidePassword(databaseURL, err.Error()))
 	}
 	return nil
 }
 
+// shellCommand describes a command line whose output is a log, not a result.
+func shellCommand(name, line string, env []string) child.Command {
+	return child.Command{Name: name, Argv: []string{"sh", "-c", line}, Env: env, CombineOutput: true}
+}
+
 // environment returns the variables that every process gets.
-func (p *processes) environment(c explore.Copy) []string {
-	env := append(child.Environment(os.Environ(), c.URL), dsnVariable+"="+c.URL)
-	if c.ServiceURL != "" {
-		env = append(env, "SERVICE_URL="+c.ServiceURL)
-	}
+func (p *processes) environment(databaseURL string, stubURL func(name string) string) []string {
+	env := append(child.Environment(os.Environ(), databaseURL), dsnVariable+"="+databaseURL)
 	for _, stub := range p.stubs {
-		env = append(env, stub.Name+"="+c.StubURL(stub.Name))
+		env = append(env, stub.Name+"="+stubURL(stub.Name))
+	}
+	if p.serviceLine != "" || len(p.stubs) > 0 {
+		env = child.WithoutLoopbackProxy(env)
 	}
 	return env
+}
+
+// redactedFailure returns the Failure in err, or nil. It removes the database's password from it.
+func redactedFailure(err error, databaseURL string) *child.Failure {
+	var failure *child.Failure
+	if errors.As(err, &failure) {
+		failure.Message, failure.Stderr = dsn.HidePassword(databaseURL, failure.Message), dsn.HidePassword(databaseURL, failure.Stderr)
+	}
+	return failure
 }

@@ -44,6 +44,7 @@ func (f exploreFlags) replayLine(token string) string {
 	when(f.config.AllOrNothing, "--all-or-nothing")
 	when(f.config.NoContention, "--no-contention")
 	when(f.config.Lag, "--lag")
+	when(f.config.KeepGoing, "--keep-going") // a replay then reports every finding of its run
 	when(f.config.Timeout > 0, "--timeout", f.config.Timeout.String())
 	each("--postgres", withoutPassword(f.config.Postgres))
 	each("--replay", token)
@@ -58,9 +59,17 @@ func ownName() string {
 	return os.Args[0]
 }
 
-// passwordInArgument matches a URL's password, and an argument that sets nothing but a password.
+// passwordInArgument has a group for each way to write a password in an argument or a command line.
 // A value that begins with $ is a variable of a script.
-var passwordInArgument = regexp.MustCompile(`://[^\s:/@]*:([^\s/$][^\s/]*)@|(?i)^[\w-]*password=([^\s$]\S*)$|\bPGPASSWORD=([^\s$'"][^\s;]*)|[?&\s]password=([^\s&$'"]+)|\bPGPASSWORD=["']([^$'"]+)`)
+var passwordInArgument = regexp.MustCompile(strings.Join([]string{
+	`://[^\s:/@]*:([^\s/$][^\s/]*)@`,                 // a URL
+	`(?i:^[\w-]*password)=([^\s$]\S*)$`,              // a whole argument
+	`\b\w*PASSWORD=([^\s$'"][^\s;]*)`,                // a variable
+	`\b\w*PASSWORD=["']([^$'"]+)`,                    // a quoted variable
+	`(?:^|\s)--[\w-]*password[= ]([^\s$'"-][^\s;]*)`, // a flag
+	`(?:^|\s)--[\w-]*password[= ]["']([^$'"]+)`,      // a quoted flag
+	`[?&\s]password=([^\s&$'"]+)`,                    // a parameter or a keyword
+}, "|"))
 
 // shownCommand returns the command as a shell reads it, with "$PASSWORD" for each password.
 func (f exploreFlags) shownCommand() string {

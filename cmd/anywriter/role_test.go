@@ -14,17 +14,21 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// playRole lets the test binary be the command or a client, if it is called by that name.
+// playRole lets the test binary be the command or a program under test, if it is called by that name.
 func playRole() {
 	switch filepath.Base(os.Args[0]) {
 	case "anywriter":
 		main()
 	case "client":
 		os.Exit(client(os.Args[1:]))
+	case "panic":
+		panic(strings.Join(os.Args[1:], " "))
+	case "shop":
+		os.Exit(serveShop())
 	}
 }
 
-// workplace is a folder in which shell commands find the programs anywriter and client.
+// workplace is a folder in which shell commands find the programs of playRole.
 type workplace struct {
 	t   *testing.T
 	dir string
@@ -37,7 +41,7 @@ func newWorkplace(t *testing.T, files map[string]string) workplace {
 	self, err := os.Executable()
 	require.NoError(t, err)
 	w := workplace{t, t.TempDir()}
-	for _, role := range []string{"anywriter", "client"} {
+	for _, role := range []string{"anywriter", "client", "panic", "shop"} {
 		require.NoError(t, os.Symlink(self, filepath.Join(w.dir, role)))
 	}
 	for name, text := range files {

@@ -1,12 +1,16 @@
 package main
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"net"
+	"net/http"
 	"os"
 	"regexp"
 	"strings"
+	"sync"
 
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/child"
 	"github.com/anywriter/anywriter/simnode/explore"
@@ -47,4 +51,36 @@ func parseStub(value string) (explore.Stub, error) {
 		return stub, fmt.Errorf("the response is larger than %d MiB", stubResponseLimitBytes>>20)
 	}
 	return stub, nil
+}
+
+// serveSetupStubs serves the stubs' responses on the loopback until stop is called.
+func serveSetupStubs(stubs []explore.Stub) (urlOf func(name string) string, stop func(), err error) {
+	urls := map[string]string{}
+	var servers []*http.Server
+	var joined sync.WaitGroup
+	stop = func() {
+		for _, server := range servers {
+			_ = server.Close()
+		}
+		joined.Wait()
+	}
+	for _, stub := range stubs {
+		listener, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			stop()
+			return nil, nil, fmt.Errorf("--stub %s: %w", stub.Name, err)
+		}
+		if stub.Response == nil {
+			stub.Response = []byte("{}")
+		}
+		server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			if json.Valid(stub.Response) {
+				w.Header().Set("Content-Type", "application/json")
+			}
+			_, _ = w.Write(stub.Response)
+		})}
+		servers, urls[stub.Name] = append(servers, server), "http://"+listener.Addr().String()
+		joined.Go(func() { _ = server.Serve(listener) }) // ends with stop
+	}
+	return func(name string) string { return urls[name] }, stop, nil
 }

@@ -38,7 +38,7 @@ func TestTheReplayLineNamesTestAndCall(t *testing.T) {
 		}
 		first := runInner(t, both)
 		require.True(t, first.failed)
-		line := regexp.MustCompile(`Replay: ANYWRITER_REPLAY=(2:\S+) (.*)\n+$`).FindStringSubmatch(first.log.String())
+		line := regexp.MustCompile(`Replay: ANYWRITER_REPLAY=(2:\S+) (.*)\n`).FindStringSubmatch(first.log.String())
 		require.NotNil(t, line, first.log.String())
 		require.Contains(t, first.log.String(), "simtest: schema: plain SQL, 1 file applied")
 		require.Equal(t, `go test -run '^TestTheReplayLineNamesTestAndCall$/^it'\''s_\(a\)_test$' github.com/anywriter/anywriter/simnode/simtest`, line[2])

@@ -34,28 +34,28 @@ func Attach(ctx context.Context, argv, env []string, stdout, stderr io.Writer) (
 		return statusSignal + int(syscall.SIGINT), errors.New("interrupted before the command started")
 	}
 	// To read from the terminal, the program must stay in the terminal's process group.
-	apart := !term.IsTerminal(int(os.Stdin.Fd()))
+	detached := !term.IsTerminal(int(os.Stdin.Fd()))
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = env, os.Stdin, stdout, stderr
-	cmd.SysProcAttr, cmd.WaitDelay = attributes(apart), draining
+	cmd.SysProcAttr, cmd.WaitDelay = attributes(detached), drainTimeout
 	runtime.LockOSThread() // on Linux the program dies with the thread that has started it
 	defer runtime.UnlockOSThread()
 	if err := cmd.Start(); errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
-		return statusNotFound, fmt.Errorf("%w: %w", ErrStart, err)
+		return statusNotFound, fmt.Errorf("the program %w: %w", ErrStart, err)
 	} else if err != nil {
-		return statusCannotRun, fmt.Errorf("%w: %w", ErrStart, err)
+		return statusCannotRun, fmt.Errorf("the program %w: %w", ErrStart, err)
 	}
 	running, ended := context.WithCancel(context.WithoutCancel(ctx))
 	var joined sync.WaitGroup
-	joined.Go(func() { forward(running, signals, cmd.Process, apart) }) // ends with the program
-	joined.Go(func() { reapOrphans(running, cmd.Process.Pid) })         // ends with the program
+	joined.Go(func() { forward(running, signals, cmd.Process, detached) }) // ends with the program
+	joined.Go(func() { reapOrphans(running, cmd.Process.Pid) })            // ends with the program
 	err = cmd.Wait()
 	ended()
 	joined.Wait()
-	if apart {
+	if detached {
 		_ = signalGroup(cmd.Process, os.Kill) // mostly it is empty
 	}
-	killOrphans()
+	killAllOrphans()
 	if cmd.ProcessState == nil {
 		return statusCannotRun, err
 	}
@@ -75,13 +75,13 @@ func Signals() []os.Signal {
 }
 
 // forward passes signals on until ctx ends.
-func forward(ctx context.Context, signals <-chan os.Signal, p *os.Process, apart bool) {
+func forward(ctx context.Context, signals <-chan os.Signal, p *os.Process, detached bool) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case s := <-signals:
-			if apart {
+			if detached {
 				_ = signalGroup(p, s)
 			} else if s != os.Interrupt && s != syscall.SIGQUIT { // the terminal has sent those to the program too
 				_ = p.Signal(s)

@@ -16,3 +16,7 @@ func signalGroup(p *os.Process, s os.Signal) error {
 	}
 	return p.Kill()
 }
+
+func groupExists(*os.Process) bool { return false }
+
+func isFatalSignal(syscall.Signal) bool { return false }

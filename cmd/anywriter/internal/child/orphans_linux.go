@@ -3,8 +3,10 @@ package child
 import (
 	"context"
 	"errors"
+	"maps"
 	"os"
 	"os/signal"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -40,17 +42,60 @@ func dieWithParent(a *syscall.SysProcAttr) *syscall.SysProcAttr {
 	return a
 }
 
-// killOrphans ends all children of a process that adopts, and then their children.
-func killOrphans() {
+// killAllOrphans ends all children of a process that adopts, and then their children. No program may be running.
+func killAllOrphans() {
 	for more := adopts(); more && hasChildren(); {
 		more = false
 		for _, pid := range children() {
-			if syscall.Kill(pid, syscall.SIGKILL) == nil {
-				_, _ = syscall.Wait4(pid, nil, 0, nil)
+			more = kill(pid) || more
+		}
+	}
+}
+
+// killOrphans ends the adopted processes of programs that have ended, and then their children. running
+// has the tag of each running program by its process ID, and ended is the ID of the latest program to end.
+func killOrphans(running map[int]string, ended int) {
+	for more := adopts(); more; {
+		more = false
+		for _, pid := range children() {
+			if _, isProgram := running[pid]; isProgram {
+				continue // its exit status belongs to exec.Cmd.Wait
+			}
+			if reaped, _ := syscall.Wait4(pid, nil, syscall.WNOHANG, nil); reaped == pid {
 				more = true
+			} else if isAbandoned(pid, running, ended) {
+				more = kill(pid) || more
 			}
 		}
 	}
+}
+
+// isAbandoned reports whether a process is known to descend from a program that has ended. It isn't
+// known for a process that has both left its session and replaced its environment.
+func isAbandoned(pid int, running map[int]string, ended int) bool {
+	session, _, _ := syscall.RawSyscall(syscall.SYS_GETSID, uintptr(pid), 0, 0)
+	if _, isRunning := running[int(session)]; isRunning {
+		return false
+	}
+	if int(session) == ended {
+		return true
+	}
+	environ, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/environ")
+	for variable := range strings.SplitSeq(string(environ), "\x00") {
+		if strings.HasPrefix(variable, tagPrefix()) {
+			return !slices.Contains(slices.Collect(maps.Values(running)), variable)
+		}
+	}
+	return false
+}
+
+// kill ends a child and reaps it. It reports whether that was permitted.
+func kill(pid int) bool {
+	if syscall.Kill(pid, syscall.SIGKILL) != nil {
+		return false
+	}
+	_, _ = syscall.Wait4(pid, nil, 0, nil)
+	return true
 }
 
 // reapOrphans does for adopted processes what init would, until ctx ends: none stays a zombie.
@@ -72,7 +117,7 @@ func reapOrphans(ctx context.Context, except int) {
 	}
 }
 
-// hasChildren is much cheaper than children. It may reap one that has ended.
+// hasChildren is much cheaper than children. It may reap any child that has ended, so no program may be running.
 func hasChildren() bool {
 	_, err := syscall.Wait4(-1, nil, syscall.WNOHANG, nil)
 	return !errors.Is(err, syscall.ECHILD)
@@ -80,6 +125,25 @@ func hasChildren() bool {
 
 // children returns the processes whose parent this one is.
 func children() (pids []int) {
+	threads, _ := os.ReadDir("/proc/self/task")
+	listed := false
+	for _, thread := range threads {
+		list, err := os.ReadFile("/proc/self/task/" + thread.Name() + "/children")
+		listed = listed || err == nil
+		for field := range strings.FieldsSeq(string(list)) {
+			if pid, err := strconv.Atoi(field); err == nil {
+				pids = append(pids, pid)
+			}
+		}
+	}
+	if !listed {
+		return scanForChildren()
+	}
+	return pids
+}
+
+// scanForChildren is children for a kernel without CONFIG_PROC_CHILDREN. It reads a file for every process.
+func scanForChildren() (pids []int) {
 	self := strconv.Itoa(os.Getpid())
 	entries, _ := os.ReadDir("/proc")
 	for _, entry := range entries {

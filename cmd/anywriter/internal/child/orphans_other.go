@@ -11,5 +11,6 @@ import (
 func Adopt() {}
 
 func dieWithParent(a *syscall.SysProcAttr) *syscall.SysProcAttr { return a }
-func killOrphans()                                              {}
+func killAllOrphans()                                           {}
+func killOrphans(map[int]string, int)                           {}
 func reapOrphans(context.Context, int)                          {}

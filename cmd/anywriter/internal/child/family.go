@@ -1,0 +1,84 @@
+package child
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+)
+
+// groupExitTimeout bounds the wait for killed processes that this process can't reap itself.
+const groupExitTimeout = time.Second
+
+// Family is the programs that one command runs. The end of one program ends its descendants and no
+// others. The zero value is ready, and is safe for concurrent use. A process that has called Adopt
+// must start no other programs while it uses a Family.
+type Family struct {
+	unfinished sync.WaitGroup
+
+	// mu is held while a program starts and while orphans are killed, so that a new program is never
+	// taken for an orphan.
+	mu      sync.Mutex
+	running map[int]string // the tag of each program, by its process ID
+	started int
+	closed  bool
+}
+
+// tagPrefix begins a tag: an environment variable that tells which program a daemon descends from.
+func tagPrefix() string { return "ANYWRITER_PROCESS=" + strconv.Itoa(os.Getpid()) + "." }
+
+// start starts a program. Unless it fails, the caller must wait for the program and call finish.
+func (f *Family) start(cmd *exec.Cmd) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.closed {
+		return errors.New("the command is ending")
+	}
+	f.started++
+	tag := tagPrefix() + strconv.Itoa(f.started)
+	cmd.Env = append(slices.Clip(cmd.Env), tag)
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	if f.running == nil {
+		f.running = map[int]string{}
+	}
+	f.running[cmd.Process.Pid] = tag
+	f.unfinished.Add(1)
+	return nil
+}
+
+// finish ends the descendants of a program that has ended. If the program was stopped, finish also waits
+// until its process group is empty, so that a successor finds its ports and locks free.
+func (f *Family) finish(p *os.Process, stopped bool) {
+	defer f.unfinished.Done()
+	_ = signalGroup(p, os.Kill) // mostly it is empty
+	f.killDescendants(p)
+	for began := time.Now(); stopped && groupExists(p) && time.Since(began) < groupExitTimeout; {
+		time.Sleep(time.Millisecond) // no event tells of the end of another process's child
+		f.killDescendants(p)
+	}
+}
+
+func (f *Family) killDescendants(p *os.Process) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.running, p.Pid)
+	if len(f.running) == 0 {
+		killAllOrphans()
+	} else {
+		killOrphans(f.running, p.Pid)
+	}
+}
+
+// Close lets no more programs start, and waits for the end of the running ones and their descendants.
+// The caller must first end the contexts of their calls of Capture.
+func (f *Family) Close() {
+	f.mu.Lock()
+	f.closed = true
+	f.mu.Unlock()
+	f.unfinished.Wait()
+}
