@@ -155,7 +155,7 @@ func (n *Node) launch() (*process, error) {
 	p := &process{node: core, cancel: cancel}
 	cfg := session.Config{
 		Node: core, Engine: n.sim.engine, Roles: n.sim.roles, Version: version,
-		Seam: &n.sim.seam, Seed: n.sim.cfg.Seed, Random: n.sim.random, Now: n.sim.cfg.Now,
+		Seam: &n.sim.seam, Seed: n.sim.cfg.Seed, Random: n.sim.random, Now: n.sim.sqlTime,
 		Ledger:    &n.sim.ledger,
 		Occupancy: &n.sim.occupancy,
 		LogEnd:    func() uint64 { return uint64(n.sim.volume.VDL()) },

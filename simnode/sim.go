@@ -76,6 +76,8 @@ type Sim struct {
 	generation uint64         // how many images lie between an empty cluster and this one
 	random     *mathrand.Rand // see newRandom
 
+	clockOffset atomic.Int64 // the sum of all AdvanceClock calls, in nanoseconds
+
 	over chan struct{} // closed when Close has taken everything down
 
 	mu       sync.Mutex
