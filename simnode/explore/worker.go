@@ -1,8 +1,90 @@
 package explore
 
 import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/anywriter/anywriter/internal/fence"
+	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
+	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
 // asWorker returns the subject that runs the programs as workers, if Config.Worker is set.
-func (e *exploration) asWorker(s runner.Subject) runner.Subject { return s }
+func (e *exploration) asWorker(s runner.Subject) runner.Subject {
+	if !e.Worker {
+		return s
+	}
+	return &runner.Worker{Subject: s, Profile: e.workerProfile(), Once: e.Once}
+}
+
+// workerProfile returns the profile of the exploration's first Runner, or a new one.
+func (e *exploration) workerProfile() *runner.WorkerProfile {
+	if e.runner != nil {
+		if w, ok := e.runner.Subject.(*runner.Worker); ok {
+			return w.Profile
+		}
+	}
+	return &runner.WorkerProfile{Ignore: append(slices.Clone(e.Ignore), fence.DefaultTable)}
+}
+
+// noteWorker tells what was inferred about the queue, since a wrong guess could hide a bug.
+func (e *exploration) noteWorker() {
+	if !e.Worker {
+		return
+	}
+	profile := e.workerProfile()
+	if names := profile.Model().Bookkeeping(); names != nil {
+		e.report.Notes = append(e.report.Notes, "This is taken for the queue's bookkeeping, and isn't compared: "+strings.Join(names, ", ")+".")
+	}
+	if profile.Releases() {
+		e.report.Notes = append(e.report.Notes, fmt.Sprintf("The queue didn't take back a job whose lease had expired, so Explore did that in its place. "+
+			"Check that the maintenance of %s is turned on.", strings.Join(profile.Model().JobTables(), " and ")))
+	}
+}
+
+// suggestWorker adds a hint to a finding that running the program again repairs. A worker that leaves
+// its job in the queue after a fault gives such a finding.
+func (e *exploration) suggestWorker(run *record.Run, v oracle.Verdict) oracle.Verdict {
+	mayRepair := slices.Contains([]report.Kind{report.LostWrite, report.WrongAfterError, report.WrongRows, report.WrongResult, report.PartialResult}, v.Kind)
+	if e.Worker || e.Service != nil || !mayRepair || len(run.Struck()) == 0 || len(v.Difference.Extra)+len(v.Difference.Missing) == 0 {
+		return v
+	}
+	// An error means that the program is no worker: its rows never stop changing, for example.
+	if repaired, err := e.isRepairedAsWorker(run.Again()); repaired && err == nil {
+		v.Hint = strings.TrimSpace(v.Hint + " Running the program again repairs the rows. If it is a worker whose job is delivered again, explore it with " +
+			e.option("Worker", "--worker") + ".")
+	}
+	return v
+}
+
+// isRepairedAsWorker reports whether a plan ends like the clean run if the programs are restarted.
+func (e *exploration) isRepairedAsWorker(plan record.Plan) (_ bool, err error) {
+	r := e.newRunner()
+	profile := e.workerProfile()
+	profile.MaxRestarts = hintRestarts
+	r.Subject, r.Invariant = &runner.Worker{Subject: r.Subject, Profile: profile}, nil
+	if err := r.Open(); err != nil {
+		return false, err
+	}
+	defer func() { err = errors.Join(err, r.Close()) }()
+	ctx, cancel := context.WithTimeout(e.ctx, 3*e.Timeout)
+	defer cancel()
+	clean, err := r.Run(ctx, e.database, record.Clean(len(e.Programs)))
+	if err != nil {
+		return false, err
+	}
+	faulted, err := r.Run(ctx, e.database, plan)
+	if err != nil {
+		return false, err
+	}
+	isSound := clean.Recovery != nil && faulted.Recovery != nil && faulted.Hang == "" && len(faulted.Struck()) > 0
+	return isSound && e.masks.Compare(oracle.Outcome(faulted), oracle.Outcome(clean)).Size() == 0, nil
+}
+
+// hintRestarts keeps the hint cheap for a program that is no worker.
+const hintRestarts = 4

@@ -79,7 +79,11 @@ func (o *Oracle) Judge(run *record.Run) (_ Verdict, needed *record.Plan) {
 		return Verdict{Kind: report.Outage}, nil
 	}
 	v, needed := o.judgeOutcome(run)
-	if v.Reference != nil {
+	switch {
+	case v.Reference == nil:
+	case run.Recovery != nil: // a job that one copy has passed over is done in a later round
+		v = ofWorker(run, v)
+	default:
 		v, needed = o.judgePeeks(run, v)
 	}
 	if v.Kind != "" || needed != nil {

@@ -93,6 +93,8 @@ type Commit struct {
 	// Transaction is the Statement.Transaction of the statements that have made it, or 0 if no
 	// statement has.
 	Transaction int
+	// Statements is how many statements the run had recorded when the commit was made.
+	Statements int
 }
 
 // Switches counts how often a copy was interrupted that could have gone on.

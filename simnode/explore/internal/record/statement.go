@@ -106,7 +106,7 @@ type Statement struct {
 	MayLag, Elsewhere bool
 	Fault             FaultKind
 	Ending            Ending
-	// Location is the file and line of the Go code that has sent it, if Plan.Locate has asked for that.
+	// Location is the result of callsite.Find, if Plan.Locate is set.
 	Location string
 	// Transaction is equal for the statements of one transaction, and differs between transactions.
 	Transaction int

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
 	"strings"
 	"sync"
@@ -57,7 +58,8 @@ type copyState struct {
 	exited     chan struct{}      // closed when the program has returned; nil until it has started
 
 	returned    time.Time // zero while it runs
-	halted      bool      // it has reached Plan.Halt, and its statements fail
+	halted      bool      // it has reached Plan.Halt, is idle or was killed, and its statements fail
+	dying       bool      // its process was killed and hasn't exited yet
 	stopped     bool      // its connections are being ended
 	connections int
 	lastEvent   time.Time
@@ -74,7 +76,9 @@ type copyState struct {
 	repeats  int            // that count for its latest statement
 	locked   bool           // it holds an advisory lock
 	commits  int
-	latest   struct { // its last commit of rows
+	// committing is the Statement.Transaction of its latest commit.
+	committing int
+	latest     struct { // its last commit of rows
 		lsn  uint64
 		by   uint32
 		seen map[*session]bool
@@ -91,6 +95,7 @@ type session struct {
 	blocked bool          // by another copy, at the last look
 	stalled bool          // it seems to wait for its client, which waits at the gate with another session
 	cut     bool          // it is busy until it is closed
+	kills   bool          // its copy is killed when it is closed
 	status  hook.Status
 
 	// passed is the statement that has passed the gate and hasn't run yet, and step its step.
@@ -256,11 +261,21 @@ func (e *execution) stopAll() (err error) {
 
 // conclude takes the last look at the rows, and checks the invariant.
 func (e *execution) conclude() error {
-	if e.dumped || !e.source.Simulated() {
-		if err := e.dump(e.copies[e.run.Steps[len(e.run.Steps)-1].Copy]); err != nil {
-			return err
-		}
+	if err := e.dumpAtEnd(); err != nil {
+		return err
 	}
+	return e.checkInvariant()
+}
+
+// dumpAtEnd records the changes that no commit has reported.
+func (e *execution) dumpAtEnd() error {
+	if !e.dumped && e.source.Simulated() {
+		return nil
+	}
+	return e.dump(e.copies[e.run.Steps[len(e.run.Steps)-1].Copy])
+}
+
+func (e *execution) checkInvariant() error {
 	if e.Invariant == nil || e.run.Hang != "" {
 		return nil
 	}
@@ -291,6 +306,7 @@ func (e *execution) dump(c *copyState) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	rows.Merge(e.run.Rows(len(e.run.Commits)), -1)
+	maps.DeleteFunc(rows, func(_ string, r record.Row) bool { return r.Table.Name == record.CallTable }) // no dump has them
 	e.dumped = true
 	e.commit(c, rows)
 	return nil
@@ -299,7 +315,7 @@ func (e *execution) dump(c *copyState) error {
 // commit records a change of rows; the mutex is held.
 func (e *execution) commit(c *copyState, rows record.Delta) {
 	if len(rows) > 0 {
-		e.run.Commits = append(e.run.Commits, record.Commit{Copy: c.number, Rows: rows})
+		e.run.Commits = append(e.run.Commits, record.Commit{Copy: c.number, Rows: rows, Transaction: c.committing, Statements: len(e.run.Statements)})
 		c.commits++
 	}
 }
@@ -314,5 +330,6 @@ func (e *execution) noteCall(call stub.Call) {
 	if call.Key != "" {
 		e.callKeys[call.Key] = true
 	}
-	e.commit(e.current, call.Rows)
+	e.run.Commits = append(e.run.Commits, record.Commit{Copy: e.current.number, Rows: call.Rows, Statements: len(e.run.Statements)})
+	e.current.commits++
 }

@@ -148,7 +148,7 @@ func (e *execution) before(_ context.Context, st hook.Statement) (action hook.Ac
 		for _, f := range e.run.Plan.Faults {
 			if f.At == r.At && (f.Kind != record.Lag || r.MayLag) {
 				r.Fault, r.Ending, action = f.Kind, f.Ending, actionOf(f.Kind, s.latest.lsn)
-				action.CutMode = cutModes[f.Ending]
+				action.CutMode, s.kills = cutModes[f.Ending], f.Ending == record.Kill
 			}
 		}
 		if r.Fault == record.Lag && r.Elsewhere {
@@ -315,6 +315,7 @@ func (e *execution) committed(client hook.Session, commit hook.Commit) hook.Acti
 				rows.Add(change.Table, change.New, 1)
 			}
 		}
+		s.noteTransaction()
 		e.commit(s.copyState, rows)
 		switch {
 		case commit.Code != "":
@@ -336,6 +337,14 @@ func (e *execution) committed(client hook.Session, commit hook.Commit) hook.Acti
 func (e *execution) noteCommit(s *session) {
 	if s.wrote && !e.source.Simulated() {
 		e.undumped = s.copyState
+		s.noteTransaction()
+	}
+}
+
+// noteTransaction attributes the next commit of a copy to the session's transaction.
+func (s *session) noteTransaction() {
+	if len(s.transaction) > 0 {
+		s.committing = s.transaction[0] + 1
 	}
 }
 
@@ -357,6 +366,7 @@ func (e *execution) idle(client hook.Session, status hook.Status) {
 }
 
 func (e *execution) closed(client hook.Session, end hook.End) {
+	e.killIfPlanned(client)
 	e.with(client, func(s *session) {
 		e.resume(s)
 		delete(e.sessions, client.PID)

@@ -119,14 +119,19 @@ func (r *Runner) execute(ctx context.Context, source Source, sim *simnode.Sim, p
 		return nil, err
 	}
 	e := newExecution(ctx, r, source, sim, address, plan)
-	r.active.Store(e)
-	defer r.active.Store(nil)
-	defer sim.Intercept(e.hooks())()
-	err = e.schedule()
-	if err = errors.Join(err, e.stopAll()); err == nil {
+	if err = e.play(); err == nil {
 		err = e.conclude()
 	}
 	return &e.run, err
+}
+
+// play runs the copies until all have ended or the run hangs.
+func (e *execution) play() error {
+	e.active.Store(e)
+	defer e.active.Store(nil)
+	defer e.sim.Intercept(e.hooks())()
+	err := e.schedule()
+	return errors.Join(err, e.stopAll())
 }
 
 // Visit runs a program on a cluster without faults, and doesn't record it.

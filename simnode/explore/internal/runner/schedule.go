@@ -92,6 +92,9 @@ func (e *execution) inspect() (quiescent bool, err error) {
 	if quiescent && undumped != nil {
 		err = e.dump(undumped)
 	}
+	if w, ok := e.Subject.(*Worker); ok && quiescent && err == nil {
+		err = w.round.undoEnqueues()
+	}
 	return quiescent, err
 }
 

@@ -1,0 +1,375 @@
+package collection_test
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/simnode/explore"
+	"github.com/anywriter/anywriter/simnode/explore/report"
+)
+
+// The columns of the table jobs have names that tell nothing, so their behaviour has to.
+
+const (
+	oneJob  = "insert into jobs (cents) values (10)"
+	twoJobs = "insert into jobs (cents) values (10), (7)"
+
+	claimJob = `update jobs set state = 'running', n = n + 1, taken_on = $1, until = now() + interval '10 minutes'
+		where id = (select id from jobs where state = 'queued' and run_at <= now() or state = 'running' and until < now()
+		order by id limit 1 for update skip locked) returning id, cents`
+	finishJob   = "update jobs set state = 'done' where id = $1"
+	creditCents = "update accounts set balance = balance + $1 where id = 1"
+)
+
+type connOrTx interface {
+	Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error)
+}
+
+// delivery is a job that a worker has claimed.
+type delivery struct {
+	*pgx.Conn
+	explore.Copy
+	id, cents int
+}
+
+func (d delivery) run(ctx context.Context, on connOrTx, statements ...string) error {
+	for _, sql := range statements {
+		arg := d.id
+		if sql == creditCents {
+			arg = d.cents
+		}
+		if _, err := on.Exec(ctx, sql, arg); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+type jobHandler func(ctx context.Context, d delivery) error
+
+func separately(statements ...string) jobHandler {
+	return func(ctx context.Context, d delivery) error { return d.run(ctx, d.Conn, statements...) }
+}
+
+func atomically(statements ...string) jobHandler {
+	return func(ctx context.Context, d delivery) error {
+		return pgx.BeginFunc(ctx, d.Conn, func(tx pgx.Tx) error { return d.run(ctx, tx, statements...) })
+	}
+}
+
+// queueWorker works on the table jobs until it is empty.
+type queueWorker struct {
+	handle jobHandler
+	// start, claim and fail replace or add to the usual statements.
+	start, claim, fail string
+	// polls and listens keep the worker running when it has no job.
+	polls, listens bool
+}
+
+func (w queueWorker) program(ctx context.Context, c explore.Copy) (string, error) {
+	return connected(ctx, c, func(conn *pgx.Conn) error {
+		if w.start != "" {
+			if _, err := conn.Exec(ctx, w.start); err != nil {
+				return err
+			}
+		}
+		for name := rand.Text(); ; {
+			err := w.deliver(ctx, delivery{Conn: conn, Copy: c}, name)
+			switch {
+			case !errors.Is(err, pgx.ErrNoRows):
+			case w.listens:
+				_, err = conn.WaitForNotification(ctx)
+			case w.polls:
+				_, err = conn.Exec(ctx, "insert into runners values ($1, now()) on conflict (name) do update set seen = now()", name)
+				time.Sleep(20 * time.Millisecond) // the worker's poll interval
+			default:
+				return nil
+			}
+			if err != nil {
+				return err
+			}
+		}
+	})
+}
+
+func (w queueWorker) deliver(ctx context.Context, d delivery, name string) error {
+	claim, fail := claimJob, "update jobs set state = 'queued', run_at = now() + interval '1 hour', problem = $2 where id = $1 and state = 'running'"
+	if w.claim != "" {
+		claim = w.claim
+	}
+	if w.fail != "" {
+		fail = w.fail
+	}
+	if err := d.QueryRow(ctx, claim, name).Scan(&d.id, &d.cents); err != nil {
+		return err
+	}
+	if failure := w.handle(ctx, d); failure != nil {
+		_, err := d.Exec(ctx, "with logged as (insert into job_errors values ($1, $2)) "+fail, d.id, failure.Error())
+		return err
+	}
+	return nil
+}
+
+// connected gives a worker its connection. The result is random, since a worker's output isn't compared.
+func connected(ctx context.Context, c explore.Copy, work func(*pgx.Conn) error) (string, error) {
+	conn, err := pgx.Connect(ctx, c.URL)
+	if err != nil {
+		return "", err
+	}
+	defer conn.Close(ctx)
+	return rand.Text(), work(conn)
+}
+
+// script returns a worker that sends statements for the number that a poll finds, and exits without one.
+func script(poll string, batches ...string) explore.Program {
+	return func(ctx context.Context, c explore.Copy) (string, error) {
+		return connected(ctx, c, func(conn *pgx.Conn) error {
+			for {
+				var n int
+				if err := conn.QueryRow(ctx, poll).Scan(&n); errors.Is(err, pgx.ErrNoRows) {
+					return nil
+				} else if err != nil {
+					return err
+				}
+				for _, sql := range batches {
+					if _, err := conn.Exec(ctx, strings.ReplaceAll(sql, "$n", fmt.Sprint(n))); err != nil {
+						return err
+					}
+				}
+			}
+		})
+	}
+}
+
+// callsPayments returns a handler that posts to the stub, with the job's id as its key or without one.
+func callsPayments(withKey bool) jobHandler {
+	return func(ctx context.Context, d delivery) error {
+		request, err := http.NewRequestWithContext(ctx, http.MethodPost, d.StubURL("PAYMENTS")+"/charges", strings.NewReader("cents=10"))
+		if err != nil {
+			return err
+		}
+		if request.Close = true; withKey {
+			request.Header.Set("Idempotency-Key", fmt.Sprint("job-", d.id))
+		}
+		response, err := http.DefaultClient.Do(request)
+		if err != nil {
+			return err
+		}
+		return errors.Join(response.Body.Close(), d.run(ctx, d.Conn, finishJob))
+	}
+}
+
+// workerBug is a worker in a wrong and a correct form.
+type workerBug struct {
+	name           string
+	seed           string
+	wrong, correct explore.Program
+	kind           report.Kind
+	// mentions is a part of the report on the wrong form.
+	mentions string
+	copies   int
+	// runs bounds the search of the correct form; 0 means that it must be complete.
+	runs int
+}
+
+func (b workerBug) config(program explore.Program) explore.Config {
+	cfg := explore.Config{Worker: true, Timeout: 5 * time.Second, Stubs: []explore.Stub{{Name: "PAYMENTS"}}, Budget: explore.Budget{Runs: 2000}}
+	for range max(b.copies, 1) {
+		cfg.Programs = append(cfg.Programs, program)
+	}
+	cfg.Init = func(ctx context.Context, url string) error {
+		schema, err := os.ReadFile("testdata/queue.sql")
+		if err != nil {
+			return err
+		}
+		_, err = connected(ctx, explore.Copy{URL: url}, func(conn *pgx.Conn) error {
+			_, err := conn.Exec(ctx, string(schema)+b.seed)
+			return err
+		})
+		return err
+	}
+	return cfg
+}
+
+func exploreWorker(t *testing.T, cfg explore.Config) *report.Report {
+	t.Helper()
+	r, err := explore.Run(t.Context(), cfg)
+	require.NoError(t, err)
+	t.Log(r)
+	return r
+}
+
+func (b workerBug) requireFound(t *testing.T, cfg explore.Config) {
+	r := exploreWorker(t, cfg)
+	require.NotNil(t, r.Finding, "a miss")
+	require.Equal(t, b.kind, r.Finding.Kind)
+	require.Contains(t, strings.Join(strings.Fields(r.String()), " "), b.mentions)
+}
+
+func (b workerBug) requireNothing(t *testing.T, cfg explore.Config) {
+	if b.runs > 0 {
+		cfg.Budget.Runs = b.runs
+	}
+	r := exploreWorker(t, cfg)
+	require.Nil(t, r.Finding, "a false alarm")
+	require.Positive(t, r.Faults)
+	if b.runs == 0 {
+		require.Equal(t, report.Complete, r.End)
+	}
+}
+
+var (
+	creditsOutside = separately(creditCents, finishJob)
+	creditsInside  = atomically(creditCents, finishJob)
+	creditsWithKey = separately(`with first as (insert into processed values ('job ' || $1::int) on conflict do nothing returning 1)
+		update accounts set balance = balance + 10 from first`, finishJob)
+	outsideTransaction = workerBug{
+		name: "writes outside the job's transaction", seed: twoJobs, kind: report.WrittenTwice, mentions: "accounts.balance",
+		wrong: queueWorker{handle: creditsOutside}.program, correct: queueWorker{handle: creditsInside}.program,
+	}
+)
+
+func workerBugs() []workerBug {
+	const (
+		booking   = "insert into ledger (job, cents) values ($1, 10)"
+		extension = "update accounts set paid_until = paid_until + interval '30 days' where $1::int > 0"
+		// The lease is a Unix time inside JSON, so only the jump of the clock ends it.
+		claimByJSON = `update jobs set state = 'running', taken_on = json_build_object('by', $1::text, 'until', extract(epoch from now()) + 600)
+			where state = 'queued' or state = 'running' and (taken_on::json->>'until')::numeric < extract(epoch from now()) returning id, cents`
+		nextInvoice = "select id from invoices where not is_billed limit 1"
+		bill        = "update invoices set billed = billed + 1 where id = $n"
+		markBilled  = "update invoices set is_billed = true where id = $n"
+		nextEvent   = "select position from stream where position > (select position from checkpoint) order by 1 limit 1"
+		applyEvent  = "update accounts set balance = balance + (select cents from stream where position = $n)"
+		advance     = "update checkpoint set position = $n"
+	)
+	withoutLease := strings.Replace(claimJob, "or state = 'running' and until < now()", "", 1)
+	byOwnClock := func(handle jobHandler) explore.Program {
+		return func(ctx context.Context, c explore.Copy) (string, error) {
+			claim := strings.ReplaceAll(claimJob, "now()", "'"+time.Now().Add(time.Second).Format(time.RFC3339Nano)+"'::timestamptz")
+			return queueWorker{handle: handle, claim: claim}.program(ctx, c)
+		}
+	}
+	return []workerBug{
+		outsideTransaction,
+		{
+			name: "has no key", seed: oneJob, kind: report.WrittenTwice, mentions: "ledger",
+			wrong: queueWorker{handle: separately(booking, finishJob)}.program, correct: queueWorker{handle: creditsWithKey}.program,
+		},
+		{
+			name: "acknowledges before it works", seed: oneJob, kind: report.LostWrite, mentions: "accounts.balance",
+			wrong:   queueWorker{handle: separately("delete from jobs where id = $1", creditCents)}.program,
+			correct: queueWorker{handle: atomically("delete from jobs where id = $1", creditCents)}.program,
+		},
+		{
+			name: "claims without a lease", seed: oneJob, kind: report.LostWrite, mentions: "running",
+			wrong: queueWorker{handle: creditsInside, claim: withoutLease}.program, correct: byOwnClock(creditsInside),
+		},
+		{
+			name: "gives up at the first error", seed: oneJob, kind: report.LostWrite, mentions: "failed",
+			wrong:   queueWorker{handle: creditsInside, fail: "update jobs set state = 'failed' where id = $1"}.program,
+			correct: queueWorker{handle: atomically(booking, finishJob), claim: claimByJSON}.program,
+		},
+		{
+			name: "extends a subscription by a job that is due later", seed: "insert into jobs (cents, run_at) values (1, now() + interval '3 hours')",
+			kind: report.WrittenTwice, mentions: "paid_until",
+			wrong: queueWorker{handle: separately(extension, finishJob)}.program, correct: queueWorker{handle: atomically(extension, finishJob)}.program,
+		},
+		{
+			name: "enqueues its own job", kind: report.WrittenTwice, mentions: "accounts.balance is 120 instead of 110",
+			wrong: queueWorker{start: oneJob, handle: creditsOutside}.program, correct: queueWorker{start: oneJob, handle: creditsInside}.program,
+		},
+		{
+			name: "uses the application's table as its queue", seed: "insert into invoices values (1), (2)", kind: report.WrittenTwice, mentions: "invoices.billed",
+			wrong: script(nextInvoice, bill, markBilled), correct: script(nextInvoice, bill+";"+markBilled),
+		},
+		{
+			name: "stores its position afterwards", seed: "insert into stream values (1, 10), (2, 7)", kind: report.WrittenTwice, mentions: "accounts.balance",
+			wrong: script(nextEvent, applyEvent, advance), correct: script(nextEvent, applyEvent+";"+advance),
+		},
+		{
+			name: "calls a service without a key", seed: oneJob, kind: report.WrittenTwice, mentions: "/charges",
+			wrong: queueWorker{handle: callsPayments(false)}.program, correct: queueWorker{handle: callsPayments(true)}.program,
+		},
+		{
+			name: "shares a job with another copy", seed: "insert into invoices values (1)", copies: 2, kind: report.LostUpdate, runs: 150,
+			wrong:   script(nextInvoice, bill+";"+markBilled),
+			correct: script(nextInvoice, "update invoices set billed = billed + 1, is_billed = true where id = $n and not is_billed"),
+		},
+		{
+			name: "runs in two copies", seed: twoJobs, copies: 2, kind: report.WrittenTwice, runs: 100,
+			wrong: queueWorker{handle: creditsOutside}.program, correct: queueWorker{handle: creditsInside}.program,
+		},
+		{
+			name: "polls and sends heartbeats", seed: oneJob, kind: report.WrittenTwice, runs: 20,
+			wrong: queueWorker{handle: creditsOutside, polls: true}.program, correct: queueWorker{handle: creditsInside, polls: true}.program,
+		},
+		{
+			name: "listens", seed: oneJob, kind: report.WrittenTwice, runs: 20,
+			wrong:   queueWorker{start: "listen jobs", handle: creditsOutside, listens: true}.program,
+			correct: queueWorker{start: "listen jobs", handle: creditsInside, listens: true}.program,
+		},
+	}
+}
+
+func TestWorkers(t *testing.T) {
+	t.Parallel()
+	for _, b := range workerBugs() {
+		t.Run(b.name+"/wrong", func(t *testing.T) {
+			if t.Parallel(); b.runs > 0 {
+				longtest.Skip(t)
+			}
+			b.requireFound(t, b.config(b.wrong))
+		})
+		t.Run(b.name+"/correct", func(t *testing.T) {
+			t.Parallel()
+			longtest.Skip(t)
+			b.requireNothing(t, b.config(b.correct))
+		})
+	}
+}
+
+func TestWorkerFindingReplays(t *testing.T) {
+	t.Parallel()
+	b := outsideTransaction
+	cfg := b.config(b.wrong)
+	cfg.Replay = exploreWorker(t, cfg).Finding.Token
+	b.requireFound(t, cfg)
+}
+
+// On PostgreSQL no clock jumps, so the stored times must end the lease.
+func TestWorkersOnPostgres(t *testing.T) {
+	t.Parallel()
+	longtest.Skip(t)
+	b, server := outsideTransaction, pgtest.Start(t, pgtest.Options{})
+	b.seed, b.runs = "", 12
+	for _, handle := range []struct {
+		jobHandler
+		require func(*testing.T, explore.Config)
+	}{{creditsOutside, b.requireFound}, {creditsInside, b.requireNothing}} {
+		cfg := b.config(queueWorker{start: oneJob, handle: handle.jobHandler}.program)
+		cfg.Postgres = server.DSN()
+		handle.require(t, cfg)
+	}
+}
+
+func TestWorkerWhoseRowsNeverStopChanging(t *testing.T) {
+	t.Parallel()
+	cfg := workerBug{}.config(queueWorker{start: "update accounts set balance = balance + 1"}.program)
+	_, err := explore.Run(t.Context(), cfg)
+	require.ErrorContains(t, err, "the rows never stop changing")
+	require.ErrorContains(t, err, "accounts.balance")
+}

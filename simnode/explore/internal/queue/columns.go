@@ -1,0 +1,163 @@
+package queue
+
+import (
+	"math"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/hook"
+)
+
+// A job table may be the application's own, such as orders with a status. So a job table is never
+// hidden as a whole: its rows, their final state and the handler's data stay in the comparison.
+
+// columnUse is what a run without faults has done to a column of a job table.
+type columnUse struct {
+	byClaim, byOthers bool // which updates have changed it
+	filledLast        bool // the last update of a row has replaced its NULL
+	hasData           bool // it has had a value that is neither zero nor a time
+	hasTime           bool
+	isAmount          bool // an update has added more than 1, or has set a time far ahead
+}
+
+// visibility decides whether the column is bookkeeping.
+func (u columnUse) visibility(name string) visibility {
+	isBookkeeping := bookkeepingColumn.in(name) || // by its name
+		u.hasTime && !u.hasData || // a lease, a back-off or a timestamp
+		u.byClaim && !u.byOthers || // it tells who took the job, or how often
+		!u.byClaim && !u.byOthers && !u.hasData // it is empty until something fails
+	switch {
+	case u.isAmount || !isBookkeeping:
+		return visible
+	case u.filledLast: // such as finished_at
+		return nullnessOnly
+	default:
+		return invisible
+	}
+}
+
+// rowEvent is a change of a job's row, with the other changes of its commit.
+type rowEvent struct {
+	hook.Change
+	commit []hook.Change
+	polled bool // its transaction has found the job
+}
+
+// learnColumns finds the bookkeeping in and around the job tables.
+func (m *Model) learnColumns(working *record.Run) {
+	uses := map[column]*columnUse{}
+	for _, events := range m.jobHistories(working) {
+		claim := m.claimOf(events)
+		for n, e := range events {
+			isClaim := n == claim && isUpdate(events[len(events)-1].Change)
+			noteUse(uses, e.Change, isClaim, n == len(events)-1, working.Began)
+		}
+		if claim >= 0 {
+			m.learnClaim(events[claim], working.Began)
+		}
+	}
+	for c, use := range uses {
+		if v := use.visibility(c.name); v != visible && m.hidden[c] == visible {
+			m.hidden[c] = v
+		}
+	}
+	for table := range m.written {
+		if m.jobs[table] == nil && m.isRelated(table) && failureTable.in(table) && !givenUpTable.in(table) {
+			m.hidden[column{table: table}] = invisible
+		}
+	}
+}
+
+// jobHistories returns the changes of each row of the job tables.
+func (m *Model) jobHistories(working *record.Run) map[string][]rowEvent {
+	histories, polled := map[string][]rowEvent{}, m.pollingTransactions(working)
+	for _, commit := range working.Commits {
+		changes := Changes(commit.Rows)
+		for _, c := range changes {
+			if m.jobs[c.Table.Name] != nil {
+				histories[changedRowID(c)] = append(histories[changedRowID(c)], rowEvent{c, changes, polled[commit.Transaction]})
+			}
+		}
+	}
+	return histories
+}
+
+func (m *Model) pollingTransactions(round *record.Run) map[int]bool {
+	transactions := map[int]bool{}
+	for i := range round.Statements {
+		if st := &round.Statements[i]; m.FindsJob(st) {
+			transactions[st.Transaction] = true
+		}
+	}
+	return transactions
+}
+
+// claimOf returns the index of the update that takes a job before it is worked on, or -1. It is the
+// row's first update but not its last change. It comes with the poll, or changes a column that a
+// later update changes again or that the poll looks at.
+func (m *Model) claimOf(events []rowEvent) int {
+	n := slices.IndexFunc(events, func(e rowEvent) bool { return isUpdate(e.Change) })
+	if n < 0 || n == len(events)-1 {
+		return -1
+	}
+	first := events[n]
+	if first.polled || slices.ContainsFunc(changedColumns(first.Change), func(i int) bool {
+		changedAgain := slices.ContainsFunc(events[n+1:], func(e rowEvent) bool { return slices.Contains(changedColumns(e.Change), i) })
+		return changedAgain || !isNumber(first.New[i]) && mentions(m.idleText, first.Table.Columns[i].Name)
+	}) {
+		return n
+	}
+	return -1
+}
+
+// learnClaim notes whether a claim is a lease, and hides the log of attempts that it adds to.
+func (m *Model) learnClaim(claim rowEvent, now time.Time) {
+	if slices.ContainsFunc(changedColumns(claim.Change), func(i int) bool { return isTime(claim.New[i], now) }) {
+		m.jobs[claim.Table.Name].leased = true
+	}
+	for _, c := range claim.commit {
+		if name := c.Table.Name; c.Old == nil && m.jobs[name] == nil && (failureTable.in(name) || historyTable.in(name) && m.isRelated(name)) {
+			m.hidden[column{table: name}] = invisible
+		}
+	}
+}
+
+func noteUse(uses map[column]*columnUse, c hook.Change, isClaim, isLast bool, now time.Time) {
+	for i, col := range c.Table.Columns {
+		if col.Key {
+			continue
+		}
+		u := uses[columnOf(c.Table, i)]
+		if u == nil {
+			u = &columnUse{}
+			uses[columnOf(c.Table, i)] = u
+		}
+		for _, values := range [][]hook.Value{c.Old, c.New} {
+			switch {
+			case values == nil:
+			case isTime(values[i], now):
+				u.hasTime = true
+			case !isZero(values[i]):
+				u.hasData = true
+			}
+		}
+		if !isUpdate(c) || c.Old[i] == c.New[i] {
+			continue
+		}
+		u.byClaim, u.byOthers = u.byClaim || isClaim, u.byOthers || !isClaim
+		u.filledLast = u.filledLast || isLast && c.Old[i].Null
+		u.isAmount = u.isAmount || !isClaim && isAmount(c.Old[i], c.New[i], now)
+	}
+}
+
+// isAmount reports whether an update changes a value by more than a counter or a lease would.
+func isAmount(before, after hook.Value, now time.Time) bool {
+	if t, ok := parseTime(after, now); ok {
+		return t.Sub(now) > Horizon
+	}
+	a, errBefore := strconv.ParseFloat(before.Text, 64)
+	b, errAfter := strconv.ParseFloat(after.Text, 64)
+	return errBefore == nil && errAfter == nil && a != 0 && b != 0 && math.Abs(a-b) > 1
+}

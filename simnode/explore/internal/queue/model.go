@@ -1,0 +1,220 @@
+package queue
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/hook"
+)
+
+// Model is what Learn has inferred about a worker. It is immutable. The zero value knows nothing, and
+// hides nothing.
+type Model struct {
+	catalog Catalog
+	ignore  []string
+
+	polls map[uint32]bool // the shapes of the statements that look for a job
+	idle  map[uint32]bool // the shapes that a worker sends without a job
+	// idleText has the expanded texts of those statements.
+	idleText string
+	// enqueues has the statements with which each start of the program enqueues a job.
+	enqueues map[record.Point]bool
+
+	jobs      map[string]*jobTableInfo
+	written   map[string]bool // the tables that a run without faults changes
+	transient map[string]bool // those that it leaves as they were
+	hidden    map[column]visibility
+	// distances has, for the times in each column, how far they were from the start of the run.
+	distances map[column][]time.Duration
+}
+
+// jobTableInfo describes a table in which a worker finds its jobs.
+type jobTableInfo struct {
+	keepsFinished bool // the worker doesn't delete a job when it has done it
+	leased        bool // the claim of a job is a commit of its own, and stores a time
+}
+
+// visibility is how much of a column is compared.
+type visibility uint8
+
+const (
+	visible visibility = iota
+	nullnessOnly
+	invisible
+)
+
+// Ignoring returns a Model that knows only the user's patterns for tables and columns that may differ.
+func Ignoring(patterns []string) *Model { return &Model{ignore: patterns} }
+
+// JobTables returns the sorted names of the tables in which the worker finds its jobs.
+func (m *Model) JobTables() []string { return slices.Sorted(maps.Keys(m.jobs)) }
+
+// Bookkeeping returns the sorted names of the tables and columns that aren't compared. The columns of
+// a table share one entry, such as "jobs (attempts, locked_at)".
+func (m *Model) Bookkeeping() (names []string) {
+	columns := map[string][]string{}
+	for c := range m.hidden {
+		columns[c.table] = append(columns[c.table], c.name)
+	}
+	for _, table := range slices.Sorted(maps.Keys(columns)) {
+		if slices.Sort(columns[table]); columns[table][0] != "" {
+			table += " (" + strings.Join(columns[table], ", ") + ")"
+		}
+		names = append(names, table)
+	}
+	return names
+}
+
+// IsPoll reports whether a statement looks for a job.
+func (m *Model) IsPoll(st *record.Statement) bool { return m.polls[st.Shape] }
+
+// FindsJob reports whether a statement is a poll that has found a job.
+func (m *Model) FindsJob(st *record.Statement) bool { return m.polls[st.Shape] && foundRows(st) }
+
+// IsWork reports whether a statement shows that the worker isn't idle.
+func (m *Model) IsWork(st *record.Statement) bool {
+	return touchesData(st) && !m.idle[st.Shape] || m.FindsJob(st)
+}
+
+// EnqueuesAtStart reports whether the program enqueues a job each time it starts.
+func (m *Model) EnqueuesAtStart() bool { return len(m.enqueues) > 0 }
+
+// Enqueue returns the start-up enqueue that a commit of a round has made, if it is one.
+func (m *Model) Enqueue(round *record.Run, commit record.Commit) (record.Point, bool) {
+	for _, at := range committedPoints(round, commit) {
+		if m.enqueues[at] {
+			return at, true
+		}
+	}
+	return record.Point{}, false
+}
+
+// committedPoints names the statements of a commit. Nth counts only the committed statements of the
+// round, so that a retry has the same point as a first attempt.
+func committedPoints(round *record.Run, commit record.Commit) (points []record.Point) {
+	counts := map[uint32]int{}
+	for i := range round.Statements {
+		st := &round.Statements[i]
+		if st.At.Copy != commit.Copy || !st.Committed || !touchesData(st) {
+			continue
+		}
+		if counts[st.Shape]++; st.Transaction == commit.Transaction {
+			points = append(points, record.Point{Copy: commit.Copy, Shape: st.Shape, Nth: counts[st.Shape]})
+		}
+	}
+	return points
+}
+
+// MarkMaintenance sets Maintenance in the statements of a round that are part of no job.
+func (m *Model) MarkMaintenance(round *record.Run) {
+	if len(m.polls) == 0 {
+		return
+	}
+	// What a copy sends before it has found a job is its start-up, such as a migration.
+	work, started := map[int]bool{}, map[int]bool{}
+	for i := range round.Statements {
+		st := &round.Statements[i]
+		started[st.At.Copy] = started[st.At.Copy] || m.FindsJob(st)
+		work[st.Transaction] = work[st.Transaction] || started[st.At.Copy] && m.IsWork(st) || st.Fault != record.NoFault
+	}
+	for _, commit := range round.Commits {
+		changes := Changes(commit.Rows)
+		work[commit.Transaction] = work[commit.Transaction] || !m.isCleanup(changes) && slices.ContainsFunc(changes, func(c hook.Change) bool {
+			return (started[commit.Copy] && m.schemaOf(c.Table.Name) == "" || m.jobs[c.Table.Name] != nil) && m.shows(c)
+		})
+	}
+	for i := range round.Statements {
+		round.Statements[i].Maintenance = !work[round.Statements[i].Transaction]
+	}
+}
+
+// schemaOf returns the schema of a table if that belongs to a queue library, or "".
+func (m *Model) schemaOf(table string) string {
+	schema, _ := splitName(table)
+	for jobs := range m.jobs {
+		if in, _ := splitName(jobs); in == schema && m.catalog.isVersioned(schema) {
+			return schema
+		}
+	}
+	return ""
+}
+
+// shows reports whether any part of a change is compared.
+func (m *Model) shows(c hook.Change) bool {
+	return c.Table.Name != record.SchemaTable && !m.hidesTable(c.Table.Name) &&
+		slices.ContainsFunc(touched(c), func(col column) bool { return m.visibilityOf(col) != invisible })
+}
+
+func (m *Model) visibilityOf(c column) visibility {
+	if m.isIgnored(c) {
+		return invisible
+	}
+	return m.hidden[c]
+}
+
+func (m *Model) isIgnored(c column) bool {
+	return slices.ContainsFunc(m.ignore, func(pattern string) bool {
+		return mask.Matches(strings.TrimSpace(pattern), c.table, c.name)
+	})
+}
+
+// hidesTable reports whether a whole table is bookkeeping. That includes a table of the queue that is
+// written only after a failure, unless it holds the jobs that were given up.
+func (m *Model) hidesTable(table string) bool {
+	if m.visibilityOf(column{table: table}) == invisible {
+		return true
+	}
+	return len(m.jobs) > 0 && !m.written[table] && !isSynthetic(table) && !givenUpTable.in(table) && (failureTable.in(table) || m.isRelated(table))
+}
+
+// isRelated reports whether a table belongs to the queue by its name or its schema.
+func (m *Model) isRelated(table string) bool {
+	return m.schemaOf(table) != "" || slices.ContainsFunc(m.JobTables(), func(jobs string) bool { return sharesPrefix(table, jobs) })
+}
+
+// isCleanup reports whether a commit only deletes or archives jobs that the worker has left behind.
+// When a queue does that depends on timers, and the deletion would hide how the job has ended.
+func (m *Model) isCleanup(changes []hook.Change) bool {
+	deletes := false
+	for _, c := range changes {
+		switch jobs := m.jobs[c.Table.Name]; {
+		case jobs != nil && jobs.keepsFinished && c.New == nil:
+			deletes = true
+		case jobs != nil, m.written[c.Table.Name] && !m.hidesTable(c.Table.Name):
+			return false
+		}
+	}
+	return deletes
+}
+
+func touchesData(st *record.Statement) bool {
+	return st.Role == record.Reads || st.Role == record.Works
+}
+
+// foundRows reports whether a statement has returned or changed rows. A count of 0, or a function's
+// row of nulls, is no row.
+func foundRows(st *record.Statement) bool {
+	if st.Rows == 1 && len(st.Sample.Rows) == 1 && !st.Wrote() {
+		return slices.ContainsFunc(st.Sample.Rows[0], func(v hook.Value) bool { return !isZero(v) })
+	}
+	return st.Rows > 0 || st.Wrote() && !st.Defines()
+}
+
+// foundNothing reports whether a statement has looked for rows without success.
+func foundNothing(st *record.Statement) bool {
+	command, _, _ := strings.Cut(st.Tag, " ")
+	looks := slices.Contains([]string{"SELECT", "UPDATE", "DELETE", "MERGE"}, command) ||
+		command == "INSERT" && mentions(strings.ToLower(st.SQL), "from")
+	return looks && !foundRows(st)
+}
+
+func isZero(v hook.Value) bool {
+	return v.Null || slices.Contains([]string{"", "0", "f", "{}", "[]"}, v.Text) || strings.Trim(v.Text, "(,)") == ""
+}
+
+// Waits reports whether a statement is one that a worker may end with when it has no job.
+func Waits(st *record.Statement) bool { return foundNothing(st) || st.Tag == "LISTEN" }

@@ -1,0 +1,148 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/simnode"
+	"github.com/anywriter/anywriter/simnode/explore/internal/queue"
+	"github.com/anywriter/anywriter/simnode/hook"
+)
+
+// rowEditor changes single rows of a worker's database. No hook records its statements.
+type rowEditor struct {
+	runner *Runner
+	sim    *simnode.Sim
+	tables map[string]tableInfo // by hook.Table.Name
+}
+
+type tableInfo struct {
+	identifier pgx.Identifier
+	generated  []string // the columns that can't be set
+}
+
+// errRefused is wrapped by the error of a change that the database has refused.
+var errRefused = errors.New("the database has refused the change")
+
+func (ed *rowEditor) connect(ctx context.Context, use func(*pgx.Conn) error) error {
+	ctx, cancel := context.WithTimeout(ctx, ed.runner.Timeout)
+	defer cancel()
+	return ed.runner.Visit(ctx, ed.sim, func(ctx context.Context, env Env) (string, error) {
+		conn, err := pgx.Connect(ctx, env.URL)
+		if err != nil {
+			return "", err
+		}
+		return "", errors.Join(use(conn), conn.Close(ctx))
+	})
+}
+
+const (
+	userSchemas = `n.nspname not in ('pg_catalog', 'information_schema') and n.nspname not like 'pg\_t%'`
+	tablesQuery = `select n.nspname::text, c.relname::text,
+		array(select a.attname::text from pg_attribute a where a.attrelid = c.oid and a.attgenerated <> ''),
+		array(select p.relname::text from pg_inherits i join pg_class p on p.oid = i.inhparent where i.inhrelid = c.oid)
+		from pg_class c join pg_namespace n on n.oid = c.relnamespace where c.relkind in ('r', 'p') and ` + userSchemas
+	bodiesQuery = `select p.proname::text, p.prosrc from pg_proc p join pg_namespace n on n.oid = p.pronamespace where ` + userSchemas + `
+		union all select c.relname::text, pg_get_viewdef(c.oid) from pg_class c join pg_namespace n on n.oid = c.relnamespace
+		where c.relkind = 'v' and ` + userSchemas
+)
+
+// readCatalog learns the tables, and returns how statements reach them.
+func (ed *rowEditor) readCatalog(ctx context.Context) (queue.Catalog, error) {
+	catalog := queue.Catalog{Parents: map[string][]string{}, Bodies: map[string]string{}}
+	ed.tables = map[string]tableInfo{}
+	return catalog, ed.connect(ctx, func(conn *pgx.Conn) error {
+		var schema, name, body string
+		var generated, parents []string
+		rows, _ := conn.Query(ctx, tablesQuery) // the rows have the error
+		_, err := pgx.ForEachRow(rows, []any{&schema, &name, &generated, &parents}, func() error {
+			table := strings.TrimPrefix(schema+"."+name, "public.")
+			ed.tables[table], catalog.Parents[table] = tableInfo{pgx.Identifier{schema, name}, slices.Clone(generated)}, slices.Clone(parents)
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		rows, _ = conn.Query(ctx, bodiesQuery)
+		_, err = pgx.ForEachRow(rows, []any{&name, &body}, func() error {
+			catalog.Bodies[name] += "\n" + body
+			return nil
+		})
+		return err
+	})
+}
+
+// apply makes each change in a transaction of its own. It goes on after one that is refused.
+func (ed *rowEditor) apply(ctx context.Context, changes []hook.Change) error {
+	return ed.connect(ctx, func(conn *pgx.Conn) (refused error) {
+		if _, err := conn.Exec(ctx, "set timezone = 'UTC'; set datestyle = 'ISO'"); err != nil {
+			return err
+		}
+		// Triggers would take the change for the program's. Only a superuser may turn them off.
+		_, _ = conn.Exec(ctx, "set session_replication_role = replica")
+		for _, c := range changes {
+			sql, args := ed.statement(c)
+			if sql == "" {
+				continue
+			}
+			var serverErr *pgconn.PgError
+			switch _, err := conn.Exec(ctx, sql, append([]any{pgx.QueryExecModeSimpleProtocol}, args...)...); {
+			case errors.As(err, &serverErr):
+				refused = fmt.Errorf("%w: %w", errRefused, err)
+			case err != nil:
+				return err
+			}
+		}
+		return refused
+	})
+}
+
+// statement returns the SQL for a change, or "" if there is nothing to do.
+func (ed *rowEditor) statement(c hook.Change) (sql string, args []any) {
+	info, ok := ed.tables[c.Table.Name]
+	if !ok {
+		return "", nil
+	}
+	param := func(v hook.Value) string {
+		if v.Null {
+			return "null"
+		}
+		args = append(args, v.Text)
+		return fmt.Sprintf("$%d", len(args))
+	}
+	hasKey := slices.ContainsFunc(c.Table.Columns, func(col hook.Column) bool { return col.Key })
+	var names, values, conditions []string
+	for i, col := range c.Table.Columns {
+		name := pgx.Identifier{col.Name}.Sanitize()
+		if c.New != nil && (c.Old == nil || c.Old[i] != c.New[i]) && !slices.Contains(info.generated, col.Name) {
+			names, values = append(names, name), append(values, param(c.New[i]))
+		}
+		switch {
+		case c.Old == nil:
+		case col.Key:
+			conditions = append(conditions, name+" = "+param(c.Old[i]))
+		case !hasKey: // not every type has an equality
+			conditions = append(conditions, "concat("+name+") = "+param(hook.Value{Text: c.Old[i].Text}))
+		}
+	}
+	table, where := info.identifier.Sanitize(), strings.Join(conditions, " and ")
+	if !hasKey {
+		where = "ctid = (select ctid from " + table + " where " + where + " limit 1)"
+	}
+	switch {
+	case c.New == nil:
+		return "delete from " + table + " where " + where, args
+	case c.Old == nil:
+		return "insert into " + table + " (" + strings.Join(names, ", ") + ") overriding system value values (" + strings.Join(values, ", ") + ")", args
+	case names == nil:
+		return "", nil
+	default:
+		return "update " + table + " set (" + strings.Join(names, ", ") + ") = row(" + strings.Join(values, ", ") + ") where " + where, args
+	}
+}

@@ -1,0 +1,117 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/hook"
+)
+
+// Worker is a Function or a Process that takes jobs from a queue. It needn't exit: it is stopped when
+// it only polls or listens. A run has several rounds. The first has the faults; then leases and
+// back-offs expire, and the worker is restarted until the rows stop changing.
+type Worker struct {
+	// Subject is the Function or the Process.
+	Subject
+	// Profile is shared by all Runners of an exploration.
+	Profile *WorkerProfile
+	// Once limits each run to its first round, for a debugger.
+	Once bool
+
+	round *workerRound // the current one
+}
+
+func (w *Worker) run(ctx context.Context, r *Runner, source Source, plan record.Plan) (run *record.Run, err error) {
+	if !w.Once {
+		if failed, err := w.Profile.learn(ctx, w, r, source); failed != nil || err != nil {
+			return failed, err
+		}
+	}
+	err = w.withRecovery(ctx, r, source, w.Profile.knowledge(), func(rec *recovery) (err error) {
+		run, err = rec.execute(plan)
+		return err
+	})
+	return run, err
+}
+
+// withRecovery starts a cluster for the rounds of one run.
+func (w *Worker) withRecovery(ctx context.Context, r *Runner, source Source, known workerKnowledge, use func(*recovery) error) (err error) {
+	sim, closeSim, err := source.Start(ctx)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, closeSim()) }()
+	rec, err := newRecovery(ctx, w, r, source, sim, known)
+	if err != nil {
+		return err
+	}
+	return use(rec)
+}
+
+func (w *Worker) start(e *execution, c *copyState) {
+	w.round.noteStart(c)
+	w.Subject.start(e, c)
+}
+
+func (w *Worker) finished(e *execution, c *copyState) bool {
+	if w.round.observe(); c.dying {
+		return false
+	}
+	if w.Subject.finished(e, c) {
+		return true
+	}
+	// A halted copy may have a transaction open: a poller often has.
+	c.halted = c.returned.IsZero() && w.round.isIdle(c)
+	if c.halted {
+		w.round.lastProgress = time.Now() // another copy may have waited for this one
+	}
+	return c.halted
+}
+
+// killIfPlanned stops a copy whose session was cut by a fault that ends with Kill. The client notices
+// a cut only after the session is closed, so it gets no chance to react.
+func (e *execution) killIfPlanned(client hook.Session) {
+	var exited chan struct{}
+	e.with(client, func(s *session) {
+		if !s.kills || s.stopped {
+			return
+		}
+		// Its other connections stay open until it is gone, for the same reason.
+		s.halted, s.cut = true, true
+		s.cancel()
+		if w, ok := e.Subject.(*Worker); ok && w.isProcess() {
+			exited, s.dying = s.exited, true
+		}
+		e.wake()
+	})
+	if exited == nil {
+		return
+	}
+	select {
+	case <-exited:
+	case <-time.After(stopTimeout):
+	}
+	e.with(client, func(s *session) {
+		s.dying = false
+		e.wake()
+	})
+}
+
+func (w *Worker) isProcess() bool {
+	_, ok := w.Subject.(Process)
+	return ok
+}
+
+// isClean reports whether a plan has neither a fault nor an order.
+func isClean(plan record.Plan) bool { return len(plan.Faults) == 0 && len(plan.Order) == 0 }
+
+// failedByItself reports whether the first round of a clean plan shows a program that is broken
+// without any fault. A restart would only hide that.
+func failedByItself(round *record.Run) bool {
+	first := round.Copies[round.Plan.Serial[0]-1]
+	return isClean(round.Plan) && (round.Panicked() || round.Crashed() || first.Status == record.Failed ||
+		slices.ContainsFunc(round.Plan.Serial, func(n int) bool { return !round.Copies[n-1].Connected }))
+}
