@@ -60,7 +60,7 @@ func TestReportKeepsTheProgramsTextAsText(t *testing.T) {
 	require.NoError(t, err)
 	visit(url)
 	contains("h1", "No finding")
-	contains("#search", "was complete")
+	contains("#search", "is complete")
 
 	url, err = explored(t, "--invariant", markup)
 	require.EqualError(t, err, "exit status 2")

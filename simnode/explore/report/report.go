@@ -1,9 +1,9 @@
 package report
 
-// Version is that of the JSON form of a Report.
+// Version is the version of a Report's JSON form. Fields may be added within a version.
 const Version = 1
 
-// Report is what an exploration has found.
+// Report is the result of an exploration.
 type Report struct {
 	Version int `json:"version"`
 	// Finding is nil if nothing was found.
@@ -13,15 +13,26 @@ type Report struct {
 	// Points counts the failure points that the search knows, and PointsTried those that it has tried.
 	Points      int `json:"points"`
 	PointsTried int `json:"points_tried"`
-	// Runs counts all runs, those that served as references too.
+	// Runs counts all runs, including the reference runs.
 	Runs int `json:"runs"`
 	// Faults counts the runs with a fault, and Orders the different orders without one.
 	Faults int `json:"faults"`
 	Orders int `json:"orders"`
 	// End says why the search has ended.
 	End End `json:"end"`
-	// Notes tell what limits the verdict, such as failure points that no run has reached.
+	// Steps and Copies describe the run of explore.Config.Once, if it has no finding.
+	Steps  []Step `json:"steps,omitempty"`
+	Copies []Copy `json:"copies,omitempty"`
+	// Notes list the limits of the verdict, such as failure points that no run has reached.
 	Notes []string `json:"notes,omitempty"`
+}
+
+// All returns each finding of the report: Findings, or else Finding if that is not nil.
+func (r *Report) All() []*Finding {
+	if len(r.Findings) == 0 && r.Finding != nil {
+		return []*Finding{r.Finding}
+	}
+	return r.Findings
 }
 
 // End says why a search has ended.
@@ -62,58 +73,86 @@ const (
 	Outage          Kind = "outage"
 )
 
-// Finding is one anomaly with the smallest run that shows it.
+// Finding is one anomaly with the smallest run that shows it. Values that look like passwords,
+// hashes or tokens are replaced by "(hidden)" in all of its texts.
 type Finding struct {
 	Kind Kind `json:"kind"`
-	// Title names the anomaly in a line, and Text explains it.
+	// Title names the anomaly in one line, and Text explains it.
 	Title string `json:"title"`
 	Text  string `json:"text"`
-	// Faults and Switches count what the run needs. A switch interrupts a copy that could go on.
+	// Faults and Switches count what the run needs. A switch interrupts a copy that could continue.
 	Faults   int `json:"faults"`
 	Switches int `json:"switches"`
-	// Steps is the run's statements in their order.
+	// Steps lists the run's statements and its calls of stubs, in order.
 	Steps []Step `json:"steps"`
-	// Copies tells how each copy has ended, by its number.
+	// Copies says how each copy has ended, ordered by number.
 	Copies []Copy `json:"copies"`
-	// Reference names the run that Rows and Copy.Expected compare with, such as "the clean run".
+	// Output is the full error of a panic, a crash or an outage.
+	Output string `json:"output,omitempty"`
+	// Reference names the run that Rows and Copy.Expected are compared with, such as "the clean run".
 	Reference string `json:"reference,omitempty"`
-	// Rows is the rows that differ.
+	// Rows lists the rows that differ.
 	Rows []Row `json:"rows,omitempty"`
-	// Mend says what usually mends the anomaly.
+	// Columns lists, as table.column, the columns that differ in rows that both runs have.
+	Columns []string `json:"columns,omitempty"`
+	// Mend describes the usual fix.
 	Mend string `json:"mend"`
-	// Token is the value for explore.Config.Replay, and Replay a command that uses it.
+	// Hint suggests an option that may change the verdict, or is "".
+	Hint string `json:"hint,omitempty"`
+	// Token is the value for explore.Config.Replay, and Replay is a command that uses it.
 	Token  string `json:"token"`
 	Replay string `json:"replay"`
+	// Ignore lists the names that silence the finding when they are added to explore.Config.Ignore. It
+	// is empty unless only rows differ. IgnoreOption has the same names as a flag or as a Go field.
+	Ignore       []string `json:"ignore,omitempty"`
+	IgnoreOption string   `json:"ignore_option,omitempty"`
 }
 
-// Step is a statement of a run.
+// Step is a statement of a run, or a call of a stub.
 type Step struct {
-	// Copy is the number of the copy that has sent it, from 1.
-	Copy int      `json:"copy"`
+	// Copy is the number, from 1, of the copy that has sent it.
+	Copy int `json:"copy"`
+	// SQL is "" for a call.
 	SQL  string   `json:"sql"`
 	Args []string `json:"args,omitempty"`
-	// Outcome is its tag or its error, and says if it has waited for a lock.
+	// Outcome is the statement's command tag or error, and says whether it has waited for a lock.
 	Outcome string `json:"outcome,omitempty"`
-	// Fault describes the fault that it has met, if any.
+	// Fault describes the fault that was injected at the statement, if any.
 	Fault string `json:"fault,omitempty"`
+	// Returned has the first rows that the statement has returned, such as "id=1 balance=40". Its last
+	// element is "..." if there were more.
+	Returned []string `json:"returned,omitempty"`
+	// Location is the file and line of the Go code that has sent the statement. It is set only for
+	// statements that are involved in the anomaly.
+	Location string `json:"location,omitempty"`
+	// Call is the stub's name, the request and its body, such as "PAYMENTS_URL: POST /charges {}".
+	Call string `json:"call,omitempty"`
+	// Round counts how often a worker was restarted before the step.
+	Round int `json:"round,omitempty"`
 }
 
-// Copy tells how a copy of the program has ended.
+// Copy says how a copy of the program has ended.
 type Copy struct {
 	Number int `json:"number"`
-	// Status is "success", "error", "no end" or "not started".
+	// Status is "success", "error", "crash", "no end" or "not started". A worker has "idle" instead
+	// of "success".
 	Status string `json:"status"`
 	Result string `json:"result,omitempty"`
 	Error  string `json:"error,omitempty"`
 	// Expected is the result in the reference, if that differs.
 	Expected *string `json:"expected,omitempty"`
+	// Retried is set if the copy is a request that failed and was sent again.
+	Retried bool `json:"retried,omitempty"`
 }
 
 // Row is a row that only one of two runs has.
 type Row struct {
 	Table string `json:"table"`
-	// Extra is set if the run has the row, and not set if only the reference has it.
+	// Extra is true if only the run has the row, and false if only the reference has it.
 	Extra bool `json:"extra"`
-	// Text is its values, such as "id=1 balance=40".
+	// Text has all of the row's values, such as "id=1 name=Ann balance=40".
 	Text string `json:"text"`
+	// Brief has the key and the columns that differ, such as "id=1 balance=40". For a row that has no
+	// counterpart in the other run, it has the first few columns.
+	Brief string `json:"brief,omitempty"`
 }

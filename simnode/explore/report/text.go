@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -9,34 +10,64 @@ import (
 	"unicode/utf8"
 )
 
-// What the text shows. The JSON form has the rest.
+// Limits of the text form. The JSON form has the rest.
 const (
 	lineWidth  = 100
 	shownSteps = 40
 	shownRows  = 12
-	// shownRunes is what is shown of one statement, row or result.
+	// shownOutputLines reaches the application's frames in the stack trace of a Go panic.
+	shownOutputLines = 20
+	// shownRunes limits one statement, row or result.
 	shownRunes = 240
 )
 
-// String gives the report for a terminal or a test's log. Control characters of the program are
-// escaped. The last line of a finding is the command that replays it.
+// String formats the report for a terminal or a test's log, and escapes control characters. A
+// finding ends with the command that replays it, and then with the option that silences it, if there
+// is one. Neither line is wrapped.
 func (r *Report) String() string {
 	var b strings.Builder
-	if f := r.Finding; f != nil {
-		paragraph(&b, "FOUND "+f.Title)
-		paragraph(&b, f.Text)
-		f.writeSteps(&b)
-		f.writeRows(&b)
-		paragraph(&b, "What usually mends it: "+f.Mend)
+	findings := r.All()
+	for i, f := range findings {
+		if len(findings) == 1 {
+			paragraph(&b, "FOUND "+f.Title)
+		} else {
+			paragraph(&b, fmt.Sprintf("FOUND (%d of %d) %s", i+1, len(findings), f.Title))
+		}
+		f.writeBody(&b)
+		if i < len(findings)-1 {
+			f.writeCommands(&b)
+			b.WriteString("\n" + strings.Repeat("-", lineWidth) + "\n\n")
+		}
+	}
+	if len(findings) == 0 && len(r.Copies) > 0 {
+		(&Finding{Steps: r.Steps, Copies: r.Copies}).writeSteps(&b, len(r.Steps))
 	}
 	for _, note := range r.Notes {
 		paragraph(&b, "Note: "+note)
 	}
 	b.WriteString(r.Summary() + "\n")
-	if r.Finding != nil {
-		b.WriteString("Replay: " + printable(r.Finding.Replay) + "\n")
+	if len(findings) > 0 {
+		findings[len(findings)-1].writeCommands(&b)
 	}
 	return b.String()
+}
+
+func (f *Finding) writeBody(b *strings.Builder) {
+	paragraph(b, f.Text)
+	f.writeSteps(b, shownSteps)
+	f.writeOutput(b)
+	f.writeRows(b)
+	paragraph(b, "Usual fix: "+f.Mend)
+	if f.Hint != "" {
+		paragraph(b, "Hint: "+f.Hint)
+	}
+}
+
+func (f *Finding) writeCommands(b *strings.Builder) {
+	b.WriteString("Replay: " + printable(f.Replay) + "\n")
+	if f.IgnoreOption != "" {
+		b.WriteString("If this difference is harmless, add: " + printable(f.IgnoreOption) + "\n")
+	}
 }
 
 func count(n int, noun string) string {
@@ -46,9 +77,9 @@ func count(n int, noun string) string {
 	return strconv.Itoa(n) + " " + noun + "s"
 }
 
-// writeSteps writes the statements, in a column for each copy.
-func (f *Finding) writeSteps(b *strings.Builder) {
-	width := max(32, lineWidth/len(f.Copies)-2)
+// writeSteps writes about limit steps, in a column for each copy.
+func (f *Finding) writeSteps(b *strings.Builder, limit int) {
+	width := max(32, lineWidth/max(1, len(f.Copies))-2)
 	if len(f.Copies) > 1 {
 		heads := ""
 		for _, c := range f.Copies {
@@ -58,10 +89,10 @@ func (f *Finding) writeSteps(b *strings.Builder) {
 	}
 	cell := func(number int, text string) {
 		for i, line := range wrap(text, width-2) {
-			b.WriteString(strings.Repeat(" ", 2+(number-1)*(width+2)+2*min(i, 1)) + line + "\n")
+			b.WriteString(strings.Repeat(" ", 2+max(0, number-1)*(width+2)+2*min(i, 1)) + line + "\n")
 		}
 	}
-	shown, skipped := f.shown(), 0
+	shown, skipped, round := f.shown(limit), 0, 0
 	for i, step := range f.Steps {
 		if !shown[i] {
 			skipped++
@@ -70,28 +101,34 @@ func (f *Finding) writeSteps(b *strings.Builder) {
 		if skipped > 0 {
 			cell(step.Copy, "... "+count(skipped, "statement"))
 		}
-		skipped = 0
+		if step.Round > round {
+			b.WriteString("  -- the clock jumps forward, and the worker is restarted\n")
+		}
+		skipped, round = 0, step.Round
 		cell(step.Copy, step.text())
 		if step.Fault != "" {
 			cell(step.Copy, "!! "+step.Fault)
 		}
 	}
 	for _, c := range f.Copies {
-		cell(c.Number, "=> "+c.text())
+		cell(c.Number, "=> "+c.text(f.Output))
 	}
 	b.WriteString("\n")
 }
 
-// shown chooses the steps of a long run that are nearest to a fault, a change of copy, or the end.
-func (f *Finding) shown() map[int]bool {
+// shown selects the steps of a long run that are nearest to a fault, a call, a restart, a change of
+// copy, or the end.
+func (f *Finding) shown(limit int) map[int]bool {
 	var marks []int
 	for i, step := range f.Steps {
-		if step.Fault != "" || i == len(f.Steps)-1 || len(marks) < shownSteps/4 && step.Copy != f.Steps[i+1].Copy {
+		if step.Fault != "" || i == len(f.Steps)-1 {
+			marks = append(marks, i)
+		} else if next := f.Steps[i+1]; len(marks) < shownSteps/4 && (step.Call != "" || step.Copy != next.Copy || step.Round != next.Round) {
 			marks = append(marks, i)
 		}
 	}
 	shown := map[int]bool{}
-	for distance := 0; len(shown) < min(shownSteps, len(f.Steps)); distance++ {
+	for distance := 0; len(shown) < min(limit, len(f.Steps)); distance++ {
 		for _, mark := range marks {
 			shown[max(mark-distance, 0)], shown[min(mark+distance, len(f.Steps)-1)] = true, true
 		}
@@ -100,6 +137,9 @@ func (f *Finding) shown() map[int]bool {
 }
 
 func (s Step) text() string {
+	if s.Call != "" {
+		return ">> " + shorten(s.Call)
+	}
 	text := shorten(s.SQL)
 	if len(s.Args) > 0 {
 		text += " [" + shorten(strings.Join(s.Args, ", ")) + "]"
@@ -107,37 +147,62 @@ func (s Step) text() string {
 	if s.Outcome != "" {
 		text += " -> " + shorten(s.Outcome)
 	}
+	if len(s.Returned) > 0 {
+		text += ": " + shorten(strings.Join(s.Returned, "; "))
+	}
+	if s.Location != "" {
+		text += " (" + s.Location + ")"
+	}
 	return text
 }
 
-func (c Copy) text() string {
+// text leaves out the copy's error if it is the finding's output, which has its own paragraph.
+func (c Copy) text(output string) string {
 	text := c.Status
+	if c.Retried {
+		text += " on the second attempt"
+	}
 	if result := strings.TrimSpace(c.Result); result != "" || c.Expected != nil {
 		text += ": " + shorten(strconv.Quote(result))
 	}
 	if c.Expected != nil {
 		text += ", expected " + shorten(strconv.Quote(strings.TrimSpace(*c.Expected)))
 	}
-	if c.Error != "" {
+	if c.Error != "" && c.Error != output {
 		text += ": " + shorten(strings.Join(strings.Fields(c.Error), " "))
 	}
 	return text
+}
+
+func (f *Finding) writeOutput(b *strings.Builder) {
+	if f.Output == "" {
+		return
+	}
+	lines := strings.Split(strings.NewReplacer("\t", "    ", "\r\n", "\n").Replace(strings.TrimSpace(f.Output)), "\n")
+	b.WriteString("Error:\n")
+	for _, line := range lines[:min(len(lines), shownOutputLines)] {
+		b.WriteString(strings.TrimRight("  "+printable(shorten(line)), " ") + "\n")
+	}
+	if len(lines) > shownOutputLines {
+		b.WriteString("  ... " + count(len(lines)-shownOutputLines, "more line") + "\n")
+	}
+	b.WriteString("\n")
 }
 
 func (f *Finding) writeRows(b *strings.Builder) {
 	if len(f.Rows) == 0 {
 		return
 	}
-	fmt.Fprintf(b, "Rows that differ (+ this run, - %s):\n", f.Reference)
+	fmt.Fprintf(b, "Rows that differ (+ this run, - %s):\n", printable(f.Reference))
 	for _, row := range f.Rows[:min(len(f.Rows), shownRows)] {
 		sign := "-"
 		if row.Extra {
 			sign = "+"
 		}
-		fmt.Fprintf(b, "  %s %s: %s\n", sign, printable(row.Table), printable(shorten(row.Text)))
+		fmt.Fprintf(b, "  %s %s: %s\n", sign, printable(row.Table), printable(shorten(cmp.Or(row.Brief, row.Text))))
 	}
 	if len(f.Rows) > shownRows {
-		b.WriteString("  ... and more\n")
+		b.WriteString("  ... " + count(len(f.Rows)-shownRows, "more row") + "\n")
 	}
 	b.WriteString("\n")
 }
@@ -165,7 +230,7 @@ func shorten(text string) string {
 	return text
 }
 
-// printable escapes what a terminal would act on.
+// printable escapes the characters that a terminal would interpret.
 func printable(text string) string {
 	var b strings.Builder
 	for _, r := range text {

@@ -12,16 +12,16 @@ func TestTextHasAColumnForEachCopy(t *testing.T) {
 	expected := "2"
 	r := Report{Runs: 12, Faults: 3, Orders: 2, End: Found, Finding: &Finding{
 		Title: "lost update", Text: "Why.", Mend: "How.", Replay: "again", Reference: "the clean run",
-		Steps:  []Step{{Copy: 1, SQL: "select $1", Args: []string{"1"}, Outcome: "SELECT 1"}, {Copy: 2, SQL: "commit", Fault: "cut"}},
+		Steps:  []Step{{Copy: 1, SQL: "select $1", Args: []string{"1"}, Outcome: "1 row", Returned: []string{"n=1"}, Location: "a.go:7"}, {Copy: 2, SQL: "commit", Fault: "cut"}},
 		Copies: []Copy{{Number: 1, Status: "success", Result: "1\n", Expected: &expected}, {Number: 2, Status: "error", Error: "a\nb"}},
-		Rows:   []Row{{"t", true, "n=1"}, {"t", false, "n=2"}},
+		Rows:   []Row{{Table: "t", Extra: true, Text: "a=0 n=1", Brief: "n=1"}, {Table: "t", Text: "n=2"}},
 	}}
 	require.Equal(t, `FOUND lost update
 
 Why.
 
   copy 1                                            copy 2
-  select $1 [1] -> SELECT 1
+  select $1 [1] -> 1 row: n=1 (a.go:7)
                                                     commit
                                                     !! cut
   => success: "1", expected "2"
@@ -31,9 +31,9 @@ Rows that differ (+ this run, - the clean run):
   + t: n=1
   - t: n=2
 
-What usually mends it: How.
+Usual fix: How.
 
-Found in 12 runs (3 with faults, 2 orders). The search stops at its first finding.
+`+r.Summary()+`
 Replay: again
 `, r.String())
 }
@@ -41,8 +41,12 @@ Replay: again
 func TestTextEscapesControlCharacters(t *testing.T) {
 	const hostile = "\x1b[2J\r\u202e"
 	r := Report{Notes: []string{hostile}, Finding: &Finding{
-		Title: hostile, Replay: hostile, Steps: []Step{{1, hostile, []string{hostile}, hostile, ""}},
-		Copies: []Copy{{Number: 1, Result: hostile, Error: hostile}}, Rows: []Row{{hostile, true, hostile}},
+		Title: hostile, Replay: hostile, Hint: hostile, IgnoreOption: hostile, Output: hostile, Reference: hostile,
+		Steps: []Step{
+			{Copy: 1, SQL: hostile, Args: []string{hostile}, Outcome: hostile, Returned: []string{hostile}, Location: hostile},
+			{Copy: 1, Call: hostile},
+		},
+		Copies: []Copy{{Number: 1, Result: hostile, Error: hostile}}, Rows: []Row{{Table: hostile, Text: hostile}},
 	}}
 	require.False(t, strings.ContainsAny(r.String(), "\x1b\r\u202e"))
 	require.Contains(t, r.String(), `\x1b[2J`)
@@ -55,4 +59,51 @@ func TestLongRunShowsItsFault(t *testing.T) {
 	require.Contains(t, text, "!! cut")
 	require.Contains(t, text, "... 487 statements")
 	require.Less(t, strings.Count(text, "\n"), 60)
+}
+
+func TestEachFindingEndsWithItsCommands(t *testing.T) {
+	first := &Finding{
+		Title: "written twice", Text: "Why.", Mend: "How.", Hint: "Try.", Replay: "first", IgnoreOption: "--ignore PAY",
+		Steps:  []Step{{Copy: 1, Call: "PAY: POST /"}, {Copy: 1, SQL: "commit", Round: 1}},
+		Copies: []Copy{{Number: 1, Status: "success", Retried: true}},
+	}
+	second := &Finding{
+		Title: "crash", Text: "Why.", Mend: "How.", Replay: "second", IgnoreOption: "--ignore t", Output: "a\n\tb\n",
+		Copies: []Copy{{Number: 1, Status: "crash", Error: "a\n\tb\n"}},
+	}
+	r := Report{End: Complete, Finding: first, Findings: []*Finding{first, second}}
+	require.Equal(t, `FOUND (1 of 2) written twice
+
+Why.
+
+  >> PAY: POST /
+  -- the clock jumps forward, and the worker is restarted
+  commit
+  => success on the second attempt
+
+Usual fix: How.
+
+Hint: Try.
+
+Replay: first
+If this difference is harmless, add: --ignore PAY
+
+`+strings.Repeat("-", 100)+`
+
+FOUND (2 of 2) crash
+
+Why.
+
+  => crash
+
+Error:
+  a
+      b
+
+Usual fix: How.
+
+`+r.Summary()+`
+Replay: second
+If this difference is harmless, add: --ignore t
+`, r.String())
 }

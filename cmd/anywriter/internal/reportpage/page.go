@@ -15,14 +15,14 @@ import (
 //go:embed page.html
 var source string
 
-// longestText is how many characters of one text are shown: several screens.
+// longestText limits one text to several screens, in characters.
 const longestText = 20_000
 
 // Page is what the file shows.
 type Page struct {
 	// Command is the explored command.
 	Command string
-	// Report is nil if the exploration couldn't judge. Reason then says why.
+	// Report is nil if the exploration has no verdict. Reason then says why.
 	Report *report.Report
 	Reason string
 }
@@ -30,12 +30,21 @@ type Page struct {
 // Write writes the page.
 func Write(w io.Writer, p Page) error {
 	t, err := template.New("page").Funcs(template.FuncMap{
-		"text": visible, "count": count, "next": func(i int) int { return i + 1 },
+		"text": visible, "count": count, "next": func(i int) int { return i + 1 }, "suffix": idSuffix,
+		"runOf": func(r *report.Report) *report.Finding { return &report.Finding{Steps: r.Steps, Copies: r.Copies} },
 	}).Parse(source)
 	if err != nil {
 		return err
 	}
 	return t.Execute(w, p)
+}
+
+// idSuffix makes the element IDs of the finding with an index unique.
+func idSuffix(index int) string {
+	if index == 0 {
+		return ""
+	}
+	return "-" + strconv.Itoa(index+1)
 }
 
 // visible escapes the characters that a browser would hide or that would reorder the text around them.

@@ -1,5 +1,5 @@
-// Package explain puts a verdict into words: what has gone wrong in terms of rows, the statements
-// that led there, and what usually mends it.
+// Package explain turns a verdict into a report.Finding: a title, the cause, the steps of the run,
+// the rows that differ and the usual fix.
 //
-// It is pure and judges nothing. Open explain.go first; words.go has the sentences.
+// It is pure, and never changes a verdict. Open explain.go first.
 package explain

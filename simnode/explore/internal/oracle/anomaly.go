@@ -62,11 +62,6 @@ func committedWrites(run *record.Run) map[record.Point]int {
 	return counts
 }
 
-// mayWrite is true also of a text of several commands, and of the call of a function.
-func mayWrite(st *record.Statement) bool {
-	return st.Wrote() || st.Role == record.Works && st.MayCommit() && !strings.HasSuffix(st.Tag, " 0")
-}
-
 // repeatsWrite reports whether a copy has committed the very same write twice. A compensation often
 // differs from the write that it undoes only in its values.
 func repeatsWrite(run *record.Run) bool {

@@ -1,0 +1,249 @@
+package explain
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/explore/report"
+)
+
+// advice is the cause of an anomaly and its usual fix.
+type advice struct{ cause, fix string }
+
+const (
+	fixUnknownOutcome = "After a connection error the outcome of a commit is unknown. "
+	fixUniqueKey      = "give the operation a key, and let a unique index reject the second attempt."
+	fixIdempotencyKey = "Send an Idempotency-Key header that is the same in every attempt, such as the ID of the order or the job."
+)
+
+func (a anomaly) advice() advice {
+	switch a.Kind {
+	case report.WrittenTwice:
+		return a.writtenTwice()
+	case report.LostWrite:
+		return a.lostWrite()
+	case report.WrongRows:
+		return a.wrongRows()
+	case report.WrongAfterError:
+		return a.wrongAfterError()
+	case report.HalfDone:
+		return a.halfDone()
+	case report.NotSerial:
+		return a.notSerial()
+	case report.Hang:
+		return a.hang()
+	case report.Crash:
+		return advice{
+			"The " + a.subject() + " crashed instead of returning an error. A crash also ends all other work in the process.",
+			"Handle the error where it occurs. In Node, listen for the error event on the pool and on each client that is checked out. In Go, check each error before using the value that comes with it.",
+		}
+	case report.Outage:
+		return advice{
+			"The fault has ended and the database is available, but the " + a.subject() + " still fails.",
+			"Discard a broken connection and open a new one. Release connections and locks on every error path, and don't cache an error or a rejected promise.",
+		}
+	case report.OpenTransaction:
+		return advice{
+			fmt.Sprintf("No COMMIT or ROLLBACK follows %q. The transaction's writes are lost, and it keeps its connection and its locks.", Short(a.Statement.SQL)),
+			"End the transaction on every path: defer the rollback right after BEGIN, and commit at the end.",
+		}
+	case report.LostLock:
+		return advice{
+			fmt.Sprintf("%q runs without an advisory lock. In the clean run, the lock is held during this statement.", Short(a.Statement.SQL)),
+			"A session-level advisory lock ends with its connection. Do the work on the connection that holds the lock and take the lock again after a reconnect, or use pg_advisory_xact_lock.",
+		}
+	default:
+		return adviceByKind[a.Kind]
+	}
+}
+
+var adviceByKind = map[report.Kind]advice{
+	report.PartialResult: {
+		"The connection broke in the middle of a result, and the program treated the first rows as the whole result.",
+		"Check for an error after the last row (rows.Err in Go).",
+	},
+	report.StaleRead: {
+		"The program read after its own commit, from a node that didn't have that commit yet.",
+		"Read in the transaction that writes, or use RETURNING. Otherwise read from the node that took the write, or with a causality token.",
+	},
+	report.WrongResult: {
+		"The program reported success and the rows are correct, but its result differs from that of a run without the fault.",
+		"Check every error, and recompute the result in each attempt. If a retry finds the work already done, return what the first attempt would have returned.",
+	},
+	report.LostUpdate: {
+		"Two copies read the same row before either had committed. The second write was based on the old value, and overwrote the first write.",
+		"Let the statement compute the value (SET n = n + 1), lock the row with SELECT ... FOR UPDATE, or use REPEATABLE READ and retry on 40001.",
+	},
+	report.Duplicate: {
+		"Each copy made its check before the other had committed, so both inserted a row.",
+		"Add a unique index and use INSERT ... ON CONFLICT, or take a lock before the check: SELECT ... FOR UPDATE on an existing row, or an advisory lock.",
+	},
+	report.WriteSkew: {
+		"The copies wrote different rows, and each based its write on data that the other was changing. No serial order of the copies has this outcome.",
+		"Use SERIALIZABLE and retry on 40001, or lock every row that the decision depends on with SELECT ... FOR UPDATE.",
+	},
+	report.Contention: {
+		"A copy failed only because another copy ran at the same time.",
+		"Retry on 40001 and 40P01, take locks in a fixed order, and insert with ON CONFLICT.",
+	},
+	report.Invariant: {
+		"The invariant doesn't hold at the end of this run. It is checked after failed runs too.",
+		"Put the writes that maintain the invariant into one transaction, and lock the rows that they depend on.",
+	},
+	report.Panic: {
+		"The function panicked instead of returning an error.",
+		"Check each error before using the value that comes with it.",
+	},
+}
+
+func (a anomaly) writtenTwice() advice {
+	switch {
+	case a.repeatsCall():
+		return a.calledTwice()
+	case a.isWorker():
+		return advice{
+			"The handler's write was committed, but the job wasn't marked as done. The job was delivered again, and the handler repeated the write.",
+			"Write in the transaction that completes the job, or make the handler idempotent: store the job's ID under a unique index, in the same transaction as the write.",
+		}
+	case a.retried():
+		return advice{
+			"The request failed after it had committed a write. The client sent the request again, and the service repeated the write.",
+			"Make the endpoint idempotent: let the client send a key, and store the key under a unique index, in the same transaction as the write.",
+		}
+	case a.resentAfterClose():
+		return advice{
+			"The statement was committed, but the connection closed before the response arrived, and the statement was sent again. " +
+				"If the program has no retry here, the driver resent the statement by itself, as lib/pq does under database/sql.",
+			fixUnknownOutcome + "Retry only on 40001 and 40P01. To keep database/sql from resending a write, run the write in an explicit transaction. Or make the write idempotent: " + fixUniqueKey,
+		}
+	case a.lostCommit():
+		return advice{
+			"The commit succeeded, but its response was lost. The program treated the error as a failure and repeated the work.",
+			fixUnknownOutcome + "Retry only on 40001 and 40P01, or make the work idempotent: " + fixUniqueKey,
+		}
+	default:
+		return advice{
+			"The program started over after the error, and repeated work that was already committed.",
+			"Put the writes into one transaction and retry the whole transaction, or retry only the part that failed.",
+		}
+	}
+}
+
+func (a anomaly) calledTwice() advice {
+	const noRollback = " A rollback doesn't undo a call to another service."
+	switch {
+	case a.run.Switches() > 0:
+		return advice{
+			"Each copy made its check before the other had committed, so both made the call.",
+			fixIdempotencyKey + " Or lock the row with SELECT ... FOR UPDATE before the check.",
+		}
+	case a.isWorker():
+		return advice{"The job was delivered again, and its handler repeated the call." + noRollback, fixIdempotencyKey}
+	case a.retried():
+		return advice{"The request failed after the call. The client sent the request again, and the service repeated the call." + noRollback, fixIdempotencyKey}
+	default:
+		return advice{
+			"The program retried after the error, and repeated the call." + noRollback,
+			fixIdempotencyKey + " Or move the call out of the code that is retried.",
+		}
+	}
+}
+
+func (a anomaly) lostWrite() advice {
+	switch {
+	case a.isWorker():
+		return advice{
+			"The job's work wasn't completed, and the job wasn't delivered again, even after its lease and its backoff had expired.",
+			"Mark a job as done only after its work is committed, or in the same transaction. Return the handler's errors to the queue, and give each claim a lease that expires.",
+		}
+	case a.retried():
+		return advice{
+			"The request failed partway. The client sent the request again, and the service reported success without making the remaining writes.",
+			"Store the request's key in the same transaction as its writes, so that a repeated request finds either all of the work or none of it.",
+		}
+	default:
+		return advice{
+			"The program reported success, but a write of the clean run is missing.",
+			"Check the error of every statement and of COMMIT. Return the error, or retry the whole transaction.",
+		}
+	}
+}
+
+func (a anomaly) wrongRows() advice {
+	const fix = "Check every error, and start each attempt from scratch: don't keep IDs, sums or lists from an attempt that was rolled back."
+	switch {
+	case a.isWorker():
+		return advice{"The worker ran until the rows stopped changing, but the rows differ from those of a run without the fault.", fix}
+	case len(a.run.Struck()) == 0:
+		return advice{"The program reported success, but the rows differ from those of the reference run, although no fault was injected.", fix}
+	default:
+		return advice{"The program reported success, but the rows differ from those of a run without the fault.", fix}
+	}
+}
+
+func (a anomaly) wrongAfterError() advice {
+	const cause = "The program reported an error, and left the rows in a state that a run without the fault never reaches."
+	if a.lostCommit() {
+		return advice{cause, fixUnknownOutcome + "Find out whether the commit succeeded before undoing or compensating anything."}
+	}
+	return advice{cause, "Stop at the first error, and keep writes that belong together in one transaction."}
+}
+
+func (a anomaly) halfDone() advice {
+	if slices.ContainsFunc(a.changes, func(c oracle.Change) bool { return c.Row().Table.Name == record.CallTable }) {
+		return advice{
+			"The program called another service and then failed. A rollback doesn't undo the call.",
+			"Record the call in an outbox table in the same transaction as the writes, and send it after the commit with an Idempotency-Key header.",
+		}
+	}
+	return advice{
+		"The program writes in several transactions, and an error between them leaves the first ones committed.",
+		"Put the writes into one transaction.",
+	}
+}
+
+func (a anomaly) notSerial() advice {
+	if a.checkThenAct() {
+		return advice{
+			"Each copy made its check before the other had committed, so both did what only one of them should do.",
+			"Check and write in one statement (UPDATE ... WHERE condition) and test the number of affected rows, or lock the row with SELECT ... FOR UPDATE.",
+		}
+	}
+	return advice{
+		"One copy ran between two statements of another copy. No serial order of the copies has this outcome.",
+		"Put writes that belong together into one transaction. Read related rows in one statement or in one REPEATABLE READ transaction, and take results from RETURNING.",
+	}
+}
+
+func (a anomaly) hang() advice {
+	cause := "The " + a.subject() + " didn't finish, and was stopped."
+	if a.run.SelfLocked {
+		return advice{cause, "Run the statement in the transaction that holds the lock, and end each transaction before the next attempt."}
+	}
+	return advice{cause, "Limit each retry loop, begin a new transaction for each attempt, and release locks on every path. If the program only needs more time, raise the timeout."}
+}
+
+func (a anomaly) lostCommit() bool { return slices.ContainsFunc(a.run.Struck(), lostCommit) }
+
+// retried reports whether a request was sent a second time.
+func (a anomaly) retried() bool {
+	return slices.ContainsFunc(a.run.Copies, func(c record.Copy) bool { return c.ResultIgnored })
+}
+
+// resentAfterClose reports whether an autocommit statement lost its response to an ordinary close,
+// and was the next statement of its copy again.
+func (a anomaly) resentAfterClose() bool {
+	for i := range a.run.Statements {
+		st, rest := &a.run.Statements[i], a.run.Statements[i+1:]
+		if !lostCommit(st) || !st.Autocommit || st.Ending != record.Close && st.Ending != record.Shutdown {
+			continue
+		}
+		next := slices.IndexFunc(rest, func(other record.Statement) bool { return other.At.Copy == st.At.Copy && other.Role != record.Setup })
+		if next >= 0 && rest[next].SQL == st.SQL {
+			return true
+		}
+	}
+	return false
+}

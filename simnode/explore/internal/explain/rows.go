@@ -1,0 +1,301 @@
+package explain
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
+	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/explore/report"
+	"github.com/anywriter/anywriter/simnode/hook"
+)
+
+const (
+	// maxChanges limits the rows of a finding. A reader needs only the first few.
+	maxChanges = 100
+	// briefColumns columns of briefRunes each usually fit one line.
+	briefColumns = 6
+	briefRunes   = 48
+	// maxBodyRunes limits the body of a call.
+	maxBodyRunes = 2000
+)
+
+// rowsOf lists the rows that differ, by table. The two versions of a row are adjacent.
+func rowsOf(changes []oracle.Change, p printer) (rows []report.Row) {
+	for _, c := range changes[:min(len(changes), maxChanges)] {
+		for _, row := range []*record.Row{c.New, c.Old} {
+			if row != nil {
+				rows = append(rows, report.Row{
+					Table: row.Table.Name, Extra: row == c.New, Text: p.text(rowText(*row)), Brief: briefText(c, row, p),
+				})
+			}
+		}
+	}
+	slices.SortStableFunc(rows, func(a, b report.Row) int { return strings.Compare(a.Table, b.Table) })
+	return rows
+}
+
+// columnsOf returns the columns that differ, as table.column, sorted.
+func columnsOf(changes []oracle.Change) (names []string) {
+	for _, c := range changes {
+		if table := c.Row().Table; table.Name != record.CallTable {
+			for _, i := range c.Columns {
+				names = append(names, table.Name+"."+table.Columns[i].Name)
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// differingColumns returns the names of the columns that differ, without their tables.
+func differingColumns(changes []oracle.Change) map[string]bool {
+	names := map[string]bool{}
+	for _, c := range changes {
+		for _, i := range c.Columns {
+			names[c.New.Table.Columns[i].Name] = true
+		}
+	}
+	return names
+}
+
+// rowText formats all values of a row.
+func rowText(row record.Row) string {
+	var parts []string
+	switch row.Table.Name {
+	case record.SchemaTable:
+		parts = []string{row.Values[0].Text}
+	case record.CallTable:
+		parts = []string{strings.TrimSpace(row.Values[0].Text + ": " + row.Values[1].Text + " " + excerpt(row.Values[2].Text, 0, maxBodyRunes))}
+	default:
+		for i, c := range row.Table.Columns {
+			parts = append(parts, c.Name+"="+valueText(c.Name, row.Values[i]))
+		}
+	}
+	return strings.Join(parts, " ") + repetitions(row)
+}
+
+func repetitions(row record.Row) string {
+	if row.Count > 1 {
+		return fmt.Sprintf(" (%d times)", row.Count)
+	}
+	return ""
+}
+
+// briefText formats one version of a changed row by its key and the columns that differ.
+func briefText(c oracle.Change, row *record.Row, p printer) string {
+	columns := row.Table.Columns
+	if row.Table.Name == record.SchemaTable || row.Table.Name == record.CallTable {
+		return p.text(rowText(*row))
+	}
+	var shown []int
+	for i, column := range columns {
+		// The first column stands in for a missing key.
+		if column.Key || slices.Contains(c.Columns, i) || i == 0 && row.Key() == "" {
+			shown = append(shown, i)
+		}
+	}
+	if len(c.Columns) == 0 {
+		shown = chooseColumns(row.Values, func(i int) bool { return columns[i].Key })
+	}
+	var parts []string
+	for _, i := range shown {
+		text := func(r *record.Row) string { return p.text(valueText(columns[i].Name, r.Values[i])) }
+		from := 0
+		if slices.Contains(c.Columns, i) {
+			from = commonPrefix([]rune(text(c.Old)), []rune(text(c.New)))
+		}
+		parts = append(parts, columns[i].Name+"="+excerpt(text(row), from, briefRunes))
+	}
+	if len(c.Columns) == 0 && len(shown) < len(columns) {
+		parts = append(parts, "...")
+	}
+	return strings.Join(parts, " ") + repetitions(*row)
+}
+
+// chooseColumns returns the indexes of at most briefColumns values, in order. It takes the preferred
+// values first, and NULLs last.
+func chooseColumns(values []hook.Value, preferred func(int) bool) (indexes []int) {
+	rank := func(i int) int {
+		switch {
+		case preferred(i):
+			return 0
+		case values[i].Null:
+			return 2
+		default:
+			return 1
+		}
+	}
+	for i := range values {
+		indexes = append(indexes, i)
+	}
+	slices.SortStableFunc(indexes, func(a, b int) int { return cmp.Compare(rank(a), rank(b)) })
+	return slices.Sorted(slices.Values(indexes[:min(len(indexes), briefColumns)]))
+}
+
+func commonPrefix[E comparable](a, b []E) (n int) {
+	for n < min(len(a), len(b)) && a[n] == b[n] {
+		n++
+	}
+	return n
+}
+
+// excerpt shortens a long text to the part around the rune with the given index.
+func excerpt(text string, index, length int) string {
+	runes := []rune(text)
+	from := max(0, min(index-length/2, len(runes)-length))
+	to := min(len(runes), from+length)
+	if text = string(runes[from:to]); from > 0 {
+		text = "..." + text
+	}
+	if to < len(runes) {
+		text += "..."
+	}
+	return text
+}
+
+// sampleText formats the first rows that a statement has returned. Of a wide row it prefers the
+// columns that differ.
+func sampleText(st *record.Statement, differing map[string]bool, p printer) (rows []string) {
+	names, sample := st.Sample.Columns, st.Sample.Rows
+	if st.Fault == record.CutWithin {
+		sample = sample[:min(len(sample), 1)]
+	}
+	for _, values := range sample {
+		if len(names) != len(values) { // without names, a secret can't be recognized
+			return nil
+		}
+		// An ORM may prefix the table, as in Account_balance or Account.balance.
+		shown := chooseColumns(values, func(i int) bool {
+			return differing[names[i]] || differing[names[i][strings.IndexAny(names[i], "_.")+1:]]
+		})
+		var parts []string
+		for _, i := range shown {
+			parts = append(parts, strings.TrimPrefix(names[i]+"=", "?column?=")+excerpt(p.text(valueText(names[i], values[i])), 0, briefRunes))
+		}
+		if len(shown) < len(values) {
+			parts = append(parts, "...")
+		}
+		rows = append(rows, strings.Join(parts, " "))
+	}
+	if len(rows) > 0 && len(rows) < st.Rows && st.Fault != record.CutWithin {
+		rows = append(rows, "...")
+	}
+	return rows
+}
+
+func valueText(column string, v hook.Value) string {
+	if isSecret(column, v) {
+		return hidden
+	}
+	return quote(v)
+}
+
+func quote(v hook.Value) string {
+	switch {
+	case v.Null:
+		return "NULL"
+	case v.Text == "" || v.Text == "NULL" || strings.ContainsAny(v.Text, " ,'\n"):
+		return "'" + strings.ReplaceAll(v.Text, "'", "''") + "'"
+	default:
+		return v.Text
+	}
+}
+
+// Difference says in a few words how rows differ from those of a reference, such as
+// "accounts.balance is 40 instead of 70 where id=1". It returns "" if no rows differ.
+func Difference(d mask.Difference) string { return summarize(oracle.Changes(d), d.Links, nil, nil) }
+
+// summarize is Difference. With the two runs it can also count calls; they may be nil.
+func summarize(changes []oracle.Change, links bool, run, ref *record.Run) string {
+	byTable := map[string][]oracle.Change{}
+	var tables []string
+	for _, c := range changes {
+		name := c.Row().Table.Name
+		byTable[name], tables = append(byTable[name], c), append(tables, name)
+	}
+	slices.Sort(tables)
+	if tables = slices.Compact(tables); links && tables != nil {
+		return "an ID in " + strings.Join(tables, " and ") + " refers to the wrong row, or to a row that was rolled back"
+	}
+	var parts []string
+	for _, table := range tables {
+		switch table {
+		case record.SchemaTable:
+			parts = append(parts, "the schema differs")
+		case record.CallTable:
+			parts = append(parts, summarizeCalls(byTable[table], run, ref))
+		default:
+			parts = append(parts, summarizeTable(table, byTable[table]))
+		}
+	}
+	if len(parts) > 3 {
+		parts = append(parts[:2], fmt.Sprintf("%d more tables differ", len(parts)-2))
+	}
+	return strings.Join(parts, ", and ")
+}
+
+func summarizeCalls(changes []oracle.Change, run, ref *record.Run) string {
+	c := changes[max(0, slices.IndexFunc(changes, func(c oracle.Change) bool { return oracle.IsRepeatedCall(c, run, ref) }))]
+	call := *c.Row()
+	request, _, _ := strings.Cut(call.Values[1].Text, "?")
+	sent, expected := oracle.CountCalls(run, call), oracle.CountCalls(ref, call)
+	switch {
+	case c.Old != nil && c.New != nil:
+		return request + " was sent with different values"
+	case sent == 2 && expected == 1:
+		return request + " was sent twice"
+	case sent > 0 && expected > 0 && sent != expected:
+		return fmt.Sprintf("%s was sent %s instead of %d", request, count(sent, "time"), expected)
+	case c.New == nil:
+		return request + " wasn't sent"
+	default:
+		return "an extra " + request + " was sent"
+	}
+}
+
+func summarizeTable(table string, changes []oracle.Change) string {
+	surplus := 0
+	for _, c := range changes {
+		switch {
+		case c.Old == nil:
+			surplus += c.New.Count
+		case c.New == nil:
+			surplus -= c.Old.Count
+		}
+	}
+	first := slices.IndexFunc(changes, func(c oracle.Change) bool { return len(c.Columns) > 0 })
+	switch {
+	case surplus > 0:
+		return fmt.Sprintf("%s has %s too many", table, count(surplus, "row"))
+	case surplus < 0:
+		return fmt.Sprintf("%s lacks %s", table, count(-surplus, "row"))
+	case first < 0:
+		return table + " has different rows"
+	}
+	c := changes[first]
+	i := c.Columns[0]
+	column := c.New.Table.Columns[i].Name
+	got, want := valueText(column, c.New.Values[i]), valueText(column, c.Old.Values[i])
+	text := fmt.Sprintf("%s.%s is %s instead of %s", table, column, got, want)
+	if len(got)+len(want) > 60 || got == want {
+		text = table + "." + column + " differs"
+	}
+	if key := keyText(*c.New); key != "" && c.New.Key() == c.Old.Key() {
+		text += " where " + key
+	}
+	return text
+}
+
+func keyText(row record.Row) string {
+	var parts []string
+	for i, c := range row.Table.Columns {
+		if c.Key {
+			parts = append(parts, c.Name+"="+valueText(c.Name, row.Values[i]))
+		}
+	}
+	return strings.Join(parts, " ")
+}

@@ -1,0 +1,128 @@
+package explain
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/anywriter/anywriter/internal/stmtclass"
+	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/explore/report"
+)
+
+// maxSteps keeps the report of a retry loop that never ends below a megabyte or so.
+const maxSteps = 2000
+
+// steps lists the run's statements and calls in order.
+func (a anomaly) steps(p printer) (steps []report.Step) {
+	statements := a.run.Statements[:min(len(a.run.Statements), maxSteps)]
+	locations, involved, commits, round := locate(statements), a.involved(), a.run.Commits, 0
+	differing := differingColumns(a.changes)
+	addCalls := func(position int) {
+		for ; len(commits) > 0 && commits[0].Statements <= position; commits = commits[1:] {
+			for _, row := range commits[0].Rows {
+				if row.Table.Name == record.CallTable && len(steps) < maxSteps {
+					steps = append(steps, report.Step{Copy: commits[0].Copy, Call: p.text(rowText(row)), Round: round})
+				}
+			}
+		}
+	}
+	for i := range statements {
+		addCalls(i)
+		step := stepOf(&statements[i], differing, p)
+		if involved(&statements[i]) {
+			step.Location = locations[i]
+		}
+		steps, round = append(steps, step), step.Round
+	}
+	addCalls(len(a.run.Statements))
+	return steps
+}
+
+// involved returns a test for the statements whose location helps to find the bug: those with a
+// fault, and those that use a table that differs. If they are unknown, all reads and writes count.
+func (a anomaly) involved() func(*record.Statement) bool {
+	usesDifferingTable := func(st record.Statement) bool {
+		return slices.ContainsFunc(a.changes, func(c oracle.Change) bool { return oracle.Mentions(st.SQL, c.Row().Table.Name) })
+	}
+	// In a race, the read that a write depends on may be of another table.
+	byTable := a.run.Switches() == 0 && slices.ContainsFunc(a.run.Statements[:min(len(a.run.Statements), maxSteps)], usesDifferingTable)
+	return func(st *record.Statement) bool {
+		usesData := st.Role == record.Reads || st.Role == record.Works
+		return st.Fault != record.NoFault || st == a.Statement || usesData && (!byTable || usesDifferingTable(*st))
+	}
+}
+
+// queryName matches the name that sqlc has given a query.
+var queryName = regexp.MustCompile(`^\s*(?:--|/\*) name: (\w+)`)
+
+func stepOf(st *record.Statement, differing map[string]bool, p printer) report.Step {
+	step := report.Step{Copy: st.At.Copy, SQL: p.text(stmtclass.Tidy(st.SQL)), Outcome: p.text(outcomeOf(st)), Fault: faultText(st), Round: st.Round}
+	if name := queryName.FindStringSubmatch(st.SQL); name != nil {
+		step.SQL = "/* " + name[1] + " */ " + step.SQL
+	}
+	for _, arg := range st.Args {
+		if p.secrets[arg.Text] {
+			step.Args = append(step.Args, hidden)
+		} else {
+			step.Args = append(step.Args, p.text(quote(arg)))
+		}
+	}
+	// After these faults the client has seen no row.
+	if st.Code == "" && st.Fault != record.CutBefore && st.Fault != record.CutAfter {
+		step.Returned = sampleText(st, differing, p)
+	}
+	return step
+}
+
+func outcomeOf(st *record.Statement) string {
+	outcome := st.Tag
+	switch {
+	case st.Fault == record.Conflict, st.Fault == record.CutBefore:
+		outcome = ""
+	case st.Code != "":
+		outcome = st.Code + " " + st.Message
+	case st.Role == record.Setup, st.Role == record.RollsBack, st.Tag == "COMMIT" && st.Role == record.Commits:
+		outcome = "" // the tag would repeat the statement
+	case strings.HasPrefix(st.Tag, "SELECT "):
+		outcome = count(st.Rows, "row")
+	}
+	switch {
+	case st.Waited && (!st.Ended || outcome == ""):
+		return "waits for a lock"
+	case st.Waited:
+		return "waits for a lock, then " + outcome
+	default:
+		return outcome
+	}
+}
+
+var endingTexts = map[record.Ending]string{
+	record.Reset:    "the connection is reset",
+	record.Close:    "the connection is closed",
+	record.Shutdown: "the server shuts down (57P01)",
+	record.Kill:     "the process is killed",
+}
+
+// faultText describes a statement's fault, or returns "" if it has none.
+func faultText(st *record.Statement) string {
+	ran := "executed, but "
+	if lostCommit(st) {
+		ran = "committed, but "
+	}
+	switch st.Fault {
+	case record.Conflict:
+		return "fails with 40001"
+	case record.CutBefore:
+		return endingTexts[st.Ending] + " before the statement runs"
+	case record.CutAfter:
+		return ran + endingTexts[st.Ending] + " before the response arrives"
+	case record.CutWithin:
+		return ran + "the connection is closed after the first row"
+	case record.Lag:
+		return "a lagging node responds, without the last commit"
+	default:
+		return ""
+	}
+}

@@ -1,0 +1,158 @@
+package explain
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/explore/report"
+)
+
+// title has the form "name after faults: detail".
+func (a anomaly) title() string {
+	name, detail := string(a.Kind), summarize(a.changes, a.Difference.Links, a.run, a.Reference)
+	switch a.Kind {
+	case report.Hang:
+		detail = a.run.Hang
+	case report.OpenTransaction:
+		name = "a transaction stays open"
+	case report.LostLock:
+		name = "a write without its advisory lock"
+	case report.Invariant:
+		name, detail = "the invariant is broken", firstLine(a.run.Broken)
+	case report.Panic:
+		detail = strings.TrimPrefix(firstLine(a.output()), "panic: ")
+	case report.Crash:
+		detail = headline(a.output())
+	case report.Outage:
+		detail = "the " + a.subject() + " keeps failing"
+	case report.Contention:
+		detail = firstLine(a.errorOf(record.Failed))
+	case report.Duplicate:
+		name = "duplicate by check-then-insert"
+	case report.NotSerial:
+		if a.checkThenAct() {
+			name = "check-then-act race"
+		}
+	case report.WrongAfterError:
+		name = "an error with wrong rows"
+	case report.HalfDone:
+		detail = "the " + a.subject() + " fails, and keeps part of its writes"
+	}
+	if detail == "" && a.extraSuccess() {
+		detail = "a copy succeeds that fails when the copies run one at a time"
+	}
+	if detail == "" && len(a.Difference.Results) > 0 {
+		detail = a.resultDifference(a.Difference.Results[0])
+	}
+	if a.Kind != report.StaleRead {
+		name += a.afterFaults()
+	}
+	return strings.TrimSuffix(name+": "+detail, ": ")
+}
+
+// errorLine matches the line in which Go, Node, Python or Ruby names a fatal error.
+var errorLine = regexp.MustCompile(`(?m)(?:^|: )((?:panic|fatal error|[\w.:]*(?:[Ee]rror|Exception)(?: \[\w+\])?): .*)`)
+
+// headline returns the line of a crashed program's output that names the error.
+func headline(output string) string {
+	line := firstLine(output)
+	if m := errorLine.FindStringSubmatch(output); m != nil {
+		line = m[1]
+	}
+	return fmt.Sprintf("%.160s", strings.TrimSpace(line))
+}
+
+// afterFaults names the faults in a title, such as " after a lost COMMIT".
+func (a anomaly) afterFaults() string {
+	var faults []string
+	for _, st := range a.run.Struck() {
+		switch {
+		case st.Ending == record.Kill:
+			faults = append(faults, "a killed process")
+		case lostCommit(st):
+			faults = append(faults, "a lost COMMIT")
+		case st.Fault == record.Conflict:
+			faults = append(faults, "a conflict (40001)")
+		case st.Fault == record.Lag:
+			faults = append(faults, "a read from a lagging node")
+		case st.Fault == record.CutWithin:
+			faults = append(faults, "a truncated result")
+		case st.Ending == record.Shutdown:
+			faults = append(faults, "a server shutdown (57P01)")
+		default:
+			faults = append(faults, "a lost connection")
+		}
+	}
+	if faults == nil {
+		return ""
+	}
+	if len(faults) == 2 && faults[0] == faults[1] {
+		faults[1] = "another"
+	}
+	return " after " + strings.Join(faults, " and ")
+}
+
+func (a anomaly) resultDifference(number int) string {
+	if a.Difference.Links {
+		return "the result has the ID of the wrong row, or of a row that was rolled back"
+	}
+	got, want := strings.TrimSpace(a.run.Copies[number-1].Result), strings.TrimSpace(a.Reference.Copies[number-1].Result)
+	if len(got)+len(want) > 80 || got == want {
+		return "the result differs"
+	}
+	return fmt.Sprintf("the result is %q instead of %q", got, want)
+}
+
+// subject names what is under test, as far as the run shows it.
+func (a anomaly) subject() string {
+	switch {
+	case a.isWorker():
+		return "worker"
+	case cmp.Or(a.run.ServiceCrash, a.run.Outage) != "":
+		return "service"
+	default:
+		return "program"
+	}
+}
+
+func (a anomaly) isWorker() bool { return a.run.Recovery != nil }
+
+// lostCommit reports whether a statement has committed without its client learning of it.
+func lostCommit(st *record.Statement) bool {
+	return (st.Fault == record.CutAfter || st.Fault == record.CutWithin) && st.Committed && st.MayCommit()
+}
+
+// extraSuccess reports whether a copy has succeeded that fails in the reference, as when a voucher
+// is redeemed twice.
+func (a anomaly) extraSuccess() bool {
+	for i, c := range a.run.Copies {
+		if a.Reference != nil && c.Status == record.Succeeded && a.Reference.Copies[i].Status != record.Succeeded {
+			return true
+		}
+	}
+	return false
+}
+
+// checkThenAct reports whether more copies have passed a check than in the reference.
+func (a anomaly) checkThenAct() bool {
+	writers := func(run *record.Run) int {
+		copies := map[int]bool{}
+		for i := range run.Statements {
+			if st := &run.Statements[i]; st.Committed && st.Wrote() {
+				copies[st.At.Copy] = true
+			}
+		}
+		return len(copies)
+	}
+	return a.extraSuccess() || a.Reference != nil && writers(a.run) > max(1, writers(a.Reference))
+}
+
+// repeatsCall reports whether the run has made a call of the reference too often.
+func (a anomaly) repeatsCall() bool {
+	return slices.ContainsFunc(a.changes, func(c oracle.Change) bool { return oracle.IsRepeatedCall(c, a.run, a.Reference) })
+}

@@ -1,0 +1,74 @@
+package oracle
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/anywriter/anywriter/internal/stmtclass"
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+)
+
+// The functions in this file guess from a statement's text what it reads and writes. A wrong guess
+// can change the title of a finding, but never a verdict.
+
+var sqlToken = regexp.MustCompile(`'(?:[^']|'')*'|"(?:[^"]|"")*"|[\pL\w$]+|\S`)
+
+// words splits a statement into tokens, in lower case and without the quotes of identifiers.
+func words(sql string) []string {
+	tokens := sqlToken.FindAllString(strings.ToLower(stmtclass.Tidy(sql)), -1)
+	for i, token := range tokens {
+		tokens[i] = strings.Trim(token, `"`)
+	}
+	return tokens
+}
+
+func bareName(table string) string { return strings.ToLower(table[strings.IndexByte(table, '.')+1:]) }
+
+// Mentions reports whether the text of a statement names a table.
+func Mentions(sql, table string) bool { return slices.Contains(words(sql), bareName(table)) }
+
+// overwrites reports whether a statement sets a column to a value that doesn't depend on the column's
+// current value. SET n = $1 does, and SET n = n + 1 doesn't.
+func overwrites(sql, table, column string) bool {
+	tokens, column := words(sql), strings.ToLower(column)
+	if !slices.Contains(tokens, bareName(table)) {
+		return false
+	}
+	for i := 1; i+1 < len(tokens); i++ {
+		if tokens[i] == column && tokens[i+1] == "=" && (tokens[i-1] == "set" || tokens[i-1] == ",") && !usesColumn(tokens[i+2:], column) {
+			return true
+		}
+	}
+	return false
+}
+
+// usesColumn reports whether the expression at the start of tokens reads a column of the updated row.
+func usesColumn(tokens []string, column string) bool {
+	depth := 0
+	for i, token := range tokens {
+		switch {
+		case token == "(":
+			depth++
+		case token == ")":
+			depth--
+		case depth < 0, token == "select", depth == 0 && slices.Contains([]string{",", ";", "where", "from", "returning"}, token):
+			return false
+		case token == column && (i < 2 || tokens[i-2] != "excluded" || tokens[i-1] != "."):
+			return true
+		}
+	}
+	return false
+}
+
+// assigns reports whether a statement has an assignment to a column, of any value.
+func assigns(sql, table, column string) bool {
+	text := " " + strings.Join(words(sql), " ") + " "
+	column = strings.ToLower(column)
+	return Mentions(sql, table) && (strings.Contains(text, " set "+column+" = ") || strings.Contains(text, " , "+column+" = "))
+}
+
+// mayWrite is also true for a text of several commands, and for the call of a function.
+func mayWrite(st *record.Statement) bool {
+	return st.Wrote() || st.Role == record.Works && st.MayCommit() && !strings.HasSuffix(st.Tag, " 0")
+}
