@@ -175,7 +175,10 @@ func (a anomaly) wrongRows() advice {
 	const fix = "Check every error, and start each attempt from scratch: don't keep IDs, sums or lists from an attempt that was rolled back."
 	switch {
 	case a.isWorker():
-		return advice{"The worker ran until the rows stopped changing, but the rows differ from those of a run without the fault.", fix}
+		return advice{
+			"The worker ran until the rows stopped changing, but the job or its rows ended in a different state than without the fault.",
+			"Complete the job in the transaction that does its work. If a second delivery finds the work already done, treat that as success.",
+		}
 	case len(a.run.Struck()) == 0:
 		return advice{"The program reported success, but the rows differ from those of the reference run, although no fault was injected.", fix}
 	default:

@@ -26,13 +26,16 @@ type anomaly struct {
 // sequences with the given ranges are shown as if the sequences hadn't been moved.
 func Finding(run *record.Run, v oracle.Verdict, ranges []mask.Range) *report.Finding {
 	a := anomaly{v, run, oracle.Changes(v.Difference)}
+	if v.Kind == report.LostWrite {
+		a.changes = oracle.MissingFirst(a.changes, run, v.Reference)
+	}
 	p := printer{ranges, secretsOf(run, v.Reference)}
 	advice := a.advice()
 	if run.Broken != "" && v.Kind != report.Invariant {
 		advice.cause += " The invariant fails too: " + firstLine(run.Broken)
 	}
 	return &report.Finding{
-		Kind: v.Kind, Title: p.text(a.title()), Text: p.text(advice.cause), Mend: advice.fix, Hint: v.Hint,
+		Kind: v.Kind, Title: p.text(a.title()), Text: p.text(advice.cause), Mend: advice.fix, Hint: p.text(v.Hint),
 		Faults: len(run.Struck()), Switches: run.Switches(), Token: run.Again().Token(),
 		Steps: a.steps(p), Copies: a.copies(p), Output: p.text(a.output()),
 		Reference: a.reference(), Rows: rowsOf(a.changes, p), Columns: columnsOf(a.changes), Ignore: a.ignore(),
@@ -89,8 +92,6 @@ func (a anomaly) output() string {
 		return a.errorOf(record.Crashed)
 	case a.Kind == report.Outage && a.run.Outage != "":
 		return a.run.Outage
-	case a.isWorker():
-		return a.run.Recovery.Error
 	default:
 		return ""
 	}

@@ -215,10 +215,11 @@ func summarize(changes []oracle.Change, links bool, run, ref *record.Run) string
 	var tables []string
 	for _, c := range changes {
 		name := c.Row().Table.Name
-		byTable[name], tables = append(byTable[name], c), append(tables, name)
+		if byTable[name] = append(byTable[name], c); len(byTable[name]) == 1 {
+			tables = append(tables, name)
+		}
 	}
-	slices.Sort(tables)
-	if tables = slices.Compact(tables); links && tables != nil {
+	if links && tables != nil {
 		return "an ID in " + strings.Join(tables, " and ") + " refers to the wrong row, or to a row that was rolled back"
 	}
 	var parts []string

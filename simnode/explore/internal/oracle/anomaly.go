@@ -9,129 +9,112 @@ import (
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
-// anomaly names the way in which a run differs from its nearest reference.
+// anomaly classifies the way in which a run differs from its nearest reference.
 func anomaly(run *record.Run, v Verdict) report.Kind {
-	struck := run.Struck()
-	met := func(kind record.FaultKind) bool {
-		return slices.ContainsFunc(struck, func(st *record.Statement) bool { return st.Fault == kind })
-	}
-	wrongRows := len(v.Difference.Extra)+len(v.Difference.Missing) > 0
-	more, fewer := compareWrites(run, v.Reference)
-	failed := run.Failed()
-	switch {
-	case met(record.Lag):
+	struck := func(matches func(*record.Statement) bool) bool { return slices.ContainsFunc(run.Struck(), matches) }
+	if struck(func(st *record.Statement) bool { return st.Fault == record.Lag }) {
 		return report.StaleRead
-	case run.Switches() > 0 && wrongRows:
-		return raceOf(run, v)
-	case run.Switches() > 0:
-		return report.NotSerial
-	case wrongRows && more && (!failed || repeatsWrite(run)):
+	}
+	if repeatsCall(run, v) {
 		return report.WrittenTwice
-	case slices.ContainsFunc(struck, func(st *record.Statement) bool { return st.Fault == record.CutWithin && !st.Wrote() }):
+	}
+	changes, got, want := Changes(v.Difference), historyOf(run), historyOf(v.Reference)
+	if run.Switches() > 0 {
+		return race{run, changes, got, want}.kind()
+	}
+	repeated, missing := compareEffects(changes, got, want)
+	if v.Partial { // the reference's later commits weren't compared
+		missing = false
+	}
+	switch {
+	// A claim that is repeated is harmless beside the work that is missing. After an error, a second
+	// write may be a compensation.
+	case !missing && (repeated && !run.Failed() || repeatsWriteOf(run, v.Reference, changes)):
+		return report.WrittenTwice
+	case struck(func(st *record.Statement) bool { return st.Fault == record.CutWithin && !st.Wrote() }):
 		return report.PartialResult
-	case !wrongRows:
+	case len(changes) == 0:
 		return report.WrongResult
-	case slices.ContainsFunc(struck, func(st *record.Statement) bool { return run.Copies[st.At.Copy-1].Status == record.Failed }):
+	case struck(func(st *record.Statement) bool { return run.Copies[st.At.Copy-1].Status == record.Failed }):
 		return report.WrongAfterError
-	case fewer:
+	case missing:
 		return report.LostWrite
-	case failed:
+	case run.Failed():
 		return report.WrongAfterError
 	default:
 		return report.WrongRows
 	}
 }
 
-// compareWrites reports whether a run has committed one of a reference's writes more often than
-// the reference, and whether less often.
-func compareWrites(run, ref *record.Run) (more, fewer bool) {
-	got := committedWrites(run)
-	for at, count := range committedWrites(ref) {
-		more, fewer = more || got[at] > count, fewer || got[at] < count
+// compareEffects reports whether some row differs because the run has made a write of the reference
+// more often, and whether some row differs because it has made one less often.
+func compareEffects(changes []Change, got, want history) (repeated, missing bool) {
+	compare := func(e effect) {
+		repeated = repeated || got.counts[e] > want.counts[e] && want.counts[e] > 0
+		missing = missing || got.counts[e] < want.counts[e]
 	}
-	return more, fewer
-}
-
-func committedWrites(run *record.Run) map[record.Point]int {
-	counts := map[record.Point]int{}
-	for i := range run.Statements {
-		if st := &run.Statements[i]; st.Committed && mayWrite(st) {
-			counts[record.Point{Copy: st.At.Copy, Shape: st.Shape}]++
+	for _, c := range changes {
+		table := c.Row().Table
+		if c.Old == nil || c.New == nil {
+			compare(effect{table: table.Name, column: inserted})
+			compare(effect{table: table.Name, column: deleted})
 		}
-	}
-	return counts
-}
-
-// repeatsWrite reports whether a copy has committed the very same write twice. A compensation often
-// differs from the write that it undoes only in its values.
-func repeatsWrite(run *record.Run) bool {
-	seen := map[string]bool{}
-	for i := range run.Statements {
-		if st := &run.Statements[i]; st.Committed && mayWrite(st) {
-			request := fmt.Sprint(st.At.Copy, st.SQL, st.Args)
-			if seen[request] {
-				return true
+		for _, i := range c.Columns {
+			// Keys may be masked, and then only the counts of whole columns are comparable.
+			e := effect{table.Name, table.Columns[i].Name, c.New.Key()}
+			if want.counts[e] == 0 || c.New.Key() != c.Old.Key() {
+				e.key = ""
 			}
-			seen[request] = true
+			compare(e)
 		}
 	}
-	return false
+	return repeated, missing
 }
 
-// raceOf names what concurrent copies have done to the rows.
-func raceOf(run *record.Run, v Verdict) report.Kind {
-	surplus := map[string]int{}
-	for _, row := range v.Difference.Extra {
-		surplus[row.Table.Name] += row.Count
-	}
-	for _, row := range v.Difference.Missing {
-		surplus[row.Table.Name] -= row.Count
-	}
-	type use struct{ table, key string }
-	writers, inserters, changers := map[int]bool{}, map[string]int{}, map[use]int{} // sets of copies, as bits
-	duplicate, shared := false, false
-	several := func(copies int) bool { return copies&(copies-1) != 0 }
-	for _, commit := range run.Commits {
-		writers[commit.Copy] = true
-		net := map[string]int{}
-		for _, row := range commit.Rows {
-			net[row.Table.Name] += row.Count
-			u := use{row.Table.Name, row.Key()}
-			changers[u] |= 1 << commit.Copy
-			_, differs := surplus[u.table]
-			shared = shared || differs && row.Count < 0 && several(changers[u])
-		}
-		for table, n := range net {
-			if n > 0 {
-				inserters[table] |= 1 << commit.Copy
-			}
-			duplicate = duplicate || surplus[table] > 0 && several(inserters[table])
-		}
-	}
-	switch {
-	case duplicate:
-		return report.Duplicate
-	case shared, overwrote(run):
-		return report.LostUpdate
-	case len(writers) > 1:
-		return report.WriteSkew
-	default:
-		return report.NotSerial
-	}
-}
-
-// overwrote reports whether a copy has updated rows to the values that they had, as the second of
-// two equal lost updates does.
-func overwrote(run *record.Run) bool {
-	for i := range run.Copies {
-		if updates(run, i+1) && !rowsOf(run.Commits, i+1).Removes() {
+// repeatsWriteOf reports whether a run has committed an identical write more often than its reference,
+// and that write may have caused a change. A statement whose tag shows no write, such as
+// the call of a function, may have caused any change.
+func repeatsWriteOf(run, ref *record.Run, changes []Change) bool {
+	expected := committedWrites(ref)
+	for w, n := range committedWrites(run) {
+		usesDifferingTable := slices.ContainsFunc(changes, func(c Change) bool { return Mentions(w.sql, c.Row().Table.Name) })
+		if n > max(1, expected[w]) && len(changes) > 0 && (usesDifferingTable || !w.direct) {
 			return true
 		}
 	}
 	return false
 }
 
-// updates reports whether a copy has committed an update of rows, with new values or not.
+// repeatsWrite reports whether a copy has committed an identical write twice. A compensation often
+// differs only in its values from the write that it undoes.
+func repeatsWrite(run *record.Run) bool {
+	for _, n := range committedWrites(run) {
+		if n > 1 {
+			return true
+		}
+	}
+	return false
+}
+
+// write identifies a statement with its arguments.
+type write struct {
+	copy      int
+	sql, args string
+	// direct is set if the command tag shows the write.
+	direct bool
+}
+
+func committedWrites(run *record.Run) map[write]int {
+	counts := map[write]int{}
+	for i := range run.Statements {
+		if st := &run.Statements[i]; st.Committed && mayWrite(st) {
+			counts[write{st.At.Copy, st.SQL, fmt.Sprint(st.Args), st.Wrote()}]++
+		}
+	}
+	return counts
+}
+
+// updates reports whether a copy has committed an update of rows, even one that has changed no value.
 func updates(run *record.Run, number int) bool {
 	return slices.ContainsFunc(run.Statements, func(st record.Statement) bool {
 		return st.At.Copy == number && st.Committed && st.Wrote() && strings.HasPrefix(st.Tag, "UPDATE")

@@ -24,15 +24,34 @@ func (c Change) Row() *record.Row {
 	return c.New
 }
 
-// Changes pairs the rows of a difference. Old is the reference's version, and New is the run's.
+// Changes pairs the rows of a difference, by table. Old is the reference's version, and New is the run's.
 // Columns leaves out the columns that differ only in masked values.
 func Changes(d mask.Difference) []Change {
 	names := d.Names()
-	return pair(d.Missing, d.Extra, func(table, column string) bool {
+	changes := pair(d.Missing, d.Extra, func(table, column string) bool {
 		name := table + "." + column
 		byColumn := slices.ContainsFunc(names, func(other string) bool { return strings.HasPrefix(other, table+".") })
 		return d.Hidden[name] || byColumn && !slices.Contains(names, name)
 	})
+	slices.SortStableFunc(changes, func(a, b Change) int { return strings.Compare(a.Row().Table.Name, b.Row().Table.Name) })
+	return changes
+}
+
+// MissingFirst returns the changes with those first that come from a write which the run lacks.
+func MissingFirst(changes []Change, run, ref *record.Run) []Change {
+	if ref == nil {
+		return changes
+	}
+	got, want := historyOf(run), historyOf(ref)
+	var first, rest []Change
+	for _, c := range changes {
+		if _, missing := compareEffects([]Change{c}, got, want); missing {
+			first = append(first, c)
+		} else {
+			rest = append(rest, c)
+		}
+	}
+	return append(first, rest...)
 }
 
 // changesOf pairs the rows that a commit has removed with those that it has added.

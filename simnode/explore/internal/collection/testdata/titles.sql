@@ -1,0 +1,15 @@
+create table accounts (id int primary key, balance int not null, name text, email text, updated timestamptz);
+insert into accounts values (1, 100, 'ann', 'a@x', null), (2, 100, 'bob', 'b@x', null);
+create table keyless (name text, n int);
+insert into keyless values ('a', 100), ('b', 7);
+create table latest (id serial primary key, n int);
+insert into latest (n) values (100);
+create table totals (name text primary key, n int);
+create table ledger (id serial primary key, cents int);
+create table doctors (id int primary key, on_call bool);
+insert into doctors values (1, true), (2, true);
+create table shifts (id int primary key, doctor1 bool, doctor2 bool, changes int);
+insert into shifts values (1, true, true, 0);
+create table jobs (id int primary key, state text, attempts int);
+insert into jobs values (1, 'new', 0), (2, 'new', 0);
+create function set_balance(n int) returns void language sql as 'update accounts set balance = n where id = 1';
