@@ -35,11 +35,13 @@ const (
 type backgroundGate struct {
 	profile  *Profile
 	classify func(sql string) record.Text
+	// disown is called when a transaction that seemed to be a request's turns out to be the background's.
+	disown func(pid uint32)
 
 	mu       sync.Mutex
 	mode     gateMode
 	sessions map[uint32]*pooledSession // by PID
-	released chan struct{}             // closed and replaced when the held statements may run
+	inFlight int                       // the number of requests that have no response yet
 	changed  chan struct{}             // gets a value when a session becomes idle or held; has room for one
 	// shapes has the statements that the process has sent, and lastNew is when one was last added.
 	shapes      map[uint32]bool
@@ -47,22 +49,30 @@ type backgroundGate struct {
 	lastArrival time.Time
 }
 
-// pooledSession is a session of the service.
+// pooledSession is a session of the service that is in a statement or a transaction.
 type pooledSession struct {
-	// active is set during a statement or transaction, and assigned once its origin is known.
-	active, assigned bool
-	request          bool
-	// held is the statement that waits at the gate, and heldInRun is set if it has arrived during a run.
+	// request is set if its statement or transaction is a request's, and assigned once that is final.
+	request, assigned bool
+	// held is the statement that waits for released to be closed, or nil.
 	held      *record.Text
-	heldInRun bool
+	released  chan struct{}
+	heldInRun bool // it has arrived during a run
+	// parked is set if the held statement stays held over resets. That keeps a poller from sending a
+	// read that would be taken for a request's.
+	parked bool
 	// longLived is set if its transaction has outlasted a wait for it.
 	longLived bool
 }
 
-func newBackgroundGate(profile *Profile, classify func(string) record.Text) *backgroundGate {
+func newBackgroundGate(profile *Profile, r *Runner) *backgroundGate {
+	disown := func(pid uint32) {
+		if e := r.active.Load(); e != nil {
+			e.disown(pid)
+		}
+	}
 	return &backgroundGate{
-		profile: profile, classify: classify, sessions: map[uint32]*pooledSession{}, shapes: map[uint32]bool{},
-		released: make(chan struct{}), changed: make(chan struct{}, 1), lastArrival: time.Now(),
+		profile: profile, classify: r.classify, disown: disown, sessions: map[uint32]*pooledSession{}, shapes: map[uint32]bool{},
+		changed: make(chan struct{}, 1), lastArrival: time.Now(),
 	}
 }
 
@@ -79,15 +89,21 @@ func (g *backgroundGate) hooks() hook.Set {
 	}
 }
 
-// catalogRead matches what drivers and ORMs read on a new connection or for a cache.
-var catalogRead = regexp.MustCompile(`(?i)\b(from|join)\s+("?(pg_catalog|information_schema)"?\.|pg_(type|class|attribute|namespace|range)\b)`)
+// driverQuery matches what drivers and ORMs send on a new connection or for a cache. Whether a request
+// sends it depends on the state of the pool.
+var driverQuery = regexp.MustCompile(`(?is)^\s*(set\s+time\s+zone|select\s+set_config\('timezone'|` +
+	`(select|with)\b.*\b(from|join)\s+("?(pg_catalog|information_schema)"?\.|pg_(type|class|attribute|namespace|range)\b))`)
 
 func (g *backgroundGate) arrive(ctx context.Context, client hook.Session, sql string) {
 	text := g.classify(sql)
 	if client.Client != serviceClient || text.Role == record.Ping {
 		return
 	}
-	if released := g.admit(client.PID, sql, text); released != nil {
+	released, disowned := g.admit(client.PID, sql, text)
+	if disowned {
+		g.disown(client.PID)
+	}
+	if released != nil {
 		select {
 		case <-released:
 		case <-ctx.Done():
@@ -95,8 +111,8 @@ func (g *backgroundGate) arrive(ctx context.Context, client hook.Session, sql st
 	}
 }
 
-// admit assigns a statement to a request or to the background. It returns nil if the statement may run.
-func (g *backgroundGate) admit(pid uint32, sql string, text record.Text) (released <-chan struct{}) {
+// admit assigns a statement to a request or to the background. released is nil if the statement may run.
+func (g *backgroundGate) admit(pid uint32, sql string, text record.Text) (released <-chan struct{}, disowned bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	s := g.sessions[pid]
@@ -107,8 +123,8 @@ func (g *backgroundGate) admit(pid uint32, sql string, text record.Text) (releas
 	if g.lastArrival = time.Now(); !g.shapes[text.Shape] {
 		g.shapes[text.Shape], g.lastNew = true, time.Now()
 	}
-	if s.active = true; s.assigned || text.Role == record.Reads && catalogRead.MatchString(sql) {
-		return nil
+	if s.assigned || driverQuery.MatchString(sql) {
+		return nil, false
 	}
 	running := g.mode >= modeRunning
 	switch {
@@ -117,18 +133,36 @@ func (g *backgroundGate) admit(pid uint32, sql string, text record.Text) (releas
 	case g.mode != modeBooting && !running:
 		g.profile.sawIdle(sql, text, originBackground)
 	}
-	s.request = running && !g.profile.isBackground(text.Shape)
-	// After a BEGIN that the background also sends, the next statement decides.
-	s.assigned = s.request || text.Role != record.Setup
+	o, wasRequest := g.profile.originOf(text.Shape), s.request
+	s.request = running && (o < originShared || o == originShared && g.inFlight > 0)
+	s.assigned = text.Role != record.Setup // after BEGIN, the next statement decides
 	switch {
+	case !s.assigned:
 	case s.request:
 		g.mode = modeRunning
-	case s.assigned && (g.mode == modeResetting || g.mode == modeRunning):
-		s.held, s.heldInRun = &text, running
+	case o == originShared && g.isParked(text.Shape):
+	case g.mode == modeResetting || g.mode == modeRunning:
+		s.held, s.released, s.heldInRun, s.parked = &text, make(chan struct{}), running, o == originShared
+		released = s.released
 		g.signal()
-		return g.released
 	}
-	return nil
+	return released, wasRequest && !s.request
+}
+
+func (g *backgroundGate) isParked(shape uint32) bool {
+	for _, s := range g.sessions {
+		if s.held != nil && s.parked && s.held.Shape == shape {
+			return true
+		}
+	}
+	return false
+}
+
+// countRequest notes the start of a request with +1, and its response with -1.
+func (g *backgroundGate) countRequest(n int) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.inFlight += n
 }
 
 func (g *backgroundGate) forget(client hook.Session) {
@@ -160,10 +194,11 @@ func (g *backgroundGate) setMode(mode gateMode) {
 		return
 	}
 	for _, s := range g.sessions {
-		s.held = nil
+		if s.held != nil && (!s.parked || mode == modeYielding) {
+			s.held = nil
+			close(s.released)
+		}
 	}
-	close(g.released)
-	g.released = make(chan struct{})
 }
 
 // held returns the held statements that have arrived during the run, and the number of all held ones.
@@ -199,7 +234,7 @@ func (g *backgroundGate) drain(ctx context.Context) {
 	for backlog := true; backlog; {
 		// A poller that doesn't wait for its last statement may have more waiting for a connection.
 		_, held := g.held()
-		backlog = held > 1 && ctx.Err() == nil
+		backlog = held > 2 && ctx.Err() == nil
 		g.setMode(modeIdle)
 		if backlog {
 			g.waitUntilInactive(ctx)
@@ -223,7 +258,7 @@ func (g *backgroundGate) anyActive(giveUp bool) (active bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, s := range g.sessions {
-		if s.active && s.held == nil && !s.longLived {
+		if s.held == nil && !s.longLived {
 			s.longLived, active = giveUp, !giveUp
 		}
 	}

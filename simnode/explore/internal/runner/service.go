@@ -98,7 +98,7 @@ func (s *Service) observe(ctx context.Context, run *record.Run) (found bool, err
 	if err := s.process.sleep(ctx, min(time.Since(s.process.started), maxObservation)); err != nil && !s.process.hasExited() {
 		return false, err
 	}
-	return slices.ContainsFunc(run.Statements, func(st record.Statement) bool { return s.Profile.isBackground(st.Shape) }), nil
+	return slices.ContainsFunc(run.Statements, func(st record.Statement) bool { return s.Profile.originOf(st.Shape) >= originStartup }), nil
 }
 
 // prepare starts the service if need be, and resets its database.

@@ -48,7 +48,7 @@ type serviceProcess struct {
 
 // startService starts a cluster and the service, and waits until the service listens on httpPort.
 func startService(ctx context.Context, r *Runner, s *Service, source Source) (_ *serviceProcess, err error) {
-	p := &serviceProcess{gate: newBackgroundGate(s.Profile, r.classify), changedTables: map[string]bool{}, started: time.Now()}
+	p := &serviceProcess{gate: newBackgroundGate(s.Profile, r), changedTables: map[string]bool{}, started: time.Now()}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, p.stop())

@@ -19,6 +19,8 @@ const (
 	// originUnconfirmed is a statement that has arrived during one run. It may be a slow poller's.
 	originUnconfirmed
 	originRequest
+	// originShared is a read that both requests and the background send.
+	originShared
 	// originStartup is a statement that has arrived without a request, but only just after the start.
 	originStartup
 	originBackground
@@ -106,7 +108,7 @@ func (p *Profile) OnlyInFirstRequest(st *record.Statement) bool {
 func (p *Profile) Background() (sql []string) {
 	defer p.lock()()
 	for _, shape := range slices.Sorted(maps.Keys(p.idleSQL)) {
-		if p.origins[shape] == originBackground {
+		if o := p.origins[shape]; o == originBackground || o == originShared {
 			sql = append(sql, p.idleSQL[shape])
 		}
 	}
@@ -120,21 +122,24 @@ func (p *Profile) needsNewProcess(plan record.Plan) bool {
 		slices.ContainsFunc(plan.Faults, func(f record.Fault) bool { return p.origins[f.At.Shape] == originFirstRequest })
 }
 
-func (p *Profile) isBackground(shape uint32) bool {
+func (p *Profile) originOf(shape uint32) origin {
 	defer p.lock()()
-	return p.origins[shape] >= originStartup
+	return p.origins[shape]
 }
 
 // sawIdle notes a statement that has arrived without a request.
 func (p *Profile) sawIdle(sql string, text record.Text, o origin) {
 	defer p.lock()()
-	// A request's BEGIN can't be told from a poller's.
-	if p.origins[text.Shape] != originRequest || text.Role == record.Setup {
-		p.origins[text.Shape] = max(p.origins[text.Shape], o)
+	switch known := p.origins[text.Shape]; {
+	case text.Role == record.Setup: // the next statement tells whose BEGIN it is
+		p.origins[text.Shape] = originShared
+		return
+	case known == originRequest && text.Role == record.Reads && o == originBackground && p.idleSQL[text.Shape] != "":
+		p.origins[text.Shape] = originShared // one sighting may be work that a request has left behind
+	case known != originRequest && known != originShared:
+		p.origins[text.Shape] = max(known, o)
 	}
-	if text.Role != record.Setup {
-		p.idleSQL[text.Shape] = sql
-	}
+	p.idleSQL[text.Shape] = sql
 }
 
 // sawBlocking notes background statements for which a request seems to have waited. Such a statement
@@ -143,8 +148,11 @@ func (p *Profile) sawIdle(sql string, text record.Text, o origin) {
 func (p *Profile) sawBlocking(held []record.Text) (reassigned bool) {
 	defer p.lock()()
 	for _, text := range held {
-		if o := p.origins[text.Shape]; o == originStartup || o == originBackground && text.Role == record.Reads {
+		switch o := p.origins[text.Shape]; {
+		case o == originStartup:
 			p.origins[text.Shape], reassigned = originRequest, true
+		case o == originBackground && text.Role == record.Reads:
+			p.origins[text.Shape], reassigned = originShared, true
 		}
 	}
 	p.needsBackground = p.needsBackground || !reassigned
@@ -179,21 +187,15 @@ func (p *Profile) learn(run *record.Run, firstOfProcess bool) (repeat bool) {
 // sawOnce takes the statements of a run that its repetition hasn't confirmed for background statements.
 func (p *Profile) sawOnce(run *record.Run) {
 	defer p.lock()()
-	var setup []uint32
 	for _, st := range run.Statements {
-		if st.Role == record.Setup {
-			setup = append(setup, st.Shape)
-		}
 		if p.origins[st.Shape] != originUnconfirmed {
 			continue
 		}
 		switch {
 		case st.Role != record.Reads && st.Role != record.Works: // it only begins or ends a transaction
 			p.origins[st.Shape] = originRequest
-		case st.Autocommit:
+		default:
 			p.origins[st.Shape] = originBackground
-		case len(setup) > 0: // a transaction that a request has begun would stay the request's
-			p.origins[st.Shape], p.origins[setup[len(setup)-1]] = originBackground, originBackground
 		}
 	}
 }

@@ -3,6 +3,7 @@ package runner
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
@@ -75,8 +76,15 @@ func (s *Service) start(e *execution, c *copyState) {
 // send makes one request, and notes whether it shows that the service works after the faults.
 func (s *Service) send(ctx context.Context, e *execution, program Program, env Env) (string, error) {
 	e.mu.Lock()
+	if e.over {
+		e.mu.Unlock()
+		return "", ctx.Err()
+	}
 	afterFaults := len(e.run.Struck()) == len(e.run.Plan.Faults)
+	gate := s.process.gate
 	e.mu.Unlock()
+	gate.countRequest(+1)
+	defer gate.countRequest(-1)
 	result, err := program(ctx, env)
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -91,6 +99,7 @@ func (s *Service) owner(e *execution, client hook.Session, text record.Text) *co
 		return nil
 	}
 	defer s.Profile.lock()()
+	shared := s.Profile.origins[text.Shape] == originShared && text.Role != record.Setup
 	var best *copyState
 	var bestTransition transition
 	bestScore, unblocked := -1, 0
@@ -99,6 +108,9 @@ func (s *Service) owner(e *execution, client hook.Session, text record.Text) *co
 			continue
 		}
 		t := transition{s.requests.previous[c.number], text.Shape, e.hasStatementInProgress(c)}
+		if shared && (t.parallel || !c.returned.IsZero() || t.previous == t.next && len(e.run.Struck()) == 0) {
+			continue // more likely a poller has sent it
+		}
 		score := 0
 		if s.Profile.transitions[t] {
 			score += 4
@@ -190,4 +202,18 @@ func (s *Service) yieldIfSilent(c *copyState) {
 		s.requests.blocking, s.requests.yielded = append(s.requests.blocking, inRun...), true
 		s.process.gate.setMode(modeYielding)
 	}
+}
+
+// disown forgets a session that has sent nothing but BEGIN, which was no request's after all.
+func (e *execution) disown(pid uint32) {
+	e.with(hook.Session{PID: pid}, func(s *session) {
+		delete(e.sessions, pid)
+		for _, i := range slices.Backward(s.transaction) {
+			if i == len(e.run.Statements)-1 && e.run.Statements[i].Fault == record.NoFault {
+				s.counts[e.run.Statements[i].Shape]--
+				e.run.Statements = e.run.Statements[:i]
+			}
+		}
+		e.wake()
+	})
 }
