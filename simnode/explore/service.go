@@ -85,6 +85,8 @@ func (e *exploration) exploreService(sequences []sequence, replay record.Plan) e
 	}
 	if e.profile.Restarts() {
 		e.report.Notes = append(e.report.Notes, "The service keeps state that makes runs differ, so it was restarted for each run.")
+	} else if n := e.profile.MaxRuns(); n > 0 {
+		e.report.Notes = append(e.report.Notes, fmt.Sprintf("The service stops serving after many requests, as with a rate limit, so it was restarted after every %d runs.", n))
 	}
 	if background := e.profile.Background(); background != nil {
 		e.report.Notes = append(e.report.Notes, fmt.Sprintf("The service sends statements without a request, such as %q. They meet no fault, and their writes aren't compared.",

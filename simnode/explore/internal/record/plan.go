@@ -20,6 +20,9 @@ type Plan struct {
 	Faults []Fault
 	// Halt gives, by a copy's number, after how many commits it is stopped; 0 means never.
 	Halt [MaxCopies + 1]int
+	// Together starts all copies, and holds the first statement of each, before any statement runs. That
+	// matters if the copies share memory or a pool. Starting a copy is then a step of its own.
+	Together bool
 	// Locate asks for Statement.Location, which takes time. It doesn't change the run.
 	Locate bool
 }
@@ -96,16 +99,22 @@ type Fault struct {
 	Ending Ending
 }
 
-// The versions of a token. Version 2 adds endings, and a plan that has none gets version 1.
+// The versions of a token. Version 2 adds endings and Together, and a plan without them gets version 1.
 // docs/reference/explore.md describes the format.
 const (
 	tokenV1 = "v1"
 	tokenV2 = "v2"
 )
 
+// togetherPart stands for Plan.Together, directly after the version.
+const togetherPart = "together"
+
 // Token encodes Order and Faults in letters, digits, dots and hyphens.
 func (p Plan) Token() string {
 	parts := []string{tokenV1}
+	if p.Together {
+		parts = []string{tokenV2, togetherPart}
+	}
 	if len(p.Order) > 0 {
 		var order strings.Builder
 		for _, turn := range Turns(p.Order) {
@@ -152,7 +161,11 @@ func ParseToken(token string, copies int) (Plan, error) {
 		highest = max(highest, int(letter[0]-'a')+1)
 		return int(letter[0]-'a') + 1
 	}
-	for i, part := range parts[1:] {
+	rest := parts[1:]
+	if parts[0] == tokenV2 && len(rest) > 0 && rest[0] == togetherPart {
+		p.Together, rest = true, rest[1:]
+	}
+	for i, part := range rest {
 		// The patterns leave no number that can't be parsed.
 		if m := faultPart.FindStringSubmatch(part); m != nil && (m[5] == "" || parts[0] == tokenV2 && (m[2] == "before" || m[2] == "after")) {
 			shape, _ := strconv.ParseUint(m[3], 16, 32)

@@ -19,10 +19,11 @@ func TestTokenV1(t *testing.T) {
 }
 
 func TestTokenV2(t *testing.T) {
-	const token = "v2.a1.a-after-00c0ffee-3-57P01.a-before-0000002a-1"
+	const token = "v2.together.a1.a-after-00c0ffee-3-57P01.a-before-0000002a-1"
 	plan, err := ParseToken(token, 1)
 	require.NoError(t, err)
 	require.Equal(t, []Fault{{CutAfter, Point{1, 0xc0ffee, 3}, Shutdown}, {CutBefore, Point{1, 42, 1}, Reset}}, plan.Faults)
+	require.True(t, plan.Together)
 	require.Equal(t, token, plan.Token())
 }
 

@@ -144,7 +144,7 @@ func (r *Run) Order() (order []int) {
 
 // Again returns the shortest plan that repeats the run.
 func (r *Run) Again() Plan {
-	p := Plan{Serial: r.Plan.Serial, Halt: r.Plan.Halt, Order: r.Order()[:r.Steered]}
+	p := Plan{Serial: r.Plan.Serial, Halt: r.Plan.Halt, Together: r.Plan.Together, Order: r.Order()[:r.Steered]}
 	for _, s := range r.Struck() {
 		p = p.With(Fault{s.Fault, s.At, s.Ending})
 	}

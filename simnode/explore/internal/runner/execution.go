@@ -162,7 +162,7 @@ func (c *copyState) done() bool { return c.stopped && c.connections == 0 }
 func (e *execution) launch(c *copyState, program Program, env Env) {
 	ctx, cancel := context.WithCancel(e.ctx)
 	exited := make(chan struct{})
-	c.cancel, c.exited, c.justStarted, c.lastEvent = cancel, exited, true, time.Now()
+	c.cancel, c.exited, c.justStarted, c.lastEvent = cancel, exited, !e.run.Plan.Together, time.Now()
 	c.record.Status = record.Stopped
 	// Ends with the program, which stop cancels. A program that ignores its context is left behind.
 	go callsite.Label(ctx, e.label(c), func(ctx context.Context) {

@@ -277,6 +277,11 @@ func (c *copyState) ready() bool { return !c.started() || len(c.gates) > 0 }
 // defaultChoice returns the copy that goes on unless the plan says otherwise: the last one, then one that
 // has started, then a new one. It is nil if none can.
 func (e *execution) defaultChoice(last *copyState) *copyState {
+	for _, number := range e.run.Plan.Serial {
+		if c := e.copies[number]; e.run.Plan.Together && !c.started() {
+			return c
+		}
+	}
 	if last != nil && last.ready() && !e.yields(last) {
 		return last
 	}

@@ -172,11 +172,12 @@ func (s *Service) runUntilKnown(ctx context.Context, r *Runner, source ServiceSo
 		if earlier != nil {
 			s.Profile.sawOnce(earlier)
 		}
-		if err := s.checkHealth(ctx, r, source, run); err != nil {
+		exhausted, err := s.checkHealth(ctx, r, source, run)
+		if err != nil {
 			return nil, err
 		}
-		if !repeat || s.process == nil || attempt == maxAttempts {
-			s.confirming = s.confirming && len(plan.Faults)+len(plan.Order) == 0
+		if !exhausted && (!repeat || s.process == nil) || attempt == maxAttempts {
+			s.confirming = s.confirming && isSerial(plan)
 			return run, nil
 		}
 		earlier = run
@@ -187,7 +188,7 @@ func (s *Service) runUntilKnown(ctx context.Context, r *Runner, source ServiceSo
 // one that has served a request. The database is reset afterwards.
 func (s *Service) chooseProcess(ctx context.Context, r *Runner, source ServiceSource, plan record.Plan) (firstOfProcess bool, err error) {
 	needsNew := s.Profile.needsNewProcess(plan)
-	if needsNew && s.process != nil && s.process.runs > 0 {
+	if p, limit := s.process, s.Profile.MaxRuns(); p != nil && (needsNew && p.runs > 0 || limit > 0 && p.runs >= limit) {
 		if err := s.close(); err != nil {
 			return false, err
 		}
@@ -195,7 +196,7 @@ func (s *Service) chooseProcess(ctx context.Context, r *Runner, source ServiceSo
 	if err := s.prepare(ctx, r, source); err != nil || needsNew || s.process.runs > 0 {
 		return needsNew, err
 	}
-	if _, err := s.execute(ctx, r, source, record.Plan{Serial: []int{1}}); err != nil {
+	if _, err := s.execute(ctx, r, source, oneRequest); err != nil {
 		return false, err
 	}
 	if err := s.prepare(ctx, r, source); err != nil {
@@ -234,7 +235,7 @@ func (s *Service) learn(ctx context.Context, run *record.Run, firstOfProcess boo
 		}
 	}
 	// The first request of a process may be silent because it loads code, and a fault may cause a pause.
-	if s.requests.yielded && (!firstOfProcess || s.Profile.Restarts()) && len(run.Plan.Faults)+len(run.Plan.Order) == 0 {
+	if s.requests.yielded && (!firstOfProcess || s.Profile.Restarts()) && isSerial(run.Plan) {
 		repeat = s.Profile.sawBlocking(s.requests.blocking)
 	}
 	repeat = s.Profile.learn(run, firstOfProcess) || repeat
@@ -249,78 +250,8 @@ func (s *Service) learn(ctx context.Context, run *record.Run, firstOfProcess boo
 	return repeat, nil
 }
 
-// checkHealth notes in run whether the service has died or keeps failing. It stops a process that
-// later runs can't use.
-func (s *Service) checkHealth(ctx context.Context, r *Runner, source ServiceSource, run *record.Run) (err error) {
-	p := s.process
-	leftOpen := slices.ContainsFunc(run.Copies, func(c record.Copy) bool { return c.LeftOpen > 0 })
-	faulted := len(run.Struck()) > 0
-	if faulted {
-		p.faultedRuns++
-	}
-	switch {
-	case run.Hang != "" || leftOpen:
-	case faulted && !s.requests.lastSucceeded:
-		if run.Outage, err = s.probe(ctx, r, source); err != nil || s.process == nil {
-			return err
-		}
-	case run.Failed() && !s.isListening(): // the process has died, and its exit is about to be reported
-		_ = p.sleep(ctx, stopTimeout)
-	}
-	if p.hasExited() {
-		var abort *Abort
-		if errors.As(p.exitError(), &abort) {
-			return abort
-		}
-		run.ServiceCrash, run.Outage = p.exitError().Error(), ""
-	}
-	if run.Hang != "" || run.Outage != "" {
-		s.Profile.Repeat(run.Again(), p.faultedRuns)
-	}
-	if run.Hang != "" || run.Outage != "" || run.ServiceCrash != "" || leftOpen {
-		return s.close()
-	}
-	return nil
-}
-
-func (s *Service) isListening() bool {
-	conn, err := net.DialTimeout("tcp", strings.TrimPrefix(s.process.url, "http://"), stopTimeout)
-	return err == nil && conn.Close() == nil
-}
-
-// probe sends requests without a fault until one succeeds, and otherwise returns the last error. A
-// pool may need a request to notice a dead connection, and a circuit breaker needs time.
-func (s *Service) probe(ctx context.Context, r *Runner, source ServiceSource) (outage string, err error) {
-	unlock := s.Profile.lock()
-	repeatable := s.Profile.repeatable
-	unlock()
-	p := s.process
-	if !repeatable { // a second request fails even without a fault
-		if !s.isListening() {
-			_ = p.sleep(ctx, stopTimeout)
-		}
-		return "", nil
-	}
-	for pause, deadline := time.Millisecond, time.Now().Add(r.Timeout/3); !p.hasExited(); pause *= 4 {
-		if err := p.reset(ctx, source, r.Timeout); errors.Is(err, errSchemaChanged) {
-			return "", s.close()
-		} else if err != nil {
-			return "", err
-		}
-		run, err := s.execute(ctx, r, source, record.Plan{Serial: []int{1}})
-		switch {
-		case err != nil || run.Copies[0].Status == record.Succeeded:
-			return "", err
-		case run.Hang != "":
-			return "no response: " + run.Hang, nil
-		case time.Now().After(deadline):
-			return run.Copies[0].Error, nil
-		}
-		p.gate.setMode(modeIdle) // a health check may repair the service
-		_ = p.sleep(ctx, min(pause, time.Until(deadline)))
-	}
-	return "", nil
-}
+// isSerial reports whether a plan runs its copies one after the other without a fault.
+func isSerial(plan record.Plan) bool { return len(plan.Faults)+len(plan.Order) == 0 && !plan.Together }
 
 // databaseURL returns the URL that the service has got.
 func (p *serviceProcess) databaseURL(address url.URL) string {

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -147,6 +148,11 @@ func (p *serviceProcess) settle(ctx context.Context, quiet, limit time.Duration)
 	}
 	p.gate.setMode(modeIdle)
 	return p.sleep(ctx, quiet/2)
+}
+
+func (p *serviceProcess) isListening() bool {
+	conn, err := net.DialTimeout("tcp", strings.TrimPrefix(p.url, "http://"), stopTimeout)
+	return err == nil && conn.Close() == nil
 }
 
 func (p *serviceProcess) hasExited() bool {

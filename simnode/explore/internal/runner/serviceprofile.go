@@ -29,8 +29,8 @@ const (
 // transition is two statements that a request has sent one after the other, by their shapes.
 type transition struct {
 	previous, next uint32
-	// parallel is set if the previous statement was still in progress.
-	parallel bool
+	// parallel is set if the previous statement was still in progress, and failed if it has failed.
+	parallel, failed bool
 }
 
 // lastStatement is how a request's statements have ended.
@@ -59,6 +59,11 @@ type Profile struct {
 	firstRun   *record.Run
 	repeatable bool
 	restarts   bool
+	// healthyRuns is how many runs without a fault one process has been seen to serve, and maxRuns,
+	// if not 0, is how many it may serve. A rate limit in its memory ends a process's use.
+	healthyRuns, maxRuns int
+	// failing has, for each statement, a plan whose only fault has hit it.
+	failing map[uint32]record.Plan
 	// repetitions is, by plan, how many runs with a fault a process had seen when it stopped working.
 	repetitions map[string]int
 }
@@ -69,6 +74,7 @@ func (p *Profile) lock() (unlock func()) {
 	if p.origins == nil {
 		p.origins, p.idleSQL, p.transitions = map[uint32]origin{}, map[uint32]string{}, map[transition]bool{}
 		p.endings, p.repetitions = map[lastStatement]bool{}, map[string]int{}
+		p.failing = map[uint32]record.Plan{}
 	}
 	return p.mu.Unlock
 }
@@ -83,6 +89,21 @@ func (p *Profile) RestartForEachRun() {
 func (p *Profile) Restarts() bool {
 	defer p.lock()()
 	return p.restarts
+}
+
+// MaxRuns returns after how many runs a process is replaced, or 0.
+func (p *Profile) MaxRuns() int {
+	defer p.lock()()
+	return p.maxRuns
+}
+
+// FailingPlans returns a plan for each statement at which a single fault was tried.
+func (p *Profile) FailingPlans() (plans []record.Plan) {
+	defer p.lock()()
+	for _, shape := range slices.Sorted(maps.Keys(p.failing)) {
+		plans = append(plans, p.failing[shape])
+	}
+	return plans
 }
 
 // Repeat makes each later run of a plan repeat, up to n times, until the service stops working.
@@ -175,6 +196,15 @@ func (p *Profile) learn(run *record.Run, firstOfProcess bool) (repeat bool) {
 			p.origins[shape], repeat = originUnconfirmed, true
 		case o <= originUnconfirmed && !firstOfProcess:
 			p.origins[shape] = originRequest
+		}
+	}
+	if struck := run.Struck(); len(run.Plan.Faults) == 1 && len(struck) == 1 && !firstOfProcess && len(run.Plan.Order) == 0 {
+		// An error inside a transaction needs the most care, and only a cut reaches BEGIN.
+		st := struck[0]
+		if st.Fault == record.Conflict || st.Role == record.Setup && st.Fault == record.CutBefore && st.Ending == record.Reset {
+			if old, ok := p.failing[st.Shape]; !ok || run.Plan.Token() < old.Token() { // the same with any number of jobs
+				p.failing[st.Shape] = run.Plan
+			}
 		}
 	}
 	if p.firstRun == nil {

@@ -3,6 +3,7 @@ package runner
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"time"
 
@@ -64,7 +65,7 @@ func (s *Service) start(e *execution, c *copyState) {
 		e.mu.Lock()
 		halted := c.halted
 		// An idempotent endpoint may answer a repeated request in other words.
-		c.record.ResultIgnored, s.requests.previous[c.number] = true, 0
+		c.record.ResultIgnored = true
 		e.mu.Unlock()
 		if halted {
 			return result, err
@@ -102,16 +103,23 @@ func (s *Service) owner(e *execution, client hook.Session, text record.Text) *co
 	shared := s.Profile.origins[text.Shape] == originShared && text.Role != record.Setup
 	var best *copyState
 	var bestTransition transition
-	bestScore, unblocked := -1, 0
+	unblocked, bestScore := 0, math.MinInt
 	for _, c := range e.copies {
 		if c == nil || !c.started() || c.stopped {
 			continue
 		}
-		t := transition{s.requests.previous[c.number], text.Shape, e.hasStatementInProgress(c)}
+		last, failed := e.lastStatementOf(c)
+		t := transition{previous: last.shape, next: text.Shape, failed: failed}
+		if e.hasStatementInProgress(c) {
+			t = transition{previous: s.requests.previous[c.number], next: text.Shape, parallel: true}
+		}
 		if shared && (t.parallel || !c.returned.IsZero() || t.previous == t.next && len(e.run.Struck()) == 0) {
 			continue // more likely a poller has sent it
 		}
 		score := 0
+		if last.status = record.Succeeded; !failed && s.Profile.endings[last] { // it has probably sent all
+			score -= 2
+		}
 		if s.Profile.transitions[t] {
 			score += 4
 		}
@@ -138,6 +146,17 @@ func (s *Service) owner(e *execution, client hook.Session, text record.Text) *co
 	return best
 }
 
+func (e *execution) lastStatementOf(c *copyState) (last lastStatement, failed bool) {
+	last.status = c.record.Status
+	for i := len(e.run.Statements) - 1; i >= 0; i-- {
+		if st := &e.run.Statements[i]; st.At.Copy == c.number {
+			last.shape, last.nth, last.fault = st.Shape, st.At.Nth, st.Fault
+			return last, st.Code != "" || st.Fault != record.NoFault
+		}
+	}
+	return last, false
+}
+
 // hasStatementInProgress reports whether a statement of a copy waits at the gate or is running.
 func (e *execution) hasStatementInProgress(c *copyState) bool {
 	for _, s := range e.sessions {
@@ -158,12 +177,7 @@ func (s *Service) finished(e *execution, c *copyState) bool {
 		}
 		return false
 	}
-	ending := lastStatement{status: c.record.Status}
-	for _, st := range e.run.Statements {
-		if st.At.Copy == c.number {
-			ending.shape, ending.nth, ending.fault = st.Shape, st.At.Nth, st.Fault
-		}
-	}
+	ending, _ := e.lastStatementOf(c)
 	wait := s.leftoverWait(ending)
 	if !e.isSettled(c) {
 		wait += rollbackGrace

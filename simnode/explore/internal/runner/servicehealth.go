@@ -1,0 +1,118 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+)
+
+// checkHealth notes in run whether the service has died or keeps failing, and stops a process that
+// later runs can't use. exhausted says that the run is invalid: the process would have failed after so
+// many requests even without faults.
+func (s *Service) checkHealth(ctx context.Context, r *Runner, source ServiceSource, run *record.Run) (exhausted bool, err error) {
+	p, served := s.process, s.process.runs
+	leftOpen := slices.ContainsFunc(run.Copies, func(c record.Copy) bool { return c.LeftOpen > 0 })
+	faulted := len(run.Struck()) > 0
+	if faulted {
+		p.faultedRuns++
+	}
+	if run.Hang == "" && !leftOpen && (faulted && !s.requests.lastSucceeded || !faulted && run.Failed()) {
+		if run.Outage, err = s.probe(ctx, r, source); err != nil || s.process == nil {
+			return false, err
+		}
+	}
+	if p.hasExited() {
+		var abort *Abort
+		if errors.As(p.exitError(), &abort) {
+			return false, abort
+		}
+		run.ServiceCrash, run.Outage = p.exitError().Error(), ""
+	}
+	if run.Hang == "" && run.Outage == "" && run.ServiceCrash == "" && !leftOpen {
+		return false, nil
+	}
+	if err := s.close(); err != nil {
+		return false, err
+	}
+	if run.Outage != "" {
+		if exhausted, err = s.failsWithoutFaults(ctx, r, source, served+1); exhausted || err != nil {
+			return exhausted, err
+		}
+	}
+	if run.Hang != "" || run.Outage != "" {
+		s.Profile.Repeat(run.Again(), p.faultedRuns)
+	}
+	return false, nil
+}
+
+// oneRequest is the plan that warms a process up, and that checks its health.
+var oneRequest = record.Plan{Serial: []int{1}}
+
+// probe sends requests without a fault until one succeeds, and otherwise returns the last error. A
+// pool may need a request to notice a dead connection, and a circuit breaker needs time.
+func (s *Service) probe(ctx context.Context, r *Runner, source ServiceSource) (outage string, err error) {
+	unlock := s.Profile.lock()
+	repeatable := s.Profile.repeatable
+	unlock()
+	p := s.process
+	if !repeatable { // a second request may fail even without a fault
+		if !p.isListening() { // its exit is about to be reported
+			_ = p.sleep(ctx, stopTimeout)
+		}
+		return "", nil
+	}
+	for pause, deadline := time.Millisecond, time.Now().Add(r.Timeout); !p.hasExited(); pause = min(4*pause, time.Second) {
+		if err := p.reset(ctx, source, r.Timeout); errors.Is(err, errSchemaChanged) {
+			return "", s.close()
+		} else if err != nil {
+			return "", err
+		}
+		run, err := s.execute(ctx, r, source, oneRequest)
+		switch {
+		case err != nil || run.Copies[0].Status == record.Succeeded:
+			return "", err
+		case run.Hang != "":
+			return fmt.Sprintf("no response within %v", r.Timeout), nil
+		case time.Now().After(deadline):
+			return fmt.Sprintf("%s (still after %v)", run.Copies[0].Error, r.Timeout), nil
+		}
+		p.gate.setMode(modeIdle)                           // a health check may repair the service
+		_ = p.sleep(ctx, min(pause, time.Until(deadline))) // the loop notices an exit, and execute the end of ctx
+	}
+	return "", nil
+}
+
+// failsWithoutFaults reports whether a new process stops serving within so many clean runs, as one
+// with a rate limit does. Processes are then replaced before that.
+func (s *Service) failsWithoutFaults(ctx context.Context, r *Runner, source ServiceSource, runs int) (bool, error) {
+	unlock := s.Profile.lock()
+	known := s.Profile.healthyRuns >= runs
+	unlock()
+	if known {
+		return false, nil
+	}
+	served := 0
+	for ; served < runs; served++ {
+		if err := s.prepare(ctx, r, source); err != nil {
+			return false, err
+		}
+		run, err := s.execute(ctx, r, source, record.Clean(len(r.Programs)))
+		if err != nil {
+			return false, errors.Join(err, s.close())
+		}
+		if run.Copies[0].Status != record.Succeeded {
+			break
+		}
+	}
+	unlock = s.Profile.lock()
+	s.Profile.healthyRuns = max(s.Profile.healthyRuns, served)
+	if served < runs { // half leaves room for retries and probes
+		s.Profile.maxRuns, s.Profile.restarts = served/2, s.Profile.restarts || served/2 < 2
+	}
+	unlock()
+	return served < runs, s.close()
+}
