@@ -3,23 +3,16 @@ package simtest
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"encoding/json"
 	"fmt"
 	"net/http"
 	"os"
 	"regexp"
-	"runtime/debug"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgxpool"
-
-	"github.com/anywriter/anywriter/cluster"
-	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/dsn"
 	"github.com/anywriter/anywriter/simnode/explore"
 	"github.com/anywriter/anywriter/simnode/explore/report"
@@ -106,7 +99,9 @@ func (e Explorer) Report(t testing.TB, funcs ...Func) *report.Report {
 		Budget: e.Budget, Timeout: e.Timeout, Replay: cmp.Or(e.Replay, tokenFor(call, os.Getenv(replayVariable))),
 		ReplayLine: func(token string) string { return replayLine(t.Name(), call, token) },
 	}
-	cfg.Once = e.Once || cfg.Replay != "" && os.Getenv(onceVariable) == "1"
+	if cfg.Once, err = replaysOnce(e.Once, cfg.Replay); err != nil {
+		t.Fatalf("simtest: %v", err)
+	}
 	var closing sync.WaitGroup
 	defer waitAWhile(&closing)
 	served := &service{newHandler: e.Service, closing: &closing}
@@ -178,148 +173,4 @@ func waitAWhile(closing *sync.WaitGroup) {
 	case <-closed:
 	case <-time.After(releaseWait):
 	}
-}
-
-// Copy is one function's way to the database in one run. All methods are safe for concurrent use.
-// What they return is closed after the run.
-type Copy struct {
-	// Number is the function's place among those that run at once, from 1; 0 for the invariant and
-	// the service.
-	Number int
-
-	env explore.Copy
-
-	mu    sync.Mutex
-	sql   *sql.DB
-	nodes *cluster.Cluster // of sql
-	pool  *pgxpool.Pool
-}
-
-// newCopy returns a Copy that is closed when ctx ends. closing counts it until then.
-func newCopy(ctx context.Context, env explore.Copy, closing *sync.WaitGroup) *Copy {
-	c := &Copy{Number: env.Number, env: env}
-	closing.Add(1)
-	context.AfterFunc(ctx, func() {
-		defer closing.Done()
-		c.close()
-	})
-	return c
-}
-
-// ServiceURL returns the address of Explorer.Service, such as http://127.0.0.1:41234, or "".
-func (c *Copy) ServiceURL() string { return c.env.ServiceURL }
-
-// StubURL returns the address of the stub with that name, or "" if Explorer.Stubs has none.
-func (c *Copy) StubURL(name string) string { return c.env.StubURL(name) }
-
-// DSN returns the database's URL for any driver. It has one host, which is the copy's own.
-func (c *Copy) DSN() string { return c.env.URL }
-
-// briefLife suits the driver to a life of milliseconds: no spare connections, and short pauses.
-const briefLife = "&min_idle=0&retry_base=100us"
-
-// SQL returns the database by anywriter's driver. Each call returns the same one.
-func (c *Copy) SQL() *sql.DB {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.sql == nil {
-		cfg, err := driver.ParseConfig(c.env.URL + briefLife)
-		connector := driver.NewConnector(cfg)
-		if err == nil {
-			c.nodes, err = connector.Cluster()
-		}
-		if err != nil {
-			panic(err) // a variable such as PGSSLMODE is wrong
-		}
-		c.sql = sql.OpenDB(connector)
-	}
-	return c.sql
-}
-
-// Pool returns the database by pgx. Each call returns the same pool.
-func (c *Copy) Pool() *pgxpool.Pool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.pool == nil {
-		pool, err := pgxpool.New(context.Background(), c.env.URL)
-		if err != nil {
-			panic(err) // as in SQL
-		}
-		c.pool = pool
-	}
-	return c.pool
-}
-
-func (c *Copy) close() {
-	c.mu.Lock()
-	handle, nodes, pool := c.sql, c.nodes, c.pool
-	c.mu.Unlock()
-	if handle != nil {
-		_ = handle.Close() // its connections are reset already
-		nodes.Close()
-	}
-	if pool != nil {
-		pool.Close()
-	}
-}
-
-// replayVariable has a token. For any but a test's first exploration its number and a colon come first.
-const replayVariable = "ANYWRITER_REPLAY"
-
-// onceVariable is 1 if a replay is to make only the run of its token.
-const onceVariable = "ANYWRITER_ONCE"
-
-// calls belongs to the process, because a test has no place for a count.
-var calls callCounts
-
-// callCounts counts the explorations of each running test.
-type callCounts struct {
-	mu     sync.Mutex
-	byTest map[testing.TB]int
-}
-
-func (c *callCounts) next(t testing.TB) int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.byTest == nil {
-		c.byTest = map[testing.TB]int{}
-	}
-	if c.byTest[t]++; c.byTest[t] == 1 {
-		t.Cleanup(func() {
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			delete(c.byTest, t)
-		})
-	}
-	return c.byTest[t]
-}
-
-// tokenFor returns the token in the variable's value if it is for this call, or "".
-func tokenFor(call int, value string) string {
-	number, token, ok := strings.Cut(value, ":")
-	if !ok {
-		number, token = "1", value
-	}
-	if number != strconv.Itoa(call) {
-		return ""
-	}
-	return token
-}
-
-func replayLine(test string, call int, token string) string {
-	if call > 1 {
-		token = strconv.Itoa(call) + ":" + token
-	}
-	pattern := "^" + strings.ReplaceAll(regexp.QuoteMeta(test), "/", "$/^") + "$"
-	return fmt.Sprintf("%s=%s go test -run '%s' %s", replayVariable, token, strings.ReplaceAll(pattern, "'", `'\''`), testedPackage())
-}
-
-// testedPackage returns a pattern for the package of the running test that works anywhere in its module.
-func testedPackage() string {
-	if info, ok := debug.ReadBuildInfo(); ok && info.Path != "command-line-arguments.test" {
-		if path, ok := strings.CutSuffix(info.Path, ".test"); ok {
-			return path
-		}
-	}
-	return "./..."
 }

@@ -1,0 +1,96 @@
+package simtest
+
+import (
+	"context"
+	"database/sql"
+	"sync"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/simnode/explore"
+)
+
+// Copy is one function's way to the database in one run. All methods are safe for concurrent use.
+// What they return is closed after the run.
+type Copy struct {
+	// Number is the function's place among those that run at once, from 1; 0 for the invariant and
+	// the service.
+	Number int
+
+	env explore.Copy
+
+	mu    sync.Mutex
+	sql   *sql.DB
+	nodes *cluster.Cluster // of sql
+	pool  *pgxpool.Pool
+}
+
+// newCopy returns a Copy that is closed when ctx ends. closing counts it until then.
+func newCopy(ctx context.Context, env explore.Copy, closing *sync.WaitGroup) *Copy {
+	c := &Copy{Number: env.Number, env: env}
+	closing.Add(1)
+	context.AfterFunc(ctx, func() {
+		defer closing.Done()
+		c.close()
+	})
+	return c
+}
+
+// ServiceURL returns the address of Explorer.Service, such as http://127.0.0.1:41234, or "".
+func (c *Copy) ServiceURL() string { return c.env.ServiceURL }
+
+// StubURL returns the address of the stub with that name, or "" if Explorer.Stubs has none.
+func (c *Copy) StubURL(name string) string { return c.env.StubURL(name) }
+
+// DSN returns the database's URL for any driver. It has one host, which is the copy's own.
+func (c *Copy) DSN() string { return c.env.URL }
+
+// briefLife suits the driver to a life of milliseconds: no spare connections, and short pauses.
+const briefLife = "&min_idle=0&retry_base=100us"
+
+// SQL returns the database by anywriter's driver. Each call returns the same one.
+func (c *Copy) SQL() *sql.DB {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.sql == nil {
+		cfg, err := driver.ParseConfig(c.env.URL + briefLife)
+		connector := driver.NewConnector(cfg)
+		if err == nil {
+			c.nodes, err = connector.Cluster()
+		}
+		if err != nil {
+			panic(err) // a variable such as PGSSLMODE is wrong
+		}
+		c.sql = sql.OpenDB(connector)
+	}
+	return c.sql
+}
+
+// Pool returns the database by pgx. Each call returns the same pool.
+func (c *Copy) Pool() *pgxpool.Pool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.pool == nil {
+		pool, err := pgxpool.New(context.Background(), c.env.URL)
+		if err != nil {
+			panic(err) // as in SQL
+		}
+		c.pool = pool
+	}
+	return c.pool
+}
+
+func (c *Copy) close() {
+	c.mu.Lock()
+	handle, nodes, pool := c.sql, c.nodes, c.pool
+	c.mu.Unlock()
+	if handle != nil {
+		_ = handle.Close() // its connections are reset already
+		nodes.Close()
+	}
+	if pool != nil {
+		pool.Close()
+	}
+}
