@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -194,4 +195,21 @@ func TestTheReplayLineHasTheFlagsOfTheRun(t *testing.T) {
 	require.NotContains(t, line, "secret")
 	_, stdout, stderr := newWorkplace(t, nil).run(`PASSWORD=secret; printf '%s\0' ` + line)
 	require.Equal(t, args, strings.Split(strings.TrimSuffix(stdout, "\x00"), "\x00")[2:], stderr)
+}
+
+func TestAKilledExploreTakesTheServiceWithIt(t *testing.T) {
+	// The orphans may stay zombies where init doesn't reap, so the test waits for the end of a pipe.
+	w := newWorkplace(t, nil)
+	ended, held, err := os.Pipe()
+	require.NoError(t, err)
+	defer ended.Close()
+	cmd := w.shell(`exec anywriter explore --timeout 1m --serve 'sleep 60 & echo >&3; wait' -- true`)
+	cmd.ExtraFiles = []*os.File{held}
+	require.NoError(t, errors.Join(cmd.Start(), held.Close(), ended.SetReadDeadline(time.Now().Add(20*time.Second))))
+	_, err = ended.Read(make([]byte, 1))
+	require.NoError(t, err)
+	require.NoError(t, cmd.Process.Kill())
+	require.EqualError(t, cmd.Wait(), "signal: killed")
+	_, err = io.ReadAll(ended)
+	require.NoError(t, err)
 }

@@ -37,7 +37,7 @@ func Attach(ctx context.Context, argv, env []string, stdout, stderr io.Writer) (
 	detached := !term.IsTerminal(int(os.Stdin.Fd()))
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = env, os.Stdin, stdout, stderr
-	cmd.SysProcAttr, cmd.WaitDelay = attributes(detached), drainTimeout
+	cmd.SysProcAttr, cmd.WaitDelay = dieWithParent(newSession(detached)), drainTimeout
 	runtime.LockOSThread() // on Linux the program dies with the thread that has started it
 	defer runtime.UnlockOSThread()
 	if err := cmd.Start(); errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
@@ -55,7 +55,7 @@ func Attach(ctx context.Context, argv, env []string, stdout, stderr io.Writer) (
 	if detached {
 		_ = signalGroup(cmd.Process, os.Kill) // mostly it is empty
 	}
-	killAllOrphans()
+	killOrphans(nil, 0, 0)
 	if cmd.ProcessState == nil {
 		return statusCannotRun, err
 	}

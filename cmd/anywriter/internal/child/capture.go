@@ -49,7 +49,7 @@ func (f *Family) Capture(ctx context.Context, c Command) (string, error) {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	cmd := exec.CommandContext(ctx, c.Argv[0], c.Argv[1:]...)
-	cmd.Env, cmd.SysProcAttr = c.Env, attributes(true)
+	cmd.Env, cmd.SysProcAttr = c.Env, dieWithParent(newSession(true))
 	cmd.Cancel = func() error { return signalGroup(cmd.Process, os.Kill) }
 	stdout, stderr, err := c.connect(cmd, func(err error) { stop(fmt.Errorf("%s %w", c.Name, err)) })
 	if err != nil {

@@ -68,6 +68,12 @@ func endAs(ending string) {
 	}
 }
 
+func newFamily(t testing.TB) *Family {
+	f := new(Family)
+	t.Cleanup(f.Close)
+	return f
+}
+
 func shell(line string) Command {
 	return Command{Name: "the program", Argv: []string{"sh", "-c", line}, Env: append(os.Environ(), "GOTRACEBACK=single", "SELF="+os.Args[0])}
 }
@@ -80,8 +86,9 @@ type ending struct {
 }
 
 func requireEndings(t *testing.T, endings []ending) {
+	f := newFamily(t)
 	for _, e := range endings {
-		_, err := new(Family).Capture(t.Context(), shell(e.line))
+		_, err := f.Capture(t.Context(), shell(e.line))
 		var failure *Failure
 		require.ErrorAs(t, err, &failure, e.line)
 		require.Equal(t, e.crashed, failure.Crashed, "%s\n%v", e.line, err)
@@ -142,7 +149,7 @@ func TestAStoppedProgramHasNotCrashed(t *testing.T) {
 	defer stop()
 	command := shell(`echo ready >&2; sleep 300`)
 	command.Console = &Console{Stdin: os.Stdin, Stdout: io.Discard, Stderr: writerFunc(func([]byte) { stop() })}
-	_, err := new(Family).Capture(ctx, command)
+	_, err := newFamily(t).Capture(ctx, command)
 	require.Equal(t, &Failure{Status: "signal: killed", Stderr: "ready", Stopped: true}, err)
 }
 

@@ -14,17 +14,18 @@ import (
 const groupExitTimeout = time.Second
 
 // Family is the programs that one command runs. The end of one program ends its descendants and no
-// others. The zero value is ready, and is safe for concurrent use. A process that has called Adopt
-// must start no other programs while it uses a Family.
+// others. The zero value is ready, and is safe for concurrent use. The caller must Close it. A process
+// that has called Adopt must start no other programs until then.
 type Family struct {
 	unfinished sync.WaitGroup
 
 	// mu is held while a program starts and while orphans are killed, so that a new program is never
 	// taken for an orphan.
-	mu      sync.Mutex
-	running map[int]string // the tag of each program, by its process ID
-	started int
-	closed  bool
+	mu       sync.Mutex
+	running  map[int]string // the tag of each program, by its process ID
+	watchdog watchdog
+	started  int
+	closed   bool
 }
 
 // tagPrefix begins a tag: an environment variable that tells which program a daemon descends from.
@@ -37,16 +38,17 @@ func (f *Family) start(cmd *exec.Cmd) error {
 	if f.closed {
 		return errors.New("the command is ending")
 	}
+	if f.started == 0 {
+		f.running, f.watchdog = map[int]string{}, startWatchdog()
+	}
 	f.started++
 	tag := tagPrefix() + strconv.Itoa(f.started)
 	cmd.Env = append(slices.Clip(cmd.Env), tag)
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	if f.running == nil {
-		f.running = map[int]string{}
-	}
 	f.running[cmd.Process.Pid] = tag
+	f.watchdog.watch(f.running)
 	f.unfinished.Add(1)
 	return nil
 }
@@ -67,11 +69,8 @@ func (f *Family) killDescendants(p *os.Process) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	delete(f.running, p.Pid)
-	if len(f.running) == 0 {
-		killAllOrphans()
-	} else {
-		killOrphans(f.running, p.Pid)
-	}
+	f.watchdog.watch(f.running)
+	killOrphans(f.running, p.Pid, f.watchdog.pid())
 }
 
 // Close lets no more programs start, and waits for the end of the running ones and their descendants.
@@ -81,4 +80,5 @@ func (f *Family) Close() {
 	f.closed = true
 	f.mu.Unlock()
 	f.unfinished.Wait()
+	f.watchdog.stop()
 }

@@ -51,10 +51,10 @@ func alive(pids []int) (found []int) {
 }
 
 func TestAProgramEndsWithItsOwnDescendantsOnly(t *testing.T) {
-	var f Family
+	f := newFamily(t)
 	traceable := []string{"", "setsid", "env -i", "env -i bash -m -c '\"$@\" & exec >&-; wait' bash"}
-	service, stopService := startDaemons(t, &f, append(traceable, "env -i setsid")...)
-	worker, stopWorker := startDaemons(t, &f, traceable...)
+	service, stopService := startDaemons(t, f, append(traceable, "env -i setsid")...)
+	worker, stopWorker := startDaemons(t, f, traceable...)
 
 	_, err := f.Capture(t.Context(), shell("true"))
 	require.NoError(t, err)
@@ -67,11 +67,12 @@ func TestAProgramEndsWithItsOwnDescendantsOnly(t *testing.T) {
 
 	stopService()
 	require.Empty(t, alive(service))
+	f.Close()
 	require.False(t, hasChildren())
 }
 
 func TestParallelProgramsKeepTheirExitStatus(t *testing.T) {
-	var f Family
+	f := newFamily(t)
 	var joined sync.WaitGroup
 	for job := 1; job <= 4; job++ {
 		joined.Go(func() {
@@ -84,18 +85,21 @@ func TestParallelProgramsKeepTheirExitStatus(t *testing.T) {
 		})
 	}
 	joined.Wait()
+	f.Close()
 	require.False(t, hasChildren())
 }
 
 func TestBothListsOfChildrenAgree(t *testing.T) {
-	pids, _ := startDaemons(t, new(Family), "setsid")
+	f := newFamily(t)
+	pids, _ := startDaemons(t, f, "setsid")
+	pids = append(pids, f.watchdog.pid())
 	require.ElementsMatch(t, pids, children())
 	require.ElementsMatch(t, pids, scanForChildren())
 }
 
 // BenchmarkCapture starts a shell while another program runs, as a request to a service does.
 func BenchmarkCapture(b *testing.B) {
-	var f Family
+	f := newFamily(b)
 	ctx, stop := context.WithCancel(b.Context())
 	var joined sync.WaitGroup
 	joined.Go(func() { _, _ = f.Capture(ctx, shell("sleep 300")) })

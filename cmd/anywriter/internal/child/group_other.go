@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-func attributes(bool) *syscall.SysProcAttr { return dieWithParent(nil) }
+func newSession(bool) *syscall.SysProcAttr { return nil }
 
 // signalGroup reaches the program alone. The console sends Ctrl-C to all its processes.
 func signalGroup(p *os.Process, s os.Signal) error {

@@ -8,10 +8,10 @@ import (
 	"syscall"
 )
 
-// attributes gives a detached program a session of its own. A mere process group would be
+// newSession gives a detached program a session of its own. A mere process group would be
 // stopped when it asks the terminal for a password.
-func attributes(detached bool) *syscall.SysProcAttr {
-	return dieWithParent(&syscall.SysProcAttr{Setsid: detached})
+func newSession(detached bool) *syscall.SysProcAttr {
+	return &syscall.SysProcAttr{Setsid: detached}
 }
 
 // signalGroup signals the process group of a detached program.

@@ -42,28 +42,19 @@ func dieWithParent(a *syscall.SysProcAttr) *syscall.SysProcAttr {
 	return a
 }
 
-// killAllOrphans ends all children of a process that adopts, and then their children. No program may be running.
-func killAllOrphans() {
-	for more := adopts(); more && hasChildren(); {
-		more = false
-		for _, pid := range children() {
-			more = kill(pid) || more
-		}
-	}
-}
-
 // killOrphans ends the adopted processes of programs that have ended, and then their children. running
 // has the tag of each running program by its process ID, and ended is the ID of the latest program to end.
-func killOrphans(running map[int]string, ended int) {
+// The process with the ID except is left alone.
+func killOrphans(running map[int]string, ended, except int) {
 	for more := adopts(); more; {
 		more = false
 		for _, pid := range children() {
-			if _, isProgram := running[pid]; isProgram {
+			if _, isProgram := running[pid]; isProgram || pid == except {
 				continue // its exit status belongs to exec.Cmd.Wait
 			}
 			if reaped, _ := syscall.Wait4(pid, nil, syscall.WNOHANG, nil); reaped == pid {
 				more = true
-			} else if isAbandoned(pid, running, ended) {
+			} else if len(running) == 0 || isAbandoned(pid, running, ended) {
 				more = kill(pid) || more
 			}
 		}
@@ -117,7 +108,7 @@ func reapOrphans(ctx context.Context, except int) {
 	}
 }
 
-// hasChildren is much cheaper than children. It may reap any child that has ended, so no program may be running.
+// hasChildren may reap any child that has ended, so no program may be running.
 func hasChildren() bool {
 	_, err := syscall.Wait4(-1, nil, syscall.WNOHANG, nil)
 	return !errors.Is(err, syscall.ECHILD)

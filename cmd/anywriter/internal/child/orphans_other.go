@@ -11,6 +11,5 @@ import (
 func Adopt() {}
 
 func dieWithParent(a *syscall.SysProcAttr) *syscall.SysProcAttr { return a }
-func killAllOrphans()                                           {}
-func killOrphans(map[int]string, int)                           {}
+func killOrphans(map[int]string, int, int)                      {}
 func reapOrphans(context.Context, int)                          {}
