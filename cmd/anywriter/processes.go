@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -74,17 +75,20 @@ func (p *processes) runService(ctx context.Context, c explore.Copy) error {
 		return explore.Abort(err)
 	case failure.Stopped && failure.Stderr == "":
 		return ctx.Err()
+	case failure.Flooding:
+		return fmt.Errorf("it %w: %s", child.ErrFlood, lastLine(failure.Stderr))
 	case failure.Stopped:
 		return errors.New("its output ends with: " + failure.Stderr)
 	case failure.NotRunnable:
 		return explore.Abort(fmt.Errorf("%s %w: %w", command.Name, child.ErrStart, failure))
 	default:
-		if failure.Message == "" { // the lines before the last are mostly the log of earlier requests
-			failure.Message = failure.Stderr[strings.LastIndexByte(failure.Stderr, '\n')+1:]
-		}
+		// The output begins with the log of earlier requests.
+		failure.Message, failure.Stderr = cmp.Or(failure.Message, lastLine(failure.Stderr)), cmp.Or(failure.Trace, failure.Stderr)
 		return failure
 	}
 }
+
+func lastLine(text string) string { return text[strings.LastIndexByte(text, '\n')+1:] }
 
 // runSetup runs a command line of --setup on a database. An application may need its stubs' variables
 // to load, so they point to servers that record nothing.
@@ -123,7 +127,9 @@ func (p *processes) environment(databaseURL string, stubURL func(name string) st
 func redactedFailure(err error, databaseURL string) *child.Failure {
 	var failure *child.Failure
 	if errors.As(err, &failure) {
-		failure.Message, failure.Stderr = dsn.HidePassword(databaseURL, failure.Message), dsn.HidePassword(databaseURL, failure.Stderr)
+		for _, text := range []*string{&failure.Message, &failure.Stderr, &failure.Trace} {
+			*text = dsn.HidePassword(databaseURL, *text)
+		}
 	}
 	return failure
 }

@@ -119,9 +119,10 @@ func TestExploreSaysWhyAServiceIsUnusable(t *testing.T) {
 	for script, want := range map[string]string{
 		`echo waiting for redis; wait`:          `(?s)never listens.*waiting for redis`,
 		`echo starting; echo no config; exit 3`: `exit status 3: no config`,
-		`true`:                                  `exit status 0`,
-		`absent`:                                `can't be started.*absent.*not found`,
-		`yes`:                                   `service prints without end`,
+		`echo GET /old; printf 'Traceback (most recent call last):\n  File "a.py"\nOSError: full\n'; exit 1`: `exit status 1: OSError: full\nTraceback`,
+		`true`:   `exit status 0`,
+		`absent`: `can't be started.*absent.*not found`,
+		`yes`:    `service prints without end`,
 	} {
 		timeout := "1m"
 		if strings.Contains(want, "never listens") {

@@ -1,21 +1,19 @@
 package main
 
 import (
-	"fmt"
 	"os"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
-	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
+	"github.com/anywriter/anywriter/internal/shellword"
 )
 
 // replayLine returns the shell command that repeats the run of a token. It has no password: that
 // of --postgres is left to PGPASSWORD, and one in a command to the variable PASSWORD.
 func (f exploreFlags) replayLine(token string) string {
-	words := []string{shellWord(ownName()), "explore"}
+	words := []string{shellword.Quote(ownName()), "explore"}
 	quotedBy := func(quote func(string) string) func(string, ...string) {
 		return func(name string, values ...string) {
 			for _, value := range values {
@@ -25,7 +23,7 @@ func (f exploreFlags) replayLine(token string) string {
 			}
 		}
 	}
-	each, commandLines := quotedBy(shellWord), quotedBy(shellWordWithoutPassword)
+	each, commandLines := quotedBy(shellword.Quote), quotedBy(shellWordWithoutPassword)
 	when := func(on bool, more ...string) {
 		if on {
 			words = append(words, more...)
@@ -80,15 +78,15 @@ func (f exploreFlags) shownCommand() string {
 	return strings.Join(words, " ")
 }
 
-// shellWordWithoutPassword is shellWord with "$PASSWORD" for each password.
+// shellWordWithoutPassword is shellword.Quote with "$PASSWORD" for each password.
 func shellWordWithoutPassword(arg string) string {
 	word, from := "", 0
 	for _, match := range passwordInArgument.FindAllStringSubmatchIndex(arg, -1) {
 		group := 2 + slices.IndexFunc(match[2:], func(at int) bool { return at >= 0 })
-		word, from = word+shellWord(arg[from:match[group]])+`"$PASSWORD"`, match[group+1]
+		word, from = word+shellword.Quote(arg[from:match[group]])+`"$PASSWORD"`, match[group+1]
 	}
 	if from < len(arg) || word == "" {
-		word += shellWord(arg[from:])
+		word += shellword.Quote(arg[from:])
 	}
 	return word
 }
@@ -108,32 +106,4 @@ func withoutPassword(dsn string) string {
 		dsn = passwordParameter.ReplaceAllString(dsn, "$1")
 	}
 	return strings.TrimRight(passwordInURL.ReplaceAllString(dsn, "$1@"), "?&")
-}
-
-var plainWord = regexp.MustCompile(`^[\w@%+:,./-][\w@%+=:,./-]*$`)
-
-// shellWord quotes a word for a POSIX shell, on one line and without control characters. The shell
-// drops line breaks at the end of such a word.
-func shellWord(word string) string {
-	if plainWord.MatchString(word) {
-		return word
-	}
-	if utf8.ValidString(word) && status.Printable(word) == word {
-		if strings.Contains(word, "'") && !strings.ContainsAny(word, "\"$`\\!") {
-			return `"` + word + `"`
-		}
-		return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-	}
-	var escaped strings.Builder
-	for _, c := range []byte(word) {
-		switch {
-		case c == '\n':
-			escaped.WriteString(`\n`)
-		case c < ' ' || c > '~' || c == '\\' || c == '\'':
-			fmt.Fprintf(&escaped, `\0%03o`, c)
-		default:
-			escaped.WriteByte(c)
-		}
-	}
-	return `"$(printf %b '` + escaped.String() + `')"`
 }

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/shellword"
 )
 
 // playRole lets the test binary be the command or a program under test, if it is called by that name.
@@ -70,6 +72,8 @@ func (w workplace) run(line string) (status int, stdout, stderr string) {
 	}
 	return cmd.ProcessState.ExitCode(), out.String(), errs.String()
 }
+
+func shellWord(word string) string { return shellword.Quote(word) }
 
 // descendants is a script that starts processes, and lists them and itself in the file pids. On
 // Linux one of them leaves the process group.

@@ -86,7 +86,10 @@ func (f *Family) Capture(ctx context.Context, c Command) (string, error) {
 	case state.Success() && !c.NeverExits:
 		return stdout.text(), nil
 	case stopped:
-		return stdout.text(), &Failure{Status: state.String(), Stderr: tail(stderr.text()), Stopped: true, Printing: stdout.printing() || stderr.printing()}
+		return stdout.text(), &Failure{
+			Status: state.String(), Stderr: tail(stderr.text()), Stopped: true,
+			Printing: stdout.printing() || stderr.printing(), Flooding: stderr.printing() && len(stderr.kept) > 1<<20,
+		}
 	default:
 		return stdout.text(), newFailure(exitOf(state), stdout.text(), stderr.text())
 	}

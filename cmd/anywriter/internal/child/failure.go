@@ -20,6 +20,8 @@ type Failure struct {
 	Message string
 	// Stderr is the start of a crash's stack trace, or else the end of the standard error.
 	Stderr string
+	// Trace is the end of an uncaught exception's stack trace, without the log before it, or "".
+	Trace string
 	// Crashed is set after a Go panic or fatal error, an unhandled error event in Node, or death by a
 	// signal. An exception that a script lets through to its exit status is not a crash.
 	Crashed bool
@@ -29,6 +31,8 @@ type Failure struct {
 	Stopped bool
 	// Printing is set if a stopped program had been printing to the last.
 	Printing bool
+	// Flooding is set if a stopped program had also printed more than any log of a start, 1 MiB.
+	Flooding bool
 }
 
 // Error returns the status and the message in its first line, and then the standard error.
@@ -63,7 +67,7 @@ func newFailure(e exit, stdout, stderr string) *Failure {
 		}
 	}
 	if e.code == 1 {
-		f.Message = exceptionMessage(stderr)
+		f.Message, f.Trace = uncaughtException(stderr)
 	}
 	return f
 }
@@ -123,17 +127,17 @@ var uncaughtExceptions = []*regexp.Regexp{
 	regexp.MustCompile(`(?m)^\S+:\d+:in .*?': (.* \([A-Z][\w:]*\))$(?:(?:\n.*){0,5}?(?:\n\tfrom .*)+)?`),
 }
 
-// exceptionMessage returns the message of the stack trace that ends the output, or "".
-func exceptionMessage(output string) string {
+// uncaughtException returns the stack trace that ends the output, and its message. Both may be "".
+func uncaughtException(output string) (message, trace string) {
 	output = output[max(len(output)-64<<10, 0):] // longer than any one trace, and quick to search
 	for _, pattern := range uncaughtExceptions {
 		if matches := pattern.FindAllStringSubmatchIndex(output, -1); matches != nil {
 			if last := matches[len(matches)-1]; len(output)-last[1] < excerptBytes {
-				return head(output[last[2]:last[3]])
+				return head(output[last[2]:last[3]]), tail(strings.TrimLeft(output[last[0]:], " \t^"))
 			}
 		}
 	}
-	return ""
+	return "", ""
 }
 
 func firstLine(text string) string {

@@ -153,6 +153,21 @@ func TestAStoppedProgramHasNotCrashed(t *testing.T) {
 	require.Equal(t, &Failure{Status: "signal: killed", Stderr: "ready", Stopped: true}, err)
 }
 
+func TestAStoppedProgramWasFlooding(t *testing.T) {
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	command, printedBytes := shell(`while :; do head -c 100000 /dev/zero >&2; sleep 0.02; done`), 0
+	command.Console = &Console{Stdin: os.Stdin, Stdout: io.Discard, Stderr: writerFunc(func(p []byte) {
+		if printedBytes += len(p); printedBytes > 2<<20 {
+			stop()
+		}
+	})}
+	_, err := newFamily(t).Capture(ctx, command)
+	var failure *Failure
+	require.ErrorAs(t, err, &failure)
+	require.True(t, failure.Flooding)
+}
+
 type writerFunc func([]byte)
 
 func (f writerFunc) Write(p []byte) (int, error) {
