@@ -17,7 +17,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	playRole()
+	runAsProgram()
 	goleak.VerifyTestMain(m)
 }
 

@@ -16,8 +16,8 @@ import (
 	"github.com/anywriter/anywriter/internal/shellword"
 )
 
-// playRole lets the test binary be the command or a program under test, if it is called by that name.
-func playRole() {
+// runAsProgram lets the test binary be the command or a program under test, if it is called by that name.
+func runAsProgram() {
 	switch filepath.Base(os.Args[0]) {
 	case "anywriter":
 		main()
@@ -30,7 +30,7 @@ func playRole() {
 	}
 }
 
-// workplace is a folder in which shell commands find the programs of playRole.
+// workplace is a folder in which shell commands find the programs of runAsProgram.
 type workplace struct {
 	t   *testing.T
 	dir string

@@ -12,7 +12,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/explore"
 )
 
-// Copy is one function's way to the database in one run. All methods are safe for concurrent use.
+// Copy gives one function its database and URLs in one run. All methods are safe for concurrent use.
 // What they return is closed after the run.
 type Copy struct {
 	// Number is the function's place among those that run at once, from 1; 0 for the invariant and
@@ -47,15 +47,15 @@ func (c *Copy) StubURL(name string) string { return c.env.StubURL(name) }
 // DSN returns the database's URL for any driver. It has one host, which is the copy's own.
 func (c *Copy) DSN() string { return c.env.URL }
 
-// briefLife suits the driver to a life of milliseconds: no spare connections, and short pauses.
-const briefLife = "&min_idle=0&retry_base=100us"
+// shortLivedSettings tune the driver for runs of milliseconds: no idle connections, and a short back-off.
+const shortLivedSettings = "&min_idle=0&retry_base=100us"
 
 // SQL returns the database by anywriter's driver. Each call returns the same one.
 func (c *Copy) SQL() *sql.DB {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.sql == nil {
-		cfg, err := driver.ParseConfig(c.env.URL + briefLife)
+		cfg, err := driver.ParseConfig(c.env.URL + shortLivedSettings)
 		connector := driver.NewConnector(cfg)
 		if err == nil {
 			c.nodes, err = connector.Cluster()

@@ -49,7 +49,7 @@ type DB struct {
 // an option is wrong, New ends the test.
 func New(t testing.TB, schema *Schema, options ...Option) *DB {
 	t.Helper()
-	s, err := settle(options)
+	s, err := resolveOptions(options)
 	if err != nil {
 		t.Fatalf("simtest: %v", err)
 	}

@@ -50,7 +50,7 @@ type Explorer struct {
 	// Ignore names tables, and columns as table.column, that may differ between runs. In a name, * matches
 	// any text.
 	Ignore []string
-	// AllOrNothing refuses a half state after an error, and NoContention a failure that only
+	// AllOrNothing reports partial writes after an error, and NoContention a failure that only
 	// concurrency causes. Lag lets any read outside a transaction reach a node that lags.
 	AllOrNothing, NoContention, Lag bool
 	Budget                          explore.Budget
@@ -85,7 +85,7 @@ func (e Explorer) Report(t testing.TB, funcs ...Func) *report.Report {
 	if inBubble() {
 		t.Fatal("simtest: Explore runs in real time: call it outside of testing/synctest")
 	}
-	s, err := settleExplorer(e.Options)
+	s, err := resolveExplorerOptions(e.Options)
 	if err != nil {
 		t.Fatalf("simtest: %v", err)
 	}
@@ -103,7 +103,7 @@ func (e Explorer) Report(t testing.TB, funcs ...Func) *report.Report {
 		t.Fatalf("simtest: %v", err)
 	}
 	var closing sync.WaitGroup
-	defer waitAWhile(&closing)
+	defer waitForPools(&closing)
 	served := &service{newHandler: e.Service, closing: &closing}
 	if e.Service != nil {
 		cfg.Service = served.serve
@@ -162,8 +162,8 @@ func resultText(result any) string {
 
 var address = regexp.MustCompile(`\b0x[0-9a-f]{6,}\b`)
 
-// waitAWhile doesn't wait for ever: a pool isn't closed until all its connections are released.
-func waitAWhile(closing *sync.WaitGroup) {
+// waitForPools waits a limited time, because a pool does not close until all its connections are released.
+func waitForPools(closing *sync.WaitGroup) {
 	closed := make(chan struct{})
 	go func() { // ends with the last pool
 		defer close(closed)

@@ -97,8 +97,8 @@ func OnPostgres(dsn string) Option {
 	return func(s *settings) { s.postgres, s.postgresByOption = strings.TrimSpace(dsn), true }
 }
 
-// settle applies options to the defaults of the environment.
-func settle(options []Option) (s settings, err error) {
+// resolveOptions applies options to the defaults of the environment.
+func resolveOptions(options []Option) (s settings, err error) {
 	if s.failFirst, err = parseFailScope(os.Getenv(failFirstVariable)); err != nil {
 		return s, err
 	}
@@ -109,8 +109,8 @@ func settle(options []Option) (s settings, err error) {
 	return s, nil
 }
 
-// settleExplorer is settle for an Explorer, which configures its own cluster, driver and faults.
-func settleExplorer(options []Option) (s settings, err error) {
+// resolveExplorerOptions is resolveOptions for an Explorer, which configures its own cluster, driver and faults.
+func resolveExplorerOptions(options []Option) (s settings, err error) {
 	s.apply(options)
 	if !reflect.ValueOf(s.cluster).IsZero() || s.driver != nil || s.failFirst != failNone {
 		return s, errors.New("the only option of an Explorer is OnPostgres")

@@ -42,7 +42,7 @@ type control struct {
 
 	// kind is the Injection.Kind of the switch's fault, or "".
 	kind string
-	// shows, if not nil, reports whether a fault belongs to the switch, whoever has set it: the page,
+	// shows, if not nil, reports whether a fault belongs to the switch, whatever has set it: the page,
 	// SQL or the demo's schedule. Without it the switch has only the fault that it has set itself.
 	shows func(simnode.Injection) bool
 	// own is the ID of the last fault that the switch has set.
