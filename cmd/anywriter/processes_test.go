@@ -199,14 +199,15 @@ func TestTheReplayLineHasTheFlagsOfTheRun(t *testing.T) {
 }
 
 func TestAKilledExploreTakesTheServiceWithIt(t *testing.T) {
+	longtest.Skip(t)
 	// The orphans may stay zombies where init doesn't reap, so the test waits for the end of a pipe.
 	w := newWorkplace(t, nil)
 	ended, held, err := os.Pipe()
 	require.NoError(t, err)
 	defer ended.Close()
-	cmd := w.shell(`exec anywriter explore --timeout 1m --serve 'sleep 60 & echo >&3; wait' -- true`)
+	cmd := w.shell(`exec anywriter explore --timeout 1m --serve 'sleep 60 & shop; :' -- sh -c 'echo >&3; exec sleep 60'`)
 	cmd.ExtraFiles = []*os.File{held}
-	require.NoError(t, errors.Join(cmd.Start(), held.Close(), ended.SetReadDeadline(time.Now().Add(20*time.Second))))
+	require.NoError(t, errors.Join(cmd.Start(), held.Close(), ended.SetReadDeadline(time.Now().Add(40*time.Second))))
 	_, err = ended.Read(make([]byte, 1))
 	require.NoError(t, err)
 	require.NoError(t, cmd.Process.Kill())

@@ -59,8 +59,10 @@ func (f *Family) finish(p *os.Process, stopped bool) {
 	defer f.unfinished.Done()
 	_ = signalGroup(p, os.Kill) // mostly it is empty
 	f.killDescendants(p)
+	poll := time.NewTicker(time.Millisecond) // no event tells of the end of another process's child
+	defer poll.Stop()
 	for began := time.Now(); stopped && groupExists(p) && time.Since(began) < groupExitTimeout; {
-		time.Sleep(time.Millisecond) // no event tells of the end of another process's child
+		<-poll.C
 		f.killDescendants(p)
 	}
 }

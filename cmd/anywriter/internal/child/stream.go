@@ -24,6 +24,7 @@ type Limit struct {
 	BytesPerSecond int
 }
 
+// String describes the limit for an error.
 func (l Limit) String() string {
 	if l.BytesPerSecond == 0 {
 		return fmt.Sprintf("%d MiB", l.Bytes>>20)
