@@ -1,0 +1,157 @@
+package dedup
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/explore/report"
+)
+
+// Set holds the anomalies that have been reported. The zero value is empty.
+type Set struct{ anomalies []anomaly }
+
+// anomaly is what identifies a verdict.
+type anomaly struct {
+	kind report.Kind
+	// differing has the tables and columns that differ, and resultName if a result does.
+	differing []string
+	// causes has the statements or errors that the anomaly is blamed on.
+	causes []string
+}
+
+const (
+	resultName = "(result)"
+	// race stands for all kinds that a switch causes, since the kind depends on the order.
+	race report.Kind = "race"
+	// ignoredError stands for the kinds of a false success, since the kind depends on the fault.
+	ignoredError report.Kind = "ignored error"
+)
+
+// Add records the anomaly of a run.
+func (s *Set) Add(run *record.Run, v oracle.Verdict) {
+	s.anomalies = append(s.anomalies, identify(run, v))
+}
+
+// Contains reports whether the recorded anomalies explain all of a verdict. A run that differs in a
+// recorded column and in another one is new.
+func (s *Set) Contains(run *record.Run, v oracle.Verdict) bool {
+	if len(s.anomalies) == 0 {
+		return false
+	}
+	a := identify(run, v)
+	var differing, causes []string
+	sameKind := false
+	for _, old := range s.anomalies {
+		differing = append(differing, old.differing...)
+		overlaps := len(a.differing) == 0 || slices.ContainsFunc(a.differing, func(name string) bool { return slices.Contains(old.differing, name) })
+		if old.kind == a.kind && overlaps {
+			sameKind, causes = true, append(causes, old.causes...)
+		}
+	}
+	if !containsAll(differing, a.differing) {
+		return false
+	}
+	// A second fault or an order on top of a reported anomaly often changes its kind.
+	if combined := len(run.Struck())+min(run.Switches(), 1) > 1; combined && len(a.differing) > 0 {
+		return true
+	}
+	return sameKind && containsAll(causes, a.causes)
+}
+
+func containsAll(list, elements []string) bool {
+	return !slices.ContainsFunc(elements, func(element string) bool { return !slices.Contains(list, element) })
+}
+
+func identify(run *record.Run, v oracle.Verdict) anomaly {
+	a := anomaly{kind: v.Kind, differing: v.Difference.Names()}
+	switch {
+	case v.Reference != nil && run.Switches() > 0:
+		a.kind = race
+	case v.Kind == report.WrittenTwice && v.Reference != nil:
+		a.causes = miscountedWrites(run, v.Reference, a.differing)
+	case slices.Contains([]report.Kind{report.LostWrite, report.PartialResult, report.WrongRows, report.WrongResult}, v.Kind) && v.Reference != nil:
+		a.kind, a.causes = ignoredError, miscountedWrites(run, v.Reference, a.differing)
+	case v.Kind == report.OpenTransaction:
+		a.causes = []string{firstOfTransaction(run, v.Statement)}
+	case v.Kind == report.Invariant:
+		a.causes = []string{fmt.Sprint(record.ReadText(run.Broken).Shape)}
+	case v.Kind == report.Panic, v.Kind == report.Crash:
+		a.causes = stacks(run)
+	case v.Kind == report.Hang:
+		for i := range run.Statements {
+			if st := &run.Statements[i]; st.Waited && !st.Ended {
+				a.causes = append(a.causes, fmt.Sprint(st.Shape))
+			}
+		}
+	case v.Statement != nil:
+		a.causes = []string{fmt.Sprint(v.Statement.Shape)}
+	}
+	if len(v.Difference.Results) > 0 {
+		a.differing = append(a.differing, resultName)
+	}
+	return a
+}
+
+// miscountedWrites identifies the writes that a run has committed more or less often than its reference,
+// and that mention something that differs.
+func miscountedWrites(run, reference *record.Run, differing []string) (causes []string) {
+	surplus := map[uint32]int{}
+	count := func(run *record.Run, sign int) {
+		for i := range run.Statements {
+			if st := &run.Statements[i]; st.Committed && (st.Wrote() || st.HidesWrite) && mentions(st.SQL, differing) {
+				surplus[st.Shape] += sign
+			}
+		}
+	}
+	count(run, 1)
+	count(reference, -1)
+	for shape, n := range surplus {
+		if n != 0 {
+			causes = append(causes, fmt.Sprint(shape, n > 0))
+		}
+	}
+	return causes
+}
+
+var identifier = regexp.MustCompile(`[\pL\d_]+`)
+
+// mentions reports whether a text has all parts of one of some names, such as the table and the column.
+func mentions(sql string, names []string) bool {
+	words := identifier.FindAllString(strings.ToLower(sql), -1)
+	return slices.ContainsFunc(names, func(name string) bool {
+		return containsAll(words, identifier.FindAllString(strings.ToLower(name), -1))
+	})
+}
+
+// firstOfTransaction identifies the transaction of a statement by the shape of its first query.
+func firstOfTransaction(run *record.Run, last *record.Statement) string {
+	for i := range run.Statements {
+		if st := &run.Statements[i]; st.Transaction == last.Transaction && st.Role != record.Setup {
+			return fmt.Sprint(st.Shape)
+		}
+	}
+	return ""
+}
+
+var goLocation = regexp.MustCompile(`\w+\.go:\d+`)
+
+// stacks identifies each crash of a run by the lines of its Go stack trace. Other crashes count as one:
+// their text depends on the error, and an unhandled event has one fix wherever it occurs.
+func stacks(run *record.Run) (causes []string) {
+	texts := []string{run.ServiceCrash}
+	for _, c := range run.Copies {
+		if c.Status == record.Panicked || c.Status == record.Crashed {
+			texts = append(texts, c.Error)
+		}
+	}
+	for _, text := range texts {
+		if _, stack, ok := strings.Cut(text, "goroutine "); ok {
+			causes = append(causes, strings.Join(goLocation.FindAllString(stack, -1), " "))
+		}
+	}
+	return causes
+}
