@@ -66,7 +66,7 @@ func TestExploreJudgesByItsFlags(t *testing.T) {
 		`--invariant 'select n > 0 from a' --invariant 'table log' -- sh once.sh`:           "",
 		`--invariant 'select n from a where n = 0 and not exists (table log)' -- sh two.sh`: report.Invariant,
 	})
-	status, r := w.explore("--init s.sql --budget 3 -- sh two.sh")
+	status, r := w.explore("--init s.sql --budget 8 -- sh two.sh")
 	require.Equal(t, exitOK, status)
 	require.Equal(t, report.OutOfBudget, r.End)
 }
@@ -105,12 +105,14 @@ func TestExploreSaysWhyItCannotJudge(t *testing.T) {
 		`--init s.sql --ignore b -- sh once.sh`:          `"b"`,
 		`--init s.sql --invariant 'selec' -- sh once.sh`: "--invariant.*42601",
 		`--init s.sql --invariant 'delete from a' -- sh once.sh`: "isn't a query",
-		`-- absent`:                    "can't be started.*absent",
-		`-- sh once.sh`:                `(?s)exit status 3.*relation "a" does not exist`,
-		`-- true`:                      "never connect",
-		`-- yes`:                       "prints without end.*standard output",
-		`-- sh -c 'yes >&2'`:           "prints without end.*standard error",
-		`--timeout 300ms -- sleep 300`: "never connect",
+		`--init s.sql --budget 2 -- sh once.sh`:                  "no fault was tried.*--budget",
+		`-- client 'select 1'`:                                   "no fault was tried",
+		`-- absent`:                                              "can't be started.*absent",
+		`-- sh once.sh`:                                          `(?s)exit status 3.*relation "a" does not exist`,
+		`-- true`:                                                "never connect",
+		`-- yes`:                                                 "prints without end.*standard output",
+		`-- sh -c 'yes >&2'`:                                     "prints without end.*standard error",
+		`--timeout 300ms -- sleep 300`:                           "never connect",
 	} {
 		status, r := w.explore(args)
 		require.Equal(t, exitNoVerdict, status, args)
@@ -134,8 +136,8 @@ func TestExploreStopsAProgramThatNeverEnds(t *testing.T) {
 
 func TestExploreLeavesNoChild(t *testing.T) {
 	// The descendants keep the standard output open.
-	w := newWorkplace(t, map[string]string{"job.sh": descendants + "client 'select 1'"})
-	status, r := w.explore("--budget 2 -- sh job.sh")
+	w := newWorkplace(t, map[string]string{"job.sh": descendants + "client 'select from pg_class'"})
+	status, r := w.explore("--budget 6 --jobs 2 -- sh job.sh")
 	require.Equal(t, exitOK, status, r.Error)
 	w.requireNoDescendants()
 

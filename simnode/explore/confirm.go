@@ -2,8 +2,9 @@ package explore
 
 import (
 	"fmt"
-	"slices"
+	"time"
 
+	"github.com/anywriter/anywriter/simnode/explore/internal/dedup"
 	"github.com/anywriter/anywriter/simnode/explore/internal/explain"
 	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
@@ -11,55 +12,118 @@ import (
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
-// examine judges a run of the search, and reports whether it has made a finding of it.
-func (e *exploration) examine(run *record.Run) (found bool, err error) {
-	v, err := e.judge(run)
-	if err != nil || v.Kind == "" || e.staleNoted && e.onlyOnLaggingCluster(run, v) {
-		return false, err
-	}
-	e.phase = "confirming"
-	needsLag := e.onlyOnLaggingCluster(run, v)
-	if run, v, err = e.confirm(run); err != nil || v.Kind == "" {
-		return false, err
-	}
-	if len(run.Struck()) > 0 && needsLag || e.onlyOnLaggingCluster(run, v) {
-		e.staleNoted = true
-		e.report.Notes = append(e.report.Notes, fmt.Sprintf("If a node that lags answers %q, the program goes wrong. With %s that is a finding.",
-			explain.Short(run.Struck()[0].SQL), e.option("Lag", "--lag")))
-		return false, nil
-	}
-	e.phase = "shrinking"
-	if run, v, err = e.shrink(run, v); err == nil {
-		e.found(run, v)
-	}
-	return err == nil, err
+// examiner judges runs, and turns suspects into findings.
+type examiner struct {
+	*exploration
+	// waitForJobs, if not nil, returns when no run is in progress. It is called before the examiner
+	// makes runs of its own.
+	waitForJobs func()
+	reported    dedup.Set
+	// beyondBudget is what it has cost to confirm and shrink the findings.
+	beyondBudget Budget
 }
 
-// onlyOnLaggingCluster reports whether a stale read needs the user's word to count. One server, or a
-// session that stays on its node, never gives one; and a stale result alone is often accepted.
-func (e *exploration) onlyOnLaggingCluster(run *record.Run, v oracle.Verdict) bool {
-	struck := run.Struck()
-	if e.Lag || len(struck) == 0 || struck[0].Fault != record.Lag {
+// suspect is a run with its verdict. The verdict's Kind is "" if the run has no new anomaly.
+type suspect struct {
+	oracle.Verdict
+	run *record.Run
+}
+
+// examine judges a run of the search, and reports its first new anomaly, or all with KeepGoing.
+func (x *examiner) examine(run *record.Run) error {
+	for {
+		s, err := x.judge(run)
+		if err != nil || s.Kind == "" || x.staleNoted && x.onlyOnLaggingCluster(s) {
+			return err
+		}
+		x.claimRunner()
+		runs, began := x.report.Runs, time.Now()
+		x.phase = "confirming"
+		needsLag := x.onlyOnLaggingCluster(s)
+		if s, err = x.confirm(s); err != nil || s.Kind == "" {
+			return err
+		}
+		if len(s.run.Struck()) > 0 && needsLag || x.onlyOnLaggingCluster(s) {
+			x.staleNoted = true
+			x.addNote("If a node that lags answers %q, the program goes wrong. With %s that is a finding.",
+				explain.Short(s.run.Struck()[0].SQL), x.option("Lag", "--lag"))
+			return nil
+		}
+		x.phase = "shrinking"
+		run = s.run // shrinking may drop a second anomaly
+		if s, err = x.shrink(s); err != nil {
+			return err
+		}
+		x.addFinding(s)
+		x.beyondBudget.Runs += x.report.Runs - runs
+		x.beyondBudget.Time += time.Since(began)
+		if !x.canContinue() {
+			return nil
+		}
+	}
+}
+
+// canContinue reports whether the search goes on after the findings so far. If the clean run itself
+// hasn't ended properly, there is no reference for other runs.
+func (x *examiner) canContinue() bool {
+	f := x.report.Finding
+	if f == nil || !x.KeepGoing {
+		return f == nil
+	}
+	return len(x.report.Findings) < maxFindings && (f.Faults+f.Switches > 0 || !isSelfEvident(f.Kind))
+}
+
+// maxFindings bounds a search that keeps going, since the budget isn't charged for findings.
+const maxFindings = 25
+
+// isSelfEvident reports whether a kind of anomaly shows without any comparison.
+func isSelfEvident(kind report.Kind) bool {
+	switch kind {
+	case report.Hang, report.OpenTransaction, report.Panic, report.Crash, report.Outage:
+		return true
+	default:
 		return false
 	}
-	return !struck[0].Elsewhere || len(v.Difference.Extra)+len(v.Difference.Missing) == 0
 }
 
-func (e *exploration) found(run *record.Run, v oracle.Verdict) {
-	f := explain.Finding(run, v, e.masks.Ranges)
-	f.Replay = e.ReplayLine(f.Token)
-	e.report.Finding = f
+func (x *examiner) claimRunner() {
+	if x.waitForJobs != nil {
+		x.waitForJobs()
+	}
 }
 
-// judge makes the references that the oracle asks for, and returns its verdict.
-func (e *exploration) judge(run *record.Run) (oracle.Verdict, error) {
+// onlyOnLaggingCluster reports whether a stale read counts only with Lag. One server, or a session that
+// stays on its node, never gives one; and a stale result alone is often accepted.
+func (x *examiner) onlyOnLaggingCluster(s suspect) bool {
+	struck := s.run.Struck()
+	if x.Lag || len(struck) == 0 || struck[0].Fault != record.Lag {
+		return false
+	}
+	return !struck[0].Elsewhere || len(s.Difference.Extra)+len(s.Difference.Missing) == 0
+}
+
+func (x *examiner) addFinding(s suspect) {
+	x.reported.Add(s.run, s.Verdict)
+	if !x.Once {
+		s.Verdict = x.suggestWorker(s.run, s.Verdict)
+	}
+	f := explain.Finding(s.run, s.Verdict, x.ranges)
+	f.Replay, f.IgnoreOption = x.ReplayLine(f.Token), explain.IgnoreOption(f.Ignore, x.Processes)
+	x.report.Findings = append(x.report.Findings, f)
+	x.report.Finding = x.report.Findings[0]
+}
+
+// judge makes the references that the oracle asks for, and returns the first anomaly of a run that
+// hasn't been reported.
+func (x *examiner) judge(run *record.Run) (suspect, error) {
 	for {
-		v, needed := e.oracle.Judge(run)
+		v, needed := x.oracle.JudgeExcept(run, func(v oracle.Verdict) bool { return x.reported.Contains(run, v) })
 		if needed == nil {
-			return v, nil
+			return suspect{v, run}, nil
 		}
-		if _, err := e.refer(*needed); err != nil {
-			return v, err
+		x.claimRunner()
+		if _, err := x.refer(*needed); err != nil {
+			return suspect{}, err
 		}
 	}
 }
@@ -68,59 +132,103 @@ func (e *exploration) judge(run *record.Run) (oracle.Verdict, error) {
 // passes for steady in the suspect and its reference in one case of 500.
 const confirmations = 4
 
-// confirm repeats a run and its reference, so that the masks learn what varies by now, and returns
-// the verdict that holds each time. A false alarm is worse than a miss.
-func (e *exploration) confirm(run *record.Run) (*record.Run, oracle.Verdict, error) {
-	v, err := e.judge(run)
-	rounds := confirmations
-	if v.Kind == report.Hang || v.Kind == report.OpenTransaction { // each waits, and has no masks to learn
-		rounds = 1
+// workerReferences is how often a worker's reference is repeated for a suspect. Its runs take seconds.
+const workerReferences = 2
+
+// confirmationsOf is 1 for an anomaly that is slow to show and has no masks to learn. An open transaction
+// gets all confirmations, since it depends on when the server notices a closed connection.
+func confirmationsOf(kind report.Kind) int {
+	if isSelfEvident(kind) && kind != report.OpenTransaction {
+		return 1
 	}
-	if err == nil && v.Reference != nil { // the oldest reference shows what has changed with time
-		_, err = e.refer(record.Clean(len(e.Programs)))
-	}
-	for ; rounds > 0 && v.Kind != "" && err == nil; rounds-- {
-		if v.Reference != nil {
-			if _, err := e.refer(v.Reference.Plan); err != nil {
-				return nil, v, err
-			}
-		}
-		if v, err = e.judge(run); err != nil || v.Kind == "" {
-			return run, v, err
-		}
-		earlier := run
-		if run, err = e.execute(run.Again()); err != nil {
-			return nil, v, err
-		}
-		if run.SameCourse(earlier) {
-			e.masks.LearnResults(earlier, run)
-		}
-		if v, err = e.judge(run); err == nil && v.Kind == "" && !run.SameCourse(earlier) {
-			e.flakyRuns++
-		}
-	}
-	return run, v, err
+	return confirmations
 }
 
-// shrink returns a run with an anomaly that needs as few faults and switches as it can find.
-func (e *exploration) shrink(run *record.Run, v oracle.Verdict) (*record.Run, oracle.Verdict, error) {
-	cost := func(r *record.Run) int { return len(r.Struck()) + r.Switches() }
-	plans := search.Simpler(run.Again())
-	for len(plans) > 0 && cost(run) > 1 {
-		simpler, err := e.execute(plans[0])
-		if plans = slices.Delete(plans, 0, 1); err == nil && cost(simpler) >= cost(run) {
-			continue
+// confirm repeats a suspect and its reference, so that the masks learn what varies by now. It returns
+// the last repetition, whose Kind is "" unless each has had an anomaly. A false alarm is worse than a miss.
+func (x *examiner) confirm(s suspect) (_ suspect, err error) {
+	var fresh string        // the plan of a reference that has just been repeated
+	if s.Reference != nil { // the oldest reference shows what has changed with time
+		clean := record.Clean(len(x.Programs))
+		if s, err = x.judgeAfter(clean, s); err != nil || s.Kind == "" {
+			return s, err
 		}
-		var verdict oracle.Verdict
-		if err == nil {
-			simpler, verdict, err = e.confirm(simpler)
-		}
-		if err != nil {
-			return nil, v, err
-		}
-		if verdict.Kind != "" && !e.onlyOnLaggingCluster(simpler, verdict) {
-			run, v, plans = simpler, verdict, search.Simpler(simpler.Again())
+		fresh = clean.String()
+	}
+	if !isSelfEvident(s.Kind) { // after the others the service is restarted anyway
+		if err := x.refreshService(); err != nil {
+			return s, err
 		}
 	}
-	return run, v, nil
+	for round := 1; ; round++ {
+		isFresh := round == 1 && s.Reference != nil && s.Reference.Plan.String() == fresh
+		if s.Reference != nil && !isFresh && (!x.Worker || round <= workerReferences) {
+			if s, err = x.judgeAfter(s.Reference.Plan, s); err != nil || s.Kind == "" {
+				return s, err
+			}
+		}
+		earlier, plan := s.run, s.run.Again()
+		plan.Locate = round >= confirmationsOf(s.Kind) && !x.Processes
+		run, err := x.execute(plan)
+		if err != nil {
+			return s, err
+		}
+		if run.SameCourse(earlier) {
+			x.masks.LearnResults(earlier, run)
+		}
+		if s, err = x.judge(run); err != nil {
+			return s, err
+		}
+		if s.Kind == "" && !run.SameCourse(earlier) {
+			x.flakyRuns++
+		}
+		if s.Kind == "" || round >= confirmationsOf(s.Kind) {
+			return s, nil
+		}
+	}
+}
+
+// judgeAfter repeats a reference, and judges a suspect again.
+func (x *examiner) judgeAfter(reference record.Plan, s suspect) (suspect, error) {
+	if _, err := x.refer(reference); err != nil {
+		return s, err
+	}
+	return x.judge(s.run)
+}
+
+// shrink returns a confirmed suspect that needs as few faults and switches as it can find. It confirms
+// only the simplest run, and falls back to the next simplest if that fails.
+func (x *examiner) shrink(confirmed suspect) (suspect, error) {
+	chain := []suspect{confirmed} // each is simpler than the one before
+	for plans := search.Simpler(confirmed.run.Again()); len(plans) > 0; {
+		cost := search.Cost(chain[len(chain)-1].run)
+		if cost <= search.MinCost {
+			break
+		}
+		run, err := x.execute(plans[0])
+		if err != nil {
+			return confirmed, err
+		}
+		if plans = plans[1:]; search.Cost(run) >= cost {
+			continue
+		}
+		s, err := x.judge(run)
+		if err != nil {
+			return confirmed, err
+		}
+		if s.Kind != "" && !x.onlyOnLaggingCluster(s) {
+			chain, plans = append(chain, s), search.Simpler(run.Again())
+		}
+	}
+	for i := len(chain) - 1; i > 0; i-- {
+		s, err := x.confirm(chain[i])
+		if err != nil || s.Kind != "" && !x.onlyOnLaggingCluster(s) {
+			return s, err
+		}
+	}
+	return confirmed, nil
+}
+
+func (e *exploration) addNote(format string, args ...any) {
+	e.report.Notes = append(e.report.Notes, fmt.Sprintf(format, args...))
 }

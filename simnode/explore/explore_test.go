@@ -111,7 +111,7 @@ func TestReportSpeaksOfRows(t *testing.T) {
 	require.Contains(t, f.Rows[2].Text, "id=2 account=1 ", "with the id that the program would see")
 }
 
-func TestReplayOfAMendedProgram(t *testing.T) {
+func TestReplayOfAFixedProgram(t *testing.T) {
 	token := run(t, explore.Config{}, readThenWrite(""), readThenWrite("")).Finding.Token
 	require.Equal(t, report.LostUpdate, run(t, explore.Config{Replay: token}, readThenWrite(""), readThenWrite("")).Finding.Kind)
 	r := run(t, explore.Config{Replay: token}, readThenWrite(" for update"), readThenWrite(" for update"))
@@ -171,8 +171,7 @@ func TestForgottenCommitBehindAQuery(t *testing.T) {
 }
 
 func TestNotesTellWhatWasNotCompared(t *testing.T) {
-	require.Contains(t, run(t, explore.Config{}, script("select 1")).String(), "nothing was tried")
-	require.Contains(t, run(t, explore.Config{}, script("update accounts set balance = random() * 1e9")).String(), "aren't compared, in accounts.balance")
+	require.Contains(t, run(t, explore.Config{}, script("insert into accounts values (3, random() * 1e6)")).String(), "aren't compared, in accounts.balance")
 }
 
 func TestCountersRaiseNoAlarm(t *testing.T) {
@@ -336,15 +335,17 @@ func TestNoVerdict(t *testing.T) {
 	waits := func(ctx context.Context, _ explore.Copy) (string, error) { <-ctx.Done(); return "", ctx.Err() }
 	const short = 200 * time.Millisecond
 	for want, cfg := range map[string]explore.Config{
-		"allowed are 1 to 6":        {},
-		"a program is nil":          {Programs: one(nil)},
-		"doesn't begin with v1":     {Programs: one(debit(1)), Replay: "x"},
-		`names "accounts.total"`:    {Programs: one(debit(1)), Ignore: []string{"public.entries.at", "accounts.total"}},
-		`without any fault: copy 2`: {Programs: []explore.Program{debit(1), script("select * from nothing")}},
-		"nothing to explore":        {Programs: one(func(context.Context, explore.Copy) (string, error) { return "", nil })},
-		"never connects: it was":    {Programs: one(waits), Timeout: short},
-		"has called t.Fatal":        {Programs: one(func(context.Context, explore.Copy) (string, error) { runtime.Goexit(); return "", nil })},
-		"too loud":                  {Programs: one(func(context.Context, explore.Copy) (string, error) { return "", explore.Abort(errors.New("too loud")) })},
+		"allowed are 1 to 6":                           {},
+		"sends no statement that reads or writes data": {Programs: one(script("select 1"))},
+		"no fault was tried: the budget ran out":       {Programs: one(debit(1)), Budget: explore.Budget{Runs: 3}},
+		"a program is nil":                             {Programs: one(nil)},
+		"doesn't begin with v1":                        {Programs: one(debit(1)), Replay: "x"},
+		`names "accounts.total"`:                       {Programs: one(debit(1)), Ignore: []string{"public.entries.at", "accounts.total"}},
+		`without any fault: copy 2`:                    {Programs: []explore.Program{debit(1), script("select * from nothing")}},
+		"nothing to explore":                           {Programs: one(func(context.Context, explore.Copy) (string, error) { return "", nil })},
+		"never connects: it was":                       {Programs: one(waits), Timeout: short},
+		"has called t.Fatal":                           {Programs: one(func(context.Context, explore.Copy) (string, error) { runtime.Goexit(); return "", nil })},
+		"too loud":                                     {Programs: one(func(context.Context, explore.Copy) (string, error) { return "", explore.Abort(errors.New("too loud")) })},
 		"repeated the same statements": {Timeout: 5 * short, Programs: one(connected(func(ctx context.Context, conn *pgx.Conn) (string, error) {
 			for {
 				if _, err := conn.Exec(ctx, "select pg_sleep(0.01) from accounts"); err != nil {

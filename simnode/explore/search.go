@@ -1,7 +1,9 @@
 package explore
 
 import (
+	"errors"
 	"fmt"
+	"math"
 	"strings"
 	"time"
 
@@ -12,31 +14,80 @@ import (
 
 // search tries the plans that follow from the clean run.
 func (e *exploration) search(clean *record.Run) error {
-	s := search.New(clean, e.Lag)
-	defer e.note(s)
-	for run := clean; ; s.Saw(run) {
-		if found, err := e.examine(run); found || err != nil {
-			e.report.End = report.Found
-			return err
-		}
+	s := search.New(clean, search.Options{Lag: e.Lag, Worker: e.Worker})
+	if first := e.profile.FirstRun(); first != nil {
+		s.AddFaults(first, e.profile.OnlyInFirstRequest)
+	}
+	e.stalledRuns, e.flakyRuns, e.staleNoted = 0, 0, false
+	err := e.tryPlans(s, clean)
+	needsRestarts := e.Service != nil && !e.profile.Restarts() && errors.Is(err, errNotRepeatable)
+	if err != nil && (e.report.Finding == nil || e.ctx.Err() != nil || needsRestarts) {
+		return err
+	}
+	if err != nil { // the findings hold all the same
+		e.report.End = report.Incomplete
+		e.addNote("The search has stopped early: %v.", err)
+	}
+	coverage := s.Coverage()
+	e.report.Points, e.report.PointsTried, e.report.Orders = coverage.Points, coverage.PointsTried, coverage.Orders
+	if e.report.Finding == nil && coverage.PointsTried == 0 {
+		return e.noFaultTried(coverage)
+	}
+	if blind := e.masks.Blind(); e.report.Finding == nil && blind != nil {
+		e.addNote("Numbers that differ between clean runs aren't compared, in %s.", strings.Join(blind, ", "))
+	}
+	e.noteWorker()
+	gaps := e.gaps(coverage)
+	if e.report.Notes = append(e.report.Notes, gaps...); gaps != nil && e.report.End == report.Complete {
+		e.report.End = report.Incomplete
+	}
+	return nil
+}
+
+// tryPlans runs and examines plans until the search ends, and sets the report's End.
+func (e *exploration) tryPlans(s *search.Search, clean *record.Run) (err error) {
+	x := &examiner{exploration: e}
+	if err := x.examine(clean); err != nil {
+		return err
+	}
+	jobs := newJobPool(e, clean)
+	defer func() { err = errors.Join(err, jobs.close()) }()
+	x.waitForJobs = jobs.wait
+	for x.canContinue() {
 		plan, ok := s.Next()
-		if !ok && !s.TooLong {
+		if !ok {
 			e.report.End = report.Complete
 			return nil
 		}
-		if !ok || e.spent() {
+		runsLeft := e.runsLeft(x.beyondBudget)
+		if runsLeft <= 0 {
 			e.report.End = report.OutOfBudget
 			return nil
 		}
 		e.phase = phaseOf(plan)
-		var err error
-		if run, err = e.execute(plan); err != nil {
+		run, err := jobs.execute(plan, s.Peek(min(runsLeft-1, jobs.lookahead())))
+		if err != nil {
 			return err
 		}
 		if len(plan.Faults) > 0 {
 			e.report.Faults++
 		}
+		s.Saw(run)
+		if err := x.examine(run); err != nil {
+			return err
+		}
 	}
+	switch {
+	case !e.KeepGoing:
+		e.report.End = report.Found
+	case len(e.report.Findings) >= maxFindings:
+		e.report.End = report.Incomplete
+		e.addNote("The search has stopped after %d findings.", maxFindings)
+	default:
+		e.report.End = report.Incomplete
+		e.addNote("The search has stopped, because a run without any fault goes wrong. Other runs can't be compared with it.")
+	}
+	return nil
 }
 
 func phaseOf(plan record.Plan) string {
@@ -52,25 +103,44 @@ func phaseOf(plan record.Plan) string {
 	}
 }
 
-func (e *exploration) spent() bool {
-	return e.Budget.Runs > 0 && e.report.Runs >= e.Budget.Runs || e.Budget.Time > 0 && time.Since(e.began) >= e.Budget.Time
+// runsLeft returns how many more runs the budget allows. The budget isn't charged for extra.
+func (e *exploration) runsLeft(extra Budget) int {
+	switch {
+	case e.Budget.Time > 0 && time.Since(e.began)-extra.Time >= e.Budget.Time:
+		return 0
+	case e.Budget.Runs > 0:
+		return e.Budget.Runs - (e.report.Runs - extra.Runs)
+	default:
+		return math.MaxInt
+	}
 }
 
-// note tells what limits the verdict of a search.
-func (e *exploration) note(s *search.Search) {
-	e.report.Orders = s.Orders()
+// noFaultTried returns the error of a search that has no verdict, because no fault has met a statement.
+func (e *exploration) noFaultTried(coverage search.Coverage) error {
+	switch {
+	case coverage.Points == 0:
+		return errors.New("no fault was tried: the program sends no statement that reads or writes data")
+	case e.report.End == report.OutOfBudget:
+		return fmt.Errorf("no fault was tried: the budget ran out after %d runs in %v, and the runs without faults come first; %s allows more",
+			e.report.Runs, time.Since(e.began).Round(time.Millisecond), e.option("Budget", "--budget"))
+	default:
+		return errors.New("no fault was tried: none has reached its statement, because the program doesn't send the same statements in each run")
+	}
+}
+
+// gaps returns a note for each reason why a search that has no plan left still isn't complete.
+func (e *exploration) gaps(coverage search.Coverage) (notes []string) {
 	add := func(holds bool, format string, args ...any) {
 		if holds {
-			e.report.Notes = append(e.report.Notes, fmt.Sprintf(format, args...))
+			notes = append(notes, fmt.Sprintf(format, args...))
 		}
 	}
-	blind := e.masks.Blind()
-	add(e.report.End == report.Complete && e.report.Faults == 0, "The program sends no statement that reads or writes data, so nothing was tried.")
-	add(e.report.End == report.OutOfBudget && e.report.Faults == 0, "The budget ran out before any fault was tried.")
-	add(e.report.Finding == nil && blind != nil, "Numbers that differ between clean runs aren't compared, in %s.", strings.Join(blind, ", "))
-	add(s.Unreached > 0, "%d faults didn't reach their statement, because the program doesn't send the same statements in each run.", s.Unreached)
-	add(s.TooLong, "Orders weren't tried, because a run has too many statements.")
+	add(coverage.Unreached > 0, "%d faults didn't reach their statement, because the program doesn't send the same statements in each run.", coverage.Unreached)
+	add(coverage.Diverged > 0 && e.stalledRuns == 0, "%d runs didn't follow their planned order. Orders may be missing.", coverage.Diverged)
+	add(coverage.TooLong, "Orders weren't tried, because a run has too many statements.")
+	add(coverage.Parallel, "A copy sends statements on several connections at once. Their orders weren't tried.")
 	add(e.stalledRuns > 0, "In %d runs a copy was silent for so long that another went on. Orders in which it comes first may be missing.", e.stalledRuns)
 	add(e.flakyRuns > 0, "%d runs looked wrong, but not when they were repeated. They don't count.", e.flakyRuns)
 	add(e.Postgres != "" && e.Lag, "Reads from a lagging node weren't tried: they need the simulated storage.")
+	return notes
 }

@@ -1,79 +1,102 @@
 package search
 
 import (
-	"cmp"
-	"container/heap"
 	"fmt"
+	"hash/fnv"
+	"slices"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 )
 
-// longestRun bounds the steps of a run whose races are looked for, which takes quadratic time.
-const longestRun = 5000
+// maxSteps bounds the steps of a run whose races are looked for, which takes quadratic time.
+const maxSteps = 5000
+
+// Options selects the faults of a search.
+type Options struct {
+	// Lag combines a lagging node with other faults and with orders. Without it, it is tried alone.
+	Lag bool
+	// Worker adds the faults that kill a copy. A worker meets a lagging node only with Lag.
+	Worker bool
+}
+
+// Coverage is what a search has tried, and what it had to leave out.
+type Coverage struct {
+	// Points counts the known single faults, and PointsTried those that have reached their statement.
+	Points, PointsTried int
+	// Orders counts the different orders that have run without a fault.
+	Orders int
+	// Unreached counts the faults that were given up, because their statement didn't come again.
+	Unreached int
+	// Diverged counts the runs that couldn't follow their planned order.
+	Diverged int
+	// TooLong is set if the orders around a run were left out because of its length.
+	TooLong bool
+	// Parallel is set if a copy has sent statements concurrently. The search doesn't reorder those.
+	Parallel bool
+}
 
 // Search is the state of one exploration. Create it with New.
 type Search struct {
-	copies int
-	lag    bool
-	queue  queue
-	added  int
-	last   candidate // what Next has given
-	tried  map[record.Fault]bool
-	orders map[string]*orders // by the faults of their plans
+	options  Options
+	copies   int
+	queue    queue
+	current  *candidate // the last result of Next
+	coverage Coverage
 
-	// Unreached counts the single faults whose point didn't come again.
-	Unreached int
-	// TooLong is set if the orders around a run were left out because of its length.
-	TooLong bool
+	planned   map[record.Fault]bool
+	firstAt   map[site][]record.Point // the first point of each copy at a site, in the order of discovery
+	reactions map[record.Fault]uint64 // see isNewReaction
+	orders    map[string]*orders      // by the faults of their plans
 }
 
-// candidate is a plan that waits for its run.
-type candidate struct {
-	plan     record.Plan
-	switches int
-	number   int
-	// fertile is set if other faults and orders are tried on top of its fault.
-	fertile bool
-	// reversal is nil unless the plan is made to decide a race the other way.
-	reversal *reversal
-}
-
-// New begins a search with the clean run. With lag, a lagging node also comes together with
-// other faults and with orders.
-func New(clean *record.Run, lag bool) *Search {
-	s := &Search{copies: len(clean.Copies), lag: lag, tried: map[record.Fault]bool{}, orders: map[string]*orders{}}
-	s.last = candidate{plan: clean.Plan, fertile: true}
+// New begins a search with the clean run.
+func New(clean *record.Run, options Options) *Search {
+	s := &Search{
+		options: options, copies: len(clean.Copies), current: &candidate{plan: clean.Plan, extend: true},
+		planned: map[record.Fault]bool{}, firstAt: map[site][]record.Point{}, reactions: map[record.Fault]uint64{}, orders: map[string]*orders{},
+	}
 	s.Saw(clean)
 	return s
 }
 
-// Next returns the plan with the fewest faults and switches that may end in a new way. ok is
-// false when the search is complete. Its run must be given to Saw before Next is called again.
+// Next returns the next plan that may end in a new way. Plans with and without faults alternate. ok is
+// false when none is left. The plan's run must be given to Saw before Next is called again.
 func (s *Search) Next() (_ record.Plan, ok bool) {
-	for s.queue.Len() > 0 {
-		s.last = heap.Pop(&s.queue).(candidate)
-		if r := s.last.reversal; r == nil || !s.ordersOf(s.last.plan).covers(*r) {
-			return s.last.plan, true
-		}
+	if s.current = s.queue.pop(s.needed); s.current == nil {
+		return record.Plan{}, false
 	}
-	return record.Plan{}, false
+	return s.current.plan, true
 }
 
-// Saw takes the run of the last plan.
-func (s *Search) Saw(run *record.Run) {
-	plan, struck := s.last.plan, run.Struck()
-	planned := s.last.reversal == nil
-	if planned && len(plan.Faults) == 1 && len(struck) == 0 {
-		s.Unreached++
-		return
+// Peek returns up to n plans that Next will return unless the runs in between add or cover plans. It
+// doesn't change what Next returns.
+func (s *Search) Peek(n int) (plans []record.Plan) {
+	for q := s.queue; len(plans) < n; {
+		c := q.pop(s.needed)
+		if c == nil {
+			break
+		}
+		plans = append(plans, c.plan)
 	}
-	if !s.last.fertile || run.Hang != "" {
+	return plans
+}
+
+func (s *Search) needed(c *candidate) bool {
+	return c.origin != reversedRace || !s.ordersOf(c.plan).covers(c.reversal)
+}
+
+// Saw takes the run of the last plan, and adds the plans that follow from it.
+func (s *Search) Saw(run *record.Run) {
+	c, struck := s.current, run.Struck()
+	if !s.cover(c, run) || !c.extend || run.Hang != "" {
 		return
 	}
 	switch {
-	case len(plan.Faults) == 0:
-		s.addSingles(run)
-	case planned:
+	case len(c.plan.Faults) == 0:
+		s.addSingles(run, func(*record.Statement) bool { return true }, true)
+	case c.origin == singleFault && !s.isNewReaction(c.plan.Faults[0], run):
+		return
+	case c.origin == singleFault:
 		s.addPairs(run, struck[0])
 	}
 	if s.copies > 1 {
@@ -81,31 +104,94 @@ func (s *Search) Saw(run *record.Run) {
 	}
 }
 
-// Orders counts the different orders that have run without a fault.
-func (s *Search) Orders() int { return max(1, len(s.ordersOf(record.Plan{}).distinct)) }
+// cover counts the run of a candidate. It reports false if the run has missed the fault that it was made for.
+func (s *Search) cover(c *candidate, run *record.Run) bool {
+	s.coverage.Parallel = s.coverage.Parallel || run.Parallel && len(c.plan.Faults) == 0
+	switch missed := len(run.Struck()) < len(c.plan.Faults); {
+	case c.origin == reversedRace:
+		if order := run.Order(); !slices.Equal(order[:min(len(order), len(c.plan.Order))], c.plan.Order) {
+			s.coverage.Diverged++
+		}
+	case missed && c.origin == singleFault && c.priority != secondAttempt:
+		c.priority = secondAttempt
+		s.queue.push(c)
+		return false
+	case missed:
+		s.coverage.Unreached++
+		return false
+	case c.origin == singleFault:
+		s.coverage.PointsTried++
+	}
+	return true
+}
 
-// addSingles adds each fault at each point that no earlier order has reached.
-func (s *Search) addSingles(run *record.Run) {
+// Coverage returns what has been tried so far.
+func (s *Search) Coverage() Coverage {
+	c := s.coverage
+	c.Points, c.Orders = len(s.planned), max(1, len(s.ordersOf(record.Plan{}).distinct))
+	return c
+}
+
+// AddFaults adds the single faults of the statements that only selects in another run without faults.
+// They aren't combined with other faults or with orders.
+func (s *Search) AddFaults(run *record.Run, only func(*record.Statement) bool) {
+	s.addSingles(run, only, false)
+}
+
+// addSingles adds each fault at each point that no earlier run has reached.
+func (s *Search) addSingles(run *record.Run, only func(*record.Statement) bool, extend bool) {
 	plan := run.Again()
-	for i := range run.Statements {
-		st := &run.Statements[i]
-		for _, kind := range faultsOf(st) {
-			if f := (record.Fault{Kind: kind, At: st.At}); !s.tried[f] {
-				s.tried[f] = true
-				s.add(candidate{plan: plan.With(f), switches: run.Switches(), fertile: s.combines(st, kind) && kind != record.CutWithin})
+	for _, t := range targetsOf(run) {
+		if !only(t.Statement) {
+			continue
+		}
+		if !slices.ContainsFunc(s.firstAt[t.site], func(p record.Point) bool { return p.Copy == t.At.Copy }) {
+			s.firstAt[t.site] = append(s.firstAt[t.site], t.At)
+		}
+		cost, penalty := singleCost, priority(0)
+		if s.firstAt[t.site][0] != t.At {
+			penalty = repeated
+		}
+		if t.Maintenance {
+			cost = maintenanceCost
+		}
+		for _, f := range t.faults(slices.Contains(s.firstAt[t.site], t.At), s.options) {
+			if s.planned[f] {
+				continue
 			}
+			s.planned[f] = true
+			s.queue.push(&candidate{
+				plan: plan.With(f), origin: singleFault, cost: cost, priority: t.priority(f) + penalty,
+				extend: extend && s.combines(t.Statement, f.Kind) && f.Kind != record.CutWithin && f.Ending != record.Kill,
+			})
 		}
 	}
 }
 
+// isNewReaction reports whether the program reacts to a cut differently than to the same cut with each
+// ending that has run before. Otherwise the pairs and orders on top of it would be repetitions.
+func (s *Search) isNewReaction(f record.Fault, run *record.Run) bool {
+	h := fnv.New64a()
+	for i := range run.Statements {
+		_, _ = fmt.Fprint(h, run.Statements[i].At, run.Statements[i].Committed)
+	}
+	for _, c := range run.Copies {
+		_, _ = fmt.Fprint(h, c.Status)
+	}
+	s.reactions[f] = h.Sum64()
+	return !slices.ContainsFunc([]record.Ending{record.Reset, record.Close, record.Shutdown}, func(ending record.Ending) bool {
+		return ending != f.Ending && s.reactions[record.Fault{Kind: f.Kind, At: f.At, Ending: ending}] == h.Sum64()
+	})
+}
+
 // addPairs adds a second fault at each statement with which a copy has answered the first.
 func (s *Search) addPairs(run *record.Run, first *record.Statement) {
-	after := false
+	after, switches := false, run.Switches()
 	for i := range run.Statements {
 		st := &run.Statements[i]
-		for _, kind := range faultsOf(st) {
+		for _, kind := range kindsOf(st) {
 			if after && st.At.Copy == first.At.Copy && s.combines(st, kind) {
-				s.add(candidate{plan: run.Plan.With(record.Fault{Kind: kind, At: st.At}), switches: run.Switches()})
+				s.queue.push(&candidate{plan: run.Plan.With(record.Fault{Kind: kind, At: st.At}), origin: secondFault, cost: 2 + switches})
 			}
 		}
 		after = after || st == first
@@ -113,8 +199,8 @@ func (s *Search) addPairs(run *record.Run, first *record.Statement) {
 }
 
 func (s *Search) addOrders(run *record.Run) {
-	if len(run.Steps) > longestRun {
-		s.TooLong = true
+	if len(run.Steps) > maxSteps {
+		s.coverage.TooLong = true
 		return
 	}
 	t, known := newTrace(run.Steps, s.copies), s.ordersOf(run.Plan)
@@ -128,7 +214,7 @@ func (s *Search) addOrders(run *record.Run) {
 		plan := record.Plan{Serial: run.Plan.Serial, Faults: run.Plan.Faults}
 		var switches int
 		plan.Order, switches = t.lead(r)
-		s.add(candidate{plan: plan, switches: switches, fertile: true, reversal: &r})
+		s.queue.push(&candidate{plan: plan, origin: reversedRace, cost: len(plan.Faults) + switches, reversal: r, extend: true})
 	}
 }
 
@@ -140,78 +226,17 @@ func (s *Search) ordersOf(p record.Plan) *orders {
 	return s.orders[key]
 }
 
-func (s *Search) add(c candidate) {
-	s.added++
-	c.number = s.added
-	heap.Push(&s.queue, c)
-}
-
-// faultsOf returns the ways in which a statement can fail.
-func faultsOf(st *record.Statement) (kinds []record.FaultKind) {
-	switch {
-	case st.At.Nth == 0:
-		return nil
-	case st.Role == record.Setup, st.Role == record.RollsBack:
-		kinds = []record.FaultKind{record.CutBefore}
-	default:
-		kinds = []record.FaultKind{record.CutAfter, record.Conflict, record.CutBefore}
-	}
-	if st.Rows > 1 { // first, since it explains an ignored error best
-		kinds = append([]record.FaultKind{record.CutWithin}, kinds...)
-	} else if st.Rows == 1 {
-		kinds = append(kinds, record.CutWithin)
-	}
-	if st.MayLag {
-		kinds = append(kinds, record.Lag)
-	}
-	return kinds
-}
-
 // combines reports whether a fault is worth trying with another one. A cut after a statement that
 // commits nothing leaves the same rows, and tells the client the same, as a cut before it.
 func (s *Search) combines(st *record.Statement, kind record.FaultKind) bool {
-	switch kind {
-	case record.CutAfter:
+	switch {
+	case st.Maintenance:
+		return false
+	case kind == record.CutAfter:
 		return st.MayCommit()
-	case record.Lag:
-		return s.lag
+	case kind == record.Lag:
+		return s.options.Lag
 	default:
 		return true
-	}
-}
-
-// queue is a heap of candidates.
-type queue []candidate
-
-func (q queue) Len() int      { return len(q) }
-func (q queue) Swap(i, j int) { q[i], q[j] = q[j], q[i] }
-func (q *queue) Push(c any)   { *q = append(*q, c.(candidate)) }
-
-func (q *queue) Pop() any {
-	last := len(*q) - 1
-	c := (*q)[last]
-	*q = (*q)[:last]
-	return c
-}
-
-// Less puts first what has fewer faults and switches together; then orders alone, faults alone,
-// and both.
-func (q queue) Less(i, j int) bool {
-	a, b := &q[i], &q[j]
-	return cmp.Or(
-		cmp.Compare(len(a.plan.Faults)+a.switches, len(b.plan.Faults)+b.switches),
-		cmp.Compare(a.class(), b.class()),
-		cmp.Compare(a.number, b.number),
-	) < 0
-}
-
-func (c *candidate) class() int {
-	switch {
-	case len(c.plan.Faults) == 0:
-		return 0
-	case len(c.plan.Order) == 0:
-		return 1
-	default:
-		return 2
 	}
 }

@@ -16,7 +16,7 @@ import (
 // model is copies whose steps each make one access, and never wait.
 type model [][]hook.Access
 
-// run does what a stage would.
+// run does what a Runner would.
 func (m model) run(plan record.Plan) *record.Run {
 	run := &record.Run{Plan: plan, Copies: make([]record.Copy, len(m))}
 	done := make([]int, len(m))
@@ -74,7 +74,7 @@ func (m model) classes(order []int, all map[string]bool) {
 
 func (m model) explore() (runs []*record.Run) {
 	runs = append(runs, m.run(record.Clean(len(m))))
-	s := search.New(runs[0], false)
+	s := search.New(runs[0], search.Options{})
 	for plan, ok := s.Next(); ok; plan, ok = s.Next() {
 		runs = append(runs, m.run(plan))
 		s.Saw(runs[len(runs)-1])
@@ -114,35 +114,6 @@ func TestFewSwitchesComeFirst(t *testing.T) {
 	require.True(t, slices.IsSorted(switches[6:]), "%v", switches)
 }
 
-func TestSingleFaultsComeBeforePairs(t *testing.T) {
-	statement := func(role record.Role, shape uint32, rows int) record.Statement {
-		return record.Statement{Text: record.Text{Role: role}, At: record.Point{Copy: 1, Shape: shape, Nth: 1}, Rows: rows}
-	}
-	// The program goes on after a fault, so each later statement can meet a second one.
-	run := func(plan record.Plan) *record.Run {
-		r := &record.Run{Plan: plan, Copies: make([]record.Copy, 1), Statements: []record.Statement{
-			statement(record.Setup, 1, 0), statement(record.Reads, 2, 2), statement(record.Commits, 3, 0),
-		}}
-		for _, f := range plan.Faults {
-			r.Statements[f.At.Shape-1].Fault = f.Kind
-		}
-		return r
-	}
-	s := search.New(run(record.Clean(1)), false)
-	var got []string
-	for plan, ok := s.Next(); ok; plan, ok = s.Next() {
-		text := ""
-		for _, f := range plan.Faults {
-			text += fmt.Sprintf("%d:%v ", f.At.Shape, f.Kind)
-		}
-		got = append(got, text)
-		s.Saw(run(plan))
-	}
-	require.Equal(t, []string{"1:before ", "2:within ", "2:after ", "2:40001 ", "2:before ", "3:after ", "3:40001 ", "3:before "}, got[:8])
-	require.Len(t, got, 8+6+3+3, "BEGIN with three faults of each later statement, and two faults of the query with the commit's")
-	require.Contains(t, got, "2:40001 3:after ")
-}
-
 func TestSimplerPlans(t *testing.T) {
 	fault := record.Fault{Kind: record.Conflict, At: record.Point{Copy: 1, Shape: 7, Nth: 1}}
 	var tokens []string
@@ -151,4 +122,16 @@ func TestSimplerPlans(t *testing.T) {
 	}
 	const with = ".a-40001-00000007-1"
 	require.Equal(t, []string{"v1.a1b1a1", "v1.a2b1" + with, "v1.b1a2" + with, "v1.a1" + with, "v1.a2" + with, "v1.a1b1" + with}, tokens)
+}
+
+func TestSimplerPlanHasAPlainReset(t *testing.T) {
+	plan := record.Plan{Faults: []record.Fault{{Kind: record.CutAfter, At: record.Point{Copy: 1, Shape: 7, Nth: 1}, Ending: record.Close}}}
+	require.Equal(t, "v1.a-after-00000007-1", search.Simpler(plan)[1].Token())
+	require.Equal(t, record.Close, plan.Faults[0].Ending)
+
+	cut := func(ending record.Ending) record.Statement {
+		return record.Statement{Fault: record.CutAfter, Ending: ending}
+	}
+	cost := func(statements ...record.Statement) int { return search.Cost(&record.Run{Statements: statements}) }
+	require.IsIncreasing(t, []int{cost(cut(record.Reset)), cost(cut(record.Kill)), cost(cut(record.Reset), cut(record.Reset))})
 }

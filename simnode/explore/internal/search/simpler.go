@@ -6,8 +6,24 @@ import (
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 )
 
-// Simpler returns the plans that have one fault less than a plan, or that save a switch: by ending
-// its order early, or by joining two turns of a copy.
+// Cost orders runs by how hard they are to follow: by their faults and switches, and then by their cuts
+// that aren't a plain reset. A run with one plain fault or one switch has MinCost.
+func Cost(run *record.Run) int {
+	cost := MinCost * run.Switches()
+	for _, st := range run.Struck() {
+		if cost += MinCost; st.Ending != record.Reset {
+			cost++
+		}
+	}
+	return cost
+}
+
+// MinCost is the Cost of a fault or a switch. It exceeds that of the endings of a pair of faults.
+const MinCost = 3
+
+// Simpler returns the plans that have one fault less than a plan, that save a switch, or that have a
+// plain reset in place of another ending. A switch is saved by ending the order early, or by joining
+// two turns of a copy.
 func Simpler(p record.Plan) (plans []record.Plan) {
 	for i := range p.Faults {
 		simpler := p
@@ -30,6 +46,14 @@ func Simpler(p record.Plan) (plans []record.Plan) {
 			ordered(turns[:i], turns[i+1:j], turns[i:i+1], turns[j:])
 		} else if i < len(turns)-1 {
 			ordered(turns[:i], turns[i+1:])
+		}
+	}
+	for i, f := range p.Faults {
+		if f.Ending != record.Reset {
+			simpler := p
+			simpler.Faults = slices.Clone(p.Faults)
+			simpler.Faults[i].Ending = record.Reset
+			plans = append(plans, simpler)
 		}
 	}
 	return plans

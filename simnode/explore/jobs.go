@@ -1,0 +1,143 @@
+package explore
+
+import (
+	"context"
+	"errors"
+
+	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
+)
+
+// jobPool makes the runs of a search on Config.Jobs runners. While one runner makes the run that the
+// search waits for, the others make those that it will probably ask for next. A run counts only when
+// the search asks for it, so the search sees the same runs in the same order with any number of jobs.
+//
+// The exploration's own runner is one of the pool's. Call wait before using it outside the pool.
+type jobPool struct {
+	e     *exploration
+	clean *record.Run
+
+	opened  []*runner.Runner // by the pool
+	idle    []*runner.Runner
+	busy    int
+	jobs    map[string]*job // by plan; started, and not yet returned by execute
+	done    chan *job       // has room for a job of each runner
+	dropped bool            // a runner has failed its warm-up
+}
+
+// job is a run on one runner. Its goroutine sets run and err before it sends the job to jobPool.done.
+type job struct {
+	runner   *runner.Runner
+	isWarmUp bool
+	finished bool
+	run      *record.Run
+	err      error
+}
+
+// newJobPool returns a pool that opens its runners in the first call of execute.
+func newJobPool(e *exploration, clean *record.Run) *jobPool {
+	return &jobPool{e: e, clean: clean, idle: []*runner.Runner{e.runner}, jobs: map[string]*job{}, done: make(chan *job, e.Jobs)}
+}
+
+// lookahead is how many plans execute can use. Several for each job keep the others busy during a slow run.
+func (p *jobPool) lookahead() int { return 4 * (p.e.Jobs - 1) }
+
+// execute returns the run of a plan, and meanwhile starts the next plans on idle runners.
+func (p *jobPool) execute(plan record.Plan, next []record.Plan) (*record.Run, error) {
+	if p.e.Jobs == 1 {
+		return p.e.execute(plan)
+	}
+	if err := p.open(); err != nil {
+		return nil, err
+	}
+	plans, key := append([]record.Plan{plan}, next...), plan.String()
+	for p.startIdle(plans); p.jobs[key] == nil || !p.jobs[key].finished; p.startIdle(plans) {
+		p.finish(<-p.done)
+	}
+	j := p.jobs[key]
+	delete(p.jobs, key)
+	if p.e.ctx.Err() != nil { // whatever the run shows comes from that
+		return nil, context.Cause(p.e.ctx)
+	}
+	if j.err != nil {
+		return nil, j.err
+	}
+	p.e.count(j.run)
+	return j.run, nil
+}
+
+// open opens the missing runners. Each begins with a clean run that doesn't count, in which it learns
+// how long the program is silent, and starts its service.
+func (p *jobPool) open() error {
+	for len(p.opened) < p.e.Jobs-1 {
+		r := p.e.newRunner()
+		if err := r.Open(); err != nil {
+			return err
+		}
+		r.Expect(p.clean)
+		p.opened = append(p.opened, r)
+		p.start(&job{runner: r, isWarmUp: true}, p.clean.Plan)
+	}
+	return nil
+}
+
+// startIdle gives each idle runner the first plan that hasn't been started.
+func (p *jobPool) startIdle(plans []record.Plan) {
+	for len(p.done) > 0 {
+		p.finish(<-p.done)
+	}
+	for _, plan := range plans {
+		if len(p.idle) == 0 {
+			return
+		}
+		if key := plan.String(); p.jobs[key] == nil {
+			p.jobs[key], p.idle = &job{runner: p.idle[0]}, p.idle[1:]
+			p.start(p.jobs[key], plan)
+		}
+	}
+}
+
+func (p *jobPool) start(j *job, plan record.Plan) {
+	p.busy++
+	ctx, source := p.e.ctx, p.e.database
+	go func() { // ends with the run; wait joins it
+		j.run, j.err = j.runner.Run(ctx, source, plan)
+		p.done <- j
+	}()
+}
+
+func (p *jobPool) finish(j *job) {
+	p.busy, j.finished = p.busy-1, true
+	if !j.isWarmUp || j.err == nil && oracle.SameStatuses(j.run, p.clean) {
+		p.idle = append(p.idle, j.runner)
+		return
+	}
+	if !p.dropped {
+		p.e.addNote("Fewer than %d jobs were used, because the clean run fails beside another run%s. Runs in parallel must not share ports or files.", p.e.Jobs, j.failure())
+	}
+	p.dropped = true
+}
+
+// failure is why a job hasn't succeeded, in parentheses.
+func (j *job) failure() string {
+	if j.err != nil {
+		return " (" + j.err.Error() + ")"
+	}
+	return reason(j.run)
+}
+
+// wait returns when no run is in progress.
+func (p *jobPool) wait() {
+	for p.busy > 0 {
+		p.finish(<-p.done)
+	}
+}
+
+func (p *jobPool) close() (err error) {
+	p.wait()
+	for _, r := range p.opened {
+		err = errors.Join(err, r.Close())
+	}
+	return err
+}
