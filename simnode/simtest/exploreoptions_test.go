@@ -32,6 +32,18 @@ func TestOnceCallsTheFunctionOnce(t *testing.T) {
 	require.Equal(t, int32(1), calls.Load(), test.log.String())
 }
 
+func TestKeepGoingFailsTheTestWithEachFinding(t *testing.T) {
+	test := runInner(t, func(t testing.TB) {
+		simtest.Explorer{Schema: counter, KeepGoing: true, Jobs: 2}.Run(t, func(ctx context.Context, c *simtest.Copy) (any, error) {
+			_, _ = c.Pool().Exec(ctx, "insert into log (n) values (1)")
+			return countAgain(ctx, c)
+		})
+	})
+	require.True(t, test.failed)
+	require.Contains(t, test.log.String(), "written twice")
+	require.Contains(t, test.log.String(), "lost write")
+}
+
 func TestAStubRecordsACallThatIsRepeated(t *testing.T) {
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	charge := func(ctx context.Context, c *simtest.Copy) (any, error) {
