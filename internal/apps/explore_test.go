@@ -2,7 +2,9 @@ package apps_test
 
 import (
 	"context"
+	"database/sql"
 	"testing"
+	"testing/fstest"
 
 	"github.com/stretchr/testify/require"
 
@@ -42,5 +44,62 @@ func TestExploreLockedMigrations(t *testing.T) {
 			require.Positive(t, r.Orders)
 			require.Positive(t, r.Faults)
 		})
+	}
+}
+
+const (
+	accountsSchema = "create table accounts (id int primary key, balance int not null); insert into accounts values (1, 100)"
+	withdraw       = "update accounts set balance = balance - 10 where id = 1"
+)
+
+// TestExploreOneWrite explores a single autocommit write. After an ordinary close, lib/pq reports a
+// bad connection, and database/sql sends the write again. The other drivers return an error.
+func TestExploreOneWrite(t *testing.T) {
+	explorer := simtest.Explorer{Schema: simtest.Files(fstest.MapFS{"schema.sql": {Data: []byte(accountsSchema)}}, "schema.sql")}
+	for _, write := range []struct {
+		name, sql string
+		args      []any
+	}{
+		{"no arguments", withdraw, nil},
+		{"arguments", "update accounts set balance = balance - $1 where id = 1", []any{10}},
+	} {
+		withDriver := func(name string) simtest.Func {
+			return func(_ context.Context, c *simtest.Copy) (any, error) {
+				db, err := sql.Open(name, c.DSN())
+				if err != nil {
+					return nil, err
+				}
+				defer db.Close()
+				_, err = db.Exec(write.sql, write.args...)
+				return nil, err
+			}
+		}
+		t.Run(write.name+"/pq", func(t *testing.T) {
+			r := explorer.Report(t, withDriver("postgres"))
+			t.Log(r)
+			require.NotNil(t, r.Finding)
+			require.Equal(t, report.WrittenTwice, r.Finding.Kind)
+			require.Equal(t, 1, r.Finding.Faults)
+			require.Contains(t, r.String(), "balance=80")
+		})
+		for name, program := range map[string]simtest.Func{
+			"pgx stdlib": withDriver("pgx"),
+			"pgxpool": func(ctx context.Context, c *simtest.Copy) (any, error) {
+				_, err := c.Pool().Exec(ctx, write.sql, write.args...)
+				return nil, err
+			},
+			"anywriter": func(ctx context.Context, c *simtest.Copy) (any, error) {
+				_, err := c.SQL().ExecContext(ctx, write.sql, write.args...)
+				return nil, err
+			},
+		} {
+			t.Run(write.name+"/"+name, func(t *testing.T) {
+				r := explorer.Report(t, program)
+				t.Log(r)
+				require.Nil(t, r.Finding)
+				require.Equal(t, report.Complete, r.End)
+				require.Positive(t, r.Faults)
+			})
+		}
 	}
 }

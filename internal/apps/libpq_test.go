@@ -4,11 +4,15 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/lib/pq"
 	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
 
 // TestFromLibPQ holds what the page on migrating says of programs that come from lib/pq.
@@ -48,4 +52,27 @@ func TestFromLibPQ(t *testing.T) {
 	var pgErr *pgconn.PgError
 	require.True(t, errors.As(err, &pgErr))
 	require.Equal(t, "22012", pgErr.Code)
+}
+
+// TestLibPQRepeatsWriteOnPostgres checks without the simulator what Explore reports of lib/pq. A
+// proxy drops the response to a write, and closes the connection in the ordinary way.
+func TestLibPQRepeatsWriteOnPostgres(t *testing.T) {
+	server := pgtest.Start(t, pgtest.Options{})
+	config, err := faultproxy.TCP(server.Addr())
+	require.NoError(t, err)
+	proxy, err := faultproxy.Start(config)
+	require.NoError(t, err)
+	defer proxy.Close()
+	db, err := sql.Open("postgres", strings.Replace(server.DSN(), server.Addr(), proxy.Addr().String(), 1))
+	require.NoError(t, err)
+	defer db.Close()
+	_, err = db.Exec(accountsSchema)
+	require.NoError(t, err)
+
+	proxy.MustAdd(faultproxy.Rule{Direction: faultproxy.ToServer, Type: 'Q', Action: faultproxy.CutReply})
+	_, err = db.Exec(withdraw)
+	require.NoError(t, err)
+	var balance int
+	require.NoError(t, db.QueryRow("select balance from accounts").Scan(&balance))
+	require.Equal(t, 80, balance)
 }
