@@ -107,6 +107,9 @@ func (x *examiner) addFinding(s suspect) {
 	if !x.Once {
 		s.Verdict = x.suggestWorker(s.run, s.Verdict)
 	}
+	if x.Service != nil && x.Processes && len(s.run.Struck()) > 0 && !s.run.Failed() && len(s.Difference.Results) > 0 {
+		s.Hint = "If this result is an error response, make the command fail on it, as curl -f does."
+	}
 	f := explain.Finding(s.run, s.Verdict, x.ranges)
 	f.Replay, f.IgnoreOption = x.ReplayLine(f.Token), explain.IgnoreOption(f.Ignore, x.Processes)
 	x.report.Findings = append(x.report.Findings, f)

@@ -3,6 +3,7 @@ package explore
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/anywriter/anywriter/internal/scratchdb"
 	"github.com/anywriter/anywriter/simnode"
@@ -124,6 +125,9 @@ func (e *exploration) load(empty database) (sequences []sequence, err error) {
 	})
 	if err == nil && e.Service != nil { // the service may migrate the database when it starts
 		e.database, err = served{database: e.database, runner: e.runner}.derive(e.ctx, listSequences)
+	}
+	if errors.Is(err, runner.ErrNeverListens) {
+		err = fmt.Errorf("%w. It must listen on %s; %s gives it more time", err, e.option("the port of Copy.ServiceURL", "$PORT"), e.option("Timeout", "--timeout"))
 	}
 	return sequences, err
 }

@@ -50,6 +50,9 @@ func (e *exploration) tryPlans(s *search.Search, clean *record.Run) (err error) 
 	if err := x.examine(clean); err != nil {
 		return err
 	}
+	if err := x.tryRequestsTogether(); err != nil {
+		return err
+	}
 	jobs := newJobPool(e, clean)
 	defer func() { err = errors.Join(err, jobs.close()) }()
 	x.waitForJobs = jobs.wait
@@ -57,7 +60,10 @@ func (e *exploration) tryPlans(s *search.Search, clean *record.Run) (err error) 
 		plan, ok := s.Next()
 		if !ok {
 			e.report.End = report.Complete
-			return nil
+			if err := x.tryToExhaustPool(); err != nil || x.canContinue() {
+				return err
+			}
+			break
 		}
 		runsLeft := e.runsLeft(x.beyondBudget)
 		if runsLeft <= 0 {

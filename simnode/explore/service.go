@@ -54,6 +54,55 @@ func (e *exploration) refreshService() error {
 	return nil
 }
 
+// tryRequestsTogether makes the run in which all requests are in flight before the first statement
+// runs. The search can't plan it, since it doesn't see a service's memory or its pool.
+func (x *examiner) tryRequestsTogether() error {
+	if x.Service == nil || len(x.Programs) < 2 || !x.canContinue() {
+		return nil
+	}
+	plan := record.Clean(len(x.Programs))
+	plan.Together, x.phase = true, "orders"
+	run, err := x.execute(plan)
+	if err != nil {
+		return err
+	}
+	return x.examine(run)
+}
+
+// leakRepetitions is how often a search repeats a fault to use up a pool. It exceeds the default
+// sizes of node-postgres (10), HikariCP (10) and SQLAlchemy (15).
+const leakRepetitions = 16
+
+// tryToExhaustPool repeats one fault for each statement on one process. A fault that leaks a
+// connection shows only when the pool is used up.
+func (x *examiner) tryToExhaustPool() error {
+	if x.Service == nil || x.profile.Restarts() {
+		return nil
+	}
+	x.claimRunner()
+	x.phase = "repeated faults"
+	for _, plan := range x.profile.FailingPlans() {
+		for findings, n := len(x.report.Findings), 0; n < leakRepetitions && len(x.report.Findings) == findings && x.canContinue(); n++ {
+			if x.runsLeft(x.beyondBudget) <= 0 {
+				x.report.End = report.OutOfBudget
+				return nil
+			}
+			run, err := x.execute(plan)
+			if err != nil {
+				return err
+			}
+			x.report.Faults++
+			if err := x.examine(run); err != nil {
+				return err
+			}
+			if run.Hang != "" || run.Outage != "" || run.Crashed() { // the process has been replaced
+				break
+			}
+		}
+	}
+	return nil
+}
+
 // errServiceHasState says that a number varies between the clean runs of one process.
 var errServiceHasState = fmt.Errorf("%w: a number varies", errNotRepeatable)
 

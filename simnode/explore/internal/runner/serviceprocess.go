@@ -111,7 +111,7 @@ func (p *serviceProcess) waitUntilListening(ctx context.Context, httpPort string
 		}
 		last, _ := p.gate.times()
 		if time.Since(last) > timeout || time.Since(p.started) > timeoutsPerRun*timeout {
-			err := fmt.Errorf("the service never listens on its port %s: it was stopped after %v", httpPort, time.Since(p.started).Round(time.Second))
+			err := fmt.Errorf("%w on its port %s: it was stopped after %v", ErrNeverListens, httpPort, time.Since(p.started).Round(time.Second))
 			if p.stopService(); p.hasExited() && p.exit.err != nil && !errors.Is(p.exit.err, context.Canceled) {
 				err = fmt.Errorf("%w (%w)", err, p.exit.err)
 			}
@@ -122,6 +122,9 @@ func (p *serviceProcess) waitUntilListening(ctx context.Context, httpPort string
 		}
 	}
 }
+
+// ErrNeverListens is wrapped by the error of a service that doesn't open its port.
+var ErrNeverListens = errors.New("the service never listens")
 
 // sleep waits between runs. It returns an error if the service ends meanwhile.
 func (p *serviceProcess) sleep(ctx context.Context, d time.Duration) error {
