@@ -1,19 +1,19 @@
 package stub
 
 import (
+	"cmp"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"strconv"
 	"sync"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/explore/internal/calls"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
-	"github.com/anywriter/anywriter/simnode/hook"
 )
-
-// maxBodyBytes is how much of a request's body is recorded.
-const maxBodyBytes = 64 << 10
 
 // Config describes a stub.
 type Config struct {
@@ -63,18 +63,23 @@ func (s *Server) Close() {
 	s.served.Wait()
 }
 
-var callTable = &hook.Table{Name: record.CallTable, Columns: []hook.Column{{Name: "stub"}, {Name: "request"}, {Name: "body"}}}
-
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
-	body, _ := io.ReadAll(io.LimitReader(r.Body, maxBodyBytes)) // a call that breaks off may have its effect too
+	body, _ := io.ReadAll(io.LimitReader(r.Body, calls.MaxBodyBytes+1)) // a call that breaks off may have its effect too
+	_, _ = io.Copy(io.Discard, r.Body)                                  // an early response would fail the client's write
 	if r.Method != http.MethodGet {
-		call := Call{Rows: record.Delta{}}
-		if key := r.Header.Get("Idempotency-Key"); key != "" {
+		key := cmp.Or(r.Header.Get("Idempotency-Key"), r.Header.Get("X-Idempotency-Key"))
+		call := Call{Rows: calls.Request{
+			Stub: s.cfg.Name, Method: r.Method, Path: r.URL.Path, RawQuery: r.URL.RawQuery, Body: body, HasKey: key != "",
+			ContentType: r.Header.Get("Content-Type"), ContentEncoding: r.Header.Get("Content-Encoding"),
+		}.Rows()}
+		if key != "" {
 			call.Key = s.cfg.Name + " " + key
 		}
-		call.Rows.Add(callTable, []hook.Value{{Text: s.cfg.Name}, {Text: r.Method + " " + r.URL.RequestURI()}, {Text: string(body)}}, 1)
 		s.report(call)
 	}
-	w.Header().Set("Content-Type", "application/json")
+	if json.Valid(s.cfg.Response) { // otherwise net/http detects the type
+		w.Header().Set("Content-Type", "application/json")
+	}
+	w.Header().Set("Content-Length", strconv.Itoa(len(s.cfg.Response)))
 	_, _ = w.Write(s.cfg.Response)
 }
