@@ -79,6 +79,9 @@ func (e *exploration) usable(clean *record.Run) error {
 		switch {
 		case c.Status == record.Stopped && !c.Connected:
 			return fmt.Errorf("%s never connects: it was stopped after %v. It must use %s; %s gives it more time", who, e.Timeout, where, e.option("Timeout", "--timeout"))
+		case c.Status == record.Stopped && !e.Worker && e.Service == nil:
+			return fmt.Errorf("%s never ends in the clean run, and was stopped: %s; %s gives it more time; if it is a worker that polls or listens, use %s",
+				who, clean.Hang, e.option("Timeout", "--timeout"), e.option("Worker", "--worker"))
 		case c.Status == record.Stopped:
 			return fmt.Errorf("%s never ends in the clean run, and was stopped: %s; %s gives it more time", who, clean.Hang, e.option("Timeout", "--timeout"))
 		case c.Status == record.Crashed:

@@ -13,6 +13,7 @@ import (
 	"github.com/anywriter/anywriter/internal/fence"
 	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/hook"
 )
 
 // applyIgnore checks the names in Config.Ignore, and passes them to the masks.
@@ -58,10 +59,30 @@ func (e *exploration) ignorable(clean *record.Run) catalog {
 		dot := strings.LastIndexByte(name, '.')
 		known[name[:dot]] = append(known[name[:dot]], name[dot+1:])
 	}
+	// A line of the schema doesn't tell where a name with a blank ends, but rows do.
+	deltas := []record.Delta{e.database.Rows()}
+	if clean != nil {
+		deltas = append(deltas, clean.Rows(len(clean.Commits)))
+	}
+	for _, delta := range deltas {
+		for _, row := range delta {
+			if name := row.Table.Name; name != record.SchemaTable && name != record.CallTable {
+				known.add(row.Table)
+			}
+		}
+	}
 	for _, s := range e.Stubs {
 		known[s.Name] = append(known[s.Name], "")
 	}
 	return known
+}
+
+func (c catalog) add(table *hook.Table) {
+	for _, column := range table.Columns {
+		if !slices.Contains(c[table.Name], column.Name) {
+			c[table.Name] = append(c[table.Name], column.Name)
+		}
+	}
 }
 
 // resolve returns the spelling of a name or pattern that matches something. As in SQL, a name that
@@ -114,7 +135,3 @@ func (e *exploration) partitions() (parents map[string]string, err error) {
 		return errors.Join(err, conn.Close(ctx))
 	})
 }
-
-// checkHiddenNumbers returns an error if a search without a finding has no verdict, because numbers
-// that vary between clean runs could hide a wrong amount.
-func (e *exploration) checkHiddenNumbers() error { return e.checkIgnoreMatched() }

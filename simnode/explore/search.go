@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"strings"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
@@ -32,9 +31,6 @@ func (e *exploration) search(clean *record.Run) error {
 	e.report.Points, e.report.PointsTried, e.report.Orders = coverage.Points, coverage.PointsTried, coverage.Orders
 	if e.report.Finding == nil && coverage.PointsTried == 0 {
 		return e.noFaultTried(coverage)
-	}
-	if blind := e.masks.Blind(); e.report.Finding == nil && blind != nil {
-		e.addNote("Numbers that differ between clean runs aren't compared, in %s.", strings.Join(blind, ", "))
 	}
 	e.noteWorker()
 	gaps := e.gaps(coverage)

@@ -2,7 +2,8 @@
 // times, random ids, the values of sequences, and what the user ignores.
 //
 // It learns from repeated runs which tokens of a column vary, and hides only those. A hidden id is
-// named by the rows in which it stands, so a reference to the wrong row still shows.
+// named by the rows in which it stands, so a reference to the wrong row still shows. A hidden
+// amount is compared by the change that a run makes to it.
 //
 // It is pure, and doesn't know what a difference means. Open masks.go first, then form.go.
 package mask

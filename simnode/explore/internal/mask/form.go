@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/anywriter/anywriter/simnode/explore/internal/calls"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/hook"
 )
@@ -82,6 +83,10 @@ func (m *Masks) lines(o Outcome, anyTime bool) (lines []line) {
 		}
 		return m.date(name, m.pieces(name, value, false), o.Began)
 	}
+	if o.Commits == nil {
+		o.Commits = []record.Commit{{Rows: o.Rows}}
+	}
+	changes := m.changes(o.Commits)
 	for _, row := range m.withoutIgnored(o.Rows).Sorted() {
 		l := line{row: row}
 		for i, v := range row.Values {
@@ -90,6 +95,12 @@ func (m *Masks) lines(o Outcome, anyTime bool) (lines []line) {
 				pieces = append([]piece{{}}, split(columnName(row.Table, i), v.Text)...)
 			}
 			l.values = append(l.values, pieces)
+		}
+		if calls.HasKey(row) {
+			l.unlink()
+		}
+		if changes != nil {
+			m.markChanges(&l, changes[m.versionOf(row)])
 		}
 		lines = append(lines, l)
 	}
@@ -103,10 +114,20 @@ func (m *Masks) lines(o Outcome, anyTime bool) (lines []line) {
 	return lines
 }
 
+// unlink detaches the ids of a line from those in other lines. Of the calls with one Idempotency-Key
+// only the first is recorded, and its ids may be those of an attempt that was rolled back.
+func (l line) unlink() {
+	for _, value := range l.values {
+		for i := range value {
+			value[i].unlinked = true
+		}
+	}
+}
+
 // identity is "" for a piece that isn't an id. Short random words and times may be equal by chance.
 func (p piece) identity() string {
 	switch {
-	case !p.hidden:
+	case !p.hidden, p.unlinked:
 		return ""
 	case p.kind == id:
 		return strconv.Itoa(p.sequence) + ":" + strings.TrimLeft(p.text, "0")
@@ -126,7 +147,7 @@ func (l line) text(names map[string]uint64) string {
 		for _, p := range value {
 			switch {
 			case p.hidden:
-				fmt.Fprintf(&b, "\x01%d.%d.%d.%x\x02", p.kind, p.sequence, p.hours, names[p.identity()])
+				fmt.Fprintf(&b, "\x01%d.%d.%d.%x%s\x02", p.kind, p.sequence, p.hours, names[p.identity()], p.change)
 			case p.text == "":
 				b.WriteByte(3) // not NULL
 			default:
@@ -199,7 +220,7 @@ func subtract(run, reference []line, runNames, referenceNames map[string]uint64)
 
 func (d *Difference) add(l line, extra bool) {
 	for i := range l.row.Table.Columns {
-		if value := l.values[i]; len(value) == 2 && value[1].hidden && value[1].hours == 0 {
+		if value := l.values[i]; len(value) == 2 && value[1].hidden && value[1].hours == 0 && l.row.Values[i].Text == value[1].text {
 			if d.Hidden == nil {
 				d.Hidden = map[string]bool{}
 			}

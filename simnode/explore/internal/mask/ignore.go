@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/anywriter/anywriter/simnode/explore/internal/calls"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/hook"
 )
@@ -94,7 +95,7 @@ var definedTable = regexp.MustCompile(`^(?:(?:table|view) (\S+)|(?:column|constr
 func owner(row record.Row) string {
 	switch row.Table.Name {
 	case record.CallTable:
-		return row.Values[0].Text
+		return calls.Stub(row)
 	case record.SchemaTable:
 		if found := definedTable.FindStringSubmatch(row.Values[0].Text); found != nil {
 			return found[1] + found[2] + strings.ReplaceAll(found[3], `"`, "")

@@ -1,8 +1,10 @@
 package mask_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -59,6 +61,8 @@ func TestMasks(t *testing.T) {
 			name: "a number that varies beside one that doesn't", clean: `t: {"cents": 3, "ms": 3}`, again: `t: {"cents": 3, "ms": 4}`,
 			same: []string{`t: {"cents": 3, "ms": 51}`}, differ: []string{`t: {"cents": 6, "ms": 3}`},
 		},
+		{name: "a random sign", clean: "t: 17", again: "t: -4", same: []string{"t: -0.5"}},
+		{name: "a port on the loopback", clean: "t: http://127.0.0.1:40001/a", same: []string{"t: http://127.0.0.1:40002/a"}, differ: []string{"t: http://127.0.0.1:40001/b"}},
 		{name: "random times", clean: "t: 2026-01-02 10:00:00", again: "t: 2021-05-06 07:08:09", same: []string{"t: 2030-01-01 00:00:00"}},
 		{name: "durations", clean: `=> ok (0.0s) {"elapsed_s": 0}`, same: []string{`=> ok (1m2.5s) {"elapsed_s": 62}`}, differ: []string{`=> no (0.0s) {"elapsed_s": 0}`}},
 		{
@@ -123,4 +127,33 @@ func FuzzMoveBack(f *testing.F) {
 
 func TestMoveBack(t *testing.T) {
 	require.Equal(t, "id=2 PO-00000003 6130070", mask.MoveBack("id=613008 PO-00613009 6130070", ranges))
+}
+
+func TestNumbersThatGrow(t *testing.T) {
+	for _, c := range []struct {
+		format          string
+		values          []int
+		blind, unstable []string
+	}{
+		{"t: %d", []int{1, 2, 4, 5}, []string{"t.a"}, []string{"t.a"}},
+		{"t: %d", []int{90, 80, 70, 60}, []string{"t.a"}, []string{"t.a"}},
+		{"=> %d visits", []int{1, 2, 3, 4}, []string{"the result"}, nil},
+		{"t: key-%d", []int{1, 2, 3, 4}, []string{"t.a"}, nil},
+		{"t: %d", []int{1, 2, 1, 2}, nil, nil},
+		{"t: %d", []int{3, 17, 52, 60}, nil, nil},
+		{"t: %d", []int{1_700_000_001, 1_700_000_002, 1_700_000_003, 1_700_000_004}, nil, nil},
+		{`t: {"workerPid": %d}`, []int{801, 802, 803, 804}, nil, nil},
+	} {
+		m := mask.New(nil, nil)
+		var runs []*record.Run
+		for i, value := range c.values {
+			runs = append(runs, run(fmt.Sprintf(c.format, value)))
+			runs[i].Began = time.Unix(int64(i), 0)
+		}
+		m.Learn(runs[0], runs[1])
+		m.Learn(runs[2], runs[3])
+		require.Equal(t, c.blind, m.Blind(), "%+v", c)
+		require.Equal(t, c.unstable, m.Unstable(), "%+v", c)
+		require.Len(t, m.Uncompared(), 1, "%+v", c)
+	}
 }

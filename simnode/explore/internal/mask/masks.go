@@ -33,7 +33,7 @@ type column struct {
 	varies [id]bool // by kind
 	// steady tells of each token that was seen whether two runs have always had it equally often.
 	steady  map[string]bool
-	numbers map[place]bool
+	numbers map[place]*variable
 	// scattered is set if its times differ by hours.
 	scattered bool
 }
@@ -69,35 +69,31 @@ const resultColumn = "the result"
 // Learn compares two runs of one plan, and hides from now on the tokens that differ between them.
 // It learns nothing from a table in which they have written different numbers of rows.
 func (m *Masks) Learn(a, b *record.Run) {
+	m.learnValues(a, b)
+	m.learnChanges(a, b, false)
+}
+
+// LearnResults is Learn for two runs with a fault, whose rows may differ by where it has struck. Of
+// their rows it learns only that the change of a hidden amount varies.
+func (m *Masks) LearnResults(a, b *record.Run) {
+	m.learnValues(&record.Run{Began: a.Began, Copies: a.Copies}, &record.Run{Began: b.Began, Copies: b.Copies})
+	m.learnChanges(a, b, true)
+}
+
+func (m *Masks) learnValues(a, b *record.Run) {
 	first, second := written(a), written(b)
 	for name, values := range first {
 		if others := second[name]; len(others) == len(values) && !slices.Equal(values, others) {
 			c := m.learnColumn(name, values, others)
 			c.scattered = c.scattered || !slices.Equal(hoursOf(values, a.Began), hoursOf(others, b.Began))
+			m.learnNumbers(name, values, others, a.Began, b.Began)
 		} else if c := m.columns[name]; c != nil && len(others) == len(values) {
 			c.learnTokens(m.count(values), m.count(others))
 		}
 	}
 }
 
-// LearnResults is Learn for two runs with a fault, whose rows may differ by where it has struck.
-func (m *Masks) LearnResults(a, b *record.Run) {
-	m.Learn(&record.Run{Began: a.Began, Copies: a.Copies}, &record.Run{Began: b.Began, Copies: b.Copies})
-}
-
-// Blind returns the columns in which a number is hidden. It may be a random amount, which would hide
-// a wrong sum too.
-func (m *Masks) Blind() (names []string) {
-	for name, c := range m.columns {
-		if len(c.numbers) > 0 && !m.isIgnored(fieldOf(name)) {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names)
-	return names
-}
-
-var amount = regexp.MustCompile(`^-?[\d.]{1,8}$`)
+var shortNumber = regexp.MustCompile(`^-?[\d.]{1,8}$`)
 
 // written returns the values that a run has ever written or returned, sorted, by their column. Of
 // amounts it has only the last ones: those in between follow the order of the statements, which may vary.
@@ -106,7 +102,7 @@ func written(run *record.Run) map[string][]string {
 	add := func(rows record.Delta, amounts bool) {
 		for _, row := range rows {
 			for i, v := range row.Values {
-				if name := columnName(row.Table, i); amount.MatchString(v.Text) == amounts {
+				if name := columnName(row.Table, i); shortNumber.MatchString(v.Text) == amounts {
 					values[name] = append(values[name], slices.Repeat([]string{v.Text}, max(row.Count, 0))...)
 				}
 			}
@@ -141,24 +137,36 @@ func fieldOf(name string) field {
 func (m *Masks) learnColumn(name string, a, b []string) *column {
 	c := m.columns[name]
 	if c == nil {
-		c = &column{steady: map[string]bool{}, numbers: map[place]bool{}}
+		c = &column{steady: map[string]bool{}, numbers: map[place]*variable{}}
 		m.columns[name] = c
 	}
 	c.learnTokens(m.count(a), m.count(b))
-	// Now that the words which vary are hidden, the skeletons are the same in each run.
-	first, second := m.numbersOf(name, a), m.numbersOf(name, b)
-	for at, numbers := range first {
-		if !slices.Equal(numbers, second[at]) && len(numbers) == len(second[at]) {
-			c.numbers[at] = true
+	return c
+}
+
+// learnNumbers needs the words that vary to be hidden, so that the skeletons are the same in each run.
+func (m *Masks) learnNumbers(name string, a, b []string, aBegan, bBegan time.Time) {
+	c, first, second := m.columns[name], m.numbersOf(name, a), m.numbersOf(name, b)
+	for _, value := range a {
+		pieces := m.pieces(name, value, false)
+		for i, p := range pieces {
+			if c.numbers[p.at] == nil && len(first[p.at]) == len(second[p.at]) && !slices.Equal(first[p.at], second[p.at]) {
+				c.numbers[p.at] = m.newVariable(name, pieces, i)
+			}
 		}
 	}
-	return c
+	for at, v := range c.numbers {
+		if len(first[at]) > 0 && len(second[at]) > 0 {
+			v.observe(aBegan, first[at])
+			v.observe(bBegan, second[at])
+		}
+	}
 }
 
 func (m *Masks) count(values []string) map[token]int {
 	counts := map[token]int{}
 	for _, v := range values {
-		for _, t := range scan(v, m.Ranges) {
+		for _, t := range scan(withoutPorts(v), m.Ranges) {
 			if t.kind != other && t.kind != id {
 				counts[t]++
 			}
@@ -184,7 +192,7 @@ func (m *Masks) numbersOf(name string, values []string) map[place][]string {
 	numbers := map[place][]string{}
 	for _, v := range values {
 		for _, p := range m.pieces(name, v, false) {
-			if p.kind == number && !p.hidden {
+			if p.kind == number {
 				numbers[p.at] = append(numbers[p.at], p.text)
 			}
 		}
@@ -198,9 +206,11 @@ func (m *Masks) numbersOf(name string, values []string) map[place][]string {
 // piece is a token with what the masks make of it.
 type piece struct {
 	token
-	hidden bool
-	at     place // of a number
-	hours  int   // of a hidden time: see hoursAfter
+	hidden   bool
+	unlinked bool   // see line.unlink
+	at       place  // of a number
+	hours    int    // of a hidden time: see hoursAfter
+	change   string // of a hidden amount: see Masks.changes
 }
 
 // glue is what joins the parts of a random word in base64 and its kin.
@@ -210,7 +220,7 @@ const glue = "-_+/=.$"
 func (m *Masks) pieces(name, value string, anyTime bool) []piece {
 	c := m.columns[name]
 	var pieces []piece
-	for _, t := range scan(value, m.Ranges) {
+	for _, t := range scan(withoutPorts(value), m.Ranges) {
 		p := piece{token: t, hidden: t.kind == id}
 		switch {
 		case name == resultColumn && isElapsed(t, pieces): // it may be 0 in each clean run, and 1 after a pause
@@ -231,7 +241,7 @@ func (m *Masks) pieces(name, value string, anyTime bool) []piece {
 	}
 	placeNumbers(name, pieces)
 	for i := range pieces {
-		pieces[i].hidden = pieces[i].hidden || c != nil && pieces[i].kind == number && c.numbers[pieces[i].at]
+		pieces[i].hidden = pieces[i].hidden || c != nil && pieces[i].kind == number && c.numbers[pieces[i].at] != nil
 	}
 	return pieces
 }

@@ -37,16 +37,30 @@ var (
 	uuidToken    = regexp.MustCompile(`^(?i)[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
 	instantToken = regexp.MustCompile(`^(?:(?:\d{4}[-/]\d\d[-/]\d\d(?:[T ]\d\d:\d\d(?::\d\d)?)?|\d+:\d\d:\d\d)` +
 		`(?:\.\d+)?(?:Z|[+-]\d\d(?::?\d\d)?| [+-]\d{4})?(?: m=[+-][\d.]+)?|(?:\d+(?:\.\d+)?(?:ns|[µu]s|ms|s|m|h))+\b)`)
-	numberToken = regexp.MustCompile(`^\d+(?:\.\d+)?(?:e[+-]\d+)?\b`)
-	wordWithID  = regexp.MustCompile(`^(\D*)(\d+)(\D*)$`)
+	numberToken  = regexp.MustCompile(`^\d+(?:\.\d+)?(?:e[+-]\d+)?\b`)
+	negative     = regexp.MustCompile(`^-\d+(?:\.\d+)?(?:e[+-]\d+)?$`)
+	loopbackPort = regexp.MustCompile(`(127\.0\.0\.1(?::|%3[Aa]))\d+`)
+	wordWithID   = regexp.MustCompile(`^(\D*)(\d+)(\D*)$`)
 )
 
 func digit(c byte) bool { return c >= '0' && c <= '9' }
 
 func alphanumeric(c byte) bool { return digit(c) || c|0x20 >= 'a' && c|0x20 <= 'z' || c >= 0x80 }
 
+// withoutPorts removes the ports from addresses on the loopback. The ports of stubs, services and
+// copies are the same in most runs, so they can't be learned, but differ between parallel jobs.
+func withoutPorts(text string) string {
+	if !strings.Contains(text, "127.0.0.1") {
+		return text
+	}
+	return loopbackPort.ReplaceAllString(text, "$1")
+}
+
 // scan splits a text into tokens.
 func scan(text string, ranges []Range) (tokens []token) {
+	if strings.HasPrefix(text, "-") && negative.MatchString(text) { // the sign of a random number varies too
+		return []token{{kind: number, text: text}}
+	}
 	for text != "" {
 		t := firstToken(text)
 		text = text[len(t.text):]

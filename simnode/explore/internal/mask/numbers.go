@@ -1,0 +1,151 @@
+package mask
+
+import (
+	"math"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+)
+
+// A number that varies is hidden, and would hide a wrong sum too. So an amount is compared by its
+// change since it was first committed, as long as that change is the same in each run.
+
+// variable is what is known about a number that varies.
+type variable struct {
+	quantity quantity
+	// whole is set if the number is the whole value of a column of a table.
+	whole bool
+	// changed is set if a run without a fault has changed it after it was first committed.
+	changed bool
+	// erratic is set if its change has differed between two runs of one plan.
+	erratic bool
+	// unstable is set if that matters: without a fault, or for what is known to be an amount.
+	unstable bool
+	// samples has its greatest value in each of the first runs, by time.
+	samples []sample
+}
+
+type sample struct {
+	began time.Time
+	value float64
+}
+
+const (
+	// largeNumber is beyond most amounts, and below epoch times, snowflake ids and nearly all hashes.
+	largeNumber = 1e8
+	// trendSamples is the number of clean runs that every exploration begins with.
+	trendSamples = 4
+)
+
+// newVariable classifies the number that is piece i of a value of a column.
+func (m *Masks) newVariable(name string, pieces []piece, i int) *variable {
+	v := &variable{whole: len(pieces) == 1 && name != resultColumn && fieldOf(name).table != record.CallTable}
+	switch {
+	case m.Unmoved[name]:
+		v.quantity = incidental
+	case v.whole:
+		v.quantity = quantityOf(fieldOf(name).column)
+	default:
+		v.quantity = quantityOf(nameBefore(pieces[:i]))
+	}
+	return v
+}
+
+// observe notes the values that the number has had in a run.
+func (v *variable) observe(began time.Time, numbers []string) {
+	greatest := math.Inf(-1)
+	for _, text := range numbers {
+		value, _ := strconv.ParseFloat(text, 64) // out of range gives an infinity, which is large
+		greatest = max(greatest, value)
+		if math.Abs(value) >= largeNumber && v.quantity != amount {
+			v.quantity = incidental
+		}
+	}
+	i, seen := slices.BinarySearchFunc(v.samples, began, func(s sample, t time.Time) int { return s.began.Compare(t) })
+	if !seen && len(v.samples) < trendSamples {
+		v.samples = slices.Insert(v.samples, i, sample{began, greatest})
+	}
+}
+
+// mayBeAmount is true also of a column whose name says nothing. Text is full of other numbers, so
+// there the name must say it.
+func (v *variable) mayBeAmount() bool {
+	return v.quantity == amount || v.whole && (v.quantity == unknownQuantity || v.quantity == ordinal)
+}
+
+func (v *variable) comparesChange() bool { return v.mayBeAmount() && !v.erratic }
+
+// drifts reports whether the number moves on from run to run by a fixed step, as a counter in the
+// program's memory does. Other runs may lie between two samples, so only two steps must be equal.
+func (v *variable) drifts() bool {
+	if len(v.samples) < trendSamples || v.quantity == incidental {
+		return false
+	}
+	var steps []float64
+	for i, s := range v.samples[1:] {
+		steps = append(steps, s.value-v.samples[i].value)
+	}
+	slices.Sort(steps)
+	return steps[0]*steps[len(steps)-1] > 0 && len(slices.Compact(steps)) < trendSamples-1
+}
+
+// Unstable returns the columns, sorted, with an amount that can be compared neither by its value nor
+// by its change. A search that finds nothing says nothing about them.
+func (m *Masks) Unstable() []string {
+	return m.columnsWith(func(v *variable) bool {
+		counts := v.whole && v.quantity != ordinal && v.drifts()
+		return v.mayBeAmount() && (v.unstable || counts)
+	})
+}
+
+// Blind returns the columns of Unstable, and those with another number that grows from run to run,
+// sorted. State that a program keeps between runs would explain them. The results count as a column.
+func (m *Masks) Blind() []string {
+	return m.columnsWith(func(v *variable) bool { return v.mayBeAmount() && v.unstable || v.drifts() })
+}
+
+// Uncompared returns the columns, sorted, with a hidden number that no comparison of changes covers.
+func (m *Masks) Uncompared() []string {
+	return m.columnsWith(func(v *variable) bool { return !v.changed || !v.comparesChange() })
+}
+
+func (m *Masks) columnsWith(holds func(*variable) bool) (names []string) {
+	for name, c := range m.columns {
+		for _, v := range c.numbers {
+			if holds(v) && !m.isIgnored(fieldOf(name)) {
+				names = append(names, name)
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// learnChanges compares what two runs of one plan have done to the amounts that vary.
+func (m *Masks) learnChanges(a, b *record.Run, faulted bool) {
+	first, second := m.changesByPlace(a), m.changesByPlace(b)
+	for _, c := range m.columns {
+		for at, v := range c.numbers {
+			v.changed = v.changed || !faulted && len(first[at]) > 0
+			if !slices.Equal(first[at], second[at]) {
+				// A retry may replace a random number that is otherwise written once.
+				v.erratic, v.unstable = true, v.unstable || !faulted || v.changed || v.quantity == amount
+			}
+		}
+	}
+}
+
+func (m *Masks) changesByPlace(run *record.Run) map[place][]string {
+	byPlace := map[place][]string{}
+	for _, changes := range m.changes(run.Commits) {
+		for at, change := range changes {
+			byPlace[at] = append(byPlace[at], change)
+		}
+	}
+	for _, list := range byPlace {
+		slices.Sort(list)
+	}
+	return byPlace
+}
