@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/simnode/explore/report"
 	"github.com/anywriter/anywriter/simnode/simtest"
 )
 
@@ -39,7 +40,6 @@ func TestCorrectPrograms(t *testing.T) {
 		{name: "a savepoint", run: retryAtSavepoint},
 		{name: "a batch and COPY", run: batchAndCopy},
 		{name: "commits in steps", run: commitInSteps},
-		{name: "several connections at once", run: fanOut},
 		{name: "polls for the other copy's row", run: pollForRow, copies: 2, long: true},
 		{name: "a mutex of the process", run: underMutex(new(sync.Mutex)), copies: 2, runs: 25, long: true},
 		{name: "a version column", run: compareAndSwap, copies: 2},
@@ -54,6 +54,15 @@ func TestCorrectPrograms(t *testing.T) {
 			findsNothing(t, within(p.runs), copies(p.copies, p.run)...)
 		})
 	}
+}
+
+// The orders of the goroutines aren't tried, so the search may end as complete or as incomplete.
+func TestSeveralConnectionsAtOnce(t *testing.T) {
+	t.Parallel()
+	r := within(0).Report(t, fanOut)
+	require.Nil(t, r.Finding, "a false alarm:\n%s", r)
+	require.Contains(t, []report.End{report.Complete, report.Incomplete}, r.End)
+	require.Positive(t, r.Faults)
 }
 
 // From outside these programs look like bugs, so the user must name what may differ.

@@ -1,20 +1,111 @@
 package oracle
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/calls"
+	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 )
 
 // withoutCompensations returns the rows of a run without the calls that need no counterpart in a
-// reference.
-func withoutCompensations(_, _ *record.Run, rows record.Delta) record.Delta { return rows }
-
-// withoutCompensations returns the rows of a run without the calls that need no counterpart in a
-// reference.
+// reference. A program may answer a failure with calls that a run without one never makes. Such a
+// call that looks like a refund also takes back one earlier call; any other, such as an alert, doesn't.
 func (o *Oracle) withoutCompensations(run, ref *record.Run, rows record.Delta) record.Delta {
-	return withoutCompensations(run, ref, rows)
+	made := callsOf(run)
+	if len(made) == 0 || !hasFailure(run) {
+		return rows
+	}
+	purposes := make([]purpose, len(made))
+	surplus := map[string]int{} // of work, by endpoint
+	for i, c := range made {
+		if purposes[i] = o.purposeOf(c, ref); purposes[i] == work {
+			surplus[c.endpoint]++
+		}
+	}
+	for _, c := range callsOf(ref) {
+		surplus[c.endpoint]--
+	}
+	rows = maps.Clone(rows)
+	var worked, refunded [record.MaxCopies + 1]int
+	var open []call // work that no refund has taken back
+	for i, c := range made {
+		switch purposes[i] {
+		case work:
+			open = append(open, c)
+			worked[c.Copy]++
+		case notice:
+			rows.Merge(c.Rows, -1)
+		case refund:
+			// One refund may be a precaution. Beyond that, more refunds than calls pay back twice.
+			if refunded[c.Copy]++; refunded[c.Copy] > max(worked[c.Copy], 1) {
+				continue
+			}
+			rows.Merge(c.Rows, -1)
+			if j := o.takenBack(c, open, surplus); j >= 0 {
+				rows.Merge(open[j].Rows, -1)
+				surplus[open[j].endpoint]--
+				open = slices.Delete(open, j, j+1)
+			}
+		}
+	}
+	return rows
+}
+
+// hasFailure reports whether a program has seen an error or has returned one.
+func hasFailure(run *record.Run) bool {
+	return run.Failed() || slices.ContainsFunc(run.Statements, func(st record.Statement) bool {
+		return st.Code != "" || st.Fault != record.NoFault && st.Fault != record.Lag
+	})
+}
+
+// purpose is why a program has made a call in a run with a failure.
+type purpose uint8
+
+const (
+	// work is what the program also does without a failure.
+	work purpose = iota + 1
+	notice
+	refund
+)
+
+// purposeOf compares a call with those of the copies that succeed in a reference, and with those of
+// its own copy in the clean run.
+func (o *Oracle) purposeOf(c call, ref *record.Run) purpose {
+	clean := o.Reference(record.Clean(len(ref.Copies)))
+	usual := slices.DeleteFunc(slices.Concat(callsOf(ref), callsOf(clean)), func(u call) bool {
+		return u.endpoint != c.endpoint || calls.Undoes(u.row) != calls.Undoes(c.row) ||
+			u.status() != record.Succeeded || u.run != ref && u.Copy != c.Copy
+	})
+	same := func(u call) bool { return o.Masks.Compare(c.outcome(), u.outcome()).Size() == 0 }
+	switch {
+	case len(usual) == 0 && calls.Undoes(c.row):
+		return refund
+	case len(usual) == 0:
+		return notice
+	case c.status() == record.Failed && !o.AllOrNothing && !slices.ContainsFunc(usual, same): // such as a mail that says "failed"
+		return notice
+	default:
+		return work
+	}
+}
+
+// takenBack returns the index of the call that a refund takes back, or -1. That is its copy's latest
+// call to an endpoint with a surplus. Without AllOrNothing any other call may stay, as it would after
+// an honest error.
+func (o *Oracle) takenBack(refund call, open []call, surplus map[string]int) int {
+	latest := -1
+	for i, c := range slices.Backward(open) {
+		switch {
+		case c.Copy != refund.Copy:
+		case surplus[c.endpoint] > 0:
+			return i
+		case o.AllOrNothing && c.status() == record.Failed:
+			latest = max(latest, i)
+		}
+	}
+	return latest
 }
 
 // repeatsCall reports whether a run has called an endpoint of a stub more often than its reference.
@@ -28,9 +119,15 @@ func repeatsCall(run *record.Run, v Verdict) bool {
 // call is a call of a stub in a run.
 type call struct {
 	record.Commit
+	run      *record.Run
 	row      record.Row
 	endpoint string
 }
+
+// status is how the copy that has made the call has ended.
+func (c call) status() record.Status { return c.run.Copies[c.Copy-1].Status }
+
+func (c call) outcome() mask.Outcome { return mask.Outcome{Began: c.run.Began, Rows: c.Rows} }
 
 func callsOf(run *record.Run) (list []call) {
 	if run == nil {
@@ -39,7 +136,7 @@ func callsOf(run *record.Run) (list []call) {
 	for _, commit := range run.Commits {
 		for _, row := range commit.Rows {
 			if row.Table.Name == record.CallTable && row.Count > 0 {
-				list = append(list, call{commit, row, calls.Endpoint(row)})
+				list = append(list, call{commit, run, row, calls.Endpoint(row)})
 			}
 			break // a call is a commit of its own
 		}
@@ -54,3 +151,6 @@ func countByEndpoint(list []call) map[string]int {
 	}
 	return counts
 }
+
+// withoutCompensations keeps all calls. Oracle.withoutCompensations replaces it.
+func withoutCompensations(_, _ *record.Run, rows record.Delta) record.Delta { return rows }
