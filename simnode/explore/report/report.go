@@ -141,6 +141,9 @@ type Copy struct {
 	Error  string `json:"error,omitempty"`
 	// Expected is the result in the reference, if that differs.
 	Expected *string `json:"expected,omitempty"`
+	// Differences shows where a long Result differs from Expected: a line for each field if both are
+	// JSON, such as `user.plan is "free" instead of "pro"`, and otherwise the first differing line.
+	Differences []string `json:"differences,omitempty"`
 	// Retried is set if the copy is a request that failed and was sent again.
 	Retried bool `json:"retried,omitempty"`
 }
@@ -153,6 +156,6 @@ type Row struct {
 	// Text has all of the row's values, such as "id=1 name=Ann balance=40".
 	Text string `json:"text"`
 	// Brief has the key and the columns that differ, such as "id=1 balance=40". For a row that has no
-	// counterpart in the other run, it has the first few columns.
+	// counterpart in the other run, it has the first few columns. It is "" if Text is as short.
 	Brief string `json:"brief,omitempty"`
 }

@@ -87,8 +87,16 @@ func (f *Finding) writeSteps(b *strings.Builder, limit int) {
 		}
 		b.WriteString(strings.TrimRight(heads, " ") + "\n")
 	}
-	cell := func(number int, text string) {
-		for i, line := range wrap(text, width-2) {
+	// cell writes its parts on one line if they fit. Otherwise each part begins a line.
+	cell := func(number int, parts ...string) {
+		lines := wrap(strings.TrimSpace(strings.Join(parts, " ")), width-2)
+		if len(lines) > 1 {
+			lines = nil
+			for _, part := range parts {
+				lines = append(lines, wrap(part, width-2)...)
+			}
+		}
+		for i, line := range lines {
 			b.WriteString(strings.Repeat(" ", 2+max(0, number-1)*(width+2)+2*min(i, 1)) + line + "\n")
 		}
 	}
@@ -105,7 +113,7 @@ func (f *Finding) writeSteps(b *strings.Builder, limit int) {
 			b.WriteString("  -- the clock jumps forward, and the worker is restarted\n")
 		}
 		skipped, round = 0, step.Round
-		cell(step.Copy, step.text())
+		cell(step.Copy, step.request(), step.response())
 		if step.Fault != "" {
 			cell(step.Copy, "!! "+step.Fault)
 		}
@@ -136,7 +144,7 @@ func (f *Finding) shown(limit int) map[int]bool {
 	return shown
 }
 
-func (s Step) text() string {
+func (s Step) request() string {
 	if s.Call != "" {
 		return ">> " + shorten(s.Call)
 	}
@@ -144,8 +152,12 @@ func (s Step) text() string {
 	if len(s.Args) > 0 {
 		text += " [" + shorten(strings.Join(s.Args, ", ")) + "]"
 	}
+	return text
+}
+
+func (s Step) response() (text string) {
 	if s.Outcome != "" {
-		text += " -> " + shorten(s.Outcome)
+		text = "-> " + shorten(s.Outcome)
 	}
 	if len(s.Returned) > 0 {
 		text += ": " + shorten(strings.Join(s.Returned, "; "))
@@ -153,7 +165,7 @@ func (s Step) text() string {
 	if s.Location != "" {
 		text += " (" + s.Location + ")"
 	}
-	return text
+	return strings.TrimSpace(text)
 }
 
 // text leaves out the copy's error if it is the finding's output, which has its own paragraph.
@@ -161,6 +173,9 @@ func (c Copy) text(output string) string {
 	text := c.Status
 	if c.Retried {
 		text += " on the second attempt"
+	}
+	if len(c.Differences) > 0 {
+		return text + ", but in the result " + shorten(strings.Join(c.Differences, "; "))
 	}
 	if result := strings.TrimSpace(c.Result); result != "" || c.Expected != nil {
 		text += ": " + shorten(strconv.Quote(result))

@@ -134,7 +134,7 @@ func (a anomaly) writtenTwice() advice {
 func (a anomaly) calledTwice() advice {
 	const noRollback = " A rollback doesn't undo a call to another service."
 	switch {
-	case a.run.Switches() > 0:
+	case len(a.run.Struck()) == 0:
 		return advice{
 			"Each copy made its check before the other had committed, so both made the call.",
 			fixIdempotencyKey + " Or lock the row with SELECT ... FOR UPDATE before the check.",

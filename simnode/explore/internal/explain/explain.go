@@ -31,11 +31,14 @@ func Finding(run *record.Run, v oracle.Verdict, ranges []mask.Range) *report.Fin
 	}
 	p := printer{ranges, secretsOf(run, v.Reference)}
 	advice := a.advice()
+	if run.Plan.Together {
+		advice.cause += " All requests were in flight before the first statement ran."
+	}
 	if run.Broken != "" && v.Kind != report.Invariant {
 		advice.cause += " The invariant fails too: " + firstLine(run.Broken)
 	}
 	return &report.Finding{
-		Kind: v.Kind, Title: p.text(a.title()), Text: p.text(advice.cause), Mend: advice.fix, Hint: p.text(v.Hint),
+		Kind: v.Kind, Title: p.text(a.title(p)), Text: p.text(advice.cause), Mend: advice.fix, Hint: p.text(v.Hint),
 		Faults: len(run.Struck()), Switches: run.Switches(), Token: run.Again().Token(),
 		Steps: a.steps(p), Copies: a.copies(p), Output: p.text(a.output()),
 		Reference: a.reference(), Rows: rowsOf(a.changes, p), Columns: columnsOf(a.changes), Ignore: a.ignore(),
@@ -74,7 +77,7 @@ func (a anomaly) copies(p printer) (copies []report.Copy) {
 		}
 		if slices.Contains(a.Difference.Results, i+1) && a.Reference.Copies[i].Status == record.Succeeded {
 			expected := p.text(a.Reference.Copies[i].Result)
-			out.Expected = &expected
+			out.Expected, out.Differences = &expected, resultDifferences(out.Result, expected)
 		}
 		copies = append(copies, out)
 	}

@@ -27,11 +27,14 @@ const (
 func rowsOf(changes []oracle.Change, p printer) (rows []report.Row) {
 	for _, c := range changes[:min(len(changes), maxChanges)] {
 		for _, row := range []*record.Row{c.New, c.Old} {
-			if row != nil {
-				rows = append(rows, report.Row{
-					Table: row.Table.Name, Extra: row == c.New, Text: p.text(rowText(*row)), Brief: briefText(c, row, p),
-				})
+			if row == nil {
+				continue
 			}
+			out := report.Row{Table: row.Table.Name, Extra: row == c.New, Text: p.text(rowText(*row))}
+			if brief := briefText(c, row, p); brief != out.Text {
+				out.Brief = brief
+			}
+			rows = append(rows, out)
 		}
 	}
 	slices.SortStableFunc(rows, func(a, b report.Row) int { return strings.Compare(a.Table, b.Table) })

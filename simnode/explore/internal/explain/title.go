@@ -13,7 +13,7 @@ import (
 )
 
 // title has the form "name after faults: detail".
-func (a anomaly) title() string {
+func (a anomaly) title(p printer) string {
 	name, detail := string(a.Kind), summarize(a.changes, a.Difference.Links, a.run, a.Reference)
 	switch a.Kind {
 	case report.Hang:
@@ -47,7 +47,7 @@ func (a anomaly) title() string {
 		detail = "a copy succeeds that fails when the copies run one at a time"
 	}
 	if detail == "" && len(a.Difference.Results) > 0 {
-		detail = a.resultDifference(a.Difference.Results[0])
+		detail = a.summarizeResult(a.Difference.Results[0], p)
 	}
 	if a.Kind != report.StaleRead {
 		name += a.afterFaults()
@@ -95,17 +95,6 @@ func (a anomaly) afterFaults() string {
 		faults[1] = "another"
 	}
 	return " after " + strings.Join(faults, " and ")
-}
-
-func (a anomaly) resultDifference(number int) string {
-	if a.Difference.Links {
-		return "the result has the ID of the wrong row, or of a row that was rolled back"
-	}
-	got, want := strings.TrimSpace(a.run.Copies[number-1].Result), strings.TrimSpace(a.Reference.Copies[number-1].Result)
-	if len(got)+len(want) > 80 || got == want {
-		return "the result differs"
-	}
-	return fmt.Sprintf("the result is %q instead of %q", got, want)
 }
 
 // subject names what is under test, as far as the run shows it.

@@ -19,7 +19,7 @@ func anomaly(run *record.Run, v Verdict) report.Kind {
 		return report.WrittenTwice
 	}
 	changes, got, want := Changes(v.Difference), historyOf(run), historyOf(v.Reference)
-	if run.Switches() > 0 {
+	if run.Switches() > 0 || run.Plan.Together && len(run.Struck()) == 0 {
 		return race{run, changes, got, want}.kind()
 	}
 	repeated, missing := compareEffects(changes, got, want)
