@@ -28,7 +28,7 @@ var shop = simtest.Files(os.DirFS("testdata"), "shop.sql")
 // bug is a program in two forms, and what the explorer must find in the wrong one.
 type bug struct {
 	name string
-	run  func(ctx context.Context, c *simtest.Copy, mended bool) (any, error)
+	run  func(ctx context.Context, c *simtest.Copy, fixed bool) (any, error)
 	kind report.Kind
 	// faults and switches are the fewest that show the bug.
 	faults, switches int
@@ -42,8 +42,8 @@ type bug struct {
 	long    bool
 }
 
-func (b bug) form(mended bool) []simtest.Func {
-	return copies(b.copies, func(ctx context.Context, c *simtest.Copy) (any, error) { return b.run(ctx, c, mended) })
+func (b bug) form(fixed bool) []simtest.Func {
+	return copies(b.copies, func(ctx context.Context, c *simtest.Copy) (any, error) { return b.run(ctx, c, fixed) })
 }
 
 func (b bug) check(t *testing.T) {
@@ -58,7 +58,7 @@ func (b bug) check(t *testing.T) {
 		found := finds(t, with, b.kind, b.form(false)...)
 		require.Equal(t, [2]int{b.faults, b.switches}, [2]int{found.Faults, found.Switches}, "faults and switches")
 	})
-	t.Run("mended", func(t *testing.T) {
+	t.Run("fixed", func(t *testing.T) {
 		longtest.Skip(t) // a search that finds nothing has to run to its end
 		findsNothing(t, b.with, b.form(true)...)
 	})

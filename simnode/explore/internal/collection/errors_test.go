@@ -49,16 +49,16 @@ func TestStaleReads(t *testing.T) {
 	})
 }
 
-func swallowWrite(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
-	if _, err := c.SQL().ExecContext(ctx, "insert into charges (cents) values (500)"); err != nil && mended {
+func swallowWrite(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
+	if _, err := c.SQL().ExecContext(ctx, "insert into charges (cents) values (500)"); err != nil && fixed {
 		return nil, err
 	}
 	return "charged", nil
 }
 
-func swallowBegin(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
+func swallowBegin(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
 	tx, err := c.Pool().Begin(ctx)
-	if err != nil && mended {
+	if err != nil && fixed {
 		return nil, err
 	} else if err != nil {
 		return nil, nil
@@ -70,7 +70,7 @@ func swallowBegin(ctx context.Context, c *simtest.Copy, mended bool) (any, error
 	return nil, tx.Commit(ctx)
 }
 
-func deferCommit(ctx context.Context, c *simtest.Copy, mended bool) (_ any, err error) {
+func deferCommit(ctx context.Context, c *simtest.Copy, fixed bool) (_ any, err error) {
 	tx, err := stdlibDB(ctx, c).BeginTx(ctx, nil)
 	if err != nil {
 		return nil, err
@@ -78,7 +78,7 @@ func deferCommit(ctx context.Context, c *simtest.Copy, mended bool) (_ any, err 
 	defer func() {
 		if err != nil {
 			_ = tx.Rollback()
-		} else if failure := tx.Commit(); mended {
+		} else if failure := tx.Commit(); fixed {
 			err = failure
 		}
 	}()
@@ -86,13 +86,13 @@ func deferCommit(ctx context.Context, c *simtest.Copy, mended bool) (_ any, err 
 	return nil, err
 }
 
-func listSome(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
+func listSome(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
 	rows, err := stdlibDB(ctx, c).QueryContext(ctx, balances)
 	if err != nil {
 		return nil, err
 	}
 	all, err := scanInts(rows)
-	if err == nil && mended {
+	if err == nil && fixed {
 		err = rows.Err()
 	}
 	return all, err
@@ -111,7 +111,7 @@ func scanInts(rows *sql.Rows) (all []int, err error) {
 	return all, nil
 }
 
-func sumSome(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
+func sumSome(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
 	rows, err := c.Pool().Query(ctx, balances)
 	if err != nil {
 		return nil, err
@@ -125,25 +125,25 @@ func sumSome(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
 		}
 		sum += balance
 	}
-	if err := rows.Err(); err != nil && mended {
+	if err := rows.Err(); err != nil && fixed {
 		return nil, err
 	}
 	return nil, exec(ctx, c.Pool(), "insert into charges (cents) values ($1)", sum)
 }
 
-func errorAsZero(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
+func errorAsZero(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
 	var balance int
 	err := stdlibDB(ctx, c).QueryRowContext(ctx, getBalance).Scan(&balance)
-	if mended && err != nil && !errors.Is(err, sql.ErrNoRows) {
+	if fixed && err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return nil, err
 	}
 	return balance, nil
 }
 
 // resetSince writes a time into a column in which other times vary from run to run.
-func resetSince(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
+func resetSince(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
 	since := time.Now()
-	if err := c.Pool().QueryRow(ctx, "select since from customers where id = 1").Scan(&since); err != nil && mended {
+	if err := c.Pool().QueryRow(ctx, "select since from customers where id = 1").Scan(&since); err != nil && fixed {
 		return nil, err
 	}
 	return nil, retryTx(ctx, c, func(tx pgx.Tx) error {
@@ -154,8 +154,8 @@ func resetSince(ctx context.Context, c *simtest.Copy, mended bool) (any, error) 
 	})
 }
 
-func refund(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
-	if mended {
+func refund(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
+	if fixed {
 		return transferInSteps(ctx, c, true)
 	}
 	if err := exec(ctx, c.Pool(), debit); err != nil {
@@ -167,16 +167,16 @@ func refund(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
 	return nil, nil
 }
 
-func useNilRows(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
+func useNilRows(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
 	rows, err := stdlibDB(ctx, c).QueryContext(ctx, balances)
-	if err != nil && mended {
+	if err != nil && fixed {
 		return nil, err
 	}
 	all, failure := scanInts(rows)
 	return all, errors.Join(err, failure, rows.Err())
 }
 
-func forgetCommit(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
+func forgetCommit(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
 	tx, err := c.SQL().BeginTx(ctx, nil)
 	if err != nil {
 		return nil, err
@@ -184,18 +184,18 @@ func forgetCommit(ctx context.Context, c *simtest.Copy, mended bool) (any, error
 	if _, err := tx.ExecContext(ctx, debit); err != nil {
 		return nil, errors.Join(err, tx.Rollback())
 	}
-	if mended {
+	if fixed {
 		return nil, tx.Commit()
 	}
 	return nil, nil
 }
 
-func forgetRollback(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
+func forgetRollback(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
 	tx, err := c.Pool().Begin(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if mended {
+	if fixed {
 		defer tx.Rollback(ctx)
 	}
 	if err := execAll(ctx, tx, debit, credit); err != nil {
@@ -204,10 +204,10 @@ func forgetRollback(ctx context.Context, c *simtest.Copy, mended bool) (any, err
 	return nil, tx.Commit(ctx)
 }
 
-func writeBesideTx(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
+func writeBesideTx(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
 	return nil, retryTx(ctx, c, func(tx pgx.Tx) error {
 		var on execer = c.Pool()
-		if mended {
+		if fixed {
 			on = tx
 		}
 		if err := exec(ctx, tx, debit); err != nil {
@@ -218,7 +218,7 @@ func writeBesideTx(ctx context.Context, c *simtest.Copy, mended bool) (any, erro
 }
 
 // logBesideTx reads what it needs for its error while the transaction has the only connection.
-func logBesideTx(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
+func logBesideTx(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
 	db := stdlibDB(ctx, c)
 	db.SetMaxOpenConns(1)
 	return nil, inTx(ctx, db, func(tx *sql.Tx) error {
@@ -226,7 +226,7 @@ func logBesideTx(ctx context.Context, c *simtest.Copy, mended bool) (any, error)
 		if err == nil {
 			return nil
 		}
-		if mended {
+		if fixed {
 			_ = tx.Rollback()
 		}
 		var balance int
@@ -235,17 +235,17 @@ func logBesideTx(ctx context.Context, c *simtest.Copy, mended bool) (any, error)
 	})
 }
 
-func transferInSteps(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
-	if mended {
+func transferInSteps(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
+	if fixed {
 		return nil, retryTx(ctx, c, func(tx pgx.Tx) error { return execAll(ctx, tx, debit, credit) })
 	}
 	return nil, execAll(ctx, c.Pool(), debit, credit)
 }
 
-func creditMissing(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
+func creditMissing(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
 	return nil, retryTx(ctx, c, func(tx pgx.Tx) error {
 		tag, err := tx.Exec(ctx, "update accounts set balance = balance + 10 where id = 9")
-		if err != nil || mended && tag.RowsAffected() == 0 {
+		if err != nil || fixed && tag.RowsAffected() == 0 {
 			return err
 		}
 		return exec(ctx, tx, debit)
@@ -260,13 +260,13 @@ func moneyIsKept(ctx context.Context, c *simtest.Copy) error {
 	return fmt.Errorf("the accounts hold %d, not 300", sum)
 }
 
-func copyStale(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
+func copyStale(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
 	return nil, onConn(ctx, c, func(writer *pgx.Conn) error {
 		var balance int
 		if err := writer.QueryRow(ctx, debit+" returning balance").Scan(&balance); err != nil {
 			return err
 		}
-		if !mended {
+		if !fixed {
 			if err := c.Pool().QueryRow(ctx, getBalance).Scan(&balance); err != nil {
 				return err
 			}
@@ -275,10 +275,10 @@ func copyStale(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
 	})
 }
 
-func returnStale(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
+func returnStale(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
 	var balance int
 	err := c.Pool().QueryRow(ctx, debit+" returning balance").Scan(&balance)
-	if err == nil && !mended {
+	if err == nil && !fixed {
 		err = c.Pool().QueryRow(ctx, getBalance).Scan(&balance)
 	}
 	return balance, err

@@ -32,9 +32,9 @@ func TestRaces(t *testing.T) {
 	})
 }
 
-// suffix returns text in the mended form of a program, and nothing in the other.
-func suffix(mended bool, text string) string {
-	if mended {
+// suffix returns text in the fixed form of a program, and nothing in the other.
+func suffix(fixed bool, text string) string {
+	if fixed {
 		return " " + text
 	}
 	return ""
@@ -49,10 +49,10 @@ func deposit(ctx context.Context, tx pgx.Tx, query string) error {
 	return exec(ctx, tx, setBalance, balance+10)
 }
 
-func readThenWrite(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
+func readThenWrite(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
 	return nil, inTx(ctx, stdlibDB(ctx, c), func(tx *sql.Tx) error {
 		var balance int
-		if err := tx.QueryRowContext(ctx, getBalance+suffix(mended, "for update")).Scan(&balance); err != nil {
+		if err := tx.QueryRowContext(ctx, getBalance+suffix(fixed, "for update")).Scan(&balance); err != nil {
 			return err
 		}
 		_, err := tx.ExecContext(ctx, setBalance, balance+10*c.Number)
@@ -68,16 +68,16 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-func startLate(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
+func startLate(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
 	pause(ctx, time.Duration(c.Number-1)*80*time.Millisecond)
-	return readThenWrite(ctx, c, mended)
+	return readThenWrite(ctx, c, fixed)
 }
 
 // retryWithOldValue is right in every order, and after every fault of one copy alone.
-func retryWithOldValue(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
+func retryWithOldValue(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
 	var balance *int
 	return nil, retryTx(ctx, c, func(tx pgx.Tx) error {
-		if balance == nil || mended {
+		if balance == nil || fixed {
 			if err := tx.QueryRow(ctx, getBalance+" for update").Scan(&balance); err != nil {
 				return err
 			}
@@ -96,13 +96,13 @@ func pollForLock(ctx context.Context, conn *pgx.Conn) error {
 	}
 }
 
-func unlockEarly(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
+func unlockEarly(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
 	return nil, onConn(ctx, c, func(conn *pgx.Conn) error {
 		if err := pollForLock(ctx, conn); err != nil {
 			return err
 		}
 		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-			if err := deposit(ctx, tx, getBalance); err != nil || mended {
+			if err := deposit(ctx, tx, getBalance); err != nil || fixed {
 				return err // the lock ends with the connection
 			}
 			return exec(ctx, tx, "select pg_advisory_unlock(7)")
@@ -127,18 +127,18 @@ func insertIfFewer(ctx context.Context, c *simtest.Copy, locked bool, limit int,
 	return n < limit, err
 }
 
-func checkThenInsert(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
-	return insertIfFewer(ctx, c, mended, 1, "select count(*) from customers where email = 'bob@example.com'",
+func checkThenInsert(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
+	return insertIfFewer(ctx, c, fixed, 1, "select count(*) from customers where email = 'bob@example.com'",
 		"insert into customers (email, since) values ('bob@example.com', now())")
 }
 
-func takeSeat(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
-	return insertIfFewer(ctx, c, mended, 2, "select count(*) from lines", "insert into lines values ($1, 'seat')", c.Number)
+func takeSeat(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
+	return insertIfFewer(ctx, c, fixed, 2, "select count(*) from lines", "insert into lines values ($1, 'seat')", c.Number)
 }
 
-func goOffCall(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
+func goOffCall(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
 	options := &driver.TxOptions{TxOptions: sql.TxOptions{Isolation: sql.LevelRepeatableRead}}
-	if mended {
+	if fixed {
 		options.Isolation = sql.LevelSerializable
 	}
 	return nil, driver.RunTx(ctx, c.SQL(), options, func(ctx context.Context, tx *sql.Tx) error {
@@ -151,10 +151,10 @@ func goOffCall(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
 	})
 }
 
-func takeJob(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
+func takeJob(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
 	var job int
 	err := pgx.BeginFunc(ctx, c.Pool(), func(tx pgx.Tx) error {
-		err := tx.QueryRow(ctx, "select id from jobs where worker is null order by id limit 1"+suffix(mended, "for update")).Scan(&job)
+		err := tx.QueryRow(ctx, "select id from jobs where worker is null order by id limit 1"+suffix(fixed, "for update")).Scan(&job)
 		if err != nil {
 			return err
 		}
@@ -163,12 +163,12 @@ func takeJob(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
 	return job, err
 }
 
-func sumDuringTransfer(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
+func sumDuringTransfer(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
 	if c.Number == 2 {
 		return transferInSteps(ctx, c, true)
 	}
 	options := pgx.TxOptions{AccessMode: pgx.ReadOnly}
-	if mended {
+	if fixed {
 		options.IsoLevel = pgx.RepeatableRead
 	}
 	var first, second int
@@ -180,18 +180,18 @@ func sumDuringTransfer(ctx context.Context, c *simtest.Copy, mended bool) (any, 
 	return first + second, err
 }
 
-func transferCrosswise(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
+func transferCrosswise(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
 	return nil, pgx.BeginFunc(ctx, c.Pool(), func(tx pgx.Tx) error {
-		if c.Number == 1 || mended {
+		if c.Number == 1 || fixed {
 			return execAll(ctx, tx, debit, credit)
 		}
 		return execAll(ctx, tx, credit, debit)
 	})
 }
 
-func nextNumber(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
+func nextNumber(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
 	var number int
-	err := retry(func(err error) bool { return mended && hasCode(err, "23505") }, func() error {
+	err := retry(func(err error) bool { return fixed && hasCode(err, "23505") }, func() error {
 		if err := c.Pool().QueryRow(ctx, "select coalesce(max(number), 0) + 1 from orders").Scan(&number); err != nil {
 			return err
 		}

@@ -31,9 +31,9 @@ func TestRetries(t *testing.T) {
 	})
 }
 
-func chargeAgain(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
+func chargeAgain(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
 	db, insert := stdlibDB(ctx, c), "insert into charges (cents) values (500)"
-	if mended {
+	if fixed {
 		insert = "insert into charges (key, cents) values ('request 7', 500) on conflict (key) do nothing"
 	}
 	return nil, retry(anyError, func() error {
@@ -44,18 +44,18 @@ func chargeAgain(ctx context.Context, c *simtest.Copy, mended bool) (any, error)
 	})
 }
 
-func debitAgain(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
+func debitAgain(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
 	again := anyError
-	if mended {
+	if fixed {
 		again = conflict
 	}
 	return nil, retry(again, func() error { return exec(ctx, c.Pool(), debit) })
 }
 
 // logAgain sends a text that no other run sends.
-func logAgain(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
+func logAgain(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
 	again := anyError
-	if mended {
+	if fixed {
 		again = driver.IsRetryable
 	}
 	return nil, retry(again, func() error {
@@ -64,10 +64,10 @@ func logAgain(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
 	})
 }
 
-func appendAcrossRetry(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
+func appendAcrossRetry(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
 	var all []int
 	err := driver.RunTx(ctx, c.SQL(), nil, func(ctx context.Context, tx *sql.Tx) error {
-		if mended {
+		if fixed {
 			all = nil
 		}
 		var balance int
@@ -82,10 +82,10 @@ func appendAcrossRetry(ctx context.Context, c *simtest.Copy, mended bool) (any, 
 }
 
 // sumAcrossRetry writes its wrong sum into a text that differs in every run.
-func sumAcrossRetry(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
+func sumAcrossRetry(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
 	receipt, sum := newUUID(), 0
 	return nil, retryTx(ctx, c, func(tx pgx.Tx) error {
-		if mended {
+		if fixed {
 			sum = 0
 		}
 		var balance int
@@ -121,18 +121,18 @@ func order(ctx context.Context, c *simtest.Copy, firstInLine, firstInResult bool
 	return pick(firstInResult), nil
 }
 
-func storeDeadID(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
-	return order(ctx, c, !mended, false)
+func storeDeadID(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
+	return order(ctx, c, !fixed, false)
 }
 
-func returnDeadID(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
-	return order(ctx, c, false, !mended)
+func returnDeadID(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
+	return order(ctx, c, false, !fixed)
 }
 
 // retryInAborted doesn't notice that the server answers its COMMIT with ROLLBACK.
-func retryInAborted(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
+func retryInAborted(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
 	return nil, onConn(ctx, c, func(conn *pgx.Conn) error {
-		if mended {
+		if fixed {
 			return retry(conflict, func() error {
 				return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error { return exec(ctx, tx, debit) })
 			})
@@ -147,11 +147,11 @@ func retryInAborted(ctx context.Context, c *simtest.Copy, mended bool) (any, err
 	})
 }
 
-func spinInAborted(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
+func spinInAborted(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
 	return nil, retryTx(ctx, c, func(tx pgx.Tx) error {
 		for {
 			err := exec(ctx, tx, debit)
-			if mended || !conflict(err) && !hasCode(err, "25P02") {
+			if fixed || !conflict(err) && !hasCode(err, "25P02") {
 				return err
 			}
 			pause(ctx, 5*time.Millisecond)
@@ -159,14 +159,14 @@ func spinInAborted(ctx context.Context, c *simtest.Copy, mended bool) (any, erro
 	})
 }
 
-func runOutOfAttempts(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
+func runOutOfAttempts(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
 	var err error
 	for range 2 {
 		if err = exec(ctx, c.Pool(), debit); !conflict(err) {
 			return nil, err
 		}
 	}
-	if mended {
+	if fixed {
 		return nil, err
 	}
 	return nil, nil
@@ -174,8 +174,8 @@ func runOutOfAttempts(ctx context.Context, c *simtest.Copy, mended bool) (any, e
 
 // lockAndReconnect retries a write that is safe to repeat, but the pool's next connection
 // doesn't hold the lock.
-func lockAndReconnect(ctx context.Context, c *simtest.Copy, mended bool) (any, error) {
-	if mended {
+func lockAndReconnect(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
+	if fixed {
 		return nil, retry(anyError, func() error {
 			return onConn(ctx, c, func(conn *pgx.Conn) error {
 				return execAll(ctx, conn, "select pg_advisory_lock(7)", "update jobs set worker = 1")
