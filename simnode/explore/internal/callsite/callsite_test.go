@@ -10,9 +10,12 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/callsite"
 )
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func TestFindSeesOnlyItsLabel(t *testing.T) {
 	config, err := pgconn.ParseConfig("host=127.0.0.1 sslmode=disable")

@@ -127,6 +127,7 @@ func TestKindAfterAFault(t *testing.T) {
 		{"swallowed delete", "ignore delete from keyless", report.LostWrite},
 
 		{"debit", "retry " + debit + "; " + credit, report.WrittenTwice},
+		{"debit, and no log", "retry " + debit + " returning balance; select 1 where {v} = 90; insert into ledger (cents) values (10)", report.WrittenTwice},
 		{"insert without a key", "retry insert into keyless values ('c', 1)", report.WrittenTwice},
 		{"toggle", "retry update doctors set on_call = not on_call", report.WrittenTwice},
 		{"append", "retry update accounts set name = name || '!'", report.WrittenTwice},

@@ -168,7 +168,7 @@ func sampleText(st *record.Statement, differing map[string]bool, p printer) (row
 		sample = sample[:min(len(sample), 1)]
 	}
 	for _, values := range sample {
-		if len(names) != len(values) { // without names, a secret can't be recognized
+		if len(values) == 0 || len(names) != len(values) { // without names, a secret can't be recognized
 			return nil
 		}
 		// An ORM may prefix the table, as in Account_balance or Account.balance.

@@ -3,6 +3,7 @@ package oracle
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
@@ -23,12 +24,11 @@ func anomaly(run *record.Run, v Verdict) report.Kind {
 		return race{run, changes, got, want}.kind()
 	}
 	repeated, missing := compareEffects(changes, got, want)
-	if v.Partial { // the reference's later commits weren't compared
-		missing = false
-	}
+	// With a partial reference, its later commits weren't compared. A missing write outweighs a repeated
+	// claim or attempt counter, but not a repeated amount.
+	missing = missing && !v.Partial && !repeatsAmount(changes, got, want)
 	switch {
-	// A claim that is repeated is harmless beside the work that is missing. After an error, a second
-	// write may be a compensation.
+	// After an error, a second write may be a compensation.
 	case !missing && (repeated && !run.Failed() || repeatsWriteOf(run, v.Reference, changes)):
 		return report.WrittenTwice
 	case struck(func(st *record.Statement) bool { return st.Fault == record.CutWithin && !st.Wrote() }):
@@ -69,6 +69,21 @@ func compareEffects(changes []Change, got, want history) (repeated, missing bool
 		}
 	}
 	return repeated, missing
+}
+
+// repeatsAmount reports whether a repeated write has changed a number, other than by counting one more.
+func repeatsAmount(changes []Change, got, want history) bool {
+	for _, c := range changes {
+		for _, i := range c.Columns {
+			after, _ := strconv.Atoi(c.New.Values[i].Text) // 0 for a fraction, which is no count
+			before, _ := strconv.Atoi(c.Old.Values[i].Text)
+			isAmount := got.amounts[effect{table: c.New.Table.Name, column: c.New.Table.Columns[i].Name}] && after != before+1
+			if repeated, _ := compareEffects([]Change{{c.Old, c.New, []int{i}}}, got, want); repeated && isAmount {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // repeatsWriteOf reports whether a run has committed an identical write more often than its reference,

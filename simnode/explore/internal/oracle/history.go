@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math/bits"
+	"slices"
 	"strconv"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
@@ -44,18 +45,27 @@ func historyOf(run *record.Run) history {
 	for _, commit := range run.Commits {
 		for _, c := range changesOf(commit) {
 			h.add(c, commit.Copy)
-			table, id := c.Row().Table, ids.follow(c, commit.Copy)
-			for i, column := range table.Columns {
-				if c.Old == nil || c.New == nil || c.Old.Values[i] != c.New.Values[i] {
-					cell := effect{table.Name, column.Name, id}
-					if cells[cell] |= 1 << commit.Copy; cells[cell].several() {
-						h.shared[effect{table: table.Name, column: column.Name}] = true
-					}
-				}
+			for _, cell := range changedCells(c, ids.follow(c, commit.Copy)) {
+				cells[cell] |= 1 << commit.Copy
 			}
 		}
 	}
+	for cell, writers := range cells {
+		if writers.several() {
+			h.shared[effect{table: cell.table, column: cell.column}] = true
+		}
+	}
 	return h
+}
+
+func changedCells(c Change, rowID string) (cells []effect) {
+	table := c.Row().Table
+	for i, column := range table.Columns {
+		if c.Old == nil || c.New == nil || slices.Contains(c.Columns, i) {
+			cells = append(cells, effect{table.Name, column.Name, rowID})
+		}
+	}
+	return cells
 }
 
 // rowIDs maps each version of a row without a primary key to an ID that stays the same across updates.
