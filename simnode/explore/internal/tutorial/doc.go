@@ -1,5 +1,5 @@
-// Package tutorial compiles and runs the code of docs/tutorial.md. It has only tests.
+// Package tutorial compiles and runs the code of docs/tutorials/explore.md. It has only tests.
 //
-// orders_test.go has the page's code. page_test.go runs the red test in a process of its
-// own, and holds the page to what that prints.
+// orders_test.go has the page's code. page_test.go runs the failing test in a separate
+// process, and compares its output with the page.
 package tutorial

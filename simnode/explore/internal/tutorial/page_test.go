@@ -11,12 +11,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// showRed is set in the environment of the process that runs the red test.
-const showRed = "TUTORIAL_RED"
+// runFailingEnv is set in the environment of the process that runs the failing test.
+const runFailingEnv = "TUTORIAL_RUN_FAILING"
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	if skip := flag.Lookup("test.skip").Value; os.Getenv(showRed) == "" {
+	if skip := flag.Lookup("test.skip").Value; os.Getenv(runFailingEnv) == "" {
 		if err := skip.Set(strings.TrimSuffix("^TestPlaceOrder$|"+skip.String(), "|")); err != nil {
 			panic(err)
 		}
@@ -24,11 +24,11 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// red returns what TestPlaceOrder prints.
-func red(t *testing.T, env ...string) string {
+// failingOutput returns what TestPlaceOrder prints.
+func failingOutput(t *testing.T, env ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestPlaceOrder$")
-	cmd.Env = append(append(os.Environ(), showRed+"=1"), env...)
+	cmd.Env = append(append(os.Environ(), runFailingEnv+"=1"), env...)
 	out, err := cmd.CombinedOutput()
 	require.ErrorAs(t, err, new(*exec.ExitError), "%s", out)
 	return string(out)
@@ -37,7 +37,7 @@ func red(t *testing.T, env ...string) string {
 func words(text string) string { return strings.Join(strings.Fields(text), " ") }
 
 func TestPageShowsTheReport(t *testing.T) {
-	page, err := os.ReadFile("../../../../docs/tutorial.md")
+	page, err := os.ReadFile("../../../../docs/tutorials/explore.md")
 	require.NoError(t, err)
 	block := func(language string) string {
 		_, rest, found := strings.Cut(string(page), "\n```"+language+"\n")
@@ -49,10 +49,17 @@ func TestPageShowsTheReport(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, string(script), block("sql"))
 
-	printed := red(t)
+	source, err := os.ReadFile("orders_test.go")
+	require.NoError(t, err)
+	for _, rest := range strings.Split(string(page), "\n```go\n")[1:] {
+		code, _, _ := strings.Cut(rest, "```")
+		require.Contains(t, string(source), code)
+	}
+
+	printed := failingOutput(t)
 	require.Contains(t, words(printed), words(block("text")), "the test prints:\n%s", printed)
 
 	replay := regexp.MustCompile(`ANYWRITER_REPLAY=\S+`).FindString(printed)
 	title, _, _ := strings.Cut(block("text"), "\n")
-	require.Contains(t, red(t, strings.ReplaceAll(replay, "'", "")), title)
+	require.Contains(t, failingOutput(t, strings.ReplaceAll(replay, "'", "")), title)
 }
