@@ -71,6 +71,24 @@ func TestExploreJudgesByItsFlags(t *testing.T) {
 	require.Equal(t, report.OutOfBudget, r.End)
 }
 
+func TestExploreKeepsGoingAndRunsOnce(t *testing.T) {
+	longtest.Skip(t)
+	w := newWorkplace(t, map[string]string{
+		"s.sql":   "create table a (n int); insert into a values (100); create table log (v text)",
+		"both.sh": `echo >> starts; client "insert into log values ('x')"; client 'update a set n = n - 10' || client 'update a set n = n - 10'`,
+	})
+	status, r := w.explore("--init s.sql --keep-going --jobs 2 --budget 16 -- sh both.sh")
+	require.Equal(t, exitFailed, status, r.Error)
+	require.Len(t, r.Findings, 2)
+
+	status, stdout, stderr := w.run("rm starts; anywriter explore --init s.sql --once --replay " + r.Finding.Token + " -- sh both.sh")
+	require.Equal(t, exitOK, status, stderr)
+	require.Equal(t, 2, strings.Count(stdout, "update a set"), stdout)
+	starts, err := os.ReadFile(filepath.Join(w.dir, "starts"))
+	require.NoError(t, err)
+	require.Len(t, starts, 1)
+}
+
 // requireKinds checks what each command line finds, and that its replay line finds it again.
 func (w workplace) requireKinds(kinds map[string]report.Kind) {
 	t := w.t
@@ -85,7 +103,7 @@ func (w workplace) requireKinds(kinds map[string]report.Kind) {
 		require.Equal(t, kind, r.Finding.Kind, args)
 		status, stdout, stderr := w.run(r.Finding.Replay)
 		require.Equal(t, exitFailed, status, "%s\n%s%s", r.Finding.Replay, stdout, stderr)
-		require.True(t, strings.HasSuffix(stdout, r.Finding.Replay+"\n"), stdout)
+		require.Contains(t, stdout, "\nReplay: "+r.Finding.Replay+"\n")
 	}
 }
 

@@ -33,7 +33,7 @@ type suspect struct {
 func (x *examiner) examine(run *record.Run) error {
 	for {
 		s, err := x.judge(run)
-		if err != nil || s.Kind == "" || x.staleNoted && x.onlyOnLaggingCluster(s) {
+		if err != nil || !x.isNew(s) {
 			return err
 		}
 		x.claimRunner()
@@ -120,7 +120,7 @@ func (x *examiner) addFinding(s suspect) {
 // hasn't been reported.
 func (x *examiner) judge(run *record.Run) (suspect, error) {
 	for {
-		v, needed := x.oracle.JudgeExcept(run, func(v oracle.Verdict) bool { return x.reported.Contains(run, v) })
+		v, needed := x.verdict(run)
 		if needed == nil {
 			return suspect{v, run}, nil
 		}
@@ -129,6 +129,21 @@ func (x *examiner) judge(run *record.Run) (suspect, error) {
 			return suspect{}, err
 		}
 	}
+}
+
+func (x *examiner) verdict(run *record.Run) (_ oracle.Verdict, needed *record.Plan) {
+	return x.oracle.JudgeExcept(run, func(v oracle.Verdict) bool { return x.reported.Contains(run, v) })
+}
+
+// isOrdinary reports whether examine would accept a run without making another one.
+func (x *examiner) isOrdinary(run *record.Run) bool {
+	v, needed := x.verdict(run)
+	return needed == nil && !x.isNew(suspect{v, run})
+}
+
+// isNew reports whether a suspect could become a finding or a note.
+func (x *examiner) isNew(s suspect) bool {
+	return s.Kind != "" && !(x.staleNoted && x.onlyOnLaggingCluster(s))
 }
 
 // confirmations is how often a suspect must come again. A value that is one of two by chance then

@@ -1,7 +1,6 @@
 package explore
 
 import (
-	"context"
 	"errors"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
@@ -17,6 +16,8 @@ import (
 type jobPool struct {
 	e     *exploration
 	clean *record.Run
+	// isOrdinary reports whether the existing references show that a run has no new anomaly.
+	isOrdinary func(*record.Run) bool
 
 	opened  []*runner.Runner // by the pool
 	idle    []*runner.Runner
@@ -36,8 +37,8 @@ type job struct {
 }
 
 // newJobPool returns a pool that opens its runners in the first call of execute.
-func newJobPool(e *exploration, clean *record.Run) *jobPool {
-	return &jobPool{e: e, clean: clean, idle: []*runner.Runner{e.runner}, jobs: map[string]*job{}, done: make(chan *job, e.Jobs)}
+func newJobPool(e *exploration, clean *record.Run, isOrdinary func(*record.Run) bool) *jobPool {
+	return &jobPool{e: e, clean: clean, isOrdinary: isOrdinary, idle: []*runner.Runner{e.runner}, jobs: map[string]*job{}, done: make(chan *job, e.Jobs)}
 }
 
 // lookahead is how many plans execute can use. Several for each job keep the others busy during a slow run.
@@ -57,11 +58,11 @@ func (p *jobPool) execute(plan record.Plan, next []record.Plan) (*record.Run, er
 	}
 	j := p.jobs[key]
 	delete(p.jobs, key)
-	if p.e.ctx.Err() != nil { // whatever the run shows comes from that
-		return nil, context.Cause(p.e.ctx)
-	}
-	if j.err != nil {
-		return nil, j.err
+	// An anomaly may come from the load, or from a runner's own ports. Only a run that is made alone, on the
+	// runner of the references, may raise a suspicion, teach the masks or end the search with an error.
+	if j.err != nil || p.e.ctx.Err() != nil || !p.isOrdinary(j.run) {
+		p.wait()
+		return p.e.execute(plan)
 	}
 	p.e.count(j.run)
 	return j.run, nil

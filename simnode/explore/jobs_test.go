@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"strings"
 	"sync"
 	"testing"
 
@@ -25,6 +27,7 @@ func outline(r *report.Report) string {
 
 func TestJobsDoNotChangeTheReport(t *testing.T) {
 	locked := readThenWrite(" for update")
+	printURL := func(_ context.Context, c explore.Copy) (string, error) { return c.URL, nil }
 	for _, c := range []struct {
 		name     string
 		cfg      explore.Config
@@ -33,6 +36,7 @@ func TestJobsDoNotChangeTheReport(t *testing.T) {
 	}{
 		{name: "written twice", programs: []explore.Program{twice(debit(1))}},
 		{name: "budget", cfg: explore.Config{Budget: explore.Budget{Runs: 17}}, programs: []explore.Program{locked, locked}},
+		{name: "result with the job's own port", programs: []explore.Program{sequentially(twice(script("delete from accounts")), printURL)}},
 		{name: "lost update", programs: []explore.Program{readThenWrite(""), readThenWrite("")}, long: true},
 		{name: "lost write", programs: []explore.Program{sequentially(debit(2), bestEffortLog)}, long: true},
 		{name: "crash", programs: []explore.Program{debit(1), mapError(debit(2), explore.Crash)}, long: true},
@@ -53,6 +57,41 @@ func TestJobsDoNotChangeTheReport(t *testing.T) {
 				require.Equal(t, want, outline(run(t, c.cfg, c.programs...)), "%d jobs", c.cfg.Jobs)
 			}
 		})
+	}
+}
+
+func TestJobsHaveTheirOwnServices(t *testing.T) {
+	longtest.Skip(t)
+	serve := func(ctx context.Context, c explore.Copy) error {
+		server := &http.Server{Addr: strings.TrimPrefix(c.ServiceURL, "http://"), Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			if _, err := debit(1)(ctx, c); err != nil {
+				w.WriteHeader(http.StatusInternalServerError)
+			}
+		})}
+		context.AfterFunc(ctx, func() { _ = server.Close() })
+		return server.ListenAndServe()
+	}
+	request := func(ctx context.Context, c explore.Copy) (string, error) {
+		req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.ServiceURL, nil)
+		if err != nil {
+			return "", err
+		}
+		req.Close = true
+		resp, err := http.DefaultClient.Do(req)
+		if err != nil {
+			return "", err
+		}
+		if err := resp.Body.Close(); err != nil || resp.StatusCode == http.StatusOK {
+			return "", err
+		}
+		return "", errors.New(resp.Status)
+	}
+	for _, retry := range []bool{false, true} {
+		cfg := explore.Config{Service: serve, Retry: retry, Budget: explore.Budget{Runs: 20}}
+		want := run(t, cfg, request)
+		require.Equal(t, retry, want.Finding != nil, "%v", want)
+		cfg.Jobs = 3
+		require.Equal(t, outline(want), outline(run(t, cfg, request)))
 	}
 }
 
@@ -104,5 +143,5 @@ func TestJobThatCannotRunIsLeftOut(t *testing.T) {
 	}
 	r := run(t, explore.Config{Jobs: 2}, sequentially(exclusive, script(withdraw)))
 	require.Equal(t, report.Complete, r.End)
-	require.Contains(t, r.Notes[0], "address already in use")
+	require.Contains(t, fmt.Sprint(r.Notes), "address already in use")
 }

@@ -87,13 +87,31 @@ func TestKeepGoingReportsEachFindingOnce(t *testing.T) {
 			programs: []explore.Program{mapError(debit(1), explore.Crash)},
 			want:     []report.Kind{report.Crash},
 		},
+		"two panics": {
+			programs: []explore.Program{sequentially(
+				mapError(debit(1), func(err error) error { panic(err) }),
+				mapError(debit(2), func(err error) error { panic(err) }),
+			)},
+			want: []report.Kind{report.Panic, report.Panic},
+		},
+		"a difference behind a crash": {
+			programs: []explore.Program{func(ctx context.Context, c explore.Copy) (string, error) {
+				_, err := script(withdraw)(ctx, c)
+				if err != nil {
+					_, _ = script(withdraw)(ctx, c)
+					err = explore.Crash(err)
+				}
+				return "", err
+			}},
+			want: []report.Kind{report.Crash, report.WrittenTwice},
+		},
 		"an invariant behind a difference": {
 			programs: []explore.Program{twice(script(withdraw))}, invariant: notOverdrawn,
 			want: []report.Kind{report.WrittenTwice, report.Invariant},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := run(t, explore.Config{KeepGoing: true, Invariant: c.invariant, Budget: explore.Budget{Runs: 150}}, c.programs...)
+			r := run(t, explore.Config{KeepGoing: true, Invariant: c.invariant, Budget: explore.Budget{Runs: 80}}, c.programs...)
 			require.ElementsMatch(t, c.want, kindsOf(r), "%v", r)
 			require.Same(t, r.Findings[0], r.Finding)
 			require.NotEqual(t, report.Found, r.End)
@@ -143,5 +161,5 @@ func TestKeepGoingKeepsFindingsAfterAnError(t *testing.T) {
 	}))
 	require.Equal(t, []report.Kind{report.LostWrite}, kindsOf(r))
 	require.Equal(t, report.Incomplete, r.End)
-	require.Contains(t, r.Notes[0], "too loud")
+	require.Contains(t, fmt.Sprint(r.Notes), "too loud")
 }

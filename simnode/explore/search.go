@@ -49,7 +49,7 @@ func (e *exploration) tryPlans(s *search.Search, clean *record.Run) (err error) 
 	if err := x.tryRequestsTogether(); err != nil {
 		return err
 	}
-	jobs := newJobPool(e, clean)
+	jobs := newJobPool(e, clean, x.isOrdinary)
 	defer func() { err = errors.Join(err, jobs.close()) }()
 	x.waitForJobs = jobs.wait
 	for x.canContinue() {
