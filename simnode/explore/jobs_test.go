@@ -86,13 +86,14 @@ func TestJobsHaveTheirOwnServices(t *testing.T) {
 		}
 		return "", errors.New(resp.Status)
 	}
-	for _, retry := range []bool{false, true} {
-		cfg := explore.Config{Service: serve, Retry: retry, Budget: explore.Budget{Runs: 20}}
-		want := run(t, cfg, request)
-		require.Equal(t, retry, want.Finding != nil, "%v", want)
-		cfg.Jobs = 3
-		require.Equal(t, outline(want), outline(run(t, cfg, request)))
-	}
+	cfg := explore.Config{Service: serve, Retry: true, KeepGoing: true, Budget: explore.Budget{Runs: 20}}
+	want := run(t, cfg, request)
+	require.Equal(t, []report.Kind{report.WrittenTwice}, kindsOf(want), "%v", want)
+	cfg.Jobs = 3
+	require.Equal(t, outline(want), outline(run(t, cfg, request)))
+
+	once := run(t, explore.Config{Service: serve, Replay: want.Finding.Token, Once: true}, request)
+	require.Len(t, once.Steps, 4, "one request: %v", once)
 }
 
 func TestJobsRunInParallel(t *testing.T) {

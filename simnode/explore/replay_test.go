@@ -31,6 +31,9 @@ func TestOnceStartsTheProgramOnce(t *testing.T) {
 
 	require.Equal(t, []report.Kind{report.Crash}, kindsOf(run(t, once, counted(mapError(script(withdraw), explore.Crash)))))
 	require.EqualValues(t, 1, starts.Load())
+	worker := explore.Config{Replay: "v2.a-after-b74c1ec5-1-kill", Once: true, Worker: true}
+	require.Len(t, run(t, worker, counted(script(withdraw, logEntry))).Steps, 1)
+	require.EqualValues(t, 1, starts.Load(), "a killed worker isn't restarted")
 	require.Equal(t, []report.Kind{report.OpenTransaction}, kindsOf(run(t, once, script("begin", logEntry))))
 	once.Invariant = func(context.Context, string) error { return context.Canceled }
 	require.Equal(t, []report.Kind{report.Invariant}, kindsOf(run(t, once, script(withdraw))))
@@ -42,7 +45,11 @@ func TestOnceWaitsAtABreakpoint(t *testing.T) {
 	reader := connected(func(ctx context.Context, conn *pgx.Conn) (string, error) {
 		var balance int64
 		_, _ = conn.Exec(ctx, "select from accounts")
-		time.Sleep(1500 * time.Millisecond) // the breakpoint: longer than the timeout and the limit of silence
+		select {
+		case <-time.After(1500 * time.Millisecond): // the breakpoint: longer than the timeout and the limit of silence
+		case <-ctx.Done(): // the run has been stopped as hung
+			return "", ctx.Err()
+		}
 		err := conn.QueryRow(ctx, "select balance from accounts where id = 1").Scan(&balance)
 		seen.Store(balance)
 		return "", err

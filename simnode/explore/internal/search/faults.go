@@ -33,7 +33,7 @@ func targetsOf(run *record.Run) (targets []target) {
 	previous, wrote := map[int]uint32{}, map[int]bool{} // by transaction
 	for i := range run.Statements {
 		st := &run.Statements[i]
-		t := target{Statement: st, site: site{shape: st.Shape}}
+		t := target{Statement: st, site: site{shape: st.Shape}, effect: noEffect}
 		if st.Role == record.Commits || st.Role == record.RollsBack {
 			t.site.previous = previous[st.Transaction]
 		}
