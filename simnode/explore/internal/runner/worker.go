@@ -64,9 +64,12 @@ func (w *Worker) finished(e *execution, c *copyState) bool {
 		return true
 	}
 	// A halted copy may have a transaction open: a poller often has.
-	c.halted = c.returned.IsZero() && w.round.isIdle(c)
-	if c.halted {
-		w.round.lastProgress = time.Now() // another copy may have waited for this one
+	if c.halted = c.returned.IsZero() && w.round.isIdle(c); c.halted {
+		// Another copy may have waited for this one. A round has time for only one extra long wait.
+		w.round.lastProgress, w.round.longWait = time.Now(), min(w.round.longWait, w.round.known.longWait)
+	}
+	if w.round.lastProgress.After(e.progress) { // the wait for an idle worker is no hang
+		e.progress = w.round.lastProgress
 	}
 	return c.halted
 }

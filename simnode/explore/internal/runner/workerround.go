@@ -127,7 +127,7 @@ func (r *workerRound) noteNewState(now time.Time) {
 // isIdle reports whether a running copy only polls or listens.
 func (r *workerRound) isIdle(c *copyState) bool {
 	e, w := r.execution, r.workers[c.number]
-	if w.last == 0 || len(c.gates) > 0 && e.current != c { // it is still starting, or waits for its turn
+	if w.last == 0 && !w.struck || len(c.gates) > 0 && e.current != c { // it is still starting, or waits for its turn
 		return false
 	}
 	wait := r.idleAfter(w)
@@ -141,7 +141,7 @@ func (r *workerRound) isIdle(c *copyState) bool {
 		}
 	}
 	if r.worker.Once { // a breakpoint must not end the run
-		return queue.Waits(&e.run.Statements[w.last-1]) && e.isSettled(c) && time.Since(r.lastProgress) > onceWait
+		return w.last > 0 && queue.Waits(&e.run.Statements[w.last-1]) && e.isSettled(c) && time.Since(r.lastProgress) > onceWait
 	}
 	return time.Since(r.lastProgress) > wait
 }
