@@ -3,7 +3,6 @@ package explore
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -34,17 +33,26 @@ func (e *exploration) workerProfile() *runner.WorkerProfile {
 
 // noteWorker tells what was inferred about the queue, since a wrong guess could hide a bug.
 func (e *exploration) noteWorker() {
-	if !e.Worker {
+	if !e.Worker || e.Once {
 		return
 	}
 	profile := e.workerProfile()
-	if names := profile.Model().Bookkeeping(); names != nil {
-		e.report.Notes = append(e.report.Notes, "This is taken for the queue's bookkeeping, and isn't compared: "+strings.Join(names, ", ")+".")
+	model := profile.Model()
+	var tables []string
+	for _, table := range model.JobTables() {
+		tables = append(tables, model.DisplayName(table))
+	}
+	note := "No statement was recognised as the poll of a queue."
+	if tables != nil {
+		note = "The jobs are in " + strings.Join(slices.Compact(tables), " and ") + ", whose times and records of failures aren't compared."
+	}
+	if names := model.Bookkeeping(); names != nil {
+		note += " Left out as the queue's bookkeeping: " + strings.Join(names, ", ") + "."
 	}
 	if profile.Releases() {
-		e.report.Notes = append(e.report.Notes, fmt.Sprintf("The queue didn't take back a job whose lease had expired, so Explore did that in its place. "+
-			"Check that the maintenance of %s is turned on.", strings.Join(profile.Model().JobTables(), " and ")))
+		note += " The queue didn't take back an expired job in time, so Explore did that in its place: check that its maintenance is turned on."
 	}
+	e.report.Notes = append(e.report.Notes, note)
 }
 
 // suggestWorker adds a hint to a finding that running the program again repairs. A worker that leaves

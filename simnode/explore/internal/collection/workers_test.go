@@ -73,7 +73,7 @@ func atomically(statements ...string) jobHandler {
 // queueWorker works on the table jobs until it is empty.
 type queueWorker struct {
 	handle jobHandler
-	// start, claim and fail replace or add to the usual statements.
+	// start has a statement on each line. claim and fail replace the usual statements.
 	start, claim, fail string
 	// polls and listens keep the worker running when it has no job.
 	polls, listens bool
@@ -81,8 +81,8 @@ type queueWorker struct {
 
 func (w queueWorker) program(ctx context.Context, c explore.Copy) (string, error) {
 	return connected(ctx, c, func(conn *pgx.Conn) error {
-		if w.start != "" {
-			if _, err := conn.Exec(ctx, w.start); err != nil {
+		for sql := range strings.Lines(w.start) {
+			if _, err := conn.Exec(ctx, sql); err != nil {
 				return err
 			}
 		}
@@ -249,13 +249,18 @@ func workerBugs() []workerBug {
 		// The lease is a Unix time inside JSON, so only the jump of the clock ends it.
 		claimByJSON = `update jobs set state = 'running', taken_on = json_build_object('by', $1::text, 'until', extract(epoch from now()) + 600)
 			where state = 'queued' or state = 'running' and (taken_on::json->>'until')::numeric < extract(epoch from now()) returning id, cents`
-		nextInvoice = "select id from invoices where not is_billed limit 1"
-		bill        = "update invoices set billed = billed + 1 where id = $n"
-		markBilled  = "update invoices set is_billed = true where id = $n"
-		nextEvent   = "select position from stream where position > (select position from checkpoint) order by 1 limit 1"
-		applyEvent  = "update accounts set balance = balance + (select cents from stream where position = $n)"
-		advance     = "update checkpoint set position = $n"
+		nextInvoice    = "select id from invoices where not is_billed limit 1"
+		bill           = "update invoices set billed = billed + 1 where id = $n"
+		markBilled     = "update invoices set is_billed = true where id = $n"
+		nextEvent      = "select position from stream where position > (select position from checkpoint) order by 1 limit 1"
+		applyEvent     = "update accounts set balance = balance + (select cents from stream where position = $n)"
+		advance        = "update checkpoint set position = $n"
+		newInvoice     = "insert into invoices default values"
+		enqueueInvoice = "insert into jobs (cents) values (lastval())"
+		archive        = "with job as (delete from jobs where id = $1 returning *) insert into old_jobs select *, n from job"
 	)
+	billsInvoice := separately("update invoices set billed = 1 where id = (select cents from jobs where id = $1)", finishJob)
+	claimWithAccount := strings.Replace(claimJob, "where id = (", "where exists (select from accounts) and id = (", 1)
 	withoutLease := strings.Replace(claimJob, "or state = 'running' and until < now()", "", 1)
 	byOwnClock := func(handle jobHandler) explore.Program {
 		return func(ctx context.Context, c explore.Copy) (string, error) {
@@ -291,6 +296,20 @@ func workerBugs() []workerBug {
 		{
 			name: "enqueues its own job", kind: report.WrittenTwice, mentions: "accounts.balance is 120 instead of 110",
 			wrong: queueWorker{start: oneJob, handle: creditsOutside}.program, correct: queueWorker{start: oneJob, handle: creditsInside}.program,
+		},
+		{
+			name: "enqueues apart from the row that the job is for", kind: report.WrittenTwice, mentions: "invoices",
+			wrong:   queueWorker{handle: billsInvoice, start: newInvoice + "\n" + enqueueInvoice}.program,
+			correct: queueWorker{handle: billsInvoice, start: newInvoice + ";" + enqueueInvoice}.program,
+		},
+		{
+			name: "reads the account in its poll", seed: twoJobs, kind: report.WrittenTwice, mentions: "accounts.balance",
+			wrong:   queueWorker{handle: creditsOutside, claim: claimWithAccount, start: "select balance from accounts"}.program,
+			correct: queueWorker{handle: creditsInside, claim: claimWithAccount, start: "select balance from accounts"}.program,
+		},
+		{
+			name: "archives its jobs", seed: "create table old_jobs (like jobs); alter table old_jobs add attempts int;" + oneJob, kind: report.WrittenTwice,
+			wrong: queueWorker{handle: separately(creditCents, archive)}.program, correct: queueWorker{handle: atomically(creditCents, archive)}.program,
 		},
 		{
 			name: "uses the application's table as its queue", seed: "insert into invoices values (1), (2)", kind: report.WrittenTwice, mentions: "invoices.billed",

@@ -60,7 +60,7 @@ func (m *Model) learnColumns(working *record.Run) {
 	}
 	for c, use := range uses {
 		if v := use.visibility(c.name); v != visible && m.hidden[c] == visible {
-			m.hidden[c] = v
+			m.hidden[c], m.changed[c] = v, use.byClaim || use.byOthers
 		}
 	}
 	for table := range m.written {

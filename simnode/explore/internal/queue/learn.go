@@ -29,7 +29,7 @@ func (o Observation) Learn() (m *Model, changing []string) {
 	m = &Model{
 		catalog: o.Catalog, ignore: o.Prior.ignore, enqueues: o.Prior.enqueues, idle: map[uint32]bool{},
 		jobs: map[string]*jobTableInfo{}, written: map[string]bool{}, transient: map[string]bool{},
-		hidden: map[column]visibility{}, distances: distancesOf(o.Rounds[0]),
+		hidden: map[column]visibility{}, changed: map[column]bool{}, distances: distancesOf(o.Rounds[0]),
 	}
 	last := o.Rounds[len(o.Rounds)-1]
 	for i := range last.Statements {
@@ -61,6 +61,10 @@ func (o Observation) findPolls(m *Model) (working *record.Run) {
 		func(st *record.Statement) bool { return foundRows(st) && empty[st.Shape] && !found[st.Shape] },
 		// A procedure doesn't tell whether it has found a job.
 		func(st *record.Statement) bool { return m.idle[st.Shape] && o.skipsLocked(st) },
+		// The program reads all jobs, and chooses among them itself.
+		func(st *record.Statement) bool {
+			return m.idle[st.Shape] && st.Role == record.Reads && slices.ContainsFunc(o.reached(st, slices.Collect(maps.Keys(o.Catalog.Parents))), jobTable.in)
+		},
 	} {
 		for _, round := range o.Rounds[:len(o.Rounds)-1] {
 			changed := changedTables(round)
@@ -182,11 +186,16 @@ func (o Observation) learnIdleChanges(m *Model, working *record.Run) (changing [
 	isIdle := n > 2 && len(m.polls) > 0
 	for c, onlyTimes := range last {
 		_, recurs := before[c]
-		_, isJobs := byJobs[c]
+		_, jobsChangeColumn := byJobs[c]
+		jobsChangeTable := slices.ContainsFunc(slices.Collect(maps.Keys(byJobs)), func(other column) bool { return other.table == c.table })
+		isShared := jobsChangeColumn || c.name == "" && jobsChangeTable
+		isMembership := m.jobs[c.table] == nil && membershipTable.in(c.table)
 		switch {
 		case m.isIgnored(c):
-		case onlyTimes, isIdle && recurs && (!isJobs || m.jobs[c.table] == nil && membershipTable.in(c.table)):
-			m.hidden[c] = invisible
+		case isMembership && !jobsChangeTable && (onlyTimes || isIdle && recurs): // whether a row is there depends on timers too
+			m.hidden[column{table: c.table}] = invisible
+		case onlyTimes, isIdle && recurs && (!isShared || isMembership):
+			m.hidden[c], m.changed[c] = invisible, true
 		default:
 			changing = append(changing, c.String())
 		}

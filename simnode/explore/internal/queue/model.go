@@ -28,6 +28,7 @@ type Model struct {
 	written   map[string]bool // the tables that a run without faults changes
 	transient map[string]bool // those that it leaves as they were
 	hidden    map[column]visibility
+	changed   map[column]bool // the hidden columns that a run without faults updates
 	// distances has, for the times in each column, how far they were from the start of the run.
 	distances map[column][]time.Duration
 }
@@ -53,20 +54,31 @@ func Ignoring(patterns []string) *Model { return &Model{ignore: patterns} }
 // JobTables returns the sorted names of the tables in which the worker finds its jobs.
 func (m *Model) JobTables() []string { return slices.Sorted(maps.Keys(m.jobs)) }
 
-// Bookkeeping returns the sorted names of the tables and columns that aren't compared. The columns of
-// a table share one entry, such as "jobs (attempts, locked_at)".
+// Bookkeeping returns the sorted names of the tables and columns that a run without faults changes
+// and that aren't compared. The columns of a table share one entry, such as "jobs (attempts, locked_at)".
 func (m *Model) Bookkeeping() (names []string) {
 	columns := map[string][]string{}
 	for c := range m.hidden {
-		columns[c.table] = append(columns[c.table], c.name)
+		if table := m.DisplayName(c.table); c.name == "" || m.changed[c] {
+			columns[table] = append(columns[table], c.name)
+		}
 	}
 	for _, table := range slices.Sorted(maps.Keys(columns)) {
 		if slices.Sort(columns[table]); columns[table][0] != "" {
-			table += " (" + strings.Join(columns[table], ", ") + ")"
+			table += " (" + strings.Join(slices.Compact(columns[table]), ", ") + ")"
 		}
 		names = append(names, table)
 	}
 	return names
+}
+
+// DisplayName returns the name of a table, or that of its parent if it is a partition.
+func (m *Model) DisplayName(table string) string {
+	if parents := m.catalog.Parents[table]; len(parents) > 0 {
+		schema, _ := splitName(table)
+		return strings.TrimPrefix(schema+"."+parents[0], ".")
+	}
+	return table
 }
 
 // IsPoll reports whether a statement looks for a job.
@@ -91,6 +103,29 @@ func (m *Model) Enqueue(round *record.Run, commit record.Commit) (record.Point, 
 		}
 	}
 	return record.Point{}, false
+}
+
+// Companions returns the indexes of the commits that have inserted the rows which a job refers to,
+// such as its order. They precede the commit at index i, which has enqueued the job.
+func Companions(round *record.Run, i int) (indexes []int) {
+	var text strings.Builder
+	for _, row := range round.Commits[i].Rows {
+		for n, v := range row.Values {
+			if !row.Table.Columns[n].Key {
+				text.WriteString(strings.ToLower(v.Text) + " ")
+			}
+		}
+	}
+	isReferred := func(c hook.Change) bool {
+		key := slices.IndexFunc(c.Table.Columns, func(c hook.Column) bool { return c.Key })
+		return key >= 0 && mentions(text.String(), c.New[key].Text)
+	}
+	for n, commit := range round.Commits[:i] {
+		if commit.Copy == round.Commits[i].Copy && !commit.Rows.Removes() && slices.ContainsFunc(Changes(commit.Rows), isReferred) {
+			indexes = append(indexes, n)
+		}
+	}
+	return indexes
 }
 
 // committedPoints names the statements of a commit. Nth counts only the committed statements of the

@@ -29,7 +29,7 @@ const (
 	stageClockAdvanced
 )
 
-// extraRounds is how many more rounds than a run without faults a recovery may take. River needs one
+// extraRounds is how many rounds a recovery may take beyond workerKnowledge.rounds. River needs one
 // to rescue a job and one to schedule it, and each stage takes one.
 const extraRounds = 6
 

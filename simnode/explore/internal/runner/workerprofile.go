@@ -32,7 +32,7 @@ type workerKnowledge struct {
 	isLearned bool
 	model     *queue.Model
 	tables    map[string]tableInfo
-	// rounds is how many rounds a run without faults has taken.
+	// rounds is how many rounds a run without faults has taken, and one more for each of its jobs.
 	rounds int
 	// goals has the states in which runs without faults have ended, and drained those of their job tables.
 	goals, drained map[uint64]bool
@@ -95,8 +95,8 @@ func (p *WorkerProfile) learn(ctx context.Context, w *Worker, r *Runner, source 
 	if l.known.isLearned {
 		return nil, nil
 	}
-	// A fifth of the default timeout is 2 s. River starts its maintenance within a second.
-	l.known.longWait = r.Timeout / 5
+	// A quarter of the default timeout is 2.5 s. pg-boss and graphile-worker poll every 2 s.
+	l.known.longWait = r.Timeout / 4
 	for run := 1; !l.known.isLearned && l.failed == nil; run++ {
 		l.isLastRun = run == maxLearningRuns
 		if err := w.withRecovery(ctx, r, source, l.known, l.observe); err != nil {
@@ -192,7 +192,9 @@ func (l *learner) conclude(rec *recovery, model *queue.Model) {
 		previous := slices.IndexFunc(run.Statements, func(st record.Statement) bool { return model.FindsJob(&st) })
 		for i := previous + 1; previous >= 0 && i < len(round.times); i++ {
 			if st := &run.Statements[i]; model.IsWork(st) {
-				if !model.IsPoll(st) {
+				if model.IsPoll(st) {
+					k.rounds++
+				} else {
 					handlerGap = max(handlerGap, round.times[i].Sub(round.times[previous]))
 				}
 				previous = i

@@ -40,7 +40,9 @@ type workerActivity struct {
 	polled   bool // since its start or its last fault
 	foundJob bool
 	struck   bool
-	last     int // the number, from 1, of its latest statement that touches data
+	// statesAtPoll is the round's newStates at its latest poll.
+	statesAtPoll int
+	last         int // the number, from 1, of its latest statement that touches data
 }
 
 func newWorkerRound(rec *recovery, e *execution, longWait time.Duration) *workerRound {
@@ -96,7 +98,9 @@ func (r *workerRound) observeStatement(i int, now time.Time) {
 		return
 	}
 	w.last = i + 1
-	w.polled = w.polled || model.IsPoll(st) && st.Fault == record.NoFault && st.Code == ""
+	if model.IsPoll(st) && st.Fault == record.NoFault && st.Code == "" {
+		w.polled, w.statesAtPoll = true, r.newStates
+	}
 	if model.FindsJob(st) {
 		w.foundJob, r.claiming[st.Transaction] = true, true
 	}
@@ -107,7 +111,9 @@ func (r *workerRound) observeStatement(i int, now time.Time) {
 	// A job that fails again and again is no progress.
 	isWork := r.known.isLearned && model.IsWork(st) && r.sinceNew[st.Shape] <= pollsAfter
 	r.working[st.Transaction] = r.working[st.Transaction] || isWork || !r.known.isLearned && isNew
-	if isWork || isNew && (!w.polled || model.IsPoll(st)) {
+	// A job that is left over may wait for a maintenance task that starts late.
+	isAwaited := !w.polled || model.IsPoll(st) || r.number > 0 && !r.known.drained[r.tracker.State().Jobs]
+	if isWork || isNew && isAwaited {
 		if !isFirst && !r.known.isLearned {
 			r.longestGap = max(r.longestGap, now.Sub(r.lastProgress))
 		}
@@ -159,14 +165,15 @@ func (r *workerRound) mayBeWork(st *record.Statement) bool {
 }
 
 // idleAfter returns how long a copy must be without progress. The wait is short if it has gone back
-// to polling and either no job is left, or a fault has left one that a later round will deliver.
+// to polling and either no job is left, or a fault or a rescue has left one for a later round.
 func (r *workerRound) idleAfter(w *workerActivity) time.Duration {
 	state := r.tracker.State()
 	isDrained := r.known.drained[state.Jobs] && (r.number > 0 || w.foundJob) && r.stage != stageClockAdvanced
+	isRescheduled := r.number > 0 && !w.foundJob && r.newStates > 0 && w.statesAtPoll == r.newStates
 	switch {
 	case !r.known.isLearned && r.number == 0 && len(r.shown) == 0: // its first poll may come from a timer
 		return max(r.longWait, r.runner.Timeout*6/10)
-	case w.polled && (r.known.goals[state.All] || isDrained || w.struck):
+	case w.polled && (r.known.goals[state.All] || isDrained || w.struck || isRescheduled):
 		return min(r.known.shortWait, r.longWait)
 	default:
 		return r.longWait
@@ -185,13 +192,14 @@ func (r *workerRound) undoEnqueues() error {
 	for ; r.undone < len(e.run.Commits); r.undone++ {
 		at, ok := r.known.model.Enqueue(&e.run, e.run.Commits[r.undone])
 		if first, seen := r.enqueued[at]; ok && seen && first < r.number {
-			repeated = append(repeated, r.undone)
+			repeated = append(append(repeated, queue.Companions(&e.run, r.undone)...), r.undone)
 		} else if ok {
 			r.enqueued[at] = r.number
 		}
 	}
 	e.mu.Unlock()
-	for _, i := range slices.Backward(repeated) {
+	slices.Sort(repeated)
+	for _, i := range slices.Backward(slices.Compact(repeated)) {
 		if err := r.undo(i); err != nil {
 			return err
 		}

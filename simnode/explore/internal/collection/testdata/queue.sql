@@ -8,7 +8,7 @@ create table jobs (
 );
 create table job_errors (job bigint not null, message text not null);
 create table runners (name text primary key, seen timestamptz not null);
-create table invoices (id int primary key, is_billed bool not null default false, billed int not null default 0);
+create table invoices (id serial primary key, is_billed bool not null default false, billed int not null default 0);
 create table stream (position int primary key, cents int not null);
 create table checkpoint (position int not null);
 insert into checkpoint values (0);
