@@ -257,7 +257,7 @@ func workerBugs() []workerBug {
 		advance        = "update checkpoint set position = $n"
 		newInvoice     = "insert into invoices default values"
 		enqueueInvoice = "insert into jobs (cents) values (lastval())"
-		archive        = "with job as (delete from jobs where id = $1 returning *) insert into old_jobs select *, n from job"
+		archive        = "with job as (delete from jobs where id = $1 returning *) insert into old_jobs select * from job"
 	)
 	billsInvoice := separately("update invoices set billed = 1 where id = (select cents from jobs where id = $1)", finishJob)
 	claimWithAccount := strings.Replace(claimJob, "where id = (", "where exists (select from accounts) and id = (", 1)
@@ -280,7 +280,7 @@ func workerBugs() []workerBug {
 			correct: queueWorker{handle: atomically("delete from jobs where id = $1", creditCents)}.program,
 		},
 		{
-			name: "claims without a lease", seed: oneJob, kind: report.LostWrite, mentions: "running",
+			name: "claims without a lease", seed: oneJob, kind: report.LostWrite, mentions: "still claimed",
 			wrong: queueWorker{handle: creditsInside, claim: withoutLease}.program, correct: byOwnClock(creditsInside),
 		},
 		{
@@ -308,7 +308,7 @@ func workerBugs() []workerBug {
 			correct: queueWorker{handle: creditsInside, claim: claimWithAccount, start: "select balance from accounts"}.program,
 		},
 		{
-			name: "archives its jobs", seed: "create table old_jobs (like jobs); alter table old_jobs add attempts int;" + oneJob, kind: report.WrittenTwice,
+			name: "archives its jobs", seed: "create table old_jobs (like jobs);" + oneJob, kind: report.WrittenTwice,
 			wrong: queueWorker{handle: separately(creditCents, archive)}.program, correct: queueWorker{handle: atomically(creditCents, archive)}.program,
 		},
 		{
@@ -324,7 +324,7 @@ func workerBugs() []workerBug {
 			wrong: queueWorker{handle: callsPayments(false)}.program, correct: queueWorker{handle: callsPayments(true)}.program,
 		},
 		{
-			name: "shares a job with another copy", seed: "insert into invoices values (1)", copies: 2, kind: report.LostUpdate, runs: 150,
+			name: "shares a job with another copy", seed: "insert into invoices values (1)", copies: 2, kind: report.WrittenTwice, runs: 150,
 			wrong:   script(nextInvoice, bill+";"+markBilled),
 			correct: script(nextInvoice, "update invoices set billed = billed + 1, is_billed = true where id = $n and not is_billed"),
 		},
@@ -333,7 +333,7 @@ func workerBugs() []workerBug {
 			wrong: queueWorker{handle: creditsOutside}.program, correct: queueWorker{handle: creditsInside}.program,
 		},
 		{
-			name: "polls and sends heartbeats", seed: oneJob, kind: report.WrittenTwice, runs: 20,
+			name: "polls and sends heartbeats", seed: oneJob, kind: report.WrittenTwice, mentions: "runners", runs: 20,
 			wrong: queueWorker{handle: creditsOutside, polls: true}.program, correct: queueWorker{handle: creditsInside, polls: true}.program,
 		},
 		{
@@ -382,6 +382,27 @@ func TestWorkersOnPostgres(t *testing.T) {
 		cfg := b.config(queueWorker{start: oneJob, handle: handle.jobHandler}.program)
 		cfg.Postgres = server.DSN()
 		handle.require(t, cfg)
+	}
+}
+
+func TestFindingThatARestartRepairsSuggestsWorker(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		handle  jobHandler
+		repairs bool
+	}{{creditsInside, true}, {separately(finishJob, creditCents), false}} {
+		cfg := workerBug{seed: oneJob}.config(func(ctx context.Context, own explore.Copy) (string, error) {
+			_, err := queueWorker{handle: c.handle, fail: "update jobs set state = 'queued', run_at = now() + interval '1 hour' where id = $1 and state = 'running'"}.program(ctx, own)
+			return "", err
+		})
+		cfg.Worker, cfg.KeepGoing = false, true
+		suggestions := 0
+		r := exploreWorker(t, cfg)
+		for _, f := range r.Findings {
+			suggestions += strings.Count(fmt.Sprint(*f), "explore it with Worker")
+		}
+		require.NotNil(t, r.Finding)
+		require.Equal(t, c.repairs, suggestions == len(r.Findings))
 	}
 }
 

@@ -26,7 +26,7 @@ type columnUse struct {
 func (u columnUse) visibility(name string) visibility {
 	isBookkeeping := bookkeepingColumn.in(name) || // by its name
 		u.hasTime && !u.hasData || // a lease, a back-off or a timestamp
-		u.byClaim && !u.byOthers || // it tells who took the job, or how often
+		u.byClaim && !u.byOthers && !stateColumn.in(name) || // it tells who took the job, or how often
 		!u.byClaim && !u.byOthers && !u.hasData // it is empty until something fails
 	switch {
 	case u.isAmount || !isBookkeeping:
@@ -51,8 +51,7 @@ func (m *Model) learnColumns(working *record.Run) {
 	for _, events := range m.jobHistories(working) {
 		claim := m.claimOf(events)
 		for n, e := range events {
-			isClaim := n == claim && isUpdate(events[len(events)-1].Change)
-			noteUse(uses, e.Change, isClaim, n == len(events)-1, working.Began)
+			noteUse(uses, e.Change, n == claim, n == len(events)-1, working.Began)
 		}
 		if claim >= 0 {
 			m.learnClaim(events[claim], working.Began)
@@ -61,6 +60,11 @@ func (m *Model) learnColumns(working *record.Run) {
 	for c, use := range uses {
 		if v := use.visibility(c.name); v != visible && m.hidden[c] == visible {
 			m.hidden[c], m.changed[c] = v, use.byClaim || use.byOthers
+		}
+	}
+	for c, use := range uses {
+		if source := m.jobs[c.table].archiveOf; m.hidden[column{source, c.name}] != visible && !use.isAmount {
+			m.hidden[c] = invisible
 		}
 	}
 	for table := range m.written {

@@ -141,19 +141,20 @@ func (m *Model) learnJobTables(working *record.Run) {
 			m.jobs[c.Table.Name].keepsFinished = false
 			for _, other := range changes {
 				if m.jobs[other.Table.Name] == nil && other.Old == nil && isArchive(other.Table, c.Table) {
-					m.jobs[other.Table.Name] = &jobTableInfo{keepsFinished: true}
+					m.jobs[other.Table.Name] = &jobTableInfo{keepsFinished: true, archiveOf: c.Table.Name}
 				}
 			}
 		}
 	}
 }
 
-// isArchive reports whether a table has most columns of a job table, its bookkeeping among them.
+// isArchive reports whether a table has all columns of a job table, or most of them with some bookkeeping.
 func isArchive(table, jobs *hook.Table) bool {
 	shared := slices.DeleteFunc(slices.Clone(jobs.Columns), func(c hook.Column) bool {
 		return !slices.ContainsFunc(table.Columns, func(other hook.Column) bool { return other.Name == c.Name })
 	})
-	return 2*len(shared) >= len(jobs.Columns) && slices.ContainsFunc(shared, func(c hook.Column) bool { return bookkeepingColumn.in(c.Name) })
+	return len(shared) == len(jobs.Columns) && len(shared) > 3 ||
+		2*len(shared) >= len(jobs.Columns) && slices.ContainsFunc(shared, func(c hook.Column) bool { return bookkeepingColumn.in(c.Name) })
 }
 
 // learnTransientTables finds the tables whose rows exist only while a job runs.

@@ -35,8 +35,9 @@ type Model struct {
 
 // jobTableInfo describes a table in which a worker finds its jobs.
 type jobTableInfo struct {
-	keepsFinished bool // the worker doesn't delete a job when it has done it
-	leased        bool // the claim of a job is a commit of its own, and stores a time
+	keepsFinished bool   // the worker doesn't delete a job when it has done it
+	archiveOf     string // the job table from which the worker moves finished jobs here, or ""
+	leased        bool   // the claim of a job is a commit of its own, and stores a time
 }
 
 // visibility is how much of a column is compared.
