@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/anywriter/anywriter/internal/fence"
 	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
@@ -28,7 +29,11 @@ func (e *exploration) workerProfile() *runner.WorkerProfile {
 			return w.Profile
 		}
 	}
-	return &runner.WorkerProfile{Ignore: append(slices.Clone(e.Ignore), fence.DefaultTable)}
+	profile := &runner.WorkerProfile{Ignore: append(slices.Clone(e.Ignore), fence.DefaultTable)}
+	if e.Worker { // learning River takes a third of the default budget
+		profile.Learned = func(took time.Duration) { e.began = e.began.Add(took) }
+	}
+	return profile
 }
 
 // noteWorker tells what was inferred about the queue, since a wrong guess could hide a bug.

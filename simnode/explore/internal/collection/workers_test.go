@@ -387,22 +387,16 @@ func TestWorkersOnPostgres(t *testing.T) {
 
 func TestFindingThatARestartRepairsSuggestsWorker(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct {
-		handle  jobHandler
-		repairs bool
-	}{{creditsInside, true}, {separately(finishJob, creditCents), false}} {
-		cfg := workerBug{seed: oneJob}.config(func(ctx context.Context, own explore.Copy) (string, error) {
-			_, err := queueWorker{handle: c.handle, fail: "update jobs set state = 'queued', run_at = now() + interval '1 hour' where id = $1 and state = 'running'"}.program(ctx, own)
+	for state, repairs := range map[string]bool{"queued": true, "failed": false} {
+		worker := queueWorker{handle: creditsInside, fail: "update jobs set state = '" + state + "', run_at = now() + interval '1 hour' where id = $1"}
+		cfg := workerBug{seed: oneJob}.config(func(ctx context.Context, c explore.Copy) (string, error) {
+			_, err := worker.program(ctx, c)
 			return "", err
 		})
-		cfg.Worker, cfg.KeepGoing = false, true
-		suggestions := 0
+		cfg.Worker = false
 		r := exploreWorker(t, cfg)
-		for _, f := range r.Findings {
-			suggestions += strings.Count(fmt.Sprint(*f), "explore it with Worker")
-		}
 		require.NotNil(t, r.Finding)
-		require.Equal(t, c.repairs, suggestions == len(r.Findings))
+		require.Equal(t, repairs, strings.Contains(strings.Join(strings.Fields(r.String()), " "), "explore it with Worker"))
 	}
 }
 

@@ -9,11 +9,11 @@ import (
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
-// ofWorker names the anomaly of workers that have met a fault. Their statements don't tell it: each
+// ofWorker names the anomaly of workers. Their statements don't tell it: each
 // delivery repeats the claim of the job, and any copy may make it. The changes of rows do.
 func ofWorker(run *record.Run, v Verdict) Verdict {
 	struck := run.Struck()
-	if len(struck) == 0 || struck[0].Fault == record.Lag {
+	if len(struck) > 0 && struck[0].Fault == record.Lag {
 		return v
 	}
 	more, fewer, inJobs := false, false, false
@@ -31,6 +31,8 @@ func ofWorker(run *record.Run, v Verdict) Verdict {
 	switch {
 	case more:
 		v.Kind = report.WrittenTwice
+	case len(struck) == 0: // a race
+		return v
 	case fewer:
 		v.Kind = report.LostWrite
 	default:

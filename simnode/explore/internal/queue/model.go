@@ -160,7 +160,7 @@ func (m *Model) MarkMaintenance(round *record.Run) {
 	for _, commit := range round.Commits {
 		changes := Changes(commit.Rows)
 		work[commit.Transaction] = work[commit.Transaction] || !m.isCleanup(changes) && slices.ContainsFunc(changes, func(c hook.Change) bool {
-			return (started[commit.Copy] && m.schemaOf(c.Table.Name) == "" || m.jobs[c.Table.Name] != nil) && m.shows(c)
+			return m.jobs[c.Table.Name] != nil && m.shows(c)
 		})
 	}
 	for i := range round.Statements {
@@ -179,10 +179,9 @@ func (m *Model) schemaOf(table string) string {
 	return ""
 }
 
-// shows reports whether any part of a change is compared.
+// shows reports whether any part of a job's change is compared.
 func (m *Model) shows(c hook.Change) bool {
-	return c.Table.Name != record.SchemaTable && !m.hidesTable(c.Table.Name) &&
-		slices.ContainsFunc(touched(c), func(col column) bool { return m.visibilityOf(col) != invisible })
+	return slices.ContainsFunc(touched(c), func(col column) bool { return m.visibilityOf(col) != invisible })
 }
 
 func (m *Model) visibilityOf(c column) visibility {

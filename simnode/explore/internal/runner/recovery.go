@@ -74,7 +74,9 @@ func (rec *recovery) execute(plan record.Plan) (*record.Run, error) {
 	if failedByItself(&round.execution.run) {
 		return &round.execution.run, nil
 	}
-	for settled := rec.worker.Once; !settled && round.execution.run.Hang == "" && len(rec.rounds) < rec.known.rounds+extraRounds; {
+	// The first run without faults has shown that a restart changes nothing at its end.
+	settled := rec.worker.Once || isClean(plan) && rec.known.goals[rec.tracker.State().All]
+	for !settled && round.execution.run.Hang == "" && len(rec.rounds) < rec.known.rounds+extraRounds {
 		if round, settled, err = rec.recover(plan); err != nil {
 			return nil, err
 		}
@@ -113,10 +115,13 @@ func (rec *recovery) recover(plan record.Plan) (_ *workerRound, settled bool, er
 	rec.worker.Profile.noteRecovery(isPatient, released && changed, round.longestGap)
 	switch {
 	case len(round.execution.run.Struck()) > 0:
-	case rec.known.goals[state.All]:
+	case rec.known.goals[state.All], rec.known.final[state.All]:
 		return round, true, nil
 	case changed:
 	case rec.stage == stageClockAdvanced:
+		if rec.known.drained[state.Jobs] {
+			rec.worker.Profile.addFinal(state)
+		}
 		return round, true, nil
 	case rec.stage == stageExpired && !rec.known.releases && rec.hasClaims():
 		rec.stage = stageReleased

@@ -22,6 +22,8 @@ type WorkerProfile struct {
 	// MaxRestarts is how often a worker is restarted without a fault until its rows must have stopped
 	// changing. 0 means 25, for a worker that takes one job each time.
 	MaxRestarts int
+	// Learned, if not nil, is called by the first run with the time that it has spent on learning.
+	Learned func(took time.Duration)
 
 	mu    sync.Mutex
 	known workerKnowledge
@@ -36,6 +38,8 @@ type workerKnowledge struct {
 	rounds int
 	// goals has the states in which runs without faults have ended, and drained those of their job tables.
 	goals, drained map[uint64]bool
+	// final has other states without a job that no stage has changed. A suspect run is repeated many times.
+	final map[uint64]bool
 	// shortWait and longWait are how long a worker must be without progress; see workerRound.idleAfter.
 	shortWait, longWait time.Duration
 	// releases is set once a job was delivered again only after stageReleased.
@@ -63,10 +67,20 @@ func (p *WorkerProfile) Releases() bool { return p.knowledge().releases }
 func (p *WorkerProfile) addGoal(state queue.State) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	goals, drained := map[uint64]bool{state.All: true}, map[uint64]bool{state.Jobs: true}
-	maps.Copy(goals, p.known.goals)
-	maps.Copy(drained, p.known.drained)
-	p.known.goals, p.known.drained = goals, drained
+	p.known.goals, p.known.drained = withState(p.known.goals, state.All), withState(p.known.drained, state.Jobs)
+}
+
+func (p *WorkerProfile) addFinal(state queue.State) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.known.final = withState(p.known.final, state.All)
+}
+
+// withState returns a copy of a set with one more state.
+func withState(states map[uint64]bool, state uint64) map[uint64]bool {
+	more := map[uint64]bool{state: true}
+	maps.Copy(more, states)
+	return more
 }
 
 func (p *WorkerProfile) noteRecovery(hasWaited, neededRelease bool, gap time.Duration) {
@@ -94,6 +108,9 @@ func (p *WorkerProfile) learn(ctx context.Context, w *Worker, r *Runner, source 
 	l := learner{known: p.knowledge()}
 	if l.known.isLearned {
 		return nil, nil
+	}
+	if began := time.Now(); p.Learned != nil {
+		defer func() { p.Learned(time.Since(began)) }()
 	}
 	// A quarter of the default timeout is 2.5 s. pg-boss and graphile-worker poll every 2 s.
 	l.known.longWait = r.Timeout / 4
