@@ -47,6 +47,7 @@ func TestReportKeepsTheProgramsTextAsText(t *testing.T) {
 	contains("#steps", "$$"+shownMarkup)
 	contains("#steps", "$2 = ")
 	contains("#rows", "<b>a")
+	b.eval(`$("#rows summary").click()`)
 	contains("#rows", "<img src=x")
 	contains("#copies", shownMarkup)
 	contains("#replay", "--replay")

@@ -238,9 +238,11 @@ func wrap(text string, width int) (lines []string) {
 	return slices.DeleteFunc(lines, func(line string) bool { return strings.TrimSpace(line) == "" })
 }
 
+// shorten leaves out the middle of a long text. An ORM's query has its WHERE clause at the end, and a
+// wrapped error has its cause there.
 func shorten(text string) string {
 	if runes := []rune(text); len(runes) > shownRunes {
-		return string(runes[:shownRunes]) + "..."
+		return string(runes[:shownRunes/2]) + " ... " + string(runes[len(runes)-shownRunes/2:])
 	}
 	return text
 }

@@ -107,3 +107,10 @@ Replay: second
 If this difference is harmless, add: --ignore t
 `, r.String())
 }
+
+func TestLongStatementKeepsItsEnd(t *testing.T) {
+	sql := "select " + strings.Repeat("t.column, ", 100) + "id from t where id=7"
+	text := (&Report{Steps: []Step{{Copy: 1, SQL: sql}}, Copies: []Copy{{Number: 1}}}).String()
+	require.Contains(t, text, "id=7")
+	require.Less(t, len(text), 400)
+}

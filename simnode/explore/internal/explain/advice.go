@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/anywriter/anywriter/simnode/explore/internal/calls"
 	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/explore/report"
@@ -102,6 +103,11 @@ func (a anomaly) writtenTwice() advice {
 	switch {
 	case a.repeatsCall():
 		return a.calledTwice()
+	case a.isWorker() && len(a.run.Struck()) == 0:
+		return advice{
+			"Two workers took the same job, and both ran its handler.",
+			"Claim a job in one statement (UPDATE ... RETURNING), or select it with FOR UPDATE SKIP LOCKED in the transaction that claims it.",
+		}
 	case a.isWorker():
 		return advice{
 			"The handler's write was committed, but the job wasn't marked as done. The job was delivered again, and the handler repeated the write.",
@@ -134,6 +140,11 @@ func (a anomaly) writtenTwice() advice {
 func (a anomaly) calledTwice() advice {
 	const noRollback = " A rollback doesn't undo a call to another service."
 	switch {
+	case slices.ContainsFunc(a.Difference.Extra, calls.HasKey):
+		return advice{
+			"The call was repeated with a different Idempotency-Key header, so the other service can't recognize the repetition.",
+			"Derive the key from the operation, such as the ID of the order or the job, instead of generating a key in each attempt.",
+		}
 	case len(a.run.Struck()) == 0:
 		return advice{
 			"Each copy made its check before the other had committed, so both made the call.",

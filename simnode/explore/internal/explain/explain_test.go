@@ -45,6 +45,11 @@ func TestCauseFitsTheRun(t *testing.T) {
 	}
 }
 
+func TestCauseOfAWorkerRace(t *testing.T) {
+	f := Finding(&record.Run{Recovery: &record.Recovery{}}, oracle.Verdict{Kind: report.WrittenTwice}, nil)
+	require.Contains(t, f.Text, "Two workers took the same job")
+}
+
 func TestTitleOfACrash(t *testing.T) {
 	for output, want := range map[string]string{
 		"signal: killed": "crash: signal: killed",
