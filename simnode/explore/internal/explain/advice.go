@@ -206,7 +206,7 @@ func (a anomaly) wrongAfterError() advice {
 }
 
 func (a anomaly) halfDone() advice {
-	if slices.ContainsFunc(a.changes, func(c oracle.Change) bool { return c.Row().Table.Name == record.CallTable }) {
+	if slices.Contains(oracle.Tables(a.changes), record.CallTable) {
 		return advice{
 			"The program called another service and then failed. A rollback doesn't undo the call.",
 			"Record the call in an outbox table in the same transaction as the writes, and send it after the commit with an Idempotency-Key header.",

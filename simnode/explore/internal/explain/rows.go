@@ -214,13 +214,10 @@ func Difference(d mask.Difference) string { return summarize(oracle.Changes(d), 
 
 // summarize is Difference. With the two runs it can also count calls; they may be nil.
 func summarize(changes []oracle.Change, links bool, run, ref *record.Run) string {
-	byTable := map[string][]oracle.Change{}
-	var tables []string
+	tables, byTable := oracle.Tables(changes), map[string][]oracle.Change{}
 	for _, c := range changes {
 		name := c.Row().Table.Name
-		if byTable[name] = append(byTable[name], c); len(byTable[name]) == 1 {
-			tables = append(tables, name)
-		}
+		byTable[name] = append(byTable[name], c)
 	}
 	if links && tables != nil {
 		return "an ID in " + strings.Join(tables, " and ") + " refers to the wrong row, or to a row that was rolled back"

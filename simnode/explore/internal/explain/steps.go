@@ -43,9 +43,8 @@ func (a anomaly) steps(p printer) (steps []report.Step) {
 // involved returns a test for the statements whose location helps to find the bug: those with a
 // fault, and those that use a table that differs. If they are unknown, all reads and writes count.
 func (a anomaly) involved() func(*record.Statement) bool {
-	usesDifferingTable := func(st record.Statement) bool {
-		return slices.ContainsFunc(a.changes, func(c oracle.Change) bool { return oracle.Mentions(st.SQL, c.Row().Table.Name) })
-	}
+	tables := oracle.Tables(a.changes)
+	usesDifferingTable := func(st record.Statement) bool { return oracle.Mentions(st.SQL, tables...) }
 	// In a race, the read that a write depends on may be of another table.
 	byTable := a.run.Switches() == 0 && slices.ContainsFunc(a.run.Statements[:min(len(a.run.Statements), maxSteps)], usesDifferingTable)
 	return func(st *record.Statement) bool {

@@ -90,10 +90,9 @@ func repeatsAmount(changes []Change, got, want history) bool {
 // and that write may have caused a change. A statement whose tag shows no write, such as
 // the call of a function, may have caused any change.
 func repeatsWriteOf(run, ref *record.Run, changes []Change) bool {
-	expected := committedWrites(ref)
+	expected, tables := committedWrites(ref), Tables(changes)
 	for w, n := range committedWrites(run) {
-		usesDifferingTable := slices.ContainsFunc(changes, func(c Change) bool { return Mentions(w.sql, c.Row().Table.Name) })
-		if n > max(1, expected[w]) && len(changes) > 0 && (usesDifferingTable || !w.direct) {
+		if n > max(1, expected[w]) && len(changes) > 0 && (!w.direct || Mentions(w.sql, tables...)) {
 			return true
 		}
 	}

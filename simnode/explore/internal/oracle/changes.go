@@ -37,6 +37,16 @@ func Changes(d mask.Difference) []Change {
 	return changes
 }
 
+// Tables returns the names of the tables that have changes, in the order of their first change.
+func Tables(changes []Change) (names []string) {
+	for _, c := range changes {
+		if name := c.Row().Table.Name; !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 // MissingFirst returns the changes with those first that come from a write which the run lacks.
 func MissingFirst(changes []Change, run, ref *record.Run) []Change {
 	if ref == nil {

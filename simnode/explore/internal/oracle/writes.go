@@ -25,8 +25,11 @@ func words(sql string) []string {
 
 func bareName(table string) string { return strings.ToLower(table[strings.IndexByte(table, '.')+1:]) }
 
-// Mentions reports whether the text of a statement names a table.
-func Mentions(sql, table string) bool { return slices.Contains(words(sql), bareName(table)) }
+// Mentions reports whether the text of a statement names one of the tables.
+func Mentions(sql string, tables ...string) bool {
+	tokens := words(sql)
+	return slices.ContainsFunc(tables, func(table string) bool { return slices.Contains(tokens, bareName(table)) })
+}
 
 // overwrites reports whether a statement sets a column to a value that doesn't depend on the column's
 // current value. SET n = $1 does, and SET n = n + 1 doesn't.
