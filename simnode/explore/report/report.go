@@ -91,7 +91,7 @@ type Finding struct {
 	Output string `json:"output,omitempty"`
 	// Reference names the run that Rows and Copy.Expected are compared with, such as "the clean run".
 	Reference string `json:"reference,omitempty"`
-	// Rows lists the rows that differ.
+	// Rows lists the rows that differ, at most 200.
 	Rows []Row `json:"rows,omitempty"`
 	// Columns lists, as table.column, the columns that differ in rows that both runs have.
 	Columns []string `json:"columns,omitempty"`

@@ -217,7 +217,7 @@ func (f *Finding) writeRows(b *strings.Builder) {
 		fmt.Fprintf(b, "  %s %s: %s\n", sign, printable(row.Table), printable(shorten(cmp.Or(row.Brief, row.Text))))
 	}
 	if len(f.Rows) > shownRows {
-		b.WriteString("  ... " + count(len(f.Rows)-shownRows, "more row") + "\n")
+		b.WriteString("  ... and more\n")
 	}
 	b.WriteString("\n")
 }
