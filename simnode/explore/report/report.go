@@ -143,7 +143,7 @@ type Copy struct {
 	Expected *string `json:"expected,omitempty"`
 	// Differences shows where a long Result differs from Expected: a line for each field if both are
 	// JSON, such as `user.plan is "free" instead of "pro"`, and otherwise the first differing line.
-	Differences []string `json:"differences,omitempty"`
+	Differences string `json:"differences,omitempty"`
 	// Retried is set if the copy is a request that failed and was sent again.
 	Retried bool `json:"retried,omitempty"`
 }

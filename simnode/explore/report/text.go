@@ -174,8 +174,8 @@ func (c Copy) text(output string) string {
 	if c.Retried {
 		text += " on the second attempt"
 	}
-	if len(c.Differences) > 0 {
-		return text + ", but in the result " + shorten(strings.Join(c.Differences, "; "))
+	if c.Differences != "" {
+		return text + ", but in the result " + shorten(strings.ReplaceAll(c.Differences, "\n", "; "))
 	}
 	if result := strings.TrimSpace(c.Result); result != "" || c.Expected != nil {
 		text += ": " + shorten(strconv.Quote(result))

@@ -15,13 +15,13 @@ func TestEveryTextIsEscaped(t *testing.T) {
 	finding := &report.Finding{
 		Title: x, Text: x, Reference: x, Mend: x, Replay: "<i>", Hint: x, Output: x + "!", IgnoreOption: x,
 		Steps:  []report.Step{{Copy: 2, SQL: x, Args: []string{x}, Outcome: x, Fault: x, Returned: []string{x}, Location: x}, {Copy: 1, Call: x, Round: 1}},
-		Copies: []report.Copy{{Number: 1, Status: "error", Error: x}, {Number: 2, Status: "success", Result: x, Expected: &expected}},
+		Copies: []report.Copy{{Number: 1, Status: "error", Error: x}, {Number: 2, Status: "success", Result: x, Expected: &expected, Differences: x}},
 		Rows:   []report.Row{{Table: x, Text: x, Brief: x + "!"}},
 	}
 	for times, page := range map[int]Page{
-		24: {Command: x, Report: &report.Report{Finding: finding, End: report.Found, Notes: []string{x}}},
-		45: {Report: &report.Report{Finding: finding, Findings: []*report.Finding{finding, finding}, Notes: []string{x}}},
-		10: {Report: &report.Report{Steps: finding.Steps, Copies: finding.Copies}},
+		25: {Command: x, Report: &report.Report{Finding: finding, End: report.Found, Notes: []string{x}}},
+		47: {Report: &report.Report{Finding: finding, Findings: []*report.Finding{finding, finding}, Notes: []string{x}}},
+		11: {Report: &report.Report{Steps: finding.Steps, Copies: finding.Copies}},
 		2:  {Command: x, Reason: x},
 		1:  {Command: x, Report: &report.Report{End: report.Complete}},
 	} {

@@ -77,7 +77,7 @@ func (a anomaly) copies(p printer) (copies []report.Copy) {
 		}
 		if slices.Contains(a.Difference.Results, i+1) && a.Reference.Copies[i].Status == record.Succeeded {
 			expected := p.text(a.Reference.Copies[i].Result)
-			out.Expected, out.Differences = &expected, resultDifferences(out.Result, expected)
+			out.Expected, out.Differences = &expected, strings.Join(resultDifferences(out.Result, expected), "\n")
 		}
 		copies = append(copies, out)
 	}

@@ -35,7 +35,7 @@ func (a anomaly) summarizeResult(number int, p printer) string {
 // timeOrUUID matches the JSON values that usually differ between any two runs.
 var timeOrUUID = regexp.MustCompile(`^"(?:\d{4}-\d\d-\d\d[T ]\d\d:.*|[[:xdigit:]]{8}(?:-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12})"$`)
 
-// resultDifferences returns report.Copy.Differences.
+// resultDifferences returns the lines of report.Copy.Differences.
 func resultDifferences(got, want string) []string {
 	if got, want = strings.TrimSpace(got), strings.TrimSpace(want); len(got)+len(want) <= shortResults || got == want {
 		return nil
