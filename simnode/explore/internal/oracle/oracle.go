@@ -109,7 +109,7 @@ func (o *Oracle) judgeOutcome(run *record.Run) (Verdict, *record.Plan) {
 			return Verdict{}, &plan
 		}
 		got := Outcome(run)
-		got.Rows = withoutCompensations(run, ref, got.Rows)
+		got.Rows = o.withoutCompensations(run, ref, got.Rows)
 		for _, commits := range ends(run, ref) {
 			d := o.Masks.Compare(got, expected(run, ref, commits))
 			far := 2*len(d.Extra) + 2*len(d.Missing) + len(d.Results) + 1000*failures(run, ref)
@@ -132,7 +132,7 @@ func (o *Oracle) judgeOutcome(run *record.Run) (Verdict, *record.Plan) {
 		return Verdict{Kind: excused}, nil
 	case nearest.Reference == nil: // no serial order ends, so there is nothing to compare with
 		return Verdict{}, nil
-	case o.unordered && run.Failed() && !o.AllOrNothing && !repeatsWrite(run):
+	case o.unordered && run.Failed() && !o.AllOrNothing && !repeatsWrite(run) && !repeatsCall(run, nearest):
 		return Verdict{}, nil
 	}
 	nearest.Kind = anomaly(run, nearest)

@@ -19,7 +19,7 @@ func Outcome(run *record.Run) mask.Outcome { return expected(run, run, len(run.C
 // expected returns the rows after some commits of a reference, with its results for the copies that
 // have succeeded in a run.
 func expected(run, ref *record.Run, commits int) mask.Outcome {
-	o := mask.Outcome{Began: ref.Began, Rows: ref.Rows(commits), Results: map[int]string{}}
+	o := mask.Outcome{Began: ref.Began, Rows: ref.Rows(commits), Commits: ref.Commits[:commits], Results: map[int]string{}}
 	for i, c := range run.Copies {
 		if c.Status == record.Succeeded && !c.ResultIgnored {
 			o.Results[i+1] = ref.Copies[i].Result

@@ -327,6 +327,9 @@ func (e *execution) noteCall(call stub.Call) {
 	if e.over || e.current == nil || e.current.halted || e.callKeys[call.Key] {
 		return
 	}
+	if halt := e.run.Plan.Halt[e.current.number]; halt > 0 && e.current.commits >= halt {
+		return
+	}
 	if call.Key != "" {
 		e.callKeys[call.Key] = true
 	}
