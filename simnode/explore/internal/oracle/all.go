@@ -10,7 +10,9 @@ import (
 // JudgeExcept is Judge for a search that keeps going. It passes over each anomaly for which skip
 // reports true, and returns the next anomaly of the same run.
 func (o *Oracle) JudgeExcept(run *record.Run, skip func(Verdict) bool) (_ Verdict, needed *record.Plan) {
+	o.isReported = skip
 	v, needed := o.Judge(run)
+	o.isReported = nil
 	if v.Kind == "" || !skip(v) {
 		return v, needed
 	}

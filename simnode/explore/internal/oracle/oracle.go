@@ -17,6 +17,8 @@ type Oracle struct {
 	// NoContention refuses a failure without a fault that no serial order has.
 	NoContention bool
 
+	// isReported is set during JudgeExcept.
+	isReported func(Verdict) bool
 	references map[string]*record.Run // the latest of each plan
 	// unordered is set if a copy's commits don't always come in one order, as from goroutines or a map.
 	// Then a copy that fails may leave any of them.
@@ -114,6 +116,12 @@ func (o *Oracle) judgeOutcome(run *record.Run) (Verdict, *record.Plan) {
 			d := o.Masks.Compare(got, expected(run, ref, commits))
 			far := 2*len(d.Extra) + 2*len(d.Missing) + len(d.Results) + 1000*failures(run, ref)
 			v := Verdict{Reference: ref, Partial: commits < len(ref.Commits), Difference: d}
+			// A reported anomaly and then an honest error may look like another state of the reference.
+			if far > 0 && o.isReported != nil && run.Failed() && failures(run, ref) == 0 {
+				if v.Kind = anomaly(run, v); o.isReported(v) {
+					return v, nil
+				}
+			}
 			if far > 0 && (nearest.Reference == nil || far < distance) {
 				nearest, distance = v, far
 			}

@@ -79,7 +79,7 @@ func newBackgroundGate(profile *Profile, r *Runner) *backgroundGate {
 // hooks must be installed before those of an execution.
 func (g *backgroundGate) hooks() hook.Set {
 	return hook.Set{
-		Arrive: g.arrive,
+		Arrive: g.arrive, Before: g.before,
 		Idle: func(client hook.Session, status hook.Status) {
 			if status == hook.NoTransaction {
 				g.forget(client)
@@ -91,7 +91,7 @@ func (g *backgroundGate) hooks() hook.Set {
 
 // driverQuery matches what drivers and ORMs send on a new connection or for a cache. Whether a request
 // sends it depends on the state of the pool.
-var driverQuery = regexp.MustCompile(`(?is)^\s*(set\s+time\s+zone|select\s+set_config\('timezone'|` +
+var driverQuery = regexp.MustCompile(`(?is)^\s*((set\s[^;]*;\s*)*set\s[^;]*;?\s*$|select\s+set_config\('timezone'|` +
 	`(select|with)\b.*\b(from|join)\s+("?(pg_catalog|information_schema)"?\.|pg_(type|class|attribute|namespace|range)\b))`)
 
 func (g *backgroundGate) arrive(ctx context.Context, client hook.Session, sql string) {
@@ -109,6 +109,18 @@ func (g *backgroundGate) arrive(ctx context.Context, client hook.Session, sql st
 		case <-ctx.Done():
 		}
 	}
+}
+
+// overlapDelay is long enough for a request's concurrent statements to be seen at the same time.
+const overlapDelay = 10 * time.Millisecond
+
+// before delays the statements of the first runs. Without an overlap, concurrent statements would seem
+// to have a fixed order.
+func (g *backgroundGate) before(_ context.Context, st hook.Statement) (action hook.Action) {
+	if st.Status == hook.NoTransaction && g.isRequest(st.PID) && !g.profile.isRepeatable() {
+		action.Delay = overlapDelay
+	}
+	return action
 }
 
 // admit assigns a statement to a request or to the background. released is nil if the statement may run.

@@ -101,6 +101,8 @@ type session struct {
 	// passed is the statement that has passed the gate and hasn't run yet, and step its step.
 	passed string
 	step   int
+	// firstStatement is the number, from 1, of its first statement in the run.
+	firstStatement int
 	// running is the number, from 1, of the statement that is under way.
 	running int
 	// transaction has the indexes of the statements since it was last outside one.

@@ -209,7 +209,9 @@ func (e *execution) begin(s *session, st hook.Statement, text record.Text, args 
 	s.running, s.transaction = len(e.run.Statements)+1, append(s.transaction, len(e.run.Statements))
 	e.run.Statements = append(e.run.Statements, r)
 	e.run.Statements[s.running-1].Transaction = s.transaction[0] + 1
-	s.lastSession = s
+	if s.lastSession = s; s.firstStatement == 0 {
+		s.firstStatement = s.running
+	}
 	if r.Role != record.Setup {
 		s.passed = ""
 	}
@@ -375,7 +377,9 @@ func (e *execution) closed(client hook.Session, end hook.End) {
 		step.Accesses = append(step.Accesses, s.locks...)
 		if s.status = end.Status; !end.Cut && !s.cut && !s.stopped && end.Status != hook.NoTransaction {
 			s.abandoned = append(s.abandoned, s)
-			s.outlived = s.lastSession != s
+			// The server may see a new connection's first statement before the close of the old one.
+			other := s.lastSession
+			s.outlived = other != s && other != nil && other.firstStatement < len(e.run.Statements)
 		}
 		if s.busy || len(s.locks) > 0 {
 			e.noteEvent(s.copyState)

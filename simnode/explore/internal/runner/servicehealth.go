@@ -55,11 +55,8 @@ var oneRequest = record.Plan{Serial: []int{1}}
 // probe sends requests without a fault until one succeeds, and otherwise returns the last error. A
 // pool may need a request to notice a dead connection, and a circuit breaker needs time.
 func (s *Service) probe(ctx context.Context, r *Runner, source ServiceSource) (outage string, err error) {
-	unlock := s.Profile.lock()
-	repeatable := s.Profile.repeatable
-	unlock()
 	p := s.process
-	if !repeatable { // a second request may fail even without a fault
+	if !s.Profile.isRepeatable() { // a second request may fail even without a fault
 		if !p.isListening() { // its exit is about to be reported
 			_ = p.sleep(ctx, stopTimeout)
 		}

@@ -143,6 +143,11 @@ func (p *Profile) needsNewProcess(plan record.Plan) bool {
 		slices.ContainsFunc(plan.Faults, func(f record.Fault) bool { return p.origins[f.At.Shape] == originFirstRequest })
 }
 
+func (p *Profile) isRepeatable() bool {
+	defer p.lock()()
+	return p.repeatable
+}
+
 func (p *Profile) originOf(shape uint32) origin {
 	defer p.lock()()
 	return p.origins[shape]

@@ -140,6 +140,7 @@ func (s *Service) owner(e *execution, client hook.Session, text record.Text) *co
 		s.Profile.transitions[bestTransition] = true
 	}
 	s.requests.previous[best.number] = text.Shape
+	e.run.Parallel = e.run.Parallel || bestTransition.parallel && isSerial(e.run.Plan) && text.Role != record.Setup
 	if !best.returned.IsZero() {
 		s.requests.late, s.requests.lateDelay = append(s.requests.late, text.Shape), max(s.requests.lateDelay, time.Since(best.lastEvent))
 	}
