@@ -4,7 +4,7 @@
 //	anywriter doctor  explains why a data source name or a cluster doesn't work
 //	anywriter demo    transfers money on a cluster whose nodes are killed, frozen and cut off
 //	anywriter sim     runs a cluster on loopback ports, for psql and your own programs
-//	anywriter explore runs a program under every failure and order, and reports what goes wrong
+//	anywriter explore runs a program with faults and in different orders, and reports what goes wrong
 //	anywriter fence   creates, inspects or purges the table of the commit fence
 //	anywriter version prints the version
 //

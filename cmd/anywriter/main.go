@@ -27,8 +27,8 @@ commands:
           --compare, measure a single writer beside it
   sim     keep a simulated cluster on loopback ports, for psql and programs,
           or run one command against a fresh cluster
-  explore run a program under every failure of its database and every order of
-          its statements, and report what goes wrong
+  explore run a program with database faults and in different orders of its
+          statements, and report what goes wrong
   fence   install, inspect or purge the table of the commit fence
   version print the version
 

@@ -23,8 +23,8 @@ import (
 // is compared between runs: a text as it is, any other value as JSON.
 type Func func(ctx context.Context, c *Copy) (result any, err error)
 
-// Explore runs a function under every failure that its statements can meet. Several functions run at
-// once, in every order that can differ. The first anomaly fails the test, with a report and a command
+// Explore runs a function again and again, with faults at its statements. Several functions run at
+// once, in different orders. The first anomaly fails the test, with a report and a command
 // that replays it. It is Explorer.Run without options, and follows ANYWRITER_POSTGRES as New does.
 func Explore(t testing.TB, schema *Schema, funcs ...Func) {
 	t.Helper()
