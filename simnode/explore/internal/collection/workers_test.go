@@ -172,6 +172,9 @@ func callsPayments(withKey bool) jobHandler {
 	}
 }
 
+// workerTimeout shortens the waits for a worker that doesn't exit.
+const workerTimeout = 4 * time.Second
+
 // workerBug is a worker in a wrong and a correct form.
 type workerBug struct {
 	name           string
@@ -186,7 +189,7 @@ type workerBug struct {
 }
 
 func (b workerBug) config(program explore.Program) explore.Config {
-	cfg := explore.Config{Worker: true, Timeout: 5 * time.Second, Stubs: []explore.Stub{{Name: "PAYMENTS"}}, Budget: explore.Budget{Runs: 2000}}
+	cfg := explore.Config{Worker: true, Timeout: workerTimeout, Stubs: []explore.Stub{{Name: "PAYMENTS"}}, Budget: explore.Budget{Runs: 2000}}
 	for range max(b.copies, 1) {
 		cfg.Programs = append(cfg.Programs, program)
 	}
@@ -261,6 +264,13 @@ func workerBugs() []workerBug {
 	)
 	billsInvoice := separately("update invoices set billed = 1 where id = (select cents from jobs where id = $1)", finishJob)
 	claimWithAccount := strings.Replace(claimJob, "where id = (", "where exists (select from accounts) and id = (", 1)
+	slowly := func(ctx context.Context, d delivery) error {
+		select {
+		case <-time.After(workerTimeout / 3):
+		case <-ctx.Done():
+		}
+		return creditsInside(ctx, d)
+	}
 	withoutLease := strings.Replace(claimJob, "or state = 'running' and until < now()", "", 1)
 	byOwnClock := func(handle jobHandler) explore.Program {
 		return func(ctx context.Context, c explore.Copy) (string, error) {
@@ -335,6 +345,10 @@ func workerBugs() []workerBug {
 		{
 			name: "polls and sends heartbeats", seed: oneJob, kind: report.WrittenTwice, mentions: "runners", runs: 20,
 			wrong: queueWorker{handle: creditsOutside, polls: true}.program, correct: queueWorker{handle: creditsInside, polls: true}.program,
+		},
+		{
+			name: "is slower than the wait for an idle worker", seed: oneJob, kind: report.LostWrite, runs: 8,
+			wrong: queueWorker{handle: slowly, claim: withoutLease}.program, correct: queueWorker{handle: slowly}.program,
 		},
 		{
 			name: "listens", seed: oneJob, kind: report.WrittenTwice, runs: 20,

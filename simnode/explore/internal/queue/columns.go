@@ -58,7 +58,14 @@ func (m *Model) learnColumns(working *record.Run) {
 		}
 	}
 	for c, use := range uses {
-		if v := use.visibility(c.name); v != visible && m.hidden[c] == visible {
+		v := use.visibility(c.name)
+		// What a handler returns may differ when it finds its work done.
+		if outputColumn.in(c.name) && !use.isAmount && m.schemaOf(c.table) != "" {
+			v = invisible
+		} else if outputColumn.in(c.name) && !use.isAmount && v == visible && jobTable.in(c.table) {
+			v = nullnessOnly
+		}
+		if v != visible && m.hidden[c] == visible {
 			m.hidden[c], m.changed[c] = v, use.byClaim || use.byOthers
 		}
 	}

@@ -195,7 +195,7 @@ func (o Observation) learnIdleChanges(m *Model, working *record.Run) (changing [
 		case m.isIgnored(c):
 		case isMembership && !jobsChangeTable && (onlyTimes || isIdle && recurs): // whether a row is there depends on timers too
 			m.hidden[column{table: c.table}] = invisible
-		case onlyTimes, isIdle && recurs && (!isShared || isMembership):
+		case onlyTimes, isIdle && recurs && m.jobs[c.table] == nil && (!isShared || isMembership):
 			m.hidden[c], m.changed[c] = invisible, true
 		default:
 			changing = append(changing, c.String())

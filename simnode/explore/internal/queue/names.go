@@ -12,6 +12,7 @@ var (
 	bookkeepingColumn = words(`attempt\w*|retr(y|ies|ied)|tries|try|err(ors?)?|fail\w*|exceptions?|backtrace|(un)?lock(s|ed)?|lease[ds]?|` +
 		`claim(s|ed)?|workers?|owner|heartbeat|backoff|delay|priority|by|pid|host(name)?|token|version|receives?|` +
 		`read_ct|redeliver\w*|delivery_count|executions?|duration|elapsed|transaction_id|txid|xid`)
+	outputColumn    = words(`output|result|response|return_?value|metadata`)
 	stateColumn     = words(`state|status`)
 	membershipTable = words(`leaders?(hip)?|heartbeats?|workers?|process(es)?|clients?|consumers?|peers?|instances?|locks?|leases?`)
 	failureTable    = words(`errors?|failures?|attempts?|retries|executions?|archived?`)

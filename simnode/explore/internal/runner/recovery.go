@@ -76,7 +76,7 @@ func (rec *recovery) execute(plan record.Plan) (*record.Run, error) {
 	}
 	// The first run without faults has shown that a restart changes nothing at its end.
 	settled := rec.worker.Once || isClean(plan) && rec.known.goals[rec.tracker.State().All]
-	for !settled && round.execution.run.Hang == "" && len(rec.rounds) < rec.known.rounds+extraRounds {
+	for !settled && round.execution.run.Hang == "" && rec.roundsLeft() > 0 {
 		if round, settled, err = rec.recover(plan); err != nil {
 			return nil, err
 		}
@@ -111,13 +111,13 @@ func (rec *recovery) recover(plan record.Plan) (_ *workerRound, settled bool, er
 		return nil, false, err
 	}
 	state := rec.tracker.State()
-	changed := round.newStates > 0 || state != before
+	changed := len(round.newStates) > 0 || state != before
 	rec.worker.Profile.noteRecovery(isPatient, released && changed, round.longestGap)
 	switch {
 	case len(round.execution.run.Struck()) > 0:
 	case rec.known.goals[state.All], rec.known.final[state.All]:
 		return round, true, nil
-	case changed:
+	case changed && (rec.stage == stageClockAdvanced || rec.roundsLeft() > int(stageClockAdvanced-rec.stage)):
 	case rec.stage == stageClockAdvanced:
 		if rec.known.drained[state.Jobs] {
 			rec.worker.Profile.addFinal(state)
@@ -130,6 +130,8 @@ func (rec *recovery) recover(plan record.Plan) (_ *workerRound, settled bool, er
 	}
 	return round, false, err
 }
+
+func (rec *recovery) roundsLeft() int { return rec.known.rounds + extraRounds - len(rec.rounds) }
 
 func (rec *recovery) hasClaims() bool { return len(rec.tracker.Release(rec.rowsAfterRound())) > 0 }
 

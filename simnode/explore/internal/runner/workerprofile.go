@@ -185,7 +185,10 @@ func (l *learner) observe(rec *recovery) error {
 				"Each start must find nothing to do once the jobs are done; ignore these names if they are only bookkeeping",
 				len(rec.rounds), strings.Join(changing, ", "))
 		}
-		if len(rec.rounds) > 2 { // a handler may be slower than the wait
+		inJobs := func(name string) bool {
+			return slices.ContainsFunc(model.JobTables(), func(table string) bool { return strings.HasPrefix(name+".", table+".") })
+		}
+		if len(rec.rounds) > 2 || slices.ContainsFunc(changing, inJobs) { // a handler may be slower than the wait
 			wait = rec.runner.Timeout * 8 / 10
 		}
 	}

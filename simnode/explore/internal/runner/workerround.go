@@ -18,17 +18,18 @@ type workerRound struct {
 	// longWait is how long a copy may be without progress while work may be left.
 	longWait time.Duration
 
-	times     []time.Time // at which each statement was first seen
-	unended   []int       // the statements that were still running at the last look
-	observed  int         // how many commits the tracker has had
-	undone    int         // how many commits undoEnqueues has looked at
-	shown     []record.Commit
-	workers   map[int]*workerActivity // by the number of the copy
-	shapes    map[record.Point]bool   // the statements that each copy has sent; Nth is 0
-	sinceNew  map[uint32]int          // how often each was sent since the last new state
-	claiming  map[int]bool            // the transactions that have found a job
-	working   map[int]bool            // the transactions with a statement of a job
-	newStates int
+	times    []time.Time // at which each statement was first seen
+	unended  []int       // the statements that were still running at the last look
+	observed int         // how many commits the tracker has had
+	undone   int         // how many commits undoEnqueues has looked at
+	shown    []record.Commit
+	workers  map[int]*workerActivity // by the number of the copy
+	shapes   map[record.Point]bool   // the statements that each copy has sent; Nth is 0
+	sinceNew map[uint32]int          // how often each was sent since the last new state
+	claiming map[int]bool            // the transactions that have found a job
+	working  map[int]bool            // the transactions with a statement of a job
+	// newStates has the indexes of the commits that have led to a state which the run hadn't had.
+	newStates []int
 
 	lastProgress, lastNewShape time.Time
 	// longestGap is the longest time without progress that a new state has ended.
@@ -40,7 +41,9 @@ type workerActivity struct {
 	polled   bool // since its start or its last fault
 	foundJob bool
 	struck   bool
-	// statesAtPoll is the round's newStates at its latest poll.
+	// statesAtPoll is how many new states the round had at its latest poll, if hasWaited is set. Until
+	// the polls are known, any statement that finds nothing or listens counts as one.
+	hasWaited    bool
 	statesAtPoll int
 	last         int // the number, from 1, of its latest statement that touches data
 }
@@ -98,8 +101,9 @@ func (r *workerRound) observeStatement(i int, now time.Time) {
 		return
 	}
 	w.last = i + 1
-	if model.IsPoll(st) && st.Fault == record.NoFault && st.Code == "" {
-		w.polled, w.statesAtPoll = true, r.newStates
+	w.polled = w.polled || model.IsPoll(st) && st.Fault == record.NoFault && st.Code == ""
+	if model.IsPoll(st) || !r.known.isLearned && queue.Waits(st) {
+		w.statesAtPoll, w.hasWaited = len(r.newStates), true
 	}
 	if model.FindsJob(st) {
 		w.foundJob, r.claiming[st.Transaction] = true, true
@@ -122,7 +126,7 @@ func (r *workerRound) observeStatement(i int, now time.Time) {
 }
 
 func (r *workerRound) noteNewState(now time.Time) {
-	r.newStates++
+	r.newStates = append(r.newStates, r.observed)
 	clear(r.sinceNew)
 	// Until the bookkeeping is known, a heartbeat that counts looks like work without end.
 	if r.known.isLearned || now.Sub(r.lastNewShape) < r.runner.Timeout/2 {
@@ -169,9 +173,11 @@ func (r *workerRound) mayBeWork(st *record.Statement) bool {
 func (r *workerRound) idleAfter(w *workerActivity) time.Duration {
 	state := r.tracker.State()
 	isDrained := r.known.drained[state.Jobs] && (r.number > 0 || w.foundJob) && r.stage != stageClockAdvanced
-	isRescheduled := r.number > 0 && !w.foundJob && r.newStates > 0 && w.statesAtPoll == r.newStates
+	isWaiting := w.hasWaited && w.statesAtPoll >= len(r.newStates)
+	isRescheduled := r.number > 0 && !w.foundJob && len(r.newStates) > 0 && isWaiting
 	switch {
-	case !r.known.isLearned && r.number == 0 && len(r.shown) == 0: // its first poll may come from a timer
+	case !r.known.isLearned && r.number == 0 && (len(r.shown) == 0 || !isWaiting):
+		// Its first poll may come from a timer, or its handler may be slow.
 		return max(r.longWait, r.runner.Timeout*6/10)
 	case w.polled && (r.known.goals[state.All] || isDrained || w.struck || isRescheduled):
 		return min(r.known.shortWait, r.longWait)
@@ -216,7 +222,7 @@ func (r *workerRound) undo(i int) error {
 		inverse := record.Delta{}
 		inverse.Merge(rows, -1)
 		r.tracker.Apply(inverse)
-		r.shown[i].Rows = nil
+		r.shown[i].Rows, r.newStates = nil, slices.DeleteFunc(r.newStates, func(n int) bool { return n == i })
 	}
 	e.mu.Unlock()
 	if err := r.editor.apply(r.ctx, queue.Inverse(queue.Changes(rows))); err != nil {
