@@ -65,9 +65,9 @@ func (e *exploration) usable(clean *record.Run) error {
 	}
 	where := e.option("the URL that it is given", "DATABASE_URL")
 	for i, c := range clean.Copies {
-		who := "the program"
+		name := "the program"
 		if len(clean.Copies) > 1 {
-			who = fmt.Sprintf("copy %d", i+1)
+			name = fmt.Sprintf("copy %d", i+1)
 		}
 		if c.Status == record.Failed && i > 0 {
 			alone, err := e.execute(record.Plan{Serial: []int{i + 1}})
@@ -78,18 +78,18 @@ func (e *exploration) usable(clean *record.Run) error {
 		}
 		switch {
 		case c.Status == record.Stopped && !c.Connected:
-			return fmt.Errorf("%s never connects: it was stopped after %v. It must use %s; %s gives it more time", who, e.Timeout, where, e.option("Timeout", "--timeout"))
+			return fmt.Errorf("%s never connects: it was stopped after %v. It must use %s; %s gives it more time", name, e.Timeout, where, e.option("Timeout", "--timeout"))
 		case c.Status == record.Stopped && !e.Worker && e.Service == nil:
 			return fmt.Errorf("%s never ends in the clean run, and was stopped: %s; %s gives it more time; if it is a worker that polls or listens, use %s",
-				who, clean.Hang, e.option("Timeout", "--timeout"), e.option("Worker", "--worker"))
+				name, clean.Hang, e.option("Timeout", "--timeout"), e.option("Worker", "--worker"))
 		case c.Status == record.Stopped:
-			return fmt.Errorf("%s never ends in the clean run, and was stopped: %s; %s gives it more time", who, clean.Hang, e.option("Timeout", "--timeout"))
+			return fmt.Errorf("%s never ends in the clean run, and was stopped: %s; %s gives it more time", name, clean.Hang, e.option("Timeout", "--timeout"))
 		case c.Status == record.Crashed:
-			return fmt.Errorf("the clean run fails: %s crashes before its first statement: %s", who, c.Error)
+			return fmt.Errorf("the clean run fails: %s crashes before its first statement: %s", name, c.Error)
 		case c.Status == record.Failed && !c.Connected:
-			return fmt.Errorf("the clean run fails, and %s never connects to %s: %s", who, where, c.Error)
+			return fmt.Errorf("the clean run fails, and %s never connects to %s: %s", name, where, c.Error)
 		case c.Status == record.Failed:
-			return fmt.Errorf("the clean run fails, without any fault: %s", strings.TrimPrefix(who+": ", "the program: ")+c.Error)
+			return fmt.Errorf("the clean run fails, without any fault: %s", strings.TrimPrefix(name+": ", "the program: ")+c.Error)
 		}
 	}
 	if !slices.ContainsFunc(clean.Copies, func(c record.Copy) bool { return c.Connected }) {

@@ -173,10 +173,10 @@ func names(lines []line) (named map[string]uint64) {
 		for _, l := range lines {
 			text := l.text(named)
 			for i, p := range slices.Concat(l.values...) {
-				if who := p.identity(); who != "" && uses[who] > 1 {
+				if identity := p.identity(); identity != "" && uses[identity] > 1 {
 					h := fnv.New64a()
 					_, _ = fmt.Fprint(h, i, l.row.Count, text)
-					next[who] += h.Sum64()
+					next[identity] += h.Sum64()
 				}
 			}
 		}
