@@ -151,6 +151,3 @@ func countByEndpoint(list []call) map[string]int {
 	}
 	return counts
 }
-
-// withoutCompensations keeps all calls. Oracle.withoutCompensations replaces it.
-func withoutCompensations(_, _ *record.Run, rows record.Delta) record.Delta { return rows }
