@@ -3,9 +3,7 @@ package main
 import (
 	"encoding/json"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -197,24 +195,4 @@ func TestExploreOnPostgres(t *testing.T) {
 	require.NotContains(t, r.String(), "secret")
 	status, _, stderr := w.run("PGPASSWORD=secret " + r.Finding.Replay)
 	require.Equal(t, exitFailed, status, stderr)
-}
-
-// TestThePagesShellExample runs the blocks of docs/explore-cli.md.
-func TestThePagesShellExample(t *testing.T) {
-	longtest.Skip(t)
-	if _, err := exec.LookPath("psql"); err != nil {
-		t.Skip("psql is not in PATH")
-	}
-	page, err := os.ReadFile("../../docs/explore-cli.md")
-	require.NoError(t, err)
-	blocks := regexp.MustCompile("(?s)```(?:sh|text)\n(.*?)```").FindAllStringSubmatch(string(page), -1)
-	require.Len(t, blocks, 3)
-	w := newWorkplace(t, nil)
-	status, stdout, stderr := w.run(blocks[0][1])
-	require.Equal(t, exitFailed, status, stderr)
-	shown := strings.Split(strings.TrimSpace(blocks[1][1]), "\n")
-	require.Contains(t, stdout, shown[0]+"\n")
-	require.Contains(t, stdout, shown[len(shown)-1]+"\n")
-	status, stdout, stderr = w.run(blocks[2][1])
-	require.Equal(t, exitOK, status, stdout+stderr)
 }

@@ -17,5 +17,5 @@
 //
 // The [manual] says which faults are tried and what counts as a finding.
 //
-// [manual]: https://github.com/anywriter/anywriter/blob/main/docs/explore.md
+// [manual]: https://github.com/anywriter/anywriter/blob/main/docs/reference/explore.md
 package explore
