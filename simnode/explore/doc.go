@@ -11,8 +11,8 @@
 //	}
 //	fmt.Println(result)
 //
-// Run executes each [Program] under every failure that a statement can meet, and concurrent
-// programs in every order that can differ. It compares each run with runs in which nothing failed
+// Run executes each [Program] repeatedly. It injects faults at the program's statements, and reorders
+// the statements of concurrent programs. It compares each run with runs in which nothing failed
 // and the programs ran one after the other. The result is a [report.Report].
 //
 // The [manual] says which faults are tried and what counts as a finding.
