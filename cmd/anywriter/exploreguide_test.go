@@ -57,7 +57,8 @@ func TestGuideRecipes(t *testing.T) {
 				return
 			}
 			require.Equal(t, exitFailed, status, stdout+stderr)
-			require.Contains(t, stdout, r.report)
+			runs := regexp.MustCompile(`in \d+ runs`) // the number of clean runs can vary
+			require.Contains(t, runs.ReplaceAllString(stdout, ""), runs.ReplaceAllString(r.report, ""))
 		})
 	}
 }
