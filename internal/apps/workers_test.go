@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -21,7 +22,6 @@ import (
 	"github.com/vgarvardt/gue/v5"
 	guepgx "github.com/vgarvardt/gue/v5/adapter/pgxv5"
 
-	"github.com/anywriter/anywriter/simnode/explore"
 	"github.com/anywriter/anywriter/simnode/explore/report"
 	"github.com/anywriter/anywriter/simnode/simtest"
 )
@@ -185,7 +185,7 @@ var watermillQueue = goQueue{
 	},
 }
 
-func (q goQueue) explore(t *testing.T, style handlerStyle, budget explore.Budget) *report.Report {
+func (q goQueue) explore(t *testing.T, style handlerStyle, copies int) *report.Report {
 	schema := simtest.Migrate(func(ctx context.Context, dsn string) error {
 		bank, readErr := os.ReadFile(filepath.Join("testdata", "workers", "bank.sql"))
 		pool, err := pgxpool.New(ctx, dsn)
@@ -198,9 +198,8 @@ func (q goQueue) explore(t *testing.T, style handlerStyle, budget explore.Budget
 		}
 		return q.setup(ctx, pool)
 	})
-	return simtest.Explorer{Schema: schema, Worker: true, Budget: budget}.Report(t, func(ctx context.Context, c *simtest.Copy) (any, error) {
-		return nil, q.work(ctx, c.Pool(), style)
-	})
+	work := func(ctx context.Context, c *simtest.Copy) (any, error) { return nil, q.work(ctx, c.Pool(), style) }
+	return simtest.Explorer{Schema: schema, Worker: true}.Report(t, slices.Repeat([]simtest.Func{work}, copies)...)
 }
 
 // requireVerdict requires that only a handler which writes outside the job's transaction is reported.
@@ -226,14 +225,17 @@ func skipUnlessProofs(t *testing.T) {
 }
 
 func TestWorkersInGo(t *testing.T) {
+	skipUnlessProofs(t)
 	for name, q := range map[string]goQueue{"River": riverQueue, "gue": gueQueue, "watermill": watermillQueue} {
 		for _, style := range []handlerStyle{inTransaction, withKey, outside} {
 			t.Run(name+"/"+string(style), func(t *testing.T) {
-				if t.Parallel(); name != "gue" || style != outside {
-					skipUnlessProofs(t)
-				}
-				requireVerdict(t, style, q.explore(t, style, explore.Budget{}))
+				t.Parallel()
+				requireVerdict(t, style, q.explore(t, style, 1))
 			})
 		}
+		t.Run(name+"/two copies", func(t *testing.T) {
+			t.Parallel()
+			requireVerdict(t, withKey, q.explore(t, withKey, 2))
+		})
 	}
 }

@@ -94,7 +94,7 @@ func (w queueWorker) program(ctx context.Context, c explore.Copy) (string, error
 				_, err = conn.WaitForNotification(ctx)
 			case w.polls:
 				_, err = conn.Exec(ctx, "insert into runners values ($1, now()) on conflict (name) do update set seen = now()", name)
-				time.Sleep(20 * time.Millisecond) // the worker's poll interval
+				pauseFor(ctx, 20*time.Millisecond)
 			default:
 				return nil
 			}
@@ -121,6 +121,14 @@ func (w queueWorker) deliver(ctx context.Context, d delivery, name string) error
 		return err
 	}
 	return nil
+}
+
+// pauseFor is a worker's own pause: its poll interval, or the work of a handler.
+func pauseFor(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
 }
 
 // connected gives a worker its connection. The result is random, since a worker's output isn't compared.
@@ -186,6 +194,14 @@ type workerBug struct {
 	copies   int
 	// runs bounds the search of the correct form; 0 means that it must be complete.
 	runs int
+	// waits is set if the worker never exits or is slow, so that a search takes ten seconds or more.
+	waits bool
+}
+
+func skipUnlessProofs(t *testing.T) {
+	if os.Getenv("ANYWRITER_WORKER_PROOFS") == "" {
+		t.Skip("takes long: set ANYWRITER_WORKER_PROOFS=1")
+	}
 }
 
 func (b workerBug) config(program explore.Program) explore.Config {
@@ -265,10 +281,7 @@ func workerBugs() []workerBug {
 	billsInvoice := separately("update invoices set billed = 1 where id = (select cents from jobs where id = $1)", finishJob)
 	claimWithAccount := strings.Replace(claimJob, "where id = (", "where exists (select from accounts) and id = (", 1)
 	slowly := func(ctx context.Context, d delivery) error {
-		select {
-		case <-time.After(workerTimeout / 3):
-		case <-ctx.Done():
-		}
+		pauseFor(ctx, workerTimeout/3)
 		return creditsInside(ctx, d)
 	}
 	withoutLease := strings.Replace(claimJob, "or state = 'running' and until < now()", "", 1)
@@ -343,15 +356,15 @@ func workerBugs() []workerBug {
 			wrong: queueWorker{handle: creditsOutside}.program, correct: queueWorker{handle: creditsInside}.program,
 		},
 		{
-			name: "polls and sends heartbeats", seed: oneJob, kind: report.WrittenTwice, mentions: "runners", runs: 20,
+			name: "polls and sends heartbeats", seed: oneJob, kind: report.WrittenTwice, mentions: "runners", runs: 20, waits: true,
 			wrong: queueWorker{handle: creditsOutside, polls: true}.program, correct: queueWorker{handle: creditsInside, polls: true}.program,
 		},
 		{
-			name: "is slower than the wait for an idle worker", seed: oneJob, kind: report.LostWrite, runs: 8,
+			name: "is slower than the wait for an idle worker", seed: oneJob, kind: report.LostWrite, runs: 8, waits: true,
 			wrong: queueWorker{handle: slowly, claim: withoutLease}.program, correct: queueWorker{handle: slowly}.program,
 		},
 		{
-			name: "listens", seed: oneJob, kind: report.WrittenTwice, runs: 20,
+			name: "listens", seed: oneJob, kind: report.WrittenTwice, runs: 20, waits: true,
 			wrong:   queueWorker{start: "listen jobs", handle: creditsOutside, listens: true}.program,
 			correct: queueWorker{start: "listen jobs", handle: creditsInside, listens: true}.program,
 		},
@@ -362,13 +375,15 @@ func TestWorkers(t *testing.T) {
 	t.Parallel()
 	for _, b := range workerBugs() {
 		t.Run(b.name+"/wrong", func(t *testing.T) {
-			if t.Parallel(); b.runs > 0 {
-				longtest.Skip(t)
+			if t.Parallel(); b.waits {
+				skipUnlessProofs(t)
 			}
 			b.requireFound(t, b.config(b.wrong))
 		})
 		t.Run(b.name+"/correct", func(t *testing.T) {
-			t.Parallel()
+			if t.Parallel(); b.waits {
+				skipUnlessProofs(t)
+			}
 			longtest.Skip(t)
 			b.requireNothing(t, b.config(b.correct))
 		})
@@ -386,7 +401,7 @@ func TestWorkerFindingReplays(t *testing.T) {
 // On PostgreSQL no clock jumps, so the stored times must end the lease.
 func TestWorkersOnPostgres(t *testing.T) {
 	t.Parallel()
-	longtest.Skip(t)
+	skipUnlessProofs(t)
 	b, server := outsideTransaction, pgtest.Start(t, pgtest.Options{})
 	b.seed, b.runs = "", 12
 	for _, handle := range []struct {
@@ -397,6 +412,20 @@ func TestWorkersOnPostgres(t *testing.T) {
 		cfg.Postgres = server.DSN()
 		handle.require(t, cfg)
 	}
+}
+
+// A worker that never exits is stopped also without a fault, and in a single run for a debugger.
+func TestWorkerThatNeverExits(t *testing.T) {
+	t.Parallel()
+	longtest.Skip(t)
+	cfg := outsideTransaction.config(queueWorker{handle: creditsInside, polls: true}.program)
+	cfg.Timeout, cfg.Budget.Runs = 2*time.Second, 8
+	r := exploreWorker(t, cfg)
+	require.Nil(t, r.Finding)
+	require.Positive(t, r.Faults)
+
+	cfg.Replay, cfg.Once = "v1", true
+	require.Equal(t, 1, exploreWorker(t, cfg).Runs)
 }
 
 func TestFindingThatARestartRepairsSuggestsWorker(t *testing.T) {

@@ -195,7 +195,7 @@ func (o Observation) learnIdleChanges(m *Model, working *record.Run) (changing [
 		case m.isIgnored(c):
 		case isMembership && !jobsChangeTable && (onlyTimes || isIdle && recurs): // whether a row is there depends on timers too
 			m.hidden[column{table: c.table}] = invisible
-		case onlyTimes, isIdle && recurs && m.jobs[c.table] == nil && (!isShared || isMembership):
+		case onlyTimes, isIdle && recurs && m.jobs[c.table] == nil && c.table != record.CallTable && (!isShared || isMembership):
 			m.hidden[c], m.changed[c] = invisible, true
 		default:
 			changing = append(changing, c.String())
@@ -219,7 +219,8 @@ func (m *Model) footprint(round *record.Run, transactions map[int]bool) (onlyTim
 			continue
 		}
 		for _, c := range changes {
-			if !isUpdate(c) {
+			isIgnoredCall := c.Table.Name == record.CallTable && m.isIgnored(column{table: c.New[0].Text}) // by the stub's name
+			if !isUpdate(c) && !isIgnoredCall {
 				note(column{table: c.Table.Name}, false)
 			}
 			for _, i := range changedColumns(c) {
@@ -317,15 +318,12 @@ func consumes(round *record.Run, table string) bool {
 // distancesOf returns how far from the start of a round the times are that it has written.
 func distancesOf(round *record.Run) map[column][]time.Duration {
 	distances := map[column][]time.Duration{}
-	for _, commit := range round.Commits {
-		for _, row := range commit.Rows {
-			for i, v := range row.Values {
-				if t, ok := parseTime(v, round.Began); ok && row.Count > 0 {
-					c, d := columnOf(row.Table, i), t.Sub(round.Began).Round(time.Minute)
-					if !slices.Contains(distances[c], d) {
-						distances[c] = append(distances[c], d)
-					}
-				}
+	for _, row := range round.Rows(len(round.Commits)) {
+		for i, v := range row.Values {
+			t, ok := parseTime(v, round.Began)
+			c, d := columnOf(row.Table, i), t.Sub(round.Began).Round(time.Minute)
+			if ok && row.Count > 0 && !slices.Contains(distances[c], d) {
+				distances[c] = append(distances[c], d)
 			}
 		}
 	}
