@@ -338,6 +338,7 @@ func TestServiceRaces(t *testing.T) {
 		},
 		{name: "parallel reads, atomic update", endpoint: thenStep(readInParallel, execStep(serviceDebit)), requests: 2, with: within(100)},
 		{name: "parallel reads, read then write", endpoint: thenStep(readInParallel, (*shopService).readThenWrite), requests: 2, kind: report.LostUpdate},
+		{name: "parallel writes", endpoint: parallelStep(serviceDebit, serviceRecord)},
 		{name: "parallel writes, retried", endpoint: retriedStep(parallelStep(serviceDebit, serviceRecord)), kind: report.WrittenTwice, quick: true},
 	})
 }
@@ -619,6 +620,21 @@ func TestServiceWithStateIsRestarted(t *testing.T) {
 			require.NotNil(t, e.Report(t, c.funcs()...).Finding, "the state hides a retry")
 		})
 	}
+}
+
+// A dropped error combined with a later, honest error is still one finding.
+func TestServiceReportsABestEffortWriteOnce(t *testing.T) {
+	skipUnlessAllServices(t)
+	t.Parallel()
+	c := serviceCase{with: simtest.Explorer{KeepGoing: true}, endpoint: func(s *shopService, ctx context.Context) error {
+		_, _ = s.pool.Exec(ctx, "update instances set seen = now()")
+		_, err := s.pool.Exec(ctx, serviceRecord)
+		return err
+	}}
+	e, _ := c.explorer(t)
+	r := e.Report(t, c.funcs()...)
+	require.Len(t, r.Findings, 1, "%s", r)
+	require.Contains(t, r.String(), "instances.seen")
 }
 
 func TestServiceWithJobs(t *testing.T) {
