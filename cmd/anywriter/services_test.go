@@ -162,6 +162,7 @@ func BenchmarkServe(b *testing.B) {
 	for _, s := range []sampleService{expressService, djangoService} {
 		for _, mode := range []struct{ name, args string }{
 			{"service", s.request(flags, endpoint)},
+			{"service_with_2_jobs", s.request(flags+" --jobs 2", endpoint)},
 			{"script", s.schema + " " + flags + " -- " + s.script + " " + endpoint},
 		} {
 			b.Run(s.dir+"/"+mode.name, func(b *testing.B) {
