@@ -54,7 +54,7 @@ func ownStacks(statements []record.Statement) []string {
 					candidates = slices.Delete(candidates, at, at+1)
 				}
 			}
-			if candidates = slices.Compact(candidates); len(candidates) == 1 {
+			if candidates = slices.Compact(candidates); len(candidates) == 1 && candidates[0] != "" {
 				stacks[i], progress = candidates[0], true
 				byShape[st.Shape] = append(byShape[st.Shape], stacks[i])
 			}
