@@ -106,7 +106,7 @@ func (m *Masks) lines(o Outcome, anyTime bool) (lines []line) {
 	}
 	for _, number := range slices.Sorted(maps.Keys(o.Results)) {
 		l := line{row: record.Row{Table: &hook.Table{Name: resultColumn + strconv.Itoa(number)}, Count: 1}, copy: number}
-		for text := range strings.SplitSeq(o.Results[number], "\n") {
+		for text := range strings.SplitSeq(m.withoutIgnoredFields(o.Results[number]), "\n") {
 			l.values = append(l.values, split(resultColumn, text))
 		}
 		lines = append(lines, l)

@@ -121,6 +121,24 @@ func (m *Masks) withoutIgnored(rows record.Delta) record.Delta {
 	return kept
 }
 
+// jsonField matches a field of a JSON object whose value is no object or array.
+var jsonField = regexp.MustCompile(`"(\w+)"\s*:\s*(?:"(?:[^"\\]|\\.)*"|[\w.+-]+)`)
+
+// withoutIgnoredFields blanks the JSON fields of a result that are named like an ignored column, in
+// snake case or camel case. Many endpoints return the row that they have written.
+func (m *Masks) withoutIgnoredFields(result string) string {
+	plain := func(name string) string { return strings.ToLower(strings.ReplaceAll(name, "_", "")) }
+	return jsonField.ReplaceAllStringFunc(result, func(text string) string {
+		name := jsonField.FindStringSubmatch(text)[1]
+		for _, pattern := range m.patterns {
+			if dot := strings.LastIndexByte(pattern, '.'); dot >= 0 && pattern[dot+1:] != "*" && glob(plain(pattern[dot+1:]), plain(name)) {
+				return `"` + name + `":`
+			}
+		}
+		return text
+	})
+}
+
 // isStored reports whether a row is one of a table in the database.
 func isStored(row record.Row) bool {
 	return row.Table.Name != record.CallTable && row.Table.Name != record.SchemaTable

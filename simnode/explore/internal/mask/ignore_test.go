@@ -62,3 +62,14 @@ func TestNamesSilenceTheDifference(t *testing.T) {
 		require.Equal(t, c.want, strings.Join(d.Names(), " "), "after Ignore")
 	}
 }
+
+func TestIgnoredColumnInResult(t *testing.T) {
+	m := mask.New(nil, nil)
+	m.Ignore("users.last_login_at", "queue.*")
+	differs := func(a, b string) bool {
+		return m.Compare(mask.Outcome{Results: map[int]string{1: a}}, mask.Outcome{Results: map[int]string{1: b}}).Size() > 0
+	}
+	require.False(t, differs(`{"name":"a","last_login_at":null}`, `{"name":"a","last_login_at":"to\"day"}`))
+	require.False(t, differs(`[{"lastLoginAt": 1.5}]`, `[{"lastLoginAt": 2}]`))
+	require.True(t, differs(`{"name":"a","last_login_at":null}`, `{"name":"b","last_login_at":null}`))
+}
