@@ -205,7 +205,10 @@ func skipUnlessProofs(t *testing.T) {
 }
 
 func (b workerBug) config(program explore.Program) explore.Config {
-	cfg := explore.Config{Worker: true, Timeout: workerTimeout, Stubs: []explore.Stub{{Name: "PAYMENTS"}}, Budget: explore.Budget{Runs: 2000}}
+	cfg := explore.Config{Worker: true, Stubs: []explore.Stub{{Name: "PAYMENTS"}}, Budget: explore.Budget{Runs: 2000}}
+	if b.waits {
+		cfg.Timeout = workerTimeout
+	}
 	for range max(b.copies, 1) {
 		cfg.Programs = append(cfg.Programs, program)
 	}
