@@ -137,6 +137,14 @@ func (e *exploration) exploreService(sequences []sequence, replay record.Plan) e
 	} else if n := e.profile.MaxRuns(); n > 0 {
 		e.report.Notes = append(e.report.Notes, fmt.Sprintf("The service stops serving after many requests, as with a rate limit, so it was restarted after every %d runs.", n))
 	}
+	if sql := e.profile.Ambiguous(); sql != "" && err != nil {
+		return fmt.Errorf("%w. The service also sends %q without a request, and Explore can't tell the two apart: turn that timer off for the search", err, explain.Short(sql))
+	} else if sql != "" && e.report.Finding == nil {
+		e.addNote("Requests send %q, or wait for it, but the service also sends it without a request. Some faults and orders may be missing.", explain.Short(sql))
+		if e.report.End == report.Complete {
+			e.report.End = report.Incomplete
+		}
+	}
 	if background := e.profile.Background(); background != nil {
 		e.report.Notes = append(e.report.Notes, fmt.Sprintf("The service sends statements without a request, such as %q. They meet no fault, and their writes aren't compared.",
 			explain.Short(background[0])))

@@ -20,9 +20,11 @@ type gateMode uint8
 const (
 	// modeBooting passes all statements and learns nothing. The service doesn't listen yet.
 	modeBooting gateMode = iota
-	// modeStarted and modeIdle pass all statements, which are background statements.
+	// modeStarted, modeIdle and modeObserving pass all statements, which are background statements. In
+	// modeObserving no work of a request is left.
 	modeStarted
 	modeIdle
+	modeObserving
 	// modeResetting holds all statements, which are background statements.
 	modeResetting
 	// modeRunning holds the known background statements. All others are a request's.
@@ -58,7 +60,7 @@ type pooledSession struct {
 	released  chan struct{}
 	heldInRun bool // it has arrived during a run
 	// parked is set if the held statement stays held over resets. That keeps a poller from sending a
-	// read that would be taken for a request's.
+	// statement that would be taken for a request's.
 	parked bool
 	// longLived is set if its transaction has outlasted a wait for it.
 	longLived bool
@@ -139,11 +141,8 @@ func (g *backgroundGate) admit(pid uint32, sql string, text record.Text) (releas
 		return nil, false
 	}
 	running := g.mode >= modeRunning
-	switch {
-	case g.mode == modeStarted:
-		g.profile.sawIdle(sql, text, originStartup)
-	case g.mode != modeBooting && !running:
-		g.profile.sawIdle(sql, text, originBackground)
+	if g.mode != modeBooting && !running {
+		g.profile.sawIdle(sql, text, g.mode)
 	}
 	o, wasRequest := g.profile.originOf(text.Shape), s.request
 	s.request = running && (o < originShared || o == originShared && g.inFlight > 0)
@@ -152,9 +151,10 @@ func (g *backgroundGate) admit(pid uint32, sql string, text record.Text) (releas
 	case !s.assigned:
 	case s.request:
 		g.mode = modeRunning
-	case o == originShared && g.isParked(text.Shape):
+	case o == originShared && text.Role == record.Reads && g.isParked(text.Shape):
 	case g.mode == modeResetting || g.mode == modeRunning:
-		s.held, s.released, s.heldInRun, s.parked = &text, make(chan struct{}), running, o == originShared
+		s.parked = o == originShared && !g.isParked(text.Shape)
+		s.held, s.released, s.heldInRun = &text, make(chan struct{}), running
 		released = s.released
 		g.signal()
 	}

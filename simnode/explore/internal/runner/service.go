@@ -83,22 +83,32 @@ func (s *Service) Modify(ctx context.Context, r *Runner, source ServiceSource, c
 // then makes the next run the first one again.
 func (s *Service) Observe(ctx context.Context) (found bool, err error) {
 	first := s.Profile.FirstRun()
-	if s.process == nil || first == nil || !slices.ContainsFunc(first.Statements, func(st record.Statement) bool { return s.Profile.OnlyInFirstRequest(&st) }) {
+	if s.process == nil || first == nil {
 		return false, nil
 	}
-	if found, err = s.observe(ctx, first); found {
+	var shapes []uint32
+	for _, st := range first.Statements {
+		if s.Profile.OnlyInFirstRequest(&st) {
+			shapes = append(shapes, st.Shape)
+		}
+	}
+	if found, err = s.observe(ctx, shapes); found {
 		defer s.Profile.lock()()
 		s.Profile.firstRun = nil
 	}
 	return found, err
 }
 
-func (s *Service) observe(ctx context.Context, run *record.Run) (found bool, err error) {
-	s.process.gate.setMode(modeIdle)
+// observe reports whether the service sends any of the statements without a request.
+func (s *Service) observe(ctx context.Context, shapes []uint32) (found bool, err error) {
+	if len(shapes) == 0 {
+		return false, nil
+	}
+	s.process.gate.setMode(modeObserving)
 	if err := s.process.sleep(ctx, min(time.Since(s.process.started), maxObservation)); err != nil && !s.process.hasExited() {
 		return false, err
 	}
-	return slices.ContainsFunc(run.Statements, func(st record.Statement) bool { return s.Profile.originOf(st.Shape) >= originStartup }), nil
+	return slices.ContainsFunc(shapes, func(shape uint32) bool { return s.Profile.originOf(shape) >= originShared }), nil
 }
 
 // prepare starts the service if need be, and resets its database.
@@ -226,22 +236,24 @@ func (s *Service) execute(ctx context.Context, r *Runner, source Source, plan re
 // learn updates the profile from the last execution, and reports whether its run has to be repeated.
 func (s *Service) learn(ctx context.Context, run *record.Run, firstOfProcess bool) (repeat bool, err error) {
 	unlock := s.Profile.lock()
-	late := slices.ContainsFunc(s.requests.late, func(shape uint32) bool { return s.Profile.origins[shape] == originUnknown })
+	late := slices.DeleteFunc(slices.Clone(s.requests.late), func(shape uint32) bool { return s.Profile.leftovers[shape] })
 	unlock()
 	// Work after the response looks like a slow poller, but only a poller comes again without a request.
-	if late && s.requests.lateDelay > tick {
-		if found, err := s.observe(ctx, run); found || err != nil {
-			return true, err
-		}
+	if found, err := s.observe(ctx, late); found || err != nil {
+		return true, err
 	}
 	// The first request of a process may be silent because it loads code, and a fault may cause a pause.
 	if s.requests.yielded && (!firstOfProcess || s.Profile.Restarts()) && isSerial(run.Plan) {
-		repeat = s.Profile.sawBlocking(s.requests.blocking)
+		repeat = s.Profile.sawBlocking(s.requests.blocking, len(run.Statements) > s.requests.statementsAtYield)
 	}
 	repeat = s.Profile.learn(run, firstOfProcess) || repeat
 	defer s.Profile.lock()()
-	s.Profile.leftoverDelay = max(s.Profile.leftoverDelay, s.requests.lateDelay)
-	if s.requests.minLeftoverWait > 0 && s.requests.lateDelay > tick { // an earlier wait may have been too short
+	for _, shape := range late {
+		s.Profile.leftovers[shape] = true
+	}
+	// Without a bound, a poller that is taken for leftover work would keep each run from ending.
+	s.Profile.leftoverDelay = min(max(s.Profile.leftoverDelay, s.requests.lateDelay), confirmLeftoverWait/2)
+	if s.requests.minLeftoverWait > 0 && s.requests.late != nil { // an earlier wait may have been too short
 		clear(s.Profile.endings)
 	}
 	for _, ending := range s.requests.endings {

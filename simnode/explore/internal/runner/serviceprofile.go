@@ -19,7 +19,7 @@ const (
 	// originUnconfirmed is a statement that has arrived during one run. It may be a slow poller's.
 	originUnconfirmed
 	originRequest
-	// originShared is a read that both requests and the background send.
+	// originShared is a statement that both requests and the background send.
 	originShared
 	// originStartup is a statement that has arrived without a request, but only just after the start.
 	originStartup
@@ -50,10 +50,14 @@ type Profile struct {
 	transitions map[transition]bool
 	// endings has the last statements after which a request has sent nothing more.
 	endings map[lastStatement]bool
+	// leftovers has the statements that follow a response, and don't come without a request.
+	leftovers map[uint32]bool
 	// leftoverDelay is the longest pause before a statement that has followed the response.
 	leftoverDelay time.Duration
 	// needsBackground is set if a request has waited for a background statement.
 	needsBackground bool
+	// blocking has the background statements that have arrived while a request waited.
+	blocking map[uint32]bool
 	// firstRun is the first run of the first process, and repeatable is set if its first request has
 	// succeeded again on a process that had served requests before.
 	firstRun   *record.Run
@@ -74,7 +78,7 @@ func (p *Profile) lock() (unlock func()) {
 	if p.origins == nil {
 		p.origins, p.idleSQL, p.transitions = map[uint32]origin{}, map[uint32]string{}, map[transition]bool{}
 		p.endings, p.repetitions = map[lastStatement]bool{}, map[string]int{}
-		p.failing = map[uint32]record.Plan{}
+		p.failing, p.leftovers, p.blocking = map[uint32]record.Plan{}, map[uint32]bool{}, map[uint32]bool{}
 	}
 	return p.mu.Unlock
 }
@@ -129,11 +133,22 @@ func (p *Profile) OnlyInFirstRequest(st *record.Statement) bool {
 func (p *Profile) Background() (sql []string) {
 	defer p.lock()()
 	for _, shape := range slices.Sorted(maps.Keys(p.idleSQL)) {
-		if o := p.origins[shape]; o == originBackground || o == originShared {
+		if p.origins[shape] == originBackground {
 			sql = append(sql, p.idleSQL[shape])
 		}
 	}
 	return sql
+}
+
+// Ambiguous returns a statement of the background that requests send too or wait for, or "".
+func (p *Profile) Ambiguous() string {
+	defer p.lock()()
+	for _, shape := range slices.Sorted(maps.Keys(p.idleSQL)) {
+		if o := p.origins[shape]; o == originShared || o == originBackground && p.blocking[shape] {
+			return p.idleSQL[shape]
+		}
+	}
+	return ""
 }
 
 // needsNewProcess reports whether a plan must meet a process that has served no request.
@@ -154,14 +169,18 @@ func (p *Profile) originOf(shape uint32) origin {
 }
 
 // sawIdle notes a statement that has arrived without a request.
-func (p *Profile) sawIdle(sql string, text record.Text, o origin) {
+func (p *Profile) sawIdle(sql string, text record.Text, mode gateMode) {
+	o := originBackground
+	if mode == modeStarted {
+		o = originStartup
+	}
 	defer p.lock()()
 	switch known := p.origins[text.Shape]; {
 	case text.Role == record.Setup: // the next statement tells whose BEGIN it is
 		p.origins[text.Shape] = originShared
 		return
-	case known == originRequest && text.Role == record.Reads && o == originBackground && p.idleSQL[text.Shape] != "":
-		p.origins[text.Shape] = originShared // one sighting may be work that a request has left behind
+	case known == originRequest && (mode == modeObserving || mode != modeStarted && text.Role == record.Reads && p.idleSQL[text.Shape] != ""):
+		p.origins[text.Shape] = originShared // just after a run, it may be work that a request has left behind
 	case known != originRequest && known != originShared:
 		p.origins[text.Shape] = max(known, o)
 	}
@@ -170,14 +189,16 @@ func (p *Profile) sawIdle(sql string, text record.Text, o origin) {
 
 // sawBlocking notes background statements for which a request seems to have waited. Such a statement
 // may hold the pool's only connection, or the request may have sent it. It is taken for the request's
-// where a mistake would raise no alarm, and the result reports whether any was.
-func (p *Profile) sawBlocking(held []record.Text) (reassigned bool) {
+// if it only reads, or if no request has sent another statement afterwards (wentOn). The result reports
+// whether any was.
+func (p *Profile) sawBlocking(held []record.Text, wentOn bool) (reassigned bool) {
 	defer p.lock()()
 	for _, text := range held {
+		p.blocking[text.Shape] = true
 		switch o := p.origins[text.Shape]; {
 		case o == originStartup:
 			p.origins[text.Shape], reassigned = originRequest, true
-		case o == originBackground && text.Role == record.Reads:
+		case o == originBackground && (text.Role == record.Reads || !wentOn):
 			p.origins[text.Shape], reassigned = originShared, true
 		}
 	}

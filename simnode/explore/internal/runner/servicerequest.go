@@ -42,7 +42,10 @@ type requests struct {
 	// blocking has the background statements that were held when a request fell silent.
 	blocking []record.Text
 	yielded  bool
-	// late has the shapes of the statements that have followed a response, and lateDelay their longest pause.
+	// statementsAtYield is how many statements the run had when it last released them.
+	statementsAtYield int
+	// late has the shapes of the statements that have followed a response after a pause, and lateDelay is
+	// the longest pause.
 	late      []uint32
 	lateDelay time.Duration
 	// endings has the last statement of each request that has finished.
@@ -141,7 +144,7 @@ func (s *Service) owner(e *execution, client hook.Session, text record.Text) *co
 	}
 	s.requests.previous[best.number] = text.Shape
 	e.run.Parallel = e.run.Parallel || bestTransition.parallel && isSerial(e.run.Plan) && text.Role != record.Setup
-	if !best.returned.IsZero() {
+	if !best.returned.IsZero() && time.Since(best.lastEvent) > tick {
 		s.requests.late, s.requests.lateDelay = append(s.requests.late, text.Shape), max(s.requests.lateDelay, time.Since(best.lastEvent))
 	}
 	return best
@@ -174,7 +177,7 @@ func (s *Service) finished(e *execution, c *copyState) bool {
 	}
 	if c.returned.IsZero() || e.hasStatementInProgress(c) {
 		if c == e.current && len(c.gates) == 0 {
-			s.yieldIfSilent(c)
+			s.yieldIfSilent(e, c)
 		}
 		return false
 	}
@@ -205,7 +208,7 @@ func (s *Service) leftoverWait(ending lastStatement) time.Duration {
 }
 
 // yieldIfSilent lets the held background statements run if a request seems to wait for them.
-func (s *Service) yieldIfSilent(c *copyState) {
+func (s *Service) yieldIfSilent(e *execution, c *copyState) {
 	inRun, held := s.process.gate.held()
 	limit := yieldAfter
 	unlock := s.Profile.lock()
@@ -215,6 +218,7 @@ func (s *Service) yieldIfSilent(c *copyState) {
 	unlock()
 	if held > 0 && time.Since(c.lastEvent) > limit {
 		s.requests.blocking, s.requests.yielded = append(s.requests.blocking, inRun...), true
+		s.requests.statementsAtYield = len(e.run.Statements)
 		s.process.gate.setMode(modeYielding)
 	}
 }
