@@ -80,6 +80,7 @@ func (x *examiner) tryToExhaustPool() error {
 		return nil
 	}
 	x.claimRunner()
+	x.profile.ProbeAlways()
 	x.phase = "repeated faults"
 	for _, plan := range x.profile.FailingPlans() {
 		for findings, n := len(x.report.Findings), 0; n < leakRepetitions && len(x.report.Findings) == findings && x.canContinue(); n++ {

@@ -182,11 +182,11 @@ func (s *Service) runUntilKnown(ctx context.Context, r *Runner, source ServiceSo
 		if earlier != nil {
 			s.Profile.sawOnce(earlier)
 		}
-		exhausted, err := s.checkHealth(ctx, r, source, run)
+		invalid, err := s.checkHealth(ctx, r, source, run)
 		if err != nil {
 			return nil, err
 		}
-		if !exhausted && (!repeat || s.process == nil) || attempt == maxAttempts {
+		if !invalid && (!repeat || s.process == nil) || attempt == maxAttempts {
 			s.confirming = s.confirming && isSerial(plan)
 			return run, nil
 		}

@@ -11,16 +11,20 @@ import (
 )
 
 // checkHealth notes in run whether the service has died or keeps failing, and stops a process that
-// later runs can't use. exhausted says that the run is invalid: the process would have failed after so
-// many requests even without faults.
-func (s *Service) checkHealth(ctx context.Context, r *Runner, source ServiceSource, run *record.Run) (exhausted bool, err error) {
+// later runs can't use. invalid says that the run has to be repeated, because the process may have
+// failed for the sake of earlier runs.
+func (s *Service) checkHealth(ctx context.Context, r *Runner, source ServiceSource, run *record.Run) (invalid bool, err error) {
 	p, served := s.process, s.process.runs
 	leftOpen := slices.ContainsFunc(run.Copies, func(c record.Copy) bool { return c.LeftOpen > 0 })
 	faulted := len(run.Struck()) > 0
 	if faulted {
 		p.faultedRuns++
 	}
-	if run.Hang == "" && !leftOpen && (faulted && !s.requests.lastSucceeded || !faulted && run.Failed()) {
+	switch {
+	case run.Hang != "" || leftOpen || faulted && s.requests.lastSucceeded || !faulted && !run.Failed():
+	case s.Profile.isHarmless(run):
+		p.skippedProbe = true
+	default:
 		if run.Outage, err = s.probe(ctx, r, source); err != nil || s.process == nil {
 			return false, err
 		}
@@ -33,14 +37,19 @@ func (s *Service) checkHealth(ctx context.Context, r *Runner, source ServiceSour
 		run.ServiceCrash, run.Outage = p.exitError().Error(), ""
 	}
 	if run.Hang == "" && run.Outage == "" && run.ServiceCrash == "" && !leftOpen {
+		s.Profile.sawHealthy(run)
 		return false, nil
 	}
 	if err := s.close(); err != nil {
 		return false, err
 	}
+	if p.skippedProbe && (run.Hang != "" || run.Outage != "") { // an earlier run may have done the damage
+		s.Profile.ProbeAlways()
+		return true, nil
+	}
 	if run.Outage != "" {
-		if exhausted, err = s.failsWithoutFaults(ctx, r, source, served+1); exhausted || err != nil {
-			return exhausted, err
+		if invalid, err = s.failsWithoutFaults(ctx, r, source, served+1); invalid || err != nil {
+			return invalid, err
 		}
 	}
 	if run.Hang != "" || run.Outage != "" {

@@ -41,6 +41,8 @@ type serviceProcess struct {
 	restored *Snapshot
 	// runs counts the runs that the process has served, and faultedRuns those with a fault.
 	runs, faultedRuns int
+	// skippedProbe is set if no request has followed some run with a fault.
+	skippedProbe bool
 
 	mu            sync.Mutex
 	changedTables map[string]bool // since the last reset; only on the simulated storage

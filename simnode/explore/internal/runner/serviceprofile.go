@@ -66,6 +66,10 @@ type Profile struct {
 	// healthyRuns is how many runs without a fault one process has been seen to serve, and maxRuns,
 	// if not 0, is how many it may serve. A rate limit in its memory ends a process's use.
 	healthyRuns, maxRuns int
+	// survived has the faults after which the service has worked, at any copy and count. They need no
+	// further probe, unless probesAlways is set.
+	survived     map[record.Fault]bool
+	probesAlways bool
 	// failing has, for each statement, a plan whose only fault has hit it.
 	failing map[uint32]record.Plan
 	// repetitions is, by plan, how many runs with a fault a process had seen when it stopped working.
@@ -78,6 +82,7 @@ func (p *Profile) lock() (unlock func()) {
 	if p.origins == nil {
 		p.origins, p.idleSQL, p.transitions = map[uint32]origin{}, map[uint32]string{}, map[transition]bool{}
 		p.endings, p.repetitions = map[lastStatement]bool{}, map[string]int{}
+		p.survived = map[record.Fault]bool{}
 		p.failing, p.leftovers, p.blocking = map[uint32]record.Plan{}, map[uint32]bool{}, map[uint32]bool{}
 	}
 	return p.mu.Unlock
@@ -93,6 +98,41 @@ func (p *Profile) RestartForEachRun() {
 func (p *Profile) Restarts() bool {
 	defer p.lock()()
 	return p.restarts
+}
+
+// ProbeAlways makes a request without faults follow each later run with a fault.
+func (p *Profile) ProbeAlways() {
+	defer p.lock()()
+	p.probesAlways = true
+}
+
+func faultAtAnyCopy(st *record.Statement) record.Fault {
+	return record.Fault{Kind: st.Fault, At: record.Point{Shape: st.Shape}, Ending: st.Ending}
+}
+
+func (p *Profile) sawHealthy(run *record.Run) {
+	defer p.lock()()
+	for _, st := range run.Struck() {
+		p.survived[faultAtAnyCopy(st)] = true
+	}
+}
+
+// isHarmless reports whether the service has survived each fault of a run before, and only the requests
+// that have met one have failed.
+func (p *Profile) isHarmless(run *record.Run) bool {
+	defer p.lock()()
+	var struck [record.MaxCopies + 1]bool
+	for _, st := range run.Struck() {
+		if struck[st.At.Copy] = true; !p.survived[faultAtAnyCopy(st)] {
+			return false
+		}
+	}
+	for i, c := range run.Copies {
+		if c.Status == record.Failed && !struck[i+1] {
+			return false
+		}
+	}
+	return !p.probesAlways
 }
 
 // MaxRuns returns after how many runs a process is replaced, or 0.
@@ -113,7 +153,7 @@ func (p *Profile) FailingPlans() (plans []record.Plan) {
 // Repeat makes each later run of a plan repeat, up to n times, until the service stops working.
 func (p *Profile) Repeat(plan record.Plan, n int) {
 	defer p.lock()()
-	p.repetitions[plan.Token()] = max(p.repetitions[plan.Token()], n)
+	p.repetitions[plan.Token()], p.probesAlways = max(p.repetitions[plan.Token()], n), true
 }
 
 // FirstRun returns the first run of the first process, or nil.
