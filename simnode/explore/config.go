@@ -32,11 +32,11 @@ type Copy struct {
 	// ServiceURL is the address of Config.Service, such as http://127.0.0.1:41234, or "".
 	ServiceURL string
 
-	stubs *map[string]string // a pointer keeps Copy comparable
+	stubs *runner.StubURLs // nil without stubs; a pointer keeps Copy comparable
 }
 
 func copyOf(env runner.Env) Copy {
-	return Copy{Number: env.Number, URL: env.URL, ServiceURL: env.ServiceURL, stubs: &env.Stubs}
+	return Copy{Number: env.Number, URL: env.URL, ServiceURL: env.ServiceURL, stubs: env.Stubs}
 }
 
 // StubURL returns the address of the stub with that name, or "" if Config.Stubs has none.

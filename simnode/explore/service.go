@@ -130,8 +130,12 @@ func (e *exploration) exploreService(sequences []sequence, replay record.Plan) e
 	}
 	if err == nil && e.Replay != "" && e.report.Finding == nil && len(replay.Faults) > 0 && !e.profile.Restarts() {
 		e.profile.Repeat(replay, maxLeakRepetitions)
+		e.profile.Linger(replay)
 		e.report.Notes = nil
 		err = e.replay(replay)
+	}
+	if err == nil && e.report.Finding == nil {
+		err = e.explainExit()
 	}
 	if e.profile.Restarts() {
 		e.report.Notes = append(e.report.Notes, "The service keeps state that makes runs differ, so it was restarted for each run.")
@@ -151,6 +155,37 @@ func (e *exploration) exploreService(sequences []sequence, replay record.Plan) e
 			explain.Short(background[0])))
 	}
 	return err
+}
+
+// maxExitSuspects bounds the runs that look for the cause of an exit. Each takes about two seconds.
+const maxExitSuspects = 20
+
+// explainExit finds the fault that has ended the service only after its run, as a timer of a retry
+// can. It returns an error if the service has died and no fault repeats that.
+func (e *exploration) explainExit() error {
+	if err := e.runner.Subject.(*runner.Service).Finish(e.ctx); err != nil {
+		return err
+	}
+	text, suspects := e.profile.Exit()
+	if text == "" {
+		return nil
+	}
+	x := &examiner{exploration: e}
+	for _, plan := range suspects[:min(len(suspects), maxExitSuspects)] {
+		if err := e.refreshService(); err != nil {
+			return err
+		}
+		e.profile.Linger(plan)
+		run, err := e.execute(plan)
+		if err == nil {
+			err = x.examine(run)
+		}
+		if err != nil || e.report.Finding != nil {
+			e.report.End = report.Found
+			return err
+		}
+	}
+	return fmt.Errorf("the service has died during the search, and no fault repeats that: %s", text)
 }
 
 // checkServiceState returns errServiceHasState if restarts of the service may make a varying number stable.

@@ -34,7 +34,14 @@ insert into accounts (balance) values (100);
 insert into "my.app"."Ledger" (account, note) values (1, E'tab\there'), (1, null);
 create trigger audit after insert or update or delete on accounts for each row execute function audit();`
 
-func serviceConfig(copies int, starts *atomic.Int32, handle func(context.Context, *pgxpool.Pool) (string, error)) explore.Config {
+// testService is what a handler can use.
+type testService struct {
+	*pgxpool.Pool
+	explore.Copy
+	exit func()
+}
+
+func serviceConfig(copies int, starts *atomic.Int32, handle func(context.Context, *testService) (string, error)) explore.Config {
 	cfg := explore.Config{
 		Init: func(ctx context.Context, url string) error {
 			conn, err := pgx.Connect(ctx, url)
@@ -46,6 +53,8 @@ func serviceConfig(copies int, starts *atomic.Int32, handle func(context.Context
 		},
 		Service: func(ctx context.Context, c explore.Copy) error {
 			starts.Add(1)
+			ctx, exit := context.WithCancel(ctx)
+			defer exit()
 			pool, err := pgxpool.New(ctx, c.URL)
 			if err != nil {
 				return err
@@ -56,7 +65,7 @@ func serviceConfig(copies int, starts *atomic.Int32, handle func(context.Context
 				return err
 			}
 			server := http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-				body, err := handle(ctx, pool)
+				body, err := handle(ctx, &testService{pool, c, exit})
 				if err != nil {
 					http.Error(w, err.Error(), http.StatusInternalServerError)
 					return
@@ -92,7 +101,7 @@ func post(ctx context.Context, c explore.Copy) (string, error) {
 }
 
 // chargeAndCount returns all that a faulty reset would change.
-func chargeAndCount(ctx context.Context, pool *pgxpool.Pool) (state string, err error) {
+func chargeAndCount(ctx context.Context, pool *testService) (state string, err error) {
 	err = pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, "update accounts set balance = balance - 10"); err != nil {
 			return err
@@ -109,7 +118,7 @@ func chargeAndCount(ctx context.Context, pool *pgxpool.Pool) (state string, err 
 func TestServiceIsStartedOnce(t *testing.T) {
 	check := func(t *testing.T, postgres string) {
 		var starts atomic.Int32
-		cfg := serviceConfig(1, &starts, func(ctx context.Context, pool *pgxpool.Pool) (string, error) {
+		cfg := serviceConfig(1, &starts, func(ctx context.Context, pool *testService) (string, error) {
 			state, err := chargeAndCount(ctx, pool)
 			if want := "180 1 tab\there,null,charge"; err == nil && state != want {
 				t.Errorf("a request sees %q instead of %q", state, want)
@@ -133,7 +142,7 @@ func TestServiceIsStartedOnce(t *testing.T) {
 
 func TestRaceBetweenRequests(t *testing.T) {
 	longtest.Skip(t)
-	r, err := explore.Run(t.Context(), serviceConfig(2, new(atomic.Int32), func(ctx context.Context, pool *pgxpool.Pool) (string, error) {
+	r, err := explore.Run(t.Context(), serviceConfig(2, new(atomic.Int32), func(ctx context.Context, pool *testService) (string, error) {
 		var balance int
 		if err := pool.QueryRow(ctx, "select balance from accounts").Scan(&balance); err != nil {
 			return "", err
@@ -144,6 +153,42 @@ func TestRaceBetweenRequests(t *testing.T) {
 	require.NoError(t, err)
 	require.NotNil(t, r.Finding, r)
 	require.Equal(t, report.LostUpdate, r.Finding.Kind, r)
+}
+
+func TestServiceThatDiesAfterTheRun(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	r, err := explore.Run(t.Context(), serviceConfig(1, new(atomic.Int32), func(ctx context.Context, s *testService) (string, error) {
+		_, err := s.Exec(ctx, "update accounts set balance = balance - 10")
+		if err != nil {
+			time.AfterFunc(500*time.Millisecond, s.exit)
+		}
+		return "", err
+	}))
+	require.NoError(t, err)
+	require.NotNil(t, r.Finding, r)
+	require.Equal(t, report.Crash, r.Finding.Kind, r)
+}
+
+func TestCallAfterTheResponse(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	cfg := serviceConfig(1, new(atomic.Int32), func(ctx context.Context, s *testService) (string, error) {
+		charge := func() error {
+			time.AfterFunc(30*time.Millisecond, func() { _, _ = post(ctx, explore.Copy{ServiceURL: s.StubURL("MAIL")}) })
+			_, err := s.Exec(ctx, "update accounts set balance = 90")
+			return err
+		}
+		if charge() != nil {
+			return "", charge()
+		}
+		return "", nil
+	})
+	cfg.Stubs = []explore.Stub{{Name: "MAIL"}}
+	r, err := explore.Run(t.Context(), cfg)
+	require.NoError(t, err)
+	require.NotNil(t, r.Finding, r)
+	require.Equal(t, report.WrittenTwice, r.Finding.Kind, r)
 }
 
 func TestServiceThatDoesNotServe(t *testing.T) {

@@ -75,7 +75,8 @@ type copyState struct {
 	requests map[string]int // how often it has sent each request since its last write
 	repeats  int            // that count for its latest statement
 	locked   bool           // it holds an advisory lock
-	commits  int
+	commits  int            // including calls
+	calls    int            // of stubs
 	// committing is the Statement.Transaction of its latest commit.
 	committing int
 	latest     struct { // its last commit of rows
@@ -337,4 +338,6 @@ func (e *execution) noteCall(call stub.Call) {
 	}
 	e.run.Commits = append(e.run.Commits, record.Commit{Copy: e.current.number, Rows: call.Rows, Statements: len(e.run.Statements)})
 	e.current.commits++
+	e.current.calls++
+	e.noteEvent(e.current)
 }

@@ -18,9 +18,12 @@ type Env struct {
 	URL string
 	// ServiceURL is the address of the service under test, or "".
 	ServiceURL string
-	// Stubs has the URL of each stub, by its name.
-	Stubs map[string]string
+	// Stubs is nil without stubs, and otherwise the same in all runs of a Runner.
+	Stubs *StubURLs
 }
+
+// StubURLs has the URL of each stub, by its name.
+type StubURLs map[string]string
 
 // Abort is an error of a program that ends the exploration.
 type Abort struct{ Err error }

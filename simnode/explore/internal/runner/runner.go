@@ -37,7 +37,7 @@ type Runner struct {
 
 	ports    []*port // port 0 serves Visit, and port n serves copy n
 	stubs    []*stub.Server
-	stubURLs map[string]string
+	stubURLs *StubURLs
 	active   atomic.Pointer[execution] // receives the calls of the stubs
 
 	// cleanLength is the number of statements in the clean run, or 0 before Expect.
@@ -63,7 +63,10 @@ func (r *Runner) Open() (err error) {
 			err = errors.Join(err, r.Close())
 		}
 	}()
-	r.silentPoints, r.stubURLs = map[[2]int]bool{}, map[string]string{}
+	r.silentPoints = map[[2]int]bool{}
+	if len(r.Stubs) > 0 {
+		r.stubURLs = &StubURLs{}
+	}
 	for range len(r.Programs) + 1 {
 		p, err := openPort()
 		if err != nil {
@@ -80,7 +83,7 @@ func (r *Runner) Open() (err error) {
 		if err != nil {
 			return err
 		}
-		r.stubs, r.stubURLs[cfg.Name] = append(r.stubs, s), s.URL()
+		r.stubs, (*r.stubURLs)[cfg.Name] = append(r.stubs, s), s.URL()
 	}
 	return nil
 }

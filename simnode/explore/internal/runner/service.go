@@ -54,10 +54,27 @@ func (s *Service) Refresh() error {
 	return s.close()
 }
 
+// Finish stops the service after a search. If the search was short, it first gives the timers that the
+// first fault may have set the time to end the service.
+func (s *Service) Finish(ctx context.Context) error {
+	if p := s.process; p != nil && len(p.faulted) > 0 {
+		p.gate.setMode(modeIdle)
+		_ = p.sleep(ctx, confirmLeftoverWait-time.Since(p.faulted[0].ended)) // close notes an exit
+	}
+	return s.close()
+}
+
 func (s *Service) close() error {
 	p := s.process
 	if s.process = nil; p == nil {
 		return nil
+	}
+	var abort *Abort
+	if p.hasExited() {
+		if errors.As(p.exitError(), &abort) {
+			return errors.Join(abort, p.stop())
+		}
+		s.Profile.sawExit(p.exitError().Error(), p.recentFaults())
 	}
 	return p.stop()
 }
@@ -150,10 +167,11 @@ func (s *Service) run(ctx context.Context, r *Runner, from Source, plan record.P
 		return nil, errors.New("a service needs a ServiceSource")
 	}
 	unlock := s.Profile.lock()
-	repetitions := s.Profile.repetitions[plan.Token()]
+	repetitions, lingers := s.Profile.repetitions[plan.Token()], s.Profile.lingers[plan.Token()]
 	unlock()
 	// A fault that leaks one connection stops the service only when the pool is used up.
-	for range max(repetitions, 1) {
+	for left := max(repetitions, 1); left > 0; left-- {
+		s.confirming = s.confirming || lingers && left == 1
 		if run, err = s.runUntilKnown(ctx, r, source, plan); err != nil || s.process == nil {
 			break
 		}
@@ -246,14 +264,14 @@ func (s *Service) learn(ctx context.Context, run *record.Run, firstOfProcess boo
 	if s.requests.yielded && (!firstOfProcess || s.Profile.Restarts()) && isSerial(run.Plan) {
 		repeat = s.Profile.sawBlocking(s.requests.blocking, len(run.Statements) > s.requests.statementsAtYield)
 	}
-	repeat = s.Profile.learn(run, firstOfProcess) || repeat
+	repeat = s.Profile.learn(run, firstOfProcess) || repeat || s.requests.cutShort
 	defer s.Profile.lock()()
 	for _, shape := range late {
 		s.Profile.leftovers[shape] = true
 	}
 	// Without a bound, a poller that is taken for leftover work would keep each run from ending.
 	s.Profile.leftoverDelay = min(max(s.Profile.leftoverDelay, s.requests.lateDelay), confirmLeftoverWait/2)
-	if s.requests.minLeftoverWait > 0 && s.requests.late != nil { // an earlier wait may have been too short
+	if s.requests.minLeftoverWait > 0 && s.requests.lateDelay > tick { // an earlier wait may have been too short
 		clear(s.Profile.endings)
 	}
 	for _, ending := range s.requests.endings {

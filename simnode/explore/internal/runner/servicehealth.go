@@ -18,7 +18,7 @@ func (s *Service) checkHealth(ctx context.Context, r *Runner, source ServiceSour
 	leftOpen := slices.ContainsFunc(run.Copies, func(c record.Copy) bool { return c.LeftOpen > 0 })
 	faulted := len(run.Struck()) > 0
 	if faulted {
-		p.faultedRuns++
+		p.faulted = append(p.faulted, servedPlan{run.Again(), time.Now()})
 	}
 	switch {
 	case run.Hang != "" || leftOpen || faulted && s.requests.lastSucceeded || !faulted && !run.Failed():
@@ -30,10 +30,6 @@ func (s *Service) checkHealth(ctx context.Context, r *Runner, source ServiceSour
 		}
 	}
 	if p.hasExited() {
-		var abort *Abort
-		if errors.As(p.exitError(), &abort) {
-			return false, abort
-		}
 		run.ServiceCrash, run.Outage = p.exitError().Error(), ""
 	}
 	if run.Hang == "" && run.Outage == "" && run.ServiceCrash == "" && !leftOpen {
@@ -53,7 +49,7 @@ func (s *Service) checkHealth(ctx context.Context, r *Runner, source ServiceSour
 		}
 	}
 	if run.Hang != "" || run.Outage != "" {
-		s.Profile.Repeat(run.Again(), p.faultedRuns)
+		s.Profile.Repeat(run.Again(), len(p.faulted))
 	}
 	return false, nil
 }

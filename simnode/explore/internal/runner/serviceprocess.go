@@ -39,14 +39,31 @@ type serviceProcess struct {
 
 	// restored is the snapshot that the database was last reset to.
 	restored *Snapshot
-	// runs counts the runs that the process has served, and faultedRuns those with a fault.
-	runs, faultedRuns int
+	// runs counts the runs that the process has served.
+	runs int
+	// faulted has the plans with faults that the process has served, the oldest first.
+	faulted []servedPlan
 	// skippedProbe is set if no request has followed some run with a fault.
 	skippedProbe bool
 
 	mu            sync.Mutex
 	changedTables map[string]bool // since the last reset; only on the simulated storage
 	schemaChanged bool
+}
+
+type servedPlan struct {
+	plan  record.Plan
+	ended time.Time
+}
+
+// recentFaults returns the plans with faults whose timers may only now have ended the process.
+func (p *serviceProcess) recentFaults() (plans []record.Plan) {
+	for _, f := range p.faulted {
+		if time.Since(f.ended) < 2*confirmLeftoverWait {
+			plans = append(plans, f.plan)
+		}
+	}
+	return plans
 }
 
 // startService starts a cluster and the service, and waits until the service listens on httpPort.

@@ -39,6 +39,8 @@ type lastStatement struct {
 	nth    int
 	fault  record.FaultKind
 	status record.Status
+	// calls counts the request's calls of stubs.
+	calls int
 }
 
 // Profile is what has been learned about a service. It outlives the service's processes, and the
@@ -70,6 +72,11 @@ type Profile struct {
 	// further probe, unless probesAlways is set.
 	survived     map[record.Fault]bool
 	probesAlways bool
+	// lingers has, by token, the plans after whose responses the service is watched for longer.
+	lingers map[string]bool
+	// exitError is that of the first process that has died, and exitSuspects its latest plans with faults.
+	exitError    string
+	exitSuspects []record.Plan
 	// failing has, for each statement, a plan whose only fault has hit it.
 	failing map[uint32]record.Plan
 	// repetitions is, by plan, how many runs with a fault a process had seen when it stopped working.
@@ -82,7 +89,7 @@ func (p *Profile) lock() (unlock func()) {
 	if p.origins == nil {
 		p.origins, p.idleSQL, p.transitions = map[uint32]origin{}, map[uint32]string{}, map[transition]bool{}
 		p.endings, p.repetitions = map[lastStatement]bool{}, map[string]int{}
-		p.survived = map[record.Fault]bool{}
+		p.survived, p.lingers = map[record.Fault]bool{}, map[string]bool{}
 		p.failing, p.leftovers, p.blocking = map[uint32]record.Plan{}, map[uint32]bool{}, map[uint32]bool{}
 	}
 	return p.mu.Unlock
@@ -98,6 +105,26 @@ func (p *Profile) RestartForEachRun() {
 func (p *Profile) Restarts() bool {
 	defer p.lock()()
 	return p.restarts
+}
+
+// Linger makes each later run of a plan wait for a late death of the service.
+func (p *Profile) Linger(plan record.Plan) {
+	defer p.lock()()
+	p.lingers[plan.Token()] = true
+}
+
+// Exit returns the error of the first process that has died, or "". suspects has the plans with faults
+// that it had served just before, the oldest first.
+func (p *Profile) Exit() (text string, suspects []record.Plan) {
+	defer p.lock()()
+	return p.exitError, p.exitSuspects
+}
+
+func (p *Profile) sawExit(text string, suspects []record.Plan) {
+	defer p.lock()()
+	if p.exitError == "" {
+		p.exitError, p.exitSuspects = text, suspects
+	}
 }
 
 // ProbeAlways makes a request without faults follow each later run with a fault.

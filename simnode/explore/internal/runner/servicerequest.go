@@ -44,9 +44,11 @@ type requests struct {
 	yielded  bool
 	// statementsAtYield is how many statements the run had when it last released them.
 	statementsAtYield int
-	// late has the shapes of the statements that have followed a response after a pause, and lateDelay is
-	// the longest pause.
-	late      []uint32
+	// late has the shapes of the statements that have followed a response after a pause.
+	late []uint32
+	// cutShort is set if one of those has come twice, as an unknown poller's would without end.
+	cutShort bool
+	// lateDelay is the longest time for which a request has gone on after its response.
 	lateDelay time.Duration
 	// endings has the last statement of each request that has finished.
 	endings []lastStatement
@@ -145,13 +147,14 @@ func (s *Service) owner(e *execution, client hook.Session, text record.Text) *co
 	s.requests.previous[best.number] = text.Shape
 	e.run.Parallel = e.run.Parallel || bestTransition.parallel && isSerial(e.run.Plan) && text.Role != record.Setup
 	if !best.returned.IsZero() && time.Since(best.lastEvent) > tick {
-		s.requests.late, s.requests.lateDelay = append(s.requests.late, text.Shape), max(s.requests.lateDelay, time.Since(best.lastEvent))
+		isRepeated := slices.Contains(s.requests.late, text.Shape) && !s.Profile.leftovers[text.Shape]
+		s.requests.late, s.requests.cutShort = append(s.requests.late, text.Shape), s.requests.cutShort || isRepeated
 	}
 	return best
 }
 
 func (e *execution) lastStatementOf(c *copyState) (last lastStatement, failed bool) {
-	last.status = c.record.Status
+	last.status, last.calls = c.record.Status, c.calls
 	for i := len(e.run.Statements) - 1; i >= 0; i-- {
 		if st := &e.run.Statements[i]; st.At.Copy == c.number {
 			last.shape, last.nth, last.fault = st.Shape, st.At.Nth, st.Fault
@@ -183,13 +186,19 @@ func (s *Service) finished(e *execution, c *copyState) bool {
 	}
 	ending, _ := e.lastStatementOf(c)
 	wait := s.leftoverWait(ending)
+	if s.requests.cutShort {
+		wait = 0
+	}
 	if !e.isSettled(c) {
 		wait += rollbackGrace
 	}
 	if time.Since(c.lastEvent) < wait {
 		return false
 	}
-	s.requests.endings = append(s.requests.endings, ending)
+	if !s.requests.cutShort {
+		s.requests.endings = append(s.requests.endings, ending)
+	}
+	s.requests.lateDelay = max(s.requests.lateDelay, c.lastEvent.Sub(c.returned))
 	return true
 }
 
