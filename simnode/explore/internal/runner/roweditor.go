@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -30,16 +31,23 @@ type tableInfo struct {
 // errRefused is wrapped by the error of a change that the database has refused.
 var errRefused = errors.New("the database has refused the change")
 
+// minEditTimeout allows for a busy machine. Runner.Timeout is chosen for the program, not for these queries.
+const minEditTimeout = 2 * time.Minute
+
 func (ed *rowEditor) connect(ctx context.Context, use func(*pgx.Conn) error) error {
-	ctx, cancel := context.WithTimeout(ctx, ed.runner.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, max(ed.runner.Timeout, minEditTimeout))
 	defer cancel()
-	return ed.runner.Visit(ctx, ed.sim, func(ctx context.Context, env Env) (string, error) {
+	err := ed.runner.Visit(ctx, ed.sim, func(ctx context.Context, env Env) (string, error) {
 		conn, err := pgx.Connect(ctx, env.URL)
 		if err != nil {
 			return "", err
 		}
 		return "", errors.Join(use(conn), conn.Close(ctx))
 	})
+	if err != nil && ctx.Err() != nil { // the visitor has seen only a reset connection
+		return context.Cause(ctx)
+	}
+	return err
 }
 
 const (
