@@ -51,7 +51,7 @@ func (e *exploration) noteWorker() {
 	if tables != nil {
 		note = "The jobs are in " + strings.Join(slices.Compact(tables), " and ") + ", whose times and records of failures aren't compared."
 	}
-	if names := model.Bookkeeping(); names != nil {
+	if names := profile.Bookkeeping(); names != nil {
 		note += " Left out as the queue's bookkeeping: " + strings.Join(names, ", ") + "."
 	}
 	if profile.Releases() {

@@ -146,18 +146,50 @@ func script(poll string, batches ...string) explore.Program {
 	return func(ctx context.Context, c explore.Copy) (string, error) {
 		return connected(ctx, c, func(conn *pgx.Conn) error {
 			for {
-				var n int
-				if err := conn.QueryRow(ctx, poll).Scan(&n); errors.Is(err, pgx.ErrNoRows) {
-					return nil
-				} else if err != nil {
+				if found, err := takeOne(ctx, conn, poll, batches); !found || err != nil {
 					return err
 				}
-				for _, sql := range batches {
-					if _, err := conn.Exec(ctx, strings.ReplaceAll(sql, "$n", fmt.Sprint(n))); err != nil {
-						return err
-					}
-				}
 			}
+		})
+	}
+}
+
+func takeOne(ctx context.Context, conn *pgx.Conn, poll string, batches []string) (found bool, err error) {
+	var n int
+	if err := conn.QueryRow(ctx, poll).Scan(&n); errors.Is(err, pgx.ErrNoRows) {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	for _, sql := range batches {
+		if _, err := conn.Exec(ctx, strings.ReplaceAll(sql, "$n", fmt.Sprint(n))); err != nil {
+			return true, err
+		}
+	}
+	return true, nil
+}
+
+// consumesOne returns a worker that takes one event of the stream at each start.
+func consumesOne(poll string, batches ...string) explore.Program {
+	return func(ctx context.Context, c explore.Copy) (string, error) {
+		return connected(ctx, c, func(conn *pgx.Conn) error {
+			_, err := takeOne(ctx, conn, poll, batches)
+			return err
+		})
+	}
+}
+
+// compensates returns a worker that bills an invoice in a table, and sends a statement on a new
+// connection after an error.
+func compensates(table, afterError string) explore.Program {
+	bills := script("select id from "+table+" where not is_billed limit 1", "update "+table+" set is_billed = true where id = $n")
+	return func(ctx context.Context, c explore.Copy) (string, error) {
+		if _, err := bills(ctx, c); err == nil {
+			return "", nil
+		}
+		return connected(ctx, c, func(conn *pgx.Conn) error {
+			_, err := conn.Exec(ctx, afterError)
+			return err
 		})
 	}
 }
@@ -180,8 +212,13 @@ func callsPayments(withKey bool) jobHandler {
 	}
 }
 
-// workerTimeout shortens the waits for a worker that doesn't exit.
-const workerTimeout = 4 * time.Second
+const (
+	// exitingTimeout is the Timeout for a worker that exits. No run waits for it, so it can allow for a
+	// busy machine. The other workers keep the default, from which their waits derive.
+	exitingTimeout = 5 * time.Minute
+	// slowHandlerPause is longer than the default wait for an idle worker, 2.5 s.
+	slowHandlerPause = 3 * time.Second
+)
 
 // workerBug is a worker in a wrong and a correct form.
 type workerBug struct {
@@ -191,7 +228,9 @@ type workerBug struct {
 	kind           report.Kind
 	// mentions is a part of the report on the wrong form.
 	mentions string
-	copies   int
+	// leftOut is a part of the note on what isn't compared for the correct form.
+	leftOut string
+	copies  int
 	// runs bounds the search of the correct form; 0 means that it must be complete.
 	runs int
 	// waits is set if the worker never exits or is slow, so that a search takes ten seconds or more.
@@ -206,8 +245,8 @@ func skipUnlessProofs(t *testing.T) {
 
 func (b workerBug) config(program explore.Program) explore.Config {
 	cfg := explore.Config{Worker: true, Stubs: []explore.Stub{{Name: "PAYMENTS"}}, Budget: explore.Budget{Runs: 2000}}
-	if b.waits {
-		cfg.Timeout = workerTimeout
+	if !b.waits {
+		cfg.Timeout = exitingTimeout
 	}
 	for range max(b.copies, 1) {
 		cfg.Programs = append(cfg.Programs, program)
@@ -248,6 +287,7 @@ func (b workerBug) requireNothing(t *testing.T, cfg explore.Config) {
 	r := exploreWorker(t, cfg)
 	require.Nil(t, r.Finding, "a false alarm")
 	require.Positive(t, r.Faults)
+	require.Contains(t, strings.Join(r.Notes, " "), b.leftOut)
 	if b.runs == 0 {
 		require.Equal(t, report.Complete, r.End)
 	}
@@ -284,7 +324,7 @@ func workerBugs() []workerBug {
 	billsInvoice := separately("update invoices set billed = 1 where id = (select cents from jobs where id = $1)", finishJob)
 	claimWithAccount := strings.Replace(claimJob, "where id = (", "where exists (select from accounts) and id = (", 1)
 	slowly := func(ctx context.Context, d delivery) error {
-		pauseFor(ctx, workerTimeout/3)
+		pauseFor(ctx, slowHandlerPause)
 		return creditsInside(ctx, d)
 	}
 	withoutLease := strings.Replace(claimJob, "or state = 'running' and until < now()", "", 1)
@@ -344,6 +384,26 @@ func workerBugs() []workerBug {
 		{
 			name: "stores its position afterwards", seed: "insert into stream values (1, 10), (2, 7)", kind: report.WrittenTwice, mentions: "accounts.balance",
 			wrong: script(nextEvent, applyEvent, advance), correct: script(nextEvent, applyEvent+";"+advance),
+		},
+		{
+			name: "takes one event at each start, and has long numbers", kind: report.WrittenTwice, mentions: "accounts.balance",
+			seed:  "insert into stream values (10001, 10), (10002, 7); update checkpoint set position = 10000; update accounts set balance = 10000",
+			wrong: consumesOne(nextEvent, applyEvent, advance), correct: consumesOne(nextEvent, applyEvent+";"+advance),
+		},
+		{
+			name: "refunds in the job's row after an error", kind: report.WrittenTwice, mentions: "refunded is 500 instead of 0",
+			seed:    "alter table invoices add refunded int default 0, add mishaps int default 0, add remark text; insert into invoices values (1)",
+			wrong:   compensates("invoices", "update invoices set refunded = 500"),
+			correct: compensates("invoices", "update invoices set mishaps = mishaps + 1, remark = 'no connection'"),
+			leftOut: "invoices (mishaps, remark)",
+		},
+		{
+			name: "refunds in a table named like its queue after an error", kind: report.WrittenTwice, mentions: "payment_refunds",
+			seed: `create table payment_jobs (id int primary key, is_billed bool); insert into payment_jobs values (1, false);
+				create table payment_refunds (cents int); create table payment_log (line text)`,
+			wrong:   compensates("payment_jobs", "insert into payment_refunds values (500)"),
+			correct: compensates("payment_jobs", "insert into payment_log values ('no connection')"),
+			leftOut: "payment_log",
 		},
 		{
 			name: "calls a service without a key", seed: oneJob, kind: report.WrittenTwice, mentions: "/charges",
@@ -421,8 +481,8 @@ func TestWorkersOnPostgres(t *testing.T) {
 func TestWorkerThatNeverExits(t *testing.T) {
 	t.Parallel()
 	longtest.Skip(t)
-	cfg := outsideTransaction.config(queueWorker{handle: creditsInside, polls: true}.program)
-	cfg.Timeout, cfg.Budget.Runs = 2*time.Second, 8
+	cfg := workerBug{seed: oneJob, waits: true}.config(queueWorker{handle: creditsInside, polls: true}.program)
+	cfg.Budget.Runs = 8
 	r := exploreWorker(t, cfg)
 	require.Nil(t, r.Finding)
 	require.Positive(t, r.Faults)

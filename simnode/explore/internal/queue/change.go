@@ -64,6 +64,9 @@ func changedColumns(c hook.Change) (columns []int) {
 // column names a column of a table. An empty name stands for the table's inserts and deletes.
 type column struct{ table, name string }
 
+// ColumnSet is a set of columns and tables.
+type ColumnSet map[column]bool
+
 func columnOf(table *hook.Table, i int) column { return column{table.Name, table.Columns[i].Name} }
 
 func (c column) String() string {

@@ -20,15 +20,20 @@ type columnUse struct {
 	hasData           bool // it has had a value that is neither zero nor a time
 	hasTime           bool
 	isAmount          bool // an update has added more than 1, or has set a time far ahead
+	last              hook.Value
 }
 
-// visibility decides whether the column is bookkeeping.
-func (u columnUse) visibility(name string) visibility {
+// visibility decides whether the column is bookkeeping. inQueue says that its table is only a queue.
+func (u columnUse) visibility(name string, inQueue bool) visibility {
 	isBookkeeping := bookkeepingColumn.in(name) || // by its name
 		u.hasTime && !u.hasData || // a lease, a back-off or a timestamp
-		u.byClaim && !u.byOthers && !stateColumn.in(name) || // it tells who took the job, or how often
-		!u.byClaim && !u.byOthers && !u.hasData // it is empty until something fails
+		u.byClaim && !u.byOthers && !stateColumn.in(name) // it tells who took the job, or how often
+	isEmpty := !u.byClaim && !u.byOthers && !u.hasData // until something fails
 	switch {
+	case isEmpty && inQueue:
+		return invisible
+	case isEmpty && !isBookkeeping:
+		return amountsOnly
 	case u.isAmount || !isBookkeeping:
 		return visible
 	case u.filledLast: // such as finished_at
@@ -58,7 +63,7 @@ func (m *Model) learnColumns(working *record.Run) {
 		}
 	}
 	for c, use := range uses {
-		v := use.visibility(c.name)
+		v := use.visibility(c.name, jobTable.in(c.table) || m.schemaOf(c.table) != "")
 		// What a handler returns may differ when it finds its work done.
 		if outputColumn.in(c.name) && !use.isAmount && m.schemaOf(c.table) != "" {
 			v = invisible
@@ -66,7 +71,7 @@ func (m *Model) learnColumns(working *record.Run) {
 			v = nullnessOnly
 		}
 		if v != visible && m.hidden[c] == visible {
-			m.hidden[c], m.changed[c] = v, use.byClaim || use.byOthers
+			m.hidden[c], m.changed[c], m.empty[c] = v, use.byClaim || use.byOthers, use.last
 		}
 	}
 	for c, use := range uses {
@@ -148,11 +153,13 @@ func noteUse(uses map[column]*columnUse, c hook.Change, isClaim, isLast bool, no
 		for _, values := range [][]hook.Value{c.Old, c.New} {
 			switch {
 			case values == nil:
+				continue
 			case isTime(values[i], now):
 				u.hasTime = true
 			case !isZero(values[i]):
 				u.hasData = true
 			}
+			u.last = values[i]
 		}
 		if !isUpdate(c) || c.Old[i] == c.New[i] {
 			continue
@@ -161,6 +168,18 @@ func noteUse(uses map[column]*columnUse, c hook.Change, isClaim, isLast bool, no
 		u.filledLast = u.filledLast || isLast && c.Old[i].Null
 		u.isAmount = u.isAmount || !isClaim && isAmount(c.Old[i], c.New[i], now)
 	}
+}
+
+// maxFailures is more than a counter of failures reaches in the rounds of one run.
+const maxFailures = 25
+
+// isAmountOrFlag reports whether a value is true, or a number that is neither a time nor a count of failures.
+func isAmountOrFlag(v hook.Value, now time.Time) bool {
+	if n, err := strconv.Atoi(v.Text); err == nil && n >= 0 && n <= maxFailures {
+		return false
+	}
+	n, err := strconv.ParseFloat(v.Text, 64)
+	return v.Text == "t" || err == nil && n != 0 && !isTime(v, now)
 }
 
 // isAmount reports whether an update changes a value by more than a counter or a lease would.

@@ -16,7 +16,7 @@ import (
 // are due within the Horizon. rounds are those of the run so far.
 func (t *Tracker) Expire(rows record.Delta, rounds []*record.Run, age time.Duration, now time.Time) (updates []hook.Change) {
 	text := t.model.idleText
-	if t.model.idle == nil {
+	if !t.model.isLearned() {
 		text = emptySearches(rounds)
 	}
 	for _, row := range rows.Sorted() {
@@ -53,7 +53,7 @@ func (t *Tracker) isDeadline(row record.Row, i int, ahead time.Duration, text st
 		return isOurs
 	}
 	inQueue := m.hidden[c] != visible
-	if m.idle == nil { // the job tables aren't known yet
+	if !m.isLearned() { // the job tables aren't known yet
 		inQueue = m.catalog.reaches(text, c.table)
 	}
 	return inQueue && (isOurs && t.updated[c] || ahead > 0 && (isOurs && bookkeepingColumn.in(c.name) || comparesWith(text, c.name)))

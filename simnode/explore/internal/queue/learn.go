@@ -29,7 +29,8 @@ func (o Observation) Learn() (m *Model, changing []string) {
 	m = &Model{
 		catalog: o.Catalog, ignore: o.Prior.ignore, enqueues: o.Prior.enqueues, idle: map[uint32]bool{},
 		jobs: map[string]*jobTableInfo{}, written: map[string]bool{}, transient: map[string]bool{},
-		hidden: map[column]visibility{}, changed: map[column]bool{}, distances: distancesOf(o.Rounds[0]),
+		hidden: map[column]visibility{}, changed: ColumnSet{}, empty: map[column]hook.Value{},
+		distances: distancesOf(o.Rounds[0]),
 	}
 	last := o.Rounds[len(o.Rounds)-1]
 	for i := range last.Statements {

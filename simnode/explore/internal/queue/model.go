@@ -28,7 +28,8 @@ type Model struct {
 	written   map[string]bool // the tables that a run without faults changes
 	transient map[string]bool // those that it leaves as they were
 	hidden    map[column]visibility
-	changed   map[column]bool // the hidden columns that a run without faults updates
+	changed   ColumnSet             // the hidden columns that a run without faults updates
+	empty     map[column]hook.Value // what a run without faults has in each column that is amountsOnly
 	// distances has, for the times in each column, how far they were from the start of the run.
 	distances map[column][]time.Duration
 }
@@ -45,9 +46,27 @@ type visibility uint8
 
 const (
 	visible visibility = iota
+	// amountsOnly is for a column of the application that is empty without a failure. It may record the
+	// failure, with a text, a time or a count, or it may be a refund.
+	amountsOnly
 	nullnessOnly
 	invisible
 )
+
+// compared returns what is compared of a value.
+func (m *Model) compared(c column, v hook.Value, now time.Time) hook.Value {
+	switch visibility := m.visibilityOf(c); {
+	case visibility == invisible:
+		return hook.Value{}
+	case visibility == amountsOnly && !isAmountOrFlag(v, now):
+		return m.empty[c]
+	case visibility == nullnessOnly && !v.Null:
+		return hook.Value{Text: "(set)"}
+	}
+	return v
+}
+
+func (m *Model) isLearned() bool { return m.idle != nil }
 
 // Ignoring returns a Model that knows only the user's patterns for tables and columns that may differ.
 func Ignoring(patterns []string) *Model { return &Model{ignore: patterns} }
@@ -55,12 +74,13 @@ func Ignoring(patterns []string) *Model { return &Model{ignore: patterns} }
 // JobTables returns the sorted names of the tables in which the worker finds its jobs.
 func (m *Model) JobTables() []string { return slices.Sorted(maps.Keys(m.jobs)) }
 
-// Bookkeeping returns the sorted names of the tables and columns that a run without faults changes
-// and that aren't compared. The columns of a table share one entry, such as "jobs (attempts, locked_at)".
-func (m *Model) Bookkeeping() (names []string) {
+// Bookkeeping returns the sorted names of the tables and columns that aren't compared, and that a
+// run without faults changes or leftOut has. The columns of a table share one entry, such as
+// "jobs (attempts, locked_at)".
+func (m *Model) Bookkeeping(leftOut ColumnSet) (names []string) {
 	columns := map[string][]string{}
-	for c := range m.hidden {
-		if table := m.DisplayName(c.table); c.name == "" || m.changed[c] {
+	for _, c := range slices.Concat(slices.Collect(maps.Keys(m.hidden)), slices.Collect(maps.Keys(leftOut))) {
+		if table := m.DisplayName(c.table); leftOut[c] && !m.isIgnored(c) || m.hidden[c] != visible && (c.name == "" || m.changed[c]) {
 			columns[table] = append(columns[table], c.name)
 		}
 	}
@@ -203,7 +223,12 @@ func (m *Model) hidesTable(table string) bool {
 	if m.visibilityOf(column{table: table}) == invisible {
 		return true
 	}
-	return len(m.jobs) > 0 && !m.written[table] && !isSynthetic(table) && !givenUpTable.in(table) && (failureTable.in(table) || m.isRelated(table))
+	if len(m.jobs) == 0 || m.written[table] || isSynthetic(table) || givenUpTable.in(table) {
+		return false
+	}
+	// A common prefix isn't enough: payment_refunds is no part of payment_jobs.
+	hasQueueWord := jobTable.in(table) || historyTable.in(table) || membershipTable.in(table)
+	return failureTable.in(table) || m.schemaOf(table) != "" || hasQueueWord && m.isRelated(table)
 }
 
 // isRelated reports whether a table belongs to the queue by its name or its schema.

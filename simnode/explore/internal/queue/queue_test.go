@@ -90,7 +90,7 @@ func learnLease(t *testing.T, name string, otherTables ...string) (*Model, *hook
 func TestBookkeepingIsInferred(t *testing.T) {
 	m, jobs := learnLease(t, "jobs")
 	require.Equal(t, []string{"jobs"}, m.JobTables())
-	require.Equal(t, []string{"jobs (n, until)"}, m.Bookkeeping())
+	require.Equal(t, []string{"jobs (n, until)"}, m.Bookkeeping(nil))
 	for table, isHidden := range map[string]bool{
 		"accounts": false, "refunds": false, "dead_jobs": false, "job_failed": false, "job_errors": true, "job_log": true,
 	} {
@@ -103,6 +103,27 @@ func TestBookkeepingIsInferred(t *testing.T) {
 	require.Len(t, shown, 2, "the state is compared")
 	require.Equal(t, once.State(), twice.State())
 	require.Empty(t, once.Add(delta(jobs, done, ""), false, now), "the deletion of a finished job is a cleanup")
+}
+
+func TestStateFollowsValuesThatLookGenerated(t *testing.T) {
+	m, _ := learnLease(t, "jobs")
+	stateAfter := func(versions ...string) State {
+		tracker := m.Track(now)
+		for i := 1; i < len(versions); i++ {
+			tracker.Add(delta(accounts, "1|"+versions[i-1], "1|"+versions[i]), false, now)
+		}
+		return tracker.State()
+	}
+	for _, v := range [][]string{
+		{"10000", "10010", "10017", "10009"},
+		{"2030-01-02 12:00:00+00", "2030-01-02 12:00:01+00", "2030-01-02 12:00:02+00", "2030-01-02 11:00:00+00"},
+		{"awaiting_payment", "payment_received", "ready_for_shipping", "already_delivered"},
+	} {
+		require.NotEqual(t, State{}, stateAfter(v[0], v[1]))
+		require.NotEqual(t, stateAfter(v[0], v[1]), stateAfter(v[0], v[1], v[2]))
+		require.Equal(t, stateAfter(v[0], v[1]), stateAfter(v[0], v[3]), "the value may differ between runs")
+		require.Equal(t, State{}, stateAfter(v[0], v[1], v[0]), "the change is undone")
+	}
 }
 
 func TestExpireMovesOnlyTheQueuesTimes(t *testing.T) {

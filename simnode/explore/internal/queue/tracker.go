@@ -1,8 +1,6 @@
 package queue
 
 import (
-	"hash/fnv"
-	"regexp"
 	"slices"
 	"time"
 
@@ -10,23 +8,17 @@ import (
 	"github.com/anywriter/anywriter/simnode/hook"
 )
 
-// State summarises the rows that a run has changed, without bookkeeping, times and generated ids. It
-// only tells how long to wait for a worker: verdicts come from the rows themselves.
-type State struct {
-	// All covers every table, and Jobs only the job tables.
-	All, Jobs uint64
-}
-
 // Tracker follows the commits of one run through all its rounds. Create it with Model.Track.
 type Tracker struct {
 	model *Model
 	began time.Time
-	state State
+	state stateHasher
 
 	updated  map[column]bool        // the columns that the program has updated
 	written  map[string]bool        // the rows that it has inserted or updated, by rowID
 	claims   map[string]hook.Change // the claim of each job that hasn't changed since
 	archives map[string]bool        // the tables that a cleanup has moved jobs to
+	leftOut  ColumnSet
 
 	// offset is how far the database's clock is ahead, and rewound gives the value that each time
 	// would have without that.
@@ -44,11 +36,12 @@ func (m *Model) Track(began time.Time) *Tracker {
 	return &Tracker{
 		model: m, began: began, updated: map[column]bool{}, written: map[string]bool{},
 		claims: map[string]hook.Change{}, archives: map[string]bool{}, rewound: map[columnValue]string{},
+		leftOut: ColumnSet{}, state: newStateHasher(m),
 	}
 }
 
 // State returns the state after the commits so far.
-func (t *Tracker) State() State { return t.state }
+func (t *Tracker) State() State { return t.state.State }
 
 // ClockAdvanced notes a jump of the database's clock.
 func (t *Tracker) ClockAdvanced(d time.Duration) { t.offset += d }
@@ -72,6 +65,7 @@ func (t *Tracker) Add(rows record.Delta, isClaim bool, now time.Time) record.Del
 			t.claims[id] = c
 		}
 		t.noteJumpedTimes(c, now)
+		t.noteLeftOut(c)
 	}
 	if isCleanup {
 		return nil
@@ -88,28 +82,19 @@ func (t *Tracker) Apply(rows record.Delta) record.Delta {
 		}
 		table, values := t.project(row)
 		shown.Add(table, values, row.Count)
-		sum := uint64(row.Count) * hashRow(table, values) // a removal wraps around, and so subtracts
-		if t.state.All += sum; t.model.jobs[table.Name] != nil {
-			t.state.Jobs += sum
-		}
 	}
+	t.state.add(shown)
 	return shown
 }
-
-// setValue stands for any value but NULL in a column of which only that is compared.
-const setValue = "(set)"
 
 func (t *Tracker) project(row record.Row) (*hook.Table, []hook.Value) {
 	table, values := &hook.Table{Name: row.Table.Name}, make([]hook.Value, 0, len(row.Values))
 	for i, v := range row.Values {
 		c := columnOf(row.Table, i)
-		switch visibility := t.model.visibilityOf(c); {
-		case visibility == invisible:
+		if t.model.visibilityOf(c) == invisible {
 			continue
-		case v.Null:
-		case visibility == nullnessOnly:
-			v.Text = setValue
-		case t.rewound[columnValue{c, v.Text}] != "":
+		}
+		if v = t.model.compared(c, v, t.began); t.rewound[columnValue{c, v.Text}] != "" {
 			v.Text = t.rewound[columnValue{c, v.Text}]
 		}
 		table.Columns, values = append(table.Columns, row.Table.Columns[i]), append(values, v)
@@ -117,21 +102,20 @@ func (t *Tracker) project(row record.Row) (*hook.Table, []hook.Value) {
 	return table, values
 }
 
-// generated matches what may differ between two runs: times, UUIDs, long numbers and random words.
-var generated = regexp.MustCompile(`\d{4}-\d\d-\d\d[ T][\d:.+Z-]+|[0-9a-fA-F-]{36}|[\w-]{16,}|\d{5,}(\.\d+)?`)
+// LeftOut returns the tables and columns whose changes so far aren't compared.
+func (t *Tracker) LeftOut() ColumnSet { return t.leftOut }
 
-func hashRow(table *hook.Table, values []hook.Value) uint64 {
-	h := fnv.New64a()
-	text := table.Name
-	for _, v := range values {
-		if text += "\x00" + generated.ReplaceAllString(v.Text, "?"); v.Null {
-			text += "\x01"
+func (t *Tracker) noteLeftOut(change hook.Change) {
+	m := t.model
+	if table := change.Table.Name; m.hidesTable(table) {
+		t.leftOut[column{table: table}] = true
+		return
+	}
+	for _, i := range changedColumns(change) {
+		if c := columnOf(change.Table, i); m.compared(c, change.Old[i], t.began) == m.compared(c, change.New[i], t.began) {
+			t.leftOut[c] = true
 		}
 	}
-	_, _ = h.Write([]byte(text)) // it can't fail
-	// FNV is nearly linear in the last byte, so sums of different rows would collide without a mix.
-	sum := h.Sum64()
-	return (sum ^ sum>>29) * 0xbf58476d1ce4e5b9
 }
 
 // noteJumpedTimes finds the times that a change has taken from the database's clock after its jump.

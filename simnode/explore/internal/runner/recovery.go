@@ -85,6 +85,7 @@ func (rec *recovery) execute(plan record.Plan) (*record.Run, error) {
 		return nil, err
 	}
 	run := rec.join()
+	rec.worker.Profile.addLeftOut(rec.tracker.LeftOut())
 	if isClean(plan) && len(plan.Serial) == len(run.Copies) && run.Hang == "" && !rec.worker.Once {
 		rec.worker.Profile.addGoal(rec.tracker.State())
 	}

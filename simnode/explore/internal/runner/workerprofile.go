@@ -27,6 +27,8 @@ type WorkerProfile struct {
 
 	mu    sync.Mutex
 	known workerKnowledge
+	// leftOut has what any run has changed and not compared.
+	leftOut queue.ColumnSet
 }
 
 // workerKnowledge is a snapshot of a WorkerProfile. Its maps are never changed.
@@ -60,6 +62,23 @@ func (p *WorkerProfile) knowledge() workerKnowledge {
 
 // Model returns what is known about the queue.
 func (p *WorkerProfile) Model() *queue.Model { return p.knowledge().model }
+
+// Bookkeeping names the tables and columns that the runs so far have changed, and that aren't compared.
+func (p *WorkerProfile) Bookkeeping() []string {
+	model := p.Model()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return model.Bookkeeping(p.leftOut)
+}
+
+func (p *WorkerProfile) addLeftOut(columns queue.ColumnSet) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.leftOut == nil {
+		p.leftOut = queue.ColumnSet{}
+	}
+	maps.Copy(p.leftOut, columns)
+}
 
 // Releases reports whether a run had to give back a job in the place of the queue's own timer.
 func (p *WorkerProfile) Releases() bool { return p.knowledge().releases }
