@@ -101,7 +101,7 @@ func (p *processes) runSetup(ctx context.Context, databaseURL, line string) erro
 	command := shellCommand("it", line, p.environment(databaseURL, stubURL))
 	command.Limit = child.Limit{Bytes: setupLimitBytes}
 	if _, err := p.family.Capture(ctx, command); err != nil {
-		return fmt.Errorf("--setup %s failed: %s", shellWordWithoutPassword(line), dsn.HidePassword(databaseURL, err.Error()))
+		return fmt.Errorf("--setup %s failed: %s", secretVariables{}.quote("", line), dsn.HidePassword(databaseURL, err.Error()))
 	}
 	return nil
 }

@@ -1,17 +1,19 @@
 package main
 
 import (
+	"maps"
 	"os"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/anywriter/anywriter/internal/secret"
 	"github.com/anywriter/anywriter/internal/shellword"
 )
 
-// replayLine returns the shell command that repeats the run of a token. It has no password: that
-// of --postgres is left to PGPASSWORD, and one in a command to the variable PASSWORD.
+// replayLine returns the shell command that repeats the run of a token. It has no secrets: the
+// password of --postgres is left to PGPASSWORD, and a secret in a command becomes a shell variable.
 func (f exploreFlags) replayLine(token string) string {
 	words := []string{shellword.Quote(ownName()), "explore"}
 	quotedBy := func(quote func(string) string) func(string, ...string) {
@@ -23,7 +25,8 @@ func (f exploreFlags) replayLine(token string) string {
 			}
 		}
 	}
-	each, commandLines := quotedBy(shellword.Quote), quotedBy(shellWordWithoutPassword)
+	variables := secretVariables{}
+	each, commandLines := quotedBy(shellword.Quote), quotedBy(func(script string) string { return variables.quote("", script) })
 	when := func(on bool, more ...string) {
 		if on {
 			words = append(words, more...)
@@ -57,38 +60,47 @@ func ownName() string {
 	return os.Args[0]
 }
 
-// passwordInArgument has a group for each way to write a password in an argument or a command line.
-// A value that begins with $ is a variable of a script.
-var passwordInArgument = regexp.MustCompile(strings.Join([]string{
-	`://[^\s:/@]*:([^\s/$][^\s/]*)@`,                 // a URL
-	`(?i:^[\w-]*password)=([^\s$]\S*)$`,              // a whole argument
-	`\b\w*PASSWORD=([^\s$'"][^\s;]*)`,                // a variable
-	`\b\w*PASSWORD=["']([^$'"]+)`,                    // a quoted variable
-	`(?:^|\s)--[\w-]*password[= ]([^\s$'"-][^\s;]*)`, // a flag
-	`(?:^|\s)--[\w-]*password[= ]["']([^$'"]+)`,      // a quoted flag
-	`[?&\s]password=([^\s&$'"]+)`,                    // a parameter or a keyword
-}, "|"))
-
-// shownCommand returns the command as a shell reads it, with "$PASSWORD" for each password.
+// shownCommand returns the command as the replay line has it.
 func (f exploreFlags) shownCommand() string {
+	variables := secretVariables{}
+	for _, script := range append(slices.Clone(f.setup), f.serve) { // they come first in the replay line
+		variables.quote("", script)
+	}
 	var words []string
+	previous := ""
 	for _, arg := range f.command {
-		words = append(words, shellWordWithoutPassword(arg))
+		words, previous = append(words, variables.quote(previous, arg)), arg
 	}
 	return strings.Join(words, " ")
 }
 
-// shellWordWithoutPassword is shellword.Quote with "$PASSWORD" for each password.
-func shellWordWithoutPassword(arg string) string {
+// secretVariables has the shell variable that stands for each secret of a command line.
+type secretVariables map[string]string
+
+// quote is shellword.Quote with a variable for each secret. previous is the argument before arg.
+func (v secretVariables) quote(previous, arg string) string {
 	word, from := "", 0
-	for _, match := range passwordInArgument.FindAllStringSubmatchIndex(arg, -1) {
-		group := 2 + slices.IndexFunc(match[2:], func(at int) bool { return at >= 0 })
-		word, from = word+shellword.Quote(arg[from:match[group]])+`"$PASSWORD"`, match[group+1]
+	for _, s := range secret.InArgument(previous, arg) {
+		if s.From > from {
+			word += shellword.Quote(arg[from:s.From])
+		}
+		word, from = word+`"$`+v.variable(s.Name, arg[s.From:s.To])+`"`, s.To
 	}
 	if from < len(arg) || word == "" {
 		word += shellword.Quote(arg[from:])
 	}
 	return word
+}
+
+// variable returns a name such as API_TOKEN, or API_TOKEN_2 if another secret has that one.
+func (v secretVariables) variable(name, value string) string {
+	base := strings.TrimLeft(strings.ToUpper(strings.ReplaceAll(name, "-", "_")), "0123456789")
+	for n, candidate := 2, base; v[value] == ""; n, candidate = n+1, base+"_"+strconv.Itoa(n) {
+		if !slices.Contains(slices.Collect(maps.Values(v)), candidate) {
+			v[value] = candidate
+		}
+	}
+	return v[value]
 }
 
 var (

@@ -38,3 +38,18 @@ func TestWithoutPassword(t *testing.T) {
 		require.Equal(t, want, withoutPassword(dsn))
 	}
 }
+
+func TestReplayLineHasAVariableForEachSecret(t *testing.T) {
+	args := []string{
+		"--setup", "STRIPE_KEY=xyzzy1 DB_PASSWORD=xyzzy2 seed --api-token 'xyzzy 3'", "--replay", "t", "--",
+		"curl", "-u", "bob:xyzzy4", "-H", "Authorization: Bearer xyzzy5", "--password", "xyzzy2",
+		`curl -H 'Cookie: a=xyzzy6; b=1' -H "Idempotency-Key: k-1" -d '{"secret": "xyzzy7"}' $SERVICE_URL`,
+	}
+	f, err := parseExplore(args, io.Discard)
+	require.NoError(t, err)
+	line := f.replayLine("t")
+	require.NotContains(t, line, "xyzzy")
+	const variables = `STRIPE_KEY=xyzzy1 PASSWORD=xyzzy2 API_TOKEN='xyzzy 3' PASSWORD_2=xyzzy4 AUTHORIZATION=xyzzy5 COOKIE='a=xyzzy6; b=1' SECRET=xyzzy7`
+	_, stdout, stderr := newWorkplace(t, nil).run(variables + `; printf '%s\0' ` + line)
+	require.Equal(t, args, strings.Split(strings.TrimSuffix(stdout, "\x00"), "\x00")[2:], stderr)
+}

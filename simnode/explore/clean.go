@@ -75,7 +75,9 @@ func (e *exploration) usable(clean *record.Run) error {
 				return err
 			}
 			c = alone.Copies[i]
+			c.Error = explain.Hide(c.Error, alone)
 		}
+		c.Error = explain.Hide(c.Error, clean)
 		switch {
 		case c.Status == record.Stopped && !c.Connected:
 			return fmt.Errorf("%s never connects: it was stopped after %v. It must use %s; %s gives it more time", name, e.Timeout, where, e.option("Timeout", "--timeout"))
@@ -137,15 +139,16 @@ func (e *exploration) refer(plan record.Plan) (*record.Run, error) {
 	}
 	before, d := e.oracle.Refer(run)
 	what := explain.Difference(d)
+	hide := func(text string) string { return explain.Hide(text, before, run) }
 	switch {
 	case before == nil, d.Size() == 0 && oracle.SameStatuses(before, run):
 		return run, nil
 	case !oracle.SameStatuses(before, run):
 		what = "it succeeds in one run and not in another" + reason(before) + reason(run)
 	case what != "":
-		what = "between two runs " + mask.MoveBack(what, e.masks.Ranges) + "; " + e.option("Ignore", "--ignore") + " names tables and columns that may differ"
+		what = "between two runs " + mask.MoveBack(hide(what), e.masks.Ranges) + "; " + e.option("Ignore", "--ignore") + " names tables and columns that may differ"
 	default:
-		what = resultsDiffer(before.Copies[d.Results[0]-1].Result, run.Copies[d.Results[0]-1].Result) + e.option("", "; logs belong on standard error")
+		what = resultsDiffer(before.Copies[d.Results[0]-1].Result, run.Copies[d.Results[0]-1].Result, hide) + e.option("", "; logs belong on standard error")
 		what = mask.MoveBack(what, e.masks.Ranges)
 	}
 	return nil, fmt.Errorf("%w: %s. Each run must begin afresh, with nothing kept outside the database", errNotRepeatable, what)
@@ -155,14 +158,14 @@ func (e *exploration) refer(plan record.Plan) (*record.Run, error) {
 func reason(run *record.Run) string {
 	for _, c := range run.Copies {
 		if why := cmp.Or(c.Error, run.Hang); why != "" {
-			return " (" + why + ")"
+			return " (" + explain.Hide(why, run) + ")"
 		}
 	}
 	return ""
 }
 
 // resultsDiffer quotes the first lines in which two results differ.
-func resultsDiffer(a, b string) string {
+func resultsDiffer(a, b string, hide func(string) string) string {
 	first, second := strings.Split(strings.TrimSuffix(a, "\n"), "\n"), strings.Split(strings.TrimSuffix(b, "\n"), "\n")
 	if len(first) != len(second) {
 		return fmt.Sprintf("the result has %d lines in one run and %d in another", len(first), len(second))
@@ -171,5 +174,5 @@ func resultsDiffer(a, b string) string {
 	for i < len(first)-1 && first[i] == second[i] {
 		i++
 	}
-	return fmt.Sprintf("the result has %.100q in one run and %.100q in another", first[i], second[i])
+	return fmt.Sprintf("the result has %.100q in one run and %.100q in another", hide(first[i]), hide(second[i]))
 }

@@ -16,6 +16,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/anywriter/anywriter/internal/secret"
 )
 
 // MaxBodyBytes is the size of the largest body that is compared, before and after decompression.
@@ -95,8 +97,8 @@ func formText(encoded string) string {
 }
 
 func fieldText(name, value string) string {
-	if isSecret(name) {
-		return redactText(name) + "=" + hidden
+	if secret.IsParameter(name) {
+		return redactText(name) + "=" + secret.Hidden
 	}
 	return redactText(name) + "=" + printable(valueText(value))
 }
@@ -118,8 +120,8 @@ func jsonText(value any) string {
 	switch value := value.(type) {
 	case map[string]any:
 		for _, name := range slices.Sorted(maps.Keys(value)) {
-			if isSecret(name) {
-				value[name] = hidden
+			if secret.IsParameter(name) {
+				value[name] = secret.Hidden
 			}
 			members = append(members, jsonText(name)+":"+jsonText(value[name]))
 		}

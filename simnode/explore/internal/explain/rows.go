@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/anywriter/anywriter/internal/secret"
 	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
 	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
@@ -192,7 +193,7 @@ func sampleText(st *record.Statement, differing map[string]bool, p printer) (row
 
 func valueText(column string, v hook.Value) string {
 	if isSecret(column, v) {
-		return hidden
+		return secret.Hidden
 	}
 	return quote(v)
 }

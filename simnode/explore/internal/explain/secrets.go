@@ -7,33 +7,21 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/anywriter/anywriter/internal/secret"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/hook"
 )
 
-// hidden replaces a secret. Reports end up in CI logs, and test data may be a copy of real data.
-const hidden = "(hidden)"
-
-// secretName matches the name of a column, a JSON field or a parameter that may hold a secret.
-const secretName = `\w*(?:passw|passphrase|secret|credential|token|(?:api|private|access|session|auth)_?key)\w*|` +
-	`\w*(?:hash|hashed|digest|salt|pwd|cookie)(?:_\w*)?|(?:\w*_)?(?:pass|otp|jwt)(?:_\w*)?`
-
 var (
-	secretColumn = regexp.MustCompile(`(?i)(?:^|\W)(?:` + secretName + `)$`)
-	// countOrFlag matches values such as those of token_count, token_used and password_changed_at.
-	countOrFlag = regexp.MustCompile(`^(?:-?\d{1,5}(?:\.\d+)?|[tf]|true|false|\d{4}-\d\d-\d\d[ T\d:.+Z-]*)?$`)
-	// secretValue matches a password hash or a JSON web token under any name.
-	secretValue = regexp.MustCompile(`(?:\$(?:2[abxy]|argon2\w*|scrypt|pbkdf2[\w-]*)|\bpbkdf2_\w+|\bSCRAM-SHA-256)\$[\w$./+=,:-]+|\beyJ[\w-]+\.[\w-]+\.[\w-]*`)
-	// secretField matches a named secret in JSON, in an SQL literal or in a form.
-	secretField = regexp.MustCompile(`(?i)"(?:` + secretName + `)"\s*:\s*"((?:[^"\\]|\\.)*)|` +
-		`\b(?:` + secretName + `)"?\s*=\s*'((?:[^']|'')*)|(?:^|[?&])(?:` + secretName + `)=([^&\s'"]+)`)
-	secretParameter = regexp.MustCompile(`(?i)\b(?:` + secretName + `)"?\s*(?:=|<>|!=|in)\s*(?:\w*\s*\()?(\$\d+)`)
-	insertLists     = regexp.MustCompile(`(?is)\binsert\s+into\s[^(]+\(([^)]*)\)\s*values\s*(.*)`)
-	listToken       = regexp.MustCompile(`'(?:[^']|'')*'|\$\d+|[(),]|\w+`)
+	// namedValue matches a name and its value in JSON, in an SQL literal or in a form.
+	namedValue     = regexp.MustCompile(`"([\w-]+)"\s*:\s*"((?:[^"\\]|\\.)*)|(\w+)"?\s*=\s*'((?:[^']|'')*)|(?:^|[?&])([\w-]+)=([^&\s'"]+)`)
+	namedParameter = regexp.MustCompile(`(?i)(\w+)"?(?:\s*(?:=|<>|!=)|\s+in)\s*(?:\w*\s*\()?(\$\d+)`)
+	insertLists    = regexp.MustCompile(`(?is)\binsert\s+into\s[^(]+\(([^)]*)\)\s*values\s*(.*)`)
+	listToken      = regexp.MustCompile(`'(?:[^']|'')*'|\$\d+|[(),]|\w+`)
 )
 
 func isSecret(column string, v hook.Value) bool {
-	return !v.Null && secretColumn.MatchString(column) && !countOrFlag.MatchString(v.Text)
+	return !v.Null && !secret.IsHarmless(v.Text) && secret.IsName(column[strings.LastIndexByte(column, '.')+1:])
 }
 
 // secrets is the set of values that a report must not show.
@@ -58,10 +46,14 @@ func secretsOf(runs ...*record.Run) secrets {
 		}
 		for _, c := range run.Copies {
 			s.addFields(c.Result)
+			s.addFields(c.Error)
 		}
 	}
 	return s
 }
+
+// Hide replaces the secrets of some runs in a text. It must see the text before that is quoted or shortened.
+func Hide(text string, runs ...*record.Run) string { return secretsOf(runs...).hide(text) }
 
 func (s secrets) add(column string, v hook.Value) {
 	if isSecret(column, v) {
@@ -74,10 +66,9 @@ func (s secrets) addFields(text string) {
 	if !strings.ContainsAny(text, `="`) {
 		return
 	}
-	for _, m := range secretField.FindAllStringSubmatch(text, -1) {
-		if value := m[1] + strings.ReplaceAll(m[2], "''", "'") + m[3]; !countOrFlag.MatchString(value) {
-			s[value] = true
-		}
+	for _, m := range namedValue.FindAllStringSubmatch(text, -1) {
+		// Only one of the three pairs of groups has matched. A value may hold more names.
+		s.add(m[1]+m[3]+m[5], hook.Value{Text: m[2] + strings.ReplaceAll(m[4], "''", "'") + m[6]})
 	}
 }
 
@@ -93,8 +84,8 @@ func (s secrets) addStatement(st *record.Statement) {
 	for _, arg := range st.Args {
 		s.addFields(arg.Text)
 	}
-	for _, m := range secretParameter.FindAllStringSubmatch(st.SQL, -1) {
-		s.add("secret", operand(m[1]))
+	for _, m := range namedParameter.FindAllStringSubmatch(st.SQL, -1) {
+		s.add(m[1], operand(m[2]))
 	}
 	if m := insertLists.FindStringSubmatch(st.SQL); m != nil {
 		columns, column, depth := strings.Split(m[1], ","), 0, 0
@@ -136,10 +127,10 @@ func (s secrets) hide(text string) string {
 	slices.SortFunc(found, func(a, b string) int { return cmp.Or(len(b)-len(a), strings.Compare(a, b)) })
 	for _, value := range slices.Compact(found) {
 		if len(value) >= minUnquotedLength {
-			text = strings.ReplaceAll(text, value, hidden)
+			text = strings.ReplaceAll(text, value, secret.Hidden)
 		} else {
-			text = regexp.MustCompile(`(['"=])`+regexp.QuoteMeta(strings.ToValidUTF8(value, ""))+`(['"&\s]|$)`).ReplaceAllString(text, "${1}"+hidden+"${2}")
+			text = regexp.MustCompile(`(['"=])`+regexp.QuoteMeta(strings.ToValidUTF8(value, ""))+`(['"&\s]|$)`).ReplaceAllString(text, "${1}"+secret.Hidden+"${2}")
 		}
 	}
-	return secretValue.ReplaceAllString(text, hidden)
+	return secret.HideFormats(text)
 }

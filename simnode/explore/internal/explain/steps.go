@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/anywriter/anywriter/internal/secret"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
@@ -63,7 +64,7 @@ func stepOf(st *record.Statement, differing map[string]bool, p printer) report.S
 	}
 	for _, arg := range st.Args {
 		if p.secrets[arg.Text] {
-			step.Args = append(step.Args, hidden)
+			step.Args = append(step.Args, secret.Hidden)
 		} else {
 			step.Args = append(step.Args, p.text(quote(arg)))
 		}
