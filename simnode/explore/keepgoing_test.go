@@ -163,3 +163,10 @@ func TestKeepGoingKeepsFindingsAfterAnError(t *testing.T) {
 	require.Equal(t, report.Incomplete, r.End)
 	require.Contains(t, fmt.Sprint(r.Notes), "too loud")
 }
+
+func TestKeepGoingNamesAnAmountThatCannotBeCompared(t *testing.T) {
+	r := run(t, explore.Config{KeepGoing: true}, sequentially(bestEffortLog, script("update accounts set balance = balance + random() * 1e6")))
+	require.Equal(t, []report.Kind{report.LostWrite}, kindsOf(r))
+	require.Equal(t, report.Incomplete, r.End)
+	require.Contains(t, fmt.Sprint(r.Notes), `Ignore: []string{"accounts.balance"}`)
+}

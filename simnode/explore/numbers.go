@@ -1,12 +1,13 @@
 package explore
 
 import (
+	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/explore/internal/explain"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
@@ -20,20 +21,26 @@ func (e *exploration) checkHiddenNumbers() error {
 	if err := e.lookForRareRace(); err != nil {
 		return err
 	}
-	if names := e.masks.Unstable(); len(names) > 0 {
-		quoted := make([]string, len(names))
-		for i, name := range names {
-			quoted[i] = strconv.Quote(name)
-		}
-		return fmt.Errorf("no verdict: the numbers in %s differ between runs that should be equal, and not only by where they start, "+
-			"so a wrong amount wouldn't show. The cause may be a race between goroutines, threads or tasks of one copy, "+
-			"a random amount, or state that is kept between runs. If the numbers may differ, accept that with %s",
-			strings.Join(names, ", "), e.option("Ignore: []string{"+strings.Join(quoted, ", ")+"}", "--ignore "+strings.Join(names, ",")))
+	if reason := e.unstableNumbers(); reason != "" {
+		return errors.New("no verdict: the " + reason)
 	}
 	if names := e.masks.Uncompared(); len(names) > 0 {
 		e.report.Notes = append(e.report.Notes, "Numbers that differ between clean runs aren't compared, in "+strings.Join(names, ", ")+".")
 	}
 	return nil
+}
+
+// unstableNumbers describes the amounts that can't be compared, without an article before the first
+// word. It returns "" if there are none.
+func (e *exploration) unstableNumbers() string {
+	names := e.masks.Unstable()
+	if names == nil {
+		return ""
+	}
+	return fmt.Sprintf("numbers in %s differ between runs that should be equal, and not only by where they start, "+
+		"so a wrong amount wouldn't show. The cause may be a race between goroutines, threads or tasks of one copy, "+
+		"a random amount, or state that is kept between runs. If the numbers may differ, accept that with %s",
+		strings.Join(names, ", "), explain.IgnoreOption(names, e.Processes))
 }
 
 // The bounds of lookForRareRace. With the first four, 28 clean runs show a race that one run in ten

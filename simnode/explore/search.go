@@ -143,6 +143,10 @@ func (e *exploration) gaps(coverage search.Coverage) (notes []string) {
 	add(coverage.Parallel, "A copy sends statements on several connections at once. Their orders weren't tried.")
 	add(e.stalledRuns > 0, "In %d runs a copy was silent for so long that another went on. Orders in which it comes first may be missing.", e.stalledRuns)
 	add(e.flakyRuns > 0, "%d runs looked wrong, but not when they were repeated. They don't count.", e.flakyRuns)
+	if e.KeepGoing && e.report.Finding != nil { // without a finding, there is no verdict
+		unstable := e.unstableNumbers()
+		add(unstable != "", "The %s", unstable)
+	}
 	add(e.Postgres != "" && e.Lag, "Reads from a lagging node weren't tried: they need the simulated storage.")
 	return notes
 }

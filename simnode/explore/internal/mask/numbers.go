@@ -1,9 +1,11 @@
 package mask
 
 import (
+	"maps"
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
@@ -15,6 +17,8 @@ import (
 // variable is what is known about a number that varies.
 type variable struct {
 	quantity quantity
+	// name is the key or the word before a number that stands in a text, or "".
+	name string
 	// whole is set if the number is the whole value of a column of a table.
 	whole bool
 	// changed is set if a run without a fault has changed it after it was first committed.
@@ -48,7 +52,8 @@ func (m *Masks) newVariable(name string, pieces []piece, i int) *variable {
 	case v.whole:
 		v.quantity = quantityOf(fieldOf(name).column)
 	default:
-		v.quantity = quantityOf(nameBefore(pieces[:i]))
+		v.name = nameBefore(pieces[:i])
+		v.quantity = quantityOf(v.name)
 	}
 	return v
 }
@@ -107,8 +112,22 @@ func (m *Masks) Blind() []string {
 }
 
 // Uncompared returns the columns, sorted, with a hidden number that no comparison of changes covers.
+// The names of numbers inside a text follow their column, as in "events.payload (at, pid)".
 func (m *Masks) Uncompared() []string {
-	return m.columnsWith(func(v *variable) bool { return !v.changed || !v.comparesChange() })
+	uncompared := func(v *variable) bool { return !v.changed || !v.comparesChange() }
+	columns := m.columnsWith(uncompared)
+	for i, column := range columns {
+		names := map[string]bool{}
+		for _, v := range m.columns[column].numbers {
+			if uncompared(v) && v.name != "" {
+				names[v.name] = true
+			}
+		}
+		if len(names) > 0 {
+			columns[i] += " (" + strings.Join(slices.Sorted(maps.Keys(names)), ", ") + ")"
+		}
+	}
+	return columns
 }
 
 func (m *Masks) columnsWith(holds func(*variable) bool) (names []string) {
