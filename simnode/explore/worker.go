@@ -47,15 +47,22 @@ func (e *exploration) noteWorker() {
 	for _, table := range model.JobTables() {
 		tables = append(tables, model.DisplayName(table))
 	}
-	note := "No statement was recognised as the poll of a queue."
-	if tables != nil {
+	var note string
+	switch {
+	case !model.HasPoll():
+		note = "No statement was recognised as the poll of a queue: check that a job is waiting in the initial rows. " +
+			"If one is, the verdict holds, but a record of attempts is compared like any other row."
+	case tables == nil:
+		note = "The worker doesn't change the table that it polls, so the rows that hold its position are compared like any others."
+	default:
 		note = "The jobs are in " + strings.Join(slices.Compact(tables), " and ") + ", whose times and records of failures aren't compared."
 	}
 	if names := profile.Bookkeeping(); names != nil {
 		note += " Left out as the queue's bookkeeping: " + strings.Join(names, ", ") + "."
 	}
 	if profile.Releases() {
-		note += " The queue didn't take back an expired job in time, so Explore did that in its place: check that its maintenance is turned on."
+		note += " The queue didn't take back an expired job during a run, so Explore did that in its place. " +
+			"The verdict assumes that a timer of the queue does so later, as pg-boss and graphile-worker do by default."
 	}
 	e.report.Notes = append(e.report.Notes, note)
 }

@@ -319,6 +319,7 @@ func workerBugs() []workerBug {
 		advance        = "update checkpoint set position = $n"
 		newInvoice     = "insert into invoices default values"
 		enqueueInvoice = "insert into jobs (cents) values (lastval())"
+		logAttempt     = "insert into job_runs values ($1)"
 		archive        = "with job as (delete from jobs where id = $1 returning *) insert into old_jobs select * from job"
 	)
 	billsInvoice := separately("update invoices set billed = 1 where id = (select cents from jobs where id = $1)", finishJob)
@@ -372,6 +373,18 @@ func workerBugs() []workerBug {
 			name: "reads the account in its poll", seed: twoJobs, kind: report.WrittenTwice, mentions: "accounts.balance",
 			wrong:   queueWorker{handle: creditsOutside, claim: claimWithAccount, start: "select balance from accounts"}.program,
 			correct: queueWorker{handle: creditsInside, claim: claimWithAccount, start: "select balance from accounts"}.program,
+		},
+		{
+			name: "logs each attempt before it works", seed: "create table job_runs (job bigint);" + oneJob, kind: report.WrittenTwice, mentions: "job_runs has 1 row",
+			// Without another effect, the log is the job's work.
+			wrong: queueWorker{handle: separately(logAttempt, finishJob)}.program,
+			correct: queueWorker{handle: func(ctx context.Context, d delivery) error {
+				if err := d.run(ctx, d.Conn, logAttempt); err != nil {
+					return err
+				}
+				return creditsInside(ctx, d)
+			}}.program,
+			leftOut: "job_runs",
 		},
 		{
 			name: "archives its jobs", seed: "create table old_jobs (like jobs);" + oneJob, kind: report.WrittenTwice,
@@ -503,6 +516,27 @@ func TestFindingThatARestartRepairsSuggestsWorker(t *testing.T) {
 		r := exploreWorker(t, cfg)
 		require.NotNil(t, r.Finding)
 		require.Equal(t, repairs, strings.Contains(strings.Join(strings.Fields(r.String()), " "), "explore it with Worker"))
+	}
+}
+
+func TestWorkerWithoutAJobTableGetsANote(t *testing.T) {
+	t.Parallel()
+	consumer := func(ctx context.Context, c explore.Copy) (string, error) {
+		return connected(ctx, c, func(conn *pgx.Conn) error {
+			var position int
+			if err := conn.QueryRow(ctx, "select position from checkpoint").Scan(&position); err != nil {
+				return err
+			}
+			_, err := takeOne(ctx, conn, fmt.Sprint("select position from stream where position > ", position), []string{"update checkpoint set position = $n"})
+			return err
+		})
+	}
+	for seed, note := range map[string]string{
+		"insert into stream values (1, 10)": "The worker doesn't change the table that it polls",
+		"":                                  "check that a job is waiting",
+	} {
+		b := workerBug{seed: seed, leftOut: note}
+		b.requireNothing(t, b.config(consumer))
 	}
 }
 

@@ -84,6 +84,39 @@ func (m *Model) learnColumns(working *record.Run) {
 			m.hidden[column{table: table}] = invisible
 		}
 	}
+	m.learnAttemptLogs(working)
+}
+
+// isLog reports whether a table is named like the queue's log of attempts.
+func (m *Model) isLog(table string) bool {
+	return m.jobs[table] == nil && (failureTable.in(table) || historyTable.in(table) && m.isRelated(table))
+}
+
+// learnAttemptLogs hides the logs that the worker adds to between its poll and the job's first effect.
+// Each delivery must add a row there. If the job has no other effect, the log is its work.
+func (m *Model) learnAttemptLogs(working *record.Run) {
+	poll := slices.IndexFunc(working.Statements, func(st record.Statement) bool { return m.FindsJob(&st) })
+	isEffect := func(c hook.Change) bool {
+		return m.jobs[c.Table.Name] == nil && !m.isLog(c.Table.Name) && m.shows(c) && !m.hidesTable(c.Table.Name)
+	}
+	var logs []string
+	for _, commit := range working.Commits {
+		if poll < 0 || commit.Statements <= poll {
+			continue
+		}
+		changes := Changes(commit.Rows)
+		if slices.ContainsFunc(changes, isEffect) {
+			for _, table := range logs {
+				m.hidden[column{table: table}] = invisible
+			}
+			return
+		}
+		for _, c := range changes {
+			if c.Old == nil && m.isLog(c.Table.Name) {
+				logs = append(logs, c.Table.Name)
+			}
+		}
+	}
 }
 
 // jobHistories returns the changes of each row of the job tables.
@@ -134,8 +167,8 @@ func (m *Model) learnClaim(claim rowEvent, now time.Time) {
 		m.jobs[claim.Table.Name].leased = true
 	}
 	for _, c := range claim.commit {
-		if name := c.Table.Name; c.Old == nil && m.jobs[name] == nil && (failureTable.in(name) || historyTable.in(name) && m.isRelated(name)) {
-			m.hidden[column{table: name}] = invisible
+		if c.Old == nil && m.isLog(c.Table.Name) {
+			m.hidden[column{table: c.Table.Name}] = invisible
 		}
 	}
 }

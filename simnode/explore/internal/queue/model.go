@@ -102,6 +102,9 @@ func (m *Model) DisplayName(table string) string {
 	return table
 }
 
+// HasPoll reports whether any statement was recognised as a poll.
+func (m *Model) HasPoll() bool { return len(m.polls) > 0 }
+
 // IsPoll reports whether a statement looks for a job.
 func (m *Model) IsPoll(st *record.Statement) bool { return m.polls[st.Shape] }
 
@@ -167,7 +170,7 @@ func committedPoints(round *record.Run, commit record.Commit) (points []record.P
 
 // MarkMaintenance sets Maintenance in the statements of a round that are part of no job.
 func (m *Model) MarkMaintenance(round *record.Run) {
-	if len(m.polls) == 0 {
+	if !m.HasPoll() {
 		return
 	}
 	// What a copy sends before it has found a job is its start-up, such as a migration.
