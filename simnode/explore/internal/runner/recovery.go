@@ -15,22 +15,22 @@ import (
 	"github.com/anywriter/anywriter/simnode/hook"
 )
 
-// recoveryStage is what is done between two rounds to get a job delivered. A run goes to the next
-// stage when a round has changed nothing, and the rows still aren't those of a run without faults.
+// escalation is what is done between two rounds to get a job delivered. A run goes to the next
+// level when a round has changed nothing, and the rows still aren't those of a run without faults.
 // The clock comes last because the application sees it too: a date changes, a coupon expires.
-type recoveryStage uint8
+type escalation uint8
 
 const (
-	// stageExpired moves the queue's stored times back.
-	stageExpired recoveryStage = iota
-	// stageReleased also gives back the jobs that a library would take back on a timer.
-	stageReleased
-	// stageClockAdvanced also moves the database's clock forward by queue.Horizon.
-	stageClockAdvanced
+	// expireTimes moves the queue's stored times back.
+	expireTimes escalation = iota
+	// releaseJobs also gives back the jobs that a library would take back on a timer.
+	releaseJobs
+	// jumpClock also moves the database's clock forward by queue.Horizon.
+	jumpClock
 )
 
 // extraRounds is how many rounds a recovery may take beyond workerKnowledge.rounds. River needs one
-// to rescue a job and one to schedule it, and each stage takes one.
+// to rescue a job and one to schedule it, and each escalation takes one.
 const extraRounds = 6
 
 // recovery is one run of workers, with all its rounds.
@@ -45,10 +45,10 @@ type recovery struct {
 	editor  rowEditor
 	tracker *queue.Tracker
 
-	stage  recoveryStage
-	rows   record.Delta // that the next round begins with
-	rounds []*workerRound
-	states map[queue.State]bool // that the run has passed through
+	escalation escalation
+	rows       record.Delta // that the next round begins with
+	rounds     []*workerRound
+	states     map[queue.State]bool // that the run has passed through
 
 	counts   map[int]map[uint32]int // see copyState.counts
 	callKeys map[string]bool        // see execution.callKeys
@@ -103,7 +103,7 @@ func (rec *recovery) recover(plan record.Plan) (_ *workerRound, settled bool, er
 		next.Faults = plan.Faults
 	}
 	// A timer of the worker may free the job. One long wait per exploration shows whether it does.
-	isPatient := rec.stage == stageClockAdvanced && !rec.known.drained[before.Jobs] && !rec.known.hasWaited
+	isPatient := rec.escalation == jumpClock && !rec.known.drained[before.Jobs] && !rec.known.hasWaited
 	if isPatient {
 		wait = max(wait, rec.runner.Timeout*8/10)
 	}
@@ -118,14 +118,14 @@ func (rec *recovery) recover(plan record.Plan) (_ *workerRound, settled bool, er
 	case len(round.execution.run.Struck()) > 0:
 	case rec.known.goals[state.All], rec.known.final[state.All]:
 		return round, true, nil
-	case changed && (rec.stage == stageClockAdvanced || rec.roundsLeft() > int(stageClockAdvanced-rec.stage)):
-	case rec.stage == stageClockAdvanced:
+	case changed && (rec.escalation == jumpClock || rec.roundsLeft() > int(jumpClock-rec.escalation)):
+	case rec.escalation == jumpClock:
 		if rec.known.drained[state.Jobs] {
 			rec.worker.Profile.addFinal(state)
 		}
 		return round, true, nil
-	case rec.stage == stageExpired && !rec.known.releases && rec.hasClaims():
-		rec.stage = stageReleased
+	case rec.escalation == expireTimes && !rec.known.releases && rec.hasClaims():
+		rec.escalation = releaseJobs
 	default:
 		err = rec.advanceClock()
 	}
@@ -141,7 +141,7 @@ func (rec *recovery) struck() bool {
 }
 
 func (rec *recovery) advanceClock() error {
-	if rec.stage = stageClockAdvanced; !rec.source.Simulated() {
+	if rec.escalation = jumpClock; !rec.source.Simulated() {
 		return nil
 	}
 	rec.tracker.ClockAdvanced(queue.Horizon)
@@ -204,10 +204,10 @@ func isCall(commit record.Commit) bool {
 // jump lets the leases and back-offs in the rows expire, and reports whether it has released a job.
 func (rec *recovery) jump() (released bool, err error) {
 	rows, age := rec.rowsAfterRound(), queue.LeaseAge
-	if rec.stage == stageClockAdvanced {
+	if rec.escalation == jumpClock {
 		age = queue.Horizon
 	}
-	if rec.stage >= stageReleased || rec.known.releases {
+	if rec.escalation >= releaseJobs || rec.known.releases {
 		updates := rec.tracker.Release(rows)
 		if rows, err = rec.edit(rows, updates); err != nil {
 			return false, err

@@ -40,11 +40,11 @@ type workerKnowledge struct {
 	rounds int
 	// goals has the states in which runs without faults have ended, and drained those of their job tables.
 	goals, drained map[uint64]bool
-	// final has other states without a job that no stage has changed. A suspect run is repeated many times.
+	// final has other states without a job that no escalation has changed. A suspect run is repeated many times.
 	final map[uint64]bool
 	// shortWait and longWait are how long a worker must be without progress; see workerRound.idleAfter.
 	shortWait, longWait time.Duration
-	// releases is set once a job was delivered again only after stageReleased.
+	// releases is set once a job was delivered again only after releaseJobs.
 	releases bool
 	// hasWaited is set once a round has waited for the worker's timers.
 	hasWaited bool

@@ -172,7 +172,7 @@ func (r *workerRound) mayBeWork(st *record.Statement) bool {
 // to polling and either no job is left, or a fault or a rescue has left one for a later round.
 func (r *workerRound) idleAfter(w *workerActivity) time.Duration {
 	state := r.tracker.State()
-	isDrained := r.known.drained[state.Jobs] && (r.number > 0 || w.foundJob) && r.stage != stageClockAdvanced
+	isDrained := r.known.drained[state.Jobs] && (r.number > 0 || w.foundJob) && r.escalation != jumpClock
 	isWaiting := w.hasWaited && w.statesAtPoll >= len(r.newStates)
 	isRescheduled := r.number > 0 && !w.foundJob && len(r.newStates) > 0 && isWaiting
 	switch {
