@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/url"
+	"strings"
 
 	"github.com/anywriter/anywriter/internal/scratchdb"
 	"github.com/anywriter/anywriter/simnode"
@@ -107,6 +109,33 @@ func (d template) derive(ctx context.Context, change func(*simnode.Sim) error) (
 	return d, errors.Join(err, sim.Close())
 }
 
+// served is the database under a running service. The embedded database is the one that the service
+// starts on, before its own migrations.
+type served struct {
+	database
+	initial  record.Delta
+	snapshot *runner.Snapshot
+	runner   *runner.Runner
+	service  *runner.Service // the runner's Subject
+}
+
+func (d served) Rows() record.Delta { return d.initial }
+
+func (d served) Snapshot() *runner.Snapshot { return d.snapshot }
+
+func (d served) derive(ctx context.Context, change func(*simnode.Sim) error) (_ database, err error) {
+	var after rows
+	d.snapshot, err = d.service.Modify(ctx, d.runner, d, func(sim *simnode.Sim) error {
+		address, err := url.Parse(sim.DSN())
+		if err == nil {
+			after, err = changed(ctx, sim, strings.TrimPrefix(address.Path, "/"), change)
+		}
+		return err
+	})
+	d.initial = after.initial
+	return d, err
+}
+
 // load makes the database that runs begin with, and lists its sequences.
 func (e *exploration) load(empty database) (sequences []sequence, err error) {
 	listSequences := func(sim *simnode.Sim) error {
@@ -124,7 +153,7 @@ func (e *exploration) load(empty database) (sequences []sequence, err error) {
 		return listSequences(sim)
 	})
 	if err == nil && e.Service != nil { // the service may migrate the database when it starts
-		e.database, err = served{database: e.database, runner: e.runner}.derive(e.ctx, listSequences)
+		e.database, err = served{database: e.database, runner: e.runner, service: e.service}.derive(e.ctx, listSequences)
 	}
 	if errors.Is(err, runner.ErrNeverListens) {
 		err = fmt.Errorf("%w. It must listen on %s; %s gives it more time", err, e.option("the port of Copy.ServiceURL", "$PORT"), e.option("Timeout", "--timeout"))

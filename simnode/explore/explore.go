@@ -10,6 +10,7 @@ import (
 	"github.com/anywriter/anywriter/internal/scratchdb"
 	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
 	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
+	"github.com/anywriter/anywriter/simnode/explore/internal/profile"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
 	"github.com/anywriter/anywriter/simnode/explore/internal/stub"
@@ -23,8 +24,9 @@ type exploration struct {
 	began    time.Time
 	runner   *runner.Runner
 	database database
-	ranges   []mask.Range   // of the sequences that are moved in database
-	profile  runner.Profile // of Service
+	ranges   []mask.Range     // of the sequences that are moved in database
+	profile  *profile.Profile // of Config.Service
+	service  *runner.Service  // the Subject of runner, or nil without Config.Service
 	masks    *mask.Masks
 	oracle   *oracle.Oracle
 	phase    string
@@ -40,7 +42,7 @@ type exploration struct {
 // An error says why there is no verdict: the configuration is wrong, the clean run fails, hangs or
 // isn't repeatable, a program has returned Abort, or ctx has ended.
 func Run(ctx context.Context, cfg Config) (*report.Report, error) {
-	e := &exploration{Config: cfg.withDefaults(), ctx: ctx, report: report.Report{Version: report.Version, Orders: 1}}
+	e := &exploration{Config: cfg.withDefaults(), ctx: ctx, profile: profile.New(), report: report.Report{Version: report.Version, Orders: 1}}
 	if err := e.run(); err != nil {
 		return nil, fmt.Errorf("explore: %w", err)
 	}
@@ -67,6 +69,7 @@ func (e *exploration) run() (err error) {
 		empty = template{owner: owner, name: cmp.Or(e.Template, scratchdb.DefaultTemplate)}
 	}
 	e.runner = e.newRunner()
+	e.service, _ = e.runner.Subject.(*runner.Service)
 	if err := e.runner.Open(); err != nil {
 		return err
 	}

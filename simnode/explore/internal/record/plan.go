@@ -42,6 +42,9 @@ func (p Plan) With(f Fault) Plan {
 	return p
 }
 
+// IsSerial reports whether the copies run one after the other, without a fault.
+func (p Plan) IsSerial() bool { return len(p.Faults) == 0 && len(p.Order) == 0 && !p.Together }
+
 // String is equal for equal plans.
 func (p Plan) String() string { return fmt.Sprint(p.Serial, p.Halt, p.Token()) }
 

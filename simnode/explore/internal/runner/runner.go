@@ -98,9 +98,7 @@ func (r *Runner) Expect(clean *record.Run) {
 
 // Close stops what the Subject keeps between runs, and closes the ports.
 func (r *Runner) Close() (err error) {
-	if s, ok := r.Subject.(interface{ close() error }); ok {
-		err = s.close()
-	}
+	err = r.Subject.close()
 	for _, p := range r.ports {
 		p.close()
 	}

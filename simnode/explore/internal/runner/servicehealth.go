@@ -11,8 +11,8 @@ import (
 )
 
 // checkHealth notes in run whether the service has died or keeps failing, and stops a process that
-// later runs can't use. invalid says that the run has to be repeated, because the process may have
-// failed for the sake of earlier runs.
+// later runs can't use. invalid says that the run has to be repeated, because earlier runs may
+// have caused the failure.
 func (s *Service) checkHealth(ctx context.Context, r *Runner, source ServiceSource, run *record.Run) (invalid bool, err error) {
 	p, served := s.process, s.process.runs
 	leftOpen := slices.ContainsFunc(run.Copies, func(c record.Copy) bool { return c.LeftOpen > 0 })
@@ -21,8 +21,9 @@ func (s *Service) checkHealth(ctx context.Context, r *Runner, source ServiceSour
 		p.faulted = append(p.faulted, servedPlan{run.Again(), time.Now()})
 	}
 	switch {
-	case run.Hang != "" || leftOpen || faulted && s.requests.lastSucceeded || !faulted && !run.Failed():
-	case s.Profile.isHarmless(run):
+	case run.Hang != "", leftOpen: // the process is replaced in any case
+	case faulted && s.requests.lastSucceeded, !faulted && !run.Failed(): // it works
+	case !s.profile.Health.NeedsProbe(run):
 		p.skippedProbe = true
 	default:
 		if run.Outage, err = s.probe(ctx, r, source); err != nil || s.process == nil {
@@ -33,14 +34,14 @@ func (s *Service) checkHealth(ctx context.Context, r *Runner, source ServiceSour
 		run.ServiceCrash, run.Outage = p.exitError().Error(), ""
 	}
 	if run.Hang == "" && run.Outage == "" && run.ServiceCrash == "" && !leftOpen {
-		s.Profile.sawHealthy(run)
+		s.profile.Health.SawHealthy(run)
 		return false, nil
 	}
 	if err := s.close(); err != nil {
 		return false, err
 	}
 	if p.skippedProbe && (run.Hang != "" || run.Outage != "") { // an earlier run may have done the damage
-		s.Profile.ProbeAlways()
+		s.profile.Health.ProbeAlways()
 		return true, nil
 	}
 	if run.Outage != "" {
@@ -49,7 +50,7 @@ func (s *Service) checkHealth(ctx context.Context, r *Runner, source ServiceSour
 		}
 	}
 	if run.Hang != "" || run.Outage != "" {
-		s.Profile.Repeat(run.Again(), len(p.faulted))
+		s.profile.Health.Repeat(run.Again(), len(p.faulted))
 	}
 	return false, nil
 }
@@ -61,7 +62,7 @@ var oneRequest = record.Plan{Serial: []int{1}}
 // pool may need a request to notice a dead connection, and a circuit breaker needs time.
 func (s *Service) probe(ctx context.Context, r *Runner, source ServiceSource) (outage string, err error) {
 	p := s.process
-	if !s.Profile.isRepeatable() { // a second request may fail even without a fault
+	if !s.profile.IsRepeatable() { // a second request may fail even without a fault
 		if !p.isListening() { // its exit is about to be reported
 			_ = p.sleep(ctx, stopTimeout)
 		}
@@ -91,10 +92,7 @@ func (s *Service) probe(ctx context.Context, r *Runner, source ServiceSource) (o
 // failsWithoutFaults reports whether a new process stops serving within so many clean runs, as one
 // with a rate limit does. Processes are then replaced before that.
 func (s *Service) failsWithoutFaults(ctx context.Context, r *Runner, source ServiceSource, runs int) (bool, error) {
-	unlock := s.Profile.lock()
-	known := s.Profile.healthyRuns >= runs
-	unlock()
-	if known {
+	if s.profile.CanServe(runs) {
 		return false, nil
 	}
 	served := 0
@@ -110,11 +108,6 @@ func (s *Service) failsWithoutFaults(ctx context.Context, r *Runner, source Serv
 			break
 		}
 	}
-	unlock = s.Profile.lock()
-	s.Profile.healthyRuns = max(s.Profile.healthyRuns, served)
-	if served < runs { // half leaves room for retries and probes
-		s.Profile.maxRuns, s.Profile.restarts = served/2, s.Profile.restarts || served/2 < 2
-	}
-	unlock()
+	s.profile.SawServe(served, served < runs)
 	return served < runs, s.close()
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/explore/internal/callsite"
+	"github.com/anywriter/anywriter/simnode/explore/internal/profile"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/hook"
 )
@@ -67,8 +68,8 @@ func (p *serviceProcess) recentFaults() (plans []record.Plan) {
 }
 
 // startService starts a cluster and the service, and waits until the service listens on httpPort.
-func startService(ctx context.Context, r *Runner, s *Service, source Source) (_ *serviceProcess, err error) {
-	p := &serviceProcess{gate: newBackgroundGate(s.Profile, r), changedTables: map[string]bool{}, started: time.Now()}
+func startService(ctx context.Context, r *Runner, s *supervisor, source Source) (_ *serviceProcess, err error) {
+	p := &serviceProcess{gate: newBackgroundGate(s.profile, r), changedTables: map[string]bool{}, started: time.Now()}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, p.stop())
@@ -110,7 +111,7 @@ func startService(ctx context.Context, r *Runner, s *Service, source Source) (_ 
 	p.cancel, p.exited = cancel, make(chan struct{})
 	// Ends with the service, which stop cancels. A service that ignores its context is left behind.
 	go callsite.Label(serviceCtx, r.ports[0].address(), func(ctx context.Context) {
-		call(ctx, s.Program, env, func(end exit) {
+		call(ctx, s.program, env, func(end exit) {
 			p.exit = end
 			close(p.exited)
 		})
@@ -170,6 +171,22 @@ func (p *serviceProcess) settle(ctx context.Context, quiet, limit time.Duration)
 	}
 	p.gate.setMode(modeIdle)
 	return p.sleep(ctx, quiet/2)
+}
+
+// maxObservation bounds the wait for a slow poller.
+const maxObservation = 10 * time.Second
+
+// observe reports whether the service sends any of some statements without a request. It watches the
+// process for as long as that has been running, so that each poller that has fired fires again.
+func (p *serviceProcess) observe(ctx context.Context, shapes []uint32) (found bool, err error) {
+	if len(shapes) == 0 {
+		return false, nil
+	}
+	p.gate.setMode(modeObserving)
+	if err := p.sleep(ctx, min(time.Since(p.started), maxObservation)); err != nil && !p.hasExited() {
+		return false, err
+	}
+	return slices.ContainsFunc(shapes, func(shape uint32) bool { return p.gate.profile.Origins.Of(shape) >= profile.Shared }), nil
 }
 
 func (p *serviceProcess) isListening() bool {

@@ -10,7 +10,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/hook"
 )
 
-// Subject is a kind of code under test. A Subject belongs to one Runner. All methods but run are
+// Subject is a kind of code under test. A Subject belongs to one Runner. start, owner and finished are
 // called with the execution's mutex held.
 type Subject interface {
 	// run provides a cluster with the rows of source, and executes the plan on it.
@@ -22,6 +22,8 @@ type Subject interface {
 	owner(e *execution, client hook.Session, text record.Text) *copyState
 	// finished reports whether a running copy has done its work, so that it can be stopped.
 	finished(e *execution, c *copyState) bool
+	// close stops what the Subject keeps between runs.
+	close() error
 }
 
 // Function is a program in this process. Each copy has its own port, and its pool may keep
@@ -67,6 +69,8 @@ func (Function) finished(e *execution, c *copyState) bool {
 	}
 	return e.isSettled(c) || time.Since(c.returned) >= rollbackGrace
 }
+
+func (Function) close() error { return nil }
 
 // Process is a Function that runs a process, whose exit closes its connections.
 type Process struct{ Function }

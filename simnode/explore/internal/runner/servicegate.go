@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/explore/internal/profile"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/hook"
 )
@@ -33,9 +34,14 @@ const (
 	modeYielding
 )
 
+// idleness has the modes in which no request runs.
+var idleness = map[gateMode]profile.Idleness{
+	modeStarted: profile.AfterStart, modeIdle: profile.BetweenRuns, modeResetting: profile.BetweenRuns, modeObserving: profile.AtRest,
+}
+
 // backgroundGate tells the background statements of one process from those of its requests.
 type backgroundGate struct {
-	profile  *Profile
+	profile  *profile.Profile
 	classify func(sql string) record.Text
 	// disown is called when a transaction that seemed to be a request's turns out to be the background's.
 	disown func(pid uint32)
@@ -66,14 +72,14 @@ type pooledSession struct {
 	longLived bool
 }
 
-func newBackgroundGate(profile *Profile, r *Runner) *backgroundGate {
+func newBackgroundGate(known *profile.Profile, r *Runner) *backgroundGate {
 	disown := func(pid uint32) {
 		if e := r.active.Load(); e != nil {
 			e.disown(pid)
 		}
 	}
 	return &backgroundGate{
-		profile: profile, classify: r.classify, disown: disown, sessions: map[uint32]*pooledSession{}, shapes: map[uint32]bool{},
+		profile: known, classify: r.classify, disown: disown, sessions: map[uint32]*pooledSession{}, shapes: map[uint32]bool{},
 		changed: make(chan struct{}, 1), lastArrival: time.Now(),
 	}
 }
@@ -119,7 +125,7 @@ const overlapDelay = 10 * time.Millisecond
 // before delays the statements of the first runs. Without an overlap, concurrent statements would seem
 // to have a fixed order.
 func (g *backgroundGate) before(_ context.Context, st hook.Statement) (action hook.Action) {
-	if st.Status == hook.NoTransaction && g.isRequest(st.PID) && !g.profile.isRepeatable() {
+	if st.Status == hook.NoTransaction && g.isRequest(st.PID) && !g.profile.IsRepeatable() {
 		action.Delay = overlapDelay
 	}
 	return action
@@ -141,19 +147,19 @@ func (g *backgroundGate) admit(pid uint32, sql string, text record.Text) (releas
 		return nil, false
 	}
 	running := g.mode >= modeRunning
-	if g.mode != modeBooting && !running {
-		g.profile.sawIdle(sql, text, g.mode)
+	if when, ok := idleness[g.mode]; ok {
+		g.profile.Origins.SawIdle(sql, text, when)
 	}
-	o, wasRequest := g.profile.originOf(text.Shape), s.request
-	s.request = running && (o < originShared || o == originShared && g.inFlight > 0)
+	o, wasRequest := g.profile.Origins.Of(text.Shape), s.request
+	s.request = running && (o < profile.Shared || o == profile.Shared && g.inFlight > 0)
 	s.assigned = text.Role != record.Setup // after BEGIN, the next statement decides
 	switch {
 	case !s.assigned:
 	case s.request:
 		g.mode = modeRunning
-	case o == originShared && text.Role == record.Reads && g.isParked(text.Shape):
+	case o == profile.Shared && text.Role == record.Reads && g.isParked(text.Shape):
 	case g.mode == modeResetting || g.mode == modeRunning:
-		s.parked = o == originShared && !g.isParked(text.Shape)
+		s.parked = o == profile.Shared && !g.isParked(text.Shape)
 		s.held, s.released, s.heldInRun = &text, make(chan struct{}), running
 		released = s.released
 		g.signal()

@@ -1,0 +1,123 @@
+package profile
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+)
+
+// Profile is what is known about one service. Create it with New. It and its parts are safe for
+// concurrent use.
+type Profile struct {
+	Origins  *Origins
+	Requests *Requests
+	Health   *Health
+
+	mu sync.Mutex
+	// firstRun is the first run of the first process.
+	firstRun *record.Run
+	// repeatable is set if a request has succeeded on a process that had served requests before.
+	repeatable bool
+	restarts   bool
+	// healthyRuns is how many runs without a fault one process has been seen to serve.
+	healthyRuns int
+	// maxRuns is how many runs one process may serve, or 0 for any number.
+	maxRuns int
+}
+
+// New returns an empty Profile.
+func New() *Profile {
+	return &Profile{Origins: newOrigins(), Requests: newRequests(), Health: newHealth()}
+}
+
+// SawRun takes a run that has ended by itself. firstOfProcess says that its process had served no
+// request before. The result reports whether the run has to be repeated: see Origins.
+func (p *Profile) SawRun(run *record.Run, firstOfProcess bool) (repeat bool) {
+	if !firstOfProcess {
+		p.Health.sawFault(run)
+	}
+	repeat = p.Origins.sawRun(run, firstOfProcess)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.firstRun == nil {
+		p.firstRun = run
+	}
+	if !firstOfProcess && len(run.Plan.Faults) == 0 && run.Copies[0].Status == record.Succeeded {
+		p.repeatable = true
+	}
+	return repeat
+}
+
+// FirstRun returns the first run of the first process, or nil.
+func (p *Profile) FirstRun() *record.Run {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.firstRun
+}
+
+// ForgetFirstRun makes the next run the first one again.
+func (p *Profile) ForgetFirstRun() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.firstRun = nil
+}
+
+// IsRepeatable reports whether a request has succeeded on a process that had served requests before.
+func (p *Profile) IsRepeatable() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.repeatable
+}
+
+// RestartForEachRun gives each later run a new process.
+func (p *Profile) RestartForEachRun() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.restarts = true
+}
+
+// Restarts reports whether each run gets a new process.
+func (p *Profile) Restarts() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.restarts
+}
+
+// OnlyInFirstRequest reports whether only the first request of a process sends a statement, as for a
+// lazy initialization.
+func (p *Profile) OnlyInFirstRequest(st *record.Statement) bool {
+	return !p.Restarts() && p.Origins.Of(st.Shape) == FirstRequest
+}
+
+// NeedsNewProcess reports whether a plan must meet a process that has served no request.
+func (p *Profile) NeedsNewProcess(plan record.Plan) bool {
+	return p.Restarts() || p.FirstRun() == nil ||
+		slices.ContainsFunc(plan.Faults, func(f record.Fault) bool { return p.Origins.Of(f.At.Shape) == FirstRequest })
+}
+
+// MaxRuns returns after how many runs a process is replaced, or 0.
+func (p *Profile) MaxRuns() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.maxRuns
+}
+
+// CanServe reports whether one process has been seen to serve so many runs without faults.
+func (p *Profile) CanServe(runs int) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.healthyRuns >= runs
+}
+
+// SawServe notes that a new process has served so many runs without faults. thenFailed says that it has
+// failed the next one, as a process with a rate limit does. Later processes are replaced before that.
+func (p *Profile) SawServe(runs int, thenFailed bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.healthyRuns = max(p.healthyRuns, runs)
+	if thenFailed {
+		p.maxRuns = runs / 2 // the other half is for retries and probes
+		p.restarts = p.restarts || p.maxRuns < 2
+	}
+}
