@@ -197,7 +197,7 @@ func TestServiceThatDoesNotServe(t *testing.T) {
 			<-ctx.Done()
 			return ctx.Err()
 		},
-		"the service has ended without a request: no license": func(context.Context, explore.Copy) error { return errors.New("no license") },
+		"has ended before any request: no license": func(context.Context, explore.Copy) error { return errors.New("no license") },
 		"panic: broken": func(context.Context, explore.Copy) error { panic("broken") },
 	} {
 		_, err := explore.Run(t.Context(), explore.Config{Service: service, Programs: []explore.Program{post}, Timeout: 200 * time.Millisecond})

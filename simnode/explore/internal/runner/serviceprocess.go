@@ -154,8 +154,12 @@ func (p *serviceProcess) sleep(ctx context.Context, d time.Duration) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	case <-p.exited:
-		return fmt.Errorf("the service has ended without a request: %w", p.exitError())
 	}
+	var abort *Abort
+	if errors.As(p.exitError(), &abort) {
+		return abort
+	}
+	return fmt.Errorf("the service must keep running in the foreground, but has ended before any request: %w", p.exitError())
 }
 
 // settle waits until the service has sent no statement of a new shape for a while.
