@@ -319,8 +319,12 @@ func workerBugs() []workerBug {
 		advance        = "update checkpoint set position = $n"
 		newInvoice     = "insert into invoices default values"
 		enqueueInvoice = "insert into jobs (cents) values (lastval())"
-		logAttempt     = "insert into job_runs values ($1)"
-		archive        = "with job as (delete from jobs where id = $1 returning *) insert into old_jobs select * from job"
+		timedEvents    = `alter table stream add at timestamptz; create table reader (id int primary key, at timestamptz);
+			insert into stream values (1, 10, now() - interval '1 second'), (2, 7, now()); insert into reader values (1, '2020-01-01Z')`
+		nextByTime  = "select position from stream where at > (select at from reader) order by at limit 1"
+		advanceTime = "update reader set at = (select at from stream where position = $n)"
+		logAttempt  = "insert into job_runs values ($1)"
+		archive     = "with job as (delete from jobs where id = $1 returning *) insert into old_jobs select * from job"
 	)
 	billsInvoice := separately("update invoices set billed = 1 where id = (select cents from jobs where id = $1)", finishJob)
 	claimWithAccount := strings.Replace(claimJob, "where id = (", "where exists (select from accounts) and id = (", 1)
@@ -397,6 +401,10 @@ func workerBugs() []workerBug {
 		{
 			name: "stores its position afterwards", seed: "insert into stream values (1, 10), (2, 7)", kind: report.WrittenTwice, mentions: "accounts.balance",
 			wrong: script(nextEvent, applyEvent, advance), correct: script(nextEvent, applyEvent+";"+advance),
+		},
+		{
+			name: "has a time as its position", seed: timedEvents, kind: report.WrittenTwice, mentions: "accounts.balance",
+			wrong: script(nextByTime, applyEvent, advanceTime), correct: script(nextByTime, applyEvent+";"+advanceTime),
 		},
 		{
 			name: "takes one event at each start, and has long numbers", kind: report.WrittenTwice, mentions: "accounts.balance",

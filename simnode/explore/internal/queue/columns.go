@@ -19,7 +19,7 @@ type columnUse struct {
 	filledLast        bool // the last update of a row has replaced its NULL
 	hasData           bool // it has had a value that is neither zero nor a time
 	hasTime           bool
-	isAmount          bool // an update has added more than 1, or has set a time far ahead
+	isAmount          bool // an update has added more than 1, or has set a position or a time far ahead
 	last              hook.Value
 }
 
@@ -56,7 +56,7 @@ func (m *Model) learnColumns(working *record.Run) {
 	for _, events := range m.jobHistories(working) {
 		claim := m.claimOf(events)
 		for n, e := range events {
-			noteUse(uses, e.Change, n == claim, n == len(events)-1, working.Began)
+			m.noteUse(uses, e.Change, n == claim, n == len(events)-1, working.Began)
 		}
 		if claim >= 0 {
 			m.learnClaim(events[claim], working.Began)
@@ -173,7 +173,7 @@ func (m *Model) learnClaim(claim rowEvent, now time.Time) {
 	}
 }
 
-func noteUse(uses map[column]*columnUse, c hook.Change, isClaim, isLast bool, now time.Time) {
+func (m *Model) noteUse(uses map[column]*columnUse, c hook.Change, isClaim, isLast bool, now time.Time) {
 	for i, col := range c.Table.Columns {
 		if col.Key {
 			continue
@@ -199,7 +199,7 @@ func noteUse(uses map[column]*columnUse, c hook.Change, isClaim, isLast bool, no
 		}
 		u.byClaim, u.byOthers = u.byClaim || isClaim, u.byOthers || !isClaim
 		u.filledLast = u.filledLast || isLast && c.Old[i].Null
-		u.isAmount = u.isAmount || !isClaim && isAmount(c.Old[i], c.New[i], now)
+		u.isAmount = u.isAmount || !isClaim && (isAmount(c.Old[i], c.New[i], now) || m.isPosition(columnOf(c.Table, i), c.New[i], now))
 	}
 }
 

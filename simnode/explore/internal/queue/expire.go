@@ -25,7 +25,7 @@ func (t *Tracker) Expire(rows record.Delta, rounds []*record.Run, age time.Durat
 		}
 		times, shift := map[int]storedTime{}, age
 		for i, v := range row.Values {
-			if at, ok := parseTime(v, now); ok && t.isDeadline(row, i, at.Sub(now), text) {
+			if at, ok := parseTime(v, now); ok && t.isDeadline(row, i, at.Time, now, text) {
 				times[i], shift = at, max(shift, at.Sub(now).Truncate(time.Second)+time.Minute)
 			}
 		}
@@ -43,9 +43,9 @@ func (t *Tracker) Expire(rows record.Delta, rounds []*record.Run, age time.Durat
 
 // isDeadline reports whether a time is one of the queue's. A time that a job only carries must stay:
 // its handler may use it as a key. text has the statements with which the worker looks for work.
-func (t *Tracker) isDeadline(row record.Row, i int, ahead time.Duration, text string) bool {
-	m, c := t.model, columnOf(row.Table, i)
-	if row.Table.Columns[i].Key || ahead > Horizon+t.offset {
+func (t *Tracker) isDeadline(row record.Row, i int, at, now time.Time, text string) bool {
+	m, c, ahead := t.model, columnOf(row.Table, i), at.Sub(now)
+	if row.Table.Columns[i].Key || ahead > Horizon+t.offset || ahead <= 0 && m.isPosition(c, row.Values[i], now) {
 		return false
 	}
 	isOurs := t.written[rowID(row.Table, row.Values)]

@@ -15,7 +15,7 @@ import (
 type Observation struct {
 	Rounds  []*record.Run
 	Catalog Catalog
-	// Prior has the user's patterns, and the start-up enqueues that were undone in these rounds.
+	// Prior has the user's patterns, the initial times, and the start-up enqueues that were undone in these rounds.
 	Prior *Model
 }
 
@@ -27,7 +27,7 @@ type Observation struct {
 // and so are the columns of job tables that columns.go selects.
 func (o Observation) Learn() (m *Model, changing []string) {
 	m = &Model{
-		catalog: o.Catalog, ignore: o.Prior.ignore, enqueues: o.Prior.enqueues, idle: map[uint32]bool{},
+		catalog: o.Catalog, ignore: o.Prior.ignore, initialTimes: o.Prior.initialTimes, enqueues: o.Prior.enqueues, idle: map[uint32]bool{},
 		jobs: map[string]*jobTableInfo{}, written: map[string]bool{}, transient: map[string]bool{},
 		hidden: map[column]visibility{}, changed: ColumnSet{}, empty: map[column]hook.Value{},
 		distances: distancesOf(o.Rounds[0]),
@@ -250,7 +250,7 @@ func (o Observation) FindEnqueues() *Model {
 	if len(enqueues) == len(o.Prior.enqueues) {
 		return nil
 	}
-	return &Model{ignore: o.Prior.ignore, enqueues: enqueues}
+	return &Model{ignore: o.Prior.ignore, initialTimes: o.Prior.initialTimes, enqueues: enqueues}
 }
 
 // startupInserts returns the statements of a round that insert a job. With beforeWork, only those

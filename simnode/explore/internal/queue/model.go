@@ -16,6 +16,8 @@ import (
 type Model struct {
 	catalog Catalog
 	ignore  []string
+	// initialTimes gives, for the text of each time in the initial rows, the tables that have it.
+	initialTimes map[string][]string
 
 	polls map[uint32]bool // the shapes of the statements that look for a job
 	idle  map[uint32]bool // the shapes that a worker sends without a job

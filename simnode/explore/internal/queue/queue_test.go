@@ -136,6 +136,28 @@ func TestExpireMovesOnlyTheQueuesTimes(t *testing.T) {
 	require.Empty(t, tracker.Expire(delta(jobs, "", "2|queued||0|2030-01-09 12:00:00+00|"), nil, LeaseAge, now), "it is beyond the horizon")
 }
 
+func TestATimeThatIsAPositionIsNoLease(t *testing.T) {
+	events := newTable("events", "id at")
+	initial := delta(events, "", "1|2030-01-02 11:59:59.5+00")
+	initial.Merge(delta(events, "", "2|1893585600"), 1)
+	initial.Merge(delta(events, "", "3|2030-01-02 15:00:00+00"), 1)
+	m := Ignoring(nil).WithInitialRows(initial, now)
+	for _, c := range []struct {
+		column
+		text string
+		want bool
+	}{
+		{column{"readers", "at"}, "2030-01-02 11:59:59.5+00", true},
+		{column{"readers", "at"}, "2030-01-02 11:59:59.6+00", false},
+		{column{"readers", "watermark"}, "2030-01-02 11:59:59.6+00", true},
+		{column{"checkpoints", "locked_at"}, "2030-01-02 11:59:59.6+00", false},
+		{column{"jobs", "at"}, "1893585600", false},             // the same second by chance
+		{column{"jobs", "at"}, "2030-01-02 15:00:00+00", false}, // not yet due
+	} {
+		require.Equal(t, c.want, m.isPosition(c.column, hook.Value{Text: c.text}, now), c)
+	}
+}
+
 func TestOnlyALibrarysClaimIsReleased(t *testing.T) {
 	for tables, releases := range map[string]bool{"jobs": false, "queue.jobs": false, "queue.jobs queue.migrations": true} {
 		names := strings.Fields(tables)

@@ -131,6 +131,7 @@ func (p *WorkerProfile) learn(ctx context.Context, w *Worker, r *Runner, source 
 	if began := time.Now(); p.Learned != nil {
 		defer func() { p.Learned(time.Since(began)) }()
 	}
+	l.known.model = l.known.model.WithInitialRows(source.Rows(), time.Now())
 	// A quarter of the default timeout is 2.5 s. pg-boss and graphile-worker poll every 2 s.
 	l.known.longWait = r.Timeout / 4
 	for run := 1; !l.known.isLearned && l.failed == nil; run++ {
