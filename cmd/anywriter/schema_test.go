@@ -15,7 +15,7 @@ func TestTheMigrationToolIsNamedAndReported(t *testing.T) {
 		stderr string
 	}{
 		{`anywriter sim --init m --migration-tool sqlx -- client 'table t'`, exitOK, summary},
-		{`anywriter explore --init m --migration-tool SQLx --budget 2 -- client 'table t'`, exitOK, summary},
+		{`anywriter explore --init m --migration-tool SQLx --budget 8 -- client 'table t'`, exitOK, summary},
 		{`anywriter sim --init m --migration-tool sqlz -- true`, exitUsage, "want one of atlas, "},
 		{`anywriter explore --migration-tool sqlx -- true`, exitNoVerdict, "add --init"},
 		{`anywriter sim --init n -- true`, exitFailed, `no such file or folder; did you mean "m"\?`},
