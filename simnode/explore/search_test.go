@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -110,4 +111,23 @@ func TestSearchWithUnreachedFaultsIsNotComplete(t *testing.T) {
 
 func TestReportedRunHasLocations(t *testing.T) {
 	require.Contains(t, run(t, explore.Config{}, twice(script(withdraw))).String(), "explore_test.go:")
+}
+
+func TestNoConflictWithoutATable(t *testing.T) {
+	for sql, want := range map[string]bool{
+		"select version()": false,
+		"select 1 from pg_catalog.pg_type t join pg_namespace n on typnamespace = n.oid limit 1": false,
+		"select 1 from information_schema.tables limit 1":                                        false,
+		"select 1 from pg_type, accounts limit 1":                                                true,
+		"select (select min(id) from accounts) from pg_type limit 1":                             true,
+		"table accounts":                  true,
+		"select pg_advisory_xact_lock(1)": true,
+	} {
+		conflicts := false
+		run(t, explore.Config{}, mapError(script(sql), func(err error) error {
+			conflicts = conflicts || strings.Contains(err.Error(), "40001")
+			return err
+		}))
+		require.Equal(t, want, conflicts, sql)
+	}
 }

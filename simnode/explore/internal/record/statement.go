@@ -45,6 +45,9 @@ type Text struct {
 	ReadOnly bool
 	// Peeks is set if it takes a lock only when that is free, and so tells what others hold.
 	Peeks bool
+	// CatalogOnly is set for a read that names no table, or only system catalogs, like those that
+	// drivers send when they connect.
+	CatalogOnly bool
 	// HidesWrite is set if it has a write that its tag may not tell of: in WITH, or before another command.
 	HidesWrite bool
 }
@@ -58,8 +61,26 @@ func ReadText(sql string) Text {
 	return Text{
 		Role: roleOf(tidy, info), Shape: shape.Sum32(),
 		ReadOnly: info.Control == stmtclass.ControlBegin && strings.Contains(tidy, "read only"), Peeks: peek.MatchString(tidy),
-		HidesWrite: (info.Commands > 1 || strings.HasPrefix(tidy, "with")) && write.MatchString(tidy),
+		CatalogOnly: info.Class == stmtclass.Read && namesOnlyCatalogs(tidy),
+		HidesWrite:  (info.Commands > 1 || strings.HasPrefix(tidy, "with")) && write.MatchString(tidy),
 	}
+}
+
+// tableList matches the keyword before a table, and a list of tables with their aliases.
+var tableList = regexp.MustCompile(`\b(?:from|join|table) ?[ (]*((?:[\w."]+(?: as)?(?: [\w"]+)? ?, ?)*[\w."]+)`)
+
+var catalogName = regexp.MustCompile(`^ ?"?(?:pg_|information_schema\b)`)
+
+// namesOnlyCatalogs errs on the side of false, as for a subquery in FROM.
+func namesOnlyCatalogs(tidy string) bool {
+	for _, match := range tableList.FindAllStringSubmatch(tidy, -1) {
+		for table := range strings.SplitSeq(match[1], ",") {
+			if !catalogName.MatchString(table) {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 func roleOf(tidy string, info stmtclass.Info) Role {

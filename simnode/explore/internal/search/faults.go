@@ -64,6 +64,8 @@ func kindsOf(st *record.Statement) (kinds []record.FaultKind) {
 		return nil
 	case st.Role == record.Setup, st.Role == record.RollsBack:
 		kinds = []record.FaultKind{record.CutBefore}
+	case st.CatalogOnly: // it can't conflict with another transaction
+		kinds = []record.FaultKind{record.CutAfter, record.CutBefore}
 	default:
 		kinds = []record.FaultKind{record.CutAfter, record.Conflict, record.CutBefore}
 	}
