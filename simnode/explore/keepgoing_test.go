@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/simnode/explore"
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
@@ -169,4 +171,31 @@ func TestKeepGoingNamesAnAmountThatCannotBeCompared(t *testing.T) {
 	require.Equal(t, []report.Kind{report.LostWrite}, kindsOf(r))
 	require.Equal(t, report.Incomplete, r.End)
 	require.Contains(t, fmt.Sprint(r.Notes), `Ignore: []string{"accounts.balance"}`)
+}
+
+func TestKeepGoingKeepsFindingsWhenAServiceShowsState(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	var confirmed, changed atomic.Bool
+	cfg := serviceConfig(1, new(atomic.Int32), func(ctx context.Context, s *testService) (string, error) {
+		_, err := s.Exec(ctx, "update accounts set balance = balance - 10")
+		if err != nil {
+			_, err = s.Exec(ctx, "update accounts set balance = balance - 10")
+		}
+		if changed.Load() {
+			return "one\nmore", nil
+		}
+		return "one", err
+	})
+	cfg.KeepGoing, cfg.Progress = true, func(p explore.Progress) {
+		if p.Phase == "confirming" {
+			confirmed.Store(true)
+		} else if confirmed.Load() && p.Phase != "shrinking" {
+			changed.Store(true)
+		}
+	}
+	r, err := explore.Run(t.Context(), cfg)
+	require.NoError(t, err)
+	require.Contains(t, fmt.Sprint(r.Notes), "stopped early", "%v", r)
+	require.Equal(t, []report.Kind{report.WrittenTwice}, kindsOf(r))
 }

@@ -19,8 +19,7 @@ func (e *exploration) search(clean *record.Run) error {
 	}
 	e.stalledRuns, e.flakyRuns, e.staleNoted = 0, 0, false
 	err := e.tryPlans(s, clean)
-	needsRestarts := e.Service != nil && !e.profile.Restarts() && errors.Is(err, errNotRepeatable)
-	if err != nil && (e.report.Finding == nil || e.ctx.Err() != nil || needsRestarts) {
+	if err != nil && (e.report.Finding == nil || e.ctx.Err() != nil) {
 		return err
 	}
 	if err != nil { // the findings hold all the same
@@ -123,7 +122,7 @@ func (e *exploration) noFaultTried(coverage search.Coverage) error {
 	case coverage.Points == 0:
 		return errors.New("no fault was tried: the program sends no statement that reads or writes data")
 	case e.report.End == report.OutOfBudget:
-		return fmt.Errorf("no fault was tried: the budget ran out after %d runs in %v, and the runs without faults come first; %s allows more",
+		return fmt.Errorf("no fault was tried: the budget ran out in the %d runs without faults, which come first and took %v; %s allows more",
 			e.report.Runs, time.Since(e.began).Round(time.Millisecond), e.option("Budget", "--budget"))
 	default:
 		return errors.New("no fault was tried: none has reached its statement, because the program doesn't send the same statements in each run")
@@ -141,7 +140,8 @@ func (e *exploration) gaps(coverage search.Coverage) (notes []string) {
 	add(coverage.Diverged > 0 && e.stalledRuns == 0, "%d runs didn't follow their planned order. Orders may be missing.", coverage.Diverged)
 	add(coverage.TooLong, "Orders weren't tried, because a run has too many statements.")
 	add(coverage.Parallel, "A copy sends statements on several connections at once. Their orders weren't tried.")
-	add(e.stalledRuns > 0, "In %d runs a copy was silent for so long that another went on. Orders in which it comes first may be missing.", e.stalledRuns)
+	add(e.stalledRuns > 0, "In %d runs a copy was silent for so long that another went on. If it waited for a mutex or a pool in the program, "+
+		"that is expected. Otherwise, orders in which it comes first may be missing.", e.stalledRuns)
 	add(e.flakyRuns > 0, "%d runs looked wrong, but not when they were repeated. They don't count.", e.flakyRuns)
 	if e.KeepGoing && e.report.Finding != nil { // without a finding, there is no verdict
 		unstable := e.unstableNumbers()
