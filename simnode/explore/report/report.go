@@ -103,7 +103,7 @@ type Finding struct {
 	Token  string `json:"token"`
 	Replay string `json:"replay"`
 	// Ignore lists the names that silence the finding when they are added to explore.Config.Ignore. It
-	// is empty unless only rows differ. IgnoreOption has the same names as a flag or as a Go field.
+	// is empty if no names do. IgnoreOption has the same names as a flag or as a Go field.
 	Ignore       []string `json:"ignore,omitempty"`
 	IgnoreOption string   `json:"ignore_option,omitempty"`
 }
@@ -129,6 +129,9 @@ type Step struct {
 	Call string `json:"call,omitempty"`
 	// Round counts how often a worker was restarted before the step.
 	Round int `json:"round,omitempty"`
+	// Incidental is set if the step's transaction only reads system catalogs, as drivers do when they
+	// connect, and has no part in the anomaly. The text form leaves such steps out.
+	Incidental bool `json:"incidental,omitempty"`
 }
 
 // Copy says how a copy of the program has ended.

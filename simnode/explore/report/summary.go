@@ -15,6 +15,8 @@ func (r *Report) Summary() string {
 	switch {
 	case r.End == Replayed && r.Finding != nil:
 		return "Replayed in " + runs + "."
+	case r.End == Replayed && len(r.Copies) > 0:
+		return "Replayed " + runs + ", which wasn't compared with a clean run."
 	case r.End == Replayed:
 		return "No finding in the replay, after " + runs + "."
 	case r.End == Found:

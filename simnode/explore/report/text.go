@@ -102,7 +102,7 @@ func (f *Finding) writeSteps(b *strings.Builder, limit int) {
 	}
 	shown, skipped, round := f.shown(limit), 0, 0
 	for i, step := range f.Steps {
-		if !shown[i] {
+		if !shown[i] || step.Incidental {
 			skipped++
 			continue
 		}

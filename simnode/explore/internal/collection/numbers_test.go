@@ -19,6 +19,8 @@ import (
 
 const numbersSchema = `create table accounts (id int primary key, balance int not null default 1000 + random() * 1e6, profile jsonb);
 	insert into accounts values (1, 100);
+	create table logins (id int primary key, at timestamptz);
+	insert into logins values (1);
 	create table ledger (owner text, worth numeric, at timestamptz default now());
 	create table workers (id int primary key, pid int, seen bigint, took_ms int, checksum int, lucky int, last_number int);
 	insert into workers values (1, 0, 0, 0, 0, 0, 0)`

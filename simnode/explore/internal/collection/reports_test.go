@@ -4,13 +4,16 @@ import (
 	"context"
 	"database/sql"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/simnode/explore"
@@ -176,4 +179,69 @@ func TestReportShowsCallsAmongTheSteps(t *testing.T) {
 	}
 	const call = `PAY: POST /charges {"cents":10}`
 	require.Equal(t, []string{"begin", debit, call, "commit", "begin", debit, call, "commit"}, steps)
+}
+
+func TestReportLeavesOutWhatIsMasked(t *testing.T) {
+	t.Parallel()
+	deposit := func(ctx context.Context, c *simtest.Copy) (any, error) {
+		err := pgx.BeginFunc(ctx, c.Pool(), func(tx pgx.Tx) error {
+			return exec(ctx, tx, "select t.oid from pg_type t join pg_namespace n on typnamespace = n.oid where typname = 'hstore'")
+		})
+		var balance int
+		if err := errors.Join(err, exec(ctx, c.Pool(), "select version()"), c.Pool().QueryRow(ctx, getBalance).Scan(&balance)); err != nil {
+			return nil, err
+		}
+		result := fmt.Sprintf(`{"at": %d, "balance": %d, "currency": "EUR"}`, time.Now().UnixMicro(), balance+10)
+		return result, exec(ctx, c.Pool(), setBalance, balance+10)
+	}
+	e := simtest.Explorer{Schema: shop}
+	r := e.Report(t, deposit, deposit)
+	t.Log(r)
+	require.Equal(t, "balance is 110 instead of 120", r.Finding.Copies[0].Differences+r.Finding.Copies[1].Differences)
+	require.NotRegexp(t, "pg_type|version|begin", r.String())
+	require.Contains(t, r.String(), "... 4 statements")
+
+	e.Ignore, e.Replay = r.Finding.Ignore, r.Finding.Token
+	require.Equal(t, []string{"accounts.balance"}, e.Ignore)
+	require.Nil(t, e.Report(t, deposit, deposit).Finding)
+}
+
+func TestReportNamesTheFieldOfAWrongCall(t *testing.T) {
+	t.Parallel()
+	for _, format := range []string{`{"at": %d, "cents": %d}`, "at=%d&cents=%d"} {
+		r := simtest.Explorer{Schema: shop, Stubs: payments}.Report(t, func(ctx context.Context, c *simtest.Copy) (any, error) {
+			cents := 100
+			if err := retry(anyError, func() error { cents += 3; return exec(ctx, c.Pool(), setBalance, 0) }); err != nil {
+				return nil, err
+			}
+			return nil, callPayments(ctx, c, http.MethodPost, "/charges", fmt.Sprintf(format, time.Now().UnixMicro(), cents))
+		})
+		require.Equal(t, "wrong call after a lost COMMIT: in POST /charges, cents is 106 instead of 103", r.Finding.Title)
+		require.NotContains(t, r.Finding.Text, "rows")
+	}
+}
+
+func TestTitleNamesATimeThatIsMissing(t *testing.T) {
+	t.Parallel()
+	r, err := exploreNumbers(t, func(ctx context.Context, pool *pgxpool.Pool) error {
+		_ = exec(ctx, pool, "update logins set at = now()")
+		return nil
+	})
+	require.NoError(t, err)
+	require.Regexp(t, "^lost write after .*: logins.at is NULL instead of '", r.Finding.Title)
+}
+
+func TestNoIgnoreIsSuggestedThatLeavesAFinding(t *testing.T) {
+	t.Parallel()
+	findOrCreate := func(ctx context.Context, c *simtest.Copy) (any, error) {
+		var id int
+		err := c.Pool().QueryRow(ctx, "select id from events").Scan(&id)
+		if errors.Is(err, pgx.ErrNoRows) {
+			err = c.Pool().QueryRow(ctx, addNote+" returning id", "a").Scan(&id)
+		}
+		return id, err
+	}
+	f := simtest.Explorer{Schema: shop}.Report(t, findOrCreate, findOrCreate).Finding
+	require.Equal(t, report.Duplicate, f.Kind)
+	require.Empty(t, f.Ignore)
 }

@@ -166,7 +166,7 @@ func (a anomaly) lostWrite() advice {
 	switch {
 	case a.isWorker():
 		return advice{
-			"The job's work wasn't completed, and the job wasn't delivered again, even after its lease and its backoff had expired.",
+			"The job's work wasn't completed, and the job wasn't delivered again, although the worker was restarted and the clock had moved forward.",
 			"Mark a job as done only after its work is committed, or in the same transaction. Return the handler's errors to the queue, and give each claim a lease that expires.",
 		}
 	case a.retried():
@@ -185,6 +185,8 @@ func (a anomaly) lostWrite() advice {
 func (a anomaly) wrongRows() advice {
 	const fix = "Check every error, and start each attempt from scratch: don't keep IDs, sums or lists from an attempt that was rolled back."
 	switch {
+	case a.onlyCallsDiffer():
+		return advice{"The " + a.subject() + " reported success, but its calls to another service differ from those of " + a.reference() + ".", fix}
 	case a.isWorker():
 		return advice{
 			"The worker ran until the rows stopped changing, but the job or its rows ended in a different state than without the fault.",

@@ -77,7 +77,7 @@ func (a anomaly) copies(p printer) (copies []report.Copy) {
 		}
 		if slices.Contains(a.Difference.Results, i+1) && a.Reference.Copies[i].Status == record.Succeeded {
 			expected := p.text(a.Reference.Copies[i].Result)
-			out.Expected, out.Differences = &expected, strings.Join(resultDifferences(out.Result, expected), "\n")
+			out.Expected, out.Differences = &expected, strings.Join(resultDifferences(a.results(i+1, p)), "\n")
 		}
 		copies = append(copies, out)
 	}
@@ -128,9 +128,9 @@ func (a anomaly) reference() string {
 	return "the nearest serial order (" + strings.Join(order, ", ") + ")"
 }
 
-// ignore returns the names that silence the finding, or nil if more than rows is wrong.
+// ignore returns the names that silence the finding, or nil if none do.
 func (a anomaly) ignore() []string {
-	if len(a.Difference.Results) > 0 || a.run.Broken != "" || a.extraSuccess() {
+	if a.run.Broken != "" || a.extraSuccess() || !a.Difference.CanBeIgnored() {
 		return nil
 	}
 	return a.Difference.Names()

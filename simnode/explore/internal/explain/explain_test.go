@@ -140,8 +140,10 @@ func TestLongResultsAreComparedByField(t *testing.T) {
 		{user("2020-01-01", `"a": [{"n": 1}]`), user("2020-01-02", `"a": [{"n": 2}, null]`), []string{"a[0].n is 1 instead of 2", "a[1] is missing instead of null"}},
 		{user("2020-01-01", `"n": 1`), user("2020-01-02", `"n": 1`), []string{`at is "2020-01-01T00:00:00Z" instead of "2020-01-02T00:00:00Z"`}},
 		{long + "\na", long + "\na\nb", []string{"line 3 is missing instead of b"}},
+		{"2020-01-01\n1\n" + long, "2020-01-02\n2\n" + long, []string{"line 2 is 1 instead of 2"}},
 		{long + "1", long + "2", []string{"line 1 is ..." + long[:47] + "1 instead of ..." + long[:47] + "2"}},
 	} {
-		require.Equal(t, c.lines, resultDifferences(c.got, c.want))
+		masked := strings.NewReplacer("2020-01-01", "0", "2020-01-02", "0").Replace
+		require.Equal(t, c.lines, resultDifferences(compared{c.got, masked(c.got)}, compared{c.want, masked(c.want)}))
 	}
 }

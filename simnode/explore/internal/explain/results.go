@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -18,55 +17,94 @@ func (a anomaly) summarizeResult(number int, p printer) string {
 	if a.Difference.Links {
 		return "the result has the ID of the wrong row, or of a row that was rolled back"
 	}
-	got, want := a.run.Copies[number-1].Result, a.Reference.Copies[number-1].Result
-	got, want = strings.TrimSpace(p.text(got)), strings.TrimSpace(p.text(want))
+	got, want := a.results(number, p)
 	switch differences := resultDifferences(got, want); {
 	case len(differences) > 1:
 		return fmt.Sprintf("in the result, %s (and %s)", differences[0], count(len(differences)-1, "more difference"))
 	case len(differences) == 1:
 		return "in the result, " + differences[0]
-	case got == want:
+	case got.text == want.text:
 		return "the result differs"
 	default:
-		return fmt.Sprintf("the result is %q instead of %q", got, want)
+		return fmt.Sprintf("the result is %q instead of %q", got.text, want.text)
 	}
 }
 
-// timeOrUUID matches the JSON values that usually differ between any two runs.
-var timeOrUUID = regexp.MustCompile(`^"(?:\d{4}-\d\d-\d\d[T ]\d\d:.*|[[:xdigit:]]{8}(?:-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12})"$`)
+// compared is a result or the body of a call.
+type compared struct {
+	// text is what the report shows, and masked is the same text without the values that vary.
+	text, masked string
+}
+
+// results returns a copy's result in the run and in the reference.
+func (a anomaly) results(number int, p printer) (got, want compared) {
+	got.masked, want.masked = a.Difference.MaskedResults(number)
+	got.text, want.text = strings.TrimSpace(p.text(a.run.Copies[number-1].Result)), strings.TrimSpace(p.text(a.Reference.Copies[number-1].Result))
+	return got, want
+}
 
 // resultDifferences returns the lines of report.Copy.Differences.
-func resultDifferences(got, want string) []string {
-	if got, want = strings.TrimSpace(got), strings.TrimSpace(want); len(got)+len(want) <= shortResults || got == want {
+func resultDifferences(got, want compared) []string {
+	if len(got.text)+len(want.text) <= shortResults || got.text == want.text {
 		return nil
 	}
-	describe := func(name, got, want string) string {
-		at := commonPrefix([]rune(got), []rune(want))
-		return name + " is " + cmp.Or(excerpt(got, at, briefRunes), "missing") + " instead of " + cmp.Or(excerpt(want, at, briefRunes), "missing")
+	if differences := fieldDifferences(got, want, jsonFields); differences != nil {
+		return differences
 	}
-	if gotFields, wantFields := jsonFields(got), jsonFields(want); gotFields != nil && wantFields != nil {
-		var stable, varying []string
-		all := maps.Clone(gotFields)
-		maps.Copy(all, wantFields)
-		for _, name := range slices.Sorted(maps.Keys(all)) {
-			switch a, b := gotFields[name], wantFields[name]; {
-			case a == b:
-			case timeOrUUID.MatchString(a) && timeOrUUID.MatchString(b):
-				varying = append(varying, describe(name, a, b))
-			default:
-				stable = append(stable, describe(name, a, b))
-			}
-		}
-		if stable == nil {
-			stable = varying
-		}
-		if stable != nil {
-			return stable[:min(len(stable), maxChanges)]
+	lines := func(text string) []string { return append(strings.Split(strings.TrimSpace(text), "\n"), "") }
+	gotLines, wantLines := lines(got.text), lines(want.text)
+	i := commonPrefix(gotLines, wantLines)
+	if got.masked != want.masked {
+		i = commonPrefix(lines(got.masked), lines(want.masked))
+	}
+	i = min(i, len(gotLines)-1, len(wantLines)-1)
+	return []string{describeDifference(fmt.Sprint("line ", i+1), gotLines[i], wantLines[i])}
+}
+
+// fieldDifferences describes the fields that differ. It lists masked fields only if no others differ.
+func fieldDifferences(got, want compared, fieldsOf func(string) map[string]string) []string {
+	gotFields, wantFields := fieldsOf(got.text), fieldsOf(want.text)
+	if gotFields == nil || wantFields == nil {
+		return nil
+	}
+	gotMasked, wantMasked := fieldsOf(strings.TrimSpace(got.masked)), fieldsOf(strings.TrimSpace(want.masked))
+	var stable, varying []string
+	all := maps.Clone(gotFields)
+	maps.Copy(all, wantFields)
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		switch a, b := gotFields[name], wantFields[name]; {
+		case a == b:
+		case gotMasked[name] == wantMasked[name]:
+			varying = append(varying, describeDifference(name, a, b))
+		default:
+			stable = append(stable, describeDifference(name, a, b))
 		}
 	}
-	gotLines, wantLines := append(strings.Split(got, "\n"), ""), append(strings.Split(want, "\n"), "")
-	i := min(commonPrefix(gotLines, wantLines), len(gotLines)-1, len(wantLines)-1)
-	return []string{describe(fmt.Sprint("line ", i+1), gotLines[i], wantLines[i])}
+	if stable == nil {
+		stable = varying
+	}
+	return stable[:min(len(stable), maxChanges)]
+}
+
+func describeDifference(name, got, want string) string {
+	at := commonPrefix([]rune(got), []rune(want))
+	return name + " is " + cmp.Or(excerpt(got, at, briefRunes), "missing") + " instead of " + cmp.Or(excerpt(want, at, briefRunes), "missing")
+}
+
+// bodyFields returns the fields of a call's body, which is JSON or a form. It returns nil for any other text.
+func bodyFields(text string) map[string]string {
+	if fields := jsonFields(text); fields != nil {
+		return fields
+	}
+	fields := map[string]string{}
+	for field := range strings.SplitSeq(text, "&") {
+		name, value, ok := strings.Cut(field, "=")
+		if !ok || strings.ContainsAny(name, " <\n") {
+			return nil
+		}
+		fields[name] += value
+	}
+	return fields
 }
 
 // jsonFields returns the scalar values of a JSON object or array by their paths, such as

@@ -211,16 +211,16 @@ func quote(v hook.Value) string {
 
 // Difference says in a few words how rows differ from those of a reference, such as
 // "accounts.balance is 40 instead of 70 where id=1". It returns "" if no rows differ.
-func Difference(d mask.Difference) string { return summarize(oracle.Changes(d), d.Links, nil, nil) }
+func Difference(d mask.Difference) string { return summarize(oracle.Changes(d), d, nil, nil) }
 
 // summarize is Difference. With the two runs it can also count calls; they may be nil.
-func summarize(changes []oracle.Change, links bool, run, ref *record.Run) string {
+func summarize(changes []oracle.Change, d mask.Difference, run, ref *record.Run) string {
 	tables, byTable := oracle.Tables(changes), map[string][]oracle.Change{}
 	for _, c := range changes {
 		name := c.Row().Table.Name
 		byTable[name] = append(byTable[name], c)
 	}
-	if links && tables != nil {
+	if d.Links && tables != nil {
 		return "an ID in " + strings.Join(tables, " and ") + " refers to the wrong row, or to a row that was rolled back"
 	}
 	var parts []string
@@ -229,7 +229,7 @@ func summarize(changes []oracle.Change, links bool, run, ref *record.Run) string
 		case record.SchemaTable:
 			parts = append(parts, "the schema differs")
 		case record.CallTable:
-			parts = append(parts, summarizeCalls(byTable[table], run, ref))
+			parts = append(parts, summarizeCalls(byTable[table], d, run, ref))
 		default:
 			parts = append(parts, summarizeTable(table, byTable[table]))
 		}
@@ -240,13 +240,19 @@ func summarize(changes []oracle.Change, links bool, run, ref *record.Run) string
 	return strings.Join(parts, ", and ")
 }
 
-func summarizeCalls(changes []oracle.Change, run, ref *record.Run) string {
+func summarizeCalls(changes []oracle.Change, d mask.Difference, run, ref *record.Run) string {
 	c := changes[max(0, slices.IndexFunc(changes, func(c oracle.Change) bool { return oracle.IsRepeatedCall(c, run, ref) }))]
 	call := *c.Row()
 	request, _, _ := strings.Cut(call.Values[1].Text, "?")
 	sent, expected := oracle.CountCalls(run, call), oracle.CountCalls(ref, call)
 	switch {
 	case c.Old != nil && c.New != nil:
+		body := func(call *record.Row) compared { return compared{call.Values[2].Text, d.MaskedValue(*call, 2)} }
+		if got, want := body(c.New), body(c.Old); got.masked != want.masked {
+			if differences := fieldDifferences(got, want, bodyFields); differences != nil {
+				return "in " + request + ", " + differences[0]
+			}
+		}
 		return request + " was sent with different values"
 	case sent == 2 && expected == 1:
 		return request + " was sent twice"

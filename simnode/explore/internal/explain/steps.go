@@ -19,7 +19,7 @@ const maxSteps = 2000
 func (a anomaly) steps(p printer) (steps []report.Step) {
 	statements := a.run.Statements[:min(len(a.run.Statements), maxSteps)]
 	locations, involved, commits, round := locate(statements), a.involved(), a.run.Commits, 0
-	differing := differingColumns(a.changes)
+	differing, incidental := differingColumns(a.changes), a.incidental()
 	addCalls := func(position int) {
 		for ; len(commits) > 0 && commits[0].Statements <= position; commits = commits[1:] {
 			for _, row := range commits[0].Rows {
@@ -35,10 +35,28 @@ func (a anomaly) steps(p printer) (steps []report.Step) {
 		if involved(&statements[i]) {
 			step.Location = locations[i]
 		}
+		step.Incidental = incidental[statements[i].Transaction]
 		steps, round = append(steps, step), step.Round
 	}
 	addCalls(len(a.run.Statements))
 	return steps
+}
+
+// incidental returns the transactions that only read system catalogs, and meet no fault. The catalogs
+// matter to a run that changes the schema, and a run without a verdict is shown in full.
+func (a anomaly) incidental() map[int]bool {
+	transactions, matters := map[int]bool{}, map[int]bool{}
+	for i := range a.run.Statements {
+		st := &a.run.Statements[i]
+		if st.Defines() || a.Kind == "" {
+			return nil
+		}
+		usesData := st.Role == record.Works || st.Role == record.Reads && !st.CatalogOnly
+		isLast := i == len(a.run.Statements)-1
+		matters[st.Transaction] = matters[st.Transaction] || usesData || isLast || st.Fault != record.NoFault || st.Code != "" || st == a.Statement
+		transactions[st.Transaction] = (transactions[st.Transaction] || st.CatalogOnly) && !matters[st.Transaction]
+	}
+	return transactions
 }
 
 // involved returns a test for the statements whose location helps to find the bug: those with a

@@ -14,7 +14,7 @@ import (
 
 // title has the form "name after faults: detail".
 func (a anomaly) title(p printer) string {
-	name, detail := string(a.Kind), summarize(a.changes, a.Difference.Links, a.run, a.Reference)
+	name, detail := string(a.Kind), summarize(a.changes, a.Difference, a.run, a.Reference)
 	switch a.Kind {
 	case report.Hang:
 		detail = a.run.Hang
@@ -37,6 +37,10 @@ func (a anomaly) title(p printer) string {
 	case report.NotSerial:
 		if a.checkThenAct() {
 			name = "check-then-act race"
+		}
+	case report.WrongRows:
+		if a.onlyCallsDiffer() {
+			name = "wrong call"
 		}
 	case report.WrongAfterError:
 		name = "an error with wrong rows"
@@ -139,6 +143,10 @@ func (a anomaly) checkThenAct() bool {
 		return len(copies)
 	}
 	return a.extraSuccess() || a.Reference != nil && writers(a.run) > max(1, writers(a.Reference))
+}
+
+func (a anomaly) onlyCallsDiffer() bool {
+	return slices.Equal(oracle.Tables(a.changes), []string{record.CallTable})
 }
 
 // repeatsCall reports whether the run has made a call of the reference too often.

@@ -127,15 +127,22 @@ var jsonField = regexp.MustCompile(`"(\w+)"\s*:\s*(?:"(?:[^"\\]|\\.)*"|[\w.+-]+)
 // withoutIgnoredFields blanks the JSON fields of a result that are named like an ignored column, in
 // snake case or camel case. Many endpoints return the row that they have written.
 func (m *Masks) withoutIgnoredFields(result string) string {
-	plain := func(name string) string { return strings.ToLower(strings.ReplaceAll(name, "_", "")) }
+	if len(m.patterns) == 0 {
+		return result
+	}
 	return jsonField.ReplaceAllStringFunc(result, func(text string) string {
-		name := jsonField.FindStringSubmatch(text)[1]
-		for _, pattern := range m.patterns {
-			if dot := strings.LastIndexByte(pattern, '.'); dot >= 0 && pattern[dot+1:] != "*" && glob(plain(pattern[dot+1:]), plain(name)) {
-				return `"` + name + `":`
-			}
+		if name := jsonField.FindStringSubmatch(text)[1]; namesField(m.patterns, name) {
+			return `"` + name + `":null`
 		}
 		return text
+	})
+}
+
+func namesField(patterns []string, name string) bool {
+	plain := func(name string) string { return strings.ToLower(strings.ReplaceAll(name, "_", "")) }
+	return slices.ContainsFunc(patterns, func(pattern string) bool {
+		dot := strings.LastIndexByte(pattern, '.')
+		return dot >= 0 && pattern[dot+1:] != "*" && glob(plain(pattern[dot+1:]), plain(name))
 	})
 }
 

@@ -81,7 +81,7 @@ func (m *Masks) LearnResults(a, b *record.Run) {
 }
 
 func (m *Masks) learnValues(a, b *record.Run) {
-	first, second := written(a), written(b)
+	first, second := m.written(a), m.written(b)
 	for name, values := range first {
 		if others := second[name]; len(others) == len(values) && !slices.Equal(values, others) {
 			c := m.learnColumn(name, values, others)
@@ -97,7 +97,7 @@ var shortNumber = regexp.MustCompile(`^-?[\d.]{1,8}$`)
 
 // written returns the values that a run has ever written or returned, sorted, by their column. Of
 // amounts it has only the last ones: those in between follow the order of the statements, which may vary.
-func written(run *record.Run) map[string][]string {
+func (m *Masks) written(run *record.Run) map[string][]string {
 	values := map[string][]string{}
 	add := func(rows record.Delta, amounts bool) {
 		for _, row := range rows {
@@ -114,7 +114,7 @@ func written(run *record.Run) map[string][]string {
 	}
 	for _, c := range run.Copies {
 		if c.Status == record.Succeeded {
-			values[resultColumn] = append(values[resultColumn], strings.Split(c.Result, "\n")...)
+			values[resultColumn] = append(values[resultColumn], strings.Split(m.withoutIgnoredFields(c.Result), "\n")...)
 		}
 	}
 	for _, list := range values {

@@ -98,7 +98,8 @@ func pair(removed, added []record.Row, masked func(table, column string) bool) (
 	}
 	differing := func(a, b *record.Row) (columns []int) {
 		for i, c := range a.Table.Columns {
-			if a.Values[i] != b.Values[i] && !masked(a.Table.Name, c.Name) {
+			// No mask hides that a value is missing.
+			if a.Values[i].Null != b.Values[i].Null || a.Values[i] != b.Values[i] && !masked(a.Table.Name, c.Name) {
 				columns = append(columns, i)
 			}
 		}
