@@ -1,18 +1,15 @@
 package main
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"net"
-	"net/http"
 	"os"
 	"regexp"
 	"strings"
-	"sync"
 
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/child"
+	"github.com/anywriter/anywriter/internal/stubserver"
 	"github.com/anywriter/anywriter/simnode/explore"
 )
 
@@ -55,32 +52,19 @@ func parseStub(value string) (explore.Stub, error) {
 
 // serveSetupStubs serves the stubs' responses on the loopback until stop is called.
 func serveSetupStubs(stubs []explore.Stub) (urlOf func(name string) string, stop func(), err error) {
-	urls := map[string]string{}
-	var servers []*http.Server
-	var joined sync.WaitGroup
+	servers := map[string]*stubserver.Server{}
 	stop = func() {
 		for _, server := range servers {
-			_ = server.Close()
+			server.Close()
 		}
-		joined.Wait()
 	}
 	for _, stub := range stubs {
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
+		server, err := stubserver.Start(stub.Name, stub.Response, nil)
 		if err != nil {
 			stop()
-			return nil, nil, fmt.Errorf("--stub %s: %w", stub.Name, err)
+			return nil, nil, err
 		}
-		if stub.Response == nil {
-			stub.Response = []byte("{}")
-		}
-		server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			if json.Valid(stub.Response) {
-				w.Header().Set("Content-Type", "application/json")
-			}
-			_, _ = w.Write(stub.Response)
-		})}
-		servers, urls[stub.Name] = append(servers, server), "http://"+listener.Addr().String()
-		joined.Go(func() { _ = server.Serve(listener) }) // ends with stop
+		servers[stub.Name] = server
 	}
-	return func(name string) string { return urls[name] }, stop, nil
+	return func(name string) string { return servers[name].URL() }, stop, nil
 }
