@@ -16,7 +16,7 @@ func newRowEditor(t *testing.T, timeout time.Duration) *rowEditor {
 	sim, err := simnode.Start(t.Context(), simnode.Config{Nodes: 1, InMemory: true})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, sim.Close()) })
-	r := &Runner{Timeout: timeout}
+	r := &Runner{Subject: Function{}, Timeout: timeout}
 	require.NoError(t, r.Open())
 	t.Cleanup(func() { require.NoError(t, r.Close()) })
 	return &rowEditor{runner: r, sim: sim}

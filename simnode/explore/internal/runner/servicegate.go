@@ -79,7 +79,7 @@ func newBackgroundGate(known *profile.Profile, r *Runner) *backgroundGate {
 		}
 	}
 	return &backgroundGate{
-		profile: known, classify: r.classify, disown: disown, sessions: map[uint32]*pooledSession{}, shapes: map[uint32]bool{},
+		mode: modeBooting, profile: known, classify: r.classify, disown: disown, sessions: map[uint32]*pooledSession{}, shapes: map[uint32]bool{},
 		changed: make(chan struct{}, 1), lastArrival: time.Now(),
 	}
 }
