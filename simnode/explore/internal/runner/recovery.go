@@ -75,7 +75,7 @@ func (rec *recovery) execute(plan record.Plan) (*record.Run, error) {
 		return &round.execution.run, nil
 	}
 	// The first run without faults has shown that a restart changes nothing at its end.
-	settled := rec.worker.Once || isClean(plan) && rec.known.goals[rec.tracker.State().All]
+	settled := rec.worker.Once || plan.IsSerial() && rec.known.goals[rec.tracker.State().All]
 	for !settled && round.execution.run.Hang == "" && rec.roundsLeft() > 0 {
 		if round, settled, err = rec.recover(plan); err != nil {
 			return nil, err
@@ -86,7 +86,7 @@ func (rec *recovery) execute(plan record.Plan) (*record.Run, error) {
 	}
 	run := rec.join()
 	rec.worker.Profile.addLeftOut(rec.tracker.LeftOut())
-	if isClean(plan) && len(plan.Serial) == len(run.Copies) && run.Hang == "" && !rec.worker.Once {
+	if plan.IsSerial() && len(plan.Serial) == len(run.Copies) && run.Hang == "" && !rec.worker.Once {
 		rec.worker.Profile.addGoal(rec.tracker.State())
 	}
 	return run, nil

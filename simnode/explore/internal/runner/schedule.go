@@ -92,8 +92,8 @@ func (e *execution) inspect() (quiescent bool, err error) {
 	if quiescent && undumped != nil {
 		err = e.dump(undumped)
 	}
-	if w, ok := e.Subject.(*Worker); ok && quiescent && err == nil {
-		err = w.round.undoEnqueues()
+	if quiescent && err == nil {
+		err = e.Subject.quiesced()
 	}
 	return quiescent, err
 }

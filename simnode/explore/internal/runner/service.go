@@ -187,4 +187,8 @@ func (s *Service) owner(e *execution, client hook.Session, text record.Text) *co
 	return s.requests.owner(e, client, text)
 }
 
+func (*Service) quiesced() error { return nil }
+
+func (*Service) isProcess() bool { return false }
+
 func (s *Service) finished(e *execution, c *copyState) bool { return s.requests.finished(e, c) }

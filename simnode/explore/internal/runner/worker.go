@@ -74,6 +74,8 @@ func (w *Worker) finished(e *execution, c *copyState) bool {
 	return c.halted
 }
 
+func (w *Worker) quiesced() error { return w.round.undoEnqueues() }
+
 // killIfPlanned stops a copy whose session was cut by a fault that ends with Kill. The client notices
 // a cut only after the session is closed, so it gets no chance to react.
 func (e *execution) killIfPlanned(client hook.Session) {
@@ -85,7 +87,7 @@ func (e *execution) killIfPlanned(client hook.Session) {
 		// Its other connections stay open until it is gone, for the same reason.
 		s.halted, s.cut = true, true
 		s.cancel()
-		if w, ok := e.Subject.(*Worker); ok && w.isProcess() {
+		if e.Subject.isProcess() {
 			exited, s.dying = s.exited, true
 		}
 		e.wake()
@@ -103,18 +105,10 @@ func (e *execution) killIfPlanned(client hook.Session) {
 	})
 }
 
-func (w *Worker) isProcess() bool {
-	_, ok := w.Subject.(Process)
-	return ok
-}
-
-// isClean reports whether a plan has neither a fault nor an order.
-func isClean(plan record.Plan) bool { return len(plan.Faults) == 0 && len(plan.Order) == 0 }
-
 // failedByItself reports whether the first round of a clean plan shows a program that is broken
 // without any fault. A restart would only hide that.
 func failedByItself(round *record.Run) bool {
 	first := round.Copies[round.Plan.Serial[0]-1]
-	return isClean(round.Plan) && (round.Panicked() || round.Crashed() || first.Status == record.Failed ||
+	return round.Plan.IsSerial() && (round.Panicked() || round.Crashed() || first.Status == record.Failed ||
 		slices.ContainsFunc(round.Plan.Serial, func(n int) bool { return !round.Copies[n-1].Connected }))
 }
