@@ -22,6 +22,7 @@ import (
 	"github.com/vgarvardt/gue/v5"
 	guepgx "github.com/vgarvardt/gue/v5/adapter/pgxv5"
 
+	"github.com/anywriter/anywriter/simnode/explore"
 	"github.com/anywriter/anywriter/simnode/explore/report"
 	"github.com/anywriter/anywriter/simnode/simtest"
 )
@@ -55,6 +56,8 @@ func creditOnPool(ctx context.Context, pool *pgxpool.Pool, style handlerStyle) e
 
 // goQueue is a queue library. setup creates its tables and one job.
 type goQueue struct {
+	// runs is the budget of a search, about a minute. A budget in time would fail on a busy machine.
+	runs  int
 	setup func(context.Context, *pgxpool.Pool) error
 	work  func(context.Context, *pgxpool.Pool, handlerStyle) error
 }
@@ -64,6 +67,7 @@ type creditArgs struct{}
 func (creditArgs) Kind() string { return "credit" }
 
 var riverQueue = goQueue{
+	runs: 20,
 	setup: func(ctx context.Context, pool *pgxpool.Pool) error {
 		migrator, err := rivermigrate.New(riverpgxv5.New(pool), &rivermigrate.Config{Logger: slog.New(slog.DiscardHandler)})
 		if err != nil {
@@ -107,6 +111,7 @@ var riverQueue = goQueue{
 }
 
 var gueQueue = goQueue{
+	runs: 50,
 	setup: func(ctx context.Context, pool *pgxpool.Pool) error {
 		_, err := pool.Exec(ctx, `create table gue_jobs (job_id text primary key, queue text, job_type text, args bytea, priority smallint,
 			error_count int default 0, last_error text, run_at timestamptz, created_at timestamptz, updated_at timestamptz)`)
@@ -145,6 +150,7 @@ func subscriberOn(pool *pgxpool.Pool) (*watermillsql.Subscriber, error) {
 }
 
 var watermillQueue = goQueue{
+	runs: 50,
 	setup: func(_ context.Context, pool *pgxpool.Pool) error {
 		subscriber, err := subscriberOn(pool)
 		if err != nil {
@@ -199,7 +205,7 @@ func (q goQueue) explore(t *testing.T, style handlerStyle, copies int) *report.R
 		return q.setup(ctx, pool)
 	})
 	work := func(ctx context.Context, c *simtest.Copy) (any, error) { return nil, q.work(ctx, c.Pool(), style) }
-	return simtest.Explorer{Schema: schema, Worker: true}.Report(t, slices.Repeat([]simtest.Func{work}, copies)...)
+	return simtest.Explorer{Schema: schema, Worker: true, Budget: explore.Budget{Runs: q.runs}}.Report(t, slices.Repeat([]simtest.Func{work}, copies)...)
 }
 
 // requireVerdict requires that only a handler which writes outside the job's transaction is reported.

@@ -27,7 +27,7 @@ func TestWorkersInNode(t *testing.T) {
 			t.Run(library+"/"+string(style), func(t *testing.T) {
 				t.Parallel()
 				var stderr strings.Builder
-				cmd := exec.CommandContext(t.Context(), command, "explore", "--json", "--worker", "--init", "bank.sql",
+				cmd := exec.CommandContext(t.Context(), command, "explore", "--json", "--worker", "--budget", "25", "--init", "bank.sql",
 					"--setup", "node "+library+".js setup", "--", "node", library+".js", string(style))
 				cmd.Dir, cmd.Stderr = filepath.Join("testdata", "workers"), &stderr
 				out, _ := cmd.Output() // a finding has the status 1
