@@ -155,12 +155,13 @@ func TestServeJudgesEveryEndpoint(t *testing.T) {
 	}
 }
 
-// BenchmarkServe searches two copies of a transaction: as requests to a service, and as a script
+// BenchmarkServe searches one or two copies of a transaction: as requests to a service, and as a script
 // that starts in each run. The time includes the schema's setup and the service's start.
 func BenchmarkServe(b *testing.B) {
 	const flags, endpoint = "--copies 2 --budget 20s", "transaction"
 	for _, s := range []sampleService{expressService, djangoService} {
 		for _, mode := range []struct{ name, args string }{
+			{"service_with_1_copy", s.request("--budget 20s", endpoint)},
 			{"service", s.request(flags, endpoint)},
 			{"service_with_2_jobs", s.request(flags+" --jobs 2", endpoint)},
 			{"script", s.schema + " " + flags + " -- " + s.script + " " + endpoint},
