@@ -144,7 +144,8 @@ func TestOnPostgres(t *testing.T) {
 				return nil, errors.New(c.DSN())
 			})
 		})
-		require.Regexp(t, `app:xxxxx@.*/anywriter_explore_`, test.log.String())
+		require.Regexp(t, `app:\(hidden\)@.*/anywriter_explore_`, test.log.String())
+		require.NotContains(t, test.log.String(), serverPassword)
 	})
 
 	t.Run("a failed build leaves nothing and shows no password", func(t *testing.T) {
