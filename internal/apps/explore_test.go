@@ -28,7 +28,7 @@ func TestExploreGooseWithoutLock(t *testing.T) {
 	found := unlockedGoose.deployTwice(t, 100).Finding
 	require.NotNil(t, found)
 	require.Zero(t, found.Faults)
-	require.Contains(t, found.Rows, report.Row{Table: "prices", Extra: true, Text: "id=1 cents=50000", Brief: "id=1 cents=50000"})
+	require.Contains(t, found.Rows, report.Row{Table: "prices", Extra: true, Text: "id=1 cents=50000"})
 }
 
 func TestExploreLockedMigrations(t *testing.T) {
