@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/simnode/explore"
+	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
 func TestErrorsOfTheCleanRunHideSecrets(t *testing.T) {
@@ -54,4 +56,16 @@ func TestNoteNamesTheFieldsThatAreNotCompared(t *testing.T) {
 		return fmt.Sprintf(`{"balance": 90, "at": %d.5, "pid": %d}`, 1798366179+n, 100+n), nil
 	}))
 	require.Equal(t, []string{"Numbers that differ between clean runs aren't compared, in the result (at, pid)."}, r.Notes)
+}
+
+// Three of the codes lie in the range that the IDs of entries are moved to.
+func TestRandomCodeIsNotTakenForAnID(t *testing.T) {
+	var runs atomic.Int32
+	codes := []int{402_117, 615_000, 17_230, 613_450, 612_001, 617_777, 98_765}
+	r := run(t, explore.Config{}, func(ctx context.Context, c explore.Copy) (string, error) {
+		_, err := debit(1)(ctx, c)
+		return fmt.Sprintf("your code is %d", codes[int(runs.Add(1))%len(codes)]), err
+	})
+	require.Nil(t, r.Finding)
+	require.Equal(t, report.Complete, r.End)
 }

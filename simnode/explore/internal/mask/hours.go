@@ -27,7 +27,7 @@ func hoursAfter(text string, began time.Time) int {
 // hoursOf returns hoursAfter for each time in some values, sorted.
 func hoursOf(values []string, began time.Time) (hours []int) {
 	for _, v := range values {
-		for _, t := range scan(v, nil) {
+		for _, t := range scan(v) {
 			if t.kind == instant {
 				hours = append(hours, hoursAfter(t.text, began))
 			}

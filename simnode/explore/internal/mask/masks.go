@@ -26,6 +26,8 @@ type Masks struct {
 	data      record.Delta
 	initial   map[string]bool // the tokens of data, once they are needed
 	columns   map[string]*column
+	// randomSlots has the slots whose numbers are not IDs, even if they lie in one of Ranges.
+	randomSlots map[slot]bool
 }
 
 // column is what varies in one column.
@@ -38,7 +40,7 @@ type column struct {
 	scattered bool
 }
 
-// place is where a number stands: in a text of some skeleton, after so many other numbers.
+// place is where a number stands: in a text of some skeleton, after so many other numbers and IDs.
 type place struct {
 	column, skeleton string
 	index            int
@@ -47,7 +49,10 @@ type place struct {
 // New returns masks that hide only what is ignored: see Ignore. data is
 // what each run begins with; its times and ids are never hidden.
 func New(data record.Delta, ignored []string) *Masks {
-	m := &Masks{data: data, unmatched: map[string]bool{}, ignored: map[field]bool{}, columns: map[string]*column{}}
+	m := &Masks{
+		data: data, unmatched: map[string]bool{}, ignored: map[field]bool{},
+		columns: map[string]*column{}, randomSlots: map[slot]bool{},
+	}
 	m.Ignore(ignored...)
 	return m
 }
@@ -83,12 +88,18 @@ func (m *Masks) LearnResults(a, b *record.Run) {
 func (m *Masks) learnValues(a, b *record.Run) {
 	first, second := m.written(a), m.written(b)
 	for name, values := range first {
-		if others := second[name]; len(others) == len(values) && !slices.Equal(values, others) {
+		others := second[name]
+		if len(others) != len(values) {
+			continue
+		}
+		if !slices.Equal(values, others) {
+			m.learnSlots(name, values, others)
 			c := m.learnColumn(name, values, others)
 			c.scattered = c.scattered || !slices.Equal(hoursOf(values, a.Began), hoursOf(others, b.Began))
 			m.learnNumbers(name, values, others, a.Began, b.Began)
-		} else if c := m.columns[name]; c != nil && len(others) == len(values) {
-			c.learnTokens(m.count(values), m.count(others))
+		} else if c := m.columns[name]; c != nil {
+			m.learnSlots(name, values, others)
+			c.learnTokens(m.count(name, values), m.count(name, others))
 		}
 	}
 }
@@ -140,7 +151,7 @@ func (m *Masks) learnColumn(name string, a, b []string) *column {
 		c = &column{steady: map[string]bool{}, numbers: map[place]*variable{}}
 		m.columns[name] = c
 	}
-	c.learnTokens(m.count(a), m.count(b))
+	c.learnTokens(m.count(name, a), m.count(name, b))
 	return c
 }
 
@@ -163,10 +174,10 @@ func (m *Masks) learnNumbers(name string, a, b []string, aBegan, bBegan time.Tim
 	}
 }
 
-func (m *Masks) count(values []string) map[token]int {
+func (m *Masks) count(name string, values []string) map[token]int {
 	counts := map[token]int{}
 	for _, v := range values {
-		for _, t := range scan(withoutPorts(v), m.Ranges) {
+		for _, t := range m.tokens(name, v) {
 			if t.kind != other && t.kind != id {
 				counts[t]++
 			}
@@ -220,7 +231,7 @@ const glue = "-_+/=.$"
 func (m *Masks) pieces(name, value string, anyTime bool) []piece {
 	c := m.columns[name]
 	var pieces []piece
-	for _, t := range scan(withoutPorts(value), m.Ranges) {
+	for _, t := range m.tokens(name, value) {
 		p := piece{token: t, hidden: t.kind == id}
 		switch {
 		case name == resultColumn && isElapsed(t, pieces): // it may be 0 in each clean run, and 1 after a pause
@@ -288,8 +299,11 @@ func placeNumbers(name string, pieces []piece) {
 	}
 	index := 0
 	for i := range pieces {
-		if pieces[i].kind == number {
+		switch pieces[i].kind {
+		case number:
 			pieces[i].at = place{name, skeleton.String(), index}
+			index++
+		case id: // it was a number before its sequence was moved
 			index++
 		}
 	}
@@ -308,7 +322,7 @@ func (m *Masks) isInitial(text string) bool {
 }
 
 func (m *Masks) noteInitial(value string) {
-	for _, t := range scan(value, nil) {
+	for _, t := range scan(value) {
 		if len(t.text) >= 8 {
 			m.initial[t.text] = true
 		}

@@ -1,9 +1,7 @@
 package mask
 
 import (
-	"fmt"
 	"regexp"
-	"strconv"
 	"strings"
 )
 
@@ -26,13 +24,6 @@ type token struct {
 	sequence int
 }
 
-// Range is the values that one sequence gives out after it was moved.
-type Range struct {
-	First, Last int64
-	// Offset is by how much it was moved.
-	Offset int64
-}
-
 var (
 	uuidToken    = regexp.MustCompile(`^(?i)[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
 	instantToken = regexp.MustCompile(`^(?:(?:\d{4}[-/]\d\d[-/]\d\d(?:[T ]\d\d:\d\d(?::\d\d)?)?|\d+:\d\d:\d\d)` +
@@ -40,7 +31,6 @@ var (
 	numberToken  = regexp.MustCompile(`^\d+(?:\.\d+)?(?:e[+-]\d+)?\b`)
 	negative     = regexp.MustCompile(`^-\d+(?:\.\d+)?(?:e[+-]\d+)?$`)
 	loopbackPort = regexp.MustCompile(`(127\.0\.0\.1(?::|%3[Aa]))\d+`)
-	wordWithID   = regexp.MustCompile(`^(\D*)(\d+)(\D*)$`)
 )
 
 func digit(c byte) bool { return c >= '0' && c <= '9' }
@@ -56,19 +46,15 @@ func withoutPorts(text string) string {
 	return loopbackPort.ReplaceAllString(text, "$1")
 }
 
-// scan splits a text into tokens.
-func scan(text string, ranges []Range) (tokens []token) {
+// scan splits a text into tokens. It returns no IDs: see splitID.
+func scan(text string) (tokens []token) {
 	if strings.HasPrefix(text, "-") && negative.MatchString(text) { // the sign of a random number varies too
 		return []token{{kind: number, text: text}}
 	}
 	for text != "" {
 		t := firstToken(text)
 		text = text[len(t.text):]
-		if (t.kind == word || t.kind == number) && len(ranges) > 0 && len(t.text) >= 5 {
-			tokens = appendWithID(tokens, t, ranges)
-		} else {
-			tokens = append(tokens, t)
-		}
+		tokens = append(tokens, t)
 	}
 	return tokens
 }
@@ -104,46 +90,4 @@ func firstToken(text string) token {
 		return token{kind: number, text: text[:n]}
 	}
 	return token{kind: word, text: text[:n]}
-}
-
-// appendWithID appends a token, or its parts if one of them is an id, as in PO613008.
-func appendWithID(tokens []token, t token, ranges []Range) []token {
-	m := wordWithID.FindStringSubmatch(t.text)
-	if m == nil {
-		return append(tokens, t)
-	}
-	value, _ := strconv.ParseInt(m[2], 10, 64) // too large a number is in no range
-	for i, r := range ranges {
-		if value < r.First || value > r.Last {
-			continue
-		}
-		for _, part := range []token{{kind: word, text: m[1]}, {id, m[2], i + 1}, {kind: word, text: m[3]}} {
-			if part.text != "" {
-				tokens = append(tokens, part)
-			}
-		}
-		return tokens
-	}
-	return append(tokens, t)
-}
-
-// MoveBack returns a text with the ids that it would have if no sequence had been moved.
-func MoveBack(text string, ranges []Range) string {
-	if len(ranges) == 0 {
-		return text
-	}
-	var b strings.Builder
-	for _, t := range scan(text, ranges) {
-		if t.kind != id {
-			b.WriteString(t.text)
-			continue
-		}
-		value, _ := strconv.ParseInt(t.text, 10, 64) // it is in a range
-		width := 0
-		if t.text[0] == '0' {
-			width = len(t.text)
-		}
-		fmt.Fprintf(&b, "%0*d", width, value-ranges[t.sequence-1].Offset)
-	}
-	return b.String()
 }
