@@ -36,7 +36,7 @@ func slots(column, value string) iter.Seq2[slot, token] {
 				return
 			}
 			switch {
-			case t.kind == word && !strings.ContainsAny(t.text, "0123456789"):
+			case t.kind == word && !hasDigit(t.text):
 				at.label, at.distance = t.text, 0
 			case t.kind != other:
 				at.distance++

@@ -62,6 +62,7 @@ func TestMasks(t *testing.T) {
 			same: []string{`t: {"cents": 3, "ms": 51}`}, differ: []string{`t: {"cents": 6, "ms": 3}`},
 		},
 		{name: "a random sign", clean: "t: 17", again: "t: -4", same: []string{"t: -0.5"}},
+		{name: "a random sign in a text", clean: `t: {"hash": 17, "n": -3}`, again: `t: {"hash": -4, "n": -3}`, same: []string{`t: {"hash": -0.5, "n": -3}`}, differ: []string{`t: {"hash": 17, "n": 3}`}},
 		{name: "a port on the loopback", clean: "t: http://127.0.0.1:40001/a", same: []string{"t: http://127.0.0.1:40002/a"}, differ: []string{"t: http://127.0.0.1:40001/b"}},
 		{name: "random times", clean: "t: 2026-01-02 10:00:00", again: "t: 2021-05-06 07:08:09", same: []string{"t: 2030-01-01 00:00:00"}},
 		{name: "durations", clean: `=> ok (0.0s) {"elapsed_s": 0}`, same: []string{`=> ok (1m2.5s) {"elapsed_s": 62}`}, differ: []string{`=> no (0.0s) {"elapsed_s": 0}`}},
@@ -105,6 +106,37 @@ func TestMasks(t *testing.T) {
 				require.NotZero(t, m.Compare(outcome(text), outcome(c.clean)).Size(), text)
 			}
 		})
+	}
+}
+
+// versions returns a run that writes one row, and replaces it with each further one.
+func versions(rows ...string) *record.Run {
+	r := &record.Run{}
+	for i, row := range rows {
+		delta := outcome(row).Rows
+		if i > 0 {
+			delta.Merge(outcome(rows[i-1]).Rows, -1)
+		}
+		r.Commits = append(r.Commits, record.Commit{Copy: 1, Rows: delta})
+	}
+	return r
+}
+
+func TestRowThatIsWrittenSeveralTimes(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		a, b   []string
+		repeat bool
+	}{
+		{"a short and a long number", []string{"t: 54535282 | new", "t: 54535282 | sent"}, []string{"t: 213303770 | new", "t: 213303770 | sent"}, true},
+		{"a word of digits", []string{"t: 7580 | new", "t: 7580 | sent"}, []string{"t: 696c | new", "t: 696c | sent"}, true},
+		{"an update within one millisecond", []string{"t: 1798374587640"}, []string{"t: 1798374587641", "t: 1798374587642"}, true},
+		{"a status that a race decides", []string{"t: paid"}, []string{"t: paid", "t: canceled"}, false},
+	} {
+		m, a, b := mask.New(nil, nil), versions(c.a...), versions(c.b...)
+		m.Learn(a, b)
+		d := m.Repeats(mask.Outcome{Rows: a.Rows(len(a.Commits))}, mask.Outcome{Rows: b.Rows(len(b.Commits))})
+		require.Equal(t, c.repeat, d.Size() == 0, c.name)
 	}
 }
 

@@ -72,7 +72,7 @@ type Outcome struct {
 const resultColumn = "the result"
 
 // Learn compares two runs of one plan, and hides from now on the tokens that differ between them.
-// It learns nothing from a table in which they have written different numbers of rows.
+// It learns nothing from a table in which they have left different numbers of rows.
 func (m *Masks) Learn(a, b *record.Run) {
 	m.learnValues(a, b)
 	m.learnChanges(a, b, false)
@@ -87,9 +87,9 @@ func (m *Masks) LearnResults(a, b *record.Run) {
 
 func (m *Masks) learnValues(a, b *record.Run) {
 	first, second := m.written(a), m.written(b)
-	for name, values := range first {
-		others := second[name]
-		if len(others) != len(values) {
+	for name, writes := range first {
+		values, others, ok := writes.comparedWith(second[name])
+		if !ok {
 			continue
 		}
 		if !slices.Equal(values, others) {
@@ -102,36 +102,6 @@ func (m *Masks) learnValues(a, b *record.Run) {
 			c.learnTokens(m.count(name, values), m.count(name, others))
 		}
 	}
-}
-
-var shortNumber = regexp.MustCompile(`^-?[\d.]{1,8}$`)
-
-// written returns the values that a run has ever written or returned, sorted, by their column. Of
-// amounts it has only the last ones: those in between follow the order of the statements, which may vary.
-func (m *Masks) written(run *record.Run) map[string][]string {
-	values := map[string][]string{}
-	add := func(rows record.Delta, amounts bool) {
-		for _, row := range rows {
-			for i, v := range row.Values {
-				if name := columnName(row.Table, i); shortNumber.MatchString(v.Text) == amounts {
-					values[name] = append(values[name], slices.Repeat([]string{v.Text}, max(row.Count, 0))...)
-				}
-			}
-		}
-	}
-	add(run.Rows(len(run.Commits)), true)
-	for _, commit := range run.Commits {
-		add(commit.Rows, false)
-	}
-	for _, c := range run.Copies {
-		if c.Status == record.Succeeded {
-			values[resultColumn] = append(values[resultColumn], strings.Split(m.withoutIgnoredFields(c.Result), "\n")...)
-		}
-	}
-	for _, list := range values {
-		slices.Sort(list)
-	}
-	return values
 }
 
 func columnName(t *hook.Table, i int) string { return t.Name + "." + t.Columns[i].Name }

@@ -29,11 +29,12 @@ var (
 	instantToken = regexp.MustCompile(`^(?:(?:\d{4}[-/]\d\d[-/]\d\d(?:[T ]\d\d:\d\d(?::\d\d)?)?|\d+:\d\d:\d\d)` +
 		`(?:\.\d+)?(?:Z|[+-]\d\d(?::?\d\d)?| [+-]\d{4})?(?: m=[+-][\d.]+)?|(?:\d+(?:\.\d+)?(?:ns|[µu]s|ms|s|m|h))+\b)`)
 	numberToken  = regexp.MustCompile(`^\d+(?:\.\d+)?(?:e[+-]\d+)?\b`)
-	negative     = regexp.MustCompile(`^-\d+(?:\.\d+)?(?:e[+-]\d+)?$`)
 	loopbackPort = regexp.MustCompile(`(127\.0\.0\.1(?::|%3[Aa]))\d+`)
 )
 
 func digit(c byte) bool { return c >= '0' && c <= '9' }
+
+func hasDigit(text string) bool { return strings.ContainsAny(text, "0123456789") }
 
 func alphanumeric(c byte) bool { return digit(c) || c|0x20 >= 'a' && c|0x20 <= 'z' || c >= 0x80 }
 
@@ -48,15 +49,31 @@ func withoutPorts(text string) string {
 
 // scan splits a text into tokens. It returns no IDs: see splitID.
 func scan(text string) (tokens []token) {
-	if strings.HasPrefix(text, "-") && negative.MatchString(text) { // the sign of a random number varies too
-		return []token{{kind: number, text: text}}
-	}
 	for text != "" {
 		t := firstToken(text)
 		text = text[len(t.text):]
+		if t.kind == number && endsWithSign(tokens) { // the sign of a random number varies too
+			last := &tokens[len(tokens)-1]
+			t.text, last.text = "-"+t.text, strings.TrimSuffix(last.text, "-")
+			if last.text == "" {
+				tokens = tokens[:len(tokens)-1]
+			}
+		}
 		tokens = append(tokens, t)
 	}
 	return tokens
+}
+
+// endsWithSign reports whether some tokens end with a minus sign, as opposed to the hyphen in PO-17.
+func endsWithSign(tokens []token) bool {
+	if len(tokens) == 0 {
+		return false
+	}
+	before, ok := strings.CutSuffix(tokens[len(tokens)-1].text, "-")
+	if before == "" {
+		return ok && len(tokens) == 1
+	}
+	return ok && strings.ContainsAny(before[len(before)-1:], " \t:=,([\"'")
 }
 
 func firstToken(text string) token {
