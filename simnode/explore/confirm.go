@@ -1,7 +1,6 @@
 package explore
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/dedup"
@@ -245,8 +244,4 @@ func (x *examiner) shrink(confirmed suspect) (suspect, error) {
 		}
 	}
 	return confirmed, nil
-}
-
-func (e *exploration) addNote(format string, args ...any) {
-	e.report.Notes = append(e.report.Notes, fmt.Sprintf(format, args...))
 }

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/url"
-	"strings"
 
 	"github.com/anywriter/anywriter/internal/scratchdb"
 	"github.com/anywriter/anywriter/simnode"
@@ -29,12 +27,12 @@ type rows struct{ initial record.Delta }
 func (r rows) Rows() record.Delta { return r.initial }
 
 // changed applies a change to a cluster, and reads its rows.
-func changed(ctx context.Context, sim *simnode.Sim, name string, change func(*simnode.Sim) error) (rows, error) {
+func changed(ctx context.Context, sim *simnode.Sim, change func(*simnode.Sim) error) (rows, error) {
 	if err := change(sim); err != nil {
 		return rows{}, err
 	}
-	dump, err := sim.Dump(ctx, name)
-	return rows{record.Dumped(dump)}, err
+	initial, err := runner.ReadRows(ctx, sim)
+	return rows{initial}, err
 }
 
 // simulated is a database on the simulated storage.
@@ -60,7 +58,7 @@ func (d simulated) derive(ctx context.Context, change func(*simnode.Sim) error) 
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, end()) }()
-	if d.rows, err = changed(ctx, sim, "postgres", change); err == nil {
+	if d.rows, err = changed(ctx, sim, change); err == nil {
 		d.image, err = sim.Image(ctx)
 	}
 	return d, err
@@ -105,7 +103,7 @@ func (d template) derive(ctx context.Context, change func(*simnode.Sim) error) (
 	if err != nil {
 		return nil, err
 	}
-	d.rows, err = changed(ctx, sim, d.name, change)
+	d.rows, err = changed(ctx, sim, change)
 	return d, errors.Join(err, sim.Close())
 }
 
@@ -125,11 +123,8 @@ func (d served) Snapshot() *runner.Snapshot { return d.snapshot }
 
 func (d served) derive(ctx context.Context, change func(*simnode.Sim) error) (_ database, err error) {
 	var after rows
-	d.snapshot, err = d.service.Modify(ctx, d.runner, d, func(sim *simnode.Sim) error {
-		address, err := url.Parse(sim.DSN())
-		if err == nil {
-			after, err = changed(ctx, sim, strings.TrimPrefix(address.Path, "/"), change)
-		}
+	d.snapshot, err = d.service.Modify(ctx, d.runner, d, func(sim *simnode.Sim) (err error) {
+		after, err = changed(ctx, sim, change)
 		return err
 	})
 	d.initial = after.initial
@@ -150,9 +145,12 @@ func (e *exploration) load(empty database) (sequences []sequence, err error) {
 				return err
 			}
 		}
+		if e.Service != nil { // the service may migrate the database when it starts
+			return nil
+		}
 		return listSequences(sim)
 	})
-	if err == nil && e.Service != nil { // the service may migrate the database when it starts
+	if err == nil && e.Service != nil {
 		e.database, err = served{database: e.database, runner: e.runner, service: e.service}.derive(e.ctx, listSequences)
 	}
 	if errors.Is(err, runner.ErrNeverListens) {

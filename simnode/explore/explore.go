@@ -156,3 +156,7 @@ func (e *exploration) count(run *record.Run) {
 		e.Progress(Progress{e.report.Runs, e.phase})
 	}
 }
+
+func (e *exploration) addNote(format string, args ...any) {
+	e.report.Notes = append(e.report.Notes, fmt.Sprintf(format, args...))
+}

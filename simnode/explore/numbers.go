@@ -25,7 +25,7 @@ func (e *exploration) checkHiddenNumbers() error {
 		return errors.New("no verdict: the " + reason)
 	}
 	if names := e.masks.Uncompared(); len(names) > 0 {
-		e.report.Notes = append(e.report.Notes, "Numbers that differ between clean runs aren't compared, in "+strings.Join(names, ", ")+".")
+		e.addNote("Numbers that differ between clean runs aren't compared, in %s.", strings.Join(names, ", "))
 	}
 	return nil
 }

@@ -33,7 +33,8 @@ func (e *exploration) search(clean *record.Run) error {
 	}
 	e.noteWorker()
 	gaps := e.gaps(coverage)
-	if e.report.Notes = append(e.report.Notes, gaps...); gaps != nil && e.report.End == report.Complete {
+	e.report.Notes = append(e.report.Notes, gaps...)
+	if gaps != nil && e.report.End == report.Complete {
 		e.report.End = report.Incomplete
 	}
 	return nil

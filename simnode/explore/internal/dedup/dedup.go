@@ -102,7 +102,7 @@ func miscountedWrites(run, reference *record.Run, differing []string) (causes []
 	surplus := map[uint32]int{}
 	count := func(run *record.Run, sign int) {
 		for i := range run.Statements {
-			if st := &run.Statements[i]; st.Committed && (st.Wrote() || st.HidesWrite) && mentions(st.SQL, differing) {
+			if st := &run.Statements[i]; st.Committed && (st.Wrote() || st.HidesWrite) && namesAny(st.SQL, differing) {
 				surplus[st.Shape] += sign
 			}
 		}
@@ -119,8 +119,8 @@ func miscountedWrites(run, reference *record.Run, differing []string) (causes []
 
 var identifier = regexp.MustCompile(`[\pL\d_]+`)
 
-// mentions reports whether a text has all parts of one of some names, such as the table and the column.
-func mentions(sql string, names []string) bool {
+// namesAny reports whether a text has all parts of one of some names, such as the table and the column.
+func namesAny(sql string, names []string) bool {
 	words := identifier.FindAllString(strings.ToLower(sql), -1)
 	return slices.ContainsFunc(names, func(name string) bool {
 		return containsAll(words, identifier.FindAllString(strings.ToLower(name), -1))

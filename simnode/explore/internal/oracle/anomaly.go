@@ -121,7 +121,7 @@ type write struct {
 func committedWrites(run *record.Run) map[write]int {
 	counts := map[write]int{}
 	for i := range run.Statements {
-		if st := &run.Statements[i]; st.Committed && mayWrite(st) {
+		if st := &run.Statements[i]; st.Committed && mayCommitWrite(st) {
 			counts[write{st.At.Copy, st.SQL, fmt.Sprint(st.Args), st.Wrote()}]++
 		}
 	}

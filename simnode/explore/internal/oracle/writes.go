@@ -71,7 +71,7 @@ func assigns(sql, table, column string) bool {
 	return Mentions(sql, table) && (strings.Contains(text, " set "+column+" = ") || strings.Contains(text, " , "+column+" = "))
 }
 
-// mayWrite is also true for a text of several commands, and for the call of a function.
-func mayWrite(st *record.Statement) bool {
+// mayCommitWrite is also true for a text of several commands, and for the call of a function.
+func mayCommitWrite(st *record.Statement) bool {
 	return st.Wrote() || st.Role == record.Works && st.MayCommit() && !strings.HasSuffix(st.Tag, " 0")
 }

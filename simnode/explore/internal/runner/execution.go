@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
-	"strings"
 	"sync"
 	"time"
 
@@ -300,11 +299,10 @@ func (e *execution) checkInvariant() error {
 
 // dump records what has changed since the last commit that is recorded, as a commit of a copy.
 func (e *execution) dump(c *copyState) error {
-	dump, err := e.sim.Dump(e.ctx, strings.TrimPrefix(e.address.Path, "/"))
+	rows, err := ReadRows(e.ctx, e.sim)
 	if err != nil {
-		return fmt.Errorf("reading the rows: %w", err)
+		return err
 	}
-	rows := record.Dumped(dump)
 	rows.Merge(e.source.Rows(), -1)
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode"
@@ -227,11 +226,11 @@ func (rec *recovery) edit(before record.Delta, updates []hook.Change) (record.De
 	if err := rec.editor.apply(rec.ctx, updates); err != nil && !errors.Is(err, errRefused) {
 		return nil, fmt.Errorf("moving the queue's times back: %w", err)
 	}
-	dump, err := rec.sim.Dump(rec.ctx, strings.TrimPrefix(rec.address.Path, "/"))
+	after, err := ReadRows(rec.ctx, rec.sim)
 	if err != nil {
-		return nil, fmt.Errorf("reading the rows: %w", err)
+		return nil, err
 	}
-	after, change, round := record.Dumped(dump), record.Delta{}, rec.rounds[len(rec.rounds)-1]
+	change, round := record.Delta{}, rec.rounds[len(rec.rounds)-1]
 	change.Merge(after, 1)
 	change.Merge(before, -1)
 	run := &round.execution.run

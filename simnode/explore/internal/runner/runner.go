@@ -3,7 +3,9 @@ package runner
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/url"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -180,3 +182,16 @@ func (r *Runner) classify(sql string) record.Text {
 
 // maxCachedTexts bounds the memory for programs that put their values into their texts.
 const maxCachedTexts = 10_000
+
+// ReadRows returns all rows of the database that the DSN of sim names.
+func ReadRows(ctx context.Context, sim *simnode.Sim) (record.Delta, error) {
+	address, err := addressOf(sim)
+	if err != nil {
+		return nil, err
+	}
+	dump, err := sim.Dump(ctx, strings.TrimPrefix(address.Path, "/"))
+	if err != nil {
+		return nil, fmt.Errorf("reading the rows: %w", err)
+	}
+	return record.Dumped(dump), nil
+}

@@ -122,8 +122,8 @@ func (g *backgroundGate) arrive(ctx context.Context, client hook.Session, sql st
 // overlapDelay is long enough for a request's concurrent statements to be seen at the same time.
 const overlapDelay = 10 * time.Millisecond
 
-// before delays the statements of the first runs. Without an overlap, concurrent statements would seem
-// to have a fixed order.
+// before delays statements until one process has served a request twice, so in every run of a service
+// that is restarted for each. Without an overlap, concurrent statements would seem to have a fixed order.
 func (g *backgroundGate) before(_ context.Context, st hook.Statement) (action hook.Action) {
 	if st.Status == hook.NoTransaction && g.isRequest(st.PID) && !g.profile.IsRepeatable() {
 		action.Delay = overlapDelay
