@@ -143,6 +143,7 @@ func (e *execution) before(_ context.Context, st hook.Statement) (action hook.Ac
 		}
 		e.resume(s)
 		s.counts[text.Shape]++
+		mayOvertakeClose := s.firstStatement == 0 && e.hasAbortedSession(s.copyState)
 		r := e.begin(s, st, text, args)
 		r.At.Nth, r.Location = s.counts[text.Shape], location
 		for _, f := range e.run.Plan.Faults {
@@ -151,7 +152,7 @@ func (e *execution) before(_ context.Context, st hook.Statement) (action hook.Ac
 				action.CutMode, s.kills = cutModes[f.Ending], f.Ending == record.Kill
 			}
 		}
-		if r.Fault == record.Lag && r.Elsewhere {
+		if mayOvertakeClose || r.Fault == record.Lag && r.Elsewhere {
 			action.Delay = closeDelay
 		}
 		if action.Cut != hook.NoCut {
@@ -164,8 +165,14 @@ func (e *execution) before(_ context.Context, st hook.Statement) (action hook.Ac
 	return action
 }
 
-// closeDelay is for the writer's session to end, if its client has closed it before the read.
+// closeDelay lets a session end that its client has closed before it sent a statement on another one.
+// The server may see the two in either order.
 const closeDelay = 30 * time.Millisecond
+
+// hasAbortedSession reports whether a copy has a connection in a failed transaction.
+func (e *execution) hasAbortedSession(c *copyState) bool {
+	return slices.ContainsFunc(e.openTransactions(c), func(s *session) bool { return s.status == hook.Aborted })
+}
 
 var cutModes = map[record.Ending]hook.CutMode{record.Close: hook.CutByClose, record.Shutdown: hook.CutByShutdown}
 
