@@ -122,11 +122,10 @@ func startService(ctx context.Context, r *Runner, s *supervisor, source Source) 
 // waitUntilListening waits for as long as the service sends statements, as it does for migrations.
 func (p *serviceProcess) waitUntilListening(ctx context.Context, httpPort string, timeout time.Duration) error {
 	for {
-		for _, host := range []string{"127.0.0.1", "::1"} { // "localhost" may be either
-			address := net.JoinHostPort(host, httpPort)
-			if conn, err := net.DialTimeout("tcp", address, timeout); err == nil {
+		for _, host := range loopbackHosts() {
+			if address := net.JoinHostPort(host, httpPort); isListening(address, timeout) {
 				p.url = "http://" + address
-				return conn.Close()
+				return nil
 			}
 		}
 		last, _ := p.gate.times()
@@ -194,8 +193,7 @@ func (p *serviceProcess) observe(ctx context.Context, shapes []uint32) (found bo
 }
 
 func (p *serviceProcess) isListening() bool {
-	conn, err := net.DialTimeout("tcp", strings.TrimPrefix(p.url, "http://"), stopTimeout)
-	return err == nil && conn.Close() == nil
+	return isListening(strings.TrimPrefix(p.url, "http://"), stopTimeout)
 }
 
 func (p *serviceProcess) hasExited() bool {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/profile"
@@ -37,7 +36,7 @@ func (s *supervisor) prepare(ctx context.Context, r *Runner, source ServiceSourc
 		return err
 	}
 	if s.httpPort == "" {
-		if s.httpPort, err = freePort(); err != nil {
+		if s.httpPort, err = chooseServicePort(); err != nil {
 			return fmt.Errorf("a port for the service: %w", err)
 		}
 	}
@@ -71,13 +70,4 @@ func (s *supervisor) close() error {
 		s.profile.Health.SawExit(p.exitError().Error(), p.recentFaults())
 	}
 	return p.stop()
-}
-
-func freePort() (string, error) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", err
-	}
-	_, port, err := net.SplitHostPort(listener.Addr().String())
-	return port, errors.Join(err, listener.Close())
 }
