@@ -108,7 +108,8 @@ func (s *service) serve(ctx context.Context, env explore.Copy) error {
 	// A client would keep an idle connection across a restart, and its next request would fail on it.
 	server.SetKeepAlivesEnabled(false)
 	defer func() { _ = server.Close() }()
-	context.AfterFunc(ctx, func() { _ = listener.Close() })
+	// Unlike listener.Close, server.Close makes Serve wait until the port is free for a restart.
+	context.AfterFunc(ctx, func() { _ = server.Close() })
 	if err := server.Serve(listener); ctx.Err() == nil {
 		return err
 	}

@@ -50,13 +50,24 @@ func NewServer(cfg Config) (*Server, error) {
 // Serve accepts connections until ln is closed or ctx is done, and returns when
 // every connection that it accepted has ended; closing ln alone waits for the
 // clients to go, ctx ends them at once. wrap, if not nil, is put around each
-// connection. Serve closes ln. The error is nil after either of these ends.
+// connection. Serve closes ln, whose port is free when Serve returns. The error
+// is nil after either of these ends.
 func (s *Server) Serve(ctx context.Context, ln net.Listener, wrap func(net.Conn) net.Conn) error {
 	var joined sync.WaitGroup
 	defer joined.Wait()
-	stop := context.AfterFunc(ctx, func() { _ = ln.Close() })
-	defer stop()
-	defer func() { _ = ln.Close() }()
+	// Accept returns before Close has released the port, and a second Close doesn't wait for the first.
+	closed := make(chan struct{})
+	closeListener := func() {
+		_ = ln.Close()
+		close(closed)
+	}
+	stop := context.AfterFunc(ctx, closeListener)
+	defer func() {
+		if stop() {
+			closeListener()
+		}
+		<-closed
+	}()
 	for {
 		nc, err := ln.Accept()
 		if err != nil {
