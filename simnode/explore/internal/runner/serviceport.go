@@ -1,55 +1,50 @@
 package runner
 
 import (
-	"fmt"
-	"math/rand/v2"
+	"errors"
 	"net"
 	"slices"
 	"strconv"
 	"time"
-)
 
-// A service binds its port itself, a moment after the port was chosen, and again after each restart.
-// Meanwhile the kernel could give an ephemeral port to any other socket. So the port comes from below
-// the ephemeral ranges, which begin at 32768 on Linux and at 49152 on macOS and Windows. It is above 10080,
-// the highest port that fetch refuses.
-const (
-	minServicePort, maxServicePort = 10_100, 19_999
-	servicePortAttempts            = 100
+	"github.com/anywriter/anywriter/simnode/internal/control/address"
 )
 
 // loopbackHosts returns the addresses on which a service may listen. "localhost" may be either.
 func loopbackHosts() []string { return []string{"127.0.0.1", "::1"} }
 
-// chooseServicePort returns a free port. It is random, so that searches in parallel get different ones.
+const servicePortAttempts = 10
+
+// chooseServicePort returns a free port that isn't ephemeral. The service binds it a moment later, and
+// again after each restart. Meanwhile the kernel could give an ephemeral port to any other socket.
 func chooseServicePort() (string, error) {
-	var err error
 	for range servicePortAttempts {
-		port := strconv.Itoa(minServicePort + rand.IntN(maxServicePort-minServicePort+1))
-		if err = checkPortIsFree(port); err == nil {
+		listener, err := address.ListenFree()
+		if err != nil {
+			return "", err
+		}
+		port := strconv.Itoa(address.PortOf(listener))
+		if err := listener.Close(); err != nil {
+			return "", err
+		}
+		if isUsablePort(port) {
 			return port, nil
 		}
 	}
-	return "", err
+	return "", errors.New("every port that was tried is in use")
 }
 
-// checkPortIsFree also connects to the port, because a successful bind doesn't rule out a server on
-// the other loopback address. Explore would send its requests to that server.
-func checkPortIsFree(port string) error {
-	listener, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", port))
-	if err != nil {
-		return err
-	}
-	if err := listener.Close(); err != nil {
-		return err
-	}
-	if slices.ContainsFunc(loopbackHosts(), func(host string) bool { return isListening(net.JoinHostPort(host, port), time.Second) }) {
-		return fmt.Errorf("port %s is in use", port)
-	}
-	return nil
+// portRefusedByFetch is the only one in the range of address.ListenFree that the Fetch standard blocks.
+const portRefusedByFetch = "10080"
+
+// isUsablePort connects to the port, because a successful bind doesn't rule out a server on the other
+// loopback address. Explore would send its requests to that server.
+func isUsablePort(port string) bool {
+	answers := func(host string) bool { return isListening(net.JoinHostPort(host, port), time.Second) }
+	return port != portRefusedByFetch && !slices.ContainsFunc(loopbackHosts(), answers)
 }
 
-func isListening(address string, timeout time.Duration) bool {
-	conn, err := net.DialTimeout("tcp", address, timeout)
+func isListening(hostPort string, timeout time.Duration) bool {
+	conn, err := net.DialTimeout("tcp", hostPort, timeout)
 	return err == nil && conn.Close() == nil
 }

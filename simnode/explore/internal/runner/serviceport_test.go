@@ -16,7 +16,7 @@ func TestServicePortIsNotEphemeral(t *testing.T) {
 	require.Less(t, number, 32768)
 }
 
-func TestPortOfAnotherServerIsNotFree(t *testing.T) {
+func TestPortOfAnotherServerIsNotUsable(t *testing.T) {
 	for _, host := range loopbackHosts() {
 		t.Run(host, func(t *testing.T) {
 			listener, err := net.Listen("tcp", net.JoinHostPort(host, "0"))
@@ -27,7 +27,7 @@ func TestPortOfAnotherServerIsNotFree(t *testing.T) {
 			defer listener.Close()
 			_, port, err := net.SplitHostPort(listener.Addr().String())
 			require.NoError(t, err)
-			require.Error(t, checkPortIsFree(port))
+			require.False(t, isUsablePort(port))
 		})
 	}
 }
