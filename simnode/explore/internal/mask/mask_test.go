@@ -71,6 +71,18 @@ func TestMasks(t *testing.T) {
 			same: []string{"t: tok_12345678 active"}, differ: []string{"t: tok_9f3aZ-c2 revoked", "t: tok_9f3aZ-c2"},
 		},
 		{
+			name: "base64 with a part that looks like a duration", clean: "t: gRm-5s-54Nmw==; => 8h+ry13Oj", again: "t: dBTadKu4lhKc==; => eyBq9p9LF",
+			same: []string{"t: 1h-IIh_BWT2f==; => OZW/93m", "t: QXBTbFO4-1ms==; => iB4kJLU9O"},
+		},
+		{
+			name: "a fixed duration beside a random word", clean: "t: 9f3aZ-30s | 9f3aZ 5m", again: "t: Qx81b-30s | Qx81b 5m",
+			same: []string{"t: c2bb7-30s | c2bb7 5m"}, differ: []string{"t: c2bb7-60s | c2bb7 5m", "t: c2bb7-30s | c2bb7 10m"},
+		},
+		{
+			name: "a varying duration beside a random word", clean: "t: 9f3aZ-5ms | 9f3aZ 5ms", again: "t: Qx81b-6ms | Qx81b 6ms",
+			same: []string{"t: c2bb7-1.5s | c2bb7 1.5s"}, differ: []string{"t: c2bb7-1.5s | c2bb7 never"},
+		},
+		{
 			name: "a UUID that travels", clean: "p: " + u1 + "; c: " + u1 + "; => " + u1, again: "p: " + u2 + "; c: " + u2 + "; => " + u2,
 			same:   []string{"p: " + u3 + "; c: " + u3 + "; => " + u3},
 			differ: []string{"p: " + u3 + "; c: " + u4 + "; => " + u3, "p: " + u3 + "; c: " + u3 + "; => " + u4},

@@ -218,6 +218,7 @@ func (m *Masks) pieces(name, value string, anyTime bool) []piece {
 		pieces = append(pieces, p)
 	}
 	if c != nil && c.varies[word] {
+		c.hideWordParts(pieces)
 		pieces = joinWords(pieces)
 	}
 	placeNumbers(name, pieces)
@@ -232,14 +233,30 @@ var elapsed = regexp.MustCompile(`(?i)elapsed|duration|took|latency`)
 // isElapsed reports whether a token is a duration, by its unit or by the words before it.
 func isElapsed(t token, before []piece) bool {
 	if t.kind == instant {
-		return !strings.ContainsAny(t.text, "-/:") && strings.HasSuffix(t.text, "s")
+		return t.isDuration() && strings.HasSuffix(t.text, "s")
 	}
 	return t.kind == number && slices.ContainsFunc(before[max(len(before)-4, 0):], func(p piece) bool { return elapsed.MatchString(p.text) })
 }
 
+func (p piece) isRandomWord() bool { return p.hidden && p.kind == word }
+
+// hideWordParts hides the parts of random words that look like durations, such as 8h in "Tgt/8h+ry".
+// A duration that is the same in each run stays visible.
+func (c *column) hideWordParts(pieces []piece) {
+	joins := func(separator, neighbor int) bool {
+		return neighbor >= 0 && neighbor < len(pieces) && pieces[neighbor].isRandomWord() &&
+			strings.Trim(pieces[separator].text, glue) == ""
+	}
+	for i, p := range pieces {
+		if p.isDuration() && (p.hidden || !c.steady[p.text]) && (joins(i-1, i-2) || joins(i+1, i+2)) {
+			pieces[i].hidden, pieces[i].kind = true, word
+		}
+	}
+}
+
 // joinWords makes one piece of hidden words with glue between them, and drops the glue around it.
 func joinWords(pieces []piece) (joined []piece) {
-	random := func(i int) bool { return i >= 0 && i < len(pieces) && pieces[i].hidden && pieces[i].kind == word }
+	random := func(i int) bool { return i >= 0 && i < len(pieces) && pieces[i].isRandomWord() }
 	for i, p := range pieces {
 		if p.kind == other && random(i-1) {
 			p.text = strings.TrimLeft(p.text, glue)
@@ -249,7 +266,7 @@ func joinWords(pieces []piece) (joined []piece) {
 		}
 		switch last := len(joined) - 1; {
 		case p.text == "":
-		case random(i) && last >= 0 && joined[last].hidden && joined[last].kind == word:
+		case random(i) && last >= 0 && joined[last].isRandomWord():
 			joined[last].text += p.text
 		default:
 			joined = append(joined, p)

@@ -24,6 +24,8 @@ type token struct {
 	sequence int
 }
 
+func (t token) isDuration() bool { return t.kind == instant && !strings.ContainsAny(t.text, "-/:") }
+
 var (
 	uuidToken    = regexp.MustCompile(`^(?i)[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
 	instantToken = regexp.MustCompile(`^(?:(?:\d{4}[-/]\d\d[-/]\d\d(?:[T ]\d\d:\d\d(?::\d\d)?)?|\d+:\d\d:\d\d)` +
