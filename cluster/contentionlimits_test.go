@@ -62,12 +62,15 @@ func TestContentionIsNoError(t *testing.T) {
 	})
 }
 
-// failUpdates makes some nodes answer that many updates, or all, with a conflict.
-func (a *arena) failUpdates(times int, nodes ...int) {
+// failUpdates makes some nodes answer that many updates, or all, with a conflict. It returns
+// the functions that end the faults.
+func (a *arena) failUpdates(times int, nodes ...int) (undos []simnode.Undo) {
 	for _, node := range nodes {
-		_, err := a.sim.Node(node).Fail(simnode.Commands("update"), "40001", times)
+		undo, err := a.sim.Node(node).Fail(simnode.Commands("update"), "40001", times)
 		require.NoError(a, err)
+		undos = append(undos, undo)
 	}
+	return undos
 }
 
 // retry_max_attempts limits conflicts if it is set, or if nothing else does.
@@ -116,6 +119,24 @@ func TestBudgetEndsConflictsWithoutAWinner(t *testing.T) {
 				// The budget's savings, its rate and a fifth of all attempts; and the turns until the lanes close.
 				attempts := (f.attempts - 1) * operations
 				require.Less(t, attempts, operations+100+10*f.took.Seconds()+attempts/5+32)
+			})
+		})
+	}
+}
+
+// A program whose attempts all fail disables its queue. That also happens while other programs
+// keep the row busy, so the queue must return with the first success.
+func TestQueueReturnsAfterASuccess(t *testing.T) {
+	for name, do := range map[string]work{"statements": statement, "transactions": readAndWrite(driver.TxOptions{})} {
+		t.Run(name, func(t *testing.T) {
+			inArena(t, 1, false, func(t *testing.T, a *arena) {
+				undos := a.failUpdates(0, 1, 2, 3)
+				a.deadline = 5 * time.Second
+				require.Equal(t, 2, a.run(2, 1, do).failed)
+				for _, undo := range undos {
+					undo()
+				}
+				a.getsThrough(8, 40, do)
 			})
 		})
 	}

@@ -82,7 +82,7 @@ func (t *Tracker) DropTxContext() { t.tx.ctx = nil }
 // RoutingKey returns the key that selects the node of a statement without its own key, or "".
 func (t *Tracker) RoutingKey() string {
 	switch {
-	case t.tx.key != "" || t.ticket == nil:
+	case t.tx.key != "" || t.ticket == nil || t.ticket.Bypass:
 		return t.tx.key
 	case t.ticket.Row != "" && t.manager.config.RouteByRow:
 		return t.ticket.Row
@@ -314,6 +314,7 @@ func (t *Tracker) Resume(ctx context.Context) error {
 	// The retry was free because a limiter would pace it. If none does, the budget pays after all.
 	unpaced := t.conflict != nil && t.conflict.Free && !t.conflict.unconfirmed && t.ticket.Disabled()
 	if unpaced && !m.config.Budget.Withdraw(time.Now()) {
+		t.ticket.Cancel()
 		return &BudgetError{t.conflict.Err}
 	}
 	return nil

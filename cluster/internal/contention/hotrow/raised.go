@@ -1,10 +1,6 @@
 package hotrow
 
-import (
-	"time"
-
-	"github.com/anywriter/anywriter/cluster/internal/contention/keyqueue"
-)
+import "time"
 
 // RecordUnconfirmed is like RecordConflict for a conflict that may not be contention, because
 // a function has raised it. It leaves the shape and the shared limiter alone. If serialize is
@@ -24,9 +20,7 @@ func (r *Registry) RecordUnconfirmed(op *Op, t *Ticket, previous *Conflict, seri
 			t.permits[0].RecordConflict(false, 0)
 			recorded.permits[0] = nil
 		}
-		t.permits[1].Cancel()
-		t.permits[0].Cancel()
-		t.permits = [2]*keyqueue.Permit{}
+		t.Cancel()
 	}
 	if previous != nil {
 		recorded.count, recorded.workStart = previous.count+1, previous.workStart

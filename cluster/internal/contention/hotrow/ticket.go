@@ -23,6 +23,9 @@ type Ticket struct {
 	Row string
 	// Waited is how long Wait took.
 	Waited time.Duration
+	// Bypass reports whether the attempt runs without permits and on any node, because one of
+	// its limiters is disabled. Its success enables the limiters.
+	Bypass bool
 
 	registry   *Registry
 	features   features
@@ -72,7 +75,7 @@ func (r *Registry) NewTicket(op *Op, previous *Conflict) *Ticket {
 			own, row = previous.limiter, previous.row
 		}
 	}
-	if own == nil && !shared || own != nil && own.Disabled(now) || shared && r.shared.Disabled(now) {
+	if own == nil && !shared {
 		return nil
 	}
 	t := &Ticket{Row: row, registry: r, features: f, previous: previous, workStart: workStart}
@@ -80,6 +83,7 @@ func (r *Registry) NewTicket(op *Op, previous *Conflict) *Ticket {
 	if shared {
 		t.Row, t.limiters[1] = "", r.shared
 	}
+	t.Bypass = t.Disabled()
 	return t
 }
 
@@ -120,6 +124,9 @@ func (t *Ticket) Wait(ctx context.Context, workStart time.Time) (err error) {
 	if !workStart.IsZero() {
 		t.workStart = workStart
 	}
+	if t.Bypass {
+		return nil
+	}
 	var conflictAt time.Time
 	if t.previous != nil && t.previous.Pause > 0 {
 		conflictAt = t.previous.at
@@ -130,8 +137,7 @@ func (t *Ticket) Wait(ctx context.Context, workStart time.Time) (err error) {
 		}
 		t.permits[i], err = t.limiters[i].Acquire(ctx, t.workStart, conflictAt)
 		if err != nil {
-			t.permits[0].Cancel()
-			t.permits[0] = nil
+			t.Cancel()
 			return err
 		}
 		now := time.Now()
@@ -157,22 +163,39 @@ func (r *Registry) extendExpiry(f *features, now time.Time) (shared bool) {
 	return shared
 }
 
-// Disabled reports whether the ticket is nil or one of its limiters is disabled.
+// Disabled reports whether the ticket is nil, bypasses its limiters, or has a disabled one.
 func (t *Ticket) Disabled() bool {
-	if t == nil {
+	if t == nil || t.Bypass {
 		return true
 	}
 	now := time.Now()
 	return t.limiters[0] != nil && t.limiters[0].Disabled(now) || t.limiters[1] != nil && t.limiters[1].Disabled(now)
 }
 
-// Release returns the permits. It may be called more than once, and on nil.
+// Release returns the permits. The attempt counts as a success unless a conflict was recorded.
+// Release may be called more than once, and on nil.
 func (t *Ticket) Release() {
-	if t != nil {
-		t.permits[1].Release()
-		t.permits[0].Release()
-		t.permits = [2]*keyqueue.Permit{}
+	if t == nil {
+		return
 	}
+	t.permits[1].Release()
+	t.permits[0].Release()
+	for _, l := range t.limiters {
+		if l != nil && t.Bypass && !t.conflicted {
+			l.Enable(time.Now())
+		}
+	}
+	t.limiters, t.permits = [2]*keyqueue.Limiter{}, [2]*keyqueue.Permit{}
+}
+
+// Cancel is like Release, but counts no success.
+func (t *Ticket) Cancel() {
+	if t == nil {
+		return
+	}
+	t.permits[1].Cancel()
+	t.permits[0].Cancel()
+	t.limiters, t.permits = [2]*keyqueue.Limiter{}, [2]*keyqueue.Permit{}
 }
 
 // ConflictReport is what a server reported about a conflict.

@@ -16,8 +16,8 @@ const (
 	minStallTimeout = 1200 * time.Millisecond
 	maxStallTimeout = 5 * time.Second
 
-	// disableAfterConflicts consecutive conflicts disable the limiter for disableDuration. If
-	// the cause were another process, one of the attempts would have succeeded.
+	// disableAfterConflicts consecutive conflicts disable the limiter for disableDuration, or
+	// until Enable. Either no attempt can succeed, or other processes have kept the row busy.
 	disableAfterConflicts = 32
 	disableDuration       = 5 * time.Second
 
@@ -68,7 +68,7 @@ type Limiter struct {
 	config LimiterConfig
 
 	mu             sync.Mutex
-	waiters        list.List // of *Pass, the oldest work first
+	waiters        list.List // of *Permit, the oldest work first
 	level          float64   // log2 of the limit
 	pauseTurns     int       // length of the last pause, in attempts
 	running        int
@@ -79,6 +79,7 @@ type Limiter struct {
 	pausedAt       time.Time                  // when the last pause began
 	noGrowthUntil  time.Time                  // the limit doesn't grow before this time
 	disabledUntil  time.Time                  // waiters pass without a permit until this time
+	enabledEarly   bool                       // Enable has taken effect, and no permit has had a success since
 	holdTimes      [holdSamples]time.Duration // ring buffer of how long permits were held
 	released       int                        // number of permits that were used and released
 	lastDeadlock   time.Time                  // when a deadlock was last reported
@@ -339,7 +340,7 @@ func (p *Permit) finish(used bool) {
 		l.released++
 	}
 	if used && !p.conflicted {
-		l.conflictStreak = 0
+		l.conflictStreak, l.enabledEarly = 0, false
 		// Raise the limit only if it is holding work back.
 		if (l.level < 0 || l.waiters.Len() > 0) && l.level < l.maxLevel() && !now.Before(l.noGrowthUntil) {
 			l.level += 1 / float64(l.config.SuccessesPerConflict)
@@ -362,6 +363,17 @@ func (l *Limiter) Disabled(now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return now.Before(l.disabledUntil)
+}
+
+// Enable enables a disabled limiter, because an operation has succeeded without a permit. It
+// then has no effect until an operation succeeds with a permit: if only those fail, the node
+// that they go to is the cause, and the limiter must stay disabled.
+func (l *Limiter) Enable(now time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if now.Before(l.disabledUntil) && !l.enabledEarly {
+		l.conflictStreak, l.disabledUntil, l.enabledEarly = 0, time.Time{}, true
+	}
 }
 
 // GrowthSuspended reports whether a recent deadlock keeps the limit from growing.

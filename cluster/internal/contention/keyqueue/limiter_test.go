@@ -102,6 +102,26 @@ func TestLimiterPausesAndDisablesItself(t *testing.T) {
 	})
 }
 
+func TestEnableNeedsASuccessToWorkAgain(t *testing.T) {
+	withLimiter(t, func(t *testing.T, l *Limiter) {
+		disableAndEnable := func() (enabled bool) {
+			for range disableAfterConflicts {
+				p := acquirePermit(t, l)
+				p.RecordConflict(false, 0)
+				p.Release()
+			}
+			require.True(t, l.Disabled(time.Now()))
+			l.Enable(time.Now())
+			return !l.Disabled(time.Now())
+		}
+		require.True(t, disableAndEnable())
+		require.False(t, disableAndEnable())
+		time.Sleep(disableDuration)
+		acquirePermit(t, l).Release()
+		require.True(t, disableAndEnable())
+	})
+}
+
 func TestLimiterKeepsItsLimitAfterDeadlock(t *testing.T) {
 	withLimiter(t, func(t *testing.T, l *Limiter) {
 		runLoad(t, l, 2)
