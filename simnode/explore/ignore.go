@@ -124,12 +124,12 @@ func (e *exploration) partitions() (parents map[string]string, err error) {
 		if err != nil {
 			return err
 		}
-		var child, parent string
-		rows, _ := conn.Query(ctx, `select cn.nspname || '.' || c.relname, pn.nspname || '.' || p.relname from pg_inherits i
+		var childSchema, child, parentSchema, parent string
+		rows, _ := conn.Query(ctx, `select cn.nspname::text, c.relname::text, pn.nspname::text, p.relname::text from pg_inherits i
 			join pg_class c on c.oid = i.inhrelid join pg_namespace cn on cn.oid = c.relnamespace
 			join pg_class p on p.oid = i.inhparent join pg_namespace pn on pn.oid = p.relnamespace`) // the rows have the error
-		_, err = pgx.ForEachRow(rows, []any{&child, &parent}, func() error {
-			parents[strings.TrimPrefix(child, "public.")] = strings.TrimPrefix(parent, "public.")
+		_, err = pgx.ForEachRow(rows, []any{&childSchema, &child, &parentSchema, &parent}, func() error {
+			parents[record.TableName(childSchema, child)] = record.TableName(parentSchema, parent)
 			return nil
 		})
 		return errors.Join(err, conn.Close(ctx))

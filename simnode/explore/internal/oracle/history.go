@@ -104,14 +104,9 @@ func (h history) add(c Change, number int) {
 	}
 	for _, i := range c.Columns {
 		e := count(row.Table.Columns[i].Name)
-		h.amounts[e] = h.amounts[e] || isNumber(c.Old.Values[i].Text) && isNumber(c.New.Values[i].Text)
+		h.amounts[e] = h.amounts[e] || record.IsNumber(c.Old.Values[i]) && record.IsNumber(c.New.Values[i])
 		if e.key = row.Key(); e.key != "" {
 			h.counts[e]++
 		}
 	}
-}
-
-func isNumber(text string) bool {
-	_, err := strconv.ParseFloat(text, 64)
-	return err == nil
 }

@@ -22,7 +22,7 @@ func ofWorker(run *record.Run, v Verdict) Verdict {
 		inJobs = inJobs || isJob
 		for i, c := range row.Table.Columns {
 			// A job's state changes with each delivery. An amount in its row is the application's.
-			if _, err := strconv.ParseFloat(row.Values[i].Text, 64); !isJob || err == nil && !c.Key {
+			if !isJob || record.IsNumber(row.Values[i]) && !c.Key {
 				got, want := countWrites(run, row.Table.Name, c.Name), countWrites(v.Reference, row.Table.Name, c.Name)
 				more, fewer = more || got > want, fewer || got < want
 			}

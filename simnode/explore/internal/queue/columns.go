@@ -154,7 +154,7 @@ func (m *Model) claimOf(events []rowEvent) int {
 	first := events[n]
 	if first.polled || slices.ContainsFunc(changedColumns(first.Change), func(i int) bool {
 		changedAgain := slices.ContainsFunc(events[n+1:], func(e rowEvent) bool { return slices.Contains(changedColumns(e.Change), i) })
-		return changedAgain || !isNumber(first.New[i]) && mentions(m.idleText, first.Table.Columns[i].Name)
+		return changedAgain || !record.IsNumber(first.New[i]) && mentions(m.idleText, first.Table.Columns[i].Name)
 	}) {
 		return n
 	}

@@ -95,7 +95,7 @@ func (t *Tracker) Release(rows record.Delta) (updates []hook.Change) {
 		}
 		released := slices.Clone(row.Values)
 		for _, i := range changedColumns(claim) {
-			if !isNumber(claim.Old[i]) {
+			if !record.IsNumber(claim.Old[i]) {
 				released[i] = claim.Old[i]
 			}
 		}

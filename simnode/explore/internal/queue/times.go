@@ -73,8 +73,3 @@ func (t storedTime) minus(d time.Duration) hook.Value {
 	}
 	return hook.Value{Text: t.Add(-d).Format(t.layout) + t.suffix}
 }
-
-func isNumber(v hook.Value) bool {
-	_, err := strconv.ParseFloat(v.Text, 64)
-	return err == nil
-}

@@ -15,6 +15,20 @@ const SchemaTable = "(schema)"
 // CallTable is the name of the table whose rows are the calls of stubs. Each call is a commit of its own.
 const CallTable = "(calls)"
 
+// TableName returns the name of a table as hook.Table spells it.
+func TableName(schema, table string) string {
+	if schema == "public" {
+		return table
+	}
+	return schema + "." + table
+}
+
+// IsNumber reports whether a value is a number.
+func IsNumber(v hook.Value) bool {
+	_, err := strconv.ParseFloat(v.Text, 64)
+	return err == nil
+}
+
 // Row is a row that has come Count times, or has gone if Count is negative.
 type Row struct {
 	Table  *hook.Table

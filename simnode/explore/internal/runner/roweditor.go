@@ -13,6 +13,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/explore/internal/queue"
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/hook"
 )
 
@@ -70,7 +71,7 @@ func (ed *rowEditor) readCatalog(ctx context.Context) (queue.Catalog, error) {
 		var generated, parents []string
 		rows, _ := conn.Query(ctx, tablesQuery) // the rows have the error
 		_, err := pgx.ForEachRow(rows, []any{&schema, &name, &generated, &parents}, func() error {
-			table := strings.TrimPrefix(schema+"."+name, "public.")
+			table := record.TableName(schema, name)
 			ed.tables[table], catalog.Parents[table] = tableInfo{pgx.Identifier{schema, name}, slices.Clone(generated)}, slices.Clone(parents)
 			return nil
 		})

@@ -6,9 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 )
 
 // Snapshot is the rows and sequence values of a database. Restoring it by SQL leaves the sessions of
@@ -27,7 +28,7 @@ type tableCopy struct {
 
 const listRelations = `select n.nspname::text, c.relname::text, c.relkind = 'S'
 from pg_class c join pg_namespace n on n.oid = c.relnamespace
-where c.relkind in ('r', 'S') and c.relpersistence <> 't' and n.nspname not in ('pg_catalog', 'information_schema')`
+where c.relkind in ('r', 'S') and ` + userSchemas
 
 func takeSnapshot(ctx context.Context, conn *pgx.Conn) (*Snapshot, error) {
 	type relation struct {
@@ -49,7 +50,7 @@ func takeSnapshot(ctx context.Context, conn *pgx.Conn) (*Snapshot, error) {
 		} else {
 			var rows bytes.Buffer
 			_, err = conn.PgConn().CopyTo(ctx, &rows, "copy "+identifier+" to stdout")
-			s.tables[strings.TrimPrefix(r.Schema+"."+r.Name, "public.")] = tableCopy{identifier, rows.Bytes()}
+			s.tables[record.TableName(r.Schema, r.Name)] = tableCopy{identifier, rows.Bytes()}
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", identifier, err)
