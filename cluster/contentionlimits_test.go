@@ -116,7 +116,7 @@ func TestBudgetEndsConflictsWithoutAWinner(t *testing.T) {
 				require.True(t, driver.IsRetryable(f.err))
 				// The budget's rate suffices for the last goroutine, which then uses all of its time.
 				require.Less(t, f.waited/operations, a.deadline/10)
-				// The budget's savings, its rate and a fifth of all attempts; and the turns until the lanes close.
+				// The budget's savings, its rate and a fifth of all attempts; and the attempts until the limiters are disabled.
 				attempts := (f.attempts - 1) * operations
 				require.Less(t, attempts, operations+100+10*f.took.Seconds()+attempts/5+32)
 			})
@@ -130,16 +130,36 @@ func TestQueueReturnsAfterASuccess(t *testing.T) {
 	for name, do := range map[string]work{"statements": statement, "transactions": readAndWrite(driver.TxOptions{})} {
 		t.Run(name, func(t *testing.T) {
 			inArena(t, 1, false, func(t *testing.T, a *arena) {
-				undos := a.failUpdates(0, 1, 2, 3)
-				a.deadline = 5 * time.Second
-				require.Equal(t, 2, a.run(2, 1, do).failed)
-				for _, undo := range undos {
-					undo()
-				}
-				a.getsThrough(8, 40, do)
+				a.disableQueue(do)
+				a.getsThrough(8, 80, do)
 			})
 		})
 	}
+}
+
+// disableQueue lets all attempts of some work conflict until its limiters are disabled.
+func (a *arena) disableQueue(do work) {
+	undos := a.failUpdates(0, 1, 2, 3)
+	a.deadline = 5 * time.Second
+	require.Equal(a, 2, a.run(2, 1, do).failed)
+	for _, undo := range undos {
+		undo()
+	}
+}
+
+func TestRollbackLeavesTheQueueDisabled(t *testing.T) {
+	inArena(t, 1, false, func(t *testing.T, a *arena) {
+		a.disableQueue(readAndWrite(driver.TxOptions{}))
+		p := a.programs[0]
+		entered := p.pool.Stats().Keys.Entered
+		for range 20 {
+			tx, err := p.db.Begin()
+			require.NoError(t, err)
+			require.NoError(t, tx.QueryRow("select n from t where id = $1", 1).Scan(new(int)))
+			require.NoError(t, tx.Rollback())
+		}
+		require.Equal(t, entered, p.pool.Stats().Keys.Entered)
+	})
 }
 
 // home returns the node to which contended work goes.
@@ -164,6 +184,14 @@ func TestContendedWorkOutlivesItsNode(t *testing.T) {
 		inArena(t, 1, false, func(t *testing.T, a *arena) {
 			a.failUpdates(0, a.home())
 			require.NoError(t, a.run(1, 3, statement).err)
+		})
+	})
+	t.Run("a commit on another node doesn't bring the work back", func(t *testing.T) {
+		inArena(t, 1, false, func(t *testing.T, a *arena) {
+			a.failUpdates(0, a.home())
+			f := a.run(2, 10, statement)
+			require.NoError(t, f.err)
+			require.Less(t, f.took, 5*time.Second, "disabling the queue takes about three seconds")
 		})
 	})
 }

@@ -128,7 +128,7 @@ func (s *Session) applyDecision(ctx context.Context, o *operation, f *failure, d
 		s.notePartialCommit()
 	}
 	if d.Kind == sqlstate.Conflict && refusal != nil && d.Outcome().SafeToRepeat() && s.lease.Held() && f.node.TakesWrites() {
-		s.contention.RecordConflict(ctx, refusal)
+		s.contention.RecordConflict(ctx, f.node, refusal)
 	}
 }
 

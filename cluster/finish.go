@@ -114,6 +114,7 @@ func (s *Session) endWithSuccess(ctx context.Context, o *operation, result *topo
 		s.last.attach(o.Result.Err, &s.route.choice)
 	} else if o.Commits() {
 		conn.CountOutcome(outcome.Committed)
+		s.contention.RecordCommit(conn.Node)
 	}
 	switch status := conn.PG.TxStatus(); {
 	case o.Result.Err != nil && s.tx.err == nil:
@@ -204,6 +205,7 @@ func (s *Session) markDirty(o *operation) {
 func (s *Session) endAttachedCommit(ctx context.Context, o *operation) {
 	defer s.contention.Release() // the transaction is over in any case
 	if o.Result.Committed {
+		s.contention.RecordCommit(o.Conn.Node)
 		err := s.checkReplicated(ctx, o)
 		s.tx.commitSent(err)
 		o.Conn.CountOutcome(outcome.Outcome(OutcomeOf(err)))

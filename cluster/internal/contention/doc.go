@@ -4,7 +4,7 @@
 //
 // A Manager holds the state of a cluster, a Tracker that of a session, and a Work that of one
 // call of Retry. Package hotrow learns which operations conflict, and package keyqueue has the
-// queues and limiters. The package knows no node and no connection, and never decides whether
+// queues and limiters. The package knows no connection, picks no node, and never decides whether
 // a retry is safe. Open tracker.go first; raise.go has the rules for conflicts that a
 // function raises.
 package contention

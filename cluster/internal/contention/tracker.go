@@ -82,7 +82,7 @@ func (t *Tracker) DropTxContext() { t.tx.ctx = nil }
 // RoutingKey returns the key that selects the node of a statement without its own key, or "".
 func (t *Tracker) RoutingKey() string {
 	switch {
-	case t.tx.key != "" || t.ticket == nil || t.ticket.Bypass:
+	case t.tx.key != "" || t.ticket == nil || t.ticket.Unlimited:
 		return t.tx.key
 	case t.ticket.Row != "" && t.manager.config.RouteByRow:
 		return t.ticket.Row
@@ -115,7 +115,7 @@ func (t *Tracker) StartStatement(m *Manager, stmt Statement) {
 	}
 }
 
-// HoldsTurn reports whether the operation has already passed a queue or a limiter.
+// HoldsTurn reports whether the operation already has a turn on a key or a ticket.
 func (t *Tracker) HoldsTurn() bool { return t.turn != nil || t.ticket != nil }
 
 // Request has the options of the statement that starts an operation.
@@ -196,8 +196,8 @@ func (t *Tracker) BecameContended() bool {
 	return t.ticket == nil && t.generation != registry.Generation() && registry.IsContended(&t.op)
 }
 
-// RecordConflict records that the attempt has failed with the conflict err.
-func (t *Tracker) RecordConflict(ctx context.Context, err *pgconn.PgError) {
+// RecordConflict records that the attempt has failed with the conflict err on a node.
+func (t *Tracker) RecordConflict(ctx context.Context, node *topology.Node, err *pgconn.PgError) {
 	if t.manager == nil {
 		return
 	}
@@ -206,15 +206,15 @@ func (t *Tracker) RecordConflict(ctx context.Context, err *pgconn.PgError) {
 	}
 	t.raise = nil
 	if pgerr.IsRaised(err) {
-		t.recordRaise(ctx, err)
+		t.recordRaise(ctx, node, err)
 	} else {
-		t.recordContention(ctx, err)
+		t.recordContention(ctx, node, err)
 	}
 }
 
 // recordContention records a conflict that other work has caused.
-func (t *Tracker) recordContention(ctx context.Context, err *pgconn.PgError) {
-	report := hotrow.ConflictReport{Detail: err.Detail, Deadlock: err.Code == sqlstate.DeadlockDetected}
+func (t *Tracker) recordContention(ctx context.Context, node *topology.Node, err *pgconn.PgError) {
+	report := hotrow.ConflictReport{Node: node.Addr(), Detail: err.Detail, Deadlock: err.Code == sqlstate.DeadlockDetected}
 	if record := t.manager.registry.RecordConflict(&t.op, t.ticket, t.lastRecord(), report); record != nil {
 		// A nested operation waits for no limiter, so the budget has to pace its retries.
 		t.setConflict(&Conflict{Err: err, MinWait: record.Pause, Free: record.Queued && !t.nested(ctx), record: record})
@@ -222,7 +222,7 @@ func (t *Tracker) recordContention(ctx context.Context, err *pgconn.PgError) {
 }
 
 // recordRaise records a conflict that a function has raised. See raise.go for the rules.
-func (t *Tracker) recordRaise(ctx context.Context, err *pgconn.PgError) {
+func (t *Tracker) recordRaise(ctx context.Context, node *topology.Node, err *pgconn.PgError) {
 	m, work := t.manager, t.tx.work
 	if !t.tx.open {
 		work = m.config.WorkOf(ctx)
@@ -240,7 +240,7 @@ func (t *Tracker) recordRaise(ctx context.Context, err *pgconn.PgError) {
 	r.transient = m.registry.IsTransient(site, !r.inputChanged())
 
 	if r.transient {
-		t.recordContention(ctx, err)
+		t.recordContention(ctx, node, err)
 	} else {
 		// Limiters go by the first statement. Use one if that delays only the same input, or if
 		// the transaction has shown that it competes with others.
@@ -273,6 +273,13 @@ func (t *Tracker) RetryIsFutile() bool { return t.raise != nil && t.raise.futile
 func (t *Tracker) RecordRetrySuccess() {
 	if t.raise != nil && !t.tx.open {
 		t.raise.recordSuccess(true)
+	}
+}
+
+// RecordCommit records that the operation has committed on a node.
+func (t *Tracker) RecordCommit(node *topology.Node) {
+	if t.ticket != nil {
+		t.ticket.RecordCommit(node.Addr())
 	}
 }
 
@@ -314,7 +321,7 @@ func (t *Tracker) Resume(ctx context.Context) error {
 	// The retry was free because a limiter would pace it. If none does, the budget pays after all.
 	unpaced := t.conflict != nil && t.conflict.Free && !t.conflict.unconfirmed && t.ticket.Disabled()
 	if unpaced && !m.config.Budget.Withdraw(time.Now()) {
-		t.ticket.Cancel()
+		t.ticket.Cancel() // Release would count a success
 		return &BudgetError{t.conflict.Err}
 	}
 	return nil

@@ -3,6 +3,6 @@
 // shape (the text without literals). Different statements share a limiter if the server names
 // the same row in their conflicts.
 //
-// The Registry is bounded, and its entries expire. It knows no node and stores only hashes of
+// The Registry is bounded, and its entries expire. It picks no node and stores only hashes of
 // statements and arguments. Open hotrow.go, then ticket.go.
 package hotrow

@@ -23,9 +23,9 @@ type Ticket struct {
 	Row string
 	// Waited is how long Wait took.
 	Waited time.Duration
-	// Bypass reports whether the attempt runs without permits and on any node, because one of
-	// its limiters is disabled. Its success enables the limiters.
-	Bypass bool
+	// Unlimited reports whether the attempt runs without permits and on any node, because one
+	// of its limiters is disabled.
+	Unlimited bool
 
 	registry   *Registry
 	features   features
@@ -83,7 +83,7 @@ func (r *Registry) NewTicket(op *Op, previous *Conflict) *Ticket {
 	if shared {
 		t.Row, t.limiters[1] = "", r.shared
 	}
-	t.Bypass = t.Disabled()
+	t.Unlimited = t.Disabled()
 	return t
 }
 
@@ -124,7 +124,7 @@ func (t *Ticket) Wait(ctx context.Context, workStart time.Time) (err error) {
 	if !workStart.IsZero() {
 		t.workStart = workStart
 	}
-	if t.Bypass {
+	if t.Unlimited {
 		return nil
 	}
 	var conflictAt time.Time
@@ -163,9 +163,9 @@ func (r *Registry) extendExpiry(f *features, now time.Time) (shared bool) {
 	return shared
 }
 
-// Disabled reports whether the ticket is nil, bypasses its limiters, or has a disabled one.
+// Disabled reports whether the ticket is nil or unlimited, or has a disabled limiter.
 func (t *Ticket) Disabled() bool {
-	if t == nil || t.Bypass {
+	if t == nil || t.Unlimited {
 		return true
 	}
 	now := time.Now()
@@ -175,31 +175,35 @@ func (t *Ticket) Disabled() bool {
 // Release returns the permits. The attempt counts as a success unless a conflict was recorded.
 // Release may be called more than once, and on nil.
 func (t *Ticket) Release() {
-	if t == nil {
-		return
+	if t != nil {
+		t.permits[1].Release()
+		t.permits[0].Release()
+		t.permits = [2]*keyqueue.Permit{}
 	}
-	t.permits[1].Release()
-	t.permits[0].Release()
-	for _, l := range t.limiters {
-		if l != nil && t.Bypass && !t.conflicted {
-			l.Enable(time.Now())
-		}
-	}
-	t.limiters, t.permits = [2]*keyqueue.Limiter{}, [2]*keyqueue.Permit{}
 }
 
 // Cancel is like Release, but counts no success.
 func (t *Ticket) Cancel() {
-	if t == nil {
-		return
+	if t != nil {
+		t.permits[1].Cancel()
+		t.permits[0].Cancel()
+		t.permits = [2]*keyqueue.Permit{}
 	}
-	t.permits[1].Cancel()
-	t.permits[0].Cancel()
-	t.limiters, t.permits = [2]*keyqueue.Limiter{}, [2]*keyqueue.Permit{}
+}
+
+// RecordCommit records that the attempt has committed on a node.
+func (t *Ticket) RecordCommit(node string) {
+	for _, l := range t.limiters {
+		if l != nil {
+			l.RecordCommit(node)
+		}
+	}
 }
 
 // ConflictReport is what a server reported about a conflict.
 type ConflictReport struct {
+	// Node is the address of the server.
+	Node string
 	// Detail is the DETAIL of the error.
 	Detail string
 	// Deadlock reports whether the conflict was a deadlock.
@@ -222,6 +226,8 @@ func (r *Registry) RecordConflict(op *Op, t *Ticket, previous *Conflict, report 
 	if previous != nil {
 		recorded.count, recorded.workStart = previous.count+1, previous.workStart
 	}
+	own.RecordConflictNode(report.Node)
+	shared.RecordConflictNode(report.Node)
 	queued := recorded.count <= maxQueuedConflicts
 	jitter := float64(r.config.Seed()>>11) / (1 << 53)
 	if queued {

@@ -17,7 +17,7 @@ const (
 	maxStallTimeout = 5 * time.Second
 
 	// disableAfterConflicts consecutive conflicts disable the limiter for disableDuration, or
-	// until Enable. Either no attempt can succeed, or other processes have kept the row busy.
+	// until RecordCommit. Either no attempt can succeed, or other processes have kept the row busy.
 	disableAfterConflicts = 32
 	disableDuration       = 5 * time.Second
 
@@ -79,7 +79,7 @@ type Limiter struct {
 	pausedAt       time.Time                  // when the last pause began
 	noGrowthUntil  time.Time                  // the limit doesn't grow before this time
 	disabledUntil  time.Time                  // waiters pass without a permit until this time
-	enabledEarly   bool                       // Enable has taken effect, and no permit has had a success since
+	conflictNode   string                     // the node of the last conflict under a permit
 	holdTimes      [holdSamples]time.Duration // ring buffer of how long permits were held
 	released       int                        // number of permits that were used and released
 	lastDeadlock   time.Time                  // when a deadlock was last reported
@@ -246,6 +246,15 @@ func (p *Permit) checkStall(limit time.Duration) time.Duration {
 // Exclusive reports whether the permit was granted at a limit of one.
 func (p *Permit) Exclusive() bool { return p != nil && p.exclusive }
 
+// RecordConflictNode records the node on which the operation met a conflict.
+func (p *Permit) RecordConflictNode(node string) {
+	if p != nil {
+		p.limiter.mu.Lock()
+		defer p.limiter.mu.Unlock()
+		p.limiter.conflictNode = node
+	}
+}
+
 // RecordUnrelatedConflict records a conflict that doesn't change the limit.
 func (p *Permit) RecordUnrelatedConflict() {
 	if p != nil {
@@ -340,7 +349,7 @@ func (p *Permit) finish(used bool) {
 		l.released++
 	}
 	if used && !p.conflicted {
-		l.conflictStreak, l.enabledEarly = 0, false
+		l.conflictStreak = 0
 		// Raise the limit only if it is holding work back.
 		if (l.level < 0 || l.waiters.Len() > 0) && l.level < l.maxLevel() && !now.Before(l.noGrowthUntil) {
 			l.level += 1 / float64(l.config.SuccessesPerConflict)
@@ -365,14 +374,14 @@ func (l *Limiter) Disabled(now time.Time) bool {
 	return now.Before(l.disabledUntil)
 }
 
-// Enable enables a disabled limiter, because an operation has succeeded without a permit. It
-// then has no effect until an operation succeeds with a permit: if only those fail, the node
-// that they go to is the cause, and the limiter must stay disabled.
-func (l *Limiter) Enable(now time.Time) {
+// RecordCommit records that an operation has committed on a node, with or without a permit. It
+// enables a disabled limiter if the conflicts came from that node. A commit on another node
+// doesn't, because the node itself may cause the conflicts.
+func (l *Limiter) RecordCommit(node string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if now.Before(l.disabledUntil) && !l.enabledEarly {
-		l.conflictStreak, l.disabledUntil, l.enabledEarly = 0, time.Time{}, true
+	if node == l.conflictNode {
+		l.conflictStreak, l.disabledUntil = 0, time.Time{}
 	}
 }
 

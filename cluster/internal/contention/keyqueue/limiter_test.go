@@ -102,23 +102,18 @@ func TestLimiterPausesAndDisablesItself(t *testing.T) {
 	})
 }
 
-func TestEnableNeedsASuccessToWorkAgain(t *testing.T) {
+func TestCommitOnTheConflictsNodeEnablesLimiter(t *testing.T) {
 	withLimiter(t, func(t *testing.T, l *Limiter) {
-		disableAndEnable := func() (enabled bool) {
-			for range disableAfterConflicts {
-				p := acquirePermit(t, l)
-				p.RecordConflict(false, 0)
-				p.Release()
-			}
-			require.True(t, l.Disabled(time.Now()))
-			l.Enable(time.Now())
-			return !l.Disabled(time.Now())
+		for range disableAfterConflicts {
+			p := acquirePermit(t, l)
+			p.RecordConflictNode("a")
+			p.RecordConflict(false, 0)
+			p.Release()
 		}
-		require.True(t, disableAndEnable())
-		require.False(t, disableAndEnable())
-		time.Sleep(disableDuration)
-		acquirePermit(t, l).Release()
-		require.True(t, disableAndEnable())
+		l.RecordCommit("b")
+		require.True(t, l.Disabled(time.Now()))
+		l.RecordCommit("a")
+		require.False(t, l.Disabled(time.Now()))
 	})
 }
 
