@@ -61,6 +61,10 @@ func TestMasks(t *testing.T) {
 			name: "a number that varies beside one that doesn't", clean: `t: {"cents": 3, "ms": 3}`, again: `t: {"cents": 3, "ms": 4}`,
 			same: []string{`t: {"cents": 3, "ms": 51}`}, differ: []string{`t: {"cents": 6, "ms": 3}`},
 		},
+		{
+			name: "fixed times beside a token that resembles a duration", clean: "t: Tgt/8h+ry 30s 2026-03-01", again: "t: dBTadKu4l 30s 2026-03-01",
+			same: []string{"t: 1h-IIh_BW 30s 2026-03-01"}, differ: []string{"t: eyBq9p9LF 60s 2026-03-01", "t: eyBq9p9LF 30s 2026-04-01"},
+		},
 		{name: "a random sign", clean: "t: 17", again: "t: -4", same: []string{"t: -0.5"}},
 		{name: "a random sign in a text", clean: `t: {"hash": 17, "n": -3}`, again: `t: {"hash": -4, "n": -3}`, same: []string{`t: {"hash": -0.5, "n": -3}`}, differ: []string{`t: {"hash": 17, "n": 3}`}},
 		{name: "a port on the loopback", clean: "t: http://127.0.0.1:40001/a", same: []string{"t: http://127.0.0.1:40002/a"}, differ: []string{"t: http://127.0.0.1:40001/b"}},
@@ -144,6 +148,9 @@ func TestRowThatIsWrittenSeveralTimes(t *testing.T) {
 		{"a word of digits", []string{"t: 7580 | new", "t: 7580 | sent"}, []string{"t: 696c | new", "t: 696c | sent"}, true},
 		{"an update within one millisecond", []string{"t: 1798374587640"}, []string{"t: 1798374587641", "t: 1798374587642"}, true},
 		{"a status that a race decides", []string{"t: paid"}, []string{"t: paid", "t: canceled"}, false},
+		{"such a status beside a number", []string{"t: order 7 paid"}, []string{"t: order 7 paid", "t: order 7 canceled"}, false},
+		{"such a status beside a random number", []string{"t: 71 paid"}, []string{"t: 28 paid", "t: 28 canceled"}, false},
+		{"a word without digits", []string{"t: 7580 | new", "t: 7580 | sent"}, []string{"t: cafe | new", "t: cafe | sent"}, true},
 	} {
 		m, a, b := mask.New(nil, nil), versions(c.a...), versions(c.b...)
 		m.Learn(a, b)

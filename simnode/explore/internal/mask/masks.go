@@ -97,9 +97,9 @@ func (m *Masks) learnValues(a, b *record.Run) {
 			c := m.learnColumn(name, values, others)
 			c.scattered = c.scattered || !slices.Equal(hoursOf(values, a.Began), hoursOf(others, b.Began))
 			m.learnNumbers(name, values, others, a.Began, b.Began)
-		} else if c := m.columns[name]; c != nil {
+		} else if m.columns[name] != nil {
 			m.learnSlots(name, values, others)
-			c.learnTokens(m.count(name, values), m.count(name, others))
+			m.learnColumn(name, values, others)
 		}
 	}
 }
@@ -122,7 +122,23 @@ func (m *Masks) learnColumn(name string, a, b []string) *column {
 		m.columns[name] = c
 	}
 	c.learnTokens(m.count(name, a), m.count(name, b))
+	for _, value := range slices.Concat(a, b) {
+		c.varies[instant] = c.varies[instant] || c.hasVaryingInstant(m.tokens(name, value))
+	}
 	return c
+}
+
+// hasVaryingInstant ignores the durations that are parts of random words.
+func (c *column) hasVaryingInstant(tokens []token) bool {
+	pieces := make([]piece, len(tokens))
+	for i, t := range tokens {
+		pieces[i].token = t
+		if (t.kind == word || t.kind == number) && c.varies[word] && !c.steady[t.text] {
+			pieces[i].hidden, pieces[i].kind = true, word
+		}
+	}
+	c.hideWordParts(pieces)
+	return slices.ContainsFunc(pieces, func(p piece) bool { return p.kind == instant && !c.steady[p.text] })
 }
 
 // learnNumbers needs the words that vary to be hidden, so that the skeletons are the same in each run.
@@ -156,12 +172,13 @@ func (m *Masks) count(name string, values []string) map[token]int {
 	return counts
 }
 
+// learnTokens leaves varies[instant] to its caller.
 func (c *column) learnTokens(a, b map[token]int) {
 	all := maps.Clone(a)
 	maps.Copy(all, b)
 	for t := range all {
 		if a[t] != b[t] {
-			c.varies[t.kind], c.steady[t.text] = true, false
+			c.varies[t.kind], c.steady[t.text] = c.varies[t.kind] || t.kind != instant, false
 		} else if _, seen := c.steady[t.text]; !seen {
 			c.steady[t.text] = true
 		}

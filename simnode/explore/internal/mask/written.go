@@ -59,10 +59,23 @@ func (m *Masks) written(run *record.Run) map[string]columnWrites {
 //
 // The number of writes can vary along with a value: a random number is short in one run only, or an
 // update stores the time that the row already has. Then the final values are compared. That can't
-// happen to values without a digit, such as a status, so those stay visible.
+// explain a different word without a digit, such as a status, so that stays visible.
 func (w columnWrites) comparedWith(other columnWrites) (a, b []string, ok bool) {
 	if len(w.all) == len(other.all) {
 		return w.all, other.all, true
 	}
-	return w.final, other.final, len(w.final) == len(other.final) && slices.ContainsFunc(slices.Concat(w.final, other.final), hasDigit)
+	return w.final, other.final, len(w.final) == len(other.final) && slices.Equal(plainWords(w.final), plainWords(other.final))
+}
+
+// plainWords returns the sorted words of some values that have no digit and aren't hexadecimal.
+func plainWords(values []string) (words []string) {
+	for _, v := range values {
+		for _, t := range scan(v) {
+			if t.kind == word && !hasDigit(t.text) && strings.Trim(t.text, "abcdefABCDEF") != "" {
+				words = append(words, t.text)
+			}
+		}
+	}
+	slices.Sort(words)
+	return words
 }
