@@ -20,7 +20,7 @@ const connKey = "anywriter.conn"
 func newConn(n *Node, conn *pgx.Conn) *Conn {
 	pg := conn.PgConn()
 	c := &Conn{
-		Node: n, Pgx: conn, PG: pg, tally: n.counters.tally(), generation: n.pool.generation.Load(),
+		Node: n, Pgx: conn, PG: pg, tally: n.counters.tally(), generation: n.state().Generation,
 		socket: socket.Find(pg.Conn()), server: addresses.SessionOf(pg), pulseBase: n.topology.clock.At(n.pulse.Base()),
 	}
 	c.Attachment = n.topology.config.Attach(c)
@@ -110,12 +110,14 @@ func (c *Conn) suspect() bool {
 }
 
 // obsolete reports whether the pool was reset since the connection was opened.
-func (c *Conn) obsolete() bool { return c.generation != c.Node.pool.generation.Load() }
+func (c *Conn) obsolete() bool { return c.generation != c.Node.state().Generation }
 
-// reset closes the idle connections, and the others when they are released.
-func (p *connPool) reset() {
-	p.generation.Add(1)
-	p.DestroyIdleIf((*Conn).obsolete)
+// renewGeneration exempts a connection from the resets so far, if it leads to the node's server.
+// The node may have moved to that server since the connection was opened, or away from it.
+func (c *Conn) renewGeneration() {
+	if s := c.Node.state(); s.HasServer(serverConnOf(c.PG).identity) {
+		c.generation = s.Generation
+	}
 }
 
 // Hijack makes the next Release take the connection out of its pool without closing it. Nothing

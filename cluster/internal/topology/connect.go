@@ -69,7 +69,8 @@ func (p *connPool) connect(ctx context.Context) (*Conn, error) {
 
 // takeFromProber returns the prober's connection, or nil if it isn't on offer.
 func (p *connPool) takeFromProber(ctx context.Context, lastResort bool) (*Conn, error) {
-	if p.node.prober.generation.Load() != p.generation.Load() {
+	generation := p.node.prober.generation.Load()
+	if generation != p.node.state().Generation {
 		return nil, nil // it was opened before a reset
 	}
 	offered := p.handoff.Take(lastResort)
@@ -77,10 +78,14 @@ func (p *connPool) takeFromProber(ctx context.Context, lastResort bool) (*Conn, 
 		return nil, nil
 	}
 	c, err := p.prepare(ctx, offered.Conn, offered.ConnectedAt, false)
-	if err == nil && lastResort {
+	if err != nil {
+		return nil, err
+	}
+	c.generation = generation // a reset since the check applies to it
+	if lastResort {
 		c.answeredAt = 0 // the server may be gone, so the connection needs a ping
 	}
-	return c, err
+	return c, nil
 }
 
 // recordLogin reports the result of a login that began after seq operations. hasConns says
@@ -189,7 +194,7 @@ func (p *connPool) verify(ctx context.Context, c *Conn, inPool bool) (err error)
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		c.readOnly, err = n.verifyServer(ctx, c.PG, inPool)
-		c.generation = p.generation.Load() // the node may have moved to this server
+		c.renewGeneration()
 	}
 	return err
 }

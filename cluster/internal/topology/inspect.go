@@ -258,10 +258,11 @@ func (n *Node) probePoolConn(ctx context.Context, conn *Conn, mode probeMode) er
 		}
 	}
 	s := n.state()
-	other := c.identity != s.Identity && !s.OneOfMany
+	other := !s.HasServer(c.identity)
 	if !s.Identified || other && !n.prober.connected.Load() && !conn.connectedAt.Before(s.IdentifiedAt) {
 		n.adoptServer(c, !n.behindPooler())
-		conn.generation, other = n.pool.generation.Load(), false
+		conn.renewGeneration()
+		other = false
 	}
 	var err error
 	if other {

@@ -117,7 +117,7 @@ func (p *prober) shouldReconnect() bool {
 	if s := n.state(); s.Mismatch.Found() || s.Lagging && !s.TakesWrites() {
 		limit = min(limit, forbiddenConnLifetime)
 	}
-	return age > limit || p.generation.Load() != n.pool.generation.Load() || n.pool.resolver.ShouldReconnect(p.conn, age)
+	return age > limit || p.generation.Load() != n.state().Generation || n.pool.resolver.ShouldReconnect(p.conn, age)
 }
 
 // probeOwnConn probes the node on the prober's connection, and drops the connection if it breaks.
@@ -132,7 +132,9 @@ func (p *prober) probeOwnConn(ctx context.Context) (err error) {
 			c.profile = nil // The connection is dropped below.
 		} else {
 			n.adoptServer(c, true)
-			p.generation.Store(n.pool.generation.Load())
+			if s := n.state(); s.HasServer(c.identity) { // a connection of the pool may have moved the node again
+				p.generation.Store(s.Generation)
+			}
 		}
 	}
 	if claim, ok := p.claimFromLogin(); ok && err == nil {

@@ -58,7 +58,7 @@ func (t *Topology) publish() { t.update(func(map[*Node][]nodestate.Event) {}) }
 // perform carries out the effects of an event.
 func (n *Node) perform(e nodestate.Effects) {
 	if e.ResetPool {
-		n.pool.reset()
+		n.pool.DestroyIdleIf((*Conn).obsolete) // the others are closed when they are released
 	}
 	if e.SpareLogins {
 		n.counters.cuts.Add(int64(n.pool.sockets.AbortEstablished(e.Abort)))

@@ -197,8 +197,6 @@ type connPool struct {
 	limiter *dials.Limiter
 	// handoff offers the prober's first connection to the first operation.
 	handoff *reach.Handoff
-	// generation grows with each reset. A connection of an earlier generation isn't reused.
-	generation atomic.Int32
 	// lastFailure is nil after a successful login. A login often fails after its operation has
 	// stopped waiting for it.
 	lastFailure atomic.Pointer[connectError]
@@ -227,7 +225,7 @@ type prober struct {
 	privateDialer
 	node *Node
 	// conn is nil while the prober has no connection. It was opened at connectedAt, and belongs
-	// to the pool's generation.
+	// to generation; see nodestate.State.Generation.
 	conn        *pgconn.PgConn
 	connectedAt time.Time
 	generation  atomic.Int32

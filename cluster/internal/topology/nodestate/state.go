@@ -25,6 +25,9 @@ type State struct {
 	DivertedAt time.Time
 	// Unresponsive is set if a probe has timed out on an open connection since the last answer.
 	Unresponsive bool
+	// Generation grows with each reset of the pool, in the same step as the change that causes the
+	// reset. A connection of an earlier generation isn't reused.
+	Generation int32
 
 	address addressHistory
 	// writeRefusedAt is when the node refused a write, until a later probe reports its role.

@@ -56,6 +56,9 @@ type Effects struct {
 func Step(s State, e Event, now time.Time) (State, Effects) {
 	before := s.Facts
 	effects := e.apply(&s, now)
+	if effects.ResetPool {
+		s.Generation++
+	}
 	s.Overruled = s.Overruled && !s.Available()
 	s.RecentlyDemoted = !s.demotedAt.IsZero() && now.Sub(s.demotedAt) < failoverWindow
 	effects.Publish = effects.Publish || s.Facts != before
@@ -182,7 +185,7 @@ type Probed struct {
 }
 
 func (e Probed) apply(s *State, now time.Time) Effects {
-	if e.Identity != s.Identity && !s.OneOfMany {
+	if !s.HasServer(e.Identity) {
 		return Effects{} // the node has moved to another server meanwhile
 	}
 	claim := e.Claim

@@ -131,6 +131,21 @@ func TestStep(t *testing.T) {
 	}
 }
 
+// No state has the new server and the generation of the former server's connections.
+func TestGenerationChangesWithServer(t *testing.T) {
+	nodes := newCluster(t, 1)
+	nodes.join(t, 0, "x", "1", primary(2))
+	before := nodes.nodes[0]
+
+	same, _ := Step(before, identified(t, "x", "1"), epoch)
+	require.True(t, same.HasServer(before.Identity))
+	require.Equal(t, before.Generation, same.Generation)
+
+	moved, _ := Step(before, identified(t, "x", "2"), epoch)
+	require.False(t, moved.HasServer(before.Identity))
+	require.Greater(t, moved.Generation, before.Generation)
+}
+
 // Where the probe doesn't report the role, a refused write is all that is known for a while.
 func TestRefusedWriteWithoutRoles(t *testing.T) {
 	c, probed := newCluster(t, 1), Probed{Claim: role.Claim{Role: role.Writer}}
