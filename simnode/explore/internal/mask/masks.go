@@ -89,17 +89,15 @@ func (m *Masks) learnValues(a, b *record.Run) {
 	first, second := m.written(a), m.written(b)
 	for name, writes := range first {
 		values, others, ok := writes.comparedWith(second[name])
-		if !ok {
+		differ := !slices.Equal(values, others)
+		if !ok || !differ && m.columns[name] == nil {
 			continue
 		}
-		if !slices.Equal(values, others) {
-			m.learnSlots(name, values, others)
-			c := m.learnColumn(name, values, others)
+		m.learnSlots(name, values, others)
+		c := m.learnColumn(name, values, others)
+		if differ {
 			c.scattered = c.scattered || !slices.Equal(hoursOf(values, a.Began), hoursOf(others, b.Began))
 			m.learnNumbers(name, values, others, a.Began, b.Began)
-		} else if m.columns[name] != nil {
-			m.learnSlots(name, values, others)
-			m.learnColumn(name, values, others)
 		}
 	}
 }
@@ -121,11 +119,44 @@ func (m *Masks) learnColumn(name string, a, b []string) *column {
 		c = &column{steady: map[string]bool{}, numbers: map[place]*variable{}}
 		m.columns[name] = c
 	}
-	c.learnTokens(m.count(name, a), m.count(name, b))
-	for _, value := range slices.Concat(a, b) {
-		c.varies[instant] = c.varies[instant] || c.hasVaryingInstant(m.tokens(name, value))
-	}
+	c.learnTokens(m.tokensOfEach(name, a), m.tokensOfEach(name, b))
 	return c
+}
+
+func (m *Masks) tokensOfEach(name string, values []string) [][]token {
+	tokens := make([][]token, len(values))
+	for i, value := range values {
+		tokens[i] = m.tokens(name, value)
+	}
+	return tokens
+}
+
+// learnTokens compares the tokens of the column's values in two runs.
+func (c *column) learnTokens(a, b [][]token) {
+	first, second := countTokens(a), countTokens(b)
+	all := maps.Clone(first)
+	maps.Copy(all, second)
+	for t := range all {
+		if first[t] != second[t] {
+			c.varies[t.kind], c.steady[t.text] = c.varies[t.kind] || t.kind != instant, false
+		} else if _, seen := c.steady[t.text]; !seen {
+			c.steady[t.text] = true
+		}
+	}
+	// Instants come last, because the words that vary decide which durations are parts of words.
+	c.varies[instant] = c.varies[instant] || slices.ContainsFunc(slices.Concat(a, b), c.hasVaryingInstant)
+}
+
+func countTokens(values [][]token) map[token]int {
+	counts := map[token]int{}
+	for _, tokens := range values {
+		for _, t := range tokens {
+			if t.kind != other && t.kind != id {
+				counts[t]++
+			}
+		}
+	}
+	return counts
 }
 
 // hasVaryingInstant ignores the durations that are parts of random words.
@@ -156,31 +187,6 @@ func (m *Masks) learnNumbers(name string, a, b []string, aBegan, bBegan time.Tim
 		if len(first[at]) > 0 && len(second[at]) > 0 {
 			v.observe(aBegan, first[at])
 			v.observe(bBegan, second[at])
-		}
-	}
-}
-
-func (m *Masks) count(name string, values []string) map[token]int {
-	counts := map[token]int{}
-	for _, v := range values {
-		for _, t := range m.tokens(name, v) {
-			if t.kind != other && t.kind != id {
-				counts[t]++
-			}
-		}
-	}
-	return counts
-}
-
-// learnTokens leaves varies[instant] to its caller.
-func (c *column) learnTokens(a, b map[token]int) {
-	all := maps.Clone(a)
-	maps.Copy(all, b)
-	for t := range all {
-		if a[t] != b[t] {
-			c.varies[t.kind], c.steady[t.text] = c.varies[t.kind] || t.kind != instant, false
-		} else if _, seen := c.steady[t.text]; !seen {
-			c.steady[t.text] = true
 		}
 	}
 }
