@@ -245,7 +245,7 @@ func (t *Tracker) recordRaise(ctx context.Context, node *topology.Node, err *pgc
 		// Limiters go by the first statement. Use one if that delays only the same input, or if
 		// the transaction has shown that it competes with others.
 		identified := isFirst && t.stmt.Batch == nil && hotrow.HashesFully(t.stmt.SQL, t.stmt.Args)
-		r.record = m.registry.RecordUnconfirmed(&t.op, t.ticket, t.lastRecord(), identified || t.tx.open && r.inputChanged())
+		r.record = m.registry.RecordUnconfirmed(&t.op, t.ticket, t.lastRecord(), node.Addr(), identified || t.tx.open && r.inputChanged())
 	}
 	if r.record != nil {
 		c := &Conflict{Err: err, Free: true, record: r.record, unconfirmed: true}

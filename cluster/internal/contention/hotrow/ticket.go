@@ -51,6 +51,7 @@ type Conflict struct {
 
 	// RecordUnconfirmed sets these fields for Confirm. The permits are already released.
 	unconfirmed *features
+	node        string
 	permits     [2]*keyqueue.Permit
 }
 
@@ -226,16 +227,14 @@ func (r *Registry) RecordConflict(op *Op, t *Ticket, previous *Conflict, report 
 	if previous != nil {
 		recorded.count, recorded.workStart = previous.count+1, previous.workStart
 	}
-	own.RecordConflictNode(report.Node)
-	shared.RecordConflictNode(report.Node)
 	queued := recorded.count <= maxQueuedConflicts
 	jitter := float64(r.config.Seed()>>11) / (1 << 53)
 	if queued {
-		own.RecordConflict(report.Deadlock, jitter)
-		recorded.Pause = shared.RecordConflict(report.Deadlock, jitter)
+		own.RecordConflict(report.Node, report.Deadlock, jitter)
+		recorded.Pause = shared.RecordConflict(report.Node, report.Deadlock, jitter)
 	} else {
-		own.RecordUnrelatedConflict()
-		shared.RecordUnrelatedConflict()
+		own.RecordUnrelatedConflict(report.Node)
+		shared.RecordUnrelatedConflict(report.Node)
 	}
 	recorded.at = time.Now()
 	recorded.limiter = r.addConflict(&f, recorded.row, queued && (own.Exclusive() || shared.Exclusive()), queued && shared != nil, now)

@@ -246,27 +246,18 @@ func (p *Permit) checkStall(limit time.Duration) time.Duration {
 // Exclusive reports whether the permit was granted at a limit of one.
 func (p *Permit) Exclusive() bool { return p != nil && p.exclusive }
 
-// RecordConflictNode records the node on which the operation met a conflict.
-func (p *Permit) RecordConflictNode(node string) {
+// RecordUnrelatedConflict records a conflict on a node that doesn't change the limit.
+func (p *Permit) RecordUnrelatedConflict(node string) {
 	if p != nil {
 		p.limiter.mu.Lock()
 		defer p.limiter.mu.Unlock()
-		p.limiter.conflictNode = node
+		p.markConflictLocked(node, time.Now())
 	}
 }
 
-// RecordUnrelatedConflict records a conflict that doesn't change the limit.
-func (p *Permit) RecordUnrelatedConflict() {
-	if p != nil {
-		p.limiter.mu.Lock()
-		defer p.limiter.mu.Unlock()
-		p.markConflictLocked(time.Now())
-	}
-}
-
-func (p *Permit) markConflictLocked(now time.Time) {
+func (p *Permit) markConflictLocked(node string, now time.Time) {
 	l := p.limiter
-	p.conflicted = true
+	p.conflicted, l.conflictNode = true, node
 	l.conflictStreak++
 	if l.conflictStreak >= disableAfterConflicts {
 		l.conflictStreak, l.disabledUntil = 0, now.Add(disableDuration)
@@ -276,16 +267,16 @@ func (p *Permit) markConflictLocked(now time.Time) {
 // RetryImmediately is the pause that asks for the next attempt without any backoff.
 const RetryImmediately time.Duration = -1
 
-// RecordConflict records that the operation met a conflict, and returns how long the limiter
-// pauses. jitter, in [0, 1), keeps processes from pausing in step.
-func (p *Permit) RecordConflict(deadlock bool, jitter float64) time.Duration {
+// RecordConflict records that the operation met a conflict on a node, and returns how long the
+// limiter pauses. jitter, in [0, 1), keeps processes from pausing in step.
+func (p *Permit) RecordConflict(node string, deadlock bool, jitter float64) time.Duration {
 	if p == nil {
 		return 0
 	}
 	l, now := p.limiter, time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	p.markConflictLocked(now)
+	p.markConflictLocked(node, now)
 	if deadlock {
 		l.noGrowthUntil = now.Add(deadlockHoldFactor * min(now.Sub(p.grantedAt), minStallTimeout))
 	}
