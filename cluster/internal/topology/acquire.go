@@ -155,7 +155,11 @@ func (s *search) leaseFrom(ctx context.Context, n *Node) error {
 		return s.leaseFailed(ctx, &Lease{Node: n, reportToBreaker: report}, err)
 	}
 	l.reportToBreaker = report
-	if err := s.checkLease(ctx); err != nil {
+	err := s.checkLease(ctx)
+	if err == nil && l.Conn.outdated() { // the node may have moved during any of the round trips
+		err = errConnOutdated
+	}
+	if err != nil {
 		l.Release(false)
 		*l = Lease{}
 		return err

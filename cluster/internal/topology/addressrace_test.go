@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/assert"
@@ -21,11 +20,18 @@ import (
 	"github.com/anywriter/anywriter/internal/drivertest"
 )
 
-// probeHookConn calls beforeProbe with the number of each probe that is sent on it.
+// probeHookConn calls beforeProbe with the number of each probe that is sent on it, and onClose
+// when it is closed.
 type probeHookConn struct {
 	net.Conn
 	probes      int
 	beforeProbe func(number int)
+	onClose     func()
+}
+
+func (c *probeHookConn) Close() error {
+	c.onClose()
+	return c.Conn.Close()
 }
 
 func (c *probeHookConn) Write(p []byte) (int, error) {
@@ -36,8 +42,8 @@ func (c *probeHookConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// The address leads one login to a standby, and all later ones to the promoted server. The node
-// moves there while the driver is still checking the standby's connection.
+// The address leads a login to a standby, and later ones to the promoted server. The node moves
+// there while the driver is still checking the standby's connection.
 func TestNodeMovesWhileConnIsVerified(t *testing.T) {
 	old, promoted := pair(t)
 	standby := old.Standby(t)
@@ -46,14 +52,14 @@ func TestNodeMovesWhileConnIsVerified(t *testing.T) {
 	type operationKey struct{}
 	var target atomic.Value // an empty address refuses the prober's dials
 	target.Store(old.Addr())
-	var standbyDialed atomic.Bool
-	checking, moved, connected := make(chan struct{}), make(chan struct{}), make(chan struct{})
-	config := drivertest.Config(t, drivertest.Patient("postgres://postgres@rw:1/postgres?sslmode=disable"))
+	var checking, checked atomic.Bool
+	moved := make(chan struct{})
+	config := drivertest.Config(t, drivertest.Patient("postgres://postgres@rw:1/postgres?sslmode=disable&dial_timeout=1m"))
 	config.DialFunc = func(ctx context.Context, network, _ string) (net.Conn, error) {
 		if address := target.Load().(string); address != "" {
 			return new(net.Dialer).DialContext(ctx, network, address)
 		}
-		if ctx.Value(operationKey{}) == nil || standbyDialed.Swap(true) {
+		if ctx.Value(operationKey{}) == nil || checking.Load() {
 			return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
 		}
 		conn, err := new(net.Dialer).DialContext(ctx, network, standby.Addr())
@@ -62,14 +68,14 @@ func TestNodeMovesWhileConnIsVerified(t *testing.T) {
 		}
 		return &probeHookConn{Conn: conn, beforeProbe: func(number int) {
 			if number == 2 { // the first one has made the standby the node's server
-				close(checking)
+				checking.Store(true)
 				<-moved
 			}
-		}}, nil
+		}, onClose: func() { checked.Store(checking.Load()) }}, nil
 	}
 	config.AfterConnect = func(_ context.Context, conn *pgx.Conn) error {
-		if conn.PgConn().ParameterStatus("in_hot_standby") == "on" {
-			close(connected)
+		if conn.PgConn().Conn().RemoteAddr().String() == standby.Addr() {
+			checked.Store(checking.Load())
 		}
 		return nil
 	}
@@ -87,23 +93,14 @@ func TestNodeMovesWhileConnIsVerified(t *testing.T) {
 		_, err := db.ExecContext(context.WithValue(t.Context(), operationKey{}, true), "insert into ledger values (2)")
 		inserted <- err
 	}()
-	awaitClose(t, checking)
+	eventually(t, func(t *assert.CollectT) { assert.True(t, checking.Load(), "the standby's connection is being checked") })
 	target.Store(promoted.Addr())
 	drivertest.WaitRoles(t, db, cluster.RoleWriter)
 	finishCheck()
-	awaitClose(t, connected)
+	eventually(t, func(t *assert.CollectT) { assert.True(t, checked.Load(), "the check has ended") })
 
 	require.NoError(t, <-inserted)
 	for _, port := range holdSessions(t, db, 8) {
 		require.Equal(t, promoted.Port(), port)
-	}
-}
-
-func awaitClose(t *testing.T, c <-chan struct{}) {
-	t.Helper()
-	select {
-	case <-c:
-	case <-time.After(20 * time.Second):
-		require.FailNow(t, "timed out")
 	}
 }

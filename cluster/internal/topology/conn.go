@@ -17,10 +17,10 @@ import (
 // connKey is the key of a pool connection's Conn in its custom data.
 const connKey = "anywriter.conn"
 
-func newConn(n *Node, conn *pgx.Conn) *Conn {
+func newConn(n *Node, conn *pgx.Conn, generation int32) *Conn {
 	pg := conn.PgConn()
 	c := &Conn{
-		Node: n, Pgx: conn, PG: pg, tally: n.counters.tally(), generation: n.state().Generation,
+		Node: n, Pgx: conn, PG: pg, tally: n.counters.tally(), generation: generation,
 		socket: socket.Find(pg.Conn()), server: addresses.SessionOf(pg), pulseBase: n.topology.clock.At(n.pulse.Base()),
 	}
 	c.Attachment = n.topology.config.Attach(c)
@@ -92,7 +92,7 @@ func (c *Conn) Unusable(now int64) bool { return c.dead(now) || c.suspect() }
 // dead reports whether an idle connection is known to be closed or out of date.
 func (c *Conn) dead(now int64) bool {
 	switch {
-	case c.PG.IsClosed(), c.Node.pool.resolver.IsStale(c.server), c.obsolete(), c.readOnly && c.Node.Role().Role == role.Writer:
+	case c.PG.IsClosed(), c.Node.pool.resolver.IsStale(c.server), c.outdated():
 		return true
 	case c.socket == nil:
 		return false
@@ -109,7 +109,12 @@ func (c *Conn) suspect() bool {
 	return (c.socket == nil || c.socket.CannotPeek()) && c.answeredAt < c.Node.pool.brokeAt.Load()
 }
 
-// obsolete reports whether the pool was reset since the connection was opened.
+// outdated reports whether the connection may lead to a server that must not get the node's work.
+func (c *Conn) outdated() bool {
+	return c.readOnly && c.Node.Role().Role == role.Writer || c.obsolete()
+}
+
+// obsolete reports whether the pool has been reset since the connection got its generation.
 func (c *Conn) obsolete() bool { return c.generation != c.Node.state().Generation }
 
 // renewGeneration exempts a connection from the resets so far, if it leads to the node's server.

@@ -46,7 +46,7 @@ func (p *connPool) connect(ctx context.Context) (*Conn, error) {
 	if s := n.state(); s.Diverted.Found() && time.Since(s.DivertedAt) < n.topology.settings.ProbeInterval {
 		return nil, n.topology.divertedError(s.Diverted) // the other cluster isn't dialed for each operation
 	}
-	seq := n.topology.sequence.Load()
+	seq, generation := n.topology.sequence.Load(), n.state().Generation
 	conn, err := p.dial(ctx)
 	if p.connector.ShouldRefreshCredential(err) {
 		conn, err = p.dial(ctx)
@@ -59,7 +59,7 @@ func (p *connPool) connect(ctx context.Context) (*Conn, error) {
 	var c *Conn
 	if err == nil {
 		n.detectPooler(conn.PgConn())
-		c, err = p.prepare(ctx, conn, time.Now(), true)
+		c, err = p.prepare(ctx, conn, time.Now(), generation, true)
 	}
 	if err == nil && n.behindPooler() {
 		return c, nil // the pooler may still refuse it; see awaitSession
@@ -77,15 +77,11 @@ func (p *connPool) takeFromProber(ctx context.Context, lastResort bool) (*Conn, 
 	if offered == nil {
 		return nil, nil
 	}
-	c, err := p.prepare(ctx, offered.Conn, offered.ConnectedAt, false)
-	if err != nil {
-		return nil, err
-	}
-	c.generation = generation // a reset since the check applies to it
-	if lastResort {
+	c, err := p.prepare(ctx, offered.Conn, offered.ConnectedAt, generation, false)
+	if err == nil && lastResort {
 		c.answeredAt = 0 // the server may be gone, so the connection needs a ping
 	}
-	return c, nil
+	return c, err
 }
 
 // recordLogin reports the result of a login that began after seq operations. hasConns says
@@ -148,14 +144,15 @@ func (p *connPool) dial(ctx context.Context) (conn *pgx.Conn, err error) {
 }
 
 // prepare makes a connection ready for the pool. If verify is set, it checks the server first.
-func (p *connPool) prepare(ctx context.Context, conn *pgx.Conn, connectedAt time.Time, verify bool) (*Conn, error) {
+// The caller reads generation before it gets the connection, so that no reset is missed.
+func (p *connPool) prepare(ctx context.Context, conn *pgx.Conn, connectedAt time.Time, generation int32, verify bool) (*Conn, error) {
 	ready := false
 	defer func() { // also if AfterConnect ends the goroutine
 		if !ready {
 			_ = conn.Close(ctx) // the first error counts
 		}
 	}()
-	c := newConn(p.node, conn)
+	c := newConn(p.node, conn, generation)
 	if verify {
 		w, _ := ctx.Value(waiterKey{}).(waiter)
 		if err := p.verify(ctx, c, false); err != nil {

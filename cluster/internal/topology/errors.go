@@ -21,6 +21,7 @@ var (
 	errNodeDown         = errors.New("node is declared down")
 	errNodeRemoved      = errors.New("the node has been taken out of the cluster")
 	errNoLongerSuitable = errors.New("its role has changed since it was picked")
+	errConnOutdated     = errors.New("its connections have been replaced since it was picked")
 	errBreakerOpen      = errors.New("its breaker is open after repeated failures")
 	// errSessionEnded says that a server or a pooler has accepted a login and then ended the session.
 	errSessionEnded = fmt.Errorf("the session on a new connection has ended before it was used: %w", net.ErrClosed)

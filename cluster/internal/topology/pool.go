@@ -75,7 +75,10 @@ func (p *connPool) acquire(ctx context.Context, r connRequest) (conn *pool.Conn[
 		}
 		c.Destroy()
 		p.Destroy(conn)
-		if clock.At(c.connectedAt) >= r.beganAt {
+		switch isNew := clock.At(c.connectedAt) >= r.beganAt; {
+		case isNew && c.obsolete():
+			return nil, 0, errConnOutdated
+		case isNew:
 			return nil, 0, errSessionEnded // another new connection would fail in the same way
 		}
 	}

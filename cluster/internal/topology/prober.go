@@ -161,7 +161,7 @@ var errPoolHasPrimary = errors.New("only the open connections lead to the primar
 func (p *prober) verifyServer(ctx context.Context, c *serverConn) error {
 	n, s := p.node, p.node.state()
 	sameCluster := s.Identified && !c.identity.Foreign(s.Identity)
-	moved := sameCluster && c.identity != s.Identity && !s.OneOfMany && !n.behindPooler()
+	moved := sameCluster && !s.HasServer(c.identity) && !n.behindPooler()
 	if !moved || !s.IsPrimary() || n.pool.openConns() == 0 {
 		return nil
 	}

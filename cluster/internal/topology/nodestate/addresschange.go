@@ -43,8 +43,8 @@ type addressHistory struct {
 // isPrimary reports whether a server can commit, if only when a transaction overrides its default.
 func isPrimary(c role.Claim) bool { return c.Role == role.Writer || c.Reason == role.ReasonDefault }
 
-// HasServer reports whether id is the identity of the node's server. If the host name has several
-// servers, any identity is.
+// HasServer reports whether id equals the identity of the node's server, in its empty fields too.
+// If the host name has several servers, it reports true for any identity.
 func (s *State) HasServer(id Identity) bool { return id == s.Identity || s.OneOfMany }
 
 // BehindPromoted reports whether a primary is on an older timeline than one to which the node's
