@@ -132,10 +132,7 @@ func (s *search) denial(n *Node) error {
 	if state.FenceRefusal != nil {
 		return state.FenceRefusal.Err
 	}
-	connected := func(o *Node) bool {
-		return (o == n || o.state().SameAs == n.addr) && (o.pool.openConns() > 0 || o.prober.connected.Load())
-	}
-	if s.elapsed() < openConnTimeout && slices.ContainsFunc(s.view.nodes, connected) {
+	if s.elapsed() < openConnTimeout && s.serverConnected(n) {
 		return nil
 	}
 	for _, e := range s.errs {
@@ -148,6 +145,17 @@ func (s *search) denial(n *Node) error {
 		return r.Err
 	}
 	return nil
+}
+
+// serverConnected reports whether a connection to a node's server is open, under any of its
+// addresses. It takes the aliases from the search's view, because one may have replaced n since.
+func (s *search) serverConnected(n *Node) bool {
+	for i, o := range s.view.nodes {
+		if (o == n || s.view.states[i].SameAs == n.addr) && (o.pool.openConns() > 0 || o.prober.connected.Load()) {
+			return true
+		}
+	}
+	return false
 }
 
 // refused returns an error if every suitable node refuses this client. To go on would only help a

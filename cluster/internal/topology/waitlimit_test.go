@@ -1,0 +1,46 @@
+package topology
+
+import (
+	"context"
+	"net"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
+	"github.com/anywriter/anywriter/internal/virtualtime"
+	"github.com/anywriter/anywriter/simnode"
+)
+
+// A server has two addresses. The one in use refuses a login during a round of a search, so the
+// other one takes its place. The search must go on, because that one is still connected.
+func TestSearchOutlastsRefusalIfAliasTakesOver(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		sim, err := simnode.Start(t.Context(), simnode.Config{Nodes: 1, InMemory: true})
+		require.NoError(t, err)
+		defer func() { require.NoError(t, sim.Close()) }()
+		top := open(t, "postgres://postgres@a:1,b:1/postgres?sslmode=disable", func(ctx context.Context, network, _ string) (net.Conn, error) {
+			return sim.Dial(ctx, network, sim.Node(1).Addr())
+		})
+		defer top.Close()
+		time.Sleep(2 * time.Second)
+		nodes := top.Members()
+		i := slices.IndexFunc(nodes, func(n *Node) bool { return n.state().SameAs == "" })
+		used, alias := nodes[i], nodes[1-i]
+
+		s := search{topology: top, beganAt: top.clock.Nanos()}
+		s.beginRound(s.beganAt)
+		used.apply(nodestate.Reset{})
+		synctest.Wait()
+		used.prober.connected.Store(false)
+		denial := &pgconn.PgError{Severity: "FATAL", Code: "28P01"}
+		used.apply(nodestate.Dialed{Err: denial, Refusal: &nodestate.Refusal{Err: denial}})
+
+		require.Equal(t, alias.addr, used.state().SameAs)
+		require.NoError(t, s.refused())
+	})
+}
