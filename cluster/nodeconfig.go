@@ -16,7 +16,8 @@ type NodeConfig struct {
 	// Name is host:port, or the path of a Unix socket. It holds no secret.
 	Name string
 	// Conn is pgx's configuration for this host. Its Fallbacks may only name the same host
-	// with or without TLS, as sslmode requires.
+	// with or without TLS, as sslmode requires. A Password or TLSConfig.RootCAs that
+	// ParseConfig has read from a file is read again for each login, unless it was changed.
 	Conn *pgx.ConnConfig
 
 	// parsed holds the parser's other results for the host. Its Name and Conn are empty.
@@ -63,7 +64,7 @@ func convertSlice[From, To any](list []From, convert func(From) To) []To {
 // do, none of them is used. A new node that doesn't respond delays the others by 0.5 s at most.
 //
 // A seed can't be a Unix socket. If the seed's password is from the password file, a node with
-// a line of its own gets that line's password, and the file is read again for each list.
+// a line of its own gets that line's password, and the file is read again for each login.
 // [Cluster.SetNodes] checks new credentials on the discovered nodes, and connects to a new seed
 // only when it is needed.
 //

@@ -25,6 +25,8 @@ type entry struct {
 	tcp       tcpOptions
 	// passfile is nil if a password is given.
 	passfile *passfile
+	// service is nil unless a service gives the user or the password.
+	service *serviceLogin
 }
 
 // complete adds the environment and a service file to the pairs. pgx does most of it;
@@ -35,10 +37,10 @@ func complete(pairs []pair) (*entry, error) {
 		return nil, err
 	}
 	if _, overridden := last(written, "host"); overridden { // and so is a port in it
-		service = slices.DeleteFunc(service, func(p pair) bool { return p.key == "host" })
+		service.pairs = slices.DeleteFunc(service.pairs, func(p pair) bool { return p.key == "host" })
 	}
 	e, fallback := &entry{}, ""
-	for _, layer := range [][]pair{service, written} { // what the name says counts more
+	for _, layer := range [][]pair{service.pairs, written} { // what the name says counts more
 		layer, name, err := translateAll(layer)
 		if err == nil {
 			layer, err = splitPorts(layer)
@@ -68,6 +70,7 @@ func complete(pairs []pair) (*entry, error) {
 	if err != nil {
 		return nil, err
 	}
+	e.service = service.login(written, e.all)
 	if e.all.Password == "" {
 		e.passfile = readPassfile(e.pairs)
 	}
@@ -250,13 +253,7 @@ func (e *entry) node(h host) (Node, error) {
 	if err != nil {
 		return Node{}, err
 	}
-	if e.passfile != nil {
-		hosts := []string{h.name, "*"}
-		if network, _ := pgconn.NetworkAddress(h.name, h.port); network == "unix" {
-			hosts = append(hosts, "localhost")
-		}
-		config.Password, _ = e.passfile.find(config, hosts...)
-	}
+	credentials := e.takeCredentials(config, h)
 	if h.address != "" {
 		config.Host = h.address
 		for _, f := range config.Fallbacks {
@@ -270,14 +267,35 @@ func (e *entry) node(h host) (Node, error) {
 		delete(config.RuntimeParams, name)
 	}
 	config.ValidateConnect = nil // would ask on each new connection what the prober knows
-	n := Node{Name: address(config.Host, config.Port), Conn: config, captured: capturedConfig{
+	n := Node{Name: address(config.Host, config.Port), Conn: config, credentials: credentials, roots: watchRootCerts(config, e.pairs)}
+	n.captured = capturedConfig{
 		tcp: e.tcp, certFile: setting(e.pairs, "sslcert", "PGSSLCERT"), keyFile: setting(e.pairs, "sslkey", "PGSSLKEY"),
-	}}
-	if e.passfile != nil {
-		n.password = &filedPassword{file: e.passfile, value: config.Password}
+		passfile: credentials.passfile.name(),
+	}
+	if e.service != nil {
+		n.captured.serviceFile = e.service.file.name()
+	}
+	if n.roots != nil {
+		n.captured.rootFile = n.roots.file.name()
 	}
 	n.allowOpaque()
 	return n, nil
+}
+
+// takeCredentials gives config the host's password from the password file, unless a password is
+// given. It returns the sources of the user and the password.
+func (e *entry) takeCredentials(config *pgx.ConnConfig, h host) *credentialFiles {
+	hosts := []string{h.name, "*"}
+	if network, _ := pgconn.NetworkAddress(h.name, h.port); network == "unix" {
+		hosts = append(hosts, "localhost")
+	}
+	c := &credentialFiles{parsed: accountOf(config, hosts), service: e.service}
+	if e.passfile != nil {
+		config.Password, _ = c.parsed.findPassword(e.passfile.text)
+		c.passfile = newRenewableFile(e.passfile.path, e.passfile.text)
+	}
+	c.password = config.Password
+	return c
 }
 
 // dropLibpqKeys removes parameters that pgx doesn't know and would send to the server.

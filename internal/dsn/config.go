@@ -33,7 +33,11 @@ type Node struct {
 	Conn *pgx.ConnConfig
 
 	captured capturedConfig
-	password *filedPassword // nil if the data source name gives a password
+	// credentials and roots are the files that Reload reads. Either may be nil.
+	credentials *credentialFiles
+	roots       *rootCerts
+	// passfileHosts is set by WithPassfileHosts.
+	passfileHosts []string
 	// defaultFuncs are the functions that Parse has put into Conn, if the host is opaque.
 	defaultFuncs dialFuncs
 }

@@ -71,24 +71,6 @@ func (n Node) At(host string, port uint16, serverName string) Node {
 	return n
 }
 
-// filedPassword is what a password file has given for the host of a data source name.
-type filedPassword struct {
-	file  *passfile
-	value string
-}
-
-// Refile reads the password file again, and gives n, a result of At, the password of the
-// first line for one of the hosts; "*" stands for the lines for every host. Without such a
-// line n keeps its password, and also if the name or the application has given that.
-func Refile(n Node, hosts ...string) {
-	if n.password == nil || n.Conn.Password != n.password.value {
-		return
-	}
-	if password, found := n.password.file.again().find(n.Conn, hosts...); found {
-		n.Conn.Password = password
-	}
-}
-
 // ServerName returns the name that the node's TLS connections ask for, if there is one.
 func (n Node) ServerName() string {
 	config := n.Conn.TLSConfig

@@ -6,6 +6,6 @@
 // what can't be meant (misplaced.go), translates the keys of other tools (foreign.go)
 // and adds what the environment and libpq's files say (complete.go). pgx gets the pairs
 // of one host at a time and knows the rest. The table of our own keys is in keys.go and
-// balance.go. The package never dials, never resolves a host name, and never lets any
-// text of the name into an error, except names of keys and services. Open parse.go first.
+// balance.go; reload.go reads the files again for each login. The package never dials or resolves a
+// name, and no error shows text of the name but names of keys and services. Open parse.go first.
 package dsn

@@ -16,6 +16,8 @@ type capturedConfig struct {
 	tcp               tcpOptions
 	certFile, keyFile string
 	certificates      string // see Presenting
+	// passfile, serviceFile and rootFile are the paths that Reload reads.
+	passfile, serviceFile, rootFile string
 }
 
 // Presenting returns n with a note of the client certificates that its files hold now.
@@ -33,7 +35,7 @@ func ReadClientCertificates(n Node) (chain [][]byte) {
 	if file == "" { // the application may have made the node with pgx.ParseConfig
 		written, _ := read(n.Conn.ConnString()) // pgx has accepted it
 		_, service, _ := takeService(written)   // a service that is gone names no file
-		file = cmp.Or(setting(slices.Concat(service, written), "sslcert", "PGSSLCERT"),
+		file = cmp.Or(setting(slices.Concat(service.pairs, written), "sslcert", "PGSSLCERT"),
 			userFile(filepath.Join(".postgresql", "postgresql.crt"), "postgresql.crt"))
 	}
 	text, err := os.ReadFile(file)

@@ -21,19 +21,8 @@ type passfile struct {
 // A file that can't be read has no lines, as in libpq.
 func readPassfile(pairs []pair) *passfile {
 	path := cmp.Or(setting(pairs, "passfile", "PGPASSFILE"), userFile(".pgpass", "pgpass.conf"))
-	return (&passfile{path: path}).again()
-}
-
-// again returns the file as it is now, or f if it can't be read.
-func (f *passfile) again() *passfile {
-	if info, err := os.Stat(f.path); err != nil || f.text != "" && !info.Mode().IsRegular() {
-		return f // a pipe gives its text once
-	}
-	text, err := os.ReadFile(f.path)
-	if err != nil {
-		return f
-	}
-	return &passfile{path: f.path, text: string(text)}
+	text, _ := os.ReadFile(path)
+	return &passfile{path: path, text: string(text)}
 }
 
 // exposed reports whether other users have access to the file. libpq ignores such a file.
@@ -43,11 +32,22 @@ func (f *passfile) exposed() bool {
 	return f.text != "" && runtime.GOOS != "windows" && err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o077 != 0
 }
 
-// find returns the password of the first line for one of the hosts, and for the port,
-// database and user of config. The host "*" stands for the lines that are for every host.
-func (f *passfile) find(config *pgx.ConnConfig, hosts ...string) (password string, found bool) {
-	wanted := [][]string{hosts, {strconv.Itoa(int(config.Port)), "*"}, {cmp.Or(config.Database, config.User), "*"}, {config.User, "*"}}
-	for line := range strings.Lines(f.text) {
+// account is what selects a line of a password file.
+type account struct {
+	// hosts has the values of the first field that match. "*" stands for the lines for every host.
+	hosts          []string
+	port           uint16
+	database, user string
+}
+
+func accountOf(config *pgx.ConnConfig, hosts []string) account {
+	return account{hosts: hosts, port: config.Port, database: cmp.Or(config.Database, config.User), user: config.User}
+}
+
+// findPassword returns the password of the account's first line in the text of a password file.
+func (a account) findPassword(text string) (password string, found bool) {
+	wanted := [][]string{a.hosts, {strconv.Itoa(int(a.port)), "*"}, {a.database, "*"}, {a.user, "*"}}
+	for line := range strings.Lines(text) {
 		fields := passwordFields(strings.TrimRight(trimSpace(line), "\r\n"))
 		matches := len(fields) > len(wanted) && !strings.HasPrefix(fields[0], "#")
 		for i, values := range wanted {

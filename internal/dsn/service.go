@@ -11,19 +11,28 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/jackc/pgx/v5"
 )
 
 // This file reads service files as libpq does (PostgreSQL manual, "The Connection Service
 // File"). pgx's reader takes the last of two values, and refuses some files of libpq.
 
+// serviceSection is a section of a service file. The zero value stands for no service.
+type serviceSection struct {
+	name  string
+	file  *renewableFile
+	pairs []pair
+}
+
 // takeService removes the keys about a service from the pairs of a name. It also returns
-// the pairs of the service that these keys or the environment name.
-func takeService(written []pair) (rest, service []pair, err error) {
+// the service that these keys or the environment name.
+func takeService(written []pair) (rest []pair, service serviceSection, err error) {
 	name := setting(written, "service", "PGSERVICE")
 	file := setting(written, "servicefile", "PGSERVICEFILE")
 	rest = slices.DeleteFunc(slices.Clone(written), func(p pair) bool { return p.key == "service" || p.key == "servicefile" })
 	if name == "" {
-		return rest, nil, nil
+		return rest, service, nil
 	}
 	files := []string{file}
 	if file == "" {
@@ -38,13 +47,13 @@ func takeService(written []pair) (rest, service []pair, err error) {
 			continue
 		}
 		if err != nil {
-			return nil, nil, fmt.Errorf("dsn: %s can't be read: check the keys service and servicefile%s", shownService(name), fileTrouble(err))
+			return nil, service, fmt.Errorf("dsn: %s can't be read: check the keys service and servicefile%s", shownService(name), fileTrouble(err))
 		}
-		if service, found, err := readService(string(text), name); found {
-			return rest, service, err
+		if pairs, found, err := readService(string(text), name); found {
+			return rest, serviceSection{name: name, file: newRenewableFile(path, string(text)), pairs: pairs}, err
 		}
 	}
-	return nil, nil, fmt.Errorf("dsn: %s isn't defined: check the keys service and servicefile, PGSERVICEFILE and ~/.pg_service.conf", shownService(name))
+	return nil, service, fmt.Errorf("dsn: %s isn't defined: check the keys service and servicefile, PGSERVICEFILE and ~/.pg_service.conf", shownService(name))
 }
 
 // readService returns the pairs of the first section with the name. Of two values the
@@ -74,6 +83,47 @@ func readService(text, name string) (pairs []pair, found bool, err error) {
 		}
 	}
 	return pairs, found, nil
+}
+
+// serviceLogin is a service that gives the user, the password or both.
+type serviceLogin struct {
+	serviceSection
+	givesUser, givesPassword bool
+}
+
+// login returns the service if the user or the password of a parsed name is that of the service
+// alone, and otherwise nil. written has the name's own pairs.
+func (s serviceSection) login(written []pair, parsed *pgx.ConnConfig) *serviceLogin {
+	gives := func(key, parsed string) bool {
+		value, _ := last(s.pairs, key)
+		override, _ := last(written, key)
+		return value != "" && value == parsed && override == ""
+	}
+	l := &serviceLogin{serviceSection: s, givesUser: gives("user", parsed.User), givesPassword: gives("password", parsed.Password)}
+	if !l.givesUser && !l.givesPassword {
+		return nil
+	}
+	return l
+}
+
+// current returns the values that the file holds now, and "" for one that the service doesn't give.
+func (l *serviceLogin) current() (user, password string) {
+	pairs, _ := reread(l.file, func(text string) ([]pair, bool) {
+		pairs, _, _ := readService(text, l.name) // there are none after an error
+		user, password := l.values(pairs)
+		return pairs, (user != "") == l.givesUser && (password != "") == l.givesPassword
+	})
+	return l.values(pairs)
+}
+
+func (l *serviceLogin) values(pairs []pair) (user, password string) {
+	if l.givesUser {
+		user, _ = last(pairs, "user")
+	}
+	if l.givesPassword {
+		password, _ = last(pairs, "password")
+	}
+	return user, password
 }
 
 // shownService is how an error names a service. A name with other signs than "_", "-" and

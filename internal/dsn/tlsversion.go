@@ -37,13 +37,7 @@ func takeTLSVersions(parameters map[string]string) (v tlsVersions, err error) {
 
 // apply sets the bounds in all TLS configurations of config.
 func (v tlsVersions) apply(config *pgx.ConnConfig) {
-	all := []*tls.Config{config.TLSConfig}
-	for _, f := range config.Fallbacks {
-		all = append(all, f.TLSConfig)
-	}
-	for _, c := range all {
-		if c != nil {
-			c.MinVersion, c.MaxVersion = v.low, v.high
-		}
+	for _, c := range tlsConfigs(config) {
+		c.MinVersion, c.MaxVersion = v.low, v.high
 	}
 }

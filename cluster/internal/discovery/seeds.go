@@ -131,9 +131,9 @@ func (s Seeds) newEntry(n Node) (entry, error) {
 	switch e.Node = e.At(host, port, n.ServerName); {
 	case seed >= 0:
 	case s.resolved:
-		dsn.Refile(e.Node, host) // the name's line counts more than one for every host
+		e.Node = e.WithPassfileHosts(host) // the name's line counts more than one for every host
 	default:
-		dsn.Refile(e.Node, host, "*")
+		e.Node = e.WithPassfileHosts(host, "*")
 	}
 	e.Zone, e.Weight, e.priority = cmp.Or(n.Zone, e.Zone), cmp.Or(n.Weight, e.Weight), n.Priority
 	return e, nil

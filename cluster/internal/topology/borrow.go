@@ -77,7 +77,7 @@ func (t *Topology) Visit(ctx context.Context, server dsn.Node, redial bool, f fu
 		defer release()
 		return f(conn, ServerInfo{Profile: *n.Profile(), Writer: n.TakesWrites()})
 	}
-	var connector hook.Connector
+	connector := hook.Connector{Reload: server.Reload}
 	var dialer privateDialer
 	config := server.Conn.Copy()
 	timeout, _ := loginTimeouts(config, &t.settings)

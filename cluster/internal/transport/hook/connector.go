@@ -20,6 +20,8 @@ type Connector struct {
 	Hooks
 	// Engine is the profile of the node's server; nil means that the host name decides.
 	Engine *engine.Profile
+	// Reload, if set, updates the configuration of each login from its files, before Before.
+	Reload func(*pgx.ConnConfig)
 	// Configure, if set, completes the configuration of each login after Before.
 	Configure func(*pgconn.Config)
 
@@ -45,6 +47,9 @@ func (c *Connector) Prepare(ctx context.Context, config *pgx.ConnConfig) (ended 
 	refused := c.authFailure.Load()
 	if refused != nil {
 		ctx = context.WithValue(ctx, authErrorKey{}, refused.err)
+	}
+	if c.Reload != nil {
+		c.Reload(config)
 	}
 	ours := *config
 	err = c.BeforeConnect(ctx, config)

@@ -1,0 +1,89 @@
+package dsn
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// rootCerts is the file of sslrootcert. It is safe for concurrent use.
+type rootCerts struct {
+	file *renewableFile
+	// parsed is the pool that pgx has read. original is a copy of it, which shows whether the
+	// application has added certificates.
+	parsed, original *x509.CertPool
+}
+
+// watchRootCerts returns the file from which pgx has read the authorities of config, or nil. It
+// replaces pgx's check for sslmode=verify-ca, which would keep the first authorities.
+func watchRootCerts(config *pgx.ConnConfig, pairs []pair) *rootCerts {
+	path := cmp.Or(setting(pairs, "sslrootcert", "PGSSLROOTCERT"), userFile(filepath.Join(".postgresql", "root.crt"), "root.crt"))
+	all := tlsConfigs(config)
+	if len(all) == 0 || all[0].RootCAs == nil || path == "system" {
+		return nil
+	}
+	c := all[0] // a single host has no other
+	r := &rootCerts{file: newRenewableFile(path, ""), parsed: c.RootCAs, original: c.RootCAs.Clone()}
+	if c.VerifyPeerCertificate != nil {
+		c.VerifyPeerCertificate = func(chain [][]byte, _ [][]*x509.Certificate) error {
+			return verifyChain(chain, r.current(c.RootCAs))
+		}
+	}
+	return r
+}
+
+// current returns the authorities that the file holds now, in place of the configured ones. It
+// returns configured if the application has replaced or extended them.
+func (r *rootCerts) current(configured *x509.CertPool) *x509.CertPool {
+	if configured != r.parsed || !configured.Equal(r.original) {
+		return configured
+	}
+	pool, found := reread(r.file, func(text string) (*x509.CertPool, bool) {
+		pool := x509.NewCertPool()
+		return pool, pool.AppendCertsFromPEM([]byte(text))
+	})
+	if !found {
+		return configured
+	}
+	return pool
+}
+
+// verifyChain checks that one of the roots has issued a server's certificate, for any host.
+func verifyChain(chain [][]byte, roots *x509.CertPool) error {
+	var leaf *x509.Certificate
+	intermediates := x509.NewCertPool()
+	for _, der := range chain {
+		certificate, err := x509.ParseCertificate(der)
+		switch {
+		case err != nil:
+			return fmt.Errorf("the server's certificate can't be read: %w", err)
+		case leaf == nil:
+			leaf = certificate
+		default:
+			intermediates.AddCert(certificate)
+		}
+	}
+	if leaf == nil {
+		return errors.New("the server has sent no certificate")
+	}
+	_, err := leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates})
+	return err
+}
+
+// tlsConfigs returns the TLS configurations of config and its fallbacks.
+func tlsConfigs(config *pgx.ConnConfig) (all []*tls.Config) {
+	if config.TLSConfig != nil {
+		all = append(all, config.TLSConfig)
+	}
+	for _, f := range config.Fallbacks {
+		if f.TLSConfig != nil {
+			all = append(all, f.TLSConfig)
+		}
+	}
+	return all
+}
