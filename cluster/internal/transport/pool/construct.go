@@ -67,7 +67,10 @@ func (p *Pool[T]) finishConstruct(value T, err error, acquire bool) (*Conn[T], e
 		return nil, err
 	}
 	lifetime := p.config.MaxConnLifetime + time.Duration(rand.Float64()*float64(p.config.MaxConnLifetimeJitter))
-	c := &Conn[T]{Value: value, expires: now + int64(lifetime)}
+	c := &Conn[T]{
+		Value: value, expires: now + int64(lifetime),
+		openedAt: p.config.OpenedAt(value), addedAt: now, ageShare: 1 - maxAgeJitter*rand.Float64(),
+	}
 	p.conns = append(p.conns, c)
 	p.counts.NewConns++
 	switch {

@@ -79,13 +79,13 @@ func (p *Pool[T]) destroyExpired() {
 			maxIdle = min(maxIdle, contendedIdleTime)
 		}
 		since := c.idleSince.Load()
-		claimed := (now >= c.expires || now-since > int64(maxIdle)) && c.claim(since)
+		claimed := (p.expired(c, now) || now-since > int64(maxIdle)) && c.claim(since)
 		if !claimed {
 			continue
 		}
 		p.destroyLocked(c)
 		surplus--
-		if now < c.expires {
+		if !p.expired(c, now) {
 			p.counts.IdleDestroyed++
 		}
 	}

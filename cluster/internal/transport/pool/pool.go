@@ -15,8 +15,8 @@ import (
 // ErrClosed is the error of a pool after Close.
 var ErrClosed = errors.New("the pool is closed")
 
-// Config configures a Pool. Limiter, MinIdleConns, ShouldShrink, WarmupDelay and
-// MaxConnLifetimeJitter are optional.
+// Config configures a Pool. Limiter, MinIdleConns, ShouldShrink, WarmupDelay,
+// MaxConnLifetimeJitter, AgeLimit and OpenedAt are optional.
 type Config[T any] struct {
 	// Constructor opens a connection, on its own goroutine. Its context has the values of the
 	// caller's, but ends only with the pool: a late connection serves the next caller.
@@ -36,6 +36,12 @@ type Config[T any] struct {
 	// MaxConnLifetime, plus up to MaxConnLifetimeJitter, is the age at which a connection is
 	// closed once it is idle.
 	MaxConnLifetime, MaxConnLifetimeJitter time.Duration
+	// AgeLimit, unless it holds 0, is an age in nanoseconds that no acquired connection exceeds. It
+	// may change at any time, and then applies to the open connections too.
+	AgeLimit *atomic.Int64
+	// OpenedAt returns when a result of Constructor was opened, by Now. The age of AgeLimit counts
+	// from then. nil means the time at which Constructor returns.
+	OpenedAt func(T) int64
 	// MaxConnIdleTime is how long an unused connection is kept.
 	MaxConnIdleTime time.Duration
 	// Now is the pool's clock, in nanoseconds. It never returns 0.
@@ -47,10 +53,13 @@ type Conn[T any] struct {
 	// Value is what Constructor returned.
 	Value T
 
-	expires       int64        // The connection isn't acquired at or after this time.
+	expires       int64        // It is the end of MaxConnLifetime and its jitter.
+	openedAt      int64        // It is the result of OpenedAt.
+	addedAt       int64        // It is when Constructor returned.
+	ageShare      float64      // It is the part of AgeLimit that the connection lasts.
 	idleSince     atomic.Int64 // It is 0 unless the connection is idle; see claim.
 	poolerSession bool         // It is set once AwaitPoolerSession has found a session.
-	_             [39]byte     // If T is a pointer, a Conn fills one cache line.
+	_             [15]byte     // If T is a pointer, a Conn fills one cache line.
 }
 
 // claim acquires the connection if it is still idle since the given time.
@@ -95,14 +104,36 @@ func New[T any](config Config[T]) *Pool[T] {
 	if config.ShouldShrink == nil {
 		config.ShouldShrink = func() bool { return false }
 	}
+	if config.AgeLimit == nil {
+		config.AgeLimit = new(atomic.Int64)
+	}
+	if config.OpenedAt == nil {
+		config.OpenedAt = func(T) int64 { return config.Now() }
+	}
 	p := &Pool[T]{config: config, refillCh: make(chan struct{}, 1), drained: make(chan struct{})}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	return p
 }
 
+const (
+	// maxAgeJitter is the most by which a connection falls short of AgeLimit, so that connections
+	// that were opened together aren't closed together.
+	maxAgeJitter = 0.2
+	// minUsableTime is how long a new connection is exempt from AgeLimit. A slow dial outlasts its
+	// caller, who must be able to come back for the connection.
+	minUsableTime = 100 * time.Millisecond
+)
+
+// expired reports whether a connection is too old to be acquired.
+func (p *Pool[T]) expired(c *Conn[T], now int64) bool {
+	limit := p.config.AgeLimit.Load()
+	overLimit := limit != 0 && float64(now-c.openedAt) >= float64(limit)*c.ageShare && now-c.addedAt >= int64(minUsableTime)
+	return overLimit || now >= c.expires
+}
+
 // Release returns a reusable connection. now may be the time of its last response.
 func (p *Pool[T]) Release(c *Conn[T], now int64) {
-	retire := now >= c.expires || c.poolerSession && p.claimRotation(now) && p.mayGiveUpSession(c, now)
+	retire := p.expired(c, now) || c.poolerSession && p.claimRotation(now) && p.mayGiveUpSession(c, now)
 	if retire {
 		p.Destroy(c)
 		return
@@ -119,7 +150,7 @@ func (p *Pool[T]) Release(c *Conn[T], now int64) {
 
 // releaseLocked is Release without the fast path and without rotation.
 func (p *Pool[T]) releaseLocked(c *Conn[T], now int64) {
-	if now >= c.expires {
+	if p.expired(c, now) {
 		p.destroyLocked(c)
 		return
 	}
@@ -135,7 +166,7 @@ func (p *Pool[T]) Destroy(c *Conn[T]) {
 }
 
 func (p *Pool[T]) destroyLocked(c *Conn[T]) {
-	if p.config.Now() >= c.expires {
+	if p.expired(c, p.config.Now()) {
 		p.counts.LifetimeDestroyed++
 	}
 	i := slices.Index(p.conns, c)
