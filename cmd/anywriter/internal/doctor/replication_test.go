@@ -17,6 +17,7 @@ import (
 )
 
 func TestStandbyThatStopsOrLags(t *testing.T) {
+	t.Parallel()
 	longtest.Skip(t)
 	primary := pgtest.Start(t, pgtest.Options{})
 	standby := primary.Standby(t)
@@ -33,6 +34,7 @@ func TestStandbyThatStopsOrLags(t *testing.T) {
 }
 
 func TestSubscriptionThatHasStopped(t *testing.T) {
+	t.Parallel()
 	longtest.Skip(t)
 	logical := pgtest.Options{Settings: map[string]string{"wal_level": "logical"}}
 	provider, subscriber := pgtest.Start(t, logical), pgtest.Start(t, logical)
@@ -44,6 +46,7 @@ func TestSubscriptionThatHasStopped(t *testing.T) {
 }
 
 func TestPausedStandbyIsNamed(t *testing.T) {
+	t.Parallel()
 	longtest.Skip(t)
 	primary := pgtest.Start(t, pgtest.Options{})
 	current, paused := primary.Standby(t), primary.Standby(t)
@@ -72,6 +75,7 @@ func TestPausedStandbyIsNamed(t *testing.T) {
 }
 
 func TestFailingTableCopyIsNamed(t *testing.T) {
+	t.Parallel()
 	longtest.Skip(t)
 	logical := pgtest.Options{Settings: map[string]string{"wal_level": "logical", "wal_retrieve_retry_interval": "200ms"}}
 	provider, subscriber := pgtest.Start(t, logical), pgtest.Start(t, logical)
@@ -92,6 +96,7 @@ func TestFailingTableCopyIsNamed(t *testing.T) {
 
 // The test imitates Spock's catalog, which has the same table as pglogical's.
 func TestUnfinishedCopyOfExtensionIsNamed(t *testing.T) {
+	t.Parallel()
 	longtest.Skip(t)
 	s := pgtest.Start(t, pgtest.Options{})
 	execOn(t, s, "update pg_extension set extname = 'spock'; create schema spock; create table spock.local_sync_status as select 'd' as sync_status")

@@ -75,24 +75,49 @@ func settled(nodes []cluster.NodeStats) bool {
 // once a second.
 const NotableLag = 2 * time.Second
 
+// lagRounds is how many rounds it takes until every node has answered a probe that began after the
+// first round.
+const lagRounds = 3
+
 // MeasureLag waits until the probes can show a lag of NotableLag, for limit at most. A new
 // client sees lag grow from zero, so the wait is short only if no node is behind.
+//
+// Lag grows only with probes. So the wait is counted in rounds, which a stalled process or a slow
+// server delays as it delays the probes.
 func (o *Observer) MeasureLag(ctx context.Context, limit time.Duration) {
 	if len(o.cluster.Stats().Nodes) < 2 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, min(limit, NotableLag+time.Second))
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	for wait := min(3*o.settings.ProbeInterval, time.Second); ; wait = settlePoll {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(wait):
+	isGrowing := func(n cluster.NodeStats) bool { return n.Lag > 0 && n.Lag < NotableLag }
+	notableAt := time.Now().Add(NotableLag)
+	for rounds, lateRounds := 1, 0; lateRounds < lagRounds && ctx.Err() == nil; rounds++ {
+		if time.Now().After(notableAt) {
+			lateRounds++
 		}
-		if !slices.ContainsFunc(o.cluster.Stats().Nodes, func(n cluster.NodeStats) bool { return n.Lag > 0 && n.Lag < NotableLag }) {
+		o.awaitRound(ctx)
+		if rounds >= lagRounds && !slices.ContainsFunc(o.cluster.Stats().Nodes, isGrowing) {
 			return
 		}
 	}
+}
+
+// awaitRound takes as long as a round of probes: a pause, and a query to each node whose lag is known.
+func (o *Observer) awaitRound(ctx context.Context) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(min(o.settings.ProbeInterval, time.Second/lagRounds)):
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second) // a full server gives no connection
+	defer cancel()
+	var all sync.WaitGroup
+	for _, n := range Of(o.cluster.Stats(), time.Now()).Nodes {
+		if n.Stats.LagKnown && n.Askable() {
+			all.Go(func() { _, _ = o.Ask(ctx, n.Addr, "select 1") }) // ends with ctx at the latest
+		}
+	}
+	all.Wait()
 }
 
 // Report returns the state now. Servers have limit to tell their own figures.
