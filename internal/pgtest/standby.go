@@ -13,7 +13,7 @@ import (
 )
 
 // Standby starts a hot standby of a running server, with the options of that
-// server, and has t.Cleanup end it. It follows the server's WAL until Promote,
+// server, and has t.Cleanup end it. It streams the server's WAL from now until Promote,
 // and waits for it when the server is gone. Ended and restarted, it is a standby
 // again, unless it was promoted.
 func (s *Server) Standby(t testing.TB) *Server {
@@ -27,7 +27,20 @@ func (s *Server) Standby(t testing.TB) *Server {
 // OpenStandby is Standby for callers without a test; they must call Close on the
 // new server. The context bounds the start only.
 func (s *Server) OpenStandby(ctx context.Context) (*Server, error) {
-	return open(ctx, s.tmpl, s.opts, s.copyAsStandby)
+	standby, err := open(ctx, s.tmpl, s.opts, s.copyAsStandby)
+	if err != nil {
+		return nil, err
+	}
+	// A standby accepts sessions before it has connected to its primary.
+	timeout := poll(func() bool {
+		var status string
+		status, err = standby.queryValue(ctx, "select status from pg_catalog.pg_stat_wal_receiver")
+		return err != nil || status == "streaming"
+	}, "streaming replication")
+	if err != nil || timeout != nil {
+		return nil, errors.Join(err, timeout, standby.Close())
+	}
+	return standby, nil
 }
 
 // copyAsStandby makes dir the data folder of a standby that follows s, by
