@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+
+	"github.com/anywriter/anywriter/internal/longtest"
 )
 
 func TestReads(t *testing.T) {
@@ -399,19 +401,13 @@ func TestLinear(t *testing.T) {
 		measure := func(sql string) time.Duration {
 			best := time.Hour
 			for range 3 {
-				begun := time.Now()
+				begun := longtest.CPUTime()
 				Classify(sql)
-				best = min(best, time.Since(begun))
+				best = min(best, longtest.CPUTime()-begun)
 			}
 			return best
 		}
-		var a, b time.Duration
-		for range 5 { // a busy machine may slow down one measurement, and not the other
-			if a, b = measure(short), measure(long); b < 40*a+20*time.Millisecond {
-				break
-			}
-		}
-		assert.Less(t, b, 40*a+20*time.Millisecond, name)
+		assert.Less(t, measure(long), 40*measure(short)+20*time.Millisecond, name)
 	}
 }
 

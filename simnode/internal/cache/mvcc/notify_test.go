@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/simnode/internal/cache/notify"
 )
 
@@ -16,7 +17,7 @@ func TestManyNotifications(t *testing.T) {
 	tx := f.begin(ReadCommitted)
 	defer tx.Finish()
 	const many = 100000
-	began := time.Now()
+	began := longtest.CPUTime()
 	tx.Notify(notify.Notification{Channel: "first"})
 	mark := tx.Savepoint()
 	for range 2 {
@@ -29,5 +30,5 @@ func TestManyNotifications(t *testing.T) {
 	tx.Notify(notify.Notification{Channel: "first"})
 	tx.Notify(notify.Notification{Channel: "c", Payload: "1"})
 	require.Len(t, tx.notices, 2)
-	require.Less(t, time.Since(began), 5*time.Second)
+	require.Less(t, longtest.CPUTime()-began, 5*time.Second)
 }
