@@ -2,6 +2,8 @@ package longtest
 
 import (
 	"flag"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -23,11 +25,18 @@ func Count(all, usually int) int {
 // Skip skips a test unless -long is given or -run names the test.
 func Skip(t testing.TB) {
 	t.Helper()
-	name, _, _ := strings.Cut(t.Name(), "/")
-	if !On() && !strings.Contains(flag.Lookup("test.run").Value.String(), name) {
+	if !On() && !names(flag.Lookup("test.run").Value.String(), t.Name()) {
 		t.Skip("takes long: run it with -long")
 	}
 }
+
+// names reports whether a pattern of -run has the whole name of a test's top-level test.
+func names(pattern, test string) bool {
+	top, _, _ := strings.Cut(test, "/")
+	return slices.Contains(identifier.FindAllString(pattern, -1), top)
+}
+
+var identifier = regexp.MustCompile(`\w+`)
 
 // SkipUnlessRace is Skip for a test of concurrency, which also runs under the race detector.
 func SkipUnlessRace(t testing.TB) {
