@@ -113,3 +113,12 @@ require (
 )
 
 replace github.com/anywriter/anywriter => ../..
+
+// These are the root module's versions. With others, the go command would compile and lint the
+// driver and the simulator a second time for this module.
+replace (
+	go.yaml.in/yaml/v3 v3.0.6 => go.yaml.in/yaml/v3 v3.0.5
+	golang.org/x/sync v0.25.0 => golang.org/x/sync v0.22.0
+	golang.org/x/text v0.44.0 => golang.org/x/text v0.41.0
+	google.golang.org/protobuf v1.36.12 => google.golang.org/protobuf v1.36.11
+)
