@@ -9,16 +9,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
-	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
 func TestTextOfRefusedLogins(t *testing.T) {
-	config, err := pgconn.ParseConfig("postgres://someone@127.0.0.1:1,127.0.0.1:2/somewhere?sslmode=disable")
+	server := pgtest.Referee(t)
+	config, err := pgconn.ParseConfig("postgres://postgres@" + server.Addr() + "," + server.Addr() + "/postgres?sslmode=disable")
 	require.NoError(t, err)
-	server := new(drivertest.Canned)
-	defer server.Running.Wait()
-	config.DialFunc = server.Dial
 	refusals := []error{pgerr.ErrPostponed, errors.New("a stranger")}
 	config.ValidateConnect = func(context.Context, *pgconn.PgConn) (err error) {
 		err, refusals = refusals[0], refusals[1:]
@@ -27,7 +24,7 @@ func TestTextOfRefusedLogins(t *testing.T) {
 	_, err = pgconn.ConnectConfig(t.Context(), config)
 	require.Equal(t, "a stranger", pgerr.Text(err))
 
-	config, err = pgconn.ParseConfig(pgtest.Referee(t).DSN() + "&min_protocol_version=3.2")
+	config, err = pgconn.ParseConfig(server.DSN() + "&min_protocol_version=3.2")
 	require.NoError(t, err)
 	_, err = pgconn.ConnectConfig(t.Context(), config)
 	require.Equal(t, "server protocol version too low", pgerr.Text(err))
