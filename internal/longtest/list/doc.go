@@ -2,7 +2,9 @@
 // tests is kept by hand. Run it in the root of the module:
 //
 //	go run ./internal/longtest/list long         tests whose work depends on -long
-//	go run ./internal/longtest/list goroutines   tests that start a goroutine themselves
+//	go run ./internal/longtest/list skipped      those of them that call longtest.Skip
+//	go run ./internal/longtest/list goroutines   tests that start a goroutine themselves,
+//	                                             or call longtest.SkipUnlessRace
 //
 // Each line has a package's directory and a pattern for go test -run.
 //

@@ -13,9 +13,11 @@ import (
 
 func main() {
 	log.SetFlags(0)
-	selectors := map[string]func([]*tidy.File) map[string][]string{"long": longTests, "goroutines": goroutineTests}
+	selectors := map[string]func([]*tidy.File) map[string][]string{
+		"long": longTests, "skipped": skippedTests, "goroutines": goroutineTests,
+	}
 	if len(os.Args) != 2 || selectors[os.Args[1]] == nil {
-		log.Fatal("usage: list long|goroutines")
+		log.Fatal("usage: list long|skipped|goroutines")
 	}
 	files, err := tidy.Load(os.DirFS("."))
 	if err != nil {

@@ -20,6 +20,9 @@ type symbol struct {
 var (
 	// longFlag is the variable behind -long, which the functions of longtest read.
 	longFlag = symbol{dir: "internal/longtest", name: "long"}
+	// skip and skipUnlessRace are the functions of longtest that skip a test.
+	skip           = symbol{dir: longFlag.dir, name: "Skip"}
+	skipUnlessRace = symbol{dir: longFlag.dir, name: "SkipUnlessRace"}
 	// goStatement stands for every go statement and WaitGroup.Go call in a test file.
 	goStatement = symbol{name: "go"}
 
@@ -31,14 +34,19 @@ func longTests(files []*tidy.File) map[string][]string {
 	return newGraph(files).testsReaching(longFlag)
 }
 
-// goroutineTests returns, by directory, the tests that start a goroutine in a test file.
-// The goroutines of fixtures and of the code under test don't count. It omits the tests
-// that only call longtest.Skip, because a pattern that names them would run them.
+// skippedTests returns, by directory, the tests that call longtest.Skip for themselves or a subtest.
+func skippedTests(files []*tidy.File) map[string][]string {
+	return newGraph(files).testsReaching(skip)
+}
+
+// goroutineTests returns, by directory, the tests that start a goroutine in a test file or call
+// longtest.SkipUnlessRace. The goroutines of fixtures and of the code under test don't count. It
+// omits the tests that only call longtest.Skip.
 func goroutineTests(files []*tidy.File) map[string][]string {
 	g := newGraph(files)
-	found := g.testsReaching(goStatement)
-	long := g.testsReaching(symbol{dir: longFlag.dir, name: "Skip"})
-	raced := g.testsReaching(symbol{dir: longFlag.dir, name: "SkipUnlessRace"})
+	found := g.testsReaching(goStatement, skipUnlessRace)
+	long := g.testsReaching(skip)
+	raced := g.testsReaching(skipUnlessRace)
 	for dir := range found {
 		found[dir] = slices.DeleteFunc(found[dir], func(name string) bool {
 			return slices.Contains(long[dir], name) && !slices.Contains(raced[dir], name)
@@ -96,11 +104,11 @@ func testCode(files []*tidy.File) []*tidy.File {
 	return slices.DeleteFunc(slices.Clone(files), func(f *tidy.File) bool { return !f.Test && !fixtures[f.Package] })
 }
 
-// testsReaching returns the sorted names of the tests that refer to target, directly or
+// testsReaching returns the sorted names of the tests that refer to a target, directly or
 // through other declarations. If TestMain does, all tests of its package do.
-func (g *graph) testsReaching(target symbol) map[string][]string {
-	reaches := map[symbol]bool{target: true}
-	for queue := []symbol{target}; len(queue) > 0; queue = queue[1:] {
+func (g *graph) testsReaching(targets ...symbol) map[string][]string {
+	reaches := map[symbol]bool{}
+	for queue := targets; len(queue) > 0; queue = queue[1:] {
 		for _, referrer := range g.referrers[queue[0]] {
 			if !reaches[referrer] {
 				reaches[referrer] = true

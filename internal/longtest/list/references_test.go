@@ -55,6 +55,7 @@ func TestLongTests(t *testing.T) {
 		"p": {"FuzzHelper", "TestDirect", "TestFixture", "TestMethod", "TestSubtest"},
 		"q": {"TestAfterMain"},
 	}, longTests(files))
+	require.Equal(t, map[string][]string{"p": {"TestDirect", "TestSubtest"}}, skippedTests(files))
 }
 
 func TestGoroutineTests(t *testing.T) {
@@ -63,7 +64,7 @@ func TestGoroutineTests(t *testing.T) {
 		"p/fixture.go": "package p\nimport \"testing\"\nfunc Background(t *testing.T) { go serve() }",
 		"p/p_test.go": "package p\n" + importLongtest + `
 			func TestLong(t *testing.T) { longtest.Skip(t); go Start() }
-			func TestRaced(t *testing.T) { longtest.SkipUnlessRace(t); go Start() }
+			func TestRaced(t *testing.T) { longtest.SkipUnlessRace(t); Start() }
 			func TestStatement(t *testing.T) { go Start() }
 			func TestWaitGroup(t *testing.T) { wg.Go(Start) }
 			func TestFixture(t *testing.T) { Background(t) }

@@ -2,6 +2,7 @@ package sql_test
 
 import (
 	"runtime"
+	"runtime/debug"
 	"runtime/metrics"
 	"strings"
 	"sync"
@@ -158,6 +159,7 @@ func heapGrowth(work func()) (peak int64) {
 		metrics.Read(sample)
 		return int64(sample[0].Value.Uint64())
 	}
+	defer debug.SetGCPercent(debug.SetGCPercent(100)) // the peak includes garbage
 	runtime.GC()
 	before, done := heap(), make(chan struct{})
 	var wg sync.WaitGroup
