@@ -3,8 +3,10 @@ package collection_test
 import (
 	"cmp"
 	"context"
+	"flag"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -22,6 +24,11 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/jackc/pgx/v5/pgxpool.(*Pool).Close"),
 		goleak.IgnoreAnyFunction("github.com/anywriter/anywriter/simnode/simtest.waitForPools.func1"))
 }
+
+var fullSearches = flag.Bool("searches", false, "search for each bug instead of replaying its token, and search correct programs to the end")
+
+// sampleRuns is the budget for a correct program without -searches.
+const sampleRuns = 12
 
 var shop = simtest.Files(os.DirFS("testdata"), "shop.sql")
 
@@ -55,11 +62,11 @@ func (b bug) check(t *testing.T) {
 	t.Run("found", func(t *testing.T) {
 		with := b.with
 		with.Timeout = b.timeout
-		found := finds(t, with, b.kind, b.form(false)...)
+		found := shows(t, with, b.kind, b.form(false)...)
 		require.Equal(t, [2]int{b.faults, b.switches}, [2]int{found.Faults, found.Switches}, "faults and switches")
 	})
 	t.Run("fixed", func(t *testing.T) {
-		longtest.Skip(t) // a search that finds nothing has to run to its end
+		longtest.Skip(t)
 		findsNothing(t, b.with, b.form(true)...)
 	})
 	if b.needsOption {
@@ -82,6 +89,37 @@ func within(runs int) simtest.Explorer {
 	return simtest.Explorer{Schema: shop, Budget: explore.Budget{Runs: runs}}
 }
 
+// storedToken returns the test's token in testdata/tokens.txt. It is empty if there is none, and
+// with -searches.
+func storedToken(t *testing.T) string {
+	t.Helper()
+	if *fullSearches {
+		return ""
+	}
+	tokens, err := os.ReadFile("testdata/tokens.txt")
+	require.NoError(t, err)
+	for line := range strings.Lines(string(tokens)) {
+		if token, found := strings.CutPrefix(line, t.Name()+" "); found {
+			return strings.TrimSpace(token)
+		}
+	}
+	return ""
+}
+
+// shows requires an anomaly of the given kind: in the run of the stored token, or else in a search.
+func shows(t *testing.T, e simtest.Explorer, kind report.Kind, fns ...simtest.Func) *report.Finding {
+	t.Helper()
+	if token := storedToken(t); token != "" {
+		return replays(t, e, token, kind, fns...)
+	}
+	found := finds(t, e, kind, fns...)
+	logToken(t, found)
+	return found
+}
+
+// logToken logs the line for testdata/tokens.txt.
+func logToken(t *testing.T, found *report.Finding) { t.Logf("token: %s %s", t.Name(), found.Token) }
+
 // finds requires an anomaly of the given kind, and that its token shows it again.
 func finds(t *testing.T, e simtest.Explorer, kind report.Kind, fns ...simtest.Func) *report.Finding {
 	t.Helper()
@@ -89,18 +127,28 @@ func finds(t *testing.T, e simtest.Explorer, kind report.Kind, fns ...simtest.Fu
 	t.Log(first)
 	require.NotNil(t, first.Finding, "a miss")
 	require.Equal(t, kind, first.Finding.Kind)
-
-	e.Replay = first.Finding.Token
-	again := e.Report(t, fns...)
-	require.NotNil(t, again.Finding, "the replay:\n%s", again)
-	require.Equal(t, kind, again.Finding.Kind, "the replay:\n%s", again)
-	require.Equal(t, report.Replayed, again.End)
+	replays(t, e, first.Finding.Token, kind, fns...)
 	return first.Finding
 }
 
+// replays requires that the run of a token shows an anomaly of the given kind.
+func replays(t *testing.T, e simtest.Explorer, token string, kind report.Kind, fns ...simtest.Func) *report.Finding {
+	t.Helper()
+	e.Replay = token
+	r := e.Report(t, fns...)
+	require.NotNil(t, r.Finding, "the replay of %s:\n%s", token, r)
+	require.Equal(t, kind, r.Finding.Kind, "the replay of %s:\n%s", token, r)
+	require.Equal(t, report.Replayed, r.End)
+	return r.Finding
+}
+
 // findsNothing requires a search without a finding, which is complete unless e has a budget.
+// Without -searches it makes only the first runs.
 func findsNothing(t *testing.T, e simtest.Explorer, fns ...simtest.Func) {
 	t.Helper()
+	if !*fullSearches {
+		e.Budget = explore.Budget{Runs: sampleRuns}
+	}
 	r := e.Report(t, fns...)
 	t.Log(r)
 	require.Nil(t, r.Finding, "a false alarm")

@@ -4,4 +4,10 @@
 // Each program with a bug must give its anomaly, its replay token must show the anomaly
 // again, and its fixed form must give nothing. The correct programs tempt an alarm and
 // must give nothing either. Open collection_test.go first.
+//
+// Searches take minutes, so by default a bug only replays its token in testdata/tokens.txt, and a
+// correct program gets the first runs of its search. With -searches all searches run to their end.
+// A bug without a stored token is always searched for. This prints the lines of that file:
+//
+//	go test -long -searches -v | sed -n 's/.*: token: //p' | sort
 package collection

@@ -276,11 +276,15 @@ func exploreWorker(t *testing.T, cfg explore.Config) *report.Report {
 func (b workerBug) requireFound(t *testing.T, cfg explore.Config) {
 	r := exploreWorker(t, cfg)
 	require.NotNil(t, r.Finding, "a miss")
+	logToken(t, r.Finding)
 	require.Equal(t, b.kind, r.Finding.Kind)
 	require.Contains(t, strings.Join(strings.Fields(r.String()), " "), b.mentions)
 }
 
 func (b workerBug) requireNothing(t *testing.T, cfg explore.Config) {
+	if !*fullSearches {
+		b.runs = sampleRuns
+	}
 	if b.runs > 0 {
 		cfg.Budget.Runs = b.runs
 	}
@@ -462,7 +466,9 @@ func TestWorkers(t *testing.T) {
 			if t.Parallel(); b.waits {
 				skipUnlessProofs(t)
 			}
-			b.requireFound(t, b.config(b.wrong))
+			cfg := b.config(b.wrong)
+			cfg.Replay = storedToken(t)
+			b.requireFound(t, cfg)
 		})
 		t.Run(b.name+"/correct", func(t *testing.T) {
 			if t.Parallel(); b.waits {
