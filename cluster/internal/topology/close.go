@@ -43,11 +43,12 @@ func (t *Topology) Shutdown(ctx context.Context) error {
 }
 
 // drain waits until started work has ended, or the time of Shutdown is up. The nodes are still
-// probed, so work on a frozen node ends as usual.
+// probed, so that work on a silent node ends too.
 func (t *Topology) drain() {
 	s := &t.shutdown
 	s.stopAccepting()
 	t.publish() // operations that wait for a node look again
+	t.cutReplaced()
 	for t.Busy() && !s.aborted {
 		select {
 		case <-s.workEnded:

@@ -195,9 +195,11 @@ func TestClosedPortOfALostNode(t *testing.T) {
 	for name, c := range map[string]struct {
 		fault  func(*doorway)
 		within time.Duration
+		// cut is set if the fault shows that the connections are broken. Silence doesn't.
+		cut bool
 	}{
-		"frozen":                       {func(d *doorway) { d.sim.Node(1).Freeze() }, 750 * time.Millisecond},
-		"another host has the address": {(*doorway).forget, 300 * time.Millisecond},
+		"frozen":                       {func(d *doorway) { time.AfterFunc(time.Second, d.sim.Node(1).Freeze()) }, 750 * time.Millisecond, false},
+		"another host has the address": {(*doorway).forget, 300 * time.Millisecond, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			virtualtime.Test(t, func(t *testing.T) {
@@ -212,11 +214,19 @@ func TestClosedPortOfALostNode(t *testing.T) {
 					c.fault(door)
 					_, _ = db.ExecContext(t.Context(), "select 1") // dials
 				})
-				began := time.Now()
-				_, err = conn.Exec(t.Context(), slowInsert)
-				require.ErrorContains(t, err, "the node was declared down")
-				require.Less(t, time.Since(began), c.within)
-				require.Equal(t, health.Down, drivertest.ClusterOf(t, db).Stats().Nodes[0].State)
+				inserted := make(chan error, 1)
+				go func() { // ends with the statement
+					_, err := conn.Exec(t.Context(), slowInsert)
+					inserted <- err
+				}()
+				time.Sleep(c.within)
+				assert.Equal(t, health.Down, drivertest.ClusterOf(t, db).Stats().Nodes[0].State)
+				if c.cut {
+					assert.Len(t, inserted, 1)
+					require.ErrorContains(t, <-inserted, "the node was declared down")
+				} else {
+					require.NoError(t, <-inserted)
+				}
 				time.Sleep(2 * time.Second)
 			})
 		})

@@ -25,6 +25,8 @@ type Lease struct {
 	reportToBreaker func(health.BreakerResult)
 	// slotAt is when a slot of the node was taken for the lease, or 0 if it holds none.
 	slotAt int64
+	// movable is set while the lease's only work is a read that hasn't had a response.
+	movable bool
 }
 
 // lease gets a connection of the node's pool for l.
@@ -83,7 +85,18 @@ func (l *Lease) Done(r *Result) {
 }
 
 // Answered tells the breaker that the node has begun to answer, if Done may come much later.
-func (l *Lease) Answered() { l.recordBreakerResult(health.BreakerSuccess) }
+func (l *Lease) Answered() {
+	l.setMovable(false)
+	l.recordBreakerResult(health.BreakerSuccess)
+}
+
+// setMovable says whether the lease's work could run on another node if its connection were cut.
+func (l *Lease) setMovable(movable bool) {
+	if movable != l.movable && l.Conn.socket != nil {
+		l.movable = movable
+		l.Conn.socket.SetMovable(movable)
+	}
+}
 
 func (l *Lease) recordBreakerResult(result health.BreakerResult) {
 	if l.reportToBreaker != nil {
@@ -159,6 +172,7 @@ func (l *Lease) Release(dirty bool) {
 	t := l.Node.topology
 	l.Node.load.End()
 	t.shutdown.notifyWorkEnded()
+	l.setMovable(false)
 	l.recordBreakerResult(health.BreakerIgnore)
 	if dirty && t.settings.SessionReset != dsn.ResetOff && l.Conn.Reusable() {
 		if l.Conn.Attachment.Resettable() && t.resetInBackground(*l) {

@@ -112,8 +112,7 @@ func (n *Node) monitored() health.Node {
 		Name: n.addr, Probe: n.prober.probe, Cut: n.cut, Allow: n.pool.warmUp, Forget: n.load.Reset,
 		OnProbe: n.recordRoundTrip, OnLate: n.recordRoundTrip, Held: n.prober.hookWait.LastWait,
 		Outside: func() bool { return !n.state().Counts() || n.state().Mismatch.Found() },
-		Intact:  func() bool { return n.pool.sockets.Len() > 0 && !n.prober.peerReset.Load() },
-		Pulse:   n.pulse, Breaker: n.breaker,
+		Intact:  n.intact, Pulse: n.pulse, Breaker: n.breaker,
 	}
 }
 
@@ -125,9 +124,12 @@ func (n *Node) recordRoundTrip(roundTrip time.Duration) {
 	}
 }
 
-// cut closes all sockets of a failed node, so that no operation waits for it any longer.
+// intact reports whether the pool has connections, and nothing shows that they are broken.
+func (n *Node) intact() bool { return n.pool.sockets.Len() > 0 && !n.prober.peerReset.Load() }
+
+// cut closes the sockets of a failed node, except for sessions that may still complete their work.
 func (n *Node) cut(health.Reason) {
-	n.apply(nodestate.Cut{DuringLogin: n.prober.loginSince.Load() != 0})
+	n.apply(nodestate.Cut{Intact: n.intact(), DuringLogin: n.prober.loginSince.Load() != 0})
 	n.prober.sockets.AbortAll()
 }
 

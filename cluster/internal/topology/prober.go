@@ -94,6 +94,7 @@ func (p *prober) probe(monitorCtx context.Context) error {
 		result.TimedOut = monitorCtx.Err() != nil || health.KindOf(result.Err) == health.EventProbeTimeout
 		if result.Err != errProbeSkipped {
 			n.apply(result)
+			n.topology.cutReplaced()
 		}
 	}()
 	if p.conn != nil {

@@ -65,6 +65,12 @@ func (n *Node) perform(e nodestate.Effects) {
 	} else if e.Abort != "" {
 		n.abortConns(e.Abort, e.SilentSince)
 	}
+	if e.AbortLogins {
+		n.pool.sockets.AbortConnecting()
+	}
+	if e.FindReplacement {
+		n.findReplacement()
+	}
 	if e.ProbeNow {
 		n.topology.monitor.Observe(n.index, health.EventAnswered, time.Now())
 	}

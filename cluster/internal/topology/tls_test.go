@@ -72,20 +72,20 @@ func TestTLSFailures(t *testing.T) {
 	drivertest.Terminate(t, control, victim)
 	require.Equal(t, driver.CommitSent, driver.OutcomeOf(<-failed))
 
-	// A frozen node is cut: whoever waits on it is free.
+	// The only node freezes. Its session is spared, and the prober connects again after the thaw.
 	victim = drivertest.BackendPID(t, db)
-	go func() { // ends with the cut
+	go func() { // ends with its session
 		_, err := db.Exec("insert into secret select 1 from pg_sleep(30)") // which isn't tried again
 		failed <- err
 	}()
 	waitActive(t, control, victim)
-	require.NoError(t, control.Close())
 	require.NoError(t, s.Freeze())
 	drivertest.WaitState(t, db, 0, health.Down)
-	require.Error(t, <-failed)
-	require.Positive(t, drivertest.ClusterOf(t, db).Stats().Nodes[0].Cuts)
 	require.NoError(t, s.Thaw())
 	drivertest.WaitState(t, db, 0, health.Recovering, health.Up)
+	require.Empty(t, failed)
+	drivertest.Terminate(t, control, victim)
+	require.Error(t, <-failed)
 	require.NoError(t, db.QueryRow("select count(*) from secret").Scan(&n))
 	require.Equal(t, 5, n)
 	drivertest.CheckIdle(t, db)

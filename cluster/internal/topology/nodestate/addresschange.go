@@ -144,7 +144,7 @@ func (s *State) leaveFrozenServer() (effects Effects) {
 	a, server := &s.address, s.Identity.Server
 	moved := server != a.lostProbeServer && server != "" && a.lostProbeServer != ""
 	if !a.lostProbeAt.IsZero() && moved && !s.Pooler {
-		effects = Effects{Abort: "its server is silent, and the address leads to another one", SilentSince: a.lostProbeAt}
+		effects = Effects{Abort: reasonMoved, SilentSince: a.lostProbeAt}
 	}
 	a.lostProbeAt = time.Time{}
 	return effects

@@ -30,6 +30,7 @@ type State struct {
 	Generation int32
 
 	address addressHistory
+	silence silence
 	// writeRefusedAt is when the node refused a write, until a later probe reports its role.
 	writeRefusedAt time.Time
 	// demotedAt is when the node last stopped being a writer.
@@ -82,7 +83,7 @@ type Facts struct {
 	FenceRefusal *Refusal
 	// Diverted is set if new connections lead to another cluster than the open ones.
 	Diverted Mismatch
-	// Cut is set from the closing of all connections of a failed node until it recovers.
+	// Cut is set from the monitor's giving a node up until the node recovers.
 	Cut bool
 	// Overruled is set while the prober finds the node unavailable, but a trial has succeeded
 	// and no connection has failed since.

@@ -44,6 +44,11 @@ type Effects struct {
 	SilentSince time.Time
 	// SpareLogins limits Abort to the connections whose server has been verified.
 	SpareLogins bool
+	// AbortLogins ends the pool's dials and logins.
+	AbortLogins bool
+	// FindReplacement closes the idle connections, and looks for a node that can take the work of
+	// the others; see State.Replaces.
+	FindReplacement bool
 	// Reject, if not nil, is why the connection of a ServerSeen must not be used.
 	Reject error
 	// Move makes the server of a ServerSeen the node's server: the caller identifies and probes it.
@@ -93,24 +98,13 @@ func (e HealthReported) apply(s *State, _ time.Time) Effects {
 	return Effects{}
 }
 
-// Cut says that the monitor has given the node up, and closes its connections.
-type Cut struct {
-	// DuringLogin is set if the prober was logging in. Logins may only be slow then.
-	DuringLogin bool
-}
-
-func (e Cut) apply(s *State, _ time.Time) Effects {
-	s.Cut, s.Overruled = true, false
-	return Effects{Abort: "the node was declared down", SpareLogins: e.DuringLogin && !s.Unresponsive}
-}
-
 // Woke says that probing resumes after a pause. The node keeps its claim: an old primary stays one.
 type Woke struct{}
 
 func (Woke) apply(s *State, _ time.Time) Effects {
 	s.Identified, s.RoleKnown, s.Overruled, s.Unresponsive = false, false, false, false
 	s.LastError, s.LoginRefusal, s.FenceRefusal = nil, nil, nil
-	s.address.lostProbeAt = time.Time{}
+	s.address.lostProbeAt, s.silence = time.Time{}, silence{}
 	return Effects{}
 }
 
@@ -163,11 +157,13 @@ func (e Identified) apply(s *State, now time.Time) (effects Effects) {
 	}
 	if id.Server != was.Server {
 		s.original, s.sessionsWrite, s.standby = false, false, false
+		effects = s.cutSpared(reasonMoved)
 	}
 	if id.Foreign(cluster) && !e.Mixed {
 		s.Diverted = Mismatch{}
-		warning := fmt.Sprintf("node %s now belongs to cluster %s, not to %s; its connections are replaced", s.Addr, id.Cluster, cluster.Cluster)
-		return Effects{ResetPool: true, Warning: warning}
+		effects.ResetPool = true
+		effects.Warning = fmt.Sprintf("node %s now belongs to cluster %s, not to %s; its connections are replaced", s.Addr, id.Cluster, cluster.Cluster)
+		return effects
 	}
 	// The open connections lead to a physical copy, which may have another role.
 	effects.ResetPool = e.NewConn && was.Server != "" && id.Server != was.Server && s.Profile.HasStandbys() && !s.OneOfMany
@@ -189,7 +185,7 @@ func (e Probed) apply(s *State, now time.Time) Effects {
 		return Effects{} // the node has moved to another server meanwhile
 	}
 	claim := e.Claim
-	s.standby, s.Reachable = claim.Reason == role.ReasonRecovery, true
+	s.standby, s.Reachable, s.silence.sparedSince = claim.Reason == role.ReasonRecovery, true, time.Time{}
 	if s.Mismatch.Found() {
 		return Effects{}
 	}
@@ -240,7 +236,11 @@ type ProbeEnded struct {
 	TimedOut, OnOpenConn bool
 }
 
-func (e ProbeEnded) apply(s *State, _ time.Time) Effects {
+func (e ProbeEnded) apply(s *State, now time.Time) Effects {
+	if e.TimedOut || now.Sub(e.SentAt) > stallThreshold {
+		s.silence.endedAt = now
+	}
+	hadResponded := s.Overruled || !s.answeredProbeAt.IsZero()
 	if e.Err == nil {
 		s.answeredProbeAt, s.Unresponsive = e.SentAt, false
 		return s.leaveFrozenServer()
@@ -254,9 +254,8 @@ func (e ProbeEnded) apply(s *State, _ time.Time) Effects {
 	if s.address.lostProbeAt.IsZero() {
 		s.address.lostProbeAt, s.address.lostProbeServer = e.SentAt, s.Identity.Server
 	}
-	if s.Cut && s.Overruled { // the monitor cuts a node only once
-		s.Overruled = false
-		return Effects{Abort: "the node was declared down", SilentSince: e.SentAt}
+	if s.Cut && hadResponded { // the monitor cuts a node only once
+		return s.spare(now)
 	}
 	return Effects{}
 }

@@ -53,10 +53,10 @@ func TestStep(t *testing.T) {
 		{"recovery ends a trial's effect", []Event{down, TrialPassed{}, up}, overruled, false, publish},
 		{"a cut undoes a trial", []Event{down, TrialPassed{}, Cut{}}, overruled, false, Effects{Publish: true, Abort: "the node was declared down"}},
 		{
-			"a node that freezes after a trial is cut again",
+			"a node that freezes after a trial is given up again",
 			[]Event{down, Cut{}, TrialPassed{}, timedOut},
 			overruled, false,
-			Effects{Publish: true, Abort: "the node was declared down", SilentSince: epoch},
+			Effects{Publish: true, FindReplacement: true},
 		},
 		{
 			"a cut during a login spares logins",

@@ -40,6 +40,7 @@ type Conn struct {
 	writeFailed atomic.Bool
 	established atomic.Bool // The login has succeeded.
 	pinging     atomic.Bool // See BeginPing.
+	movable     atomic.Bool // See SetMovable.
 	resetByPeer atomic.Bool
 	aborted     atomic.Bool
 	abortReason atomic.Pointer[string] // It may be nil after an abort. The first reason is kept.
@@ -53,6 +54,10 @@ type Conn struct {
 	closeWait   context.Context // It is nil until closing begins, and ends when Close may return.
 	stopWaiting context.CancelFunc
 }
+
+// SetMovable says whether the connection's work may be repeated on another node. Set.AbortMovable
+// aborts such connections.
+func (c *Conn) SetMovable(movable bool) { c.movable.Store(movable) }
 
 // Read reads from the node, and records the time as a sign of life.
 func (c *Conn) Read(b []byte) (int, error) {

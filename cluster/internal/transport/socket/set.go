@@ -118,24 +118,28 @@ func (s *Set) AbortAllWithReason(reason string) int { return s.AbortSilentSince(
 
 // AbortSilentSince is AbortAllWithReason for the connections whose LastRead isn't after since.
 func (s *Set) AbortSilentSince(since time.Duration, reason string) int {
-	return s.abort(func(c *Conn) bool {
-		if c.LastRead() > since {
-			return false
-		}
-		c.abortReason.CompareAndSwap(nil, &reason)
-		return true
-	})
+	return s.abort(withReason(reason, func(c *Conn) bool { return c.LastRead() <= since }))
 }
 
 // AbortEstablished is AbortAllWithReason for the established connections. Dials and logins go on.
 func (s *Set) AbortEstablished(reason string) int {
-	return s.abortConns(func(c *Conn) bool {
-		established := c.established.Load()
-		if established {
+	return s.abortConns(withReason(reason, func(c *Conn) bool { return c.established.Load() }))
+}
+
+// AbortMovable is AbortEstablished for the connections that SetMovable has marked.
+func (s *Set) AbortMovable(reason string) int {
+	return s.abortConns(withReason(reason, func(c *Conn) bool { return c.movable.Load() }))
+}
+
+// withReason returns a function like match that records the reason on the connections that match.
+func withReason(reason string, match func(*Conn) bool) func(*Conn) bool {
+	return func(c *Conn) bool {
+		matches := match(c)
+		if matches {
 			c.abortReason.CompareAndSwap(nil, &reason)
 		}
-		return established
-	})
+		return matches
+	}
 }
 
 // abort cancels the dials, and aborts the connections that match.
