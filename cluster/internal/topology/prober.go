@@ -18,24 +18,6 @@ import (
 	"github.com/anywriter/anywriter/health"
 )
 
-const (
-	// minLoginBackoff is the prober's first pause after a refused login. It doubles each time.
-	minLoginBackoff = 500 * time.Millisecond
-	// maxRefusedBackoff bounds the pause after a denial, which may lock the role out. Operations
-	// don't wait for it: they have trials.
-	maxRefusedBackoff = 30 * time.Second
-	// maxFullBackoff bounds the pause while the node gives no further connection: the server is
-	// full, or the address has moved away from the primary.
-	maxFullBackoff = time.Second
-
-	// While no node takes writes, the address of a node that takes none is dialed again: every
-	// redialInterval if there has been a writer, and otherwise every readersRedialInterval.
-	redialInterval, readersRedialInterval = time.Second, 30 * time.Second
-	// forbiddenConnLifetime is how often the prober of a lagging replica, or of another cluster's
-	// server, reconnects. The address may also lead to a better server, and has no other work.
-	forbiddenConnLifetime = 2 * time.Second
-)
-
 func (d *privateDialer) init(config *pgx.ConnConfig, dial DialFunc, pulse *health.Pulse, timeout time.Duration) {
 	d.limiter = dials.New(dials.Config{MaxConcurrent: maxDials})
 	d.sockets = socket.NewSet(dial, d.limiter, pulse)
@@ -81,10 +63,7 @@ func (p *prober) probe(monitorCtx context.Context) error {
 	ctx, cancel := n.topology.withLoginGrace(monitorCtx, p.sockets)
 	defer cancel()
 	p.withdrawOffer()
-	if p.conn != nil && p.shouldReconnect() {
-		p.disconnect()
-	}
-	result := nodestate.ProbeEnded{Err: reach.ErrGoexit, SentAt: time.Now(), OnOpenConn: p.conn != nil}
+	result := nodestate.ProbeEnded{Err: reach.ErrGoexit, SentAt: time.Now()}
 	defer func() {
 		if result.Err == reach.ErrGoexit { // a function of the application has ended the goroutine
 			p.sockets.AbortAll()
@@ -97,28 +76,79 @@ func (p *prober) probe(monitorCtx context.Context) error {
 			n.topology.cutReplaced()
 		}
 	}()
-	if p.conn != nil {
-		result.Err = p.probeOwnConn(ctx)
-	}
-	// The end of an idle session, or of one of a name's servers, says nothing about the node.
-	if !result.OnOpenConn || p.conn == nil && (endedIdle(result.Err) || n.pool.resolver.HasMultipleServers()) {
-		result.Err, result.OnOpenConn = reach.ErrGoexit, false
-		result.Err = p.probeWithoutConn(ctx)
-	}
+	result.Err = p.runSteps(ctx, &result.OnOpenConn)
 	if result.Err == nil {
 		p.afterAnswer()
 	}
 	return result.Err
 }
 
-// shouldReconnect reports whether the prober must replace its connection.
-func (p *prober) shouldReconnect() bool {
-	n, age := p.node, time.Since(p.connectedAt)
-	limit := n.connLifetime()
-	if s := n.state(); s.Mismatch.Found() || s.Lagging && !s.TakesWrites() {
-		limit = min(limit, forbiddenConnLifetime)
+// runSteps carries out the steps that nodestate.NextProbe chooses, and returns the probe's result.
+// It keeps onOpenConn set for as long as the probe needs no other connection than the prober's.
+func (p *prober) runSteps(ctx context.Context, onOpenConn *bool) (err error) {
+	var f nodestate.ProbeFacts
+	if p.conn != nil {
+		f.Conn = nodestate.ConnOpen
 	}
-	return age > limit || p.generation.Load() != n.state().Generation || n.pool.resolver.ShouldReconnect(p.conn, age)
+	for {
+		s := p.node.state()
+		p.updateFacts(&f, s)
+		step, maxBackoff := nodestate.NextProbe(s, f)
+		if maxBackoff > 0 {
+			p.backoff.extend(maxBackoff)
+		}
+		*onOpenConn = step == nodestate.ProbeOnOwnConn || step == nodestate.Report && *onOpenConn
+		switch step {
+		case nodestate.Disconnect:
+			p.disconnect()
+			f.Conn = nodestate.NoConn
+		case nodestate.ProbeOnOwnConn:
+			err = p.probeOwnConn(ctx)
+			f.Conn = p.connAfter(err)
+		case nodestate.ProbeOnPool:
+			f.Pool = nodestate.PoolSilent
+			if p.poolAnswers(ctx) {
+				f.Pool = nodestate.PoolAnswered
+			}
+		case nodestate.LogIn:
+			f.Login, err = p.probeNewConn(ctx)
+			f.Pool = nodestate.PoolNotAsked
+		case nodestate.CheckAlive:
+			return p.checkAlive(ctx)
+		case nodestate.Pass:
+			return nil
+		case nodestate.Skip:
+			return errProbeSkipped
+		default:
+			return err
+		}
+	}
+}
+
+// updateFacts fills in the facts that don't result from a step.
+func (p *prober) updateFacts(f *nodestate.ProbeFacts, s *nodestate.State) {
+	n := p.node
+	switch f.Conn {
+	case nodestate.ConnOpen:
+		f.ConnAge, f.ConnLifetime = time.Since(p.connectedAt), n.connLifetime()
+		f.ConnStale = p.generation.Load() != s.Generation || n.pool.resolver.ShouldReconnect(p.conn, f.ConnAge)
+	case nodestate.ConnProbed: // the usual end of a probe, which needs no further fact
+	default:
+		f.MultipleServers, f.PoolHasConns = n.pool.resolver.HasMultipleServers(), n.pool.openConns() > 0
+		f.Backoff, f.Unreachable = p.backoff.cause(), isUnreachable(s.LastError)
+	}
+}
+
+// connAfter returns what a probe with the result err has left of the prober's connection.
+func (p *prober) connAfter(err error) nodestate.ProberConn {
+	switch {
+	case p.conn != nil:
+		return nodestate.ConnProbed
+	case endedIdle(err):
+		return nodestate.ConnEndedIdle
+	default:
+		return nodestate.ConnBroken
+	}
 }
 
 // probeOwnConn probes the node on the prober's connection, and drops the connection if it breaks.
@@ -187,77 +217,65 @@ func (p *prober) claimFromLogin() (role.Claim, bool) {
 	return role.ClaimFromLogin(p.conn.ParameterStatus)
 }
 
-// probeWithoutConn logs in and probes. If the login fails, the pool's connections answer instead.
-func (p *prober) probeWithoutConn(ctx context.Context) error {
+// probeNewConn logs in and probes, and records the result of the login.
+func (p *prober) probeNewConn(ctx context.Context) (nodestate.LoginResult, error) {
 	n, b := p.node, &p.backoff
-	if time.Now().Before(b.next) {
-		switch s := n.state(); {
-		case s.LoginRefusal != nil && !s.Overruled: // no operation uses the node
-			return errProbeSkipped
-		case p.poolAnswers(ctx):
-			return nil
-		case n.pool.openConns() > 0: // they are all busy
-			return p.checkAlive(ctx)
-		case s.LoginRefusal != nil:
-			return errProbeSkipped
-		case dialEvent(b.err) == health.EventFull && !isUnreachable(s.LastError): // The pool's dial may be newer.
-			return errProbeSkipped
-		}
-	}
 	seq, first := n.topology.sequence.Load(), p.lastProbeAt == 0
 	err := p.login(ctx)
 	loggedIn := err == nil
 	if loggedIn {
 		err = p.probeOwnConn(ctx)
 	}
-	if p.conn != nil {
+	switch {
+	case p.conn != nil:
 		*b = loginBackoff{}
 		n.apply(nodestate.Dialed{})
-		return err
-	}
-	if errors.Is(err, errPoolHasPrimary) { // The pool's connections answer the next probes.
-		b.err = err
-		b.extend(maxFullBackoff)
+		return nodestate.LoginSucceeded, err
+	case errors.Is(err, errPoolHasPrimary):
+		b.last = nodestate.LoginMissedPrimary
 		n.apply(nodestate.Dialed{})
-		return nil
-	}
-	if ctx.Err() != nil || loggedIn && pgerr.Code(err) == "" {
-		return err // the server has refused nothing
-	}
-	if first {
+		return b.last, err
+	case ctx.Err() != nil, loggedIn && pgerr.Code(err) == "":
+		return nodestate.LoginAbandoned, err
+	case first:
 		seq = n.topology.sequence.Load() // this login stands in for those of the first operations
 	}
-	return p.loginFailed(ctx, seq, err)
-}
-
-// loginFailed returns the result of a probe whose login has failed after seq operations.
-func (p *prober) loginFailed(ctx context.Context, seq uint64, err error) error {
-	n, b := p.node, &p.backoff
-	b.err, b.since = err, cmp.Or(b.since, n.topology.clock.Nanos())
+	b.last, b.since = loginFailure(err), cmp.Or(b.since, n.topology.clock.Nanos())
 	event := nodestate.Dialed{Err: err, Unreachable: isUnreachable(err)}
-	if isDenial(err) {
+	if b.last == nodestate.LoginDenied {
 		event.Refusal = &nodestate.Refusal{Err: err, Seq: seq}
 	}
 	n.apply(event)
-	if event.Refusal != nil {
-		b.extend(maxRefusedBackoff)
-		return nil // the server is healthy
+	return b.last, err
+}
+
+// loginFailure classifies the error of a login.
+func loginFailure(err error) nodestate.LoginResult {
+	switch {
+	case isDenial(err):
+		return nodestate.LoginDenied
+	case isShuttingDown(err):
+		return nodestate.LoginShuttingDown
+	case dialEvent(err) == health.EventFull:
+		return nodestate.LoginFull
+	case pgerr.Code(err) != "":
+		return nodestate.LoginRefused
+	default:
+		return nodestate.LoginUnanswered
 	}
-	switch answers, kind := p.poolAnswers(ctx), dialEvent(err); {
-	case isShuttingDown(err): // other nodes are better
-		return err
-	case answers, pgerr.Code(err) != "" && n.pool.openConns() > 0:
-		b.extend(maxFullBackoff)
-		return nil
-	case kind == health.EventFull:
-		b.extend(maxFullBackoff)
-	}
-	return err
 }
 
 func (b *loginBackoff) extend(limit time.Duration) {
-	b.pause = min(max(2*b.pause, minLoginBackoff), limit)
+	b.pause = min(max(2*b.pause, nodestate.MinLoginBackoff), limit)
 	b.next = time.Now().Add(b.pause)
+}
+
+// cause returns the result of the last login, or NoLogin if another login is due.
+func (b *loginBackoff) cause() nodestate.LoginResult {
+	if time.Now().Before(b.next) {
+		return b.last
+	}
+	return nodestate.NoLogin
 }
 
 // poolAnswers reports whether the server answers a probe on an idle connection of the pool, or has
@@ -314,21 +332,15 @@ func (p *prober) afterAnswer() {
 	if p.conn == nil {
 		return
 	}
-	interval := readersRedialInterval
-	switch {
-	case s.LoginRefusal != nil: // the pool's login was refused, and only a login shows when that ends
-		interval = max(p.backoff.pause, minLoginBackoff)
-	case t.writerJustMissed():
-		interval = 0
-	case t.hadWriter.Load():
-		interval = redialInterval
-	}
-	wanted := s.LoginRefusal != nil || needsTrial(s) && s.Available() && t.writerMissing()
-	if wanted && time.Since(p.connectedAt) >= interval && time.Since(p.lastTrialAt) >= interval {
+	due, interval := nodestate.RedialDue(s, nodestate.RedialFacts{
+		SinceDial: min(time.Since(p.connectedAt), time.Since(p.lastTrialAt)), LoginPause: p.backoff.pause,
+		WriterMissing: t.writerMissing(), WriterJustMissed: t.writerJustMissed(), HadWriter: t.hadWriter.Load(),
+	})
+	if due {
 		p.lastTrialAt = time.Now()
 		n.requestTrial()
 		if s.LoginRefusal != nil {
-			p.backoff.pause = min(2*interval, maxRefusedBackoff)
+			p.backoff.pause = min(2*interval, nodestate.MaxDeniedBackoff)
 		}
 	}
 	if n.behindPooler() && n.pool.PoolerContended(t.clock.Nanos()) {

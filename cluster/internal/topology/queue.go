@@ -205,7 +205,7 @@ func (s *search) startTrials(ctx context.Context) (stop func()) {
 	var stops []func()
 	if !s.anyAvailable(func(*Node) bool { return true }) {
 		for i, n := range s.view.nodes {
-			if s.wants(n) && needsTrial(&s.view.states[i]) {
+			if s.wants(n) && s.view.states[i].NeedsTrial() {
 				stops = append(stops, n.awaitTrials(ctx, s.calledAt))
 			}
 		}

@@ -47,14 +47,6 @@ type nodeError struct {
 	err  error
 }
 
-// waitLimit limits the time that a search spends without an available node.
-type waitLimit struct {
-	// noNodeSince is when the present period without an available node began, or 0.
-	noNodeSince int64
-	// hadNode is set if a node was available, or logging in, when the last wait began.
-	hadNode bool
-}
-
 // beginRound begins a round with the present view.
 func (s *search) beginRound(now int64) {
 	s.view, s.pickedAt, s.draw.NowNanos = s.topology.view.Load(), now, now

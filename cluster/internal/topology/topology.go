@@ -256,8 +256,8 @@ type privateDialer struct {
 
 // loginBackoff spaces the prober's logins while a server refuses them. Its zero value allows one.
 type loginBackoff struct {
-	// err is the last login's error, and no login is due before next.
-	err   error
+	// last is the result of the last login, and no login is due before next.
+	last  nodestate.LoginResult
 	next  time.Time
 	pause time.Duration
 	// since is when the first of the failed logins ended, by the topology's clock.

@@ -90,9 +90,9 @@ func (n *Node) runTrials() {
 		if mayDial {
 			s.dialedAt = t.clock.Nanos()
 		}
-		needed := needsTrial(n.state())
+		needed := n.state().NeedsTrial()
 		n.trial(hookCtx, mayDial)
-		if needed && !needsTrial(n.state()) {
+		if needed && !n.state().NeedsTrial() {
 			s.next = time.Now().Add(retryInterval) // only failed trials have to be rare
 		}
 	}
@@ -105,11 +105,6 @@ func (n *Node) loginRunningSince(since int64) bool {
 	return login != 0 && login >= since || stat.Total > stat.Idle+stat.Acquired && n.trials.dialedAt >= since
 }
 
-// needsTrial reports whether a trial may show that the node can do more than the prober has found.
-func needsTrial(s *nodestate.State) bool {
-	return s.Membership.Active() && !s.Mismatch.Found() && (!s.Available() && !s.Overruled || !s.TakesWrites() || s.SameAs != "")
-}
-
 // trial tries the node once. If that shows no writer, it finds out where the address leads now.
 func (n *Node) trial(hookCtx context.Context, mayDial bool) {
 	t, began := n.topology, time.Now()
@@ -117,7 +112,7 @@ func (n *Node) trial(hookCtx context.Context, mayDial bool) {
 	defer cancel()
 	defer context.AfterFunc(t.Context(), cancel)()
 	s := n.state()
-	if !needsTrial(s) || t.idle.asleep() {
+	if !s.NeedsTrial() || t.idle.asleep() {
 		return
 	}
 	if (s.SameAs == "" || !s.Available()) && s.Role.Role != role.Superseded {

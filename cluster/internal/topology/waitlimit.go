@@ -15,19 +15,9 @@ import (
 	"github.com/anywriter/anywriter/health"
 )
 
-// This file decides when a search gives up. An acquire_timeout that the application has set limits
-// all of it. The default limits only the time without an available node, and only if the context
-// has no deadline or no node has ever worked.
-
-const (
-	// serverFullTimeout is how long an operation without a deadline waits for a server that has no
-	// room for a single connection. A restart of other programs takes less; a connection limit
-	// that is too low never ends.
-	serverFullTimeout = time.Minute
-	// openConnTimeout is how long an operation waits for a connection in use while the server
-	// denies new logins. The connections may be held by work that waits for the operation.
-	openConnTimeout = time.Second
-)
+// openConnTimeout is how long an operation waits for a connection in use while the server denies
+// new logins. The connections may be held by work that waits for the operation.
+const openConnTimeout = time.Second
 
 // withTxDeadline gives a context without a deadline that of the operation's transaction. BEGIN
 // waits for the first statement, which may have no context of its own.
@@ -42,43 +32,25 @@ func (s *search) withTxDeadline(ctx context.Context) (context.Context, func()) {
 	return ctx, func() {}
 }
 
-// timeLeft returns how long the search may wait before it must call timeLeft again. It gives up when
-// that isn't positive. limited is false if only ctx limits the wait.
+// timeLeft collects the facts for waitLimit.next, and returns its verdict.
 func (s *search) timeLeft(ctx context.Context) (left time.Duration, limited bool) {
-	t, l, now := s.topology, &s.limit, s.topology.clock.Nanos()
-	if t.settings.AcquireLimited() {
-		return t.settings.AcquireTimeout - s.elapsed(), true
-	}
+	t, now := s.topology, s.topology.clock.Nanos()
 	_, hasDeadline := ctx.Deadline()
-	if hasDeadline && t.worked.Load() && s.Work != (pingWork{}) {
-		return 0, false // a failover may take many seconds, and the caller has said how many it has
+	f := waitFacts{
+		elapsed: time.Duration(now - s.beganAt), timeout: t.settings.AcquireTimeout, timeoutSet: t.settings.AcquireLimited(),
+		hasDeadline: hasDeadline, ping: s.Work == (pingWork{}), everWorked: t.worked.Load(), hasNode: s.hasWorkingNode(now),
 	}
-	if l.noNodeSince == 0 {
-		l.noNodeSince = s.beganAt
-	} else if l.hadNode {
-		l.noNodeSince = now
+	if !f.hasNode {
+		f.serverFull, f.loginTimeout, f.trialInterval = s.serverFull(), s.loginTimeout(hasDeadline), t.trialInterval()
 	}
-	l.hadNode = s.hasWorkingNode(now)
-	if l.hadNode {
-		return 0, false
-	}
-	waited := time.Duration(now - l.noNodeSince)
-	if s.serverFull() { // its logins aren't slow, so a pending one extends nothing
-		return serverFullTimeout - waited, true
-	}
-	left = t.settings.AcquireTimeout - waited
-	if login := s.loginTimeLeft(hasDeadline); login > max(left, 0) {
-		l.hadNode = login > t.settings.AcquireTimeout+t.trialInterval()
-		return min(login, t.trialInterval()), true // no view is published if the login fails
-	}
-	return left, true
+	s.limit, left, limited = s.limit.next(f)
+	return left, limited
 }
 
-// loginTimeLeft returns for how much longer the search waits for a login that may only be slow: the
-// server may be resuming, or far away. Without a deadline, a dial that no server has accepted gets
-// only the usual time, because the address may be wrong.
-func (s *search) loginTimeLeft(hasDeadline bool) time.Duration {
-	var timeout time.Duration
+// loginTimeout returns how long the search waits for a login that may only be slow: the server may
+// be resuming, or far away. Without a deadline, a dial that no server has accepted gets only the
+// usual time, because the address may be wrong.
+func (s *search) loginTimeout(hasDeadline bool) (timeout time.Duration) {
 	if s.topology.awaitsDiscovery() {
 		timeout = s.topology.settings.DialTimeout
 	}
@@ -91,7 +63,7 @@ func (s *search) loginTimeLeft(hasDeadline bool) time.Duration {
 			timeout = max(timeout, usual)
 		}
 	}
-	return timeout - s.elapsed()
+	return timeout
 }
 
 // hasWorkingNode reports whether a suitable node can be picked and accepts connections, even if slowly.

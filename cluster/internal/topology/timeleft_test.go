@@ -1,0 +1,46 @@
+package topology
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// Each case has the facts of a search's waits, in order, and the verdict on the last.
+func TestWaitLimit(t *testing.T) {
+	const s, ms, unlimited = time.Second, time.Millisecond, time.Duration(1<<63 - 1)
+	for _, c := range []struct {
+		name  string
+		waits []waitFacts
+		left  time.Duration
+	}{
+		{"acquire_timeout limits the whole search", []waitFacts{{elapsed: 300 * ms, timeoutSet: true, hasNode: true, hasDeadline: true, everWorked: true}}, 700 * ms},
+		{"acquire_timeout limits a login", []waitFacts{{elapsed: s, timeoutSet: true, loginTimeout: time.Minute}}, 0},
+		{"a deadline replaces the default", []waitFacts{{elapsed: 9 * s, hasDeadline: true, everWorked: true}}, unlimited},
+		{"but not before a node has worked", []waitFacts{{elapsed: 400 * ms, hasDeadline: true}}, 600 * ms},
+		{"and not for Ping", []waitFacts{{elapsed: 400 * ms, hasDeadline: true, everWorked: true, ping: true}}, 600 * ms},
+		{"a busy node is waited for", []waitFacts{{elapsed: 9 * s, hasNode: true}}, unlimited},
+		{"the default ends a search without a node", []waitFacts{{}, {elapsed: s}}, 0},
+		{"the time with a node doesn't count", []waitFacts{{hasNode: true}, {elapsed: 9 * s}, {elapsed: 9200 * ms}}, 800 * ms},
+		{"each period without a node counts alone", []waitFacts{{}, {elapsed: 900 * ms, hasNode: true}, {elapsed: 2 * s}}, s},
+		{"a full server gets a minute", []waitFacts{{elapsed: 10 * s, serverFull: true}}, 50 * s},
+		{"a login doesn't extend that", []waitFacts{{elapsed: time.Minute, serverFull: true, loginTimeout: 2 * time.Minute}}, 0},
+		{"a slow login is looked at again soon", []waitFacts{{elapsed: 5 * s, loginTimeout: time.Minute}}, 200 * ms},
+		{"the default begins when a login fails early", []waitFacts{{elapsed: 5 * s, loginTimeout: time.Minute}, {elapsed: 5200 * ms}}, s},
+		{"but not when its time is over", []waitFacts{{elapsed: 4900 * ms, loginTimeout: 5 * s}, {elapsed: 5 * s, loginTimeout: 5 * s}}, -4 * s},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			var limit waitLimit
+			var left time.Duration
+			for _, f := range c.waits {
+				f.timeout, f.trialInterval = s, 200*ms
+				var limited bool
+				if limit, left, limited = limit.next(f); !limited {
+					left = unlimited
+				}
+			}
+			require.Equal(t, c.left, left)
+		})
+	}
+}
