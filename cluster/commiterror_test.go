@@ -59,12 +59,10 @@ func TestErrorAtCommit(t *testing.T) {
 		for way, run := range commitWays(t, drivertest.OpenShared(t, "default_query_exec_mode="+mode)) {
 			for code, want := range map[string]driver.Outcome{
 				"XX000": driver.CommitSent, "XX001": driver.CommitSent, "58030": driver.CommitSent,
-				"HV000": driver.CommitSent, "ZZ999": driver.CommitSent,
+				"HV000": driver.CommitSent, "ZZ999": driver.DefinitelyAborted, "45000": driver.DefinitelyAborted,
+				"57014": driver.DefinitelyAborted,
 				"23505": driver.DefinitelyAborted, "P0001": driver.DefinitelyAborted, "22012": driver.DefinitelyAborted,
 			} {
-				if code == "ZZ999" && (way == "batch" || way == "autocommit" && mode == "simple_protocol") {
-					continue // nothing shows that the statement itself was complete
-				}
 				before := runs()
 				err := run("insert into late.t values ($1)", code)
 				drivertest.RequireState(t, err, code)

@@ -82,7 +82,7 @@ func (s *Session) decide(ctx context.Context, o *operation, f *failure) decision
 		case decision.NeedsOverloads:
 			lookups.Overloads = lookUpOverloads(c.overloads, o, f)
 		case decision.NeedsRemoteTables:
-			lookups.RemoteTables = catalog.LookUpRemoteTables(c.topology, f.node, o.Conn.PG)
+			lookups.RemoteTables = catalog.LookUpRemoteTables(c.topology, f.node, o.Conn.PG, o.Conn.BehindPooler())
 			if s.lease.Held() && s.conn.PG.IsClosed() {
 				s.loseLease(nil)
 				f.facts.Response.Conn = decision.ConnClosed // the session's state is gone with it

@@ -59,6 +59,9 @@ func (s *Session) endAttempt(ctx context.Context, o *operation) {
 	s.openOp = nil
 	defer s.contention.EndRows() // after a conflict has been recorded
 	result := &topology.Result{Started: o.Result.Started, Answered: o.Result.Answered, Ended: endedAt(o, s.cluster.clock)}
+	if o.Result.Err != nil {
+		o.RetractIfRefused()
+	}
 	if o.Info.Dirt != 0 {
 		s.markDirty(o)
 	}

@@ -3,9 +3,11 @@ package cluster_test
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -170,17 +172,30 @@ func TestSerializationFailureOnCitus(t *testing.T) {
 func TestConnectionLostInForeignTableLookup(t *testing.T) {
 	server := pgtest.Start(t, pgtest.Options{})
 	runScript(t, server, `create table t (id int); create schema tenant; create table tenant.t (id int);
-		create function conflict() returns trigger language plpgsql as 'begin raise serialization_failure; end';
+		create table counter as select 0 as n;
+		create function conflict() returns trigger language plpgsql as 'begin update public.counter set n = 1; return null; end';
 		create constraint trigger late after insert on tenant.t initially deferred for each row execute function conflict()`)
 	proxy := drivertest.StartProxy(t, server.Addr())
 	db := drivertest.OpenDSN(t, drivertest.Patient(strings.Replace(server.DSN(), server.Addr(), proxy.Addr().String(), 1)))
 	conn, err := db.Conn(t.Context())
 	require.NoError(t, err)
 	defer conn.Close()
-	require.NoError(t, errorOnly(conn.ExecContext(t.Context(), "set search_path = tenant")))
+	require.NoError(t, errorOnly(conn.ExecContext(t.Context(), "set search_path = tenant; set default_transaction_isolation = 'repeatable read'")))
 	proxy.MustAdd(atSync("pg_foreign_table", faultproxy.Reset, faultproxy.Before))
 
+	// The trigger waits for a row that another transaction changes, and conflicts when that commits.
+	other, err := drivertest.OpenDSN(t, drivertest.Patient(server.DSN())).Begin()
+	require.NoError(t, err)
+	require.NoError(t, errorOnly(other.Exec("update counter set n = 2")))
+	var committer sync.WaitGroup
+	defer committer.Wait()
+	committer.Go(func() { // ends with the commit
+		_, err := other.Exec("do 'begin while not exists (select from pg_locks where not granted) loop perform pg_sleep(0.005); end loop; end'")
+		assert.NoError(t, errors.Join(err, other.Commit()))
+	})
+
 	_, err = conn.ExecContext(t.Context(), "insert into t values ($1)", 1)
+	drivertest.RequireState(t, err, "40001")
 	assert.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err), "%v", err)
 	assert.Equal(t, "0", drivertest.Control(t, server, "select count(*) from public.t"))
 }

@@ -26,6 +26,8 @@ const (
 	TooManyConnections              = "53300"
 	ConfigurationLimitExceeded      = "53400"
 	ObjectNotInPrerequisiteState    = "55000"
+	LockNotAvailable                = "55P03"
+	QueryCanceled                   = "57014"
 	AdminShutdown                   = "57P01"
 	CrashShutdown                   = "57P02"
 	CannotConnectNow                = "57P03"

@@ -189,9 +189,9 @@ func commitRows() []row {
 			document: "53xxx, 57014 at a commit or outside a transaction, where other servers take part: unknown",
 		},
 		{
-			phase: PhaseCommit, fatal: onlyError, when: func(f Facts) bool { return !rollsBack(f.Code) },
+			phase: PhaseCommit, fatal: onlyError, when: func(f Facts) bool { return !f.InFunction && !rollsBack(f.Code) },
 			verdict:  Verdict{Kind: Unclassified, Effect: Doubtful},
-			document: "any other ERROR at a commit, unless its code is known to mean a rollback: unknown",
+			document: "any other ERROR at a commit, unless a trigger has raised it or its code is known to mean a rollback: unknown",
 		},
 	}
 }

@@ -61,6 +61,9 @@ type Facts struct {
 	// Raised is true if the error bears the marks of a database server's own code:
 	// the source file and routine that raised it, which poolers leave out.
 	Raised bool
+	// InFunction is true if the error's context shows that a function of this server has failed.
+	// At a commit, functions run before anything is committed.
+	InFunction bool
 	// MayCommit is true for an autocommit write if nothing shows whether the error came
 	// before its commit.
 	MayCommit bool

@@ -74,7 +74,11 @@ const (
 func classify(f *Facts) sqlstate.Verdict {
 	switch r := &f.Response; {
 	case r.Failure == ServerError:
-		return sqlstate.Classify(errorFacts(f))
+		v := sqlstate.Classify(errorFacts(f))
+		if v.Effect == sqlstate.Undone && mayFollowCommit(f) {
+			v.Effect = sqlstate.Doubtful
+		}
+		return v
 	case r.Failure == ConnectionLost && r.ContextDone:
 		return sqlstate.Verdict{Kind: sqlstate.Connection} // the client has closed it, so the node isn't at fault
 	case r.Failure == ConnectionLost:
@@ -95,7 +99,7 @@ func errorFacts(f *Facts) sqlstate.Facts {
 	req, e, conn := &f.Request, f.Response.Error, f.Response.Conn
 	facts := sqlstate.Facts{
 		Code: e.Code, Severity: severity(e), Message: e.Message, Routine: e.Routine,
-		Raised:  e.File != "" && e.Routine != "",
+		Raised: e.File != "" && e.Routine != "", InFunction: isFromFunction(e),
 		Dialect: (*sqlstate.Dialect)(&f.Profile.Dialect), InParts: f.Profile.CommitsInParts,
 		InTx: req.Scope != Autocommit, FirstInTx: req.Scope == FirstInTx,
 		Open: conn != ConnClosed, Block: conn == ConnInFailedTx,
@@ -110,6 +114,26 @@ func errorFacts(f *Facts) sqlstate.Facts {
 		facts.MayCommit = e.Position == 0 && (e.Where == "" || req.SimpleProtocol)
 	}
 	return facts
+}
+
+// mayFollowCommit reports whether the server may have sent its error after it had committed. No
+// code proves a rollback then.
+//
+// PostgreSQL holds interrupts back during a commit, and reports a cancel request or a timeout at
+// its next check, for example when it logs the statement's duration. By the simple protocol, and
+// for COMMIT, the last command tag follows the commit. Otherwise the commit follows the tag.
+func mayFollowCommit(f *Facts) bool {
+	req := &f.Request
+	switch {
+	case req.Commit == CommitLater, req.Progress == Unsent, req.Kind == Read:
+		return false
+	case req.Progress == Completed && (req.SimpleProtocol || req.Commit == CommitOnly):
+		return true
+	case !isInterrupt(f.Response.Error), f.Response.Conn == ConnInFailedTx:
+		return false
+	default:
+		return req.Progress >= MaybeCompleted || req.Commit == CommitOnly
+	}
 }
 
 // atCommit reports whether only the commit was left when the attempt failed.

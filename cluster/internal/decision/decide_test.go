@@ -18,6 +18,7 @@ func TestUsualCases(t *testing.T) {
 		unsent    = Request{Kind: Write, Commit: CommitAtEnd}
 		write     = Request{Kind: Write, Commit: CommitAtEnd, Progress: Sent}
 		completed = Request{Kind: Write, Commit: CommitAtEnd, Progress: Completed}
+		simple    = Request{Kind: Write, Commit: CommitAtEnd, Progress: Completed, SimpleProtocol: true}
 		first     = Request{Kind: Write, Scope: FirstInTx, Progress: Sent}
 		later     = Request{Kind: Write, Scope: InTx, Progress: Sent}
 		afterDDL  = Request{Kind: Write, Scope: AfterPartialCommit, Progress: Sent}
@@ -30,6 +31,7 @@ func TestUsualCases(t *testing.T) {
 		answer   = func(conn ConnState, code string) Response {
 			return Response{Failure: ServerError, Conn: conn, Error: &pgconn.PgError{Code: code}}
 		}
+		canceled               = answer(ConnIdle, "57014")
 		conflict, conflictInTx = answer(ConnIdle, "40001"), answer(ConnInFailedTx, "40001")
 	)
 	const (
@@ -79,6 +81,10 @@ func TestUsualCases(t *testing.T) {
 		{"with foreign tables", "postgres", commit, conflict, Lookups{RemoteTables: Yes}, Session{}, RemoteMayHaveCommitted, RepeatNothing, never},
 		{"at an implicit commit", "citus", completed, conflict, Lookups{}, Session{}, RemoteMayHaveCommitted, RepeatNothing, never},
 		{"an ambiguous COMMIT", "cockroachdb", commit, answer(ConnIdle, "40003"), Lookups{}, Session{}, ServerInDoubt, RepeatNothing, never},
+		{"a cancelled write", "postgres", write, canceled, Lookups{}, Session{}, ServerRolledBack, RepeatNothing, never},
+		{"a cancel after its tag", "postgres", completed, canceled, Lookups{}, Session{}, ServerInDoubt, RepeatNothing, never},
+		{"a cancel at COMMIT", "postgres", commit, canceled, Lookups{}, Session{}, ServerInDoubt, RepeatNothing, never},
+		{"any error after a query's tag", "postgres", simple, conflict, Lookups{}, Session{}, ServerInDoubt, RepeatNothing, never},
 		{"a failed COPY", "postgres", copyFrom, answer(ConnIdle, "22P04"), Lookups{}, Session{InputConsumed: true}, ServerRolledBack, RepeatNothing, never},
 		{"a failed COPY in batches", "yugabyte", copyFrom, answer(ConnIdle, "22P04"), Lookups{}, Session{InputConsumed: true}, CommittedInBatches, RepeatNothing, never},
 

@@ -97,8 +97,11 @@ const (
 	Unsent Progress = iota
 	// Sent means that the server may have received it.
 	Sent
-	// Completed means that the server has sent the last command tag before a commit, so only
-	// that commit was left.
+	// MaybeCompleted means that it may be Completed: pgx shows only the first command tag of
+	// a text into which it has interpolated arguments.
+	MaybeCompleted
+	// Completed means that the server has sent the last command tag, so at most the commit
+	// was left.
 	Completed
 )
 
@@ -159,7 +162,7 @@ type Lookups struct {
 	// Overloads says whether the application has a volatile function with one of the built-in
 	// names that a ReadWithCalls calls.
 	Overloads Answer
-	// RemoteTables says whether the database has tables on other servers: foreign tables, or Citus.
+	// RemoteTables says whether the work can have used tables on other servers: foreign tables, or Citus.
 	RemoteTables Answer
 	Fence        FenceAnswer
 }

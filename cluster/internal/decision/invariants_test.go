@@ -33,6 +33,7 @@ func allResponses() []Response {
 		{Code: "42P01", Position: 1},
 		{Code: "0A000", Routine: "RevalidateCachedQuery"},
 		{Code: "XX000", Where: "a function"},
+		{Code: "45000", Routine: "exec_stmt_raise", Where: "a trigger"},
 	}
 	for _, code := range []string{
 		"08006", "08P01", "0A000", "25001", "25006", "25P02", "26000", "40001", "40003", "40P01", "42P07", "53100", "57014",
@@ -176,6 +177,8 @@ func TestOutcomesAreProven(t *testing.T) {
 			c.holds(req.Progress == Unsent && (req.Scope == Autocommit || req.Scope == FirstInTx), "NotSent only if nothing was sent", f)
 		case ServerRolledBack:
 			c.holds(v.Effect == sqlstate.Undone, "only the server reports a rollback", f)
+			tagAfterCommit := req.Progress == Completed && req.Commit != CommitLater && (req.SimpleProtocol || req.Commit == CommitOnly)
+			c.holds(!tagAfterCommit || f.Response.Error == nil || req.Kind == Read, "no error undoes a commit that has its tag", f)
 			atCommit := req.Progress != Unsent && req.Commit == CommitOnly && f.Response.Conn == ConnIdle
 			c.holds(!atCommit || v.Kind != sqlstate.Conflict || f.Response.Error == nil || req.Kind == Read || commitsAlone,
 				"a conflict at COMMIT proves nothing if other servers commit first", f)

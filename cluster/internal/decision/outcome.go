@@ -108,7 +108,7 @@ func unlessOverloaded(f *Facts) Reason {
 // mayFollowRemoteCommit reports whether an error that has rolled the node's transaction back
 // may have come after other servers committed their parts.
 //
-// PostgreSQL's CommitTransaction checks the deferred constraints, then calls the pre-commit
+// PostgreSQL's CommitTransaction runs deferred constraints and triggers, then the pre-commit
 // callbacks in which postgres_fdw and Citus commit on other servers, and only then makes its
 // own serialization check. Such a server's refusal arrives with its original code.
 func mayFollowRemoteCommit(f *Facts, v sqlstate.Verdict) bool {
@@ -118,7 +118,7 @@ func mayFollowRemoteCommit(f *Facts, v sqlstate.Verdict) bool {
 		return false
 	case f.Response.Conn == ConnInFailedTx, v.Kind == sqlstate.SessionEnded, v.Kind == sqlstate.NotReady:
 		return false // the commit hasn't begun
-	case isLocalConstraint(e):
+	case isLocalConstraint(e), isLocalRaise(e):
 		return false
 	case req.Commit == CommitOnly, req.Progress == Completed:
 		return true

@@ -38,6 +38,19 @@ func isLocalConstraint(e *pgconn.PgError) bool {
 	return sqlstate.ClassOf(e.Code) == sqlstate.ClassIntegrityConstraintViolation && e.TableName != "" && !isRelayed(e)
 }
 
+// isInterrupt reports whether a cancel request or a timeout has ended the statement outside
+// of any function or row, which would be the error's context.
+func isInterrupt(e *pgconn.PgError) bool {
+	lockTimeout := e.Code == sqlstate.LockNotAvailable && e.Routine == "ProcessInterrupts"
+	return (e.Code == sqlstate.QueryCanceled || lockTimeout) && e.Where == ""
+}
+
+// isFromFunction reports whether a function on the server itself has failed, such as a trigger.
+func isFromFunction(e *pgconn.PgError) bool { return e.Where != "" && !isRelayed(e) }
+
+// isLocalRaise reports whether RAISE has created the error on the server itself.
+func isLocalRaise(e *pgconn.PgError) bool { return e.Routine == "exec_stmt_raise" }
+
 // isStatementError reports whether the server raises an error of this kind only while it
 // analyzes or runs a statement or a trigger.
 func isStatementError(e *pgconn.PgError, v sqlstate.Verdict) bool {

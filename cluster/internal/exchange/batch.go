@@ -159,7 +159,7 @@ func (b *Batch) classOf(sql string) stmtclass.Info {
 func (b *Batch) commitsInside(inTx bool) bool {
 	for i := range b.items[:min(b.current+1, len(b.items))] {
 		info := &b.items[i].info
-		endedTx := info.EndsTx && i < b.current
+		endedTx := (info.EndsTx || info.Control == stmtclass.ControlPrepared) && i < b.current
 		runsOwnTxs := !inTx && (info.Procedural || info.InSteps)
 		if endedTx || runsOwnTxs {
 			return true

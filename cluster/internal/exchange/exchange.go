@@ -83,11 +83,15 @@ type Exchange struct {
 	bundle *bundle.Bundle
 	multi  *pgconn.MultiResultReader
 	simple pgx.Rows
+	// completed counts the command tags of multi.
+	completed int
 	// rowErr is set if a row doesn't match its description, or can't be decoded.
 	rowErr error
 	// formatsChecked is set once the columns of rr are known to have readable formats.
 	formatsChecked bool
-	done           bool
+	// inResult is set while rr is a result of multi that hasn't been counted.
+	inResult bool
+	done     bool
 }
 
 // Reset prepares the exchange for another attempt of its request.

@@ -60,15 +60,14 @@ func (x *Exchange) commitPoint() decision.CommitPoint {
 }
 
 func (x *Exchange) progress() decision.Progress {
-	completed := x.Task == nil && x.Info.Commands == 1 && x.Result.Tag.String() != ""
-	if b, ok := x.Task.(*Batch); ok {
-		completed = b.reachedCommit()
-	}
-	switch {
+	b, batch := x.Task.(*Batch)
+	switch tagged := !batch && x.Result.Tag.String() != ""; {
 	case !x.Result.Sent || !x.Result.sentFrom.Flushed():
 		return decision.Unsent
-	case completed:
+	case batch && b.reachedCommit(), tagged && max(x.completed, 1) >= x.Info.Commands:
 		return decision.Completed
+	case tagged && x.simple != nil:
+		return decision.MaybeCompleted
 	default:
 		return decision.Sent
 	}

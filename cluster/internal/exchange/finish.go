@@ -1,6 +1,11 @@
 package exchange
 
-import "context"
+import (
+	"context"
+
+	"github.com/anywriter/anywriter/cluster/internal/decision"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+)
 
 // Finish reads up to ReadyForQuery and sets Result.Tag and Result.Err. It must be called at
 // most once.
@@ -14,9 +19,14 @@ func (x *Exchange) Finish() {
 		x.simple.Close()
 		x.Result.Tag, x.Result.Err = x.simple.CommandTag(), x.simple.Err()
 	case x.multi != nil:
+		x.SkipResults()
 		x.Result.Err = x.multi.Close()
 	case x.rr != nil:
 		x.Result.Tag, x.Result.Err = x.rr.Close()
+		if x.Result.Err != nil && pgerr.Code(x.Result.Err) != "" {
+			// If the connection breaks after the error, only a second call returns the tag before it.
+			x.Result.Tag, _ = x.rr.Close()
+		}
 	}
 	if x.bundle != nil {
 		x.finishBundle()
@@ -51,6 +61,15 @@ func (x *Exchange) finishBundle() {
 		x.Result.Err, x.Result.CommitErr = x.Result.CommitErr, nil // the commit's outcome is unknown
 	case x.Result.CommitErr == nil && x.Result.Err == nil:
 		x.Result.Err = err
+	}
+}
+
+// RetractIfRefused marks a failed statement as unsent if a pooler has answered it without
+// passing it on to a server.
+func (x *Exchange) RetractIfRefused() {
+	// The pooler closes the connection after such an error, so it can't be an older one.
+	if pgerr.IsPoolerRefusal(x.Conn.LastError) && x.progress() == decision.Sent {
+		x.Result.Sent = false
 	}
 }
 

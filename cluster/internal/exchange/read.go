@@ -53,19 +53,31 @@ func (x *Exchange) HasMultipleResults() bool { return x.multi != nil }
 
 // NextResult advances to the next result that has columns. It requires HasMultipleResults.
 func (x *Exchange) NextResult() bool {
-	for x.multi.NextResult() {
-		x.rr = x.multi.ResultReader()
+	for x.nextCommand() {
 		if len(x.rr.FieldDescriptions()) > 0 {
 			return true
 		}
-		x.Result.Tag, _ = x.rr.Close() // multi.Close returns the error
 	}
 	return false
 }
 
 // SkipResults reads the results of several commands and keeps the last command tag.
 func (x *Exchange) SkipResults() {
-	for x.multi != nil && x.multi.NextResult() {
-		x.Result.Tag, _ = x.multi.ResultReader().Close() // multi.Close returns the error
+	for x.multi != nil && x.nextCommand() {
 	}
+}
+
+// nextCommand reads the rest of the current result of multi, and begins the next one.
+func (x *Exchange) nextCommand() bool {
+	if x.inResult {
+		if tag, err := x.rr.Close(); err == nil { // multi.Close returns the error
+			x.Result.Tag = tag
+			x.completed++
+		}
+	}
+	x.inResult = x.multi.NextResult()
+	if x.inResult {
+		x.rr = x.multi.ResultReader()
+	}
+	return x.inResult
 }

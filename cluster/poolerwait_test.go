@@ -1,0 +1,49 @@
+//go:build unix
+
+package cluster_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/pgtest"
+)
+
+// PgBouncer gives a statement up while it waits for a server connection.
+func TestPoolerWaitTimeout(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	server := pgtest.Start(t, pgtest.Options{})
+	runScript(t, server, "create table marks (id int)")
+	for name, text := range map[string]string{
+		"exec":            "insert into marks values (1)",
+		"simple_protocol": "insert into marks values (1)",
+		"cache_statement": "begin; insert into marks values (1); commit",
+	} {
+		bouncer := server.Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{
+			"pool_mode": "transaction", "default_pool_size": "1", "query_wait_timeout": "0.1",
+		}})
+		dsn := drivertest.WithParams(drivertest.Patient(bouncer.DSN()), "default_query_exec_mode="+name, "probe_interval=1m", "retry_max_attempts=1")
+		holder, waiter := drivertest.OpenDSN(t, dsn), drivertest.OpenDSN(t, dsn)
+		require.NoError(t, errorOnly(holder.Exec("select 1")))
+		conn, err := waiter.Conn(t.Context())
+		require.NoError(t, err)
+		require.NoError(t, errorOnly(conn.ExecContext(t.Context(), "select 1")))
+		tx, err := holder.Begin()
+		require.NoError(t, err)
+		require.NoError(t, errorOnly(tx.Exec("select 1")))
+
+		_, err = conn.ExecContext(t.Context(), text)
+		assert.ErrorContains(t, err, "query_wait_timeout", name)
+		assert.Equal(t, driver.NotSent, driver.OutcomeOf(err), "%s: %v", name, err)
+		assert.True(t, driver.IsRetryable(err), name)
+		require.NoError(t, tx.Rollback())
+		require.NoError(t, conn.Close())
+	}
+	assert.Equal(t, "0", drivertest.Control(t, server, "select count(*) from marks"))
+}
