@@ -215,7 +215,10 @@ type Info struct {
 	// Malformed is true if the text ends inside a quote or comment, or holds a
 	// NUL. The server will refuse it; it is classed as a Write.
 	Malformed bool
+	// Ambiguous is true if the text means something else in another Syntax.
+	Ambiguous bool
 
+	syntax Syntax // of the fields that describe the commands
 	wordStart, wordEnd uint32 // of Word
 }
 

@@ -2,29 +2,41 @@ package stmtclass
 
 import "strings"
 
-// Classify reads the text once and says what it may do. It never panics,
-// doesn't allocate, and is safe for concurrent use.
-func Classify(sql string) Info {
-	c := classifier{lex: lexer{text: sql}}
+// reading is what a text means in one Syntax.
+type reading struct {
+	info Info
+	// strayBackslash is set if a backslash stands outside of quotes and comments.
+	strayBackslash bool
+	// splitsCharacter is set if punctuation directly follows a byte that isn't ASCII, outside of
+	// quotes and comments.
+	splitsCharacter bool
+}
+
+// rejected reports whether the server would certainly answer with a syntax error.
+func (r *reading) rejected() bool { return r.info.Malformed || r.strayBackslash }
+
+// read classifies a text in an encoding that is asciiSafe.
+func read(sql string, escapes escapeRule) (r reading) {
+	c := classifier{lex: lexer{text: sql, backslashEscapes: escapes == escapesInPlain, byteEscapes: escapes == escapesInBytes}}
 	for {
 		t := c.lex.next()
 		switch t.kind {
-		case tokenEnd:
-			if strings.IndexByte(sql, 0) >= 0 { // in a quote or comment, which the lexer skips
+		case tokenEnd, tokenInvalid:
+			// The lexer doesn't see a NUL in a comment.
+			if t.kind == tokenInvalid || strings.IndexByte(sql, 0) >= 0 {
 				c.info.Malformed, c.cmd.used = true, true
 			}
 			c.endCommand()
-			return c.info.finish()
-		case tokenInvalid:
-			c.info.Malformed = true
-			c.cmd.used = true
-			c.endCommand()
-			return c.info.finish()
+			r.info = c.info.finish()
+			return r
 		case tokenSemi:
 			if c.depth == 0 && c.cmd.block == 0 {
 				c.endCommand()
 				continue
 			}
+		case tokenOther:
+			r.strayBackslash = r.strayBackslash || sql[t.start] == '\\'
+			r.splitsCharacter = r.splitsCharacter || t.start > 0 && sql[t.start-1] >= 0x80
 		}
 		c.take(t)
 	}
@@ -94,7 +106,7 @@ type command struct {
 	createsTable bool // CREATE or the INTO of SELECT INTO was seen, and no TEMP after it
 }
 
-// classifier holds the state of one Classify call.
+// classifier holds the state of one reading.
 type classifier struct {
 	lex    lexer
 	info   Info

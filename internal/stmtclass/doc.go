@@ -2,8 +2,8 @@
 // it only reads, how many commands it holds, whether it controls a transaction
 // and whether it leaves the server session changed.
 //
-// It owns a lexer that knows PostgreSQL's quoting rules (standard_conforming_strings
-// on) and the rules that read its tokens. It is cautious: Read is said only of
+// It owns a lexer that knows PostgreSQL's quoting rules, under each setting that
+// changes them (syntax.go), and the rules that read its tokens. It is cautious: Read is said only of
 // texts that certainly read and nothing else; whatever it doesn't understand is
 // a Write. It never panics, never allocates for ordinary texts, and takes time
 // proportional to the text. It never sees the catalog: a view, an operator or a

@@ -35,6 +35,8 @@ type lexer struct {
 	pos  int
 	// backslashEscapes is true if standard_conforming_strings is off.
 	backslashEscapes bool
+	// byteEscapes is true if b'…' is a string with escapes, and not a string of bits.
+	byteEscapes bool
 }
 
 // next returns the next token; after tokenEnd or tokenInvalid it returns the
@@ -159,7 +161,7 @@ func (l *lexer) scanWord(c byte) tokenKind {
 		}
 	case 'b', 'B', 'x', 'X', 'n', 'N':
 		if l.peek(1) == '\'' {
-			return l.scanString(2, l.backslashEscapes && (c == 'n' || c == 'N'))
+			return l.scanString(2, l.backslashEscapes && (c == 'n' || c == 'N') || l.byteEscapes && c == 'b')
 		}
 	case 'u', 'U':
 		if l.peek(1) == '&' && l.peek(2) == '\'' {

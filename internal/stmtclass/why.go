@@ -29,6 +29,8 @@ const (
 	WhySeveral
 	// WhyMalformed: the text ends inside a quote or comment, or holds a NUL.
 	WhyMalformed
+	// WhyAmbiguous: the class depends on the Syntax.
+	WhyAmbiguous
 )
 
 // spoil says that the command can't be a Read, and why; the first reason
@@ -86,6 +88,8 @@ func (i Info) Because(sql string) string {
 		return fmt.Sprintf("holds %d commands", i.Commands)
 	case WhyMalformed:
 		return "ends inside a quote or comment"
+	case WhyAmbiguous:
+		return "may write with another standard_conforming_strings or client_encoding"
 	default:
 		return "holds no command"
 	}

@@ -9,6 +9,9 @@ import (
 // visibly changes data isn't treated as a read, even with WithReadOnly. COMMIT isn't sent in the
 // same flush as transaction control or COPY, or if the fence needs a response first.
 func (x *Exchange) applyClass(info stmtclass.Info) {
+	if info.Ambiguous && x.Task == nil { // each statement of a batch is one command in any syntax
+		info = info.In(stmtclass.SyntaxOf(x.Conn.PG.ParameterStatus), x.SQL)
+	}
 	x.Info = info
 	x.ReadOnly = x.ReadOnly && !info.Changes
 	x.Tx.CommitAfter = x.Tx.CommitAfter && !info.ControlsTx && !info.Copy
