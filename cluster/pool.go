@@ -93,7 +93,7 @@ func (c *Cluster) Acquire(ctx context.Context) (*Conn, error) {
 		return nil, err
 	}
 	k.heldByConn = true
-	return &Conn{checkout: k}, nil
+	return &Conn{checkout: k, loop: loopOf(ctx)}, nil
 }
 
 // AcquireFunc calls fn with a connection, releases that, and returns fn's error.
@@ -110,7 +110,8 @@ func (c *Cluster) AcquireFunc(ctx context.Context, fn func(*Conn) error) error {
 // another node; after that, a broken connection is ErrSessionLost. It belongs to one
 // goroutine at a time.
 type Conn struct {
-	checkout *checkout // nil after Release
+	checkout *checkout  // nil after Release
+	loop     *retryLoop // the Retry in whose function it was acquired, or nil
 }
 
 func (c *Conn) access() access {
@@ -183,6 +184,7 @@ func (c *Conn) Conn() *pgx.Conn {
 	if c.checkout == nil {
 		return nil
 	}
+	c.checkout.session.recordRawUse(c.loop)
 	return c.checkout.raw()
 }
 

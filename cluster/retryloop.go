@@ -12,6 +12,7 @@ import (
 // retryLoop is the state of one call of Retry.
 type retryLoop struct {
 	opts     *RetryOptions
+	outer    *retryLoop              // the Retry in whose function this one runs, or nil
 	caller   context.Context         // the context of Retry, without AttemptTimeout
 	cluster  atomic.Pointer[Cluster] // set by the first transaction, unless it is known from the start
 	start    time.Time
@@ -23,6 +24,9 @@ type retryLoop struct {
 	// begun counts the transactions that were begun with the attempt's context, except that of
 	// RunTx. commits counts the requests to commit them.
 	begun, commits atomic.Int64
+
+	// effects is what the function has committed. It is never reset: a commit ends the loop.
+	effects effects
 
 	// raisedRefusals counts the attempts in which a function has raised the code of a read-only node.
 	raisedRefusals int

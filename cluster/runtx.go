@@ -94,7 +94,8 @@ func (s *Session) runOnce(ctx context.Context, opts TxOptions, movable bool, fn 
 // accepts, or one that says that only the attempt's own time was over, within the
 // limits of the options. It is for code whose transactions are begun elsewhere, by an
 // ORM for example: fn must run one whole transaction with the context that it is given,
-// and return its error, wrapped or not.
+// and return its error, wrapped or not. Once fn has committed a write with that context, or may
+// have, it isn't called again, and an error of the driver that follows has the outcome CommitSent.
 //
 // The waits and the retry budget are those of the cluster on which a transaction
 // was begun with the context of the attempt. Errors of the driver come back as a
@@ -123,8 +124,8 @@ func retryOn(ctx context.Context, c *Cluster, opts *RetryOptions, fn func(ctx co
 	if opts == nil {
 		opts = &RetryOptions{}
 	}
-	l := &retryLoop{opts: opts, caller: ctx, start: time.Now()}
-	l.work.Outer, l.work.Start = loopOf(ctx).contentionWork(), l.start
+	l := &retryLoop{opts: opts, outer: loopOf(ctx), caller: ctx, start: time.Now()}
+	l.work.Outer, l.work.Start = l.outer.contentionWork(), l.start
 	if opts.MaxAttempts != 1 {
 		// A longer wait could leave too little of the attempt's time for its COMMIT.
 		l.work.MaxWait = opts.AttemptTimeout / 2
@@ -184,7 +185,8 @@ func (l *retryLoop) attempt(ctx context.Context, fn func(context.Context) error)
 		defer cancel()
 	}
 	err = fn(own)
-	return l.addOutcome(own, err), own.Err() != nil && ctx.Err() == nil
+	timedOut = own.Err() != nil && ctx.Err() == nil
+	return l.effects.amend(ctx, l.addOutcome(own, err)), timedOut
 }
 
 // noNode reports whether an attempt found no node within acquire_timeout.

@@ -9,11 +9,14 @@ import (
 )
 
 // ensureLease makes sure that the session holds a connection that can run the statement. It may
-// replace the connection of a movable session. o is nil if the statement isn't known.
+// replace the connection of a movable session. o is nil if the caller takes the connection itself.
 func (s *Session) ensureLease(ctx context.Context, o *operation) error {
 	h := hintsOf(ctx)
 	if err := s.leaseFor(ctx, o, h); err != nil {
 		return err
+	}
+	if o == nil && !s.route.reserving { // Acquire only reserves it
+		s.recordRawUse(loopOf(ctx))
 	}
 	if h.token != nil || s.tokens.HasTxToken() {
 		return causalOp{s, o}.await(ctx, h)
@@ -60,6 +63,7 @@ func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
 	if o.Task != nil && o.ReadBatchAhead() {
 		o.Result.Answered = o.Conn.AnsweredAt(o.Result.Started)
 		s.lease.Answered()
+		s.recordStreaming(ctx, o)
 		return nil
 	}
 	if !o.WantsRows {
@@ -76,6 +80,7 @@ func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
 	}
 	if !o.Done() {
 		s.lease.Answered() // the caller may take any time to read the rows
+		s.recordStreaming(ctx, o)
 	}
 	return err
 }

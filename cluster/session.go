@@ -121,6 +121,7 @@ func (s *Session) lostError() error {
 // beforeTxEnd tells the watch, if there is one, what is known of the transaction
 // before it ends.
 func (s *Session) beforeTxEnd() *txWatch {
+	s.recordUnseenEnd()
 	w := s.observers.watch
 	if w == nil {
 		return nil
@@ -168,5 +169,6 @@ func (s *Session) txEndedByDDL() bool {
 // notePartialCommit records that the server may have committed a part of the open transaction.
 func (s *Session) notePartialCommit() {
 	s.tx.partlyCommitted = true
+	s.observers.loop.addCommits(1)
 	s.observers.commitRequested()
 }

@@ -11,6 +11,8 @@ type txObservers struct {
 	loop *retryLoop
 	// counted is set while loop counts the transaction as one without a request to commit.
 	counted bool
+	// streamingIn is the Retry that counts the session's open results as a commit, or nil.
+	streamingIn *retryLoop
 }
 
 // begin finds the observers of a transaction in the context of its Begin.

@@ -68,7 +68,8 @@ func (o *TxOptions) retry() *cluster.RetryOptions {
 //
 // fn may run several times. Only its work through tx is rolled back, so it should assign results
 // and not append to them, and side effects belong after RunTx. fn should pass on its ctx, and must
-// not keep tx or leave a goroutine that uses it.
+// not keep tx or leave a goroutine that uses it. Once fn has committed a write with its ctx, through
+// the DB for example, it isn't called again, and an error of the driver has the outcome [CommitSent].
 //
 // fn should return the error of a statement, wrapped or not. If fn hides the error, RunTx still
 // sees it: it retries if the transaction's first error allows that, and never reports a failed
@@ -124,6 +125,10 @@ func RunTx(ctx context.Context, db Beginner, opts *TxOptions, fn func(ctx contex
 // if AttemptTimeout expired before COMMIT was sent. fn must run one whole transaction, begin it with
 // the context that it receives, and return its error, wrapped or not. The rules of RunTx for side
 // effects, outcomes and errors apply.
+//
+// Retry never calls fn again after it has committed a write with its context, or may have. If a
+// later statement fails, the error has the outcome [CommitSent]. Retry can't see work that fn does
+// with an unrelated context.
 func Retry(ctx context.Context, opts *TxOptions, fn func(ctx context.Context) error) error {
 	if opts == nil {
 		opts = &TxOptions{}
