@@ -124,7 +124,8 @@ func (s *Session) applyDecision(ctx context.Context, o *operation, f *failure, d
 	if d.Repeat == decision.RepeatAfterLookup {
 		o.unchecked = f
 	}
-	if d.Reason == decision.PartlyCommitted && f.facts.Request.Scope != decision.Autocommit {
+	partial := d.Reason == decision.PartlyCommitted || o.CommitsEarly && !d.Outcome().SafeToRepeat()
+	if partial && f.facts.Request.Scope != decision.Autocommit {
 		s.notePartialCommit()
 	}
 	if d.Kind == sqlstate.Conflict && refusal != nil && d.Outcome().SafeToRepeat() && s.lease.Held() && f.node.TakesWrites() {

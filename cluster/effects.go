@@ -86,6 +86,9 @@ func (s *Session) recordEffect(ctx context.Context, o *operation) {
 	calls := s.tx.builtinCalls(o)
 	switch {
 	case err != nil && OutcomeOf(err).SafeToRepeat():
+		if calls != 0 && o.Result.Sent && !o.Tx.Open() && ctx.Err() != nil { // the catalog had little time to answer
+			loopOf(ctx).addCalls(s.committedCalls(o, calls))
+		}
 	case err != nil, s.committedWrite(o):
 		loopOf(ctx).addCommits(1)
 		s.observers.loop.addCommits(1)
@@ -124,7 +127,7 @@ func (s *Session) committedWrite(o *operation) bool {
 // recordStreaming counts an attempt as a commit while the caller reads its results, because the
 // server may commit it before they are closed.
 func (s *Session) recordStreaming(ctx context.Context, o *operation) {
-	if o.Result.CommitSent || o.Info.EndsTx || !o.Tx.Open() && o.MayWrite() {
+	if o.Result.CommitSent || o.Info.EndsTx || o.CommitsEarly || !o.Tx.Open() && o.MayWrite() {
 		s.observers.streamingIn = cmp.Or(loopOf(ctx), s.observers.loop)
 		s.observers.streamingIn.addCommits(1)
 	}

@@ -39,7 +39,7 @@ var (
 	errCommittedInSteps   = errors.New("the statement runs in several transactions, and what it did in those before stands")
 	errCommittedInBatches = errors.New("the server commits a COPY in batches, so some of its rows may be stored; " +
 		"run it in a transaction to store all rows or none")
-	errPartlyCommitted    = errors.New("a COMMIT statement or a schema change may have committed a part of the transaction")
+	errPartlyCommitted    = errors.New("a statement such as COMMIT or a schema change may have committed a part of the transaction")
 	errSchemaChangeFailed = errors.New("the transaction was committed, but a schema change of it has failed")
 )
 

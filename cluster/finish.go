@@ -105,6 +105,10 @@ func (s *Session) endWithSuccess(ctx context.Context, o *operation, result *topo
 	if o.Tx.Open() && (!o.Info.DML || o.Info.Schema) && s.committedByDDL(o) {
 		s.notePartialCommit()
 	}
+	if o.CommitsEarly && s.tx.wrote {
+		s.notePartialCommit()
+		s.tx.wrote = false // nothing is left for COMMIT, and the server would refuse the fence's row
+	}
 	if s.tx.observeEnd(o) {
 		s.observers.commitRequested()
 	}

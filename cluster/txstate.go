@@ -159,7 +159,7 @@ func (t *transaction) close() { *t = transaction{state: t.state.step(onClose)} }
 // text, BEGIN or ROLLBACK, or it ends a transaction that had only such statements.
 // WithReadOnly speaks of one text, and a COMMIT decides about others.
 func (t *transaction) onlyReads(o *operation) bool {
-	if o.Commit || o.Result.CommitSent {
+	if o.Commit || o.Result.CommitSent || o.CommitsEarly {
 		return !t.wrote
 	}
 	switch o.Info.Class {

@@ -27,6 +27,7 @@ func cockroachdb() Profile {
 		LockTimeout:               true,
 		Limits: []string{
 			"A schema change inside a transaction commits the statements before it (`autocommit_before_ddl`, on by default from v25.1 on), so `RunTx` doesn't run such a transaction again.",
+			"`RELEASE SAVEPOINT cockroach_restart` and `SHOW COMMIT TIMESTAMP` commit the transaction, so any later failure leaves the outcome unknown. With `force_savepoint_restart` every `RELEASE` does; the driver sees that setting in the data source name and in a statement, but not in a login hook or in the defaults of a role.",
 			"`XXA00` means that a transaction was committed, but one of its schema changes failed afterwards.",
 			"`XXUUU` is an error of unknown cause. The driver takes it for an error of the statement and not of the node.",
 			"If applications may not read `crdb_internal` (`allow_unsafe_internals`), the driver can't recognise two names of one node, or nodes of different clusters.",

@@ -58,7 +58,7 @@ const (
 	ControlRollback
 	// ControlSavepoint is SAVEPOINT.
 	ControlSavepoint
-	// ControlRelease is RELEASE [SAVEPOINT]. It is never a commit.
+	// ControlRelease is RELEASE [SAVEPOINT]; see Info.CommitsEarly.
 	ControlRelease
 	// ControlRollbackTo is ROLLBACK TO [SAVEPOINT].
 	ControlRollbackTo
@@ -165,6 +165,12 @@ type Info struct {
 	EndsTx bool
 	// Commits is true if any of the commands is COMMIT or PREPARE TRANSACTION.
 	Commits bool
+	// CommitsEarly is true if any of the commands commits the open transaction on CockroachDB,
+	// and leaves its block open: RELEASE of a savepoint whose name begins with
+	// cockroach_restart, or SHOW COMMIT TIMESTAMP.
+	CommitsEarly bool
+	// Releases is true if any of the commands is RELEASE.
+	Releases bool
 	// Procedural is true if the last command is CALL or DO: outside a transaction
 	// its body may commit, and fail afterwards.
 	Procedural bool
@@ -218,7 +224,7 @@ type Info struct {
 	// Ambiguous is true if the text means something else in another Syntax.
 	Ambiguous bool
 
-	syntax Syntax // of the fields that describe the commands
+	syntax             Syntax // of the fields that describe the commands
 	wordStart, wordEnd uint32 // of Word
 }
 

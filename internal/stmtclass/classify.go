@@ -317,6 +317,16 @@ func (c *classifier) changesSchema() bool {
 	return cmd.dirt&DirtTemp == 0 && !cmd.drops && definesSchema(verb)
 }
 
+// commitsEarly reports whether the command that just ended is one of Info.CommitsEarly.
+func (c *classifier) commitsEarly() bool {
+	if c.cmd.verb != kwRelease {
+		return c.cmd.verb == kwShow && c.cmd.second == kwCommit
+	}
+	const prefix = "cockroach_restart"
+	name := strings.TrimPrefix(c.lex.text[c.last[0].start:c.last[0].end], `"`)
+	return len(name) >= len(prefix) && strings.EqualFold(name[:len(prefix)], prefix)
+}
+
 // endCommand closes the books on one command.
 func (c *classifier) endCommand() {
 	if c.cmd.used {
@@ -335,6 +345,8 @@ func (c *classifier) endCommand() {
 		c.info.ControlsTx = c.info.ControlsTx || control != ControlNone
 		c.info.Commits = c.info.Commits || control == ControlCommit || control == ControlPrepare
 		c.info.EndsTx = c.info.EndsTx || c.info.Commits || control == ControlRollback
+		c.info.Releases = c.info.Releases || control == ControlRelease
+		c.info.CommitsEarly = c.info.CommitsEarly || c.commitsEarly()
 		c.info.SetsReadOnly = c.info.SetsReadOnly || c.setsReadOnly()
 		c.info.Configures = c.info.Configures || c.cmd.local || c.cmd.verb == kwSet || c.cmd.dirt&DirtSetting != 0
 		c.info.Declares = c.info.Declares || c.cmd.verb == kwDeclare

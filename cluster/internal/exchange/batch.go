@@ -119,6 +119,7 @@ func (b *Batch) classify(r *Request) {
 		// After the end of a transaction, a procedure or a utility command may commit by itself.
 		all.Commits = all.Commits || it.info.Commits || all.EndsTx && it.info.Class == stmtclass.Write && !it.info.DML
 		all.ControlsTx, all.EndsTx = all.ControlsTx || it.info.ControlsTx, all.EndsTx || it.info.EndsTx
+		all.CommitsEarly, all.Releases = all.CommitsEarly || it.info.CommitsEarly, all.Releases || it.info.Releases
 		all.Copy, all.CopyIn = all.Copy || it.info.Copy, all.CopyIn || it.info.CopyIn
 	}
 	b.Args = representative.args
@@ -156,11 +157,11 @@ func (b *Batch) classOf(sql string) stmtclass.Info {
 }
 
 // commitsInside is CommitsInside for the statements up to and including the failed one.
-func (b *Batch) commitsInside(inTx bool) bool {
+func (b *Batch) commitsInside(x *Exchange) bool {
 	for i := range b.items[:min(b.current+1, len(b.items))] {
 		info := &b.items[i].info
-		endedTx := (info.EndsTx || info.Control == stmtclass.ControlPrepared) && i < b.current
-		runsOwnTxs := !inTx && (info.Procedural || info.InSteps)
+		endedTx := (info.EndsTx || info.Control == stmtclass.ControlPrepared || x.commitsEarly(info)) && i < b.current
+		runsOwnTxs := !x.Tx.Open() && (info.Procedural || info.InSteps)
 		if endedTx || runsOwnTxs {
 			return true
 		}

@@ -14,7 +14,9 @@ func (x *Exchange) applyClass(info stmtclass.Info) {
 	}
 	x.Info = info
 	x.ReadOnly = x.ReadOnly && !info.Changes
-	x.Tx.CommitAfter = x.Tx.CommitAfter && !info.ControlsTx && !info.Copy
+	x.noteForcedRestart()
+	x.CommitsEarly = x.commitsEarly(&x.Info) && (x.Tx.Open() || info.Commands > 1)
+	x.Tx.CommitAfter = x.Tx.CommitAfter && !info.ControlsTx && !info.Copy && !x.CommitsEarly
 	if x.Tx.CommitAfter && x.fenceNeedsResponse() {
 		x.Tx.CommitAfter = false
 	}
@@ -40,11 +42,11 @@ func (x *Exchange) MayReplan() bool { return x.Result.Cached && (!x.Tx.Open() ||
 // COMMIT, and for a statement that runs in several transactions.
 func (x *Exchange) CommitsInside() bool {
 	if b, ok := x.Task.(*Batch); ok {
-		return b.commitsInside(x.Tx.Open())
+		return b.commitsInside(x)
 	}
 	switch {
 	case x.Info.Commands > 1 && x.Tx.Open():
-		return x.Info.EndsTx
+		return x.Info.EndsTx || x.CommitsEarly
 	case x.Info.Commands > 1:
 		return x.Info.ControlsTx
 	default:

@@ -72,6 +72,9 @@ type Exchange struct {
 	Tx     Tx
 	Fence  commitfence.Plan
 	Result Result
+	// CommitsEarly is set by Send if a command commits the transaction that it finds, although
+	// it isn't COMMIT.
+	CommitsEarly bool
 
 	// pidCheck, if not empty, is the query that precedes the statement in its flush and checks
 	// the server session; see checkServerSession.

@@ -50,9 +50,11 @@ func (x *Exchange) commitPoint() decision.CommitPoint {
 	switch {
 	case x.Commit, control == stmtclass.ControlCommit, control == stmtclass.ControlPrepare, control == stmtclass.ControlPrepared && !inTx:
 		return decision.CommitOnly
+	case x.CommitsEarly && x.Info.Commands == 1:
+		return decision.CommitOnly
 	case x.CommitsInside():
 		return decision.CommitInside
-	case x.unfinishedCopy(), inTx && !x.Result.CommitSent && !x.Info.EndsTx:
+	case x.unfinishedCopy(), inTx && !x.Result.CommitSent && !x.Info.EndsTx && !x.CommitsEarly:
 		return decision.CommitLater
 	default:
 		return decision.CommitAtEnd
