@@ -2,11 +2,15 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
+	"github.com/anywriter/anywriter/cluster/internal/catalog"
 	"github.com/anywriter/anywriter/cluster/internal/contention"
+	"github.com/anywriter/anywriter/cluster/internal/decision"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
 // retryLoop is the state of one call of Retry.
@@ -59,4 +63,69 @@ type cancellation struct {
 	cluster *Cluster
 	node    *topology.Node
 	times   int
+}
+
+// effects records what the function of a Retry or RunTx has committed. An error describes only
+// the work that has failed, so it can't show that the whole function is safe to call again.
+// Sessions find the record through the context of a statement or of its transaction. It is safe
+// for concurrent use.
+type effects struct {
+	// commits counts the writes that are committed, may be, or are still returning rows.
+	commits atomic.Int64
+	// calls is set once a read that has called a built-in name is committed.
+	calls atomic.Pointer[committedCalls]
+}
+
+// committedCalls are the built-in names that committed reads have called. The application may
+// have overloaded one with a function that writes. It is immutable.
+type committedCalls struct {
+	names     stmtclass.Names
+	overloads *catalog.Overloads
+	node      *topology.Node
+	// since is when the first of the reads began, by the cluster's clock.
+	since int64
+}
+
+var errCommittedEarlier = errors.New("the function isn't called again, because a write that it made before is committed or may be")
+
+// amend replaces an error that allows another attempt by an unknown outcome if the function has
+// committed anything. ctx is the context of Retry's caller.
+func (e *effects) amend(ctx context.Context, err error) error {
+	if !OutcomeOf(err).SafeToRepeat() || e.commits.Load() == 0 && !e.calledOverload(ctx) {
+		return err
+	}
+	return endedError(decision.AfterPartialCommit, err, OpError{Err: withReason(errCommittedEarlier, err)})
+}
+
+// calledOverload reports whether the catalog shows that a committed read may have written.
+func (e *effects) calledOverload(ctx context.Context) bool {
+	switch c := e.calls.Load(); {
+	case c == nil:
+		return false
+	case ctx.Err() != nil:
+		return c.overloads.Last(c.names) == decision.Yes
+	default:
+		return c.overloads.LookUp(c.names, c.node, c.since) == decision.Yes
+	}
+}
+
+// addCommits adds n to the commits of l and of the loops around it. l may be nil.
+func (l *retryLoop) addCommits(n int64) {
+	for ; l != nil; l = l.outer {
+		l.effects.commits.Add(n)
+	}
+}
+
+// addCalls records a committed read in l and in the loops around it. l may be nil.
+func (l *retryLoop) addCalls(read committedCalls) {
+	for l != nil {
+		all, last := read, l.effects.calls.Load()
+		if last != nil {
+			all = *last
+			all.names |= read.names
+		}
+		if l.effects.calls.CompareAndSwap(last, &all) {
+			l = l.outer
+		}
+	}
 }
