@@ -60,7 +60,7 @@ func TestErrorAtCommit(t *testing.T) {
 			for code, want := range map[string]driver.Outcome{
 				"XX000": driver.CommitSent, "XX001": driver.CommitSent, "58030": driver.CommitSent,
 				"HV000": driver.CommitSent, "ZZ999": driver.DefinitelyAborted, "45000": driver.DefinitelyAborted,
-				"57014": driver.DefinitelyAborted,
+				"57014": driver.DefinitelyAborted, "XXA00": driver.CommitSent,
 				"23505": driver.DefinitelyAborted, "P0001": driver.DefinitelyAborted, "22012": driver.DefinitelyAborted,
 			} {
 				before := runs()

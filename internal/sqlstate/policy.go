@@ -87,7 +87,7 @@ func transactionRows() []row {
 			document: "40003, 08007: outcome unknown",
 		},
 		{
-			codes: []string{"XXA00"}, fatal: onlyError,
+			codes: []string{"XXA00"}, fatal: onlyError, when: func(f Facts) bool { return !f.InFunction },
 			verdict:  Verdict{Kind: SchemaChange, Effect: Done},
 			document: "XXA00 (CockroachDB): committed, but a schema change of the transaction has failed",
 		},
