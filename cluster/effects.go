@@ -73,14 +73,3 @@ func (s *Session) recordRawUse(l *retryLoop) {
 		l.addCommits(1)
 	}
 }
-
-// recordUnseenEnd is called before a transaction ends. It notes a COMMIT that the application may
-// have sent on the server connection itself.
-func (s *Session) recordUnseenEnd() {
-	if s.observers.loop == nil || !s.tx.wrote || s.tx.endedBy != stmtclass.ControlNone {
-		return
-	}
-	if s.txEndedOnServer() || s.lease.Held() && s.openOp == nil && s.conn.PG.IsClosed() {
-		s.observers.loop.addCommits(1)
-	}
-}

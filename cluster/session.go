@@ -139,6 +139,17 @@ func (s *Session) beforeTxEnd() *txWatch {
 	return w
 }
 
+// recordUnseenEnd is called before a transaction ends. It notes a COMMIT that the application may
+// have sent on the server connection itself.
+func (s *Session) recordUnseenEnd() {
+	if s.observers.loop == nil || !s.tx.wrote || s.tx.endedBy != stmtclass.ControlNone {
+		return
+	}
+	if s.txEndedOnServer() || s.lease.Held() && s.openOp == nil && s.conn.PG.IsClosed() {
+		s.observers.loop.addCommits(1)
+	}
+}
+
 // afterTxEnd tells the watch how the transaction ended. It does nothing while the transaction is
 // still open. Every call of beforeTxEnd must be followed by one of afterTxEnd.
 func (s *Session) afterTxEnd(w *txWatch, how txEnding, err error) {
