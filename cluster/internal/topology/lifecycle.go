@@ -44,6 +44,7 @@ func newNode(t *Topology, index int, from dsn.Node, facts nodestate.Facts) *Node
 	p := &n.pool
 	p.node, p.config = n, from.Conn.Copy()
 	p.config.OnPgError = notifyAttachment(p.config.OnPgError)
+	p.connector.Reload = from.Reload
 	dial := t.prepareDials(p.config, &p.connector)
 	if t.config.Dial == nil {
 		p.resolver.Install(&p.config.Config, addresses.Config{Engine: t.namedEngine, AllowMixedClusters: t.config.Mixed, ConflictError: n.conflictError})
@@ -78,7 +79,7 @@ func (p *connPool) start(dial DialFunc) {
 	p.handoff = reach.NewHandoff(p.sockets)
 	p.config.DialFunc = p.sockets.Dial
 	// The jitter keeps connections that were opened together from being closed together.
-	lifetime := n.connLifetime()
+	lifetime := n.configuredLifetime()
 	jitter := cmp.Or(t.settings.MaxConnLifetimeJitter, lifetime/5)
 	if n.Profile().SessionLife != 0 {
 		jitter = min(jitter, lifetime/5) // ConnLifetime leaves no room for more
@@ -87,6 +88,7 @@ func (p *connPool) start(dial DialFunc) {
 		Constructor: p.connect, Destructor: (*Conn).close, Limiter: p.limiter, Now: t.clock.Nanos, ShouldShrink: t.wantsNoIdleConns,
 		MaxConns: t.settings.MaxConnsPerNode, MinIdleConns: min(t.settings.MinIdle, t.settings.MaxConnsPerNode), WarmupDelay: warmupDelay,
 		MaxConnLifetime: lifetime, MaxConnLifetimeJitter: jitter, MaxConnIdleTime: cmp.Or(t.settings.MaxConnIdleTime, defaultConnIdleTime),
+		AgeLimit: &t.connAgeLimit, OpenedAt: (*Conn).openedAt,
 	})
 	p.Start()
 }

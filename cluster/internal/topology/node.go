@@ -1,7 +1,6 @@
 package topology
 
 import (
-	"cmp"
 	"errors"
 	"time"
 
@@ -121,12 +120,4 @@ func (n *Node) loginTimeouts() (usual, longest time.Duration) {
 func (p *connPool) openConns() int {
 	stat := p.Stat()
 	return stat.Idle + stat.Acquired
-}
-
-// defaultConnLifetime is the age at which a connection is closed once it is idle.
-const defaultConnLifetime = time.Hour
-
-// connLifetime returns the age at which the node's connections are replaced, the prober's too.
-func (n *Node) connLifetime() time.Duration {
-	return n.Profile().ConnLifetime(cmp.Or(n.topology.settings.MaxConnLifetime, defaultConnLifetime))
 }

@@ -121,6 +121,8 @@ type Topology struct {
 	worked, hadWriter atomic.Bool
 	// writerMissedAt is when a writer's new connection last led to a standby, by the clock.
 	writerMissedAt atomic.Int64
+	// connAgeLimit is the argument of LimitConnAge.
+	connAgeLimit atomic.Int64
 	// unserved counts the operations that found no node, and canceled those whose context ended.
 	unserved, canceled atomic.Int64
 
