@@ -81,7 +81,14 @@ type Config struct {
 	// is set, that server stands for the storage: every client has a session of its own
 	// on it, which authenticates the client and runs its SQL. The faults are those of the
 	// nodes in front of it. What concerns caches and storage nodes returns
-	// ErrNotSimulated. These cases differ from the simulated storage:
+	// ErrNotSimulated.
+	//
+	// Clients may use the database that Postgres names, which stays, and the databases and roles
+	// that they create, which Close drops. A role stays if that database depends on it. A login to
+	// another database, and a change of another database or role, fails with 42501. That guards
+	// against accidents and is no sandbox: see docs/reference/faults.md.
+	//
+	// These cases differ from the simulated storage:
 	//
 	//   - A statement that commits internally (CALL, DO, VACUUM, or several commands with a
 	//     COMMIT among them) gets its votes and commit faults before it runs.
@@ -89,7 +96,7 @@ type Config struct {
 	//     were no fault.
 	//   - A transaction that only notifies or takes advisory locks needs no votes and meets no commit
 	//     fault. The same holds for what the query of a cursor WITH HOLD writes.
-	//   - Selectors see only the first 16 KiB of a statement above 1 MiB.
+	//   - Selectors see only the first 16 KiB of a prepared statement above 1 MiB.
 	//   - The settings simnode.* are visible to SHOW, but not to current_setting.
 	//   - A read-only node sets default_transaction_read_only, which BEGIN READ WRITE overrides.
 	Postgres string

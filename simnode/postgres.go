@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/anywriter/anywriter/internal/scratchdb"
 	"github.com/anywriter/anywriter/simnode/hook"
 	"github.com/anywriter/anywriter/simnode/internal/control/fault"
 	"github.com/anywriter/anywriter/simnode/internal/node"
@@ -17,14 +18,14 @@ import (
 var ErrNotSimulated = fault.ErrNotSimulated
 
 // server reads Config.Postgres and makes sure that the server lets its user in. Without
-// Postgres the server is nil.
-func (c Config) server(ctx context.Context) (*relay.Server, error) {
+// Postgres the server is nil. scope may be nil.
+func (c Config) server(ctx context.Context, scope *scratchdb.Scope) (*relay.Server, error) {
 	if c.Postgres == "" {
 		return nil, nil
 	}
 	server, err := relay.NewServer(c.Postgres)
 	if err == nil {
-		err = server.Check(ctx)
+		err = server.Open(ctx, scope)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("simnode: Postgres: %w", err)

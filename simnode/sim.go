@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 
 	"github.com/anywriter/anywriter/internal/friend"
+	"github.com/anywriter/anywriter/internal/scratchdb"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/cache/occupancy"
@@ -89,13 +90,13 @@ type Sim struct {
 // each holds a read lease and has heard a majority. ctx bounds the start only; if
 // it ends first, everything is taken down again and its error returned.
 func Start(ctx context.Context, cfg Config) (*Sim, error) {
-	return start(ctx, cfg, lock.NewCluster())
+	return start(ctx, cfg, lock.NewCluster(), nil)
 }
 
-// testAPI has the functions that the simulator's own tests need and users don't.
+// testAPI has the functions that the simulator's own tests, simtest and explore need, and users don't.
 type testAPI struct{}
 
-// testAccess lets those tests obtain a testAPI. The alias hides the embedded field.
+// testAccess lets those packages obtain a testAPI. The alias hides the embedded field.
 type testAccess = friend.Access[testAPI]
 
 var _ testAPI = friend.Of(Sim{}.testAccess)
@@ -103,11 +104,20 @@ var _ testAPI = friend.Of(Sim{}.testAccess)
 // StartWithoutSharedLocks is Start with a separate lock table on each node. Tests use it to show
 // that certification alone keeps the data consistent.
 func (testAPI) StartWithoutSharedLocks(ctx context.Context, cfg Config) (*Sim, error) {
-	return start(ctx, cfg, nil)
+	return start(ctx, cfg, nil, nil)
 }
 
-// start is Start with the lock table that the nodes share, or nil.
-func start(ctx context.Context, cfg Config, locks *lock.Cluster) (*Sim, error) {
+// StartIn is Start in front of the database of a Scope, which the caller closes after the Sim. With a
+// nil scope it is Start.
+func (testAPI) StartIn(ctx context.Context, cfg Config, scope *scratchdb.Scope) (*Sim, error) {
+	if scope != nil {
+		cfg.Postgres = scope.DSN()
+	}
+	return start(ctx, cfg, lock.NewCluster(), scope)
+}
+
+// start is Start with the lock table that the nodes share, and the Scope of Config.Postgres. Each may be nil.
+func start(ctx context.Context, cfg Config, locks *lock.Cluster, scope *scratchdb.Scope) (*Sim, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -115,7 +125,7 @@ func start(ctx context.Context, cfg Config, locks *lock.Cluster) (*Sim, error) {
 	if ctx.Err() != nil {
 		return nil, fmt.Errorf("simnode: not started: %w", context.Cause(ctx))
 	}
-	server, err := cfg.server(ctx)
+	server, err := cfg.server(ctx, scope)
 	if err != nil {
 		return nil, err
 	}
@@ -283,7 +293,8 @@ func (s *Sim) WaitReady(ctx context.Context) error {
 }
 
 // Close ends every node and the storage, resets every connection and joins every
-// goroutine; channels of Watch are closed. It is idempotent.
+// goroutine; channels of Watch are closed. With Config.Postgres it drops the databases and
+// roles that clients have created. It is idempotent.
 func (s *Sim) Close() error {
 	s.mu.Lock()
 	closed, watchers := s.closed, s.watchers
@@ -300,13 +311,16 @@ func (s *Sim) Close() error {
 		n.stop(true)
 	}
 	waitForController()
-	s.postgres.Close()
+	err := s.postgres.Close()
 	s.volume.Close()
 	s.changing <- struct{}{} // a change of members ends with the nodes and the volume
 	s.fabric.Close()
 	s.adminSQL.Close()
 	for _, stop := range watchers {
 		stop()
+	}
+	if err != nil {
+		return fmt.Errorf("simnode: Postgres: %w", err)
 	}
 	return nil
 }

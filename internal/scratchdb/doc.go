@@ -3,6 +3,8 @@
 //
 // An Owner holds an advisory lock for as long as it lives, and the names of its databases contain
 // the lock's key and a checksum. A database with such a name and no lock is a leftover, which the
-// next Owner drops. The package never drops a database of another role, or one whose name lacks the
-// checksum. Open owner.go first.
+// next Owner drops. Each database has a Scope, which says what a run there may use, and records the
+// databases and roles that the run creates. The package never drops anything else.
+//
+// Open owner.go first, then scope.go.
 package scratchdb

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -35,13 +34,31 @@ type Owner struct {
 	config    *pgconn.Config
 	purpose   string
 	key       int64
-	// lock is the idle session that holds the advisory lock with key.
-	lock    *pgconn.PgConn
-	dropper exitDropper
+	// borrowed is set for the Owner of Borrow. It keeps no session, which would keep the user's database
+	// from being copied. So it holds no locks, and nothing is dropped if its process is killed.
+	borrowed bool
+	dropper  exitDropper
 
-	mu      sync.Mutex
-	count   int
-	created map[string]bool
+	// lockMu is held during I/O, because a session runs one query at a time.
+	lockMu sync.Mutex
+	// lock is the session that holds the advisory lock with key, and those of roles.
+	lock *pgconn.PgConn
+
+	mu    sync.Mutex
+	count int
+	// scopes are those of the databases that Create has returned, the oldest first.
+	scopes []*Scope
+	// inherited is the Scope of a template of another Owner, or nil.
+	inherited *Scope
+	refusals  []string
+}
+
+func newOwner(config *pgconn.Config, purpose string) *Owner {
+	if config.ConnectTimeout <= 0 {
+		config.ConnectTimeout = connectTimeout
+	}
+	// The key must differ between processes, so it can't come from a seed.
+	return &Owner{config: config, purpose: purpose, key: rand.Int64()}
 }
 
 // Open connects to a server, and drops the leftovers of runs that have ended. purpose is a short
@@ -52,14 +69,11 @@ func Open(ctx context.Context, dsn, purpose string) (*Owner, error) {
 	if err != nil {
 		return nil, err
 	}
-	if config.ConnectTimeout <= 0 {
-		config.ConnectTimeout = connectTimeout
-	}
 	if config.Database == DefaultTemplate { // a database with a session can't be copied
 		config.Database = "postgres"
 	}
-	// The key must differ between processes, so it can't come from a seed.
-	o := &Owner{dsnPrefix: prefix, config: config, purpose: purpose, key: rand.Int64(), created: map[string]bool{}}
+	o := newOwner(config, purpose)
+	o.dsnPrefix = prefix
 	if o.lock, err = o.connect(ctx); err != nil {
 		return nil, err
 	}
@@ -97,17 +111,53 @@ func (o *Owner) withSession(ctx context.Context, f func(context.Context, *pgconn
 	return errors.Join(f(ctx, conn), conn.Close(ctx))
 }
 
-// column returns the first column of a query's rows.
-func column(ctx context.Context, conn *pgconn.PgConn, sql string, args ...string) (values []string, err error) {
+// inspect calls f with a session for short queries: that of the lock, or a new one if that has ended.
+// f may be called twice.
+func (o *Owner) inspect(ctx context.Context, f func(context.Context, *pgconn.PgConn) error) error {
+	if err := o.withLockSession(ctx, f); !errors.Is(err, errLockLost) {
+		return err
+	}
+	return o.withSession(ctx, f)
+}
+
+func (o *Owner) withLockSession(ctx context.Context, f func(context.Context, *pgconn.PgConn) error) error {
+	o.lockMu.Lock()
+	defer o.lockMu.Unlock()
+	if o.lock == nil {
+		return errLockLost
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTimeout)
+	defer cancel()
+	if err := f(ctx, o.lock); !o.lock.IsClosed() {
+		return err
+	}
+	return errLockLost
+}
+
+// changeLocks runs a command that takes or releases advisory locks.
+func (o *Owner) changeLocks(ctx context.Context, sql string) error {
+	if o.borrowed {
+		return nil
+	}
+	return o.withLockSession(ctx, func(ctx context.Context, conn *pgconn.PgConn) error { return conn.Exec(ctx, sql).Close() })
+}
+
+func query(ctx context.Context, conn *pgconn.PgConn, sql string, args ...string) (rows [][][]byte, err error) {
 	params := make([][]byte, len(args))
 	for i, arg := range args {
 		params[i] = []byte(arg)
 	}
 	result := conn.ExecParams(ctx, sql, params, nil, nil, nil).Read()
-	for _, row := range result.Rows {
+	return result.Rows, result.Err
+}
+
+// column returns the first column of a query's rows.
+func column(ctx context.Context, conn *pgconn.PgConn, sql string, args ...string) (values []string, err error) {
+	rows, err := query(ctx, conn, sql, args...)
+	for _, row := range rows {
 		values = append(values, string(row[0]))
 	}
-	return values, result.Err
+	return values, err
 }
 
 // locksWithKey selects from pg_locks, which also shows the advisory locks of other databases.
@@ -132,6 +182,7 @@ func (o *Owner) dropLeftovers(ctx context.Context) {
 			_ = o.Drop(ctx, name)
 		}
 	}
+	_ = o.lock.Exec(ctx, dropRoles(nil)).Close()
 }
 
 var errLockLost = errors.New("the connection that marks this process's databases as in use has ended: " +
@@ -139,10 +190,7 @@ var errLockLost = errors.New("the connection that marks this process's databases
 
 // Create copies a template, with the settings of ALTER DATABASE, and returns the copy's name.
 func (o *Owner) Create(ctx context.Context, template string) (name string, err error) {
-	o.mu.Lock()
-	o.count++
-	name = databaseName(o.purpose, o.key, o.count)
-	o.mu.Unlock()
+	name = o.nextName()
 	err = o.withSession(ctx, func(ctx context.Context, conn *pgconn.PgConn) error {
 		switch alive, err := isAlive(ctx, conn, o.key); {
 		case err != nil:
@@ -150,8 +198,7 @@ func (o *Owner) Create(ctx context.Context, template string) (name string, err e
 		case !alive:
 			return errLockLost
 		}
-		quoted := `"` + strings.ReplaceAll(template, `"`, `""`) + `"`
-		if err := conn.Exec(ctx, "create database "+name+" template "+quoted).Close(); err != nil {
+		if err := conn.Exec(ctx, "create database "+name+" template "+quote(template)).Close(); err != nil {
 			return err
 		}
 		if err := copySettings(ctx, conn, template, name); err != nil {
@@ -162,10 +209,73 @@ func (o *Owner) Create(ctx context.Context, template string) (name string, err e
 	if err != nil {
 		return "", fmt.Errorf("creating a database on the PostgreSQL server: %w", err)
 	}
+	scope := newScope(o, o.Scope(template), name)
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.created[name] = true
+	o.scopes = append(o.scopes, scope)
 	return name, nil
+}
+
+func (o *Owner) nextName() string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.count++
+	return databaseName(o.purpose, o.key, o.count)
+}
+
+func quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
+
+// Inherit lets the copies of another Owner's template use what was created with that template. template
+// may be nil.
+func (o *Owner) Inherit(template *Scope) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.inherited = template
+}
+
+// Scope returns the Scope of a database of Create or Inherit, or nil.
+func (o *Owner) Scope(name string) *Scope {
+	for _, s := range o.openScopes() {
+		if s.database == name {
+			return s
+		}
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.inherited != nil && o.inherited.database == name {
+		return o.inherited
+	}
+	return nil
+}
+
+func (o *Owner) openScopes() []*Scope {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return slices.Clone(o.scopes)
+}
+
+func (o *Owner) forget(s *Scope) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.scopes = slices.DeleteFunc(o.scopes, func(other *Scope) bool { return other == s })
+}
+
+// maxRefusals keeps a report short if a program tries a new name in each run.
+const maxRefusals = 3
+
+// Refusals returns the first distinct reasons of the RefusedErrors of the Owner's Scopes.
+func (o *Owner) Refusals() []string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return slices.Clone(o.refusals)
+}
+
+func (o *Owner) noteRefusal(reason string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if len(o.refusals) < maxRefusals && !slices.Contains(o.refusals, reason) {
+		o.refusals = append(o.refusals, reason)
+	}
 }
 
 // settingCommands returns the commands that give database $2 the settings of database $1. FROM CURRENT
@@ -193,34 +303,41 @@ func copySettings(ctx context.Context, conn *pgconn.PgConn, from, to string) err
 // DSN returns the Owner's data source name with another database.
 func (o *Owner) DSN(name string) string { return o.dsnPrefix + name }
 
-// Drop drops a database that Create has returned, and ends its sessions.
+// Drop drops a database that Create has returned, and ends its sessions. It closes the database's Scope.
 func (o *Owner) Drop(ctx context.Context, name string) error {
-	o.mu.Lock()
-	delete(o.created, name)
-	o.mu.Unlock()
-	err := o.withSession(ctx, func(ctx context.Context, conn *pgconn.PgConn) error { return drop(ctx, conn, name) })
-	if err != nil {
-		return fmt.Errorf("dropping the database %s: %w", name, err)
+	if scope := o.Scope(name); scope != nil {
+		return scope.Close(ctx)
 	}
-	return nil
+	return o.withSession(ctx, func(ctx context.Context, conn *pgconn.PgConn) error { return drop(ctx, conn, name) })
 }
 
 func drop(ctx context.Context, conn *pgconn.PgConn, name string) error {
-	err := conn.Exec(ctx, "drop database if exists "+name+" with (force)").Close()
+	err := conn.Exec(ctx, "drop database if exists "+quote(name)+" with (force)").Close()
 	if refusal := (*pgconn.PgError)(nil); errors.As(err, &refusal) && refusal.Code == sqlstate.InsufficientPrivilege {
 		// The role may not end one of the sessions. Without FORCE the server waits five seconds for them.
-		return conn.Exec(ctx, "drop database if exists "+name).Close()
+		return conn.Exec(ctx, "drop database if exists "+quote(name)).Close()
 	}
 	return err
 }
 
-// Close drops all databases of the Owner, and releases its lock.
-func (o *Owner) Close(ctx context.Context) (err error) {
-	o.mu.Lock()
-	names := slices.Collect(maps.Keys(o.created))
-	o.mu.Unlock()
-	for _, name := range names {
-		err = errors.Join(err, o.Drop(ctx, name))
+// dropByOID drops a database that a run has created, and may have renamed or dropped since.
+func dropByOID(ctx context.Context, conn *pgconn.PgConn, oid uint32) error {
+	found, err := readObjects(ctx, conn, "kind = 'database' and oid = $1", fmt.Sprint(oid))
+	if err != nil || len(found) == 0 {
+		return err
 	}
+	if found[0].shared {
+		err = conn.Exec(ctx, "alter database "+quote(found[0].name)+" is_template false").Close()
+	}
+	return errors.Join(err, drop(ctx, conn, found[0].name))
+}
+
+// Close drops all databases of the Owner with their roles, and releases its lock.
+func (o *Owner) Close(ctx context.Context) (err error) {
+	for _, scope := range slices.Backward(o.openScopes()) { // a copy may depend on its template's roles
+		err = errors.Join(err, scope.Close(ctx))
+	}
+	o.lockMu.Lock()
+	defer o.lockMu.Unlock()
 	return errors.Join(err, o.dropper.close(), o.lock.Close(context.WithoutCancel(ctx)))
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -21,7 +22,7 @@ func (o *Owner) KeepAsTemplate(ctx context.Context, name string) error {
 		if _, err := column(ctx, conn, "select pg_terminate_backend(pid) from pg_stat_activity where datname = $1 and usename = current_user", name); err != nil {
 			return err
 		}
-		return o.dropper.add(ctx, o, name)
+		return o.dropper.arm(ctx, o, name)
 	})
 	if err != nil {
 		return fmt.Errorf("making a template of the database %s: %w", name, err)
@@ -29,20 +30,40 @@ func (o *Owner) KeepAsTemplate(ctx context.Context, name string) error {
 	return nil
 }
 
-// exitDropper has the server drop databases when the Owner's lock is released. A test binary has no
+// dropAtExit has the server drop what the Owner's runs have created so far when the process ends. Such a
+// database has a name of the user's choice, so it can't wait for the next run: it might be in use by then.
+func (o *Owner) dropAtExit(ctx context.Context) error {
+	if o.borrowed {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTimeout)
+	defer cancel()
+	return o.dropper.arm(ctx, o)
+}
+
+// renameByOID returns a command that renames a database if it exists. DROP DATABASE needs a name, and
+// another database may have the present one by the time it runs.
+func renameByOID(oid uint32, name string) string {
+	return fmt.Sprintf(`do $$ declare old name := (select datname from pg_database where oid = %[1]d); begin
+		perform pg_terminate_backend(pid) from pg_stat_activity where datid = %[1]d and usename = current_user;
+		execute format('alter database %%1$I is_template false; alter database %%1$I rename to %[2]s', old);
+	exception when others then null; end $$`, oid, name)
+}
+
+// exitDropper has the server drop databases and roles when the Owner's lock is released. A test binary has no
 // hook for its exit, so the commands are sent in advance: a session waits for the lock, with DROP
 // DATABASE next in its pipeline. The server notices that this session's client has gone only when it
 // responds, which it does at the final Sync.
 type exitDropper struct {
 	// mu is held during I/O, so that the session with the longest list is the one that remains.
-	mu    sync.Mutex
-	names []string
-	conn  *pgconn.PgConn // nil before the first add
+	mu        sync.Mutex
+	templates []string
+	conn      *pgconn.PgConn // nil before the first arm
 }
 
-// add replaces the waiting session by one that also drops name. One session serves all templates,
-// because a server has few connections.
-func (d *exitDropper) add(ctx context.Context, o *Owner, name string) error {
+// arm replaces the waiting session by one that also drops these templates, and what the Owner's Scopes
+// contain now. One session serves them all, because a server has few connections.
+func (d *exitDropper) arm(ctx context.Context, o *Owner, templates ...string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	conn, err := o.connect(ctx)
@@ -55,15 +76,25 @@ func (d *exitDropper) add(ctx context.Context, o *Owner, name string) error {
 	if d.conn != nil {
 		_ = d.conn.Conn().Close() // its session has just been terminated
 	}
-	d.conn, d.names = conn, append(d.names, name)
+	d.conn, d.templates = conn, append(d.templates, templates...)
 
 	// DROP DATABASE must be the first command of its transaction, hence the COMMIT. The previous
 	// session survives if it wasn't waiting yet, and may drop a database first. The notice of that
 	// would be a response, so it is turned off.
-	commands := []string{"begin", "set client_min_messages = error", fmt.Sprintf("select pg_advisory_xact_lock(%d)", o.key), "commit"}
-	for _, name := range d.names {
+	commands := []string{"begin", "set client_min_messages = error", fmt.Sprintf("select pg_advisory_xact_lock(%d)", o.key)}
+	names, roles := slices.Clone(d.templates), []uint32(nil)
+	for _, scope := range o.openScopes() {
+		databases, held := scope.contents()
+		for oid, name := range databases {
+			commands, names = append(commands, renameByOID(oid, name)), append(names, name)
+		}
+		roles = append(roles, held...)
+	}
+	commands = append(commands, "commit")
+	for _, name := range names {
 		commands = append(commands, "drop database if exists "+name+" with (force)")
 	}
+	commands = append(commands, dropRoles(roles))
 	frontend := conn.Frontend()
 	for _, sql := range commands {
 		frontend.SendParse(&pgproto3.Parse{Query: sql})

@@ -75,6 +75,8 @@ type Stub struct {
 
 // Config says what Run explores. Only Programs must be set.
 type Config struct {
+	simtestAccess
+
 	// Programs run at once, 1 to MaxCopies of them.
 	Programs []Program
 	// Worker says that the programs take jobs from a queue. A worker needn't return: it is done when it
@@ -94,7 +96,8 @@ type Config struct {
 	// Init, if not nil, is called once to load the schema and the rows that each run begins with.
 	Init func(ctx context.Context, url string) error
 	// Postgres is a URL or keyword/value string of a server that runs the SQL. Run creates its own
-	// databases there, and drops them. It can't be set together with Image.
+	// databases there, and drops them with the databases and roles that Init and the programs create. All
+	// other databases and roles are refused. It can't be set together with Image.
 	Postgres string
 	// Template names the database on that server whose copy each run begins with, before Init. The
 	// database isn't changed, and must have no sessions. "" means template1.

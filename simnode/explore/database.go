@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/anywriter/anywriter/internal/friend"
 	"github.com/anywriter/anywriter/internal/scratchdb"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
@@ -73,7 +74,7 @@ type template struct {
 
 // startOn starts a cluster in front of one of the server's databases.
 func (d template) startOn(ctx context.Context, name string) (*simnode.Sim, error) {
-	return simnode.Start(ctx, simnode.Config{Nodes: 1, InMemory: true, Postgres: d.owner.DSN(name)})
+	return friend.Of((*simnode.Sim)(nil)).StartIn(ctx, simnode.Config{Nodes: 1, InMemory: true}, d.owner.Scope(name))
 }
 
 func (template) Simulated() bool { return false }

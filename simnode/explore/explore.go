@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
+	"github.com/anywriter/anywriter/internal/friend"
 	"github.com/anywriter/anywriter/internal/scratchdb"
 	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
 	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
@@ -30,6 +32,7 @@ type exploration struct {
 	masks    *mask.Masks
 	oracle   *oracle.Oracle
 	phase    string
+	template *scratchdb.Scope // of Config.Template if simtest has built that, or nil
 	report   report.Report
 
 	stalledRuns, flakyRuns int  // runs in which a copy was passed over; suspects that didn't come again
@@ -42,7 +45,24 @@ type exploration struct {
 // An error says why there is no verdict: the configuration is wrong, the clean run fails, hangs or
 // isn't repeatable, a program has returned Abort, or ctx has ended.
 func Run(ctx context.Context, cfg Config) (*report.Report, error) {
-	e := &exploration{Config: cfg.withDefaults(), ctx: ctx, profile: profile.New(), report: report.Report{Version: report.Version, Orders: 1}}
+	return simtestAPI{}.RunOnTemplate(ctx, cfg, nil)
+}
+
+// simtestAPI has the functions that package simtest needs and users don't.
+type simtestAPI struct{}
+
+// simtestAccess lets simtest obtain a simtestAPI. The alias hides the embedded field.
+type simtestAccess = friend.Access[simtestAPI]
+
+var _ simtestAPI = friend.Of(Config{}.simtestAccess)
+
+// RunOnTemplate is Run with the Scope of Config.Template, whose databases and roles the runs may use.
+// template may be nil.
+func (simtestAPI) RunOnTemplate(ctx context.Context, cfg Config, template *scratchdb.Scope) (*report.Report, error) {
+	e := &exploration{
+		Config: cfg.withDefaults(), ctx: ctx, template: template,
+		profile: profile.New(), report: report.Report{Version: report.Version, Orders: 1},
+	}
 	if err := e.run(); err != nil {
 		return nil, fmt.Errorf("explore: %w", err)
 	}
@@ -65,7 +85,8 @@ func (e *exploration) run() (err error) {
 		if failed != nil {
 			return fmt.Errorf("connecting to the PostgreSQL server: %w", failed)
 		}
-		defer func() { err = errors.Join(err, owner.Close(e.ctx)) }()
+		defer func() { err = errors.Join(e.withRefusals(err, owner.Refusals()), owner.Close(e.ctx)) }()
+		owner.Inherit(e.template)
 		empty = template{owner: owner, name: cmp.Or(e.Template, scratchdb.DefaultTemplate)}
 	}
 	e.runner = e.newRunner()
@@ -86,6 +107,19 @@ func (e *exploration) run() (err error) {
 		return e.exploreService(sequences, replay)
 	}
 	return e.explore(sequences, replay)
+}
+
+// withRefusals adds what the nodes have refused to the error, or else to the report. A program may hide
+// those errors, and its work in another database is then not explored.
+func (e *exploration) withRefusals(err error, reasons []string) error {
+	for _, reason := range reasons {
+		if err == nil {
+			e.addNote("A login or a statement was refused: %s.", reason)
+		} else if !strings.Contains(err.Error(), reason) {
+			err = fmt.Errorf("%w\nA login or a statement was refused: %s", err, reason)
+		}
+	}
+	return err
 }
 
 // explore makes the clean runs, and then the replay or the search.

@@ -16,6 +16,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/friend"
+	"github.com/anywriter/anywriter/internal/scratchdb"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -61,15 +62,17 @@ func New(t testing.TB, schema *Schema, options ...Option) *DB {
 			schema.logSummary(t)
 		}
 	})
+	var scope *scratchdb.Scope
 	if where.server != nil {
-		s.cluster.Postgres = where.server.newDatabase(t, built.template)
+		scope = where.server.newDatabase(t, built.template)
+		s.cluster.Postgres = scope.DSN()
 	} else if built.image != nil {
 		s.cluster.Image = built.image
 	}
 	built.awaitClock(t)
 	s.cluster.InMemory = s.cluster.InMemory || where.virtualTime
 	db := &DB{t: t, settings: s, journal: journal{began: time.Now()}}
-	if db.Sim, err = simnode.Start(context.Background(), s.cluster); err != nil {
+	if db.Sim, err = friend.Of(db.Sim).StartIn(context.Background(), s.cluster, scope); err != nil {
 		t.Fatalf("simtest: %v", err)
 	}
 	t.Cleanup(db.end)

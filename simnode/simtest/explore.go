@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/internal/dsn"
+	"github.com/anywriter/anywriter/internal/friend"
+	"github.com/anywriter/anywriter/internal/scratchdb"
 	"github.com/anywriter/anywriter/simnode/explore"
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
@@ -118,7 +120,11 @@ func (e Explorer) Report(t testing.TB, funcs ...Func) *report.Report {
 			return err
 		}
 	}
-	r, err := explore.Run(t.Context(), cfg)
+	var template *scratchdb.Scope
+	if where.server != nil {
+		template = where.server.owner.Scope(built.template)
+	}
+	r, err := friend.Of(cfg).RunOnTemplate(t.Context(), cfg, template)
 	served.logFirstError(t)
 	if err != nil || r.Finding != nil {
 		e.Schema.logSummary(t) // before the report, which ends with the line that replays it

@@ -88,7 +88,11 @@ func FailFirstSnapshotAttempts() Option { return func(s *settings) { s.failFirst
 //
 // The schema is built once for the process, in a template database. Each test gets a copy, which is
 // dropped when the test ends. The server drops the templates when the process ends, and the next run
-// drops the copies of a process that was killed. Roles belong to the whole server, and stay.
+// drops the copies of a process that was killed.
+//
+// A test may use its copy, and the databases and roles that it or its schema creates, which are dropped
+// with their creator. A login to another database, and a change of another database or role, fails with
+// 42501. That guards against accidents and is no sandbox. Parallel tests share the names of roles.
 //
 // A test inside testing/synctest needs the simulated storage, and so do some fields of simnode.Config,
 // such as SingleWriter. With this option such a test fails. With the variable it runs on the simulated

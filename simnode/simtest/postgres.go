@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/internal/dsn"
+	"github.com/anywriter/anywriter/internal/friend"
 	"github.com/anywriter/anywriter/internal/scratchdb"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -96,8 +97,8 @@ func openServer(name string) (*server, error) {
 	return s, nil
 }
 
-// newDatabase copies a template for a test, and returns the copy's DSN. "" is an empty template.
-func (s *server) newDatabase(t testing.TB, template string) string {
+// newDatabase copies a template for a test, and returns the copy's Scope. "" is an empty template.
+func (s *server) newDatabase(t testing.TB, template string) *scratchdb.Scope {
 	t.Helper()
 	name, err := s.owner.Create(context.Background(), cmp.Or(template, scratchdb.DefaultTemplate))
 	if err != nil {
@@ -108,7 +109,7 @@ func (s *server) newDatabase(t testing.TB, template string) string {
 			t.Errorf("simtest: %v", err)
 		}
 	})
-	return s.owner.DSN(name)
+	return s.owner.Scope(name)
 }
 
 // buildTemplate runs migrate in a new database, and returns that database's name.
@@ -122,7 +123,7 @@ func (s *server) buildTemplate(ctx context.Context, migrate migrateFunc) (templa
 			err = errors.Join(err, s.owner.Drop(ctx, name))
 		}
 	}()
-	if err := migrateOn(ctx, s.owner.DSN(name), migrate); err != nil {
+	if err := migrateOn(ctx, s.owner.Scope(name), migrate); err != nil {
 		return "", err
 	}
 	if err := s.owner.KeepAsTemplate(ctx, name); err != nil {
@@ -133,15 +134,15 @@ func (s *server) buildTemplate(ctx context.Context, migrate migrateFunc) (templa
 
 // migrateOn runs migrate through a node. The function so gets a URL of the same form as on the
 // simulated storage, and the connections that it leaves open end with the node.
-func migrateOn(ctx context.Context, database string, migrate migrateFunc) error {
-	sim, err := simnode.Start(ctx, simnode.Config{Nodes: 1, Postgres: database})
+func migrateOn(ctx context.Context, scope *scratchdb.Scope, migrate migrateFunc) error {
+	sim, err := friend.Of((*simnode.Sim)(nil)).StartIn(ctx, simnode.Config{Nodes: 1}, scope)
 	if err != nil {
 		return err
 	}
 	defer sim.Close()
 	err = migrate(ctx, sim.DSN())
 	if refusal := (*pgconn.PgError)(nil); errors.As(err, &refusal) && refusal.Routine == "CreateRole" && refusal.Code == "42710" { // duplicate_object
-		return fmt.Errorf("%w; roles belong to the whole server and outlast a test run, so create a role only if it doesn't exist", err)
+		return fmt.Errorf("%w; roles belong to the whole server, which other schemas and packages share, so create a role only if it doesn't exist", err)
 	}
 	return err
 }

@@ -81,12 +81,22 @@ func (r *relayed) runLeadingCommands(m *message, lead, rest string) (done bool, 
 	if r.unsynced || stmtclass.Classify(lead).CopyIn {
 		return true, r.refuse(m, sqlerr.New("0A000", "a statement that names the schema simnode needs a query string of its own here"))
 	}
-	r.interim.Store(true)
+	if failed, err := r.runPart(m, lead); failed || err != nil {
+		return err != nil, err
+	}
+	m.raw = encode(&pgproto3.Query{String: rest})
+	return r.answerAdminSQL(m)
+}
+
+// runPart passes the beginning of the Query m on as a Query of its own, whose ReadyForQuery the client
+// doesn't get. If that part fails, m becomes a Sync.
+func (r *relayed) runPart(m *message, part string) (failed bool, err error) {
+	nested := r.interim.Swap(true)
 	r.sentError.Store(false)
-	if err = r.request(&message{kind: 'Q', raw: encode(&pgproto3.Query{String: lead})}); err == nil {
+	if err = r.request(&message{kind: 'Q', raw: encode(&pgproto3.Query{String: part})}); err == nil {
 		_, err = r.drain()
 	}
-	r.interim.Store(false)
+	r.interim.Store(nested)
 	switch {
 	case err != nil:
 		return true, err
@@ -94,13 +104,12 @@ func (r *relayed) runLeadingCommands(m *message, lead, rest string) (done bool, 
 		return true, seam.ErrCut
 	case r.sentError.Load():
 		m.kind, m.raw = 'S', encode(&pgproto3.Sync{})
-		return false, nil
+		return true, nil
 	}
-	m.raw = encode(&pgproto3.Query{String: rest})
-	return r.answerAdminSQL(m)
+	return false, nil
 }
 
-// suppresses reports whether the client doesn't get a message of this kind, and notes an error for runLeadingCommands.
+// suppresses reports whether the client doesn't get a message of this kind, and notes an error for runPart.
 func (r *relayed) suppresses(kind byte) bool {
 	if kind == 'E' {
 		r.sentError.Store(true)

@@ -63,8 +63,10 @@ func classify(sql string, open bool) statement {
 // words gives a text in lower case, with single blanks and without comments.
 func words(sql string) string { return strings.ToLower(stmtclass.Tidy(sql)) }
 
-// interceptsCommits reports whether a hook or a fault may refuse a commit now.
-func (r *relayed) interceptsCommits() bool { return r.tap.HasCommitHooks() || r.cfg.Troubled() }
+// interceptsCommits reports whether a hook, the guard or a fault may refuse a commit now.
+func (r *relayed) interceptsCommits() bool {
+	return r.tap.HasCommitHooks() || r.guard.watching.Load() || r.cfg.Troubled()
+}
 
 // mayCommit asks the seam and the other nodes about a transaction that has written something, or
 // about a statement that commits on its own. The error takes the place of the commit.
@@ -100,7 +102,7 @@ func (r *relayed) interceptCommit(m *message) (done bool, err error) {
 	case 'Q':
 		r.txState.fillCall(r.call)
 		sql, _ := text(m.body())
-		kind := classify(sql, r.status.Load() != 'I')
+		kind := r.classifyGuarded(m, sql, r.status.Load() != 'I')
 		if m.more > 0 && strings.Contains(sql, ";") {
 			kind = alone // a COMMIT may follow
 		}
@@ -189,13 +191,13 @@ func (r *relayed) feed(last string) error {
 
 // interceptSelfCommit asks the node about a text that commits on its own before it runs.
 func (r *relayed) interceptSelfCommit(m *message) error {
-	refused := r.mayCommit()
+	sql, _ := text(m.body())
+	refused := r.mayEnd(sql)
 	if r.endsSession(refused) {
 		return refused
 	}
 	over := false
 	if refused != nil {
-		sql, _ := text(m.body())
 		over = stmtclass.Classify(sql).EndsTx
 		if err := r.refuse(m, refused); err != nil {
 			return err
@@ -230,7 +232,7 @@ func (r *relayed) commit() (end []byte, failed bool, err error) {
 	counts := string(wrote.value) == "t"
 	refusal := wrote.failure // a cancel request has hit it
 	if counts {
-		refused := r.mayCommit()
+		refused := r.mayCommitOpen()
 		if refused != nil {
 			refusal = errorResponse(refused)
 		}
@@ -243,6 +245,7 @@ func (r *relayed) commit() (end []byte, failed bool, err error) {
 	}
 	done, err := r.execOwn("commit")
 	if err == nil && counts {
+		r.cfg.Server.scope.Committed(r.ctx)
 		err = r.committed(done.failure)
 	}
 	switch {

@@ -55,6 +55,9 @@ func (h *held) take(r *relayed, m *message) error {
 		h.began = h.began || bytes.HasPrefix(m.body(), []byte("BEGIN")) || bytes.HasPrefix(m.body(), []byte("START TRANSACTION"))
 	case 'D':
 		if h.rows++; h.own && h.rows == 1 && len(m.raw) > 11 {
+			if err := r.down.complete(m); err != nil {
+				return err
+			}
 			h.value = bytes.Clone(m.raw[11:])
 		}
 	}

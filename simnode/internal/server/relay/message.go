@@ -21,6 +21,8 @@ type message struct {
 	more int64
 	// about is what relay knows of a message of the client.
 	about item
+	// watched is set for a Query or a Bind whose transaction the guard must check.
+	watched bool
 }
 
 // body is the message without its header.

@@ -66,18 +66,19 @@ func (s *Server) connect(ctx context.Context, database string) (*pgconn.PgConn, 
 	if err != nil {
 		return nil, err
 	}
-	if err := conn.Exec(ctx, prepareLocks+prepareDump).Close(); err != nil {
+	if database, err = currentDatabase(ctx, conn); err == nil {
+		err = s.scope.CheckReached(ctx, database)
+	}
+	if err == nil {
+		err = conn.Exec(ctx, prepareLocks+prepareDump).Close()
+	}
+	if err != nil {
 		return nil, errors.Join(err, conn.Close(ctx))
 	}
 	return conn, nil
 }
 
-// Close ends the cluster's own session. It does nothing if s is nil.
-func (s *Server) Close() {
-	if s == nil {
-		return
-	}
-	o := &s.observer
+func (o *observer) close() {
 	o.turn <- struct{}{}
 	defer func() { <-o.turn }()
 	if o.closed = true; o.conn != nil {

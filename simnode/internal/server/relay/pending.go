@@ -20,6 +20,8 @@ type item struct {
 	columns *atomic.Pointer[[]column]
 	// portal is that of an Execute whose rows can be sampled, or nil.
 	portal *portal
+	// createdDatabase is the name in a CREATE DATABASE, or "".
+	createdDatabase string
 }
 
 // pendingQueue has the items in the order in which the server comes to them. The goroutine that reads

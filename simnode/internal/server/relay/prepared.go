@@ -14,14 +14,19 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 )
 
-// textBytes is the length up to which a statement is read whole. Of a longer one, which is mostly
-// data, only the beginning counts.
-const textBytes = 1 << 20
+const (
+	// textBytes is the length up to which a statement is read whole. Of a longer one, which is mostly
+	// data, only the beginning counts.
+	textBytes = 1 << 20
+	// queryBytes is that length for a Query, where any command may follow the data. It is the server's limit.
+	queryBytes = 1 << 30
+)
 
 // prepared is what is known of a prepared statement.
 type prepared struct {
-	text string // of a long one the beginning
-	show *shown // nil for most
+	text       string      // of a long one the beginning
+	show       *shown      // nil for most
+	inspection *inspection // likewise
 	// types are those of the parameters, as the client has named them or the server has described them.
 	types *atomic.Pointer[[]uint32]
 	// columns are those of the result, as the server has described them.
@@ -33,6 +38,8 @@ type portal struct {
 	text string
 	args func() []hook.Value // nil without parameters, or if the seam had no set at the Bind
 	ran  bool
+	// createdDatabase is the name in a CREATE DATABASE, or "".
+	createdDatabase string
 
 	// sampled is set if the seam asked for samples at the Bind. The next two fields are valid only then.
 	sampled       bool
@@ -54,11 +61,12 @@ func (r *relayed) prepare(m *message) error {
 	}
 	switch m.kind {
 	case 'Q':
-		r.skipping = false
-		m.about.sql, _ = text(m.body())
-		_, err := r.intercept(m, true, nil)
-		r.answerShow(m)
-		return err
+		if m.more <= queryBytes {
+			if err := r.up.complete(m); err != nil {
+				return err
+			}
+		}
+		return r.prepareQuery(m)
 	case 'P':
 		return r.parse(m)
 	case 'B':
@@ -106,7 +114,8 @@ func (r *relayed) parse(m *message) error {
 		return err
 	}
 	statement := prepared{
-		text: m.about.sql, show: r.answerShow(m), types: new(atomic.Pointer[[]uint32]), columns: new(atomic.Pointer[[]column]),
+		text: m.about.sql, show: r.answerShow(m), inspection: r.inspect(m.about.sql),
+		types: new(atomic.Pointer[[]uint32]), columns: new(atomic.Pointer[[]column]),
 	}
 	statement.types.Store(&oids)
 	r.statements[name] = statement
@@ -116,7 +125,7 @@ func (r *relayed) parse(m *message) error {
 func (r *relayed) bind(m *message) error {
 	name, _ := text(m.body())
 	statement := r.statements[statementOf(m)]
-	p := &portal{text: statement.text}
+	p := &portal{text: statement.text, createdDatabase: statement.inspection.createdDatabase()}
 	if r.tap.Active() {
 		p.args = argumentsOf(m, statement)
 	}
@@ -125,7 +134,10 @@ func (r *relayed) bind(m *message) error {
 		p.resultFormats, p.sampled = resultFormatsOf(m)
 	}
 	r.portals[name], m.about.sql = p, p.text
-	if refused, err := r.intercept(m, false, p.args); refused || err != nil || statement.show == nil {
+	if refused, err := r.intercept(m, false, p.args); refused || err != nil {
+		return err
+	}
+	if refused, err := r.checkStatement(m, statement.inspection); refused || err != nil || statement.show == nil {
 		return err
 	}
 	return r.reprepareShow(statementOf(m), statement.show)
@@ -137,7 +149,8 @@ func (r *relayed) execute(m *message) (p *portal, first bool) {
 	if p = r.portals[name]; p == nil {
 		return new(portal), false
 	}
-	first, p.ran, m.about.sql = !p.ran, true, p.text
+	first, p.ran = !p.ran, true
+	m.about.sql, m.about.createdDatabase = p.text, p.createdDatabase
 	return p, first
 }
 

@@ -26,7 +26,12 @@ type series struct {
 
 // interceptSeriesCommit carries out a series, of which m is the first message.
 func (r *relayed) interceptSeriesCommit(m *message) error {
-	s := &series{relayed: r, open: r.status.Load() != 'I'}
+	return (&series{relayed: r, open: r.status.Load() != 'I'}).run(m)
+}
+
+// run carries out the series from m on.
+func (s *series) run(m *message) error {
+	r := s.relayed
 	r.unsynced = true
 	defer func() { r.unsynced = false }()
 	for {
@@ -99,23 +104,29 @@ func (s *series) query(m *message) (over bool, err error) {
 // bound does what a statement needs before it is bound. answered is set if the client has
 // its answer and the message isn't sent.
 func (s *series) bound(m *message) (answered, over bool, err error) {
-	switch kind := classify(s.statements[statementOf(m)].text, s.open); {
+	sql := s.statements[statementOf(m)].text
+	switch kind := s.classifyGuarded(m, sql, s.open); {
 	case kind == rollsBack:
 		s.undone = true
 	case kind == begins:
 		s.open = true
 	case kind == alone:
+		if s.endsWatched(sql) {
+			if failed, err := s.cut(); failed || err != nil {
+				return true, true, err
+			}
+		}
 		if skipped, err := s.drain(); skipped || err != nil {
 			return false, false, err
 		}
-		refused := s.mayCommit()
+		refused := s.mayEnd(sql)
 		if s.endsSession(refused) {
 			return true, true, refused
 		} else if refused != nil {
-			s.over = stmtclass.Classify(s.statements[statementOf(m)].text).EndsTx
+			s.over = stmtclass.Classify(sql).EndsTx
 			return false, false, s.refuse(m, refused)
 		}
-		s.ahead, s.chains = true, stmtclass.Classify(s.statements[statementOf(m)].text).EndsTx
+		s.ahead, s.chains = true, stmtclass.Classify(sql).EndsTx
 	case kind == commits && (s.open || s.begun):
 		if failed, err := s.cut(); failed || err != nil {
 			return true, true, err

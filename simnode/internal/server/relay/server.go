@@ -12,6 +12,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
+
+	"github.com/anywriter/anywriter/internal/scratchdb"
 )
 
 // dialLimit bounds the way to the server, if the data source name has no
@@ -23,6 +25,10 @@ type Server struct {
 	config   *pgconn.Config
 	places   []place
 	observer observer
+	// scope is what the clients may use. Open sets it.
+	scope *scratchdb.Scope
+	// ownsScope is set if Close must close scope.
+	ownsScope bool
 }
 
 // place is a host with or without TLS, in the order in which they are tried.
@@ -70,13 +76,48 @@ func (s *Server) Database() string {
 	return s.config.Database
 }
 
-// Check opens a session with the data source name's own credentials and closes it.
-func (s *Server) Check(ctx context.Context) error {
+// Open logs in once with the data source name's own credentials. It must precede all other use. scope
+// stays the caller's, and must contain the database that the login reaches. If scope is nil, the clients
+// get one that is made for that database.
+func (s *Server) Open(ctx context.Context, scope *scratchdb.Scope) error {
 	conn, err := pgconn.ConnectConfig(ctx, s.config)
 	if err != nil {
 		return err
 	}
-	return conn.Close(ctx)
+	database, err := currentDatabase(ctx, conn)
+	if err := errors.Join(err, conn.Close(ctx)); err != nil {
+		return err
+	}
+	if s.scope, s.ownsScope = scope, scope == nil; s.ownsScope {
+		s.scope = scratchdb.Borrow(s.config, database)
+	}
+	if err := s.scope.CheckReached(ctx, database); err != nil {
+		return fmt.Errorf("a login to %q reaches another database: %w", s.Database(), err)
+	}
+	return nil
+}
+
+func currentDatabase(ctx context.Context, conn *pgconn.PgConn) (string, error) {
+	results, err := conn.Exec(ctx, selectDatabase).ReadAll()
+	if err != nil {
+		return "", err
+	}
+	if len(results) != 1 || len(results[0].Rows) != 1 || len(results[0].Rows[0]) != 1 {
+		return "", errors.New("the server doesn't name the session's database")
+	}
+	return string(results[0].Rows[0][0]), nil
+}
+
+// Close ends the cluster's own session, and drops what the clients have created unless the Scope is the
+// caller's. It does nothing if s is nil.
+func (s *Server) Close() error {
+	if s == nil {
+		return nil
+	}
+	if s.observer.close(); !s.ownsScope {
+		return nil
+	}
+	return s.scope.Close(context.Background())
 }
 
 // dial connects to the first place that answers.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/anywriter/anywriter/internal/scratchdb"
 	"github.com/anywriter/anywriter/simnode/hook"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/server/seam"
@@ -101,6 +102,7 @@ type relayed struct {
 	tap          *seam.Tap // set before the first ReadyForQuery
 	pendingQueue pendingQueue
 	sampler      sampler
+	guard        guard
 	txState      txState // the answering goroutine's, and the other's while the pendingQueue is empty
 
 	superuser atomic.Bool // the session's role is one
@@ -117,6 +119,11 @@ type relayed struct {
 // each other, until one of them or ctx ends. A *CutError asks for a cut of the
 // client's connection; a *sqlerr.Error is for the client.
 func (c *Config) Serve(ctx context.Context, client Client) error {
+	if name := client.Session.Database; name != c.Server.Database() { // that one may be a pooler's alias
+		if err := c.Server.scope.Check(ctx, scratchdb.LogIn, scratchdb.Database, name); err != nil {
+			return loginRefusal(err)
+		}
+	}
 	server, err := c.Server.dial(ctx)
 	if err != nil {
 		return sqlerr.Fatal("57P03", "the node can't reach its PostgreSQL server").WithDetail("%v", err)
@@ -217,6 +224,12 @@ func (r *relayed) answers() (mustCut bool) {
 		if err != nil {
 			return false
 		}
+		if !r.loggedIn && m.kind == 'Z' {
+			if m.raw = bytes.Clone(m.raw); !r.checkLogin() {
+				return false
+			}
+		}
+		r.noteAnswer(&m)
 		if err := r.answer(&m); err != nil {
 			return !errors.Is(err, errEnded)
 		}
@@ -344,7 +357,12 @@ func (r *relayed) requests() error {
 
 func (r *relayed) request(m *message) error {
 	if r.status.Load() == 0 {
-		return r.pass(m) // the login
+		if m.kind == 'p' || m.kind == 'X' {
+			return r.pass(m) // the login
+		}
+		if err := r.awaitLogin(); err != nil {
+			return err
+		}
 	}
 	if r.last && strings.IndexByte("QPBDECF", m.kind) >= 0 {
 		_ = r.to.Flush() // if it fails, the answers end too
@@ -352,8 +370,16 @@ func (r *relayed) request(m *message) error {
 		<-r.over
 		return errServerGone
 	}
+	if r.guard.watching.Load() && !r.unsynced && r.allAnswered() && r.status.Load() == 'I' {
+		r.guard.watching.Store(false)
+	}
 	if err := r.prepare(m); err != nil || m.raw == nil {
 		return err
+	}
+	if m.watched && r.unsynced {
+		if done, err := r.joinSeries(m); done || err != nil {
+			return err
+		}
 	}
 	if strings.IndexByte("QPBDECF", m.kind) >= 0 && !r.unsynced && r.caughtUp() {
 		if err := r.syncReadOnly(); err != nil {

@@ -1,0 +1,140 @@
+package scratchdb
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+// Transaction runs a query in an open transaction of a run, and returns the query's only value.
+type Transaction func(sql string) (string, error)
+
+// selectActivity returns three letters, each t or f: whether the transaction may have written a shared
+// catalog, whether it may have deleted from one, and whether its role can read passwords. The server's
+// counters can include earlier transactions.
+const selectActivity = `select pg_catalog.concat(uncounted or written + deleted > 0, uncounted or deleted > 0,
+		pg_catalog.has_table_privilege('pg_catalog.pg_authid', 'select'))
+	from (select not pg_catalog.current_setting('track_counts')::bool,
+			pg_catalog.sum(pg_catalog.pg_stat_get_xact_tuples_inserted(c) + pg_catalog.pg_stat_get_xact_tuples_updated(c)),
+			pg_catalog.sum(pg_catalog.pg_stat_get_xact_tuples_deleted(c))
+		from pg_catalog.unnest('{pg_authid, pg_auth_members, pg_database, pg_db_role_setting, pg_shdescription}'::regclass[]) as c
+	) as counts(uncounted, written, deleted)`
+
+// CheckCommit finds out what a transaction has done to databases and roles, by whatever command or
+// function. It returns a *RefusedError if the transaction must not commit. Otherwise the roles that the
+// transaction has created become the run's, and the caller calls Committed after the commit.
+func (s *Scope) CheckCommit(ctx context.Context, tx Transaction) error {
+	activity, err := tx(selectActivity)
+	if err != nil || !strings.HasPrefix(activity, "t") {
+		return err
+	}
+	deletes, readsPasswords := strings.HasPrefix(activity, "tt"), strings.HasSuffix(activity, "t")
+	var before, after state
+	var objects []object
+	var withPasswords bool
+	readOutside := func(ctx context.Context, conn *pgconn.PgConn) (state, error) {
+		values, err := column(ctx, conn, selectState(withPasswords))
+		if err != nil {
+			return nil, err
+		}
+		return parseState(values[0])
+	}
+	err = s.owner.inspect(ctx, func(ctx context.Context, conn *pgconn.PgConn) (err error) {
+		withPasswords = readsPasswords && conn.ParameterStatus("is_superuser") == "on"
+		before, err = readOutside(ctx, conn)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	text, err := tx(selectState(withPasswords))
+	if err != nil {
+		return err
+	}
+	inside, err := parseState(text)
+	if err != nil {
+		return err
+	}
+	err = s.owner.inspect(ctx, func(ctx context.Context, conn *pgconn.PgConn) (err error) {
+		if after, err = readOutside(ctx, conn); err == nil {
+			objects, err = readObjects(ctx, conn, "true")
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	changed := uncommitted(before, inside, after)
+	if !deletes { // what the transaction doesn't see is newer than its snapshot
+		changed = slices.DeleteFunc(changed, func(f fact) bool { return inside[f] == "" })
+	}
+	return s.admit(ctx, changed, objects)
+}
+
+// admit judges the facts that a transaction has changed. committed has the objects that exist outside it.
+func (s *Scope) admit(ctx context.Context, changed []fact, committed []object) error {
+	find := func(kind Kind, oid uint32) (object, bool) {
+		if i := slices.IndexFunc(committed, func(o object) bool { return o.kind == kind && o.oid == oid }); i >= 0 {
+			return committed[i], true
+		}
+		return object{}, false
+	}
+	isUsers := func(role object, exists bool) bool { return exists && !role.shared && !s.created(role) }
+	// The order makes a dropped role a Drop, and gives each run the same message.
+	slices.SortFunc(changed, func(a, b fact) int {
+		return cmp.Or(cmp.Compare(a.aspect, b.aspect), cmp.Compare(a.oid, b.oid), cmp.Compare(a.member, b.member))
+	})
+	var newRoles []uint32
+	for _, f := range changed {
+		kind, use := Role, Change
+		if f.aspect == databaseIdentity || f.aspect == databaseDefinition {
+			kind = Database
+		}
+		if f.aspect == databaseIdentity || f.aspect == roleIdentity {
+			use = Drop
+		}
+		switch o, exists := find(kind, f.oid); {
+		case f.aspect == allRolesSettings:
+			return s.refuse("the settings of all roles apply to all databases of the server, so a run may not change them")
+		case f.aspect == membership: // it ends with either role
+			if isUsers(o, exists) && isUsers(find(Role, f.member)) {
+				return s.judge(Change, o)
+			}
+		case !exists && f.aspect == roleIdentity:
+			newRoles = append(newRoles, f.oid)
+		case exists:
+			if err := s.judge(use, o); err != nil {
+				return err
+			}
+			if f.aspect == databaseIdentity && o.name == s.database { // Close won't find it by that name
+				s.addDatabase(o.oid)
+			}
+		}
+	}
+	return s.hold(ctx, newRoles, true)
+}
+
+// Committed marks the roles that the run has created, so that the next run drops them if this process is
+// killed. That is only a fallback, so a failure is ignored.
+func (s *Scope) Committed(ctx context.Context) {
+	s.mu.Lock()
+	unmarked := slices.Clone(s.unmarked)
+	s.mu.Unlock()
+	if len(unmarked) == 0 {
+		return
+	}
+	_ = s.owner.withSession(ctx, func(ctx context.Context, conn *pgconn.PgConn) error {
+		// A role that doesn't exist may belong to a transaction that is still open, so it stays in the list.
+		roles, err := readObjects(ctx, conn, "kind = 'role' and oid = any("+oidArray(unmarked)+")")
+		s.mu.Lock()
+		s.unmarked = slices.DeleteFunc(s.unmarked, func(oid uint32) bool {
+			return slices.ContainsFunc(roles, func(o object) bool { return o.oid == oid })
+		})
+		s.mu.Unlock()
+		return errors.Join(err, conn.Exec(ctx, "set lock_timeout = '1s'; "+markRoles(unmarked)).Close())
+	})
+}
