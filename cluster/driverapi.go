@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"time"
 
 	"github.com/anywriter/anywriter/internal/dsn"
 )
@@ -13,6 +14,9 @@ func (driverAPI) CheckDialable(config Config) error { return dsn.CheckDialable(c
 // Open. If not, it closes all of them after 50 ms without an operation, unless min_idle is set
 // above zero. The next operation connects again.
 func (driverAPI) KeepIdle(c *Cluster, keep bool) { c.topology.KeepIdle(keep) }
+
+// LimitConnAge makes the cluster retire its connections before they reach an age. 0 removes the limit.
+func (driverAPI) LimitConnAge(c *Cluster, limit time.Duration) { c.topology.LimitConnAge(limit) }
 
 // Busy reports whether Close would wait for an operation.
 func (driverAPI) Busy(c *Cluster) bool { return c.topology.Busy() }
