@@ -1,0 +1,9 @@
+// Package truth has only tests. They write to real PostgreSQL under faults, and compare
+// each outcome that the driver reports with the rows that the server has in the end. They
+// use only the public API.
+//
+// Open truth_test.go first. scenario_test.go draws a scenario from a seed: the settings and
+// the pooler of environment_test.go, and writes that combine the texts of statements_test.go,
+// the application code of shapes_test.go and the faults of faults_test.go. oracle_test.go
+// judges the results.
+package truth
