@@ -3,6 +3,7 @@
 package cluster_test
 
 import (
+	"database/sql"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -10,13 +11,11 @@ import (
 
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
-	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
 // PgBouncer gives a statement up while it waits for a server connection.
 func TestPoolerWaitTimeout(t *testing.T) {
-	longtest.Skip(t)
 	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{})
 	runScript(t, server, "create table marks (id int)")
@@ -25,9 +24,7 @@ func TestPoolerWaitTimeout(t *testing.T) {
 		"simple_protocol": "insert into marks values (1)",
 		"cache_statement": "begin; insert into marks values (1); commit",
 	} {
-		bouncer := server.Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{
-			"pool_mode": "transaction", "default_pool_size": "1", "query_wait_timeout": "0.1",
-		}})
+		bouncer := server.Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": "transaction", "default_pool_size": "1"}})
 		dsn := drivertest.WithParams(drivertest.Patient(bouncer.DSN()), "default_query_exec_mode="+name, "probe_interval=1m", "retry_max_attempts=1")
 		holder, waiter := drivertest.OpenDSN(t, dsn), drivertest.OpenDSN(t, dsn)
 		require.NoError(t, errorOnly(holder.Exec("select 1")))
@@ -38,6 +35,7 @@ func TestPoolerWaitTimeout(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, errorOnly(tx.Exec("select 1")))
 
+		require.NoError(t, errorOnly(bouncer.Command(t.Context(), "set query_wait_timeout = '0.05'")))
 		_, err = conn.ExecContext(t.Context(), text)
 		assert.ErrorContains(t, err, "query_wait_timeout", name)
 		assert.Equal(t, driver.NotSent, driver.OutcomeOf(err), "%s: %v", name, err)
@@ -46,4 +44,28 @@ func TestPoolerWaitTimeout(t *testing.T) {
 		require.NoError(t, conn.Close())
 	}
 	assert.Equal(t, "0", drivertest.Control(t, server, "select count(*) from marks"))
+}
+
+// After a failed login to the server, PgBouncer refuses statements at once.
+func TestPoolerWithoutServer(t *testing.T) {
+	t.Parallel()
+	server := pgtest.Start(t, pgtest.Options{})
+	bouncer := server.Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": "transaction"}})
+	dsn := drivertest.WithParams(drivertest.Patient(bouncer.DSN()), "default_query_exec_mode=exec", "probe_interval=1m")
+	var conns [2]*sql.Conn
+	for i := range conns {
+		conn, err := drivertest.OpenDSN(t, dsn).Conn(t.Context())
+		require.NoError(t, err)
+		defer conn.Close()
+		require.NoError(t, errorOnly(conn.ExecContext(t.Context(), "select 1")))
+		conns[i] = conn
+	}
+	require.NoError(t, server.Stop())
+	require.NoError(t, errorOnly(bouncer.Command(t.Context(), "set query_wait_timeout = '0.05'")))
+	var err error
+	for _, conn := range conns { // the first statement causes the login
+		_, err = conn.ExecContext(t.Context(), "create table marks (id int)")
+		assert.Equal(t, driver.NotSent, driver.OutcomeOf(err), "%v", err)
+	}
+	assert.ErrorContains(t, err, "server login has been failing")
 }
