@@ -86,6 +86,7 @@ func (m *mesh) converge(t *testing.T) {
 // (docs/guides/deploying.md), so then only the ledger is certain: it has each transfer once.
 func TestLogicalMesh(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	t.Run("no fault", func(t *testing.T) {
 		m := startMesh(t)
 		m.banks.run(t, func() {})

@@ -48,8 +48,10 @@ const outage = 3 * time.Second
 // TestOneServer takes the only server away for some seconds.
 func TestOneServer(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	for _, fault := range faults {
 		t.Run(fault.name, func(t *testing.T) {
+			t.Parallel()
 			s := pgtest.Start(t, pgtest.Options{})
 			db := direct(t, s.Addr())
 			installFence(t, db)

@@ -27,6 +27,7 @@ func execOn(t *testing.T, s *pgtest.Server, sql string) {
 
 func TestNoRebuildIsAdvisedWithLogicalReplication(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	old := pgtest.Start(t, pgtest.Options{})
 	promoted := old.Standby(t)
 	require.NoError(t, promoted.Promote())

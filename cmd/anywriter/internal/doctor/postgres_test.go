@@ -13,6 +13,7 @@ import (
 
 func TestPostgreSQLProblems(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{})
 	conn, err := pgx.Connect(t.Context(), server.DSN())
 	require.NoError(t, err)

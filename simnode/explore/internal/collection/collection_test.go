@@ -30,6 +30,9 @@ var fullSearches = flag.Bool("searches", false, "search for each bug instead of 
 // sampleRuns is the budget for a correct program without -searches.
 const sampleRuns = 12
 
+// untimed is the default budget without its minute, which a busy machine could use up.
+var untimed = explore.Budget{Runs: 2000}
+
 var shop = simtest.Files(os.DirFS("testdata"), "shop.sql")
 
 // bug is a program in two forms, and what the explorer must find in the wrong one.
@@ -123,6 +126,7 @@ func logToken(t *testing.T, found *report.Finding) { t.Logf("token: %s %s", t.Na
 // finds requires an anomaly of the given kind, and that its token shows it again.
 func finds(t *testing.T, e simtest.Explorer, kind report.Kind, fns ...simtest.Func) *report.Finding {
 	t.Helper()
+	e.Budget = cmp.Or(e.Budget, untimed)
 	first := e.Report(t, fns...)
 	t.Log(first)
 	require.NotNil(t, first.Finding, "a miss")
@@ -149,10 +153,11 @@ func findsNothing(t *testing.T, e simtest.Explorer, fns ...simtest.Func) {
 	if !*fullSearches {
 		e.Budget = explore.Budget{Runs: sampleRuns}
 	}
+	e.Budget = cmp.Or(e.Budget, untimed)
 	r := e.Report(t, fns...)
 	t.Log(r)
 	require.Nil(t, r.Finding, "a false alarm")
-	if e.Budget == (explore.Budget{}) {
+	if e.Budget == untimed {
 		require.Equal(t, report.Complete, r.End)
 	}
 	require.Positive(t, r.Faults)
