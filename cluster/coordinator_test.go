@@ -51,6 +51,7 @@ func citusNodes(t *testing.T, n int, listsCoordinator bool) []*pgtest.Server {
 }
 
 func TestCitusRouting(t *testing.T) {
+	t.Parallel()
 	servers := citusNodes(t, 3, true)
 	db := drivertest.OpenDSN(t, drivertest.Listed(servers, "balancer=round_robin"))
 	drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleWriter, cluster.RoleWriter)
@@ -136,6 +137,7 @@ func noHint(ctx context.Context, _ int) context.Context { return ctx }
 func withKeys(ctx context.Context, i int) context.Context { return driver.WithKey(ctx, fmt.Sprint(i)) }
 
 func TestCitusCoordinatorGetsAllWorkByDefault(t *testing.T) {
+	t.Parallel()
 	const read, write = "select inet_server_port()", "insert into distributed values (1) returning inet_server_port()"
 	servers := citusNodes(t, 3, true)
 	db := drivertest.OpenDSN(t, drivertest.Listed([]*pgtest.Server{servers[2], servers[1], servers[0]}))
@@ -154,6 +156,7 @@ func TestCitusCoordinatorGetsAllWorkByDefault(t *testing.T) {
 }
 
 func TestCitusWorkThatWaitsForCoordinator(t *testing.T) {
+	t.Parallel()
 	servers := citusNodes(t, 3, true)
 	for i, s := range servers {
 		drivertest.Control(t, s, "create table numbered (id int generated always as identity)")
@@ -227,6 +230,7 @@ func TestCitusWorkThatWaitsForCoordinator(t *testing.T) {
 }
 
 func TestCitusDiscovery(t *testing.T) {
+	t.Parallel()
 	for _, listsCoordinator := range []bool{true, false} {
 		servers := citusNodes(t, 3, listsCoordinator)
 		db := drivertest.OpenDSN(t, drivertest.Listed(servers[:1], "discover=sql", "discover_interval=20ms"))
@@ -242,6 +246,7 @@ func TestCitusDiscovery(t *testing.T) {
 }
 
 func TestTwoCitusClusters(t *testing.T) {
+	t.Parallel()
 	db := drivertest.OpenDSN(t, drivertest.Listed([]*pgtest.Server{citusNodes(t, 2, true)[0], citusNodes(t, 2, true)[1]}))
 	c := drivertest.ClusterOf(t, db)
 	require.Eventually(t, func() bool {
@@ -250,6 +255,7 @@ func TestTwoCitusClusters(t *testing.T) {
 }
 
 func TestFenceLeavesCitusWorkersOut(t *testing.T) {
+	t.Parallel()
 	servers := citusNodes(t, 2, true)
 	db := drivertest.OpenDSN(t, drivertest.Listed(servers, "commit_fence=xid"))
 	c := drivertest.ClusterOf(t, db)

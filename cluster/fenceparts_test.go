@@ -20,6 +20,7 @@ import (
 // becomes such a node after the pool was opened.
 func TestFenceRulesNothingOutWhereOthersCommitFirst(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	for name, setup := range map[string][]string{
 		"Citus": {"update pg_extension set extname = 'citus'"},
 		"a foreign table": {

@@ -17,6 +17,7 @@ import (
 // has raised synchronous_commit without naming it. No standby has the commit.
 func TestFenceAfterRaisedSynchronousCommit(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	pair := startSyncPair(t)
 	table := drivertest.InstallFence(t, pair.primary.DSN(), "fences.t")
 	pair.ask(t, `create table audited (id int);

@@ -30,6 +30,7 @@ var syncWrites = append(fencedWrites[:len(fencedWrites):len(fencedWrites)], stru
 // with it: the outcome is known only when the standby has it as well.
 func TestFenceWaitsForStandby(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	pair := startSyncPair(t)
 	params := drivertest.InstallFence(t, pair.primary.DSN(), "fences.t")
 	db := drivertest.OpenDSN(t, drivertest.WithParams(pair.primary.DSN(), append(params, "fence_resolve_timeout=1500ms")...))
@@ -67,6 +68,7 @@ func TestFenceWaitsForStandby(t *testing.T) {
 // server, while a commit waits for the standby.
 func TestFenceWaitsForStandbyAfterEnd(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	pair := startSyncPair(t)
 	dsn := drivertest.WithParams(pair.primary.DSN(), append(drivertest.InstallFence(t, pair.primary.DSN(), "fences.t"), "fence_resolve_timeout=1m")...)
 	db := drivertest.OpenDSN(t, dsn)
@@ -118,6 +120,7 @@ func TestFenceWaitsForStandbyAfterEnd(t *testing.T) {
 // transaction that has chosen to wait has been promised more.
 func TestFenceWithoutSynchronousCommit(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	pair := startSyncPair(t)
 	params := append(drivertest.InstallFence(t, pair.primary.DSN(), "fences.t"), "synchronous_commit=local", "fence_resolve_timeout=1500ms")
 	db, proxy := throughProxy(t, pair.primary.DSN(), pair.primary.Addr(), params...)

@@ -17,6 +17,7 @@ import (
 // TestOverloadedBuiltIn loses the answer to a call of the application's log(text, text),
 // which inserts a row. The function is created after the pool was opened.
 func TestOverloadedBuiltIn(t *testing.T) {
+	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{})
 	db, proxy := throughProxy(t, server.DSN(), server.Addr())
 	lose := func(text string) *faultproxy.Armed {
@@ -48,6 +49,7 @@ func TestOverloadedBuiltIn(t *testing.T) {
 
 // The first question to the catalog is lost too, so the next attempt asks before it runs.
 func TestOverloadedBuiltInWhileNoNodeAnswers(t *testing.T) {
+	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{})
 	drivertest.Control(t, server, "create table entries (way text)")
 	drivertest.Control(t, server, "create function log(text, text) returns int language sql as 'insert into entries values ($1) returning 1'")
@@ -79,6 +81,7 @@ func TestOverloadedBuiltInIsNotHedged(t *testing.T) {
 
 // No further attempt follows in a used session, and the catalog has never answered.
 func TestOverloadedBuiltInWithoutAnotherAttempt(t *testing.T) {
+	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{})
 	drivertest.Control(t, server, "create table entries (way text)")
 	drivertest.Control(t, server, "create function log(text, text) returns int language sql as 'insert into entries values ($1) returning 1'")

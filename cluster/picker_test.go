@@ -116,6 +116,7 @@ func TestPickerIsOfferedAllNodesOfAMesh(t *testing.T) {
 
 // Without a named balancer, the coordinator gets all transactions.
 func TestPickerIsOfferedCitusWorkers(t *testing.T) {
+	t.Parallel()
 	servers := citusNodes(t, 2, true)
 	db := drivertest.OpenWith(t, drivertest.Listed(servers), func(cfg *driver.Config) {
 		cfg.Picker = preferNode{servers[1].Addr()}

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/assert"
@@ -26,11 +27,15 @@ const hiddenWrites = `create table entries (way text);
 
 func TestFunctionsThatOnlyAPrimaryRuns(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	primary := pgtest.Start(t, pgtest.Options{})
 	require.NoError(t, errorOnly(drivertest.OpenDSN(t, primary.DSN()).Exec(hiddenWrites)))
 	standby := primary.Standby(t)
-	db, log := drivertest.OpenRoles(t, drivertest.Listed([]*pgtest.Server{primary, standby}, "read_from=prefer_replicas"))
-	drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleReadOnly)
+	db, log := drivertest.OpenRoles(t, drivertest.Listed([]*pgtest.Server{primary, standby}, "read_from=prefer_replicas", "probe_interval=1m"))
+	require.Eventually(t, func() bool {
+		nodes := drivertest.ClusterOf(t, db).Stats().Nodes
+		return nodes[0].GetsWrites && nodes[1].GetsReads
+	}, time.Minute, 5*time.Millisecond)
 	for _, text := range []string{"select pg_current_wal_lsn()", "select pg_walfile_name('0/1000001')", "select pg_current_wal_insert_lsn()"} {
 		assert.NoError(t, errorOnly(db.Exec(text)), text)
 	}
@@ -45,6 +50,7 @@ func TestFunctionsThatOnlyAPrimaryRuns(t *testing.T) {
 
 func TestTokenAdvancesAfterAHiddenWrite(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	primary := pgtest.Start(t, pgtest.Options{})
 	require.NoError(t, errorOnly(drivertest.OpenDSN(t, primary.DSN()).Exec(hiddenWrites)))
 	standby := primary.Standby(t)

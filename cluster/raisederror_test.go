@@ -79,6 +79,7 @@ func TestRaisedConnectionError(t *testing.T) {
 // postgres_fdw sends before the local one: the row is there, so nobody may say that the
 // work is undone, the commit fence included, which knows of the local part alone.
 func TestForeignCommitLost(t *testing.T) {
+	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{})
 	if drivertest.Control(t, server, "select count(*) from pg_available_extensions where name = 'postgres_fdw'") == "0" {
 		t.Skip("this PostgreSQL comes without postgres_fdw")

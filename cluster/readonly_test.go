@@ -40,6 +40,7 @@ func TestReadOnlyByChoice(t *testing.T) {
 
 // A node that takes no writes leaves them to the others.
 func TestReadOnlyNodeIsLeft(t *testing.T) {
+	t.Parallel()
 	nodes, dsn := drivertest.Servers(t, 2)
 	for _, s := range nodes {
 		control, err := sql.Open("pgx", s.DSN())

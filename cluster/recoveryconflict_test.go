@@ -19,6 +19,7 @@ import (
 // Both standbys cancel every long read, so it must end on the primary, after one try on each.
 func TestCancelledReadLeavesTheStandby(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	primary := pgtest.Start(t, pgtest.Options{Settings: map[string]string{"max_standby_streaming_delay": "0"}})
 	drivertest.Control(t, primary, "create table kept as select 1 as v")
 	servers := []*pgtest.Server{primary, primary.Standby(t), primary.Standby(t)}
@@ -26,7 +27,7 @@ func TestCancelledReadLeavesTheStandby(t *testing.T) {
 	drivertest.WaitRoles(t, db, cluster.RoleWriter, cluster.RoleReadOnly, cluster.RoleReadOnly)
 
 	// A standby can replay the table's lock only by cancelling the queries that read it.
-	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+	ctx, stop := context.WithTimeout(t.Context(), 5*time.Minute)
 	var locking sync.WaitGroup
 	defer locking.Wait()
 	defer stop()

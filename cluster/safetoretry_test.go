@@ -45,6 +45,7 @@ func TestSafeToRetryFollowsTheOutcome(t *testing.T) {
 }
 
 func TestLostRowsOfACommitAreNotSafeToRetry(t *testing.T) {
+	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{})
 	drivertest.Control(t, server, "create table fenced (id int)")
 	db, proxy := throughProxy(t, server.DSN(), server.Addr(), drivertest.InstallFence(t, server.DSN(), "fences.t")...)

@@ -18,6 +18,7 @@ import (
 // One handle serves statements on all nodes; a sql.Conn and what happens in it
 // stays on one server session.
 func TestAffinity(t *testing.T) {
+	t.Parallel()
 	_, dsn := drivertest.Servers(t, 3)
 	db := drivertest.OpenDSN(t, dsn+"&balancer=round_robin&probe_interval=1m") // a late probe would shift the shares
 	db.SetMaxOpenConns(1)

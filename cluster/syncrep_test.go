@@ -91,6 +91,7 @@ var syncWork = []struct {
 // answers as if all were well, but for a warning.
 func TestCommitWithoutStandby(t *testing.T) {
 	longtest.SkipUnlessRace(t)
+	t.Parallel()
 	pair := startSyncPair(t)
 	pair.ask(t, "create table t (id int)")
 	pair.ask(t, "create procedure p(id int) language plpgsql as 'begin insert into t values (id); commit; end'")

@@ -47,6 +47,7 @@ func TestFatalInTheMiddleOfRows(t *testing.T) {
 
 // One terminated session is no reason to leave a node alone.
 func TestOneTerminatedSessionIsTheSessions(t *testing.T) {
+	t.Parallel()
 	nodes, dsn := drivertest.Servers(t, 2)
 	db := drivertest.OpenDSN(t, dsn)
 	for i := range nodes {

@@ -25,6 +25,7 @@ func startGerman(t *testing.T) string {
 
 // A server whose messages are translated is understood like any other.
 func TestTranslatedMessages(t *testing.T) {
+	t.Parallel()
 	dsn := startGerman(t)
 	db := drivertest.OpenDSN(t, drivertest.WithParams(dsn, "max_conns_per_node=1"))
 	ctx := context.Background()

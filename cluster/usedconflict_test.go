@@ -44,6 +44,7 @@ func TestConflictAfterRowsInAUsedSession(t *testing.T) {
 
 // Another attempt would wait again, because the victim still holds its session's lock.
 func TestDeadlockOfSessionLocksIsReported(t *testing.T) {
+	t.Parallel()
 	db := drivertest.OpenDSN(t, pgtest.Start(t, pgtest.Options{Settings: map[string]string{"deadlock_timeout": "50ms"}}).DSN())
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()

@@ -81,6 +81,7 @@ func shown(t *testing.T, conn *pgx.Conn, query string) string {
 // the engines, and looks what each one's Reset leaves of it. The user has a role of
 // its own setting, which the next checkout must have again.
 func TestReset(t *testing.T) {
+	t.Parallel()
 	server := start(t)
 	checkResets(t, func(user string) *pgx.Conn { return connect(t, server, user) }, append(All(), Unknown())...)
 }
@@ -127,6 +128,7 @@ func simple(t *testing.T, conn *pgx.Conn, text string) error {
 // TestYugabyteReset lets PostgreSQL pass for several versions of YugabyteDB. One
 // without advisory locks isn't asked to release them, which it would refuse.
 func TestYugabyteReset(t *testing.T) {
+	t.Parallel()
 	server := start(t)
 	for _, c := range []struct {
 		version, locks, listen string // the version, and the two settings as SQL
@@ -161,6 +163,7 @@ func TestYugabyteReset(t *testing.T) {
 // TestSpockProbe asks PostgreSQL, with the parameter that Spock would have, as a
 // superuser and as an ordinary user.
 func TestSpockProbe(t *testing.T) {
+	t.Parallel()
 	server := start(t)
 	admin := connect(t, server, "postgres")
 	_, err := admin.Exec(t.Context(), "create role spock_app login")

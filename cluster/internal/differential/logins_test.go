@@ -24,6 +24,7 @@ import (
 // prober has lost its session.
 func TestOpenConnectionsOutliveTheirToken(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	withBothPools(t, func(t *testing.T, open openFunc) {
 		server := pgtest.Start(t, pgtest.Options{Password: "token"})
 		drivertest.Control(t, server, createOrders)
@@ -288,6 +289,7 @@ func TestFirstLoginTakes15Seconds(t *testing.T) {
 // The prober's session counts against a role's connection limit, so an operation may take it.
 func TestEveryAllowedConnectionIsUsable(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	withBothPools(t, func(t *testing.T, open openFunc) {
 		server := startPrimary(t)
 		drivertest.Control(t, server, "create role app login connection limit 2")

@@ -33,6 +33,7 @@ func startPrimary(t *testing.T) *pgtest.Server {
 // takes writes.
 func TestSplittingProxy(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	primary := startPrimary(t)
 	standby := primary.Standby(t)
 	for mode, transactionMode := range map[string]bool{"session mode": false, "transaction mode": true} {
@@ -61,6 +62,7 @@ func TestSplittingProxy(t *testing.T) {
 // still work.
 func TestFullPooler(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	server := startPrimary(t)
 	for _, seconds := range []string{"0.01", "0.03", "0.1"} { // the race for the last slot depends on the length
 		t.Run("statements of "+seconds+" s", func(t *testing.T) {

@@ -31,6 +31,7 @@ func isDown(node cluster.NodeStats) bool { return node.State == health.Down }
 // With read_from=writers a real standby answers no read, even if no other node is left.
 func TestStandbyAnswersNoRead(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	primary := startPrimary(t)
 	standby := primary.Standby(t)
 
@@ -76,6 +77,7 @@ func TestStandbyAnswersNoRead(t *testing.T) {
 // known.
 func TestWriteToDownNodeIsNotSent(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	for name, fault := range map[string]struct{ begin, end func(*pgtest.Server) error }{
 		"frozen": {(*pgtest.Server).Freeze, (*pgtest.Server).Thaw},
 		"dead":   {(*pgtest.Server).Kill, (*pgtest.Server).Restart},
@@ -110,6 +112,7 @@ func TestWriteToDownNodeIsNotSent(t *testing.T) {
 // tried on meanwhile.
 func TestWriteWaitsThroughFailover(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	for _, tt := range []struct {
 		name string
 		// readOnly is whether the primary is made read-only before the writes begin.

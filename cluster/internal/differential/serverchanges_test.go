@@ -28,6 +28,7 @@ func failFor(t *testing.T, length time.Duration, p pool, sql string) {
 // The first statement after CREATE DATABASE succeeds, whatever the last probe has seen.
 func TestRecreatedDatabase(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	withBothPools(t, func(t *testing.T, open openFunc) {
 		server := pgtest.Start(t, pgtest.Options{})
 		drivertest.Control(t, server, "create database shop")
@@ -46,6 +47,7 @@ func TestRecreatedDatabase(t *testing.T) {
 // doesn't count against it.
 func TestUpgradedPrimaryWithStoppedStandby(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	for name, reset := range map[string]bool{"with Reset": true, "without Reset": false} {
 		t.Run(name, func(t *testing.T) {
 			withBothPools(t, func(t *testing.T, open openFunc) {
@@ -75,6 +77,7 @@ func TestUpgradedPrimaryWithStoppedStandby(t *testing.T) {
 // to the primary. The connections to the standby stay open.
 func TestWriterAddressMovesFromStandbyToPrimary(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	primary := startPrimary(t)
 	standby := primary.Standby(t)
 	for _, slower := range []string{"writer", "reader"} {
@@ -117,6 +120,7 @@ func sleep(ctx context.Context, delay time.Duration) error {
 // A smart shutdown waits for every session, so the prober's must not outlive the pool's.
 func TestSmartShutdownEndsWithConnectionLifetime(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	withBothPools(t, func(t *testing.T, open openFunc) {
 		server := pgtest.Start(t, pgtest.Options{})
 		p := open(t, drivertest.WithParams(server.DSN(), "pool_min_conns=0", "pool_max_conn_lifetime=2s"), nil)

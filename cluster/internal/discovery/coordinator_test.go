@@ -19,6 +19,7 @@ import (
 // Citus's catalog can't be dialed.
 func TestCoordinatorThatCallsItselfLocalhost(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	servers := map[string]*pgtest.Server{}
 	for group, addr := range []string{"seed:5432", "worker:5432"} {
 		servers[addr] = pgtest.Start(t, pgtest.Options{Settings: map[string]string{"allow_system_table_mods": "on"}})

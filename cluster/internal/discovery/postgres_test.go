@@ -60,6 +60,7 @@ create table spock.subscription (sub_id, sub_origin_if, sub_enabled) as values (
 create table spock.local_sync_status (sync_subid, sync_relname, sync_status) as values (21, null, 'r')`
 
 func TestBuiltInQueries(t *testing.T) {
+	t.Parallel()
 	s := startPostgres(t)
 	conn, err := pgconn.Connect(t.Context(), s.DSN())
 	require.NoError(t, err)
@@ -114,6 +115,7 @@ func TestBuiltInQueries(t *testing.T) {
 }
 
 func TestStaleListWithOldPrimary(t *testing.T) {
+	t.Parallel()
 	old := startPostgres(t)
 	promoted := old.Standby(t)
 	require.NoError(t, promoted.Promote())

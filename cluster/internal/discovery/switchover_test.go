@@ -133,6 +133,7 @@ func requireColor(t *testing.T, db *sql.DB, want string) {
 }
 
 func TestBlueGreenSwitchover(t *testing.T) {
+	t.Parallel()
 	const first, second, oldFirst, oldSecond = "db-1" + awsDomain, "db-2" + awsDomain, "db-1-old1" + awsDomain, "db-2-old1" + awsDomain
 	for name, c := range map[string]struct {
 		greenSystem     int
@@ -179,6 +180,7 @@ func TestBlueGreenSwitchover(t *testing.T) {
 }
 
 func TestListMovesToAnotherCluster(t *testing.T) {
+	t.Parallel()
 	for name, green := range map[string]string{"other address": "b", "same address": "a"} {
 		t.Run(name, func(t *testing.T) {
 			blueServer, greenServer := auroraInstance(t, "blue", 1, "blue"), auroraInstance(t, "green", 2, "green")
@@ -209,6 +211,7 @@ func TestListMovesToAnotherCluster(t *testing.T) {
 
 // A failover must not move the program to a cluster that only some of its sources name.
 func TestOneForeignSeedIsNotFollowed(t *testing.T) {
+	t.Parallel()
 	ours, foreign := auroraInstance(t, "blue", 1, "db-1", "db-1"), auroraInstance(t, "red", 2, "db-9", "db-9")
 	const member, otherSeed = "db-1" + awsDomain, "db-9" + awsDomain
 	ns := newNameService()
@@ -229,6 +232,7 @@ func TestOneForeignSeedIsNotFollowed(t *testing.T) {
 }
 
 func TestInstanceNamesAreNotDerivedFromAlias(t *testing.T) {
+	t.Parallel()
 	const alias = "db.cluster-shop.example"
 	s := auroraInstance(t, "blue", 1, "db-1", "db-1")
 	for keys, want := range map[string]string{

@@ -90,6 +90,7 @@ func holdSessions(t *testing.T, db *sql.DB, n int) (ports []int) {
 }
 
 func TestAddressFollowsFailover(t *testing.T) {
+	t.Parallel()
 	for name, lose := range map[string]func(*testing.T, *pgtest.Server){
 		"restarted as a standby": demote,
 		"made read-only": func(t *testing.T, s *pgtest.Server) {
@@ -123,6 +124,7 @@ func TestAddressFollowsFailover(t *testing.T) {
 }
 
 func TestAddressLeadsToStandbyForAMoment(t *testing.T) {
+	t.Parallel()
 	for _, kind := range []string{"direct", "behind poolers", "engine=mesh"} {
 		t.Run(kind, func(t *testing.T) {
 			primary, standby := pair(t)
@@ -162,6 +164,7 @@ func TestAddressLeadsToStandbyForAMoment(t *testing.T) {
 
 // The old primary lives on, and the prober's connection with it.
 func TestAddressLeadsToPromotedServer(t *testing.T) {
+	t.Parallel()
 	old, promoted := pair(t)
 	var e endpoints
 	e.lead("rw", old)
@@ -196,6 +199,7 @@ func TestAddressLeadsToPromotedServer(t *testing.T) {
 
 // A switchover exchanges the servers behind two names, and open connections stay as they are.
 func TestAddressesAreExchanged(t *testing.T) {
+	t.Parallel()
 	old, promoted := pair(t)
 	var e endpoints
 	e.lead("rw", old)
@@ -222,6 +226,7 @@ func TestAddressesAreExchanged(t *testing.T) {
 }
 
 func TestTimelinesWhateverIsInstalled(t *testing.T) {
+	t.Parallel()
 	for _, extension := range []string{"pglogical", "spock", "bdr", "citus"} {
 		t.Run(extension, func(t *testing.T) {
 			old, promoted := pair(t, "update pg_extension set extname = '"+extension+"'")
@@ -238,6 +243,7 @@ func TestTimelinesWhateverIsInstalled(t *testing.T) {
 }
 
 func TestStandbyOnLaterTimeline(t *testing.T) {
+	t.Parallel()
 	a, b := pair(t, "create role plain login")
 	var e endpoints
 	e.lead("a", a)
@@ -258,6 +264,7 @@ func TestStandbyOnLaterTimeline(t *testing.T) {
 
 func TestCopiesBehindOneAddressAreDivided(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	copies, _ := drivertest.Servers(t, 2)
 	var e endpoints
 	e.lead("rw", copies[0])
@@ -277,6 +284,7 @@ func TestCopiesBehindOneAddressAreDivided(t *testing.T) {
 // Two names of a server that restarts are one server again, also behind a pooler.
 func TestRestartDividesNothing(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	s := pgtest.Start(t, pgtest.Options{})
 	var e endpoints
 	e.lead("a", s)

@@ -45,6 +45,7 @@ func (c *probeHookConn) Write(p []byte) (int, error) {
 // The address leads a login to a standby, and later ones to the promoted server. The node moves
 // there while the driver is still checking the standby's connection.
 func TestNodeMovesWhileConnIsVerified(t *testing.T) {
+	t.Parallel()
 	old, promoted := pair(t)
 	standby := old.Standby(t)
 	require.NoError(t, promoted.Promote())

@@ -34,6 +34,7 @@ func (c credential) copyTo(t *testing.T, to credential) credential {
 // TestSetNodesWithAnotherClientCertificate holds that connections are replaced if, and
 // only if, the certificate or its files are others.
 func TestSetNodesWithAnotherClientCertificate(t *testing.T) {
+	t.Parallel()
 	var first, second credential
 	first.cert, first.key = drivertest.Certificate(t, "first")
 	second.cert, second.key = drivertest.Certificate(t, "second")

@@ -40,6 +40,7 @@ func (v *vault) beforeConnect(_ context.Context, c *pgx.ConnConfig) error {
 // no operation notices.
 func TestPasswordRotation(t *testing.T) {
 	longtest.SkipUnlessRace(t)
+	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{Password: "first"})
 	admin, err := pgx.Connect(context.Background(), "host="+server.SocketDir()+" user=postgres database=postgres port="+
 		server.Addr()[len("127.0.0.1:"):])
@@ -92,6 +93,7 @@ func TestPasswordRotation(t *testing.T) {
 // A credential that stays wrong is reported soon, was asked for more
 // than once, and is no fault of the node.
 func TestPasswordRefused(t *testing.T) {
+	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{Password: "right"})
 	var asked atomic.Int64
 	db := drivertest.OpenWith(t, "postgres://postgres@"+server.Addr()+"/postgres?sslmode=disable&min_idle=0", func(c *driver.Config) {

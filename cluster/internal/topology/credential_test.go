@@ -72,6 +72,7 @@ func (v *keeper) rotate(t *testing.T, s *pgtest.Server, password string) {
 // that are open stay, the next ones get the new password, and no statement
 // fails.
 func TestKeptPassword(t *testing.T) {
+	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{Password: "first"})
 	v := &keeper{kept: "first", actual: "first"}
 	var fell atomic.Int64
@@ -116,6 +117,7 @@ func TestKeptPassword(t *testing.T) {
 
 // TestRefusedOnce has a wrong password that stays wrong.
 func TestRefusedOnce(t *testing.T) {
+	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{Password: "right"})
 	dsn := drivertest.WithParams(server.DSN(), "min_idle=0", "probe_interval=1m", "acquire_timeout=1m")
 	// A busy machine dials more than it needs: those that were opened in time are

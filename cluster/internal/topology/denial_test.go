@@ -21,6 +21,7 @@ import (
 // TestDenialsAreReportedAtOnce: the driver doesn't wait if waiting can't help, and the
 // error has the cause. When the cause is removed, the same DB works.
 func TestDenialsAreReportedAtOnce(t *testing.T) {
+	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{})
 	plain := server.DSN()
 	secure, _, _ := drivertest.StartTLS(t)
@@ -101,6 +102,7 @@ func withoutNames(c *driver.Config) {
 // TestDenialPasses: the cause of a denial may be put right while the program runs, and a
 // node that lets the client in is used meanwhile.
 func TestDenialPasses(t *testing.T) {
+	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{})
 	dsn := strings.Replace(server.DSN(), "/postgres?", "/later?", 1)
 	db := drivertest.OpenDSN(t, dsn)

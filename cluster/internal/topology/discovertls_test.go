@@ -36,6 +36,7 @@ func (r *oneTarget) LookupSRV(context.Context, string, string, string) (string, 
 // The certificate is also valid for 127.0.0.1, which must not count for a name that
 // merely resolves to it.
 func TestDiscoveredNodesAreVerified(t *testing.T) {
+	t.Parallel()
 	cert, key := drivertest.Certificate(t, "n1.db.test")
 	s := pgtest.Start(t, pgtest.Options{Settings: map[string]string{"ssl": "on", "ssl_cert_file": cert, "ssl_key_file": key}})
 	for _, c := range []struct{ seed, node, refusal string }{

@@ -63,15 +63,6 @@ func (y *tally) add(began time.Time, what string, err error) {
 	}
 }
 
-// longestSoFar returns the longest wait and what waited, and begins anew.
-func (y *tally) longestSoFar() (time.Duration, string) {
-	y.mu.Lock()
-	defer y.mu.Unlock()
-	d, what := y.longest, y.slow
-	y.longest, y.slow = 0, ""
-	return d, what
-}
-
 // load runs half inserts, half point reads, and some transactions from 16
 // goroutines, each one operation per interval, until stop is closed.
 func load(t *testing.T, db *sql.DB, y *tally, stop <-chan struct{}, interval time.Duration) *sync.WaitGroup {
@@ -165,8 +156,8 @@ func settledShares(t *testing.T, db *sql.DB) []float64 {
 }
 
 // TestSickServers kills one of three servers, and freezes one of three others,
-// under load, and brings it back: nothing while it is down, its share after, no
-// safe operation that fails, and nobody waits for long.
+// under load, and brings it back: nothing while it is down, its share after, and no
+// safe operation that fails. TestSickNodeGetsNothingThenItsShare bounds the waits.
 func TestSickServers(t *testing.T) {
 	longtest.Skip(t)
 	drivertest.CheckGoroutines(t)
@@ -179,33 +170,22 @@ func sickServer(t *testing.T, sick int, hurt, heal func(*pgtest.Server) error) {
 	schema(t, nodes[0].DSN(), nodes[1].DSN(), nodes[2].DSN())
 	db := drivertest.OpenDSN(t, dsn)
 	db.SetMaxIdleConns(16)
-	stalls := func() time.Time { return drivertest.ClusterOf(t, db).Stats().LastStall }
-	y, stop := &tally{stalled: stalls}, make(chan struct{})
+	y, stop := &tally{}, make(chan struct{})
 	running := load(t, db, y, stop, 10*time.Millisecond)
-	round := 1
-	for ; ; round++ {
-		sharesDuring(t, db, time.Second)
-		y.longestSoFar()
-		require.NoError(t, hurt(nodes[sick]))
-		drivertest.WaitState(t, db, sick, health.Down)
-		shares := sharesDuring(t, db, time.Second)
-		require.Less(t, shares[sick], 0.002, "a node that is down gets nothing: %v", shares)
-		longest, what := y.longestSoFar()
-		require.NoError(t, heal(nodes[sick]))
-		drivertest.WaitState(t, db, sick, health.Up)
-		t.Logf("round %d: longest wait %v (%s), %d stalls so far", round, longest, what, drivertest.ClusterOf(t, db).Stats().Stalls)
-		if longest < drivertest.LongestWait {
-			break
-		}
-		require.Less(t, round, drivertest.Measurements, "%s waited for %v, the bound is %v", what, longest, drivertest.LongestWait)
-	}
+	sharesDuring(t, db, time.Second)
+	require.NoError(t, hurt(nodes[sick]))
+	drivertest.WaitState(t, db, sick, health.Down)
+	whileDown := sharesDuring(t, db, time.Second)
+	require.Less(t, whileDown[sick], 0.002, "a node that is down gets nothing: %v", whileDown)
+	require.NoError(t, heal(nodes[sick]))
+	drivertest.WaitState(t, db, sick, health.Up)
 	shares := settledShares(t, db)
 	close(stop)
 	running.Wait()
 
 	t.Logf("ok %d, unknown %d, failed %d, longest gap %v, shares after %.2f", y.ok, y.unknown, len(y.failed), y.gap, shares)
 	require.Empty(t, y.failed, "safe operations that failed")
-	require.LessOrEqual(t, y.unknown, 16*round)
+	require.LessOrEqual(t, y.unknown, 16)
 	require.InDelta(t, 1.0/3, shares[sick], 0.09, "a healed node gets its share back")
 	drivertest.CheckIdle(t, db)
 }
@@ -255,5 +235,6 @@ func sickNode(t *testing.T, hurt func(*simnode.Node) simnode.Undo, balancer stri
 	t.Logf("%d ok, %d unknown, %d failed, longest gap %v, longest wait %v (%s), shares %.3f", y.ok, y.unknown, len(y.failed), y.gap, y.longest, y.slow, shares)
 	require.Empty(t, y.failed)
 	require.LessOrEqual(t, y.unknown, 16)
+	require.Less(t, y.longest, time.Second, y.slow)
 	require.InDelta(t, 0.335, shares[1], 0.035, "share of the healed node: %v", shares)
 }

@@ -99,6 +99,7 @@ func TestFirstAnswerFromAfar(t *testing.T) {
 // TestOneLogin: the first answer takes one login on each node. A busy machine may be so slow
 // that the idle connections come before it.
 func TestOneLogin(t *testing.T) {
+	t.Parallel()
 	sim := drivertest.StartSim(t, simnode.Config{Nodes: 3})
 	for nodes, dsn := range map[int64]string{1: pgtest.Start(t, pgtest.Options{}).DSN(), 3: sim.DSN()} {
 		least := int64(1 << 10)
@@ -128,6 +129,7 @@ func TestOneLogin(t *testing.T) {
 // count.
 func TestCloseIsQuiet(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	s, plain, encrypted := drivertest.StartSecured(t)
 	for name, use := range map[string]func(t *testing.T, db *sql.DB, i int){
 		"at once": func(t *testing.T, db *sql.DB, _ int) { require.NoError(t, db.Ping()) },

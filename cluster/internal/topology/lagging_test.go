@@ -36,6 +36,7 @@ func readPorts(t *testing.T, db *sql.DB) []int {
 }
 
 func TestStandbyLags(t *testing.T) {
+	t.Parallel()
 	primary, standby := pair(t, "create role plain login")
 	list := drivertest.Listed([]*pgtest.Server{primary, standby}, "user=plain", "read_from=prefer_replicas", "probe_interval=20ms")
 	db, log := drivertest.OpenRoles(t, list+"&max_lag=1s")
@@ -95,6 +96,7 @@ func logicalMesh(t *testing.T, n int) (servers []*pgtest.Server) {
 }
 
 func TestMeshNodeLags(t *testing.T) {
+	t.Parallel()
 	servers := logicalMesh(t, 2)
 	db := drivertest.OpenDSN(t, drivertest.Listed(servers, "engine=mesh", "balancer=round_robin", "max_lag=3s", "probe_interval=50ms"))
 	c := drivertest.ClusterOf(t, db)
@@ -116,6 +118,7 @@ func TestMeshNodeLags(t *testing.T) {
 }
 
 func TestMeshHasOneWriter(t *testing.T) {
+	t.Parallel()
 	servers := logicalMesh(t, 3)
 	reversed := slices.Clone(servers)
 	slices.Reverse(reversed)

@@ -69,6 +69,7 @@ func requireLimited(t *testing.T, db *sql.DB) {
 }
 
 func TestWhatALoginHookSetsLasts(t *testing.T) {
+	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{})
 	drivertest.Control(t, server, "create role limited")
 	for name, install := range loginHooks {

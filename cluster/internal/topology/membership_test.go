@@ -55,6 +55,7 @@ func TestFenceStaysInItsDatabase(t *testing.T) {
 // the set isn't acknowledged once another server has been promoted in its place.
 func TestLeavingNodeIsSuperseded(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	old := pgtest.Start(t, pgtest.Options{})
 	drivertest.Control(t, old, "create table ledger (id int)")
 	promoted := old.Standby(t)
@@ -78,6 +79,7 @@ func TestLeavingNodeIsSuperseded(t *testing.T) {
 // promoted is never read from, however busy the new primary is.
 func TestReadsShunAFormerPrimary(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	old := pgtest.Start(t, pgtest.Options{})
 	drivertest.Control(t, old, "create table ledger (id int)")
 	promoted := old.Standby(t)

@@ -85,6 +85,7 @@ func TestAddressLeadsToAnotherCluster(t *testing.T) {
 
 func TestAddressLeadsToAnotherServer(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	var to atomic.Pointer[pgconn.DialFunc]
 	lead := func(s *pgtest.Server) { to.Store(leadingTo(new(net.Dialer).DialContext, s.Addr())) }
 	blue, green := pgtest.Start(t, pgtest.Options{}), pgtest.Start(t, pgtest.Options{})

@@ -135,25 +135,13 @@ func acceptsWrites(s *pgtest.Server) (time.Time, error) {
 	}
 }
 
-// probeInterval is that of the tests of roles: the default.
-const probeInterval = 250 * time.Millisecond
-
 // The primary dies under a load of writes, the standby is promoted, and the
-// writes follow within one probe interval. The old primary comes back, takes
+// writes follow; TestDifferential bounds their delay in virtual time. The old primary comes back, takes
 // writes as it always did, and gets none; not even when the new one dies.
 func TestWritesFollowPromotion(t *testing.T) {
 	longtest.Skip(t)
 	drivertest.CheckGoroutines(t)
-	var late time.Duration
-	for i := range drivertest.Measurements {
-		late = promotion(t)
-		t.Logf("run %d: the first write through the driver ended %v after the first one on the promoted server itself", i+1, late)
-		// One interval, and what the write itself and a busy machine take.
-		if late <= probeInterval+drivertest.LongestWait/2 {
-			return
-		}
-	}
-	require.Fail(t, "writes follow a promotion too late", "%v in the best of %d runs", late, drivertest.Measurements)
+	t.Logf("the first write through the driver ended %v after the first one on the promoted server itself", promotion(t))
 }
 
 // promotion returns how much later than the promoted server accepted writes the
@@ -327,6 +315,7 @@ func TestServerIsMadeReadOnly(t *testing.T) {
 // that: all nodes stay writers, and the refusal is the statement's.
 func TestReadOnlyRoleIsNoReadOnlyServer(t *testing.T) {
 	longtest.SkipUnlessRace(t)
+	t.Parallel()
 	nodes, dsn := drivertest.Servers(t, 2)
 	for _, s := range nodes {
 		drivertest.Control(t, s, "create table ledger (id int)")
@@ -349,6 +338,7 @@ func TestReadOnlyRoleIsNoReadOnlyServer(t *testing.T) {
 // the promoted one gets its first write.
 func TestFenceFollowsPromotion(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	old := pgtest.Start(t, pgtest.Options{})
 	drivertest.Control(t, old, "create table ledger (id int)")
 	promoted := old.Standby(t)
@@ -372,6 +362,7 @@ func TestFenceFollowsPromotion(t *testing.T) {
 // A server that doesn't tell its timeline is used as before, and a warning says
 // what can't be noticed.
 func TestTimelineMayBeSecret(t *testing.T) {
+	t.Parallel()
 	s := pgtest.Start(t, pgtest.Options{})
 	drivertest.Control(t, s, "create role plain login")
 	drivertest.Control(t, s, "create table ledger (id int)")
@@ -394,6 +385,7 @@ func TestTimelineMayBeSecret(t *testing.T) {
 // An engine whose probe doesn't tell the role: what the node refused is all that
 // is known, and counts for a while.
 func TestRefusalIsAllThatIsKnown(t *testing.T) {
+	t.Parallel()
 	nodes, dsn := drivertest.Servers(t, 2)
 	for _, s := range nodes {
 		drivertest.Control(t, s, "create table ledger (id int)")
@@ -419,6 +411,7 @@ func TestRefusalIsAllThatIsKnown(t *testing.T) {
 // and what was open there can't be committed any more.
 func TestPromotionBesideALivingPrimary(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	old := pgtest.Start(t, pgtest.Options{})
 	drivertest.Control(t, old, "create table ledger (id int)")
 	promoted := old.Standby(t)

@@ -300,6 +300,7 @@ func TestCloseEndsAnExchange(t *testing.T) {
 // of the old one end by themselves; a wrong password changes nothing and is printed
 // nowhere.
 func TestNewCredential(t *testing.T) {
+	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{Password: "first"})
 	control := drivertest.OpenDSN(t, drivertest.WithParams(server.DSN(), "max_conns_per_node=2"))
 	for _, sql := range []string{

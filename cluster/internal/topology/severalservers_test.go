@@ -67,6 +67,7 @@ var everywhere = pgtest.Options{Settings: map[string]string{"listen_addresses": 
 // on the primary, and on the standby once that has been promoted.
 func TestNameOfPrimaryAndStandby(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	primary := pgtest.Start(t, everywhere)
 	standby := primary.Standby(t)
 	db := named(t, addressesOf(standby, primary), "min_idle=4", "read_from=any")
@@ -266,6 +267,7 @@ func TestNameWithSickServer(t *testing.T) {
 // other goes on without a break.
 func TestNameOfCopies(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	servers := []*pgtest.Server{pgtest.Start(t, everywhere), pgtest.Start(t, everywhere)}
 	db := drivertest.OpenWith(t, drivertest.WithParams("postgres://postgres@bank.example/postgres?sslmode=disable", "min_idle=0"), func(c *driver.Config) {
 		c.Nodes[0].Conn.LookupFunc = addressesOf(servers...).lookup

@@ -46,6 +46,7 @@ func keepBusy(t *testing.T, running *sync.WaitGroup, db *sql.DB, stop <-chan str
 // soon at a similar rate.
 func TestProgramsShareAPooler(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{})
 	pooler := server.Bouncer(t, pgtest.BouncerOptions{
 		Settings: map[string]string{"pool_mode": "session", "default_pool_size": "20"},

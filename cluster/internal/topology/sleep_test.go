@@ -123,6 +123,7 @@ func TestPoolSleepsBetweenOperations(t *testing.T) {
 
 func TestManyTenantsOnFewSlots(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{MaxConnections: 100})
 	for range 200 {
 		db, err := sql.Open("anywriter", server.DSN())

@@ -99,6 +99,7 @@ func TestShutdownOfPgBouncer(t *testing.T) {
 // The write has the pooler's only server connection, so probes queue while the port is closed.
 func TestClosedPortOfABusyPooler(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{})
 	drivertest.Control(t, server, "create table rows (id int primary key)")
 	bouncer := server.Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": "transaction", "default_pool_size": "1"}})

@@ -11,6 +11,7 @@ import (
 )
 
 func TestThreeNodes(t *testing.T) {
+	t.Parallel()
 	_, dsn := drivertest.Servers(t, 3)
 	db := drivertest.OpenDSN(t, dsn+"&balancer=round_robin&probe_interval=1m") // p2c or a probe would leave out a node that is slow by chance
 	ctx := context.Background()

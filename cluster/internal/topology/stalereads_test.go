@@ -59,6 +59,7 @@ func staleReads(t *testing.T, db *sql.DB) (stale int, ports map[int]bool) {
 }
 
 func TestLagOutlivesPrimary(t *testing.T) {
+	t.Parallel()
 	for name, stop := range map[string]string{
 		"paused":       "select pg_wal_replay_pause()::text",
 		"disconnected": "alter system set primary_conninfo = ''",
@@ -82,6 +83,7 @@ func TestLagOutlivesPrimary(t *testing.T) {
 }
 
 func TestLagBehindOneAddress(t *testing.T) {
+	t.Parallel()
 	primary, current, stale := twoStandbys(t)
 	// The first dial, which is the prober's, reaches the standby that will stay current.
 	open := map[string]func(hosts string) *sql.DB{
@@ -164,6 +166,7 @@ func TestLagOfFailingTableCopy(t *testing.T) {
 }
 
 func TestLagOutlivesProvider(t *testing.T) {
+	t.Parallel()
 	servers := logicalServers(t, 2)
 	provider, subscriber := servers[0], servers[1]
 	subscribe(t, subscriber, provider)

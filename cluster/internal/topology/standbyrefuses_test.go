@@ -15,6 +15,7 @@ import (
 )
 
 func TestWhatAStandbyRefuses(t *testing.T) {
+	t.Parallel()
 	primary := pgtest.Start(t, pgtest.Options{})
 	drivertest.Control(t, primary, "create table kept (v int)")
 	drivertest.Control(t, primary, "create unlogged table scratch (v int)")

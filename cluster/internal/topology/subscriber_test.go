@@ -55,6 +55,7 @@ func requireNoWriter(t *testing.T, db *sql.DB) {
 }
 
 func TestSubscriberGetsNoWrites(t *testing.T) {
+	t.Parallel()
 	servers := logicalServers(t, 2)
 	// Both directions are tried, so the subscriber's identity sorts first in one of them.
 	for i, provider := range servers {
@@ -74,11 +75,19 @@ func TestSubscriberGetsNoWrites(t *testing.T) {
 }
 
 func TestSubscriberServesReadsAndNamedWrites(t *testing.T) {
+	t.Parallel()
 	servers := logicalServers(t, 2)
 	provider, subscriber := servers[0], servers[1]
 	subscribe(t, subscriber, provider)
 	execAll(t, subscriber, "select pg_create_logical_replication_slot('cdc', 'pgoutput')::text")
 	db := drivertest.OpenDSN(t, drivertest.Listed(servers, "read_from=prefer_replicas"))
+	require.NoError(t, db.Ping())
+	// The provider gets the reads until the subscriber has answered its first probe.
+	c := drivertest.ClusterOf(t, db)
+	eventually(t, func(t *assert.CollectT) {
+		nodes := c.Stats().Nodes
+		assert.True(t, !nodes[0].GetsReads && nodes[1].GetsReads)
+	})
 	require.Equal(t, []int{subscriber.Port()}, readPorts(t, db))
 	require.Contains(t, drivertest.ClusterOf(t, db).Stats().Nodes[1].Note, "subscriber")
 	var port int
@@ -98,6 +107,7 @@ func TestSubscriberServesReadsAndNamedWrites(t *testing.T) {
 }
 
 func TestSubscriberWhileProviderIsDown(t *testing.T) {
+	t.Parallel()
 	servers := logicalServers(t, 2)
 	provider, subscriber := servers[0], servers[1]
 	subscribe(t, subscriber, provider)
@@ -116,6 +126,7 @@ func TestSubscriberWhileProviderIsDown(t *testing.T) {
 }
 
 func TestSubscriberTopologies(t *testing.T) {
+	t.Parallel()
 	const writer, readOnly = cluster.RoleWriter, cluster.RoleReadOnly
 	servers := logicalServers(t, 3)
 	a, b, c := servers[0], servers[1], servers[2]
@@ -149,6 +160,7 @@ func TestSubscriberTopologies(t *testing.T) {
 }
 
 func TestSubscriberOfUnlistedProvider(t *testing.T) {
+	t.Parallel()
 	servers := logicalServers(t, 2)
 	subscriber := servers[1]
 	subscribe(t, subscriber, servers[0])
@@ -162,6 +174,7 @@ func TestSubscriberOfUnlistedProvider(t *testing.T) {
 
 // A promoted copy is on a later timeline than the server that it subscribes to.
 func TestSubscriberThatBeganAsStandby(t *testing.T) {
+	t.Parallel()
 	provider := logicalServers(t, 1)[0]
 	subscriber := provider.Standby(t)
 	require.NoError(t, subscriber.Promote())
@@ -204,6 +217,7 @@ func subscribePglogical(t *testing.T, subscriber, provider *pgtest.Server, condi
 const noApplyWorker = "not exists (select from pg_stat_activity where application_name like 'pglogical apply%')"
 
 func TestPglogicalSubscriberGetsNoWrites(t *testing.T) {
+	t.Parallel()
 	servers := pglogicalServers(t, 2)
 	provider, subscriber := servers[0], servers[1]
 	if fmt.Sprint(provider.Port()) < fmt.Sprint(subscriber.Port()) {
@@ -225,6 +239,7 @@ func TestPglogicalSubscriberGetsNoWrites(t *testing.T) {
 
 // A subscriber doesn't refuse writes as a standby does, so the driver has to.
 func TestSessionBoundToSubscriberDoesNotWrite(t *testing.T) {
+	t.Parallel()
 	servers := logicalServers(t, 2)
 	subscribe(t, servers[1], servers[0])
 	db := drivertest.OpenDSN(t, drivertest.Listed(servers, "read_from=prefer_replicas"))

@@ -20,6 +20,7 @@ import (
 // A trial examines the commit fence on a connection of the pool, and must leave it as it was.
 func TestTrialKeepsWhatAfterConnectHasSet(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{})
 	drivertest.Control(t, server, "create role app login superuser")
 	db := drivertest.OpenWith(t, drivertest.WithParams(server.DSN(), "user=app", "commit_fence=auto"), func(c *driver.Config) {

@@ -29,6 +29,7 @@ func withoutControlSystem(t *testing.T) *pgtest.Server {
 }
 
 func TestEngineIsDetectedWithoutControlSystem(t *testing.T) {
+	t.Parallel()
 	s := withoutControlSystem(t)
 	detected := func() cluster.NodeStats {
 		db := drivertest.OpenDSN(t, s.DSN()+"&user=app&discover=off")
@@ -51,6 +52,7 @@ func TestEngineIsDetectedWithoutControlSystem(t *testing.T) {
 }
 
 func TestDuplicateIsDetectedWithoutControlSystem(t *testing.T) {
+	t.Parallel()
 	s := withoutControlSystem(t)
 	proxy := drivertest.StartProxy(t, s.Addr())
 	db, log := drivertest.OpenRoles(t, "postgres://app@"+s.Addr()+","+proxy.Addr().String()+"/postgres?sslmode=disable")

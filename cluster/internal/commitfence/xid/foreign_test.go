@@ -16,6 +16,7 @@ import (
 // only the local part.
 func TestSlowForeignCommit(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	pg := startPostgres(t)
 	if queryValue(t, pg, "select count(*) from pg_available_extensions where name = 'postgres_fdw'") == "0" {
 		t.Skip("this PostgreSQL comes without postgres_fdw")

@@ -27,6 +27,7 @@ func loseCommits(t *testing.T, r *rig, truth server, begin func() *cluster.Sessi
 
 func TestLostCommits(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	pg := startPostgres(t)
 	queryValue(t, pg, "create table other (id int); create function f() returns int language sql as 'insert into t values (1) returning id'")
 	queryValue(t, pg, "create view v as select f(); create role writer; grant all on t to writer")
@@ -100,6 +101,7 @@ func TestLostCommits(t *testing.T) {
 
 func TestPrivileges(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	pg := startPostgres(t)
 	queryValue(t, pg, "create role app login; grant all on t to app")
 	for _, revoke := range []string{"", "revoke execute on function pg_control_system, pg_logical_emit_message(bool, text, text) from public"} {
@@ -126,6 +128,7 @@ func TestPrivileges(t *testing.T) {
 }
 
 func TestAuto(t *testing.T) {
+	t.Parallel()
 	pg := startPostgres(t)
 	check := func(mode string, alone cluster.Outcome) {
 		r := open(t, "&commit_fence="+mode, pg)
@@ -163,6 +166,7 @@ func TestOtherEngines(t *testing.T) {
 
 func TestLogicalReplication(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	pg := pgtest.Start(t, pgtest.Options{Settings: map[string]string{"wal_level": "logical"}})
 	queryValue(t, pg, "create table t (id int)")
 	r := open(t, "", pg)

@@ -13,6 +13,7 @@ import (
 
 func TestPoolTransactions(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	pg, ctx := startPostgres(t), t.Context()
 	batch := func(tx pgx.Tx, texts ...string) error {
 		var b pgx.Batch

@@ -44,6 +44,7 @@ func crashSession(t *testing.T, pg *pgtest.Server) {
 // TestReusedID has the server report "committed" for the ID of a transaction that was lost.
 func TestReusedID(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	for name, crash := range map[string]func(*testing.T, *pgtest.Server){
 		"server":  crashServer,
 		"session": crashSession,
@@ -81,6 +82,7 @@ func TestReusedID(t *testing.T) {
 
 func TestRestart(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	pg := startPostgres(t)
 	r := open(t, "", pg)
 	release := r.holdResolver()
@@ -93,6 +95,7 @@ func TestRestart(t *testing.T) {
 	requireOutcome(t, cluster.DefinitelyAborted, <-aborted)
 }
 
+// The test isn't parallel: the fence decides only if a probe was answered shortly before the commit.
 func TestPromotion(t *testing.T) {
 	longtest.Skip(t)
 	primary := startPostgres(t)
@@ -134,6 +137,7 @@ func TestPromotion(t *testing.T) {
 // A standby that lags doesn't know the ID yet, which proves nothing.
 func TestLaggingStandby(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	primary := startPostgres(t)
 	standby := primary.Standby(t)
 	queryValue(t, standby, "select pg_wal_replay_pause()")
@@ -148,6 +152,7 @@ func TestLaggingStandby(t *testing.T) {
 
 func TestSynchronousStandby(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	primary := startPostgres(t)
 	standby := primary.Standby(t)
 	require.NoError(t, primary.Set("synchronous_standby_names", "*"))
@@ -171,6 +176,7 @@ func TestSynchronousStandby(t *testing.T) {
 // transaction, which the standby replays, before the client notices anything.
 func TestReusedIDOnAPromotedStandby(t *testing.T) {
 	longtest.Skip(t)
+	t.Parallel()
 	for tries := 0; ; tries++ { // the ID isn't reused if the server happens to write its log
 		require.Less(t, tries, 10)
 		primary := startPostgres(t)
@@ -200,6 +206,7 @@ func TestReusedIDOnAPromotedStandby(t *testing.T) {
 }
 
 // A transaction that was idle before its COMMIT is still recognised after a promotion.
+// The test isn't parallel: the fence decides only if a probe was answered shortly before the commit.
 func TestPromotionAfterAnIdleTransaction(t *testing.T) {
 	longtest.Skip(t)
 	primary := startPostgres(t)
