@@ -21,7 +21,8 @@ import (
 type RetryOptions struct {
 	// MaxAttempts limits the number of attempts, including the first. If it is 0, the
 	// context's deadline, MaxElapsed and the retry budget limit them; without a deadline and
-	// MaxElapsed the limit is 30. They also end early for the reason [StopRaised].
+	// MaxElapsed the limit is 30. They also end early for the reason [StopRaised]. Whatever
+	// its value, at most three attempts lose their connection; see [StopConnectionLost].
 	MaxAttempts int
 	// MaxElapsed is the time after which no further attempt starts; 0 means no limit. It
 	// doesn't interrupt a running attempt; the context's deadline and AttemptTimeout do.

@@ -33,6 +33,7 @@ func (s *Session) waitForTurn(ctx context.Context, o *operation) error {
 	if c := s.observers.loop.lastCancellation(); c != nil && c.cluster == s.cluster {
 		s.route.leaveStandby(ctx, s.cluster.topology, c.node, c.times)
 	}
+	s.route.mustPing = s.observers.loop.lostRunCount().inEarlierAttempts() > 0
 	h := hintsOf(ctx)
 	r := contention.Request{Key: h.key, ReadOnly: h.readOnly, ReadOnlyTx: s.tx.active() && s.tx.readOnly()}
 	err := turnError(s.contention.Acquire(ctx, r))

@@ -64,6 +64,7 @@ type OpError struct {
 
 	decision  decision.Decision
 	explained *Explanation
+	lostRuns  int // see operation
 }
 
 // Error returns the cause, and after it the node and, if there were several, the number
@@ -178,6 +179,7 @@ type NoNodeError struct {
 	causes    []error
 	denied    error // why a node refuses this client, if one does; waiting doesn't help then
 	explained *Explanation
+	lostRuns  int // see operation
 }
 
 // Error has one line per node. If a node refuses this client, the first line says why.

@@ -327,6 +327,10 @@ const (
 	// It doesn't occur if retry_max_attempts or [RetryOptions.MaxAttempts] sets the number of
 	// attempts.
 	StopRaised
+	// StopConnectionLost means that the work has lost its connection during three runs, and may
+	// itself be the cause: a query can crash a server, or outlast a proxy's timeout. The count
+	// includes hedges and the attempts of enclosing calls of [Retry], and no option raises it.
+	StopConnectionLost
 )
 
 // String gives the reason in a few words, fit for a message.
@@ -335,7 +339,7 @@ func (s Stop) String() string {
 		"undecided", "the last error allows no other attempt", "no attempts are left", "MaxElapsed leaves no time",
 		"the deadline leaves no time", "the retry budget is empty", "the context is over",
 		"what came before it in the session can't be done again", "the session's server connection is lost",
-		"a function raises the same conflict on every attempt",
+		"a function raises the same conflict on every attempt", "its connection was lost during three runs",
 	}
 	if int(s) < len(names) {
 		return names[s]

@@ -64,7 +64,7 @@ func (r hedgedRead) eligible(ctx context.Context) bool {
 	}
 	info := o.Class()
 	isRead := info.Class == stmtclass.Read && info.DML && info.Dirt == 0
-	return isRead && s.cluster.topology.Readers() > 1 && !o.IsName(s.conn)
+	return isRead && s.cluster.topology.Readers() > 1 && !o.IsName(s.conn) && loopOf(ctx).lostRunCount().inEarlierAttempts() == 0
 }
 
 // send is Session.send for a read that a second node may answer.
@@ -88,12 +88,15 @@ func (r hedgedRead) send(ctx context.Context, rows *Rows) error {
 			if second == nil {
 				return nil
 			}
-			second.slowNode = node
+			second.slowNode, first.hedge = node, second
 			return second
 		},
 		Retryable: func(err error) bool { return decisionOf(err).Retry != sqlstate.RetryNever },
 	})
 	r.adopt(result.Winner.(*readAttempt), rows)
+	if result.Status == hedge.Lost && first.hedge.lostRun.Load() {
+		o.lostRuns++
+	}
 	if result.Status != hedge.NotNeeded {
 		o.notes = o.notes.withHedge(fmt.Sprintf("%s took longer than %v%s", node.Addr(), short(delay), describeHedge(result)))
 		s.last.notes = o.notes
@@ -166,6 +169,10 @@ type readAttempt struct {
 	rows    Rows // contains the operation
 	// slowNode is the first attempt's node. It is nil in the first attempt.
 	slowNode *topology.Node
+	// hedge is the second attempt, if this is the first and there is one.
+	hedge *readAttempt
+	// lostRun is set if the attempt has lost its connection before its first row.
+	lostRun atomic.Bool
 	// direct is set once the connection is known not to lead to a pooler. A pooler could pass a
 	// cancel request on to a server session that serves another client by then.
 	direct atomic.Bool
@@ -193,6 +200,7 @@ func (a *readAttempt) Send(ctx context.Context) error {
 	s, o := &a.session, &a.rows.op
 	node := s.lease.Node
 	err := s.send(ctx, o, &a.rows)
+	a.lostRun.Store(o.lostRuns > 0)
 	// Hedges are a sample of the slow reads, and would raise their node's percentile.
 	if o.purpose != toHedge && (err == nil || ctx.Err() != nil) {
 		node.Reads.Record(s.cluster.clock.Since(o.Result.Started))

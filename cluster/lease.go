@@ -26,7 +26,7 @@ func (s *Session) leaseFor(ctx context.Context, o *operation, h *hints) error {
 	work, txKey := s.workload(o, h), s.contention.TxKey()
 	var r topology.Request
 	r.Node, r.Key, r.OwnKey = h.node, h.key, h.key != "" || txKey != ""
-	r.Avoid, r.Renew = s.route.avoid, s.route.renew
+	r.Avoid, r.Renew, r.MustPing = s.route.avoid, s.route.renew, s.route.mustPing
 	// The application's hooks get this context if a connection has to be opened.
 	if pinned := work.pinnedNode(); r.Node == "" && pinned != "" {
 		r.Node, ctx = pinned, WithNode(ctx, pinned)
@@ -40,7 +40,7 @@ func (s *Session) leaseFor(ctx context.Context, o *operation, h *hints) error {
 	if err := s.acquire(ctx, work, &r); err != nil {
 		return publicError(err)
 	}
-	s.route.avoid, s.route.renew = balancer.Set{}, topology.Renewal{}
+	s.route.avoid, s.route.renew, s.route.mustPing = balancer.Set{}, topology.Renewal{}, false
 	if work.writesOnSubscriber(s.lease.Node) { // yieldConn has tied the session to it
 		return asNotSent(s.Node(), errBound)
 	}

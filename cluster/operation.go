@@ -21,6 +21,8 @@ type operation struct {
 	// attempts counts the attempts, the current one included. earlier describes the others.
 	attempts int
 	earlier  []Attempt
+	// lostRuns counts the attempts and hedges that have lost their connection; see maxLostRuns.
+	lostRuns int
 	// doubt is the error of an earlier attempt that may have been committed.
 	doubt *OutcomeUnknownError
 	// unchecked is an earlier attempt to which decision.RepeatAfterLookup applies.
@@ -76,12 +78,19 @@ func (o *operation) takeOptions() (rewriter pgx.QueryRewriter) {
 	return rewriter
 }
 
-// errorFor is failure.toError for the operation's current attempt.
+// errorFor is failure.toError for the operation's current attempt. It counts a lost run.
 func (o *operation) errorFor(f *failure, d decision.Decision) error {
 	if d.Reason == decision.ConfirmedByFence && !o.WantsRows {
 		return nil
 	}
-	return f.toError(d, o.attempts, o.earlier)
+	if d.Repeat != decision.RepeatNothing && decision.LostRun(&f.facts, d.Reason) {
+		o.lostRuns++
+	}
+	err := f.toError(d, o.attempts, o.earlier)
+	if e, ok := err.(*OpError); ok {
+		e.lostRuns = o.lostRuns
+	}
+	return err
 }
 
 // notes is what Explain says of hedging and causality. It is immutable; nil says nothing.

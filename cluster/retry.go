@@ -17,6 +17,11 @@ func (s *Session) prepareRetry(ctx context.Context, o *operation, err error, t *
 	d, ended := decisionOf(err), time.Now()
 	began := ended.Add(-s.cluster.clock.Since(o.Result.Started))
 	o.stop = t.allow(d, s.cluster)
+	exhausted := o.lostRuns > 0 && loopOf(ctx).lostRunCount().record(o.lostRuns)
+	if exhausted && o.stop == StopUnknown {
+		o.stop = StopConnectionLost
+		noteLostRuns(err)
+	}
 	if o.stop != StopUnknown {
 		return false
 	}
@@ -35,10 +40,21 @@ func (s *Session) prepareRetry(ctx context.Context, o *operation, err error, t *
 	}
 	o.recordRetry(err, began, ended, wait)
 	s.resetForRetry(d.Advice, o.Conn.Node)
+	s.route.mustPing = o.lostRuns > 0
 	if d.RecoveryConflict {
 		s.route.leaveStandby(ctx, s.cluster.topology, o.Conn.Node, t.recoveryConflicts)
 	}
 	return true
+}
+
+// noteLostRuns adds errLostRuns to the error of an attempt.
+func noteLostRuns(err error) {
+	switch e := err.(type) {
+	case *OpError:
+		e.Err = fmt.Errorf("%w (%w)", e.Err, errLostRuns)
+	case *OutcomeUnknownError:
+		e.Err = fmt.Errorf("%w (%w)", e.Err, errLostRuns)
+	}
 }
 
 // resetForRetry discards the state of a failed attempt, and directs the next one.
@@ -104,9 +120,9 @@ func (o *operation) withEarlier(err error) error {
 	}
 	switch e := err.(type) {
 	case *NoNodeError:
-		e.Attempts, e.Earlier = o.attempts, o.earlier
+		e.Attempts, e.Earlier, e.lostRuns = o.attempts, o.earlier, o.lostRuns
 	case *OpError:
-		e.Attempts, e.Earlier = o.attempts, o.earlier
+		e.Attempts, e.Earlier, e.lostRuns = o.attempts, o.earlier, o.lostRuns
 	}
 	return err
 }

@@ -12,7 +12,7 @@ import (
 // IsRetryable reports whether running the whole transaction (or the autocommit
 // statement) again is safe and may help: the outcome is NotSent or
 // DefinitelyAborted, and the reason was a conflict or a node rather than the
-// statement itself or the caller's context.
+// statement itself or the caller's context. It is false after [StopConnectionLost].
 func IsRetryable(err error) bool {
 	var unknown *OutcomeUnknownError
 	var op *OpError
@@ -23,7 +23,7 @@ func IsRetryable(err error) bool {
 		over = none.Cause != nil // the nodes' own time may have been over
 	}
 	switch {
-	case err == nil, errors.As(err, &unknown), errors.As(err, &gaveUp) && gaveUp.Stop == StopContext:
+	case err == nil, errors.As(err, &unknown), errors.As(err, &gaveUp) && gaveUp.Stop == StopContext, lostTooOften(err):
 		return false
 	case errors.As(err, &op):
 		return !over && op.Outcome.SafeToRepeat() && op.decision.Repeat != decision.RepeatNothing
@@ -72,4 +72,43 @@ func (c *Cluster) cancelledBy(err error) *topology.Node {
 		return nil
 	}
 	return c.topology.NodeByAddr(op.Node)
+}
+
+// lostTooOften reports whether a statement or a Retry has ended at maxLostRuns.
+func lostTooOften(err error) bool {
+	var gaveUp *RetryError
+	return errors.Is(err, errLostRuns) || errors.As(err, &gaveUp) && gaveUp.Stop == StopConnectionLost
+}
+
+// recordLostRuns counts the lost runs that the error of an attempt reports. err may be nil.
+func (l *retryLoop) recordLostRuns(err error) {
+	if err != nil {
+		l.lostRuns.record(lostRunsIn(decisiveError(err)))
+	}
+}
+
+// lostRunsIn returns the number of lost runs that an error reports.
+func lostRunsIn(err error) int {
+	var op *OpError
+	var none *NoNodeError
+	switch {
+	case errors.As(err, &op) && op.Outcome == NotSent:
+		return op.lostRuns
+	case op != nil: // the error of a transaction wraps that of its statement
+		return max(op.lostRuns, lostRunsIn(op.Err))
+	case errors.As(err, &none):
+		return none.lostRuns
+	case errors.Is(err, errIdleConnDead):
+		return 1
+	default:
+		return 0
+	}
+}
+
+// lostRunCount returns the loop's count, or nil if l is nil.
+func (l *retryLoop) lostRunCount() *lostRuns {
+	if l == nil {
+		return nil
+	}
+	return &l.lostRuns
 }

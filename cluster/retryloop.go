@@ -32,6 +32,8 @@ type retryLoop struct {
 	// effects is what the function has committed. It is never reset: a commit ends the loop.
 	effects effects
 
+	lostRuns lostRuns
+
 	// raisedRefusals counts the attempts in which a function has raised the code of a read-only node.
 	raisedRefusals int
 

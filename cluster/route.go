@@ -18,6 +18,9 @@ type route struct {
 	// one. Both hold for one search.
 	avoid balancer.Set
 	renew topology.Renewal
+	// mustPing is set, for one search, after a lost run. The fault may have ended idle connections
+	// too, and each of them would cost the work another of its maxLostRuns.
+	mustPing bool
 	// needsWriter is set once a node has refused the work, so that only one that takes writes will do.
 	needsWriter bool
 	// reserving is set while Cluster.Acquire gets a connection for statements that are still unknown.

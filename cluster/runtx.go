@@ -125,7 +125,7 @@ func retryOn(ctx context.Context, c *Cluster, opts *RetryOptions, fn func(ctx co
 		opts = &RetryOptions{}
 	}
 	l := &retryLoop{opts: opts, outer: loopOf(ctx), caller: ctx, start: time.Now()}
-	l.work.Outer, l.work.Start = l.outer.contentionWork(), l.start
+	l.work.Outer, l.work.Start, l.lostRuns.outer = l.outer.contentionWork(), l.start, l.outer.lostRunCount()
 	if opts.MaxAttempts != 1 {
 		// A longer wait could leave too little of the attempt's time for its COMMIT.
 		l.work.MaxWait = opts.AttemptTimeout / 2
@@ -176,6 +176,7 @@ func (l *retryLoop) attempt(ctx context.Context, fn func(context.Context) error)
 	l.attempts++
 	l.begun.Store(0)
 	l.commits.Store(0)
+	l.lostRuns.startAttempt()
 	l.work.StartAttempt()
 	defer l.work.EndAttempt()
 	own := ctx
@@ -185,6 +186,7 @@ func (l *retryLoop) attempt(ctx context.Context, fn func(context.Context) error)
 		defer cancel()
 	}
 	err = fn(own)
+	l.recordLostRuns(err)
 	timedOut = own.Err() != nil && ctx.Err() == nil
 	return l.effects.amend(ctx, l.addOutcome(own, err)), timedOut
 }
@@ -214,6 +216,8 @@ func (l *retryLoop) nextWait(ctx context.Context, reason error, before *contenti
 	}
 	retry := decisionOf(reason).Retry
 	switch lost, standby := l.work.LastConflict(), c.cancelledBy(reason); {
+	case l.lostRuns.exhausted():
+		stop = StopConnectionLost
 	case errors.As(reason, new(*contention.BudgetError)):
 		stop = StopBudget
 	case l.opts.MaxAttempts == 0 && (l.work.RetryIsFutile(reason) || l.refusedEverywhere(c, reason)):
@@ -282,6 +286,9 @@ func (l *retryLoop) newPacer(ctx context.Context, c *Cluster) pacer {
 func (l *retryLoop) finalError(ctx context.Context, err error, stop Stop) error {
 	if stop == StopFinal && (l.attempts <= 1 || OutcomeOf(err) == Unknown) {
 		return err // there is nothing to add, or the caller may compare its own error with ==
+	}
+	if stop == StopFinal && lostTooOften(err) {
+		stop = StopConnectionLost
 	}
 	e := &RetryError{Attempts: l.attempts, Earlier: l.earlier, Stop: stop, Err: err}
 	switch stop {

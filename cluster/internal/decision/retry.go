@@ -62,6 +62,15 @@ func findRepeat(f *Facts, v sqlstate.Verdict, reason Reason, a Advice) Repeat {
 	}
 }
 
+// LostRun reports whether the connection was lost, or the server ended the session, while the work
+// was running. The work may have caused that, so the caller limits such attempts more strictly than
+// those that ran nothing. reason is that of the decision about f.
+func LostRun(f *Facts, reason Reason) bool {
+	r := &f.Response
+	ended := r.Failure == ServerError || r.Failure == ConnectionLost && !r.ContextDone
+	return ended && classify(f).Effect == sqlstate.ByFlush && reason != NothingSent
+}
+
 // statementCanRepeat reports whether the statement can run again by itself without the loss
 // of anything that ran before it.
 func statementCanRepeat(f *Facts, v sqlstate.Verdict, reason Reason, a Advice) bool {

@@ -20,6 +20,8 @@ type Request struct {
 	// Avoid has the nodes that are taken only if there is no other.
 	Avoid balancer.Set
 	Renew Renewal
+	// MustPing asks for a connection that has answered since the search began.
+	MustPing bool
 	// Spare, if not empty, makes Avoid strict and ends the search where it would join the queue.
 	// It says why the nodes are avoided, for the Choice.
 	Spare string
