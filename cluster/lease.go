@@ -37,6 +37,7 @@ func (s *Session) leaseFor(ctx context.Context, o *operation, h *hints) error {
 	if r.Key == "" {
 		r.Key = s.contention.RoutingKey()
 	}
+	r.Ejected = s.contention.Ejected()
 	if err := s.acquire(ctx, work, &r); err != nil {
 		return publicError(err)
 	}

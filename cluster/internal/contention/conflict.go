@@ -6,6 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/cluster/internal/contention/hotrow"
 	"github.com/anywriter/anywriter/cluster/internal/contention/keyqueue"
 )
@@ -27,6 +28,8 @@ type Conflict struct {
 	// unconfirmed is set for a raised conflict that may not be contention. Its retries are
 	// free because they are few, with or without a limiter.
 	unconfirmed bool
+	// bypass has the conflict's node if the next attempt should go to another.
+	bypass balancer.Set
 }
 
 // ErrWaitTimeout ends an attempt that has waited for Work.MaxWait. The attempt has sent

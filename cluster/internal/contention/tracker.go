@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/cluster/internal/contention/hotrow"
 	"github.com/anywriter/anywriter/cluster/internal/contention/keyqueue"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
@@ -89,6 +90,18 @@ func (t *Tracker) RoutingKey() string {
 	default:
 		return topology.HomeKey
 	}
+}
+
+// Ejected returns the nodes that the next attempt should leave out, because the operation, or work
+// of its shape, has met nothing but conflicts there.
+func (t *Tracker) Ejected() (nodes balancer.Set) {
+	if t.conflict != nil {
+		nodes = t.conflict.bypass
+	}
+	if t.manager != nil {
+		t.manager.registry.AddEjected(&t.op, &nodes)
+	}
+	return nodes
 }
 
 // Waited returns how long the last statement waited for its turns.
@@ -214,10 +227,14 @@ func (t *Tracker) RecordConflict(ctx context.Context, node *topology.Node, err *
 
 // recordContention records a conflict that other work has caused.
 func (t *Tracker) recordContention(ctx context.Context, node *topology.Node, err *pgconn.PgError) {
-	report := hotrow.ConflictReport{Node: node.Addr(), Detail: err.Detail, Deadlock: err.Code == sqlstate.DeadlockDetected}
+	report := hotrow.ConflictReport{Node: node.Index(), Detail: err.Detail, Deadlock: err.Code == sqlstate.DeadlockDetected}
 	if record := t.manager.registry.RecordConflict(&t.op, t.ticket, t.lastRecord(), report); record != nil {
 		// A nested operation waits for no limiter, so the budget has to pace its retries.
-		t.setConflict(&Conflict{Err: err, MinWait: record.Pause, Free: record.Queued && !t.nested(ctx), record: record})
+		c := &Conflict{Err: err, MinWait: record.Pause, Free: record.Queued && !t.nested(ctx), record: record}
+		if record.Bypass {
+			c.bypass = c.bypass.With(node.Index())
+		}
+		t.setConflict(c)
 	}
 }
 
@@ -245,12 +262,15 @@ func (t *Tracker) recordRaise(ctx context.Context, node *topology.Node, err *pgc
 		// Limiters go by the first statement. Use one if that delays only the same input, or if
 		// the transaction has shown that it competes with others.
 		identified := isFirst && t.stmt.Batch == nil && hotrow.HashesFully(t.stmt.SQL, t.stmt.Args)
-		r.record = m.registry.RecordUnconfirmed(&t.op, t.ticket, t.lastRecord(), node.Addr(), identified || t.tx.open && r.inputChanged())
+		r.record = m.registry.RecordUnconfirmed(&t.op, t.ticket, t.lastRecord(), identified || t.tx.open && r.inputChanged())
 	}
 	if r.record != nil {
 		c := &Conflict{Err: err, Free: true, record: r.record, unconfirmed: true}
 		if t.turn == nil && !work.holdsKey() { // the holder of a key has no competitor to wait for
 			c.MinWait = min(repeatDelay(r.repeats), m.config.RetryCap)
+		}
+		if r.repeats >= minRepeats { // the node may be the cause, and the attempts end soon
+			c.bypass = c.bypass.With(node.Index())
 		}
 		t.setConflict(c)
 	}
@@ -279,7 +299,10 @@ func (t *Tracker) RecordRetrySuccess() {
 // RecordCommit records that the operation has committed on a node.
 func (t *Tracker) RecordCommit(node *topology.Node) {
 	if t.ticket != nil {
-		t.ticket.RecordCommit(node.Addr())
+		t.ticket.RecordCommit()
+	}
+	if t.conflict != nil {
+		t.manager.registry.RecordRetryCommit(t.conflict.record, node.Index())
 	}
 }
 

@@ -74,6 +74,10 @@ func (t *Topology) acquire(ctx context.Context, r *Request, choice *Choice) (Lea
 		choice.view, choice.group, choice.index, choice.Began = s.view, s.group, i, s.beganAt
 		choice.hint, choice.read, choice.renewed = s.Node, s.kind.Access == nodestate.Read, s.Renew.Node != nil
 		choice.spare, choice.avoid, choice.failed = s.Spare, s.Avoid, s.failed
+		choice.ejected = balancer.Set{}
+		if s.ejects {
+			choice.ejected = s.Ejected
+		}
 	}
 	return s.lease, err
 }

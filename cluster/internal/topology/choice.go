@@ -23,6 +23,8 @@ type Choice struct {
 	// hint, spare and avoid are the Request's Node, Spare and Avoid.
 	hint, spare string
 	avoid       balancer.Set
+	// ejected has the nodes of Request.Ejected if the search has left them out.
+	ejected balancer.Set
 	// failed has the nodes that gave no connection.
 	failed balancer.Set
 	// read is set for a read, and renewed if the Request asked for a new connection to one node.
@@ -131,6 +133,8 @@ func (c *Choice) describe(x *Candidate, n *Node, k int) {
 	case x.Chosen:
 	case c.hint != "" && c.hint != n.addr:
 		x.Note = "not asked for by WithNode"
+	case c.ejected.Has(n.index):
+		x.Note = "left out, such work has met only conflicts there"
 	case c.avoid.Has(n.index):
 		x.Note = "left out, " + cmp.Or(c.spare, "an earlier attempt had failed there")
 	case c.failed.Has(n.index):

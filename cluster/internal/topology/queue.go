@@ -176,7 +176,7 @@ func (s *search) wait(ctx context.Context) (int, error) {
 		if s.earlyRounds > maxEarlyRounds {
 			superseded = nil
 		}
-	} else if s.Key == HomeKey && s.homeTimeLeft() > 0 {
+	} else if s.ejects || s.Key == HomeKey && s.homeTimeLeft() > 0 {
 		retry = time.After(s.homeTimeLeft())
 	}
 	if left, limited := s.timeLeft(ctx); limited {

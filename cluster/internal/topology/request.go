@@ -19,7 +19,10 @@ type Request struct {
 	OwnKey bool
 	// Avoid has the nodes that are taken only if there is no other.
 	Avoid balancer.Set
-	Renew Renewal
+	// Ejected has the nodes that answer the work with nothing but conflicts. Unlike those of
+	// Avoid, they aren't taken as soon as the others are busy; see search.mayEject.
+	Ejected balancer.Set
+	Renew   Renewal
 	// MustPing asks for a connection that has answered since the search began.
 	MustPing bool
 	// Spare, if not empty, makes Avoid strict and ends the search where it would join the queue.

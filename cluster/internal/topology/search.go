@@ -32,6 +32,8 @@ type search struct {
 	full balancer.Set
 	// broken has the nodes whose last failure was for another reason than being busy or slow.
 	broken balancer.Set
+	// ejects is set if this round leaves out the nodes of Request.Ejected.
+	ejects bool
 	// waiter is the place in the queue. It is nil until the search has to wait.
 	waiter *admission.Waiter
 	limit  waitLimit
@@ -53,6 +55,24 @@ func (s *search) beginRound(now int64) {
 	s.failed, s.full, s.errs = balancer.Set{}, balancer.Set{}, s.errs[:0]
 	s.chooseRoute()
 	s.group = s.route.groups[0] // the Choice names it if no group has a node
+	s.ejects = !s.Ejected.Empty() && s.mayEject()
+}
+
+// mayEject reports whether the search can do without the nodes of Request.Ejected: it has an equally
+// good node, and hasn't waited for that longer than it would for the home node. A key of the
+// program's stays on its node if each server decides its own commits, because writes of one row on
+// two of them could lose an update.
+func (s *search) mayEject() bool {
+	if s.Node != "" || s.OwnKey && s.view.divided != nil || s.homeTimeLeft() <= 0 {
+		return false
+	}
+	best := s.route.firstGroup()
+	for g, n := range s.route.available {
+		if g == best && !s.Ejected.Has(n.index) {
+			return true
+		}
+	}
+	return false
 }
 
 // chooseRoute finds the request's route. It asks Work only if the answer makes a difference.
@@ -103,8 +123,10 @@ func (s *search) find(n *Node) int {
 	return balancer.None
 }
 
-// wants reports whether the request names no other node than n.
-func (s *search) wants(n *Node) bool { return s.Node == "" || n.addr == s.Node }
+// wants reports whether the request names no other node than n, and doesn't eject n.
+func (s *search) wants(n *Node) bool {
+	return (s.Node == "" || n.addr == s.Node) && !(s.ejects && s.Ejected.Has(n.index))
+}
 
 // allows reports whether this round may take a node.
 func (s *search) allows(n *Node) bool {
@@ -113,7 +135,7 @@ func (s *search) allows(n *Node) bool {
 
 // excluded returns the candidates of s.group that this round may not take.
 func (s *search) excluded() (set balancer.Set) {
-	if s.Node == "" && s.Avoid.Empty() && s.failed.Empty() && s.full.Empty() {
+	if s.Node == "" && !s.ejects && s.Avoid.Empty() && s.failed.Empty() && s.full.Empty() {
 		return set
 	}
 	for i, n := range s.group.nodes {
@@ -159,7 +181,7 @@ func (s *search) home() int {
 		best, bestHash := balancer.None, uint64(0)
 		for i, n := range g.nodes {
 			hash := balancer.KeyOf(g.picks.Candidate(i).Name)
-			if hash >= bestHash && g.picks.Pickable(i) && !s.failed.Has(n.index) && !s.Avoid.Has(n.index) {
+			if hash >= bestHash && g.picks.Pickable(i) && s.wants(n) && !s.failed.Has(n.index) && !s.Avoid.Has(n.index) {
 				best, bestHash = i, hash
 			}
 		}

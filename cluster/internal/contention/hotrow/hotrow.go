@@ -87,6 +87,7 @@ type Registry struct {
 	// These fields rule work out without the lock. The times are relative to createdAt.
 	expiresNanos      atomic.Int64      // when the last entry expires; reset to 0 afterwards
 	shapeExpiresNanos [256]atomic.Int64 // when the last entry expires, by the top byte of the shape
+	ejectedNanos      atomic.Int64      // when the last ejection ends; reset to 0 afterwards
 	generation        atomic.Uint32
 
 	mu      sync.Mutex
@@ -108,6 +109,8 @@ type entry struct {
 
 	values [2 * valueSlots]uint32 // of the first conflict of a shape
 	varies uint16                 // bit set of the slots in which later conflicts had other values
+
+	streaks map[int]streak // of a shape, by the node's index
 }
 
 // New returns an empty registry.

@@ -6,18 +6,18 @@ import "time"
 // a function has raised it. It leaves the shape and the shared limiter alone. If serialize is
 // set, operations that begin exactly like op get a limiter; otherwise no other operation is
 // affected until Confirm.
-func (r *Registry) RecordUnconfirmed(op *Op, t *Ticket, previous *Conflict, node string, serialize bool) *Conflict {
+func (r *Registry) RecordUnconfirmed(op *Op, t *Ticket, previous *Conflict, serialize bool) *Conflict {
 	if r == nil || op.sql == "" {
 		return nil
 	}
 	f, now := op.features(), time.Now()
-	recorded := &Conflict{count: 1, workStart: now, at: now, unconfirmed: &f, node: node}
+	recorded := &Conflict{count: 1, workStart: now, at: now, shape: f.shape, unconfirmed: &f}
 	if t != nil {
 		recorded.workStart, recorded.permits = t.workStart, t.permits
 		// A conflict under an exclusive permit isn't counted. A competitor that started before
 		// the limiter existed could cause enough of them to disable it.
 		if serialize && !t.permits[0].Exclusive() {
-			t.permits[0].RecordConflict(node, false, 0)
+			t.permits[0].RecordConflict(false, 0)
 			recorded.permits[0] = nil
 		}
 		t.Cancel()
@@ -41,7 +41,7 @@ func (r *Registry) Confirm(c *Conflict) {
 	}
 	for _, p := range c.permits {
 		if !p.Exclusive() { // it is too late for a pause
-			p.RecordConflict(c.node, false, 0)
+			p.RecordConflict(false, 0)
 		}
 	}
 	r.addConflict(c.unconfirmed, "", false, c.permits[1] != nil, time.Now())

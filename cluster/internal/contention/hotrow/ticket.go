@@ -11,8 +11,8 @@ import (
 // operation with more may never succeed, and must not slow the limiters down.
 const maxQueuedConflicts = 24
 
-// After every bypassEvery conflicts of one operation, an attempt runs without a ticket and so
-// on any node. The node for contended work may be the cause of the conflicts.
+// After every bypassEvery conflicts of one operation, an attempt leaves the node. The node may be
+// the cause without being ejected, if other work of the same shape commits there.
 const bypassEvery = 13
 
 // Ticket holds the limiters and permits of one attempt of contended work. A nil Ticket stands
@@ -42,16 +42,18 @@ type Conflict struct {
 	Pause time.Duration
 	// Queued reports whether the limiters will pace the next attempt.
 	Queued bool
+	// Bypass reports whether the next attempt should go to another node.
+	Bypass bool
 
 	count     int       // number of the operation's conflicts so far
 	workStart time.Time // when the operation began
 	at        time.Time // when the conflict was recorded
+	shape     uint64
 	row       string
 	limiter   *keyqueue.Limiter
 
 	// RecordUnconfirmed sets these fields for Confirm. The permits are already released.
 	unconfirmed *features
-	node        string
 	permits     [2]*keyqueue.Permit
 }
 
@@ -59,9 +61,6 @@ type Conflict struct {
 // is the operation's last conflict, or nil. The ticket has no permits before Wait.
 func (r *Registry) NewTicket(op *Op, previous *Conflict) *Ticket {
 	if r == nil || op.sql == "" {
-		return nil
-	}
-	if previous != nil && previous.count%bypassEvery == 0 {
 		return nil
 	}
 	f, now := op.features(), time.Now()
@@ -192,19 +191,19 @@ func (t *Ticket) Cancel() {
 	}
 }
 
-// RecordCommit records that the attempt has committed on a node.
-func (t *Ticket) RecordCommit(node string) {
+// RecordCommit records that the attempt has committed.
+func (t *Ticket) RecordCommit() {
 	for _, l := range t.limiters {
 		if l != nil {
-			l.RecordCommit(node)
+			l.RecordCommit()
 		}
 	}
 }
 
 // ConflictReport is what a server reported about a conflict.
 type ConflictReport struct {
-	// Node is the address of the server.
-	Node string
+	// Node is the index of the server's node.
+	Node int
 	// Detail is the DETAIL of the error.
 	Detail string
 	// Deadlock reports whether the conflict was a deadlock.
@@ -219,7 +218,7 @@ func (r *Registry) RecordConflict(op *Op, t *Ticket, previous *Conflict, report 
 		return nil
 	}
 	f, now := op.features(), time.Now()
-	recorded := &Conflict{count: 1, workStart: now, row: Row(report.Detail)}
+	recorded := &Conflict{count: 1, workStart: now, shape: f.shape, row: Row(report.Detail)}
 	var own, shared *keyqueue.Permit
 	if t != nil && !t.conflicted {
 		own, shared, recorded.workStart, t.conflicted = t.permits[0], t.permits[1], t.workStart, true
@@ -227,17 +226,22 @@ func (r *Registry) RecordConflict(op *Op, t *Ticket, previous *Conflict, report 
 	if previous != nil {
 		recorded.count, recorded.workStart = previous.count+1, previous.workStart
 	}
+	exclusive := own.Exclusive() || shared.Exclusive()
+	if previous != nil || exclusive {
+		r.extendStreak(f.shape, report.Node, now)
+	}
+	recorded.Bypass = recorded.count%bypassEvery == 0
 	queued := recorded.count <= maxQueuedConflicts
 	jitter := float64(r.config.Seed()>>11) / (1 << 53)
 	if queued {
-		own.RecordConflict(report.Node, report.Deadlock, jitter)
-		recorded.Pause = shared.RecordConflict(report.Node, report.Deadlock, jitter)
+		own.RecordConflict(report.Deadlock, jitter)
+		recorded.Pause = shared.RecordConflict(report.Deadlock, jitter)
 	} else {
-		own.RecordUnrelatedConflict(report.Node)
-		shared.RecordUnrelatedConflict(report.Node)
+		own.RecordUnrelatedConflict()
+		shared.RecordUnrelatedConflict()
 	}
 	recorded.at = time.Now()
-	recorded.limiter = r.addConflict(&f, recorded.row, queued && (own.Exclusive() || shared.Exclusive()), queued && shared != nil, now)
+	recorded.limiter = r.addConflict(&f, recorded.row, queued && exclusive, queued && shared != nil, now)
 	if report.Deadlock {
 		r.shared.RecordDeadlock(now)
 		recorded.limiter.RecordDeadlock(now)

@@ -79,7 +79,6 @@ type Limiter struct {
 	pausedAt       time.Time                  // when the last pause began
 	noGrowthUntil  time.Time                  // the limit doesn't grow before this time
 	disabledUntil  time.Time                  // waiters pass without a permit until this time
-	conflictNode   string                     // the node of the last conflict under a permit
 	holdTimes      [holdSamples]time.Duration // ring buffer of how long permits were held
 	released       int                        // number of permits that were used and released
 	lastDeadlock   time.Time                  // when a deadlock was last reported
@@ -246,18 +245,18 @@ func (p *Permit) checkStall(limit time.Duration) time.Duration {
 // Exclusive reports whether the permit was granted at a limit of one.
 func (p *Permit) Exclusive() bool { return p != nil && p.exclusive }
 
-// RecordUnrelatedConflict records a conflict on a node that doesn't change the limit.
-func (p *Permit) RecordUnrelatedConflict(node string) {
+// RecordUnrelatedConflict records a conflict that doesn't change the limit.
+func (p *Permit) RecordUnrelatedConflict() {
 	if p != nil {
 		p.limiter.mu.Lock()
 		defer p.limiter.mu.Unlock()
-		p.markConflictLocked(node, time.Now())
+		p.markConflictLocked(time.Now())
 	}
 }
 
-func (p *Permit) markConflictLocked(node string, now time.Time) {
+func (p *Permit) markConflictLocked(now time.Time) {
 	l := p.limiter
-	p.conflicted, l.conflictNode = true, node
+	p.conflicted = true
 	l.conflictStreak++
 	if l.conflictStreak >= disableAfterConflicts {
 		l.conflictStreak, l.disabledUntil = 0, now.Add(disableDuration)
@@ -267,16 +266,16 @@ func (p *Permit) markConflictLocked(node string, now time.Time) {
 // RetryImmediately is the pause that asks for the next attempt without any backoff.
 const RetryImmediately time.Duration = -1
 
-// RecordConflict records that the operation met a conflict on a node, and returns how long the
+// RecordConflict records that the operation met a conflict, and returns how long the
 // limiter pauses. jitter, in [0, 1), keeps processes from pausing in step.
-func (p *Permit) RecordConflict(node string, deadlock bool, jitter float64) time.Duration {
+func (p *Permit) RecordConflict(deadlock bool, jitter float64) time.Duration {
 	if p == nil {
 		return 0
 	}
 	l, now := p.limiter, time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	p.markConflictLocked(node, now)
+	p.markConflictLocked(now)
 	if deadlock {
 		l.noGrowthUntil = now.Add(deadlockHoldFactor * min(now.Sub(p.grantedAt), minStallTimeout))
 	}
@@ -365,15 +364,12 @@ func (l *Limiter) Disabled(now time.Time) bool {
 	return now.Before(l.disabledUntil)
 }
 
-// RecordCommit records that an operation has committed on a node, with or without a permit. It
-// enables a disabled limiter if the conflicts came from that node. A commit on another node
-// doesn't, because the node itself may cause the conflicts.
-func (l *Limiter) RecordCommit(node string) {
+// RecordCommit records that an operation has committed, with or without a permit. It enables a
+// disabled limiter.
+func (l *Limiter) RecordCommit() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if node == l.conflictNode {
-		l.conflictStreak, l.disabledUntil = 0, time.Time{}
-	}
+	l.conflictStreak, l.disabledUntil = 0, time.Time{}
 }
 
 // GrowthSuspended reports whether a recent deadlock keeps the limit from growing.

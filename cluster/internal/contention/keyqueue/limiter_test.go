@@ -46,7 +46,7 @@ func runLoad(t *testing.T, l *Limiter, room int) (most, losses int) {
 				mu.Lock()
 				if running--; lost {
 					losses++
-					p.RecordConflict("a", false, 0)
+					p.RecordConflict(false, 0)
 				}
 				mu.Unlock()
 				p.Release()
@@ -89,7 +89,7 @@ func TestLimiterPausesAndDisablesItself(t *testing.T) {
 		for range disableAfterConflicts {
 			p := acquirePermit(t, l)
 			require.NotNil(t, p)
-			pauses = append(pauses, p.RecordConflict("a", false, 0))
+			pauses = append(pauses, p.RecordConflict(false, 0))
 			p.Release()
 		}
 		const ms = time.Millisecond
@@ -102,16 +102,15 @@ func TestLimiterPausesAndDisablesItself(t *testing.T) {
 	})
 }
 
-func TestCommitOnTheConflictsNodeEnablesLimiter(t *testing.T) {
+func TestCommitEnablesLimiter(t *testing.T) {
 	withLimiter(t, func(t *testing.T, l *Limiter) {
 		for range disableAfterConflicts {
 			p := acquirePermit(t, l)
-			p.RecordConflict("a", false, 0)
+			p.RecordConflict(false, 0)
 			p.Release()
 		}
-		l.RecordCommit("b")
 		require.True(t, l.Disabled(time.Now()))
-		l.RecordCommit("a")
+		l.RecordCommit()
 		require.False(t, l.Disabled(time.Now()))
 	})
 }
@@ -122,7 +121,7 @@ func TestLimiterKeepsItsLimitAfterDeadlock(t *testing.T) {
 		l.level = 1
 		p := acquirePermit(t, l)
 		time.Sleep(time.Second)
-		p.RecordConflict("a", true, 0)
+		p.RecordConflict(true, 0)
 		p.Release()
 		most, _ := runLoad(t, l, 20)
 		require.Equal(t, 1, most)
