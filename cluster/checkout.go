@@ -174,7 +174,7 @@ func (k *checkout) raw() *pgx.Conn {
 	if s.checkReady() == nil && !s.lease.Held() {
 		_ = s.ensureLease(context.Background(), nil) // pgx's signature has no room for the error
 	}
-	if s.lease.Held() && s.tx.state != txLost {
+	if s.lease.Held() && s.tx.state != txLost && s.conn.CheckExposable() == nil {
 		s.expose()
 		return s.conn.Pgx
 	}

@@ -173,6 +173,9 @@ func (s *Session) Conn(ctx context.Context) (*pgx.Conn, error) {
 		return nil, err
 	}
 	conn := s.conn
+	if err := conn.CheckExposable(); err != nil && !s.tx.pending() {
+		return nil, asNotSent(s.Node(), err)
+	}
 	s.expose()
 	if !s.tx.pending() {
 		return conn.Pgx, nil

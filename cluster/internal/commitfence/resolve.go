@@ -259,6 +259,9 @@ func (f *Fence) markAborted(ctx context.Context, n *topology.Node, conn *pgconn.
 	p := id.param()
 	pipe := conn.StartPipeline(ctx)
 	pipe.SendQueryParams("begin read write", nil, nil, nil, nil)
+	if check := n.TimelineCheck(); check != "" { // an old primary would take a marker for any later commit
+		pipe.SendQueryParams(check, nil, nil, nil, nil)
+	}
 	if n.Profile().LockTimeout {
 		pipe.SendQueryParams(fmt.Sprintf("set local lock_timeout = %d", lockTimeout.Milliseconds()), nil, nil, nil, nil)
 	}
@@ -271,6 +274,10 @@ func (f *Fence) markAborted(ctx context.Context, n *topology.Node, conn *pgconn.
 		return prepared.Abandon(pipe, err)
 	}
 	err := pipe.Close()
+	if topology.IsOldPrimary(err) {
+		_ = conn.Close(ctx) // inside the transaction, so that a pooler closes its session too
+		return topology.ErrOldPrimary
+	}
 	if err != nil && !conn.IsClosed() && conn.TxStatus() != 'I' {
 		_, _ = conn.ExecParams(ctx, "rollback", nil, nil, nil, nil).Close() // report the first error
 	}

@@ -149,7 +149,8 @@ func (s *fakeSession) send(m pgproto3.Message) { s.response = append(s.response,
 func (s *fakeSession) answer(request []message) {
 	for _, m := range request {
 		if code := s.handle(m); code != "" {
-			s.send(&pgproto3.ErrorResponse{Severity: "ERROR", SeverityUnlocalized: "ERROR", Code: code, Message: "statement failed"})
+			code, message, _ := strings.Cut(code, " ")
+			s.send(&pgproto3.ErrorResponse{Severity: "ERROR", SeverityUnlocalized: "ERROR", Code: code, Message: "statement failed " + message})
 			s.inserted = nil
 			if s.status == 'T' {
 				s.status = 'E'

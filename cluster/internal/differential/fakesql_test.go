@@ -39,7 +39,7 @@ type fakeStatement struct {
 	// tag is the command tag. It is empty for an empty query.
 	tag             string
 	params, columns int
-	// run returns at most one row, or the SQLSTATE of an error.
+	// run returns at most one row, or the SQLSTATE of an error. A space and a message may follow that.
 	run func(s *fakeSession, args []int64) (row []any, code string)
 }
 
@@ -137,6 +137,8 @@ func profileStatement(sql string) *fakeStatement {
 		return query(3, func(s *fakeSession) []any { return s.server.identity() })
 	case strings.Contains(sql, profile.Identity) && strings.Contains(sql, "pg_backend_pid"):
 		return query(4, func(s *fakeSession) []any { return append(s.server.identity(), s.pid) })
+	case timelineCheckPattern.MatchString(sql):
+		return timelineCheck(timelineCheckPattern.FindStringSubmatch(sql))
 	case sql == "reset all":
 		return command("RESET", func(s *fakeSession) { s.sessionReadOnly = "" })
 	case slices.Contains(strings.Split(profile.Reset, "; "), sql):
@@ -144,6 +146,19 @@ func profileStatement(sql string) *fakeStatement {
 	default:
 		return nil
 	}
+}
+
+// timelineCheckPattern matches the query that fails on a primary below a timeline, with that
+// timeline and the text of the error.
+var timelineCheckPattern = regexp.MustCompile(`^select \(case .*pg_walfile_name.* >= '([0-9A-F]{8})' .* else '(.*)' end\)`)
+
+func timelineCheck(match []string) *fakeStatement {
+	return &fakeStatement{tag: "SELECT 1", columns: 1, run: func(s *fakeSession, _ []int64) ([]any, string) {
+		if !s.server.standby && fmt.Sprintf("%08X", s.server.timeline) < match[1] {
+			return nil, "22P02 " + match[2]
+		}
+		return []any{0}, ""
+	}}
 }
 
 // role is the answer to the probe.

@@ -25,7 +25,7 @@ func (b *Batch) send(ctx context.Context, x *Exchange) error {
 	if x.Info.CopyIn {
 		return ErrCopyIn
 	}
-	if err := x.checkServerSession(ctx); err != nil {
+	if err := x.checkServer(ctx); err != nil {
 		return err
 	}
 	for {

@@ -37,6 +37,9 @@ func (x *Exchange) TraceCommit(ctx context.Context) context.Context {
 // SendCommit sends COMMIT, after the fence's row if fenced is set, and reads the response.
 // CommandComplete decides the outcome, even if the connection breaks after it.
 func (x *Exchange) SendCommit(ctx context.Context, fenced bool) error {
+	if err := x.checkTimeline(ctx); err != nil {
+		return err
+	}
 	if fenced {
 		return x.commitFenced(ctx)
 	}

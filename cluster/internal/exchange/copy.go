@@ -41,7 +41,7 @@ func (c *Copy) send(ctx context.Context, x *Exchange) (err error) {
 			t.TraceCopyFromEnd(ctx, x.Conn.Pgx, pgx.TraceCopyFromEndData{CommandTag: x.Result.Tag, Err: c.WrapSourceError(err)})
 		}()
 	}
-	if err := x.checkServerSession(ctx); err != nil {
+	if err := x.checkServer(ctx); err != nil {
 		return err
 	}
 	// The types are never cached: the server would accept the bytes of an outdated type of
@@ -51,9 +51,15 @@ func (c *Copy) send(ctx context.Context, x *Exchange) (err error) {
 		return err
 	}
 	stream := copystream.New(c.Source, x.Conn.Pgx.TypeMap(), entry.Desc.Fields)
+	if err := x.checkTimelineAhead(ctx); err != nil {
+		return err
+	}
 	x.markSent()
 	x.Result.Tag, err = stream.Send(ctx, x.Conn.PG, x.SQL)
 	c.progress = stream.Progress
+	if err != nil {
+		x.releasePoolerSession(ctx)
+	}
 	return err
 }
 

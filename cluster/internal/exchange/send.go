@@ -23,7 +23,7 @@ func (x *Exchange) Send(ctx context.Context) error {
 	x.Result.Cached = entry != nil && x.cachesDescriptions()
 	if entry != nil && x.Mode == pgx.QueryExecModeCacheStatement {
 		x.applyClass(entry.Info)
-		if err := x.checkServerSession(ctx); err != nil {
+		if err := x.checkServer(ctx); err != nil {
 			return err
 		}
 		return x.sendDescribed(x.startTrace(ctx), entry)
@@ -33,7 +33,7 @@ func (x *Exchange) Send(ctx context.Context) error {
 	if x.Info.CopyIn {
 		return ErrCopyIn
 	}
-	if err := x.checkServerSession(ctx); err != nil {
+	if err := x.checkServer(ctx); err != nil {
 		return err
 	}
 	if x.Mode == pgx.QueryExecModeSimpleProtocol && !multiCommand {
@@ -152,11 +152,11 @@ func (x *Exchange) sendUndescribed(ctx context.Context) error {
 
 // needsBundle reports whether other commands must be sent in the statement's flush.
 func (x *Exchange) needsBundle() bool {
-	return x.Tx.Begin != "" || x.pidCheck != "" || x.Tx.CommitAfter || x.Tx.CheckWrites || x.wantsFenceRow() || x.wantsReceipt()
+	return x.Tx.Begin != "" || x.pidCheck != "" || x.Conn.timelineCheck.Due() || x.Tx.CommitAfter || x.Tx.CheckWrites || x.wantsFenceRow() || x.wantsReceipt()
 }
 
-// sendBundled sends a statement in one flush with its related commands: BEGIN and the session
-// check before it; the fence's row or the receipt query, and COMMIT, after it. Because the row
+// sendBundled sends a statement in one flush with its related commands: BEGIN and the server's
+// checks before it; the fence's row or the receipt query, and COMMIT, after it. Because the row
 // follows the statement, a resolver can insert its abort marker without waiting while the
 // statement is still running.
 func (x *Exchange) sendBundled(ctx context.Context, add func(*bundle.Bundle)) error {
@@ -167,6 +167,11 @@ func (x *Exchange) sendBundled(ctx context.Context, add func(*bundle.Bundle)) er
 		span = x.Conn.tracer.Query(ctx, x.Conn.Pgx, x.Tx.Begin, nil)
 	}
 	b.Start(x.Tx.Begin)
+	if x.Conn.timelineCheck.Due() {
+		for _, sql := range x.timelineCommands() {
+			b.Command(sql)
+		}
+	}
 	if x.pidCheck != "" {
 		b.Command(x.pidCheck)
 	}
@@ -195,6 +200,11 @@ func (x *Exchange) sendBundled(ctx context.Context, add func(*bundle.Bundle)) er
 			return err
 		}
 	}
+	if x.Conn.timelineCheck.Due() {
+		if err := x.readTimelineCheck(b); err != nil {
+			return err
+		}
+	}
 	if x.pidCheck != "" {
 		if err := x.Conn.readBackendPID(b); err != nil {
 			x.Result.Sent = !errors.Is(err, ErrServerSessionChanged) // in another server session the statement was skipped
@@ -214,6 +224,9 @@ func (x *Exchange) sendSimple(ctx context.Context) error {
 	if err := x.SendBegin(ctx); err != nil {
 		return err
 	}
+	if err := x.checkTimelineAhead(ctx); err != nil {
+		return err
+	}
 	x.markSent()
 	x.multi = x.Conn.PG.Exec(ctx, x.SQL)
 	return nil
@@ -225,9 +238,15 @@ func (x *Exchange) sendInterpolated(ctx context.Context) (err error) {
 	if err := x.SendBegin(ctx); err != nil {
 		return err
 	}
+	if err := x.checkTimelineAhead(ctx); err != nil {
+		return err
+	}
 	defer func() {
 		if v := recover(); v != nil {
 			err = &EncodePanic{Value: v}
+		}
+		if err != nil {
+			x.releasePoolerSession(ctx)
 		}
 	}()
 	x.markSent()
@@ -247,13 +266,32 @@ func (x *Exchange) SendBegin(ctx context.Context) error {
 		return nil
 	}
 	span := x.Conn.tracer.Query(ctx, x.Conn.Pgx, x.Tx.Begin, nil)
-	_, err := x.Conn.execSimple(span.Context(ctx), x.Tx.Begin)
+	err := x.execBegin(span.Context(ctx))
 	span.EndCommand("BEGIN", err)
 	if err != nil {
 		return err
 	}
 	x.Tx.Begin = ""
 	return nil
+}
+
+// checkServer makes sure that the statement runs in the right server session, on the right server.
+func (x *Exchange) checkServer(ctx context.Context) error {
+	if err := x.checkServerSession(ctx); err != nil {
+		return err
+	}
+	if err := x.checkTimeline(ctx); err != nil {
+		return err
+	}
+	return x.sendCheckedBegin(ctx)
+}
+
+// sendCheckedBegin sends a pending BEGIN by itself if a check of the timeline must precede it.
+func (x *Exchange) sendCheckedBegin(ctx context.Context) error {
+	if x.Tx.Begin == "" || !x.Conn.NextTimelineCheck(false).Due() {
+		return nil
+	}
+	return x.SendBegin(ctx)
 }
 
 // checkServerSession detects that a pooler has switched server sessions. Once a statement has

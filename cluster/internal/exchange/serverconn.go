@@ -44,6 +44,8 @@ type ServerConn struct {
 	// backendPID identifies the server session in which the checkout has left state. It is
 	// set only behind a pooler.
 	backendPID string
+	// timelineCheck precedes the present autocommit statement if it is due; see checkTimeline.
+	timelineCheck topology.TimelineCheck
 	// names maps the names of the checkout's Prepare tasks to their texts.
 	names map[string]string
 	// hooksPrepareNothing is set once a reset has found no statement of a login hook to deallocate.

@@ -26,6 +26,9 @@ type Prepare struct {
 }
 
 func (p *Prepare) send(ctx context.Context, x *Exchange) error {
+	if err := x.sendCheckedBegin(ctx); err != nil {
+		return err
+	}
 	entry, err := x.describeOther(ctx, p.SQL, pgx.QueryExecModeDescribeExec)
 	if err != nil {
 		return err

@@ -158,10 +158,17 @@ func (n *Node) queryClaim(ctx context.Context, c *serverConn, lenient bool) (rol
 	claim.Timeline, claim.RunID, claim.Disconnected = c.history.timeline(), c.report.RunID, c.report.Disconnected
 	claim.UpstreamSlots, claim.Slots = strings.Join(c.report.UpstreamSlots, ","), strings.Join(c.report.SlotNames(), ",")
 	claim.Independent = t.settings.Engine == "independent"
-	if !t.config.Mixed { // otherwise copies may be independent
-		claim.System = system
-	}
+	claim.System = n.systemOf(c)
 	return claim, err
+}
+
+// systemOf returns role.Claim.System for the server of an identified connection.
+func (n *Node) systemOf(c *serverConn) string {
+	if n.topology.config.Mixed {
+		return "" // copies may be independent
+	}
+	system, _ := n.Profile().System(c.identity.Server)
+	return system
 }
 
 // warnOfMissingFacts logs once what the driver can't notice because a server refuses its queries.
@@ -196,6 +203,10 @@ func (n *Node) refresh(ctx context.Context, c *serverConn, mode probeMode) error
 		if err := n.identify(ctx, c); err != nil {
 			return err
 		}
+		if claim.RunID != "" && strings.HasSuffix(c.identity.Server, claim.RunID) { // the next query may reach the former server
+			claim.System = n.systemOf(c)
+			_ = n.recordTimeline(claim, sentAt)
+		}
 		n.adoptServer(c, false)
 		claim, err = n.queryClaim(ctx, c, mode == inTrial)
 	}
@@ -203,9 +214,12 @@ func (n *Node) refresh(ctx context.Context, c *serverConn, mode probeMode) error
 		return err
 	}
 	s := n.state()
+	if claim.Timeline != s.Claim.Timeline { // it counts before the examination, and if the node has moved meanwhile
+		_ = n.recordTimeline(claim, sentAt)
+	}
 	if claim.Role != role.Writer {
 		c.examined = false // it may be promoted
-	} else if !s.BehindPromoted(claim, sentAt) && !s.Mismatch.Found() {
+	} else if !s.BehindPromoted(claim) && !s.Mismatch.Found() {
 		err := n.examine(ctx, c, claim.ClientReadOnly)
 		if err != nil && t.config.Unfit(err) {
 			n.apply(nodestate.FenceRefused{Err: err})
@@ -219,6 +233,9 @@ func (n *Node) refresh(ctx context.Context, c *serverConn, mode probeMode) error
 		t.config.OnProbe(n, n.origin, c.pg)
 	}
 	n.apply(nodestate.Probed{Identity: c.identity, Claim: claim, SentAt: sentAt, OnPoolConn: mode != onOwnConn})
+	if s.BehindPromoted(claim) {
+		n.evictOldPrimary(ctx, c)
+	}
 	return nil
 }
 
@@ -302,9 +319,10 @@ func (n *Node) verifyServer(ctx context.Context, conn *pgconn.PgConn, inPool boo
 		return false, n.moveTo(ctx, c)
 	case errors.Is(effects.Reject, nodestate.ErrDiverted):
 		return false, t.divertedError(nodestate.Diversion(n.state(), seen.Identity))
-	default:
-		return seen.Claim.Role == role.ReadOnly, effects.Reject
+	case errors.Is(effects.Reject, ErrOldPrimary):
+		n.evictOldPrimary(ctx, c)
 	}
+	return seen.Claim.Role == role.ReadOnly, effects.Reject
 }
 
 // moveTo makes the server of a new connection the node's server, and probes it there.

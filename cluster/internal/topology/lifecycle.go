@@ -47,7 +47,9 @@ func newNode(t *Topology, index int, from dsn.Node, facts nodestate.Facts) *Node
 	p.connector.Reload = from.Reload
 	dial := t.prepareDials(p.config, &p.connector)
 	if t.config.Dial == nil {
-		p.resolver.Install(&p.config.Config, addresses.Config{Engine: t.namedEngine, AllowMixedClusters: t.config.Mixed, ConflictError: n.conflictError})
+		p.resolver.Install(&p.config.Config, addresses.Config{
+			Engine: t.namedEngine, AllowMixedClusters: t.config.Mixed, ConflictError: n.conflictError, RecordTimeline: n.recordTimeline,
+		})
 		p.connector.Configure = p.resolver.ConfigureLogin
 	}
 	dial = p.resolver.WrapDial(markTransportErrors(dial))

@@ -51,9 +51,11 @@ func (t *Topology) Background(f func(context.Context)) {
 	t.tasks.start(func() { f(t.shutdown.accepting) })
 }
 
-// Reset replaces all connections. Those in use are closed when they are released.
+// Reset replaces all connections, and forgets the timelines of servers that are out of reach.
+// Connections in use are closed when they are released.
 func (t *Topology) Reset() {
 	for _, n := range t.all() {
+		n.pool.resolver.ForgetTimelines()
 		n.apply(nodestate.Reset{})
 	}
 }

@@ -16,7 +16,7 @@ import (
 // apply moves the node's state on an event, and carries out the effects.
 func (n *Node) apply(e nodestate.Event) nodestate.Effects {
 	t := n.topology
-	var news []func()
+	var news aftermath
 	t.mu.Lock()
 	next, effects := nodestate.Step(*n.state(), e, time.Now())
 	if effects.Publish && slices.Contains(t.nodes, n) {
@@ -25,11 +25,32 @@ func (n *Node) apply(e nodestate.Event) nodestate.Effects {
 		n.current.Store(&next)
 	}
 	t.mu.Unlock()
+	news.cutOldPrimaries()
 	n.perform(effects)
-	for _, report := range news {
+	news.report()
+	return effects
+}
+
+// aftermath is what remains to be done about a new view when t.mu has been released.
+type aftermath struct {
+	// superseded has the nodes that have turned out to be old primaries.
+	superseded []*Node
+	// reports call the application's listeners and its logger.
+	reports []func()
+}
+
+// cutOldPrimaries closes the connections of old primaries, because whatever they still commit is
+// lost. It must be called before any code of the application, which may take any time.
+func (a *aftermath) cutOldPrimaries() {
+	for _, n := range a.superseded {
+		n.abortConns("another node was promoted", time.Time{})
+	}
+}
+
+func (a *aftermath) report() {
+	for _, report := range a.reports {
 		report()
 	}
-	return effects
 }
 
 // update publishes a new view. Before that it calls change with t.mu held, which may change the
@@ -47,9 +68,8 @@ func (t *Topology) update(change func(events map[*Node][]nodestate.Event)) {
 	}
 	news := t.publishLocked(states)
 	t.mu.Unlock()
-	for _, report := range news {
-		report()
-	}
+	news.cutOldPrimaries()
+	news.report()
 }
 
 // publish publishes a new view with the monitor's latest reports.
@@ -57,9 +77,6 @@ func (t *Topology) publish() { t.update(func(map[*Node][]nodestate.Event) {}) }
 
 // perform carries out the effects of an event.
 func (n *Node) perform(e nodestate.Effects) {
-	if e.ResetPool {
-		n.pool.DestroyIdleIf((*Conn).obsolete) // the others are closed when they are released
-	}
 	if e.SpareLogins {
 		n.counters.cuts.Add(int64(n.pool.sockets.AbortEstablished(e.Abort)))
 	} else if e.Abort != "" {
@@ -70,6 +87,9 @@ func (n *Node) perform(e nodestate.Effects) {
 	}
 	if e.FindReplacement {
 		n.findReplacement()
+	}
+	if e.ResetPool {
+		n.pool.DestroyIdleIf((*Conn).obsolete) // the others are closed when they are released
 	}
 	if e.ProbeNow {
 		n.topology.monitor.Observe(n.index, health.EventAnswered, time.Now())
@@ -89,8 +109,8 @@ func (n *Node) abortConns(why string, silentSince time.Time) {
 }
 
 // publishLocked reconciles the nodes' states, of which changed has the new ones, and makes a view
-// of them the current one. The caller holds t.mu, and calls the results after it has released it.
-func (t *Topology) publishLocked(changed map[*Node]nodestate.State) (news []func()) {
+// of them the current one. The caller holds t.mu.
+func (t *Topology) publishLocked(changed map[*Node]nodestate.State) (news aftermath) {
 	reports, now := t.monitor.View(), time.Now()
 	v := &view{nodes: t.nodes, states: make([]nodestate.State, len(t.nodes)), superseded: make(chan struct{})}
 	for i, n := range v.nodes {
@@ -105,14 +125,17 @@ func (t *Topology) publishLocked(changed map[*Node]nodestate.State) (news []func
 	for i, n := range v.nodes {
 		old, next := n.current.Swap(&v.states[i]), &v.states[i]
 		n.limitDials(old, next)
-		news = append(news, n.changes(old, next)...)
+		if mustCut(old, next) {
+			news.superseded = append(news.superseded, n)
+		}
+		news.reports = append(news.reports, n.changes(old, next)...)
 		v.hasWorkers = v.hasWorkers || next.Counts() && next.Identity.Worker
 		t.worked.Store(t.worked.Load() || next.Working())
 		t.hadWriter.Store(t.hadWriter.Load() || next.Role.Role == role.Writer)
 	}
 	if a, b := nodestate.Copies(v.states); a != "" && !t.copiesReported {
 		t.copiesReported = true
-		news = append(news, t.warning("nodes %s and %s both take writes and are on the same timeline of the same system: "+
+		news.reports = append(news.reports, t.warning("nodes %s and %s both take writes and are on the same timeline of the same system: "+
 			"one is a copy of the other, and what is written to one is never seen on the other", a, b))
 	}
 	if m := nodestate.WrongList(v.states, policy); m.Found() {
@@ -128,6 +151,13 @@ func (t *Topology) publishLocked(changed map[*Node]nodestate.State) (news []func
 		close(started)
 	}
 	return news
+}
+
+// mustCut reports whether a node has just turned out to be an old primary. A pooler whose
+// transactions are already checked keeps its connections: their work runs on the promoted server.
+func mustCut(old, next *nodestate.State) bool {
+	checked := next.Pooler && old.MinTimeline != 0 && old.MinTimeline >= max(next.MinTimeline, next.Role.NewTimeline)
+	return next.Role != old.Role && next.Role.Role == role.Superseded && !checked
 }
 
 func (t *Topology) policy() nodestate.Policy {
@@ -186,9 +216,6 @@ func (n *Node) changes(old, next *nodestate.State) (news []func()) {
 		news = append(news, func() { t.warning("node %s refuses this client: %s", n.addr, pgerr.Text(refusal.Err))() })
 	}
 	if next.Role != old.Role {
-		if next.Role.Role == role.Superseded { // whatever still runs there is lost
-			news = append(news, func() { n.abortConns("another node was promoted", time.Time{}) })
-		}
 		news = append(news, func() { t.events.RoleChanged(n.addr, next.Role.Role, next.WhyReadOnly()) })
 	}
 	return news

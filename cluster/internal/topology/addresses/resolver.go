@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/cluster/internal/transport/socket"
 )
 
@@ -39,6 +40,9 @@ type Config struct {
 	AllowMixedClusters bool
 	// ConflictError returns the error for servers of different clusters.
 	ConflictError func(Conflict) error
+	// RecordTimeline gets the claim of each login's server, and the time of the query. An error
+	// refuses the session. The Resolver itself forgets a server soon after it has left DNS.
+	RecordTimeline func(role.Claim, time.Time) error
 }
 
 // Install changes a configuration so that each login goes to the next server of the name, and
@@ -85,6 +89,15 @@ func (r *Resolver) ConfigureLogin(config *pgconn.Config) {
 
 // HasMultipleServers reports whether the name has ever had more than one server.
 func (r *Resolver) HasMultipleServers() bool { return r.multiple.Load() }
+
+// ForgetTimelines makes a server's timeline count only after its next login.
+func (r *Resolver) ForgetTimelines() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, a := range r.known {
+		a.timeline = 0
+	}
+}
 
 // resolve looks the name up, and returns its addresses in the order in which to dial them.
 func (r *Resolver) resolve(ctx context.Context, host string) ([]string, error) {

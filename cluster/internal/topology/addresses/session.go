@@ -1,6 +1,7 @@
 package addresses
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster/engine"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/cluster/internal/transport/socket"
 )
 
@@ -48,6 +50,7 @@ func (r *Resolver) validate(ctx context.Context, conn *pgconn.PgConn) error {
 	if r.config.Engine != nil {
 		profile = *r.config.Engine
 	}
+	sentAt := time.Now()
 	s, err := queryServer(ctx, conn, profile)
 	if err != nil {
 		return err
@@ -55,7 +58,11 @@ func (r *Resolver) validate(ctx context.Context, conn *pgconn.PgConn) error {
 	if r.config.AllowMixedClusters {
 		s.system, s.timeline = "", 0
 	}
-	return r.admit(sock.Address(), s, conn)
+	claim := role.Claim{Role: role.ReadOnly, System: s.physicalID, Timeline: s.timeline}
+	if s.writable {
+		claim.Role = role.Writer
+	}
+	return cmp.Or(r.config.RecordTimeline(claim, sentAt), r.admit(sock.Address(), s, conn))
 }
 
 // admit records the server at an address, and returns an error if its session must not be used.

@@ -11,14 +11,12 @@ import (
 // failover. A node has the role of its prober's server. This file decides about connections
 // that lead to another server, and moves the node if that server is the better one.
 
-// promotionMemory is how long an address that has led to a promoted server isn't followed back
-// to an older timeline. It outlasts DNS caches; later the older server may be back on purpose.
-const promotionMemory = time.Minute
-
 // These errors reject a new connection whose server must not get the node's work.
 var (
 	ErrNotWriter  = errors.New("the address now leads to a server that takes no writes")
-	ErrOldPrimary = errors.New("the address now leads to an old primary, and has led to a promoted server before")
+	ErrOldPrimary = errors.New("the address leads to an old primary, and a promoted server has been seen before; if that is intended, call Cluster.Reset")
+	// ErrUnsettled lasts for a round trip.
+	ErrUnsettled = errors.New("the address has just led to another server, whose timeline isn't known yet")
 	// ErrDiverted stands for the mismatch in Facts.Diverted.
 	ErrDiverted = errors.New("the address now leads to another cluster")
 )
@@ -27,9 +25,8 @@ var (
 type addressHistory struct {
 	// cluster is the latest identity that has named a cluster.
 	cluster Identity
-	// newest is the writer with the highest timeline, which was last seen at newestAt.
-	newest   role.Claim
-	newestAt time.Time
+	// unprobed is set while the node's claim is still that of its former server.
+	unprobed bool
 	// rivalAt is when a second writer was seen, while the prober's server was rivalOf.
 	rivalOf string
 	rivalAt time.Time
@@ -40,32 +37,9 @@ type addressHistory struct {
 	stranded bool
 }
 
-// isPrimary reports whether a server can commit, if only when a transaction overrides its default.
-func isPrimary(c role.Claim) bool { return c.Role == role.Writer || c.Reason == role.ReasonDefault }
-
 // HasServer reports whether id equals the identity of the node's server, in its empty fields too.
 // If the host name has several servers, it reports true for any identity.
 func (s *State) HasServer(id Identity) bool { return id == s.Identity || s.OneOfMany }
-
-// BehindPromoted reports whether a primary is on an older timeline than one to which the node's
-// address has led recently.
-func (s *State) BehindPromoted(c role.Claim, now time.Time) bool {
-	newest := s.address.newest
-	return isPrimary(c) && c.Timeline != 0 && c.System == newest.System && c.Timeline < newest.Timeline &&
-		now.Sub(s.address.newestAt) < promotionMemory
-}
-
-// rememberWriter records the timeline of a writer. It reports false if the writer is behind a
-// promoted server.
-func (s *State) rememberWriter(c role.Claim, now time.Time) bool {
-	if s.BehindPromoted(c, now) {
-		return false
-	}
-	if isPrimary(c) && c.Timeline != 0 && c.System != "" {
-		s.address.newest, s.address.newestAt = c, now
-	}
-	return true
-}
 
 // Diversion returns the mismatch between a node's server and the server of a new connection.
 func Diversion(s *State, found Identity) Mismatch {
@@ -95,6 +69,10 @@ func (e ServerSeen) apply(s *State, now time.Time) Effects {
 	other, stranded := e.Identity != s.Identity && e.Identity != Identity{}, s.address.stranded
 	move := Effects{Move: true, ResetPool: true, ProbeNow: true}
 	s.Diverted, s.address.stranded = Mismatch{}, false
+	s.timelines.record(theirs, time.Time{}, now)
+	if other {
+		s.timelines.noteOtherServer(ours)
+	}
 	switch {
 	case other && e.PoolEmpty && !e.ProberConnected: // nothing is left of the former server
 		return Effects{Move: true}
@@ -102,8 +80,10 @@ func (e ServerSeen) apply(s *State, now time.Time) Effects {
 		s.Diverted, s.DivertedAt = Diversion(s, e.Identity), now
 		return Effects{Reject: ErrDiverted}
 	case theirs.Role == role.Unknown:
-	case writer && ours.Supersedes(theirs), !s.rememberWriter(theirs, now):
+	case writer && ours.Supersedes(theirs), s.BehindPromoted(theirs):
 		return Effects{Reject: ErrOldPrimary}
+	case other && s.address.unprobed && isPrimary(theirs): // the node's server may have replaced it
+		return Effects{Reject: ErrUnsettled}
 	case writer && theirs.Role != role.Writer, s.Overridable && !isPrimary(theirs):
 		// The open connections stay in use. The node follows the address only if it has none
 		// for the second time, or if its server remains available under another address.

@@ -120,15 +120,26 @@ func assignRoles(nodes []State) {
 	claims := make([]role.Claim, len(nodes))
 	for i := range nodes {
 		s := &nodes[i]
+		isSuccessor := func(o State) bool { return o.Addr == s.SupersededBy && s.Membership.yieldsTo(o.Membership) }
+		if s.SupersededBy != "" && !slices.ContainsFunc(nodes, isSuccessor) {
+			s.inheritProof()
+		}
 		for k := range nodes {
-			claims[k] = role.Claim{}
-			if o := &nodes[k]; o.SameAs == "" && !s.Mismatch.Found() && (k == i || s.Membership.yieldsTo(o.Membership)) {
+			o := &nodes[k]
+			switch proof, superseded := o.proofAgainst(s.Claim); {
+			case s.Mismatch.Found(), k != i && !s.Membership.yieldsTo(o.Membership):
+				claims[k] = role.Claim{}
+			case k != i && superseded:
+				claims[k] = proof
+			case o.SameAs != "":
+				claims[k] = role.Claim{}
+			default:
 				claims[k] = o.claimOrAbsence()
 			}
 		}
-		s.Role, s.SupersededBy, s.Overridable = role.Assign(claims, i), "", false
-		if s.Role.NewTimeline != 0 {
-			s.SupersededBy, s.Role.Successor = nodes[s.Role.Successor].Addr, 0
+		s.Role, s.SupersededBy, s.successor, s.Overridable = role.Assign(claims, i), "", role.Claim{}, false
+		if by := s.Role.Successor; s.Role.NewTimeline != 0 {
+			s.SupersededBy, s.successor, s.Role.Successor = nodes[by].Addr, claims[by], 0
 		}
 		if s.Role.Reason == role.ReasonDefault || s.Role.Reason == role.ReasonRefused {
 			claims[i].Role, claims[i].Reason = role.Writer, role.ReasonNone

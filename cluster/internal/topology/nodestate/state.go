@@ -25,12 +25,17 @@ type State struct {
 	DivertedAt time.Time
 	// Unresponsive is set if a probe has timed out on an open connection since the last answer.
 	Unresponsive bool
+	// MinTimeline is the highest timeline that the node has seen, if its address has also shown a
+	// primary on a lower one. Otherwise it is 0. LedBack is set if it has done so afterwards.
+	MinTimeline uint32
+	LedBack     bool
 	// Generation grows with each reset of the pool, in the same step as the change that causes the
 	// reset. A connection of an earlier generation isn't reused.
 	Generation int32
 
-	address addressHistory
-	silence silence
+	address   addressHistory
+	silence   silence
+	timelines timelineHistory
 	// writeRefusedAt is when the node refused a write, until a later probe reports its role.
 	writeRefusedAt time.Time
 	// demotedAt is when the node last stopped being a writer.
@@ -128,6 +133,8 @@ type Relations struct {
 	// forbid it as a writer.
 	Overridable bool
 
+	// successor is the claim that the node SupersededBy has shown.
+	successor role.Claim
 	// accepted is set if the server's cluster has been accepted as the members'. everAccepted is
 	// set if that has been true of any server at the address.
 	accepted, everAccepted bool

@@ -64,6 +64,7 @@ func Step(s State, e Event, now time.Time) (State, Effects) {
 	if effects.ResetPool {
 		s.Generation++
 	}
+	s.deriveMinTimeline()
 	s.Overruled = s.Overruled && !s.Available()
 	s.RecentlyDemoted = !s.demotedAt.IsZero() && now.Sub(s.demotedAt) < failoverWindow
 	effects.Publish = effects.Publish || s.Facts != before
@@ -108,15 +109,16 @@ func (Woke) apply(s *State, _ time.Time) Effects {
 	return Effects{}
 }
 
-// Reset says that the application has reset the cluster. A node that is down no longer decides
-// which cluster is the right one.
+// Reset says that the application has reset the cluster. The timelines of former servers are
+// forgotten, and a node that is down no longer decides which cluster or timeline is the right one.
 type Reset struct{}
 
 func (Reset) apply(s *State, _ time.Time) Effects {
+	s.timelines, s.SupersededBy = timelineHistory{}, ""
 	if !s.Reachable {
-		s.Identity, s.Identified, s.accepted = Identity{}, false, false
+		s.Identity, s.Identified, s.accepted, s.Claim.Timeline = Identity{}, false, false, 0
 	}
-	return Effects{ResetPool: true}
+	return Effects{ResetPool: true, Publish: true}
 }
 
 // PoolerDetected says that a pooler answers the node's logins.
@@ -159,6 +161,10 @@ func (e Identified) apply(s *State, now time.Time) (effects Effects) {
 		s.original, s.sessionsWrite, s.standby = false, false, false
 		effects = s.cutSpared(reasonMoved)
 	}
+	if id.Server != was.Server && was.Server != "" && id.Server != "" {
+		s.address.unprobed = true
+		s.timelines.noteOtherServer(s.Claim)
+	}
 	if id.Foreign(cluster) && !e.Mixed {
 		s.Diverted = Mismatch{}
 		effects.ResetPool = true
@@ -186,6 +192,7 @@ func (e Probed) apply(s *State, now time.Time) Effects {
 	}
 	claim := e.Claim
 	s.standby, s.Reachable, s.silence.sparedSince = claim.Reason == role.ReasonRecovery, true, time.Time{}
+	s.address.unprobed = false
 	if s.Mismatch.Found() {
 		return Effects{}
 	}
@@ -195,8 +202,9 @@ func (e Probed) apply(s *State, now time.Time) Effects {
 			claim.RunID = s.Claim.RunID
 		}
 	}
+	s.timelines.record(claim, e.SentAt, now)
 	claim = claim.Merge(s.Claim)
-	if !s.rememberWriter(claim, now) {
+	if s.BehindPromoted(claim) {
 		claim.Role, claim.Reason = role.Superseded, role.ReasonTimeline
 	}
 	switch readOnly := claim.Reason == role.ReasonDefault; {

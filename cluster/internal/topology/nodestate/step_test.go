@@ -103,7 +103,8 @@ func TestStep(t *testing.T) {
 		{"the address returns to an old primary", []Event{Probed{Claim: primary(1)}}, writer, false, publish},
 		{"also if that is read-only by default", []Event{Probed{Claim: readOnly(role.ReasonDefault)}}, func(s *State) bool { return s.Overridable }, false, publish},
 		{"a read-only primary refuses a standby's connection", []Event{Probed{Claim: readOnlyDefault}, seen("2", standby)}, writer, false, Effects{Reject: ErrNotWriter}},
-		{"after a minute that may be meant", []Event{wait(promotionMemory), Probed{Claim: primary(1)}}, writer, true, publish},
+		{"also a day later", []Event{wait(24 * time.Hour), Probed{Claim: primary(1)}}, writer, false, publish},
+		{"after Reset that is meant", []Event{Probed{Claim: primary(1)}, Reset{}, Probed{Claim: primary(1)}}, writer, true, publish},
 		{"another server replaces the connections", []Event{identified(t, "x", "2")}, writer, true, Effects{Publish: true, ResetPool: true}},
 		{
 			"the address leaves a frozen server",

@@ -62,8 +62,8 @@ func (r Reason) String() string {
 // Claim is a node's latest report about itself. It is comparable. The zero value has no effect
 // on other nodes.
 type Claim struct {
-	// Role is Writer, ReadOnly or Unknown. It is Superseded if the node's address has recently
-	// led to a higher timeline.
+	// Role is Writer, ReadOnly or Unknown. It is Superseded if the node has seen a higher
+	// timeline before.
 	Role Role
 	// Reason says why the node takes no writes.
 	Reason Reason

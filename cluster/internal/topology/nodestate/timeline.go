@@ -1,0 +1,140 @@
+package nodestate
+
+import (
+	"cmp"
+	"maps"
+	"time"
+
+	"github.com/anywriter/anywriter/cluster/internal/topology/role"
+)
+
+// A server on a higher timeline proves that the primaries on lower ones have been replaced. This
+// file keeps that proof. Time doesn't end it: an old primary loses writes for as long as it runs.
+
+// timelines is what is known about the timelines of one system.
+type timelines struct {
+	// newest is the claim with the highest timeline, which was first seen at newestAt.
+	newest   role.Claim
+	newestAt time.Time
+	// oldestPrimary is the lowest timeline on which the address has shown a primary, or 0.
+	oldestPrimary uint32
+	// ledBack is set if the address has shown an old primary after newestAt.
+	ledBack bool
+}
+
+// timelineHistory is what a node knows about timelines. Reset clears it.
+type timelineHistory struct {
+	// bySystem is shared by the copies of a State, so it is replaced and never changed.
+	bySystem map[string]timelines
+	// lastSystem is the system of the latest claim.
+	lastSystem string
+	// unaskedPrimary is set if the address has left a primary whose timeline was never reported.
+	unaskedPrimary bool
+}
+
+// isPrimary reports whether a server can commit, if only when a transaction overrides its default.
+func isPrimary(c role.Claim) bool { return c.Role == role.Writer || c.Reason == role.ReasonDefault }
+
+// record adds the claim of a server, which was queried at sentAt.
+func (h *timelineHistory) record(c role.Claim, sentAt, now time.Time) {
+	if c.Timeline == 0 || c.System == "" {
+		return
+	}
+	t := h.bySystem[c.System]
+	if c.Timeline > t.newest.Timeline {
+		t.newest, t.newestAt = c, now
+	} else if c.Timeline == t.newest.Timeline && c.RunID != "" {
+		t.newest = c
+	}
+	if isPrimary(c) {
+		t.oldestPrimary = min(cmp.Or(t.oldestPrimary, c.Timeline), c.Timeline)
+		t.ledBack = t.ledBack || c.Timeline < t.newest.Timeline && sentAt.After(t.newestAt)
+	}
+	h.lastSystem = c.System
+	h.set(c.System, t)
+}
+
+func (h *timelineHistory) set(system string, t timelines) {
+	if h.bySystem[system] != t {
+		next := map[string]timelines{}
+		maps.Copy(next, h.bySystem)
+		next[system] = t
+		h.bySystem = next
+	}
+}
+
+// noteOtherServer is called when the address shows another server than the one that has made a claim.
+func (h *timelineHistory) noteOtherServer(former role.Claim) {
+	h.unaskedPrimary = h.unaskedPrimary || isPrimary(former) && former.Timeline == 0
+}
+
+// system returns the system of the node's server, as far as it is known.
+func (s *State) system() string { return cmp.Or(s.Claim.System, s.timelines.lastSystem) }
+
+// deriveMinTimeline sets MinTimeline and LedBack.
+func (s *State) deriveMinTimeline() {
+	t := s.timelines.bySystem[s.system()]
+	if s.timelines.unaskedPrimary {
+		t.oldestPrimary = 1
+	}
+	s.MinTimeline, s.LedBack = 0, t.ledBack
+	if t.oldestPrimary != 0 && t.oldestPrimary < t.newest.Timeline {
+		s.MinTimeline = t.newest.Timeline
+	}
+}
+
+// BehindPromoted reports whether c is the claim of a primary on a lower timeline than one that the
+// node has seen.
+func (s *State) BehindPromoted(c role.Claim) bool {
+	return isPrimary(c) && c.Timeline != 0 && c.Timeline < s.timelines.bySystem[c.System].newest.Timeline
+}
+
+// proofAgainst returns the claim on a higher timeline that the node's address has shown, even if
+// it leads elsewhere now, and whether that claim supersedes c as a writer.
+//
+// A standby on a lower timeline is evidence that the promoted server has been rebuilt, unless the
+// address is one that moves between primaries. A claim without a RunID proves nothing about other
+// nodes, because it lacks the subscriptions that would show a mesh.
+func (s *State) proofAgainst(c role.Claim) (role.Claim, bool) {
+	newest := s.timelines.bySystem[c.System].newest
+	rebuilt := s.Claim.Reason == role.ReasonRecovery && s.Claim.System == c.System && s.Claim.Timeline < newest.Timeline && s.MinTimeline == 0
+	c.Role = role.Writer
+	return newest, !rebuilt && newest.RunID != "" && newest.Supersedes(c)
+}
+
+// inheritProof keeps an old primary superseded when the node that has shown its successor leaves
+// the list.
+func (s *State) inheritProof() {
+	s.timelines.set(s.successor.System, timelines{newest: s.successor, oldestPrimary: s.Claim.Timeline})
+	if s.BehindPromoted(s.Claim) {
+		s.Claim.Role, s.Claim.Reason = role.Superseded, role.ReasonTimeline
+	}
+}
+
+// TimelineSeen says that a query through the node's address, sent at SentAt, has been answered with
+// a claim. The server doesn't have to be the node's. Effects.Reject is set if it is an old primary.
+type TimelineSeen struct {
+	Claim  role.Claim
+	SentAt time.Time
+}
+
+func (e TimelineSeen) apply(s *State, now time.Time) (effects Effects) {
+	effects.Publish = e.Claim.Timeline > s.timelines.bySystem[e.Claim.System].newest.Timeline
+	s.timelines.record(e.Claim, e.SentAt, now)
+	if s.BehindPromoted(e.Claim) {
+		effects.Reject = ErrOldPrimary
+	}
+	return effects
+}
+
+// OldPrimaryReached says that a new transaction has begun on a primary below MinTimeline.
+type OldPrimaryReached struct{}
+
+func (OldPrimaryReached) apply(s *State, _ time.Time) Effects {
+	if s.MinTimeline != 0 { // otherwise Reset has come in between
+		t := s.timelines.bySystem[s.system()]
+		t.ledBack = true
+		s.timelines.set(s.system(), t)
+	}
+	return Effects{}
+}
