@@ -98,7 +98,7 @@ func (p *connPool) recordLogin(ctx context.Context, seq uint64, err error, hasCo
 		event := nodestate.Dialed{Err: err, Unreachable: isUnreachable(err)}
 		// A hook's error may be due to one operation's context.
 		if w, _ := ctx.Value(waiterKey{}).(waiter); denied && !hasConns && (byServer || w.trial || n.state().LoginRefusal != nil) {
-			event.Refusal = &nodestate.Refusal{Err: err, Seq: seq}
+			event.Refusal, event.LockedOut = &nodestate.Refusal{Err: err, Seq: seq}, !n.prober.connected.Load()
 		}
 		n.apply(event)
 	}

@@ -43,15 +43,22 @@ func byPrecedence(nodes []State, key func(*State) int) []*State {
 
 // compareClusters refuses each node that belongs to another cluster than one that takes precedence.
 //
-// Live members come first. A member that is down gives way to a server that has just appeared, or
-// that has replaced a writer, because the cluster may have been upgraded or restored. Only a
-// standby also gives way to a node that has been refused before, which may be a wrong list entry.
+// Live members come first. A member that is down gives way to a server that has replaced a writer,
+// or that has appeared since the member's last answer, because the cluster may have been upgraded
+// or restored. Only a standby also gives way to a node that has run beside it, which may be a wrong
+// list entry.
 func compareClusters(nodes []State, p Policy) {
+	// A member may have been gone already when it caused a mismatch.
+	ranBesideMember := func(s *State) bool {
+		return s.Mismatch.Found() && (!p.Used || slices.ContainsFunc(nodes, func(o State) bool {
+			return o.accepted && o.Identity.Foreign(s.Identity) && o.claimedAt.After(s.clusterSeenAt)
+		}))
+	}
 	sorted := byPrecedence(nodes, func(s *State) int {
 		switch live := s.Reachable && s.Membership.Active(); {
 		case s.accepted && s.Reachable:
 			return 0
-		case live && (!s.Mismatch.Found() || s.replacedWriter):
+		case live && (s.replacedWriter || !ranBesideMember(s)):
 			return 1
 		case s.accepted && !s.standby:
 			return 2

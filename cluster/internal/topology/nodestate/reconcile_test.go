@@ -24,6 +24,7 @@ func TestCompareClusters(t *testing.T) {
 		return s
 	}
 	fails := func(node int) step { return step{node, []Event{down}} }
+	answers := func(node int) step { return step{node, []Event{Probed{Claim: primary(1)}}} }
 	for _, c := range []struct {
 		name         string
 		unused       bool
@@ -39,9 +40,12 @@ func TestCompareClusters(t *testing.T) {
 		{name: "also if the second is down", unused: true, steps: []step{in(0, "x"), in(1, "y"), fails(1)}, foreign: "b", allOpsRefuse: true},
 		{name: "unless the first is a standby", unused: true, steps: []step{standbyIn(0, "x"), in(1, "y"), fails(0)}, foreign: "a"},
 		{name: "unless the second is a standby", unused: true, steps: []step{in(0, "x"), standbyIn(1, "y"), fails(1)}, foreign: "b"},
-		{name: "a standby's address can't replace the primary", steps: []step{in(0, "x"), standbyIn(1, "x"), in(1, "y"), fails(0)}, foreign: "b"},
-		{name: "a wrong entry stays refused", steps: []step{in(0, "x"), in(1, "y"), fails(0)}, foreign: "b"},
-		{name: "until Reset", steps: []step{in(0, "x"), in(1, "y"), fails(0), {0, []Event{Reset{}}}}},
+		{name: "a standby's address can't replace the primary", steps: []step{in(0, "x"), standbyIn(1, "x"), in(1, "y"), answers(0), fails(0)}, foreign: "b"},
+		{name: "a wrong entry stays refused", steps: []step{in(0, "x"), in(1, "y"), answers(0), fails(0)}, foreign: "b"},
+		{name: "a member that has answered nothing since gives way", steps: []step{in(0, "x"), in(1, "y"), fails(0)}, foreign: "a"},
+		{name: "also if its logins are refused", steps: []step{in(0, "x"), in(1, "y"), {0, []Event{Dialed{Err: errDenied, LockedOut: true}}}}, foreign: "a"},
+		{name: "but not while it has connections", steps: []step{in(0, "x"), in(1, "y"), {0, []Event{denied}}}, foreign: "b"},
+		{name: "until Reset", steps: []step{in(0, "x"), in(1, "y"), answers(0), fails(0), {0, []Event{Reset{}}}}},
 		{name: "an upgrade beside a stopped standby", steps: []step{in(0, "x"), in(1, "x"), fails(1), in(0, "y")}, foreign: "b"},
 		{name: "an upgrade beside a live standby", steps: []step{in(0, "x"), in(1, "x"), in(0, "y")}, foreign: "a"},
 		{name: "which then stops", steps: []step{in(0, "x"), in(1, "x"), in(0, "y"), fails(1)}, foreign: "b"},

@@ -36,6 +36,10 @@ type State struct {
 	address   addressHistory
 	silence   silence
 	timelines timelineHistory
+	// clusterSeenAt is when the address first showed its present cluster.
+	clusterSeenAt time.Time
+	// claimedAt is when the last probe was sent that the server has answered with a claim.
+	claimedAt time.Time
 	// writeRefusedAt is when the node refused a write, until a later probe reports its role.
 	writeRefusedAt time.Time
 	// demotedAt is when the node last stopped being a writer.

@@ -155,7 +155,7 @@ func (e Identified) apply(s *State, now time.Time) (effects Effects) {
 	}
 	if id.Cluster != was.Cluster {
 		s.accepted, s.replacedWriter = false, s.accepted && s.Claim.Role == role.Writer || s.replacedWriter
-		s.Mismatch = Mismatch{} // it was about the former server
+		s.Mismatch, s.clusterSeenAt = Mismatch{}, now // the mismatch was about the former server
 	}
 	if id.Server != was.Server {
 		s.original, s.sessionsWrite, s.standby = false, false, false
@@ -193,6 +193,9 @@ func (e Probed) apply(s *State, now time.Time) Effects {
 	claim := e.Claim
 	s.standby, s.Reachable, s.silence.sparedSince = claim.Reason == role.ReasonRecovery, true, time.Time{}
 	s.address.unprobed = false
+	if e.SentAt.After(s.claimedAt) {
+		s.claimedAt = e.SentAt
+	}
 	if s.Mismatch.Found() {
 		return Effects{}
 	}
@@ -286,6 +289,8 @@ type Dialed struct {
 	Refusal *Refusal
 	// Unreachable is set if the address has refused the connection, or closed it at once.
 	Unreachable bool
+	// LockedOut is set if the login was refused, and no connection to the node is left.
+	LockedOut bool
 }
 
 func (e Dialed) apply(s *State, now time.Time) Effects {
@@ -294,7 +299,7 @@ func (e Dialed) apply(s *State, now time.Time) Effects {
 		return Effects{}
 	}
 	first := s.LastError == nil && !s.Identified // the first round of probes may wait for this node
-	s.LastError = e.Err
+	s.LastError, s.Reachable = e.Err, s.Reachable && !e.LockedOut
 	if e.Refusal != nil || e.Unreachable {
 		s.LoginRefusal = e.Refusal
 	}
