@@ -114,8 +114,12 @@ func (c *Conn) outdated() bool {
 	return c.readOnly && c.Node.Role().Role == role.Writer || c.obsolete()
 }
 
-// obsolete reports whether the pool has been reset since the connection got its generation.
-func (c *Conn) obsolete() bool { return c.generation != c.Node.state().Generation }
+// obsolete reports whether the pool has been reset since the connection got its generation. A
+// change of the node's server doesn't concern a connection that has no server yet.
+func (c *Conn) obsolete() bool {
+	s := c.Node.state()
+	return c.generation != s.Generation && (!c.unbound || c.generation < s.ResetGeneration)
+}
 
 // renewGeneration exempts a connection from the resets so far, if it leads to the node's server.
 // The node may have moved to that server since the connection was opened, or away from it.

@@ -180,10 +180,13 @@ func (p *connPool) verify(ctx context.Context, c *Conn, inPool bool) (err error)
 	n := p.node
 	w, _ := ctx.Value(waiterKey{}).(waiter)
 	hasSession := inPool || w.redial
+	c.unbound = false
 	switch s := n.state(); {
 	case s.Mismatch.Found():
 		return n.topology.mismatchError(s.Mismatch)
-	case p.resolver.HasMultipleServers(), n.behindPooler() && !hasSession:
+	case p.resolver.HasMultipleServers():
+	case n.behindPooler() && !hasSession:
+		c.unbound = true
 	case !s.Identified:
 		c.readOnly = c.PG.ParameterStatus("in_hot_standby") == "on" && !hasSession
 	default:

@@ -301,6 +301,8 @@ type Conn struct {
 	encrypted bool
 	// readOnly is set if the connection leads to a read-only server that isn't the prober's server.
 	readOnly bool
+	// unbound is set while the connection leads to a pooler that hasn't given it a session yet.
+	unbound bool
 	// checkedTimeline is that of the last TimelineCheck that the server has passed.
 	checkedTimeline uint32
 	// hijacked is set if the application closes the connection.

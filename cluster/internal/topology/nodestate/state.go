@@ -32,6 +32,8 @@ type State struct {
 	// Generation grows with each reset of the pool, in the same step as the change that causes the
 	// reset. A connection of an earlier generation isn't reused.
 	Generation int32
+	// ResetGeneration is the Generation that the application's last Reset has begun.
+	ResetGeneration int32
 
 	address   addressHistory
 	silence   silence

@@ -114,7 +114,7 @@ func (Woke) apply(s *State, _ time.Time) Effects {
 type Reset struct{}
 
 func (Reset) apply(s *State, _ time.Time) Effects {
-	s.timelines, s.SupersededBy = timelineHistory{}, ""
+	s.timelines, s.SupersededBy, s.ResetGeneration = timelineHistory{}, "", s.Generation+1
 	if !s.Reachable {
 		s.Identity, s.Identified, s.accepted, s.Claim.Timeline = Identity{}, false, false, 0
 	}
