@@ -25,6 +25,10 @@ var promiseTests = map[string][]string{
 		"TestSerializationFailureAfterForeignCommit", "TestConstraintViolationOnSecondForeignServer", "TestSerializationFailureOnCitus",
 		"TestFailedCopyOnYugabyte", "TestSchemaChangeOnYugabyte", "TestRetryAfterCommitAsText",
 		"TestOutcomesAreProven", "TestDoubtNeverMakesCertain", "TestRetriesAreSafe",
+		"TestOutcomes", "TestCancelDuringCommit", "TestCommandsBetweenStrings", "TestErrorAfterCommitPrepared",
+	},
+	"A function that has committed a write is never called again.": {
+		"TestFunctionThatHasCommitted", "TestRetryAfterCommitAndTimeout", "TestEarlyCommitOnCockroachDB", "TestOutcomes",
 	},
 	"An acknowledged write is committed.": {
 		"TestCutMatrix", "TestBankInVirtualTime", "TestBankOverTCP", "TestCommitWithoutStandby", "TestFenceWaitsForStandby",
@@ -35,6 +39,7 @@ var promiseTests = map[string][]string{
 	"Work that had no effect and failed for a transient reason is retried.": {
 		"TestConflictIsRetried", "TestHotRowGetsThrough", "TestCancelledReadLeavesTheStandby", "TestLostReplyOfRead",
 		"TestSickServers", "TestManyMove", "TestServerInDoubt", "TestReadThatBreaksOff",
+		"TestConflictWithUnusedForeignTable", "TestPoolerWaitTimeout",
 	},
 	"A COMMIT that the server answers with ROLLBACK is an error.": {
 		"TestCommitOfFailedTransaction", "TestCommitAsTextOfFailedTransaction",
@@ -69,6 +74,13 @@ var promiseTests = map[string][]string{
 	"No result is read with outdated column types, and no other client's prepared statement runs.": {
 		"TestResultsChangeTheirShape", "TestProgramsBehindBouncer",
 	},
+	"`SetConnMaxLifetime` retires server connections.": {
+		"TestConnMaxLifetimeRetiresConnections", "TestClosedHandlesRetireNoConnection", "TestConnMaxLifetimeBehindWrappers",
+		"TestConnMaxLifetimeFollowsMovedAddress", "TestConnMaxLifetimeFollowsLeasedRoles",
+	},
+	"A new connection uses the current password file and certificates.": {
+		"TestRenewedFilesAreUsed", "TestCredentialsAreReloaded", "TestRootCertsAreReloaded",
+	},
 	"Panics and cancelled contexts leak no connection and no goroutine.": {
 		"TestNothingLeaks", "TestPanicsOfTheApplication",
 	},
@@ -88,9 +100,15 @@ var promiseTests = map[string][]string{
 	"An old primary gets no work.": {
 		"TestTimelinesWhateverIsInstalled", "TestStandbyOnLaterTimeline", "TestAddressLeadsToPromotedServer",
 		"TestWritesFollowPromotion", "TestPromotionBesideALivingPrimary", "TestSwitchover",
+		"TestOldPrimaryIsRefusedUntilReset", "TestOldPrimaryOutlastsPromotedServerInDNS", "TestOldPrimaryIsCutBeforeListenersRun",
+		"TestAddressReturnsBeforeFirstProbe", "TestPoolerWithOldPrimary",
 	},
 	"A server gets no statement until it is known to belong to the cluster.": {
 		"TestNothingIsWrittenToStrangers", "TestAddressLeadsToAnotherCluster",
+	},
+	"A silent node keeps its sessions unless their work can go elsewhere.": {
+		"TestSessionsOutlastStall", "TestSessionsOutlastStallOnPostgres", "TestSparedSessionsAreCutOnceReplaced",
+		"TestSparedSessionsAreCutOnceAddressMoves", "TestReadsLeaveSilentPrimary",
 	},
 	"A busy node keeps its connections.": {
 		"TestClosedPortLeavesConnectionsAlone", "TestSoftStopOfHAProxy", "TestWritesQueue", "TestPausedPooler",
@@ -100,7 +118,7 @@ var promiseTests = map[string][]string{
 		"TestMajorityLost", "TestANodeThatHearsNoNodeReads",
 	},
 	"Whatever pgx completes, the driver completes at most one probe interval later.": {
-		"TestDifferential",
+		"TestDifferential", "TestServerBehindTwoAddressesIsReplaced", "TestFailoverKeepsNewConnectionToPooler",
 	},
 }
 
