@@ -133,7 +133,7 @@ func (n *Node) intact() bool { return n.pool.sockets.Len() > 0 && !n.prober.peer
 
 // cut closes the sockets of a failed node, except for sessions that may still complete their work.
 func (n *Node) cut(health.Reason) {
-	n.apply(nodestate.Cut{Intact: n.intact(), DuringLogin: n.prober.loginSince.Load() != 0})
+	n.applyAndCut(nodestate.Cut{Intact: n.intact(), DuringLogin: n.prober.loginSince.Load() != 0})
 	n.prober.sockets.AbortAll()
 }
 

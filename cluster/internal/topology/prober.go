@@ -72,8 +72,7 @@ func (p *prober) probe(monitorCtx context.Context) error {
 		p.lastProbeAt = n.topology.clock.Nanos()
 		result.TimedOut = monitorCtx.Err() != nil || health.KindOf(result.Err) == health.EventProbeTimeout
 		if result.Err != errProbeSkipped {
-			n.apply(result)
-			n.topology.cutReplaced()
+			n.applyAndCut(result)
 		}
 	}()
 	result.Err = p.runSteps(ctx, &result.OnOpenConn)

@@ -85,9 +85,6 @@ func (n *Node) perform(e nodestate.Effects) {
 	if e.AbortLogins {
 		n.pool.sockets.AbortConnecting()
 	}
-	if e.FindReplacement {
-		n.findReplacement()
-	}
 	if e.ResetPool {
 		n.pool.DestroyIdleIf((*Conn).obsolete) // the others are closed when they are released
 	}

@@ -2,11 +2,13 @@ package topology
 
 import "github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
 
-// findReplacement closes the idle connections of a node that has fallen silent, and its sessions
-// as soon as another node can take their work.
-func (n *Node) findReplacement() {
-	t := n.topology
+// applyAndCut is apply for the events after which a node may be spared, or may replace a spared one.
+func (n *Node) applyAndCut(e nodestate.Event) {
+	t, effects := n.topology, n.apply(e)
 	t.cutReplaced()
+	if !effects.FindReplacement {
+		return
+	}
 	n.pool.DestroyIdleIf(func(c *Conn) bool {
 		if c.socket != nil {
 			c.socket.Abort() // a Terminate would wait for the node
