@@ -121,23 +121,23 @@ func TestFunctionThatHasCommitted(t *testing.T) {
 		},
 	}
 	id := 0
-	for name, loop := range loops {
-		for way := range otherWaysToCommit(t, t.Context(), db) {
-			id++
-			calls := 0
-			err := loop(func(ctx context.Context) {
-				calls++
-				require.NoError(t, otherWaysToCommit(t, ctx, db)[way](id), way)
-			})
-			drivertest.RequireState(t, err, "40001")
-			assert.Equal(t, 1, calls, "%s, %s", name, way)
-			assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "%s, %s: %v", name, way, err)
-			assert.False(t, driver.IsRetryable(err) || pgconn.SafeToRetry(err), "%s, %s", name, way)
-			if way != "rows that stay open" {
-				assert.Equal(t, "1", drivertest.Control(t, server, "select count(*) from marks where id = "+strconv.Itoa(id)), "%s, %s", name, way)
-			}
+	for way := range otherWaysToCommit(t, t.Context(), db) {
+		id++
+		calls := 0
+		err := loops["Retry"](func(ctx context.Context) {
+			calls++
+			require.NoError(t, otherWaysToCommit(t, ctx, db)[way](id), way)
+		})
+		drivertest.RequireState(t, err, "40001")
+		assert.Equal(t, 1, calls, way)
+		assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "%s: %v", way, err)
+		assert.False(t, driver.IsRetryable(err) || pgconn.SafeToRetry(err), way)
+		if way != "rows that stay open" {
+			assert.Equal(t, "1", drivertest.Control(t, server, "select count(*) from marks where id = "+strconv.Itoa(id)), way)
 		}
+	}
 
+	for name, loop := range loops {
 		for way, leaveNothing := range map[string]func(context.Context){
 			"a read": func(ctx context.Context) {
 				require.NoError(t, errorOnly(db.ExecContext(ctx, "select count(*) from marks")))
@@ -168,6 +168,16 @@ func TestFunctionThatHasCommitted(t *testing.T) {
 			assert.Equal(t, 2, calls, "%s, %s", name, way)
 			assert.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err), "%s, %s: %v", name, way, err)
 		}
+	}
+
+	for _, name := range []string{"RunTx", "Cluster.RunTx"} {
+		calls := 0
+		err := loops[name](func(ctx context.Context) {
+			calls++
+			require.NoError(t, errorOnly(db.ExecContext(ctx, "insert into marks values (0)")))
+		})
+		assert.Equal(t, 2, calls, "%s after a write in another session", name)
+		assert.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err), "%s: %v", name, err)
 	}
 
 	runScript(t, server, "create function log(text) returns void language sql as 'insert into marks values (-1)'")

@@ -31,6 +31,9 @@ type retryLoop struct {
 
 	// effects is what the function has committed. It is never reset: a commit ends the loop.
 	effects effects
+	// ownsTx is set for RunTx. It answers only for its own transaction, and calls the function
+	// again whatever that has done in other sessions.
+	ownsTx atomic.Bool
 
 	lostRuns lostRuns
 
@@ -67,7 +70,7 @@ type cancellation struct {
 	times   int
 }
 
-// effects records what the function of a Retry or RunTx has committed. An error describes only
+// effects records what the function of a Retry has committed. An error describes only
 // the work that has failed, so it can't show that the whole function is safe to call again.
 // Sessions find the record through the context of a statement or of its transaction. It is safe
 // for concurrent use.
@@ -99,15 +102,17 @@ func (e *effects) amend(ctx context.Context, err error) error {
 	return endedError(decision.AfterPartialCommit, err, OpError{Err: withReason(errCommittedEarlier, err)})
 }
 
-// calledOverload reports whether the catalog shows that a committed read may have written.
+// calledOverload reports whether a committed read may have written. Once ctx has ended no attempt
+// follows, and a catalog that doesn't answer at once counts as it does for a single statement.
 func (e *effects) calledOverload(ctx context.Context) bool {
 	switch c := e.calls.Load(); {
 	case c == nil:
 		return false
 	case ctx.Err() != nil:
-		return c.overloads.Last(c.names) == decision.Yes
+		return c.overloads.LookUpQuickly(c.names, c.node) == decision.Yes
 	default:
-		return c.overloads.LookUp(c.names, c.node, c.since) == decision.Yes
+		answer := c.overloads.LookUp(c.names, c.node, c.since)
+		return answer == decision.Yes || answer == decision.Unavailable
 	}
 }
 

@@ -188,7 +188,11 @@ func (l *retryLoop) attempt(ctx context.Context, fn func(context.Context) error)
 	err = fn(own)
 	l.recordLostRuns(err)
 	timedOut = own.Err() != nil && ctx.Err() == nil
-	return l.effects.amend(ctx, l.addOutcome(own, err)), timedOut
+	err = l.addOutcome(own, err)
+	if !l.ownsTx.Load() {
+		err = l.effects.amend(ctx, err)
+	}
+	return err, timedOut
 }
 
 // noNode reports whether an attempt found no node within acquire_timeout.

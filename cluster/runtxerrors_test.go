@@ -45,7 +45,7 @@ func TestErrorsThatAClosureHides(t *testing.T) {
 					return err
 				}
 				if runs++; runs == 1 { // somebody else is faster
-					if _, err := db.ExecContext(t.Context(), "update hides set n = n + 100"); err != nil {
+					if _, err := db.ExecContext(ctx, "update hides set n = n + 100"); err != nil {
 						return err
 					}
 				}

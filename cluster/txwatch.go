@@ -64,6 +64,9 @@ func watchTx(ctx context.Context) (context.Context, *txWatch) {
 	if outer, ok := ctx.Value(watchKey{}).(*txWatch); ok {
 		w.loop = outer.loop
 	}
+	if w.loop != nil {
+		w.loop.ownsTx.Store(true)
+	}
 	return context.WithValue(ctx, watchKey{}, w), w
 }
 

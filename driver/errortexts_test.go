@@ -267,7 +267,7 @@ func (p *provoking) conflict(ctx context.Context, tx *sql.Tx) error {
 	if err := tx.QueryRowContext(ctx, "select n from t").Scan(&n); err != nil {
 		return err
 	}
-	if err := p.exec(context.Background(), "update t set n = n + 1"); err != nil { // another client
+	if err := p.exec(context.WithoutCancel(ctx), "update t set n = n + 1"); err != nil {
 		return err
 	}
 	_, err := tx.ExecContext(ctx, "update t set n = 0")

@@ -58,7 +58,7 @@ func ExampleRunTx_options() {
 			return err
 		}
 		if runs++; runs == 1 {
-			elsewhere := driver.WithNode(context.Background(), sim.Node(2).Addr()) // another client
+			elsewhere := driver.WithNode(ctx, sim.Node(2).Addr())
 			_, err := db.ExecContext(elsewhere, "update accounts set balance = balance + 1000 where id = 1")
 			return err
 		}

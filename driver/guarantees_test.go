@@ -27,7 +27,7 @@ var promiseTests = map[string][]string{
 		"TestOutcomesAreProven", "TestDoubtNeverMakesCertain", "TestRetriesAreSafe",
 		"TestOutcomes", "TestCancelDuringCommit", "TestCommandsBetweenStrings", "TestErrorAfterCommitPrepared",
 	},
-	"A function that has committed a write is never called again.": {
+	"`Retry` never calls a function again that has committed a write.": {
 		"TestFunctionThatHasCommitted", "TestRetryAfterCommitAndTimeout", "TestEarlyCommitOnCockroachDB", "TestOutcomes",
 	},
 	"An acknowledged write is committed.": {

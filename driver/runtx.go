@@ -68,8 +68,7 @@ func (o *TxOptions) retry() *cluster.RetryOptions {
 //
 // fn may run several times. Only its work through tx is rolled back, so it should assign results
 // and not append to them, and side effects belong after RunTx. fn should pass on its ctx, and must
-// not keep tx or leave a goroutine that uses it. Once fn has committed a write with its ctx, through
-// the DB for example, it isn't called again, and an error of the driver has the outcome [CommitSent].
+// not keep tx or leave a goroutine that uses it.
 //
 // fn should return the error of a statement, wrapped or not. If fn hides the error, RunTx still
 // sees it: it retries if the transaction's first error allows that, and never reports a failed

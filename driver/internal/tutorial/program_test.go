@@ -82,8 +82,8 @@ func runConflict(ctx context.Context, db *sql.DB) error {
 		}
 		fmt.Println("attempt", attempt, "reads", balance)
 		if attempt == 1 {
-			// Another client deposits 500, outside this transaction and its context.
-			if _, err := db.Exec(deposit, 500); err != nil {
+			// Another client deposits 500, outside this transaction.
+			if _, err := db.ExecContext(ctx, deposit, 500); err != nil {
 				return err
 			}
 		}
