@@ -39,7 +39,14 @@ var promiseTests = map[string][]string{
 	"Work that had no effect and failed for a transient reason is retried.": {
 		"TestConflictIsRetried", "TestHotRowGetsThrough", "TestCancelledReadLeavesTheStandby", "TestLostReplyOfRead",
 		"TestSickServers", "TestManyMove", "TestServerInDoubt", "TestReadThatBreaksOff",
-		"TestConflictWithUnusedForeignTable", "TestPoolerWaitTimeout",
+		"TestConflictWithUnusedForeignTable", "TestPoolerWaitTimeout", "TestPoolerWithoutServer",
+	},
+	"Work loses its connection during at most three runs.": {
+		"TestWorkThatLosesItsConnectionRunsThreeTimes", "TestTransactionThatLosesItsIdleConnectionRunsThreeTimes",
+		"TestReadThatCrashesTheServerRunsThreeTimes", "TestAttemptsThatRanNothingAreNoLostRuns",
+	},
+	"Repeated conflicts without a success move the work.": {
+		"TestRepeatedConflictsMoveTheWork", "TestWorkReturnsToANodeThatNoLongerConflicts", "TestRaisedConflictsMoveWorkWithoutAKey",
 	},
 	"A COMMIT that the server answers with ROLLBACK is an error.": {
 		"TestCommitOfFailedTransaction", "TestCommitAsTextOfFailedTransaction",

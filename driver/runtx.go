@@ -30,6 +30,8 @@ type TxOptions struct {
 	// context's deadline, MaxElapsed and the retry budget do, or thirty attempts
 	// if there is neither a deadline nor MaxElapsed. With 0, the attempts also end
 	// early if a function keeps raising the same conflict; see [cluster.StopRaised].
+	// Whatever its value, at most three attempts lose their connection; see
+	// [cluster.StopConnectionLost].
 	MaxAttempts int
 	// MaxElapsed is the time from the start after which no further attempt
 	// begins; 0 means no such limit. It cuts no attempt short.
