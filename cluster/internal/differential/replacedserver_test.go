@@ -18,7 +18,7 @@ func TestServerBehindTwoAddressesIsReplaced(t *testing.T) {
 			for wait := time.Second; wait < time.Second+probeInterval; wait += probeInterval / 4 {
 				requireNoViolation(t, env,
 					refuse(closedPort, ""), work(opWrite), pause(wait),
-					refuse("", how), upgrade(nil, env)[0], pause(2*time.Second), work(opWrite))
+					refuse("", how), upgrade(nil, env)[0], work(opPing), pause(2*time.Second), work(opWrite))
 			}
 		})
 	}

@@ -200,10 +200,11 @@ func (s *search) wait(ctx context.Context) (int, error) {
 	return balancer.None, s.requeue()
 }
 
-// startTrials has the nodes tried until stop is called, if the search has no available node.
+// startTrials has the nodes tried until stop is called, if the search has no available node, or
+// only such as have failed it and have no connection to wait for.
 func (s *search) startTrials(ctx context.Context) (stop func()) {
 	var stops []func()
-	if !s.anyAvailable(func(*Node) bool { return true }) {
+	if !s.anyAvailable(func(n *Node) bool { return !s.failed.Has(n.index) || n.pool.openConns() > 0 }) {
 		for i, n := range s.view.nodes {
 			if s.wants(n) && s.view.states[i].NeedsTrial() {
 				stops = append(stops, n.awaitTrials(ctx, s.calledAt))
