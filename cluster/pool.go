@@ -20,7 +20,8 @@ func New(ctx context.Context, dsn string) (*Pool, error) {
 func NewWithConfig(ctx context.Context, config Config) (*Pool, error) { return Open(ctx, config) }
 
 // Reset closes all server connections. A connection in use is closed when it is released. The
-// cluster stays open.
+// cluster stays open. It also forgets servers on higher timelines that are out of reach, so an old
+// primary gets work again.
 func (c *Cluster) Reset() { c.topology.Reset() }
 
 // Exec runs a statement on a healthy node. It retries and fails like [Session.Exec]. If the response
