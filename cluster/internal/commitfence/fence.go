@@ -34,6 +34,9 @@ type Fence struct {
 	// usesCallerDeadline is set if the caller's deadline may extend timeout.
 	usesCallerDeadline bool
 	warned             *atomic.Bool
+	// fatalProbe is the row of a probe whose error has ended its session, as exit_on_error makes
+	// every error do. Later probes only look for that row.
+	fatalProbe *atomic.Pointer[ID]
 }
 
 // New prepares the fence of a valid configuration.
@@ -44,7 +47,8 @@ func New(s dsn.Settings) (Fence, error) {
 	table, err := fence.ParseTable(s.FenceTable)
 	return Fence{
 		On: true, Table: table, mode: s.CommitFence, owner: s.FenceOwner, insert: table.Insert(),
-		timeout: s.FenceResolveTimeout, usesCallerDeadline: !s.FenceResolveLimited(), warned: new(atomic.Bool),
+		timeout: s.FenceResolveTimeout, usesCallerDeadline: !s.FenceResolveLimited(),
+		warned: new(atomic.Bool), fatalProbe: new(atomic.Pointer[ID]),
 	}, err
 }
 
@@ -133,28 +137,50 @@ func isPermanent(err error) bool {
 // transaction, so an autocommit statement can be fenced too. An error means that rows can't be
 // inserted or read.
 func (f *Fence) probeImplicitTx(ctx context.Context, conn *pgconn.PgConn) (implicit bool, err error) {
-	id := newID()
+	id := f.fatalProbe.Load()
+	if id == nil {
+		fresh := newID()
+		id = &fresh
+		if err := f.insertAndFail(ctx, conn, id); err != nil {
+			return false, err
+		}
+	}
+	rows, err := query(ctx, conn, f.Table.SelectAborted(), id.param())
+	return err == nil && len(rows) == 0, err
+}
+
+// insertAndFail sends the insert of a row and a failing statement before one Sync.
+func (f *Fence) insertAndFail(ctx context.Context, conn *pgconn.PgConn, id *ID) error {
 	p := id.param()
 	pipe := conn.StartPipeline(ctx)
 	pipe.SendQueryParams(f.insert, p.values[:], p.oids[:], p.formats[:], nil)
 	pipe.SendQueryParams("select 1/0", nil, nil, nil, nil)
 	if err := pipe.Sync(); err != nil {
-		return false, prepared.Abandon(pipe, err)
+		return prepared.Abandon(pipe, err)
 	}
-	inserted, err := pipe.GetResults()
-	if err != nil {
-		return false, prepared.Abandon(pipe, err)
+	if err := discardResult(pipe); err != nil {
+		return prepared.Abandon(pipe, err)
 	}
-	if reader, ok := inserted.(*pgconn.ResultReader); ok {
-		if _, err := reader.Close(); err != nil {
-			return false, prepared.Abandon(pipe, err)
-		}
+	failure := discardResult(pipe)
+	closeErr := pipe.Close()
+	switch {
+	case failure == nil:
+		return errors.Join(errors.New("the server reported no error for a division by zero"), closeErr)
+	case !conn.IsClosed():
+		return nil
+	case pgerr.Code(failure) == sqlstate.DivisionByZero:
+		f.fatalProbe.Store(id)
 	}
-	if err := pipe.Close(); err == nil || conn.IsClosed() {
-		return false, errors.Join(errors.New("the server reported no error for a division by zero"), err)
+	return failure
+}
+
+// discardResult reads the next result of a pipeline, and returns its error.
+func discardResult(pipe *pgconn.Pipeline) error {
+	result, err := pipe.GetResults()
+	if reader, ok := result.(*pgconn.ResultReader); ok && err == nil {
+		_, err = reader.Close()
 	}
-	rows, err := query(ctx, conn, f.Table.SelectAborted(), p)
-	return err == nil && len(rows) == 0, err
+	return err
 }
 
 // query runs a statement with the fence's parameter.

@@ -42,8 +42,7 @@ const (
 	logDurations     = "log_min_duration_statement=0"
 	backslashEscapes = "standard_conforming_strings=off"
 	shiftJIS         = "client_encoding=SJIS"
-	// exitOnError ends the session in which the driver examines a fence table.
-	exitOnError = "exit_on_error=on"
+	exitOnError      = "exit_on_error=on"
 	// transactionTimeout needs PostgreSQL 17. Older servers run without it.
 	transactionTimeout = "transaction_timeout=150"
 )
@@ -76,7 +75,7 @@ func drawSetup(r *rand.Rand, seed uint64) setup {
 		s.settings = appendIf(s.settings, oneIn(r, 3), backslashEscapes)
 		s.settings = appendIf(s.settings, oneIn(r, 12), shiftJIS)
 	}
-	s.settings = appendIf(s.settings, (s.fence == "off" || s.fence == "xid") && oneIn(r, 8), exitOnError)
+	s.settings = appendIf(s.settings, oneIn(r, 8), exitOnError)
 	for _, setting := range rareSettings {
 		if oneIn(r, 10) {
 			s.settings = append(s.settings, setting)
