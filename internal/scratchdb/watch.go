@@ -50,7 +50,7 @@ func anyWord(names ...string) string {
 func (s *Scope) NeedsCheck(sql string, info stmtclass.Info) bool {
 	known := s.routines.Load()
 	switch {
-	case info.Class != stmtclass.Write || info.InSteps:
+	case info.Class != stmtclass.Write, info.InSteps && info.Commands == 1:
 		return false
 	case info.DML && known.pattern == nil && !strings.Contains(sql, "pg_") && !strings.Contains(sql, "PG_"):
 		return false // the usual case
@@ -68,9 +68,10 @@ func (s *Scope) NeedsCheck(sql string, info stmtclass.Info) bool {
 }
 
 // selectRoutines lists the users' routines whose body matches a pattern, which is given in hex. Each is
-// t for a trigger function or f, and the name in hex.
+// t for a trigger function or f, the name in hex, a colon, and the body in hex.
 const selectRoutines = `select coalesce(pg_catalog.string_agg(pg_catalog.concat(prorettype = 'pg_catalog.trigger'::regtype,
-		pg_catalog.encode(pg_catalog.convert_to(proname, 'UTF8'), 'hex')), ' '), '')
+		pg_catalog.encode(pg_catalog.convert_to(proname, 'UTF8'), 'hex'), ':',
+		pg_catalog.encode(pg_catalog.convert_to(prosrc, 'UTF8'), 'hex')), ' '), '')
 	from pg_catalog.pg_proc where oid >= 16384 and prosrc ~* (select pg_catalog.convert_from(pg_catalog.decode('%x', 'hex'), 'UTF8'))`
 
 // LearnRoutines looks for routines that can change databases or roles. NeedsCheck is then true of the texts
@@ -87,9 +88,14 @@ func (s *Scope) LearnRoutines(tx Transaction) error {
 		}
 		next := &routines{names: map[string]bool{}, triggers: known.triggers}
 		maps.Copy(next.names, known.names)
+		matcher := regexp.MustCompile(pattern)
 		for field := range strings.FieldsSeq(found) {
-			name, _ := hex.DecodeString(field[1:]) // the server has written it
-			next.names[string(name)], next.triggers = true, next.triggers || field[0] == 't'
+			hexName, hexBody, _ := strings.Cut(field[1:], ":")
+			name, _ := hex.DecodeString(hexName) // the server has written both
+			body, _ := hex.DecodeString(hexBody)
+			if matcher.MatchString(strings.ToLower(stmtclass.Tidy(string(body))) + " ") { // not only in a comment
+				next.names[string(name)], next.triggers = true, next.triggers || field[0] == 't'
+			}
 		}
 		if len(next.names) == len(known.names) && next.triggers == known.triggers {
 			return nil

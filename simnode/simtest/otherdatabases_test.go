@@ -284,6 +284,8 @@ func TestChangesOfOtherDatabasesAndRolesAreRefused(t *testing.T) {
 		"do $$ begin drop role idle; end $$",
 		"select 1; do $$ begin execute 'alter ' || 'database shop set work_mem = 779'; end $$; select 2",
 		"select indirect()",
+		"do $$ begin alter role clerk password 'third'; end $$; analyze pg_am",
+		"reassign owned by clerk to own; analyze pg_am",
 		"alter system set work_mem = 777",
 		"create database stolen template shop",
 		"drop role if exists missing, tester",
@@ -307,6 +309,8 @@ func TestChangesOfOtherDatabasesAndRolesAreRefused(t *testing.T) {
 	t.Run("a block that commits", func(t *testing.T) {
 		conn := connectByDSN(t, db, false)
 		simbed.Exec(t, conn, "do $$ begin create table users (role text); grant all on users to own; commit; end $$")
+		simbed.Exec(t, conn, "create procedure backfill() language plpgsql as $$ begin -- create user rows\n commit; end $$; grant all on users to own")
+		simbed.Exec(t, conn, "call backfill()")
 		refusal := simbed.Fails(t, conn, "2D000", "do $$ begin alter database postgres connection limit 50; commit; end $$")
 		require.Contains(t, refusal.Hint, "checks")
 		require.Equal(t, before, s.state(t))

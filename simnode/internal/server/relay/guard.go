@@ -199,13 +199,13 @@ func (r *relayed) endsWatched(sql string) bool {
 	return r.guard.watching.Load() && stmtclass.Classify(sql).Commits
 }
 
-// classifyGuarded is classify, but runs a watched DO or CALL in a transaction of relay's.
+// classifyGuarded is classify, but runs a watched DO, CALL or script in a transaction of relay's.
 func (r *relayed) classifyGuarded(m *message, sql string, open bool) statement {
 	if !r.guard.watching.Load() {
 		return classify(sql, open)
 	}
 	sql = r.guard.standard(sql)
-	if info := stmtclass.Classify(sql); m.watched && !open && info.Procedural && !info.ControlsTx {
+	if info := stmtclass.Classify(sql); m.watched && !open && (info.Procedural || info.Commands > 1) && !info.ControlsTx {
 		return plain
 	}
 	return classify(sql, open)
