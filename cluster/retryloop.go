@@ -102,18 +102,36 @@ func (e *effects) amend(ctx context.Context, err error) error {
 	return endedError(decision.AfterPartialCommit, err, OpError{Err: withReason(errCommittedEarlier, err)})
 }
 
-// calledOverload reports whether a committed read may have written. Once ctx has ended no attempt
-// follows, and a catalog that doesn't answer at once counts as it does for a single statement.
+const (
+	// catalogRetryInterval is the pause between two lookups of overloads that get no answer.
+	catalogRetryInterval = 100 * time.Millisecond
+	// catalogTimeout is how long such lookups are repeated if the caller has no deadline. An
+	// operation waits as long for a node.
+	catalogTimeout = time.Second
+)
+
+// calledOverload reports whether a committed read may have written. It waits for the catalog as the
+// next attempt would for a node. Once ctx has ended no attempt follows, and a catalog that doesn't
+// answer at once counts as it does for a single statement.
 func (e *effects) calledOverload(ctx context.Context) bool {
-	switch c := e.calls.Load(); {
-	case c == nil:
+	c := e.calls.Load()
+	if c == nil {
 		return false
-	case ctx.Err() != nil:
-		return c.overloads.LookUpQuickly(c.names, c.node) == decision.Yes
-	default:
-		answer := c.overloads.LookUp(c.names, c.node, c.since)
-		return answer == decision.Yes || answer == decision.Unavailable
 	}
+	_, hasDeadline := ctx.Deadline()
+	for began := time.Now(); ctx.Err() == nil; {
+		switch answer := c.overloads.LookUp(c.names, c.node, c.since); {
+		case answer == decision.No:
+			return false
+		case answer == decision.Yes, c.node.Closed(), !hasDeadline && time.Since(began) >= catalogTimeout:
+			return true
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(catalogRetryInterval):
+		}
+	}
+	return c.overloads.LookUpQuickly(c.names, c.node) == decision.Yes
 }
 
 // addCommits adds n to the commits of l and of the loops around it. l may be nil.

@@ -33,6 +33,9 @@ func (n *Node) Role() *role.Assignment { return &n.state().Role }
 // TakesWrites reports whether the node takes writes, as far as is known.
 func (n *Node) TakesWrites() bool { return n.state().TakesWrites() }
 
+// Closed reports whether the node's topology has been closed.
+func (n *Node) Closed() bool { return n.topology.shutdown.closed() }
+
 // Subscriber reports whether the node is a one-way subscriber. It gets only the writes that name it.
 func (n *Node) Subscriber() bool { return n.state().Subscriber() }
 
