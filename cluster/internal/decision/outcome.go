@@ -26,7 +26,7 @@ func lastCommit(f *Facts, v sqlstate.Verdict) Reason {
 		return askFence(f, ServerInDoubt) // a failover would lose the commit
 	case v.Effect == sqlstate.Undone && !mayFollowRemoteCommit(f, v):
 		return ServerRolledBack
-	case req.Progress == Unsent && req.losesNothing():
+	case req.Progress == Unsent && req.losesNothing() && !f.Session.InputConsumed:
 		return NothingSent
 	case req.Kind == Read:
 		return NothingToCommit
