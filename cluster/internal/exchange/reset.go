@@ -44,6 +44,7 @@ func (sc *ServerConn) Reset(ctx context.Context) error {
 	if err := sc.resetStatements(ctx); err != nil {
 		return err
 	}
+	delete(sc.PG.CustomData(), forcedKey)
 	sc.dropNotifications()
 	return nil
 }
