@@ -48,8 +48,8 @@ func (w *lifetimeWatcher) connecting() {
 			w.addLocked(db)
 			w.nextLookup = now.Add(dbLookupInterval)
 		}
+		w.reportLocked()
 	}
-	w.reportLocked()
 }
 
 func (w *lifetimeWatcher) addLocked(db *sql.DB) {
