@@ -191,6 +191,7 @@ func (s *Session) Conn(ctx context.Context) (*pgx.Conn, error) {
 
 // expose notes that the application gets the server connection, and may do anything with it.
 func (s *Session) expose() {
+	s.lease.Pin()
 	s.tokens.Expose()
 	s.observers.commitRequested()
 	s.used, s.bound, s.dirty, s.tx.wrote, s.conn.Prepared = true, true, true, true, true

@@ -60,7 +60,7 @@ func (n *Node) adoptServer(c *serverConn, newConn bool) {
 	if server.OneOfMany {
 		server.Identity.Server = ""
 	}
-	n.apply(nodestate.Identified{Server: server, NewConn: newConn, Mixed: t.config.Mixed})
+	n.apply(nodestate.Identified{Server: server, OneServer: c.identity.Server, NewConn: newConn, Mixed: t.config.Mixed})
 }
 
 // queryRole asks a connection's server for its role.

@@ -90,6 +90,9 @@ func (l *Lease) Answered() {
 	l.recordBreakerResult(health.BreakerSuccess)
 }
 
+// Pin says that the caller uses the connection for work that the lease doesn't see.
+func (l *Lease) Pin() { l.setMovable(false) }
+
 // setMovable says whether the lease's work could run on another node if its connection were cut.
 func (l *Lease) setMovable(movable bool) {
 	if movable != l.movable && l.Conn.socket != nil {

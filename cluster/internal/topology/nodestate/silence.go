@@ -19,6 +19,10 @@ type silence struct {
 	// sparedSince is a time since which the node has been silent, while its sessions are spared.
 	// Otherwise it is zero.
 	sparedSince time.Time
+	// passed is set once a probe has succeeded since then. The server may still be unidentified.
+	passed bool
+	// server is the server that has last been identified, also if the name has several.
+	server string
 	// endedAt is when the last probe ended that timed out or took longer than stallThreshold.
 	endedAt time.Time
 }
@@ -45,7 +49,7 @@ func (e Cut) apply(s *State, now time.Time) Effects {
 
 // spare gives a silent node up, except for its sessions.
 func (s *State) spare(now time.Time) Effects {
-	s.Overruled, s.silence.sparedSince = false, now.Add(-health.CutFloor)
+	s.Overruled, s.silence.passed, s.silence.sparedSince = false, false, now.Add(-health.CutFloor)
 	return Effects{FindReplacement: true}
 }
 
@@ -55,7 +59,7 @@ const ReasonDown = "the node was declared down"
 const reasonMoved = "its server is silent, and the address leads to another one"
 
 // Spared reports whether the node is silent, and its sessions wait for it to respond again.
-func (s *State) Spared() bool { return !s.silence.sparedSince.IsZero() }
+func (s *State) Spared() bool { return !s.silence.sparedSince.IsZero() && !s.silence.passed }
 
 // Replaces reports whether a node that suits the work of a spared node can take that work.
 //
@@ -74,7 +78,7 @@ func (Replaced) apply(s *State, _ time.Time) Effects { return s.cutSpared(Reason
 
 // cutSpared closes the sessions that were spared and are still silent, if there are any.
 func (s *State) cutSpared(reason string) (effects Effects) {
-	if s.Spared() {
+	if !s.silence.sparedSince.IsZero() {
 		effects = Effects{Abort: reason, SilentSince: s.silence.sparedSince}
 		s.silence.sparedSince = time.Time{}
 	}

@@ -12,6 +12,11 @@ import (
 
 func TestSparedSessions(t *testing.T) {
 	spare := Cut{Intact: true}
+	oneOfMany := func(server string) Identified {
+		e := identified(t, "x", "")
+		e.Server.OneOfMany, e.OneServer = true, server
+		return e
+	}
 	timedOut := ProbeEnded{Err: context.DeadlineExceeded, SentAt: epoch, TimedOut: true, OnOpenConn: true}
 	for _, c := range []struct {
 		name   string
@@ -26,6 +31,10 @@ func TestSparedSessions(t *testing.T) {
 		{"an answer ends the wait", []Event{spare, Probed{Claim: primary(2)}, Replaced{}}, false, ""},
 		{"the same server keeps them", []Event{spare, identified(t, "x", "1")}, true, ""},
 		{"another server ends them", []Event{spare, identified(t, "x", "2")}, false, reasonMoved},
+		{"a success without a login ends the wait", []Event{spare, ProbeEnded{SentAt: epoch}}, false, ""},
+		{"another server still ends them then", []Event{spare, ProbeEnded{SentAt: epoch}, identified(t, "x", "2")}, false, reasonMoved},
+		{"the same one of a name's servers keeps them", []Event{oneOfMany("1"), spare, oneOfMany("1")}, true, ""},
+		{"another of a name's servers ends them", []Event{oneOfMany("1"), spare, oneOfMany("2")}, false, reasonMoved},
 		{"also behind a pooler", []Event{PoolerDetected{}, spare, identified(t, "x", "2")}, false, reasonMoved},
 		{"also in another cluster", []Event{spare, identified(t, "y", "2")}, false, reasonMoved},
 		{"a second silence counts before the node is restored", []Event{spare, Probed{Claim: primary(2)}, ProbeEnded{SentAt: epoch}, timedOut}, true, ""},

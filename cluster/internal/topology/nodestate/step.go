@@ -1,6 +1,7 @@
 package nodestate
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -140,6 +141,8 @@ func (SplitDetected) apply(s *State, _ time.Time) Effects {
 // Identified says that the server of the prober's connection has reported its identity.
 type Identified struct {
 	Server Server
+	// OneServer is the server's own identity if Server.OneOfMany hides it.
+	OneServer string
 	// NewConn is set if the prober has connected again. Otherwise a pooler has changed the
 	// server of all connections.
 	NewConn bool
@@ -159,7 +162,9 @@ func (e Identified) apply(s *State, now time.Time) (effects Effects) {
 	}
 	if id.Server != was.Server {
 		s.original, s.sessionsWrite, s.standby = false, false, false
-		effects = s.cutSpared(reasonMoved)
+	}
+	if server := cmp.Or(e.OneServer, id.Server); server != s.silence.server || id.Cluster != was.Cluster {
+		s.silence.server, effects = server, s.cutSpared(reasonMoved)
 	}
 	if id.Server != was.Server && was.Server != "" && id.Server != "" {
 		s.address.unprobed = true
@@ -253,7 +258,7 @@ func (e ProbeEnded) apply(s *State, now time.Time) Effects {
 	}
 	hadResponded := s.Overruled || !s.answeredProbeAt.IsZero()
 	if e.Err == nil {
-		s.answeredProbeAt, s.Unresponsive = e.SentAt, false
+		s.answeredProbeAt, s.Unresponsive, s.silence.passed = e.SentAt, false, true
 		return s.leaveFrozenServer()
 	}
 	s.LastError, s.answeredProbeAt = e.Err, time.Time{}
