@@ -42,14 +42,19 @@ func markRoles(oids []uint32) string {
 }
 
 // dropRoles returns a command that drops the given roles and the marked ones, unless a run holds them.
-// It never runs DROP OWNED, so a role stays while a database depends on it. The commands of all runs
-// take turns, so that the last one sees that the other runs' databases are gone.
+// A role stays while a database depends on it: DROP OWNED runs only if it can't do more than revoke
+// privileges on parameters and tablespaces. The commands of all runs take turns, so that the last one
+// sees that the other runs' databases are gone.
 func dropRoles(oids []uint32) string {
 	return `do $$ declare r record; begin
 		perform pg_advisory_xact_lock(` + roleLocks + `, 0), set_config('lock_timeout', '2s', true);
 		for r in select oid, rolname from pg_roles where (oid = any(` + oidArray(oids) + `) or ` + isMarked + `) and not ` + isHeld + ` order by oid desc loop
 			begin
 				if pg_try_advisory_xact_lock(` + roleLocks + `, r.oid::int4) then
+					if (select bool_and(classid::regclass::text in ('pg_parameter_acl', 'pg_tablespace')) from pg_shdepend
+						where refclassid = 'pg_authid'::regclass and refobjid = r.oid) then
+						execute format('drop owned by %I', r.rolname);
+					end if;
 					execute format('drop role %I', r.rolname);
 				end if;
 			exception when others then null;

@@ -21,8 +21,8 @@ const sharedCommands = `((create|alter|drop)\s+(role|user|group|database)|on\s+d
 var (
 	changesShared = regexp.MustCompile(sharedCommands)
 	// mayChangeShared adds the commands that can be about roles without saying so. A DO block can assemble
-	// any command.
-	mayChangeShared = regexp.MustCompile(sharedCommands + `|\b(grant|revoke|create extension)\b|(^|; ?)do\b`)
+	// any command, and EXECUTE runs one that was prepared earlier.
+	mayChangeShared = regexp.MustCompile(sharedCommands + `|\b(grant|revoke|create extension)\b|(^|; ?)(do|execute)\b`)
 	// mayEndTransaction matches a DO or a CALL that may fail inside a transaction block.
 	mayEndTransaction = regexp.MustCompile(`\b(commit|rollback|call)\b`)
 )
@@ -74,9 +74,9 @@ const selectRoutines = `select coalesce(pg_catalog.string_agg(pg_catalog.concat(
 		pg_catalog.encode(pg_catalog.convert_to(prosrc, 'UTF8'), 'hex')), ' '), '')
 	from pg_catalog.pg_proc where oid >= 16384 and prosrc ~* (select pg_catalog.convert_from(pg_catalog.decode('%x', 'hex'), 'UTF8'))`
 
-// LearnRoutines looks for routines that can change databases or roles. NeedsCheck is then true of the texts
+// learnRoutines looks for routines that can change databases or roles. NeedsCheck is then true of the texts
 // that name them.
-func (s *Scope) LearnRoutines(tx Transaction) error {
+func (s *Scope) learnRoutines(tx Transaction) error {
 	for {
 		known, pattern := s.routines.Load(), sharedCommands
 		if known.pattern != nil {

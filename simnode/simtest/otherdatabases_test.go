@@ -306,6 +306,21 @@ func TestChangesOfOtherDatabasesAndRolesAreRefused(t *testing.T) {
 			return inTurn(ctx, conn, "set standard_conforming_strings = off", sql)
 		}, `select 'O\'Brien'; begin; do $$ begin comment on database postgres is null; end $$; commit; select 'D\'Arcy'`)
 	})
+	t.Run("a prepared statement", func(t *testing.T) {
+		refused(t, func(ctx context.Context, conn *pgconn.PgConn, sql string) error {
+			return inTurn(ctx, conn, "prepare p as update pg_database set datconnlimit = 9 where datname = 'shop'", sql)
+		}, "execute p")
+	})
+	t.Run("a deferred trigger", func(t *testing.T) {
+		db := simtest.New(t, sqlText(`create table late ();
+			create function late() returns trigger language plpgsql as 'begin alter database shop connection limit 4; return null; end';
+			create constraint trigger late after insert on late initially deferred for each row execute function late()`), s.on)
+		conn := connectByDSN(t, db, false)
+		was := s.state(t)
+		requireRefused(t, inTurn(t.Context(), conn.PgConn(), "insert into late default values"))
+		requireRefused(t, inTurn(t.Context(), conn.PgConn(), "begin", "insert into late default values", "commit"))
+		require.Equal(t, was, s.state(t))
+	})
 	t.Run("a block that commits", func(t *testing.T) {
 		conn := connectByDSN(t, db, false)
 		simbed.Exec(t, conn, "do $$ begin create table users (role text); grant all on users to own; commit; end $$")
@@ -355,6 +370,9 @@ func TestWhatARunCreatesEndsWithIt(t *testing.T) {
 				"insert into tenants values ('triggered')",
 			} {
 				simbed.Exec(t, conn, sql)
+			}
+			if user == "postgres" {
+				simbed.Exec(t, conn, "grant set on parameter work_mem to b; grant create on tablespace pg_default to b")
 			}
 			simbed.Exec(t, dial(t, naming(db.DSN(), "It's")), "create table t (); grant all on t to b")
 			for name, send := range senders {

@@ -165,9 +165,6 @@ func (r *relayed) checkCommit() (refusal *sqlerr.Error, err error) {
 		return string(h.value), nil
 	}
 	failure := r.cfg.Server.scope.CheckCommit(r.ctx, tx)
-	if failure == nil {
-		failure = r.cfg.Server.scope.LearnRoutines(tx)
-	}
 	if err != nil || failure == nil {
 		return nil, err
 	}
