@@ -37,7 +37,7 @@ func TestFenceAfterRaisedSynchronousCommit(t *testing.T) {
 		pair.ask(t, raise.setup)
 		for _, fence := range [][]string{table, {"commit_fence=xid"}} {
 			for _, byClient := range []bool{true, false} {
-				dsn := drivertest.WithParams(pair.primary.DSN(), append([]string{"synchronous_commit=local", "fence_resolve_timeout=400ms"}, fence...)...)
+				dsn := drivertest.WithParams(pair.primary.DSN(), append([]string{"synchronous_commit=local", "fence_resolve_timeout=400ms", "application_name=raised"}, fence...)...)
 				db := drivertest.OpenDSN(t, dsn)
 				require.NoError(t, db.Ping())
 				pair.waiting(t, 0)
@@ -61,6 +61,8 @@ func TestFenceAfterRaisedSynchronousCommit(t *testing.T) {
 				cancel()
 				assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "%s, %v, by the client: %v: %v", raise.text, fence, byClient, err)
 				require.NoError(t, db.Close())
+				// A cancel request that overtakes its statement leaves a session waiting for the standby.
+				pair.until(t, "select count(pg_terminate_backend(pid)) from pg_stat_activity where application_name = 'raised'", "0")
 			}
 		}
 	}
