@@ -37,10 +37,10 @@ func (v *vault) beforeConnect(_ context.Context, c *pgx.ConnConfig) error {
 
 // The password is changed on the server while the pool runs. Every connection
 // after that, the prober's included, is refused with the old one at first, and
-// no operation notices.
+// no operation notices. The test isn't parallel: its logins compute password
+// hashes, for which tests in virtual time would leave them too little time.
 func TestPasswordRotation(t *testing.T) {
 	longtest.SkipUnlessRace(t)
-	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{Password: "first"})
 	admin, err := pgx.Connect(context.Background(), "host="+server.SocketDir()+" user=postgres database=postgres port="+
 		server.Addr()[len("127.0.0.1:"):])
