@@ -16,9 +16,11 @@ func TestServerBehindTwoAddressesIsReplaced(t *testing.T) {
 		}
 		t.Run(string(how), func(t *testing.T) {
 			for wait := time.Second; wait < time.Second+probeInterval; wait += probeInterval / 4 {
-				requireNoViolation(t, env,
-					refuse(closedPort, ""), work(opWrite), pause(wait),
-					refuse("", how), upgrade(nil, env)[0], work(opPing), pause(2*time.Second), work(opWrite))
+				steps := []step{refuse(closedPort, ""), work(opWrite), pause(wait), refuse("", how), upgrade(nil, env)[0]}
+				if how != "28000" { // a denial is reported without waiting for an address that has never answered
+					steps = append(steps, work(opPing))
+				}
+				requireNoViolation(t, env, append(steps, pause(2*time.Second), work(opWrite))...)
 			}
 		})
 	}
