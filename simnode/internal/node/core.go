@@ -92,6 +92,7 @@ type core struct {
 
 	pending  map[txlog.TxID]*pending
 	early    []message.Propose // of peers; see answerEarly
+	aborts   recentAborts      // of peers
 	holds    int               // see Node.Hold
 	held     []origin.Request
 	awaiting []*pending // decided in our favour, client not told; in LSN order
@@ -204,7 +205,7 @@ func (c *core) fromPeer(from txlog.NodeID, m message.Message, now time.Duration)
 	c.member.Heard(from, now)
 	switch m := m.(type) {
 	case message.Propose:
-		if m.TxID.Origin == from {
+		if m.TxID.Origin == from && !c.aborts.has(m.TxID) {
 			c.answer(m, now)
 		}
 	case message.Vote:
@@ -215,6 +216,7 @@ func (c *core) fromPeer(from txlog.NodeID, m message.Message, now time.Duration)
 		if m.TxID.Origin == from { // only the origin's own word frees keys
 			c.certify.Abort(m.TxID)
 			c.forgetEarly(m.TxID)
+			c.aborts.add(m.TxID)
 		}
 	case message.Committed:
 		c.offer(m.LSN, m.Record, m.Holders, m.AllHolders, now)

@@ -124,3 +124,26 @@ func TestFailedNodeTakesNoPart(t *testing.T) {
 		{txid: id, released: true, done: true, result: origin.Result{TxID: id, Outcome: origin.NoMajority}},
 	}, c.events)
 }
+
+// With jitter an Abort may overtake its proposal. The proposal must not reserve its keys then: the
+// reservation would make the node abort its own next proposal at once, which may leave such a
+// reservation on the peer, and so on.
+func TestProposalAfterItsAbortReservesNothing(t *testing.T) {
+	c := newCore(coreConfig{self: 1, members: []txlog.NodeID{1, 2, 3}, epoch: 1, bootID: 7, store: anyStore{}}, 0)
+	c.receive(headAddr(), message.FenceReply{Node: 1, Inc: 1, BootID: 7, LSN: 1, OK: true}, 0)
+	proposal := func(origin txlog.NodeID, seq uint64) message.Propose {
+		return message.Propose{TxID: txlog.TxID{Origin: origin, Inc: 1, Seq: seq}, Keys: []txlog.KeyRef{{Key: "k", Mode: txlog.ModeWritten}}}
+	}
+	aborted := []message.Propose{proposal(2, 2), proposal(3, 2), proposal(2, 3)}
+	for _, p := range aborted {
+		c.receive(nodeAddr(p.TxID.Origin), message.Abort{TxID: p.TxID}, 0)
+	}
+	for _, p := range aborted {
+		c.receive(nodeAddr(p.TxID.Origin), p, 0)
+	}
+	require.Zero(t, c.certify.Reservations())
+
+	older := proposal(2, 1)
+	c.receive(nodeAddr(2), older, 0)
+	require.True(t, c.certify.Reserves(older.TxID), "an older proposal that wasn't aborted")
+}
