@@ -115,3 +115,50 @@ func TestDialRateToPoolerWithoutServer(t *testing.T) {
 		assert.Less(t, time.Since(start), probeInterval)
 	})
 }
+
+// The prober has seen a read-only default, and a trial has then found a session that writes. That
+// looks like the work of a login hook, until a session turns out to be read-only again.
+func TestPingAfterReadOnlyDefaultHasReturned(t *testing.T) {
+	env := setup{servers: 1, targets: []target{thePrimary}, front: noPooler, dialer: plainDialer}
+	steps := readOnlyDefault(nil, env)
+	on, off := steps[0], steps[1]
+	requireNoViolation(t, env, on, work(opRead), pause(1100*time.Millisecond), off, work(opWrite), on, work(opPing))
+}
+
+// An address that is always full never reports its role. It must not count as a writer for ever.
+func TestReadOnlyDefaultBesideFullAddress(t *testing.T) {
+	env := setup{servers: 2, targets: []target{0, 1}, front: noPooler, dialer: plainDialer}
+	full := change(func(e *environment) { e.addresses[1].refusal = "53300" }, "db1 refuses logins with 53300")
+	requireNoViolation(t, env, full, work(opWrite), readOnlyDefault(nil, env)[0], pause(time.Second), work(opSetAndWrite), work(opRead))
+}
+
+// The primary's address denies logins during an upgrade, so the standby shows the new cluster first.
+// The primary's former identity must not keep it out for as long as its prober backs off.
+func TestUpgradeWhileProberOfPrimaryBacksOff(t *testing.T) {
+	env := setup{servers: 2, targets: []target{0, 1}, front: noPooler, dialer: plainDialer}
+	for _, how := range []refusal{"28P01", "53300"} {
+		refuse := func(how refusal) step {
+			return change(func(e *environment) { e.addresses[0].refusal = how }, "logins at db0 fail with %q", how)
+		}
+		t.Run(string(how), func(t *testing.T) {
+			steps := upgrade(nil, env)
+			for wait := 5 * time.Second; wait < 6*time.Second; wait += probeInterval {
+				requireNoViolation(t, env, work(opWrite), refuse(how), steps[0], work(opRead), steps[1], pause(wait), refuse(""), work(opWrite))
+			}
+		})
+	}
+}
+
+// The address in use loses its connections and gets no new one, while its prober backs off. The
+// server's other address takes over at once.
+func TestAliasReplacesFullAddress(t *testing.T) {
+	env := setup{servers: 1, targets: []target{thePrimary, thePrimary}, front: noPooler, dialer: plainDialer}
+	refuse := func(first, second refusal) step {
+		return change(func(e *environment) { e.addresses[0].refusal, e.addresses[1].refusal = first, second },
+			"logins fail with %q and %q", first, second)
+	}
+	closeFirst := disruption(func(e *environment) { e.addresses[0].closeConns() }, "the connections of db0 are closed")
+	for wait := 3 * time.Second; wait < 4*time.Second; wait += probeInterval {
+		requireNoViolation(t, env, refuse("", closedPort), work(opRead), refuse("53300", ""), pause(wait), closeFirst, work(opRead))
+	}
+}

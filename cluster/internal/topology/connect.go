@@ -94,15 +94,17 @@ func (p *connPool) recordLogin(ctx context.Context, seq uint64, err error, hasCo
 		return nil
 	}
 	denied, byServer := isDenial(err), pgerr.Code(err) != ""
+	othersDial := byServer && !denied && p.Stat().Total > 1 // they may have taken the last places
 	if errors.As(err, new(*pgconn.ConnectError)) && !errors.Is(err, errNodeDown) && ctx.Err() == nil || denied {
 		event := nodestate.Dialed{Err: err, Unreachable: isUnreachable(err)}
 		// A hook's error may be due to one operation's context.
 		if w, _ := ctx.Value(waiterKey{}).(waiter); denied && !hasConns && (byServer || w.trial || n.state().LoginRefusal != nil) {
-			event.Refusal, event.LockedOut = &nodestate.Refusal{Err: err, Seq: seq}, !n.prober.connected.Load()
+			event.Refusal = &nodestate.Refusal{Err: err, Seq: seq}
 		}
+		mayBeConnected := hasConns || othersDial || n.prober.connected.Load()
+		event.LockedOut = (byServer || event.Refusal != nil) && !mayBeConnected
 		n.apply(event)
 	}
-	othersDial := byServer && !denied && p.Stat().Total > 1 // they may have taken the last places
 	saturated := othersDial || hasConns && (denied || byServer || isUnreachable(err) && n.state().AnswersWithoutDials())
 	failure := &connectError{error: err, seq: seq, saturated: saturated}
 	p.lastFailure.Store(failure)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/balancer"
+	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/health"
 )
@@ -83,6 +84,9 @@ func (l *Lease) ping(ctx context.Context, timeout time.Duration) (broken bool, e
 	claim, err := n.queryRoleOrGuess(ctx, c, false)
 	if errors.Is(err, errOtherServer) {
 		claim, err = n.queryRoleOrGuess(ctx, c, false)
+	}
+	if err == nil && claim.Reason == role.ReasonDefault {
+		n.apply(nodestate.SessionReadOnly{})
 	}
 	if err == nil && claim.Role != role.Writer && (claim.Reason != role.ReasonDefault || !n.state().Overridable) {
 		err = fmt.Errorf("takes no writes: %v", claim.Reason)

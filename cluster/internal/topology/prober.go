@@ -63,6 +63,9 @@ func (p *prober) probe(monitorCtx context.Context) error {
 	ctx, cancel := n.topology.withLoginGrace(monitorCtx, p.sockets)
 	defer cancel()
 	p.withdrawOffer()
+	if p.loginWanted.Swap(false) {
+		p.backoff.next = time.Time{}
+	}
 	result := nodestate.ProbeEnded{Err: reach.ErrGoexit, SentAt: time.Now()}
 	defer func() {
 		if result.Err == reach.ErrGoexit { // a function of the application has ended the goroutine

@@ -241,6 +241,8 @@ type prober struct {
 
 	// connected is set while conn isn't nil, and slowLogin if opening it took longer than poolWait.
 	connected, slowLogin atomic.Bool
+	// loginWanted is set by a trial, and ends the backoff at the next probe.
+	loginWanted atomic.Bool
 	// loginSince is when the running login began, by the topology's clock, or 0.
 	loginSince atomic.Int64
 	hookWait   hook.WaitTracker

@@ -115,6 +115,11 @@ func (n *Node) trial(hookCtx context.Context, mayDial bool) {
 	if !s.NeedsTrial() || t.idle.asleep() {
 		return
 	}
+	if s.Mismatch.Found() { // only the prober may connect to a server of another cluster
+		n.prober.loginWanted.Store(true)
+		n.perform(nodestate.Effects{ProbeNow: true})
+		return
+	}
 	if (s.SameAs == "" || !s.Available()) && s.Role.Role != role.Superseded {
 		connectedAt, err := n.probeOnPool(ctx, connRequest{idleOnly: !mayDial, trial: true, waitForBusy: true}, inTrial)
 		if err == nil {

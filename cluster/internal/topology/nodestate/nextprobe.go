@@ -219,5 +219,12 @@ func RedialDue(s *State, f RedialFacts) (due bool, interval time.Duration) {
 
 // NeedsTrial reports whether a trial may show that the node can do more than the prober has found.
 func (s *State) NeedsTrial() bool {
-	return s.Membership.Active() && !s.Mismatch.Found() && (!s.Available() && !s.Overruled || !s.TakesWrites() || s.SameAs != "")
+	switch {
+	case !s.Membership.Active():
+		return false
+	case s.Mismatch.Found(): // without a login, the mismatch may be that of a former server
+		return !s.Reachable || s.LoginRefusal != nil
+	default:
+		return !s.Available() && !s.Overruled || !s.TakesWrites() || s.SameAs != ""
+	}
 }

@@ -196,9 +196,12 @@ func (r *Ranker) readGroups(writers []int, scope Scope) [][]int {
 }
 
 // hasWriter reports whether a node takes writes, or did so before it failed. Until then a server
-// that was made read-only has the latest data; afterwards it may be an old primary.
+// that was made read-only has the latest data; afterwards it may be an old primary. A node counts
+// as a writer until its first login has ended.
 func (r *Ranker) hasWriter() bool {
-	return r.any(r.writers, func(s *State) bool { return s.Role.Role == role.Writer || s.Health.State == health.Unknown })
+	return r.any(r.writers, func(s *State) bool {
+		return s.Role.Role == role.Writer || s.Health.State == health.Unknown && s.LastError == nil
+	})
 }
 
 // overridable returns the read-only servers on which a request may succeed nevertheless.

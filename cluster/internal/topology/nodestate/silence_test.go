@@ -30,6 +30,7 @@ func TestSparedSessions(t *testing.T) {
 		{"only once", []Event{spare, Replaced{}, Replaced{}}, false, ""},
 		{"an answer ends the wait", []Event{spare, Probed{Claim: primary(2)}, Replaced{}}, false, ""},
 		{"the same server keeps them", []Event{spare, identified(t, "x", "1")}, true, ""},
+		{"also after a reset", []Event{spare, Reset{}, identified(t, "x", "1")}, true, ""},
 		{"another server ends them", []Event{spare, identified(t, "x", "2")}, false, reasonMoved},
 		{"a success without a login ends the wait", []Event{spare, ProbeEnded{SentAt: epoch}}, false, ""},
 		{"another server still ends them then", []Event{spare, ProbeEnded{SentAt: epoch}, identified(t, "x", "2")}, false, reasonMoved},

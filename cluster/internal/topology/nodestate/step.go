@@ -163,7 +163,7 @@ func (e Identified) apply(s *State, now time.Time) (effects Effects) {
 	if id.Server != was.Server {
 		s.original, s.sessionsWrite, s.standby = false, false, false
 	}
-	if server := cmp.Or(e.OneServer, id.Server); server != s.silence.server || id.Cluster != was.Cluster {
+	if server := cmp.Or(e.OneServer, id.Server); server != s.silence.server || id.Foreign(cluster) {
 		s.silence.server, effects = server, s.cutSpared(reasonMoved)
 	}
 	if id.Server != was.Server && was.Server != "" && id.Server != "" {
@@ -342,6 +342,15 @@ func (WriteRefused) apply(s *State, now time.Time) Effects {
 		s.writeRefusedAt, s.sessionsWrite = now, false
 	}
 	return Effects{ProbeNow: true}
+}
+
+// SessionReadOnly says that a session of the pool is read-only by the server's default. So no login
+// hook overrides that default, and the prober's answer counts for the pool.
+type SessionReadOnly struct{}
+
+func (SessionReadOnly) apply(s *State, _ time.Time) Effects {
+	s.sessionsWrite = false
+	return Effects{ProbeNow: s.TakesWrites()}
 }
 
 // LagMeasured carries a measurement of the node's replication. MaxLag is 0 if there is no limit.
