@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 	"time"
+	"weak"
 )
 
 const (
@@ -54,11 +55,21 @@ func (w *lifetimeWatcher) connecting() {
 
 func (w *lifetimeWatcher) addLocked(db *sql.DB) {
 	if len(w.dbs) == 0 {
-		time.AfterFunc(lifetimePollInterval, w.poll)
+		w.schedulePoll()
 	}
 	if !slices.Contains(w.dbs, db) {
 		w.dbs = append(w.dbs, db)
 	}
+}
+
+// schedulePoll sets a timer that doesn't keep a closed DB and its connector in memory.
+func (w *lifetimeWatcher) schedulePoll() {
+	watcher := weak.Make(w)
+	time.AfterFunc(lifetimePollInterval, func() {
+		if w := watcher.Value(); w != nil {
+			w.poll()
+		}
+	})
 }
 
 func (w *lifetimeWatcher) poll() {
@@ -67,7 +78,7 @@ func (w *lifetimeWatcher) poll() {
 	w.reportLocked()
 	w.dbs = slices.DeleteFunc(w.dbs, func(db *sql.DB) bool { return db.Stats().OpenConnections == 0 })
 	if len(w.dbs) > 0 {
-		time.AfterFunc(lifetimePollInterval, w.poll)
+		w.schedulePoll()
 	} else {
 		w.nextLookup = time.Time{}
 	}
