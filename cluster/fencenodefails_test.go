@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"net"
 	"sync"
@@ -150,12 +151,24 @@ func TestFencedCounter(t *testing.T) {
 	}
 }
 
+// runTxAfterLostRuns calls RunTx again when that has reached its limit of lost connections. A fault
+// may drop several commits in a row, and all of them may be those of one operation.
+func runTxAfterLostRuns(ctx context.Context, db *sql.DB, opts *sql.TxOptions, fn func(context.Context, *sql.Tx) error) error {
+	for {
+		err := drivertest.WorkloadTx(ctx, db, opts, fn)
+		var gaveUp *cluster.RetryError
+		if !errors.As(err, &gaveUp) || gaveUp.Stop != cluster.StopConnectionLost {
+			return err
+		}
+	}
+}
+
 func fencedCounter(t *testing.T, sim *simnode.Sim, db *sql.DB, seed uint64, duration time.Duration) {
 	ctx, cancel := context.WithTimeout(t.Context(), duration+time.Minute)
 	defer cancel()
 	replay := fmt.Sprintf("go test ./cluster -run TestFencedCounter -bank.seed %d", seed)
 	c, err := workload.NewCounter(workload.Config{
-		DB: db, Seed: seed, Clients: 6, Rate: 15, Duration: duration, Tx: drivertest.WorkloadTx, Replay: replay,
+		DB: db, Seed: seed, Clients: 6, Rate: 15, Duration: duration, Tx: runTxAfterLostRuns, Replay: replay,
 	})
 	require.NoError(t, err)
 	require.NoError(t, c.Setup(ctx))
@@ -169,6 +182,11 @@ func fencedCounter(t *testing.T, sim *simnode.Sim, db *sql.DB, seed uint64, dura
 	require.NoError(t, c.Verify(ctx))
 	stats := c.Stats()
 	t.Logf("%d operations, %d unknown, %d retried, longest wait %v", stats.Ops, stats.Unknown, stats.Retries, stats.LongestWait)
+	for _, op := range c.History() {
+		if op.Err != nil {
+			t.Log(op)
+		}
+	}
 	require.Zero(t, stats.Unknown, "replay: %s", replay)
 	require.Zero(t, stats.SafeFailures, "replay: %s", replay)
 	require.Positive(t, stats.OK)
