@@ -12,6 +12,9 @@ import (
 
 // recordEffect tells the loops of an attempt that has ended what it has committed.
 func (s *Session) recordEffect(ctx context.Context, o *operation) {
+	if s.observers.loop == nil && s.observers.streamingIn == nil && loopOf(ctx) == nil {
+		return
+	}
 	err, endsTx := o.Result.Err, o.Commit || o.Result.CommitSent
 	if err == nil && o.Result.CommitSent {
 		err = s.tx.result
