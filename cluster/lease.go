@@ -62,7 +62,7 @@ func (s *Session) keepsLease(ctx context.Context, o *operation, h *hints) (bool,
 	}
 	work := s.workload(o, h)
 	switch {
-	case !node.TakesWrites() && s.movable() && !work.mayRead():
+	case !node.TakesWrites() && s.movable() && !work.MayRead():
 		return false, nil
 	case work.writesOnSubscriber(node):
 		return false, asNotSent(node.Addr(), errBound)

@@ -25,7 +25,7 @@ type workload struct {
 func (w *workload) Access() nodestate.Access {
 	o := w.op
 	switch {
-	case w.mayRead():
+	case w.MayRead():
 		return nodestate.Read
 	case w.route.needsWriter:
 		return nodestate.Write
@@ -51,8 +51,8 @@ func hasWords(sql, words string) bool {
 	return strings.Contains(strings.Join(strings.Fields(strings.ToLower(sql)), " "), words)
 }
 
-// mayRead reports whether a statement may run on a node that takes no writes.
-func (w *workload) mayRead() bool {
+// MayRead reports whether a statement may run on a node that takes no writes.
+func (w *workload) MayRead() bool {
 	o := w.op
 	switch {
 	case w.route.needsWriter:
@@ -76,7 +76,7 @@ func (w *workload) writesOnSubscriber(n *topology.Node) bool {
 	if w.op == nil || !n.Subscriber() || w.route.nodeNamed() || w.hints.node != "" {
 		return false
 	}
-	return w.op.Class().Class == stmtclass.Write && !w.mayRead()
+	return w.op.Class().Class == stmtclass.Write && !w.MayRead()
 }
 
 // Bound returns the context of Begin, if it bounds the search for the transaction's node.

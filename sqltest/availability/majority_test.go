@@ -70,7 +70,7 @@ func losses() []loss {
 			}
 		},
 	}
-	return []loss{killed, withFence, frozen, apart}
+	return []loss{killed, frozen, withFence, apart}
 }
 
 // TestMajorityLost takes the majority of the simulator's nodes away: what is left
@@ -81,7 +81,7 @@ func TestMajorityLost(t *testing.T) {
 	longtest.Skip(t)
 	for i, l := range losses() {
 		t.Run(l.name, func(t *testing.T) {
-			if i > 0 && !thorough() {
+			if i > 1 && !thorough() {
 				t.Skip("takes long: run it with -long")
 			}
 			virtualtime.Test(t, l.measure)

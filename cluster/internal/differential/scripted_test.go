@@ -162,3 +162,22 @@ func TestAliasReplacesFullAddress(t *testing.T) {
 		requireNoViolation(t, env, refuse("", closedPort), work(opRead), refuse("53300", ""), pause(wait), closeFirst, work(opRead))
 	}
 }
+
+// The prober has the only place on a promoted server. The pool's backoff from that full server must
+// not keep it from taking the prober's connection.
+func TestPromotionOfFullStandby(t *testing.T) {
+	env := setup{servers: 2, targets: []target{aStandby, thePrimary}, front: noPooler, maxClients: 1, fullCode: "53300", dialer: plainDialer}
+	promotion := disruption(func(e *environment) { e.promote(false); e.startAll() }, "the standby is promoted")
+	requireNoViolation(t, env, work(opSlowRead, opSlowRead, opSlowRead), pause(267*time.Millisecond), work(opReadWriteTx), promotion, work(opWrite), work(opSlowRead))
+}
+
+// The standby's pooler shows only after a slow login that its old cluster is gone. An operation
+// without a deadline waits for that login, as it does with pgx.
+func TestUpgradeWhileLoginsOfStandbyAreSlow(t *testing.T) {
+	env := setup{servers: 2, targets: []target{1, 0}, front: transactionPooler, dialer: plainDialer}
+	stop := disruption(func(e *environment) { e.primary.stop(false) }, "the primary stops")
+	log, found := compare(t, scenario{seed: 1, setup: env, sessionAttrs: "read-write", noDeadline: true, steps: []step{
+		work(opReadWriteTx), setLoginTime(0, 15*time.Second), stop, work(opRead), upgrade(nil, env)[0], work(opTx),
+	}})
+	require.Nil(t, found, strings.Join(log, "\n"))
+}

@@ -169,7 +169,7 @@ func (s *search) leaseFrom(ctx context.Context, n *Node) error {
 		return err
 	}
 	l.slotAt = s.pickedAt
-	l.setMovable(s.kind.Access == nodestate.Read && s.Node == "")
+	l.setMovable(s.isMovableRead())
 	l.Conn.tally.picks.Add(1)
 	return nil
 }

@@ -43,7 +43,8 @@ func (p *connPool) connect(ctx context.Context) (*Conn, error) {
 			return c, err
 		}
 	}
-	if s := n.state(); s.Diverted.Found() && time.Since(s.DivertedAt) < n.topology.settings.ProbeInterval {
+	connected := p.openConns() > 0 || n.prober.connected.Load()
+	if s := n.state(); connected && s.Diverted.Found() && time.Since(s.DivertedAt) < n.topology.settings.ProbeInterval {
 		return nil, n.topology.divertedError(s.Diverted) // the other cluster isn't dialed for each operation
 	}
 	seq, generation := n.topology.sequence.Load(), n.state().Generation
@@ -61,6 +62,11 @@ func (p *connPool) connect(ctx context.Context) (*Conn, error) {
 		n.detectPooler(conn.PgConn())
 		c, err = p.prepare(ctx, conn, time.Now(), generation, true)
 	}
+	if errors.Is(err, nodestate.ErrNotWriter) && starved() && !n.behindPooler() {
+		if c, err := p.takeFromProber(ctx, true); c != nil || err != nil { // it still leads to the primary
+			return c, err
+		}
+	}
 	if err == nil && n.behindPooler() {
 		return c, nil // the pooler may still refuse it; see awaitSession
 	}
@@ -70,8 +76,8 @@ func (p *connPool) connect(ctx context.Context) (*Conn, error) {
 // takeFromProber returns the prober's connection, or nil if it isn't on offer.
 func (p *connPool) takeFromProber(ctx context.Context, lastResort bool) (*Conn, error) {
 	generation := p.node.prober.generation.Load()
-	if generation != p.node.state().Generation {
-		return nil, nil // it was opened before a reset
+	if s := p.node.state(); generation != s.Generation || s.Mismatch.Found() {
+		return nil, nil // it was opened before a reset, or leads to another cluster
 	}
 	offered := p.handoff.Take(lastResort)
 	if offered == nil {

@@ -84,9 +84,13 @@ func (n *Node) behindPooler() bool {
 func (n *Node) loginPending() bool {
 	s := n.state()
 	switch err := s.LastError; {
-	case s.Available() || s.Unresponsive || s.FenceRefusal != nil:
+	case s.Unresponsive || s.FenceRefusal != nil:
 		return false
-	case n.prober.loginSince.Load() != 0 && n.prober.sockets.Len() > 0, n.pool.sockets.Len() > n.pool.openConns():
+	case n.prober.loginSince.Load() != 0 && n.prober.sockets.Len() > 0:
+		return true
+	case s.Available():
+		return false
+	case n.pool.sockets.Len() > n.pool.openConns():
 		return true
 	default:
 		return !s.Identified && s.LoginRefusal == nil && (err == nil || errors.Is(err, socket.ErrAborted) || health.KindOf(err) == health.EventProbeTimeout)

@@ -116,6 +116,9 @@ func (p *connPool) await(ctx context.Context, r connRequest) (*pool.Conn[*Conn],
 		}
 		return nil, err
 	}
+	if r.waitForBusy && p.handoff.HasOffer() && p.openConns() == 0 {
+		p.limiter.EndBackoff() // after a refusal, the pool takes the prober's connection
+	}
 	deadline, _ := ctx.Deadline()
 	waiting := context.WithValue(ctx, waiterKey{}, waiter{deadline: deadline, lastResort: r.waitForBusy, trial: r.trial})
 	waiting, cancel := context.WithTimeout(dials.IgnoreBlock(waiting), wait)

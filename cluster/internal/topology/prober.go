@@ -347,7 +347,7 @@ func (p *prober) afterAnswer() {
 	}
 	if n.behindPooler() && n.pool.PoolerContended(t.clock.Nanos()) {
 		p.disconnect() // operations wait for the server session that it holds
-	} else if !s.Mismatch.Found() {
+	} else {
 		n.pool.handoff.Offer(p.conn) // see connPool.connect
 	}
 }

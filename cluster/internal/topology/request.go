@@ -39,6 +39,8 @@ type Request struct {
 type Work interface {
 	// Access says what the operation needs of a server.
 	Access() nodestate.Access
+	// MayRead reports whether Access would return Read. It is cheap enough for every operation.
+	MayRead() bool
 	// Scope says what it needs of a cluster with a coordinator: Default, PreferCoordinator or
 	// Coordinator.
 	Scope() nodestate.Scope

@@ -94,6 +94,12 @@ func (s *search) chooseRoute() {
 	s.route = routes[s.kind.Access]
 }
 
+// isMovableRead reports whether the operation is a read that another node could take. s.kind doesn't
+// show that while reads and writes have the same route.
+func (s *search) isMovableRead() bool {
+	return s.Node == "" && (s.kind.Access == nodestate.Read || s.Work != nil && s.Work.MayRead())
+}
+
 // pick returns the index in s.group of the node to try next, or None.
 func (s *search) pick() int {
 	if n := s.Renew.Node; n != nil {

@@ -54,7 +54,11 @@ func (s *search) loginTimeout(hasDeadline bool) (timeout time.Duration) {
 	if s.topology.awaitsDiscovery() {
 		timeout = s.topology.settings.DialTimeout
 	}
-	for _, n := range s.suitable() {
+	nodes := s.suitable()
+	if nodes == nil && s.Node == "" { // any login may show another role or cluster
+		nodes = s.view.nodes
+	}
+	for _, n := range nodes {
 		switch usual, longest := n.loginTimeouts(); {
 		case !n.loginPending():
 		case hasDeadline || n.prober.sockets.TotalOpened() > 0:
@@ -187,6 +191,9 @@ type pingWork struct{}
 
 // Access lets Ping use a server that is read-only only by default.
 func (pingWork) Access() nodestate.Access { return nodestate.ReadWrite }
+
+// MayRead returns false.
+func (pingWork) MayRead() bool { return false }
 
 // Scope lets Ping use any node that gets work.
 func (pingWork) Scope() nodestate.Scope { return nodestate.Default }

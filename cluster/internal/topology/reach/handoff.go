@@ -75,6 +75,9 @@ func (h *Handoff) Offer(conn *pgconn.PgConn) {
 	h.conn.Store(c)
 }
 
+// HasOffer reports whether a connection is on offer. The pool may call it at any time.
+func (h *Handoff) HasOffer() bool { return h.conn.Load() != nil }
+
 // Withdraw ends the offer. It returns true, once for each offer, if the pool has taken the
 // connection. The prober must then no longer use it.
 func (h *Handoff) Withdraw() (taken bool) {

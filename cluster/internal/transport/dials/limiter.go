@@ -115,6 +115,13 @@ func (l *Limiter) BackoffErr(now int64, opening int) error {
 	return nil
 }
 
+// EndBackoff lets the next caller dial a full server at once.
+func (l *Limiter) EndBackoff() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.retryAt = 0
+}
+
 // RecordConnect records the result of a login, and reports whether the server was full.
 func (l *Limiter) RecordConnect(now int64, err error) (full bool) {
 	full = err != nil && l.config.IsTooManyConns != nil && l.config.IsTooManyConns(err)
