@@ -63,7 +63,7 @@ func (a anomaly) incidental() map[int]bool {
 // fault, and those that use a table that differs. If they are unknown, all reads and writes count.
 func (a anomaly) involved() func(*record.Statement) bool {
 	tables := oracle.Tables(a.changes)
-	usesDifferingTable := func(st record.Statement) bool { return oracle.Mentions(st.SQL, tables...) }
+	usesDifferingTable := func(st record.Statement) bool { return record.Mentions(st.SQL, tables...) }
 	// In a race, the read that a write depends on may be of another table.
 	byTable := a.run.Switches() == 0 && slices.ContainsFunc(a.run.Statements[:min(len(a.run.Statements), maxSteps)], usesDifferingTable)
 	return func(st *record.Statement) bool {

@@ -92,7 +92,7 @@ func repeatsAmount(changes []Change, got, want history) bool {
 func repeatsWriteOf(run, ref *record.Run, changes []Change) bool {
 	expected, tables := committedWrites(ref), Tables(changes)
 	for w, n := range committedWrites(run) {
-		if n > max(1, expected[w]) && len(changes) > 0 && (!w.direct || Mentions(w.sql, tables...)) {
+		if n > max(1, expected[w]) && len(changes) > 0 && (!w.direct || record.Mentions(w.sql, tables...)) {
 			return true
 		}
 	}
@@ -133,4 +133,9 @@ func updates(run *record.Run, number int) bool {
 	return slices.ContainsFunc(run.Statements, func(st record.Statement) bool {
 		return st.At.Copy == number && st.Committed && st.Wrote() && strings.HasPrefix(st.Tag, "UPDATE")
 	})
+}
+
+// mayCommitWrite is also true for a text of several commands, and for the call of a function.
+func mayCommitWrite(st *record.Statement) bool {
+	return st.Wrote() || st.Role == record.Works && st.MayCommit() && !strings.HasSuffix(st.Tag, " 0")
 }

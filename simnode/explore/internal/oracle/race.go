@@ -64,7 +64,7 @@ func (r race) losesAmount() bool {
 func (r race) contended(e effect) bool {
 	return r.got.shared[e] || r.want.shared[e] || slices.ContainsFunc(r.run.Statements, func(st record.Statement) bool {
 		writers := r.got.writers[e]
-		return st.Committed && st.Wrote() && writers != 0 && !writers.has(st.At.Copy) && overwrites(st.SQL, e.table, e.column)
+		return st.Committed && st.Wrote() && writers != 0 && !writers.has(st.At.Copy) && record.Overwrites(st.SQL, e.table, e.column)
 	})
 }
 
@@ -75,13 +75,13 @@ func (r race) losesUpdate(e effect) bool {
 	}
 	var readers, deleters copySet
 	// A function, a view or a trigger may write a column that no statement assigns.
-	indirect := !slices.ContainsFunc(r.run.Statements, func(st record.Statement) bool { return assigns(st.SQL, e.table, e.column) })
+	indirect := !slices.ContainsFunc(r.run.Statements, func(st record.Statement) bool { return record.Assigns(st.SQL, e.table, e.column) })
 	for i := range r.run.Statements {
 		st := &r.run.Statements[i]
-		direct := st.Wrote() && Mentions(st.SQL, e.table)
-		replaces := overwrites(st.SQL, e.table, e.column) ||
+		direct := st.Wrote() && record.Mentions(st.SQL, e.table)
+		replaces := record.Overwrites(st.SQL, e.table, e.column) ||
 			direct && strings.HasPrefix(st.Tag, "INSERT") && deleters.has(st.At.Copy) ||
-			indirect && st.Role == record.Works && !st.Wrote() && !Mentions(st.SQL, e.table)
+			indirect && st.Role == record.Works && !st.Wrote() && !record.Mentions(st.SQL, e.table)
 		if st.Committed && replaces && readers.has(st.At.Copy) {
 			return true
 		}
@@ -118,7 +118,7 @@ func (r race) readersThatWrite() copySet {
 	var readers, writers copySet
 	for i := range r.run.Statements {
 		// A subquery reads too, as in UPDATE ... WHERE (SELECT count(*) ...) > 1.
-		if st := &r.run.Statements[i]; reads(st) || slices.Contains(words(st.SQL), "select") {
+		if st := &r.run.Statements[i]; reads(st) || slices.Contains(record.Words(st.SQL), "select") {
 			readers |= 1 << st.At.Copy
 		}
 	}

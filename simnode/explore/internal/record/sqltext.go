@@ -1,4 +1,4 @@
-package oracle
+package record
 
 import (
 	"regexp"
@@ -6,16 +6,14 @@ import (
 	"strings"
 
 	"github.com/anywriter/anywriter/internal/stmtclass"
-	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 )
 
-// The functions in this file guess from a statement's text what it reads and writes. A wrong guess
-// can change the title of a finding, but never a verdict.
+// The functions in this file guess from a statement's text what it reads and writes.
 
 var sqlToken = regexp.MustCompile(`'(?:[^']|'')*'|"(?:[^"]|"")*"|[\pL\w$]+|\S`)
 
-// words splits a statement into tokens, in lower case and without the quotes of identifiers.
-func words(sql string) []string {
+// Words splits a statement into tokens, in lower case and without the quotes of identifiers.
+func Words(sql string) []string {
 	tokens := sqlToken.FindAllString(strings.ToLower(stmtclass.Tidy(sql)), -1)
 	for i, token := range tokens {
 		tokens[i] = strings.Trim(token, `"`)
@@ -27,14 +25,14 @@ func bareName(table string) string { return strings.ToLower(table[strings.IndexB
 
 // Mentions reports whether the text of a statement names one of the tables.
 func Mentions(sql string, tables ...string) bool {
-	tokens := words(sql)
+	tokens := Words(sql)
 	return slices.ContainsFunc(tables, func(table string) bool { return slices.Contains(tokens, bareName(table)) })
 }
 
-// overwrites reports whether a statement sets a column to a value that doesn't depend on the column's
+// Overwrites reports whether a statement sets a column to a value that doesn't depend on the column's
 // current value. SET n = $1 does, and SET n = n + 1 doesn't.
-func overwrites(sql, table, column string) bool {
-	tokens, column := words(sql), strings.ToLower(column)
+func Overwrites(sql, table, column string) bool {
+	tokens, column := Words(sql), strings.ToLower(column)
 	if !slices.Contains(tokens, bareName(table)) {
 		return false
 	}
@@ -64,14 +62,9 @@ func usesColumn(tokens []string, column string) bool {
 	return false
 }
 
-// assigns reports whether a statement has an assignment to a column, of any value.
-func assigns(sql, table, column string) bool {
-	text := " " + strings.Join(words(sql), " ") + " "
+// Assigns reports whether a statement has an assignment to a column, of any value.
+func Assigns(sql, table, column string) bool {
+	text := " " + strings.Join(Words(sql), " ") + " "
 	column = strings.ToLower(column)
 	return Mentions(sql, table) && (strings.Contains(text, " set "+column+" = ") || strings.Contains(text, " , "+column+" = "))
-}
-
-// mayCommitWrite is also true for a text of several commands, and for the call of a function.
-func mayCommitWrite(st *record.Statement) bool {
-	return st.Wrote() || st.Role == record.Works && st.MayCommit() && !strings.HasSuffix(st.Tag, " 0")
 }
