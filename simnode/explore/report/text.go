@@ -3,6 +3,7 @@ package report
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,7 +15,10 @@ import (
 const (
 	lineWidth  = 100
 	shownSteps = 40
-	shownRows  = 12
+	shownRows  = 6
+	// screenLines is the height of a finding from its text to its hint. The title and the commands take
+	// about six more lines.
+	screenLines = 44
 	// shownOutputLines reaches the application's frames in the stack trace of a Go panic.
 	shownOutputLines = 20
 	// shownRunes limits one statement, row or result.
@@ -40,7 +44,7 @@ func (r *Report) String() string {
 		}
 	}
 	if len(findings) == 0 && len(r.Copies) > 0 {
-		(&Finding{Steps: r.Steps, Copies: r.Copies}).writeSteps(&b, len(r.Steps))
+		(&Finding{Steps: r.Steps, Copies: r.Copies}).writeSteps(&b, len(r.Steps), shownRunes)
 	}
 	for _, note := range r.Notes {
 		paragraph(&b, "Note: "+note)
@@ -52,15 +56,34 @@ func (r *Report) String() string {
 	return b.String()
 }
 
+// writeBody shortens the statements, and then leaves some out, until the finding fits on a screen.
 func (f *Finding) writeBody(b *strings.Builder) {
-	paragraph(b, f.Text)
-	f.writeSteps(b, shownSteps)
-	f.writeOutput(b)
-	f.writeRows(b)
-	paragraph(b, "Usual fix: "+f.Mend)
-	if f.Hint != "" {
-		paragraph(b, "Hint: "+f.Hint)
+	const fewestSteps, fewestRunes = 4, 80
+	for steps, runes := shownSteps, shownRunes; ; {
+		body := f.body(steps, runes)
+		switch {
+		case strings.Count(body, "\n") <= screenLines, steps == fewestSteps:
+			b.WriteString(body)
+			return
+		case runes > fewestRunes:
+			runes -= fewestRunes
+		default:
+			steps--
+		}
 	}
+}
+
+func (f *Finding) body(steps, runes int) string {
+	var b strings.Builder
+	paragraph(&b, f.Text)
+	f.writeSteps(&b, steps, runes)
+	f.writeOutput(&b)
+	f.writeRows(&b)
+	paragraph(&b, "Usual fix: "+f.Mend)
+	if f.Hint != "" {
+		paragraph(&b, "Hint: "+f.Hint)
+	}
+	return b.String()
 }
 
 func (f *Finding) writeCommands(b *strings.Builder) {
@@ -77,8 +100,8 @@ func count(n int, noun string) string {
 	return strconv.Itoa(n) + " " + noun + "s"
 }
 
-// writeSteps writes about limit steps, in a column for each copy.
-func (f *Finding) writeSteps(b *strings.Builder, limit int) {
+// writeSteps writes about limit steps, in a column for each copy. runes limits each statement.
+func (f *Finding) writeSteps(b *strings.Builder, limit, runes int) {
 	width := max(32, lineWidth/max(1, len(f.Copies))-2)
 	if len(f.Copies) > 1 {
 		heads := ""
@@ -113,13 +136,13 @@ func (f *Finding) writeSteps(b *strings.Builder, limit int) {
 			b.WriteString("  -- the clock jumps forward, and the worker is restarted\n")
 		}
 		skipped, round = 0, step.Round
-		cell(step.Copy, step.request(), step.response())
+		cell(step.Copy, step.request(runes), step.response(runes))
 		if step.Fault != "" {
 			cell(step.Copy, "!! "+step.Fault)
 		}
 	}
 	for _, c := range f.Copies {
-		cell(c.Number, "=> "+c.text(f.Output))
+		cell(c.Number, "=> "+shortenTo(c.text(f.Output), 2*runes))
 	}
 	b.WriteString("\n")
 }
@@ -131,36 +154,49 @@ func (f *Finding) shown(limit int) map[int]bool {
 	for i, step := range f.Steps {
 		if step.Fault != "" || i == len(f.Steps)-1 {
 			marks = append(marks, i)
-		} else if next := f.Steps[i+1]; len(marks) < shownSteps/4 && (step.Call != "" || step.Copy != next.Copy || step.Round != next.Round) {
+		} else if next := f.Steps[i+1]; len(marks) < max(limit/4, 2) && (step.Call != "" || step.Copy != next.Copy || step.Round != next.Round) {
 			marks = append(marks, i)
 		}
 	}
 	shown := map[int]bool{}
 	for distance := 0; len(shown) < min(limit, len(f.Steps)); distance++ {
 		for _, mark := range marks {
-			shown[max(mark-distance, 0)], shown[min(mark+distance, len(f.Steps)-1)] = true, true
+			for _, i := range []int{min(mark+distance, len(f.Steps)-1), max(mark-distance, 0)} {
+				if distance == 0 || len(shown) < limit {
+					shown[i] = true
+				}
+			}
 		}
 	}
 	return shown
 }
 
-func (s Step) request() string {
+// An ORM's statement is mostly lists of columns, each with its table.
+var (
+	columnList = regexp.MustCompile(`(?i)\b(select|returning) (?:[\w."]+(?: as [\w."]+)?, ?){2,}[\w."]+(?: as [\w."]+)?( from |$)`)
+	qualifier  = regexp.MustCompile(`"\w+"\.`)
+)
+
+func (s Step) request(runes int) string {
 	if s.Call != "" {
-		return ">> " + shorten(s.Call)
+		return ">> " + shortenTo(s.Call, runes)
 	}
-	text := shorten(s.SQL)
+	text := s.SQL
+	if utf8.RuneCountInString(text) > runes {
+		text = shortenTo(qualifier.ReplaceAllString(columnList.ReplaceAllString(text, "$1 ...$2"), ""), runes)
+	}
 	if len(s.Args) > 0 {
-		text += " [" + shorten(strings.Join(s.Args, ", ")) + "]"
+		text += " [" + shortenTo(strings.Join(s.Args, ", "), runes/2) + "]"
 	}
 	return text
 }
 
-func (s Step) response() (text string) {
+func (s Step) response(runes int) (text string) {
 	if s.Outcome != "" {
-		text = "-> " + shorten(s.Outcome)
+		text = "-> " + shortenTo(s.Outcome, runes)
 	}
 	if len(s.Returned) > 0 {
-		text += ": " + shorten(strings.Join(s.Returned, "; "))
+		text += ": " + shortenTo(strings.Join(s.Returned, "; "), runes*3/4)
 	}
 	if s.Location != "" {
 		text += " (" + s.Location + ")"
@@ -240,9 +276,11 @@ func wrap(text string, width int) (lines []string) {
 
 // shorten leaves out the middle of a long text. An ORM's query has its WHERE clause at the end, and a
 // wrapped error has its cause there.
-func shorten(text string) string {
-	if runes := []rune(text); len(runes) > shownRunes {
-		return string(runes[:shownRunes/2]) + " ... " + string(runes[len(runes)-shownRunes/2:])
+func shorten(text string) string { return shortenTo(text, shownRunes) }
+
+func shortenTo(text string, limit int) string {
+	if runes := []rune(text); len(runes) > limit {
+		return string(runes[:limit/2]) + " ... " + string(runes[len(runes)-limit/2:])
 	}
 	return text
 }

@@ -57,7 +57,7 @@ func TestLongRunShowsItsFault(t *testing.T) {
 	steps[500].Fault = "cut"
 	text := (&Report{Finding: &Finding{Steps: steps, Copies: []Copy{{Number: 1}}}}).String()
 	require.Contains(t, text, "!! cut")
-	require.Contains(t, text, "... 487 statements")
+	require.Contains(t, text, "... 489 statements")
 	require.Less(t, strings.Count(text, "\n"), 60)
 }
 
@@ -113,4 +113,19 @@ func TestLongStatementKeepsItsEnd(t *testing.T) {
 	text := (&Report{Steps: []Step{{Copy: 1, SQL: sql}}, Copies: []Copy{{Number: 1}}}).String()
 	require.Contains(t, text, "id=7")
 	require.Less(t, len(text), 400)
+}
+
+func TestRaceOfAnORMFitsOnAScreen(t *testing.T) {
+	step := Step{
+		SQL:  "SELECT " + strings.Repeat(`"User"."first_name" AS "User_first_name", `, 30) + `"User"."id" FROM "users" "User" WHERE "User"."id" = $1`,
+		Args: []string{strings.Repeat("argument ", 30)}, Outcome: "1 row", Returned: []string{strings.Repeat("first_name=ann ", 20)},
+	}
+	f := &Finding{Title: "lost update", Copies: []Copy{{Number: 1}, {Number: 2}}, Rows: make([]Row, 20)}
+	for i := range 30 {
+		step.Copy = 1 + i/10%2
+		f.Steps = append(f.Steps, step)
+	}
+	text := (&Report{Finding: f}).String()
+	require.LessOrEqual(t, strings.Count(text, "\n"), 50, text)
+	require.Contains(t, text, `SELECT ... FROM "users"`)
 }
