@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"sync"
+	"sync/atomic"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
@@ -20,6 +21,8 @@ type Copy struct {
 	Number int
 
 	env explore.Copy
+	// response is that of the latest Request that has succeeded, or nil.
+	response atomic.Pointer[httpResponse]
 
 	mu    sync.Mutex
 	sql   *sql.DB

@@ -141,9 +141,13 @@ func program(f Func, closing *sync.WaitGroup) explore.Program {
 		return nil
 	}
 	return func(ctx context.Context, own explore.Copy) (string, error) {
-		result, err := f(ctx, newCopy(ctx, own, closing))
+		c := newCopy(ctx, own, closing)
+		result, err := f(ctx, c)
 		if err != nil {
 			return "", redactedError{err, own.URL}
+		}
+		if r := c.response.Load(); r != nil && result == r.body {
+			result = r.String()
 		}
 		return dsn.HidePassword(own.URL, resultText(result)), nil
 	}

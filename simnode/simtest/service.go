@@ -20,8 +20,10 @@ import (
 	"github.com/anywriter/anywriter/simnode/explore"
 )
 
-// Request returns a function that sends one request to Explorer.Service. Its result is the body of
-// the response. A status of 400 or more is an error, and a redirect isn't followed.
+// Request returns a function that sends one request to Explorer.Service. Its result is the status, the
+// Location header and the body of the response. A status of 400 or more is an error, and a redirect
+// isn't followed. A function that calls it gets the body as a string; if it returns that string, all
+// three are compared.
 //
 // The path begins with a slash and may have a query. Each header has the form "Name: value". Unless
 // a header sets Content-Type, the body is sent as JSON if it is valid JSON, and otherwise as a form.
@@ -43,8 +45,20 @@ func Request(method, path, body string, headers ...string) Func {
 		if response.StatusCode >= http.StatusBadRequest {
 			return nil, fmt.Errorf("%s %s: %s: %.500s", request.Method, path, response.Status, strings.TrimSpace(string(text)))
 		}
+		c.response.Store(&httpResponse{response.StatusCode, response.Header.Get("Location"), string(text)})
 		return string(text), nil
 	}
+}
+
+// httpResponse is what is compared of the response to a Request.
+type httpResponse struct {
+	status         int
+	location, body string
+}
+
+// String returns a line with the status and the location, and then the body.
+func (r *httpResponse) String() string {
+	return strings.TrimSpace(fmt.Sprintf("HTTP %d %s", r.status, r.location)) + "\n" + r.body
 }
 
 func newRequest(ctx context.Context, serviceURL, method, path, body string, headers []string) (*http.Request, error) {
