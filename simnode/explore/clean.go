@@ -31,9 +31,12 @@ func (e *exploration) prepare(sequences []sequence) (clean *record.Run, err erro
 	}
 	counted := e.columns(clean, fromCounter)
 	e.masks.Unmoved = counted
-	e.oracle = &oracle.Oracle{Masks: e.masks, AllOrNothing: e.AllOrNothing, NoContention: e.NoContention}
+	e.oracle = &oracle.Oracle{Masks: e.masks, AllOrNothing: e.AllOrNothing, NoContention: e.NoContention, Responses: e.Service != nil}
+	if e.Worker {
+		e.oracle.Queue = e.workerProfile().Model()
+	}
 	e.oracle.Refer(clean)
-	if v, _ := e.oracle.Judge(clean); v.Kind != "" && v.Kind != report.Invariant { // it needs no masks
+	if v, _ := e.oracle.Judge(clean); v.Kind != "" && v.Kind != report.Invariant && !v.ReusesKey { // it needs no masks
 		return clean, nil
 	}
 	if clean, err = e.refer(clean.Plan); err != nil {
@@ -65,7 +68,7 @@ func (e *exploration) usable(clean *record.Run) error {
 	}
 	where := e.option("the URL that it is given", "DATABASE_URL")
 	for i, c := range clean.Copies {
-		name := "the program"
+		name, run := "the program", clean
 		if len(clean.Copies) > 1 {
 			name = fmt.Sprintf("copy %d", i+1)
 		}
@@ -74,7 +77,7 @@ func (e *exploration) usable(clean *record.Run) error {
 			if err != nil {
 				return err
 			}
-			c = alone.Copies[i]
+			c, run = alone.Copies[i], alone
 			c.Error = explain.Hide(c.Error, alone)
 		}
 		c.Error = explain.Hide(c.Error, clean)
@@ -91,13 +94,42 @@ func (e *exploration) usable(clean *record.Run) error {
 		case c.Status == record.Failed && !c.Connected:
 			return fmt.Errorf("the clean run fails, and %s never connects to %s: %s", name, where, c.Error)
 		case c.Status == record.Failed:
-			return fmt.Errorf("the clean run fails, without any fault: %s", strings.TrimPrefix(name+": ", "the program: ")+c.Error)
+			return fmt.Errorf("%w: %s%s", errCleanRunFails, strings.TrimPrefix(name+": ", "the program: ")+c.Error, e.diagnose(run, i+1))
 		}
 	}
 	if !slices.ContainsFunc(clean.Copies, func(c record.Copy) bool { return c.Connected }) {
 		return fmt.Errorf("the program never connects, so there is nothing to explore: it must use %s", where)
 	}
 	return nil
+}
+
+// errCleanRunFails begins the error for a program that reports a failure by itself.
+var errCleanRunFails = errors.New("the clean run fails, without any fault")
+
+// diagnose returns further lines on why a copy has failed without a fault, each after a line break. It
+// stops the service.
+func (e *exploration) diagnose(run *record.Run, number int) (lines string) {
+	hasRead := false
+	for st := range run.StatementsOf(number) {
+		hasRead = hasRead || st.UsesData()
+		if st.Code != "" && st.Code != "25P02" { // that only follows an earlier error
+			lines = fmt.Sprintf("\nThe last SQL error is %s %s, in %q.", st.Code, st.Message, explain.Short(st.SQL))
+		}
+	}
+	if e.service == nil {
+		return explain.Hide(lines, run)
+	}
+	connected, stopErr := e.service.Diagnose()
+	switch {
+	case !connected:
+		lines = "\nThe service has never connected to the database. It must use " + e.option("the URL that it is given", "DATABASE_URL") + "."
+	case hasRead && lines == "":
+		lines = "\nNo statement has failed. If a refusal is the right response, let the request fail only on a status of 500 or more."
+	}
+	if stopErr != nil {
+		lines += "\nThe service was stopped: " + stopErr.Error()
+	}
+	return explain.Hide(lines, run)
 }
 
 // The definitions of columns whose values come from a sequence, from that or the numbers of

@@ -44,7 +44,7 @@ func TestNoVerdictQuotesItsIgnoreFlag(t *testing.T) {
 			_, err := script(`create table t ("$(my) amount" int); insert into t values (0)`)(ctx, explore.Copy{URL: url})
 			return err
 		},
-		Programs: []explore.Program{script(`update t set "$(my) amount" = random() * 1e6`)},
+		Programs: []explore.Program{script(`update t set "$(my) amount" = "$(my) amount" + random() * 1e6`)},
 	})
 	require.ErrorContains(t, err, `--ignore 't.$(my)*amount'`)
 }

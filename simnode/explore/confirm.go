@@ -48,9 +48,16 @@ func (x *examiner) examine(run *record.Run) error {
 				explain.Short(s.run.Struck()[0].SQL), x.option("Lag", "--lag"))
 			return nil
 		}
+		if s.Doubt.Reason != oracle.NoDoubt {
+			x.doubts.add(s)
+			return nil
+		}
 		x.phase = "shrinking"
 		run = s.run // shrinking may drop a second anomaly
 		if s, err = x.shrink(s); err != nil {
+			return err
+		}
+		if s, err = x.withOrdinaryFaults(s); err != nil {
 			return err
 		}
 		x.addFinding(s)
@@ -106,9 +113,6 @@ func (x *examiner) addFinding(s suspect) {
 	if !x.Once {
 		s.Verdict = x.suggestWorker(s.run, s.Verdict)
 	}
-	if x.Service != nil && x.Processes && len(s.run.Struck()) > 0 && !s.run.Failed() && len(s.Difference.Results) > 0 {
-		s.Hint = "If this result is an error response, make the command fail on it, as curl -f does."
-	}
 	f := explain.Finding(s.run, s.Verdict, x.ranges)
 	f.Replay, f.IgnoreOption = x.ReplayLine(f.Token), explain.IgnoreOption(f.Ignore, x.Processes)
 	x.report.Findings = append(x.report.Findings, f)
@@ -142,7 +146,7 @@ func (x *examiner) isOrdinary(run *record.Run) bool {
 
 // isNew reports whether a suspect could become a finding or a note.
 func (x *examiner) isNew(s suspect) bool {
-	return s.Kind != "" && !(x.staleNoted && x.onlyOnLaggingCluster(s))
+	return s.Kind != "" && !x.doubts.has(s.Doubt) && !(x.staleNoted && x.onlyOnLaggingCluster(s))
 }
 
 // confirmations is how often a suspect must come again. A value that is one of two by chance then
@@ -233,14 +237,44 @@ func (x *examiner) shrink(confirmed suspect) (suspect, error) {
 		if err != nil {
 			return confirmed, err
 		}
-		if s.Kind != "" && !x.onlyOnLaggingCluster(s) {
+		if x.isFinding(s) {
 			chain, plans = append(chain, s), search.Simpler(run.Again())
 		}
 	}
 	for i := len(chain) - 1; i > 0; i-- {
 		s, err := x.confirm(chain[i])
-		if err != nil || s.Kind != "" && !x.onlyOnLaggingCluster(s) {
+		if err != nil || x.isFinding(s) {
 			return s, err
+		}
+	}
+	return confirmed, nil
+}
+
+// isFinding reports whether a suspect is reported once it is confirmed.
+func (x *examiner) isFinding(s suspect) bool {
+	return s.Kind != "" && s.Doubt.Reason == oracle.NoDoubt && !x.onlyOnLaggingCluster(s)
+}
+
+// withOrdinaryFaults replaces each conflict that needs a cluster by a fault that one server has too, if
+// that shows the same kind of anomaly.
+func (x *examiner) withOrdinaryFaults(confirmed suspect) (suspect, error) {
+	for i := 0; i < len(confirmed.run.Struck()); i++ {
+		for _, plan := range search.MoreOrdinary(confirmed.run, i) {
+			run, err := x.execute(plan)
+			if err != nil {
+				return confirmed, err
+			}
+			s, err := x.judge(run)
+			if err == nil && s.Kind == confirmed.Kind {
+				s, err = x.confirm(s)
+			}
+			if err != nil {
+				return confirmed, err
+			}
+			if s.Kind == confirmed.Kind && x.isFinding(s) {
+				confirmed = s
+				break
+			}
 		}
 	}
 	return confirmed, nil

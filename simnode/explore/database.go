@@ -134,12 +134,6 @@ func (d served) derive(ctx context.Context, change func(*simnode.Sim) error) (_ 
 
 // load makes the database that runs begin with, and lists its sequences.
 func (e *exploration) load(empty database) (sequences []sequence, err error) {
-	listSequences := func(sim *simnode.Sim) error {
-		return e.visit(sim, func(ctx context.Context, url string) (err error) {
-			sequences, err = sequencesOf(ctx, url)
-			return err
-		})
-	}
 	e.database, err = empty.derive(e.ctx, func(sim *simnode.Sim) error {
 		if e.Init != nil {
 			if err := e.visit(sim, e.Init); err != nil {
@@ -149,11 +143,26 @@ func (e *exploration) load(empty database) (sequences []sequence, err error) {
 		if e.Service != nil { // the service may migrate the database when it starts
 			return nil
 		}
-		return listSequences(sim)
+		return e.listSequences(sim, &sequences)
 	})
-	if err == nil && e.Service != nil {
-		e.database, err = served{database: e.database, runner: e.runner, service: e.service}.derive(e.ctx, listSequences)
+	if err != nil || e.Service == nil {
+		return sequences, err
 	}
+	e.unserved = e.database
+	return e.serve()
+}
+
+func (e *exploration) listSequences(sim *simnode.Sim, sequences *[]sequence) error {
+	return e.visit(sim, func(ctx context.Context, url string) (err error) {
+		*sequences, err = sequencesOf(ctx, url)
+		return err
+	})
+}
+
+// serve starts the service. Runs begin with the database as that leaves it.
+func (e *exploration) serve() (sequences []sequence, err error) {
+	under := served{database: e.unserved, runner: e.runner, service: e.service}
+	e.database, err = under.derive(e.ctx, func(sim *simnode.Sim) error { return e.listSequences(sim, &sequences) })
 	if errors.Is(err, runner.ErrNeverListens) {
 		err = fmt.Errorf("%w. It must listen on %s; %s gives it more time", err, e.option("the port of Copy.ServiceURL", "$PORT"), e.option("Timeout", "--timeout"))
 	}

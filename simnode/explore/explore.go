@@ -26,6 +26,7 @@ type exploration struct {
 	began    time.Time
 	runner   *runner.Runner
 	database database
+	unserved database         // that Config.Service starts on
 	ranges   []mask.Range     // of the sequences that are moved in database
 	profile  *profile.Profile // of Config.Service
 	service  *runner.Service  // the Subject of runner, or nil without Config.Service
@@ -34,6 +35,7 @@ type exploration struct {
 	phase    string
 	template *scratchdb.Scope // of Config.Template if simtest has built that, or nil
 	report   report.Report
+	doubts   doubts
 
 	stalledRuns, flakyRuns int  // runs in which a copy was passed over; suspects that didn't come again
 	staleNoted             bool // a stale read that is no finding has its note
@@ -103,10 +105,13 @@ func (e *exploration) run() (err error) {
 	if e.Once {
 		return e.runOnce(replay)
 	}
-	if e.Service != nil {
-		return e.exploreService(sequences, replay)
+	if e.Service == nil {
+		return e.explore(sequences, replay)
 	}
-	return e.explore(sequences, replay)
+	if err := e.exploreService(sequences, replay); !errors.Is(err, errCleanRunFails) {
+		return err
+	}
+	return e.exploreSlowService(replay)
 }
 
 // withRefusals adds what the nodes have refused to the error, or else to the report. A program may hide
@@ -134,8 +139,14 @@ func (e *exploration) explore(sequences []sequence, replay record.Plan) error {
 	if e.Replay != "" {
 		return e.replay(replay)
 	}
-	if err := e.search(clean); err != nil || e.report.Finding != nil {
+	if err := e.search(clean); err != nil {
 		return err
+	}
+	if err := e.checkDoubts(); err != nil || e.report.Finding != nil {
+		return err
+	}
+	if endpoints := oracle.UncomparedCalls(clean); endpoints != nil {
+		e.addNote("Binary bodies and bodies above 1 MiB aren't compared, in %s.", strings.Join(endpoints, ", "))
 	}
 	return e.checkHiddenNumbers()
 }

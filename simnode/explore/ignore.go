@@ -63,6 +63,11 @@ func (e *exploration) ignorable(clean *record.Run) catalog {
 	deltas := []record.Delta{e.database.Rows()}
 	if clean != nil {
 		deltas = append(deltas, clean.Rows(len(clean.Commits)))
+		for _, c := range clean.Copies {
+			for _, name := range mask.ResultFields(c.Result) {
+				known.add(&hook.Table{Name: mask.ResultTable, Columns: []hook.Column{{Name: name}}})
+			}
+		}
 	}
 	for _, delta := range deltas {
 		for _, row := range delta {

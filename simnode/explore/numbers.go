@@ -21,6 +21,9 @@ func (e *exploration) checkHiddenNumbers() error {
 	if err := e.lookForRareRace(); err != nil {
 		return err
 	}
+	if err := e.repeatCleanRunWhile(e.masks.Unstable); err != nil {
+		return err
+	}
 	if reason := e.unstableNumbers(); reason != "" {
 		return errors.New("no verdict: the " + reason)
 	}
@@ -28,6 +31,17 @@ func (e *exploration) checkHiddenNumbers() error {
 		e.addNote("Numbers that differ between clean runs aren't compared, in %s.", strings.Join(names, ", "))
 	}
 	return nil
+}
+
+// trendRuns is how many more clean runs a number gets to show that it has grown only by chance.
+const trendRuns = 4
+
+// repeatCleanRunWhile repeats the clean run a few times, unless columns returns nothing.
+func (e *exploration) repeatCleanRunWhile(columns func() []string) (err error) {
+	for n := 0; n < trendRuns && err == nil && columns() != nil; n++ {
+		_, err = e.refer(record.Clean(len(e.Programs)))
+	}
+	return err
 }
 
 // unstableNumbers describes the amounts that can't be compared, without an article before the first

@@ -25,6 +25,10 @@ func (e *exploration) replay(plan record.Plan) error {
 		if err != nil || s.Kind == "" {
 			return err
 		}
+		if s.Doubt.Reason != oracle.NoDoubt {
+			e.doubts.add(s)
+			return e.checkDoubts()
+		}
 		x.addFinding(s)
 		run = s.run
 	}

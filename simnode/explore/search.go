@@ -17,7 +17,7 @@ func (e *exploration) search(clean *record.Run) error {
 	if first := e.profile.FirstRun(); first != nil {
 		s.AddFaults(first, e.profile.OnlyInFirstRequest)
 	}
-	e.stalledRuns, e.flakyRuns, e.staleNoted = 0, 0, false
+	e.stalledRuns, e.flakyRuns, e.staleNoted, e.doubts = 0, 0, false, nil
 	err := e.tryPlans(s, clean)
 	if err != nil && (e.report.Finding == nil || e.ctx.Err() != nil) {
 		return err

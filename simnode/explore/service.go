@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/explain"
+	"github.com/anywriter/anywriter/simnode/explore/internal/profile"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
 	"github.com/anywriter/anywriter/simnode/explore/report"
@@ -69,6 +70,22 @@ func (e *exploration) exploreService(sequences []sequence, replay record.Plan) e
 	return err
 }
 
+// exploreSlowService starts over after the clean run has failed. The service may have been listening
+// before it had migrated its database, so it now gets time for that.
+func (e *exploration) exploreSlowService(replay record.Plan) error {
+	e.profile = profile.New()
+	e.profile.StartsSlowly = true
+	if err := e.service.StartOver(e.profile); err != nil {
+		return err
+	}
+	sequences, err := e.serve()
+	if err != nil {
+		return err
+	}
+	e.began, e.ranges, e.report = time.Now(), nil, report.Report{Version: report.Version, Orders: 1}
+	return e.exploreService(sequences, replay)
+}
+
 // noteService tells how the service was run, and what that leaves out.
 func (e *exploration) noteService() {
 	if e.profile.Restarts() {
@@ -89,8 +106,11 @@ func (e *exploration) noteService() {
 
 // checkServiceState returns errServiceHasState if restarts of the service may make a varying number stable.
 func (e *exploration) checkServiceState() error {
-	if e.Service != nil && !e.profile.Restarts() && e.masks.Blind() != nil {
-		return errServiceHasState
+	if e.Service == nil || e.profile.Restarts() {
+		return nil
 	}
-	return nil
+	if err := e.repeatCleanRunWhile(e.masks.Blind); err != nil || e.masks.Blind() == nil {
+		return err
+	}
+	return errServiceHasState
 }

@@ -54,6 +54,7 @@ const (
 	WrittenTwice    Kind = "written twice"
 	LostWrite       Kind = "lost write"
 	PartialResult   Kind = "partial result"
+	FailedCheck     Kind = "failed check"
 	StaleRead       Kind = "stale read"
 	WrongRows       Kind = "wrong rows"
 	WrongResult     Kind = "wrong result"

@@ -23,9 +23,6 @@ import (
 // MaxBodyBytes is the size of the largest body that is compared, before and after decompression.
 const MaxBodyBytes = 1 << 20
 
-// maxTextBytes bounds a value of a row, which the masks scan in every comparison.
-const maxTextBytes = 16 << 10
-
 // What stands for a body that isn't compared. Its length or hash would vary with each time in it.
 const (
 	binaryBody = "(binary)"
@@ -98,7 +95,7 @@ func formText(encoded string) string {
 
 func fieldText(name, value string) string {
 	if secret.IsParameter(name) {
-		return redactText(name) + "=" + secret.Hidden
+		return redactText(name) + "=" + conceal(value)
 	}
 	return redactText(name) + "=" + printable(valueText(value))
 }
@@ -121,7 +118,7 @@ func jsonText(value any) string {
 	case map[string]any:
 		for _, name := range slices.Sorted(maps.Keys(value)) {
 			if secret.IsParameter(name) {
-				value[name] = secret.Hidden
+				value[name] = conceal(jsonText(value[name]))
 			}
 			members = append(members, jsonText(name)+":"+jsonText(value[name]))
 		}
@@ -173,12 +170,8 @@ func joinSorted(texts []string, separator string) string {
 
 // printable replaces a text that a report can't show, such as one with a terminal's escape codes.
 func printable(text string) string {
-	switch {
-	case !utf8.ValidString(text), strings.ContainsFunc(text, func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) }):
+	if !utf8.ValidString(text) || strings.ContainsFunc(text, func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) }) {
 		return binaryBody
-	case len(text) > maxTextBytes:
-		return largeBody
-	default:
-		return text
 	}
+	return text
 }

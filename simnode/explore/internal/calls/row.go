@@ -1,7 +1,9 @@
 package calls
 
 import (
+	"bytes"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
@@ -19,6 +21,8 @@ type Request struct {
 	Body []byte
 	// HasKey is set if the request has an Idempotency-Key.
 	HasKey bool
+	// IDs has the IDs that the stub gives out in its response.
+	IDs []string
 }
 
 // The columns of a call.
@@ -27,9 +31,14 @@ const (
 	requestColumn
 	bodyColumn
 	keyColumn
+	digestsColumn
+	refersColumn
 )
 
-var table = &hook.Table{Name: record.CallTable, Columns: []hook.Column{{Name: "stub"}, {Name: "request"}, {Name: "body"}, {Name: "idempotency_key"}}}
+var table = &hook.Table{Name: record.CallTable, Columns: []hook.Column{
+	stubColumn: {Name: "stub"}, requestColumn: {Name: "request"}, bodyColumn: {Name: "body"},
+	keyColumn: {Name: "idempotency_key"}, digestsColumn: {Name: "hidden_fields"}, refersColumn: {Name: "refers_to_response"},
+}}
 
 // Rows returns the request as one row of record.CallTable.
 func (r Request) Rows() record.Delta {
@@ -37,13 +46,32 @@ func (r Request) Rows() record.Delta {
 	if r.RawQuery != "" {
 		line += "?" + formText(r.RawQuery)
 	}
-	key := hook.Value{Null: true}
-	if r.HasKey {
-		key = hook.Value{Text: "set"}
-	}
+	line, lineDigests := splitDigests(printable(line))
+	body, bodyDigests := splitDigests(printable(bodyText(r)))
+	refers := slices.ContainsFunc(r.IDs, func(id string) bool {
+		return strings.Contains(r.Path+line+body, id) || bytes.Contains(r.Body, []byte(id))
+	})
 	rows := record.Delta{}
-	rows.Add(table, []hook.Value{{Text: r.Stub}, {Text: printable(line)}, {Text: printable(bodyText(r))}, key}, 1)
+	rows.Add(table, []hook.Value{{Text: r.Stub}, {Text: line}, {Text: body}, flag(r.HasKey), {Text: lineDigests + bodyDigests}, flag(refers)}, 1)
 	return rows
+}
+
+func flag(isSet bool) hook.Value {
+	if isSet {
+		return hook.Value{Text: "set"}
+	}
+	return hook.Value{Null: true}
+}
+
+// Content returns a text that is equal for calls whose request line and body differ only in times and secrets.
+func Content(call record.Row) string {
+	return record.WithoutTimes(call.Values[requestColumn].Text + " " + call.Values[bodyColumn].Text)
+}
+
+// IsOpaque reports whether a call's body, or a part of it, isn't compared.
+func IsOpaque(call record.Row) bool {
+	body := call.Values[bodyColumn].Text
+	return body == largeBody || strings.Contains(body, binaryBody)
 }
 
 // Stub returns the name of the stub that has received a call.
@@ -63,15 +91,17 @@ func Endpoint(call record.Row) string {
 	return Stub(call) + " " + idSegment.ReplaceAllString(request, "/*")
 }
 
-const undoWords = `refund|void|cancel|revers|revert|revoke|release|rollback|undo|compensat|abort|delete|remove|unreserve|restock`
-
 var (
-	undoInRequest = regexp.MustCompile(`(?i)` + undoWords + `|credit`)
-	undoInBody    = regexp.MustCompile(`(?i)` + undoWords + `|[:=]"?-\d`)
+	negativeAmount = regexp.MustCompile(`[:=]"?-\d`)
+	refundName     = regexp.MustCompile(`(?i)refund|void|cancel|rever[st]|release|undo|delete|remove`)
 )
 
-// Undoes reports whether a call looks like one that takes back an earlier call: a DELETE, a refund,
-// a cancellation or a negative amount.
+// Undoes reports whether a call behaves like one that takes back an earlier call: it is a DELETE, has
+// a negative amount, or sends back an ID from the stub's response.
 func Undoes(call record.Row) bool {
-	return undoInRequest.MatchString(Endpoint(call)) || undoInBody.MatchString(call.Values[requestColumn].Text+" "+call.Values[bodyColumn].Text)
+	content := Content(call)
+	return strings.HasPrefix(content, "DELETE ") || negativeAmount.MatchString(content) || !call.Values[refersColumn].Null
 }
+
+// IsNamedLikeRefund reports whether a word in a call suggests that it takes back an earlier one.
+func IsNamedLikeRefund(call record.Row) bool { return refundName.MatchString(Content(call)) }

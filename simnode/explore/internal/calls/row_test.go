@@ -42,7 +42,7 @@ func TestBody(t *testing.T) {
 		{name: "gzip that expands", encoding: "gzip", body: zipped(strings.Repeat("a", 2*calls.MaxBodyBytes)), want: "(large)"},
 		{name: "binary", body: "\x08\x96\x01", want: "(binary)"},
 		{name: "an escape code", body: `"\u001b[2J"`, want: "(binary)"},
-		{name: "long", body: strings.Repeat("a ", 9000), want: "(large)"},
+		{name: "long", body: strings.Repeat("a ", 9000), want: strings.Repeat("a ", 9000)},
 		{
 			name: "secrets in JSON", body: `{"apiKey":"a","card":{"number":"4242"},"client_secret":1,"author":"ann","source":"sk_live_abcdefgh"}`,
 			want: `{"apiKey":"(hidden)","author":"ann","card":"(hidden)","client_secret":"(hidden)","source":"(hidden)"}`,
@@ -66,10 +66,11 @@ func TestRequestLine(t *testing.T) {
 		{"POST", "/orders/613007/pay", "z=1&key=k&a=2", "POST /orders/613007/pay?a=2&key=(hidden)&z=1", "S POST /orders/*/pay", false},
 		{"POST", "/hooks/Xk3Lq8Zp0Vb7Nw2Rt5Yh9Md4", "", "POST /hooks/(hidden)", "S POST /hooks/*", false},
 		{"DELETE", "/holds/" + id, "", "DELETE /holds/" + id, "S DELETE /holds/*", true},
-		{"POST", "/subscription_cancellation_requests", "", "POST /subscription_cancellation_requests", "S POST /subscription_cancellation_requests", true},
+		{"POST", "/subscription_cancellation_requests", "", "POST /subscription_cancellation_requests", "S POST /subscription_cancellation_requests", false},
+		{"POST", "/charges/ch_1/back", "", "POST /charges/ch_1/back", "S POST /charges/*/back", true},
 		{"POST", "/charges", "cents=-500", "POST /charges?cents=-500", "S POST /charges", true},
 	} {
-		row := rowOf(calls.Request{Stub: "S", Method: c.method, Path: c.path, RawQuery: c.query})
+		row := rowOf(calls.Request{Stub: "S", Method: c.method, Path: c.path, RawQuery: c.query, IDs: []string{"ch_1"}})
 		require.Equal(t, c.line, row.Values[1].Text)
 		require.Equal(t, c.endpoint, calls.Endpoint(row))
 		require.Equal(t, c.undoes, calls.Undoes(row), c.line)

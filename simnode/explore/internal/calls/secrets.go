@@ -1,6 +1,8 @@
 package calls
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"regexp"
 	"strings"
 
@@ -29,11 +31,12 @@ func redactText(text string) string {
 		case !secret.IsParameter(name):
 			text = text[from:] // the value may hold more names
 		case to-from > 1 && strings.ContainsAny(text[from:from+1], `"'`):
-			b.WriteString(secret.Hidden)
+			b.WriteString(conceal(text[from:to]))
 			text = text[to:]
 		default:
-			b.WriteString(secret.Hidden)
-			text = strings.TrimLeftFunc(text[from:], func(r rune) bool { return !strings.ContainsRune("<&,\r\n", r) })
+			rest := strings.TrimLeftFunc(text[from:], func(r rune) bool { return !strings.ContainsRune("<&,\r\n", r) })
+			b.WriteString(conceal(text[from : len(text)-len(rest)]))
+			text = rest
 		}
 	}
 }
@@ -45,4 +48,23 @@ func redactPath(path string) string {
 		}
 		return secret.Hidden
 	})
+}
+
+// A field that is named like a secret may hold an amount, so it is compared by a digest. Rows moves
+// the digests to a column that no report shows. A digest is too short for the masks to take it for an ID.
+var concealed = regexp.MustCompile(`\(concealed0(h[0-9a-f]{6})\)`)
+
+// conceal returns a placeholder with the digest of a value.
+func conceal(value string) string {
+	sum := sha256.Sum256([]byte(value))
+	return fmt.Sprintf("(concealed0h%x)", sum[:3])
+}
+
+// splitDigests replaces the placeholders of conceal by secret.Hidden, and returns their digests.
+func splitDigests(text string) (shown, digests string) {
+	var list strings.Builder
+	for _, match := range concealed.FindAllStringSubmatch(text, -1) {
+		list.WriteString(match[1] + " ")
+	}
+	return concealed.ReplaceAllLiteralString(text, secret.Hidden), list.String()
 }

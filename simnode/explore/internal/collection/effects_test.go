@@ -36,6 +36,9 @@ func TestEffects(t *testing.T) {
 		{name: "calls twice and fails", run: payTwiceThenFail, with: with, kind: report.WrittenTwice, faults: 1},
 		{name: "an alert is no refund", run: alertAndPayAgain, with: with, kind: report.WrittenTwice, faults: 1},
 		{name: "succeeds without its call", run: skipPayment, with: with, kind: report.LostWrite, faults: 1},
+		{name: "a wrong amount in a large body", run: payAfterRetries(`{"cents": %d, "terms": "` + strings.Repeat("clause 7 ", 2000) + `"}`), with: with, kind: report.WrongRows, faults: 1},
+		{name: "a wrong amount with a secret's name", run: payAfterRetries(`{"tokens": %d}`), with: with, kind: report.WrongRows, faults: 1},
+		{name: "one key and another amount", run: payMoreWithOneKey, with: with, kind: report.WrongRows, faults: 1},
 		{name: "charged, but no order", run: payThenOrder, with: atomically, kind: report.HalfDone, faults: 1},
 		{name: "a worker pays for a job twice", run: payForJobs, with: simtest.Explorer{Stubs: payments, Worker: true}, kind: report.WrittenTwice, faults: 1, long: true},
 		{name: "two copies pay one bill", run: payIfUnpaid, with: with, copies: 2, kind: report.WrittenTwice, switches: 1},
@@ -52,7 +55,11 @@ func TestCorrectEffects(t *testing.T) {
 		long   bool
 	}{
 		{name: "a call before an honest error", run: func(ctx context.Context, c *simtest.Copy) (any, error) { return payThenOrder(ctx, c, false) }},
-		{name: "a GET in a retried transaction", run: getInTransaction},
+		{name: "a GET in a retried transaction", run: callInTransaction(http.MethodGet)},
+		{name: "a HEAD in a retried transaction", run: callInTransaction(http.MethodHead)},
+		{name: "an OPTIONS in a retried transaction", run: callInTransaction(http.MethodOptions)},
+		{name: "a PUT in a retried transaction", run: callInTransaction(http.MethodPut)},
+		{name: "a DELETE in a retried transaction", run: callInTransaction(http.MethodDelete)},
 		{name: "one key and a new order id", run: payWithOneKey},
 		{name: "a refund after a failure", run: refundOnFailure("/refunds", `{"charge": "ch_1"}`)},
 		{name: "a refund as a negative charge", run: refundOnFailure("/charges", `{"cents": -500}`)},
@@ -209,7 +216,7 @@ func payThenOrder(ctx context.Context, c *simtest.Copy, fixed bool) (any, error)
 	}); failed != nil || ordered {
 		return nil, failed
 	}
-	return nil, errors.Join(err, callPayments(ctx, c, http.MethodPost, "/refunds", "{}"))
+	return nil, errors.Join(err, callPayments(ctx, c, http.MethodPost, "/refunds", `{"charge": "ch_1"}`))
 }
 
 func payIfUnpaid(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
@@ -233,8 +240,36 @@ func payForJobs(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
 	})
 }
 
-func getInTransaction(ctx context.Context, c *simtest.Copy) (any, error) {
-	return nil, payAndOrder(ctx, c, func(int64) error { return callPayments(ctx, c, http.MethodGet, "/rates", "") })
+func callInTransaction(method string) simtest.Func {
+	return func(ctx context.Context, c *simtest.Copy) (any, error) {
+		return nil, payAndOrder(ctx, c, func(int64) error {
+			return callPayments(ctx, c, method, "/rates", fmt.Sprintf(`{"at": %q}`, time.Now().Format(time.RFC3339Nano)))
+		})
+	}
+}
+
+// payAfterRetries returns a program that adds to its amount in each attempt, and then sends it in a body.
+func payAfterRetries(body string) func(context.Context, *simtest.Copy, bool) (any, error) {
+	return func(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
+		cents := 0
+		if err := payAndOrder(ctx, c, func(int64) error { cents += 500; return nil }); err != nil {
+			return nil, err
+		}
+		if fixed {
+			cents = 500
+		}
+		return nil, callPayments(ctx, c, http.MethodPost, "/charges", fmt.Sprintf(body, cents))
+	}
+}
+
+func payMoreWithOneKey(ctx context.Context, c *simtest.Copy, fixed bool) (any, error) {
+	cents := 0
+	return nil, payAndOrder(ctx, c, func(int64) error {
+		if cents == 0 || !fixed {
+			cents += 50000
+		}
+		return callPayments(ctx, c, http.MethodPost, "/charges", fmt.Sprint("cents=", cents), "Idempotency-Key", "cart 7")
+	})
 }
 
 func payWithOneKey(ctx context.Context, c *simtest.Copy) (any, error) {

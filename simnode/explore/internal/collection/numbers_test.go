@@ -134,6 +134,7 @@ func TestUnstableAmountGivesNoVerdict(t *testing.T) {
 		{"a race that the first clean runs don't show", "accounts.balance", depositTwice(func(run int64) bool { return run%9 == 0 })},
 		{"a random charge", "accounts.balance", inTurn(anyError, "update accounts set balance = balance + (random() * 1e6)::int")},
 		{"a name that says nothing", "workers.lucky", inTurn(anyError, "update workers set lucky = lucky + (random() * 1e6)::int")},
+		{"a name that sounds harmless", "workers.checksum", inTurn(anyError, "update workers set checksum = checksum + (random() * 1e6)::int")},
 		{"a running number", "workers.last_number", inTurn(anyError, "update workers set last_number = last_number + (random() * 1e6)::int")},
 		{"a counter in memory", "ledger.worth", func(ctx context.Context, pool *pgxpool.Pool) error {
 			return exec(ctx, pool, "insert into ledger (worth) values ($1)", counter.Add(1))
@@ -153,16 +154,12 @@ func TestUnstableAmountGivesNoVerdict(t *testing.T) {
 
 func TestOtherNumbersKeepTheVerdict(t *testing.T) {
 	t.Parallel()
-	var counter atomic.Int64
 	for name, f := range map[string]poolFunc{
 		"a heartbeat": func(ctx context.Context, pool *pgxpool.Pool) error {
 			return retry(anyError, func() error {
 				return exec(ctx, pool, "update workers set pid = $1, seen = $2, took_ms = $3, checksum = $4",
 					rand.IntN(1<<15), time.Now().UnixMicro(), rand.IntN(1e4), int32(rand.Uint32()))
 			})
-		},
-		"a running number from memory": func(ctx context.Context, pool *pgxpool.Pool) error {
-			return exec(ctx, pool, "insert into workers (id, last_number) values (2, $1)", counter.Add(1))
 		},
 		"a random amount that is written once": inTurn(conflict, "insert into accounts (id) values (2)"),
 		"a random number that a retry replaces": inTurn(anyError,

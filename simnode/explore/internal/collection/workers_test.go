@@ -230,7 +230,9 @@ type workerBug struct {
 	mentions string
 	// leftOut is a part of the note on what isn't compared for the correct form.
 	leftOut string
-	copies  int
+	// ignore is what the correct form needs beside job_errors, which all workers ignore.
+	ignore []string
+	copies int
 	// runs bounds the search of the correct form; 0 means that it must be complete.
 	runs int
 	// waits is set if the worker never exits or is slow, so that a search takes ten seconds or more.
@@ -245,6 +247,7 @@ func skipUnlessProofs(t *testing.T) {
 
 func (b workerBug) config(program explore.Program) explore.Config {
 	cfg := explore.Config{Worker: true, Stubs: []explore.Stub{{Name: "PAYMENTS"}}, Budget: explore.Budget{Runs: 2000}}
+	cfg.Ignore = []string{"job_errors"}
 	if !b.waits {
 		cfg.Timeout = exitingTimeout
 	}
@@ -285,6 +288,7 @@ func (b workerBug) requireNothing(t *testing.T, cfg explore.Config) {
 	if !*fullSearches {
 		b.runs = sampleRuns
 	}
+	cfg.Ignore = append(cfg.Ignore, b.ignore...)
 	if b.runs > 0 {
 		cfg.Budget.Runs = b.runs
 	}
@@ -317,6 +321,7 @@ func workerBugs() []workerBug {
 			where state = 'queued' or state = 'running' and (taken_on::json->>'until')::numeric < extract(epoch from now()) returning id, cents`
 		nextInvoice    = "select id from invoices where not is_billed limit 1"
 		bill           = "update invoices set billed = billed + 1 where id = $n"
+		addTokens      = "update invoices set token_balance = token_balance + 10 where id = $n"
 		markBilled     = "update invoices set is_billed = true where id = $n"
 		nextEvent      = "select position from stream where position > (select position from checkpoint) order by 1 limit 1"
 		applyEvent     = "update accounts set balance = balance + (select cents from stream where position = $n)"
@@ -392,7 +397,7 @@ func workerBugs() []workerBug {
 				}
 				return creditsInside(ctx, d)
 			}}.program,
-			leftOut: "job_runs",
+			ignore: []string{"job_runs"},
 		},
 		{
 			name: "archives its jobs", seed: "create table old_jobs (like jobs);" + oneJob, kind: report.WrittenTwice,
@@ -401,6 +406,11 @@ func workerBugs() []workerBug {
 		{
 			name: "uses the application's table as its queue", seed: "insert into invoices values (1), (2)", kind: report.WrittenTwice, mentions: "invoices.billed",
 			wrong: script(nextInvoice, bill, markBilled), correct: script(nextInvoice, bill+";"+markBilled),
+		},
+		{
+			name: "credits a column that is named like bookkeeping", kind: report.WrittenTwice, mentions: "invoices.token_balance",
+			seed:  "alter table invoices add token_balance int default 0; insert into invoices values (1)",
+			wrong: script(nextInvoice, addTokens, markBilled), correct: script(nextInvoice, addTokens+";"+markBilled),
 		},
 		{
 			name: "stores its position afterwards", seed: "insert into stream values (1, 10), (2, 7)", kind: report.WrittenTwice, mentions: "accounts.balance",
@@ -428,7 +438,7 @@ func workerBugs() []workerBug {
 				create table payment_refunds (cents int); create table payment_log (line text)`,
 			wrong:   compensates("payment_jobs", "insert into payment_refunds values (500)"),
 			correct: compensates("payment_jobs", "insert into payment_log values ('no connection')"),
-			leftOut: "payment_log",
+			ignore:  []string{"payment_log"},
 		},
 		{
 			name: "calls a service without a key", seed: oneJob, kind: report.WrittenTwice, mentions: "/charges",
@@ -560,4 +570,18 @@ func TestWorkerWhoseRowsNeverStopChanging(t *testing.T) {
 	_, err := explore.Run(t.Context(), cfg)
 	require.ErrorContains(t, err, "the rows never stop changing")
 	require.ErrorContains(t, err, "accounts.balance")
+}
+
+// A library renews its leadership in transactions of its own, which the worker's exit may interrupt.
+func TestWorkerExitsDuringMaintenance(t *testing.T) {
+	t.Parallel()
+	b := workerBug{seed: oneJob, runs: sampleRuns}
+	b.requireNothing(t, b.config(func(ctx context.Context, c explore.Copy) (string, error) {
+		return connected(ctx, c, func(conn *pgx.Conn) error {
+			if _, err := (queueWorker{handle: creditsInside}).program(ctx, c); err != nil {
+				return err
+			}
+			return execAll(ctx, conn, "begin", "insert into runners values ('leader', now())")
+		})
+	}))
 }

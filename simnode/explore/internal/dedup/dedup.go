@@ -21,6 +21,8 @@ type anomaly struct {
 	differing []string
 	// causes has the statements or errors that the anomaly is blamed on.
 	causes []string
+	// fixes has the places at which one change of the program removes the anomaly, whatever differs.
+	fixes []string
 }
 
 const (
@@ -37,7 +39,8 @@ func (s *Set) Add(run *record.Run, v oracle.Verdict) {
 }
 
 // Contains reports whether the recorded anomalies explain all of a verdict. A run that differs in a
-// recorded column and in another one is new.
+// recorded column and in another one is new, unless the same fix removes both. The recorded anomaly
+// then explains the other column too.
 func (s *Set) Contains(run *record.Run, v oracle.Verdict) bool {
 	if len(s.anomalies) == 0 {
 		return false
@@ -45,12 +48,19 @@ func (s *Set) Contains(run *record.Run, v oracle.Verdict) bool {
 	a := identify(run, v)
 	var differing, causes []string
 	sameKind := false
-	for _, old := range s.anomalies {
+	for i, old := range s.anomalies {
+		if slices.ContainsFunc(a.fixes, func(fix string) bool { return slices.Contains(old.fixes, fix) }) {
+			s.anomalies[i].differing = union(old.differing, a.differing)
+			return true
+		}
 		differing = append(differing, old.differing...)
 		overlaps := len(a.differing) == 0 || slices.ContainsFunc(a.differing, func(name string) bool { return slices.Contains(old.differing, name) })
 		if old.kind == a.kind && overlaps {
 			sameKind, causes = true, append(causes, old.causes...)
 		}
+	}
+	if a.kind == race && !v.Difference.InRows() && slices.ContainsFunc(s.anomalies, func(old anomaly) bool { return old.kind == race }) {
+		return true // another order of a reported race may only change a result
 	}
 	if !containsAll(differing, a.differing) {
 		return false
@@ -62,18 +72,25 @@ func (s *Set) Contains(run *record.Run, v oracle.Verdict) bool {
 	return sameKind && containsAll(causes, a.causes)
 }
 
+func union(a, b []string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
+}
+
 func containsAll(list, elements []string) bool {
 	return !slices.ContainsFunc(elements, func(element string) bool { return !slices.Contains(list, element) })
 }
 
 func identify(run *record.Run, v oracle.Verdict) anomaly {
 	a := anomaly{kind: v.Kind, differing: v.Difference.Names()}
+	if len(v.Bookkeeping) < len(a.differing) {
+		a.differing = slices.DeleteFunc(a.differing, func(name string) bool { return slices.Contains(v.Bookkeeping, name) })
+	}
 	switch {
 	case v.Reference != nil && run.Switches() > 0:
 		a.kind = race
 	case v.Kind == report.WrittenTwice && v.Reference != nil:
 		a.causes = miscountedWrites(run, v.Reference, a.differing)
-	case slices.Contains([]report.Kind{report.LostWrite, report.PartialResult, report.WrongRows, report.WrongResult}, v.Kind) && v.Reference != nil:
+	case slices.Contains([]report.Kind{report.LostWrite, report.FailedCheck, report.PartialResult, report.WrongRows, report.WrongResult}, v.Kind) && v.Reference != nil:
 		a.kind, a.causes = ignoredError, miscountedWrites(run, v.Reference, a.differing)
 	case v.Kind == report.OpenTransaction:
 		a.causes = []string{firstOfTransaction(run, v.Statement)}
@@ -93,7 +110,28 @@ func identify(run *record.Run, v oracle.Verdict) anomaly {
 	if len(v.Difference.Results) > 0 {
 		a.differing = append(a.differing, resultName)
 	}
+	a.fixes = a.fixesOf(run, v)
 	return a
+}
+
+// fixesOf returns the value of anomaly.fixes.
+func (a anomaly) fixesOf(run *record.Run, v oracle.Verdict) (fixes []string) {
+	struck := run.Struck()
+	retried := slices.ContainsFunc(run.Copies, func(c record.Copy) bool { return c.ResultIgnored })
+	switch {
+	case a.kind == report.HalfDone, a.kind == report.WrittenTwice && retried: // one transaction, or one key
+		fixes = []string{string(a.kind)}
+	case a.kind == race: // one lock on the rows
+		for _, table := range oracle.Tables(oracle.Changes(v.Difference)) {
+			fixes = append(fixes, "lock "+table)
+		}
+	case len(struck) != 1:
+	case a.kind == report.WrittenTwice: // one retry loop, which begins with the first repeated write
+		fixes = a.causes
+	case a.kind == ignoredError, a.kind == report.WrongAfterError: // one check of an error
+		fixes = []string{fmt.Sprint("check ", struck[0].Shape, " in ", firstOfTransaction(run, struck[0]))}
+	}
+	return fixes
 }
 
 // miscountedWrites identifies the writes that a run has committed more or less often than its reference,

@@ -65,6 +65,10 @@ var adviceByKind = map[report.Kind]advice{
 		"The connection broke in the middle of a result, and the program treated the first rows as the whole result.",
 		"Check for an error after the last row (rows.Err in Go).",
 	},
+	report.FailedCheck: {
+		"A read failed, and the program treated the error as a result. It then made a write that the real result would have prevented.",
+		"Check the error of the read. Treat only an empty result as \"not found\", and return any other error.",
+	},
 	report.StaleRead: {
 		"The program read after its own commit, from a node that didn't have that commit yet.",
 		"Read in the transaction that writes, or use RETURNING. Otherwise read from the node that took the write, or with a causality token.",
@@ -185,6 +189,8 @@ func (a anomaly) lostWrite() advice {
 func (a anomaly) wrongRows() advice {
 	const fix = "Check every error, and start each attempt from scratch: don't keep IDs, sums or lists from an attempt that was rolled back."
 	switch {
+	case a.ReusesKey:
+		return advice{"The call was repeated with the same Idempotency-Key header and other values. The other service refuses it, or keeps the first values.", fix}
 	case a.onlyCallsDiffer():
 		return advice{"The " + a.subject() + " reported success, but its calls to another service differ from those of " + a.reference() + ".", fix}
 	case a.isWorker():
@@ -208,6 +214,12 @@ func (a anomaly) wrongAfterError() advice {
 }
 
 func (a anomaly) halfDone() advice {
+	if a.retryRefused() {
+		return advice{
+			"The request failed after some of its writes. The client sent it again, and the service refused it, so the remaining writes are never made.",
+			"Put the writes into one transaction, or make the write that the request checks for the last one.",
+		}
+	}
 	if slices.Contains(oracle.Tables(a.changes), record.CallTable) {
 		return advice{
 			"The program called another service and then failed. A rollback doesn't undo the call.",
@@ -262,4 +274,8 @@ func (a anomaly) resentAfterClose() bool {
 		}
 	}
 	return false
+}
+
+func (a anomaly) retryRefused() bool {
+	return slices.ContainsFunc(a.run.Copies, func(c record.Copy) bool { return c.RetryRefused })
 }

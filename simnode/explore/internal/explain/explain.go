@@ -34,6 +34,9 @@ func Finding(run *record.Run, v oracle.Verdict, ranges []mask.Range) *report.Fin
 	if run.Plan.Together {
 		advice.cause += " All requests were in flight before the first statement ran."
 	}
+	if slices.ContainsFunc(run.Struck(), (*record.Statement).HasClusterConflict) {
+		advice.cause += " At READ COMMITTED only a multi-writer cluster raises this 40001; one PostgreSQL server doesn't."
+	}
 	if run.Broken != "" && v.Kind != report.Invariant {
 		advice.cause += " The invariant fails too: " + firstLine(run.Broken)
 	}
@@ -114,6 +117,8 @@ func (a anomaly) reference() string {
 	switch {
 	case a.Kind == report.HalfDone:
 		return "the initial rows"
+	case a.ReusesKey:
+		return "the first call with the key"
 	case a.Reference == nil:
 		return ""
 	case len(a.run.Copies) == 1 && a.Partial:

@@ -48,7 +48,7 @@ func resultDifferences(got, want compared) []string {
 	if len(got.text)+len(want.text) <= shortResults || got.text == want.text {
 		return nil
 	}
-	if differences := fieldDifferences(got, want, jsonFields); differences != nil {
+	if differences := fieldDifferences(got, want, resultFields); differences != nil {
 		return differences
 	}
 	lines := func(text string) []string { return append(strings.Split(strings.TrimSpace(text), "\n"), "") }
@@ -89,6 +89,16 @@ func fieldDifferences(got, want compared, fieldsOf func(string) map[string]strin
 func describeDifference(name, got, want string) string {
 	at := commonPrefix([]rune(got), []rune(want))
 	return name + " is " + cmp.Or(excerpt(got, at, briefRunes), "missing") + " instead of " + cmp.Or(excerpt(want, at, briefRunes), "missing")
+}
+
+// resultFields is jsonFields for a result, which may begin with the status of a response.
+func resultFields(text string) map[string]string {
+	status, body, _ := strings.Cut(text, "\n")
+	if fields := jsonFields(body); fields != nil && strings.HasPrefix(status, "HTTP ") {
+		fields["the status"] = status
+		return fields
+	}
+	return jsonFields(text)
 }
 
 // bodyFields returns the fields of a call's body, which is JSON or a form. It returns nil for any other text.

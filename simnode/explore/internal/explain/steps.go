@@ -97,7 +97,7 @@ func stepOf(st *record.Statement, differing map[string]bool, p printer) report.S
 func outcomeOf(st *record.Statement) string {
 	outcome := st.Tag
 	switch {
-	case st.Fault == record.Conflict, st.Fault == record.CutBefore:
+	case st.Fault == record.Conflict, st.Fault == record.Timeout, st.Fault == record.CutBefore:
 		outcome = ""
 	case st.Code != "":
 		outcome = st.Code + " " + st.Message
@@ -132,6 +132,8 @@ func faultText(st *record.Statement) string {
 	switch st.Fault {
 	case record.Conflict:
 		return "fails with 40001"
+	case record.Timeout:
+		return "fails with 57014, a statement timeout"
 	case record.CutBefore:
 		return endingTexts[st.Ending] + " before the statement runs"
 	case record.CutAfter:

@@ -46,6 +46,9 @@ func (a anomaly) title(p printer) string {
 		name = "an error with wrong rows"
 	case report.HalfDone:
 		detail = "the " + a.subject() + " fails, and keeps part of its writes"
+		if a.retryRefused() {
+			detail = "the request keeps part of its writes, and its retry is refused"
+		}
 	}
 	if detail == "" && a.extraSuccess() {
 		detail = "a copy succeeds that fails when the copies run one at a time"
@@ -82,6 +85,8 @@ func (a anomaly) afterFaults() string {
 			faults = append(faults, "a lost COMMIT")
 		case st.Fault == record.Conflict:
 			faults = append(faults, "a conflict (40001)")
+		case st.Fault == record.Timeout:
+			faults = append(faults, "a statement timeout (57014)")
 		case st.Fault == record.Lag:
 			faults = append(faults, "a read from a lagging node")
 		case st.Fault == record.CutWithin:

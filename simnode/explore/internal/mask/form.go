@@ -32,6 +32,9 @@ type Difference struct {
 // Size is 0 if there is no difference.
 func (d Difference) Size() int { return len(d.Extra) + len(d.Missing) + len(d.Results) }
 
+// InRows reports whether rows or calls differ.
+func (d Difference) InRows() bool { return len(d.Extra)+len(d.Missing) > 0 }
+
 // Compare returns how an outcome differs from a reference.
 func (m *Masks) Compare(run, reference Outcome) Difference { return m.compare(run, reference, false) }
 

@@ -124,6 +124,17 @@ func (m *Masks) withoutIgnored(rows record.Delta) record.Delta {
 // jsonField matches a field of a JSON object whose value is no object or array.
 var jsonField = regexp.MustCompile(`"(\w+)"\s*:\s*(?:"(?:[^"\\]|\\.)*"|[\w.+-]+)`)
 
+// ResultTable is the table in the names that ignore a JSON field of the results and no column.
+const ResultTable = "(result)"
+
+// ResultFields returns the names of the JSON fields of a result that can be ignored.
+func ResultFields(result string) (names []string) {
+	for _, match := range jsonField.FindAllStringSubmatch(result, -1) {
+		names = append(names, match[1])
+	}
+	return names
+}
+
 // withoutIgnoredFields blanks the JSON fields of a result that are named like an ignored column, in
 // snake case or camel case. Many endpoints return the row that they have written.
 func (m *Masks) withoutIgnoredFields(result string) string {

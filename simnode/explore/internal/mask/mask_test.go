@@ -69,7 +69,7 @@ func TestMasks(t *testing.T) {
 		{name: "a random sign in a text", clean: `t: {"hash": 17, "n": -3}`, again: `t: {"hash": -4, "n": -3}`, same: []string{`t: {"hash": -0.5, "n": -3}`}, differ: []string{`t: {"hash": 17, "n": 3}`}},
 		{name: "a port on the loopback", clean: "t: http://127.0.0.1:40001/a", same: []string{"t: http://127.0.0.1:40002/a"}, differ: []string{"t: http://127.0.0.1:40001/b"}},
 		{name: "random times", clean: "t: 2026-01-02 10:00:00", again: "t: 2021-05-06 07:08:09", same: []string{"t: 2030-01-01 00:00:00"}},
-		{name: "durations", clean: `=> ok (0.0s) {"elapsed_s": 0}`, same: []string{`=> ok (1m2.5s) {"elapsed_s": 62}`}, differ: []string{`=> no (0.0s) {"elapsed_s": 0}`}},
+		{name: "durations", clean: `=> ok (0.0s) {"elapsed_s": 0}`, same: []string{`=> ok (1m2.5s) {"elapsed_s": 0}`}, differ: []string{`=> ok (0.0s) {"elapsed_s": 62}`, `=> no (0.0s) {"elapsed_s": 0}`}},
 		{
 			name: "random words", clean: "t: tok_9f3aZ-c2 active", again: "t: tok_-Qx81_bb7= active",
 			same: []string{"t: tok_12345678 active"}, differ: []string{"t: tok_9f3aZ-c2 revoked", "t: tok_9f3aZ-c2"},

@@ -1,8 +1,8 @@
 package mask
 
 import (
+	"hash/fnv"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -42,8 +42,9 @@ type column struct {
 
 // place is where a number stands: in a text of some skeleton, after so many other numbers and IDs.
 type place struct {
-	column, skeleton string
-	index            int
+	column   string
+	skeleton uint64 // a hash, because a long text has many numbers
+	index    int
 }
 
 // New returns masks that hide only what is ignored: see Ignore. data is
@@ -227,8 +228,8 @@ func (m *Masks) pieces(name, value string, anyTime bool) []piece {
 	for _, t := range m.tokens(name, value) {
 		p := piece{token: t, hidden: t.kind == id}
 		switch {
-		case name == resultColumn && isElapsed(t, pieces): // it may be 0 in each clean run, and 1 after a pause
-			p.hidden, p.kind = true, instant
+		case name == resultColumn && t.isDuration() && strings.HasSuffix(t.text, "s"): // it may be 0s in each clean run
+			p.hidden = true
 		case c == nil, t.kind == other, t.kind == id:
 		case t.kind == instant && c.varies[instant]:
 			// Times in whole seconds may be equal in two runs by chance.
@@ -249,16 +250,6 @@ func (m *Masks) pieces(name, value string, anyTime bool) []piece {
 		pieces[i].hidden = pieces[i].hidden || c != nil && pieces[i].kind == number && c.numbers[pieces[i].at] != nil
 	}
 	return pieces
-}
-
-var elapsed = regexp.MustCompile(`(?i)elapsed|duration|took|latency`)
-
-// isElapsed reports whether a token is a duration, by its unit or by the words before it.
-func isElapsed(t token, before []piece) bool {
-	if t.kind == instant {
-		return t.isDuration() && strings.HasSuffix(t.text, "s")
-	}
-	return t.kind == number && slices.ContainsFunc(before[max(len(before)-4, 0):], func(p piece) bool { return elapsed.MatchString(p.text) })
 }
 
 func (p piece) isRandomWord() bool { return p.hidden && p.kind == word }
@@ -307,11 +298,12 @@ func placeNumbers(name string, pieces []piece) {
 			skeleton.WriteString(p.text)
 		}
 	}
-	index := 0
+	hash, index := fnv.New64a(), 0
+	_, _ = hash.Write([]byte(skeleton.String()))
 	for i := range pieces {
 		switch pieces[i].kind {
 		case number:
-			pieces[i].at = place{name, skeleton.String(), index}
+			pieces[i].at = place{name, hash.Sum64(), index}
 			index++
 		case id: // it was a number before its sequence was moved
 			index++

@@ -1,8 +1,10 @@
 package mask
 
 import (
+	"cmp"
 	"maps"
 	"math"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,7 +18,12 @@ import (
 
 // variable is what is known about a number that varies.
 type variable struct {
-	quantity quantity
+	// incidental is set for a Unix time, and for the value of a counter of the database.
+	incidental bool
+	// large is set if it has been beyond most amounts, as hashes and snowflake IDs are.
+	large bool
+	// processID is set if it is named like one. That only excuses its growth from run to run.
+	processID bool
 	// name is the key or the word before a number that stands in a text, or "".
 	name string
 	// whole is set if the number is the whole value of a column of a table.
@@ -25,7 +32,7 @@ type variable struct {
 	changed bool
 	// erratic is set if its change has differed between two runs of one plan.
 	erratic bool
-	// unstable is set if that matters: without a fault, or for what is known to be an amount.
+	// unstable is set if that matters: the run may have computed the number from its old value.
 	unstable bool
 	// samples has its greatest value in each of the first runs, by time.
 	samples []sample
@@ -41,21 +48,33 @@ const (
 	largeNumber = 1e8
 	// trendSamples is the number of clean runs that every exploration begins with.
 	trendSamples = 4
+	// maxSamples random numbers are in order by chance in one case of 20,000.
+	maxSamples = 8
 )
 
-// newVariable classifies the number that is piece i of a value of a column.
+// newVariable describes the number that is piece i of a value of a column.
 func (m *Masks) newVariable(name string, pieces []piece, i int) *variable {
-	v := &variable{whole: len(pieces) == 1 && name != resultColumn && fieldOf(name).table != record.CallTable}
-	switch {
-	case m.Unmoved[name]:
-		v.quantity = incidental
-	case v.whole:
-		v.quantity = quantityOf(fieldOf(name).column)
-	default:
-		v.name = nameBefore(pieces[:i])
-		v.quantity = quantityOf(v.name)
+	v := &variable{
+		incidental: m.Unmoved[name], name: nameBefore(pieces[:i]),
+		whole: len(pieces) == 1 && name != resultColumn && fieldOf(name).table != record.CallTable,
 	}
+	v.processID = strings.HasSuffix(strings.ToLower(cmp.Or(v.name, name)), "pid")
 	return v
+}
+
+// lastName finds the name before a number in JSON or text, as in `"total": ` and `pid=`.
+var lastName = regexp.MustCompile(`([A-Za-z]\w*)["':= -]*$`)
+
+// nameBefore returns the name with which some pieces end, or "".
+func nameBefore(pieces []piece) string {
+	var text strings.Builder
+	for _, p := range pieces[max(len(pieces)-8, 0):] {
+		text.WriteString(p.text)
+	}
+	if found := lastName.FindStringSubmatch(text.String()); found != nil {
+		return found[1]
+	}
+	return ""
 }
 
 // observe notes the values that the number has had in a run.
@@ -64,28 +83,22 @@ func (v *variable) observe(began time.Time, numbers []string) {
 	for _, text := range numbers {
 		value, _ := strconv.ParseFloat(text, 64) // out of range gives an infinity, which is large
 		greatest = max(greatest, value)
-		if math.Abs(value) >= largeNumber && v.quantity != amount {
-			v.quantity = incidental
-		}
+		v.large, v.incidental = v.large || math.Abs(value) >= largeNumber, v.incidental || record.WithoutTimes(text) == ""
 	}
 	i, seen := slices.BinarySearchFunc(v.samples, began, func(s sample, t time.Time) int { return s.began.Compare(t) })
-	if !seen && len(v.samples) < trendSamples {
+	if !seen && len(v.samples) < maxSamples {
 		v.samples = slices.Insert(v.samples, i, sample{began, greatest})
 	}
 }
 
-// mayBeAmount is true also of a column whose name says nothing. Text is full of other numbers, so
-// there the name must say it.
-func (v *variable) mayBeAmount() bool {
-	return v.quantity == amount || v.whole && (v.quantity == unknownQuantity || v.quantity == ordinal)
-}
+func (v *variable) mayBeAmount() bool { return !v.incidental }
 
 func (v *variable) comparesChange() bool { return v.mayBeAmount() && !v.erratic }
 
 // drifts reports whether the number moves on from run to run by a fixed step, as a counter in the
 // program's memory does. Other runs may lie between two samples, so only two steps must be equal.
 func (v *variable) drifts() bool {
-	if len(v.samples) < trendSamples || v.quantity == incidental {
+	if len(v.samples) < trendSamples || v.incidental || v.large || v.processID {
 		return false
 	}
 	var steps []float64
@@ -93,15 +106,14 @@ func (v *variable) drifts() bool {
 		steps = append(steps, s.value-v.samples[i].value)
 	}
 	slices.Sort(steps)
-	return steps[0]*steps[len(steps)-1] > 0 && len(slices.Compact(steps)) < trendSamples-1
+	return steps[0]*steps[len(steps)-1] > 0 && len(slices.Compact(steps)) < len(v.samples)-1
 }
 
 // Unstable returns the columns, sorted, with an amount that can be compared neither by its value nor
 // by its change. A search that finds nothing says nothing about them.
 func (m *Masks) Unstable() []string {
 	return m.columnsWith(func(v *variable) bool {
-		counts := v.whole && v.quantity != ordinal && v.drifts()
-		return v.mayBeAmount() && (v.unstable || counts)
+		return v.mayBeAmount() && (v.unstable || v.whole && v.drifts())
 	})
 }
 
@@ -150,7 +162,9 @@ func (m *Masks) learnChanges(a, b *record.Run, faulted bool) {
 			v.changed = v.changed || !faulted && len(first[at]) > 0
 			if !slices.Equal(first[at], second[at]) {
 				// A retry may replace a random number that is otherwise written once.
-				v.erratic, v.unstable = true, v.unstable || !faulted || v.changed || v.quantity == amount
+				f := fieldOf(at.column)
+				v.erratic = true
+				v.unstable = v.unstable || (!faulted || v.changed) && !a.OverwritesUnread(f.table, f.column)
 			}
 		}
 	}

@@ -16,6 +16,9 @@ func anomaly(run *record.Run, v Verdict) report.Kind {
 	if struck(func(st *record.Statement) bool { return st.Fault == record.Lag }) {
 		return report.StaleRead
 	}
+	if v.Difference.InRows() && struck(func(st *record.Statement) bool { return isFailedCheck(run, v.Reference, st) }) {
+		return report.FailedCheck
+	}
 	if repeatsCall(run, v) {
 		return report.WrittenTwice
 	}
@@ -44,6 +47,32 @@ func anomaly(run *record.Run, v Verdict) report.Kind {
 	default:
 		return report.WrongRows
 	}
+}
+
+// isFailedCheck reports whether a statement is a read that has failed, and its copy has then made a write
+// that the reference doesn't make. A copy that reads again, or writes again, has retried instead.
+func isFailedCheck(run, ref *record.Run, read *record.Statement) bool {
+	isPartial := read.Fault == record.CutWithin && read.Rows > 1
+	if read.Role != record.Reads || isPartial || run.Copies[read.At.Copy-1].Status != record.Succeeded {
+		return false
+	}
+	commits := func(r *record.Run, shape uint32) (n int) {
+		for i := range r.Statements {
+			if st := &r.Statements[i]; st.Shape == shape && st.Committed && mayCommitWrite(st) {
+				n++
+			}
+		}
+		return n
+	}
+	after, wentOn := false, false
+	for st := range run.StatementsOf(read.At.Copy) {
+		if after && st.Shape == read.Shape && slices.Equal(st.Args, read.Args) && !st.Failed() {
+			return false
+		}
+		wentOn = wentOn || after && st.At.Nth == 1 && commits(run, st.Shape) > commits(ref, st.Shape)
+		after = after || st == read
+	}
+	return wentOn
 }
 
 // compareEffects reports whether some row differs because the run has made a write of the reference

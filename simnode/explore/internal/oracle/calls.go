@@ -7,6 +7,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/explore/internal/calls"
 	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
 // withoutCompensations returns the rows of a run without the calls that need no counterpart in a
@@ -55,9 +56,7 @@ func (o *Oracle) withoutCompensations(run, ref *record.Run, rows record.Delta) r
 
 // hasFailure reports whether a program has seen an error or has returned one.
 func hasFailure(run *record.Run) bool {
-	return run.Failed() || slices.ContainsFunc(run.Statements, func(st record.Statement) bool {
-		return st.Code != "" || st.Fault != record.NoFault && st.Fault != record.Lag
-	})
+	return run.Failed() || slices.ContainsFunc(run.Statements, func(st record.Statement) bool { return st.Failed() })
 }
 
 // purpose is why a program has made a call in a run with a failure.
@@ -75,12 +74,12 @@ const (
 func (o *Oracle) purposeOf(c call, ref *record.Run) purpose {
 	clean := o.Reference(record.Clean(len(ref.Copies)))
 	usual := slices.DeleteFunc(slices.Concat(callsOf(ref), callsOf(clean)), func(u call) bool {
-		return u.endpoint != c.endpoint || calls.Undoes(u.row) != calls.Undoes(c.row) ||
+		return u.endpoint != c.endpoint || o.undoes(u) != o.undoes(c) ||
 			u.status() != record.Succeeded || u.run != ref && u.Copy != c.Copy
 	})
 	same := func(u call) bool { return o.Masks.Compare(c.outcome(), u.outcome()).Size() == 0 }
 	switch {
-	case len(usual) == 0 && calls.Undoes(c.row):
+	case len(usual) == 0 && o.undoes(c):
 		return refund
 	case len(usual) == 0:
 		return notice
@@ -89,6 +88,43 @@ func (o *Oracle) purposeOf(c call, ref *record.Run) purpose {
 	default:
 		return work
 	}
+}
+
+func (o *Oracle) undoes(c call) bool {
+	return calls.Undoes(c.row) || o.trustsNames && calls.IsNamedLikeRefund(c.row)
+}
+
+// namedRefunds returns the stubs that have got a call which only its name shows to be a refund.
+func namedRefunds(run *record.Run) (stubs []string) {
+	for _, c := range callsOf(run) {
+		if stub := calls.Stub(c.row); !slices.Contains(stubs, stub) && calls.IsNamedLikeRefund(c.row) && !calls.Undoes(c.row) {
+			stubs = append(stubs, stub)
+		}
+	}
+	return stubs
+}
+
+// reusedKey returns the verdict on a call that has the Idempotency-Key of an earlier one, and other values.
+func (o *Oracle) reusedKey(run *record.Run) Verdict {
+	if o.Masks == nil { // see JudgeAlone
+		return Verdict{}
+	}
+	for _, c := range run.RepeatedCalls {
+		if d := o.Masks.Compare(mask.Outcome{Began: run.Began, Rows: c.Again}, mask.Outcome{Began: run.Began, Rows: c.First}); d.Size() > 0 {
+			return Verdict{Kind: report.WrongRows, Reference: o.Reference(record.Clean(len(run.Copies))), Difference: d, ReusesKey: true}
+		}
+	}
+	return Verdict{}
+}
+
+// UncomparedCalls returns the endpoints to which a run has sent a body that can't be compared.
+func UncomparedCalls(run *record.Run) (endpoints []string) {
+	for _, c := range callsOf(run) {
+		if calls.IsOpaque(c.row) && !slices.Contains(endpoints, c.endpoint) {
+			endpoints = append(endpoints, c.endpoint)
+		}
+	}
+	return endpoints
 }
 
 // takenBack returns the index of the call that a refund takes back, or -1. That is its copy's latest

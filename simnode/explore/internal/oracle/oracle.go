@@ -16,7 +16,15 @@ type Oracle struct {
 	AllOrNothing bool
 	// NoContention refuses a failure without a fault that no serial order has.
 	NoContention bool
+	// Responses says that the results are responses of a service, which may report an error in any way.
+	Responses bool
+	// Queue is nil unless the copies are workers.
+	Queue Queue
 
+	// trustsNames makes a call a refund if it is named like one. Only withDoubt sets it.
+	trustsNames bool
+	// errorResponses has the masked results that have been seen to follow from an error itself.
+	errorResponses map[string]bool
 	// isReported is set during JudgeExcept.
 	isReported func(Verdict) bool
 	references map[string]*record.Run // the latest of each plan
@@ -35,15 +43,21 @@ type Verdict struct {
 	Reference  *record.Run
 	Partial    bool
 	Difference mask.Difference
+	// ReusesKey is set if Difference is that of two calls with one Idempotency-Key.
+	ReusesKey bool
 	// Hint is a sentence that the report adds, or "".
 	Hint string
+	// Doubt is set if the anomaly is no finding, but forbids a verdict.
+	Doubt Doubt
+	// Bookkeeping has those of Difference.Names that may only record a worker's attempts.
+	Bookkeeping []string
 }
 
 // Refer takes a run as the reference for its plan. If there was one before, the masks learn from
 // both, and d is what differs all the same.
 func (o *Oracle) Refer(run *record.Run) (before *record.Run, d mask.Difference) {
 	if o.references == nil {
-		o.references = map[string]*record.Run{}
+		o.references, o.errorResponses = map[string]*record.Run{}, map[string]bool{}
 	}
 	key := run.Plan.String()
 	before = o.references[key]
@@ -80,15 +94,11 @@ func (o *Oracle) Judge(run *record.Run) (_ Verdict, needed *record.Plan) {
 	if run.Outage != "" {
 		return Verdict{Kind: report.Outage}, nil
 	}
-	v, needed := o.judgeOutcome(run)
-	switch {
-	case v.Reference == nil:
-	case run.Recovery != nil: // a job that one copy has passed over is done in a later round
-		v = ofWorker(run, v)
-	default:
-		v, needed = o.judgePeeks(run, v)
+	v, needed := o.judgeRows(run)
+	if needed == nil {
+		v, needed = o.withDoubt(run, v)
 	}
-	if v.Kind != "" || needed != nil {
+	if v.Kind != "" && v.Doubt.Reason == NoDoubt || needed != nil {
 		return v, needed
 	}
 	if run.Broken != "" {
@@ -97,7 +107,28 @@ func (o *Oracle) Judge(run *record.Run) (_ Verdict, needed *record.Plan) {
 	if st := o.unlocked(run); st != nil {
 		return Verdict{Kind: report.LostLock, Statement: st}, nil
 	}
-	return Verdict{}, nil
+	if reused := o.reusedKey(run); reused.Kind != "" {
+		return reused, nil
+	}
+	return v, nil
+}
+
+// judgeRows returns the verdict on a run's rows, calls and results.
+func (o *Oracle) judgeRows(run *record.Run) (Verdict, *record.Plan) {
+	v, needed := o.judgeOutcome(run)
+	switch {
+	case v.Reference == nil:
+	case run.Recovery != nil: // a job that one copy has passed over is done in a later round
+		v = ofWorker(run, v)
+	default:
+		v, needed = o.judgePeeks(run, v)
+	}
+	return v, needed
+}
+
+// plain returns an Oracle with the same references, and without the oracles on request.
+func (o *Oracle) plain() *Oracle {
+	return &Oracle{Masks: o.Masks, references: o.references, unordered: o.unordered, trustsNames: o.trustsNames}
 }
 
 // judgeOutcome looks for a reference with the same rows and results.
@@ -113,8 +144,12 @@ func (o *Oracle) judgeOutcome(run *record.Run) (Verdict, *record.Plan) {
 		got := Outcome(run)
 		got.Rows = o.withoutCompensations(run, ref, got.Rows)
 		for _, commits := range ends(run, ref) {
-			d := o.Masks.Compare(got, expected(run, ref, commits))
+			want := expected(run, ref, commits)
+			d := o.Masks.Compare(got, want)
 			far := 2*len(d.Extra) + 2*len(d.Missing) + len(d.Results) + 1000*failures(run, ref)
+			if far > 0 && !d.InRows() && o.isHarmlessRace(run, ref, got, want) {
+				far = 0
+			}
 			v := Verdict{Reference: ref, Partial: commits < len(ref.Commits), Difference: d}
 			// A reported anomaly and then an honest error may look like another state of the reference.
 			if far > 0 && o.isReported != nil && run.Failed() && failures(run, ref) == 0 {
@@ -169,8 +204,7 @@ func (o *Oracle) judgePeeks(run *record.Run, v Verdict) (Verdict, *record.Plan) 
 	if SameStatuses(run, &lenient) {
 		return v, nil
 	}
-	plain := Oracle{Masks: o.Masks, references: o.references, unordered: o.unordered}
-	if again, needed := plain.judgeOutcome(&lenient); again.Kind == "" {
+	if again, needed := o.plain().judgeOutcome(&lenient); again.Kind == "" {
 		return again, needed
 	}
 	return v, nil
@@ -179,7 +213,9 @@ func (o *Oracle) judgePeeks(run *record.Run, v Verdict) (Verdict, *record.Plan) 
 // objection returns the oracle on request that refuses a reference with the run's outcome, or "".
 func (o *Oracle) objection(run, ref *record.Run, commits int) report.Kind {
 	for i, c := range run.Copies {
-		if c.Status != record.Failed || !o.AllOrNothing {
+		// A client that retries is owed the rest of its work, unless the request is refused in any case.
+		isStuck := c.RetryRefused && run.Switches() == 0 && ref.Copies[i].Status != record.Failed
+		if c.Status != record.Failed || !o.AllOrNothing && !isStuck {
 			continue
 		}
 		made := func(c record.Commit) bool { return c.Copy == i+1 }
@@ -188,7 +224,7 @@ func (o *Oracle) objection(run, ref *record.Run, commits int) report.Kind {
 			return report.HalfDone
 		}
 	}
-	if o.NoContention && len(run.Struck()) == 0 && (!SameStatuses(run, ref) || commits < len(ref.Commits)) {
+	if o.NoContention && len(run.Struck()) == 0 && (failures(ref, run) > 0 || len(ref.Plan.Serial) < len(run.Copies) || ref.Plan.Halt != run.Plan.Halt || commits < len(ref.Commits)) {
 		return report.Contention
 	}
 	return ""

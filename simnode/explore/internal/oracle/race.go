@@ -20,8 +20,11 @@ type race struct {
 // copies write the same data, and in write skew they write different data.
 func (r race) kind() report.Kind {
 	columns := r.differingColumns()
-	duplicate := r.duplicatesRow()
+	duplicated := r.duplicatedTables()
+	duplicate := len(duplicated) > 0
 	switch {
+	case slices.ContainsFunc(duplicated, r.findsOrCreates):
+		return report.Duplicate
 	case slices.ContainsFunc(columns, r.losesUpdate):
 		return report.LostUpdate
 	case !duplicate && r.readersThatWrite().several() && slices.ContainsFunc(columns, func(e effect) bool { return !r.contended(e) }):
@@ -95,8 +98,23 @@ func (r race) losesUpdate(e effect) bool {
 	return false
 }
 
-// duplicatesRow reports whether several copies have inserted into a table that has too many rows.
-func (r race) duplicatesRow() bool {
+// findsOrCreates reports whether several copies have looked into a table before they inserted there.
+func (r race) findsOrCreates(table string) bool {
+	var lookers, creators copySet
+	for i := range r.run.Statements {
+		switch st := &r.run.Statements[i]; {
+		case !record.Mentions(st.SQL, table):
+		case !st.Wrote():
+			lookers |= 1 << st.At.Copy
+		case strings.HasPrefix(st.Tag, "INSERT"):
+			creators |= lookers & (1 << st.At.Copy)
+		}
+	}
+	return creators.several() && r.got.counts[effect{table: table, column: deleted}] == 0
+}
+
+// duplicatedTables returns the tables that have too many rows, and into which several copies have inserted.
+func (r race) duplicatedTables() (tables []string) {
 	surplus := map[string]int{}
 	for _, c := range r.changes {
 		if c.Old == nil {
@@ -107,10 +125,10 @@ func (r race) duplicatesRow() bool {
 	}
 	for table, n := range surplus {
 		if n > 0 && r.got.writers[effect{table: table, column: inserted}].several() {
-			return true
+			tables = append(tables, table)
 		}
 	}
-	return false
+	return tables
 }
 
 // readersThatWrite returns the copies that have both read and changed rows.

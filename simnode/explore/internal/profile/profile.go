@@ -13,8 +13,12 @@ type Profile struct {
 	Origins  *Origins
 	Requests *Requests
 	Health   *Health
+	// StartsSlowly says that the service may pause for seconds between listening and migrating. It must
+	// be set before the Profile is used.
+	StartsSlowly bool
 
-	mu sync.Mutex
+	mu   sync.Mutex
+	boot Boot
 	// firstRun is the first run of the first process.
 	firstRun *record.Run
 	// repeatable is set if a request has succeeded on a process that had served requests before.

@@ -23,15 +23,12 @@ type columnUse struct {
 	last              hook.Value
 }
 
-// visibility decides whether the column is bookkeeping. inQueue says that its table is only a queue.
-func (u columnUse) visibility(name string, inQueue bool) visibility {
-	isBookkeeping := bookkeepingColumn.in(name) || // by its name
-		u.hasTime && !u.hasData || // a lease, a back-off or a timestamp
-		u.byClaim && !u.byOthers && !stateColumn.in(name) // it tells who took the job, or how often
+// visibility decides whether the column is bookkeeping.
+func (u columnUse) visibility() visibility {
+	isBookkeeping := u.hasTime && !u.hasData || // a lease, a back-off or a timestamp
+		u.byClaim && !u.byOthers // it tells who took the job, or how often
 	isEmpty := !u.byClaim && !u.byOthers && !u.hasData // until something fails
 	switch {
-	case isEmpty && inQueue:
-		return invisible
 	case isEmpty && !isBookkeeping:
 		return amountsOnly
 	case u.isAmount || !isBookkeeping:
@@ -43,10 +40,9 @@ func (u columnUse) visibility(name string, inQueue bool) visibility {
 	}
 }
 
-// rowEvent is a change of a job's row, with the other changes of its commit.
+// rowEvent is a change of a job's row.
 type rowEvent struct {
 	hook.Change
-	commit []hook.Change
 	polled bool // its transaction has found the job
 }
 
@@ -63,14 +59,8 @@ func (m *Model) learnColumns(working *record.Run) {
 		}
 	}
 	for c, use := range uses {
-		v := use.visibility(c.name, jobTable.in(c.table) || m.schemaOf(c.table) != "")
-		// What a handler returns may differ when it finds its work done.
-		if outputColumn.in(c.name) && !use.isAmount && m.schemaOf(c.table) != "" {
-			v = invisible
-		} else if outputColumn.in(c.name) && !use.isAmount && v == visible && jobTable.in(c.table) {
-			v = nullnessOnly
-		}
-		if v != visible && m.hidden[c] == visible {
+		m.effects[c] = use.isAmount
+		if v := use.visibility(); v != visible && m.hidden[c] == visible {
 			m.hidden[c], m.changed[c], m.empty[c] = v, use.byClaim || use.byOthers, use.last
 		}
 	}
@@ -79,42 +69,26 @@ func (m *Model) learnColumns(working *record.Run) {
 			m.hidden[c] = invisible
 		}
 	}
-	for table := range m.written {
-		if m.jobs[table] == nil && m.isRelated(table) && failureTable.in(table) && !givenUpTable.in(table) {
-			m.hidden[column{table: table}] = invisible
-		}
-	}
-	m.learnAttemptLogs(working)
+	m.learnEffects(working)
 }
 
-// isLog reports whether a table is named like the queue's log of attempts.
-func (m *Model) isLog(table string) bool {
-	return m.jobs[table] == nil && (failureTable.in(table) || historyTable.in(table) && m.isRelated(table))
-}
-
-// learnAttemptLogs hides the logs that the worker adds to between its poll and the job's first effect.
-// Each delivery must add a row there. If the job has no other effect, the log is its work.
-func (m *Model) learnAttemptLogs(working *record.Run) {
-	poll := slices.IndexFunc(working.Statements, func(st record.Statement) bool { return m.FindsJob(&st) })
-	isEffect := func(c hook.Change) bool {
-		return m.jobs[c.Table.Name] == nil && !m.isLog(c.Table.Name) && m.shows(c) && !m.hidesTable(c.Table.Name)
-	}
-	var logs []string
-	for _, commit := range working.Commits {
-		if poll < 0 || commit.Statements <= poll {
+// learnEffects finds what is certainly a job's work outside the job tables: its amounts, and a table
+// that is the only one that it changes.
+func (m *Model) learnEffects(working *record.Run) {
+	var columns []column
+	for _, c := range Changes(working.Rows(len(working.Commits))) {
+		if m.jobs[c.Table.Name] != nil || !m.shows(c) || m.hidesTable(c.Table.Name) {
 			continue
 		}
-		changes := Changes(commit.Rows)
-		if slices.ContainsFunc(changes, isEffect) {
-			for _, table := range logs {
-				m.hidden[column{table: table}] = invisible
-			}
-			return
+		columns = append(columns, touched(c)...)
+		for _, i := range changedColumns(c) {
+			col := columnOf(c.Table, i)
+			m.effects[col] = m.effects[col] || isAmount(c.Old[i], c.New[i], working.Began)
 		}
-		for _, c := range changes {
-			if c.Old == nil && m.isLog(c.Table.Name) {
-				logs = append(logs, c.Table.Name)
-			}
+	}
+	if !slices.ContainsFunc(columns, func(c column) bool { return c.table != columns[0].table }) {
+		for _, c := range columns {
+			m.effects[c] = true
 		}
 	}
 }
@@ -123,10 +97,9 @@ func (m *Model) learnAttemptLogs(working *record.Run) {
 func (m *Model) jobHistories(working *record.Run) map[string][]rowEvent {
 	histories, polled := map[string][]rowEvent{}, m.pollingTransactions(working)
 	for _, commit := range working.Commits {
-		changes := Changes(commit.Rows)
-		for _, c := range changes {
+		for _, c := range Changes(commit.Rows) {
 			if m.jobs[c.Table.Name] != nil {
-				histories[changedRowID(c)] = append(histories[changedRowID(c)], rowEvent{c, changes, polled[commit.Transaction]})
+				histories[changedRowID(c)] = append(histories[changedRowID(c)], rowEvent{c, polled[commit.Transaction]})
 			}
 		}
 	}
@@ -161,15 +134,10 @@ func (m *Model) claimOf(events []rowEvent) int {
 	return -1
 }
 
-// learnClaim notes whether a claim is a lease, and hides the log of attempts that it adds to.
+// learnClaim notes whether a claim is a lease.
 func (m *Model) learnClaim(claim rowEvent, now time.Time) {
 	if slices.ContainsFunc(changedColumns(claim.Change), func(i int) bool { return isTime(claim.New[i], now) }) {
 		m.jobs[claim.Table.Name].leased = true
-	}
-	for _, c := range claim.commit {
-		if c.Old == nil && m.isLog(c.Table.Name) {
-			m.hidden[column{table: c.Table.Name}] = invisible
-		}
 	}
 }
 
@@ -222,5 +190,5 @@ func isAmount(before, after hook.Value, now time.Time) bool {
 	}
 	a, errBefore := strconv.ParseFloat(before.Text, 64)
 	b, errAfter := strconv.ParseFloat(after.Text, 64)
-	return errBefore == nil && errAfter == nil && a != 0 && b != 0 && math.Abs(a-b) > 1
+	return errBefore == nil && errAfter == nil && b != 0 && math.Abs(a-b) > 1
 }

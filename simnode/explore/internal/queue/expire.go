@@ -56,7 +56,7 @@ func (t *Tracker) isDeadline(row record.Row, i int, at, now time.Time, text stri
 	if !m.isLearned() { // the job tables aren't known yet
 		inQueue = m.catalog.reaches(text, c.table)
 	}
-	return inQueue && (isOurs && t.updated[c] || ahead > 0 && (isOurs && bookkeepingColumn.in(c.name) || comparesWith(text, c.name)))
+	return inQueue && (isOurs && t.updated[c] || ahead > 0 && (isOurs && bookkeepingName.in(c.name) || comparesWith(text, c.name)))
 }
 
 // comparesWith reports whether a column is named in a condition of some statements.

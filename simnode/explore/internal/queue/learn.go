@@ -29,7 +29,7 @@ func (o Observation) Learn() (m *Model, changing []string) {
 	m = &Model{
 		catalog: o.Catalog, ignore: o.Prior.ignore, initialTimes: o.Prior.initialTimes, enqueues: o.Prior.enqueues, idle: map[uint32]bool{},
 		jobs: map[string]*jobTableInfo{}, written: map[string]bool{}, transient: map[string]bool{},
-		hidden: map[column]visibility{}, changed: ColumnSet{}, empty: map[column]hook.Value{},
+		hidden: map[column]visibility{}, effects: ColumnSet{}, changed: ColumnSet{}, empty: map[column]hook.Value{},
 		distances: distancesOf(o.Rounds[0]),
 	}
 	last := o.Rounds[len(o.Rounds)-1]
@@ -149,13 +149,12 @@ func (m *Model) learnJobTables(working *record.Run) {
 	}
 }
 
-// isArchive reports whether a table has all columns of a job table, or most of them with some bookkeeping.
+// isArchive reports whether a table has most columns of a job table, and more than a few.
 func isArchive(table, jobs *hook.Table) bool {
 	shared := slices.DeleteFunc(slices.Clone(jobs.Columns), func(c hook.Column) bool {
 		return !slices.ContainsFunc(table.Columns, func(other hook.Column) bool { return other.Name == c.Name })
 	})
-	return len(shared) == len(jobs.Columns) && len(shared) > 3 ||
-		2*len(shared) >= len(jobs.Columns) && slices.ContainsFunc(shared, func(c hook.Column) bool { return bookkeepingColumn.in(c.Name) })
+	return 2*len(shared) >= len(jobs.Columns) && len(shared) > 3
 }
 
 // learnTransientTables finds the tables whose rows exist only while a job runs.
@@ -165,11 +164,6 @@ func (m *Model) learnTransientTables(working *record.Run) {
 	}
 	for _, row := range working.Rows(len(working.Commits)) {
 		delete(m.transient, row.Table.Name)
-	}
-	for table := range m.transient {
-		if m.jobs[table] == nil && membershipTable.in(table) {
-			m.hidden[column{table: table}] = invisible
-		}
 	}
 }
 
@@ -191,12 +185,12 @@ func (o Observation) learnIdleChanges(m *Model, working *record.Run) (changing [
 		_, jobsChangeColumn := byJobs[c]
 		jobsChangeTable := slices.ContainsFunc(slices.Collect(maps.Keys(byJobs)), func(other column) bool { return other.table == c.table })
 		isShared := jobsChangeColumn || c.name == "" && jobsChangeTable
-		isMembership := m.jobs[c.table] == nil && membershipTable.in(c.table)
+		ofMembers := m.jobs[c.table] == nil && isMembership(o.Rounds, c.table)
 		switch {
 		case m.isIgnored(c):
-		case isMembership && !jobsChangeTable && (onlyTimes || isIdle && recurs): // whether a row is there depends on timers too
+		case ofMembers && !jobsChangeTable && (onlyTimes || m.transient[c.table] || isIdle && recurs): // whether a row is there depends on timers too
 			m.hidden[column{table: c.table}] = invisible
-		case onlyTimes, isIdle && recurs && m.jobs[c.table] == nil && c.table != record.CallTable && (!isShared || isMembership):
+		case onlyTimes, isIdle && recurs && m.jobs[c.table] == nil && c.table != record.CallTable && (!isShared || ofMembers):
 			m.hidden[c], m.changed[c] = invisible, true
 		default:
 			changing = append(changing, c.String())
@@ -204,6 +198,23 @@ func (o Observation) learnIdleChanges(m *Model, working *record.Run) (changing [
 	}
 	slices.Sort(changing)
 	return changing
+}
+
+// isMembership reports whether a worker keeps rows of its own in a table, such as a heartbeat or a
+// leader's lease: it inserts them, and changes or deletes them even in its last round, without a job.
+func isMembership(rounds []*record.Run, table string) bool {
+	inserted := map[string]bool{}
+	for n, round := range rounds {
+		for _, commit := range round.Commits {
+			for _, c := range Changes(commit.Rows) {
+				if c.Table.Name == table && c.Old != nil && inserted[changedRowID(c)] && n == len(rounds)-1 {
+					return true
+				}
+				inserted[changedRowID(c)] = inserted[changedRowID(c)] || c.Old == nil
+			}
+		}
+	}
+	return false
 }
 
 // footprint returns what the commits of a round change, and whether they only set it to times near
@@ -293,7 +304,7 @@ func (o Observation) jobSources() (tables map[string]bool, shapes map[uint32]boo
 			for _, table := range o.reached(st, changed) {
 				// A worker that takes one job and exits shows neither sign, but it changes the job's row.
 				polls := drained[shape] || o.skipsLocked(st) || jobTable.in(table) && st.Role == record.Reads && consumes(round, table)
-				if polls && (jobTable.in(table) || !membershipTable.in(table)) {
+				if polls && (jobTable.in(table) || !bookkeepingName.in(table)) {
 					tables[table], shapes[shape] = true, true
 				}
 			}

@@ -30,6 +30,7 @@ type Model struct {
 	written   map[string]bool // the tables that a run without faults changes
 	transient map[string]bool // those that it leaves as they were
 	hidden    map[column]visibility
+	effects   ColumnSet             // what is certainly the work of a job
 	changed   ColumnSet             // the hidden columns that a run without faults updates
 	empty     map[column]hook.Value // what a run without faults has in each column that is amountsOnly
 	// distances has, for the times in each column, how far they were from the start of the run.
@@ -48,7 +49,7 @@ type visibility uint8
 
 const (
 	visible visibility = iota
-	// amountsOnly is for a column of the application that is empty without a failure. It may record the
+	// amountsOnly is for a column that is empty without a failure. It may record the
 	// failure, with a text, a time or a count, or it may be a refund.
 	amountsOnly
 	nullnessOnly
@@ -115,7 +116,7 @@ func (m *Model) FindsJob(st *record.Statement) bool { return m.polls[st.Shape] &
 
 // IsWork reports whether a statement shows that the worker isn't idle.
 func (m *Model) IsWork(st *record.Statement) bool {
-	return touchesData(st) && !m.idle[st.Shape] || m.FindsJob(st)
+	return st.UsesData() && !m.idle[st.Shape] || m.FindsJob(st)
 }
 
 // EnqueuesAtStart reports whether the program enqueues a job each time it starts.
@@ -160,7 +161,7 @@ func committedPoints(round *record.Run, commit record.Commit) (points []record.P
 	counts := map[uint32]int{}
 	for i := range round.Statements {
 		st := &round.Statements[i]
-		if st.At.Copy != commit.Copy || !st.Committed || !touchesData(st) {
+		if st.At.Copy != commit.Copy || !st.Committed || !st.UsesData() {
 			continue
 		}
 		if counts[st.Shape]++; st.Transaction == commit.Transaction {
@@ -222,24 +223,13 @@ func (m *Model) isIgnored(c column) bool {
 	})
 }
 
-// hidesTable reports whether a whole table is bookkeeping. That includes a table of the queue that is
-// written only after a failure, unless it holds the jobs that were given up.
+// hidesTable reports whether a whole table is bookkeeping.
 func (m *Model) hidesTable(table string) bool {
-	if m.visibilityOf(column{table: table}) == invisible {
-		return true
-	}
-	if len(m.jobs) == 0 || m.written[table] || isSynthetic(table) || givenUpTable.in(table) {
-		return false
-	}
-	// A common prefix isn't enough: payment_refunds is no part of payment_jobs.
-	hasQueueWord := jobTable.in(table) || historyTable.in(table) || membershipTable.in(table)
-	return failureTable.in(table) || m.schemaOf(table) != "" || hasQueueWord && m.isRelated(table)
+	return m.visibilityOf(column{table: table}) == invisible
 }
 
-// isRelated reports whether a table belongs to the queue by its name or its schema.
-func (m *Model) isRelated(table string) bool {
-	return m.schemaOf(table) != "" || slices.ContainsFunc(m.JobTables(), func(jobs string) bool { return sharesPrefix(table, jobs) })
-}
+// Writes reports whether a run without faults changes a table.
+func (m *Model) Writes(table string) bool { return m.written[table] }
 
 // isCleanup reports whether a commit only deletes or archives jobs that the worker has left behind.
 // When a queue does that depends on timers, and the deletion would hide how the job has ended.
@@ -254,10 +244,6 @@ func (m *Model) isCleanup(changes []hook.Change) bool {
 		}
 	}
 	return deletes
-}
-
-func touchesData(st *record.Statement) bool {
-	return st.Role == record.Reads || st.Role == record.Works
 }
 
 // foundRows reports whether a statement has returned or changed rows. A count of 0, or a function's

@@ -5,22 +5,41 @@ import (
 	"strings"
 )
 
-// Behaviour decides what is bookkeeping wherever a run without faults shows it. Such a run can't show
-// what a queue writes after a failure, so names decide the rest. A name never decides alone: the
-// column must also be in a job table, or the table must behave like a queue's.
+// Behaviour decides what is compared. Names help to find a queue's polls and deadlines, and suggest
+// what the user may want to ignore.
 var (
-	bookkeepingColumn = words(`attempt\w*|retr(y|ies|ied)|tries|try|err(ors?)?|fail\w*|exceptions?|backtrace|(un)?lock(s|ed)?|lease[ds]?|` +
-		`claim(s|ed)?|workers?|owner|heartbeat|backoff|delay|priority|by|pid|host(name)?|token|version|receives?|` +
-		`read_ct|redeliver\w*|delivery_count|executions?|duration|elapsed|transaction_id|txid|xid`)
-	outputColumn    = words(`output|result|response|return_?value|metadata`)
-	stateColumn     = words(`state|status`)
-	positionName    = words(`cursors?|checkpoints?|watermarks?|positions?|offsets?`)
-	membershipTable = words(`leaders?(hip)?|heartbeats?|workers?|process(es)?|clients?|consumers?|peers?|instances?|locks?|leases?`)
-	failureTable    = words(`errors?|failures?|attempts?|retries|executions?|archived?`)
-	historyTable    = words(`events?|history|logs?|runs|deliveries`)
-	givenUpTable    = words(`dead|dlq|failed|deadletters?`)
-	jobTable        = words(`jobs?|queues?|tasks?|messages?|outbox|inbox|work`)
+	bookkeepingName = words(`attempt\w*|retr(y|ies)|tries|err(ors?)?|failures?|lock(s|ed)?|lease[ds]?|claim(s|ed)?|workers?|leaders?|heartbeats?|` +
+		`backoff|priority|version|duration|output|result|metadata|runs|executions?`)
+	positionName = words(`cursors?|checkpoints?|watermarks?|positions?|offsets?`)
+	jobTable     = words(`jobs?|queues?|tasks?|messages?|outbox|inbox|work`)
 )
+
+// SuggestsBookkeeping reports whether a table.column, or a table, is named like a record of attempts.
+// What a job does without a fault never counts.
+func (m *Model) SuggestsBookkeeping(name string) bool {
+	if _, isTable := m.catalog.Parents[name]; isTable {
+		return m.suggests(column{table: name})
+	}
+	dot := strings.LastIndexByte(name, '.')
+	return dot > 0 && m.suggests(column{name[:dot], name[dot+1:]})
+}
+
+func (m *Model) suggests(c column) bool {
+	switch {
+	case len(m.jobs) == 0, isSynthetic(c.table), m.effects[c]:
+		return false
+	case m.jobs[c.table] != nil:
+		return bookkeepingName.in(c.name)
+	default:
+		return m.isNamedLikeLog(c.table)
+	}
+}
+
+// isNamedLikeLog reports whether a table is named like a log of attempts, after a job table, or is in a
+// queue library's schema.
+func (m *Model) isNamedLikeLog(table string) bool {
+	return bookkeepingName.in(table) || m.schemaOf(table) != "" || jobTable.in(table)
+}
 
 // vocabulary is a set of words that a name may contain.
 type vocabulary struct{ *regexp.Regexp }
@@ -35,12 +54,4 @@ var wordBoundary = regexp.MustCompile(`([a-z0-9])([A-Z])`)
 func (v vocabulary) in(name string) bool {
 	_, name = splitName(name)
 	return v.MatchString(strings.ToLower(wordBoundary.ReplaceAllString(name, "${1}_$2")))
-}
-
-// sharesPrefix reports whether a table is named after a job table, as job_errors is after jobs.
-func sharesPrefix(table, jobs string) bool {
-	schema, name := splitName(strings.ToLower(table))
-	jobSchema, jobName := splitName(strings.ToLower(jobs))
-	first, _, _ := strings.Cut(jobName, "_")
-	return schema == jobSchema && jobTable.in(jobs) && first != "" && strings.HasPrefix(name, strings.TrimSuffix(first, "s"))
 }

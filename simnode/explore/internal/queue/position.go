@@ -31,9 +31,9 @@ func (m *Model) WithInitialRows(rows record.Delta, now time.Time) *Model {
 
 // isPosition reports whether a value is a past time that is copied from another table, or named like a position.
 func (m *Model) isPosition(c column, v hook.Value, now time.Time) bool {
-	if t, ok := parseTime(v, now); !ok || t.Sub(now) > time.Minute || bookkeepingColumn.in(c.name) {
+	if t, ok := parseTime(v, now); !ok || t.Sub(now) > time.Minute {
 		return false
 	}
-	return positionName.in(c.name) || positionName.in(c.table) ||
+	return (positionName.in(c.name) || positionName.in(c.table)) && !bookkeepingName.in(c.name) ||
 		slices.ContainsFunc(m.initialTimes[v.Text], func(table string) bool { return table != c.table })
 }

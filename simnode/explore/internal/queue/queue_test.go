@@ -91,10 +91,9 @@ func TestBookkeepingIsInferred(t *testing.T) {
 	m, jobs := learnLease(t, "jobs")
 	require.Equal(t, []string{"jobs"}, m.JobTables())
 	require.Equal(t, []string{"jobs (n, until)"}, m.Bookkeeping(nil))
-	for table, isHidden := range map[string]bool{
-		"accounts": false, "refunds": false, "dead_jobs": false, "job_failed": false, "job_errors": true, "job_log": true,
-	} {
-		require.Equal(t, isHidden, m.hidesTable(table), table)
+	for table, isSuggested := range map[string]bool{"accounts": false, "refunds": false, "job_errors": true, "job_log": true} {
+		require.False(t, m.hidesTable(table), table)
+		require.Equal(t, isSuggested, m.suggests(column{table: table}), table)
 	}
 
 	once, twice := m.Track(now), m.Track(now)

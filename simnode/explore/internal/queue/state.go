@@ -12,7 +12,7 @@ import (
 
 // State summarises the compared rows that a run has changed. Two runs that have done the same work have
 // the same State, although their times and generated IDs differ. It decides when a run has ended, so
-// each change of a compared row must change it.
+// each change of a compared row must change it, except for what may only count attempts.
 type State struct {
 	// All covers every table, and Jobs only the job tables.
 	All, Jobs uint64
@@ -35,6 +35,9 @@ func (h *stateHasher) add(rows record.Delta) {
 	sorted := rows.Sorted()
 	slices.SortStableFunc(sorted, func(a, b record.Row) int { return cmp.Compare(a.Count, b.Count) }) // old versions first
 	for _, row := range sorted {
+		if !h.model.written[row.Table.Name] && h.model.suggests(column{table: row.Table.Name}) {
+			continue // a job that fails again and again is no progress
+		}
 		sum := uint64(row.Count) * h.hash(row) // a removal wraps around, and so subtracts
 		if h.All += sum; h.model.jobs[row.Table.Name] != nil {
 			h.Jobs += sum
@@ -47,7 +50,10 @@ var generated = regexp.MustCompile(`\d{4}-\d\d-\d\d[ T][\d:.+Z-]+|[0-9a-fA-F-]{3
 
 func (h *stateHasher) hash(row record.Row) uint64 {
 	masked, exact := row.Table.Name, ""
-	for _, v := range row.Values {
+	for i, v := range row.Values {
+		if h.model.jobs[row.Table.Name] != nil && h.model.suggests(columnOf(row.Table, i)) {
+			continue
+		}
 		masked, exact = masked+"\x00"+generated.ReplaceAllString(v.Text, "?"), exact+"\x00"+v.Text
 		if v.Null {
 			masked += "\x01"

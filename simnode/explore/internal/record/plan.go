@@ -59,9 +59,11 @@ const (
 	CutAfter
 	CutWithin
 	Lag
+	// Timeout is the error 57014. The search doesn't plan it: it replaces a Conflict in a finding.
+	Timeout
 )
 
-var faultNames = []string{"none", "40001", "before", "after", "within", "lag"}
+var faultNames = []string{"none", "40001", "before", "after", "within", "lag", "57014"}
 
 // String gives the kind's word in a token.
 func (k FaultKind) String() string { return faultNames[k] }
@@ -102,12 +104,25 @@ type Fault struct {
 	Ending Ending
 }
 
-// The versions of a token. Version 2 adds endings and Together, and a plan without them gets version 1.
-// docs/reference/explore.md describes the format.
+// The versions of a token. Version 2 adds endings and Together, and version 3 Timeout. A plan gets the
+// lowest version that can express it. docs/reference/explore.md describes the format.
 const (
 	tokenV1 = "v1"
 	tokenV2 = "v2"
+	tokenV3 = "v3"
 )
+
+// version returns the lowest version of a token that can have the fault.
+func (f Fault) version() string {
+	switch {
+	case f.Kind == Timeout:
+		return tokenV3
+	case f.Ending != Reset:
+		return tokenV2
+	default:
+		return tokenV1
+	}
+}
 
 // togetherPart stands for Plan.Together, directly after the version.
 const togetherPart = "together"
@@ -128,8 +143,9 @@ func (p Plan) Token() string {
 	for _, f := range p.Faults {
 		part := fmt.Sprintf("%c-%v-%08x-%d", letter(f.At.Copy), f.Kind, f.At.Shape, f.At.Nth)
 		if f.Ending != Reset {
-			parts[0], part = tokenV2, part+"-"+f.Ending.String()
+			part += "-" + f.Ending.String()
 		}
+		parts[0] = max(parts[0], f.version())
 		parts = append(parts, part)
 	}
 	return strings.Join(parts, ".")
@@ -150,14 +166,14 @@ func Turns(order []int) (turns [][]int) {
 var (
 	orderPart = regexp.MustCompile(`^([a-z][1-9]\d{0,4})+$`)
 	turnPart  = regexp.MustCompile(`([a-z])(\d+)`)
-	faultPart = regexp.MustCompile(`^([a-z])-(40001|before|after|within|lag)-([0-9a-f]{8})-([1-9]\d{0,6})(?:-(close|57P01|kill))?$`)
+	faultPart = regexp.MustCompile(`^([a-z])-(40001|57014|before|after|within|lag)-([0-9a-f]{8})-([1-9]\d{0,6})(?:-(close|57P01|kill))?$`)
 )
 
 // ParseToken returns the plan of a token, for a number of copies.
 func ParseToken(token string, copies int) (Plan, error) {
 	parts := strings.Split(token, ".")
-	if parts[0] != tokenV1 && parts[0] != tokenV2 {
-		return Plan{}, fmt.Errorf("the replay token %q doesn't begin with %s or %s", token, tokenV1, tokenV2)
+	if !slices.Contains([]string{tokenV1, tokenV2, tokenV3}, parts[0]) {
+		return Plan{}, fmt.Errorf("the replay token %q doesn't begin with %s, %s or %s", token, tokenV1, tokenV2, tokenV3)
 	}
 	p, highest := Clean(copies), 0
 	number := func(letter string) int {
@@ -165,17 +181,20 @@ func ParseToken(token string, copies int) (Plan, error) {
 		return int(letter[0]-'a') + 1
 	}
 	rest := parts[1:]
-	if parts[0] == tokenV2 && len(rest) > 0 && rest[0] == togetherPart {
+	if parts[0] >= tokenV2 && len(rest) > 0 && rest[0] == togetherPart {
 		p.Together, rest = true, rest[1:]
 	}
 	for i, part := range rest {
 		// The patterns leave no number that can't be parsed.
-		if m := faultPart.FindStringSubmatch(part); m != nil && (m[5] == "" || parts[0] == tokenV2 && (m[2] == "before" || m[2] == "after")) {
+		if m := faultPart.FindStringSubmatch(part); m != nil && (m[5] == "" || m[2] == "before" || m[2] == "after") {
 			shape, _ := strconv.ParseUint(m[3], 16, 32)
 			nth, _ := strconv.Atoi(m[4])
 			ending := Ending(max(0, slices.Index(endingNames, m[5])))
-			p = p.With(Fault{FaultKind(slices.Index(faultNames, m[2])), Point{number(m[1]), uint32(shape), nth}, ending})
-			continue
+			f := Fault{FaultKind(slices.Index(faultNames, m[2])), Point{number(m[1]), uint32(shape), nth}, ending}
+			if f.version() <= parts[0] {
+				p = p.With(f)
+				continue
+			}
 		}
 		if i > 0 || !orderPart.MatchString(part) {
 			return Plan{}, fmt.Errorf("the replay token %q has the part %q, which is no order and no fault", token, part)

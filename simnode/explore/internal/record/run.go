@@ -1,7 +1,9 @@
 package record
 
 import (
+	"iter"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/hook"
@@ -17,6 +19,8 @@ type Run struct {
 	Steps      []Step
 	// Commits has those that have changed rows.
 	Commits []Commit
+	// RepeatedCalls has the calls that are in no commit, because an earlier one had their Idempotency-Key.
+	RepeatedCalls []RepeatedCall
 	// Steered counts the steps up to the last one that Plan.Order was needed for.
 	Steered int
 	// Hang says why the run was stopped; "" if it has ended by itself.
@@ -36,6 +40,9 @@ type Run struct {
 	// Parallel is set if a copy has sent statements on two connections at once.
 	Parallel bool
 }
+
+// RepeatedCall is two calls of a stub with one Idempotency-Key, each as a row of CallTable.
+type RepeatedCall struct{ First, Again Delta }
 
 // Recovery describes the rounds in which workers were restarted without faults. The statements and
 // commits of all rounds are in the Run, but only the first round has steps.
@@ -69,6 +76,8 @@ type Copy struct {
 	Connected     bool
 	// ResultIgnored is set if Result isn't compared, as that of a request that was repeated.
 	ResultIgnored bool
+	// RetryRefused is set if a repeated request has reached the database, and has failed without a fault.
+	RetryRefused bool
 	// LeftOpen is the number, from 1, of the last statement of a transaction that it never ended.
 	LeftOpen int
 }
@@ -166,4 +175,30 @@ func (r *Run) SameCourse(other *Run) bool {
 		slices.EqualFunc(r.Statements, other.Statements, func(a, b Statement) bool {
 			return a.At == b.At && a.Tag == b.Tag && a.Code == b.Code
 		})
+}
+
+// StatementsOf yields the statements of a copy.
+func (r *Run) StatementsOf(number int) iter.Seq[*Statement] {
+	return func(yield func(*Statement) bool) {
+		for i := range r.Statements {
+			if st := &r.Statements[i]; st.At.Copy == number && !yield(st) {
+				return
+			}
+		}
+	}
+}
+
+// OverwritesUnread reports whether the run sets a column without reading it, so that the new value
+// can't depend on the old one.
+func (r *Run) OverwritesUnread(table, column string) (overwrites bool) {
+	for i := range r.Statements {
+		switch st := &r.Statements[i]; {
+		case Overwrites(st.SQL, table, column):
+			overwrites = true
+		case !Mentions(st.SQL, table), strings.HasPrefix(st.Tag, "INSERT") && st.Rows == 0 && !Assigns(st.SQL, table, column):
+		case Mentions(st.SQL, column), slices.Contains(st.Sample.Columns, column):
+			return false
+		}
+	}
+	return overwrites
 }

@@ -55,7 +55,7 @@ func usesColumn(tokens []string, column string) bool {
 			depth--
 		case depth < 0, token == "select", depth == 0 && slices.Contains([]string{",", ";", "where", "from", "returning"}, token):
 			return false
-		case token == column && (i < 2 || tokens[i-2] != "excluded" || tokens[i-1] != "."):
+		case token == column && !isFallback(tokens, i) && (i < 2 || tokens[i-2] != "excluded" || tokens[i-1] != "."):
 			return true
 		}
 	}
@@ -68,3 +68,22 @@ func Assigns(sql, table, column string) bool {
 	column = strings.ToLower(column)
 	return Mentions(sql, table) && (strings.Contains(text, " set "+column+" = ") || strings.Contains(text, " , "+column+" = "))
 }
+
+// isFallback reports whether the column at index i of an expression is only the value that stays if
+// there is no new one, as in coalesce($1, name) and CASE WHEN $1 THEN $2 ELSE name END.
+func isFallback(expression []string, i int) bool {
+	start := i
+	for start > 2 && expression[start-1] == "." {
+		start -= 2
+	}
+	if expression[0] != "coalesce" && expression[0] != "case" || start == 0 || i+1 == len(expression) {
+		return false
+	}
+	return slices.Contains([]string{", )", "else end", "then else"}, expression[start-1]+" "+expression[i+1])
+}
+
+// timeText matches a timestamp, and a Unix time of this century in seconds or finer units.
+var timeText = regexp.MustCompile(`\d{4}-\d\d-\d\d[ T]\d\d:[\d:.]+|\b[12]\d{9}(?:\d{3}){0,3}(?:\.\d+)?\b`)
+
+// WithoutTimes removes the times from a request, so that it equals its repetition.
+func WithoutTimes(text string) string { return timeText.ReplaceAllString(text, "") }

@@ -146,6 +146,8 @@ type Statement struct {
 	Code, Message string
 	// Sample has the first rows that it has returned.
 	Sample hook.Sample
+	// OneSnapshot is set if it has run at REPEATABLE READ or SERIALIZABLE.
+	OneSnapshot bool
 	// Waited is set if it has waited for a lock of another copy.
 	Waited bool
 	// Committed is set if it has succeeded and its transaction was committed.
@@ -165,6 +167,11 @@ func (s *Statement) Wrote() bool {
 	}
 }
 
+// TriesToWrite reports whether the statement has written, or would have if a row had matched.
+func (s *Statement) TriesToWrite() bool {
+	return s.Wrote() || s.HidesWrite || s.Role == Works && strings.HasSuffix(s.Tag, " 0") && !strings.HasPrefix(s.Tag, "SELECT")
+}
+
 // Defines reports whether the statement has changed the schema, as far as its tag tells.
 func (s *Statement) Defines() bool {
 	command, _, _ := strings.Cut(s.Tag, " ")
@@ -175,3 +182,12 @@ func (s *Statement) Defines() bool {
 func (s *Statement) MayCommit() bool {
 	return s.Role == Commits || s.Role == Works && (s.Autocommit || s.Tag == "COMMIT")
 }
+
+// Failed reports whether the client has got an error for the statement.
+func (s *Statement) Failed() bool { return s.Code != "" || s.Fault != NoFault && s.Fault != Lag }
+
+// UsesData reports whether the statement reads or writes, and doesn't only control its session.
+func (s *Statement) UsesData() bool { return s.Role == Reads || s.Role == Works }
+
+// HasClusterConflict reports whether the statement has met a 40001 that one PostgreSQL server doesn't raise.
+func (s *Statement) HasClusterConflict() bool { return s.Fault == Conflict && !s.OneSnapshot }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/simnode"
+	"github.com/anywriter/anywriter/simnode/explore/internal/calls"
 	"github.com/anywriter/anywriter/simnode/explore/internal/callsite"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/explore/internal/stub"
@@ -30,10 +31,10 @@ type execution struct {
 
 	mu       sync.Mutex // guards the fields below, the copies and the sessions
 	run      record.Run
-	copies   []*copyState        // by number; nil for a copy that takes no part
-	sessions map[uint32]*session // by PID; only those that belong to a copy
-	current  *copyState          // the copy that was last allowed to continue
-	callKeys map[string]bool     // the idempotency keys that the stubs have seen
+	copies   []*copyState            // by number; nil for a copy that takes no part
+	sessions map[uint32]*session     // by PID; only those that belong to a copy
+	current  *copyState              // the copy that was last allowed to continue
+	callKeys map[string]record.Delta // the first call with each stub.Call.Key
 	events   int
 	decided  int       // the index of the latest step that was decided
 	progress time.Time // of the last statement that was no repetition
@@ -119,7 +120,7 @@ func newExecution(ctx context.Context, r *Runner, source Source, sim *simnode.Si
 	e := &execution{
 		Runner: r, ctx: ctx, source: source, sim: sim, address: address, began: time.Now(), progress: time.Now(),
 		changed: make(chan struct{}, 1), ended: make(chan struct{}),
-		sessions: map[uint32]*session{}, callKeys: map[string]bool{}, copies: make([]*copyState, len(r.Programs)+1),
+		sessions: map[uint32]*session{}, callKeys: map[string]record.Delta{}, copies: make([]*copyState, len(r.Programs)+1),
 		run: record.Run{Plan: plan, Began: time.Now(), Copies: make([]record.Copy, len(r.Programs))},
 	}
 	for _, number := range plan.Serial {
@@ -325,14 +326,20 @@ func (e *execution) commit(c *copyState, rows record.Delta) {
 func (e *execution) noteCall(call stub.Call) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.over || e.current == nil || e.current.halted || e.callKeys[call.Key] {
+	if e.over || e.current == nil || e.current.halted {
+		return
+	}
+	if first := e.callKeys[call.Key]; first != nil {
+		if calls.HasKey(first.Sorted()[0]) {
+			e.run.RepeatedCalls = append(e.run.RepeatedCalls, record.RepeatedCall{First: first, Again: call.Rows})
+		}
 		return
 	}
 	if halt := e.run.Plan.Halt[e.current.number]; halt > 0 && e.current.commits >= halt {
 		return
 	}
 	if call.Key != "" {
-		e.callKeys[call.Key] = true
+		e.callKeys[call.Key] = call.Rows
 	}
 	e.run.Commits = append(e.run.Commits, record.Commit{Copy: e.current.number, Rows: call.Rows, Statements: len(e.run.Statements)})
 	e.current.commits++

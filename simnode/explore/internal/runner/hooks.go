@@ -193,6 +193,8 @@ func actionOf(kind record.FaultKind, lsn uint64) hook.Action {
 	switch kind {
 	case record.Conflict:
 		return hook.Action{Code: "40001"}
+	case record.Timeout:
+		return hook.Action{Code: "57014"}
 	case record.CutBefore:
 		return hook.Action{Cut: hook.CutBefore}
 	case record.CutAfter:
@@ -253,7 +255,7 @@ func (e *execution) after(st hook.Statement, result hook.Result) {
 		r := &e.run.Statements[s.running-1]
 		s.running = 0
 		r.Ended, r.Tag, r.Rows, r.Code, r.Message = true, result.Tag, result.Rows, result.Code, result.Message
-		r.Sample, r.Waited = result.Sample, r.Waited || waited
+		r.Sample, r.OneSnapshot, r.Waited = result.Sample, result.OneSnapshot, r.Waited || waited
 		r.Elsewhere = r.Elsewhere && e.sessions[s.latest.by] != nil
 		if r.Wrote() {
 			clear(s.requests)

@@ -49,9 +49,9 @@ type recovery struct {
 	rounds     []*workerRound
 	states     map[queue.State]bool // that the run has passed through
 
-	counts   map[int]map[uint32]int // see copyState.counts
-	callKeys map[string]bool        // see execution.callKeys
-	enqueued map[record.Point]int   // the round in which each start-up enqueue was first committed
+	counts   map[int]map[uint32]int  // see copyState.counts
+	callKeys map[string]record.Delta // see execution.callKeys
+	enqueued map[record.Point]int    // the round in which each start-up enqueue was first committed
 }
 
 func newRecovery(ctx context.Context, w *Worker, r *Runner, source Source, sim *simnode.Sim, known workerKnowledge) (*recovery, error) {
@@ -60,7 +60,7 @@ func newRecovery(ctx context.Context, w *Worker, r *Runner, source Source, sim *
 		ctx: ctx, worker: w, runner: r, source: source, sim: sim, address: address, known: known,
 		editor: rowEditor{runner: r, sim: sim, tables: known.tables}, tracker: known.model.Track(time.Now()),
 		rows: source.Rows(), states: map[queue.State]bool{{}: true},
-		counts: map[int]map[uint32]int{}, callKeys: map[string]bool{}, enqueued: map[record.Point]int{},
+		counts: map[int]map[uint32]int{}, callKeys: map[string]record.Delta{}, enqueued: map[record.Point]int{},
 	}, err
 }
 
@@ -242,18 +242,23 @@ func (rec *recovery) edit(before record.Delta, updates []hook.Change) (record.De
 // it keeps only those that the search needs: the first of each kind, in a run without faults.
 func (rec *recovery) join() *record.Run {
 	run := rec.rounds[0].execution.run
-	run.Statements, run.Commits, run.Copies = nil, nil, slices.Clone(run.Copies)
+	run.Statements, run.Commits, run.RepeatedCalls, run.Copies = nil, nil, nil, slices.Clone(run.Copies)
+	for i := range run.Copies {
+		run.Copies[i].LeftOpen = 0
+	}
 	run.Recovery = &record.Recovery{Rounds: len(rec.rounds) - 1, JobTables: rec.known.model.JobTables()}
 	seen, transactions, faultsOver := map[record.Point]bool{}, 0, false
 	for _, round := range rec.rounds {
 		part := &round.execution.run
 		rec.known.model.MarkMaintenance(part)
+		run.RepeatedCalls = append(run.RepeatedCalls, part.RepeatedCalls...)
 		kept := make([]int, len(part.Statements)+1) // how many statements the run has after each of these
 		kept[0] = len(run.Statements)
 		for i, st := range part.Statements {
 			kind := record.Point{Copy: st.At.Copy, Shape: st.Shape}
-			isLeak := part.Copies[st.At.Copy-1].LeftOpen == i+1
-			if !st.Maintenance || isLeak || !st.Ended && part.Hang != "" || len(run.Plan.Faults) == 0 && round.number == 0 && !seen[kind] {
+			// A timer may have begun a transaction of maintenance just before the worker's exit.
+			isLeak := part.Copies[st.At.Copy-1].LeftOpen == i+1 && !st.Maintenance
+			if !st.Maintenance || !st.Ended && part.Hang != "" || len(run.Plan.Faults) == 0 && round.number == 0 && !seen[kind] {
 				if st.Round, st.Transaction = round.number, st.Transaction+transactions; faultsOver {
 					st.At.Nth = 0
 				}

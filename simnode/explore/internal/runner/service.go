@@ -52,6 +52,24 @@ func (s *Service) Refresh() error {
 	return s.close()
 }
 
+// StartOver stops the service, and replaces all that is known about it.
+func (s *Service) StartOver(known *profile.Profile) error {
+	err := s.close()
+	s.profile = known
+	return err
+}
+
+// Diagnose stops the service after a request has failed. It reports whether the service has ever
+// connected to the database, and returns the service's own error, which may have the end of its output.
+func (s *Service) Diagnose() (connected bool, stopErr error) {
+	p := s.process
+	if p == nil {
+		return true, nil
+	}
+	err := s.close()
+	return p.connected.Load(), errors.Join(p.stopError(), err)
+}
+
 // Finish stops the service after a search. If the search was short, it first gives the timers that the
 // first fault may have set the time to end the service.
 func (s *Service) Finish(ctx context.Context) error {

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -32,6 +34,11 @@ type serviceProcess struct {
 	port     *port // of the database
 	url      string
 	started  time.Time
+	// startup is a hook of sim until endStartup is called.
+	startup    *startupWatch
+	endStartup func()
+	// connected is set once the service has opened a connection.
+	connected atomic.Bool
 
 	cancel     context.CancelFunc // stops the service
 	disconnect func()             // resets its connections and waits for their sessions
@@ -95,11 +102,13 @@ func startService(ctx context.Context, r *Runner, s *supervisor, source Source) 
 		return nil, err
 	}
 	p.sim.Intercept(p.gate.hooks())
+	p.startup = newStartupWatch(r)
+	p.endStartup = p.sim.Intercept(p.startup.hooks())
 	if source.Simulated() {
 		p.sim.Intercept(hook.Set{Detailed: true, AfterCommit: p.committed})
 	}
 	sessionCtx, cancelSessions := context.WithCancel(context.WithoutCancel(ctx)) // they outlive this run
-	closePort := p.port.admit(sessionCtx, p.sim.Node(1), serviceClient, func(int) {})
+	closePort := p.port.admit(sessionCtx, p.sim.Node(1), serviceClient, func(int) { p.connected.Store(true) })
 	p.disconnect = func() {
 		cancelSessions()
 		closePort()
@@ -131,8 +140,8 @@ func (p *serviceProcess) waitUntilListening(ctx context.Context, httpPort string
 		last, _ := p.gate.times()
 		if time.Since(last) > timeout || time.Since(p.started) > timeoutsPerRun*timeout {
 			err := fmt.Errorf("%w on its port %s: it was stopped after %v", ErrNeverListens, httpPort, time.Since(p.started).Round(time.Second))
-			if p.stopService(); p.hasExited() && p.exit.err != nil && !errors.Is(p.exit.err, context.Canceled) {
-				err = fmt.Errorf("%w (%w)", err, p.exit.err)
+			if p.stopService(); p.stopError() != nil {
+				err = fmt.Errorf("%w (%w)", err, p.stopError())
 			}
 			return err
 		}
@@ -277,6 +286,14 @@ func (p *serviceProcess) stopService() {
 	case <-p.exited:
 	case <-time.After(stopTimeout):
 	}
+}
+
+// stopError returns the error with which a stopped service has returned, unless that only reports the stop.
+func (p *serviceProcess) stopError() error {
+	if !p.hasExited() || errors.Is(p.exit.err, context.Canceled) || errors.Is(p.exit.err, http.ErrServerClosed) {
+		return nil
+	}
+	return p.exit.err
 }
 
 // stop ends the service and its cluster.

@@ -56,14 +56,26 @@ func (q *requests) start(e *execution, c *copyState) {
 			return result, err
 		}
 		e.mu.Lock()
-		halted := c.halted
+		halted, from := c.halted, len(e.run.Statements)
 		c.record.ResultIgnored = true // an idempotent endpoint may answer a repeated request in other words
 		e.mu.Unlock()
 		if halted {
 			return result, err
 		}
-		return q.send(ctx, e, env)
+		result, err = q.send(ctx, e, env)
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		if err != nil && !e.over {
+			c.record.RetryRefused = isUndisturbed(e.run.Statements[min(from, len(e.run.Statements)):], c.number)
+		}
+		return result, err
 	}, env)
+}
+
+// isUndisturbed reports whether a copy has used data in some statements, and has met no fault there.
+func isUndisturbed(statements []record.Statement, number int) bool {
+	return slices.ContainsFunc(statements, func(st record.Statement) bool { return st.At.Copy == number && st.UsesData() }) &&
+		!slices.ContainsFunc(statements, func(st record.Statement) bool { return st.At.Copy == number && st.Fault != record.NoFault })
 }
 
 // send makes one request, and notes whether it shows that the service works after the faults.

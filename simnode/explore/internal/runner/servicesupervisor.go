@@ -45,14 +45,38 @@ func (s *supervisor) prepare(ctx context.Context, r *Runner, source ServiceSourc
 		return err
 	}
 	s.process = p
-	quiet := laterQuiet
-	if source.Snapshot() == nil {
-		quiet = firstQuiet
-	}
-	if err := p.settle(ctx, quiet, r.Timeout); err != nil {
+	if err := s.awaitReady(ctx, source.Snapshot() == nil, r.Timeout); err != nil {
 		return err
 	}
 	return p.reset(ctx, source, r.Timeout)
+}
+
+// awaitReady waits until a process that listens has migrated its database and settled. The first
+// process shows what that takes, so that later ones needn't be waited for any longer.
+func (s *supervisor) awaitReady(ctx context.Context, isFirst bool, timeout time.Duration) error {
+	p, goal, limit := s.process, s.profile.Boot(), timeoutsPerRun*timeout
+	defer p.endStartup()
+	listening, _ := p.startup.state()
+	if goal != (profile.Boot{}) || s.profile.StartsSlowly {
+		if err := p.awaitMigrations(ctx, goal, timeout/2, limit); err != nil {
+			return err
+		}
+	}
+	if !isFirst {
+		return p.settle(ctx, laterQuiet, timeout)
+	}
+	if err := p.settle(ctx, firstQuiet, timeout); err != nil {
+		return err
+	}
+	// Without a schema change, a write is more likely a heartbeat than a migration.
+	if now, _ := p.startup.state(); now.SchemaChanges == listening.SchemaChanges && (now == listening || !s.profile.StartsSlowly) {
+		return nil
+	}
+	p.gate.setMode(modeStarted)
+	err := p.awaitMigrations(ctx, goal, firstQuiet, limit)
+	goal, _ = p.startup.state()
+	s.profile.SawBoot(goal)
+	return err
 }
 
 // close stops the process. If that has died, the profile learns of it.

@@ -67,7 +67,7 @@ func kindsOf(st *record.Statement) (kinds []record.FaultKind) {
 	case st.CatalogOnly: // it can't conflict with another transaction
 		kinds = []record.FaultKind{record.CutAfter, record.CutBefore}
 	default:
-		kinds = []record.FaultKind{record.CutAfter, record.Conflict, record.CutBefore}
+		kinds = []record.FaultKind{record.CutAfter, record.CutBefore, record.Conflict}
 	}
 	if st.Rows > 1 { // first, since it explains an ignored error best
 		kinds = slices.Insert(kinds, 0, record.CutWithin)

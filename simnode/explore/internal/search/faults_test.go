@@ -72,9 +72,9 @@ func TestSingleFaultsComeByPriorityAndBeforePairs(t *testing.T) {
 	s := transaction.search(search.Options{})
 	plans := drain(s, transaction.run)
 	singles := strings.Fields(`
-		C1:after C1:40001 C1:before C1:after-close C1:after-57P01
-		w1:40001 w1:before
-		B1:before r1:40001 r1:before
+		C1:after C1:before C1:40001 C1:after-close C1:after-57P01
+		w1:before w1:40001
+		B1:before r1:before r1:40001
 		B1:before-close B1:before-57P01 r1:after r1:before-close r1:before-57P01
 		w1:after w1:before-close w1:before-57P01 C1:before-close C1:before-57P01`)
 	require.Equal(t, singles, plans[:len(singles)])
@@ -102,7 +102,7 @@ func TestRepeatedStatementsComeLast(t *testing.T) {
 	loop := program{autocommit('w'), autocommit('w'), statement('r', record.Reads, "SELECT 0")}
 	plans := drain(loop.search(search.Options{}), loop.run)
 	plans = plans[:slices.IndexFunc(plans, func(plan string) bool { return strings.Contains(plan, "+") })]
-	require.Equal(t, strings.Fields("w2:after w2:40001 w2:before w2:after-close w2:after-57P01"), plans[len(plans)-5:])
+	require.Equal(t, strings.Fields("w2:after w2:before w2:40001 w2:after-close w2:after-57P01"), plans[len(plans)-5:])
 	require.Len(t, containing(plans, "w2"), 5)
 }
 

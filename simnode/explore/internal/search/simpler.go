@@ -58,3 +58,22 @@ func Simpler(p record.Plan) (plans []record.Plan) {
 	}
 	return plans
 }
+
+// MoreOrdinary returns the plans in which a fault of any server replaces the fault with index i of a
+// run, the most ordinary first. It returns nil unless that is a conflict which needs a cluster.
+func MoreOrdinary(run *record.Run, i int) (plans []record.Plan) {
+	st := run.Struck()[i]
+	if !st.HasClusterConflict() {
+		return nil
+	}
+	kinds := []record.FaultKind{record.CutBefore}
+	if st.UsesData() { // statement_timeout doesn't end a commit
+		kinds = append(kinds, record.Timeout)
+	}
+	for _, kind := range kinds {
+		p := run.Again()
+		p.Faults[i].Kind = kind
+		plans = append(plans, p)
+	}
+	return plans
+}

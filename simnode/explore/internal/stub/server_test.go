@@ -59,7 +59,7 @@ func TestCallsAreReportedWithoutHeaders(t *testing.T) {
 	for _, method := range []string{http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete} {
 		_, _, calls := send(t, nil, method, "x", http.Header{"Authorization": {"hunter2"}, "Idempotency-Key": {"hunter3"}})
 		require.Len(t, calls, 1)
-		require.Equal(t, "PAY hunter3", calls[0].Key)
+		require.Equal(t, "PAY "+method+" /charges hunter3", calls[0].Key)
 		values := fmt.Sprint(calls[0].Rows.Sorted()[0].Values)
 		require.Contains(t, values, method+" /charges")
 		require.NotContains(t, values, "hunter")
