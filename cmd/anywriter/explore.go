@@ -76,6 +76,9 @@ func (f exploreFlags) explore(ctx context.Context, p *processes, shown *progress
 	if f.json { // with --json, output on stderr means that there is no verdict
 		stderr = io.Discard
 	}
+	if cfg.EachRequest { // it takes minutes, so a log shows its progress too
+		cfg.Programs[0], shown.log = p.runClient, stderr
+	}
 	if f.schema.isSet() || len(f.setup) > 0 {
 		cfg.Init = func(ctx context.Context, url string) error {
 			shown.clear()

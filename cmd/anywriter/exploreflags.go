@@ -5,9 +5,12 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"os"
+	"slices"
 	"strings"
 
 	"github.com/anywriter/anywriter/simnode/explore"
+	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
 const exploreUsage = `usage: anywriter explore [flags] -- COMMAND...
@@ -18,6 +21,8 @@ DATABASE_URL and its number, from 1, in ANYWRITER_COPY. Exit status 0 is its
 success, and its standard output is its result. A Go panic, an unhandled error
 event in Node and death by a signal are crashes.
 
+  an API:     anywriter explore --setup 'npm run migrate' --serve 'node server.js' \
+                --each-request -- ./api-tests.sh
   a script:   anywriter explore --init schema.sql -- node charge.js
   a worker:   anywriter explore --setup 'node enqueue.js' --worker -- node worker.js
   a service:  anywriter explore --init schema.sql --copies 2 --serve 'node server.js' \
@@ -61,6 +66,16 @@ func parseExplore(args []string, help io.Writer) (exploreFlags, error) {
 		f.serve = line
 		return checkCommandLine(line)
 	})
+	flags.BoolVar(&cfg.EachRequest, "each-request", false, "run the command once as the service's client, record its requests to $SERVICE_URL, and explore each of them")
+	flags.Func("baseline", "with --each-request: `file` with the output of --json, whose findings are accepted", func(name string) error {
+		text, err := os.ReadFile(name)
+		if err != nil {
+			return err
+		}
+		ids, err := report.ParseBaseline(text)
+		cfg.Baseline = slices.Concat(cfg.Baseline, ids)
+		return err
+	})
 	flags.BoolVar(&cfg.Retry, "retry", false, "repeat a failed request to the service once, as a client would")
 	flags.Func("stub", "`NAME[=FILE]`: set the variable NAME to the URL of an HTTP server that records calls and responds with {} or the file; may be repeated", func(value string) error {
 		stub, err := parseStub(value)
@@ -82,7 +97,7 @@ func parseExplore(args []string, help io.Writer) (exploreFlags, error) {
 	flags.BoolVar(&cfg.AllOrNothing, "all-or-nothing", false, "report a copy that fails and leaves a part of its writes")
 	flags.BoolVar(&cfg.NoContention, "no-contention", false, "report a copy that fails only because another runs")
 	flags.BoolVar(&cfg.Lag, "lag", false, "let every read meet a lagging node, and report each difference")
-	flags.Func("budget", "`limit` of the search: a number of runs, or a time such as 30s (default 2000 runs or a minute)", func(text string) (err error) {
+	flags.Func("budget", "`limit` of the search: a number of runs, or a time such as 30s (default 2000 runs or a minute; with --each-request, a shallow pass and a minute)", func(text string) (err error) {
 		cfg.Budget, err = explore.ParseBudget(text)
 		return err
 	})

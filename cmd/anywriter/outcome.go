@@ -76,10 +76,16 @@ func redacted(message string, args []string) string {
 // progressInterval is as fast as a person reads a counter.
 const progressInterval = 100 * time.Millisecond
 
-// progress is one line on a terminal. Elsewhere it shows nothing.
+// logInterval keeps the log of ten minutes to one screen.
+const logInterval = 15 * time.Second
+
+// progress is one line on a terminal. Elsewhere it shows nothing, unless log is set.
 type progress struct {
-	w            io.Writer
+	w io.Writer
+	// log, if not nil, gets a line in each logInterval while w is no terminal.
+	log          io.Writer
 	began, drawn time.Time
+	logged       int
 }
 
 func newProgress(w io.Writer) *progress {
@@ -103,5 +109,8 @@ func (p *progress) draw(line string) {
 			line = fmt.Sprintf("%.*s", columns-1, line)
 		}
 		_, _ = io.WriteString(p.w, "\r"+line+"\x1b[K")
+	} else if due := int(time.Since(p.began) / logInterval); p.log != nil && line != "" && due > p.logged {
+		p.logged = due
+		_, _ = fmt.Fprintln(p.log, line)
 	}
 }

@@ -51,6 +51,21 @@ func (p *processes) runCopy(ctx context.Context, c explore.Copy) (string, error)
 	return dsn.HidePassword(c.URL, result), err
 }
 
+// runClient is the explore.Program of --each-request. Its output is a log, and may have any secret, so
+// the error's first line, which reports show, has only the exit status.
+func (p *processes) runClient(ctx context.Context, c explore.Copy) (string, error) {
+	_, err := p.family.Capture(ctx, child.Command{
+		Name: "the client", Argv: p.argv, Limit: child.Limit{Bytes: setupLimitBytes}, CombineOutput: true,
+		Env: append(p.environment(c.URL, c.StubURL), copyVariables(c)...),
+	})
+	if failure := redactedFailure(err, c.URL); failure != nil {
+		return "", errors.New(failure.Status + "\n" + failure.Stderr)
+	} else if err != nil {
+		return "", explore.Abort(err)
+	}
+	return "", nil
+}
+
 func copyVariables(c explore.Copy) []string {
 	variables := []string{"ANYWRITER_COPY=" + strconv.Itoa(c.Number)}
 	if c.ServiceURL != "" {

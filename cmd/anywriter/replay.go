@@ -37,6 +37,7 @@ func (f exploreFlags) replayLine(token string) string {
 	commandLines("--setup", f.setup...)
 	when(f.config.Worker, "--worker")
 	commandLines("--serve", f.serve)
+	when(f.config.EachRequest, "--each-request")
 	when(f.config.Retry, "--retry")
 	each("--stub", f.stubs...)
 	when(f.copies > 1, "--copies", strconv.Itoa(f.copies))

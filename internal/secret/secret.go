@@ -2,6 +2,7 @@ package secret
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -75,4 +76,19 @@ func HideFormats(text string) string {
 		from = s.To
 	}
 	return b.String() + text[from:]
+}
+
+var (
+	longWord = regexp.MustCompile(`[\w+-]{16,}`)
+	// classChange matches where letters and digits, or the two cases, meet.
+	classChange = regexp.MustCompile(`\d[A-Za-z]|[A-Za-z]\d|[a-z][A-Z]`)
+	plainWord   = regexp.MustCompile(`^(?:[A-Z]?[a-z]{2,})+$`)
+)
+
+// RandomWords returns the words of a text that look like tokens, UUIDs included.
+func RandomWords(text string) []string {
+	return slices.DeleteFunc(longWord.FindAllString(text, -1), func(word string) bool {
+		isOneRun := len(word) >= 24 && !strings.ContainsAny(word, "_-") && word == strings.ToUpper(word)
+		return !isOneRun && (len(classChange.FindAllStringIndex(word, 3)) < 3 || plainWord.MatchString(word))
+	})
 }

@@ -60,6 +60,7 @@ var pure = []string{
 	"simnode/explore/internal/record", "simnode/explore/internal/search", "simnode/explore/internal/mask",
 	"simnode/explore/internal/oracle", "simnode/explore/internal/explain", "simnode/explore/report",
 	"simnode/explore/internal/calls", "simnode/explore/internal/queue", "simnode/explore/internal/dedup",
+	"simnode/explore/internal/traffic", "simnode/explore/internal/experiment",
 }
 
 var impureImports = []string{"net", "os", "os/exec", "syscall", "sync", "database/sql", "math/rand"}

@@ -21,6 +21,11 @@ func (e *exploration) prepare(sequences []sequence) (clean *record.Run, err erro
 	if clean, err = e.execute(record.Clean(len(e.Programs))); err != nil {
 		return nil, err
 	}
+	if e.trial != nil {
+		if err := e.trial.checkStatus(clean); err != nil {
+			return nil, err
+		}
+	}
 	if err := e.usable(clean); err != nil {
 		return nil, err
 	}
@@ -41,6 +46,11 @@ func (e *exploration) prepare(sequences []sequence) (clean *record.Run, err erro
 	}
 	if clean, err = e.refer(clean.Plan); err != nil {
 		return nil, err
+	}
+	if e.trial != nil {
+		if err := e.trial.checkResult(e.masks, clean); err != nil {
+			return nil, err
+		}
 	}
 	moves := movesOf(sequences, clean)
 	allMoved, err := e.moveSequences(e.database, moves, clean)
@@ -71,6 +81,9 @@ func (e *exploration) usable(clean *record.Run) error {
 		name, run := "the program", clean
 		if len(clean.Copies) > 1 {
 			name = fmt.Sprintf("copy %d", i+1)
+		}
+		if c.Status == record.Failed && i > 0 && e.trial != nil { // it has succeeded alone
+			continue
 		}
 		if c.Status == record.Failed && i > 0 {
 			alone, err := e.execute(record.Plan{Serial: []int{i + 1}})

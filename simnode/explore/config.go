@@ -64,8 +64,9 @@ func Crash(err error) error { return &runner.Crash{Err: err} }
 type Service func(ctx context.Context, c Copy) error
 
 // Stub is an HTTP server on the loopback that stands in for a service outside the database. It
-// answers every request with status 200 and forwards nothing. Each call that isn't a GET counts as a
-// write that no rollback undoes, and calls with the same Idempotency-Key header count once.
+// answers every request with status 200 and forwards nothing. Each call but a GET, HEAD or OPTIONS counts
+// as a write that no rollback undoes. Equal calls count once if they have the same Idempotency-Key header,
+// or are PUT or DELETE.
 type Stub struct {
 	// Name is the argument of [Copy.StubURL].
 	Name string
@@ -88,6 +89,14 @@ type Config struct {
 	Service Service
 	// Retry repeats a failed request to the Service once, as a client would.
 	Retry bool
+	// EachRequest explores a whole API. The only program is then its client, such as its tests, and is
+	// called once. Each request that it sends to Copy.ServiceURL is recorded, and explored from the state
+	// of the database before it. The program's error is reported, and doesn't end the exploration. It
+	// needs Service, and implies KeepGoing. The default Budget is a shallow pass over all requests, of up to
+	// ten minutes, and then one minute.
+	EachRequest bool
+	// Baseline has the IDs of findings of EachRequest that are accepted. They move to Report.Accepted.
+	Baseline []string
 	// Stubs record the calls that the programs or the Service make to other services.
 	Stubs []Stub
 
@@ -136,7 +145,8 @@ type Config struct {
 	Once bool
 	// ReplayLine, if not nil, gives the command that replays a token, for the report's last line.
 	ReplayLine func(token string) string
-	// Progress, if not nil, is called after each run, from the goroutine of Run.
+	// Progress, if not nil, is called from the goroutine of Run: after each run, or with EachRequest
+	// several times a second.
 	Progress func(Progress)
 }
 
@@ -170,7 +180,9 @@ func ParseBudget(text string) (Budget, error) {
 func (c Config) withDefaults() Config {
 	c.Timeout = cmp.Or(c.Timeout, 10*time.Second)
 	c.Jobs = cmp.Or(c.Jobs, 1)
-	c.Budget = cmp.Or(c.Budget, Budget{Runs: 2000, Time: time.Minute})
+	if !c.EachRequest {
+		c.Budget = cmp.Or(c.Budget, Budget{Runs: 2000, Time: time.Minute})
+	}
 	if c.ReplayLine == nil {
 		c.ReplayLine = func(token string) string { return "set Config.Replay to " + token }
 	}
@@ -195,6 +207,12 @@ func (c Config) validate() error {
 		return fmt.Errorf("%s and %s can't be used together", c.option("Worker", "--worker"), c.option("Service", "--serve"))
 	case c.Retry && c.Service == nil:
 		return fmt.Errorf("%s repeats a request, so it needs %s", c.option("Retry", "--retry"), c.option("Service", "--serve"))
+	case c.EachRequest && c.Service == nil:
+		return fmt.Errorf("%s records the requests to a service, so it needs %s", c.option("EachRequest", "--each-request"), c.option("Service", "--serve"))
+	case c.EachRequest && (len(c.Programs) > 1 || c.Once):
+		return fmt.Errorf("%s chooses its runs itself, so it can't be used with %s", c.option("EachRequest", "--each-request"), c.option("several programs or Once", "--copies or --once"))
+	case c.Baseline != nil && !c.EachRequest:
+		return fmt.Errorf("%s needs %s", c.option("Baseline", "--baseline"), c.option("EachRequest", "--each-request"))
 	case c.Once && c.Replay == "":
 		return fmt.Errorf("%s needs the token of a run in %s", c.option("Once", "--once"), c.option("Replay", "--replay"))
 	}

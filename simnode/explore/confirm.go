@@ -17,7 +17,6 @@ type examiner struct {
 	// waitForJobs, if not nil, returns when no run is in progress. It is called before the examiner
 	// makes runs of its own.
 	waitForJobs func()
-	reported    dedup.Set
 	// beyondBudget is what it has cost to confirm and shrink the findings.
 	beyondBudget Budget
 }
@@ -109,11 +108,17 @@ func (x *examiner) onlyOnLaggingCluster(s suspect) bool {
 }
 
 func (x *examiner) addFinding(s suspect) {
-	x.reported.Add(s.run, s.Verdict)
+	if !x.reported.add(s) { // another job has been quicker
+		return
+	}
 	if !x.Once {
 		s.Verdict = x.suggestWorker(s.run, s.Verdict)
 	}
 	f := explain.Finding(s.run, s.Verdict, x.ranges)
+	if x.trial != nil {
+		f.ID = dedup.ID(s.run, s.Verdict)
+		x.trial.adopt(f, s.run)
+	}
 	f.Replay, f.IgnoreOption = x.ReplayLine(f.Token), explain.IgnoreOption(f.Ignore, x.Processes)
 	x.report.Findings = append(x.report.Findings, f)
 	x.report.Finding = x.report.Findings[0]
@@ -135,7 +140,18 @@ func (x *examiner) judge(run *record.Run) (suspect, error) {
 }
 
 func (x *examiner) verdict(run *record.Run) (_ oracle.Verdict, needed *record.Plan) {
-	return x.oracle.JudgeExcept(run, func(v oracle.Verdict) bool { return x.reported.Contains(run, v) })
+	v, needed := x.oracle.JudgeExcept(run, func(v oracle.Verdict) bool {
+		isKnown := x.reported.contains(suspect{v, run})
+		x.sawCrash = x.sawCrash || isKnown && v.Kind == report.Crash
+		if isKnown && x.trial != nil {
+			x.trial.shown = appendNew(x.trial.shown, dedup.ID(run, v))
+		}
+		return isKnown
+	})
+	if x.trial != nil && x.trial.excuses(run, v) {
+		return oracle.Verdict{}, needed
+	}
+	return v, needed
 }
 
 // isOrdinary reports whether examine would accept a run without making another one.

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/anywriter/anywriter/internal/friend"
 	"github.com/anywriter/anywriter/internal/scratchdb"
 	"github.com/anywriter/anywriter/simnode"
+	"github.com/anywriter/anywriter/simnode/explore/internal/profile"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
 )
@@ -109,28 +111,20 @@ func (d template) derive(ctx context.Context, change func(*simnode.Sim) error) (
 }
 
 // served is the database under a running service. The embedded database is the one that the service
-// starts on, before its own migrations.
+// starts on.
 type served struct {
 	database
-	initial  record.Delta
 	snapshot *runner.Snapshot
-	runner   *runner.Runner
-	service  *runner.Service // the runner's Subject
+	initial  func() record.Delta
 }
 
-func (d served) Rows() record.Delta { return d.initial }
+func newServed(start database, snapshot *runner.Snapshot) served {
+	return served{start, snapshot, sync.OnceValue(snapshot.Rows)}
+}
+
+func (d served) Rows() record.Delta { return d.initial() }
 
 func (d served) Snapshot() *runner.Snapshot { return d.snapshot }
-
-func (d served) derive(ctx context.Context, change func(*simnode.Sim) error) (_ database, err error) {
-	var after rows
-	d.snapshot, err = d.service.Modify(ctx, d.runner, d, func(sim *simnode.Sim) (err error) {
-		after, err = changed(ctx, sim, change)
-		return err
-	})
-	d.initial = after.initial
-	return d, err
-}
 
 // load makes the database that runs begin with, and lists its sequences.
 func (e *exploration) load(empty database) (sequences []sequence, err error) {
@@ -161,12 +155,26 @@ func (e *exploration) listSequences(sim *simnode.Sim, sequences *[]sequence) err
 
 // serve starts the service. Runs begin with the database as that leaves it.
 func (e *exploration) serve() (sequences []sequence, err error) {
-	under := served{database: e.unserved, runner: e.runner, service: e.service}
-	e.database, err = under.derive(e.ctx, func(sim *simnode.Sim) error { return e.listSequences(sim, &sequences) })
+	err = e.service.Inspect(e.ctx, e.runner, served{database: e.unserved}, func(sim *simnode.Sim) error { return e.listSequences(sim, &sequences) })
 	if errors.Is(err, runner.ErrNeverListens) {
 		err = fmt.Errorf("%w. It must listen on %s; %s gives it more time", err, e.option("the port of Copy.ServiceURL", "$PORT"), e.option("Timeout", "--timeout"))
 	}
+	if err != nil {
+		return nil, err
+	}
+	snapshot, err := e.service.Snapshot(e.ctx)
+	e.database = newServed(e.unserved, snapshot)
 	return sequences, err
+}
+
+// serveSlowly is serve for a service that may have been listening before it had migrated its database.
+func (e *exploration) serveSlowly() ([]sequence, error) {
+	e.profile = profile.New()
+	e.profile.StartsSlowly = true
+	if err := e.service.StartOver(e.profile); err != nil {
+		return nil, err
+	}
+	return e.serve()
 }
 
 func (e *exploration) visit(sim *simnode.Sim, visitor func(context.Context, string) error) error {

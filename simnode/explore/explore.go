@@ -10,16 +10,18 @@ import (
 
 	"github.com/anywriter/anywriter/internal/friend"
 	"github.com/anywriter/anywriter/internal/scratchdb"
+	"github.com/anywriter/anywriter/simnode/explore/internal/experiment"
 	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
 	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
 	"github.com/anywriter/anywriter/simnode/explore/internal/profile"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
+	"github.com/anywriter/anywriter/simnode/explore/internal/search"
 	"github.com/anywriter/anywriter/simnode/explore/internal/stub"
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
-// exploration is one call of Run.
+// exploration is one call of Run, or one search of a sweep.
 type exploration struct {
 	Config
 	ctx      context.Context
@@ -36,6 +38,13 @@ type exploration struct {
 	template *scratchdb.Scope // of Config.Template if simtest has built that, or nil
 	report   report.Report
 	doubts   doubts
+	options  search.Options
+	ignored  *ignoreList // nil until Config.Ignore is resolved
+	reported *findingSet
+	// trial is the part of a sweep that this exploration is, or nil.
+	trial *trial
+	// sawCrash is set if a run has repeated a crash that is already reported.
+	sawCrash bool
 
 	stalledRuns, flakyRuns int  // runs in which a copy was passed over; suspects that didn't come again
 	staleNoted             bool // a stale read that is no finding has its note
@@ -63,6 +72,7 @@ var _ simtestAPI = friend.Of(Config{}.simtestAccess)
 func (simtestAPI) RunOnTemplate(ctx context.Context, cfg Config, template *scratchdb.Scope) (*report.Report, error) {
 	e := &exploration{
 		Config: cfg.withDefaults(), ctx: ctx, template: template,
+		options: search.Options{Lag: cfg.Lag, Worker: cfg.Worker}, reported: &findingSet{},
 		profile: profile.New(), report: report.Report{Version: report.Version, Orders: 1},
 	}
 	if err := e.run(); err != nil {
@@ -76,10 +86,14 @@ func (e *exploration) run() (err error) {
 		return err
 	}
 	var replay record.Plan
-	if e.Replay != "" {
-		if replay, err = record.ParseToken(e.Replay, len(e.Programs)); err != nil {
-			return err
-		}
+	switch {
+	case e.Replay != "" && e.EachRequest:
+		_, err = experiment.ParseToken(e.Replay)
+	case e.Replay != "":
+		replay, err = record.ParseToken(e.Replay, len(e.Programs))
+	}
+	if err != nil {
+		return err
 	}
 	var empty database = simulated{image: e.Image}
 	if e.Postgres != "" {
@@ -102,6 +116,9 @@ func (e *exploration) run() (err error) {
 		return err
 	}
 	e.began = time.Now() // the budget doesn't include Init and the start of a service
+	if e.EachRequest {
+		return e.exploreEachRequest()
+	}
 	if e.Once {
 		return e.runOnce(replay)
 	}
@@ -153,9 +170,9 @@ func (e *exploration) explore(sequences []sequence, replay record.Plan) error {
 
 // newRunner returns a Runner that isn't open yet.
 func (e *exploration) newRunner() *runner.Runner {
-	r := &runner.Runner{Subject: e.newSubject(), Timeout: e.Timeout}
-	for _, program := range e.Programs {
-		r.Programs = append(r.Programs, func(ctx context.Context, env runner.Env) (string, error) { return program(ctx, copyOf(env)) })
+	r := &runner.Runner{Subject: e.newSubject(), Programs: e.runnerPrograms(), Timeout: e.Timeout}
+	if e.EachRequest { // each trial sets one or two
+		r.Programs = make([]runner.Program, 2)
 	}
 	if e.Invariant != nil {
 		r.Invariant = func(ctx context.Context, env runner.Env) (string, error) { return "", e.Invariant(ctx, env.URL) }
@@ -164,6 +181,13 @@ func (e *exploration) newRunner() *runner.Runner {
 		r.Stubs = append(r.Stubs, stub.Config(s))
 	}
 	return r
+}
+
+func (e *exploration) runnerPrograms() (programs []runner.Program) {
+	for _, program := range e.Programs {
+		programs = append(programs, func(ctx context.Context, env runner.Env) (string, error) { return program(ctx, copyOf(env)) })
+	}
+	return programs
 }
 
 func (e *exploration) newSubject() runner.Subject {
@@ -188,6 +212,9 @@ func (e *exploration) executeOn(d database, plan record.Plan) (*record.Run, erro
 	if err != nil {
 		return nil, err
 	}
+	if e.trial != nil {
+		e.trial.annotate(run)
+	}
 	e.count(run)
 	return run, nil
 }
@@ -197,8 +224,12 @@ func (e *exploration) count(run *record.Run) {
 	if e.report.Runs++; run.Stalled {
 		e.stalledRuns++
 	}
+	e.showProgress(e.report.Runs, e.phase)
+}
+
+func (e *exploration) showProgress(runs int, phase string) {
 	if e.Progress != nil {
-		e.Progress(Progress{e.report.Runs, e.phase})
+		e.Progress(Progress{runs, phase})
 	}
 }
 

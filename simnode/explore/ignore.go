@@ -16,11 +16,34 @@ import (
 	"github.com/anywriter/anywriter/simnode/hook"
 )
 
-// applyIgnore checks the names in Config.Ignore, and passes them to the masks.
+// ignoreList is Config.Ignore as the masks need it.
+type ignoreList struct {
+	// names match something, and unknown may match a table that a later run creates.
+	names, unknown []string
+	// parents has the partitioned table of each partition.
+	parents map[string]string
+}
+
+// applyIgnore passes the names in Config.Ignore to the masks.
 func (e *exploration) applyIgnore(clean *record.Run) (err error) {
-	e.masks.Ignore(fence.DefaultTable) // the driver writes there when it resolves a lost commit
+	if e.ignored == nil {
+		if e.ignored, err = e.resolveIgnore(clean); err != nil {
+			return err
+		}
+	}
+	e.masks.Parents = e.ignored.parents
+	e.masks.Ignore(e.ignored.names...)
+	for _, name := range e.ignored.unknown {
+		e.masks.IgnoreUnknown(name)
+	}
+	return nil
+}
+
+// resolveIgnore checks the names in Config.Ignore.
+func (e *exploration) resolveIgnore(clean *record.Run) (_ *ignoreList, err error) {
+	list := &ignoreList{names: []string{fence.DefaultTable}} // the driver writes there when it resolves a lost commit
 	if len(e.Ignore) == 0 {
-		return nil
+		return list, nil
 	}
 	known := e.ignorable(clean)
 	// A program that defines tables may create one only after a fault. checkIgnoreMatched waits for that.
@@ -28,17 +51,17 @@ func (e *exploration) applyIgnore(clean *record.Run) (err error) {
 	for _, given := range e.Ignore {
 		switch name, ok := known.resolve(given); {
 		case ok:
-			e.masks.Ignore(name)
+			list.names = append(list.names, name)
 		case defines:
-			e.masks.IgnoreUnknown(name)
+			list.unknown = append(list.unknown, name)
 		default:
-			return e.noMatchError(given, known)
+			return nil, e.noMatchError(given, known)
 		}
 	}
-	if e.masks.Parents, err = e.partitions(); err != nil {
-		return fmt.Errorf("listing the partitions: %w", err)
+	if list.parents, err = e.partitions(); err != nil {
+		return nil, fmt.Errorf("listing the partitions: %w", err)
 	}
-	return nil
+	return list, nil
 }
 
 // checkIgnoreMatched returns an error for a name in Config.Ignore that has matched nothing in any run.

@@ -69,7 +69,7 @@ const (
 func (e *exploration) lookForRareRace() error {
 	plan := record.Clean(len(e.Programs))
 	mayRace := e.oracle.Unordered() || repeatsUpdate(e.oracle.Reference(plan))
-	if e.flakyRuns == 0 && (!mayRace || e.report.End == report.OutOfBudget) {
+	if e.options.Shallow || e.options.OnlyOrders || e.flakyRuns == 0 && (!mayRace || e.report.End == report.OutOfBudget) {
 		return nil
 	}
 	e.phase = "repeating the clean run"

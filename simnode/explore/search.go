@@ -13,7 +13,7 @@ import (
 
 // search tries the plans that follow from the clean run.
 func (e *exploration) search(clean *record.Run) error {
-	s := search.New(clean, search.Options{Lag: e.Lag, Worker: e.Worker})
+	s := search.New(clean, e.options)
 	if first := e.profile.FirstRun(); first != nil {
 		s.AddFaults(first, e.profile.OnlyInFirstRequest)
 	}
@@ -28,7 +28,7 @@ func (e *exploration) search(clean *record.Run) error {
 	}
 	coverage := s.Coverage()
 	e.report.Points, e.report.PointsTried, e.report.Orders = coverage.Points, coverage.PointsTried, coverage.Orders
-	if e.report.Finding == nil && coverage.PointsTried == 0 {
+	if e.report.Finding == nil && coverage.PointsTried == 0 && !e.options.OnlyOrders {
 		return e.noFaultTried(coverage)
 	}
 	e.noteWorker()
@@ -108,6 +108,8 @@ func phaseOf(plan record.Plan) string {
 // runsLeft returns how many more runs the budget allows. The budget isn't charged for extra.
 func (e *exploration) runsLeft(extra Budget) int {
 	switch {
+	case e.trial != nil && !e.trial.sweep.hasBudget():
+		return 0
 	case e.Budget.Time > 0 && time.Since(e.began)-extra.Time >= e.Budget.Time:
 		return 0
 	case e.Budget.Runs > 0:
@@ -117,14 +119,16 @@ func (e *exploration) runsLeft(extra Budget) int {
 	}
 }
 
+var errBudgetTooSmall = errors.New("no fault was tried: the budget ran out")
+
 // noFaultTried returns the error of a search that has no verdict, because no fault has met a statement.
 func (e *exploration) noFaultTried(coverage search.Coverage) error {
 	switch {
 	case coverage.Points == 0:
 		return errors.New("no fault was tried: the program sends no statement that reads or writes data")
 	case e.report.End == report.OutOfBudget:
-		return fmt.Errorf("no fault was tried: the budget ran out in the %d runs without faults, which come first and took %v; %s allows more",
-			e.report.Runs, time.Since(e.began).Round(time.Millisecond), e.option("Budget", "--budget"))
+		return fmt.Errorf("%w in the %d runs without faults, which come first and took %v; %s allows more",
+			errBudgetTooSmall, e.report.Runs, time.Since(e.began).Round(time.Millisecond), e.option("Budget", "--budget"))
 	default:
 		return errors.New("no fault was tried: none has reached its statement, because the program doesn't send the same statements in each run")
 	}

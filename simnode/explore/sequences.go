@@ -85,6 +85,14 @@ func movesOf(sequences []sequence, clean *record.Run) (moves []move) {
 
 // moved returns the database with some sequences moved.
 func (e *exploration) moved(d database, moves []move) (database, error) {
+	if s, ok := d.(served); ok {
+		next := map[string]int64{}
+		for _, m := range moves {
+			next[m.sequence] = m.First
+		}
+		s.snapshot = s.snapshot.WithNextValues(next)
+		return s, nil
+	}
 	return d.derive(e.ctx, func(sim *simnode.Sim) error {
 		return e.visit(sim, func(ctx context.Context, url string) error {
 			conn, err := pgx.Connect(ctx, url)

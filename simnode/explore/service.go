@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/explain"
-	"github.com/anywriter/anywriter/simnode/explore/internal/profile"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
 	"github.com/anywriter/anywriter/simnode/explore/report"
@@ -37,7 +36,8 @@ const maxLeakRepetitions = 100
 func (e *exploration) exploreService(sequences []sequence, replay record.Plan) error {
 	start, runs := e.database, e.Budget.Runs
 	err := e.explore(sequences, replay)
-	for observed := false; errors.Is(err, errNotRepeatable) && !e.profile.Restarts(); observed = true {
+	mayRestart := e.trial == nil || e.trial.state == needsNewProcess
+	for observed := false; errors.Is(err, errNotRepeatable) && mayRestart && !e.profile.Restarts(); observed = true {
 		found := false
 		if !observed {
 			if found, err = e.service.Observe(e.ctx); err != nil {
@@ -62,7 +62,7 @@ func (e *exploration) exploreService(sequences []sequence, replay record.Plan) e
 	if err == nil && e.report.Finding == nil {
 		err = e.explainExit()
 	}
-	if sql := e.profile.Origins.Ambiguous(); sql != "" && err != nil && e.ctx.Err() == nil {
+	if sql := e.profile.Origins.Ambiguous(); sql != "" && err != nil && e.ctx.Err() == nil && e.trial == nil {
 		return fmt.Errorf("%w. The service also sends %q without a request, and Explore can't tell the two apart: turn that timer off for the search",
 			err, explain.Short(sql))
 	}
@@ -73,12 +73,7 @@ func (e *exploration) exploreService(sequences []sequence, replay record.Plan) e
 // exploreSlowService starts over after the clean run has failed. The service may have been listening
 // before it had migrated its database, so it now gets time for that.
 func (e *exploration) exploreSlowService(replay record.Plan) error {
-	e.profile = profile.New()
-	e.profile.StartsSlowly = true
-	if err := e.service.StartOver(e.profile); err != nil {
-		return err
-	}
-	sequences, err := e.serve()
+	sequences, err := e.serveSlowly()
 	if err != nil {
 		return err
 	}

@@ -31,7 +31,7 @@ const leakRepetitions = 16
 // tryToExhaustPool repeats one fault for each statement on one process. A fault that leaks a
 // connection shows only when the pool is used up.
 func (x *examiner) tryToExhaustPool() error {
-	if x.Service == nil || x.profile.Restarts() {
+	if x.Service == nil || x.profile.Restarts() || x.options.Shallow || x.options.OnlyOrders || x.trial != nil && x.Retry {
 		return nil
 	}
 	x.claimRunner()
@@ -65,11 +65,13 @@ const maxExitSuspects = 20
 // explainExit finds the fault that has ended the service only after its run, as a timer of a retry
 // can. It returns an error if the service has died and no fault repeats that.
 func (e *exploration) explainExit() error {
-	if err := e.service.Finish(e.ctx); err != nil {
-		return err
+	if !e.profile.SharesProcess {
+		if err := e.service.Finish(e.ctx); err != nil {
+			return err
+		}
 	}
 	text, suspects := e.profile.Health.Exit()
-	if text == "" {
+	if text == "" || e.sawCrash {
 		return nil
 	}
 	x := &examiner{exploration: e}

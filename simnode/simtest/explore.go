@@ -45,6 +45,10 @@ type Explorer struct {
 	Service func(ctx context.Context, c *Copy) (http.Handler, error)
 	// Retry repeats a failed request to the Service once, as a client would.
 	Retry bool
+	// EachRequest makes the only function the client of a whole API; see [EachRequest]. Baseline has the IDs
+	// of its findings that are accepted.
+	EachRequest bool
+	Baseline    []string
 	// Stubs record the calls that the functions or the Service make to [Copy.StubURL].
 	Stubs []explore.Stub
 	// Invariant, if not nil, is checked after each run, also one in which a function has failed.
@@ -96,6 +100,7 @@ func (e Explorer) Report(t testing.TB, funcs ...Func) *report.Report {
 	call := calls.next(t)
 	cfg := explore.Config{
 		Postgres: s.postgres, Template: built.template, Image: built.image,
+		EachRequest: e.EachRequest, Baseline: e.Baseline,
 		Worker: e.Worker, Retry: e.Retry, Stubs: e.Stubs, KeepGoing: e.KeepGoing, Jobs: e.Jobs,
 		Ignore: e.Ignore, AllOrNothing: e.AllOrNothing, NoContention: e.NoContention, Lag: e.Lag,
 		Budget: e.Budget, Timeout: e.Timeout, Replay: cmp.Or(e.Replay, tokenFor(call, os.Getenv(replayVariable))),
@@ -112,6 +117,9 @@ func (e Explorer) Report(t testing.TB, funcs ...Func) *report.Report {
 	}
 	for _, f := range funcs {
 		cfg.Programs = append(cfg.Programs, program(f, &closing))
+	}
+	if e.EachRequest && len(funcs) == 1 && funcs[0] != nil {
+		cfg.Programs[0] = survivingFatal(cfg.Programs[0])
 	}
 	if e.Invariant != nil {
 		check := program(func(ctx context.Context, c *Copy) (any, error) { return nil, e.Invariant(ctx, c) }, &closing)

@@ -10,6 +10,14 @@ type Report struct {
 	Finding *Finding `json:"finding"`
 	// Findings has each distinct finding of a search that keeps going. Finding is its first element.
 	Findings []*Finding `json:"findings,omitempty"`
+	// Accepted has the findings that are in the baseline, and therefore not in Findings.
+	Accepted []*Finding `json:"accepted,omitempty"`
+	// Routes has the coverage of each route, if each request of an API is explored. Client then says how
+	// the API's client has ended: "success", or the first line of its error. ShallowSeconds is the time from
+	// the start of the recording to the end of the shallow pass.
+	Routes         []Route `json:"routes,omitempty"`
+	Client         string  `json:"client,omitempty"`
+	ShallowSeconds float64 `json:"shallow_seconds,omitempty"`
 	// Points counts the failure points that the search knows, and PointsTried those that it has tried.
 	Points      int `json:"points"`
 	PointsTried int `json:"points_tried"`
@@ -78,6 +86,10 @@ const (
 // hashes or tokens are replaced by "(hidden)" in all of its texts.
 type Finding struct {
 	Kind Kind `json:"kind"`
+	// Requests has the one or two recorded requests, such as "POST /orders", in the order of the copies.
+	// ID names the finding in a baseline. Both are set only if each request of an API is explored.
+	Requests []string `json:"requests,omitempty"`
+	ID       string   `json:"id,omitempty"`
 	// Title names the anomaly in one line, and Text explains it.
 	Title string `json:"title"`
 	Text  string `json:"text"`
@@ -139,7 +151,7 @@ type Step struct {
 type Copy struct {
 	Number int `json:"number"`
 	// Status is "success", "error", "crash", "no end" or "not started". A worker has "idle" instead
-	// of "success".
+	// of "success", and a recorded request that gets a new status of 4xx has "refused".
 	Status string `json:"status"`
 	Result string `json:"result,omitempty"`
 	Error  string `json:"error,omitempty"`

@@ -33,12 +33,12 @@ func (r *Report) String() string {
 	findings := r.All()
 	for i, f := range findings {
 		if len(findings) == 1 {
-			paragraph(&b, "FOUND "+f.Title)
+			paragraph(&b, "FOUND "+f.Heading())
 		} else {
-			paragraph(&b, fmt.Sprintf("FOUND (%d of %d) %s", i+1, len(findings), f.Title))
+			paragraph(&b, fmt.Sprintf("FOUND (%d of %d) %s", i+1, len(findings), f.Heading()))
 		}
 		f.writeBody(&b)
-		if i < len(findings)-1 {
+		if i < len(findings)-1 || len(r.Routes) > 0 {
 			f.writeCommands(&b)
 			b.WriteString("\n" + strings.Repeat("-", lineWidth) + "\n\n")
 		}
@@ -49,8 +49,11 @@ func (r *Report) String() string {
 	for _, note := range r.Notes {
 		paragraph(&b, "Note: "+note)
 	}
+	if len(r.Routes) > 0 {
+		r.writeRoutes(&b)
+	}
 	b.WriteString(r.Summary() + "\n")
-	if len(findings) > 0 {
+	if len(findings) > 0 && len(r.Routes) == 0 {
 		findings[len(findings)-1].writeCommands(&b)
 	}
 	return b.String()
@@ -88,6 +91,9 @@ func (f *Finding) body(steps, runes int) string {
 
 func (f *Finding) writeCommands(b *strings.Builder) {
 	b.WriteString("Replay: " + printable(f.Replay) + "\n")
+	if f.ID != "" {
+		b.WriteString("ID for a baseline: " + printable(f.ID) + "\n")
+	}
 	if f.IgnoreOption != "" {
 		b.WriteString("If this difference is harmless, add: " + printable(f.IgnoreOption) + "\n")
 	}
@@ -214,15 +220,23 @@ func (c Copy) text(output string) string {
 		return text + ", but in the result " + shorten(strings.ReplaceAll(c.Differences, "\n", "; "))
 	}
 	if result := strings.TrimSpace(c.Result); result != "" || c.Expected != nil {
-		text += ": " + shorten(strconv.Quote(result))
+		text += ": " + quoteResult(result)
 	}
 	if c.Expected != nil {
-		text += ", expected " + shorten(strconv.Quote(strings.TrimSpace(*c.Expected)))
+		text += ", expected " + quoteResult(strings.TrimSpace(*c.Expected))
 	}
 	if c.Error != "" && c.Error != output {
 		text += ": " + shorten(strings.Join(strings.Fields(c.Error), " "))
 	}
 	return text
+}
+
+// quoteResult leaves a response without quotes, which would escape each one in its JSON.
+func quoteResult(result string) string {
+	if strings.HasPrefix(result, "HTTP ") {
+		return shorten(strings.Join(strings.Fields(result), " "))
+	}
+	return shorten(strconv.Quote(result))
 }
 
 func (f *Finding) writeOutput(b *strings.Builder) {

@@ -31,7 +31,8 @@ type Page struct {
 func Write(w io.Writer, p Page) error {
 	t, err := template.New("page").Funcs(template.FuncMap{
 		"text": visible, "count": count, "next": func(i int) int { return i + 1 }, "suffix": idSuffix,
-		"runOf": func(r *report.Report) *report.Finding { return &report.Finding{Steps: r.Steps, Copies: r.Copies} },
+		"previous": func(i int) int { return i - 1 },
+		"runOf":    func(r *report.Report) *report.Finding { return &report.Finding{Steps: r.Steps, Copies: r.Copies} },
 	}).Parse(source)
 	if err != nil {
 		return err

@@ -3,8 +3,6 @@ package calls
 import (
 	"bytes"
 	"cmp"
-	"compress/gzip"
-	"compress/zlib"
 	"encoding/json"
 	"io"
 	"maps"
@@ -18,10 +16,11 @@ import (
 	"unicode/utf8"
 
 	"github.com/anywriter/anywriter/internal/secret"
+	"github.com/anywriter/anywriter/simnode/explore/internal/traffic"
 )
 
 // MaxBodyBytes is the size of the largest body that is compared, before and after decompression.
-const MaxBodyBytes = 1 << 20
+const MaxBodyBytes = traffic.MaxComparedBytes
 
 // What stands for a body that isn't compared. Its length or hash would vary with each time in it.
 const (
@@ -31,7 +30,7 @@ const (
 
 // bodyText returns a body in a form that doesn't depend on compression, boundaries or the order of fields.
 func bodyText(r Request) string {
-	body, err := decompress(r.Body, r.ContentEncoding)
+	body, err := traffic.Decompress(r.Body, r.ContentEncoding)
 	mediaType, params, _ := mime.ParseMediaType(r.ContentType) // without a type, the body speaks for itself
 	switch {
 	case len(r.Body) > MaxBodyBytes, len(body) > MaxBodyBytes:
@@ -48,22 +47,6 @@ func bodyText(r Request) string {
 }
 
 var form = regexp.MustCompile(`^[\w%.\[\]-]+=[^\s&]*(&[\w%.\[\]-]+=[^\s&]*)*$`)
-
-func decompress(body []byte, encoding string) (_ []byte, err error) {
-	var r io.Reader
-	switch strings.ToLower(encoding) {
-	case "gzip", "x-gzip":
-		r, err = gzip.NewReader(bytes.NewReader(body))
-	case "deflate":
-		r, err = zlib.NewReader(bytes.NewReader(body))
-	default:
-		return body, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	return io.ReadAll(io.LimitReader(r, MaxBodyBytes+1))
-}
 
 func multipartText(body []byte, boundary string) string {
 	var fields []string

@@ -71,7 +71,7 @@ func TestNameOnlySuggestsToIgnoreARefundOrADuration(t *testing.T) {
 }
 
 // notRenamed has the tests that are about names or about the text of a report, and not about a verdict.
-const notRenamed = "TestName|TestReport|TestTitle"
+const notRenamed = "TestName|TestReport|TestTitle|TestSuggestedIgnore|GetsANote"
 
 // TestNamesDecideNoVerdict builds this package again with other names for all its tables, columns and
 // paths. Each program must get the verdict that its test expects.
@@ -80,8 +80,12 @@ func TestNamesDecideNoVerdict(t *testing.T) {
 	sources := readFiles(t, "*_test.go")
 	delete(sources, "names_test.go")
 	schemas, dir := readFiles(t, "testdata/*.sql"), t.TempDir()
-	rename := newRenamer(strings.Join(slices.AppendSeq(slices.Collect(maps.Values(sources)), maps.Values(schemas)), "\n"))
-	require.Equal(t, "update vaibvprfq set gbxra_onynaprq = 1 -- /ershaqfq", rename("update invoices set token_balance = 1 -- /refunds"))
+	texts := slices.Collect(maps.Values(schemas))
+	for _, source := range sources {
+		renameInStrings(t, source, func(text string) string { texts = append(texts, `"`+text); return text })
+	}
+	rename := newRenamer(strings.Join(texts, "\n"))
+	require.Equal(t, "update ivaibvprf set tgbxra_onynapr = 1 -- /rershaqf", rename("update invoices set token_balance = 1 -- /refunds"))
 
 	write := func(name, text string) string {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
@@ -121,15 +125,15 @@ func readFiles(t *testing.T, pattern string) map[string]string {
 
 var (
 	// definedName finds a table, a column or a part of a path.
-	definedName = regexp.MustCompile(`create table (?:if not exists )?(\w+)|(?:[(,]\s*| add )(\w+) (?:int|bigint|text|bool|timestamptz|numeric|jsonb|uuid|float8|\w*serial)\b|"/([a-z]+)|_1/([a-z]+)`)
+	definedName = regexp.MustCompile(`create table (?:if not exists )?(\w+)|(?:[(,]\s*| add )([a-z_]+)\d? (?:int|bigint|text|bool|timestamptz|numeric|jsonb|uuid|float8|\w*serial)\b|"/([a-z]+)|_1/([a-z]+)`)
 	// nameOrSyntax matches a word, or a piece of SQL or of a format that has a word in it.
-	nameOrSyntax = regexp.MustCompile(`primary key|\w+\.(?:sql|txt)|[$%{]?\w+\(?`)
+	nameOrSyntax = regexp.MustCompile(`primary key|\w+\.(?:sql|txt)|[$%{]?[A-Za-z_]+\(?`)
 )
 
-// newRenamer returns a function that replaces the names which a text defines, by ROT13 and a suffix.
+// newRenamer returns a function that replaces the names which a text defines, by ROT13.
 func newRenamer(definitions string) func(string) string {
 	names := map[string]bool{}
-	for _, m := range definedName.FindAllStringSubmatch(goFunction.ReplaceAllString(definitions, ""), -1) {
+	for _, m := range definedName.FindAllStringSubmatch(definitions, -1) {
 		names[strings.Join(m[1:], "")] = true
 	}
 	rot13 := func(r rune) rune {
@@ -143,13 +147,10 @@ func newRenamer(definitions string) func(string) string {
 			if !names[word] {
 				return word
 			}
-			return strings.Map(rot13, word) + "q"
+			return word[:1] + strings.Map(rot13, word) // the first letter keeps most lists in order
 		})
 	}
 }
-
-// goFunction matches a signature, whose parameters look like columns.
-var goFunction = regexp.MustCompile(`\bfunc\b.*`)
 
 // renameInStrings applies rename to the string literals of a Go file, except its imports.
 func renameInStrings(t *testing.T, source string, rename func(string) string) string {

@@ -2,6 +2,7 @@ package dedup
 
 import (
 	"fmt"
+	"hash/fnv"
 	"regexp"
 	"slices"
 	"strings"
@@ -23,10 +24,16 @@ type anomaly struct {
 	causes []string
 	// fixes has the places at which one change of the program removes the anomaly, whatever differs.
 	fixes []string
+	// route is that of the request to blame, or "" if the program is no recorded request.
+	route string
+	// shared is set if the same anomaly of another route has the same cause, as in a middleware or a driver.
+	shared bool
 }
 
 const (
 	resultName = "(result)"
+	// driverResends is the fix of a write that is repeated only after an ordinary close.
+	driverResends = "resent by the driver"
 	// race stands for all kinds that a switch causes, since the kind depends on the order.
 	race report.Kind = "race"
 	// ignoredError stands for the kinds of a false success, since the kind depends on the fault.
@@ -47,9 +54,14 @@ func (s *Set) Contains(run *record.Run, v oracle.Verdict) bool {
 	}
 	a := identify(run, v)
 	var differing, causes []string
-	sameKind := false
+	sameKind, hasRace := false, false
 	for i, old := range s.anomalies {
-		if slices.ContainsFunc(a.fixes, func(fix string) bool { return slices.Contains(old.fixes, fix) }) {
+		sameRoute := slices.ContainsFunc(run.Copies, func(c record.Copy) bool { return c.Route == old.route })
+		if !sameRoute && !old.shared {
+			continue
+		}
+		hasRace = hasRace || old.kind == race
+		if (sameRoute || slices.Contains(a.fixes, driverResends)) && slices.ContainsFunc(a.fixes, func(fix string) bool { return slices.Contains(old.fixes, fix) }) {
 			s.anomalies[i].differing = union(old.differing, a.differing)
 			return true
 		}
@@ -59,7 +71,7 @@ func (s *Set) Contains(run *record.Run, v oracle.Verdict) bool {
 			sameKind, causes = true, append(causes, old.causes...)
 		}
 	}
-	if a.kind == race && !v.Difference.InRows() && slices.ContainsFunc(s.anomalies, func(old anomaly) bool { return old.kind == race }) {
+	if a.kind == race && !v.Difference.InRows() && hasRace {
 		return true // another order of a reported race may only change a result
 	}
 	if !containsAll(differing, a.differing) {
@@ -86,7 +98,7 @@ func identify(run *record.Run, v oracle.Verdict) anomaly {
 		a.differing = slices.DeleteFunc(a.differing, func(name string) bool { return slices.Contains(v.Bookkeeping, name) })
 	}
 	switch {
-	case v.Reference != nil && run.Switches() > 0:
+	case v.Reference != nil && (run.Switches() > 0 || run.Plan.Together):
 		a.kind = race
 	case v.Kind == report.WrittenTwice && v.Reference != nil:
 		a.causes = miscountedWrites(run, v.Reference, a.differing)
@@ -98,6 +110,8 @@ func identify(run *record.Run, v oracle.Verdict) anomaly {
 		a.causes = []string{fmt.Sprint(record.ReadText(run.Broken).Shape)}
 	case v.Kind == report.Panic, v.Kind == report.Crash:
 		a.causes = stacks(run)
+	case v.Kind == report.Outage:
+		a.causes, a.shared = []string{fmt.Sprint(run.LostConnection())}, run.LostConnection()
 	case v.Kind == report.Hang:
 		for i := range run.Statements {
 			if st := &run.Statements[i]; st.Waited && !st.Ended {
@@ -110,8 +124,47 @@ func identify(run *record.Run, v oracle.Verdict) anomaly {
 	if len(v.Difference.Results) > 0 {
 		a.differing = append(a.differing, resultName)
 	}
-	a.fixes = a.fixesOf(run, v)
+	a.fixes, a.route = a.fixesOf(run, v), run.Copies[blamedCopy(run)-1].Route
+	switch a.kind {
+	case report.Crash, report.Panic, report.OpenTransaction:
+		a.shared = true
+	case report.Invariant:
+		a.shared = run.Plan.IsSerial()
+	case ignoredError, report.WrittenTwice:
+		a.shared = len(a.causes) > 0 && !run.Copies[0].ResultIgnored
+	}
 	return a
+}
+
+// blamedCopy returns the first copy that was interrupted, or 1.
+func blamedCopy(run *record.Run) int {
+	if i := slices.IndexFunc(run.Steps, func(s record.Step) bool { return s.Switch }); i > 0 {
+		return run.Steps[i-1].Copy
+	}
+	return 1
+}
+
+// ID returns a name for the anomaly of recorded requests that stays the same in a later recording. It
+// doesn't depend on the fault or the order that has shown the anomaly, or on which route has shown a
+// shared one first.
+func ID(run *record.Run, v oracle.Verdict) string {
+	a := identify(run, v)
+	var routes []string
+	for _, c := range run.Copies {
+		routes = append(routes, c.Route)
+	}
+	where, tables := strings.Join(union(routes, nil), " and "), strings.Join(oracle.Tables(oracle.Changes(v.Difference)), ", ")
+	switch {
+	case slices.Contains(a.fixes, driverResends):
+		where, tables = driverResends, ""
+	case a.kind == report.Crash, a.kind == report.Panic, a.kind == report.Outage && a.shared: // a stack moves with each edit
+		where = "any route"
+	case a.shared:
+		h := fnv.New32a()
+		_, _ = fmt.Fprint(h, union(a.causes, nil))
+		where = fmt.Sprintf("statement %08x", h.Sum32())
+	}
+	return strings.TrimSuffix(fmt.Sprintf("%s: %s: %s", a.kind, where, tables), ": ")
 }
 
 // fixesOf returns the value of anomaly.fixes.
@@ -121,11 +174,22 @@ func (a anomaly) fixesOf(run *record.Run, v oracle.Verdict) (fixes []string) {
 	switch {
 	case a.kind == report.HalfDone, a.kind == report.WrittenTwice && retried: // one transaction, or one key
 		fixes = []string{string(a.kind)}
+		if i := slices.IndexFunc(run.Statements, func(st record.Statement) bool { return st.Wrote() }); i >= 0 {
+			fixes[0] += fmt.Sprint(" from ", run.Statements[i].Shape) // one route may have many operations
+		}
 	case a.kind == race: // one lock on the rows
-		for _, table := range oracle.Tables(oracle.Changes(v.Difference)) {
+		changed := v.Difference
+		if !changed.InRows() { // another order of the same race may show in the rows
+			changed.Extra = run.Rows(len(run.Commits)).Sorted()
+		}
+		for _, table := range oracle.Tables(oracle.Changes(changed)) {
 			fixes = append(fixes, "lock "+table)
 		}
+	case a.kind == report.Outage:
+		fixes = []string{string(a.kind)}
 	case len(struck) != 1:
+	case a.kind == report.WrittenTwice && struck[0].Autocommit && (struck[0].Ending == record.Close || struck[0].Ending == record.Shutdown):
+		fixes = append([]string{driverResends}, a.causes...)
 	case a.kind == report.WrittenTwice: // one retry loop, which begins with the first repeated write
 		fixes = a.causes
 	case a.kind == ignoredError, a.kind == report.WrongAfterError: // one check of an error

@@ -23,6 +23,9 @@ func Doubt(run *record.Run, v oracle.Verdict, ranges []mask.Range, asFlags bool)
 		if asFlags {
 			remedy = "make the command fail on it, for example by piping it to grep or jq -e"
 		}
+		if run.Copies[0].Route != "" {
+			remedy = "nothing is wrong"
+		}
 		result := strings.Join(strings.Fields(p.text(run.Copies[v.Doubt.Copy-1].Result)), " ")
 		return fmt.Sprintf("%s, the request succeeds with another response: %s. If that reports the error, %s. Otherwise the service has ignored the error.",
 			when, excerpt(strings.Map(graphicOnly, result), 0, 200), remedy)

@@ -73,6 +73,9 @@ func (a anomaly) copies(p printer) (copies []report.Copy) {
 			}
 		case record.Failed, record.Panicked:
 			out.Status = "error"
+			if c.Refused {
+				out.Status = "refused"
+			}
 		case record.Crashed:
 			out.Status = "crash"
 		case record.Absent:

@@ -17,6 +17,7 @@ var (
 	namedValue     = regexp.MustCompile(`"([\w-]+)"\s*:\s*"((?:[^"\\]|\\.)*)|(\w+)"?\s*=\s*'((?:[^']|'')*)|(?:^|[?&])([\w-]+)=([^&\s'"]+)`)
 	namedParameter = regexp.MustCompile(`(?i)(\w+)"?(?:\s*(?:=|<>|!=)|\s+in)\s*(?:\w*\s*\()?(\$\d+)`)
 	insertLists    = regexp.MustCompile(`(?is)\binsert\s+into\s[^(]+\(([^)]*)\)\s*values\s*(.*)`)
+	quotedText     = regexp.MustCompile(`'[^']*'`)
 	listToken      = regexp.MustCompile(`'(?:[^']|'')*'|\$\d+|[(),]|\w+`)
 )
 
@@ -34,6 +35,9 @@ func secretsOf(runs ...*record.Run) secrets {
 		if run == nil {
 			continue
 		}
+		if run.Secrets != nil {
+			s.addCredentials(run)
+		}
 		for i := range run.Statements[:min(len(run.Statements), maxSteps)] {
 			s.addStatement(&run.Statements[i])
 		}
@@ -50,6 +54,34 @@ func secretsOf(runs ...*record.Run) secrets {
 		}
 	}
 	return s
+}
+
+// addCredentials adds Run.Secrets, and each random word in the values of a run.
+func (s secrets) addCredentials(run *record.Run) {
+	texts := []string{run.ServiceCrash, run.Outage, run.Broken}
+	addValues := func(values []hook.Value) {
+		for _, v := range values {
+			texts = append(texts, v.Text)
+		}
+	}
+	for i := range run.Statements {
+		st := &run.Statements[i]
+		addValues(slices.Concat(st.Args, slices.Concat(st.Sample.Rows...)))
+		texts = append(texts, quotedText.FindAllString(st.SQL, -1)...)
+	}
+	for _, commit := range run.Commits {
+		for _, row := range commit.Rows {
+			addValues(row.Values)
+		}
+	}
+	for _, c := range run.Copies {
+		texts = append(texts, c.Result, c.Error)
+	}
+	for _, value := range append(secret.RandomWords(strings.Join(texts, " ")), run.Secrets...) {
+		if len(value) > 1 && value != "true" && value != "false" {
+			s[value] = true
+		}
+	}
 }
 
 // Hide replaces the secrets of some runs in a text. It must see the text before that is quoted or shortened.
@@ -112,11 +144,14 @@ func (s secrets) addStatement(st *record.Statement) {
 }
 
 // minUnquotedLength is the length from which a secret is replaced wherever it occurs. A shorter one,
-// such as "test", could be part of any word, and is replaced only in quotes or after "=".
+// such as "test", could be part of any word, and is replaced only where a report shows a value.
 const minUnquotedLength = 8
 
 // hide replaces the secrets in a text.
 func (s secrets) hide(text string) string {
+	if s[text] {
+		return secret.Hidden
+	}
 	var found []string
 	for value := range s {
 		if strings.Contains(text, value) || strings.Contains(text, strings.ReplaceAll(value, "'", "''")) {
@@ -129,7 +164,7 @@ func (s secrets) hide(text string) string {
 		if len(value) >= minUnquotedLength {
 			text = strings.ReplaceAll(text, value, secret.Hidden)
 		} else {
-			text = regexp.MustCompile(`(['"=])`+regexp.QuoteMeta(strings.ToValidUTF8(value, ""))+`(['"&\s]|$)`).ReplaceAllString(text, "${1}"+secret.Hidden+"${2}")
+			text = regexp.MustCompile(`(['"=]| is | instead of )`+regexp.QuoteMeta(strings.ToValidUTF8(value, ""))+`(['"&\s]|$)`).ReplaceAllString(text, "${1}"+secret.Hidden+"${2}")
 		}
 	}
 	return secret.HideFormats(text)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
@@ -72,21 +73,59 @@ func readsBack(run *record.Run, number int, table string) (isRead bool) {
 }
 
 // onlyRepeatsOthers reports whether a copy has sent writes that it doesn't make in the reference, and
-// another copy has sent each of them too, as when both delete a row. Two equal writes of an amount
-// that both have read are a lost update.
+// each of them is another copy's, as when both delete a row. Two equal writes of an amount that both have
+// read are a lost update.
 func (r race) onlyRepeatsOthers(ref *record.Run, number int) bool {
-	request := func(st *record.Statement) string { return record.WithoutTimes(fmt.Sprint(st.SQL, st.Args)) }
 	usual, repeats := writeTags(ref, number), false
 	for st := range r.run.StatementsOf(number) {
 		if !st.Committed || !st.TriesToWrite() || usual[st.Shape] == st.Tag {
 			continue
 		}
-		repeats = slices.ContainsFunc(r.run.Statements, func(other record.Statement) bool {
-			return other.At.Copy != number && other.Committed && other.Shape == st.Shape && request(&other) == request(st)
+		repeats = slices.ContainsFunc(slices.Concat(r.run.Statements, ref.Statements), func(other record.Statement) bool {
+			return other.At.Copy != number && other.Committed && (r.isSameWrite(ref, st, &other) || r.hasDeletedRowOf(&other, st))
 		})
 		if !repeats {
 			return false
 		}
 	}
 	return repeats && !r.losesAmount()
+}
+
+// isSameWrite reports whether a statement has the values of another copy's. A value that the other copy
+// changes from run to run, such as a salted hash, may differ unless the two copies' results differ too.
+func (r race) isSameWrite(ref *record.Run, st, other *record.Statement) bool {
+	if st.Shape != other.Shape {
+		return false
+	}
+	resultOf := func(st *record.Statement) string { return record.WithoutTimes(r.run.Copies[st.At.Copy-1].Result) }
+	got, want, wantBefore := valuesOf(st), valuesOf(other), valuesOf(other)
+	if i := slices.IndexFunc(ref.Statements, func(s record.Statement) bool { return s.At == other.At }); i >= 0 && resultOf(st) == resultOf(other) {
+		wantBefore = valuesOf(&ref.Statements[i])
+	}
+	for i := range min(len(got), len(want), len(wantBefore)) {
+		if want[i] != wantBefore[i] {
+			got[i] = want[i]
+		}
+	}
+	return slices.Equal(got, want)
+}
+
+// valuesOf returns the parameters of a statement, and the parts of its text between quotes, without times.
+func valuesOf(st *record.Statement) []string {
+	values := strings.Split(record.WithoutTimes(st.SQL), "'")
+	for _, arg := range st.Args {
+		values = append(values, record.WithoutTimes(fmt.Sprint(arg)))
+	}
+	return values
+}
+
+// hasDeletedRowOf reports whether a statement has deleted from the table in which a write has then found
+// no row. The write would have been deleted with its row.
+func (r race) hasDeletedRowOf(deletion, write *record.Statement) bool {
+	for e, writers := range r.got.writers {
+		if e.column == deleted && writers.has(deletion.At.Copy) && !write.Wrote() && record.Mentions(write.SQL, e.table) {
+			return true
+		}
+	}
+	return false
 }

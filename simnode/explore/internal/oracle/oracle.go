@@ -214,7 +214,9 @@ func (o *Oracle) judgePeeks(run *record.Run, v Verdict) (Verdict, *record.Plan) 
 func (o *Oracle) objection(run, ref *record.Run, commits int) report.Kind {
 	for i, c := range run.Copies {
 		// A client that retries is owed the rest of its work, unless the request is refused in any case.
-		isStuck := c.RetryRefused && run.Switches() == 0 && ref.Copies[i].Status != record.Failed
+		// Nor may a request that loses a race keep a part of its work.
+		isStuck := (c.RetryRefused && run.Switches() == 0 || c.Refused && len(run.Struck()) == 0) &&
+			ref.Copies[i].Status != record.Failed && !rowsOf(run.Commits, i+1).OnlyRefreshes()
 		if c.Status != record.Failed || !o.AllOrNothing && !isStuck {
 			continue
 		}

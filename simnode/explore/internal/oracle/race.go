@@ -84,7 +84,7 @@ func (r race) losesUpdate(e effect) bool {
 		direct := st.Wrote() && record.Mentions(st.SQL, e.table)
 		replaces := record.Overwrites(st.SQL, e.table, e.column) ||
 			direct && strings.HasPrefix(st.Tag, "INSERT") && deleters.has(st.At.Copy) ||
-			indirect && st.Role == record.Works && !st.Wrote() && !record.Mentions(st.SQL, e.table)
+			indirect && st.Role == record.Works && !st.TriesToWrite() && !record.Mentions(st.SQL, e.table)
 		if st.Committed && replaces && readers.has(st.At.Copy) {
 			return true
 		}

@@ -57,7 +57,7 @@ func (h *Health) NeedsProbe(run *record.Run) bool {
 		struck[st.At.Copy] = true
 	}
 	for i, c := range run.Copies {
-		if c.Status == record.Failed && !struck[i+1] {
+		if c.Status == record.Failed && !c.Refused && !struck[i+1] {
 			return true
 		}
 	}

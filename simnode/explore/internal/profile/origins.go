@@ -106,6 +106,15 @@ func (o *Origins) SawBlocking(held []record.Text, wentOn bool) (reassigned bool)
 	return reassigned
 }
 
+// SawInRecording notes a statement that has arrived during a recorded request. That counts as its first run.
+func (o *Origins) SawInRecording(shape uint32) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if known := o.origins[shape]; known == Unknown || known == Startup {
+		o.origins[shape] = Unconfirmed
+	}
+}
+
 // NeedsBackground reports whether a request has waited for a background statement.
 func (o *Origins) NeedsBackground() bool {
 	o.mu.Lock()

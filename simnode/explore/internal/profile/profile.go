@@ -1,6 +1,7 @@
 package profile
 
 import (
+	"maps"
 	"slices"
 	"sync"
 
@@ -16,6 +17,10 @@ type Profile struct {
 	// StartsSlowly says that the service may pause for seconds between listening and migrating. It must
 	// be set before the Profile is used.
 	StartsSlowly bool
+	// SharesProcess says that the process serves other searches too. It must not be changed.
+	SharesProcess bool
+	// NeverReconnects is set once an outage after a lost connection has been reported.
+	NeverReconnects bool
 
 	mu   sync.Mutex
 	boot Boot
@@ -35,6 +40,27 @@ func New() *Profile {
 	return &Profile{Origins: newOrigins(), Requests: newRequests(), Health: newHealth()}
 }
 
+// ForOtherRequests returns a Profile for another search on the same service. The two share what doesn't
+// depend on the request.
+func (p *Profile) ForOtherRequests() *Profile {
+	other := New()
+	other.Origins, other.StartsSlowly, other.SharesProcess, other.boot = p.Origins, p.StartsSlowly, true, p.Boot()
+	return other
+}
+
+// Learn takes over what another Profile knows about its requests. Neither may be in use.
+func (p *Profile) Learn(other *Profile) {
+	p.restarts, p.maxRuns = p.restarts || other.restarts, max(p.maxRuns, other.maxRuns)
+	maps.Copy(p.Health.survived, other.Health.survived)
+	maps.Copy(p.Requests.transitions, other.Requests.transitions)
+	maps.Copy(p.Requests.endings, other.Requests.endings)
+	maps.Copy(p.Requests.leftovers, other.Requests.leftovers)
+	p.Requests.leftoverDelay = max(p.Requests.leftoverDelay, other.Requests.leftoverDelay)
+}
+
+// IsBeforeFirstRun reports whether the next run is the first one of a process that is the search's own.
+func (p *Profile) IsBeforeFirstRun() bool { return p.FirstRun() == nil && !p.SharesProcess }
+
 // SawRun takes a run that has ended by itself. firstOfProcess says that its process had served no
 // request before. The result reports whether the run has to be repeated: see Origins.
 func (p *Profile) SawRun(run *record.Run, firstOfProcess bool) (repeat bool) {
@@ -44,7 +70,7 @@ func (p *Profile) SawRun(run *record.Run, firstOfProcess bool) (repeat bool) {
 	repeat = p.Origins.sawRun(run, firstOfProcess)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.firstRun == nil {
+	if p.firstRun == nil && !p.SharesProcess {
 		p.firstRun = run
 	}
 	if !firstOfProcess && len(run.Plan.Faults) == 0 && run.Copies[0].Status == record.Succeeded {
@@ -96,7 +122,7 @@ func (p *Profile) OnlyInFirstRequest(st *record.Statement) bool {
 
 // NeedsNewProcess reports whether a plan must meet a process that has served no request.
 func (p *Profile) NeedsNewProcess(plan record.Plan) bool {
-	return p.Restarts() || p.FirstRun() == nil ||
+	return p.Restarts() || p.IsBeforeFirstRun() ||
 		slices.ContainsFunc(plan.Faults, func(f record.Fault) bool { return p.Origins.Of(f.At.Shape) == FirstRequest })
 }
 

@@ -1,6 +1,7 @@
 package record
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -41,6 +42,15 @@ type Delta map[string]Row
 
 // Add counts a row.
 func (d Delta) Add(table *hook.Table, values []hook.Value, count int) {
+	d.add(keyOf(table, values), Row{table, values, count})
+}
+
+// Count returns how often a row has come.
+func (d Delta) Count(table *hook.Table, values []hook.Value) int {
+	return d[keyOf(table, values)].Count
+}
+
+func keyOf(table *hook.Table, values []hook.Value) string {
 	key := []byte(table.Name)
 	for i, v := range values {
 		key = append(append(append(key, 0), table.Columns[i].Name...), 0)
@@ -48,7 +58,7 @@ func (d Delta) Add(table *hook.Table, values []hook.Value, count int) {
 			key = append(append(strconv.AppendInt(key, int64(len(v.Text)), 10), ':'), v.Text...)
 		}
 	}
-	d.add(string(key), Row{table, values, count})
+	return string(key)
 }
 
 func (d Delta) add(key string, r Row) {
@@ -120,4 +130,82 @@ func (r Row) Defines() (column, definition string, ok bool) {
 	rest, ok := strings.CutPrefix(r.Values[0].Text, "column ")
 	column, definition, _ = strings.Cut(rest, " ")
 	return column, definition, ok && strings.Contains(column, ".")
+}
+
+// OnlyRefreshes reports whether a change does nothing but replace times by other times.
+func (d Delta) OnlyRefreshes() bool {
+	rest := Delta{}
+	for _, row := range d {
+		values := make([]hook.Value, len(row.Values))
+		for i, v := range row.Values {
+			values[i] = hook.Value{Text: WithoutTimes(v.Text), Null: v.Null}
+		}
+		rest.Add(row.Table, values, row.Count)
+	}
+	return len(rest) == 0
+}
+
+// UpdatedColumns returns, as table.column, the columns in which a row with a primary key has a new value.
+func (d Delta) UpdatedColumns() (names []string) {
+	versions := map[[2]string]Row{}
+	for _, row := range d {
+		key := [2]string{row.Table.Name, row.Key()}
+		for i, v := range versions[key].Values {
+			if key[1] != "" && i < len(row.Values) && v != row.Values[i] {
+				names = append(names, row.Table.Name+"."+row.Table.Columns[i].Name)
+			}
+		}
+		versions[key] = row
+	}
+	return names
+}
+
+// Changed returns the changes of a commit as a Delta.
+func Changed(changes []hook.Change) Delta {
+	d := Delta{}
+	for _, c := range changes {
+		if c.Old != nil {
+			d.Add(c.Table, c.Old, -1)
+		}
+		if c.New != nil {
+			d.Add(c.Table, c.New, 1)
+		}
+	}
+	return d
+}
+
+// HasTable reports whether a row of a table has come or gone.
+func (d Delta) HasTable(name string) bool {
+	for _, row := range d {
+		if row.Table.Name == name {
+			return true
+		}
+	}
+	return false
+}
+
+// DependsOn reports whether a change may need an earlier one: it changes a row of that again, or has the
+// key of a row that the earlier one has inserted.
+func (d Delta) DependsOn(earlier Delta) bool {
+	surplus, newKeys := map[string]int{}, map[string]bool{}
+	identity := func(key string, row Row) string { return row.Table.Name + " " + cmp.Or(row.Key(), key) }
+	for key, row := range earlier {
+		surplus[identity(key, row)] += row.Count
+	}
+	for key, row := range earlier {
+		if _, value, _ := strings.Cut(row.Key(), "="); value != "" && surplus[identity(key, row)] > 0 {
+			newKeys[value] = true
+		}
+	}
+	for key, row := range d {
+		if _, again := surplus[identity(key, row)]; again {
+			return true
+		}
+		for i, v := range row.Values {
+			if isOwnID := row.Key() == row.Table.Columns[i].Name+"="+v.Text; newKeys[v.Text] && !isOwnID {
+				return true
+			}
+		}
+	}
+	return false
 }

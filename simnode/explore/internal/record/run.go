@@ -35,6 +35,9 @@ type Run struct {
 	Outage string
 	// Recovery is nil unless the copies are workers.
 	Recovery *Recovery
+	// Secrets has the credentials of recorded requests, and is nil for other programs. A report of such a
+	// run hides all random words too, because the service may have made them credentials.
+	Secrets []string
 	// Stalled is set if a copy was passed over because it was silent for too long.
 	Stalled bool
 	// Parallel is set if a copy has sent statements on two connections at once.
@@ -76,6 +79,10 @@ type Copy struct {
 	Connected     bool
 	// ResultIgnored is set if Result isn't compared, as that of a request that was repeated.
 	ResultIgnored bool
+	// Route is that of a recorded request, or "".
+	Route string
+	// Refused is set if a recorded request has Failed with a status of 4xx.
+	Refused bool
 	// RetryRefused is set if a repeated request has reached the database, and has failed without a fault.
 	RetryRefused bool
 	// LeftOpen is the number, from 1, of the last statement of a transaction that it never ended.
@@ -201,4 +208,11 @@ func (r *Run) OverwritesUnread(table, column string) (overwrites bool) {
 		}
 	}
 	return overwrites
+}
+
+// LostConnection reports whether a fault has cut a connection.
+func (r *Run) LostConnection() bool {
+	return slices.ContainsFunc(r.Struck(), func(st *Statement) bool {
+		return st.Fault == CutBefore || st.Fault == CutAfter || st.Fault == CutWithin
+	})
 }

@@ -3,9 +3,11 @@ package record
 import (
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/anywriter/anywriter/internal/stmtclass"
+	"github.com/anywriter/anywriter/simnode/hook"
 )
 
 // The functions in this file guess from a statement's text what it reads and writes.
@@ -87,3 +89,20 @@ var timeText = regexp.MustCompile(`\d{4}-\d\d-\d\d[ T]\d\d:[\d:.]+|\b[12]\d{9}(?
 
 // WithoutTimes removes the times from a request, so that it equals its repetition.
 func WithoutTimes(text string) string { return timeText.ReplaceAllString(text, "") }
+
+// ConditionValues returns the texts and the parameters that follow a statement's first WHERE.
+func ConditionValues(sql string, args []hook.Value) (values []string) {
+	inCondition := false
+	for _, token := range sqlToken.FindAllString(sql, -1) {
+		n, _ := strconv.Atoi(token[1:])
+		switch {
+		case !inCondition:
+			inCondition = strings.EqualFold(token, "where")
+		case token[0] == '\'':
+			values = append(values, strings.Clone(strings.Trim(token, "'")))
+		case token[0] == '$' && n >= 1 && n <= len(args):
+			values = append(values, args[n-1].Text)
+		}
+	}
+	return values
+}

@@ -202,7 +202,7 @@ func (e *execution) noteExit(c *copyState, end exit) {
 	case end.panicked:
 		c.record.Status, c.record.Error = record.Panicked, end.err.Error()
 	case end.err != nil:
-		c.record.Status, c.record.Error = record.Failed, end.err.Error()
+		c.record.Status, c.record.Error, c.record.Refused = record.Failed, end.err.Error(), errors.As(end.err, new(*Refusal))
 	default:
 		c.record.Status, c.record.Result = record.Succeeded, end.result
 	}

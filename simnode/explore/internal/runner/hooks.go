@@ -317,15 +317,7 @@ func (e *execution) committed(client hook.Session, commit hook.Commit) hook.Acti
 	e.with(client, func(s *session) {
 		e.resume(s)
 		e.access(s, append(slices.Clip(commit.Accesses), s.reads...), false)
-		rows := record.Delta{}
-		for _, change := range commit.Changes {
-			if change.Old != nil {
-				rows.Add(change.Table, change.Old, -1)
-			}
-			if change.New != nil {
-				rows.Add(change.Table, change.New, 1)
-			}
-		}
+		rows := record.Changed(commit.Changes)
 		s.noteTransaction()
 		e.commit(s.copyState, rows)
 		switch {
@@ -394,4 +386,14 @@ func (e *execution) closed(client hook.Session, end hook.End) {
 			e.noteEvent(s.copyState)
 		}
 	})
+}
+
+// onTransactionEnd returns the hooks Idle and Close that call f when a session's statement or transaction has ended.
+func onTransactionEnd(f func(hook.Session)) (idle func(hook.Session, hook.Status), closed func(hook.Session, hook.End)) {
+	idle = func(client hook.Session, status hook.Status) {
+		if status == hook.NoTransaction {
+			f(client)
+		}
+	}
+	return idle, func(client hook.Session, _ hook.End) { f(client) }
 }

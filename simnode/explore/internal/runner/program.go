@@ -43,6 +43,12 @@ func (c *Crash) Error() string { return c.Err.Error() }
 // Unwrap gives Err.
 func (c *Crash) Unwrap() error { return c.Err }
 
+// Refusal is the error of a request that the service has turned down on purpose.
+type Refusal struct{ Response string }
+
+// Error gives the response.
+func (r *Refusal) Error() string { return r.Response }
+
 // exit is how a program has ended.
 type exit struct {
 	result   string

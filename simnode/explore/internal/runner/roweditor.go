@@ -13,7 +13,6 @@ import (
 
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/explore/internal/queue"
-	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/hook"
 )
 
@@ -22,11 +21,6 @@ type rowEditor struct {
 	runner *Runner
 	sim    *simnode.Sim
 	tables map[string]tableInfo // by hook.Table.Name
-}
-
-type tableInfo struct {
-	identifier pgx.Identifier
-	generated  []string // the columns that can't be set
 }
 
 // errRefused is wrapped by the error of a change that the database has refused.
@@ -51,34 +45,22 @@ func (ed *rowEditor) connect(ctx context.Context, use func(*pgx.Conn) error) err
 	return err
 }
 
-const (
-	userSchemas = `n.nspname not in ('pg_catalog', 'information_schema') and n.nspname not like 'pg\_t%'`
-	tablesQuery = `select n.nspname::text, c.relname::text,
-		array(select a.attname::text from pg_attribute a where a.attrelid = c.oid and a.attgenerated <> ''),
-		array(select p.relname::text from pg_inherits i join pg_class p on p.oid = i.inhparent where i.inhrelid = c.oid)
-		from pg_class c join pg_namespace n on n.oid = c.relnamespace where c.relkind in ('r', 'p') and ` + userSchemas
-	bodiesQuery = `select p.proname::text, p.prosrc from pg_proc p join pg_namespace n on n.oid = p.pronamespace where ` + userSchemas + `
+const bodiesQuery = `select p.proname::text, p.prosrc from pg_proc p join pg_namespace n on n.oid = p.pronamespace where ` + userSchemas + `
 		union all select c.relname::text, pg_get_viewdef(c.oid) from pg_class c join pg_namespace n on n.oid = c.relnamespace
 		where c.relkind = 'v' and ` + userSchemas
-)
 
 // readCatalog learns the tables, and returns how statements reach them.
 func (ed *rowEditor) readCatalog(ctx context.Context) (queue.Catalog, error) {
 	catalog := queue.Catalog{Parents: map[string][]string{}, Bodies: map[string]string{}}
-	ed.tables = map[string]tableInfo{}
-	return catalog, ed.connect(ctx, func(conn *pgx.Conn) error {
-		var schema, name, body string
-		var generated, parents []string
-		rows, _ := conn.Query(ctx, tablesQuery) // the rows have the error
-		_, err := pgx.ForEachRow(rows, []any{&schema, &name, &generated, &parents}, func() error {
-			table := record.TableName(schema, name)
-			ed.tables[table], catalog.Parents[table] = tableInfo{pgx.Identifier{schema, name}, slices.Clone(generated)}, slices.Clone(parents)
-			return nil
-		})
-		if err != nil {
+	return catalog, ed.connect(ctx, func(conn *pgx.Conn) (err error) {
+		if ed.tables, err = readTables(ctx, conn); err != nil {
 			return err
 		}
-		rows, _ = conn.Query(ctx, bodiesQuery)
+		for table, info := range ed.tables {
+			catalog.Parents[table] = info.parents
+		}
+		var name, body string
+		rows, _ := conn.Query(ctx, bodiesQuery) // the rows have the error
 		_, err = pgx.ForEachRow(rows, []any{&name, &body}, func() error {
 			catalog.Bodies[name] += "\n" + body
 			return nil

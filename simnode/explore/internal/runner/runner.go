@@ -42,6 +42,8 @@ type Runner struct {
 	stubURLs *StubURLs
 	active   atomic.Pointer[execution] // receives the calls of the stubs
 
+	// idleCalls counts the calls of stubs outside of runs.
+	idleCalls atomic.Int64
 	// cleanLength is the number of statements in the clean run, or 0 before Expect.
 	cleanLength int
 	// repeats is how often the clean run sends one request, by its shape.
@@ -80,6 +82,8 @@ func (r *Runner) Open() (err error) {
 		s, err := stub.Start(cfg, func(call stub.Call) {
 			if e := r.active.Load(); e != nil {
 				e.noteCall(call)
+			} else {
+				r.idleCalls.Add(1)
 			}
 		})
 		if err != nil {
@@ -88,6 +92,14 @@ func (r *Runner) Open() (err error) {
 		r.stubs, (*r.stubURLs)[cfg.Name] = append(r.stubs, s), s.URL()
 	}
 	return nil
+}
+
+// SetPrograms replaces the programs by at most as many others, and forgets what it has learned of them.
+func (r *Runner) SetPrograms(programs []Program) {
+	r.Programs, r.cleanLength, r.repeats = programs, 0, nil
+	clear(r.silence[:])
+	clear(r.stalls[:])
+	clear(r.silentPoints)
 }
 
 // Expect describes the clean run, so that later runs can tell a polling loop from ordinary work.

@@ -16,7 +16,7 @@ import (
 // Rows and Snapshot describe the database that each run begins with.
 type ServiceSource interface {
 	Source
-	// Snapshot returns a result of Service.Modify, or nil for the database as the service's start leaves it.
+	// Snapshot returns nil for the database as the service's start leaves it.
 	Snapshot() *Snapshot
 }
 
@@ -80,20 +80,32 @@ func (s *Service) Finish(ctx context.Context) error {
 	return s.close()
 }
 
-// Modify applies a change to the database of source while the service runs, and returns the result.
-func (s *Service) Modify(ctx context.Context, r *Runner, source ServiceSource, change func(*simnode.Sim) error) (*Snapshot, error) {
+// Inspect calls f while the service runs on the database of source. f must not change that.
+func (s *Service) Inspect(ctx context.Context, r *Runner, source ServiceSource, f func(*simnode.Sim) error) error {
 	if err := s.prepare(ctx, r, source); err != nil {
-		return nil, err
+		return err
 	}
-	if err := change(s.process.sim); err != nil {
-		return nil, err
+	return f(s.process.sim)
+}
+
+// Snapshot saves the database of the service that Inspect has started.
+func (s *Service) Snapshot(ctx context.Context) (snapshot *Snapshot, err error) {
+	dump, err := s.process.dump(ctx)
+	if err == nil {
+		snapshot, err = takeSnapshot(ctx, s.process.admin, dump)
 	}
-	snapshot, err := takeSnapshot(ctx, s.process.admin)
 	if err != nil {
 		return nil, fmt.Errorf("saving the service's database: %w", err)
 	}
-	s.process.restored = snapshot
 	return snapshot, nil
+}
+
+// Switch lets the running process serve another search.
+func (s *Service) Switch(known *profile.Profile, retry bool) {
+	s.profile, s.retry, s.confirming = known, retry, false
+	if p := s.process; p != nil {
+		p.faulted, p.skippedProbe = nil, p.runs > 0 // the damage of an earlier search may show only now
+	}
 }
 
 // Observe watches the service without a request. It reports whether the first run had a statement of a
@@ -109,7 +121,7 @@ func (s *Service) Observe(ctx context.Context) (found bool, err error) {
 			shapes = append(shapes, st.Shape)
 		}
 	}
-	if found, err = s.process.observe(ctx, shapes); found {
+	if found, err = s.process.observe(ctx, shapes, maxObservation); found {
 		s.profile.ForgetFirstRun()
 	}
 	return found, err
@@ -190,10 +202,11 @@ func (s *Service) execute(ctx context.Context, r *Runner, source Source, plan re
 	switch {
 	case s.confirming && len(plan.Faults) > 0:
 		s.requests.minLeftoverWait = confirmLeftoverWait
-	case s.profile.FirstRun() == nil:
+	case s.profile.IsBeforeFirstRun():
 		s.requests.minLeftoverWait = firstLeftoverWait
 	}
 	s.process.runs++
+	s.process.gate.delays.Store(!s.profile.IsRepeatable() && !plan.MayFail)
 	s.process.gate.setMode(modeRunning)
 	defer s.process.gate.setMode(modeResetting)
 	return r.execute(ctx, source, s.process.sim, plan)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"regexp"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/profile"
@@ -19,7 +20,7 @@ import (
 type gateMode uint8
 
 const (
-	// modeBooting passes all statements and learns nothing. The service doesn't listen yet.
+	// modeBooting passes all statements and learns nothing. The service doesn't listen yet, or is recorded.
 	modeBooting gateMode = iota
 	// modeStarted, modeIdle and modeObserving pass all statements, which are background statements. In
 	// modeObserving no work of a request is left.
@@ -41,7 +42,9 @@ var idleness = map[gateMode]profile.Idleness{
 
 // backgroundGate tells the background statements of one process from those of its requests.
 type backgroundGate struct {
-	profile  *profile.Profile
+	origins *profile.Origins
+	// delays is set while each statement of a request waits for overlapDelay.
+	delays   atomic.Bool
 	classify func(sql string) record.Text
 	// disown is called when a transaction that seemed to be a request's turns out to be the background's.
 	disown func(pid uint32)
@@ -79,22 +82,15 @@ func newBackgroundGate(known *profile.Profile, r *Runner) *backgroundGate {
 		}
 	}
 	return &backgroundGate{
-		mode: modeBooting, profile: known, classify: r.classify, disown: disown, sessions: map[uint32]*pooledSession{}, shapes: map[uint32]bool{},
+		mode: modeBooting, origins: known.Origins, classify: r.classify, disown: disown, sessions: map[uint32]*pooledSession{}, shapes: map[uint32]bool{},
 		changed: make(chan struct{}, 1), lastArrival: time.Now(),
 	}
 }
 
 // hooks must be installed before those of an execution.
 func (g *backgroundGate) hooks() hook.Set {
-	return hook.Set{
-		Arrive: g.arrive, Before: g.before,
-		Idle: func(client hook.Session, status hook.Status) {
-			if status == hook.NoTransaction {
-				g.forget(client)
-			}
-		},
-		Close: func(client hook.Session, _ hook.End) { g.forget(client) },
-	}
+	idle, closed := onTransactionEnd(g.forget)
+	return hook.Set{Arrive: g.arrive, Before: g.before, Idle: idle, Close: closed}
 }
 
 // driverQuery matches what drivers and ORMs send on a new connection or for a cache. Whether a request
@@ -125,7 +121,7 @@ const overlapDelay = 10 * time.Millisecond
 // before delays statements until one process has served a request twice, so in every run of a service
 // that is restarted for each. Without an overlap, concurrent statements would seem to have a fixed order.
 func (g *backgroundGate) before(_ context.Context, st hook.Statement) (action hook.Action) {
-	if st.Status == hook.NoTransaction && g.isRequest(st.PID) && !g.profile.IsRepeatable() {
+	if st.Status == hook.NoTransaction && g.isRequest(st.PID) && g.delays.Load() {
 		action.Delay = overlapDelay
 	}
 	return action
@@ -148,9 +144,9 @@ func (g *backgroundGate) admit(pid uint32, sql string, text record.Text) (releas
 	}
 	running := g.mode >= modeRunning
 	if when, ok := idleness[g.mode]; ok {
-		g.profile.Origins.SawIdle(sql, text, when)
+		g.origins.SawIdle(sql, text, when)
 	}
-	o, wasRequest := g.profile.Origins.Of(text.Shape), s.request
+	o, wasRequest := g.origins.Of(text.Shape), s.request
 	s.request = running && (o < profile.Shared || o == profile.Shared && g.inFlight > 0)
 	s.assigned = text.Role != record.Setup // after BEGIN, the next statement decides
 	switch {

@@ -16,17 +16,21 @@ import (
 func (s *Service) checkHealth(ctx context.Context, r *Runner, source ServiceSource, run *record.Run) (invalid bool, err error) {
 	p, served := s.process, s.process.runs
 	leftOpen := slices.ContainsFunc(run.Copies, func(c record.Copy) bool { return c.LeftOpen > 0 })
-	faulted := len(run.Struck()) > 0
+	faulted, patience := len(run.Struck()) > 0, r.Timeout
+	isExpected := s.profile.NeverReconnects && run.LostConnection()
+	if isExpected {
+		patience = expectedOutage
+	}
 	if faulted {
 		p.faulted = append(p.faulted, servedPlan{run.Again(), time.Now()})
 	}
 	switch {
 	case run.Hang != "", leftOpen: // the process is replaced in any case
-	case faulted && s.requests.lastSucceeded, !faulted && !run.Failed(): // it works
+	case faulted && s.requests.lastSucceeded, !faulted && (!run.Failed() || run.Plan.MayFail): // it works
 	case !s.profile.Health.NeedsProbe(run):
 		p.skippedProbe = true
 	default:
-		if run.Outage, err = s.probe(ctx, r, source); err != nil || s.process == nil {
+		if run.Outage, err = s.probe(ctx, r, source, patience); err != nil || s.process == nil {
 			return false, err
 		}
 	}
@@ -37,7 +41,7 @@ func (s *Service) checkHealth(ctx context.Context, r *Runner, source ServiceSour
 		s.profile.Health.SawHealthy(run)
 		return false, nil
 	}
-	if err := s.close(); err != nil {
+	if err := s.close(); err != nil || isExpected && run.Outage != "" {
 		return false, err
 	}
 	if p.skippedProbe && (run.Hang != "" || run.Outage != "") { // an earlier run may have done the damage
@@ -55,12 +59,15 @@ func (s *Service) checkHealth(ctx context.Context, r *Runner, source ServiceSour
 	return false, nil
 }
 
+// expectedOutage is how long a service may fail before it is restarted, once such an outage has been reported.
+const expectedOutage = 50 * time.Millisecond
+
 // oneRequest is the plan that warms a process up, and that checks its health.
 var oneRequest = record.Plan{Serial: []int{1}}
 
 // probe sends requests without a fault until one succeeds, and otherwise returns the last error. A
 // pool may need a request to notice a dead connection, and a circuit breaker needs time.
-func (s *Service) probe(ctx context.Context, r *Runner, source ServiceSource) (outage string, err error) {
+func (s *Service) probe(ctx context.Context, r *Runner, source ServiceSource, patience time.Duration) (outage string, err error) {
 	p := s.process
 	if !s.profile.IsRepeatable() { // a second request may fail even without a fault
 		if !p.isListening() { // its exit is about to be reported
@@ -68,7 +75,7 @@ func (s *Service) probe(ctx context.Context, r *Runner, source ServiceSource) (o
 		}
 		return "", nil
 	}
-	for pause, deadline := time.Millisecond, time.Now().Add(r.Timeout); !p.hasExited(); pause = min(4*pause, time.Second) {
+	for pause, deadline := time.Millisecond, time.Now().Add(patience); !p.hasExited(); pause = min(4*pause, time.Second) {
 		if err := p.reset(ctx, source, r.Timeout); errors.Is(err, errSchemaChanged) {
 			return "", s.close()
 		} else if err != nil {
@@ -81,7 +88,7 @@ func (s *Service) probe(ctx context.Context, r *Runner, source ServiceSource) (o
 		case run.Hang != "":
 			return fmt.Sprintf("no response within %v", r.Timeout), nil
 		case time.Now().After(deadline):
-			return fmt.Sprintf("%s (still after %v)", run.Copies[0].Error, r.Timeout), nil
+			return fmt.Sprintf("%s (still after %v)", run.Copies[0].Error, patience), nil
 		}
 		p.gate.setMode(modeIdle)                           // a health check may repair the service
 		_ = p.sleep(ctx, min(pause, time.Until(deadline))) // the loop notices an exit, and execute the end of ctx

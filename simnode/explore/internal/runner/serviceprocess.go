@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net"
 	"net/http"
 	"slices"
@@ -55,7 +54,7 @@ type serviceProcess struct {
 	skippedProbe bool
 
 	mu            sync.Mutex
-	changedTables map[string]bool // since the last reset; only on the simulated storage
+	changes       record.Delta // since the last reset; only on the simulated storage
 	schemaChanged bool
 }
 
@@ -76,7 +75,7 @@ func (p *serviceProcess) recentFaults() (plans []record.Plan) {
 
 // startService starts a cluster and the service, and waits until the service listens on httpPort.
 func startService(ctx context.Context, r *Runner, s *supervisor, source Source) (_ *serviceProcess, err error) {
-	p := &serviceProcess{gate: newBackgroundGate(s.profile, r), changedTables: map[string]bool{}, started: time.Now()}
+	p := &serviceProcess{gate: newBackgroundGate(s.profile, r), changes: record.Delta{}, started: time.Now()}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, p.stop())
@@ -185,20 +184,21 @@ func (p *serviceProcess) settle(ctx context.Context, quiet, limit time.Duration)
 	return p.sleep(ctx, quiet/2)
 }
 
-// maxObservation bounds the wait for a slow poller.
-const maxObservation = 10 * time.Second
+// maxObservation bounds the wait for a slow poller. sharedObservation applies to a process of many
+// searches, which would pay that time for each of them.
+const maxObservation, sharedObservation = 10 * time.Second, time.Second
 
 // observe reports whether the service sends any of some statements without a request. It watches the
 // process for as long as that has been running, so that each poller that has fired fires again.
-func (p *serviceProcess) observe(ctx context.Context, shapes []uint32) (found bool, err error) {
+func (p *serviceProcess) observe(ctx context.Context, shapes []uint32, limit time.Duration) (found bool, err error) {
 	if len(shapes) == 0 {
 		return false, nil
 	}
 	p.gate.setMode(modeObserving)
-	if err := p.sleep(ctx, min(time.Since(p.started), maxObservation)); err != nil && !p.hasExited() {
+	if err := p.sleep(ctx, min(time.Since(p.started), limit)); err != nil && !p.hasExited() {
 		return false, err
 	}
-	return slices.ContainsFunc(shapes, func(shape uint32) bool { return p.gate.profile.Origins.Of(shape) >= profile.Shared }), nil
+	return slices.ContainsFunc(shapes, func(shape uint32) bool { return p.gate.origins.Of(shape) >= profile.Shared }), nil
 }
 
 func (p *serviceProcess) isListening() bool {
@@ -223,55 +223,61 @@ func (p *serviceProcess) exitError() error {
 }
 
 func (p *serviceProcess) committed(client hook.Session, commit hook.Commit) hook.Action {
-	if client.PID == p.admin.PgConn().PID() {
+	if client.PID == p.admin.PgConn().PID() || commit.Code != "" {
 		return hook.Action{}
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.schemaChanged = p.schemaChanged || commit.Schema
-	for _, change := range commit.Changes {
-		p.changedTables[change.Table.Name] = true
-	}
+	p.changes.Merge(record.Changed(commit.Changes), 1)
 	return hook.Action{}
 }
 
 // errSchemaChanged says that a Snapshot can't undo what has happened to the database.
 var errSchemaChanged = errors.New("the service has changed the schema")
 
+// ErrReset is wrapped by the error of a Snapshot that the database has refused.
+var ErrReset = errors.New("resetting the database under the service")
+
+func (p *serviceProcess) dump(ctx context.Context) (hook.Dump, error) {
+	return p.sim.Dump(ctx, p.admin.Config().Database)
+}
+
 // reset gives the database the rows of source, and leaves the gate holding all statements.
 func (p *serviceProcess) reset(ctx context.Context, source ServiceSource, timeout time.Duration) error {
 	p.gate.drain(ctx)
 	p.mu.Lock()
-	tables, useDump := p.changedTables, p.schemaChanged || !source.Simulated()
-	p.changedTables, p.schemaChanged = map[string]bool{}, false
+	surplus, useDump := p.changes, p.schemaChanged || !source.Simulated()
+	p.changes, p.schemaChanged = record.Delta{}, false
 	p.mu.Unlock()
-	snapshot := source.Snapshot()
+	snapshot, previous := source.Snapshot(), p.restored
+	p.restored = nil
 	if snapshot == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeoutsPerRun*timeout)
 	defer cancel()
-	if useDump { // a commit of a temporary table also changes the schema, and needs no new process
-		dump, err := p.sim.Dump(ctx, p.admin.Config().Database)
+	switch {
+	case useDump, previous == nil, previous.base != snapshot.base:
+		dump, err := p.dump(ctx)
 		if err != nil {
 			return err
 		}
-		changes := record.Dumped(dump)
-		changes.Merge(source.Rows(), -1)
-		for _, row := range changes {
-			tables[row.Table.Name] = true
-		}
-		if tables[record.SchemaTable] && p.runs > 0 {
+		surplus = record.Dumped(dump)
+		surplus.Merge(source.Rows(), -1)
+		// A commit of a temporary table also changes the schema, and needs no new process.
+		if surplus.HasTable(record.SchemaTable) && p.runs > 0 {
 			return errSchemaChanged
 		}
+	case previous != snapshot:
+		surplus.Merge(previous.changes, 1)
+		surplus.Merge(snapshot.changes, -1)
 	}
-	names := slices.Sorted(maps.Keys(tables))
-	if p.restored != snapshot {
-		p.restored, names = snapshot, snapshot.tableNames()
+	if err := snapshot.restore(ctx, p.admin, surplus, source.Simulated()); err != nil {
+		_, _ = p.admin.Exec(ctx, "rollback") // report the first error
+		return fmt.Errorf("%w: %w", ErrReset, err)
 	}
-	if err := snapshot.restore(ctx, p.admin, names); err != nil {
-		return fmt.Errorf("resetting the database under the service: %w", err)
-	}
+	p.restored = snapshot
 	return nil
 }
 

@@ -191,7 +191,11 @@ func (q *requests) yieldIfSilent(e *execution, c *copyState) {
 // earlier is the run that it repeats, or nil.
 func (q *requests) learn(ctx context.Context, run, earlier *record.Run, firstOfProcess bool) (repeat bool, err error) {
 	// Work after the response looks like a slow poller, but only a poller comes again without a request.
-	if found, err := q.process.observe(ctx, q.late); found || err != nil {
+	limit := maxObservation
+	if q.profile.SharesProcess {
+		limit = sharedObservation
+	}
+	if found, err := q.process.observe(ctx, q.late, limit); found || err != nil {
 		return true, err
 	}
 	// The first request of a process may be silent because it loads code, and a fault may cause a pause.

@@ -30,15 +30,8 @@ func newStartupWatch(r *Runner) *startupWatch {
 }
 
 func (w *startupWatch) hooks() hook.Set {
-	return hook.Set{
-		Before: w.before,
-		Idle: func(client hook.Session, status hook.Status) {
-			if status == hook.NoTransaction {
-				w.finish(client)
-			}
-		},
-		Close: func(client hook.Session, _ hook.End) { w.finish(client) },
-	}
+	idle, closed := onTransactionEnd(w.finish)
+	return hook.Set{Before: w.before, Idle: idle, Close: closed}
 }
 
 func (w *startupWatch) before(_ context.Context, st hook.Statement) (none hook.Action) {

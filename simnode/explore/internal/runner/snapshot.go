@@ -1,87 +1,177 @@
 package runner
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/hook"
 )
 
 // Snapshot is the rows and sequence values of a database. Restoring it by SQL leaves the sessions of
-// a service and their prepared statements valid. A Snapshot is immutable.
+// a service and their prepared statements valid. A Snapshot is immutable, and shares the rows that it
+// hasn't changed with the Snapshot from which it was derived.
 type Snapshot struct {
-	tables map[string]tableCopy // by hook.Table.Name
-	// setSequences has a call of setval for each sequence.
-	setSequences string
+	base      *snapshotBase
+	changes   record.Delta
+	sequences sequenceValues
 }
 
-// tableCopy is the rows of a table in COPY's text format.
-type tableCopy struct {
-	identifier string
-	rows       []byte
+// snapshotBase is a dump, with what is needed to write it back.
+type snapshotBase struct {
+	rows record.Delta
+	// contents has the rows of each table in the order of a scan.
+	contents map[string]hook.Contents
+	tables   map[string]tableInfo
 }
 
-const listRelations = `select n.nspname::text, c.relname::text, c.relkind = 'S'
-from pg_class c join pg_namespace n on n.oid = c.relnamespace
-where c.relkind in ('r', 'S') and ` + userSchemas
+// sequenceValues has the state of each sequence, by its name as an SQL identifier.
+type sequenceValues map[string]sequenceValue
 
-func takeSnapshot(ctx context.Context, conn *pgx.Conn) (*Snapshot, error) {
-	type relation struct {
-		Schema, Name string
-		IsSequence   bool
+type sequenceValue struct {
+	last     int64
+	isCalled bool
+}
+
+func takeSnapshot(ctx context.Context, conn *pgx.Conn, dump hook.Dump) (_ *Snapshot, err error) {
+	s := &Snapshot{base: &snapshotBase{rows: record.Dumped(dump), contents: map[string]hook.Contents{}}}
+	for _, c := range dump.Tables {
+		s.base.contents[c.Table.Name] = c
 	}
-	list, _ := conn.Query(ctx, listRelations) // CollectRows returns the error
-	relations, err := pgx.CollectRows(list, pgx.RowToStructByPos[relation])
+	if s.base.tables, err = readTables(ctx, conn); err != nil {
+		return nil, err
+	}
+	list, _ := conn.Query(ctx, `select c.oid::regclass::text from pg_class c join pg_namespace n on n.oid = c.relnamespace
+		where c.relkind = 'S' and `+userSchemas) // CollectRows returns the error
+	names, err := pgx.CollectRows(list, pgx.RowTo[string])
 	if err != nil {
 		return nil, err
 	}
-	s := &Snapshot{tables: map[string]tableCopy{}}
-	for _, r := range relations {
-		identifier := pgx.Identifier{r.Schema, r.Name}.Sanitize()
-		if r.IsSequence {
-			var call string
-			err = conn.QueryRow(ctx, "select format('select setval(%L, %s, %L);', $1::text, last_value, is_called) from "+identifier, identifier).Scan(&call)
-			s.setSequences += call
-		} else {
-			var rows bytes.Buffer
-			_, err = conn.PgConn().CopyTo(ctx, &rows, "copy "+identifier+" to stdout")
-			s.tables[record.TableName(r.Schema, r.Name)] = tableCopy{identifier, rows.Bytes()}
-		}
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", identifier, err)
-		}
-	}
-	return s, nil
+	s.sequences, err = readSequences(ctx, conn, names)
+	return s, err
 }
 
-func (s *Snapshot) tableNames() []string { return slices.Sorted(maps.Keys(s.tables)) }
-
-// restore resets the named tables and all sequences. After an error conn may be in a transaction.
-func (s *Snapshot) restore(ctx context.Context, conn *pgx.Conn, names []string) error {
-	var tables []tableCopy
-	// The role replica turns triggers and foreign keys off.
-	empty := "begin; set local session_replication_role = replica;"
+func readSequences(ctx context.Context, conn *pgx.Conn, names []string) (sequenceValues, error) {
+	var sql strings.Builder
 	for _, name := range names {
-		if t, ok := s.tables[name]; ok {
-			tables, empty = append(tables, t), empty+"delete from only "+t.identifier+";"
+		sql.WriteString("select last_value, is_called from " + name + ";")
+	}
+	results, err := conn.PgConn().Exec(ctx, sql.String()).ReadAll()
+	if err != nil {
+		return nil, err
+	}
+	values := sequenceValues{}
+	for i, name := range names {
+		row := results[i].Rows[0]
+		last, _ := strconv.ParseInt(string(row[0]), 10, 64) // it is a bigint
+		values[name] = sequenceValue{last, string(row[1]) == "t"}
+	}
+	return values, nil
+}
+
+// Rows returns all rows. Its cost follows the size of the database.
+func (s *Snapshot) Rows() record.Delta {
+	rows := maps.Clone(s.base.rows)
+	rows.Merge(s.changes, 1)
+	return rows
+}
+
+// NextValue returns the value that a sequence gives out next.
+func (s *Snapshot) NextValue(sequence string, increment int64) int64 {
+	v := s.sequences[sequence]
+	if v.isCalled {
+		return v.last + increment
+	}
+	return v.last
+}
+
+// WithNextValues returns a Snapshot in which some sequences continue with other values.
+func (s *Snapshot) WithNextValues(next map[string]int64) *Snapshot {
+	moved := *s
+	moved.sequences = maps.Clone(s.sequences)
+	for name, value := range next {
+		moved.sequences[name] = sequenceValue{last: value}
+	}
+	return &moved
+}
+
+// maxRowsByKey is the number of rows of a table from which it is quicker to replace all of them.
+const maxRowsByKey = 500
+
+// restore removes a surplus of rows from a database, and sets all sequences. With byKey it replaces only
+// the rows that differ. That needs a storage whose scans follow the primary key, so that each run reads
+// the rows in the same order. After an error conn may be in a transaction.
+func (s *Snapshot) restore(ctx context.Context, conn *pgx.Conn, surplus record.Delta, byKey bool) error {
+	differing := map[string][]record.Row{}
+	for _, row := range surplus {
+		if _, ok := s.base.tables[row.Table.Name]; ok {
+			differing[row.Table.Name] = append(differing[row.Table.Name], row)
 		}
 	}
-	if _, err := conn.Exec(ctx, empty); err != nil {
-		return err
-	}
-	for _, t := range tables {
-		if len(t.rows) == 0 {
+	// The role replica turns triggers and foreign keys off.
+	const begin = "begin; set local session_replication_role = replica; set local standard_conforming_strings = on;"
+	deletions, missing := begin, map[string][]record.Row{}
+	for name, rows := range differing {
+		from := "delete from only " + s.base.tables[name].identifier.Sanitize()
+		if !byKey || rows[0].Key() == "" || len(rows) > maxRowsByKey {
+			deletions, missing[name] = deletions+from+";", s.rowsOf(name)
 			continue
 		}
-		if _, err := conn.PgConn().CopyFrom(ctx, bytes.NewReader(t.rows), "copy "+t.identifier+" from stdin"); err != nil {
-			return fmt.Errorf("%s: %w", t.identifier, err)
+		for _, row := range rows {
+			deletions += from + " where " + keyCondition(row) + ";"
+			if row.Count < 0 {
+				missing[name] = append(missing[name], row)
+			}
 		}
 	}
-	_, err := conn.Exec(ctx, s.setSequences+"commit")
+	if _, err := conn.Exec(ctx, deletions); err != nil {
+		return err
+	}
+	for name, rows := range missing {
+		if err := s.base.tables[name].insert(ctx, conn, rows); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	var end strings.Builder
+	for _, name := range slices.Sorted(maps.Keys(s.sequences)) {
+		fmt.Fprintf(&end, "select setval(%s, %d, %t);", quoteLiteral(name), s.sequences[name].last, s.sequences[name].isCalled)
+	}
+	_, err := conn.Exec(ctx, end.String()+"commit")
 	return err
 }
+
+// rowsOf returns each row of a table: those of the base in their order, and then the new ones.
+func (s *Snapshot) rowsOf(table string) (rows []record.Row) {
+	changes, contents := maps.Clone(s.changes), s.base.contents[table]
+	for _, values := range contents.Rows {
+		if changes.Count(contents.Table, values) < 0 {
+			changes.Add(contents.Table, values, 1)
+		} else {
+			rows = append(rows, record.Row{Table: contents.Table, Values: values})
+		}
+	}
+	for _, row := range changes.Sorted() {
+		if row.Table.Name == table && row.Count > 0 {
+			rows = append(rows, slices.Repeat([]record.Row{row}, row.Count)...)
+		}
+	}
+	return rows
+}
+
+func keyCondition(row record.Row) string {
+	var conditions []string
+	for i, c := range row.Table.Columns {
+		if c.Key {
+			conditions = append(conditions, pgx.Identifier{c.Name}.Sanitize()+" = "+quoteLiteral(row.Values[i].Text))
+		}
+	}
+	return strings.Join(conditions, " and ")
+}
+
+func quoteLiteral(text string) string { return "'" + strings.ReplaceAll(text, "'", "''") + "'" }

@@ -93,7 +93,7 @@ func (t target) faults(first bool, options Options) (faults []record.Fault) {
 		}
 	}
 	for _, kind := range kindsOf(t.Statement) {
-		if kind != record.Lag || options.Lag || !options.Worker {
+		if kind != record.Lag || options.Lag || !options.Worker && !options.NoLagAlone {
 			add(kind, record.Reset)
 		}
 	}
@@ -110,6 +110,23 @@ func (t target) faults(first bool, options Options) (faults []record.Fault) {
 		add(record.CutBefore, record.Kill)
 	}
 	return faults
+}
+
+// isEssential reports whether a shallow search tries a fault. Each statement fails once, and a loop in its
+// first two rounds. Inside a transaction the connection stays, because a lost one fails the COMMIT anyway.
+func (t target) isEssential(f record.Fault) bool {
+	switch {
+	case f.Ending != record.Reset, t.At.Nth > 2 && t.Role != record.Commits, t.Role == record.Setup, t.Role == record.RollsBack:
+		return false
+	case f.Kind == record.CutAfter:
+		return t.effect == commitsWrites
+	case f.Kind == record.CutWithin:
+		return t.Rows > 1
+	case f.Kind == record.Conflict:
+		return !t.Autocommit
+	default:
+		return t.Autocommit
+	}
 }
 
 // A priority orders single faults by how likely they are to show a bug. Lower values run first.

@@ -17,6 +17,12 @@ type Options struct {
 	Lag bool
 	// Worker adds the faults that kill a copy. A worker meets a lagging node only with Lag.
 	Worker bool
+	// NoLagAlone leaves a lagging node out altogether, unless Lag is set.
+	NoLagAlone bool
+	// Shallow tries only the few single faults that show most bugs. The others still count as points.
+	Shallow bool
+	// OnlyOrders tries no fault.
+	OnlyOrders bool
 }
 
 // Coverage is what a search has tried, and what it had to leave out.
@@ -92,6 +98,7 @@ func (s *Search) Saw(run *record.Run) {
 		return
 	}
 	switch {
+	case s.options.OnlyOrders:
 	case len(c.plan.Faults) == 0:
 		s.addSingles(run, func(*record.Statement) bool { return true }, true)
 	case c.origin == singleFault && !s.isNewReaction(c.plan.Faults[0], run):
@@ -160,9 +167,12 @@ func (s *Search) addSingles(run *record.Run, only func(*record.Statement) bool, 
 				continue
 			}
 			s.planned[f] = true
+			if s.options.Shallow && !t.isEssential(f) {
+				continue
+			}
 			s.queue.push(&candidate{
 				plan: plan.With(f), origin: singleFault, cost: cost, priority: t.priority(f) + penalty,
-				extend: extend && s.combines(t.Statement, f.Kind) && f.Kind != record.CutWithin && f.Ending != record.Kill,
+				extend: extend && !s.options.Shallow && s.combines(t.Statement, f.Kind) && f.Kind != record.CutWithin && f.Ending != record.Kill,
 			})
 		}
 	}

@@ -1,0 +1,76 @@
+package experiment
+
+import (
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+)
+
+// A token names an experiment, and then has the token of one of its runs. A new recording has other IDs
+// and, after a fix, other statements, so a request is named by its route, its status and its number among
+// those. docs/reference/explore.md describes the format.
+var tokenForm = regexp.MustCompile(`^e1-(alone|twice|again|pair)((?:-[0-9a-f]{8}n[1-9]\d{0,4}){1,2})\.(.+)$`)
+
+func (r *Request) routeHash() uint32 {
+	h := fnv.New32a()
+	_, _ = fmt.Fprint(h, r.Route, " ", r.Response.Status)
+	return h.Sum32()
+}
+
+func (r *Request) name() string { return fmt.Sprintf("%08xn%d", r.routeHash(), r.nth) }
+
+// Token returns the token of a run with some requests.
+func Token(kind Kind, requests []*Request, runToken string) string {
+	token := "e1-" + kind.String()
+	for _, r := range requests {
+		token += "-" + r.name()
+	}
+	return token + "." + runToken
+}
+
+// Replay is a parsed token.
+type Replay struct {
+	Kind Kind
+	// Plan is that of the run.
+	Plan  record.Plan
+	names []string
+}
+
+// Copies returns how many requests run at once.
+func (k Kind) Copies() int {
+	if k == Twice || k == Pair {
+		return 2
+	}
+	return 1
+}
+
+// ParseToken is the inverse of Token.
+func ParseToken(token string) (r Replay, err error) {
+	m := tokenForm.FindStringSubmatch(token)
+	if m != nil {
+		r.Kind, r.names = Kind(slices.Index(kindNames, m[1])), strings.Split(m[2][1:], "-")
+	}
+	if m == nil || (r.Kind == Pair) != (len(r.names) == 2) {
+		return Replay{}, fmt.Errorf("the replay token %q names no recorded request: such a token begins with e1-", token)
+	}
+	r.Plan, err = record.ParseToken(m[3], r.Kind.Copies())
+	return r, err
+}
+
+// Find returns the token's experiment in a new recording.
+func (r Replay) Find(requests []*Request) (Experiment, error) {
+	var found []*Request
+	for _, name := range r.names {
+		i := slices.IndexFunc(requests, func(r *Request) bool { return r.name() == name && r.Skipped() == "" })
+		if i < 0 {
+			return Experiment{}, errors.New("the request of the replay token wasn't recorded: the client or the service has changed. Explore it again")
+		}
+		found = append(found, requests[i])
+	}
+	return Experiment{Kind: r.Kind, Instances: [][]*Request{found}}, nil
+}

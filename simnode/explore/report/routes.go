@@ -1,0 +1,103 @@
+package report
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"text/tabwriter"
+)
+
+// Route is the coverage of one route of an API, when each request is explored.
+type Route struct {
+	// Route is the method and the path, with {id} for its variable parts, such as "PUT /users/{id}".
+	Route string `json:"route"`
+	// Requests counts its recorded requests, and Explored those that were explored. One of them stands
+	// for all that have the same status and statements.
+	Requests int `json:"requests"`
+	Explored int `json:"explored"`
+	// Points counts the failure points of its requests, and PointsTried those that were tried.
+	Points      int `json:"points"`
+	PointsTried int `json:"points_tried"`
+	// Orders counts the orders that were tried, of a request with itself and with other requests.
+	Orders int `json:"orders"`
+	// Pairs counts the other requests beside which it was tried.
+	Pairs int `json:"pairs"`
+	// Left names the experiments that the budget hasn't finished: "alone", "twice", "again" and "pair".
+	Left []string `json:"left,omitempty"`
+	// NotExplored has the reasons why a request or an experiment wasn't explored, or has no verdict.
+	NotExplored []string `json:"not_explored,omitempty"`
+	// Findings has the numbers, from 1, of its findings in Report.Findings.
+	Findings []int `json:"findings,omitempty"`
+}
+
+// Covered says in a few words what was tried.
+func (r Route) Covered() string {
+	switch {
+	case r.Explored > 0:
+		return fmt.Sprintf("%d of %s, %s, %s", r.PointsTried, count(r.Points, "fault"), count(r.Orders, "order"), count(r.Pairs, "pair"))
+	case len(r.Left)+len(r.NotExplored) > 0:
+		return "not explored"
+	default:
+		return "writes nothing"
+	}
+}
+
+// Remaining says in a few words what is left, or returns "".
+func (r Route) Remaining() string {
+	if len(r.NotExplored) > 0 {
+		return strings.Join(append(slices.Clone(r.Left), "see below"), ", ")
+	}
+	return strings.Join(r.Left, ", ")
+}
+
+// routeRunes limits a route in the table.
+const routeRunes = 60
+
+// writeRoutes writes the table of routes, and then the reasons for what wasn't explored.
+func (r *Report) writeRoutes(b *strings.Builder) {
+	table := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "route\trequests\tcovered\tleft\tfindings")
+	for _, route := range r.Routes {
+		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\n", printable(shortenTo(route.Route, routeRunes)), route.Requests, route.Covered(),
+			cmp.Or(route.Remaining(), "-"), cmp.Or(strings.Trim(fmt.Sprint(route.Findings), "[]"), "-"))
+	}
+	_ = table.Flush() // a Builder never fails
+	b.WriteString("\n")
+	for _, route := range r.Routes {
+		for _, reason := range route.NotExplored {
+			paragraph(b, "Not explored: "+route.Route+": "+reason)
+		}
+	}
+	for _, f := range r.Accepted {
+		paragraph(b, "Accepted by the baseline: "+f.Heading())
+	}
+}
+
+// Heading returns the title, after the finding's requests if it has any.
+func (f *Finding) Heading() string {
+	if len(f.Requests) == 0 {
+		return f.Title
+	}
+	return strings.Join(f.Requests, " beside ") + ": " + f.Title
+}
+
+// ParseBaseline returns the IDs of all findings in the JSON of a Report, accepted or not.
+func ParseBaseline(text []byte) (ids []string, err error) {
+	var r Report
+	if err := json.Unmarshal(text, &r); err != nil {
+		return nil, fmt.Errorf("it isn't the JSON of a report: %w", err)
+	}
+	if r.Version != Version {
+		return nil, fmt.Errorf("it has version %d, and a report has version %d", r.Version, Version)
+	}
+	for _, f := range slices.Concat(r.Findings, r.Accepted) {
+		if f == nil || f.ID == "" {
+			return nil, errors.New("a finding has no id")
+		}
+		ids = append(ids, f.ID)
+	}
+	return ids, nil
+}

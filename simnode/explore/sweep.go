@@ -1,0 +1,178 @@
+package explore
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/anywriter/anywriter/simnode/explore/internal/experiment"
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
+	"github.com/anywriter/anywriter/simnode/explore/report"
+)
+
+// sweep explores each request of a recording. It shares the budget among the trials, in passes of
+// growing depth. Each job makes one trial at a time, on a process of its own.
+type sweep struct {
+	*exploration
+	*recording
+	trials []*trial
+	// alone has the trial of each request that is explored under faults.
+	alone   map[*experiment.Request]*trial
+	runners []*runner.Runner
+	// deadline is when the budget ends, or zero.
+	deadline time.Time
+	runs     atomic.Int64
+	// neverReconnects is the value of Profile.NeverReconnects for the next search.
+	neverReconnects atomic.Bool
+}
+
+// The default budget of a sweep. The shallow pass of a large API may take minutes.
+const defaultShallowTime, defaultDeepTime = 10 * time.Minute, time.Minute
+
+// depth is the budget of one search in a pass.
+type depth struct {
+	name    string
+	shallow bool
+	runs    int
+}
+
+var (
+	// shallowPass has room for the faults of about 30 statements, or for the orders with one switch.
+	shallowPass  = depth{"the shallow pass", true, 60}
+	deeperPasses = []depth{{"the deep pass", false, 400}, {"the last pass", false, math.MaxInt32}}
+)
+
+// exploreEachRequest records the client, and explores its requests.
+func (e *exploration) exploreEachRequest() (err error) {
+	s := &sweep{exploration: e, alone: map[*experiment.Request]*trial{}, runners: []*runner.Runner{e.runner}}
+	if s.recording, err = e.record(); err != nil {
+		return err
+	}
+	results := &record.Run{}
+	for _, r := range s.requests {
+		results.Copies = append(results.Copies, record.Copy{Result: r.Response.Body})
+	}
+	if e.ignored, err = e.resolveIgnore(results); err != nil {
+		return err
+	}
+	if columns := experiment.TimesOfLastUse(s.requests); len(columns) > 0 {
+		e.ignored.names = append(e.ignored.names, columns...)
+		e.addNote("These times of last use aren't compared, because a GET or many routes refresh them: %s.", strings.Join(columns, ", "))
+	}
+	if e.Replay != "" {
+		return s.replayExperiment()
+	}
+	for _, x := range experiment.Choose(s.requests, e.Retry) {
+		t := newTrial(s, x)
+		if s.trials = append(s.trials, t); x.Kind == experiment.Alone {
+			s.alone[x.Instances[0][0]] = t
+		}
+	}
+	for len(s.runners) < min(e.Jobs, len(s.trials)) {
+		r := e.newRunner()
+		if err := r.Open(); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, r.Close()) }()
+		s.runners = append(s.runners, r)
+	}
+	if err := s.makePasses(); err != nil {
+		return err
+	}
+	return s.conclude()
+}
+
+// makePasses makes a shallow pass over all trials, and then deeper ones.
+func (s *sweep) makePasses() error {
+	isDefault := s.Budget == Budget{}
+	if s.Budget.Time > 0 || isDefault {
+		s.deadline = time.Now().Add(cmp.Or(s.Budget.Time, defaultShallowTime))
+	}
+	// Each stage waits for the one before, whose results it uses. Restarts are slow, so they come last.
+	for _, mayRestart := range []bool{false, true} {
+		for _, kind := range []experiment.Kind{experiment.Alone, experiment.Twice, experiment.Again, experiment.Pair} {
+			err := s.makeStage(shallowPass, func(t *trial) bool {
+				return t.Kind == kind && !t.Minor && (t.state == untried || t.state == needsNewProcess && mayRestart)
+			})
+			if err != nil {
+				return err
+			}
+		}
+	}
+	s.report.ShallowSeconds = time.Since(s.began).Round(time.Millisecond).Seconds()
+	if isDefault {
+		s.deadline = time.Now().Add(defaultDeepTime)
+	}
+	err := s.makeStage(shallowPass, func(t *trial) bool { return t.state == untried })
+	for i := 0; i < len(deeperPasses) && err == nil; i++ {
+		err = s.makeStage(deeperPasses[i], (*trial).isOpen)
+	}
+	return err
+}
+
+// progressInterval is how often a sweep calls Config.Progress.
+const progressInterval = 100 * time.Millisecond
+
+// makeStage gives the selected trials to the jobs, until the budget ends.
+func (s *sweep) makeStage(d depth, selects func(*trial) bool) error {
+	trials := slices.DeleteFunc(slices.Clone(s.trials), func(t *trial) bool { return !selects(t) || !t.inheritProfiles() })
+	var started atomic.Int64
+	ended := make(chan error, len(s.runners))
+	for _, r := range s.runners {
+		go func() { // ends after the last trial; the loop below waits for it
+			var err error
+			for err == nil && s.hasBudget() {
+				i := int(started.Add(1)) - 1
+				if i >= len(trials) {
+					break
+				}
+				err = trials[i].run(r, d)
+			}
+			ended <- err
+		}()
+	}
+	var first error
+	for jobs := len(s.runners); jobs > 0; {
+		select {
+		case err := <-ended:
+			first, jobs = cmp.Or(first, err), jobs-1
+		case <-time.After(progressInterval):
+			if n := min(int(started.Load()), len(trials)); n > 0 {
+				t := trials[n-1]
+				s.showProgress(int(s.runs.Load()), fmt.Sprintf("%s, %v %d of %d: %s", d.name, t.Kind, n, len(trials), s.hide(t.Instances[0][0].Route)))
+			}
+		}
+	}
+	return first
+}
+
+// hasBudget reports whether another run may be made. It is safe for concurrent use.
+func (s *sweep) hasBudget() bool {
+	return (s.deadline.IsZero() || time.Now().Before(s.deadline)) && (s.Budget.Runs == 0 || s.runs.Load() < int64(s.Budget.Runs))
+}
+
+// replayExperiment makes the run of Config.Replay.
+func (s *sweep) replayExperiment() error {
+	replay, _ := experiment.ParseToken(s.Replay) // it was checked before the service started
+	x, err := replay.Find(s.requests)
+	if err != nil {
+		return err
+	}
+	t := newTrial(s, x)
+	t.state, t.replay, s.trials = needsNewProcess, replay.Plan, []*trial{t}
+	if err := t.run(s.runner, shallowPass); err != nil {
+		return err
+	}
+	if t.state == unusable || t.state == senseless {
+		return errors.New("the request can't be replayed: " + cmp.Or(strings.Join(t.problems, "; "), "the two requests don't both write from any image"))
+	}
+	s.collectFindings()
+	s.report.End, s.report.Runs, s.report.Notes = report.Replayed, int(s.runs.Load()), append(s.report.Notes, t.report.Notes...)
+	return nil
+}

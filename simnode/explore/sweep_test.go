@@ -1,0 +1,252 @@
+package explore_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/simnode/explore"
+	"github.com/anywriter/anywriter/simnode/explore/report"
+)
+
+// sweep returns a report, and the kind and the requests of each of its findings.
+func sweep(t testing.TB, cfg explore.Config) (r *report.Report, findings []string) {
+	t.Helper()
+	r, err := explore.Run(t.Context(), cfg)
+	require.NoError(t, err)
+	for _, f := range r.Findings {
+		findings = append(findings, fmt.Sprint(f.Kind, ": ", strings.Join(f.Requests, ", ")))
+	}
+	return r, findings
+}
+
+func routeOf(t *testing.T, r *report.Report, name string) report.Route {
+	t.Helper()
+	for _, route := range r.Routes {
+		if route.Route == name {
+			return route
+		}
+	}
+	require.FailNow(t, "no route "+name, r.String())
+	return report.Route{}
+}
+
+func testCorrectRoutes(c *apiClient) {
+	ann := c.signUp("ann")
+	c.signUp("bob")
+	c.send("POST /users?name=mallory", "")
+	c.send("POST /credit", ann)
+	c.send("GET /credit", ann)
+	c.send("GET /presence", ann)
+	c.send("GET /presence", ann)
+	c.send("POST /password?password="+apiPassword, ann)
+	c.send("DELETE /lists/"+c.send("POST /lists", ann), ann)
+}
+
+func testBadRoutes(c *apiClient) {
+	c.send("POST /bad/users?name=mallory&password="+apiPassword, "")
+	ann, bob := c.signUp("ann"), c.signUp("bob")
+	c.send("POST /bad/credit", ann)
+	c.send("POST /bad/resign", ann)
+	c.send("POST /bad/resign", bob)
+	c.send("DELETE /bad/lists/"+c.send("POST /lists", ann), ann)
+}
+
+var badRouteFindings = []string{
+	"failed check: POST /bad/users",
+	"lost update: POST /bad/credit",
+	"half done: DELETE /bad/lists/1",
+	"write skew: POST /bad/resign, POST /bad/resign",
+}
+
+func TestSweepOfACorrectAPIIsComplete(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	calls := 0
+	cfg := apiConfig(func(c *apiClient) { calls++; testCorrectRoutes(c) })
+	cfg.Budget.Runs = 100_000
+	r, findings := sweep(t, cfg)
+	require.Empty(t, findings, r.String())
+	require.Equal(t, report.Complete, r.End, r.String())
+	require.Equal(t, 1, calls)
+	users := routeOf(t, r, "POST /users")
+	require.Equal(t, []int{3, 2}, []int{users.Requests, users.Explored}, "two sign-ups have one shape, and a refusal has another")
+	require.Equal(t, users.Points, users.PointsTried)
+	require.Equal(t, "writes nothing", routeOf(t, r, "GET /credit").Covered())
+}
+
+func TestSweepFindsEachBugOnce(t *testing.T) {
+	for name, change := range map[string]func(*testing.T, *explore.Config){
+		"by default": func(*testing.T, *explore.Config) {},
+		"with jobs":  func(t *testing.T, cfg *explore.Config) { longtest.Skip(t); cfg.Jobs = 3 },
+		"on PostgreSQL": func(t *testing.T, cfg *explore.Config) {
+			longtest.Skip(t)
+			cfg.Postgres = pgtest.Start(t, pgtest.Options{}).DSN()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cfg := apiConfig(testBadRoutes)
+			cfg.Budget.Runs = 500
+			change(t, &cfg)
+			r, findings := sweep(t, cfg)
+			require.ElementsMatch(t, badRouteFindings, findings, r.String())
+			require.Len(t, routeOf(t, r, "DELETE /bad/lists/{id}").Findings, 1)
+		})
+	}
+}
+
+func TestSweepsFindingsReplayAndCanBeAccepted(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	cfg := apiConfig(testBadRoutes)
+	cfg.Budget.Runs = 500
+	r, findings := sweep(t, cfg)
+	require.Len(t, findings, len(badRouteFindings))
+	for i, f := range r.Findings {
+		replay := cfg
+		replay.Replay = f.Token
+		_, replayed := sweep(t, replay)
+		require.Equal(t, findings[i:i+1], replayed)
+	}
+
+	r.Findings = r.Findings[1:]
+	text, err := json.Marshal(r)
+	require.NoError(t, err)
+	cfg.Baseline, err = report.ParseBaseline(text)
+	require.NoError(t, err)
+	again, remaining := sweep(t, cfg)
+	require.Equal(t, findings[:1], remaining)
+	require.Len(t, again.Accepted, len(r.Findings))
+}
+
+func TestSweepChoosesItsExperiments(t *testing.T) {
+	longtest.Skip(t)
+	credit := func(c *apiClient) { c.send("POST /bad/credit", c.signUp("ann")) }
+	for name, test := range map[string]struct {
+		tests  func(*apiClient)
+		change func(*explore.Config)
+		want   []string
+	}{
+		"a login between the two of a pair": {tests: func(c *apiClient) {
+			c.signUp("bob")
+			c.send("POST /bad/resign", c.signUp("ann"))
+			c.send("POST /bad/resign", c.send("POST /login?name=bob", ""))
+		}, want: badRouteFindings[3:]},
+		"rows that the client has inserted": {tests: func(c *apiClient) {
+			c.send("POST /lists", "")
+			c.err = execSQL(c.ctx, c.URL, "insert into lists values (7)")
+			c.send("POST /bad/lists/7/claim?name=ann", "")
+			c.send("POST /bad/lists/7/claim?name=bob", "")
+		}, want: []string{"no serial order: POST /bad/lists/7/claim, POST /bad/lists/7/claim"}},
+		"a call of a stub": {
+			tests: func(c *apiClient) { c.send("POST /bad/welcome", c.signUp("ann")) },
+			want:  []string{"written twice: POST /bad/welcome"},
+		},
+		"clients that retry": {
+			tests:  func(c *apiClient) { c.send("POST /lists", "") },
+			change: func(cfg *explore.Config) { cfg.Retry = true },
+			want:   []string{"written twice: POST /lists"},
+		},
+		"an ignored column": {tests: credit, change: func(cfg *explore.Config) { cfg.Ignore = []string{"users.credit"} }},
+		"an invariant": {
+			tests: func(c *apiClient) { c.send("DELETE /lists/"+c.send("POST /lists", ""), "") },
+			change: func(cfg *explore.Config) {
+				cfg.Invariant = func(ctx context.Context, url string) error {
+					return execSQL(ctx, url, "select 1 / (select count(*) from items where list = lists.id) from lists")
+				}
+			},
+			want: []string{string(report.Invariant) + ": DELETE /lists/1"},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cfg := apiConfig(test.tests)
+			if cfg.Budget.Runs = 250; test.change != nil {
+				test.change(&cfg)
+			}
+			r, findings := sweep(t, cfg)
+			require.Equal(t, test.want, findings, r.String())
+		})
+	}
+}
+
+func TestABugInSharedCodeIsOneFindingOfEachRoute(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	r, findings := sweep(t, apiConfig(func(c *apiClient) { c.send("POST /bad/unchecked/a", ""); c.send("POST /bad/unchecked/b", "") }))
+	require.Equal(t, []string{"lost write: POST /bad/unchecked/a"}, findings)
+	require.Equal(t, []int{1}, routeOf(t, r, "POST /bad/unchecked/b").Findings)
+}
+
+func TestSweepReportsAFailedClientAndNoSecret(t *testing.T) {
+	t.Parallel()
+	var token string
+	cfg := apiConfig(func(c *apiClient) {
+		c.send("POST /bad/users?name=mallory&password="+apiPassword, "")
+		token = c.signUp("ann")
+		c.send("POST /bad/credit?token="+token, token)
+		c.err = errors.New("an assertion has failed for " + token)
+	})
+	cfg.Budget.Runs = 150
+	r, findings := sweep(t, cfg)
+	require.Equal(t, badRouteFindings[:2], findings)
+	require.Equal(t, "an assertion has failed for (hidden)", r.Client)
+	text, err := json.Marshal(r)
+	require.NoError(t, err)
+	require.NotContains(t, string(text), token)
+	require.NotContains(t, string(text), apiPassword)
+}
+
+func TestSweepNeverPassesSilently(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	inMemory := func(c *apiClient) { c.send("POST /memory/lists", c.send("POST /memory/login", "")) }
+	const reason = "it doesn't repeat its recorded result: HTTP 401 instead of HTTP 200"
+	r, _ := sweep(t, apiConfig(func(c *apiClient) { inMemory(c); c.send("POST /lists", "") }))
+	require.Equal(t, report.Incomplete, r.End)
+	require.Contains(t, fmt.Sprint(routeOf(t, r, "POST /memory/lists").NotExplored), reason)
+
+	for want, tests := range map[string]func(*apiClient){
+		reason:                           inMemory,
+		"the client has sent no request": func(*apiClient) {},
+		"never connected":                func(c *apiClient) { c.send("POST /memory/login", "") },
+		"it failed with status 500":      func(c *apiClient) { c.send("DELETE /lists/x", "") },
+	} {
+		_, err := explore.Run(t.Context(), apiConfig(tests))
+		require.ErrorContains(t, err, want)
+	}
+}
+
+// BenchmarkSweepMemory reports the live heap during a sweep, on a database of 20,000 rows.
+func BenchmarkSweepMemory(b *testing.B) {
+	for _, requests := range []int{1, 100, 1000} {
+		b.Run(fmt.Sprint(requests, "_requests"), func(b *testing.B) {
+			cfg := apiConfig(func(c *apiClient) {
+				c.err = execSQL(c.ctx, c.URL, "insert into lists (owner) select repeat(md5(n::text), 8) from generate_series(1, 20000) n")
+				for range requests {
+					c.send("POST /lists", "")
+				}
+			})
+			var peakBytes uint64
+			cfg.Budget.Runs, cfg.Progress = 20, func(explore.Progress) {
+				var stats runtime.MemStats
+				runtime.GC()
+				runtime.ReadMemStats(&stats)
+				peakBytes = max(peakBytes, stats.HeapAlloc)
+			}
+			for b.Loop() {
+				sweep(b, cfg)
+			}
+			b.ReportMetric(float64(peakBytes)/(1<<20), "MiB")
+		})
+	}
+}
