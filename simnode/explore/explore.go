@@ -43,6 +43,8 @@ type exploration struct {
 	reported *findingSet
 	// trial is the part of a sweep that this exploration is, or nil.
 	trial *trial
+	// sparesPool leaves tryToExhaustPool out.
+	sparesPool bool
 	// sawCrash is set if a run has repeated a crash that is already reported.
 	sawCrash bool
 

@@ -40,12 +40,14 @@ type depth struct {
 	name    string
 	shallow bool
 	runs    int
+	// exhaustsPool adds the repeated faults, which take about two thirds of a complete search.
+	exhaustsPool bool
 }
 
 var (
 	// shallowPass has room for the faults of about 30 statements, or for the orders with one switch.
-	shallowPass  = depth{"the shallow pass", true, 60}
-	deeperPasses = []depth{{"the deep pass", false, 400}, {"the last pass", false, math.MaxInt32}}
+	shallowPass  = depth{name: "the shallow pass", shallow: true, runs: 60}
+	deeperPasses = []depth{{name: "the deep pass", runs: 400}, {name: "the last pass", runs: math.MaxInt32, exhaustsPool: true}}
 )
 
 // exploreEachRequest records the client, and explores its requests.

@@ -128,7 +128,7 @@ func (t *trial) run(r *runner.Runner, d depth) error {
 		t.state, t.problems = unusable, []string{t.describe(err)}
 	default:
 		t.state, t.problems = finished, nil
-		if e.report.End == report.OutOfBudget || d.shallow && t.Kind.Copies() == 1 {
+		if e.report.End == report.OutOfBudget || d.shallow && t.Kind == experiment.Again || !d.exhaustsPool && t.Kind == experiment.Alone {
 			t.state = begun
 		}
 		if err != nil && !errors.Is(err, errBudgetTooSmall) {
@@ -151,7 +151,7 @@ func (t *trial) search(r *runner.Runner, d depth) (*exploration, error) {
 	s := t.sweep
 	e := &exploration{
 		Config: s.Config, ctx: s.ctx, runner: r, service: r.Subject.(*runner.Service), profile: t.profile, trial: t,
-		ignored: s.ignored, reported: s.reported,
+		ignored: s.ignored, reported: s.reported, sparesPool: !d.exhaustsPool || t.Kind != experiment.Alone,
 		options: search.Options{Lag: s.Lag, NoLagAlone: true, Shallow: d.shallow, OnlyOrders: t.Kind.Copies() > 1},
 	}
 	e.Retry, e.Jobs, e.KeepGoing, e.Budget = t.Kind == experiment.Again, 1, true, Budget{Runs: d.runs}
