@@ -33,7 +33,7 @@ func (k Kind) String() string { return kindNames[k] }
 // Request is an exchange with its place in the recording.
 type Request struct {
 	*traffic.Exchange
-	// Route is the result of Exchange.Route.
+	// Route is from traffic.Routes.
 	Route string
 	// First is the first usable request with the same route, status and statements, which may be this
 	// one. It is nil if the request isn't explored.
@@ -70,14 +70,14 @@ type Experiment struct {
 // Classify returns the requests of a recording.
 func Classify(exchanges []*traffic.Exchange) (requests []*Request) {
 	firsts, counts := map[string]*Request{}, map[uint32]int{}
-	for _, x := range exchanges {
-		r := &Request{Exchange: x, Route: x.Route()}
+	for i, route := range traffic.Routes(exchanges) {
+		r := &Request{Exchange: exchanges[i], Route: route}
 		counts[r.routeHash()]++
 		r.nth, requests = counts[r.routeHash()], append(requests, r)
 		if !r.isCandidate() {
 			continue
 		}
-		shape := fmt.Sprint(r.Route, x.Response.Status, x.Footprint.Statements, x.Footprint.Effects > 0)
+		shape := fmt.Sprint(r.Route, r.Response.Status, r.Footprint.Statements, r.Footprint.Effects > 0)
 		r.First = cmp.Or(firsts[shape], r)
 		firsts[shape] = r.First
 	}

@@ -6,7 +6,7 @@ type Footprint struct {
 	Image, End int
 	// Statements has the sorted shapes of the statements that have read or written data.
 	Statements []uint32
-	// Keys has the short values by which those statements have looked rows up.
+	// Keys has the short values by which those statements have looked rows up, and the keys of changed rows.
 	Keys []string
 	// Reads and Writes have the keys of hook.Access, or the names of tables on a PostgreSQL server. Writes
 	// leaves out the commits that have only refreshed a time.

@@ -4,5 +4,6 @@
 // It owns the sockets, goroutines and timers of an exploration, and sees the cluster only through
 // package hook. It judges nothing. A Subject says what a copy is: a function, a process, a worker or
 // a request to a service. Open runner.go first, then subject.go, schedule.go and hooks.go. The
-// files of the two larger subjects begin at service.go and worker.go.
+// files of the two larger subjects begin at service.go and worker.go. A Journal follows the database
+// while requests are recorded.
 package runner

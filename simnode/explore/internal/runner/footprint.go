@@ -41,6 +41,13 @@ func (b *footprintBuilder) addCommit(commit hook.Commit, rows record.Delta) {
 		return
 	}
 	b.Effects++
+	for _, row := range rows {
+		for i, v := range row.Values {
+			if row.Table.Columns[i].Key && len(v.Text) <= maxKeyLength {
+				b.Keys = append(b.Keys, v.Text)
+			}
+		}
+	}
 	for _, a := range commit.Accesses {
 		if a.Mode == hook.Write {
 			b.Writes = append(b.Writes, a.Key)

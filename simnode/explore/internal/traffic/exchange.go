@@ -92,15 +92,28 @@ func Resembles(a, b string) bool {
 // generatedSegment matches a part of a path that is a number, or has the form of an ID or a token.
 var generatedSegment = regexp.MustCompile(`^\d+(\.\w+)?$|\d.{11}|.{11}\d|[A-Z].{19}`)
 
-// Route returns the method and the path with {id} for each variable part, such as "PUT /users/{id}". A
-// part is variable if it looks generated, or if the service has looked it up in the database.
-func (x *Exchange) Route() string {
-	segments := strings.Split(x.Request.Path(), "/")
-	for i, segment := range segments {
-		plain, _ := url.PathUnescape(segment) // the recorder's server has checked the escapes
-		if generatedSegment.MatchString(segment) || i > 1 && plain != "" && slices.Contains(x.Footprint.Keys, plain) {
-			segments[i] = "{id}"
+
+// Routes returns each request's method and path, with {id} for the variable parts, as in "PUT /users/{id}".
+// A part is variable if it looks generated, or if any request below it has used it as a key in the database.
+func Routes(exchanges []*Exchange) (routes []string) {
+	endsInKey := map[string]bool{} // by the beginning of a path
+	for _, x := range exchanges {
+		segments := strings.Split(x.Request.Path(), "/")
+		for i, segment := range segments {
+			plain, _ := url.PathUnescape(segment) // the recorder's server has checked the escapes
+			if i > 1 && plain != "" && slices.Contains(x.Footprint.Keys, plain) {
+				endsInKey[strings.Join(segments[:i+1], "/")] = true
+			}
 		}
 	}
-	return x.Request.Method + " " + strings.Join(segments, "/")
+	for _, x := range exchanges {
+		segments := strings.Split(x.Request.Path(), "/")
+		for i, segment := range slices.Backward(segments) {
+			if generatedSegment.MatchString(segment) || endsInKey[strings.Join(segments[:i+1], "/")] {
+				segments[i] = "{id}"
+			}
+		}
+		routes = append(routes, x.Request.Method+" "+strings.Join(segments, "/"))
+	}
+	return routes
 }

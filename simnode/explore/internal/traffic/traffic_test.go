@@ -16,8 +16,8 @@ func TestRoute(t *testing.T) {
 		"/articles/my%20title/comments":                      "/articles/{id}/comments",
 		"/oauth2/notification-settings":                      "/oauth2/notification-settings",
 	} {
-		x := Exchange{Request: Request{Method: "PUT", Target: target}, Footprint: record.Footprint{Keys: []string{"my title"}}}
-		require.Equal(t, "PUT "+want, x.Route())
+		other := &Exchange{Request: Request{Target: "/articles/my%20title"}, Footprint: record.Footprint{Keys: []string{"my title"}}}
+		require.Equal(t, "PUT "+want, Routes([]*Exchange{{Request: Request{Method: "PUT", Target: target}}, other})[0])
 	}
 }
 
