@@ -42,7 +42,7 @@ func TestGuideRecipes(t *testing.T) {
 		t.Skip("the recipes need psql and curl")
 	}
 	recipes := readRecipes(t)
-	require.Len(t, recipes, 6)
+	require.Len(t, recipes, 7)
 	for _, r := range recipes {
 		t.Run(r.section, func(t *testing.T) {
 			if strings.Contains(r.script, "--worker") && !*allServices {
