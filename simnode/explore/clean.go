@@ -132,7 +132,7 @@ func (e *exploration) diagnose(run *record.Run, number int) (lines string) {
 	if e.service == nil {
 		return explain.Hide(lines, run)
 	}
-	connected, stopErr := e.service.Diagnose()
+	connected, stopErr := e.service.StopAndDiagnose()
 	switch {
 	case !connected:
 		lines = "\nThe service has never connected to the database. It must use " + e.option("the URL that it is given", "DATABASE_URL") + "."

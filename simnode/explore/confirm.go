@@ -3,7 +3,6 @@ package explore
 import (
 	"time"
 
-	"github.com/anywriter/anywriter/simnode/explore/internal/dedup"
 	"github.com/anywriter/anywriter/simnode/explore/internal/explain"
 	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
@@ -116,8 +115,8 @@ func (x *examiner) addFinding(s suspect) {
 	}
 	f := explain.Finding(s.run, s.Verdict, x.ranges)
 	if x.trial != nil {
-		f.ID = dedup.ID(s.run, s.Verdict)
-		x.trial.adopt(f, s.run)
+		f.ID = x.reported.id(s)
+		x.trial.noteFinding(f, s.run)
 	}
 	f.Replay, f.IgnoreOption = x.ReplayLine(f.Token), explain.IgnoreOption(f.Ignore, x.Processes)
 	x.report.Findings = append(x.report.Findings, f)
@@ -144,11 +143,11 @@ func (x *examiner) verdict(run *record.Run) (_ oracle.Verdict, needed *record.Pl
 		isKnown := x.reported.contains(suspect{v, run})
 		x.sawCrash = x.sawCrash || isKnown && v.Kind == report.Crash
 		if isKnown && x.trial != nil {
-			x.trial.shown = appendNew(x.trial.shown, dedup.ID(run, v))
+			x.trial.noteAnomaly(x.reported.id(suspect{v, run}), run)
 		}
 		return isKnown
 	})
-	if x.trial != nil && x.trial.excuses(run, v) {
+	if x.trial != nil && x.trial.ignores(run, v) {
 		return oracle.Verdict{}, needed
 	}
 	return v, needed

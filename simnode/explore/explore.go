@@ -43,8 +43,8 @@ type exploration struct {
 	reported *findingSet
 	// trial is the part of a sweep that this exploration is, or nil.
 	trial *trial
-	// sparesPool leaves tryToExhaustPool out.
-	sparesPool bool
+	// skipsLeakTest leaves tryToExhaustPool out.
+	skipsLeakTest bool
 	// sawCrash is set if a run has repeated a crash that is already reported.
 	sawCrash bool
 

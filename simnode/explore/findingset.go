@@ -28,3 +28,5 @@ func (f *findingSet) add(s suspect) bool {
 	f.set.Add(s.run, s.Verdict)
 	return true
 }
+
+func (f *findingSet) id(s suspect) string { return f.set.ID(s.run, s.Verdict) } // it reads no anomaly

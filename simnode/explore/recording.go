@@ -46,7 +46,7 @@ func (e *exploration) record() (_ *recording, err error) {
 		}
 		return err
 	})
-	proxy, err := recorder.Start(recorder.Config{ServiceURL: journal.ServiceURL(), Begin: journal.Begin, Patience: e.Timeout / 4})
+	proxy, err := recorder.Start(recorder.Config{ServiceURL: journal.ServiceURL(), Begin: journal.Begin, MaxWait: e.Timeout / 4})
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +99,7 @@ func (e *exploration) noteClient(rec *recording, recorded recorder.Recording, cl
 
 // checkRecording stops the service. It returns an error if the recording can't be of the service's database.
 func (e *exploration) checkRecording(rec *recording, clientErr error) error {
-	connected, _ := e.service.Diagnose()
+	connected, _ := e.service.StopAndDiagnose()
 	if text, _ := e.profile.Health.Exit(); text != "" {
 		e.addNote("The service has died during the recording: %s", rec.hide(text))
 	}

@@ -28,7 +28,7 @@ func (e *exploration) search(clean *record.Run) error {
 	}
 	coverage := s.Coverage()
 	e.report.Points, e.report.PointsTried, e.report.Orders = coverage.Points, coverage.PointsTried, coverage.Orders
-	if e.report.Finding == nil && coverage.PointsTried == 0 && !e.options.OnlyOrders {
+	if e.report.Finding == nil && coverage.PointsTried == 0 && !e.options.OnlyOrders && !e.options.Shallow {
 		return e.noFaultTried(coverage)
 	}
 	e.noteWorker()
@@ -65,6 +65,9 @@ func (e *exploration) tryPlans(s *search.Search, clean *record.Run) (err error) 
 		if runsLeft <= 0 {
 			e.report.End = report.OutOfBudget
 			return nil
+		}
+		if e.options.Shallow && e.trial.isKnownFatal(plan) { // the restart can wait for a deeper pass
+			continue
 		}
 		e.phase = phaseOf(plan)
 		run, err := jobs.execute(plan, s.Peek(min(runsLeft-1, jobs.lookahead())))

@@ -31,7 +31,7 @@ const leakRepetitions = 16
 // tryToExhaustPool repeats one fault for each statement on one process. A fault that leaks a
 // connection shows only when the pool is used up.
 func (x *examiner) tryToExhaustPool() error {
-	if x.Service == nil || x.profile.Restarts() || x.sparesPool {
+	if x.Service == nil || x.profile.Restarts() || x.skipsLeakTest {
 		return nil
 	}
 	x.claimRunner()

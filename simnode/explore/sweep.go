@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -28,6 +29,10 @@ type sweep struct {
 	// deadline is when the budget ends, or zero.
 	deadline time.Time
 	runs     atomic.Int64
+	// lastUse has the columns of experiment.TimesOfLastUse.
+	lastUse []string
+	// fatal has, as its keys, each record.Fault that has ended the service.
+	fatal sync.Map
 	// neverReconnects is the value of Profile.NeverReconnects for the next search.
 	neverReconnects atomic.Bool
 }
@@ -63,16 +68,18 @@ func (e *exploration) exploreEachRequest() (err error) {
 	if e.ignored, err = e.resolveIgnore(results); err != nil {
 		return err
 	}
-	if columns := experiment.TimesOfLastUse(s.requests); len(columns) > 0 {
-		e.ignored.names = append(e.ignored.names, columns...)
-		e.addNote("These times of last use aren't compared, because a GET or many routes refresh them: %s.", strings.Join(columns, ", "))
+	s.lastUse, s.reported.set.Logs = experiment.TimesOfLastUse(s.requests), experiment.Logs(s.requests)
+	if len(s.lastUse) > 0 {
+		e.ignored.names = append(e.ignored.names, s.lastUse...)
+		e.addNote("These times of last use aren't compared, because a GET or many routes refresh them: %s.", strings.Join(s.lastUse, ", "))
 	}
 	if e.Replay != "" {
 		return s.replayExperiment()
 	}
 	for _, x := range experiment.Choose(s.requests, e.Retry) {
 		t := newTrial(s, x)
-		if s.trials = append(s.trials, t); x.Kind == experiment.Alone {
+		s.trials = append(s.trials, t)
+		if x.Kind == experiment.Alone {
 			s.alone[x.Instances[0][0]] = t
 		}
 	}
@@ -144,6 +151,9 @@ func (s *sweep) makeStage(d depth, selects func(*trial) bool) error {
 		select {
 		case err := <-ended:
 			first, jobs = cmp.Or(first, err), jobs-1
+			if err != nil { // the other jobs take no further trial
+				started.Store(int64(len(trials)))
+			}
 		case <-time.After(progressInterval):
 			if n := min(int(started.Load()), len(trials)); n > 0 {
 				t := trials[n-1]
@@ -171,7 +181,7 @@ func (s *sweep) replayExperiment() error {
 	if err := t.run(s.runner, shallowPass); err != nil {
 		return err
 	}
-	if t.state == unusable || t.state == senseless {
+	if t.state == unusable || t.state == unneeded {
 		return errors.New("the request can't be replayed: " + cmp.Or(strings.Join(t.problems, "; "), "the two requests don't both write from any image"))
 	}
 	s.collectFindings()

@@ -39,6 +39,15 @@ func routeOf(t *testing.T, r *report.Report, name string) report.Route {
 	return report.Route{}
 }
 
+// send returns tests that send some requests without a login.
+func send(lines ...string) func(*apiClient) {
+	return func(c *apiClient) {
+		for _, line := range lines {
+			c.send(line, "")
+		}
+	}
+}
+
 func testCorrectRoutes(c *apiClient) {
 	ann := c.signUp("ann")
 	c.signUp("bob")
@@ -152,10 +161,32 @@ func TestSweepChoosesItsExperiments(t *testing.T) {
 			want:  []string{"written twice: POST /bad/welcome"},
 		},
 		"clients that retry": {
-			tests:  func(c *apiClient) { c.send("POST /lists", "") },
+			tests:  send("POST /lists"),
 			change: func(cfg *explore.Config) { cfg.Retry = true },
 			want:   []string{"written twice: POST /lists"},
 		},
+		"a number for both": {tests: send("POST /bad/tickets"), want: []string{"no serial order: POST /bad/tickets"}},
+		"a seat for both": {
+			tests: send("POST /users?name=seat", "POST /bad/seat?name=ann", "POST /bad/seat?name=bob"),
+			want:  []string{"no serial order: POST /bad/seat, POST /bad/seat"},
+		},
+		"two unchecked reads": {
+			tests: send("POST /bad/users?name=mallory", "POST /bad/quote"),
+			want:  []string{badRouteFindings[0], "wrong result: POST /bad/quote"},
+		},
+		"a refusal in other words":   {tests: send("POST /bans")},
+		"a write after the response": {tests: send("POST /bad/later"), want: []string{"lost write: POST /bad/later"}},
+		"a retry that is logged":     {tests: send("POST /lists", "DELETE /bad/audited/1"), want: []string{"half done: DELETE /bad/audited/1"}},
+		"races that only show in a log": {tests: func(c *apiClient) {
+			c.err = execSQL(c.ctx, c.URL, "insert into lists select generate_series(0, 7)")
+			for i := range 8 {
+				c.send(fmt.Sprintf("DELETE /bad/logged/%c/%d", 'a'+i, i), "")
+			}
+		}, want: []string{"duplicate: DELETE /bad/logged/a/0"}},
+		"times that are data": {tests: func(c *apiClient) {
+			c.err = execSQL(c.ctx, c.URL, "insert into visits values (1, 'ann', '2030-01-01'), (2, 'bob', '2030-01-02')")
+			send("POST /bad/visits/1/move", "POST /bad/visits/2/move")(c)
+		}, want: []string{"write skew: POST /bad/visits/1/move, POST /bad/visits/2/move"}},
 		"an ignored column": {tests: credit, change: func(cfg *explore.Config) { cfg.Ignore = []string{"users.credit"} }},
 		"an invariant": {
 			tests: func(c *apiClient) { c.send("DELETE /lists/"+c.send("POST /lists", ""), "") },
@@ -182,9 +213,10 @@ func TestSweepChoosesItsExperiments(t *testing.T) {
 func TestABugInSharedCodeIsOneFindingOfEachRoute(t *testing.T) {
 	longtest.Skip(t)
 	t.Parallel()
-	r, findings := sweep(t, apiConfig(func(c *apiClient) { c.send("POST /bad/unchecked/a", ""); c.send("POST /bad/unchecked/b", "") }))
+	r, findings := sweep(t, apiConfig(send("POST /bad/unchecked/a?password="+apiPassword, "POST /bad/unchecked/password?password=password")))
+	require.NotContains(t, r.String(), apiPassword)
 	require.Equal(t, []string{"lost write: POST /bad/unchecked/a"}, findings)
-	require.Equal(t, []int{1}, routeOf(t, r, "POST /bad/unchecked/b").Findings)
+	require.Equal(t, []int{1}, routeOf(t, r, "POST /bad/unchecked/password").Findings)
 }
 
 func TestSweepReportsAFailedClientAndNoSecret(t *testing.T) {
@@ -218,8 +250,10 @@ func TestSweepNeverPassesSilently(t *testing.T) {
 	for want, tests := range map[string]func(*apiClient){
 		reason:                           inMemory,
 		"the client has sent no request": func(*apiClient) {},
-		"never connected":                func(c *apiClient) { c.send("POST /memory/login", "") },
-		"it failed with status 500":      func(c *apiClient) { c.send("DELETE /lists/x", "") },
+		"If that reports the error":      send("POST /unclear/status"),
+		"may take another one back":      send("POST /unclear/alert"),
+		"never connected":                send("POST /memory/login"),
+		"it failed with status 500":      send("DELETE /lists/x"),
 	} {
 		_, err := explore.Run(t.Context(), apiConfig(tests))
 		require.ErrorContains(t, err, want)

@@ -43,7 +43,7 @@ func (s *sweep) conclude() error {
 		path := func(route report.Route) string { return route.Route[strings.IndexByte(route.Route, ' ')+1:] }
 		return cmp.Or(strings.Compare(path(a), path(b)), strings.Compare(a.Route, b.Route))
 	})
-	if !slices.ContainsFunc(r.Routes, func(route report.Route) bool { return route.Explored > 0 }) {
+	if !slices.ContainsFunc(s.trials, (*trial).hasVerdict) {
 		return s.nothingExplored()
 	}
 	s.collectNotes()
@@ -115,6 +115,11 @@ func (s *sweep) nothingExplored() error {
 		lines = append(lines, "No usable request has written, or was refused after reading.")
 	}
 	return fmt.Errorf("none of the %d recorded requests could be explored.\n%s", len(s.requests), strings.Join(lines, "\n"))
+}
+
+// hasVerdict reports whether a trial has a finding, or has judged all the faults that it has tried.
+func (t *trial) hasVerdict() bool {
+	return len(t.findings) > 0 || t.Kind == experiment.Alone && t.report.PointsTried > 0 && len(t.problems) == 0
 }
 
 // orders counts the orders that a trial has tried.

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -23,13 +24,15 @@ create table visits (sid text primary key, name text not null, at timestamptz);
 create table bans (name text primary key);
 create table lists (id serial primary key, owner text);
 create table items (id serial primary key, list int not null);
+create table audit (what text);
 insert into bans values ('mallory');`
 
 // apiCall is one request to the test API. Its methods end the request with status 500 on an error.
 type apiCall struct {
 	*http.Request
 	explore.Copy
-	pool *pgxpool.Pool
+	response http.ResponseWriter
+	pool     *pgxpool.Pool
 	// memory belongs to the service's process.
 	memory *sync.Map
 }
@@ -43,6 +46,12 @@ func (c apiCall) query(sql string, args ...any) string {
 		panic(status(http.StatusInternalServerError))
 	}
 	return value
+}
+
+func (c apiCall) callStub(path, body string) {
+	if response, err := http.Post(c.StubURL("MAIL")+path, "text/plain", strings.NewReader(body)); err == nil {
+		_ = response.Body.Close()
+	}
 }
 
 func refuseIf(condition bool, s status) {
@@ -110,9 +119,7 @@ var apiRoutes = map[string]func(apiCall) string{
 	},
 	"POST /bad/welcome": func(c apiCall) string {
 		refuseIf(c.query("select name from users where name = $1 and admin", c.user()) == "", http.StatusConflict)
-		if response, err := http.Post(c.StubURL("MAIL")+"/send", "text/plain", strings.NewReader("welcome")); err == nil {
-			_ = response.Body.Close()
-		}
+		c.callStub("/send", "welcome")
 		return c.query("update users set admin = false")
 	},
 	"GET /presence": func(c apiCall) string {
@@ -120,7 +127,55 @@ var apiRoutes = map[string]func(apiCall) string{
 		return ""
 	},
 	"POST /bad/unchecked/{anything}": func(c apiCall) string {
-		_, _ = c.pool.Exec(c.Context(), "insert into lists default values")
+		_, _ = c.pool.Exec(c.Context(), "insert into audit as "+c.PathValue("anything")+" values ($1)", "Your word: "+c.FormValue("password")+".")
+		return ""
+	},
+	"POST /bad/tickets": func(c apiCall) string {
+		return c.query("select count(*)::text from items") + c.query("insert into items (list) values (1)")
+	},
+	"POST /bad/seat": func(c apiCall) string {
+		refuseIf(c.query("select name from users where admin") == "", http.StatusConflict)
+		return c.query("update users set admin = false") + "it is yours, " + c.FormValue("name")
+	},
+	"POST /bad/quote": func(c apiCall) (price string) {
+		_ = c.pool.QueryRow(c.Context(), "select count(*)::text from bans").Scan(&price)
+		return price + c.query("insert into lists default values")
+	},
+	"POST /bad/later": func(c apiCall) string {
+		time.AfterFunc(20*time.Millisecond, func() { _, _ = c.pool.Exec(context.Background(), "insert into lists default values") })
+		return ""
+	},
+	"POST /bad/visits/{id}/move": func(c apiCall) string {
+		refuseIf(c.query("select sid from visits where at = '2030-01-05'") != "", http.StatusConflict)
+		return c.query("update visits set at = '2030-01-05' where sid = $1", c.PathValue("id"))
+	},
+	"DELETE /bad/audited/{id}": func(c apiCall) string {
+		c.query("insert into audit values ('attempt')")
+		refuseIf(c.query("delete from lists where id = $1 returning 'found'", c.PathValue("id")) == "", http.StatusNotFound)
+		return c.query("delete from items where list = $1", c.PathValue("id"))
+	},
+	"DELETE /bad/logged/{anything}/{id}": func(c apiCall) string {
+		refuseIf(c.query("select 'found' from lists where id = $1", c.PathValue("id")) == "", http.StatusNotFound)
+		return c.query("with gone as (delete from lists where id = $1) insert into audit values ('deleted')", c.PathValue("id"))
+	},
+	"POST /bans": func(c apiCall) (name string) {
+		_ = c.pool.QueryRow(c.Context(), "select name from bans where name = 'mallory'").Scan(&name)
+		if name == "" {
+			c.query("insert into bans values ('mallory') on conflict do nothing")
+		}
+		c.response.WriteHeader(http.StatusConflict)
+		return name + " is banned already"
+	},
+	"POST /unclear/status": func(c apiCall) string {
+		_, err := c.pool.Exec(c.Context(), "insert into lists default values")
+		return fmt.Sprintf(`{"success": %t}`, err == nil)
+	},
+	"POST /unclear/alert": func(c apiCall) string {
+		c.callStub("/send", "welcome")
+		if _, err := c.pool.Exec(c.Context(), "select from users"); err != nil {
+			c.callStub("/alerts", "m_1")
+			c.callStub("/send", "welcome")
+		}
 		return ""
 	},
 	"POST /memory/login": func(c apiCall) string {
@@ -149,7 +204,7 @@ func serveAPI(ctx context.Context, c explore.Copy) error {
 					w.WriteHeader(int(s.(status)))
 				}
 			}()
-			fmt.Fprint(w, handle(apiCall{r, c, pool, memory}))
+			fmt.Fprint(w, handle(apiCall{r, c, w, pool, memory}))
 		})
 	}
 	listener, err := net.Listen("tcp", strings.TrimPrefix(c.ServiceURL, "http://"))
@@ -204,7 +259,7 @@ func execSQL(ctx context.Context, url, sql string) error {
 func apiConfig(tests func(*apiClient)) explore.Config {
 	return explore.Config{
 		Init:    func(ctx context.Context, url string) error { return execSQL(ctx, url, apiSchema) },
-		Service: serveAPI, EachRequest: true, Stubs: []explore.Stub{{Name: "MAIL"}},
+		Service: serveAPI, EachRequest: true, Stubs: []explore.Stub{{Name: "MAIL", Response: []byte(`{"id": "m_1"}`)}},
 		Programs: []explore.Program{func(ctx context.Context, c explore.Copy) (string, error) {
 			client := &apiClient{Copy: c, ctx: ctx}
 			tests(client)

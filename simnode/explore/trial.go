@@ -5,21 +5,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"sync"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/experiment"
 	"github.com/anywriter/anywriter/simnode/explore/internal/explain"
-	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
-	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
 	"github.com/anywriter/anywriter/simnode/explore/internal/profile"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
-	"github.com/anywriter/anywriter/simnode/explore/internal/recorder"
 	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
 	"github.com/anywriter/anywriter/simnode/explore/internal/search"
-	"github.com/anywriter/anywriter/simnode/explore/internal/traffic"
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
@@ -56,9 +51,9 @@ const (
 	needsNewProcess
 	begun
 	finished
-	// unusable is a trial that can't be explored, and senseless one that needn't be.
+	// unusable is a trial that can't be explored, and unneeded one that needn't be.
 	unusable
-	senseless
+	unneeded
 )
 
 // imageChoice is a state of the database for one or two requests.
@@ -96,7 +91,7 @@ func (t *trial) inheritProfiles() bool {
 	for _, r := range t.requests {
 		switch alone := t.sweep.alone[r.First]; alone.state {
 		case unusable:
-			t.state = senseless // its route has the reason
+			t.state = unneeded // its route has the reason
 			return false
 		case untried, needsNewProcess:
 			return false
@@ -121,13 +116,16 @@ func (t *trial) run(r *runner.Runner, d depth) error {
 	case errors.As(err, &abort):
 		return errors.New(t.sweep.hide(abort.Error()))
 	case errors.Is(err, errNoCommonImage):
-		t.state = senseless
+		t.state = unneeded
 	case errors.Is(err, errNotRepeatable) && t.state != needsNewProcess:
 		t.state = needsNewProcess
 	case err != nil && e.report.End == "":
 		t.state, t.problems = unusable, []string{t.describe(err)}
 	default:
-		t.state, t.problems = finished, nil
+		if e.report.End != report.OutOfBudget { // a shorter search may not have reached them
+			t.problems = nil
+		}
+		t.state = finished
 		if e.report.End == report.OutOfBudget || d.shallow && t.Kind == experiment.Again || !d.exhaustsPool && t.Kind == experiment.Alone {
 			t.state = begun
 		}
@@ -151,7 +149,7 @@ func (t *trial) search(r *runner.Runner, d depth) (*exploration, error) {
 	s := t.sweep
 	e := &exploration{
 		Config: s.Config, ctx: s.ctx, runner: r, service: r.Subject.(*runner.Service), profile: t.profile, trial: t,
-		ignored: s.ignored, reported: s.reported, sparesPool: !d.exhaustsPool || t.Kind != experiment.Alone,
+		ignored: s.ignored, reported: s.reported, skipsLeakTest: !d.exhaustsPool || t.Kind != experiment.Alone,
 		options: search.Options{Lag: s.Lag, NoLagAlone: true, Shallow: d.shallow, OnlyOrders: t.Kind.Copies() > 1},
 	}
 	e.Retry, e.Jobs, e.KeepGoing, e.Budget = t.Kind == experiment.Again, 1, true, Budget{Runs: d.runs}
@@ -202,125 +200,37 @@ func (t *trial) chooseImage(e *exploration) (*runner.Snapshot, error) {
 	if t.Kind != experiment.Pair || t.state == begun {
 		return t.use(e)
 	}
+	var resetErr error
+	tried := false
 	for _, t.requests = range t.Instances {
 		for t.image = beforeFirst; t.image <= beforeSecond; t.image++ {
 			image, _ := t.use(e) // a state with another schema suits no pair
 			if image == nil {
 				continue
 			}
-			if ok, err := bothWrite(e); ok || err != nil && !errors.Is(err, runner.ErrReset) {
+			ok, err := t.bothWrite(e)
+			if ok || err != nil && !errors.Is(err, runner.ErrReset) {
 				return image, err
 			}
+			resetErr, tried = cmp.Or(resetErr, err), tried || err == nil
 		}
+	}
+	if !tried {
+		return nil, cmp.Or(resetErr, runner.ErrOtherSchema)
 	}
 	return nil, errNoCommonImage
 }
 
-func bothWrite(e *exploration) (bool, error) {
+func (t *trial) bothWrite(e *exploration) (bool, error) {
 	for _, number := range []int{2, 1} { // the later request is more likely to be refused
 		run, err := e.execute(record.Plan{Serial: []int{number}, MayFail: true})
-		if err != nil || run.Copies[number-1].Status != record.Succeeded || run.Rows(len(run.Commits)).OnlyRefreshes() {
+		if err != nil || run.Copies[number-1].Status != record.Succeeded {
 			return false, err
+		}
+		rows, isData := run.Rows(len(run.Commits)), func(column string) bool { return !slices.Contains(t.sweep.lastUse, column) }
+		if rows.OnlyRefreshes() && !slices.ContainsFunc(rows.UpdatedColumns(), isData) {
+			return false, nil
 		}
 	}
 	return true, nil
-}
-
-// sender returns the program that sends a request. A 4xx is its result if it has got the same one in the
-// recording. Any other 4xx tells the client that the work wasn't done, as an error does.
-func (t *trial) sender(r *experiment.Request) Program {
-	return func(ctx context.Context, c Copy) (string, error) {
-		response, err := recorder.Send(ctx, c.ServiceURL, &r.Request)
-		if err != nil {
-			return "", err
-		}
-		for _, s := range response.Secrets() {
-			t.secrets.Store(s, true)
-		}
-		switch {
-		case response.Status == r.Response.Status:
-		case response.Fails(), response.Status == http.StatusTooManyRequests:
-			return "", errors.New(response.String())
-		case response.Refuses():
-			return "", &runner.Refusal{Response: response.String()}
-		}
-		return response.String(), nil
-	}
-}
-
-// knownSecrets returns the secrets of the recording and of the responses so far. It is never nil.
-func (t *trial) knownSecrets() []string {
-	secrets := append([]string{}, t.sweep.secrets...)
-	for s := range t.secrets.Range {
-		secrets = append(secrets, s.(string))
-	}
-	return secrets
-}
-
-// notAsRecordedError says how a request's replay differs from its recording.
-type notAsRecordedError string
-
-func (e notAsRecordedError) Error() string {
-	return "it doesn't repeat its recorded result: " + string(e) + ". It may depend on the service's memory, as a session or a cache does, or on a file"
-}
-
-func (notAsRecordedError) Unwrap() error { return errNotRepeatable }
-
-// checkStatus returns an error unless a clean run gives the first request its recorded status.
-func (t *trial) checkStatus(clean *record.Run) error {
-	r, c := t.requests[0], clean.Copies[0]
-	want := fmt.Sprint("HTTP ", r.Response.Status)
-	got, _, _ := strings.Cut(cmp.Or(c.Result, c.Error, clean.Hang), "\n")
-	switch {
-	case t.Kind == experiment.Pair:
-		return nil
-	case !strings.HasPrefix(got, want):
-		return notAsRecordedError(got + " instead of " + want)
-	case len(clean.Statements) == 0:
-		return notAsRecordedError("it no longer uses the database")
-	default:
-		return nil
-	}
-}
-
-// checkResult returns an error unless a clean run gives the first request its recorded result, apart from
-// what the masks have seen to vary.
-func (t *trial) checkResult(masks *mask.Masks, clean *record.Run) error {
-	recorded := t.requests[0].Response
-	if t.Kind != experiment.Alone || recorded.Body == traffic.Uncompared {
-		return nil
-	}
-	resultOf := func(text string) mask.Outcome { return mask.Outcome{Results: map[int]string{1: text}} }
-	masked, want := masks.Repeats(resultOf(clean.Copies[0].Result), resultOf(recorded.String())).MaskedResults(1)
-	if !traffic.Resembles(masked, want) && !traffic.Resembles(clean.Copies[0].Result, recorded.String()) {
-		return notAsRecordedError("the response has another body or location")
-	}
-	return nil
-}
-
-// excuses reports whether an anomaly isn't what the trial looks for. Unless clients are known to retry,
-// a retry only has to finish the work.
-func (t *trial) excuses(run *record.Run, v oracle.Verdict) bool {
-	retried := run.Copies[0].ResultIgnored
-	return t.Kind == experiment.Again && !isSelfEvident(v.Kind) && (!retried || !t.sweep.Retry && v.Kind != report.HalfDone && v.Kind != report.LostWrite)
-}
-
-// adopt names the trial's requests in a finding, and spares later runs the wait for the same outage.
-func (t *trial) adopt(f *report.Finding, run *record.Run) {
-	if f.Kind == report.Outage && run.LostConnection() {
-		t.profile.NeverReconnects = true
-		t.sweep.neverReconnects.Store(true)
-	}
-	for _, r := range t.requests {
-		f.Requests = append(f.Requests, t.sweep.hide(explain.Hide(r.Request.Method+" "+r.Request.Path(), run)))
-	}
-	f.Token, f.ID = experiment.Token(t.Kind, t.requests, f.Token), t.sweep.hide(f.ID)
-}
-
-// annotate adds to a run what only the trial knows.
-func (t *trial) annotate(run *record.Run) {
-	run.Secrets = t.knownSecrets()
-	for i := range run.Copies {
-		run.Copies[i].Route = t.requests[min(i, len(t.requests)-1)].Route
-	}
 }

@@ -63,9 +63,9 @@ func flag(isSet bool) hook.Value {
 	return hook.Value{Null: true}
 }
 
-// Content returns a text that is equal for calls whose request line and body differ only in times and secrets.
+// Content returns a text that is equal for calls whose request line and body differ only in times.
 func Content(call record.Row) string {
-	return record.WithoutTimes(call.Values[requestColumn].Text + " " + call.Values[bodyColumn].Text)
+	return record.WithoutTimes(call.Values[requestColumn].Text+" "+call.Values[bodyColumn].Text) + call.Values[digestsColumn].Text
 }
 
 // IsOpaque reports whether a call's body, or a part of it, isn't compared.
@@ -97,11 +97,13 @@ var (
 )
 
 // Undoes reports whether a call behaves like one that takes back an earlier call: it is a DELETE, has
-// a negative amount, or sends back an ID from the stub's response.
+// a negative amount, or is named so and sends back an ID from the stub's response. An alert may send the ID too.
 func Undoes(call record.Row) bool {
 	content := Content(call)
-	return strings.HasPrefix(content, "DELETE ") || negativeAmount.MatchString(content) || !call.Values[refersColumn].Null
+	return strings.HasPrefix(content, "DELETE ") || negativeAmount.MatchString(content) || !call.Values[refersColumn].Null && refundName.MatchString(content)
 }
 
-// IsNamedLikeRefund reports whether a word in a call suggests that it takes back an earlier one.
-func IsNamedLikeRefund(call record.Row) bool { return refundName.MatchString(Content(call)) }
+// MayUndo reports whether a word or an ID in a call suggests that it takes back an earlier one.
+func MayUndo(call record.Row) bool {
+	return refundName.MatchString(Content(call)) || !call.Values[refersColumn].Null
+}

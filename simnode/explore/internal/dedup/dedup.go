@@ -2,7 +2,6 @@ package dedup
 
 import (
 	"fmt"
-	"hash/fnv"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,7 +12,11 @@ import (
 )
 
 // Set holds the anomalies that have been reported. The zero value is empty.
-type Set struct{ anomalies []anomaly }
+type Set struct {
+	// Logs has the tables to which most routes of an API add rows.
+	Logs      []string
+	anomalies []anomaly
+}
 
 // anomaly is what identifies a verdict.
 type anomaly struct {
@@ -26,8 +29,8 @@ type anomaly struct {
 	fixes []string
 	// route is that of the request to blame, or "" if the program is no recorded request.
 	route string
-	// shared is set if the same anomaly of another route has the same cause, as in a middleware or a driver.
-	shared bool
+	// site names the code to blame if other routes may use it too, as a middleware or a driver. Else it is "".
+	site string
 }
 
 const (
@@ -42,7 +45,7 @@ const (
 
 // Add records the anomaly of a run.
 func (s *Set) Add(run *record.Run, v oracle.Verdict) {
-	s.anomalies = append(s.anomalies, identify(run, v))
+	s.anomalies = append(s.anomalies, s.identify(run, v))
 }
 
 // Contains reports whether the recorded anomalies explain all of a verdict. A run that differs in a
@@ -52,16 +55,26 @@ func (s *Set) Contains(run *record.Run, v oracle.Verdict) bool {
 	if len(s.anomalies) == 0 {
 		return false
 	}
-	a := identify(run, v)
+	a := s.identify(run, v)
+	if s.containsOnRoute(run, v, a) {
+		return true
+	}
+	isShared := a.site != "" && slices.ContainsFunc(s.anomalies, func(old anomaly) bool { return old.kind == a.kind && old.site == a.site })
+	if isShared { // it explains the later runs of this route too
+		s.anomalies = append(s.anomalies, a)
+	}
+	return isShared
+}
+
+func (s *Set) containsOnRoute(run *record.Run, v oracle.Verdict, a anomaly) bool {
 	var differing, causes []string
 	sameKind, hasRace := false, false
 	for i, old := range s.anomalies {
-		sameRoute := slices.ContainsFunc(run.Copies, func(c record.Copy) bool { return c.Route == old.route })
-		if !sameRoute && !old.shared {
+		if !slices.ContainsFunc(run.Copies, func(c record.Copy) bool { return c.Route == old.route }) {
 			continue
 		}
 		hasRace = hasRace || old.kind == race
-		if (sameRoute || slices.Contains(a.fixes, driverResends)) && slices.ContainsFunc(a.fixes, func(fix string) bool { return slices.Contains(old.fixes, fix) }) {
+		if slices.ContainsFunc(a.fixes, func(fix string) bool { return slices.Contains(old.fixes, fix) }) {
 			s.anomalies[i].differing = union(old.differing, a.differing)
 			return true
 		}
@@ -92,7 +105,7 @@ func containsAll(list, elements []string) bool {
 	return !slices.ContainsFunc(elements, func(element string) bool { return !slices.Contains(list, element) })
 }
 
-func identify(run *record.Run, v oracle.Verdict) anomaly {
+func (s *Set) identify(run *record.Run, v oracle.Verdict) anomaly {
 	a := anomaly{kind: v.Kind, differing: v.Difference.Names()}
 	if len(v.Bookkeeping) < len(a.differing) {
 		a.differing = slices.DeleteFunc(a.differing, func(name string) bool { return slices.Contains(v.Bookkeeping, name) })
@@ -110,8 +123,6 @@ func identify(run *record.Run, v oracle.Verdict) anomaly {
 		a.causes = []string{fmt.Sprint(record.ReadText(run.Broken).Shape)}
 	case v.Kind == report.Panic, v.Kind == report.Crash:
 		a.causes = stacks(run)
-	case v.Kind == report.Outage:
-		a.causes, a.shared = []string{fmt.Sprint(run.LostConnection())}, run.LostConnection()
 	case v.Kind == report.Hang:
 		for i := range run.Statements {
 			if st := &run.Statements[i]; st.Waited && !st.Ended {
@@ -125,13 +136,8 @@ func identify(run *record.Run, v oracle.Verdict) anomaly {
 		a.differing = append(a.differing, resultName)
 	}
 	a.fixes, a.route = a.fixesOf(run, v), run.Copies[blamedCopy(run)-1].Route
-	switch a.kind {
-	case report.Crash, report.Panic, report.OpenTransaction:
-		a.shared = true
-	case report.Invariant:
-		a.shared = run.Plan.IsSerial()
-	case ignoredError, report.WrittenTwice:
-		a.shared = len(a.causes) > 0 && !run.Copies[0].ResultIgnored
+	if a.route != "" {
+		a.site = a.siteOf(run, v, s.Logs)
 	}
 	return a
 }
@@ -145,26 +151,18 @@ func blamedCopy(run *record.Run) int {
 }
 
 // ID returns a name for the anomaly of recorded requests that stays the same in a later recording. It
-// doesn't depend on the fault or the order that has shown the anomaly, or on which route has shown a
-// shared one first.
-func ID(run *record.Run, v oracle.Verdict) string {
-	a := identify(run, v)
+// doesn't depend on which route has shown a shared anomaly first.
+func (s *Set) ID(run *record.Run, v oracle.Verdict) string {
+	a := s.identify(run, v)
+	if a.site != "" {
+		return fmt.Sprintf("%s: %s", a.kind, a.site)
+	}
 	var routes []string
 	for _, c := range run.Copies {
 		routes = append(routes, c.Route)
 	}
-	where, tables := strings.Join(union(routes, nil), " and "), strings.Join(oracle.Tables(oracle.Changes(v.Difference)), ", ")
-	switch {
-	case slices.Contains(a.fixes, driverResends):
-		where, tables = driverResends, ""
-	case a.kind == report.Crash, a.kind == report.Panic, a.kind == report.Outage && a.shared: // a stack moves with each edit
-		where = "any route"
-	case a.shared:
-		h := fnv.New32a()
-		_, _ = fmt.Fprint(h, union(a.causes, nil))
-		where = fmt.Sprintf("statement %08x", h.Sum32())
-	}
-	return strings.TrimSuffix(fmt.Sprintf("%s: %s: %s", a.kind, where, tables), ": ")
+	tables := strings.Join(oracle.Tables(oracle.Changes(v.Difference)), ", ")
+	return strings.TrimSuffix(fmt.Sprintf("%s: %s: %s", a.kind, strings.Join(union(routes, nil), " and "), tables), ": ")
 }
 
 // fixesOf returns the value of anomaly.fixes.
@@ -185,8 +183,6 @@ func (a anomaly) fixesOf(run *record.Run, v oracle.Verdict) (fixes []string) {
 		for _, table := range oracle.Tables(oracle.Changes(changed)) {
 			fixes = append(fixes, "lock "+table)
 		}
-	case a.kind == report.Outage:
-		fixes = []string{string(a.kind)}
 	case len(struck) != 1:
 	case a.kind == report.WrittenTwice && struck[0].Autocommit && (struck[0].Ending == record.Close || struck[0].Ending == record.Shutdown):
 		fixes = append([]string{driverResends}, a.causes...)

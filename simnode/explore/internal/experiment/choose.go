@@ -51,7 +51,7 @@ func (r *Request) Skipped() string {
 }
 
 // isCandidate reports whether the request has written, or may have been refused after reading. A form is
-// often refused with a page or a redirect, so any method but GET and HEAD counts.
+// often refused with a page or a redirect, so any method that isn't safe counts.
 func (r *Request) isCandidate() bool {
 	f := &r.Footprint
 	return r.Skipped() == "" && len(f.Statements) > 0 && (f.Effects > 0 || f.Refreshes || r.Response.Refuses() || !r.Request.IsSafe())
@@ -74,6 +74,14 @@ func Classify(exchanges []*traffic.Exchange) (requests []*Request) {
 		r := &Request{Exchange: exchanges[i], Route: route}
 		counts[r.routeHash()]++
 		r.nth, requests = counts[r.routeHash()], append(requests, r)
+	}
+	lastUse := TimesOfLastUse(requests)
+	for _, r := range requests {
+		if slices.ContainsFunc(r.Footprint.Refreshed, func(column string) bool { return !slices.Contains(lastUse, column) }) {
+			x := *r.Exchange // its time is data, such as that of a booking
+			x.Footprint.Effects, x.Footprint.Writes = max(x.Footprint.Effects, 1), slices.Concat(x.Footprint.Writes, x.Footprint.RefreshedKeys)
+			r.Exchange = &x
+		}
 		if !r.isCandidate() {
 			continue
 		}
@@ -93,8 +101,7 @@ func Choose(requests []*Request, retries bool) (experiments []Experiment) {
 			// Without a write there is no race, and one commit can't be half done.
 			canDiffer := kind == Alone || effects > 1 || effects == 1 && (kind == Twice || retries)
 			onlyRefreshes := effects == 0 && r.Footprint.Refreshes && !r.Response.Refuses()
-			mayProlong := onlyRefreshes && kind == Twice && !r.Request.IsSafe() // as a renewal does
-			if r.First == r && (canDiffer || mayProlong) {
+			if r.First == r && canDiffer {
 				experiments = append(experiments, Experiment{Kind: kind, Instances: [][]*Request{{r}}, Minor: onlyRefreshes})
 			}
 		}
@@ -158,24 +165,4 @@ func (r *Request) affects(other *Request) bool {
 		overlaps := func(key string) bool { return strings.HasPrefix(key, written) || strings.HasPrefix(written, key) }
 		return slices.ContainsFunc(other.Footprint.Reads, overlaps) || slices.ContainsFunc(other.Footprint.Writes, overlaps)
 	})
-}
-
-// minRoutesOfLastUse is how many routes must refresh a time until it counts as a middleware's.
-const minRoutesOfLastUse = 3
-
-// TimesOfLastUse returns the columns that a GET or many routes refresh in passing, such as the expiry of
-// a session. The next request repairs any error there.
-func TimesOfLastUse(requests []*Request) (columns []string) {
-	routes := map[string][]string{}
-	for _, r := range requests {
-		for _, column := range r.Footprint.Refreshed {
-			if !slices.Contains(routes[column], r.Route) {
-				routes[column] = append(routes[column], r.Route)
-			}
-			if (r.Request.IsSafe() || len(routes[column]) >= minRoutesOfLastUse) && !slices.Contains(columns, column) {
-				columns = append(columns, column)
-			}
-		}
-	}
-	return columns
 }

@@ -35,7 +35,7 @@ func Doubt(run *record.Run, v oracle.Verdict, ranges []mask.Range, asFlags bool)
 	}
 	difference := strings.Map(graphicOnly, p.text(summarize(a.changes, a.Difference, run, a.Reference)))
 	if v.Doubt.Reason == oracle.MayBeRefund {
-		return fmt.Sprintf("%s, %s. Only its name says that a call takes another one back. Let the stub respond with an ID that the refund then sends, or %s",
+		return fmt.Sprintf("%s, %s. A call may take another one back. If it does, let the stub respond with an ID that a call such as /refunds then sends, or %s",
 			when, difference, accept)
 	}
 	return fmt.Sprintf("%s, %s. That may be the queue's record of its attempts, or a bug. If it is harmless, %s", when, difference, accept)

@@ -17,6 +17,7 @@ var (
 	namedValue     = regexp.MustCompile(`"([\w-]+)"\s*:\s*"((?:[^"\\]|\\.)*)|(\w+)"?\s*=\s*'((?:[^']|'')*)|(?:^|[?&])([\w-]+)=([^&\s'"]+)`)
 	namedParameter = regexp.MustCompile(`(?i)(\w+)"?(?:\s*(?:=|<>|!=)|\s+in)\s*(?:\w*\s*\()?(\$\d+)`)
 	insertLists    = regexp.MustCompile(`(?is)\binsert\s+into\s[^(]+\(([^)]*)\)\s*values\s*(.*)`)
+	plainWord      = regexp.MustCompile(`^\pL+$`)
 	quotedText     = regexp.MustCompile(`'[^']*'`)
 	listToken      = regexp.MustCompile(`'(?:[^']|'')*'|\$\d+|[(),]|\w+`)
 )
@@ -143,7 +144,7 @@ func (s secrets) addStatement(st *record.Statement) {
 	}
 }
 
-// minUnquotedLength is the length from which a secret is replaced wherever it occurs. A shorter one,
+// minUnquotedLength is the length from which a secret is replaced wherever it occurs. A shorter word,
 // such as "test", could be part of any word, and is replaced only where a report shows a value.
 const minUnquotedLength = 8
 
@@ -161,9 +162,12 @@ func (s secrets) hide(text string) string {
 	// One secret may contain another.
 	slices.SortFunc(found, func(a, b string) int { return cmp.Or(len(b)-len(a), strings.Compare(a, b)) })
 	for _, value := range slices.Compact(found) {
-		if len(value) >= minUnquotedLength {
+		switch isWord := plainWord.MatchString(value); {
+		case len(value) >= minUnquotedLength && !(isWord && secret.IsName(value)): // a test's password may be "password"
 			text = strings.ReplaceAll(text, value, secret.Hidden)
-		} else {
+		case len(value) > 3 && !isWord:
+			text = regexp.MustCompile(`(^|\W)`+regexp.QuoteMeta(strings.ToValidUTF8(value, ""))+`(\W|$)`).ReplaceAllString(text, "${1}"+secret.Hidden+"${2}")
+		default:
 			text = regexp.MustCompile(`(['"=]| is | instead of )`+regexp.QuoteMeta(strings.ToValidUTF8(value, ""))+`(['"&\s]|$)`).ReplaceAllString(text, "${1}"+secret.Hidden+"${2}")
 		}
 	}

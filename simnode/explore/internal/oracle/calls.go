@@ -91,13 +91,13 @@ func (o *Oracle) purposeOf(c call, ref *record.Run) purpose {
 }
 
 func (o *Oracle) undoes(c call) bool {
-	return calls.Undoes(c.row) || o.trustsNames && calls.IsNamedLikeRefund(c.row)
+	return calls.Undoes(c.row) || o.trustsNames && calls.MayUndo(c.row)
 }
 
-// namedRefunds returns the stubs that have got a call which only its name shows to be a refund.
-func namedRefunds(run *record.Run) (stubs []string) {
+// possibleRefunds returns the stubs that have got a call which may or may not be a refund.
+func possibleRefunds(run *record.Run) (stubs []string) {
 	for _, c := range callsOf(run) {
-		if stub := calls.Stub(c.row); !slices.Contains(stubs, stub) && calls.IsNamedLikeRefund(c.row) && !calls.Undoes(c.row) {
+		if stub := calls.Stub(c.row); !slices.Contains(stubs, stub) && calls.MayUndo(c.row) && !calls.Undoes(c.row) {
 			stubs = append(stubs, stub)
 		}
 	}

@@ -34,7 +34,7 @@ const (
 	MayReportError
 	// MayBeBookkeeping is a worker's row that may only record an attempt.
 	MayBeBookkeeping
-	// MayBeRefund is a call that is named like one that takes back another.
+	// MayBeRefund is a call whose name or ID suggests that it takes back another.
 	MayBeRefund
 	// MayBeDuration is a number in a result that is named like a measured time.
 	MayBeDuration
@@ -50,7 +50,7 @@ type Queue interface {
 
 // withDoubt adds its Doubt to the verdict on a run's rows and results.
 func (o *Oracle) withDoubt(run *record.Run, v Verdict) (_ Verdict, needed *record.Plan) {
-	if stubs := namedRefunds(run); stubs != nil {
+	if stubs := possibleRefunds(run); stubs != nil {
 		byName := *o
 		byName.trustsNames, byName.isReported = true, nil
 		other, needed := byName.judgeRows(run)

@@ -36,8 +36,8 @@ func (o *Oracle) isHarmlessRace(run, ref *record.Run, got, want mask.Outcome) bo
 }
 
 // showsAnotherMoment reports whether a copy has made its writes of the reference, so that its result
-// only shows the rows a little earlier or later. A number that both copies change must be read back:
-// a result that is computed from its old value may give the same number to both.
+// only shows the rows a little earlier or later. A number or a count that both copies change must be
+// read back: a result from its old value may give the same number to both.
 func (r race) showsAnotherMoment(ref *record.Run, number int) bool {
 	tags := writeTags(r.run, number)
 	if len(tags) == 0 || !maps.Equal(tags, writeTags(ref, number)) {
@@ -45,6 +45,11 @@ func (r race) showsAnotherMoment(ref *record.Run, number int) bool {
 	}
 	for e, isAmount := range r.got.amounts {
 		if isAmount && r.got.shared[e] && !readsBack(r.run, number, e.table) {
+			return false
+		}
+	}
+	for e := range r.got.writers {
+		if e.column == inserted && r.findsOrCreates(e.table) && !readsBack(r.run, number, e.table) {
 			return false
 		}
 	}
@@ -92,14 +97,15 @@ func (r race) onlyRepeatsOthers(ref *record.Run, number int) bool {
 }
 
 // isSameWrite reports whether a statement has the values of another copy's. A value that the other copy
-// changes from run to run, such as a salted hash, may differ unless the two copies' results differ too.
+// changes from run to run, such as a salted hash, may differ. Two copies that have equally updated a row,
+// and get different results, may each have claimed it.
 func (r race) isSameWrite(ref *record.Run, st, other *record.Statement) bool {
-	if st.Shape != other.Shape {
+	resultOf := func(st *record.Statement) string { return record.WithoutTimes(r.run.Copies[st.At.Copy-1].Result) }
+	if st.Shape != other.Shape || !strings.HasPrefix(st.Tag, "DELETE") && resultOf(st) != resultOf(other) {
 		return false
 	}
-	resultOf := func(st *record.Statement) string { return record.WithoutTimes(r.run.Copies[st.At.Copy-1].Result) }
 	got, want, wantBefore := valuesOf(st), valuesOf(other), valuesOf(other)
-	if i := slices.IndexFunc(ref.Statements, func(s record.Statement) bool { return s.At == other.At }); i >= 0 && resultOf(st) == resultOf(other) {
+	if i := slices.IndexFunc(ref.Statements, func(s record.Statement) bool { return s.At == other.At }); i >= 0 {
 		wantBefore = valuesOf(&ref.Statements[i])
 	}
 	for i := range min(len(got), len(want), len(wantBefore)) {

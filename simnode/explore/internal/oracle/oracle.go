@@ -175,6 +175,8 @@ func (o *Oracle) judgeOutcome(run *record.Run) (Verdict, *record.Plan) {
 		return Verdict{Kind: excused}, nil
 	case nearest.Reference == nil: // no serial order ends, so there is nothing to compare with
 		return Verdict{}, nil
+	case o.staysUnfinished(run, nearest.Reference):
+		return o.halfDone(run), nil
 	case o.unordered && run.Failed() && !o.AllOrNothing && !repeatsWrite(run) && !repeatsCall(run, nearest):
 		return Verdict{}, nil
 	}
@@ -230,6 +232,16 @@ func (o *Oracle) objection(run, ref *record.Run, commits int) report.Kind {
 		return report.Contention
 	}
 	return ""
+}
+
+// staysUnfinished reports whether the retry of a single request was refused, and rows of the reference are
+// missing. Beside those the retry may have repeated a write, such as that of a log.
+func (o *Oracle) staysUnfinished(run, ref *record.Run) bool {
+	if len(run.Copies) > 1 || !run.Copies[0].RetryRefused || ref.Failed() {
+		return false
+	}
+	repeated, missing := compareEffects(Changes(o.Masks.Compare(Outcome(run), Outcome(ref))), historyOf(run), historyOf(ref))
+	return repeated && missing
 }
 
 // leavesRows reports whether the commits of a copy change anything that counts.

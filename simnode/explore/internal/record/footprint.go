@@ -15,6 +15,8 @@ type Footprint struct {
 	Effects int
 	// Refreshes is set if a commit has only refreshed a time, such as that of a token's last use.
 	Refreshes bool
-	// Refreshed has the columns of those times, as table.column.
-	Refreshed []string
+	// Refreshed has the columns of those times, as table.column, and RefreshedKeys what Writes leaves out.
+	Refreshed, RefreshedKeys []string
+	// Grown has the tables that have gained rows and lost none.
+	Grown []string
 }

@@ -40,10 +40,11 @@ const (
 type Config struct {
 	// ServiceURL is the address of the service, such as http://127.0.0.1:41234.
 	ServiceURL string
-	// Begin is called before each request, and its result after it. The calls don't overlap.
-	Begin func() (end func() record.Footprint)
-	// Patience is how long a request may keep others waiting.
-	Patience time.Duration
+	// Begin is called before each request, and its result after it. The calls don't overlap. shouldWrite is
+	// set if the request has succeeded, and its method isn't safe.
+	Begin func() (end func(shouldWrite bool) record.Footprint)
+	// MaxWait is how long a request may keep others waiting.
+	MaxWait time.Duration
 }
 
 // Recording is the result of a Recorder.
@@ -134,13 +135,14 @@ func (r *Recorder) serve(w http.ResponseWriter, request *http.Request) {
 	r.turn <- struct{}{}
 	r.waiting.Add(-1)
 	c := &call{recorder: r, exchange: &traffic.Exchange{}, ended: make(chan string, 1)}
-	end := func() record.Footprint { return record.Footprint{} }
+	end := func(bool) record.Footprint { return record.Footprint{} }
 	if r.add(c.exchange) {
 		end = r.config.Begin()
 	}
 	c.readRequest(request)
 	r.running.Go(func() { // ends with the request at the latest
-		c.conclude(r.awaitEnd(c), end())
+		unusable, response := r.awaitEnd(c), c.response.Load()
+		c.conclude(unusable, end(response != nil && response.status < http.StatusBadRequest && !c.exchange.Request.IsSafe()))
 		<-r.turn
 	})
 	defer c.end("") // also if the proxy aborts the handler
@@ -154,7 +156,7 @@ func (r *Recorder) awaitEnd(c *call) (unusable string) {
 		select {
 		case reason := <-c.ended:
 			return reason
-		case <-time.After(r.config.Patience):
+		case <-time.After(r.config.MaxWait):
 			if r.waiting.Load() > 0 {
 				return reasonOverlap
 			}

@@ -26,13 +26,13 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func start(t *testing.T, patience time.Duration, handler http.HandlerFunc) *Recorder {
+func start(t *testing.T, maxWait time.Duration, handler http.HandlerFunc) *Recorder {
 	service := httptest.NewServer(handler)
 	t.Cleanup(service.Close)
 	var open atomic.Int32
-	r, err := Start(Config{ServiceURL: service.URL, Patience: patience, Begin: func() func() record.Footprint {
+	r, err := Start(Config{ServiceURL: service.URL, MaxWait: maxWait, Begin: func() func(bool) record.Footprint {
 		assert.EqualValues(t, 1, open.Add(1), "requests overlap")
-		return func() record.Footprint { open.Add(-1); return record.Footprint{} }
+		return func(bool) record.Footprint { open.Add(-1); return record.Footprint{} }
 	}})
 	require.NoError(t, err)
 	t.Cleanup(func() { r.Close() })

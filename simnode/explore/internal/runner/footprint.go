@@ -26,18 +26,20 @@ func (b *footprintBuilder) addStatement(shape uint32, sql string, args []hook.Va
 	b.Keys = append(b.Keys, slices.DeleteFunc(record.ConditionValues(sql, args), func(key string) bool { return len(key) > maxKeyLength })...)
 }
 
-func (b *footprintBuilder) addReads(accesses []hook.Access) {
+func keysOf(accesses []hook.Access, mode hook.Mode) (keys []string) {
 	for _, a := range accesses {
-		if a.Mode == hook.Read {
-			b.Reads = append(b.Reads, a.Key)
+		if a.Mode == mode {
+			keys = append(keys, a.Key)
 		}
 	}
+	return keys
 }
 
 func (b *footprintBuilder) addCommit(commit hook.Commit, rows record.Delta) {
-	b.addReads(commit.Accesses)
+	b.Reads = append(b.Reads, keysOf(commit.Accesses, hook.Read)...)
 	if !commit.Schema && rows.OnlyRefreshes() {
 		b.Refreshes, b.Refreshed = b.Refreshes || len(rows) > 0, append(b.Refreshed, rows.UpdatedColumns()...)
+		b.RefreshedKeys = append(b.RefreshedKeys, keysOf(commit.Accesses, hook.Write)...)
 		return
 	}
 	b.Effects++
@@ -48,11 +50,7 @@ func (b *footprintBuilder) addCommit(commit hook.Commit, rows record.Delta) {
 			}
 		}
 	}
-	for _, a := range commit.Accesses {
-		if a.Mode == hook.Write {
-			b.Writes = append(b.Writes, a.Key)
-		}
-	}
+	b.Writes = append(b.Writes, keysOf(commit.Accesses, hook.Write)...)
 }
 
 // useTables takes the names of tables for keys, because a PostgreSQL server reports none. rows is what
@@ -64,18 +62,27 @@ func (b *footprintBuilder) useTables(rows record.Delta, tables []string) {
 		}
 		key, changed := table+"\x00", maps.Clone(rows) // no key may be the prefix of another
 		maps.DeleteFunc(changed, func(_ string, row record.Row) bool { return row.Table.Name != table })
-		if b.Reads = append(b.Reads, key); !changed.OnlyRefreshes() {
+		b.Reads = append(b.Reads, key)
+		if !changed.OnlyRefreshes() {
 			b.Writes = append(b.Writes, key)
-		} else {
-			b.Refreshed = append(b.Refreshed, changed.UpdatedColumns()...)
+		} else if len(changed) > 0 {
+			b.Refreshed, b.RefreshedKeys = append(b.Refreshed, changed.UpdatedColumns()...), append(b.RefreshedKeys, key)
 		}
 	}
-	if b.Refreshes = len(rows) > 0 && b.writingTransactions > 0; !rows.OnlyRefreshes() {
+	b.Refreshes = len(rows) > 0 && b.writingTransactions > 0
+	if !rows.OnlyRefreshes() {
 		b.Effects += b.writingTransactions
 	}
 }
 
-func (b *footprintBuilder) build() record.Footprint {
+// build takes the rows that have changed during the request.
+func (b *footprintBuilder) build(rows record.Delta) record.Footprint {
+	hasLost := map[string]bool{}
+	for _, row := range rows {
+		hasLost[row.Table.Name] = hasLost[row.Table.Name] || row.Count < 0
+	}
+	maps.DeleteFunc(hasLost, func(_ string, lost bool) bool { return lost })
+	b.Grown = slices.Sorted(maps.Keys(hasLost))
 	slices.Sort(b.Statements)
 	for _, list := range []*[]string{&b.Keys, &b.Reads, &b.Writes, &b.Refreshed} {
 		slices.Sort(*list)

@@ -30,6 +30,8 @@ type Journal struct {
 	changes   record.Delta   // from the first state to the latest
 	sequences sequenceValues // of the latest state
 	err       error
+	// longWaits counts the requests that were watched for all of maxAfterResponse.
+	longWaits int
 
 	mu sync.Mutex
 	// pending has the commits since the latest state. needsDump is set if it may lack some.
@@ -81,19 +83,20 @@ func (j *Journal) Close() (*History, error) {
 }
 
 // Begin saves the state before a request. The caller calls end after the response, and before it calls
-// Begin again.
-func (j *Journal) Begin() (end func() record.Footprint) {
+// Begin again. shouldWrite says that the request's method and status suggest a write.
+func (j *Journal) Begin() (end func(shouldWrite bool) record.Footprint) {
 	image, calls := j.save(), j.runner.idleCalls.Load()
 	b := &footprintBuilder{}
 	j.setRequest(b)
-	return func() record.Footprint {
-		j.awaitQuiet()
+	return func(shouldWrite bool) record.Footprint {
+		j.awaitQuiet(shouldWrite && j.longWaits < maxLongWaits)
 		j.setRequest(nil)
 		b.Image, b.End, b.Effects = image, j.save(), b.Effects+int(j.runner.idleCalls.Load()-calls)
+		rows := j.history.Between(b.Image, b.End)
 		if !j.simulated && j.err == nil {
-			b.useTables(j.history.Between(b.Image, b.End), slices.Collect(maps.Keys(j.history.first.base.tables)))
+			b.useTables(rows, slices.Collect(maps.Keys(j.history.first.base.tables)))
 		}
-		return b.build()
+		return b.build(rows)
 	}
 }
 
@@ -107,15 +110,20 @@ func (j *Journal) setRequest(b *footprintBuilder) {
 // A request may go on for a moment after its response. Later work belongs to no request, or to the next.
 const quietAfterResponse, maxAfterResponse = 5 * time.Millisecond, 250 * time.Millisecond
 
-func (j *Journal) awaitQuiet() {
-	for began, quiet := time.Now(), false; !quiet && time.Since(began) < maxAfterResponse; {
-		if j.process.sleep(j.ctx, quietAfterResponse) != nil {
+// maxLongWaits bounds the cost for an API whose reads are POST requests.
+const maxLongWaits = 60
+
+func (j *Journal) awaitQuiet(awaitsWrite bool) {
+	for began := time.Now(); time.Since(began) < maxAfterResponse; {
+		err := j.process.sleep(j.ctx, quietAfterResponse)
+		j.mu.Lock()
+		quiet := len(j.inRequest) == 0 && time.Since(j.lastActivity) >= quietAfterResponse && (!awaitsWrite || j.request.writingTransactions > 0)
+		j.mu.Unlock()
+		if quiet || err != nil {
 			return
 		}
-		j.mu.Lock()
-		quiet = len(j.inRequest) == 0 && time.Since(j.lastActivity) >= quietAfterResponse
-		j.mu.Unlock()
 	}
+	j.longWaits++
 }
 
 // save returns the number of the present state. Close reports an error.
@@ -227,7 +235,7 @@ func (j *Journal) after(st hook.Statement, result hook.Result) {
 		j.writes++
 	}
 	if _, ok := j.inRequest[st.PID]; ok {
-		j.request.addReads(result.Accesses)
+		j.request.Reads = append(j.request.Reads, keysOf(result.Accesses, hook.Read)...)
 	}
 }
 

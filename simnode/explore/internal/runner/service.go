@@ -59,9 +59,9 @@ func (s *Service) StartOver(known *profile.Profile) error {
 	return err
 }
 
-// Diagnose stops the service after a request has failed. It reports whether the service has ever
+// StopAndDiagnose stops the service after a request has failed. It reports whether the service has ever
 // connected to the database, and returns the service's own error, which may have the end of its output.
-func (s *Service) Diagnose() (connected bool, stopErr error) {
+func (s *Service) StopAndDiagnose() (connected bool, stopErr error) {
 	p := s.process
 	if p == nil {
 		return true, nil

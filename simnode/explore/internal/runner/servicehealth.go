@@ -16,10 +16,10 @@ import (
 func (s *Service) checkHealth(ctx context.Context, r *Runner, source ServiceSource, run *record.Run) (invalid bool, err error) {
 	p, served := s.process, s.process.runs
 	leftOpen := slices.ContainsFunc(run.Copies, func(c record.Copy) bool { return c.LeftOpen > 0 })
-	faulted, patience := len(run.Struck()) > 0, r.Timeout
+	faulted, maxWait := len(run.Struck()) > 0, r.Timeout
 	isExpected := s.profile.NeverReconnects && run.LostConnection()
 	if isExpected {
-		patience = expectedOutage
+		maxWait = expectedOutage
 	}
 	if faulted {
 		p.faulted = append(p.faulted, servedPlan{run.Again(), time.Now()})
@@ -30,7 +30,7 @@ func (s *Service) checkHealth(ctx context.Context, r *Runner, source ServiceSour
 	case !s.profile.Health.NeedsProbe(run):
 		p.skippedProbe = true
 	default:
-		if run.Outage, err = s.probe(ctx, r, source, patience); err != nil || s.process == nil {
+		if run.Outage, err = s.probe(ctx, r, source, maxWait); err != nil || s.process == nil {
 			return false, err
 		}
 	}
@@ -67,7 +67,7 @@ var oneRequest = record.Plan{Serial: []int{1}}
 
 // probe sends requests without a fault until one succeeds, and otherwise returns the last error. A
 // pool may need a request to notice a dead connection, and a circuit breaker needs time.
-func (s *Service) probe(ctx context.Context, r *Runner, source ServiceSource, patience time.Duration) (outage string, err error) {
+func (s *Service) probe(ctx context.Context, r *Runner, source ServiceSource, maxWait time.Duration) (outage string, err error) {
 	p := s.process
 	if !s.profile.IsRepeatable() { // a second request may fail even without a fault
 		if !p.isListening() { // its exit is about to be reported
@@ -75,7 +75,7 @@ func (s *Service) probe(ctx context.Context, r *Runner, source ServiceSource, pa
 		}
 		return "", nil
 	}
-	for pause, deadline := time.Millisecond, time.Now().Add(patience); !p.hasExited(); pause = min(4*pause, time.Second) {
+	for pause, deadline := time.Millisecond, time.Now().Add(maxWait); !p.hasExited(); pause = min(4*pause, time.Second) {
 		if err := p.reset(ctx, source, r.Timeout); errors.Is(err, errSchemaChanged) {
 			return "", s.close()
 		} else if err != nil {
@@ -88,7 +88,7 @@ func (s *Service) probe(ctx context.Context, r *Runner, source ServiceSource, pa
 		case run.Hang != "":
 			return fmt.Sprintf("no response within %v", r.Timeout), nil
 		case time.Now().After(deadline):
-			return fmt.Sprintf("%s (still after %v)", run.Copies[0].Error, patience), nil
+			return fmt.Sprintf("%s (still after %v)", run.Copies[0].Error, maxWait), nil
 		}
 		p.gate.setMode(modeIdle)                           // a health check may repair the service
 		_ = p.sleep(ctx, min(pause, time.Until(deadline))) // the loop notices an exit, and execute the end of ctx

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/anywriter/anywriter/internal/secret"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 )
 
@@ -39,8 +40,10 @@ func (r *Request) Path() string {
 	return path
 }
 
-// IsSafe reports whether the method is GET or HEAD.
-func (r *Request) IsSafe() bool { return r.Method == "GET" || r.Method == "HEAD" }
+// IsSafe reports whether the method is GET, HEAD or OPTIONS.
+func (r *Request) IsSafe() bool {
+	return r.Method == "GET" || r.Method == "HEAD" || r.Method == "OPTIONS"
+}
 
 // Equal reports whether two requests ask for the same, as the same user.
 func (r *Request) Equal(other *Request) bool {
@@ -90,8 +93,7 @@ func Resembles(a, b string) bool {
 }
 
 // generatedSegment matches a part of a path that is a number, or has the form of an ID or a token.
-var generatedSegment = regexp.MustCompile(`^\d+(\.\w+)?$|\d.{11}|.{11}\d|[A-Z].{19}`)
-
+var generatedSegment = regexp.MustCompile(`^\d+(\.\w+)?$|\d.*\d.{8}|.{8}\d.*\d`)
 
 // Routes returns each request's method and path, with {id} for the variable parts, as in "PUT /users/{id}".
 // A part is variable if it looks generated, or if any request below it has used it as a key in the database.
@@ -109,7 +111,7 @@ func Routes(exchanges []*Exchange) (routes []string) {
 	for _, x := range exchanges {
 		segments := strings.Split(x.Request.Path(), "/")
 		for i, segment := range slices.Backward(segments) {
-			if generatedSegment.MatchString(segment) || endsInKey[strings.Join(segments[:i+1], "/")] {
+			if generatedSegment.MatchString(segment) || len(secret.RandomWords(segment)) > 0 || endsInKey[strings.Join(segments[:i+1], "/")] {
 				segments[i] = "{id}"
 			}
 		}

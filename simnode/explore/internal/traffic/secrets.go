@@ -14,7 +14,7 @@ import (
 
 var (
 	// namedField matches a field of JSON, of a form or of a multipart body.
-	namedField = regexp.MustCompile(`"([\w.-]+)"\s*:\s*"((?:[^"\\]|\\.)*)|(?:^|[?&])([\w.%\[\]-]+)=([^&\s]+)|; name="([^"]+)"\r\n\r\n([^\r]+)`)
+	namedField = regexp.MustCompile(`"([\w.-]+)"\s*:\s*"((?:[^"\\]|\\.)*)|(?:^|[?&])([\w.%\[\]-]+)=([^&\s]+)|; name="([^"]+)"\r\n\r\n([^\r]+)|"([\w.-]+)"\s*:\s*(\d{4,})`)
 	// tokenPart matches a part of a credential. A signed cookie has the session's ID beside the signature.
 	tokenPart = regexp.MustCompile(`[\w+/-]{8,}`)
 )
@@ -67,7 +67,7 @@ func credentialSecrets(header string) []string {
 
 func fieldSecrets(text string) (secrets []string) {
 	for _, m := range namedField.FindAllStringSubmatch(text, -1) {
-		name, value := m[1]+m[3]+m[5], m[2]+m[4]+m[6] // only one pair of groups has matched
+		name, value := m[1]+m[3]+m[5]+m[7], m[2]+m[4]+m[6]+m[8] // only one pair of groups has matched
 		if !secret.IsParameter(name) {
 			continue
 		}

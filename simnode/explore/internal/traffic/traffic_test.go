@@ -11,7 +11,8 @@ import (
 func TestRoute(t *testing.T) {
 	for target, want := range map[string]string{
 		"/v1/users/17?x=1": "/v1/users/{id}",
-		"/files/3.json":    "/files/{id}",
+		"/memos.api.v1.WorkspaceService/UpdateWorkspaceSetting": "/memos.api.v1.WorkspaceService/UpdateWorkspaceSetting",
+		"/files/3.json": "/files/{id}",
 		"/checks/0b0e8c1e-77f1-4a51-9c7e-1d2f3a4b5c6d/pause": "/checks/{id}/pause",
 		"/articles/my%20title/comments":                      "/articles/{id}/comments",
 		"/oauth2/notification-settings":                      "/oauth2/notification-settings",
@@ -30,6 +31,7 @@ func TestSecretsHaveTheFormThatTheDatabaseSees(t *testing.T) {
 		"session-id": header("Cookie", "lang=en; sid=s%3Asession-id.signature"),
 		"t 1":        {Target: "/?access_token=t+1"},
 		`p"w`:        {Body: []byte(`{"user": {"name": "ann", "password": "p\"w"}}`)},
+		"918273":     {Body: []byte(`{"pin": 918273}`)},
 		"p&w":        {Body: []byte("name=ann&password=p%26w")},
 		"part":       {Body: []byte("Content-Disposition: form-data; name=\"password\"\r\n\r\npart\r\n")},
 	} {

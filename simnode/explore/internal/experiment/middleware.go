@@ -1,0 +1,45 @@
+package experiment
+
+import (
+	"maps"
+	"slices"
+)
+
+// minRoutesOfLastUse is how many routes must refresh a time until it counts as a middleware's.
+const minRoutesOfLastUse = 3
+
+// TimesOfLastUse returns the columns that a GET or many routes refresh in passing, such as the expiry of
+// a session. The next request repairs any error there.
+func TimesOfLastUse(requests []*Request) (columns []string) {
+	routes := map[string][]string{}
+	for _, r := range requests {
+		for _, column := range r.Footprint.Refreshed {
+			if !slices.Contains(routes[column], r.Route) {
+				routes[column] = append(routes[column], r.Route)
+			}
+			if (r.Request.IsSafe() || len(routes[column]) >= minRoutesOfLastUse) && !slices.Contains(columns, column) {
+				columns = append(columns, column)
+			}
+		}
+	}
+	return columns
+}
+
+// minRoutesOfLog keeps the main table of a small API from counting as a log.
+const minRoutesOfLog = 8
+
+// Logs returns the tables that grow with more than half of the routes that write.
+func Logs(requests []*Request) (tables []string) {
+	grown := map[string][]string{} // by route
+	for _, r := range requests {
+		if r.Footprint.Effects > 0 {
+			grown[r.Route] = r.Footprint.Grown
+		}
+	}
+	routes := map[string]int{}
+	for _, table := range slices.Concat(slices.Collect(maps.Values(grown))...) {
+		routes[table]++
+	}
+	maps.DeleteFunc(routes, func(_ string, n int) bool { return n < minRoutesOfLog || 2*n <= len(grown) })
+	return slices.Sorted(maps.Keys(routes))
+}

@@ -1,0 +1,66 @@
+package explore
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/anywriter/anywriter/simnode/explore/internal/experiment"
+	"github.com/anywriter/anywriter/simnode/explore/internal/explain"
+	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
+	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/explore/report"
+)
+
+// ignores reports whether an anomaly isn't what the trial looks for. Unless clients are known to retry,
+// a retry only has to finish the work.
+func (t *trial) ignores(run *record.Run, v oracle.Verdict) bool {
+	if isSameRefusal(run, v) {
+		return true
+	}
+	retried := run.Copies[0].ResultIgnored
+	return t.Kind == experiment.Again && !isSelfEvident(v.Kind) && (!retried || !t.sweep.Retry && v.Kind != report.HalfDone && v.Kind != report.LostWrite)
+}
+
+// isSameRefusal reports whether a run differs only in the wording of a 4xx, as when a constraint takes the
+// place of a check.
+func isSameRefusal(run *record.Run, v oracle.Verdict) bool {
+	return len(v.Difference.Results) > 0 && !v.Difference.InRows() && !slices.ContainsFunc(v.Difference.Results, func(number int) bool {
+		return !strings.HasPrefix(run.Copies[number-1].Result, "HTTP 4")
+	})
+}
+
+// noteAnomaly takes a run whose anomaly has been reported.
+func (t *trial) noteAnomaly(id string, run *record.Run) {
+	t.shown = appendNew(t.shown, id)
+	if run.Crashed() && len(run.Plan.Faults) == 1 {
+		t.sweep.fatal.Store(run.Plan.Faults[0], true)
+	}
+}
+
+// isKnownFatal reports whether the fault of a plan has ended the service before.
+func (t *trial) isKnownFatal(plan record.Plan) bool {
+	return slices.ContainsFunc(plan.Faults, func(f record.Fault) bool {
+		_, known := t.sweep.fatal.Load(f)
+		return known
+	})
+}
+
+// noteFinding names the trial's requests in a finding, and spares later runs the wait for the same outage.
+func (t *trial) noteFinding(f *report.Finding, run *record.Run) {
+	if f.Kind == report.Outage && run.LostConnection() {
+		t.profile.NeverReconnects = true
+		t.sweep.neverReconnects.Store(true)
+	}
+	for _, r := range t.requests {
+		f.Requests = append(f.Requests, t.sweep.hide(explain.Hide(r.Request.Method+" "+r.Request.Path(), run)))
+	}
+	f.Token, f.ID = experiment.Token(t.Kind, t.requests, f.Token), t.sweep.hide(f.ID)
+}
+
+// annotate adds to a run what only the trial knows.
+func (t *trial) annotate(run *record.Run) {
+	run.Secrets = t.knownSecrets()
+	for i := range run.Copies {
+		run.Copies[i].Route = t.requests[min(i, len(t.requests)-1)].Route
+	}
+}
