@@ -191,7 +191,7 @@ func (e *exploration) refer(plan record.Plan) (*record.Run, error) {
 	case !oracle.SameStatuses(before, run):
 		what = "it succeeds in one run and not in another" + reason(before) + reason(run)
 	case what != "":
-		what = "between two runs " + mask.MoveBack(hide(what), e.masks.Ranges) + "; " + e.option("Ignore", "--ignore") + " names tables and columns that may differ"
+		what = "between two runs " + mask.MoveBack(hide(what), e.masks.Ranges) + "; " + e.option("Ignore", "--ignore") + " names tables and columns that may differ, as in " + explain.IgnoreOption(d.Names(), e.Processes)
 	default:
 		what = resultsDiffer(before.Copies[d.Results[0]-1].Result, run.Copies[d.Results[0]-1].Result, hide) + e.option("", "; logs belong on standard error")
 		what = mask.MoveBack(what, e.masks.Ranges)

@@ -55,6 +55,9 @@ func (x *examiner) examine(run *record.Run) error {
 		if s, err = x.shrink(s); err != nil {
 			return err
 		}
+		if s, err = x.preferLostWrite(s); err != nil {
+			return err
+		}
 		if s, err = x.withOrdinaryFaults(s); err != nil {
 			return err
 		}
@@ -270,23 +273,47 @@ func (x *examiner) isFinding(s suspect) bool {
 	return s.Kind != "" && s.Doubt.Reason == oracle.NoDoubt && !x.onlyOnLaggingCluster(s)
 }
 
+// preferLostWrite cuts the connection before a write instead of after it, if only the result is wrong. The
+// same unchecked error may then lose the write, which matters more.
+func (x *examiner) preferLostWrite(confirmed suspect) (suspect, error) {
+	plan := confirmed.run.Again()
+	if confirmed.Kind != report.WrongResult || len(plan.Faults) != 1 || plan.Faults[0].Kind != record.CutAfter {
+		return confirmed, nil
+	}
+	plan.Faults = []record.Fault{{Kind: record.CutBefore, At: plan.Faults[0].At, Ending: record.Reset}}
+	s, err := x.tryVariant(plan, report.LostWrite)
+	if err != nil || s.Kind == "" {
+		return confirmed, err
+	}
+	return s, nil
+}
+
+// tryVariant returns the suspect of a plan if that is a confirmed finding of a kind, and otherwise the zero value.
+func (x *examiner) tryVariant(plan record.Plan, kind report.Kind) (suspect, error) {
+	run, err := x.execute(plan)
+	if err != nil {
+		return suspect{}, err
+	}
+	s, err := x.judge(run)
+	if err == nil && s.Kind == kind {
+		s, err = x.confirm(s)
+	}
+	if s.Kind != kind || !x.isFinding(s) {
+		return suspect{}, err
+	}
+	return s, err
+}
+
 // withOrdinaryFaults replaces each conflict that needs a cluster by a fault that one server has too, if
 // that shows the same kind of anomaly.
 func (x *examiner) withOrdinaryFaults(confirmed suspect) (suspect, error) {
 	for i := 0; i < len(confirmed.run.Struck()); i++ {
 		for _, plan := range search.MoreOrdinary(confirmed.run, i) {
-			run, err := x.execute(plan)
+			s, err := x.tryVariant(plan, confirmed.Kind)
 			if err != nil {
 				return confirmed, err
 			}
-			s, err := x.judge(run)
-			if err == nil && s.Kind == confirmed.Kind {
-				s, err = x.confirm(s)
-			}
-			if err != nil {
-				return confirmed, err
-			}
-			if s.Kind == confirmed.Kind && x.isFinding(s) {
+			if s.Kind != "" {
 				confirmed = s
 				break
 			}

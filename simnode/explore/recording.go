@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -30,6 +32,8 @@ type recording struct {
 	secrets []string
 	// incomplete is set if some requests weren't recorded.
 	incomplete bool
+	// stopErr may have the end of the service's output.
+	stopErr error
 }
 
 // record runs the client once against the running service.
@@ -70,9 +74,17 @@ func (e *exploration) record() (_ *recording, err error) {
 	return rec, e.restartAfterRecording(rec, migrated)
 }
 
+// minVariableSecret is the length below which the value of a variable is more likely a setting.
+const minVariableSecret = 8
+
 // take keeps the requests of a recording, and their secrets.
 func (rec *recording) take(recorded recorder.Recording) {
 	secrets := map[string]bool{}
+	for _, variable := range os.Environ() { // the service inherits them, and may log them
+		if name, value, _ := strings.Cut(variable, "="); secret.IsParameter(name) && len(value) >= minVariableSecret && !filepath.IsAbs(value) {
+			secrets[value] = true
+		}
+	}
 	for _, x := range recorded.Exchanges {
 		for _, s := range append(x.Request.Secrets(), x.Response.Secrets()...) {
 			secrets[s] = true
@@ -99,7 +111,8 @@ func (e *exploration) noteClient(rec *recording, recorded recorder.Recording, cl
 
 // checkRecording stops the service. It returns an error if the recording can't be of the service's database.
 func (e *exploration) checkRecording(rec *recording, clientErr error) error {
-	connected, _ := e.service.StopAndDiagnose()
+	var connected bool
+	connected, rec.stopErr = e.service.StopAndDiagnose()
 	if text, _ := e.profile.Health.Exit(); text != "" {
 		e.addNote("The service has died during the recording: %s", rec.hide(text))
 	}

@@ -174,9 +174,12 @@ func TestSweepChoosesItsExperiments(t *testing.T) {
 			tests: send("POST /bad/users?name=mallory", "POST /bad/quote"),
 			want:  []string{badRouteFindings[0], "wrong result: POST /bad/quote"},
 		},
-		"a refusal in other words":   {tests: send("POST /bans")},
-		"a write after the response": {tests: send("POST /bad/later"), want: []string{"lost write: POST /bad/later"}},
-		"a retry that is logged":     {tests: send("POST /lists", "DELETE /bad/audited/1"), want: []string{"half done: DELETE /bad/audited/1"}},
+		"a read that is let in":            {tests: send("GET /bad/private"), want: []string{"failed check: GET /bad/private"}},
+		"an unchecked write with a result": {tests: send("POST /bad/echo"), want: []string{"lost write: POST /bad/echo"}},
+		"a session that is lost":           {tests: func(c *apiClient) { c.send("POST /rotate", c.signUp("ann")) }},
+		"a refusal in other words":         {tests: send("POST /bans")},
+		"a write after the response":       {tests: send("POST /bad/later"), want: []string{"lost write: POST /bad/later"}},
+		"a retry that is logged":           {tests: send("POST /lists", "DELETE /bad/audited/1"), want: []string{"half done: DELETE /bad/audited/1"}},
 		"races that only show in a log": {tests: func(c *apiClient) {
 			c.err = execSQL(c.ctx, c.URL, "insert into lists select generate_series(0, 7)")
 			for i := range 8 {
@@ -253,7 +256,8 @@ func TestSweepNeverPassesSilently(t *testing.T) {
 		"If that reports the error":      send("POST /unclear/status"),
 		"may take another one back":      send("POST /unclear/alert"),
 		"never connected":                send("POST /memory/login"),
-		"it failed with status 500":      send("DELETE /lists/x"),
+		"it no longer writes":            func(c *apiClient) { c.send("POST /memory/silent", c.send("POST /memory/login", "")) },
+		"after the SQL error 22P02":      send("DELETE /lists/x"),
 	} {
 		_, err := explore.Run(t.Context(), apiConfig(tests))
 		require.ErrorContains(t, err, want)

@@ -20,7 +20,7 @@ func (s *sweep) conclude() error {
 		}
 		route := routes[request.Route]
 		route.Requests++
-		route.NotExplored = appendNew(route.NotExplored, request.Skipped())
+		route.NotExplored = appendNew(route.NotExplored, s.hide(request.Skipped()))
 	}
 	s.collectFindings()
 	r.Runs, r.Orders, r.End = int(s.runs.Load()), 0, report.Complete
@@ -109,12 +109,15 @@ func (s *sweep) nothingExplored() error {
 		}
 	}
 	switch {
-	case s.report.End == report.OutOfBudget:
+	case s.report.End == report.OutOfBudget && s.report.PointsTried == 0:
 		lines = append(lines, "The budget ran out before the first fault; "+s.option("Budget", "--budget")+" allows more.")
 	case len(s.trials) == 0:
 		lines = append(lines, "No usable request has written, or was refused after reading.")
 	}
-	return fmt.Errorf("none of the %d recorded requests could be explored.\n%s", len(s.requests), strings.Join(lines, "\n"))
+	if s.stopErr != nil && slices.ContainsFunc(s.requests, func(r *experiment.Request) bool { return r.Response.Fails() }) {
+		lines = append(lines, "The service was stopped: "+s.hide(s.stopErr.Error()))
+	}
+	return fmt.Errorf("no recorded request could be explored.\n%s", strings.Join(lines, "\n"))
 }
 
 // hasVerdict reports whether a trial has a finding, or has judged all the faults that it has tried.

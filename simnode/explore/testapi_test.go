@@ -86,6 +86,11 @@ var apiRoutes = map[string]func(apiCall) string{
 		refuseIf(c.query("select pw from users where name = $1", c.user()) != c.FormValue("password"), http.StatusForbidden)
 		return c.query("update users set pw = $1 where name = $2", rand.Text(), c.user()) // as a salted hash
 	},
+	"POST /rotate": func(c apiCall) string {
+		name := c.query("delete from visits where sid = $1 returning name", c.Cookies()[0].Value)
+		refuseIf(name == "", http.StatusUnauthorized)
+		return c.query("insert into visits values ($1, $2) returning sid", rand.Text(), name)
+	},
 	"POST /credit": func(c apiCall) string {
 		return c.query("update users set credit = credit + 5 where name = $1", c.user())
 	},
@@ -128,7 +133,7 @@ var apiRoutes = map[string]func(apiCall) string{
 	},
 	"POST /bad/unchecked/{anything}": func(c apiCall) string {
 		_, _ = c.pool.Exec(c.Context(), "insert into audit as "+c.PathValue("anything")+" values ($1)", "Your word: "+c.FormValue("password")+".")
-		return ""
+		return c.query("insert into lists default values")
 	},
 	"POST /bad/tickets": func(c apiCall) string {
 		return c.query("select count(*)::text from items") + c.query("insert into items (list) values (1)")
@@ -136,6 +141,15 @@ var apiRoutes = map[string]func(apiCall) string{
 	"POST /bad/seat": func(c apiCall) string {
 		refuseIf(c.query("select name from users where admin") == "", http.StatusConflict)
 		return c.query("update users set admin = false") + "it is yours, " + c.FormValue("name")
+	},
+	"GET /bad/private": func(c apiCall) (banned string) {
+		_ = c.pool.QueryRow(c.Context(), "select name from bans").Scan(&banned)
+		refuseIf(banned != "", http.StatusForbidden)
+		return c.query("select count(*)::text from lists")
+	},
+	"POST /bad/echo": func(c apiCall) (id string) {
+		_ = c.pool.QueryRow(c.Context(), "insert into lists default values returning id::text").Scan(&id)
+		return id
 	},
 	"POST /bad/quote": func(c apiCall) (price string) {
 		_ = c.pool.QueryRow(c.Context(), "select count(*)::text from bans").Scan(&price)
@@ -183,6 +197,10 @@ var apiRoutes = map[string]func(apiCall) string{
 		c.memory.Store("Bearer "+session, true)
 		return session
 	},
+	"POST /memory/silent": func(c apiCall) string {
+		_, known := c.memory.Load(c.Header.Get("Authorization"))
+		return c.query("insert into lists select where $1", known)
+	},
 	"POST /memory/lists": func(c apiCall) string {
 		_, known := c.memory.Load(c.Header.Get("Authorization"))
 		refuseIf(!known, http.StatusUnauthorized)
@@ -227,6 +245,7 @@ type apiClient struct {
 func (c *apiClient) send(line, token string) string {
 	method, path, _ := strings.Cut(line, " ")
 	request, _ := http.NewRequestWithContext(c.ctx, method, c.ServiceURL+path, nil)
+	request.AddCookie(&http.Cookie{Name: "sid", Value: token})
 	request.Header.Set("Authorization", "Bearer "+token)
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {

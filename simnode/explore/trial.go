@@ -137,7 +137,7 @@ func (t *trial) run(r *runner.Runner, d depth) error {
 }
 
 // maxProblemRunes limits the reason why a request isn't explored, which may quote a page.
-const maxProblemRunes = 500
+const maxProblemRunes = 600
 
 func (t *trial) describe(err error) string {
 	text := explain.Hide(t.sweep.hide(err.Error()), &record.Run{Secrets: t.knownSecrets()})

@@ -68,6 +68,8 @@ func (t *trial) checkStatus(clean *record.Run) error {
 		return notAsRecordedError(got + " instead of " + want)
 	case len(clean.Statements) == 0:
 		return notAsRecordedError("it no longer uses the database")
+	case r.Footprint.Effects > 0 && len(clean.Commits) == 0:
+		return notAsRecordedError("it no longer writes")
 	default:
 		return nil
 	}

@@ -67,7 +67,7 @@ func TestRequestLine(t *testing.T) {
 		{"POST", "/hooks/Xk3Lq8Zp0Vb7Nw2Rt5Yh9Md4", "", "POST /hooks/(hidden)", "S POST /hooks/*", false},
 		{"DELETE", "/holds/" + id, "", "DELETE /holds/" + id, "S DELETE /holds/*", true},
 		{"POST", "/subscription_cancellation_requests", "", "POST /subscription_cancellation_requests", "S POST /subscription_cancellation_requests", false},
-		{"POST", "/charges/ch_1/refund", "", "POST /charges/ch_1/refund", "S POST /charges/*/back", true},
+		{"POST", "/charges/ch_1/refund", "", "POST /charges/ch_1/refund", "S POST /charges/*/refund", true},
 		{"POST", "/charges", "cents=-500", "POST /charges?cents=-500", "S POST /charges", true},
 	} {
 		row := rowOf(calls.Request{Stub: "S", Method: c.method, Path: c.path, RawQuery: c.query, IDs: []string{"ch_1"}})

@@ -5,10 +5,12 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/explore/report"
+	"github.com/anywriter/anywriter/simnode/hook"
 )
 
 // Set holds the anomalies that have been reported. The zero value is empty.
@@ -175,6 +177,7 @@ func (a anomaly) fixesOf(run *record.Run, v oracle.Verdict) (fixes []string) {
 		if i := slices.IndexFunc(run.Statements, func(st record.Statement) bool { return st.Wrote() }); i >= 0 {
 			fixes[0] += fmt.Sprint(" from ", run.Statements[i].Shape) // one route may have many operations
 		}
+	case a.kind == race && differsOnlyInTimes(v): // it mustn't stand for a race that loses data
 	case a.kind == race: // one lock on the rows
 		changed := v.Difference
 		if !changed.InRows() { // another order of the same race may show in the rows
@@ -192,6 +195,22 @@ func (a anomaly) fixesOf(run *record.Run, v oracle.Verdict) (fixes []string) {
 		fixes = []string{fmt.Sprint("check ", struck[0].Shape, " in ", firstOfTransaction(run, struck[0]))}
 	}
 	return fixes
+}
+
+func differsOnlyInTimes(v oracle.Verdict) bool {
+	rows := record.Delta{}
+	for sign, side := range map[int][]record.Row{1: v.Difference.Extra, -1: v.Difference.Missing} {
+		for _, row := range side {
+			values := slices.Clone(row.Values)
+			for i, value := range values {
+				if record.WithoutTimes(value.Text) != value.Text && len(value.Text) <= len(time.RFC3339Nano) {
+					values[i] = hook.Value{Null: true}
+				}
+			}
+			rows.Add(row.Table, values, sign)
+		}
+	}
+	return v.Difference.InRows() && len(rows) == 0
 }
 
 // miscountedWrites identifies the writes that a run has committed more or less often than its reference,

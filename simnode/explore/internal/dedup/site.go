@@ -15,10 +15,15 @@ import (
 // lineNumber is left out of a site, because it moves with each edit.
 var lineNumber = regexp.MustCompile(`:\d+`)
 
+// ownError matches the report of a mistake in a handler, as opposed to a driver's error that nothing catches.
+var ownError = regexp.MustCompile(`\b(Type|Reference|Range)Error: `)
+
 // siteOf returns the value of anomaly.site.
 func (a anomaly) siteOf(run *record.Run, v oracle.Verdict, logs []string) string {
 	struck, isDeath := run.Struck(), a.kind == report.Crash || a.kind == report.Panic
 	switch {
+	case v.Doubt.Reason != oracle.NoDoubt, isDeath && ownError.MatchString(run.ServiceCrash):
+		return ""
 	case slices.Contains(a.fixes, driverResends):
 		return driverResends
 	case isDeath && len(a.causes) > 0:
@@ -29,14 +34,10 @@ func (a anomaly) siteOf(run *record.Run, v oracle.Verdict, logs []string) string
 		return "after an error"
 	case a.kind == race:
 		return logSite(run, v, logs)
-	case a.kind == report.OpenTransaction, a.kind == report.Invariant && run.Plan.IsSerial():
-		return "statement " + digest(a.causes...)
-	case len(a.causes) == 0, len(struck) != 1, run.Copies[0].ResultIgnored:
-		return ""
-	case a.kind == report.WrittenTwice:
-		return "statement " + digest(a.causes...)
-	case a.kind == ignoredError:
-		return uncheckedSite(struck[0], a.causes)
+	case a.kind == report.Invariant && run.Plan.IsSerial():
+		return "without a fault " + digest(a.causes...)
+	case a.kind == ignoredError && len(struck) == 1 && !run.Copies[0].ResultIgnored:
+		return insertSite(struck[0], v.Reference)
 	default:
 		return ""
 	}
@@ -45,12 +46,12 @@ func (a anomaly) siteOf(run *record.Run, v oracle.Verdict, logs []string) string
 // insertTarget finds the table of an INSERT. The rest of an ORM's text depends on the row.
 var insertTarget = regexp.MustCompile(`(?i)^\s*insert\s+into\s+([\w."]+)`)
 
-// uncheckedSite names a statement whose error is ignored. Many handlers send the same read or COMMIT, so
-// the writes that follow from the error count too.
-func uncheckedSite(st *record.Statement, causes []string) string {
+// insertSite names an INSERT beside a request's other writes, such as that of a log. For any other
+// statement it returns "", because unrelated handlers send the same text.
+func insertSite(st *record.Statement, reference *record.Run) string {
 	m := insertTarget.FindStringSubmatch(st.SQL)
-	if m == nil {
-		return "statement " + digest(append([]string{fmt.Sprint(st.Shape)}, causes...)...)
+	if m == nil || !slices.ContainsFunc(reference.Statements, func(other record.Statement) bool { return other.Shape != st.Shape && other.Wrote() }) {
+		return ""
 	}
 	site := "insert into " + strings.ReplaceAll(m[1], `"`, "")
 	if !st.Autocommit { // the whole transaction is lost

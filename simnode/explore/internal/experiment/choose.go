@@ -45,7 +45,7 @@ type Request struct {
 // Skipped returns why a request that may write isn't explored, or "".
 func (r *Request) Skipped() string {
 	if r.Unusable == "" && r.Response.Fails() {
-		return fmt.Sprintf("it failed with status %d in the recording", r.Response.Status)
+		return fmt.Sprintf("it failed with status %d in the recording, after %s", r.Response.Status, cmp.Or(r.Footprint.LastError, "no SQL error"))
 	}
 	return r.Unusable
 }
@@ -106,7 +106,20 @@ func Choose(requests []*Request, retries bool) (experiments []Experiment) {
 			}
 		}
 	}
-	return append(experiments, pairs(requests)...)
+	return slices.Concat(experiments, lastOfSeries(requests), pairs(requests))
+}
+
+// lastOfSeries returns Twice for the last request of each shape whose requests build on each other. That
+// one is nearest to a limit, such as a quota.
+func lastOfSeries(requests []*Request) (experiments []Experiment) {
+	seen := map[*Request]bool{nil: true}
+	for _, r := range slices.Backward(requests) {
+		if !seen[r.First] && r.First != r && r.First.affects(r) {
+			experiments = append(experiments, Experiment{Kind: Twice, Instances: [][]*Request{{r}}, Minor: true})
+		}
+		seen[r.First] = true
+	}
+	return experiments
 }
 
 const (

@@ -36,6 +36,10 @@ func TestChoose(t *testing.T) {
 			exchanges: exchanges{exchange("PUT /a/1", 200, "t1", "t1"), exchange("PUT /a/2", 200, "t2", "t2")},
 			want:      "alone /a/1, twice /a/1",
 		},
+		"a series": {
+			exchanges: exchanges{exchange("PUT /a/1", 200, "t", "t1"), exchange("PUT /a/2", 200, "t", "t2")},
+			want:      "alone /a/1, twice /a/1, twice /a/2 later, pair /a/1 /a/2",
+		},
 		"a refusal after a scan": {
 			exchanges: exchanges{exchange("PUT /a/1", 200, "t", "t1"), exchange("PUT /a/2", 409, "t", "")},
 			want:      "alone /a/1, alone /a/2, twice /a/1, pair /a/1 /a/2",

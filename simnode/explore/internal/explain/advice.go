@@ -66,7 +66,7 @@ var adviceByKind = map[report.Kind]advice{
 		"Check for an error after the last row (rows.Err in Go).",
 	},
 	report.FailedCheck: {
-		"A read failed, and the program treated the error as a result. It then made a write that the real result would have prevented.",
+		"A read failed, and the program treated the error as a result. It then did what the real result would have prevented.",
 		"Check the error of the read. Treat only an empty result as \"not found\", and return any other error.",
 	},
 	report.StaleRead: {
@@ -83,7 +83,7 @@ var adviceByKind = map[report.Kind]advice{
 	},
 	report.Duplicate: {
 		"Each copy made its check before the other had committed, so both inserted a row.",
-		"Add a unique index and use INSERT ... ON CONFLICT, or take a lock before the check: SELECT ... FOR UPDATE on an existing row, or an advisory lock.",
+		"If the rows share a key, add a unique index and use INSERT ... ON CONFLICT. Otherwise take a lock before the check: SELECT ... FOR UPDATE on an existing row, or an advisory lock.",
 	},
 	report.WriteSkew: {
 		"The copies wrote different rows, and each based its write on data that the other was changing. No serial order of the copies has this outcome.",

@@ -24,7 +24,7 @@ func Doubt(run *record.Run, v oracle.Verdict, ranges []mask.Range, asFlags bool)
 			remedy = "make the command fail on it, for example by piping it to grep or jq -e"
 		}
 		if run.Copies[0].Route != "" {
-			remedy = "nothing is wrong"
+			remedy = "respond with a status of 500 or more, or explore this request alone with a client that fails on it"
 		}
 		result := strings.Join(strings.Fields(p.text(run.Copies[v.Doubt.Copy-1].Result)), " ")
 		return fmt.Sprintf("%s, the request succeeds with another response: %s. If that reports the error, %s. Otherwise the service has ignored the error.",

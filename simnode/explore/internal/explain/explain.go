@@ -118,7 +118,7 @@ func (a anomaly) errorOf(status record.Status) string {
 
 func (a anomaly) reference() string {
 	switch {
-	case a.Kind == report.HalfDone:
+	case a.Kind == report.HalfDone && a.Reference == nil:
 		return "the initial rows"
 	case a.ReusesKey:
 		return "the first call with the key"

@@ -45,7 +45,7 @@ func (a anomaly) results(number int, p printer) (got, want compared) {
 
 // resultDifferences returns the lines of report.Copy.Differences.
 func resultDifferences(got, want compared) []string {
-	if len(got.text)+len(want.text) <= shortResults || got.text == want.text {
+	if len(got.text)+len(want.text) <= shortResults && !strings.HasPrefix(got.text, "HTTP ") || got.text == want.text {
 		return nil
 	}
 	if differences := fieldDifferences(got, want, resultFields); differences != nil {

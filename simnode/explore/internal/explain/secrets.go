@@ -2,6 +2,7 @@ package explain
 
 import (
 	"cmp"
+	"encoding/json"
 	"regexp"
 	"slices"
 	"strconv"
@@ -82,8 +83,14 @@ func (s secrets) addCredentials(run *record.Run) {
 		if len(value) > 1 && value != "true" && value != "false" {
 			s[value] = true
 		}
+		if strings.ContainsAny(value, `"\<>&`) { // a response may repeat it in JSON, with or without escapes for HTML
+			escaped, _ := json.Marshal(value) // a string always encodes
+			s[string(escaped[1:len(escaped)-1])], s[quoteEscaper.Replace(value)] = true, true
+		}
 	}
 }
+
+var quoteEscaper = strings.NewReplacer(`"`, `\"`, `\`, `\\`)
 
 // Hide replaces the secrets of some runs in a text. It must see the text before that is quoted or shortened.
 func Hide(text string, runs ...*record.Run) string { return secretsOf(runs...).hide(text) }
@@ -162,10 +169,10 @@ func (s secrets) hide(text string) string {
 	// One secret may contain another.
 	slices.SortFunc(found, func(a, b string) int { return cmp.Or(len(b)-len(a), strings.Compare(a, b)) })
 	for _, value := range slices.Compact(found) {
-		switch isWord := plainWord.MatchString(value); {
-		case len(value) >= minUnquotedLength && !(isWord && secret.IsName(value)): // a test's password may be "password"
+		switch {
+		case len(value) >= minUnquotedLength && value != "password": // hiding that word in routes and SQL would give it away
 			text = strings.ReplaceAll(text, value, secret.Hidden)
-		case len(value) > 3 && !isWord:
+		case len(value) > 3 && !plainWord.MatchString(value):
 			text = regexp.MustCompile(`(^|\W)`+regexp.QuoteMeta(strings.ToValidUTF8(value, ""))+`(\W|$)`).ReplaceAllString(text, "${1}"+secret.Hidden+"${2}")
 		default:
 			text = regexp.MustCompile(`(['"=]| is | instead of )`+regexp.QuoteMeta(strings.ToValidUTF8(value, ""))+`(['"&\s]|$)`).ReplaceAllString(text, "${1}"+secret.Hidden+"${2}")

@@ -65,6 +65,10 @@ func TestMasks(t *testing.T) {
 			name: "fixed times beside a token that resembles a duration", clean: "t: Tgt/8h+ry 30s 2026-03-01", again: "t: dBTadKu4l 30s 2026-03-01",
 			same: []string{"t: 1h-IIh_BW 30s 2026-03-01"}, differ: []string{"t: eyBq9p9LF 60s 2026-03-01", "t: eyBq9p9LF 30s 2026-04-01"},
 		},
+		{
+			name: "compressed data that begins alike by chance", clean: "t: new .eJxVjEEO_C2" + strings.Repeat("aB3", 30), again: "t: new .eJxVjEEO_C2" + strings.Repeat("c4D", 30),
+			same: []string{"t: new .eJxVjMsO-7" + strings.Repeat("5eF", 30)}, differ: []string{"t: old .eJxVjEEO_C2" + strings.Repeat("5eF", 30)},
+		},
 		{name: "a random sign", clean: "t: 17", again: "t: -4", same: []string{"t: -0.5"}},
 		{name: "a random sign in a text", clean: `t: {"hash": 17, "n": -3}`, again: `t: {"hash": -4, "n": -3}`, same: []string{`t: {"hash": -0.5, "n": -3}`}, differ: []string{`t: {"hash": 17, "n": 3}`}},
 		{name: "a port on the loopback", clean: "t: http://127.0.0.1:40001/a", same: []string{"t: http://127.0.0.1:40002/a"}, differ: []string{"t: http://127.0.0.1:40001/b"}},

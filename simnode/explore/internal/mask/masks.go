@@ -243,6 +243,7 @@ func (m *Masks) pieces(name, value string, anyTime bool) []piece {
 	}
 	if c != nil && c.varies[word] {
 		c.hideWordParts(pieces)
+		hideEncodedData(pieces)
 		pieces = joinWords(pieces)
 	}
 	placeNumbers(name, pieces)
@@ -264,6 +265,28 @@ func (c *column) hideWordParts(pieces []piece) {
 	for i, p := range pieces {
 		if p.isDuration() && (p.hidden || !c.steady[p.text]) && (joins(i-1, i-2) || joins(i+1, i+2)) {
 			pieces[i].hidden, pieces[i].kind = true, word
+		}
+	}
+}
+
+// minEncodedLength exceeds that of a hash with a prefix, such as the name of a state.
+const minEncodedLength = 90
+
+// hideEncodedData hides all of a long text in base64url if a part of it varies. Other parts, such as the
+// header of compressed data, may be equal in two runs by chance.
+func hideEncodedData(pieces []piece) {
+	for start, end := 0, 0; start < len(pieces); start = end + 1 {
+		length := 0
+		for end = start; end < len(pieces) && (pieces[end].kind != other || strings.Trim(pieces[end].text, "-_") == ""); end++ {
+			length += len(pieces[end].text)
+		}
+		if length < minEncodedLength || !slices.ContainsFunc(pieces[start:end], piece.isRandomWord) {
+			continue
+		}
+		for i := start; i < end; i++ {
+			if pieces[i].kind != other {
+				pieces[i].hidden, pieces[i].kind, pieces[i].sequence = true, word, 0
+			}
 		}
 	}
 }

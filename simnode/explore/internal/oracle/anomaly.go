@@ -16,7 +16,7 @@ func anomaly(run *record.Run, v Verdict) report.Kind {
 	if struck(func(st *record.Statement) bool { return st.Fault == record.Lag }) {
 		return report.StaleRead
 	}
-	if v.Difference.InRows() && struck(func(st *record.Statement) bool { return isFailedCheck(run, v.Reference, st) }) {
+	if (v.Difference.InRows() || v.Reference.Copies[0].HasStatus4xx()) && struck(func(st *record.Statement) bool { return isFailedCheck(run, v.Reference, st) }) {
 		return report.FailedCheck
 	}
 	if repeatsCall(run, v) {
@@ -50,7 +50,8 @@ func anomaly(run *record.Run, v Verdict) report.Kind {
 }
 
 // isFailedCheck reports whether a statement is a read that has failed, and its copy has then made a write
-// that the reference doesn't make. A copy that reads again, or writes again, has retried instead.
+// that the reference doesn't make, or has accepted a request that it refuses. A copy that reads again,
+// or writes again, has retried instead.
 func isFailedCheck(run, ref *record.Run, read *record.Statement) bool {
 	isPartial := read.Fault == record.CutWithin && read.Rows > 1
 	if read.Role != record.Reads || isPartial || run.Copies[read.At.Copy-1].Status != record.Succeeded {
@@ -64,7 +65,7 @@ func isFailedCheck(run, ref *record.Run, read *record.Statement) bool {
 		}
 		return n
 	}
-	after, wentOn := false, false
+	after, wentOn := false, ref.Copies[read.At.Copy-1].HasStatus4xx() && !run.Copies[read.At.Copy-1].HasStatus4xx()
 	for st := range run.StatementsOf(read.At.Copy) {
 		if after && st.Shape == read.Shape && slices.Equal(st.Args, read.Args) && !st.Failed() {
 			return false

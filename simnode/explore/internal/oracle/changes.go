@@ -33,6 +33,16 @@ func Changes(d mask.Difference) []Change {
 		byColumn := slices.ContainsFunc(names, func(other string) bool { return strings.HasPrefix(other, table+".") })
 		return d.Hidden[name] || byColumn && !slices.Contains(names, name)
 	})
+	for n, c := range changes { // a masked time differs if one of the rows has kept its initial value
+		if c.Old == nil || c.New == nil || len(c.Columns) > 0 || d.Links {
+			continue
+		}
+		for i, column := range c.New.Table.Columns {
+			if c.Old.Values[i] != c.New.Values[i] && slices.Contains(names, c.New.Table.Name+"."+column.Name) {
+				changes[n].Columns = append(changes[n].Columns, i)
+			}
+		}
+	}
 	slices.SortStableFunc(changes, func(a, b Change) int { return strings.Compare(a.Row().Table.Name, b.Row().Table.Name) })
 	return changes
 }

@@ -259,8 +259,12 @@ func rowsOf(commits []record.Commit, number int) record.Delta {
 	return rows
 }
 
-// halfDone shows what the copies that failed have left.
+// halfDone shows what the copies that failed have left. For a single request whose retry was refused, it
+// shows what remains to be done.
 func (o *Oracle) halfDone(run *record.Run) Verdict {
+	if clean := o.Reference(record.Clean(1)); len(run.Copies) == 1 && run.Copies[0].RetryRefused && clean != nil && !o.AllOrNothing {
+		return Verdict{Kind: report.HalfDone, Reference: clean, Difference: o.Masks.Compare(Outcome(run), expected(run, clean, len(clean.Commits)))}
+	}
 	left := record.Delta{}
 	for i, c := range run.Copies {
 		if c.Status == record.Failed {

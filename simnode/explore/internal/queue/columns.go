@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
@@ -60,7 +61,12 @@ func (m *Model) learnColumns(working *record.Run) {
 	}
 	for c, use := range uses {
 		m.effects[c] = use.isAmount
-		if v := use.visibility(); v != visible && m.hidden[c] == visible {
+		v := use.visibility()
+		// A library stores what the handler returns, which may differ when that finds its work done.
+		if v == visible && use.filledLast && strings.HasPrefix(use.last.Text, "{") && m.schemaOf(c.table) != "" {
+			v = nullnessOnly
+		}
+		if v != visible && m.hidden[c] == visible {
 			m.hidden[c], m.changed[c], m.empty[c] = v, use.byClaim || use.byOthers, use.last
 		}
 	}

@@ -19,4 +19,6 @@ type Footprint struct {
 	Refreshed, RefreshedKeys []string
 	// Grown has the tables that have gained rows and lost none.
 	Grown []string
+	// LastError describes the last SQL error, or is "".
+	LastError string
 }

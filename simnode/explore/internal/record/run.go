@@ -89,6 +89,9 @@ type Copy struct {
 	LeftOpen int
 }
 
+// HasStatus4xx reports whether the result is a response that refuses a request.
+func (c Copy) HasStatus4xx() bool { return strings.HasPrefix(c.Result, "HTTP 4") }
+
 // Step is what a copy does between two decisions about the order: one statement, as a rule.
 type Step struct {
 	Copy     int

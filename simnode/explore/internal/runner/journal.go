@@ -237,6 +237,9 @@ func (j *Journal) after(st hook.Statement, result hook.Result) {
 	if _, ok := j.inRequest[st.PID]; ok {
 		j.request.Reads = append(j.request.Reads, keysOf(result.Accesses, hook.Read)...)
 	}
+	if j.request != nil && result.Code != "" && result.Code != "25P02" { // that only follows an earlier error
+		j.request.LastError = "the SQL error " + result.Code + " " + result.Message
+	}
 }
 
 func (j *Journal) committed(client hook.Session, commit hook.Commit) (none hook.Action) {
