@@ -47,7 +47,11 @@ const (
 
 // Add records the anomaly of a run.
 func (s *Set) Add(run *record.Run, v oracle.Verdict) {
-	s.anomalies = append(s.anomalies, s.identify(run, v))
+	a := s.identify(run, v)
+	if a.kind == race && differsOnlyInTimes(v) { // it mustn't stand for a race that loses data
+		a.fixes = nil
+	}
+	s.anomalies = append(s.anomalies, a)
 }
 
 // Contains reports whether the recorded anomalies explain all of a verdict. A run that differs in a
@@ -177,7 +181,6 @@ func (a anomaly) fixesOf(run *record.Run, v oracle.Verdict) (fixes []string) {
 		if i := slices.IndexFunc(run.Statements, func(st record.Statement) bool { return st.Wrote() }); i >= 0 {
 			fixes[0] += fmt.Sprint(" from ", run.Statements[i].Shape) // one route may have many operations
 		}
-	case a.kind == race && differsOnlyInTimes(v): // it mustn't stand for a race that loses data
 	case a.kind == race: // one lock on the rows
 		changed := v.Difference
 		if !changed.InRows() { // another order of the same race may show in the rows

@@ -43,13 +43,6 @@ func (b *footprintBuilder) addCommit(commit hook.Commit, rows record.Delta) {
 		return
 	}
 	b.Effects++
-	for _, row := range rows {
-		for i, v := range row.Values {
-			if row.Table.Columns[i].Key && len(v.Text) <= maxKeyLength {
-				b.Keys = append(b.Keys, v.Text)
-			}
-		}
-	}
 	b.Writes = append(b.Writes, keysOf(commit.Accesses, hook.Write)...)
 }
 
@@ -80,6 +73,11 @@ func (b *footprintBuilder) build(rows record.Delta) record.Footprint {
 	hasLost := map[string]bool{}
 	for _, row := range rows {
 		hasLost[row.Table.Name] = hasLost[row.Table.Name] || row.Count < 0
+		for i, v := range row.Values {
+			if row.Table.Columns[i].Key && len(v.Text) <= maxKeyLength {
+				b.Keys = append(b.Keys, v.Text)
+			}
+		}
 	}
 	maps.DeleteFunc(hasLost, func(_ string, lost bool) bool { return lost })
 	b.Grown = slices.Sorted(maps.Keys(hasLost))
