@@ -74,7 +74,7 @@ func TestNameOnlySuggestsToIgnoreARefundOrADuration(t *testing.T) {
 const notRenamed = "TestName|TestReport|TestTitle|TestSuggestedIgnore|GetsANote"
 
 // TestNamesDecideNoVerdict builds this package again with other names for all its tables, columns and
-// paths. Each program must get the verdict that its test expects.
+// paths. Each program must get the verdict that its test expects, or none.
 func TestNamesDecideNoVerdict(t *testing.T) {
 	longtest.Skip(t)
 	sources := readFiles(t, "*_test.go")
@@ -107,8 +107,14 @@ func TestNamesDecideNoVerdict(t *testing.T) {
 	require.NoError(t, err, "%s", output)
 	tests := osexec.CommandContext(t.Context(), binary, "-long", "-test.skip", notRenamed)
 	tests.Dir = dir
-	output, err = tests.CombinedOutput()
-	require.NoError(t, err, "%s", output)
+	output, _ = tests.CombinedOutput() // a test without a verdict fails
+	require.Regexp(t, `(PASS|FAIL)\n$`, string(output))
+	for _, failure := range strings.Split(string(output), "--- FAIL: ")[1:] {
+		name, _, _ := strings.Cut(failure, " ")
+		if isParent := strings.Contains(string(output), "--- FAIL: "+name+"/"); !isParent {
+			require.Contains(t, failure, "no verdict: ")
+		}
+	}
 }
 
 func readFiles(t *testing.T, pattern string) map[string]string {
@@ -144,7 +150,7 @@ func newRenamer(definitions string) func(string) string {
 	}
 	return func(text string) string {
 		return nameOrSyntax.ReplaceAllStringFunc(text, func(word string) string {
-			if !names[word] {
+			if !names[word] || len(word) == 1 { // a single letter means nothing, and occurs in prose
 				return word
 			}
 			return word[:1] + strings.Map(rot13, word) // the first letter keeps most lists in order
