@@ -32,7 +32,7 @@ func (a anomaly) siteOf(run *record.Run, v oracle.Verdict, logs []string) string
 		return "after a lost connection"
 	case isDeath && len(struck) > 0:
 		return "after an error"
-	case a.kind == race:
+	case a.kind == race, a.kind == report.HalfDone:
 		return logSite(run, v, logs)
 	case a.kind == report.Invariant && run.Plan.IsSerial():
 		return "without a fault " + digest(a.causes...)
@@ -60,7 +60,7 @@ func insertSite(st *record.Statement, reference *record.Run) string {
 	return site
 }
 
-// logSite names the logs of a race that changes nothing else, except by triggers. Otherwise it returns "".
+// logSite names the logs of an anomaly that changes nothing else, except by triggers. Otherwise it returns "".
 func logSite(run *record.Run, v oracle.Verdict, logs []string) string {
 	tables := slices.DeleteFunc(oracle.Tables(oracle.Changes(v.Difference)), func(table string) bool {
 		isNamed := slices.ContainsFunc(run.Statements, func(st record.Statement) bool { return record.Mentions(st.SQL, table) })
