@@ -89,11 +89,11 @@ func (t *trial) inheritProfiles() bool {
 		return true
 	}
 	for _, r := range t.requests {
-		switch alone := t.sweep.alone[r.First]; alone.state {
-		case unusable:
+		switch alone := t.sweep.alone[r.First]; {
+		case alone.state == unusable, len(alone.problems) > 0 && alone.profile.Restarts(): // even restarts give no verdict
 			t.state = unneeded // its route has the reason
 			return false
-		case untried, needsNewProcess:
+		case alone.state == untried, alone.state == needsNewProcess:
 			return false
 		default:
 			t.profile.Learn(alone.profile)

@@ -176,7 +176,7 @@ func (a anomaly) fixesOf(run *record.Run, v oracle.Verdict) (fixes []string) {
 	struck := run.Struck()
 	retried := slices.ContainsFunc(run.Copies, func(c record.Copy) bool { return c.ResultIgnored })
 	switch {
-	case a.kind == report.HalfDone, a.kind == report.WrittenTwice && retried: // one transaction, or one key
+	case a.kind == report.HalfDone, retried && (a.kind == report.WrittenTwice || v.Kind == report.LostWrite && a.route != ""): // one transaction, or one key
 		fixes = []string{string(a.kind)}
 		if i := slices.IndexFunc(run.Statements, func(st record.Statement) bool { return st.Wrote() }); i >= 0 {
 			fixes[0] += fmt.Sprint(" from ", run.Statements[i].Shape) // one route may have many operations
