@@ -70,6 +70,19 @@ func (w *workload) MayRead() bool {
 	return class == stmtclass.Read || class == stmtclass.Empty
 }
 
+// Movable is MayRead, but leaves the classification of a text for later.
+func (w *workload) Movable() topology.Movable {
+	if w.op == nil || w.op.Info.Class != stmtclass.Unknown || w.route.needsWriter || w.tx.active() || w.hints.readOnly {
+		return topology.Movable{Always: w.MayRead()}
+	}
+	return topology.Movable{If: isPlainRead, Text: w.op.SQL}
+}
+
+func isPlainRead(sql string) bool {
+	info := stmtclass.Classify(sql)
+	return !info.NeedsPrimary && (info.Class == stmtclass.Read || info.Class == stmtclass.Empty)
+}
+
 // writesOnSubscriber reports whether the statement may write on a one-way subscriber that the
 // program hasn't named. A standby would refuse such a statement, but a subscriber commits it.
 func (w *workload) writesOnSubscriber(n *topology.Node) bool {

@@ -169,7 +169,7 @@ func (s *search) leaseFrom(ctx context.Context, n *Node) error {
 		return err
 	}
 	l.slotAt = s.pickedAt
-	l.setMovable(s.isMovableRead())
+	l.setMovable(s.movable())
 	l.Conn.tally.picks.Add(1)
 	return nil
 }

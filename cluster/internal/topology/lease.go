@@ -25,7 +25,7 @@ type Lease struct {
 	reportToBreaker func(health.BreakerResult)
 	// slotAt is when a slot of the node was taken for the lease, or 0 if it holds none.
 	slotAt int64
-	// movable is set while the lease's only work is a read that hasn't had a response.
+	// movable is set while the lease's only work may be a read, and hasn't had a response.
 	movable bool
 }
 
@@ -86,18 +86,18 @@ func (l *Lease) Done(r *Result) {
 
 // Answered tells the breaker that the node has begun to answer, if Done may come much later.
 func (l *Lease) Answered() {
-	l.setMovable(false)
+	l.setMovable(Movable{})
 	l.recordBreakerResult(health.BreakerSuccess)
 }
 
 // Pin says that the caller uses the connection for work that the lease doesn't see.
-func (l *Lease) Pin() { l.setMovable(false) }
+func (l *Lease) Pin() { l.setMovable(Movable{}) }
 
 // setMovable says whether the lease's work could run on another node if its connection were cut.
-func (l *Lease) setMovable(movable bool) {
-	if movable != l.movable && l.Conn.socket != nil {
+func (l *Lease) setMovable(m Movable) {
+	if movable := m.Always || m.If != nil; (movable || l.movable) && l.Conn.socket != nil {
 		l.movable = movable
-		l.Conn.socket.SetMovable(movable)
+		l.Conn.socket.SetMovable(m)
 	}
 }
 
@@ -175,7 +175,7 @@ func (l *Lease) Release(dirty bool) {
 	t := l.Node.topology
 	l.Node.load.End()
 	t.shutdown.notifyWorkEnded()
-	l.setMovable(false)
+	l.setMovable(Movable{})
 	l.recordBreakerResult(health.BreakerIgnore)
 	if dirty && t.settings.SessionReset != dsn.ResetOff && l.Conn.Reusable() {
 		if l.Conn.Attachment.Resettable() && t.resetInBackground(*l) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
+	"github.com/anywriter/anywriter/cluster/internal/transport/socket"
 )
 
 // Request says what an operation needs. The zero value asks for any node that takes writes.
@@ -35,12 +36,15 @@ type Request struct {
 	Work Work
 }
 
+// Movable says whether an operation may be repeated on another node.
+type Movable = socket.Movable
+
 // Work describes an operation.
 type Work interface {
 	// Access says what the operation needs of a server.
 	Access() nodestate.Access
-	// MayRead reports whether Access would return Read. It is cheap enough for every operation.
-	MayRead() bool
+	// Movable says whether Access would return Read. It is cheap enough for every operation.
+	Movable() Movable
 	// Scope says what it needs of a cluster with a coordinator: Default, PreferCoordinator or
 	// Coordinator.
 	Scope() nodestate.Scope

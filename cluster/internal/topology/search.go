@@ -94,10 +94,17 @@ func (s *search) chooseRoute() {
 	s.route = routes[s.kind.Access]
 }
 
-// isMovableRead reports whether the operation is a read that another node could take. s.kind doesn't
-// show that while reads and writes have the same route.
-func (s *search) isMovableRead() bool {
-	return s.Node == "" && (s.kind.Access == nodestate.Read || s.Work != nil && s.Work.MayRead())
+// movable says whether the operation is a read that another node could take. s.kind doesn't show that
+// while reads and writes have the same route.
+func (s *search) movable() (m Movable) {
+	switch {
+	case s.Node != "":
+	case s.kind.Access == nodestate.Read:
+		m.Always = true
+	case s.Work != nil:
+		m = s.Work.Movable()
+	}
+	return m
 }
 
 // pick returns the index in s.group of the node to try next, or None.

@@ -192,8 +192,8 @@ type pingWork struct{}
 // Access lets Ping use a server that is read-only only by default.
 func (pingWork) Access() nodestate.Access { return nodestate.ReadWrite }
 
-// MayRead returns false.
-func (pingWork) MayRead() bool { return false }
+// Movable says no.
+func (pingWork) Movable() Movable { return Movable{} }
 
 // Scope lets Ping use any node that gets work.
 func (pingWork) Scope() nodestate.Scope { return nodestate.Default }

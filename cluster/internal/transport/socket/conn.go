@@ -25,6 +25,15 @@ var errSlowClose = errors.New("the connection's Close hasn't returned after a se
 // past is a deadline that has passed.
 var past = time.Unix(1, 0)
 
+// Movable says whether a connection's work may be repeated on another node. The zero value means no.
+type Movable struct {
+	Always bool
+	// If, unless nil, decides by Text when the question arises, on another goroutine. To classify each
+	// text in advance would double the driver's cost for a statement.
+	If   func(text string) bool
+	Text string
+}
+
 // Conn is one tracked network connection to a node.
 type Conn struct {
 	net.Conn
@@ -40,10 +49,12 @@ type Conn struct {
 	writeFailed atomic.Bool
 	established atomic.Bool // The login has succeeded.
 	pinging     atomic.Bool // See BeginPing.
-	movable     atomic.Bool // See SetMovable.
 	resetByPeer atomic.Bool
 	aborted     atomic.Bool
 	abortReason atomic.Pointer[string] // It may be nil after an abort. The first reason is kept.
+
+	movableMu sync.Mutex
+	movable   Movable
 
 	closed   chan struct{} // It is closed when the transport's Close has returned.
 	closeErr error         // It is valid once closed is closed.
@@ -55,9 +66,18 @@ type Conn struct {
 	stopWaiting context.CancelFunc
 }
 
-// SetMovable says whether the connection's work may be repeated on another node. Set.AbortMovable
-// aborts such connections.
-func (c *Conn) SetMovable(movable bool) { c.movable.Store(movable) }
+// SetMovable describes the connection's work for Set.AbortMovable.
+func (c *Conn) SetMovable(m Movable) {
+	c.movableMu.Lock()
+	c.movable = m
+	c.movableMu.Unlock()
+}
+
+func (c *Conn) isMovable() bool {
+	c.movableMu.Lock()
+	defer c.movableMu.Unlock()
+	return c.movable.Always || c.movable.If != nil && c.movable.If(c.movable.Text)
+}
 
 // Read reads from the node, and records the time as a sign of life.
 func (c *Conn) Read(b []byte) (int, error) {

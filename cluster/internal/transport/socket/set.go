@@ -128,7 +128,7 @@ func (s *Set) AbortEstablished(reason string) int {
 
 // AbortMovable is AbortEstablished for the connections that SetMovable has marked.
 func (s *Set) AbortMovable(reason string) int {
-	return s.abortConns(withReason(reason, func(c *Conn) bool { return c.movable.Load() }))
+	return s.abortConns(withReason(reason, (*Conn).isMovable))
 }
 
 // withReason returns a function like match that records the reason on the connections that match.
