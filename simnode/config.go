@@ -53,6 +53,9 @@ type Config struct {
 	SingleWriter bool
 	// Aurora is SingleWriter with nodes that answer as Aurora PostgreSQL's documents say.
 	Aurora bool
+	// DSQL makes the cluster stand in for Aurora DSQL, as modelled in November 2026. Each node is an
+	// endpoint of one cluster. See docs/reference/dsql.md.
+	DSQL bool
 	// PromoteAfter is how long the single writer must be killed, frozen, drained or cut off from
 	// the storage until a replica takes its place. 0 means 5 s, which keeps a test short: Aurora
 	// typically needs up to 30 s.

@@ -167,6 +167,9 @@ func (n *Node) launch() (*process, error) {
 		StatementMemoryBytes: n.sim.cfg.StatementMemoryBytes,
 		CutOff:               n.cutOff,
 	}
+	if service := n.sim.dsql; service != nil {
+		cfg.Engine, cfg.Service = service, service
+	}
 	p.writer = n.sim.controller.AssignRole(n.number, core, &cfg)
 	if !cfg.SingleWriter.Standby { // a standby's locks are its own
 		cfg.Locks = n.joinLocks(core)

@@ -26,6 +26,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/control/address"
 	"github.com/anywriter/anywriter/simnode/internal/control/fault"
 	"github.com/anywriter/anywriter/simnode/internal/control/singlewriter"
+	"github.com/anywriter/anywriter/simnode/internal/dsql"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/schema/sequence"
 	"github.com/anywriter/anywriter/simnode/internal/server/adminsql"
@@ -67,6 +68,7 @@ type Sim struct {
 	changing   chan struct{}            // holds a token during AddNode and RemoveNode
 	unsettled  bool                     // guarded by changing; see endChange
 	controller *singlewriter.Controller // nil without Config.SingleWriter
+	dsql       *dsql.Service            // nil without Config.DSQL
 	postgres   *relay.Server            // nil without Config.Postgres
 
 	faults   *fault.Registry
@@ -179,7 +181,13 @@ func build(cfg Config) (*Sim, error) {
 		over:      make(chan struct{}),
 	}
 	store.Created = s.admitCreated
+	if cfg.DSQL {
+		s.engine = dsql.NewSQL()
+	}
 	cfg.Image.restore(s)
+	if cfg.DSQL {
+		s.dsql = s.newDSQL()
+	}
 	s.random = newRandom(cfg.Seed, s.generation)
 	members := make([]txlog.NodeID, cfg.Nodes)
 	for i := range members {

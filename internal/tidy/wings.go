@@ -12,6 +12,7 @@ const simulator = "simnode/internal/"
 // docs/ARCHITECTURE.md has the picture.
 var wings = map[string][]string{
 	"control":      {"server", "sql/function", "node", "cache", "storage", "quorum", "world", "base"},
+	"dsql":         {"server", "sql/execute", "sql/query", "sql/function", "cache", "schema", "syntax", "value", "base"},
 	"server":       {"sql/execute", "sql/query", "sql/function", "cache", "schema", "syntax", "value", "base"},
 	"sql/execute":  {"sql/query", "sql/function", "cache", "schema", "syntax", "value", "base"},
 	"sql/query":    {"sql/function", "cache", "schema", "syntax", "value", "base"},

@@ -3,6 +3,7 @@ package simbed
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -45,7 +46,11 @@ func Connect(t *testing.T, sim *simnode.Sim, node int) *pgx.Conn {
 
 // Open is Connect for goroutines, which may not end the test. The caller closes.
 func Open(sim *simnode.Sim, node int) (*pgx.Conn, error) {
-	cfg, err := pgx.ParseConfig("postgres://postgres@" + sim.Node(node).Addr() + "/postgres?sslmode=disable")
+	user := "postgres"
+	if strings.HasPrefix(sim.DSN(), "postgres://admin") { // Config.DSQL
+		user = "admin"
+	}
+	cfg, err := pgx.ParseConfig("postgres://" + user + "@" + sim.Node(node).Addr() + "/postgres?sslmode=disable")
 	if err != nil {
 		return nil, err
 	}

@@ -109,6 +109,8 @@ type Config struct {
 	StatementMemoryBytes int64
 	// SingleWriter is the zero value unless the cluster has a single writer.
 	SingleWriter SingleWriter
+	// Service is nil unless the node stands in for a managed service with rules of its own.
+	Service Service
 	// CutOff, if not nil, reports whether a fault keeps the log from the node.
 	CutOff func() bool
 	// MaxBufferedBytes bounds the rows that a session holds back (RETURNING, FOR
@@ -182,7 +184,11 @@ func NewFactory(cfg Config) (*Factory, error) {
 	cfg.Ledger = cmp.Or(cfg.Ledger, new(xact.Ledger))
 	cfg.Occupancy = cmp.Or(cfg.Occupancy, new(occupancy.Register))
 	clusterID, node := cfg.Node.Identity()
-	return &Factory{cfg: cfg, defs: cfg.SingleWriter.settings(setting.NewCatalogue(clusterID, nodeName(node), cfg.Version).WithNodes().WithSeed(cfg.Seed))}, nil
+	defs := cfg.SingleWriter.settings(setting.NewCatalogue(clusterID, nodeName(node), cfg.Version).WithNodes().WithSeed(cfg.Seed))
+	if cfg.Service != nil {
+		defs = cfg.Service.Settings(defs)
+	}
+	return &Factory{cfg: cfg, defs: defs}, nil
 }
 
 // now reads the clock of SQL as a timestamptz holds it: whole microseconds, UTC.
@@ -197,7 +203,10 @@ const parsedTexts = 1024
 type SQL struct{ parser *parse.Parser }
 
 // NewSQL gives an engine with an empty cache of parsed texts.
-func NewSQL() *SQL { return &SQL{parser: parse.NewParser(parsedTexts)} }
+func NewSQL() *SQL { return NewDialect(parse.Parse) }
+
+// NewDialect is NewSQL with another parser.
+func NewDialect(f parse.Func) *SQL { return &SQL{parser: parse.NewDialectParser(parsedTexts, f)} }
 
 // Parse implements Engine.
 func (e *SQL) Parse(sql string) ([]ast.Statement, error) { return e.parser.Parse(sql) }

@@ -6,6 +6,7 @@ type AlterTable struct {
 	What     string // as in the tag: TABLE, INDEX, VIEW, SEQUENCE, MATERIALIZED VIEW
 	IfExists bool
 	Only     bool
+	Async    bool // Aurora DSQL's ALTER TABLE ASYNC
 	Commands []AlterCommand
 }
 

@@ -148,6 +148,7 @@ type CreateIndex struct {
 	With             []string // storage parameters, as name=value
 	Concurrently     bool
 	IfNotExists      bool
+	Async            bool // Aurora DSQL's CREATE INDEX ASYNC
 }
 
 // DropIndex is DROP INDEX.

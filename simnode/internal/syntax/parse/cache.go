@@ -14,6 +14,7 @@ const maxCachedBytes = 16 << 10
 // finding a text 0.1 µs. Safe for concurrent use.
 type Parser struct {
 	capacity int
+	parse    Func
 
 	mu    sync.Mutex
 	byKey map[string]*list.Element
@@ -26,9 +27,16 @@ type cached struct {
 }
 
 // NewParser returns a Parser that remembers capacity texts, at least one.
-func NewParser(capacity int) *Parser {
+func NewParser(capacity int) *Parser { return NewDialectParser(capacity, Parse) }
+
+// Func is Parse, or its replacement for another dialect.
+type Func func(text string) ([]ast.Statement, error)
+
+// NewDialectParser is NewParser with parse in place of the function Parse.
+func NewDialectParser(capacity int, parse Func) *Parser {
 	return &Parser{
 		capacity: max(capacity, 1),
+		parse:    parse,
 		byKey:    make(map[string]*list.Element),
 		order:    list.New(),
 	}
@@ -40,7 +48,7 @@ func (p *Parser) Parse(text string) ([]ast.Statement, error) {
 	if stmts, ok := p.find(text); ok {
 		return stmts, nil
 	}
-	stmts, err := Parse(text)
+	stmts, err := p.parse(text)
 	if err != nil || len(text) > maxCachedBytes {
 		return stmts, err
 	}

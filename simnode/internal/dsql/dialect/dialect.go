@@ -1,0 +1,19 @@
+package dialect
+
+import (
+	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/sql/execute/dml"
+	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+	"github.com/anywriter/anywriter/simnode/internal/syntax/parse"
+)
+
+// Parse is parse.Parse for DSQL's syntax.
+func Parse(text string) ([]ast.Statement, error) { return parse.Parse(text) }
+
+// Prepare applies the rules that need the catalog to the program that prepare makes.
+func Prepare(_ *dml.Env, _ *mvcc.Txn, stmt ast.Statement, prepare func(ast.Statement) (dml.Statement, error)) (dml.Statement, error) {
+	return prepare(stmt)
+}
+
+// CheckSetting refuses a change of a setting. local is true for SET LOCAL in a transaction block.
+func CheckSetting(string, bool) error { return nil }

@@ -1,0 +1,2 @@
+// Package dialect has the SQL that Aurora DSQL refuses, and its limits.
+package dialect
