@@ -8,7 +8,19 @@ import (
 )
 
 // Parse is parse.Parse for DSQL's syntax.
-func Parse(text string) ([]ast.Statement, error) { return parse.Parse(text) }
+func Parse(text string) ([]ast.Statement, error) {
+	m, err := mask(text)
+	if err != nil {
+		return nil, err
+	}
+	stmts, err := parse.Parse(m.text)
+	if len(m.forms) > 0 {
+		for i := range stmts {
+			m.restore(&stmts[i])
+		}
+	}
+	return stmts, err
+}
 
 // Prepare applies the rules that need the catalog to the program that prepare makes.
 func Prepare(_ *dml.Env, _ *mvcc.Txn, stmt ast.Statement, prepare func(ast.Statement) (dml.Statement, error)) (dml.Statement, error) {
