@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/control/singlewriter"
+	"github.com/anywriter/anywriter/simnode/internal/dsql/login"
 )
 
 // MaxNodes is the largest cluster that Start builds. Every node is proposed
@@ -54,7 +55,9 @@ type Config struct {
 	// Aurora is SingleWriter with nodes that answer as Aurora PostgreSQL's documents say.
 	Aurora bool
 	// DSQL makes the cluster stand in for Aurora DSQL, as modelled in November 2026. Each node is an
-	// endpoint of one cluster. See docs/reference/dsql.md.
+	// endpoint of one cluster. Clients log in as admin with any password, on TCP with TLS: see
+	// RootCertificate and docs/reference/dsql.md. It can't be combined with Postgres, SingleWriter,
+	// Aurora, Eventual, Roles or SequenceBlocks. An Image must come from a cluster of the same kind.
 	DSQL bool
 	// PromoteAfter is how long the single writer must be killed, frozen, drained or cut off from
 	// the storage until a replica takes its place. 0 means 5 s, which keeps a test short: Aurora
@@ -111,7 +114,7 @@ type Config struct {
 	// cannot log in: put "postgres" here too to keep it. DSN has no password.
 	Roles map[string]string
 	// MaxConnections limits client connections per node; one more is refused with
-	// 53300. 0 means 100, PostgreSQL's own default.
+	// 53300. 0 means 100, PostgreSQL's own default, and with DSQL 10,000.
 	MaxConnections int
 	// Latency and Jitter of every link between nodes and to the storage, one way.
 	// Client links are not delayed; SetLatency does that.
@@ -148,9 +151,10 @@ func (c Config) withDefaults() Config {
 	if c.Nodes == 0 {
 		c.Nodes = 3
 	}
-	if c.MaxConnections == 0 {
-		c.MaxConnections = 100
+	if c.DSQL {
+		c.MaxConnections = cmp.Or(c.MaxConnections, login.MaxConnections)
 	}
+	c.MaxConnections = cmp.Or(c.MaxConnections, 100)
 	if c.SingleWriter = c.SingleWriter || c.Aurora; c.SingleWriter {
 		c.PromoteAfter, c.EndpointDelay = cmp.Or(c.PromoteAfter, 5*time.Second), cmp.Or(c.EndpointDelay, 5*time.Second)
 	}
@@ -196,7 +200,7 @@ func (c Config) validate() error {
 	case c.InMemory && c.Port != 0:
 		return fmt.Errorf("simnode: Port %d is set together with InMemory, which has no listeners", c.Port)
 	}
-	return c.validateSingleWriter()
+	return cmp.Or(c.validateDSQL(), c.validateSingleWriter())
 }
 
 func (c Config) validateSingleWriter() error {

@@ -185,6 +185,9 @@ func (n *Node) launch() (*process, error) {
 		Seam: &n.sim.seam, Node: n.number, AdminSQL: n.sim.adminSQL,
 		Auth: n.sim.auth, Open: n.opener(sessions), Cancel: n.sim.cancels, MaxConnections: n.sim.cfg.MaxConnections, Panicked: n.panicked,
 	}
+	if n.sim.cfg.DSQL {
+		n.serveAsDSQL(&clients, cfg)
+	}
 	if n.sim.postgres != nil {
 		clients.Relay = n.relay(core).Serve
 	}

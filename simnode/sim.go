@@ -27,6 +27,8 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/control/fault"
 	"github.com/anywriter/anywriter/simnode/internal/control/singlewriter"
 	"github.com/anywriter/anywriter/simnode/internal/dsql"
+	"github.com/anywriter/anywriter/simnode/internal/dsql/login"
+	"github.com/anywriter/anywriter/simnode/internal/dsql/system"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/schema/sequence"
 	"github.com/anywriter/anywriter/simnode/internal/server/adminsql"
@@ -248,7 +250,8 @@ func clusterID() string {
 }
 
 // DSN is the address list of all nodes, for drivers that take one. With Config.Postgres it
-// has that server's user, password and database.
+// has that server's user, password and database. With Config.DSQL it has the user admin, a
+// password, and sslmode=require unless the cluster is InMemory.
 func (s *Sim) DSN() string { return s.dsnOf(s.addresses()) }
 
 // dsnOf returns the data source name of some hosts; "" of none.
@@ -257,6 +260,12 @@ func (s *Sim) dsnOf(hosts string) string {
 		return ""
 	}
 	u := url.URL{Scheme: "postgres", User: url.User("postgres"), Host: hosts, Path: "/postgres", RawQuery: "sslmode=disable"}
+	if s.cfg.DSQL {
+		u.User = url.UserPassword(system.Admin, login.Password)
+		if !s.cfg.InMemory {
+			u.RawQuery = "sslmode=require"
+		}
+	}
 	if s.postgres != nil {
 		u.User, u.Path = url.User(s.postgres.User()), "/"+s.postgres.Database()
 		if password := s.postgres.Password(); password != "" {

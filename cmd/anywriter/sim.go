@@ -49,6 +49,7 @@ func parseSim(args []string, stderr io.Writer) (f simFlags, err error) {
 	memory := flags.Int64("statement-memory-mb", 0, "memory limit of a statement in MiB (default 1024)")
 	single := flags.Bool("single-writer", false, "let node 1 write and the others be replicas, behind a cluster endpoint and a reader endpoint")
 	flags.BoolVar(&cfg.Aurora, "aurora", false, "like --single-writer, with nodes that answer as Aurora PostgreSQL")
+	flags.BoolVar(&cfg.DSQL, "dsql", false, "stand in for Aurora DSQL; each node is an endpoint of one cluster")
 	flags.DurationVar(&cfg.PromoteAfter, "promote-after", 0, "how long the single writer is lost until a replica is promoted (default 5s)")
 	flags.DurationVar(&cfg.EndpointDelay, "endpoint-delay", 0, "how late the endpoints follow a failover (default 5s)")
 	flags.Uint64Var(&cfg.Seed, "seed", 0, "seed of the cluster and of the schedule of --faults")
@@ -69,6 +70,8 @@ func parseSim(args []string, stderr io.Writer) (f simFlags, err error) {
 		return f, badUsage(stderr, "--statement-memory-mb is %d, allowed are 1 to 1048576", *memory)
 	case f.command != nil && len(f.command) == 0:
 		return f, badUsage(stderr, "a command must follow --")
+	case cfg.DSQL && (cfg.Postgres != "" || cfg.SingleWriter || *eventual || cfg.SequenceBlocks):
+		return f, badUsage(stderr, "--dsql can't be used with --postgres, --single-writer, --aurora, --eventual or --sequence-blocks")
 	}
 	return f, errors.Join(f.faults.resolve(*cfg, stderr), checkSingleWriter(*cfg, stderr))
 }
@@ -80,6 +83,11 @@ func runSim(ctx context.Context, args []string, stdout, stderr, rawStderr io.Wri
 	if err != nil {
 		return err
 	}
+	roots, err := writeRootFile(f.config.DSQL)
+	if err != nil {
+		return err
+	}
+	defer roots.remove()
 	starting, cancel := context.WithTimeout(ctx, startPatience)
 	defer cancel()
 	sim, err := simnode.Start(starting, f.config)
@@ -90,7 +98,7 @@ func runSim(ctx context.Context, args []string, stdout, stderr, rawStderr io.Wri
 		farewell(sim)
 		err = errors.Join(err, sim.Close())
 	}()
-	if err := f.schema.load(ctx, plainURL(sim), stderr); err != nil {
+	if err := f.schema.load(ctx, roots.verified(plainURL(sim)), stderr); err != nil {
 		return err
 	}
 	// A command may survive Ctrl-C, as psql does, and its cluster must then go on.
@@ -108,7 +116,7 @@ func runSim(ctx context.Context, args []string, stdout, stderr, rawStderr io.Wri
 	defer stop()
 	joined.Go(func() { f.faults.play(running, sim, f.config.Seed) }) // ends with stop
 	if f.command == nil {
-		printCluster(stdout, sim, f.config.Postgres != "")
+		printCluster(stdout, sim, f.config.Postgres != "", roots)
 		_, _ = fmt.Fprintln(stdout, pageLine)
 		printEvents(ctx, stdout, sim)
 		_, _ = fmt.Fprintln(stdout, "closing the cluster")
@@ -118,7 +126,7 @@ func runSim(ctx context.Context, args []string, stdout, stderr, rawStderr io.Wri
 	if f.faults.kinds != nil {
 		joined.Go(func() { printEvents(running, stderr, sim) }) // ends with stop
 	}
-	env := append(child.Environment(os.Environ(), plainURL(sim)), dsnVariable+"="+sim.DSN())
+	env := append(child.Environment(os.Environ(), roots.verified(plainURL(sim))), dsnVariable+"="+roots.verified(sim.DSN()))
 	status, err := child.Attach(ctx, f.command, env, stdout, rawStderr)
 	if err != nil {
 		_, _ = fmt.Fprintln(stderr, "anywriter:", err)
@@ -165,17 +173,19 @@ func farewell(sim *simnode.Sim) {
 
 // printCluster says how to reach the nodes. The password of a PostgreSQL server isn't
 // shown.
-func printCluster(w io.Writer, sim *simnode.Sim, postgres bool) {
+func printCluster(w io.Writer, sim *simnode.Sim, postgres bool, roots rootFile) {
 	end := "everything is lost when it ends (Ctrl-C)"
 	if postgres {
 		end = "it ends with Ctrl-C; the data stay on the PostgreSQL server, which asks for its users' passwords"
 	}
 	_, _ = fmt.Fprintf(w, "cluster of %d nodes is ready; %s\n\n", len(sim.Nodes()), end)
-	dsn, err := url.Parse(sim.DSN())
+	dsn, err := url.Parse(roots.verified(sim.DSN()))
 	if err != nil {
 		return // the simulator has made it
 	}
-	dsn.User = url.User(dsn.User.Username())
+	if postgres {
+		dsn.User = url.User(dsn.User.Username())
+	}
 	_, _ = fmt.Fprintf(w, "  DSN    %s\n", dsn)
 	if sim.Writer() != nil {
 		_, _ = fmt.Fprintf(w, "  writer %s\n  reader %s\n", sim.ClusterDSN(), sim.ReaderDSN())
@@ -184,9 +194,14 @@ func printCluster(w io.Writer, sim *simnode.Sim, postgres bool) {
 		dsn.Host = n.Addr()
 		_, _ = fmt.Fprintf(w, "  URL %-2d %s\n", n.Number(), dsn)
 	}
+	if roots == "" {
+		dsn.RawQuery = ""
+	} else {
+		_, _ = fmt.Fprintf(w, "  CA     %s\n", roots)
+	}
 	_, _ = fmt.Fprintln(w)
 	for _, n := range sim.Nodes() {
-		dsn.Host, dsn.RawQuery = n.Addr(), ""
+		dsn.Host = n.Addr()
 		_, _ = fmt.Fprintf(w, "  node %d psql \"%s\"\n", n.Number(), dsn)
 	}
 }

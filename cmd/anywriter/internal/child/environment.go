@@ -13,8 +13,12 @@ import (
 var databaseVariable = regexp.MustCompile(`^(DATABASE_URL|PG(HOST|PORT|SERVICE|SYSCONFDIR|CLUSTER|USER|DATABASE|PASS|SSL|REQUIRE|GSS|KRB|` +
 	`CHANNELBINDING|TARGETSESSIONATTRS|LOADBALANCEHOSTS|URL|URI)\w*)=`)
 
+// NodeRootsVariable names a file of certificate authorities that Node trusts besides its own.
+const NodeRootsVariable = "NODE_EXTRA_CA_CERTS"
+
 // Environment returns the inherited variables, changed so that a client finds the server of a URL
-// with one host: in DATABASE_URL, and in the variables of libpq.
+// with one host: in DATABASE_URL, and in the variables of libpq. If the URL has sslrootcert, Node
+// trusts that file too.
 func Environment(inherited []string, server string) []string {
 	env := append(slices.DeleteFunc(slices.Clone(inherited), databaseVariable.MatchString), "DATABASE_URL="+server)
 	u, err := url.Parse(server)
@@ -22,8 +26,11 @@ func Environment(inherited []string, server string) []string {
 		return env
 	}
 	password, _ := u.User.Password()
+	if roots := u.Query().Get("sslrootcert"); roots != "" {
+		env = append(env, "PGSSLROOTCERT="+roots, NodeRootsVariable+"="+roots)
+	}
 	return append(env, "PGHOST="+u.Hostname(), "PGPORT="+u.Port(), "PGUSER="+u.User.Username(),
-		"PGDATABASE="+strings.TrimPrefix(u.Path, "/"), "PGPASSWORD="+password, "PGSSLMODE=disable")
+		"PGDATABASE="+strings.TrimPrefix(u.Path, "/"), "PGPASSWORD="+password, "PGSSLMODE="+cmp.Or(u.Query().Get("sslmode"), "disable"))
 }
 
 // SelectsDatabase reports whether Environment sets or removes the variable with that name.

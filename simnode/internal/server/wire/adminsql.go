@@ -203,8 +203,7 @@ func (c *conn) answerAdminSQL(kind byte, data []byte) error {
 			return c.runLeadingCommands(lead, rest)
 		}
 	}
-	role, ok := c.sess.(interface{ Superuser() bool })
-	said, rest, err := c.adminSQL.Answer(c.ctx, kind, data, c.sess.Status(), ok && role.Superuser())
+	said, rest, err := c.adminSQL.Answer(c.ctx, kind, data, c.sess.Status(), c.mayControl())
 	c.out.buf = append(c.out.buf, said...)
 	if err == nil && rest != "" {
 		return c.dispatch('Q', append([]byte(rest), 0))

@@ -3,7 +3,7 @@ package wire
 import (
 	"bytes"
 	"errors"
-	"net"
+	"io"
 	"os"
 	"sync"
 	"time"
@@ -23,7 +23,7 @@ const (
 // reading in the background, so that the end of the connection is noticed. Read,
 // close and join are the connection's own goroutine's.
 type ahead struct {
-	nc      net.Conn
+	src     io.Reader
 	gone    func() // called when the connection has ended under a running command
 	timer   *time.Timer
 	arrived chan struct{} // a token: something below changed
@@ -39,8 +39,8 @@ type ahead struct {
 	err      error
 }
 
-func newAhead(nc net.Conn, gone func()) *ahead {
-	a := &ahead{nc: nc, gone: gone, arrived: make(chan struct{}, 1)}
+func newAhead(src io.Reader, gone func()) *ahead {
+	a := &ahead{src: src, gone: gone, arrived: make(chan struct{}, 1)}
 	a.timer = time.AfterFunc(time.Hour, a.background)
 	a.timer.Stop()
 	return a
@@ -63,7 +63,7 @@ func (a *ahead) Read(p []byte) (int, error) {
 			return 0, err
 		}
 		if !reading {
-			return a.nc.Read(p)
+			return a.src.Read(p)
 		}
 		<-a.arrived
 	}
@@ -116,7 +116,7 @@ func (a *ahead) background() {
 	}
 	chunk := make([]byte, aheadChunk)
 	for more := true; more; {
-		n, err := a.nc.Read(chunk)
+		n, err := a.src.Read(chunk)
 		more = a.took(chunk[:n], err)
 	}
 }

@@ -8,7 +8,11 @@ import (
 )
 
 // authenticate makes sure that the client is who it says, and that the role exists.
-func (c *conn) authenticate(user string) error {
+func (c *conn) authenticate(start *startup) error {
+	if c.cfg.Gateway != nil {
+		return c.authenticateAtGateway(start)
+	}
+	user := start.user
 	if c.cfg.Auth.Method() == auth.MethodSCRAM {
 		if err := c.scram(user); err != nil {
 			return err
@@ -36,7 +40,7 @@ func (c *conn) scram(user string) error {
 		return serr
 	}
 	c.out.send(&pgproto3.AuthenticationSASLContinue{Data: reply})
-	final, err := c.saslMessage()
+	final, err := c.authResponse("SASL")
 	if err != nil {
 		return err
 	}
@@ -53,7 +57,7 @@ func (c *conn) scram(user string) error {
 
 // saslInitial reads the mechanism that the client chose, and its first message.
 func (c *conn) saslInitial() ([]byte, error) {
-	data, err := c.saslMessage()
+	data, err := c.authResponse("SASL")
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +75,8 @@ func (c *conn) saslInitial() ([]byte, error) {
 	return response, nil
 }
 
-func (c *conn) saslMessage() ([]byte, error) {
+// authResponse sends the buffered request for authentication, and reads the response.
+func (c *conn) authResponse(method string) ([]byte, error) {
 	if err := c.out.flush(); err != nil {
 		return nil, err
 	}
@@ -80,7 +85,7 @@ func (c *conn) saslMessage() ([]byte, error) {
 		return nil, err
 	}
 	if kind != 'p' {
-		return nil, sqlerr.Fatal("08P01", "expected SASL response, got %s message", messageName(kind))
+		return nil, sqlerr.Fatal("08P01", "expected %s response, got %s message", method, messageName(kind))
 	}
 	return data, nil
 }

@@ -77,6 +77,8 @@ type Open func(ctx context.Context, start session.Startup) (Session, error)
 type Config struct {
 	Auth *auth.Store
 	Open Open
+	// Gateway, if not nil, takes the place of Auth.
+	Gateway *Gateway
 	// Relay, if not nil, leaves each admitted client to another server, which also
 	// authenticates it. It returns when the session has ended. A *relay.CutError asks for
 	// a cut of the client's connection; a *sqlerr.Error is for the client.

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"net"
@@ -21,6 +22,8 @@ type conn struct {
 	cfg    *Config
 	server *Server
 	nc     net.Conn
+	tls    *tls.Conn   // over nc; nil unless the client has started TLS
+	expiry *time.Timer // nil without Gateway.MaxAge
 	intr   *interrupt
 	cancel context.CancelFunc
 	ahead  *ahead
@@ -52,6 +55,7 @@ func newConn(ctx context.Context, s *Server, nc net.Conn) *conn {
 	c.adminSQL.client = c
 	c.ahead = newAhead(nc, func() { c.intr.stop(sqlerr.Fatal("08006", "connection to client lost")) })
 	c.in = newReader(c.ahead, s.cfg.MaxMessageBytes)
+	c.in.strict = s.cfg.Gateway != nil
 	c.out = &output{w: nc, beforeWrite: func() error { return c.sess.Flush(c.ctx) }, receive: c.receiveCopy}
 	return c
 }
@@ -72,6 +76,9 @@ func (c *conn) run() {
 // close ends the connection and joins its goroutines.
 func (c *conn) close() {
 	c.adminSQL.close()
+	if c.expiry != nil {
+		c.expiry.Stop()
+	}
 	if c.sess != nil {
 		status := c.sess.Status()
 		c.sess.Close()
@@ -115,7 +122,7 @@ func (c *conn) handshake() error {
 		return c.relay(start)
 	}
 	c.negotiate(start)
-	if err := c.authenticate(start.user); err != nil {
+	if err := c.authenticate(start); err != nil {
 		return err
 	}
 	pid, secret := c.cfg.Cancel.register(c.cancelStatement)
@@ -203,7 +210,13 @@ func (c *conn) sendFatal(err error) {
 	// A client that does not read cannot hold the connection open.
 	_ = c.nc.SetWriteDeadline(time.Now().Add(time.Second))
 	c.out.error(e)
-	if c.out.flush() == nil && e.Code == "08P01" {
+	if c.out.flush() != nil {
+		return
+	}
+	if c.tls != nil {
+		_ = c.tls.CloseWrite() // OpenSSL reports an end without this alert as an error of its own
+	}
+	if e.Code == "08P01" {
 		c.linger()
 	}
 }

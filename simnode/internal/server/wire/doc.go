@@ -2,8 +2,8 @@
 // simulated node speaks it: one goroutine per connection that reads messages,
 // drives a session and writes its answers.
 //
-// It owns framing and its limits, the startup and authentication exchange, cancel
-// requests, the text and binary forms of parameters and results, the extended
+// It owns framing and its limits, TLS, the startup and authentication exchange,
+// cancel requests, the text and binary forms of parameters and results, the extended
 // protocol's skipping after an error, and the end of connections: a vanished
 // client, a shutdown, an idle timeout. It never looks into SQL: transactions,
 // prepared statements, portals and settings are package session's.

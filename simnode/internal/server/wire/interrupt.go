@@ -15,14 +15,15 @@ type interrupt struct {
 	base context.Context // lives as long as the connection
 	nc   net.Conn
 
-	mu      sync.Mutex
-	running bool // a command is being carried out
-	engaged bool // from a command until the end of its transaction
-	ctx     context.Context
-	cancel  context.CancelCauseFunc
-	resting bool          // a wake may end the read that waits for the next message
-	woken   bool          // one has
-	fatal   *sqlerr.Error // ends the session at the next chance; nil while it lives
+	mu       sync.Mutex
+	running  bool // a command is being carried out
+	engaged  bool // from a command until the end of its transaction
+	ctx      context.Context
+	cancel   context.CancelCauseFunc
+	resting  bool          // a wake may end the read that waits for the next message
+	woken    bool          // one has
+	fatal    *sqlerr.Error // ends the session at the next chance; nil while it lives
+	deferred *sqlerr.Error // becomes fatal when the transaction ends
 }
 
 func newInterrupt(base context.Context, nc net.Conn) *interrupt {
@@ -49,6 +50,17 @@ func (i *interrupt) leave(engaged bool) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.running, i.engaged = false, engaged
+	if !engaged && i.fatal == nil {
+		i.fatal = i.deferred
+	}
+}
+
+// terminateWhenIdle is terminate, but lets an open transaction end first.
+func (i *interrupt) terminateWhenIdle(fatal *sqlerr.Error) {
+	i.mu.Lock()
+	i.deferred = fatal
+	i.mu.Unlock()
+	i.terminateIdle(fatal)
 }
 
 // terminateIdle is terminate for a session that has no transaction; it leaves others alone.

@@ -16,10 +16,11 @@ const maxSkippedBytes = 1 << 30
 // reader cuts messages out of the byte stream. What it returns is valid until its
 // next call.
 type reader struct {
-	src  io.Reader
-	max  int // largest body of an ordinary message
-	buf  []byte
-	r, w int // what is in buf and not yet cut
+	src    io.Reader
+	max    int  // largest body of an ordinary message
+	strict bool // a longer one ends the connection, and isn't skipped
+	buf    []byte
+	r, w   int // what is in buf and not yet cut
 }
 
 func newReader(src io.Reader, maxBody int) *reader {
@@ -97,7 +98,7 @@ func (r *reader) message() (byte, []byte, error) {
 	switch {
 	case size < 4:
 		return kind, nil, sqlerr.Fatal("08P01", "invalid message length %d in %s message, at least 4 is allowed", size, messageName(kind))
-	case size-4 > limit && (!carriesData(kind) || size-4 > maxSkippedBytes):
+	case size-4 > limit && (r.strict || !carriesData(kind) || size-4 > maxSkippedBytes):
 		return kind, nil, sqlerr.Fatal("08P01", "%s message of %d bytes is too long, allowed are %d", messageName(kind), size-4, limit)
 	}
 	var body []byte

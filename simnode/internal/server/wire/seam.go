@@ -93,7 +93,7 @@ func (c *conn) disconnect(mode hook.CutMode) {
 	}
 	if mode == hook.CutByShutdown {
 		fatal, _ := shutdownError().Response().Encode(nil) // it fails only for more than 1 GiB
-		_, _ = c.nc.Write(fatal)                           // the client may have gone
+		_, _ = c.out.w.Write(fatal)                        // the client may have gone
 	}
 	c.linger()
 }

@@ -31,10 +31,15 @@ type startup struct {
 	packet   []byte // as it came, with its length
 }
 
-// readStartup reads up to the startup message, refusing encryption on the way. A
-// nil startup without an error means that the connection was a cancel request and
-// has done its work.
+// readStartup reads up to the startup message, and starts or refuses encryption on the
+// way. A nil startup without an error means that the connection was a cancel request
+// and has done its work.
 func (c *conn) readStartup() (*startup, error) {
+	if c.cfg.Gateway != nil {
+		if err := c.acceptDirectTLS(); err != nil {
+			return nil, err
+		}
+	}
 	sslAsked, gssAsked := false, false
 	for {
 		packet, err := c.startupPacket()
@@ -46,6 +51,12 @@ func (c *conn) readStartup() (*startup, error) {
 		case code == codeCancel:
 			c.cancelRequest(packet[4:])
 			return nil, nil
+		case code == codeSSL && c.cfg.Gateway != nil && c.tls == nil:
+			if err := c.acceptSSLRequest(); err != nil {
+				return nil, err
+			}
+			sslAsked = true
+			continue
 		case code == codeSSL && !sslAsked:
 			sslAsked = true
 		case code == codeGSS && !gssAsked:
