@@ -188,7 +188,7 @@ func build(cfg Config) (*Sim, error) {
 	}
 	cfg.Image.restore(s)
 	if cfg.DSQL {
-		s.dsql = s.newDSQL()
+		s.dsql, s.seam.FaultError = s.newDSQL(), dsql.FaultError
 	}
 	s.random = newRandom(cfg.Seed, s.generation)
 	members := make([]txlog.NodeID, cfg.Nodes)
@@ -211,7 +211,7 @@ func build(cfg Config) (*Sim, error) {
 		s.fabric.Close()
 		return nil, fmt.Errorf("simnode: %w", err)
 	}
-	s.faults = fault.NewRegistry(fault.Config{Seed: cfg.Seed, Intercept: s.seam.Add, Log: s.record})
+	s.faults = fault.NewRegistry(fault.Config{Seed: cfg.Seed, Intercept: s.seam.Add, Log: s.record, External: cfg.Postgres != ""})
 	s.network = fault.NewNetwork(s.faults, s.fabric, link, s.nodeNumbers)
 	s.storage = &fault.Storage{Volume: s.volume, Network: s.network, External: cfg.Postgres != "", Closed: s.isClosed}
 	s.adminSQL = s.newAdminSQL()

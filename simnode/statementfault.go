@@ -8,7 +8,8 @@ import (
 
 // Fail ends the next statements or commits that sel selects, on whichever node, with an SQLSTATE
 // instead of running them; 57P01 to 57P05 end the session, too. times is how many in the whole
-// cluster, and 0 means all until Undo.
+// cluster, and 0 means all until Undo. With Config.DSQL, 40001 and XX000 have DSQL's messages, and
+// the codes OC000 and OC001 choose the kind of 40001.
 //
 // This holds for all faults that take a Selector. They last over restarts and reach nodes that are
 // added later. Delays add up; of the other faults that select one statement the oldest meets it,
@@ -16,6 +17,14 @@ import (
 // "simnode", "pg_" or "aurora_" in its text.
 func (s *Sim) Fail(sel Selector, code string, times int) (Undo, error) {
 	return s.faults.OnAnyNode().Fail(sel.spec, code, times)
+}
+
+// FailAfterCommit lets the next transactions that sel selects commit, but answers with an SQLSTATE.
+// With Fail of the same commits it makes both sides of an unknown outcome, such as Aurora DSQL's
+// XX000. A selector of statements stands for the commits of their transactions. It needs the
+// simulated storage. See Fail.
+func (s *Sim) FailAfterCommit(sel Selector, code string, times int) (Undo, error) {
+	return s.faults.OnAnyNode().FailAfterCommit(sel.spec, code, times)
 }
 
 // Delay makes the next statements or commits that sel selects wait before they run. See Fail.
@@ -46,6 +55,11 @@ func (s *Sim) CutWithin(sel Selector, rows, times int) (Undo, error) {
 // stands for a sick node and meets the probes of drivers too.
 func (n *Node) Fail(s Selector, code string, times int) (Undo, error) {
 	return n.scope().Fail(s.spec, code, times)
+}
+
+// FailAfterCommit is Sim.FailAfterCommit on this node alone.
+func (n *Node) FailAfterCommit(s Selector, code string, times int) (Undo, error) {
+	return n.scope().FailAfterCommit(s.spec, code, times)
 }
 
 // Delay is Sim.Delay on this node alone. See Node.Fail.

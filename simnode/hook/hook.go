@@ -43,7 +43,7 @@ type Set struct {
 	// is about to commit. Code and CutBefore roll it back.
 	BeforeCommit func(context.Context, Session) Action
 	// AfterCommit is called when such a commit is decided, or when a deferred check has refused it,
-	// before its client gets the result. Only CutAfter and its CutMode count in the Action.
+	// before its client gets the result. Only CutAfter, its CutMode and CodeAfterCommit count in the Action.
 	AfterCommit func(Session, Commit) Action
 }
 
@@ -143,6 +143,9 @@ type Action struct {
 	Delay time.Duration
 	// Code is an SQLSTATE with which it fails instead of running. 57P01 to 57P05 end the session.
 	Code string
+	// CodeAfterCommit, in the answer of AfterCommit, is an SQLSTATE that the client gets although its
+	// transaction has committed. It needs the simulated storage.
+	CodeAfterCommit string
 	// Cut says where its connection is cut.
 	Cut Cut
 	// CutMode says what the client sees of the cut. It is taken from the same answer as Cut.

@@ -1,6 +1,9 @@
 package dsql
 
 import (
+	"time"
+
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/dsql/dialect"
 	"github.com/anywriter/anywriter/simnode/internal/dsql/system"
@@ -19,6 +22,8 @@ type Service struct {
 	*session.SQL
 	// System has the cluster's jobs and roles.
 	System *system.System
+
+	commits commitQueue
 }
 
 // New returns the Service of a cluster. sql comes from NewSQL.
@@ -37,4 +42,31 @@ func (s *Service) Settings(c setting.Catalogue) setting.Catalogue { return syste
 // CheckSetting implements session.Service.
 func (s *Service) CheckSetting(name string, local bool) error {
 	return dialect.CheckSetting(name, local)
+}
+
+// MaxAge implements session.Service.
+func (*Service) MaxAge() (time.Duration, *sqlerr.Error) {
+	err := dialect.TooOld.Err()
+	err.Severity = "FATAL"
+	return dialect.MaxTransactionAge, err
+}
+
+// NewRules implements session.Service.
+func (s *Service) NewRules() session.Rules { return &transaction{commits: &s.commits} }
+
+// FaultError returns the error with which DSQL reports the code of a fault, or nil if it has no
+// message of its own for that code. OC000 and OC001 stand for the two kinds of 40001.
+func FaultError(code string) *sqlerr.Error {
+	var err *sqlerr.Error
+	switch code {
+	case "40001", "OC000":
+		err = dialect.RowConflict.Err()
+	case "OC001":
+		err = dialect.SchemaConflict.Err()
+	case "XX000":
+		err = sqlerr.New(code, "server unavailable")
+	default:
+		return nil
+	}
+	return err.WithDetail("This is a simulated fault.")
 }

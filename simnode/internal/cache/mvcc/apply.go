@@ -94,6 +94,9 @@ func (s *Store) applyRelation(td *tableData, key txlog.Key, v *version) error {
 		}
 		v.rel = rel
 	}
+	if v.rel == nil || v.rel.Entry == nil || v.rel.Entry.Class != catalog.ClassRowCount {
+		s.schemaChanged.Store(max(s.schemaChanged.Load(), uint64(v.lsn)))
+	}
 	entry := td.push(key, v)
 	s.supersede(td, entry, v)
 	for _, at := range []*version{v, v.older.Load()} {

@@ -93,6 +93,9 @@ func (t *Txn) shutOut(ctx context.Context, table *catalog.Table, mode lock.Mode)
 	descriptor := relationKey(t.database, table.OID)
 	if mode.Excludes(lock.RowExclusive) {
 		t.touchLocked(index.TableKey(t.database, table.OID), descriptor)
+		if t.optimistic != nil {
+			t.optimistic.altered = append(t.optimistic.altered, table.OID)
+		}
 	}
 	if mode.Excludes(lock.RowShare) {
 		t.touchLocked(t.granule(table, rowLockers, ""), descriptor)

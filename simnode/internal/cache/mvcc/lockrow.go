@@ -171,6 +171,9 @@ func (t *Txn) readLocked(table *catalog.Table, key txlog.Key, o LockOptions, mar
 	switch o.Mode {
 	case ForKeyShare:
 		t.touch(referredRow(key), txlog.ModeShared, base)
+		if t.optimistic != nil {
+			t.optimistic.sharesRows = true
+		}
 	case ForShare:
 		t.touch(key, txlog.ModeShared, base)
 	default:
@@ -234,6 +237,9 @@ func (t *Txn) acquire(ctx context.Context, key txlog.Key, mode lock.Mode) error 
 func (t *Txn) lockRowKey(ctx context.Context, key txlog.Key, mode lock.Mode, wait LockWait) (bool, error) {
 	if t.log.On() {
 		t.noteLock(key, mode)
+	}
+	if t.optimistic != nil {
+		return true, nil
 	}
 	if place, _, _, _ := index.Split(key); place == catalog.RelationsOID {
 		return t.lockWide(ctx, key, mode, wait)

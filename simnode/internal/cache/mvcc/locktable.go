@@ -115,7 +115,7 @@ func (t *Txn) UseRelated(ctx context.Context, table *catalog.Table, mode lock.Mo
 	if err := t.use(ctx, TableUse{oid: table.OID, mode: mode}); err != nil {
 		return false, err
 	}
-	return !t.changedSince(table.OID, t.snapshot), nil
+	return t.optimistic != nil || !t.changedSince(table.OID, t.snapshot), nil
 }
 
 // useRows takes the lock of a table whose rows a session locks or writes, if its statement hasn't.
@@ -243,6 +243,9 @@ func (t *Txn) insist(ctx context.Context, u TableUse) error {
 
 // attempt is lockWide that gives up without an error after a while, or in a deadlock.
 func (t *Txn) attempt(ctx context.Context, key txlog.Key, mode lock.Mode, patience time.Duration) (bool, error) {
+	if t.optimistic != nil {
+		return true, nil
+	}
 	if err := t.mayLock(mode); err != nil {
 		return false, err
 	}
@@ -257,6 +260,9 @@ func (t *Txn) attempt(ctx context.Context, key txlog.Key, mode lock.Mode, patien
 
 // lockWide takes a lock of the whole cluster; false means that it isn't free and wait isn't Block.
 func (t *Txn) lockWide(ctx context.Context, key txlog.Key, mode lock.Mode, wait LockWait) (bool, error) {
+	if t.optimistic != nil {
+		return true, nil
+	}
 	if err := t.mayLock(mode); err != nil {
 		return false, err
 	}

@@ -45,30 +45,34 @@ func (t *Txn) Refer(ctx context.Context, table *catalog.Table, ix *catalog.Index
 	}
 	at := t.appliedNow()
 	u := uniqueKey{ix, tuple, index.Key(table.Place(), ix.OID, []byte(tuple)), row}
-	if found, err := t.referable(ctx, table, u, at); !found {
+	parent, err := t.referable(ctx, table, u, at)
+	if parent == nil {
 		t.RollbackTo(mark)
 		return false, err
 	}
 	t.TouchCatalog(table)
 	t.touch(key, txlog.ModeShared, at)
+	if t.optimistic != nil { // as FOR KEY SHARE, which holds all of the row's keys
+		t.touch(referredRow(parent.Key), txlog.ModeShared, at)
+	}
 	return true, nil
 }
 
-// referable reports whether a row has a key at an LSN, by the rules of Refer.
-func (t *Txn) referable(ctx context.Context, table *catalog.Table, u uniqueKey, at txlog.LSN) (bool, error) {
+// referable returns the row that has a key at an LSN, by the rules of Refer, or nil.
+func (t *Txn) referable(ctx context.Context, table *catalog.Table, u uniqueKey, at txlog.LSN) (*UniqueViolation, error) {
 	now, err := t.holder(ctx, table, u, at, "")
 	if err != nil || t.iso != RepeatableRead || now != nil && (now.Visible || t.ownRowOf(table.Place(), now.Key) != nil) {
-		return now != nil, err
+		return now, err
 	}
 	seen, err := t.holder(ctx, table, u, t.snapshot, "")
 	if seen == nil {
-		return false, err
+		return nil, err
 	}
 	end := t.find(table, seen.Key).firstEnd(t.snapshot, at)
 	if now == nil || now.Key != seen.Key || end != nil {
-		return false, t.errSerialize(u.key, lsnOf(end))
+		return nil, t.errSerialize(u.key, lsnOf(end))
 	}
-	return true, nil
+	return now, nil
 }
 
 // Has reports whether the snapshot has a row with a key, which is given as for Refer. It locks nothing.

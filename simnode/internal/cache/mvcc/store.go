@@ -25,6 +25,8 @@ type Store struct {
 	// applied is advanced after all versions of a record are in, and a snapshot is
 	// never above it: that is why a reader cannot see half of an Apply.
 	applied atomic.Uint64
+	// schemaChanged is the last LSN that has changed a descriptor, other than a count of rows.
+	schemaChanged atomic.Uint64
 	// tables has the data of the storages.
 	tables directory[tableData]
 	// descriptors has the system table's rows of tables by tableID: a statement asks for them

@@ -45,6 +45,9 @@ type Txn struct {
 	session  *lock.Session // may be nil
 	log      *access.Log   // may be nil
 	change   *change       // the running schema change, if there is one
+	// optimistic is nil unless SetOptimistic was called.
+	optimistic *optimistic
+
 	database uint32
 	visiting bool // database isn't the session's own
 	iso      Isolation
@@ -122,8 +125,11 @@ func (t *Txn) SetLockTimeout(d time.Duration) { t.lockTimeout = d }
 func (t *Txn) Seen() txlog.LSN { return max(t.seen, t.snapshot) }
 
 // appliedNow reads the newest applied LSN and notes that the transaction looks at
-// the rows as of it.
+// the rows as of it. An optimistic transaction looks no further than its snapshot.
 func (t *Txn) appliedNow() txlog.LSN {
+	if t.optimistic != nil {
+		return t.snapshot
+	}
 	at := t.applied()
 	t.seen = max(t.seen, at)
 	return at
@@ -231,7 +237,7 @@ func strength(m txlog.Mode) int {
 // HasWrites reports whether COMMIT needs a proposal: something was written, or
 // locked (a locked row must not have changed elsewhere either).
 func (t *Txn) HasWrites() bool {
-	if len(t.notices) > 0 {
+	if len(t.notices) > 0 || t.optimistic != nil && t.optimistic.sharesRows {
 		return true
 	}
 	for _, own := range t.writes {

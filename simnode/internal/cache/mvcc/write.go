@@ -24,6 +24,9 @@ func (t *Txn) Insert(ctx context.Context, table *catalog.Table, row types.Row, a
 	}
 	mark := t.Savepoint()
 	key, err := t.insert(ctx, table, row, ownState{row: row}, arbiters)
+	if err == nil {
+		err = t.checkWrite(table, row)
+	}
 	if err != nil {
 		t.RollbackTo(mark)
 		return "", err
@@ -130,6 +133,9 @@ func (t *Txn) update(ctx context.Context, table *catalog.Table, key txlog.Key, s
 	if err == nil {
 		err = t.put(table, newKey, never, state)
 	}
+	if err == nil {
+		err = t.checkWrite(table, state.row)
+	}
 	if err != nil {
 		t.RollbackTo(mark)
 		return "", err
@@ -151,7 +157,7 @@ func (t *Txn) moveKeys(ctx context.Context, table *catalog.Table, key txlog.Key,
 	if err != nil {
 		return "", err
 	}
-	if newKey != key {
+	if newKey != key || t.optimistic != nil && changesKeyColumn(table, old, row) {
 		if err := t.giveUpReferred(ctx, table, key); err != nil {
 			return "", err
 		}
@@ -224,6 +230,9 @@ func (t *Txn) Delete(ctx context.Context, table *catalog.Table, key txlog.Key) e
 	err = t.giveUpReferred(ctx, table, key)
 	for i := 0; i < len(keys) && err == nil; i++ {
 		err = t.giveUp(ctx, keys[i].key)
+	}
+	if err == nil {
+		err = t.checkWrite(table, nil)
 	}
 	if err != nil {
 		t.RollbackTo(mark)

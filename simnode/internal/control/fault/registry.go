@@ -29,6 +29,8 @@ type Config struct {
 	Intercept func(hook.Set) (remove func())
 	// Log adds an event to the cluster's log.
 	Log func(source, kind, text string, fields ...evlog.Field)
+	// External is set if a PostgreSQL server stands for the storage.
+	External bool
 }
 
 // historyLength bounds the memory of a cluster that runs under a schedule for days.

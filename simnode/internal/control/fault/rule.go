@@ -23,6 +23,10 @@ type rule struct {
 
 func (r *rule) cutsCommits() bool { return r.commits && r.action.Cut != hook.NoCut }
 
+func (r *rule) actsAfterCommit() bool {
+	return r.action.Cut == hook.CutAfter || r.action.CodeAfterCommit != ""
+}
+
 // failsProbes reports whether the rule stands for an unhealthy node, and so also acts on probes.
 func (r *rule) failsProbes() bool { return r.entry.Node != 0 && r.times == 0 && r.first() == 1 }
 
@@ -30,6 +34,7 @@ func (r *rule) failsProbes() bool { return r.entry.Node != 0 && r.times == 0 && 
 func (r *rule) apply(v *verdict) {
 	if r.action.Delay == 0 {
 		v.action.Code, v.action.Cut, v.action.Rows = r.action.Code, r.action.Cut, r.action.Rows
+		v.action.CodeAfterCommit = r.action.CodeAfterCommit
 	}
 	v.action.Delay += r.action.Delay
 	v.hits = append(v.hits, r)
@@ -108,7 +113,7 @@ func (s *ruleSet) evaluateStatement(session hook.Session, q query) verdict {
 func (s *ruleSet) evaluateCommit(session hook.Session, committed bool) verdict {
 	v := verdict{Session: session}
 	for _, r := range s.active {
-		actsHere := r.commits && (r.action.Cut == hook.CutAfter) == committed
+		actsHere := r.commits && r.actsAfterCommit() == committed
 		matches := r.pattern == nil || r.matchedTxs[session.PID]
 		if actsHere && matches && s.selects(r, &v) {
 			r.apply(&v)
@@ -120,7 +125,7 @@ func (s *ruleSet) evaluateCommit(session hook.Session, committed bool) verdict {
 // selects counts a match of the rule's text or commit, and reports whether the rule acts on it.
 func (s *ruleSet) selects(r *rule, v *verdict) bool {
 	onNode := r.entry.Node == 0 || r.entry.Node == v.Node
-	preempted := r.action.Delay == 0 && (v.action.Code != "" || v.action.Cut != hook.NoCut)
+	preempted := r.action.Delay == 0 && (v.action.Code != "" || v.action.CodeAfterCommit != "" || v.action.Cut != hook.NoCut)
 	switch {
 	case v.probe && !r.asksForProbes():
 		r.misses.probes++

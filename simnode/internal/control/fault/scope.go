@@ -25,10 +25,28 @@ func (r *Registry) OnNode(n int) Scope { return Scope{r, n} }
 
 // Fail ends the selected statements or commits with an SQLSTATE.
 func (s Scope) Fail(sel Selector, code string, times int) (func(), error) {
-	if !seam.IsErrorCode(code) {
-		return nil, fmt.Errorf("simnode: SQLSTATE %q, allowed are five digits and capital letters of an error", code)
+	if err := checkCode(code); err != nil {
+		return nil, err
 	}
 	return s.addAction("fail", "fail "+code, sel, hook.Action{Code: code}, times)
+}
+
+// FailAfterCommit lets the selected transactions commit, and answers with an SQLSTATE all the same.
+func (s Scope) FailAfterCommit(sel Selector, code string, times int) (func(), error) {
+	if s.registry.cfg.External {
+		return nil, fmt.Errorf("simnode: an error after the commit: %w", ErrNotSimulated)
+	}
+	if err := checkCode(code); err != nil {
+		return nil, err
+	}
+	return s.addAction("fail_after_commit", "fail "+code+" after the commit point", sel.Commits(), hook.Action{CodeAfterCommit: code}, times)
+}
+
+func checkCode(code string) error {
+	if !seam.IsErrorCode(code) {
+		return fmt.Errorf("simnode: SQLSTATE %q, allowed are five digits and capital letters of an error", code)
+	}
+	return nil
 }
 
 // Delay makes the selected statements or commits wait before they run.

@@ -34,6 +34,12 @@ func (s *schema) statementFunctions() []adminsql.Function {
 			code := a.Text("sqlstate")
 			return func(at fault.Scope, sel fault.Selector, times int) (func(), error) { return at.Fail(sel, code, times) }
 		}),
+		define("fail_after_commit", slices.Concat([]string{pattern, "sqlstate text = 'XX000'"}, selectorParams), func(a *adminsql.Args) inject {
+			code := a.Text("sqlstate")
+			return func(at fault.Scope, sel fault.Selector, times int) (func(), error) {
+				return at.FailAfterCommit(sel, code, times)
+			}
+		}),
 		define("delay", params("wait interval = '1s'"), func(a *adminsql.Args) inject {
 			wait := a.Duration("wait")
 			return func(at fault.Scope, sel fault.Selector, times int) (func(), error) { return at.Delay(sel, wait, times) }

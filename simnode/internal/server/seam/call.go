@@ -122,14 +122,26 @@ func (t *Tap) apply(ctx context.Context, action hook.Action) error {
 		case <-ctx.Done():
 		}
 	}
-	switch code := action.Code; {
+	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case action.Cut == hook.CutBefore:
 		t.markCut(action)
 		return ErrCut
-	case code == "":
+	case action.Code == "":
 		return nil
+	}
+	return t.faultError(action.Code)
+}
+
+// faultError returns the error that the client gets for the code of an Action.
+func (t *Tap) faultError(code string) *sqlerr.Error {
+	if t.hub.FaultError != nil {
+		if err := t.hub.FaultError(code); err != nil {
+			return err
+		}
+	}
+	switch {
 	case !IsErrorCode(code):
 		return sqlerr.New("XX000", "a hook has answered with the SQLSTATE %q, allowed are five digits and capital letters of an error", code)
 	case code[:4] == "57P0":

@@ -6,10 +6,14 @@ import (
 	"sync/atomic"
 
 	"github.com/anywriter/anywriter/simnode/hook"
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 )
 
 // Hub has the sets of a cluster. It is safe for concurrent use. The zero value and nil have none.
 type Hub struct {
+	// FaultError, if not nil, may give the code of an Action another error. Set it before the first session.
+	FaultError func(code string) *sqlerr.Error
+
 	now atomic.Pointer[sets] // nil without a set
 
 	mu  sync.Mutex

@@ -138,7 +138,7 @@ func (t *Tap) BeforeCommit(ctx context.Context) error {
 	}
 	t.commitAction = action
 	err := t.apply(ctx, action)
-	if action.Code == "40001" && sqlerr.HasCode(err, action.Code) {
+	if action.Code == "40001" && sqlerr.HasCode(err, action.Code) && t.hub.FaultError == nil {
 		err = sqlerr.Conflict().WithDetail("The commit was rejected by a simulated fault.")
 	}
 	if action.Cut > hook.CutBefore && err != nil {
@@ -148,7 +148,8 @@ func (t *Tap) BeforeCommit(ctx context.Context) error {
 	return err
 }
 
-// AfterCommit tells how a commit has ended; err is its error. It returns ErrCut or err.
+// AfterCommit tells how a commit has ended; err is its error. It returns ErrCut, err, or the
+// error of Action.CodeAfterCommit.
 func (t *Tap) AfterCommit(commit hook.Commit, err error) error {
 	if t == nil {
 		return err
@@ -162,8 +163,12 @@ func (t *Tap) AfterCommit(commit hook.Commit, err error) error {
 		if s.AfterCommit == nil {
 			continue
 		}
-		if next := s.AfterCommit(t.session, commit); next.Cut == hook.CutAfter {
+		next := s.AfterCommit(t.session, commit)
+		if next.Cut == hook.CutAfter {
 			merge(&action, next)
+		}
+		if next.CodeAfterCommit != "" && err == nil {
+			err = t.faultError(next.CodeAfterCommit)
 		}
 	}
 	if action.Cut > hook.CutBefore {

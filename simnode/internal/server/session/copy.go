@@ -89,6 +89,9 @@ func (s *Session) copyFrom(ctx context.Context, table *copydata.Table, where str
 	if err := s.compile(ctx, p); err != nil {
 		return "", err
 	}
+	if err := s.checkStatement(p); err != nil {
+		return "", err
+	}
 	txn, err := s.ready(ctx, p)
 	if err != nil {
 		return "", err

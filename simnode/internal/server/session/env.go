@@ -76,6 +76,9 @@ func (s *Session) listSettings() []core.Setting {
 
 // resetConfig is set_config() with NULL for the value.
 func (s *Session) resetConfig(name string, local bool) (string, error) {
+	if err := s.checkSetting(name, local); err != nil {
+		return "", err
+	}
 	if err := s.reset(name, local); err != nil {
 		return "", err
 	}
@@ -84,6 +87,9 @@ func (s *Session) resetConfig(name string, local bool) (string, error) {
 
 // setConfig is set_config().
 func (s *Session) setConfig(name, value string, local bool) (string, error) {
+	if err := s.checkSetting(name, local); err != nil {
+		return "", err
+	}
 	if err := s.assign(name, value, local); err != nil {
 		return "", err
 	}

@@ -78,6 +78,9 @@ func (h *heaviest) weigh(text string, rows int) {
 
 // score tells the cluster how the commit of the transaction has ended.
 func (s *Session) score(err error) {
+	if s.tx.rules != nil {
+		return // without locks no statement can insist
+	}
 	h := s.tx.heaviest
 	if err == nil {
 		s.cfg.Locks.Win(h.text, h.rows)

@@ -27,6 +27,9 @@ func (s *Session) otherCommand(ctx context.Context, node ast.Utility, x executio
 	case *ast.Explain:
 		return node.Tag(), s.explainCommand(ctx, node, x)
 	case *ast.Maintenance:
+		if err := s.checkStatement(&prepared{stmt: &ast.Statement{Kind: ast.KindUtility, Node: node}}); err != nil {
+			return "", err
+		}
 		if err := s.maintain(ctx, node); err != nil {
 			return "", err
 		}
@@ -60,7 +63,7 @@ func (s *Session) countRows(ctx context.Context, node *ast.Maintenance) error {
 	}
 	s.refreshEnv(ctx)
 	counts, err := define.CountRows(ctx, &s.env, s.data(), node.Tables)
-	if len(counts) > 0 && s.tx.oneSnapshot() && !s.tx.readOnly { // it must see what it has written
+	if len(counts) > 0 && s.tx.oneSnapshot() && !s.tx.readOnly && s.tx.rules == nil { // it must see what it has written
 		return define.StoreCounts(ctx, &s.env, s.data(), counts)
 	}
 	if len(counts) > 0 {

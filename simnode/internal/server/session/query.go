@@ -86,6 +86,9 @@ func endsBlock(stmt ast.Statement) bool {
 // Sync ends a sequence of extended commands: an implicit transaction commits.
 func (s *Session) Sync(ctx context.Context) error {
 	defer s.afterSync()
+	if err := s.checkAge(); err != nil {
+		return s.failed(ctx, err)
+	}
 	if err := s.finish(ctx, txblock.Step(s.block, txblock.OnEnd)); err != nil {
 		return s.failed(ctx, err)
 	}

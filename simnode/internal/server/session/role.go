@@ -51,7 +51,7 @@ func (s *Session) logIn(r catalog.Reader) error {
 		_ = begin(name, value) // a default that no longer holds keeps no client out
 	}
 	for _, p := range s.start.Settings {
-		if err := cmp.Or(s.maySet(strings.ToLower(p.Name)), begin(p.Name, p.Value)); err != nil {
+		if err := cmp.Or(s.checkSetting(p.Name, false), s.maySet(strings.ToLower(p.Name)), begin(p.Name, p.Value)); err != nil {
 			return err
 		}
 	}

@@ -92,6 +92,9 @@ func (s *Session) mayRun(p *prepared) error {
 	if s.tx.readOnly && dml.NeedsReadWrite(p.program) {
 		return sqlerr.New("25006", "cannot execute %s in a read-only transaction", commandName(p.stmt))
 	}
+	if err := s.checkStatement(p); err != nil {
+		return err
+	}
 	alone := ""
 	switch n := p.stmt.Node.(type) {
 	case *ast.CreateIndex:

@@ -148,8 +148,11 @@ func (s *Session) notice(e *sqlerr.Error) {
 	}
 }
 
-// limited puts statement_timeout on a command's context.
+// limited puts statement_timeout on a command's context. A Service has its own limit instead.
 func (s *Session) limited(ctx context.Context) (context.Context, context.CancelFunc) {
+	if s.cfg.Service != nil {
+		return s.limitAge(ctx)
+	}
 	d := s.settings.Cached.StatementTimeout
 	if d == 0 {
 		return ctx, func() {}

@@ -33,12 +33,15 @@ func (s *Session) setCommand(node *ast.Set) (string, error) {
 			s.notice(outsideWarning("SET LOCAL"))
 		}
 	}
-	local := node.Scope == ast.ScopeLocal
-	switch {
-	case node.Name == "":
+	if node.Name == "" {
 		s.settings.ResetAll()
 		return tag, nil
-	case node.Default || node.Reset:
+	}
+	local := node.Scope == ast.ScopeLocal
+	if err := s.checkSetting(node.Name, local); err != nil {
+		return "", err
+	}
+	if node.Default || node.Reset {
 		return tag, s.reset(node.Name, local)
 	}
 	value, err := s.joined(node)

@@ -29,6 +29,11 @@ type transaction struct {
 	settings   setting.Mark
 	savepoints []savepoint
 	listening  []listening
+
+	// These are set only with a Config.Service.
+	rules      Rules
+	explicit   bool        // the client has sent BEGIN
+	definition *definition // nil until a statement changes the schema
 }
 
 // oneSnapshot reports whether all statements read at the snapshot of the first.
@@ -54,6 +59,9 @@ type savepoint struct {
 // enter begins a command: it moves the block and starts the transaction that the
 // command will run in.
 func (s *Session) enter(e txblock.Event) error {
+	if err := s.checkAge(); err != nil {
+		return err
+	}
 	before := s.block
 	moved := txblock.Step(before, e)
 	if moved.Err != nil {
@@ -69,13 +77,17 @@ func (s *Session) enter(e txblock.Event) error {
 
 func (s *Session) newTransaction() transaction {
 	v := &s.settings.Cached
-	return transaction{
+	t := transaction{
 		began:      s.now(),
 		isolation:  v.Isolation,
 		readOnly:   v.ReadOnly || s.cfg.ReadOnly != nil && s.cfg.ReadOnly(),
 		deferrable: v.Deferrable,
 		settings:   s.settings.Mark(),
 	}
+	if s.cfg.Service != nil {
+		t.isolation, t.rules = setting.RepeatableRead, s.cfg.Service.NewRules()
+	}
+	return t
 }
 
 // data makes sure that there is a transaction on the node.
@@ -87,6 +99,9 @@ func (s *Session) data() *mvcc.Txn {
 		s.tx.txn.Rewind(s.detail.asOf)
 		if s.tx.isolation == setting.Serializable {
 			s.tx.txn.Serialize()
+		}
+		if s.tx.rules != nil {
+			s.tx.txn.SetOptimistic(s.tx.rules.CheckWrite)
 		}
 	}
 	return s.tx.txn
@@ -184,14 +199,38 @@ func (s *Session) commitData(ctx context.Context) error {
 		txn.Finish()
 		return err
 	}
-	var described hook.Commit
-	err := s.askCommit(ctx)
-	if err == nil {
-		described, err = s.describeCommit(ctx, txn)
-	}
-	if err != nil {
+	if err := s.askCommit(ctx); err != nil {
 		txn.Finish()
 		return err
+	}
+	var p published
+	var err error
+	if s.tx.rules != nil {
+		p, err = s.commitByRules(ctx)
+	} else {
+		p, err = s.publish(ctx)
+	}
+	if p.undescribed {
+		return err
+	}
+	return s.tellCommit(s.outcome(p.described, p.lsn, err), err)
+}
+
+// published is what the seam is told of a commit.
+type published struct {
+	described hook.Commit
+	lsn       txlog.LSN
+	// undescribed is set if the description has failed. The seam then hears nothing.
+	undescribed bool
+}
+
+// publish commits a transaction that has written or locked something, and finishes it.
+func (s *Session) publish(ctx context.Context) (published, error) {
+	txn := s.tx.txn
+	described, err := s.describeCommit(ctx, txn)
+	if err != nil {
+		txn.Finish()
+		return published{undescribed: true}, err
 	}
 	s.tx.txn = nil
 	committed := s.endSequences(txn)
@@ -199,7 +238,7 @@ func (s *Session) commitData(ctx context.Context) error {
 	committed(err == nil)
 	s.score(err)
 	s.releaseDatabases(err == nil) // a lost reply doesn't undo the commit
-	return s.tellCommit(s.outcome(described, lsn, err), err)
+	return published{described: described, lsn: lsn}, err
 }
 
 // checkCommit does what was deferred to the commit. After an error the transaction is finished.

@@ -79,10 +79,16 @@ func (s *Session) begin(ctx context.Context, modes ast.TransactionModes) error {
 	if err := s.finish(ctx, moved); err != nil {
 		return err
 	}
-	return s.setModes(modes)
+	if err := s.setModes(modes); err != nil {
+		return err
+	}
+	return s.snapshotAtBegin(ctx)
 }
 
 func (s *Session) endBlock(ctx context.Context, t *ast.Transaction) (string, error) {
+	if err := s.checkAge(); err != nil {
+		return "", err
+	}
 	event, tag := txblock.OnCommit, "COMMIT"
 	if t.Op == ast.OpRollback {
 		event, tag = txblock.OnRollback, "ROLLBACK"
@@ -101,6 +107,7 @@ func (s *Session) endBlock(ctx context.Context, t *ast.Transaction) (string, err
 		_ = s.enter(txblock.OnCommand) // never refused in an idle block
 		s.block = txblock.Open
 		s.tx.isolation, s.tx.readOnly, s.tx.deferrable = before.isolation, before.readOnly, before.deferrable
+		return tag, s.snapshotAtBegin(ctx)
 	}
 	return tag, nil
 }

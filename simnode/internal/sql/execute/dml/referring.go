@@ -10,6 +10,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
+	"github.com/anywriter/anywriter/simnode/internal/syntax/parse"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -203,7 +204,7 @@ func (e *Env) action(r *run, text string, oids []types.OID) (*Program, error) {
 	if p := e.actions[text]; p != nil && p.Valid(e, r.Tx) {
 		return p, nil
 	}
-	stmts, err := e.parse(text)
+	stmts, err := parse.Parse(text) // the session's dialect may lack FOR SHARE
 	if err != nil {
 		return nil, err
 	}

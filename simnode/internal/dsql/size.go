@@ -1,0 +1,92 @@
+package dsql
+
+import (
+	"github.com/pierrec/lz4/v4"
+
+	"github.com/anywriter/anywriter/simnode/internal/cache/index"
+	"github.com/anywriter/anywriter/simnode/internal/dsql/dialect"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/value/types"
+)
+
+// compressAboveBytes is the size from which PostgreSQL compresses a value. DSQL's is unknown.
+const compressAboveBytes = 2 << 10
+
+// storedSize returns the bytes that a row adds to its transaction, or the error of a key, a column
+// or a row that is too large. A nil row is a deleted one.
+func storedSize(table *catalog.Table, row types.Row) (int, error) {
+	if row == nil {
+		return 0, nil
+	}
+	if err := checkKeys(table, row); err != nil {
+		return 0, err
+	}
+	total := 0
+	for i, d := range row {
+		size := columnSize(&table.Columns[i], d)
+		if size > dialect.MaxColumnBytes {
+			return 0, dialect.ColumnTooLarge.Err().WithDetail("Column \"%s\" has %d bytes.", table.Columns[i].Name, size)
+		}
+		total += size
+	}
+	if total > dialect.MaxRowBytes {
+		return 0, dialect.RowTooLarge.Err().WithDetail("The row has %d bytes.", total)
+	}
+	return total, nil
+}
+
+// checkKeys refuses a row whose key is too large for one of the indexes that keep the row.
+func checkKeys(table *catalog.Table, row types.Row) error {
+	for i := range table.Indexes {
+		ix := &table.Indexes[i]
+		if ix.Where != "" {
+			kept, err := table.Computed().Holds(ix, row)
+			if err != nil {
+				return err
+			}
+			if !kept {
+				continue
+			}
+		}
+		values, err := index.Values(table, ix, row)
+		if err != nil {
+			return err
+		}
+		size := 0
+		for i, oid := range index.Columns(table, ix) {
+			size += len(plainBytes(oid, values[i]))
+		}
+		if size > dialect.MaxKeyBytes {
+			return dialect.KeyTooLarge.Err().WithDetail("The key of index \"%s\" has %d bytes.", ix.Name, size)
+		}
+	}
+	return nil
+}
+
+// columnSize returns the size of a value. Large text and JSON count as compressed, unless the
+// column's storage is PLAIN or EXTERNAL.
+func columnSize(column *catalog.Column, d types.Datum) int {
+	plain := plainBytes(column.Type, d)
+	if _, isBytea := d.([]byte); isBytea || len(plain) <= compressAboveBytes || column.Storage == 'p' || column.Storage == 'e' {
+		return len(plain)
+	}
+	size, err := lz4.CompressBlock(plain, make([]byte, len(plain)), nil)
+	if err != nil || size == 0 { // it doesn't get smaller
+		return len(plain)
+	}
+	return size
+}
+
+// plainBytes returns a value in the protocol's binary format, whose length stands for its size.
+func plainBytes(oid types.OID, d types.Datum) []byte {
+	switch d := d.(type) {
+	case nil:
+		return nil
+	case string:
+		return []byte(d)
+	case []byte:
+		return d
+	}
+	plain, _ := types.AppendBinary(nil, oid, d) // every type of DSQL's columns has that format
+	return plain
+}
