@@ -63,6 +63,12 @@ func NewImage(c *checkpoint.Checkpoint, compile Compile) (*Image, error) {
 	return &Image{store: s, checkpoint: c}, nil
 }
 
+// ImageOf returns the image of an empty cluster after one commit. Errors are those of Load.
+func ImageOf(writes []txlog.Write, compile Compile) (*Image, error) {
+	var empty *checkpoint.Checkpoint
+	return NewImage(empty.Fold(1, func(txlog.LSN) message.Record { return message.Record{Kind: message.RecordCommit, Writes: writes} }), compile)
+}
+
 // dropsOfTemporary returns the writes that drop all temporary schemas.
 func (s *Store) dropsOfTemporary() (writes []txlog.Write) {
 	s.table(catalog.RelationsOID).rows.Scan(func(key txlog.Key, entry *rowEntry) bool {

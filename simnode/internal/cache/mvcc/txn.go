@@ -55,6 +55,8 @@ type Txn struct {
 	finished bool
 	aurora   bool // see SetAurora
 
+	reinserting bool // see Reinsert
+
 	lockTimeout time.Duration // 0: none
 	insists     time.Duration // see Insist
 	snapshot    txlog.LSN

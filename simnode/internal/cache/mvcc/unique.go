@@ -67,7 +67,7 @@ func (t *Txn) uniqueKeys(keys []uniqueKey, table *catalog.Table, row types.Row, 
 	first := 0
 	for i := range table.Indexes {
 		ix := &table.Indexes[i]
-		if !ix.Unique && !ix.Primary {
+		if !ix.Unique && !ix.Primary || ix.Unready || ix.Invalid && t.reinserting {
 			continue
 		}
 		u, single, err := t.uniqueKey(table, ix, row)

@@ -34,6 +34,14 @@ func (t *Txn) Insert(ctx context.Context, table *catalog.Table, row types.Row, a
 	return key, nil
 }
 
+// Reinsert is Insert for an old row of a table that is written anew. The row may share a key of an
+// invalid index.
+func (t *Txn) Reinsert(ctx context.Context, table *catalog.Table, row types.Row) (txlog.Key, error) {
+	t.reinserting = true
+	defer func() { t.reinserting = false }()
+	return t.Insert(ctx, table, row)
+}
+
 // mayWrite comes before each write, so that no loop of writes outlasts its context.
 func (t *Txn) mayWrite(ctx context.Context, table *catalog.Table) error {
 	if t.puts.Len()%manyRows == manyRows-1 && ctx.Err() != nil {

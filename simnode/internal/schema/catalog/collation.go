@@ -32,8 +32,15 @@ func FindICU(r Reader, path Path, schema, name string) (c collation.Collation, o
 	return collation.Collation{OID: e.OID, ICU: order}, true
 }
 
+// DefaultC is the stored name of the database's collation where that is "C". It compares bytes, and
+// the catalogs show it as "default".
+const DefaultC = "default C"
+
 // CollationOID returns the OID of a collation that a descriptor keeps.
 func CollationOID(stored string) uint32 {
+	if stored == DefaultC {
+		stored = "default"
+	}
 	if c := collation.FromStored(stored); c.IsICU() {
 		return c.OID
 	}
@@ -49,6 +56,9 @@ func CollationParts(r Reader, stored string) (schema, name string) {
 	}
 	if c.IsICU() && c.OID < FirstUserOID {
 		return "", BuiltinICU[c.OID-FirstICUOID]
+	}
+	if stored == DefaultC {
+		return "", "default"
 	}
 	return "", stored
 }

@@ -40,6 +40,9 @@ const (
 	// ClassEventsUsed has one entry from the first event trigger on, so that a command of DDL
 	// need not look through a catalog that has none.
 	ClassEventsUsed Class = "use of event triggers"
+
+	ClassJob      Class = "job"         // of a managed service; Options has the service's record of it
+	ClassIdentity Class = "IAM mapping" // OIDs has the role and the grantor, Options the identity
 )
 
 // Entry is a small descriptor that holds no rows.

@@ -127,6 +127,9 @@ func functionsIn(r Reader, schema, name string) []*Function {
 // ConstructsRange reports whether the function came with a range type, and goes with it.
 func (f *Function) ConstructsRange() bool { return strings.Contains(f.Source, "range_constructor") }
 
+// Native is the Language of a function whose code a managed service has.
+const Native = "internal"
+
 // Unwritten begins the Source of a function that has no code: a call ends with 0A000.
 const Unwritten = "unwritten."
 

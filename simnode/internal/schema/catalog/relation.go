@@ -69,6 +69,10 @@ type Index struct {
 	// Statistics has the targets that ALTER INDEX has set, by the position of the key from 0.
 	// Only the catalogs read them.
 	Statistics map[int]int32 `json:",omitempty"`
+	// Invalid marks an index whose build hasn't succeeded. Rows may share its keys, and no query uses it.
+	Invalid bool `json:",omitempty"`
+	// Unready marks an invalid index whose build hasn't begun. It refuses no duplicate.
+	Unready bool `json:",omitempty"`
 }
 
 // TunedClass is an operator class with parameters, such as gist_trgm_ops (siglen = 256).

@@ -23,6 +23,10 @@ const (
 	maxIdentifierSize        = 63 // bytes, NAMEDATALEN-1
 )
 
+// FirstServiceOID begins the OIDs of what a managed service has in a new database. They are stored
+// like a user's objects, whose OIDs don't get that far.
+const FirstServiceOID uint32 = 2_000_000_000
+
 // Columns of the system table.
 const (
 	colOID = iota

@@ -34,6 +34,8 @@ func (h host) Prepared(name string) (ast.Statement, []types.OID, error) {
 
 func (h host) FollowRoles() { h.followRoles() }
 
+func (h host) Aside(ctx context.Context, f func(*mvcc.Txn) error) error { return h.aside(ctx, f) }
+
 func (h host) Mark() func() {
 	mark := h.settings.Mark()
 	return func() {

@@ -87,6 +87,9 @@ type Host interface {
 	// those that stay. With mayEnd it ends them, unless that refuses the role of one. The statement sees
 	// from here on what they have committed.
 	VacateDatabase(ctx context.Context, name string, mayEnd func(role string) error) (others int, err error)
+	// Aside runs f in a transaction of its own with a new snapshot, and commits what f has written.
+	// After a conflict it may call f again.
+	Aside(ctx context.Context, f func(*mvcc.Txn) error) error
 	// Restart ends the transaction and begins the next. The old one is over after an error too.
 	Restart(ctx context.Context, commit, chain bool) (*mvcc.Txn, error)
 }

@@ -14,11 +14,11 @@ import (
 )
 
 // objects returns what users have made in the database, without what is temporary or belongs to
-// an extension.
+// an extension or a managed service.
 func (r *reader) objects() []*catalog.Relation {
 	return slices.DeleteFunc(r.tx.Relations(), func(rel *catalog.Relation) bool {
-		return rel.OID < catalog.FirstUserOID || rel.Database == catalog.Shared || slices.Contains(r.members, rel.OID) ||
-			catalog.IsTemporary(cmp.Or(rel.Schema, rel.Name))
+		return rel.OID < catalog.FirstUserOID || rel.OID >= catalog.FirstServiceOID || rel.Database == catalog.Shared ||
+			slices.Contains(r.members, rel.OID) || catalog.IsTemporary(cmp.Or(rel.Schema, rel.Name))
 	})
 }
 

@@ -32,6 +32,10 @@ type Context struct {
 	// nil Catalog is that of a context where no statement runs.
 	Path    catalog.Path
 	Catalog catalog.Reader
+	// Version is version(); "" means the constant Version.
+	Version string
+	// Native runs the functions in the language catalog.Native.
+	Native func(f *catalog.Function, args []types.Datum) (types.Datum, error)
 	// Roles are those that the cluster was started with.
 	Roles []catalog.Role
 	// Location is the session's time zone; nil means UTC.

@@ -196,6 +196,9 @@ func UserRoutine(f *catalog.Function, call Call) *Routine {
 		return r
 	}
 	r.Fn = func(c *Context, args []types.Datum) (types.Datum, error) {
+		if c.Native != nil && f.Language == catalog.Native {
+			return c.Native(f, args)
+		}
 		if c.Call == nil {
 			return nil, absent(f.Name)
 		}

@@ -1,6 +1,8 @@
 package core
 
 import (
+	"cmp"
+
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/schema/privilege"
@@ -17,7 +19,7 @@ func addSystem(r *Registry) {
 			return fn(c)
 		}})
 	}
-	stable("version", types.Text, func(*Context) (types.Datum, error) { return Version, nil })
+	stable("version", types.Text, func(c *Context) (types.Datum, error) { return cmp.Or(c.Version, Version), nil })
 	stable("current_database", types.Name, func(c *Context) (types.Datum, error) { return c.Database, nil })
 	stable("current_catalog", types.Name, func(c *Context) (types.Datum, error) { return c.Database, nil })
 	stable("current_schema", types.Name, func(c *Context) (types.Datum, error) {

@@ -80,7 +80,7 @@ func (a *analyzer) findArbiters(t *catalog.Table, c *ast.OnConflict) ([]int, err
 	switch {
 	case c.Constraint != "":
 		for i := range t.Indexes {
-			if t.Indexes[i].Name == c.Constraint && (t.Indexes[i].Unique || t.Indexes[i].Operators != nil) {
+			if t.Indexes[i].Name == c.Constraint && !t.Indexes[i].Invalid && (t.Indexes[i].Unique || t.Indexes[i].Operators != nil) {
 				return []int{i}, nil
 			}
 		}
@@ -153,7 +153,7 @@ func (a *analyzer) inferArbiters(t *catalog.Table, c *ast.OnConflict) ([]int, er
 // matches reports whether an index has exactly the wanted keys, and no rows but those that
 // the condition lets in.
 func (a *analyzer) matches(t *catalog.Table, ix *catalog.Index, want *inference) (bool, error) {
-	if !ix.Unique || !coversExactly(ix.Columns, want.columns) {
+	if !ix.Unique || ix.Invalid || !coversExactly(ix.Columns, want.columns) {
 		return false, nil
 	}
 	for _, o := range a.opened {

@@ -128,7 +128,7 @@ func (t *table) direction(p *Path, wanted []orderKey, conds []condition) (used [
 }
 
 // holdsUnique reports whether an index is unique at every moment.
-func holdsUnique(ix *catalog.Index) bool { return ix.Unique && !ix.Deferrable }
+func holdsUnique(ix *catalog.Index) bool { return ix.Unique && !ix.Deferrable && !ix.Invalid }
 
 // nullable reports whether a key can be NULL in a row that meets the conditions.
 func (t *table) nullable(key int, conds []condition) bool {

@@ -45,6 +45,7 @@ func (t *table) keysOf(conjuncts []tree.Expr) keys {
 	for i := range t.Indexes {
 		ix := &t.Indexes[i]
 		switch {
+		case ix.Invalid:
 		case ix.Where == "" && len(ix.Exprs) == 0:
 			k.of[ix.OID] = ix.Columns
 		case stored != nil:
@@ -163,6 +164,9 @@ const unmatched = math.MaxInt32
 // keysIn is keys.keysIn with unmatched for each key in an ICU collation. Such a key only enforces
 // uniqueness: the planner knows no comparison in its order.
 func (t *table) keysIn(ix *catalog.Index) []int {
+	if ix.Invalid {
+		return nil
+	}
 	numbers := t.keys.keysIn(ix)
 	for i := range numbers {
 		if collation.FromStored(t.KeyCollation(ix, i)).IsICU() {

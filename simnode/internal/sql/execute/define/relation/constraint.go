@@ -81,6 +81,8 @@ func (d *draft) useIndex(k *ast.Constraint) error {
 	switch {
 	case ix.Constraint:
 		return sqlerr.New("55000", "index \"%s\" is already associated with a constraint", ix.Name).At(k.Position())
+	case ix.Invalid:
+		return sqlerr.New("55000", "index \"%s\" is not valid", ix.Name).At(k.Position())
 	case !ix.Unique:
 		return sqlerr.New("42809", "\"%s\" is not a unique index", ix.Name).
 			WithDetail("Cannot create a primary key or unique constraint using such an index.").At(k.Position())

@@ -245,7 +245,7 @@ func (d *draft) put(row types.Row) error {
 	if err := d.Env.Memory.Write(memory.Row(row)); err != nil {
 		return err
 	}
-	key, err := d.Tx.Insert(d.Ctx, d.Table, row)
+	key, err := d.Tx.Reinsert(d.Ctx, d.Table, row)
 	for i := 0; i < len(d.Indexes) && err == nil; i++ {
 		if ix := &d.Indexes[i]; ix.Deferrable && ix.Unique {
 			err = d.Tx.Duplicate(d.Table, ix, key, row)

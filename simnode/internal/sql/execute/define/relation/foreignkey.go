@@ -155,7 +155,7 @@ func (d *draft) referenced(parent *catalog.Table, k *ast.Constraint) ([]int, err
 func findKey(fk *catalog.ForeignKey, parent *catalog.Table, referenced []int) error {
 	for i := range parent.Indexes {
 		ix := &parent.Indexes[i]
-		if !ix.Unique || !ix.Plain() || len(ix.Columns) != len(referenced) {
+		if !ix.Unique || ix.Invalid || !ix.Plain() || len(ix.Columns) != len(referenced) {
 			continue
 		}
 		places := make([]int, len(referenced))

@@ -30,7 +30,7 @@ type newIndex struct {
 	names   []string // of its columns, by which it may be named
 }
 
-// CreateIndex carries out CREATE INDEX.
+// CreateIndex carries out CREATE INDEX. With ASYNC the index is invalid until BuildIndex.
 func (c *Command) CreateIndex(n *ast.CreateIndex) error {
 	t, err := c.FindTable(n.Table)
 	if err != nil {
@@ -56,7 +56,7 @@ func (c *Command) CreateIndex(n *ast.CreateIndex) error {
 	}
 	ix := &newIndex{keys: n.Keys, include: n.Include, where: n.Where}
 	ix.Name, ix.Method, ix.Unique, ix.Where, ix.NullsNotDistinct = n.Name, n.Method, n.Unique, n.WhereSQL, n.NullsNotDistinct
-	ix.With = n.With
+	ix.With, ix.Invalid, ix.Unready = n.With, n.Async, n.Async
 	if err := d.addIndex(ix, "idx"); err != nil {
 		return err
 	}
@@ -64,6 +64,18 @@ func (c *Command) CreateIndex(n *ast.CreateIndex) error {
 		return err
 	}
 	return c.passNewIndexes(t, n.Only)
+}
+
+// BuildIndex makes an invalid index of a table valid. Duplicates are 23505.
+func (c *Command) BuildIndex(t *catalog.Table, index uint32) error {
+	d, err := c.alter(t)
+	if err != nil {
+		return err
+	}
+	ix := d.Index(index)
+	ix.Invalid, ix.Unready = false, false
+	d.moved = d.moved || ix.Unique // the index has all rows already, but hasn't compared them
+	return d.store()
 }
 
 // FindTable finds a table that a command is about.
