@@ -36,6 +36,11 @@ func (c sqlCluster) AddNode(ctx context.Context) (int, error) {
 
 func (c sqlCluster) CheckRemovable(n int) error { return c.removable(c.Node(n)) }
 
+func (c sqlCluster) HoldJobs() error {
+	_, err := c.Sim.HoldJobs()
+	return err
+}
+
 func (c sqlCluster) StorageRows() (rows []faultsql.StorageRow) {
 	for _, n := range c.Storage() {
 		rows = append(rows, faultsql.StorageRow{

@@ -156,7 +156,10 @@ func start(ctx context.Context, cfg Config, locks *lock.Cluster, scope *scratchd
 }
 
 // build makes everything but the nodes' processes.
-func build(cfg Config) (*Sim, error) {
+func build(cfg Config) (_ *Sim, err error) {
+	if cfg.Image, err = cfg.firstImage(); err != nil {
+		return nil, err
+	}
 	store, err := newAuth(cfg)
 	if err != nil {
 		return nil, fmt.Errorf("simnode: %w", err)
@@ -183,9 +186,6 @@ func build(cfg Config) (*Sim, error) {
 		over:      make(chan struct{}),
 	}
 	store.Created = s.admitCreated
-	if cfg.DSQL {
-		s.engine = dsql.NewSQL()
-	}
 	cfg.Image.restore(s)
 	if cfg.DSQL {
 		s.dsql, s.seam.FaultError = s.newDSQL(), dsql.FaultError

@@ -1,6 +1,7 @@
 package dsql
 
 import (
+	"context"
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
@@ -38,6 +39,17 @@ func (s *Service) Prepare(env *session.Env, tx *mvcc.Txn, stmt ast.Statement, pa
 
 // Settings implements session.Service.
 func (s *Service) Settings(c setting.Catalogue) setting.Catalogue { return system.Settings(c) }
+
+// InitEnv implements session.Service.
+func (s *Service) InitEnv(env *session.Env) { s.System.InitEnv(env) }
+
+// BeforeSnapshot implements session.Service.
+func (s *Service) BeforeSnapshot(ctx context.Context, env *session.Env) {
+	_ = s.System.RunReleased(ctx, env) // the next snapshot tries again
+}
+
+// IsAdmin implements session.Service.
+func (s *Service) IsAdmin(role string) bool { return role == system.Admin }
 
 // CheckSetting implements session.Service.
 func (s *Service) CheckSetting(name string, local bool) error {

@@ -33,6 +33,7 @@ type Cluster interface {
 	CheckRemovable(n int) error
 	RemoveNode(ctx context.Context, n int) error
 	EndFaults(ctx context.Context) error
+	HoldJobs() error
 	StorageRows() []StorageRow
 	HeadRows() []HeadRow
 }
@@ -61,13 +62,19 @@ type schema struct{ Config }
 func New(cfg Config) *adminsql.Schema {
 	s := &schema{cfg}
 	return &adminsql.Schema{
-		Functions: slices.Concat(s.nodeFunctions(), s.linkFunctions(), s.statementFunctions(), s.storageFunctions(), s.endFunctions()),
+		Functions: slices.Concat(s.nodeFunctions(), s.linkFunctions(), s.statementFunctions(), s.storageFunctions(), s.jobFunctions(), s.endFunctions()),
 		Views:     s.views(),
 	}
 }
 
 // readyTimeout bounds the wait for nodes that other faults keep from serving.
 const readyTimeout = 10 * time.Second
+
+func (s *schema) jobFunctions() []adminsql.Function {
+	return []adminsql.Function{{Name: "hold_jobs", Plan: func(*adminsql.Args) adminsql.Action {
+		return voidAction(adminsql.AtOnce, func(context.Context) error { return s.Cluster.HoldJobs() })
+	}}}
+}
 
 func (s *schema) endFunctions() []adminsql.Function {
 	return []adminsql.Function{

@@ -12,8 +12,8 @@ func (s *Session) Delegate(call func(ctx context.Context, name, value string) (s
 	s.env.SetSetting = func(name, value string, _ bool) (string, error) { return call(s.env.Ctx, name, value) }
 }
 
-// Superuser reports whether the present role is one.
+// Superuser reports whether the present role is one, or stands in for one on a managed service.
 func (s *Session) Superuser() bool {
 	value, _ := s.currentSetting(setting.KeySuperuser)
-	return value == "on"
+	return value == "on" || s.cfg.Service != nil && s.cfg.Service.IsAdmin(s.settings.Cached.User)
 }

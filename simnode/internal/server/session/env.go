@@ -38,6 +38,9 @@ func (s *Session) initEnv() {
 	s.env.Setval = s.setval
 	s.env.Backend = backend{s}
 	s.env.Rand, s.env.Clock = s.cfg.Random, s.cfg.Now
+	if s.cfg.Service != nil {
+		s.cfg.Service.InitEnv(&s.env)
+	}
 }
 
 // refreshEnv fills what may change with each statement.

@@ -19,6 +19,9 @@ func (s *Session) newSnapshot(ctx context.Context) (txlog.LSN, error) {
 	if s.cfg.SingleWriter.Standby && s.tx.isolation == setting.Serializable {
 		return 0, sqlerr.New("0A000", "cannot use serializable mode in a hot standby").WithHint("You can use REPEATABLE READ instead.")
 	}
+	if s.cfg.Service != nil {
+		s.cfg.Service.BeforeSnapshot(ctx, &s.env)
+	}
 	if s.settings.Cached.ReadsCluster && s.cfg.LogEnd != nil {
 		if err := s.awaitLog(ctx, txlog.LSN(s.cfg.LogEnd())); err != nil {
 			return 0, err

@@ -19,6 +19,12 @@ import (
 type Service interface {
 	// Settings adapts the settings of a node, and returns them.
 	Settings(setting.Catalogue) setting.Catalogue
+	// InitEnv adapts the environment of a new session.
+	InitEnv(*Env)
+	// BeforeSnapshot lets the service finish work of its own, which the new snapshot then shows.
+	BeforeSnapshot(context.Context, *Env)
+	// IsAdmin reports whether a role that is no superuser may set the simulator's faults.
+	IsAdmin(role string) bool
 	// CheckSetting refuses a change of a setting. local is true for SET LOCAL in a transaction block.
 	CheckSetting(name string, local bool) error
 	// MaxAge returns how long a transaction may last, and the error after that.

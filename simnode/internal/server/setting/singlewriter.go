@@ -20,10 +20,15 @@ func (c Catalogue) WithSingleWriter(endpoint string, standby bool) Catalogue {
 func (c Catalogue) WithAurora() Catalogue {
 	c.add(Definition{"rds.extensions", "aurora_stat_utils", false, nil, "Shows the extensions that the service provides."})
 	c.add(Definition{"port", "5432", false, nil, "Shows the port that all instances have in Aurora's host names."})
+	c.hideIdentity()
+	return c
+}
+
+// hideIdentity keeps the node from announcing at the login that it is simulated.
+func (c Catalogue) hideIdentity() {
 	for _, key := range []string{"simnode.cluster_id", "simnode.node_id", "simnode.version"} {
 		c[key].report = false
 	}
-	return c
 }
 
 func (c Catalogue) add(d Definition) { c[strings.ToLower(d.Name)] = &d }

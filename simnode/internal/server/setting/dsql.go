@@ -1,0 +1,19 @@
+package setting
+
+// WithDSQL gives c the settings and values of Aurora DSQL and returns c. As with WithAurora, the node
+// no longer announces its identity at the login.
+func (c Catalogue) WithDSQL() Catalogue {
+	for key, value := range map[string]string{
+		"server_version": "16.15", "server_version_num": "160015",
+		KeyDefaultIsolation: RepeatableRead, KeyTxIsolation: RepeatableRead,
+	} {
+		d := *c[key] // other catalogues may share the definition
+		d.boot = value
+		c.add(d)
+	}
+	c.add(Definition{"dsql.enable_batched_nestloop", "on", false, checkBool, noEffect})
+	delete(c, "lc_collate") // PostgreSQL 16 has neither
+	delete(c, "lc_ctype")
+	c.hideIdentity()
+	return c
+}
