@@ -59,12 +59,11 @@ func (s *System) RunReleased(ctx context.Context, env *session.Env) error {
 	}
 	for more, conflicts := true, 0; more; {
 		err := env.Host.Aside(ctx, func(tx *mvcc.Txn) error {
-			j := firstUnfinished(tx)
-			if more = j != nil; !more {
-				return nil
-			}
 			c := &relation.Command{Ctx: ctx, Env: env, Tx: tx}
-			return atomically(c, func() error { return j.finish(c, end.UTC().Truncate(time.Microsecond)) })
+			return changeSchema(c, func() (err error) {
+				more, err = finishNext(c, end.UTC().Truncate(time.Microsecond))
+				return err
+			})
 		})
 		if sqlerr.HasCode(err, "40001") && conflicts < maxConflicts {
 			conflicts++
@@ -80,13 +79,14 @@ func (s *System) RunReleased(ctx context.Context, env *session.Env) error {
 	return nil
 }
 
-func firstUnfinished(r catalog.Reader) *job {
-	for _, e := range entries(r, catalog.ClassJob) {
+// finishNext finishes the oldest unfinished job, and reports whether there was one.
+func finishNext(c *relation.Command, at time.Time) (found bool, _ error) {
+	for _, e := range entries(c.Tx, catalog.ClassJob) {
 		if j := jobOf(e); j.Status == submitted {
-			return j
+			return true, j.finish(c, at)
 		}
 	}
-	return nil
+	return false, nil
 }
 
 // wait is sys.wait_for_job. It looks past the snapshot of the caller's transaction.

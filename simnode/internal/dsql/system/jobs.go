@@ -106,13 +106,16 @@ func listJobs(r catalog.Reader, now time.Time) []*job {
 // IF EXISTS or IF NOT EXISTS, the statement has no row.
 func (s *System) async(p session.Program, submit func(*relation.Command) (*job, error)) session.Program {
 	columns := []session.Column{{Name: "job_id", Type: types.Text, TypMod: types.NoTypmod}}
+	var id string // of the last run; a program belongs to one session
 	return &command{Program: p, columns: columns, run: func(c *relation.Command) (types.Row, error) {
 		j, err := submit(c)
 		if j == nil || err != nil {
 			return nil, err
 		}
-		j.ID = idEncoding.EncodeToString(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, c.Env.Uint64()), c.Env.Uint64()))
-		j.Status, j.Started = submitted, s.now().UTC().Truncate(time.Microsecond)
+		if !c.Env.Rerun {
+			id = idEncoding.EncodeToString(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, c.Env.Uint64()), c.Env.Uint64()))
+		}
+		j.ID, j.Status, j.Started = id, submitted, s.now().UTC().Truncate(time.Microsecond)
 		j.Updated = j.Started
 		if s.enqueueIfHeld(j.Started) {
 			return types.Row{j.ID}, j.store(c)

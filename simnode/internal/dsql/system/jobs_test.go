@@ -2,11 +2,14 @@ package system_test
 
 import (
 	"fmt"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/virtualtime"
@@ -144,6 +147,44 @@ func TestHeldJobs(t *testing.T) {
 		require.NoError(t, <-done)
 		require.False(t, ok)
 		require.Equal(t, "2", rows(t, b, "select id from people where age = 2"))
+	})
+}
+
+func TestWritesBeforeTheCommitCountForTheBuild(t *testing.T) {
+	inMode(t, func(t *testing.T, _ *simnode.Sim, a, b *pgx.Conn) {
+		execAll(t, a, people, "begin")
+		id := submit(t, a, byMail)
+		execAll(t, b, "insert into people values (1, 'x'), (2, 'x')")
+		execAll(t, a, "commit")
+		require.False(t, succeeds(t, b, id))
+	})
+}
+
+func TestReleaseAmongWriters(t *testing.T) {
+	inMode(t, func(t *testing.T, sim *simnode.Sim, a, _ *pgx.Conn) {
+		release := hold(t, sim)
+		execAll(t, a, people)
+		id := submit(t, a, byMail)
+		var writers sync.WaitGroup
+		var written atomic.Int32
+		for w := range 6 {
+			conn := simbed.Connect(t, sim, w%3+1)
+			writers.Go(func() { // ends after its rows
+				for i := range 30 {
+					if w == 0 && i == 10 {
+						release()
+					}
+					_, err := conn.Exec(t.Context(), "insert into people values ($1::int, $1::int::text)", w*100+i)
+					if assert.Contains(t, []string{"", "40001"}, simbed.SQLState(err)) && err == nil {
+						written.Add(1)
+					}
+				}
+			})
+		}
+		require.True(t, succeeds(t, a, id))
+		writers.Wait()
+		require.Equal(t, int(written.Load()), simbed.Ask(t, a, "select count(*) from people where mail >= ''"))
+		simbed.EqualCaches(t, sim)
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/server/session"
@@ -111,7 +112,7 @@ func (p *command) Columns() []session.Column { return p.columns }
 func (p *command) Run(ctx context.Context, env *session.Env, tx *mvcc.Txn, _ []types.Datum, emit func(types.Row) error) (string, error) {
 	c := &relation.Command{Ctx: ctx, Env: env, Tx: tx, Tag: p.tag}
 	var row types.Row
-	err := atomically(c, func() (err error) {
+	err := changeSchema(c, func() (err error) {
 		row, err = p.run(c)
 		return err
 	})
@@ -121,9 +122,14 @@ func (p *command) Run(ctx context.Context, env *session.Env, tx *mvcc.Txn, _ []t
 	return c.Tag, err
 }
 
+// changeSchema runs f as a definition that excludes the writers of the tables that it changes.
+func changeSchema(c *relation.Command, f func() error) error {
+	defer c.Env.Enter(c.Ctx, c.Tx)()
+	return c.Tx.Change(lock.TableExclusive, func() error { return atomically(c, f) })
+}
+
 // atomically runs f as one command of the transaction, and undoes it after an error.
 func atomically(c *relation.Command, f func() error) error {
-	defer c.Env.Enter(c.Ctx, c.Tx)()
 	mark := c.Tx.Savepoint()
 	c.Tx.NextCommand()
 	err := f()

@@ -6,6 +6,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/server/session/txblock"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
@@ -34,7 +35,21 @@ func (h host) Prepared(name string) (ast.Statement, []types.OID, error) {
 
 func (h host) FollowRoles() { h.followRoles() }
 
-func (h host) Aside(ctx context.Context, f func(*mvcc.Txn) error) error { return h.aside(ctx, f) }
+func (h host) Aside(ctx context.Context, f func(*mvcc.Txn) error) error {
+	side := h.newTxn(mvcc.RepeatableRead, false)
+	side.SetOptimistic(func(*catalog.Table, types.Row) error { return nil })
+	lsn, err := h.cfg.Node.Snapshot(ctx)
+	if err == nil {
+		side.SetSnapshot(lsn)
+		err = f(side)
+	}
+	if err != nil || !side.HasWrites() {
+		side.Finish()
+		return err
+	}
+	_, err = h.cfg.Node.Commit(h.base, side)
+	return err
+}
 
 func (h host) Mark() func() {
 	mark := h.settings.Mark()

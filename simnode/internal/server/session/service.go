@@ -148,7 +148,8 @@ func (s *Session) rerunDefinition(ctx context.Context) error {
 	s.refreshEnv(ctx)
 	d := s.tx.definition
 	s.env.Path, s.env.User, s.env.Notice = d.path, d.user, func(*sqlerr.Error) {}
-	defer func() { s.env.Notice = s.notice }()
+	s.env.Rerun = true
+	defer func() { s.env.Notice, s.env.Rerun = s.notice, false }()
 	s.env.Types(txn)
 	_, err = d.program.Run(ctx, &s.env, txn, nil, func(types.Row) error { return nil })
 	return err

@@ -41,6 +41,8 @@ type Env struct {
 	Triggers Triggers
 	// Replica is session_replication_role = replica: ordinary triggers and foreign keys are off.
 	Replica bool
+	// Rerun is set while a definition runs again at its commit. The client has the first run's result.
+	Rerun bool
 	// Host is the session, for the statements of functions. It may be nil.
 	Host Host
 	// Open has the cursors of the session.
@@ -87,8 +89,8 @@ type Host interface {
 	// those that stay. With mayEnd it ends them, unless that refuses the role of one. The statement sees
 	// from here on what they have committed.
 	VacateDatabase(ctx context.Context, name string, mayEnd func(role string) error) (others int, err error)
-	// Aside runs f in a transaction of its own with a new snapshot, and commits what f has written.
-	// After a conflict it may call f again.
+	// Aside runs f in an optimistic transaction of its own with a new snapshot, and commits what f has
+	// written.
 	Aside(ctx context.Context, f func(*mvcc.Txn) error) error
 	// Restart ends the transaction and begins the next. The old one is over after an error too.
 	Restart(ctx context.Context, commit, chain bool) (*mvcc.Txn, error)
