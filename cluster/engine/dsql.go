@@ -19,6 +19,7 @@ func dsql() Profile {
 			Conflicts:     []string{"OC000", "OC001"},
 			Credentials:   []string{"08006"},
 			FaultsInDoubt: true,
+			Unavailable:   []string{"server unavailable"},
 		},
 		SessionLife: time.Hour,
 		Limits: []string{

@@ -117,6 +117,9 @@ type Dialect struct {
 	// FaultsInDoubt is true if a commit may have succeeded although the server responds with an
 	// error of class 58 or XX, such as a timeout between nodes.
 	FaultsInDoubt bool
+	// Unavailable holds parts of the messages with which XX000 reports a temporary fault. Work
+	// that has had no effect is retried after such an error.
+	Unavailable []string
 }
 
 // Support says whether something may be relied on, and why.

@@ -22,6 +22,8 @@ type Dialect struct {
 	// (an explicit one, or that of a statement outside a transaction) may also
 	// come after the commit: a time-out between nodes, for example.
 	FaultsInDoubt bool
+	// Unavailable are parts of the messages with which XX000 reports a temporary fault.
+	Unavailable []string
 }
 
 // isConflict finds the dialect's own codes.
@@ -47,6 +49,11 @@ func (d *Dialect) refusesCredential(f Facts) bool {
 // refuses every write.
 func (d *Dialect) refusesWrites(f Facts) bool {
 	return d != nil && slices.Contains(d.ReadOnlyRoutines, f.Routine)
+}
+
+// isUnavailable reports whether an error's message is that of a temporary fault.
+func (d *Dialect) isUnavailable(f Facts) bool {
+	return d != nil && slices.ContainsFunc(d.Unavailable, func(text string) bool { return strings.Contains(f.Message, text) })
 }
 
 // faultInDoubt reports whether a fault may hide a commit.

@@ -171,6 +171,16 @@ func nodeRows() []row {
 			verdict:  Verdict{Kind: NotWritable, Effect: Undone, Node: NodeReadOnly, Retry: RetryOtherNode},
 			document: "an error of the dialect's own routines that refuse writes (Spock's): like 25006",
 		},
+		{
+			codes: []string{"XX000"}, fatal: onlyError, when: func(f Facts) bool { return f.Dialect.isUnavailable(f) && mayHideCommit(f) },
+			verdict:  Verdict{Kind: Unavailable, Effect: Doubtful, Retry: RetryAnyNode},
+			document: "the dialect's temporary faults (DSQL's 'server unavailable') where a commit may have been under way: unknown; node healthy",
+		},
+		{
+			codes: []string{"XX000"}, fatal: onlyError, when: func(f Facts) bool { return f.Dialect.isUnavailable(f) },
+			verdict:  Verdict{Kind: Unavailable, Effect: Undone, Retry: RetryAnyNode},
+			document: "the dialect's temporary faults before the commit: definite abort, retried after a backoff; node healthy",
+		},
 	}
 }
 

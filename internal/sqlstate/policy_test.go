@@ -9,7 +9,7 @@ import (
 // dsqlLike has everything that a dialect can have.
 var dsqlLike = &Dialect{
 	Conflicts: []string{"OC000", "OC001"}, FaultsInDoubt: true,
-	Credentials: []string{"08006"}, ReadOnlyRoutines: []string{"refuse_writes"},
+	Credentials: []string{"08006"}, ReadOnlyRoutines: []string{"refuse_writes"}, Unavailable: []string{"server unavailable"},
 }
 
 func TestClassify(t *testing.T) {
@@ -167,7 +167,7 @@ func TestEveryRowIsReached(t *testing.T) {
 	for _, code := range codes {
 		for _, severity := range []string{"ERROR", "FATAL"} {
 			for _, phase := range []Phase{PhaseConnect, PhaseStatement, PhaseCommit} {
-				for _, message := range []string{"", "cached plan x", "x (OC000)"} {
+				for _, message := range []string{"", "cached plan x", "x (OC000)", "server unavailable"} {
 					for bits := range 128 {
 						f := Facts{
 							Code: code, Severity: severity, Phase: phase, Message: message,
@@ -175,7 +175,7 @@ func TestEveryRowIsReached(t *testing.T) {
 							Open: bits&16 != 0, Raised: bits&32 != 0, Block: bits&64 != 0,
 						}
 						if bits&8 != 0 {
-							f.Dialect, f.Routine = dsqlLike, []string{"", "refuse_writes"}[bits&1]
+							f.Dialect, f.Routine = dsqlLike, map[string]string{"": "refuse_writes"}[message]
 						}
 						for i, r := range policy {
 							if r.matches(f) {
@@ -231,5 +231,27 @@ func TestNames(t *testing.T) {
 		{RetryNever.String(), "RetryNever"},
 	} {
 		assert.Equal(t, c.want, c.got)
+	}
+}
+
+func TestUnavailable(t *testing.T) {
+	undone := Verdict{Kind: Unavailable, Effect: Undone, Retry: RetryAnyNode}
+	doubtful := Verdict{Kind: Unavailable, Effect: Doubtful, Retry: RetryAnyNode}
+	fault := Verdict{Kind: ServerFault, Effect: Undone}
+	for name, c := range map[string]struct {
+		change func(*Facts)
+		want   Verdict
+	}{
+		"in a transaction": {func(*Facts) {}, undone},
+		"at a commit":      {func(f *Facts) { f.Phase = PhaseCommit }, doubtful},
+		"in autocommit":    {func(f *Facts) { f.InTx = false }, doubtful},
+		"another engine":   {func(f *Facts) { f.Dialect = nil }, fault},
+		"another message":  {func(f *Facts) { f.Message = "internal error" }, fault},
+		"another code":     {func(f *Facts) { f.Code = "XX001" }, fault},
+		"FATAL":            {func(f *Facts) { f.Severity = "FATAL" }, Verdict{Kind: ServerFault, Node: NodeSuspect, Retry: RetryOtherNode}},
+	} {
+		f := Facts{Code: "XX000", Severity: "ERROR", Message: "server unavailable", Dialect: dsqlLike, Phase: PhaseStatement, InTx: true}
+		c.change(&f)
+		assert.Equal(t, c.want, Classify(f), name)
 	}
 }

@@ -124,6 +124,8 @@ const (
 	// SchemaChange is XXA00: the transaction has been committed, but a schema change
 	// of it has failed afterwards.
 	SchemaChange
+	// Unavailable is an XX000 that the Dialect lists as temporary. The session stays usable.
+	Unavailable
 )
 
 // String returns the name of k.
@@ -132,7 +134,7 @@ func (k Kind) String() string {
 		"Unclassified", "Conflict", "InDoubt", "Draining", "NotReady", "Connection",
 		"NodeFull", "Resource", "SessionEnded", "NotWritable", "StalePlan", "AbortedTx",
 		"ServerFault", "Canceled", "Auth", "Fatal", "CommitRolledBack", "Foreign",
-		"SchemaChange",
+		"SchemaChange", "Unavailable",
 	}
 	if int(k) < len(names) {
 		return names[k]
@@ -218,7 +220,7 @@ type Retry uint8
 const (
 	// RetryNever: report the error.
 	RetryNever Retry = iota
-	// RetryAnyNode: after a backoff, on any node (conflicts).
+	// RetryAnyNode: after a backoff, on any node (conflicts, temporary faults).
 	RetryAnyNode
 	// RetryOtherNode: on another node, at once.
 	RetryOtherNode
