@@ -14,7 +14,7 @@ func dsql() Profile {
 	return Profile{
 		Name:  "dsql",
 		Probe: "select 1",
-		Reset: "reset all; " + resetRole,
+		Reset: "reset all", // a role lasts only for its transaction
 		Dialect: Dialect{
 			Conflicts:     []string{"OC000", "OC001"},
 			Credentials:   []string{"08006"},
@@ -22,6 +22,12 @@ func dsql() Profile {
 			Unavailable:   []string{"server unavailable"},
 		},
 		SessionLife: time.Hour,
+		// 30 s: a login, with TLS and a token, takes less than a hundredth of that.
+		IdleTimeout:    30 * time.Second,
+		ExclusiveDDL:   true,
+		RowLimit:       3000,
+		PartialCatalog: true,
+		Administrator:  "admin",
 		Limits: []string{
 			"An endpoint is a single node, although many servers are behind it ([deploying.md](../guides/deploying.md#one-name-for-several-servers)). List one endpoint for each Region.",
 			"A login with an expired token is refused with 28000, or with 08006, which isn't documented. The driver then calls `Config.BeforeConnect` for a new token; the node stays up.",

@@ -90,6 +90,18 @@ type Profile struct {
 	// SessionLife is how long the server lets a session live; 0 if it has no such
 	// limit.
 	SessionLife time.Duration
+	// IdleTimeout is how long an unused pool keeps its connections by default, on a server that
+	// scales down without them. It is 0 for other servers.
+	IdleTimeout time.Duration
+	// ExclusiveDDL is set if a transaction can't both change the schema and write rows.
+	ExclusiveDDL bool
+	// RowLimit is the number of rows that a transaction may change; 0 if there is no limit.
+	RowLimit int64
+	// PartialCatalog is set if the client may rely only on the catalogs of schemas, tables and
+	// roles, and not on pg_database, pg_proc, pg_prepared_statements or the statistics views.
+	PartialCatalog bool
+	// Administrator is the built-in role that stands for the database's owner with PartialCatalog.
+	Administrator string
 	// Processes is set if each session is an operating system process, and the server
 	// sends its process ID at login.
 	Processes bool

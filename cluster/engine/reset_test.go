@@ -44,7 +44,8 @@ var resets = map[string][]left{
 	// SET SESSION AUTHORIZATION knows DEFAULT only.
 	"cockroachdb": {asRole, path, readOnly, isolation, temporary, cursor, sequence},
 	"yugabyte":    {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence},
-	"dsql":        {asRole, asUser, path, readOnly, isolation},
+	// A role can be set only by SET LOCAL.
+	"dsql": {path, readOnly, isolation},
 }
 
 // start starts PostgreSQL, or skips the test where there is none.

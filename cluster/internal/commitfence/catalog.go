@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/anywriter/anywriter/cluster/engine"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/fence"
 )
@@ -35,7 +36,7 @@ func lookup(ctx context.Context, conn *pgconn.PgConn, sql string, args ...string
 
 // readTable reads a table's definition with one plain query per system catalog, because not
 // every server that speaks PostgreSQL's protocol can join the catalogs.
-func readTable(ctx context.Context, conn *pgconn.PgConn, t fence.Table) (fence.Relation, error) {
+func readTable(ctx context.Context, conn *pgconn.PgConn, profile *engine.Profile, t fence.Table) (fence.Relation, error) {
 	var r fence.Relation
 	schema, err := lookup(ctx, conn,
 		"select oid, pg_catalog.pg_get_userbyid(nspowner) from pg_catalog.pg_namespace where nspname = $1", t.Schema)
@@ -53,11 +54,11 @@ func readTable(ctx context.Context, conn *pgconn.PgConn, t fence.Table) (fence.R
 		Found: true, Kind: row[1], Persistence: row[2],
 		Rules: row[3] == "t", Triggers: row[4] == "t", RowSecurity: row[5] == "t",
 	}
-	r.Owner, err = readRole(ctx, conn, row[6])
+	r.Owner, err = readRole(ctx, conn, profile, row[6])
 	if err != nil {
 		return r, err
 	}
-	r.SchemaOwner, err = readRole(ctx, conn, schema[0][1])
+	r.SchemaOwner, err = readRole(ctx, conn, profile, schema[0][1])
 	if err != nil {
 		return r, err
 	}
@@ -65,15 +66,18 @@ func readTable(ctx context.Context, conn *pgconn.PgConn, t fence.Table) (fence.R
 }
 
 // readRole finds out whether a role is trusted with the fence.
-func readRole(ctx context.Context, conn *pgconn.PgConn, name string) (fence.Role, error) {
-	role := fence.Role{Name: name}
-	for _, sql := range []string{
-		"select current_user::text = $1",
-		"select rolsuper from pg_catalog.pg_roles where rolname = $1",
-		// pg_database_owner is the owner of the schema public since PostgreSQL 14.
-		"select true from pg_catalog.pg_database where datname = pg_catalog.current_database() " +
-			"and ($1 = 'pg_database_owner' or pg_catalog.pg_get_userbyid(datdba) = $1)",
-	} {
+func readRole(ctx context.Context, conn *pgconn.PgConn, profile *engine.Profile, name string) (fence.Role, error) {
+	// pg_database_owner is the owner of the schema public since PostgreSQL 14.
+	role := fence.Role{Name: name, Trusted: name == "pg_database_owner" || name != "" && name == profile.Administrator}
+	if role.Trusted {
+		return role, nil
+	}
+	queries := []string{"select current_user::text = $1", "select rolsuper from pg_catalog.pg_roles where rolname = $1"}
+	if !profile.PartialCatalog {
+		queries = append(queries, "select true from pg_catalog.pg_database where datname = pg_catalog.current_database() "+
+			"and pg_catalog.pg_get_userbyid(datdba) = $1")
+	}
+	for _, sql := range queries {
 		rows, err := lookup(ctx, conn, sql, name)
 		if err != nil {
 			return role, err

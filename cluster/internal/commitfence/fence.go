@@ -101,7 +101,7 @@ func (f *Fence) examineTable(ctx context.Context, n *topology.Node, conn *pgconn
 	if !profile.Fence.Valid {
 		return fmt.Errorf("it decides nothing on engine %s: %s", profile, profile.Fence.Why)
 	}
-	relation, err := readTable(ctx, conn, f.Table)
+	relation, err := readTable(ctx, conn, profile, f.Table)
 	if err != nil {
 		return err
 	}

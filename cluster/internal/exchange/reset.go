@@ -74,6 +74,8 @@ func (sc *ServerConn) resetStatements(ctx context.Context) error {
 	case sc.Stmts.Invalidated():
 		// After DEALLOCATE or DISCARD, pgx would skip a hook's Prepare of a statement that is gone.
 		return sc.deallocateAll(ctx)
+	case sc.Node.Profile().PartialCatalog:
+		return sc.deallocateAll(ctx) // the hooks' statements can't be listed
 	case sc.hooksPrepareNothing:
 		return nil
 	default:

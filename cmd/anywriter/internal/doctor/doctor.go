@@ -223,6 +223,9 @@ const connectionLimit = `select least(nullif(rolconnlimit, -1), nullif(datconnli
 
 // settings returns what is wrong with the configuration of a server that answers.
 func (e *examination) settings(ctx context.Context, n status.Node) (out []Finding) {
+	if profile, _ := engine.ByName(n.Engine); profile.PartialCatalog {
+		return nil
+	}
 	holds := func(condition string) bool {
 		row, _ := e.observer.Ask(ctx, n.Addr, "select 1 where "+condition) // other engines may not know
 		return row != nil

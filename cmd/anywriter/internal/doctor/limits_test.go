@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -18,5 +19,16 @@ func TestLimitsOfTheEngineAreNoted(t *testing.T) {
 		text := diagnose(t, sim.Dial, sim.DSN()+"&max_conns_per_node=4")
 		assert.Regexp(t, "\ncluster\n.*\n +note +Commit fence on aurora: .*global database.*\n +note +Causality tokens on aurora: .*global database.*\n\n", text)
 		assert.Contains(t, text, "Problems: 0. Warnings: 0.")
+	})
+}
+
+func TestNoSubscriptionsAreLookedUpOnDSQL(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		server := &drivertest.Canned{End: func(sql string) string {
+			assert.NotRegexp(t, "pg_subscription|pg_database", sql)
+			return ""
+		}}
+		defer server.Running.Wait()
+		assert.Contains(t, diagnose(t, server.Dial, "postgres://admin@tunnel/postgres?sslmode=disable&engine=dsql"), "Problems: 0.")
 	})
 }

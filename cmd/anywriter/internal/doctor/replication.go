@@ -134,7 +134,7 @@ func (e *examination) initialCopy(ctx context.Context, n status.Node) []Finding 
 
 // count returns the result of a query for a number, or 0 if the node's engine or the role can't run it.
 func (e *examination) count(ctx context.Context, n status.Node, sql string) int64 {
-	if !n.Askable() {
+	if profile, _ := engine.ByName(n.Engine); !n.Askable() || profile.PartialCatalog {
 		return 0
 	}
 	if count, _ := e.observer.Ask(ctx, n.Addr, sql); count != nil {
