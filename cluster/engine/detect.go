@@ -1,11 +1,15 @@
 package engine
 
-import "strings"
+import (
+	"regexp"
+	"strings"
+)
 
 // Detect returns the profile of a server from what it reported at the start of
 // a session (parameter returns a ParameterStatus value or "") and from the
 // host name that it was reached by. PostgreSQL's profile is a first answer:
-// Refine it with what the profile's Identity query says.
+// Refine it with what the profile's Identity query says. Aurora DSQL under another
+// host name reports itself as PostgreSQL 16, and only queries tell the two apart.
 func Detect(parameter func(name string) string, host string) Profile {
 	version := parameter("server_version")
 	switch {
@@ -37,15 +41,32 @@ func Expect(host string) Profile {
 	return Unknown()
 }
 
+// ExpectLogin is like [Expect], but also goes by the parameters of the startup message.
+func ExpectLogin(host string, parameters map[string]string) Profile {
+	if parameters[dsqlClusterID] != "" || dsqlClusterOption.MatchString(parameters["options"]) {
+		return dsql()
+	}
+	return Expect(host)
+}
+
+// dsqlClusterID is the parameter that names the cluster to a VPC endpoint of Aurora DSQL.
+const dsqlClusterID = "amzn-cluster-id"
+
+var dsqlClusterOption = regexp.MustCompile(`(^|\s)(-c\s*|--)` + dsqlClusterID + `=`)
+
 // isDSQLHost reports whether a host name is that of an Aurora DSQL endpoint:
 // <cluster>.dsql.<region>.on.aws, also behind a private link
-// (<cluster>.dsql-<service>.<region>.on.aws). Such a server reports a plain
-// PostgreSQL version.
+// (<cluster>.dsql-<service>.<region>.on.aws), or a VPC endpoint
+// (vpce-<id>.dsql-<service>.<region>.vpce.amazonaws.com).
 func isDSQLHost(host string) bool {
-	labels := strings.Split(strings.ToLower(strings.TrimSuffix(host, ".")), ".")
+	host = strings.ToLower(strings.TrimSuffix(host, "."))
+	name, found := strings.CutSuffix(host, ".on.aws")
+	if !found {
+		name, found = strings.CutSuffix(host, ".vpce.amazonaws.com")
+	}
+	labels := strings.Split(name, ".")
 	n := len(labels)
-	return n >= 5 && labels[n-1] == "aws" && labels[n-2] == "on" &&
-		(labels[n-4] == "dsql" || strings.HasPrefix(labels[n-4], "dsql-"))
+	return found && n >= 3 && (labels[n-2] == "dsql" || strings.HasPrefix(labels[n-2], "dsql-"))
 }
 
 // Unprivileged returns the profile for a role that may not run Identity.

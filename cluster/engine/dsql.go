@@ -6,14 +6,14 @@ import (
 
 // dsql is the profile of Amazon Aurora DSQL: optimistic, so nothing ever waits
 // for a lock, and conflicts show at COMMIT as 40001 with OC000 (data) or OC001
-// (schema) in the message. Its endpoints are found by their host names.
+// (schema) in the message.
 //
 // A login with a token that has expired, or that allows something else, is refused
 // with 28000 or with 08006, which everywhere else is a lost connection.
 func dsql() Profile {
 	return Profile{
 		Name:  "dsql",
-		Probe: "select 1",
+		Probe: "select 1 as anywriter_probe", // the name tells it from an application's statement
 		Reset: "reset all", // a role lasts only for its transaction
 		Dialect: Dialect{
 			Conflicts:     []string{"OC000", "OC001"},

@@ -101,3 +101,21 @@ func TestProfilesAreWhole(t *testing.T) {
 	}
 	require.False(t, Unknown().Fence.Valid)
 }
+
+func TestExpectLogin(t *testing.T) {
+	for _, c := range []struct{ host, key, value, want string }{
+		{host: "vpce-0a1b-c2d3.dsql-fnh4.us-east-1.vpce.amazonaws.com", want: "dsql"},
+		{host: "VPCE-0a1b-c2d3-us-east-1a.dsql-fnh4.us-east-1.vpce.amazonaws.com.", want: "dsql"},
+		{host: "vpce-0a1b-c2d3.vpce-svc-4e5f.us-east-1.vpce.amazonaws.com"},
+		{host: "vpce-0a1b-c2d3.dsql-fnh4.us-east-1.vpce.amazonaws.com.example.com"},
+		{host: "db.dsql-test.us-east-1.rds.amazonaws.com"},
+		{"tunnel", "amzn-cluster-id", "abc", "dsql"},
+		{"tunnel", "options", "-c amzn-cluster-id=abc", "dsql"},
+		{"tunnel", "options", "-c timezone=UTC -camzn-cluster-id=abc", "dsql"},
+		{"tunnel", "options", "--amzn-cluster-id=abc", "dsql"},
+		{"tunnel", "options", "-c application_name=amzn-cluster-id=abc", ""},
+		{"tunnel", "application_name", "-c amzn-cluster-id=abc", ""},
+	} {
+		require.Equal(t, c.want, ExpectLogin(c.host, map[string]string{c.key: c.value}).Name, "%v", c)
+	}
+}

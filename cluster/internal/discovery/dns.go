@@ -66,7 +66,7 @@ func (s *dnsSource) lookup(ctx context.Context, seed entry) ([]Node, error) {
 	}
 	hosts := []string{host}
 	// An engine that is recognised by its host name also needs that name for the login.
-	if _, err := netip.ParseAddr(host); err != nil && engine.Expect(host).Name == "" {
+	if _, err := netip.ParseAddr(host); err != nil && engine.ExpectLogin(host, seed.Conn.RuntimeParams).Name == "" {
 		if hosts, err = seed.Conn.LookupFunc(ctx, host); err != nil {
 			return nil, err
 		}

@@ -26,9 +26,12 @@ const (
 type idleState struct {
 	// keepWarm is set if the application has asked for idle connections; it never sleeps then.
 	keepWarm bool
-	// unwanted is set after KeepIdle(false), which also signals unwantedCh.
-	unwanted   atomic.Bool
-	unwantedCh chan struct{}
+	// unwanted is set after KeepIdle(false).
+	unwanted atomic.Bool
+	// engineTimeout is the engine.Profile.IdleTimeout of any node that has had one, or 0.
+	engineTimeout atomic.Int64
+	// timeoutCh signals that the result of timeout may have become shorter.
+	timeoutCh chan struct{}
 	// sleep is nil while the topology is awake.
 	sleep atomic.Pointer[sleepPeriod]
 	// wokeAt is when the last sleep ended, by the topology's clock, or 0.
@@ -48,7 +51,13 @@ type sleepPeriod struct {
 func (s *idleState) init(settings *dsn.Settings) {
 	byDefault := min(dsn.DefaultSettings().MinIdle, settings.MaxConnsPerNode)
 	s.keepWarm = settings.MinIdle > 0 && (settings.MinIdleSet || settings.MinIdle != byDefault)
-	s.unwantedCh = make(chan struct{}, 1)
+	s.timeoutCh = make(chan struct{}, 1)
+}
+
+func (s *idleState) setEngineTimeout(timeout time.Duration) {
+	if s.engineTimeout.Swap(int64(timeout)) != int64(timeout) {
+		signal(s.timeoutCh)
+	}
 }
 
 func (s *idleState) asleep() bool { return s.sleep.Load() != nil }
@@ -74,6 +83,6 @@ func (s *idleState) timeout(settings *dsn.Settings) time.Duration {
 	case settings.MinIdle == 0:
 		return noMinIdleTimeout
 	default:
-		return 0
+		return time.Duration(s.engineTimeout.Load())
 	}
 }

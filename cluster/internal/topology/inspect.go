@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/anywriter/anywriter/cluster/engine"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology/lag"
 	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
@@ -39,12 +40,27 @@ func (n *Node) detectPooler(conn *pgconn.PgConn) {
 // identify asks a connection's server for its identity. It doesn't change the node's.
 func (n *Node) identify(ctx context.Context, c *serverConn) error {
 	s, profile := n.state(), n.topology.namedEngine
+	var earlier *engine.Profile
 	if _, pooled := c.pg.CustomData()[connKey]; pooled && s.Profile.IsUnprivileged() {
 		profile = s.Profile // the server would log each refusal of the privileged query
+	} else if pooled && s.Identified {
+		earlier = s.Profile
 	}
-	err := c.identify(ctx, profile, n.pool.config.Host, s.SplitsReads)
+	err := c.identify(ctx, profile, n.pool.config, earlier, s.SplitsReads)
 	n.detectPooler(c.pg)
 	return err
+}
+
+// engineOf returns the profile of a new connection's server, for the resolver.
+func (n *Node) engineOf(ctx context.Context, conn *pgconn.PgConn) (engine.Profile, error) {
+	switch s := n.state(); {
+	case n.topology.namedEngine != nil:
+		return *n.topology.namedEngine, nil
+	case s.Identified:
+		return detectEngine(ctx, conn, n.pool.config, s.Profile)
+	default:
+		return detectEngine(ctx, conn, n.pool.config, nil)
+	}
 }
 
 // adoptServer makes the server of an identified connection the node's server.
@@ -60,6 +76,8 @@ func (n *Node) adoptServer(c *serverConn, newConn bool) {
 	if server.OneOfMany {
 		server.Identity.Server = ""
 	}
+	n.pool.connector.SetDetected(c.profile)
+	n.followEngine(c.profile)
 	n.apply(nodestate.Identified{Server: server, OneServer: c.identity.Server, NewConn: newConn, Mixed: t.config.Mixed})
 }
 

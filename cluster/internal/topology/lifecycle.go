@@ -37,7 +37,7 @@ func newNode(t *Topology, index int, from dsn.Node, facts nodestate.Facts) *Node
 	}
 	n.origin.Conn = from.Conn.Copy()
 	n.load.Reset() // a node that has left may have had the index
-	expected := engine.Expect(from.Conn.Host)
+	expected := engine.ExpectLogin(from.Conn.Host, from.Conn.RuntimeParams)
 	facts.Addr, facts.Profile = n.addr, cmp.Or(t.namedEngine, &expected)
 	n.current.Store(&nodestate.State{Facts: facts})
 
@@ -48,13 +48,14 @@ func newNode(t *Topology, index int, from dsn.Node, facts nodestate.Facts) *Node
 	dial := t.prepareDials(p.config, &p.connector)
 	if t.config.Dial == nil {
 		p.resolver.Install(&p.config.Config, addresses.Config{
-			Engine: t.namedEngine, AllowMixedClusters: t.config.Mixed, ConflictError: n.conflictError, RecordTimeline: n.recordTimeline,
+			Engine: n.engineOf, AllowMixedClusters: t.config.Mixed, ConflictError: n.conflictError, RecordTimeline: n.recordTimeline,
 		})
 		p.connector.Configure = p.resolver.ConfigureLogin
 	}
 	dial = p.resolver.WrapDial(markTransportErrors(dial))
 	n.prober.init(n, dial)
 	p.start(dial)
+	n.followEngine(facts.Profile)
 	return n
 }
 
@@ -80,12 +81,7 @@ func (p *connPool) start(dial DialFunc) {
 	p.sockets = socket.NewSet(dial, p.limiter, n.pulse)
 	p.handoff = reach.NewHandoff(p.sockets)
 	p.config.DialFunc = p.sockets.Dial
-	// The jitter keeps connections that were opened together from being closed together.
-	lifetime := n.configuredLifetime()
-	jitter := cmp.Or(t.settings.MaxConnLifetimeJitter, lifetime/5)
-	if n.Profile().SessionLife != 0 {
-		jitter = min(jitter, lifetime/5) // ConnLifetime leaves no room for more
-	}
+	lifetime, jitter := t.poolLifetime(n.Profile())
 	p.Pool = pool.New(pool.Config[*Conn]{
 		Constructor: p.connect, Destructor: (*Conn).close, Limiter: p.limiter, Now: t.clock.Nanos, ShouldShrink: t.wantsNoIdleConns,
 		MaxConns: t.settings.MaxConnsPerNode, MinIdleConns: min(t.settings.MinIdle, t.settings.MaxConnsPerNode), WarmupDelay: warmupDelay,

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/cluster/engine"
@@ -104,13 +105,18 @@ func onlyRow(results []*pgconn.Result, i int) [][]byte {
 }
 
 // identify asks the server for its engine and its identity, and forgets all earlier results. What
-// the server refuses to report stays unknown. named is the configured engine, or nil.
-func (c *serverConn) identify(ctx context.Context, named *engine.Profile, host string, inTx bool) error {
+// the server refuses to report stays unknown. named is the configured engine, or nil. config and
+// earlier are for detectEngine.
+func (c *serverConn) identify(ctx context.Context, named *engine.Profile, config *pgx.ConnConfig, earlier *engine.Profile, inTx bool) error {
 	*c = serverConn{pg: c.pg, inTx: inTx}
 	if named != nil {
 		return c.identifyAs(ctx, *named, false)
 	}
-	return c.identifyAs(ctx, engine.Detect(c.pg.ParameterStatus, host), true)
+	profile, err := detectEngine(ctx, c.pg, config, earlier)
+	if err != nil {
+		return err
+	}
+	return c.identifyAs(ctx, profile, true)
 }
 
 // identifyAs is identify with the queries of a profile. If detect is set, the answer may show

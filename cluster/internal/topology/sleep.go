@@ -13,7 +13,7 @@ import (
 func (t *Topology) KeepIdle(keep bool) {
 	t.idle.unwanted.Store(!keep)
 	if !keep {
-		signal(t.idle.unwantedCh)
+		signal(t.idle.timeoutCh)
 	}
 }
 
@@ -73,7 +73,7 @@ func (t *Topology) awaitUnused() *sleepPeriod {
 		select {
 		case <-t.Context().Done():
 			return nil
-		case <-t.idle.unwantedCh:
+		case <-t.idle.timeoutCh:
 			idleFor = 0
 			continue
 		case <-check:

@@ -34,8 +34,8 @@ type Resolver struct {
 
 // Config configures a Resolver.
 type Config struct {
-	// Engine is the profile of the servers; nil means that it is detected.
-	Engine *engine.Profile
+	// Engine returns the profile of a new connection's server.
+	Engine func(context.Context, *pgconn.PgConn) (engine.Profile, error)
 	// AllowMixedClusters lets the servers belong to different clusters.
 	AllowMixedClusters bool
 	// ConflictError returns the error for servers of different clusters.

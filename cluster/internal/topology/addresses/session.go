@@ -7,7 +7,6 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/anywriter/anywriter/cluster/engine"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/cluster/internal/transport/socket"
@@ -46,9 +45,9 @@ func (r *Resolver) validate(ctx context.Context, conn *pgconn.PgConn) error {
 	if err != nil {
 		return err
 	}
-	profile := engine.Detect(conn.ParameterStatus, r.host)
-	if r.config.Engine != nil {
-		profile = *r.config.Engine
+	profile, err := r.config.Engine(ctx, conn)
+	if err != nil {
+		return err
 	}
 	sentAt := time.Now()
 	s, err := queryServer(ctx, conn, profile)

@@ -1,6 +1,7 @@
 package hook
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -18,7 +19,8 @@ import (
 // It is safe for concurrent use.
 type Connector struct {
 	Hooks
-	// Engine is the profile of the node's server; nil means that the host name decides.
+	// Engine is the profile of the node's server. If it is nil, the last call of SetDetected
+	// decides, or else the login's configuration.
 	Engine *engine.Profile
 	// Reload, if set, updates the configuration of each login from its files, before Before.
 	Reload func(*pgx.ConnConfig)
@@ -28,7 +30,11 @@ type Connector struct {
 	// authFailure is nil after a successful login.
 	authFailure atomic.Pointer[failure]
 	throttle    throttle
+	detected    atomic.Pointer[engine.Profile]
 }
+
+// SetDetected says which engine the node's server has turned out to be.
+func (c *Connector) SetDetected(profile *engine.Profile) { c.detected.Store(profile) }
 
 // failure is a server's refusal of a credential.
 type failure struct {
@@ -68,8 +74,8 @@ func (c *Connector) Prepare(ctx context.Context, config *pgx.ConnConfig) (ended 
 
 // recordLogin records the result of a login, and returns the error to report.
 func (c *Connector) recordLogin(err error, refreshable bool) error {
-	if err != nil && c.Engine != nil {
-		err = &engineError{error: err, engine: c.Engine}
+	if profile := cmp.Or(c.Engine, c.detected.Load()); err != nil && profile != nil {
+		err = &engineError{error: err, engine: profile}
 	}
 	switch {
 	case err == nil:
@@ -142,7 +148,7 @@ func (c *Connector) ShouldRefreshCredential(err error) bool {
 	return c.Before != nil && isAuthError(err) && (last == nil || last.refreshable)
 }
 
-// engineError is the error of a login to a server whose engine is configured.
+// engineError is the error of a login to a server whose engine is configured or detected.
 type engineError struct {
 	error
 	engine *engine.Profile
@@ -160,7 +166,7 @@ func EngineOf(err error) *engine.Profile {
 	case errors.As(err, &configured):
 		return configured.engine
 	case errors.As(err, &connect):
-		expected := engine.Expect(connect.Config.Host)
+		expected := engine.ExpectLogin(connect.Config.Host, connect.Config.RuntimeParams)
 		return &expected
 	default:
 		return nil

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
-	"time"
 )
 
 var errGoexit = errors.New("opening a connection has ended its goroutine (runtime.Goexit)")
@@ -66,11 +65,8 @@ func (p *Pool[T]) finishConstruct(value T, err error, acquire bool) (*Conn[T], e
 		p.freeSlotLocked()
 		return nil, err
 	}
-	lifetime := p.config.MaxConnLifetime + time.Duration(rand.Float64()*float64(p.config.MaxConnLifetimeJitter))
-	c := &Conn[T]{
-		Value: value, expires: now + int64(lifetime),
-		openedAt: p.config.OpenedAt(value), addedAt: now, ageShare: 1 - maxAgeJitter*rand.Float64(),
-	}
+	c := &Conn[T]{Value: value, openedAt: p.config.OpenedAt(value), addedAt: now, ageShare: 1 - maxAgeJitter*rand.Float64()}
+	p.setExpiryLocked(c)
 	p.conns = append(p.conns, c)
 	p.counts.NewConns++
 	switch {

@@ -4,6 +4,7 @@ import (
 	"container/list"
 	"context"
 	"errors"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -53,7 +54,7 @@ type Conn[T any] struct {
 	// Value is what Constructor returned.
 	Value T
 
-	expires       int64        // It is the end of MaxConnLifetime and its jitter.
+	expires       atomic.Int64 // It is the end of MaxConnLifetime and its jitter.
 	openedAt      int64        // It is the result of OpenedAt.
 	addedAt       int64        // It is when Constructor returned.
 	ageShare      float64      // It is the part of AgeLimit that the connection lasts.
@@ -128,7 +129,7 @@ const (
 func (p *Pool[T]) expired(c *Conn[T], now int64) bool {
 	limit := p.config.AgeLimit.Load()
 	overLimit := limit != 0 && float64(now-c.openedAt) >= float64(limit)*c.ageShare && now-c.addedAt >= int64(minUsableTime)
-	return overLimit || now >= c.expires
+	return overLimit || now >= c.expires.Load()
 }
 
 // Release returns a reusable connection. now may be the time of its last response.
@@ -209,6 +210,24 @@ func (p *Pool[T]) AddMaxConns(n int) {
 		p.total++
 		p.freeSlotLocked()
 	}
+}
+
+// SetMaxConnLifetime changes MaxConnLifetime and its jitter, also for the open connections.
+func (p *Pool[T]) SetMaxConnLifetime(lifetime, jitter time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if lifetime == p.config.MaxConnLifetime && jitter == p.config.MaxConnLifetimeJitter {
+		return
+	}
+	p.config.MaxConnLifetime, p.config.MaxConnLifetimeJitter = lifetime, jitter
+	for _, c := range p.conns {
+		p.setExpiryLocked(c)
+	}
+}
+
+func (p *Pool[T]) setExpiryLocked(c *Conn[T]) {
+	lifetime := p.config.MaxConnLifetime + time.Duration(rand.Float64()*float64(p.config.MaxConnLifetimeJitter))
+	c.expires.Store(c.addedAt + int64(lifetime))
 }
 
 // Close closes the idle connections, and the others as they are released. It returns when

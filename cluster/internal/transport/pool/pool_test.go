@@ -351,10 +351,10 @@ func TestAgeJitter(t *testing.T) {
 		var all []*Conn[int]
 		for range 20 {
 			c := acquire(t, p)
-			age := time.Duration(c.expires - nanos())
+			age := time.Duration(c.expires.Load() - nanos())
 			require.GreaterOrEqual(t, age, time.Hour)
 			require.LessOrEqual(t, age, 70*time.Minute)
-			ends[c.expires] = true
+			ends[c.expires.Load()] = true
 			all = append(all, c)
 		}
 		require.Greater(t, len(ends), 10)
