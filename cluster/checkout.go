@@ -254,7 +254,12 @@ func (k *checkout) closeTx() {
 
 // markExposedWrite notes that the application may have written through Rows.Conn, so that a lost
 // COMMIT is in doubt.
-func (k *checkout) markExposedWrite() { k.session.tx.wrote = k.session.tx.wrote || k.tx.connExposed }
+func (k *checkout) markExposedWrite() {
+	if tx := &k.session.tx; k.tx.connExposed {
+		tx.wrote = true
+		tx.content.AddUnseen()
+	}
+}
 
 // discardTx ends a transaction whose error is reported elsewhere.
 func (k *checkout) discardTx() {

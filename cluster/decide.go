@@ -118,6 +118,7 @@ func (s *Session) applyDecision(ctx context.Context, o *operation, f *failure, d
 	if o.Result.Named && f.code == sqlstate.InvalidSQLStatementName && refusal != nil && refusal.Where == "" {
 		o.Conn.Preparer.Missing() // the next attempt sends it without a name
 	}
+	o.omitFenceRow = o.omitFenceRow || d.OmitFenceRow
 	if d.NeedsCoordinator {
 		s.cluster.refusedByWorker.Add(o.SQL)
 	}

@@ -193,6 +193,7 @@ func (s *Session) Conn(ctx context.Context) (*pgx.Conn, error) {
 func (s *Session) expose() {
 	s.lease.Pin()
 	s.tokens.Expose()
+	s.tx.content.AddUnseen()
 	s.observers.commitRequested()
 	s.used, s.bound, s.dirty, s.tx.wrote, s.conn.Prepared = true, true, true, true, true
 }

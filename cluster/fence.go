@@ -69,7 +69,8 @@ func (f *commitFence) plan(tx *transaction, o *operation, modes sessionModes) er
 	} else if err := f.refuseOrWarn(conn.Node, why); err != nil && tx.mayCommitWrite(o) {
 		return err
 	}
-	o.Fence = commitfence.Plan{Rows: means.Rows}
+	profile := conn.Node.Profile()
+	o.Fence = commitfence.Plan{Rows: means.Rows && !o.omitFenceRow, Limited: profile.ExclusiveDDL || profile.RowLimit > 0}
 	if conn.Prepared || !o.Tx.Open() {
 		// An application that has the connection itself can begin another transaction at any time.
 		tx.receipt = xid.Receipt{}
@@ -112,6 +113,10 @@ func (f *commitFence) observe(tx *transaction, o *operation) {
 		tx.receipt.RecordResponse(f.clock.Time(r.Started), time.Duration(o.Conn.AnsweredAt(r.Started)-r.Started))
 	}
 	tx.wrote = tx.wrote || tx.receipt.Known() // whatever the texts have shown
+	if o.Fence.Limited && o.Result.Sent && o.Tx.Open() {
+		tx.content.AddStatement(&o.Info)
+		tx.content.ChangedRows += o.ChangedRows()
+	}
 	if !o.Result.Fenced && (o.Info.EndsTx || o.Info.Malformed) {
 		tx.receipt = xid.Receipt{}
 	}
@@ -137,6 +142,8 @@ func (f *commitFence) prepareCommit(ctx context.Context, tx *transaction, o *ope
 		return false, nil
 	case !plan.Rows:
 		return false, o.FetchReceipt(ctx)
+	case !tx.content.AcceptsRow(o.Conn.Node.Profile()):
+		return false, nil // if the response is lost, the outcome stays unknown
 	case plan.Access == commitfence.ReadWrite:
 		return true, nil
 	}

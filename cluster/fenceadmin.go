@@ -197,13 +197,25 @@ func (c *Cluster) PurgeFence(ctx context.Context, age time.Duration) (int64, err
 
 // purge deletes one slice. Doing it twice does no harm.
 func (c *Cluster) purge(ctx context.Context, low, high commitfence.ID, before time.Time) (int64, error) {
+	sql, limit := c.fence.Table.PurgeSlice(), int64(0)
+	for _, n := range c.topology.Members() {
+		if rows := n.Profile().RowLimit; rows > 0 {
+			limit = min(purgeBatchRows, rows-1) // the statement adds a row of its own
+			sql = c.fence.Table.PurgeSliceLimited(limit)
+		}
+	}
 	s := c.NewSession()
 	defer s.Release()
-	tag, err := s.Exec(WithIdempotent(ctx), c.fence.Table.PurgeSlice(), []any{low.String(), high.String(), before})
-	if err != nil || tag.String() == TagResolved {
-		return 0, err
+	for deleted := int64(0); ; s.Release() {
+		tag, err := s.Exec(WithIdempotent(ctx), sql, []any{low.String(), high.String(), before})
+		if err != nil {
+			return deleted, err
+		}
+		deleted += tag.RowsAffected()
+		if limit == 0 || tag.RowsAffected() < limit && tag.String() != TagResolved {
+			return deleted, nil
+		}
 	}
-	return tag.RowsAffected(), nil
 }
 
 // keyRange returns the inclusive bounds of part i, when the keys are divided into equal parts. The

@@ -112,7 +112,8 @@ func WithReadOnly(ctx context.Context) context.Context {
 //
 // The hint has no effect outside a transaction, on a text of several commands, or with
 // default_query_exec_mode=simple_protocol. With commit_fence=xid it also has none on a
-// transaction's first write, because the fence needs the response to that write.
+// transaction's first write, because the fence needs the response to that write. On Aurora DSQL
+// it has none in a fenced transaction, because the fence needs the number of changed rows.
 func WithCommit(ctx context.Context) context.Context {
 	h := *hintsOf(ctx)
 	h.commit = true

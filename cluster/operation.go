@@ -39,6 +39,8 @@ type operation struct {
 	acquired, acquiredEarly bool
 	// resolved is set if the commit fence was asked about the current attempt.
 	resolved bool
+	// omitFenceRow is set once the fence's row has made an attempt exceed a limit.
+	omitFenceRow bool
 	// inUse is set from reuseOperation until the operation is cleared.
 	inUse bool
 }

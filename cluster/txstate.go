@@ -6,6 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/anywriter/anywriter/cluster/internal/commitfence"
 	"github.com/anywriter/anywriter/cluster/internal/commitfence/xid"
 	"github.com/anywriter/anywriter/cluster/internal/decision"
 	"github.com/anywriter/anywriter/internal/stmtclass"
@@ -84,6 +85,8 @@ type transaction struct {
 	committedByStatement bool
 	// receipt has its ID, if the commit fence has queried that.
 	receipt xid.Receipt
+	// content is kept for the commit fence, on engines that may refuse its row.
+	content commitfence.Content
 	// err is its first error.
 	err error
 	// result is the result of its COMMIT, in the state txEnded.
@@ -146,7 +149,7 @@ func (t *transaction) markLost(err error) {
 func (t *transaction) recovered() { t.state, t.err = t.state.step(onRecovery), nil }
 
 func (t *transaction) restart() {
-	t.state, t.err, t.receipt = t.state.step(onRestart), nil, xid.Receipt{}
+	t.state, t.err, t.receipt, t.content = t.state.step(onRestart), nil, xid.Receipt{}, commitfence.Content{}
 }
 
 func (t *transaction) commitSent(result error) {

@@ -152,6 +152,11 @@ func (t Table) PurgeSlice() string {
 	return "delete from " + t.String() + " where id >= $1 and id <= $2 and created_at < $3"
 }
 
+// PurgeSliceLimited is like PurgeSlice, but deletes no more than limit rows.
+func (t Table) PurgeSliceLimited(limit int64) string {
+	return fmt.Sprintf("delete from %v where id in (select id from %[1]v where id >= $1 and id <= $2 and created_at < $3 limit %d)", t, limit)
+}
+
 // Count returns the queries for the number of rows, the number of abort markers among them,
 // and the time of the oldest row.
 func (t Table) Count() (rows, marks, oldest string) {

@@ -25,6 +25,7 @@ const (
 	DuplicatePreparedStatement      = "42P05"
 	TooManyConnections              = "53300"
 	ConfigurationLimitExceeded      = "53400"
+	ProgramLimitExceeded            = "54000"
 	ObjectNotInPrerequisiteState    = "55000"
 	LockNotAvailable                = "55P03"
 	QueryCanceled                   = "57014"

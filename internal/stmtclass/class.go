@@ -201,6 +201,9 @@ type Info struct {
 	// privilege, except for one that creates a temporary object. That includes SELECT INTO
 	// and an EXPLAIN of a command that creates a table.
 	Schema bool
+	// Utility is true if any of the commands is a Write other than DML and COPY, such as DDL,
+	// CALL or a command that PostgreSQL doesn't have.
+	Utility bool
 	// Truncates is true if any of the commands is TRUNCATE.
 	Truncates bool
 	// ServerLocal is true if any of the commands uses something that servers never share:

@@ -352,6 +352,7 @@ func (c *classifier) endCommand() {
 		c.info.Declares = c.info.Declares || c.cmd.verb == kwDeclare
 		c.info.Changes = c.info.Changes || c.cmd.changes
 		c.info.Schema = c.info.Schema || class == Write && c.changesSchema()
+		c.info.Utility = c.info.Utility || class == Write && !c.cmd.verb.dml() && c.cmd.verb != kwCopy
 		c.info.Truncates = c.info.Truncates || strings.EqualFold(c.lex.text[c.cmd.first.start:c.cmd.first.end], "truncate")
 		c.info.ServerLocal = c.info.ServerLocal || serverLocalCommand(c.lex.text[c.cmd.first.start:c.cmd.first.end])
 		c.info.Copy = c.info.Copy || c.cmd.verb == kwCopy

@@ -114,7 +114,7 @@ func (i *Info) include(other *Info) {
 	}
 	i.Dirt |= other.Dirt
 	i.Calls |= other.Calls
-	i.Changes = i.Changes || other.Changes
+	i.Changes, i.Utility = i.Changes || other.Changes, i.Utility || other.Utility
 	i.Procedural, i.InSteps = i.Procedural || other.Procedural, i.InSteps || other.InSteps
 	i.NeedsPrimary, i.ServerLocal = i.NeedsPrimary || other.NeedsPrimary, i.ServerLocal || other.ServerLocal
 	i.Configures, i.ConfiguresAny = i.Configures || other.Configures, i.ConfiguresAny || other.ConfiguresAny

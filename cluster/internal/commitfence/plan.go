@@ -11,6 +11,8 @@ type Plan struct {
 	Rows bool
 	// Access says whether the transaction would accept that row.
 	Access Access
+	// Limited is set if the engine may also refuse the row because of the transaction's Content.
+	Limited bool
 }
 
 // Access is what the client knows of a transaction's access mode.

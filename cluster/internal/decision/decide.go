@@ -48,6 +48,8 @@ type Advice struct {
 	Retry sqlstate.Retry
 	// DropStatement is set if the statement's description may be outdated.
 	DropStatement bool
+	// OmitFenceRow is set if the next attempt must be sent without the fence's row.
+	OmitFenceRow bool
 	// RecoveryConflict is set if a standby has cancelled the work in order to replay its log.
 	RecoveryConflict bool
 	// NeedsCoordinator is set if a worker lacks an object that the statement uses.

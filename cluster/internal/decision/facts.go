@@ -114,6 +114,9 @@ type Response struct {
 	Conn ConnState
 	// ContextDone is set if the caller's context had ended, which may have caused the failure.
 	ContextDone bool
+	// FenceRowOverLimit is set if the error answers the fence's row, which has exceeded one of the
+	// engine's limits on a transaction.
+	FenceRowOverLimit bool
 	// CauseKind and CauseRetry are from the decision about the earlier error, if Failure is
 	// EarlierError.
 	CauseKind  sqlstate.Kind

@@ -17,6 +17,8 @@ func advise(f *Facts, v sqlstate.Verdict, reason Reason) Advice {
 		// The earlier error's advice stands.
 	case f.Response.Failure == UnreadableRows && req.looksLikeRead():
 		a.Retry = sqlstate.RetrySameSession
+	case f.Response.FenceRowOverLimit && req.Scope == Autocommit && reason == ServerRolledBack:
+		a.Retry, a.OmitFenceRow = sqlstate.RetrySameSession, true // the statement alone is within the limit
 	case v.Kind == sqlstate.InDoubt && reason == RuledOutByFence:
 		a.Retry = sqlstate.RetryOtherNode // as after a lost connection
 	case v.Kind == sqlstate.NotWritable && s.ChoseReadOnly:

@@ -120,6 +120,7 @@ func (b *Batch) classify(r *Request) {
 		all.Commits = all.Commits || it.info.Commits || all.EndsTx && it.info.Class == stmtclass.Write && !it.info.DML
 		all.ControlsTx, all.EndsTx = all.ControlsTx || it.info.ControlsTx, all.EndsTx || it.info.EndsTx
 		all.CommitsEarly, all.Releases = all.CommitsEarly || it.info.CommitsEarly, all.Releases || it.info.Releases
+		all.Utility = all.Utility || it.info.Utility
 		all.Copy, all.CopyIn = all.Copy || it.info.Copy, all.CopyIn || it.info.CopyIn
 	}
 	b.Args = representative.args

@@ -23,12 +23,13 @@ func (x *Exchange) applyClass(info stmtclass.Info) {
 }
 
 // fenceNeedsResponse reports whether the fence needs a response from the server before COMMIT:
-// the transaction's ID, or whether the transaction accepts the fence's row.
+// the transaction's ID, or whether the transaction accepts the fence's row. On an engine with
+// limits, that depends on the statement and on the number of its rows.
 func (x *Exchange) fenceNeedsResponse() bool {
 	needsID := x.Fence.IDs != nil && !x.Fence.Rows && !x.Fence.Receipt.Known()
 	needsAccessMode := x.Fence.Access == commitfence.MaybeReadOnly || x.Info.SetsReadOnly
 	writes := x.MayWrite() || x.Tx.Wrote
-	return writes && (needsID || needsAccessMode)
+	return writes && (needsID || needsAccessMode || x.Fence.Rows && x.Fence.Limited)
 }
 
 // MayReplan reports whether the statement may be described and run again if it fails because

@@ -125,6 +125,8 @@ func (x *Exchange) readFenceRow(b *bundle.Bundle) error {
 		return err
 	case class == sqlstate.ClassTransactionRollback, class == sqlstate.ClassOperatorIntervention:
 		return err // the error concerns the transaction, not the row
+	case facts.Code == sqlstate.ProgramLimitExceeded:
+		x.fenceRowOverLimit = x.Fence.Limited
 	case facts.Code == sqlstate.ReadOnlySQLTransaction:
 		err = fmt.Errorf("%w; if a function has made the transaction read-only, say so by its ReadOnly option "+
 			"or by SET TRANSACTION READ ONLY as a statement, and it takes no row", err)

@@ -86,15 +86,18 @@ type Exchange struct {
 	bundle *bundle.Bundle
 	multi  *pgconn.MultiResultReader
 	simple pgx.Rows
-	// completed counts the command tags of multi.
-	completed int
+	// completed counts the command tags of multi, and changedRows their rows.
+	completed   int
+	changedRows int64
 	// rowErr is set if a row doesn't match its description, or can't be decoded.
 	rowErr error
 	// formatsChecked is set once the columns of rr are known to have readable formats.
 	formatsChecked bool
 	// inResult is set while rr is a result of multi that hasn't been counted.
 	inResult bool
-	done     bool
+	// fenceRowOverLimit is set if the server has refused the fence's row because of a limit.
+	fenceRowOverLimit bool
+	done              bool
 }
 
 // Reset prepares the exchange for another attempt of its request.

@@ -77,7 +77,7 @@ func (x *Exchange) progress() decision.Progress {
 
 // ResponseFacts describes the error that has ended the attempt, and the connection after it.
 func (x *Exchange) ResponseFacts(err error) decision.Response {
-	r := decision.Response{Conn: x.Conn.state()}
+	r := decision.Response{Conn: x.Conn.state(), FenceRowOverLimit: x.fenceRowOverLimit}
 	switch {
 	case errors.Is(err, ErrTxAborted): // before the next case: it may wrap the earlier error
 		r.Failure = decision.EarlierError

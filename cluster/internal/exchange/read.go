@@ -4,6 +4,8 @@ import (
 	"fmt"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/cluster/internal/commitfence"
 )
 
 // Fields describes the columns of the current result.
@@ -73,6 +75,7 @@ func (x *Exchange) nextCommand() bool {
 		if tag, err := x.rr.Close(); err == nil { // multi.Close returns the error
 			x.Result.Tag = tag
 			x.completed++
+			x.changedRows += commitfence.ChangedRows(tag)
 		}
 	}
 	x.inResult = x.multi.NextResult()
@@ -80,4 +83,20 @@ func (x *Exchange) nextCommand() bool {
 		x.rr = x.multi.ResultReader()
 	}
 	return x.inResult
+}
+
+// ChangedRows returns the number of rows that a finished exchange has changed, by its command tags.
+func (x *Exchange) ChangedRows() (rows int64) {
+	b, batch := x.Task.(*Batch)
+	switch {
+	case batch:
+		for i := range b.items {
+			rows += commitfence.ChangedRows(b.items[i].result.Tag)
+		}
+		return rows
+	case x.multi != nil:
+		return x.changedRows
+	default:
+		return commitfence.ChangedRows(x.Result.Tag)
+	}
 }
