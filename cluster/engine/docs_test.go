@@ -48,6 +48,14 @@ func document() string {
 		if p.Dialect.FaultsInDoubt {
 			b.WriteString("- The codes 58xxx and XX000 at a commit leave its outcome unknown.\n")
 		}
+		if texts := p.Dialect.Unavailable; len(texts) > 0 {
+			fmt.Fprintf(&b, "- XX000 with %q is temporary. The driver retries the work after a backoff if it has had no effect, and keeps the connection. "+
+				"After a commit or an autocommit write, only the commit fence can show that.\n", strings.Join(texts, " or "))
+		}
+		if p.IdleTimeout > 0 {
+			fmt.Fprintf(&b, "- By default an [unused pool](../guides/operating.md#unused-pools) stops probing and closes all connections after %.0f s, "+
+				"so that the cluster can scale down. `min_idle` and `pool_max_conn_idle_time` override that.\n", p.IdleTimeout.Seconds())
+		}
 		if p.SessionLife > 0 {
 			ours := p.ConnLifetime(p.SessionLife)
 			fmt.Fprintf(&b, "- The server ends a session after %.0f minutes. The driver replaces its connection after %.0f to %.0f minutes.\n",
@@ -171,7 +179,7 @@ func foundBy(name string) string {
 	case "yugabyte":
 		return "`-YB-` in `server_version`"
 	case "dsql":
-		return "host name `*.dsql.*.on.aws`"
+		return "host name, option `amzn-cluster-id`, or `version()`"
 	case "pgd":
 		return "extension `bdr`"
 	case "citus", "spock", "pglogical":
