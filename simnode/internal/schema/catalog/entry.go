@@ -58,6 +58,8 @@ type Entry struct {
 	Mappings     []pgdata.Mapping `json:",omitempty"`
 	Keys         *View            `json:",omitempty"`
 	ACL          ACL              `json:",omitzero"`
+	// TargetPlusOne is the target of extended statistics, shifted so that 0 is the default, -1.
+	TargetPlusOne int32 `json:",omitempty"`
 }
 
 // Relation is the entry's row in the system table.

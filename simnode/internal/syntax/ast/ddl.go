@@ -35,6 +35,18 @@ type CreateStatistics struct {
 	IfNotExists bool
 }
 
+// AlterStatistics is ALTER STATISTICS … SET STATISTICS.
+type AlterStatistics struct {
+	Object   Object
+	Target   int32 // -1 for the default
+	IfExists bool
+}
+
+func (*AlterStatistics) command() {}
+
+// Tag implements Definition.
+func (*AlterStatistics) Tag() string { return "ALTER STATISTICS" }
+
 // Publication is CREATE PUBLICATION and ALTER PUBLICATION.
 type Publication struct {
 	Verb               string // CREATE or ALTER

@@ -72,6 +72,13 @@ func (t *translator) entryCommand(n *pgquery.Node) ast.Node {
 		}
 		return out
 	}
+	if s := n.GetAlterStatsStmt(); s != nil {
+		out := &ast.AlterStatistics{Object: ast.Object{Kind: ast.ObjectStatistics}, Target: -1, IfExists: s.MissingOk}
+		if out.Object.Schema, out.Object.Name = t.qualified(s.Defnames); s.Stxstattarget != nil {
+			out.Target = min(s.Stxstattarget.GetInteger().GetIval(), 10000)
+		}
+		return out
+	}
 	if s := n.GetCreatePublicationStmt(); s != nil {
 		return &ast.Publication{Verb: "CREATE", Name: s.Pubname, All: s.ForAllTables, Tables: t.published(s.Pubobjects), Options: t.options(s.Options)}
 	}

@@ -47,7 +47,6 @@ var nodeFeatures = map[string]string{
 	"AlterObjectDependsStmt":       "ALTER … DEPENDS ON EXTENSION",
 	"AlterOpFamilyStmt":            "ALTER OPERATOR FAMILY",
 	"AlterOperatorStmt":            "ALTER OPERATOR … SET",
-	"AlterStatsStmt":               "ALTER STATISTICS … SET STATISTICS",
 	"AlterSubscriptionStmt":        "ALTER SUBSCRIPTION",
 	"AlterSystemStmt":              "ALTER SYSTEM",
 	"AlterTableMoveAllStmt":        "ALTER … ALL IN TABLESPACE",

@@ -18,7 +18,6 @@ func TestRefusalsNameTheFeature(t *testing.T) {
 		"alter foreign table t rename to u":                                 "ALTER FOREIGN TABLE … RENAME",
 		"alter foreign table t set schema s":                                "ALTER FOREIGN TABLE",
 		"alter function f() depends on extension x":                         "ALTER … DEPENDS ON EXTENSION",
-		"alter statistics s set statistics 5":                               "ALTER STATISTICS … SET STATISTICS",
 		"alter table all in tablespace a set tablespace b":                  "ALTER … ALL IN TABLESPACE",
 		"alter table t not of":                                              "ALTER TABLE … NOT OF",
 		"alter tablespace a rename to b":                                    "ALTER TABLESPACE … RENAME",

@@ -141,6 +141,8 @@ func (g *guard) onObjects(n ast.Definition) {
 		}
 	case *ast.UpdateExtension:
 		g.ownsObject(ast.Object{Kind: ast.ObjectExtension, Name: n.Name})
+	case *ast.AlterStatistics:
+		g.ownsObject(n.Object)
 	case *ast.Comment:
 		g.ownsObject(n.Object)
 	case *ast.Rename:

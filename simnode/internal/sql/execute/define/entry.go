@@ -124,6 +124,24 @@ func (c *command) createStatistics(n *ast.CreateStatistics) error {
 	return c.storeEntry(e)
 }
 
+// alterStatistics records the target of extended statistics.
+func (c *command) alterStatistics(n *ast.AlterStatistics) error {
+	if n.Target < -1 {
+		return sqlerr.New("22023", "statistics target %d is too low", n.Target)
+	}
+	rel, err := c.findEntry(&n.Object)
+	if err != nil && n.IfExists {
+		c.Env.Tell(sqlerr.New("00000", "statistics object \"%s\" does not exist, skipping", n.Object.Name))
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	e := *rel.Entry
+	e.TargetPlusOne = n.Target + 1
+	return c.storeEntry(&e)
+}
+
 // publication records a publication. As on a server whose wal_level isn't logical, nothing can
 // subscribe to it.
 func (c *command) publication(n *ast.Publication) error {

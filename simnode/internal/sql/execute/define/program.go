@@ -161,6 +161,8 @@ func (c *command) run(n ast.Definition) error {
 		return c.owned(n)
 	case *ast.CreateStatistics:
 		return c.createStatistics(n)
+	case *ast.AlterStatistics:
+		return c.alterStatistics(n)
 	case *ast.CreateCollation:
 		return c.createCollation(n)
 	case *ast.TextSearch:

@@ -79,7 +79,7 @@ func (s *Source) statistics(to *rows) error {
 			kinds = append(kinds, map[string]string{"ndistinct": "d", "dependencies": "f", "mcv": "m"}[kind])
 		}
 		to.add("oid", e.OID, "stxrelid", e.OIDs[0], "stxname", e.Name, "stxnamespace", s.schema(e.Schema), "stxowner", s.owner(e.Owner),
-			"stxstattarget", int32(-1), "stxkeys", types.NewVector(types.Int2, datums(e.Keys.Tables[0].Used)), "stxkind", types.NewArray(types.CharOID, kinds))
+			"stxstattarget", e.TargetPlusOne-1, "stxkeys", types.NewVector(types.Int2, datums(e.Keys.Tables[0].Used)), "stxkind", types.NewArray(types.CharOID, kinds))
 	}
 	return nil
 }
