@@ -74,7 +74,7 @@ var pureAllows = map[string][]string{
 // ownedImports gives the packages that alone may import something.
 var ownedImports = map[string][]string{
 	"database/sql/driver":                 {"driver", "sqltest/availability", fixtures}, // the kit needs ErrBadConn only
-	"github.com/pganalyze/pg_query_go/v6": {"simnode/internal/syntax/grammar", "simnode/internal/syntax/parse"},
+	"github.com/pganalyze/pg_query_go/v6": {"simnode/internal/syntax/grammar", "simnode/internal/syntax/parse", "simnode/internal/dsql/dialect"},
 	"github.com/wasilibs/go-pgquery":      {"simnode/internal/syntax/grammar"},
 	"github.com/sony/gobreaker/v2":        {"health"},
 	"github.com/xdg-go/scram":             {"simnode/internal/server/auth"},

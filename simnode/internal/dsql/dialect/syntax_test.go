@@ -67,3 +67,14 @@ func TestSyntaxErrorsKeepTheirPositions(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckSetting(t *testing.T) {
+	for name, want := range map[string][2]bool{ // whether SET and SET LOCAL are allowed
+		"TimeZone": {true, true}, "app.tenant": {true, true}, "simnode.node_id": {true, true}, "role": {false, true},
+		"statement_timeout": {}, "session_authorization": {}, "enable_sort": {},
+	} {
+		if got := [2]bool{dialect.CheckSetting(name, false) == nil, dialect.CheckSetting(name, true) == nil}; got != want {
+			t.Errorf("%s: got %v, want %v", name, got, want)
+		}
+	}
+}

@@ -71,7 +71,7 @@ func (k Kind) IsSession() bool { return k >= KindTransaction }
 // is a node and not an error of Parse, because PostgreSQL runs the commands that
 // stand before it in the same query string.
 type Unsupported struct {
-	Err *sqlerr.Error // 0A000 with the feature's name
+	Err *sqlerr.Error // 0A000 with the feature's name, or the refusal of a dialect
 }
 
 func (*Unsupported) command() {}

@@ -16,15 +16,22 @@ import (
 // well formed but not supported comes back as *ast.Unsupported, so that those
 // before it still run. The error is a *sqlerr.Error: 42601 and its kin for text
 // that is not SQL. Safe for concurrent use.
-func Parse(text string) ([]ast.Statement, error) {
+func Parse(text string) ([]ast.Statement, error) { return Screened(text, nil) }
+
+// Screen sees the grammar's tree of a statement before the translation, and may change it. The
+// statement lies between two offsets of the query string. An error makes it an *ast.Unsupported.
+type Screen func(n *pgquery.Node, begin, end int) *sqlerr.Error
+
+// Screened is Parse with a Screen, which may be nil.
+func Screened(text string, screen Screen) ([]ast.Statement, error) {
 	if stmts, ok := probe(text); ok {
 		return stmts, nil
 	}
-	return parse(text)
+	return parse(text, screen)
 }
 
 // parse is Parse by the grammar.
-func parse(text string) ([]ast.Statement, error) {
+func parse(text string, screen Screen) ([]ast.Statement, error) {
 	tree, err := grammar.Parse(text)
 	if err != nil {
 		return nil, err
@@ -32,7 +39,7 @@ func parse(text string) ([]ast.Statement, error) {
 	out := make([]ast.Statement, 0, len(tree.Stmts))
 	counted := new(counter)
 	for _, raw := range tree.Stmts {
-		stmt, err := translate(text, counted, tree.Version, raw)
+		stmt, err := translate(text, counted, tree.Version, raw, screen)
 		if err != nil {
 			return nil, err
 		}
@@ -41,7 +48,7 @@ func parse(text string) ([]ast.Statement, error) {
 	return out, nil
 }
 
-func translate(text string, counted *counter, version int32, raw *pgquery.RawStmt) (ast.Statement, error) {
+func translate(text string, counted *counter, version int32, raw *pgquery.RawStmt, screen Screen) (ast.Statement, error) {
 	begin := int(raw.StmtLocation)
 	end := len(text)
 	if raw.StmtLen > 0 {
@@ -51,11 +58,17 @@ func translate(text string, counted *counter, version int32, raw *pgquery.RawStm
 		return ast.Statement{}, sqlerr.New("XX000", "statement lies outside its query string")
 	}
 	t := &translator{text: text, counted: counted, version: version}
-	node, kind := t.command(raw.Stmt)
-	if t.err != nil {
-		if t.err.Code != "0A000" {
+	var node ast.Node
+	var kind ast.Kind
+	if screen != nil {
+		t.err = screen(raw.Stmt, begin, end)
+	}
+	if t.err == nil {
+		if node, kind = t.command(raw.Stmt); t.err != nil && t.err.Code != "0A000" {
 			return ast.Statement{}, t.err
 		}
+	}
+	if t.err != nil {
 		node, kind = &ast.Unsupported{Err: t.err}, ast.KindUnsupported
 	}
 	body := text[begin:end]

@@ -13,7 +13,7 @@ func TestProbeIsWhatTheGrammarSays(t *testing.T) {
 	} {
 		short, ok := probe(text)
 		require.True(t, ok, text)
-		long, err := parse(text)
+		long, err := parse(text, nil)
 		require.NoError(t, err)
 		require.Equal(t, long, short, text)
 	}
