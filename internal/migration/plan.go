@@ -28,6 +28,8 @@ type Step struct {
 	Statements []Statement // never empty
 	// Transaction is true if the statements run between BEGIN and COMMIT.
 	Transaction bool
+	// OptOutAdvice says how the file can turn its tool's transaction off. It is empty if it can't.
+	OptOutAdvice string
 	// Dump is true if pg_dump wrote the file.
 	Dump bool
 	// NewSession is true if the step needs a new connection, with the database's current defaults.

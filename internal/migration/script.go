@@ -37,7 +37,7 @@ func (t *tool) steps(f *folder, name string) ([]Step, error) {
 	}
 	var steps []Step
 	for _, section := range t.sections(name, text) {
-		step := Step{File: name, NewSession: t.runsPsql, Reset: t.reset, Dump: strings.Contains(text, "pg_catalog.set_config('search_path', '', false)")}
+		step := Step{File: name, NewSession: t.runsPsql, OptOutAdvice: t.optOutAdvice, Reset: t.reset, Dump: strings.Contains(text, "pg_catalog.set_config('search_path', '', false)")}
 		if t.name != plain.name {
 			step.Tool = t.name
 		}

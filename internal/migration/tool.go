@@ -58,6 +58,8 @@ type tool struct {
 	transaction   bool
 	noTransaction *regexp.Regexp
 	optsOut       func(f *folder, name string) bool
+	// optOutAdvice tells a user how a file opts out.
+	optOutAdvice string
 	// transactionIf limits transactions to the files whose statements it accepts.
 	transactionIf func([]Statement) bool
 	// prepare returns the commands that the tool runs before each migration.

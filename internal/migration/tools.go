@@ -47,6 +47,7 @@ var tools = []*tool{
 		up: re(`(?i)^--\s*\+goose\s+up\b`), down: re(`(?i)^--\s*\+goose\s+down\b`),
 		boundary: re(`(?i)^--\s*\+goose\s+statement(begin|end)\b`), expand: expandGoose,
 		transaction: true, noTransaction: re(`(?i)^--\s*\+goose\s+no transaction\b`),
+		optOutAdvice: "add the line -- +goose NO TRANSACTION",
 	},
 	{
 		name: "dbmate", example: "20250101120000_init.sql", versions: dbmateTable,
@@ -55,6 +56,7 @@ var tools = []*tool{
 		files: numberedSQL, order: strings.Compare,
 		up: re(`(?i)^--\s*migrate:up\b`), down: re(`(?i)^--\s*migrate:down\b`),
 		transaction: true, noTransaction: re(`(?i)^--\s*migrate:up\s.*\btransaction:false\b`),
+		optOutAdvice: "write -- migrate:up transaction:false",
 	},
 	{
 		name: "sql-migrate", example: "1_init.sql", versions: sqlMigrateTable,
@@ -64,6 +66,7 @@ var tools = []*tool{
 		up: re(`(?i)^--\s*\+migrate\s+up\b`), down: re(`(?i)^--\s*\+migrate\s+down\b`), skipsPreamble: sqlName,
 		boundary:    re(`(?i)^--\s*\+migrate\s+statement(begin|end)\b`),
 		transaction: true, noTransaction: re(`(?i)^--\s*\+migrate\s+up\s.*\bnotransaction\b`),
+		optOutAdvice: "write -- +migrate Up notransaction",
 	},
 	{
 		name: "tern", example: "001_init.sql", versions: ternTable,
@@ -71,7 +74,8 @@ var tools = []*tool{
 		files: versionedSQL, order: compareVersions, uniqueVersions: true,
 		expand:      expandTern,
 		transaction: true, noTransaction: re(`^---- tern: disable-tx ----`),
-		reset: []string{"reset all"},
+		optOutAdvice: "add the line ---- tern: disable-tx ----",
+		reset:        []string{"reset all"},
 	},
 	{
 		name: "MyBatis", example: "20250101120000_init.sql",
@@ -91,7 +95,8 @@ var tools = []*tool{
 		layout: isFlyway, confirmed: inFlywayProject, list: listFlyway, omits: flywayFile, programs: flywayPrograms,
 		expand: expandFlyway, placeholder: flywayPlaceholder,
 		transaction: true, optsOut: flywayOptsOut,
-		prepare: prepareFlyway, reset: []string{"reset role", "reset search_path"},
+		optOutAdvice: "set executeInTransaction=false in the script's .conf file",
+		prepare:      prepareFlyway, reset: []string{"reset role", "reset search_path"},
 	},
 	{
 		// Postgrator sends a file as one query.
@@ -110,6 +115,7 @@ var tools = []*tool{
 		name: "Diesel", example: "2025-01-01-120000_init/up.sql", versions: dieselTable,
 		layout: isDiesel, list: listDiesel,
 		transaction: true, optsOut: dieselOptsOut,
+		optOutAdvice: "set run_in_transaction = false in its metadata.toml",
 	},
 	{
 		name: "Supabase", example: "20250101120000_init.sql", versions: supabaseTable,
@@ -142,6 +148,7 @@ var tools = []*tool{
 		signature: re(`^-- atlas:(txmode|checkpoint|delimiter|txtar)\b`), weakSignature: true, layout: hasFile(`^atlas\.sum$`),
 		files: numberedSQL, list: listAtlas, omits: re(`\.sql$`), split: splitAtlas,
 		transaction: true, noTransaction: re(`^-- atlas:txmode\s+none\b`),
+		optOutAdvice: "begin it with the line -- atlas:txmode none",
 	},
 	{
 		// As for Drizzle, each file gets a transaction of its own.

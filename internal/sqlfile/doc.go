@@ -2,5 +2,6 @@
 // line and SQLSTATE.
 //
 // Package migration decides which files run, in which order and in which transactions. This package
-// only sends that plan to a server. Open run.go.
+// only sends that plan to a server. On the simulator's DSQL mode it lists every statement that
+// DSQL refuses (dsql.go). Open run.go.
 package sqlfile

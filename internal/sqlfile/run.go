@@ -51,35 +51,53 @@ func (e *Error) Unwrap() error { return e.Err }
 // which it returns as an *Error. A file that leaves a transaction open is a mistake, unless its
 // migration tool would commit it.
 //
+// On the simulator's DSQL mode Run goes on after a mistake, and returns all of them as *Errors.
+//
 // In the output of pg_dump, owners and privileges of roles that don't exist are skipped.
 func Run(ctx context.Context, url string, plan *migration.Plan) error {
+	var l loader
 	for steps := plan.Steps; len(steps) > 0; {
 		n := 1
 		for n < len(steps) && !steps[n].NewSession {
 			n++
 		}
-		if err := runSession(ctx, url, steps[:n]); err != nil {
+		if err := l.runSession(ctx, url, steps[:n]); err != nil {
 			return err
 		}
 		steps = steps[n:]
 	}
-	return nil
+	return l.check.result()
+}
+
+// loader runs one plan.
+type loader struct {
+	// check is nil unless the server stands in for DSQL.
+	check *dsqlCheck
 }
 
 // runSession runs steps on one new connection.
-func runSession(ctx context.Context, url string, steps []migration.Step) error {
+func (l *loader) runSession(ctx context.Context, url string, steps []migration.Step) error {
 	conn, err := pgconn.Connect(ctx, url)
 	if err != nil {
 		return fmt.Errorf("loading %s: %w", steps[0].File, err)
 	}
 	defer func() { _ = conn.Close(ctx) }() // this also rolls back after an error
+	if l.check == nil && isDSQL(ctx, conn) {
+		l.check = new(dsqlCheck)
+	}
+	run := runStep
+	if l.check != nil {
+		run = l.check.runStep
+	}
 	for _, step := range steps {
-		if err := runStep(ctx, conn, step); err != nil {
+		if err := run(ctx, conn, step); err != nil {
 			return err
 		}
 	}
 	return nil
 }
+
+var errNeverCommitted = errors.New("the transaction that begins here is never committed")
 
 func runStep(ctx context.Context, conn *pgconn.PgConn, step migration.Step) error {
 	first, last := step.Statements[0], step.Statements[len(step.Statements)-1]
@@ -102,7 +120,7 @@ func runStep(ctx context.Context, conn *pgconn.PgConn, step migration.Step) erro
 	}
 	if conn.TxStatus() != 'I' {
 		if !step.Transaction {
-			return &Error{File: begun.File, Line: begun.Line, Err: errors.New("the transaction that begins here is never committed")}
+			return &Error{File: begun.File, Line: begun.Line, Err: errNeverCommitted}
 		}
 		after = slices.Concat([]string{"commit"}, after)
 	}
