@@ -154,8 +154,12 @@ func (s stepCheck) toolCommands(ctx context.Context, commands []string) error {
 // transaction, each runs in its own.
 func (s stepCheck) transaction(ctx context.Context, attempts []*attempt) error {
 	at, broken, err := s.run(ctx, attempts)
-	if broken == nil || err != nil {
+	if err != nil {
 		return err
+	}
+	if broken == nil {
+		s.judgeByText(attempts)
+		return nil
 	}
 	var locals []*attempt // SET LOCAL, which the following statements need
 	begin, commit := attempts[0], attempts[len(attempts)-1]
@@ -180,6 +184,24 @@ func (s stepCheck) transaction(ctx context.Context, attempts []*attempt) error {
 		at.problems = append(at.problems, &Error{File: at.File, Line: at.Line, Err: broken, hint: s.splitAdvice(begin)})
 	}
 	return nil
+}
+
+// judgeByText applies the rule on DDL to a transaction of which the server has seen only a part.
+func (s stepCheck) judgeByText(attempts []*attempt) {
+	if !slices.ContainsFunc(attempts, func(a *attempt) bool { return a.failed }) {
+		return
+	}
+	hasDDL, hasWrites := false, false
+	for _, a := range attempts {
+		info := stmtclass.Classify(a.SQL)
+		writes := info.DML && info.Changes || info.CopyIn
+		if info.Schema && (hasDDL || hasWrites) || writes && hasDDL {
+			err := errors.New("DSQL refuses this statement in its transaction\n\t" + s.splitAdvice(attempts[0]))
+			a.problems = append(a.problems, &Error{File: a.File, Line: a.Line, Err: err})
+			return
+		}
+		hasDDL, hasWrites = hasDDL || info.Schema, hasWrites || writes
+	}
 }
 
 var setLocal = regexp.MustCompile(`(?i)^set\s+local\s`)

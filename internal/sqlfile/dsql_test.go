@@ -66,7 +66,7 @@ func TestDSQLListsEveryProblem(t *testing.T) {
 			insert into t values (1, 'a');
 			create view v as select 1 from pg_class for share;
 			select * from v;
-			truncate t;`}, unchecked: 3, want: `
+			truncate t;`}, unchecked: 1, want: `
 			a.sql:2 datatype tsvector
 			a.sql:2 configuration "english"
 			a.sql:4 locking clauses
@@ -94,6 +94,11 @@ func TestDSQLListsEveryProblem(t *testing.T) {
 			1_a.sql:4 goose runs this file in one transaction: add the line -- +goose NO TRANSACTION
 			1_a.sql:5 money
 			3_c.sql:3 SAVEPOINT`},
+		"a transaction whose DDL can't run": {files: files{
+			"1_a.up.sql": "create table a (at geometry);\ncreate table b (id int);",
+		}, want: `
+			1_a.up.sql:1 "geometry" does not exist
+			1_a.up.sql:2 give each DDL statement a file of its own`},
 		"a tool whose transaction can't be turned off": {files: files{
 			"1_a.up.sql": "create table a (id int);\ninsert into a values (1);",
 		}, want: "1_a.up.sql:2 give each DDL statement a file of its own"},

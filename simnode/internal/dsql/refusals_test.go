@@ -65,6 +65,7 @@ func TestRefusedStatements(t *testing.T) {
 		create function f() returns int begin atomic select id from items for share; end | 0A000 locking clauses
 		select * from items tablesample bernoulli (5) | 0A000 TABLESAMPLE
 		select 1 where pg_catalog.pg_try_advisory_xact_lock(1) | 0A000 pg_try_advisory_xact_lock
+		call sys.wait_for_job((select 'a')) | 0A000 subquery in CALL
 		select pg_notify('a', 'b') | 0A000 pg_notify
 		select plainto_tsquery(name) from items | 42704 "english"
 		select to_tsvector('german'::regconfig, 'a') | 42704 "german"

@@ -113,6 +113,7 @@ var rules = []struct {
 		{"advisory locks", "pg_advisory_lock() pg_advisory_lock_shared() pg_advisory_xact_lock() pg_advisory_xact_lock_shared() pg_try_advisory_lock() pg_try_advisory_lock_shared() " +
 			"pg_try_advisory_xact_lock() pg_try_advisory_xact_lock_shared() pg_advisory_unlock() pg_advisory_unlock_shared() pg_advisory_unlock_all()", "0A000", "function <name> not supported", measured, useRowLock},
 		{"`pg_notify`", "pg_notify()", "0A000", "function <name> not supported", inferred, usePolling},
+		{"a subquery in `CALL`", "call-subquery", "0A000", "cannot use subquery in CALL argument", recorded, "Run the query first, and pass its result as a parameter."},
 		{"text search", "text-search", "42704", `text search configuration "<name>" does not exist`, recorded, "Use LIKE or a regular expression, or a search service."},
 		{"geometric values", "::point ::line ::lseg ::box ::path ::polygon ::circle point() line() lseg() box() polygon() circle()", "0A000", "datatype <name> not supported", recorded, "Keep coordinates as numbers."},
 		{"other collations than `C`", "collation", "42704", `collation "<name>" for encoding "UTF8" does not exist`, documented, "Sort by an expression such as lower(name), or in the application."},

@@ -19,6 +19,8 @@ type screen struct {
 	verdict
 	query string // the whole query string
 	form  form
+	// inCall is set in the arguments of CALL.
+	inCall bool
 	// columnCollations have been judged with their columns.
 	columnCollations []*pgquery.CollateClause
 }
@@ -157,7 +159,13 @@ func (s *screen) clause(node any) {
 		name := builtinName(n.Funcname)
 		s.at(n.Location, name+"()", name)
 		if strings.HasSuffix(name, "to_tsvector") || strings.HasSuffix(name, "to_tsquery") || name == "ts_headline" {
-			s.at(n.Location, "text-search", searchConfiguration(n.Args))
+			s.textSearch(n, name)
+		}
+	case *pgquery.CallStmt:
+		s.inCall = true
+	case *pgquery.SubLink:
+		if s.inCall {
+			s.at(n.Location, "call-subquery", "")
 		}
 	case *pgquery.TypeCast:
 		name := builtinName(n.TypeName.Names)
@@ -171,6 +179,15 @@ func (s *screen) clause(node any) {
 		if set := n.Arg.GetVariableSetStmt(); set.GetName() != "" { // the SET clause of a function
 			s.setting(set.Name, true)
 		}
+	}
+}
+
+// textSearch judges a call of text search. The engine parses stored expressions again, without the
+// waiver, so a waived to_tsvector becomes an empty vector: its table or index can then be created.
+func (s *screen) textSearch(call *pgquery.FuncCall, name string) {
+	refused := s.use("text-search", s.position(call.Location), searchConfiguration(call.Args))
+	if refused && s.refusal == nil && strings.HasSuffix(name, "to_tsvector") {
+		call.Funcname, call.Args = []*pgquery.Node{pgquery.MakeStrNode("strip")}, []*pgquery.Node{pgquery.MakeAConstStrNode("", -1)}
 	}
 }
 
