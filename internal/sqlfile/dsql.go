@@ -267,9 +267,10 @@ var transactionCodes = []string{"0A000", "25001", "54000"}
 // fail gives a statement up, and reports its error unless an earlier problem explains it.
 func (s stepCheck) fail(a *attempt, refused *pgconn.PgError) {
 	a.failed = true
-	isMistake := strings.HasPrefix(refused.Code, "42") && refused.Code != "42501" // insufficient_privilege
+	isDenied := refused.Code == "42501" // admin is no superuser, and can't act for the role postgres
+	isMistake := strings.HasPrefix(refused.Code, "42") && !isDenied
 	switch {
-	case s.step.Dump && isForeign(a.Statement, refused):
+	case s.step.Dump && (isForeign(a.Statement, refused) || isDenied && aboutItsServer.MatchString(a.SQL)):
 	case slices.Contains(s.doubtful, missingName(refused)):
 		a.unchecked = true
 		s.doubt(a)
@@ -283,6 +284,8 @@ func (s stepCheck) report(a *attempt, refused *pgconn.PgError) {
 	switch {
 	case s.step.Dump && strings.HasPrefix(a.SQL, "SET "): // pg_dump writes its settings on DSQL too
 		return
+	case s.step.Dump && refused.Code == "42P01" && strings.HasPrefix(a.SQL, "CREATE FUNCTION"):
+		problem.hint = "DSQL can't turn check_function_bodies off. Create the function after its tables."
 	case refused.Code == "54000" && refused.Hint == "":
 		problem.hint = "Write fewer or smaller rows in one statement."
 	case !waiver.IsID(refused.Routine):

@@ -120,9 +120,12 @@ func TestDSQLListsEveryProblem(t *testing.T) {
 			CREATE TABLE public.t (id integer NOT NULL);
 			ALTER TABLE public.t OWNER TO elsewhere;
 			ALTER TABLE ONLY public.t ADD CONSTRAINT t_pkey PRIMARY KEY (id);
-			ALTER TABLE ONLY public.t ADD FOREIGN KEY (id) REFERENCES public.t(id);`}, want: `
+			ALTER TABLE ONLY public.t ADD FOREIGN KEY (id) REFERENCES public.t(id);
+			ALTER TABLE public.t OWNER TO postgres;
+			CREATE FUNCTION public.f() RETURNS bigint LANGUAGE sql AS 'select count(*) from public.later';`}, want: `
 			a.sql:5 Declare the primary key in CREATE TABLE
-			a.sql:6 NOT VALID`},
+			a.sql:6 NOT VALID
+			a.sql:8 check_function_bodies`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var got *sqlfile.Errors

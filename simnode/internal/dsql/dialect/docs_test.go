@@ -69,7 +69,7 @@ This lists every refusal with its file, line and replacement, and exits with an 
 - Other mistakes, such as syntax errors, are listed as well. A statement that only misses what a failed statement should have created is counted, but not listed.
 - A transaction with several DDL statements, or with DDL and writes, is listed once, whether the file or its migration tool begins it.
 - The tool's own statements aren't checked. A tool that records the version in the migration's transaction mixes DDL and a write even in a file with one statement.
-- The settings at the top of a dump are skipped.
+- A dump's settings are skipped, as are its owners and privileges for roles of the dumped server.
 `
 
 const choices = `
@@ -77,7 +77,7 @@ const choices = `
 
 | case | the simulator |
 |---|---|
-| 'pg_database', 'pg_proc' and other catalogs that DSQL doesn^t support | answers as PostgreSQL does, because psql, pg_dump and drivers read them. Don^t rely on their rows. |
+| 'pg_database', 'pg_proc' and other catalogs that DSQL doesn^t support | answers as PostgreSQL does, because psql, ORMs and drivers read them. Don^t rely on their rows. |
 | 'pg_locks', 'pg_stat_activity' | refuses them, because an empty result would hide that a query can^t work |
 | 'RESET ROLE', 'RESET SESSION AUTHORIZATION', and 'RESET' of a refused parameter | refuses them |
 | text search with another configuration than 'english' | refuses it too |
