@@ -39,12 +39,12 @@ func (i Isolation) String() string {
 // Every Txn must be finished, or its snapshot keeps garbage alive and its locks keep
 // others waiting.
 type Txn struct {
-	store    *Store
-	locks    *lock.Owner
-	wide     *lock.Owner   // of the locks of the cluster: the session's, or without one the same as locks
-	session  *lock.Session // may be nil
-	log      *access.Log   // may be nil
-	change   *change       // the running schema change, if there is one
+	store   *Store
+	locks   *lock.Owner
+	wide    *lock.Owner   // of the locks of the cluster: the session's, or without one the same as locks
+	session *lock.Session // may be nil
+	log     *access.Log   // may be nil
+	change  *change       // the running schema change, if there is one
 	// optimistic is nil unless SetOptimistic was called.
 	optimistic *optimistic
 

@@ -35,10 +35,15 @@ var image = sync.OnceValues(func() (*mvcc.Image, error) {
 	return mvcc.ImageOf(writes, define.Computed)
 })
 
-// install runs sys.sql, and marks the functions whose code is here.
+// install gives the database the collation "C", runs sys.sql, and marks the functions whose code is here.
 func install(ctx context.Context, tx *mvcc.Txn) error {
 	env := &dml.Env{Sequences: new(sequence.Counters).Stock(0, false).NewSession(&serviceOIDs{}, catalog.PostgresOID)}
 	env.User, env.Database, env.Roles, env.Location = catalog.Bootstrap, "postgres", catalog.Roles(nil), time.UTC
+	database := *tx.Database()
+	database.Options = []string{catalog.OptionByteOrder + "=true"}
+	if err := tx.ReplaceRelation(ctx, database.Relation()); err != nil {
+		return err
+	}
 	stmts, err := parse.Parse(definitions)
 	if err != nil {
 		return err

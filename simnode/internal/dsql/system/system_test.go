@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
@@ -68,6 +69,49 @@ func TestIdentity(t *testing.T) {
 		plain := simbed.Connect(t, simbed.Start(t, simnode.Config{Nodes: 1, InMemory: true}), 1)
 		require.Equal(t, "150000 read committed 0", rows(t, plain, `select current_setting('server_version_num'),
 			current_setting('transaction_isolation'), count(*) from pg_namespace where nspname = 'sys'`))
+	})
+}
+
+func TestCollationIsC(t *testing.T) {
+	inMode(t, func(t *testing.T, sim *simnode.Sim, a, b *pgx.Conn) {
+		execAll(t, a, "create domain label as text",
+			"create table w (s text primary key, v varchar(9), c char(3), d label, j jsonb)",
+			"create index async by_v on w (v)", "create index async by_j on w ((j ->> 'k'))", "create index async by_lower on w (lower(s))",
+			"create view seen as select s, j ->> 'k' as k from w", "create table child (s text references w)",
+			"insert into w select x, x, x, x, jsonb_build_object('k', x) from unnest(array['a', 'B', '_', 'É', 'b']) x",
+			"insert into child values ('B'), ('a')")
+		const ordered = "B,_,a,b,É"
+		for sql, want := range map[string]string{
+			"select s from w order by s":                                                                 ordered,
+			"select s from w order by v limit 5":                                                         ordered,
+			"select s from w order by c":                                                                 ordered,
+			"select s from w order by d":                                                                 ordered,
+			"select s from w order by j ->> 'k'":                                                         ordered,
+			"select s from w order by j ->> 'k' limit 5":                                                 ordered,
+			"select k from seen group by k order by k":                                                   ordered,
+			"select string_agg(s, ',' order by s) from w":                                                ordered,
+			"select x from unnest(array['a', 'B']) x order by x":                                         "B,a",
+			"values ('a'), ('B') order by 1":                                                             "B,a",
+			"select 'a' union select 'B' order by 1":                                                     "B,a",
+			"select 'a' < 'B', 'a' between 'A' and 'Z', upper('é')":                                      "f f é",
+			"select ('a', 1) < ('B', 1)":                                                                 "f",
+			"select min(s), max(v), min(j ->> 'k'), min(d) from w":                                       "B É B B",
+			"select min(array[s]) from w where s = 'a'":                                                  "{a}",
+			"select s from w where s < 'a' order by 1":                                                   "B,_",
+			"select s from w where not v >= 'a' order by 1":                                              "B,_",
+			"select s from w where not j ->> 'k' >= 'a' order by 1":                                      "B,_",
+			"select s from w where (s, v) > ('_', '_') order by 1":                                       "a,b,É",
+			"select s from w where lower(s) = 'É' or s like 'b%' order by 1":                             "b,É",
+			"select s from w join child using (s) order by s":                                            "B,a",
+			"select count(collation_name) from information_schema.columns where table_schema = 'public'": "0",
+			"select count(*) from pg_indexes where schemaname = 'public' and indexdef ilike '%collate%'": "0",
+		} {
+			assert.Equal(t, want, rows(t, b, sql), sql)
+		}
+		for index, condition := range map[string]string{"w_pkey": "s = 'a'", "by_v": "v between 'a' and 'b'", "by_j": "j ->> 'k' = 'a'", "by_lower": "lower(s) = 'a'"} {
+			assert.Contains(t, rows(t, b, "explain select * from w where "+condition), index)
+		}
+		simbed.EqualCaches(t, sim)
 	})
 }
 

@@ -31,6 +31,12 @@ const (
 	OptionLimit       = "connection_limit"
 )
 
+// OptionByteOrder is set for a database whose collation is "C". CREATE DATABASE can't make one.
+const OptionByteOrder = "byte_order"
+
+// ByteOrder reports whether the collation of a database is "C". e may be nil.
+func (e *Entry) ByteOrder() bool { return e != nil && Option(e.Options, OptionByteOrder) != "" }
+
 // Initial gives the descriptors of a store to which nothing was applied yet: three databases, each
 // with the schema public. Like any others they can be dropped.
 func Initial() (out []*Relation) {

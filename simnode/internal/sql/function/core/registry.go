@@ -5,7 +5,6 @@ import (
 	"sync"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
-	"github.com/anywriter/anywriter/simnode/internal/value/collation"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -78,7 +77,7 @@ type Accumulator interface {
 // BindAggregate finds the code of an aggregate for one call. ok is false if the cluster
 // has none.
 func BindAggregate(p *pgdata.Proc, call Call) (NewAccumulator, bool) {
-	if sign := map[string]int{"min": -1, "max": 1}[p.Name]; sign != 0 && call.Collation != (collation.Collation{}) {
+	if sign := map[string]int{"min": -1, "max": 1}[p.Name]; sign != 0 && (call.Collation.IsICU() || call.Collation.Bytes && p.Args[0] != types.AnyArray) {
 		order := types.Name // which is compared by its bytes
 		if call.Collation.IsICU() {
 			order = types.Collated(call.Args[0], call.Collation.ICU)

@@ -76,9 +76,13 @@ const encodingUTF8 int32 = 6
 
 func (s *Source) databases(to *rows) error {
 	for _, d := range s.entries(catalog.ClassDatabase) {
+		locale := "en_US.UTF-8"
+		if d.ByteOrder() {
+			locale = "C"
+		}
 		to.add("oid", d.OID, "datname", d.Name, "datdba", s.owner(d.Owner), "encoding", encodingUTF8, "datlocprovider", "c",
 			"datacl", s.acl(d.ACL, d.Owner), "datistemplate", d.IsTemplate(), "datallowconn", d.AllowsConnections(),
-			"datconnlimit", int32(d.ConnectionLimit()), "dattablespace", uint32(1663), "datcollate", "en_US.UTF-8", "datctype", "en_US.UTF-8")
+			"datconnlimit", int32(d.ConnectionLimit()), "dattablespace", uint32(1663), "datcollate", locale, "datctype", locale)
 	}
 	return nil
 }

@@ -97,6 +97,8 @@ type analyzer struct {
 	// inlining are the functions whose bodies are looked at.
 	inlining []*catalog.Function
 	slots    int
+	// database is the entry of the database, once byteOrder has looked for it.
+	database *catalog.Entry
 	// frozen are the relations of the view that is looked at, as it knows them, and reads
 	// collects those of one that is made.
 	frozen []catalog.ViewTable

@@ -235,6 +235,7 @@ func (s *scope) bind(c convert.Candidate, args []tree.Expr, where []ast.Expr, po
 		return nil, err
 	}
 	out := &tree.Call{T: call.Result, Args: args, Sets: c.Proc.ReturnsSet, Fields: call.Fields}
+	out.ByteOrder = s.byteOrder(call.Args...) || s.byteOrder(call.Result)
 	out.Variadic = call.Variadic || c.Proc.Variadic != 0 && c.Proc.Variadic != types.Any
 	out.Written = writtenArgs(c.Order, where)
 	if c.Op != nil {
@@ -323,6 +324,7 @@ func (s *scope) prepareArgs(c convert.Candidate, args []tree.Expr, where []ast.E
 		return nil, core.Call{}, err
 	}
 	call := core.Call{Args: typesOf(out), Result: result, Elem: s.Values.Info(result).Elem, Collation: tree.CommonCollation(out...)}
+	call.Collation.Bytes = call.Collation.Bytes || !call.Collation.IsICU() && s.byteOrder(call.Args...)
 	call.Fields = s.resultFields(c.Proc, result, call.Args)
 	call.Variadic = c.Proc.Variadic == types.Any && !c.Spread
 	return out, call, nil

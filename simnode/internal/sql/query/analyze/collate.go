@@ -51,6 +51,17 @@ func (s *scope) collate(e *ast.Collate) (tree.Expr, error) {
 	return &tree.Collate{Arg: x, Collation: stored}, nil
 }
 
+// byteOrder reports whether one of the types is a text, and the database's collation is "C".
+func (a *analyzer) byteOrder(of ...types.OID) bool {
+	if a.Catalog == nil || !slices.ContainsFunc(of, tree.Collatable) {
+		return false
+	}
+	if a.database == nil {
+		a.database = a.Catalog.Database()
+	}
+	return a.database.ByteOrder()
+}
+
 // hold returns what stands for the value of x that an enclosing expression keeps in a slot.
 func hold(x tree.Expr, slot int) *tree.Held {
 	return &tree.Held{T: x.Type(), Slot: slot, Collation: tree.CommonCollation(x)}

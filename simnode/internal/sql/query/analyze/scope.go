@@ -76,6 +76,9 @@ func (s *scope) add(r *tree.Rel) *item {
 	it.scalar = len(r.Calls) == 1 && !r.Calls[0].Spread && !r.Ordinality
 	for i, c := range r.Columns {
 		value := &tree.Column{T: c.Type, TypMod: c.TypMod, Rel: it.rel, Attr: i, Collation: r.Collation(i)}
+		if r.Table == nil && !value.Collation.IsICU() && s.byteOrder(c.Type) { // a table's column has it stored
+			value.Collation.Bytes = true
+		}
 		column := itemColumn{OutputColumn: c, value: value}
 		column.hidden = r.Table != nil && r.Table.Columns[i].Hidden ||
 			r.CTE != nil && r.CTE.Trail != nil && i >= len(r.Columns)-r.CTE.Trail.Hidden

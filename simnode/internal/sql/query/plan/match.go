@@ -113,7 +113,7 @@ func negation(e tree.Expr) tree.Expr {
 		return e.Arg
 	case *tree.Call:
 		if op, ok := negators[e.Op]; ok {
-			return &tree.Call{T: e.T, Op: op, Fn: e.Fn, Args: e.Args}
+			return &tree.Call{T: e.T, Op: op, Fn: e.Fn, Args: e.Args, ByteOrder: e.ByteOrder}
 		}
 	case *tree.In:
 		return &tree.In{Arg: e.Arg, Tests: e.Tests, Not: !e.Not}

@@ -88,7 +88,7 @@ func (t *table) demand(e tree.Expr) (want []condition, negated bool) {
 		}
 	case *tree.Call:
 		if negated = x.Op == "<>"; negated {
-			e = &tree.Call{Op: "=", Fn: x.Fn, Args: x.Args}
+			e = &tree.Call{Op: "=", Fn: x.Fn, Args: x.Args, ByteOrder: x.ByteOrder}
 		}
 	case *tree.In:
 		e, negated = &tree.In{Arg: x.Arg, Tests: x.Tests}, x.Not

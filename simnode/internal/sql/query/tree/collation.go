@@ -36,7 +36,7 @@ func CollationOf(e Expr) collation.Collation {
 	case *NullIf:
 		return CollationOf(e.Arg)
 	case *Call:
-		return CommonCollation(e.Args...)
+		return cmp.Or(CommonCollation(e.Args...), collation.Collation{Bytes: e.ByteOrder})
 	case *Coalesce:
 		return CommonCollation(e.Args...)
 	case *Extreme:

@@ -69,6 +69,8 @@ type Call struct {
 	Variadic bool
 	// Written lists the arguments as the call has them, if it names some or relies on defaults.
 	Written []WrittenArg
+	// ByteOrder is set if the call takes or returns a text in a database whose collation is "C".
+	ByteOrder bool
 	// Sets is true for a function that returns a set.
 	Sets   bool
 	Fields []types.Field // of a result that is a composite or a record

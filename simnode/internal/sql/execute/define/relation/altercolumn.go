@@ -259,7 +259,7 @@ func (d *draft) retypeIndexes(column int) error {
 				return err
 			}
 			ix.Types[i] = x.Type()
-			deriveCollation(ix, key, x)
+			d.deriveCollation(ix, key, x)
 			i++
 		}
 		for key := range ix.Columns {

@@ -39,7 +39,7 @@ func (d *draft) addColumn(def *ast.ColumnDef) error {
 		return err
 	}
 	column := catalog.Column{
-		Name: def.Name, Type: oid, TypMod: typmod, NotNull: def.NotNull || serial || def.Identity != nil, Collation: stored,
+		Name: def.Name, Type: oid, TypMod: typmod, NotNull: def.NotNull || serial || def.Identity != nil, Collation: d.orDefault(stored, oid),
 	}
 	clash := ""
 	switch {
@@ -82,6 +82,15 @@ func (d *draft) nextNumber() int16 {
 		last = max(last, d.Number(i))
 	}
 	return last + 1
+}
+
+// orDefault returns the collation that a descriptor keeps for a value of a type. In a database
+// whose collation is "C", a text always has one, because an index can't look at its database.
+func (c *Command) orDefault(stored string, oid types.OID) string {
+	if !collation.FromStored(stored).IsICU() && c.Tx.Database().ByteOrder() && tree.Collatable(c.Meaning().Values.BaseType(oid)) {
+		return catalog.DefaultC
+	}
+	return stored
 }
 
 // collation checks that a column can have the collation that was given, and returns the name to keep.

@@ -240,7 +240,7 @@ func (d *draft) indexKey(ix *newIndex, k ast.IndexKey) error {
 			oid = types.Text
 		}
 		ix.Columns, ix.Exprs, ix.Types = append(ix.Columns, -1), append(ix.Exprs, text), append(ix.Types, oid)
-		deriveCollation(&ix.Index, len(ix.Columns)-1, x)
+		d.deriveCollation(&ix.Index, len(ix.Columns)-1, x)
 		if name = analyze.NameOf(k.Expr); name == "" {
 			name = "expr"
 		}
@@ -265,12 +265,12 @@ func (d *draft) indexKey(ix *newIndex, k ast.IndexKey) error {
 }
 
 // deriveCollation notes the collation of the expression that is an index's key, unless it is the database's.
-func deriveCollation(ix *catalog.Index, key int, x tree.Expr) {
+func (d *draft) deriveCollation(ix *catalog.Index, key int, x tree.Expr) {
 	derived := map[int]string{}
 	maps.Copy(derived, ix.Derived)
 	delete(derived, key)
-	if c := tree.CollationOf(x); c.Stored() != "" && tree.Collatable(x.Type()) {
-		derived[key] = c.Stored()
+	if stored := d.orDefault(tree.CollationOf(x).Stored(), x.Type()); stored != "" && tree.Collatable(x.Type()) {
+		derived[key] = stored
 	}
 	ix.Derived = derived
 }

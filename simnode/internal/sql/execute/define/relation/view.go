@@ -44,7 +44,7 @@ func (c *Command) queried(name ast.TableName, p *ast.Persistence, columns []tree
 	}
 	for i, from := range columns {
 		column := catalog.Column{Name: from.Name, Type: from.Type, TypMod: from.TypMod}
-		column.Collation = from.Collation.Stored()
+		column.Collation = c.orDefault(from.Collation.Stored(), from.Type)
 		if i < len(names) {
 			column.Name = names[i]
 		}
