@@ -84,6 +84,10 @@ func (e *OpError) Unwrap() error { return e.Err }
 // OutcomeUnknownError.Ambiguous.
 func (e *OpError) Ambiguous() bool { return false }
 
+// Applied reports whether the work was committed despite the error. Code that doesn't import this
+// package can ask by this method.
+func (e *OpError) Applied() bool { return e.Outcome == Committed }
+
 // OutcomeUnknownError says that a commit, or an autocommit write, was sent and
 // no final answer came: it may or may not have taken effect. The driver never
 // runs such work again by itself. It unwraps to the cause, so errors.As finds

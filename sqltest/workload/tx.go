@@ -62,6 +62,8 @@ func ConflictRetry(inner TxFunc, attempts int) TxFunc {
 //
 //   - an error in the chain with Ambiguous() bool that says true is Unknown; one
 //     that says false knows better than the server's 40003;
+//   - an error in the chain with Applied() bool that says true is Unknown too: the
+//     work is committed, but its result is lost;
 //   - a SQLSTATE from the server is Aborted, except those with which a server
 //     ends a session or says itself that it doesn't know: these are Unknown at
 //     commit and a SafeFailure before;
@@ -75,6 +77,10 @@ func Classify(err error) history.Outcome {
 	var ambiguous interface{ Ambiguous() bool }
 	told := errors.As(err, &ambiguous)
 	if told && ambiguous.Ambiguous() {
+		return history.Unknown
+	}
+	var applied interface{ Applied() bool }
+	if errors.As(err, &applied) && applied.Applied() {
 		return history.Unknown
 	}
 	state := sqlState(err)
