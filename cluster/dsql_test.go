@@ -46,7 +46,7 @@ func TestDSQLIsRecognisedByItsAnswers(t *testing.T) {
 		require.NoError(t, err)
 		virtualtime.Sleep(time.Second)
 		assert.Equal(t, "dsql", c.Stats().Nodes[0].Engine)
-		assert.Equal(t, 1, s.count("reset all"))
+		assert.Equal(t, 1, s.count("reset /* anywriter */ all"))
 		assert.Greater(t, s.logins.Load(), int64(2))
 		assert.Equal(t, 2, s.count("select pg_catalog.version()"), "only the prober asks, which has given its first connection to the pool")
 	})

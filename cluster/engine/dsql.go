@@ -14,7 +14,7 @@ func dsql() Profile {
 	return Profile{
 		Name:  "dsql",
 		Probe: "select 1 as anywriter_probe", // the name tells it from an application's statement
-		Reset: "reset all",                   // a role lasts only for its transaction
+		Reset: "reset /* anywriter */ all",   // a role lasts only for its transaction
 		Dialect: Dialect{
 			Conflicts:     []string{"OC000", "OC001"},
 			Credentials:   []string{"08006"},

@@ -34,6 +34,7 @@ var probes = [...]struct {
 	{"select sys.dsql_major_version() as anywriter_probe", NodeProbe},
 	{"select pg_catalog.pg_backend_pid()", SessionProbe},
 	{"reset all; reset session authorization;", Housekeeping},
+	{"reset /* anywriter */ all", Housekeeping},
 	{"select pg_catalog.txid_current_if_assigned()", Housekeeping},
 	{"select p.proname from pg_catalog.pg_proc p,", Housekeeping},
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/cluster/engine"
 	"github.com/anywriter/anywriter/health"
 )
 
@@ -143,10 +144,12 @@ func (n Node) Askable() bool {
 
 // addFigures leaves out those that the server doesn't tell.
 func (o *Observer) addFigures(ctx context.Context, n *Node) {
-	// Every role sees these two columns; only the sessions of clients have both.
-	n.Connections, _ = o.Ask(ctx, n.Addr, "select count(*) from pg_catalog.pg_stat_activity where datname is not null and usename is not null")
-	n.MaxConnections, _ = o.Ask(ctx, n.Addr, "select nullif(pg_catalog.current_setting('max_connections')::int8, -1)")
-	n.Transactions, _ = o.Ask(ctx, n.Addr, "select nullif(sum(xact_commit + xact_rollback)::int8, 0) from pg_catalog.pg_stat_database")
+	if profile, _ := engine.ByName(n.Engine); !profile.PartialCatalog {
+		// Every role sees these two columns; only the sessions of clients have both.
+		n.Connections, _ = o.Ask(ctx, n.Addr, "select count(*) from pg_catalog.pg_stat_activity where datname is not null and usename is not null")
+		n.MaxConnections, _ = o.Ask(ctx, n.Addr, "select nullif(pg_catalog.current_setting('max_connections')::int8, -1)")
+		n.Transactions, _ = o.Ask(ctx, n.Addr, "select nullif(sum(xact_commit + xact_rollback)::int8, 0) from pg_catalog.pg_stat_database")
+	}
 	// The driver's round trip is a mean, which follows a change slowly.
 	began := time.Now()
 	if _, err := o.Ask(ctx, n.Addr, "select 1"); err == nil {
