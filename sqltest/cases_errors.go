@@ -12,6 +12,7 @@ import (
 type failing struct {
 	name, state, query string
 	args               []any
+	dsqlLacks          string // as in Case
 }
 
 func failures() []failing {
@@ -43,8 +44,8 @@ func failures() []failing {
 		{name: "duplicate column", state: "42701", query: "create table %t_x (a int, a int)"},
 		{name: "unknown type", state: "42704", query: "create table %t_x (a no_such_type)"},
 		{name: "negative limit", state: "2201W", query: "select 1 limit -1"},
-		{name: "unknown setting", state: "42704", query: "set no_such_setting_here = 1"},
-		{name: "savepoint outside a transaction", state: "25P01", query: "savepoint a"},
+		{name: "unknown setting", state: "42704", query: "set no_such_setting_here = 1", dsqlLacks: "this SQLSTATE for settings"},
+		{name: "savepoint outside a transaction", state: "25P01", query: "savepoint a", dsqlLacks: "savepoints"},
 		{name: "cast that does not exist", state: "42846", query: "select true::date"},
 	}
 }
@@ -52,7 +53,7 @@ func failures() []failing {
 func errorCases() []Case {
 	var cases []Case
 	for _, f := range failures() {
-		cases = append(cases, Case{Name: "errors/" + f.state + " " + f.name, run: f.check})
+		cases = append(cases, Case{Name: "errors/" + f.state + " " + f.name, dsqlLacks: f.dsqlLacks, run: f.check})
 	}
 	return append(cases,
 		Case{Name: "errors/through Query", run: func(s *scope) {

@@ -8,7 +8,7 @@ import (
 
 func isolationCases() []Case {
 	return []Case{
-		{Name: "isolation/read committed sees each commit", run: func(s *scope) {
+		{Name: "isolation/read committed sees each commit", dsqlLacks: "READ COMMITTED", run: func(s *scope) {
 			t := s.table("id int primary key, v int")
 			s.exec("insert into " + t + " values (1, 1)")
 			tx := s.begin(&sql.TxOptions{Isolation: sql.LevelReadCommitted})
@@ -38,7 +38,7 @@ func isolationCases() []Case {
 			require.Equal(s, 7, one[int](s, tx, "select id from "+t+" where id = 7"))
 			require.NoError(s, tx.Commit())
 		}},
-		{Name: "isolation/level is the one asked for", run: func(s *scope) {
+		{Name: "isolation/level is the one asked for", dsqlLacks: "READ COMMITTED", run: func(s *scope) {
 			for level, want := range map[sql.IsolationLevel]string{
 				sql.LevelDefault:        "read committed",
 				sql.LevelReadCommitted:  "read committed",
@@ -75,7 +75,7 @@ func isolationConflictCases() []Case {
 			}
 			require.Equal(s, 4, one[int](s, s.db, "select v from "+t+" where id = 1"))
 		}},
-		{Name: "isolation/read committed updates the newest version", run: func(s *scope) {
+		{Name: "isolation/read committed updates the newest version", dsqlLacks: "READ COMMITTED", run: func(s *scope) {
 			t := s.table("id int primary key, v int")
 			s.exec("insert into " + t + " values (1, 1)")
 			tx := s.begin(nil)

@@ -133,7 +133,7 @@ func statementLifeCases() []Case {
 			require.Error(s, err)
 		}},
 		{Name: "prepared/with RETURNING", run: func(s *scope) {
-			t := s.table("id serial primary key, v text")
+			t := s.table("id " + s.serial("serial") + " primary key, v text")
 			stmt := s.prepare("insert into " + t + " (v) values ($1) returning v || '!'")
 			for _, v := range []string{"a", "b"} {
 				var got string

@@ -101,7 +101,7 @@ func resultCases() []Case {
 	return []Case{
 		{Name: "rows/RowsAffected of each verb", run: rowsAffected},
 		{Name: "rows/LastInsertId is an error", run: func(s *scope) {
-			t := s.table("id serial primary key, v int")
+			t := s.table("id " + s.serial("serial") + " primary key, v int")
 			result, err := s.db.ExecContext(s.ctx, "insert into "+t+" (v) values (1)")
 			require.NoError(s, err)
 			_, err = result.LastInsertId()
@@ -183,7 +183,7 @@ func rowsAffected(s *scope) {
 }
 
 func returning(s *scope) {
-	t := s.table("id serial primary key, v int")
+	t := s.table("id " + s.serial("serial") + " primary key, v int")
 	require.Equal(s, []int{1, 2, 3}, column[int](s, s.db, "insert into "+t+" (v) values (10), (20), (30) returning v / 10"))
 	id := one[int](s, s.db, "insert into "+t+" (v) values ($1) returning id", 40)
 	require.Equal(s, 40, one[int](s, s.db, "select v from "+t+" where id = $1", id))

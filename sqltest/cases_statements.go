@@ -48,7 +48,7 @@ func statementCases() []Case {
 func keyCases() []Case {
 	return []Case{
 		{Name: "statements/serial", run: func(s *scope) {
-			t := s.table("id serial primary key, big bigserial, v int")
+			t := s.table("id " + s.serial("serial") + " primary key, big " + s.serial("bigserial") + ", v int")
 			first := one[int](s, s.db, "insert into "+t+" (v) values (1) returning id")
 			require.Equal(s, 1, first)
 			s.exec("insert into " + t + " (v) select g from generate_series(2, 50) g")
@@ -125,6 +125,9 @@ func atomicCases() []Case {
 			_, err := s.db.ExecContext(s.ctx, "insert into "+t+" values (4); insert into "+t+" values (1)")
 			s.isState(err, "23505", "second statement")
 			require.Equal(s, 3, one[int](s, s.db, "select count(*) from "+t))
+			if s.dsql {
+				return // it has no writes beside DDL
+			}
 			other := s.name()
 			s.dropAtEnd(other)
 			s.exec("create table " + other + " (id int); insert into " + other + " values (1)")

@@ -70,8 +70,8 @@ func failedBlockCases() []Case {
 			require.Error(s, tx.Commit(), "COMMIT was answered by ROLLBACK")
 			require.Equal(s, 0, one[int](s, s.db, "select count(*) from "+t))
 		}},
-		{Name: "tx/savepoints", run: savepoints},
-		{Name: "tx/savepoint recovers a failed block", run: func(s *scope) {
+		{Name: "tx/savepoints", dsqlLacks: "savepoints", run: savepoints},
+		{Name: "tx/savepoint recovers a failed block", dsqlLacks: "savepoints", run: func(s *scope) {
 			t := s.table("id int primary key")
 			tx := s.begin(nil)
 			s.execOn(tx, "insert into "+t+" values (1)")
@@ -84,13 +84,13 @@ func failedBlockCases() []Case {
 			require.NoError(s, tx.Commit())
 			require.Equal(s, 2, one[int](s, s.db, "select count(*) from "+t))
 		}},
-		{Name: "tx/unknown savepoint", run: func(s *scope) {
+		{Name: "tx/unknown savepoint", dsqlLacks: "savepoints", run: func(s *scope) {
 			tx := s.begin(nil)
 			require.Equal(s, 1, one[int](s, tx, "select 1"))
 			s.failsOn(tx, "3B001", "rollback to savepoint nope")
 			require.NoError(s, tx.Rollback())
 		}},
-		{Name: "tx/statement is atomic inside", run: func(s *scope) {
+		{Name: "tx/statement is atomic inside", dsqlLacks: "savepoints", run: func(s *scope) {
 			t := s.table("id int primary key")
 			tx := s.begin(nil)
 			s.execOn(tx, "insert into "+t+" values (5)")
@@ -105,7 +105,7 @@ func failedBlockCases() []Case {
 
 func ddlCases() []Case {
 	return []Case{
-		{Name: "tx/DDL is rolled back", run: func(s *scope) {
+		{Name: "tx/DDL is rolled back", dsqlLacks: "writes beside DDL", run: func(s *scope) {
 			t := s.name()
 			s.dropAtEnd(t)
 			tx := s.begin(nil)
@@ -115,7 +115,7 @@ func ddlCases() []Case {
 			require.NoError(s, tx.Rollback())
 			s.failsOn(s.db, "42P01", "select * from "+t)
 		}},
-		{Name: "tx/DDL is committed with its rows", run: func(s *scope) {
+		{Name: "tx/DDL is committed with its rows", dsqlLacks: "writes beside DDL", run: func(s *scope) {
 			t := s.name()
 			s.dropAtEnd(t)
 			tx := s.begin(nil)
@@ -125,7 +125,7 @@ func ddlCases() []Case {
 			require.NoError(s, tx.Commit())
 			require.Equal(s, 2, one[int](s, s.db, "select count(*) from "+t))
 		}},
-		{Name: "tx/DROP TABLE is rolled back", run: func(s *scope) {
+		{Name: "tx/DROP TABLE is rolled back", dsqlLacks: "two DDL statements in a transaction", run: func(s *scope) {
 			t := s.table("id int primary key")
 			s.exec("insert into " + t + " values (1)")
 			tx := s.begin(nil)

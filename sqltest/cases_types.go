@@ -25,7 +25,7 @@ func typeCases() []Case {
 		}},
 		{Name: "types/float8 NaN is the greatest and equals itself", run: nanOrder},
 		{Name: "types/numeric with scale", run: numericWithScale},
-		{Name: "types/numeric unconstrained", run: func(s *scope) {
+		{Name: "types/numeric unconstrained", dsqlLacks: "numeric columns without a scale", run: func(s *scope) {
 			roundTrip(s, "numeric", nil, "0", "-1", "123456789012345678901234567890.123456789", "0.000000000000000000001", "1.500", "NaN")
 		}},
 		{Name: "types/numeric overflow", run: func(s *scope) {
