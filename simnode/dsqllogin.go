@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/url"
 	"sync"
+	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/dsql/login"
 	"github.com/anywriter/anywriter/simnode/internal/dsql/system"
@@ -50,6 +51,13 @@ func (testAPI) MaintenanceUser() *url.Userinfo {
 	return url.UserPassword(catalog.Bootstrap, maintenancePassword())
 }
 
+// AdvanceClockExceptForTokens is Sim.AdvanceClock for a client that doesn't know of the jump, and goes
+// on signing its tokens with the real time.
+func (testAPI) AdvanceClockExceptForTokens(s *Sim, d time.Duration) error {
+	s.tokenDelay.Add(int64(d))
+	return s.AdvanceClock(d)
+}
+
 // serveAsDSQL gives a node's server DSQL's login. cfg is that of the node's sessions.
 func (n *Node) serveAsDSQL(clients *wire.Config, cfg session.Config) {
 	clients.MaxMessageBytes = login.MaxMessageBytes
@@ -78,8 +86,8 @@ func (s *Sim) admitToDSQL(user, database, password string, settings []session.Pa
 	} else if !mayLogIn {
 		s.withNewest(func(r catalog.Reader) {
 			role := catalog.StoredRole(r, user)
-			mayLogIn = role != nil && role.Login
+			mayLogIn = role != nil && role.Login && system.Mapped(r, user)
 		})
 	}
-	return login.WithoutClusterID(settings), login.Check(database, password, mayLogIn, s.sqlTime())
+	return login.WithoutClusterID(settings), login.Check(database, password, mayLogIn, s.sqlTime().Add(-time.Duration(s.tokenDelay.Load())))
 }

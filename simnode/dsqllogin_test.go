@@ -57,7 +57,10 @@ func TestDSQLLogin(t *testing.T) {
 	require.NoError(t, err)
 	defer admin.Close(t.Context())
 	require.Equal(t, "admin", simbed.Value(t, admin, "select current_user"))
-	for _, sql := range []string{"create role nologin"} {
+	for _, sql := range []string{
+		"create role nologin", "create role unmapped login", "create role app login",
+		"aws iam grant nologin to 'arn:aws:iam::123456789012:role/app'", "aws iam grant app to 'arn:aws:iam::123456789012:role/app'",
+	} {
 		simbed.Exec(t, admin, sql)
 	}
 	token := "localhost/?X-Amz-Expires=900&X-Amz-Date=" + time.Now().UTC().Format("20060102T150405Z")
@@ -77,6 +80,8 @@ func TestDSQLLogin(t *testing.T) {
 		"other database":  {func(c *pgx.ConnConfig) { c.Database = "template1" }, "55000"},
 		"postgres":        {func(c *pgx.ConnConfig) { c.User = "postgres" }, "28000"},
 		"unknown role":    {func(c *pgx.ConnConfig) { c.User = "unknown" }, "28000"},
+		"mapped":          {func(c *pgx.ConnConfig) { c.User = "app" }, ""},
+		"not mapped":      {func(c *pgx.ConnConfig) { c.User = "unmapped" }, "28000"},
 		"without LOGIN":   {func(c *pgx.ConnConfig) { c.User = "nologin" }, "28000"},
 	} {
 		_, err := logInToDSQL(t, sim, c.change)
@@ -89,6 +94,13 @@ func TestDSQLLogin(t *testing.T) {
 	simbed.Exec(t, admin, "select length($1)", strings.Repeat("x", 1<<20))
 	simbed.Fails(t, admin, "08P01", "select length($1)", strings.Repeat("x", 10<<20))
 	require.True(t, admin.IsClosed())
+}
+
+func TestDSQLsDSNIgnoresTheUsersOwnAuthority(t *testing.T) {
+	t.Setenv("PGSSLROOTCERT", "system")
+	conn, err := pgx.Connect(t.Context(), simbed.Start(t, simnode.Config{DSQL: true, Nodes: 1}).DSN())
+	require.NoError(t, err)
+	require.NoError(t, conn.Close(t.Context()))
 }
 
 func TestDSQLTakesCancelRequestsWithAndWithoutTLS(t *testing.T) {

@@ -82,6 +82,7 @@ type Sim struct {
 	random     *mathrand.Rand // see newRandom
 
 	clockOffset atomic.Int64 // the sum of all AdvanceClock calls, in nanoseconds
+	tokenDelay  atomic.Int64 // the part of clockOffset that doesn't age DSQL's tokens
 
 	over chan struct{} // closed when Close has taken everything down
 
@@ -263,7 +264,7 @@ func (s *Sim) dsnOf(hosts string) string {
 	if s.cfg.DSQL {
 		u.User = url.UserPassword(system.Admin, login.Password)
 		if !s.cfg.InMemory {
-			u.RawQuery = "sslmode=require"
+			u.RawQuery = login.TLSQuery()
 		}
 	}
 	if s.postgres != nil {

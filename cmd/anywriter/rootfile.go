@@ -47,5 +47,6 @@ func (f rootFile) verified(server string) string {
 	}
 	// libpq doesn't read + as a space.
 	path := strings.NewReplacer("+", "%20", "%2F", "/").Replace(url.QueryEscape(string(f)))
-	return strings.Replace(server, "sslmode=require", "sslmode=verify-full&sslrootcert="+path, 1)
+	address, _, _ := strings.Cut(server, "?")
+	return address + "?sslmode=verify-full&sslrootcert=" + path
 }

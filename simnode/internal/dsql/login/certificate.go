@@ -12,6 +12,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
 )
 
 // authority is made at its first use, and serves all clusters of the process: Explore starts
@@ -55,6 +57,16 @@ func must[T any](value T, err error) T {
 func RootCertificate() []byte {
 	root, _ := authority()
 	return []byte(root)
+}
+
+// TLSQuery returns the query of a URL with which pgx uses TLS and verifies nothing. Users of DSQL often
+// have Amazon's authority in PGSSLROOTCERT or ~/.postgresql/root.crt, which sslmode=require would check.
+func TLSQuery() string {
+	const query = "sslmode=require"
+	if cfg, err := pgconn.ParseConfig("postgres://localhost?" + query); err != nil || cfg.TLSConfig.RootCAs != nil {
+		return query + "&sslrootcert="
+	}
+	return query
 }
 
 // Certificate returns the certificate of every node, for localhost, 127.0.0.1 and ::1.
