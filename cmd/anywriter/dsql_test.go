@@ -1,6 +1,7 @@
 package main
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
@@ -19,10 +20,25 @@ func TestSimGivesTheCommandItsCertificateAuthority(t *testing.T) {
 
 func TestDSQLRefusesFlagsThatDoNotFitIt(t *testing.T) {
 	w := newWorkplace(t, nil)
-	for _, flags := range []string{"sim --postgres host=a", "sim --single-writer", "sim --aurora", "sim --eventual", "sim --sequence-blocks"} {
+	for _, flags := range []string{"sim --postgres host=a", "sim --single-writer", "sim --aurora", "sim --eventual", "sim --sequence-blocks", "explore --postgres host=a", "explore --lag"} {
 		status, _, stderr := w.run("anywriter " + flags + " --dsql -- true")
 		require.Equal(t, exitUsage, status, flags)
 		require.Contains(t, stderr, "--dsql can't be used with", flags)
 		require.Contains(t, stderr, strings.Fields(flags)[1], flags)
 	}
+}
+
+func TestExploreOnDSQL(t *testing.T) {
+	w := newWorkplace(t, map[string]string{"schema.sql": "create table t (id int primary key, n int)"})
+	status, stdout, stderr := w.run(`anywriter explore --dsql --init schema.sql --setup 'client "insert into t values (1, 0)"' --invariant 'select n < 2 from t' \
+		-- sh -c 'test -s "$PGSSLROOTCERT" && client begin "update t set n = n + 1" commit'`)
+	require.Equal(t, 1, status, stderr)
+	require.Contains(t, stdout, "no retry after a conflict (40001)")
+	replay := regexp.MustCompile(`anywriter explore --dsql .* --replay .*`).FindString(stdout)
+	status, stdout, stderr = w.run(replay)
+	require.Equal(t, 1, status, stderr)
+	require.Contains(t, stdout, "no retry after a conflict (40001)")
+
+	_, _, stderr = w.run("anywriter explore --replay v4.a-XX000-334bd0fc-1 -- true")
+	require.Contains(t, stderr, "needs --dsql")
 }

@@ -62,6 +62,12 @@ func runExplore(ctx context.Context, args []string, stdout, stderr, rawStderr io
 // explore runs the search.
 func (f exploreFlags) explore(ctx context.Context, p *processes, shown *progress, stderr io.Writer) (*report.Report, error) {
 	defer shown.clear()
+	roots, err := writeRootFile(f.config.DSQL)
+	if err != nil {
+		return nil, err
+	}
+	defer roots.remove()
+	p.roots = roots
 	defer p.family.Close()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -82,7 +88,7 @@ func (f exploreFlags) explore(ctx context.Context, p *processes, shown *progress
 	if f.schema.isSet() || len(f.setup) > 0 {
 		cfg.Init = func(ctx context.Context, url string) error {
 			shown.clear()
-			if err := f.schema.load(ctx, url, stderr); err != nil {
+			if err := f.schema.load(ctx, roots.verified(url), stderr); err != nil {
 				return err
 			}
 			for _, line := range f.setup {

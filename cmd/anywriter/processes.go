@@ -29,6 +29,7 @@ type processes struct {
 	serviceLine string
 	stubs       []explore.Stub
 	console     *child.Console // for the copies and the service; nil without --once
+	roots       rootFile
 
 	family   child.Family
 	printing atomic.Bool // a copy was still printing when it was stopped
@@ -128,6 +129,7 @@ func shellCommand(name, line string, env []string) child.Command {
 
 // environment returns the variables that every process gets.
 func (p *processes) environment(databaseURL string, stubURL func(name string) string) []string {
+	databaseURL = p.roots.verified(databaseURL)
 	env := append(child.Environment(os.Environ(), databaseURL), dsnVariable+"="+databaseURL)
 	for _, stub := range p.stubs {
 		env = append(env, stub.Name+"="+stubURL(stub.Name))

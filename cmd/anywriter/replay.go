@@ -32,6 +32,7 @@ func (f exploreFlags) replayLine(token string) string {
 			words = append(words, more...)
 		}
 	}
+	when(f.config.DSQL, "--dsql")
 	each("--init", f.schema.patterns...)
 	each("--migration-tool", f.schema.tool)
 	commandLines("--setup", f.setup...)

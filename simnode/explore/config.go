@@ -111,6 +111,10 @@ type Config struct {
 	// Template names the database on that server whose copy each run begins with, before Init. The
 	// database isn't changed, and must have no sessions. "" means template1.
 	Template string
+	// DSQL runs the SQL as Aurora DSQL would, with its faults: see simnode.Config.DSQL. Each URL then
+	// requires TLS. A program that fails at its first conflict is a finding. It can't be set together with
+	// Postgres or Lag, and an Image must come from a cluster with DSQL.
+	DSQL bool
 
 	// Invariant, if not nil, is called after each run, also one in which a program has failed. Its
 	// error is a finding.
@@ -197,6 +201,10 @@ func (c Config) validate() error {
 		return errors.New("a program is nil")
 	case c.Image != nil && c.Postgres != "":
 		return errors.New("an Image needs the simulated storage, not Postgres: use Init")
+	case c.DSQL && c.Postgres != "":
+		return fmt.Errorf("%s can't be used with %s: it needs the simulated storage", c.option("DSQL", "--dsql"), c.option("Postgres", "--postgres"))
+	case c.DSQL && c.Lag:
+		return fmt.Errorf("%s can't be used with %s: no endpoint of DSQL lags", c.option("DSQL", "--dsql"), c.option("Lag", "--lag"))
 	case c.Template != "" && c.Postgres == "":
 		return errors.New("a Template needs Postgres")
 	case c.Timeout < 0 || c.Budget.Runs < 0 || c.Budget.Time < 0:

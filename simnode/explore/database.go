@@ -42,13 +42,14 @@ func changed(ctx context.Context, sim *simnode.Sim, change func(*simnode.Sim) er
 type simulated struct {
 	rows
 	image *simnode.Image
+	dsql  bool
 }
 
 func (simulated) Simulated() bool { return true }
 
 func (d simulated) Start(ctx context.Context) (*simnode.Sim, func() error, error) {
 	// Without a seed, random values differ between any two runs, and so the masks learn them.
-	sim, err := simnode.Start(ctx, simnode.Config{Nodes: 1, InMemory: true, Image: d.image})
+	sim, err := simnode.Start(ctx, simnode.Config{Nodes: 1, InMemory: true, Image: d.image, DSQL: d.dsql})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -130,7 +131,8 @@ func (d served) Snapshot() *runner.Snapshot { return d.snapshot }
 func (e *exploration) load(empty database) (sequences []sequence, err error) {
 	e.database, err = empty.derive(e.ctx, func(sim *simnode.Sim) error {
 		if e.Init != nil {
-			if err := e.visit(sim, e.Init); err != nil {
+			initialize := func(ctx context.Context, env runner.Env) (string, error) { return "", e.Init(ctx, env.URL) }
+			if err := e.runner.Visit(e.ctx, sim, initialize); err != nil {
 				return err
 			}
 		}
@@ -147,7 +149,7 @@ func (e *exploration) load(empty database) (sequences []sequence, err error) {
 }
 
 func (e *exploration) listSequences(sim *simnode.Sim, sequences *[]sequence) error {
-	return e.visit(sim, func(ctx context.Context, url string) (err error) {
+	return e.runner.Maintain(e.ctx, sim, func(ctx context.Context, url string) (err error) {
 		*sequences, err = sequencesOf(ctx, url)
 		return err
 	})
@@ -175,8 +177,4 @@ func (e *exploration) serveSlowly() ([]sequence, error) {
 		return nil, err
 	}
 	return e.serve()
-}
-
-func (e *exploration) visit(sim *simnode.Sim, visitor func(context.Context, string) error) error {
-	return e.runner.Visit(e.ctx, sim, func(ctx context.Context, env runner.Env) (string, error) { return "", visitor(ctx, env.URL) })
 }

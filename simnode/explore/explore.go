@@ -90,14 +90,19 @@ func (e *exploration) run() (err error) {
 	var replay record.Plan
 	switch {
 	case e.Replay != "" && e.EachRequest:
-		_, err = experiment.ParseToken(e.Replay)
+		var parsed experiment.Replay
+		parsed, err = experiment.ParseToken(e.Replay)
+		replay = parsed.Plan
 	case e.Replay != "":
 		replay, err = record.ParseToken(e.Replay, len(e.Programs))
 	}
 	if err != nil {
 		return err
 	}
-	var empty database = simulated{image: e.Image}
+	if replay.NeedsDSQL() && !e.DSQL {
+		return fmt.Errorf("the replay token %q needs %s", e.Replay, e.option("DSQL", "--dsql"))
+	}
+	var empty database = simulated{image: e.Image, dsql: e.DSQL}
 	if e.Postgres != "" {
 		owner, failed := scratchdb.Open(e.ctx, e.Postgres, "explore")
 		if failed != nil {
@@ -172,7 +177,7 @@ func (e *exploration) explore(sequences []sequence, replay record.Plan) error {
 
 // newRunner returns a Runner that isn't open yet.
 func (e *exploration) newRunner() *runner.Runner {
-	r := &runner.Runner{Subject: e.newSubject(), Programs: e.runnerPrograms(), Timeout: e.Timeout}
+	r := &runner.Runner{Subject: e.newSubject(), Programs: e.runnerPrograms(), Timeout: e.Timeout, DSQL: e.DSQL}
 	if e.EachRequest { // each trial sets one or two
 		r.Programs = make([]runner.Program, 2)
 	}

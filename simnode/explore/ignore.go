@@ -147,7 +147,7 @@ func (e *exploration) partitions() (parents map[string]string, err error) {
 	}
 	defer func() { err = errors.Join(err, closeSim()) }()
 	parents = map[string]string{}
-	return parents, e.visit(sim, func(ctx context.Context, url string) error {
+	return parents, e.runner.Maintain(e.ctx, sim, func(ctx context.Context, url string) error {
 		conn, err := pgx.Connect(ctx, url)
 		if err != nil {
 			return err

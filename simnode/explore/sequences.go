@@ -94,7 +94,7 @@ func (e *exploration) moved(d database, moves []move) (database, error) {
 		return s, nil
 	}
 	return d.derive(e.ctx, func(sim *simnode.Sim) error {
-		return e.visit(sim, func(ctx context.Context, url string) error {
+		return e.runner.Maintain(e.ctx, sim, func(ctx context.Context, url string) error {
 			conn, err := pgx.Connect(ctx, url)
 			if err != nil {
 				return err

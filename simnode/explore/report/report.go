@@ -73,6 +73,7 @@ const (
 	WriteSkew       Kind = "write skew"
 	NotSerial       Kind = "no serial order"
 	Contention      Kind = "failure by concurrency"
+	NotRetried      Kind = "not retried" // only on DSQL
 	Hang            Kind = "hang"
 	OpenTransaction Kind = "open transaction"
 	LostLock        Kind = "lost lock"

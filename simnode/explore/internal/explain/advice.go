@@ -50,6 +50,11 @@ func (a anomaly) advice() advice {
 			fmt.Sprintf("No COMMIT or ROLLBACK follows %q. The transaction's writes are lost, and it keeps its connection and its locks.", Short(a.Statement.SQL)),
 			"End the transaction on every path: defer the rollback right after BEGIN, and commit at the end.",
 		}
+	case report.NotRetried:
+		return advice{
+			fmt.Sprintf("The transaction that begins with %q lost a conflict, and the program gave up. On DSQL nothing waits for a lock, so any commit that writes can fail with 40001 (OC000).", Short(a.Statement.SQL)),
+			"Run the whole transaction again after 40001, with a short random pause and a limit on the attempts. That includes writes outside a transaction.",
+		}
 	case report.LostLock:
 		return advice{
 			fmt.Sprintf("%q runs without an advisory lock. In the clean run, the lock is held during this statement.", Short(a.Statement.SQL)),
@@ -144,7 +149,7 @@ func (a anomaly) writtenTwice() advice {
 func (a anomaly) calledTwice() advice {
 	const noRollback = " A rollback doesn't undo a call to another service."
 	switch {
-	case slices.ContainsFunc(a.Difference.Extra, calls.HasKey):
+	case a.changesKey():
 		return advice{
 			"The call was repeated with a different Idempotency-Key header, so the other service can't recognize the repetition.",
 			"Derive the key from the operation, such as the ID of the order or the job, instead of generating a key in each attempt.",
@@ -254,6 +259,9 @@ func (a anomaly) hang() advice {
 }
 
 func (a anomaly) lostCommit() bool { return slices.ContainsFunc(a.run.Struck(), lostCommit) }
+
+// changesKey reports whether a call that was made too often has an Idempotency-Key of its own.
+func (a anomaly) changesKey() bool { return slices.ContainsFunc(a.Difference.Extra, calls.HasKey) }
 
 // retried reports whether a request was sent a second time.
 func (a anomaly) retried() bool {

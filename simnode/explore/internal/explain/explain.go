@@ -31,6 +31,9 @@ func Finding(run *record.Run, v oracle.Verdict, ranges []mask.Range) *report.Fin
 	}
 	p := printer{ranges, secretsOf(run, v.Reference)}
 	advice := a.advice()
+	if run.DSQL {
+		advice = a.onDSQL(advice)
+	}
 	if run.Plan.Together {
 		advice.cause += " All requests were in flight before the first statement ran."
 	}

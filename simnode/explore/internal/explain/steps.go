@@ -97,7 +97,8 @@ func stepOf(st *record.Statement, differing map[string]bool, p printer) report.S
 func outcomeOf(st *record.Statement) string {
 	outcome := st.Tag
 	switch {
-	case st.Fault == record.Conflict, st.Fault == record.Timeout, st.Fault == record.CutBefore:
+	case st.Fault == record.Conflict, st.Fault == record.Timeout, st.Fault == record.CutBefore,
+		st.Fault == record.SchemaConflict, st.Fault == record.Unavailable:
 		outcome = ""
 	case st.Code != "":
 		outcome = st.Code + " " + st.Message
@@ -134,6 +135,12 @@ func faultText(st *record.Statement) string {
 		return "fails with 40001"
 	case record.Timeout:
 		return "fails with 57014, a statement timeout"
+	case record.SchemaConflict:
+		return "fails with 40001 (OC001), as after a schema change"
+	case record.Unavailable:
+		return "fails with XX000, server unavailable"
+	case record.UnavailableAfter:
+		return ran + "the response is XX000, server unavailable"
 	case record.CutBefore:
 		return endingTexts[st.Ending] + " before the statement runs"
 	case record.CutAfter:

@@ -22,6 +22,9 @@ func (a anomaly) title(p printer) string {
 		name = "a transaction stays open"
 	case report.LostLock:
 		name = "a write without its advisory lock"
+	case report.NotRetried:
+		name = "no retry"
+		detail = "the " + a.subject() + " fails at its first conflict"
 	case report.Invariant:
 		name, detail = "the invariant is broken", firstLine(a.run.Broken)
 	case report.Panic:
@@ -81,6 +84,12 @@ func (a anomaly) afterFaults() string {
 		switch {
 		case st.Ending == record.Kill:
 			faults = append(faults, "a killed process")
+		case st.Fault == record.UnavailableAfter:
+			faults = append(faults, "a COMMIT with an unknown outcome (XX000)")
+		case st.Fault == record.Unavailable:
+			faults = append(faults, "an unavailable server (XX000)")
+		case st.Fault == record.SchemaConflict:
+			faults = append(faults, "a schema conflict (OC001)")
 		case lostCommit(st):
 			faults = append(faults, "a lost COMMIT")
 		case st.Fault == record.Conflict:
@@ -122,7 +131,7 @@ func (a anomaly) isWorker() bool { return a.run.Recovery != nil }
 
 // lostCommit reports whether a statement has committed without its client learning of it.
 func lostCommit(st *record.Statement) bool {
-	return (st.Fault == record.CutAfter || st.Fault == record.CutWithin) && st.Committed && st.MayCommit()
+	return (st.Fault == record.CutAfter || st.Fault == record.CutWithin || st.Fault == record.UnavailableAfter) && st.Committed && st.MayCommit()
 }
 
 // extraSuccess reports whether a copy has succeeded that fails in the reference, as when a voucher

@@ -36,7 +36,8 @@ type Oracle struct {
 // Verdict is the anomaly of a run. Its Kind is "" if there is none.
 type Verdict struct {
 	Kind report.Kind
-	// Statement is the one that an open transaction ends with, or that lacks a lock; else nil.
+	// Statement is the one that an open transaction ends with, that lacks a lock, or that begins a
+	// transaction which isn't retried; else nil.
 	Statement *record.Statement
 	// Reference is the nearest one if rows or results are wrong; else nil. Partial says that only
 	// some of its commits were compared.
@@ -109,6 +110,9 @@ func (o *Oracle) Judge(run *record.Run) (_ Verdict, needed *record.Plan) {
 	}
 	if reused := o.reusedKey(run); reused.Kind != "" {
 		return reused, nil
+	}
+	if st := o.notRetried(run); st != nil {
+		return Verdict{Kind: report.NotRetried, Statement: st}, nil
 	}
 	return v, nil
 }
@@ -188,7 +192,7 @@ func (o *Oracle) judgeOutcome(run *record.Run) (Verdict, *record.Plan) {
 // or a try-lock, which no serial order shows. A copy that has then done nothing counts as absent. If
 // the lock's holder has failed, rows may be left that each serial order would have taken first.
 func (o *Oracle) judgePeeks(run *record.Run, v Verdict) (Verdict, *record.Plan) {
-	if run.Switches() == 0 {
+	if run.Switches() == 0 || run.DSQL { // DSQL has no locks to give way to
 		return v, nil
 	}
 	lenient := *run

@@ -79,7 +79,7 @@ func (h *Health) sawFault(run *record.Run) {
 	// An error inside a transaction needs the most care, and only a cut reaches BEGIN.
 	st := struck[0]
 	cutsSetup := st.Role == record.Setup && st.Fault == record.CutBefore && st.Ending == record.Reset
-	if st.Fault != record.Conflict && !cutsSetup {
+	if st.Fault != record.Conflict && st.Fault != record.Unavailable && !cutsSetup {
 		return
 	}
 	h.mu.Lock()

@@ -63,9 +63,15 @@ const (
 	Lag
 	// Timeout is the error 57014. The search doesn't plan it: it replaces a Conflict in a finding.
 	Timeout
+	// SchemaConflict is DSQL's 40001 with OC001.
+	SchemaConflict
+	// Unavailable is DSQL's XX000 in place of a statement, and UnavailableAfter in place of the response
+	// to a commit that has succeeded.
+	Unavailable
+	UnavailableAfter
 )
 
-var faultNames = []string{"none", "40001", "before", "after", "within", "lag", "57014"}
+var faultNames = []string{"none", "40001", "before", "after", "within", "lag", "57014", "OC001", "XX000", "afterXX000"}
 
 // String gives the kind's word in a token.
 func (k FaultKind) String() string { return faultNames[k] }
@@ -106,17 +112,20 @@ type Fault struct {
 	Ending Ending
 }
 
-// The versions of a token. Version 2 adds endings and Together, and version 3 Timeout. A plan gets the
-// lowest version that can express it. docs/reference/explore.md describes the format.
+// The versions of a token. Version 2 adds endings and Together, version 3 Timeout, and version 4 DSQL's
+// faults. A plan gets the lowest version that can express it. docs/reference/explore.md describes the format.
 const (
 	tokenV1 = "v1"
 	tokenV2 = "v2"
 	tokenV3 = "v3"
+	tokenV4 = "v4"
 )
 
 // version returns the lowest version of a token that can have the fault.
 func (f Fault) version() string {
 	switch {
+	case f.Kind > Timeout:
+		return tokenV4
 	case f.Kind == Timeout:
 		return tokenV3
 	case f.Ending != Reset:
@@ -124,6 +133,11 @@ func (f Fault) version() string {
 	default:
 		return tokenV1
 	}
+}
+
+// NeedsDSQL reports whether the plan has a fault that only DSQL gives.
+func (p Plan) NeedsDSQL() bool {
+	return slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.version() == tokenV4 })
 }
 
 // togetherPart stands for Plan.Together, directly after the version.
@@ -168,14 +182,14 @@ func Turns(order []int) (turns [][]int) {
 var (
 	orderPart = regexp.MustCompile(`^([a-z][1-9]\d{0,4})+$`)
 	turnPart  = regexp.MustCompile(`([a-z])(\d+)`)
-	faultPart = regexp.MustCompile(`^([a-z])-(40001|57014|before|after|within|lag)-([0-9a-f]{8})-([1-9]\d{0,6})(?:-(close|57P01|kill))?$`)
+	faultPart = regexp.MustCompile(`^([a-z])-(40001|57014|OC001|XX000|afterXX000|before|after|within|lag)-([0-9a-f]{8})-([1-9]\d{0,6})(?:-(close|57P01|kill))?$`)
 )
 
 // ParseToken returns the plan of a token, for a number of copies.
 func ParseToken(token string, copies int) (Plan, error) {
 	parts := strings.Split(token, ".")
-	if !slices.Contains([]string{tokenV1, tokenV2, tokenV3}, parts[0]) {
-		return Plan{}, fmt.Errorf("the replay token %q doesn't begin with %s, %s or %s", token, tokenV1, tokenV2, tokenV3)
+	if !slices.Contains([]string{tokenV1, tokenV2, tokenV3, tokenV4}, parts[0]) {
+		return Plan{}, fmt.Errorf("the replay token %q doesn't begin with %s, %s, %s or %s", token, tokenV1, tokenV2, tokenV3, tokenV4)
 	}
 	p, highest := Clean(copies), 0
 	number := func(letter string) int {

@@ -13,6 +13,8 @@ import (
 type Run struct {
 	Plan  Plan
 	Began time.Time
+	// DSQL is set if the cluster has stood in for Aurora DSQL.
+	DSQL bool
 	// Copies has the copy with number n at n-1, also if it hasn't taken part.
 	Copies     []Copy
 	Statements []Statement

@@ -41,8 +41,8 @@ type Text struct {
 	Role Role
 	// Shape is equal for texts that differ only in literals, comments and generated names.
 	Shape uint32
-	// ReadOnly is set for the BEGIN of a read-only transaction.
-	ReadOnly bool
+	// Begins is set for a BEGIN that is sent alone, and ReadOnly for that of a read-only transaction.
+	Begins, ReadOnly bool
 	// Peeks is set if it takes a lock only when that is free, and so tells what others hold.
 	Peeks bool
 	// CatalogOnly is set for a read that names no table, or only system catalogs, like those that
@@ -59,7 +59,7 @@ func ReadText(sql string) Text {
 	_, _ = shape.Write([]byte(literal.ReplaceAllString(tidy, "?")))
 	info := stmtclass.Classify(sql)
 	return Text{
-		Role: roleOf(tidy, info), Shape: shape.Sum32(),
+		Role: roleOf(tidy, info), Shape: shape.Sum32(), Begins: info.Control == stmtclass.ControlBegin && info.Commands == 1,
 		ReadOnly: info.Control == stmtclass.ControlBegin && strings.Contains(tidy, "read only"), Peeks: peek.MatchString(tidy),
 		CatalogOnly: info.Class == stmtclass.Read && namesOnlyCatalogs(tidy),
 		HidesWrite:  (info.Commands > 1 || strings.HasPrefix(tidy, "with")) && write.MatchString(tidy),
@@ -150,6 +150,9 @@ type Statement struct {
 	OneSnapshot bool
 	// Waited is set if it has waited for a lock of another copy.
 	Waited bool
+	// FirstQuery is set on DSQL for the first statement of a transaction that uses data, and Certified
+	// for the last one of a transaction that could have lost a conflict, because it has written or locked rows.
+	FirstQuery, Certified bool
 	// Committed is set if it has succeeded and its transaction was committed.
 	Committed bool
 }

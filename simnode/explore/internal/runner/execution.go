@@ -102,6 +102,8 @@ type session struct {
 	// passed is the statement that has passed the gate and hasn't run yet, and step its step.
 	passed string
 	step   int
+	// begunAt is the step, from 1, of a BEGIN that has passed the gate, until the next query shares that step.
+	begunAt int
 	// firstStatement is the number, from 1, of its first statement in the run.
 	firstStatement int
 	// running is the number, from 1, of the statement that is under way.
@@ -121,7 +123,7 @@ func newExecution(ctx context.Context, r *Runner, source Source, sim *simnode.Si
 		Runner: r, ctx: ctx, source: source, sim: sim, address: address, began: time.Now(), progress: time.Now(),
 		changed: make(chan struct{}, 1), ended: make(chan struct{}),
 		sessions: map[uint32]*session{}, callKeys: map[string]record.Delta{}, copies: make([]*copyState, len(r.Programs)+1),
-		run: record.Run{Plan: plan, Began: time.Now(), Copies: make([]record.Copy, len(r.Programs))},
+		run: record.Run{Plan: plan, Began: time.Now(), DSQL: r.DSQL, Copies: make([]record.Copy, len(r.Programs))},
 	}
 	for _, number := range plan.Serial {
 		e.copies[number] = &copyState{number: number, record: &e.run.Copies[number-1], counts: map[uint32]int{}, requests: map[string]int{}}

@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/callsite"
+	"github.com/anywriter/anywriter/simnode/explore/internal/profile"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/hook"
 )
@@ -63,13 +65,14 @@ func (e *execution) assign(client hook.Session, sql string, text record.Text) {
 	}
 }
 
-// arrive is the gate. A statement passes it once, at its first message: Parse takes the snapshot.
+// arrive is the gate. A statement passes it once, at its first message: Parse takes the snapshot. On
+// DSQL, BEGIN takes it, and so passes the gate in place of the transaction's first query.
 func (e *execution) arrive(ctx context.Context, client hook.Session, sql string) {
 	text := e.classify(sql)
 	if text.Role == record.Ping {
 		return
 	}
-	if e.assign(client, sql, text); text.Role == record.Setup {
+	if e.assign(client, sql, text); text.Role == record.Setup && !e.holdsBegin(text) {
 		return
 	}
 	var waits *session
@@ -79,7 +82,8 @@ func (e *execution) arrive(ctx context.Context, client hook.Session, sql string)
 		switch {
 		case s.passed == sql && s.step == s.copyState.step:
 			s.busy = true
-		case s.justStarted || s.halted || s.stopped:
+		case text.Begins && s.passed != "" && s.step == s.copyState.step: // its first query was parsed before it
+		case s.justStarted || s.halted || s.stopped || s.begunAt == s.copyState.step+1:
 			s.justStarted = false
 			s.pass(sql)
 		default:
@@ -99,6 +103,13 @@ func (e *execution) arrive(ctx context.Context, client hook.Session, sql string)
 		s.gates = slices.DeleteFunc(s.gates, func(other *session) bool { return other == s })
 		s.pass(sql)
 	})
+}
+
+// holdsBegin reports whether a statement is a BEGIN that waits at the gate. It doesn't if a service
+// also sends it in the background, because only the next statement tells whose it is.
+func (e *execution) holdsBegin(text record.Text) bool {
+	q, isService := e.Subject.(*Service)
+	return e.DSQL && text.Begins && !(isService && q.profile.Origins.Of(text.Shape) == profile.Shared)
 }
 
 func (s *session) pass(sql string) {
@@ -195,6 +206,12 @@ func actionOf(kind record.FaultKind, lsn uint64) hook.Action {
 		return hook.Action{Code: "40001"}
 	case record.Timeout:
 		return hook.Action{Code: "57014"}
+	case record.SchemaConflict:
+		return hook.Action{Code: "OC001"}
+	case record.Unavailable:
+		return hook.Action{Code: "XX000"}
+	case record.UnavailableAfter: // see certify
+		return hook.Action{}
 	case record.CutBefore:
 		return hook.Action{Cut: hook.CutBefore}
 	case record.CutAfter:
@@ -213,8 +230,11 @@ func (e *execution) begin(s *session, st hook.Statement, text record.Text, args 
 		Autocommit: st.Status == hook.NoTransaction, Locked: s.locked,
 	}
 	// The holder of a lock sees what was committed before, on any node.
-	r.MayLag = r.Autocommit && (r.Role == record.Reads || r.ReadOnly) && s.latest.lsn > 1 && !s.locked
+	r.MayLag = r.Autocommit && (r.Role == record.Reads || r.ReadOnly) && s.latest.lsn > 1 && !s.locked && !e.DSQL
 	r.Elsewhere = r.MayLag && !s.latest.seen[s] && e.sessions[s.latest.by] != nil
+	if e.DSQL {
+		e.beginOnDSQL(s, &r)
+	}
 	s.running, s.transaction = len(e.run.Statements)+1, append(s.transaction, len(e.run.Statements))
 	e.run.Statements = append(e.run.Statements, r)
 	e.run.Statements[s.running-1].Transaction = s.transaction[0] + 1
@@ -222,7 +242,7 @@ func (e *execution) begin(s *session, st hook.Statement, text record.Text, args 
 		s.firstStatement = s.running
 	}
 	if r.Role != record.Setup {
-		s.passed = ""
+		s.passed, s.begunAt = "", 0
 	}
 	if r.Role == record.Reads || r.Role == record.Works {
 		request := fmt.Sprint(st.SQL, args)
@@ -236,6 +256,18 @@ func (e *execution) begin(s *session, st hook.Statement, text record.Text, args 
 		}
 	}
 	return &e.run.Statements[s.running-1]
+}
+
+// beginOnDSQL notes where a transaction gets its snapshot, and its first query.
+func (e *execution) beginOnDSQL(s *session, r *record.Statement) {
+	r.FirstQuery = r.UsesData() && !slices.ContainsFunc(s.transaction, func(i int) bool { return e.run.Statements[i].UsesData() })
+	if !r.Begins {
+		return
+	}
+	s.firstStep = cmp.Or(s.firstStep, s.copyState.step+1)
+	if s.passed == r.SQL {
+		s.passed, s.begunAt = "", s.step+1
+	}
 }
 
 func (e *execution) after(st hook.Statement, result hook.Result) {
@@ -255,7 +287,10 @@ func (e *execution) after(st hook.Statement, result hook.Result) {
 		r := &e.run.Statements[s.running-1]
 		s.running = 0
 		r.Ended, r.Tag, r.Rows, r.Code, r.Message = true, result.Tag, result.Rows, result.Code, result.Message
-		r.Sample, r.OneSnapshot, r.Waited = result.Sample, result.OneSnapshot, r.Waited || waited
+		r.Sample, r.OneSnapshot, r.Waited = result.Sample, result.OneSnapshot || e.DSQL, r.Waited || waited
+		if r.Fault == record.UnavailableAfter && r.Code == "XX000" { // as after a cut, the record has what has happened
+			r.Code, r.Message, r.Tag = "", "", cmp.Or(r.Tag, "COMMIT")
+		}
 		r.Elsewhere = r.Elsewhere && e.sessions[s.latest.by] != nil
 		if r.Wrote() {
 			clear(s.requests)
@@ -295,6 +330,12 @@ func (e *execution) access(s *session, accesses []hook.Access, oneSnapshot bool)
 	add := func(step int, accesses []hook.Access) {
 		e.run.Steps[step].Accesses = append(e.run.Steps[step].Accesses, accesses...)
 	}
+	if e.DSQL && oneSnapshot && s.status == hook.InTransaction && s.firstStep > 0 && !hasWrite(accesses) {
+		// Nothing waits, so only the order of snapshots and commits matters.
+		add(s.firstStep-1, accesses)
+		s.reads = append(s.reads, accesses...)
+		return
+	}
 	add(s.copyState.step, accesses)
 	if s.step != s.copyState.step { // it has waited
 		add(s.step, accesses)
@@ -312,10 +353,31 @@ func (e *execution) access(s *session, accesses []hook.Access, oneSnapshot bool)
 	}
 }
 
-func (e *execution) committed(client hook.Session, commit hook.Commit) hook.Action {
+func hasWrite(accesses []hook.Access) bool {
+	return slices.ContainsFunc(accesses, func(a hook.Access) bool { return a.Mode == hook.Write })
+}
+
+// certify notes the outcome of a commit on DSQL at the statement that has caused it, and returns its fault.
+func (e *execution) certify(s *session, commit hook.Commit) (action hook.Action) {
+	if !e.DSQL || len(s.transaction) == 0 {
+		return action
+	}
+	r := &e.run.Statements[s.transaction[len(s.transaction)-1]]
+	r.Certified = true
+	switch {
+	case commit.Code != "" && r.Ended: // it has failed at the Sync
+		r.Code = commit.Code
+	case r.Fault == record.UnavailableAfter:
+		action.CodeAfterCommit = "XX000"
+	}
+	return action
+}
+
+func (e *execution) committed(client hook.Session, commit hook.Commit) (action hook.Action) {
 	var c *copyState
 	e.with(client, func(s *session) {
 		e.resume(s)
+		action = e.certify(s, commit)
 		e.access(s, append(slices.Clip(commit.Accesses), s.reads...), false)
 		rows := record.Changed(commit.Changes)
 		s.noteTransaction()
@@ -333,7 +395,7 @@ func (e *execution) committed(client hook.Session, commit hook.Commit) hook.Acti
 			e.with(client, func(*session) { e.failure = err })
 		}
 	}
-	return hook.Action{}
+	return action
 }
 
 // noteCommit notes that a session may have committed on a PostgreSQL server.

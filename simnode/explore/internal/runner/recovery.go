@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/anywriter/anywriter/internal/friend"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/explore/internal/queue"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
@@ -55,7 +56,7 @@ type recovery struct {
 }
 
 func newRecovery(ctx context.Context, w *Worker, r *Runner, source Source, sim *simnode.Sim, known workerKnowledge) (*recovery, error) {
-	address, err := addressOf(sim)
+	address, err := r.addressOf(sim)
 	return &recovery{
 		ctx: ctx, worker: w, runner: r, source: source, sim: sim, address: address, known: known,
 		editor: rowEditor{runner: r, sim: sim, tables: known.tables}, tracker: known.model.Track(time.Now()),
@@ -144,7 +145,7 @@ func (rec *recovery) advanceClock() error {
 		return nil
 	}
 	rec.tracker.ClockAdvanced(queue.Horizon)
-	return rec.sim.AdvanceClock(queue.Horizon)
+	return friend.Of(rec.sim).AdvanceClockExceptForTokens(rec.sim, queue.Horizon)
 }
 
 // resumed is a Source whose cluster is running already.

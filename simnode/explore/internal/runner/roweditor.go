@@ -32,12 +32,12 @@ const minEditTimeout = 2 * time.Minute
 func (ed *rowEditor) connect(ctx context.Context, use func(*pgx.Conn) error) error {
 	ctx, cancel := context.WithTimeout(ctx, max(ed.runner.Timeout, minEditTimeout))
 	defer cancel()
-	err := ed.runner.Visit(ctx, ed.sim, func(ctx context.Context, env Env) (string, error) {
-		conn, err := pgx.Connect(ctx, env.URL)
+	err := ed.runner.Maintain(ctx, ed.sim, func(ctx context.Context, url string) error {
+		conn, err := pgx.Connect(ctx, url)
 		if err != nil {
-			return "", err
+			return err
 		}
-		return "", errors.Join(use(conn), conn.Close(ctx))
+		return errors.Join(use(conn), conn.Close(ctx))
 	})
 	if err != nil && ctx.Err() != nil { // the visitor has seen only a reset connection
 		return context.Cause(ctx)

@@ -10,9 +10,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/anywriter/anywriter/internal/friend"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/explore/internal/stub"
+	"github.com/anywriter/anywriter/simnode/internal/dsql/login"
 )
 
 // Source gives each run a database with the same rows.
@@ -36,6 +38,8 @@ type Runner struct {
 	Stubs []stub.Config
 	// Timeout is how long a run may make no progress.
 	Timeout time.Duration
+	// DSQL says that the clusters of each Source have simnode.Config.DSQL.
+	DSQL bool
 
 	ports    []*port // port 0 serves Visit, and port n serves copy n
 	stubs    []*stub.Server
@@ -129,7 +133,7 @@ func (r *Runner) Run(ctx context.Context, source Source, plan record.Plan) (*rec
 
 // execute runs the copies of a plan on a cluster, and then checks the invariant.
 func (r *Runner) execute(ctx context.Context, source Source, sim *simnode.Sim, plan record.Plan) (*record.Run, error) {
-	address, err := addressOf(sim)
+	address, err := r.addressOf(sim)
 	if err != nil {
 		return nil, err
 	}
@@ -151,7 +155,7 @@ func (e *execution) play() error {
 
 // Visit runs a program on a cluster without faults, and doesn't record it.
 func (r *Runner) Visit(ctx context.Context, sim *simnode.Sim, visitor Program) error {
-	address, err := addressOf(sim)
+	address, err := r.addressOf(sim)
 	if err != nil {
 		return err
 	}
@@ -166,13 +170,37 @@ func (r *Runner) Visit(ctx context.Context, sim *simnode.Sim, visitor Program) e
 	return end.err
 }
 
+// Maintain is Visit for Explore's own SQL, for which DSQL's refusals and limits don't hold.
+func (r *Runner) Maintain(ctx context.Context, sim *simnode.Sim, use func(ctx context.Context, url string) error) error {
+	return r.Visit(ctx, sim, func(ctx context.Context, env Env) (string, error) { return "", use(ctx, r.forMaintenance(env.URL)) })
+}
+
+// forMaintenance returns the URL of a cluster with the user for Explore's own SQL.
+func (r *Runner) forMaintenance(database string) string {
+	address, err := url.Parse(database)
+	if err != nil || !r.DSQL {
+		return database
+	}
+	address.User = friend.Of((*simnode.Sim)(nil)).MaintenanceUser()
+	return address.String()
+}
+
 // env returns the environment of a program that reaches the database through a port.
 func (r *Runner) env(database url.URL, p *port, number int) Env {
 	database.Host = p.address()
 	return Env{Number: number, URL: database.String(), Stubs: r.stubURLs}
 }
 
-func addressOf(sim *simnode.Sim) (url.URL, error) {
+// addressOf returns the URL of a cluster for the clients of a port, but with the cluster's own host.
+func (r *Runner) addressOf(sim *simnode.Sim) (url.URL, error) {
+	address, err := parseDSN(sim)
+	if r.DSQL { // the cluster is in memory, but a port is on TCP
+		address.RawQuery = login.TLSQuery()
+	}
+	return address, err
+}
+
+func parseDSN(sim *simnode.Sim) (url.URL, error) {
 	address, err := url.Parse(sim.DSN())
 	if err != nil {
 		return url.URL{}, errors.New("the cluster's data source name is no URL")
@@ -197,7 +225,7 @@ const maxCachedTexts = 10_000
 
 // ReadRows returns all rows of the database that the DSN of sim names.
 func ReadRows(ctx context.Context, sim *simnode.Sim) (record.Delta, error) {
-	address, err := addressOf(sim)
+	address, err := parseDSN(sim)
 	if err != nil {
 		return nil, err
 	}

@@ -84,11 +84,11 @@ func startService(ctx context.Context, r *Runner, s *supervisor, source Source) 
 	if p.sim, p.closeSim, err = source.Start(ctx); err != nil {
 		return nil, err
 	}
-	address, err := addressOf(p.sim)
+	address, err := r.addressOf(p.sim)
 	if err != nil {
 		return nil, err
 	}
-	cfg, err := pgx.ParseConfig(p.sim.DSN())
+	cfg, err := pgx.ParseConfig(r.forMaintenance(p.sim.DSN()))
 	if err != nil {
 		return nil, err
 	}

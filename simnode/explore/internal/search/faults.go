@@ -26,6 +26,7 @@ type target struct {
 	*record.Statement
 	site   site
 	effect effect
+	dsql   bool // Run.DSQL
 }
 
 // targetsOf returns the statements of a run that can meet faults.
@@ -33,7 +34,7 @@ func targetsOf(run *record.Run) (targets []target) {
 	previous, wrote := map[int]uint32{}, map[int]bool{} // by transaction
 	for i := range run.Statements {
 		st := &run.Statements[i]
-		t := target{Statement: st, site: site{shape: st.Shape}, effect: noEffect}
+		t := target{Statement: st, site: site{shape: st.Shape}, effect: noEffect, dsql: run.DSQL}
 		if st.Role == record.Commits || st.Role == record.RollsBack {
 			t.site.previous = previous[st.Transaction]
 		}
@@ -58,7 +59,7 @@ func mayWrite(st *record.Statement) bool {
 }
 
 // kindsOf returns the ways in which a statement can fail.
-func kindsOf(st *record.Statement) (kinds []record.FaultKind) {
+func kindsOf(st *record.Statement, dsql bool) (kinds []record.FaultKind) {
 	switch {
 	case st.At.Nth == 0:
 		return nil
@@ -66,6 +67,12 @@ func kindsOf(st *record.Statement) (kinds []record.FaultKind) {
 		kinds = []record.FaultKind{record.CutBefore}
 	case st.CatalogOnly: // it can't conflict with another transaction
 		kinds = []record.FaultKind{record.CutAfter, record.CutBefore}
+	case dsql && st.Certified:
+		kinds = []record.FaultKind{record.CutAfter, record.Conflict, record.CutBefore, record.UnavailableAfter, record.Unavailable}
+	case dsql && st.FirstQuery:
+		kinds = []record.FaultKind{record.CutAfter, record.CutBefore, record.Unavailable, record.SchemaConflict}
+	case dsql:
+		kinds = []record.FaultKind{record.CutAfter, record.CutBefore, record.Unavailable}
 	default:
 		kinds = []record.FaultKind{record.CutAfter, record.CutBefore, record.Conflict}
 	}
@@ -92,7 +99,7 @@ func (t target) faults(first bool, options Options) (faults []record.Fault) {
 			faults = append(faults, record.Fault{Kind: kind, At: t.At, Ending: ending})
 		}
 	}
-	for _, kind := range kindsOf(t.Statement) {
+	for _, kind := range kindsOf(t.Statement, t.dsql) {
 		if kind != record.Lag || options.Lag || !options.Worker && !options.NoLagAlone {
 			add(kind, record.Reset)
 		}
@@ -123,7 +130,11 @@ func (t target) isEssential(f record.Fault) bool {
 	case f.Kind == record.CutWithin:
 		return t.Rows > 1
 	case f.Kind == record.Conflict:
-		return !t.Autocommit
+		return !t.Autocommit || t.Certified
+	case f.Kind == record.Unavailable:
+		return !t.Autocommit && !t.Certified
+	case f.Kind == record.UnavailableAfter, f.Kind == record.SchemaConflict:
+		return false
 	default:
 		return t.Autocommit
 	}
@@ -155,7 +166,7 @@ func (t target) priority(f record.Fault) priority {
 		return killAfterCommit
 	case afterCommit && f.Ending == record.Reset:
 		return resetAfterCommit
-	case afterCommit:
+	case afterCommit, f.Kind == record.UnavailableAfter:
 		return otherEndingAfterCommit
 	case f.Ending == record.Close, f.Ending == record.Shutdown, f.Kind == record.CutAfter:
 		return variant

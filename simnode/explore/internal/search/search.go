@@ -199,7 +199,7 @@ func (s *Search) addPairs(run *record.Run, first *record.Statement) {
 	after, switches := false, run.Switches()
 	for i := range run.Statements {
 		st := &run.Statements[i]
-		for _, kind := range kindsOf(st) {
+		for _, kind := range kindsOf(st, run.DSQL) {
 			if after && st.At.Copy == first.At.Copy && s.combines(st, kind) {
 				s.queue.push(&candidate{plan: run.Plan.With(record.Fault{Kind: kind, At: st.At}), origin: secondFault, cost: 2 + switches})
 			}
