@@ -20,6 +20,7 @@ type target struct {
 	server *server
 	// virtualTime is set inside testing/synctest.
 	virtualTime bool
+	dsql        bool
 }
 
 // built is a schema that is ready to be copied. The zero value is an empty database.
@@ -128,7 +129,7 @@ func buildOutside(where target, migrate migrateFunc) (result built, err error) {
 		if where.server != nil {
 			result.template, err = where.server.buildTemplate(ctx, migrate)
 		} else {
-			result, err = buildImage(ctx, where.virtualTime, migrate)
+			result, err = buildImage(ctx, where, migrate)
 		}
 	})
 	running.Lock()
@@ -140,9 +141,9 @@ func buildOutside(where target, migrate migrateFunc) (result built, err error) {
 }
 
 // buildImage runs migrate on a cluster of its own.
-func buildImage(ctx context.Context, virtualTime bool, migrate migrateFunc) (result built, err error) {
-	cfg := simnode.Config{Nodes: 1}
-	if virtualTime {
+func buildImage(ctx context.Context, where target, migrate migrateFunc) (result built, err error) {
+	cfg := simnode.Config{Nodes: 1, DSQL: where.dsql}
+	if where.virtualTime {
 		// Seeded rows must have the date that the test will see. This clock advances by a microsecond
 		// at each reading, so the rows keep their order and don't depend on the machine's speed.
 		var readings atomic.Int64

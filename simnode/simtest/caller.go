@@ -9,6 +9,9 @@ import (
 	"sync/atomic"
 )
 
+// maxGreetingBytes is many times what a server sends before BackendKeyData.
+const maxGreetingBytes = 32 << 10
+
 // callerConn is a client's connection that knows which goroutine has last written to it. A retry
 // loop stays on its goroutine, whichever connection it gets.
 type callerConn struct {
@@ -37,6 +40,8 @@ func (c *callerConn) Read(p []byte) (int, error) {
 		c.greeting = append(c.greeting, p[:n]...)
 		if _, key, _ := bytes.Cut(c.greeting, []byte(header)); len(key) >= 4 {
 			c.loggedIn(binary.BigEndian.Uint32(key), c)
+			c.loggedIn, c.greeting = nil, nil
+		} else if len(c.greeting) > maxGreetingBytes { // the client uses TLS
 			c.loggedIn, c.greeting = nil, nil
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/anywriter/anywriter/internal/friend"
 	"github.com/anywriter/anywriter/internal/scratchdb"
 	"github.com/anywriter/anywriter/simnode"
+	"github.com/anywriter/anywriter/simnode/internal/dsql/login"
 )
 
 // noSocket is the folder of the Unix socket in the DSN of a cluster without listeners. It doesn't
@@ -132,6 +133,7 @@ func (db *DB) Pool() *pgxpool.Pool {
 
 // DSN returns the database's URL for any driver or program. It has one host: the first node, or the
 // single writer. Sim.DSN has all nodes. With [OnPostgres] the URL has the server's user and password.
+// With [OnDSQL] it has sslmode=require, except inside testing/synctest.
 //
 // Virtual time has no sockets, so inside testing/synctest the driver must connect with Dial.
 func (db *DB) DSN() string {
@@ -142,13 +144,16 @@ func (db *DB) DSN() string {
 	u := db.url()
 	if u.Host = node.Addr(); db.settings.cluster.InMemory {
 		u.Host, u.RawQuery = "", u.RawQuery+"&host="+noSocket+"&port="+u.Port()
+	} else if db.settings.cluster.DSQL {
+		u.RawQuery = login.TLSQuery()
 	}
 	return u.String()
 }
 
-// url returns the URL with all nodes.
+// url returns the URL with all nodes, for a client that connects with Dial.
 func (db *DB) url() *url.URL {
 	u, _ := url.Parse(db.Sim.DSN()) // package net/url has written it
+	u.RawQuery = "sslmode=disable"  // also with DSQL, because callerConn reads the server's messages
 	if password := db.settings.cluster.Roles["postgres"]; password != "" {
 		u.User = url.UserPassword("postgres", password)
 	}

@@ -71,7 +71,7 @@ type Explorer struct {
 	// Once makes only the run of the token, without a time limit, for a debugger. ANYWRITER_ONCE=1 sets
 	// it for an exploration that has a token.
 	Once bool
-	// Options may hold [OnPostgres]. The other options are for New, and end the test.
+	// Options may hold [OnPostgres] or [OnDSQL]. The other options are for New, and end the test.
 	Options []Option
 }
 
@@ -99,7 +99,7 @@ func (e Explorer) Report(t testing.TB, funcs ...Func) *report.Report {
 	built := e.Schema.build(t, where)
 	call := calls.next(t)
 	cfg := explore.Config{
-		Postgres: s.postgres, Template: built.template, Image: built.image,
+		Template: built.template, Image: built.image, DSQL: where.dsql,
 		EachRequest: e.EachRequest, Baseline: e.Baseline,
 		Worker: e.Worker, Retry: e.Retry, Stubs: e.Stubs, KeepGoing: e.KeepGoing, Jobs: e.Jobs,
 		Ignore: e.Ignore, AllOrNothing: e.AllOrNothing, NoContention: e.NoContention, Lag: e.Lag,
@@ -130,7 +130,7 @@ func (e Explorer) Report(t testing.TB, funcs ...Func) *report.Report {
 	}
 	var template *scratchdb.Scope
 	if where.server != nil {
-		template = where.server.owner.Scope(built.template)
+		cfg.Postgres, template = s.postgres, where.server.owner.Scope(built.template)
 	}
 	r, err := friend.Of(cfg).RunOnTemplate(t.Context(), cfg, template)
 	served.logFirstError(t)

@@ -30,6 +30,8 @@ type settings struct {
 	postgres string
 	// postgresByOption is set if postgres comes from OnPostgres and not from the environment.
 	postgresByOption bool
+	// dsql is set by OnDSQL, whichever option comes last.
+	dsql bool
 }
 
 // failScope says which transactions fail at their first attempt.
@@ -101,6 +103,11 @@ func OnPostgres(dsn string) Option {
 	return func(s *settings) { s.postgres, s.postgresByOption = strings.TrimSpace(dsn), true }
 }
 
+// OnDSQL makes the cluster stand in for Aurora DSQL, and builds the schema under its rules; see
+// simnode.Config.DSQL. A URL for a socket requires TLS, and simnode.RootCertificate lets a client verify
+// it. The option excludes [OnPostgres], and the test ignores ANYWRITER_POSTGRES.
+func OnDSQL() Option { return func(s *settings) { s.dsql = true } }
+
 // resolveOptions applies options to the defaults of the environment.
 func resolveOptions(options []Option) (s settings, err error) {
 	if s.failFirst, err = parseFailScope(os.Getenv(failFirstVariable)); err != nil {
@@ -116,8 +123,8 @@ func resolveOptions(options []Option) (s settings, err error) {
 // resolveExplorerOptions is resolveOptions for an Explorer, which configures its own cluster, driver and faults.
 func resolveExplorerOptions(options []Option) (s settings, err error) {
 	s.apply(options)
-	if !reflect.ValueOf(s.cluster).IsZero() || s.driver != nil || s.failFirst != failNone {
-		return s, errors.New("the only option of an Explorer is OnPostgres")
+	if !reflect.DeepEqual(s.cluster, simnode.Config{DSQL: s.dsql}) || s.driver != nil || s.failFirst != failNone {
+		return s, errors.New("the only options of an Explorer are OnPostgres and OnDSQL")
 	}
 	return s, nil
 }
@@ -129,6 +136,7 @@ func (s *settings) apply(options []Option) {
 			option(s)
 		}
 	}
+	s.cluster.DSQL = s.cluster.DSQL || s.dsql
 }
 
 func parseFailScope(text string) (failScope, error) {

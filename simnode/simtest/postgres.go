@@ -29,7 +29,7 @@ type server struct {
 // target chooses between the simulated storage and a server, or ends the test.
 func (s settings) target(t testing.TB) target {
 	t.Helper()
-	simulated := target{virtualTime: inBubble()}
+	simulated := target{virtualTime: inBubble(), dsql: s.cluster.DSQL}
 	if s.postgres == "" {
 		return simulated
 	}
@@ -56,6 +56,8 @@ func simulatedOnly(cfg simnode.Config, virtualTime bool) string {
 	switch {
 	case virtualTime:
 		return "testing/synctest"
+	case cfg.DSQL:
+		return "DSQL"
 	case cfg.SingleWriter:
 		return "Config.SingleWriter"
 	case cfg.Aurora:

@@ -61,7 +61,7 @@ func (b bug) check(t *testing.T) {
 	if b.long {
 		longtest.Skip(t)
 	}
-	b.with.Schema = shop
+	b.with.Schema = cmp.Or(b.with.Schema, shop)
 	t.Run("found", func(t *testing.T) {
 		with := b.with
 		with.Timeout = b.timeout
