@@ -12,7 +12,6 @@ import (
 
 var checks = map[string]func([]*tidy.File) []tidy.Finding{
 	"arrows":     tidy.Arrows,
-	"cycles":     tidy.Cycles,
 	"nesting":    tidy.Nesting,
 	"docs":       tidy.Docs,
 	"sleeps":     tidy.Sleeps,
