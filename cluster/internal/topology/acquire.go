@@ -1,17 +1,92 @@
 package topology
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
-
-	"github.com/jackc/pgx/v5/pgconn"
+	"time"
 
 	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
-	"github.com/anywriter/anywriter/cluster/internal/transport/pool"
+	"github.com/anywriter/anywriter/cluster/internal/transport/socket"
 	"github.com/anywriter/anywriter/health"
 )
+
+// Request says what an operation needs. The zero value asks for any node that takes writes.
+type Request struct {
+	// Node is the address of the only node that will do, or "".
+	Node string
+	// Key, if not empty, sends requests with the same key to the same node. OwnKey is set if it
+	// is the program's, and not one that the driver has learned.
+	Key    string
+	OwnKey bool
+	// Avoid has the nodes that are taken only if there is no other.
+	Avoid balancer.Set
+	// Ejected has the nodes that answer the work with nothing but conflicts. Unlike those of
+	// Avoid, they aren't taken as soon as the others are busy; see search.mayEject.
+	Ejected balancer.Set
+	Renew   Renewal
+	// MustPing asks for a connection that has answered since the search began.
+	MustPing bool
+	// Spare, if not empty, makes Avoid strict and ends the search where it would join the queue.
+	// It says why the nodes are avoided, for the Choice.
+	Spare string
+	// SpareWait is how long a request with Spare may wait at a busy node nevertheless.
+	SpareWait time.Duration
+	// Work, if not nil, describes the operation where that makes a difference. It is an interface
+	// because a closure would be allocated.
+	Work Work
+}
+
+// Movable says whether an operation may be repeated on another node.
+type Movable = socket.Movable
+
+// Work describes an operation.
+type Work interface {
+	// Access says what the operation needs of a server.
+	Access() nodestate.Access
+	// Movable says whether Access would return Read. It is cheap enough for every operation.
+	Movable() Movable
+	// Scope says what it needs of a cluster with a coordinator: Default, PreferCoordinator or
+	// Coordinator.
+	Scope() nodestate.Scope
+	// Bound returns the context of the operation's transaction if that limits it too, or nil.
+	Bound() context.Context
+}
+
+// Renewal asks for a new connection to a node whose server has ended a session. It is dropped if
+// the node can't be picked or fails. The zero value asks for nothing.
+type Renewal struct {
+	Node *Node
+	// Since excludes the connections that were opened earlier.
+	Since time.Time
+}
+
+// HomeKey is the Key of contended work. It leads to the home node: the first that can be picked,
+// in an order that depends only on the nodes' addresses. Unlike other keys it ignores load and
+// latency, which differ between programs and which contention raises.
+const HomeKey = "\x00home"
+
+// Within returns a context like ctx that ends with other at the latest.
+func Within(ctx, other context.Context) (context.Context, func()) {
+	cancelDeadline := func() {}
+	if deadline, ok := other.Deadline(); ok {
+		ctx, cancelDeadline = context.WithDeadline(ctx, deadline)
+	}
+	both, cancel := context.WithCancel(ctx)
+	stop := context.AfterFunc(other, func() {
+		if !errors.Is(other.Err(), context.DeadlineExceeded) { // both has that deadline itself
+			cancel()
+		}
+	})
+	return both, func() {
+		stop()
+		cancel()
+		cancelDeadline()
+	}
+}
 
 // Acquire picks a node and leases a connection to it. If the node gives none it tries the others,
 // and then waits for one of them. It describes its choice in choice, which may be nil. The error
@@ -105,122 +180,200 @@ func (t *Topology) awaitStartup(ctx context.Context) error {
 	return nil
 }
 
-// run returns the index in s.group of the node that gave a connection, or None.
-func (s *search) run(ctx context.Context) (int, error) {
-	t := s.topology
-	for {
-		if t.Closing() && !s.hasWorkingNode(s.pickedAt) && !s.awaitsFirstAnswer() {
-			return balancer.None, ErrClosed // Close doesn't wait for a node to come back
-		}
-		i, err := s.nextNode(ctx)
-		if err != nil {
-			return balancer.None, err
-		}
-		if i == balancer.None {
+// Unavailable returns an *UnavailableError that describes every node.
+func (t *Topology) Unavailable() error { return t.unavailable(0, nil, nil) }
+
+// unavailable returns the error with one line for each node.
+func (t *Topology) unavailable(waited time.Duration, cause error, causes []error) *UnavailableError {
+	e := &UnavailableError{Waited: waited, Cause: cause, Causes: slices.Clone(causes)}
+	if err := t.DiscoveryError(); err != nil {
+		e.Nodes, e.Causes = append(e.Nodes, NodeReason{Addr: "discover=" + t.settings.Discover, Reason: err.Error()}), append(e.Causes, err)
+	}
+	discovers := t.discovers()
+	for _, n := range t.all() {
+		s := n.state()
+		if s.Membership == nodestate.Leaving || s.Membership == nodestate.Joining && !discovers {
 			continue
 		}
-		n := s.group.nodes[i]
-		switch err := s.leaseFrom(ctx, n); {
-		case err == nil:
-			return i, nil
-		case errors.Is(err, ErrClosed):
-			t.admission.Release(n.index, 0)
-			return balancer.None, ErrClosed
-		case ctx.Err() != nil:
-			t.admission.Release(n.index, 0)
-			return balancer.None, s.unavailable(ctx)
-		default:
-			s.releaseSlot(n)
-			s.recordFailure(n, err)
-			s.pickedAt = t.clock.Nanos()
+		e.Nodes = append(e.Nodes, NodeReason{Addr: n.addr, Reason: n.describe()})
+		if refusal := s.Refusal(); refusal != nil {
+			e.Denied = cmp.Or(e.Denied, refusal.Err)
+		}
+		if err := n.refusal(s); err != nil {
+			e.Causes = append(e.Causes, err)
+		} else if s.LastError != nil && !s.Health.State.Serving() {
+			e.Causes = append(e.Causes, earlierError{s.LastError})
 		}
 	}
+	return e
 }
 
-// awaitsFirstAnswer reports whether the first list of nodes, or the first answer of a server that
-// has accepted a connection, may still come in the usual time.
-func (s *search) awaitsFirstAnswer() bool {
-	return s.elapsed() < s.topology.settings.DialTimeout && (s.topology.awaitsDiscovery() || slices.ContainsFunc(s.suitable(), (*Node).starting))
+func (t *Topology) mismatchError(m Mismatch) error {
+	return &MismatchError{Mismatch: m, Err: t.config.Mismatch(m)}
 }
 
-// leaseFrom gets a connection of a node, if its breaker agrees. Only an operation that has waited
-// in the queue waits for a saturated node's connections; others try the other nodes first.
-func (s *search) leaseFrom(ctx context.Context, n *Node) error {
-	l, lastResort := &s.lease, s.group.lastResort
-	report, ok := n.pool.limiter.AllowRequest(n.state().Health.Breaker, s.group.picks.Panic() || lastResort)
-	if !ok {
-		return errBreakerOpen
+// divertedError refuses a new connection that leads to another cluster than the prober's.
+func (t *Topology) divertedError(m Mismatch) error {
+	return &rewordedError{
+		text: fmt.Sprintf("new connections to %s lead to cluster %s, the open ones to cluster %s; "+
+			"if that is meant, stop the old server or call Cluster.Reset", m.NodeA, m.ClusterB, m.ClusterA),
+		cause: t.mismatchError(m),
 	}
-	r := connRequest{beganAt: s.pickedAt, waitForBusy: s.waiter != nil, mustPing: lastResort || s.MustPing}
-	if n == s.Renew.Node {
-		r.notBefore = s.Renew.Since
-	}
-	if err := n.lease(ctx, l, r); err != nil {
-		return s.leaseFailed(ctx, &Lease{Node: n, reportToBreaker: report}, err)
-	}
-	l.reportToBreaker = report
-	err := s.checkLease(ctx)
-	if err == nil && l.Conn.outdated() { // the node may have moved during any of the round trips
-		err = errConnOutdated
-	}
-	if err != nil {
-		l.Release(false)
-		*l = Lease{}
-		return err
-	}
-	l.slotAt = s.pickedAt
-	l.setMovable(s.movable())
-	l.Conn.tally.picks.Add(1)
-	return nil
 }
 
-// checkLease returns nil if the operation may use the connection that it has got. The node's role
-// may have changed since it was picked, for example by what the new connection has shown.
-func (s *search) checkLease(ctx context.Context) error {
-	l, v := &s.lease, s.topology.view.Load()
-	switch state := l.Node.state(); {
-	case state.FenceRefusal != nil, v != s.view && !v.routes[s.kind.Scope][s.kind.Access].has(l.Node) && state.Membership != nodestate.Leaving:
-		return errNoLongerSuitable
-	case state.TakesWrites(), s.Node != "" && (s.kind.Access == nodestate.Read || state.Subscriber()):
-		return nil
-	case s.kind.Access == nodestate.Read:
-		return l.Node.checkLag(ctx, l.Conn)
-	case !s.group.lastResort || s.kind.Access == nodestate.Write || !state.Overridable:
-		return errNoLongerSuitable
-	}
-	err := l.Node.examine(ctx, serverConnOf(l.Conn.PG), true)
-	if err != nil && s.topology.config.Unfit(err) {
-		l.Node.apply(nodestate.FenceRefused{Err: err})
-	}
-	return err
+// pingWork is the Work of Ping, which doesn't wait through a failover.
+type pingWork struct{}
+
+// Access lets Ping use a server that is read-only only by default.
+func (pingWork) Access() nodestate.Access { return nodestate.ReadWrite }
+
+// Movable says no.
+func (pingWork) Movable() Movable { return Movable{} }
+
+// Scope lets Ping use any node that gets work.
+func (pingWork) Scope() nodestate.Scope { return nodestate.Default }
+
+// Bound returns nil.
+func (pingWork) Bound() context.Context { return nil }
+
+// Choice is how a session's server connection was chosen, for Explain. The zero value is no choice.
+type Choice struct {
+	// Began is when the search began, by the topology's clock.
+	Began int64
+
+	view *view
+	// group has the chosen node at index. If index is None, it is the group that was tried last.
+	group *routeGroup
+	index int
+	trace balancer.Trace
+	// hint, spare and avoid are the Request's Node, Spare and Avoid.
+	hint, spare string
+	avoid       balancer.Set
+	// ejected has the nodes of Request.Ejected if the search has left them out.
+	ejected balancer.Set
+	// failed has the nodes that gave no connection.
+	failed balancer.Set
+	// read is set for a read, and renewed if the Request asked for a new connection to one node.
+	read, renewed bool
 }
 
-// leaseFailed reports a failure to get a connection to the node's breaker and health. l has the
-// node, but no connection.
-func (s *search) leaseFailed(ctx context.Context, l *Lease, err error) error {
-	t, n, kind := s.topology, l.Node, health.EventNone
-	isNodeFault := errors.As(err, new(*pgconn.ConnectError)) || errors.Is(err, errSessionEnded)
+// Made reports whether there has been a search for a node.
+func (c *Choice) Made() bool { return c.view != nil }
+
+// Hinted reports whether the request has named the node.
+func (c *Choice) Hinted() bool { return c.hint != "" }
+
+// Candidate is one node in a Choice. It converts to cluster.Candidate.
+type Candidate struct {
+	Node     string
+	State    health.State
+	Reason   health.Reason
+	Chosen   bool
+	Note     string
+	Compared bool
+	Latency  time.Duration
+	InFlight int64
+}
+
+// Reason says why the node was chosen, and completes "node: n, ...". now is false if the session
+// had the connection already.
+func (c *Choice) Reason(now bool) string {
 	switch {
-	case errors.Is(err, pool.ErrClosed) && n.state().Membership == nodestate.Leaving:
-		err = errNodeRemoved
-	case errors.Is(err, pool.ErrClosed):
-		err = ErrClosed
-	case isNodeFault && ctx.Err() == nil && !errors.Is(err, errNodeDown):
-		kind = dialEvent(err)
+	case c.view == nil:
+		return ""
+	case !now:
+		return "which the session has used before"
+	case c.hint != "":
+		return "asked for by WithNode"
+	case c.renewed:
+		return "for a new session where the last one had ended"
+	case c.group.lastResort:
+		return "as a last resort: no better node is available"
+	case c.group.picks.Panic():
+		return c.trace.String() + "; few nodes are well, so doubtful ones count, too"
+	default:
+		return c.trace.String()
 	}
-	if kind == health.EventNone || kind == health.EventFull {
-		l.recordBreakerResult(health.BreakerIgnore)
-	} else {
-		l.recordBreakerResult(health.BreakerFailure)
+}
+
+// Candidates describes all members as they were at the time of the choice.
+func (c *Choice) Candidates() (candidates []Candidate) {
+	if c.view == nil {
+		return nil
 	}
-	if kind != health.EventNone {
-		n.load.Fail(t.clock.Nanos())
+	for i, n := range c.view.nodes {
+		s := &c.view.states[i]
+		if !s.Membership.Active() {
+			continue
+		}
+		candidate := Candidate{Node: n.addr, State: s.Health.State, Reason: s.Health.Reason}
+		if k := slices.Index(c.group.nodes, n); k >= 0 {
+			c.describe(&candidate, n, k)
+		} else {
+			candidate.Note = c.whyNotInGroup(n, s)
+		}
+		candidates = append(candidates, candidate)
 	}
-	if kind != health.EventNone && kind != health.EventFull { // the pool repeats a full server's last answer
-		t.monitor.Observe(n.index, kind, t.clock.Time(s.pickedAt))
+	return candidates
+}
+
+// whyNotInGroup says why a node isn't in the group among which the choice was made.
+func (c *Choice) whyNotInGroup(n *Node, s *nodestate.State) string {
+	why := s.WhyReadOnly()
+	switch {
+	case s.SameAs != "":
+		return "another name of a node in the list"
+	case s.Prohibition() == nodestate.Superseded:
+		return "left out, " + why
+	case s.Prohibition() == nodestate.ForeignCluster:
+		return "left out, it belongs to another cluster"
+	case s.Lagging:
+		return "left out, it " + s.WhyLagging(n.topology.settings.MaxLag)
+	case c.read && why != "":
+		return "left out by read_from"
+	case why != "":
+		return "left out, it takes no writes: " + why
+	case s.Identity.Worker:
+		return "left out, it isn't the coordinator"
+	case c.group.lastResort:
+		return "left out"
+	case c.view.inReserve(n):
+		return "left out, " + inReserve
+	case c.read:
+		return "left out by read_from"
+	default:
+		return "left out, it took no writes then"
 	}
-	if (isNodeFault || isDenial(err)) && !isSaturated(err) && ctx.Err() == nil {
-		n.recordConnFailure()
+}
+
+// describe completes the description of the k-th candidate of the group.
+func (c *Choice) describe(x *Candidate, n *Node, k int) {
+	x.Chosen = k == c.index
+	for _, d := range c.trace.Drawn {
+		if c.trace.Compared && !c.renewed && d.Index == k {
+			x.Compared, x.InFlight = true, d.InFlight
+			x.Latency = time.Duration(d.LatencyMicros * float64(time.Microsecond))
+		}
 	}
-	return err
+	switch candidate, pickable := c.group.picks.Candidate(k), c.group.picks.Pickable(k); {
+	case x.Chosen:
+	case c.hint != "" && c.hint != n.addr:
+		x.Note = "not asked for by WithNode"
+	case c.ejected.Has(n.index):
+		x.Note = "left out, such work has met only conflicts there"
+	case c.avoid.Has(n.index):
+		x.Note = "left out, " + cmp.Or(c.spare, "an earlier attempt had failed there")
+	case c.failed.Has(n.index):
+		x.Note = "left out, it gave no connection"
+	case !pickable && candidate.State != balancer.State(x.State):
+		x.Note = "left out, it refuses this client"
+	case !pickable && candidate.BreakerOpen:
+		x.Note = "left out, its breaker is open"
+	case !pickable:
+		x.Note = "left out"
+	case c.renewed:
+		x.Note = "not asked for"
+	default:
+		x.Note = c.trace.Rule.Other(x.Compared)
+	}
 }

@@ -1,18 +1,56 @@
 package topology
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
+	"fmt"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology/addresses"
+	"github.com/anywriter/anywriter/cluster/internal/topology/lag"
+	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/cluster/internal/transport/socket"
+	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/outcome"
+	"github.com/anywriter/anywriter/internal/sqlstate"
 )
+
+// Conn is a connection of a node's pool. It has one user at a time.
+type Conn struct {
+	Node       *Node
+	Pgx        *pgx.Conn
+	PG         *pgconn.PgConn
+	Attachment Attachment
+
+	connectedAt time.Time
+	generation  int32
+	tally       *tally
+	socket      *socket.Conn
+	// server is nil unless the host name has several servers.
+	server    *addresses.Session
+	lag       lag.ConnCheck
+	encrypted bool
+	// readOnly is set if the connection leads to a read-only server that isn't the prober's server.
+	readOnly bool
+	// unbound is set while the connection leads to a pooler that hasn't given it a session yet.
+	unbound bool
+	// checkedTimeline is that of the last TimelineCheck that the server has passed.
+	checkedTimeline uint32
+	// hijacked is set if the application closes the connection.
+	hijacked bool
+	// pulseBase is the base of the node's pulse. answeredAt is when the server last answered, or
+	// when the connection was opened. Both are by the topology's clock.
+	pulseBase, answeredAt int64
+}
 
 // connKey is the key of a pool connection's Conn in its custom data.
 const connKey = "anywriter.conn"
@@ -40,12 +78,6 @@ func notifyAttachment(next pgconn.PgErrorHandler) pgconn.PgErrorHandler {
 	}
 }
 
-// Mark is the number of bytes that a connection had sent at some time.
-type Mark struct {
-	socket *socket.Conn
-	sent   int64
-}
-
 // Mark returns how many bytes have been sent so far.
 func (c *Conn) Mark() Mark {
 	if c.socket == nil {
@@ -53,10 +85,6 @@ func (c *Conn) Mark() Mark {
 	}
 	return Mark{c.socket, c.socket.BytesWritten()}
 }
-
-// Flushed reports whether any byte has left the process since the mark. Without a socket to ask
-// it assumes so.
-func (m Mark) Flushed() bool { return m.socket == nil || m.socket.BytesWritten() != m.sent }
 
 // AnsweredAt returns when the response to a statement arrived that was sent at started. That is
 // the time of the socket's last read, which needs no reading of the clock. If the response came
@@ -204,3 +232,130 @@ func closeAndWait(conn *pgconn.PgConn, timeout time.Duration) {
 	case <-ctx.Done():
 	}
 }
+
+// openedAt returns when the connection's login ended, by the topology's clock.
+func (c *Conn) openedAt() int64 { return c.Node.topology.clock.At(c.connectedAt) }
+
+// recordLatency counts an exchange that the server has completed.
+func (c *Conn) recordLatency(r *Result) {
+	latency := time.Duration(cmp.Or(r.Answered, r.Ended) - r.Started)
+	c.tally.latency.Record(latency)
+	c.Node.load.Observe(r.Ended, latency)
+	if c.Node.topology.seeded() {
+		c.Node.latencies.RecordOperation(r.Ended, latency)
+	}
+}
+
+// CountFailure counts an error for the node's load, health and role. Lease.Done calls it; a
+// caller needs it only for a second result of the same exchange.
+func (c *Conn) CountFailure(r *Result) {
+	n, t, kind := c.Node, c.Node.topology, healthEvent(r.Verdict)
+	c.tally.errors.Add(1)
+	if r.Verdict.Kind == sqlstate.Conflict {
+		n.counters.conflicts.Add(1)
+	}
+	if kind == health.EventRole {
+		n.apply(nodestate.WriteRefused{})
+	}
+	if kind == health.EventNone || kind == health.EventRole {
+		c.recordLatency(r)
+		return
+	}
+	c.tally.unfinished.Add(1)
+	if endsAllSessions(kind) {
+		n.pool.brokeAt.Store(r.Ended)
+	}
+	n.recordConnFailure()
+	if t.ignoresStatementFailures() {
+		return
+	}
+	if kind != health.EventDrain { // which may concern this session only
+		n.load.Fail(r.Ended)
+	}
+	t.monitor.Observe(n.index, kind, t.clock.Time(r.Ended))
+}
+
+// CountOutcome counts how work that was sent on the connection has ended.
+func (c *Conn) CountOutcome(o outcome.Outcome) { c.tally.outcomes[o].Add(1) }
+
+// NextTimelineCheck returns the check that the server of the open transaction, or else that of the
+// next one, hasn't passed. read is set for an autocommit statement that doesn't write.
+func (c *Conn) NextTimelineCheck(read bool) TimelineCheck {
+	s := c.Node.state()
+	if s.MinTimeline == 0 || c.changesServers() && c.PG.TxStatus() == 'I' {
+		c.checkedTimeline = 0
+	}
+	if s.MinTimeline <= c.checkedTimeline || read && s.SplitsReads { // the check would take the read to the primary
+		return TimelineCheck{}
+	}
+	return TimelineCheck{s.MinTimeline}
+}
+
+// changesServers reports whether each transaction of the connection may reach another server.
+func (c *Conn) changesServers() bool { return c.Pooled() || c.Node.state().SplitsReads }
+
+// Passed records that the server has passed a check.
+func (c *Conn) Passed(k TimelineCheck) { c.checkedTimeline = k.timeline }
+
+// LeaveOldPrimary closes a connection whose server has failed a check. The check has left a failed
+// transaction, so a pooler closes its session too. newTx is set if that began with the check.
+func (c *Conn) LeaveOldPrimary(newTx bool) {
+	c.Destroy()
+	if newTx && c.changesServers() {
+		c.Node.apply(nodestate.OldPrimaryReached{})
+	}
+}
+
+var errUncheckable = errors.New("the pooler has sessions on an old primary, and the driver can't check statements on a *pgx.Conn: " +
+	"use it inside a transaction, or stop the old primary and call Cluster.Reset")
+
+// CheckExposable returns an error if statements that bypass the driver may reach an old primary.
+func (c *Conn) CheckExposable() error {
+	if c.Node.state().LedBack && c.changesServers() && c.PG.TxStatus() == 'I' {
+		return errUncheckable
+	}
+	return nil
+}
+
+// Mark is the number of bytes that a connection had sent at some time.
+type Mark struct {
+	socket *socket.Conn
+	sent   int64
+}
+
+// Flushed reports whether any byte has left the process since the mark. Without a socket to ask
+// it assumes so.
+func (m Mark) Flushed() bool { return m.socket == nil || m.socket.BytesWritten() != m.sent }
+
+// Once an address has shown a primary and its successor, a connection through it may lead to either.
+// So a query checks the server's timeline: once on a direct connection, and before each transaction
+// behind a pooler, which chooses a server each time. Package exchange sends the query.
+
+// ErrOldPrimary is the error of work that has reached an old primary, and wasn't committed there.
+var ErrOldPrimary = nodestate.ErrOldPrimary
+
+// oldPrimaryMark is in the message of a failed check, in any language, and so in the server's log.
+const oldPrimaryMark = "anywriter: this server is an old primary"
+
+// IsOldPrimary reports whether err is a server's response to a TimelineCheck that it has failed.
+func IsOldPrimary(err error) bool {
+	_, refusal := pgerr.Facts(err)
+	return refusal != nil && strings.Contains(refusal.Message, oldPrimaryMark)
+}
+
+// TimelineCheck is a check that a connection's server has to pass. The zero value is none.
+type TimelineCheck struct{ timeline uint32 }
+
+// timelineCheck returns a query that fails on a primary below a timeline. The name of a WAL file
+// begins with its timeline. SQL has no RAISE, so the query casts a text that is no number.
+func timelineCheck(timeline uint32) string {
+	return fmt.Sprintf("select (case when pg_catalog.pg_is_in_recovery() then '0' "+
+		`when pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_insert_lsn()) >= '%08X' collate pg_catalog."C" then '0' `+
+		"else '%s' end)::pg_catalog.int4", timeline, oldPrimaryMark)
+}
+
+// Due reports whether there is a check.
+func (k TimelineCheck) Due() bool { return k.timeline != 0 }
+
+// SQL returns the check's query.
+func (k TimelineCheck) SQL() string { return timelineCheck(k.timeline) }

@@ -5,8 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
+	"strings"
+	"syscall"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
+	"github.com/anywriter/anywriter/cluster/internal/transport/hook"
+	"github.com/anywriter/anywriter/cluster/internal/transport/socket"
+	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 
@@ -100,19 +110,6 @@ func (e *MismatchError) Error() string { return e.Err.Error() }
 // Unwrap returns Err.
 func (e *MismatchError) Unwrap() error { return e.Err }
 
-func (t *Topology) mismatchError(m Mismatch) error {
-	return &MismatchError{Mismatch: m, Err: t.config.Mismatch(m)}
-}
-
-// divertedError refuses a new connection that leads to another cluster than the prober's.
-func (t *Topology) divertedError(m Mismatch) error {
-	return &rewordedError{
-		text: fmt.Sprintf("new connections to %s lead to cluster %s, the open ones to cluster %s; "+
-			"if that is meant, stop the old server or call Cluster.Reset", m.NodeA, m.ClusterB, m.ClusterA),
-		cause: t.mismatchError(m),
-	}
-}
-
 // rewordedError has another text than its cause.
 type rewordedError struct {
 	text  string
@@ -135,3 +132,154 @@ func (skippedProbeError) Error() string { return "the next login isn't due yet" 
 func (skippedProbeError) SQLState() string { return sqlstate.TooManyConnections }
 
 var errProbeSkipped error = skippedProbeError{}
+
+// connectError is why the pool couldn't open a connection.
+type connectError struct {
+	error
+	// seq is the number of operations that had begun when the login began.
+	seq uint64
+	// saturated is set if the server accepts no new connection, but the pool has open ones.
+	saturated bool
+}
+
+// Unwrap returns the login's own error.
+func (e *connectError) Unwrap() error { return e.error }
+
+// dialEvent returns the health event for the error of a dial.
+func dialEvent(err error) health.Kind {
+	kind := health.KindOf(err)
+	if facts, pgErr := pgerr.Facts(err); pgErr != nil {
+		facts.Phase = sqlstate.PhaseConnect
+		kind = healthEvent(sqlstate.Classify(facts))
+	}
+	var failed *connectError
+	if errors.As(err, &failed) && failed.saturated && kind != health.EventNone && !isShuttingDown(err) {
+		return health.EventFull
+	}
+	return kind
+}
+
+// healthEvent translates a verdict for the health monitor.
+func healthEvent(v sqlstate.Verdict) health.Kind {
+	switch v.Node {
+	case sqlstate.NodeGoing:
+		return health.EventDrain
+	case sqlstate.NodeNotReady:
+		return health.EventNotReady
+	case sqlstate.NodeReadOnly:
+		return health.EventRole
+	case sqlstate.NodeCrowded:
+		return health.EventFull
+	case sqlstate.NodeSuspect:
+		return health.EventReset
+	default:
+		return health.EventNone
+	}
+}
+
+// endsAllSessions reports whether an event on one connection suggests that the node has ended its
+// other sessions too.
+func endsAllSessions(kind health.Kind) bool {
+	return kind == health.EventReset || kind == health.EventDrain
+}
+
+// isShuttingDown reports whether a server refuses logins because it is starting or stopping.
+func isShuttingDown(err error) bool { return sqlstate.IsShutdown(pgerr.Code(err)) }
+
+// endedIdle reports whether the server or a pooler (08P01) has ended an idle session.
+func endedIdle(err error) bool {
+	facts, _ := pgerr.Facts(err)
+	return sqlstate.Classify(facts).Kind == sqlstate.SessionEnded || facts.Code == sqlstate.ProtocolViolation
+}
+
+// isSaturated reports whether a node gives no further connection for now, although its open ones
+// may work. Operations wait for those, and the pool dials less often.
+func isSaturated(err error) bool {
+	var failed *connectError
+	return errors.As(err, &failed) && failed.saturated || dialEvent(err) == health.EventFull || isWrongServer(err)
+}
+
+// isWrongServer reports whether a new connection to a primary's address has led to a standby or to
+// a server that may be an old primary.
+func isWrongServer(err error) bool {
+	return errors.Is(err, nodestate.ErrNotWriter) || errors.Is(err, nodestate.ErrOldPrimary) || errors.Is(err, nodestate.ErrUnsettled)
+}
+
+// isUnreachable reports whether an address has refused a connection, or closed it during the login.
+func isUnreachable(err error) bool {
+	kind := health.KindOf(err)
+	return (kind == health.EventRefused || kind == health.EventReset) &&
+		errors.As(err, new(*pgconn.ConnectError)) && !errors.Is(err, socket.ErrAborted)
+}
+
+// isDenial reports whether a login has failed for a reason that waiting doesn't fix: wrong
+// credentials, a missing database, a certificate that can't be verified, a server that speaks
+// another protocol, or an error of the application's hooks.
+func isDenial(err error) bool {
+	facts, pgErr := pgerr.Facts(err)
+	switch {
+	case errors.As(err, new(*hook.Error)):
+		return true
+	case facts.Code == sqlstate.ProtocolViolation: // a pooler may refuse after the login, when it has asked its server
+		return isPoolerDenial(facts.Message)
+	case !errors.As(err, new(*pgconn.ConnectError)):
+		return sqlstate.ClassOf(facts.Code) == sqlstate.ClassInvalidAuthorization ||
+			facts.Code == sqlstate.InvalidCatalogName || facts.Code == sqlstate.InsufficientPrivilege
+	case pgErr == nil:
+		return isMisconfigured(err)
+	}
+	facts.Phase = sqlstate.PhaseConnect
+	kind := sqlstate.Classify(facts).Kind
+	return kind == sqlstate.Auth || kind == sqlstate.Unclassified
+}
+
+// isPoolerDenial reports whether PgBouncer has refused a client permanently. PgBouncer uses one
+// SQLSTATE for a wrong database, for a server that is briefly away, and for a server's answer to
+// its own login. So the message decides. An unknown message counts as a transient failure.
+func isPoolerDenial(message string) bool {
+	message = strings.ToLower(message)
+	prefixes := []string{
+		"unsupported startup parameter", "no such database", "no such user", "no username supplied",
+		"ssl required", "tls connection required", "tls client certificate required", "unix socket login rejected",
+		"password authentication failed", "no pg_hba.conf entry", "permission denied", "unrecognized configuration parameter",
+		"invalid server parameter", "invalid value for parameter", "bad packet header", // the last is a newer protocol
+	}
+	// These follow the name of a method, a database or a role.
+	suffixes := []string{"authentication failed", "does not exist", "is not permitted to log in", "is not currently accepting connections"}
+	return slices.ContainsFunc(prefixes, func(s string) bool { return strings.HasPrefix(message, s) }) ||
+		slices.ContainsFunc(suffixes, func(s string) bool { return strings.HasSuffix(message, `" `+s) })
+}
+
+// isMisconfigured reports whether a dial has failed neither by an error of the server nor by one
+// of the network: the host name doesn't exist, the certificate isn't trusted, the server has no
+// TLS, or it doesn't speak PostgreSQL's protocol.
+func isMisconfigured(err error) bool {
+	var lookup *net.DNSError
+	switch {
+	case errors.As(err, new(*MismatchError)):
+		return true
+	case errors.As(err, &lookup):
+		return lookup.IsNotFound
+	case errors.As(err, new(*transportError)), errors.As(err, new(syscall.Errno)), errors.Is(err, errNodeDown), errors.Is(err, ErrClosed):
+		return false
+	default:
+		return health.KindOf(err) == health.EventProbeFailed
+	}
+}
+
+// transportError is an error of a dial function, before anything was sent to the server.
+type transportError struct{ error }
+
+// Unwrap returns the dial function's own error.
+func (e *transportError) Unwrap() error { return e.error }
+
+// markTransportErrors wraps the errors of a dial function, to tell them from those of the protocol.
+func markTransportErrors(dial DialFunc) DialFunc {
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := dial(ctx, network, address)
+		if err != nil {
+			return nil, &transportError{err}
+		}
+		return conn, nil
+	}
+}

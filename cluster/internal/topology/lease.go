@@ -1,12 +1,14 @@
 package topology
 
 import (
-	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"math"
 	"time"
 
 	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
+	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/cluster/internal/transport/pool"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/dsn"
@@ -27,16 +29,6 @@ type Lease struct {
 	slotAt int64
 	// movable is set while the lease's only work may be a read, and hasn't had a response.
 	movable bool
-}
-
-// lease gets a connection of the node's pool for l.
-func (n *Node) lease(ctx context.Context, l *Lease, r connRequest) error {
-	conn, readyAt, err := n.pool.acquire(ctx, r)
-	if err == nil {
-		n.load.Begin()
-		l.Node, l.pooled, l.Conn, l.Ready = n, conn, conn.Value, readyAt
-	}
-	return err
 }
 
 // Held reports whether the lease has a connection.
@@ -110,52 +102,6 @@ func (l *Lease) recordBreakerResult(result health.BreakerResult) {
 	}
 }
 
-// recordLatency counts an exchange that the server has completed.
-func (c *Conn) recordLatency(r *Result) {
-	latency := time.Duration(cmp.Or(r.Answered, r.Ended) - r.Started)
-	c.tally.latency.Record(latency)
-	c.Node.load.Observe(r.Ended, latency)
-	if c.Node.topology.seeded() {
-		c.Node.latencies.RecordOperation(r.Ended, latency)
-	}
-}
-
-// CountFailure counts an error for the node's load, health and role. Lease.Done calls it; a
-// caller needs it only for a second result of the same exchange.
-func (c *Conn) CountFailure(r *Result) {
-	n, t, kind := c.Node, c.Node.topology, healthEvent(r.Verdict)
-	c.tally.errors.Add(1)
-	if r.Verdict.Kind == sqlstate.Conflict {
-		n.counters.conflicts.Add(1)
-	}
-	if kind == health.EventRole {
-		n.apply(nodestate.WriteRefused{})
-	}
-	if kind == health.EventNone || kind == health.EventRole {
-		c.recordLatency(r)
-		return
-	}
-	c.tally.unfinished.Add(1)
-	if endsAllSessions(kind) {
-		n.pool.brokeAt.Store(r.Ended)
-	}
-	n.recordConnFailure()
-	if t.ignoresStatementFailures() {
-		return
-	}
-	if kind != health.EventDrain { // which may concern this session only
-		n.load.Fail(r.Ended)
-	}
-	t.monitor.Observe(n.index, kind, t.clock.Time(r.Ended))
-}
-
-// recordConnFailure ends the effect of a trial, because an operation has found the node broken.
-func (n *Node) recordConnFailure() {
-	if n.state().Overruled {
-		n.apply(nodestate.ConnFailed{})
-	}
-}
-
 // Contended reports whether the lease has a slot of a node on which more than half are in use.
 func (l *Lease) Contended() bool {
 	t := l.Node.topology
@@ -199,27 +145,26 @@ func (l *Lease) returnToPool() {
 	}
 }
 
-// resetTimeout bounds the reset of a server session, which takes one round trip. A server that
-// needs longer loses the connection instead.
-const resetTimeout = 2 * time.Second
-
-// resetInBackground undoes what a checkout has left in its server session, and then releases the
-// connection. It reports false, and does nothing, if the topology is closed.
-func (t *Topology) resetInBackground(l Lease) bool {
-	// Ends after one round trip or resetTimeout, and the hooks, which Close interrupts.
-	return t.tasks.start(func() {
-		hookCtx, cancel := t.withLoginGrace(t.Context(), l.Node.pool.sockets)
-		defer cancel()
-		resetCtx, cancel := context.WithTimeout(context.Background(), resetTimeout)
-		defer cancel()
-		clean := false
-		defer func() { // also if a hook ends the goroutine
-			if !clean {
-				l.Conn.Destroy() // no other session may use a connection in an unknown state
-			}
-			l.returnToPool()
-		}()
-		// The application sets up again what it sets up on every connection.
-		clean = l.Conn.Attachment.Reset(resetCtx) == nil && l.Node.pool.connector.Rerun(hookCtx, l.Conn.Pgx) == nil
-	})
+// ping asks the server whether it can take writes, and releases the lease. The result doesn't
+// count for the node's breaker.
+func (l *Lease) ping(ctx context.Context, timeout time.Duration) (broken bool, err error) {
+	defer l.Release(false)
+	n, c := l.Node, &serverConn{pg: l.Conn.PG}
+	n.topology.events.Picked(n.addr)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	claim, err := n.queryRoleOrGuess(ctx, c, false)
+	if errors.Is(err, errOtherServer) {
+		claim, err = n.queryRoleOrGuess(ctx, c, false)
+	}
+	if err == nil && claim.Reason == role.ReasonDefault {
+		n.apply(nodestate.SessionReadOnly{})
+	}
+	if err == nil && claim.Role != role.Writer && (claim.Reason != role.ReasonDefault || !n.state().Overridable) {
+		err = fmt.Errorf("takes no writes: %v", claim.Reason)
+	}
+	if c.pg.IsClosed() {
+		n.recordConnFailure()
+	}
+	return c.pg.IsClosed(), err
 }

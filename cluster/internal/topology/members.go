@@ -6,13 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
-	"github.com/anywriter/anywriter/cluster/internal/transport/pool"
+	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/dsn"
 )
 
@@ -228,23 +229,244 @@ func firstPending(nodes []*Node) (pending *Node, err error) {
 	return pending, nil
 }
 
-// fill opens min_idle connections to a node that isn't in use yet.
-func (p *connPool) fill(ctx context.Context) error {
-	t := p.node.topology
-	conns := make([]*pool.Conn[*Conn], min(t.settings.MinIdle, t.settings.MaxConnsPerNode))
-	errs := make([]error, len(conns))
-	var dialing sync.WaitGroup
-	for i := range conns {
-		dialing.Go(func() { conns[i], errs[i] = p.Acquire(ctx, t.clock.Nanos(), false) }) // ends with the dial or ctx
-	}
-	dialing.Wait()
-	for _, conn := range conns {
-		if conn != nil {
-			p.Release(conn, t.clock.Nanos())
+// discovers reports whether discovery is configured, or has started by itself and given a list.
+func (t *Topology) discovers() bool { return t.settings.Discovers() || t.discovery.done.Load() }
+
+// awaitsDiscovery reports whether the first list of discovered nodes is still missing.
+func (t *Topology) awaitsDiscovery() bool { return t.settings.Discovers() && !t.discovery.done.Load() }
+
+// Listed is a node that discovery has found.
+type Listed struct {
+	dsn.Node
+	Zone   string
+	Weight int
+}
+
+// Status is what discovery needs to know about a node.
+type Status struct {
+	Addr   string
+	Origin dsn.Node
+	// Server is what the node's server calls itself, or "".
+	Server string
+
+	// Member is set if the node is in the list, and Listed if it is expected to be.
+	Member, Listed bool
+	// Pending is set if the node has neither answered nor failed yet.
+	Pending bool
+	// Ready is set if the node can take work. Suspect is set if it can't, but isn't down either.
+	Ready, Suspect bool
+	// Writer is set if the node took writes when it last answered, and Writes if it is also ready.
+	Writer, Writes bool
+	// Identified is set if the server belongs to the cluster, and Foreign if it belongs to another.
+	Identified, Foreign bool
+	Coordinator         bool
+	// Why says why the node can't join, if it is neither a member nor ready.
+	Why string
+
+	node *Node
+}
+
+// Survey returns the nodes that are in the list or expected to be, and a channel that is closed
+// when they may have changed.
+func (t *Topology) Survey() ([]Status, <-chan struct{}) {
+	v := t.view.Load()
+	var statuses []Status
+	for i := range v.nodes {
+		if v.states[i].Membership != nodestate.Leaving {
+			statuses = append(statuses, v.status(i))
 		}
 	}
-	if err := cmp.Or(errs...); err != nil {
-		return fmt.Errorf("anywriter: SetNodes: nothing has changed, since node %s gives no connection: %w", p.node.addr, pgerr.Short(err))
+	return statuses, v.superseded
+}
+
+// Expect names the nodes that should be in the list, and begins to probe the new ones. Only
+// Exchange changes the list itself. Calls of Expect, ExpectMembers, Exchange and SetNodes must
+// not overlap.
+func (t *Topology) Expect(list []Listed) error {
+	origins := make([]dsn.Node, len(list))
+	for i, l := range list {
+		origins[i] = l.Node
+	}
+	nodes, err := t.expect(origins)
+	for i, n := range nodes {
+		if l := list[i]; n != nil {
+			n.apply(nodestate.Placed{Placement: nodestate.Placement{Weight: l.Weight, Zone: l.Zone, Local: l.Zone == t.settings.Zone}})
+		}
+	}
+	return err
+}
+
+// Exchange adds some nodes of a survey to the list and removes others, in one step.
+func (t *Topology) Exchange(join, leave []Status) {
+	nodesOf := func(statuses []Status) (nodes []*Node) {
+		for _, s := range statuses {
+			nodes = append(nodes, s.node)
+		}
+		return nodes
+	}
+	joined, left := nodesOf(join), nodesOf(leave)
+	t.exchange(joined, left, func(map[*Node][]nodestate.Event) {
+		isMember := func(n *Node) bool {
+			return slices.Contains(joined, n) || n.state().Membership.Active() && !slices.Contains(left, n)
+		}
+		members := slices.DeleteFunc(slices.Clone(t.nodes), func(n *Node) bool { return !isMember(n) })
+		t.nodes = append(members, slices.DeleteFunc(slices.Clone(t.nodes), isMember)...)
+	})
+}
+
+// Discovered ends the time in which operations without a node wait for the first list.
+func (t *Topology) Discovered() {
+	t.discovery.done.Store(true)
+	t.publish()
+}
+
+// LooksUp reports whether host names are looked up before a dial, as they are without Config.Dial.
+func (t *Topology) LooksUp() bool { return t.config.Dial == nil }
+
+// discoveryStatus is what package discovery has reported.
+type discoveryStatus struct {
+	// done is set once the first request for the list of nodes has had its effect.
+	done atomic.Bool
+	// err is the result of the last request.
+	err atomic.Pointer[error]
+}
+
+// SetDiscoveryError records the result of the last request for the list of nodes. Operations that
+// find no node report it.
+func (t *Topology) SetDiscoveryError(err error) { t.discovery.err.Store(&err) }
+
+// DiscoveryError returns what SetDiscoveryError has recorded.
+func (t *Topology) DiscoveryError() error {
+	if err := t.discovery.err.Load(); err != nil {
+		return *err
 	}
 	return nil
+}
+
+// beginStartup begins a first round of probes. The caller holds t.mu.
+func (t *Topology) beginStartup(skipped balancer.Set) {
+	if t.startup.timer != nil {
+		t.startup.timer.Stop()
+	}
+	t.startup = startup{
+		running: true, beganAt: t.clock.Nanos(), skipped: skipped,
+		timer: time.AfterFunc(unreachedWait, t.publish), started: make(chan struct{}),
+	}
+}
+
+// advanceStartup moves the first round on. If operations may now look for a node, it returns the
+// channel on which they wait. The caller holds t.mu.
+func (t *Topology) advanceStartup(v *view) (started chan struct{}) {
+	s := &t.startup
+	if !s.running {
+		return nil
+	}
+	elapsed := t.clock.Since(s.beganAt)
+	progress := make([]startupProgress, len(v.nodes))
+	for i, n := range v.nodes {
+		state := &v.states[i]
+		if state.Identified && s.firstAnswer == 0 {
+			s.firstAnswer = max(elapsed, 1)
+		}
+		r := state.Health
+		silent := r.State == health.Down && (r.Reason == health.ReasonLate || r.Reason == health.ReasonFrozen)
+		refused := state.Refusal() != nil || !state.Identified && pgerr.Code(state.LastError) != ""
+		progress[i] = startupProgress{
+			done:       r.State != health.Unknown && !silent || state.SameAs != "" || refused || s.skipped.Has(n.index),
+			identified: (state.Identified || t.config.Mixed) && !t.seeded(), // seeded choices need every node
+			reached:    n.prober.sockets.Len() > 0 || time.Since(n.prober.hookWait.LastWait()) < time.Millisecond,
+		}
+	}
+	if t.shutdown.closed() || v.wrongList != nil || s.advance(progress, elapsed, unreachedWait+t.settings.AcquireTimeout*3/4) {
+		started, s.started = s.started, nil
+	}
+	v.started = s.started
+	return started
+}
+
+// The nodes of a list may belong to different clusters by mistake, and a write that was sent to
+// one of them can't be undone. So no statement is sent before all nodes have reported their
+// identity, except for nodes that aren't likely to answer soon.
+const (
+	// unreachedWait is how long to wait for a node that hasn't accepted a connection, which takes
+	// one round trip: it is probably down, or behind a firewall.
+	unreachedWait = 250 * time.Millisecond
+	// reachedWait is how long to wait for a node that has accepted a connection. A login may take
+	// that long on a busy machine or in another region. A frozen server accepts connections too;
+	// with one in the list, the program's first answer still comes within a second.
+	reachedWait = 750 * time.Millisecond
+	// slowFactor is how many times longer than the first answer the others may take. If the first
+	// answer took long, the machine or the network is slow for all nodes.
+	slowFactor = 5
+	// slackDivisor gives the other nodes an eighth of the first answer's time on top, because
+	// equally slow nodes answer at about the same time.
+	slackDivisor = 8
+)
+
+// startup is the first round of probes, after Open and after each sleep.
+type startup struct {
+	// running is set while no node may get a statement.
+	running bool
+	// beganAt is by the topology's clock. firstAnswer is the time from then until the first node
+	// reported its identity, or 0.
+	beganAt     int64
+	firstAnswer time.Duration
+	// skipped has the nodes for which the round doesn't wait, by their index.
+	skipped balancer.Set
+	// timer publishes a view when the wait for a node ends.
+	timer *time.Timer
+	// started is closed, and then nil, when operations may look for a node.
+	started chan struct{}
+}
+
+// startupProgress says how far one node is in the first round.
+type startupProgress struct {
+	// done is set if there is nothing to wait for: the node is up, or it isn't used at all.
+	done bool
+	// identified is set if the node has reported which cluster it belongs to.
+	identified bool
+	// reached is set if a server has accepted a connection, or if a hook is still running.
+	reached bool
+}
+
+// startupWait returns how much longer to wait before nodes get statements. The round began
+// elapsed ago, and its first answer took first. limit leaves operations time after the wait.
+func startupWait(nodes []startupProgress, elapsed, first, limit time.Duration) time.Duration {
+	scaled := func(usual time.Duration) time.Duration {
+		return max(unreachedWait, min(max(usual, slowFactor*first), limit), first+first/slackDivisor)
+	}
+	var left time.Duration
+	for _, n := range nodes {
+		wait := unreachedWait
+		switch {
+		case n.done:
+			continue
+		case n.identified || len(nodes) == 1: // it can't show another cluster any more
+		case n.reached:
+			wait = scaled(reachedWait)
+		default:
+			wait = scaled(unreachedWait)
+		}
+		left = max(left, wait-elapsed)
+		if first == 0 {
+			left = max(left, unreachedWait) // no node is available yet
+		}
+	}
+	return left
+}
+
+// advance ends the round when no answer is left to wait for, and reports whether operations may
+// look for a node. They also may if no node has answered after unreachedWait, so that
+// acquire_timeout limits their wait.
+func (s *startup) advance(nodes []startupProgress, elapsed, limit time.Duration) bool {
+	left := startupWait(nodes, elapsed, s.firstAnswer, limit)
+	s.running = left > 0
+	if !s.running || elapsed >= unreachedWait && s.firstAnswer == 0 {
+		return true // the first answer publishes again
+	}
+	if elapsed < unreachedWait {
+		left = min(left, unreachedWait-elapsed)
+	}
+	s.timer.Reset(left)
+	return false
 }

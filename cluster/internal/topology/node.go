@@ -1,18 +1,100 @@
 package topology
 
 import (
+	"cmp"
+	"context"
 	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/cluster/internal/hedge"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+	"github.com/anywriter/anywriter/cluster/internal/topology/addresses"
 	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
+	"github.com/anywriter/anywriter/cluster/internal/topology/seeded"
 	"github.com/anywriter/anywriter/cluster/internal/transport/socket"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/dsn"
 )
+
+// Node is one address of the cluster. It is safe for concurrent use.
+type Node struct {
+	topology *Topology
+	index    int
+	addr     string
+	// origin is the node as the configuration or the discovery has described it.
+	origin dsn.Node
+	// current is never nil. It changes only under Topology.mu.
+	current atomic.Pointer[nodestate.State]
+
+	pool   connPool
+	prober prober
+	trials trialState
+
+	pulse   *health.Pulse
+	load    *balancer.Load
+	breaker *health.Breaker
+	// latencies is fed only while Topology.seeded reports true.
+	latencies seeded.Latencies
+	counters  counters
+	// reportedHealth is what the listener was last told. It belongs to the monitor's goroutine.
+	reportedHealth health.State
+
+	// warnedOfPrivileges is set once the log says that the server refuses the driver's queries.
+	warnedOfPrivileges atomic.Bool
+
+	findings   atomic.Value
+	implicitTx atomic.Bool
+	// Reads has the durations of the reads that could have been hedged.
+	Reads hedge.Latencies
+}
+
+// defaultConnIdleTime is how long an unused connection is kept: it costs the server a process.
+const defaultConnIdleTime = 30 * time.Minute
+
+// warmupDelay is how long after the start min_idle connections are opened. Programs that end
+// sooner, such as tests, don't pay for the logins.
+const warmupDelay = 250 * time.Millisecond
+
+// newNode returns a node whose pool is started.
+func newNode(t *Topology, index int, from dsn.Node, facts nodestate.Facts) *Node {
+	n := &Node{
+		topology: t, index: index, addr: from.Name, origin: from,
+		pulse: health.NewPulse(), load: t.admission.Load(index), breaker: health.NewBreaker(from.Name),
+	}
+	n.origin.Conn = from.Conn.Copy()
+	n.load.Reset() // a node that has left may have had the index
+	expected := engine.ExpectLogin(from.Conn.Host, from.Conn.RuntimeParams)
+	facts.Addr, facts.Profile = n.addr, cmp.Or(t.namedEngine, &expected)
+	n.current.Store(&nodestate.State{Facts: facts})
+
+	p := &n.pool
+	p.node, p.config = n, from.Conn.Copy()
+	p.config.OnPgError = notifyAttachment(p.config.OnPgError)
+	p.connector.Reload = from.Reload
+	dial := t.prepareDials(p.config, &p.connector)
+	if t.config.Dial == nil {
+		p.resolver.Install(&p.config.Config, addresses.Config{
+			Engine: n.engineOf, AllowMixedClusters: t.config.Mixed, ConflictError: n.conflictError, RecordTimeline: n.recordTimeline,
+		})
+		p.connector.Configure = p.resolver.ConfigureLogin
+	}
+	dial = p.resolver.WrapDial(markTransportErrors(dial))
+	n.prober.init(n, dial)
+	p.start(dial)
+	n.followEngine(facts.Profile)
+	return n
+}
 
 // state returns the node's latest state, which must not be changed.
 func (n *Node) state() *nodestate.State { return n.current.Load() }
@@ -64,15 +146,6 @@ func (n *Node) SetFindings(v any) { n.findings.Store(v) }
 // AddMaxConns changes the limit of the node's pool, for leases that have no slot.
 func (n *Node) AddMaxConns(delta int) { n.pool.AddMaxConns(delta) }
 
-// Addrs returns the addresses of nodes.
-func Addrs(nodes []*Node) []string {
-	addrs := make([]string, len(nodes))
-	for i, n := range nodes {
-		addrs[i] = n.addr
-	}
-	return addrs
-}
-
 // behindPooler reports whether a pooler is known to answer the node's logins.
 func (n *Node) behindPooler() bool {
 	s := n.state()
@@ -123,8 +196,327 @@ func (n *Node) loginTimeouts() (usual, longest time.Duration) {
 	return loginTimeouts(n.pool.config, &n.topology.settings)
 }
 
-// openConns returns how many connections the pool has, idle or in use.
-func (p *connPool) openConns() int {
-	stat := p.Stat()
-	return stat.Idle + stat.Acquired
+// Addrs returns the addresses of nodes.
+func Addrs(nodes []*Node) []string {
+	addrs := make([]string, len(nodes))
+	for i, n := range nodes {
+		addrs[i] = n.addr
+	}
+	return addrs
+}
+
+// keyName returns the name by which keys are placed on the node. That is its address, unless the
+// run must be repeatable: the ports of a simulated cluster differ from run to run.
+func (n *Node) keyName(s *nodestate.State) string {
+	if !n.topology.seeding.reported.Load() || n.topology.config.Picker != nil { // a program's picker knows nodes by address
+		return n.addr
+	}
+	return cmp.Or(s.SeededName, strconv.Itoa(n.index+1))
+}
+
+// lease gets a connection of the node's pool for l.
+func (n *Node) lease(ctx context.Context, l *Lease, r connRequest) error {
+	conn, readyAt, err := n.pool.acquire(ctx, r)
+	if err == nil {
+		n.load.Begin()
+		l.Node, l.pooled, l.Conn, l.Ready = n, conn, conn.Value, readyAt
+	}
+	return err
+}
+
+// Borrow returns a server connection for a query of the driver's own: an idle one of the pool, or
+// a new one if all are in use, since their operations may take long.
+func (n *Node) Borrow(ctx context.Context) (conn *pgconn.PgConn, release func(), err error) {
+	var l Lease
+	if n.lease(ctx, &l, connRequest{beganAt: n.topology.clock.Nanos(), idleOnly: true}) == nil {
+		return l.Conn.PG, func() { l.Release(false) }, nil
+	}
+	calls := n.topology.Calls()
+	calls.running.Add(1) // also while Close waits: it is a part of work that has started
+	defer func() {
+		if conn == nil {
+			calls.End()
+		}
+	}()
+	conn, err = n.pool.connector.Connect(ctx, n.pool.config, nil)
+	if err != nil {
+		return nil, nil, err
+	}
+	return conn, func() {
+		defer calls.End()
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		defer cancel()
+		_ = conn.Close(ctx)
+	}, nil
+}
+
+// Examine calls Config.Examine on a new connection.
+func (n *Node) Examine(ctx context.Context) error {
+	conn, err := n.pool.connector.Connect(ctx, n.pool.config, nil)
+	if err != nil {
+		return &RefusedError{Node: n.addr, Err: err}
+	}
+	defer func() { _ = conn.Close(ctx) }()
+	c := serverConnOf(conn)
+	if err := n.identify(ctx, c); err != nil {
+		return err
+	}
+	if !n.state().Identified {
+		n.adoptServer(c, false) // the examination depends on the profile
+	}
+	return n.topology.config.Examine(ctx, n, conn)
+}
+
+// apply moves the node's state on an event, and carries out the effects.
+func (n *Node) apply(e nodestate.Event) nodestate.Effects {
+	t := n.topology
+	var news aftermath
+	t.mu.Lock()
+	next, effects := nodestate.Step(*n.state(), e, time.Now())
+	if effects.Publish && slices.Contains(t.nodes, n) {
+		news = t.publishLocked(map[*Node]nodestate.State{n: next})
+	} else {
+		n.current.Store(&next)
+	}
+	t.mu.Unlock()
+	news.cutOldPrimaries()
+	n.perform(effects)
+	news.report()
+	return effects
+}
+
+// applyAndCut is apply for the events after which a node may be spared, or may replace a spared one.
+func (n *Node) applyAndCut(e nodestate.Event) {
+	t, effects := n.topology, n.apply(e)
+	t.cutReplaced()
+	if !effects.FindReplacement {
+		return
+	}
+	n.pool.DestroyIdleIf(func(c *Conn) bool {
+		if c.socket != nil {
+			c.socket.Abort() // a Terminate would wait for the node
+		}
+		return true
+	})
+	if n.state().Spared() {
+		for _, o := range t.all() { // their next probes may be far away
+			o.perform(nodestate.Effects{ProbeNow: o != n && o.state().Available()})
+		}
+	}
+}
+
+// perform carries out the effects of an event.
+func (n *Node) perform(e nodestate.Effects) {
+	if e.SpareLogins {
+		n.counters.cuts.Add(int64(n.pool.sockets.AbortEstablished(e.Abort)))
+	} else if e.Abort != "" {
+		n.abortConns(e.Abort, e.SilentSince)
+	}
+	if e.AbortLogins {
+		n.pool.sockets.AbortConnecting()
+	}
+	if e.ResetPool {
+		n.pool.DestroyIdleIf((*Conn).obsolete) // the others are closed when they are released
+	}
+	if e.ProbeNow {
+		n.topology.monitor.Observe(n.index, health.EventAnswered, time.Now())
+	}
+	if e.Warning != "" {
+		n.topology.events.Warn(e.Warning)
+	}
+}
+
+// changes returns functions that tell the application what has changed about a node.
+func (n *Node) changes(old, next *nodestate.State) (news []func()) {
+	t := n.topology
+	if next.Mismatch.Found() && next.Mismatch != old.Mismatch {
+		news = append(news, func() {
+			t.events.Warn(t.mismatchError(next.Mismatch).Error())
+			for _, o := range t.all() { // the members may be gone
+				o.perform(nodestate.Effects{ProbeNow: o != n})
+			}
+		})
+	}
+	if next.SameAs != "" && next.SameAs != old.SameAs {
+		news = append(news, t.warning("nodes %s and %s are the same server; they are used as one node", n.addr, next.SameAs))
+	}
+	if next.Diverted.Found() && !old.Diverted.Found() {
+		news = append(news, func() { t.events.Warn(t.divertedError(next.Diverted).Error()) })
+	}
+	if refusal := next.Refusal(); refusal != nil && old.Refusal() == nil {
+		news = append(news, func() { t.warning("node %s refuses this client: %s", n.addr, pgerr.Text(refusal.Err))() })
+	}
+	if next.Role != old.Role {
+		news = append(news, func() { t.events.RoleChanged(n.addr, next.Role.Role, next.WhyReadOnly()) })
+	}
+	return news
+}
+
+// abortConns closes the pool's connections at once: all, or those that have been silent since then.
+func (n *Node) abortConns(why string, silentSince time.Time) {
+	since := time.Duration(math.MaxInt64)
+	if !silentSince.IsZero() {
+		since = silentSince.Sub(n.pulse.Base())
+	}
+	n.counters.cuts.Add(int64(n.pool.sockets.AbortSilentSince(since, why)))
+}
+
+const (
+	// maxDials bounds the concurrent dials to one node: enough to fill a pool in two rounds, and
+	// too few to overload a node that has just come back.
+	maxDials = 8
+	// recoveringDialRate bounds the dials per second to a node that has just come back. A pool of
+	// 16 fills in a fraction of a second, and one of hundreds within the slow start.
+	recoveringDialRate = 50
+)
+
+// limitDials blocks the pool's dials while the node is cut off, and limits their rate from its
+// return until it is Up.
+func (n *Node) limitDials(old, next *nodestate.State) {
+	limiter := n.pool.limiter
+	switch was, is := old.Cut && !old.Overruled, next.Cut && !next.Overruled; {
+	case is == was, n.topology.shutdown.closed():
+	case is:
+		limiter.Block(fmt.Errorf("%w (%v)", errNodeDown, next.Health.Reason))
+	default:
+		limiter.Unblock()
+	}
+	if inSlowStart(next) {
+		limiter.SetRateLimit(recoveringDialRate, maxDials)
+	} else if next.Health.State == health.Up || next.Health.State == health.Unknown {
+		limiter.SetRateLimit(0, 0)
+	}
+}
+
+// conflictError returns the error for a host name whose servers belong to different clusters.
+func (n *Node) conflictError(c addresses.Conflict) error {
+	return n.topology.mismatchError(Mismatch{
+		NodeA: n.addr + " at " + c.AddressA, ClusterA: c.SystemA,
+		NodeB: n.addr + " at " + c.AddressB, ClusterB: c.SystemB,
+	})
+}
+
+// monitored describes the node to the monitor.
+func (n *Node) monitored() health.Node {
+	return health.Node{
+		Name: n.addr, Probe: n.prober.probe, Cut: n.cut, Allow: n.pool.warmUp, Forget: n.load.Reset,
+		OnProbe: n.recordRoundTrip, OnLate: n.recordRoundTrip, Held: n.prober.hookWait.LastWait,
+		Outside: func() bool { return !n.state().Counts() || n.state().Mismatch.Found() },
+		Intact:  n.intact, Pulse: n.pulse, Breaker: n.breaker,
+	}
+}
+
+// recordRoundTrip takes the round trip of an answered probe, or the silence so far of a late one.
+func (n *Node) recordRoundTrip(roundTrip time.Duration) {
+	n.load.ObserveProbe(n.topology.clock.Nanos(), roundTrip)
+	if n.topology.seeded() {
+		n.latencies.RecordProbe(roundTrip)
+	}
+}
+
+// intact reports whether the pool has connections, and nothing shows that they are broken.
+func (n *Node) intact() bool { return n.pool.sockets.Len() > 0 && !n.prober.peerReset.Load() }
+
+// cut closes the sockets of a failed node, except for sessions that may still complete their work.
+func (n *Node) cut(health.Reason) {
+	n.applyAndCut(nodestate.Cut{Intact: n.intact(), DuringLogin: n.prober.loginSince.Load() != 0})
+	n.prober.sockets.AbortAll()
+}
+
+// awaitSockets waits until the node's sockets are closed or ctx has ended. The Close of a
+// connection that DialFunc has returned may block for ever.
+func (n *Node) awaitSockets(ctx context.Context) {
+	if left := n.pool.sockets.WaitClosed(ctx) + n.prober.sockets.WaitClosed(ctx); left > 0 {
+		n.topology.events.Warn(fmt.Sprintf("node %s: the Close of %d connections hasn't returned", n.addr, left))
+	}
+}
+
+// recordConnFailure ends the effect of a trial, because an operation has found the node broken.
+func (n *Node) recordConnFailure() {
+	if n.state().Overruled {
+		n.apply(nodestate.ConnFailed{})
+	}
+}
+
+// inReserve says why a healthy writer gets no work.
+const inReserve = "in reserve: it isn't among the first max_writers"
+
+// refusal returns why the node or its new connections are refused whatever its health, or nil.
+func (n *Node) refusal(s *nodestate.State) error {
+	t := n.topology
+	switch {
+	case s.Mismatch.Found():
+		return t.mismatchError(s.Mismatch)
+	case s.Refusal() != nil:
+		return s.Refusal().Err
+	case s.Diverted.Found():
+		return t.divertedError(s.Diverted)
+	default:
+		return t.view.Load().wrongList
+	}
+}
+
+// describe says in a few words why the node isn't picked, for error messages.
+func (n *Node) describe() string {
+	t, s := n.topology, n.state()
+	if s.SameAs != "" {
+		return "is the same server as " + s.SameAs
+	}
+	if err := n.refusal(s); err != nil {
+		return pgerr.Text(err)
+	}
+	r := s.Health
+	text := r.State.String()
+	if r.Reason != health.ReasonNone {
+		text += ": " + r.Reason.String()
+	}
+	if !r.Since.IsZero() {
+		text += fmt.Sprintf(" for %v", time.Since(r.Since).Round(time.Millisecond))
+	}
+	add := func(applies bool, clause string) {
+		if applies {
+			text += "; " + clause
+		}
+	}
+	add(r.Breaker != health.BreakerClosed && r.Reason != health.ReasonBreaker, "its breaker is "+r.Breaker.String())
+	add(s.WhyReadOnly() != "", "takes no writes: "+s.WhyReadOnly())
+	add(s.Lagging, s.WhyLagging(t.settings.MaxLag))
+	if s.LastError != nil && !r.State.Serving() {
+		add(true, "last error: "+pgerr.Text(s.LastError))
+	} else if r.State == health.Unknown {
+		accepted := n.prober.sockets.Len() > 0
+		add(accepted, "it has accepted a connection, but not answered yet; is it a PostgreSQL server?")
+		add(!accepted, "no connection to it is open yet")
+	}
+	add(n.pool.config.SSLNegotiation == "direct" && !s.Identified && r.Reason == health.ReasonReset, "sslnegotiation=direct needs PostgreSQL 17 or newer")
+	if err := n.pool.limiter.WaitTimeoutErr(t.clock.Nanos()); err != nil {
+		add(true, err.Error())
+	}
+	limit := t.settings.MaxConnsPerNode
+	add(max(n.pool.Stat().Acquired, t.admission.InUse(n.index)) >= limit, fmt.Sprintf("all %d connections are in use", limit))
+	return text
+}
+
+// configuredLifetime returns the lifetime of the settings, or the engine's if that is shorter.
+func (n *Node) configuredLifetime() time.Duration {
+	return n.Profile().ConnLifetime(cmp.Or(n.topology.settings.MaxConnLifetime, defaultConnLifetime))
+}
+
+// followEngine applies an engine's limits on the age and the idle time of connections. The pool
+// starts before the engine is known.
+func (n *Node) followEngine(profile *engine.Profile) {
+	if profile.SessionLife != 0 {
+		n.pool.SetMaxConnLifetime(n.topology.poolLifetime(profile))
+	}
+	if profile.IdleTimeout != 0 {
+		n.topology.idle.setEngineTimeout(profile.IdleTimeout)
+	}
+}
+
+// connLifetime returns the age at which the prober's connection is replaced.
+func (n *Node) connLifetime() time.Duration {
+	if limit := time.Duration(n.topology.connAgeLimit.Load()); limit != 0 {
+		return min(max(limit, minProberAgeLimit), n.configuredLifetime())
+	}
+	return n.configuredLifetime()
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -14,27 +15,39 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/topology/reach"
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/cluster/internal/transport/dials"
+	"github.com/anywriter/anywriter/cluster/internal/transport/hook"
 	"github.com/anywriter/anywriter/cluster/internal/transport/socket"
 	"github.com/anywriter/anywriter/health"
 )
 
-func (d *privateDialer) init(config *pgx.ConnConfig, dial DialFunc, pulse *health.Pulse, timeout time.Duration) {
-	d.limiter = dials.New(dials.Config{MaxConcurrent: maxDials})
-	d.sockets = socket.NewSet(dial, d.limiter, pulse)
-	d.config = config.Copy()
-	d.config.DialFunc, d.config.ConnectTimeout = d.sockets.Dial, timeout
-}
+// prober probes one node on a connection of its own, which no statement can keep busy. Probes
+// don't overlap, and only they use the fields that aren't safe for concurrent use.
+type prober struct {
+	privateDialer
+	node *Node
+	// conn is nil while the prober has no connection. It was opened at connectedAt, and belongs
+	// to generation; see nodestate.State.Generation.
+	conn        *pgconn.PgConn
+	connectedAt time.Time
+	generation  atomic.Int32
+	backoff     loginBackoff
+	// lastProbeAt is when the last probe ended, by the topology's clock, or 0 after a start.
+	lastProbeAt int64
+	// lastTrialAt is when the prober last asked for a trial.
+	lastTrialAt time.Time
+	// stopLock holds one element while stop runs.
+	stopLock chan struct{}
 
-// close closes a connection. If it is idle, the server gets a Terminate, or it would log an error.
-func (d *privateDialer) close(conn *pgconn.PgConn) {
-	if !conn.IsBusy() && !conn.IsClosed() {
-		closeAndWait(conn, loginGrace)
-	}
-	// pgx may be about to dial a cancel request.
-	d.limiter.Block(errNodeDown)
-	defer d.limiter.Unblock()
-	d.sockets.AbortAll()
-	closeAndWait(conn, time.Second)
+	// connected is set while conn isn't nil, and slowLogin if opening it took longer than poolWait.
+	connected, slowLogin atomic.Bool
+	// loginWanted is set by a trial, and ends the backoff at the next probe.
+	loginWanted atomic.Bool
+	// loginSince is when the running login began, by the topology's clock, or 0.
+	loginSince atomic.Int64
+	hookWait   hook.WaitTracker
+	// peerReset is set if the peer has reset a probe's connection since the last answer. A host
+	// that has taken over the address does that, and sends nothing on idle connections.
+	peerReset atomic.Bool
 }
 
 func (p *prober) init(n *Node, dial DialFunc) {
@@ -267,19 +280,6 @@ func loginFailure(err error) nodestate.LoginResult {
 	}
 }
 
-func (b *loginBackoff) extend(limit time.Duration) {
-	b.pause = min(max(2*b.pause, nodestate.MinLoginBackoff), limit)
-	b.next = time.Now().Add(b.pause)
-}
-
-// cause returns the result of the last login, or NoLogin if another login is due.
-func (b *loginBackoff) cause() nodestate.LoginResult {
-	if time.Now().Before(b.next) {
-		return b.last
-	}
-	return nodestate.NoLogin
-}
-
 // poolAnswers reports whether the server answers a probe on an idle connection of the pool, or has
 // sent anything on a busy one since the last probe.
 func (p *prober) poolAnswers(ctx context.Context) bool {
@@ -375,4 +375,53 @@ func (p *prober) stop() {
 	p.withdrawOffer()
 	p.disconnect()
 	p.backoff, p.lastProbeAt = loginBackoff{}, 0
+}
+
+// privateDialer opens connections outside a pool. Cutting a node off doesn't block its dials.
+type privateDialer struct {
+	config  *pgx.ConnConfig
+	sockets *socket.Set
+	limiter *dials.Limiter
+}
+
+func (d *privateDialer) init(config *pgx.ConnConfig, dial DialFunc, pulse *health.Pulse, timeout time.Duration) {
+	d.limiter = dials.New(dials.Config{MaxConcurrent: maxDials})
+	d.sockets = socket.NewSet(dial, d.limiter, pulse)
+	d.config = config.Copy()
+	d.config.DialFunc, d.config.ConnectTimeout = d.sockets.Dial, timeout
+}
+
+// close closes a connection. If it is idle, the server gets a Terminate, or it would log an error.
+func (d *privateDialer) close(conn *pgconn.PgConn) {
+	if !conn.IsBusy() && !conn.IsClosed() {
+		closeAndWait(conn, loginGrace)
+	}
+	// pgx may be about to dial a cancel request.
+	d.limiter.Block(errNodeDown)
+	defer d.limiter.Unblock()
+	d.sockets.AbortAll()
+	closeAndWait(conn, time.Second)
+}
+
+// loginBackoff spaces the prober's logins while a server refuses them. Its zero value allows one.
+type loginBackoff struct {
+	// last is the result of the last login, and no login is due before next.
+	last  nodestate.LoginResult
+	next  time.Time
+	pause time.Duration
+	// since is when the first of the failed logins ended, by the topology's clock.
+	since int64
+}
+
+func (b *loginBackoff) extend(limit time.Duration) {
+	b.pause = min(max(2*b.pause, nodestate.MinLoginBackoff), limit)
+	b.next = time.Now().Add(b.pause)
+}
+
+// cause returns the result of the last login, or NoLogin if another login is due.
+func (b *loginBackoff) cause() nodestate.LoginResult {
+	if time.Now().Before(b.next) {
+		return b.last
+	}
+	return nodestate.NoLogin
 }

@@ -1,12 +1,22 @@
 package topology
 
 import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
 	"github.com/anywriter/anywriter/balancer"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology/admission"
 	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
+	"github.com/anywriter/anywriter/cluster/internal/transport/dials"
+	"github.com/anywriter/anywriter/cluster/internal/transport/pool"
+	"github.com/anywriter/anywriter/health"
 )
 
 // search is one operation's search for a node. It proceeds in rounds, each with one view.
@@ -47,6 +57,126 @@ type search struct {
 type nodeError struct {
 	node *Node
 	err  error
+}
+
+// run returns the index in s.group of the node that gave a connection, or None.
+func (s *search) run(ctx context.Context) (int, error) {
+	t := s.topology
+	for {
+		if t.Closing() && !s.hasWorkingNode(s.pickedAt) && !s.awaitsFirstAnswer() {
+			return balancer.None, ErrClosed // Close doesn't wait for a node to come back
+		}
+		i, err := s.nextNode(ctx)
+		if err != nil {
+			return balancer.None, err
+		}
+		if i == balancer.None {
+			continue
+		}
+		n := s.group.nodes[i]
+		switch err := s.leaseFrom(ctx, n); {
+		case err == nil:
+			return i, nil
+		case errors.Is(err, ErrClosed):
+			t.admission.Release(n.index, 0)
+			return balancer.None, ErrClosed
+		case ctx.Err() != nil:
+			t.admission.Release(n.index, 0)
+			return balancer.None, s.unavailable(ctx)
+		default:
+			s.releaseSlot(n)
+			s.recordFailure(n, err)
+			s.pickedAt = t.clock.Nanos()
+		}
+	}
+}
+
+// awaitsFirstAnswer reports whether the first list of nodes, or the first answer of a server that
+// has accepted a connection, may still come in the usual time.
+func (s *search) awaitsFirstAnswer() bool {
+	return s.elapsed() < s.topology.settings.DialTimeout && (s.topology.awaitsDiscovery() || slices.ContainsFunc(s.suitable(), (*Node).starting))
+}
+
+// leaseFrom gets a connection of a node, if its breaker agrees. Only an operation that has waited
+// in the queue waits for a saturated node's connections; others try the other nodes first.
+func (s *search) leaseFrom(ctx context.Context, n *Node) error {
+	l, lastResort := &s.lease, s.group.lastResort
+	report, ok := n.pool.limiter.AllowRequest(n.state().Health.Breaker, s.group.picks.Panic() || lastResort)
+	if !ok {
+		return errBreakerOpen
+	}
+	r := connRequest{beganAt: s.pickedAt, waitForBusy: s.waiter != nil, mustPing: lastResort || s.MustPing}
+	if n == s.Renew.Node {
+		r.notBefore = s.Renew.Since
+	}
+	if err := n.lease(ctx, l, r); err != nil {
+		return s.leaseFailed(ctx, &Lease{Node: n, reportToBreaker: report}, err)
+	}
+	l.reportToBreaker = report
+	err := s.checkLease(ctx)
+	if err == nil && l.Conn.outdated() { // the node may have moved during any of the round trips
+		err = errConnOutdated
+	}
+	if err != nil {
+		l.Release(false)
+		*l = Lease{}
+		return err
+	}
+	l.slotAt = s.pickedAt
+	l.setMovable(s.movable())
+	l.Conn.tally.picks.Add(1)
+	return nil
+}
+
+// checkLease returns nil if the operation may use the connection that it has got. The node's role
+// may have changed since it was picked, for example by what the new connection has shown.
+func (s *search) checkLease(ctx context.Context) error {
+	l, v := &s.lease, s.topology.view.Load()
+	switch state := l.Node.state(); {
+	case state.FenceRefusal != nil, v != s.view && !v.routes[s.kind.Scope][s.kind.Access].has(l.Node) && state.Membership != nodestate.Leaving:
+		return errNoLongerSuitable
+	case state.TakesWrites(), s.Node != "" && (s.kind.Access == nodestate.Read || state.Subscriber()):
+		return nil
+	case s.kind.Access == nodestate.Read:
+		return l.Node.checkLag(ctx, l.Conn)
+	case !s.group.lastResort || s.kind.Access == nodestate.Write || !state.Overridable:
+		return errNoLongerSuitable
+	}
+	err := l.Node.examine(ctx, serverConnOf(l.Conn.PG), true)
+	if err != nil && s.topology.config.Unfit(err) {
+		l.Node.apply(nodestate.FenceRefused{Err: err})
+	}
+	return err
+}
+
+// leaseFailed reports a failure to get a connection to the node's breaker and health. l has the
+// node, but no connection.
+func (s *search) leaseFailed(ctx context.Context, l *Lease, err error) error {
+	t, n, kind := s.topology, l.Node, health.EventNone
+	isNodeFault := errors.As(err, new(*pgconn.ConnectError)) || errors.Is(err, errSessionEnded)
+	switch {
+	case errors.Is(err, pool.ErrClosed) && n.state().Membership == nodestate.Leaving:
+		err = errNodeRemoved
+	case errors.Is(err, pool.ErrClosed):
+		err = ErrClosed
+	case isNodeFault && ctx.Err() == nil && !errors.Is(err, errNodeDown):
+		kind = dialEvent(err)
+	}
+	if kind == health.EventNone || kind == health.EventFull {
+		l.recordBreakerResult(health.BreakerIgnore)
+	} else {
+		l.recordBreakerResult(health.BreakerFailure)
+	}
+	if kind != health.EventNone {
+		n.load.Fail(t.clock.Nanos())
+	}
+	if kind != health.EventNone && kind != health.EventFull { // the pool repeats a full server's last answer
+		t.monitor.Observe(n.index, kind, t.clock.Time(s.pickedAt))
+	}
+	if (isNodeFault || isDenial(err)) && !isSaturated(err) && ctx.Err() == nil {
+		n.recordConnFailure()
+	}
+	return err
 }
 
 // beginRound begins a round with the present view.
@@ -220,3 +350,478 @@ func (s *search) homeTimeLeft() time.Duration {
 }
 
 func (s *search) elapsed() time.Duration { return s.topology.clock.Since(s.beganAt) }
+
+// shedFactor is by how much the expected wait in the queue must exceed an operation's time before
+// the operation is refused at once. The expectation is a mean, and it is worse to refuse an
+// operation that would have succeeded than to let one wait in vain.
+const shedFactor = 2
+
+// maxEarlyRounds is how often in a row a new view may cut a search's retryInterval short. Failures
+// can publish views themselves, so waiting operations could otherwise wake each other without end.
+const maxEarlyRounds = 2
+
+// nextNode takes a slot of the node to try next, and returns its index in s.group. It returns None
+// if the caller should call it again. A search that has joined the queue waits there.
+func (s *search) nextNode(ctx context.Context) (int, error) {
+	if s.waiter != nil {
+		return s.wait(ctx)
+	}
+	i := s.home()
+	atHome := i != balancer.None
+	if !atHome {
+		i = s.pick()
+	}
+	if i == balancer.None {
+		return s.wait(ctx)
+	}
+	n := s.group.nodes[i]
+	if s.topology.admission.TryAcquire(n.index, s.route.class) {
+		return i, nil
+	}
+	s.full = s.full.With(n.index)
+	if atHome {
+		return s.wait(ctx)
+	}
+	return balancer.None, nil // the operation spills to the other nodes
+}
+
+// releaseSlot releases the slot of a node that gave no connection. A search that had waited for
+// the slot returns to its place in the queue.
+func (s *search) releaseSlot(n *Node) {
+	if s.waiter != nil {
+		s.waiter.Requeue(n.index)
+	} else {
+		s.topology.admission.Release(n.index, 0)
+	}
+}
+
+// enqueue joins the queue, unless the search has a place there or the queue is too long.
+func (s *search) enqueue(ctx context.Context) error {
+	if s.waiter != nil {
+		return nil
+	}
+	only, err := s.onlyNode()
+	if err == nil {
+		err = s.shed(ctx, only)
+	}
+	if err != nil {
+		return err
+	}
+	var excluded []int
+	for _, e := range s.errs {
+		excluded = append(excluded, e.node.index)
+	}
+	s.waiter = s.topology.admission.Enqueue(s.route.class, only, s.beganAt, excluded...)
+	return nil
+}
+
+// shed returns an error if the application has set acquire_timeout, and the queue is so long that
+// the operation would wait in vain. Without that key it waits, because the estimate may be wrong.
+func (s *search) shed(ctx context.Context, only int) error {
+	t := s.topology
+	if !t.settings.AcquireLimited() {
+		return nil
+	}
+	left := t.settings.AcquireTimeout - s.elapsed()
+	if deadline, ok := ctx.Deadline(); ok {
+		left = min(left, time.Until(deadline))
+	}
+	// Don't shed an operation whose deadline has already passed: the queue isn't the cause.
+	if ahead, expected := t.admission.EstimateWait(s.route.class, only); left > 0 && expected > shedFactor*left {
+		e := t.unavailable(s.elapsed(), ctx.Err(), s.causes())
+		e.Queue, e.Expected = ahead, expected
+		return e
+	}
+	return nil
+}
+
+// onlyNode returns the index of the only node that the search wants, or admission.AnyNode.
+func (s *search) onlyNode() (int, error) {
+	if i := s.home(); i != balancer.None {
+		return s.group.nodes[i].index, nil
+	}
+	if s.Node == "" {
+		return admission.AnyNode, nil
+	}
+	if n := s.topology.NodeByAddr(s.Node); n != nil {
+		return n.index, nil
+	}
+	return 0, errNoSuchNode(s.Node)
+}
+
+// requeue begins another round at the same place in the queue. Nodes that have failed may be
+// tried again.
+func (s *search) requeue() error {
+	s.beginRound(s.topology.clock.Nanos())
+	only, err := s.onlyNode()
+	if err == nil {
+		s.waiter.Retarget(s.route.class, only)
+		s.waiter.ClearExcluded()
+	}
+	return err
+}
+
+// acceptSlot takes the slot that the queue has granted, and returns the node's index in s.group.
+// It returns None if the node no longer suits the search.
+func (s *search) acceptSlot(index int) (i int, err error) {
+	if s.view == s.topology.view.Load() {
+		s.pickedAt = s.topology.clock.Nanos()
+	} else {
+		err = s.requeue()
+	}
+	// The index may have become another node's.
+	if n := s.topology.nodeAt(index); err == nil && n != nil && s.wants(n) {
+		if i := s.find(n); i != balancer.None {
+			return i, nil
+		}
+	}
+	s.waiter.Requeue(index)
+	return balancer.None, err
+}
+
+// leaveQueue gives up the place in the queue.
+func (s *search) leaveQueue() {
+	if s.waiter == nil {
+		return
+	}
+	if index, granted := s.waiter.Cancel(); granted {
+		s.topology.admission.Release(index, 0)
+	}
+}
+
+// wait is called when no node is left to pick. Its results are those of nextNode.
+func (s *search) wait(ctx context.Context) (int, error) {
+	switch {
+	case s.view.wrongList != nil:
+		return balancer.None, s.view.wrongList
+	case s.Spare != "":
+		return s.waitForSpare(ctx)
+	case !s.Avoid.Empty():
+		s.Avoid = balancer.Set{} // a node that has failed before is better than none
+		if len(s.errs) == 0 {
+			return balancer.None, nil
+		}
+	}
+	if err := s.refused(); err != nil {
+		return balancer.None, err
+	}
+	ctx, cancel := s.withTxDeadline(ctx)
+	defer cancel()
+	if err := s.enqueue(ctx); err != nil {
+		return balancer.None, err
+	}
+	defer s.startTrials(ctx)()
+	var retry, timeout <-chan time.Time
+	superseded := s.view.superseded
+	if len(s.errs) > 0 {
+		retry = time.After(retryInterval)
+		s.earlyRounds++
+		if s.earlyRounds > maxEarlyRounds {
+			superseded = nil
+		}
+	} else if s.ejects || s.Key == HomeKey && s.homeTimeLeft() > 0 {
+		retry = time.After(s.homeTimeLeft())
+	}
+	if left, limited := s.timeLeft(ctx); limited {
+		timeout = time.After(left)
+	}
+	select {
+	case index := <-s.waiter.Granted():
+		return s.acceptSlot(index)
+	case <-superseded:
+	case <-retry:
+		s.earlyRounds = 0
+	case <-timeout:
+		if left, limited := s.timeLeft(ctx); limited && left <= 0 {
+			return balancer.None, s.unavailable(ctx)
+		}
+	case <-ctx.Done():
+		return balancer.None, s.unavailable(ctx)
+	case <-s.topology.Context().Done():
+		return balancer.None, ErrClosed
+	}
+	return balancer.None, s.requeue()
+}
+
+// startTrials has the nodes tried until stop is called, if the search has no available node, or
+// only such as have failed it and have no connection to wait for.
+func (s *search) startTrials(ctx context.Context) (stop func()) {
+	var stops []func()
+	if !s.anyAvailable(func(n *Node) bool { return !s.failed.Has(n.index) || n.pool.openConns() > 0 }) {
+		for i, n := range s.view.nodes {
+			if s.wants(n) && s.view.states[i].NeedsTrial() {
+				stops = append(stops, n.awaitTrials(ctx, s.calledAt))
+			}
+		}
+	}
+	return func() {
+		for _, stop := range stops {
+			stop()
+		}
+	}
+}
+
+// waitForSpare is wait for a Request with Spare. It queues once, at one busy node.
+func (s *search) waitForSpare(ctx context.Context) (int, error) {
+	var busy *Node
+	for _, n := range s.suitable() {
+		if s.full.Has(n.index) && (busy == nil || n.TakesWrites() && !busy.TakesWrites()) {
+			busy = n
+		}
+	}
+	if busy == nil || s.SpareWait <= 0 || s.waiter != nil {
+		return balancer.None, errNoSpare
+	}
+	s.Node = busy.addr
+	defer func() { s.Node = "" }() // the Choice would take it for the application's hint
+	s.chooseRoute()
+	s.waiter = s.topology.admission.Enqueue(s.route.class, busy.index, s.beganAt)
+	select {
+	case index := <-s.waiter.Granted():
+		return s.acceptSlot(index)
+	case <-time.After(s.SpareWait):
+	case <-s.view.superseded:
+	case <-ctx.Done():
+	case <-s.topology.Context().Done():
+	}
+	return balancer.None, ErrBusy
+}
+
+// openConnTimeout is how long an operation waits for a connection in use while the server denies
+// new logins. The connections may be held by work that waits for the operation.
+const openConnTimeout = time.Second
+
+// withTxDeadline gives a context without a deadline that of the operation's transaction. BEGIN
+// waits for the first statement, which may have no context of its own.
+func (s *search) withTxDeadline(ctx context.Context) (context.Context, func()) {
+	if _, ok := ctx.Deadline(); !ok && s.Work != nil {
+		if tx := s.Work.Bound(); tx != nil {
+			if _, ok := tx.Deadline(); ok {
+				return Within(ctx, tx)
+			}
+		}
+	}
+	return ctx, func() {}
+}
+
+// timeLeft collects the facts for waitLimit.next, and returns its verdict.
+func (s *search) timeLeft(ctx context.Context) (left time.Duration, limited bool) {
+	t, now := s.topology, s.topology.clock.Nanos()
+	_, hasDeadline := ctx.Deadline()
+	f := waitFacts{
+		elapsed: time.Duration(now - s.beganAt), timeout: t.settings.AcquireTimeout, timeoutSet: t.settings.AcquireLimited(),
+		hasDeadline: hasDeadline, ping: s.Work == (pingWork{}), everWorked: t.worked.Load(), hasNode: s.hasWorkingNode(now),
+	}
+	if !f.hasNode {
+		f.serverFull, f.loginTimeout, f.trialInterval = s.serverFull(), s.loginTimeout(hasDeadline), t.trialInterval()
+	}
+	s.limit, left, limited = s.limit.next(f)
+	return left, limited
+}
+
+// loginTimeout returns how long the search waits for a login that may only be slow: the server may
+// be resuming, or far away. Without a deadline, a dial that no server has accepted gets only the
+// usual time, because the address may be wrong.
+func (s *search) loginTimeout(hasDeadline bool) (timeout time.Duration) {
+	if s.topology.awaitsDiscovery() {
+		timeout = s.topology.settings.DialTimeout
+	}
+	nodes := s.suitable()
+	if nodes == nil && s.Node == "" { // any login may show another role or cluster
+		nodes = s.view.nodes
+	}
+	for _, n := range nodes {
+		switch usual, longest := n.loginTimeouts(); {
+		case !n.loginPending():
+		case hasDeadline || n.prober.sockets.TotalOpened() > 0:
+			timeout = max(timeout, longest)
+		default:
+			timeout = max(timeout, usual)
+		}
+	}
+	return timeout
+}
+
+// hasWorkingNode reports whether a suitable node can be picked and accepts connections, even if slowly.
+func (s *search) hasWorkingNode(now int64) bool {
+	return s.anyAvailable(func(n *Node) bool {
+		_, timeout := n.loginTimeouts()
+		return !s.broken.Has(n.index) && n.pool.limiter.UnresponsiveFor(now) < max(timeout, s.topology.settings.DialTimeout)
+	})
+}
+
+// serverFull reports whether a suitable node is so full that it refuses even the prober.
+func (s *search) serverFull() bool {
+	return slices.ContainsFunc(s.suitable(), func(n *Node) bool {
+		state := n.state()
+		return state.LastError != nil && isSaturated(state.LastError) && !state.Health.State.Serving()
+	})
+}
+
+// recordFailure records why a node gave no connection.
+func (s *search) recordFailure(n *Node, err error) {
+	if last := n.pool.lastFailure.Load(); errors.Is(err, context.DeadlineExceeded) && last != nil && last.seq >= s.seq && isDenial(last) {
+		err = last // the login takes longer than one node is waited for, and will fail as the last one did
+	}
+	s.failed, s.errs = s.failed.With(n.index), append(s.errs, nodeError{n, err})
+	var broken balancer.Set
+	for _, o := range s.view.nodes {
+		if o != n && s.broken.Has(o.index) || o == n && !isSaturated(err) && !dials.IsStalled(err) && !errors.Is(err, context.DeadlineExceeded) {
+			broken = broken.With(o.index)
+		}
+	}
+	s.broken = broken
+}
+
+// denial returns why a node refuses this client, or nil. Like pgx, an operation reports only the
+// result of a login that began after it did, and prefers an open connection to the error.
+func (s *search) denial(n *Node) error {
+	state := n.state()
+	if state.FenceRefusal != nil {
+		return state.FenceRefusal.Err
+	}
+	if s.elapsed() < openConnTimeout && s.serverConnected(n) {
+		return nil
+	}
+	for _, e := range s.errs {
+		var failed *connectError
+		if e.node == n && isDenial(e.err) && (!errors.As(e.err, &failed) || failed.seq >= s.seq) {
+			return e.err
+		}
+	}
+	if r := state.LoginRefusal; r != nil && r.Seq >= s.seq && !state.Overruled {
+		return r.Err
+	}
+	return nil
+}
+
+// serverConnected reports whether a connection to a node's server is open, under any of its
+// addresses. It takes the aliases from the search's view, because one may have replaced n since.
+func (s *search) serverConnected(n *Node) bool {
+	for i, o := range s.view.nodes {
+		if (o == n || s.view.states[i].SameAs == n.addr) && (o.pool.openConns() > 0 || o.prober.connected.Load()) {
+			return true
+		}
+	}
+	return false
+}
+
+// refused returns an error if every suitable node refuses this client. To go on would only help a
+// server to lock the role out. If a server itself has refused, absent nodes aren't waited for.
+func (s *search) refused() error {
+	var first *RefusedError
+	anyAbsent := false
+	for _, n := range s.suitable() {
+		switch err := s.denial(n); {
+		case err != nil:
+			first = cmp.Or(first, &RefusedError{Node: n.addr, Err: err})
+		case s.absent(n):
+			anyAbsent = true
+		default:
+			return nil
+		}
+	}
+	if first == nil || anyAbsent && pgerr.Code(first.Err) == "" {
+		return nil
+	}
+	return first
+}
+
+// absent reports whether a node is down and has never accepted a connection, and the application
+// hasn't asked with acquire_timeout to wait for such a node.
+func (s *search) absent(n *Node) bool {
+	state := n.state()
+	return !s.topology.settings.AcquireLimited() && !state.Identified && n.prober.sockets.TotalOpened() == 0 && state.Health.State == health.Down
+}
+
+// causes returns the errors of this round.
+func (s *search) causes() (errs []error) {
+	for _, e := range s.errs {
+		errs = append(errs, fmt.Errorf("node %s: %w", e.node.addr, e.err))
+	}
+	return errs
+}
+
+// unavailable returns the error of a search that has ended without a connection.
+func (s *search) unavailable(ctx context.Context) error {
+	t, causes := s.topology, s.causes()
+	allSlotsTaken := func(n *Node) bool { return t.admission.InUse(n.index) >= t.settings.MaxConnsPerNode }
+	if s.waiter != nil && s.anyAvailable(allSlotsTaken) || slices.ContainsFunc(causes, isSaturated) {
+		causes = append(causes, errInUse)
+	}
+	e := t.unavailable(s.elapsed(), ctx.Err(), causes)
+	named := &s.view.routes[nodestate.Named]
+	e.Writes = s.kind.Access != nodestate.Read && named[nodestate.Read] != named[nodestate.Write]
+	if s.kind.Scope == nodestate.Coordinator {
+		e.Nodes = append(e.Nodes, NodeReason{Addr: "coordinator", Reason: "no worker may run this statement; the list needs a coordinator that is up"})
+	}
+	return e
+}
+
+// serverFullTimeout is how long an operation without a deadline waits for a server that has no room
+// for a single connection. A restart of other programs takes less; a connection limit that is too
+// low never ends.
+const serverFullTimeout = time.Minute
+
+// waitLimit decides when a search gives up. An acquire_timeout that the application has set limits
+// all of it. The default limits only the time without an available node, and only if the context
+// has no deadline or no node has ever worked. The zero value is that of a new search.
+type waitLimit struct {
+	// noNodeSince is how long after the search's beginning the present period without an available
+	// node began.
+	noNodeSince time.Duration
+	// hadNode is set if a node was available, or logging in, when the last wait began.
+	hadNode bool
+}
+
+// waitFacts is what a search knows when it begins or ends a wait.
+type waitFacts struct {
+	// elapsed is the time since the search began.
+	elapsed time.Duration
+	// timeout is acquire_timeout, and timeoutSet says whether the application has set it.
+	timeout    time.Duration
+	timeoutSet bool
+	// hasDeadline is set if the context has a deadline.
+	hasDeadline bool
+	// ping is set for Ping, which doesn't wait through a failover.
+	ping bool
+	// everWorked is set once any node has been able to take work.
+	everWorked bool
+	// hasNode is set if a suitable node can be picked and accepts connections. The remaining facts
+	// are needed only without such a node.
+	hasNode bool
+
+	// serverFull is set if a suitable node refuses even the prober for lack of room.
+	serverFull bool
+	// loginTimeout is how long the search waits in all for a pending login, or 0 if there is none.
+	loginTimeout time.Duration
+	// trialInterval is how soon a pending login must be looked at again.
+	trialInterval time.Duration
+}
+
+// next returns the limit after some facts, and how long the search may wait before it must ask
+// again. The search gives up if left isn't positive. limited is false if only the context limits
+// the wait.
+func (l waitLimit) next(f waitFacts) (_ waitLimit, left time.Duration, limited bool) {
+	switch {
+	case f.timeoutSet:
+		return l, f.timeout - f.elapsed, true
+	case f.hasDeadline && f.everWorked && !f.ping:
+		return l, 0, false // a failover may take many seconds, and the caller has said how many it has
+	case l.hadNode:
+		l.noNodeSince = f.elapsed
+	}
+	l.hadNode = f.hasNode
+	waited, login := f.elapsed-l.noNodeSince, f.loginTimeout-f.elapsed
+	switch {
+	case f.hasNode:
+		return l, 0, false
+	case f.serverFull: // its logins aren't slow, so a pending one extends nothing
+		return l, serverFullTimeout - waited, true
+	case login > max(f.timeout-waited, 0):
+		l.hadNode = login > f.timeout+f.trialInterval
+		return l, min(login, f.trialInterval), true // no view is published if the login fails
+	default:
+		return l, f.timeout - waited, true
+	}
+}

@@ -2,6 +2,7 @@ package topology
 
 import (
 	"cmp"
+	"sync/atomic"
 	"time"
 
 	"github.com/anywriter/anywriter/cluster/internal/histogram"
@@ -121,30 +122,6 @@ func (n *Node) note(state *nodestate.State, s *NodeStats) string {
 	}
 }
 
-// add copies the counters to s, with the sums of the tallies and the quantiles of their latencies.
-func (c *counters) add(s *NodeStats) {
-	s.Conflicts, s.Retries, s.Cuts = c.conflicts.Load(), c.retries.Load(), c.cuts.Load()
-	s.FoundCommitted, s.FoundAborted, s.StayedUnknown = c.foundCommitted.Load(), c.foundAborted.Load(), c.stayedUnknown.Load()
-	var all histogram.Sum
-	for i := range c.tallies {
-		t := &c.tallies[i]
-		s.Picks += t.picks.Load()
-		s.Errors += t.errors.Load()
-		s.Ops += t.unfinished.Load()
-		s.Outcomes.Committed += t.outcomes[outcome.Committed].Load()
-		s.Outcomes.NotSent += t.outcomes[outcome.NotSent].Load()
-		s.Outcomes.DefinitelyAborted += t.outcomes[outcome.DefinitelyAborted].Load()
-		s.Outcomes.CommitSent += t.outcomes[outcome.CommitSent].Load()
-		all.Add(&t.latency)
-	}
-	s.Ops += all.Count()
-	q := all.Quantiles(0.5, 0.99)
-	s.P50, s.P99, s.Latency = q[0], q[1], all.Coarse()
-}
-
-// CountOutcome counts how work that was sent on the connection has ended.
-func (c *Conn) CountOutcome(o outcome.Outcome) { c.tally.outcomes[o].Add(1) }
-
 // CountRetry counts work that has failed on the node and is tried again.
 func (n *Node) CountRetry() { n.counters.retries.Add(1) }
 
@@ -180,4 +157,52 @@ func (t *Topology) Usage() Usage {
 		}
 	}
 	return u
+}
+
+// counters has a node's counts since Open.
+type counters struct {
+	conflicts, retries, cuts atomic.Int64
+	waits, waitedNanos       atomic.Int64 // for leases that weren't ready at once
+
+	// What the commit fence found out about work whose answer was lost here.
+	foundCommitted, foundAborted, stayedUnknown atomic.Int64
+
+	tallies [8]tally // the node's counts are their sums
+	next    atomic.Uint32
+}
+
+// tally has the counts that every operation changes. A node has several, so that processors
+// don't contend for the cache lines of one.
+type tally struct {
+	picks, errors atomic.Int64
+	unfinished    atomic.Int64 // exchanges without a latency; the histogram counts the others
+	outcomes      [outcome.Committed + 1]atomic.Int64
+	latency       histogram.Histogram
+	_             [64]byte
+}
+
+// tally returns the tally for the next connection.
+func (c *counters) tally() *tally {
+	return &c.tallies[c.next.Add(1)%uint32(len(c.tallies))]
+}
+
+// add copies the counters to s, with the sums of the tallies and the quantiles of their latencies.
+func (c *counters) add(s *NodeStats) {
+	s.Conflicts, s.Retries, s.Cuts = c.conflicts.Load(), c.retries.Load(), c.cuts.Load()
+	s.FoundCommitted, s.FoundAborted, s.StayedUnknown = c.foundCommitted.Load(), c.foundAborted.Load(), c.stayedUnknown.Load()
+	var all histogram.Sum
+	for i := range c.tallies {
+		t := &c.tallies[i]
+		s.Picks += t.picks.Load()
+		s.Errors += t.errors.Load()
+		s.Ops += t.unfinished.Load()
+		s.Outcomes.Committed += t.outcomes[outcome.Committed].Load()
+		s.Outcomes.NotSent += t.outcomes[outcome.NotSent].Load()
+		s.Outcomes.DefinitelyAborted += t.outcomes[outcome.DefinitelyAborted].Load()
+		s.Outcomes.CommitSent += t.outcomes[outcome.CommitSent].Load()
+		all.Add(&t.latency)
+	}
+	s.Ops += all.Count()
+	q := all.Quantiles(0.5, 0.99)
+	s.P50, s.P99, s.Latency = q[0], q[1], all.Coarse()
 }

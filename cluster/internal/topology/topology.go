@@ -1,8 +1,14 @@
 package topology
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"math"
+	"math/rand/v2"
 	"net"
+	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,17 +18,12 @@ import (
 
 	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/cluster/engine"
-	"github.com/anywriter/anywriter/cluster/internal/hedge"
-	"github.com/anywriter/anywriter/cluster/internal/topology/addresses"
 	"github.com/anywriter/anywriter/cluster/internal/topology/admission"
 	"github.com/anywriter/anywriter/cluster/internal/topology/lag"
 	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
-	"github.com/anywriter/anywriter/cluster/internal/topology/reach"
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/cluster/internal/topology/seeded"
-	"github.com/anywriter/anywriter/cluster/internal/transport/dials"
 	"github.com/anywriter/anywriter/cluster/internal/transport/hook"
-	"github.com/anywriter/anywriter/cluster/internal/transport/pool"
 	"github.com/anywriter/anywriter/cluster/internal/transport/socket"
 	"github.com/anywriter/anywriter/health"
 	"github.com/anywriter/anywriter/internal/dsn"
@@ -131,6 +132,406 @@ type Topology struct {
 	_        [64]byte
 }
 
+// Open starts watching the nodes and connecting to them, and returns at once. The caller must
+// call Close.
+func Open(config Config) (*Topology, error) {
+	picker, err := balancer.Parse(config.Settings.Balancer)
+	if err != nil {
+		return nil, err
+	}
+	t := &Topology{
+		config: config, settings: config.Settings, picker: cmp.Or(config.Picker, picker), clock: config.Clock, events: config.Events,
+		changeLock: make(chan struct{}, 1),
+	}
+	if profile, ok := engine.ByName(config.Settings.Engine); ok {
+		t.namedEngine = &profile
+	}
+	t.seeding.seed.Store(cmp.Or(config.Seed, rand.Uint64()))
+	t.shutdown.init()
+	t.idle.init(&t.settings)
+	t.admission = admission.New(balancer.MaxCandidates, t.settings.MaxConnsPerNode, t.clock.Nanos)
+	t.update(func(map[*Node][]nodestate.Event) {
+		monitored := make([]health.Node, len(config.Nodes))
+		for i, from := range config.Nodes {
+			n := newNode(t, i, from, nodestate.Facts{Placement: placement(t.settings, i)})
+			t.nodes, monitored[i] = append(t.nodes, n), n.monitored()
+		}
+		t.monitor = health.NewMonitor(health.Config{
+			Nodes: monitored, ProbeInterval: t.settings.ProbeInterval, OnChange: t.healthChanged, Seed: t.seeding.seed.Load(),
+		})
+		t.beginStartup(balancer.Set{})
+	})
+	t.monitor.Start()
+	t.tasks.start(t.idleLoop) // ends with the topology
+	return t, nil
+}
+
+// prepareDials gives a connector the application's hooks, and returns the dial function for a
+// server. Config.Dial gets host names as they are.
+func (t *Topology) prepareDials(config *pgx.ConnConfig, connector *hook.Connector) DialFunc {
+	_, timeout := loginTimeouts(config, &t.settings)
+	connector.Hooks, connector.Engine = t.config.Hooks.WithTimeout(config.ConnectTimeout, timeout), t.namedEngine
+	if t.config.Dial == nil {
+		return DialFunc(config.DialFunc)
+	}
+	port := strconv.Itoa(int(config.Port)) // without it pgx would split a host that has one colon
+	config.LookupFunc = func(_ context.Context, host string) ([]string, error) {
+		return []string{net.JoinHostPort(host, port)}, nil
+	}
+	return DialFunc(hook.DialFunc(t.config.Dial).WithRecover())
+}
+
+// Background runs f in a goroutine. Close cancels its context at once, and waits for it.
+func (t *Topology) Background(f func(context.Context)) {
+	t.tasks.start(func() { f(t.shutdown.accepting) })
+}
+
+// Context returns a context that is canceled when Close no longer waits for started work.
+func (t *Topology) Context() context.Context { return t.shutdown.running }
+
+// Calls returns a counter, which the caller may keep.
+func (t *Topology) Calls() *Calls {
+	s := &t.shutdown
+	return &s.calls[s.nextCall.Add(1)%uint32(len(s.calls))]
+}
+
+// Closing reports whether Close has begun. Acquire still serves started work then, so its
+// callers have to refuse new work.
+func (t *Topology) Closing() bool { return t.shutdown.begun.Load() }
+
+// Busy reports whether there is a call or a lease.
+func (t *Topology) Busy() bool {
+	for i := range t.shutdown.calls {
+		if t.shutdown.calls[i].running.Load() > 0 {
+			return true
+		}
+	}
+	return t.findNode(func(n *Node) bool { return n.load.InFlight() > 0 }) != nil
+}
+
+// Reset replaces all connections, and forgets the timelines of servers that are out of reach.
+// Connections in use are closed when they are released.
+func (t *Topology) Reset() {
+	for _, n := range t.all() {
+		n.pool.resolver.ForgetTimelines()
+		n.apply(nodestate.Reset{})
+	}
+}
+
+// nodePingTimeout is how long one node may take to answer a Ping before the next one is asked. A
+// second is longer than any healthy answer, and than the monitor needs to find a frozen node.
+const nodePingTimeout = time.Second
+
+// Ping returns nil as soon as a node that suits the request says that it can take writes. Its
+// limits are described at cluster.Cluster.Ping; its errors are those of Acquire.
+func (t *Topology) Ping(ctx context.Context, r Request) error {
+	calls := t.Calls()
+	if !calls.Begin() {
+		return ErrClosed
+	}
+	defer calls.End()
+	r.Work = pingWork{}
+	began, limited := t.clock.Nanos(), t.settings.AcquireLimited()
+	deadline, acquireCtx := time.Now().Add(t.settings.AcquireTimeout), ctx
+	if limited {
+		var cancel context.CancelFunc
+		acquireCtx, cancel = context.WithDeadline(ctx, deadline)
+		defer cancel()
+	}
+	var causes []error // of the last round
+	for ctx.Err() == nil && time.Now().Before(deadline) {
+		members := max(len(t.Members()), 1) // discovery may not have found any yet
+		r.Avoid = balancer.Set{}
+		pause := retryInterval
+		for left := members; left > 0 && time.Now().Before(deadline); left-- {
+			waitBegan := time.Now()
+			l, err := t.acquire(acquireCtx, &r, nil)
+			if unavailable := (*UnavailableError)(nil); errors.As(err, &unavailable) {
+				unavailable.Waited, unavailable.Cause = t.clock.Since(began), ctx.Err()
+				unavailable.Causes = append(causes, unavailable.Causes...)
+			}
+			if err != nil {
+				return err
+			}
+			if !limited {
+				deadline = deadline.Add(time.Since(waitBegan)) // acquire has its own limits
+			}
+			timeout := min(time.Until(deadline)/time.Duration(left), nodePingTimeout)
+			if !limited && (members == 1 || l.Node.state().Health.Reason == health.ReasonBusy) {
+				timeout = math.MaxInt64 // the monitor closes the connection if the node freezes
+			}
+			old := t.clock.At(l.Conn.connectedAt) < began
+			broken, err := l.ping(ctx, timeout)
+			if err == nil {
+				return nil
+			}
+			if old && broken { // a new connection may work, and the old ones run out
+				pause = 0
+			}
+			causes, r.Avoid = append(causes[max(0, len(causes)-members+1):], err), r.Avoid.With(l.Node.index)
+		}
+		select {
+		case <-time.After(min(pause, time.Until(deadline))):
+		case <-ctx.Done():
+		}
+	}
+	return t.unavailable(t.clock.Since(began), ctx.Err(), causes)
+}
+
+// ServerInfo describes the server of a connection that Visit lends.
+type ServerInfo struct {
+	Profile engine.Profile
+	// Writer is set if the server takes writes.
+	Writer bool
+	// Foreign is set if the server belongs to another cluster than a live member.
+	Foreign bool
+}
+
+// Visit calls f with a connection to a server, which doesn't have to be one of the nodes. If redial
+// is set, the connection is a new one, so it shows where the address leads now.
+func (t *Topology) Visit(ctx context.Context, server dsn.Node, redial bool, f func(*pgconn.PgConn, ServerInfo) error) error {
+	if n := t.NodeByAddr(server.Name); !redial && n != nil && n.origin.Equal(server) && n.state().Accepted() {
+		conn, release, err := n.Borrow(ctx)
+		if err != nil {
+			return err
+		}
+		defer release()
+		return f(conn, ServerInfo{Profile: *n.Profile(), Writer: n.TakesWrites()})
+	}
+	connector := hook.Connector{Reload: server.Reload}
+	var dialer privateDialer
+	config := server.Conn.Copy()
+	timeout, _ := loginTimeouts(config, &t.settings)
+	dial := t.prepareDials(config, &connector)
+	dialer.init(config, dial, health.NewPulse(), timeout)
+	defer func() {
+		dialer.limiter.Block(ErrClosed)
+		dialer.sockets.AbortAll()
+	}()
+	conn, err := connector.Connect(ctx, dialer.config, nil)
+	if err != nil {
+		return err
+	}
+	defer dialer.close(conn)
+	c := serverConnOf(conn)
+	if err := c.identify(ctx, t.namedEngine, config, nil, false); err != nil {
+		return err
+	}
+	claim, _ := c.queryRole(ctx, c.profile) // a server that fails the probe counts as no writer
+	foreign := !t.config.Mixed && slices.ContainsFunc(t.Members(), func(n *Node) bool {
+		s := n.state()
+		return s.Reachable && s.Accepted() && c.identity.Foreign(s.Identity)
+	})
+	return f(conn, ServerInfo{Profile: *c.profile, Writer: claim.Role == role.Writer, Foreign: foreign})
+}
+
+// PickWriter picks a node that takes writes and isn't among the failed ones. If there is none, it
+// empties the set and returns nil.
+func (t *Topology) PickWriter(failed *balancer.Set) *Node {
+	request := balancer.Request{Seq: t.sequence.Add(1), Seed: t.seeding.seed.Load(), NowNanos: t.clock.Nanos()}
+	if t.seeding.reported.Load() {
+		request.Seq = t.seeding.draws.Load()
+	}
+	g := t.view.Load().writeRoute().firstGroup()
+	if g == nil {
+		for _, n := range t.Members() {
+			n.requestTrial()
+		}
+	} else {
+		for i, n := range g.nodes {
+			if failed.Has(n.index) {
+				request.Excluded = request.Excluded.With(i)
+			}
+		}
+		if i := t.pick(g, &request); i != balancer.None {
+			return g.nodes[i]
+		}
+	}
+	*failed = balancer.Set{}
+	return nil
+}
+
+// The prober's findings only rank a node. While an operation has no node, the others get trials:
+// probes on a connection of the pool, an open one if there is any. A trial that succeeds overrules
+// the prober, and the waiting operations get the node (compare Envoy's panic mode).
+
+// trialInterval returns the least time between the starts of two trials of one node. It is below
+// the probe interval, so that an operation finds a node that works again within one interval. A
+// dead node gets five dials a second from it, however many operations wait.
+func (t *Topology) trialInterval() time.Duration {
+	return min(t.settings.ProbeInterval, health.DefaultProbeInterval) * 4 / 5
+}
+
+const (
+	// defaultConnLifetime is the age at which a connection is closed once it is idle.
+	defaultConnLifetime = time.Hour
+	// minProberAgeLimit keeps a tiny age limit from adding a login to every probe.
+	minProberAgeLimit = time.Second
+)
+
+// LimitConnAge retires each connection before it reaches an age, including those that are open.
+// A connection in use is closed when it is released. 0 removes the limit; the lifetime of the
+// settings always applies.
+func (t *Topology) LimitConnAge(limit time.Duration) { t.connAgeLimit.Store(int64(limit)) }
+
+// poolLifetime returns the lifetime of a pool's connections to an engine, and the jitter that
+// keeps connections that were opened together from being closed together.
+func (t *Topology) poolLifetime(profile *engine.Profile) (lifetime, jitter time.Duration) {
+	lifetime = profile.ConnLifetime(cmp.Or(t.settings.MaxConnLifetime, defaultConnLifetime))
+	jitter = cmp.Or(t.settings.MaxConnLifetimeJitter, lifetime/5)
+	if profile.SessionLife != 0 {
+		jitter = min(jitter, lifetime/5) // ConnLifetime leaves no room for more
+	}
+	return lifetime, jitter
+}
+
+// loginGrace is how long Close waits for connections that have no session yet. The cancel requests
+// among them need a round trip, while an unanswered dial would last for all of closeGrace.
+const loginGrace = 250 * time.Millisecond
+
+// withLoginGrace returns the context for a login or a probe that should end with ctx. If ctx ends
+// because the topology closes or falls asleep, the exchange gets loginGrace to finish: the server
+// would log a broken connection.
+func (t *Topology) withLoginGrace(ctx context.Context, sockets *socket.Set) (context.Context, context.CancelFunc) {
+	extended, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() {
+		if (t.shutdown.closed() || t.idle.asleep()) && sockets.Len() > 0 {
+			time.AfterFunc(loginGrace, cancel)
+		} else {
+			cancel()
+		}
+	})
+	return extended, func() {
+		stop()
+		cancel()
+	}
+}
+
+// resetTimeout bounds the reset of a server session, which takes one round trip. A server that
+// needs longer loses the connection instead.
+const resetTimeout = 2 * time.Second
+
+// resetInBackground undoes what a checkout has left in its server session, and then releases the
+// connection. It reports false, and does nothing, if the topology is closed.
+func (t *Topology) resetInBackground(l Lease) bool {
+	// Ends after one round trip or resetTimeout, and the hooks, which Close interrupts.
+	return t.tasks.start(func() {
+		hookCtx, cancel := t.withLoginGrace(t.Context(), l.Node.pool.sockets)
+		defer cancel()
+		resetCtx, cancel := context.WithTimeout(context.Background(), resetTimeout)
+		defer cancel()
+		clean := false
+		defer func() { // also if a hook ends the goroutine
+			if !clean {
+				l.Conn.Destroy() // no other session may use a connection in an unknown state
+			}
+			l.returnToPool()
+		}()
+		// The application sets up again what it sets up on every connection.
+		clean = l.Conn.Attachment.Reset(resetCtx) == nil && l.Node.pool.connector.Rerun(hookCtx, l.Conn.Pgx) == nil
+	})
+}
+
+// recordProgress records how far a node's replication is, and updates the lag. A node's first
+// report may show at once that other nodes lag. It returns the report as the successor of the last.
+func (t *Topology) recordProgress(n *Node, r lag.Report) lag.Report {
+	measured := map[*Node]lag.Lag{}
+	t.lags.mu.Lock()
+	history, nodes := t.lags.of(n), []*Node{n}
+	r = r.Merge(history.Last())
+	if history.Add(r, time.Now(), time.Second+2*t.settings.ProbeInterval) {
+		nodes = t.all()
+	}
+	for _, o := range nodes {
+		if history := t.lags.nodes[o]; history != nil {
+			measured[o] = history.Lag(t.lagPeers(o))
+		}
+	}
+	t.lags.mu.Unlock()
+	for o, l := range measured {
+		o.apply(nodestate.LagMeasured{Lag: l, MaxLag: t.settings.MaxLag})
+	}
+	return r
+}
+
+// lagPeers returns the members other than except, which may be nil. The caller holds t.lags.mu.
+func (t *Topology) lagPeers(except *Node) (peers []lag.Peer) {
+	for _, n := range t.all() {
+		s, history := n.state(), t.lags.nodes[n]
+		isExcept := except != nil && (n == except || n.addr == except.state().SameAs)
+		if isExcept || history == nil || !s.Counts() || s.Mismatch.Found() || s.Role.Role == role.Superseded {
+			continue
+		}
+		peer := lag.Peer{
+			Server: history, Writer: s.TakesWrites() || s.Subscriber(),
+			Down: s.Health.State == health.Down || s.Health.State == health.Draining,
+		}
+		if s.Subscriber() {
+			peer.Inherited = s.Lag
+		}
+		peers = append(peers, peer)
+	}
+	return peers
+}
+
+// seedParameter is what a simulated cluster reports at the login if its seed isn't 0.
+const seedParameter = "simnode.seed"
+
+// seededPoolWait replaces poolWait. On a busy machine a login may take longer than that, and the
+// operation would meet another node than in the last run.
+const seededPoolWait = 500 * time.Millisecond
+
+// Seed returns a seed for random waits. It follows from Config.Seed and the operations so far.
+func (t *Topology) Seed() uint64 { return t.seeding.seed.Load() + t.sequence.Load() }
+
+// NewSeed is like Seed, but counts as an operation, so that no two callers get the same seed.
+func (t *Topology) NewSeed() uint64 { return t.seeding.seed.Load() ^ t.sequence.Add(1) }
+
+// adoptSeed follows the seed of a simulated cluster, unless the application has set its own. It
+// reports whether the server has a seed.
+func (t *Topology) adoptSeed(conn *pgconn.PgConn) bool {
+	seed, err := strconv.ParseUint(conn.ParameterStatus(seedParameter), 10, 64)
+	if err != nil || seed == 0 {
+		return false
+	}
+	seed = cmp.Or(t.config.Seed, seed)
+	t.seeding.seed.Store(seed)
+	t.monitor.Reseed(seed)
+	t.seeding.reported.Store(true)
+	return true
+}
+
+// seeded reports whether package seeded replaces the balancer.
+func (t *Topology) seeded() bool { return t.seeding.reported.Load() && !t.settings.BalancerNamed() }
+
+// seededPicker returns the picker that replaces the balancer for a group, or nil.
+func (t *Topology) seededPicker(g *routeGroup) *seeded.Picker {
+	if !t.seeded() {
+		return nil
+	}
+	latencies := make([]*seeded.Latencies, len(g.nodes))
+	for i, n := range g.nodes {
+		latencies[i] = &n.latencies
+	}
+	return seeded.NewPicker(g.picks, latencies)
+}
+
+// ignoresStatementFailures reports whether a failed statement must not count against its node,
+// because the next choices would depend on how soon a probe clears the node. Probes, dials and
+// the breaker still find a node that has failed.
+func (t *Topology) ignoresStatementFailures() bool {
+	g := t.view.Load().routes[nodestate.Named][nodestate.Read].groups[0]
+	return g.seeded != nil && g.seeded.Sequential()
+}
+
+// pick returns the index of a candidate of the group, or None.
+func (t *Topology) pick(g *routeGroup, r *balancer.Request) int {
+	if g.seeded != nil && g.seeded.Sequential() {
+		return g.seeded.Pick(*r)
+	}
+	return balancer.Pick(t.picker, g.picks, *r)
+}
+
 // seeding has the seed of the random choices.
 type seeding struct {
 	seed atomic.Uint64
@@ -141,12 +542,13 @@ type seeding struct {
 	draws atomic.Uint64
 }
 
-// discoveryStatus is what package discovery has reported.
-type discoveryStatus struct {
-	// done is set once the first request for the list of nodes has had its effect.
-	done atomic.Bool
-	// err is the result of the last request.
-	err atomic.Pointer[error]
+// draw numbers a request. A retry keeps the number of the failed attempt, so that it doesn't
+// matter whether a statement or a probe has found a dead node.
+func (s *seeding) draw(retry bool) uint64 {
+	if retry {
+		return s.draws.Load()
+	}
+	return s.draws.Add(1)
 }
 
 // lagTracker keeps the history of each node's replication.
@@ -155,199 +557,48 @@ type lagTracker struct {
 	nodes map[*Node]*lag.Server
 }
 
-// Node is one address of the cluster. It is safe for concurrent use.
-type Node struct {
-	topology *Topology
-	index    int
-	addr     string
-	// origin is the node as the configuration or the discovery has described it.
-	origin dsn.Node
-	// current is never nil. It changes only under Topology.mu.
-	current atomic.Pointer[nodestate.State]
-
-	pool   connPool
-	prober prober
-	trials trialState
-
-	pulse   *health.Pulse
-	load    *balancer.Load
-	breaker *health.Breaker
-	// latencies is fed only while Topology.seeded reports true.
-	latencies seeded.Latencies
-	counters  counters
-	// reportedHealth is what the listener was last told. It belongs to the monitor's goroutine.
-	reportedHealth health.State
-
-	// warnedOfPrivileges is set once the log says that the server refuses the driver's queries.
-	warnedOfPrivileges atomic.Bool
-
-	findings   atomic.Value
-	implicitTx atomic.Bool
-	// Reads has the durations of the reads that could have been hedged.
-	Reads hedge.Latencies
+// of returns a node's history, which it creates on first use. The caller holds the mutex.
+func (l *lagTracker) of(n *Node) *lag.Server {
+	if l.nodes == nil {
+		l.nodes = map[*Node]*lag.Server{}
+	}
+	if l.nodes[n] == nil {
+		l.nodes[n] = new(lag.Server)
+	}
+	return l.nodes[n]
 }
 
-// connPool has the connections on which a node's operations run.
-type connPool struct {
-	*pool.Pool[*Conn]
-	node      *Node
-	config    *pgx.ConnConfig
-	connector hook.Connector
-	resolver  addresses.Resolver
-	// sockets has the sockets of the connections and of their cancel requests.
-	sockets *socket.Set
-	limiter *dials.Limiter
-	// handoff offers the prober's first connection to the first operation.
-	handoff *reach.Handoff
-	// lastFailure is nil after a successful login. A login often fails after its operation has
-	// stopped waiting for it.
-	lastFailure atomic.Pointer[connectError]
-	// brokeAt is when a connection to the node last broke, by the topology's clock.
-	brokeAt atomic.Int64
-	// sessionFailedAt is when a pooler failed to give the last new connection a session, or 0.
-	// Waiting operations then don't dial before sessionRetryAt. Both are by the topology's clock.
-	sessionFailedAt, sessionRetryAt atomic.Int64
+// forget drops the history of a node that has left.
+func (l *lagTracker) forget(n *Node) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.nodes, n)
 }
 
-// connectError is why the pool couldn't open a connection.
-type connectError struct {
-	error
-	// seq is the number of operations that had begun when the login began.
-	seq uint64
-	// saturated is set if the server accepts no new connection, but the pool has open ones.
-	saturated bool
+// Clock counts nanoseconds by the monotonic clock alone. time.Now reads the wall
+// clock, too, and so takes twice as long; a statement needs the time four times.
+// Create it with New, and inside the bubble if there is one (testing/synctest).
+// It is safe for concurrent use.
+type Clock struct {
+	base  time.Time
+	nanos int64 // of base
 }
 
-// Unwrap returns the login's own error.
-func (e *connectError) Unwrap() error { return e.error }
-
-// prober probes one node on a connection of its own, which no statement can keep busy. Probes
-// don't overlap, and only they use the fields that aren't safe for concurrent use.
-type prober struct {
-	privateDialer
-	node *Node
-	// conn is nil while the prober has no connection. It was opened at connectedAt, and belongs
-	// to generation; see nodestate.State.Generation.
-	conn        *pgconn.PgConn
-	connectedAt time.Time
-	generation  atomic.Int32
-	backoff     loginBackoff
-	// lastProbeAt is when the last probe ended, by the topology's clock, or 0 after a start.
-	lastProbeAt int64
-	// lastTrialAt is when the prober last asked for a trial.
-	lastTrialAt time.Time
-	// stopLock holds one element while stop runs.
-	stopLock chan struct{}
-
-	// connected is set while conn isn't nil, and slowLogin if opening it took longer than poolWait.
-	connected, slowLogin atomic.Bool
-	// loginWanted is set by a trial, and ends the backoff at the next probe.
-	loginWanted atomic.Bool
-	// loginSince is when the running login began, by the topology's clock, or 0.
-	loginSince atomic.Int64
-	hookWait   hook.WaitTracker
-	// peerReset is set if the peer has reset a probe's connection since the last answer. A host
-	// that has taken over the address does that, and sends nothing on idle connections.
-	peerReset atomic.Bool
+// NewClock returns a clock that starts now, at the nanoseconds since 1970. It drifts
+// away from them where the wall clock is set.
+func NewClock() Clock {
+	base := time.Now()
+	return Clock{base: base, nanos: base.UnixNano()}
 }
 
-// privateDialer opens connections outside a pool. Cutting a node off doesn't block its dials.
-type privateDialer struct {
-	config  *pgx.ConnConfig
-	sockets *socket.Set
-	limiter *dials.Limiter
-}
+// Nanos returns the time now.
+func (c *Clock) Nanos() int64 { return c.nanos + int64(time.Since(c.base)) }
 
-// loginBackoff spaces the prober's logins while a server refuses them. Its zero value allows one.
-type loginBackoff struct {
-	// last is the result of the last login, and no login is due before next.
-	last  nodestate.LoginResult
-	next  time.Time
-	pause time.Duration
-	// since is when the first of the failed logins ended, by the topology's clock.
-	since int64
-}
+// Since returns the time that has passed since then.
+func (c *Clock) Since(then int64) time.Duration { return time.Duration(c.Nanos() - then) }
 
-// trialState says whether a node's trials should go on; see trial.go.
-type trialState struct {
-	mu sync.Mutex
-	// waiters counts the operations that have no node. The newest began at newestAt, by the
-	// topology's clock, and its context is hookCtx.
-	waiters  int
-	newestAt int64
-	hookCtx  context.Context
-	// requested asks for one trial even if no operation waits.
-	requested bool
-	// running is set while the goroutine exists. The remaining fields belong to it.
-	running bool
-	// next is the earliest time for the next trial.
-	next time.Time
-	// dialedAt is when a trial was last allowed to dial, by the topology's clock.
-	dialedAt int64
-}
+// At returns a time that package time gave as one of this clock's.
+func (c *Clock) At(then time.Time) int64 { return c.nanos + int64(then.Sub(c.base)) }
 
-// Conn is a connection of a node's pool. It has one user at a time.
-type Conn struct {
-	Node       *Node
-	Pgx        *pgx.Conn
-	PG         *pgconn.PgConn
-	Attachment Attachment
-
-	connectedAt time.Time
-	generation  int32
-	tally       *tally
-	socket      *socket.Conn
-	// server is nil unless the host name has several servers.
-	server    *addresses.Session
-	lag       lag.ConnCheck
-	encrypted bool
-	// readOnly is set if the connection leads to a read-only server that isn't the prober's server.
-	readOnly bool
-	// unbound is set while the connection leads to a pooler that hasn't given it a session yet.
-	unbound bool
-	// checkedTimeline is that of the last TimelineCheck that the server has passed.
-	checkedTimeline uint32
-	// hijacked is set if the application closes the connection.
-	hijacked bool
-	// pulseBase is the base of the node's pulse. answeredAt is when the server last answered, or
-	// when the connection was opened. Both are by the topology's clock.
-	pulseBase, answeredAt int64
-}
-
-// view is an immutable snapshot of the cluster.
-type view struct {
-	// nodes has all nodes, members first, and states has their states in the same order.
-	nodes  []*Node
-	states []nodestate.State
-	// routes has the route of each kind of request. Equal routes are the same pointer.
-	routes [nodestate.NumScopes][nodestate.NumAccesses]*route
-	// hasWorkers is set if the cluster has a coordinator and workers.
-	hasWorkers bool
-	// divided is the result of Topology.Divided.
-	divided error
-	// wrongList, if not nil, is the error of every operation; see nodestate.WrongList.
-	wrongList error
-	// started is closed when operations may look for a node, and is nil from then on.
-	started chan struct{}
-	// superseded is closed when there is a newer view.
-	superseded chan struct{}
-}
-
-// route has the nodes for one kind of request.
-type route struct {
-	// class is the route's class in the queue.
-	class admission.Class
-	// groups is never empty. An operation uses the first group that has a node for it.
-	groups []*routeGroup
-}
-
-// routeGroup is a set of nodes among which the balancer chooses.
-type routeGroup struct {
-	// nodes has the node of each candidate in picks.
-	nodes []*Node
-	picks *balancer.View
-	// seeded replaces the balancer if it isn't nil.
-	seeded *seeded.Picker
-	// lastResort is set for the nodes of nodestate.Ranking.LastResort.
-	lastResort bool
-}
+// Time returns a time of this clock's as package time has it, for comparisons.
+func (c *Clock) Time(then int64) time.Time { return c.base.Add(time.Duration(then - c.nanos)) }

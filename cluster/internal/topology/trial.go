@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 	"github.com/anywriter/anywriter/cluster/internal/transport/dials"
@@ -17,15 +17,22 @@ import (
 	"github.com/anywriter/anywriter/health"
 )
 
-// The prober's findings only rank a node. While an operation has no node, the others get trials:
-// probes on a connection of the pool, an open one if there is any. A trial that succeeds overrules
-// the prober, and the waiting operations get the node (compare Envoy's panic mode).
-
-// trialInterval returns the least time between the starts of two trials of one node. It is below
-// the probe interval, so that an operation finds a node that works again within one interval. A
-// dead node gets five dials a second from it, however many operations wait.
-func (t *Topology) trialInterval() time.Duration {
-	return min(t.settings.ProbeInterval, health.DefaultProbeInterval) * 4 / 5
+// trialState says whether a node's trials should go on; see trial.go.
+type trialState struct {
+	mu sync.Mutex
+	// waiters counts the operations that have no node. The newest began at newestAt, by the
+	// topology's clock, and its context is hookCtx.
+	waiters  int
+	newestAt int64
+	hookCtx  context.Context
+	// requested asks for one trial even if no operation waits.
+	requested bool
+	// running is set while the goroutine exists. The remaining fields belong to it.
+	running bool
+	// next is the earliest time for the next trial.
+	next time.Time
+	// dialedAt is when a trial was last allowed to dial, by the topology's clock.
+	dialedAt int64
 }
 
 // awaitTrials keeps the node's trials going until done is called. The application's hooks get the
@@ -204,30 +211,4 @@ func (n *Node) redialForPrimary(ctx context.Context) {
 	if err == nil {
 		n.pool.release(conn, n.topology.clock.Nanos())
 	}
-}
-
-// PickWriter picks a node that takes writes and isn't among the failed ones. If there is none, it
-// empties the set and returns nil.
-func (t *Topology) PickWriter(failed *balancer.Set) *Node {
-	request := balancer.Request{Seq: t.sequence.Add(1), Seed: t.seeding.seed.Load(), NowNanos: t.clock.Nanos()}
-	if t.seeding.reported.Load() {
-		request.Seq = t.seeding.draws.Load()
-	}
-	g := t.view.Load().writeRoute().firstGroup()
-	if g == nil {
-		for _, n := range t.Members() {
-			n.requestTrial()
-		}
-	} else {
-		for i, n := range g.nodes {
-			if failed.Has(n.index) {
-				request.Excluded = request.Excluded.With(i)
-			}
-		}
-		if i := t.pick(g, &request); i != balancer.None {
-			return g.nodes[i]
-		}
-	}
-	*failed = balancer.Set{}
-	return nil
 }

@@ -1,52 +1,93 @@
 package topology
 
 import (
-	"context"
 	"fmt"
 	"slices"
+	"time"
 
+	"github.com/anywriter/anywriter/balancer"
+	"github.com/anywriter/anywriter/cluster/internal/topology/admission"
 	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
+	"github.com/anywriter/anywriter/cluster/internal/topology/role"
+	"github.com/anywriter/anywriter/cluster/internal/topology/seeded"
 	"github.com/anywriter/anywriter/health"
 )
 
-// all returns all nodes, members first.
-func (t *Topology) all() []*Node { return t.view.Load().nodes }
-
-// Members returns the nodes of the list, in the order of the DSN.
-func (t *Topology) Members() []*Node {
-	return slices.DeleteFunc(slices.Clone(t.all()), func(n *Node) bool { return !n.state().Membership.Active() })
-}
-
-// findNode returns the first node that matches, or nil.
-func (t *Topology) findNode(match func(*Node) bool) *Node {
-	nodes := t.all()
-	if i := slices.IndexFunc(nodes, match); i >= 0 {
-		return nodes[i]
-	}
-	return nil
-}
-
-// nodeAt returns the node with an index, or nil.
-func (t *Topology) nodeAt(index int) *Node {
-	return t.findNode(func(n *Node) bool { return n.index == index })
-}
-
-// NodeByAddr returns the member with an address, or nil.
-func (t *Topology) NodeByAddr(addr string) *Node {
-	return t.findNode(func(n *Node) bool { return n.addr == addr && n.state().Membership.Active() })
-}
-
-// reportOf returns the monitor's report on a node. It is empty until the node is watched.
-func reportOf(reports *health.View, n *Node) health.Report {
-	if n.index >= len(reports.Reports) {
-		return health.Report{Name: n.addr}
-	}
-	return reports.Reports[n.index]
+// view is an immutable snapshot of the cluster.
+type view struct {
+	// nodes has all nodes, members first, and states has their states in the same order.
+	nodes  []*Node
+	states []nodestate.State
+	// routes has the route of each kind of request. Equal routes are the same pointer.
+	routes [nodestate.NumScopes][nodestate.NumAccesses]*route
+	// hasWorkers is set if the cluster has a coordinator and workers.
+	hasWorkers bool
+	// divided is the result of Topology.Divided.
+	divided error
+	// wrongList, if not nil, is the error of every operation; see nodestate.WrongList.
+	wrongList error
+	// started is closed when operations may look for a node, and is nil from then on.
+	started chan struct{}
+	// superseded is closed when there is a newer view.
+	superseded chan struct{}
 }
 
 func (v *view) writeRoute() *route { return v.routes[nodestate.Default][nodestate.Write] }
 
 func (v *view) readRoute() *route { return v.routes[nodestate.Default][nodestate.Read] }
+
+// inReserve reports whether max_writers keeps work from a writer.
+func (v *view) inReserve(n *Node) bool {
+	return n.state().Prohibition() == nodestate.Allowed && v.routes[nodestate.Named][nodestate.Write].has(n) && !v.writeRoute().has(n)
+}
+
+func (v *view) status(i int) Status {
+	n, state := v.nodes[i], &v.states[i]
+	s := Status{
+		node: n, Addr: n.addr, Origin: n.origin, Server: state.Identity.Server,
+		Member: state.Membership.Active(), Listed: state.Membership != nodestate.Retiring, Suspect: state.Health.State == health.Suspect,
+		Identified: state.Accepted(), Foreign: state.Mismatch.Found(), Coordinator: state.Identity.Coordinator,
+	}
+	given := state.Role.Role
+	if k := slices.IndexFunc(v.states, func(o nodestate.State) bool { return o.Addr == state.SameAs }); k >= 0 {
+		given = v.states[k].Role.Role
+	}
+	if !s.Member && s.Identified && !n.topology.config.Mixed {
+		s.Why = v.whyNotJoin(state)
+	}
+	refused := s.Foreign || s.Why != "" || state.Refusal() != nil
+	s.Ready = !refused && s.Identified && state.Health.Serving() && given != role.Unknown && given != role.Superseded
+	s.Pending = !refused && !s.Ready && (state.Health.State == health.Unknown || n.starting())
+	s.Writer = given == role.Writer
+	s.Writes = s.Writer && s.Ready
+	if !s.Member && !s.Ready && s.Why == "" {
+		s.Why = n.describe()
+	}
+	return s
+}
+
+// whyNotJoin returns why a discovered node must not join although its identity allows it, or "". A
+// list may be stale, so the members that it no longer has count too.
+func (v *view) whyNotJoin(s *nodestate.State) string {
+	for i := range v.states {
+		switch o := &v.states[i]; {
+		case !o.Membership.Active() || !o.Accepted():
+		case s.Profile.Name != o.Profile.Name:
+			return fmt.Sprintf("its engine is %s, that of node %s is %s", s.Profile, o.Addr, o.Profile)
+		case o.Claim.Supersedes(s.Claim):
+			return fmt.Sprintf("it is an old primary; node %s has been promoted", o.Addr)
+		}
+	}
+	return ""
+}
+
+// route has the nodes for one kind of request.
+type route struct {
+	// class is the route's class in the queue.
+	class admission.Class
+	// groups is never empty. An operation uses the first group that has a node for it.
+	groups []*routeGroup
+}
 
 // has reports whether a node is on the route, whatever its health.
 func (r *route) has(n *Node) bool {
@@ -78,9 +119,52 @@ func (r *route) prefers(n *Node) bool {
 	return g != nil && g.picks.Pickable(slices.Index(g.nodes, n))
 }
 
-// inReserve reports whether max_writers keeps work from a writer.
-func (v *view) inReserve(n *Node) bool {
-	return n.state().Prohibition() == nodestate.Allowed && v.routes[nodestate.Named][nodestate.Write].has(n) && !v.writeRoute().has(n)
+// replaces reports whether a node of the route can take the work of a spared node.
+func (r *route) replaces(spared *nodestate.State) bool {
+	for _, n := range r.available {
+		if n.state().Replaces(spared) {
+			return true
+		}
+	}
+	return false
+}
+
+// routeGroup is a set of nodes among which the balancer chooses.
+type routeGroup struct {
+	// nodes has the node of each candidate in picks.
+	nodes []*Node
+	picks *balancer.View
+	// seeded replaces the balancer if it isn't nil.
+	seeded *seeded.Picker
+	// lastResort is set for the nodes of nodestate.Ranking.LastResort.
+	lastResort bool
+}
+
+// all returns all nodes, members first.
+func (t *Topology) all() []*Node { return t.view.Load().nodes }
+
+// Members returns the nodes of the list, in the order of the DSN.
+func (t *Topology) Members() []*Node {
+	return slices.DeleteFunc(slices.Clone(t.all()), func(n *Node) bool { return !n.state().Membership.Active() })
+}
+
+// findNode returns the first node that matches, or nil.
+func (t *Topology) findNode(match func(*Node) bool) *Node {
+	nodes := t.all()
+	if i := slices.IndexFunc(nodes, match); i >= 0 {
+		return nodes[i]
+	}
+	return nil
+}
+
+// nodeAt returns the node with an index, or nil.
+func (t *Topology) nodeAt(index int) *Node {
+	return t.findNode(func(n *Node) bool { return n.index == index })
+}
+
+// NodeByAddr returns the member with an address, or nil.
+func (t *Topology) NodeByAddr(addr string) *Node {
+	return t.findNode(func(n *Node) bool { return n.addr == addr && n.state().Membership.Active() })
 }
 
 // Writable reports whether a healthy node takes writes, or a trial has found one.
@@ -111,31 +195,230 @@ func (t *Topology) Readers() int {
 	return count
 }
 
-// Closing reports whether Close has begun. Acquire still serves started work then, so its
-// callers have to refuse new work.
-func (t *Topology) Closing() bool { return t.shutdown.begun.Load() }
+// writerMissedFor is how long a writer counts as missing after a writer's new connection has led
+// to a standby.
+const writerMissedFor = time.Second
 
-// Context returns a context that is canceled when Close no longer waits for started work.
-func (t *Topology) Context() context.Context { return t.shutdown.running }
-
-// Calls returns a counter, which the caller may keep.
-func (t *Topology) Calls() *Calls {
-	s := &t.shutdown
-	return &s.calls[s.nextCall.Add(1)%uint32(len(s.calls))]
+// writerJustMissed reports whether a writer's new connection has recently led to a standby.
+func (t *Topology) writerJustMissed() bool {
+	at := t.writerMissedAt.Load()
+	return at != 0 && t.clock.Since(at) < writerMissedFor
 }
 
-// Busy reports whether there is a call or a lease.
-func (t *Topology) Busy() bool {
-	for i := range t.shutdown.calls {
-		if t.shutdown.calls[i].running.Load() > 0 {
-			return true
+// writerMissing reports whether no node takes writes on new connections.
+func (t *Topology) writerMissing() bool { return !t.Writable() || t.writerJustMissed() }
+
+// reportOf returns the monitor's report on a node. It is empty until the node is watched.
+func reportOf(reports *health.View, n *Node) health.Report {
+	if n.index >= len(reports.Reports) {
+		return health.Report{Name: n.addr}
+	}
+	return reports.Reports[n.index]
+}
+
+// healthChanged is called by the monitor when the report on node i has changed.
+func (t *Topology) healthChanged(v *health.View, i int) {
+	t.publish()
+	if n, r := t.nodeAt(i), v.Reports[i]; n != nil && n.reportedHealth != r.State && r.State != health.Unknown { // waking is no change
+		n.reportedHealth = r.State
+		t.events.StateChanged(n.addr, r)
+	}
+}
+
+// update publishes a new view. Before that it calls change with t.mu held, which may change the
+// list of nodes and add events. The events must have no effects to carry out.
+func (t *Topology) update(change func(events map[*Node][]nodestate.Event)) {
+	events, states := map[*Node][]nodestate.Event{}, map[*Node]nodestate.State{}
+	t.mu.Lock()
+	change(events)
+	for n, list := range events {
+		state := *n.state()
+		for _, e := range list {
+			state, _ = nodestate.Step(state, e, time.Now())
+		}
+		states[n] = state
+	}
+	news := t.publishLocked(states)
+	t.mu.Unlock()
+	news.cutOldPrimaries()
+	news.report()
+}
+
+// publish publishes a new view with the monitor's latest reports.
+func (t *Topology) publish() { t.update(func(map[*Node][]nodestate.Event) {}) }
+
+// publishLocked reconciles the nodes' states, of which changed has the new ones, and makes a view
+// of them the current one. The caller holds t.mu.
+func (t *Topology) publishLocked(changed map[*Node]nodestate.State) (news aftermath) {
+	reports, now := t.monitor.View(), time.Now()
+	v := &view{nodes: t.nodes, states: make([]nodestate.State, len(t.nodes)), superseded: make(chan struct{})}
+	for i, n := range v.nodes {
+		state, ok := changed[n]
+		if !ok {
+			state = *n.state()
+		}
+		v.states[i], _ = nodestate.Step(state, nodestate.HealthReported{Report: reportOf(reports, n)}, now)
+	}
+	policy := t.policy()
+	nodestate.Reconcile(v.states, policy)
+	for i, n := range v.nodes {
+		old, next := n.current.Swap(&v.states[i]), &v.states[i]
+		n.limitDials(old, next)
+		if mustCut(old, next) {
+			news.superseded = append(news.superseded, n)
+		}
+		news.reports = append(news.reports, n.changes(old, next)...)
+		v.hasWorkers = v.hasWorkers || next.Counts() && next.Identity.Worker
+		t.worked.Store(t.worked.Load() || next.Working())
+		t.hadWriter.Store(t.hadWriter.Load() || next.Role.Role == role.Writer)
+	}
+	if a, b := nodestate.Copies(v.states); a != "" && !t.copiesReported {
+		t.copiesReported = true
+		news.reports = append(news.reports, t.warning("nodes %s and %s both take writes and are on the same timeline of the same system: "+
+			"one is a copy of the other, and what is written to one is never seen on the other", a, b))
+	}
+	if m := nodestate.WrongList(v.states, policy); m.Found() {
+		v.wrongList = t.mismatchError(m)
+	}
+	started := t.advanceStartup(v)
+	t.buildRoutes(v, nodestate.NewRanker(v.states, policy))
+	if old := t.view.Swap(v); old != nil {
+		close(old.superseded)
+	}
+	t.admitTo(v)
+	if started != nil {
+		close(started)
+	}
+	return news
+}
+
+// mustCut reports whether a node has just turned out to be an old primary. A pooler whose
+// transactions are already checked keeps its connections: their work runs on the promoted server.
+func mustCut(old, next *nodestate.State) bool {
+	checked := next.Pooler && old.MinTimeline != 0 && old.MinTimeline >= max(next.MinTimeline, next.Role.NewTimeline)
+	return next.Role != old.Role && next.Role.Role == role.Superseded && !checked
+}
+
+// cutReplaced closes the sessions of silent nodes whose work another node can take. If that is so
+// only for reads, it closes the connections on which a read waits for its first response. Close
+// doesn't wait for a node to come back, so it needs no other node.
+func (t *Topology) cutReplaced() {
+	v := t.view.Load()
+	for _, n := range v.nodes {
+		s := n.state()
+		if !s.Spared() {
+			continue
+		}
+		switch readsMove := v.readRoute().replaces(s); {
+		case v.writeRoute().replaces(s), readsMove && !s.IsPrimary(), t.Closing():
+			n.apply(nodestate.Replaced{})
+		case readsMove:
+			n.counters.cuts.Add(int64(n.pool.sockets.AbortMovable(nodestate.ReasonDown)))
 		}
 	}
-	return t.findNode(func(n *Node) bool { return n.load.InFlight() > 0 }) != nil
 }
 
-// discovers reports whether discovery is configured, or has started by itself and given a list.
-func (t *Topology) discovers() bool { return t.settings.Discovers() || t.discovery.done.Load() }
+func (t *Topology) policy() nodestate.Policy {
+	s := &t.settings
+	return nodestate.Policy{
+		Engine: s.Engine, ReadFrom: s.ReadFrom, MaxWriters: s.MaxWriters, BalancerNamed: s.BalancerNamed(), Mixed: t.config.Mixed,
+		Discovers: t.discovers(), AwaitsDiscovery: t.awaitsDiscovery(), Used: t.used.Load(),
+	}
+}
 
-// awaitsDiscovery reports whether the first list of discovered nodes is still missing.
-func (t *Topology) awaitsDiscovery() bool { return t.settings.Discovers() && !t.discovery.done.Load() }
+func (t *Topology) warning(format string, args ...any) func() {
+	return func() { t.events.Warn(fmt.Sprintf(format, args...)) }
+}
+
+// buildRoutes gives a view the route of each kind of request. The caller holds t.mu.
+func (t *Topology) buildRoutes(v *view, ranker *nodestate.Ranker) {
+	v.divided = ranker.Divided
+	var rankings []nodestate.Ranking
+	var routes []*route
+	for scope := range nodestate.NumScopes {
+		for access := range nodestate.NumAccesses {
+			ranking := ranker.Rank(nodestate.Request{Access: access, Scope: scope})
+			i := slices.IndexFunc(rankings, ranking.Equal)
+			if i < 0 {
+				r := &route{class: 1 << (int(scope)*int(nodestate.NumAccesses) + int(access))}
+				for _, group := range ranking.Groups {
+					r.groups = append(r.groups, t.newGroup(v, group, false))
+				}
+				if len(ranking.LastResort) > 0 {
+					r.groups = append(r.groups, t.newGroup(v, ranking.LastResort, true))
+				}
+				i, rankings, routes = len(routes), append(rankings, ranking), append(routes, r)
+			}
+			v.routes[scope][access] = routes[i]
+		}
+	}
+}
+
+// newGroup returns a group of the view's nodes with some indices.
+func (t *Topology) newGroup(v *view, indices []int, lastResort bool) *routeGroup {
+	g := &routeGroup{nodes: make([]*Node, len(indices)), lastResort: lastResort}
+	candidates := make([]balancer.Candidate, len(indices))
+	for k, i := range indices {
+		n, s := v.nodes[i], &v.states[i]
+		c := balancer.Candidate{
+			Name: n.keyName(s), State: balancer.State(s.Health.State), BreakerOpen: s.Health.Breaker == health.BreakerOpen,
+			Weight: s.Health.Weight, Share: s.Placement.Weight, Local: s.Placement.Local,
+			Load: n.load, Limit: int64(t.settings.MaxConnsPerNode),
+		}
+		switch {
+		case t.startup.running, v.wrongList != nil:
+			c.State = balancer.Unknown
+		case lastResort:
+			c.State, c.BreakerOpen = balancer.Up, false
+		case s.Refusal() != nil, !s.RoleKnown:
+			c.State = balancer.Unknown
+		}
+		g.nodes[k], candidates[k] = n, c
+	}
+	g.picks = balancer.NewView(candidates)
+	g.seeded = t.seededPicker(g)
+	return g
+}
+
+// admitTo tells the queue which classes of operations each node of a view takes.
+func (t *Topology) admitTo(v *view) {
+	var classes [balancer.MaxCandidates]admission.Class
+	for _, routes := range v.routes {
+		for _, r := range routes {
+			for _, n := range r.available {
+				classes[n.index] |= r.class
+			}
+		}
+	}
+	for i, n := range v.nodes {
+		t.admission.SetClasses(n.index, classes[n.index], inSlowStart(&v.states[i]))
+	}
+}
+
+// inSlowStart reports whether a node has just come back, so that waiting operations must not
+// overrun it.
+func inSlowStart(s *nodestate.State) bool {
+	return s.Health.State == health.Recovering || s.Cut && s.Overruled
+}
+
+// aftermath is what remains to be done about a new view when t.mu has been released.
+type aftermath struct {
+	// superseded has the nodes that have turned out to be old primaries.
+	superseded []*Node
+	// reports call the application's listeners and its logger.
+	reports []func()
+}
+
+// cutOldPrimaries closes the connections of old primaries, because whatever they still commit is
+// lost. It must be called before any code of the application, which may take any time.
+func (a *aftermath) cutOldPrimaries() {
+	for _, n := range a.superseded {
+		n.abortConns("another node was promoted", time.Time{})
+	}
+}
+
+func (a *aftermath) report() {
+	for _, report := range a.reports {
+		report()
+	}
+}

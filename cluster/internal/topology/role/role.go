@@ -1,5 +1,7 @@
 package role
 
+import "github.com/anywriter/anywriter/internal/word"
+
 // Role says which operations a node may receive. The zero value is Unknown.
 type Role uint8
 
@@ -23,6 +25,12 @@ func (r Role) String() string {
 	}
 	return names[Unknown]
 }
+
+// MarshalText returns the name of r.
+func (r Role) MarshalText() ([]byte, error) { return []byte(r.String()), nil }
+
+// UnmarshalText parses the result of MarshalText.
+func (r *Role) UnmarshalText(text []byte) error { return word.Read(text, r) }
 
 // Reason says why a node takes no writes. The zero value is ReasonNone.
 type Reason uint8
@@ -58,6 +66,12 @@ func (r Reason) String() string {
 	}
 	return names[ReasonNone]
 }
+
+// MarshalText returns the name of r.
+func (r Reason) MarshalText() ([]byte, error) { return []byte(r.String()), nil }
+
+// UnmarshalText parses the result of MarshalText.
+func (r *Reason) UnmarshalText(text []byte) error { return word.Read(text, r) }
 
 // Claim is a node's latest report about itself. It is comparable. The zero value has no effect
 // on other nodes.
