@@ -2,13 +2,17 @@ package exchange
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+	"github.com/anywriter/anywriter/cluster/internal/wire/bundle"
 	"github.com/anywriter/anywriter/cluster/internal/wire/prepared"
+	"github.com/anywriter/anywriter/internal/sqlstate"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
@@ -180,4 +184,215 @@ func (b *Batch) dropStatements(conn *ServerConn) {
 	for i := range b.items {
 		conn.Stmts.Drop(b.items[i].sql)
 	}
+}
+
+func (b *Batch) send(ctx context.Context, x *Exchange) error {
+	b.current = 0
+	if t := x.Conn.tracer.Batch; t != nil {
+		ctx = t.TraceBatchStart(ctx, x.Conn.Pgx, pgx.TraceBatchStartData{Batch: b.source})
+		b.traceCtx, b.readStart = ctx, time.Now()
+	}
+	if err := b.rewrite(ctx, x); err != nil {
+		return err
+	}
+	x.applyClass(x.Info)
+	if x.Info.CopyIn {
+		return ErrCopyIn
+	}
+	if err := x.checkServer(ctx); err != nil {
+		return err
+	}
+	for {
+		if err := b.describe(ctx, x); err != nil {
+			return err
+		}
+		err := b.encode(x.Conn)
+		if err == nil {
+			break
+		}
+		b.dropStatements(x.Conn) // the types may have changed since they were described
+		if _, panicked := err.(*EncodePanic); panicked || !x.MayReplan() {
+			return err
+		}
+	}
+	x.markSent()
+	err := x.sendBundled(ctx, func(to *bundle.Bundle) { b.addToBundle(x, to) })
+	b.buffer.Reset()
+	if err != nil {
+		b.recordError(x, err)
+		return err
+	}
+	b.items[0].result.Fields = b.buffer.Fields(x.Fields())
+	return nil
+}
+
+// rewrite applies query rewriters, and replaces the names of prepared statements.
+func (b *Batch) rewrite(ctx context.Context, x *Exchange) error {
+	changed := false
+	for i := range b.items {
+		it := &b.items[i]
+		it.result = ItemResult{}
+		if len(it.args) > 0 {
+			if r, ok := it.args[0].(pgx.QueryRewriter); ok {
+				sql, args, err := r.RewriteQuery(ctx, x.Conn.Pgx, it.sql, it.args[1:])
+				if err != nil {
+					return fmt.Errorf("rewrite statement %d of the batch: %w", i+1, err)
+				}
+				it.sql, it.args, changed = sql, args, true
+			}
+		}
+		if x.Conn.Stmts.Get(it.sql) != nil {
+			continue
+		}
+		if sql, ok := x.Conn.preparedSQL(it.sql); ok {
+			it.sql, changed = sql, true
+		}
+	}
+	if changed {
+		b.classify(&x.Request)
+	}
+	return nil
+}
+
+// describe finds the descriptions of the statements that need one.
+func (b *Batch) describe(ctx context.Context, x *Exchange) error {
+	x.Result.Cached = false
+	if x.Mode == pgx.QueryExecModeExec || x.Mode == pgx.QueryExecModeSimpleProtocol {
+		return nil
+	}
+	var missing []*item
+	for i := range b.items {
+		it := &b.items[i]
+		it.entry = nil
+		if len(it.args) == 0 && !it.info.DML {
+			continue
+		}
+		if x.cachesDescriptions() {
+			it.entry = x.Conn.Stmts.Get(it.sql)
+		}
+		if it.entry == nil {
+			missing = append(missing, it)
+		} else {
+			x.Result.Cached = !x.Info.ControlsTx // a batch that has failed inside its own transaction can't be retried
+		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	return x.describeItems(ctx, missing)
+}
+
+// encode encodes the arguments of all statements, before anything is sent.
+func (b *Batch) encode(conn *ServerConn) (err error) {
+	b.buffer.Reset()
+	b.formats = b.formats[:0]
+	for i := range b.items {
+		it := &b.items[i]
+		if it.entry == nil {
+			err = conn.encode(nil, it.args)
+		} else {
+			err = conn.encode(it.entry.Desc, it.args)
+		}
+		if _, panicked := err.(*EncodePanic); panicked {
+			return err
+		}
+		if err != nil {
+			return fmt.Errorf("statement %d of the batch: %w", i+1, err)
+		}
+		it.values, it.params = b.buffer.copyValues(conn.encoder.ParamValues), appendCopy(&b.formats, conn.encoder.ParamFormats)
+		if it.info.DML {
+			it.columns = appendCopy(&b.formats, conn.encoder.ResultFormats)
+		}
+	}
+	return nil
+}
+
+func (b *Batch) addToBundle(x *Exchange, to *bundle.Bundle) {
+	for i := range b.items {
+		switch it := &b.items[i]; {
+		case it.entry == nil:
+			to.Params(it.sql, it.values, nil, it.params, nil)
+		case it.entry.Desc.Name == "" || x.Conn.Preparer.Pooled():
+			to.Params(it.sql, it.values, it.entry.Desc.ParamOIDs, it.params, it.columns)
+		default:
+			x.Result.Named = true
+			to.Statement(it.entry.Desc, it.values, it.params, it.columns)
+		}
+	}
+}
+
+// Result returns the result of statement i. If it is the first incomplete result and the
+// exchange isn't done, NextRow reads its remaining rows.
+func (b *Batch) Result(i int) *ItemResult { return &b.items[i].result }
+
+// Advance skips the rest of the current result and starts the next. After it has returned
+// false, the caller must call Finish.
+func (b *Batch) Advance(x *Exchange) bool {
+	if x.rr == nil {
+		return false
+	}
+	result := b.Result(b.current)
+	result.Tag, x.Result.Err = x.rr.Close()
+	x.rr, x.formatsChecked = nil, false
+	if x.Result.Err != nil {
+		b.recordError(x, x.Result.Err)
+		return false
+	}
+	x.Result.Tag, result.Complete = result.Tag, x.rowErr == nil
+	if !result.Complete {
+		b.recordError(x, x.rowErr)
+	}
+	b.current++
+	if b.current == len(b.items) {
+		return false
+	}
+	x.rr, x.Result.Err = x.bundle.Next()
+	if x.Result.Err != nil {
+		b.recordError(x, x.Result.Err)
+		return false
+	}
+	b.Result(b.current).Fields = b.buffer.Fields(x.Fields())
+	return x.rowErr == nil
+}
+
+// recordError records the error of the current statement. Unless the error is a constraint
+// violation or a rollback, it drops the batch's cached descriptions, which may be outdated.
+func (b *Batch) recordError(x *Exchange, err error) {
+	b.items[b.current].err = err
+	if class := sqlstate.ClassOf(pgerr.Code(err)); class != sqlstate.ClassIntegrityConstraintViolation && class != sqlstate.ClassTransactionRollback {
+		b.dropStatements(x.Conn)
+	}
+}
+
+// TraceItem reports to the tracer that the caller has read the result of statement i, with
+// err. As in pgx, no statement after an error is traced.
+func (b *Batch) TraceItem(x *Exchange, i int, err error) {
+	if b.traceCtx == nil || i != b.tracedItems {
+		return
+	}
+	b.tracedItems++
+	if err != nil {
+		b.tracedItems = len(b.items)
+	}
+	it := &b.items[i]
+	x.Conn.tracer.Batch.TraceBatchQuery(b.traceCtx, x.Conn.Pgx, pgx.TraceBatchQueryData{
+		SQL: it.sql, Args: it.args, CommandTag: it.result.Tag, Err: err, ReadStartTime: b.readStart,
+	})
+	b.readStart = time.Now()
+}
+
+// endTrace reports the results that the caller hasn't read, and ends the trace of the batch.
+func (b *Batch) endTrace(x *Exchange, err error) {
+	ctx := b.traceCtx
+	if ctx == nil {
+		return
+	}
+	for i := b.tracedItems; i < len(b.items) && i <= b.current; i++ {
+		if it := &b.items[i]; i < b.current || it.err != nil {
+			b.TraceItem(x, i, it.err)
+			it.err = nil // the next attempt must not report it again
+		}
+	}
+	b.traceCtx, b.tracedItems = nil, 0
+	x.Conn.tracer.Batch.TraceBatchEnd(ctx, x.Conn.Pgx, pgx.TraceBatchEndData{Err: err})
 }

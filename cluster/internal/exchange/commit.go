@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/anywriter/anywriter/cluster/internal/commitfence"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/wire/bundle"
+	"github.com/anywriter/anywriter/cluster/internal/wire/prepared"
 	"github.com/anywriter/anywriter/internal/sqlstate"
+	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
 // CommitOn initialises a zero Exchange for a COMMIT that is sent alone on conn. Such an
@@ -132,4 +135,109 @@ func (x *Exchange) readFenceRow(b *bundle.Bundle) error {
 			"or by SET TRANSACTION READ ONLY as a statement, and it takes no row", err)
 	}
 	return fmt.Errorf("the commit fence's row can't be written to %v: %w", x.Conn.fence.Table, err)
+}
+
+// forceRestart is the setting with which CockroachDB treats every savepoint like cockroach_restart.
+const forceRestart = "force_savepoint_restart"
+
+// forcedKey is present in a connection's CustomData once a statement has named forceRestart.
+const forcedKey = "anywriter." + forceRestart
+
+// commitsEarly reports whether a text commits the open transaction without a COMMIT on the
+// connection's engine; see stmtclass.Info.CommitsEarly.
+func (x *Exchange) commitsEarly(info *stmtclass.Info) bool {
+	if !info.CommitsEarly && !info.Releases || !x.onCockroachDB() {
+		return false
+	}
+	if info.CommitsEarly || x.Conn.PG.CustomData()[forcedKey] != nil {
+		return true
+	}
+	for name, value := range x.Conn.Node.ConnConfig().RuntimeParams {
+		if namesForceRestart(name) || namesForceRestart(value) {
+			return true
+		}
+	}
+	return false
+}
+
+// noteForcedRestart records a statement that may set forceRestart. The server doesn't report it.
+func (x *Exchange) noteForcedRestart() {
+	if x.Info.Configures && x.onCockroachDB() && namesForceRestart(x.SQL) {
+		x.Conn.PG.CustomData()[forcedKey] = true
+	}
+}
+
+func (x *Exchange) onCockroachDB() bool { return x.Conn.Node.Profile().Name == "cockroachdb" }
+
+func namesForceRestart(text string) bool {
+	return strings.Contains(strings.ToLower(text), forceRestart)
+}
+
+// minCacheForReceiptQuery is the smallest statement cache in which the receipt query is
+// prepared. In a smaller cache it would keep evicting the application's statements.
+const minCacheForReceiptQuery = 8
+
+// wantsReceipt reports whether the receipt query, which returns the transaction's ID, should
+// follow the statement. It follows only DML, which has already taken a snapshot: after LOCK
+// TABLE, for example, a query would change what the transaction sees. It also follows reads,
+// because a view can hide a write.
+func (x *Exchange) wantsReceipt() bool {
+	needsID := x.Fence.IDs != nil && !x.Fence.Receipt.Known() && !x.Tx.CommitAfter
+	return needsID && x.Info.DML && !x.ReadOnly
+}
+
+// prepareReceiptQuery prepares the receipt query if the connection uses named statements.
+func (x *Exchange) prepareReceiptQuery(ctx context.Context) error {
+	stmts := x.Conn.Stmts
+	if !x.Result.Named || stmts.Capacity() < minCacheForReceiptQuery || stmts.Get(x.Fence.IDs.ReceiptQuery) != nil {
+		return nil
+	}
+	entry, err := x.Conn.Preparer.Describe(ctx, prepared.Request{SQL: x.Fence.IDs.ReceiptQuery, Named: true})
+	if err == nil {
+		stmts.Put(x.Fence.IDs.ReceiptQuery, entry)
+	}
+	return err
+}
+
+// addReceiptQuery adds the receipt query to a bundle.
+func (x *Exchange) addReceiptQuery(b *bundle.Bundle) {
+	if e := x.Conn.Stmts.Get(x.Fence.IDs.ReceiptQuery); x.Result.Named && e != nil && e.Desc.Name != "" {
+		b.Statement(e.Desc, nil, nil, x.Fence.IDs.Formats)
+	} else {
+		b.Params(x.Fence.IDs.ReceiptQuery, nil, nil, nil, x.Fence.IDs.Formats)
+	}
+}
+
+// readReceipt reads the result of the receipt query.
+func (x *Exchange) readReceipt(b *bundle.Bundle) error {
+	result, err := b.Next()
+	if err == nil {
+		*x.Fence.Receipt, err = x.Fence.IDs.ReadReceipt(result)
+	}
+	if pgerr.Code(err) != "" {
+		x.Conn.Stmts.Drop(x.Fence.IDs.ReceiptQuery) // the server may have lost the prepared statement
+		return fmt.Errorf("asking for the transaction's ID: %w", err)
+	}
+	return err
+}
+
+// FetchReceipt queries the transaction's ID in a separate round trip. It assigns an ID to a
+// transaction that has none, because the transaction may still write at COMMIT, as NOTIFY
+// does.
+func (x *Exchange) FetchReceipt(ctx context.Context) (err error) {
+	*x.Fence.Receipt, err = x.Fence.IDs.ReadReceipt(x.Conn.PG.ExecParams(ctx, x.Fence.IDs.AssignQuery, nil, nil, nil, x.Fence.IDs.Formats))
+	if err != nil {
+		return fmt.Errorf("asking for the transaction's ID: %w", err)
+	}
+	return nil
+}
+
+// hasWrittenQuery returns true if the transaction has written.
+const hasWrittenQuery = "select pg_catalog.txid_current_if_assigned() is not null"
+
+// readHasWritten reads the result of hasWrittenQuery.
+func (x *Exchange) readHasWritten(b *bundle.Bundle) error {
+	wrote, err := b.Value()
+	x.Result.ReadOnlyProven = wrote == "f"
+	return err
 }

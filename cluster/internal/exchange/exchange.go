@@ -2,66 +2,18 @@ package exchange
 
 import (
 	"context"
+	"errors"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/cluster/internal/commitfence"
+	"github.com/anywriter/anywriter/cluster/internal/decision"
 	"github.com/anywriter/anywriter/cluster/internal/wire/bundle"
+	"github.com/anywriter/anywriter/cluster/internal/wire/prepared"
 	"github.com/anywriter/anywriter/cluster/internal/wire/trace"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
-
-// Request is a statement as the caller has given it. It is the same in every attempt.
-type Request struct {
-	SQL  string
-	Args []any
-	Mode pgx.QueryExecMode
-	// Formats is the caller's pgx.QueryResultFormats or pgx.QueryResultFormatsByOID, or nil.
-	Formats any
-	// Task, if not nil, is sent instead of a single statement.
-	Task Task
-	// Info is zero until the text has been classified; see Class.
-	Info stmtclass.Info
-
-	// WantsRows is set if the caller reads the result.
-	WantsRows bool
-	// Native is set if the caller reads rows as pgx does, and may name a prepared statement.
-	Native bool
-	// ReadOnly is set if the caller declares that the statement changes nothing.
-	ReadOnly bool
-	// Commit is set for the COMMIT of the session's transaction, which has no text.
-	Commit bool
-}
-
-// Class returns the classification of the text, and computes it on the first call.
-func (r *Request) Class() stmtclass.Info {
-	if r.Info.Class == stmtclass.Unknown {
-		r.Info = stmtclass.Classify(r.SQL)
-	}
-	return r.Info
-}
-
-// cachesDescriptions reports whether the query mode caches statement descriptions.
-func (r *Request) cachesDescriptions() bool {
-	return r.Mode == pgx.QueryExecModeCacheStatement || r.Mode == pgx.QueryExecModeCacheDescribe
-}
-
-// MayWrite reports whether the statement may make a change that its transaction commits or
-// rolls back. That includes DECLARE: a cursor's query runs with FETCH, or even at COMMIT (WITH
-// HOLD).
-func (r *Request) MayWrite() bool {
-	return !r.ReadOnly && (r.Info.Class == stmtclass.Write || r.Info.Declares)
-}
-
-// ChangesSchema reports whether one of the commands is DDL or TRUNCATE.
-func (r *Request) ChangesSchema() bool { return r.Info.Schema || r.Info.Truncates }
-
-// Task is what an exchange sends instead of a single statement: a *Batch, a *Copy, a *Prepare
-// or BeginOnly. The request's SQL and Info then describe the whole task.
-type Task interface {
-	send(ctx context.Context, x *Exchange) error
-}
 
 // Exchange is one attempt of a statement, BEGIN or COMMIT on one connection, from the first
 // byte sent to ReadyForQuery. The caller fills in Request, Conn, Tx and Fence, calls Send,
@@ -136,6 +88,68 @@ func (x *Exchange) RolledBack() bool {
 	return commits && x.Result.Tag.String() == "ROLLBACK"
 }
 
+// applyClass stores the classification of the text, and adjusts the attempt to it. A text that
+// visibly changes data isn't treated as a read, even with WithReadOnly. COMMIT isn't sent in the
+// same flush as transaction control or COPY, or if the fence needs a response first.
+func (x *Exchange) applyClass(info stmtclass.Info) {
+	if info.Ambiguous && x.Task == nil { // each statement of a batch is one command in any syntax
+		info = info.In(stmtclass.SyntaxOf(x.Conn.PG.ParameterStatus), x.SQL)
+	}
+	x.Info = info
+	x.ReadOnly = x.ReadOnly && !info.Changes
+	x.noteForcedRestart()
+	x.CommitsEarly = x.commitsEarly(&x.Info) && (x.Tx.Open() || info.Commands > 1)
+	x.Tx.CommitAfter = x.Tx.CommitAfter && !info.ControlsTx && !info.Copy && !x.CommitsEarly
+	if x.Tx.CommitAfter && x.fenceNeedsResponse() {
+		x.Tx.CommitAfter = false
+	}
+}
+
+// fenceNeedsResponse reports whether the fence needs a response from the server before COMMIT:
+// the transaction's ID, or whether the transaction accepts the fence's row. On an engine with
+// limits, that depends on the statement and on the number of its rows.
+func (x *Exchange) fenceNeedsResponse() bool {
+	needsID := x.Fence.IDs != nil && !x.Fence.Rows && !x.Fence.Receipt.Known()
+	needsAccessMode := x.Fence.Access == commitfence.MaybeReadOnly || x.Info.SetsReadOnly
+	writes := x.MayWrite() || x.Tx.Wrote
+	return writes && (needsID || needsAccessMode || x.Fence.Rows && x.Fence.Limited)
+}
+
+// MayReplan reports whether the statement may be described and run again if it fails because
+// its cached description is outdated. That requires that nothing has run before it in its
+// transaction.
+func (x *Exchange) MayReplan() bool { return x.Result.Cached && (!x.Tx.Open() || x.Tx.First()) }
+
+// CommitsInside reports whether the text may have committed something before the command that
+// failed. That is possible for several commands that include transaction control. Outside a
+// transaction it is also possible for a procedure or an anonymous block, which may contain
+// COMMIT, and for a statement that runs in several transactions.
+func (x *Exchange) CommitsInside() bool {
+	if b, ok := x.Task.(*Batch); ok {
+		return b.commitsInside(x)
+	}
+	switch {
+	case x.Info.Commands > 1 && x.Tx.Open():
+		return x.Info.EndsTx || x.CommitsEarly
+	case x.Info.Commands > 1:
+		return x.Info.ControlsTx
+	default:
+		return (x.Info.Procedural || x.Info.InSteps) && !x.Tx.Open()
+	}
+}
+
+// lookUp returns the statement's cached description, or nil. It replaces the name of a
+// prepared statement by its text.
+func (x *Exchange) lookUp() *prepared.Entry {
+	if entry := x.Conn.Stmts.Get(x.SQL); entry != nil || !x.Native {
+		return entry
+	}
+	if sql, ok := x.Conn.preparedSQL(x.SQL); ok {
+		x.SQL, x.Info = sql, stmtclass.Info{}
+	}
+	return x.Conn.Stmts.Get(x.SQL)
+}
+
 // startTrace reports the start of the statement to the configured tracer.
 func (x *Exchange) startTrace(ctx context.Context) context.Context {
 	if x.Conn.tracer.Off() {
@@ -143,4 +157,112 @@ func (x *Exchange) startTrace(ctx context.Context) context.Context {
 	}
 	x.span = x.Conn.tracer.Query(ctx, x.Conn.Pgx, x.SQL, x.Args)
 	return x.span.Context(ctx)
+}
+
+// EndTrace reports the end of the exchange to the configured tracer. If unread is set, the
+// span of a successful result stays open until EndResult, because scanning may still fail.
+func (x *Exchange) EndTrace(ctx context.Context, unread bool) {
+	if !x.Conn.tracer.Off() {
+		x.endTrace(ctx, unread && x.Result.Err == nil)
+	}
+}
+
+func (x *Exchange) endTrace(ctx context.Context, unread bool) {
+	if b, ok := x.Task.(*Batch); ok && !unread {
+		b.endTrace(x, x.Result.Err)
+	}
+	if x.Result.CommitSent {
+		err := x.Result.CommitErr
+		if err == nil && !x.Result.Committed {
+			err = x.Result.Err
+		}
+		span := x.Conn.tracer.Query(x.span.Context(ctx), x.Conn.Pgx, "commit", nil)
+		span.EndCommand("COMMIT", err)
+	}
+	if x.Commit {
+		x.span.EndCommand("COMMIT", x.Result.Err)
+	} else if !unread {
+		x.span.End(x.Result.Tag, x.Result.Err)
+	}
+}
+
+// RequestFacts describes what the attempt has sent, for package decision. It considers only
+// the statement; the session adds whether the transaction has written or committed.
+func (x *Exchange) RequestFacts() decision.Request {
+	_, copies := x.Task.(*Copy)
+	return decision.Request{
+		Kind: x.kind(), Scope: x.Tx.Position.scope(), Commit: x.commitPoint(), Progress: x.progress(),
+		ChangesSchema:  x.ChangesSchema(),
+		SimpleProtocol: copies || x.multi != nil || x.Task == nil && x.Mode == pgx.QueryExecModeSimpleProtocol,
+	}
+}
+
+func (x *Exchange) kind() decision.Kind {
+	_, batch := x.Task.(*Batch)
+	switch info := &x.Info; {
+	case x.Commit, info.DML, x.commitPoint() == decision.CommitOnly:
+		return decision.Write
+	case batch && info.Class == stmtclass.Write:
+		return decision.Batch
+	case info.Commands > 1:
+		return decision.Script
+	case info.Class != stmtclass.Write && !info.Declares && !x.Result.CommitSent:
+		return decision.SessionCommand
+	case info.Copy:
+		return decision.Copy
+	case info.InSteps:
+		return decision.Maintenance
+	default:
+		return decision.Utility
+	}
+}
+
+func (x *Exchange) commitPoint() decision.CommitPoint {
+	control, inTx := x.Info.Control, x.Tx.Open()
+	switch {
+	case x.Commit, control == stmtclass.ControlCommit, control == stmtclass.ControlPrepare, control == stmtclass.ControlPrepared && !inTx:
+		return decision.CommitOnly
+	case x.CommitsEarly && x.Info.Commands == 1:
+		return decision.CommitOnly
+	case x.CommitsInside():
+		return decision.CommitInside
+	case x.unfinishedCopy(), inTx && !x.Result.CommitSent && !x.Info.EndsTx && !x.CommitsEarly:
+		return decision.CommitLater
+	default:
+		return decision.CommitAtEnd
+	}
+}
+
+func (x *Exchange) progress() decision.Progress {
+	b, batch := x.Task.(*Batch)
+	switch tagged := !batch && x.Result.Tag.String() != ""; {
+	case !x.Result.Sent || !x.Result.sentFrom.Flushed():
+		return decision.Unsent
+	case batch && b.reachedCommit(), tagged && max(x.completed, 1) >= x.Info.Commands:
+		return decision.Completed
+	case tagged && x.simple != nil:
+		return decision.MaybeCompleted
+	default:
+		return decision.Sent
+	}
+}
+
+// ResponseFacts describes the error that has ended the attempt, and the connection after it.
+func (x *Exchange) ResponseFacts(err error) decision.Response {
+	r := decision.Response{Conn: x.Conn.state(), FenceRowOverLimit: x.fenceRowOverLimit}
+	switch {
+	case errors.Is(err, ErrTxAborted): // before the next case: it may wrap the earlier error
+		r.Failure = decision.EarlierError
+	case errors.Is(err, commitfence.ErrUnreplicated):
+		r.Failure = decision.Unreplicated
+	case errors.As(err, &r.Error):
+		r.Failure = decision.ServerError
+	case x.Conn.PG.IsClosed():
+		r.Failure = decision.ConnectionLost
+	case errors.Is(err, ErrResultTypeChanged):
+		r.Failure = decision.UnreadableRows
+	default:
+		r.Failure = decision.ClientError
+	}
+	return r
 }

@@ -2,10 +2,14 @@ package exchange
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/cluster/internal/commitfence"
+	"github.com/anywriter/anywriter/cluster/internal/decision"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+	"github.com/anywriter/anywriter/cluster/internal/topology"
 )
 
 // Fields describes the columns of the current result.
@@ -99,4 +103,186 @@ func (x *Exchange) ChangedRows() (rows int64) {
 	default:
 		return commitfence.ChangedRows(x.Result.Tag)
 	}
+}
+
+// ReadBatchAhead buffers the results of a batch. It returns true if they exceed
+// ReadAheadBytes, so that the rest must be streamed. It returns false if the task isn't a
+// batch.
+func (x *Exchange) ReadBatchAhead() bool {
+	b, more := x.Task.(*Batch)
+	for ; more; more = b.Advance(x) {
+		from := len(b.buffer.Rows)
+		for !b.buffer.Full() && x.NextRow() {
+			b.buffer.Add(x.Values())
+		}
+		b.Result(b.current).Rows = b.buffer.Rows[from:]
+		if b.buffer.Full() {
+			return true
+		}
+	}
+	return false
+}
+
+// Finish reads up to ReadyForQuery and sets Result.Tag and Result.Err. It must be called at
+// most once.
+func (x *Exchange) Finish() {
+	x.done = true
+	for b, ok := x.Task.(*Batch); ok && x.rr != nil; {
+		b.Advance(x)
+	}
+	switch {
+	case x.simple != nil:
+		x.simple.Close()
+		x.Result.Tag, x.Result.Err = x.simple.CommandTag(), x.simple.Err()
+	case x.multi != nil:
+		x.SkipResults()
+		x.Result.Err = x.multi.Close()
+	case x.rr != nil:
+		x.Result.Tag, x.Result.Err = x.rr.Close()
+		if x.Result.Err != nil && pgerr.Code(x.Result.Err) != "" {
+			// If the connection breaks after the error, only a second call returns the tag before it.
+			x.Result.Tag, _ = x.rr.Close()
+		}
+	}
+	if x.bundle != nil {
+		x.finishBundle()
+	}
+	if x.rowErr != nil && x.Result.Err == nil {
+		x.Result.Err = x.rowErr
+		x.Conn.Stmts.Drop(x.SQL)
+	}
+}
+
+// finishBundle reads the results of the commands that followed the statement in its flush.
+func (x *Exchange) finishBundle() {
+	if x.Result.Err == nil && x.Tx.CheckWrites {
+		x.Result.Err = x.readHasWritten(x.bundle)
+	}
+	if x.Result.Err == nil && x.Result.CommitSent {
+		x.Result.CommitErr = x.readCommit(x.bundle)
+		x.Result.Committed = x.Result.CommitErr == nil
+	}
+	var err error
+	if x.Result.Err == nil && x.wantsReceipt() {
+		err = x.readReceipt(x.bundle)
+	} else if x.Result.Err == nil && !x.Result.CommitSent {
+		err = x.readFenceRow(x.bundle)
+	}
+	if end := x.bundle.End(); err == nil {
+		err = end
+	}
+	switch {
+	case x.Result.Committed: // the commit stands even if the connection breaks now
+	case x.Result.CommitErr != nil && x.Conn.PG.IsClosed():
+		x.Result.Err, x.Result.CommitErr = x.Result.CommitErr, nil // the commit's outcome is unknown
+	case x.Result.CommitErr == nil && x.Result.Err == nil:
+		x.Result.Err = err
+	}
+}
+
+// RetractIfRefused marks a failed statement as unsent if a pooler has answered it without
+// passing it on to a server.
+func (x *Exchange) RetractIfRefused() {
+	// The pooler closes the connection after such an error, so it can't be an older one.
+	if pgerr.IsPoolerRefusal(x.Conn.LastError) && x.progress() == decision.Sent {
+		x.Result.Sent = false
+	}
+}
+
+// EndResult reports to the tracer that the caller has closed the rows or the batch, with err.
+// Later calls have no effect.
+func (x *Exchange) EndResult(err error) {
+	if b, ok := x.Task.(*Batch); ok {
+		b.endTrace(x, err)
+	}
+	x.span.End(x.Result.Tag, err)
+}
+
+// Result records how far an attempt got, and the server's response.
+type Result struct {
+	// Started and Answered are when the attempt began and when its first response came, by
+	// the cluster's clock. They are 0 until then.
+	Started, Answered int64
+	// Tag is the tag of the last completed command.
+	Tag pgconn.CommandTag
+	// Err is the error that has ended the statement.
+	Err error
+	// CommitErr is the server's error for the COMMIT that was sent with the statement.
+	CommitErr error
+	// FenceID is the key of the fence's row, if one was sent.
+	FenceID commitfence.ID
+
+	// Cached is set if the statement's description is from an earlier execution.
+	Cached bool
+	// Named is set if the statement was sent by the name of a prepared statement.
+	Named bool
+	// Sent is set once the attempt has begun to send the statement itself.
+	Sent bool
+	// CommitSent is set if COMMIT was sent with the statement, and Committed if the server
+	// has confirmed it.
+	CommitSent, Committed bool
+	// Fenced is set if the commit fence can resolve the commit, by a receipt or by a row.
+	Fenced bool
+	// ReadOnlyProven is set if Tx.CheckWrites has shown that nothing was written.
+	ReadOnlyProven bool
+
+	// sentFrom is the socket's position at the time when Sent was set.
+	sentFrom topology.Mark
+}
+
+// ReadAheadBytes limits the size of the rows that are buffered so that their statement can
+// still be retried.
+const ReadAheadBytes = 64 << 10
+
+// RowBuffer keeps copies of rows in reusable memory. The slices that it returns are valid
+// until Reset. The zero value is empty.
+type RowBuffer struct {
+	// Rows holds the rows that were passed to Add.
+	Rows [][][]byte
+
+	data   []byte
+	values [][]byte
+	fields []pgconn.FieldDescription
+}
+
+// Reset empties the buffer, and frees its memory if it has grown large.
+func (b *RowBuffer) Reset() {
+	if cap(b.data) > 2*ReadAheadBytes || cap(b.values)+cap(b.Rows)+cap(b.fields) > 8192 {
+		*b = RowBuffer{}
+	}
+	b.Rows, b.data, b.values, b.fields = b.Rows[:0], b.data[:0], b.values[:0], b.fields[:0]
+}
+
+// Full reports whether the buffer holds ReadAheadBytes. An empty value or row counts as one
+// byte.
+func (b *RowBuffer) Full() bool { return len(b.data)+max(len(b.values), len(b.Rows)) >= ReadAheadBytes }
+
+// Add appends a copy of a row to Rows.
+func (b *RowBuffer) Add(row [][]byte) { b.Rows = append(b.Rows, b.copyValues(row)) }
+
+// copyValues returns a copy of values. NULL stays nil, and an empty value doesn't become nil.
+func (b *RowBuffer) copyValues(values [][]byte) [][]byte {
+	size := 1
+	for _, v := range values {
+		size += len(v)
+	}
+	b.data, b.values = slices.Grow(b.data, size), slices.Grow(b.values, max(len(values), 1))
+	for _, v := range values {
+		if v != nil {
+			v = appendCopy(&b.data, v)
+		}
+		b.values = append(b.values, v)
+	}
+	return slices.Clip(b.values[len(b.values)-len(values):])
+}
+
+// Fields returns a copy of the column descriptions.
+func (b *RowBuffer) Fields(fields []pgconn.FieldDescription) []pgconn.FieldDescription {
+	return appendCopy(&b.fields, fields)
+}
+
+// appendCopy appends list to arena and returns the copy.
+func appendCopy[T any](arena *[]T, list []T) []T {
+	*arena = append(*arena, list...)
+	return slices.Clip((*arena)[len(*arena)-len(list):])
 }

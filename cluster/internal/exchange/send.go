@@ -3,9 +3,13 @@ package exchange
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/cluster/internal/wire/bundle"
 	"github.com/anywriter/anywriter/cluster/internal/wire/prepared"
 	"github.com/anywriter/anywriter/cluster/internal/wire/trace"
@@ -323,4 +327,204 @@ func (x *Exchange) checkServerSession(ctx context.Context) error {
 		return err
 	}
 	return x.Conn.bundle.End()
+}
+
+// describeOther describes a text other than x.SQL. It also sends the pending BEGIN.
+func (x *Exchange) describeOther(ctx context.Context, sql string, mode pgx.QueryExecMode) (*prepared.Entry, error) {
+	other := Exchange{Conn: x.Conn, Request: Request{SQL: sql, Mode: mode}, Tx: Tx{Begin: x.Tx.Begin}}
+	other.Class()
+	entry, err := other.Describe(ctx, nil)
+	x.Tx.Begin = other.Tx.Begin
+	return entry, err
+}
+
+// describeItems describes any number of texts in two round trips. The first round trip shows
+// whether the server session keeps prepared statements. Only the first deallocates statements,
+// so those that the batch evicts from the cache still exist when the batch runs.
+func (x *Exchange) describeItems(ctx context.Context, items []*item) error {
+	first := items[max(0, slices.IndexFunc(items, func(it *item) bool { return it.info.DML }))]
+	entry, err := x.describeOther(ctx, first.sql, x.Mode)
+	if err != nil {
+		return err
+	}
+	found := map[string]*prepared.Entry{first.sql: entry}
+	var rest []string
+	for _, it := range items {
+		if _, seen := found[it.sql]; !seen {
+			found[it.sql], rest = nil, append(rest, it.sql)
+		}
+	}
+	entries, err := x.Conn.Preparer.DescribeMore(ctx, rest, entry.Desc.Name != "")
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		found[e.Desc.SQL] = e
+		if x.cachesDescriptions() {
+			x.Conn.Stmts.Put(e.Desc.SQL, e)
+		}
+	}
+	for _, it := range items {
+		it.entry = found[it.sql]
+	}
+	return nil
+}
+
+// formats returns the wire formats of the columns. If the text doesn't determine the
+// columns, their number may have changed, so all are requested as text.
+func (x *Exchange) formats(e *prepared.Entry) []int16 {
+	switch {
+	case !x.Info.DML:
+		return nil
+	case x.Native:
+		return x.nativeFormats(e)
+	default:
+		return e.Formats
+	}
+}
+
+// nativeFormats returns the wire formats that pgx would request. It must be called right after
+// the arguments are encoded.
+func (x *Exchange) nativeFormats(e *prepared.Entry) []int16 {
+	formats := x.Conn.encoder.ResultFormats
+	switch chosen := x.Formats.(type) {
+	case pgx.QueryResultFormats:
+		if chosen != nil {
+			return chosen
+		}
+	case pgx.QueryResultFormatsByOID:
+		for i := range formats {
+			formats[i] = chosen[e.Desc.Fields[i].DataTypeOID]
+		}
+	}
+	return formats
+}
+
+// readable reports whether the caller can decode the columns in the formats that the server
+// used.
+func (x *Exchange) readable(fields []pgconn.FieldDescription) bool {
+	if !x.Native {
+		return prepared.Fits(fields)
+	}
+	if x.Formats != nil || x.Result.Named && x.Task == nil { // the server refuses a changed named statement
+		return true
+	}
+	for i := range fields {
+		if fields[i].Format == pgx.TextFormatCode {
+			continue
+		}
+		known, ok := x.Conn.Pgx.TypeMap().TypeForOID(fields[i].DataTypeOID)
+		if !ok || !known.Codec.FormatSupported(pgx.BinaryFormatCode) {
+			return false
+		}
+	}
+	return true
+}
+
+// This file keeps work off an old primary with topology.TimelineCheck. The check runs in a
+// transaction of its own before the work, so it takes no snapshot for the work, and commands such
+// as VACUUM still run alone. No ReadyForQuery comes between the two, so a pooler can't change the
+// server.
+
+// checkTimeline checks the server of a transaction that the statement ends. For an autocommit
+// statement it only sets x.Conn.timelineCheck, because Describe may still come first. A pending
+// BEGIN is left to execBegin.
+func (x *Exchange) checkTimeline(ctx context.Context) error {
+	check := x.Conn.NextTimelineCheck(!x.Tx.Open() && !x.MayWrite())
+	x.Conn.timelineCheck = topology.TimelineCheck{}
+	switch {
+	case !check.Due(), x.Tx.Begin != "":
+	case x.Conn.PG.TxStatus() == 'I':
+		x.Conn.timelineCheck = check
+	case x.Conn.PG.TxStatus() == 'T' && (x.Commit || x.Tx.CommitAfter || x.Info.EndsTx):
+		// The transaction has begun before the promotion was known.
+		_, err := x.Conn.execSimple(ctx, check.SQL())
+		return x.endTimelineCheck(check, err, false)
+	}
+	return nil
+}
+
+// execBegin runs the pending BEGIN, after the check if one is due.
+func (x *Exchange) execBegin(ctx context.Context) error {
+	check := x.Conn.NextTimelineCheck(false)
+	if !check.Due() {
+		_, err := x.Conn.execSimple(ctx, x.Tx.Begin)
+		return err
+	}
+	_, err := x.Conn.execSimple(ctx, "begin; "+check.SQL()+"; commit; "+x.Tx.Begin)
+	if err != nil && !topology.IsOldPrimary(err) {
+		return err // BEGIN's own
+	}
+	return x.endTimelineCheck(check, err, true)
+}
+
+// timelineCommands returns the commands that precede an autocommit statement.
+func (x *Exchange) timelineCommands() [3]string {
+	return [...]string{"begin", x.Conn.timelineCheck.SQL(), "commit"}
+}
+
+// readTimelineCheck reads the results of timelineCommands. After an error the server has skipped
+// the rest of the bundle.
+func (x *Exchange) readTimelineCheck(b *bundle.Bundle) (err error) {
+	for range x.timelineCommands() {
+		if _, err = b.Tag(); err != nil {
+			break
+		}
+	}
+	return x.endTimelineCheck(x.Conn.timelineCheck, err, true)
+}
+
+// checkTimelineAhead checks the server for an autocommit statement that can't share a flush: a
+// simple query or COPY. It ends with Flush instead of Sync, so a pooler keeps the session for
+// whatever is sent next.
+func (x *Exchange) checkTimelineAhead(ctx context.Context) error {
+	if !x.Conn.timelineCheck.Due() {
+		return nil
+	}
+	commands, frontend := x.timelineCommands(), x.Conn.PG.Frontend()
+	for _, sql := range commands {
+		frontend.SendParse(&pgproto3.Parse{Query: sql})
+		frontend.SendBind(&pgproto3.Bind{})
+		frontend.SendExecute(&pgproto3.Execute{})
+	}
+	frontend.Send(&pgproto3.Flush{})
+	err := frontend.Flush()
+	for left := len(commands); left > 0 && err == nil; {
+		var msg pgproto3.BackendMessage
+		msg, err = x.Conn.PG.ReceiveMessage(ctx)
+		switch msg := msg.(type) {
+		case *pgproto3.CommandComplete:
+			left--
+		case *pgproto3.ErrorResponse:
+			err = pgconn.ErrorResponseToPgError(msg)
+		}
+	}
+	return x.endTimelineCheck(x.Conn.timelineCheck, err, true)
+}
+
+// releasePoolerSession is called after a statement has failed. If it was never sent, a pooler
+// still holds the session of checkTimelineAhead.
+func (x *Exchange) releasePoolerSession(ctx context.Context) {
+	if !x.Conn.timelineCheck.Due() || x.Result.sentFrom.Flushed() {
+		return
+	}
+	if _, err := x.Conn.execSimple(ctx, ";"); err != nil {
+		x.Conn.Destroy()
+	}
+}
+
+// endTimelineCheck records the result of a check. Any error closes the connection, which is in the
+// check's transaction. newTx is set if nothing of the application has run in that.
+func (x *Exchange) endTimelineCheck(check topology.TimelineCheck, err error, newTx bool) error {
+	switch {
+	case err == nil:
+		x.Conn.Passed(check)
+	case topology.IsOldPrimary(err):
+		x.Conn.LeaveOldPrimary(newTx)
+		x.Result.Sent, x.Result.CommitSent, x.Result.Fenced = false, false, false
+		return topology.ErrOldPrimary
+	default:
+		x.Conn.Destroy()
+	}
+	return err
 }

@@ -1,0 +1,219 @@
+package exchange
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/cluster/internal/decision"
+	"github.com/anywriter/anywriter/cluster/internal/wire/copystream"
+	"github.com/anywriter/anywriter/internal/stmtclass"
+)
+
+// Request is a statement as the caller has given it. It is the same in every attempt.
+type Request struct {
+	SQL  string
+	Args []any
+	Mode pgx.QueryExecMode
+	// Formats is the caller's pgx.QueryResultFormats or pgx.QueryResultFormatsByOID, or nil.
+	Formats any
+	// Task, if not nil, is sent instead of a single statement.
+	Task Task
+	// Info is zero until the text has been classified; see Class.
+	Info stmtclass.Info
+
+	// WantsRows is set if the caller reads the result.
+	WantsRows bool
+	// Native is set if the caller reads rows as pgx does, and may name a prepared statement.
+	Native bool
+	// ReadOnly is set if the caller declares that the statement changes nothing.
+	ReadOnly bool
+	// Commit is set for the COMMIT of the session's transaction, which has no text.
+	Commit bool
+}
+
+// Class returns the classification of the text, and computes it on the first call.
+func (r *Request) Class() stmtclass.Info {
+	if r.Info.Class == stmtclass.Unknown {
+		r.Info = stmtclass.Classify(r.SQL)
+	}
+	return r.Info
+}
+
+// cachesDescriptions reports whether the query mode caches statement descriptions.
+func (r *Request) cachesDescriptions() bool {
+	return r.Mode == pgx.QueryExecModeCacheStatement || r.Mode == pgx.QueryExecModeCacheDescribe
+}
+
+// MayWrite reports whether the statement may make a change that its transaction commits or
+// rolls back. That includes DECLARE: a cursor's query runs with FETCH, or even at COMMIT (WITH
+// HOLD).
+func (r *Request) MayWrite() bool {
+	return !r.ReadOnly && (r.Info.Class == stmtclass.Write || r.Info.Declares)
+}
+
+// ChangesSchema reports whether one of the commands is DDL or TRUNCATE.
+func (r *Request) ChangesSchema() bool { return r.Info.Schema || r.Info.Truncates }
+
+// IsName reports whether SQL is the name of a statement prepared on conn. If so, Class doesn't
+// describe the statement that will run.
+func (r *Request) IsName(conn *ServerConn) bool {
+	sql, ok := conn.preparedSQL(r.SQL)
+	return r.Native && ok && sql != r.SQL
+}
+
+// InputConsumed reports whether the statement has used up input that another attempt would need.
+func (r *Request) InputConsumed() bool {
+	c, ok := r.Task.(*Copy)
+	return ok && c.progress.Begun
+}
+
+// unfinishedCopy reports whether the statement is a COPY whose end was never sent, so that
+// the server can't have committed it.
+func (r *Request) unfinishedCopy() bool {
+	c, ok := r.Task.(*Copy)
+	return ok && !c.progress.Ended
+}
+
+// Tx says how an attempt relates to its transaction. The zero value is autocommit.
+type Tx struct {
+	// Begin is sent before the statement. It is empty once the server has run it.
+	Begin    string
+	Position Position
+	// Wrote is set if an earlier statement of the transaction may have written.
+	Wrote bool
+	// CommitAfter asks for COMMIT to be sent in the statement's flush.
+	CommitAfter bool
+	// CheckWrites asks the server whether a statement that looks like a read has written; see
+	// Result.ReadOnlyProven. It isn't supported with a Task or the simple protocol.
+	CheckWrites bool
+}
+
+// Open reports whether the statement runs in an explicit transaction.
+func (t *Tx) Open() bool { return t.Position != Autocommit }
+
+// First reports whether the statement begins its transaction.
+func (t *Tx) First() bool { return t.Position == FirstInTx }
+
+// Position is a statement's place in an explicit transaction.
+type Position uint8
+
+const (
+	// Autocommit is outside an explicit transaction.
+	Autocommit Position = iota
+	// FirstInTx is the statement with which the session sends BEGIN.
+	FirstInTx
+	// LaterInTx is any other statement in a transaction that is open on the server.
+	LaterInTx
+)
+
+func (p Position) scope() decision.Scope {
+	return [...]decision.Scope{Autocommit: decision.Autocommit, FirstInTx: decision.FirstInTx, LaterInTx: decision.InTx}[p]
+}
+
+// Task is what an exchange sends instead of a single statement: a *Batch, a *Copy, a *Prepare
+// or BeginOnly. The request's SQL and Info then describe the whole task.
+type Task interface {
+	send(ctx context.Context, x *Exchange) error
+}
+
+// BeginOnly sends the pending BEGIN by the simple protocol, and nothing else.
+type BeginOnly struct{}
+
+func (BeginOnly) send(ctx context.Context, x *Exchange) error {
+	x.markSent()
+	return x.SendBegin(ctx)
+}
+
+// Prepare describes a text, and makes Name refer to it until the checkout ends. The name isn't
+// sent to the server, so nothing has to be cleaned up behind a pooler.
+type Prepare struct {
+	Name, SQL string
+	// Desc is set when the task succeeds.
+	Desc *pgconn.StatementDescription
+}
+
+func (p *Prepare) send(ctx context.Context, x *Exchange) error {
+	if err := x.sendCheckedBegin(ctx); err != nil {
+		return err
+	}
+	entry, err := x.describeOther(ctx, p.SQL, pgx.QueryExecModeDescribeExec)
+	if err != nil {
+		return err
+	}
+	p.Desc = entry.Desc
+	p.Desc.Name = p.Name
+	if x.Conn.names == nil {
+		x.Conn.names = map[string]string{}
+	}
+	if p.Name != "" {
+		x.Conn.names[p.Name] = p.SQL
+	}
+	return nil
+}
+
+// Copy is a COPY FROM STDIN whose rows come from the application.
+type Copy struct {
+	Table   pgx.Identifier
+	Columns []string
+	Source  pgx.CopyFromSource
+
+	progress copystream.Progress
+}
+
+// SQL returns the statement.
+func (c *Copy) SQL() string {
+	return "copy " + c.Table.Sanitize() + " (" + c.columnList() + ") from stdin binary"
+}
+
+func (c *Copy) columnList() string {
+	quoted := make([]string, len(c.Columns))
+	for i, name := range c.Columns {
+		quoted[i] = pgx.Identifier{name}.Sanitize()
+	}
+	return strings.Join(quoted, ", ")
+}
+
+func (c *Copy) send(ctx context.Context, x *Exchange) (err error) {
+	x.ReadOnly = false
+	x.applyClass(x.Class())
+	if t := x.Conn.tracer.Copy; t != nil {
+		ctx = t.TraceCopyFromStart(ctx, x.Conn.Pgx, pgx.TraceCopyFromStartData{TableName: c.Table, ColumnNames: c.Columns})
+		defer func() {
+			t.TraceCopyFromEnd(ctx, x.Conn.Pgx, pgx.TraceCopyFromEndData{CommandTag: x.Result.Tag, Err: c.WrapSourceError(err)})
+		}()
+	}
+	if err := x.checkServer(ctx); err != nil {
+		return err
+	}
+	// The types are never cached: the server would accept the bytes of an outdated type of
+	// the same size. The round trip also finds a dead connection while the source is unread.
+	entry, err := x.describeOther(ctx, "select "+c.columnList()+" from "+c.Table.Sanitize(), pgx.QueryExecModeDescribeExec)
+	if err != nil {
+		return err
+	}
+	stream := copystream.New(c.Source, x.Conn.Pgx.TypeMap(), entry.Desc.Fields)
+	if err := x.checkTimelineAhead(ctx); err != nil {
+		return err
+	}
+	x.markSent()
+	x.Result.Tag, err = stream.Send(ctx, x.Conn.PG, x.SQL)
+	c.progress = stream.Progress
+	if err != nil {
+		x.releasePoolerSession(ctx)
+	}
+	return err
+}
+
+// WrapSourceError adds the source's error, if any, to the error of the COPY. The outcome must
+// be decided without it: the source may be a query, whose SQLSTATE says nothing about this
+// server.
+func (c *Copy) WrapSourceError(err error) error {
+	if err == nil || c.progress.Err == nil {
+		return err
+	}
+	return fmt.Errorf("%w: %w", err, c.progress.Err)
+}
