@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/sony/gobreaker/v2"
+
+	"github.com/anywriter/anywriter/internal/word"
 )
 
 // BreakerState is the state of a circuit breaker. The zero value is BreakerClosed.
@@ -22,6 +24,12 @@ const (
 
 // String returns the name of s.
 func (s BreakerState) String() string { return enumName(s, "closed", "half-open", "open") }
+
+// MarshalText returns the name of s.
+func (s BreakerState) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
+
+// UnmarshalText parses a result of MarshalText.
+func (s *BreakerState) UnmarshalText(text []byte) error { return word.Read(text, s) }
 
 // BreakerResult is what an operation showed about its node. The zero value is BreakerIgnore.
 type BreakerResult uint8

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/internal/sqlstate"
+	"github.com/anywriter/anywriter/internal/word"
 )
 
 // Kind is the type of an Event. The zero value is EventNone.
@@ -62,6 +63,12 @@ func (k Kind) String() string {
 	return enumName(k, "None", "ProbeOK", "ProbeFailed", "ProbeTimeout", "Late", "Frozen", "Refused", "Reset",
 		"DialTimeout", "NotReady", "Drain", "Full", "BreakerOpen", "BreakerClosed", "RampEnd", "Role", "Busy", "NoServer", "Answered")
 }
+
+// MarshalText returns the name of k.
+func (k Kind) MarshalText() ([]byte, error) { return []byte(k.String()), nil }
+
+// UnmarshalText parses a result of MarshalText.
+func (k *Kind) UnmarshalText(text []byte) error { return word.Read(text, k) }
 
 // KindOf classifies the error of a probe or a dial; nil is EventProbeOK. An error
 // with a method SQLState() string is classified by that code.
@@ -139,3 +146,9 @@ const (
 
 // String returns the name of a.
 func (a Action) String() string { return enumName(a, "None", "Cut", "Allow", "Probe", "Forget") }
+
+// MarshalText returns the name of a.
+func (a Action) MarshalText() ([]byte, error) { return []byte(a.String()), nil }
+
+// UnmarshalText parses a result of MarshalText.
+func (a *Action) UnmarshalText(text []byte) error { return word.Read(text, a) }

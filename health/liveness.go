@@ -1,7 +1,6 @@
 package health
 
 import (
-	"cmp"
 	"context"
 	"time"
 )
@@ -97,83 +96,5 @@ func (c *livenessChecker) stop() {
 	if c.active != nil {
 		c.cancel()
 		c.active = nil
-	}
-}
-
-// connectTime returns how long a new connection may wait for its first byte. The last
-// login, which begins the same way, is an upper bound.
-func (n *monitoredNode) connectTime() time.Duration {
-	took, end, cal := time.Duration(n.Pulse.login.last.Load()), n.Pulse.lastLoginEnd(), n.checks.calibration
-	if afterHold := end.Sub(n.Held()); afterHold >= 0 {
-		took = min(took, afterHold)
-	}
-	if cal.fastest == 0 || !cal.login.Equal(end) {
-		return took
-	}
-	return min(took, 2*cal.fastest)
-}
-
-// calibrate times a check of a healthy node whose last login was slow. This distinguishes
-// a slow network, which the check timeout must allow for, from a cold start, slow
-// authentication or an outage.
-func (m *Monitor) calibrate(n *monitoredNode, now time.Time) {
-	c := &n.checks
-	if login := n.Pulse.lastLoginEnd(); !login.Equal(c.calibration.login) {
-		c.calibration = calibration{login: login}
-		if c.began.Before(login) && n.connectTime() > minCheckTimeout {
-			c.stop() // That check may have suffered the same delay as the login.
-		}
-	}
-	canCheck := n.Pulse.check != nil && c.active == nil
-	if canCheck && c.calibration.trials < maxCalibrationChecks && n.connectTime() > minCheckTimeout {
-		c.calibration.trials++
-		m.startCheck(n, now)
-	}
-}
-
-// liveness returns the Liveness of a silent node, and starts a check if one is due.
-func (m *Monitor) liveness(n *monitoredNode, silence time.Duration, now time.Time) Liveness {
-	c := &n.checks
-	if n.Pulse.check == nil {
-		return LivenessUnknown
-	}
-	if silence >= n.detector.SuspectAfter() && c.due(now) {
-		m.startCheck(n, now)
-		c.unansweredSince = cmp.Or(c.unansweredSince, now)
-	}
-	// Data on any socket proves as much as a successful check.
-	if last := n.Pulse.Last(); !c.unansweredSince.IsZero() && last.After(c.unansweredSince) {
-		c.unansweredSince, c.answeredAt = time.Time{}, last
-	}
-	// The shortest round trip measures the distance; CutAfter allows for the variation.
-	timeout := max(minCheckTimeout, checkRoundTrips*n.detector.shortest(), n.connectTime())
-	return c.state(now, m.clock.epoch, timeout)
-}
-
-// startCheck starts a liveness check and cancels the previous one.
-func (m *Monitor) startCheck(n *monitoredNode, now time.Time) {
-	c := &n.checks
-	c.stop()
-	c.active, c.cancel = context.WithCancel(n.ctx)
-	c.began = now
-	m.call(c.active, n, *n.Pulse.check, message{check: c.active})
-}
-
-// finishCheck records the result of a liveness check, unless that check was canceled.
-func (n *monitoredNode) finishCheck(msg message, now time.Time) {
-	c := &n.checks
-	if msg.check != c.active {
-		return
-	}
-	c.stop()
-	c.ended = now
-	if msg.err != nil {
-		return
-	}
-	n.Pulse.Touch()
-	took := max(now.Sub(c.began), time.Nanosecond)
-	c.calibration.fastest = min(cmp.Or(c.calibration.fastest, took), took)
-	if !c.unansweredSince.IsZero() || !c.answeredAt.IsZero() { // Otherwise no probe is late.
-		c.unansweredSince, c.answeredAt = time.Time{}, now
 	}
 }

@@ -3,6 +3,9 @@ package health
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
+	"iter"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -120,6 +123,129 @@ func (m *Monitor) Observe(i int, kind Kind, since time.Time) {
 	default:
 	}
 }
+
+// ErrNotRunning is returned by Add if the Monitor is not started or is closed.
+var ErrNotRunning = errors.New("health: the monitor is not running")
+
+// Add starts monitoring n as node i. The index must be that of a removed node or
+// the first that was never used; otherwise the error says so. When Add returns nil,
+// the View contains the node.
+func (m *Monitor) Add(i int, n Node) error {
+	err := ErrNotRunning
+	m.runInLoop(func() {
+		if i == len(m.nodes) {
+			m.nodes = append(m.nodes, nil)
+		}
+		if i < 0 || i >= len(m.nodes) || m.nodes[i] != nil {
+			err = fmt.Errorf("health: node %d can't be added: %d or the index of a removed node is allowed", i, len(m.nodes))
+			return
+		}
+		m.nodes[i], err = newMonitoredNode(m.ctx, i, n), nil
+	})
+	return err
+}
+
+// Remove stops monitoring node i and waits for its probe. Afterwards none of the
+// node's functions is called, and the caller must not pass i to Observe for that
+// node, because the index may be reused. Remove does nothing for an unknown index.
+// It must not be called from a Node's functions.
+func (m *Monitor) Remove(i int) {
+	var n *monitoredNode
+	m.runInLoop(func() {
+		if i >= 0 && i < len(m.nodes) && m.nodes[i] != nil {
+			n, m.nodes[i] = m.nodes[i], nil
+			n.cancel()
+		}
+	})
+	switch {
+	case n != nil:
+		n.calls.Wait()
+	case m.ctx.Err() != nil: // Close is ending all probes.
+		m.running.Wait()
+	}
+}
+
+// runInLoop runs f in the event loop and publishes a View. It does nothing if the
+// monitor is not running.
+func (m *Monitor) runInLoop(f func()) {
+	if !m.started.Load() {
+		return
+	}
+	done := make(chan struct{})
+	command := func() {
+		f()
+		m.dirty = true
+		m.publish(time.Now())
+		close(done)
+	}
+	select {
+	case m.commands <- command:
+		<-done
+	case <-m.ctx.Done():
+	}
+}
+
+// all yields the nodes that have not been removed.
+func (m *Monitor) all() iter.Seq[*monitoredNode] {
+	return func(yield func(*monitoredNode) bool) {
+		for _, n := range m.nodes {
+			if n != nil && !yield(n) {
+				return
+			}
+		}
+	}
+}
+
+// Pause stops probing until Resume, and returns when no probe is in flight. The View
+// keeps the last known state. Like Forget and Resume, it does nothing unless the
+// monitor is running, and it must not be called from a Node's functions.
+func (m *Monitor) Pause() {
+	var done chan struct{}
+	m.runInLoop(func() {
+		if m.pauseDone == nil {
+			m.pauseDone = make(chan struct{})
+		}
+		m.paused, done = true, m.pauseDone
+		for n := range m.all() {
+			n.probe.abort()
+			n.checks.stop()
+		}
+	})
+	if done != nil {
+		select {
+		case <-done:
+		case <-m.ctx.Done():
+		}
+	}
+}
+
+// signalPaused lets Pause return once the last probe has ended.
+func (m *Monitor) signalPaused() {
+	for n := range m.all() {
+		if n.probe.inFlight() {
+			return
+		}
+	}
+	if m.pauseDone != nil {
+		close(m.pauseDone)
+		m.pauseDone = nil
+	}
+}
+
+// Forget resets every node to Unknown, for use after a long pause. Each node is
+// probed as soon as the monitor is not paused.
+func (m *Monitor) Forget() {
+	m.runInLoop(func() {
+		for n := range m.all() {
+			n.machine = Machine{breakerOpen: n.machine.breakerOpen}
+			n.schedule.failed, n.schedule.overdue, n.schedule.next = 0, 0, time.Time{}
+			n.checks.unansweredSince, n.checks.answeredAt = time.Time{}, time.Time{}
+		}
+	})
+}
+
+// Resume ends a pause. Call it after Pause has returned.
+func (m *Monitor) Resume() { m.runInLoop(func() { m.paused = false }) }
 
 // run is the event loop.
 func (m *Monitor) run() {
@@ -299,3 +425,194 @@ func (m *Monitor) publish(now time.Time) {
 		}
 	}
 }
+
+// errGoexit is the error of a probe or check that called runtime.Goexit.
+var errGoexit = errors.New("the probe has ended its goroutine (runtime.Goexit)")
+
+// call runs a probe or a liveness check in its own goroutine, so that a silent node delays
+// no other node. It completes msg with the result and sends it to the event loop.
+func (m *Monitor) call(ctx context.Context, n *monitoredNode, f func(context.Context) error, msg message) {
+	n.calls.Add(1)
+	m.running.Go(func() { // It ends soon after ctx is canceled.
+		defer n.calls.Done()
+		msg.from, msg.since, msg.err = n, time.Now(), errGoexit
+		defer func() {
+			msg.Kind, msg.RoundTrip = KindOf(msg.err), time.Since(n.waitingSince(msg.since))
+			select {
+			case m.inbox <- msg:
+			case <-n.ctx.Done():
+			}
+		}()
+		msg.err = f(ctx)
+	})
+}
+
+// detectStall restarts all silences if the event loop woke up late. The process was not
+// running then, so it could not read any response.
+func (m *Monitor) detectStall(now time.Time) {
+	c := &m.clock
+	if m.paused {
+		c.resume(now)
+	}
+	c.uptime += min(now.Sub(c.lastWake), tickInterval+stallThreshold)
+	c.lastWake = now
+	if now.Sub(c.expectedWake) > stallThreshold {
+		c.epoch, c.lastStall, m.dirty = now, now, true
+		c.stalls++
+	}
+}
+
+// detectTotalSilence restarts all silences when a node responds after all were silent. The
+// client's network was probably at fault, and the other nodes may respond a moment later.
+func (m *Monitor) detectTotalSilence(now time.Time) {
+	c := &m.clock
+	newest, usual := c.lastRead, time.Duration(0)
+	for n := range m.all() {
+		newest = later(newest, n.Pulse.Last())
+		usual = max(usual, n.detector.SuspectAfter())
+	}
+	if !c.lastRead.IsZero() && newest.Sub(c.lastRead) > m.cfg.ProbeInterval+usual {
+		c.epoch = now
+	}
+	c.lastRead = newest
+}
+
+// judge acts on the silence of a node whose probe is in flight.
+func (m *Monitor) judge(n *monitoredNode, now time.Time) {
+	silentSince := n.silentSince()
+	since := later(silentSince, m.clock.epoch)
+	silence, silenceWithStalls := now.Sub(since), now.Sub(silentSince)
+	probeAge := now.Sub(n.waitingSince(n.probe.start))
+	loggingIn := n.Pulse.login.active.Load()
+	isCut := n.machine.State == Down && n.machine.ejection.cut
+	neverServed := n.machine.State == Unknown || n.machine.State == Down && !n.machine.hasServed()
+	switch {
+	case loggingIn && (isCut || neverServed):
+		// No statement runs on the node, so the login may take as long as it needs.
+		if n.machine.State == Unknown && silence >= Ceiling {
+			m.step(n, Event{Kind: EventProbeTimeout}, now)
+		}
+		return
+	case loggingIn && silence < n.Pulse.LoginTook():
+		return // A distant node is silent for several round trips during a login.
+	case isCut:
+		if silenceWithStalls >= n.schedule.downTimeout() || probeAge >= maxProbeDuration {
+			n.probe.abort()
+		}
+		return
+	case n.machine.State == Unknown && silenceWithStalls < downProbeTimeout:
+		return
+	}
+	outlook := m.outlook(n, since)
+	outlook.Liveness = m.liveness(n, silence, now)
+	switch Judge(silence, n.detector, outlook) {
+	case Frozen:
+		if n.readAfterYield(since) {
+			m.detectTotalSilence(now) // This response must not count against the next node.
+			return
+		}
+		m.step(n, Event{Kind: EventFrozen}, now)
+	case Late:
+		m.step(n, Event{Kind: EventLate}, now)
+		if n.OnLate != nil {
+			n.OnLate(silence)
+		}
+	case Busy:
+		m.step(n, Event{Kind: EventBusy}, now)
+		if n.OnLate != nil {
+			n.OnLate(probeAge)
+		}
+	}
+	if !loggingIn && !n.probe.aborted && m.overdue(n, probeAge, now) {
+		n.schedule.overdue++
+		n.probe.abort()
+	}
+}
+
+// overdue reports whether the probe's response must be presumed lost although the node is
+// alive. The limit doubles with each overdue probe, because a new probe joins the end of
+// the node's queue. Repeated stalls keep moving the epoch, so uptime has a limit too.
+func (m *Monitor) overdue(n *monitoredNode, probeAge time.Duration, now time.Time) bool {
+	limit := Ceiling << min(n.schedule.overdue, 5)
+	return min(probeAge, now.Sub(m.clock.epoch)) >= limit || min(probeAge, m.clock.uptime-n.probe.startUptime) >= 2*limit
+}
+
+// outlook returns the Outlook, without Liveness, for a node that is silent after since.
+func (m *Monitor) outlook(n *monitoredNode, since time.Time) Outlook {
+	o := Outlook{Refuses: n.machine.failures.refusals > 0}
+	for peer := range m.all() {
+		o.OtherAnswered = o.OtherAnswered || peer != n && peer.Pulse.Last().After(since)
+		if peer.Outside() {
+			continue
+		}
+		o.Nodes++
+		if peer != n && peer.machine.State.Serving() {
+			o.OthersServing++
+		}
+	}
+	return o
+}
+
+// calibrate times a check of a healthy node whose last login was slow. This distinguishes
+// a slow network, which the check timeout must allow for, from a cold start, slow
+// authentication or an outage.
+func (m *Monitor) calibrate(n *monitoredNode, now time.Time) {
+	c := &n.checks
+	if login := n.Pulse.lastLoginEnd(); !login.Equal(c.calibration.login) {
+		c.calibration = calibration{login: login}
+		if c.began.Before(login) && n.connectTime() > minCheckTimeout {
+			c.stop() // That check may have suffered the same delay as the login.
+		}
+	}
+	canCheck := n.Pulse.check != nil && c.active == nil
+	if canCheck && c.calibration.trials < maxCalibrationChecks && n.connectTime() > minCheckTimeout {
+		c.calibration.trials++
+		m.startCheck(n, now)
+	}
+}
+
+// liveness returns the Liveness of a silent node, and starts a check if one is due.
+func (m *Monitor) liveness(n *monitoredNode, silence time.Duration, now time.Time) Liveness {
+	c := &n.checks
+	if n.Pulse.check == nil {
+		return LivenessUnknown
+	}
+	if silence >= n.detector.SuspectAfter() && c.due(now) {
+		m.startCheck(n, now)
+		c.unansweredSince = cmp.Or(c.unansweredSince, now)
+	}
+	// Data on any socket proves as much as a successful check.
+	if last := n.Pulse.Last(); !c.unansweredSince.IsZero() && last.After(c.unansweredSince) {
+		c.unansweredSince, c.answeredAt = time.Time{}, last
+	}
+	// The shortest round trip measures the distance; CutAfter allows for the variation.
+	timeout := max(minCheckTimeout, checkRoundTrips*n.detector.shortest(), n.connectTime())
+	return c.state(now, m.clock.epoch, timeout)
+}
+
+// startCheck starts a liveness check and cancels the previous one.
+func (m *Monitor) startCheck(n *monitoredNode, now time.Time) {
+	c := &n.checks
+	c.stop()
+	c.active, c.cancel = context.WithCancel(n.ctx)
+	c.began = now
+	m.call(c.active, n, *n.Pulse.check, message{check: c.active})
+}
+
+// silenceClock keeps delays on the client's side from counting as a node's silence.
+type silenceClock struct {
+	// epoch is the earliest time from which a silence is measured.
+	epoch time.Time
+	// lastRead is when any node last sent data.
+	lastRead time.Time
+	// lastWake is when the event loop last woke up, and expectedWake is when it should next.
+	lastWake, expectedWake time.Time
+	// uptime is how long the event loop has been running, excluding stalls and pauses.
+	uptime time.Duration
+	// stalls counts the stalls of this process, the last of which ended at lastStall.
+	stalls    uint64
+	lastStall time.Time
+}
+
+// resume makes the time before now count neither as a stall nor as uptime.
+func (c *silenceClock) resume(now time.Time) { c.lastWake, c.expectedWake = now, now }

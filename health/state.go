@@ -1,5 +1,7 @@
 package health
 
+import "github.com/anywriter/anywriter/internal/word"
+
 // State is a node's health. The zero value is Unknown.
 type State uint8
 
@@ -26,6 +28,12 @@ func (s State) String() string {
 
 // Serving reports whether s is Up or Recovering, the states in which a node normally gets work.
 func (s State) Serving() bool { return s == Up || s == Recovering }
+
+// MarshalText returns the name of s.
+func (s State) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
+
+// UnmarshalText parses a result of MarshalText.
+func (s *State) UnmarshalText(text []byte) error { return word.Read(text, s) }
 
 // Reason says why a node is in its state. The zero value is ReasonNone.
 type Reason uint8
@@ -64,4 +72,18 @@ func (r Reason) String() string {
 	return enumName(r, "none", "probe late", "frozen", "connection refused", "connection reset",
 		"probe failed", "not ready", "draining", "breaker open", "recovered",
 		"busy, probes queue there", "ends new sessions", "a pooler without a server")
+}
+
+// MarshalText returns the name of r.
+func (r Reason) MarshalText() ([]byte, error) { return []byte(r.String()), nil }
+
+// UnmarshalText parses a result of MarshalText.
+func (r *Reason) UnmarshalText(text []byte) error { return word.Read(text, r) }
+
+// enumName returns names[v], or the name of the zero value if v is out of range.
+func enumName[T ~uint8](v T, names ...string) string {
+	if int(v) < len(names) {
+		return names[v]
+	}
+	return names[0]
 }

@@ -1,6 +1,10 @@
 package health
 
-import "time"
+import (
+	"time"
+
+	"github.com/anywriter/anywriter/internal/word"
+)
 
 // Judgement is the meaning of a node's silence. The zero value is Wait.
 type Judgement uint8
@@ -18,6 +22,12 @@ const (
 
 // String returns the name of j.
 func (j Judgement) String() string { return enumName(j, "Wait", "Late", "Frozen", "Busy") }
+
+// MarshalText returns the name of j.
+func (j Judgement) MarshalText() ([]byte, error) { return []byte(j.String()), nil }
+
+// UnmarshalText parses a result of MarshalText.
+func (j *Judgement) UnmarshalText(text []byte) error { return word.Read(text, j) }
 
 // Outlook is the context in which a node's silence is judged.
 type Outlook struct {
