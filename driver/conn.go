@@ -2,7 +2,10 @@ package driver
 
 import (
 	"context"
+	"database/sql"
 	"database/sql/driver"
+
+	"github.com/jackc/pgx/v5"
 
 	"github.com/anywriter/anywriter/cluster"
 )
@@ -89,6 +92,23 @@ func (c *conn) recoverPanic(while string, err *error) {
 	}
 }
 
+// CheckNamedValue accepts every value: pgx encodes what database/sql's own
+// conversion doesn't know (slices, maps, its own types), and calls Valuers
+// itself, where a panic of one of them can be caught.
+func (c *conn) CheckNamedValue(*driver.NamedValue) error { return nil }
+
+// argValues returns the values of the arguments in the handle's scratch slice.
+func (c *conn) argValues(named []driver.NamedValue) []any {
+	if len(named) == 0 {
+		return nil
+	}
+	c.args = c.args[:0]
+	for i := range named {
+		c.args = append(c.args, named[i].Value)
+	}
+	return c.args
+}
+
 // ExecContext runs a statement.
 func (c *conn) ExecContext(ctx context.Context, query string, named []driver.NamedValue) (_ driver.Result, err error) {
 	defer c.recoverPanic("executing a statement", &err)
@@ -108,16 +128,6 @@ func (c *conn) ExecContext(ctx context.Context, query string, named []driver.Nam
 	}
 	return driver.RowsAffected(tag.RowsAffected()), nil
 }
-
-// resolvedResult is the result of a statement whose response was lost, and which the commit fence
-// found committed.
-type resolvedResult struct{}
-
-// LastInsertId fails, because PostgreSQL doesn't support it.
-func (resolvedResult) LastInsertId() (int64, error) { return driver.RowsAffected(0).LastInsertId() }
-
-// RowsAffected fails with ErrRowsUnknown.
-func (resolvedResult) RowsAffected() (int64, error) { return 0, ErrRowsUnknown }
 
 // QueryContext runs a statement that returns rows.
 func (c *conn) QueryContext(ctx context.Context, query string, named []driver.NamedValue) (_ driver.Rows, err error) {
@@ -146,6 +156,57 @@ func (c *conn) QueryContext(ctx context.Context, query string, named []driver.Na
 	return r, nil
 }
 
+// Prepare is PrepareContext without a context.
+func (c *conn) Prepare(query string) (driver.Stmt, error) {
+	return c.PrepareContext(context.Background(), query)
+}
+
+// PrepareContext keeps the text; see stmt. A server checks each text once, unless
+// prepare=lazy leaves that to the first execution.
+func (c *conn) PrepareContext(ctx context.Context, query string) (_ driver.Stmt, err error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	defer c.recoverPanic("preparing a statement", &err)
+	if c.wrapper.lacksValidator {
+		if err := c.beforeStatement(""); err != nil { // "": the first execution checks the query
+			return nil, err
+		}
+		defer c.yieldConn(&err)
+	}
+	if err := c.session.Prepare(ctx, query); err != nil {
+		return nil, err
+	}
+	return &stmt{conn: c, text: query}, nil
+}
+
+// Begin opens a transaction with the server's defaults.
+func (c *conn) Begin() (driver.Tx, error) {
+	return c.BeginTx(context.Background(), driver.TxOptions{})
+}
+
+// BeginTx opens a transaction. Nothing is sent: BEGIN travels with the first
+// statement, so the snapshot starts there, and a transaction without
+// statements costs nothing.
+func (c *conn) BeginTx(ctx context.Context, opts driver.TxOptions) (_ driver.Tx, err error) {
+	defer c.recoverPanic("beginning a transaction", &err)
+	if c.runConnFunc(ctx) {
+		return nil, errConnFuncCalled
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	level, err := isolation(sql.IsolationLevel(opts.Isolation))
+	if err != nil {
+		return nil, err
+	}
+	if err := c.session.Begin(ctx, cluster.TxOptions{Isolation: level, ReadOnly: opts.ReadOnly}); err != nil {
+		return nil, err
+	}
+	c.tx = tx{conn: c, ctx: ctx}
+	return &c.tx, nil
+}
+
 // Ping returns nil if a node that takes writes responds. If the checkout already holds a server
 // connection, Ping checks that connection.
 func (c *conn) Ping(ctx context.Context) (err error) {
@@ -158,3 +219,62 @@ func (c *conn) Ping(ctx context.Context) (err error) {
 	}
 	return c.session.Ping(ctx)
 }
+
+// Explain is for code that reaches the handle itself, through sql.Conn.Raw and
+// wrappers.
+func (c *conn) Explain() Explanation { return c.session.Explain() }
+
+// PgxConn is implemented by the value that [sql.Conn.Raw] passes to its function:
+//
+//	err := conn.Raw(func(dc any) error {
+//		pc, err := dc.(driver.PgxConn).PgxConn(ctx)
+//		...
+//	})
+//
+// A type assertion to pgx's *stdlib.Conn can't work; dc also has stdlib's
+// method Conn() *pgx.Conn. Behind a wrapper, dc is the wrapper's: use [WithPgx] there.
+type PgxConn interface {
+	// PgxConn returns the server connection of the checkout, which it takes
+	// first if need be. It must not be used after Raw's function has returned.
+	// Whatever is done with it, the session's state is undone afterwards.
+	PgxConn(ctx context.Context) (*pgx.Conn, error)
+}
+
+var _ PgxConn = (*conn)(nil)
+
+// PgxConn implements PgxConn.
+func (c *conn) PgxConn(ctx context.Context) (_ *pgx.Conn, err error) {
+	if c.wrapper.lacksValidator {
+		defer c.yieldConn(&err)
+	}
+	return c.session.Conn(ctx)
+}
+
+// Conn is PgxConn with the signature of pgx's stdlib. It returns nil if it can't acquire a server
+// connection.
+func (c *conn) Conn() *pgx.Conn {
+	pc, err := c.PgxConn(context.Background())
+	if err != nil {
+		return nil
+	}
+	return pc
+}
+
+// runConnFunc calls the connFunc of ctx, and reports whether ctx has one.
+func (c *conn) runConnFunc(ctx context.Context) bool {
+	f, ok := ctx.Value(connFuncKey{}).(connFunc)
+	if ok {
+		f(c)
+	}
+	return ok
+}
+
+// resolvedResult is the result of a statement whose response was lost, and which the commit fence
+// found committed.
+type resolvedResult struct{}
+
+// LastInsertId fails, because PostgreSQL doesn't support it.
+func (resolvedResult) LastInsertId() (int64, error) { return driver.RowsAffected(0).LastInsertId() }
+
+// RowsAffected fails with ErrRowsUnknown.
+func (resolvedResult) RowsAffected() (int64, error) { return 0, ErrRowsUnknown }

@@ -27,10 +27,6 @@ func Explain(on *sql.Conn) (Explanation, error) {
 	return x, nil
 }
 
-// Explain is for code that reaches the handle itself, through sql.Conn.Raw and
-// wrappers.
-func (c *conn) Explain() Explanation { return c.session.Explain() }
-
 // ExplainError explains the statement that ended in an error of the driver's,
 // wrapped or not; it reports false for any other error.
 func ExplainError(err error) (Explanation, bool) { return cluster.ExplainError(err) }

@@ -22,30 +22,6 @@ var (
 
 var errUseContext = errors.New("anywriter: this method is superseded; database/sql calls the one that takes a context")
 
-// Prepare is PrepareContext without a context.
-func (c *conn) Prepare(query string) (driver.Stmt, error) {
-	return c.PrepareContext(context.Background(), query)
-}
-
-// PrepareContext keeps the text; see stmt. A server checks each text once, unless
-// prepare=lazy leaves that to the first execution.
-func (c *conn) PrepareContext(ctx context.Context, query string) (_ driver.Stmt, err error) {
-	if err := ctx.Err(); err != nil {
-		return nil, err
-	}
-	defer c.recoverPanic("preparing a statement", &err)
-	if c.wrapper.lacksValidator {
-		if err := c.beforeStatement(""); err != nil { // "": the first execution checks the query
-			return nil, err
-		}
-		defer c.yieldConn(&err)
-	}
-	if err := c.session.Prepare(ctx, query); err != nil {
-		return nil, err
-	}
-	return &stmt{conn: c, text: query}, nil
-}
-
 // Close does nothing: there is nothing to close.
 func (s *stmt) Close() error { return nil }
 

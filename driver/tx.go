@@ -19,33 +19,6 @@ type tx struct {
 
 var _ driver.Tx = (*tx)(nil)
 
-// Begin opens a transaction with the server's defaults.
-func (c *conn) Begin() (driver.Tx, error) {
-	return c.BeginTx(context.Background(), driver.TxOptions{})
-}
-
-// BeginTx opens a transaction. Nothing is sent: BEGIN travels with the first
-// statement, so the snapshot starts there, and a transaction without
-// statements costs nothing.
-func (c *conn) BeginTx(ctx context.Context, opts driver.TxOptions) (_ driver.Tx, err error) {
-	defer c.recoverPanic("beginning a transaction", &err)
-	if c.runConnFunc(ctx) {
-		return nil, errConnFuncCalled
-	}
-	if err := ctx.Err(); err != nil {
-		return nil, err
-	}
-	level, err := isolation(sql.IsolationLevel(opts.Isolation))
-	if err != nil {
-		return nil, err
-	}
-	if err := c.session.Begin(ctx, cluster.TxOptions{Isolation: level, ReadOnly: opts.ReadOnly}); err != nil {
-		return nil, err
-	}
-	c.tx = tx{conn: c, ctx: ctx}
-	return &c.tx, nil
-}
-
 // isolation translates database/sql's level.
 func isolation(level sql.IsolationLevel) (pgx.TxIsoLevel, error) {
 	switch level {

@@ -67,15 +67,6 @@ func withRawConn(db Beginner, f connFunc) (direct bool, err error) {
 	return direct, err
 }
 
-// runConnFunc calls the connFunc of ctx, and reports whether ctx has one.
-func (c *conn) runConnFunc(ctx context.Context) bool {
-	f, ok := ctx.Value(connFuncKey{}).(connFunc)
-	if ok {
-		f(c)
-	}
-	return ok
-}
-
 var (
 	errConnFuncCalled = errors.New("anywriter: no transaction was begun: FromDB, Explain, RunTx or WithPgx has asked for the driver behind a wrapper")
 	errUnreachable    = errors.New("this wasn't opened with the anywriter driver, or a wrapper hides that; a wrapper has to pass on the " +
