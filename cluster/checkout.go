@@ -11,7 +11,6 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
 	"github.com/anywriter/anywriter/cluster/internal/native"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
-	"github.com/anywriter/anywriter/cluster/internal/wire/pgxfield"
 	"github.com/anywriter/anywriter/cluster/internal/wire/stubconn"
 )
 
@@ -46,42 +45,6 @@ type checkout struct {
 	// calls are the calls that Close waits for. registered is set while the checkout is one.
 	calls      *topology.Calls
 	registered bool
-}
-
-// poolTx is a session's transaction, or a savepoint in it, as a pgx.Tx.
-type poolTx struct {
-	// checkout is nil once the transaction or savepoint has ended.
-	checkout *checkout
-	// root is the transaction of a savepoint, or the transaction itself.
-	root *poolTx
-	// savepointID names a savepoint. In the root it is the last ID that was used.
-	savepointID int
-	// commitSQL is pgx.TxOptions.CommitQuery.
-	commitSQL string
-	// begunByBatch is set while the batch that has begun the transaction is open.
-	begunByBatch bool
-	// connExposed is set once the application has called Rows.Conn.
-	connExposed bool
-	// pgxFields is set in the root. LargeObjects needs it after the transaction's end too.
-	pgxFields *pgxfield.Fields
-}
-
-// access is a checkout that is ready for a statement, or the reason why there is none.
-// Cluster, Conn and poolTx differ only in how they get it.
-type access struct {
-	*checkout
-	err error
-}
-
-func (c *Cluster) checkout() access {
-	k, ok := c.checkouts.Get().(*checkout)
-	if !ok {
-		k = &checkout{session: Session{cluster: c}, calls: c.topology.Calls()}
-		k.reader.Host = k
-	}
-	k.registered = k.calls.Begin()
-	k.session.admitted = k.registered
-	return access{checkout: k}
 }
 
 func (k *checkout) access() access {
@@ -267,6 +230,28 @@ func (k *checkout) discardTx() {
 	_ = k.session.Rollback()
 }
 
+func (k *checkout) open(ctx context.Context, sql string, args []any) error {
+	o := k.operation(sql, args)
+	o.WantsRows = true
+	return k.session.run(ctx, o, &k.rows)
+}
+
+// dropResult skips what is left of an open result.
+func (k *checkout) dropResult() {
+	k.reader.Abandon(errAbandoned)
+	k.session.finishOpenOp()
+}
+
+// Ended implements native.Host. It ends the trace that operation.EndTrace has left open.
+func (k *checkout) Ended(err error) { k.rows.op.EndResult(err) }
+
+// access is a checkout that is ready for a statement, or the reason why there is none.
+// Cluster, Conn and poolTx differ only in how they get it.
+type access struct {
+	*checkout
+	err error
+}
+
 func (a access) exec(ctx context.Context, sql string, args []any) (pgconn.CommandTag, error) {
 	if a.err != nil {
 		return pgconn.CommandTag{}, a.err
@@ -275,12 +260,6 @@ func (a access) exec(ctx context.Context, sql string, args []any) (pgconn.Comman
 	o := a.operation(sql, args)
 	err := a.session.run(ctx, o, nil)
 	return o.Result.Tag, err
-}
-
-func (k *checkout) open(ctx context.Context, sql string, args []any) error {
-	o := k.operation(sql, args)
-	o.WantsRows = true
-	return k.session.run(ctx, o, &k.rows)
 }
 
 func (a access) query(ctx context.Context, sql string, args []any) (pgx.Rows, error) {
@@ -372,5 +351,34 @@ func (a access) copyFrom(ctx context.Context, table pgx.Identifier, columns []st
 	return o.Result.Tag.RowsAffected(), nil
 }
 
-// Ended implements native.Host. It ends the trace that operation.EndTrace has left open.
-func (k *checkout) Ended(err error) { k.rows.op.EndResult(err) }
+func (a access) beginTx(ctx context.Context, opts *pgx.TxOptions) (pgx.Tx, error) {
+	if a.err != nil {
+		return nil, a.err
+	}
+	defer a.releaseIfUnused()
+	if err := a.begin(ctx, opts); err != nil {
+		return nil, err
+	}
+	return a.tx, nil
+}
+
+func (a access) runTx(ctx context.Context, opts *RunOptions, fn func(context.Context, pgx.Tx) error) error {
+	if a.err != nil {
+		return a.err
+	}
+	a.hold()
+	defer a.unhold()
+	if !a.registered {
+		return ErrClosed
+	}
+	return RunTx(ctx, &a.session, opts, func(ctx context.Context, _ *Session) error {
+		a.session.admitted = true // RunTx releases the session between attempts
+		if a.exposed && a.heldByConn {
+			if err := a.sendBegin(ctx); err != nil {
+				return err
+			}
+		}
+		defer a.closeTx()
+		return fn(ctx, a.openTx(""))
+	})
+}

@@ -7,18 +7,27 @@ import (
 	"log/slog"
 	"reflect"
 	"slices"
+	"strconv"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/cluster/internal/catalog"
 	"github.com/anywriter/anywriter/cluster/internal/causal"
+	"github.com/anywriter/anywriter/cluster/internal/commitfence"
 	"github.com/anywriter/anywriter/cluster/internal/contention"
+	"github.com/anywriter/anywriter/cluster/internal/discovery"
+	"github.com/anywriter/anywriter/cluster/internal/exchange"
 	"github.com/anywriter/anywriter/cluster/internal/hedge"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/cluster/internal/transport/hook"
 	"github.com/anywriter/anywriter/cluster/internal/wire/prepared"
 	"github.com/anywriter/anywriter/internal/dsn"
-	"github.com/anywriter/anywriter/internal/friend"
+	"github.com/anywriter/anywriter/internal/retry"
 )
 
 // Cluster is a connection pool for a set of nodes. It probes the nodes and chooses one for each
@@ -53,13 +62,123 @@ type Cluster struct {
 	checkouts sync.Pool // of *checkout
 }
 
-// driverAPI has the functions that package driver needs and applications don't.
-type driverAPI struct{}
+// Open opens a pool for a configuration. Use [New] if a data source name holds all settings.
+//
+// Open returns without waiting for a node, so only operations and [Cluster.Ping] report
+// unreachable nodes. It doesn't keep the context. The caller must call [Cluster.Close].
+func Open(_ context.Context, config Config) (*Cluster, error) {
+	config, warnings, err := config.resolve()
+	if err != nil {
+		return nil, err
+	}
+	c := &Cluster{
+		config: config, settings: *config.Settings.toDSN(), execMode: config.execMode(), clock: topology.NewClock(),
+		checked: prepared.NewTexts(), refusedByWorker: prepared.NewTexts(),
+	}
+	c.fence = commitFence{events: &c.events, clock: c.clock, mode: c.settings.CommitFence, hasAfterConnect: config.AfterConnect != nil}
+	c.fence.Fence, err = commitfence.New(c.settings)
+	if err != nil {
+		return nil, err
+	}
+	c.fence.On = c.fence.On && !config.readsOnly() // there is nothing to commit
+	if err := config.checkFenceUsable(); c.fence.On && err != nil {
+		c.fence.On, warnings = false, append(warnings, err.Error()) // auto: resolve refuses the others
+	}
+	c.events.init(config.Events, config.Logger)
+	c.topology, err = topology.Open(c.topologyConfig())
+	if err != nil {
+		return nil, err
+	}
+	c.fence.topology, c.overloads = c.topology, catalog.NewOverloads(c.topology, c.clock)
+	s := &c.settings
+	c.hedges = s.Hedges()
+	c.causality = causal.NewChecker(causal.Config{Topology: c.topology, Timeout: s.AcquireTimeout, LimitQueueing: s.AcquireLimited()})
+	c.retrier = retrier{
+		policy: retry.Policy{Base: s.RetryBase, Cap: s.RetryCap, MaxAttempts: s.RetryMaxAttempts},
+		budget: retry.NewBudget(retry.DefaultBudgetRatio, retry.DefaultBudgetPerSecond, time.Now()),
+		seed:   c.topology.Seed,
+	}
+	c.contention = newContentionManager(c)
+	for _, w := range warnings {
+		c.events.Warn(w)
+	}
+	c.finder.open(c.topology, discovery.Config{
+		Seeds: c.config.seeds(), Func: discoverFunc(c.config.Discover), Resolver: c.config.Resolver, Warn: c.events.Warn,
+	})
+	return c, nil
+}
 
-// driverAccess lets package driver obtain a driverAPI. The alias hides the embedded field.
-type driverAccess = friend.Access[driverAPI]
+// newContentionManager returns the manager of a cluster whose topology and retrier are set.
+func newContentionManager(c *Cluster) *contention.Manager {
+	s := &c.settings
+	return contention.NewManager(contention.Config{
+		MaxWaiters: s.KeyQueue, Closing: c.topology.Context().Done(),
+		Learn: s.LearnsConflicts(), RouteByRow: s.FollowsRows(), MaxLimit: s.MaxConnsPerNode, RetryCap: s.RetryCap,
+		Budget: c.retrier.budget, Seed: c.topology.Seed,
+		WorkOf: func(ctx context.Context) *contention.Work { return loopOf(ctx).contentionWork() },
+	})
+}
 
-var _ driverAPI = friend.Of(Cluster{}.driverAccess)
+// topologyConfig returns the part of the configuration that concerns the nodes.
+func (c *Cluster) topologyConfig() topology.Config {
+	config := topology.Config{
+		Nodes: c.config.seeds().Servers(), Settings: c.settings, Mixed: c.config.mixed(), Seed: c.config.Seed, Clock: c.clock,
+		Dial: topology.DialFunc(c.config.DialFunc), Events: &c.events,
+		Hooks: hook.Hooks{
+			Before: c.config.BeforeConnect, After: c.config.AfterConnect, NewError: newHookError,
+			WrapTracer: c.config.pgxFields.TrackStatements,
+		},
+		Attach: func(conn *topology.Conn) topology.Attachment {
+			return exchange.Attach(conn, &c.fence.Fence, c.config.pgxFields)
+		},
+		Mismatch: func(m topology.Mismatch) error { return (*IdentityError)(&m) },
+	}
+	if c.config.Picker != nil {
+		config.Picker = newCheckedPicker(c.config.Picker, c.events.Warn)
+	}
+	if c.settings.Discover == dsn.DiscoverAuto {
+		config.OnProbe = c.finder.endpointDetector(c.settings.DiscoverQuery != "", c.events.Warn)
+	}
+	if c.fence.On {
+		config.Examine = c.examineFence
+		config.Unfit = func(err error) bool { return errors.As(err, new(*FenceError)) }
+	}
+	return config
+}
+
+// examineFence returns a *FenceError if the engine or the table of a node doesn't allow a
+// fence. A broken connection or a probe that runs out of time says nothing about that.
+func (c *Cluster) examineFence(ctx context.Context, n *topology.Node, conn *pgconn.PgConn) error {
+	if n.Worker() && c.settings.CommitFence != dsn.FenceAuto && (len(c.config.Nodes) > 1 || c.settings.Discovers()) {
+		return c.fence.errorOn(n, errors.New("the node is a worker, which decides no commit of other nodes: list only the coordinator, without discovery"))
+	}
+	warned := c.fence.Methods(n).Unavailable != nil
+	err := c.fence.Examine(ctx, n, conn)
+	if lacks := c.fence.Methods(n).Unavailable; lacks != nil && !warned {
+		c.events.Warn(fmt.Sprintf("commit_fence=auto fences nothing on node %s: %v", n.Addr(), lacks))
+	}
+	if err == nil || commitfence.Interrupted(ctx, conn, err) {
+		return err
+	}
+	return c.fence.errorOn(n, err)
+}
+
+// NewSession returns a session that holds nothing yet.
+func (c *Cluster) NewSession() *Session { return &Session{cluster: c} }
+
+// Ping returns nil as soon as one node that takes writes answers. It asks the nodes in
+// rounds until the context or acquire_timeout ends; then it returns an error with one
+// line per node. In each round every node has an equal part of the time that is left,
+// and a second at most. If every node refuses the client it fails at once.
+//
+// Unless the application has set acquire_timeout, Ping waits as long as other operations
+// do for a server that is slow to start, for a free connection, and for a busy node.
+func (c *Cluster) Ping(ctx context.Context) error {
+	h, start := hintsOf(ctx), c.attemptStart()
+	err := publicError(c.topology.Ping(ctx, topology.Request{Node: h.node, Key: h.key}))
+	c.attempted(ctx, start, nil, AttemptEvent{Command: "PING", Err: err})
+	return err
+}
 
 // WaitDiscovery waits until the first request for the list of nodes has had its effect, or
 // has failed. It returns the error of the latest request. Operations don't need it; it
@@ -71,27 +190,6 @@ func (c *Cluster) WaitDiscovery(ctx context.Context) error {
 		return d.Wait(ctx)
 	}
 	return nil
-}
-
-// Close refuses new operations, waits for those that have started, and closes all
-// connections. Like pgxpool's Close it waits for as long as a statement runs, a transaction
-// is open or a Conn is held; Shutdown has a limit. An operation for which no node is
-// available fails with ErrClosed.
-//
-// Close returns when every goroutine of the cluster has ended; calling it again waits for the
-// same. Only a connection of DialFunc whose Close doesn't return is left behind, after a
-// second and with a warning.
-func (c *Cluster) Close() {
-	c.topology.Close()
-	c.hedger.Wait()
-}
-
-// Shutdown is Close with a limit. If work is left when ctx ends, Shutdown cuts its
-// connections and returns the context's error; the outcome of a write is unknown then. It
-// still waits until the callers have given the connections back.
-func (c *Cluster) Shutdown(ctx context.Context) error {
-	defer c.hedger.Wait()
-	return c.topology.Shutdown(ctx)
 }
 
 // SetNodes replaces the nodes with those of another configuration, without interrupting work.
@@ -163,6 +261,27 @@ func (c *Cluster) Listen(l EventListener) (stop func()) {
 // SetLogger replaces the logger of the configuration; nil switches logging off.
 func (c *Cluster) SetLogger(log *slog.Logger) { c.events.setLogger(log) }
 
+// Close refuses new operations, waits for those that have started, and closes all
+// connections. Like pgxpool's Close it waits for as long as a statement runs, a transaction
+// is open or a Conn is held; Shutdown has a limit. An operation for which no node is
+// available fails with ErrClosed.
+//
+// Close returns when every goroutine of the cluster has ended; calling it again waits for the
+// same. Only a connection of DialFunc whose Close doesn't return is left behind, after a
+// second and with a warning.
+func (c *Cluster) Close() {
+	c.topology.Close()
+	c.hedger.Wait()
+}
+
+// Shutdown is Close with a limit. If work is left when ctx ends, Shutdown cuts its
+// connections and returns the context's error; the outcome of a write is unknown then. It
+// still waits until the callers have given the connections back.
+func (c *Cluster) Shutdown(ctx context.Context) error {
+	defer c.hedger.Wait()
+	return c.topology.Shutdown(ctx)
+}
+
 // String names the nodes, without anything that may be secret.
 func (c *Cluster) String() string {
 	return describeNodes(topology.Addrs(c.topology.Members()))
@@ -170,3 +289,183 @@ func (c *Cluster) String() string {
 
 // GoString returns the same text as String, so that %#v shows no password.
 func (c *Cluster) GoString() string { return c.String() }
+
+// countRetry counts the retry of a transaction that has ended in err.
+func (c *Cluster) countRetry(err error) {
+	var op *OpError
+	if !errors.As(err, &op) {
+		return
+	}
+	if n := c.topology.NodeByAddr(op.Node); n != nil {
+		n.CountRetry()
+		c.events.retry(n, op.decision.Kind)
+	}
+}
+
+// cancelledBy returns the standby that has ended work for a conflict with recovery, or nil.
+// The server ends either the statement or the session.
+func (c *Cluster) cancelledBy(err error) *topology.Node {
+	var op *OpError
+	if c == nil || !errors.As(err, &op) || !op.decision.RecoveryConflict {
+		return nil
+	}
+	return c.topology.NodeByAddr(op.Node)
+}
+
+// finder starts the discovery of a cluster: at once if the configuration asks for it, and with
+// discover=auto when a host turns out to be a cluster endpoint. It is safe for concurrent use.
+type finder struct {
+	running atomic.Pointer[discovery.Discovery] // nil without discovery
+
+	mu        sync.Mutex
+	topology  *topology.Topology // nil before open
+	config    discovery.Config
+	endpoints map[string]bool // the addresses that are cluster endpoints
+	changing  int             // calls of setSeeds that change the topology's nodes themselves
+}
+
+// open is called once. A discovery ends with the topology.
+func (f *finder) open(t *topology.Topology, config discovery.Config) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.topology, f.config = t, config
+	f.startIfDue()
+}
+
+// endpointDetector returns topology.Config.OnProbe for discover=auto. Without discover_query, an
+// alias that only looks like a cluster endpoint starts no discovery, and is logged once.
+func (f *finder) endpointDetector(hasQuery bool, warn func(string)) func(*topology.Node, dsn.Node, *pgconn.PgConn) {
+	var warned atomic.Bool
+	return func(n *topology.Node, origin dsn.Node, conn *pgconn.PgConn) {
+		switch {
+		case !n.Profile().SharedStorage || !discovery.IsClusterEndpoint(origin, conn):
+		case hasQuery || discovery.CanNameInstances(origin.Conn.Host, conn):
+			f.addEndpoint(origin)
+		case warned.CompareAndSwap(false, true):
+			warn(fmt.Sprintf("only %s is used: %v, or set discover=off", origin.Name, discovery.ErrNoDomain))
+		}
+	}
+}
+
+// addEndpoint notes that an address is a cluster endpoint.
+func (f *finder) addEndpoint(origin dsn.Node) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.endpoints == nil {
+		f.endpoints = map[string]bool{}
+	}
+	f.endpoints[origin.Name] = true
+	f.startIfDue()
+}
+
+// startIfDue is called with mu held.
+func (f *finder) startIfDue() {
+	if f.topology == nil || f.changing > 0 || f.running.Load() != nil {
+		return
+	}
+	config := f.config
+	config.Seeds = bySQLIfAuto(config.Seeds)
+	if f.config.Seeds.Settings.Discovers() ||
+		config.Seeds.Settings.Discovers() && slices.ContainsFunc(config.Seeds.Nodes, func(n dsn.Node) bool { return f.endpoints[n.Name] }) {
+		f.running.Store(discovery.Start(f.topology, config))
+	}
+}
+
+// bySQLIfAuto returns the seeds with the source that discover=auto stands for, if they allow it.
+func bySQLIfAuto(seeds discovery.Seeds) discovery.Seeds {
+	bySQL := seeds
+	bySQL.Settings.Discover = dsn.DiscoverBySQL
+	if seeds.Settings.Discover == dsn.DiscoverAuto && bySQL.Check() == nil {
+		return bySQL
+	}
+	return seeds
+}
+
+// setSeeds replaces the seeds of the discovery, or without one the nodes.
+func (f *finder) setSeeds(ctx context.Context, seeds discovery.Seeds, warnings []string) error {
+	f.mu.Lock()
+	if d := f.running.Load(); d != nil {
+		f.mu.Unlock()
+		return d.SetSeeds(ctx, bySQLIfAuto(seeds), warnings)
+	}
+	f.changing++
+	f.mu.Unlock()
+	err := f.topology.SetNodes(ctx, seeds.Nodes, seeds.Settings, warnings)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.changing--
+	if err == nil {
+		f.config.Seeds = seeds
+	}
+	f.startIfDue()
+	return err
+}
+
+// checkedPicker makes the program's picker keep the contract of balancer.Picker, on which
+// the search for a node relies: the result is an available candidate whenever there is one.
+type checkedPicker struct {
+	picker balancer.Picker
+	// name is the picker's name in quotes.
+	name string
+	warn func(message string)
+	// warned is set by the first warning, so that a broken picker cannot flood the log.
+	warned atomic.Bool
+}
+
+func newCheckedPicker(p balancer.Picker, warn func(string)) *checkedPicker {
+	return &checkedPicker{picker: p, name: strconv.Quote(p.Name()), warn: warn}
+}
+
+// Name returns the name of the program's picker.
+func (p *checkedPicker) Name() string { return p.picker.Name() }
+
+// Pick returns the choice of the program's picker if that candidate is available, and the
+// choice of P2C otherwise.
+func (p *checkedPicker) Pick(v *balancer.View, r balancer.Request) int {
+	if !anyAvailable(v, r) {
+		return balancer.P2C{}.Pick(v, r) // records in the trace that there is none
+	}
+	i, err := p.call(v, r)
+	if err != nil {
+		p.warnOnce(err)
+	}
+	if i == balancer.None {
+		i = balancer.P2C{}.Pick(v, r)
+	} else if r.Trace != nil {
+		*r.Trace = balancer.Trace{Rule: balancer.RuleCustom}
+	}
+	if r.Trace != nil {
+		r.Trace.Custom = p.name
+	}
+	return i
+}
+
+// call calls the program's picker. It returns None and an error if the picker panics or
+// returns a candidate that is not available.
+func (p *checkedPicker) call(v *balancer.View, r balancer.Request) (i int, err error) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			i, err = balancer.None, fmt.Errorf("panicked: %v", cause)
+		}
+	}()
+	i = p.picker.Pick(v, r)
+	if i != balancer.None && (!v.Pickable(i) || r.Excluded.Has(i)) {
+		return balancer.None, fmt.Errorf("returned %d, which is not the index of an available candidate", i)
+	}
+	return i, nil
+}
+
+func (p *checkedPicker) warnOnce(err error) {
+	warned := p.warned.Swap(true)
+	if warned {
+		return
+	}
+	p.warn(fmt.Sprintf("picker %s %v; p2c chooses instead, and further failures of the picker are not reported", p.name, err))
+}
+
+func anyAvailable(v *balancer.View, r balancer.Request) bool {
+	for range v.Available(r) {
+		return true
+	}
+	return false
+}

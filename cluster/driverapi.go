@@ -4,8 +4,18 @@ import (
 	"context"
 	"time"
 
+	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/dsn"
+	"github.com/anywriter/anywriter/internal/friend"
 )
+
+// driverAPI has the functions that package driver needs and applications don't.
+type driverAPI struct{}
+
+// driverAccess lets package driver obtain a driverAPI. The alias hides the embedded field.
+type driverAccess = friend.Access[driverAPI]
+
+var _ driverAPI = friend.Of(Cluster{}.driverAccess)
 
 // CheckDialable returns an error if a host can be reached only through a custom DialFunc.
 func (driverAPI) CheckDialable(config Config) error { return dsn.CheckDialable(config.seeds().Nodes) }
@@ -41,5 +51,19 @@ func (driverAPI) ReleaseIfBroken(s *Session) { s.releaseIfBroken() }
 // NewYielder returns a value whose Yield method calls Session.yieldConn. The caller must close it.
 func (driverAPI) NewYielder() *extraConns { return new(extraConns) }
 
+// extraConns records the nodes whose max_conns_per_node yieldConn has raised by one for a
+// caller. The zero value is ready.
+type extraConns struct {
+	nodes []*topology.Node
+}
+
 // Yield calls Session.yieldConn.
 func (e *extraConns) Yield(s *Session) (moved bool) { return s.yieldConn(e) }
+
+// Close restores the limits.
+func (e *extraConns) Close() {
+	for _, n := range e.nodes {
+		n.AddMaxConns(-1)
+	}
+	e.nodes = nil
+}

@@ -8,12 +8,17 @@ import (
 	"strings"
 	"time"
 
+	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/cluster/internal/contention"
 	"github.com/anywriter/anywriter/cluster/internal/contention/keyqueue"
 	"github.com/anywriter/anywriter/cluster/internal/decision"
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/cluster/internal/transport/hook"
+	"github.com/anywriter/anywriter/internal/outcome"
+	"github.com/anywriter/anywriter/internal/sqlstate"
+	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
 var (
@@ -42,6 +47,88 @@ var (
 	errNoTx     = errors.New("anywriter: no transaction is open in this session")
 	errBusy     = errors.New("anywriter: rows of an earlier statement are still open in this session; close them first")
 )
+
+// ErrTxEnded is found in the error of RunTx if the closure ended the transaction
+// itself: by Rollback, or by a statement such as COMMIT.
+var ErrTxEnded = errors.New("anywriter: the closure of RunTx ended the transaction itself")
+
+var (
+	// ErrKeyQueueFull means that as many operations wait for the key as key_queue allows.
+	ErrKeyQueueFull = keyqueue.ErrFull
+	// ErrKeyQueueLate means that the deadline would have passed before the turn came, judging
+	// by the recent operations on the key. The error also matches [context.DeadlineExceeded].
+	ErrKeyQueueLate = keyqueue.ErrLate
+)
+
+// OutcomeOf returns what an error says about the statement or transaction that
+// it came from: Committed for nil, Unknown for an error that isn't ours.
+func OutcomeOf(err error) Outcome {
+	if err == nil {
+		return Committed // the variables below are on the heap
+	}
+	var unknown *OutcomeUnknownError
+	var op *OpError
+	switch {
+	case errors.As(err, &unknown):
+		return CommitSent
+	case errors.As(err, &op):
+		return op.Outcome
+	case errors.Is(err, ErrNoNode), errors.Is(err, ErrClosed), errors.Is(err, ErrSessionLost):
+		return NotSent
+	default:
+		return Unknown
+	}
+}
+
+// IsRetryable reports whether running the whole transaction (or the autocommit
+// statement) again is safe and may help: the outcome is NotSent or
+// DefinitelyAborted, and the reason was a conflict or a node rather than the
+// statement itself or the caller's context. It is false after [StopConnectionLost].
+func IsRetryable(err error) bool {
+	var unknown *OutcomeUnknownError
+	var op *OpError
+	var none *NoNodeError
+	var gaveUp *RetryError
+	over := errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
+	if errors.As(err, &none) {
+		over = none.Cause != nil // the nodes' own time may have been over
+	}
+	switch {
+	case err == nil, errors.As(err, &unknown), errors.As(err, &gaveUp) && gaveUp.Stop == StopContext, lostTooOften(err):
+		return false
+	case errors.As(err, &op):
+		return !over && op.Outcome.SafeToRepeat() && op.decision.Repeat != decision.RepeatNothing
+	case none != nil:
+		return !over
+	default:
+		return !over && errors.Is(err, ErrSessionLost)
+	}
+}
+
+// isTimeout reports whether work ended because its context's deadline passed.
+func isTimeout(err error) bool {
+	return errors.Is(err, context.DeadlineExceeded) || decisionOf(err).Kind == sqlstate.Canceled
+}
+
+// decisiveError returns the error that decides about another attempt.
+func decisiveError(err error) error {
+	if hidden, ok := err.(*ClosureError); ok {
+		return hidden.First
+	}
+	return err
+}
+
+// mayRepeat reports whether work that ended in an error can and should be done
+// again.
+func mayRepeat(err error, timedOut bool) bool {
+	return IsRetryable(err) || timedOut && isTimeout(err) && OutcomeOf(err).SafeToRepeat()
+}
+
+// RefusedCredential returns, inside BeforeConnect, the server's error if the
+// hook is asked again because the server has refused what it set before, and
+// otherwise nil. A hook that keeps a password or token for several connections
+// must get a new one then.
+func RefusedCredential(ctx context.Context) error { return hook.LastAuthError(ctx) }
 
 // OpError is an error of one statement, BEGIN, COMMIT or ROLLBACK. It unwraps
 // to the server's *pgconn.PgError, the network's error or the context's.
@@ -88,6 +175,23 @@ func (e *OpError) Ambiguous() bool { return false }
 // package can ask by this method.
 func (e *OpError) Applied() bool { return e.Outcome == Committed }
 
+// SafeToRetry answers pgconn.SafeToRetry in place of the cause: it is true if the outcome is
+// NotSent. IsRetryable also accepts work that was sent and undone.
+func (e *OpError) SafeToRetry() bool { return OutcomeOf(e) == NotSent }
+
+// Explain explains the statement that ended in the error.
+func (e *OpError) Explain() Explanation {
+	return completeExplanation(e.explained, e, e.Attempts, e.Earlier)
+}
+
+// MarshalJSON returns an object with the server's Code, Severity and Message, and with
+// what is known of the work.
+func (e *OpError) MarshalJSON() ([]byte, error) { return errorJSON(e, e.Node, e.Attempts, e.Earlier) }
+
+// LogValue returns the text, because slog's JSONHandler would otherwise log the object
+// of MarshalJSON.
+func (e *OpError) LogValue() slog.Value { return slog.StringValue(e.Error()) }
+
 // OutcomeUnknownError says that a commit, or an autocommit write, was sent and
 // no final answer came: it may or may not have taken effect. The driver never
 // runs such work again by itself. It unwraps to the cause, so errors.As finds
@@ -121,13 +225,13 @@ func (e *OutcomeUnknownError) Unwrap() error { return e.Err }
 // error by this method.
 func (e *OutcomeUnknownError) Ambiguous() bool { return true }
 
-// MarshalJSON returns an object with the server's Code, Severity and Message, and with
-// what is known of the work.
-func (e *OpError) MarshalJSON() ([]byte, error) { return errorJSON(e, e.Node, e.Attempts, e.Earlier) }
+// SafeToRetry is always false. It answers pgconn.SafeToRetry in place of the cause.
+func (e *OutcomeUnknownError) SafeToRetry() bool { return false }
 
-// LogValue returns the text, because slog's JSONHandler would otherwise log the object
-// of MarshalJSON.
-func (e *OpError) LogValue() slog.Value { return slog.StringValue(e.Error()) }
+// Explain explains the statement that ended in the error.
+func (e *OutcomeUnknownError) Explain() Explanation {
+	return completeExplanation(e.explained, e, e.Attempts, e.Earlier)
+}
 
 // MarshalJSON returns the same object as [OpError.MarshalJSON].
 func (e *OutcomeUnknownError) MarshalJSON() ([]byte, error) {
@@ -146,6 +250,109 @@ func errorJSON(err error, node string, attempts int, earlier []Attempt) ([]byte,
 		o.Earlier = earlier
 	}
 	return o.Marshal()
+}
+
+// RetryError is returned by [RunTx] and [Retry] after several attempts, or if only a limit
+// prevented another attempt. It unwraps to Err and Cause. [errors.As] finds an [*OpError],
+// [*OutcomeUnknownError] or [*NoNodeError] of the last attempt as a copy that counts and lists
+// all attempts.
+type RetryError struct {
+	// Attempts is the number of attempts, at least 1.
+	Attempts int
+	// Earlier describes the attempts before the last; see OpError.
+	Earlier []Attempt
+	// Stop says why there was no further attempt.
+	Stop Stop
+	// Err is the error of the last attempt.
+	Err error
+	// Cause is the context's error if Stop is StopContext, and has ErrSessionLost
+	// if it is StopSession.
+	Cause error
+}
+
+// Error returns the number of attempts, the reason to stop, and the last error.
+func (e *RetryError) Error() string {
+	plural := "s"
+	if e.Attempts == 1 {
+		plural = ""
+	}
+	return fmt.Sprintf("anywriter: gave up after %d attempt%s (%v): %s",
+		e.Attempts, plural, e.Stop, strings.TrimPrefix(e.Err.Error(), "anywriter: "))
+}
+
+// Unwrap returns the last attempt's error and the cause.
+func (e *RetryError) Unwrap() []error {
+	if e.Cause == nil {
+		return []error{e.Err}
+	}
+	return []error{e.Err, e.Cause}
+}
+
+// As implements errors.As for the errors that list attempts.
+func (e *RetryError) As(target any) bool {
+	if e.Attempts < 2 {
+		return false
+	}
+	switch target := target.(type) {
+	case **OpError:
+		if errors.As(e.Err, target) {
+			last := **target
+			last.Attempts, last.Earlier = e.Attempts, e.Earlier
+			*target = &last
+			return true
+		}
+	case **OutcomeUnknownError:
+		if errors.As(e.Err, target) {
+			last := **target
+			last.Attempts, last.Earlier = e.Attempts, e.Earlier
+			*target = &last
+			return true
+		}
+	case **NoNodeError:
+		if errors.As(e.Err, target) {
+			last := **target
+			last.Attempts, last.Earlier = e.Attempts, e.Earlier
+			*target = &last
+			return true
+		}
+	}
+	return false
+}
+
+// SafeToRetry is that of OpError.
+func (e *RetryError) SafeToRetry() bool { return OutcomeOf(e) == NotSent }
+
+// Explain explains the last statement of the last attempt, with the attempts of
+// the whole.
+func (e *RetryError) Explain() Explanation {
+	x, _ := ExplainError(e.Err)
+	x.Attempts, x.Earlier, x.Stop = e.Attempts, e.Earlier, e.Stop
+	return x
+}
+
+// MarshalJSON encodes the error in the format of [OpError.MarshalJSON].
+func (e *RetryError) MarshalJSON() ([]byte, error) {
+	return errorJSON(e, describeAttempt(e.Attempts, e.Err, time.Time{}, time.Time{}, 0).Node, e.Attempts, e.Earlier)
+}
+
+// LogValue returns the error's text.
+func (e *RetryError) LogValue() slog.Value { return slog.StringValue(e.Error()) }
+
+// describeAttempt returns the record of an attempt that failed with err.
+func describeAttempt(number int, err error, began, ended time.Time, wait time.Duration) Attempt {
+	a := Attempt{Number: number, Outcome: OutcomeOf(err), Err: err, Began: began, Took: ended.Sub(began), Wait: wait}
+	var op *OpError
+	var unknown *OutcomeUnknownError
+	switch {
+	case errors.As(err, &unknown):
+		a.Node, a.SQLState = unknown.Node, unknown.SQLState
+	case errors.As(err, &op):
+		a.Node, a.SQLState = op.Node, op.SQLState
+	}
+	if kind := decisionOf(err).Kind; kind != sqlstate.Unclassified {
+		a.Kind = kind.String()
+	}
+	return a
 }
 
 // NodeReason is one node's part of a NoNodeError.
@@ -227,6 +434,35 @@ func (e *NoNodeError) Unwrap() []error {
 	return append([]error{e.Cause}, e.causes...)
 }
 
+// SafeToRetry is always true; see OpError.
+func (e *NoNodeError) SafeToRetry() bool { return true }
+
+// Explain explains the statement for which no node was found.
+func (e *NoNodeError) Explain() Explanation {
+	return completeExplanation(e.explained, e, max(e.Attempts, 1), e.Earlier)
+}
+
+// ClosureError is the error of a RunTx whose closure returned an error of its
+// own making after its transaction had failed for a reason that would have
+// allowed another attempt.
+type ClosureError struct {
+	// First is the first error of the transaction.
+	First error
+	// Err is what the closure returned.
+	Err error
+}
+
+// Error gives both texts.
+func (e *ClosureError) Error() string {
+	return fmt.Sprintf("%v (the transaction had failed: %v)", e.Err, e.First)
+}
+
+// Unwrap returns the transaction's error, then the closure's.
+func (e *ClosureError) Unwrap() []error { return []error{e.First, e.Err} }
+
+// SafeToRetry is always false: the closure has run.
+func (e *ClosureError) SafeToRetry() bool { return false }
+
 // HookError reports that a connection hook, such as [Config.BeforeConnect] or
 // [Config.AfterConnect], has failed or panicked.
 type HookError struct {
@@ -268,32 +504,6 @@ func (e *KeyQueueError) Unwrap() error { return e.Err }
 
 // Is matches [context.DeadlineExceeded] if Err is [ErrKeyQueueLate].
 func (e *KeyQueueError) Is(target error) bool { return (*keyqueue.Error)(e).Is(target) }
-
-// RefusedCredential returns, inside BeforeConnect, the server's error if the
-// hook is asked again because the server has refused what it set before, and
-// otherwise nil. A hook that keeps a password or token for several connections
-// must get a new one then.
-func RefusedCredential(ctx context.Context) error { return hook.LastAuthError(ctx) }
-
-// OutcomeOf returns what an error says about the statement or transaction that
-// it came from: Committed for nil, Unknown for an error that isn't ours.
-func OutcomeOf(err error) Outcome {
-	if err == nil {
-		return Committed // the variables below are on the heap
-	}
-	var unknown *OutcomeUnknownError
-	var op *OpError
-	switch {
-	case errors.As(err, &unknown):
-		return CommitSent
-	case errors.As(err, &op):
-		return op.Outcome
-	case errors.Is(err, ErrNoNode), errors.Is(err, ErrClosed), errors.Is(err, ErrSessionLost):
-		return NotSent
-	default:
-		return Unknown
-	}
-}
 
 // IdentityError says that two addresses of one DSN belong to different clusters, so
 // that writes on one would never appear on the other.
@@ -394,24 +604,179 @@ func withReason(sentinel, reason error) error {
 	return fmt.Errorf("%w: %w", sentinel, reason)
 }
 
-// ErrTxEnded is found in the error of RunTx if the closure ended the transaction
-// itself: by Rollback, or by a statement such as COMMIT.
-var ErrTxEnded = errors.New("anywriter: the closure of RunTx ended the transaction itself")
-
-// ClosureError is the error of a RunTx whose closure returned an error of its
-// own making after its transaction had failed for a reason that would have
-// allowed another attempt.
-type ClosureError struct {
-	// First is the first error of the transaction.
-	First error
-	// Err is what the closure returned.
-	Err error
+// turnError converts the error of a wait for a turn into a public error. It returns nil for nil.
+func turnError(err error) error {
+	if err == nil {
+		return nil
+	}
+	if errors.Is(err, keyqueue.ErrClosed) {
+		return ErrClosed
+	}
+	e := OpError{Err: publicError(err)}
+	if refused, ok := err.(*contention.BudgetError); ok {
+		e.SQLState = refused.Code
+	}
+	return endedError(decision.Autocommit, err, e)
 }
 
-// Error gives both texts.
-func (e *ClosureError) Error() string {
-	return fmt.Sprintf("%v (the transaction had failed: %v)", e.Err, e.First)
+// A failure is a failed attempt with its facts.
+type failure struct {
+	facts decision.Facts
+	// cause is the error as the exchange has reported it.
+	cause error
+	// code is the SQLSTATE of the server's error or warning, or "".
+	code string
+	node *topology.Node
+	// calls are the built-in names that a decision.ReadWithCalls has called.
+	calls stmtclass.Names
+	// bound is set if the session is tied to a node that takes no writes.
+	bound bool
+	// fenceErr says why the commit fence has given no answer.
+	fenceErr error
 }
 
-// Unwrap returns the transaction's error, then the closure's.
-func (e *ClosureError) Unwrap() []error { return []error{e.First, e.Err} }
+// Errors that tell the caller why an outcome is what it is.
+var (
+	errMayCallOverload = errors.New("it may have called a volatile function of the application that has the name of a built-in one; " +
+		"write pg_catalog before a built-in function, or use WithReadOnly")
+	errRemoteMayHaveCommitted = errors.New("the node hasn't committed it, but a Citus worker or a foreign server may have, " +
+		"because they commit first")
+	errCommittedInSteps   = errors.New("the statement runs in several transactions, and what it did in those before stands")
+	errCommittedInBatches = errors.New("the server commits a COPY in batches, so some of its rows may be stored; " +
+		"run it in a transaction to store all rows or none")
+	errPartlyCommitted    = errors.New("a statement such as COMMIT or a schema change may have committed a part of the transaction")
+	errSchemaChangeFailed = errors.New("the transaction was committed, but a schema change of it has failed")
+)
+
+// toError returns the error that reports a decision to the caller.
+func (f *failure) toError(d decision.Decision, attempts int, earlier []Attempt) error {
+	err, note := f.cause, error(nil)
+	switch d.Reason {
+	case decision.ConfirmedByFence:
+		err = fmt.Errorf("the statement was committed, but its rows are lost with the connection: %w", err)
+	case decision.RuledOutByFence:
+		err = &ruledOutError{err, d.Kind}
+	case decision.FenceGaveNoAnswer:
+		err = fmt.Errorf("%w (and %w)", err, f.fenceErr)
+	case decision.MayCallOverload:
+		note = errMayCallOverload
+	case decision.RemoteMayHaveCommitted:
+		note = errRemoteMayHaveCommitted
+	case decision.CommittedInside:
+		if f.facts.Request.Kind == decision.Maintenance {
+			note = errCommittedInSteps
+		}
+	case decision.CommittedInBatches:
+		note = errCommittedInBatches
+	case decision.PartlyCommitted:
+		note = errPartlyCommitted
+	case decision.CommittedDespiteError:
+		note = errSchemaChangeFailed
+	}
+	if d.Kind == sqlstate.NotWritable && f.bound {
+		err = fmt.Errorf("%w: %w", errBound, err)
+	}
+	if note != nil {
+		err = fmt.Errorf("%w (%w)", err, note)
+	}
+	return newError(d, OpError{Node: f.node.Addr(), SQLState: f.code, Attempts: attempts, Earlier: earlier, Err: err})
+}
+
+// newError completes e by a decision. An unknown outcome has an error type of its own.
+func newError(d decision.Decision, e OpError) error {
+	if d.Outcome() == outcome.CommitSent {
+		return &OutcomeUnknownError{
+			Node: e.Node, SQLState: e.SQLState, Attempts: e.Attempts, Earlier: e.Earlier, Err: e.Err,
+			decision: d, explained: e.explained,
+		}
+	}
+	e.Outcome, e.decision = Outcome(d.Outcome()), d
+	return &e
+}
+
+// endedError reports work that has ended between two attempts, with nothing in flight: a
+// transaction whose COMMIT is never sent, or work that is refused before its first statement.
+// The work may be run again if cause, an earlier error or nil, allows that.
+func endedError(scope decision.Scope, cause error, e OpError) error {
+	facts := decision.Facts{
+		Profile: new(engine.Profile), Request: decision.Request{Scope: scope}, Response: decision.Response{Failure: decision.EarlierError},
+	}
+	facts.Response.CauseKind, facts.Response.CauseRetry = adviceOf(cause)
+	if op := new(*OpError); errors.As(cause, op) {
+		e.Node, e.SQLState, e.explained = (*op).Node, (*op).SQLState, (*op).explained
+	}
+	e.Attempts = 1
+	return newError(decision.Decide(&facts), e)
+}
+
+// committedError reports an error that has come after the server confirmed the work's commit.
+func committedError(e OpError) error {
+	facts := decision.Facts{Profile: new(engine.Profile), Response: decision.Response{Failure: decision.AfterCommit}}
+	e.Attempts = max(e.Attempts, 1)
+	return newError(decision.Decide(&facts), e)
+}
+
+// adviceOf returns the kind of an earlier error, and where another attempt may succeed.
+func adviceOf(cause error) (sqlstate.Kind, sqlstate.Retry) {
+	var none *NoNodeError
+	switch d := decisionOf(cause); {
+	case errors.As(cause, &none) && none.Cause == nil:
+		return d.Kind, sqlstate.RetryAnyNode
+	case d.Reason == decision.NoReason && errors.As(cause, new(*contention.BudgetError)):
+		return sqlstate.Conflict, sqlstate.RetryAnyNode
+	case errors.Is(cause, contention.ErrWaitTimeout):
+		return d.Kind, sqlstate.RetryAnyNode
+	case errors.Is(cause, errIdleConnDead):
+		return d.Kind, sqlstate.RetryOtherNode
+	default:
+		return d.Kind, d.Retry
+	}
+}
+
+// decisionOf returns the decision that an error carries, or the zero value.
+func decisionOf(err error) decision.Decision {
+	var op *OpError
+	var unknown *OutcomeUnknownError
+	switch {
+	case errors.As(err, &unknown):
+		return unknown.decision
+	case errors.As(err, &op):
+		return op.decision
+	default:
+		return decision.Decision{}
+	}
+}
+
+// asNotSent wraps an error that came before any attempt, unless it has an outcome already.
+func asNotSent(node string, err error) error {
+	if OutcomeOf(err) != Unknown {
+		return err
+	}
+	return &OpError{Node: node, Outcome: NotSent, Attempts: 1, Err: err}
+}
+
+// ruledOutError is the cause of the error of work that the commit fence has found without effect.
+type ruledOutError struct {
+	err  error // why the fence had to be asked
+	kind sqlstate.Kind
+}
+
+// Error gives the fence's answer. A server that was in doubt itself is quoted by its
+// code alone: its text would say the opposite.
+func (e *ruledOutError) Error() string {
+	const found = "the commit fence has ruled it out: it wasn't committed, and won't be"
+	if code := pgerr.Code(e.err); code != "" && e.kind == sqlstate.InDoubt {
+		return fmt.Sprintf("%s (the server was in doubt: SQLSTATE %s)", found, code)
+	}
+	return fmt.Sprintf("%s: %v", found, e.err)
+}
+
+// Unwrap returns why the fence had to be asked.
+func (e *ruledOutError) Unwrap() error { return e.err }
+
+// errBound explains a write that was refused in a session that couldn't move to a
+// node that takes it.
+var errBound = errors.New("what has run in the session before ties it to a node that takes no writes; " +
+	"let a write or a transaction come first in it, or use read_from=writers")
+
+var errIdleConnDead = errors.New("it was idle, and the server didn't answer on it any more")

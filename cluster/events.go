@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"runtime/debug"
@@ -10,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/anywriter/anywriter/cluster/internal/exchange"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
@@ -17,30 +19,6 @@ import (
 	"github.com/anywriter/anywriter/internal/sqlstate"
 	"github.com/anywriter/anywriter/internal/word"
 )
-
-// Role says which operations a node may receive. The zero value is [RoleUnknown].
-type Role uint8
-
-const (
-	// RoleUnknown is the role of a node that hasn't answered a probe yet.
-	RoleUnknown Role = iota
-	// RoleWriter is the role of a node that takes reads and writes.
-	RoleWriter
-	// RoleReadOnly is the role of a node that takes no writes, such as a standby.
-	RoleReadOnly
-	// RoleSuperseded is the role of an old primary that still accepts writes after another
-	// node was promoted. It receives no operations.
-	RoleSuperseded
-)
-
-// String returns the name of the role.
-func (r Role) String() string { return role.Role(r).String() }
-
-// MarshalText returns the same text as String.
-func (r Role) MarshalText() ([]byte, error) { return []byte(r.String()), nil }
-
-// UnmarshalText parses the result of MarshalText.
-func (r *Role) UnmarshalText(text []byte) error { return word.Read(text, r) }
 
 // EventListener is a set of optional callbacks. They may be called concurrently. The operation or
 // the node monitor that calls one waits for it, and so does [Cluster.Close]. Callbacks must therefore
@@ -127,6 +105,30 @@ type AttemptEvent struct {
 	// Err is the attempt's error, or that of the COMMIT that was sent with it.
 	Err error
 }
+
+// Role says which operations a node may receive. The zero value is [RoleUnknown].
+type Role uint8
+
+const (
+	// RoleUnknown is the role of a node that hasn't answered a probe yet.
+	RoleUnknown Role = iota
+	// RoleWriter is the role of a node that takes reads and writes.
+	RoleWriter
+	// RoleReadOnly is the role of a node that takes no writes, such as a standby.
+	RoleReadOnly
+	// RoleSuperseded is the role of an old primary that still accepts writes after another
+	// node was promoted. It receives no operations.
+	RoleSuperseded
+)
+
+// String returns the name of the role.
+func (r Role) String() string { return role.Role(r).String() }
+
+// MarshalText returns the same text as String.
+func (r Role) MarshalText() ([]byte, error) { return []byte(r.String()), nil }
+
+// UnmarshalText parses the result of MarshalText.
+func (r *Role) UnmarshalText(text []byte) error { return word.Read(text, r) }
 
 // events tells the listeners and the logger, and implements topology.Events.
 // It is ready after init.
@@ -258,4 +260,150 @@ func (e *events) Warn(message string) {
 			l.Warned(message)
 		}
 	})
+}
+
+// beginCall tells the listeners that a call begins, and returns the context for its attempts.
+func (e *events) beginCall(ctx context.Context, event CallEvent) (context.Context, *call) {
+	c := &call{events: e, command: event.Command, event: event}
+	e.notify("Calling", func(l *EventListener) {
+		if l.Calling == nil {
+			return
+		}
+		derived, end := l.Calling(ctx, event)
+		if derived != nil {
+			ctx = derived
+		}
+		if end != nil {
+			c.ends = append(c.ends, end)
+		}
+	})
+	return context.WithValue(ctx, callKey{}, c), c
+}
+
+// attempted tells the listeners of an attempt of o, which may be nil. A commit, a rollback
+// and a ping of the cluster have one attempt, so their calls begin and end here.
+func (e *events) attempted(ctx context.Context, o *operation, a AttemptEvent) {
+	c, _ := ctx.Value(callKey{}).(*call)
+	if e.calls.Load() && (c == nil || c.command != a.Command) {
+		ctx, c = e.beginCall(ctx, CallEvent{Command: a.Command, SQL: a.SQL, Database: a.Database, Start: a.Start})
+		defer c.finish(nil, nil)
+	}
+	e.notify("Attempted", func(l *EventListener) {
+		if l.Attempted != nil {
+			l.Attempted(ctx, a)
+		}
+	})
+	if c != nil {
+		c.recordAttempt(o, a)
+	}
+}
+
+// call is one call of the application that EventListener.Calling has announced. The contexts of
+// its attempts hold it.
+type call struct {
+	events  *events
+	command string
+	ends    []func(CallEvent)
+
+	// mu is needed because the attempts of a hedged read end on their own goroutines.
+	mu    sync.Mutex
+	event CallEvent
+	// succeeded is true once an attempt has succeeded.
+	succeeded bool
+	// openRows is the operation whose rows the caller is still reading, or nil.
+	openRows *operation
+}
+
+type callKey struct{}
+
+// recordAttempt records an attempt, and ends the call if the caller was reading that attempt's
+// rows. Otherwise the call reports the first successful attempt, or else the last attempt.
+func (c *call) recordAttempt(o *operation, a AttemptEvent) {
+	c.mu.Lock()
+	last := o != nil && c.openRows == o
+	c.event.Attempts = max(c.event.Attempts, a.Number)
+	if e := &c.event; last || !c.succeeded && !a.Abandoned {
+		e.SQL, e.Node, e.Engine, e.Database = a.SQL, a.Node, cmp.Or(a.Engine, e.Engine), a.Database
+		e.Outcome, e.Err, c.succeeded = a.Outcome, a.Err, a.Err == nil
+	}
+	c.mu.Unlock()
+	if last {
+		c.finish(nil, nil)
+	}
+}
+
+// finish ends the call with err, or else with the result of its attempts. If open isn't nil, the
+// call ends later, when the rows of that operation are closed.
+func (c *call) finish(err error, open *operation) {
+	c.mu.Lock()
+	if err != nil {
+		c.event.Outcome, c.event.Err, open = OutcomeOf(err), err, nil
+	}
+	c.openRows = open
+	event := c.event
+	c.mu.Unlock()
+	if open != nil {
+		return
+	}
+	event.Duration = time.Since(event.Start)
+	for _, end := range c.ends {
+		c.events.callListener("Calling", nil, func(*EventListener) { end(event) })
+	}
+}
+
+// pingSQL is an empty statement.
+const pingSQL = "-- ping"
+
+// attemptStart returns the time by the cluster's clock, or 0 if no listener wants attempts.
+func (c *Cluster) attemptStart() int64 {
+	if !c.events.attempts.Load() {
+		return 0
+	}
+	return max(c.clock.Nanos(), 1)
+}
+
+// beginCall tells the listeners that an operation begins, and returns the context for its
+// attempts. The caller must call finish.
+func (c *Cluster) beginCall(ctx context.Context, o *operation) (context.Context, *call) {
+	a := o.event()
+	event := CallEvent{Command: a.Command, SQL: a.SQL, Database: database(c.config.Nodes[0]), Start: time.Now()}
+	if b, ok := o.Task.(*exchange.Batch); ok {
+		for i := range b.Len() {
+			event.Batch = append(event.Batch, b.SQL(i))
+		}
+	}
+	return c.events.beginCall(ctx, event)
+}
+
+// attempted completes an event and tells the listeners, unless start is 0. n may be nil.
+func (c *Cluster) attempted(ctx context.Context, start int64, n *topology.Node, a AttemptEvent) {
+	if start != 0 {
+		c.events.attempted(ctx, nil, c.completeEvent(start, n, a))
+	}
+}
+
+// completeEvent adds the time and the node to the event of an attempt that has just ended.
+func (c *Cluster) completeEvent(start int64, n *topology.Node, a AttemptEvent) AttemptEvent {
+	a.Number, a.Duration = max(a.Number, 1), max(c.clock.Since(start), 0)
+	a.Start = time.Now().Add(-a.Duration)
+	if n != nil {
+		a.Node, a.Engine = n.Addr(), n.Profile().Name
+		a.Database = database(NodeConfig{Conn: n.ConnConfig()})
+	} else {
+		a.Database = database(c.config.Nodes[0])
+	}
+	if a.Err != nil && a.Outcome == Unknown {
+		a.Outcome = OutcomeOf(a.Err)
+	}
+	return a
+}
+
+// reportUnsent reports an attempt that got no connection, and returns its error.
+func (c *Cluster) reportUnsent(ctx context.Context, o *operation, err error) error {
+	if now := c.attemptStart(); now != 0 {
+		a, start := o.event(), cmp.Or(o.began, now)
+		a.Err, a.Waited = err, time.Duration(now-start)
+		c.attempted(ctx, start, nil, a)
+	}
+	return err
 }

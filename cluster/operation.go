@@ -2,11 +2,14 @@ package cluster
 
 import (
 	"context"
+	"fmt"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/anywriter/anywriter/cluster/internal/decision"
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
+	"github.com/anywriter/anywriter/cluster/internal/hedge"
 )
 
 // operation is a statement, BEGIN or COMMIT with all its attempts.
@@ -93,6 +96,76 @@ func (o *operation) errorFor(f *failure, d decision.Decision) error {
 		e.lostRuns = o.lostRuns
 	}
 	return err
+}
+
+// recordRetry moves a failed attempt, and the list that its error holds, to o.earlier.
+func (o *operation) recordRetry(err error, began, ended time.Time, wait time.Duration) {
+	switch e := err.(type) {
+	case *OpError:
+		e.Earlier = nil
+	case *OutcomeUnknownError:
+		e.Earlier = nil
+	}
+	o.earlier = appendAttempt(o.earlier, describeAttempt(o.attempts, err, began, ended, wait))
+}
+
+// withEarlier adds the earlier attempts to an error that came without an exchange, such as a
+// NoNodeError.
+func (o *operation) withEarlier(err error) error {
+	if len(o.earlier) == 0 {
+		return err
+	}
+	switch e := err.(type) {
+	case *NoNodeError:
+		e.Attempts, e.Earlier, e.lostRuns = o.attempts, o.earlier, o.lostRuns
+	case *OpError:
+		e.Attempts, e.Earlier, e.lostRuns = o.attempts, o.earlier, o.lostRuns
+	}
+	return err
+}
+
+// withDoubt returns the final error of a statement. If an earlier attempt may have been committed,
+// the error reports that attempt's decision, node and code, and wraps last.
+func (o *operation) withDoubt(last error) error {
+	doubt := o.doubt
+	if doubt == nil || OutcomeOf(last) == CommitSent {
+		return last
+	}
+	return &OutcomeUnknownError{
+		Node: doubt.Node, SQLState: doubt.SQLState, Attempts: o.attempts, Earlier: o.earlier,
+		Err:      fmt.Errorf("attempt %d got no final answer; the last one: %w", doubt.Attempts, last),
+		decision: decision.Decision{Reason: doubt.decision.Reason},
+	}
+}
+
+// event returns what is known of the operation's attempt before it has a node.
+func (o *operation) event() AttemptEvent {
+	a := AttemptEvent{SQL: o.SQL, Number: o.attempts, Hedge: o.purpose == toHedge}
+	if b, ok := o.Task.(*exchange.Batch); ok {
+		a.Batch = b.Len()
+	}
+	switch {
+	case o.Commit:
+		a.Command, a.SQL = "COMMIT", ""
+	case o.purpose == toPrepare:
+		a.Command = "PREPARE"
+	case o.SQL == pingSQL:
+		a.Command, a.SQL = "PING", ""
+	}
+	return a
+}
+
+// EndTrace tells pgx's tracer how an attempt ended. The rows and batches of pgx's interface
+// end when the application closes them, so that the tracer sees a failed scan. Those of a
+// hedged read don't, because it may lose.
+func (o *operation) EndTrace(ctx context.Context) {
+	unread := false
+	if o.Native {
+		_, batch := o.Task.(*exchange.Batch)
+		_, hedged := ctx.(*hedge.Context)
+		unread = (o.WantsRows || batch) && !hedged
+	}
+	o.Exchange.EndTrace(ctx, unread)
 }
 
 // notes is what Explain says of hedging and causality. It is immutable; nil says nothing.

@@ -2,9 +2,14 @@ package cluster
 
 import (
 	"context"
+	"strconv"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/cluster/internal/exchange"
+	"github.com/anywriter/anywriter/cluster/internal/wire/pgxfield"
+	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
 // Pool is another name for [Cluster], for programs that were written for pgxpool.
@@ -75,6 +80,17 @@ func (c *Cluster) RunTx(ctx context.Context, opts *RunOptions, fn func(ctx conte
 	return c.checkout().runTx(ctx, opts, fn)
 }
 
+// Retry is the function Retry for work on this cluster. With WithKey in its
+// context it waits for its turn before the first attempt, under the caller's
+// deadline and not AttemptTimeout, and keeps it until it returns. The function
+// knows the cluster of the work only after the first attempt, whose transaction
+// waits by itself.
+//
+// Use it only if other code, such as an ORM, begins the transaction. Otherwise use [Cluster.RunTx].
+func (c *Cluster) Retry(ctx context.Context, opts *RetryOptions, fn func(ctx context.Context) error) error {
+	return retryOn(ctx, c, opts, fn)
+}
+
 // Acquire takes a server connection, which the caller must release. It leads to a node that
 // takes writes, unless ctx has WithReadOnly.
 func (c *Cluster) Acquire(ctx context.Context) (*Conn, error) {
@@ -105,6 +121,17 @@ func (c *Cluster) AcquireFunc(ctx context.Context, fn func(*Conn) error) error {
 	}
 	defer conn.Release()
 	return fn(conn)
+}
+
+func (c *Cluster) checkout() access {
+	k, ok := c.checkouts.Get().(*checkout)
+	if !ok {
+		k = &checkout{session: Session{cluster: c}, calls: c.topology.Calls()}
+		k.reader.Host = k
+	}
+	k.registered = k.calls.Begin()
+	k.session.admitted = k.registered
+	return access{checkout: k}
 }
 
 // Conn is a Session with the everyday methods of pgxpool.Conn. Its first statement may still move to
@@ -207,4 +234,148 @@ func (c *Conn) Explain() Explanation {
 		return Explanation{}
 	}
 	return c.checkout.session.Explain()
+}
+
+// poolTx is a session's transaction, or a savepoint in it, as a pgx.Tx.
+type poolTx struct {
+	// checkout is nil once the transaction or savepoint has ended.
+	checkout *checkout
+	// root is the transaction of a savepoint, or the transaction itself.
+	root *poolTx
+	// savepointID names a savepoint. In the root it is the last ID that was used.
+	savepointID int
+	// commitSQL is pgx.TxOptions.CommitQuery.
+	commitSQL string
+	// begunByBatch is set while the batch that has begun the transaction is open.
+	begunByBatch bool
+	// connExposed is set once the application has called Rows.Conn.
+	connExposed bool
+	// pgxFields is set in the root. LargeObjects needs it after the transaction's end too.
+	pgxFields *pgxfield.Fields
+}
+
+func (t *poolTx) closed() bool { return t.checkout == nil || t.root.checkout == nil }
+
+func (t *poolTx) access() access {
+	if t.closed() {
+		return access{err: pgx.ErrTxClosed}
+	}
+	t.checkout.markExposedWrite()
+	return t.checkout.access()
+}
+
+// savepoint runs a command about the savepoint that t is.
+func (t *poolTx) savepoint(ctx context.Context, command string) error {
+	_, err := t.Exec(ctx, command+" sp_"+strconv.Itoa(t.savepointID))
+	return err
+}
+
+// endSavepoint is savepoint for a command that ends t, whatever its result.
+func (t *poolTx) endSavepoint(ctx context.Context, command string) error {
+	defer func() { t.checkout = nil }()
+	return t.savepoint(ctx, command)
+}
+
+// Begin sets a savepoint.
+func (t *poolTx) Begin(ctx context.Context) (pgx.Tx, error) {
+	t.root.savepointID++
+	inner := &poolTx{checkout: t.checkout, root: t.root, savepointID: t.root.savepointID}
+	if err := inner.savepoint(ctx, "savepoint"); err != nil {
+		return nil, err
+	}
+	return inner, nil
+}
+
+// Commit commits the transaction or releases the savepoint. A transaction with an open result
+// is rolled back: the caller hasn't seen how that statement ended.
+func (t *poolTx) Commit(ctx context.Context) error {
+	k := t.checkout
+	switch {
+	case t.closed():
+		return pgx.ErrTxClosed
+	case t != t.root:
+		return t.endSavepoint(ctx, "release savepoint")
+	case k.reader.Busy():
+		busy := k.session.busyAtCommit()
+		return either(t.Rollback(ctx), busy)
+	}
+	defer k.releaseIfUnused()
+	k.closeTx()
+	s := &k.session
+	if t.commitSQL != "" && s.checkReady() == nil {
+		_, err := s.Exec(ctx, t.commitSQL, nil)
+		if err != nil {
+			k.discardTx()
+			return err
+		}
+		if !s.lease.Held() || s.conn.PG.TxStatus() == 'I' {
+			s.tx.commitSent(nil)
+		}
+	}
+	return s.Commit(ctx)
+}
+
+// Rollback undoes the transaction, even if ctx has ended, or the work since the savepoint.
+func (t *poolTx) Rollback(ctx context.Context) error {
+	k := t.checkout
+	switch {
+	case t.closed():
+		return pgx.ErrTxClosed
+	case t != t.root:
+		k.dropResult()
+		return t.endSavepoint(ctx, "rollback to savepoint")
+	}
+	defer k.releaseIfUnused()
+	k.closeTx()
+	k.dropResult()
+	k.session.beginCtx = ctx // for tracers and listeners
+	return k.session.Rollback()
+}
+
+// Exec implements pgx.Tx.
+func (t *poolTx) Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error) {
+	return t.access().exec(ctx, sql, args)
+}
+
+// Query implements pgx.Tx.
+func (t *poolTx) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error) {
+	return t.access().query(ctx, sql, args)
+}
+
+// QueryRow implements pgx.Tx.
+func (t *poolTx) QueryRow(ctx context.Context, sql string, args ...any) pgx.Row {
+	return t.access().queryRow(ctx, sql, args)
+}
+
+// SendBatch implements pgx.Tx.
+func (t *poolTx) SendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResults {
+	return t.access().sendBatch(ctx, b)
+}
+
+// CopyFrom implements pgx.Tx.
+func (t *poolTx) CopyFrom(ctx context.Context, table pgx.Identifier, columns []string, source pgx.CopyFromSource) (int64, error) {
+	return t.access().copyFrom(ctx, table, columns, source)
+}
+
+// Prepare describes a statement, and lets name stand for it until the checkout ends.
+func (t *poolTx) Prepare(ctx context.Context, name, sql string) (*pgconn.StatementDescription, error) {
+	a := t.access()
+	if a.err != nil {
+		return nil, a.err
+	}
+	task, o := &exchange.Prepare{Name: name, SQL: sql}, a.operation(sql, nil)
+	o.Task, o.Info.Class = task, stmtclass.Empty
+	err := a.session.run(ctx, o, nil)
+	return task.Desc, err
+}
+
+// LargeObjects implements pgx.Tx.
+func (t *poolTx) LargeObjects() pgx.LargeObjects { return t.root.pgxFields.LargeObjects(t) }
+
+// Conn returns the server connection after BEGIN; see Conn.Conn.
+func (t *poolTx) Conn() *pgx.Conn {
+	if t.root.closed() {
+		return nil
+	}
+	return t.root.checkout.raw()
 }

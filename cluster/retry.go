@@ -4,12 +4,63 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
+	"slices"
+	"sync/atomic"
 	"time"
 
+	"github.com/cenkalti/backoff/v4"
+
+	"github.com/anywriter/anywriter/cluster/internal/contention"
 	"github.com/anywriter/anywriter/cluster/internal/decision"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/internal/retry"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
+
+// RetryOptions limits how often and for how long [RunTx] and [Retry] try. A nil pointer and
+// the zero value select the defaults.
+type RetryOptions struct {
+	// MaxAttempts limits the number of attempts, including the first. If it is 0, the
+	// context's deadline, MaxElapsed and the retry budget limit them; without a deadline and
+	// MaxElapsed the limit is 30. They also end early for the reason [StopRaised]. Whatever
+	// its value, at most three attempts lose their connection; see [StopConnectionLost].
+	MaxAttempts int
+	// MaxElapsed is the time after which no further attempt starts; 0 means no limit. It
+	// doesn't interrupt a running attempt; the context's deadline and AttemptTimeout do.
+	MaxElapsed time.Duration
+	// AttemptTimeout sets a deadline on the context of each attempt; 0 means none. If it
+	// expires before COMMIT is sent, the attempt has no effect and may be retried. If it
+	// expires during COMMIT, the outcome is unknown, as after the caller's own deadline.
+	AttemptTimeout time.Duration
+	// BackoffBase and BackoffCap bound the waits between attempts: the n-th, from
+	// 0, is drawn from [0, min(BackoffCap, BackoffBase·2ⁿ)]. 0 means retry_base and
+	// retry_cap of the cluster.
+	BackoffBase, BackoffCap time.Duration
+	// OnRetry, if set, is called before the wait for each further attempt, with
+	// the number of the attempt that has failed (from 1), its error, and the wait.
+	OnRetry func(attempt int, err error, wait time.Duration)
+}
+
+// retry makes further attempts after the first has failed with err. It returns the final error.
+func (s *Session) retry(ctx context.Context, o *operation, rows *Rows, err error) error {
+	tries := s.cluster.retrier.retryState()
+	for ; err != nil; err = s.attempt(ctx, o, rows) {
+		o.EndResult(err) // an error may have been found after the server's answer
+		if !s.prepareRetry(ctx, o, err, &tries) {
+			if s.lease.Held() && o.Result.Sent {
+				s.markUsed(o)
+			}
+			if !s.lease.Held() && s.lost == nil {
+				s.tx.markLost(err)
+			}
+			return s.recordFailure(o, o.withDoubt(o.withEarlier(err)))
+		}
+		errors.As(err, &o.doubt)
+	}
+	s.contention.RecordRetrySuccess()
+	return nil
+}
 
 // prepareRetry prepares the session for another attempt of a statement that has ended in err. It
 // reports false, with the reason in o.stop, if the decision or a limit forbids one.
@@ -89,54 +140,279 @@ func (s *Session) replan(ctx context.Context, o *operation) bool {
 	return true
 }
 
-// countRetry counts the retry of a transaction that has ended in err.
-func (c *Cluster) countRetry(err error) {
+// backOff waits before the next attempt of a statement, which is known to be safe. It returns
+// how long it has waited, or the limit that forbids another attempt.
+func (s *Session) backOff(ctx context.Context, t *retryState, advice decision.Advice, began, ended time.Time) (time.Duration, Stop) {
+	var conflict *contention.Conflict
+	if advice.Kind == sqlstate.Conflict && !advice.RecoveryConflict {
+		conflict = s.contention.LastConflict()
+	}
+	settings := &s.cluster.settings
+	if advice.Kind == sqlstate.Conflict && !settings.AttemptsLimited() && s.contention.RetryIsFutile() {
+		return 0, StopRaised
+	}
+	// By default only the deadline limits the attempts of contended work.
+	if _, hasDeadline := ctx.Deadline(); conflict == nil || !hasDeadline || settings.AttemptsLimited() {
+		t.failures++
+		if t.failures >= settings.RetryMaxAttempts && ctx.Err() == nil {
+			return 0, StopAttempts
+		}
+	}
+	var wait time.Duration
+	var stop Stop
+	switch {
+	case conflict != nil:
+		wait, stop = t.afterConflict(ctx, ended, conflict.Free, conflict.MinWait, ended.Sub(began))
+	case advice.RecoveryConflict && t.recoveryConflicts <= standbyMoves:
+		wait, stop = t.nextUncharged(ctx, ended, true)
+	default:
+		wait, stop = t.next(ctx, ended, advice.Retry != sqlstate.RetryAnyNode)
+	}
+	if stop != StopUnknown {
+		return 0, stop
+	}
+	if conflict != nil { // other operations can use the permits and the connection meanwhile
+		s.contention.Suspend()
+		if s.lease.Held() && !s.used && !s.dirty {
+			s.releaseLease(false)
+		}
+	}
+	if !pause(ctx, wait) {
+		return 0, StopContext
+	}
+	if conflict != nil {
+		if err := s.contention.Resume(ctx); errors.As(err, new(*contention.BudgetError)) {
+			return 0, StopBudget
+		} else if err != nil {
+			return 0, StopContext
+		}
+	}
+	return wait, StopUnknown
+}
+
+// retrier holds the retry policy and budget that all operations of a cluster share.
+type retrier struct {
+	policy retry.Policy
+	budget *retry.Budget
+	seed   func() uint64
+}
+
+func (r *retrier) retryState() retryState {
+	t := retryState{pacer: pacer{policy: r.policy, budget: r.budget, seed: r.seed}}
+	t.policy.MaxAttempts = math.MaxInt // see failures
+	return t
+}
+
+// retryState is one operation's record of its own retries.
+type retryState struct {
+	pacer
+	replanned         bool // a stale plan was dropped once
+	renewed           bool // a session that the server had ended was replaced once
+	refusals          int  // how many nodes have said that they take no writes
+	recoveryConflicts int  // how often a standby has cancelled it
+	failures          int  // the failed attempts that count for retry_max_attempts
+}
+
+// allow counts a decision, and returns StopUnknown if it allows another attempt of the statement
+// by a remedy that isn't used up.
+func (t *retryState) allow(d decision.Decision, c *Cluster) Stop {
+	exhausted := false
+	switch d.Retry {
+	case sqlstate.RetrySameSession:
+		exhausted, t.replanned = t.replanned, true
+	case sqlstate.RetryFreshSession:
+		exhausted, t.renewed = t.renewed, true
+	case sqlstate.RetryFreshCredential:
+		exhausted, t.renewed = t.renewed || c.config.BeforeConnect == nil, true // only the hook has another credential
+	}
+	if d.Kind == sqlstate.NotWritable {
+		t.refusals++
+		exhausted = exhausted || t.refusals >= len(c.topology.Members()) // no node is asked twice
+	}
+	if d.RecoveryConflict {
+		t.recoveryConflicts++
+	}
+	switch {
+	case d.Repeat == decision.RepeatNothing, exhausted:
+		return StopFinal
+	case d.Repeat == decision.RepeatWork:
+		return StopScope
+	default:
+		return StopUnknown
+	}
+}
+
+// pacer computes the waits between the attempts of one operation. It creates its backoff at
+// the first retry, which most operations never need.
+type pacer struct {
+	policy   retry.Policy
+	budget   *retry.Budget // nil allows everything
+	seed     func() uint64
+	notAfter time.Time // no attempt begins after it; zero means no limit
+	backoff  backoff.BackOff
+}
+
+// next returns the wait before another attempt, or the limit that forbids it. failover means
+// that the attempt goes to another node. If that is the first retry, it neither waits nor is
+// charged to the budget: when a node dies, each of its operations has to move once.
+func (p *pacer) next(ctx context.Context, now time.Time, failover bool) (time.Duration, Stop) {
+	free := failover && p.backoff == nil
+	d, stop := p.nextUncharged(ctx, now, failover)
+	if stop == StopUnknown && !free && !p.budget.Withdraw(now) {
+		return 0, StopBudget
+	}
+	return d, stop
+}
+
+// nextUncharged is like next, but ignores the budget.
+func (p *pacer) nextUncharged(ctx context.Context, now time.Time, failover bool) (time.Duration, Stop) {
+	first := p.backoff == nil
+	if first {
+		p.backoff = retry.NewBackOff(p.policy, p.seed())
+	}
+
+	d := p.backoff.NextBackOff()
+	if first && failover && d != backoff.Stop {
+		d = 0
+	}
+	switch {
+	case ctx.Err() != nil:
+		return 0, StopContext
+	case d == backoff.Stop:
+		return 0, StopAttempts
+	case !retry.FitsContext(ctx, now, d):
+		return 0, StopDeadline
+	case !retry.FitsDeadline(now, d, p.notAfter):
+		return 0, StopElapsed
+	default:
+		return d, StopUnknown
+	}
+}
+
+// afterConflict is like next for an attempt that met a conflict. The wait is at least minWait
+// if the deadline allows that. A wait that would pass the deadline is shortened, as long as
+// another attempt of the duration took still fits. free exempts the retry from the budget.
+func (p *pacer) afterConflict(ctx context.Context, now time.Time, free bool, minWait, took time.Duration) (time.Duration, Stop) {
+	d, stop := p.nextUncharged(ctx, now, false)
+	if minWait == contention.RetryImmediately {
+		d = 0
+	}
+	if stop == StopUnknown && retry.FitsContext(ctx, now, minWait+took) && retry.FitsDeadline(now, minWait, p.notAfter) {
+		d = max(d, minWait)
+	}
+	if deadline, _ := ctx.Deadline(); stop == StopDeadline {
+		d = deadline.Sub(now) / 2
+		if d > 2*took+time.Millisecond && retry.FitsDeadline(now, d, p.notAfter) {
+			stop = StopUnknown
+		}
+	}
+	if stop == StopUnknown && !free && !p.budget.Withdraw(now) {
+		stop = StopBudget
+	}
+	return d, stop
+}
+
+// pause waits for d. It returns false if ctx ends first.
+func pause(ctx context.Context, d time.Duration) bool {
+	if d == 0 {
+		return true
+	}
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// An error lists the first firstAttempts and the last lastAttempts of the earlier attempts.
+// All thirty would fill a screen.
+const (
+	firstAttempts = 2
+	lastAttempts  = 6
+)
+
+// appendAttempt appends a to chain. If the chain is full, it drops the oldest of the last
+// attempts. It modifies chain in place.
+func appendAttempt(chain []Attempt, a Attempt) []Attempt {
+	if len(chain) == firstAttempts+lastAttempts {
+		chain = slices.Delete(chain, firstAttempts, firstAttempts+1)
+	}
+	return append(chain, a)
+}
+
+// maxLostRuns is the number of runs of one piece of work that may end with the loss of their
+// connection. The work may be the cause: a query can exhaust a server's memory, or outlast a
+// proxy's timeout. Three runs survive a stale connection and then the loss of a node.
+const maxLostRuns = 3
+
+// errLostRuns is in the error of a statement that has reached maxLostRuns.
+var errLostRuns = errors.New(StopConnectionLost.String() + "; it may crash the server or outlast a proxy's timeout")
+
+// lostRuns counts, for one call of Retry, the runs that have lost their connection. The
+// statements and the calls of Retry in its function continue that count, so nested loops don't
+// multiply the limit. It takes the highest of their counts and not the sum, because one fault may
+// hit many statements at once. A nil *lostRuns stands for work outside of Retry. The methods are
+// safe for concurrent use.
+type lostRuns struct {
+	// outer belongs to the Retry in whose function this one was called.
+	outer *lostRuns
+	// earlier is the count when the current attempt began, and total includes that attempt.
+	earlier, total atomic.Int64
+}
+
+// startAttempt records that an attempt begins.
+func (r *lostRuns) startAttempt() {
+	if n := max(r.total.Load(), r.outer.inEarlierAttempts()); n > 0 {
+		r.earlier.Store(n)
+	}
+}
+
+// inEarlierAttempts returns the count when the current attempt began.
+func (r *lostRuns) inEarlierAttempts() int64 {
+	if r == nil {
+		return 0
+	}
+	return r.earlier.Load()
+}
+
+// record notes that a part of the current attempt has lost n runs so far. It reports whether
+// the work has reached maxLostRuns with them.
+func (r *lostRuns) record(n int) (exhausted bool) {
+	total := r.inEarlierAttempts() + int64(n)
+	for ; r != nil; r = r.outer {
+		for old := r.total.Load(); old < total && !r.total.CompareAndSwap(old, total); {
+			old = r.total.Load()
+		}
+	}
+	return total >= maxLostRuns
+}
+
+// exhausted reports whether the work has reached maxLostRuns.
+func (r *lostRuns) exhausted() bool { return r.total.Load() >= maxLostRuns }
+
+// lostTooOften reports whether a statement or a Retry has ended at maxLostRuns.
+func lostTooOften(err error) bool {
+	var gaveUp *RetryError
+	return errors.Is(err, errLostRuns) || errors.As(err, &gaveUp) && gaveUp.Stop == StopConnectionLost
+}
+
+// lostRunsIn returns the number of lost runs that an error reports.
+func lostRunsIn(err error) int {
 	var op *OpError
-	if !errors.As(err, &op) {
-		return
-	}
-	if n := c.topology.NodeByAddr(op.Node); n != nil {
-		n.CountRetry()
-		c.events.retry(n, op.decision.Kind)
-	}
-}
-
-// recordRetry moves a failed attempt, and the list that its error holds, to o.earlier.
-func (o *operation) recordRetry(err error, began, ended time.Time, wait time.Duration) {
-	switch e := err.(type) {
-	case *OpError:
-		e.Earlier = nil
-	case *OutcomeUnknownError:
-		e.Earlier = nil
-	}
-	o.earlier = appendAttempt(o.earlier, describeAttempt(o.attempts, err, began, ended, wait))
-}
-
-// withEarlier adds the earlier attempts to an error that came without an exchange, such as a
-// NoNodeError.
-func (o *operation) withEarlier(err error) error {
-	if len(o.earlier) == 0 {
-		return err
-	}
-	switch e := err.(type) {
-	case *NoNodeError:
-		e.Attempts, e.Earlier, e.lostRuns = o.attempts, o.earlier, o.lostRuns
-	case *OpError:
-		e.Attempts, e.Earlier, e.lostRuns = o.attempts, o.earlier, o.lostRuns
-	}
-	return err
-}
-
-// withDoubt returns the final error of a statement. If an earlier attempt may have been committed,
-// the error reports that attempt's decision, node and code, and wraps last.
-func (o *operation) withDoubt(last error) error {
-	doubt := o.doubt
-	if doubt == nil || OutcomeOf(last) == CommitSent {
-		return last
-	}
-	return &OutcomeUnknownError{
-		Node: doubt.Node, SQLState: doubt.SQLState, Attempts: o.attempts, Earlier: o.earlier,
-		Err:      fmt.Errorf("attempt %d got no final answer; the last one: %w", doubt.Attempts, last),
-		decision: decision.Decision{Reason: doubt.decision.Reason},
+	var none *NoNodeError
+	switch {
+	case errors.As(err, &op) && op.Outcome == NotSent:
+		return op.lostRuns
+	case op != nil: // the error of a transaction wraps that of its statement
+		return max(op.lostRuns, lostRunsIn(op.Err))
+	case errors.As(err, &none):
+		return none.lostRuns
+	case errors.Is(err, errIdleConnDead):
+		return 1
+	default:
+		return 0
 	}
 }

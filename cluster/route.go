@@ -1,14 +1,168 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"strings"
 	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/cluster/internal/decision"
+	"github.com/anywriter/anywriter/cluster/internal/exchange"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
 	"github.com/anywriter/anywriter/internal/sqlstate"
+	"github.com/anywriter/anywriter/internal/stmtclass"
 )
+
+// leaseFor is ensureLease without regard to WithCausality.
+func (s *Session) leaseFor(ctx context.Context, o *operation, h *hints) error {
+	if s.lease.Held() {
+		if keep, err := s.keepsLease(ctx, o, h); keep || err != nil {
+			return err
+		}
+		s.releaseLease(s.dirty)
+	}
+	work, txKey := s.workload(o, h), s.contention.TxKey()
+	var r topology.Request
+	r.Node, r.Key, r.OwnKey = h.node, h.key, h.key != "" || txKey != ""
+	r.Avoid, r.Renew, r.MustPing = s.route.avoid, s.route.renew, s.route.mustPing
+	// The application's hooks get this context if a connection has to be opened.
+	if pinned := work.pinnedNode(); r.Node == "" && pinned != "" {
+		r.Node, ctx = pinned, WithNode(ctx, pinned)
+	}
+	if r.Key == "" && txKey != "" {
+		ctx = WithKey(ctx, txKey)
+	}
+	if r.Key == "" {
+		r.Key = s.contention.RoutingKey()
+	}
+	r.Ejected = s.contention.Ejected()
+	if err := s.acquire(ctx, work, &r); err != nil {
+		return publicError(err)
+	}
+	s.route.avoid, s.route.renew, s.route.mustPing = balancer.Set{}, topology.Renewal{}, false
+	if work.writesOnSubscriber(s.lease.Node) { // yieldConn has tied the session to it
+		return asNotSent(s.Node(), errBound)
+	}
+	return nil
+}
+
+// keepsLease reports whether a statement runs on the connection that the session holds. It
+// returns an error if that connection won't do and the session can't leave it.
+func (s *Session) keepsLease(ctx context.Context, o *operation, h *hints) (bool, error) {
+	node := s.lease.Node
+	switch alive := s.verifyLease(ctx, o); {
+	case !alive && s.movable():
+		return false, nil
+	case !alive:
+		return false, s.dropDeadLease(ctx)
+	case node.TakesWrites() && !node.Worker() && !node.Subscriber():
+		return true, nil
+	}
+	work := s.workload(o, h)
+	switch {
+	case !node.TakesWrites() && s.movable() && !work.MayRead():
+		return false, nil
+	case work.writesOnSubscriber(node):
+		return false, asNotSent(node.Addr(), errBound)
+	case !node.Worker():
+		return true, nil
+	}
+	leaves, err := work.leavesWorker(s.movable())
+	if err != nil {
+		return false, asNotSent(node.Addr(), err)
+	}
+	return !leaves, nil
+}
+
+// movable reports whether the session would lose nothing with its connection.
+func (s *Session) movable() bool { return !s.bound && !s.dirty && !s.tx.started() }
+
+// workload describes an operation, which may be nil. The result is valid until the next call.
+func (s *Session) workload(o *operation, h *hints) *workload {
+	w := &s.search
+	w.cluster, w.route, w.tx, w.op, w.hints, w.txContext = s.cluster, &s.route, &s.tx, o, h, s.contention.TxContext()
+	return w
+}
+
+// leaseExcept gets a server connection to a node that isn't in except, and queues for it for
+// maxWait at most. why says what is wrong with those nodes. The session must hold no connection.
+func (s *Session) leaseExcept(ctx context.Context, o *operation, except balancer.Set, why string, maxWait time.Duration) error {
+	h := hintsOf(ctx)
+	return s.acquire(ctx, s.workload(o, h), &topology.Request{
+		Key: cmp.Or(h.key, s.contention.RoutingKey()), Avoid: except, Spare: why, SpareWait: maxWait,
+	})
+}
+
+// acquire gets a server connection for a session that holds none.
+func (s *Session) acquire(ctx context.Context, work *workload, r *topology.Request) (err error) {
+	r.Work = work
+	s.lease, err = s.cluster.topology.Acquire(ctx, r, &s.route.choice)
+	if err == nil {
+		s.conn = exchange.Checkout(s.lease.Conn)
+	}
+	return err
+}
+
+// verifyLease reports whether the session's connection is alive. It tests a connection that has
+// been idle only before a statement whose outcome would otherwise be unknown: COMMIT, a statement
+// that is sent with COMMIT, or an autocommit statement. The test may take as long as ctx allows,
+// because the session may depend on the connection.
+func (s *Session) verifyLease(ctx context.Context, o *operation) bool {
+	switch {
+	case o == nil, !s.lease.Stale(), ctx.Err() != nil:
+		return true
+	case s.tx.started() && !o.Commit && !hintsOf(ctx).commit && !o.Class().EndsTx:
+		return true
+	default:
+		return s.lease.Verify(ctx)
+	}
+}
+
+// dropDeadLease gives up an idle connection that has failed its test, and returns the session's
+// error. If the server has ended the session because of a limit on its transaction, another
+// attempt would end alike.
+func (s *Session) dropDeadLease(ctx context.Context) error {
+	cause := withReason(errIdleConnDead, ctx.Err())
+	if e := s.conn.LastError; e != nil && (e.Code == sqlstate.IdleInTransactionSessionTimeout || e.Code == sqlstate.TransactionTimeout) {
+		cause = endedError(decision.InTx, nil, OpError{Node: s.Node(), SQLState: e.Code, Err: e})
+	}
+	s.loseLease(cause)
+	return s.lostError()
+}
+
+// markUsed records that a statement has run. A write, or a change of state that a reset would
+// undo, binds the session to its connection.
+func (s *Session) markUsed(o *operation) {
+	s.used = true
+	read := o.ReadOnly || o.Info.Class == stmtclass.Read || o.Info.Class == stmtclass.Empty
+	if !read || o.Info.Dirties(s.cluster.settings.ResetsStrictly()) {
+		s.bound = true
+	}
+}
+
+// releaseLease returns the server connection to its pool. The checkout continues.
+func (s *Session) releaseLease(dirty bool) {
+	s.lease.Release(dirty)
+	s.lease, s.conn = topology.Lease{}, nil
+}
+
+// loseLease discards a broken connection. The session can continue only if it was unused.
+func (s *Session) loseLease(cause error) {
+	s.brokenConn = s.conn.Pgx
+	if s.used || s.tx.active() {
+		s.lost = cause
+		if s.lost == nil {
+			s.lost = pgconn.ErrConnClosed
+		}
+	}
+	s.releaseLease(false)
+	s.dirty = false
+}
 
 // route is what a session has learned about the node that its next attempt should get.
 type route struct {
@@ -55,5 +209,162 @@ func (r *route) leaveStandby(ctx context.Context, t *topology.Topology, standby 
 	r.avoid, r.renew = r.avoid.With(standby.Index()), topology.Renewal{}
 	if times >= standbyMoves && !r.pinned(ctx) && t.Writable() {
 		r.needsWriter = true
+	}
+}
+
+// workload says what a statement needs of a node. It implements [topology.Work].
+type workload struct {
+	cluster *Cluster
+	route   *route
+	tx      *transaction
+	// op is nil if the application uses the server connection directly.
+	op    *operation
+	hints *hints
+	// txContext is the context of Begin, if that bounds the transaction.
+	txContext context.Context
+}
+
+// Access says what the work needs of a server.
+func (w *workload) Access() nodestate.Access {
+	o := w.op
+	switch {
+	case w.MayRead():
+		return nodestate.Read
+	case w.route.needsWriter:
+		return nodestate.Write
+	case w.route.reserving, w.tx.active() && hasWords(w.tx.beginSQL, "read write"):
+		return nodestate.ReadWrite // after Acquire, the first statement may still move the session
+	case o == nil:
+		return nodestate.MayWrite
+	}
+	switch info := o.Class(); {
+	case info.SetsReadOnly, !info.DML && hasWords(o.SQL, "read write"):
+		return nodestate.ReadWrite
+	case info.DML && info.Changes, info.Commands == 1 && (info.CopyIn || info.Schema && !hasWords(o.SQL, "alter system")):
+		return nodestate.Write
+	case w.tx.active(), info.ControlsTx:
+		return nodestate.MayWrite
+	default:
+		return nodestate.ReadWrite // if the server refuses it, the next attempt waits for a writer
+	}
+}
+
+// hasWords reports whether a text has some lower-case words, whatever its case and spacing.
+func hasWords(sql, words string) bool {
+	return strings.Contains(strings.Join(strings.Fields(strings.ToLower(sql)), " "), words)
+}
+
+// MayRead reports whether a statement may run on a node that takes no writes.
+func (w *workload) MayRead() bool {
+	o := w.op
+	switch {
+	case w.route.needsWriter:
+		return false
+	case w.tx.active():
+		return w.tx.readOnly() || w.tx.access == "" && w.cluster.config.readsOnly()
+	case o == nil:
+		return false
+	case o.Class().NeedsPrimary && w.cluster.topology.Writable():
+		return false
+	case w.hints.readOnly:
+		return true
+	}
+	class := o.Class().Class
+	return class == stmtclass.Read || class == stmtclass.Empty
+}
+
+// Movable is MayRead, but leaves the classification of a text for later.
+func (w *workload) Movable() topology.Movable {
+	if w.op == nil || w.op.Info.Class != stmtclass.Unknown || w.route.needsWriter || w.tx.active() || w.hints.readOnly {
+		return topology.Movable{Always: w.MayRead()}
+	}
+	return topology.Movable{If: isPlainRead, Text: w.op.SQL}
+}
+
+func isPlainRead(sql string) bool {
+	info := stmtclass.Classify(sql)
+	return !info.NeedsPrimary && (info.Class == stmtclass.Read || info.Class == stmtclass.Empty)
+}
+
+// writesOnSubscriber reports whether the statement may write on a one-way subscriber that the
+// program hasn't named. A standby would refuse such a statement, but a subscriber commits it.
+func (w *workload) writesOnSubscriber(n *topology.Node) bool {
+	if w.op == nil || !n.Subscriber() || w.route.nodeNamed() || w.hints.node != "" {
+		return false
+	}
+	return w.op.Class().Class == stmtclass.Write && !w.MayRead()
+}
+
+// Bound returns the context of Begin, if it bounds the search for the transaction's node.
+func (w *workload) Bound() context.Context {
+	if !w.tx.pending() {
+		return nil
+	}
+	return w.txContext
+}
+
+// A Citus worker has the distributed tables, but its catalog, locks, large objects and
+// notifications are its own. The topology gives the coordinator all work by default. The rules
+// in this file apply when the program spreads its work, and while the coordinator is down.
+
+// Scope says what the statement needs of a cluster with a coordinator.
+func (w *workload) Scope() nodestate.Scope {
+	o := w.op
+	if o == nil {
+		return nodestate.Coordinator
+	}
+	switch info := o.Class(); {
+	case wrongOnWorker(o), w.route.needsWriter, w.cluster.refusedByWorker.Has(o.SQL):
+		return nodestate.Coordinator
+	case info.Dirt&stmtclass.DirtUnknownCall != 0:
+		return nodestate.Coordinator // the function may take a lock
+	case !info.DML, info.Dirt != 0, readsCatalog(o.SQL):
+		return nodestate.PreferCoordinator
+	default:
+		return nodestate.Default
+	}
+}
+
+// wrongOnWorker reports whether a worker would accept a statement, but apply it to its own
+// server only.
+func wrongOnWorker(o *operation) bool {
+	info := o.Class()
+	return info.Schema || info.ServerLocal || info.Procedural && strings.Contains(strings.ToLower(o.SQL), "_advisory_")
+}
+
+func readsCatalog(sql string) bool {
+	sql = strings.ToLower(sql)
+	return strings.Contains(sql, "pg_") || strings.Contains(sql, "to_reg") || strings.Contains(sql, "information_schema")
+}
+
+// errOnWorker refuses a statement in a session that can't move to the coordinator.
+var errOnWorker = errors.New("schema changes, locks, large objects and notifications must run on the coordinator, " +
+	"but an earlier statement ties the session to a worker; run this statement first, or name the coordinator with WithNode")
+
+// pinnedNode returns the address to which the session is tied, or "". A session leaves a worker
+// for an operation that needs the coordinator, which sees the worker's commits.
+func (w *workload) pinnedNode() string {
+	addr := w.route.node
+	if addr == "" {
+		return ""
+	}
+	if n := w.cluster.topology.NodeByAddr(addr); n != nil && n.Worker() && w.Scope() == nodestate.Coordinator {
+		return ""
+	}
+	return addr
+}
+
+// leavesWorker reports whether a session on a worker should get another connection for the
+// statement. It returns errOnWorker if the session has to leave and isn't movable.
+func (w *workload) leavesWorker(movable bool) (bool, error) {
+	switch {
+	case w.route.nodeNamed(), w.hints.node != "":
+		return false, nil
+	case movable:
+		return w.Scope() != nodestate.Default, nil
+	case w.op != nil && wrongOnWorker(w.op):
+		return false, errOnWorker
+	default:
+		return false, nil
 	}
 }

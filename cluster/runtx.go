@@ -3,17 +3,22 @@ package cluster
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"math/rand/v2"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/anywriter/anywriter/cluster/internal/catalog"
 	"github.com/anywriter/anywriter/cluster/internal/contention"
+	"github.com/anywriter/anywriter/cluster/internal/decision"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/retry"
 	"github.com/anywriter/anywriter/internal/sqlstate"
+	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
 // RunOptions are the options of RunTx. A nil pointer and the zero value mean
@@ -57,39 +62,6 @@ func RunTx(ctx context.Context, s *Session, opts *RunOptions, fn func(ctx contex
 	})
 }
 
-// runOnce makes one attempt of RunTx.
-func (s *Session) runOnce(ctx context.Context, opts TxOptions, movable bool, fn func(context.Context, *Session) error) error {
-	txCtx, watch := watchTx(ctx)
-	if !movable {
-		watch.Pin()
-	}
-	if err := s.Begin(txCtx, opts); err != nil {
-		return err
-	}
-	done := false
-	end := func(commit bool) error {
-		s.finishOpenOp() // an error is recorded in the transaction
-		switch {
-		case s.observers.watch != watch && s.tx.active(): // fn ended ours and began another
-			return s.Rollback()
-		case s.observers.watch != watch:
-			return nil
-		case commit:
-			return s.Commit(ctx)
-		default:
-			return s.Rollback()
-		}
-	}
-	defer func() {
-		if !done { // fn panicked, or called runtime.Goexit
-			_ = end(false) // the panic takes precedence
-		}
-	}()
-	err := fn(ctx, s)
-	done = true
-	return watch.Verdict(ctx, err, end(err == nil))
-}
-
 // Retry runs fn, and runs it again for as long as it returns an error that IsRetryable
 // accepts, or one that says that only the attempt's own time was over, within the
 // limits of the options. It is for code whose transactions are begun elsewhere, by an
@@ -106,17 +78,6 @@ func (s *Session) runOnce(ctx context.Context, opts TxOptions, movable bool, fn 
 // transaction itself.
 func Retry(ctx context.Context, opts *RetryOptions, fn func(ctx context.Context) error) error {
 	return retryOn(ctx, nil, opts, fn)
-}
-
-// Retry is the function Retry for work on this cluster. With WithKey in its
-// context it waits for its turn before the first attempt, under the caller's
-// deadline and not AttemptTimeout, and keeps it until it returns. The function
-// knows the cluster of the work only after the first attempt, whose transaction
-// waits by itself.
-//
-// Use it only if other code, such as an ORM, begins the transaction. Otherwise use [Cluster.RunTx].
-func (c *Cluster) Retry(ctx context.Context, opts *RetryOptions, fn func(ctx context.Context) error) error {
-	return retryOn(ctx, c, opts, fn)
 }
 
 // retryOn implements Retry. c is nil if the cluster isn't known yet.
@@ -170,6 +131,38 @@ func retryOn(ctx context.Context, c *Cluster, opts *RetryOptions, fn func(ctx co
 	}
 }
 
+// retryLoop is the state of one call of Retry.
+type retryLoop struct {
+	opts     *RetryOptions
+	outer    *retryLoop              // the Retry in whose function this one runs, or nil
+	caller   context.Context         // the context of Retry, without AttemptTimeout
+	cluster  atomic.Pointer[Cluster] // set by the first transaction, unless it is known from the start
+	start    time.Time
+	attempts int // number of attempts so far
+
+	work      contention.Work
+	cancelled atomic.Pointer[cancellation]
+
+	// begun counts the transactions that were begun with the attempt's context, except that of
+	// RunTx. commits counts the requests to commit them.
+	begun, commits atomic.Int64
+
+	// effects is what the function has committed. It is never reset: a commit ends the loop.
+	effects effects
+	// ownsTx is set for RunTx. It answers only for its own transaction, and calls the function
+	// again whatever that has done in other sessions.
+	ownsTx atomic.Bool
+
+	lostRuns lostRuns
+
+	// raisedRefusals counts the attempts in which a function has raised the code of a read-only node.
+	raisedRefusals int
+
+	lost    error // the error that ended the session to which all attempts are pinned
+	pacer   pacer
+	earlier []Attempt
+}
+
 // attempt runs fn once. timedOut reports whether AttemptTimeout expired while the caller's
 // context was still live.
 func (l *retryLoop) attempt(ctx context.Context, fn func(context.Context) error) (err error, timedOut bool) {
@@ -194,9 +187,6 @@ func (l *retryLoop) attempt(ctx context.Context, fn func(context.Context) error)
 	}
 	return err, timedOut
 }
-
-// noNode reports whether an attempt found no node within acquire_timeout.
-func noNode(err error) bool { return errors.Is(err, ErrNoNode) }
 
 // withinMaxElapsed reports whether MaxElapsed allows another attempt.
 func (l *retryLoop) withinMaxElapsed() bool {
@@ -303,3 +293,340 @@ func (l *retryLoop) finalError(ctx context.Context, err error, stop Stop) error 
 	}
 	return e
 }
+
+// contentionWork returns the contention state of the loop, or nil if l is nil.
+func (l *retryLoop) contentionWork() *contention.Work {
+	if l == nil {
+		return nil
+	}
+	return &l.work
+}
+
+// lastCancellation returns the latest cancellation by a standby. It returns nil if there was
+// none or l is nil.
+func (l *retryLoop) lastCancellation() *cancellation {
+	if l == nil {
+		return nil
+	}
+	return l.cancelled.Load()
+}
+
+// addCommits adds n to the commits of l and of the loops around it. l may be nil.
+func (l *retryLoop) addCommits(n int64) {
+	for ; l != nil; l = l.outer {
+		l.effects.commits.Add(n)
+	}
+}
+
+// addCalls records a committed read in l and in the loops around it. l may be nil.
+func (l *retryLoop) addCalls(read committedCalls) {
+	for l != nil {
+		all, last := read, l.effects.calls.Load()
+		if last != nil {
+			all = *last
+			all.names |= read.names
+		}
+		if l.effects.calls.CompareAndSwap(last, &all) {
+			l = l.outer
+		}
+	}
+}
+
+// addOutcome wraps the bare error of an ended context as DefinitelyAborted if the attempt has
+// begun transactions and requested no commit.
+func (l *retryLoop) addOutcome(ctx context.Context, err error) error {
+	over := ctx.Err()
+	if err == nil || over == nil || !errors.Is(err, over) || OutcomeOf(err) != Unknown ||
+		l.begun.Load() == 0 || l.commits.Load() > 0 {
+		return err
+	}
+	return endedError(decision.InTx, nil, OpError{Err: err})
+}
+
+// recordLostRuns counts the lost runs that the error of an attempt reports. err may be nil.
+func (l *retryLoop) recordLostRuns(err error) {
+	if err != nil {
+		l.lostRuns.record(lostRunsIn(decisiveError(err)))
+	}
+}
+
+// lostRunCount returns the loop's count, or nil if l is nil.
+func (l *retryLoop) lostRunCount() *lostRuns {
+	if l == nil {
+		return nil
+	}
+	return &l.lostRuns
+}
+
+// noNode reports whether an attempt found no node within acquire_timeout.
+func noNode(err error) bool { return errors.Is(err, ErrNoNode) }
+
+// cancellation records the standby that last cancelled an attempt, and the number of such
+// cancellations. It is immutable.
+type cancellation struct {
+	cluster *Cluster
+	node    *topology.Node
+	times   int
+}
+
+// effects records what the function of a Retry has committed. An error describes only
+// the work that has failed, so it can't show that the whole function is safe to call again.
+// Sessions find the record through the context of a statement or of its transaction. It is safe
+// for concurrent use.
+type effects struct {
+	// commits counts the writes that are committed, may be, or are still returning rows.
+	commits atomic.Int64
+	// calls is set once a read that has called a built-in name is committed.
+	calls atomic.Pointer[committedCalls]
+}
+
+// committedCalls are the built-in names that committed reads have called. The application may
+// have overloaded one with a function that writes. It is immutable.
+type committedCalls struct {
+	names     stmtclass.Names
+	overloads *catalog.Overloads
+	node      *topology.Node
+	// since is when the first of the reads began, by the cluster's clock.
+	since int64
+}
+
+var errCommittedEarlier = errors.New("the function isn't called again, because a write that it made before is committed or may be")
+
+// amend replaces an error that allows another attempt by an unknown outcome if the function has
+// committed anything. ctx is the context of Retry's caller.
+func (e *effects) amend(ctx context.Context, err error) error {
+	if !OutcomeOf(err).SafeToRepeat() || e.commits.Load() == 0 && !e.calledOverload(ctx) {
+		return err
+	}
+	return endedError(decision.AfterPartialCommit, err, OpError{Err: withReason(errCommittedEarlier, err)})
+}
+
+const (
+	// catalogRetryInterval is the pause between two lookups of overloads that get no answer.
+	catalogRetryInterval = 100 * time.Millisecond
+	// catalogTimeout is how long such lookups are repeated if the caller has no deadline. An
+	// operation waits as long for a node.
+	catalogTimeout = time.Second
+)
+
+// calledOverload reports whether a committed read may have written. It waits for the catalog as the
+// next attempt would for a node. Once ctx has ended no attempt follows, and a catalog that doesn't
+// answer at once counts as it does for a single statement.
+func (e *effects) calledOverload(ctx context.Context) bool {
+	c := e.calls.Load()
+	if c == nil {
+		return false
+	}
+	_, hasDeadline := ctx.Deadline()
+	for began := time.Now(); ctx.Err() == nil; {
+		switch answer := c.overloads.LookUp(c.names, c.node, c.since); {
+		case answer == decision.No:
+			return false
+		case answer == decision.Yes, c.node.Closed(), !hasDeadline && time.Since(began) >= catalogTimeout:
+			return true
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(catalogRetryInterval):
+		}
+	}
+	return c.overloads.LookUpQuickly(c.names, c.node) == decision.Yes
+}
+
+// txWatch follows the transaction that is begun with its context, so that the caller of
+// a closure learns the transaction's outcome, whatever the closure returns. It is what
+// RunTx, here and in package driver, is built on.
+type txWatch struct {
+	// loop is the enclosing Retry, or nil.
+	loop *retryLoop
+	// single is set if the watch follows one transaction. Otherwise it only leads to loop.
+	single bool
+	// pinned is set if another attempt would use the same session.
+	pinned bool
+	// begun is set once the transaction has begun. done is closed when it has ended.
+	begun bool
+	done  chan struct{}
+
+	// The session writes the remaining fields before it closes done.
+
+	node string
+	end  txEnding
+	// firstErr is the first error of a statement, and commitErr the error of COMMIT.
+	firstErr, commitErr error
+	// sessionErr says why the session can't be used any more.
+	sessionErr error
+	// endedBy is the command by which a statement has ended the transaction.
+	endedBy stmtclass.Control
+	// partlyCommitted is set if the server has committed a part of the transaction by itself.
+	partlyCommitted bool
+}
+
+// txEnding says how a transaction ended. The zero value is an end that the session
+// hasn't seen.
+type txEnding uint8
+
+const (
+	endUnseen txEnding = iota
+	endCommitted
+	endCommitFailed
+	endRolledBack
+)
+
+type watchKey struct{}
+
+// loopOf returns the Retry to which a context belongs, or nil.
+func loopOf(ctx context.Context) *retryLoop {
+	if w, ok := ctx.Value(watchKey{}).(*txWatch); ok {
+		return w.loop
+	}
+	return nil
+}
+
+// watchTx returns a context whose first transaction is followed by the txWatch.
+func watchTx(ctx context.Context) (context.Context, *txWatch) {
+	w := &txWatch{single: true, done: make(chan struct{})}
+	if outer, ok := ctx.Value(watchKey{}).(*txWatch); ok {
+		w.loop = outer.loop
+	}
+	if w.loop != nil {
+		w.loop.ownsTx.Store(true)
+	}
+	return context.WithValue(ctx, watchKey{}, w), w
+}
+
+// Pin says that another attempt would be made in the session of this one: if
+// its server connection is lost, Retry ends. It must be called before the
+// transaction is begun.
+func (w *txWatch) Pin() { w.pinned = true }
+
+// Wait returns when the transaction has ended, at once if none was begun.
+func (w *txWatch) Wait() {
+	if w.begun {
+		<-w.done
+	}
+}
+
+// Verdict waits for the transaction's end and returns the error of the whole:
+// nil only if it was committed. ctx is the context of the attempt,
+// closure what the code in the transaction returned, and end the error of the
+// Commit or Rollback that followed.
+func (w *txWatch) Verdict(ctx context.Context, closure, end error) error {
+	w.Wait()
+	if w.pinned && w.begun && w.loop != nil {
+		w.loop.lost = w.sessionErr
+	}
+	switch {
+	case !w.begun: // a wrapping driver hasn't passed the context on
+		return either(closure, end)
+	case w.partlyCommitted && closure == nil && w.end == endCommitted:
+		return nil
+	case w.partlyCommitted:
+		return endedError(decision.AfterPartialCommit, nil, OpError{Node: w.node, Err: withReason(errPartlyCommitted, either(closure, end))})
+	case w.endedBy == stmtclass.ControlRollback:
+		return w.rolledBack(ctx, closure)
+	case w.endedBy != stmtclass.ControlNone:
+		return endedError(decision.AfterPartialCommit, nil, OpError{Node: w.node, Err: withReason(ErrTxEnded, either(closure, end))})
+	case w.end == endCommitted && closure == nil:
+		return nil
+	case w.end == endCommitted:
+		return committedError(OpError{Node: w.node, Err: fmt.Errorf("the closure failed after its transaction had been committed: %w", closure)})
+	case w.end == endCommitFailed:
+		return w.commitFailed(closure)
+	case w.end == endRolledBack:
+		return w.rolledBack(ctx, closure)
+	default:
+		return either(closure, end)
+	}
+}
+
+// commitFailed returns the error of a transaction whose COMMIT has failed, also if the closure
+// itself has called Commit.
+func (w *txWatch) commitFailed(closure error) error {
+	switch {
+	case w.commitErr == nil:
+		return closure
+	case closure == nil || errors.Is(closure, w.commitErr):
+		return either(closure, w.commitErr)
+	case OutcomeOf(w.commitErr) == CommitSent || hidesRetryable(closure, w.commitErr):
+		return &ClosureError{First: w.commitErr, Err: closure}
+	default:
+		return closure
+	}
+}
+
+// rolledBack is the error of a transaction that was rolled back, by RunTx, by
+// the closure, or because its context was over.
+func (w *txWatch) rolledBack(ctx context.Context, closure error) error {
+	first := w.firstErr
+	switch {
+	case closure == nil && first != nil:
+		return (&transaction{err: first}).abortedError(nil)
+	case closure == nil && ctx.Err() != nil:
+		return endedError(decision.InTx, nil, OpError{Node: w.node, Err: ctx.Err()})
+	case closure == nil:
+		return endedError(decision.InTx, nil, OpError{Node: w.node, Err: withReason(ErrTxEnded, errRolledBack)})
+	case OutcomeOf(first) == CommitSent && OutcomeOf(closure) != CommitSent: // a COMMIT as text
+		return &ClosureError{First: first, Err: closure}
+	case hidesRetryable(closure, first):
+		return &ClosureError{First: first, Err: closure}
+	case OutcomeOf(closure) == Unknown && ctx.Err() != nil && errors.Is(closure, ctx.Err()):
+		return endedError(decision.InTx, nil, OpError{Node: w.node, Err: closure})
+	default:
+		return closure
+	}
+}
+
+// hidesRetryable reports whether the closure has replaced an error of the transaction that
+// allows another attempt by one that doesn't. An error of work outside of the
+// transaction that may have been committed is never overruled.
+func hidesRetryable(closure, first error) bool {
+	out := OutcomeOf(closure)
+	if first == nil || IsRetryable(closure) || out == CommitSent || out == Committed {
+		return false
+	}
+	// 25P02 has the first error in its chain, but isn't retryable itself.
+	return IsRetryable(first) || isTimeout(first) && !isTimeout(closure)
+}
+
+// txObservers are the RunTx and the Retry that a session's transaction belongs to. The zero
+// value is neither.
+type txObservers struct {
+	// watch is the RunTx that follows the transaction until it ends, or nil.
+	watch *txWatch
+	// loop is the Retry in whose function the transaction was begun, or nil.
+	loop *retryLoop
+	// counted is set while loop counts the transaction as one without a request to commit.
+	counted bool
+	// streamingIn is the Retry that counts the session's open results as a commit, or nil.
+	streamingIn *retryLoop
+}
+
+// begin finds the observers of a transaction in the context of its Begin.
+func (t *txObservers) begin(ctx context.Context, c *Cluster) {
+	w, _ := ctx.Value(watchKey{}).(*txWatch)
+	if w == nil {
+		return
+	}
+	t.loop = w.loop
+	if w.loop != nil {
+		w.loop.cluster.CompareAndSwap(nil, c)
+	}
+	switch {
+	case !w.single:
+		w.loop.begun.Add(1)
+		t.counted = true
+	case !w.begun:
+		w.begun, t.watch = true, w
+	}
+}
+
+// commitRequested tells the Retry that the transaction may be committed from now on.
+func (t *txObservers) commitRequested() {
+	if t.counted {
+		t.loop.commits.Add(1)
+		t.counted = false
+	}
+}
+
+// leaveLoop forgets the Retry when the transaction has ended.
+func (t *txObservers) leaveLoop() { t.loop, t.counted = nil, false }

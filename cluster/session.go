@@ -3,13 +3,18 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/cluster/internal/causal"
 	"github.com/anywriter/anywriter/cluster/internal/contention"
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/internal/dsn"
+	"github.com/anywriter/anywriter/internal/sqlstate"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
@@ -57,6 +62,87 @@ type Session struct {
 	last trail
 }
 
+// Exec runs a statement and returns its command tag. An autocommit statement
+// is tried again, on another node if need be, when that is certain to be safe.
+// The error is an *OpError, *OutcomeUnknownError, *NoNodeError or one of the
+// package's sentinels.
+func (s *Session) Exec(ctx context.Context, sql string, args []any) (pgconn.CommandTag, error) {
+	o := s.reuseOperation()
+	o.SQL, o.Args = sql, args
+	err := s.run(ctx, o, nil)
+	tag := o.Result.Tag
+	*o = operation{}
+	return tag, err
+}
+
+// Query runs a statement and returns its rows, which the caller must close.
+// Errors that come before the first row are handled and reported as by Exec.
+func (s *Session) Query(ctx context.Context, sql string, args []any) (*Rows, error) {
+	r := new(Rows)
+	if err := s.queryInto(ctx, r, sql, args); err != nil {
+		return nil, err
+	}
+	return r, nil
+}
+
+// queryInto is Query with memory of the caller's, which may be reused after the Rows
+// are closed. After an error they needn't be closed.
+func (s *Session) queryInto(ctx context.Context, r *Rows, sql string, args []any) error {
+	r.reset(s)
+	r.op.SQL, r.op.Args, r.op.WantsRows = sql, args, true
+	return s.run(ctx, &r.op, r)
+}
+
+// run executes a statement, with retries. rows is nil if the caller wants none.
+func (s *Session) run(ctx context.Context, o *operation, rows *Rows) (result error) {
+	if err := s.checkReady(); err != nil {
+		return err
+	}
+	if s.cluster.events.calls.Load() {
+		var c *call
+		ctx, c = s.cluster.beginCall(ctx, o)
+		defer func() { c.finish(result, s.openOp) }()
+	}
+	o.Mode = s.cluster.execMode
+	defer func() { s.contention.EndStatement(s.openOp != nil) }()
+	if err := s.waitForTurn(ctx, o); err != nil {
+		return s.recordFailure(o, s.cluster.reportUnsent(ctx, o, err))
+	}
+	if rewriter := o.takeOptions(); rewriter != nil {
+		if err := s.rewrite(ctx, o, rewriter); err != nil {
+			return s.recordFailure(o, s.cluster.reportUnsent(ctx, o, asNotSent(s.Node(), err)))
+		}
+	}
+	s.cluster.retrier.budget.Deposit()
+	err := s.attempt(ctx, o, rows)
+	if err != nil {
+		err = s.retry(ctx, o, rows, err)
+	}
+	if err == nil {
+		s.markUsed(o)
+	}
+	return err
+}
+
+// rewrite replaces the statement and its arguments by a rewriter's.
+func (s *Session) rewrite(ctx context.Context, o *operation, rewriter pgx.QueryRewriter) (err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			err = &PanicError{While: "rewriting a query", Value: v}
+		}
+	}()
+	o.acquiredEarly = !s.lease.Held()
+	if err := s.ensureLease(ctx, o); err != nil {
+		return err
+	}
+	sql, args, err := rewriter.RewriteQuery(ctx, s.conn.Pgx, o.SQL, o.Args)
+	if err != nil {
+		return fmt.Errorf("rewrite query: %w", err)
+	}
+	o.SQL, o.Args, o.Info = sql, args, stmtclass.Info{}
+	return nil
+}
+
 // reuseOperation returns the session's memory for an operation without rows.
 func (s *Session) reuseOperation() *operation {
 	if s.spareOp == nil {
@@ -68,8 +154,102 @@ func (s *Session) reuseOperation() *operation {
 	return s.spareOp
 }
 
-// NewSession returns a session that holds nothing yet.
-func (c *Cluster) NewSession() *Session { return &Session{cluster: c} }
+// Prepare lets a server check a statement without running it. It returns the server's
+// error, or an error as of Exec if no server is available. Each text is checked only
+// once for the whole cluster. In a transaction an error counts as that of a statement:
+// the transaction has failed.
+//
+// Nothing is checked with prepare=lazy or simple_protocol, for a text of several
+// commands, which can't be prepared, or while the session can't run statements. The
+// execution reports mistakes then.
+func (s *Session) Prepare(ctx context.Context, sql string) error {
+	if s.cluster.settings.Prepare == dsn.PrepareLazy || s.checkReady() != nil || s.cluster.checked.Has(sql) {
+		return nil
+	}
+	o := &operation{purpose: toPrepare}
+	o.SQL, o.Mode = sql, s.cluster.execMode
+	if o.Class().CopyIn {
+		return s.recordFailure(o, asNotSent(s.Node(), exchange.ErrCopyIn))
+	}
+	if o.Mode == pgx.QueryExecModeSimpleProtocol || o.Info.Commands != 1 {
+		return nil
+	}
+	checker := s
+	if !s.lease.Held() {
+		// The first execution chooses the node and begins the transaction, not this check.
+		checker = &Session{cluster: s.cluster, route: route{node: s.route.node}, tokens: s.tokens.Fork(), contention: s.contention.Fork()}
+		defer checker.Release()
+	}
+	err := statementCheck{checker, o}.run(ctx)
+	if err != nil && s.tx.pending() {
+		s.tx.markLost(err)
+	}
+	return err
+}
+
+// Ping asks the server of a session in use, or, if it holds no server
+// connection, whether any node answers.
+func (s *Session) Ping(ctx context.Context) error {
+	if !s.lease.Held() && s.lost == nil {
+		return s.cluster.Ping(ctx)
+	}
+	_, err := s.Exec(ctx, pingSQL, nil)
+	return err
+}
+
+// Conn returns the server connection of this session for direct use with pgx,
+// acquiring one and sending a pending BEGIN first. It must not be used after
+// Release. Whatever is done with it, the session's state is undone afterwards.
+func (s *Session) Conn(ctx context.Context) (*pgx.Conn, error) {
+	if err := s.checkReady(); err != nil {
+		return nil, err
+	}
+	if err := s.ensureLease(ctx, nil); err != nil {
+		return nil, err
+	}
+	conn := s.conn
+	if err := conn.CheckExposable(); err != nil && !s.tx.pending() {
+		return nil, asNotSent(s.Node(), err)
+	}
+	s.expose()
+	if !s.tx.pending() {
+		return conn.Pgx, nil
+	}
+	o := &operation{attempts: 1}
+	o.Conn, o.Tx = conn, exchange.Tx{Begin: s.tx.beginSQL, Position: exchange.FirstInTx}
+	if err := o.SendBegin(ctx); err != nil {
+		return nil, s.failAttempt(ctx, o, err)
+	}
+	s.tx.beginSent()
+	return conn.Pgx, nil
+}
+
+// expose notes that the application gets the server connection, and may do anything with it.
+func (s *Session) expose() {
+	s.lease.Pin()
+	s.tokens.Expose()
+	s.tx.content.AddUnseen()
+	s.observers.commitRequested()
+	s.used, s.bound, s.dirty, s.tx.wrote, s.conn.Prepared = true, true, true, true, true
+}
+
+// Release gives the server connection back and makes the session ready for
+// another checkout. It never blocks and may be called at any time, also twice.
+func (s *Session) Release() {
+	if w := s.beforeTxEnd(); w != nil {
+		how, err := s.tx.endAtRollback()
+		s.tx.close() // the server rolls back
+		s.afterTxEnd(w, how, err)
+	}
+	if s.lease.Held() {
+		s.lease.Release(s.dirty)
+	}
+	s.contention.Release()
+	s.tokens.Release()
+	cluster, exec := s.cluster, s.spareOp
+	*s = Session{}
+	s.cluster, s.spareOp = cluster, exec
+}
 
 // Node returns the address of the node whose server connection the session
 // holds, or "".
@@ -80,15 +260,56 @@ func (s *Session) Node() string {
 	return s.lease.Node.Addr()
 }
 
-// InTx reports whether a transaction is open or pending.
-func (s *Session) InTx() bool { return s.tx.active() }
-
-// TxError returns the first error of the open transaction, or nil.
-func (s *Session) TxError() error {
-	if s.tx.err == nil && s.tx.active() && s.lost != nil {
-		return s.lostError()
+// Explain explains the session's last statement, or the one whose rows are
+// still open. It must be called where the session's methods may be.
+func (s *Session) Explain() Explanation {
+	t := s.last
+	if t.scope == scopeUnknown {
+		t.scope = scopeNone
 	}
-	return s.tx.err
+	if o := s.openOp; o != nil {
+		t = trail{
+			sql: o.SQL, info: o.Info, node: o.Conn.Node, scope: o.scope,
+			acquired: o.acquired, attempts: o.attempts, started: o.Result.Started, earlier: o.earlier,
+			queued: s.contention.Waited(), notes: o.notes,
+		}
+	}
+	x := t.explain(&s.route.choice)
+	switch {
+	case s.lost != nil:
+		x.Session = "its server connection is lost"
+	case s.dirty:
+		x.Session = "changed: what was changed is undone before anybody else meets it"
+	case s.lease.Held():
+		x.Session = "clean"
+	default:
+		x.Session = "holds no server connection"
+	}
+	return x
+}
+
+func (s *Session) scopeOf(o *operation) scope {
+	switch {
+	case o.Tx.First():
+		return scopeFirst
+	case o.Tx.Open() || s.tx.active():
+		return scopeInside
+	case s.used:
+		return scopeUsedSession
+	default:
+		return scopeAutocommit
+	}
+}
+
+// recordFailure saves the final error of a statement for Explain, and returns the error.
+func (s *Session) recordFailure(o *operation, err error) error {
+	if o.Result.Started == 0 {
+		o.scope = s.scopeOf(o)
+		s.last.record(o, nil, s.contention.Waited(), s.cluster.clock.Nanos(), err)
+	}
+	s.last.err, s.last.stop = err, o.stop
+	s.last.attach(err, &s.route.choice)
+	return err
 }
 
 // checkReady returns an error if the session can't run a statement now.
@@ -118,68 +339,143 @@ func (s *Session) lostError() error {
 	return fmt.Errorf("%w: %w", ErrSessionLost, s.lost)
 }
 
-// beforeTxEnd tells the watch, if there is one, what is known of the transaction
-// before it ends.
-func (s *Session) beforeTxEnd() *txWatch {
-	s.recordUnseenEnd()
-	w := s.observers.watch
-	if w == nil {
-		return nil
+// discardConn closes the server connection after a panic has left its protocol state unknown.
+// An open transaction is lost.
+func (s *Session) discardConn(cause error) {
+	s.openOp = nil
+	s.contention.EndStatement(false) // the open rows will never be read
+	if s.lease.Held() {
+		s.conn.Destroy()
+		s.used = true // later statements must not move to another connection
+		s.loseLease(cause)
 	}
-	w.node, w.firstErr, w.endedBy = s.Node(), s.TxError(), s.tx.endedBy
+}
+
+// yieldConn keeps an idle session from holding a connection that other sessions need. A caller
+// that isn't told when a checkout ends calls it after every other method.
+//
+// While half of the node's connections are free, the session keeps its connection. Otherwise it
+// releases the connection and acquires another for its next statement. If the session has
+// written, it stays on the same node, and yieldConn returns true. A session that has changed
+// session state keeps its connection, which then counts in extra and not in max_conns_per_node.
+// yieldConn does nothing during a transaction or while rows are open.
+func (s *Session) yieldConn(extra *extraConns) (moved bool) {
+	l, c := &s.lease, s.cluster
+	if !l.Held() || s.tx.active() || s.openOp != nil {
+		return false
+	}
+	// Idle sessions hold at most half of the slots, since each of them has found no more
+	// than that in use. Working sessions hold the others, and soon free them.
+	if !l.Contended() {
+		return false
+	}
+	if !s.dirty && l.Conn.Reusable() {
+		next := Session{cluster: c, spareOp: s.spareOp, last: s.last, route: route{choice: s.route.choice}} // Explain may still need them
+		if s.bound {
+			next.route.node = l.Node.Addr()
+		}
+		s.Release()
+		*s = next
+		return next.route.node != ""
+	}
+	if !slices.Contains(extra.nodes, l.Node) {
+		l.Node.AddMaxConns(1)
+		extra.nodes = append(extra.nodes, l.Node)
+	}
+	l.FreeSlot()
+	return false
+}
+
+// releaseIfBroken releases a session without state if its server connection is gone or dead, so
+// that the next statement may use any node. It is for a caller of yieldConn that isn't told when
+// a checkout begins.
+func (s *Session) releaseIfBroken() {
 	switch {
-	case s.tx.partlyCommitted && w.endedBy == stmtclass.ControlRollback:
-		w.endedBy = stmtclass.ControlCommit // the ROLLBACK hasn't undone the committed part
-	case w.endedBy != stmtclass.ControlNone:
-	case s.tx.partlyCommitted:
-		w.partlyCommitted = true
-	case s.txEndedOnServer():
-		w.endedBy = stmtclass.ControlCommit // it may have been
-	}
-	return w
-}
-
-// recordUnseenEnd is called before a transaction ends. It notes a COMMIT that the application may
-// have sent on the server connection itself.
-func (s *Session) recordUnseenEnd() {
-	if s.observers.loop == nil || !s.tx.wrote || s.tx.endedBy != stmtclass.ControlNone {
-		return
-	}
-	if s.txEndedOnServer() || s.lease.Held() && s.openOp == nil && s.conn.PG.IsClosed() {
-		s.observers.loop.addCommits(1)
+	case s.tx.active(), s.openOp != nil, s.dirty, s.lost != nil:
+	case !s.lease.Held(), s.conn.Unusable(s.cluster.clock.Nanos()):
+		s.Release()
 	}
 }
 
-// afterTxEnd tells the watch how the transaction ended. It does nothing while the transaction is
-// still open. Every call of beforeTxEnd must be followed by one of afterTxEnd.
-func (s *Session) afterTxEnd(w *txWatch, how txEnding, err error) {
-	if w == nil || s.tx.active() || s.observers.watch != w {
-		return
+// statementCheck is a call of Prepare that needs a server.
+type statementCheck struct {
+	session *Session
+	op      *operation
+}
+
+// run lets a server check the statement, and another one if the first fails.
+func (k statementCheck) run(ctx context.Context) (result error) {
+	s, o := k.session, k.op
+	if s.cluster.events.calls.Load() {
+		var c *call
+		ctx, c = s.cluster.beginCall(ctx, o)
+		defer func() { c.finish(result, nil) }()
 	}
-	if s.lost != nil {
-		w.sessionErr = s.lostError()
+	writable := s.cluster.topology.Writable
+	if !writable() {
+		ctx = WithReadOnly(ctx) // any server can check a write
 	}
-	w.end, w.commitErr, s.observers.watch = how, err, nil
-	close(w.done)
+	s.cluster.retrier.budget.Deposit()
+	tries := s.cluster.retrier.retryState()
+	for {
+		err := k.attempt(ctx)
+		switch {
+		case err == nil:
+			return nil
+		case s.prepareRetry(ctx, o, err, &tries):
+		case k.replicaMayLag(ctx) && writable():
+			s.releaseLease(false)
+			s.route.needsWriter = true
+		default:
+			return s.recordFailure(o, o.withEarlier(err))
+		}
+	}
 }
 
-// txEndedOnServer reports whether the server is in no transaction although the session has
-// begun one: the application has ended it on the connection itself.
-func (s *Session) txEndedOnServer() bool {
-	return s.lease.Held() && !s.tx.pending() && s.tx.err == nil && s.tx.state != txEnded && s.openOp == nil &&
-		!s.conn.PG.IsClosed() && s.conn.PG.TxStatus() == 'I'
+// replicaMayLag reports whether a replica may have refused a statement only because a new
+// table hasn't reached it yet.
+func (k statementCheck) replicaMayLag(ctx context.Context) bool {
+	s, o := k.session, k.op
+	return s.lease.Held() && !s.used && !s.lease.Node.TakesWrites() && !s.route.pinned(ctx) &&
+		sqlstate.ClassOf(pgerr.Code(o.Result.Err)) == sqlstate.ClassSyntaxErrorOrAccessRuleViolation
 }
 
-// txEndedByDDL reports whether the server has committed the transaction because of a
-// schema change in it, and no statement has failed since. It returns false after Raw or
-// PREPARE, whose effects aren't known.
-func (s *Session) txEndedByDDL() bool {
-	return s.tx.active() && s.lease.Held() && s.conn.Node.Profile().CommitsBeforeSchemaChange && s.txEndedOnServer() && !s.conn.Prepared
-}
-
-// notePartialCommit records that the server may have committed a part of the open transaction.
-func (s *Session) notePartialCommit() {
-	s.tx.partlyCommitted = true
-	s.observers.loop.addCommits(1)
-	s.observers.commitRequested()
+// attempt has the server of the session describe a statement, unless the connection
+// has it already.
+func (k statementCheck) attempt(ctx context.Context) error {
+	s, o := k.session, k.op
+	o.attempts++
+	o.began = s.cluster.attemptStart()
+	if err := s.ensureLease(ctx, o); err != nil {
+		return s.cluster.reportUnsent(ctx, o, err)
+	}
+	conn := s.conn
+	if conn.PG.TxStatus() == 'E' || conn.Stmts.Get(o.SQL) != nil {
+		return nil // the server checks no statement in a failed transaction
+	}
+	o.Reset()
+	o.Conn, o.Result.Started = conn, s.cluster.clock.Nanos()
+	if conn.PG.TxStatus() != 'I' {
+		o.Tx.Position = exchange.LaterInTx
+	}
+	entry, err := o.Describe(ctx, nil)
+	if err != nil {
+		o.Info.Dirt = 0 // it hasn't run
+		return s.failAttempt(ctx, o, err)
+	}
+	conn.MarkAnswered(o.Result.Started)
+	s.lease.Answered()
+	s.cluster.attempted(ctx, o.began, conn.Node, o.event())
+	switch {
+	case !o.Info.DML:
+		if len(entry.Desc.ParamOIDs) == 0 {
+			conn.Stmts.Drop(o.SQL) // it is executed without a description
+		}
+		s.cluster.checked.Add(o.SQL)
+	case !o.Tx.Open() && !s.bound:
+		s.cluster.checked.Add(o.SQL)
+	case conn.Stmts.Capacity() > 0: // other sessions may lack the objects that it names
+		conn.Stmts.Put(o.SQL, entry)
+	}
+	return nil
 }

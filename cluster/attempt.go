@@ -1,0 +1,651 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/cluster/internal/catalog"
+	"github.com/anywriter/anywriter/cluster/internal/commitfence"
+	"github.com/anywriter/anywriter/cluster/internal/contention"
+	"github.com/anywriter/anywriter/cluster/internal/decision"
+	"github.com/anywriter/anywriter/cluster/internal/exchange"
+	"github.com/anywriter/anywriter/cluster/internal/hedge"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
+	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/cluster/internal/topology/role"
+	"github.com/anywriter/anywriter/cluster/internal/wire/syncrep"
+	"github.com/anywriter/anywriter/internal/outcome"
+	"github.com/anywriter/anywriter/internal/sqlstate"
+	"github.com/anywriter/anywriter/internal/stmtclass"
+)
+
+// attempt runs the statement once.
+func (s *Session) attempt(ctx context.Context, o *operation, rows *Rows) error {
+	if o.attempts > 0 {
+		o.Reset()
+	}
+	o.attempts++
+	o.acquired, o.resolved = true, false
+	o.began = s.cluster.attemptStart()
+	before := s.conn
+	if err := s.ensureLease(ctx, o); err != nil {
+		return s.cluster.reportUnsent(ctx, o, err)
+	}
+	o.acquired = s.conn != before
+	if o.acquired {
+		if err := s.requeueIfContended(ctx, o); err != nil {
+			return s.cluster.reportUnsent(ctx, o, err)
+		}
+	}
+	if read := (hedgedRead{s, o}); s.cluster.hedges && read.eligible(ctx) {
+		return read.send(ctx, rows)
+	}
+	return s.send(ctx, o, rows)
+}
+
+// waitForTurn waits until a statement may start, if it begins an autocommit operation or a
+// transaction that has a key or is contended.
+func (s *Session) waitForTurn(ctx context.Context, o *operation) error {
+	stmt := contention.Statement{SQL: o.SQL, Args: o.Args}
+	if b, ok := o.Task.(*exchange.Batch); ok {
+		stmt.Args, stmt.Batch = b.Args, b.Source()
+	}
+	s.contention.StartStatement(s.cluster.contention, stmt)
+	inRunningTx := !s.tx.pending() && (s.tx.active() || s.lease.Held() && s.conn.PG.TxStatus() != 'I')
+	if inRunningTx || s.contention.HoldsTurn() {
+		return nil
+	}
+	if c := s.observers.loop.lastCancellation(); c != nil && c.cluster == s.cluster {
+		s.route.leaveStandby(ctx, s.cluster.topology, c.node, c.times)
+	}
+	s.route.mustPing = s.observers.loop.lostRunCount().inEarlierAttempts() > 0
+	h := hintsOf(ctx)
+	r := contention.Request{Key: h.key, ReadOnly: h.readOnly, ReadOnlyTx: s.tx.active() && s.tx.readOnly()}
+	err := turnError(s.contention.Acquire(ctx, r))
+	if err != nil {
+		s.tx.markLost(err)
+	}
+	return err
+}
+
+// requeueIfContended exchanges a connection that was just acquired for a place in the queue,
+// if the operation became contended while it waited for that connection.
+func (s *Session) requeueIfContended(ctx context.Context, o *operation) error {
+	if !s.contention.BecameContended() || s.used {
+		return nil
+	}
+	s.releaseLease(s.dirty)
+	if err := turnError(s.contention.Resume(ctx)); err != nil {
+		s.tx.markLost(err)
+		return err
+	}
+	return s.ensureLease(ctx, o)
+}
+
+// ensureLease makes sure that the session holds a connection that can run the statement. It may
+// replace the connection of a movable session. o is nil if the caller takes the connection itself.
+func (s *Session) ensureLease(ctx context.Context, o *operation) error {
+	h := hintsOf(ctx)
+	if err := s.leaseFor(ctx, o, h); err != nil {
+		return err
+	}
+	if o == nil && !s.route.reserving { // Acquire only reserves it
+		s.recordRawUse(loopOf(ctx))
+	}
+	if h.token != nil || s.tokens.HasTxToken() {
+		return causalOp{s, o}.await(ctx, h)
+	}
+	return nil
+}
+
+// send runs the statement on the session's connection, a query up to its first row.
+func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
+	o.Conn, o.ctx = s.conn, ctx
+	hints := hintsOf(ctx)
+	o.ReadOnly, o.Result.Started = hints.readOnly, s.lease.Ready
+	o.Tx.Wrote, o.Tx.CommitAfter = s.tx.wrote, hints.commit && s.tx.active()
+	switch {
+	case s.tx.pending():
+		o.Tx.Position, o.Tx.Begin = exchange.FirstInTx, s.tx.unsentBegin()
+	case o.Conn.PG.TxStatus() != 'I': // not s.tx: a statement may have begun or ended a transaction
+		o.Tx.Position = exchange.LaterInTx
+	case !s.tx.active():
+		s.tx.partlyCommitted = false // of a transaction that was begun by a statement
+	}
+	if s.cluster.fence.On {
+		if err := s.cluster.fence.plan(&s.tx, o, sessionModes{set: s.accessModeSet, bound: s.bound}); err != nil {
+			return s.failAttempt(ctx, o, err)
+		}
+	}
+	o.scope = s.scopeOf(o)
+	if o.unchecked != nil || o.purpose == toHedge && o.Class().Calls != 0 && !o.Conn.Node.Profile().PartialCatalog {
+		if err := s.checkOverloads(ctx, o); err != nil {
+			return err
+		}
+	}
+	if s.tokens.Active() {
+		o.Tx.CheckWrites = causalOp{s, o}.needsWriteCheck()
+	}
+	s.openOp = o
+	err := o.Send(ctx)
+	if o.Tx.Begin == "" {
+		s.tx.beginSent()
+	}
+	if err != nil {
+		return s.failAttempt(ctx, o, err)
+	}
+	if o.Task != nil && o.ReadBatchAhead() {
+		o.Result.Answered = o.Conn.AnsweredAt(o.Result.Started)
+		s.lease.Answered()
+		s.recordStreaming(ctx, o)
+		return nil
+	}
+	if !o.WantsRows {
+		o.SkipResults()
+		s.finish(o)
+		return o.Result.Err
+	}
+	rows.readState = readState{}
+	o.Result.Answered = o.Conn.AnsweredAt(o.Result.Started)
+	if (!s.used || o.Info.Changes) && !o.Tx.Open() && o.Info.Class != stmtclass.Read && !o.HasMultipleResults() {
+		err = rows.readAhead(s.used)
+	} else {
+		err = rows.peekRow()
+	}
+	if !o.Done() {
+		s.lease.Answered() // the caller may take any time to read the rows
+		s.recordStreaming(ctx, o)
+	}
+	return err
+}
+
+// checkOverloads is called before a statement that looks like a read runs a second time: as a
+// hedge, or after decision.RepeatAfterLookup. It returns an error if the statement may be a write.
+func (s *Session) checkOverloads(ctx context.Context, o *operation) error {
+	query, f := s.cluster.overloads.Query, o.unchecked
+	if f == nil {
+		query = s.cluster.overloads.QueryUnlessRecent
+	}
+	answer, err := query(ctx, o.Conn.PG, o.Class().Calls)
+	switch {
+	case err != nil:
+		return s.failAttempt(ctx, o, err)
+	case f != nil:
+		f.facts.Lookups.Overloads = answer
+		d := decision.Decide(&f.facts)
+		o.unchecked = nil
+		if d.Repeat == decision.RepeatStatement {
+			o.doubt = nil
+			return nil
+		}
+		o.Fail(o.errorFor(f, d))
+	case answer == decision.Yes:
+		o.Fail(errMayCallOverload) // the errors of a hedge are ignored
+	}
+	return o.Result.Err
+}
+
+// finish reads the rest of an operation's exchange, once.
+func (s *Session) finish(o *operation) {
+	if !o.Done() {
+		o.Finish()
+		s.endAttempt(o.ctx, o)
+		if ctx, hedged := o.ctx.(*hedge.Context); hedged {
+			ctx.Detach()
+		}
+	}
+}
+
+// finishOpenOp finishes the operation whose exchange is under way, if there is one.
+func (s *Session) finishOpenOp() {
+	if s.openOp != nil {
+		s.finish(s.openOp)
+	}
+}
+
+// failAttempt ends an exchange that failed before it had anything to read, and returns the
+// final error.
+func (s *Session) failAttempt(ctx context.Context, o *operation, err error) error {
+	if p, ok := err.(*exchange.EncodePanic); ok {
+		err = &PanicError{While: "encoding arguments", Value: p.Value}
+	} else if errors.Is(err, exchange.ErrServerSessionChanged) {
+		s.lost = err
+		err = s.lostError()
+	}
+	o.Fail(err)
+	s.openOp = o
+	s.endAttempt(ctx, o)
+	return o.Result.Err
+}
+
+// endAttempt is called once for every exchange. It replaces the exchange's error by the one
+// that the caller gets, and updates the session and the node.
+func (s *Session) endAttempt(ctx context.Context, o *operation) {
+	o.EndTrace(ctx)
+	if s.openOp != o {
+		return // the session was released meanwhile
+	}
+	s.openOp = nil
+	defer s.contention.EndRows() // after a conflict has been recorded
+	result := &topology.Result{Started: o.Result.Started, Answered: o.Result.Answered, Ended: endedAt(o, s.cluster.clock)}
+	if o.Result.Err != nil {
+		o.RetractIfRefused()
+	}
+	if o.Info.Dirt != 0 {
+		s.markDirty(o)
+	}
+	if s.cluster.fence.On {
+		s.cluster.fence.observe(&s.tx, o)
+	}
+	s.tx.wrote = s.tx.wrote || o.Result.Sent && o.MayWrite()
+	if o.Tx.Open() && !o.ReadOnly {
+		s.tx.calls |= o.Info.Calls
+	}
+	s.accessModeSet = s.accessModeSet || o.Result.Sent && o.Info.SetsReadOnly
+	if o.Result.Err == nil && o.RolledBack() {
+		o.Result.Err = withReason(ErrTxAborted, s.tx.err)
+	}
+	if o.Result.Err == nil {
+		s.endWithSuccess(ctx, o, result)
+	} else {
+		s.endWithError(ctx, o, result)
+	}
+	s.recordEffect(ctx, o)
+	if s.cluster.events.attempts.Load() {
+		s.reportAttempt(ctx, o)
+	}
+	if s.tokens.Active() {
+		causalOp{s, o}.advance(ctx)
+	}
+}
+
+// endedAt returns when an exchange ended: with the server's response, if all of it was read at
+// once. A program may read the rows of a query long after they have arrived.
+func endedAt(o *operation, clock topology.Clock) int64 {
+	if o.Result.Err != nil || o.WantsRows {
+		return clock.Nanos()
+	}
+	return o.Conn.AnsweredAt(o.Result.Started)
+}
+
+// endWithSuccess is endAttempt for an exchange without an error.
+func (s *Session) endWithSuccess(ctx context.Context, o *operation, result *topology.Result) {
+	conn := o.Conn
+	if o.Tx.Open() && (!o.Info.DML || o.Info.Schema) && s.committedByDDL(o) {
+		s.notePartialCommit()
+	}
+	if o.CommitsEarly && s.tx.wrote {
+		s.notePartialCommit()
+		s.tx.wrote = false // nothing is left for COMMIT, and the server would refuse the fence's row
+	}
+	if s.tx.observeEnd(o) {
+		s.observers.commitRequested()
+	}
+	s.lease.Done(result)
+	if !o.Result.CommitSent {
+		o.Result.Err = s.checkReplicated(ctx, o)
+	}
+	s.last.record(o, conn.Node, s.contention.Waited(), result.Ended, o.Result.Err)
+	if o.Result.Err != nil {
+		conn.CountOutcome(outcome.Outcome(OutcomeOf(o.Result.Err)))
+		s.last.attach(o.Result.Err, &s.route.choice)
+	} else if o.Commits() {
+		conn.CountOutcome(outcome.Committed)
+		s.contention.RecordCommit(conn.Node)
+	}
+	switch status := conn.PG.TxStatus(); {
+	case o.Result.Err != nil && s.tx.err == nil:
+		s.tx.fail(o.Result.Err, status == 'I')
+	case s.tx.err != nil && status == 'T':
+		s.tx.recovered() // by ROLLBACK TO
+	}
+	if o.Result.CommitSent {
+		s.endAttachedCommit(ctx, o)
+	}
+}
+
+// committedByDDL reports whether a statement that has succeeded in a transaction has made the
+// server commit a part of it.
+func (s *Session) committedByDDL(o *operation) bool {
+	profile := o.Conn.Node.Profile()
+	if o.Info.EndsTx || o.Result.CommitSent || profile.NonTransactionalDDL { // the transaction status doesn't tell
+		return o.ChangesSchema() && (profile.NonTransactionalDDL || profile.CommitsBeforeSchemaChange)
+	}
+	return s.txEndedByDDL()
+}
+
+// endWithError is endAttempt for an exchange with an error.
+func (s *Session) endWithError(ctx context.Context, o *operation, result *topology.Result) {
+	conn, f := o.Conn, s.newFailure(ctx, o, o.Result.Err)
+	if s.tx.observeEnd(o) {
+		s.observers.commitRequested()
+	}
+	// While the transaction is pending, an error of the server is its refusal of BEGIN.
+	txGone := (s.tx.started() || f.code != "") && f.facts.Response.Conn == decision.ConnIdle
+
+	// The topology learns of the failure before any lookup, which may need another node.
+	result.Failed, result.Verdict = true, nodeVerdict(decision.Decide(&f.facts))
+	s.lease.Done(result)
+	if conn.PG.IsClosed() {
+		s.loseLease(f.cause)
+	}
+	d := s.decide(ctx, o, f)
+	if d.Kind == sqlstate.AbortedTx && s.tx.err != nil {
+		f.cause = fmt.Errorf("%w; the first error of the transaction was: %w", f.cause, s.tx.err)
+	}
+	err := o.errorFor(f, d)
+	if s.lost != nil && !o.resolved && f.facts.Response.Conn == decision.ConnClosed {
+		s.lost = err // later calls report what is known of the work
+	}
+	o.Result.Err = err
+	if err == nil && !o.Commit && o.Result.Tag.String() == "" {
+		o.Result.Tag = pgconn.NewCommandTag(TagResolved)
+	}
+	s.applyDecision(ctx, o, f, d)
+
+	conn.CountOutcome(d.Outcome())
+	if o.Result.CommitSent {
+		s.contention.Release()
+		switch d.Outcome() { // a transaction without effect is lost like any other
+		case outcome.Committed:
+			s.tx.commitSent(nil)
+		case outcome.CommitSent:
+			s.tx.commitSent(err)
+		}
+	}
+	s.tx.fail(err, txGone)
+	s.last.record(o, conn.Node, s.contention.Waited(), result.Ended, err)
+	s.last.attach(err, &s.route.choice)
+}
+
+// nodeVerdict returns the part of a decision that concerns the topology.
+func nodeVerdict(d decision.Decision) sqlstate.Verdict {
+	return sqlstate.Verdict{Kind: d.Kind, Node: d.Node}
+}
+
+// markDirty remembers what the statement may have left behind in the server
+// session, also when it failed: a SET inside a text of several commands stays.
+func (s *Session) markDirty(o *operation) {
+	p := o.Conn
+	dirt := o.Info.Dirt
+	s.dirty = s.dirty || o.Info.Dirties(s.cluster.settings.ResetsStrictly())
+	p.Prepared = p.Prepared || dirt&stmtclass.DirtPrepare != 0
+	p.Loaded = p.Loaded || dirt&stmtclass.DirtLoad != 0
+	if dirt&stmtclass.DirtDiscard != 0 {
+		// DISCARD ALL and DEALLOCATE ALL drop our statements too. Forgetting
+		// them all is cheap; running into 26000 inside a transaction isn't.
+		p.Stmts.Forget()
+	}
+}
+
+// endAttachedCommit records the result of a COMMIT that was sent with a successful statement.
+func (s *Session) endAttachedCommit(ctx context.Context, o *operation) {
+	defer s.contention.Release() // the transaction is over in any case
+	if o.Result.Committed {
+		s.contention.RecordCommit(o.Conn.Node)
+		err := s.checkReplicated(ctx, o)
+		s.tx.commitSent(err)
+		o.Conn.CountOutcome(outcome.Outcome(OutcomeOf(err)))
+		s.last.attach(err, &s.route.choice)
+		return
+	}
+	commit := o.commitPart() // the statement's own rows have been read
+	f := s.newFailure(ctx, commit, o.Result.CommitErr)
+	d := s.decide(ctx, commit, f)
+	err := commit.errorFor(f, d)
+	s.applyDecision(ctx, commit, f, d)
+	s.tx.commitSent(err)
+	o.Conn.CountOutcome(outcome.Outcome(OutcomeOf(err)))
+	now := s.cluster.clock.Nanos()
+	s.last.record(commit, o.Conn.Node, s.contention.Waited(), now, err)
+	s.last.attach(err, &s.route.choice)
+	o.Conn.CountFailure(&topology.Result{Started: o.Result.Started, Ended: now, Failed: true, Verdict: nodeVerdict(d)})
+}
+
+// reportAttempt reports an attempt whose exchange has been judged.
+func (s *Session) reportAttempt(ctx context.Context, o *operation) {
+	a, start := o.event(), cmp.Or(o.began, o.Result.Started, s.cluster.attemptStart())
+	a.Waited = time.Duration(max(o.Result.Started-start, 0))
+	switch {
+	case o.Result.Err != nil && hedge.Cancelled(ctx):
+		a.Abandoned, a.Outcome = true, OutcomeOf(o.Result.Err)
+	case o.Result.Err != nil:
+		a.Err = o.Result.Err
+	case o.purpose == toPrepare, o.SQL == pingSQL:
+	case o.Result.CommitSent:
+		a.Err, a.Outcome = s.tx.result, OutcomeOf(s.tx.result)
+	case o.resolved, s.lease.Held() && o.Commits():
+		a.Outcome = Committed
+	}
+	if start != 0 {
+		s.cluster.events.attempted(ctx, o, s.cluster.completeEvent(start, o.Conn.Node, a))
+	}
+}
+
+// This file connects a session to package decision. It collects the facts of a failed attempt,
+// makes the lookups that Decide asks for, and records the result. It decides nothing itself.
+
+// newFailure collects the facts of an attempt that has ended in err. It must be called before
+// the session changes because of the error.
+func (s *Session) newFailure(ctx context.Context, o *operation, err error) *failure {
+	node := o.Conn.Node
+	f := &failure{cause: err, code: pgerr.Code(err), node: node}
+	f.facts = decision.Facts{Profile: node.Profile(), Request: o.RequestFacts(), Response: o.ResponseFacts(err)}
+	request, response, session := &f.facts.Request, &f.facts.Response, &f.facts.Session
+	standby := node.Role().Reason == role.ReasonRecovery
+
+	if s.tx.onlyReads(o) {
+		request.Kind = decision.Read
+		f.calls = s.tx.builtinCalls(o)
+		if f.calls != 0 && !standby {
+			request.Kind = decision.ReadWithCalls
+		}
+	}
+	if s.tx.committedBefore(o) {
+		request.Scope = decision.AfterPartialCommit
+	}
+	if o.Result.Fenced {
+		f.facts.Lookups.Fence = decision.FenceNotAsked
+	}
+	response.ContextDone = ctx.Err() != nil
+	if response.Failure == decision.EarlierError {
+		response.CauseKind, response.CauseRetry = adviceOf(s.tx.err)
+	}
+
+	*session = decision.Session{
+		Idempotent: hintsOf(ctx).idempotent, Cached: o.Result.Cached, InputConsumed: o.InputConsumed(),
+		TakesSessionLock: o.Info.Dirt&stmtclass.DirtAdvisory != 0,
+		ChoseReadOnly:    s.mayBeReadOnlyByChoice(o),
+	}
+	switch {
+	case s.bound, s.tx.started() && !o.Tx.Open():
+		session.Use = decision.Bound
+	case s.used:
+		session.Use = decision.UsedForReads
+	}
+	f.bound = s.bound && !node.TakesWrites()
+	switch {
+	case standby:
+		session.Node = decision.Standby
+		session.CanRedirect = !s.dirty && !s.route.pinned(ctx) && s.cluster.topology.Writable()
+	case node.Worker() && !s.route.nodeNamed():
+		session.Node = decision.Worker
+		session.CanRedirect = !s.dirty && !s.route.needsWriter
+	}
+	return f
+}
+
+// mayBeReadOnlyByChoice reports whether the program may have made the attempt's transaction
+// read-only: by its options, by a statement of the session, or by the connection's settings.
+func (s *Session) mayBeReadOnlyByChoice(o *operation) bool {
+	byOptions := s.tx.active() && (s.tx.readOnly() || s.accessModeSet)
+	byStatement := s.bound || s.dirty || o.Info.ControlsTx
+	return byOptions || byStatement || s.cluster.config.readsOnly() || o.Conn.Node.Role().ClientReadOnly
+}
+
+// decide returns the decision about a failure, after the lookups that it needs.
+func (s *Session) decide(ctx context.Context, o *operation, f *failure) decision.Decision {
+	c, lookups := s.cluster, &f.facts.Lookups
+	for {
+		switch d := decision.Decide(&f.facts); d.Reason {
+		case decision.NeedsOverloads:
+			lookups.Overloads = lookUpOverloads(c.overloads, o, f)
+		case decision.NeedsRemoteTables:
+			lookups.RemoteTables = catalog.LookUpRemoteTables(c.topology, f.node, o.Conn.PG, o.Conn.BehindPooler())
+			if s.lease.Held() && s.conn.PG.IsClosed() {
+				s.loseLease(nil)
+				f.facts.Response.Conn = decision.ConnClosed // the session's state is gone with it
+			}
+		case decision.NeedsFence:
+			o.resolved = true
+			answer := c.fence.resolve(outerContext(ctx), o, f.facts)
+			lookups.Fence, lookups.RemoteTables, f.fenceErr = answer.Fence, answer.RemoteTables, answer.Err
+		default:
+			return d
+		}
+	}
+}
+
+func lookUpOverloads(overloads *catalog.Overloads, o *operation, f *failure) decision.Answer {
+	switch {
+	case !f.facts.Response.ContextDone || o.Tx.Open():
+		return overloads.LookUp(f.calls, f.node, o.Result.Started)
+	case o.WantsRows && f.facts.Session.Use != decision.Unused:
+		return overloads.Last(f.calls) // database/sql may be waiting to close the rows
+	default:
+		return overloads.LookUpQuickly(f.calls, f.node)
+	}
+}
+
+// applyDecision records what a decision says about the statement and the transaction.
+func (s *Session) applyDecision(ctx context.Context, o *operation, f *failure, d decision.Decision) {
+	if d.DropStatement {
+		o.Conn.Stmts.Drop(o.SQL)
+		s.cluster.checked.Drop(o.SQL)
+	}
+	refusal := f.facts.Response.Error
+	if o.Result.Named && f.code == sqlstate.InvalidSQLStatementName && refusal != nil && refusal.Where == "" {
+		o.Conn.Preparer.Missing() // the next attempt sends it without a name
+	}
+	o.omitFenceRow = o.omitFenceRow || d.OmitFenceRow
+	if d.NeedsCoordinator {
+		s.cluster.refusedByWorker.Add(o.SQL)
+	}
+	if d.Repeat == decision.RepeatAfterLookup {
+		o.unchecked = f
+	}
+	partial := d.Reason == decision.PartlyCommitted || o.CommitsEarly && !d.Outcome().SafeToRepeat()
+	if partial && f.facts.Request.Scope != decision.Autocommit {
+		s.notePartialCommit()
+	}
+	if d.Kind == sqlstate.Conflict && refusal != nil && d.Outcome().SafeToRepeat() && s.lease.Held() && f.node.TakesWrites() {
+		s.contention.RecordConflict(ctx, f.node, refusal)
+	}
+}
+
+// checkReplicated returns an error if the server has committed work without waiting for its
+// standbys, as it does after a cancel request: it reports success, with a warning. If the
+// commit is fenced, the fence waits for the standbys.
+func (s *Session) checkReplicated(ctx context.Context, o *operation) error {
+	conn := o.Conn
+	if len(conn.PG.CustomData()) == 1 {
+		return nil // the topology's is the only value there: no warning has come
+	}
+	warning := syncrep.Take(conn.PG)
+	if warning == nil || warning.At.Before(s.cluster.clock.Time(o.Result.Started)) {
+		return nil // the warning is older than this statement
+	}
+	commit := o.commitPart() // the statement's own rows have been read
+	commit.attempts, commit.earlier = o.attempts, o.earlier
+	f := s.newFailure(ctx, commit, withReason(commitfence.ErrUnreplicated, ctx.Err()))
+	f.code, f.facts.Request.Kind = warning.Code, decision.Write
+	d := s.decide(ctx, commit, f)
+	o.resolved = commit.resolved
+	return commit.errorFor(f, d)
+}
+
+// outerContext returns the context that limits the search for an outcome. AttemptTimeout limits
+// only the work, so inside Retry that is the context of Retry's caller, if it has a deadline.
+func outerContext(ctx context.Context) context.Context {
+	if l := loopOf(ctx); l != nil {
+		if _, bounded := l.caller.Deadline(); bounded {
+			return l.caller
+		}
+	}
+	return ctx
+}
+
+// This file reports a session's commits to the Retry or RunTx in whose function they happen; see
+// the type effects.
+
+// recordEffect tells the loops of an attempt that has ended what it has committed.
+func (s *Session) recordEffect(ctx context.Context, o *operation) {
+	if s.observers.loop == nil && s.observers.streamingIn == nil && loopOf(ctx) == nil {
+		return
+	}
+	err, endsTx := o.Result.Err, o.Commit || o.Result.CommitSent
+	if err == nil && o.Result.CommitSent {
+		err = s.tx.result
+	}
+	calls := s.tx.builtinCalls(o)
+	switch {
+	case err != nil && OutcomeOf(err).SafeToRepeat():
+		if calls != 0 && o.Result.Sent && !o.Tx.Open() && ctx.Err() != nil { // the catalog had little time to answer
+			loopOf(ctx).addCalls(s.committedCalls(o, calls))
+		}
+	case err != nil, s.committedWrite(o):
+		loopOf(ctx).addCommits(1)
+		s.observers.loop.addCommits(1)
+	case calls == 0:
+	case !o.Tx.Open():
+		loopOf(ctx).addCalls(s.committedCalls(o, calls))
+	case s.observers.watch != nil && endsTx: // RunTx doesn't repeat its own transaction after this
+		if l := s.observers.loop; l != nil {
+			l.outer.addCalls(s.committedCalls(o, calls))
+		}
+	case endsTx, o.Info.Commits:
+		cmp.Or(s.observers.loop, loopOf(ctx)).addCalls(s.committedCalls(o, calls))
+	}
+	s.observers.streamingIn.addCommits(-1)
+	s.observers.streamingIn = nil
+}
+
+func (s *Session) committedCalls(o *operation, names stmtclass.Names) committedCalls {
+	return committedCalls{names: names, overloads: s.cluster.overloads, node: o.Conn.Node, since: o.Result.Started}
+}
+
+// committedWrite reports whether an attempt that has succeeded has committed a write.
+func (s *Session) committedWrite(o *operation) bool {
+	switch {
+	case !s.tx.wrote:
+		return false
+	case o.Commit, o.Result.CommitSent:
+		return !s.tx.readOnly() || s.accessModeSet
+	case !o.Tx.Open() && !o.Info.EndsTx && o.Conn.PG.TxStatus() != 'I':
+		return false // the text has begun a transaction
+	default:
+		return mayCommit(o, true)
+	}
+}
+
+// recordStreaming counts an attempt as a commit while the caller reads its results, because the
+// server may commit it before they are closed.
+func (s *Session) recordStreaming(ctx context.Context, o *operation) {
+	if o.Result.CommitSent || o.Info.EndsTx || o.CommitsEarly || !o.Tx.Open() && o.MayWrite() {
+		s.observers.streamingIn = cmp.Or(loopOf(ctx), s.observers.loop)
+		s.observers.streamingIn.addCommits(1)
+	}
+}
+
+// recordRawUse notes that the function of l, which may be nil, gets the server connection. The
+// session doesn't see what it commits there outside a transaction.
+func (s *Session) recordRawUse(l *retryLoop) {
+	if !s.tx.active() {
+		l.addCommits(1)
+	}
+}
