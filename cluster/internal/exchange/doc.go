@@ -3,6 +3,6 @@
 // It owns the prepared statements of a connection, the choice of protocol, the commands that
 // share a flush with the statement (BEGIN, the commit fence's row, COMMIT), and the record of
 // how far an attempt got. It never picks a node, decides an outcome or retries a statement;
-// facts.go describes a failed attempt to package decision. Open exchange.go first, then
-// send.go, read.go and finish.go.
+// it only describes a failed attempt to package decision. Open exchange.go first, then
+// send.go, read.go and commit.go.
 package exchange

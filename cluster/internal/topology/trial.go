@@ -17,7 +17,7 @@ import (
 	"github.com/anywriter/anywriter/health"
 )
 
-// trialState says whether a node's trials should go on; see trial.go.
+// trialState says whether a node's trials should go on.
 type trialState struct {
 	mu sync.Mutex
 	// waiters counts the operations that have no node. The newest began at newestAt, by the
