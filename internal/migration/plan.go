@@ -19,6 +19,18 @@ type Plan struct {
 	DownMigrations int
 	// Warnings describes the guesses that may make the schema differ from the project's.
 	Warnings []string
+	// VersionTables has the tables in which the tools would have recorded the migrations. The plan
+	// records nothing, so a tool that runs afterwards applies every migration again.
+	VersionTables []VersionTable
+}
+
+// VersionTable is the table in which a tool records the migrations that it has applied.
+type VersionTable struct {
+	// Schema is empty unless the tool or its configuration chooses one. Neither name has quotes.
+	Schema, Name string
+	Tool         string
+	// Command runs the tool, such as "goose up". It is empty for a tool without a command line.
+	Command string
 }
 
 // Step is the statements of one file, or of one section of a file that has several.

@@ -215,6 +215,9 @@ func (r *reader) apply(t *tool, f *folder, names ...string) error {
 		}
 	}
 	if len(all) > 0 {
+		if t.versions.name != "" {
+			r.plan.VersionTables = appendNew(r.plan.VersionTables, t.versionTable(t.versions))
+		}
 		// RESET returns to the defaults that the session began with, which an earlier pattern may have changed since.
 		all[0].NewSession = all[0].NewSession || t.reset != nil
 		all[0].Prepare = append(all[0].Prepare, t.versions.commands(all)...)
@@ -329,7 +332,7 @@ func matchesOrIsBelow(pattern, name string) bool {
 	return false
 }
 
-func appendNew(list []string, s string) []string {
+func appendNew[T comparable](list []T, s T) []T {
 	if slices.Contains(list, s) {
 		return list
 	}

@@ -12,7 +12,9 @@ import (
 type tool struct {
 	name string
 	// example is the name of a migration, for error messages.
-	example  string
+	example string
+	// command applies the migrations, given the project's configuration.
+	command  string
 	versions versionTable
 
 	// signature matches a marker by which a file shows its tool.

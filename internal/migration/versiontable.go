@@ -8,13 +8,22 @@ import (
 // versionTable is the table in which a tool records the migrations that it has applied.
 type versionTable struct {
 	name    string // with its schema, if the tool has one of its own
-	columns string
+	columns string // empty if the loader never creates the table
+}
+
+// versionTable describes the tool's table for a plan.
+func (t *tool) versionTable(v versionTable) VersionTable {
+	schema, name, qualified := strings.Cut(v.name, ".")
+	if !qualified {
+		schema, name = "", v.name
+	}
+	return VersionTable{Schema: schema, Name: name, Tool: t.name, Command: t.command}
 }
 
 // commands returns what creates the table, empty, if a migration refers to it and none creates it.
 // Such a migration typically grants or revokes a privilege. Other schemas don't get the table.
 func (v versionTable) commands(steps []Step) []string {
-	if v.name == "" {
+	if v.columns == "" {
 		return nil
 	}
 	schema, table, qualified := strings.Cut(v.name, ".")
@@ -63,5 +72,8 @@ var (
 	sqlxTable       = versionTable{"_sqlx_migrations", `version bigint primary key, description text not null, installed_on timestamptz not null default now(),
 		success boolean not null, checksum bytea not null, execution_time bigint not null`}
 	golangMigrateTable = versionTable{"schema_migrations", "version bigint primary key, dirty boolean not null"}
+	atlasTable         = versionTable{name: "atlas_schema_revisions"}
+	playTable          = versionTable{name: "play_evolutions"}
+	sqitchTable        = versionTable{name: "sqitch.changes"}
 	nodeTable          = versionTable{"pgmigrations", "id serial primary key, name varchar(255) not null, run_on timestamp not null"}
 )
