@@ -73,7 +73,7 @@ This lists every refusal with its file, line and replacement, and exits with an 
 `
 
 const choices = `
-## Where DSQL's behaviour is unknown
+## Where DSQL^s behaviour is unknown
 
 | case | the simulator |
 |---|---|
