@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
+	"slices"
 	"sync"
 	"time"
 
@@ -88,6 +89,28 @@ type copyState struct {
 	abandoned   []*session // were in a transaction when the client closed them
 }
 
+func (c *copyState) started() bool { return c.exited != nil }
+
+func (c *copyState) done() bool { return c.stopped && c.connections == 0 }
+
+func (c *copyState) ready() bool { return !c.started() || len(c.gates) > 0 }
+
+// release lets the copy's first session through the gate.
+func (c *copyState) release() {
+	s := c.gates[0]
+	c.gates, s.busy = c.gates[1:], true
+	close(s.gate)
+}
+
+// stop ends a copy's context and connections; the mutex is held.
+func (c *copyState) stop() {
+	c.stopped = true
+	if c.disconnect != nil {
+		c.disconnect()
+	}
+	c.cancel()
+}
+
 // session is a database session that belongs to a copy.
 type session struct {
 	*copyState
@@ -118,6 +141,20 @@ type session struct {
 	wrote       bool          // it may have changes that no dump has seen
 }
 
+func (s *session) pass(sql string) {
+	s.busy, s.passed, s.step = true, sql, s.copyState.step
+	if s.firstStep == 0 {
+		s.firstStep = s.step + 1
+	}
+}
+
+// noteTransaction attributes the next commit of a copy to the session's transaction.
+func (s *session) noteTransaction() {
+	if len(s.transaction) > 0 {
+		s.committing = s.transaction[0] + 1
+	}
+}
+
 func newExecution(ctx context.Context, r *Runner, source Source, sim *simnode.Sim, address url.URL, plan record.Plan) *execution {
 	e := &execution{
 		Runner: r, ctx: ctx, source: source, sim: sim, address: address, began: time.Now(), progress: time.Now(),
@@ -129,6 +166,15 @@ func newExecution(ctx context.Context, r *Runner, source Source, sim *simnode.Si
 		e.copies[number] = &copyState{number: number, record: &e.run.Copies[number-1], counts: map[uint32]int{}, requests: map[string]int{}}
 	}
 	return e
+}
+
+// play runs the copies until all have ended or the run hangs.
+func (e *execution) play() error {
+	e.active.Store(e)
+	defer e.active.Store(nil)
+	defer e.sim.Intercept(e.hooks())()
+	err := e.schedule()
+	return errors.Join(err, e.stopAll())
 }
 
 // noteEvent notes that a copy has done something; the mutex is held.
@@ -158,10 +204,6 @@ func (e *execution) alone(c *copyState) bool {
 	}
 	return c.turn == c.steps && c.step == e.decided && !c.silent
 }
-
-func (c *copyState) started() bool { return c.exited != nil }
-
-func (c *copyState) done() bool { return c.stopped && c.connections == 0 }
 
 // launch calls the program of a copy in a new goroutine; the mutex is held.
 func (e *execution) launch(c *copyState, program Program, env Env) {
@@ -210,22 +252,6 @@ func (e *execution) noteExit(c *copyState, end exit) {
 	}
 	e.noteEvent(c)
 	c.returned, e.progress = time.Now(), time.Now()
-}
-
-// release lets the copy's first session through the gate.
-func (c *copyState) release() {
-	s := c.gates[0]
-	c.gates, s.busy = c.gates[1:], true
-	close(s.gate)
-}
-
-// stop ends a copy's context and connections; the mutex is held.
-func (c *copyState) stop() {
-	c.stopped = true
-	if c.disconnect != nil {
-		c.disconnect()
-	}
-	c.cancel()
 }
 
 // stopTimeout is how long a program has to return after its context has ended.
@@ -347,4 +373,18 @@ func (e *execution) noteCall(call stub.Call) {
 	e.current.commits++
 	e.current.calls++
 	e.noteEvent(e.current)
+}
+
+// disown forgets a session that has sent nothing but BEGIN, which was no request's after all.
+func (e *execution) disown(pid uint32) {
+	e.with(hook.Session{PID: pid}, func(s *session) {
+		delete(e.sessions, pid)
+		for _, i := range slices.Backward(s.transaction) {
+			if i == len(e.run.Statements)-1 && e.run.Statements[i].Fault == record.NoFault {
+				s.counts[e.run.Statements[i].Shape]--
+				e.run.Statements = e.run.Statements[:i]
+			}
+		}
+		e.wake()
+	})
 }

@@ -112,13 +112,6 @@ func (e *execution) holdsBegin(text record.Text) bool {
 	return e.DSQL && text.Begins && !(isService && q.profile.Origins.Of(text.Shape) == profile.Shared)
 }
 
-func (s *session) pass(sql string) {
-	s.busy, s.passed, s.step = true, sql, s.copyState.step
-	if s.firstStep == 0 {
-		s.firstStep = s.step + 1
-	}
-}
-
 // resume begins a step for the rest of a statement that has waited for another copy.
 func (e *execution) resume(s *session) {
 	if !s.blocked {
@@ -406,13 +399,6 @@ func (e *execution) noteCommit(s *session) {
 	}
 }
 
-// noteTransaction attributes the next commit of a copy to the session's transaction.
-func (s *session) noteTransaction() {
-	if len(s.transaction) > 0 {
-		s.committing = s.transaction[0] + 1
-	}
-}
-
 func (e *execution) idle(client hook.Session, status hook.Status) {
 	e.with(client, func(s *session) {
 		e.resume(s)
@@ -458,4 +444,33 @@ func onTransactionEnd(f func(hook.Session)) (idle func(hook.Session, hook.Status
 		}
 	}
 	return idle, func(client hook.Session, _ hook.End) { f(client) }
+}
+
+// killIfPlanned stops a copy whose session was cut by a fault that ends with Kill. The client notices
+// a cut only after the session is closed, so it gets no chance to react.
+func (e *execution) killIfPlanned(client hook.Session) {
+	var exited chan struct{}
+	e.with(client, func(s *session) {
+		if !s.kills || s.stopped {
+			return
+		}
+		// Its other connections stay open until it is gone, for the same reason.
+		s.halted, s.cut = true, true
+		s.cancel()
+		if e.Subject.isProcess() {
+			exited, s.dying = s.exited, true
+		}
+		e.wake()
+	})
+	if exited == nil {
+		return
+	}
+	select {
+	case <-exited:
+	case <-time.After(stopTimeout):
+	}
+	e.with(client, func(s *session) {
+		s.dying = false
+		e.wake()
+	})
 }

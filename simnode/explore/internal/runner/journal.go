@@ -46,23 +46,6 @@ type Journal struct {
 	lastActivity time.Time
 }
 
-// Record lets a client use the running service. The service must have been started by Inspect.
-func (s *Service) Record(ctx context.Context, r *Runner, source Source, atFirstRequest func(*simnode.Sim) error) *Journal {
-	p := s.process
-	j := &Journal{
-		ctx: ctx, runner: r, process: p, simulated: source.Simulated(), atFirstRequest: atFirstRequest,
-		changes: record.Delta{}, pending: record.Delta{}, inRequest: map[uint32]bool{},
-	}
-	hooks := hook.Set{Detailed: true, Before: j.before, After: j.after}
-	hooks.Idle, hooks.Close = onTransactionEnd(j.transactionEnded)
-	if j.simulated {
-		hooks.AfterCommit = j.committed
-	}
-	j.stopHooks = p.sim.Intercept(hooks)
-	p.gate.setMode(modeBooting)
-	return j
-}
-
 // ServiceURL returns the address of the service.
 func (j *Journal) ServiceURL() string { return j.process.url }
 

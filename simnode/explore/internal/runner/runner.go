@@ -114,6 +114,16 @@ func (r *Runner) Expect(clean *record.Run) {
 	}
 }
 
+// DisableTimeouts lets a program stand still at a breakpoint: no run hangs, and no silent copy is passed
+// over. Call it before Run.
+func (r *Runner) DisableTimeouts() {
+	const year = 365 * 24 * time.Hour // small multiples of it don't overflow
+	r.Timeout = year
+	for number := range r.silence {
+		r.silence[number] = year
+	}
+}
+
 // Close stops what the Subject keeps between runs, and closes the ports.
 func (r *Runner) Close() (err error) {
 	err = r.Subject.close()
@@ -142,15 +152,6 @@ func (r *Runner) execute(ctx context.Context, source Source, sim *simnode.Sim, p
 		err = e.conclude()
 	}
 	return &e.run, err
-}
-
-// play runs the copies until all have ended or the run hangs.
-func (e *execution) play() error {
-	e.active.Store(e)
-	defer e.active.Store(nil)
-	defer e.sim.Intercept(e.hooks())()
-	err := e.schedule()
-	return errors.Join(err, e.stopAll())
 }
 
 // Visit runs a program on a cluster without faults, and doesn't record it.

@@ -272,8 +272,6 @@ func (e *execution) decide(order *[]int) bool {
 	return true
 }
 
-func (c *copyState) ready() bool { return !c.started() || len(c.gates) > 0 }
-
 // defaultChoice returns the copy that goes on unless the plan says otherwise: the last one, then one that
 // has started, then a new one. It is nil if none can.
 func (e *execution) defaultChoice(last *copyState) *copyState {

@@ -153,6 +153,21 @@ func (p *serviceProcess) waitUntilListening(ctx context.Context, httpPort string
 // ErrNeverListens is wrapped by the error of a service that doesn't open its port.
 var ErrNeverListens = errors.New("the service never listens")
 
+// awaitMigrations waits until the start has reached a goal, or has made no progress for some time. The
+// zero goal is never reached.
+func (p *serviceProcess) awaitMigrations(ctx context.Context, goal profile.Boot, patience, limit time.Duration) error {
+	for began := time.Now(); time.Since(began) < limit; {
+		_, quiet := p.startup.state()
+		if min(quiet, time.Since(began)) > patience || goal != (profile.Boot{}) && p.startup.hasReached(goal) {
+			break
+		}
+		if err := p.sleep(ctx, tick); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // sleep waits between runs. It returns an error if the service ends meanwhile.
 func (p *serviceProcess) sleep(ctx context.Context, d time.Duration) error {
 	select {

@@ -210,17 +210,3 @@ func (q *requests) learn(ctx context.Context, run, earlier *record.Run, firstOfP
 	}
 	return repeat, nil
 }
-
-// disown forgets a session that has sent nothing but BEGIN, which was no request's after all.
-func (e *execution) disown(pid uint32) {
-	e.with(hook.Session{PID: pid}, func(s *session) {
-		delete(e.sessions, pid)
-		for _, i := range slices.Backward(s.transaction) {
-			if i == len(e.run.Statements)-1 && e.run.Statements[i].Fault == record.NoFault {
-				s.counts[e.run.Statements[i].Shape]--
-				e.run.Statements = e.run.Statements[:i]
-			}
-		}
-		e.wake()
-	})
-}

@@ -75,18 +75,3 @@ func (w *startupWatch) hasReached(goal profile.Boot) bool {
 	defer w.mu.Unlock()
 	return len(w.unfinished) == 0 && w.progress.SchemaChanges >= goal.SchemaChanges && (goal.LastWrite == 0 || w.writes[goal.LastWrite])
 }
-
-// awaitMigrations waits until the start has reached a goal, or has made no progress for some time. The
-// zero goal is never reached.
-func (p *serviceProcess) awaitMigrations(ctx context.Context, goal profile.Boot, patience, limit time.Duration) error {
-	for began := time.Now(); time.Since(began) < limit; {
-		_, quiet := p.startup.state()
-		if min(quiet, time.Since(began)) > patience || goal != (profile.Boot{}) && p.startup.hasReached(goal) {
-			break
-		}
-		if err := p.sleep(ctx, tick); err != nil {
-			return err
-		}
-	}
-	return nil
-}

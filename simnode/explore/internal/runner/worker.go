@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
-	"github.com/anywriter/anywriter/simnode/hook"
 )
 
 // Worker is a Function or a Process that takes jobs from a queue. It needn't exit: it is stopped when
@@ -75,35 +74,6 @@ func (w *Worker) finished(e *execution, c *copyState) bool {
 }
 
 func (w *Worker) quiesced() error { return w.round.undoEnqueues() }
-
-// killIfPlanned stops a copy whose session was cut by a fault that ends with Kill. The client notices
-// a cut only after the session is closed, so it gets no chance to react.
-func (e *execution) killIfPlanned(client hook.Session) {
-	var exited chan struct{}
-	e.with(client, func(s *session) {
-		if !s.kills || s.stopped {
-			return
-		}
-		// Its other connections stay open until it is gone, for the same reason.
-		s.halted, s.cut = true, true
-		s.cancel()
-		if e.Subject.isProcess() {
-			exited, s.dying = s.exited, true
-		}
-		e.wake()
-	})
-	if exited == nil {
-		return
-	}
-	select {
-	case <-exited:
-	case <-time.After(stopTimeout):
-	}
-	e.with(client, func(s *session) {
-		s.dying = false
-		e.wake()
-	})
-}
 
 // failedByItself reports whether the first round of a clean plan shows a program that is broken
 // without any fault. A restart would only hide that.
