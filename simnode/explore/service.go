@@ -1,13 +1,18 @@
 package explore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/explore/internal/explain"
+	"github.com/anywriter/anywriter/simnode/explore/internal/profile"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/explore/internal/recorder"
 	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
@@ -108,4 +113,125 @@ func (e *exploration) checkServiceState() error {
 		return err
 	}
 	return errServiceHasState
+}
+
+// maxExitSuspects bounds the runs that look for the cause of an exit. Each takes about two seconds.
+const maxExitSuspects = 20
+
+// explainExit finds the fault that has ended the service only after its run, as a timer of a retry
+// can. It returns an error if the service has died and no fault repeats that.
+func (e *exploration) explainExit() error {
+	if !e.profile.SharesProcess {
+		if err := e.service.Finish(e.ctx); err != nil {
+			return err
+		}
+	}
+	text, suspects := e.profile.Health.Exit()
+	if text == "" || e.sawCrash {
+		return nil
+	}
+	x := &examiner{exploration: e}
+	for _, plan := range suspects[:min(len(suspects), maxExitSuspects)] {
+		if err := e.refreshService(); err != nil {
+			return err
+		}
+		e.profile.Health.Linger(plan)
+		run, err := e.execute(plan)
+		if err == nil {
+			err = x.examine(run)
+		}
+		if err != nil || e.report.Finding != nil {
+			e.report.End = report.Found
+			return err
+		}
+	}
+	return fmt.Errorf("the service has died during the search, and no fault repeats that: %s", text)
+}
+
+// record runs the client once against the running service.
+func (e *exploration) record() (_ *recording, err error) {
+	if len(e.database.Rows()) == 0 { // the client can't be repeated, so the service gets its time now
+		if _, err := e.serveSlowly(); err != nil {
+			return nil, err
+		}
+	}
+	rec, migrated := &recording{start: e.unserved}, simulated{}
+	journal := e.service.Record(e.ctx, e.runner, e.database, func(sim *simnode.Sim) (err error) {
+		if e.database.Simulated() && e.profile.Boot() == (profile.Boot{}) {
+			migrated.image, err = sim.Image(e.ctx)
+		}
+		return err
+	})
+	proxy, err := recorder.Start(recorder.Config{ServiceURL: journal.ServiceURL(), Begin: journal.Begin, MaxWait: e.Timeout / 4})
+	if err != nil {
+		return nil, err
+	}
+	e.showProgress(0, "recording")
+	clientErr := journal.Visit(func(ctx context.Context, env runner.Env) (string, error) {
+		env.Number, env.ServiceURL = 1, proxy.URL()
+		return e.Programs[0](ctx, copyOf(env))
+	})
+	recorded := proxy.Close()
+	if rec.history, err = journal.Close(); e.ctx.Err() != nil || err != nil {
+		return nil, cmp.Or(context.Cause(e.ctx), err)
+	}
+	if abort := (*runner.Abort)(nil); errors.As(clientErr, &abort) {
+		return nil, abort
+	}
+	rec.take(recorded)
+	e.noteClient(rec, recorded, clientErr)
+	if err := e.checkRecording(rec, clientErr); err != nil {
+		return nil, err
+	}
+	return rec, e.restartAfterRecording(rec, migrated)
+}
+
+func (e *exploration) noteClient(rec *recording, recorded recorder.Recording, clientErr error) {
+	e.report.Client = "success"
+	if clientErr != nil {
+		e.report.Client, _, _ = strings.Cut(rec.hide(clientErr.Error()), "\n")
+		e.addNote("The client has failed, so it may have left requests out: %s.", e.report.Client)
+	}
+	if recorded.Dropped > 0 {
+		e.addNote("Only the first %d requests were recorded, and %d more weren't. Explore the tests in parts.", recorder.MaxRequests, recorded.Dropped)
+	}
+}
+
+// checkRecording stops the service. It returns an error if the recording can't be of the service's database.
+func (e *exploration) checkRecording(rec *recording, clientErr error) error {
+	var connected bool
+	connected, rec.stopErr = e.service.StopAndDiagnose()
+	if text, _ := e.profile.Health.Exit(); text != "" {
+		e.addNote("The service has died during the recording: %s", rec.hide(text))
+	}
+	switch {
+	case rec.history == nil:
+		return fmt.Errorf("the client has sent no request to %s, and has ended with %s", e.option("Copy.ServiceURL", "SERVICE_URL"),
+			rec.hide(strings.TrimSpace(cmp.Or(clientErr, errors.New("success")).Error())))
+	case !connected:
+		return fmt.Errorf("the service has never connected to the database. It must use %s", e.option("the URL that it is given", "DATABASE_URL"))
+	default:
+		return nil
+	}
+}
+
+// restartAfterRecording starts a process that remembers nothing of the recording. If it can, it starts
+// on the migrated database. That is quicker, and keeps a signing key that the first start has stored.
+func (e *exploration) restartAfterRecording(rec *recording, migrated simulated) error {
+	first, err := rec.history.At(0)
+	if err != nil {
+		return err
+	}
+	starts := []database{rec.start}
+	if migrated.image != nil {
+		starts, e.profile.StartsSlowly = []database{migrated, rec.start}, false
+	}
+	for _, rec.start = range starts {
+		e.database = newServed(rec.start, first)
+		err = e.service.Inspect(e.ctx, e.runner, e.database.(served), func(sim *simnode.Sim) error { return e.listSequences(sim, &rec.sequences) })
+		if err == nil {
+			return nil
+		}
+	}
+	return errors.New("the service doesn't start again after the recording: " + rec.hide(err.Error()))
 }

@@ -4,15 +4,22 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
+	"os"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/anywriter/anywriter/internal/secret"
 	"github.com/anywriter/anywriter/simnode/explore/internal/experiment"
+	"github.com/anywriter/anywriter/simnode/explore/internal/explain"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/explore/internal/recorder"
 	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
@@ -187,4 +194,152 @@ func (s *sweep) replayExperiment() error {
 	s.collectFindings()
 	s.report.End, s.report.Runs, s.report.Notes = report.Replayed, int(s.runs.Load()), append(s.report.Notes, t.report.Notes...)
 	return nil
+}
+
+// conclude fills in the report of a sweep. It returns an error if nothing was explored.
+func (s *sweep) conclude() error {
+	r, routes := &s.report, map[string]*report.Route{}
+	for _, request := range s.requests {
+		if routes[request.Route] == nil {
+			routes[request.Route] = &report.Route{Route: s.hide(request.Route)}
+		}
+		route := routes[request.Route]
+		route.Requests++
+		route.NotExplored = appendNew(route.NotExplored, s.hide(request.Skipped()))
+	}
+	s.collectFindings()
+	r.Runs, r.Orders, r.End = int(s.runs.Load()), 0, report.Complete
+	for _, t := range s.trials {
+		for _, name := range t.routes() {
+			t.addTo(routes[name], r.Findings)
+		}
+		r.Faults, r.Points, r.PointsTried, r.Orders = r.Faults+t.report.Faults, r.Points+t.report.Points, r.PointsTried+t.report.PointsTried, r.Orders+t.orders()
+		if t.isOpen() {
+			r.End = report.OutOfBudget
+		}
+	}
+	for _, route := range routes {
+		r.Routes = append(r.Routes, *route)
+		if r.End == report.Complete && (len(route.NotExplored) > 0 || s.incomplete) {
+			r.End = report.Incomplete
+		}
+	}
+	slices.SortFunc(r.Routes, func(a, b report.Route) int {
+		path := func(route report.Route) string { return route.Route[strings.IndexByte(route.Route, ' ')+1:] }
+		return cmp.Or(strings.Compare(path(a), path(b)), strings.Compare(a.Route, b.Route))
+	})
+	if !slices.ContainsFunc(s.trials, (*trial).hasVerdict) {
+		return s.nothingExplored()
+	}
+	s.collectNotes()
+	return nil
+}
+
+// appendNew appends a text unless it is empty or in the list.
+func appendNew(list []string, text string) []string {
+	if text == "" || slices.Contains(list, text) {
+		return list
+	}
+	return append(list, text)
+}
+
+// collectFindings sorts the trials' findings into new and accepted ones.
+func (s *sweep) collectFindings() {
+	for _, t := range s.trials {
+		for _, f := range t.findings {
+			if slices.Contains(s.Baseline, f.ID) {
+				s.report.Accepted = append(s.report.Accepted, f)
+			} else {
+				s.report.Findings, s.report.Finding = append(s.report.Findings, f), cmp.Or(s.report.Finding, f)
+			}
+		}
+	}
+}
+
+// maxNotedRoutes is how many routes a note names.
+const maxNotedRoutes = 3
+
+var digits = regexp.MustCompile(`\d+`)
+
+// collectNotes adds each note of the trials once, with the routes that it is about.
+func (s *sweep) collectNotes() {
+	var notes []string
+	routes := map[string][]string{} // by the note without its numbers
+	for _, t := range s.trials {
+		for _, note := range t.report.Notes {
+			key := digits.ReplaceAllString(note, "")
+			if routes[key] == nil {
+				notes = append(notes, note)
+			}
+			routes[key] = appendNew(routes[key], strings.Join(t.routes(), " beside "))
+		}
+		if t.report.End == report.Incomplete && s.report.End == report.Complete {
+			s.report.End = report.Incomplete
+		}
+	}
+	for _, note := range notes {
+		names := routes[digits.ReplaceAllString(note, "")]
+		if len(names) > maxNotedRoutes {
+			names = append(names[:maxNotedRoutes], fmt.Sprintf("and %d more", len(names)-maxNotedRoutes))
+		}
+		s.addNote("%s", s.hide(note+" ("+strings.Join(names, ", ")+")"))
+	}
+}
+
+func (s *sweep) nothingExplored() error {
+	lines := slices.Clone(s.report.Notes)
+	for _, route := range s.report.Routes {
+		for _, reason := range route.NotExplored {
+			lines = append(lines, "Not explored: "+route.Route+": "+reason)
+		}
+	}
+	switch {
+	case s.report.End == report.OutOfBudget && s.report.PointsTried == 0:
+		lines = append(lines, "The budget ran out before the first fault; "+s.option("Budget", "--budget")+" allows more.")
+	case len(s.trials) == 0:
+		lines = append(lines, "No usable request has written, or was refused after reading.")
+	}
+	if s.stopErr != nil && slices.ContainsFunc(s.requests, func(r *experiment.Request) bool { return r.Response.Fails() }) {
+		lines = append(lines, "The service was stopped: "+s.hide(s.stopErr.Error()))
+	}
+	return fmt.Errorf("no recorded request could be explored.\n%s", strings.Join(lines, "\n"))
+}
+
+// recording is what one run of an API's client has shown. It is immutable.
+type recording struct {
+	requests []*experiment.Request
+	history  *runner.History
+	// start is the database that a new process of the service starts on.
+	start     database
+	sequences []sequence
+	// secrets has the tokens, cookies and passwords of all requests and responses.
+	secrets []string
+	// incomplete is set if some requests weren't recorded.
+	incomplete bool
+	// stopErr may have the end of the service's output.
+	stopErr error
+}
+
+// minVariableSecret is the length below which the value of a variable is more likely a setting.
+const minVariableSecret = 8
+
+// take keeps the requests of a recording, and their secrets.
+func (rec *recording) take(recorded recorder.Recording) {
+	secrets := map[string]bool{}
+	for _, variable := range os.Environ() { // the service inherits them, and may log them
+		if name, value, _ := strings.Cut(variable, "="); secret.IsParameter(name) && len(value) >= minVariableSecret && !filepath.IsAbs(value) {
+			secrets[value] = true
+		}
+	}
+	for _, x := range recorded.Exchanges {
+		for _, s := range append(x.Request.Secrets(), x.Response.Secrets()...) {
+			secrets[s] = true
+		}
+	}
+	rec.requests, rec.secrets, rec.incomplete = experiment.Classify(recorded.Exchanges), slices.Collect(maps.Keys(secrets)), recorded.Dropped > 0
+}
+
+// hide replaces the secrets in a text.
+func (rec *recording) hide(text string) string {
+	return explain.Hide(text, &record.Run{Secrets: append(secret.RandomWords(text), rec.secrets...)})
 }

@@ -5,16 +5,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
 
 	"github.com/anywriter/anywriter/simnode/explore/internal/experiment"
 	"github.com/anywriter/anywriter/simnode/explore/internal/explain"
+	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
+	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
 	"github.com/anywriter/anywriter/simnode/explore/internal/profile"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
+	"github.com/anywriter/anywriter/simnode/explore/internal/recorder"
 	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
 	"github.com/anywriter/anywriter/simnode/explore/internal/search"
+	"github.com/anywriter/anywriter/simnode/explore/internal/traffic"
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
 
@@ -233,4 +238,183 @@ func (t *trial) bothWrite(e *exploration) (bool, error) {
 		}
 	}
 	return true, nil
+}
+
+// sender returns the program that sends a request. A 4xx is its result if it has got the same one in the
+// recording. Any other 4xx tells the client that the work wasn't done, as an error does.
+func (t *trial) sender(r *experiment.Request) Program {
+	return func(ctx context.Context, c Copy) (string, error) {
+		response, err := recorder.Send(ctx, c.ServiceURL, &r.Request)
+		if err != nil {
+			return "", err
+		}
+		for _, s := range response.Secrets() {
+			t.secrets.Store(s, true)
+		}
+		switch {
+		case response.Status == r.Response.Status:
+		case response.Fails(), response.Status == http.StatusTooManyRequests:
+			return "", errors.New(response.String())
+		case response.Refuses():
+			return "", &runner.Refusal{Response: response.String()}
+		}
+		return response.String(), nil
+	}
+}
+
+// knownSecrets returns the secrets of the recording and of the responses so far. It is never nil.
+func (t *trial) knownSecrets() []string {
+	secrets := append([]string{}, t.sweep.secrets...)
+	for s := range t.secrets.Range {
+		secrets = append(secrets, s.(string))
+	}
+	return secrets
+}
+
+// notAsRecordedError says how a request's replay differs from its recording.
+type notAsRecordedError string
+
+func (e notAsRecordedError) Error() string {
+	return "it doesn't repeat its recorded result: " + string(e) + ". It may depend on the service's memory, as a session or a cache does, or on a file"
+}
+
+func (notAsRecordedError) Unwrap() error { return errNotRepeatable }
+
+// checkStatus returns an error unless a clean run gives the first request its recorded status.
+func (t *trial) checkStatus(clean *record.Run) error {
+	r, c := t.requests[0], clean.Copies[0]
+	want := fmt.Sprint("HTTP ", r.Response.Status)
+	got, _, _ := strings.Cut(cmp.Or(c.Result, c.Error, clean.Hang), "\n")
+	switch {
+	case t.Kind == experiment.Pair:
+		return nil
+	case !strings.HasPrefix(got, want):
+		return notAsRecordedError(got + " instead of " + want)
+	case len(clean.Statements) == 0:
+		return notAsRecordedError("it no longer uses the database")
+	case r.Footprint.Effects > 0 && len(clean.Commits) == 0:
+		return notAsRecordedError("it no longer writes")
+	default:
+		return nil
+	}
+}
+
+// checkResult returns an error unless a clean run gives the first request its recorded result, apart from
+// what the masks have seen to vary.
+func (t *trial) checkResult(masks *mask.Masks, clean *record.Run) error {
+	recorded := t.requests[0].Response
+	if t.Kind != experiment.Alone || recorded.Body == traffic.Uncompared {
+		return nil
+	}
+	resultOf := func(text string) mask.Outcome { return mask.Outcome{Results: map[int]string{1: text}} }
+	masked, want := masks.Repeats(resultOf(clean.Copies[0].Result), resultOf(recorded.String())).MaskedResults(1)
+	if !traffic.Resembles(masked, want) && !traffic.Resembles(clean.Copies[0].Result, recorded.String()) {
+		return notAsRecordedError("the response has another body or location")
+	}
+	return nil
+}
+
+// ignores reports whether an anomaly isn't what the trial looks for. Unless clients are known to retry,
+// a retry only has to finish the work.
+func (t *trial) ignores(run *record.Run, v oracle.Verdict) bool {
+	if isSameRefusal(run, v) || t.Kind == experiment.Again && t.onlyLosesSession(v) {
+		return true
+	}
+	retried := run.Copies[0].ResultIgnored
+	return t.Kind == experiment.Again && !isSelfEvident(v.Kind) && (!retried || !t.sweep.Retry && v.Kind != report.HalfDone && v.Kind != report.LostWrite)
+}
+
+// onlyLosesSession reports whether a run differs only in the table from which the request deletes its own
+// cookie, as a change of password does. A new login repairs that.
+func (t *trial) onlyLosesSession(v oracle.Verdict) bool {
+	cookies := (&traffic.Request{Header: map[string][]string{"Cookie": t.requests[0].Request.Header["Cookie"]}}).Secrets()
+	tables := oracle.Tables(oracle.Changes(v.Difference))
+	return v.Reference != nil && len(tables) == 1 && slices.ContainsFunc(v.Reference.Statements, func(st record.Statement) bool {
+		return strings.HasPrefix(st.Tag, "DELETE") && record.Mentions(st.SQL, tables...) &&
+			slices.ContainsFunc(record.ConditionValues(st.SQL, st.Args), func(value string) bool { return slices.Contains(cookies, value) })
+	})
+}
+
+// isSameRefusal reports whether a run differs only in the wording of a 4xx, as when a constraint takes the
+// place of a check.
+func isSameRefusal(run *record.Run, v oracle.Verdict) bool {
+	return len(v.Difference.Results) > 0 && !v.Difference.InRows() && !slices.ContainsFunc(v.Difference.Results, func(number int) bool {
+		return !run.Copies[number-1].HasStatus4xx()
+	})
+}
+
+// noteAnomaly takes a run whose anomaly has been reported.
+func (t *trial) noteAnomaly(id string, run *record.Run) {
+	t.shown = appendNew(t.shown, id)
+	if run.Crashed() && len(run.Plan.Faults) == 1 {
+		t.sweep.fatal.Store(run.Plan.Faults[0], true)
+	}
+}
+
+// isKnownFatal reports whether the fault of a plan has ended the service before.
+func (t *trial) isKnownFatal(plan record.Plan) bool {
+	return slices.ContainsFunc(plan.Faults, func(f record.Fault) bool {
+		_, known := t.sweep.fatal.Load(f)
+		return known
+	})
+}
+
+// noteFinding names the trial's requests in a finding, and spares later runs the wait for the same outage.
+func (t *trial) noteFinding(f *report.Finding, run *record.Run) {
+	if f.Kind == report.Outage && run.LostConnection() {
+		t.profile.NeverReconnects = true
+		t.sweep.neverReconnects.Store(true)
+	}
+	for _, r := range t.requests {
+		f.Requests = append(f.Requests, t.sweep.hide(explain.Hide(r.Request.Method+" "+r.Request.Path(), run)))
+	}
+	f.Token, f.ID = experiment.Token(t.Kind, t.requests, f.Token), t.sweep.hide(f.ID)
+}
+
+// annotate adds to a run what only the trial knows.
+func (t *trial) annotate(run *record.Run) {
+	run.Secrets = t.knownSecrets()
+	for i := range run.Copies {
+		run.Copies[i].Route = t.requests[min(i, len(t.requests)-1)].Route
+	}
+}
+
+// hasVerdict reports whether a trial has a finding, or has judged all the faults that it has tried.
+func (t *trial) hasVerdict() bool {
+	return len(t.findings) > 0 || t.Kind == experiment.Alone && t.report.PointsTried > 0 && len(t.problems) == 0
+}
+
+// orders counts the orders that a trial has tried.
+func (t *trial) orders() int {
+	if t.Kind.Copies() == 1 {
+		return 0
+	}
+	return t.report.Orders
+}
+
+// addTo adds the trial's results to one of its routes. reported has the findings of the report.
+func (t *trial) addTo(route *report.Route, reported []*report.Finding) {
+	route.Points, route.PointsTried, route.Orders = route.Points+t.report.Points, route.PointsTried+t.report.PointsTried, route.Orders+t.orders()
+	switch {
+	case t.Kind == experiment.Alone && t.report.PointsTried+len(t.findings) > 0:
+		route.Explored++
+	case t.Kind == experiment.Pair && t.orders() > 0:
+		route.Pairs++
+	}
+	if t.isOpen() {
+		route.Left = appendNew(route.Left, t.Kind.String())
+	}
+	for _, problem := range t.problems {
+		if t.Kind == experiment.Pair {
+			problem = "in the pair " + t.sweep.hide(strings.Join(t.routes(), " and ")) + ", " + problem
+		}
+		route.NotExplored = appendNew(route.NotExplored, problem)
+	}
+	for i, f := range reported {
+		if slices.Contains(t.findings, f) || t.Kind != experiment.Pair && slices.Contains(t.shown, f.ID) {
+			route.Findings = append(route.Findings, i+1)
+		}
+	}
+	slices.Sort(route.Findings)
+	route.Findings = slices.Compact(route.Findings)
 }

@@ -1,8 +1,11 @@
 package explore
 
 import (
+	"slices"
+	"sync"
 	"time"
 
+	"github.com/anywriter/anywriter/simnode/explore/internal/dedup"
 	"github.com/anywriter/anywriter/simnode/explore/internal/explain"
 	"github.com/anywriter/anywriter/simnode/explore/internal/oracle"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
@@ -320,4 +323,104 @@ func (x *examiner) withOrdinaryFaults(confirmed suspect) (suspect, error) {
 		}
 	}
 	return confirmed, nil
+}
+
+// The next two methods look for damage to a service that no comparison of rows shows.
+
+// tryRequestsTogether makes the run in which all requests are in flight before the first statement
+// runs. The search can't plan it, since it doesn't see a service's memory or its pool.
+func (x *examiner) tryRequestsTogether() error {
+	if x.Service == nil || len(x.Programs) < 2 || !x.canContinue() {
+		return nil
+	}
+	plan := record.Clean(len(x.Programs))
+	plan.Together, x.phase = true, "orders"
+	run, err := x.execute(plan)
+	if err != nil {
+		return err
+	}
+	return x.examine(run)
+}
+
+// leakRepetitions is how often a search repeats a fault to use up a pool. It exceeds the default
+// sizes of node-postgres (10), HikariCP (10) and SQLAlchemy (15).
+const leakRepetitions = 16
+
+// tryToExhaustPool repeats one fault for each statement on one process. A fault that leaks a
+// connection shows only when the pool is used up.
+func (x *examiner) tryToExhaustPool() error {
+	if x.Service == nil || x.profile.Restarts() || x.skipsLeakTest {
+		return nil
+	}
+	x.claimRunner()
+	x.profile.Health.ProbeAlways()
+	x.phase = "repeated faults"
+	for _, plan := range x.profile.Health.FailingPlans() {
+		for findings, n := len(x.report.Findings), 0; n < leakRepetitions && len(x.report.Findings) == findings && x.canContinue(); n++ {
+			if x.runsLeft(x.beyondBudget) <= 0 {
+				x.report.End = report.OutOfBudget
+				return nil
+			}
+			run, err := x.execute(plan)
+			if err != nil {
+				return err
+			}
+			x.report.Faults++
+			if err := x.examine(run); err != nil {
+				return err
+			}
+			if run.Hang != "" || run.Outage != "" || run.Crashed() { // the process has been replaced
+				break
+			}
+		}
+	}
+	return nil
+}
+
+// findingSet is a dedup.Set that the jobs of a sweep share.
+type findingSet struct {
+	mu  sync.Mutex
+	set dedup.Set
+}
+
+func (f *findingSet) contains(s suspect) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.set.Contains(s.run, s.Verdict)
+}
+
+// add records an anomaly, and reports whether it is still new.
+func (f *findingSet) add(s suspect) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.set.Contains(s.run, s.Verdict) {
+		return false
+	}
+	f.set.Add(s.run, s.Verdict)
+	return true
+}
+
+func (f *findingSet) id(s suspect) string { return f.set.ID(s.run, s.Verdict) } // it reads no anomaly
+
+// doubts has the first suspect for each reason to withhold the verdict, with the names of all.
+type doubts []suspect
+
+func (ds doubts) index(d oracle.Doubt) int {
+	return slices.IndexFunc(ds, func(s suspect) bool { return s.Doubt.Reason == d.Reason })
+}
+
+// has reports whether a doubt adds nothing to the recorded ones.
+func (ds doubts) has(d oracle.Doubt) bool {
+	i := ds.index(d)
+	return i >= 0 && !slices.ContainsFunc(d.Names, func(name string) bool { return !slices.Contains(ds[i].Doubt.Names, name) })
+}
+
+func (ds *doubts) add(s suspect) {
+	i := ds.index(s.Doubt)
+	if i < 0 {
+		*ds = append(*ds, s)
+		return
+	}
+	d := &(*ds)[i].Doubt
+	d.Names = slices.Compact(slices.Sorted(slices.Values(slices.Concat(d.Names, s.Doubt.Names))))
 }
