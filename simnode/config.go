@@ -2,14 +2,19 @@ package simnode
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
 	"time"
 
+	"github.com/anywriter/anywriter/internal/scratchdb"
 	"github.com/anywriter/anywriter/simnode/internal/control/singlewriter"
+	"github.com/anywriter/anywriter/simnode/internal/dsql"
 	"github.com/anywriter/anywriter/simnode/internal/dsql/login"
+	"github.com/anywriter/anywriter/simnode/internal/dsql/system"
+	"github.com/anywriter/anywriter/simnode/internal/server/relay"
 )
 
 // MaxNodes is the largest cluster that Start builds. Every node is proposed
@@ -215,4 +220,55 @@ func (c Config) validateSingleWriter() error {
 		return fmt.Errorf("simnode: Port is %d, and the endpoints need the %d ports below it", c.Port, singlewriter.NumEndpoints)
 	}
 	return nil
+}
+
+func (c Config) validateDSQL() error {
+	switch {
+	case c.Image != nil && c.Image.dsql && !c.DSQL:
+		return errors.New("simnode: Image comes from a cluster with DSQL, which this one lacks")
+	case !c.DSQL:
+		return nil
+	case c.Image != nil && !c.Image.dsql:
+		return errors.New("simnode: DSQL is set, but Image comes from a cluster without it")
+	case c.Postgres != "":
+		return errors.New("simnode: DSQL needs the simulated storage, not Postgres")
+	case c.SingleWriter:
+		return errors.New("simnode: DSQL is set together with SingleWriter or Aurora, but every endpoint of DSQL writes")
+	case c.Mode == Eventual:
+		return errors.New("simnode: DSQL is set together with Eventual, but DSQL is strongly consistent")
+	case len(c.Roles) > 0:
+		return errors.New("simnode: DSQL is set together with Roles, but DSQL has no passwords or superusers: use CREATE ROLE and AWS IAM GRANT")
+	case c.SequenceBlocks:
+		return errors.New("simnode: DSQL is set together with SequenceBlocks, but on DSQL each sequence has its own CACHE")
+	}
+	return nil
+}
+
+// firstImage returns the image that the cluster begins with, nil for none. With DSQL even a new
+// cluster has the role admin and the schema sys.
+func (c Config) firstImage() (*Image, error) {
+	if c.Image != nil || !c.DSQL {
+		return c.Image, nil
+	}
+	rows, err := system.Image()
+	if err != nil {
+		return nil, fmt.Errorf("simnode: %w", err)
+	}
+	return &Image{rows: rows, dsql: true, engine: dsql.NewSQL()}, nil
+}
+
+// server reads Config.Postgres and makes sure that the server lets its user in. Without
+// Postgres the server is nil. scope may be nil.
+func (c Config) server(ctx context.Context, scope *scratchdb.Scope) (*relay.Server, error) {
+	if c.Postgres == "" {
+		return nil, nil
+	}
+	server, err := relay.NewServer(c.Postgres)
+	if err == nil {
+		err = server.Open(ctx, scope)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("simnode: Postgres: %w", err)
+	}
+	return server, nil
 }

@@ -4,17 +4,7 @@ import (
 	"context"
 
 	"github.com/anywriter/anywriter/simnode/internal/control/faultsql"
-	"github.com/anywriter/anywriter/simnode/internal/server/adminsql"
 )
-
-// newAdminSQL returns the handler of the statements that name the schema simnode.
-func (s *Sim) newAdminSQL() *adminsql.Handler {
-	cfg := faultsql.Config{Cluster: sqlCluster{s}, Faults: s.faults, Network: s.network, Storage: s.storage, Clock: s.clock}
-	return adminsql.NewHandler(
-		func() *adminsql.Schema { return faultsql.New(cfg) },
-		func(err error) { s.record("cluster", "failed", err.Error()) },
-	)
-}
 
 // sqlCluster implements faultsql.Cluster.
 type sqlCluster struct{ *Sim }
@@ -60,9 +50,12 @@ func (c sqlCluster) HeadRows() (rows []faultsql.HeadRow) {
 // sqlNode implements faultsql.Node. It drops each Undo, because the registry of faults keeps it.
 type sqlNode struct{ *Node }
 
-func (n sqlNode) Kill()        { n.Node.Kill() }
-func (n sqlNode) Freeze()      { n.Node.Freeze() }
-func (n sqlNode) Isolate()     { n.Node.Isolate() }
+func (n sqlNode) Kill() { n.Node.Kill() }
+
+func (n sqlNode) Freeze() { n.Node.Freeze() }
+
+func (n sqlNode) Isolate() { n.Node.Isolate() }
+
 func (n sqlNode) SetReadOnly() { n.Node.SetReadOnly() }
 
 func (n sqlNode) WaitReady(ctx context.Context) error { return n.waitReady(ctx) }

@@ -1,103 +1,200 @@
 package simnode
 
 import (
-	"encoding/hex"
+	"context"
+	"errors"
 	"fmt"
+	"strings"
+	"sync"
+	"time"
 
-	"github.com/anywriter/anywriter/internal/word"
+	"github.com/anywriter/anywriter/simnode/hook"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/control/address"
+	"github.com/anywriter/anywriter/simnode/internal/node"
 	"github.com/anywriter/anywriter/simnode/internal/quorum/message"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/server/session"
+	"github.com/anywriter/anywriter/simnode/internal/sql/execute/dump"
+	"github.com/anywriter/anywriter/simnode/internal/world/evlog"
 )
 
-// State says what a node's process does.
-type State uint8
+// Event is something that happened to the cluster, such as a fault.
+type Event struct {
+	// Seq counts from 1 without gaps: a watcher sees what it missed.
+	Seq uint64
+	// At is the time since the cluster was built.
+	At time.Duration
+	// Source says who, such as "node/2", Kind what in one word, such as "kill".
+	Source, Kind, Text string
+}
 
-// The states of a process. The zero value is StateUnknown.
-const (
-	StateUnknown State = iota
-	StateRunning       // it runs; see Status.Err whether it serves
-	StateFrozen        // stopped by Freeze
-	StateKilled        // there is no process
-)
+// String gives one line.
+func (e Event) String() string {
+	return fmt.Sprintf("%10.3fs %-10s %-9s %s", e.At.Seconds(), e.Source, e.Kind, e.Text)
+}
 
-// String gives the state in one word.
-func (s State) String() string {
-	switch s {
-	case StateRunning:
-		return "running"
-	case StateFrozen:
-		return "frozen"
-	case StateKilled:
-		return "killed"
-	default:
-		return "unknown"
+// Watch gives the events from now on until stop is called or the cluster is
+// closed, both of which close the channel. A watcher that is more than 256 events behind misses some.
+func (s *Sim) Watch() (events <-chan Event, stop func()) {
+	sub := s.log.Subscribe(256)
+	out := make(chan Event)
+	quit := make(chan struct{})
+	var joined sync.WaitGroup
+	// Ends when stop closes the subscription or nobody reads any more.
+	joined.Go(func() {
+		defer close(out)
+		for e := range sub.Events() {
+			select {
+			case out <- event(e):
+			case <-quit:
+				return
+			}
+		}
+	})
+	stop = sync.OnceFunc(func() {
+		close(quit)
+		sub.Close()
+		joined.Wait()
+	})
+	s.atClose(stop)
+	return out, stop
+}
+
+// Events gives the newest events, oldest first.
+func (s *Sim) Events() []Event {
+	var out []Event
+	for _, e := range s.log.Events() {
+		out = append(out, event(e))
+	}
+	return out
+}
+
+func event(e evlog.Event) Event {
+	words := []string{e.Text}
+	for _, f := range e.Fields {
+		words = append(words, f.Key+"="+f.Value)
+	}
+	return Event{Seq: e.Seq, At: e.At, Source: e.Source, Kind: e.Kind, Text: strings.TrimSpace(strings.Join(words, " "))}
+}
+
+// Intercept makes every node call a set around each statement and commit, also for sessions that
+// are open already. Sets are called in the order in which they were added. Undo doesn't wait for
+// calls: a statement that is under way still ends with its After.
+func (s *Sim) Intercept(set hook.Set) Undo {
+	remove := s.seam.Add(set)
+	if set.Detailed {
+		s.keepVersions()
+	}
+	return sync.OnceFunc(func() {
+		if remove(); set.Detailed {
+			s.keepVersions()
+		}
+	})
+}
+
+// keepVersions lets the running nodes keep or give up the old rows that hook.Action.AsOf needs.
+func (s *Sim) keepVersions() {
+	for _, p := range s.running() {
+		p.sessions.KeepVersions()
 	}
 }
 
-// MarshalText returns the name of s, for JSON and logs.
-func (s State) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
-
-// UnmarshalText reads a name.
-func (s *State) UnmarshalText(text []byte) error { return word.Read(text, s) }
-
-// Status is how a node stands at one moment.
-type Status struct {
-	State State
-	// Err says why the node does not serve: no lease, no majority, not started. Nil
-	// if it does.
-	Err error
-	// Applied is the last log position in the cache, Stable the one below which no
-	// node serves anything any more.
-	Applied, Stable uint64
-	// Incarnation counts the lives of the node.
-	Incarnation uint32
-	// Reservations are open transactions that the node has voted for.
-	Reservations int
-	// Connections counts the clients whose startup message the node has accepted. A node that is frozen
-	// or cut off doesn't notice that a client has gone.
-	Connections int
-	// Proposals counts the transactions that the node has proposed since it started.
-	// VotesFor and VotesAgainst count its votes on the proposals of all nodes; a proposal
-	// that is sent again gets another vote.
-	Proposals, VotesFor, VotesAgainst int64
+// Locks returns which sessions wait for which, and how many advisory locks each holds. It covers
+// rows, unique keys, tables, advisory locks and the commands that need a database for themselves.
+// A waiter is gone from it by the time that hook.Set.After is called for the statement that has
+// released the lock. On the simulated storage a row is locked on its own node only: sessions of
+// two nodes don't wait for each other's rows, and the later commit fails with 40001.
+func (s *Sim) Locks(ctx context.Context) (hook.Locks, error) {
+	if s.isClosed() {
+		return hook.Locks{}, ErrClosed
+	}
+	if s.postgres != nil {
+		return s.postgresLocks(ctx)
+	}
+	var nodes []*session.Factory
+	for _, p := range s.running() {
+		nodes = append(nodes, p.sessions)
+	}
+	return session.Locks(nodes), nil
 }
 
-// Status looks at the node without asking it; it also answers for a frozen one.
-func (n *Node) Status() Status {
-	p := n.process.Load()
-	if p == nil {
-		return Status{State: StateKilled, Err: errKilled}
+// postgresLocks is Locks in front of a PostgreSQL server.
+func (s *Sim) postgresLocks(ctx context.Context) (hook.Locks, error) {
+	var pids []uint32
+	for _, p := range s.running() {
+		for _, conn := range p.server.Conns() {
+			pids = append(pids, conn.PID)
+		}
 	}
-	s := Status{
-		State:        StateRunning,
-		Err:          p.node.Ready(),
-		Applied:      uint64(p.node.Applied()),
-		Stable:       uint64(p.node.Stable()),
-		Incarnation:  uint32(p.node.Incarnation()),
-		Reservations: p.node.Reservations(),
-		Connections:  p.server.Admitted(),
+	locks, err := s.postgres.Locks(ctx, pids)
+	if err != nil {
+		return hook.Locks{}, fmt.Errorf("simnode: Locks: %w", err)
 	}
-	tally := p.node.Tally()
-	s.Proposals, s.VotesFor, s.VotesAgainst = tally.Proposals, tally.VotesFor, tally.VotesAgainst
-	if n.frozen.Load() {
-		s.State = StateFrozen
-	}
-	return s
+	return locks, nil
 }
 
-// CacheDigest is a digest of every row in the node's cache and the log position
-// that it is of. At equal positions it is equal on all nodes; anything else is a
-// defect of the cluster. The error says that the node is not running.
-func (n *Node) CacheDigest() (digest string, applied uint64, err error) {
-	if n.sim.postgres != nil {
-		return "", 0, fmt.Errorf("simnode: CacheDigest: %w", ErrNotSimulated)
+// Dump returns the committed rows and the schema of a database. It waits for no lock and calls no
+// hook. On the simulated storage it has every commit that was decided before the call, so a call
+// from hook.Set.AfterCommit includes that commit. It waits for a node that has them until ctx ends.
+//
+// In front of PostgreSQL, a table that a session holds exclusively has the rows of the last Dump.
+// If no Dump has seen the table, that is an error.
+func (s *Sim) Dump(ctx context.Context, database string) (hook.Dump, error) {
+	if s.isClosed() {
+		return hook.Dump{}, ErrClosed
 	}
-	p := n.process.Load()
-	if p == nil {
-		return "", 0, fmt.Errorf("simnode: node %d: %w", n.number, errKilled)
+	d, err := s.dump(ctx, database)
+	if err != nil {
+		return hook.Dump{}, fmt.Errorf("simnode: Dump: %w", err)
 	}
-	sum, lsn := p.node.Hash()
-	return hex.EncodeToString(sum[:]), uint64(lsn), nil
+	return d, nil
+}
+
+func (s *Sim) dump(ctx context.Context, database string) (hook.Dump, error) {
+	if s.postgres != nil {
+		return s.postgres.Dump(ctx, database)
+	}
+	core, err := s.currentNode(ctx)
+	if err != nil {
+		return hook.Dump{}, err
+	}
+	tx := core.Begin(mvcc.RepeatableRead, true)
+	defer tx.Finish()
+	d, err := catalog.FindDatabase(tx, database)
+	if err != nil {
+		return hook.Dump{}, err
+	}
+	tx.SetDatabase(d.OID)
+	return dump.Database(ctx, tx, s.roles)
+}
+
+// currentPoll is after how long currentNode looks whether another node has overtaken the one that it
+// waits for.
+const currentPoll = 10 * time.Millisecond
+
+// currentNode returns a node that has applied the whole log, as it was at the call.
+func (s *Sim) currentNode(ctx context.Context) (*node.Node, error) {
+	end := txlog.LSN(s.volume.VDL())
+	for ctx.Err() == nil {
+		var ahead *node.Node
+		for _, p := range s.running() {
+			if ahead == nil || p.node.Applied() > ahead.Applied() {
+				ahead = p.node
+			}
+		}
+		if ahead == nil {
+			return nil, errors.New("no node is running")
+		}
+		slice, cancel := context.WithTimeout(ctx, currentPoll)
+		err := ahead.WaitApplied(slice, end)
+		cancel()
+		if err == nil {
+			return ahead, nil
+		}
+	}
+	return nil, fmt.Errorf("no node has applied the whole log: %w", context.Cause(ctx))
 }
 
 // LogLength is the position up to which the volume's log is durable.

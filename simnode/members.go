@@ -5,25 +5,72 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"net"
+	"slices"
 	"sync"
-	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/control/address"
 	"github.com/anywriter/anywriter/simnode/internal/node"
 )
 
-const (
-	// farewellNotice is four of the driver's probes: its writes have gone elsewhere by then.
-	farewellNotice = time.Second
-	// farewellLimit is twice the driver's discover_interval.
-	farewellLimit = 10 * time.Second
-	// longestHold is how long commits wait for a change of members: longer than a takeover.
-	longestHold  = time.Second
-	farewellPoll = 5 * time.Millisecond
-)
+// ErrRemoved is returned by calls on a node that RemoveNode has taken out of the cluster.
+var ErrRemoved = errors.New("simnode: the node was removed")
+
+// Nodes lists the nodes of the cluster by their numbers, running or not.
+func (s *Sim) Nodes() []*Node {
+	return slices.DeleteFunc(slices.Clone(s.everyNode()), func(n *Node) bool { return !n.listed.Load() })
+}
+
+// Node is node n, counted from 1. A removed node keeps its number. Node panics if there has
+// never been such a node, as an index out of range does.
+func (s *Sim) Node(n int) *Node {
+	nodes := s.everyNode()
+	if n < 1 || n > len(nodes) {
+		panic(fmt.Sprintf("simnode: node %d of a cluster with nodes 1 to %d", n, len(nodes)))
+	}
+	return nodes[n-1]
+}
+
+// everyNode is Nodes with those that are being added and those that were removed. The caller
+// must not change the slice.
+func (s *Sim) everyNode() []*Node {
+	if nodes := s.roster.Load(); nodes != nil {
+		return *nodes
+	}
+	return nil
+}
+
+// enrol makes the next node, without a process. tcp is nil in memory.
+func (s *Sim) enrol(tcp net.Listener) *Node {
+	nodes := s.everyNode()
+	n := &Node{sim: s, number: len(nodes) + 1, port: address.MemoryPort + len(nodes), tcp: tcp}
+	if tcp != nil {
+		n.port = address.PortOf(tcp)
+	}
+	s.clientLinks(n.number)
+	nodes = append(slices.Clip(nodes), n)
+	s.roster.Store(&nodes)
+	return n
+}
+
+// nodeNumbers returns the numbers of Nodes.
+func (s *Sim) nodeNumbers() (numbers []int) {
+	for _, n := range s.Nodes() {
+		numbers = append(numbers, n.number)
+	}
+	return numbers
+}
+
+// running returns the processes of the nodes that aren't killed.
+func (s *Sim) running() (out []*process) {
+	for _, n := range s.everyNode() {
+		if p := n.process.Load(); p != nil {
+			out = append(out, p)
+		}
+	}
+	return out
+}
 
 // AddNode starts one more node with the next number, and returns when it serves and its vote
 // counts. From then on DSN, Nodes and the setting simnode.nodes name it, so that a driver with
@@ -120,30 +167,6 @@ func (s *Sim) removable(n *Node) error {
 	return nil
 }
 
-// sendClientsAway returns when the node has no clients, or can't tell them anything.
-func (n *Node) sendClientsAway(ctx context.Context) (resume func(), err error) {
-	p := n.process.Load()
-	if p == nil {
-		return func() {}, nil
-	}
-	ticker := time.NewTicker(farewellPoll)
-	defer ticker.Stop()
-	for began := time.Now(); len(p.server.Conns()) > 0 && !n.frozen.Load(); {
-		switch waited := time.Since(began); {
-		case waited >= farewellLimit:
-			return p.server.Resume, p.server.Drain(ctx)
-		case waited >= farewellNotice:
-			p.server.DrainIdle()
-		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return p.server.Resume, context.Cause(ctx)
-		}
-	}
-	return p.server.Resume, nil
-}
-
 // changeMembers waits until no other change of members is under way.
 func (s *Sim) changeMembers(ctx context.Context) (leave func(), err error) {
 	select {
@@ -207,12 +230,4 @@ func (s *Sim) reconfigure(ctx context.Context, members []*Node) error {
 		core.WaitReconfigured(ctx, ids)
 	}
 	return nil
-}
-
-// retire stops a node for good.
-func (n *Node) retire() {
-	n.removed.Store(true)
-	n.stop(true)
-	n.sim.faults.MarkEnded(n.number, "kill", "set_read_only")
-	n.ended.Store(math.MaxUint32) // also a life whose number it had not heard yet
 }

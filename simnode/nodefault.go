@@ -156,6 +156,51 @@ func (n *Node) SetReadOnly() Undo {
 	})
 }
 
+// Fail is Sim.Fail on this node alone. With times 0 and without Selector.Nth, a fault of one node
+// stands for a sick node and meets the probes of drivers too.
+func (n *Node) Fail(s Selector, code string, times int) (Undo, error) {
+	return n.scope().Fail(s.spec, code, times)
+}
+
+// FailAfterCommit is Sim.FailAfterCommit on this node alone.
+func (n *Node) FailAfterCommit(s Selector, code string, times int) (Undo, error) {
+	return n.scope().FailAfterCommit(s.spec, code, times)
+}
+
+// Delay is Sim.Delay on this node alone. See Node.Fail.
+func (n *Node) Delay(s Selector, wait time.Duration, times int) (Undo, error) {
+	return n.scope().Delay(s.spec, wait, times)
+}
+
+// CutBefore is Sim.CutBefore on this node alone. See Node.Fail.
+func (n *Node) CutBefore(s Selector, times int) (Undo, error) {
+	return n.scope().CutBefore(s.spec, times)
+}
+
+// CutAfter is Sim.CutAfter on this node alone. See Node.Fail.
+func (n *Node) CutAfter(s Selector, times int) (Undo, error) {
+	return n.scope().CutAfter(s.spec, times)
+}
+
+// CutWithin is Sim.CutWithin on this node alone. See Node.Fail.
+func (n *Node) CutWithin(s Selector, rows, times int) (Undo, error) {
+	return n.scope().CutWithin(s.spec, rows, times)
+}
+
+// DropCommitReply is Sim.DropCommitReply on this node alone. A driver that knows several nodes
+// may well commit on another.
+func (n *Node) DropCommitReply(point CommitPoint, commits int) (Undo, error) {
+	return dropCommitReply(n.scope(), point, commits)
+}
+
+// RejectCommits is Sim.RejectCommits on this node alone.
+func (n *Node) RejectCommits(commits int) (Undo, error) {
+	return n.scope().RejectCommits(fault.Commits(), commits)
+}
+
+// scope sets faults of statements and commits on this node alone.
+func (n *Node) scope() fault.Scope { return n.sim.faults.OnNode(n.number) }
+
 // addFault adds a fault of the node to the registry. With a nil undo the fault is over at once.
 func (n *Node) addFault(kind, text string, undo func()) Undo {
 	return n.sim.faults.Add(fault.Injection{Kind: kind, Node: n.number, Text: fmt.Sprintf("node %d %s", n.number, text)}, undo)

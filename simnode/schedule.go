@@ -299,56 +299,6 @@ func (s *Schedule) inject(ctx context.Context, f Fault) Undo {
 	}
 }
 
-// visit adds a node, which Undo removes. The cluster's events tell if either fails.
-func (s *Sim) visit(ctx context.Context) Undo {
-	node, err := s.AddNode(ctx)
-	if err != nil {
-		s.record("schedule", "failed", err.Error())
-		return func() {}
-	}
-	return func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*farewellLimit)
-		defer cancel()
-		if err := s.RemoveNode(ctx, node.number); err != nil {
-			s.record("schedule", "failed", err.Error())
-		}
-	}
-}
-
-func (s *Sim) storageFault(f Fault) (Undo, error) {
-	switch f.Kind {
-	case FaultKillHead:
-		return s.KillHead(s.Head())
-	case FaultFreezeHead:
-		return s.FreezeHead(s.Head())
-	case FaultIsolateHead:
-		return s.IsolateHead(s.Head())
-	case FaultSlowStorage:
-		return s.SlowStorage(f.Node, plannedDelay)
-	case FaultLossyStorage:
-		return s.FailStorage(f.Node, plannedLoss)
-	case FaultReplaceStorage:
-		return s.loseStorage(f.Node)
-	default:
-		replace, err := s.loseStorage(f.Node)
-		if err != nil {
-			return nil, err
-		}
-		start, err := s.StopAZ(f.Node%address.StorageAZs + 1) // the zone after its own
-		return func() { replace(); start() }, err
-	}
-}
-
-// loseStorage stops a storage node. Undo replaces it, or starts it if its data is needed.
-func (s *Sim) loseStorage(n int) (Undo, error) {
-	start, err := s.StopStorage(n)
-	return func() {
-		if s.ReplaceStorage(n) != nil {
-			start()
-		}
-	}, err
-}
-
 func (s *Schedule) mark(i int, change func(*Fault)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

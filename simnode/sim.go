@@ -16,20 +16,25 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
-	"github.com/anywriter/anywriter/internal/friend"
 	"github.com/anywriter/anywriter/internal/scratchdb"
+	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
 	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
+	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/cache/occupancy"
 	"github.com/anywriter/anywriter/simnode/internal/cache/xact"
 	"github.com/anywriter/anywriter/simnode/internal/control/address"
 	"github.com/anywriter/anywriter/simnode/internal/control/fault"
+	"github.com/anywriter/anywriter/simnode/internal/control/faultsql"
 	"github.com/anywriter/anywriter/simnode/internal/control/singlewriter"
 	"github.com/anywriter/anywriter/simnode/internal/dsql"
 	"github.com/anywriter/anywriter/simnode/internal/dsql/login"
 	"github.com/anywriter/anywriter/simnode/internal/dsql/system"
+	"github.com/anywriter/anywriter/simnode/internal/node"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/schema/privilege"
 	"github.com/anywriter/anywriter/simnode/internal/schema/sequence"
 	"github.com/anywriter/anywriter/simnode/internal/server/adminsql"
 	"github.com/anywriter/anywriter/simnode/internal/server/auth"
@@ -96,29 +101,6 @@ type Sim struct {
 // it ends first, everything is taken down again and its error returned.
 func Start(ctx context.Context, cfg Config) (*Sim, error) {
 	return start(ctx, cfg, lock.NewCluster(), nil)
-}
-
-// testAPI has the functions that the simulator's own tests, simtest and explore need, and users don't.
-type testAPI struct{}
-
-// testAccess lets those packages obtain a testAPI. The alias hides the embedded field.
-type testAccess = friend.Access[testAPI]
-
-var _ testAPI = friend.Of(Sim{}.testAccess)
-
-// StartWithoutSharedLocks is Start with a separate lock table on each node. Tests use it to show
-// that certification alone keeps the data consistent.
-func (testAPI) StartWithoutSharedLocks(ctx context.Context, cfg Config) (*Sim, error) {
-	return start(ctx, cfg, nil, nil)
-}
-
-// StartIn is Start in front of the database of a Scope, which the caller closes after the Sim. With a
-// nil scope it is Start.
-func (testAPI) StartIn(ctx context.Context, cfg Config, scope *scratchdb.Scope) (*Sim, error) {
-	if scope != nil {
-		cfg.Postgres = scope.DSN()
-	}
-	return start(ctx, cfg, lock.NewCluster(), scope)
 }
 
 // start is Start with the lock table that the nodes share, and the Scope of Config.Postgres. Each may be nil.
@@ -367,3 +349,113 @@ func (s *Sim) addresses() string {
 	}
 	return strings.Join(hosts, ",")
 }
+
+// atClose calls stop at the end of Close, or at once if the cluster is closed.
+func (s *Sim) atClose(stop func()) {
+	s.mu.Lock()
+	s.watchers = append(s.watchers, stop)
+	closed := s.closed
+	s.mu.Unlock()
+	if closed {
+		stop()
+	}
+}
+
+// AdvanceClock moves the clock of SQL forward on all nodes: now(), clock_timestamp() and the like.
+// A test can so let a lease or a back-off expire without waiting. An open transaction keeps its
+// now(), and timeouts and pg_sleep don't follow the jump. It needs the simulated storage.
+func (s *Sim) AdvanceClock(d time.Duration) error {
+	switch {
+	case s.isClosed():
+		return ErrClosed
+	case s.postgres != nil:
+		return errors.New("simnode: AdvanceClock needs the simulated storage, not Postgres")
+	case d < 0:
+		return fmt.Errorf("simnode: AdvanceClock got %v, but the clock can only move forward", d)
+	}
+	s.clockOffset.Add(int64(d))
+	return nil
+}
+
+// sqlTime is the clock of SQL.
+func (s *Sim) sqlTime() time.Time {
+	now := time.Now
+	if s.cfg.Now != nil {
+		now = s.cfg.Now
+	}
+	return now().Add(time.Duration(s.clockOffset.Load()))
+}
+
+// newDSQL returns the service of a cluster with Config.DSQL.
+func (s *Sim) newDSQL() *dsql.Service {
+	return dsql.New(s.engine, system.New(s.sqlTime, s.generation > 0))
+}
+
+// newAdminSQL returns the handler of the statements that name the schema simnode.
+func (s *Sim) newAdminSQL() *adminsql.Handler {
+	cfg := faultsql.Config{Cluster: sqlCluster{s}, Faults: s.faults, Network: s.network, Storage: s.storage, Clock: s.clock}
+	return adminsql.NewHandler(
+		func() *adminsql.Schema { return faultsql.New(cfg) },
+		func(err error) { s.record("cluster", "failed", err.Error()) },
+	)
+}
+
+// withNewest calls f with the newest catalog that a node has, unless none runs.
+func (s *Sim) withNewest(f func(catalog.Reader)) {
+	var newest *node.Node
+	for _, n := range s.Nodes() {
+		if p := n.process.Load(); p != nil && (newest == nil || p.node.Applied() > newest.Applied()) {
+			newest = p.node
+		}
+	}
+	if newest == nil {
+		return
+	}
+	txn := newest.Begin(mvcc.ReadCommitted, true)
+	defer txn.Finish()
+	txn.SetSnapshot(newest.Applied())
+	f(txn)
+}
+
+// admitCreated judges the login of a role that CREATE ROLE has made.
+func (s *Sim) admitCreated(name string) (refusal *sqlerr.Error, known bool) {
+	s.withNewest(func(r catalog.Reader) {
+		role := catalog.StoredRole(r, name)
+		if known = role != nil; known && !role.Login {
+			refusal = sqlerr.Fatal("28000", "role \"%s\" is not permitted to log in", name)
+		}
+	})
+	return refusal, known
+}
+
+// mayConnect is 42501 if a role lacks CONNECT on a database. It leaves a missing one to the session.
+func (s *Sim) mayConnect(role, database string) (refusal error) {
+	s.withNewest(func(r catalog.Reader) {
+		if d, err := catalog.FindDatabase(r, database); err == nil && !privilege.Of(r, role).Has(privilege.OnDatabase(d), "c") {
+			refusal = sqlerr.Fatal("42501", "permission denied for database \"%s\"", database).WithDetail("User does not have CONNECT privilege.")
+		}
+	})
+	return refusal
+}
+
+// admitToDSQL is wire.Gateway.Admit.
+func (s *Sim) admitToDSQL(user, database, password string, settings []session.Parameter) ([]session.Parameter, error) {
+	mayLogIn := user == system.Admin
+	if user == catalog.Bootstrap {
+		mayLogIn = password == maintenancePassword()
+	} else if !mayLogIn {
+		s.withNewest(func(r catalog.Reader) {
+			role := catalog.StoredRole(r, user)
+			mayLogIn = role != nil && role.Login && system.Mapped(r, user)
+		})
+	}
+	return login.WithoutClusterID(settings), login.Check(database, password, mayLogIn, s.sqlTime().Add(-time.Duration(s.tokenDelay.Load())))
+}
+
+// maintenancePassword lets the bootstrap role into a cluster with Config.DSQL. No client is told it.
+var maintenancePassword = sync.OnceValue(rand.Text)
+
+// RootCertificate returns, as PEM, the certificate of the authority that has signed the nodes'
+// certificate with Config.DSQL. A client that trusts it can verify the names localhost, 127.0.0.1 and
+// ::1. It is the same for all clusters of a process, and new in each process.
+func RootCertificate() []byte { return login.RootCertificate() }

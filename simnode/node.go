@@ -2,17 +2,25 @@ package simnode
 
 import (
 	"context"
+	"encoding/hex"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/anywriter/anywriter/internal/word"
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/control/address"
+	"github.com/anywriter/anywriter/simnode/internal/dsql/login"
+	"github.com/anywriter/anywriter/simnode/internal/dsql/system"
 	"github.com/anywriter/anywriter/simnode/internal/node"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+	"github.com/anywriter/anywriter/simnode/internal/server/relay"
 	"github.com/anywriter/anywriter/simnode/internal/server/session"
 	"github.com/anywriter/anywriter/simnode/internal/server/wire"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/define"
@@ -77,6 +85,120 @@ func (n *Node) Number() int { return n.number }
 
 // Addr is the node's address, as DSN and Dial use it.
 func (n *Node) Addr() string { return address.HostPort(n.port) }
+
+// String names the node as events do, such as "node/2".
+func (n *Node) String() string { return address.OfNode(n.number).String() }
+
+// Serve serves a connection that the caller has accepted, as one to the node's own address, also
+// with Config.InMemory. client becomes hook.Session.Client. Serve closes conn, and returns after the
+// session's hook.Set.Close. The end of ctx resets the connection. The error says that the node
+// isn't running.
+func (n *Node) Serve(ctx context.Context, conn net.Conn, client string) error {
+	if conn == nil {
+		return errors.New("simnode: Serve needs a connection")
+	}
+	p := n.process.Load()
+	if p == nil {
+		_ = conn.Close() // the other error counts
+		if n.sim.isClosed() {
+			return ErrClosed
+		}
+		return fmt.Errorf("simnode: node %d is not running", n.number)
+	}
+	p.server.ServeClient(ctx, n.sim.fabric.WrapConn(conn, address.OfClients(), address.OfNode(n.number)), client)
+	return nil
+}
+
+// State says what a node's process does.
+type State uint8
+
+// The states of a process. The zero value is StateUnknown.
+const (
+	StateUnknown State = iota
+	StateRunning       // it runs; see Status.Err whether it serves
+	StateFrozen        // stopped by Freeze
+	StateKilled        // there is no process
+)
+
+// String gives the state in one word.
+func (s State) String() string {
+	switch s {
+	case StateRunning:
+		return "running"
+	case StateFrozen:
+		return "frozen"
+	case StateKilled:
+		return "killed"
+	default:
+		return "unknown"
+	}
+}
+
+// MarshalText returns the name of s, for JSON and logs.
+func (s State) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
+
+// UnmarshalText reads a name.
+func (s *State) UnmarshalText(text []byte) error { return word.Read(text, s) }
+
+// Status is how a node stands at one moment.
+type Status struct {
+	State State
+	// Err says why the node does not serve: no lease, no majority, not started. Nil
+	// if it does.
+	Err error
+	// Applied is the last log position in the cache, Stable the one below which no
+	// node serves anything any more.
+	Applied, Stable uint64
+	// Incarnation counts the lives of the node.
+	Incarnation uint32
+	// Reservations are open transactions that the node has voted for.
+	Reservations int
+	// Connections counts the clients whose startup message the node has accepted. A node that is frozen
+	// or cut off doesn't notice that a client has gone.
+	Connections int
+	// Proposals counts the transactions that the node has proposed since it started.
+	// VotesFor and VotesAgainst count its votes on the proposals of all nodes; a proposal
+	// that is sent again gets another vote.
+	Proposals, VotesFor, VotesAgainst int64
+}
+
+// Status looks at the node without asking it; it also answers for a frozen one.
+func (n *Node) Status() Status {
+	p := n.process.Load()
+	if p == nil {
+		return Status{State: StateKilled, Err: errKilled}
+	}
+	s := Status{
+		State:        StateRunning,
+		Err:          p.node.Ready(),
+		Applied:      uint64(p.node.Applied()),
+		Stable:       uint64(p.node.Stable()),
+		Incarnation:  uint32(p.node.Incarnation()),
+		Reservations: p.node.Reservations(),
+		Connections:  p.server.Admitted(),
+	}
+	tally := p.node.Tally()
+	s.Proposals, s.VotesFor, s.VotesAgainst = tally.Proposals, tally.VotesFor, tally.VotesAgainst
+	if n.frozen.Load() {
+		s.State = StateFrozen
+	}
+	return s
+}
+
+// CacheDigest is a digest of every row in the node's cache and the log position
+// that it is of. At equal positions it is equal on all nodes; anything else is a
+// defect of the cluster. The error says that the node is not running.
+func (n *Node) CacheDigest() (digest string, applied uint64, err error) {
+	if n.sim.postgres != nil {
+		return "", 0, fmt.Errorf("simnode: CacheDigest: %w", ErrNotSimulated)
+	}
+	p := n.process.Load()
+	if p == nil {
+		return "", 0, fmt.Errorf("simnode: node %d: %w", n.number, errKilled)
+	}
+	sum, lsn := p.node.Hash()
+	return hex.EncodeToString(sum[:]), uint64(lsn), nil
+}
 
 // start begins a life of the node; the caller does not hold the turn.
 func (n *Node) start() error {
@@ -213,6 +335,94 @@ func (n *Node) launch() (*process, error) {
 	return p, nil
 }
 
+// joinLocks gives one life of the node its part of the cluster's lock table.
+func (n *Node) joinLocks(core *node.Node) *lock.Manager {
+	if n.sim.locks == nil {
+		return lock.NewManager()
+	}
+	return n.sim.locks.Join(func() bool {
+		switch {
+		case n.frozen.Load():
+			return true
+		case !n.sim.network.Disrupted(): // a node that only starts or lags can still release its locks
+			return false
+		case n.cutOff():
+			return true
+		case !core.Member():
+			return core.Reads() != nil
+		}
+		return core.Ready() != nil
+	})
+}
+
+// relay passes the clients of one life of the node on to the PostgreSQL server.
+func (n *Node) relay(core *node.Node) *relay.Config {
+	id := strconv.Itoa(n.number)
+	settings := map[string]string{"simnode.cluster_id": n.sim.clusterID, "simnode.node_id": id, "simnode.version": version}
+	reported := []session.Parameter{
+		{Name: "simnode.cluster_id", Value: n.sim.clusterID},
+		{Name: "simnode.node_id", Value: id},
+		{Name: "simnode.storage", Value: "postgres"},
+		{Name: "simnode.version", Value: version},
+	}
+	if seed := n.sim.cfg.Seed; seed != 0 {
+		settings["simnode.seed"] = strconv.FormatUint(seed, 10)
+		reported = append(reported, session.Parameter{Name: "simnode.seed", Value: settings["simnode.seed"]})
+	}
+	return &relay.Config{
+		Server:     n.sim.postgres,
+		Parameters: reported,
+		Show: func(name string) (string, bool) {
+			switch name {
+			case "simnode.ready":
+				return "on", true
+			case "simnode.nodes":
+				return n.sim.addresses(), true
+			case "simnode.role":
+				return n.role(core), true
+			}
+			value, ok := settings[name]
+			return value, ok
+		},
+		Seam:     &n.sim.seam,
+		ReadOnly: func() bool { return n.readOnly.Load() > 0 },
+		Troubled: n.sim.troubled,
+		Vote:     core.Vote,
+	}
+}
+
+// role is what a client may give the node, in the words that a simulated node uses.
+func (n *Node) role(core *node.Node) string {
+	switch {
+	case !core.HearsMajority():
+		return "no majority"
+	case n.readOnly.Load() > 0, !n.listed.Load():
+		return "read-only"
+	default:
+		return "writer"
+	}
+}
+
+// serveAsDSQL gives a node's server DSQL's login. cfg is that of the node's sessions.
+func (n *Node) serveAsDSQL(clients *wire.Config, cfg session.Config) {
+	clients.MaxMessageBytes = login.MaxMessageBytes
+	clients.Gateway = &wire.Gateway{Certificate: login.Certificate, Admit: n.sim.admitToDSQL, Admin: system.Admin, MaxAge: login.MaxConnectionAge}
+	open := clients.Open
+	cfg.Engine, cfg.Service = nil, nil
+	clients.Open = func(ctx context.Context, start session.Startup) (wire.Session, error) {
+		if start.User != catalog.Bootstrap {
+			return open(ctx, start)
+		}
+		plain := cfg
+		plain.Engine = session.NewSQL()
+		maintenance, err := session.NewFactory(plain)
+		if err != nil {
+			return nil, err
+		}
+		return n.opener(maintenance)(ctx, start)
+	}
+}
+
 // opener gives what opens the session of an authenticated client.
 func (n *Node) opener(sessions *session.Factory) wire.Open {
 	return func(ctx context.Context, start session.Startup) (wire.Session, error) {
@@ -273,9 +483,6 @@ func (n *Node) end(silently bool) {
 	n.tcp = nil
 }
 
-// String names the node as events do, such as "node/2".
-func (n *Node) String() string { return address.OfNode(n.number).String() }
-
 // cutOff reports whether the network keeps the node from the storage.
 func (n *Node) cutOff() bool { return n.sim.storage.UnreachableFrom(n.number) }
 
@@ -309,4 +516,46 @@ func (n *Node) waitReady(ctx context.Context) error {
 		case <-ticker.C:
 		}
 	}
+}
+
+const (
+	// farewellNotice is four of the driver's probes: its writes have gone elsewhere by then.
+	farewellNotice = time.Second
+	// farewellLimit is twice the driver's discover_interval.
+	farewellLimit = 10 * time.Second
+	// longestHold is how long commits wait for a change of members: longer than a takeover.
+	longestHold  = time.Second
+	farewellPoll = 5 * time.Millisecond
+)
+
+// sendClientsAway returns when the node has no clients, or can't tell them anything.
+func (n *Node) sendClientsAway(ctx context.Context) (resume func(), err error) {
+	p := n.process.Load()
+	if p == nil {
+		return func() {}, nil
+	}
+	ticker := time.NewTicker(farewellPoll)
+	defer ticker.Stop()
+	for began := time.Now(); len(p.server.Conns()) > 0 && !n.frozen.Load(); {
+		switch waited := time.Since(began); {
+		case waited >= farewellLimit:
+			return p.server.Resume, p.server.Drain(ctx)
+		case waited >= farewellNotice:
+			p.server.DrainIdle()
+		}
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return p.server.Resume, context.Cause(ctx)
+		}
+	}
+	return p.server.Resume, nil
+}
+
+// retire stops a node for good.
+func (n *Node) retire() {
+	n.removed.Store(true)
+	n.stop(true)
+	n.sim.faults.MarkEnded(n.number, "kill", "set_read_only")
+	n.ended.Store(math.MaxUint32) // also a life whose number it had not heard yet
 }

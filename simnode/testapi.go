@@ -1,0 +1,48 @@
+package simnode
+
+import (
+	"context"
+	"net/url"
+	"time"
+
+	"github.com/anywriter/anywriter/internal/friend"
+	"github.com/anywriter/anywriter/internal/scratchdb"
+	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
+	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
+)
+
+// testAPI has the functions that the simulator's own tests, simtest and explore need, and users don't.
+type testAPI struct{}
+
+// testAccess lets those packages obtain a testAPI. The alias hides the embedded field.
+type testAccess = friend.Access[testAPI]
+
+var _ testAPI = friend.Of(Sim{}.testAccess)
+
+// StartWithoutSharedLocks is Start with a separate lock table on each node. Tests use it to show
+// that certification alone keeps the data consistent.
+func (testAPI) StartWithoutSharedLocks(ctx context.Context, cfg Config) (*Sim, error) {
+	return start(ctx, cfg, nil, nil)
+}
+
+// StartIn is Start in front of the database of a Scope, which the caller closes after the Sim. With a
+// nil scope it is Start.
+func (testAPI) StartIn(ctx context.Context, cfg Config, scope *scratchdb.Scope) (*Sim, error) {
+	if scope != nil {
+		cfg.Postgres = scope.DSN()
+	}
+	return start(ctx, cfg, lock.NewCluster(), scope)
+}
+
+// MaintenanceUser returns the login to a cluster with Config.DSQL for the tools' own SQL. Its sessions
+// are a superuser's, on the plain engine: DSQL's refusals and limits don't hold for them.
+func (testAPI) MaintenanceUser() *url.Userinfo {
+	return url.UserPassword(catalog.Bootstrap, maintenancePassword())
+}
+
+// AdvanceClockExceptForTokens is Sim.AdvanceClock for a client that doesn't know of the jump, and goes
+// on signing its tokens with the real time.
+func (testAPI) AdvanceClockExceptForTokens(s *Sim, d time.Duration) error {
+	s.tokenDelay.Add(int64(d))
+	return s.AdvanceClock(d)
+}
