@@ -148,7 +148,7 @@ func TestPostgresMisused(t *testing.T) {
 	server := pgtest.Start(t, pgtest.Options{Password: "swordfish"})
 	for want, cfg := range map[string]simnode.Config{
 		"password authentication failed": {Postgres: server.DSN() + "&password=hunter2"},
-		"cannot parse":                   {Postgres: "postgres://app:hunter2@%zz"},
+		"the host in the URL":            {Postgres: "postgres://app:hunter2@%zz"},
 		"Roles are set together":         {Postgres: server.DSN(), Roles: map[string]string{"a": "b"}},
 		"which needs the simulated":      {Postgres: server.DSN(), Sabotage: simnode.LostWrite},
 	} {

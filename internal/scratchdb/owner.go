@@ -18,12 +18,8 @@ import (
 // DefaultTemplate is the database that PostgreSQL copies unless it is told another.
 const DefaultTemplate = "template1"
 
-const (
-	// connectTimeout applies if the DSN has no connect_timeout. The nodes' relay has the same.
-	connectTimeout = 10 * time.Second
-	// commandTimeout is generous: DROP DATABASE waits for a checkpoint, and other tests share the server.
-	commandTimeout = 2 * time.Minute
-)
+// commandTimeout is generous: DROP DATABASE waits for a checkpoint, and other tests share the server.
+const commandTimeout = 2 * time.Minute
 
 // Owner creates and drops the databases of one run. It is safe for concurrent use. Its methods
 // finish even if their context is canceled, because an interrupted command could leave a database
@@ -54,9 +50,6 @@ type Owner struct {
 }
 
 func newOwner(config *pgconn.Config, purpose string) *Owner {
-	if config.ConnectTimeout <= 0 {
-		config.ConnectTimeout = connectTimeout
-	}
 	// The key must differ between processes, so it can't come from a seed.
 	return &Owner{config: config, purpose: purpose, key: rand.Int64()}
 }
@@ -65,7 +58,11 @@ func newOwner(config *pgconn.Config, purpose string) *Owner {
 // lowercase word for the databases' names. The caller either calls Close or keeps the Owner
 // reachable until the process ends.
 func Open(ctx context.Context, dsn, purpose string) (*Owner, error) {
-	config, prefix, err := parseDSN(dsn)
+	config, err := ParseDSN(dsn)
+	if err != nil {
+		return nil, err
+	}
+	prefix, err := databasePrefix(dsn, config)
 	if err != nil {
 		return nil, err
 	}

@@ -79,17 +79,9 @@ func simulatedOnly(cfg simnode.Config, virtualTime bool) string {
 }
 
 func openServer(name string) (*server, error) {
-	// The errors of pgx's parser can quote a password that isn't percent-encoded. Those of dsn.Parse can't.
-	parsed, err := dsn.Parse(name)
+	config, err := scratchdb.ParseDSN(name)
 	if err != nil {
 		return nil, err
-	}
-	if len(parsed.Nodes) > 1 {
-		return nil, fmt.Errorf("the data source name has %d hosts, but all nodes need the same server", len(parsed.Nodes))
-	}
-	config, err := pgconn.ParseConfig(name)
-	if err != nil {
-		return nil, errors.New("the data source name must be a URL or a keyword/value string as libpq reads them")
 	}
 	credentials := url.URL{Scheme: "postgres", User: url.UserPassword(config.User, config.Password), Host: "server"}
 	s := &server{credentials: credentials.String()}

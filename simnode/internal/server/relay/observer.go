@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 )
@@ -78,11 +79,14 @@ func (s *Server) connect(ctx context.Context, database string) (*pgconn.PgConn, 
 	return conn, nil
 }
 
+// closeTimeout bounds the wait for a server that doesn't read the Terminate message.
+const closeTimeout = 10 * time.Second
+
 func (o *observer) close() {
 	o.turn <- struct{}{}
 	defer func() { <-o.turn }()
 	if o.closed = true; o.conn != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), dialLimit)
+		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 		defer cancel()
 		_ = o.conn.Close(ctx) // the socket is closed in any case
 		<-o.conn.CleanupDone()

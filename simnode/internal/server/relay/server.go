@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -15,10 +14,6 @@ import (
 
 	"github.com/anywriter/anywriter/internal/scratchdb"
 )
-
-// dialLimit bounds the way to the server, if the data source name has no
-// connect_timeout.
-const dialLimit = 10 * time.Second
 
 // Server is the PostgreSQL server behind the nodes. It is safe for concurrent use.
 type Server struct {
@@ -38,25 +33,15 @@ type place struct {
 	tls  *tls.Config
 }
 
-// NewServer reads a URL or a keyword/value string as pgx does, environment included.
+// NewServer reads a data source name by scratchdb.ParseDSN. It doesn't connect.
 func NewServer(dsn string) (*Server, error) {
-	config, err := pgconn.ParseConfig(dsn)
-	if err != nil && strings.Contains(dsn, "password") {
-		// pgx hides a URL's password, but can quote a part of the value of this keyword.
-		return nil, errors.New("it must be a URL or a keyword/value string as libpq reads them")
-	}
+	config, err := scratchdb.ParseDSN(dsn)
 	if err != nil {
 		return nil, err
-	}
-	if config.ConnectTimeout <= 0 {
-		config.ConnectTimeout = dialLimit
 	}
 	s := &Server{config: config, places: []place{{config.Host, config.Port, config.TLSConfig}}}
 	s.observer = observer{turn: make(chan struct{}, 1), dumps: map[string]*dumped{}}
 	for _, f := range config.Fallbacks {
-		if f.Host != config.Host || f.Port != config.Port {
-			return nil, fmt.Errorf("it names several servers (%s:%d and %s:%d), but all nodes need the same one", config.Host, config.Port, f.Host, f.Port)
-		}
 		s.places = append(s.places, place{f.Host, f.Port, f.TLSConfig})
 	}
 	return s, nil
