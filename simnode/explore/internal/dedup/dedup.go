@@ -141,7 +141,8 @@ func (s *Set) identify(run *record.Run, v oracle.Verdict) anomaly {
 	if len(v.Difference.Results) > 0 {
 		a.differing = append(a.differing, resultName)
 	}
-	a.fixes, a.route = a.fixesOf(run, v), run.Copies[blamedCopy(run)-1].Route
+	a.route = run.Copies[blamedCopy(run)-1].Route
+	a.fixes = a.fixesOf(run, v)
 	if a.route != "" {
 		a.site = a.siteOf(run, v, s.Logs)
 	}
