@@ -12,8 +12,9 @@ import (
 	"github.com/anywriter/anywriter/simnode/hook"
 )
 
-// Behaviour decides whether a run differs. A name, or a likeness to something harmless, can only turn
-// a finding into a request for the user's decision. It never lets a run pass.
+// Behaviour decides whether a run differs. A name, or a likeness to something harmless, only turns a
+// finding into a request for the user's decision. Two rules do let a run pass by a name: package mask
+// excuses the growth of a process ID, and calls.Undoes accepts a refund that has the stub's ID.
 
 // Doubt says why an anomaly may be harmless. The zero value is no doubt.
 type Doubt struct {
