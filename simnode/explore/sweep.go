@@ -176,7 +176,7 @@ func (s *sweep) hasBudget() bool {
 	return (s.deadline.IsZero() || time.Now().Before(s.deadline)) && (s.Budget.Runs == 0 || s.runs.Load() < int64(s.Budget.Runs))
 }
 
-// replayExperiment makes the run of Config.Replay.
+// replayExperiment makes the run of Config.Replay. It returns an error if the run has no verdict.
 func (s *sweep) replayExperiment() error {
 	replay, _ := experiment.ParseToken(s.Replay) // it was checked before the service started
 	x, err := replay.Find(s.requests)
@@ -191,8 +191,15 @@ func (s *sweep) replayExperiment() error {
 	if t.state == unusable || t.state == unneeded {
 		return errors.New("the request can't be replayed: " + cmp.Or(strings.Join(t.problems, "; "), "the two requests don't both write from any image"))
 	}
+	if len(t.problems) > 0 && len(t.findings) == 0 {
+		return errors.New(strings.Join(t.problems, "; "))
+	}
+	s.report.End, s.report.Runs = report.Replayed, int(s.runs.Load())
 	s.collectFindings()
-	s.report.End, s.report.Runs, s.report.Notes = report.Replayed, int(s.runs.Load()), append(s.report.Notes, t.report.Notes...)
+	s.collectNotes()
+	for _, problem := range t.problems {
+		s.addNote("The replay has stopped early: %s.", problem)
+	}
 	return nil
 }
 

@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"runtime"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -135,6 +137,38 @@ func TestSweepsFindingsReplayAndCanBeAccepted(t *testing.T) {
 	again, remaining := sweep(t, cfg)
 	require.Equal(t, findings[:1], remaining)
 	require.Len(t, again.Accepted, len(r.Findings))
+}
+
+func TestReplayOfARequest(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	const request = "POST /unclear/answer?password=" + apiPassword
+	r, _ := sweep(t, apiConfig(send(request)))
+	require.NotNil(t, r.Finding)
+
+	t.Run("fails without a verdict", func(t *testing.T) {
+		cfg := apiConfig(send(request + "&excuse=sorry"))
+		cfg.Replay = r.Finding.Token
+		_, err := explore.Run(t.Context(), cfg)
+		require.ErrorContains(t, err, "no verdict")
+	})
+
+	t.Run("has no secret in its notes", func(t *testing.T) {
+		cfg := apiConfig(send(request))
+		cfg.Replay, cfg.Service = r.Finding.Token, func(ctx context.Context, c explore.Copy) error {
+			var poller sync.WaitGroup
+			defer poller.Wait()
+			poller.Go(func() { // ends with ctx
+				for tick := time.Tick(20 * time.Millisecond); ctx.Err() == nil; <-tick {
+					_ = execSQL(ctx, c.URL, "select from users where pw = '"+apiPassword+"'")
+				}
+			})
+			return serveAPI(ctx, c)
+		}
+		replayed, _ := sweep(t, cfg)
+		require.Contains(t, fmt.Sprint(replayed.Notes), "select from users")
+		require.NotContains(t, replayed.String(), apiPassword)
+	})
 }
 
 func TestSweepChoosesItsExperiments(t *testing.T) {

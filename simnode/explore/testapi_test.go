@@ -184,6 +184,12 @@ var apiRoutes = map[string]func(apiCall) string{
 		_, err := c.pool.Exec(c.Context(), "insert into lists default values")
 		return fmt.Sprintf(`{"success": %t}`, err == nil)
 	},
+	"POST /unclear/answer": func(c apiCall) string {
+		if _, err := c.pool.Exec(c.Context(), "insert into lists default values"); err != nil {
+			return c.FormValue("excuse")
+		}
+		return ""
+	},
 	"POST /unclear/alert": func(c apiCall) string {
 		c.callStub("/send", "welcome")
 		if _, err := c.pool.Exec(c.Context(), "select from users"); err != nil {
