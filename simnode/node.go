@@ -64,7 +64,7 @@ type process struct {
 	cancel   context.CancelFunc
 	joined   sync.WaitGroup
 
-	writer  bool // it has started as the single writer
+	writer  bool // writer is set if the process has started as the single writer
 	drained atomic.Bool
 }
 

@@ -15,7 +15,7 @@ import (
 // state a condition, or select the rows that break it.
 type invariant struct {
 	sql   string
-	valid atomic.Bool // it has run once
+	valid atomic.Bool // valid is set once the invariant has run
 }
 
 // allHold returns an explore.Config.Invariant that checks the queries.

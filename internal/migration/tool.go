@@ -42,7 +42,7 @@ type tool struct {
 
 	// up and down match the markers that begin the parts of a file.
 	up, down *regexp.Regexp
-	// A comment that matches markerPrefix must match validMarker.
+	// markerPrefix selects the comments that must match validMarker.
 	markerPrefix, validMarker *regexp.Regexp
 	// skipsPreamble matches the files in which the text before the first up marker is ignored.
 	skipsPreamble *regexp.Regexp

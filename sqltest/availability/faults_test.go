@@ -21,8 +21,8 @@ type fault struct {
 	sim      func(t *testing.T, s *simnode.Sim) (heal func())
 	postgres func(t *testing.T, g *target) (heal func())
 	proxied  bool // postgres needs proxies in front of the servers
-	short    bool // it is one of the two that stand for all where measuring takes long
-	seldom   bool // it is measured only with -long: others are like it
+	short    bool // short marks the two faults that stand for all where measuring takes long
+	seldom   bool // seldom is set if the fault is measured only with -long: others are like it
 	bounds   bounds
 }
 

@@ -15,7 +15,7 @@ type pending struct {
 	txid     txlog.TxID
 	deadline time.Duration // when the client hears "in doubt"
 	told     bool          // the client has its answer
-	parts    bool          // it has parts in the log, which need an outcome there
+	parts    bool          // parts is set if the commit has parts in the log, which need an outcome there
 	result   origin.Result // the final one, once decided
 	decided  bool
 	applied  bool
@@ -25,7 +25,7 @@ type pending struct {
 // or, after doubt, twice.
 type event struct {
 	txid     txlog.TxID
-	released bool          // its outcome is applied here, or in doubt: local locks may go
+	released bool          // released means that the outcome is applied here, or in doubt: local locks may go
 	done     bool          // result is the answer to the client
 	result   origin.Result // with done
 }

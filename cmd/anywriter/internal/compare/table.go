@@ -26,7 +26,7 @@ type Column struct {
 	Writes, FailedWrites, Reads, FailedReads, Stale int
 	// Lost counts the acknowledged writes that are missing at the end.
 	Lost int
-	// What the application had to do: keep pools, reset one, and find out whether a write happened.
+	// Pools, Resets and Unknown count what the application had to do: keep pools, reset one, and find out whether a write happened.
 	Pools, Resets, Unknown int
 }
 

@@ -38,7 +38,7 @@ type node struct {
 	Rate          *float64 `json:"rate"`
 	LatencyMillis *float64 `json:"latency_ms"`
 
-	// The simulator's.
+	// Process and the fields below are the simulator's.
 	Process      string  `json:"process"`
 	Proposals    int64   `json:"proposals"`
 	VotesFor     int64   `json:"votes_for"`

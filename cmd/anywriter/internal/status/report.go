@@ -42,7 +42,7 @@ type Node struct {
 	LagSeconds         *float64 `json:"lag_seconds"`
 	ReplicationStopped bool     `json:"replication_stopped"`
 
-	// The server's own figures, for all its clients; nil if it doesn't tell them.
+	// Connections and the figures below are the server's own, for all its clients; nil if it doesn't tell them.
 	Connections    *int64 `json:"connections"`
 	MaxConnections *int64 `json:"max_connections"`
 	Transactions   *int64 `json:"transactions"`

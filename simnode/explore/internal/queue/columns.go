@@ -18,7 +18,7 @@ import (
 type columnUse struct {
 	byClaim, byOthers bool // which updates have changed it
 	filledLast        bool // the last update of a row has replaced its NULL
-	hasData           bool // it has had a value that is neither zero nor a time
+	hasData           bool // hasData is set once the column has had a value that is neither zero nor a time
 	hasTime           bool
 	isAmount          bool // an update has added more than 1, or has set a position or a time far ahead
 	last              hook.Value
@@ -44,7 +44,7 @@ func (u columnUse) visibility() visibility {
 // rowEvent is a change of a job's row.
 type rowEvent struct {
 	hook.Change
-	polled bool // its transaction has found the job
+	polled bool // polled is set if the change's transaction has found the job
 }
 
 // learnColumns finds the bookkeeping in and around the job tables.

@@ -59,15 +59,15 @@ type copyState struct {
 	exited     chan struct{}      // closed when the program has returned; nil until it has started
 
 	returned    time.Time // zero while it runs
-	halted      bool      // it has reached Plan.Halt, is idle or was killed, and its statements fail
-	dying       bool      // its process was killed and hasn't exited yet
-	stopped     bool      // its connections are being ended
+	halted      bool      // halted makes the statements fail: the copy has reached Plan.Halt, is idle or was killed
+	dying       bool      // dying is set if the process was killed and hasn't exited yet
+	stopped     bool      // stopped is set while the copy's connections are being ended
 	connections int
 	lastEvent   time.Time
-	silent      bool // it seems to wait for another copy outside the database
+	silent      bool // silent is set if the copy seems to wait for another copy outside the database
 
 	gates       []*session // wait for their turn, in the order of their arrival
-	justStarted bool       // its first statement needs no decision
+	justStarted bool       // justStarted means that the first statement needs no decision
 	step        int        // the index of its latest step
 	steps       int
 	turn        int // how many steps it has made in a row
@@ -75,7 +75,7 @@ type copyState struct {
 	counts   map[uint32]int // of its statements, by shape
 	requests map[string]int // how often it has sent each request since its last write
 	repeats  int            // that count for its latest statement
-	locked   bool           // it holds an advisory lock
+	locked   bool           // locked is set if the copy holds an advisory lock
 	commits  int            // including calls
 	calls    int            // of stubs
 	// committing is the Statement.Transaction of its latest commit.
@@ -117,9 +117,9 @@ type session struct {
 	gate    chan struct{} // closed when it is its turn
 	busy    bool          // a statement is under way
 	blocked bool          // by another copy, at the last look
-	stalled bool          // it seems to wait for its client, which waits at the gate with another session
-	cut     bool          // it is busy until it is closed
-	kills   bool          // its copy is killed when it is closed
+	stalled bool          // stalled is set if the session seems to wait for its client, which waits at the gate with another session
+	cut     bool          // cut keeps the session busy until it is closed
+	kills   bool          // kills is set if the copy is killed when the session is closed
 	status  hook.Status
 
 	// passed is the statement that has passed the gate and hasn't run yet, and step its step.
@@ -136,9 +136,9 @@ type session struct {
 	firstStep   int           // of the transaction, from 1
 	reads       []hook.Access // of a transaction with one snapshot
 	locks       []hook.Access // that its end may release
-	advisory    bool          // it may hold advisory locks
-	outlived    bool          // it was closed in a transaction after its copy had gone on with another one
-	wrote       bool          // it may have changes that no dump has seen
+	advisory    bool          // advisory is set if the session may hold advisory locks
+	outlived    bool          // outlived is set if the session was closed in a transaction after its copy had gone on with another one
+	wrote       bool          // wrote is set if the session may have changes that no dump has seen
 }
 
 func (s *session) pass(sql string) {

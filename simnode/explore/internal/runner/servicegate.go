@@ -67,7 +67,7 @@ type pooledSession struct {
 	// held is the statement that waits for released to be closed, or nil.
 	held      *record.Text
 	released  chan struct{}
-	heldInRun bool // it has arrived during a run
+	heldInRun bool // heldInRun is set if the statement has arrived during a run
 	// parked is set if the held statement stays held over resets. That keeps a poller from sending a
 	// statement that would be taken for a request's.
 	parked bool

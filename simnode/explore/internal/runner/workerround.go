@@ -41,7 +41,7 @@ type workerActivity struct {
 	polled   bool // since its start or its last fault
 	foundJob bool
 	struck   bool
-	// statesAtPoll is how many new states the round had at its latest poll, if hasWaited is set. Until
+	// hasWaited is set after a poll. statesAtPoll is how many new states the round had at the latest one. Until
 	// the polls are known, any statement that finds nothing or listens counts as one.
 	hasWaited    bool
 	statesAtPoll int

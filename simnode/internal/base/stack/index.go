@@ -6,7 +6,7 @@ import "hash/maphash"
 // garbage collector to follow, and grows in one pass without reading a key. The zero value is empty.
 type Index struct {
 	seed maphash.Seed
-	// A slot has a hash in its upper half and the position plus one in the lower; 0 is free.
+	// slots each have a hash in the upper half and the position plus one in the lower; 0 is free.
 	// Collisions go to the next free slot.
 	slots []uint64
 	used  int

@@ -15,7 +15,7 @@ type pathSearch struct {
 // place is what a path tells of where its items lie in the document. The zero value is for items
 // that are computed.
 type place struct {
-	inside bool   // they are parts of the document
+	inside bool   // inside is set if the values are parts of the document
 	keyed  bool   // keys are all that lead to them: the path has no wildcard
 	keys   string // in the form of leaves
 }

@@ -28,7 +28,7 @@ type tableData struct {
 	// descriptor is the table's row in the system table, nil for that table itself and while
 	// there is only a part of the transaction that makes it.
 	descriptor atomic.Pointer[rowEntry]
-	ready      bool // its indexes can be computed; guarded by Store.applyMu
+	ready      bool // ready is set if the table's indexes can be computed; guarded by Store.applyMu
 
 	// shared has the entries that the table has begun with. They are an Image's, and never change.
 	shared *btree.Map[txlog.Key, *rowEntry]

@@ -40,12 +40,12 @@ const historyLength = 1000
 type Registry struct {
 	cfg Config
 
-	// All nodes evaluate the rules under this one mutex, which makes the counts exact.
+	// mu is held by every node that evaluates the rules, which makes the counts exact.
 	mu      sync.Mutex
 	entries []*entry // oldest first
 	lastID  int
 	rules   ruleSet
-	// These functions remove the hooks that the rules need. They are nil while no rule does.
+	// removeStatementHooks and removeCommitHooks are nil while no rule needs those hooks.
 	removeStatementHooks, removeCommitHooks func()
 }
 

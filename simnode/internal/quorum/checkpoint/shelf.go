@@ -13,7 +13,7 @@ import (
 // nothing. It is safe for concurrent use.
 type Shelf struct {
 	mu     sync.Mutex
-	recent [4]weak.Pointer[Checkpoint] // they go when no keeper has them
+	recent [4]weak.Pointer[Checkpoint] // recent has checkpoints for as long as a keeper has them
 	next   int
 }
 

@@ -15,7 +15,7 @@ type applied struct {
 	learnedAt time.Duration
 	holders   []txlog.NodeID // nodes that may still read below lsn
 	all       bool           // any node may
-	skips     bool           // it is a checkpoint's, and stands for the LSNs before it too
+	skips     bool           // skips is set if the entry is a checkpoint's, and stands for the LSNs before it too
 }
 
 // holds reports whether node may still read below the LSN.

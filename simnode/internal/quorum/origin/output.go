@@ -54,7 +54,7 @@ type Result struct {
 	TxID    txlog.TxID
 	Outcome Outcome
 
-	// Committed, Refused and Allocated: where the record stands (0 for a Refused
+	// LSN and the next fields, for Committed, Refused and Allocated: where the record stands (0 for a Refused
 	// whose tombstone the storage no longer names), what it says, and which nodes
 	// may still read below it.
 	LSN        txlog.LSN
@@ -62,15 +62,15 @@ type Result struct {
 	Holders    []txlog.NodeID
 	AllHolders bool
 
-	// Rejected: why, by which key, and who has it.
+	// Reason and the next fields say why a proposal was Rejected, by which key, and who has it.
 	Reason    message.RejectReason
 	Key       txlog.Key
 	Winner    txlog.TxID
 	WinnerLSN txlog.LSN
 
-	// Refused: the storage's reason.
+	// Why is the storage's reason for Refused.
 	Why string
-	// Allocated: first value of the block.
+	// First is the first value of an Allocated block.
 	First int64
 }
 

@@ -9,7 +9,7 @@ type Check struct {
 	NoInherit bool   `json:",omitempty"`
 	Inherited bool   `json:",omitempty"` // only the table's parents define it
 	Part      uint32 `json:",omitempty"` // see Table.Own
-	NotNull   bool   `json:",omitempty"` // it stands for NOT NULL of the column Name in Part
+	NotNull   bool   `json:",omitempty"` // NotNull is set if the check stands for NOT NULL of the column Name in Part
 	Comment   string `json:",omitempty"`
 }
 
@@ -63,7 +63,7 @@ func (fk *ForeignKey) Referred(ix *Index) []int {
 type Trigger struct {
 	OID      uint32
 	Name     string
-	Function string // its name, with its schema
+	Function string // Function is the function's name, with its schema
 	Args     []string
 	Timing   string   // BEFORE, AFTER or INSTEAD OF
 	Events   []string // INSERT, UPDATE, DELETE, TRUNCATE

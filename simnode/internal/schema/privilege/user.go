@@ -20,7 +20,7 @@ const (
 // Object is something with an owner and privileges.
 type Object struct {
 	Kind  byte   // as for catalog.AllRights
-	What  string // its kind and name, for messages
+	What  string // What is the object's kind and name, for messages
 	Owner string
 	ACL   catalog.ACL
 }

@@ -106,7 +106,7 @@ func (o *observer) dump(ctx context.Context, conn *pgconn.PgConn, database strin
 type table struct {
 	*hook.Table
 	oid    uint32
-	quoted string // its name in SQL
+	quoted string // quoted is the table's name in SQL
 	locked bool
 }
 

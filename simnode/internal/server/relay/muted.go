@@ -33,8 +33,8 @@ func (r *relayed) flushBeforeCut() *CutError {
 
 // muted says what a client still gets before a cut replaces the next ReadyForQuery.
 type muted struct {
-	within bool        // it gets the beginning of the first result
-	sealed atomic.Bool // it gets nothing but a CopyInResponse, without which it would wait for ever
+	within bool        // within lets the beginning of the first result through
+	sealed atomic.Bool // sealed lets only a CopyInResponse through, without which the client would wait for ever
 
 	// These belong to the goroutine that answers.
 	rows    int    // how many more rows it gets

@@ -17,7 +17,7 @@ type series struct {
 	begun  bool  // the open transaction is relay's
 	open   bool  // the client has bound BEGIN
 	ahead  bool  // a statement that commits on its own was bound
-	chains bool  // it ends the client's transaction, and may begin the next
+	chains bool  // chains is set if the series ends the client's transaction, and may begin the next
 	over   bool  // the node has refused one that ends the client's transaction
 	undone bool  // ROLLBACK was bound, so open and begun may be out of date
 	unread int64 // bytes of the present message that are yet to be read

@@ -23,7 +23,7 @@ type Hub struct {
 // sets are those of one moment, in the order in which they were added.
 type sets struct {
 	all []*hook.Set
-	// Each of these is set if any set has that field. commits stands for both calls of a commit.
+	// detailed and the others are each set if any set has that field. commits stands for both calls of a commit.
 	detailed, arrive, before, commits, closes bool
 	// sampleRows is the largest SampleRows.
 	sampleRows int

@@ -30,7 +30,7 @@ type soloNode struct {
 	written map[txlog.Key]txlog.LSN
 	refuse  error        // the next commit fails with it
 	ready   error        // Snapshot, Reads and Ready fail with it
-	alone   bool         // it hears no majority
+	alone   bool         // alone is set if the node hears no majority
 	stable  func() error // WaitStable's answer; nil means at once
 	waited  []txlog.LSN  // what WaitStable was asked for
 }

@@ -100,9 +100,9 @@ func (c *conn) disconnect(mode hook.CutMode) {
 
 // muted says what a client still gets before its connection is cut.
 type muted struct {
-	within bool // it gets the beginning of the first result
+	within bool // within lets the beginning of the first result through
 	rows   int  // how many more rows of that
-	sealed bool // it gets nothing but a CopyInResponse, without which it would wait for ever
+	sealed bool // sealed lets only a CopyInResponse through, without which the client would wait for ever
 	begun  bool // that result has begun
 	keep   int  // how many bytes of the buffer it may get
 }

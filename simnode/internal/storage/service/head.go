@@ -29,7 +29,7 @@ type head struct {
 
 	// run's own:
 	machine        *volume.Candidate // nil while killed
-	used           message.Epoch     // its disk
+	used           message.Epoch     // used is what the head keeps on disk
 	kills, freezes int               // faults in force
 	leads          message.Epoch     // as last published; 0 for a standby
 	status         atomic.Pointer[HeadStatus]

@@ -18,11 +18,11 @@ type storageNode struct {
 	id   message.StorageID
 	addr fabric.Addr
 
-	// Copies of durable's fields for other goroutines.
+	// tail, settled, cut and refilling are copies of durable's fields for other goroutines.
 	tail, settled, cut atomic.Uint64
 	refilling          atomic.Bool
 
-	// Guarded by Volume.operating, which the fabric's goroutine never takes.
+	// detach and the fields below are guarded by Volume.operating, which the fabric's goroutine never takes.
 	detach  func()         // nil while stopped
 	durable volume.Durable // the machine's while it runs
 }

@@ -21,7 +21,7 @@ type Candidate struct {
 	heardAt  time.Duration // of a head
 	beats    int           // heard of the head of seen
 	probeAt  time.Duration
-	unled    StorageSet // they have said that no head is at work
+	unled    StorageSet // unled has the storage nodes that have said that no head is at work
 	failures int        // takeovers in a row that came to nothing
 
 	bid  *bid

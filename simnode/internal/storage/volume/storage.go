@@ -18,7 +18,7 @@ type Durable struct {
 	Promised message.Epoch
 	Volume   message.Epoch
 
-	// Tail is the end of the log as the head of TailEpoch told it in Round. Were it
+	// TailEpoch and Round say which head told Tail, the end of the log, and when. Were Tail
 	// lost, three restarted storage nodes could grant a lease below a durable record.
 	TailEpoch, Round message.Epoch
 	Tail             txlog.LSN

@@ -270,7 +270,7 @@ type IndexKey struct {
 	SQL        string // the expression as text
 	Collation  Name
 	Class      Name     // operator class
-	ClassWith  []string // its parameters, as name=value
+	ClassWith  []string // ClassWith has the operator class's parameters, as name=value
 	Desc       bool
 	NullsFirst bool
 }

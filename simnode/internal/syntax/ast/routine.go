@@ -48,7 +48,7 @@ type CreateRoutine struct {
 	BodyAt int32
 	// Atomic says that Body is the text of BEGIN ATOMIC … END or RETURN.
 	Atomic bool
-	Return bool // it is RETURN
+	Return bool // Return is set if the body is a RETURN
 }
 
 // AlterRoutine is ALTER FUNCTION, PROCEDURE and ROUTINE with clauses.

@@ -3,7 +3,7 @@ package ast
 // CreateRole is CREATE ROLE, CREATE USER and CREATE GROUP.
 type CreateRole struct {
 	Name    string
-	User    bool // it can log in unless the options say otherwise
+	User    bool // User is set for CREATE USER, whose role can log in unless the options say otherwise
 	Options []RoleOption
 }
 

@@ -73,7 +73,7 @@ type AlterDomain struct {
 	Op         DomainOp
 	Default    Expr
 	DefaultSQL string
-	Check      DomainCheck // its Name is that of a constraint to drop or validate, too
+	Check      DomainCheck // Check also has, as its Name, that of a constraint to drop or validate
 	IfExists   bool
 }
 

@@ -11,7 +11,7 @@ import (
 type Shared struct {
 	// CreatedDatabase and Template are those of CREATE DATABASE.
 	CreatedDatabase, Template string
-	// A renamed object counts as dropped. The role "" is the session's.
+	// ChangedDatabases and the other lists count a renamed object as dropped. The role "" is the session's.
 	ChangedDatabases, DroppedDatabases []string
 	ChangedRoles, DroppedRoles         []string
 	// AltersSystem is set for ALTER SYSTEM.

@@ -13,7 +13,7 @@ type parser struct {
 	pos    int
 	fold   bool
 	expand bool // white space and comments mean nothing
-	// newline matters for "." and negated sets (stops), and for ^ and $ (lines).
+	// stops is set if a newline matters for "." and negated sets, and lines if it does for ^ and $.
 	stops, lines bool
 	ended        []*node // what stands in each group; nil while it is open
 	inLook       int

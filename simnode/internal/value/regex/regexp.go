@@ -18,7 +18,7 @@ type Regexp struct {
 	back   bool
 	ascii  bool           // only ASCII has cases and classes
 	quick  *regexp.Regexp // finds the same matches; nil if it cannot
-	watch  *watch         // its Cache's, or nil
+	watch  *watch         // watch is that of the Cache, or nil
 }
 
 // Compile reads an expression. options are letters as functions take them, among them i

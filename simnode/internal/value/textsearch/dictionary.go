@@ -16,8 +16,8 @@ import (
 // Dictionary makes lexemes of words. The zero value is the dictionary simple.
 type Dictionary struct {
 	stemmer, stopWords string // languages, "" for none
-	passes             bool   // it knows only its stop words
-	unaccents          bool   // it changes a word for the next dictionary
+	passes             bool   // passes is set if the dictionary knows only its stop words
+	unaccents          bool   // unaccents is set if the dictionary changes a word for the next one
 }
 
 // NewDictionary makes a dictionary of a template and its options, given as name=value.

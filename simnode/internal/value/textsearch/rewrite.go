@@ -50,7 +50,7 @@ func (q *Query) Sorted() *Query {
 type clause struct {
 	head     *Node
 	operands []*clause
-	final    bool // it is a replacement, and isn't searched again
+	final    bool // final is set if the clause is a replacement, and isn't searched again
 }
 
 // clause converts a node. With flat, a run of AND or of OR becomes one clause.

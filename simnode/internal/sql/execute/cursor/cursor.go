@@ -62,7 +62,7 @@ type Cursor struct {
 	ended bool  // Source has no more rows
 
 	running, failed bool
-	saved           bool // it has outlasted its transaction
+	saved           bool // saved is set if the cursor has outlasted its transaction
 }
 
 // Fill gives a cursor without a Source its rows.

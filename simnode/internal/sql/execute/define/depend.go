@@ -19,10 +19,10 @@ type object struct {
 	oid  uint32 // of the descriptor
 	part string // names a column, constraint or default of it; "" for all of it
 	what string // as messages call it
-	rank uint32 // its OID in PostgreSQL, roughly: older things come first
+	rank uint32 // rank is roughly the OID in PostgreSQL: older things come first
 	drop func() error
 	self uint32 // the OID by which others depend on a part, as on one function of a name
-	late bool   // it goes after what may use it
+	late bool   // late is set if the object goes after what may use it
 }
 
 // dependency says that an object goes with the descriptor on. An auto one goes without a

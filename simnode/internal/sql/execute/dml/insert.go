@@ -69,7 +69,7 @@ type insertion struct {
 	*insertCommand
 	*eval.Frame // for ON CONFLICT and RETURNING: the table's row, and the one proposed
 	emit        func(types.Row) error
-	// The triggers of INSERT, and those of UPDATE for ON CONFLICT.
+	// inserts has the triggers of INSERT, and updates those of UPDATE for ON CONFLICT.
 	inserts, updates *firing
 	tx               storing
 }

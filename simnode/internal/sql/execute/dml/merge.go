@@ -19,7 +19,7 @@ type mergeCommand struct {
 	table *catalog.Table
 	on    eval.Eval
 	whens []mergeWhen
-	// The triggers of the commands that occur.
+	// inserts, updates and deletes have the triggers of the commands that occur.
 	inserts, updates, deletes *hooks
 }
 

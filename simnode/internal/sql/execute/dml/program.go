@@ -37,7 +37,7 @@ type Program struct {
 	needs     privilege.Needs
 	slots     int
 	readOnly  bool
-	temporary bool // it writes or locks only temporary tables
+	temporary bool // temporary is set if the program writes or locks only temporary tables
 	command   command
 	foldable  []tree.Expr // have constant parts that could fail
 	plain     bool        // one expression that reads no rows

@@ -33,7 +33,7 @@ type cte struct {
 	of      *tree.CTE
 	query   *Query
 	command Command
-	// Of a recursive one: the sides of its union, whose frames stand inside that of a query
+	// inner and the next fields have the sides of a recursive union, whose frames stand inside that of a query
 	// with queries of its own in WITH.
 	inner       With
 	left, right *Query
@@ -71,7 +71,7 @@ type cteRows struct {
 	done bool
 	rows []types.Row
 	held memory.Hold
-	// Of a recursive one: the frame of its rounds, the rows of the last round, the rows that
+	// around and the next fields serve a recursion: the frame of its rounds, the rows of the last round, the rows that
 	// were seen if each may come once, and whether a round runs.
 	around  *Frame
 	working []types.Row

@@ -74,7 +74,7 @@ type Frame struct {
 	// table's. A nil row is that of an outer join without a partner.
 	Rows []types.Row
 	Keys []txlog.Key
-	// What the steps of a query have computed: aggregates and grouping expressions of the
+	// aggs, groups, windows and sets hold what the steps of a query have computed: aggregates and grouping expressions of the
 	// current group, window calls and set-returning calls of the current row.
 	aggs, groups, windows, sets []types.Datum
 	// lacks marks the grouping expressions that the current group's set is without.

@@ -13,7 +13,7 @@ import (
 // Subquery is a compiled query in an expression.
 type Subquery struct {
 	query    *Query
-	alone    bool // it depends on no row around it, so that its result is kept for a run
+	alone    bool // alone is set if the subquery depends on no row around it, so that its result is kept for a run
 	elem     types.OID
 	left     []Eval
 	leftKeys []int

@@ -169,7 +169,7 @@ type windowStage struct {
 	run  []*windowRow
 	part partition
 	next func(State) error
-	// The stage has present rows. Each is counted with the mean size of all rows so far.
+	// held is the memory of the present rows. Each is counted with the mean size of all rows so far.
 	held                    memory.Hold
 	present, arrived, bytes int64
 }

@@ -133,7 +133,7 @@ type activation struct {
 	set     []types.Datum
 	setHeld memory.Hold
 	scale   scale
-	// What PL/pgSQL returns, with its type.
+	// result is what PL/pgSQL returns.
 	result     types.Datum
 	resultType types.OID
 	trigger    *dml.TriggerEvent

@@ -44,7 +44,7 @@ type Context struct {
 	BackendPID uint32
 	// Sleep waits for pg_sleep. Nil means a timer.
 	Sleep func(ctx context.Context, d time.Duration) error
-	// The sequence functions, by the sequence's name as the statement gives it.
+	// Nextval and the other sequence functions take the sequence's name as the statement gives it.
 	Nextval func(ctx context.Context, name string) (int64, error)
 	Currval func(name string) (int64, error)
 	Lastval func() (int64, error)
@@ -137,7 +137,7 @@ type Activity struct {
 	User, Database, Application         string
 	Began, TxBegan, QueryBegan, Changed time.Time
 	State, Query                        string // as in pg_stat_activity
-	Transaction                         uint64 // its number, or 0
+	Transaction                         uint64 // Transaction is the transaction's number, or 0
 	Transactions                        uint32 // how many it has begun
 }
 
@@ -151,7 +151,7 @@ type Kept struct {
 	// Value is the type of VALUE in the constraint of a domain, 0 for any other.
 	Value   types.OID
 	Pretty  bool // without the parentheses that SQL doesn't need
-	Trigger bool // it reads the rows old and new
+	Trigger bool // Trigger is set if the expression reads the rows old and new
 	// Policy replaces SQL with the only target of a stored query over the table.
 	Policy *catalog.View
 	// Body replaces SQL with the SQL-standard body of a function.

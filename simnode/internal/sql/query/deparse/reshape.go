@@ -18,7 +18,7 @@ type Reshape struct {
 	// Value returns a constant as it is after the change, and whether its type holds Type.
 	Value func(of types.OID, d types.Datum) (types.Datum, bool)
 	Base  func(types.OID) types.OID // sees through domains
-	// The writer sets Met if the SQL depends on the fields, and Lost if it reads a dropped one.
+	// Met is set by the writer if the SQL depends on the fields, and Lost if it reads a dropped one.
 	Met, Lost bool
 }
 

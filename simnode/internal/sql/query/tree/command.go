@@ -43,7 +43,7 @@ type Insert struct {
 	// of the view whose CHECK OPTION the row violates, or NULL.
 	Check Expr
 	Part  *catalog.Table
-	// Returning reads the new row as relation 0. Columns is nil without RETURNING.
+	// Columns is nil without RETURNING. Returning reads the new row as relation 0.
 	Columns   []OutputColumn
 	Returning []Expr
 }

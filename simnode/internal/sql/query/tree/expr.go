@@ -236,7 +236,7 @@ type Cast struct {
 type Collate struct {
 	Arg       Expr
 	Collation string // as collation.FromStored reads it
-	Implicit  bool   // it is a variable's, and yields to a COLLATE that is written
+	Implicit  bool   // Implicit marks a variable's collation, which yields to a COLLATE that is written
 }
 
 // Nextval draws the next value of a sequence, for a serial or identity column.

@@ -94,7 +94,7 @@ type FromCall struct {
 	Call    Expr
 	Width   int
 	Spread  bool
-	Defined bool // its columns come from a definition list
+	Defined bool // Defined is set if the columns come from a definition list
 }
 
 // CTE is a query of WITH. One of Query and Command is set.
@@ -192,7 +192,7 @@ func (q *Query) OrderBy() []SortKey {
 type Window struct {
 	Partition []Expr
 	Sort      []SortExpr
-	Frame     *ast.WindowFrame // its offsets are replaced by those below
+	Frame     *ast.WindowFrame // Frame has offsets that the fields below replace
 	Start     Expr
 	End       Expr
 }
