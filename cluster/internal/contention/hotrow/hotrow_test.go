@@ -78,6 +78,9 @@ func TestFeatures(t *testing.T) {
 	assert.Equal(t, shape(text), shape("/* 7 */ update t\n\tset n=n+2.5 -- more\n where k = 'it''s'"))
 	assert.NotEqual(t, shape(text), shape("update t2 set n = n + 1 where k = 'a'"))
 	assert.NotEqual(t, shape("select $1"), shape("select $2"))
+	assert.Equal(t, shape("select 'a'"), shape(`select /* /* nested */ */ E'it\'s'`))
+	assert.Equal(t, shape("do $$ perform f(1) $$"), shape("do $$ perform f(2) $$"))
+	assert.NotEqual(t, shape("do $$ perform f(1) $$"), shape("do $$ perform g(1) $$"))
 }
 
 func FuzzFeatures(f *testing.F) {

@@ -3,8 +3,9 @@ package hotrow
 import (
 	"reflect"
 	"slices"
-	"strings"
 	"time"
+
+	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
 // valueSlots is the number of arguments, and of literals, that are hashed separately. Further
@@ -111,9 +112,9 @@ func (o *Op) features() (f features) {
 	for text := o.sql[:min(len(o.sql), maxTextBytes)]; text != ""; {
 		n, kind := token(text)
 		switch kind {
-		case word:
+		case stmtclass.Name, stmtclass.Symbol:
 			f.shape = mix(f.shape, hashText(text[:n]))
-		case literal:
+		case stmtclass.Literal:
 			v := &f.values[valueSlots+min(literals, valueSlots-1)]
 			*v = uint32(mix(uint64(*v), hashText(text[:n])) >> 32)
 			literals++
@@ -127,47 +128,14 @@ func (o *Op) features() (f features) {
 	return f
 }
 
-type tokenKind uint8
-
-const (
-	blank tokenKind = iota
-	word
-	literal
-)
-
-// token returns the length and kind of the first token of text. It is simpler than the
-// server's scanner; a mistake only changes which statements count as similar.
-func token(text string) (int, tokenKind) {
-	through := func(from int, end string) int {
-		if i := strings.Index(text[from:], end); i >= 0 {
-			return from + i + len(end)
-		}
-		return len(text)
+// token returns the length and kind of the first token of text. A dollar quote mostly holds SQL,
+// as in DO, so its contents count as tokens too.
+func token(text string) (int, stmtclass.Lexeme) {
+	kind, n := stmtclass.Scan(text)
+	if kind == stmtclass.Literal && text[0] == '$' {
+		return 1, stmtclass.Symbol
 	}
-	switch c := text[0]; {
-	case c <= ' ':
-		return 1, blank
-	case c == '\'':
-		return through(1, "'"), literal
-	case strings.HasPrefix(text, "--"):
-		return through(2, "\n"), blank
-	case strings.HasPrefix(text, "/*"):
-		return through(2, "*/"), blank
-	case !inWord(c):
-		return 1, word
-	}
-	n := 1
-	for n < len(text) && inWord(text[n]) {
-		n++
-	}
-	if text[0] >= '0' && text[0] <= '9' {
-		return n, literal
-	}
-	return n, word
-}
-
-func inWord(c byte) bool {
-	return c|0x20 >= 'a' && c|0x20 <= 'z' || c >= '0' && c <= '9' || c == '_' || c == '$' || c == '.' || c >= 0x80
+	return n, kind
 }
 
 // Shape returns a hash of a statement's text without its literals and comments.
@@ -181,7 +149,7 @@ func HashesFully(sql string, args []any) bool {
 	}
 	for text := sql; text != ""; {
 		n, kind := token(text)
-		if kind != blank && n > maxValueBytes {
+		if kind != stmtclass.Blank && n > maxValueBytes {
 			return false
 		}
 		text = text[n:]
