@@ -111,9 +111,9 @@ func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
 	o.Tx.Wrote, o.Tx.CommitAfter = s.tx.wrote, hints.commit && s.tx.active()
 	switch {
 	case s.tx.pending():
-		o.Tx.Position, o.Tx.Begin = exchange.FirstInTx, s.tx.unsentBegin()
+		o.Tx.Scope, o.Tx.Begin = decision.FirstInTx, s.tx.unsentBegin()
 	case o.Conn.PG.TxStatus() != 'I': // not s.tx: a statement may have begun or ended a transaction
-		o.Tx.Position = exchange.LaterInTx
+		o.Tx.Scope = decision.InTx
 	case !s.tx.active():
 		s.tx.partlyCommitted = false // of a transaction that was begun by a statement
 	}

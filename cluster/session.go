@@ -10,6 +10,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster/internal/causal"
 	"github.com/anywriter/anywriter/cluster/internal/contention"
+	"github.com/anywriter/anywriter/cluster/internal/decision"
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
@@ -216,7 +217,7 @@ func (s *Session) Conn(ctx context.Context) (*pgx.Conn, error) {
 		return conn.Pgx, nil
 	}
 	o := &operation{attempts: 1}
-	o.Conn, o.Tx = conn, exchange.Tx{Begin: s.tx.beginSQL, Position: exchange.FirstInTx}
+	o.Conn, o.Tx = conn, exchange.Tx{Begin: s.tx.beginSQL, Scope: decision.FirstInTx}
 	if err := o.SendBegin(ctx); err != nil {
 		return nil, s.failAttempt(ctx, o, err)
 	}
@@ -456,7 +457,7 @@ func (k statementCheck) attempt(ctx context.Context) error {
 	o.Reset()
 	o.Conn, o.Result.Started = conn, s.cluster.clock.Nanos()
 	if conn.PG.TxStatus() != 'I' {
-		o.Tx.Position = exchange.LaterInTx
+		o.Tx.Scope = decision.InTx
 	}
 	entry, err := o.Describe(ctx, nil)
 	if err != nil {

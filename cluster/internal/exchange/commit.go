@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/anywriter/anywriter/cluster/internal/commitfence"
+	"github.com/anywriter/anywriter/cluster/internal/decision"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/wire/bundle"
 	"github.com/anywriter/anywriter/cluster/internal/wire/prepared"
@@ -17,7 +18,7 @@ import (
 // CommitOn initialises a zero Exchange for a COMMIT that is sent alone on conn. Such an
 // exchange has no rows to read.
 func (x *Exchange) CommitOn(conn *ServerConn) {
-	x.Conn, x.Tx.Position, x.Commit, x.done = conn, LaterInTx, true, true
+	x.Conn, x.Tx.Scope, x.Commit, x.done = conn, decision.InTx, true, true
 }
 
 // CommitPart returns a separate Exchange for the COMMIT that was sent with the statement. Its

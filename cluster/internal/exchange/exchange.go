@@ -191,7 +191,7 @@ func (x *Exchange) endTrace(ctx context.Context, unread bool) {
 func (x *Exchange) RequestFacts() decision.Request {
 	_, copies := x.Task.(*Copy)
 	return decision.Request{
-		Kind: x.kind(), Scope: x.Tx.Position.scope(), Commit: x.commitPoint(), Progress: x.progress(),
+		Kind: x.kind(), Scope: x.Tx.Scope, Commit: x.commitPoint(), Progress: x.progress(),
 		ChangesSchema:  x.ChangesSchema(),
 		SimpleProtocol: copies || x.multi != nil || x.Task == nil && x.Mode == pgx.QueryExecModeSimpleProtocol,
 	}

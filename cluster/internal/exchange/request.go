@@ -81,8 +81,9 @@ func (r *Request) unfinishedCopy() bool {
 // Tx says how an attempt relates to its transaction. The zero value is autocommit.
 type Tx struct {
 	// Begin is sent before the statement. It is empty once the server has run it.
-	Begin    string
-	Position Position
+	Begin string
+	// Scope is Autocommit, FirstInTx or InTx. Only the session knows of a partial commit.
+	Scope decision.Scope
 	// Wrote is set if an earlier statement of the transaction may have written.
 	Wrote bool
 	// CommitAfter asks for COMMIT to be sent in the statement's flush.
@@ -93,26 +94,10 @@ type Tx struct {
 }
 
 // Open reports whether the statement runs in an explicit transaction.
-func (t *Tx) Open() bool { return t.Position != Autocommit }
+func (t *Tx) Open() bool { return t.Scope != decision.Autocommit }
 
 // First reports whether the statement begins its transaction.
-func (t *Tx) First() bool { return t.Position == FirstInTx }
-
-// Position is a statement's place in an explicit transaction.
-type Position uint8
-
-const (
-	// Autocommit is outside an explicit transaction.
-	Autocommit Position = iota
-	// FirstInTx is the statement with which the session sends BEGIN.
-	FirstInTx
-	// LaterInTx is any other statement in a transaction that is open on the server.
-	LaterInTx
-)
-
-func (p Position) scope() decision.Scope {
-	return [...]decision.Scope{Autocommit: decision.Autocommit, FirstInTx: decision.FirstInTx, LaterInTx: decision.InTx}[p]
-}
+func (t *Tx) First() bool { return t.Scope == decision.FirstInTx }
 
 // Task is what an exchange sends instead of a single statement: a *Batch, a *Copy, a *Prepare
 // or BeginOnly. The request's SQL and Info then describe the whole task.
