@@ -454,7 +454,7 @@ func (s *Session) newFailure(ctx context.Context, o *operation, err error) *fail
 	}
 	response.ContextDone = ctx.Err() != nil
 	if response.Failure == decision.EarlierError {
-		response.CauseKind, response.CauseRetry = adviceOf(s.tx.err)
+		response.Cause = errorFacts(s.tx.err)
 	}
 
 	*session = decision.Session{

@@ -105,23 +105,12 @@ func IsRetryable(err error) bool {
 	}
 }
 
-// isTimeout reports whether work ended because its context's deadline passed.
-func isTimeout(err error) bool {
-	return errors.Is(err, context.DeadlineExceeded) || decisionOf(err).Kind == sqlstate.Canceled
-}
-
 // decisiveError returns the error that decides about another attempt.
 func decisiveError(err error) error {
 	if hidden, ok := err.(*ClosureError); ok {
 		return hidden.First
 	}
 	return err
-}
-
-// mayRepeat reports whether work that ended in an error can and should be done
-// again.
-func mayRepeat(err error, timedOut bool) bool {
-	return IsRetryable(err) || timedOut && isTimeout(err) && OutcomeOf(err).SafeToRepeat()
 }
 
 // RefusedCredential returns, inside BeforeConnect, the server's error if the
@@ -701,7 +690,7 @@ func endedError(scope decision.Scope, cause error, e OpError) error {
 	facts := decision.Facts{
 		Profile: new(engine.Profile), Request: decision.Request{Scope: scope}, Response: decision.Response{Failure: decision.EarlierError},
 	}
-	facts.Response.CauseKind, facts.Response.CauseRetry = adviceOf(cause)
+	facts.Response.Cause = errorFacts(cause)
 	if op := new(*OpError); errors.As(cause, op) {
 		e.Node, e.SQLState, e.explained = (*op).Node, (*op).SQLState, (*op).explained
 	}
@@ -716,21 +705,25 @@ func committedError(e OpError) error {
 	return newError(decision.Decide(&facts), e)
 }
 
-// adviceOf returns the kind of an earlier error, and where another attempt may succeed.
-func adviceOf(cause error) (sqlstate.Kind, sqlstate.Retry) {
-	var none *NoNodeError
-	switch d := decisionOf(cause); {
-	case errors.As(cause, &none) && none.Cause == nil:
-		return d.Kind, sqlstate.RetryAnyNode
-	case d.Reason == decision.NoReason && errors.As(cause, new(*contention.BudgetError)):
-		return sqlstate.Conflict, sqlstate.RetryAnyNode
-	case errors.Is(cause, contention.ErrWaitTimeout):
-		return d.Kind, sqlstate.RetryAnyNode
-	case errors.Is(cause, errIdleConnDead):
-		return d.Kind, sqlstate.RetryOtherNode
-	default:
-		return d.Kind, d.Retry
+// errorFacts describes an error, which may be nil, to package decision.
+func errorFacts(err error) decision.ErrorFacts {
+	if err == nil {
+		return decision.ErrorFacts{}
 	}
+	f := decision.ErrorFacts{Failed: true, Decision: decisionOf(err), Outcome: outcome.Outcome(OutcomeOf(err)), Retryable: IsRetryable(err)}
+	f.Timeout = errors.Is(err, context.DeadlineExceeded) || f.Decision.Kind == sqlstate.Canceled
+	var none *NoNodeError
+	switch {
+	case errors.As(err, &none) && none.Cause == nil:
+		f.Obstacle = decision.NoNode
+	case errors.As(err, new(*contention.BudgetError)):
+		f.Obstacle = decision.BudgetEmpty
+	case errors.Is(err, contention.ErrWaitTimeout):
+		f.Obstacle = decision.TurnTimeout
+	case errors.Is(err, errIdleConnDead):
+		f.Obstacle = decision.IdleConnDead
+	}
+	return f
 }
 
 // decisionOf returns the decision that an error carries, or the zero value.

@@ -107,13 +107,13 @@ func retryOn(ctx context.Context, c *Cluster, opts *RetryOptions, fn func(ctx co
 			return nil
 		}
 		reason := decisiveError(err)
-		switch {
-		case errors.Is(reason, contention.ErrWaitTimeout) && IsRetryable(reason) && l.lost == nil && l.withinMaxElapsed():
-			l.attempts-- // no node has seen it
+		switch decision.DecideRerun(l.runFacts(ctx, reason, timedOut)) {
+		case decision.RerunUncounted:
+			l.attempts--
 			continue
-		case !mayRepeat(reason, timedOut), noNode(reason) && !timedOut && !l.hasLimit(ctx):
+		case decision.RerunNever:
 			return l.finalError(ctx, err, StopFinal)
-		case l.lost != nil:
+		case decision.RerunNeedsSession:
 			return l.finalError(ctx, err, StopSession)
 		}
 		ended := time.Now()
@@ -188,17 +188,14 @@ func (l *retryLoop) attempt(ctx context.Context, fn func(context.Context) error)
 	return err, timedOut
 }
 
-// withinMaxElapsed reports whether MaxElapsed allows another attempt.
-func (l *retryLoop) withinMaxElapsed() bool {
-	return l.opts.MaxElapsed <= 0 || time.Since(l.start) < l.opts.MaxElapsed
-}
-
-// hasLimit reports whether the caller has limited the attempts or their time. If not, Retry
-// reports a cluster without a node after one acquire_timeout, like any other operation. Thirty
-// attempts would take half a minute.
-func (l *retryLoop) hasLimit(ctx context.Context) bool {
-	_, deadline := ctx.Deadline()
-	return deadline || l.opts.MaxElapsed > 0 || l.opts.MaxAttempts > 0
+// runFacts describes an attempt that has failed with err.
+func (l *retryLoop) runFacts(ctx context.Context, err error, timedOut bool) *decision.RunFacts {
+	_, hasDeadline := ctx.Deadline()
+	return &decision.RunFacts{
+		Err: errorFacts(err), TimedOut: timedOut, SessionLost: l.lost != nil,
+		Limited: hasDeadline || l.opts.MaxElapsed > 0 || l.opts.MaxAttempts > 0,
+		Elapsed: l.opts.MaxElapsed > 0 && time.Since(l.start) >= l.opts.MaxElapsed,
+	}
 }
 
 // nextWait returns the wait before the next attempt, or the limit that forbids it. before is
@@ -224,7 +221,7 @@ func (l *retryLoop) nextWait(ctx context.Context, reason error, before *contenti
 			least = 0
 		}
 		wait, stop = l.pacer.afterConflict(ctx, now, lost.Free, least, now.Sub(began))
-	case noNode(reason): // the attempt has put no load on any node
+	case errors.Is(reason, ErrNoNode): // the attempt has put no load on any node
 		wait, stop = l.pacer.nextUncharged(ctx, now, false)
 	default:
 		wait, stop = l.pacer.next(ctx, now, retry == sqlstate.RetryOtherNode)
@@ -358,9 +355,6 @@ func (l *retryLoop) lostRunCount() *lostRuns {
 	return &l.lostRuns
 }
 
-// noNode reports whether an attempt found no node within acquire_timeout.
-func noNode(err error) bool { return errors.Is(err, ErrNoNode) }
-
 // cancellation records the standby that last cancelled an attempt, and the number of such
 // cancellations. It is immutable.
 type cancellation struct {
@@ -450,7 +444,7 @@ type txWatch struct {
 	// The session writes the remaining fields before it closes done.
 
 	node string
-	end  txEnding
+	end  decision.TxEnd
 	// firstErr is the first error of a statement, and commitErr the error of COMMIT.
 	firstErr, commitErr error
 	// sessionErr says why the session can't be used any more.
@@ -460,17 +454,6 @@ type txWatch struct {
 	// partlyCommitted is set if the server has committed a part of the transaction by itself.
 	partlyCommitted bool
 }
-
-// txEnding says how a transaction ended. The zero value is an end that the session
-// hasn't seen.
-type txEnding uint8
-
-const (
-	endUnseen txEnding = iota
-	endCommitted
-	endCommitFailed
-	endRolledBack
-)
 
 type watchKey struct{}
 
@@ -512,80 +495,44 @@ func (w *txWatch) Wait() {
 // Commit or Rollback that followed.
 func (w *txWatch) Verdict(ctx context.Context, closure, end error) error {
 	w.Wait()
-	if w.pinned && w.begun && w.loop != nil {
+	if !w.begun { // a wrapping driver hasn't passed the context on
+		return either(closure, end)
+	}
+	if w.pinned && w.loop != nil {
 		w.loop.lost = w.sessionErr
 	}
-	switch {
-	case !w.begun: // a wrapping driver hasn't passed the context on
-		return either(closure, end)
-	case w.partlyCommitted && closure == nil && w.end == endCommitted:
+	over := ctx.Err()
+	facts := decision.TxFacts{
+		End: w.end, EndedBy: w.endedBy, PartlyCommitted: w.partlyCommitted,
+		Closure: errorFacts(closure), First: errorFacts(w.firstErr), Commit: errorFacts(w.commitErr),
+		ContextDone: over != nil, WrapsContext: over != nil && errors.Is(closure, over), WrapsCommit: errors.Is(closure, w.commitErr),
+	}
+	switch decision.DecideTx(&facts) {
+	case decision.TxCommitted:
 		return nil
-	case w.partlyCommitted:
+	case decision.TxPartlyCommitted:
 		return endedError(decision.AfterPartialCommit, nil, OpError{Node: w.node, Err: withReason(errPartlyCommitted, either(closure, end))})
-	case w.endedBy == stmtclass.ControlRollback:
-		return w.rolledBack(ctx, closure)
-	case w.endedBy != stmtclass.ControlNone:
+	case decision.TxEndedByStatement:
 		return endedError(decision.AfterPartialCommit, nil, OpError{Node: w.node, Err: withReason(ErrTxEnded, either(closure, end))})
-	case w.end == endCommitted && closure == nil:
-		return nil
-	case w.end == endCommitted:
+	case decision.TxFailedAfterCommit:
 		return committedError(OpError{Node: w.node, Err: fmt.Errorf("the closure failed after its transaction had been committed: %w", closure)})
-	case w.end == endCommitFailed:
-		return w.commitFailed(closure)
-	case w.end == endRolledBack:
-		return w.rolledBack(ctx, closure)
+	case decision.TxClosureFailed:
+		return closure
+	case decision.TxCommitFailed:
+		return w.commitErr
+	case decision.TxCommitErrorHidden:
+		return &ClosureError{First: w.commitErr, Err: closure}
+	case decision.TxStatementFailed:
+		return (&transaction{err: w.firstErr}).abortedError(nil)
+	case decision.TxStatementErrorHidden:
+		return &ClosureError{First: w.firstErr, Err: closure}
+	case decision.TxContextEnded:
+		return endedError(decision.InTx, nil, OpError{Node: w.node, Err: either(closure, over)})
+	case decision.TxRolledBack:
+		return endedError(decision.InTx, nil, OpError{Node: w.node, Err: withReason(ErrTxEnded, errRolledBack)})
 	default:
 		return either(closure, end)
 	}
-}
-
-// commitFailed returns the error of a transaction whose COMMIT has failed, also if the closure
-// itself has called Commit.
-func (w *txWatch) commitFailed(closure error) error {
-	switch {
-	case w.commitErr == nil:
-		return closure
-	case closure == nil || errors.Is(closure, w.commitErr):
-		return either(closure, w.commitErr)
-	case OutcomeOf(w.commitErr) == CommitSent || hidesRetryable(closure, w.commitErr):
-		return &ClosureError{First: w.commitErr, Err: closure}
-	default:
-		return closure
-	}
-}
-
-// rolledBack is the error of a transaction that was rolled back, by RunTx, by
-// the closure, or because its context was over.
-func (w *txWatch) rolledBack(ctx context.Context, closure error) error {
-	first := w.firstErr
-	switch {
-	case closure == nil && first != nil:
-		return (&transaction{err: first}).abortedError(nil)
-	case closure == nil && ctx.Err() != nil:
-		return endedError(decision.InTx, nil, OpError{Node: w.node, Err: ctx.Err()})
-	case closure == nil:
-		return endedError(decision.InTx, nil, OpError{Node: w.node, Err: withReason(ErrTxEnded, errRolledBack)})
-	case OutcomeOf(first) == CommitSent && OutcomeOf(closure) != CommitSent: // a COMMIT as text
-		return &ClosureError{First: first, Err: closure}
-	case hidesRetryable(closure, first):
-		return &ClosureError{First: first, Err: closure}
-	case OutcomeOf(closure) == Unknown && ctx.Err() != nil && errors.Is(closure, ctx.Err()):
-		return endedError(decision.InTx, nil, OpError{Node: w.node, Err: closure})
-	default:
-		return closure
-	}
-}
-
-// hidesRetryable reports whether the closure has replaced an error of the transaction that
-// allows another attempt by one that doesn't. An error of work outside of the
-// transaction that may have been committed is never overruled.
-func hidesRetryable(closure, first error) bool {
-	out := OutcomeOf(closure)
-	if first == nil || IsRetryable(closure) || out == CommitSent || out == Committed {
-		return false
-	}
-	// 25P02 has the first error in its chain, but isn't retryable itself.
-	return IsRetryable(first) || isTimeout(first) && !isTimeout(closure)
 }
 
 // txObservers are the RunTx and the Retry that a session's transaction belongs to. The zero

@@ -106,13 +106,13 @@ func (s *Session) Commit(ctx context.Context) error {
 	if w == nil {
 		return s.commit(ctx)
 	}
-	how, err := endUnseen, error(nil)
+	how, err := decision.EndUnseen, error(nil)
 	defer func() { s.afterTxEnd(w, how, err) }()
 	err = s.commit(ctx)
 	if err == nil {
-		how = endCommitted
+		how = decision.EndCommitted
 	} else {
-		how = endCommitFailed
+		how = decision.EndCommitFailed
 	}
 	return err
 }
@@ -328,7 +328,7 @@ func (s *Session) recordUnseenEnd() {
 
 // afterTxEnd tells the watch how the transaction ended. It does nothing while the transaction is
 // still open. Every call of beforeTxEnd must be followed by one of afterTxEnd.
-func (s *Session) afterTxEnd(w *txWatch, how txEnding, err error) {
+func (s *Session) afterTxEnd(w *txWatch, how decision.TxEnd, err error) {
 	if w == nil || s.tx.active() || s.observers.watch != w {
 		return
 	}
@@ -616,13 +616,13 @@ func mayCommit(o *operation, mayHaveRun bool) bool {
 var errRolledBack = errors.New("it rolled back without returning an error, so nothing was committed")
 
 // endAtRollback returns how a txWatch sees the transaction after a Rollback.
-func (t *transaction) endAtRollback() (txEnding, error) {
+func (t *transaction) endAtRollback() (decision.TxEnd, error) {
 	switch {
 	case t.state != txEnded:
-		return endRolledBack, nil
+		return decision.EndRolledBack, nil
 	case t.result == nil:
-		return endCommitted, nil
+		return decision.EndCommitted, nil
 	default:
-		return endCommitFailed, t.result
+		return decision.EndCommitFailed, t.result
 	}
 }

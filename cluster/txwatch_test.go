@@ -36,17 +36,17 @@ func TestVerdict(t *testing.T) {
 	over, cancel := context.WithTimeout(context.Background(), -1)
 	defer cancel()
 
-	committed := func(w *txWatch) { w.end = endCommitted }
+	committed := func(w *txWatch) { w.end = decision.EndCommitted }
 	failed := func(err error) func(*txWatch) {
-		return func(w *txWatch) { w.end, w.commitErr = endCommitFailed, err }
+		return func(w *txWatch) { w.end, w.commitErr = decision.EndCommitFailed, err }
 	}
 	rolledBack := func(first error) func(*txWatch) {
-		return func(w *txWatch) { w.end, w.firstErr = endRolledBack, first }
+		return func(w *txWatch) { w.end, w.firstErr = decision.EndRolledBack, first }
 	}
-	byText := func(c stmtclass.Control, ended txEnding) func(*txWatch) {
+	byText := func(c stmtclass.Control, ended decision.TxEnd) func(*txWatch) {
 		return func(w *txWatch) { w.endedBy, w.end = c, ended }
 	}
-	divided := func(ended txEnding) func(*txWatch) {
+	divided := func(ended decision.TxEnd) func(*txWatch) {
 		return func(w *txWatch) { w.partlyCommitted, w.end = true, ended }
 	}
 	for name, c := range map[string]struct {
@@ -82,12 +82,12 @@ func TestVerdict(t *testing.T) {
 		"time over, closure fails otherwise":       {set: rolledBack(nil), over: true, closure: boom, outcome: Unknown, same: boom},
 		"COMMIT as text got no answer, hidden":     {set: rolledBack(unknown), over: true, closure: context.DeadlineExceeded, outcome: CommitSent, is: []error{unknown}},
 		"COMMIT as text got no answer, swallowed":  {set: rolledBack(unknown), over: true, outcome: CommitSent, is: []error{unknown}},
-		"ended by COMMIT as text":                  {set: byText(stmtclass.ControlCommit, endCommitted), outcome: CommitSent, is: []error{ErrTxEnded}},
-		"ended by COMMIT as text, then a conflict": {set: byText(stmtclass.ControlCommit, endRolledBack), closure: conflict, outcome: CommitSent, is: []error{ErrTxEnded, conflict}},
-		"ended by ROLLBACK as text":                {set: byText(stmtclass.ControlRollback, endCommitted), outcome: DefinitelyAborted, is: []error{ErrTxEnded}},
-		"divided by a schema change, all well":     {set: divided(endCommitted), outcome: Committed},
-		"divided, then a conflict":                 {set: divided(endRolledBack), closure: conflict, outcome: CommitSent, is: []error{errPartlyCommitted, conflict}},
-		"divided, a statement's error swallowed":   {set: divided(endCommitFailed), end: duplicate, outcome: CommitSent, is: []error{errPartlyCommitted, duplicate}},
+		"ended by COMMIT as text":                  {set: byText(stmtclass.ControlCommit, decision.EndCommitted), outcome: CommitSent, is: []error{ErrTxEnded}},
+		"ended by COMMIT as text, then a conflict": {set: byText(stmtclass.ControlCommit, decision.EndRolledBack), closure: conflict, outcome: CommitSent, is: []error{ErrTxEnded, conflict}},
+		"ended by ROLLBACK as text":                {set: byText(stmtclass.ControlRollback, decision.EndCommitted), outcome: DefinitelyAborted, is: []error{ErrTxEnded}},
+		"divided by a schema change, all well":     {set: divided(decision.EndCommitted), outcome: Committed},
+		"divided, then a conflict":                 {set: divided(decision.EndRolledBack), closure: conflict, outcome: CommitSent, is: []error{errPartlyCommitted, conflict}},
+		"divided, a statement's error swallowed":   {set: divided(decision.EndCommitFailed), end: duplicate, outcome: CommitSent, is: []error{errPartlyCommitted, duplicate}},
 		"nobody saw the end":                       {set: func(*txWatch) {}, end: boom, outcome: Unknown, same: boom},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -97,7 +97,8 @@ func TestVerdict(t *testing.T) {
 			}
 			err := watchOver(c.set).Verdict(ctx, c.closure, c.end)
 			require.Equal(t, c.outcome, OutcomeOf(err), "%v", err)
-			require.Equal(t, c.again, mayRepeat(decisiveError(err), c.over), "%v", err)
+			rerun := decision.DecideRerun(&decision.RunFacts{Err: errorFacts(decisiveError(err)), TimedOut: c.over})
+			require.Equal(t, c.again, rerun != decision.RerunNever, "%v", err)
 			for _, target := range c.is {
 				require.ErrorIs(t, err, target)
 			}

@@ -85,10 +85,12 @@ func classify(f *Facts) sqlstate.Verdict {
 		return sqlstate.Verdict{Kind: sqlstate.Connection} // the client has closed it, so the node isn't at fault
 	case r.Failure == ConnectionLost:
 		return sqlstate.Classify(sqlstate.Facts{})
-	case r.Failure == EarlierError && f.Request.Progress != Unsent:
-		return sqlstate.Verdict{Kind: cmp.Or(r.CauseKind, sqlstate.CommitRolledBack), Effect: sqlstate.Undone, Retry: r.CauseRetry}
 	case r.Failure == EarlierError:
-		return sqlstate.Verdict{Kind: r.CauseKind, Retry: r.CauseRetry}
+		kind, retry := r.Cause.advice()
+		if f.Request.Progress == Unsent {
+			return sqlstate.Verdict{Kind: kind, Retry: retry}
+		}
+		return sqlstate.Verdict{Kind: cmp.Or(kind, sqlstate.CommitRolledBack), Effect: sqlstate.Undone, Retry: retry}
 	case r.Failure == Unreplicated:
 		return sqlstate.Verdict{Kind: sqlstate.InDoubt, Effect: sqlstate.Doubtful}
 	default:

@@ -7,5 +7,7 @@
 // attempts or looks at the time: such limits can only cancel a retry that it has allowed.
 //
 // Open decide.go first. outcome.go has the rules for the outcome, and retry.go those for
-// another attempt. Package sqlstate has the table of error codes that both start from.
+// another attempt. Package sqlstate has the table of error codes that both start from. work.go
+// decides about a whole closure of RunTx or Retry: [DecideTx] which error it reports, and
+// [DecideRerun] whether it is called again.
 package decision

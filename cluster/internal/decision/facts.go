@@ -4,7 +4,6 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/cluster/engine"
-	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 
 // Facts is everything that Decide knows of a failed attempt.
@@ -117,10 +116,8 @@ type Response struct {
 	// FenceRowOverLimit is set if the error answers the fence's row, which has exceeded one of the
 	// engine's limits on a transaction.
 	FenceRowOverLimit bool
-	// CauseKind and CauseRetry are from the decision about the earlier error, if Failure is
-	// EarlierError.
-	CauseKind  sqlstate.Kind
-	CauseRetry sqlstate.Retry
+	// Cause is the earlier error, if Failure is EarlierError.
+	Cause ErrorFacts
 }
 
 // Failure says how an attempt failed.

@@ -23,7 +23,7 @@ func allResponses() []Response {
 		{Failure: Unreplicated},
 		{Failure: AfterCommit},
 		{Failure: EarlierError},
-		{Failure: EarlierError, CauseKind: sqlstate.Conflict, CauseRetry: sqlstate.RetryAnyNode},
+		{Failure: EarlierError, Cause: ErrorFacts{Decision: Decision{Advice: Advice{Kind: sqlstate.Conflict, Retry: sqlstate.RetryAnyNode}}}},
 	}
 	errors := []*pgconn.PgError{
 		{Code: "08006", File: "connection.c", Routine: "pgfdw_report_error"},
