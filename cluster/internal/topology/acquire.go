@@ -124,10 +124,7 @@ func (t *Topology) acquire(ctx context.Context, r *Request, choice *Choice) (Lea
 	if s.Node != "" && t.NodeByAddr(s.Node) == nil {
 		return Lease{}, errNoSuchNode(s.Node)
 	}
-	s.draw.Seq, s.draw.Seed = s.seq, t.seeding.seed.Load()
-	if t.seeding.reported.Load() {
-		s.draw.Seq = t.seeding.draw(!r.Avoid.Empty() || r.Renew.Node != nil)
-	}
+	s.draw.Seq, s.draw.Seed = t.picker.Draw(s.seq, r.Avoid.Empty() && r.Renew.Node == nil)
 	if r.Key != "" {
 		s.draw.Key, s.draw.Keyed = balancer.KeyOf(r.Key), true
 	}

@@ -241,7 +241,7 @@ func (c *Conn) recordLatency(r *Result) {
 	latency := time.Duration(cmp.Or(r.Answered, r.Ended) - r.Started)
 	c.tally.latency.Record(latency)
 	c.Node.load.Observe(r.Ended, latency)
-	if c.Node.topology.seeded() {
+	if c.Node.topology.picker.Active() {
 		c.Node.latencies.RecordOperation(r.Ended, latency)
 	}
 }

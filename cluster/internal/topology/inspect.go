@@ -74,8 +74,11 @@ func (n *Node) adoptServer(c *serverConn, newConn bool) {
 		Profile: c.profile, Version: c.pg.ParameterStatus("server_version"), Identity: c.identity,
 		OneOfMany: n.pool.resolver.HasMultipleServers(),
 	}
-	if t.adoptSeed(c.pg) && !t.config.Mixed {
-		server.SeededName = c.identity.Server
+	if t.picker.Adopt(c.pg.ParameterStatus(seedParameter)) {
+		t.monitor.Reseed(t.picker.Seed())
+		if !t.config.Mixed {
+			server.SeededName = c.identity.Server
+		}
 	}
 	if server.OneOfMany {
 		server.Identity.Server = ""

@@ -373,7 +373,7 @@ func (t *Topology) advanceStartup(v *view) (started chan struct{}) {
 		refused := state.Refusal() != nil || !state.Identified && pgerr.Code(state.LastError) != ""
 		progress[i] = startupProgress{
 			done:       r.State != health.Unknown && !silent || state.SameAs != "" || refused || s.skipped.Has(n.index),
-			identified: (state.Identified || t.config.Mixed) && !t.seeded(), // seeded choices need every node
+			identified: (state.Identified || t.config.Mixed) && !t.picker.Active(), // seeded choices need every node
 			reached:    n.prober.sockets.Len() > 0 || time.Since(n.prober.hookWait.LastWait()) < time.Millisecond,
 		}
 	}

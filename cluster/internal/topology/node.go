@@ -44,7 +44,7 @@ type Node struct {
 	pulse   *health.Pulse
 	load    *balancer.Load
 	breaker *health.Breaker
-	// latencies is fed only while Topology.seeded reports true.
+	// latencies is fed only while Topology.picker is active.
 	latencies seeded.Latencies
 	counters  counters
 	// reportedHealth is what the listener was last told. It belongs to the monitor's goroutine.
@@ -208,7 +208,7 @@ func Addrs(nodes []*Node) []string {
 // keyName returns the name by which keys are placed on the node. That is its address, unless the
 // run must be repeatable: the ports of a simulated cluster differ from run to run.
 func (n *Node) keyName(s *nodestate.State) string {
-	if !n.topology.seeding.reported.Load() || n.topology.config.Picker != nil { // a program's picker knows nodes by address
+	if !n.topology.picker.Reported() || n.topology.config.Picker != nil { // a program's picker knows nodes by address
 		return n.addr
 	}
 	return cmp.Or(s.SeededName, strconv.Itoa(n.index+1))
@@ -409,7 +409,7 @@ func (n *Node) monitored() health.Node {
 // recordRoundTrip takes the round trip of an answered probe, or the silence so far of a late one.
 func (n *Node) recordRoundTrip(roundTrip time.Duration) {
 	n.load.ObserveProbe(n.topology.clock.Nanos(), roundTrip)
-	if n.topology.seeded() {
+	if n.topology.picker.Active() {
 		n.latencies.RecordProbe(roundTrip)
 	}
 }

@@ -209,7 +209,7 @@ func (p *connPool) await(ctx context.Context, r connRequest) (*pool.Conn[*Conn],
 	}
 	t := p.node.topology
 	wait := poolWait
-	if t.seeded() {
+	if t.picker.Active() {
 		wait = seededPoolWait
 	}
 	limit := min(wait, t.settings.AcquireTimeout/4)

@@ -247,7 +247,7 @@ func (s *search) pick() int {
 	}
 	for _, s.group = range s.route.groups {
 		s.draw.Excluded = s.excluded()
-		if i := s.topology.pick(s.group, &s.draw); i != balancer.None {
+		if i := s.group.picker.Pick(s.draw); i != balancer.None {
 			return i
 		}
 	}

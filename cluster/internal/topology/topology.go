@@ -90,14 +90,13 @@ type Topology struct {
 	settings dsn.Settings
 	// namedEngine is the profile that the configuration names, or nil if engines are detected.
 	namedEngine *engine.Profile
-	picker      balancer.Picker
+	picker      *seeded.Picker
 	clock       Clock
 	events      Events
 	monitor     *health.Monitor
 	admission   *admission.Controller
 	view        atomic.Pointer[view]
 
-	seeding   seeding
 	lags      lagTracker
 	discovery discoveryStatus
 	idle      idleState
@@ -140,13 +139,15 @@ func Open(config Config) (*Topology, error) {
 		return nil, err
 	}
 	t := &Topology{
-		config: config, settings: config.Settings, picker: cmp.Or(config.Picker, picker), clock: config.Clock, events: config.Events,
+		config: config, settings: config.Settings, clock: config.Clock, events: config.Events,
 		changeLock: make(chan struct{}, 1),
 	}
 	if profile, ok := engine.ByName(config.Settings.Engine); ok {
 		t.namedEngine = &profile
 	}
-	t.seeding.seed.Store(cmp.Or(config.Seed, rand.Uint64()))
+	t.picker = seeded.NewPicker(seeded.Config{
+		Balancer: cmp.Or(config.Picker, picker), KeepBalancer: t.settings.BalancerNamed(), Seed: config.Seed,
+	}, rand.Uint64())
 	t.shutdown.init()
 	t.idle.init(&t.settings)
 	t.admission = admission.New(balancer.MaxCandidates, t.settings.MaxConnsPerNode, t.clock.Nanos)
@@ -157,7 +158,7 @@ func Open(config Config) (*Topology, error) {
 			t.nodes, monitored[i] = append(t.nodes, n), n.monitored()
 		}
 		t.monitor = health.NewMonitor(health.Config{
-			Nodes: monitored, ProbeInterval: t.settings.ProbeInterval, OnChange: t.healthChanged, Seed: t.seeding.seed.Load(),
+			Nodes: monitored, ProbeInterval: t.settings.ProbeInterval, OnChange: t.healthChanged, Seed: t.picker.Seed(),
 		})
 		t.beginStartup(balancer.Set{})
 	})
@@ -328,10 +329,8 @@ func (t *Topology) Visit(ctx context.Context, server dsn.Node, redial bool, f fu
 // PickWriter picks a node that takes writes and isn't among the failed ones. If there is none, it
 // empties the set and returns nil.
 func (t *Topology) PickWriter(failed *balancer.Set) *Node {
-	request := balancer.Request{Seq: t.sequence.Add(1), Seed: t.seeding.seed.Load(), NowNanos: t.clock.Nanos()}
-	if t.seeding.reported.Load() {
-		request.Seq = t.seeding.draws.Load()
-	}
+	request := balancer.Request{NowNanos: t.clock.Nanos()}
+	request.Seq, request.Seed = t.picker.Draw(t.sequence.Add(1), false)
 	g := t.view.Load().writeRoute().firstGroup()
 	if g == nil {
 		for _, n := range t.Members() {
@@ -343,7 +342,7 @@ func (t *Topology) PickWriter(failed *balancer.Set) *Node {
 				request.Excluded = request.Excluded.With(i)
 			}
 		}
-		if i := t.pick(g, &request); i != balancer.None {
+		if i := g.picker.Pick(request); i != balancer.None {
 			return g.nodes[i]
 		}
 	}
@@ -482,73 +481,16 @@ const seedParameter = "simnode.seed"
 const seededPoolWait = 500 * time.Millisecond
 
 // Seed returns a seed for random waits. It follows from Config.Seed and the operations so far.
-func (t *Topology) Seed() uint64 { return t.seeding.seed.Load() + t.sequence.Load() }
+func (t *Topology) Seed() uint64 { return t.picker.Seed() + t.sequence.Load() }
 
 // NewSeed is like Seed, but counts as an operation, so that no two callers get the same seed.
-func (t *Topology) NewSeed() uint64 { return t.seeding.seed.Load() ^ t.sequence.Add(1) }
-
-// adoptSeed follows the seed of a simulated cluster, unless the application has set its own. It
-// reports whether the server has a seed.
-func (t *Topology) adoptSeed(conn *pgconn.PgConn) bool {
-	seed, err := strconv.ParseUint(conn.ParameterStatus(seedParameter), 10, 64)
-	if err != nil || seed == 0 {
-		return false
-	}
-	seed = cmp.Or(t.config.Seed, seed)
-	t.seeding.seed.Store(seed)
-	t.monitor.Reseed(seed)
-	t.seeding.reported.Store(true)
-	return true
-}
-
-// seeded reports whether package seeded replaces the balancer.
-func (t *Topology) seeded() bool { return t.seeding.reported.Load() && !t.settings.BalancerNamed() }
-
-// seededPicker returns the picker that replaces the balancer for a group, or nil.
-func (t *Topology) seededPicker(g *routeGroup) *seeded.Picker {
-	if !t.seeded() {
-		return nil
-	}
-	latencies := make([]*seeded.Latencies, len(g.nodes))
-	for i, n := range g.nodes {
-		latencies[i] = &n.latencies
-	}
-	return seeded.NewPicker(g.picks, latencies)
-}
+func (t *Topology) NewSeed() uint64 { return t.picker.Seed() ^ t.sequence.Add(1) }
 
 // ignoresStatementFailures reports whether a failed statement must not count against its node,
 // because the next choices would depend on how soon a probe clears the node. Probes, dials and
 // the breaker still find a node that has failed.
 func (t *Topology) ignoresStatementFailures() bool {
-	g := t.view.Load().routes[nodestate.Named][nodestate.Read].groups[0]
-	return g.seeded != nil && g.seeded.Sequential()
-}
-
-// pick returns the index of a candidate of the group, or None.
-func (t *Topology) pick(g *routeGroup, r *balancer.Request) int {
-	if g.seeded != nil && g.seeded.Sequential() {
-		return g.seeded.Pick(*r)
-	}
-	return balancer.Pick(t.picker, g.picks, *r)
-}
-
-// seeding has the seed of the random choices.
-type seeding struct {
-	seed atomic.Uint64
-	// reported is set once a simulated node has reported a seed.
-	reported atomic.Bool
-	// draws numbers the operations that package seeded places. Unlike Topology.sequence it omits
-	// the driver's own, whose number depends on time.
-	draws atomic.Uint64
-}
-
-// draw numbers a request. A retry keeps the number of the failed attempt, so that it doesn't
-// matter whether a statement or a probe has found a dead node.
-func (s *seeding) draw(retry bool) uint64 {
-	if retry {
-		return s.draws.Load()
-	}
-	return s.draws.Add(1)
+	return t.view.Load().routes[nodestate.Named][nodestate.Read].groups[0].picker.Seeded()
 }
 
 // lagTracker keeps the history of each node's replication.

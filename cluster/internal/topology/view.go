@@ -132,10 +132,9 @@ func (r *route) replaces(spared *nodestate.State) bool {
 // routeGroup is a set of nodes among which the balancer chooses.
 type routeGroup struct {
 	// nodes has the node of each candidate in picks.
-	nodes []*Node
-	picks *balancer.View
-	// seeded replaces the balancer if it isn't nil.
-	seeded *seeded.Picker
+	nodes  []*Node
+	picks  *balancer.View
+	picker *seeded.Group
 	// lastResort is set for the nodes of nodestate.Ranking.LastResort.
 	lastResort bool
 }
@@ -358,6 +357,7 @@ func (t *Topology) buildRoutes(v *view, ranker *nodestate.Ranker) {
 func (t *Topology) newGroup(v *view, indices []int, lastResort bool) *routeGroup {
 	g := &routeGroup{nodes: make([]*Node, len(indices)), lastResort: lastResort}
 	candidates := make([]balancer.Candidate, len(indices))
+	latencies := make([]*seeded.Latencies, len(candidates))
 	for k, i := range indices {
 		n, s := v.nodes[i], &v.states[i]
 		c := balancer.Candidate{
@@ -373,10 +373,10 @@ func (t *Topology) newGroup(v *view, indices []int, lastResort bool) *routeGroup
 		case s.Refusal() != nil, !s.RoleKnown:
 			c.State = balancer.Unknown
 		}
-		g.nodes[k], candidates[k] = n, c
+		g.nodes[k], candidates[k], latencies[k] = n, c, &n.latencies
 	}
 	g.picks = balancer.NewView(candidates)
-	g.seeded = t.seededPicker(g)
+	g.picker = t.picker.NewGroup(g.picks, latencies)
 	return g
 }
 

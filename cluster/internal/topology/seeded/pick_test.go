@@ -10,14 +10,16 @@ import (
 	"github.com/anywriter/anywriter/balancer"
 )
 
-func groupOf(states ...balancer.State) *Picker {
+func groupOf(states ...balancer.State) *Group {
 	var candidates []balancer.Candidate
 	var paces []*Latencies
 	for i, state := range states {
 		candidates = append(candidates, balancer.Candidate{Name: fmt.Sprint(i + 1), State: state, Load: new(balancer.Load)})
 		paces = append(paces, new(Latencies))
 	}
-	return NewPicker(balancer.NewView(candidates), paces)
+	p := NewPicker(Config{Balancer: balancer.P2C{}}, 0)
+	p.Adopt("1")
+	return p.NewGroup(balancer.NewView(candidates), paces)
 }
 
 func TestADeadNodeMovesOnlyItsOwnOperations(t *testing.T) {
@@ -70,8 +72,8 @@ func TestOnlyLastingSlownessCounts(t *testing.T) {
 func TestAConcurrentProgramIsLeftToTheBalancer(t *testing.T) {
 	g := groupOf(balancer.Up, balancer.Up)
 	for i := range concurrentThreshold {
-		require.True(t, g.Sequential())
+		require.True(t, g.Seeded())
 		g.actual.Candidate(i % 2).Load.Begin()
 	}
-	require.False(t, g.Sequential())
+	require.False(t, g.Seeded())
 }
