@@ -159,22 +159,12 @@ func (s *scanner) add(word string) {
 	s.summary.WriteString(word)
 }
 
-// isName reports whether a token is a keyword or an identifier.
-func isName(token string) bool { return token != "" && (isWordByte(token[0]) || token[0] == '"') }
-
 // qualifiedNameEnd returns the length of the name, with its qualifiers, that s begins with.
 func qualifiedNameEnd(s string) int {
 	_, end := nextToken(s)
-	for end < len(s) {
-		switch {
-		case s[end] == '"' && s[end-1] == '"': // a doubled quote
-		case s[end] == '.' && isName(s[end+1:]) && !isDigit(s[end+1]):
-			end++
-		default:
-			return end
-		}
-		_, size := nextToken(s[end:])
-		end += size
+	for strings.HasPrefix(s[end:], ".") && isName(s[end+1:]) {
+		_, size := nextToken(s[end+1:])
+		end += 1 + size
 	}
 	return end
 }

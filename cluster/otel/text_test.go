@@ -14,7 +14,7 @@ func TestText(t *testing.T) {
 		{`insert into "it's"(a) values ('x''y', 1.5e3, 0xff)`, `insert into "it's"(a) values (?, ?, ?)`, `INSERT "it's"`},
 		{"update only t set a$ = $q$ $$ x $q$ /* a /* b */ c */, b = $$y$$", "update only t set a$ = ? , b = ?", "UPDATE t"},
 		{"select extract(day from d), a is distinct from b from t", "select extract(day from d), a is distinct from b from t", "SELECT t"},
-		{`alter role r password E'a\'b' login`, "alter role r password E?", "ALTER"},
+		{`alter role r password E'a\'b' login`, "alter role r password ?", "ALTER"},
 		{"select TRUE, false, null, .5, 1e-7, a is not null, b is true", "select ?, ?, ?, ?, ?, a is not null, b is ?", "SELECT"},
 		{`set app.tenant to acme, "Other"; select a`, "set app.tenant to ?, ?; select a", "SET SELECT"},
 		{"(select 'open", "(select ?", "SELECT"},
