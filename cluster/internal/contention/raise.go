@@ -19,6 +19,10 @@ import (
 //
 // Any other raised conflict affects only operations with the same input, and its retries end
 // early.
+//
+// A plain cap on attempts doesn't do as well. A low one fails closures that read the version
+// again, and a high one makes a stale call take seconds. If raised conflicts simply count as
+// contention, stale calls delay the transactions of other rows by seconds.
 const (
 	// maxRepeats attempts with the same input, spaced by repeatDelay, span 0.2 s. That lets
 	// a competing transaction finish that had started before the first conflict.
@@ -33,10 +37,10 @@ const (
 
 // raiseFacts describes the raised conflicts of one operation.
 type raiseFacts struct {
-	repeats   int           // consecutive conflicts with the latest input, at least 1
-	elapsed   time.Duration // from the first to the last of those conflicts
-	changes   int           // conflicts whose input differed from that of the one before
-	transient bool          // a retry like this one has recently succeeded
+	repeats   int           // repeats counts the consecutive conflicts with the latest input, at least 1.
+	elapsed   time.Duration // elapsed is the time from the first to the last of those conflicts.
+	changes   int           // changes counts the conflicts whose input differed from that of the one before.
+	transient bool          // transient is set if a retry like this one has recently succeeded.
 }
 
 // futile reports whether another attempt would most likely raise the same error.
@@ -62,12 +66,12 @@ func repeatDelay(repeats int) time.Duration {
 type raise struct {
 	raiseFacts
 	err   *pgconn.PgError
-	site  uint64    // hash of the RAISE's position and the calling statement's shape
-	input uint64    // hash of the operation's statements up to the conflict; 0 if unknown
-	since time.Time // time of the first conflict with this input
+	site  uint64    // site is the hash of the RAISE's position and the calling statement's shape.
+	input uint64    // input is the hash of the operation's statements up to the conflict; 0 if unknown.
+	since time.Time // since is the time of the first conflict with this input.
 
 	registry *hotrow.Registry
-	record   *hotrow.Conflict // nil if the registry has recorded nothing
+	record   *hotrow.Conflict // record is nil if the registry has recorded nothing.
 }
 
 // next returns the raised conflict that follows r, which may be nil. An unknown input counts
