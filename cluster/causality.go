@@ -24,7 +24,7 @@ type CausalityStats struct {
 // causalOp connects an operation to package causal, and implements [causal.Session].
 type causalOp struct {
 	session *Session
-	op      *operation // is nil if the work isn't known yet
+	op      *operation // op is nil if the work isn't known yet.
 }
 
 // await returns when the session's node has the writes of the operation's token and of the

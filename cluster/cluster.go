@@ -46,20 +46,20 @@ type Cluster struct {
 	fence      commitFence
 	retrier    retrier
 	contention *contention.Manager
-	checked    *prepared.Texts // texts that Prepare needn't check again
+	checked    *prepared.Texts // checked has the texts that Prepare needn't check again.
 
-	refusedByWorker *prepared.Texts // texts that only a coordinator can run
+	refusedByWorker *prepared.Texts // refusedByWorker has the texts that only a coordinator can run.
 
 	events events
 
 	hedger    hedge.Hedger
 	causality *causal.Checker
-	hedges    bool // is Settings.Hedges
+	hedges    bool // hedges is Settings.Hedges.
 	overloads *catalog.Overloads
 
 	finder finder
 
-	checkouts sync.Pool // of *checkout
+	checkouts sync.Pool // checkouts holds *checkout.
 }
 
 // Open opens a pool for a configuration. Use [New] if a data source name holds all settings.
@@ -315,13 +315,13 @@ func (c *Cluster) cancelledBy(err error) *topology.Node {
 // finder starts the discovery of a cluster: at once if the configuration asks for it, and with
 // discover=auto when a host turns out to be a cluster endpoint. It is safe for concurrent use.
 type finder struct {
-	running atomic.Pointer[discovery.Discovery] // nil without discovery
+	running atomic.Pointer[discovery.Discovery] // running is nil without discovery.
 
 	mu        sync.Mutex
-	topology  *topology.Topology // nil before open
+	topology  *topology.Topology // topology is nil before open.
 	config    discovery.Config
-	endpoints map[string]bool // the addresses that are cluster endpoints
-	changing  int             // calls of setSeeds that change the topology's nodes themselves
+	endpoints map[string]bool // endpoints has the addresses that are cluster endpoints.
+	changing  int             // changing counts the calls of setSeeds that change the topology's nodes themselves.
 }
 
 // open is called once. A discovery ends with the topology.

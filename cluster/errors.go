@@ -140,7 +140,7 @@ type OpError struct {
 
 	decision  decision.Decision
 	explained *Explanation
-	lostRuns  int // see operation
+	lostRuns  int // lostRuns is operation.lostRuns.
 }
 
 // Error returns the cause, and after it the node and, if there were several, the number
@@ -377,9 +377,9 @@ type NoNodeError struct {
 	Earlier  []Attempt
 
 	causes    []error
-	denied    error // why a node refuses this client, if one does; waiting doesn't help then
+	denied    error // denied says why a node refuses this client, if one does; waiting doesn't help then.
 	explained *Explanation
-	lostRuns  int // see operation
+	lostRuns  int // lostRuns is operation.lostRuns.
 }
 
 // Error has one line per node. If a node refuses this client, the first line says why.
@@ -750,7 +750,7 @@ func asNotSent(node string, err error) error {
 
 // ruledOutError is the cause of the error of work that the commit fence has found without effect.
 type ruledOutError struct {
-	err  error // why the fence had to be asked
+	err  error // err says why the fence had to be asked.
 	kind sqlstate.Kind
 }
 

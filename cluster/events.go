@@ -134,12 +134,12 @@ func (r *Role) UnmarshalText(text []byte) error { return word.Read(text, r) }
 // It is ready after init.
 type events struct {
 	log      atomic.Pointer[slog.Logger]
-	panicked sync.Map    // the names of functions of which a panic was logged
-	attempts atomic.Bool // a listener has Attempted or Calling
-	calls    atomic.Bool // a listener has Calling
+	panicked sync.Map    // panicked has the names of the functions whose panic was logged.
+	attempts atomic.Bool // attempts is set if a listener has Attempted or Calling.
+	calls    atomic.Bool // calls is set if a listener has Calling.
 
-	mu        sync.Mutex                       // serialises changes of the list
-	listeners atomic.Pointer[[]*EventListener] // never nil; what it points to doesn't change
+	mu        sync.Mutex                       // mu serialises changes of the list.
+	listeners atomic.Pointer[[]*EventListener] // listeners is never nil; what it points to doesn't change.
 }
 
 func (e *events) init(to EventListener, log *slog.Logger) {

@@ -166,7 +166,7 @@ func (r hedgedRead) adopt(winner *readAttempt, rows *Rows) {
 // readAttempt implements [hedge.Attempt] with copies of the caller's session and operation.
 type readAttempt struct {
 	session Session
-	rows    Rows // contains the operation
+	rows    Rows // rows contains the operation.
 	// slowNode is the first attempt's node. It is nil in the first attempt.
 	slowNode *topology.Node
 	// hedge is the second attempt, if this is the first and there is one.

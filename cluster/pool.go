@@ -138,8 +138,8 @@ func (c *Cluster) checkout() access {
 // another node; after that, a broken connection is ErrSessionLost. It belongs to one
 // goroutine at a time.
 type Conn struct {
-	checkout *checkout  // nil after Release
-	loop     *retryLoop // the Retry in whose function it was acquired, or nil
+	checkout *checkout  // checkout is nil after Release.
+	loop     *retryLoop // loop is the Retry in whose function it was acquired, or nil.
 }
 
 func (c *Conn) access() access {

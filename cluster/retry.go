@@ -206,11 +206,11 @@ func (r *retrier) retryState() retryState {
 // retryState is one operation's record of its own retries.
 type retryState struct {
 	pacer
-	replanned         bool // a stale plan was dropped once
-	renewed           bool // a session that the server had ended was replaced once
-	refusals          int  // how many nodes have said that they take no writes
-	recoveryConflicts int  // how often a standby has cancelled it
-	failures          int  // the failed attempts that count for retry_max_attempts
+	replanned         bool // replanned is set if a stale plan was dropped once.
+	renewed           bool // renewed is set if a session that the server had ended was replaced once.
+	refusals          int  // refusals counts the nodes that have said that they take no writes.
+	recoveryConflicts int  // recoveryConflicts counts the cancellations by a standby.
+	failures          int  // failures counts the failed attempts for retry_max_attempts.
 }
 
 // allow counts a decision, and returns StopUnknown if it allows another attempt of the statement
@@ -246,9 +246,9 @@ func (t *retryState) allow(d decision.Decision, c *Cluster) Stop {
 // the first retry, which most operations never need.
 type pacer struct {
 	policy   retry.Policy
-	budget   *retry.Budget // nil allows everything
+	budget   *retry.Budget // budget allows everything if it is nil.
 	seed     func() uint64
-	notAfter time.Time // no attempt begins after it; zero means no limit
+	notAfter time.Time // notAfter is the latest start of an attempt; zero means no limit.
 	backoff  backoff.BackOff
 }
 

@@ -134,11 +134,11 @@ func retryOn(ctx context.Context, c *Cluster, opts *RetryOptions, fn func(ctx co
 // retryLoop is the state of one call of Retry.
 type retryLoop struct {
 	opts     *RetryOptions
-	outer    *retryLoop              // the Retry in whose function this one runs, or nil
-	caller   context.Context         // the context of Retry, without AttemptTimeout
-	cluster  atomic.Pointer[Cluster] // set by the first transaction, unless it is known from the start
+	outer    *retryLoop              // outer is the Retry in whose function this one runs, or nil.
+	caller   context.Context         // caller is the context of Retry, without AttemptTimeout.
+	cluster  atomic.Pointer[Cluster] // cluster is set by the first transaction, unless it is known from the start.
 	start    time.Time
-	attempts int // number of attempts so far
+	attempts int // attempts is the number of attempts so far.
 
 	work      contention.Work
 	cancelled atomic.Pointer[cancellation]
@@ -158,7 +158,7 @@ type retryLoop struct {
 	// raisedRefusals counts the attempts in which a function has raised the code of a read-only node.
 	raisedRefusals int
 
-	lost    error // the error that ended the session to which all attempts are pinned
+	lost    error // lost is the error that ended the session to which all attempts are pinned.
 	pacer   pacer
 	earlier []Attempt
 }

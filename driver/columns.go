@@ -30,7 +30,7 @@ type scratch struct {
 // column makes the database/sql values of one column.
 type column struct {
 	plan   pgtype.ScanPlan
-	target any // the scratch's variable that the plan scans into
+	target any // target is the scratch's variable that the plan scans into.
 	take   func(*scratch) (driver.Value, error)
 }
 

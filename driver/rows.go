@@ -22,9 +22,9 @@ type rows struct {
 	rows    cluster.Rows
 	fields  []pgconn.FieldDescription
 	names   []string
-	columns []column // of the current result, once a row of it has been read
+	columns []column // columns describes the current result, once a row of it has been read.
 	scratch *scratch
-	inUse   bool // not closed yet
+	inUse   bool // inUse is set until Close.
 }
 
 var (

@@ -14,7 +14,7 @@ import (
 // tx is an explicit transaction of a handle's session.
 type tx struct {
 	conn *conn
-	ctx  context.Context // the one that BeginTx was given
+	ctx  context.Context // ctx is the context of BeginTx.
 }
 
 var _ driver.Tx = (*tx)(nil)

@@ -11,11 +11,11 @@ const maxScanBytes = 64 << 10
 // scanner finds the operations of one command, and their targets, in the order of the text.
 // It follows the nesting and a few keywords, and accepts any text.
 type scanner struct {
-	rest  string // the text after next
-	limit int    // the scan ends when rest is shorter
+	rest  string // rest is the text after next.
+	limit int    // limit ends the scan when rest is shorter.
 
 	previous, current, next token
-	levels                  []level // the command, then each open parenthesis or bracket
+	levels                  []level // levels has the command, then each open parenthesis or bracket.
 
 	// operation is the command's own operation. After WITH it is that of the main statement.
 	operation string
@@ -25,8 +25,8 @@ type scanner struct {
 
 // token is a keyword, a qualified name, or any other token. The zero value is the end of the text.
 type token struct {
-	text    string // as written; ? for a literal
-	keyword string // text in upper case
+	text    string // text is the token as written, or ? for a literal.
+	keyword string // keyword is text in upper case.
 }
 
 // level is the state of one level of nesting.

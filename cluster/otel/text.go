@@ -51,7 +51,7 @@ func sanitize(sql string) string {
 // a text.
 type wordReader struct {
 	command, previous string
-	values            bool // behind the = or TO of a SET command
+	values            bool // values is set after the = or TO of a SET command.
 }
 
 // isLiteral takes the next token, in lower case.

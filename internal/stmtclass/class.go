@@ -227,8 +227,8 @@ type Info struct {
 	// Ambiguous is true if the text means something else in another Syntax.
 	Ambiguous bool
 
-	syntax             Syntax // of the fields that describe the commands
-	wordStart, wordEnd uint32 // of Word
+	syntax             Syntax // syntax is that of the fields that describe the commands.
+	wordStart, wordEnd uint32 // wordStart and wordEnd delimit Word.
 }
 
 // Dirties reports whether the session must be reset after the text ran.

@@ -81,29 +81,29 @@ type seen struct {
 
 // command is what is known of the command being read.
 type command struct {
-	used    bool // at least one token
-	spoiled bool // can't be a Read any more
-	why     Why  // and the reason
+	used    bool // used is set if the command has a token.
+	spoiled bool // spoiled is set if the command can't be a Read any more.
+	why     Why  // why is the reason for spoiled.
 	culprit token
-	first   token // the first word
+	first   token // first is the first word.
 	words   int   // words so far, up to a small bound
 	verb    keyword
 	second  keyword
-	toWord  bool // TO was seen (ROLLBACK TO)
-	query   bool // SELECT or VALUES was seen
-	inserts bool // INSERT was seen
-	changes bool // a word that changes data was seen
-	sets    bool // pg_settings was seen
-	routine bool // CREATE … FUNCTION or PROCEDURE
-	block   int  // nesting of BEGIN ATOMIC … END
+	toWord  bool // toWord is set if TO was seen (ROLLBACK TO).
+	query   bool // query is set if SELECT or VALUES was seen.
+	inserts bool // inserts is set if INSERT was seen.
+	changes bool // changes is set if a word that changes data was seen.
+	sets    bool // sets is set if pg_settings was seen.
+	routine bool // routine is set in CREATE … FUNCTION or PROCEDURE.
+	block   int  // block is the nesting of BEGIN ATOMIC … END.
 	dirt    Dirt
-	ctes    uint64 // bit d: at parenthesis depth d a WITH list is being read
-	configs uint64 // bit d: the parenthesis that opens at depth d is set_config's
-	local   bool   // set_config(…, true) was seen
-	drops   bool   // ON COMMIT DROP was seen
-	holds   bool   // WITH HOLD was seen
+	ctes    uint64 // ctes has bit d set while a WITH list is read at parenthesis depth d.
+	configs uint64 // configs has bit d set if the parenthesis that opens at depth d is set_config's.
+	local   bool   // local is set if set_config(…, true) was seen.
+	drops   bool   // drops is set if ON COMMIT DROP was seen.
+	holds   bool   // holds is set if WITH HOLD was seen.
 
-	createsTable bool // CREATE or the INTO of SELECT INTO was seen, and no TEMP after it
+	createsTable bool // createsTable is set if CREATE or the INTO of SELECT INTO was seen, and no TEMP after it.
 }
 
 // classifier holds the state of one reading.
@@ -111,12 +111,12 @@ type classifier struct {
 	lex    lexer
 	info   Info
 	cmd    command
-	last   [4]seen // last[0] is the token before the current one
+	last   [4]seen // last has the tokens before the current one, the latest first.
 	closed parenKind
 	depth  int
 	parens [maxDepth]parenKind
 
-	asksRole bool // pg_is_in_recovery is called
+	asksRole bool // asksRole is set if pg_is_in_recovery is called.
 }
 
 // take handles one token of a command.

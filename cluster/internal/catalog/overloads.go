@@ -37,8 +37,8 @@ type Overloads struct {
 	clock    topology.Clock
 
 	last     atomic.Pointer[overloadList]
-	running  atomic.Pointer[chan struct{}] // closed when the lookup that is under way has ended
-	failedAt atomic.Int64                  // when a lookup last failed
+	running  atomic.Pointer[chan struct{}] // running is closed when the lookup that is under way has ended.
+	failedAt atomic.Int64                  // failedAt is when a lookup last failed.
 }
 
 // overloadList is one answer of the catalog.

@@ -137,12 +137,12 @@ type search struct {
 	session  Session
 	affinity Affinity
 	token    *Mark
-	want     State // is loaded once, so that later writes of other goroutines don't prolong the wait
+	want     State // want is loaded once, so that later writes of other goroutines don't prolong the wait.
 	began    time.Time
 
-	firstBehind string         // is the address of the first node if that lacked the writes
-	node        *topology.Node // was checked last
-	lastErr     error          // is the error of the last check, or topology.ErrBusy
+	firstBehind string         // firstBehind is the address of the first node if that lacked the writes.
+	node        *topology.Node // node was checked last.
+	lastErr     error          // lastErr is the error of the last check, or topology.ErrBusy.
 
 	// noPosition is the last reason why a node couldn't be compared with the token.
 	noPosition error

@@ -10,7 +10,7 @@ import (
 
 // Position is a point in a cluster's log. The zero value is before all other positions.
 type Position struct {
-	Timeline uint32 // grows with each promotion, after which LSNs may be used again
+	Timeline uint32 // Timeline grows with each promotion, after which LSNs may be used again.
 	LSN      uint64
 }
 
@@ -31,13 +31,13 @@ func ClusterOf(identity string) uint64 {
 
 // State is what a Mark holds at one time.
 type State struct {
-	Cluster  uint64 // see ClusterOf
+	Cluster  uint64 // Cluster is the result of ClusterOf.
 	Position Position
 	// Unlocated is set if there was a write whose position isn't known. The next
 	// check uses the end of the log as its position.
 	Unlocated bool
 
-	generation uint64 // counts the unlocated writes
+	generation uint64 // generation counts the unlocated writes.
 }
 
 // Fits reports whether the state may belong to a cluster. An unknown cluster fits any other.

@@ -40,7 +40,7 @@ type Manager struct {
 	config   Config
 	hashSeed maphash.Seed
 	queues   *keyqueue.Queues
-	registry *hotrow.Registry // nil unless config.Learn is set
+	registry *hotrow.Registry // registry is nil unless config.Learn is set.
 }
 
 // NewManager returns a Manager that knows no contended work yet.

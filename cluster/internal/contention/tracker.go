@@ -25,23 +25,23 @@ import (
 // if the statement starts an operation. After a conflict it calls RecordConflict, and before
 // it retries the statement, Suspend and Resume. Release ends the operation.
 type Tracker struct {
-	manager *Manager // set by StartStatement
+	manager *Manager // manager is set by StartStatement.
 	tx      openTx
 
 	// stmt is the latest statement. Its arguments are valid only while inStatement is set.
 	stmt        Statement
 	inStatement bool
 
-	op       hotrow.Op      // the operation's first statement
-	turn     *keyqueue.Turn // nil unless the operation holds a key
-	ticket   *hotrow.Ticket // nil unless the operation is contended
-	conflict *Conflict      // the operation's last conflict, or nil
+	op       hotrow.Op      // op is the operation's first statement.
+	turn     *keyqueue.Turn // turn is nil unless the operation holds a key.
+	ticket   *hotrow.Ticket // ticket is nil unless the operation is contended.
+	conflict *Conflict      // conflict is the operation's last conflict, or nil.
 
-	raise         *raise // the last conflict if a function raised it, else nil
-	previousRaise *raise // the latest raised conflict of the earlier attempts, or nil
+	raise         *raise // raise is the last conflict if a function raised it, else nil.
+	previousRaise *raise // previousRaise is the latest raised conflict of the earlier attempts, or nil.
 
-	waited          time.Duration // how long the last statement waited for its turns
-	releaseWithRows bool          // the operation ends when its open rows do
+	waited          time.Duration // waited says how long the last statement waited for its turns.
+	releaseWithRows bool          // releaseWithRows is set if the operation ends when its open rows do.
 
 	// mayBecomeContended is true from Acquire until BecameContended, for an operation without
 	// a key. generation is that of the registry at Acquire.
@@ -53,12 +53,12 @@ type Tracker struct {
 type openTx struct {
 	open   bool
 	key    string
-	work   *Work           // the Retry that the transaction belongs to, or nil
-	nested bool            // it runs inside another transaction of a Retry
-	ctx    context.Context // bounds the transaction's waits; may be nil
+	work   *Work           // work is the Retry that the transaction belongs to, or nil.
+	nested bool            // nested is set if the transaction runs inside another one of a Retry.
+	ctx    context.Context // ctx bounds the transaction's waits, and may be nil.
 
-	statements int    // number of statements so far
-	input      uint64 // their hash; computed only if there is a previousRaise
+	statements int    // statements is the number of statements so far.
+	input      uint64 // input is their hash, computed only if there is a previousRaise.
 }
 
 // BeginTx records the start of a transaction. ctx bounds its waits. key may be empty, and

@@ -21,12 +21,12 @@ type Work struct {
 	MaxWait time.Duration
 
 	turn     atomic.Pointer[keyqueue.Turn]
-	inTx     atomic.Bool // a transaction of the current attempt has run a statement
+	inTx     atomic.Bool // inTx is set if a transaction of the current attempt has run a statement.
 	conflict atomic.Pointer[Conflict]
 
-	raise         atomic.Pointer[raise] // the latest raised conflict of the current attempt
-	previousRaise atomic.Pointer[raise] // the latest raised conflict of the earlier attempts
-	sameInput     atomic.Bool           // the current attempt has sent the input of previousRaise
+	raise         atomic.Pointer[raise] // raise is the latest raised conflict of the current attempt.
+	previousRaise atomic.Pointer[raise] // previousRaise is the latest raised conflict of the earlier attempts.
+	sameInput     atomic.Bool           // sameInput is set if the current attempt has sent the input of previousRaise.
 }
 
 // AcquireKey waits for the turn on key, unless w or an outer Work already holds a turn. The

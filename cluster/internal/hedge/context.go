@@ -10,7 +10,7 @@ import (
 type Context struct {
 	context.Context
 	cancel context.CancelCauseFunc
-	unlink func() bool // nil if the caller's context never ends
+	unlink func() bool // unlink is nil if the caller's context never ends.
 
 	cancelled atomic.Bool
 }

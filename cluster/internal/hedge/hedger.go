@@ -82,7 +82,7 @@ type Stats struct {
 // concurrent use.
 type Hedger struct {
 	budget  Budget
-	running sync.WaitGroup // counts the calls of Do and their goroutines
+	running sync.WaitGroup // running counts the calls of Do and their goroutines.
 
 	reads, sent, won, denied, cancelled atomic.Int64
 }
@@ -202,11 +202,11 @@ type runner struct {
 	attempt Attempt
 	ctx     *Context
 
-	done     chan struct{} // is closed when the attempt has its first row or has ended
-	err      error         // is valid after done
-	panicked any           // is valid after done
+	done     chan struct{} // done is closed when the attempt has its first row or has ended.
+	err      error         // err is valid after done.
+	panicked any           // panicked is valid after done.
 
-	node atomic.Pointer[string] // is set when a hedge is sent
+	node atomic.Pointer[string] // node is set when a hedge is sent.
 	lost atomic.Bool
 }
 

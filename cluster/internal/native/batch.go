@@ -17,7 +17,7 @@ var (
 
 // Batch implements pgx.BatchResults.
 type Batch struct {
-	reader *Reader // nil once closed
+	reader *Reader // reader is nil once closed.
 	queued []*pgx.QueuedQuery
 	next   int
 	sent   Sent
@@ -154,7 +154,7 @@ type cursor struct {
 	host   Host
 	x      *exchange.Exchange
 	batch  *exchange.Batch
-	index  int // in batch
+	index  int // index is the position in batch.
 	result *exchange.ItemResult
 	row    [][]byte
 	last   bool

@@ -37,7 +37,7 @@ type Reader struct {
 
 	rows  *Rows
 	batch *Batch
-	plans []plan // has one plan for each column of rows
+	plans []plan // plans has one plan for each column of rows.
 }
 
 // plan is how a column is scanned into one Go type.

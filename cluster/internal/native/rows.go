@@ -19,10 +19,10 @@ var (
 
 // Rows implements pgx.Rows.
 type Rows struct {
-	reader *Reader // nil once closed
+	reader *Reader // reader is nil once closed.
 	source Source
 	conn   *pgx.Conn
-	lent   *bool // is Reader.Lent
+	lent   *bool // lent is Reader.Lent.
 	fields []pgconn.FieldDescription
 	tag    pgconn.CommandTag
 	err    error

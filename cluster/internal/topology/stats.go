@@ -162,12 +162,12 @@ func (t *Topology) Usage() Usage {
 // counters has a node's counts since Open.
 type counters struct {
 	conflicts, retries, cuts atomic.Int64
-	waits, waitedNanos       atomic.Int64 // for leases that weren't ready at once
+	waits, waitedNanos       atomic.Int64 // waits and waitedNanos cover the leases that weren't ready at once.
 
-	// What the commit fence found out about work whose answer was lost here.
+	// These fields count what the commit fence found out about work whose answer was lost here.
 	foundCommitted, foundAborted, stayedUnknown atomic.Int64
 
-	tallies [8]tally // the node's counts are their sums
+	tallies [8]tally // tallies add up to the node's counts.
 	next    atomic.Uint32
 }
 
@@ -175,7 +175,7 @@ type counters struct {
 // don't contend for the cache lines of one.
 type tally struct {
 	picks, errors atomic.Int64
-	unfinished    atomic.Int64 // exchanges without a latency; the histogram counts the others
+	unfinished    atomic.Int64 // unfinished counts the exchanges without a latency; the histogram counts the others.
 	outcomes      [outcome.Committed + 1]atomic.Int64
 	latency       histogram.Histogram
 	_             [64]byte

@@ -127,7 +127,7 @@ type Topology struct {
 	unserved, canceled atomic.Int64
 
 	_        [64]byte      // every operation changes sequence, so it has its own cache line
-	sequence atomic.Uint64 // numbers the operations
+	sequence atomic.Uint64 // sequence numbers the operations.
 	_        [64]byte
 }
 
@@ -523,7 +523,7 @@ func (l *lagTracker) forget(n *Node) {
 // It is safe for concurrent use.
 type Clock struct {
 	base  time.Time
-	nanos int64 // of base
+	nanos int64 // nanos is the reading at base.
 }
 
 // NewClock returns a clock that starts now, at the nanoseconds since 1970. It drifts

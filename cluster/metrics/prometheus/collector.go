@@ -16,7 +16,7 @@ type Source interface {
 // Collector is a prometheus.Collector for one cluster. It is safe for concurrent use.
 type Collector struct {
 	source Source
-	descs  map[string]*prom.Desc // by name
+	descs  map[string]*prom.Desc // descs has the descriptions by name.
 }
 
 // NewCollector returns a collector whose metrics have the label cluster=name, so that

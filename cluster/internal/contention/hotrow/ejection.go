@@ -27,9 +27,9 @@ const (
 
 // streak describes the conflicts of one shape on one node, since a retry last committed there.
 type streak struct {
-	conflicts int           // since the last ejection
-	ejection  time.Duration // the length of the last ejection, or 0
-	until     time.Time     // its end
+	conflicts int           // conflicts counts the conflicts since the last ejection.
+	ejection  time.Duration // ejection is the length of the last ejection, or 0.
+	until     time.Time     // until is when that ejection ends.
 	// tentative is set if the streak began with a commit, until its second ejection. Programs that
 	// take a hot row in turns have such streaks, and meet their rival on any other node too. So a
 	// conflict there ends the ejection.

@@ -85,14 +85,14 @@ type Registry struct {
 	shared *keyqueue.Limiter
 
 	// These fields rule work out without the lock. The times are relative to createdAt.
-	expiresNanos      atomic.Int64      // when the last entry expires; reset to 0 afterwards
-	shapeExpiresNanos [256]atomic.Int64 // when the last entry expires, by the top byte of the shape
-	ejectedNanos      atomic.Int64      // when the last ejection ends; reset to 0 afterwards
+	expiresNanos      atomic.Int64      // expiresNanos is when the last entry expires, and 0 afterwards.
+	shapeExpiresNanos [256]atomic.Int64 // shapeExpiresNanos is the same for each top byte of a shape.
+	ejectedNanos      atomic.Int64      // ejectedNanos is when the last ejection ends, and 0 afterwards.
 	generation        atomic.Uint32
 
 	mu      sync.Mutex
 	entries map[uint64]*list.Element
-	lru     list.List // of *entry, most recently used first
+	lru     list.List // lru holds *entry, most recently used first.
 }
 
 // entry is the record of an exact statement, a shape or a row.
@@ -101,16 +101,16 @@ type entry struct {
 	expires time.Time
 	score   int
 
-	limiter *keyqueue.Limiter // of a statement or a row
+	limiter *keyqueue.Limiter // limiter belongs to a statement or a row.
 
 	exact      bool
-	row        string // the row that the statement's last conflict named
-	sharedRuns int    // number of runs for which the statement needs the shared limiter
+	row        string // row is the row that the statement's last conflict named.
+	sharedRuns int    // sharedRuns is the number of runs for which the statement needs the shared limiter.
 
-	values [2 * valueSlots]uint32 // of the first conflict of a shape
-	varies uint16                 // bit set of the slots in which later conflicts had other values
+	values [2 * valueSlots]uint32 // values are those of the shape's first conflict.
+	varies uint16                 // varies has a bit for each slot in which later conflicts had other values.
 
-	streaks map[int]streak // of a shape, by the node's index
+	streaks map[int]streak // streaks are those of a shape, by the node's index.
 }
 
 // New returns an empty registry.

@@ -18,7 +18,7 @@ const valueSlots = 8
 type Op struct {
 	sql    string
 	args   []any
-	values [valueSlots]uint32 // hashes of the arguments; valid once args is nil
+	values [valueSlots]uint32 // values has the hashes of the arguments once args is nil.
 	tx     bool
 }
 
@@ -97,9 +97,9 @@ func mix(h, word uint64) uint64 { return (h ^ h>>29 ^ word + 1) * 0x9e3779b97f4a
 
 // features describe an Op by hashes.
 type features struct {
-	shape  uint64                 // of the text without literals, comments and spaces
-	values [2 * valueSlots]uint32 // the arguments, then the literals
-	exact  uint64                 // of shape and values
+	shape  uint64                 // shape covers the text without literals, comments and spaces.
+	values [2 * valueSlots]uint32 // values covers the arguments, then the literals.
+	exact  uint64                 // exact covers shape and values.
 }
 
 func (o *Op) features() (f features) {

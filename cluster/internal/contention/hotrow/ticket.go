@@ -31,7 +31,7 @@ type Ticket struct {
 	features   features
 	previous   *Conflict
 	workStart  time.Time
-	limiters   [2]*keyqueue.Limiter // the statement's own and the shared limiter; either may be nil
+	limiters   [2]*keyqueue.Limiter // limiters are the statement's own and the shared limiter; either may be nil.
 	permits    [2]*keyqueue.Permit
 	conflicted bool
 }
@@ -45,9 +45,9 @@ type Conflict struct {
 	// Bypass reports whether the next attempt should go to another node.
 	Bypass bool
 
-	count     int       // number of the operation's conflicts so far
-	workStart time.Time // when the operation began
-	at        time.Time // when the conflict was recorded
+	count     int       // count is the number of the operation's conflicts so far.
+	workStart time.Time // workStart is when the operation began.
+	at        time.Time // at is when the conflict was recorded.
 	shape     uint64
 	row       string
 	limiter   *keyqueue.Limiter

@@ -37,15 +37,15 @@ func (c *counts) addWait(d time.Duration) {
 
 type shard struct {
 	mu     sync.Mutex
-	queues map[string]*keyQueue // of the keys in use
+	queues map[string]*keyQueue // queues has the keys in use.
 }
 
 // keyQueue is the queue of one key. The shard's lock guards it.
 type keyQueue struct {
-	waiters   list.List                  // of *Turn: the waiting operations, the oldest first
-	heldSince time.Time                  // when the current holder got its turn
-	holdTimes [holdSamples]time.Duration // ring buffer of how long turns were held
-	released  int                        // number of turns that were used and released
+	waiters   list.List                  // waiters holds the *Turn of each waiting operation, the oldest first.
+	heldSince time.Time                  // heldSince is when the current holder got its turn.
+	holdTimes [holdSamples]time.Duration // holdTimes is a ring buffer of how long turns were held.
+	released  int                        // released is the number of turns that were used and released.
 }
 
 // New returns an empty set of queues. Each queue holds at most limit waiters. When closing is
@@ -74,8 +74,8 @@ type Turn struct {
 	shard  *shard
 	queue  *keyQueue
 	key    string
-	state  state         // guarded by shard.mu
-	elem   *list.Element // in queue.waiters; guarded by shard.mu
+	state  state         // state is guarded by shard.mu.
+	elem   *list.Element // elem is in queue.waiters, and guarded by shard.mu.
 	ready  chan struct{}
 	waited time.Duration
 }

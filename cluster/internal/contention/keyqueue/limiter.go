@@ -68,21 +68,21 @@ type Limiter struct {
 	config LimiterConfig
 
 	mu             sync.Mutex
-	waiters        list.List // of *Permit, the oldest work first
-	level          float64   // log2 of the limit
-	pauseTurns     int       // length of the last pause, in attempts
+	waiters        list.List // waiters holds *Permit, the oldest work first.
+	level          float64   // level is the log2 of the limit.
+	pauseTurns     int       // pauseTurns is the length of the last pause, in attempts.
 	running        int
-	generation     int                        // incremented by a stall; older permits don't count as running
-	conflictStreak int                        // conflicts since the last success
-	lastProgress   time.Time                  // when a permit was last granted or released
-	pausedUntil    time.Time                  // no permit is granted before this time
-	pausedAt       time.Time                  // when the last pause began
-	noGrowthUntil  time.Time                  // the limit doesn't grow before this time
-	disabledUntil  time.Time                  // waiters pass without a permit until this time
-	holdTimes      [holdSamples]time.Duration // ring buffer of how long permits were held
-	released       int                        // number of permits that were used and released
-	lastDeadlock   time.Time                  // when a deadlock was last reported
-	inUse          bool                       // the limiter is counted in Stats.Keys
+	generation     int                        // generation grows with each stall; older permits don't count as running.
+	conflictStreak int                        // conflictStreak counts the conflicts since the last success.
+	lastProgress   time.Time                  // lastProgress is when a permit was last granted or released.
+	pausedUntil    time.Time                  // pausedUntil is the earliest time for the next permit.
+	pausedAt       time.Time                  // pausedAt is when the last pause began.
+	noGrowthUntil  time.Time                  // noGrowthUntil is the earliest time for the limit to grow.
+	disabledUntil  time.Time                  // disabledUntil is when waiters need a permit again.
+	holdTimes      [holdSamples]time.Duration // holdTimes is a ring buffer of how long permits were held.
+	released       int                        // released is the number of permits that were used and released.
+	lastDeadlock   time.Time                  // lastDeadlock is when a deadlock was last reported.
+	inUse          bool                       // inUse is set if the limiter is counted in Stats.Keys.
 }
 
 // NewLimiter returns a limiter with a limit of one. It shares the statistics of q and is
@@ -100,9 +100,9 @@ type Permit struct {
 
 	// The fields below are guarded by limiter.mu.
 	elem       *list.Element
-	grantedAt  time.Time // zero unless the permit was granted
+	grantedAt  time.Time // grantedAt is zero unless the permit was granted.
 	generation int
-	exclusive  bool // the limit was one when the permit was granted
+	exclusive  bool // exclusive is set if the limit was one when the permit was granted.
 	conflicted bool
 }
 

@@ -27,21 +27,21 @@ const (
 
 // server is the identity and role of a server. It is comparable.
 type server struct {
-	system     string // It identifies the cluster, and is empty if unknown.
-	physicalID string // It is the same for a primary and its physical replicas.
+	system     string // system identifies the cluster, and is empty if unknown.
+	physicalID string // physicalID is the same for a primary and its physical replicas.
 	writable   bool
-	timeline   uint32 // It is 0 if unknown.
+	timeline   uint32 // timeline is 0 if unknown.
 }
 
 // address is the state of one address of the name.
 type address struct {
 	server
-	identified   bool      // The server has reported its identity at least once.
-	roleKnown    bool      // The value of writable is current.
-	failed       bool      // The last dial has failed.
-	dialingSince time.Time // It is the start of the first dial since the last session, or zero.
-	lastUsed     uint64    // It is the number of the last lookup that put the address first.
-	resolvedAt   time.Time // DNS last returned the address at this time.
+	identified   bool      // identified is set once the server has reported its identity.
+	roleKnown    bool      // roleKnown is set if writable is current.
+	failed       bool      // failed is set if the last dial has failed.
+	dialingSince time.Time // dialingSince is the start of the first dial since the last session, or zero.
+	lastUsed     uint64    // lastUsed is the number of the last lookup that put the address first.
+	resolvedAt   time.Time // resolvedAt is when DNS last returned the address.
 }
 
 // fail records a failed dial. The role must be queried again; the timeline is kept.

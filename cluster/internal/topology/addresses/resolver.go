@@ -23,13 +23,13 @@ type Resolver struct {
 	port   uint16
 	lookup pgconn.LookupFunc
 
-	multiple atomic.Bool   // It is set for good once a lookup has returned several servers.
-	version  atomic.Uint64 // It grows with each change of known that may make a session stale.
+	multiple atomic.Bool   // multiple is set for good once a lookup has returned several servers.
+	version  atomic.Uint64 // version grows with each change of known that may make a session stale.
 
 	mu        sync.Mutex
 	known     map[string]*address
-	lookups   uint64 // It counts the lookups since multiple was set.
-	sawWriter bool   // One of the servers has been writable at some time.
+	lookups   uint64 // lookups counts the lookups since multiple was set.
+	sawWriter bool   // sawWriter is set once one of the servers has been writable.
 }
 
 // Config configures a Resolver.

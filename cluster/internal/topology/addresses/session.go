@@ -22,7 +22,7 @@ const (
 // Session describes the server of one connection. Only the connection's user may access it.
 type Session struct {
 	server
-	checkedVersion uint64 // The server has passed check at this Resolver.version.
+	checkedVersion uint64 // checkedVersion is the Resolver.version at which the server has passed check.
 }
 
 // sessionKey is the key of a connection's Session in its CustomData.

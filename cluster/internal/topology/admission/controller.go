@@ -22,15 +22,15 @@ const (
 // Controller holds the slots of a fixed number of nodes, which are identified by index, and
 // the queue. Create it with New. It is safe for concurrent use.
 type Controller struct {
-	capacity int64        // Each node has this many slots.
-	now      func() int64 // It returns nanoseconds.
+	capacity int64        // capacity is the number of slots of each node.
+	now      func() int64 // now returns nanoseconds.
 	nodes    []slots
-	waiting  atomic.Int64 // It is the number of waiters in all queues, and changes only under mu.
+	waiting  atomic.Int64 // waiting is the number of waiters in all queues, and changes only under mu.
 
 	mu      sync.Mutex
-	used    int // SetClasses has never been called for this or a higher index.
+	used    int // used is the lowest index from which on SetClasses has never been called.
 	queues  map[queueKey]*queue
-	lastSeq uint64 // It is the seq of the newest waiter.
+	lastSeq uint64 // lastSeq is the seq of the newest waiter.
 }
 
 // slots is the state of one node. Operations write only to its first cache line.
@@ -39,10 +39,10 @@ type slots struct {
 	load balancer.Load
 
 	// Controller.mu guards these fields.
-	classes     Class // The node takes waiters of these classes.
+	classes     Class // classes has the classes of waiters that the node takes.
 	slowStart   bool
-	slowStartAt int64 // The last slow start began at this time.
-	burst       int64 // This many slots may be in use at slowStartAt.
+	slowStartAt int64 // slowStartAt is when the last slow start began.
+	burst       int64 // burst is the number of slots that may be in use at slowStartAt.
 	_           [64 - 8 - 8 - 8]byte
 }
 

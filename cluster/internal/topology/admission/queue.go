@@ -13,13 +13,13 @@ const AnyNode = -1
 // to the oldest waiter in any of them that may use it.
 type queueKey struct {
 	class Class
-	node  int // It is an index, or AnyNode.
+	node  int // node is an index, or AnyNode.
 }
 
 // queue holds the waiters of one key. Controller.mu guards it.
 type queue struct {
-	waiters    list.List  // It holds *Waiter, oldest first.
-	throughput throughput // It covers the time since the queue was last empty.
+	waiters    list.List  // waiters holds *Waiter, oldest first.
+	throughput throughput // throughput covers the time since the queue was last empty.
 }
 
 // throughput counts the grants of the current and the previous sample period.
@@ -36,11 +36,11 @@ const samplePeriod = int64(time.Second)
 type Waiter struct {
 	controller *Controller
 	key        queueKey
-	arrived    int64  // Waiters are ordered by this time, and then by seq.
-	seq        uint64 // It grows with each Enqueue.
-	excluded   []int  // The waiter is granted no slot of these nodes.
+	arrived    int64  // arrived orders the waiters, and seq breaks ties.
+	seq        uint64 // seq grows with each Enqueue.
+	excluded   []int  // excluded has the nodes whose slots the waiter must not get.
 	granted    chan int
-	elem       *list.Element // It is nil while the waiter isn't in its queue.
+	elem       *list.Element // elem is nil while the waiter isn't in its queue.
 }
 
 // Enqueue queues for a slot of one node or of AnyNode, except for the excluded nodes. arrived

@@ -27,10 +27,10 @@ type addressHistory struct {
 	cluster Identity
 	// unprobed is set while the node's claim is still that of its former server.
 	unprobed bool
-	// rivalAt is when a second writer was seen, while the prober's server was rivalOf.
+	// rivalOf was the prober's server when a second writer was seen, at rivalAt.
 	rivalOf string
 	rivalAt time.Time
-	// lostProbeAt is when the first of the latest unanswered probes was sent to lostProbeServer.
+	// lostProbeServer got the latest unanswered probes, the first of them at lostProbeAt.
 	lostProbeServer string
 	lostProbeAt     time.Time
 	// stranded is set if the pool was empty when a new connection last led to a standby.

@@ -20,9 +20,9 @@ const handoffKey = "anywriter.handoff"
 // time. The other methods are for the prober, one call at a time.
 type Handoff struct {
 	traffic *socket.Set
-	offered bool                 // It is set from the first Offer until Reset.
-	pending bool                 // It is set from Offer until Withdraw.
-	conn    atomic.Pointer[Conn] // It is nil unless the pool may take the connection.
+	offered bool                 // offered is set from the first Offer until Reset.
+	pending bool                 // pending is set from Offer until Withdraw.
+	conn    atomic.Pointer[Conn] // conn is nil unless the pool may take the connection.
 }
 
 // Conn is a connection that the prober has opened for the pool.
@@ -32,8 +32,8 @@ type Conn struct {
 	ConnectedAt time.Time
 
 	socket *socket.Conn
-	first  atomic.Bool // The connection is on its first offer.
-	taken  atomic.Bool // The pool owns the connection.
+	first  atomic.Bool // first is set if the connection is on its first offer.
+	taken  atomic.Bool // taken is set if the pool owns the connection.
 }
 
 // NewHandoff returns a Handoff to the pool whose sockets are in traffic.

@@ -20,12 +20,12 @@ var errMissingResult = errors.New("the server's answers don't match what was sen
 type Bundle struct {
 	conn      *pgconn.PgConn
 	fields    *pgxfield.Fields
-	empty     pgconn.Batch // owns the preallocated buffers
-	first     string       // is the first command of the previous bundle
-	prefix    pgconn.Batch // holds only first; each bundle appends to a copy
+	empty     pgconn.Batch // empty owns the preallocated buffers.
+	first     string       // first is the first command of the previous bundle.
+	prefix    pgconn.Batch // prefix holds only first; each bundle appends to a copy.
 	batch     pgconn.Batch
 	results   *pgconn.MultiResultReader
-	serverErr *pgconn.PgError // is the server's first error
+	serverErr *pgconn.PgError // serverErr is the server's first error.
 }
 
 // New returns the empty bundle of a connection, whose OnPgError must call

@@ -20,9 +20,9 @@ const chunkBytes = 64 << 10
 
 // Progress says how far a stream was sent.
 type Progress struct {
-	Begun bool  // the source was asked for a row
-	Ended bool  // the end of the data may have been sent
-	Err   error // of the source, or of one of its values
+	Begun bool  // Begun is set if the source was asked for a row.
+	Ended bool  // Ended is set if the end of the data may have been sent.
+	Err   error // Err is the error of the source, or of one of its values.
 }
 
 // Stream is the rows of one COPY.
@@ -33,11 +33,11 @@ type Stream struct {
 	types  *pgtype.Map
 	fields []pgconn.FieldDescription
 
-	stopped atomic.Bool // the server takes no more rows
+	stopped atomic.Bool // stopped is set if the server takes no more rows.
 	buffer  []byte
 	rows    int
 	drained bool
-	broken  bool // a write has failed
+	broken  bool // broken is set if a write has failed.
 }
 
 // New returns the stream of a source whose rows have the given columns.

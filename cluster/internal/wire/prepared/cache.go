@@ -15,17 +15,17 @@ import (
 type Cache struct {
 	capacity int
 	entries  map[string]*Entry
-	head     Entry    // ring: head.next is the most recently used
-	stale    []string // names to deallocate with the next prepare
+	head     Entry    // head closes a ring; head.next is the most recently used entry.
+	stale    []string // stale has the names to deallocate with the next prepare.
 
-	invalidated bool // Forget was called after the last Clear
+	invalidated bool // invalidated is set if Forget was called after the last Clear.
 }
 
 // Entry is one prepared statement and what is needed to run it again.
 type Entry struct {
 	Desc       *pgconn.StatementDescription
 	Info       stmtclass.Info
-	Formats    []int16 // result formats, one per column
+	Formats    []int16 // Formats has the result format of each column.
 	prev, next *Entry
 }
 

@@ -15,7 +15,7 @@ const maxTexts = 1 << 15
 type Texts struct {
 	seed maphash.Seed
 
-	mu     sync.RWMutex // guards hashes
+	mu     sync.RWMutex // mu guards hashes.
 	hashes map[uint64]struct{}
 }
 

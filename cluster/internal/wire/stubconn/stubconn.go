@@ -60,7 +60,7 @@ type socket struct {
 	net.Conn // supplies addresses and deadlines, and carries no data
 	response []byte
 
-	mu     sync.Mutex // pgconn reads in the background while a write is slow
+	mu     sync.Mutex // mu is needed because pgconn reads in the background while a write is slow.
 	unread bytes.Buffer
 }
 

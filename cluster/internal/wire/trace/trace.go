@@ -11,8 +11,8 @@ import (
 // Tracer calls the tracers of one configuration. The zero value calls none. It
 // is as safe for concurrent use as they are.
 type Tracer struct {
-	Batch pgx.BatchTracer    // may be nil
-	Copy  pgx.CopyFromTracer // may be nil
+	Batch pgx.BatchTracer    // Batch may be nil.
+	Copy  pgx.CopyFromTracer // Copy may be nil.
 
 	query   pgx.QueryTracer
 	prepare pgx.PrepareTracer
@@ -42,8 +42,8 @@ func New(from pgx.QueryTracer) Tracer {
 func (t *Tracer) Off() bool { return t.query == nil }
 
 // Span is a traced call that must be ended. Ending the zero value does nothing.
+// It stays within four words, so that the compiler keeps it in registers.
 type Span struct {
-	// Up to four words, the compiler keeps a Span in registers.
 	end  func(context.Context, *pgx.Conn, pgx.TraceQueryEndData)
 	ctx  context.Context
 	conn *pgx.Conn
