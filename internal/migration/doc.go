@@ -6,5 +6,5 @@
 // migrations in Go and templates that need values.
 //
 // The package reads only from an fs.FS. It never connects to a database; package sqlfile runs the
-// steps. Open tools.go first, then read.go.
+// steps. Open tools.go first, then read.go. config.go has the tools' settings.
 package migration

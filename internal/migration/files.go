@@ -2,6 +2,7 @@ package migration
 
 import (
 	"fmt"
+	"io"
 	"io/fs"
 	"path"
 	"regexp"
@@ -12,7 +13,7 @@ import (
 // files is a file system that reads each file and each folder once.
 type files struct {
 	fsys    fs.FS
-	texts   map[string]string
+	texts   map[string]content
 	folders map[string]*folder
 	marked  map[string][]*tool
 	// included has the files that other files have included.
@@ -21,26 +22,77 @@ type files struct {
 	links map[string]bool
 	// session splits the files in the order in which they run.
 	session splitter
+	// pattern is the pattern that is being read. Only the file that it names may be a pipe.
+	pattern string
+	// scriptsRead has the files that readScript has returned.
+	scriptsRead map[string]bool
+	used        usage
+}
+
+// content is the result of reading a file.
+type content struct {
+	text string
+	err  error
 }
 
 func newFiles(fsys fs.FS) *files {
 	return &files{
-		fsys: fsys, texts: map[string]string{}, folders: map[string]*folder{}, marked: map[string][]*tool{},
-		included: map[string]bool{}, links: map[string]bool{},
+		fsys: fsys, texts: map[string]content{}, folders: map[string]*folder{}, marked: map[string][]*tool{},
+		included: map[string]bool{}, links: map[string]bool{}, scriptsRead: map[string]bool{},
 	}
 }
 
 // read returns the text of a file without its byte order mark.
 func (s *files) read(name string) (string, error) {
-	if text, ok := s.texts[name]; ok {
-		return text, nil
+	c, ok := s.texts[name]
+	if !ok {
+		c.text, c.err = s.readWithinLimit(name)
+		s.texts[name] = c
 	}
-	data, err := fs.ReadFile(s.fsys, name)
+	return strings.TrimPrefix(c.text, byteOrderMark), c.err
+}
+
+func (s *files) readWithinLimit(name string) (string, error) {
+	info, err := fs.Stat(s.fsys, name)
 	if err != nil {
 		return "", err
 	}
-	s.texts[name] = strings.TrimPrefix(string(data), byteOrderMark)
-	return s.texts[name], nil
+	if !info.Mode().IsRegular() && (name != s.pattern || info.Mode()&fs.ModeDevice != 0) {
+		return "", fmt.Errorf("%s isn't a regular file", name)
+	}
+	tooLarge := fmt.Errorf("%s: the files are larger than %d MB", name, maxFileBytes>>20)
+	left := maxFileBytes - s.used.fileBytes
+	if info.Size() > left {
+		return "", tooLarge
+	}
+	file, err := s.fsys.Open(name)
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = file.Close() }()
+	var text strings.Builder
+	text.Grow(int(max(info.Size(), 0)))
+	n, err := io.Copy(&text, io.LimitReader(file, left+1)) // a pipe has no size
+	if n > left {
+		return "", tooLarge
+	}
+	s.used.fileBytes += n
+	return text.String(), err
+}
+
+// readScript returns the text of a file that is about to run.
+func (s *files) readScript(name string) (string, error) {
+	text, err := s.read(name)
+	if err != nil {
+		return "", err
+	}
+	if s.scriptsRead[name] {
+		if err := s.used.generate(len(text)); err != nil {
+			return "", fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	s.scriptsRead[name] = true
+	return text, checkIsText(name, text)
 }
 
 // optional returns the text of a file, or "" if it can't be read.
@@ -64,10 +116,9 @@ func (s *files) markedTools(name string) []*tool {
 	if found, ok := s.marked[name]; ok {
 		return found
 	}
-	comments := slices.Collect(commentLines(s.optional(name)))
 	var found []*tool
 	for _, t := range tools {
-		if t.signature != nil && slices.ContainsFunc(comments, t.signature.MatchString) {
+		if t.signature != nil && hasMarker(s.optional(name), t.signature) {
 			found = append(found, t)
 		}
 	}
@@ -82,22 +133,30 @@ type folder struct {
 	dir        string
 	names      []string
 	subfolders []string
-	// flyway is nil until readFlywayConfig has read it.
-	flyway *flywayConfig
+	// configs has the configurations that have been loaded for the folder.
+	configs map[*configuration]*loadedConfig
 }
+
+func (s *files) emptyFolder(dir string) *folder {
+	return &folder{files: s, dir: dir, configs: map[*configuration]*loadedConfig{}}
+}
+
+var errTooManyLinks = fmt.Errorf("too many levels of symbolic links, or more than %d folders behind them", maxLinkedFolders)
 
 func (s *files) folder(dir string) (*folder, error) {
 	if f, ok := s.folders[dir]; ok {
 		return f, nil
 	}
-	if s.linksIn(dir) > maxLinks {
-		return nil, fmt.Errorf("%s: too many levels of symbolic links", dir)
+	if links := s.linksIn(dir); links > 0 {
+		if s.used.linkedFolders++; links > maxLinks || s.used.linkedFolders > maxLinkedFolders {
+			return nil, fmt.Errorf("%s: %w", dir, errTooManyLinks)
+		}
 	}
 	entries, err := fs.ReadDir(s.fsys, dir)
 	if err != nil {
 		return nil, err
 	}
-	f := &folder{files: s, dir: dir}
+	f := s.emptyFolder(dir)
 	var links []string
 	for _, entry := range entries {
 		switch name := f.join(entry.Name()); {
@@ -125,9 +184,6 @@ func (s *files) folder(dir string) (*folder, error) {
 	s.folders[dir] = f
 	return f, nil
 }
-
-// maxLinks ends the cycles of symbolic links that repeats can't see, such as those with absolute targets.
-const maxLinks = 4
 
 // linksIn counts the symbolic links in the path of a folder.
 func (s *files) linksIn(dir string) (n int) {
@@ -218,26 +274,4 @@ func (f *folder) inSubfolders(base string) []string {
 // contains reports whether the text of one of the files matches.
 func (s *files) contains(names []string, text *regexp.Regexp) bool {
 	return slices.ContainsFunc(names, func(name string) bool { return text.MatchString(s.optional(name)) })
-}
-
-// settings reads a configuration file of "key = value" lines: INI, Java's properties, or the flat
-// part of TOML. A key below a [section] is returned as "section.key". A missing file has no settings.
-func (s *files) settings(name string) map[string]string {
-	values, section := map[string]string{}, ""
-	for line := range lines(s.optional(name)) {
-		line = strings.TrimSpace(line)
-		switch key, value, ok := strings.Cut(line, "="); {
-		case strings.HasPrefix(line, "#") || strings.HasPrefix(line, ";"):
-		case strings.HasPrefix(line, "["):
-			title, _, _ := strings.Cut(line[1:], "]")
-			section = strings.Join(strings.Fields(strings.ReplaceAll(title, `"`, "")), ".") + "."
-		case ok:
-			value, _, _ = strings.Cut(value, " #")
-			if value = strings.TrimSpace(value); strings.HasPrefix(value, `"`) {
-				value = strings.Trim(value, `"`)
-			}
-			values[section+strings.TrimSpace(key)] = value
-		}
-	}
-	return values
 }

@@ -23,7 +23,7 @@ var (
 // isFlyway also recognises migrations that are spread over subfolders, which Flyway merges.
 func isFlyway(f *folder) bool {
 	if len(f.plainFiles()) > 0 || len(filter(f.names, flywayProgram)) > 0 {
-		return len(filter(f.names, flywayTypical))+len(filter(f.names, flywayProgram)) > 0
+		return len(filter(f.names, flywayTypical))+len(filter(f.names, flywayProgram)) > 0 || hasRenamedFlywayFiles(f)
 	}
 	found := false
 	for _, child := range f.children() {
@@ -38,9 +38,27 @@ func isFlyway(f *folder) bool {
 	return found && len(slices.DeleteFunc(f.children(), func(child *folder) bool { return len(filter(child.tree(), sqlName)) == 0 })) > 1
 }
 
+// hasRenamedFlywayFiles reports whether a folder has migrations by a prefix or a separator that
+// Flyway's configuration has chosen.
+func hasRenamedFlywayFiles(f *folder) bool {
+	settings := flywayConfig.settings(f)
+	prefix, separator := settings.find("sqlMigrationPrefix"), settings.find("sqlMigrationSeparator")
+	if prefix.file == "" && separator.file == "" {
+		return false
+	}
+	if prefix.file == "" {
+		prefix.values = []string{"V"}
+	}
+	return slices.ContainsFunc(f.names, func(name string) bool {
+		rest, ok := strings.CutPrefix(path.Base(name), prefix.value())
+		return ok && numbered.MatchString(rest) && strings.Contains(rest, cmp.Or(separator.value(), "__"))
+	})
+}
+
 // inFlywayProject reports whether a folder is Flyway's default location, or has its configuration nearby.
 func inFlywayProject(f *folder) bool {
-	return strings.HasSuffix(f.dir, "resources/db/migration") || readFlywayConfig(f).file != ""
+	settings, err := flywayConfig.load(f)
+	return strings.HasSuffix(f.dir, "resources/db/migration") || len(settings) > 0 || err != nil
 }
 
 // flywayVersion returns the parts of a migration's version.
@@ -73,12 +91,19 @@ func compareFlywayDescriptions(a, b string) int {
 // listFlyway returns what "flyway migrate" runs on an empty database: the latest baseline, the later
 // versions, the repeatable migrations, and the callbacks around them.
 func listFlyway(f *folder) ([]string, error) {
-	tree := filter(f.tree(), flywayFile)
-	if len(tree) == 0 {
+	if len(filter(f.tree(), flywayFile)) == 0 && !hasRenamedFlywayFiles(f) {
 		return nil, nil
 	}
-	tree, err := readFlywayConfig(f).selectFiles(f, tree)
-	if err != nil {
+	locations, err := flywayLocations(f)
+	if err := cmp.Or(flywayConfig.check(f, "Flyway"), flywayPlugin.check(f, "Flyway"), err); err != nil {
+		return nil, err
+	}
+	var tree []string
+	for _, location := range locations {
+		tree = append(tree, filter(location.tree(), flywayFile)...)
+	}
+	slices.SortFunc(tree, compareNaturally)
+	if tree, err = selectFlywayFiles(f, slices.Compact(tree)); err != nil {
 		return nil, err
 	}
 	versioned, err := flywayVersions(tree)
@@ -94,7 +119,7 @@ func listFlyway(f *folder) ([]string, error) {
 	for _, name := range slices.SortedStableFunc(slices.Values(filter(tree, flywayCallback)), compareFlywayDescriptions) {
 		event := flywayCallback.FindStringSubmatch(path.Base(name))[1]
 		if event == "beforeEachMigrateStatement" || event == "afterEachMigrateStatement" {
-			return nil, fmt.Errorf("%s: Flyway's callbacks for each statement aren't supported; %s", name, RunTheTool)
+			return nil, fmt.Errorf("%s: Flyway's callbacks for each statement aren't supported", name)
 		}
 		callbacks[event] = append(callbacks[event], name)
 	}
@@ -132,11 +157,13 @@ func flywayVersions(tree []string) ([]string, error) {
 }
 
 // flywayPrograms also looks in the source folders that Maven and Gradle merge with the resources.
-func flywayPrograms(f *folder) []string {
-	names := f.tree()
-	if before, after, ok := strings.Cut("/"+f.dir+"/", "/resources/"); ok {
+func flywayPrograms(f *folder) (names []string) {
+	locations, _ := flywayLocations(f) // listFlyway reports the error
+	for _, location := range locations {
+		names = append(names, location.tree()...)
+		before, after, ok := strings.Cut("/"+location.dir+"/", "/resources/")
 		for _, language := range []string{"java", "kotlin", "scala"} {
-			if sources, err := f.folder(path.Clean((before + "/" + language + "/" + after)[1:])); err == nil {
+			if sources, err := f.folder(path.Clean((before + "/" + language + "/" + after)[1:])); ok && err == nil {
 				names = append(names, sources.tree()...)
 			}
 		}
@@ -144,37 +171,53 @@ func flywayPrograms(f *folder) []string {
 	return filter(names, flywayProgram)
 }
 
-// flywaySchemas returns the schemas that Flyway creates, with the default schema first.
-func flywaySchemas(f *folder) []string {
-	settings := flywaySettings(f)
-	return strings.FieldsFunc(settings["defaultschema"]+","+settings["schemas"], func(r rune) bool { return strings.ContainsRune(`[]"', `, r) })
+// flywaySchemas returns the schemas that Flyway creates, with the default schema first, and the
+// search_path of its connection if that isn't the server's default.
+func flywaySchemas(settings config) (schemas, searchPath []string) {
+	for _, name := range splitList(settings.get("currentSchema")) {
+		if !strings.HasPrefix(name, `"`) {
+			name = strings.ToLower(name)
+		}
+		searchPath = append(searchPath, strings.Trim(name, `"`))
+	}
+	if schemas = splitList(settings.get("defaultSchema") + "," + settings.get("schemas")); len(schemas) == 0 {
+		schemas = searchPath[:min(len(searchPath), 1)]
+	}
+	return schemas, searchPath
 }
 
-func prepareFlyway(f *folder) (commands []string) {
-	if sql := flywaySettings(f)["initsql"]; sql != "" {
-		commands = append(commands, sql)
+func prepareFlyway(f *folder) []string {
+	settings := flywayConfig.settings(f)
+	commands := slices.Concat(settings.find("connectionInitSql").values, settings.find("initSql").values, settings.find("initSqls").values)
+	schemas, searchPath := flywaySchemas(settings)
+	if len(schemas) == 0 {
+		return commands
 	}
-	schemas := flywaySchemas(f)
-	for _, schema := range schemas {
-		commands = append(commands, `create schema if not exists "`+schema+`"`) // flywaySchemas returns no quotes
+	if !settings.is("createSchemas", "false") {
+		commands = append(commands, createSchemas(schemas...)...)
 	}
-	if len(schemas) > 0 {
-		commands = append(commands, `set search_path = "`+schemas[0]+`", "$user", public`)
+	quoted := []string{quoteIdentifier(schemas[0])}
+	for _, name := range searchPath {
+		quoted = appendNew(quoted, quoteIdentifier(name))
 	}
-	return commands
+	if len(searchPath) == 0 {
+		quoted = append(quoted, `"$user"`, "public")
+	}
+	return append(commands, "set search_path = "+strings.Join(quoted, ", "))
 }
 
-func flywayOptsOut(f *folder, name string) bool {
-	return cmp.Or(f.settings(name + ".conf")["executeInTransaction"], flywaySettings(f)["executeintransaction"]) == "false"
+func flywayOptsOut(f *folder, name string) (bool, error) {
+	settings, err := flywayScriptConfig(f, name)
+	return settings.is("executeInTransaction", "false"), err
 }
 
 // flywayPlaceholder returns nil if the project turns placeholders off.
 func flywayPlaceholder(f *folder, name string) *regexp.Regexp {
-	settings := flywaySettings(f)
-	if cmp.Or(f.settings(name + ".conf")["placeholderReplacement"], settings["placeholderreplacement"]) == "false" {
+	settings, _ := flywayScriptConfig(f, name) // flywayOptsOut reports the error
+	if settings.is("placeholderReplacement", "false") {
 		return nil
 	}
-	prefix, suffix := cmp.Or(settings["placeholderprefix"], "${"), cmp.Or(settings["placeholdersuffix"], "}")
+	prefix, suffix := cmp.Or(settings.get("placeholderPrefix"), "${"), cmp.Or(settings.get("placeholderSuffix"), "}")
 	pattern, err := regexp.Compile(regexp.QuoteMeta(prefix) + `([\w.:-]+)` + regexp.QuoteMeta(suffix))
 	if err != nil { // the settings aren't UTF-8
 		return dollarVariable
@@ -187,14 +230,9 @@ func expandFlyway(f *folder, name, text string) (string, error) {
 	if placeholder == nil {
 		return text, nil
 	}
-	values := map[string]string{
-		"flyway:defaultSchema": append(flywaySchemas(f), "public")[0],
-		"flyway:filename":      path.Base(name),
-	}
-	for key, value := range flywaySettings(f) {
-		if key, ok := strings.CutPrefix(key, "placeholders."); ok {
-			values[key] = value
-		}
-	}
-	return substitute(text, placeholder, values), nil
+	settings := flywayConfig.settings(f)
+	schemas, _ := flywaySchemas(settings)
+	values := settings.variables("placeholders.")
+	values["flyway:defaultSchema"], values["flyway:filename"] = append(schemas, "public")[0], path.Base(name)
+	return f.substitute(name, text, placeholder, values)
 }

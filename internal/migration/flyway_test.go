@@ -23,6 +23,7 @@ func readFlyway(configuration files) (*migration.Plan, error) {
 
 func TestFlywaySettingsAreFollowed(t *testing.T) {
 	const conf, yml, all = "resources/db/flyway.conf", "resources/application.yml", "a b r z"
+	const toml, properties = "resources/db/flyway.toml", "resources/application.properties"
 	for _, test := range []struct {
 		files         files
 		want, prepare string
@@ -38,6 +39,22 @@ func TestFlywaySettingsAreFollowed(t *testing.T) {
 		{files{conf: `flyway.initSql=set role "x"`}, all, `^set role "x"$`},
 		{files{"resources/db/flyway.toml": "[environments.default]\nschemas = [\"s\"]"}, all, `search_path = "s"`},
 		{files{yml: "not: [YAML"}, all, "^$"},
+		{files{toml: "[flyway]\nschemas = [\n  's', # first\n  \"t\",\n]"}, all, `"s";.*"t";set search_path = "s"`},
+		{files{toml: "flyway = { environment = 'e', schemas = ['no'] }\nenvironments.e.schemas = ['s']"}, all, `^create schema if not exists "s";set`},
+		{files{conf: "flyway.schemas: s"}, all, `search_path = "s"`},
+		{files{conf: "flyway.schemas=s,\\\r\n  t"}, all, `"s";.*"t";set search_path = "s"`},
+		{files{conf: "flyway.schemas=s\nflyway.createSchemas=false"}, all, `^set search_path = "s"`},
+		{files{conf: "flyway.initSql=select 1 # 2"}, all, `^select 1 # 2$`},
+		{files{conf: "flyway.url=jdbc:postgresql://${HOST}/db?ssl=true&currentSchema=App%2Cpublic"}, all, `^create schema if not exists "app";set search_path = "app", "public"$`},
+		{files{yml: "spring.datasource.url: jdbc:postgresql:db?currentSchema=s"}, all, `search_path = "s"$`},
+		{files{yml: "spring.datasource.hikari.schema: S"}, all, `search_path = "S"$`},
+		{files{yml: "base: &b {schemas: s}\nspring.flyway: {<<: *b, init-sqls: ['select 1, 2', b]}"}, all, `^select 1, 2;b;.*search_path = "s"`},
+		{files{yml: "spring.flyway.target: 1", properties: "spring.flyway.schemas[0]=s\nspring.flyway.schemas[1]=t"}, "a r z", `"s";.*"t";set`},
+		{files{yml: "spring.profiles.active: dev\n---\nspring.config.activate.on-profile: dev\nspring.flyway.target: 1"}, "a r z", "^$"},
+		{files{properties: "spring.profiles.active=dev", "resources/application-dev.yml": "spring.flyway.target: 1"}, "a r z", "^$"},
+		{files{properties: "a=b\n#---\nspring.config.activate.on-profile=dev\nspring.flyway.target=1"}, all, "^$"},
+		{files{properties: "quarkus.flyway.schemas=s"}, all, `search_path = "s"`},
+		{files{properties: "spring.flyway.locations=classpath:db/migration/{vendor},classpath:/more", "resources/more/V1.5__x.sql": "x"}, "a x b r z", "^$"},
 	} {
 		plan, err := readFlyway(test.files)
 		require.NoError(t, err, test)
@@ -64,4 +81,9 @@ func TestOtherFlywaySettingsAreRefused(t *testing.T) {
 func TestExcludedFlywayMigrationsDontRunAsPlainSQL(t *testing.T) {
 	_, err := migration.Read(files{"V1__a.sql": "no", "V1__a.sql.conf": "shouldExecute=false"}.fs(), "")
 	require.ErrorContains(t, err, "excludes every migration")
+}
+
+func TestRenamedFlywayMigrationsDontRunAsPlainSQL(t *testing.T) {
+	_, err := migration.Read(files{"M1__a.sql": "no", "flyway.conf": "flyway.sqlMigrationPrefix=M"}.fs(), "")
+	require.ErrorContains(t, err, "sqlMigrationPrefix")
 }

@@ -2,172 +2,142 @@ package migration
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"io"
-	"maps"
 	"path"
 	"slices"
 	"strings"
-
-	"go.yaml.in/yaml/v3"
 )
 
-// flywayConfig is the configuration file nearest to a folder of migrations.
-type flywayConfig struct {
-	file string // empty if there is none
-	// settings has no prefix "flyway." in its keys. Keys are in lower case without hyphens, except for placeholders.
-	settings map[string]string
-	// unknown has the keys whose values come from the environment.
-	unknown []string
-	err     error
+// flywayConfig has Flyway's settings by their own names, whichever file has them.
+var flywayConfig = &configuration{
+	read: readFlywayConfig,
+	restrictions: []restriction{
+		{`schemas|defaultSchema|currentSchema|initSqls?|connectionInitSql|placeholder(Prefix|Suffix)`, anyValue},
+		{`createSchemas|executeInTransaction|placeholderReplacement|skipDefaultCallbacks`, boolean},
+		{`target`, `latest|\d+([._]\d+)*\??|`},
+		{`(jdbcProperties\.)?options|url`, connection},
+		{`encoding`, utf8Name},
+		{`sqlMigrationPrefix`, `(?-i:V)`},
+		{`repeatableSqlMigrationPrefix`, `(?-i:R)`},
+		{`baselineMigrationPrefix`, `(?-i:B)`},
+		{`sqlMigrationSeparator`, `__`},
+		{`sqlMigrationSuffix(es)?`, `\.sql`},
+		{`placeholderSeparator`, `:`},
+		{`cherryPick|callbacks|callbackLocations|resolvers|migrationResolvers|configFiles`, noValue},
+		{`skipExecutingMigrations|skipDefaultResolvers`, `false`},
+	},
+	table: "table",
 }
 
-// springDefault matches a variable of Spring that has a default (group 1).
-var springDefault = re(`\$\{[\w.-]+:([^${}]*)\}`)
-
-// readFlywayConfig looks in the folder and in the two above it, and in Spring's folder of resources.
-func readFlywayConfig(f *folder) *flywayConfig {
-	if f.flyway != nil {
-		return f.flyway
-	}
-	dirs := []string{f.dir, f.join(".."), f.join("../..")}
-	if i := strings.LastIndex("/"+f.dir, "/resources/"); i >= 0 {
-		dirs = append(dirs, f.dir[:i+len("resources")])
-	}
-	for _, dir := range dirs {
-		for _, base := range []string{"flyway.conf", "flyway.toml", "application.properties", "application.yml", "application.yaml"} {
-			if f.flyway = parseFlywayConfig(f.files, path.Join(dir, base)); f.flyway.file != "" {
-				return f.flyway
-			}
-		}
-	}
-	return f.flyway
+// flywayPlugin is the configuration in a build file, of which nothing is followed.
+var flywayPlugin = &configuration{
+	files: []configFile{
+		{"pom.xml", codeFormat(`(?s)flyway-maven-plugin.*?</plugin>|<flyway\.[^/]*`), re(`flyway`)},
+		{"build.gradle", gradleFlyway, re(`flyway`)},
+		{"build.gradle.kts", gradleFlyway, re(`flyway`)},
+	},
+	restrictions: []restriction{
+		{`(flyway\.)?url`, connection},
+		{`(flyway\.)?(schemas?|defaultSchema)`, `public`},
+		{`(flyway\.)?(target|initSql|callbacks?|cherryPick|configFiles?|\w*Migration(Prefix|Separator))`, noValue},
+	},
 }
 
-func flywaySettings(f *folder) map[string]string { return readFlywayConfig(f).settings }
+var gradleFlyway = codeFormat(`(?ms)^flyway\s*\{.*?^\}`)
 
-func parseFlywayConfig(s *files, name string) *flywayConfig {
-	c := &flywayConfig{settings: map[string]string{}}
-	values := s.settings(name)
-	if strings.HasPrefix(path.Ext(name), ".y") && strings.Contains(s.optional(name), "flyway") {
-		if values, c.err = springSettings(s.optional(name)); c.err != nil {
-			c.file = name
-		}
+func readFlywayConfig(f *folder) (config, error) {
+	return f.nearest(func(dir string) (config, error) {
+		app, appErr := readSpring(f.files, dir)
+		own, err := f.readConfig(dir, configFile{name: "conf/flyway.conf", parse: parseProperties},
+			configFile{name: "flyway.conf", parse: parseProperties}, configFile{name: "flyway.toml", parse: parseTOML})
+		environment := "environments." + cmp.Or(own.get("flyway.environment"), "default") + "."
+		all := slices.Concat(app.below("flyway."), app.below("flyway.datasources.default."), app.below("quarkus.flyway."), app.below("spring.flyway."),
+			own.below("flyway."), own.below(environment), own.below(environment+"flyway."))
+		return withCurrentSchema(slices.Concat(applicationsConnection(app, all), all)), cmp.Or(appErr, err)
+	})
+}
+
+// applicationsConnection returns the settings of the application's connections, which Flyway uses
+// unless it has a URL of its own.
+func applicationsConnection(app, flyway config) (found config) {
+	if flyway.get("url") != "" {
+		return nil
 	}
-	environment := "environments." + cmp.Or(values["flyway.environment"], "default") // a section of flyway.toml
-	for key, value := range values {
-		if key == environment+".schemas" {
-			key = "flyway.schemas"
-		}
-		key, ok := strings.CutPrefix(strings.TrimPrefix(key, "spring."), "flyway.")
-		if !ok {
+	const pool = "spring.datasource.hikari."
+	for _, alias := range [][2]string{
+		{"datasources.default.url", "url"},
+		{"quarkus.datasource.jdbc.url", "url"},
+		{"spring.datasource.url", "url"},
+		{pool + "data-source-properties.currentSchema", "currentSchema"},
+		{pool + "schema", "currentSchema"},
+		{pool + "connection-init-sql", "connectionInitSql"},
+	} {
+		s := app.find(alias[0])
+		if name, _ := sessionParameter(s.value()); s.value() == "" || alias[1] == "url" && name == "" {
 			continue
 		}
-		c.file = name
-		if !strings.HasPrefix(key, "placeholders.") {
-			key = strings.ToLower(strings.ReplaceAll(key, "-", ""))
+		if s.id = normalize(alias[1]); alias[0] == pool+"schema" {
+			s.values = []string{quoteIdentifier(s.value())}
 		}
-		if strings.HasPrefix(path.Base(name), "application.") {
-			value = springDefault.ReplaceAllString(value, "$1")
-		}
-		if strings.Contains(value, "${") {
-			c.unknown = append(c.unknown, key)
-		} else {
-			c.settings[key] = value
+		found = append(found, s)
+	}
+	return found
+}
+
+// withCurrentSchema turns the JDBC driver's currentSchema into a setting of that name.
+func withCurrentSchema(c config) config {
+	for i, s := range c {
+		if name, value := sessionParameter(s.value()); s.id == "url" && name == "currentSchema" {
+			c[i] = setting{file: s.file, key: name + " in " + s.key, id: normalize(name), values: []string{value}}
+		} else if s.id == normalize("jdbcProperties.currentSchema") {
+			c[i].id = normalize("currentSchema")
 		}
 	}
 	return c
 }
 
-// mavenVariable matches what Maven replaces during a build. Until then the file may not be valid YAML.
-var mavenVariable = re(`@([\w.-]+)@`)
-
-// springSettings returns the settings of an application.yml that belong to no profile, with the
-// keys that application.properties would have.
-func springSettings(text string) (map[string]string, error) {
-	settings := map[string]string{}
-	decoder := yaml.NewDecoder(strings.NewReader(mavenVariable.ReplaceAllString(text, "$${$1}")))
-	for {
-		var document yaml.Node
-		if err := decoder.Decode(&document); errors.Is(err, io.EOF) {
-			return settings, nil
-		} else if err != nil {
-			return nil, err
-		}
-		values := map[string]string{}
-		flatten(values, "", &document)
-		if values["spring.config.activate.on-profile"] == "" && values["spring.profiles"] == "" {
-			maps.Copy(settings, values)
+// flywayLocations returns the folders that Flyway merges. They are those of the setting locations if
+// the folder is or contains one of them, and otherwise the folder alone.
+func flywayLocations(f *folder) ([]*folder, error) {
+	locations := flywayConfig.settings(f).find("locations")
+	all := splitList(locations.value())
+	var found []*folder
+	for _, location := range all {
+		location = strings.ReplaceAll(location[strings.Index(location, ":")+1:], "{vendor}", "postgresql")
+		if other, err := f.folder(path.Join(path.Dir(locations.file), location)); err == nil {
+			found = append(found, other)
 		}
 	}
+	inside := slices.ContainsFunc(found, func(other *folder) bool { return f.dir == "." || strings.HasPrefix(other.dir+"/", f.dir+"/") })
+	switch {
+	case len(all) > 1 && len(found) < len(all) && (inside || len(found) == 0):
+		return nil, fmt.Errorf("%s: Flyway's setting %s has a location that isn't a folder relative to this file", locations.file, locations.key)
+	case inside:
+		return found, nil
+	}
+	return []*folder{f}, nil
 }
 
-// flatten adds the scalars below a node to values. It joins the elements of a list with commas.
-func flatten(values map[string]string, key string, node *yaml.Node) {
-	switch node.Kind {
-	case yaml.MappingNode:
-		for pair := range slices.Chunk(node.Content, 2) {
-			flatten(values, strings.TrimPrefix(key+"."+pair[0].Value, "."), pair[1])
-		}
-	case yaml.ScalarNode, yaml.AliasNode:
-		value := cmp.Or(node.Alias, node).Value
-		if earlier := values[key]; earlier != "" {
-			value = earlier + "," + value
-		}
-		values[key] = value
-	default:
-		for _, child := range node.Content {
-			flatten(values, key, child)
-		}
+// flywayScriptConfig returns the settings of one migration: the project's, and those of its .conf file.
+func flywayScriptConfig(f *folder, name string) (config, error) {
+	own, err := f.readConfig(path.Dir(name), configFile{name: path.Base(name) + ".conf", parse: parseProperties})
+	if len(own) > 0 {
+		err = own.check("Flyway", []restriction{{`shouldExecute|executeInTransaction|placeholderReplacement`, boolean}, {`encoding`, utf8Name}})
 	}
+	return slices.Concat(flywayConfig.settings(f), own), err
 }
 
-// flywayLimits has the settings that change which files run or where, with the values that are
-// followed. A value from the environment isn't known, so it is never followed.
-var flywayLimits = []struct{ name, values string }{
-	{"schemas", `.*`},
-	{"defaultSchema", `.*`},
-	{"target", `latest|\d+([._]\d+)*\??`},
-	{"sqlMigrationPrefix", `V`},
-	{"repeatableSqlMigrationPrefix", `R`},
-	{"baselineMigrationPrefix", `B`},
-	{"sqlMigrationSeparator", `__`},
-	{"sqlMigrationSuffixes", `\[?\s*"?\.sql"?\s*\]?`},
-	{"cherryPick", ``},
-	{"skipExecutingMigrations", `false`},
-}
-
-// check returns an error for a configuration that can't be followed.
-func (c *flywayConfig) check() error {
-	if c.err != nil {
-		return fmt.Errorf("%s: %w; %s", c.file, c.err, RunTheTool)
-	}
-	for _, limit := range flywayLimits {
-		key := strings.ToLower(limit.name)
-		if slices.Contains(c.unknown, key) {
-			return fmt.Errorf("%s: Flyway's setting %s needs a value from the environment; %s", c.file, limit.name, RunTheTool)
-		}
-		if value := c.settings[key]; value != "" && !re(`^(`+limit.values+`)$`).MatchString(value) {
-			return fmt.Errorf("%s: Flyway's setting %s = %q isn't supported; %s", c.file, limit.name, value, RunTheTool)
-		}
-	}
-	return nil
-}
-
-// selectFiles returns the files that neither the configuration nor their own .conf file excludes.
-func (c *flywayConfig) selectFiles(f *folder, names []string) ([]string, error) {
-	if err := c.check(); err != nil {
-		return nil, err
-	}
-	target := strings.TrimSuffix(cmp.Or(c.settings["target"], "latest"), "?")
+// selectFlywayFiles returns the files that neither the configuration nor their own .conf file excludes.
+func selectFlywayFiles(f *folder, names []string) ([]string, error) {
+	target := strings.TrimSuffix(strings.ToLower(cmp.Or(flywayConfig.settings(f).get("target"), "latest")), "?")
 	var selected []string
 	for _, name := range names {
-		switch base, condition := path.Base(name), strings.ToLower(f.settings(name + ".conf")["shouldExecute"]); {
-		case condition == "false":
-		case condition != "" && condition != "true":
-			return nil, fmt.Errorf("%s.conf: an expression in Flyway's shouldExecute isn't supported; %s", name, RunTheTool)
-		case c.settings["skipdefaultcallbacks"] == "true" && flywayCallback.MatchString(base):
+		settings, err := flywayScriptConfig(f, name)
+		switch base := path.Base(name); {
+		case err != nil:
+			return nil, err
+		case settings.is("shouldExecute", "false"):
+		case settings.is("skipDefaultCallbacks", "true") && flywayCallback.MatchString(base):
 		case target != "latest" && flywayVersioned.MatchString(base) &&
 			slices.CompareFunc(flywayVersion(name), parseFlywayVersion(target), compareNumbers) > 0:
 		default:

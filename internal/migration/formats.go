@@ -46,24 +46,23 @@ var (
 )
 
 // checkLiquibase returns an error for a changelog of Liquibase that can't run as a plain script.
-func checkLiquibase(name, text string) error {
+func checkLiquibase(f *folder, name string) error {
+	text := f.optional(name)
 	if !hasMarker(text, liquibaseHeader) {
 		return nil
 	}
-	number := 0
-	for line := range lines(text) {
-		number++
+	for number, comment := range comments(text) {
 		directive := ""
-		if match := liquibaseCondition.FindStringSubmatch(asComment(line)); match != nil {
+		if match := liquibaseCondition.FindStringSubmatch(comment); match != nil {
 			directive = match[1] + match[2]
-		} else if match := liquibaseDatabases.FindStringSubmatch(asComment(line)); match != nil && !includesPostgreSQL(match[2]) {
+		} else if match := liquibaseDatabases.FindStringSubmatch(comment); match != nil && !includesPostgreSQL(match[2]) {
 			directive = match[1]
 		}
 		if directive != "" {
-			return errorAt(name, number, "Liquibase's %q isn't supported; %s", directive, RunTheTool)
+			return errorAt(name, number, "Liquibase's %q isn't supported", directive)
 		}
 	}
-	return nil
+	return liquibaseConfig.check(f, "Liquibase")
 }
 
 // includesPostgreSQL evaluates Liquibase's list of databases, such as "h2,postgresql" or "!mysql".

@@ -2,8 +2,8 @@ package migration
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
+	"io/fs"
 	"path"
 	"slices"
 	"strconv"
@@ -22,20 +22,19 @@ func listDrizzle(f *folder) ([]string, error) {
 		return listPrisma(f)
 	}
 	journalName := f.join(drizzleJournal)
-	text, err := f.read(journalName)
+	journal, err := f.readConfig(f.dir, configFile{name: drizzleJournal, parse: parseJSON})
 	if err != nil {
 		return nil, err
 	}
-	var journal struct{ Entries []struct{ Tag string } }
-	if err := json.Unmarshal([]byte(text), &journal); err != nil {
-		return nil, fmt.Errorf("%s: %w", journalName, err)
+	var tags, names []string
+	for _, s := range journal.below("entries.tag") {
+		tags = append(tags, s.values...)
 	}
-	if len(journal.Entries) == 0 {
+	if len(tags) == 0 {
 		return nil, fmt.Errorf("%s lists no migration", journalName)
 	}
-	var names []string
-	for _, entry := range journal.Entries {
-		name := f.join(entry.Tag + ".sql")
+	for _, tag := range tags {
+		name := f.join(tag + ".sql")
 		if !f.exists(name) {
 			return nil, fmt.Errorf("%s lists %s, which doesn't exist", journalName, name)
 		}
@@ -78,8 +77,9 @@ func listDiesel(f *folder) ([]string, error) {
 	return names, nil
 }
 
-func dieselOptsOut(f *folder, name string) bool {
-	return f.settings(path.Join(path.Dir(name), "metadata.toml"))["run_in_transaction"] == "false"
+func dieselOptsOut(f *folder, name string) (bool, error) {
+	metadata, err := f.readConfig(path.Dir(name), configFile{name: "metadata.toml", parse: parseTOML})
+	return metadata.is("run_in_transaction", "false"), err
 }
 
 var shortNumber = re(`^\d{1,7}(\D\D.*|\D?)$`)
@@ -117,9 +117,11 @@ func isSupabase(f *folder) bool {
 	return isSupabaseRoot(f, "..") && (f.dir == "." || path.Base(f.dir) == "migrations")
 }
 
+var supabaseProject = re(`(?m)(^|\r)\s*project_id\s*=`)
+
 func isSupabaseRoot(f *folder, relative string) bool {
 	return f.isFolder(f.join(relative, "migrations")) &&
-		(path.Base(f.join(relative)) == "supabase" || f.settings(f.join(relative, "config.toml"))["project_id"] != "")
+		(path.Base(f.join(relative)) == "supabase" || f.contains([]string{f.join(relative, "config.toml")}, supabaseProject))
 }
 
 // supabaseLegacyInit matches the first migration of an old project, which the platform has replaced.
@@ -141,8 +143,28 @@ func listSupabase(f *folder) ([]string, error) {
 		return nil, err
 	}
 	names, err := listSupabase(inner)
-	names = slices.Concat([]string{f.join("roles.sql")}, names, []string{f.join("seed.sql")})
-	return slices.DeleteFunc(names, func(name string) bool { return !f.exists(name) }), err
+	if f.has("roles.sql") {
+		names = slices.Insert(names, 0, f.join("roles.sql"))
+	}
+	return append(names, supabaseSeeds(f)...), err
+}
+
+func supabaseSeeds(f *folder) (names []string) {
+	settings := supabaseConfig.settings(f)
+	if settings.is("db.seed.enabled", "false") {
+		return nil
+	}
+	for _, pattern := range splitList(cmp.Or(settings.get("db.seed.sql_paths"), "seed.sql")) {
+		found, _ := fs.Glob(f.fsys, f.join(pattern)) // Supabase too only warns of a pattern without files
+		for _, name := range found {
+			names = appendNew(names, name)
+		}
+	}
+	return names
+}
+
+func prepareSQLx(f *folder) []string {
+	return createSchemas(sqlxConfig.settings(f).find("migrate.create-schemas").values...)
 }
 
 var sqlxDependency = re(`(?m)^\s*(\[.*dependencies\.)?sqlx\b`)
@@ -202,6 +224,10 @@ func listMyBatis(f *folder) ([]string, error) {
 	return names, nil
 }
 
+func myBatisOptsOut(f *folder, _ string) (bool, error) {
+	return myBatisConfig.settings(f).is("auto_commit", "true"), nil
+}
+
 var playName = re(`^\d+\.sql$`)
 
 // inEvolutions reports whether a folder has the path of Play's scripts, such as conf/evolutions/default.
@@ -222,7 +248,11 @@ func listPlay(f *folder) ([]string, error) {
 	return names, nil
 }
 
-var ternInclude = re(`\{\{-?\s*(template|install_snapshot)\s+"`)
+var (
+	ternInclude = re(`\{\{-?\s*(template|install_snapshot)\s+"`)
+	// The rows of a dump may quote a template.
+	dumpHeader = re(`^-- PostgreSQL database dump$`)
+)
 
 func isTern(f *folder) bool {
 	names := filter(f.names, versionedSQL)
@@ -232,7 +262,7 @@ func isTern(f *folder) bool {
 	return allMatch(f.plainFiles(), versionedSQL) && f.has("../tern.conf") && path.Base(f.dir) == "migrations" ||
 		slices.ContainsFunc(names, func(name string) bool {
 			text := f.optional(name)
-			return strings.Contains(text, "{{") && ternInclude.MatchString(text)
+			return strings.Contains(text, "{{") && ternInclude.MatchString(text) && !hasMarker(text, dumpHeader)
 		})
 }
 

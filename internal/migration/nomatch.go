@@ -32,11 +32,11 @@ func (s *files) whyNoMatch(name string) string {
 		case len(tree) == 0:
 			return "the folder is empty"
 		case len(programs) > 0:
-			return fmt.Sprintf("migrations such as %s are programs; %s", programs[0], RunTheTool)
+			return fmt.Sprintf("migrations such as %s are programs; %s", programs[0], RunTheTool(""))
 		case slices.ContainsFunc(tree, isSQL):
 			return "the folder has only down migrations"
 		}
-		return "the folder has only other files, such as " + tree[0]
+		return "the folder has only other files, such as " + tree[0] + "; " + RunTheTool("")
 	}
 	_, err := fs.Stat(s.fsys, name)
 	switch {

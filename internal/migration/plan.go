@@ -87,8 +87,15 @@ func count(n int, noun string) string {
 	return fmt.Sprintf("%d %s", n, noun)
 }
 
-// RunTheTool is the advice for a project that the real tool would load and this package can't.
-const RunTheTool = "run the tool itself with simtest.Migrate, or load the output of pg_dump"
+// RunTheTool returns the advice for a project that the real tool may load and this package can't.
+// toolName is that of a Step, and may be empty.
+func RunTheTool(toolName string) string {
+	command := "TOOL up"
+	if i := slices.IndexFunc(tools, func(t *tool) bool { return t.name == toolName && t.command != "" }); i >= 0 {
+		command = tools[i].command
+	}
+	return fmt.Sprintf("run the tool itself: anywriter sim -- sh -c '%s && TESTS', or --setup '%[1]s', or simtest.Migrate in Go", command)
+}
 
 // nameTheTool ends the messages about a layout that fits several tools.
 const nameTheTool = "name the tool with --migration-tool or simtest.Migrations"

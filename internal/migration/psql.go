@@ -12,9 +12,6 @@ var (
 	include = re(`^\\(i|ir|include|include_relative)\s+'?([^']*?)'?[\s;]*$`)
 )
 
-// maxIncludeDepth ends files that include each other. Real projects nest two or three levels.
-const maxIncludeDepth = 16
-
 // resolvePsqlCommands drops the harmless commands of psql and refuses the others. If the tool runs
 // psql, an include is replaced by the statements of its file.
 func (t *tool) resolvePsqlCommands(f *folder, statements []Statement, depth int) ([]Statement, error) {
@@ -31,7 +28,7 @@ func (t *tool) resolvePsqlCommands(f *folder, statements []Statement, depth int)
 			}
 			resolved = append(resolved, included...)
 		default:
-			return nil, errorAt(st.File, st.Line, "%s is a command of psql, and only SQL can be loaded; %s", strings.Fields(st.SQL)[0], RunTheTool)
+			return nil, errorAt(st.File, st.Line, "%s is a command of psql, and only SQL can be loaded", strings.Fields(st.SQL)[0])
 		}
 	}
 	return resolved, nil
@@ -43,17 +40,17 @@ func (t *tool) readInclude(f *folder, st Statement, depth int) ([]Statement, err
 	if depth == maxIncludeDepth {
 		return nil, errorAt(st.File, st.Line, "includes are nested more than %d levels deep", maxIncludeDepth)
 	}
+	if f.used.includes++; f.used.includes > maxIncludes {
+		return nil, errorAt(st.File, st.Line, "the files have more than %d includes", maxIncludes)
+	}
 	command := include.FindStringSubmatch(st.SQL)
 	name := f.join(command[2])
 	if command[1] == "ir" || command[1] == "include_relative" {
 		name = path.Join(path.Dir(st.File), command[2])
 	}
-	text, err := f.read(name)
+	text, err := f.readScript(name)
 	if err != nil {
 		return nil, errorAt(st.File, st.Line, "%v", err)
-	}
-	if err := checkIsText(name, text); err != nil {
-		return nil, err
 	}
 	f.included[name] = true
 	return t.resolvePsqlCommands(f, f.session.split(name, text, 1), depth+1)

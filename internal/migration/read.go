@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -27,31 +28,47 @@ func Read(fsys fs.FS, toolName string, patterns ...string) (*Plan, error) {
 	if len(patterns) == 0 {
 		patterns = []string{"."}
 	}
-	r := reader{files: newFiles(fsys), named: named, applied: map[string]bool{}}
-	for _, pattern := range patterns {
-		before := r.matches
-		if err := r.readPattern(path.Clean(pattern)); err != nil {
-			return nil, err
-		}
-		if r.matches == before {
-			return nil, r.files.noMatch(pattern)
-		}
+	r := reader{files: newFiles(fsys), named: named, current: cmp.Or(named, plain), applied: map[string]bool{}}
+	err = r.readPatterns(patterns)
+	if r.files.used.linkedFolders > maxLinkedFolders { // a search may have passed over the error
+		err = errTooManyLinks
 	}
-	if err := r.checkSubfolders(); err != nil {
+	if noMatch := new(noMatchError); errors.As(err, &noMatch) {
 		return nil, err
-	}
-	if named != nil && !slices.Contains(r.plan.Tools, named.title()) {
-		return nil, fmt.Errorf("%s: no file has the name of a migration of %s, such as %s", strings.Join(patterns, ", "), named.name, named.example)
+	} else if err != nil {
+		return nil, fmt.Errorf("%w; you can %s", err, RunTheTool(r.current.name))
 	}
 	r.listSkipped()
 	return &r.plan, nil
+}
+
+func (r *reader) readPatterns(patterns []string) error {
+	for _, pattern := range patterns {
+		before := r.matches
+		r.files.pattern = path.Clean(pattern)
+		if err := r.readPattern(r.files.pattern); err != nil {
+			return err
+		}
+		if r.matches == before {
+			return r.files.noMatch(pattern)
+		}
+	}
+	if err := r.checkSubfolders(); err != nil {
+		return err
+	}
+	if r.named != nil && !slices.Contains(r.plan.Tools, r.named.title()) {
+		return fmt.Errorf("%s: no file has the name of a migration of %s, such as %s", strings.Join(patterns, ", "), r.named.name, r.named.example)
+	}
+	return nil
 }
 
 // reader builds a plan.
 type reader struct {
 	files *files
 	named *tool // nil if tools are recognised from the layout
-	plan  Plan
+	// current is the tool of the files that are being read.
+	current *tool
+	plan    Plan
 
 	applied map[string]bool
 	// seen has the files that are skipped unless they are applied.
@@ -166,10 +183,11 @@ func (r *reader) readWithTool(f *folder, selected func(name string) bool) (bool,
 			return false, err
 		}
 	}
+	r.current = t
 	for _, name := range t.codeMigrations(f) {
 		// A glob such as *.sql means all migrations, so it must not hide those in other languages.
 		if selected(name) || selected(strings.TrimSuffix(name, path.Ext(name))+".sql") || path.Dir(name) != f.dir {
-			return false, fmt.Errorf("%s: this migration of %s is a program, and only SQL can be loaded; %s", name, t.name, RunTheTool)
+			return false, fmt.Errorf("%s: this migration of %s is a program, and only SQL can be loaded", name, t.name)
 		}
 	}
 	all, err := t.migrations(f)
@@ -191,6 +209,10 @@ func (r *reader) readWithTool(f *folder, selected func(name string) bool) (bool,
 
 // apply adds the steps of a tool's migrations. A name may be repeated, as Flyway's callbacks are.
 func (r *reader) apply(t *tool, f *folder, names ...string) error {
+	r.current = t
+	if err := t.config.check(f, t.name); err != nil {
+		return err
+	}
 	r.matches += len(names)
 	r.plan.Tools = appendNew(r.plan.Tools, t.title())
 	names = slices.DeleteFunc(names, func(name string) bool { return r.applied[name] })
@@ -199,12 +221,10 @@ func (r *reader) apply(t *tool, f *folder, names ...string) error {
 	}
 	var all []Step
 	for _, name := range names {
-		if r.named != plain {
-			if err := checkLiquibase(name, f.optional(name)); err != nil {
-				return err
-			}
-		}
 		steps, err := t.steps(f, name)
+		if err == nil && r.named != plain {
+			err = r.checkFile(t, f, name, steps)
+		}
 		if err != nil {
 			return err
 		}
@@ -215,15 +235,27 @@ func (r *reader) apply(t *tool, f *folder, names ...string) error {
 		}
 	}
 	if len(all) > 0 {
-		if t.versions.name != "" {
-			r.plan.VersionTables = appendNew(r.plan.VersionTables, t.versionTable(t.versions))
+		versions := t.versionTable(f)
+		if versions.Name != "" {
+			r.plan.VersionTables = appendNew(r.plan.VersionTables, versions)
 		}
 		// RESET returns to the defaults that the session began with, which an earlier pattern may have changed since.
 		all[0].NewSession = all[0].NewSession || t.reset != nil
-		all[0].Prepare = append(all[0].Prepare, t.versions.commands(all)...)
+		all[0].Prepare = append(all[0].Prepare, versions.commands(t.versions.columns, all)...)
 	}
 	r.plan.Steps = append(r.plan.Steps, all...)
 	return nil
+}
+
+// checkFile returns an error if a file seems to be written for other rules than the tool's.
+func (r *reader) checkFile(t *tool, f *folder, name string, steps []Step) error {
+	isGuess := t == plain || t.weakLayout
+	for _, step := range steps {
+		if err := t.checkDownPart(step, f.optional(name), !isGuess); err != nil {
+			return err
+		}
+	}
+	return checkLiquibase(f, name)
 }
 
 // applyPlain adds files whose folder has no tool. A file with a tool's markers is still read by
@@ -232,7 +264,7 @@ func (r *reader) applyPlain(names ...string) error {
 	for _, name := range names {
 		f, err := r.files.folder(path.Dir(name))
 		if err != nil {
-			f = &folder{files: r.files, dir: path.Dir(name)} // a file may be readable in a folder that isn't
+			f = r.files.emptyFolder(path.Dir(name)) // a file may be readable in a folder that isn't
 		}
 		t := plain
 		if marked := r.files.markedTools(name); len(marked) > 0 && (r.named != plain || !marked[0].weakSignature) {

@@ -1,6 +1,7 @@
 package migration_test
 
 import (
+	"errors"
 	"io/fs"
 	"slices"
 	"strings"
@@ -230,6 +231,8 @@ func TestRefusals(t *testing.T) {
 		{files{"1_a.sql": "{{ .owner }}\n" + ternDown}, "", ".", `^1_a.sql: .*"owner"` + migrate},
 		{files{"1_a.sql": `{{ env "X" }}`, "tern.conf": ""}, "", ".", `^1_a.sql: .*"env"` + migrate},
 		{files{"1_a.sql": `{{ template "s/a.sql" }}`}, "", ".", `^1_a.sql: .*"s/a.sql"`},
+		{files{"1_a.sql": "{{.a}}", "tern.conf": "[data]\n{{if env \"X\"}}\na = b\n{{end}}"}, "", ".", `^1_a.sql: .*"a"`},
+		{files{"1.sql": "-- !Ups\n'$evolutions{{{x}}}'"}, "", ".", `^1.sql:2: \$evolutions.* needs a value`},
 		{files{"1_a.sql": "${x}\n-- //@UNDO"}, "", ".", `^1_a.sql:1: \$\{x\} needs a value`},
 		{files{"1_a.sql": "", "2_b.js": "exports.up = pgm => {}"}, "", ".", "^2_b.js: .*node-pg-migrate" + migrate},
 		{files{"1.do.sql": "", "2.do.mjs": ""}, "", ".", "^2.do.mjs: .*Postgrator" + migrate},
@@ -243,7 +246,7 @@ func TestRefusals(t *testing.T) {
 		{files{"m/a.sql": ""}, "flyway", "m", "^m: no file .* Flyway, such as V1__init.sql"},
 		{files{"a.sql": "copy t from stdin;\na\n\x80\n\\.\n"}, "", ".", "^a.sql:3: the byte 0x80 .*Windows-1252"},
 		{files{"m/.keep": ""}, "", "m", `^no SQL file matches "m": the folder is empty$`},
-		{files{"m/README": ""}, "", "m", "only other files, such as m/README$"},
+		{files{"m/README": ""}, "", "m", "only other files, such as m/README;" + migrate},
 		{files{"m/1.down.sql": ""}, "", "m", "only down migrations$"},
 		{files{"m/0001_initial.py": ""}, "", "m", "m/0001_initial.py" + migrate},
 		{files{"db/migrations/a.sql": ""}, "", "db/migratons", `no such file or folder; did you mean "db/migrations"\?$`},
@@ -254,7 +257,15 @@ func TestRefusals(t *testing.T) {
 		_, err := migration.Read(test.files.fs(), test.tool, test.pattern)
 		require.Error(t, err, test.want)
 		require.Regexp(t, test.want, err.Error())
+		if !errors.Is(err, fs.ErrNotExist) && test.tool != "flywai" {
+			require.Regexp(t, `anywriter sim -- sh -c '.+ && TESTS'.*--setup.*simtest.Migrate`, err.Error())
+		}
 	}
+}
+
+func TestARefusalNamesTheToolsCommand(t *testing.T) {
+	_, err := migration.Read(files{"1_a.sql": gooseUp, "2_b.go": ""}.fs(), "")
+	require.ErrorContains(t, err, "sh -c 'goose up && TESTS'")
 }
 
 func TestOtherEncodingsLoadWhereTheServerAcceptsThem(t *testing.T) {
@@ -267,7 +278,7 @@ func TestOtherEncodingsLoadWhereTheServerAcceptsThem(t *testing.T) {
 func TestCommandsBeforeTheFirstMigration(t *testing.T) {
 	for want, fsys := range map[string]files{
 		`^create schema if not exists "s";set search_path = "s", "\$user", public$`: {"flyway.conf": "flyway.schemas=s", "V1__a.sql": "a"},
-		`^create table if not exists schema_migrations `:                            {"1_a.up.sql": "a", "2_b.up.sql": "GRANT ALL ON schema_migrations TO r"},
+		`^create table if not exists "schema_migrations" `:                          {"1_a.up.sql": "a", "2_b.up.sql": "GRANT ALL ON schema_migrations TO r"},
 		`^$`:   {"1_a.up.sql": "create table schema_migrations (); table schema_migrations"},
 		`^()$`: {"1_a.sql": "alter table t add schema_version text;\n" + ternDown},
 	} {

@@ -10,15 +10,15 @@ import (
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
-var setsEncoding = re(`(?i)^set\s+(client_encoding|names)\b`)
+var (
+	setsEncoding = re(`(?i)^set\s+(client_encoding|names)\b`)
+	beginsDump   = re(`^(?i:select) pg_catalog\.set_config\('search_path', '', false\)`)
+)
 
 // steps reads the up parts of a file by the tool's rules.
 func (t *tool) steps(f *folder, name string) ([]Step, error) {
-	text, err := f.read(name)
+	text, err := f.readScript(name)
 	if err != nil {
-		return nil, err
-	}
-	if err := checkIsText(name, text); err != nil {
 		return nil, err
 	}
 	if err := t.checkMarkers(name, text); err != nil {
@@ -35,9 +35,15 @@ func (t *tool) steps(f *folder, name string) ([]Step, error) {
 	if t.runsPsql {
 		f.session = splitter{}
 	}
+	optedOut := false
+	if t.optsOut != nil {
+		if optedOut, err = t.optsOut(f, name); err != nil {
+			return nil, err
+		}
+	}
 	var steps []Step
 	for _, section := range t.sections(name, text) {
-		step := Step{File: name, NewSession: t.runsPsql, OptOutAdvice: t.optOutAdvice, Reset: t.reset, Dump: strings.Contains(text, "pg_catalog.set_config('search_path', '', false)")}
+		step := Step{File: name, NewSession: t.runsPsql, OptOutAdvice: t.optOutAdvice, Reset: t.reset}
 		if t.name != plain.name {
 			step.Tool = t.name
 		}
@@ -47,11 +53,11 @@ func (t *tool) steps(f *folder, name string) ([]Step, error) {
 		if len(step.Statements) == 0 {
 			continue
 		}
-		optedOut := section.noTransaction || t.optsOut != nil && t.optsOut(f, name)
-		step.Transaction = t.transaction && !optedOut && !step.Dump && fitsTransaction(step.Statements) &&
+		step.Dump = slices.ContainsFunc(step.Statements, func(st Statement) bool { return beginsDump.MatchString(st.SQL) })
+		step.Transaction = t.transaction && !optedOut && !section.noTransaction && !step.Dump && fitsTransaction(step.Statements) &&
 			(t.transactionIf == nil || t.transactionIf(step.Statements))
 		if step.Dump {
-			step.Reset = slices.Concat(step.Reset, []string{"reset all"})
+			step.Reset = slices.Concat(step.Reset, []string{"reset session authorization", "reset all"})
 		}
 		f.session.endTransaction()
 		if slices.Contains(step.Reset, "reset all") {
@@ -63,21 +69,6 @@ func (t *tool) steps(f *folder, name string) ([]Step, error) {
 		steps = append(steps, step)
 	}
 	return steps, nil
-}
-
-// checkMarkers returns an error for a misspelt marker, after which a down part would run.
-func (t *tool) checkMarkers(name, text string) error {
-	if t.markerPrefix == nil {
-		return nil
-	}
-	number := 0
-	for line := range lines(text) {
-		number++
-		if comment := asComment(line); t.markerPrefix.MatchString(comment) && !t.validMarker.MatchString(comment) {
-			return errorAt(name, number, "%q isn't a marker of %s", comment, t.name)
-		}
-	}
-	return nil
 }
 
 // section is one up part of a file. Only dbmate's files may have several.
@@ -95,7 +86,7 @@ type piece struct {
 // sections cuts a file at the tool's markers and drops the down parts.
 func (t *tool) sections(name, text string) []section {
 	sections := []section{{}}
-	active := !matches(t.skipsPreamble, path.Base(name)) || !hasMarker(text, t.up)
+	active := !matches(t.skipsPreamble, path.Base(name)) || !hasMarkerLine(text, t.up)
 	from, fromLine, at, number := 0, 1, 0, 0 // the current piece begins at from
 	closePiece := func(end int) {
 		if current := &sections[len(sections)-1]; active {

@@ -5,21 +5,33 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"gopkg.in/ini.v1"
 )
 
 // sqitchProject is where a Sqitch project keeps its plan and its deploy scripts.
 type sqitchProject struct{ plan, deploy, extension string }
 
-// findSqitch returns the project of a folder, which is the project's root or its deploy folder.
+// sqitchRoot returns the project's folder, given that or its deploy folder.
+func sqitchRoot(f *folder) string {
+	if path.Base(f.dir) == "deploy" && f.has("../sqitch.plan") {
+		return f.join("..")
+	}
+	return f.dir
+}
+
+var sqitchFile = configFile{name: "sqitch.conf", parse: iniFormat(ini.LoadOptions{UnescapeValueDoubleQuotes: true})}
+
+// readSqitchConfig adds the settings of the core, the engine and its target without their sections.
+func readSqitchConfig(f *folder) (config, error) {
+	c, err := f.readConfig(sqitchRoot(f), sqitchFile)
+	c = slices.Concat(c, c.below("core."), c.below("engine.pg."))
+	return slices.Concat(c, c.below("target."+c.get("target")+".")), err
+}
+
 func findSqitch(f *folder) sqitchProject {
-	root := f.dir
-	if path.Base(root) == "deploy" && f.has("../sqitch.plan") {
-		root = f.join("..")
-	}
-	settings := f.settings(path.Join(root, "sqitch.conf"))
-	setting := func(key, fallback string) string {
-		return cmp.Or(settings["engine.pg."+key], settings["core."+key], fallback)
-	}
+	root := sqitchRoot(f)
+	setting := func(key, fallback string) string { return cmp.Or(sqitchConfig.settings(f).get(key), fallback) }
 	top := setting("top_dir", ".")
 	return sqitchProject{
 		plan:      path.Join(root, setting("plan_file", path.Join(top, "sqitch.plan"))),
@@ -28,13 +40,16 @@ func findSqitch(f *folder) sqitchProject {
 	}
 }
 
-func isSqitch(f *folder) bool { return f.exists(findSqitch(f).plan) }
+func isSqitch(f *folder) bool {
+	_, err := sqitchConfig.load(f)
+	return err != nil || f.exists(findSqitch(f).plan)
+}
 
 // listSqitch returns the deploy scripts in the order of the plan.
 func listSqitch(f *folder) ([]string, error) {
 	project := findSqitch(f)
-	if !f.exists(project.plan) {
-		return nil, nil
+	if _, err := sqitchConfig.load(f); err != nil || !f.exists(project.plan) {
+		return nil, err
 	}
 	text, err := f.read(project.plan)
 	if err != nil {
@@ -54,7 +69,7 @@ func listSqitch(f *folder) ([]string, error) {
 		case '@':
 			continue
 		case '-':
-			return nil, errorAt(project.plan, lineOf[i], "a plan that reverts a change isn't supported; %s", RunTheTool)
+			return nil, errorAt(project.plan, lineOf[i], "a plan that reverts a change isn't supported")
 		}
 		scripts := project.scripts(change, entries[i+1:])
 		found := slices.IndexFunc(scripts, f.exists)

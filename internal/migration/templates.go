@@ -1,28 +1,32 @@
 package migration
 
 import (
+	"cmp"
 	"fmt"
-	"path"
 	"regexp"
 	"strings"
-	"text/template"
 )
 
 // dollarVariable matches ${name}. Group 1 is the name.
 var dollarVariable = re(`\$\{([\w.:-]+)\}`)
 
 // substitute replaces the variables that have a value, and leaves the others.
-func substitute(text string, variable *regexp.Regexp, values map[string]string) string {
-	return variable.ReplaceAllStringFunc(text, func(match string) string {
-		if value, ok := values[variable.FindStringSubmatch(match)[1]]; ok {
-			return value
+func (s *files) substitute(name, text string, variable *regexp.Regexp, values map[string]string) (_ string, err error) {
+	text = variable.ReplaceAllStringFunc(text, func(match string) string {
+		value, ok := values[variable.FindStringSubmatch(match)[1]]
+		if err = s.used.generate(len(value)); !ok || err != nil {
+			return match
 		}
-		return match
+		return value
 	})
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", name, err)
+	}
+	return text, nil
 }
 
 func needsValueError(file string, line int, variable string) error {
-	return errorAt(file, line, "%s needs a value; %s", variable, RunTheTool)
+	return errorAt(file, line, "%s needs a value", variable)
 }
 
 var (
@@ -32,9 +36,9 @@ var (
 )
 
 // expandGoose evaluates the lines after "+goose ENVSUB ON". It doesn't read the environment, so a
-// variable gets its default or is refused.
-func expandGoose(_ *folder, name, text string) (string, error) {
-	if !hasMarker(text, gooseSwitch) {
+// variable gets its default. One that has no default, or that .env sets, is refused.
+func expandGoose(f *folder, name, text string) (string, error) {
+	if !hasMarkerLine(text, gooseSwitch) {
 		return text, nil
 	}
 	var out strings.Builder
@@ -56,6 +60,10 @@ func expandGoose(_ *folder, name, text string) (string, error) {
 					missing = match
 					return match
 				}
+				variable, _, _ := strings.Cut(match[len("${"):], "-")
+				if set := gooseConfig.settings(f).find(strings.TrimSuffix(variable, ":")); set.file != "" {
+					missing = set.file + "'s variable " + set.key
+				}
 				return match[at[2]:at[3]]
 			})
 		}
@@ -67,74 +75,20 @@ func expandGoose(_ *folder, name, text string) (string, error) {
 	return out.String(), nil
 }
 
-// expandTern evaluates the up part as a Go template. The SQL files in subfolders are shared
-// templates, and the data comes from tern.conf. Functions beyond those of text/template are refused.
-func expandTern(f *folder, name, text string) (string, error) {
-	text, _, _ = strings.Cut(text, "---- create above / drop below ----")
-	if !strings.Contains(text, "{{") {
-		return text, nil
-	}
-	data := map[string]string{}
-	for _, conf := range []string{"../tern.conf", "tern.conf"} {
-		for key, value := range f.settings(f.join(conf)) {
-			if key, ok := strings.CutPrefix(key, "data."); ok && !strings.Contains(value, "{{") {
-				data[key] = value
-			}
-		}
-	}
-	root := template.New(path.Base(name)).Option("missingkey=error")
-	var out strings.Builder
-	err := parseTern(f, root, text)
-	if err == nil {
-		err = root.Execute(&out, data)
-	}
-	if err != nil {
-		return "", fmt.Errorf("%s: %w; %s", name, err, RunTheTool)
-	}
-	return out.String(), nil
-}
-
-var ternTemplateCall = re(`\{\{-?\s*template\s+"([^"]+)"`)
-
-// parseTern parses a template and the shared files that it includes.
-func parseTern(f *folder, t *template.Template, text string) error {
-	if _, err := t.Parse(text); err != nil {
-		return err
-	}
-	for _, call := range ternTemplateCall.FindAllStringSubmatch(text, -1) {
-		if t.Lookup(call[1]) != nil {
-			continue
-		}
-		for _, shared := range filter(f.tree(), sqlName) {
-			body := f.optional(shared)
-			if shared != f.join(call[1]) && (path.Dir(shared) == f.dir || !strings.Contains(body, `define "`+call[1]+`"`)) {
-				continue
-			}
-			relative := strings.TrimPrefix(shared, f.dir+"/")
-			if t.Lookup(relative) != nil {
-				continue
-			}
-			f.included[shared] = true
-			if err := parseTern(f, t.New(relative), body); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
 var myBatisDelimiter = re(`(?i)^(?:--|//)\s*(?://)?\s*@DELIMITER\s+(\S+)`)
 
 // expandMyBatis fills in the variables of the default environment, and turns a delimiter that the
 // file has chosen into a semicolon.
-func expandMyBatis(f *folder, _, text string) (string, error) {
-	values := f.settings(f.join("../environments/development.properties"))
-	if values["changelog"] == "" {
-		values["changelog"] = "CHANGELOG"
+func expandMyBatis(f *folder, name, text string) (string, error) {
+	values := myBatisConfig.settings(f).variables("")
+	values["changelog"] = cmp.Or(values["changelog"], "CHANGELOG")
+	text, err := f.substitute(name, text, dollarVariable, values)
+	if err != nil {
+		return "", err
 	}
 	var out strings.Builder
 	delimiter := ";"
-	for line := range lines(substitute(text, dollarVariable, values)) {
+	for line := range lines(text) {
 		trimmed := strings.TrimSpace(line)
 		if marker := myBatisDelimiter.FindStringSubmatch(trimmed); marker != nil {
 			delimiter, line = marker[1], "\n"
@@ -146,11 +100,14 @@ func expandMyBatis(f *folder, _, text string) (string, error) {
 	return out.String(), nil
 }
 
-var playUps = re(`^(#|--).*!Ups`)
+var (
+	playUps      = re(`^(#|--).*!Ups`)
+	playVariable = re(`\$evolutions\{\{\{.*?\}\}\}`)
+)
 
 // expandPlay turns ";;" into a semicolon. Play runs nothing of a file without an up marker.
 func expandPlay(_ *folder, _, text string) (string, error) {
-	if !hasMarker(text, playUps) {
+	if !hasMarkerLine(text, playUps) {
 		return "", nil
 	}
 	return strings.ReplaceAll(text, ";;", ";"), nil

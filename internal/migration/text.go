@@ -36,36 +36,6 @@ func LineBreaks(text string) int {
 	return strings.Count(text, "\n") + strings.Count(text, "\r") - strings.Count(text, "\r\n")
 }
 
-// asComment returns a line without the space around it if the line may be a marker, or else "". As
-// in the tools, a marker counts wherever it stands, even inside quotes.
-func asComment(line string) string {
-	line = strings.TrimSpace(line)
-	if strings.HasPrefix(line, "--") || strings.HasPrefix(line, "#") {
-		return line
-	}
-	return ""
-}
-
-// commentLines yields the lines that may be markers.
-func commentLines(text string) iter.Seq[string] {
-	return func(yield func(string) bool) {
-		for line := range lines(text) {
-			if comment := asComment(line); comment != "" && !yield(comment) {
-				return
-			}
-		}
-	}
-}
-
-func hasMarker(text string, marker *regexp.Regexp) bool {
-	for comment := range commentLines(text) {
-		if matches(marker, comment) {
-			return true
-		}
-	}
-	return false
-}
-
 // matches is false for a nil pattern.
 func matches(pattern *regexp.Regexp, text string) bool {
 	return pattern != nil && pattern.MatchString(text)

@@ -16,6 +16,7 @@ type tool struct {
 	// command applies the migrations, given the project's configuration.
 	command  string
 	versions versionTable
+	config   *configuration
 
 	// signature matches a marker by which a file shows its tool.
 	signature *regexp.Regexp
@@ -59,7 +60,7 @@ type tool struct {
 	// matches noTransaction, or with a setting that optsOut finds.
 	transaction   bool
 	noTransaction *regexp.Regexp
-	optsOut       func(f *folder, name string) bool
+	optsOut       func(f *folder, name string) (bool, error)
 	// optOutAdvice tells a user how a file opts out.
 	optOutAdvice string
 	// transactionIf limits transactions to the files whose statements it accepts.

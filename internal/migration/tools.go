@@ -18,12 +18,12 @@ var tools = []*tool{
 	{
 		// Drizzle runs all pending migrations in one transaction. A transaction for each file is what a
 		// database that grew with the project has seen, and lets a file use an earlier file's enum value.
-		name: "Drizzle", example: "0000_init.sql with meta/_journal.json", command: "drizzle-kit migrate", versions: drizzleTable,
+		name: "Drizzle", example: "0000_init.sql with meta/_journal.json", command: "drizzle-kit migrate", versions: drizzleTable, config: drizzleConfig,
 		layout: isDrizzle, confirmed: isDrizzle, list: listDrizzle, split: splitDrizzle,
 		transaction: true,
 	},
 	{
-		name: "Sqitch", example: "deploy/users.sql with sqitch.plan", command: "sqitch deploy", versions: sqitchTable,
+		name: "Sqitch", example: "deploy/users.sql with sqitch.plan", command: "sqitch deploy", versions: sqitchTable, config: sqitchConfig,
 		layout: isSqitch, confirmed: isSqitch, list: listSqitch,
 		runsPsql: true,
 	},
@@ -35,12 +35,12 @@ var tools = []*tool{
 	{
 		// Before 7.4, Prisma sends a file as one query, which PostgreSQL runs in a transaction. Later
 		// versions send each statement by itself. A transaction only where the SQL needs one suits both.
-		name: "Prisma", example: "20250101120000_init/migration.sql", command: "prisma migrate deploy", versions: prismaTable,
+		name: "Prisma", example: "20250101120000_init/migration.sql", command: "prisma migrate deploy", versions: prismaTable, config: prismaConfig,
 		layout: isPrisma, confirmed: hasFile(`^migration_lock\.toml$`), list: listPrisma, programs: prismaPrograms,
 		transaction: true, transactionIf: needsTransaction,
 	},
 	{
-		name: "goose", example: "00001_init.sql", command: "goose up", versions: gooseTable,
+		name: "goose", example: "00001_init.sql", command: "goose up", versions: gooseTable, config: gooseConfig,
 		signature: re(`(?i)^--\s*\+goose\b`), layout: hasGooseProgram,
 		markerPrefix: re(`(?i)^--\s*\+goose\b`), validMarker: re(`(?i)^--\s*\+goose\s+(up|down|statement(begin|end)|no transaction|envsub\s+(on|off))\b`),
 		files: re(`^0*[1-9]\d*_.*\.sql$`), order: compareVersions, uniqueVersions: true, programs: goosePrograms,
@@ -50,7 +50,7 @@ var tools = []*tool{
 		optOutAdvice: "add the line -- +goose NO TRANSACTION",
 	},
 	{
-		name: "dbmate", example: "20250101120000_init.sql", command: "dbmate up", versions: dbmateTable,
+		name: "dbmate", example: "20250101120000_init.sql", command: "dbmate up", versions: dbmateTable, config: dbmateConfig,
 		signature:    re(`(?i)^--\s*migrate:(up|down)\b`),
 		markerPrefix: re(`(?i)^--\s*migrate:(\w|\s+(up|down)$)`), validMarker: re(`(?i)^--\s*migrate:(up|down)\b`),
 		files: numberedSQL, order: strings.Compare,
@@ -59,7 +59,7 @@ var tools = []*tool{
 		optOutAdvice: "write -- migrate:up transaction:false",
 	},
 	{
-		name: "sql-migrate", example: "1_init.sql", command: "sql-migrate up", versions: sqlMigrateTable,
+		name: "sql-migrate", example: "1_init.sql", command: "sql-migrate up", versions: sqlMigrateTable, config: sqlMigrateConfig,
 		signature:    re(`(?i)^--\s*\+migrate\s+(up|down|statementbegin)\b`),
 		markerPrefix: re(`(?i)^--\s*\+migrate\b`), validMarker: re(`(?i)^--\s*\+migrate\s+(up\b|down\b|statement|notransaction)`),
 		files: re(`\.sql$`), order: compareVersions,
@@ -69,29 +69,30 @@ var tools = []*tool{
 		optOutAdvice: "write -- +migrate Up notransaction",
 	},
 	{
-		name: "tern", example: "001_init.sql", command: "tern migrate", versions: ternTable,
+		name: "tern", example: "001_init.sql", command: "tern migrate", versions: ternTable, config: ternConfig,
 		signature: re(`^---- (create above / drop below|tern: disable-tx) ----`), layout: isTern, confirmed: hasFile(`^tern\.conf$`),
 		files: versionedSQL, order: compareVersions, uniqueVersions: true,
-		expand:      expandTern,
+		down: re(ternSeparator), expand: expandTern,
 		transaction: true, noTransaction: re(`^---- tern: disable-tx ----`),
 		optOutAdvice: "add the line ---- tern: disable-tx ----",
 		reset:        []string{"reset all"},
 	},
 	{
-		name: "MyBatis", example: "20250101120000_init.sql", command: "migrate up",
+		name: "MyBatis", example: "20250101120000_init.sql", command: "migrate up", versions: myBatisTable, config: myBatisConfig,
 		signature: re(`^--\s*//\s*@UNDO\b`),
 		files:     versionedSQL, list: listMyBatis,
 		down: re(`^--\s*//\s*@UNDO\b`), expand: expandMyBatis, placeholder: func(*folder, string) *regexp.Regexp { return dollarVariable },
-		transaction: true,
+		transaction: true, optsOut: myBatisOptsOut,
 	},
 	{
-		name: "Play", example: "1.sql", versions: playTable,
+		name: "Play", example: "1.sql", versions: playTable, config: playConfig,
 		signature: re(`^(#|--)[\s-]*!(Ups|Downs)\b`), confirmed: inEvolutions,
 		files: playName, list: listPlay,
 		up: playUps, down: re(`^(#|--).*!Downs`), skipsPreamble: sqlName, expand: expandPlay,
+		placeholder: func(*folder, string) *regexp.Regexp { return playVariable },
 	},
 	{
-		name: "Flyway", example: "V1__init.sql", command: "flyway migrate", versions: flywayTable,
+		name: "Flyway", example: "V1__init.sql", command: "flyway migrate", versions: flywayTable, config: flywayConfig,
 		layout: isFlyway, confirmed: inFlywayProject, list: listFlyway, omits: flywayFile, programs: flywayPrograms,
 		expand: expandFlyway, placeholder: flywayPlaceholder,
 		transaction: true, optsOut: flywayOptsOut,
@@ -100,7 +101,7 @@ var tools = []*tool{
 	},
 	{
 		// Postgrator sends a file as one query.
-		name: "Postgrator", example: "001.do.init.sql", command: "postgrator", versions: postgratorTable,
+		name: "Postgrator", example: "001.do.init.sql", command: "postgrator", versions: postgratorTable, config: postgratorConfig,
 		layout: hasFile(`^\d+\.(un)?do(\..*)?\.(sql|[cm]?js)$`),
 		files:  re(`^0*[1-9]\d*\.do(\..*)?\.sql$`), order: compareVersions, uniqueVersions: true, programs: matching(`^\d+\.do(\..*)?\.[cm]?js$`),
 		omits:       re(`^\d+\.undo\.`),
@@ -118,7 +119,7 @@ var tools = []*tool{
 		optOutAdvice: "set run_in_transaction = false in its metadata.toml",
 	},
 	{
-		name: "Supabase", example: "20250101120000_init.sql", command: "supabase migration up", versions: supabaseTable,
+		name: "Supabase", example: "20250101120000_init.sql", command: "supabase migration up", versions: supabaseTable, config: supabaseConfig,
 		layout: isSupabase, confirmed: isSupabase, list: listSupabase,
 		transaction: true, prepare: prepareSupabase, reset: []string{"reset all"},
 	},
@@ -130,10 +131,10 @@ var tools = []*tool{
 		transaction: true, prepare: prepareSupabase, reset: []string{"reset all"},
 	},
 	{
-		name: "sqlx", example: "20250101120000_init.sql", command: "sqlx migrate run", versions: sqlxTable,
+		name: "sqlx", example: "20250101120000_init.sql", command: "sqlx migrate run", versions: sqlxTable, config: sqlxConfig,
 		signature: re(`^-- no-transaction\b`), weakSignature: true, layout: isSQLx,
 		files: versionedSQL, order: compareVersions, uniqueVersions: true,
-		transaction: true, noTransaction: re(`^-- no-transaction`),
+		transaction: true, noTransaction: re(`^-- no-transaction`), prepare: prepareSQLx,
 	},
 	{
 		// golang-migrate sends a file as one query.
@@ -144,7 +145,7 @@ var tools = []*tool{
 	},
 	{
 		// Atlas also keeps its atlas.sum in folders with the formats of the tools above.
-		name: "Atlas", example: "20250101120000_init.sql", command: "atlas migrate apply", versions: atlasTable,
+		name: "Atlas", example: "20250101120000_init.sql", command: "atlas migrate apply", versions: atlasTable, config: atlasConfig,
 		signature: re(`^-- atlas:(txmode|checkpoint|delimiter|txtar)\b`), weakSignature: true, layout: hasFile(`^atlas\.sum$`),
 		files: numberedSQL, list: listAtlas, omits: re(`\.sql$`), split: splitAtlas,
 		transaction: true, noTransaction: re(`^-- atlas:txmode\s+none\b`),
@@ -152,7 +153,7 @@ var tools = []*tool{
 	},
 	{
 		// As for Drizzle, each file gets a transaction of its own.
-		name: "node-pg-migrate", example: "1735732800000_init.sql", command: "node-pg-migrate up", versions: nodeTable,
+		name: "node-pg-migrate", example: "1735732800000_init.sql", command: "node-pg-migrate up", versions: nodeTable, config: nodeConfig,
 		signature: re(`(?i)^--[\s-]*(up|down)\s+migration[\s-]*$`), weakSignature: true, layout: hasNodeProgram,
 		files: numberedSQL, order: compareTimestamps, programs: nodePrograms,
 		up: re(`(?i)^--[\s-]*up\s+migration`), down: re(`(?i)^--[\s-]*down\s+migration`),

@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 )
@@ -11,25 +12,36 @@ type versionTable struct {
 	columns string // empty if the loader never creates the table
 }
 
-// versionTable describes the tool's table for a plan.
-func (t *tool) versionTable(v versionTable) VersionTable {
-	schema, name, qualified := strings.Cut(v.name, ".")
-	if !qualified {
-		schema, name = "", v.name
+// versionTable returns the tool's table, by the name that a folder's configuration gives it.
+func (t *tool) versionTable(f *folder) VersionTable {
+	v := VersionTable{Tool: t.name, Command: t.command}
+	v.rename(t.versions.name)
+	if settings := t.config.settings(f); len(settings) > 0 {
+		v.rename(settings.get(t.config.tableSchema) + ".")
+		v.rename(settings.get(t.config.table))
 	}
-	return VersionTable{Schema: schema, Name: name, Tool: t.name, Command: t.command}
+	return v
+}
+
+// tableName matches a table (group 2), a schema with a dot (group 1), or both.
+var tableName = re(`^(?:"?([\w-]+)"?\.)?"?([\w-]*)"?$`)
+
+// rename takes over the parts that a name has. It ignores a name that a tool would compute.
+func (v *VersionTable) rename(name string) {
+	if match := tableName.FindStringSubmatch(name); match != nil {
+		v.Schema, v.Name = cmp.Or(match[1], v.Schema), cmp.Or(match[2], v.Name)
+	}
 }
 
 // commands returns what creates the table, empty, if a migration refers to it and none creates it.
 // Such a migration typically grants or revokes a privilege. Other schemas don't get the table.
-func (v versionTable) commands(steps []Step) []string {
-	if v.columns == "" {
+func (v VersionTable) commands(columns string, steps []Step) []string {
+	if columns == "" {
 		return nil
 	}
-	schema, table, qualified := strings.Cut(v.name, ".")
-	prefix := `"?` + schema + `"?\.`
-	if !qualified {
-		table, prefix = v.name, `("?\w+"?\.)?`
+	table, prefix := strings.ToLower(v.Name), `("?\w+"?\.)?`
+	if v.Schema != "" && v.Schema != "public" {
+		prefix = `"?` + v.Schema + `"?\.`
 	}
 	name := prefix + `"?` + table + `\b`
 	refers := re(`(?i)(\b(table|on|from|into|update|join|truncate|only)\s+|')` + name)
@@ -45,11 +57,20 @@ func (v versionTable) commands(steps []Step) []string {
 	if !slices.ContainsFunc(mentions, refers.MatchString) || slices.ContainsFunc(mentions, creates.MatchString) {
 		return nil
 	}
-	create := "create table if not exists " + v.name + " (" + v.columns + ")"
-	if qualified {
-		return []string{"create schema if not exists " + schema, create}
+	const create = "create table if not exists "
+	if v.Schema == "" {
+		return []string{create + quoteIdentifier(v.Name) + " (" + columns + ")"}
 	}
-	return []string{create}
+	return append(createSchemas(v.Schema), create+quoteIdentifier(v.Schema)+"."+quoteIdentifier(v.Name)+" ("+columns+")")
+}
+
+func quoteIdentifier(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
+
+func createSchemas(names ...string) (commands []string) {
+	for _, name := range names {
+		commands = appendNew(commands, "create schema if not exists "+quoteIdentifier(name))
+	}
+	return commands
 }
 
 // The tools' tables, with their default names.
@@ -73,6 +94,7 @@ var (
 		success boolean not null, checksum bytea not null, execution_time bigint not null`}
 	golangMigrateTable = versionTable{"schema_migrations", "version bigint primary key, dirty boolean not null"}
 	atlasTable         = versionTable{name: "atlas_schema_revisions"}
+	myBatisTable       = versionTable{name: "changelog"}
 	playTable          = versionTable{name: "play_evolutions"}
 	sqitchTable        = versionTable{name: "sqitch.changes"}
 	nodeTable          = versionTable{"pgmigrations", "id serial primary key, name varchar(255) not null, run_on timestamp not null"}

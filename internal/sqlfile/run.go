@@ -114,7 +114,13 @@ func runStep(ctx context.Context, conn *pgconn.PgConn, step migration.Step) erro
 			begun = st
 		}
 		err := runStatement(ctx, conn, st)
-		if err != nil && !(step.Dump && conn.TxStatus() == 'I' && isForeign(st, err)) {
+		if step.Dump && conn.TxStatus() == 'I' && isForeign(st, err) {
+			err = nil
+			if strings.HasPrefix(st.SQL, setsAuthorization) { // the previous owner mustn't get the next objects
+				err = conn.Exec(ctx, "reset session authorization").Close()
+			}
+		}
+		if err != nil {
 			return &Error{File: st.File, Line: lineOf(st, err), Err: err, hint: hintFor(step, st, err)}
 		}
 	}
@@ -153,22 +159,28 @@ func hintFor(step migration.Step, st migration.Statement, err error) string {
 	var refused *pgconn.PgError
 	if errors.As(err, &refused) && refused.Code == sqlstate.SyntaxError {
 		if variable := templateVariable.FindString(st.SQL); variable != "" {
-			return fmt.Sprintf("If %s is a variable that needs a value, %s.", variable, migration.RunTheTool)
+			return fmt.Sprintf("If %s is a variable that needs a value, %s.", variable, migration.RunTheTool(step.Tool))
 		}
 	}
 	if step.Tool != "" {
-		return "The file was read by the rules of " + step.Tool + "."
+		return "The file was read by the rules of " + step.Tool + ". If they are the cause, " + migration.RunTheTool(step.Tool) + "."
 	}
 	return ""
 }
 
-var aboutItsServer = regexp.MustCompile(`^(SET \w+ =|GRANT |REVOKE |ALTER DEFAULT PRIVILEGES |ALTER .* OWNER TO )`)
+const setsAuthorization = "SET SESSION AUTHORIZATION "
+
+var aboutItsServer = regexp.MustCompile(`^(` + setsAuthorization + `|SET \w+ =|GRANT |REVOKE |ALTER DEFAULT PRIVILEGES |ALTER .* OWNER TO )`)
 
 // isForeign reports whether a statement of pg_dump has failed for a role or a setting that only the
 // dumped server has.
 func isForeign(st migration.Statement, err error) bool {
 	var refused *pgconn.PgError
-	return errors.As(err, &refused) && refused.Code == "42704" && aboutItsServer.MatchString(st.SQL) // undefined_object
+	if !errors.As(err, &refused) || !aboutItsServer.MatchString(st.SQL) {
+		return false
+	}
+	const undefinedObject, invalidParameterValue = "42704", "22023"
+	return refused.Code == undefinedObject || refused.Code == invalidParameterValue && strings.HasPrefix(st.SQL, setsAuthorization)
 }
 
 var lineOfData = regexp.MustCompile(`(?m)^COPY .*?, line (\d+)`)

@@ -95,6 +95,11 @@ func TestLoad(t *testing.T) {
 		"begin atomic": {files{"a.sql": `create function f() returns text language sql begin atomic
 			select 1 as end; select case when true then 'a' end; end; begin; insert into log (v) values (f()); end;`}, nil, "a"},
 		"pg_dump": {files{"1.sql": dump, "2.sql": c}, nil, `it's; \ $$,-- b,c`},
+		"pg_dump's authorization": {files{
+			"1.sql": "create role known",
+			"2.sql": dump + "SET SESSION AUTHORIZATION 'known';\nSET SESSION AUTHORIZATION 'absent';\ninsert into public.log (v) values ('a');\nSET SESSION AUTHORIZATION 'known';",
+			"3.sql": c,
+		}, nil, `it's; \ $$,-- b,a,c`},
 		"goose": {files{"1.sql": "-- +goose Up\nlock table log;\n-- +goose StatementBegin\n" + a + "\n-- +goose StatementEnd\n" + b +
 			";\n-- +goose Down\n-- +goose StatementBegin\n" + no + ";\n-- +goose StatementEnd\n" + no}, nil, "a,b"},
 		"no transaction": {files{"1.sql": "-- +goose NO TRANSACTION\n-- +goose Up\ncreate type e as enum ('z'); alter type e add value 'a'; insert into log (v) values ('a'::e);"}, nil, "a"},

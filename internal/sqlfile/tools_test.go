@@ -67,13 +67,13 @@ func TestTheToolsRulesReachTheDatabase(t *testing.T) {
 
 func TestRefusalsNameTheCause(t *testing.T) {
 	for want, test := range map[string]files{
-		`^002_b.go: .*simtest.Migrate`:             {"001_a.sql": "-- +goose Up\n" + logs("a"), "002_b.go": "package migrations"},
-		`^2_b/migration.ts: .*simtest.Migrate`:     {"1_a/migration.sql": logs("a"), "2_b/migration.ts": ""},
-		`^lib/b.sql:2: .*42601`:                    {"sqitch.plan": "a", "deploy/a.sql": `\ir ../lib/b.sql`, "lib/b.sql": "\nselec"},
-		`^a.sql:2: .*Windows-1252`:                 {"a.sql": "select 1;\nselect 'caf\xe9';"},
-		`^a.sql:3: .*42601`:                        {"a.sql": "select 1;\r\rselec;\r"},
-		`(?s)^a.sql:1: .*\$\{t\}.*simtest.Migrate`: {"a.sql": "create table ${t} ()"},
-		`(?s)^V1__a.sql:1: .*42P01.*Flyway`:        {"V1__a.sql": "table absent"},
+		`^002_b.go: .*simtest.Migrate`:                      {"001_a.sql": "-- +goose Up\n" + logs("a"), "002_b.go": "package migrations"},
+		`^2_b/migration.ts: .*simtest.Migrate`:              {"1_a/migration.sql": logs("a"), "2_b/migration.ts": ""},
+		`^lib/b.sql:2: .*42601`:                             {"sqitch.plan": "a", "deploy/a.sql": `\ir ../lib/b.sql`, "lib/b.sql": "\nselec"},
+		`^a.sql:2: .*Windows-1252`:                          {"a.sql": "select 1;\nselect 'caf\xe9';"},
+		`^a.sql:3: .*42601`:                                 {"a.sql": "select 1;\r\rselec;\r"},
+		`(?s)^a.sql:1: .*\$\{t\}.*simtest.Migrate`:          {"a.sql": "create table ${t} ()"},
+		`(?s)^V1__a.sql:1: .*42P01.*Flyway.*flyway migrate`: {"V1__a.sql": "table absent"},
 	} {
 		t.Run(want, func(t *testing.T) {
 			err := load(t, start(t), test.fs())

@@ -1,0 +1,289 @@
+package migration
+
+import (
+	"cmp"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	"gopkg.in/ini.v1"
+)
+
+// setting is one entry of a configuration file.
+type setting struct {
+	file string
+	key  string // as written, with dots between its levels
+	// id is the normalized name by which the setting is found.
+	id     string
+	values []string
+}
+
+func (s setting) value() string { return strings.Join(s.values, ",") }
+
+var keySeparators = strings.NewReplacer("-", "", "_", "")
+
+// normalize makes defaultSchema, default-schema and DEFAULT_SCHEMA equal.
+func normalize(key string) string { return strings.ToLower(keySeparators.Replace(key)) }
+
+// config is a list of settings, in which later ones override earlier ones.
+type config []setting
+
+// find returns the zero value for a key that isn't set.
+func (c config) find(key string) setting {
+	id := normalize(key)
+	for _, s := range slices.Backward(c) {
+		if s.id == id {
+			return s
+		}
+	}
+	return setting{}
+}
+
+func (c config) get(key string) string { return c.find(key).value() }
+
+// is reports whether a setting has a value, in any case.
+func (c config) is(key, value string) bool { return strings.EqualFold(c.get(key), value) }
+
+// below returns the settings whose keys begin with a prefix, to be found without it.
+func (c config) below(prefix string) (found config) {
+	prefix = normalize(prefix)
+	for _, s := range c {
+		if id, ok := strings.CutPrefix(s.id, prefix); ok {
+			s.id = id
+			found = append(found, s)
+		}
+	}
+	return found
+}
+
+// variables returns the values below a prefix by their names as written, except for the unknown ones.
+func (c config) variables(prefix string) map[string]string {
+	values := map[string]string{}
+	for _, s := range c.below(prefix) {
+		if levels := strings.Split(s.key, "."); !fromEnvironment.MatchString(s.value()) {
+			values[strings.Join(levels[len(levels)-1-strings.Count(s.id, "."):], ".")] = s.value()
+		}
+	}
+	return values
+}
+
+// fromEnvironment matches a value that a tool computes when it runs.
+var fromEnvironment = re(`\$\{.*\}|\{\{-?\s*[a-z.].*\}\}`)
+
+// restriction names settings that change the schema, and the values with which the loader gets the
+// tool's result. Both are patterns that ignore case; keys matches normalized keys.
+type restriction struct{ keys, values string }
+
+const (
+	anyValue = `(?s:.*)`
+	noValue  = ``
+	boolean  = `true|false`
+	utf8Name = `utf-?8|`
+	// connection stands for the URLs and DSNs that choose neither a schema nor a role.
+	connection = "connection"
+)
+
+// check returns an error that names the first setting that the loader doesn't follow. It prints no
+// value, which may be a secret.
+func (c config) check(toolName string, restrictions []restriction) error {
+	for _, r := range restrictions {
+		keys, values := re(`(?i)^(`+r.keys+`)$`), re(`(?i)^(`+r.values+`)$`)
+		for _, s := range c {
+			switch {
+			case !keys.MatchString(s.id):
+			case r.values == connection:
+				if name, _ := sessionParameter(s.value()); name != "" {
+					return fmt.Errorf("%s: %s in %s's setting %s isn't supported", s.file, name, toolName, s.key)
+				}
+			case fromEnvironment.MatchString(s.value()):
+				return fmt.Errorf("%s: %s's setting %s needs a value from the environment", s.file, toolName, s.key)
+			case !values.MatchString(s.value()):
+				return fmt.Errorf("%s: this value of %s's setting %s isn't supported", s.file, toolName, s.key)
+			}
+		}
+	}
+	return nil
+}
+
+var connectionParameter = re(`(?:\b|-c)(currentSchema|search_path|schema|role)=['"]?([^&\s']*)`)
+
+// sessionParameter returns the parameter by which a URL or DSN chooses a role, or a schema other
+// than public. The name is empty if there is none.
+func sessionParameter(dsn string) (name, value string) {
+	if _, query, ok := strings.Cut(dsn, "?"); ok {
+		if unescaped, err := url.QueryUnescape(query); err == nil {
+			dsn = unescaped
+		}
+	}
+	for _, match := range connectionParameter.FindAllStringSubmatch(dsn, -1) {
+		if match[2] != "public" && (name == "" || name == "currentSchema") { // which Flyway's rules follow
+			name, value = match[1], match[2]
+		}
+	}
+	return name, value
+}
+
+// configuration describes where a tool has its settings, and which of them matter.
+type configuration struct {
+	// files are looked for in the folders around the migrations. The nearest folder with a setting counts.
+	files []configFile
+	// read replaces files.
+	read         func(*folder) (config, error)
+	restrictions []restriction
+	// table and tableSchema are the keys that rename the table of versions.
+	table, tableSchema string
+}
+
+// load returns the settings that apply to a folder of migrations. c may be nil.
+func (c *configuration) load(f *folder) (config, error) {
+	if c == nil {
+		return nil, nil
+	}
+	if f.configs[c] == nil {
+		loaded := new(loadedConfig)
+		if c.read != nil {
+			loaded.config, loaded.err = c.read(f)
+		} else {
+			loaded.config, loaded.err = f.nearest(func(dir string) (config, error) { return f.readConfig(dir, c.files...) })
+		}
+		f.configs[c] = loaded
+	}
+	return f.configs[c].config, f.configs[c].err
+}
+
+type loadedConfig struct {
+	config config
+	err    error
+}
+
+// settings is load for the callers that run after check, or that only recognise a layout.
+func (c *configuration) settings(f *folder) config {
+	settings, _ := c.load(f)
+	return settings
+}
+
+// check returns an error if a folder's configuration can't be read or followed.
+func (c *configuration) check(f *folder, toolName string) error {
+	settings, err := c.load(f)
+	if len(settings) == 0 {
+		return err
+	}
+	return settings.check(toolName, c.restrictions)
+}
+
+// nearest returns the first settings that read finds: in the folder, in the two above it, in a JVM
+// project's resources, or in the folder that has src.
+func (f *folder) nearest(read func(dir string) (config, error)) (config, error) {
+	dirs := []string{f.dir, f.join(".."), f.join("../..")}
+	if i := strings.LastIndex("/"+f.dir, "/resources/"); i >= 0 {
+		dirs = append(dirs, f.dir[:i+len("resources")])
+	}
+	if i := strings.LastIndex("/"+f.dir, "/src/"); i >= 0 {
+		dirs = append(dirs, cmp.Or(f.dir[:i], "."))
+	}
+	for _, dir := range dirs {
+		if c, err := read(dir); len(c) > 0 || err != nil {
+			return c, err
+		}
+	}
+	return nil, nil
+}
+
+var parseDotEnv = iniFormat(ini.LoadOptions{SpaceBeforeInlineComment: true, IgnoreContinuation: true})
+
+// The configurations of the tools. Diesel has only a file for each migration, and golang-migrate has
+// none. A URL in .env doesn't count, because the DATABASE_URL of the simulator overrides it.
+var (
+	atlasConfig = &configuration{
+		files:        []configFile{{name: "atlas.hcl", parse: parseCode}},
+		restrictions: []restriction{{`url`, connection}, {`baseline|skipVersions`, noValue}},
+	}
+	dbmateConfig = &configuration{
+		files: []configFile{{".env", parseDotEnv, re(`DBMATE_`)}},
+		table: "DBMATE_MIGRATIONS_TABLE",
+	}
+	drizzleMigrations = codeFormat(`\bmigrations["']?\s*:\s*\{[^}]*\}`)
+	drizzleConfig     = &configuration{
+		files: []configFile{{name: "drizzle.config.js", parse: drizzleMigrations}, {name: "drizzle.config.ts", parse: drizzleMigrations}},
+		table: "table", tableSchema: "schema",
+	}
+	gooseConfig = &configuration{
+		files: []configFile{{".env", parseDotEnv, re(`=`)}},
+		table: "GOOSE_TABLE",
+	}
+	liquibaseConfig = &configuration{
+		read: func(f *folder) (config, error) {
+			return f.nearest(func(dir string) (config, error) {
+				spring, springErr := readSpring(f.files, dir)
+				own, err := f.readConfig(dir, configFile{name: "liquibase.properties", parse: parseProperties})
+				return slices.Concat(spring.below("spring.liquibase."), spring.below("spring.datasource."), own), cmp.Or(springErr, err)
+			})
+		},
+		restrictions: []restriction{
+			{`(.*\.)?url`, connection},
+			{`(.*\.)?defaultSchema(Name)?|hikari.schema`, `public|`},
+			{`(.*\.)?(contexts|contextFilter|labels|labelFilter)|parameters?\..*`, noValue},
+		},
+	}
+	myBatisConfig = &configuration{
+		files: []configFile{{name: "environments/development.properties", parse: parseProperties}},
+		restrictions: []restriction{
+			{`url`, connection}, {`delimiter`, `;`}, {`scriptCharSet`, utf8Name}, {`autoCommit`, boolean}, {`hook(before|after)(each)?up`, noValue},
+		},
+		table: "changelog",
+	}
+	nodeConfig = &configuration{
+		files:        []configFile{{"config/default.json", parseJSON, re(`"db"`)}},
+		restrictions: []restriction{{`db(\.url|\.connectionString|\.options)?`, connection}, {`db\.schema`, `public`}, {`db\.ignorePattern`, noValue}},
+		table:        "db.migrationsTable", tableSchema: "db.migrationsSchema",
+	}
+	playConfig = &configuration{
+		files: []configFile{{name: "application.conf", parse: parseCode}},
+		restrictions: []restriction{
+			{`(.*\.)?url`, connection},
+			{`(.*evolutions\..*)?autocommit`, `true`},
+			{`.*hikaricp\.schema`, `public`},
+			{`(.*\.)?connectionInitSql`, `select 1`},
+			{`.*substitutions\.(prefix|suffix)`, noValue},
+		},
+		table: "play.evolutions.db.default.metaTable",
+	}
+	postgratorConfig = &configuration{
+		files: []configFile{
+			{name: "postgrator.json", parse: parseJSON},
+			{name: ".postgratorrc.js", parse: parseCode},
+			{name: ".postgratorrc.json", parse: parseJSON},
+			{name: ".postgratorrc", parse: parseYAML},
+		},
+		restrictions: []restriction{{`connectionString`, connection}, {`currentSchema`, `public`}, {`to`, `max`}},
+		table:        "schemaTable",
+	}
+	prismaConfig = &configuration{
+		files:        []configFile{{name: "schema.prisma", parse: codeFormat(`\bdatasource\s+\w+\s*\{[^}]*\}`)}},
+		restrictions: []restriction{{`url|directUrl`, connection}},
+	}
+	sqitchConfig = &configuration{
+		read:         readSqitchConfig,
+		restrictions: []restriction{{`target|target\..*\.uri`, connection}},
+		tableSchema:  "registry",
+	}
+	sqlMigrateConfig = &configuration{
+		files:        []configFile{{name: "dbconfig.yml", parse: parseYAML}},
+		restrictions: []restriction{{`.*\.datasource`, connection}},
+		table:        "development.table", tableSchema: "development.schema",
+	}
+	sqlxConfig = &configuration{
+		files: []configFile{{name: "sqlx.toml", parse: parseTOML}},
+		table: "migrate.table-name",
+	}
+	supabaseConfig = &configuration{
+		files:        []configFile{{"config.toml", parseTOML, re(`project_id|\[db\b`)}},
+		restrictions: []restriction{{`db\.migrations\.enabled`, `true`}, {`db\.seed\.enabled`, boolean}},
+	}
+	ternConfig = &configuration{
+		files:        []configFile{{name: "tern.conf", parse: parseTernConfig}},
+		restrictions: []restriction{{`database\.connString`, connection}},
+		table:        "database.version_table",
+	}
+)

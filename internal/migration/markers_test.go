@@ -1,0 +1,66 @@
+package migration_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/migration"
+)
+
+func TestNothingRunsAfterWhatLooksLikeADownMarker(t *testing.T) {
+	for marker, up := range map[string]string{
+		"-- Down Migration: empty it":       "-- Up Migration: fill it\n",
+		"-- DOWN":                           "-- UP\n",
+		"---- +goose Down":                  gooseUp,
+		"-- + goose down":                   "\n",
+		"-- goose Down":                     gooseUp,
+		"/* +goose Down */":                 gooseUp,
+		"--- migrate:down":                  "-- migrate:up\n",
+		"--- +migrate Down":                 "-- +migrate Up\n",
+		"-- @undo":                          "\n",
+		"-- !downs":                         "-- !Ups\n",
+		"--- create above / drop below ---": "\n",
+	} {
+		name := "1_a.sql"
+		if up == "-- !Ups\n" {
+			name = "1.sql"
+		}
+		_, err := migration.Read(files{name: up + "a;\n" + marker + "\nno;"}.fs(), "")
+		require.ErrorContains(t, err, name+`:3: "`+marker+`"`)
+
+		plan, err := migration.Read(files{name: up + "a;\n" + marker + "\n-- nothing"}.fs(), "")
+		require.NoError(t, err, marker)
+		require.Equal(t, "a", describe(plan), marker)
+	}
+}
+
+func TestANamedToolDecidesWhatADownCommentMeans(t *testing.T) {
+	const text = "a;\n-- Down Migration: empty it\nb"
+	for _, test := range []struct{ tool, file, want string }{
+		{"node-pg-migrate", "1_a.sql", "a"},
+		{"plain", "1_a.sql", "a,b"},
+		{"", "1_a.up.sql", "[a,b]"},
+		{"", "V1__a.sql", "[a,b]"},
+	} {
+		plan, err := migration.Read(files{test.file: text}.fs(), test.tool)
+		require.NoError(t, err, test)
+		require.Equal(t, test.want, describe(plan), test)
+	}
+}
+
+func TestQuotedMarkersShowNoTool(t *testing.T) {
+	for _, marker := range []string{
+		"-- +goose Down", "-- migrate:down", "-- Down Migration", "-- //@UNDO", "# --- !Downs", "-- atlas:txtar",
+		"---- create above / drop below ----", liquibase + "--changeset me:1 dbms:mysql",
+	} {
+		for _, statement := range []string{
+			"copy t from stdin;\n" + marker + "\n\\.\n", "insert into t values ('\n" + marker + "',  1);", "do $$\n" + marker + "\n$$;",
+		} {
+			plan, err := migration.Read(files{"1_dump.sql": statement + "\nlast"}.fs(), "")
+			require.NoError(t, err, statement)
+			require.Equal(t, []string{"plain SQL"}, plan.Tools, statement)
+			require.Len(t, plan.Steps[0].Statements, 2, statement)
+		}
+	}
+}
