@@ -45,8 +45,11 @@ func (s *files) readDocuments(dir string, file configFile) ([]config, error) {
 	}
 	documents, err := file.parse(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text))
 	configs := make([]config, len(documents))
+	flat := flattener{file: name}
 	for i := 0; i < len(documents) && err == nil; i++ {
-		err = configs[i].flatten(name, "", documents[i], 0)
+		flat.settings, flat.open = nil, false
+		err = flat.add("", documents[i], 0)
+		configs[i] = flat.settings
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
@@ -67,28 +70,47 @@ func (s *files) readConfig(dir string, files ...configFile) (config, error) {
 	return all, nil
 }
 
-// flatten adds the scalars of a document. The scalars of a list become the values of one setting.
-func (c *config) flatten(file, key string, value any, depth int) (err error) {
-	if depth > maxConfigDepth {
+// flattener turns the documents of a file into settings.
+type flattener struct {
+	file     string
+	settings config
+	// bytes is the size of the keys and values so far, which YAML's aliases can multiply.
+	bytes int
+	// open is true while the last setting takes further values.
+	open bool
+}
+
+// add adds the scalars of a value. The scalars of a list become the values of one setting.
+func (f *flattener) add(key string, value any, depth int) (err error) {
+	const overhead = 16 // of a string, so that empty lists count too
+	text, _ := value.(string)
+	switch f.bytes += overhead + len(key) + len(text); {
+	case depth > maxConfigDepth:
 		return fmt.Errorf("the settings are nested more than %d levels deep", maxConfigDepth)
+	case f.bytes > maxGeneratedBytes:
+		return fmt.Errorf("the settings expand to more than %d MB", maxGeneratedBytes>>20)
 	}
 	switch value := value.(type) {
 	case nil:
 	case map[string]any:
+		const merge = "<<" // YAML's key for defaults
+		err = f.add(key, value[merge], depth+1)
 		for _, name := range slices.Sorted(maps.Keys(value)) {
-			if err = c.flatten(file, strings.TrimPrefix(key+"."+name, "."), value[name], depth+1); err != nil {
-				break
+			if err == nil && name != merge {
+				f.open = false
+				err = f.add(strings.TrimPrefix(key+"."+name, "."), value[name], depth+1)
 			}
 		}
 	case []any:
 		for i := 0; i < len(value) && err == nil; i++ {
-			err = c.flatten(file, key, value[i], depth+1)
+			err = f.add(key, value[i], depth+1)
 		}
 	default:
-		if n := len(*c); n == 0 || (*c)[n-1].key != key {
-			*c = append(*c, setting{file: file, key: key, id: normalize(key)})
+		if !f.open || f.settings[len(f.settings)-1].key != key {
+			f.settings = append(f.settings, setting{file: f.file, key: key, id: normalize(key)})
 		}
-		last := &(*c)[len(*c)-1]
+		f.open = true
+		last := &f.settings[len(f.settings)-1]
 		last.values = append(last.values, fmt.Sprint(value))
 	}
 	return err
@@ -118,23 +140,36 @@ func parseYAML(text string) (documents []any, err error) {
 		} else if err != nil {
 			return nil, err
 		}
-		keepScalarsAsText(&node)
-		var document any
-		if err := node.Decode(&document); err != nil {
-			return nil, err
-		}
-		documents = append(documents, document)
+		documents = append(documents, yamlValue(&node, map[*yaml.Node]any{}))
 	}
 }
 
-// keepScalarsAsText keeps a version such as 1.10 from becoming a number.
-func keepScalarsAsText(node *yaml.Node) {
-	if node.Kind == yaml.ScalarNode && node.Tag != "!!merge" && node.Tag != "!!null" {
-		node.Tag = "!!str"
-	}
+// yamlValue replaces Node.Decode, which makes a number of the version 1.10, and takes quadratic time
+// for the keys of a mapping. anchors has the values that aliases may refer to.
+func yamlValue(node *yaml.Node, anchors map[*yaml.Node]any) (value any) {
+	var children []any
 	for _, child := range node.Content {
-		keepScalarsAsText(child)
+		children = append(children, yamlValue(child, anchors))
 	}
+	switch {
+	case node.Kind == yaml.AliasNode:
+		value = anchors[node.Alias]
+	case node.Kind == yaml.MappingNode:
+		mapping := map[string]any{}
+		for pair := range slices.Chunk(children, 2) {
+			key, _ := pair[0].(string)
+			mapping[key] = pair[1]
+		}
+		value = mapping
+	case node.Kind != yaml.ScalarNode:
+		value = children
+	case node.Tag != "!!null":
+		value = node.Value
+	}
+	if node.Anchor != "" {
+		anchors[node] = value
+	}
+	return value
 }
 
 var (
@@ -150,9 +185,11 @@ func parseProperties(text string) (documents []any, err error) {
 		if err != nil {
 			return nil, err
 		}
-		var document []any
+		document := map[string]any{}
 		for _, key := range parsed.Keys() {
-			document = append(document, map[string]any{listIndex.ReplaceAllString(key, ""): parsed.GetString(key, "")})
+			name := listIndex.ReplaceAllString(key, "")
+			earlier, _ := document[name].([]any)
+			document[name] = append(earlier, parsed.GetString(key, ""))
 		}
 		documents = append(documents, document)
 	}

@@ -53,6 +53,7 @@ func TestFlywaySettingsAreFollowed(t *testing.T) {
 		{files{yml: "spring.profiles.active: dev\n---\nspring.config.activate.on-profile: dev\nspring.flyway.target: 1"}, "a r z", "^$"},
 		{files{properties: "spring.profiles.active=dev", "resources/application-dev.yml": "spring.flyway.target: 1"}, "a r z", "^$"},
 		{files{properties: "a=b\n#---\nspring.config.activate.on-profile=dev\nspring.flyway.target=1"}, all, "^$"},
+		{files{yml: "base: &b {schemas: no}\nspring.flyway: {<<: *b, schemas: s}\nloop: &l [*l]"}, all, `^create schema if not exists "s";set`},
 		{files{properties: "quarkus.flyway.schemas=s"}, all, `search_path = "s"`},
 		{files{properties: "spring.flyway.locations=classpath:db/migration/{vendor},classpath:/more", "resources/more/V1.5__x.sql": "x"}, "a x b r z", "^$"},
 	} {

@@ -8,9 +8,11 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/migration"
 )
 
@@ -41,7 +43,7 @@ func TestLimits(t *testing.T) {
 		"a configuration":    {flyway("flyway.conf", long+long+"x"), "1 MB"},
 		"JSON":               {files{"meta/_journal.json": nested(`{"a":`, "}")}, "100 levels"},
 		"YAML":               {flyway("application.yml", "flyway: "+nested("[", "]")), "100 levels"},
-		"YAML's aliases":     {flyway("application.yml", aliases), "excessive aliasing"},
+		"YAML's aliases":     {flyway("application.yml", aliases), "16 MB"},
 		"TOML":               {flyway("flyway.toml", "a = "+nested("{a=", "}")), "100 levels"},
 		"TOML's keys":        {flyway("flyway.toml", strings.Repeat("a.", 9000)+"a = 1"), "100 levels"},
 	} {
@@ -90,4 +92,15 @@ func TestLinksThatFanOutAreRefused(t *testing.T) {
 	}
 	_, err := migration.Read(os.DirFS(root), "")
 	require.ErrorContains(t, err, "symbolic links")
+}
+
+func TestManySettingsTakeLinearTime(t *testing.T) {
+	var text strings.Builder
+	for i := range 80_000 {
+		fmt.Fprintf(&text, " k%d: 1\n", i)
+	}
+	before := longtest.CPUTime()
+	_, err := migration.Read(files{"V1__a.sql": "a", "application.yml": "flyway:\n" + text.String()}.fs(), "")
+	require.NoError(t, err)
+	require.Less(t, longtest.CPUTime()-before, 20*time.Second) // a comparison of all pairs takes 50 s
 }
