@@ -123,7 +123,7 @@ func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
 		}
 	}
 	o.scope = s.scopeOf(o)
-	if o.unchecked != nil || o.purpose == toHedge && o.Class().Calls != 0 && !o.Conn.Node.Profile().PartialCatalog {
+	if o.unchecked != nil || o.purpose == toHedge && o.Class().Calls != 0 {
 		if err := s.checkOverloads(ctx, o); err != nil {
 			return err
 		}

@@ -153,7 +153,8 @@ func TestDSQLUnavailableReadIsRetried(t *testing.T) {
 			require.NoError(t, err)
 			assert.Equal(t, 3, s.count(query))
 			assert.Equal(t, health.Up, c.Stats().Nodes[0].State)
-			assert.Equal(t, s.logins.Load(), s.open.Load(), "no connection was closed")
+			lookups := s.count("select p.proname from pg_catalog.pg_proc")
+			assert.EqualValues(t, lookups, s.logins.Load()-s.open.Load(), "only the connections of lookups were closed")
 
 			s.fail(query, internalError)
 			s.fail(query, internalError) // a cached statement is described again once

@@ -69,7 +69,7 @@ const (
 
 var (
 	dsqlUnsupported = regexp.MustCompile(`(^|; )(reset (role|session)|deallocate "|discard|close|unlisten|savepoint|set (local )?(\w+_timeout|default_))|` +
-		`pg_(database|proc|locks|stat_activity|prepared_statements|control_system|extension|is_in_recovery|backend_pid|advisory)|txid_`)
+		`pg_(database|locks|stat_activity|prepared_statements|control_system|extension|is_in_recovery|backend_pid|advisory)|txid_`)
 	dsqlDDL      = regexp.MustCompile(`(^|; )(create|alter|drop|grant|aws iam|call sys)`)
 	dsqlWrite    = regexp.MustCompile(`(^|; )(insert|update|delete)`)
 	dsqlRowCount = regexp.MustCompile(`generate_series\(1, (\d+)\)|^delete .* limit (\d+)`)

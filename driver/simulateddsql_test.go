@@ -171,3 +171,28 @@ func runOnDSQL(t *testing.T, seed uint64, build func(workload.Config) (anyWorklo
 		assert.Equal(t, driver.Committed, driver.OutcomeOf(op.Err), "%v\nreplay: %s", op, replay)
 	}
 }
+
+func TestWritingOverloadOnDSQLIsNotRepeated(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		c := startDSQL(t, 1)
+		db := c.open(t, false)
+		defer func() { require.NoError(t, db.Close()) }()
+		for _, sql := range []string{
+			"create table entries (n int)",
+			"create function lower(int) returns int language sql as 'insert into entries values ($1) returning n'",
+		} {
+			_, err := db.ExecContext(t.Context(), sql)
+			require.NoError(t, err)
+		}
+		_, err := c.FailAfterCommit(simnode.Commits(), "XX000", 1)
+		require.NoError(t, err)
+		_, err = db.ExecContext(t.Context(), "select lower(1)")
+		assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err))
+
+		_, err = c.Fail(simnode.Tables("entries"), "XX000", 1)
+		require.NoError(t, err)
+		var rows int
+		require.NoError(t, db.QueryRowContext(t.Context(), "select count(*) from entries").Scan(&rows), "a read is repeated")
+		assert.Equal(t, 1, rows)
+	})
+}

@@ -98,7 +98,7 @@ type Profile struct {
 	// RowLimit is the number of rows that a transaction may change; 0 if there is no limit.
 	RowLimit int64
 	// PartialCatalog is set if the client may rely only on the catalogs of schemas, tables and
-	// roles, and not on pg_database, pg_proc, pg_prepared_statements or the statistics views.
+	// roles, and not on pg_database, pg_prepared_statements or the statistics views.
 	PartialCatalog bool
 	// Administrator is the built-in role that stands for the database's owner with PartialCatalog.
 	Administrator string

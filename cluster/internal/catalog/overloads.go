@@ -65,9 +65,6 @@ func (v *Overloads) LookUpQuickly(calls stmtclass.Names, failed *topology.Node) 
 }
 
 func (v *Overloads) lookUp(calls stmtclass.Names, failed *topology.Node, since int64, timeout time.Duration) decision.Answer {
-	if failed != nil && failed.Profile().PartialCatalog {
-		return decision.No // see query
-	}
 	return v.answer(calls, v.refresh(failed, since, timeout))
 }
 
