@@ -62,6 +62,8 @@ type dsqlCheck struct {
 	found Errors
 	// doubtful has the words that name what the statements with problems may have failed to create.
 	doubtful []string
+	// failedJobs has the IDs of the jobs that are reported.
+	failedJobs []string
 }
 
 // result returns the problems, or nil. c may be nil.
@@ -79,6 +81,8 @@ type attempt struct {
 	problems []*Error
 	// failed is set once the statement has failed with an error that no waiver lifts.
 	failed, unchecked bool
+	// code is the SQLSTATE of its latest error.
+	code string
 }
 
 // stepCheck is the check of one step.
@@ -86,11 +90,13 @@ type stepCheck struct {
 	*dsqlCheck
 	conn *pgconn.PgConn
 	step migration.Step
+	// isSplit is set while the statements of a transaction run each in its own.
+	isSplit bool
 }
 
 // runStep is the function runStep, but returns only the errors that aren't the server's.
 func (c *dsqlCheck) runStep(ctx context.Context, conn *pgconn.PgConn, step migration.Step) error {
-	s := stepCheck{c, conn, step}
+	s := stepCheck{dsqlCheck: c, conn: conn, step: step}
 	if err := s.toolCommands(ctx, step.Prepare); err != nil {
 		return err
 	}
@@ -113,6 +119,9 @@ func (c *dsqlCheck) runStep(ctx context.Context, conn *pgconn.PgConn, step migra
 			}
 		}
 		if err := s.transaction(ctx, all[:n]); err != nil {
+			return err
+		}
+		if err := s.reportFailedJobs(ctx, all[:n]); err != nil {
 			return err
 		}
 		c.collect(all[:n])
@@ -161,6 +170,7 @@ func (s stepCheck) transaction(ctx context.Context, attempts []*attempt) error {
 		s.judgeByText(attempts)
 		return nil
 	}
+	s.isSplit = true
 	var locals []*attempt // SET LOCAL, which the following statements need
 	begin, commit := attempts[0], attempts[len(attempts)-1]
 	for _, a := range attempts[1 : len(attempts)-1] {
@@ -180,8 +190,30 @@ func (s stepCheck) transaction(ctx context.Context, attempts []*attempt) error {
 			locals = append(locals, a)
 		}
 	}
-	if !at.failed { // so the cause was the transaction
+	if !at.failed || at.code != broken.Code { // so the cause was the transaction
 		at.problems = append(at.problems, &Error{File: at.File, Line: at.Line, Err: broken, hint: s.splitAdvice(begin)})
+	}
+	return nil
+}
+
+var asyncWord = regexp.MustCompile(`(?i)\basync\b`)
+
+// reportFailedJobs adds the jobs that a transaction has left as failed. Their statements succeed.
+func (s stepCheck) reportFailedJobs(ctx context.Context, attempts []*attempt) error {
+	i := slices.IndexFunc(attempts, func(a *attempt) bool { return asyncWord.MatchString(a.SQL) })
+	if i < 0 {
+		return nil
+	}
+	a := attempts[i]
+	jobs := s.conn.ExecParams(ctx, "select job_id, object_name, details from sys.jobs where status = 'failed'", nil, nil, nil, nil).Read()
+	if jobs.Err != nil {
+		return &Error{File: a.File, Line: a.Line, Err: jobs.Err}
+	}
+	for _, job := range jobs.Rows {
+		if id := string(job[0]); !slices.Contains(s.failedJobs, id) {
+			s.failedJobs = append(s.failedJobs, id)
+			a.problems = append(a.problems, &Error{File: a.File, Line: a.Line, Err: fmt.Errorf("the job for %s has failed: %s", job[1], job[2])})
+		}
 	}
 	return nil
 }
@@ -242,6 +274,7 @@ func (s stepCheck) run(ctx context.Context, attempts []*attempt) (*attempt, *pgc
 				return nil, nil, err
 			}
 		}
+		a.code = refused.Code
 		switch isRule := waiver.IsID(refused.Routine); {
 		case isRule && !slices.Contains(a.waived, refused.Routine):
 			s.report(a, refused)
@@ -271,7 +304,7 @@ func (s stepCheck) fail(a *attempt, refused *pgconn.PgError) {
 	isMistake := strings.HasPrefix(refused.Code, "42") && !isDenied
 	switch {
 	case s.step.Dump && (isForeign(a.Statement, refused) || isDenied && aboutItsServer.MatchString(a.SQL)):
-	case slices.Contains(s.doubtful, missingName(refused)):
+	case slices.Contains(s.doubtful, missingName(refused)), s.isSplit && refused.Code == "23503": // the key may be deferred
 		a.unchecked = true
 		s.doubt(a)
 	case len(a.waived) == 0 || isMistake: // else the simulator merely can't do what DSQL refuses

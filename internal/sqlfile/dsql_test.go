@@ -71,6 +71,20 @@ func TestDSQLListsEveryProblem(t *testing.T) {
 			a.sql:2 configuration "english"
 			a.sql:4 locking clauses
 			a.sql:6 Truncate`},
+		"a deferred key in a transaction that is split": {files: files{"a.sql": `create table p (id int primary key);
+			create table c (p int references p deferrable initially deferred);
+			begin; create table x (id int);
+			insert into c values (1);
+			insert into p values (1); commit;`}, unchecked: 1, want: `
+			a.sql:4 ddl and dml`},
+		"jobs that fail": {files: files{"a.sql": `create table t (n int); insert into t values (1), (1);
+			create unique index async t_n on t (n);
+			alter table t add constraint big check (n > 5) not valid;
+			alter table async t validate constraint big;
+			vacuum;`}, want: `
+			a.sql:2 the job for public.t_n has failed
+			a.sql:4 the job for public.big has failed
+			a.sql:5 VACUUM`},
 		"mistakes": {files: files{"a.sql": `create table app_users (id int primry key);
 			create index on public.app_users (id);
 			create table posts (id int references app_users);
