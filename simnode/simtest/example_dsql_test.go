@@ -34,3 +34,12 @@ func TestDepositIsRetried(t *testing.T) {
 	require.NoError(t, db.SQL().QueryRow("select cents from accounts where id = 1").Scan(&cents))
 	require.Equal(t, 500, cents)
 }
+
+// The driver asks a server of version 16 whether it is DSQL. Those queries aren't the program's.
+func TestSearchWithTheDriverOnDSQLIsComplete(t *testing.T) {
+	explorer := simtest.Explorer{Schema: accounts, Options: []simtest.Option{simtest.OnDSQL()}}
+	report := explorer.Report(t, func(ctx context.Context, c *simtest.Copy) (any, error) {
+		return nil, deposit(ctx, c.SQL(), 1, 500)
+	})
+	require.Contains(t, report.String(), "the search is complete")
+}

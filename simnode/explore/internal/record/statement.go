@@ -108,7 +108,8 @@ func isPing(tidy string) bool {
 		return false
 	}
 	onlyAsksForPID := stmtclass.ProbeOf(tidy) == stmtclass.SessionProbe && strings.Count(tidy, "(") == 1
-	return onlyAsksForPID || ping.MatchString(tidy)
+	detectsEngine := stmtclass.ProbeOf(tidy) == stmtclass.NodeProbe && strings.HasSuffix(tidy, " as anywriter_probe")
+	return onlyAsksForPID || detectsEngine || ping.MatchString(tidy)
 }
 
 // Statement is a statement of a run.
