@@ -325,3 +325,27 @@ func TestFaultsSpeakAsDSQL(t *testing.T) {
 		})
 	}
 }
+
+func TestFrozenSchemaChangeDelaysWritersBriefly(t *testing.T) {
+	inMode(t, simnode.Config{Latency: time.Millisecond}, func(t *testing.T, sim *simnode.Sim) {
+		frozen, other := simbed.Connect(t, sim, 1), simbed.Connect(t, sim, 2)
+		execAll(t, frozen, "begin", "alter table t add column more int")
+		var commit sync.WaitGroup
+		commit.Go(func() { _, _ = frozen.Exec(t.Context(), "commit") }) // ends after the thaw
+		virtualtime.Sleep(time.Millisecond / 2)
+		thaw := sim.Node(1).Freeze()
+		began := time.Now()
+		simbed.Exec(t, other, "insert into t values (2)")
+		assert.Less(t, time.Since(began), time.Second)
+		thaw()
+		commit.Wait()
+	})
+}
+
+func TestSchemaChangeThatUsedItsSequenceIsNotRunAgain(t *testing.T) {
+	onBothEndpoints(t, func(t *testing.T, a, b *pgx.Conn) {
+		execAll(t, a, "begin", "create table c (id bigint generated always as identity (cache 1), t int references t)", "select nextval('c_id_seq')")
+		execAll(t, b, "insert into t values (2)")
+		failsWith(t, a, "40001", schemaConflict, "commit")
+	})
+}

@@ -7,14 +7,15 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+	"github.com/anywriter/anywriter/simnode/internal/server/session"
 )
 
-// How long a commit may keep later ones waiting. Only a fault makes a commit take that long.
 const (
-	// writePatience outlasts a read lease, and the age at which a reservation counts as an orphan.
-	writePatience = 300 * time.Millisecond
-	// definitionPatience is enough to copy a table of a million rows.
-	definitionPatience = 10 * time.Second
+	// checkInterval is how often a queued commit checks the node of the commit that it waits for. It
+	// outlasts a read lease, and the age at which a reservation counts as an orphan.
+	checkInterval = 300 * time.Millisecond
+	// maxChecks lets a schema change copy a table of a million rows.
+	maxChecks = 30
 )
 
 // commitQueue orders the commits of a cluster that have conflicting keys, as DSQL's adjudicators
@@ -29,23 +30,17 @@ type commitQueue struct {
 
 // turn is a commit's place in the queue.
 type turn struct {
-	keys     []txlog.KeyRef // sorted
-	patience time.Duration
-	earlier  []*turn       // those that were in the queue when it arrived
-	started  chan struct{} // closed when it has stopped waiting
-	left     chan struct{} // closed when it has left the queue
-}
-
-// timer limits a wait by the cluster's clock, which a busy machine doesn't advance.
-type timer interface {
-	WithTimeout(ctx context.Context, d time.Duration, cause error) (context.Context, context.CancelFunc)
+	keys    []txlog.KeyRef // sorted
+	node    session.Node
+	earlier []*turn       // those that were in the queue when it arrived
+	left    chan struct{} // closed when it has left the queue
 }
 
 // enter adds a commit to the end of the queue. The caller calls wait, and later leave.
-func (q *commitQueue) enter(keys []txlog.KeyRef, patience time.Duration) *turn {
+func (q *commitQueue) enter(keys []txlog.KeyRef, node session.Node) *turn {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	t := &turn{keys: keys, patience: patience, earlier: slices.Clone(q.turns), started: make(chan struct{}), left: make(chan struct{})}
+	t := &turn{keys: keys, node: node, earlier: slices.Clone(q.turns), left: make(chan struct{})}
 	q.turns = append(q.turns, t)
 	return t
 }
@@ -61,32 +56,39 @@ func (q *commitQueue) leave(t *turn) {
 }
 
 // wait returns when no earlier commit conflicts with t, or with the cause of ctx. It takes a commit
-// that exceeds its patience out of the queue.
-func (q *commitQueue) wait(ctx context.Context, t *turn, clock timer) error {
-	defer close(t.started)
+// out of the queue if a fault keeps it from ending.
+func (q *commitQueue) wait(ctx context.Context, t *turn) error {
 	earlier := t.earlier
 	t.earlier = nil // or each turn would keep all its predecessors in memory
 	for _, other := range earlier {
 		if !conflict(t.keys, other.keys) {
 			continue
 		}
-		select {
-		case <-other.started:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-		limited, cancel := clock.WithTimeout(ctx, other.patience, nil)
-		select {
-		case <-other.left:
-		case <-limited.Done():
-		}
-		cancel()
+		t.await(ctx, other)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 		q.leave(other)
 	}
 	return nil
+}
+
+// await returns when other has left, when its node has stopped serving, after maxChecks, or with
+// ctx. It counts by the cluster's clock, which a busy machine doesn't advance.
+func (t *turn) await(ctx context.Context, other *turn) {
+	for range maxChecks {
+		interval, cancel := t.node.WithTimeout(ctx, checkInterval, nil)
+		select {
+		case <-other.left:
+			cancel()
+			return
+		case <-interval.Done():
+			cancel()
+		}
+		if ctx.Err() != nil || other.node.Ready() != nil {
+			return
+		}
+	}
 }
 
 // conflict reports whether two sorted lists have a key in common that they don't both share.

@@ -32,9 +32,7 @@ func New(sql *session.SQL, sys *system.System) *Service { return &Service{SQL: s
 
 // Prepare implements session.Engine.
 func (s *Service) Prepare(env *session.Env, tx *mvcc.Txn, stmt ast.Statement, params []types.OID) (session.Program, error) {
-	return dialect.Prepare(env, tx, stmt, func(stmt ast.Statement) (session.Program, error) {
-		return s.System.Prepare(env, tx, stmt, params, s.SQL)
-	})
+	return s.System.Prepare(env, tx, stmt, params, s.SQL)
 }
 
 // Settings implements session.Service.

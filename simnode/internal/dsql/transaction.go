@@ -61,7 +61,7 @@ func (t *transaction) CheckWrite(table *catalog.Table, row types.Row) error {
 	if err := t.add(writesRows); err != nil { // a query may have called a function that writes
 		return err
 	}
-	size, err := storedSize(table, row)
+	size, err := dialect.StoredSize(table, row)
 	if err != nil {
 		return err
 	}
@@ -80,14 +80,13 @@ func (t *transaction) CheckWrite(table *catalog.Table, row types.Row) error {
 // On DSQL a schema change doesn't lose to writes. Here it may have copied its table's rows from the
 // snapshot. So it runs again when its turn has come, while later writers of the table are queued.
 func (t *transaction) Commit(ctx context.Context, c session.Commit) error {
-	keys, _ := c.Txn.Proposal()
-	patience := writePatience
-	if t.content == changesSchema {
-		patience = definitionPatience
+	if t.content == writesRows && c.Txn.ChangesSchema() { // a query has called a function with DDL
+		return dialect.DDLWithWrites.Err()
 	}
-	turn := t.commits.enter(keys, patience)
+	keys, _ := c.Txn.Proposal()
+	turn := t.commits.enter(keys, c.Node)
 	defer t.commits.leave(turn)
-	if err := t.commits.wait(ctx, turn, c.Node); err != nil {
+	if err := t.commits.wait(ctx, turn); err != nil {
 		return err
 	}
 	// An autocommit statement has had no time in which its client could see the schema change.

@@ -164,3 +164,25 @@ func TestAgeLimit(t *testing.T) {
 		failsWith(t, reader, "54000", tooOld, "select $1::int", 1)
 	})
 }
+
+func TestDDLInAFunctionFollowsTheRules(t *testing.T) {
+	inMode(t, simnode.Config{Nodes: 1}, func(t *testing.T, sim *simnode.Sim) {
+		conn := simbed.Connect(t, sim, 1)
+		execAll(t, conn, "create function bad_key() returns void language sql as 'create table a (b bytea primary key)'",
+			"create function good() returns void language sql as 'create table a (id int)'")
+		simbed.Fails(t, conn, "0A000", "select bad_key()")
+		failsWith(t, conn, "0A000", "ddl and dml are not supported in the same transaction", "delete from t; select good()")
+		execAll(t, conn, "select good()", "select * from a")
+	})
+}
+
+func TestIndexBuildFailsOnALargeKey(t *testing.T) {
+	inMode(t, simnode.Config{Nodes: 1}, func(t *testing.T, sim *simnode.Sim) {
+		conn := simbed.Connect(t, sim, 1)
+		execAll(t, conn, "create table k (s text)", "insert into k values (repeat('x', 2000))")
+		for keys, want := range map[string]string{"(s)": "failed", "(lower(s))": "failed", "(md5(s))": "completed", "(s) where s < 'a'": "completed"} {
+			id := simbed.Value(t, conn, "create index async on k "+keys)
+			assert.Equal(t, want, simbed.Value(t, conn, "select status from sys.jobs where job_id = '"+id+"'"), keys)
+		}
+	})
+}

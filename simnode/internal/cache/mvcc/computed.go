@@ -123,3 +123,6 @@ func calls(t *catalog.Table, name string) bool {
 			slices.ContainsFunc(ix.Exprs, func(text string) bool { return strings.Contains(text, name) })
 	})
 }
+
+// Compute prepares a table for catalog.Table.Computed. Writes to the table do that themselves.
+func (t *Txn) Compute(table *catalog.Table) error { return t.store.compute(table, t) }

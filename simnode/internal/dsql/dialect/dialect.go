@@ -7,7 +7,6 @@ import (
 	pgquery "github.com/pganalyze/pg_query_go/v6"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
-	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/dml"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/parse"
@@ -32,17 +31,13 @@ func Parse(text string) ([]ast.Statement, error) {
 	return stmts, err
 }
 
-// Prepare applies the rules that need the catalog to the program that prepare makes.
-func Prepare(_ *dml.Env, _ *mvcc.Txn, stmt ast.Statement, prepare func(ast.Statement) (dml.Statement, error)) (dml.Statement, error) {
-	program, err := prepare(stmt)
-	if err != nil {
-		return nil, err
-	}
+// WithCatalogRules applies the rules that need the catalog to a statement's program.
+func WithCatalogRules(stmt ast.Statement, program dml.Statement) dml.Statement {
 	switch stmt.Node.(type) {
 	case *ast.CreateTable, *ast.AlterTable, *ast.CreateIndex, *ast.CreateView, *ast.CreateSequence, *ast.CreateSchema:
-		return &checked{Statement: program, stmt: stmt}, nil
+		return &checked{Statement: program, stmt: stmt}
 	}
-	return program, nil
+	return program
 }
 
 // CheckSetting refuses a change of a setting. local is true for SET LOCAL in a transaction block.

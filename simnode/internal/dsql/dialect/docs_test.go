@@ -68,6 +68,7 @@ This lists every refusal with its file, line and replacement, and exits with an 
 - A refused statement then runs as on PostgreSQL, so that later statements on its table are checked too.
 - Other mistakes, such as syntax errors, are listed as well. A statement that only misses what a failed statement should have created is counted, but not listed.
 - A transaction with several DDL statements, or with DDL and writes, is listed once, whether the file or its migration tool begins it.
+- A failed job is listed too. Of a function's body only the first refusal is listed.
 - The tool's own statements aren't checked. A tool that records the version in the migration's transaction mixes DDL and a write even in a file with one statement.
 - A dump's settings are skipped, as are its owners and privileges for roles of the dumped server.
 `

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
+	"github.com/anywriter/anywriter/simnode/internal/base/txlog"
+	"github.com/anywriter/anywriter/simnode/internal/dsql/dialect"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/server/session"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/define/relation"
@@ -217,10 +219,24 @@ func (j *job) finish(c *relation.Command, at time.Time) error {
 func (j *job) work(c *relation.Command, t *catalog.Table) error {
 	defer c.Env.RunAs(t.Owner)()
 	if j.Type == indexBuild {
-		return c.BuildIndex(t, j.Object)
+		return j.build(c, t)
 	}
 	return c.AlterTable(&ast.AlterTable{
 		Table: ast.TableName{Schema: t.Schema, Name: t.Name}, What: "TABLE",
 		Commands: []ast.AlterCommand{{Action: ast.ValidateConstraint, Name: constraintNames(t)[j.Object]}},
 	})
+}
+
+// build makes the index valid, unless a row has a duplicate key or one that is too large.
+func (j *job) build(c *relation.Command, t *catalog.Table) error {
+	if err := c.BuildIndex(t, j.Object); err != nil {
+		return err
+	}
+	c.Tx.NextCommand()
+	built, _ := c.Tx.RelationByOID(t.OID)
+	if err := c.Tx.Compute(built.Table); err != nil {
+		return err
+	}
+	ix := built.Table.Index(j.Object)
+	return c.Tx.Each(c.Ctx, built.Table, func(_ txlog.Key, row types.Row) error { return dialect.CheckKey(built.Table, ix, row) })
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/cache/mvcc"
+	"github.com/anywriter/anywriter/simnode/internal/dsql/dialect"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/server/session"
 	"github.com/anywriter/anywriter/simnode/internal/server/setting"
@@ -60,26 +61,31 @@ func (s *System) adapt(stmt ast.Statement, p session.Program, err error) (sessio
 	if err != nil {
 		return nil, err
 	}
+	return dialect.WithCatalogRules(stmt, s.extend(stmt, p)), nil
+}
+
+// extend adds jobs and the rules for roles to a statement's program.
+func (s *System) extend(stmt ast.Statement, p session.Program) session.Program {
 	switch n := stmt.Node.(type) {
 	case *ast.CreateIndex:
 		if n.Async {
-			return s.async(p, func(c *relation.Command) (*job, error) { return submitIndex(c, p, n) }), nil
+			return s.async(p, func(c *relation.Command) (*job, error) { return submitIndex(c, p, n) })
 		}
 	case *ast.AlterTable:
 		if n.Async {
-			return s.async(p, func(c *relation.Command) (*job, error) { return submitValidation(c, p, n) }), nil
+			return s.async(p, func(c *relation.Command) (*job, error) { return submitValidation(c, p, n) })
 		}
 	case *ast.IAMGrant:
-		return &command{Program: p, tag: n.Tag(), run: func(c *relation.Command) (types.Row, error) { return nil, mapIdentity(c, n) }}, nil
+		return &command{Program: p, tag: n.Tag(), run: func(c *relation.Command) (types.Row, error) { return nil, mapIdentity(c, n) }}
 	case *ast.AlterRole, *ast.DropRole, *ast.AlterSettings, *ast.Rename:
 		return &command{Program: p, run: func(c *relation.Command) (types.Row, error) {
 			if err := protectRoles(c, n); err != nil {
 				return nil, err
 			}
 			return nil, runIn(c, p)
-		}}, nil
+		}}
 	}
-	return p, nil
+	return p
 }
 
 // call runs a function of sys.sql.

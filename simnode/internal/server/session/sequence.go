@@ -76,6 +76,9 @@ func (s *Session) sequenceNamed(ctx context.Context, text, writes string) (*cata
 	if writes != "" && s.tx.readOnly && !catalog.IsTemporary(seq.Schema) {
 		return nil, sqlerr.New("25006", "cannot execute %s in a read-only transaction", writes)
 	}
+	if writes != "" {
+		s.tx.definition = nil // a new run would begin its sequences anew
+	}
 	return seq, nil
 }
 

@@ -51,6 +51,7 @@ type Commit struct {
 	// Explicit is set if the client has sent BEGIN.
 	Explicit bool
 	// Rerun replaces Txn with a transaction that has run the same definition at a new snapshot.
+	// It does nothing if that would lose other work of the transaction.
 	Rerun func() error
 	// Propose hands the transaction to the node.
 	Propose func() error
@@ -138,6 +139,9 @@ type definition struct {
 
 // rerunDefinition implements Commit.Rerun. The client has the first run's result and notices.
 func (s *Session) rerunDefinition(ctx context.Context) error {
+	if s.tx.definition == nil {
+		return nil
+	}
 	s.undoSequences()
 	s.tx.txn.Finish()
 	s.tx.txn, s.tx.queried, s.tx.readOnly = nil, false, false

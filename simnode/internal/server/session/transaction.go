@@ -33,7 +33,7 @@ type transaction struct {
 	// These are set only with a Config.Service.
 	rules      Rules
 	explicit   bool        // the client has sent BEGIN
-	definition *definition // nil until a statement changes the schema
+	definition *definition // the schema change, while it can be run again
 }
 
 // oneSnapshot reports whether all statements read at the snapshot of the first.

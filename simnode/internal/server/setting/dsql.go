@@ -4,7 +4,7 @@ package setting
 // no longer announces its identity at the login.
 func (c Catalogue) WithDSQL() Catalogue {
 	for key, value := range map[string]string{
-		"server_version": "16.15", "server_version_num": "160015",
+		"server_version": "16.15", "server_version_num": "160015", "max_connections": "10000",
 		KeyDefaultIsolation: RepeatableRead, KeyTxIsolation: RepeatableRead,
 	} {
 		d := *c[key] // other catalogues may share the definition

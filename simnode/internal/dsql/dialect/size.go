@@ -1,10 +1,9 @@
-package dsql
+package dialect
 
 import (
 	"github.com/pierrec/lz4/v4"
 
 	"github.com/anywriter/anywriter/simnode/internal/cache/index"
-	"github.com/anywriter/anywriter/simnode/internal/dsql/dialect"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
@@ -12,53 +11,48 @@ import (
 // compressAboveBytes is the size from which PostgreSQL compresses a value. DSQL's is unknown.
 const compressAboveBytes = 2 << 10
 
-// storedSize returns the bytes that a row adds to its transaction, or the error of a key, a column
+// StoredSize returns the bytes that a row adds to its transaction, or the error of a key, a column
 // or a row that is too large. A nil row is a deleted one.
-func storedSize(table *catalog.Table, row types.Row) (int, error) {
+func StoredSize(table *catalog.Table, row types.Row) (int, error) {
 	if row == nil {
 		return 0, nil
 	}
-	if err := checkKeys(table, row); err != nil {
-		return 0, err
+	for i := range table.Indexes {
+		if err := CheckKey(table, &table.Indexes[i], row); err != nil {
+			return 0, err
+		}
 	}
 	total := 0
 	for i, d := range row {
 		size := columnSize(&table.Columns[i], d)
-		if size > dialect.MaxColumnBytes {
-			return 0, dialect.ColumnTooLarge.Err().WithDetail("Column \"%s\" has %d bytes.", table.Columns[i].Name, size)
+		if size > MaxColumnBytes {
+			return 0, ColumnTooLarge.Err().WithDetail("Column \"%s\" has %d bytes.", table.Columns[i].Name, size)
 		}
 		total += size
 	}
-	if total > dialect.MaxRowBytes {
-		return 0, dialect.RowTooLarge.Err().WithDetail("The row has %d bytes.", total)
+	if total > MaxRowBytes {
+		return 0, RowTooLarge.Err().WithDetail("The row has %d bytes.", total)
 	}
 	return total, nil
 }
 
-// checkKeys refuses a row whose key is too large for one of the indexes that keep the row.
-func checkKeys(table *catalog.Table, row types.Row) error {
-	for i := range table.Indexes {
-		ix := &table.Indexes[i]
-		if ix.Where != "" {
-			kept, err := table.Computed().Holds(ix, row)
-			if err != nil {
-				return err
-			}
-			if !kept {
-				continue
-			}
-		}
-		values, err := index.Values(table, ix, row)
-		if err != nil {
+// CheckKey refuses a row whose key is too large for an index, unless the index doesn't keep the row.
+func CheckKey(table *catalog.Table, ix *catalog.Index, row types.Row) error {
+	if ix.Where != "" {
+		if kept, err := table.Computed().Holds(ix, row); err != nil || !kept {
 			return err
 		}
-		size := 0
-		for i, oid := range index.Columns(table, ix) {
-			size += len(plainBytes(oid, values[i]))
-		}
-		if size > dialect.MaxKeyBytes {
-			return dialect.KeyTooLarge.Err().WithDetail("The key of index \"%s\" has %d bytes.", ix.Name, size)
-		}
+	}
+	values, err := index.Values(table, ix, row)
+	if err != nil {
+		return err
+	}
+	size := 0
+	for i, oid := range index.Columns(table, ix) {
+		size += len(plainBytes(oid, values[i]))
+	}
+	if size > MaxKeyBytes {
+		return KeyTooLarge.Err().WithDetail("The key of index \"%s\" has %d bytes.", ix.Name, size)
 	}
 	return nil
 }
