@@ -3,6 +3,7 @@ package scratchdb
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
 
@@ -14,20 +15,29 @@ import (
 // connectTimeout applies if the data source name has no connect_timeout.
 const connectTimeout = 10 * time.Second
 
+// atAfterHost matches a URL with an @ in its path or query, where an unescaped password may end.
+var atAfterHost = regexp.MustCompile(`(?s)^\w+://[^/?#]*[/?#].*@`)
+
 // ParseDSN reads the data source name of one server as pgx does, environment included. The result
 // has a ConnectTimeout. No error shows a password.
 func ParseDSN(name string) (*pgconn.Config, error) {
-	// The errors of pgx can quote a password that isn't percent-encoded. Those of dsn.Parse can't.
-	parsed, err := dsn.Parse(name)
-	if err != nil {
-		return nil, err
-	}
-	if len(parsed.Nodes) > 1 {
-		return nil, fmt.Errorf("the data source name has %d hosts, but all nodes need the same server", len(parsed.Nodes))
-	}
 	config, err := pgconn.ParseConfig(name)
+	// The errors of pgx can quote a password that isn't percent-encoded, and pgx can take a part of it
+	// for the database's name. dsn.Parse does neither, but refuses some parameters that pgx accepts.
+	if err != nil || atAfterHost.MatchString(name) {
+		if _, err := dsn.Parse(name); err != nil {
+			return nil, err
+		}
+	}
 	if err != nil {
 		return nil, errors.New("the data source name must be a URL or a keyword/value string as libpq reads them")
+	}
+	hosts := map[string]bool{fmt.Sprint(config.Host, ":", config.Port): true}
+	for _, f := range config.Fallbacks {
+		hosts[fmt.Sprint(f.Host, ":", f.Port)] = true
+	}
+	if len(hosts) > 1 {
+		return nil, fmt.Errorf("the data source name has %d hosts, but all nodes need the same server", len(hosts))
 	}
 	if config.ConnectTimeout <= 0 {
 		config.ConnectTimeout = connectTimeout

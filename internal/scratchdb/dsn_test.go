@@ -31,6 +31,7 @@ func TestDSNOfAnotherDatabaseIsAccepted(t *testing.T) {
 		"host=h dbname=real", "host=h password=abc=", "host=h dbname=real password=", "host=h database=real",
 		"postgres://u:p@h", "postgres://u:p@h/real", "postgres://u:p@h/real?", "postgresql://h/real?sslmode=disable&dbname=other",
 		"postgres://u@%2Ftmp%2Fs/real", "postgres://h/real?search_path=app&options=-c%20work_mem%3D1MB",
+		"postgres://h/real?a_setting_of_a_later_version=on", "host=h client_encoding=LATIN1",
 	} {
 		config, err := ParseDSN(dsn)
 		require.NoError(t, err, dsn)
