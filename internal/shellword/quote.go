@@ -10,9 +10,15 @@ import (
 
 var plainWord = regexp.MustCompile(`^[\w@%+:,./-][\w@%+=:,./-]*$`)
 
-// Quote quotes a word for a POSIX shell, on one line and without control characters. The shell
-// drops line breaks at the end of such a word.
+// lineBreak expands to a line break, with which the default value of IFS ends. A command substitution
+// drops the line breaks at its end, and dash has no $'\n'.
+const lineBreak = `"${IFS#??}"`
+
+// Quote quotes a word for a POSIX shell, on one line and without control characters.
 func Quote(word string) string {
+	if body := strings.TrimRight(word, "\n"); body != word {
+		return Quote(body) + strings.Repeat(lineBreak, len(word)-len(body))
+	}
 	if plainWord.MatchString(word) {
 		return word
 	}
