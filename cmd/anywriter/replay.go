@@ -94,11 +94,13 @@ func (v secretVariables) quote(previous, arg string) string {
 	return word
 }
 
-// variable returns a name such as API_TOKEN, or API_TOKEN_2 if another secret has that one.
+// variable returns a name such as API_TOKEN, or API_TOKEN_2 if another secret has that name, or the
+// environment has another value under it.
 func (v secretVariables) variable(name, value string) string {
 	base := strings.TrimLeft(strings.ToUpper(strings.ReplaceAll(name, "-", "_")), "0123456789")
 	for n, candidate := 2, base; v[value] == ""; n, candidate = n+1, base+"_"+strconv.Itoa(n) {
-		if !slices.Contains(slices.Collect(maps.Values(v)), candidate) {
+		inherited := os.Getenv(candidate)
+		if (inherited == "" || inherited == value) && !slices.Contains(slices.Collect(maps.Values(v)), candidate) {
 			v[value] = candidate
 		}
 	}

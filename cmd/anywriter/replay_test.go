@@ -53,3 +53,16 @@ func TestReplayLineHasAVariableForEachSecret(t *testing.T) {
 	_, stdout, stderr := newWorkplace(t, nil).run(variables + `; printf '%s\0' ` + line)
 	require.Equal(t, args, strings.Split(strings.TrimSuffix(stdout, "\x00"), "\x00")[2:], stderr)
 }
+
+func TestReplayLineLeavesTheShellsVariablesAlone(t *testing.T) {
+	t.Setenv("API_TOKEN", "another")
+	t.Setenv("SECRET", "xyzzy4")
+	args := []string{"--replay", "t", "--", "app", "--pwd=xyzzy1", "--oldpwd", "xyzzy2", "--api-token=xyzzy3", "--secret=xyzzy4", "line\n", "a\nsk_live_xyzzy5678"}
+	f, err := parseExplore(args, io.Discard)
+	require.NoError(t, err)
+	line := f.replayLine("t")
+	require.NotContains(t, line, "xyzzy")
+	const variables = `PASSWORD=xyzzy1 PASSWORD_2=xyzzy2 API_TOKEN_2=xyzzy3 TOKEN=sk_live_xyzzy5678`
+	_, stdout, stderr := newWorkplace(t, nil).run(variables + `; printf '%s\0' ` + line)
+	require.Equal(t, args, strings.Split(strings.TrimSuffix(stdout, "\x00"), "\x00")[2:], stderr)
+}

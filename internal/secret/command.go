@@ -16,7 +16,7 @@ var argumentForms = []struct {
 	pattern  *regexp.Regexp
 	isSecret func(name string) bool
 }{
-	{regexp.MustCompile(`^--?([\w-]+)=(.+)$`), IsName},
+	{regexp.MustCompile(`(?s)^--?([\w-]+)=(.+)$`), IsName},
 	{regexp.MustCompile(`--([\w-]+)(?:=| +)` + shellValue), IsName},
 	{regexp.MustCompile(`\b([A-Z][A-Z\d_]*)=` + shellValue), isVariable},
 	{regexp.MustCompile(`(\w[\w-]*)=([^\s'";&|]+)`), IsName},
@@ -34,7 +34,7 @@ func isVariable(name string) bool {
 var (
 	flagWithoutValue = regexp.MustCompile(`^--?\w[\w-]*$`)
 	// notLiteral matches another flag, and a value that a script takes from a variable or a command.
-	notLiteral = regexp.MustCompile("^-|(?:^|[\\s=])[$`]")
+	notLiteral = regexp.MustCompile("^--?(?:\\w|$)|(?:^|[\\s=])[$`]")
 )
 
 // InArgument returns the secrets in an argument of a command, in order. The argument may be a shell
@@ -60,7 +60,11 @@ func InArgument(previous, arg string) (spans []Span) {
 	return spans
 }
 
-func isPassword(name string) bool { return strings.Contains(strings.ToLower(name), "password") }
+// isPassword accepts "pwd" too, so that no secret is named after the shell's PWD or OLDPWD.
+func isPassword(name string) bool {
+	name = strings.ToLower(name)
+	return strings.Contains(name, "password") || strings.Contains(name, "pwd")
+}
 
 func findNamed(text string) (spans []Span) {
 	for _, form := range argumentForms {
