@@ -2,6 +2,7 @@ package main
 
 import (
 	"io"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -22,12 +23,21 @@ func newRedactor(w io.Writer, args []string) redactor {
 	for _, arg := range args {
 		name, value, _ := strings.Cut(strings.TrimLeft(arg, "-"), "=")
 		for _, part := range []string{arg, name, value} {
-			if strings.Contains(part, "@") || strings.Contains(strings.ToLower(part), "password") && strings.Contains(part, "=") {
+			if mayHoldPassword(part) {
 				pairs = append(pairs, strconv.Quote(part), "(not shown)", part, "(not shown)")
 			}
 		}
 	}
 	return redactor{w, strings.NewReplacer(pairs...)}
+}
+
+// userAndPassword matches user:password@ in one word, and in a URL, whose password may have blanks.
+var userAndPassword = regexp.MustCompile(`(?s):\S*@|://.*@`)
+
+// mayHoldPassword also accepts a data source name that doesn't parse.
+func mayHoldPassword(text string) bool {
+	text = strings.TrimPrefix(text, filepath.VolumeName(text))
+	return userAndPassword.MatchString(text) || strings.Contains(strings.ToLower(text), "password") && strings.Contains(text, "=")
 }
 
 var betweenBreaks = regexp.MustCompile(`[^\n\t]+`)
