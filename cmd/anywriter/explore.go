@@ -20,7 +20,7 @@ const exitNoVerdict = exitUsage
 
 // runExplore explores a command and prints the report, or the reason why there is none.
 func runExplore(ctx context.Context, args []string, stdout, stderr, rawStderr io.Writer) error {
-	f, err := parseExplore(args, stderr)
+	f, err := interruptible(ctx, func() (exploreFlags, error) { return parseExplore(args, stderr) }) // it reads files
 	if errors.Is(err, flag.ErrHelp) {
 		return err
 	}
@@ -29,7 +29,7 @@ func runExplore(ctx context.Context, args []string, stdout, stderr, rawStderr io
 	}
 	var page *os.File
 	if f.html != "" { // now, so that a wrong name doesn't cost a search
-		if page, err = os.Create(f.html); err != nil {
+		if page, err = interruptible(ctx, func() (*os.File, error) { return os.Create(f.html) }); err != nil {
 			return outcome{reason: "--html: " + err.Error()}.print(f.json, stdout, stderr)
 		}
 	}
@@ -85,19 +85,13 @@ func (f exploreFlags) explore(ctx context.Context, p *processes, shown *progress
 	if cfg.EachRequest { // it takes minutes, so a log shows its progress too
 		cfg.Programs[0], shown.log = p.runClient, stderr
 	}
-	if f.schema.isSet() || len(f.setup) > 0 {
+	if f.schema.isSet() {
 		cfg.Init = func(ctx context.Context, url string) error {
 			shown.clear()
-			if err := f.schema.load(ctx, roots.verified(url), stderr); err != nil {
-				return err
-			}
-			for _, line := range f.setup {
+			return f.schema.build(ctx, roots.verified(url), stderr, func(line string) error {
 				shown.draw("exploring: running --setup")
-				if err := p.runSetup(ctx, url, line); err != nil {
-					return err
-				}
-			}
-			return nil
+				return p.runSetup(ctx, url, line)
+			})
 		}
 	}
 	if len(f.invariants) > 0 {

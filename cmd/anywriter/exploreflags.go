@@ -39,7 +39,6 @@ flags:
 type exploreFlags struct {
 	config     explore.Config // without the functions
 	schema     schemaFlag
-	setup      []string // shell command lines
 	serve      string   // a shell command line
 	stubs      []string // as they were given: NAME or NAME=FILE
 	copies     int
@@ -54,10 +53,6 @@ func parseExplore(args []string, help io.Writer) (exploreFlags, error) {
 	var f exploreFlags
 	cfg, flags := &f.config, flag.NewFlagSet("explore", flag.ContinueOnError)
 	f.schema.define(flags)
-	flags.Func("setup", "shell `command` that builds the schema, run once after --init; may be repeated", func(line string) error {
-		f.setup = append(f.setup, line)
-		return checkCommandLine(line)
-	})
 	flags.BoolVar(&cfg.Worker, "worker", false, "the command is a job worker: it needn't exit, may be killed, and runs again after the faults")
 	flags.Func("serve", "shell `command` that starts a service on $PORT; each copy is a request to $SERVICE_URL", func(line string) error {
 		if f.serve != "" {

@@ -118,6 +118,26 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 }
 
+// interruptible calls a function that takes no context and may block, as a read from a pipe does. If ctx
+// ends first, it returns errInterrupted and abandons the call, so the caller must end the command.
+func interruptible[T any](ctx context.Context, f func() (T, error)) (T, error) {
+	type result struct {
+		value T
+		err   error
+	}
+	done := make(chan result, 1)
+	go func() { // ends with f, or with the process
+		value, err := f()
+		done <- result{value, err}
+	}()
+	select {
+	case r := <-done:
+		return r.value, r.err
+	case <-ctx.Done():
+		return *new(T), errInterrupted
+	}
+}
+
 // runHelp prints a command's help to stdout, and returns the exit status.
 func runHelp(ctx context.Context, name string, stdout, stderr io.Writer) int {
 	if slices.Contains(commandNames(), name) {

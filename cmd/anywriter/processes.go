@@ -23,7 +23,7 @@ const (
 	setupLimitBytes = 1 << 30
 )
 
-// processes runs the user's commands for an exploration: the copies, the service and the setup.
+// processes runs the user's commands: those of --setup, and the copies and the service of an exploration.
 type processes struct {
 	argv        []string // of a copy
 	serviceLine string

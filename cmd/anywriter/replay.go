@@ -35,7 +35,7 @@ func (f exploreFlags) replayLine(token string) string {
 	when(f.config.DSQL, "--dsql")
 	each("--init", f.schema.patterns...)
 	each("--migration-tool", f.schema.tool)
-	commandLines("--setup", f.setup...)
+	commandLines("--setup", f.schema.setup...)
 	when(f.config.Worker, "--worker")
 	commandLines("--serve", f.serve)
 	when(f.config.EachRequest, "--each-request")
@@ -65,7 +65,7 @@ func ownName() string {
 // shownCommand returns the command as the replay line has it.
 func (f exploreFlags) shownCommand() string {
 	variables := secretVariables{}
-	for _, script := range append(slices.Clone(f.setup), f.serve) { // they come first in the replay line
+	for _, script := range append(slices.Clone(f.schema.setup), f.serve) { // they come first in the replay line
 		variables.quote("", script)
 	}
 	var words []string

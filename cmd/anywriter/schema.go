@@ -17,10 +17,11 @@ import (
 	"github.com/anywriter/anywriter/internal/sqlfile"
 )
 
-// schemaFlag is --init and --migration-tool.
+// schemaFlag is --init, --migration-tool and --setup.
 type schemaFlag struct {
 	patterns []string
-	tool     string // empty to recognise the tool from the layout
+	tool     string   // empty to recognise the tool from the layout
+	setup    []string // shell command lines
 }
 
 func (f *schemaFlag) define(flags *flag.FlagSet) {
@@ -39,27 +40,35 @@ func (f *schemaFlag) define(flags *flag.FlagSet) {
 		}
 		return nil
 	})
+	flags.Func("setup", "shell `command` that builds the schema in $DATABASE_URL, such as a migration tool; runs once, after --init; may be repeated", func(line string) error {
+		f.setup = append(f.setup, line)
+		return checkCommandLine(line)
+	})
 }
 
-// isSet reports whether either flag was given.
-func (f schemaFlag) isSet() bool { return len(f.patterns) > 0 || f.tool != "" }
+// isSet reports whether any of the flags was given.
+func (f schemaFlag) isSet() bool { return len(f.patterns) > 0 || f.tool != "" || len(f.setup) > 0 }
 
-// load runs the files on a database, and then writes a line about them to log.
-func (f schemaFlag) load(ctx context.Context, url string, log io.Writer) error {
-	if !f.isSet() {
-		return nil
-	}
-	if len(f.patterns) == 0 {
+// build loads the files into a database, writes a line about them to log, and passes each command of
+// --setup to runSetup.
+func (f schemaFlag) build(ctx context.Context, url string, log io.Writer, runSetup func(line string) error) error {
+	if len(f.patterns) > 0 {
+		plan, err := interruptible(ctx, func() (*migration.Plan, error) { return migration.Read(disk{}, f.tool, f.patterns...) })
+		if err != nil {
+			return err
+		}
+		if err := sqlfile.Run(ctx, url, plan); err != nil {
+			return err
+		}
+		_, _ = fmt.Fprintln(log, "schema:", status.Printable(plan.Summary()))
+	} else if f.tool != "" {
 		return errors.New("--migration-tool needs a folder of migrations: add --init")
 	}
-	plan, err := migration.Read(disk{}, f.tool, f.patterns...)
-	if err != nil {
-		return err
+	for _, line := range f.setup {
+		if err := runSetup(line); err != nil {
+			return err
+		}
 	}
-	if err := sqlfile.Run(ctx, url, plan); err != nil {
-		return err
-	}
-	_, _ = fmt.Fprintln(log, "schema:", status.Printable(plan.Summary()))
 	return nil
 }
 

@@ -1,9 +1,16 @@
 package main
 
 import (
+	"io"
+	"os"
+	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
 func TestTheMigrationToolIsNamedAndReported(t *testing.T) {
@@ -25,4 +32,80 @@ func TestTheMigrationToolIsNamedAndReported(t *testing.T) {
 		require.Equal(t, c.status, status, "%s\n%s", c.line, stderr)
 		require.Regexp(t, c.stderr, stderr, c.line)
 	}
+}
+
+func TestASignalEndsThePreparation(t *testing.T) {
+	t.Parallel()
+	// Each line prints "ready" when anywriter has opened the pipe, which then stays open and silent.
+	const pipe = `mkfifo pipe; (exec 3> pipe; echo ready; exec cat >/dev/null 2>&1) <&4 & exec anywriter `
+	for flags, want := range map[string]int{
+		"sim --init pipe":            exitFailed,
+		"explore --init pipe":        exitNoVerdict,
+		"sim --setup 'cat pipe'":     exitFailed,
+		"explore --setup 'cat pipe'": exitNoVerdict,
+		"explore --stub A=pipe":      exitNoVerdict,
+		"explore --baseline pipe":    exitNoVerdict,
+	} {
+		for _, signal := range []os.Signal{os.Interrupt, syscall.SIGTERM} {
+			cmd := newWorkplace(t, nil).shell("exec 4<&0; " + pipe + flags + " -- echo ran")
+			var stderr strings.Builder
+			cmd.Stderr = &stderr
+			_, err := cmd.StdinPipe()
+			require.NoError(t, err)
+			stdout, err := cmd.StdoutPipe()
+			require.NoError(t, err)
+			require.NoError(t, cmd.Start())
+			require.Equal(t, "ready", nextLine(t, stdout), flags)
+			require.NoError(t, cmd.Process.Signal(signal))
+			rest, err := io.ReadAll(stdout)
+			require.NoError(t, err)
+			require.Empty(t, rest, flags)
+			require.Error(t, cmd.Wait(), flags)
+			require.Equal(t, want, cmd.ProcessState.ExitCode(), flags)
+			require.Regexp(t, "(?m)^anywriter: interrupted.*\n$", stderr.String(), flags)
+		}
+	}
+}
+
+func TestSimRunsSetupAfterInit(t *testing.T) {
+	t.Parallel()
+	w := newWorkplace(t, map[string]string{"schema.sql": "create table t (v text primary key)"})
+	const insert = ` --setup "client \"insert into t values ('a')\"" --setup "echo quiet; client \"update t set v = v || 'b'\"" `
+	for _, mode := range []string{"", "--dsql", "--single-writer"} {
+		status, stdout, stderr := w.run("anywriter sim --init schema.sql " + mode + insert + "-- client 'table t'")
+		require.Zero(t, status, stderr)
+		require.Equal(t, "ab\n", stdout, mode)
+	}
+
+	status, stdout, stderr := w.run(`anywriter sim --setup 'API_TOKEN=xyzzy client "table t"' --setup 'touch second' -- echo ran; echo $?; test ! -e second`)
+	require.Zero(t, status)
+	require.Equal(t, "1\n", stdout)
+	require.Regexp(t, `^anywriter: --setup .* failed: exit status 3.*SQLSTATE 42P01`, stderr)
+	require.NotContains(t, stderr, "xyzzy")
+
+	status, _, stderr = w.run(`anywriter sim --setup ' '`)
+	require.Equal(t, exitUsage, status)
+	require.Contains(t, stderr, "want a command")
+}
+
+func TestSimIsReadyAfterSetup(t *testing.T) {
+	w := newWorkplace(t, map[string]string{"setup.sh": descendants + "touch done"})
+	cmd := w.shell("exec anywriter sim --port 0 --setup 'sh setup.sh'")
+	stdout, err := cmd.StdoutPipe()
+	require.NoError(t, err)
+	require.NoError(t, cmd.Start())
+	require.Contains(t, nextLine(t, stdout), "is ready")
+	require.FileExists(t, w.dir+"/done")
+	w.requireNoDescendants()
+	require.NoError(t, cmd.Process.Signal(os.Interrupt))
+	require.NoError(t, cmd.Wait())
+}
+
+func TestSimRunsSetupOnPostgres(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	server := shellWord(pgtest.Start(t, pgtest.Options{}).DSN())
+	status, stdout, stderr := newWorkplace(t, nil).run("anywriter sim --postgres " + server + ` --setup 'client "create table t as select 7"' -- client 'table t'`)
+	require.Zero(t, status, stderr)
+	require.Equal(t, "7\n", stdout)
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/url"
 	"os"
+	"os/signal"
 	"sync"
 	"time"
 
@@ -98,7 +99,7 @@ func runSim(ctx context.Context, args []string, stdout, stderr, rawStderr io.Wri
 		farewell(sim)
 		err = errors.Join(err, sim.Close())
 	}()
-	if err := f.schema.load(ctx, roots.verified(plainURL(sim)), stderr); err != nil {
+	if err := buildSchema(ctx, f.schema, sim, roots, stderr); err != nil {
 		return err
 	}
 	// A command may survive Ctrl-C, as psql does, and its cluster must then go on.
@@ -132,6 +133,19 @@ func runSim(ctx context.Context, args []string, stdout, stderr, rawStderr io.Wri
 		_, _ = fmt.Fprintln(stderr, "anywriter:", err)
 	}
 	return exitStatus(status)
+}
+
+// buildSchema runs --init and --setup. No process of --setup outlives it.
+func buildSchema(ctx context.Context, schema schemaFlag, sim *simnode.Sim, roots rootFile, stderr io.Writer) error {
+	ctx, stop := signal.NotifyContext(ctx, child.Signals()...)
+	defer stop()
+	p, server := &processes{roots: roots}, plainURL(sim)
+	defer p.family.Close()
+	err := schema.build(ctx, roots.verified(server), stderr, func(line string) error { return p.runSetup(ctx, server, line) })
+	if ctx.Err() != nil {
+		return errors.New("interrupted before the cluster was ready")
+	}
+	return err
 }
 
 // plainURL returns a URL with one host that takes writes: the cluster endpoint, or node 1.
