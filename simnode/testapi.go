@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/internal/friend"
+	"github.com/anywriter/anywriter/internal/migrationwatch"
 	"github.com/anywriter/anywriter/internal/scratchdb"
+	"github.com/anywriter/anywriter/simnode/hook"
 	"github.com/anywriter/anywriter/simnode/internal/cache/lock"
 	"github.com/anywriter/anywriter/simnode/internal/schema/catalog"
 )
@@ -32,6 +34,22 @@ func (testAPI) StartIn(ctx context.Context, cfg Config, scope *scratchdb.Scope) 
 		cfg.Postgres = scope.DSN()
 	}
 	return start(ctx, cfg, lock.NewCluster(), scope)
+}
+
+// WatchMigrations shows w the statements on the database of Sim.DSN. w may be nil.
+func (testAPI) WatchMigrations(s *Sim, w *migrationwatch.Watch) {
+	if w == nil {
+		return
+	}
+	observer, database := w.NewObserver(), "postgres"
+	if s.postgres != nil {
+		database = s.postgres.Database()
+	}
+	s.Intercept(hook.Set{After: func(st hook.Statement, r hook.Result) {
+		if st.Database == database {
+			observer.Observe(st.SQL, r.Tag, r.Code)
+		}
+	}})
 }
 
 // MaintenanceUser returns the login to a cluster with Config.DSQL for the tools' own SQL. Its sessions

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/child"
+	"github.com/anywriter/anywriter/internal/friend"
 	"github.com/anywriter/anywriter/simnode/explore"
 	"github.com/anywriter/anywriter/simnode/explore/report"
 )
@@ -85,10 +86,12 @@ func (f exploreFlags) explore(ctx context.Context, p *processes, shown *progress
 	if cfg.EachRequest { // it takes minutes, so a log shows its progress too
 		cfg.Programs[0], shown.log = p.runClient, stderr
 	}
+	watch := f.schema.newWatch(nil)
+	friend.Of(cfg).WatchMigrations(&cfg, watch)
 	if f.schema.isSet() {
 		cfg.Init = func(ctx context.Context, url string) error {
 			shown.clear()
-			return f.schema.build(ctx, roots.verified(url), stderr, func(line string) error {
+			return f.schema.build(ctx, roots.verified(url), watch, stderr, func(line string) error {
 				shown.draw("exploring: running --setup")
 				return p.runSetup(ctx, url, line)
 			})
@@ -100,6 +103,13 @@ func (f exploreFlags) explore(ctx context.Context, p *processes, shown *progress
 	r, err := explore.Run(ctx, cfg)
 	if err != nil && p.printing.Load() {
 		err = fmt.Errorf("%w. It also prints without end", err)
+	}
+	if watch != nil && watch.Finding() != nil {
+		if note := withRemedy(*watch.Finding()); err != nil {
+			err = fmt.Errorf("%w\nNote: %s", err, note)
+		} else {
+			r.Notes = append(r.Notes, note)
+		}
 	}
 	return r, err
 }

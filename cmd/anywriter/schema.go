@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -14,6 +15,8 @@ import (
 
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
 	"github.com/anywriter/anywriter/internal/migration"
+	"github.com/anywriter/anywriter/internal/migrationwatch"
+	"github.com/anywriter/anywriter/internal/shellword"
 	"github.com/anywriter/anywriter/internal/sqlfile"
 )
 
@@ -49,9 +52,17 @@ func (f *schemaFlag) define(flags *flag.FlagSet) {
 // isSet reports whether any of the flags was given.
 func (f schemaFlag) isSet() bool { return len(f.patterns) > 0 || f.tool != "" || len(f.setup) > 0 }
 
+// newWatch returns the Watch for build, or nil without --init. found may be nil.
+func (f schemaFlag) newWatch(found func(migrationwatch.Finding)) *migrationwatch.Watch {
+	if len(f.patterns) == 0 {
+		return nil
+	}
+	return &migrationwatch.Watch{Found: found}
+}
+
 // build loads the files into a database, writes a line about them to log, and passes each command of
-// --setup to runSetup.
-func (f schemaFlag) build(ctx context.Context, url string, log io.Writer, runSetup func(line string) error) error {
+// --setup to runSetup. It starts the watch.
+func (f schemaFlag) build(ctx context.Context, url string, watch *migrationwatch.Watch, log io.Writer, runSetup func(line string) error) error {
 	if len(f.patterns) > 0 {
 		plan, err := interruptible(ctx, func() (*migration.Plan, error) { return migration.Read(disk{}, f.tool, f.patterns...) })
 		if err != nil {
@@ -61,6 +72,9 @@ func (f schemaFlag) build(ctx context.Context, url string, log io.Writer, runSet
 			return err
 		}
 		_, _ = fmt.Fprintln(log, "schema:", status.Printable(plan.Summary()))
+		loaded := migrationwatch.SchemaOf(plan)
+		watch.BeginSetup(loaded)
+		defer watch.Begin(loaded)
 	} else if f.tool != "" {
 		return errors.New("--migration-tool needs a folder of migrations: add --init")
 	}
@@ -70,6 +84,12 @@ func (f schemaFlag) build(ctx context.Context, url string, log io.Writer, runSet
 		}
 	}
 	return nil
+}
+
+// withRemedy returns the cause of a finding, and what to do about it.
+func withRemedy(f migrationwatch.Finding) string {
+	return f.Cause + " Leave out --init. If the database must be migrated before the program starts, run the tool itself: --setup " +
+		shellword.Quote(cmp.Or(f.Command, "TOOL up")) + "."
 }
 
 // disk is the machine's files. Unlike os.DirFS it takes any path, so that an error names a file as

@@ -101,11 +101,43 @@ func TestSimIsReadyAfterSetup(t *testing.T) {
 	require.NoError(t, cmd.Wait())
 }
 
-func TestSimRunsSetupOnPostgres(t *testing.T) {
+func TestTheSchemaOnPostgres(t *testing.T) {
 	longtest.Skip(t)
 	t.Parallel()
-	server := shellWord(pgtest.Start(t, pgtest.Options{}).DSN())
-	status, stdout, stderr := newWorkplace(t, nil).run("anywriter sim --postgres " + server + ` --setup 'client "create table t as select 7"' -- client 'table t'`)
+	w, server := newWorkplace(t, migratingApp), " --postgres "+shellWord(pgtest.Start(t, pgtest.Options{}).DSN())
+	status, stdout, stderr := w.run("anywriter sim" + server + ` --setup 'client "create table u as select 7"' -- client 'table u'`)
 	require.Zero(t, status, stderr)
 	require.Equal(t, "7\n", stdout)
+	for _, command := range []string{"explore", "sim"} {
+		_, _, stderr = w.run("anywriter " + command + server + " --init m -- sh fails.sh")
+		require.Contains(t, stderr, "--setup 'goose up'", command)
+	}
+}
+
+// migratingApp is a folder of goose, and scripts that send what goose would.
+var migratingApp = map[string]string{
+	"m/1_t.sql":   "-- +goose Up\ncreate table t (n int primary key);",
+	"versions.sh": `client 'create table if not exists goose_db_version (id int primary key)'`,
+	"fails.sh":    `sh versions.sh && client 'create table t (n int primary key)'`,
+}
+
+func TestMigratingAgainIsExplainedOnce(t *testing.T) {
+	t.Parallel()
+	w := newWorkplace(t, migratingApp)
+	for line, want := range map[string]int{
+		"sim --init m -- sh fails.sh":                                            1,
+		"sim --init m --dsql -- sh fails.sh":                                     1,
+		"sim --init m --setup 'sh fails.sh' -- true":                             1,
+		"sim --init m --setup 'sh versions.sh' -- sh versions.sh":                0,
+		"sim --setup 'sh fails.sh' -- sh fails.sh":                               0,
+		"explore --init m -- sh fails.sh":                                        1,
+		"explore --init m --serve 'sh fails.sh' -- true":                         1,
+		"explore --init m --budget 8 -- sh versions.sh":                          1,
+		"explore --init m --budget 8 --json -- sh versions.sh":                   1,
+		"explore --init m --budget 8 --setup 'sh versions.sh' -- sh versions.sh": 0,
+	} {
+		_, stdout, stderr := w.run("anywriter " + line)
+		output := strings.Join(strings.Fields(stdout+stderr), " ")
+		require.Equal(t, want, strings.Count(output, "Leave out --init."), "%s\n%s", line, output)
+	}
 }

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/child"
+	"github.com/anywriter/anywriter/internal/friend"
+	"github.com/anywriter/anywriter/internal/migrationwatch"
 	"github.com/anywriter/anywriter/simnode"
 )
 
@@ -141,7 +143,9 @@ func buildSchema(ctx context.Context, schema schemaFlag, sim *simnode.Sim, roots
 	defer stop()
 	p, server := &processes{roots: roots}, plainURL(sim)
 	defer p.family.Close()
-	err := schema.build(ctx, roots.verified(server), stderr, func(line string) error { return p.runSetup(ctx, server, line) })
+	watch := schema.newWatch(func(f migrationwatch.Finding) { printLine(stderr, "anywriter: %s", withRemedy(f)) })
+	friend.Of(sim).WatchMigrations(sim, watch)
+	err := schema.build(ctx, roots.verified(server), watch, stderr, func(line string) error { return p.runSetup(ctx, server, line) })
 	if ctx.Err() != nil {
 		return errors.New("interrupted before the cluster was ready")
 	}

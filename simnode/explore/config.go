@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/anywriter/anywriter/internal/migrationwatch"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/explore/internal/record"
 	"github.com/anywriter/anywriter/simnode/explore/internal/runner"
@@ -152,6 +153,8 @@ type Config struct {
 	// Progress, if not nil, is called from the goroutine of Run: after each run, or with EachRequest
 	// several times a second.
 	Progress func(Progress)
+
+	watch *migrationwatch.Watch // may be nil
 }
 
 // Progress is how far an exploration is.

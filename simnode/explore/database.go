@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/anywriter/anywriter/internal/friend"
+	"github.com/anywriter/anywriter/internal/migrationwatch"
 	"github.com/anywriter/anywriter/internal/scratchdb"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/explore/internal/mask"
@@ -49,6 +50,7 @@ type simulated struct {
 	rows
 	image *simnode.Image
 	dsql  bool
+	watch *migrationwatch.Watch // may be nil
 }
 
 func (simulated) Simulated() bool { return true }
@@ -59,6 +61,7 @@ func (d simulated) Start(ctx context.Context) (*simnode.Sim, func() error, error
 	if err != nil {
 		return nil, nil, err
 	}
+	friend.Of(sim).WatchMigrations(sim, d.watch)
 	return sim, sim.Close, nil
 }
 
@@ -79,11 +82,16 @@ type template struct {
 	rows
 	owner *scratchdb.Owner
 	name  string
+	watch *migrationwatch.Watch // may be nil
 }
 
 // startOn starts a cluster in front of one of the server's databases.
 func (d template) startOn(ctx context.Context, name string) (*simnode.Sim, error) {
-	return friend.Of((*simnode.Sim)(nil)).StartIn(ctx, simnode.Config{Nodes: 1, InMemory: true}, d.owner.Scope(name))
+	sim, err := friend.Of((*simnode.Sim)(nil)).StartIn(ctx, simnode.Config{Nodes: 1, InMemory: true}, d.owner.Scope(name))
+	if err == nil {
+		friend.Of(sim).WatchMigrations(sim, d.watch)
+	}
+	return sim, err
 }
 
 func (template) Simulated() bool { return false }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/internal/friend"
+	"github.com/anywriter/anywriter/internal/migrationwatch"
 	"github.com/anywriter/anywriter/internal/scratchdb"
 	"github.com/anywriter/anywriter/simnode/explore/internal/experiment"
 	"github.com/anywriter/anywriter/simnode/explore/internal/explain"
@@ -64,13 +65,16 @@ func Run(ctx context.Context, cfg Config) (*report.Report, error) {
 	return simtestAPI{}.RunOnTemplate(ctx, cfg, nil)
 }
 
-// simtestAPI has the functions that package simtest needs and users don't.
+// simtestAPI has the functions that package simtest and the command need and users don't.
 type simtestAPI struct{}
 
 // simtestAccess lets simtest obtain a simtestAPI. The alias hides the embedded field.
 type simtestAccess = friend.Access[simtestAPI]
 
 var _ simtestAPI = friend.Of(Config{}.simtestAccess)
+
+// WatchMigrations makes an exploration show w the statements of all its runs. w may be nil.
+func (simtestAPI) WatchMigrations(cfg *Config, w *migrationwatch.Watch) { cfg.watch = w }
 
 // RunOnTemplate is Run with the Scope of Config.Template, whose databases and roles the runs may use.
 // template may be nil.
@@ -105,7 +109,7 @@ func (e *exploration) run() (err error) {
 	if replay.NeedsDSQL() && !e.DSQL {
 		return fmt.Errorf("the replay token %q needs %s", e.Replay, e.option("DSQL", "--dsql"))
 	}
-	var empty database = simulated{image: e.Image, dsql: e.DSQL}
+	var empty database = simulated{image: e.Image, dsql: e.DSQL, watch: e.watch}
 	if e.Postgres != "" {
 		owner, failed := scratchdb.Open(e.ctx, e.Postgres, "explore")
 		if failed != nil {
@@ -113,7 +117,7 @@ func (e *exploration) run() (err error) {
 		}
 		defer func() { err = errors.Join(e.withRefusals(err, owner.Refusals()), owner.Close(e.ctx)) }()
 		owner.Inherit(e.template)
-		empty = template{owner: owner, name: cmp.Or(e.Template, scratchdb.DefaultTemplate)}
+		empty = template{owner: owner, name: cmp.Or(e.Template, scratchdb.DefaultTemplate), watch: e.watch}
 	}
 	e.runner = e.newRunner()
 	e.service, _ = e.runner.Subject.(*runner.Service)

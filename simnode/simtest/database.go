@@ -57,11 +57,13 @@ func New(t testing.TB, schema *Schema, options ...Option) *DB {
 	}
 	where := s.target(t)
 	built := schema.build(t, where)
+	watch := schema.watch()
 	t.Cleanup(func() {
 		t.Helper()
 		if t.Failed() {
 			schema.logSummary(t)
 		}
+		logFinding(t, watch)
 	})
 	var scope *scratchdb.Scope
 	if where.server != nil {
@@ -78,6 +80,7 @@ func New(t testing.TB, schema *Schema, options ...Option) *DB {
 	}
 	t.Cleanup(db.end)
 	db.Sim.Intercept(db.journal.hooks())
+	friend.Of(db.Sim).WatchMigrations(db.Sim, watch)
 	if s.failFirst != failNone {
 		db.attempts = newAttempts(s.failFirst)
 		db.Sim.Intercept(db.attempts.hooks())

@@ -132,8 +132,11 @@ func (e Explorer) Report(t testing.TB, funcs ...Func) *report.Report {
 	if where.server != nil {
 		cfg.Postgres, template = s.postgres, where.server.owner.Scope(built.template)
 	}
+	watch := e.Schema.watch()
+	friend.Of(cfg).WatchMigrations(&cfg, watch)
 	r, err := friend.Of(cfg).RunOnTemplate(t.Context(), cfg, template)
 	served.logFirstError(t)
+	logFinding(t, watch)
 	if err != nil || r.Finding != nil {
 		e.Schema.logSummary(t) // before the report, which ends with the line that replays it
 	}

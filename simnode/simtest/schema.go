@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/anywriter/anywriter/internal/migration"
+	"github.com/anywriter/anywriter/internal/migrationwatch"
 	"github.com/anywriter/anywriter/internal/sqlfile"
 )
 
@@ -22,6 +23,8 @@ type Schema struct {
 	get func() (*builder, error)
 	// summary says how the files were read. get sets it; it stays empty for Migrate.
 	summary string
+	// loaded is what the files create. get sets it; it stays nil for Migrate.
+	loaded *migrationwatch.Schema
 }
 
 // Files returns the schema that SQL files make, such as migrations or the output of pg_dump. A pattern
@@ -29,6 +32,9 @@ type Schema struct {
 // tool and follows its rules, which docs/guides/migration-tools.md lists. Other files run in the natural
 // order of their names. A mistake is reported with file, line and SQLSTATE. A test that fails logs the
 // tool and the files that were skipped.
+//
+// Files doesn't fill the tool's table of versions. Use [Migrate] for code that migrates when it starts;
+// a test logs that advice if a client applies the migrations again.
 //
 // Schemas with equal files share one build, so each test may call Files itself.
 func Files(fsys fs.FS, patterns ...string) *Schema { return Migrations("", fsys, patterns...) }
@@ -49,7 +55,7 @@ func Migrations(tool string, fsys fs.FS, patterns ...string) *Schema {
 		if err != nil {
 			return nil, err
 		}
-		s.summary = plan.Summary()
+		s.summary, s.loaded = plan.Summary(), migrationwatch.SchemaOf(plan)
 		return recent.share(digest(plan), func(ctx context.Context, dsn string) error {
 			return sqlfile.Run(ctx, dsn, plan)
 		})()
@@ -75,6 +81,25 @@ func (s *Schema) logSummary(t testing.TB) {
 	t.Helper()
 	if s != nil && s.summary != "" {
 		t.Log("simtest: schema: " + s.summary)
+	}
+}
+
+// watch returns the Watch for one test, or nil if the schema has no files. The caller has built the
+// schema. s may be nil.
+func (s *Schema) watch() *migrationwatch.Watch {
+	if s == nil || s.loaded == nil {
+		return nil
+	}
+	w := new(migrationwatch.Watch)
+	w.Begin(s.loaded)
+	return w
+}
+
+// logFinding logs that a client has applied the migrations again, if one has. w may be nil.
+func logFinding(t testing.TB, w *migrationwatch.Watch) {
+	t.Helper()
+	if w != nil && w.Finding() != nil {
+		t.Log("simtest: " + w.Finding().Cause + " Run the tool itself with simtest.Migrate instead of loading its files, or pass a nil schema.")
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/fstest"
@@ -122,4 +123,23 @@ func TestSchemasOfSingleTestsAreNotKept(t *testing.T) {
 		simtest.Migrate(func(context.Context, string) error { return fmt.Errorf("never built: %d", i) })
 	}
 	require.NotEqual(t, first, stampOf(t, sqlText(text)))
+}
+
+func TestMigratingAgainIsExplainedOnce(t *testing.T) {
+	const versions = "create table if not exists goose_db_version (id int)"
+	schema := simtest.Files(fstest.MapFS{"1_a.sql": {Data: []byte("-- +goose Up\ncreate table a(n int);")}})
+	notes := func(test func(t testing.TB)) int {
+		return strings.Count(runInner(t, test).log.String(), "the table of versions of goose")
+	}
+	require.Equal(t, 1, notes(func(inner testing.TB) {
+		require.NoError(t, execOn(t.Context(), simtest.New(inner, schema).DSN(), versions+";"+versions))
+	}))
+	require.Equal(t, 1, notes(func(inner testing.TB) {
+		simtest.Explore(inner, schema, func(ctx context.Context, c *simtest.Copy) (any, error) { return nil, execOn(ctx, c.DSN(), versions) })
+	}))
+	require.Zero(t, notes(func(inner testing.TB) {
+		dsn := simtest.New(inner, schema, simtest.OnPostgres("")).DSN()
+		require.NoError(t, execOn(t.Context(), dsn, "create database empty"))
+		require.NoError(t, execOn(t.Context(), strings.Replace(dsn, "/postgres?", "/empty?", 1), versions))
+	}))
 }

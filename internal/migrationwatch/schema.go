@@ -1,0 +1,75 @@
+package migrationwatch
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/anywriter/anywriter/internal/migration"
+	"github.com/anywriter/anywriter/internal/stmtclass"
+)
+
+// Schema is what the files of a plan create. It is immutable.
+type Schema struct {
+	objects map[object]bool
+	// versionTables leaves out a table that the files create, because they may fill it too.
+	versionTables []migration.VersionTable
+}
+
+// SchemaOf returns the Schema of a plan.
+func SchemaOf(plan *migration.Plan) *Schema {
+	s := &Schema{objects: map[object]bool{}}
+	for _, step := range plan.Steps {
+		for _, st := range step.Statements {
+			for _, c := range creations(st.SQL) {
+				s.objects[c.object] = true
+			}
+		}
+	}
+	s.versionTables = slices.DeleteFunc(slices.Clone(plan.VersionTables), func(v migration.VersionTable) bool {
+		return s.objects[object{"table", strings.ToLower(v.Name)}]
+	})
+	return s
+}
+
+// versionTable finds the table of versions that an object is, or whose schema it is.
+func (s *Schema) versionTable(o object) (migration.VersionTable, bool) {
+	for _, v := range s.versionTables {
+		if strings.EqualFold(o.name, v.Name) || o.kind == "schema" && strings.EqualFold(o.name, v.Schema) {
+			return v, true
+		}
+	}
+	return migration.VersionTable{}, false
+}
+
+// object is a table, a type or the like. Both fields are in lower case. The name has no schema, because
+// a dump writes one where a migration relies on the search path.
+type object struct{ kind, name string }
+
+// creation is a CREATE command.
+type creation struct {
+	object
+	spelling    string // of the name, without quotes
+	ifNotExists bool
+}
+
+var createCommand = regexp.MustCompile(`(?i)^create (?:or replace |unlogged |unique |materialized )?(\w+) (?:concurrently |async )?(if not exists ?)?(?:(?:"[^"]+"|\w+)\.)*("[^"]+"|[\pL\w$]+)`)
+
+// creations returns the CREATE commands of a script.
+func creations(script string) (found []creation) {
+	// Most statements end here. The blank leaves out columns such as created_at.
+	if !strings.Contains(script, "create ") && !strings.Contains(script, "CREATE ") && !strings.Contains(script, "Create ") {
+		return nil
+	}
+	for {
+		start, end := stmtclass.First(script, false)
+		if start == end {
+			return found
+		}
+		if match := createCommand.FindStringSubmatch(stmtclass.Tidy(script[start:end])); match != nil {
+			spelling := strings.Trim(match[3], `"`)
+			found = append(found, creation{object{strings.ToLower(match[1]), strings.ToLower(spelling)}, spelling, match[2] != ""})
+		}
+		script = script[end:]
+	}
+}

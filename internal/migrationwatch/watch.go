@@ -1,0 +1,117 @@
+package migrationwatch
+
+import (
+	"fmt"
+	"strings"
+	"sync/atomic"
+
+	"github.com/anywriter/anywriter/internal/sqlstate"
+)
+
+// Finding says that a client applies the migrations again.
+type Finding struct {
+	// Cause is a few sentences, the first in lower case. The caller adds the remedy.
+	Cause string
+	// Command runs the tool, such as "goose up". It is empty if the tool is unknown.
+	Command string
+}
+
+const consequence = ` applies them again. That fails with "already exists", or doubles seed rows.`
+
+// Watch makes at most one Finding, for any number of copies of one database. The zero value ignores all
+// statements until BeginSetup or Begin. It is safe for concurrent use.
+type Watch struct {
+	// Found, if not nil, is called with the Finding before the client gets its statement's result.
+	Found func(Finding)
+
+	phase       atomic.Pointer[phase]
+	madeBySetup atomic.Bool // the setup has created the table of versions
+	finding     atomic.Pointer[Finding]
+}
+
+// phase is the time of the setup, or that of the clients.
+type phase struct {
+	*Schema
+	setup bool
+}
+
+// BeginSetup starts to watch commands that prepare the loaded database. They may create the table of
+// versions, but not apply the migrations again.
+func (w *Watch) BeginSetup(s *Schema) { w.phase.Store(&phase{s, true}) }
+
+// Begin starts to watch the clients of the loaded database.
+func (w *Watch) Begin(s *Schema) { w.phase.Store(&phase{s, false}) }
+
+// Finding returns the Finding, or nil.
+func (w *Watch) Finding() *Finding { return w.finding.Load() }
+
+// NewObserver returns the Observer for one copy of the database.
+func (w *Watch) NewObserver() *Observer { return &Observer{watch: w} }
+
+func (w *Watch) report(f Finding) {
+	if w.finding.CompareAndSwap(nil, &f) && w.Found != nil {
+		w.Found(f)
+	}
+}
+
+// Observer follows the statements on one database. It is safe for concurrent use.
+type Observer struct {
+	watch *Watch
+
+	unread    atomic.Pointer[string] // the name of the last table that a client has added, until a client reads it
+	readIn    atomic.Pointer[phase]  // when such a table was last read
+	newSchema atomic.Bool            // a client has added a schema, which it may migrate from scratch
+}
+
+// Observe takes a statement that has ended, with its command tag or its SQLSTATE.
+func (o *Observer) Observe(sql, tag, code string) {
+	now := o.watch.phase.Load()
+	if now == nil || o.watch.Finding() != nil {
+		return
+	}
+	if table := o.unread.Load(); table != nil && strings.HasPrefix(tag, "SELECT") && strings.Contains(sql, *table) {
+		o.unread.Store(nil)
+		o.readIn.Store(now)
+	}
+	for _, c := range creations(sql) {
+		switch {
+		case now.objects[c.object] && isDuplicate(code):
+			o.reportRepeated(c)
+		case code == "" && !o.newSchema.Load():
+			o.created(now, c)
+		}
+	}
+}
+
+// created takes a command that has succeeded.
+func (o *Observer) created(now *phase, c creation) {
+	versions, isVersions := now.versionTable(c.object)
+	switch {
+	case c.kind == "schema":
+		o.newSchema.Store(!isVersions && !(c.ifNotExists && (now.objects[c.object] || c.name == "public")))
+	case c.kind != "table":
+	case now.objects[c.object]:
+		if c.ifNotExists && o.readIn.Load() == now {
+			o.reportRepeated(c)
+		}
+	case isVersions && now.setup:
+		o.watch.madeBySetup.Store(true)
+		o.unread.Store(&c.spelling)
+	case !isVersions:
+		o.unread.Store(&c.spelling)
+	case !o.watch.madeBySetup.Load():
+		const format = "a client has created %s, the table of versions of %s. The migrations were loaded without recording them there, so the tool"
+		o.watch.report(Finding{fmt.Sprintf(format, versions.Name, versions.Tool) + consequence, versions.Command})
+	}
+}
+
+func (o *Observer) reportRepeated(c creation) {
+	const format = "a client creates the %s %q, which the loaded files have already created. They were loaded without " +
+		"recording them in a table of versions, so a migration tool"
+	o.watch.report(Finding{Cause: fmt.Sprintf(format, c.kind, c.spelling) + consequence})
+}
+
+// isDuplicate reports whether a SQLSTATE says that an object already exists.
+func isDuplicate(code string) bool {
+	return code == sqlstate.DuplicateTable || code == sqlstate.DuplicateObject || code == sqlstate.DuplicateSchema || code == sqlstate.DuplicateFunction
+}
