@@ -10,7 +10,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -113,25 +112,15 @@ func (g gang) measure(b *testing.B, n int) cost {
 	b.Helper()
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	cpu, began := cpuTime(b), time.Now()
+	cpu, began := longtest.CPUTime(), time.Now()
 	if err := g.run(n); err != nil {
 		b.Fatal(err)
 	}
 	wall := time.Since(began)
-	cpu = cpuTime(b) - cpu
+	cpu = longtest.CPUTime() - cpu
 	runtime.ReadMemStats(&after)
 	ops := time.Duration(n * g.size)
 	return cost{cpu: cpu / ops, wall: wall / ops, allocs: float64(after.Mallocs-before.Mallocs) / float64(ops)}
-}
-
-// cpuTime is what this process has used of its processors.
-func cpuTime(b *testing.B) time.Duration {
-	b.Helper()
-	var usage syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
-		b.Fatal(err)
-	}
-	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }
 
 // medianCost is the median of each figure by itself.

@@ -55,7 +55,7 @@ func (c *classifier) explain(class Class) {
 		}
 	}
 	c.info.Why, c.info.wordStart, c.info.wordEnd = why, 0, 0
-	if word.end <= math.MaxUint32 {
+	if int64(word.end) <= math.MaxUint32 {
 		c.info.wordStart, c.info.wordEnd = uint32(word.start), uint32(word.end)
 	}
 }
