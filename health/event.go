@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/anywriter/anywriter/internal/errno"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 	"github.com/anywriter/anywriter/internal/word"
 )
@@ -80,13 +81,13 @@ func KindOf(err error) Kind {
 		return EventProbeOK
 	case errors.As(err, &server):
 		return kindOfState(server.SQLState())
-	case errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, os.ErrNotExist):
+	case errno.Is(err, syscall.ECONNREFUSED), errors.Is(err, os.ErrNotExist):
 		return EventRefused // ErrNotExist means that the Unix socket is gone.
-	case errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE),
+	case errno.Is(err, syscall.ECONNRESET), errno.Is(err, syscall.EPIPE),
 		errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, net.ErrClosed):
 		return EventReset
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled),
-		errors.As(err, &netErr) && netErr.Timeout():
+		errno.Is(err, syscall.ETIMEDOUT), errors.As(err, &netErr) && netErr.Timeout():
 		return EventProbeTimeout
 	default:
 		return EventProbeFailed

@@ -633,6 +633,10 @@ func TestKindOf(t *testing.T) {
 		{syscall.ECONNREFUSED, EventRefused},
 		{syscall.ENOENT, EventRefused},
 		{syscall.ECONNRESET, EventReset},
+		{syscall.Errno(10061), EventRefused},      // WSAECONNREFUSED
+		{syscall.Errno(10054), EventReset},        // WSAECONNRESET
+		{syscall.Errno(10053), EventReset},        // WSAECONNABORTED
+		{syscall.Errno(10060), EventProbeTimeout}, // WSAETIMEDOUT
 		{context.DeadlineExceeded, EventProbeTimeout},
 		{context.Canceled, EventProbeTimeout},
 		{stateError("57P01"), EventDrain},

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/errno"
 )
 
 // ErrAborted is the error of reads and writes after Abort. It wraps net.ErrClosed.
@@ -117,7 +118,7 @@ func (c *Conn) Write(b []byte) (n int, err error) {
 // ioError returns the error to report for a failed read or write.
 func (c *Conn) ioError(err error) error {
 	if !c.aborted.Load() {
-		if errors.Is(err, syscall.ECONNRESET) {
+		if errno.Is(err, syscall.ECONNRESET) {
 			c.resetByPeer.Store(true)
 		}
 		return err

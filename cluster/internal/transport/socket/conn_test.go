@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"syscall"
 	"testing"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster/internal/transport/dials"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/errno"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -53,34 +55,6 @@ func TestCountsBytesAndLife(t *testing.T) {
 	require.Zero(t, set.Len())
 }
 
-func TestIsDead(t *testing.T) {
-	_, client, server := pair(t)
-	require.False(t, client.IsDead(false))
-	require.False(t, client.Aborted())
-	require.Zero(t, testing.AllocsPerRun(100, func() { client.IsDead(false) }))
-	_, err := server.Write([]byte{'N', 0})
-	require.NoError(t, err)
-	require.Eventually(t, func() bool { return client.peekable() }, 20*time.Second, time.Millisecond)
-	require.False(t, client.IsDead(false), "a notice is no farewell")
-	require.True(t, client.IsDead(true), "under TLS it could be one")
-	_, err = io.ReadFull(client, make([]byte, 2))
-	require.NoError(t, err)
-	_, err = server.Write([]byte{'E', 0})
-	require.NoError(t, err)
-	require.Eventually(t, func() bool { return client.IsDead(false) }, 20*time.Second, time.Millisecond, "a farewell")
-	require.True(t, client.IsDead(true), "under TLS whatever comes unasked is one")
-	_, err = io.ReadFull(client, make([]byte, 2))
-	require.NoError(t, err)
-	require.NoError(t, server.Close())
-	require.Eventually(t, func() bool { return client.IsDead(true) }, 20*time.Second, time.Millisecond, "closed")
-}
-
-// peekable reports whether a byte waits to be read.
-func (c *Conn) peekable() bool {
-	c.IsDead(false)
-	return c.peek.n > 0
-}
-
 // A read that is under way doesn't keep Gone waiting.
 func TestIsDeadDuringRead(t *testing.T) {
 	_, client, _ := pair(t)
@@ -117,12 +91,21 @@ func TestAbortAll(t *testing.T) {
 	require.ErrorIs(t, err, ErrAborted)
 	require.Zero(t, client.BytesWritten())
 	_, err = server.Read(make([]byte, 1))
-	require.ErrorContains(t, err, "reset", "the peer sees an RST")
-	_, err = set.Dial(context.Background(), "tcp", "127.0.0.1:1")
+	require.True(t, errno.Is(err, syscall.ECONNRESET), "the peer sees an RST, not %v", err)
+	_, err = set.Dial(context.Background(), "tcp", server.LocalAddr().String())
 	require.ErrorIs(t, err, refusal)
 	set.limiter.Unblock()
-	_, err = set.Dial(context.Background(), "tcp", "127.0.0.1:1")
-	require.NotErrorIs(t, err, refusal)
+	_, err = set.Dial(context.Background(), "tcp", server.LocalAddr().String())
+	require.Equal(t, health.EventRefused, health.KindOf(err), "the listener is closed: %v", err)
+}
+
+func TestResetByPeer(t *testing.T) {
+	_, client, server := pair(t)
+	require.NoError(t, server.(*net.TCPConn).SetLinger(0))
+	require.NoError(t, server.Close())
+	_, err := client.Read(make([]byte, 1))
+	require.Equal(t, health.EventReset, health.KindOf(err), "%v", err)
+	require.True(t, client.ResetByPeer())
 }
 
 // A dial under way when the cut comes fails too, whether it is blocked or just

@@ -13,6 +13,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/errno"
 )
 
 // explain returns what an error means, if its type tells.
@@ -39,13 +40,13 @@ func explain(err error) (f Finding, known bool) {
 		f = problem("The server's certificate has expired or isn't valid.", "Renew it, and check this machine's clock.")
 	case errors.As(err, new(x509.UnknownAuthorityError)), errors.As(err, new(*tls.CertificateVerificationError)):
 		f = problem("The server's certificate isn't trusted.", "Set sslrootcert to the certificate of the authority that signed it.")
-	case errors.Is(err, syscall.ECONNREFUSED):
+	case errno.Is(err, syscall.ECONNREFUSED):
 		f = problem("Nothing listens at this address.", "Start the server, or check the port and the server's listen_addresses.")
-	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
+	case errno.Is(err, syscall.EHOSTUNREACH), errno.Is(err, syscall.ENETUNREACH):
 		f = problem("There is no route to this address.", "Check the address, the VPN and whether the host is running.")
 	case errors.Is(err, fs.ErrNotExist):
 		f = problem("The Unix socket doesn't exist.", "Start the server, or set host to its unix_socket_directories and check the port.")
-	case errors.Is(err, fs.ErrPermission):
+	case errno.Is(err, fs.ErrPermission):
 		f = problem("This machine doesn't allow the connection.", "Check the permissions of the Unix socket, or the local firewall.")
 	default:
 		return f, false

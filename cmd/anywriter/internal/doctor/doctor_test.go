@@ -80,6 +80,19 @@ func TestNetworkProblems(t *testing.T) {
 	}
 }
 
+func TestWindowsSocketErrors(t *testing.T) {
+	for code, want := range map[syscall.Errno]string{
+		10061: "Nothing listens",   // WSAECONNREFUSED
+		10065: "There is no route", // WSAEHOSTUNREACH
+		10051: "There is no route", // WSAENETUNREACH
+		10013: "doesn't allow",     // WSAEACCES
+	} {
+		virtualtime.Test(t, func(t *testing.T) {
+			require.Contains(t, diagnose(t, failing(code), "postgres://app@n1/db?sslmode=disable"), want)
+		})
+	}
+}
+
 func TestClusterProblems(t *testing.T) {
 	for _, c := range []struct {
 		want, params string

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/anywriter/anywriter/internal/errno"
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 )
 
@@ -94,8 +95,8 @@ const acceptPause = 100 * time.Millisecond
 // isTemporary reports whether accepting may work again: the process is out of
 // descriptors, or a client went before it was accepted.
 func isTemporary(err error) bool {
-	for _, errno := range []syscall.Errno{syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM, syscall.ECONNABORTED} {
-		if errors.Is(err, errno) {
+	for _, temporary := range []syscall.Errno{syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM, syscall.ECONNABORTED} {
+		if errno.Is(err, temporary) {
 			return true
 		}
 	}
