@@ -124,7 +124,7 @@ func (p *processes) runSetup(ctx context.Context, databaseURL, line string) erro
 
 // shellCommand describes a command line whose output is a log, not a result.
 func shellCommand(name, line string, env []string) child.Command {
-	return child.Command{Name: name, Argv: []string{"sh", "-c", line}, Env: env, CombineOutput: true}
+	return child.Command{Name: name, Line: line, Env: env, CombineOutput: true}
 }
 
 // environment returns the variables that every process gets.

@@ -37,23 +37,25 @@ func Attach(ctx context.Context, argv, env []string, stdout, stderr io.Writer) (
 	detached := !term.IsTerminal(int(os.Stdin.Fd()))
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = env, os.Stdin, stdout, stderr
-	cmd.SysProcAttr, cmd.WaitDelay = dieWithParent(newSession(detached)), drainTimeout
+	cmd.WaitDelay = drainTimeout
+	g := &group{cmd: cmd}
 	runtime.LockOSThread() // on Linux the program dies with the thread that has started it
 	defer runtime.UnlockOSThread()
-	if err := cmd.Start(); errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
+	if err := g.start(detached); errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
 		return statusNotFound, fmt.Errorf("the program %w: %w", ErrStart, err)
 	} else if err != nil {
 		return statusCannotRun, fmt.Errorf("the program %w: %w", ErrStart, err)
 	}
+	defer g.close()
 	running, ended := context.WithCancel(context.WithoutCancel(ctx))
 	var joined sync.WaitGroup
-	joined.Go(func() { forward(running, signals, cmd.Process, detached) }) // ends with the program
+	joined.Go(func() { forward(running, signals, g, detached) }) // ends with the program
 	joined.Go(func() { reapOrphans(running, cmd.Process.Pid) })            // ends with the program
 	err = cmd.Wait()
 	ended()
 	joined.Wait()
 	if detached {
-		_ = signalGroup(cmd.Process, os.Kill) // mostly it is empty
+		_ = g.signal(os.Kill) // mostly it is empty
 	}
 	killOrphans(nil, 0, 0)
 	if cmd.ProcessState == nil {
@@ -75,16 +77,16 @@ func Signals() []os.Signal {
 }
 
 // forward passes signals on until ctx ends.
-func forward(ctx context.Context, signals <-chan os.Signal, p *os.Process, detached bool) {
+func forward(ctx context.Context, signals <-chan os.Signal, g *group, detached bool) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case s := <-signals:
 			if detached {
-				_ = signalGroup(p, s)
+				_ = g.signal(s)
 			} else if s != os.Interrupt && s != syscall.SIGQUIT { // the terminal has sent those to the program too
-				_ = p.Signal(s)
+				_ = g.cmd.Process.Signal(s)
 			}
 		}
 	}

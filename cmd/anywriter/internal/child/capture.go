@@ -33,6 +33,8 @@ type Command struct {
 	// Name is the subject of an error's sentence, such as "the service".
 	Name      string
 	Argv, Env []string
+	// Line is a command line that runs if Argv is empty. Its shell is sh, or cmd.exe on Windows without sh.
+	Line string
 	// Limit applies to each output stream.
 	Limit Limit
 	// CombineOutput treats the standard output as a part of the standard error.
@@ -48,9 +50,9 @@ type Command struct {
 func (f *Family) Capture(ctx context.Context, c Command) (string, error) {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	cmd := exec.CommandContext(ctx, c.Argv[0], c.Argv[1:]...)
-	cmd.Env, cmd.SysProcAttr = c.Env, dieWithParent(newSession(true))
-	cmd.Cancel = func() error { return signalGroup(cmd.Process, os.Kill) }
+	cmd := c.command(ctx)
+	g := &group{cmd: cmd}
+	cmd.Env, cmd.Cancel = c.Env, func() error { return g.signal(os.Kill) }
 	stdout, stderr, err := c.connect(cmd, func(err error) { stop(fmt.Errorf("%s %w", c.Name, err)) })
 	if err != nil {
 		return "", fmt.Errorf("%s %w: %w", c.Name, ErrStart, err)
@@ -60,7 +62,7 @@ func (f *Family) Capture(ctx context.Context, c Command) (string, error) {
 
 	runtime.LockOSThread() // on Linux the program dies with the thread that has started it
 	defer runtime.UnlockOSThread()
-	err = f.start(cmd)
+	err = f.start(g)
 	_, _ = stdout.w.Close(), stderr.w.Close()
 	if err != nil && ctx.Err() != nil {
 		return "", &Failure{Status: "stopped before its start", Stopped: true}
@@ -72,7 +74,7 @@ func (f *Family) Capture(ctx context.Context, c Command) (string, error) {
 	if !stopped {
 		await(lingerTimeout, stdout, stderr)
 	}
-	f.finish(cmd.Process, stopped)
+	f.finish(g, stopped)
 	await(drainTimeout, stdout, stderr)
 	stdout.close()
 	stderr.close()
@@ -93,6 +95,13 @@ func (f *Family) Capture(ctx context.Context, c Command) (string, error) {
 	default:
 		return stdout.text(), newFailure(exitOf(state), stdout.text(), stderr.text())
 	}
+}
+
+func (c Command) command(ctx context.Context) *exec.Cmd {
+	if len(c.Argv) == 0 {
+		return shellCommand(ctx, c.Line)
+	}
+	return exec.CommandContext(ctx, c.Argv[0], c.Argv[1:]...)
 }
 
 // connect sets the standard streams of cmd, and starts to read its output.

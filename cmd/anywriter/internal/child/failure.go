@@ -57,7 +57,7 @@ func newFailure(e exit, stdout, stderr string) *Failure {
 	f := &Failure{Status: e.text, Stderr: tail(stderr), NotRunnable: e.code == statusCannotRun || e.code == statusNotFound}
 	if signal := syscall.Signal(e.code - statusSignal); isFatalSignal(signal) {
 		f.Status, f.Crashed = fmt.Sprintf("%s (signal: %v)", e.text, signal), true
-	} else if e.code < 0 {
+	} else if int32(e.code) < 0 { // a signal, or on Windows an exception such as 0xC0000005
 		f.Crashed = true
 	}
 	for _, output := range []string{stderr, stdout} { // a script may redirect its standard error

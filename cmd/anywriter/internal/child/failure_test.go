@@ -75,7 +75,7 @@ func newFamily(t testing.TB) *Family {
 }
 
 func shell(line string) Command {
-	return Command{Name: "the program", Argv: []string{"sh", "-c", line}, Env: append(os.Environ(), "GOTRACEBACK=single", "SELF="+os.Args[0])}
+	return Command{Name: "the program", Line: line, Env: append(os.Environ(), "GOTRACEBACK=single", "SELF="+os.Args[0])}
 }
 
 // ending is a command line, whether its end is a crash, and a pattern for the first line of its error.

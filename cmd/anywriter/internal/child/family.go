@@ -3,7 +3,6 @@ package child
 import (
 	"errors"
 	"os"
-	"os/exec"
 	"slices"
 	"strconv"
 	"sync"
@@ -32,7 +31,7 @@ type Family struct {
 func tagPrefix() string { return "ANYWRITER_PROCESS=" + strconv.Itoa(os.Getpid()) + "." }
 
 // start starts a program. Unless it fails, the caller must wait for the program and call finish.
-func (f *Family) start(cmd *exec.Cmd) error {
+func (f *Family) start(g *group) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.closed {
@@ -43,27 +42,28 @@ func (f *Family) start(cmd *exec.Cmd) error {
 	}
 	f.started++
 	tag := tagPrefix() + strconv.Itoa(f.started)
-	cmd.Env = append(slices.Clip(cmd.Env), tag)
-	if err := cmd.Start(); err != nil {
+	g.cmd.Env = append(slices.Clip(g.cmd.Env), tag)
+	if err := g.start(true); err != nil {
 		return err
 	}
-	f.running[cmd.Process.Pid] = tag
+	f.running[g.cmd.Process.Pid] = tag
 	f.watchdog.watch(f.running)
 	f.unfinished.Add(1)
 	return nil
 }
 
 // finish ends the descendants of a program that has ended. If the program was stopped, finish also waits
-// until its process group is empty, so that a successor finds its ports and locks free.
-func (f *Family) finish(p *os.Process, stopped bool) {
+// until its group is empty, so that a successor finds its ports and locks free.
+func (f *Family) finish(g *group, stopped bool) {
 	defer f.unfinished.Done()
-	_ = signalGroup(p, os.Kill) // mostly it is empty
-	f.killDescendants(p)
+	defer g.close()
+	_ = g.signal(os.Kill) // mostly it is empty
+	f.killDescendants(g.cmd.Process)
 	poll := time.NewTicker(time.Millisecond) // no event tells of the end of another process's child
 	defer poll.Stop()
-	for began := time.Now(); stopped && groupExists(p) && time.Since(began) < groupExitTimeout; {
+	for began := time.Now(); stopped && g.exists() && time.Since(began) < groupExitTimeout; {
 		<-poll.C
-		f.killDescendants(p)
+		f.killDescendants(g.cmd.Process)
 	}
 }
 

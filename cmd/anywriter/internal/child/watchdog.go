@@ -18,7 +18,7 @@ type watchdog struct {
 	input io.WriteCloser
 }
 
-// startWatchdog returns the zero value where there is no shell.
+// startWatchdog returns the zero value where there is no shell, and on Windows, whose jobs need none.
 func startWatchdog() watchdog {
 	if runtime.GOOS == "windows" {
 		return watchdog{}
