@@ -43,15 +43,15 @@ type Limiter struct {
 	StallDetector
 
 	config     Config
-	reportsDue atomic.Int32 // The breaker is consulted while this is positive.
+	reportsDue atomic.Int32 // reportsDue is positive while the breaker is consulted.
 	blockErr   atomic.Pointer[error]
-	slots      chan struct{} // It holds one token for each dial in progress.
+	slots      chan struct{} // slots holds one token for each dial in progress.
 	rate       rateLimiter
 
 	mu      sync.Mutex
-	fullErr error         // It is the server's refusal, and nil after a successful login.
-	backoff time.Duration // It is zero exactly if fullErr is nil.
-	retryAt int64         // A full server isn't dialed before this time.
+	fullErr error         // fullErr is the server's refusal, and nil after a successful login.
+	backoff time.Duration // backoff is zero exactly if fullErr is nil.
+	retryAt int64         // retryAt is the earliest time to dial a full server.
 }
 
 // New returns a Limiter that allows dials.

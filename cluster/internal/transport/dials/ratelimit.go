@@ -9,9 +9,9 @@ import (
 // (ITU-T I.371, annex A). The zero value has no limit.
 type rateLimiter struct {
 	mu       sync.Mutex
-	interval time.Duration // It is the time between two dials, or zero for no limit.
-	burst    int           // This many dials may begin at once.
-	next     time.Time     // Without a burst, the next dial would be due at this time.
+	interval time.Duration // interval is the time between two dials, or zero for no limit.
+	burst    int           // burst is the number of dials that may begin at once.
+	next     time.Time     // next is when the next dial would be due without a burst.
 }
 
 // SetRateLimit allows perSecond dials after an initial burst; zero means no limit. A dial

@@ -30,13 +30,13 @@ const (
 // StallDetector detects that the dials to one node get no response. The zero value is
 // ready, and it is safe for concurrent use. Times are nanoseconds since any fixed point.
 type StallDetector struct {
-	timeouts atomic.Int64 // It counts the waits that timed out since the last response.
+	timeouts atomic.Int64 // timeouts counts the waits that timed out since the last response.
 
 	mu            sync.Mutex
-	running       []*dial // The oldest dial is first.
-	lastErr       error   // It is the result of the last dial that ended and wasn't canceled.
-	firstTimeout  int64   // It is valid while timeouts is positive.
-	lastRetry     int64   // It is the start of the stall until there has been a retry.
+	running       []*dial // running has the oldest dial first.
+	lastErr       error   // lastErr is the result of the last dial that ended and wasn't canceled.
+	firstTimeout  int64   // firstTimeout is valid while timeouts is positive.
+	lastRetry     int64   // lastRetry is the start of the stall until there has been a retry.
 	retryInterval time.Duration
 }
 
@@ -44,7 +44,7 @@ type StallDetector struct {
 type dial struct {
 	began    int64
 	cancel   context.CancelFunc
-	canceled bool // AllowRetry has canceled it.
+	canceled bool // canceled is set by AllowRetry.
 }
 
 // StartDial registers a dial, which must use the returned context. The caller must call end

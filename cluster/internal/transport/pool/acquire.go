@@ -9,8 +9,8 @@ import (
 
 // waiter is a caller that waits because all connections are in use.
 type waiter[T any] struct {
-	elem    *list.Element // It is nil once the waiter has left the queue.
-	granted chan *Conn[T] // It receives a connection, or nil to open one. Close closes it.
+	elem    *list.Element // elem is nil once the waiter has left the queue.
+	granted chan *Conn[T] // granted receives a connection, or nil to open one. Close closes it.
 }
 
 // localReuseWindow is how long a released connection is preferred by its P. Under load the

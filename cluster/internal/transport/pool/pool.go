@@ -54,12 +54,12 @@ type Conn[T any] struct {
 	// Value is what Constructor returned.
 	Value T
 
-	expires       atomic.Int64 // It is the end of MaxConnLifetime and its jitter.
-	openedAt      int64        // It is the result of OpenedAt.
-	addedAt       int64        // It is when Constructor returned.
-	ageShare      float64      // It is the part of AgeLimit that the connection lasts.
-	idleSince     atomic.Int64 // It is 0 unless the connection is idle; see claim.
-	poolerSession bool         // It is set once AwaitPoolerSession has found a session.
+	expires       atomic.Int64 // expires is the end of MaxConnLifetime and its jitter.
+	openedAt      int64        // openedAt is the result of OpenedAt.
+	addedAt       int64        // addedAt is when Constructor returned.
+	ageShare      float64      // ageShare is the part of AgeLimit that the connection lasts.
+	idleSince     atomic.Int64 // idleSince is 0 unless the connection is idle; see claim.
+	poolerSession bool         // poolerSession is set once AwaitPoolerSession has found a session.
 	_             [15]byte     // If T is a pointer, a Conn fills one cache line.
 }
 
@@ -73,28 +73,28 @@ func (c *Conn[T]) claim(since int64) bool { return since != 0 && c.idleSince.Com
 // fast path neither takes the mutex nor writes to another processor's cache lines.
 type Pool[T any] struct {
 	config   Config[T]
-	ctx      context.Context // Close cancels it.
+	ctx      context.Context // ctx is canceled by Close.
 	cancel   context.CancelFunc
-	wg       sync.WaitGroup // It counts the pool's goroutines.
-	refillCh chan struct{}  // It signals that a connection was closed.
-	drained  chan struct{}  // It is closed when the pool is closed and total is 0.
+	wg       sync.WaitGroup // wg counts the pool's goroutines.
+	refillCh chan struct{}  // refillCh signals that a connection was closed.
+	drained  chan struct{}  // drained is closed when the pool is closed and total is 0.
 
-	local          sync.Pool    // It holds released *Conn[T], which may since be in use or closed.
-	queued         atomic.Int32 // It counts callers that wait or are about to, and changes only under mu.
-	closed         atomic.Bool  // It changes only under mu.
-	rotateInterval atomic.Int64 // It is the time between two rotations, or 0 without a pooler.
-	nextRotation   atomic.Int64 // The first pooler session released after this time is closed.
-	lastContended  atomic.Int64 // It is when a connection last waited for a pooler session, or 0.
+	local          sync.Pool    // local holds released *Conn[T], which may since be in use or closed.
+	queued         atomic.Int32 // queued counts callers that wait or are about to, and changes only under mu.
+	closed         atomic.Bool  // closed changes only under mu.
+	rotateInterval atomic.Int64 // rotateInterval is the time between two rotations, or 0 without a pooler.
+	nextRotation   atomic.Int64 // nextRotation is the time after which the next released pooler session is closed.
+	lastContended  atomic.Int64 // lastContended is when a connection last waited for a pooler session, or 0.
 	_              [64]byte     // The fast path's fields don't share a cache line with mu.
 
 	mu            sync.Mutex
-	conns         []*Conn[T] // It holds the open connections, idle or acquired.
-	total         int        // It counts conns, and the connections being opened or closed.
-	constructing  int        // It counts the connections being opened.
-	abandoned     int        // It counts the connections that await a pooler session without a caller.
+	conns         []*Conn[T] // conns holds the open connections, idle or acquired.
+	total         int        // total counts conns, and the connections being opened or closed.
+	constructing  int        // constructing counts the connections being opened.
+	abandoned     int        // abandoned counts the connections that await a pooler session without a caller.
 	counts        counts
-	warmupPending bool      // It is set until WarmupDelay has passed.
-	waiters       list.List // It holds *waiter[T], oldest first.
+	warmupPending bool      // warmupPending is set until WarmupDelay has passed.
+	waiters       list.List // waiters holds *waiter[T], oldest first.
 }
 
 // New returns an empty pool.

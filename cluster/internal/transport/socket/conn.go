@@ -38,32 +38,32 @@ type Movable struct {
 // Conn is one tracked network connection to a node.
 type Conn struct {
 	net.Conn
-	addr         string          // It is the address that was dialed.
-	raw          syscall.RawConn // It is nil unless the transport is a kernel socket.
+	addr         string          // addr is the address that was dialed.
+	raw          syscall.RawConn // raw is nil unless the transport is a kernel socket.
 	peek         peeker
 	direct       directIO
-	beat         *health.Beat         // Read touches the node's Pulse through it.
-	detachedFrom *atomic.Pointer[Set] // Detach stores the owner here for Detachable. It may be nil.
+	beat         *health.Beat         // beat is how Read touches the node's Pulse.
+	detachedFrom *atomic.Pointer[Set] // detachedFrom is the owner before Detach, for Detachable. It may be nil.
 
-	written     atomic.Int64 // It counts the bytes sent up to and including the first failed write.
-	lastRead    atomic.Int64 // It is a time.Duration since the base of the Pulse, or 0.
+	written     atomic.Int64 // written counts the bytes sent up to and including the first failed write.
+	lastRead    atomic.Int64 // lastRead is a time.Duration since the base of the Pulse, or 0.
 	writeFailed atomic.Bool
-	established atomic.Bool // The login has succeeded.
-	pinging     atomic.Bool // See BeginPing.
+	established atomic.Bool // established is set if the login has succeeded.
+	pinging     atomic.Bool // pinging is set by BeginPing.
 	resetByPeer atomic.Bool
 	aborted     atomic.Bool
-	abortReason atomic.Pointer[string] // It may be nil after an abort. The first reason is kept.
+	abortReason atomic.Pointer[string] // abortReason may be nil after an abort. The first reason is kept.
 
 	movableMu sync.Mutex
 	movable   Movable
 
-	closed   chan struct{} // It is closed when the transport's Close has returned.
-	closeErr error         // It is valid once closed is closed.
+	closed   chan struct{} // closed is closed when the transport's Close has returned.
+	closeErr error         // closeErr is valid once closed is closed.
 
 	// These fields don't change once closeWait is set.
 	mu          sync.Mutex
 	owner       *Set
-	closeWait   context.Context // It is nil until closing begins, and ends when Close may return.
+	closeWait   context.Context // closeWait is nil until closing begins, and ends when Close may return.
 	stopWaiting context.CancelFunc
 }
 

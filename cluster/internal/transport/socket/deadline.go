@@ -71,16 +71,16 @@ func unwrap(conn net.Conn) net.Conn {
 type deadlineConn struct {
 	net.Conn
 	readDeadline, writeDeadline deadline
-	doRead, doWrite             func()        // They are created once, so that a call allocates nothing.
-	closed                      chan struct{} // Close closes it.
+	doRead, doWrite             func()        // doRead and doWrite are created once, so that a call allocates nothing.
+	closed                      chan struct{} // closed is closed by Close.
 
-	reads   chan readResult // It holds the unread data, except while a Read or doRead uses readBuf.
+	reads   chan readResult // reads holds the unread data, except while a Read or doRead uses readBuf.
 	readBuf []byte
 
 	writeMu  sync.Mutex
 	writes   chan writeResult
 	writeBuf []byte
-	writeErr error // It is set for good when a write is abandoned; doWrite then keeps writeBuf.
+	writeErr error // writeErr is set for good when a write is abandoned; doWrite then keeps writeBuf.
 }
 
 var errTransportPanic = errors.New("the connection of DialFunc has panicked")
@@ -192,8 +192,8 @@ func (c *deadlineConn) SetWriteDeadline(t time.Time) error {
 // deadline is a point in time that can be moved while goroutines wait for it.
 type deadline struct {
 	mu      sync.Mutex
-	timer   *time.Timer   // It closes expired, and is nil unless the deadline was set in the future.
-	expired chan struct{} // It is replaced only after the deadline has passed.
+	timer   *time.Timer   // timer closes expired, and is nil unless the deadline was set in the future.
+	expired chan struct{} // expired is replaced only after the deadline has passed.
 }
 
 // done returns a channel that is closed when the deadline passes.

@@ -23,7 +23,7 @@ const maxDirectBytes = 64 << 10
 // Waits and deadlines are still the runtime's. The sanitizers rely on package syscall's
 // annotations, so their builds have no directIO.
 type directIO struct {
-	raw         syscall.RawConn // It is nil unless the transport is one of package net's sockets.
+	raw         syscall.RawConn // raw is nil unless the transport is one of package net's sockets.
 	read, write directCall
 }
 
@@ -33,7 +33,7 @@ type directCall struct {
 	buf   []byte
 	n     int
 	errno syscall.Errno
-	try   func(fd uintptr) (done bool) // It is created once, so that a call allocates nothing.
+	try   func(fd uintptr) (done bool) // try is created once, so that a call allocates nothing.
 }
 
 // init enables direct calls, unless conn is a wrapper, which must see its reads and writes.

@@ -12,7 +12,7 @@ type peeker struct {
 	buf  [1]byte
 	n    int
 	err  error
-	recv func(fd uintptr) // It is created once, so that a peek allocates nothing.
+	recv func(fd uintptr) // recv is created once, so that a peek allocates nothing.
 }
 
 func (p *peeker) init() {

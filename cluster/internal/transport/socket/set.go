@@ -29,7 +29,7 @@ type Set struct {
 
 	mu      sync.Mutex
 	open    map[*Conn]struct{}
-	closing map[*Conn]struct{} // It holds the connections whose transport's Close is running.
+	closing map[*Conn]struct{} // closing holds the connections whose transport's Close is running.
 	dialing map[context.Context]context.CancelFunc
 }
 
