@@ -14,6 +14,7 @@ var checks = map[string]func([]*tidy.File) []tidy.Finding{
 	"arrows":     tidy.Arrows,
 	"nesting":    tidy.Nesting,
 	"docs":       tidy.Docs,
+	"fields":     tidy.FieldComments,
 	"sleeps":     tidy.Sleeps,
 	"bubbles":    tidy.Bubbles,
 	"goroutines": tidy.Goroutines,
@@ -62,6 +63,8 @@ func TestPlantedViolations(t *testing.T) {
 		{"docs", "p/doc.go", "// Package p is a package.\npackage p\nfunc F() {}\n", "exported F"},
 		{"docs", "p/doc.go", "// Package p is a package.\npackage p\ntype t struct{}\n// T is a type.\ntype T struct{}\nfunc (T) M() {}\nfunc (t) M() {}\n", "exported M"},
 		{"docs", "p/x.go", "package p\n", "no doc.go"},
+		{"fields", "cluster/x.go", "package p\ntype t struct {\naddr string // It is dialed.\n}\n", "comment of addr"},
+		{"fields", "driver/x.go", "package p\ntype t struct {\n// address is dialed.\naddr string\n}\n", "comment of addr"},
 		{"sleeps", "p/x_test.go", "package p\nimport \"time\"\nfunc f() { time.Sleep(1) }\n", "nothing sleeps"},
 		{"sleeps", "p/x_test.go", "package p\nfunc f() { <-time.After(1) }\n", "nothing sleeps"},
 		{"sleeps", "p/x.go", "package p\nfunc f() { now := <-(time.After(1)); _ = now }\n", "nothing sleeps"},
@@ -110,6 +113,7 @@ func TestAllowed(t *testing.T) {
 		{"hidden", "p/x.go", importsInternal + "// Deprecated: Use U.\ntype T q.T\n"},
 		{"links", "p/x.go", "package p\n// T has [T.F], a[I] and an [io.Reader].\ntype T struct{ F int }\n"},
 		{"goroutines", "driver/x.go", "package driver\nfunc init() {}\n"},
+		{"fields", "driver/x.go", "package p\ntype t struct {\n// mu guards these fields.\na, b int // a and b count.\n}\n"},
 		{"nesting", "p/x.go", "package p\nfunc f(a int) {\n\tif a == 1 {\n\t} else if a == 2 {\n\t} else if a == 3 {\n\t} else if a == 4 {\n\t} else if a == 5 {\n\t}\n}\n"},
 	} {
 		file, err := tidy.Parse(c.path, []byte(c.source))
