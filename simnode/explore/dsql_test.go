@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -46,6 +47,7 @@ func TestOnDSQLAServiceIsResetBeyondTheLimitsOfATransaction(t *testing.T) {
 	t.Parallel()
 	longtest.Skip(t)
 	const fill = "insert into events (n) select generate_series(1, 1600)"
+	var recorded atomic.Bool
 	cfg := explore.Config{
 		DSQL: true, EachRequest: true, Budget: explore.Budget{Runs: 30},
 		Init: func(ctx context.Context, database string) error {
@@ -53,6 +55,9 @@ func TestOnDSQLAServiceIsResetBeyondTheLimitsOfATransaction(t *testing.T) {
 				"create index async on events (n)", fill, fill)
 		},
 		Service: func(ctx context.Context, c explore.Copy) error {
+			if runWithToken(ctx, c.URL, false, "create table at_first_start (n int)") == nil && recorded.Load() {
+				t.Error("the service has restarted without what its first start has stored")
+			}
 			address, _ := url.Parse(c.ServiceURL)
 			listener, err := net.Listen("tcp", address.Host)
 			if err != nil {
@@ -68,6 +73,7 @@ func TestOnDSQLAServiceIsResetBeyondTheLimitsOfATransaction(t *testing.T) {
 			return server.Serve(listener)
 		},
 		Programs: []explore.Program{func(_ context.Context, c explore.Copy) (string, error) {
+			recorded.Store(true)
 			response, err := http.Post(c.ServiceURL+"/events", "", nil)
 			if err != nil {
 				return "", err

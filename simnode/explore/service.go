@@ -155,7 +155,7 @@ func (e *exploration) record() (_ *recording, err error) {
 			return nil, err
 		}
 	}
-	rec, migrated := &recording{start: e.unserved}, simulated{}
+	rec, migrated := &recording{start: e.unserved}, simulated{dsql: e.DSQL}
 	journal := e.service.Record(e.ctx, e.runner, e.database, func(sim *simnode.Sim) (err error) {
 		if e.database.Simulated() && e.profile.Boot() == (profile.Boot{}) {
 			migrated.image, err = sim.Image(e.ctx)
