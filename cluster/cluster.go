@@ -197,7 +197,8 @@ func (c *Cluster) WaitDiscovery(ctx context.Context) error {
 // It first checks each new node and opens min_idle connections to it. A node with another user,
 // password, certificate, database or run-time parameter counts as new. SetNodes then switches to the
 // new set at once. A removed node loses its idle connections, but is probed until its running work
-// has ended. Unchanged nodes keep their connections and state.
+// has ended. Unchanged nodes keep their connections and state. The limit is 256 nodes, including
+// removed nodes that still have work. [EventListener.NodesChanged] reports each change.
 //
 // If a new node refuses the client or isn't ready before ctx ends, nothing changes, and the error
 // names the node and the reason.

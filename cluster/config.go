@@ -76,6 +76,12 @@ type Config struct {
 	// that key it has 2 minutes, or dial_timeout but at least 10 s if that is set.
 	// If a repeated call fails, the connection is closed and no operation fails. The
 	// AfterConnect and ValidateConnect of Nodes[i].Conn are repeated too, before it.
+	//
+	// A hook may prepare statements, with PREPARE or conn.Prepare. The reset deallocates
+	// them before it calls the hook again. Behind a pooler the driver replaces the connection
+	// instead, which works in session mode. In transaction mode, don't use PREPARE in a hook.
+	// The driver also replaces the connection if the database has an event trigger on login,
+	// because it can't repeat that trigger.
 	AfterConnect func(ctx context.Context, conn *pgx.Conn) error
 	// Discover, if set, returns the nodes of the cluster; see DiscoveredNode. It is called
 	// after Open and then every discover_interval, one call at a time. It must return when
@@ -419,6 +425,7 @@ func convertSlice[From, To any](list []From, convert func(From) To) []To {
 }
 
 // DiscoveredNode is one node in the result of [Config.Discover]. Only Addr is required.
+// Write discover=func in a data source name that leaves zones or weights to that function.
 //
 // # Discovery from any source
 //
@@ -442,6 +449,34 @@ func convertSlice[From, To any](list []From, convert func(From) To) []To {
 // password. With a DialFunc, only loopback addresses and localhost count as local. In a mesh, a
 // new provider that is silent delays each request by dial_timeout. After a switchover of Aurora,
 // an instance doesn't join while its name still leads to the renamed old instance.
+//
+// # Wrong and missing answers
+//
+// Until the first answer the driver uses the seeds; with an SRV record, operations wait for the
+// answer. A new node is added once it has accepted a login and is known to belong to the cluster.
+// A node or seed that isn't listed is removed, and its work may finish. These rules keep a wrong
+// answer from taking working nodes away:
+//   - If a request fails or exceeds dial_timeout, the driver asks again after 0.1 s. That pause
+//     doubles up to discover_interval.
+//   - If an answer lacks more than half of the nodes, a second answer must confirm it. After two
+//     empty answers the driver returns to the seeds.
+//   - If no listed node works, the driver keeps all its nodes. If no listed node takes writes, it
+//     keeps those that do.
+//   - While no node takes writes, the driver asks as often as after a failure, and discover=sql
+//     asks the seeds first.
+//   - If the list has moved to another cluster, the driver replaces all nodes. It does so only if
+//     none of them takes writes, a new node does, and either all seeds or all listed nodes have
+//     left the old cluster.
+//
+// # TLS
+//
+// With sslmode=verify-full, a node's certificate must have this name:
+//   - for a node from an A or AAAA record, the host that was looked up;
+//   - for an SRV target, the target if it is inside the record's domain, and otherwise the domain;
+//   - for a node from a query or a function, its server name if one is given, otherwise its host.
+//
+// If the seed verifies another name than the address that it dials (hostaddr, or
+// TLSConfig.ServerName), that name is used for all nodes without a server name of their own.
 type DiscoveredNode struct {
 	// Addr is host:port. A host alone gets the port of the data source name.
 	Addr string

@@ -52,15 +52,23 @@ func WithNode(ctx context.Context, addr string) context.Context {
 // takes precedence, the key chooses the node on which a checkout begins. On the context that
 // begins a transaction it applies to the first statement.
 //
+// A key moves to another node while its own node is failing, in slow start, a latency outlier, or
+// overloaded. Overloaded means more than 1.25 times the average number of operations in flight, and
+// at least four. Except on a mesh, a key also leaves a node that answers its work with nothing but
+// conflicts.
+//
 // Within one client, operations with the same key also run one at a time, in order of arrival:
-//   - an autocommit statement from the search for a node to the end of its last attempt;
+//   - an autocommit statement from the search for a node to the end of its last attempt, and
+//     until its rows are read or closed;
 //   - a transaction from its first statement to the end of COMMIT or ROLLBACK;
-//   - RunTx as a whole.
+//   - RunTx as a whole. The wait for the turn doesn't count towards AttemptTimeout.
 //
 // A statement with [WithReadOnly] and a read-only transaction don't wait, because they change
-// nothing. A waiting operation holds no server connection, and stops waiting when its context
-// ends. If the queue is full (see key_queue), or the context's deadline would pass before the
-// operation's turn, the error is a [*KeyQueueError] in an [*OpError] whose outcome is [NotSent].
+// nothing. Neither does sql.Conn.Raw.
+//
+// A waiting operation holds no server connection, and stops waiting when its context ends. If the
+// queue is full (see key_queue), or the context's deadline would pass before the operation's
+// turn, the error is a [*KeyQueueError] in an [*OpError] whose outcome is [NotSent].
 //
 // Inside a transaction WithKey has no effect. Work in the context of a RunTx that has its turn
 // doesn't wait for another turn. A transaction of BeginTx with a key must not wait for an

@@ -49,12 +49,18 @@ func (c *Cluster) QueryRow(ctx context.Context, sql string, args ...any) pgx.Row
 // SendBatch runs statements in one round trip and one implicit transaction. It reads up to
 // 64 KiB of their rows before it returns, and until then tries the batch again like a single
 // statement. The results must be closed.
+//
+// Each entry must be one command, even with simple_protocol. An unknown command is reported by a
+// later result than in pgx.
 func (c *Cluster) SendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResults {
 	return c.checkout().sendBatch(ctx, b)
 }
 
 // CopyFrom inserts rows with COPY and returns their number. It doesn't retry once it has read from
 // the source. [OutcomeOf] tells whether the caller may retry.
+//
+// Outside a transaction CopyFrom takes one more round trip than in pgx, and another with the commit
+// fence. If the source fails, the SQLSTATE is 57014, whereas pgx may report 22P04.
 func (c *Cluster) CopyFrom(ctx context.Context, table pgx.Identifier, columns []string, source pgx.CopyFromSource) (int64, error) {
 	return c.checkout().copyFrom(ctx, table, columns, source)
 }
@@ -66,7 +72,11 @@ func (c *Cluster) Begin(ctx context.Context) (pgx.Tx, error) {
 
 // BeginTx opens a transaction, which Commit or Rollback must end; the end of ctx doesn't.
 // Without a BeginQuery nothing is sent: the first statement chooses the node and takes BEGIN
-// with it.
+// with it. If that statement gets no connection, the transaction has failed.
+//
+// In a failed transaction, later errors also wrap the first one, and an empty Exec fails with 25P02.
+// If the transaction's Conn method finds no node or BEGIN fails, it returns a closed connection, and
+// Commit returns the reason.
 func (c *Cluster) BeginTx(ctx context.Context, opts pgx.TxOptions) (pgx.Tx, error) {
 	return c.checkout().beginTx(ctx, &opts)
 }

@@ -43,8 +43,12 @@ type Settings struct {
 	// or "prefer_replicas".
 	ReadFrom string
 
-	// MaxConnsPerNode (max_conns_per_node) limits the server connections to each node. The
-	// default is 16.
+	// MaxConnsPerNode (max_conns_per_node) limits the pool of server connections to each node.
+	// The default is 16. The prober has one more connection. During a failure the driver also
+	// opens short-lived ones: up to five logins of the prober at once, a check of a silent node,
+	// a search for the primary, and one for each outcome that it resolves while no connection is
+	// idle. Behind a wrapper that doesn't forward IsValid, an idle handle that has session state
+	// may keep its connection beyond the limit.
 	MaxConnsPerNode int
 	// MinIdle (min_idle) is the number of idle connections that are kept open to each node.
 	// If it is unset, the pool keeps 2, but an unused pool may close them.
@@ -162,9 +166,11 @@ func convertFields[To any](from any) (to To) {
 type SessionReset uint8
 
 const (
-	// ResetAuto undoes the changes that the text of a statement shows. It is the zero value.
+	// ResetAuto undoes the changes that the text of a statement shows. What a function leaves in
+	// the session reaches the connection's next user. It is the zero value.
 	ResetAuto SessionReset = iota
-	// ResetStrict also undoes the changes that the application's functions may have made.
+	// ResetStrict also resets the session after CALL, DO, and a statement whose text calls a function
+	// that isn't built in. It doesn't notice a function that a trigger or a view calls.
 	ResetStrict
 	// ResetOff undoes nothing.
 	ResetOff

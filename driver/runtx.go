@@ -128,8 +128,12 @@ func RunTx(ctx context.Context, db Beginner, opts *TxOptions, fn func(ctx contex
 // effects, outcomes and errors apply.
 //
 // Retry never calls fn again after it has committed a write with its context, or may have. If a
-// later statement fails, the error has the outcome [CommitSent]. Retry can't see work that fn does
-// with an unrelated context.
+// later statement fails, the error wraps that statement's error and has the outcome [CommitSent].
+// fn's own errors come back unchanged. Retry can't see work that fn does with an unrelated context.
+//
+// The write may be an autocommit statement, a transaction, a nested RunTx, or any use of the
+// underlying *pgx.Conn outside a transaction. A call of the application's own SQL function counts
+// as a write, unless the context has [WithReadOnly].
 func Retry(ctx context.Context, opts *TxOptions, fn func(ctx context.Context) error) error {
 	if opts == nil {
 		opts = &TxOptions{}

@@ -10,7 +10,7 @@
 // lists the profiles, and [Detect] chooses one from the parameters that a server reports. The
 // package does no I/O.
 //
-// The [engine reference] shows all profiles.
+// The manual shows all [engine profiles].
 //
-// [engine reference]: https://github.com/anywriter/anywriter/blob/main/docs/reference/engines.md
+// [engine profiles]: https://github.com/anywriter/anywriter/blob/main/docs/internals/engine-profiles.md
 package engine

@@ -10,32 +10,44 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestDocument holds docs/reference/engines.md to the profiles: on a difference it prints
-// what belongs there.
+// TestDocument compares the generated parts of the manual with the profiles. On a difference it
+// prints what belongs there.
 func TestDocument(t *testing.T) {
-	text, err := os.ReadFile("../../docs/reference/engines.md")
-	require.NoError(t, err)
-	_, rest, found := strings.Cut(string(text), "<!-- engines -->\n")
-	require.True(t, found, "docs/reference/engines.md has no <!-- engines --> mark")
-	got, _, found := strings.Cut(rest, "<!-- /engines -->")
-	require.True(t, found, "docs/reference/engines.md has no <!-- /engines --> mark")
 	for _, p := range All() {
 		for _, source := range p.Sources {
 			require.NotEmpty(t, topics[source], source)
 		}
 	}
-	if want := document(); got != want {
-		t.Errorf("between its marks docs/reference/engines.md should have:\n%s", want)
+	for page, want := range map[string]string{
+		"docs/reference/engines.md":         summaryTable(),
+		"docs/internals/engine-profiles.md": profileSections(),
+	} {
+		text, err := os.ReadFile("../../" + page)
+		require.NoError(t, err)
+		_, rest, found := strings.Cut(string(text), "<!-- engines -->\n")
+		require.True(t, found, "%s has no <!-- engines --> mark", page)
+		got, _, found := strings.Cut(rest, "<!-- /engines -->")
+		require.True(t, found, "%s has no <!-- /engines --> mark", page)
+		if got != want {
+			t.Errorf("between its marks %s should have:\n%s", page, want)
+		}
 	}
 }
 
-// document renders the profiles as Markdown.
-func document() string {
+// summaryTable renders a table with a row for each profile.
+func summaryTable() string {
 	var b strings.Builder
 	b.WriteString("| engine | found by | commit fence | causality tokens | roles are found by |\n|---|---|---|---|---|\n")
 	for _, p := range All() {
-		fmt.Fprintf(&b, "| [`%s`](#%s) | %s | %s | %s | %s |\n", p.Name, p.Name, foundBy(p.Name), summary(p.Fence), summary(p.Causality), roles(p))
+		fmt.Fprintf(&b, "| [`%s`](../internals/engine-profiles.md#%s) | %s | %s | %s | %s |\n",
+			p.Name, p.Name, foundBy(p.Name), summary(p.Fence), summary(p.Causality), roles(p))
 	}
+	return b.String()
+}
+
+// profileSections renders a section for each profile.
+func profileSections() string {
+	var b strings.Builder
 	for _, p := range All() {
 		fmt.Fprintf(&b, "\n### %s\n\n", p.Name)
 		fmt.Fprintf(&b, "- Commit fence: %s\n", details(p.Fence))
@@ -163,7 +175,7 @@ func links(p Profile) string {
 		if p.Name != "postgres" && slices.Contains(postgres().Sources, s) {
 			continue
 		}
-		out = append(out, fmt.Sprintf("[%s](%s)", topics[s], strings.Replace(s, "docs/internals/protocol.md", "../internals/protocol.md", 1)))
+		out = append(out, fmt.Sprintf("[%s](%s)", topics[s], strings.TrimPrefix(s, "docs/internals/")))
 	}
 	return strings.Join(out, ", ")
 }

@@ -19,7 +19,7 @@ func TestGuaranteesStateTheirLimits(t *testing.T) {
 		"yugabyte":    {fence + "xCluster", tokens + "yb_read_from_followers"},
 	} {
 		for _, line := range lines {
-			assert.True(t, regexp.MustCompile(fmt.Sprintf(section, name)+line).MatchString(document()), "%s: %s", name, line)
+			assert.True(t, regexp.MustCompile(fmt.Sprintf(section, name)+line).MatchString(profileSections()), "%s: %s", name, line)
 		}
 	}
 }

@@ -108,7 +108,7 @@ type Profile struct {
 	// LockTimeout is set if the server knows the parameter lock_timeout.
 	LockTimeout bool
 	// Limits are further facts for users of the engine: whole sentences, for
-	// docs/reference/engines.md.
+	// docs/internals/engine-profiles.md.
 	Limits []string
 	// Sources are where this profile's facts come from.
 	Sources []string
