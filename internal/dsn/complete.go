@@ -226,9 +226,6 @@ func (e *entry) hosts() ([]host, error) {
 			list = append(list, h)
 		}
 	}
-	if len(list) > maxNodes {
-		return nil, fmt.Errorf("dsn: %d hosts are given, at most %d are possible", len(list), maxNodes)
-	}
 	if e.addresses != nil && len(e.addresses) != len(list) {
 		return nil, fmt.Errorf("dsn: hostaddr, or PGHOSTADDR, holds %d addresses for %d hosts: there must be one for each", len(e.addresses), len(list))
 	}

@@ -44,6 +44,10 @@ func read(name string) ([]pair, error) {
 // parse has pgx read the pairs. The last of several values counts. pgx reads neither a
 // service file nor a password file.
 func parse(pairs []pair) (*pgx.ConnConfig, error) {
+	// pgx builds a TLS configuration for each host, so the hosts are counted first.
+	if err := checkHostCount(strings.Count(setting(pairs, "host", "PGHOST"), ",") + 1); err != nil {
+		return nil, err
+	}
 	hiding, remove := hideService()
 	defer remove()
 	var b strings.Builder

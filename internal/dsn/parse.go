@@ -1,6 +1,7 @@
 package dsn
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -9,8 +10,15 @@ import (
 	"strings"
 )
 
-// maxNodes bounds the hosts of one name, as the balancer's views are bounded.
+// maxNodes bounds the hosts of all names together, as the balancer's views are bounded.
 const maxNodes = 256
+
+func checkHostCount(n int) error {
+	if n > maxNodes {
+		return fmt.Errorf("dsn: %d hosts are given, at most %d are possible", n, maxNodes)
+	}
+	return nil
+}
 
 // Parse reads a data source name: one URL or keyword/value string, each with one
 // host or a list of them, or several separated by ";". What a name leaves out
@@ -43,7 +51,7 @@ func ParseList(names []string) (*Config, error) {
 		if (len(parts) > 1 || len(names) > 1) && os.Getenv("PGHOSTADDR") != "" {
 			return nil, errors.New("dsn: PGHOSTADDR gives several names the same address: unset it, or write one name with a list of hosts")
 		}
-		if err := checkParts(parts); err != nil {
+		if err := cmp.Or(checkParts(parts), checkHostCount(len(parts))); err != nil {
 			return nil, err
 		}
 		for _, part := range parts {
@@ -109,7 +117,7 @@ func (b *builder) add(name string, several bool) error {
 		}
 		b.addNode(n)
 	}
-	return nil
+	return checkHostCount(len(b.nodes))
 }
 
 // errNoHost is the error for keys after a ";" that name no server.

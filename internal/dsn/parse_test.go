@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/balancer"
+	"github.com/anywriter/anywriter/internal/longtest"
 )
 
 // clearEnv hides the PG… variables of whoever runs the tests.
@@ -514,8 +515,31 @@ func TestSplit(t *testing.T) {
 
 func TestTooManyHosts(t *testing.T) {
 	clearEnv(t)
-	_, err := Parse("user=u host=" + strings.Repeat("a,b,", maxNodes) + "c")
-	assert.ErrorContains(t, err, "at most 256 are possible")
+	list := func(n int, format, separator string) string {
+		hosts := make([]string, n)
+		for i := range hosts {
+			hosts[i] = fmt.Sprintf(format, i)
+		}
+		return strings.Join(hosts, separator)
+	}
+	config, err := Parse("postgres://u@" + list(maxNodes, "h%d", ","))
+	require.NoError(t, err)
+	assert.Len(t, config.Nodes, maxNodes)
+	for _, n := range []int{maxNodes + 1, 100_000} {
+		for form, name := range map[string]string{
+			"URL":        "postgres://u@" + list(n, "h%d:5432", ",") + "/db",
+			"keywords":   "user=u host=" + list(n, "h%d", ","),
+			"parameters": "postgresql+psycopg2://u@/db?" + list(n, "host=h%d", "&"),
+			"URLs":       list(n, "postgres://u@h%d", ";"),
+			"names":      list(n, "host=h%d", ";"),
+			"two lists":  "host=" + list(n/2, "a%d", ",") + ";host=" + list(n-n/2, "b%d", ","),
+		} {
+			start := longtest.CPUTime()
+			_, err := Parse(name)
+			assert.ErrorContains(t, err, "at most 256 are possible", form)
+			assert.Less(t, longtest.CPUTime()-start, 2*time.Second, form)
+		}
+	}
 	assert.Equal(t, maxNodes, balancer.MaxCandidates)
 }
 

@@ -32,10 +32,13 @@ type scheme struct {
 
 // cutScheme returns what a URL's scheme says, and the rest of the URL.
 func cutScheme(text string) (scheme, string, bool) {
-	word, rest, found := strings.Cut(text, "://")
+	// Callers try many places of a text, so the search must not run to its end.
+	const maxSchemeBytes = 64
+	word, _, found := strings.Cut(text[:min(len(text), maxSchemeBytes)], "://")
 	if !found {
 		return scheme{}, text, false
 	}
+	rest := text[len(word)+len("://"):]
 	var s scheme
 	word = strings.ToLower(word)
 	word, s.jdbc = strings.CutPrefix(word, "jdbc:")

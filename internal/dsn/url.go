@@ -215,16 +215,19 @@ func readQuery(query string, kind scheme) ([]pair, error) {
 // joinHosts makes one list of several parameters host, as SQLAlchemy writes them.
 func joinHosts(pairs []pair) []pair {
 	var out []pair
+	var hosts []string
 	first := -1
 	for _, p := range pairs {
-		if p.key == "host" && first >= 0 {
-			out[first].value += "," + p.value
-			continue
-		}
 		if p.key == "host" {
+			if hosts = append(hosts, p.value); first >= 0 {
+				continue
+			}
 			first = len(out)
 		}
 		out = append(out, p)
+	}
+	if first >= 0 {
+		out[first].value = strings.Join(hosts, ",")
 	}
 	return out
 }
