@@ -177,7 +177,7 @@ func (e *exploration) explore(sequences []sequence, replay record.Plan) error {
 		return err
 	}
 	if endpoints := oracle.UncomparedCalls(clean); endpoints != nil {
-		e.addNote("Binary bodies and bodies above 1 MiB aren't compared, in %s.", strings.Join(endpoints, ", "))
+		e.addNote("Binary bodies, bodies above 1 MiB and JSON beyond 32 levels aren't compared, in %s.", strings.Join(endpoints, ", "))
 	}
 	return e.checkHiddenNumbers()
 }

@@ -22,10 +22,15 @@ import (
 // MaxBodyBytes is the size of the largest body that is compared, before and after decompression.
 const MaxBodyBytes = traffic.MaxComparedBytes
 
+// maxJSONDepth bounds the arrays and objects inside each other that are compared. Sorting reads
+// a value once for each level around it.
+const maxJSONDepth = 32
+
 // What stands for a body that isn't compared. Its length or hash would vary with each time in it.
 const (
 	binaryBody = "(binary)"
 	largeBody  = "(large)"
+	deepJSON   = "(too deep)"
 )
 
 // bodyText returns a body in a form that doesn't depend on compression, boundaries or the order of fields.
@@ -91,24 +96,27 @@ func valueText(text string) string {
 	if !json.Valid([]byte(text)) || decoder.Decode(&document) != nil {
 		return redactText(text)
 	}
-	return jsonText(document)
+	return jsonText(document, 0)
 }
 
 // jsonText sorts arrays too, because a program may fill them from a map.
-func jsonText(value any) string {
+func jsonText(value any, depth int) string {
+	if depth > maxJSONDepth {
+		return deepJSON
+	}
 	var members []string
 	switch value := value.(type) {
 	case map[string]any:
 		for _, name := range slices.Sorted(maps.Keys(value)) {
 			if secret.IsParameter(name) {
-				value[name] = conceal(jsonText(value[name]))
+				value[name] = conceal(jsonText(value[name], depth+1))
 			}
-			members = append(members, jsonText(name)+":"+jsonText(value[name]))
+			members = append(members, jsonText(name, depth)+":"+jsonText(value[name], depth+1))
 		}
 		return "{" + joinSorted(members, ",") + "}"
 	case []any:
 		for _, member := range value {
-			members = append(members, jsonText(member))
+			members = append(members, jsonText(member, depth+1))
 		}
 		return "[" + joinSorted(members, ",") + "]"
 	case string:

@@ -71,7 +71,7 @@ func Content(call record.Row) string {
 // IsOpaque reports whether a call's body, or a part of it, isn't compared.
 func IsOpaque(call record.Row) bool {
 	body := call.Values[bodyColumn].Text
-	return body == largeBody || strings.Contains(body, binaryBody)
+	return body == largeBody || strings.Contains(body, binaryBody) || strings.Contains(body, deepJSON)
 }
 
 // Stub returns the name of the stub that has received a call.

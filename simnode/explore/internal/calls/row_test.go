@@ -30,6 +30,9 @@ func TestBody(t *testing.T) {
 			"--x7\r\nContent-Disposition: form-data; name=\"pdf\"; filename=\"tmp81.pdf\"\r\n\r\n\x00\xff\r\n" +
 			"--x7\r\nContent-Disposition: form-data; name=\"password\"\r\n\r\nhunter2\r\n--x7--\r\n"
 	)
+	nested := func(depth int, inner string) string {
+		return strings.Repeat("[", depth) + inner + strings.Repeat("]", depth)
+	}
 	for _, c := range []struct{ name, contentType, encoding, body, want string }{
 		{name: "empty"},
 		{name: "JSON", body: `{"b": [3.25, 1.50, 2.0], "a": null, "c": "<\u00e9>"}`, want: `{"a":null,"b":[1.50,2.0,3.25],"c":"<é>"}`},
@@ -40,6 +43,8 @@ func TestBody(t *testing.T) {
 		{name: "gzip", encoding: "gzip", body: zipped(`{"b":1,"a":2}`), want: `{"a":2,"b":1}`},
 		{name: "broken gzip", encoding: "gzip", body: "plain", want: "(binary)"},
 		{name: "gzip that expands", encoding: "gzip", body: zipped(strings.Repeat("a", 2*calls.MaxBodyBytes)), want: "(large)"},
+		{name: "deep JSON", body: nested(32, "1"), want: nested(32, "1")},
+		{name: "JSON that is too deep", body: nested(9000, "1"), want: nested(33, "(too deep)")},
 		{name: "binary", body: "\x08\x96\x01", want: "(binary)"},
 		{name: "an escape code", body: `"\u001b[2J"`, want: "(binary)"},
 		{name: "long", body: strings.Repeat("a ", 9000), want: strings.Repeat("a ", 9000)},

@@ -117,8 +117,12 @@ func bodyFields(text string) map[string]string {
 	return fields
 }
 
+// maxPathBytes bounds the path of a field. Each field has its own copy, so deep JSON would take
+// memory by the square of its size.
+const maxPathBytes = 500
+
 // jsonFields returns the scalar values of a JSON object or array by their paths, such as
-// "items[0].name". It returns nil for any other text.
+// "items[0].name". It returns nil for any other text, and if a path is too long.
 func jsonFields(text string) map[string]string {
 	decoder := json.NewDecoder(strings.NewReader(text))
 	decoder.UseNumber()
@@ -127,8 +131,12 @@ func jsonFields(text string) map[string]string {
 		return nil
 	}
 	fields := map[string]string{}
+	tooLong := false
 	var walk func(path string, value any)
 	walk = func(path string, value any) {
+		if tooLong = tooLong || len(path) > maxPathBytes; tooLong {
+			return
+		}
 		switch value := value.(type) {
 		case map[string]any:
 			for name, field := range value {
@@ -147,5 +155,8 @@ func jsonFields(text string) map[string]string {
 		}
 	}
 	walk("", root)
+	if tooLong {
+		return nil
+	}
 	return fields
 }
