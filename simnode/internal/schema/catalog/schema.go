@@ -13,6 +13,17 @@ import (
 // manual, 5.9.3.
 type Path []string
 
+// NewPath returns the path of some schemas, which is never nil. A repeated schema counts at its first place.
+func NewPath(schemas ...string) Path {
+	path, seen := make(Path, 0, len(schemas)), map[string]bool{}
+	for _, name := range schemas {
+		if !seen[name] {
+			path, seen[name] = append(path, name), true
+		}
+	}
+	return path
+}
+
 // schemas gives the schemas to look in.
 func (p Path) schemas() []string {
 	if p == nil {

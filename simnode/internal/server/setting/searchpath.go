@@ -8,13 +8,12 @@ const userSchema = "$user"
 // searchPath reads a value that checkSearchPath has let through.
 func searchPath(value, user string) catalog.Path {
 	names, _ := catalog.SplitList(value)
-	path := make(catalog.Path, len(names))
 	for i, name := range names {
-		if path[i] = name; name == userSchema {
-			path[i] = user
+		if name == userSchema {
+			names[i] = user
 		}
 	}
-	return path
+	return catalog.NewPath(names...)
 }
 
 // checkSearchPath takes every list of names: schemas need not exist.

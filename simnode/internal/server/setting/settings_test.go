@@ -112,7 +112,7 @@ func TestValues(t *testing.T) {
 func TestSearchPath(t *testing.T) {
 	for value, want := range map[string]catalog.Path{
 		``:                                  {},
-		` a , "B""c" ,"$user",$user`:        {"a", `B"c`, "me", "me"},
+		` a , "B""c" ,"$user",$user`:        {"a", `B"c`, "me"},
 		`"a, b"`:                            {"a, b"},
 		`""`:                                {""},
 		"A\t,\nb":                           {"a", "b"},

@@ -33,7 +33,7 @@ func (c *command) createSchema(written *ast.CreateSchema) error {
 	}
 	defer c.Env.RunAs(owner)()
 	defer func(path catalog.Path) { c.Env.Path = path }(c.Env.Path)
-	c.Env.Path = append(catalog.Path{n.Name}, c.Env.Path.Existing(c.Tx, false)...)
+	c.Env.Path = catalog.NewPath(append([]string{n.Name}, c.Env.Path.Existing(c.Tx, false)...)...)
 	if err := c.Tx.CreateSchema(c.Ctx, &catalog.Schema{OID: oid, Name: n.Name, Owner: owner, ACL: c.InitialACL('n', "")}); err != nil {
 		return err
 	}

@@ -109,7 +109,9 @@ func ReadyIndexes(tables []*catalog.Table, r catalog.Reader) {
 }
 
 // storedPath is the search path of the expressions that a table keeps.
-func storedPath(t *catalog.Table) catalog.Path { return catalog.Path{t.Schema, catalog.SchemaPublic} }
+func storedPath(t *catalog.Table) catalog.Path {
+	return catalog.NewPath(t.Schema, catalog.SchemaPublic)
+}
 
 // storedOver compiles a stored expression over the columns of a table.
 func storedOver(c analyze.Context, t *catalog.Table, text string) (stored, error) {

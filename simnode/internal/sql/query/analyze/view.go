@@ -245,7 +245,7 @@ func overItem(x tree.Expr, rel, up int) tree.Expr {
 // asStored makes names mean what they do in the expressions that a table keeps, until the
 // result is called.
 func (s *scope) asStored(t *catalog.Table) (leave func()) {
-	leave = s.elsewhere(catalog.Path{t.Schema, catalog.SchemaPublic}, nil)
+	leave = s.elsewhere(catalog.NewPath(t.Schema, catalog.SchemaPublic), nil)
 	s.User = "" // only the policies of the table that was named apply
 	return leave
 }
