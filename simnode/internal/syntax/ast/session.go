@@ -15,6 +15,11 @@ const (
 	OpRollbackTo
 )
 
+// Command returns the name that PostgreSQL gives the command in errors.
+func (op TransactionOp) Command() string {
+	return [...]string{"???", "BEGIN", "START TRANSACTION", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE", "ROLLBACK"}[op]
+}
+
 // Transaction is BEGIN, COMMIT, ROLLBACK, SAVEPOINT and their kin.
 type Transaction struct {
 	Op        TransactionOp

@@ -34,10 +34,10 @@ func checkSQL(env *dml.Env, tx *mvcc.Txn, f *catalog.Function) error {
 	a := &activation{runner: r, fn: fn, ctx: context.Background(), tx: tx, call: call, vars: make([]types.Datum, len(fn.variables))}
 	for _, s := range fn.queries {
 		if s.node.Kind.IsSession() {
-			if s.node.Kind != ast.KindTransaction {
-				continue
+			if f.Atomic && s.node.Kind == ast.KindTransaction {
+				return sqlerr.New("0A000", "%s is not yet supported in unquoted SQL function body", commandName(s.node))
 			}
-			return sqlerr.New("0A000", "%s is not allowed in an SQL function", commandName(s.node))
+			continue
 		}
 		if _, err := a.prepare(s); err != nil {
 			return err

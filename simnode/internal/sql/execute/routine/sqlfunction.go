@@ -4,6 +4,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/sql/execute/dml"
 	"github.com/anywriter/anywriter/simnode/internal/sql/query/analyze"
+	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/plpgsql"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
@@ -24,6 +25,11 @@ func (r *runner) compileSQL(fn *function) error {
 // runSQL runs the statements in turn. The rows of the last one are the result.
 func (a *activation) runSQL() (types.Datum, error) {
 	f := a.fn
+	for _, s := range f.queries { // before any statement has an effect
+		if s.node.Kind == ast.KindTransaction {
+			return nil, a.sqlError(sqlerr.New("0A000", "%s is not allowed in an SQL function", commandName(s.node)))
+		}
+	}
 	var result types.Datum
 	found := false
 	for i, s := range f.queries {

@@ -288,6 +288,9 @@ func commandName(s ast.Statement) string {
 	if d, ok := s.Node.(ast.Definition); ok {
 		return d.Tag()
 	}
+	if t, ok := s.Node.(*ast.Transaction); ok {
+		return t.Op.Command()
+	}
 	if q, ok := s.Node.(*ast.Select); ok && q.Locks != nil {
 		return "SELECT " + q.Locks[0].Strength.String()
 	}
