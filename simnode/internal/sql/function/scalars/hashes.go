@@ -7,15 +7,22 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cockroachdb/apd/v3"
+
 	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
 	"github.com/anywriter/anywriter/simnode/internal/value/datetime"
+	"github.com/anywriter/anywriter/simnode/internal/value/jsonb"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
 // hashes are the functions behind hash indexes, which applications use to make the keys of
 // advisory locks. Each has an extended form with a seed, of 64 bits.
 func hashes() map[string]core.Code {
-	out := map[string]core.Code{"satisfies_hash_partition": {Bind: inHashPartition}}
+	out := map[string]core.Code{
+		"satisfies_hash_partition": {Bind: inHashPartition},
+		"jsonb_hash":               core.Unary(func(v *jsonb.Value) int32 { return int32(hashJSONB(v, 0)) }),
+		"jsonb_hash_extended":      core.Binary(func(v *jsonb.Value, seed int64) int64 { return int64(hashJSONB(v, uint64(seed))) }),
+	}
 	for name, data := range map[string]func(d types.Datum) hashed{
 		"hashtext":       func(d types.Datum) hashed { return hashed{bytes: []byte(d.(string))} },
 		"hashname":       func(d types.Datum) hashed { return hashed{bytes: []byte(d.(string))} },
@@ -31,12 +38,10 @@ func hashes() map[string]core.Code {
 		"hashfloat4":     func(d types.Datum) hashed { return hashFloat(float64(d.(float32))) },
 	} {
 		out[name] = one(func(d types.Datum) (types.Datum, error) {
-			_, low := data(d).sum(0)
-			return int32(low), nil
+			return int32(data(d).sum(0)), nil
 		})
 		extended := two(func(d types.Datum, seed int64) (types.Datum, error) {
-			high, low := data(d).sum(uint64(seed))
-			return int64(high)<<32 | int64(low), nil
+			return int64(data(d).sum(uint64(seed))), nil
 		})
 		out[name+"extended"], out[name+"_extended"] = extended, extended
 	}
@@ -69,6 +74,69 @@ func hashFloat(f float64) hashed {
 	return hashed{bytes: binary.LittleEndian.AppendUint64(nil, math.Float64bits(f))}
 }
 
+// hashJSONB combines the hashes of a document's keys and scalars in their order. Each half of the
+// result is computed apart, and the low half with the seed 0 is the hash of 32 bits.
+func hashJSONB(v *jsonb.Value, seed uint64) (sum uint64) {
+	const arrayFlag, objectFlag = 0x40000000_40000000, 0x20000000_20000000
+	if v.IsScalar() { // it is stored as an array of one item
+		v = jsonb.NewArray([]*jsonb.Value{v})
+	}
+	if len(v.Items) == 0 {
+		return seed
+	}
+	var add func(v *jsonb.Value)
+	add = func(v *jsonb.Value) {
+		switch v.Kind {
+		case jsonb.Array:
+			sum ^= arrayFlag
+		case jsonb.Object:
+			sum ^= objectFlag
+		default:
+			sum = uint64(bits.RotateLeft32(uint32(sum>>32), 1))<<32 | uint64(bits.RotateLeft32(uint32(sum), 1))
+			sum ^= hashJSONBScalar(v, seed)
+		}
+		for i, item := range v.Items {
+			if v.Kind == jsonb.Object {
+				add(jsonb.NewString(v.Keys[i]))
+			}
+			add(item)
+		}
+	}
+	add(v)
+	return sum
+}
+
+func hashJSONBScalar(v *jsonb.Value, seed uint64) uint64 {
+	switch {
+	case v.Kind == jsonb.Null:
+		return seed + 1
+	case v.Kind == jsonb.String:
+		return hashed{bytes: []byte(v.Str)}.sum(seed)
+	case v.Kind == jsonb.Number:
+		return hashNumeric(v.Num, seed)
+	case seed != 0:
+		h, _ := partitionKey(v.True)
+		return h.sum(seed)
+	case v.True:
+		return 2
+	default:
+		return 4
+	}
+}
+
+// hashNumeric hashes the weight of a finite number and its digits in base 10000, but not its sign.
+func hashNumeric(d *apd.Decimal, seed uint64) uint64 {
+	if d.IsZero() {
+		return seed - 1
+	}
+	form, _ := types.AppendBinary(nil, types.Numeric, d) // count, weight, sign, scale and digits, of two bytes each
+	weight, digits := int16(binary.BigEndian.Uint16(form[2:])), form[8:]
+	for i := 0; i < len(digits); i += 2 {
+		digits[i], digits[i+1] = digits[i+1], digits[i]
+	}
+	return hashed{bytes: digits}.sum(seed) ^ uint64(weight)
+}
+
 // hashed is what goes into a hash: bytes, or a number of 32 bits without them. The hash of
 // zero is the seed.
 type hashed struct {
@@ -79,9 +147,9 @@ type hashed struct {
 
 // sum is Bob Jenkins' lookup3 (burtleburtle.net/bob/c/lookup3.c) with the start that
 // PostgreSQL gives it.
-func (h hashed) sum(seed uint64) (high, low uint32) {
+func (h hashed) sum(seed uint64) uint64 {
 	if h.zero {
-		return uint32(seed >> 32), uint32(seed)
+		return seed
 	}
 	size := len(h.bytes)
 	if h.bytes == nil {
@@ -97,8 +165,7 @@ func (h hashed) sum(seed uint64) (high, low uint32) {
 	}
 	if h.bytes == nil {
 		s.a += h.number
-		s.final()
-		return s.b, s.c
+		return s.final()
 	}
 	rest := h.bytes
 	for ; len(rest) >= 12; rest = rest[12:] {
@@ -117,8 +184,7 @@ func (h hashed) sum(seed uint64) (high, low uint32) {
 			s.c += uint32(x) << (8 * (i - 7))
 		}
 	}
-	s.final()
-	return s.b, s.c
+	return s.final()
 }
 
 type state struct{ a, b, c uint32 }
@@ -137,7 +203,7 @@ func (s *state) mix() {
 	turn(&s.c, &s.a, &s.b, 4)
 }
 
-func (s *state) final() {
+func (s *state) final() uint64 {
 	turn := func(x, y *uint32, by int) {
 		*x ^= *y
 		*x -= bits.RotateLeft32(*y, by)
@@ -149,4 +215,5 @@ func (s *state) final() {
 	turn(&s.a, &s.c, 4)
 	turn(&s.b, &s.a, 14)
 	turn(&s.c, &s.b, 24)
+	return uint64(s.b)<<32 | uint64(s.c)
 }

@@ -39,8 +39,7 @@ func inHashPartition(call core.Call) core.Code {
 				n, _ := types.Cast(d, types.CharOID, types.Int4, types.NoTypmod, types.Explicit, c.Values) // can't fail
 				h, _ = partitionKey(n)
 			}
-			high, low := h.sum(partitionSeed)
-			sum ^= (uint64(high)<<32 | uint64(low)) + 0x49a0f4dd15e5a8e3 + sum<<54 + sum>>7
+			sum ^= h.sum(partitionSeed) + 0x49a0f4dd15e5a8e3 + sum<<54 + sum>>7
 		}
 		return sum%uint64(args[1].(int32)) == uint64(args[2].(int32)), nil
 	}}
