@@ -53,9 +53,14 @@ func Fatal(code, format string, args ...any) *Error {
 	return &Error{Severity: "FATAL", Code: code, Message: fmt.Sprintf(format, args...)}
 }
 
+// RealServerAdvice ends the message about anything that the simulator lacks. It isn't a hint,
+// because drivers print only the message.
+const RealServerAdvice = "to run the tests on a real PostgreSQL server, " +
+	"set the environment variable ANYWRITER_POSTGRES or use the option simtest.OnPostgres"
+
 // Unsupported is 0A000 with the feature's name.
 func Unsupported(feature string) *Error {
-	return New("0A000", "%s is not supported by the simulated cluster", feature)
+	return New("0A000", "%s is not supported by the simulated cluster; %s", feature, RealServerAdvice)
 }
 
 // Conflict is 40001 as both a statement and a COMMIT raise it; its detail says

@@ -50,9 +50,7 @@ func (c *command) createExtension(n *ast.CreateExtension) error {
 
 // missingExtension is the error for an extension, or a version of one, that the simulator lacks.
 func missingExtension(what string) error {
-	// Drivers print only the message, so the way on is not left to a hint.
-	return sqlerr.New("0A000", "the simulator does not have %s; to run the tests on a real PostgreSQL server, "+
-		"set the environment variable ANYWRITER_POSTGRES or use the option simtest.OnPostgres", what)
+	return sqlerr.New("0A000", "the simulator does not have %s; %s", what, sqlerr.RealServerAdvice)
 }
 
 // extensionVersion returns the version to record when a command asks for one, or for none with "".
