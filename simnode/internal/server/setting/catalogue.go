@@ -172,9 +172,9 @@ func ineffective() []Definition {
 		{"row_security", "on", false, checkBool, "If off, a query that a policy would filter fails."},
 		{"session_replication_role", "origin", false, checkEnum("origin", "replica", "local"), "Which triggers fire."},
 		{"synchronize_seqscans", "on", false, checkBool, noEffect},
-		{"synchronous_commit", "on", false, checkSynchronous, noEffect},
+		{"synchronous_commit", "on", false, checkEnum("local", "remote_write", "remote_apply", "on", "off"), noEffect},
 		{"work_mem", "4MB", false, memory, noEffect},
-		{"xmloption", "content", false, checkEnum("content", "document"), noEffect},
+		{"xmloption", "content", false, checkOnly("content"), constant},
 	}
 	for _, name := range on {
 		out = append(out, Definition{name, "on", false, checkBool, "Has no effect: a node plans without costs."})

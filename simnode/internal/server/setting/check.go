@@ -55,9 +55,13 @@ func parseBool(value string) (b, ok bool) {
 	return false, false
 }
 
+// checkEnum takes one of some words. If they include on and off, it takes every boolean.
 func checkEnum(allowed ...string) func(name, value string) (string, error) {
 	return func(name, value string) (string, error) {
 		v := strings.ToLower(value)
+		if b, err := checkBool(name, v); err == nil && !slices.Contains(allowed, v) {
+			v = b
+		}
 		if slices.Contains(allowed, v) {
 			return v, nil
 		}
@@ -79,13 +83,6 @@ func checkOnly(allowed ...string) func(name, value string) (string, error) {
 	}
 }
 
-func checkSynchronous(name, value string) (string, error) {
-	if b, err := checkBool(name, value); err == nil {
-		return b, nil
-	}
-	return checkEnum("local", "remote_write", "remote_apply", "on", "off")(name, value)
-}
-
 // CheckIsolation gives an isolation level its canonical form.
 func CheckIsolation(name, value string) (string, error) {
 	return checkEnum(Serializable, RepeatableRead, ReadCommitted, ReadUncommitted)(name, value)
@@ -94,33 +91,90 @@ func CheckIsolation(name, value string) (string, error) {
 // unit is what a number without a unit counts, and the units that it may have.
 type unit struct {
 	base  string
+	size  float64 // of base, in the measure of scale
 	hint  string
 	scale []unitScale // largest first
 }
 
 type unitScale struct {
-	name   string
-	factor float64 // in base units
+	name string
+	size float64 // in bytes or microseconds
 }
 
 var (
 	unitNone   = unit{}
-	unitMillis = unit{"ms", `Valid units for this parameter are "us", "ms", "s", "min", "h", and "d".`, []unitScale{
-		{"d", 86400000},
-		{"h", 3600000},
-		{"min", 60000},
-		{"s", 1000},
-		{"ms", 1},
-		{"us", 0.001},
+	unitMillis = unit{"ms", 1e3, `Valid units for this parameter are "us", "ms", "s", "min", "h", and "d".`, []unitScale{
+		{"d", 86400e6}, {"h", 3600e6}, {"min", 60e6}, {"s", 1e6}, {"ms", 1e3}, {"us", 1},
 	}}
-	unitKilobytes = unit{"kB", `Valid units for this parameter are "B", "kB", "MB", "GB", and "TB".`, []unitScale{
-		{"TB", 1 << 30},
-		{"GB", 1 << 20},
-		{"MB", 1 << 10},
-		{"kB", 1},
-		{"B", 1.0 / 1024},
+	unitKilobytes = unit{"kB", 1 << 10, `Valid units for this parameter are "B", "kB", "MB", "GB", and "TB".`, []unitScale{
+		{"TB", 1 << 40}, {"GB", 1 << 30}, {"MB", 1 << 20}, {"kB", 1 << 10}, {"B", 1},
 	}}
 )
+
+// unitNamed returns a unit of pg_settings, such as "s" or "8kB".
+func unitNamed(base string) unit {
+	name := strings.TrimLeft(base, "0123456789")
+	count, _ := strconv.ParseFloat(cmp.Or(strings.TrimSuffix(base, name), "1"), 64)
+	for _, u := range []unit{unitMillis, unitKilobytes} {
+		if size, ok := u.sizeOf(name); ok {
+			return unit{base, count * size, u.hint, u.scale}
+		}
+	}
+	return unitNone
+}
+
+func (u unit) sizeOf(name string) (size float64, ok bool) {
+	for _, s := range u.scale {
+		if s.name == name {
+			return s.size, true
+		}
+	}
+	return 0, false
+}
+
+// parse reads a number of u, written with or without a unit. Only an integer may be octal or hexadecimal.
+func (u unit) parse(name, value string, integer bool) (float64, error) {
+	text := strings.TrimSpace(value)
+	end := len(text)
+	for end > 0 && (text[end-1] >= 'a' && text[end-1] <= 'z' || text[end-1] >= 'A' && text[end-1] <= 'Z') {
+		end--
+	}
+	number, suffix := strings.TrimSpace(text[:end]), text[end:]
+	f, err := strconv.ParseFloat(number, 64)
+	if n, rest, ok := types.CutBased(text); ok && integer {
+		f, suffix = n, strings.TrimSpace(rest)
+	} else if err != nil || math.IsNaN(f) || strings.ContainsAny(number, "xX_") {
+		return 0, invalidValue(name, value)
+	}
+	if suffix == "" {
+		return f, nil
+	}
+	size, ok := u.sizeOf(suffix)
+	if !ok {
+		e := invalidValue(name, value)
+		e.Hint = u.hint
+		return 0, e
+	}
+	return f * size / u.size, nil
+}
+
+// largest converts a number of u to the largest unit in which it is whole.
+func (u unit) largest(n float64) (amount float64, name string) {
+	if n <= 0 {
+		return n, ""
+	}
+	amount = n
+	for _, s := range u.scale {
+		if amount, name = n*u.size/s.size, s.name; amount == math.Trunc(amount) {
+			break
+		}
+	}
+	return amount, name
+}
+
+func (u unit) outOfRange(name, amount, low, high string) error {
+	return sqlerr.New("22023", "%s is outside the valid range for parameter \"%s\" (%s .. %s)", strings.TrimSpace(amount+" "+u.base), name, low, high)
+}
 
 // checkInt takes a whole number of u, written with or without a unit.
 func checkInt(low, high int64, u unit) func(name, value string) (string, error) {
@@ -130,55 +184,36 @@ func checkInt(low, high int64, u unit) func(name, value string) (string, error) 
 			return "", err
 		}
 		if n < low || n > high {
-			amount := strconv.FormatInt(n, 10)
-			if u.base != "" {
-				amount += " " + u.base
-			}
-			return "", sqlerr.New("22023", "%s is outside the valid range for parameter \"%s\" (%d .. %d)", amount, name, low, high)
+			return "", u.outOfRange(name, fmt.Sprint(n), fmt.Sprint(low), fmt.Sprint(high))
 		}
-		return formatInt(n, u), nil
+		amount, suffix := u.largest(float64(n))
+		return strconv.FormatInt(int64(amount), 10) + suffix, nil
 	}
 }
 
 func parseInt(name, value string, u unit) (int64, error) {
-	text := strings.TrimSpace(value)
-	end := len(text)
-	for end > 0 && (text[end-1] >= 'a' && text[end-1] <= 'z' || text[end-1] >= 'A' && text[end-1] <= 'Z') {
-		end--
-	}
-	number, suffix := strings.TrimSpace(text[:end]), text[end:]
-	f, err := strconv.ParseFloat(number, 64)
-	if n, rest, ok := types.CutBased(text); ok {
-		f, suffix = n, strings.TrimSpace(rest)
-	} else if err != nil || math.IsNaN(f) || strings.ContainsAny(number, "xX_") {
-		return 0, invalidValue(name, value)
-	}
-	if suffix != "" {
-		i := slices.IndexFunc(u.scale, func(s unitScale) bool { return s.name == suffix })
-		if i < 0 {
-			e := invalidValue(name, value)
-			e.Hint = u.hint
-			return 0, e
-		}
-		f *= u.scale[i].factor
-	}
-	f = math.RoundToEven(f)
-	if f > math.MaxInt32 || f < math.MinInt32 {
+	f, err := u.parse(name, value, true)
+	if f = math.RoundToEven(f); f > math.MaxInt32 || f < math.MinInt32 {
 		return 0, invalidValue(name, value).WithHint("Value exceeds integer range.")
 	}
-	return int64(f), nil
+	return int64(f), err
 }
 
-// formatInt writes a number in the largest unit that holds it exactly.
-func formatInt(n int64, u unit) string {
-	if n > 0 {
-		for _, s := range u.scale {
-			if f := int64(s.factor); f >= 1 && n%f == 0 {
-				return strconv.FormatInt(n/f, 10) + s.name
-			}
+// checkReal takes a number of u between two others.
+func checkReal(low, high string, u unit) func(name, value string) (string, error) {
+	least, _ := strconv.ParseFloat(low, 64)
+	most, _ := strconv.ParseFloat(high, 64)
+	return func(name, value string) (string, error) {
+		v, err := u.parse(name, value, false)
+		if err != nil {
+			return "", err
 		}
+		if v < least || v > most {
+			return "", u.outOfRange(name, fmt.Sprintf("%.6g", v), low, high)
+		}
+		amount, suffix := u.largest(v)
+		return fmt.Sprintf("%.6g%s", amount, suffix), nil
 	}
-	return strconv.FormatInt(n, 10)
 }
 
 // millis reads a value that checkInt(…, unitMillis) has made.

@@ -14,7 +14,7 @@ var pgvector = sync.OnceValue(func() Catalogue {
 		{"hnsw.ef_search", "40", false, checkInt(1, 1000, unitNone), exact},
 		{"hnsw.iterative_scan", "off", false, checkEnum("off", "relaxed_order", "strict_order"), exact},
 		{"hnsw.max_scan_tuples", "20000", false, checkInt(1, math.MaxInt32, unitNone), exact},
-		{"hnsw.scan_mem_multiplier", "1", false, checkReal("1", "1000"), exact},
+		{"hnsw.scan_mem_multiplier", "1", false, checkReal("1", "1000", unitNone), exact},
 		{"ivfflat.iterative_scan", "off", false, checkEnum("off", "relaxed_order"), exact},
 		{"ivfflat.max_probes", "32768", false, checkInt(1, 32768, unitNone), exact},
 		{"ivfflat.probes", "1", false, checkInt(1, 32768, unitNone), exact},

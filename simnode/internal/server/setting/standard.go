@@ -2,11 +2,8 @@ package setting
 
 import (
 	_ "embed" // for the settings
-	"math"
 	"strconv"
 	"strings"
-
-	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 )
 
 // standardSettings has PostgreSQL's settings that mean nothing here: name, user or fixed,
@@ -43,28 +40,11 @@ func standardCheck(f []string) func(name, value string) (string, error) {
 		return checkEnum(strings.Split(f[6], ",")...)
 	case kind == "string":
 		return func(_, value string) (string, error) { return value, nil }
-	case kind == "real" && base == "":
-		return checkReal(f[4], f[5])
-	case kind == "integer" && (base == "" || base == "ms" || base == "kB"):
+	case kind == "real":
+		return checkReal(f[4], f[5], unitNamed(base))
+	default:
 		low, _ := strconv.ParseInt(f[4], 10, 64)
 		high, _ := strconv.ParseInt(f[5], 10, 64)
-		return checkInt(low, high, map[string]unit{"": unitNone, "ms": unitMillis, "kB": unitKilobytes}[base])
-	}
-	return checkOnly(f[7])
-}
-
-// checkReal takes a number between two others.
-func checkReal(low, high string) func(name, value string) (string, error) {
-	least, _ := strconv.ParseFloat(low, 64)
-	most, _ := strconv.ParseFloat(high, 64)
-	return func(name, value string) (string, error) {
-		v, err := strconv.ParseFloat(strings.TrimSpace(value), 64)
-		if err != nil || math.IsNaN(v) {
-			return "", invalidValue(name, value)
-		}
-		if v < least || v > most {
-			return "", sqlerr.New("22023", "%g is outside the valid range for parameter \"%s\" (%s .. %s)", v, name, low, high)
-		}
-		return strconv.FormatFloat(v, 'g', -1, 64), nil
+		return checkInt(low, high, unitNamed(base))
 	}
 }

@@ -158,17 +158,17 @@ func (s *Source) settings(to *rows) error {
 	return nil
 }
 
-// units has those of settings in bytes or milliseconds.
-var units = map[string]int64{
-	"B": 1, "kB": 1 << 10, "8kB": 8 << 10, "MB": 1 << 20, "GB": 1 << 30, "TB": 1 << 40, "ms": 1, "s": 1e3, "min": 60e3, "h": 3600e3, "d": 86400e3,
+// units has those of settings in bytes or microseconds.
+var units = map[string]float64{
+	"B": 1, "kB": 1 << 10, "8kB": 8 << 10, "MB": 1 << 20, "GB": 1 << 30, "TB": 1 << 40, "us": 1, "ms": 1e3, "s": 1e6, "min": 60e6, "h": 3600e6, "d": 86400e6,
 }
 
 // inUnit turns a value such as 4MB into a number of the parameter's unit.
 func inUnit(value, unit string) string {
 	own := strings.TrimLeft(value, "0123456789")
-	n, err := strconv.ParseInt(strings.TrimSuffix(value, own), 10, 64)
+	n, err := strconv.ParseFloat(strings.TrimSuffix(value, own), 64)
 	if err != nil || units[own] == 0 || units[unit] == 0 {
 		return value
 	}
-	return strconv.FormatInt(n*units[own]/units[unit], 10)
+	return strconv.FormatFloat(n*units[own]/units[unit], 'f', -1, 64)
 }
