@@ -30,7 +30,7 @@ func absentOnSimulator(t *testing.T) {
 	}
 	for _, query := range []string{
 		"prepare transaction 'x'",
-		"create rule r as on delete to here do instead nothing", "select '<a/>'::xml", "alter system set work_mem = '1MB'", "create foreign data wrapper w",
+		"create rule r as on delete to here do instead nothing", "select '((0,0),1)'::circle", "alter system set work_mem = '1MB'", "create foreign data wrapper w",
 	} {
 		_, err := db.Exec(query)
 		check(query, err)

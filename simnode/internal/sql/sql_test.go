@@ -343,7 +343,8 @@ func TestWhatIsNotSupportedSaysSo(t *testing.T) {
 		_, a, _, _ := simbed.Trio(t, simnode.Config{InMemory: true})
 		simbed.Exec(t, a, "create table n(id int primary key)")
 		for _, sql := range []string{
-			"create subscription s connection 'x' publication p", "select '<a/>'::xml",
+			"create subscription s connection 'x' publication p", "select '((0,0),1)'::circle",
+			"select xmlcomment('a')", "select xmlelement(name a)", "select xmlagg('<a/>'::xml)", "select pg_switch_wal()", "set xmloption = document",
 			"create foreign data wrapper w", "create event trigger e on table_rewrite execute function f()",
 			"alter system set work_mem = '1MB'", "create rule r as on insert to n do nothing",
 		} {
@@ -351,6 +352,7 @@ func TestWhatIsNotSupportedSaysSo(t *testing.T) {
 			require.Error(t, err, sql)
 			e := simbed.ServerError(t, err, "0A000")
 			require.Contains(t, e.Message, "not supported", sql)
+			require.Contains(t, e.Message, "ANYWRITER_POSTGRES", sql)
 			require.Equal(t, byte('I'), a.PgConn().TxStatus(), sql)
 		}
 	})

@@ -76,7 +76,7 @@ var nodeFeatures = map[string]string{
 	"JsonIsPredicate": "IS JSON",
 	"JsonParseExpr":   "JSON()",
 	"RangeTableFunc":  "XMLTABLE",
-	"XmlExpr":         "type xml",
+	"XmlExpr":         "a function of SQL/XML",
 	"XmlSerialize":    "XMLSERIALIZE",
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/value/textsearch"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 	"github.com/anywriter/anywriter/simnode/internal/value/vector"
+	"github.com/anywriter/anywriter/simnode/internal/value/xml"
 )
 
 // Sizes in bytes of what Go makes of values.
@@ -84,6 +85,8 @@ func Shallow(d types.Datum) int64 {
 	case []byte:
 		return int64(len(v))
 	case jsonb.Text:
+		return int64(len(v))
+	case xml.Text:
 		return int64(len(v))
 	case citext.Text:
 		return int64(len(v))

@@ -7,6 +7,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/value/jsonb"
 	"github.com/anywriter/anywriter/simnode/internal/value/jsonpath"
 	"github.com/anywriter/anywriter/simnode/internal/value/ltree"
+	"github.com/anywriter/anywriter/simnode/internal/value/xml"
 )
 
 // addJSON adds json, jsonb and jsonpath.
@@ -25,6 +26,14 @@ func addJSON() {
 	}
 	for _, to := range []OID{Bool, Int2, Int4, Int8, Float4, Float8, Numeric} {
 		tables.casts[castPair{JSONB, to}] = func(d Datum, env Env) (Datum, error) { return fromJSONB(d.(*jsonb.Value), to, env) }
+	}
+}
+
+// addXML adds xml. Unlike its output, a cast to a string keeps the XML declaration.
+func addXML() {
+	addTextual(xml.OID, xml.Parse, func(b []byte) (string, error) { return string(b), nil })
+	for _, to := range []OID{Text, Varchar, Bpchar} {
+		tables.casts[castPair{xml.OID, to}] = func(d Datum, _ Env) (Datum, error) { return string(d.(xml.Text)), nil }
 	}
 }
 

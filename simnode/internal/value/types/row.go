@@ -12,6 +12,7 @@ import (
 
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/value/datetime"
+	"github.com/anywriter/anywriter/simnode/internal/value/xml"
 )
 
 // MaxRowBytes bounds the values of a stored row. A row can't be cut into parts, so every other
@@ -106,6 +107,8 @@ func appendValue(buf []byte, oid OID, d Datum) []byte {
 		return binary.BigEndian.AppendUint32(buf, math.Float32bits(v))
 	case Regclass:
 		return binary.AppendVarint(buf, int64(v.OID))
+	case xml.Text: // its binary form may lack the declaration
+		return appendString(buf, string(v))
 	case Value:
 		body := v.AppendBinary(nil)
 		buf = binary.AppendUvarint(buf, uint64(len(body)))

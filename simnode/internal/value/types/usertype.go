@@ -177,7 +177,7 @@ func parseUser(t *UserType, s string, env Env) (Datum, error) {
 }
 
 // absent are PostgreSQL's types whose values the cluster doesn't have.
-const absent = " box circle line lseg path polygon xml gtsvector" +
+const absent = " box circle line lseg path polygon gtsvector" +
 	" pg_ndistinct pg_dependencies pg_mcv_list pg_brin_bloom_summary pg_brin_minmax_multi_summary "
 
 // Absent reports whether PostgreSQL has a type and the cluster has no values of it.

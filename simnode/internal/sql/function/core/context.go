@@ -15,6 +15,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/value/regex"
 	"github.com/anywriter/anywriter/simnode/internal/value/sysid"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
+	"github.com/anywriter/anywriter/simnode/internal/value/xml"
 )
 
 // Context is what functions see of the session and the node. The funcs may be nil
@@ -234,6 +235,9 @@ func (c *Context) castText(d types.Datum) string {
 			return "true"
 		}
 		return "false"
+	}
+	if content, ok := d.(xml.Text); ok {
+		return string(content) // with its declaration
 	}
 	if address, ok := d.(netaddr.Inet); ok {
 		address.CIDR = true // always with the length

@@ -6,6 +6,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/base/sqlerr"
 	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
+	"github.com/anywriter/anywriter/simnode/internal/value/xml"
 )
 
 // anyValues are functions of values of any type, and the steps that users build aggregates of.
@@ -17,6 +18,7 @@ func anyValues() map[string]core.Code {
 		"boolor_statefunc":  core.Binary(func(a, b bool) bool { return a || b }),
 		"int8inc":           one(increment),
 		"int8inc_any":       one(increment),
+		"xmltotext":         core.Unary(func(t xml.Text) string { return string(t) }),
 	}
 }
 
