@@ -216,13 +216,33 @@ func TestPipelineSkipsToSync(t *testing.T) {
 func TestExcessiveStatements(t *testing.T) {
 	sim := simbed.Start(t, simnode.Config{Nodes: 1, InMemory: true})
 	conn := simbed.Connect(t, sim, 1)
+	nested := func(open, inner, shut string, depth int) string {
+		return strings.Repeat(open, depth) + inner + strings.Repeat(shut, depth)
+	}
+	simbed.Exec(t, conn, "do $$"+nested("begin ", "null;", " end;", 1000)+"$$")
 	for name, c := range map[string]struct{ sql, code string }{
 		"operators": {"select 1" + strings.Repeat("+1", 100_000), "54001"},
 		"casts":     {"select 1" + strings.Repeat("::int", 100_000), "54001"},
 		"calls":     {"select " + strings.Repeat("abs(", 100_000) + "1" + strings.Repeat(")", 100_000), "54001"},
-		"columns":   {"select 1" + strings.Repeat(",1", 1700), "54011"},
-		"long":      {"select '" + strings.Repeat("x", 17<<20) + "'", "54000"},
-		"result":    {"select repeat('x', 2000000000)", "54000"},
+		"blocks":    {"do $$" + nested("begin ", "null;", " end;", 50_000) + "$$", "54001"},
+		"ifs":       {"do $$begin " + nested("if true then ", "null;", " end if;", 50_000) + " end$$", "54001"},
+		"loops":     {"do $$begin " + nested("loop ", "return;", " end loop;", 50_000) + " end$$", "54001"},
+		"cases":     {"do $$begin " + nested("case when true then ", "null;", " end case;", 50_000) + " end$$", "54001"},
+		"handlers":  {"do $$" + nested("begin exception when others then ", "null;", " end;", 50_000) + "$$", "54001"},
+		"blocks in a recursion": {"create function f(n int) returns int language plpgsql as $$" +
+			nested("begin ", "return case when n > 0 then f(n - 1) end;", " end;", 900) + "$$; select f(900)", "54001"},
+		"json":            {"select '" + nested("[", "", "]", 50_000) + "'::json", "54001"},
+		"built jsonb":     {"select jsonb_build_array(jsonb_build_array(jsonb_build_array('" + nested("[", "", "]", 13_000) + "'::jsonb)))", "54001"},
+		"changed jsonb":   {"select jsonb_set(j, array_fill('0'::text, '{8000}'), j) from (select '" + nested("[", "", "]", 9000) + "'::jsonb) t(j)", "54001"},
+		"pretty jsonb":    {"select length(jsonb_pretty('" + nested("[", "", "]", 9000) + "'))", "53200"},
+		"all levels":      {"select jsonb_path_query_array('" + nested("[", "", "]", 9000) + "', 'strict $.**')", "53200"},
+		"pairs of levels": {"select count(*) from jsonb_path_query('" + nested("[", "", "]", 9000) + "', 'strict $.**.**')", "53200"},
+		"jsonpath":        {"select '" + nested("(", "$", ")", 9000) + "'::jsonpath", "54001"},
+		"array":           {"select '" + nested("{", "1", "}", 50_000) + "'::int[]", "54000"},
+		"xml":             {"select '" + nested("<a>", "", "</a>", 50_000) + "'::xml", "2200N"},
+		"columns":         {"select 1" + strings.Repeat(",1", 1700), "54011"},
+		"long":            {"select '" + strings.Repeat("x", 17<<20) + "'", "54000"},
+		"result":          {"select repeat('x', 2000000000)", "54000"},
 	} {
 		_, err := conn.PgConn().Exec(context.Background(), c.sql).ReadAll()
 		require.Error(t, err, name)

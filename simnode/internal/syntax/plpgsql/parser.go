@@ -1,6 +1,7 @@
 package plpgsql
 
 import (
+	"cmp"
 	"errors"
 	"strings"
 	"unicode/utf8"
@@ -37,6 +38,8 @@ type parser struct {
 	scope  *Scope
 	sig    Signature
 	out    *Function
+	depth  int      // counts the open lists of statements
+	last   location // of the token that was located last
 }
 
 // Parse reads a body. Errors are *sqlerr.Error with a position in the body. With an error, f is nil
@@ -340,14 +343,22 @@ func (p *parser) fail(token int, code, format string, args ...any) {
 	panic(sqlerr.New(code, format, args...).At(p.place(token)))
 }
 
-// place is where a token stands in the body, in characters from 1.
-func (p *parser) place(token int) int32 {
+// location is a place in the body: the bytes, characters and line breaks before it.
+type location struct{ offset, characters, breaks int }
+
+// locate counts from the previous location, so that a long body takes linear time.
+func (p *parser) locate(token int) location {
 	offset := len(p.text)
 	if token < len(p.tokens) {
 		offset = p.tokens[token].Start
 	}
-	return int32(utf8.RuneCountInString(p.text[:offset]) + 1)
+	between, sign := p.text[min(offset, p.last.offset):max(offset, p.last.offset)], cmp.Compare(offset, p.last.offset)
+	p.last = location{offset, p.last.characters + sign*utf8.RuneCountInString(between), p.last.breaks + sign*strings.Count(between, "\n")}
+	return p.last
 }
+
+// place is where a token stands in the body, in characters from 1.
+func (p *parser) place(token int) int32 { return int32(p.locate(token).characters + 1) }
 
 // unexpected is the syntax error at the present token.
 func (p *parser) unexpected() {

@@ -3,7 +3,6 @@ package plpgsql
 import (
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/anywriter/anywriter/simnode/internal/base/pgdata"
 	"github.com/anywriter/anywriter/simnode/internal/syntax/ast"
@@ -114,12 +113,7 @@ func (p *parser) source(i int) string {
 }
 
 // line is that of the present token.
-func (p *parser) line() int {
-	if p.end() {
-		return 1 + strings.Count(p.text, "\n")
-	}
-	return 1 + strings.Count(p.text[:p.tokens[p.i].Start], "\n")
-}
+func (p *parser) line() int { return p.locate(p.i).breaks + 1 }
 
 func (p *parser) here() at { return at(p.line()) }
 

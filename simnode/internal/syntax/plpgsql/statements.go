@@ -6,8 +6,15 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/syntax/grammar"
 )
 
+// maxDepth bounds blocks, conditions and loops inside each other, as the grammar bounds parentheses.
+const maxDepth = 1000
+
 // statements reads up to one of some words.
 func (p *parser) statements(stops ...string) []Stmt {
+	if p.depth++; p.depth > maxDepth {
+		p.fail(p.i, "54001", "PL/pgSQL statements are nested more than %d deep", maxDepth)
+	}
+	defer func() { p.depth-- }()
 	var out []Stmt
 	for {
 		if p.end() {

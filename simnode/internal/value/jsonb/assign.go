@@ -9,7 +9,12 @@ import (
 // Assign puts a value where a path of subscripts leads, and makes what is missing on the
 // way. Errors are 22023 for a scalar on the way and an element before the first one, 22P02
 // for an array's subscript that is no number.
-func (v *Value) Assign(path []string, by *Value) (*Value, error) { return v.assign(path, 0, by) }
+func (v *Value) Assign(path []string, by *Value) (*Value, error) {
+	if err := by.CheckDepth(len(path)); err != nil {
+		return nil, err
+	}
+	return v.assign(path, 0, by)
+}
 
 func (v *Value) assign(path []string, level int, by *Value) (*Value, error) {
 	if level == len(path) {

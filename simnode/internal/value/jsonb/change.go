@@ -89,6 +89,11 @@ func (v *Value) Change(path []Step, by *Value, edit Edit) (*Value, error) {
 	if len(path) == 0 || len(v.Items) == 0 && (edit == Replace || edit == Remove) {
 		return v, nil
 	}
+	if edit != Remove {
+		if err := by.CheckDepth(len(path)); err != nil {
+			return nil, err
+		}
+	}
 	return v.change(path, 0, by, edit)
 }
 
@@ -191,6 +196,18 @@ func (v *Value) StripNulls() *Value {
 
 // Pretty is the text with line breaks and indentation.
 func (v *Value) Pretty() string { return string(v.pretty(nil, 0)) }
+
+// Indentation returns the bytes with which Pretty indents v at a level. They grow with the square of the depth.
+func (v *Value) Indentation(level int) int64 {
+	n := int64(4 * level)
+	if !v.IsScalar() { // the closing bracket has a line too
+		n *= 2
+	}
+	for _, item := range v.Items {
+		n += item.Indentation(level + 1)
+	}
+	return n
+}
 
 func (v *Value) pretty(buf []byte, level int) []byte {
 	if v.IsScalar() {

@@ -8,6 +8,24 @@ import (
 // maxDepth is about where PostgreSQL's stack of 2 MB ends.
 const maxDepth = 13000
 
+func errDeep() error {
+	return sqlerr.New("54001", "stack depth limit exceeded").
+		WithHint("Increase the configuration parameter \"max_stack_depth\" (currently 2048kB), after ensuring the platform's stack depth limit is adequate.")
+}
+
+// CheckDepth returns 54001 if v is nested too deeply to stand so many levels inside another value.
+func (v *Value) CheckDepth(levels int) error {
+	if levels > maxDepth {
+		return errDeep()
+	}
+	for _, item := range v.Items {
+		if err := item.CheckDepth(levels + 1); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // Check reports whether s is a json text: 22P02 if not. Escapes that stand for no character
 // of a text are allowed.
 func Check(s string) error {
@@ -96,8 +114,7 @@ func (l *lexer) expected(what string) error {
 // value reads a value and the token behind it.
 func (l *lexer) value(depth int) (*Value, error) {
 	if depth > maxDepth {
-		return nil, sqlerr.New("54001", "stack depth limit exceeded").
-			WithHint("Increase the configuration parameter \"max_stack_depth\" (currently 2048kB), after ensuring the platform's stack depth limit is adequate.")
+		return nil, errDeep()
 	}
 	v, from := &Value{}, l.start
 	var err error

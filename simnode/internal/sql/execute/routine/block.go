@@ -102,6 +102,11 @@ func (a *activation) declare(v *plpgsql.Variable) error {
 
 // all runs statements until one changes the flow.
 func (a *activation) all(list []plpgsql.Stmt) (flow, error) {
+	if a.nesting >= maxNesting {
+		return flow{}, errDeep()
+	}
+	a.nesting++
+	defer func() { a.nesting-- }()
 	for _, s := range list {
 		if err := a.alive(); err != nil {
 			return flow{}, err

@@ -18,6 +18,10 @@ import (
 // maxDepth bounds calls inside calls. PostgreSQL's stack of 2 MB ends at about as many.
 const maxDepth = 1000
 
+// maxNesting bounds the blocks, conditions and loops that are open in all running calls together.
+// Go can't recover from the end of a stack.
+const maxNesting = 20 * maxDepth
+
 // maxCompiled is how many functions a session keeps ready: more than the schema of an
 // ordinary application has. Functions that were replaced are among them.
 const maxCompiled = 1000
@@ -28,6 +32,7 @@ type runner struct {
 	functions map[functionKey]*function
 	whens     map[*catalog.Trigger]*when
 	stack     []*activation // those that run, the innermost last
+	nesting   int           // counts the lists of statements that run
 	pending   *activation   // of the procedure whose arguments CALL has computed
 	// ended are the transactions that COMMIT or ROLLBACK has ended under a DO block.
 	ended []*mvcc.Txn
@@ -222,7 +227,7 @@ func (a *activation) settings() (restore func(), err error) {
 			continue
 		}
 		if names, ok := catalog.SplitList(value); ok {
-			env.Path = append(catalog.Path{}, names...).WithTemporary(env.Temporary.Schema)
+			env.Path = catalog.NewPath(names...).WithTemporary(env.Temporary.Schema)
 		}
 	}
 	return back, nil

@@ -60,6 +60,8 @@ func growthOf(p *pgdata.Proc) growth {
 	case "to_jsonb", "jsonb_build_array", "jsonb_build_object", "jsonb_set", "jsonb_insert", "to_json", "json_build_array",
 		"json_build_object", "array_to_json":
 		return func(_ *Context, a []types.Datum) int64 { return memory.Row(a) + elements(a)*memory.JSONBytes }
+	case "jsonb_pretty": // the text grows by copying, and the result is another copy
+		return func(_ *Context, a []types.Datum) int64 { return 4 * a[0].(*jsonb.Value).Indentation(0) }
 	case "encode", "quote_literal", "quote_ident", "quote_nullable":
 		return func(_ *Context, a []types.Datum) int64 { return 3 * memory.Shallow(a[0]) }
 	case "to_tsvector", "show_trgm":

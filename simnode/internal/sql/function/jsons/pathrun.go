@@ -8,6 +8,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/value/decimal"
 	"github.com/anywriter/anywriter/simnode/internal/value/jsonb"
 	"github.com/anywriter/anywriter/simnode/internal/value/jsonpath"
+	"github.com/anywriter/anywriter/simnode/internal/value/memory"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -176,6 +177,9 @@ func (r *pathRun) below(n *jsonpath.Node, v *jsonb.Value, level uint32, at level
 	if level > at.last || v.IsScalar() {
 		return nil
 	}
+	if err := r.effort.Spend(r.c, len(v.Items)); err != nil {
+		return err
+	}
 	for _, item := range v.Items {
 		leaves := at.first == jsonpath.AnyLevel && at.last == jsonpath.AnyLevel && item.IsScalar()
 		if level >= at.first || leaves {
@@ -270,12 +274,16 @@ func (r *pathRun) index(n *jsonpath.Node, v *jsonb.Value) (int, error) {
 func (r *pathRun) collect(n *jsonpath.Node, v *jsonb.Value, unwrap bool) ([]*jsonb.Value, error) {
 	var out []*jsonb.Value
 	err := r.each(n, v, r.lax, func(item *jsonb.Value) error {
+		room := cap(out)
 		if unwrap && r.lax && item.Kind == jsonb.Array {
 			out = append(out, item.Items...)
 		} else {
 			out = append(out, item)
 		}
-		return nil
+		if cap(out) == room {
+			return nil
+		}
+		return r.c.Fits(4 * memory.DatumBytes * int64(cap(out))) // the list grows by copying, and becomes rows
 	})
 	return out, err
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/anywriter/anywriter/simnode/internal/sql/function/core"
 	"github.com/anywriter/anywriter/simnode/internal/value/jsonb"
 	"github.com/anywriter/anywriter/simnode/internal/value/jsonpath"
+	"github.com/anywriter/anywriter/simnode/internal/value/memory"
 	"github.com/anywriter/anywriter/simnode/internal/value/types"
 )
 
@@ -24,7 +25,8 @@ func paths() codes {
 			if err != nil {
 				return nil, err
 			}
-			return jsonb.NewArray(list), nil
+			out := jsonb.NewArray(list) // its items may share their parts, but its text won't
+			return out, r.c.Fits(memory.Value(out))
 		}, zones)
 		out["jsonb_path_query_first"+suffix] = pathCode(func(r *pathRun) (types.Datum, error) {
 			list, err := r.query()
@@ -114,11 +116,7 @@ func pathMatch(r *pathRun) (types.Datum, error) {
 
 // query gives all items. With silent those before an error are kept.
 func (r *pathRun) query() ([]*jsonb.Value, error) {
-	var out []*jsonb.Value
-	err := r.each(r.path.Root, r.root, r.lax, func(v *jsonb.Value) error {
-		out = append(out, v)
-		return nil
-	})
+	out, err := r.collect(r.path.Root, r.root, false)
 	return out, r.hush(err)
 }
 

@@ -17,7 +17,7 @@ func toJSONB(c *core.Context, d types.Datum, oid types.OID) (*jsonb.Value, error
 	case jsonb.Text:
 		return jsonb.Parse(string(v))
 	case *jsonb.Value:
-		return v, nil
+		return v, v.CheckDepth(1)
 	case *hstore.Map:
 		return v.JSONB(), nil
 	case bool:
