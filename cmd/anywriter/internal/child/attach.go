@@ -50,7 +50,7 @@ func Attach(ctx context.Context, argv, env []string, stdout, stderr io.Writer) (
 	running, ended := context.WithCancel(context.WithoutCancel(ctx))
 	var joined sync.WaitGroup
 	joined.Go(func() { forward(running, signals, g, detached) }) // ends with the program
-	joined.Go(func() { reapOrphans(running, cmd.Process.Pid) })            // ends with the program
+	joined.Go(func() { reapOrphans(running, cmd.Process.Pid) })  // ends with the program
 	err = cmd.Wait()
 	ended()
 	joined.Wait()
