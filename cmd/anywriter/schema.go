@@ -72,7 +72,7 @@ func (f schemaFlag) build(ctx context.Context, url string, watch *migrationwatch
 			return err
 		}
 		_, _ = fmt.Fprintln(log, "schema:", status.Printable(plan.Summary()))
-		loaded := migrationwatch.SchemaOf(plan)
+		loaded := sqlfile.SchemaOf(plan)
 		watch.BeginSetup(loaded)
 		defer watch.Begin(loaded)
 	} else if f.tool != "" {

@@ -5,41 +5,42 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/anywriter/anywriter/internal/migration"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
-// Schema is what the files of a plan create. It is immutable.
+// Schema is what the loaded files create. It is immutable.
 type Schema struct {
 	objects map[object]bool
 	// versionTables leaves out a table that the files create, because they may fill it too.
-	versionTables []migration.VersionTable
+	versionTables []VersionTable
 }
 
-// SchemaOf returns the Schema of a plan.
-func SchemaOf(plan *migration.Plan) *Schema {
+// VersionTable is the table in which a tool records the migrations that it has applied. It has the
+// fields of migration.VersionTable, so that the importers of simnode don't link the loader.
+type VersionTable struct{ Schema, Name, Tool, Command string }
+
+// NewSchema returns the Schema of the files' SQL. versionTables has the tables of the files' tools.
+func NewSchema(scripts []string, versionTables []VersionTable) *Schema {
 	s := &Schema{objects: map[object]bool{}}
-	for _, step := range plan.Steps {
-		for _, st := range step.Statements {
-			for _, c := range creations(st.SQL) {
-				s.objects[c.object] = true
-			}
+	for _, script := range scripts {
+		for _, c := range creations(script) {
+			s.objects[c.object] = true
 		}
 	}
-	s.versionTables = slices.DeleteFunc(slices.Clone(plan.VersionTables), func(v migration.VersionTable) bool {
+	s.versionTables = slices.DeleteFunc(slices.Clone(versionTables), func(v VersionTable) bool {
 		return s.objects[object{"table", strings.ToLower(v.Name)}]
 	})
 	return s
 }
 
 // versionTable finds the table of versions that an object is, or whose schema it is.
-func (s *Schema) versionTable(o object) (migration.VersionTable, bool) {
+func (s *Schema) versionTable(o object) (VersionTable, bool) {
 	for _, v := range s.versionTables {
 		if strings.EqualFold(o.name, v.Name) || o.kind == "schema" && strings.EqualFold(o.name, v.Schema) {
 			return v, true
 		}
 	}
-	return migration.VersionTable{}, false
+	return VersionTable{}, false
 }
 
 // object is a table, a type or the like. Both fields are in lower case. The name has no schema, because

@@ -3,18 +3,18 @@ package migrationwatch_test
 import (
 	"strings"
 	"testing"
-	"testing/fstest"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/anywriter/anywriter/internal/migration"
 	"github.com/anywriter/anywriter/internal/migrationwatch"
 )
 
-func schemaOf(t testing.TB, text string) *migrationwatch.Schema {
-	plan, err := migration.Read(fstest.MapFS{"1_a.sql": {Data: []byte(text)}}, "")
-	require.NoError(t, err)
-	return migrationwatch.SchemaOf(plan)
+func schemaOf(text string) *migrationwatch.Schema {
+	var tables []migrationwatch.VersionTable
+	if strings.HasPrefix(text, goose) {
+		tables = append(tables, migrationwatch.VersionTable{Name: "goose_db_version", Tool: "goose"})
+	}
+	return migrationwatch.NewSchema([]string{text}, tables)
 }
 
 const (
@@ -52,7 +52,7 @@ func TestFindings(t *testing.T) {
 	} {
 		var found []migrationwatch.Finding
 		w := migrationwatch.Watch{Found: func(f migrationwatch.Finding) { found = append(found, f) }}
-		observer, schema := w.NewObserver(), schemaOf(t, c.files)
+		observer, schema := w.NewObserver(), schemaOf(c.files)
 		send := func(statements string) {
 			for statement := range strings.SplitSeq(statements, "|") {
 				sql, code, _ := strings.Cut(statement, "!")
@@ -77,7 +77,7 @@ func TestFindings(t *testing.T) {
 
 func BenchmarkObserve(b *testing.B) {
 	var w migrationwatch.Watch
-	w.Begin(schemaOf(b, goose))
+	w.Begin(schemaOf(goose))
 	observer := w.NewObserver()
 	b.ReportAllocs()
 	for b.Loop() {

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/internal/migration"
+	"github.com/anywriter/anywriter/internal/migrationwatch"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 
@@ -67,6 +68,21 @@ func Run(ctx context.Context, url string, plan *migration.Plan) error {
 		steps = steps[n:]
 	}
 	return l.check.result()
+}
+
+// SchemaOf returns what a plan creates, for a watch of the loaded database.
+func SchemaOf(plan *migration.Plan) *migrationwatch.Schema {
+	var scripts []string
+	for _, step := range plan.Steps {
+		for _, st := range step.Statements {
+			scripts = append(scripts, st.SQL)
+		}
+	}
+	var tables []migrationwatch.VersionTable
+	for _, table := range plan.VersionTables {
+		tables = append(tables, migrationwatch.VersionTable(table))
+	}
+	return migrationwatch.NewSchema(scripts, tables)
 }
 
 // loader runs one plan.

@@ -55,7 +55,7 @@ func Migrations(tool string, fsys fs.FS, patterns ...string) *Schema {
 		if err != nil {
 			return nil, err
 		}
-		s.summary, s.loaded = plan.Summary(), migrationwatch.SchemaOf(plan)
+		s.summary, s.loaded = plan.Summary(), sqlfile.SchemaOf(plan)
 		return recent.share(digest(plan), func(ctx context.Context, dsn string) error {
 			return sqlfile.Run(ctx, dsn, plan)
 		})()
