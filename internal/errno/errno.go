@@ -13,6 +13,7 @@ var winsock = [...]struct{ code, posix syscall.Errno }{
 	{10051, syscall.ENETUNREACH},  // WSAENETUNREACH
 	{10052, syscall.ETIMEDOUT},    // WSAENETRESET: keepalives got no response
 	{10053, syscall.EPIPE},        // WSAECONNABORTED: usually after a write to a peer that has closed
+	{10053, syscall.ECONNABORTED}, // WSAECONNABORTED
 	{10054, syscall.ECONNRESET},   // WSAECONNRESET
 	{10055, syscall.ENOBUFS},      // WSAENOBUFS
 	{10058, syscall.EPIPE},        // WSAESHUTDOWN

@@ -22,6 +22,8 @@ func TestIs(t *testing.T) {
 		{errors.Join(syscall.Errno(10051), refused), syscall.ECONNREFUSED, true},
 		{syscall.ECONNREFUSED, syscall.ECONNREFUSED, true},
 		{syscall.Errno(10013), fs.ErrPermission, true},
+		{syscall.Errno(10053), syscall.ECONNABORTED, true},
+		{syscall.Errno(10053), syscall.EPIPE, true},
 		{nil, syscall.ECONNREFUSED, false},
 	} {
 		assert.Equal(t, c.want, Is(c.err, c.target), "%v is %v", c.err, c.target)
