@@ -106,8 +106,8 @@ func (o *Observer) created(now *phase, c creation) {
 }
 
 func (o *Observer) reportRepeated(c creation) {
-	const format = "a client creates the %s %q, which the loaded files have already created. They were loaded without " +
-		"recording them in a table of versions, so a migration tool"
+	const format = "a client creates the %s %q, which the loaded files have already created. If the client runs " +
+		"a migration tool, the tool finds no record of the files in its table of versions, and"
 	o.watch.report(Finding{Cause: fmt.Sprintf(format, c.kind, c.spelling) + consequence})
 }
 

@@ -43,7 +43,7 @@ func TestFindings(t *testing.T) {
 		"the setup migrates again":     {goose, versions + "select 1 from goose_db_version|" + again, "", `table "orders"`},
 		"another tool":                 {goose, "", ownTable + again, `table "orders"`},
 		"an unknown tool":              {plain, "", ownTable + "-- first\nselect 1; " + again, `table "orders"`},
-		"a table exists":               {plain, "", "create table orders (id int)!42P07", `table "orders"`},
+		"a table exists":               {plain, "", "create table orders (id int)!42P07", `table "orders", which the loaded files have already created. If the client runs a migration tool`},
 		"a type exists":                {plain, "", "create type mood as enum ('ok')!42710", `type "mood"`},
 		"other migrations":             {plain, "", versions + "select 1 from goose_db_version|create table items (id int)", ""},
 		"the client's own duplicate":   {plain, "", ownTable + `create table "Applied" (id int)!42P07`, ""},
