@@ -31,8 +31,9 @@ func newRedactor(w io.Writer, args []string) redactor {
 	return redactor{w, strings.NewReplacer(pairs...)}
 }
 
-// userAndPassword matches user:password@ in one word, and in a URL, whose password may have blanks.
-var userAndPassword = regexp.MustCompile(`(?s):\S*@|://.*@`)
+// userAndPassword matches user:password@ with any password. It leaves out a command such as
+// "npm run db:migrate -w @app/db", in which a later word has the colon and another begins with the @.
+var userAndPassword = regexp.MustCompile(`(?s):(.*\S)?@|(^\S*:|://).*@`)
 
 // mayHoldPassword also accepts a data source name that doesn't parse.
 func mayHoldPassword(text string) bool {

@@ -35,3 +35,11 @@ func TestAnArgumentWithoutAPasswordIsShown(t *testing.T) {
 		}
 	}
 }
+
+func TestAPasswordWithABlankIsNotShown(t *testing.T) {
+	for _, arg := range []string{"app:hunter two@localhost/db", "app:hunter @localhost/db", "migrate app:hunter two@localhost/db"} {
+		var out strings.Builder
+		assert.NotZero(t, run(t.Context(), []string{"sim", "--port=0", "--init", arg}, &out, &out), arg)
+		assert.NotContains(t, out.String(), "hunter", arg)
+	}
+}
