@@ -3,11 +3,11 @@ package migration
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
-
-	"gopkg.in/ini.v1"
 )
 
 // setting is one entry of a configuration file.
@@ -19,7 +19,7 @@ type setting struct {
 	values []string
 }
 
-func (s setting) value() string { return strings.Join(s.values, ",") }
+func (s setting) value() string { return strings.TrimSpace(strings.Join(s.values, ",")) }
 
 var keySeparators = strings.NewReplacer("-", "", "_", "")
 
@@ -62,7 +62,7 @@ func (c config) variables(prefix string) map[string]string {
 	values := map[string]string{}
 	for _, s := range c.below(prefix) {
 		if levels := strings.Split(s.key, "."); !fromEnvironment.MatchString(s.value()) {
-			values[strings.Join(levels[len(levels)-1-strings.Count(s.id, "."):], ".")] = s.value()
+			values[strings.Join(levels[len(levels)-1-strings.Count(s.id, "."):], ".")] = strings.Join(s.values, ",")
 		}
 	}
 	return values
@@ -190,13 +190,50 @@ func (f *folder) nearest(read func(dir string) (config, error)) (config, error) 
 	return nil, nil
 }
 
-var parseDotEnv = iniFormat(ini.LoadOptions{SpaceBeforeInlineComment: true, IgnoreContinuation: true})
+// nearestDecisive is like nearest, but goes on until it finds a setting whose id=value matches
+// decisive. It returns the settings of the folders that it has passed too.
+func (f *folder) nearestDecisive(decisive *regexp.Regexp, read func(dir string) (config, error)) (config, error) {
+	var passed config
+	found, err := f.nearest(func(dir string) (config, error) {
+		c, err := read(dir)
+		if err != nil || slices.ContainsFunc(c, func(s setting) bool { return decisive.MatchString(s.id + "=" + s.value()) }) {
+			return c, err
+		}
+		passed = append(passed, c...)
+		return nil, nil
+	})
+	return append(passed, found...), err
+}
+
+// deployment matches the name of an environment that a test doesn't use.
+const deployment = `(prod|production|staging)`
+
+var (
+	deploymentName  = re(`^` + deployment + `$`)
+	atlasDeployment = re(`(?m)^env\s+"` + deployment + `"\s*\{[ \t]*\n([ \t].*\n|\n)*\}`)
+	liquibaseSchema = re(`(?i)^[^=]*defaultSchema`)
+)
+
+func parseAtlasConfig(text string) ([]any, error) {
+	return parseCode(atlasDeployment.ReplaceAllString(text, ""))
+}
+
+func parseSQLMigrateConfig(text string) ([]any, error) {
+	documents, err := parseYAML(text)
+	for _, document := range documents {
+		if nodes, _ := document.([]any); len(nodes) > 0 {
+			environments, _ := nodes[0].(map[string]any)
+			maps.DeleteFunc(environments, func(name string, _ any) bool { return deploymentName.MatchString(name) })
+		}
+	}
+	return documents, err
+}
 
 // The configurations of the tools. Diesel has only a file for each migration, and golang-migrate has
 // none. A URL in .env doesn't count, because the DATABASE_URL of the simulator overrides it.
 var (
 	atlasConfig = &configuration{
-		files:        []configFile{{name: "atlas.hcl", parse: parseCode}},
+		files:        []configFile{{name: "atlas.hcl", parse: parseAtlasConfig}},
 		restrictions: []restriction{{`url`, connection}, {`baseline|skipVersions`, noValue}},
 	}
 	dbmateConfig = &configuration{
@@ -209,12 +246,14 @@ var (
 		table: "table", tableSchema: "schema",
 	}
 	gooseConfig = &configuration{
-		files: []configFile{{".env", parseDotEnv, re(`=`)}},
+		files: []configFile{{".env", parseDotEnv, re(`GOOSE_`)}},
 		table: "GOOSE_TABLE",
 	}
+	// gooseVariables is read only for a migration with ENVSUB ON.
+	gooseVariables  = &configuration{files: []configFile{{name: ".env", parse: parseDotEnv}}}
 	liquibaseConfig = &configuration{
 		read: func(f *folder) (config, error) {
-			return f.nearest(func(dir string) (config, error) {
+			return f.nearestDecisive(liquibaseSchema, func(dir string) (config, error) {
 				spring, springErr := readSpring(f.files, dir)
 				own, err := f.readConfig(dir, configFile{name: "liquibase.properties", parse: parseProperties})
 				return slices.Concat(spring.below("spring.liquibase."), spring.below("spring.datasource."), own), cmp.Or(springErr, err)
@@ -223,7 +262,7 @@ var (
 		restrictions: []restriction{
 			{`(.*\.)?url`, connection},
 			{`(.*\.)?defaultSchema(Name)?|hikari.schema`, `public|`},
-			{`(.*\.)?(contexts|contextFilter|labels|labelFilter)|parameters?\..*`, noValue},
+			{`parameters?\..*`, noValue},
 		},
 	}
 	myBatisConfig = &configuration{
@@ -234,7 +273,7 @@ var (
 		table: "changelog",
 	}
 	nodeConfig = &configuration{
-		files:        []configFile{{"config/default.json", parseJSON, re(`"db"`)}},
+		files:        []configFile{{"config/default.json", parseCommentedJSON, re(`"db"`)}},
 		restrictions: []restriction{{`db(\.url|\.connectionString|\.options)?`, connection}, {`db\.schema`, `public`}, {`db\.ignorePattern`, noValue}},
 		table:        "db.migrationsTable", tableSchema: "db.migrationsSchema",
 	}
@@ -269,7 +308,7 @@ var (
 		tableSchema:  "registry",
 	}
 	sqlMigrateConfig = &configuration{
-		files:        []configFile{{name: "dbconfig.yml", parse: parseYAML}},
+		files:        []configFile{{name: "dbconfig.yml", parse: parseSQLMigrateConfig}},
 		restrictions: []restriction{{`.*\.datasource`, connection}},
 		table:        "development.table", tableSchema: "development.schema",
 	}

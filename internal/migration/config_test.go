@@ -18,7 +18,7 @@ var projects = map[string]files{
 	"Drizzle":         {"db/m/a.sql": "a;b", "db/m/meta/_journal.json": `{"entries": [{"tag": "a"}]}`},
 	"Flyway":          {"db/m/V1__a.sql": "a;b"},
 	"goose":           {"db/m/1_a.sql": gooseUp + "-- +goose ENVSUB ON\n${A:-a};b"},
-	"Liquibase":       {"db/m/a.sql": liquibase + "a;b"},
+	"Liquibase":       {"db/m/a.sql": liquibase + "--changeset me:1 context:dev\na;b"},
 	"MyBatis":         {"db/m/1_a.sql": "a;b;\n-- //@UNDO"},
 	"node-pg-migrate": {"db/m/1_a.sql": "-- Up Migration\na;b"},
 	"Play":            {"db/m/1.sql": "-- !Ups\na;b"},
@@ -77,6 +77,23 @@ func TestSettingsThatAreNotFollowedAreRefusedByName(t *testing.T) {
 		require.Regexp(t, test.file+".*"+test.want+".*--setup", err.Error())
 		require.NotContains(t, err.Error(), "secret")
 	}
+}
+
+func TestSettingsThatDontApplyAreIgnored(t *testing.T) {
+	for _, test := range []struct{ tool, file, text string }{
+		{"Atlas", "atlas.hcl", "env \"prod\" {\n migration {\n  baseline = \"1\"\n }\n}"},
+		{"dbmate", ".env", "DBMATE_WAIT=true\nPW=`abc"},
+		{"goose", ".env", "KEY=\"-----BEGIN\nA=\n\"\nJSON='{\n[\n1]}'\nPW=`abc"},
+		{"goose", ".env", "GOOSE_DRIVER=postgres\nJSON='{\n[\n1]}'"},
+		{"Liquibase", "liquibase.properties", "labels=v1"},
+		{"node-pg-migrate", "config/default.json", "{ // a\n\"db\": {/* b */ \"url\": \"postgres://h\",}}"},
+		{"sql-migrate", "dbconfig.yml", "development:\n  datasource: dbname=x\nproduction:\n  datasource: search_path=app"},
+	} {
+		_, err := readProject(test.tool, test.file, test.text)
+		require.NoError(t, err, test)
+	}
+	_, err := migration.Read(files{"a.sql": liquibase + "--changeset me:1\na", "liquibase.properties": "contexts=dev"}.fs(), "")
+	require.NoError(t, err)
 }
 
 func TestSettingsAreFollowed(t *testing.T) {

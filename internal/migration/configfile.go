@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -122,6 +123,28 @@ func parseJSON(text string) ([]any, error) {
 	return []any{document}, err
 }
 
+var (
+	// Both patterns match strings too (group 1), so that their content stays as it is.
+	jsonComment   = re(`("(?:[^"\\]|\\.)*")|//.*|(?s:/\*.*?(?:\*/|$))`)
+	trailingComma = re(`("(?:[^"\\]|\\.)*")|,(\s*[}\]])`)
+)
+
+// parseCommentedJSON allows comments and trailing commas.
+func parseCommentedJSON(text string) ([]any, error) {
+	return parseJSON(trailingComma.ReplaceAllString(jsonComment.ReplaceAllString(text, "$1"), "$1$2"))
+}
+
+// dotEnvVariable matches a name (group 1) and its value, which may have several lines if it has quotes.
+var dotEnvVariable = re(`(?m)^[ \t]*(?:export[ \t]+)?([\w.]+)[ \t]*=[ \t]*(?:"((?:[^"\\]|\\.)*)"|'([^']*)'|(.*?)(?:[ \t]#.*)?$)`)
+
+// parseDotEnv skips what it doesn't understand, because programs with other dialects share the file.
+func parseDotEnv(text string) (documents []any, err error) {
+	for _, match := range dotEnvVariable.FindAllStringSubmatch(text, -1) {
+		documents = append(documents, map[string]any{match[1]: strings.Join(match[2:], "")})
+	}
+	return documents, nil
+}
+
 func parseTOML(text string) ([]any, error) {
 	var document map[string]any
 	err := toml.Unmarshal([]byte(text), &document)
@@ -132,13 +155,15 @@ func parseTOML(text string) ([]any, error) {
 	return []any{document}, err
 }
 
+var yamlErrorLine = re(`line \d+`)
+
 func parseYAML(text string) (documents []any, err error) {
 	for decoder := yaml.NewDecoder(strings.NewReader(text)); ; {
 		var node yaml.Node
 		if err := decoder.Decode(&node); errors.Is(err, io.EOF) {
 			return documents, nil
-		} else if err != nil {
-			return nil, err
+		} else if err != nil { // the library's message may quote a password
+			return nil, fmt.Errorf("%s isn't valid YAML", cmp.Or(yamlErrorLine.FindString(err.Error()), "the file"))
 		}
 		documents = append(documents, yamlValue(&node, map[*yaml.Node]any{}))
 	}

@@ -135,6 +135,10 @@ type folder struct {
 	subfolders []string
 	// configs has the configurations that have been loaded for the folder.
 	configs map[*configuration]*loadedConfig
+	// warnings describes the guesses that were made in listing the folder's migrations.
+	warnings []string
+	// prepared is true once the plan has the commands of a tool's prepareFirst.
+	prepared bool
 }
 
 func (s *files) emptyFolder(dir string) *folder {

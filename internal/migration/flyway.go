@@ -95,7 +95,7 @@ func listFlyway(f *folder) ([]string, error) {
 		return nil, nil
 	}
 	locations, err := flywayLocations(f)
-	if err := cmp.Or(flywayConfig.check(f, "Flyway"), flywayPlugin.check(f, "Flyway"), err); err != nil {
+	if err := cmp.Or(flywayConfig.check(f, "Flyway"), checkFlywayPlugin(f), err); err != nil {
 		return nil, err
 	}
 	var tree []string
@@ -186,15 +186,39 @@ func flywaySchemas(settings config) (schemas, searchPath []string) {
 	return schemas, searchPath
 }
 
-func prepareFlyway(f *folder) []string {
+func flywayInitSQL(settings config) []string {
+	return slices.Concat(settings.find("connectionInitSql").values, settings.find("initSql").values, settings.find("initSqls").values)
+}
+
+// connectFlyway returns what Flyway runs before the first migration.
+func connectFlyway(f *folder) []string {
 	settings := flywayConfig.settings(f)
-	commands := slices.Concat(settings.find("connectionInitSql").values, settings.find("initSql").values, settings.find("initSqls").values)
+	return append(flywayInitSQL(settings), flywaySchemaCommands(settings)...)
+}
+
+var setsParameter = re(`(?i)^(set\s|select\s+(pg_catalog\.)?set_config\b)`)
+
+// prepareFlyway restores the session's settings after the reset that ends a migration.
+func prepareFlyway(f *folder) (commands []string) {
+	settings := flywayConfig.settings(f)
+	for _, script := range flywayInitSQL(settings) {
+		for _, st := range new(splitter).split("", script, 1) {
+			if setsParameter.MatchString(st.SQL) {
+				commands = append(commands, st.SQL)
+			}
+		}
+	}
+	return append(commands, flywaySchemaCommands(settings)...)
+}
+
+// flywaySchemaCommands returns the commands that create Flyway's schemas and choose the default one.
+func flywaySchemaCommands(settings config) (commands []string) {
 	schemas, searchPath := flywaySchemas(settings)
 	if len(schemas) == 0 {
-		return commands
+		return nil
 	}
 	if !settings.is("createSchemas", "false") {
-		commands = append(commands, createSchemas(schemas...)...)
+		commands = createSchemas(schemas...)
 	}
 	quoted := []string{quoteIdentifier(schemas[0])}
 	for _, name := range searchPath {

@@ -24,6 +24,7 @@ func readFlyway(configuration files) (*migration.Plan, error) {
 func TestFlywaySettingsAreFollowed(t *testing.T) {
 	const conf, yml, all = "resources/db/flyway.conf", "resources/application.yml", "a b r z"
 	const toml, properties = "resources/db/flyway.toml", "resources/application.properties"
+	const dev = "resources/application-dev.yml"
 	for _, test := range []struct {
 		files         files
 		want, prepare string
@@ -56,6 +57,17 @@ func TestFlywaySettingsAreFollowed(t *testing.T) {
 		{files{yml: "base: &b {schemas: no}\nspring.flyway: {<<: *b, schemas: s}\nloop: &l [*l]"}, all, `^create schema if not exists "s";set`},
 		{files{properties: "quarkus.flyway.schemas=s"}, all, `search_path = "s"`},
 		{files{properties: "spring.flyway.locations=classpath:db/migration/{vendor},classpath:/more", "resources/more/V1.5__x.sql": "x"}, "a x b r z", "^$"},
+		{files{properties: "spring.datasource.url=jdbc:postgresql:db?currentSchema=s\nspring.flyway.url=${spring.datasource.url}"}, all, `search_path = "s"$`},
+		{files{properties: "spring.flyway.schemas=${app.schema:no}", yml: "app.schema: ${name:${NO}}\nname: s\nloop: ${loop}"}, all, `search_path = "s"`},
+		{files{"resources/config/application.yml": "spring.flyway.schemas: s", yml: "spring.flyway.schemas: no"}, all, `search_path = "s"`},
+		{files{yml: "spring.config.activate.on-profile: ${PROFILE:default}\nspring.flyway.target: 1"}, "a r z", "^$"},
+		{files{yml: "spring.profiles.default: dev", dev: "spring.flyway.target: 1"}, "a r z", "^$"},
+		{files{yml: "spring.profiles: {active: a, group: {a: [b], b: [a, dev]}}", dev: "spring.flyway.target: 1"}, "a r z", "^$"},
+		{files{yml: "spring.profiles.active: my-dev\n---\nspring.config.activate.on-profile: (my-dev | test) & !ci\nspring.flyway.target: 1"}, "a r z", "^$"},
+		{files{yml: "spring.profiles.active: dev\n---\nspring.config.activate.on-profile: dev & ci\nspring.flyway.target: 1"}, all, "^$"},
+		{files{yml: "spring.config.import: optional:file:.env[.properties],configserver:x,classpath:mail.yml", "resources/mail.yml": "a: b"}, all, "^$"},
+		{files{properties: "spring.flyway.enabled=true\nspring.flyway.locations=classpath:db/migration", "resources/db/migration/flyway.conf": "flyway.user=u", conf: "flyway.schemas=s"}, all, `search_path = "s"`},
+		{files{properties: "spring.flyway.encoding=UTF-8 \nspring.flyway.target=1 "}, "a r z", "^$"},
 	} {
 		plan, err := readFlyway(test.files)
 		require.NoError(t, err, test)
@@ -66,16 +78,59 @@ func TestFlywaySettingsAreFollowed(t *testing.T) {
 
 func TestOtherFlywaySettingsAreRefused(t *testing.T) {
 	for want, configuration := range map[string]files{
-		"V2__b.sql.conf: .*shouldExecute":   {flywayFolder + "/V2__b.sql.conf": "shouldExecute=${env}==prod"},
-		"flyway.conf: .*target":             {"resources/db/flyway.conf": "flyway.target=next"},
-		"flyway.conf: .*cherryPick":         {"resources/db/flyway.conf": "flyway.cherryPick=1"},
-		"flyway.toml: .*sqlMigrationPrefix": {"resources/db/flyway.toml": "[flyway]\nsqlMigrationPrefix = \"M\""},
-		"application.yaml: .*schemas":       {"resources/application.yaml": "spring.flyway.schemas: ${SCHEMA}"},
-		"application.yml: yaml":             {"resources/application.yml": "spring.flyway: ["},
+		"V2__b.sql.conf: .*shouldExecute":          {flywayFolder + "/V2__b.sql.conf": "shouldExecute=${env}==prod"},
+		"flyway.conf: .*target":                    {"resources/db/flyway.conf": "flyway.target=next"},
+		"flyway.conf: .*cherryPick":                {"resources/db/flyway.conf": "flyway.cherryPick=1"},
+		"flyway.toml: .*sqlMigrationPrefix":        {"resources/db/flyway.toml": "[flyway]\nsqlMigrationPrefix = \"M\""},
+		"application.yaml: .*schemas":              {"resources/application.yaml": "spring.flyway.schemas: ${SCHEMA}"},
+		"application.yml: .*spring.config.import":  {"resources/application.yml": "spring.config.import: classpath:db.yml", "resources/db.yml": "spring.flyway.schemas: s"},
+		"application.yml: .*on-profile":            {"resources/application.yml": "spring.config.activate.on-profile: a |"},
+		"application.yml: .*expand":                {"resources/application.yml": "spring.flyway.a: " + strings.Repeat("${spring.flyway.a}", 100)},
+		"application.yml: line 1 isn't valid YAML": {"resources/application.yml": "spring.flyway: ["},
 	} {
 		_, err := readFlyway(configuration)
 		require.Error(t, err, want)
 		require.Regexp(t, want+".*simtest.Migrate", err.Error())
+	}
+}
+
+func TestAYAMLErrorShowsNoValue(t *testing.T) {
+	_, err := readFlyway(files{"resources/application.yml": "spring.datasource.password: *secret"})
+	require.ErrorContains(t, err, "application.yml")
+	require.NotContains(t, err.Error(), "secret")
+}
+
+func TestFlywaysPluginMayRepeatTheSettings(t *testing.T) {
+	const plugin = "<artifactId>flyway-maven-plugin</artifactId><schemas>\n<schema>s</schema><schema>t</schema></schemas></plugin>"
+	for _, test := range []struct {
+		file, text string
+		loads      bool
+	}{
+		{"pom.xml", "<flyway-maven-plugin.version>9</flyway-maven-plugin.version><plugin><target>17</target></plugin>", true},
+		{"pom.xml", plugin, true},
+		{"pom.xml", strings.Replace(plugin, ">t<", ">u<", 1), false},
+		{"build.gradle", "flyway {\n schemas = ['s', 't']\n defaultSchema = 's'\n}", true},
+		{"build.gradle", "flyway {\n schemas = ['s', 't', 'u']\n}", false},
+	} {
+		_, err := migration.Read(files{"m/V1__a.sql": "a", "flyway.conf": "flyway.schemas=s, t", test.file: test.text}.fs(), "", "m")
+		require.Equal(t, test.loads, err == nil, "%s: %v", test.text, err)
+	}
+}
+
+func TestAMissingFlywayLocationIsAWarning(t *testing.T) {
+	plan, err := readFlyway(files{"resources/application.yml": "spring.flyway.locations: classpath:db/migration/{vendor},classpath:absent"})
+	require.NoError(t, err)
+	require.Equal(t, "a b r z", describe(plan))
+	require.Len(t, plan.Warnings, 1)
+	require.Contains(t, plan.Warnings[0], "absent")
+}
+
+func TestFlywaysInitSQLRunsOnce(t *testing.T) {
+	plan, err := readFlyway(files{"resources/db/flyway.conf": "flyway.initSql=create role x; SET ROLE x"})
+	require.NoError(t, err)
+	require.Equal(t, []string{"create role x; SET ROLE x"}, plan.Steps[0].Prepare)
+	for _, step := range plan.Steps[1:] {
+		require.Equal(t, []string{"SET ROLE x"}, step.Prepare)
 	}
 }
 

@@ -32,21 +32,62 @@ var flywayConfig = &configuration{
 // flywayPlugin is the configuration in a build file, of which nothing is followed.
 var flywayPlugin = &configuration{
 	files: []configFile{
-		{"pom.xml", codeFormat(`(?s)flyway-maven-plugin.*?</plugin>|<flyway\.[^/]*`), re(`flyway`)},
+		{"pom.xml", codeFormat(`(?s)<artifactId>\s*flyway-maven-plugin\s*<.*?</plugin>|<flyway\.[^/]*`), re(`flyway`)},
 		{"build.gradle", gradleFlyway, re(`flyway`)},
 		{"build.gradle.kts", gradleFlyway, re(`flyway`)},
 	},
 	restrictions: []restriction{
 		{`(flyway\.)?url`, connection},
-		{`(flyway\.)?(schemas?|defaultSchema)`, `public`},
+		{`(flyway\.)?(schemas?|defaultSchema)`, `public(,.*)?`},
 		{`(flyway\.)?(target|initSql|callbacks?|cherryPick|configFiles?|\w*Migration(Prefix|Separator))`, noValue},
 	},
 }
 
-var gradleFlyway = codeFormat(`(?ms)^flyway\s*\{.*?^\}`)
+var (
+	gradleBlock     = codeFormat(`(?ms)^flyway\s*\{.*?^\}`)
+	betweenLiterals = re(`["']\s*,\s*["']`)
+)
+
+// gradleFlyway reads a list of strings as one value with commas.
+func gradleFlyway(text string) ([]any, error) {
+	return gradleBlock(betweenLiterals.ReplaceAllString(text, ","))
+}
+
+// checkFlywayPlugin checks the settings of a build file, except for those that repeat what the loader follows.
+func checkFlywayPlugin(f *folder) error {
+	plugin, err := flywayPlugin.load(f)
+	followed := flywayConfig.settings(f)
+	schemas, _ := flywaySchemas(followed)
+	var listed []string // Maven has an element for each schema
+	for _, s := range plugin {
+		if s.id == "schema" {
+			listed = append(listed, s.value())
+		}
+	}
+	others := slices.DeleteFunc(slices.Clone(plugin), func(s setting) bool {
+		switch id := strings.TrimPrefix(s.id, "flyway."); id {
+		case "schema":
+			return slices.Equal(listed, schemas)
+		case "schemas":
+			return slices.Equal(splitList(s.value()), schemas)
+		case normalize("defaultSchema"):
+			return len(schemas) > 0 && s.value() == schemas[0]
+		case "url":
+			name, value := sessionParameter(s.value())
+			return name == "currentSchema" && value == followed.get(name)
+		default:
+			return s.value() == followed.get(id)
+		}
+	})
+	return cmp.Or(err, others.check("Flyway", flywayPlugin.restrictions))
+}
+
+// flywayDecisive matches the settings that change the result. Others, such as a user's name or a single
+// location, don't hide the configuration of a folder further up.
+var flywayDecisive = re(`(?i)^((schemas|defaultSchema|currentSchema|initSqls?|connectionInitSql|target|table|placeholder[^=]*)=|locations=.*,)`)
 
 func readFlywayConfig(f *folder) (config, error) {
-	return f.nearest(func(dir string) (config, error) {
+	return f.nearestDecisive(flywayDecisive, func(dir string) (config, error) {
 		app, appErr := readSpring(f.files, dir)
 		own, err := f.readConfig(dir, configFile{name: "conf/flyway.conf", parse: parseProperties},
 			configFile{name: "flyway.conf", parse: parseProperties}, configFile{name: "flyway.toml", parse: parseTOML})
@@ -96,23 +137,32 @@ func withCurrentSchema(c config) config {
 	return c
 }
 
+// localLocation matches a location that is neither remote nor has a wildcard or a variable.
+var localLocation = re(`^(classpath:|filesystem:)?[^:*?$]*$`)
+
 // flywayLocations returns the folders that Flyway merges. They are those of the setting locations if
 // the folder is or contains one of them, and otherwise the folder alone.
 func flywayLocations(f *folder) ([]*folder, error) {
 	locations := flywayConfig.settings(f).find("locations")
 	all := splitList(locations.value())
 	var found []*folder
+	var missing []string
 	for _, location := range all {
-		location = strings.ReplaceAll(location[strings.Index(location, ":")+1:], "{vendor}", "postgresql")
-		if other, err := f.folder(path.Join(path.Dir(locations.file), location)); err == nil {
+		relative := strings.ReplaceAll(location[strings.Index(location, ":")+1:], "{vendor}", "postgresql")
+		if other, err := f.folder(path.Join(path.Dir(locations.file), relative)); err == nil {
 			found = append(found, other)
+		} else if localLocation.MatchString(location) {
+			missing = append(missing, relative)
 		}
 	}
 	inside := slices.ContainsFunc(found, func(other *folder) bool { return f.dir == "." || strings.HasPrefix(other.dir+"/", f.dir+"/") })
 	switch {
-	case len(all) > 1 && len(found) < len(all) && (inside || len(found) == 0):
+	case len(all) > 1 && len(found) == 0, inside && len(found)+len(missing) < len(all):
 		return nil, fmt.Errorf("%s: Flyway's setting %s has a location that isn't a folder relative to this file", locations.file, locations.key)
 	case inside:
+		if len(missing) > 0 {
+			f.warnings = appendNew(f.warnings, fmt.Sprintf("Flyway's locations in %s that weren't found: %s", locations.file, strings.Join(missing, ", ")))
+		}
 		return found, nil
 	}
 	return []*folder{f}, nil

@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -43,6 +44,8 @@ var (
 	liquibaseCondition = re(`(?i)^--\s*(?:(precondition-[\w-]+|ignoreLines|property\s+name)\b` +
 		`|changeset\s.*\s(ignore:\s*true|runOrder:\S+|(?:context|contextFilter|labels):\S*@\S+))`)
 	liquibaseDatabases = re(`(?i)^--\s*changeset\s.*\s(dbms:\s*("[^"]*"|\S+))`)
+	// liquibaseFilter matches an attribute (group 1) by which a setting can exclude a changeset.
+	liquibaseFilter = re(`(?i)\s(context|label)(?:s|Filter)?:`)
 )
 
 // checkLiquibase returns an error for a changelog of Liquibase that can't run as a plain script.
@@ -51,7 +54,11 @@ func checkLiquibase(f *folder, name string) error {
 	if !hasMarker(text, liquibaseHeader) {
 		return nil
 	}
+	var filters []restriction
 	for number, comment := range comments(text) {
+		for _, match := range liquibaseFilter.FindAllStringSubmatch(comment, -1) {
+			filters = appendNew(filters, restriction{`(.*\.)?` + strings.ToLower(match[1]) + `(s|Filter)`, noValue})
+		}
 		directive := ""
 		if match := liquibaseCondition.FindStringSubmatch(comment); match != nil {
 			directive = match[1] + match[2]
@@ -62,7 +69,7 @@ func checkLiquibase(f *folder, name string) error {
 			return errorAt(name, number, "Liquibase's %q isn't supported", directive)
 		}
 	}
-	return liquibaseConfig.check(f, "Liquibase")
+	return cmp.Or(liquibaseConfig.check(f, "Liquibase"), liquibaseConfig.settings(f).check("Liquibase", filters))
 }
 
 // includesPostgreSQL evaluates Liquibase's list of databases, such as "h2,postgresql" or "!mysql".

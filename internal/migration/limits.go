@@ -8,6 +8,8 @@ const (
 	maxFileBytes = 512 << 20
 	// maxGeneratedBytes is for what templates, placeholders and the repeated use of a file add.
 	maxGeneratedBytes = 16 << 20
+	// An application has a few profiles, and its variables refer to each other over two or three steps.
+	maxSpringProfiles, maxVariableDepth = 100, 8
 	// A configuration is written by hand, or lists migrations at about 150 bytes each.
 	maxConfigBytes = 1 << 20
 	maxConfigDepth = 100

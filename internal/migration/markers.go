@@ -68,11 +68,19 @@ func (t *tool) checkMarkers(name, text string) error {
 	return nil
 }
 
+// headingEnd matches what separates a heading from its text.
+const headingEnd = `\s*[:(]|\s+\pP`
+
 var (
 	// toolsDownMarker matches the words of the tools' down markers, whatever their case and punctuation.
 	toolsDownMarker = re(`(?i)^\W*((goose|migrate)\W+down\W*$|(\+\s*(goose|migrate)\s|migrate:)\s*down\b|@undo\b|!downs\b|create above\W+drop below)`)
 	// anyDownMarker adds what may be a marker or prose. It applies to files whose tool isn't known.
 	anyDownMarker = re(toolsDownMarker.String() + `|^\W*down(\s+migration|[^\w.]*$)`)
+	// upHeading matches "Up" and "Up: text". Below such a header, pairedDownMarker adds "Down: text".
+	upHeading        = re(`(?i)^\W*up(\W*$|\s+migration|` + headingEnd + `)`)
+	pairedDownMarker = re(anyDownMarker.String() + `|^\W*down(` + headingEnd + `)`)
+	// downCommand matches the command line that a header may quote.
+	downCommand = re(`(?i)^[^\w+]*(goose|migrate)\s+down\W*$`)
 )
 
 // checkDownPart returns an error if a step would run statements that follow what looks like a down
@@ -83,12 +91,19 @@ func (t *tool) checkDownPart(step Step, text string, toolIsKnown bool) error {
 		marker = toolsDownMarker
 	}
 	first, last := step.Statements[0], step.Statements[len(step.Statements)-1]
-	line, suspect := 0, ""
+	line, suspect, hasUpHeading := 0, "", false
 	for number, comment := range comments(text) {
+		inHeader := number < first.Line
+		if inHeader {
+			hasUpHeading = hasUpHeading || upHeading.MatchString(comment)
+		} else if hasUpHeading && !toolIsKnown {
+			marker = pairedDownMarker
+		}
 		switch {
 		case number >= last.Line && last.File == step.File:
-		case matches(t.down, comment) || matches(t.up, comment) && number < first.Line:
+		case matches(t.down, comment) || matches(t.up, comment) && inHeader:
 			line = 0 // the tool's own marker decides about what follows
+		case inHeader && t.up == nil && downCommand.MatchString(comment):
 		case line == 0 && marker.MatchString(comment):
 			line, suspect = number, comment
 		}

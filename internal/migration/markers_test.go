@@ -11,6 +11,7 @@ import (
 func TestNothingRunsAfterWhatLooksLikeADownMarker(t *testing.T) {
 	for marker, up := range map[string]string{
 		"-- Down Migration: empty it":       "-- Up Migration: fill it\n",
+		"-- Down: drop it":                  "-- Up\n",
 		"-- DOWN":                           "-- UP\n",
 		"---- +goose Down":                  gooseUp,
 		"-- + goose down":                   "\n",
@@ -32,6 +33,18 @@ func TestNothingRunsAfterWhatLooksLikeADownMarker(t *testing.T) {
 		plan, err := migration.Read(files{name: up + "a;\n" + marker + "\n-- nothing"}.fs(), "")
 		require.NoError(t, err, marker)
 		require.Equal(t, "a", describe(plan), marker)
+	}
+}
+
+func TestAHeaderMayDescribeTheDownMigration(t *testing.T) {
+	for name, header := range map[string]string{
+		"1_a.up.sql": "-- To undo:\n--   migrate down\n",
+		"a.sql":      "-- To undo:\n--   migrate down\n",
+		"b.sql":      "-- Up: adds a table\n-- Down: drops it\n",
+	} {
+		plan, err := migration.Read(files{name: header + "a"}.fs(), "")
+		require.NoError(t, err, name)
+		require.Equal(t, "a", describe(plan), name)
 	}
 }
 

@@ -213,6 +213,9 @@ func (r *reader) apply(t *tool, f *folder, names ...string) error {
 	if err := t.config.check(f, t.name); err != nil {
 		return err
 	}
+	for _, warning := range f.warnings {
+		r.plan.Warnings = appendNew(r.plan.Warnings, warning)
+	}
 	r.matches += len(names)
 	r.plan.Tools = appendNew(r.plan.Tools, t.title())
 	names = slices.DeleteFunc(names, func(name string) bool { return r.applied[name] })
@@ -241,6 +244,9 @@ func (r *reader) apply(t *tool, f *folder, names ...string) error {
 		}
 		// RESET returns to the defaults that the session began with, which an earlier pattern may have changed since.
 		all[0].NewSession = all[0].NewSession || t.reset != nil
+		if t.prepareFirst != nil && !f.prepared {
+			all[0].Prepare, f.prepared = t.prepareFirst(f), true
+		}
 		all[0].Prepare = append(all[0].Prepare, versions.commands(t.versions.columns, all)...)
 	}
 	r.plan.Steps = append(r.plan.Steps, all...)

@@ -37,7 +37,7 @@ var (
 
 // expandGoose evaluates the lines after "+goose ENVSUB ON". It doesn't read the environment, so a
 // variable gets its default. One that has no default, or that .env sets, is refused.
-func expandGoose(f *folder, name, text string) (string, error) {
+func expandGoose(f *folder, name, text string) (_ string, err error) {
 	if !hasMarkerLine(text, gooseSwitch) {
 		return text, nil
 	}
@@ -61,7 +61,9 @@ func expandGoose(f *folder, name, text string) (string, error) {
 					return match
 				}
 				variable, _, _ := strings.Cut(match[len("${"):], "-")
-				if set := gooseConfig.settings(f).find(strings.TrimSuffix(variable, ":")); set.file != "" {
+				var env config
+				env, err = gooseVariables.load(f)
+				if set := env.find(strings.TrimSuffix(variable, ":")); set.file != "" {
 					missing = set.file + "'s variable " + set.key
 				}
 				return match[at[2]:at[3]]
@@ -72,7 +74,7 @@ func expandGoose(f *folder, name, text string) (string, error) {
 		}
 		out.WriteString(line)
 	}
-	return out.String(), nil
+	return out.String(), err
 }
 
 var myBatisDelimiter = re(`(?i)^(?:--|//)\s*(?://)?\s*@DELIMITER\s+(\S+)`)

@@ -67,6 +67,8 @@ type tool struct {
 	transactionIf func([]Statement) bool
 	// prepare returns the commands that the tool runs before each migration.
 	prepare func(*folder) []string
+	// prepareFirst replaces prepare for a folder's first migration.
+	prepareFirst func(*folder) []string
 	// reset has the commands that stand for the tool's cleanup between two migrations.
 	reset []string
 	// runsPsql is true if the tool starts psql for each file. The file has its own session and may include others.

@@ -97,7 +97,7 @@ var tools = []*tool{
 		expand: expandFlyway, placeholder: flywayPlaceholder,
 		transaction: true, optsOut: flywayOptsOut,
 		optOutAdvice: "set executeInTransaction=false in the script's .conf file",
-		prepare:      prepareFlyway, reset: []string{"reset role", "reset search_path"},
+		prepareFirst: connectFlyway, prepare: prepareFlyway, reset: []string{"reset role", "reset search_path"},
 	},
 	{
 		// Postgrator sends a file as one query.
