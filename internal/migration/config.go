@@ -26,11 +26,11 @@ var keySeparators = strings.NewReplacer("-", "", "_", "")
 // normalize makes defaultSchema, default-schema and DEFAULT_SCHEMA equal.
 func normalize(key string) string { return strings.ToLower(keySeparators.Replace(key)) }
 
-// config is a list of settings, in which later ones override earlier ones.
-type config []setting
+// settingList is a list of settings, in which later ones override earlier ones.
+type settingList []setting
 
 // find returns the zero value for a key that isn't set.
-func (c config) find(key string) setting {
+func (c settingList) find(key string) setting {
 	id := normalize(key)
 	for _, s := range slices.Backward(c) {
 		if s.id == id {
@@ -40,13 +40,13 @@ func (c config) find(key string) setting {
 	return setting{}
 }
 
-func (c config) get(key string) string { return c.find(key).value() }
+func (c settingList) get(key string) string { return c.find(key).value() }
 
 // is reports whether a setting has a value, in any case.
-func (c config) is(key, value string) bool { return strings.EqualFold(c.get(key), value) }
+func (c settingList) is(key, value string) bool { return strings.EqualFold(c.get(key), value) }
 
 // below returns the settings whose keys begin with a prefix, to be found without it.
-func (c config) below(prefix string) (found config) {
+func (c settingList) below(prefix string) (found settingList) {
 	prefix = normalize(prefix)
 	for _, s := range c {
 		if id, ok := strings.CutPrefix(s.id, prefix); ok {
@@ -58,7 +58,7 @@ func (c config) below(prefix string) (found config) {
 }
 
 // variables returns the values below a prefix by their names as written, except for the unknown ones.
-func (c config) variables(prefix string) map[string]string {
+func (c settingList) variables(prefix string) map[string]string {
 	values := map[string]string{}
 	for _, s := range c.below(prefix) {
 		if levels := strings.Split(s.key, "."); !fromEnvironment.MatchString(s.value()) {
@@ -73,26 +73,34 @@ var fromEnvironment = re(`\$\{.*\}|\{\{-?\s*[a-z.].*\}\}`)
 
 // restriction names settings that change the schema, and the values with which the loader gets the
 // tool's result. Both are patterns that ignore case; keys matches normalized keys.
-type restriction struct{ keys, values string }
+type restriction struct {
+	keys, values string
+	// isConnection replaces values: it allows the URLs and DSNs that choose neither a schema nor a role.
+	isConnection bool
+}
+
+// allow restricts settings to the values that match.
+func allow(keys, values string) restriction { return restriction{keys: keys, values: values} }
+
+// connection restricts settings that hold a URL or a DSN.
+func connection(keys string) restriction { return restriction{keys: keys, isConnection: true} }
 
 const (
 	anyValue = `(?s:.*)`
 	noValue  = ``
 	boolean  = `true|false`
 	utf8Name = `utf-?8|`
-	// connection stands for the URLs and DSNs that choose neither a schema nor a role.
-	connection = "connection"
 )
 
 // check returns an error that names the first setting that the loader doesn't follow. It prints no
 // value, which may be a secret.
-func (c config) check(toolName string, restrictions []restriction) error {
+func (c settingList) check(toolName string, restrictions []restriction) error {
 	for _, r := range restrictions {
 		keys, values := re(`(?i)^(`+r.keys+`)$`), re(`(?i)^(`+r.values+`)$`)
 		for _, s := range c {
 			switch {
 			case !keys.MatchString(s.id):
-			case r.values == connection:
+			case r.isConnection:
 				if name, _ := sessionParameter(s.value()); name != "" {
 					return fmt.Errorf("%s: %s in %s's setting %s isn't supported", s.file, name, toolName, s.key)
 				}
@@ -124,47 +132,47 @@ func sessionParameter(dsn string) (name, value string) {
 	return name, value
 }
 
-// configuration describes where a tool has its settings, and which of them matter.
-type configuration struct {
+// configSpec describes where a tool has its settings, and which of them matter.
+type configSpec struct {
 	// files are looked for in the folders around the migrations. The nearest folder with a setting counts.
-	files []configFile
+	files []fileSpec
 	// read replaces files.
-	read         func(*folder) (config, error)
+	read         func(*folder) (settingList, error)
 	restrictions []restriction
 	// table and tableSchema are the keys that rename the table of versions.
 	table, tableSchema string
 }
 
 // load returns the settings that apply to a folder of migrations. c may be nil.
-func (c *configuration) load(f *folder) (config, error) {
+func (c *configSpec) load(f *folder) (settingList, error) {
 	if c == nil {
 		return nil, nil
 	}
 	if f.configs[c] == nil {
-		loaded := new(loadedConfig)
+		loaded := new(loadResult)
 		if c.read != nil {
-			loaded.config, loaded.err = c.read(f)
+			loaded.settings, loaded.err = c.read(f)
 		} else {
-			loaded.config, loaded.err = f.nearest(func(dir string) (config, error) { return f.readConfig(dir, c.files...) })
+			loaded.settings, loaded.err = f.nearest(func(dir string) (settingList, error) { return f.readConfig(dir, c.files...) })
 		}
 		f.configs[c] = loaded
 	}
-	return f.configs[c].config, f.configs[c].err
+	return f.configs[c].settings, f.configs[c].err
 }
 
-type loadedConfig struct {
-	config config
-	err    error
+type loadResult struct {
+	settings settingList
+	err      error
 }
 
 // settings is load for the callers that run after check, or that only recognise a layout.
-func (c *configuration) settings(f *folder) config {
+func (c *configSpec) settings(f *folder) settingList {
 	settings, _ := c.load(f)
 	return settings
 }
 
 // check returns an error if a folder's configuration can't be read or followed.
-func (c *configuration) check(f *folder, toolName string) error {
+func (c *configSpec) check(f *folder, toolName string) error {
 	settings, err := c.load(f)
 	if len(settings) == 0 {
 		return err
@@ -174,7 +182,7 @@ func (c *configuration) check(f *folder, toolName string) error {
 
 // nearest returns the first settings that read finds: in the folder, in the two above it, in a JVM
 // project's resources, or in the folder that has src.
-func (f *folder) nearest(read func(dir string) (config, error)) (config, error) {
+func (f *folder) nearest(read func(dir string) (settingList, error)) (settingList, error) {
 	dirs := []string{f.dir, f.join(".."), f.join("../..")}
 	if i := strings.LastIndex("/"+f.dir, "/resources/"); i >= 0 {
 		dirs = append(dirs, f.dir[:i+len("resources")])
@@ -192,9 +200,9 @@ func (f *folder) nearest(read func(dir string) (config, error)) (config, error) 
 
 // nearestDecisive is like nearest, but goes on until it finds a setting whose id=value matches
 // decisive. It returns the settings of the folders that it has passed too.
-func (f *folder) nearestDecisive(decisive *regexp.Regexp, read func(dir string) (config, error)) (config, error) {
-	var passed config
-	found, err := f.nearest(func(dir string) (config, error) {
+func (f *folder) nearestDecisive(decisive *regexp.Regexp, read func(dir string) (settingList, error)) (settingList, error) {
+	var passed settingList
+	found, err := f.nearest(func(dir string) (settingList, error) {
 		c, err := read(dir)
 		if err != nil || slices.ContainsFunc(c, func(s setting) bool { return decisive.MatchString(s.id + "=" + s.value()) }) {
 			return c, err
@@ -232,97 +240,97 @@ func parseSQLMigrateConfig(text string) ([]any, error) {
 // The configurations of the tools. Diesel has only a file for each migration, and golang-migrate has
 // none. A URL in .env doesn't count, because the DATABASE_URL of the simulator overrides it.
 var (
-	atlasConfig = &configuration{
-		files:        []configFile{{name: "atlas.hcl", parse: parseAtlasConfig}},
-		restrictions: []restriction{{`url`, connection}, {`baseline|skipVersions`, noValue}},
+	atlasConfig = &configSpec{
+		files:        []fileSpec{{name: "atlas.hcl", parse: parseAtlasConfig}},
+		restrictions: []restriction{connection(`url`), allow(`baseline|skipVersions`, noValue)},
 	}
-	dbmateConfig = &configuration{
-		files: []configFile{{".env", parseDotEnv, re(`DBMATE_`)}},
+	dbmateConfig = &configSpec{
+		files: []fileSpec{{".env", parseDotEnv, re(`DBMATE_`)}},
 		table: "DBMATE_MIGRATIONS_TABLE",
 	}
 	drizzleMigrations = codeFormat(`\bmigrations["']?\s*:\s*\{[^}]*\}`)
-	drizzleConfig     = &configuration{
-		files: []configFile{{name: "drizzle.config.js", parse: drizzleMigrations}, {name: "drizzle.config.ts", parse: drizzleMigrations}},
+	drizzleConfig     = &configSpec{
+		files: []fileSpec{{name: "drizzle.config.js", parse: drizzleMigrations}, {name: "drizzle.config.ts", parse: drizzleMigrations}},
 		table: "table", tableSchema: "schema",
 	}
-	gooseConfig = &configuration{
-		files: []configFile{{".env", parseDotEnv, re(`GOOSE_`)}},
+	gooseConfig = &configSpec{
+		files: []fileSpec{{".env", parseDotEnv, re(`GOOSE_`)}},
 		table: "GOOSE_TABLE",
 	}
 	// gooseVariables is read only for a migration with ENVSUB ON.
-	gooseVariables  = &configuration{files: []configFile{{name: ".env", parse: parseDotEnv}}}
-	liquibaseConfig = &configuration{
-		read: func(f *folder) (config, error) {
-			return f.nearestDecisive(liquibaseSchema, func(dir string) (config, error) {
+	gooseVariables  = &configSpec{files: []fileSpec{{name: ".env", parse: parseDotEnv}}}
+	liquibaseConfig = &configSpec{
+		read: func(f *folder) (settingList, error) {
+			return f.nearestDecisive(liquibaseSchema, func(dir string) (settingList, error) {
 				spring, springErr := readSpring(f.files, dir)
-				own, err := f.readConfig(dir, configFile{name: "liquibase.properties", parse: parseProperties})
+				own, err := f.readConfig(dir, fileSpec{name: "liquibase.properties", parse: parseProperties})
 				return slices.Concat(spring.below("spring.liquibase."), spring.below("spring.datasource."), own), cmp.Or(springErr, err)
 			})
 		},
 		restrictions: []restriction{
-			{`(.*\.)?url`, connection},
-			{`(.*\.)?defaultSchema(Name)?|hikari.schema`, `public|`},
-			{`parameters?\..*`, noValue},
+			connection(`(.*\.)?url`),
+			allow(`(.*\.)?defaultSchema(Name)?|hikari.schema`, `public|`),
+			allow(`parameters?\..*`, noValue),
 		},
 	}
-	myBatisConfig = &configuration{
-		files: []configFile{{name: "environments/development.properties", parse: parseProperties}},
+	myBatisConfig = &configSpec{
+		files: []fileSpec{{name: "environments/development.properties", parse: parseProperties}},
 		restrictions: []restriction{
-			{`url`, connection}, {`delimiter`, `;`}, {`scriptCharSet`, utf8Name}, {`autoCommit`, boolean}, {`hook(before|after)(each)?up`, noValue},
+			connection(`url`), allow(`delimiter`, `;`), allow(`scriptCharSet`, utf8Name), allow(`autoCommit`, boolean), allow(`hook(before|after)(each)?up`, noValue),
 		},
 		table: "changelog",
 	}
-	nodeConfig = &configuration{
-		files:        []configFile{{"config/default.json", parseCommentedJSON, re(`"db"`)}},
-		restrictions: []restriction{{`db(\.url|\.connectionString|\.options)?`, connection}, {`db\.schema`, `public`}, {`db\.ignorePattern`, noValue}},
+	nodeConfig = &configSpec{
+		files:        []fileSpec{{"config/default.json", parseCommentedJSON, re(`"db"`)}},
+		restrictions: []restriction{connection(`db(\.url|\.connectionString|\.options)?`), allow(`db\.schema`, `public`), allow(`db\.ignorePattern`, noValue)},
 		table:        "db.migrationsTable", tableSchema: "db.migrationsSchema",
 	}
-	playConfig = &configuration{
-		files: []configFile{{name: "application.conf", parse: parseCode}},
+	playConfig = &configSpec{
+		files: []fileSpec{{name: "application.conf", parse: parseCode}},
 		restrictions: []restriction{
-			{`(.*\.)?url`, connection},
-			{`(.*evolutions\..*)?autocommit`, `true`},
-			{`.*hikaricp\.schema`, `public`},
-			{`(.*\.)?connectionInitSql`, `select 1`},
-			{`.*substitutions\.(prefix|suffix)`, noValue},
+			connection(`(.*\.)?url`),
+			allow(`(.*evolutions\..*)?autocommit`, `true`),
+			allow(`.*hikaricp\.schema`, `public`),
+			allow(`(.*\.)?connectionInitSql`, `select 1`),
+			allow(`.*substitutions\.(prefix|suffix)`, noValue),
 		},
 		table: "play.evolutions.db.default.metaTable",
 	}
-	postgratorConfig = &configuration{
-		files: []configFile{
+	postgratorConfig = &configSpec{
+		files: []fileSpec{
 			{name: "postgrator.json", parse: parseJSON},
 			{name: ".postgratorrc.js", parse: parseCode},
 			{name: ".postgratorrc.json", parse: parseJSON},
 			{name: ".postgratorrc", parse: parseYAML},
 		},
-		restrictions: []restriction{{`connectionString`, connection}, {`currentSchema`, `public`}, {`to`, `max`}},
+		restrictions: []restriction{connection(`connectionString`), allow(`currentSchema`, `public`), allow(`to`, `max`)},
 		table:        "schemaTable",
 	}
-	prismaConfig = &configuration{
-		files:        []configFile{{name: "schema.prisma", parse: codeFormat(`\bdatasource\s+\w+\s*\{[^}]*\}`)}},
-		restrictions: []restriction{{`url|directUrl`, connection}},
+	prismaConfig = &configSpec{
+		files:        []fileSpec{{name: "schema.prisma", parse: codeFormat(`\bdatasource\s+\w+\s*\{[^}]*\}`)}},
+		restrictions: []restriction{connection(`url|directUrl`)},
 	}
-	sqitchConfig = &configuration{
+	sqitchConfig = &configSpec{
 		read:         readSqitchConfig,
-		restrictions: []restriction{{`target|target\..*\.uri`, connection}},
+		restrictions: []restriction{connection(`target|target\..*\.uri`)},
 		tableSchema:  "registry",
 	}
-	sqlMigrateConfig = &configuration{
-		files:        []configFile{{name: "dbconfig.yml", parse: parseSQLMigrateConfig}},
-		restrictions: []restriction{{`.*\.datasource`, connection}},
+	sqlMigrateConfig = &configSpec{
+		files:        []fileSpec{{name: "dbconfig.yml", parse: parseSQLMigrateConfig}},
+		restrictions: []restriction{connection(`.*\.datasource`)},
 		table:        "development.table", tableSchema: "development.schema",
 	}
-	sqlxConfig = &configuration{
-		files: []configFile{{name: "sqlx.toml", parse: parseTOML}},
+	sqlxConfig = &configSpec{
+		files: []fileSpec{{name: "sqlx.toml", parse: parseTOML}},
 		table: "migrate.table-name",
 	}
-	supabaseConfig = &configuration{
-		files:        []configFile{{"config.toml", parseTOML, re(`project_id|\[db\b`)}},
-		restrictions: []restriction{{`db\.migrations\.enabled`, `true`}, {`db\.seed\.enabled`, boolean}},
+	supabaseConfig = &configSpec{
+		files:        []fileSpec{{"config.toml", parseTOML, re(`project_id|\[db\b`)}},
+		restrictions: []restriction{allow(`db\.migrations\.enabled`, `true`), allow(`db\.seed\.enabled`, boolean)},
 	}
-	ternConfig = &configuration{
-		files:        []configFile{{name: "tern.conf", parse: parseTernConfig}},
-		restrictions: []restriction{{`database\.connString`, connection}},
+	ternConfig = &configSpec{
+		files:        []fileSpec{{name: "tern.conf", parse: parseTernConfig}},
+		restrictions: []restriction{connection(`database\.connString`)},
 		table:        "database.version_table",
 	}
 )

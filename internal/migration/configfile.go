@@ -19,8 +19,8 @@ import (
 	"gopkg.in/ini.v1"
 )
 
-// configFile describes a file in which a tool may find settings.
-type configFile struct {
+// fileSpec describes a file in which a tool may find settings.
+type fileSpec struct {
 	name  string
 	parse format
 	// mentions is set for a file that other programs use too. A file that doesn't match isn't parsed.
@@ -31,7 +31,7 @@ type configFile struct {
 type format func(text string) ([]any, error)
 
 // readDocuments returns the settings of each document of a file. A missing file has none.
-func (s *files) readDocuments(dir string, file configFile) ([]config, error) {
+func (s *files) readDocuments(dir string, file fileSpec) ([]settingList, error) {
 	name := path.Join(dir, file.name)
 	text, err := s.read(name)
 	switch {
@@ -45,7 +45,7 @@ func (s *files) readDocuments(dir string, file configFile) ([]config, error) {
 		return nil, fmt.Errorf("%s: a configuration file may have at most %d MB", name, maxConfigBytes>>20)
 	}
 	documents, err := file.parse(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text))
-	configs := make([]config, len(documents))
+	configs := make([]settingList, len(documents))
 	flat := flattener{file: name}
 	for i := 0; i < len(documents) && err == nil; i++ {
 		flat.settings, flat.open = nil, false
@@ -59,8 +59,8 @@ func (s *files) readDocuments(dir string, file configFile) ([]config, error) {
 }
 
 // readConfig returns the settings of the files in a folder. Later files override earlier ones.
-func (s *files) readConfig(dir string, files ...configFile) (config, error) {
-	var all config
+func (s *files) readConfig(dir string, files ...fileSpec) (settingList, error) {
+	var all settingList
 	for _, file := range files {
 		documents, err := s.readDocuments(dir, file)
 		if err != nil {
@@ -74,7 +74,7 @@ func (s *files) readConfig(dir string, files ...configFile) (config, error) {
 // flattener turns the documents of a file into settings.
 type flattener struct {
 	file     string
-	settings config
+	settings settingList
 	// bytes is the size of the keys and values so far, which YAML's aliases can multiply.
 	bytes int
 	// open is true while the last setting takes further values.

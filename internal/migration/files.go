@@ -134,7 +134,7 @@ type folder struct {
 	names      []string
 	subfolders []string
 	// configs has the configurations that have been loaded for the folder.
-	configs map[*configuration]*loadedConfig
+	configs map[*configSpec]*loadResult
 	// warnings describes the guesses that were made in listing the folder's migrations.
 	warnings []string
 	// prepared is true once the plan has the commands of a tool's prepareFirst.
@@ -142,7 +142,7 @@ type folder struct {
 }
 
 func (s *files) emptyFolder(dir string) *folder {
-	return &folder{files: s, dir: dir, configs: map[*configuration]*loadedConfig{}}
+	return &folder{files: s, dir: dir, configs: map[*configSpec]*loadResult{}}
 }
 
 var errTooManyLinks = fmt.Errorf("too many levels of symbolic links, or more than %d folders behind them", maxLinkedFolders)

@@ -173,7 +173,7 @@ func flywayPrograms(f *folder) (names []string) {
 
 // flywaySchemas returns the schemas that Flyway creates, with the default schema first, and the
 // search_path of its connection if that isn't the server's default.
-func flywaySchemas(settings config) (schemas, searchPath []string) {
+func flywaySchemas(settings settingList) (schemas, searchPath []string) {
 	for _, name := range splitList(settings.get("currentSchema")) {
 		if !strings.HasPrefix(name, `"`) {
 			name = strings.ToLower(name)
@@ -186,7 +186,7 @@ func flywaySchemas(settings config) (schemas, searchPath []string) {
 	return schemas, searchPath
 }
 
-func flywayInitSQL(settings config) []string {
+func flywayInitSQL(settings settingList) []string {
 	return slices.Concat(settings.find("connectionInitSql").values, settings.find("initSql").values, settings.find("initSqls").values)
 }
 
@@ -212,7 +212,7 @@ func prepareFlyway(f *folder) (commands []string) {
 }
 
 // flywaySchemaCommands returns the commands that create Flyway's schemas and choose the default one.
-func flywaySchemaCommands(settings config) (commands []string) {
+func flywaySchemaCommands(settings settingList) (commands []string) {
 	schemas, searchPath := flywaySchemas(settings)
 	if len(schemas) == 0 {
 		return nil

@@ -9,37 +9,37 @@ import (
 )
 
 // flywayConfig has Flyway's settings by their own names, whichever file has them.
-var flywayConfig = &configuration{
+var flywayConfig = &configSpec{
 	read: readFlywayConfig,
 	restrictions: []restriction{
-		{`schemas|defaultSchema|currentSchema|initSqls?|connectionInitSql|placeholder(Prefix|Suffix)`, anyValue},
-		{`createSchemas|executeInTransaction|placeholderReplacement|skipDefaultCallbacks`, boolean},
-		{`target`, `latest|\d+([._]\d+)*\??|`},
-		{`(jdbcProperties\.)?options|url`, connection},
-		{`encoding`, utf8Name},
-		{`sqlMigrationPrefix`, `(?-i:V)`},
-		{`repeatableSqlMigrationPrefix`, `(?-i:R)`},
-		{`baselineMigrationPrefix`, `(?-i:B)`},
-		{`sqlMigrationSeparator`, `__`},
-		{`sqlMigrationSuffix(es)?`, `\.sql`},
-		{`placeholderSeparator`, `:`},
-		{`cherryPick|callbacks|callbackLocations|resolvers|migrationResolvers|configFiles`, noValue},
-		{`skipExecutingMigrations|skipDefaultResolvers`, `false`},
+		allow(`schemas|defaultSchema|currentSchema|initSqls?|connectionInitSql|placeholder(Prefix|Suffix)`, anyValue),
+		allow(`createSchemas|executeInTransaction|placeholderReplacement|skipDefaultCallbacks`, boolean),
+		allow(`target`, `latest|\d+([._]\d+)*\??|`),
+		connection(`(jdbcProperties\.)?options|url`),
+		allow(`encoding`, utf8Name),
+		allow(`sqlMigrationPrefix`, `(?-i:V)`),
+		allow(`repeatableSqlMigrationPrefix`, `(?-i:R)`),
+		allow(`baselineMigrationPrefix`, `(?-i:B)`),
+		allow(`sqlMigrationSeparator`, `__`),
+		allow(`sqlMigrationSuffix(es)?`, `\.sql`),
+		allow(`placeholderSeparator`, `:`),
+		allow(`cherryPick|callbacks|callbackLocations|resolvers|migrationResolvers|configFiles`, noValue),
+		allow(`skipExecutingMigrations|skipDefaultResolvers`, `false`),
 	},
 	table: "table",
 }
 
 // flywayPlugin is the configuration in a build file, of which nothing is followed.
-var flywayPlugin = &configuration{
-	files: []configFile{
+var flywayPlugin = &configSpec{
+	files: []fileSpec{
 		{"pom.xml", codeFormat(`(?s)<artifactId>\s*flyway-maven-plugin\s*<.*?</plugin>|<flyway\.[^/]*`), re(`flyway`)},
 		{"build.gradle", gradleFlyway, re(`flyway`)},
 		{"build.gradle.kts", gradleFlyway, re(`flyway`)},
 	},
 	restrictions: []restriction{
-		{`(flyway\.)?url`, connection},
-		{`(flyway\.)?(schemas?|defaultSchema)`, `public(,.*)?`},
-		{`(flyway\.)?(target|initSql|callbacks?|cherryPick|configFiles?|\w*Migration(Prefix|Separator))`, noValue},
+		connection(`(flyway\.)?url`),
+		allow(`(flyway\.)?(schemas?|defaultSchema)`, `public(,.*)?`),
+		allow(`(flyway\.)?(target|initSql|callbacks?|cherryPick|configFiles?|\w*Migration(Prefix|Separator))`, noValue),
 	},
 }
 
@@ -86,11 +86,11 @@ func checkFlywayPlugin(f *folder) error {
 // location, don't hide the configuration of a folder further up.
 var flywayDecisive = re(`(?i)^((schemas|defaultSchema|currentSchema|initSqls?|connectionInitSql|target|table|placeholder[^=]*)=|locations=.*,)`)
 
-func readFlywayConfig(f *folder) (config, error) {
-	return f.nearestDecisive(flywayDecisive, func(dir string) (config, error) {
+func readFlywayConfig(f *folder) (settingList, error) {
+	return f.nearestDecisive(flywayDecisive, func(dir string) (settingList, error) {
 		app, appErr := readSpring(f.files, dir)
-		own, err := f.readConfig(dir, configFile{name: "conf/flyway.conf", parse: parseProperties},
-			configFile{name: "flyway.conf", parse: parseProperties}, configFile{name: "flyway.toml", parse: parseTOML})
+		own, err := f.readConfig(dir, fileSpec{name: "conf/flyway.conf", parse: parseProperties},
+			fileSpec{name: "flyway.conf", parse: parseProperties}, fileSpec{name: "flyway.toml", parse: parseTOML})
 		environment := "environments." + cmp.Or(own.get("flyway.environment"), "default") + "."
 		all := slices.Concat(app.below("flyway."), app.below("flyway.datasources.default."), app.below("quarkus.flyway."), app.below("spring.flyway."),
 			own.below("flyway."), own.below(environment), own.below(environment+"flyway."))
@@ -100,7 +100,7 @@ func readFlywayConfig(f *folder) (config, error) {
 
 // applicationsConnection returns the settings of the application's connections, which Flyway uses
 // unless it has a URL of its own.
-func applicationsConnection(app, flyway config) (found config) {
+func applicationsConnection(app, flyway settingList) (found settingList) {
 	if flyway.get("url") != "" {
 		return nil
 	}
@@ -126,7 +126,7 @@ func applicationsConnection(app, flyway config) (found config) {
 }
 
 // withCurrentSchema turns the JDBC driver's currentSchema into a setting of that name.
-func withCurrentSchema(c config) config {
+func withCurrentSchema(c settingList) settingList {
 	for i, s := range c {
 		if name, value := sessionParameter(s.value()); s.id == "url" && name == "currentSchema" {
 			c[i] = setting{file: s.file, key: name + " in " + s.key, id: normalize(name), values: []string{value}}
@@ -169,10 +169,10 @@ func flywayLocations(f *folder) ([]*folder, error) {
 }
 
 // flywayScriptConfig returns the settings of one migration: the project's, and those of its .conf file.
-func flywayScriptConfig(f *folder, name string) (config, error) {
-	own, err := f.readConfig(path.Dir(name), configFile{name: path.Base(name) + ".conf", parse: parseProperties})
+func flywayScriptConfig(f *folder, name string) (settingList, error) {
+	own, err := f.readConfig(path.Dir(name), fileSpec{name: path.Base(name) + ".conf", parse: parseProperties})
 	if len(own) > 0 {
-		err = own.check("Flyway", []restriction{{`shouldExecute|executeInTransaction|placeholderReplacement`, boolean}, {`encoding`, utf8Name}})
+		err = own.check("Flyway", []restriction{allow(`shouldExecute|executeInTransaction|placeholderReplacement`, boolean), allow(`encoding`, utf8Name)})
 	}
 	return slices.Concat(flywayConfig.settings(f), own), err
 }

@@ -57,7 +57,7 @@ func checkLiquibase(f *folder, name string) error {
 	var filters []restriction
 	for number, comment := range comments(text) {
 		for _, match := range liquibaseFilter.FindAllStringSubmatch(comment, -1) {
-			filters = appendNew(filters, restriction{`(.*\.)?` + strings.ToLower(match[1]) + `(s|Filter)`, noValue})
+			filters = appendNew(filters, allow(`(.*\.)?`+strings.ToLower(match[1])+`(s|Filter)`, noValue))
 		}
 		directive := ""
 		if match := liquibaseCondition.FindStringSubmatch(comment); match != nil {

@@ -22,7 +22,7 @@ func listDrizzle(f *folder) ([]string, error) {
 		return listPrisma(f)
 	}
 	journalName := f.join(drizzleJournal)
-	journal, err := f.readConfig(f.dir, configFile{name: drizzleJournal, parse: parseJSON})
+	journal, err := f.readConfig(f.dir, fileSpec{name: drizzleJournal, parse: parseJSON})
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +78,7 @@ func listDiesel(f *folder) ([]string, error) {
 }
 
 func dieselOptsOut(f *folder, name string) (bool, error) {
-	metadata, err := f.readConfig(path.Dir(name), configFile{name: "metadata.toml", parse: parseTOML})
+	metadata, err := f.readConfig(path.Dir(name), fileSpec{name: "metadata.toml", parse: parseTOML})
 	return metadata.is("run_in_transaction", "false"), err
 }
 

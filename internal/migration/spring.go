@@ -23,7 +23,7 @@ var (
 
 // readSpring returns the settings of the application.properties and application.yml in a folder and in
 // its subfolder config, with those of the profiles that these files activate.
-func readSpring(s *files, dir string) (config, error) {
+func readSpring(s *files, dir string) (settingList, error) {
 	documents, err := springDocuments(s, dir, "application")
 	if err != nil {
 		return nil, err
@@ -47,10 +47,10 @@ func readSpring(s *files, dir string) (config, error) {
 	return all, cmp.Or(err, checkSpringImports(s, dir, all))
 }
 
-func springDocuments(s *files, dir, base string) (all []config, err error) {
+func springDocuments(s *files, dir, base string) (all []settingList, err error) {
 	parseFiltered := func(text string) ([]any, error) { return parseYAML(mavenVariable.ReplaceAllString(text, "$${$1}")) }
 	for _, name := range []string{base, "config/" + base} {
-		for _, file := range []configFile{
+		for _, file := range []fileSpec{
 			{name: name + ".yaml", parse: parseFiltered},
 			{name: name + ".yml", parse: parseFiltered},
 			{name: name + ".properties", parse: parseProperties},
@@ -67,7 +67,7 @@ func springDocuments(s *files, dir, base string) (all []config, err error) {
 }
 
 // activeProfiles returns the profiles that the settings activate, each before the members of its group.
-func activeProfiles(base config) (active []string, err error) {
+func activeProfiles(base settingList) (active []string, err error) {
 	pending := splitList(base.get("spring.profiles.include") + "," + base.get("spring.profiles.active"))
 	if len(pending) == 0 {
 		pending = splitList(cmp.Or(base.get("spring.profiles.default"), "default"))
@@ -87,13 +87,13 @@ func activeProfiles(base config) (active []string, err error) {
 }
 
 // activeSettings joins the documents that belong to no profile or to an active one, and resolves their variables.
-func activeSettings(documents []config, active []string) (all config, err error) {
+func activeSettings(documents []settingList, active []string) (all settingList, err error) {
 	for _, document := range documents {
 		condition := document.find("spring.config.activate.on-profile")
 		if condition.file == "" {
 			condition = document.find("spring.profiles")
 		}
-		resolved := config{condition}
+		resolved := settingList{condition}
 		if err := resolveSpringVariables(resolved); err != nil {
 			return nil, err
 		}
@@ -120,7 +120,7 @@ func matchesProfiles(list string, active []string) (bool, error) {
 
 // resolveSpringVariables replaces each variable by the setting of that name, or else by its default.
 // It leaves a variable that has neither, or that refers to itself.
-func resolveSpringVariables(all config) error {
+func resolveSpringVariables(all settingList) error {
 	values := map[string]string{}
 	for _, s := range all {
 		values[s.id] = mavenVariable.ReplaceAllString(s.value(), "$${$1}")
@@ -161,7 +161,7 @@ func resolveSpringVariables(all config) error {
 }
 
 // checkSpringImports refuses the import of a local file that may concern the migrations.
-func checkSpringImports(s *files, dir string, all config) error {
+func checkSpringImports(s *files, dir string, all settingList) error {
 	project, _, _ := strings.Cut(dir+"/", "src/main/")
 	for _, setting := range all {
 		if setting.id != "spring.config.import" {

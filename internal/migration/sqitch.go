@@ -20,10 +20,10 @@ func sqitchRoot(f *folder) string {
 	return f.dir
 }
 
-var sqitchFile = configFile{name: "sqitch.conf", parse: iniFormat(ini.LoadOptions{UnescapeValueDoubleQuotes: true})}
+var sqitchFile = fileSpec{name: "sqitch.conf", parse: iniFormat(ini.LoadOptions{UnescapeValueDoubleQuotes: true})}
 
 // readSqitchConfig adds the settings of the core, the engine and its target without their sections.
-func readSqitchConfig(f *folder) (config, error) {
+func readSqitchConfig(f *folder) (settingList, error) {
 	c, err := f.readConfig(sqitchRoot(f), sqitchFile)
 	c = slices.Concat(c, c.below("core."), c.below("engine.pg."))
 	return slices.Concat(c, c.below("target."+c.get("target")+".")), err

@@ -61,7 +61,7 @@ func expandGoose(f *folder, name, text string) (_ string, err error) {
 					return match
 				}
 				variable, _, _ := strings.Cut(match[len("${"):], "-")
-				var env config
+				var env settingList
 				env, err = gooseVariables.load(f)
 				if set := env.find(strings.TrimSuffix(variable, ":")); set.file != "" {
 					missing = set.file + "'s variable " + set.key

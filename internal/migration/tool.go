@@ -15,8 +15,8 @@ type tool struct {
 	example string
 	// command applies the migrations, given the project's configuration.
 	command  string
-	versions versionTable
-	config   *configuration
+	versions tableSpec
+	config   *configSpec
 
 	// signature matches a marker by which a file shows its tool.
 	signature *regexp.Regexp

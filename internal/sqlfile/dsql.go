@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/internal/migration"
+	"github.com/anywriter/anywriter/internal/sqlstate"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 	"github.com/anywriter/anywriter/internal/waiver"
 )
@@ -295,12 +296,12 @@ func (s stepCheck) run(ctx context.Context, attempts []*attempt) (*attempt, *pgc
 }
 
 // transactionCodes has the SQLSTATEs of DSQL's rules for transactions.
-var transactionCodes = []string{"0A000", "25001", "54000"}
+var transactionCodes = []string{sqlstate.FeatureNotSupported, sqlstate.ActiveSQLTransaction, sqlstate.ProgramLimitExceeded}
 
 // fail gives a statement up, and reports its error unless an earlier problem explains it.
 func (s stepCheck) fail(a *attempt, refused *pgconn.PgError) {
 	a.failed = true
-	isDenied := refused.Code == "42501" // admin is no superuser, and can't act for the role postgres
+	isDenied := refused.Code == sqlstate.InsufficientPrivilege // admin is no superuser, and can't act for the role postgres
 	isMistake := strings.HasPrefix(refused.Code, "42") && !isDenied
 	switch {
 	case s.step.Dump && (isForeign(a.Statement, refused) || isDenied && aboutItsServer.MatchString(a.SQL)):
@@ -319,7 +320,7 @@ func (s stepCheck) report(a *attempt, refused *pgconn.PgError) {
 		return
 	case s.step.Dump && refused.Code == "42P01" && strings.HasPrefix(a.SQL, "CREATE FUNCTION"):
 		problem.hint = "DSQL can't turn check_function_bodies off. Create the function after its tables."
-	case refused.Code == "54000" && refused.Hint == "":
+	case refused.Code == sqlstate.ProgramLimitExceeded && refused.Hint == "":
 		problem.hint = "Write fewer or smaller rows in one statement."
 	case !waiver.IsID(refused.Routine):
 		problem.hint = hintFor(s.step, a.Statement, refused)
@@ -345,7 +346,7 @@ func (c *dsqlCheck) doubt(a *attempt) {
 func missingName(refused *pgconn.PgError) string {
 	text := refused.Message
 	switch refused.Code {
-	case "42P01", "42703", "42883", "3F000": // a relation, a column, a function, a schema
+	case "42P01", "42703", sqlstate.UndefinedFunction, sqlstate.InvalidSchemaName: // a relation, a column, a function, a schema
 	case "42704": // another object; only a type has a position
 		if refused.Position > 0 {
 			return ""

@@ -195,8 +195,8 @@ func isForeign(st migration.Statement, err error) bool {
 	if !errors.As(err, &refused) || !aboutItsServer.MatchString(st.SQL) {
 		return false
 	}
-	const undefinedObject, invalidParameterValue = "42704", "22023"
-	return refused.Code == undefinedObject || refused.Code == invalidParameterValue && strings.HasPrefix(st.SQL, setsAuthorization)
+	const undefinedObject = "42704"
+	return refused.Code == undefinedObject || refused.Code == sqlstate.InvalidParameterValue && strings.HasPrefix(st.SQL, setsAuthorization)
 }
 
 var lineOfData = regexp.MustCompile(`(?m)^COPY .*?, line (\d+)`)
