@@ -2,6 +2,7 @@ package main
 
 import (
 	"io"
+	"path"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -25,6 +26,10 @@ func newRedactor(w io.Writer, args []string) redactor {
 		for _, part := range []string{arg, name, value} {
 			if mayHoldPassword(part) {
 				pairs = append(pairs, strconv.Quote(part), "(not shown)", part, "(not shown)")
+				// The error for a missing file quotes a folder of its path.
+				for dir := path.Clean(part); dir != path.Dir(dir); dir = path.Dir(dir) {
+					pairs = append(pairs, strconv.Quote(dir), "(not shown)")
+				}
 			}
 		}
 	}
