@@ -56,7 +56,7 @@ func Fatal(code, format string, args ...any) *Error {
 // RealServerAdvice ends the message about anything that the simulator lacks. It isn't a hint,
 // because drivers print only the message.
 const RealServerAdvice = "to run the tests on a real PostgreSQL server, " +
-	"set the environment variable ANYWRITER_POSTGRES or use the option simtest.OnPostgres"
+	"give anywriter the flag --postgres, or for simtest set ANYWRITER_POSTGRES or use simtest.OnPostgres"
 
 // Unsupported is 0A000 with the feature's name.
 func Unsupported(feature string) *Error {
