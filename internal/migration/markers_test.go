@@ -77,3 +77,41 @@ func TestQuotedMarkersShowNoTool(t *testing.T) {
 		}
 	}
 }
+
+func TestAHeadingAboveTheUndoingOfTheFileIsADownMarker(t *testing.T) {
+	const up = "create table a();\ncreate table b();"
+	for header, markers := range map[string][]string{
+		"\n":              {"\n-- Down: drop all", "\n-- DOWN (rollback)", "\n-- down-migration", "\n-- Migration Down", "\n-- goose Down: undo", "\n-- Rollback"},
+		gooseUp:           {"\n-- +gose Down", "\n-- goose Down: undo", " -- +goose Down"},
+		"-- migrate:up\n": {"\n-- migrate_down", "\n-- migrate down: undo"},
+	} {
+		for _, marker := range markers {
+			_, err := migration.Read(files{"1_a.sql": header + up + marker + "\nbegin;\ndelete from a;\nDROP TABLE IF EXISTS public.\"b\";"}.fs(), "")
+			require.ErrorContains(t, err, marker[1:]+`" looks like the beginning of a down part`)
+		}
+	}
+	for _, text := range []string{
+		"alter table a add column c int;\n-- Undo\nalter table a drop column c;",
+		"-- DOWN\ndrop table a;",
+		gooseUp + "alter table a rename to b; -- +goose Down\nalter table b rename to a;",
+	} {
+		_, err := migration.Read(files{"1_a.sql": text}.fs(), "")
+		require.ErrorContains(t, err, "down part", text)
+	}
+}
+
+func TestProseAboutDownMigrationsIsNoMarker(t *testing.T) {
+	for _, text := range []string{
+		"-- Migration: add a\n-- Down migration: DROP TABLE a;\ncreate table a();",
+		"-- Down migration: not possible\ndrop table old;",
+		"create table b();\n-- Down migrations are not supported.\ndrop table b;",
+		"begin;\ncreate table a();\n-- DOWN MIGRATION (run by hand)\n-- drop table a;\ncommit;",
+		"create table votes(\n-- down\ndown int);\ncreate index on votes(down);",
+		"create table helper();\n-- Tear down\ndrop table helper;",
+		"create table a();\n-- Rollback: drop table a\ndrop table old;",
+		"create table helper();\n-- Rollback: nothing to do\ninsert into a table helper;\ndrop table helper;",
+	} {
+		_, err := migration.Read(files{"1_a.sql": text}.fs(), "")
+		require.NoError(t, err, text)
+	}
+}
