@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -51,6 +52,17 @@ func (c settingList) below(prefix string) (found settingList) {
 	for _, s := range c {
 		if id, ok := strings.CutPrefix(s.id, prefix); ok {
 			s.id = id
+			found = append(found, s)
+		}
+	}
+	return found
+}
+
+// belowMatch is like below for a pattern that matches the beginning of normalized keys.
+func (c settingList) belowMatch(prefix *regexp.Regexp) (found settingList) {
+	for _, s := range c {
+		if match := prefix.FindStringIndex(s.id); match != nil {
+			s.id = s.id[match[1]:]
 			found = append(found, s)
 		}
 	}
@@ -114,11 +126,17 @@ func (c settingList) check(toolName string, restrictions []restriction) error {
 	return nil
 }
 
-var connectionParameter = re(`(?:\b|-c)(currentSchema|search_path|schema|role)=['"]?([^&\s']*)`)
+var (
+	connectionParameter = re(`(?:\b|-c)(currentSchema|search[_-]path|schema|role)=['"]?([^&\s']*)`)
+	webAddress          = re(`^https?://`)
+)
 
 // sessionParameter returns the parameter by which a URL or DSN chooses a role, or a schema other
 // than public. The name is empty if there is none.
 func sessionParameter(dsn string) (name, value string) {
+	if webAddress.MatchString(dsn) {
+		return "", ""
+	}
 	if _, query, ok := strings.Cut(dsn, "?"); ok {
 		if unescaped, err := url.QueryUnescape(query); err == nil {
 			dsn = unescaped
@@ -180,17 +198,28 @@ func (c *configSpec) check(f *folder, toolName string) error {
 	return settings.check(toolName, c.restrictions)
 }
 
-// nearest returns the first settings that read finds: in the folder, in the two above it, in a JVM
-// project's resources, or in the folder that has src.
-func (f *folder) nearest(read func(dir string) (settingList, error)) (settingList, error) {
+// around returns the folders that may have settings, the nearest first: the folder, the two above it,
+// a JVM project's resources, and the folder that has src.
+func (f *folder) around() []string {
 	dirs := []string{f.dir, f.join(".."), f.join("../..")}
 	if i := strings.LastIndex("/"+f.dir, "/resources/"); i >= 0 {
-		dirs = append(dirs, f.dir[:i+len("resources")])
+		dirs = appendNew(dirs, f.dir[:i+len("resources")])
 	}
-	if i := strings.LastIndex("/"+f.dir, "/src/"); i >= 0 {
-		dirs = append(dirs, cmp.Or(f.dir[:i], "."))
+	if module, ok := f.module(); ok {
+		dirs = appendNew(dirs, module)
 	}
-	for _, dir := range dirs {
+	return dirs
+}
+
+// module returns the folder that has the src in which the folder lies.
+func (f *folder) module() (dir string, ok bool) {
+	i := strings.LastIndex("/"+f.dir, "/src/")
+	return path.Clean(f.dir[:max(i, 0)]), i >= 0
+}
+
+// nearest returns the first settings that read finds around the folder.
+func (f *folder) nearest(read func(dir string) (settingList, error)) (settingList, error) {
+	for _, dir := range f.around() {
 		if c, err := read(dir); len(c) > 0 || err != nil {
 			return c, err
 		}
@@ -217,9 +246,11 @@ func (f *folder) nearestDecisive(decisive *regexp.Regexp, read func(dir string) 
 const deployment = `(prod|production|staging)`
 
 var (
-	deploymentName  = re(`^` + deployment + `$`)
-	atlasDeployment = re(`(?m)^env\s+"` + deployment + `"\s*\{[ \t]*\n([ \t].*\n|\n)*\}`)
-	liquibaseSchema = re(`(?i)^[^=]*defaultSchema`)
+	deploymentName   = re(`^` + deployment + `$`)
+	atlasDeployment  = re(`(?m)^env\s+"` + deployment + `"\s*\{[ \t]*\n([ \t].*\n|\n)*\}`)
+	liquibaseSchema  = re(`(?i)^[^=]*defaultSchema`)
+	prismaURL        = re(`^url=postgres`)
+	prismaDatasource = codeFormat(`\bdatasource(\s+\w+|\s*:)\s*\{[^}]*\}`)
 )
 
 func parseAtlasConfig(text string) ([]any, error) {
@@ -238,7 +269,7 @@ func parseSQLMigrateConfig(text string) ([]any, error) {
 }
 
 // The configurations of the tools. Diesel has only a file for each migration, and golang-migrate has
-// none. A URL in .env doesn't count, because the DATABASE_URL of the simulator overrides it.
+// none. DATABASE_URL in .env doesn't count, because the simulator's overrides it.
 var (
 	atlasConfig = &configSpec{
 		files:        []fileSpec{{name: "atlas.hcl", parse: parseAtlasConfig}},
@@ -254,8 +285,9 @@ var (
 		table: "table", tableSchema: "schema",
 	}
 	gooseConfig = &configSpec{
-		files: []fileSpec{{".env", parseDotEnv, re(`GOOSE_`)}},
-		table: "GOOSE_TABLE",
+		files:        []fileSpec{{".env", parseDotEnv, re(`GOOSE_`)}},
+		restrictions: []restriction{connection(`gooseDBString`)},
+		table:        "GOOSE_TABLE",
 	}
 	// gooseVariables is read only for a migration with ENVSUB ON.
 	gooseVariables  = &configSpec{files: []fileSpec{{name: ".env", parse: parseDotEnv}}}
@@ -286,7 +318,7 @@ var (
 		table:        "db.migrationsTable", tableSchema: "db.migrationsSchema",
 	}
 	playConfig = &configSpec{
-		files: []fileSpec{{name: "application.conf", parse: parseCode}},
+		files: []fileSpec{{name: "application.conf", parse: parseBlocks}},
 		restrictions: []restriction{
 			connection(`(.*\.)?url`),
 			allow(`(.*evolutions\..*)?autocommit`, `true`),
@@ -301,13 +333,21 @@ var (
 			{name: "postgrator.json", parse: parseJSON},
 			{name: ".postgratorrc.js", parse: parseCode},
 			{name: ".postgratorrc.json", parse: parseJSON},
+			{name: ".postgratorrc.cjs", parse: parseCode},
+			{name: ".postgratorrc.yml", parse: parseYAML},
+			{name: ".postgratorrc.yaml", parse: parseYAML},
 			{name: ".postgratorrc", parse: parseYAML},
 		},
 		restrictions: []restriction{connection(`connectionString`), allow(`currentSchema`, `public`), allow(`to`, `max`)},
 		table:        "schemaTable",
 	}
 	prismaConfig = &configSpec{
-		files:        []fileSpec{{name: "schema.prisma", parse: codeFormat(`\bdatasource\s+\w+\s*\{[^}]*\}`)}},
+		read: func(f *folder) (settingList, error) {
+			return f.nearestDecisive(prismaURL, func(dir string) (settingList, error) {
+				return f.readConfig(dir, fileSpec{name: "schema.prisma", parse: prismaDatasource},
+					fileSpec{name: "prisma.config.js", parse: prismaDatasource}, fileSpec{name: "prisma.config.ts", parse: prismaDatasource})
+			})
+		},
 		restrictions: []restriction{connection(`url|directUrl`)},
 	}
 	sqitchConfig = &configSpec{

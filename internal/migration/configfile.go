@@ -241,10 +241,13 @@ func iniFormat(dialect ini.LoadOptions) format {
 	}
 }
 
+// assignedValue matches what follows a name in code. The value is the first literal or word.
+const assignedValue = `["']?\s*[=:]\s*(?:\w+Of\(|\[)?\s*(?:"([^"\n]*)"|'([^'\n]*)'|([^\s,{}\]]+))`
+
 var (
-	codeComment = re(`(?m)^\s*(#|//).*|(?s:<!--.*?-->)`)
-	// assignment matches name = value, name: value and <name>value. The value is the first literal or word.
-	assignment = re(`([\w.-]+)(?:["']?\s*[=:]\s*(?:\w+Of\(|\[)?\s*(?:"([^"\n]*)"|'([^'\n]*)'|([^\s,{}\]]+))|>([^<\s][^<]*)<)`)
+	codeComment = re(`(?m)^\s*(#|//).*|(?s:<!--.*?-->|^\s*/\*.*?\*/)`)
+	// assignment matches name = value, name: value and <name>value.
+	assignment = re(`([\w.-]+)(?:` + assignedValue + `|>([^<\s][^<]*)<)`)
 )
 
 // codeFormat finds the assignments in the parts of a program that match. It evaluates nothing, so
@@ -262,3 +265,38 @@ func codeFormat(part string) format {
 
 // parseCode reads a whole program.
 var parseCode = codeFormat(`(?s).+`)
+
+// blockToken matches the name of a block (group 1), an assignment (from group 2), a string, a comment or a brace.
+var blockToken = re(`["']?([\w.<>-]+)["']?\s*[=:]?\s*\{|["']?([\w.-]+)` + assignedValue + `|"[^"\n]*"|'[^'\n]*'|//.*|[{}]`)
+
+// parseBlocks is like parseCode, but a key begins with the names of the blocks around it.
+func parseBlocks(text string) ([]any, error) {
+	type block struct {
+		name    string
+		entries []any
+	}
+	open := []block{{}}
+	add := func(name string, value any) {
+		current := &open[len(open)-1]
+		current.entries = append(current.entries, map[string]any{name: value})
+	}
+	closeBlock := func() {
+		closed := open[len(open)-1]
+		open = open[:len(open)-1]
+		add(closed.name, closed.entries)
+	}
+	for _, match := range blockToken.FindAllStringSubmatch(codeComment.ReplaceAllString(text, ""), -1) {
+		switch {
+		case match[1] != "" || match[0] == "{":
+			open = append(open, block{name: match[1]})
+		case match[0] == "}" && len(open) > 1:
+			closeBlock()
+		case match[2] != "":
+			add(match[2], strings.Join(match[3:], ""))
+		}
+	}
+	for len(open) > 1 {
+		closeBlock()
+	}
+	return open[0].entries, nil
+}

@@ -95,7 +95,7 @@ func listFlyway(f *folder) ([]string, error) {
 		return nil, nil
 	}
 	locations, err := flywayLocations(f)
-	if err := cmp.Or(flywayConfig.check(f, "Flyway"), checkFlywayPlugin(f), err); err != nil {
+	if err := cmp.Or(flywayConfig.check(f, "Flyway"), checkUnfollowedFlyway(f), err); err != nil {
 		return nil, err
 	}
 	var tree []string

@@ -42,6 +42,7 @@ func TestFlywaySettingsAreFollowed(t *testing.T) {
 		{files{yml: "not: [YAML"}, all, "^$"},
 		{files{toml: "[flyway]\nschemas = [\n  's', # first\n  \"t\",\n]"}, all, `"s";.*"t";set search_path = "s"`},
 		{files{toml: "flyway = { environment = 'e', schemas = ['no'] }\nenvironments.e.schemas = ['s']"}, all, `^create schema if not exists "s";set`},
+		{files{toml: "flyway.schemas = ['no']", "resources/db/flyway.user.toml": "flyway.schemas = ['s']"}, all, `search_path = "s"`},
 		{files{conf: "flyway.schemas: s"}, all, `search_path = "s"`},
 		{files{conf: "flyway.schemas=s,\\\r\n  t"}, all, `"s";.*"t";set search_path = "s"`},
 		{files{conf: "flyway.schemas=s\nflyway.createSchemas=false"}, all, `^set search_path = "s"`},
@@ -142,4 +143,38 @@ func TestExcludedFlywayMigrationsDontRunAsPlainSQL(t *testing.T) {
 func TestRenamedFlywayMigrationsDontRunAsPlainSQL(t *testing.T) {
 	_, err := migration.Read(files{"M1__a.sql": "no", "flyway.conf": "flyway.sqlMigrationPrefix=M"}.fs(), "")
 	require.ErrorContains(t, err, "sqlMigrationPrefix")
+}
+
+func TestAModuleInheritsFlywaysPlugin(t *testing.T) {
+	const folder = "services/a/src/main/resources/db/migration"
+	for _, test := range []struct {
+		file, text string
+		loads      bool
+	}{
+		{"pom.xml", "<properties><flyway.schemas>app</flyway.schemas></properties>", false},
+		{"services/gradle.properties", "flyway.schemas=app", false},
+		{"build.gradle", "subprojects { flyway { schemas = ['app'] } }", false},
+		{"build.gradle", "project(':b') { flyway { schemas = ['app'] } }", true},
+	} {
+		fsys := files{folder + "/V1__a.sql": "a", "services/a/pom.xml": "<flyway.user>u</flyway.user>", test.file: test.text}
+		_, err := migration.Read(fsys.fs(), "", folder)
+		if test.loads {
+			require.NoError(t, err, test)
+		} else {
+			require.ErrorContains(t, err, test.file+": this value of Flyway's setting", test)
+		}
+	}
+}
+
+func TestFlywaysLocationsMayBeRelativeToTheProject(t *testing.T) {
+	const resources = "src/main/resources/"
+	for file, locations := range map[string]string{
+		"application.properties":        "filesystem:" + resources + "db/migration,filesystem:" + resources + "db/dev",
+		"config/application.properties": "classpath:db/migration,classpath:db/dev",
+	} {
+		fsys := files{resources + "db/migration/V1__a.sql": "a", resources + "db/dev/R__r.sql": "r", resources + file: "spring.flyway.locations=" + locations}
+		plan, err := migration.Read(fsys.fs(), "", resources+"db/migration")
+		require.NoError(t, err, file)
+		require.Equal(t, "a r", describe(plan), file)
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -29,34 +30,64 @@ var flywayConfig = &configSpec{
 	table: "table",
 }
 
-// flywayPlugin is the configuration in a build file, of which nothing is followed.
-var flywayPlugin = &configSpec{
-	files: []fileSpec{
-		{"pom.xml", codeFormat(`(?s)<artifactId>\s*flyway-maven-plugin\s*<.*?</plugin>|<flyway\.[^/]*`), re(`flyway`)},
-		{"build.gradle", gradleFlyway, re(`flyway`)},
-		{"build.gradle.kts", gradleFlyway, re(`flyway`)},
-	},
-	restrictions: []restriction{
-		connection(`(flyway\.)?url`),
-		allow(`(flyway\.)?(schemas?|defaultSchema)`, `public(,.*)?`),
-		allow(`(flyway\.)?(target|initSql|callbacks?|cherryPick|configFiles?|\w*Migration(Prefix|Separator))`, noValue),
-	},
+// unfollowedRestrictions apply to the settings that the loader reads only to refuse them.
+var unfollowedRestrictions = []restriction{
+	connection(`url`),
+	allow(`schemas?|defaultSchema`, `public(,.*)?`),
+	allow(`target|initSql|callbacks?|cherryPick|configFiles?|\w*Migration(Prefix|Separator)`, noValue),
 }
 
 var (
-	gradleBlock     = codeFormat(`(?ms)^flyway\s*\{.*?^\}`)
+	mentionsFlyway  = re(`(?i)flyway`)
+	mavenFlyway     = codeFormat(`(?s)<artifactId>\s*flyway-maven-plugin\s*<.*?</plugin>|<flyway\.[^/]*`)
 	betweenLiterals = re(`["']\s*,\s*["']`)
+	// gradleCall matches a setting (group 1) without an equals sign, and the beginning of its value (group 2).
+	gradleCall = re(`(?m)((?:^|[{;])[ \t]*[\w.]+?)(?:\.set)?[ \t(]+(["'\[]|\w+Of\()`)
+
+	// These patterns match what precedes Flyway's own name for a setting.
+	mavenPrefix           = re(`^(flyway\.)?`)
+	propertyPrefix        = re(`^(systemprop\.)?flyway\.`)
+	gradlePrefix          = re(`^(.*[.<])?flyway(extension>|migrate)?\.`)
+	inheritedGradlePrefix = re(`^(sub|all)projects\.` + gradlePrefix.String()[len("^"):])
+	quarkusProfilePrefix  = re(`^%([\w,]*,)?(dev|test)(,[\w,]*)?\.quarkus\.(flyway|datasource\.jdbc)\.`)
 )
 
-// gradleFlyway reads a list of strings as one value with commas.
-func gradleFlyway(text string) ([]any, error) {
-	return gradleBlock(betweenLiterals.ReplaceAllString(text, ","))
+// parseGradle reads a list of strings as one value with commas.
+func parseGradle(text string) ([]any, error) {
+	return parseBlocks(gradleCall.ReplaceAllString(betweenLiterals.ReplaceAllString(text, ","), "$1 = $2"))
 }
 
-// checkFlywayPlugin checks the settings of a build file, except for those that repeat what the loader follows.
-func checkFlywayPlugin(f *folder) error {
-	plugin, err := flywayPlugin.load(f)
-	followed := flywayConfig.settings(f)
+// readFlywayPlugin returns Flyway's settings in a folder's build files. gradle selects those of a Gradle script.
+func readFlywayPlugin(f *folder, dir string, gradle *regexp.Regexp) (settingList, error) {
+	pom, pomErr := f.readConfig(dir, fileSpec{"pom.xml", mavenFlyway, mentionsFlyway})
+	properties, propertiesErr := f.readConfig(dir, fileSpec{"gradle.properties", parseProperties, mentionsFlyway})
+	script, err := f.readConfig(dir, fileSpec{"build.gradle", parseGradle, mentionsFlyway}, fileSpec{"build.gradle.kts", parseGradle, mentionsFlyway})
+	return slices.Concat(pom.belowMatch(mavenPrefix), properties.belowMatch(propertyPrefix), script.belowMatch(gradle)), cmp.Or(pomErr, propertiesErr, err)
+}
+
+// checkUnfollowedFlyway checks Quarkus's profiles and the build files, including those that a module inherits from.
+func checkUnfollowedFlyway(f *folder) error {
+	dirs := f.around()
+	own := len(dirs)
+	if module, ok := f.module(); ok {
+		dirs = appendNew(appendNew(dirs, path.Join(module, "..")), path.Join(module, "../.."))
+	}
+	for i, dir := range dirs {
+		gradle, app := inheritedGradlePrefix, settingList(nil)
+		if i < own {
+			gradle = gradlePrefix
+			app, _ = readSpring(f.files, dir) // flywayConfig reports the error of a file that counts
+		}
+		plugin, err := readFlywayPlugin(f, dir, gradle)
+		if err := cmp.Or(err, checkRepeats(append(plugin, app.belowMatch(quarkusProfilePrefix)...), flywayConfig.settings(f))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkRepeats returns an error for a setting that changes the schema, unless it repeats a followed one.
+func checkRepeats(plugin, followed settingList) error {
 	schemas, _ := flywaySchemas(followed)
 	var listed []string // Maven has an element for each schema
 	for _, s := range plugin {
@@ -65,7 +96,7 @@ func checkFlywayPlugin(f *folder) error {
 		}
 	}
 	others := slices.DeleteFunc(slices.Clone(plugin), func(s setting) bool {
-		switch id := strings.TrimPrefix(s.id, "flyway."); id {
+		switch s.id {
 		case "schema":
 			return slices.Equal(listed, schemas)
 		case "schemas":
@@ -76,10 +107,10 @@ func checkFlywayPlugin(f *folder) error {
 			name, value := sessionParameter(s.value())
 			return name == "currentSchema" && value == followed.get(name)
 		default:
-			return s.value() == followed.get(id)
+			return s.value() == followed.get(s.id)
 		}
 	})
-	return cmp.Or(err, others.check("Flyway", flywayPlugin.restrictions))
+	return others.check("Flyway", unfollowedRestrictions)
 }
 
 // flywayDecisive matches the settings that change the result. Others, such as a user's name or a single
@@ -90,7 +121,8 @@ func readFlywayConfig(f *folder) (settingList, error) {
 	return f.nearestDecisive(flywayDecisive, func(dir string) (settingList, error) {
 		app, appErr := readSpring(f.files, dir)
 		own, err := f.readConfig(dir, fileSpec{name: "conf/flyway.conf", parse: parseProperties},
-			fileSpec{name: "flyway.conf", parse: parseProperties}, fileSpec{name: "flyway.toml", parse: parseTOML})
+			fileSpec{name: "flyway.conf", parse: parseProperties}, fileSpec{name: "flyway.toml", parse: parseTOML},
+			fileSpec{name: "flyway.user.toml", parse: parseTOML})
 		environment := "environments." + cmp.Or(own.get("flyway.environment"), "default") + "."
 		all := slices.Concat(app.below("flyway."), app.below("flyway.datasources.default."), app.below("quarkus.flyway."), app.below("spring.flyway."),
 			own.below("flyway."), own.below(environment), own.below(environment+"flyway."))
@@ -145,11 +177,20 @@ var localLocation = re(`^(classpath:|filesystem:)?[^:*?$]*$`)
 func flywayLocations(f *folder) ([]*folder, error) {
 	locations := flywayConfig.settings(f).find("locations")
 	all := splitList(locations.value())
+	// A location is relative to the class path or to the folder in which Flyway runs.
+	bases := []string{path.Dir(locations.file)}
+	if name := path.Base(bases[0]); name == "conf" || name == "config" {
+		bases = append(bases, path.Dir(bases[0]))
+	}
+	if module, ok := f.module(); ok {
+		bases = append(bases, module)
+	}
 	var found []*folder
 	var missing []string
 	for _, location := range all {
 		relative := strings.ReplaceAll(location[strings.Index(location, ":")+1:], "{vendor}", "postgresql")
-		if other, err := f.folder(path.Join(path.Dir(locations.file), relative)); err == nil {
+		base := bases[max(slices.IndexFunc(bases, func(dir string) bool { return f.isFolder(path.Join(dir, relative)) }), 0)]
+		if other, err := f.folder(path.Join(base, relative)); err == nil {
 			found = append(found, other)
 		} else if localLocation.MatchString(location) {
 			missing = append(missing, relative)
@@ -158,7 +199,7 @@ func flywayLocations(f *folder) ([]*folder, error) {
 	inside := slices.ContainsFunc(found, func(other *folder) bool { return f.dir == "." || strings.HasPrefix(other.dir+"/", f.dir+"/") })
 	switch {
 	case len(all) > 1 && len(found) == 0, inside && len(found)+len(missing) < len(all):
-		return nil, fmt.Errorf("%s: Flyway's setting %s has a location that isn't a folder relative to this file", locations.file, locations.key)
+		return nil, fmt.Errorf("%s: Flyway's setting %s has a location that isn't a folder relative to this file or the project", locations.file, locations.key)
 	case inside:
 		if len(missing) > 0 {
 			f.warnings = appendNew(f.warnings, fmt.Sprintf("Flyway's locations in %s that weren't found: %s", locations.file, strings.Join(missing, ", ")))
