@@ -5,7 +5,7 @@
 // A client is reported when it
 //   - creates the table of versions of the files' tool;
 //   - fails to create an object because the files have created it; or
-//   - creates and reads a table, as any tool does with its table of versions, and then sends CREATE
+//   - reads the table of versions, or creates and reads a table as any tool does, and then sends CREATE
 //     TABLE IF NOT EXISTS for a table of the files.
 //
 // The package only reads statements, and never sends or changes one. Open watch.go first.

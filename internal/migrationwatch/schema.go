@@ -13,6 +13,8 @@ type Schema struct {
 	objects map[object]bool
 	// versionTables leaves out a table that the files create, because they may fill it too.
 	versionTables []VersionTable
+	// command runs the files' tool. It is empty unless they have exactly one.
+	command string
 }
 
 // VersionTable is the table in which a tool records the migrations that it has applied. It has the
@@ -22,6 +24,9 @@ type VersionTable struct{ Schema, Name, Tool, Command string }
 // NewSchema returns the Schema of the files' SQL. versionTables has the tables of the files' tools.
 func NewSchema(scripts []string, versionTables []VersionTable) *Schema {
 	s := &Schema{objects: map[object]bool{}}
+	if len(versionTables) == 1 {
+		s.command = versionTables[0].Command
+	}
 	for _, script := range scripts {
 		for _, c := range creations(script) {
 			s.objects[c.object] = true
@@ -43,6 +48,11 @@ func (s *Schema) versionTable(o object) (VersionTable, bool) {
 	return VersionTable{}, false
 }
 
+// mentionsVersionTable reports whether a statement has the name of a table of versions.
+func (s *Schema) mentionsVersionTable(sql string) bool {
+	return slices.ContainsFunc(s.versionTables, func(v VersionTable) bool { return strings.Contains(sql, v.Name) })
+}
+
 // object is a table, a type or the like. Both fields are in lower case. The name has no schema, because
 // a dump writes one where a migration relies on the search path.
 type object struct{ kind, name string }
@@ -51,10 +61,11 @@ type object struct{ kind, name string }
 type creation struct {
 	object
 	spelling    string // of the name, without quotes
+	schema      string // in lower case, without quotes; empty if the name has none
 	ifNotExists bool
 }
 
-var createCommand = regexp.MustCompile(`(?i)^create (?:or replace |unlogged |unique |materialized )?(\w+) (?:concurrently |async )?(if not exists ?)?(?:(?:"[^"]+"|\w+)\.)*("[^"]+"|[\pL\w$]+)`)
+var createCommand = regexp.MustCompile(`(?i)^create (?:or replace |unlogged |unique |materialized )?(\w+) (?:concurrently |async )?(if not exists ?)?(?:("[^"]+"|\w+)\.)*("[^"]+"|[\pL\w$]+)`)
 
 // creations returns the CREATE commands of a script.
 func creations(script string) (found []creation) {
@@ -68,8 +79,8 @@ func creations(script string) (found []creation) {
 			return found
 		}
 		if match := createCommand.FindStringSubmatch(stmtclass.Tidy(script[start:end])); match != nil {
-			spelling := strings.Trim(match[3], `"`)
-			found = append(found, creation{object{strings.ToLower(match[1]), strings.ToLower(spelling)}, spelling, match[2] != ""})
+			schema, spelling := strings.ToLower(strings.Trim(match[3], `"`)), strings.Trim(match[4], `"`)
+			found = append(found, creation{object{strings.ToLower(match[1]), strings.ToLower(spelling)}, spelling, schema, match[2] != ""})
 		}
 		script = script[end:]
 	}

@@ -61,6 +61,9 @@ type Observer struct {
 	unread    atomic.Pointer[string] // the name of the last table that a client has added, until a client reads it
 	readIn    atomic.Pointer[phase]  // when such a table was last read
 	newSchema atomic.Bool            // a client has added a schema, which it may migrate from scratch
+	// ensured is the last schema that a client has added with IF NOT EXISTS. An application does that at
+	// each start, so it counts as a new schema only once a client puts it on the search path.
+	ensured atomic.Pointer[string]
 }
 
 // Observe takes a statement that has ended, with its command tag or its SQLSTATE.
@@ -73,26 +76,44 @@ func (o *Observer) Observe(sql, tag, code string) {
 		o.unread.Store(nil)
 		o.readIn.Store(now)
 	}
+	if strings.HasPrefix(tag, "SELECT") && now.mentionsVersionTable(sql) && !o.watch.madeBySetup.Load() {
+		o.readIn.Store(now) // the loader creates the table for the files that refer to it
+	}
 	for _, c := range creations(sql) {
 		switch {
 		case now.objects[c.object] && isDuplicate(code):
-			o.reportRepeated(c)
+			o.reportRepeated(now, c)
 		case code == "" && !o.newSchema.Load():
 			o.created(now, c)
 		}
 	}
+	if o.selectsEnsured(sql) {
+		o.newSchema.Store(true)
+	}
+}
+
+// selectsEnsured reports whether a statement puts the ensured schema on the search path.
+func (o *Observer) selectsEnsured(sql string) bool {
+	schema := o.ensured.Load()
+	if schema == nil {
+		return false
+	}
+	_, path, _ := strings.Cut(sql, "search_path")
+	return strings.Contains(strings.ToLower(path), *schema)
 }
 
 // created takes a command that has succeeded.
 func (o *Observer) created(now *phase, c creation) {
 	versions, isVersions := now.versionTable(c.object)
-	switch {
-	case c.kind == "schema":
-		o.newSchema.Store(!isVersions && !(c.ifNotExists && (now.objects[c.object] || c.name == "public")))
-	case c.kind != "table":
+	switch ensured := o.ensured.Load(); {
+	case c.kind == "schema" && !isVersions && !c.ifNotExists:
+		o.newSchema.Store(true)
+	case c.kind == "schema" && !isVersions && !now.objects[c.object] && c.name != "public":
+		o.ensured.Store(&c.name)
+	case c.kind != "table" || ensured != nil && *ensured == c.schema:
 	case now.objects[c.object]:
 		if c.ifNotExists && o.readIn.Load() == now {
-			o.reportRepeated(c)
+			o.reportRepeated(now, c)
 		}
 	case isVersions && now.setup:
 		o.watch.madeBySetup.Store(true)
@@ -105,10 +126,10 @@ func (o *Observer) created(now *phase, c creation) {
 	}
 }
 
-func (o *Observer) reportRepeated(c creation) {
+func (o *Observer) reportRepeated(now *phase, c creation) {
 	const format = "a client creates the %s %q, which the loaded files have already created. If the client runs " +
 		"a migration tool, the tool finds no record of the files in its table of versions, and"
-	o.watch.report(Finding{Cause: fmt.Sprintf(format, c.kind, c.spelling) + consequence})
+	o.watch.report(Finding{fmt.Sprintf(format, c.kind, c.spelling) + consequence, now.command})
 }
 
 // isDuplicate reports whether a SQLSTATE says that an object already exists.

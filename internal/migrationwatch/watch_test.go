@@ -12,7 +12,7 @@ import (
 func schemaOf(text string) *migrationwatch.Schema {
 	var tables []migrationwatch.VersionTable
 	if strings.HasPrefix(text, goose) {
-		tables = append(tables, migrationwatch.VersionTable{Name: "goose_db_version", Tool: "goose"})
+		tables = append(tables, migrationwatch.VersionTable{Name: "goose_db_version", Tool: "goose", Command: "goose up"})
 	}
 	return migrationwatch.NewSchema([]string{text}, tables)
 }
@@ -40,6 +40,10 @@ func TestFindings(t *testing.T) {
 		"a quoted command":             {goose, "", "select 'a; create table goose_db_version (id int)' -- create table goose_db_version", ""},
 		"in the client's own schema":   {goose, "", "create schema test_1|" + versions, ""},
 		"in a schema that exists":      {goose, "", "create schema if not exists public|" + versions, ofGoose},
+		"after another schema":         {goose, "", "create schema if not exists river|create table river.jobs (id int)|" + versions, ofGoose},
+		"on the client's search path":  {goose, "", "create schema if not exists t1|set search_path = t1|" + versions, ""},
+		"in a schema that it names":    {goose, "", "create schema if not exists t1|create table t1.goose_db_version (id int)", ""},
+		"made by the loader":           {goose, "", "select max(id) from goose_db_version|" + again, `table "orders"`},
 		"the setup migrates again":     {goose, versions + "select 1 from goose_db_version|" + again, "", `table "orders"`},
 		"another tool":                 {goose, "", ownTable + again, `table "orders"`},
 		"an unknown tool":              {plain, "", ownTable + "-- first\nselect 1; " + again, `table "orders"`},
@@ -71,6 +75,7 @@ func TestFindings(t *testing.T) {
 		send(c.clients)
 		require.Len(t, found, 1, name)
 		require.Contains(t, found[0].Cause, c.want, name)
+		require.Equal(t, strings.HasPrefix(c.files, goose), found[0].Command == "goose up", name)
 		require.Equal(t, &found[0], w.Finding(), name)
 	}
 }
