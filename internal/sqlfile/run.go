@@ -113,7 +113,7 @@ func (l *loader) runSession(ctx context.Context, url string, steps []migration.S
 	return nil
 }
 
-var errNeverCommitted = errors.New("the transaction that begins here is never committed")
+var errNeverCommitted = errors.New("the transaction that begins here is never committed; add COMMIT after its last statement, or remove its BEGIN")
 
 func runStep(ctx context.Context, conn *pgconn.PgConn, step migration.Step) error {
 	first, last := step.Statements[0], step.Statements[len(step.Statements)-1]

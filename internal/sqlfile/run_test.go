@@ -131,7 +131,7 @@ func TestAMistakeNamesFileLineAndSQLState(t *testing.T) {
 		"copy log (n) from stdin;\n1\n\\.\nselec;":                   `a.sql:4: .*42601`,
 		"-- +goose Down\nselect 1;\n-- +goose Up\nselect 1;\nselec;": `a.sql:5: .*42601`,
 		"alter table log owner to absent;":                           `a.sql:1: .*42704`,
-		"begin;\ncommit;\nbegin;\nselect 1;":                         `a.sql:3: the transaction that begins here is never committed`,
+		"begin;\ncommit;\nbegin;\nselect 1;":                         `a.sql:3: the transaction that begins here is never committed; add COMMIT`,
 		"select 1;\n\\connect other password\n":                      `a.sql:2: \\connect is a command of psql`,
 		"\xff\xfes\x00":                                              `a.sql:1: the file is in UTF-16`,
 		"select 1;\n\x00":                                            `a.sql:2: the file has a zero byte`,
