@@ -105,7 +105,7 @@ func (c *checker) start(e xml.StartElement, source string) error {
 func (c *checker) directive(text string) error {
 	m := doctype.FindStringSubmatch(text)
 	if m == nil || c.document || c.begun {
-		return errors.New("unexpected <!")
+		return errors.New("unexpected declaration")
 	}
 	entities := declaredEntity.FindAllStringSubmatch(text, -1)
 	if m[1] != "" { // an external DTD may declare any entity
