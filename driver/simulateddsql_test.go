@@ -3,6 +3,7 @@ package driver_test
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -167,8 +168,13 @@ func runOnDSQL(t *testing.T, seed uint64, build func(workload.Config) (anyWorklo
 	require.NoError(t, w.Verify(t.Context()))
 	require.NoError(t, c.Unfired(), "replay: %s", replay)
 	require.NotEmpty(t, w.History())
-	for _, op := range w.History() { // the rows of RETURNING may be lost, but no operation
-		assert.Equal(t, driver.Committed, driver.OutcomeOf(op.Err), "%v\nreplay: %s", op, replay)
+	for _, op := range w.History() {
+		want := driver.Committed // even if the rows of RETURNING are lost
+		// A fault drops several commits in a row, and three of them may be those of one operation.
+		if gaveUp := (*cluster.RetryError)(nil); errors.As(op.Err, &gaveUp) && gaveUp.Stop == cluster.StopConnectionLost {
+			want = driver.DefinitelyAborted
+		}
+		assert.Equal(t, want, driver.OutcomeOf(op.Err), "%v\nreplay: %s", op, replay)
 	}
 }
 
