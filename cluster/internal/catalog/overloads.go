@@ -55,17 +55,13 @@ func NewOverloads(t *topology.Topology, clock topology.Clock) *Overloads {
 // LookUp reports whether one of calls is overloaded, by a query that began at or after since.
 // It avoids the node on which the work has failed.
 func (v *Overloads) LookUp(calls stmtclass.Names, failed *topology.Node, since int64) decision.Answer {
-	return v.lookUp(calls, failed, since, lookupTimeout)
+	return v.answer(calls, v.refresh(failed, since, lookupTimeout))
 }
 
 // LookUpQuickly is LookUp for a caller whose context has ended. It accepts a recent answer,
 // and doesn't query again soon after a failure.
 func (v *Overloads) LookUpQuickly(calls stmtclass.Names, failed *topology.Node) decision.Answer {
-	return v.lookUp(calls, failed, v.clock.Nanos()-int64(maxAge), quickLookupTimeout)
-}
-
-func (v *Overloads) lookUp(calls stmtclass.Names, failed *topology.Node, since int64, timeout time.Duration) decision.Answer {
-	return v.answer(calls, v.refresh(failed, since, timeout))
+	return v.answer(calls, v.refresh(failed, v.clock.Nanos()-int64(maxAge), quickLookupTimeout))
 }
 
 // Last is LookUp without a query.
