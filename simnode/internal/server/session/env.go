@@ -119,18 +119,25 @@ func (s *Session) aside(ctx context.Context, write func(*mvcc.Txn) error) error 
 	for attempt := 1; ; attempt++ {
 		side := s.newTxn(mvcc.ReadCommitted, false)
 		side.SetLockTimeout(asideWait)
-		lsn, err := s.cfg.Node.Snapshot(ctx)
-		if err == nil {
-			side.SetSnapshot(lsn)
-			err = write(side)
-		}
-		if err == nil && side.HasWrites() {
-			_, err = s.cfg.Node.Commit(s.base, side)
-			return err
-		}
-		side.Finish()
-		if !sqlerr.HasCode(err, "40001") || attempt == asideAttempts || ctx.Err() != nil {
+		proposed, err := s.runAside(ctx, side, write)
+		if proposed || !sqlerr.HasCode(err, "40001") || attempt == asideAttempts || ctx.Err() != nil {
 			return err
 		}
 	}
+}
+
+// runAside calls f with a new transaction at a new snapshot, and commits what f has written. It ends
+// the transaction in any case. proposed says that err is the result of the commit.
+func (s *Session) runAside(ctx context.Context, side *mvcc.Txn, f func(*mvcc.Txn) error) (proposed bool, err error) {
+	lsn, err := s.cfg.Node.Snapshot(ctx)
+	if err == nil {
+		side.SetSnapshot(lsn)
+		err = f(side)
+	}
+	if err != nil || !side.HasWrites() {
+		side.Finish()
+		return false, err
+	}
+	_, err = s.cfg.Node.Commit(s.base, side)
+	return true, err
 }

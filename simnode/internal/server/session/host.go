@@ -38,16 +38,7 @@ func (h host) FollowRoles() { h.followRoles() }
 func (h host) Aside(ctx context.Context, f func(*mvcc.Txn) error) error {
 	side := h.newTxn(mvcc.RepeatableRead, false)
 	side.SetOptimistic(func(*catalog.Table, types.Row) error { return nil })
-	lsn, err := h.cfg.Node.Snapshot(ctx)
-	if err == nil {
-		side.SetSnapshot(lsn)
-		err = f(side)
-	}
-	if err != nil || !side.HasWrites() {
-		side.Finish()
-		return err
-	}
-	_, err = h.cfg.Node.Commit(h.base, side)
+	_, err := h.runAside(ctx, side, f)
 	return err
 }
 
