@@ -55,10 +55,13 @@ func (s *Service) CheckSetting(name string, local bool) error {
 }
 
 // MaxAge implements session.Service.
-func (*Service) MaxAge() (time.Duration, *sqlerr.Error) {
+func (*Service) MaxAge() time.Duration { return dialect.MaxTransactionAge }
+
+// TooOld implements session.Service.
+func (*Service) TooOld() error {
 	err := dialect.TooOld.Err()
 	err.Severity = "FATAL"
-	return dialect.MaxTransactionAge, err
+	return err
 }
 
 // NewRules implements session.Service.

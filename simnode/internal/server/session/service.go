@@ -27,8 +27,10 @@ type Service interface {
 	IsAdmin(role string) bool
 	// CheckSetting refuses a change of a setting. local is true for SET LOCAL in a transaction block.
 	CheckSetting(name string, local bool) error
-	// MaxAge returns how long a transaction may last, and the error after that.
-	MaxAge() (time.Duration, *sqlerr.Error)
+	// MaxAge returns how long a transaction may last.
+	MaxAge() time.Duration
+	// TooOld returns the error of a transaction that has outlasted MaxAge.
+	TooOld() error
 	// NewRules returns the rules of one new transaction.
 	NewRules() Rules
 }
@@ -95,22 +97,19 @@ func (s *Session) snapshotAtBegin(ctx context.Context) error {
 
 // checkAge ends the session of a transaction that has outlasted the Service's limit.
 func (s *Session) checkAge() error {
-	if s.tx.rules == nil {
-		return nil
-	}
-	if limit, err := s.cfg.Service.MaxAge(); s.now().Sub(s.tx.began) > limit {
-		return err
+	if s.tx.rules != nil && s.now().Sub(s.tx.began) > s.cfg.Service.MaxAge() {
+		return s.cfg.Service.TooOld()
 	}
 	return nil
 }
 
 // limitAge ends a command's context when its transaction gets too old for the Service.
 func (s *Session) limitAge(ctx context.Context) (context.Context, context.CancelFunc) {
-	left, err := s.cfg.Service.MaxAge()
+	left := s.cfg.Service.MaxAge()
 	if s.tx.rules != nil {
 		left -= s.now().Sub(s.tx.began)
 	}
-	return context.WithTimeoutCause(ctx, left+time.Microsecond, err)
+	return context.WithTimeoutCause(ctx, left+time.Microsecond, s.cfg.Service.TooOld())
 }
 
 // commitByRules is publish for a Service's transaction.
