@@ -32,7 +32,7 @@ var ErrNotFound = errors.New("no PostgreSQL server binaries found")
 type Binaries struct {
 	// Dir is the folder that holds initdb and postgres.
 	Dir string
-	// Major is the major version, 15 or more.
+	// Major is the major version.
 	Major int
 	// Minor is the number behind it; 0 for a beta.
 	Minor int
@@ -90,8 +90,17 @@ func candidateDirs() []string {
 	return dirs
 }
 
-// inspect asks the installation in dir for its version.
+// inspect is readVersion for an installation that must have MinMajor or a later version.
 func inspect(dir string) (Binaries, error) {
+	found, err := readVersion(dir)
+	if err == nil && found.Major < MinMajor {
+		return Binaries{}, fmt.Errorf("version %d is older than %d", found.Major, MinMajor)
+	}
+	return found, err
+}
+
+// readVersion asks the installation in dir for its version.
+func readVersion(dir string) (Binaries, error) {
 	if _, err := os.Stat(filepath.Join(dir, "initdb")); err != nil {
 		return Binaries{}, err
 	}
@@ -108,9 +117,6 @@ func inspect(dir string) (Binaries, error) {
 	major, err := strconv.Atoi(string(match[1]))
 	if err != nil {
 		return Binaries{}, err
-	}
-	if major < MinMajor {
-		return Binaries{}, fmt.Errorf("version %d is older than %d", major, MinMajor)
 	}
 	minor, _ := strconv.Atoi(string(match[2])) // a beta has none
 	return Binaries{Dir: dir, Major: major, Minor: minor}, nil

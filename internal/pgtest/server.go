@@ -39,6 +39,8 @@ type Options struct {
 	// Settings are further server settings by name, for example
 	// max_prepared_transactions or synchronous_commit. They win over ours.
 	Settings map[string]string
+	// Env has further variables of the server's environment, each as NAME=value.
+	Env []string
 }
 
 // Server is one running PostgreSQL server. Addr, DSN, Port and SocketDir may be
@@ -64,6 +66,25 @@ func Start(t testing.TB, opts Options) *Server {
 	defer cancel()
 	s, err := Open(ctx, opts)
 	return lend(t, "PostgreSQL", s, err)
+}
+
+// StartFrom is Start for the binaries of any version in the folder that the environment variable
+// binEnv names. It skips the test if that isn't set. The server has a system identifier of its own,
+// and asks for no password.
+func StartFrom(t testing.TB, binEnv string, opts Options) *Server {
+	t.Helper()
+	dir := os.Getenv(binEnv)
+	if dir == "" {
+		t.Skipf("%s doesn't name a folder with postgres and initdb", binEnv)
+	}
+	bin, err := readVersion(dir)
+	need(t, binEnv, err)
+	owner, err := serverAccount()
+	need(t, binEnv, err)
+	s, err := open(t.Context(), &template{bin: bin, owner: owner}, opts, func(_ context.Context, data string) error {
+		return initdb(bin, owner, data)
+	})
+	return lend(t, binEnv, s, err)
 }
 
 // Referee is Start for a test that holds the simulator against a server's answers. These
@@ -223,7 +244,7 @@ func (s *Server) launch(ctx context.Context) error {
 	}
 	defer log.Close()
 	cmd := exec.Command(filepath.Join(s.tmpl.bin.Dir, "postgres"), s.arguments()...)
-	cmd.Env = serverEnv()
+	cmd.Env = append(serverEnv(), s.opts.Env...)
 	cmd.Dir = s.root
 	cmd.Stdout, cmd.Stderr = log, log
 	s.tmpl.owner.apply(cmd)

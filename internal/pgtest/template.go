@@ -85,7 +85,7 @@ func (t *template) saveAs(dir string) error {
 }
 
 // initdbOptions set WAL segments to 1 MB instead of 16, which makes each copy a third smaller.
-const initdbOptions = "--username=postgres --auth=trust --locale=C --encoding=UTF8 --no-sync --no-instructions --wal-segsize=1"
+const initdbOptions = "--username=postgres --auth=trust --locale=C --encoding=UTF8 --no-sync --wal-segsize=1"
 
 // initTemplate runs initdb in a temporary folder, which the watchdog removes when the
 // process ends.
