@@ -117,6 +117,9 @@ func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
 	case !s.tx.active():
 		s.tx.partlyCommitted = false // of a transaction that was begun by a statement
 	}
+	if err := s.checkLockNode(ctx, o); err != nil {
+		return s.failAttempt(ctx, o, err)
+	}
 	if s.cluster.fence.On {
 		if err := s.cluster.fence.plan(&s.tx, o, sessionModes{set: s.accessModeSet, bound: s.bound}); err != nil {
 			return s.failAttempt(ctx, o, err)

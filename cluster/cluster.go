@@ -49,6 +49,8 @@ type Cluster struct {
 	checked    *prepared.Texts // checked has the texts that Prepare needn't check again.
 
 	refusedByWorker *prepared.Texts // refusedByWorker has the texts that only a coordinator can run.
+	// txOnLockNode is set once a transaction has come to a lock on another node; see checkLockNode.
+	txOnLockNode atomic.Bool
 
 	events events
 

@@ -505,7 +505,8 @@ type IdentityError struct {
 // Error names both nodes, and the setting that allows them.
 func (e *IdentityError) Error() string {
 	return fmt.Sprintf("anywriter: the nodes don't belong together: node %s belongs to cluster %s, but node %s to cluster %s; "+
-		"if they are meant to be used together, say engine=independent or engine=mesh",
+		"if they are meant to be used together, say engine=synchronous (each commit is decided for the whole cluster), "+
+		"engine=mesh (they replicate to each other afterwards) or engine=independent",
 		e.NodeA, e.ClusterA, e.NodeB, e.ClusterB)
 }
 

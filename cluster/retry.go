@@ -163,6 +163,8 @@ func (s *Session) backOff(ctx context.Context, t *retryState, advice decision.Ad
 	switch {
 	case conflict != nil:
 		wait, stop = t.afterConflict(ctx, ended, conflict.Free, conflict.MinWait, ended.Sub(began))
+	case advice.Kind == sqlstate.Reconfiguring:
+		wait, stop = t.duringReconfiguration(ctx, ended, advice.Retry)
 	case advice.RecoveryConflict && t.recoveryConflicts <= standbyMoves:
 		wait, stop = t.nextUncharged(ctx, ended, true)
 	default:
@@ -287,6 +289,21 @@ func (p *pacer) nextUncharged(ctx context.Context, now time.Time, failover bool)
 	default:
 		return d, StopUnknown
 	}
+}
+
+// reconfigurationWait is the least wait between the attempts of work that fails because the nodes
+// are excluding a failed one. Thirty attempts then outlast those seconds.
+const reconfigurationWait = 250 * time.Millisecond
+
+// duringReconfiguration is like next for an error of the kind sqlstate.Reconfiguring. Every commit
+// fails for a while, which would empty the budget. So reconfigurationWait limits the load instead.
+func (p *pacer) duringReconfiguration(ctx context.Context, now time.Time, where sqlstate.Retry) (time.Duration, Stop) {
+	moves := where == sqlstate.RetryOtherNode && p.backoff == nil
+	d, stop := p.nextUncharged(ctx, now, moves)
+	if longer := d + reconfigurationWait; stop == StopUnknown && !moves && retry.FitsContext(ctx, now, longer) && retry.FitsDeadline(now, longer, p.notAfter) {
+		d = longer
+	}
+	return d, stop
 }
 
 // afterConflict is like next for an attempt that met a conflict. The wait is at least minWait

@@ -48,6 +48,9 @@ func (s *Session) leaseFor(ctx context.Context, o *operation, h *hints) error {
 	if work.writesOnSubscriber(s.lease.Node) { // yieldConn has tied the session to it
 		return asNotSent(s.Node(), errBound)
 	}
+	if s.bound { // it has left its connection for the lock node
+		return s.forgetSequences(ctx)
+	}
 	return nil
 }
 
@@ -60,6 +63,8 @@ func (s *Session) keepsLease(ctx context.Context, o *operation, h *hints) (bool,
 		return false, nil
 	case !alive:
 		return false, s.dropDeadLease(ctx)
+	case s.leavesForLockNode(o, h):
+		return false, nil
 	case node.TakesWrites() && !node.Worker() && !node.Subscriber():
 		return true, nil
 	}
@@ -342,13 +347,16 @@ var errOnWorker = errors.New("schema changes, locks, large objects and notificat
 	"but an earlier statement ties the session to a worker; run this statement first, or name the coordinator with WithNode")
 
 // pinnedNode returns the address to which the session is tied, or "". A session leaves a worker
-// for an operation that needs the coordinator, which sees the worker's commits.
+// for an operation that needs the coordinator, which sees the worker's commits. Likewise it goes
+// to the lock node, unless Begin has named its node.
 func (w *workload) pinnedNode() string {
 	addr := w.route.node
 	if addr == "" {
 		return ""
 	}
-	if n := w.cluster.topology.NodeByAddr(addr); n != nil && n.Worker() && w.Scope() == nodestate.Coordinator {
+	switch n := w.cluster.topology.NodeByAddr(addr); {
+	case n == nil:
+	case n.Worker() && w.Scope() == nodestate.Coordinator, !n.SharesLocks() && !w.tx.active() && w.NeedsLockNode():
 		return ""
 	}
 	return addr

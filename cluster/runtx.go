@@ -221,6 +221,8 @@ func (l *retryLoop) nextWait(ctx context.Context, reason error, before *contenti
 			least = 0
 		}
 		wait, stop = l.pacer.afterConflict(ctx, now, lost.Free, least, now.Sub(began))
+	case decisionOf(reason).Kind == sqlstate.Reconfiguring:
+		wait, stop = l.pacer.duringReconfiguration(ctx, now, retry)
 	case errors.Is(reason, ErrNoNode): // the attempt has put no load on any node
 		wait, stop = l.pacer.nextUncharged(ctx, now, false)
 	default:

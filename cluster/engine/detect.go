@@ -89,7 +89,10 @@ func (p Profile) Refine(extensions string) Profile {
 	for _, known := range []struct {
 		extension string
 		profile   Profile
-	}{{auroraMarker, aurora()}, {"citus", citus()}, {"bdr", pgd()}, {"spock", spock()}, {"pglogical", pglogical()}} {
+	}{
+		{auroraMarker, aurora()}, {"citus", citus()}, {"multimaster", multimaster()},
+		{"bdr", pgd()}, {"spock", spock()}, {"pglogical", pglogical()}, {"pgactive", pgactive()},
+	} {
 		for _, name := range installed {
 			switch {
 			case name != known.extension:

@@ -64,6 +64,7 @@ func profileSections() string {
 			fmt.Fprintf(&b, "- XX000 with %q is temporary. The driver retries the work after a backoff if it has had no effect, and keeps the connection. "+
 				"After a commit or an autocommit write, only the commit fence can show that.\n", strings.Join(texts, " or "))
 		}
+		b.WriteString(quorumErrors(p))
 		if p.IdleTimeout > 0 {
 			fmt.Fprintf(&b, "- By default an [unused pool](../guides/operating.md#unused-pools) stops probing and closes all connections after %.0f s, "+
 				"so that the cluster can scale down. `min_idle` and `pool_max_conn_idle_time` override that.\n", p.IdleTimeout.Seconds())
@@ -76,9 +77,31 @@ func profileSections() string {
 		for _, limit := range p.Limits {
 			fmt.Fprintf(&b, "- %s\n", limit)
 		}
-		fmt.Fprintf(&b, "- Sources: %s.\n%s", links(p), reset(p))
+		if len(p.Sources) > 0 {
+			fmt.Fprintf(&b, "- Sources: %s.\n", links(p))
+		}
+		b.WriteString(reset(p))
 	}
 	return b.String()
+}
+
+// quorumErrors says what the driver does after each kind of error that it knows by its message.
+func quorumErrors(p Profile) (text string) {
+	for _, kind := range []struct {
+		messages []string
+		effect   string
+	}{
+		{p.Dialect.NotOnline, fmt.Sprintf("the node gets no work until it answers a probe, and the refused work is retried. "+
+			"If no node is online, work without a deadline waits for %.0f s", p.Reconfiguration.Seconds())},
+		{p.Dialect.Rejected, "the commit is retried as a conflict, whatever the code"},
+		{p.Dialect.Interrupted, "the commit is rolled back, and is retried after a pause"},
+		{p.Dialect.Undecided, "the outcome is unknown"},
+	} {
+		for _, message := range kind.messages {
+			text += fmt.Sprintf("- After `%s`, %s.\n", message, kind.effect)
+		}
+	}
+	return text
 }
 
 func summary(s Support) string {
@@ -165,6 +188,8 @@ var topics = map[string]string{
 	"https://github.com/pgEdge/spock/blob/main/docs/conflicts.md":                                         "conflicts",
 	"https://github.com/pgEdge/spock/blob/main/src/spock_readonly.c":                                      "how nodes refuse writes",
 	"https://github.com/pgEdge/spock/blob/v5.0.11/src/spock_readonly.c":                                   "the same in version 5",
+	"https://github.com/postgrespro/mmts/blob/master/src/commit.c":                                        "the commit and its errors",
+	"https://github.com/aws/pgactive":                                                                     "replication and conflicts",
 	"https://github.com/2ndQuadrant/pglogical":                                                            "replication and conflicts",
 }
 
@@ -194,7 +219,9 @@ func foundBy(name string) string {
 		return "host name, option `amzn-cluster-id`, or `version()`"
 	case "pgd":
 		return "extension `bdr`"
-	case "citus", "spock", "pglogical":
+	case "synchronous":
+		return "`engine=synchronous` only"
+	case "citus", "multimaster", "spock", "pglogical", "pgactive":
 		return "extension `" + name + "`"
 	default:
 		return "`server_version`, and none of the others"

@@ -84,7 +84,7 @@ func TestProfilesAreWhole(t *testing.T) {
 		if p.Name == "" {
 			continue
 		}
-		require.NotEmpty(t, p.Sources, p)
+		require.Equal(t, p.Name == "synchronous", len(p.Sources) == 0, "%v: only the user can be the source of a declaration", p)
 		for _, answer := range []string{role.AnswerWriter, role.AnswerClientReadOnly, role.AnswerReadOnly, role.AnswerStandby} {
 			// The simulator's server words its answer itself.
 			require.Equal(t, p.Roles && p.Name != "simnode", strings.Contains(p.Probe, "'"+answer+"'"), "%v: %s", p, answer)
@@ -94,7 +94,7 @@ func TestProfilesAreWhole(t *testing.T) {
 			require.Empty(t, p.ClusterParameter+p.NodeParameter, "%v: asked or told, not both", p)
 		}
 	}
-	for _, name := range []string{"pgd", "spock", "pglogical"} {
+	for _, name := range []string{"pgd", "spock", "pglogical", "pgactive"} {
 		p, _ := ByName(name)
 		require.False(t, p.Fence.Valid, "%s commits before the others know", name)
 		require.False(t, p.Causality.Valid, name)

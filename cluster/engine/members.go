@@ -11,6 +11,8 @@ type Members struct {
 	// The columns are then a connection string, which may hold a password, the zone, the
 	// node's ID, whether it is the server itself, and whether the subscription is enabled.
 	Mesh bool
+	// ConnStrings is set if the query gives connection strings, which may hold passwords.
+	ConnStrings bool
 	// Coordinator is set if a row with an empty address stands for a coordinator that the
 	// catalog doesn't list.
 	Coordinator bool
@@ -33,6 +35,11 @@ func (p Profile) Members() Members {
 		return Members{Query: "select host, port, zone from yb_servers() where node_type = 'primary'"}
 	case "citus":
 		return Members{Query: citusMembers, Coordinator: true}
+	case "multimaster":
+		return Members{
+			Query: "select n.conninfo from mtm.cluster_nodes n order by n.id", ConnStrings: true,
+			Needs: "USAGE on the schema mtm and SELECT on its table cluster_nodes",
+		}
 	case "spock":
 		return meshMembers("spock", "n.location")
 	case "pglogical":

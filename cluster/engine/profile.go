@@ -42,8 +42,10 @@ type Profile struct {
 	// milliseconds. Empty if the servers don't lag, or can't tell.
 	Progress string
 	// Peers asks a server of a cluster whose servers have different identifiers for one
-	// row: whether it is the coordinator, and the comma-separated addresses of all nodes.
-	// Two servers that list the same address belong together. Empty for other engines.
+	// row: whether it is the coordinator, or NULL if there is none, and the comma-separated
+	// addresses of all nodes. Two servers that list the same address belong together. If Identity
+	// gives the profile's Name as the cluster, the role may not ask, and the server belongs with
+	// any server of its engine. Empty for other engines.
 	Peers string
 	// Identity asks a server who it is. It answers with one row of three texts:
 	// what is the same on every server of a cluster, what is the server's alone,
@@ -71,6 +73,22 @@ type Profile struct {
 	Causality Support
 	// Mesh is set if each server commits by itself, and tells the others afterwards.
 	Mesh bool
+	// Quorum is set if each server has its own copy of the data, and the servers decide each commit
+	// together. A type may have another OID on each of them.
+	Quorum bool
+	// Reconfiguration is how long the servers may refuse work and leave commits undecided after one
+	// of them has failed. It is 0 if the driver's usual timeouts are enough.
+	Reconfiguration time.Duration
+	// NodeLocalLocks is set if SERIALIZABLE, locks and notifications hold only among the sessions
+	// of one server, although all servers take writes.
+	NodeLocalLocks bool
+	// SessionCheck asks a new session for one row of two texts, each of them NULL or a reason: why
+	// all its work needs one server, and why other servers may lack a commit that it has confirmed.
+	// Empty if no setting has such an effect.
+	SessionCheck string
+	// LocalTable returns a row if the table $2 in the schema $1 isn't replicated. Empty if every
+	// logged table is.
+	LocalTable string
 	// CommitsInParts is set if other servers may commit their parts of a transaction before
 	// the server that the client talks to. Only its "committed" is decisive then.
 	CommitsInParts bool
@@ -132,6 +150,20 @@ type Dialect struct {
 	// Unavailable holds parts of the messages with which XX000 reports a temporary fault. Work
 	// that has had no effect is retried after such an error.
 	Unavailable []string
+	// NotOnline holds the beginnings of the messages with which a node refuses a transaction, at its
+	// beginning or at its commit, because the node isn't a working member of its cluster.
+	NotOnline []string
+	// BeginRoutine is the server routine that raises such an error when a transaction begins. That
+	// may be after the commit of an earlier one.
+	BeginRoutine string
+	// Rejected holds the beginnings of the messages of a commit that was rolled back because another
+	// node has refused it. Such an error is a conflict, whatever its code.
+	Rejected []string
+	// Interrupted holds the beginnings of the messages of a commit that was rolled back because
+	// another node has failed.
+	Interrupted []string
+	// Undecided holds the beginnings of the messages of a commit that the nodes will decide later.
+	Undecided []string
 }
 
 // Support says whether something may be relied on, and why.
@@ -180,9 +212,10 @@ func (p Profile) ConnLifetime(most time.Duration) time.Duration {
 // refuses that, the connection is closed, so no session state reaches its next user.
 func Unknown() Profile {
 	return Profile{
-		Probe: "select 1",
-		Reset: postgresReset,
-		Fence: Support{Why: "nothing is known about how this server decides a unique key"},
+		Probe:   "select 1",
+		Reset:   postgresReset,
+		Dialect: Dialect{NotOnline: []string{multimasterNotOnline}}, // such a node can't be identified
+		Fence:   Support{Why: "nothing is known about how this server decides a unique key"},
 		Causality: Support{
 			Why: "nothing is known about when a commit becomes visible elsewhere",
 		},
@@ -193,7 +226,8 @@ func Unknown() Profile {
 // documentation.
 func All() []Profile {
 	return []Profile{
-		postgres(), aurora(), simnode(), cockroachdb(), yugabyte(), dsql(), citus(), pgd(), spock(), pglogical(),
+		postgres(), aurora(), simnode(), cockroachdb(), yugabyte(), dsql(), citus(), multimaster(),
+		pgd(), spock(), pglogical(), pgactive(), synchronous(),
 	}
 }
 

@@ -33,14 +33,17 @@ var (
 
 // resets says of each profile what its engine's sessions can have.
 var resets = map[string][]left{
-	"":          {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
-	"simnode":   {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
-	"aurora":    {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
-	"postgres":  {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
-	"citus":     {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
-	"pgd":       {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
-	"spock":     {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
-	"pglogical": {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
+	"":            {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
+	"simnode":     {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
+	"aurora":      {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
+	"postgres":    {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
+	"citus":       {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
+	"pgd":         {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
+	"spock":       {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
+	"pglogical":   {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
+	"pgactive":    {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
+	"multimaster": {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
+	"synchronous": {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence, listening, locked},
 	// SET SESSION AUTHORIZATION knows DEFAULT only.
 	"cockroachdb": {asRole, path, readOnly, isolation, temporary, cursor, sequence},
 	"yugabyte":    {asRole, asUser, path, readOnly, isolation, temporary, cursor, sequence},

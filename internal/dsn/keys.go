@@ -64,8 +64,8 @@ func poolKeys() []Key {
 			func(s *Settings) *time.Duration { return &s.DialTimeout }),
 			func(s *Settings) *bool { return &s.DialTimeoutSet }),
 		nameKey("engine", []string{
-			"auto", "postgres", "aurora", "simnode", "cockroachdb", "yugabyte", "dsql", "citus", "pgd", "spock", "pglogical",
-			"mesh", "independent",
+			"auto", "postgres", "aurora", "simnode", "cockroachdb", "yugabyte", "dsql", "citus", "multimaster",
+			"pgd", "spock", "pglogical", "pgactive", "synchronous", "mesh", "independent",
 		}, "auto",
 			func(s *Settings) *string { return &s.Engine }),
 	}

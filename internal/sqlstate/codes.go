@@ -3,6 +3,7 @@ package sqlstate
 // Codes that the driver looks for outside the policy table. The names are the condition
 // names of appendix A of the PostgreSQL manual.
 const (
+	TransactionResolutionUnknown    = "08007"
 	ProtocolViolation               = "08P01"
 	FeatureNotSupported             = "0A000"
 	SequenceGeneratorLimitExceeded  = "2200H"

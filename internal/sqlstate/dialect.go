@@ -24,6 +24,13 @@ type Dialect struct {
 	FaultsInDoubt bool
 	// Unavailable are parts of the messages with which XX000 reports a temporary fault.
 	Unavailable []string
+	// NotOnline begins the messages of a node that refuses every transaction.
+	NotOnline []string
+	// BeginRoutine raises such an error when a transaction begins.
+	BeginRoutine string
+	// Rejected, Interrupted and Undecided begin the messages of a commit that another node has
+	// refused, that the failure of another node has rolled back, and that the nodes decide later.
+	Rejected, Interrupted, Undecided []string
 }
 
 // isConflict finds the dialect's own codes.
@@ -59,4 +66,27 @@ func (d *Dialect) isUnavailable(f Facts) bool {
 // faultInDoubt reports whether a fault may hide a commit.
 func (d *Dialect) faultInDoubt(f Facts) bool {
 	return d != nil && d.FaultsInDoubt && (f.Phase == PhaseCommit || !f.InTx)
+}
+
+// IsNotOnline reports whether a message says that the node refuses every transaction.
+func (d *Dialect) IsNotOnline(message string) bool {
+	return d != nil && hasAnyPrefix(message, d.NotOnline)
+}
+
+// refusedNextTx reports whether a node that isn't online may have committed, and then refused a
+// new transaction, as with COMMIT AND CHAIN.
+func (d *Dialect) refusedNextTx(f Facts) bool {
+	return d.IsNotOnline(f.Message) && f.Routine == d.BeginRoutine
+}
+
+func (d *Dialect) isRejected(f Facts) bool { return d != nil && hasAnyPrefix(f.Message, d.Rejected) }
+
+func (d *Dialect) isInterrupted(f Facts) bool {
+	return d != nil && hasAnyPrefix(f.Message, d.Interrupted)
+}
+
+func (d *Dialect) isUndecided(f Facts) bool { return d != nil && hasAnyPrefix(f.Message, d.Undecided) }
+
+func hasAnyPrefix(message string, prefixes []string) bool {
+	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(message, prefix) })
 }

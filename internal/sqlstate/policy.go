@@ -25,7 +25,7 @@ const (
 )
 
 // policy is the table, most specific rows first. It is never changed.
-var policy = slices.Concat(connectRows(), transactionRows(), nodeRows(), commitRows(), planRows(), otherRows())
+var policy = slices.Concat(connectRows(), quorumRows(), transactionRows(), nodeRows(), commitRows(), planRows(), otherRows())
 
 // connectRows holds what is special while a session is being opened.
 func connectRows() []row {
@@ -64,6 +64,38 @@ func connectRows() []row {
 			phase:    PhaseConnect,
 			verdict:  Verdict{Kind: Unclassified, Effect: NothingSent},
 			document: "any other error at connect (unknown database, bad option): reported, nothing was sent",
+		},
+	}
+}
+
+// quorumRows holds what a node says about a commit that it decides together with other nodes. These
+// errors borrow their codes, so the dialect knows them by their messages.
+func quorumRows() []row {
+	return []row{
+		{
+			when:     func(f Facts) bool { return f.WarnedInDoubt || f.Dialect.isUndecided(f) },
+			verdict:  Verdict{Kind: InDoubt, Effect: Doubtful},
+			document: "any error after the warning 08007, or the dialect's message of a commit that the nodes decide later: outcome unknown",
+		},
+		{
+			when: func(f Facts) bool { return f.Dialect.refusedNextTx(f) }, phase: PhaseCommit,
+			verdict:  Verdict{Kind: InDoubt, Effect: Doubtful},
+			document: "the dialect's refusal to begin a transaction, where a commit may have come before: outcome unknown",
+		},
+		{
+			when:     func(f Facts) bool { return f.Dialect.IsNotOnline(f.Message) },
+			verdict:  Verdict{Kind: Reconfiguring, Effect: Undone, Retry: RetryOtherNode},
+			document: "the dialect's message of a node that isn't online, also if it ends the session: definite abort; other node",
+		},
+		{
+			when: func(f Facts) bool { return f.Dialect.isInterrupted(f) }, fatal: onlyError,
+			verdict:  Verdict{Kind: Reconfiguring, Effect: Undone, Retry: RetryAnyNode},
+			document: "the dialect's message of a commit that another node's failure has rolled back: definite abort, retried after a backoff",
+		},
+		{
+			when: func(f Facts) bool { return f.Dialect.isRejected(f) }, fatal: onlyError,
+			verdict:  Verdict{Kind: Conflict, Effect: Undone, Retry: RetryAnyNode},
+			document: "the dialect's message of a commit that another node has refused, with any code: definite abort, conflict",
 		},
 	}
 }

@@ -69,6 +69,8 @@ type Facts struct {
 	MayCommit bool
 	// InParts is true if other servers may commit a part of the work before this one does.
 	InParts bool
+	// WarnedInDoubt is true if the server has sent the warning 08007 before the error.
+	WarnedInDoubt bool
 	// OwnCancel is true if our own cancel request (a cancelled context) may
 	// have caused the error.
 	OwnCancel bool
@@ -126,6 +128,9 @@ const (
 	SchemaChange
 	// Unavailable is an XX000 that the Dialect lists as temporary. The session stays usable.
 	Unavailable
+	// Reconfiguring is an error that the Dialect lists for the seconds in which the nodes exclude a
+	// failed one, or admit one that has returned.
+	Reconfiguring
 )
 
 // String returns the name of k.
@@ -134,7 +139,7 @@ func (k Kind) String() string {
 		"Unclassified", "Conflict", "InDoubt", "Draining", "NotReady", "Connection",
 		"NodeFull", "Resource", "SessionEnded", "NotWritable", "StalePlan", "AbortedTx",
 		"ServerFault", "Canceled", "Auth", "Fatal", "CommitRolledBack", "Foreign",
-		"SchemaChange", "Unavailable",
+		"SchemaChange", "Unavailable", "Reconfiguring",
 	}
 	if int(k) < len(names) {
 		return names[k]

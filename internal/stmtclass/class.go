@@ -209,6 +209,8 @@ type Info struct {
 	// ServerLocal is true if any of the commands uses something that servers never share:
 	// LOCK, an advisory lock, a large object, LISTEN or NOTIFY.
 	ServerLocal bool
+	// LocksRows is true if any of the commands has a locking clause, such as FOR UPDATE.
+	LocksRows bool
 	// Copy is true if any of the commands is COPY.
 	Copy bool
 	// CopyIn is true if any of the commands is COPY … FROM STDIN: after it the

@@ -182,6 +182,7 @@ func (c *classifier) word(s seen) {
 	case kwUpdate, kwLock:
 		if before == kwFor {
 			c.cmd.spoil(WhyLock, s.token)
+			c.info.LocksRows = true
 		}
 	case kwInto:
 		if before != kwInsert && before != kwMerge {

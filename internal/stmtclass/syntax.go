@@ -118,7 +118,7 @@ func (i *Info) include(other *Info) {
 	i.Procedural, i.InSteps = i.Procedural || other.Procedural, i.InSteps || other.InSteps
 	i.NeedsPrimary, i.ServerLocal = i.NeedsPrimary || other.NeedsPrimary, i.ServerLocal || other.ServerLocal
 	i.Configures, i.ConfiguresAny = i.Configures || other.Configures, i.ConfiguresAny || other.ConfiguresAny
-	i.SetsReadOnly = i.SetsReadOnly || other.SetsReadOnly
+	i.SetsReadOnly, i.LocksRows = i.SetsReadOnly || other.SetsReadOnly, i.LocksRows || other.LocksRows
 }
 
 // mask returns text with the high bit set in each second byte that would pass for punctuation. It

@@ -11,6 +11,7 @@ import (
 
 	"github.com/anywriter/anywriter/balancer"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
+	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 )
 
 var (
@@ -21,6 +22,7 @@ var (
 
 	errReplicaOnly   = errors.New("a replica of Aurora doesn't tell which writes it has, and the operation can't go to the writer")
 	errWriterRefuses = errors.New("the writer doesn't report its WAL position, so only the writer is known to have the token's writes")
+	errQuorumStandby = errors.New("a standby of one node doesn't tell which writes of the other nodes it has")
 	errOnlyReplicas  = errors.New("only a writer knows the position of the token's writes, and all listed nodes are replicas")
 )
 
@@ -112,6 +114,10 @@ func (c *Checker) check(ctx context.Context, server *Server, token *Mark, want *
 	switch {
 	case !profile.Causality.Valid:
 		return false, fmt.Errorf("%w: the engine is %v, where %s", ErrUnsupported, profile, profile.Causality.Why)
+	case profile.Quorum && c.config.Topology.StaleReads() != "":
+		return false, fmt.Errorf("%w: %s", ErrUnsupported, c.config.Topology.StaleReads())
+	case profile.Quorum && server.conn.Node.Role().Reason == role.ReasonRecovery:
+		return false, unsupported(errQuorumStandby)
 	case divided != nil:
 		return false, unsupported(divided)
 	case !want.Fits(server.Cluster()):

@@ -10,8 +10,10 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/fence"
+	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 
 // lookup runs a catalog query with text parameters. Every value in its rows is
@@ -134,4 +136,21 @@ func checkUnsubscribed(ctx context.Context, n *topology.Node, conn *pgconn.PgCon
 		return errors.New("a subscription writes to it, so another server takes writes too and decides a unique key by itself")
 	}
 	return err
+}
+
+// checkReplicated returns an error if the engine keeps the table's rows on their own node. A role
+// that may not read the engine's list has to do without this check.
+func checkReplicated(ctx context.Context, conn *pgconn.PgConn, profile *engine.Profile, t fence.Table) error {
+	if profile.LocalTable == "" {
+		return nil
+	}
+	rows, err := lookup(ctx, conn, profile.LocalTable, t.Schema, t.Name)
+	switch {
+	case len(rows) > 0:
+		return errors.New("it isn't replicated, so each node decides a unique key by itself")
+	case pgerr.Code(err) == sqlstate.InsufficientPrivilege:
+		return nil
+	default:
+		return err
+	}
 }

@@ -111,6 +111,9 @@ func (f *Fence) examineTable(ctx context.Context, n *topology.Node, conn *pgconn
 	if err := checkUnsubscribed(ctx, n, conn, f.Table); err != nil {
 		return err
 	}
+	if err := checkReplicated(ctx, conn, profile, f.Table); err != nil {
+		return err
+	}
 	implicit, err := f.probeImplicitTx(ctx, conn)
 	if err == nil {
 		// After a failed probe, the result of the previous examination still holds.

@@ -88,7 +88,7 @@ func (f *Fence) Resolve(caller context.Context, t *topology.Topology, tx InDoubt
 // resolve queries the nodes until one decides the outcome. If the time runs out, it returns
 // the most informative error.
 func (f *Fence) resolve(caller context.Context, t *topology.Topology, tx InDoubtTx) (Resolution, error) {
-	ctx, cancel := f.resolveContext(caller)
+	ctx, cancel := f.resolveContext(caller, tx.Node.Profile().Reconfiguration)
 	defer cancel()
 	// Closing the topology ends the backoff, but lets a running query finish.
 	waiting, stop := context.WithCancel(ctx)
@@ -137,11 +137,14 @@ func (f *Fence) resolve(caller context.Context, t *topology.Topology, tx InDoubt
 
 // resolveContext returns the context of Resolve, which lasts for fence_resolve_timeout. If the
 // application hasn't set that key, a later deadline of the caller extends it, because a
-// failover takes longer than the default. Cancelling the caller's context ends only the
-// extension.
-func (f *Fence) resolveContext(caller context.Context) (context.Context, context.CancelFunc) {
+// failover takes longer than the default. Without a deadline, the engine's reconfiguration does.
+// Cancelling the caller's context ends only the extension.
+func (f *Fence) resolveContext(caller context.Context, reconfiguration time.Duration) (context.Context, context.CancelFunc) {
 	deadline, bounded := caller.Deadline()
-	if !f.usesCallerDeadline || !bounded || time.Until(deadline) <= f.timeout {
+	if !bounded {
+		deadline = time.Now().Add(reconfiguration)
+	}
+	if !f.usesCallerDeadline || time.Until(deadline) <= f.timeout {
 		return context.WithTimeout(context.Background(), f.timeout)
 	}
 	ctx, cancel := context.WithDeadline(context.Background(), deadline)

@@ -107,8 +107,8 @@ func errorFacts(f *Facts) sqlstate.Facts {
 		Dialect: (*sqlstate.Dialect)(&f.Profile.Dialect), InParts: f.Profile.CommitsInParts,
 		InTx: req.Scope != Autocommit, FirstInTx: req.Scope == FirstInTx,
 		Open: conn != ConnClosed, Block: conn == ConnInFailedTx,
-		OwnCancel: f.Response.ContextDone,
-		Phase:     sqlstate.PhaseStatement,
+		OwnCancel: f.Response.ContextDone, WarnedInDoubt: f.Response.WarnedInDoubt,
+		Phase: sqlstate.PhaseStatement,
 	}
 	if req.atCommit() {
 		facts.Phase = sqlstate.PhaseCommit

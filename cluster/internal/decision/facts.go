@@ -113,6 +113,8 @@ type Response struct {
 	Conn ConnState
 	// ContextDone is set if the caller's context had ended, which may have caused the failure.
 	ContextDone bool
+	// WarnedInDoubt is set if the warning 08007 has preceded Error.
+	WarnedInDoubt bool
 	// FenceRowOverLimit is set if the error answers the fence's row, which has exceeded one of the
 	// engine's limits on a transaction.
 	FenceRowOverLimit bool

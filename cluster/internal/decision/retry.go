@@ -21,6 +21,8 @@ func advise(f *Facts, v sqlstate.Verdict, reason Reason) Advice {
 		a.Retry, a.OmitFenceRow = sqlstate.RetrySameSession, true // the statement alone is within the limit
 	case v.Kind == sqlstate.InDoubt && reason == RuledOutByFence:
 		a.Retry = sqlstate.RetryOtherNode // as after a lost connection
+	case v.Kind == sqlstate.Reconfiguring && s.Use != Unused:
+		a.Retry = sqlstate.RetryAnyNode // the session can't leave, but its node is usually back in a moment
 	case v.Kind == sqlstate.NotWritable && s.ChoseReadOnly:
 		a.Node, a.Retry = sqlstate.NodeFine, sqlstate.RetryNever // every node would refuse the write
 	case s.Node == Standby && isConflict(errorCode):

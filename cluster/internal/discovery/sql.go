@@ -140,6 +140,8 @@ func (s *sqlSource) query(ctx context.Context, server dsn.Node, seeds Seeds, red
 			return result.Err
 		case members.Mesh:
 			r.peers, err = readPeers(result)
+		case members.ConnStrings:
+			r.nodes, err = readConnStrings(result)
 		case members.Instances:
 			r.nodes, err = readInstances(ctx, conn, result, append([]dsn.Node{server}, seeds.Nodes...))
 		default:
@@ -173,6 +175,20 @@ func (s *sqlSource) withCoordinator(ctx context.Context, nodes []Node, local loc
 		}
 	}
 	return listed
+}
+
+// readConnStrings reads rows of one connection string each, and keeps only the addresses.
+func readConnStrings(result *pgconn.Result) (out []Node, err error) {
+	for i, row := range result.Rows {
+		addrs := dsn.Addresses(string(row[0]))
+		if len(addrs) == 0 {
+			return nil, fmt.Errorf("row %d: the connection string names no TCP host; set discover_query", i+1)
+		}
+		for _, addr := range addrs {
+			out = append(out, Node{Addr: addr})
+		}
+	}
+	return out, nil
 }
 
 // readNodes reads the rows of a query. The first column has addresses, separated by

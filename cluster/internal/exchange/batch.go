@@ -124,14 +124,14 @@ func (b *Batch) classify(r *Request) {
 		all.Commits = all.Commits || it.info.Commits || all.EndsTx && it.info.Class == stmtclass.Write && !it.info.DML
 		all.ControlsTx, all.EndsTx = all.ControlsTx || it.info.ControlsTx, all.EndsTx || it.info.EndsTx
 		all.CommitsEarly, all.Releases = all.CommitsEarly || it.info.CommitsEarly, all.Releases || it.info.Releases
-		all.Utility = all.Utility || it.info.Utility
+		all.Utility, all.LocksRows = all.Utility || it.info.Utility, all.LocksRows || it.info.LocksRows
 		all.Copy, all.CopyIn = all.Copy || it.info.Copy, all.CopyIn || it.info.CopyIn
 	}
 	b.Args = representative.args
 	if len(b.items) == 1 || all.DML && all.Dirt&stmtclass.Always == 0 {
 		r.SQL, r.Info = representative.sql, representative.info
 		r.Info.Dirt, r.Info.Changes, r.Info.SetsReadOnly = all.Dirt, all.Changes, all.SetsReadOnly
-		r.Info.Calls, r.Info.NeedsPrimary, r.Info.ServerLocal = all.Calls, all.NeedsPrimary, all.ServerLocal
+		r.Info.Calls, r.Info.NeedsPrimary, r.Info.ServerLocal, r.Info.LocksRows = all.Calls, all.NeedsPrimary, all.ServerLocal, all.LocksRows
 		// The text of one statement doesn't show what the others set.
 		r.Info.Configures, r.Info.ConfiguresAny = all.Configures, all.ConfiguresAny || all.Configures && len(b.items) > 1
 		return

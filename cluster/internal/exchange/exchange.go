@@ -257,6 +257,7 @@ func (x *Exchange) ResponseFacts(err error) decision.Response {
 		r.Failure = decision.Unreplicated
 	case errors.As(err, &r.Error):
 		r.Failure = decision.ServerError
+		r.WarnedInDoubt = x.Conn.lastErrorInDoubt
 	case x.Conn.PG.IsClosed():
 		r.Failure = decision.ConnectionLost
 	case errors.Is(err, ErrResultTypeChanged):

@@ -45,6 +45,8 @@ type ServerConn struct {
 	encoder   pgx.ExtendedQueryBuilder
 	bundle    *bundle.Bundle
 
+	// lastErrorInDoubt is set if LastError has followed the warning 08007.
+	lastErrorInDoubt bool
 	// backendPID identifies the server session in which the checkout has left state. It is
 	// set only behind a pooler.
 	backendPID string
@@ -75,7 +77,7 @@ func Checkout(conn *topology.Conn) *ServerConn {
 
 // Refused implements topology.Attachment.
 func (sc *ServerConn) Refused(err *pgconn.PgError) {
-	sc.LastError = err
+	sc.LastError, sc.lastErrorInDoubt = err, hook.TakeInDoubt(sc.PG)
 	sc.bundle.Refused(err)
 }
 

@@ -52,6 +52,8 @@ type Work interface {
 	// Scope says what it needs of a cluster with a coordinator: Default, PreferCoordinator or
 	// Coordinator.
 	Scope() nodestate.Scope
+	// NeedsLockNode says whether it needs the scope LockNode, if locks belong to one node.
+	NeedsLockNode() bool
 	// Bound returns the context of the operation's transaction if that limits it too, or nil.
 	Bound() context.Context
 }
@@ -146,7 +148,7 @@ func (t *Topology) acquire(ctx context.Context, r *Request, choice *Choice) (Lea
 		choice.view, choice.group, choice.index, choice.Began = s.view, s.group, i, s.beganAt
 		choice.hint, choice.read, choice.renewed = s.Node, s.kind.Access == nodestate.Read, s.Renew.Node != nil
 		choice.spare, choice.avoid, choice.failed = s.Spare, s.Avoid, s.failed
-		choice.ejected = balancer.Set{}
+		choice.ejected, choice.onLockNode = balancer.Set{}, s.kind.Scope == nodestate.LockNode
 		if s.ejects {
 			choice.ejected = s.Ejected
 		}
@@ -198,7 +200,7 @@ func (t *Topology) unavailable(waited time.Duration, cause error, causes []error
 		}
 		if err := n.refusal(s); err != nil {
 			e.Causes = append(e.Causes, err)
-		} else if s.LastError != nil && !s.Health.State.Serving() {
+		} else if s.LastError != nil && (!s.Health.State.Serving() || s.Offline) {
 			e.Causes = append(e.Causes, earlierError{s.LastError})
 		}
 	}
@@ -230,6 +232,9 @@ func (pingWork) Movable() Movable { return Movable{} }
 // Scope lets Ping use any node that gets work.
 func (pingWork) Scope() nodestate.Scope { return nodestate.Default }
 
+// NeedsLockNode says no.
+func (pingWork) NeedsLockNode() bool { return false }
+
 // Bound returns nil.
 func (pingWork) Bound() context.Context { return nil }
 
@@ -252,6 +257,8 @@ type Choice struct {
 	failed balancer.Set
 	// read is set for a read, and renewed if the Request asked for a new connection to one node.
 	read, renewed bool
+	// onLockNode is set if the work has needed the scope LockNode.
+	onLockNode bool
 }
 
 // Made reports whether there has been a search for a node.
@@ -334,6 +341,8 @@ func (c *Choice) whyNotInGroup(n *Node, s *nodestate.State) string {
 		return "left out, it isn't the coordinator"
 	case c.group.lastResort:
 		return "left out"
+	case c.onLockNode:
+		return "left out, locks and SERIALIZABLE hold only within one node"
 	case c.view.inReserve(n):
 		return "left out, " + inReserve
 	case c.read:
@@ -362,6 +371,8 @@ func (c *Choice) describe(x *Candidate, n *Node, k int) {
 		x.Note = "left out, " + cmp.Or(c.spare, "an earlier attempt had failed there")
 	case c.failed.Has(n.index):
 		x.Note = "left out, it gave no connection"
+	case !pickable && c.view.states[slices.Index(c.view.nodes, n)].Offline:
+		x.Note = "left out, it isn't online"
 	case !pickable && candidate.State != balancer.State(x.State):
 		x.Note = "left out, it refuses this client"
 	case !pickable && candidate.BreakerOpen:

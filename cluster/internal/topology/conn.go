@@ -43,6 +43,11 @@ type Conn struct {
 	readOnly bool
 	// unbound is set while the connection leads to a pooler that hasn't given it a session yet.
 	unbound bool
+	// notOnline is set once the server has said that it isn't online. The pool doesn't keep such a
+	// connection, because the node's address may also lead to other servers.
+	notOnline bool
+	// sessionChecked is set once the connection has passed checkSession.
+	sessionChecked bool
 	// checkedTimeline is that of the last TimelineCheck that the server has passed.
 	checkedTimeline uint32
 	// hijacked is set if the application closes the connection.
@@ -67,12 +72,18 @@ func newConn(n *Node, conn *pgx.Conn, generation int32) *Conn {
 	return c
 }
 
-// notifyAttachment returns an OnPgError that passes each error to the connection's Attachment,
-// before next decides whether the connection stays open.
-func notifyAttachment(next pgconn.PgErrorHandler) pgconn.PgErrorHandler {
+// observeErrors returns an OnPgError for all connections of the node. It passes each error to the
+// connection's Attachment, and notes a server that isn't online, before next decides whether the
+// connection stays open.
+func (n *Node) observeErrors(next pgconn.PgErrorHandler) pgconn.PgErrorHandler {
 	return func(pg *pgconn.PgConn, err *pgconn.PgError) bool {
+		notOnline := n.isNotOnline(err)
 		if c, ok := pg.CustomData()[connKey].(*Conn); ok {
 			c.Attachment.Refused(err)
+			c.notOnline = c.notOnline || notOnline
+		}
+		if notOnline {
+			n.apply(nodestate.NotOnline{Err: err})
 		}
 		return next == nil || next(pg, err)
 	}

@@ -135,7 +135,7 @@ func (n *Node) claimWithoutProbe(c *serverConn, err error) (role.Claim, bool) {
 	facts, _ := pgerr.Facts(err)
 	facts.Open = true
 	unreadable := errors.Is(err, errUnknownAnswer) && n.topology.namedEngine == nil
-	if !unreadable && (!c.refused(err) || healthEvent(sqlstate.Classify(facts)) != health.EventNone) {
+	if !unreadable && (!c.refused(err) || n.isNotOnline(err) || healthEvent(sqlstate.Classify(facts)) != health.EventNone) {
 		return role.Claim{}, false
 	}
 	switch last, standby := n.state().Claim, c.pg.ParameterStatus("in_hot_standby"); {
@@ -562,8 +562,10 @@ func (c *serverConn) refused(err error) bool { return pgerr.Code(err) != "" && !
 // queryRow returns the only row of a query. It returns no row if the server refuses the query.
 func (c *serverConn) queryRow(ctx context.Context, sql string) ([][]byte, error) {
 	results, err := c.exec(ctx, sql)
+	facts, _ := pgerr.Facts(err)
+	unknown := engine.Unknown()
 	switch {
-	case c.refused(err):
+	case c.refused(err) && !(*sqlstate.Dialect)(&unknown.Dialect).IsNotOnline(facts.Message):
 		return nil, nil
 	case err != nil:
 		return nil, err
@@ -616,7 +618,7 @@ func (c *serverConn) identifyAs(ctx context.Context, profile engine.Profile, det
 		c.pooler = len(row) > 3 && string(row[3]) != fmt.Sprint(c.pg.PID())
 		id.Cluster, id.Server = string(row[0]), string(row[1])
 		refined := profile.Refine(string(row[2]))
-		if detect && refined.SharedStorage && !profile.SharedStorage { // its servers have names
+		if detect && refined.Identity != profile.Identity && !refined.Mesh { // its servers tell more
 			return c.identifyAs(ctx, refined, detect)
 		}
 		if detect {
@@ -627,14 +629,14 @@ func (c *serverConn) identifyAs(ctx context.Context, profile engine.Profile, det
 			id.Cluster = "" // each server of a mesh is a PostgreSQL cluster of its own
 		}
 	}
-	if err == nil && profile.Peers != "" {
+	id.Engine = profile.Name
+	if err == nil && profile.Peers != "" && !id.HidesCluster() {
 		row, err = c.queryRow(ctx, profile.Peers)
 		if len(row) == 2 {
-			id.Coordinator, id.Worker, id.Peers = string(row[0]) == "t", string(row[0]) != "t", string(row[1])
+			id.Coordinator, id.Worker, id.Peers = string(row[0]) == "t", string(row[0]) == "f", string(row[1])
 		}
 	}
 	if err == nil {
-		id.Engine = profile.Name
 		c.profile, c.identity = &profile, id
 	}
 	return err

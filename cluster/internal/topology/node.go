@@ -80,7 +80,7 @@ func newNode(t *Topology, index int, from dsn.Node, facts nodestate.Facts) *Node
 
 	p := &n.pool
 	p.node, p.config = n, from.Conn.Copy()
-	p.config.OnPgError = notifyAttachment(p.config.OnPgError)
+	p.config.OnPgError = n.observeErrors(p.config.OnPgError)
 	p.connector.Reload = from.Reload
 	dial := t.prepareDials(p.config, &p.connector)
 	if t.config.Dial == nil {
@@ -124,8 +124,14 @@ func (n *Node) Subscriber() bool { return n.state().Subscriber() }
 // Worker reports whether the node belongs to a cluster with a coordinator, and isn't that.
 func (n *Node) Worker() bool { return n.state().Identity.Worker }
 
-// ClusterID returns what the server reports to be the same on all nodes of its cluster, or "".
-func (n *Node) ClusterID() string { return n.state().Identity.Cluster }
+// ClusterID returns what is the same on all nodes of the server's cluster, or "".
+func (n *Node) ClusterID() string {
+	s := n.state()
+	if s.Profile.Quorum {
+		return s.Profile.Name // each server has an identifier of its own
+	}
+	return s.Identity.Cluster
+}
 
 // ConnConfig returns the configuration of the node's connections, which must not be changed.
 func (n *Node) ConnConfig() *pgx.ConnConfig { return n.pool.config }
@@ -481,7 +487,7 @@ func (n *Node) describe() string {
 	add(r.Breaker != health.BreakerClosed && r.Reason != health.ReasonBreaker, "its breaker is "+r.Breaker.String())
 	add(s.WhyReadOnly() != "", "takes no writes: "+s.WhyReadOnly())
 	add(s.Lagging, s.WhyLagging(t.settings.MaxLag))
-	if s.LastError != nil && !r.State.Serving() {
+	if s.LastError != nil && (!r.State.Serving() || s.Offline) {
 		add(true, "last error: "+pgerr.Text(s.LastError))
 	} else if r.State == health.Unknown {
 		accepted := n.prober.sockets.Len() > 0

@@ -94,6 +94,8 @@ func (p *prober) probe(monitorCtx context.Context) error {
 	result.Err = p.runSteps(ctx, &result.OnOpenConn)
 	if result.Err == nil {
 		p.afterAnswer()
+	} else if n.isNotOnline(result.Err) {
+		result.Err = n.offlineResult(result.Err)
 	}
 	return result.Err
 }
@@ -191,7 +193,7 @@ func (p *prober) probeOwnConn(ctx context.Context) (err error) {
 	if p.conn.IsClosed() {
 		n.recordBrokenConn(p.conn, err)
 	}
-	if p.conn.IsClosed() || c.profile == nil {
+	if p.conn.IsClosed() || c.profile == nil || n.isNotOnline(err) { // the address may also lead to other servers
 		p.disconnect()
 	}
 	return err
@@ -250,7 +252,7 @@ func (p *prober) probeNewConn(ctx context.Context) (nodestate.LoginResult, error
 		b.last = nodestate.LoginMissedPrimary
 		n.apply(nodestate.Dialed{})
 		return b.last, err
-	case ctx.Err() != nil, loggedIn && pgerr.Code(err) == "":
+	case ctx.Err() != nil, loggedIn && pgerr.Code(err) == "", n.isNotOnline(err):
 		return nodestate.LoginAbandoned, err
 	case first:
 		seq = n.topology.sequence.Load() // this login stands in for those of the first operations

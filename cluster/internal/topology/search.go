@@ -113,7 +113,10 @@ func (s *search) leaseFrom(ctx context.Context, n *Node) error {
 		return s.leaseFailed(ctx, &Lease{Node: n, reportToBreaker: report}, err)
 	}
 	l.reportToBreaker = report
-	err := s.checkLease(ctx)
+	err := l.Conn.checkSession(ctx)
+	if err == nil {
+		err = s.checkLease(ctx)
+	}
 	if err == nil && l.Conn.outdated() { // the node may have moved during any of the round trips
 		err = errConnOutdated
 	}
@@ -159,7 +162,7 @@ func (s *search) leaseFailed(ctx context.Context, l *Lease, err error) error {
 		err = errNodeRemoved
 	case errors.Is(err, pool.ErrClosed):
 		err = ErrClosed
-	case isNodeFault && ctx.Err() == nil && !errors.Is(err, errNodeDown):
+	case isNodeFault && ctx.Err() == nil && !errors.Is(err, errNodeDown) && !n.isNotOnline(err):
 		kind = dialEvent(err)
 	}
 	if kind == health.EventNone || kind == health.EventFull {
@@ -210,6 +213,8 @@ func (s *search) chooseRoute() {
 	s.kind.Scope = nodestate.Default
 	if s.Work != nil && s.view.hasWorkers {
 		s.kind.Scope = s.Work.Scope()
+	} else if s.Work != nil && s.view.hasLockNode && s.Work.NeedsLockNode() {
+		s.kind.Scope = nodestate.LockNode
 	}
 	if s.Node != "" {
 		s.kind.Scope = nodestate.Named
@@ -614,6 +619,7 @@ func (s *search) timeLeft(ctx context.Context) (left time.Duration, limited bool
 	}
 	if !f.hasNode {
 		f.serverFull, f.loginTimeout, f.trialInterval = s.serverFull(), s.loginTimeout(hasDeadline), t.trialInterval()
+		f.reconfiguration = s.reconfiguration()
 	}
 	s.limit, left, limited = s.limit.next(f)
 	return left, limited
@@ -656,6 +662,16 @@ func (s *search) serverFull() bool {
 		state := n.state()
 		return state.LastError != nil && isSaturated(state.LastError) && !state.Health.State.Serving()
 	})
+}
+
+// reconfiguration returns how long a suitable node that is offline may take to come back, or 0.
+func (s *search) reconfiguration() (longest time.Duration) {
+	for _, n := range s.suitable() {
+		if state := n.state(); state.Offline {
+			longest = max(longest, state.Profile.Reconfiguration)
+		}
+	}
+	return longest
 }
 
 // recordFailure records why a node gave no connection.
@@ -793,6 +809,8 @@ type waitFacts struct {
 
 	// serverFull is set if a suitable node refuses even the prober for lack of room.
 	serverFull bool
+	// reconfiguration is how long a suitable node that is offline may take to come back, or 0.
+	reconfiguration time.Duration
 	// loginTimeout is how long the search waits in all for a pending login, or 0 if there is none.
 	loginTimeout time.Duration
 	// trialInterval is how soon a pending login must be looked at again.
@@ -818,6 +836,8 @@ func (l waitLimit) next(f waitFacts) (_ waitLimit, left time.Duration, limited b
 		return l, 0, false
 	case f.serverFull: // its logins aren't slow, so a pending one extends nothing
 		return l, serverFullTimeout - waited, true
+	case f.reconfiguration > 0 && !f.ping:
+		return l, f.reconfiguration - waited, true
 	case login > max(f.timeout-waited, 0):
 		l.hadNode = login > f.timeout+f.trialInterval
 		return l, min(login, f.trialInterval), true // no view is published if the login fails

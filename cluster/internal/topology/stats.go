@@ -85,6 +85,9 @@ func (n *Node) stats(r health.Report) NodeStats {
 		State: r.State, Reason: r.Reason, Since: r.Since, Breaker: r.Breaker, RoundTrip: r.RoundTrip, Err: n.refusal(state),
 		InFlight: int(n.load.InFlight()), Conns: conns.Total, Idle: conns.Idle, Sockets: n.pool.sockets.Len(), Opened: n.pool.sockets.TotalOpened(),
 	}
+	if state.Offline && s.Err == nil {
+		s.Err = notReadyError{state.LastError}
+	}
 	n.counters.add(&s)
 	s.Note = n.note(state, &s)
 	if !r.State.Serving() && (s.Err == nil || s.Err == v.wrongList) { // that error is about other nodes

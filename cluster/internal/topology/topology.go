@@ -99,6 +99,7 @@ type Topology struct {
 
 	lags      lagTracker
 	discovery discoveryStatus
+	quorum    quorumState
 	idle      idleState
 	shutdown  shutdownState
 	tasks     taskGroup

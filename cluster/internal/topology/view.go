@@ -22,6 +22,8 @@ type view struct {
 	routes [nodestate.NumScopes][nodestate.NumAccesses]*route
 	// hasWorkers is set if the cluster has a coordinator and workers.
 	hasWorkers bool
+	// hasLockNode is set if locks belong to one node; see engine.Profile.NodeLocalLocks.
+	hasLockNode bool
 	// divided is the result of Topology.Divided.
 	divided error
 	// wrongList, if not nil, is the error of every operation; see nodestate.WrongList.
@@ -56,7 +58,7 @@ func (v *view) status(i int) Status {
 		s.Why = v.whyNotJoin(state)
 	}
 	refused := s.Foreign || s.Why != "" || state.Refusal() != nil
-	s.Ready = !refused && s.Identified && state.Health.Serving() && given != role.Unknown && given != role.Superseded
+	s.Ready = !refused && s.Identified && state.Health.Serving() && !state.Offline && given != role.Unknown && given != role.Superseded
 	s.Pending = !refused && !s.Ready && (state.Health.State == health.Unknown || n.starting())
 	s.Writer = given == role.Writer
 	s.Writes = s.Writer && s.Ready
@@ -268,6 +270,7 @@ func (t *Topology) publishLocked(changed map[*Node]nodestate.State) (news afterm
 		}
 		news.reports = append(news.reports, n.changes(old, next)...)
 		v.hasWorkers = v.hasWorkers || next.Counts() && next.Identity.Worker
+		v.hasLockNode = v.hasLockNode || next.Counts() && next.Profile.NodeLocalLocks
 		t.worked.Store(t.worked.Load() || next.Working())
 		t.hadWriter.Store(t.hadWriter.Load() || next.Role.Role == role.Writer)
 	}
@@ -321,7 +324,7 @@ func (t *Topology) policy() nodestate.Policy {
 	s := &t.settings
 	return nodestate.Policy{
 		Engine: s.Engine, ReadFrom: s.ReadFrom, MaxWriters: s.MaxWriters, BalancerNamed: s.BalancerNamed(), Mixed: t.config.Mixed,
-		Discovers: t.discovers(), AwaitsDiscovery: t.awaitsDiscovery(), Used: t.used.Load(),
+		Discovers: t.discovers(), AwaitsDiscovery: t.awaitsDiscovery(), Used: t.used.Load(), Unbalanced: t.quorum.unbalanced.Load(),
 	}
 }
 
@@ -370,7 +373,7 @@ func (t *Topology) newGroup(v *view, indices []int, lastResort bool) *routeGroup
 			c.State = balancer.Unknown
 		case lastResort:
 			c.State, c.BreakerOpen = balancer.Up, false
-		case s.Refusal() != nil, !s.RoleKnown:
+		case s.Refusal() != nil, !s.RoleKnown, s.Offline:
 			c.State = balancer.Unknown
 		}
 		g.nodes[k], candidates[k], latencies[k] = n, c, &n.latencies

@@ -25,9 +25,15 @@ func (id Identity) Foreign(other Identity) bool {
 	if id.Cluster == "" || other.Cluster == "" || id.Cluster == other.Cluster {
 		return false
 	}
+	if id.Engine == other.Engine && (id.HidesCluster() || other.HidesCluster()) {
+		return false
+	}
 	theirs := strings.Split(other.Peers, ",")
 	return !slices.ContainsFunc(strings.Split(id.Peers, ","), func(addr string) bool { return addr != "" && slices.Contains(theirs, addr) })
 }
+
+// HidesCluster reports whether the server tells only the engine of its cluster; see engine.Profile.Peers.
+func (id Identity) HidesCluster() bool { return id.Cluster == id.Engine }
 
 // sameServer reports whether two identities are known to be those of one server.
 func (id Identity) sameServer(other Identity) bool {

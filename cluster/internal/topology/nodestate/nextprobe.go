@@ -67,7 +67,8 @@ const (
 	NoLogin LoginResult = iota
 	// LoginSucceeded has left the prober with a connection.
 	LoginSucceeded
-	// LoginAbandoned has ended without a refusal: the probe was given up, or the new session broke.
+	// LoginAbandoned has ended without a refusal: the probe was given up, the new session broke, or
+	// the server isn't online.
 	LoginAbandoned
 	// LoginMissedPrimary has led to a standby or an old primary, while the pool's connections still
 	// lead to the primary.

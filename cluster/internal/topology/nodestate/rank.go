@@ -35,6 +35,9 @@ const (
 	Keyed
 	// Named is for an operation that names its node. Only the node's role limits it.
 	Named
+	// LockNode is the writer that max_writers=1 would choose. It is for work that must meet on one
+	// server, if all servers take writes; see engine.Profile.NodeLocalLocks.
+	LockNode
 	// PreferCoordinator uses workers only while the coordinator is down.
 	PreferCoordinator
 	// Coordinator never uses a worker.
@@ -93,13 +96,16 @@ func NewRanker(nodes []State, p Policy) *Ranker {
 // there, with two exceptions. An operation may name a lagging node or a subscriber, and writers
 // keep their work if all of them lag.
 func (r *Ranker) Rank(req Request) Ranking {
+	if r.policy.Unbalanced && req.Scope != Named {
+		req.Scope = LockNode
+	}
 	var ranking Ranking
 	switch {
 	case req.Scope == Named && req.Access == Read:
 		ranking.Groups = [][]int{r.members}
 	case req.Scope == Named:
 		ranking.Groups = [][]int{r.filter(r.members, func(s *State) bool { return s.TakesWrites() || s.Subscriber() })}
-	case req.Access == Read && req.Scope != Coordinator:
+	case req.Access == Read && req.Scope != Coordinator && req.Scope != LockNode:
 		ranking.Groups = r.readGroups(r.writersFor(req.Scope), req.Scope)
 	default:
 		ranking.Groups = [][]int{r.writersFor(req.Scope)}
@@ -127,7 +133,7 @@ func (r *Ranker) writersFor(scope Scope) []int {
 		}
 	}
 	limit := r.policy.MaxWriters
-	if limit == 0 && (r.mesh || hasWorkers) && !r.policy.BalancerNamed && scope != Keyed {
+	if scope == LockNode || limit == 0 && (r.mesh || hasWorkers) && !r.policy.BalancerNamed && scope != Keyed {
 		limit = 1
 	}
 	switch {

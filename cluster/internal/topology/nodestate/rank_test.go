@@ -122,28 +122,31 @@ func TestRankByAccess(t *testing.T) {
 func TestRankByScope(t *testing.T) {
 	mesh, balanced := Policy{Engine: "mesh"}, Policy{BalancerNamed: true}
 	for _, c := range []struct {
-		nodes                                               string
-		policy                                              Policy
-		usual, keyed, named, preferCoordinator, coordinator string
+		nodes                                                         string
+		policy                                                        Policy
+		usual, keyed, named, lockNode, preferCoordinator, coordinator string
 	}{
-		{"W W W", Policy{MaxWriters: 2}, "ab", "ab", "abc", "ab", "ab"},
-		{"W W W", mesh, "a", "abc", "abc", "a", "a"},
-		{"W- W W", mesh, "b", "bc", "bc", "b", "b"},
-		{"W-+ W W", mesh, "b", "bc", "bc [a]", "b", "b"},
-		{"W-+ W-+", mesh, "[a]", "[a] [b]", "[a] [b]", "[a]", "[a]"},
-		{"W W", Policy{MaxWriters: 1, AwaitsDiscovery: true}, "", "", "ab", "", ""},
-		{"W W~ S", Policy{}, "a", "a", "ab", "a", "a"},
-		{"K C K", Policy{}, "b", "abc", "abc", "b", "b"},
-		{"K C K", balanced, "abc", "abc", "abc", "b", "b"},
-		{"K C- K", Policy{}, "a", "ac", "ac", "a", ""},
-		{"K C-+ K", balanced, "ac", "ac", "ac [b]", "[b]", "[b]"},
+		{"W W W", Policy{MaxWriters: 2}, "ab", "ab", "abc", "a", "ab", "ab"},
+		{"W W W", mesh, "a", "abc", "abc", "a", "a", "a"},
+		{"W- W W", mesh, "b", "bc", "bc", "b", "b", "b"},
+		{"W-+ W W", mesh, "b", "bc", "bc [a]", "b", "b", "b"},
+		{"W-+ W-+", mesh, "[a]", "[a] [b]", "[a] [b]", "[a]", "[a]", "[a]"},
+		{"W W", Policy{MaxWriters: 1, AwaitsDiscovery: true}, "", "", "ab", "", "", ""},
+		{"W W~ S", Policy{}, "a", "a", "ab", "a", "a", "a"},
+		{"W W W", Policy{}, "abc", "abc", "abc", "a", "abc", "abc"},
+		{"W- W W", Policy{}, "bc", "bc", "bc", "b", "bc", "bc"},
+		{"W W W", Policy{Unbalanced: true, BalancerNamed: true}, "a", "a", "abc", "a", "a", "a"},
+		{"K C K", Policy{}, "b", "abc", "abc", "b", "b", "b"},
+		{"K C K", balanced, "abc", "abc", "abc", "b", "b", "b"},
+		{"K C- K", Policy{}, "a", "ac", "ac", "a", "a", ""},
+		{"K C-+ K", balanced, "ac", "ac", "ac [b]", "[b]", "[b]", "[b]"},
 	} {
 		t.Run(c.nodes, func(t *testing.T) {
 			var got []string
 			for scope := range NumScopes {
 				got = append(got, usable(clusterOf(t, c.nodes, c.policy), Request{Scope: scope}))
 			}
-			require.Equal(t, []string{c.usual, c.keyed, c.named, c.preferCoordinator, c.coordinator}, got)
+			require.Equal(t, []string{c.usual, c.keyed, c.named, c.lockNode, c.preferCoordinator, c.coordinator}, got)
 		})
 	}
 }

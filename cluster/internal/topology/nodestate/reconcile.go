@@ -20,6 +20,8 @@ type Policy struct {
 	Mixed bool
 	// Discovers is set if nodes are discovered, and AwaitsDiscovery until the first list is in use.
 	Discovers, AwaitsDiscovery bool
+	// Unbalanced is set if all work needs the scope LockNode, unless it names its node.
+	Unbalanced bool
 	// Used is set once an operation has got a connection.
 	Used bool
 }
@@ -238,15 +240,15 @@ const (
 	unfit
 )
 
-// fitness lets a node keep its place while it is only late or busy, or has lost a connection:
-// each change of the writer may hide recent writes.
+// fitness lets a node keep its place while it is only late, busy or briefly offline, or has lost a
+// connection: each change of the writer may hide recent writes, or split the holders of a lock.
 func (s *State) fitness() fitness {
 	r := s.Health
 	transient := r.Reason == health.ReasonLate || r.Reason == health.ReasonBusy || r.Reason == health.ReasonReset
 	switch {
 	case s.Overruled && s.FenceRefusal == nil:
 		return overruled
-	case !s.Available(), r.Breaker == health.BreakerOpen, r.State == health.Suspect && !transient:
+	case !s.healthy(), r.Breaker == health.BreakerOpen, r.State == health.Suspect && !transient:
 		return unfit
 	case r.State == health.Recovering, s.CatchingUp:
 		return returning

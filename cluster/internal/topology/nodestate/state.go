@@ -46,6 +46,8 @@ type State struct {
 	writeRefusedAt time.Time
 	// demotedAt is when the node last stopped being a writer.
 	demotedAt time.Time
+	// offlineSince is when Offline was set.
+	offlineSince time.Time
 	// returnedAt is when the node was last out of service. It is valid while CatchingUp is set.
 	returnedAt time.Time
 	// lagReported is set if the present period of too much lag has been logged.
@@ -81,6 +83,8 @@ type Facts struct {
 	Claim role.Claim
 	// RecentlyDemoted is set for failoverWindow after the node has stopped being a writer.
 	RecentlyDemoted bool
+	// Offline is set from a server's refusal because it isn't online, until a probe succeeds.
+	Offline bool
 	// MultipleWriters is set if the address leads to several independent writers.
 	MultipleWriters bool
 	// Lagging is set while the node is further behind than max_lag allows.
@@ -204,7 +208,10 @@ func (s *State) Refusal() *Refusal {
 }
 
 // Available reports whether the prober finds the node fit for work, if only in panic mode.
-func (s *State) Available() bool {
+func (s *State) Available() bool { return s.healthy() && !s.Offline }
+
+// healthy is Available, but also true of a node that has only just gone offline.
+func (s *State) healthy() bool {
 	return s.RoleKnown && s.Refusal() == nil && (s.Health.State.Serving() || s.Health.State == health.Suspect)
 }
 

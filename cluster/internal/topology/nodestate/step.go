@@ -104,7 +104,7 @@ func (e HealthReported) apply(s *State, _ time.Time) Effects {
 type Woke struct{}
 
 func (Woke) apply(s *State, _ time.Time) Effects {
-	s.Identified, s.RoleKnown, s.Overruled, s.Unresponsive = false, false, false, false
+	s.Identified, s.RoleKnown, s.Overruled, s.Unresponsive, s.Offline = false, false, false, false, false
 	s.LastError, s.LoginRefusal, s.FenceRefusal = nil, nil, nil
 	s.address.lostProbeAt, s.silence = time.Time{}, silence{}
 	return Effects{}
@@ -197,7 +197,7 @@ func (e Probed) apply(s *State, now time.Time) Effects {
 	}
 	claim := e.Claim
 	s.standby, s.Reachable, s.silence.sparedSince = claim.Reason == role.ReasonRecovery, true, time.Time{}
-	s.address.unprobed = false
+	s.address.unprobed, s.Offline = false, false
 	if e.SentAt.After(s.claimedAt) {
 		s.claimedAt = e.SentAt
 	}

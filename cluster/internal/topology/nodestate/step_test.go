@@ -42,6 +42,10 @@ func TestStep(t *testing.T) {
 		{"a denied login ranks the node", []Event{denied}, available, false, publish},
 		{"a login ends the denial", []Event{denied, Dialed{}}, available, true, publish},
 		{"a dead server ends the denial", []Event{denied, Dialed{Err: io.EOF, Unreachable: true}}, available, true, publish},
+		{"a node that isn't online gets no work", []Event{NotOnline{Err: io.EOF}}, available, false, Effects{Publish: true, ProbeNow: true}},
+		{"it keeps its place among the writers", []Event{NotOnline{Err: io.EOF}, NotOnline{Err: io.EOF}}, isFit, true, Effects{}},
+		{"no trial overrules that", []Event{down, TrialPassed{}, NotOnline{Err: io.EOF}}, overruled, false, Effects{Publish: true, ProbeNow: true}},
+		{"a probe shows that it is online", []Event{NotOnline{Err: io.EOF}, Probed{Claim: primary(2)}}, available, true, publish},
 		{"a woken node must answer again", []Event{Woke{}, up}, available, false, Effects{}},
 
 		{"a trial overrules failed probes", []Event{down, TrialPassed{}}, overruled, true, Effects{Publish: true, ProbeNow: true}},

@@ -8,8 +8,6 @@ import (
 	"net"
 	"syscall"
 
-	"github.com/jackc/pgx/v5/pgconn"
-
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
 	"github.com/anywriter/anywriter/health"
@@ -18,18 +16,18 @@ import (
 
 // explain returns what an error means, if its type tells.
 func explain(err error) (f Finding, known bool) {
-	var said *pgconn.PgError
+	var said interface{ SQLState() string } // the driver may know what an engine's own code means
 	var name *net.DNSError
 	switch {
 	case errors.As(err, new(*cluster.IdentityError)):
 		f = problem("The nodes belong to different clusters: a write on one would never appear on the other.",
-			"Find out what each server is before you change the list. If they replicate to each other, set engine=mesh. "+
-				"If they are nodes of Citus, name the database that has the extension. Only a server of another system doesn't belong in the list.")
+			"Find out what each server is before you change the list. If they replicate to each other, set engine=mesh, "+
+				"or engine=synchronous if each commit is decided for the whole cluster. If they are nodes of Citus or multimaster, name the database that has the extension. Only a server of another system doesn't belong in the list.")
 	case errors.As(err, new(*cluster.FenceError)):
 		f = problem("The commit fence can't be used here.",
 			`For a missing table run "anywriter fence install". Otherwise do what the error says, or choose another commit_fence.`)
 	case errors.As(err, &said):
-		f = explainCode(said.Code)
+		f = explainCode(said.SQLState())
 	case errors.As(err, &name) && name.IsNotFound:
 		f = problem("The host name doesn't exist.", "Check its spelling, and whether it is known only inside another network.")
 	case name != nil:

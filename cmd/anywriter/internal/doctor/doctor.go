@@ -58,6 +58,10 @@ func Examine(ctx context.Context, config cluster.Config, limit time.Duration) Di
 	return append(d, Section{"cluster", slices.Concat(rivals, e.whole(report), limits(report))})
 }
 
+// lockLimit is the limit of an engine with NodeLocalLocks.
+const lockLimit = "SERIALIZABLE, locks and NOTIFY hold only within one node, so the driver sends such work to one node. " +
+	"It can't do so for locks in triggers, behind one address for all nodes, or while that node fails or returns."
+
 // limits returns the cases in which the nodes' engines break a guarantee of the driver.
 func limits(r status.Report) (out []Finding) {
 	for _, p := range engine.All() {
@@ -71,6 +75,9 @@ func limits(r status.Report) (out []Finding) {
 		}
 		note("Commit fence", p.Fence.Limit)
 		note("Causality tokens", p.Causality.Limit)
+		if p.NodeLocalLocks {
+			note("Locks", lockLimit)
+		}
 	}
 	return out
 }

@@ -1,0 +1,31 @@
+package engine
+
+// synchronous is the profile of a product that has none of its own, and of which the user declares
+// that it decides each commit for the whole cluster. Nothing else is assumed: its servers aren't asked
+// who they are, a fault at a commit proves no rollback, and its locks may belong to one node.
+func synchronous() Profile {
+	const declared = "the user declares that each commit is decided for the whole cluster"
+	return Profile{
+		Name:           "synchronous",
+		Probe:          "select 1",
+		Reset:          postgresReset,
+		Dialect:        Dialect{FaultsInDoubt: true},
+		Quorum:         true,
+		NodeLocalLocks: true,
+		SessionCheck:   "select " + serializableByDefault + ", null::pg_catalog.text",
+		Fence: Support{
+			Valid: true,
+			Why:   declared,
+			Limit: "The driver doesn't check the declaration. If it is wrong, a write can run twice. `anywriter verify` tests it.",
+		},
+		Causality: Support{
+			Valid: true,
+			Why:   declared,
+			Limit: "A read can miss a token's writes if a node confirms a commit before all nodes show it. `anywriter verify` tests that.",
+		},
+		Limits: []string{
+			"The driver can't recognise a standby, a node of another cluster, or two names of one node.",
+			"SERIALIZABLE, locks and NOTIFY go to one node, as on [multimaster](../guides/deploying.md#multimaster). That is the first working address in alphabetical order, so all programs must use the same addresses.",
+		},
+	}
+}

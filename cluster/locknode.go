@@ -1,0 +1,117 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/internal/sqlstate"
+	"github.com/anywriter/anywriter/internal/stmtclass"
+)
+
+// On some engines every node takes writes, but SERIALIZABLE, locks and notifications hold only
+// within one node. Work that uses them must meet on the lock node, which all programs choose alike.
+// This file says which work that is, and what happens to a session that is on another node.
+
+// lockUse says how a statement depends on the lock node. Each value includes those before it.
+type lockUse uint8
+
+const (
+	// noLocks is work that may run on any node.
+	noLocks lockUse = iota
+	// bindsSession is work after which the session can't move, if a later statement takes a lock.
+	bindsSession
+	// mayLock is work whose text doesn't show what it does, such as a call of the application's function.
+	mayLock
+	// locks is work that shows a lock, a notification, a large object or SERIALIZABLE.
+	locks
+)
+
+// lockUseOf classifies an operation of a transaction, which may be inactive. o is nil if the
+// application takes the server connection itself.
+func lockUseOf(o *operation, tx *transaction) lockUse {
+	if tx.pending() && hasWords(tx.beginSQL, "serializable") {
+		return locks
+	}
+	if o == nil {
+		return bindsSession
+	}
+	switch info := o.Class(); {
+	case info.LocksRows, info.ServerLocal && !onlyUnlocks(o.SQL):
+		return locks
+	case (info.ControlsTx || info.Configures) && hasWords(o.SQL, "serializable"):
+		return locks
+	case info.Utility, info.Dirt&stmtclass.DirtUnknownCall != 0:
+		return mayLock
+	case info.ControlsTx, info.Dirties(false):
+		return bindsSession
+	default:
+		return noLocks
+	}
+}
+
+// onlyUnlocks reports whether a text releases an advisory lock, which must happen where the
+// session holds it, and takes none.
+func onlyUnlocks(sql string) bool {
+	return hasWords(sql, "pg_advisory_unlock") && !hasWords(sql, "_lock")
+}
+
+// NeedsLockNode implements [topology.Work].
+func (w *workload) NeedsLockNode() bool {
+	return w.tx.active() && w.cluster.txOnLockNode.Load() || lockUseOf(w.op, w.tx) != noLocks
+}
+
+// offLockNode reports whether the session holds a connection to another node than the lock node,
+// although the program hasn't asked for that node.
+func (s *Session) offLockNode(h *hints) bool {
+	return !s.lease.Node.SharesLocks() && !s.route.nodeNamed() && h.node == "" && (s.route.node == "" || !s.tx.active())
+}
+
+// leavesForLockNode reports whether the session gives up its connection for one to the lock node.
+// The nodes have the same rows, so its writes don't keep it; its state and its transaction do.
+func (s *Session) leavesForLockNode(o *operation, h *hints) bool {
+	return s.offLockNode(h) && !s.dirty && !s.tx.started() && s.conn.PG.TxStatus() == 'I' && s.workload(o, h).NeedsLockNode()
+}
+
+// forgetSequences is called when a session that has written gets another connection. currval and
+// lastval must fail there, and not return the values of the connection's last user.
+func (s *Session) forgetSequences(ctx context.Context) error {
+	err := s.conn.PG.Exec(ctx, "discard sequences").Close()
+	if err != nil {
+		node := s.Node()
+		s.releaseLease(true)
+		return asNotSent(node, err)
+	}
+	return nil
+}
+
+const wrongLockNode = "anywriter: locks hold only within one node, and this transaction runs on another node"
+
+var errLockNodeChanged = errors.New("locks hold only within one node, and another node has taken that role since the session began")
+
+// checkLockNode returns an error if a statement would take a lock that other sessions don't see.
+// A transaction fails as a conflict, and the cluster's later transactions begin on the lock node.
+// A session with state couldn't go there in another attempt either, so it ends as in a failover.
+func (s *Session) checkLockNode(ctx context.Context, o *operation) error {
+	if !s.offLockNode(hintsOf(ctx)) {
+		return nil
+	}
+	switch use := lockUseOf(o, &s.tx); {
+	case s.dirty && use == locks:
+		s.conn.Destroy()
+		return errLockNodeChanged
+	case s.dirty, use < mayLock, s.conn.PG.TxStatus() != 'T':
+		return nil
+	}
+	s.cluster.txOnLockNode.Store(true)
+	// The server's transaction must fail too, so that it can't commit without the statement. SQL has no RAISE.
+	_ = s.conn.PG.Exec(ctx, "select '"+wrongLockNode+"'::pg_catalog.int4").Close()
+	if s.conn.PG.TxStatus() != 'E' {
+		s.conn.Destroy()
+	}
+	return &pgconn.PgError{
+		Severity: "ERROR", SeverityUnlocalized: "ERROR", Code: sqlstate.SerializationFailure, Message: wrongLockNode,
+		Hint: "Run the transaction again, as RunTx does. It then begins on the right node.",
+	}
+}
