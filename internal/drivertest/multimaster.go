@@ -84,16 +84,16 @@ func (m *Multimaster) AwaitOnline(t testing.TB) {
 	}
 }
 
-// Isolate stops all traffic between node i and the other nodes. Clients still reach it.
-func (m *Multimaster) Isolate(i int) {
+// Isolate stops all traffic between node i and the other nodes, until rejoin is called. Clients
+// still reach the node.
+func (m *Multimaster) Isolate(i int) (rejoin func()) {
+	var thaws []func()
 	for _, link := range m.links[i] {
-		link.Freeze()
+		thaws = append(thaws, link.Freeze())
 	}
-}
-
-// Rejoin undoes Isolate.
-func (m *Multimaster) Rejoin(i int) {
-	for _, link := range m.links[i] {
-		link.Thaw()
+	return func() {
+		for _, thaw := range thaws {
+			thaw()
+		}
 	}
 }

@@ -25,7 +25,7 @@ func (id Identity) Foreign(other Identity) bool {
 	if id.Cluster == "" || other.Cluster == "" || id.Cluster == other.Cluster {
 		return false
 	}
-	if id.Engine == other.Engine && (id.HidesCluster() || other.HidesCluster()) {
+	if id.Engine == other.Engine && (id.HidesCluster() && other.Peers != "" || other.HidesCluster() && id.Peers != "") {
 		return false
 	}
 	theirs := strings.Split(other.Peers, ",")
