@@ -81,6 +81,7 @@ func TestProfilesAreWhole(t *testing.T) {
 		require.NotContains(t, strings.ToLower(p.Reset), "deallocate", p)
 		require.NotEmpty(t, p.Fence.Why, p)
 		require.NotEmpty(t, p.Causality.Why, p)
+		require.Equal(t, p.Quorum, p.SessionCheck != "", p)
 		if p.Name == "" {
 			continue
 		}

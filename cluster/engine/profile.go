@@ -84,7 +84,7 @@ type Profile struct {
 	NodeLocalLocks bool
 	// SessionCheck asks a new session for one row of two texts, each of them NULL or a reason: why
 	// all its work needs one server, and why other servers may lack a commit that it has confirmed.
-	// Empty if no setting has such an effect.
+	// Every profile with Quorum has it.
 	SessionCheck string
 	// LocalTable returns a row if the table $2 in the schema $1 isn't replicated. Empty if every
 	// logged table is.

@@ -46,7 +46,7 @@ type Conn struct {
 	// notOnline is set once the server has said that it isn't online. The pool doesn't keep such a
 	// connection, because the node's address may also lead to other servers.
 	notOnline bool
-	// sessionChecked is set once the connection has passed checkSession.
+	// sessionChecked is set once the connection has passed checkSession, until AfterConnect runs again.
 	sessionChecked bool
 	// checkedTimeline is that of the last TimelineCheck that the server has passed.
 	checkedTimeline uint32

@@ -8,6 +8,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
+	"github.com/anywriter/anywriter/cluster/internal/wire/typeoid"
 	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 
@@ -37,20 +38,24 @@ func (n *Node) SharesLocks() bool {
 	return !n.Profile().NodeLocalLocks || n.topology.view.Load().routes[nodestate.LockNode][nodestate.Write].has(n)
 }
 
-// checkSession asks a connection, before its first use, whether its settings allow balancing. The
-// login hooks may have changed them, so the prober can't tell.
+// checkSession looks at what the login hooks have left on a connection, before its first use. Its
+// settings may forbid balancing, and its types may have another server's OIDs.
 func (c *Conn) checkSession(ctx context.Context) error {
-	if c.sessionChecked {
+	t, profile := c.Node.topology, c.Node.Profile()
+	if c.sessionChecked || !profile.Quorum {
 		return nil
 	}
-	if query := c.Node.Profile().SessionCheck; query != "" {
-		row, err := serverConnOf(c.PG).queryRow(ctx, query)
-		if err != nil {
-			return fmt.Errorf("%w: %w", errSessionEnded, err)
+	row, err := serverConnOf(c.PG).queryRow(ctx, profile.SessionCheck)
+	if len(row) == 2 {
+		t.recordSession(string(row[0]), string(row[1]))
+	}
+	if err == nil && t.config.Hooks.After != nil {
+		if err = typeoid.Correct(ctx, c.PG, c.Pgx.TypeMap()); sqlstate.IsUnsupported(pgerr.Code(err)) {
+			err = nil
 		}
-		if len(row) == 2 {
-			c.Node.topology.recordSession(string(row[0]), string(row[1]))
-		}
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %w", errSessionEnded, err)
 	}
 	c.sessionChecked = true
 	return nil

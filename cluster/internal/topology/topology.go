@@ -429,6 +429,7 @@ func (t *Topology) resetInBackground(l Lease) bool {
 		}()
 		// The application sets up again what it sets up on every connection.
 		clean = l.Conn.Attachment.Reset(resetCtx) == nil && l.Node.pool.connector.Rerun(hookCtx, l.Conn.Pgx) == nil
+		l.Conn.sessionChecked = l.Conn.sessionChecked && t.config.Hooks.After == nil
 	})
 }
 
