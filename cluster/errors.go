@@ -629,8 +629,10 @@ type failure struct {
 var (
 	errMayCallOverload = errors.New("it may have called a volatile function of the application that has the name of a built-in one; " +
 		"write pg_catalog before a built-in function, or use WithReadOnly")
-	errRemoteMayHaveCommitted = errors.New("the node hasn't committed it, but a Citus worker or a foreign server may have, " +
-		"because they commit first")
+	errWorkerMayHaveCommitted = errors.New("the node hasn't committed it, but a Citus worker may have, because workers commit first")
+	errRemoteMayHaveCommitted = errors.New("the node hasn't committed it, but a foreign server may have, because such servers commit first")
+	errRemoteTablesUnknown    = errors.New("the node hasn't committed it, but no node has answered whether the database has foreign tables, " +
+		"whose servers commit first")
 	errCommittedInSteps   = errors.New("the statement runs in several transactions, and what it did in those before stands")
 	errCommittedInBatches = errors.New("the server commits a COPY in batches, so some of its rows may be stored; " +
 		"run it in a transaction to store all rows or none")
@@ -652,6 +654,11 @@ func (f *failure) toError(d decision.Decision, attempts int, earlier []Attempt) 
 		note = errMayCallOverload
 	case decision.RemoteMayHaveCommitted:
 		note = errRemoteMayHaveCommitted
+		if f.facts.Profile.CommitsInParts {
+			note = errWorkerMayHaveCommitted
+		}
+	case decision.RemoteTablesUnknown:
+		note = errRemoteTablesUnknown
 	case decision.CommittedInside:
 		if f.facts.Request.Kind == decision.Maintenance {
 			note = errCommittedInSteps

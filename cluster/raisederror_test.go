@@ -18,8 +18,8 @@ import (
 
 // TestRaisedConnectionError holds that an error of class 08 which a function raises,
 // as foreign servers do whose own connection fails, is the statement's own inside a
-// transaction, and of unknown outcome where it meets a commit: nothing of it is left
-// here, but that isn't known of a foreign server. The node isn't suspected.
+// transaction, and of unknown outcome where it meets a commit. The error
+// claims no more than that. The node isn't suspected.
 func TestRaisedConnectionError(t *testing.T) {
 	for _, mode := range []string{"cache_statement", "exec", "simple_protocol"} {
 		t.Run(mode, func(t *testing.T) {
@@ -64,6 +64,8 @@ func TestRaisedConnectionError(t *testing.T) {
 					require.ErrorAs(t, err, &unknown, state)
 					require.Equal(t, []any{state[:5], 1}, []any{unknown.SQLState, unknown.Attempts})
 					require.False(t, driver.IsRetryable(err))
+					require.NotContains(t, err.Error(), "Citus")
+					require.NotContains(t, err.Error(), "hasn't committed")
 				}
 			}
 			require.NoError(t, insert(3))

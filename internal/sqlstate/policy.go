@@ -184,7 +184,7 @@ func nodeRows() []row {
 			// may be that to their COMMIT.
 			codes: []string{"08"}, fatal: onlyError, when: isRaised,
 			verdict:  Verdict{Kind: Foreign, Effect: Doubtful},
-			document: "08xxx that a server has raised with severity ERROR where a commit may have been under way: undone here, unknown on foreign servers",
+			document: "08xxx that a server has raised with severity ERROR where a commit may have been under way: unknown",
 		},
 		{
 			codes: []string{"", "08"},

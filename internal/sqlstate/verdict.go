@@ -120,8 +120,8 @@ const (
 	Fatal
 	// CommitRolledBack is COMMIT answered with the tag ROLLBACK.
 	CommitRolledBack
-	// Foreign is an 08xxx that the server has raised itself at a commit: undone
-	// here, but a foreign server may have committed its part.
+	// Foreign is an 08xxx that the server has raised itself at a commit: it has lost
+	// its connection to another server, which may have committed.
 	Foreign
 	// SchemaChange is XXA00: the transaction has been committed, but a schema change
 	// of it has failed afterwards.

@@ -79,6 +79,7 @@ func TestUsualCases(t *testing.T) {
 		{"the same on PostgreSQL", "postgres", commit, conflict, Lookups{}, Session{}, NeedsRemoteTables, RepeatNothing, never},
 		{"without foreign tables", "postgres", commit, conflict, Lookups{RemoteTables: No}, Session{}, ServerRolledBack, RepeatWork, anyNode},
 		{"with foreign tables", "postgres", commit, conflict, Lookups{RemoteTables: Yes}, Session{}, RemoteMayHaveCommitted, RepeatNothing, never},
+		{"without the catalog", "postgres", commit, conflict, Lookups{RemoteTables: Unavailable}, Session{}, RemoteTablesUnknown, RepeatNothing, never},
 		{"at an implicit commit", "citus", completed, conflict, Lookups{}, Session{}, RemoteMayHaveCommitted, RepeatNothing, never},
 		{"an ambiguous COMMIT", "cockroachdb", commit, answer(ConnIdle, "40003"), Lookups{}, Session{}, ServerInDoubt, RepeatNothing, never},
 		{"a cancelled write", "postgres", write, canceled, Lookups{}, Session{}, ServerRolledBack, RepeatNothing, never},

@@ -38,7 +38,7 @@ func lastCommit(f *Facts, v sqlstate.Verdict) Reason {
 	switch {
 	case v.Effect == sqlstate.Undone:
 		reason := unlessRemoteTables(f, ServerRolledBack)
-		if reason == RemoteMayHaveCommitted && req.Kind == ReadWithCalls {
+		if (reason == RemoteMayHaveCommitted || reason == RemoteTablesUnknown) && req.Kind == ReadWithCalls {
 			return unlessOverloaded(f)
 		}
 		return reason
@@ -46,7 +46,7 @@ func lastCommit(f *Facts, v sqlstate.Verdict) Reason {
 		return unlessOverloaded(f)
 	case failure == UnreadableRows && req.Scope == Autocommit:
 		return RanToEnd
-	case v.Kind == sqlstate.Foreign:
+	case v.Kind == sqlstate.Foreign && isRelayed(f.Response.Error):
 		return RemoteMayHaveCommitted // the server has lost a foreign server's response
 	case v.Effect == sqlstate.Doubtful:
 		return askFence(f, ServerInDoubt)
@@ -81,8 +81,10 @@ func unlessRemoteTables(f *Facts, proof Reason) Reason {
 		return proof
 	case f.Lookups.RemoteTables == NotAsked:
 		return NeedsRemoteTables
-	default:
+	case f.Lookups.RemoteTables == Yes:
 		return RemoteMayHaveCommitted
+	default:
+		return RemoteTablesUnknown
 	}
 }
 

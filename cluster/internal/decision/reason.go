@@ -49,6 +49,8 @@ const (
 	MayCallOverload
 	// RemoteMayHaveCommitted means that the node hasn't committed, but another server may have.
 	RemoteMayHaveCommitted
+	// RemoteTablesUnknown means that the node hasn't committed, and hasn't said whether other servers take part.
+	RemoteTablesUnknown
 	// CommittedInside means that the statement may have committed before it failed.
 	CommittedInside
 	// CommittedInBatches means that the server may have committed some rows of a COPY.
@@ -99,7 +101,8 @@ func (r Reason) String() string {
 		ServerInDoubt:          "the server itself doesn't know",
 		FenceGaveNoAnswer:      "it had been sent, no final answer came, and neither did the commit fence's",
 		MayCallOverload:        "it looks like a read, but may have called a function that writes",
-		RemoteMayHaveCommitted: "a foreign server or a Citus worker may have committed its part first",
+		RemoteMayHaveCommitted: "another server may have committed its part first",
+		RemoteTablesUnknown:    "the catalog hasn't said whether other servers take part in its commit",
 		CommittedInside:        "its failing part was undone, but what came before may have been committed",
 		CommittedInBatches:     "the server commits a COPY in batches",
 		PartlyCommitted:        "a part of its transaction may have been committed",
