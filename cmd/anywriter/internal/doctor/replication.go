@@ -96,6 +96,9 @@ func standbyFindings(states []standbyState) (out []Finding) {
 func (e *examination) subscriptions(ctx context.Context, n status.Node) []Finding {
 	const remedy = "Look for a disabled subscription, and in this server's log for a conflict, a failing login or a failed initial copy. " +
 		"Don't drop the subscription or its slot: the changes that it lacks would be lost."
+	if profile, _ := engine.ByName(n.Engine); profile.Quorum {
+		return nil // its subscriptions are always disabled, and only name the other nodes
+	}
 	if n.Stats.ReplicationStopped {
 		return []Finding{problem("Its replication has stopped: it doesn't receive the changes of another node.", remedy)}
 	}

@@ -102,3 +102,14 @@ func TestUnfinishedCopyOfExtensionIsNamed(t *testing.T) {
 	execOn(t, s, "update pg_extension set extname = 'spock'; create schema spock; create table spock.local_sync_status as select 'd' as sync_status")
 	require.Contains(t, diagnose(t, nil, s.DSN()+patient), "The initial copy of its data isn't finished")
 }
+
+// The test imitates multimaster's catalog.
+func TestSubscriptionsOfMultimasterAreNoWarning(t *testing.T) {
+	t.Parallel()
+	longtest.Skip(t)
+	s := pgtest.Start(t, pgtest.Options{})
+	execOn(t, s, "update pg_extension set extname = 'multimaster'; create subscription mtm_sub_2 connection '' publication multimaster with (connect = false)")
+	text := diagnose(t, nil, s.DSN()+patient)
+	assert.Contains(t, text, "Problems: 0. Warnings: 0.")
+	assert.Contains(t, text, "Locks on multimaster")
+}
