@@ -138,7 +138,7 @@ func reset(p Profile) string {
 	if p.Reset == postgres().Reset && p.Name != "postgres" {
 		return ""
 	}
-	commands, block, _ := strings.Cut(p.Reset, "do $$")
+	commands, block, _ := strings.Cut(strings.TrimSuffix(p.Reset+"; "+p.AfterReset, "; "), "do $$")
 	text := strings.ReplaceAll(commands, "; ", ";\n  ")
 	if block != "" {
 		text += "do $$" + block

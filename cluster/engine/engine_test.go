@@ -77,7 +77,7 @@ func TestProfilesAreWhole(t *testing.T) {
 	for _, p := range append(All(), Unknown()) {
 		require.NotEmpty(t, p.Probe, p)
 		require.NotEmpty(t, p.Reset, p)
-		require.NotContains(t, strings.ToLower(p.Reset), "discard all", "%v: it would drop the statement cache's statements", p)
+		require.Equal(t, p.AfterReset != "", strings.Contains(strings.ToLower(p.Reset), "discard all"), "%v: it drops the statement cache's statements", p)
 		require.NotContains(t, strings.ToLower(p.Reset), "deallocate", p)
 		require.NotEmpty(t, p.Fence.Why, p)
 		require.NotEmpty(t, p.Causality.Why, p)

@@ -13,7 +13,8 @@ func multimaster() Profile {
 		Identity:         postgresIdentity(multimasterCluster("c.system_identifier::pg_catalog.text"), controlSystem),
 		IdentityFallback: postgresIdentity(multimasterCluster("null"), noControlSystem),
 		Peers:            multimasterPeers,
-		Reset:            postgresReset,
+		Reset:            discardAll,
+		AfterReset:       "reset role",
 		Dialect: Dialect{
 			FaultsInDoubt: true, // a cancel request or a timeout interrupts the wait for the other nodes
 			NotOnline:     []string{multimasterNotOnline},
@@ -44,7 +45,7 @@ func multimaster() Profile {
 		LockTimeout: true,
 		Processes:   true,
 		Limits: []string{
-			"SERIALIZABLE, locks and NOTIFY hold only within one node, so the driver sends such work to one node ([deploying.md](../guides/deploying.md#multimaster)).",
+			"SERIALIZABLE, locks and NOTIFY hold only within one node, so the driver sends such work to one node ([deploying.md](../guides/deploying.md#the-lock-node)).",
 			"Only one database is replicated. In any other database, the nodes are unrelated PostgreSQL servers.",
 			"Nodes belong together if their `mtm.cluster_nodes` have a connection string in common. If the role may not read that table, the driver can't tell two multimaster clusters apart.",
 			"`commit_fence=xid` is refused, because a transaction ID belongs to one node. `commit_fence=table` works.",
@@ -52,6 +53,10 @@ func multimaster() Profile {
 		Sources: []string{"https://github.com/postgrespro/mmts/blob/master/src/commit.c"},
 	}
 }
+
+// discardAll is the only reset that multimaster keeps on the node. It replicates the commands of
+// postgresReset, which form a transaction block, like a schema change.
+const discardAll = "discard all"
 
 // multimasterNotOnline begins the error with which a node refuses every transaction, also that of Identity.
 const multimasterNotOnline = "[MTM] multimaster node is not online"

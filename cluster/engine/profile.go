@@ -61,8 +61,11 @@ type Profile struct {
 	ClusterParameter, NodeParameter string
 	// Reset undoes session state in one round trip of the simple protocol. It
 	// leaves prepared statements alone, because a client's statement cache
-	// believes in them.
+	// believes in them. The exception is a profile with AfterReset.
 	Reset string
+	// AfterReset, if not empty, says that Reset must be sent by itself and drops the prepared
+	// statements. It follows Reset in a second round trip.
+	AfterReset string
 	// Dialect is what the engine's errors mean where that differs from
 	// PostgreSQL.
 	Dialect Dialect

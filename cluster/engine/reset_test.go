@@ -115,6 +115,10 @@ func checkResets(t *testing.T, connect func(user string) *pgx.Conn, profiles ...
 			require.NoError(t, err)
 			require.NotEqual(t, l.fresh, shown(t, conn, l.show), "%v: %s leaves nothing", p, l.do)
 			require.NoError(t, simple(t, conn, p.Reset), "%v", p)
+			if p.AfterReset != "" {
+				require.NoError(t, simple(t, conn, p.AfterReset), "%v", p)
+				require.NoError(t, conn.DeallocateAll(t.Context()))
+			}
 			require.Equal(t, l.fresh, shown(t, conn, l.show), "%v: %s", p, l.do)
 			require.Equal(t, "reset_owner", shown(t, conn, asRole.show), "%v: %s", p, l.do)
 			require.NoError(t, conn.Close(t.Context()))

@@ -8,7 +8,8 @@ func synchronous() Profile {
 	return Profile{
 		Name:           "synchronous",
 		Probe:          "select 1",
-		Reset:          postgresReset,
+		Reset:          discardAll,
+		AfterReset:     "reset role",
 		Dialect:        Dialect{FaultsInDoubt: true},
 		Quorum:         true,
 		NodeLocalLocks: true,
@@ -25,7 +26,7 @@ func synchronous() Profile {
 		},
 		Limits: []string{
 			"The driver can't recognise a standby, a node of another cluster, or two names of one node.",
-			"SERIALIZABLE, locks and NOTIFY go to one node, as on [multimaster](../guides/deploying.md#multimaster). That is the first working address in alphabetical order, so all programs must use the same addresses.",
+			"SERIALIZABLE, locks and NOTIFY go to one node, as on [multimaster](../guides/deploying.md#the-lock-node). That is the first working address in alphabetical order, so all programs must use the same addresses.",
 		},
 	}
 }

@@ -1,6 +1,7 @@
 package exchange
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -188,10 +189,17 @@ func (sc *ServerConn) Resettable() bool { return !sc.Loaded }
 // the login hooks have left, so that the hooks can run again. The driver's own prepared
 // statements stay if possible.
 func (sc *ServerConn) Reset(ctx context.Context) error {
+	profile := sc.Node.Profile()
+	sc.Prepared = sc.Prepared || profile.AfterReset != ""
 	if sc.Prepared && sc.BehindPooler() {
 		return errPreparedBehindPooler
 	}
-	if err := sc.execResetSQL(ctx); err != nil {
+	if profile.AfterReset != "" {
+		if err := sc.PG.Exec(ctx, profile.Reset).Close(); err != nil {
+			return err
+		}
+	}
+	if err := sc.execResetSQL(ctx, cmp.Or(profile.AfterReset, profile.Reset)); err != nil {
 		return err
 	}
 	if err := sc.resetStatements(ctx); err != nil {
@@ -202,15 +210,14 @@ func (sc *ServerConn) Reset(ctx context.Context) error {
 	return nil
 }
 
-// execResetSQL sends the engine's reset commands in one round trip.
-func (sc *ServerConn) execResetSQL(ctx context.Context) error {
-	profile := sc.Node.Profile()
+// execResetSQL sends reset commands in one round trip.
+func (sc *ServerConn) execResetSQL(ctx context.Context, commands string) error {
 	var major int
 	_, _ = fmt.Sscanf(sc.PG.ParameterStatus("server_version"), "%d", &major) // 0 if there is no number
-	if major < 17 || !profile.Processes || sc.BehindPooler() {
-		return sc.PG.Exec(ctx, profile.Reset).Close()
+	if major < 17 || !sc.Node.Profile().Processes || sc.BehindPooler() {
+		return sc.PG.Exec(ctx, commands).Close()
 	}
-	results, err := sc.PG.Exec(ctx, profile.Reset+"; "+loginTriggerSQL).ReadAll()
+	results, err := sc.PG.Exec(ctx, commands+"; "+loginTriggerSQL).ReadAll()
 	if err == nil && len(results) > 0 && len(results[len(results)-1].Rows) > 0 {
 		return errLoginTrigger
 	}
