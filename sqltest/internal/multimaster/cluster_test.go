@@ -90,17 +90,13 @@ func openDB(t testing.TB, driverName, dsn string) *sql.DB {
 	return db
 }
 
-// behindOneAddress returns the nodes behind a proxy that connects to each of them in turn. Like a load
-// balancer that checks only the port, it skips the nodes that refuse a connection.
+// behindOneAddress returns the nodes behind a proxy that connects to each of them in turn. It has no
+// health checks, and hangs up if the node refuses the connection.
 func (n nodes) behindOneAddress(t testing.TB) nodes {
 	var next atomic.Int64
 	addr := listen(t, func(client net.Conn) {
-		for range n.addrs {
-			server, err := net.Dial("tcp", n.addrs[int(next.Add(1))%len(n.addrs)])
-			if err == nil {
-				relay(client, server, func() { _, _ = io.Copy(server, client) }, func() { _, _ = io.Copy(client, server) })
-				return
-			}
+		if server, err := net.Dial("tcp", n.addrs[int(next.Add(1))%len(n.addrs)]); err == nil {
+			relay(client, server, func() { _, _ = io.Copy(server, client) }, func() { _, _ = io.Copy(client, server) })
 		}
 	})
 	return nodes{addrs: []string{addr}, admin: n.admin}

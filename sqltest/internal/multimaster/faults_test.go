@@ -248,3 +248,35 @@ func (b *bank) check(t *testing.T, db *sql.DB) {
 	assert.NotZero(t, found)
 	assert.Equal(t, len(b.committed), found, "transfers are lost")
 }
+
+// While the members change, each node may be offline for a moment. That must not move the lock node.
+func TestLockHoldsWhileAnotherNodeFails(t *testing.T) {
+	m, n := startRealAndSlow(t)
+	f := newLockFixture(t, n)
+	holder, err := n.open(t).Conn(t.Context())
+	require.NoError(t, err)
+	defer holder.Close()
+	require.Equal(t, "true", value(t, holder, "select pg_try_advisory_lock(7)"))
+
+	rival := n.open(t)
+	var stopped atomic.Bool
+	var all sync.WaitGroup
+	defer all.Wait()
+	defer stopped.Store(true)
+	all.Go(func() { // ends with the test
+		for !stopped.Load() {
+			var granted bool
+			if !assert.NoError(t, rival.QueryRow("select pg_try_advisory_xact_lock(7)").Scan(&granted)) || !assert.False(t, granted) {
+				return
+			}
+			longtest.Elapse(t, 5*time.Millisecond)
+		}
+	})
+	for i, fault := range faults {
+		end, err := fault.begin(m, (f.index+1+i%2)%3)
+		require.NoError(t, err)
+		longtest.Elapse(t, faultDuration)
+		require.NoError(t, end())
+		m.AwaitOnline(t)
+	}
+}
