@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -34,14 +35,14 @@ type DialFunc func(ctx context.Context, network, address string) (net.Conn, erro
 // Config says which nodes make up a cluster and how to use them. It may hold
 // passwords. The zero value isn't valid: DSNs or Nodes must be given.
 type Config struct {
-	// DSNs are data source names, each with one host or several. They are read
-	// by Open unless Nodes is set, in which case they were read already.
+	// DSNs are data source names, each with one host or several. If Nodes is set,
+	// Open takes only the driver's own keys from them.
 	DSNs []string
 	// Nodes are the addresses, each with pgx's configuration for it, which may
-	// be changed before Open. ParseConfig fills it in.
+	// be changed before Open. ParseConfig fills it in. Nodes don't hold the driver's own keys.
 	Nodes []NodeConfig
-	// Settings override the keys of the DSNs, except for zero values. After ParseConfig, a
-	// MinIdle of zero also counts, and means no idle connections.
+	// Settings override the keys of the DSNs, except for zero values. After ParseConfig, zero
+	// also counts where it is a valid value; see [Settings].
 	Settings Settings
 	// DialFunc opens the connections to the nodes, those of the prober and cancel requests
 	// included; nil means TCP or Unix sockets as pgx does it. With a DialFunc the driver
@@ -111,8 +112,8 @@ type Config struct {
 	// cluster (simnode.Config.Seed), or else a random one.
 	Seed uint64
 
-	// parsed is true if ParseConfig filled in Settings.
-	parsed bool
+	// parsed holds the complete Settings that ParseConfig or resolve has filled in, or nil.
+	parsed *Settings
 	// warnings holds the parser's warnings about the DSNs.
 	warnings []string
 	// pgxFields locates pgx's unexported fields. resolve sets it, unless a test has.
@@ -153,9 +154,10 @@ func ParseConfig(names ...string) (Config, error) {
 	if err := parsed.Settings.CheckNodes(len(parsed.Nodes)); err != nil {
 		return Config{}, err
 	}
+	settings := settingsFromDSN(parsed.Settings)
 	return Config{
-		DSNs: names, Nodes: convertSlice(parsed.Nodes, nodeFromDSN), Settings: settingsFromDSN(parsed.Settings),
-		parsed: true, warnings: parsed.Warnings,
+		DSNs: names, Nodes: convertSlice(parsed.Nodes, nodeFromDSN), Settings: overlay(Settings{}, settings),
+		parsed: &settings, warnings: parsed.Warnings,
 	}, nil
 }
 
@@ -166,15 +168,20 @@ func (c Config) resolve() (Config, []string, error) {
 	}
 	warnings := slices.Clip(c.warnings)
 	base := settingsFromDSN(dsn.DefaultSettings())
-	if len(c.Nodes) == 0 {
-		if len(c.DSNs) == 0 {
-			return c, nil, errors.New("anywriter: Config names no node: set DSNs or Nodes")
-		}
+	switch {
+	case len(c.Nodes) > 0 && c.parsed != nil:
+		base = inherited(*c.parsed, c.Settings)
+	case len(c.DSNs) > 0:
 		parsed, err := dsn.ParseList(c.DSNs)
 		if err != nil {
 			return c, nil, err
 		}
-		c.Nodes, base, warnings = convertSlice(parsed.Nodes, nodeFromDSN), settingsFromDSN(parsed.Settings), parsed.Warnings
+		base = settingsFromDSN(parsed.Settings)
+		if len(c.Nodes) == 0 {
+			c.Nodes, warnings = convertSlice(parsed.Nodes, nodeFromDSN), parsed.Warnings
+		}
+	case len(c.Nodes) == 0:
+		return c, nil, errors.New("anywriter: Config names no node: set DSNs or Nodes")
 	}
 	c.Nodes = slices.Clone(c.Nodes)
 	for i, n := range c.Nodes {
@@ -187,11 +194,13 @@ func (c Config) resolve() (Config, []string, error) {
 		}
 		c.Nodes[i] = nodeFromDSN(dsn.Presenting(n.toDSN(), chain))
 	}
-	if c.parsed {
+	if c.parsed != nil {
 		base.MinIdle = c.Settings.MinIdle // here zero is a value, and not "unset"
 	}
-	base.BalancerSet = base.BalancerSet || !c.parsed && c.Settings.Balancer != ""
-	c.Settings = overlay(base, c.Settings)
+	base.BalancerSet = base.BalancerSet || c.parsed == nil && c.Settings.Balancer != ""
+	settings := overlay(base, c.Settings)
+	settings.MinIdle = min(settings.MinIdle, settings.MaxConnsPerNode)
+	c.Settings, c.parsed = settings, &settings
 	if err := c.Settings.Validate(); err != nil {
 		return c, nil, err
 	}
@@ -298,46 +307,29 @@ func (c *Config) checkFenceUsable() error {
 	return fmt.Errorf("commit_fence=%s decides nothing with engine=%s: %s", mode, c.Settings.Engine, why)
 }
 
-// overlay returns base with the fields of over that aren't zero.
+// inherited returns the values for the zero fields of settings, which ParseConfig has filled in
+// with those of name.
+func inherited(name, settings Settings) Settings {
+	required := settingsFromDSN(dsn.DefaultSettings())
+	required.MinIdle = 0 // the only field with a default whose zero is valid
+	if reflect.DeepEqual(overlay(required, settings), overlay(Settings{}, settings)) {
+		return Settings{} // the settings are complete, so the program has cleared the other fields on purpose
+	}
+	name.MaxWriters, name.MaxLag, name.SessionReset = 0, 0, ResetAuto
+	name.MinIdle, name.MinIdleSet = 0, false
+	return name
+}
+
+// overlay returns base with the fields of over that are neither zero nor empty. It copies the
+// lists of over, because the caller may change its own.
 func overlay(base, over Settings) Settings {
-	setIfNonZero(&base.Balancer, over.Balancer)
-	setIfNonZero(&base.BalancerSet, over.BalancerSet)
-	setIfNonZero(&base.MaxWriters, over.MaxWriters)
-	setIfNonZero(&base.MaxLag, over.MaxLag)
-	setIfNonEmpty(&base.Weights, over.Weights)
-	setIfNonZero(&base.Zone, over.Zone)
-	setIfNonEmpty(&base.Zones, over.Zones)
-	setIfNonZero(&base.ReadFrom, over.ReadFrom)
-	setIfNonZero(&base.MaxConnsPerNode, over.MaxConnsPerNode)
-	setIfNonZero(&base.MinIdle, over.MinIdle)
-	setIfNonZero(&base.MinIdleSet, over.MinIdleSet)
-	base.MinIdle = min(base.MinIdle, base.MaxConnsPerNode)
-	setIfNonZero(&base.MaxConnLifetime, over.MaxConnLifetime)
-	setIfNonZero(&base.MaxConnLifetimeJitter, over.MaxConnLifetimeJitter)
-	setIfNonZero(&base.MaxConnIdleTime, over.MaxConnIdleTime)
-	setIfNonZero(&base.AcquireTimeout, over.AcquireTimeout)
-	setIfNonZero(&base.AcquireTimeoutSet, over.AcquireTimeoutSet)
-	setIfNonZero(&base.ProbeInterval, over.ProbeInterval)
-	setIfNonZero(&base.DialTimeout, over.DialTimeout)
-	setIfNonZero(&base.DialTimeoutSet, over.DialTimeoutSet)
-	setIfNonZero(&base.Discover, over.Discover)
-	setIfNonZero(&base.DiscoverInterval, over.DiscoverInterval)
-	setIfNonZero(&base.DiscoverQuery, over.DiscoverQuery)
-	setIfNonZero(&base.RetryMaxAttempts, over.RetryMaxAttempts)
-	setIfNonZero(&base.RetryMaxAttemptsSet, over.RetryMaxAttemptsSet)
-	setIfNonZero(&base.RetryBase, over.RetryBase)
-	setIfNonZero(&base.RetryCap, over.RetryCap)
-	setIfNonZero(&base.KeyQueue, over.KeyQueue)
-	setIfNonZero(&base.ConflictAffinity, over.ConflictAffinity)
-	setIfNonZero(&base.Hedge, over.Hedge)
-	setIfNonZero(&base.Prepare, over.Prepare)
-	setIfNonZero(&base.SessionReset, over.SessionReset)
-	setIfNonZero(&base.Engine, over.Engine)
-	setIfNonZero(&base.CommitFence, over.CommitFence)
-	setIfNonZero(&base.FenceTable, over.FenceTable)
-	setIfNonZero(&base.FenceOwner, over.FenceOwner)
-	setIfNonZero(&base.FenceResolveTimeout, over.FenceResolveTimeout)
-	setIfNonZero(&base.FenceResolveTimeoutSet, over.FenceResolveTimeoutSet)
+	over.Weights, over.Zones = append([]int(nil), over.Weights...), append([]string(nil), over.Zones...)
+	from, to := reflect.ValueOf(over), reflect.ValueOf(&base).Elem()
+	for i := range from.NumField() {
+		if !from.Field(i).IsZero() {
+			to.Field(i).Set(from.Field(i))
+		}
+	}
 	return base
 }
 
@@ -345,13 +337,6 @@ func setIfNonZero[T comparable](field *T, value T) {
 	var zero T
 	if value != zero {
 		*field = value
-	}
-}
-
-// setIfNonEmpty stores a copy of a list that isn't empty, because the caller may change its own.
-func setIfNonEmpty[T any](field *[]T, value []T) {
-	if len(value) != 0 {
-		*field = slices.Clone(value)
 	}
 }
 

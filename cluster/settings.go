@@ -12,7 +12,9 @@ import (
 // [configuration reference] gives the range of each key.
 //
 // In a [Config], a field with the zero value keeps the value from the data source name.
-// [ParseConfig] fills in the values that apply to omitted keys.
+// [ParseConfig] fills in all fields, with the values that apply to omitted keys. After it, zero
+// overrides the name in MaxWriters, MaxLag, MinIdle and SessionReset, where it is a valid value.
+// A program can also clear an optional field, such as Weights, if it leaves the others filled in.
 //
 // Some keys behave differently when they are unset. Each has a companion field whose name
 // ends in Set. The key counts as set if that field is true, or if the value differs from the
