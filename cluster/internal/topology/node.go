@@ -86,6 +86,9 @@ func newNode(t *Topology, index int, from dsn.Node, facts nodestate.Facts) *Node
 	if t.config.Dial == nil {
 		p.resolver.Install(&p.config.Config, addresses.Config{
 			Engine: n.engineOf, AllowMixedClusters: t.config.Mixed, ConflictError: n.conflictError, RecordTimeline: n.recordTimeline,
+			ForgetTimeline: func(system string, timeline uint32) {
+				n.apply(nodestate.TimelineAbandoned{System: system, Timeline: timeline})
+			},
 		})
 		p.connector.Configure = p.resolver.ConfigureLogin
 	}

@@ -77,7 +77,7 @@ func (v *view) whyNotJoin(s *nodestate.State) string {
 		case s.Profile.Name != o.Profile.Name:
 			return fmt.Sprintf("its engine is %s, that of node %s is %s", s.Profile, o.Addr, o.Profile)
 		case o.Claim.Supersedes(s.Claim):
-			return fmt.Sprintf("it is an old primary; node %s has been promoted", o.Addr)
+			return fmt.Sprintf("it is an old primary; node %s has been promoted; %s", o.Addr, role.OldPrimaryRemedy)
 		}
 	}
 	return ""

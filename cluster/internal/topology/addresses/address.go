@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 )
 
 const (
@@ -42,6 +44,9 @@ type address struct {
 	dialingSince time.Time // dialingSince is the start of the first dial since the last session, or zero.
 	lastUsed     uint64    // lastUsed is the number of the last lookup that put the address first.
 	resolvedAt   time.Time // resolvedAt is when DNS last returned the address.
+
+	history   role.History
+	claimedAt time.Time // claimedAt is when the query for history.Last was sent.
 }
 
 // fail records a failed dial. The role must be queried again; the timeline is kept.
@@ -110,7 +115,7 @@ func findConflict(known map[string]*address) *Conflict {
 }
 
 var (
-	errSuperseded     = errors.New("another server of this host name has been promoted, or belongs to another cluster")
+	errSuperseded     = errors.New("another server of this host name belongs to another cluster, or has replaced this old primary; " + role.OldPrimaryRemedy)
 	errReadOnly       = errors.New("the server is read-only, and another server of this host name is writable")
 	errUnknownAddress = errors.New("the connection's address isn't among those of the host name")
 )

@@ -13,12 +13,13 @@ import (
 
 // queryServer queries the identity and role of a new session's server. What the engine can't
 // report or the server refuses stays unknown. After an error the connection is unusable.
-func queryServer(ctx context.Context, conn *pgconn.PgConn, profile engine.Profile) (server, error) {
-	s := server{system: conn.ParameterStatus(profile.ClusterParameter), writable: true}
+func queryServer(ctx context.Context, conn *pgconn.PgConn, profile engine.Profile) (server, role.Claim, error) {
+	s, claim := server{system: conn.ParameterStatus(profile.ClusterParameter)}, role.Claim{Role: role.Writer}
+	var run string
 	row, err := queryRow(ctx, conn, profile.Identity, 3)
 	if row != nil {
-		s.system = string(row[0])
-		s.physicalID, _ = profile.System(string(row[1]))
+		s.system, run = string(row[0]), string(row[1])
+		s.physicalID, _ = profile.System(run)
 		profile = profile.Refine(string(row[2]))
 		if profile.Mesh || profile.Peers != "" {
 			s.system = "" // each server has its own identifier
@@ -27,19 +28,20 @@ func queryServer(ctx context.Context, conn *pgconn.PgConn, profile engine.Profil
 	if err == nil && profile.Roles {
 		row, err = queryRow(ctx, conn, profile.Probe, 1)
 		if row != nil {
-			claim, _ := role.ParseClaim(string(row[0]))
-			s.writable = claim.Role == role.Writer
+			claim, _ = role.ParseClaim(string(row[0]))
 		}
 	}
 	if err != nil {
-		return s, err
+		return s, claim, err
 	}
 	row, err = queryRow(ctx, conn, profile.History, 1)
 	if row != nil {
 		timeline, _ := strconv.ParseUint(string(row[0]), 10, 32) // 0 means unknown
 		s.timeline = uint32(timeline)
 	}
-	return s, err
+	s.writable = claim.Role == role.Writer
+	claim.System, claim.Timeline, claim.RunID = s.physicalID, s.timeline, run
+	return s, claim, err
 }
 
 // queryRow returns the single row of a query. It returns nil if the query is empty, the server

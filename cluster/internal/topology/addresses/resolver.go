@@ -43,6 +43,8 @@ type Config struct {
 	// RecordTimeline gets the claim of each login's server, and the time of the query. An error
 	// refuses the session. The Resolver itself forgets a server soon after it has left DNS.
 	RecordTimeline func(role.Claim, time.Time) error
+	// ForgetTimeline is called when all servers have gone back from a timeline to a lower one.
+	ForgetTimeline func(system string, timeline uint32)
 }
 
 // Install changes a configuration so that each login goes to the next server of the name, and
@@ -95,7 +97,7 @@ func (r *Resolver) ForgetTimelines() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, a := range r.known {
-		a.timeline = 0
+		a.timeline, a.history = 0, role.History{}
 	}
 }
 

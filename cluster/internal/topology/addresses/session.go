@@ -50,18 +50,46 @@ func (r *Resolver) validate(ctx context.Context, conn *pgconn.PgConn) error {
 		return err
 	}
 	sentAt := time.Now()
-	s, err := queryServer(ctx, conn, profile)
+	s, claim, err := queryServer(ctx, conn, profile)
 	if err != nil {
 		return err
 	}
 	if r.config.AllowMixedClusters {
-		s.system, s.timeline = "", 0
+		s.system, s.timeline, claim.Timeline = "", 0, 0
 	}
-	claim := role.Claim{Role: role.ReadOnly, System: s.physicalID, Timeline: s.timeline}
-	if s.writable {
-		claim.Role = role.Writer
+	if abandoned := r.recordClaim(sock.Address(), claim, sentAt); abandoned != 0 {
+		r.config.ForgetTimeline(claim.System, abandoned)
 	}
+	claim.RunID = "" // a login doesn't show the subscriptions, so its claim proves nothing about other nodes
 	return cmp.Or(r.config.RecordTimeline(claim, sentAt), r.admit(sock.Address(), s, conn))
+}
+
+// recordClaim adds a claim to the history of an address. It returns the result of role.Abandoned.
+func (r *Resolver) recordClaim(addr string, claim role.Claim, sentAt time.Time) (abandoned uint32) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	a := r.known[addr]
+	if a == nil || claim.Timeline == 0 || sentAt.Before(a.claimedAt) {
+		return 0
+	}
+	if a.history.Last.System != claim.System {
+		a.history = role.History{}
+	}
+	a.history.Record(claim)
+	a.history.Last, a.claimedAt = claim, sentAt
+	var histories []role.History
+	for _, a := range r.known {
+		if a.history.Last.System == claim.System {
+			histories = append(histories, a.history)
+		}
+	}
+	abandoned = role.Abandoned(histories)
+	if abandoned != 0 {
+		for _, a := range r.known {
+			a.history = role.History{}
+		}
+	}
+	return abandoned
 }
 
 // admit records the server at an address, and returns an error if its session must not be used.

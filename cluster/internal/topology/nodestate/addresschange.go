@@ -14,7 +14,7 @@ import (
 // These errors reject a new connection whose server must not get the node's work.
 var (
 	ErrNotWriter  = errors.New("the address now leads to a server that takes no writes")
-	ErrOldPrimary = errors.New("the address leads to an old primary, and a promoted server has been seen before; if that is intended, call Cluster.Reset")
+	ErrOldPrimary = errors.New("the address leads to an old primary, and a promoted server has been seen before; " + role.OldPrimaryRemedy)
 	// ErrUnsettled lasts for a round trip.
 	ErrUnsettled = errors.New("the address has just led to another server, whose timeline isn't known yet")
 	// ErrDiverted stands for the mismatch in Facts.Diverted.
@@ -82,9 +82,9 @@ func (e ServerSeen) apply(s *State, now time.Time) Effects {
 	case theirs.Role == role.Unknown:
 	case writer && ours.Supersedes(theirs), s.BehindPromoted(theirs):
 		return Effects{Reject: ErrOldPrimary}
-	case other && s.address.unprobed && isPrimary(theirs): // the node's server may have replaced it
+	case other && s.address.unprobed && theirs.IsPrimary(): // the node's server may have replaced it
 		return Effects{Reject: ErrUnsettled}
-	case writer && theirs.Role != role.Writer, s.Overridable && !isPrimary(theirs):
+	case writer && theirs.Role != role.Writer, s.Overridable && !theirs.IsPrimary():
 		// The open connections stay in use. The node follows the address only if it has none
 		// for the second time, or if its server remains available under another address.
 		if e.PoolEmpty && stranded || e.HasAlias {

@@ -15,7 +15,7 @@ func (s *State) WhyReadOnly() string {
 	case s.SupersededBy == "":
 		return ErrOldPrimary.Error()
 	default:
-		return fmt.Sprintf("it is an old primary on timeline %d; node %s is on timeline %d", r.Timeline, s.SupersededBy, r.NewTimeline)
+		return fmt.Sprintf("it is an old primary on timeline %d; node %s is on timeline %d; %s", r.Timeline, s.SupersededBy, r.NewTimeline, role.OldPrimaryRemedy)
 	}
 }
 

@@ -30,6 +30,7 @@ type Policy struct {
 func Reconcile(nodes []State, p Policy) {
 	compareClusters(nodes, p)
 	findDuplicates(nodes)
+	forgetAbandonedTimelines(nodes)
 	assignRoles(nodes)
 }
 

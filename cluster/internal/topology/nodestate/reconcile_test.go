@@ -103,7 +103,7 @@ func TestSwitchover(t *testing.T) {
 
 	c.apply(1, Probed{Claim: primary(2)})
 	require.Equal(t, [2]role.Role{role.Superseded, role.Writer}, roles())
-	require.Equal(t, "it is an old primary on timeline 1; node b is on timeline 2", c.nodes[0].WhyReadOnly())
+	require.Equal(t, "it is an old primary on timeline 1; node b is on timeline 2; "+role.OldPrimaryRemedy, c.nodes[0].WhyReadOnly())
 	c.apply(1, down)
 	c.apply(0, Probed{Claim: primary(1)}, WriteRefused{})
 	require.Equal(t, Superseded, c.nodes[0].Prohibition(), "also while the promoted server is down")

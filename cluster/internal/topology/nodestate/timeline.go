@@ -20,6 +20,7 @@ type timelines struct {
 	oldestPrimary uint32
 	// ledBack is set if the address has shown an old primary after newestAt.
 	ledBack bool
+	history role.History
 }
 
 // timelineHistory is what a node knows about timelines. Reset clears it.
@@ -32,21 +33,19 @@ type timelineHistory struct {
 	unaskedPrimary bool
 }
 
-// isPrimary reports whether a server can commit, if only when a transaction overrides its default.
-func isPrimary(c role.Claim) bool { return c.Role == role.Writer || c.Reason == role.ReasonDefault }
-
 // record adds the claim of a server, which was queried at sentAt.
 func (h *timelineHistory) record(c role.Claim, sentAt, now time.Time) {
 	if c.Timeline == 0 || c.System == "" {
 		return
 	}
 	t := h.bySystem[c.System]
+	t.history.Record(c)
 	if c.Timeline > t.newest.Timeline {
 		t.newest, t.newestAt = c, now
 	} else if c.Timeline == t.newest.Timeline && c.RunID != "" {
 		t.newest = c
 	}
-	if isPrimary(c) {
+	if c.IsPrimary() {
 		t.oldestPrimary = min(cmp.Or(t.oldestPrimary, c.Timeline), c.Timeline)
 		t.ledBack = t.ledBack || c.Timeline < t.newest.Timeline && sentAt.After(t.newestAt)
 	}
@@ -65,7 +64,7 @@ func (h *timelineHistory) set(system string, t timelines) {
 
 // noteOtherServer is called when the address shows another server than the one that has made a claim.
 func (h *timelineHistory) noteOtherServer(former role.Claim) {
-	h.unaskedPrimary = h.unaskedPrimary || isPrimary(former) && former.Timeline == 0
+	h.unaskedPrimary = h.unaskedPrimary || former.IsPrimary() && former.Timeline == 0
 }
 
 // system returns the system of the node's server, as far as it is known.
@@ -86,7 +85,7 @@ func (s *State) deriveMinTimeline() {
 // BehindPromoted reports whether c is the claim of a primary on a lower timeline than one that the
 // node has seen.
 func (s *State) BehindPromoted(c role.Claim) bool {
-	return isPrimary(c) && c.Timeline != 0 && c.Timeline < s.timelines.bySystem[c.System].newest.Timeline
+	return c.IsPrimary() && c.Timeline != 0 && c.Timeline < s.timelines.bySystem[c.System].newest.Timeline
 }
 
 // proofAgainst returns the claim on a higher timeline that the node's address has shown, even if
@@ -109,6 +108,46 @@ func (s *State) inheritProof() {
 	if s.BehindPromoted(s.Claim) {
 		s.Claim.Role, s.Claim.Reason = role.Superseded, role.ReasonTimeline
 	}
+}
+
+// forgetAbandonedTimelines ends the proof against a primary if the whole cluster has been restored.
+// The primary gets work after its next probe.
+func forgetAbandonedTimelines(nodes []State) {
+	for i := range nodes {
+		system := nodes[i].Claim.System
+		if nodes[i].Claim.Timeline >= nodes[i].timelines.bySystem[system].newest.Timeline {
+			continue
+		}
+		histories := make([]role.History, len(nodes))
+		for k := range nodes {
+			o := &nodes[k]
+			t := o.timelines.bySystem[system]
+			if o.Claim.System == system && (o.Claim.Timeline == t.newest.Timeline || o.claimedAt.After(t.newestAt)) {
+				t.history.Last = o.Claim // otherwise the claim may be older than the promotion
+			}
+			histories[k] = t.history
+		}
+		abandoned := TimelineAbandoned{System: system, Timeline: role.Abandoned(histories)}
+		for k := range nodes {
+			abandoned.apply(&nodes[k], time.Time{})
+		}
+	}
+}
+
+// TimelineAbandoned says that the servers of a system have gone back from a timeline to a lower one.
+type TimelineAbandoned struct {
+	System   string
+	Timeline uint32
+}
+
+func (e TimelineAbandoned) apply(s *State, _ time.Time) Effects {
+	if newest := s.timelines.bySystem[e.System].newest.Timeline; newest == 0 || newest > e.Timeline {
+		return Effects{}
+	}
+	s.timelines.set(e.System, timelines{})
+	s.timelines.unaskedPrimary = false
+	s.deriveMinTimeline()
+	return Effects{Publish: true, ProbeNow: true}
 }
 
 // TimelineSeen says that a query through the node's address, sent at SentAt, has been answered with

@@ -17,6 +17,9 @@ const (
 	Superseded
 )
 
+// OldPrimaryRemedy ends each message that refuses an old primary.
+const OldPrimaryRemedy = "make it a standby, or to go back to it, stop the servers on the higher timeline and call Cluster.Reset"
+
 // String returns the name of r.
 func (r Role) String() string {
 	names := [...]string{"Unknown", "Writer", "ReadOnly", "Superseded"}
