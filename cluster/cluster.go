@@ -23,6 +23,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/discovery"
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
 	"github.com/anywriter/anywriter/cluster/internal/hedge"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/cluster/internal/transport/hook"
 	"github.com/anywriter/anywriter/cluster/internal/wire/prepared"
@@ -159,10 +160,14 @@ func (c *Cluster) examineFence(ctx context.Context, n *topology.Node, conn *pgco
 	if lacks := c.fence.Methods(n).Unavailable; lacks != nil && !warned {
 		c.events.Warn(fmt.Sprintf("commit_fence=auto fences nothing on node %s: %v", n.Addr(), lacks))
 	}
-	if err == nil || commitfence.Interrupted(ctx, conn, err) {
+	switch {
+	case err != nil && !commitfence.Interrupted(ctx, conn, err):
+		return c.fence.errorOn(n, err)
+	case pgerr.MayPass(err) && !conn.IsClosed():
+		return fmt.Errorf("examining the commit fence: %w; if the server always fails that, choose another commit_fence", err)
+	default:
 		return err
 	}
-	return c.fence.errorOn(n, err)
 }
 
 // NewSession returns a session that holds nothing yet.

@@ -130,9 +130,8 @@ var errRowGone = errors.New("the transaction's row isn't in the fence table any 
 // no response can prove the outcome.
 func isPermanent(err error) bool {
 	code := pgerr.Code(err)
-	class := sqlstate.ClassOf(code)
 	return errors.Is(err, errRowGone) || errors.Is(err, xid.ErrUndecidable) || errors.Is(err, ErrNoAuthority) ||
-		sqlstate.IsUnsupported(code) || class == sqlstate.ClassInvalidSchemaName || class == sqlstate.ClassDataException
+		sqlstate.IsLastingRefusal(code) || sqlstate.ClassOf(code) == sqlstate.ClassDataException
 }
 
 // probeImplicitTx tests the fence table. It sends an insert and a failing statement before one

@@ -41,6 +41,10 @@ var ErrPostponed = errors.New("another server of the name has to answer first")
 // reasonOf returns why an attempt has failed: the server's error, or else pgx's reason
 // without the address.
 func reasonOf(attempt error) string {
+	var unanswered *UnansweredError
+	if errors.As(attempt, &unanswered) {
+		return unanswered.Error()
+	}
 	var pgErr *pgconn.PgError
 	if errors.As(attempt, &pgErr) {
 		return pgErr.Error()

@@ -225,6 +225,8 @@ func isDenial(err error) bool {
 	case !errors.As(err, new(*pgconn.ConnectError)):
 		return sqlstate.ClassOf(facts.Code) == sqlstate.ClassInvalidAuthorization ||
 			facts.Code == sqlstate.InvalidCatalogName || facts.Code == sqlstate.InsufficientPrivilege
+	case errors.As(err, new(*pgerr.UnansweredError)): // the login itself has succeeded
+		return false
 	case pgErr == nil:
 		return isMisconfigured(err)
 	}

@@ -50,7 +50,7 @@ func (n *Node) identify(ctx context.Context, c *serverConn) error {
 	} else if pooled && s.Identified {
 		earlier = s.Profile
 	}
-	err := c.identify(ctx, profile, n.pool.config, earlier, s.SplitsReads)
+	err := c.identify(ctx, profile, n.pool.config, earlier, s.SplitsReads, n.topology.independent())
 	n.detectPooler(c.pg)
 	return err
 }
@@ -61,11 +61,15 @@ func (n *Node) engineOf(ctx context.Context, conn *pgconn.PgConn) (engine.Profil
 	case n.topology.namedEngine != nil:
 		return *n.topology.namedEngine, nil
 	case s.Identified:
-		return detectEngine(ctx, conn, n.pool.config, s.Profile)
+		return detectEngine(ctx, conn, n.pool.config, s.Profile, n.topology.independent())
 	default:
-		return detectEngine(ctx, conn, n.pool.config, nil)
+		return detectEngine(ctx, conn, n.pool.config, nil, n.topology.independent())
 	}
 }
+
+// independent reports whether the program has declared that the servers share no data. No check
+// depends on their identities then.
+func (t *Topology) independent() bool { return t.settings.Engine == "independent" }
 
 // adoptServer makes the server of an identified connection the node's server.
 func (n *Node) adoptServer(c *serverConn, newConn bool) {
@@ -104,8 +108,8 @@ func (n *Node) queryRole(ctx context.Context, c *serverConn, trial bool, optiona
 	if err != nil || claim.Reason != role.ReasonRecovery || c.inTx || !maySplit {
 		return claim, err
 	}
-	c.splitChecked = true
 	inside, err := (&serverConn{pg: c.pg, inTx: true}).queryRole(ctx, s.Profile)
+	c.splitChecked = !pgerr.MayPass(err)
 	if c.pg.IsClosed() {
 		return claim, err
 	}
@@ -123,10 +127,16 @@ func (n *Node) queryRole(ctx context.Context, c *serverConn, trial bool, optiona
 // queryRoleOrGuess is like queryRole, but guesses the role of a server that refuses only the probe.
 func (n *Node) queryRoleOrGuess(ctx context.Context, c *serverConn, trial bool, optional ...*optionalQuery) (role.Claim, error) {
 	claim, err := n.queryRole(ctx, c, trial, optional...)
-	if guess, ok := n.claimWithoutProbe(c, err); ok {
-		return guess, nil
+	guess, ok := n.claimWithoutProbe(c, err)
+	if !ok {
+		return claim, err
 	}
-	return claim, err
+	if pgerr.MayPass(err) {
+		for _, q := range optional {
+			q.postpone(err) // the server has skipped them
+		}
+	}
+	return guess, nil
 }
 
 // claimWithoutProbe returns the best guess at the role of a server that has refused the probe, and
@@ -158,7 +168,7 @@ func (n *Node) queryClaim(ctx context.Context, c *serverConn, lenient bool) (rol
 	var due []*optionalQuery
 	for _, q := range []*optionalQuery{&c.history, &c.progress} {
 		q.row = nil
-		if q.sql != "" && !settled && !time.Now().Before(q.next) {
+		if q.sql != "" && !settled && (!time.Now().Before(q.next) || q.pending() && !s.RoleKnown) {
 			due = append(due, q)
 		}
 	}
@@ -182,7 +192,8 @@ func (n *Node) queryClaim(ctx context.Context, c *serverConn, lenient bool) (rol
 	c.historyKnown = c.historyKnown || c.history.row != nil
 	claim.Timeline, claim.RunID, claim.Disconnected = c.history.timeline(), c.report.RunID, c.report.Disconnected
 	claim.UpstreamSlots, claim.Slots = strings.Join(c.report.UpstreamSlots, ","), strings.Join(c.report.SlotNames(), ",")
-	claim.Independent = t.settings.Engine == "independent"
+	claim.TimelinePending, claim.ProgressPending = c.history.pending(), c.progress.pending()
+	claim.Independent = t.independent()
 	claim.System = n.systemOf(c)
 	return claim, err
 }
@@ -199,7 +210,7 @@ func (n *Node) systemOf(c *serverConn) string {
 // warnOfMissingFacts logs once what the driver can't notice because a server refuses its queries.
 func (n *Node) warnOfMissingFacts(c *serverConn) {
 	switch t := n.topology; {
-	case c.history.err != nil && !n.warnedOfPrivileges.Swap(true):
+	case c.history.pause >= maxPendingPause && !n.warnedOfPrivileges.Swap(true):
 		t.events.Warn(fmt.Sprintf("node %s doesn't tell its timeline (%v): "+
 			"an old primary that is started again can't be told from the new one", n.addr, c.history.err))
 	case n.Profile().IsUnprivileged() && len(t.all()) > 1 && !n.warnedOfPrivileges.Swap(true):
@@ -221,7 +232,12 @@ const (
 )
 
 // refresh probes the node's server on an identified connection, and updates the node's state.
-func (n *Node) refresh(ctx context.Context, c *serverConn, mode probeMode) error {
+func (n *Node) refresh(ctx context.Context, c *serverConn, mode probeMode) (err error) {
+	defer func() {
+		if c.refused(err) && !n.isNotOnline(err) {
+			n.apply(nodestate.CheckFailed{Err: err, OtherServer: c.profile == nil})
+		}
+	}()
 	t, sentAt := n.topology, time.Now()
 	claim, err := n.queryClaim(ctx, c, mode == inTrial)
 	if errors.Is(err, errOtherServer) {
@@ -257,7 +273,7 @@ func (n *Node) refresh(ctx context.Context, c *serverConn, mode probeMode) error
 	if t.config.OnProbe != nil && !s.Mismatch.Found() {
 		t.config.OnProbe(n, n.origin, c.pg)
 	}
-	n.apply(nodestate.Probed{Identity: c.identity, Claim: claim, SentAt: sentAt, OnPoolConn: mode != onOwnConn})
+	n.apply(nodestate.Probed{Identity: c.identity, Claim: claim, SentAt: sentAt, OnPoolConn: mode != onOwnConn, Unanswered: c.unanswered()})
 	if s.BehindPromoted(claim) {
 		n.evictOldPrimary(ctx, c)
 	}
@@ -362,10 +378,14 @@ func (n *Node) moveTo(ctx context.Context, c *serverConn) (err error) {
 	if err != nil {
 		return fmt.Errorf("%w: %w", errSessionEnded, err)
 	}
-	if m := n.state().Mismatch; m.Found() {
-		return n.topology.mismatchError(m)
+	switch s := n.state(); {
+	case s.Mismatch.Found():
+		return n.topology.mismatchError(s.Mismatch)
+	case !s.RoleKnown && c.unanswered() != nil:
+		return fmt.Errorf("%w: %w", errSessionEnded, c.unanswered())
+	default:
+		return nil
 	}
-	return nil
 }
 
 // queryServer finds out which server a new connection leads to. It asks for the role only if that
@@ -389,6 +409,7 @@ func (n *Node) queryServer(ctx context.Context, c *serverConn) (seen nodestate.S
 	}
 	seen.Claim, err = n.queryRoleOrGuess(ctx, c, false, optional...)
 	seen.Claim.System, _ = s.Profile.System(server)
+	seen.Claim.TimelinePending = history.pending()
 	seen.Claim.Timeline, seen.Claim.UpstreamSlots = history.timeline(), s.Claim.UpstreamSlots // behind one address, feeds can't tell a mesh from a failover
 	return seen, err
 }
@@ -459,8 +480,9 @@ const (
 var dsqlServerVersion = regexp.MustCompile(`^16(\.\d+)?$`)
 
 // detectEngine returns the profile of a new connection's server, before any query that depends on
-// it. earlier is the profile of an earlier connection, which saves the queries, or nil.
-func detectEngine(ctx context.Context, conn *pgconn.PgConn, config *pgx.ConnConfig, earlier *engine.Profile) (engine.Profile, error) {
+// it. earlier is the profile of an earlier connection, which saves the queries, or nil. If
+// independent is set, any error of the server counts as a refusal when it comes twice.
+func detectEngine(ctx context.Context, conn *pgconn.PgConn, config *pgx.ConnConfig, earlier *engine.Profile, independent bool) (engine.Profile, error) {
 	profile := engine.Detect(conn.ParameterStatus, config.Host)
 	if expected := engine.ExpectLogin(config.Host, config.RuntimeParams); expected.Name != "" && profile.Name == "postgres" {
 		return expected, nil
@@ -473,18 +495,15 @@ func detectEngine(ctx context.Context, conn *pgconn.PgConn, config *pgx.ConnConf
 	case earlier != nil:
 		return profile, nil
 	}
-	dsql, _ := engine.ByName("dsql")
-	found, err := answersAsDSQL(ctx, conn)
-	facts, refusal := pgerr.Facts(err)
-	facts.Dialect = (*sqlstate.Dialect)(&dsql.Dialect)
-	switch kind := sqlstate.Classify(facts).Kind; {
-	case found:
-		return dsql, nil
-	case refusal == nil, conn.IsClosed(), kind == sqlstate.Unavailable, kind == sqlstate.Conflict:
-		return profile, err // a transient error doesn't show that the server is PostgreSQL
-	default:
-		return profile, nil
+	var found bool
+	err := (&serverConn{pg: conn, independent: independent}).ask("engine", func() (err error) {
+		found, err = answersAsDSQL(ctx, conn)
+		return err
+	})
+	if found {
+		profile, _ = engine.ByName("dsql")
 	}
+	return profile, err
 }
 
 // answersAsDSQL reports whether a server has the version and the function of Aurora DSQL.
@@ -502,6 +521,8 @@ type serverConn struct {
 	pg *pgconn.PgConn
 	// inTx is set if the queries run in a transaction; see nodestate.Facts.SplitsReads.
 	inTx bool
+	// independent is set if any error counts as a refusal when it comes twice; see Topology.independent.
+	independent bool
 	// profile is nil until identify has succeeded.
 	profile  *engine.Profile
 	identity nodestate.Identity
@@ -559,18 +580,43 @@ func (c *serverConn) exec(ctx context.Context, queries ...string) (results []*pg
 // refused reports whether err is a server's error after which the connection is still usable.
 func (c *serverConn) refused(err error) bool { return pgerr.Code(err) != "" && !c.pg.IsClosed() }
 
-// queryRow returns the only row of a query. It returns no row if the server refuses the query.
-func (c *serverConn) queryRow(ctx context.Context, sql string) ([][]byte, error) {
-	results, err := c.exec(ctx, sql)
-	facts, _ := pgerr.Facts(err)
-	unknown := engine.Unknown()
+// ask runs a query for a fact without which the server must get no work. It returns nil if the
+// server has answered, or refuses the query for good.
+func (c *serverConn) ask(fact string, query func() error) error {
+	err, unknown := query(), engine.Unknown()
+	if c.independent && c.refused(err) && pgerr.MayPass(err) {
+		err = query()
+	}
 	switch {
-	case c.refused(err) && !(*sqlstate.Dialect)(&unknown.Dialect).IsNotOnline(facts.Message):
-		return nil, nil
-	case err != nil:
-		return nil, err
+	case !c.refused(err), isNotOnline(&unknown, err):
+		return err
+	case pgerr.MayPass(err) && !c.independent:
+		return &pgerr.UnansweredError{Fact: fact, Err: err}
 	default:
-		return onlyRow(results, 0), nil
+		return nil
+	}
+}
+
+// queryIdentity returns the only row of a query for the server's identity. It returns no row if
+// the server refuses the query for good.
+func (c *serverConn) queryIdentity(ctx context.Context, sql string) (row [][]byte, err error) {
+	err = c.ask("identity", func() error {
+		results, err := c.exec(ctx, sql)
+		row = onlyRow(results, 0)
+		return err
+	})
+	return row, err
+}
+
+// unanswered returns the error of an optional query that the server may yet answer, or nil.
+func (c *serverConn) unanswered() error {
+	switch {
+	case c.history.pending():
+		return &pgerr.UnansweredError{Fact: "timeline", Err: c.history.err}
+	case c.progress.pending():
+		return &pgerr.UnansweredError{Fact: "replication state", Err: c.progress.err}
+	default:
+		return nil
 	}
 }
 
@@ -583,14 +629,14 @@ func onlyRow(results []*pgconn.Result, i int) [][]byte {
 }
 
 // identify asks the server for its engine and its identity, and forgets all earlier results. What
-// the server refuses to report stays unknown. named is the configured engine, or nil. config and
+// the server refuses for good stays unknown. named is the configured engine, or nil. config and
 // earlier are for detectEngine.
-func (c *serverConn) identify(ctx context.Context, named *engine.Profile, config *pgx.ConnConfig, earlier *engine.Profile, inTx bool) error {
-	*c = serverConn{pg: c.pg, inTx: inTx}
+func (c *serverConn) identify(ctx context.Context, named *engine.Profile, config *pgx.ConnConfig, earlier *engine.Profile, inTx, independent bool) error {
+	*c = serverConn{pg: c.pg, inTx: inTx, independent: independent}
 	if named != nil {
 		return c.identifyAs(ctx, *named, false)
 	}
-	profile, err := detectEngine(ctx, c.pg, config, earlier)
+	profile, err := detectEngine(ctx, c.pg, config, earlier, independent)
 	if err != nil {
 		return err
 	}
@@ -607,9 +653,9 @@ func (c *serverConn) identifyAs(ctx context.Context, profile engine.Profile, det
 	case profile.Identity == "":
 		id.Cluster, id.Server = c.pg.ParameterStatus(profile.ClusterParameter), c.pg.ParameterStatus(profile.NodeParameter)
 	case profile.Processes:
-		row, err = c.queryRow(ctx, "select *, pg_catalog.pg_backend_pid() from ("+profile.Identity+") i")
+		row, err = c.queryIdentity(ctx, "select *, pg_catalog.pg_backend_pid() from ("+profile.Identity+") i")
 	default:
-		row, err = c.queryRow(ctx, profile.Identity)
+		row, err = c.queryIdentity(ctx, profile.Identity)
 	}
 	if err == nil && row == nil && profile.IdentityFallback != "" && !profile.IsUnprivileged() {
 		return c.identifyAs(ctx, profile.Unprivileged(), detect)
@@ -631,7 +677,7 @@ func (c *serverConn) identifyAs(ctx context.Context, profile engine.Profile, det
 	}
 	id.Engine = profile.Name
 	if err == nil && profile.Peers != "" && !id.HidesCluster() {
-		row, err = c.queryRow(ctx, profile.Peers)
+		row, err = c.queryIdentity(ctx, profile.Peers)
 		if len(row) == 2 {
 			id.Coordinator, id.Worker, id.Peers = string(row[0]) == "t", string(row[0]) == "f", string(row[1])
 		}
@@ -688,10 +734,19 @@ type optionalQuery struct {
 	next  time.Time
 }
 
+// maxPendingPause bounds the pause after an error that may pass. An error that reaches it has
+// lasted long enough for a warning.
+const maxPendingPause = 10 * time.Second
+
+// pending reports whether the query has last failed with an error that may pass.
+func (q *optionalQuery) pending() bool { return pgerr.MayPass(q.err) }
+
 // postpone delays a refused query for twice as long as before, because the server logs each refusal.
 func (q *optionalQuery) postpone(err error) {
 	q.err, q.pause = err, min(max(2*q.pause, 100*time.Millisecond), time.Hour)
-	if sqlstate.IsUnsupported(pgerr.Code(err)) {
+	if q.pending() {
+		q.pause = min(q.pause, maxPendingPause)
+	} else {
 		q.pause = max(q.pause, time.Minute)
 	}
 	q.next = time.Now().Add(q.pause)

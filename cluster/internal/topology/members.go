@@ -371,10 +371,11 @@ func (t *Topology) advanceStartup(v *view) (started chan struct{}) {
 		r := state.Health
 		silent := r.State == health.Down && (r.Reason == health.ReasonLate || r.Reason == health.ReasonFrozen)
 		refused := state.Refusal() != nil || !state.Identified && pgerr.Code(state.LastError) != ""
+		askedAgain := !state.Identified && errors.As(state.LastError, new(*pgerr.UnansweredError))
 		progress[i] = startupProgress{
-			done:       r.State != health.Unknown && !silent || state.SameAs != "" || refused || s.skipped.Has(n.index),
+			done:       (r.State != health.Unknown && !silent || refused) && !askedAgain || state.SameAs != "" || s.skipped.Has(n.index),
 			identified: (state.Identified || t.config.Mixed) && !t.picker.Active(), // seeded choices need every node
-			reached:    n.prober.sockets.Len() > 0 || time.Since(n.prober.hookWait.LastWait()) < time.Millisecond,
+			reached:    askedAgain || n.prober.sockets.Len() > 0 || time.Since(n.prober.hookWait.LastWait()) < time.Millisecond,
 		}
 	}
 	if t.shutdown.closed() || v.wrongList != nil || s.advance(progress, elapsed, unreachedWait+t.settings.AcquireTimeout*3/4) {

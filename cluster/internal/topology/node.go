@@ -490,7 +490,7 @@ func (n *Node) describe() string {
 	add(r.Breaker != health.BreakerClosed && r.Reason != health.ReasonBreaker, "its breaker is "+r.Breaker.String())
 	add(s.WhyReadOnly() != "", "takes no writes: "+s.WhyReadOnly())
 	add(s.Lagging, s.WhyLagging(t.settings.MaxLag))
-	if s.LastError != nil && (!r.State.Serving() || s.Offline) {
+	if s.LastError != nil && (!r.State.Serving() || !s.RoleKnown || s.Offline) {
 		add(true, "last error: "+pgerr.Text(s.LastError))
 	} else if r.State == health.Unknown {
 		accepted := n.prober.sockets.Len() > 0

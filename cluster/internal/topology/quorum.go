@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/anywriter/anywriter/cluster/engine"
 	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
 	"github.com/anywriter/anywriter/cluster/internal/wire/typeoid"
@@ -45,14 +46,16 @@ func (c *Conn) checkSession(ctx context.Context) error {
 	if c.sessionChecked || !profile.Quorum {
 		return nil
 	}
-	row, err := serverConnOf(c.PG).queryRow(ctx, profile.SessionCheck)
-	if len(row) == 2 {
-		t.recordSession(string(row[0]), string(row[1]))
-	}
-	if err == nil && t.config.Hooks.After != nil {
-		if err = typeoid.Correct(ctx, c.PG, c.Pgx.TypeMap()); sqlstate.IsUnsupported(pgerr.Code(err)) {
-			err = nil
+	server := serverConnOf(c.PG)
+	err := server.ask("settings", func() error {
+		results, err := server.exec(ctx, profile.SessionCheck)
+		if row := onlyRow(results, 0); len(row) == 2 {
+			t.recordSession(string(row[0]), string(row[1]))
 		}
+		return err
+	})
+	if err == nil && t.config.Hooks.After != nil {
+		err = server.ask("types", func() error { return typeoid.Correct(ctx, c.PG, c.Pgx.TypeMap()) })
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", errSessionEnded, err)
@@ -79,10 +82,12 @@ func (t *Topology) recordSession(needsOneNode, staleReads string) {
 }
 
 // isNotOnline reports whether err is the refusal of a server that isn't a working member of its cluster.
-func (n *Node) isNotOnline(err error) bool {
+func isNotOnline(profile *engine.Profile, err error) bool {
 	facts, _ := pgerr.Facts(err)
-	return (*sqlstate.Dialect)(&n.Profile().Dialect).IsNotOnline(facts.Message)
+	return (*sqlstate.Dialect)(&profile.Dialect).IsNotOnline(facts.Message)
 }
+
+func (n *Node) isNotOnline(err error) bool { return isNotOnline(n.Profile(), err) }
 
 // offlineResult returns the monitor's view of a probe that was refused with err, because the
 // server isn't online.

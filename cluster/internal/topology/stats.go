@@ -2,10 +2,12 @@ package topology
 
 import (
 	"cmp"
+	"errors"
 	"sync/atomic"
 	"time"
 
 	"github.com/anywriter/anywriter/cluster/internal/histogram"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology/lag"
 	"github.com/anywriter/anywriter/cluster/internal/topology/nodestate"
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
@@ -108,6 +110,8 @@ func (n *Node) note(state *nodestate.State, s *NodeStats) string {
 		return "same server as " + state.SameAs
 	case s.Err != nil:
 		return s.Err.Error()
+	case !state.RoleKnown && errors.As(state.LastError, new(*pgerr.UnansweredError)):
+		return pgerr.Text(state.LastError)
 	case state.Lagging:
 		return state.WhyLagging(t.settings.MaxLag)
 	case state.WhyReadOnly() != "":

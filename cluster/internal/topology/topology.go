@@ -316,7 +316,7 @@ func (t *Topology) Visit(ctx context.Context, server dsn.Node, redial bool, f fu
 	}
 	defer dialer.close(conn)
 	c := serverConnOf(conn)
-	if err := c.identify(ctx, t.namedEngine, config, nil, false); err != nil {
+	if err := c.identify(ctx, t.namedEngine, config, nil, false, t.independent()); err != nil {
 		return err
 	}
 	claim, _ := c.queryRole(ctx, c.profile) // a server that fails the probe counts as no writer

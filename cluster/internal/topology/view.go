@@ -58,7 +58,7 @@ func (v *view) status(i int) Status {
 		s.Why = v.whyNotJoin(state)
 	}
 	refused := s.Foreign || s.Why != "" || state.Refusal() != nil
-	s.Ready = !refused && s.Identified && state.Health.Serving() && !state.Offline && given != role.Unknown && given != role.Superseded
+	s.Ready = !refused && s.Identified && state.RoleKnown && state.Health.Serving() && !state.Offline && given != role.Unknown && given != role.Superseded
 	s.Pending = !refused && !s.Ready && (state.Health.State == health.Unknown || n.starting())
 	s.Writer = given == role.Writer
 	s.Writes = s.Writer && s.Ready
@@ -324,7 +324,8 @@ func (t *Topology) policy() nodestate.Policy {
 	s := &t.settings
 	return nodestate.Policy{
 		Engine: s.Engine, ReadFrom: s.ReadFrom, MaxWriters: s.MaxWriters, BalancerNamed: s.BalancerNamed(), Mixed: t.config.Mixed,
-		Discovers: t.discovers(), AwaitsDiscovery: t.awaitsDiscovery(), Used: t.used.Load(), Unbalanced: t.quorum.unbalanced.Load(),
+		LimitsLag: s.MaxLag > 0, Discovers: t.discovers(), AwaitsDiscovery: t.awaitsDiscovery(), Used: t.used.Load(),
+		Unbalanced: t.quorum.unbalanced.Load(),
 	}
 }
 

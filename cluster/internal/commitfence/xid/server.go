@@ -86,7 +86,7 @@ func Examine(ctx context.Context, conn *pgconn.PgConn) (*Server, error) {
 	}
 	s.run = run{integer(row[0]), integer(row[1])}
 	s.history, err = readHistory(ctx, conn)
-	if err != nil && !isFunctionUnavailable(err) {
+	if err != nil && !sqlstate.IsLastingRefusal(pgerr.Code(err)) {
 		return nil, err
 	}
 	position := "null"
@@ -104,14 +104,6 @@ func Examine(ctx context.Context, conn *pgconn.PgConn) (*Server, error) {
 func executable(role, name string) string {
 	return "(select pg_catalog.bool_and(pg_catalog.has_function_privilege(" + role + ", p.oid, 'execute')) " +
 		"from pg_catalog.pg_proc p where p.proname = " + name + " and p.pronamespace = 'pg_catalog'::pg_catalog.regnamespace)"
-}
-
-// isFunctionUnavailable reports whether the server lacks a function or doesn't let the role
-// call it.
-func isFunctionUnavailable(err error) bool {
-	code := pgerr.Code(err)
-	return code == sqlstate.InsufficientPrivilege || code == sqlstate.UndefinedFunction || code == sqlstate.FeatureNotSupported ||
-		code == sqlstate.ObjectNotInPrerequisiteState
 }
 
 // simulated returns the cluster's identity if the simulator's own engine runs the session.

@@ -2,21 +2,22 @@ package addresses
 
 import (
 	"context"
-	"errors"
 	"strconv"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/cluster/engine"
+	"github.com/anywriter/anywriter/cluster/internal/pgerr"
 	"github.com/anywriter/anywriter/cluster/internal/topology/role"
 )
 
 // queryServer queries the identity and role of a new session's server. What the engine can't
-// report or the server refuses stays unknown. After an error the connection is unusable.
-func queryServer(ctx context.Context, conn *pgconn.PgConn, profile engine.Profile) (server, role.Claim, error) {
+// report or the server refuses for good stays unknown. An error that comes with TimelinePending
+// leaves the results valid.
+func (r *Resolver) queryServer(ctx context.Context, conn *pgconn.PgConn, profile engine.Profile) (server, role.Claim, error) {
 	s, claim := server{system: conn.ParameterStatus(profile.ClusterParameter)}, role.Claim{Role: role.Writer}
 	var run string
-	row, err := queryRow(ctx, conn, profile.Identity, 3)
+	row, err := r.queryRow(ctx, conn, "identity", profile.Identity, 3)
 	if row != nil {
 		s.system, run = string(row[0]), string(row[1])
 		s.physicalID, _ = profile.System(run)
@@ -26,7 +27,7 @@ func queryServer(ctx context.Context, conn *pgconn.PgConn, profile engine.Profil
 		}
 	}
 	if err == nil && profile.Roles {
-		row, err = queryRow(ctx, conn, profile.Probe, 1)
+		row, err = r.queryRow(ctx, conn, "role", profile.Probe, 1)
 		if row != nil {
 			claim, _ = role.ParseClaim(string(row[0]))
 		}
@@ -34,28 +35,35 @@ func queryServer(ctx context.Context, conn *pgconn.PgConn, profile engine.Profil
 	if err != nil {
 		return s, claim, err
 	}
-	row, err = queryRow(ctx, conn, profile.History, 1)
+	row, err = r.queryRow(ctx, conn, "timeline", profile.History, 1)
 	if row != nil {
 		timeline, _ := strconv.ParseUint(string(row[0]), 10, 32) // 0 means unknown
 		s.timeline = uint32(timeline)
 	}
 	s.writable = claim.Role == role.Writer
 	claim.System, claim.Timeline, claim.RunID = s.physicalID, s.timeline, run
+	claim.TimelinePending = err != nil && !conn.IsClosed()
+	if claim.TimelinePending {
+		s.timeline = 1 // the session becomes stale if another server shows a promotion
+	}
 	return s, claim, err
 }
 
-// queryRow returns the single row of a query. It returns nil if the query is empty, the server
-// refuses it, or the result has another shape.
-func queryRow(ctx context.Context, conn *pgconn.PgConn, query string, columns int) ([][]byte, error) {
+// queryRow returns the single row of a query for a fact. It returns nil if the query is empty, the
+// server refuses it for good, or the result has another shape. Servers of mixed clusters aren't
+// compared, so any of their errors counts as such a refusal.
+func (r *Resolver) queryRow(ctx context.Context, conn *pgconn.PgConn, fact, query string, columns int) ([][]byte, error) {
 	if query == "" {
 		return nil, nil
 	}
-	result := conn.ExecParams(ctx, query, nil, nil, nil, nil).Read()
-	if errors.As(result.Err, new(*pgconn.PgError)) && !conn.IsClosed() {
+	switch result := conn.ExecParams(ctx, query, nil, nil, nil, nil).Read(); {
+	case result.Err == nil && len(result.Rows) == 1 && len(result.Rows[0]) == columns:
+		return result.Rows[0], nil
+	case pgerr.Code(result.Err) == "" || conn.IsClosed():
+		return nil, result.Err
+	case pgerr.MayPass(result.Err) && !r.config.AllowMixedClusters:
+		return nil, &pgerr.UnansweredError{Fact: fact, Err: result.Err}
+	default:
 		return nil, nil
 	}
-	if result.Err != nil || len(result.Rows) != 1 || len(result.Rows[0]) != columns {
-		return nil, result.Err
-	}
-	return result.Rows[0], nil
 }

@@ -50,8 +50,8 @@ func (r *Resolver) validate(ctx context.Context, conn *pgconn.PgConn) error {
 		return err
 	}
 	sentAt := time.Now()
-	s, claim, err := queryServer(ctx, conn, profile)
-	if err != nil {
+	s, claim, err := r.queryServer(ctx, conn, profile)
+	if err != nil && !claim.TimelinePending {
 		return err
 	}
 	if r.config.AllowMixedClusters {
@@ -61,7 +61,11 @@ func (r *Resolver) validate(ctx context.Context, conn *pgconn.PgConn) error {
 		r.config.ForgetTimeline(claim.System, abandoned)
 	}
 	claim.RunID = "" // a login doesn't show the subscriptions, so its claim proves nothing about other nodes
-	return cmp.Or(r.config.RecordTimeline(claim, sentAt), r.admit(sock.Address(), s, conn))
+	refusal := cmp.Or(r.config.RecordTimeline(claim, sentAt), r.admit(sock.Address(), s, conn))
+	if refusal != nil {
+		return cmp.Or(err, refusal)
+	}
+	return nil
 }
 
 // recordClaim adds a claim to the history of an address. It returns the result of role.Abandoned.

@@ -15,7 +15,7 @@ import (
 var (
 	ErrNotWriter  = errors.New("the address now leads to a server that takes no writes")
 	ErrOldPrimary = errors.New("the address leads to an old primary, and a promoted server has been seen before; " + role.OldPrimaryRemedy)
-	// ErrUnsettled lasts for a round trip.
+	// ErrUnsettled lasts until a probe has shown the timeline, usually for a round trip.
 	ErrUnsettled = errors.New("the address has just led to another server, whose timeline isn't known yet")
 	// ErrDiverted stands for the mismatch in Facts.Diverted.
 	ErrDiverted = errors.New("the address now leads to another cluster")
@@ -82,7 +82,7 @@ func (e ServerSeen) apply(s *State, now time.Time) Effects {
 	case theirs.Role == role.Unknown:
 	case writer && ours.Supersedes(theirs), s.BehindPromoted(theirs):
 		return Effects{Reject: ErrOldPrimary}
-	case other && s.address.unprobed && theirs.IsPrimary(): // the node's server may have replaced it
+	case other && s.address.unprobed && theirs.IsPrimary(), s.mayBeBehind(theirs): // the node's server may have replaced it
 		return Effects{Reject: ErrUnsettled}
 	case writer && theirs.Role != role.Writer, s.Overridable && !theirs.IsPrimary():
 		// The open connections stay in use. The node follows the address only if it has none

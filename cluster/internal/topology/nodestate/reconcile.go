@@ -22,6 +22,8 @@ type Policy struct {
 	Discovers, AwaitsDiscovery bool
 	// Unbalanced is set if all work needs the scope LockNode, unless it names its node.
 	Unbalanced bool
+	// LimitsLag is set if max_lag is.
+	LimitsLag bool
 	// Used is set once an operation has got a connection.
 	Used bool
 }
@@ -32,6 +34,29 @@ func Reconcile(nodes []State, p Policy) {
 	findDuplicates(nodes)
 	forgetAbandonedTimelines(nodes)
 	assignRoles(nodes)
+	holdUnchecked(nodes, p)
+}
+
+// holdUnchecked keeps work from each node that has yet to answer a query whose answer may forbid it.
+// A node whose answer can't matter stays in use, because some products always fail these queries.
+func holdUnchecked(nodes []State, p Policy) {
+	for i := range nodes {
+		s := &nodes[i]
+		c := s.Claim
+		if !c.TimelinePending && !c.ProgressPending {
+			continue
+		}
+		mayBeOld := slices.ContainsFunc(nodes, func(o State) bool { return o.mayBeBehind(c) })
+		mayBeSubscriber := c.Role == role.Writer && c.SlotsPending() && !c.Independent && !s.Profile.SharedStorage &&
+			slices.ContainsFunc(nodes, func(o State) bool {
+				mayProvide := o.Role.Role == role.Writer && o.Claim.RunID != "" || o.Role.Role == role.Unknown
+				return o.Counts() && !o.Mismatch.Found() && mayProvide
+			})
+		mayLag := p.LimitsLag && c.ProgressPending && !s.TakesWrites()
+		if mayBeOld || mayBeSubscriber || mayLag {
+			s.RoleKnown, s.Overruled = false, false
+		}
+	}
 }
 
 // byPrecedence returns the nodes in the order of a key, and otherwise in the order of the list.

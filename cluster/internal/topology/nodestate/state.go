@@ -70,7 +70,8 @@ type Facts struct {
 
 	// Identified is set once the server has reported its identity. Woke clears it.
 	Identified bool
-	// RoleKnown is set once that server has answered a probe. Woke clears it.
+	// RoleKnown is set once that server has answered a probe. Woke clears it, and so does a check
+	// that the server has yet to answer.
 	RoleKnown bool
 	// Reachable is set from an answer of the server until the node is down, or can't be logged in to.
 	Reachable bool

@@ -189,6 +189,8 @@ type Probed struct {
 	SentAt   time.Time
 	// OnPoolConn is set if the probe ran on a connection of the pool, and not on the prober's.
 	OnPoolConn bool
+	// Unanswered is the error of a query that is pending in Claim, or nil.
+	Unanswered error
 }
 
 func (e Probed) apply(s *State, now time.Time) Effects {
@@ -197,7 +199,7 @@ func (e Probed) apply(s *State, now time.Time) Effects {
 	}
 	claim := e.Claim
 	s.standby, s.Reachable, s.silence.sparedSince = claim.Reason == role.ReasonRecovery, true, time.Time{}
-	s.address.unprobed, s.Offline = false, false
+	s.address.unprobed, s.Offline, s.LastError = false, false, cmp.Or(e.Unanswered, s.LastError)
 	if e.SentAt.After(s.claimedAt) {
 		s.claimedAt = e.SentAt
 	}
@@ -241,6 +243,20 @@ func (s *State) setClaim(claim role.Claim, now time.Time) {
 		s.demotedAt = now
 	}
 	s.Claim = claim
+}
+
+// CheckFailed says that a server has answered a probe, or a query that follows it, with an error.
+type CheckFailed struct {
+	Err error
+	// OtherServer is set if the probe has shown that the server isn't the node's.
+	OtherServer bool
+}
+
+func (e CheckFailed) apply(s *State, _ time.Time) Effects {
+	if e.OtherServer || s.address.unprobed { // the node's claim is that of its former server
+		s.RoleKnown, s.Overruled, s.LastError = false, false, e.Err
+	}
+	return Effects{}
 }
 
 // ProbeEnded carries the result of each of the prober's probes. Err is nil if the node has

@@ -88,6 +88,12 @@ func (s *State) BehindPromoted(c role.Claim) bool {
 	return c.IsPrimary() && c.Timeline != 0 && c.Timeline < s.timelines.bySystem[c.System].newest.Timeline
 }
 
+// mayBeBehind reports whether c is the claim of a primary that has yet to tell its timeline, while
+// the node has seen a promotion.
+func (s *State) mayBeBehind(c role.Claim) bool {
+	return c.IsPrimary() && c.TimelinePending && c.Timeline == 0 && s.timelines.bySystem[c.System].newest.Timeline > 1
+}
+
 // proofAgainst returns the claim on a higher timeline that the node's address has shown, even if
 // it leads elsewhere now, and whether that claim supersedes c as a writer.
 //
@@ -151,7 +157,7 @@ func (e TimelineAbandoned) apply(s *State, _ time.Time) Effects {
 }
 
 // TimelineSeen says that a query through the node's address, sent at SentAt, has been answered with
-// a claim. The server doesn't have to be the node's. Effects.Reject is set if it is an old primary.
+// a claim. The server doesn't have to be the node's. Effects.Reject is set if it may be an old primary.
 type TimelineSeen struct {
 	Claim  role.Claim
 	SentAt time.Time
@@ -162,6 +168,8 @@ func (e TimelineSeen) apply(s *State, now time.Time) (effects Effects) {
 	s.timelines.record(e.Claim, e.SentAt, now)
 	if s.BehindPromoted(e.Claim) {
 		effects.Reject = ErrOldPrimary
+	} else if s.mayBeBehind(e.Claim) {
+		effects.Reject = ErrUnsettled
 	}
 	return effects
 }

@@ -100,6 +100,9 @@ type Claim struct {
 	UpstreamSlots, Slots string
 	// Disconnected is true if an enabled subscription of the server isn't streaming.
 	Disconnected bool
+	// TimelinePending and ProgressPending are true if the query for the timeline, or that for RunID
+	// and the slots, has failed with an error that may pass.
+	TimelinePending, ProgressPending bool
 	// Independent is true if the program has declared that the servers share no data.
 	Independent bool
 	// Absence is set only in the claim of a member that has never answered.
@@ -124,6 +127,9 @@ func (c Claim) Merge(previous Claim) Claim {
 	}
 	return c
 }
+
+// SlotsPending reports whether this run of the server has yet to report its slots and subscriptions.
+func (c Claim) SlotsPending() bool { return c.ProgressPending && c.RunID == "" }
 
 // The results of engine.Profile.Probe on engines that report a role.
 const (

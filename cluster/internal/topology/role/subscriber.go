@@ -17,7 +17,7 @@ func isOneWaySubscriber(claims []Claim, i int) bool {
 	if claims[i].UpstreamSlots == "" || claims[i].Independent || !hasProvider(claims, i) {
 		return false
 	}
-	if slices.ContainsFunc(claims, func(c Claim) bool { return c.Absence != 0 }) {
+	if slices.ContainsFunc(claims, func(c Claim) bool { return c.Absence != 0 || c.SlotsPending() }) {
 		claims = append(slices.Clip(claims), absentMembers(claims))
 	}
 	return !reachesCycle(claims, i, make([]visit, len(claims)))
@@ -26,11 +26,13 @@ func isOneWaySubscriber(claims []Claim, i int) bool {
 // hasProvider reports whether node i subscribes to another member. Without the provider's slot
 // as proof, a subscription that isn't streaming is attributed to a member that is unreachable,
 // or to a writer that subscribes to nothing: pglogical drops the slot if the first copy fails.
+// Any subscription is attributed to a member that has yet to report its slots.
 func hasProvider(claims []Claim, i int) bool {
 	c := claims[i]
 	for k, other := range claims {
 		separateWriter := other.Role == Writer && other.UpstreamSlots == "" && !c.Supersedes(other)
-		suspected := other.Absence == Pending || c.Disconnected && (other.Absence == Unreachable || separateWriter)
+		suspected := other.Absence == Pending || separateWriter && other.SlotsPending() ||
+			c.Disconnected && (other.Absence == Unreachable || separateWriter)
 		if k != i && (suspected || overlap(c.feeds(), other.slots())) {
 			return true
 		}

@@ -15,8 +15,8 @@ import (
 type owner uint8
 
 const (
-	unknown    owner = iota // the process ID hasn't been queried
-	assumed                 // treated like connection: the query failed, or the engine needs none
+	unknown    owner = iota // the process ID hasn't been queried, or the query may succeed next time
+	assumed                 // treated like connection: the server refuses the query, or the engine needs none
 	connection              // the process ID matches the login's
 	pooler                  // a pooler has handled the login
 )
@@ -65,11 +65,11 @@ func (p *Preparer) queryOwner(ctx context.Context) error {
 // readOwner reads the result of pidSQL, the first query of a pipeline. A server's error, such
 // as that for an unknown function, isn't returned.
 func (p *Preparer) readOwner(pipe *pgconn.Pipeline) error {
-	p.owner = assumed
 	for {
 		res, err := pipe.GetResults()
-		var pgErr *pgconn.PgError
-		if err != nil && !errors.As(err, &pgErr) {
+		if errors.As(err, new(*pgconn.PgError)) {
+			p.setOwner(&pgconn.Result{Err: err})
+		} else if err != nil {
 			return err
 		}
 		switch res := res.(type) {
@@ -86,8 +86,13 @@ func (p *Preparer) readOwner(pipe *pgconn.Pipeline) error {
 }
 
 func (p *Preparer) setOwner(result *pgconn.Result) {
-	p.owner = assumed
-	if len(result.Rows) == 1 && len(result.Rows[0]) == 1 {
+	var pgErr *pgconn.PgError
+	switch {
+	case errors.As(result.Err, &pgErr) && !sqlstate.IsLastingRefusal(pgErr.Code):
+		p.owner = unknown
+	case len(result.Rows) == 1 && len(result.Rows[0]) == 1:
 		p.owner = ownerOf(string(result.Rows[0][0]), p.conn.PID())
+	default:
+		p.owner = assumed
 	}
 }

@@ -90,7 +90,10 @@ func (p *Preparer) Describe(ctx context.Context, r Request) (*Entry, error) {
 		return nil, err
 	}
 	desc.Name, desc.SQL = name, r.SQL
-	if p.owner == pooler {
+	if name != "" && p.owner == unknown {
+		p.cache.Abandon(name) // the next flush may reach another session
+	}
+	if p.owner == pooler || p.owner == unknown {
 		desc.Name = ""
 	}
 	return newEntry(desc), nil
