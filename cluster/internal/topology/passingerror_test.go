@@ -42,7 +42,9 @@ func TestCancelledIdentityQueryHidesNoOtherCluster(t *testing.T) {
 	stats := func() cluster.NodeStats { return drivertest.ClusterOf(t, db).Stats().Nodes[1] }
 	require.NoError(t, db.Ping())
 	require.NoError(t, foreign.Restart())
-	writeUntil(func() bool { return strings.Count(foreign.Log(), "ERROR:  not now") >= 5 || stats().Picks > 10 })
+	writeUntil(func() bool { return strings.Contains(stats().Note, "57014") || stats().Picks > 10 })
+	writes := 0
+	writeUntil(func() bool { writes++; return writes > 200 })
 	require.Equal(t, "0", drivertest.Control(t, foreign, "select count(*) from ledger"))
 	restore()
 	writeUntil(func() bool { return strings.Contains(stats().Note, "belongs to cluster") })

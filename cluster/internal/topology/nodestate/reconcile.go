@@ -239,7 +239,8 @@ func authority(nodes []State, p Policy) (mesh bool, divided error) {
 			divided = fmt.Errorf("the address %s sends reads to a standby, whose answers may be out of date", s.Addr)
 		}
 		// Without timelines, a server that is gone may have been replaced by the other one.
-		if s.Claim.Timeline > 0 || s.fitness() != unfit {
+		heldBack := s.Reachable && (s.Claim.TimelinePending || s.Claim.ProgressPending)
+		if s.Claim.Timeline > 0 || s.fitness() != unfit || heldBack {
 			claim := s.Claim
 			if claim.RunID == "" && claim.Timeline == 0 && s.Profile.Timeline != "" { // the server refuses the WAL functions
 				claim.RunID = s.Identity.Server
