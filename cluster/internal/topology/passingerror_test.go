@@ -26,6 +26,7 @@ func TestCancelledIdentityQueryHidesNoOtherCluster(t *testing.T) {
 	longtest.Skip(t)
 	t.Parallel()
 	member, foreign := pgtest.Start(t, pgtest.Options{}), pgtest.Start(t, pgtest.Options{})
+	require.NoError(t, foreign.Reinitialize()) // test servers share a system identifier
 	for _, s := range []*pgtest.Server{member, foreign} {
 		execAll(t, s, "create table ledger (id int)")
 	}
