@@ -126,11 +126,7 @@ func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
 		}
 	}
 	o.scope = s.scopeOf(o)
-	if o.unchecked != nil || o.purpose == toHedge && o.Class().Calls != 0 {
-		if err := s.checkOverloads(ctx, o); err != nil {
-			return err
-		}
-	}
+	s.guard(o)
 	if s.tokens.Active() {
 		o.Tx.CheckWrites = causalOp{s, o}.needsWriteCheck()
 	}
@@ -155,9 +151,12 @@ func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
 	}
 	rows.readState = readState{}
 	o.Result.Answered = o.Conn.AnsweredAt(o.Result.Started)
-	if (!s.used || o.Info.Changes) && !o.Tx.Open() && o.Info.Class != stmtclass.Read && !o.HasMultipleResults() {
+	switch {
+	case o.Guarded(): // the write may come at any row
+		err = rows.readAhead(false)
+	case (!s.used || o.Info.Changes) && !o.Tx.Open() && o.Info.Class != stmtclass.Read && !o.HasMultipleResults():
 		err = rows.readAhead(s.used)
-	} else {
+	default:
 		err = rows.peekRow()
 	}
 	if !o.Done() {
@@ -167,30 +166,15 @@ func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
 	return err
 }
 
-// checkOverloads is called before a statement that looks like a read runs a second time: as a
-// hedge, or after decision.RepeatAfterLookup. It returns an error if the statement may be a write.
-func (s *Session) checkOverloads(ctx context.Context, o *operation) error {
-	query, f := s.cluster.overloads.Query, o.unchecked
-	if f == nil {
-		query = s.cluster.overloads.QueryUnlessRecent
-	}
-	answer, err := query(ctx, o.Conn.PG, o.Class().Calls)
+// guard makes the attempt's transaction read-only if its reads may run a second time, so that the
+// server refuses a write that they hide.
+func (s *Session) guard(o *operation) {
 	switch {
-	case err != nil:
-		return s.failAttempt(ctx, o, err)
-	case f != nil:
-		f.facts.Lookups.Overloads = answer
-		d := decision.Decide(&f.facts)
-		o.unchecked = nil
-		if d.Repeat == decision.RepeatStatement {
-			o.doubt = nil
-			return nil
-		}
-		o.Fail(o.errorFor(f, d))
-	case answer == decision.Yes:
-		o.Fail(errMayCallOverload) // the errors of a hedge are ignored
+	case o.purpose == toHedge:
+		o.Tx.Guard = decision.Hedge
+	case o.lostRead != nil:
+		o.Tx.Guard = decision.Repetition
 	}
-	return o.Result.Err
 }
 
 // finish reads the rest of an operation's exchange, once.
@@ -234,6 +218,11 @@ func (s *Session) endAttempt(ctx context.Context, o *operation) {
 		return // the session was released meanwhile
 	}
 	s.openOp = nil
+	if o.Guarded() {
+		cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), rollbackTimeout)
+		o.EndGuard(cleanup)
+		cancel()
+	}
 	defer s.contention.EndRows() // after a conflict has been recorded
 	result := &topology.Result{Started: o.Result.Started, Answered: o.Result.Answered, Ended: endedAt(o, s.cluster.clock)}
 	if o.Result.Err != nil {
@@ -248,6 +237,7 @@ func (s *Session) endAttempt(ctx context.Context, o *operation) {
 	s.tx.wrote = s.tx.wrote || o.Result.Sent && o.MayWrite()
 	if o.Tx.Open() && !o.ReadOnly {
 		s.tx.calls |= o.Info.Calls
+		s.tx.queried = s.tx.queried || o.Info.DML
 	}
 	s.accessModeSet = s.accessModeSet || o.Result.Sent && o.Info.SetsReadOnly
 	if o.Result.Err == nil && o.RolledBack() {
@@ -437,7 +427,7 @@ func (s *Session) reportAttempt(ctx context.Context, o *operation) {
 // the session changes because of the error.
 func (s *Session) newFailure(ctx context.Context, o *operation, err error) *failure {
 	node := o.Conn.Node
-	f := &failure{cause: err, code: pgerr.Code(err), node: node}
+	f := &failure{cause: err, code: pgerr.Code(err), node: node, attempt: o.attempts, started: o.Result.Started}
 	f.facts = decision.Facts{Profile: node.Profile(), Request: o.RequestFacts(), Response: o.ResponseFacts(err)}
 	request, response, session := &f.facts.Request, &f.facts.Response, &f.facts.Session
 	standby := node.Role().Reason == role.ReasonRecovery
@@ -465,6 +455,7 @@ func (s *Session) newFailure(ctx context.Context, o *operation, err error) *fail
 		TakesSessionLock: o.Info.Dirt&stmtclass.DirtAdvisory != 0,
 		ChoseReadOnly:    s.mayBeReadOnlyByChoice(o),
 	}
+	session.ReadsByText = s.tx.onlyReads(o) && s.tx.readsByText(o) && (o.Tx.Open() || !session.Idempotent)
 	switch {
 	case s.bound, s.tx.started() && !o.Tx.Open():
 		session.Use = decision.Bound
@@ -497,7 +488,7 @@ func (s *Session) decide(ctx context.Context, o *operation, f *failure) decision
 	for {
 		switch d := decision.Decide(&f.facts); d.Reason {
 		case decision.NeedsOverloads:
-			lookups.Overloads = lookUpOverloads(c.overloads, o, f)
+			lookups.Overloads = lookUpOverloads(ctx, c.overloads, o, f)
 		case decision.NeedsRemoteTables:
 			lookups.RemoteTables = catalog.LookUpRemoteTables(c.topology, f.node, o.Conn.PG, o.Conn.BehindPooler())
 			if s.lease.Held() && s.conn.PG.IsClosed() {
@@ -514,10 +505,10 @@ func (s *Session) decide(ctx context.Context, o *operation, f *failure) decision
 	}
 }
 
-func lookUpOverloads(overloads *catalog.Overloads, o *operation, f *failure) decision.Answer {
+func lookUpOverloads(ctx context.Context, overloads *catalog.Overloads, o *operation, f *failure) decision.Answer {
 	switch {
-	case !f.facts.Response.ContextDone || o.Tx.Open():
-		return overloads.LookUp(f.calls, f.node, o.Result.Started)
+	case ctx.Err() == nil || o.Tx.Open():
+		return overloads.LookUp(f.calls, f.node, f.started)
 	case o.WantsRows && f.facts.Session.Use != decision.Unused:
 		return overloads.Last(f.calls) // database/sql may be waiting to close the rows
 	default:
@@ -539,8 +530,8 @@ func (s *Session) applyDecision(ctx context.Context, o *operation, f *failure, d
 	if d.NeedsCoordinator {
 		s.cluster.refusedByWorker.Add(o.SQL)
 	}
-	if d.Repeat == decision.RepeatAfterLookup {
-		o.unchecked = f
+	if d.NeedsGuard {
+		o.lostRead = f
 	}
 	partial := d.Reason == decision.PartlyCommitted || o.CommitsEarly && !d.Outcome().SafeToRepeat()
 	if partial && f.facts.Request.Scope != decision.Autocommit {

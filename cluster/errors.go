@@ -617,6 +617,9 @@ type failure struct {
 	// code is the SQLSTATE of the server's error or warning, or "".
 	code string
 	node *topology.Node
+	// attempt is the number of the attempt, and started its beginning by the cluster's clock.
+	attempt int
+	started int64
 	// calls are the built-in names that a decision.ReadWithCalls has called.
 	calls stmtclass.Names
 	// bound is set if the session is tied to a node that takes no writes.
@@ -633,6 +636,8 @@ var (
 	errRemoteMayHaveCommitted = errors.New("the node hasn't committed it, but a foreign server may have, because such servers commit first")
 	errRemoteTablesUnknown    = errors.New("the node hasn't committed it, but no node has answered whether the database has foreign tables, " +
 		"whose servers commit first")
+	errHidesWrite = errors.New("it looks like a read, but writes, and an earlier run may have been committed; " +
+		"the driver has made this run read-only")
 	errCommittedInSteps   = errors.New("the statement runs in several transactions, and what it did in those before stands")
 	errCommittedInBatches = errors.New("the server commits a COPY in batches, so some of its rows may be stored; " +
 		"run it in a transaction to store all rows or none")
@@ -652,6 +657,8 @@ func (f *failure) toError(d decision.Decision, attempts int, earlier []Attempt) 
 		err = fmt.Errorf("%w (and %w)", err, f.fenceErr)
 	case decision.MayCallOverload:
 		note = errMayCallOverload
+	case decision.HidesWrite:
+		note = errHidesWrite
 	case decision.RemoteMayHaveCommitted:
 		note = errRemoteMayHaveCommitted
 		if f.facts.Profile.CommitsInParts {

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/anywriter/anywriter/balancer"
+	"github.com/anywriter/anywriter/cluster/internal/decision"
 	"github.com/anywriter/anywriter/cluster/internal/hedge"
 	"github.com/anywriter/anywriter/cluster/internal/topology"
 	"github.com/anywriter/anywriter/internal/sqlstate"
@@ -27,6 +28,9 @@ import (
 // aren't hedged. The second node must have a connection to spare; with prefer_replicas it may
 // be the primary. Its errors are ignored. One read in 20 may be hedged, and up to 32 hedges
 // can be saved up.
+//
+// A hedge runs in a read-only transaction, so it can't repeat a write that a view or a policy
+// hides. It wins with its last row, or with its first 64 KiB of rows.
 //
 // The losing attempt may run on for 100 ms plus twice the percentile, whatever the caller's
 // deadline is. Then it is cancelled and its connection is closed, so that the cancel request
@@ -155,6 +159,9 @@ func (r hedgedRead) adopt(winner *readAttempt, rows *Rows) {
 	args, tracker, exec := o.Args, s.contention, s.spareOp
 	*s, *o = winner.session, winner.rows.op
 	o.Args, s.contention, s.spareOp = args, tracker, exec
+	if o.Tx.Guard == decision.Hedge {
+		o.Tx.Guard = decision.Repetition // the first attempt runs on, and the caller won't see its end
+	}
 	if rows != nil {
 		rows.readState = winner.rows.readState
 	}

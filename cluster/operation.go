@@ -28,8 +28,8 @@ type operation struct {
 	lostRuns int
 	// doubt is the error of an earlier attempt that may have been committed.
 	doubt *OutcomeUnknownError
-	// unchecked is an earlier attempt to which decision.RepeatAfterLookup applies.
-	unchecked *failure
+	// lostRead is an earlier attempt that may have committed a hidden write.
+	lostRead *failure
 
 	// notes, scope and stop are kept for Explain.
 	notes *notes

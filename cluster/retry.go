@@ -54,12 +54,26 @@ func (s *Session) retry(ctx context.Context, o *operation, rows *Rows, err error
 			if !s.lease.Held() && s.lost == nil {
 				s.tx.markLost(err)
 			}
+			s.judgeLostRead(ctx, o, err)
 			return s.recordFailure(o, o.withDoubt(o.withEarlier(err)))
 		}
 		errors.As(err, &o.doubt)
 	}
 	s.contention.RecordRetrySuccess()
 	return nil
+}
+
+// judgeLostRead is called when a statement is given up with err. No repetition has shown whether
+// its lost run has called a function that writes, so the catalog decides.
+func (s *Session) judgeLostRead(ctx context.Context, o *operation, err error) {
+	f := o.lostRead
+	if f == nil || f.facts.Request.Kind != decision.ReadWithCalls || !OutcomeOf(err).SafeToRepeat() {
+		return
+	}
+	f.facts.Session.LastAttempt = true
+	if errors.As(f.toError(s.decide(ctx, o, f), f.attempt, nil), &o.doubt) {
+		loopOf(ctx).addCommits(1)
+	}
 }
 
 // prepareRetry prepares the session for another attempt of a statement that has ended in err. It

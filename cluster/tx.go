@@ -424,6 +424,8 @@ type transaction struct {
 	access   pgx.TxAccessMode
 	// wrote is set once a statement may have changed something.
 	wrote bool
+	// queried is set once a statement without WithReadOnly has run a query.
+	queried bool
 	// calls has the built-in names that its statements have called.
 	calls stmtclass.Names
 	// endedBy is the command by which a statement has ended it. It is ControlRollback only if
@@ -523,16 +525,28 @@ func (t *transaction) onlyReads(o *operation) bool {
 	}
 }
 
-// builtinCalls returns the built-in names that an attempt's work has called, unless the caller
-// has declared the work read-only.
+// readsByText reports whether an attempt's work has queries that may hide a write. Those that the
+// caller has declared read-only, and those that the server checks, don't count.
+func (t *transaction) readsByText(o *operation) bool {
+	switch {
+	case o.Tx.Guard != decision.Unguarded:
+		return false
+	case o.Tx.Open():
+		return t.queried && !t.readOnly()
+	default:
+		return o.Info.DML && !o.ReadOnly
+	}
+}
+
+// builtinCalls returns the built-in names that the queries of readsByText have called.
 func (t *transaction) builtinCalls(o *operation) stmtclass.Names {
 	switch {
-	case o.Tx.Open() && !t.readOnly():
-		return t.calls
-	case !o.Tx.Open() && !o.ReadOnly:
-		return o.Info.Calls
-	default:
+	case !t.readsByText(o):
 		return 0
+	case o.Tx.Open():
+		return t.calls
+	default:
+		return o.Info.Calls
 	}
 }
 

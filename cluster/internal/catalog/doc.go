@@ -2,6 +2,6 @@
 // whether the application has overloaded a built-in function, and whether the database has
 // tables on other servers.
 //
-// It owns the queries and the last answer about overloads. It queries only after a failure or
-// before a hedge, and never decides an outcome. Open overloads.go or remotetables.go.
+// It owns the queries and the last answer about overloads. It queries only after a failure,
+// and never decides an outcome. Open overloads.go or remotetables.go.
 package catalog

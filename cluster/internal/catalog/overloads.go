@@ -20,8 +20,8 @@ const overloadsSQL = "select p.proname from pg_catalog.pg_proc p, pg_catalog.pg_
 	"where p.provolatile <> 'i' and n.oid = p.pronamespace and n.nspname <> 'pg_catalog'"
 
 const (
-	// maxAge is how long an answer serves where many operations may need one at once: for
-	// hedges, and after deadlines, which pass when the servers are overloaded.
+	// maxAge is how long an answer serves where many operations may need one at once: after
+	// deadlines, which pass when the servers are overloaded.
 	maxAge = time.Second
 	// lookupTimeout bounds a lookup after a lost response. It leaves room for a dial.
 	lookupTimeout = 500 * time.Millisecond
@@ -66,20 +66,6 @@ func (v *Overloads) LookUpQuickly(calls stmtclass.Names, failed *topology.Node) 
 
 // Last is LookUp without a query.
 func (v *Overloads) Last(calls stmtclass.Names) decision.Answer { return v.answer(calls, false) }
-
-// Query is LookUp on a connection of the caller's.
-func (v *Overloads) Query(ctx context.Context, conn *pgconn.PgConn, calls stmtclass.Names) (decision.Answer, error) {
-	err := v.query(ctx, conn)
-	return v.answer(calls, err == nil), err
-}
-
-// QueryUnlessRecent is Query, but accepts a recent answer.
-func (v *Overloads) QueryUnlessRecent(ctx context.Context, conn *pgconn.PgConn, calls stmtclass.Names) (decision.Answer, error) {
-	if v.queriedSince(v.clock.Nanos() - int64(maxAge)) {
-		return v.answer(calls, true), nil
-	}
-	return v.Query(ctx, conn, calls)
-}
 
 // answer searches the last list for calls. current says whether that list is new enough.
 func (v *Overloads) answer(calls stmtclass.Names, current bool) decision.Answer {

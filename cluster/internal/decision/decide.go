@@ -10,7 +10,15 @@ import (
 // Decide returns what a failed attempt means.
 func Decide(f *Facts) Decision {
 	verdict := classify(f)
-	return decideFrom(f, verdict, findReason(f, verdict))
+	reason := findReason(f, verdict)
+	if reason == NeedsOverloads {
+		// A guarded repetition shows whether the read writes. If the driver gives the statement
+		// up without that answer, it calls Decide again with LastAttempt.
+		if d := decideFrom(f, verdict, NothingToCommit); d.Repeat == RepeatStatement && d.NeedsGuard {
+			return d
+		}
+	}
+	return decideFrom(f, verdict, reason)
 }
 
 // decideFrom completes a decision whose outcome is known.
@@ -46,6 +54,12 @@ type Advice struct {
 	// Retry is where another attempt may succeed. In a Decision it is RetryNever if and only if
 	// nothing may be repeated.
 	Retry sqlstate.Retry
+	// NeedsGuard is set if the attempt may have committed a hidden write, so that its work must
+	// run again only as a Repetition.
+	NeedsGuard bool
+	// LiftGuard is set if a guarded transaction has come to a statement that shows its write.
+	// Its reads so far have hidden none, so it may begin again with its own access mode.
+	LiftGuard bool
 	// DropStatement is set if the statement's description may be outdated.
 	DropStatement bool
 	// OmitFenceRow is set if the next attempt must be sent without the fence's row.
@@ -67,9 +81,6 @@ const (
 	RepeatWork
 	// RepeatStatement means that the driver may run the statement again.
 	RepeatStatement
-	// RepeatAfterLookup is RepeatStatement on a condition. Before it sends the statement, the
-	// driver must look up Overloads on the new connection, and call Decide again.
-	RepeatAfterLookup
 )
 
 // classify looks the response up in the table of error codes.
@@ -77,7 +88,10 @@ func classify(f *Facts) sqlstate.Verdict {
 	switch r := &f.Response; {
 	case r.Failure == ServerError:
 		v := sqlstate.Classify(errorFacts(f))
-		if v.Effect == sqlstate.Undone && mayFollowCommit(f) {
+		if refusedByGuard(f) {
+			v = sqlstate.Verdict{Effect: sqlstate.Undone} // it says nothing about the node
+		}
+		if v.Effect == sqlstate.Undone && f.Request.Kind != Read && mayFollowCommit(f) {
 			v.Effect = sqlstate.Doubtful
 		}
 		return v
@@ -96,6 +110,11 @@ func classify(f *Facts) sqlstate.Verdict {
 	default:
 		return sqlstate.Verdict{}
 	}
+}
+
+// refusedByGuard reports whether the server has refused a write in a guarded attempt.
+func refusedByGuard(f *Facts) bool {
+	return f.Request.Guard != Unguarded && code(f) == sqlstate.ReadOnlySQLTransaction
 }
 
 // errorFacts describes a ServerError for the table.
@@ -129,7 +148,7 @@ func errorFacts(f *Facts) sqlstate.Facts {
 func mayFollowCommit(f *Facts) bool {
 	req := &f.Request
 	switch {
-	case req.Commit == CommitLater, req.Progress == Unsent, req.Kind == Read:
+	case req.Commit == CommitLater, req.Progress == Unsent:
 		return false
 	case req.Progress == Completed && (req.SimpleProtocol || req.Commit == CommitOnly):
 		return true

@@ -15,6 +15,9 @@ func TestUsualCases(t *testing.T) {
 	var (
 		read      = Request{Kind: Read, Commit: CommitAtEnd, Progress: Sent}
 		readCalls = Request{Kind: ReadWithCalls, Commit: CommitAtEnd, Progress: Sent}
+		hedge     = Request{Kind: Read, Commit: CommitAtEnd, Progress: Sent, Guard: Hedge}
+		repeated  = Request{Kind: Read, Commit: CommitAtEnd, Progress: Sent, Guard: Repetition}
+		guarded   = Request{Kind: Write, Scope: InTx, Progress: Sent, Guard: Repetition}
 		unsent    = Request{Kind: Write, Commit: CommitAtEnd}
 		write     = Request{Kind: Write, Commit: CommitAtEnd, Progress: Sent}
 		completed = Request{Kind: Write, Commit: CommitAtEnd, Progress: Completed}
@@ -63,7 +66,12 @@ func TestUsualCases(t *testing.T) {
 		{"a lost call of a built-in name", "postgres", readCalls, lost, Lookups{}, Session{}, NeedsOverloads, RepeatNothing, never},
 		{"it isn't overloaded", "postgres", readCalls, lost, Lookups{Overloads: No}, Session{}, NothingToCommit, RepeatStatement, otherNode},
 		{"it is overloaded", "postgres", readCalls, lost, Lookups{Overloads: Yes}, Session{}, MayCallOverload, RepeatNothing, never},
-		{"no node tells", "postgres", readCalls, lost, Lookups{Overloads: Unavailable}, Session{}, MayCallOverload, RepeatAfterLookup, otherNode},
+		{"no node tells", "postgres", readCalls, lost, Lookups{Overloads: Unavailable}, Session{}, MayCallOverload, RepeatNothing, never},
+		{"a guard replaces the lookup", "postgres", readCalls, lost, Lookups{}, Session{ReadsByText: true}, NothingToCommit, RepeatStatement, otherNode},
+		{"unless no attempt follows", "postgres", readCalls, lost, Lookups{}, Session{ReadsByText: true, LastAttempt: true}, NeedsOverloads, RepeatNothing, never},
+		{"a hedge writes", "postgres", hedge, answer(ConnIdle, "25006"), Lookups{}, Session{}, ServerRolledBack, RepeatNothing, never},
+		{"a repeated read writes", "postgres", repeated, answer(ConnIdle, "25006"), Lookups{}, Session{}, HidesWrite, RepeatNothing, never},
+		{"an INSERT under a guard", "postgres", guarded, answer(ConnInFailedTx, "25006"), Lookups{}, Session{}, ServerRolledBack, RepeatWork, anyNode},
 
 		{"a lost fenced COMMIT", "simnode", commit, lost, Lookups{Fence: FenceNotAsked}, Session{}, NeedsFence, RepeatNothing, never},
 		{"the fence confirms it", "simnode", commit, lost, Lookups{Fence: FenceCommitted}, Session{}, ConfirmedByFence, RepeatNothing, never},
@@ -124,6 +132,10 @@ func TestEffectOnNode(t *testing.T) {
 	} {
 		d := Decide(&Facts{Profile: new(engine.Profile), Request: Request{Commit: CommitAtEnd, Progress: Sent}, Response: c.response, Session: c.session})
 		assert.Equal(t, c.want, d.Node, name)
+	}
+	for _, guard := range []Guard{Hedge, Repetition} {
+		d := Decide(&Facts{Profile: new(engine.Profile), Request: Request{Kind: Read, Commit: CommitAtEnd, Progress: Sent, Guard: guard}, Response: readOnly})
+		assert.Equal(t, sqlstate.NodeFine, d.Node, "guard %d", guard)
 	}
 }
 

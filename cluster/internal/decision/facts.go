@@ -27,7 +27,21 @@ type Request struct {
 	// SimpleProtocol is set if the statement was sent as a Query message. The server then
 	// commits before it sends the last command tag, and not after.
 	SimpleProtocol bool
+	Guard          Guard
 }
+
+// Guard says why the driver has made an attempt's transaction read-only. A read may hide a write,
+// in a view or a policy. The server refuses that write in a guarded attempt.
+type Guard uint8
+
+const (
+	// Unguarded is an attempt whose access mode is the program's.
+	Unguarded Guard = iota
+	// Hedge runs beside the first attempt, whose result the caller gets if the hedge fails.
+	Hedge
+	// Repetition replaces a run that may have been committed.
+	Repetition
+)
 
 // Kind is the kind of work that an attempt's commit would make durable. If COMMIT is sent,
 // that is the whole transaction: a Read if none of its statements may have written.
@@ -212,6 +226,10 @@ type Session struct {
 	ChoseReadOnly bool
 	// Idempotent is set by WithIdempotent.
 	Idempotent bool
+	// ReadsByText is set if only their text says that the work's queries change nothing.
+	ReadsByText bool
+	// LastAttempt is set once the driver has given the statement up.
+	LastAttempt bool
 	// Cached is set if the statement's description is from an earlier execution.
 	Cached bool
 	// InputConsumed is set if rows of a COPY were read from their source, which can't be rewound.

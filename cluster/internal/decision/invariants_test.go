@@ -95,7 +95,7 @@ func allSessions() (sessions []Session) {
 		d := n
 		s := Session{
 			Use: Use(d.next(int(Bound) + 1)), Node: NodeRole(d.next(int(Worker) + 1)), CanRedirect: d.flag(), ChoseReadOnly: d.flag(),
-			Idempotent: d.flag(), Cached: d.flag(), InputConsumed: d.flag(), TakesSessionLock: d.flag(),
+			Idempotent: d.flag(), Cached: d.flag(), InputConsumed: d.flag(), TakesSessionLock: d.flag(), ReadsByText: true,
 		}
 		if d > 0 {
 			return sessions
@@ -136,6 +136,9 @@ func allAttempts(visit func(f *Facts, v sqlstate.Verdict, reason Reason)) {
 				for n := range digits(2 * (ConnInFailedTx + 1)) {
 					response.ContextDone, response.Conn = n.flag(), ConnState(n)
 					f = Facts{Profile: profile, Request: request, Response: response}
+					if code(&f) == sqlstate.ReadOnlySQLTransaction && response.ContextDone {
+						f.Request.Guard = Repetition // it matters only for this code, for which the context doesn't
+					}
 					v := classify(&f)
 					for _, f.Lookups.Fence = range [...]FenceAnswer{NotFenced, FenceNotAsked} {
 						answerAll(&f, v, func(f *Facts, reason Reason) { visit(f, v, reason) })
@@ -233,7 +236,7 @@ var doubts = []struct {
 	{"a part is committed", func(f *Facts) { f.Request.Scope = AfterPartialCommit }},
 	{"it changes the schema", func(f *Facts) { f.Request.ChangesSchema = true }},
 	{"the response is lost", func(f *Facts) {
-		if f.Response.Failure == ServerError {
+		if f.Response.Failure == ServerError && !refusedByGuard(f) { // which is news of an earlier run
 			f.Response = Response{Failure: ConnectionLost, ContextDone: f.Response.ContextDone}
 		}
 	}},
@@ -315,13 +318,12 @@ func TestRetriesAreSafe(t *testing.T) {
 			switch d.Repeat {
 			case RepeatWork:
 				c.holds(safe, "a transaction is repeated only if it had no effect", &g)
-			case RepeatAfterLookup:
-				c.holds(req.Kind == ReadWithCalls && req.Scope == Autocommit, "only a single read waits for a lookup", &g)
 			case RepeatStatement:
 				c.holds(safe || s.Idempotent && req.Scope == Autocommit, "a write that may have been committed isn't repeated", &g)
-				c.holds(f.Lookups.Overloads <= No || s.Idempotent, "a read is repeated only after a current lookup", &g)
 			}
-			if d.Repeat == RepeatStatement || d.Repeat == RepeatAfterLookup {
+			mayBeCommitted := reason == NothingToCommit && req.Progress != Unsent && req.Commit != CommitLater
+			c.holds(!mayBeCommitted || d.NeedsGuard, "a read that may have been committed is repeated only under a guard", &g)
+			if d.Repeat == RepeatStatement {
 				staysConnected := d.Retry == sqlstate.RetrySameSession || d.Retry == sqlstate.RetryAnyNode
 				c.holds(!s.InputConsumed, "a COPY can't be repeated without its rows", &g)
 				c.holds(s.Use != Bound || staysConnected && f.Response.Conn != ConnClosed, "a session keeps its state", &g)

@@ -100,7 +100,7 @@ func unlessOverloaded(f *Facts) Reason {
 		return MayCallOverload
 	case answer == NoBefore, f.Response.ContextDone:
 		// Deadlines pass when the servers are overloaded, and then the catalog doesn't answer
-		// either. The driver repeats such a statement only after a new lookup.
+		// either. A repetition of such a statement is guarded.
 		return NothingToCommit
 	default:
 		return MayCallOverload
@@ -135,6 +135,8 @@ func mayFollowRemoteCommit(f *Facts, v sqlstate.Verdict) bool {
 func earlierCommit(f *Facts, v sqlstate.Verdict) Reason {
 	req, profile := &f.Request, f.Profile
 	switch {
+	case req.Guard == Repetition && req.looksLikeRead() && refusedByGuard(f):
+		return HidesWrite
 	case req.Scope == AfterPartialCommit, profile.CommitsBeforeSchemaChange && committedBeforeSchemaChange(f):
 		return PartlyCommitted
 	case req.Progress == Unsent, req.looksLikeRead(), refusedBeforeRunning(f, v):

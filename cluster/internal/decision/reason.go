@@ -47,6 +47,8 @@ const (
 	FenceGaveNoAnswer
 	// MayCallOverload means that what looks like a read may have been a write.
 	MayCallOverload
+	// HidesWrite means that a Repetition has tried to write, so the earlier run may have written.
+	HidesWrite
 	// RemoteMayHaveCommitted means that the node hasn't committed, but another server may have.
 	RemoteMayHaveCommitted
 	// RemoteTablesUnknown means that the node hasn't committed, and hasn't said whether other servers take part.
@@ -101,6 +103,7 @@ func (r Reason) String() string {
 		ServerInDoubt:          "the server itself doesn't know",
 		FenceGaveNoAnswer:      "it had been sent, no final answer came, and neither did the commit fence's",
 		MayCallOverload:        "it looks like a read, but may have called a function that writes",
+		HidesWrite:             "it looks like a read, but writes, and an earlier run may have been committed",
 		RemoteMayHaveCommitted: "another server may have committed its part first",
 		RemoteTablesUnknown:    "the catalog hasn't said whether other servers take part in its commit",
 		CommittedInside:        "its failing part was undone, but what came before may have been committed",

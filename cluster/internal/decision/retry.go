@@ -10,11 +10,16 @@ import (
 func advise(f *Facts, v sqlstate.Verdict, reason Reason) Advice {
 	req, s, errorCode := &f.Request, &f.Session, code(f)
 	a := Advice{Kind: v.Kind, Node: v.Node, Retry: v.Retry, DropStatement: v.DropStatement || suggestsOutdatedTypes(v, errorCode)}
+	a.NeedsGuard = s.ReadsByText && mayHaveCommittedRead(f, reason)
 	canReplan := s.Cached && req.losesNothing() && req.Commit != CommitInside && v.Effect == sqlstate.Undone
 	canRedirect := s.CanRedirect && s.Use != Bound && req.losesNothing() && !s.InputConsumed
 	switch {
 	case f.Response.Failure == EarlierError:
 		// The earlier error's advice stands.
+	case refusedByGuard(f):
+		if !req.looksLikeRead() {
+			a.Retry, a.LiftGuard = sqlstate.RetryAnyNode, true
+		}
 	case f.Response.Failure == UnreadableRows && req.looksLikeRead():
 		a.Retry = sqlstate.RetrySameSession
 	case f.Response.FenceRowOverLimit && req.Scope == Autocommit && reason == ServerRolledBack:
@@ -42,10 +47,18 @@ func advise(f *Facts, v sqlstate.Verdict, reason Reason) Advice {
 	return a
 }
 
+// mayHaveCommittedRead reports whether work is without effect only because it counts as a read.
+func mayHaveCommittedRead(f *Facts, reason Reason) bool {
+	if reason == ServerRolledBack {
+		return f.Response.Failure == ServerError && mayFollowCommit(f)
+	}
+	return reason == NothingToCommit && f.Request.Progress != Unsent && f.Request.Commit != CommitLater
+}
+
 // findRepeat decides what may run again. Only work without effect may, or a statement that
 // the caller has declared idempotent and whose outcome is unknown.
 func findRepeat(f *Facts, v sqlstate.Verdict, reason Reason, a Advice) Repeat {
-	safe, overloads := reason.Outcome().SafeToRepeat(), f.Lookups.Overloads
+	safe := reason.Outcome().SafeToRepeat()
 	idempotent := f.Session.Idempotent && f.Request.Scope == Autocommit && f.Session.Use == Unused
 	switch {
 	case a.Retry == sqlstate.RetryNever, reason.Outcome() == outcome.Committed:
@@ -57,8 +70,6 @@ func findRepeat(f *Facts, v sqlstate.Verdict, reason Reason, a Advice) Repeat {
 		return RepeatNothing
 	case idempotent && a.Retry != sqlstate.RetrySameSession:
 		return RepeatStatement
-	case (overloads == NoBefore || overloads == Unavailable) && f.Request.Kind == ReadWithCalls && f.Request.Scope == Autocommit:
-		return RepeatAfterLookup
 	case safe:
 		return RepeatStatement
 	default:
@@ -80,7 +91,7 @@ func LostRun(f *Facts, reason Reason) bool {
 func statementCanRepeat(f *Facts, v sqlstate.Verdict, reason Reason, a Advice) bool {
 	s, scope, connected := &f.Session, f.Request.Scope, f.Response.Conn != ConnClosed
 	switch {
-	case s.InputConsumed, f.Response.Failure == EarlierError, scope == AfterPartialCommit:
+	case s.LastAttempt, s.InputConsumed, f.Response.Failure == EarlierError, scope == AfterPartialCommit:
 		return false
 	case a.Retry == sqlstate.RetrySameSession:
 		return connected

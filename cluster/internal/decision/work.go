@@ -85,7 +85,7 @@ const (
 	RerunNeedsSession
 	// RerunAfterBackoff means that another attempt may follow, within the limits.
 	RerunAfterBackoff
-	// RerunUncounted means that the attempt begins again at once, because no node has seen it.
+	// RerunUncounted means that the attempt begins again at once, because only the driver has ended it.
 	RerunUncounted
 )
 
@@ -100,7 +100,7 @@ func DecideRerun(f *RunFacts) Rerun {
 		return RerunNever // as for any other operation; thirty attempts would take half a minute
 	case f.SessionLost:
 		return RerunNeedsSession
-	case e.Obstacle == TurnTimeout && e.Retryable && !f.Elapsed:
+	case (e.Obstacle == TurnTimeout || e.Decision.LiftGuard) && e.Retryable && !f.Elapsed:
 		return RerunUncounted
 	default:
 		return RerunAfterBackoff

@@ -97,6 +97,9 @@ func (x *Exchange) applyClass(info stmtclass.Info) {
 	}
 	x.Info = info
 	x.ReadOnly = x.ReadOnly && !info.Changes
+	if x.Guarded() && (info.Class != stmtclass.Read || !info.DML) {
+		x.Tx.Guard = decision.Unguarded
+	}
 	x.noteForcedRestart()
 	x.CommitsEarly = x.commitsEarly(&x.Info) && (x.Tx.Open() || info.Commands > 1)
 	x.Tx.CommitAfter = x.Tx.CommitAfter && !info.ControlsTx && !info.Copy && !x.CommitsEarly
@@ -192,7 +195,7 @@ func (x *Exchange) RequestFacts() decision.Request {
 	_, copies := x.Task.(*Copy)
 	return decision.Request{
 		Kind: x.kind(), Scope: x.Tx.Scope, Commit: x.commitPoint(), Progress: x.progress(),
-		ChangesSchema:  x.ChangesSchema(),
+		ChangesSchema: x.ChangesSchema(), Guard: x.Tx.Guard,
 		SimpleProtocol: copies || x.multi != nil || x.Task == nil && x.Mode == pgx.QueryExecModeSimpleProtocol,
 	}
 }

@@ -88,6 +88,9 @@ type Tx struct {
 	Wrote bool
 	// CommitAfter asks for COMMIT to be sent in the statement's flush.
 	CommitAfter bool
+	// Guard makes an autocommit read run in a read-only transaction. Send clears it for any other
+	// autocommit statement. In a transaction it only reports what Begin has done.
+	Guard decision.Guard
 	// CheckWrites asks the server whether a statement that looks like a read has written; see
 	// Result.ReadOnlyProven. It isn't supported with a Task or the simple protocol.
 	CheckWrites bool

@@ -156,7 +156,7 @@ func (x *Exchange) sendUndescribed(ctx context.Context) error {
 
 // needsBundle reports whether other commands must be sent in the statement's flush.
 func (x *Exchange) needsBundle() bool {
-	return x.Tx.Begin != "" || x.pidCheck != "" || x.Conn.timelineCheck.Due() || x.Tx.CommitAfter || x.Tx.CheckWrites || x.wantsFenceRow() || x.wantsReceipt()
+	return x.Tx.Begin != "" || x.pidCheck != "" || x.Conn.timelineCheck.Due() || x.Tx.CommitAfter || x.Tx.CheckWrites || x.wantsFenceRow() || x.wantsReceipt() || x.Guarded()
 }
 
 // sendBundled sends a statement in one flush with its related commands: BEGIN and the server's
@@ -176,6 +176,9 @@ func (x *Exchange) sendBundled(ctx context.Context, add func(*bundle.Bundle)) er
 			b.Command(sql)
 		}
 	}
+	if x.Guarded() {
+		b.Command(beginGuard)
+	}
 	if x.pidCheck != "" {
 		b.Command(x.pidCheck)
 	}
@@ -190,6 +193,8 @@ func (x *Exchange) sendBundled(ctx context.Context, add func(*bundle.Bundle)) er
 	}
 	if x.Tx.CommitAfter {
 		x.Result.CommitSent, x.Result.Fenced = true, x.Result.Fenced || x.Fence.Receipt.Known()
+	}
+	if x.Tx.CommitAfter || x.Guarded() {
 		b.Command("commit")
 	}
 	if err := b.Send(ctx); err != nil {
@@ -206,6 +211,11 @@ func (x *Exchange) sendBundled(ctx context.Context, add func(*bundle.Bundle)) er
 	}
 	if x.Conn.timelineCheck.Due() {
 		if err := x.readTimelineCheck(b); err != nil {
+			return err
+		}
+	}
+	if x.Guarded() {
+		if _, err := b.Tag(); err != nil {
 			return err
 		}
 	}
@@ -254,6 +264,14 @@ func (x *Exchange) sendInterpolated(ctx context.Context) (err error) {
 		}
 	}()
 	x.markSent()
+	if x.Guarded() {
+		return x.sendGuardedText(ctx)
+	}
+	return x.sendText(ctx)
+}
+
+// sendText has pgx send the statement as a Query message.
+func (x *Exchange) sendText(ctx context.Context) error {
 	args := append([]any{pgx.QueryExecModeSimpleProtocol}, x.Args...)
 	rows, err := x.Conn.Pgx.Query(ctx, x.SQL, args...)
 	if err != nil {

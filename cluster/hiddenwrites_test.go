@@ -1,0 +1,212 @@
+package cluster_test
+
+import (
+	"context"
+	"database/sql"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/internal/virtualtime"
+	"github.com/anywriter/anywriter/simnode"
+	"github.com/anywriter/anywriter/simnode/hook"
+	"github.com/anywriter/anywriter/sqltest/faultproxy"
+)
+
+// hiddenWriteSchema has a view that adds a row to visits. late_visit does so at its third row.
+const hiddenWriteSchema = `
+create table visits (id serial primary key);
+create function add_visit() returns int language sql as 'insert into visits default values returning 1';
+create view visit as select add_visit() as n;
+create view late_visit as select case when i = 3 then add_visit() else 0 end as n from generate_series(1, 3) i;
+create view no_visit as select 1 as n`
+
+var allExecModes = []string{"cache_statement", "cache_describe", "describe_exec", "exec", "simple_protocol"}
+
+// lostValue is the argument of a read whose response loseResponse loses.
+const lostValue = "lost answer"
+
+func loseResponse(proxy *faultproxy.Proxy) *faultproxy.Armed {
+	return proxy.MustAdd(atSync(lostValue, faultproxy.CutReply, faultproxy.After))
+}
+
+func loseCommit(proxy *faultproxy.Proxy) *faultproxy.Armed {
+	return proxy.MustAdd(atSync("commit\x00", faultproxy.CutReply, faultproxy.After))
+}
+
+func readOf(view string) string {
+	return "select n from " + view + " where $1::text <> '' -- a comment"
+}
+
+// waysToRead returns functions that run a read, and check its column if they can.
+func waysToRead(t *testing.T, db *sql.DB) map[string]func(text string) error {
+	ctx, pool := t.Context(), drivertest.ClusterOf(t, db)
+	collect := func(rows pgx.Rows, _ error) error { // CollectRows returns the same error
+		_, err := pgx.CollectRows(rows, pgx.RowToStructByName[struct{ N int }])
+		return err
+	}
+	return map[string]func(string) error{
+		"Exec": func(text string) error { return errorOnly(db.ExecContext(ctx, text, lostValue)) },
+		"database/sql": func(text string) error {
+			rows, err := db.QueryContext(ctx, text, lostValue)
+			if err != nil {
+				return err
+			}
+			columns, _ := rows.Columns() // an error leaves them empty
+			assert.Equal(t, []string{"n"}, columns)
+			for rows.Next() {
+			}
+			return rows.Err()
+		},
+		"Pool.Query": func(text string) error { return collect(pool.Query(ctx, text, lostValue)) },
+		"the simple protocol as an option": func(text string) error {
+			return collect(pool.Query(ctx, text, pgx.QueryExecModeSimpleProtocol, lostValue))
+		},
+		"a batch": func(text string) error {
+			var batch pgx.Batch
+			batch.Queue("select 1")
+			batch.Queue(text, lostValue)
+			return pool.SendBatch(ctx, &batch).Close()
+		},
+	}
+}
+
+// takeVisits returns the number of visits, and deletes them.
+func takeVisits(t *testing.T, server *pgtest.Server) string {
+	return drivertest.Control(t, server, "with gone as (delete from visits returning 1) select count(*) from gone")
+}
+
+func TestHiddenWriteIsNotRepeated(t *testing.T) {
+	t.Parallel()
+	server := pgtest.Start(t, pgtest.Options{})
+	runScript(t, server, hiddenWriteSchema)
+	check := func(t *testing.T, dsn, addr string) {
+		for _, mode := range allExecModes {
+			db, proxy := throughProxy(t, drivertest.Patient(dsn), addr, "default_query_exec_mode="+mode)
+			for way, read := range waysToRead(t, db) {
+				for _, view := range []string{"visit", "late_visit"} {
+					loseResponse(proxy)
+					err := read(readOf(view))
+					assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "%s, %s, %s: %v", mode, way, view, err)
+					assert.Equal(t, "1", takeVisits(t, server), "%s, %s, %s", mode, way, view)
+				}
+				for _, view := range []string{"no_visit", "(table no_visit limit 0) nothing"} {
+					lost := loseResponse(proxy)
+					assert.NoError(t, read(readOf(view)), "%s, %s, %s", mode, way, view)
+					assert.Equal(t, 1, lost.Fired())
+				}
+			}
+			require.NoError(t, errorOnly(db.Exec("select n from visit")), "no transaction is left, and the node takes writes")
+			assert.Equal(t, "1", takeVisits(t, server))
+			drivertest.CheckIdle(t, db)
+			require.NoError(t, db.Close())
+		}
+	}
+	t.Run("direct", func(t *testing.T) { check(t, server.DSN(), server.Addr()) })
+	t.Run("PgBouncer", func(t *testing.T) {
+		bouncer := server.Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": "transaction"}})
+		check(t, bouncer.DSN(), bouncer.Addr())
+	})
+}
+
+func TestRepeatedReadTakesOneFlushAndNoLookup(t *testing.T) {
+	t.Parallel()
+	server := pgtest.Start(t, pgtest.Options{})
+	for _, mode := range allExecModes {
+		db, proxy := throughProxy(t, drivertest.Patient(server.DSN()), server.Addr(), "default_query_exec_mode="+mode)
+		var mu sync.Mutex
+		var flushes []string
+		open := map[int64]string{}
+		proxy.MustAdd(faultproxy.Rule{Direction: faultproxy.ToServer, Action: faultproxy.Observe, Match: func(m faultproxy.Message) bool {
+			mu.Lock()
+			defer mu.Unlock()
+			open[m.Conn] += string(m.Body())
+			if m.Type == 'S' || m.Type == 'Q' {
+				flushes = append(flushes, open[m.Conn])
+				delete(open, m.Conn)
+			}
+			return false
+		}})
+		loseResponse(proxy)
+		require.NoError(t, errorOnly(db.Exec("select lower($1)", lostValue)))
+		mu.Lock()
+		sent := strings.Join(flushes, "<flush>")
+		mu.Unlock()
+		assert.Regexp(t, `begin read only[^<]*`+lostValue+`[^<]*commit`, strings.ToValidUTF8(sent, "?"), mode)
+		assert.NotContains(t, sent, "provolatile", mode)
+	}
+}
+
+func TestOtherRepetitionsMayWrite(t *testing.T) {
+	t.Parallel()
+	server := pgtest.Start(t, pgtest.Options{})
+	runScript(t, server, hiddenWriteSchema+`; create sequence runs;
+		create function conflict_once() returns int language plpgsql as
+			'begin if nextval(''runs'') = 1 then raise serialization_failure; end if; return add_visit(); end';
+		create view conflicting_visit as select conflict_once() as n`)
+	db, proxy := throughProxy(t, drivertest.Patient(server.DSN()), server.Addr())
+	for _, hint := range []func(context.Context) context.Context{driver.WithIdempotent, driver.WithReadOnly} {
+		loseResponse(proxy)
+		require.NoError(t, errorOnly(db.ExecContext(hint(t.Context()), readOf("visit"), lostValue)))
+		assert.Equal(t, "2", takeVisits(t, server))
+	}
+	require.NoError(t, errorOnly(db.Exec("select n from conflicting_visit")))
+	assert.Equal(t, "1", takeVisits(t, server))
+}
+
+func TestHedgeCannotWrite(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []pgx.QueryExecMode{pgx.QueryExecModeCacheStatement, pgx.QueryExecModeSimpleProtocol} {
+		onWarmBed(t, func(c *pgx.ConnConfig) { c.DefaultQueryExecMode = mode }, func(b readBed) {
+			require.NoError(b, errorOnly(b.db.Exec(hiddenWriteSchema)))
+			virtualtime.Sleep(100 * time.Millisecond)
+			for i, view := range []string{"visit", "late_visit"} {
+				b.stall(50*time.Millisecond, b.nextNode())
+				rows, _ := b.pool.Query(b.Context(), "select n from "+view+" kv") // CollectRows returns the same error
+				require.NoError(b, errorOnly(pgx.CollectRows(rows, pgx.RowTo[int])), view)
+				virtualtime.Sleep(time.Second)
+				require.EqualValues(b, i+1, b.pool.Stats().Hedges.Sent, "the read was slow enough for a hedge")
+				var visits int
+				require.NoError(b, b.db.QueryRow("select count(*) from visits").Scan(&visits))
+				require.Equal(b, i+1, visits, view)
+			}
+			for _, n := range b.pool.Stats().Nodes {
+				assert.Equal(b, cluster.RoleWriter, n.Role)
+				assert.Zero(b, n.Outcomes.CommitSent)
+			}
+			drivertest.CheckIdle(b, b.db)
+		})
+	}
+}
+
+func TestRepeatedReadOnTheSimulator(t *testing.T) {
+	t.Parallel()
+	for _, dsql := range []bool{false, true} {
+		sim := drivertest.StartSim(t, simnode.Config{Nodes: 1, DSQL: dsql})
+		var guards atomic.Int64
+		t.Cleanup(sim.Intercept(hook.Set{After: func(st hook.Statement, r hook.Result) {
+			if strings.HasPrefix(st.SQL, "begin read only") && r.Code == "" {
+				guards.Add(1)
+			}
+		}}))
+		for _, mode := range allExecModes {
+			db := drivertest.OpenDSN(t, drivertest.WithParams(drivertest.Patient(sim.DSN()), "default_query_exec_mode="+mode))
+			for way, read := range waysToRead(t, db) {
+				require.NoError(t, errorOnly(sim.CutAfter(simnode.Statements("%one_row%"), 1)))
+				assert.NoError(t, read(readOf("(select 1 as n) one_row")), "DSQL %t, %s, %s", dsql, mode, way)
+				assert.EqualValues(t, 1, guards.Swap(0), "DSQL %t, %s, %s", dsql, mode, way)
+			}
+			drivertest.CheckIdle(t, db)
+		}
+	}
+}

@@ -1,0 +1,71 @@
+package exchange
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/anywriter/anywriter/cluster/internal/decision"
+)
+
+// beginGuard precedes a guarded statement in its flush, and COMMIT follows the statement.
+const beginGuard = "begin read only"
+
+// Guarded reports whether an autocommit statement runs in a read-only transaction of the
+// driver's. The caller must then call EndGuard.
+func (x *Exchange) Guarded() bool { return x.Tx.Guard != decision.Unguarded && !x.Tx.Open() }
+
+// EndGuard ends the transaction of a guarded statement if that is still open, as it is after an
+// error. Nothing may be left to read.
+func (x *Exchange) EndGuard(ctx context.Context) {
+	if x.Conn.PG.IsClosed() || x.Conn.PG.TxStatus() == 'I' {
+		return
+	}
+	_, err := x.Conn.execSimple(ctx, "commit") // it rolls a failed transaction back
+	x.Result.Err = cmp.Or(x.Result.Err, err)
+	if x.Conn.PG.TxStatus() != 'I' {
+		x.Conn.Destroy()
+	}
+}
+
+// sendGuardedText is sendText for a guarded statement. pgx's Query reads only the first result of
+// a text, so the three commands are a batch, which pgx joins into one message.
+func (x *Exchange) sendGuardedText(ctx context.Context) error {
+	if x.Conn.Pgx.Config().DefaultQueryExecMode != pgx.QueryExecModeSimpleProtocol {
+		// The mode is an option of this call, and a batch takes none.
+		if _, err := x.Conn.execSimple(ctx, beginGuard); err != nil {
+			return err
+		}
+		return x.sendText(ctx)
+	}
+	var batch pgx.Batch
+	batch.Queue(beginGuard)
+	batch.Queue(x.SQL, x.Args...)
+	batch.Queue("commit")
+	results := x.Conn.Pgx.SendBatch(x.startTrace(ctx), &batch)
+	_, _ = results.Exec() // Query repeats the error
+	rows, err := results.Query()
+	if err != nil {
+		_ = results.Close() // repeats err
+		return err
+	}
+	x.simple = &batchRows{Rows: rows, results: results}
+	return nil
+}
+
+// batchRows are the rows of a batch's statement, whose Close also reads the rest of the batch.
+type batchRows struct {
+	pgx.Rows
+	results pgx.BatchResults
+	err     error
+}
+
+// Close reads up to ReadyForQuery.
+func (r *batchRows) Close() {
+	r.Rows.Close()
+	r.err = r.results.Close()
+}
+
+// Err returns the first error of the batch.
+func (r *batchRows) Err() error { return cmp.Or(r.Rows.Err(), r.err) }
