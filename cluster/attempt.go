@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/anywriter/anywriter/cluster/internal/catalog"
@@ -94,8 +96,10 @@ func (s *Session) ensureLease(ctx context.Context, o *operation) error {
 	if err := s.leaseFor(ctx, o, h); err != nil {
 		return err
 	}
-	if o == nil && !s.route.reserving { // Acquire only reserves it
-		s.recordRawUse(loopOf(ctx))
+	if o == nil && !s.route.reserving && !s.tx.active() { // the application gets the connection; Acquire only reserves it
+		if err := effectsOf(ctx).beforeCommit(); err != nil {
+			return notSent(err)
+		}
 	}
 	if h.token != nil || s.tokens.HasTxToken() {
 		return causalOp{s, o}.await(ctx, h)
@@ -126,7 +130,10 @@ func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
 		}
 	}
 	o.scope = s.scopeOf(o)
-	s.guard(o)
+	s.guard(o, hints)
+	if o.effects != nil || s.observers.effects != nil {
+		o.Gate = (*commitGate)(s)
+	}
 	if s.tokens.Active() {
 		o.Tx.CheckWrites = causalOp{s, o}.needsWriteCheck()
 	}
@@ -141,7 +148,6 @@ func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
 	if o.Task != nil && o.ReadBatchAhead() {
 		o.Result.Answered = o.Conn.AnsweredAt(o.Result.Started)
 		s.lease.Answered()
-		s.recordStreaming(ctx, o)
 		return nil
 	}
 	if !o.WantsRows {
@@ -161,20 +167,36 @@ func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
 	}
 	if !o.Done() {
 		s.lease.Answered() // the caller may take any time to read the rows
-		s.recordStreaming(ctx, o)
 	}
 	return err
 }
 
 // guard makes the attempt's transaction read-only if its reads may run a second time, so that the
 // server refuses a write that they hide.
-func (s *Session) guard(o *operation) {
+func (s *Session) guard(o *operation, h *hints) {
 	switch {
 	case o.purpose == toHedge:
 		o.Tx.Guard = decision.Hedge
-	case o.lostRead != nil:
+	case o.Tx.First():
+		s.tx.guarded = s.readerOf(o).followsLostRead() && !s.tx.readOnly() && !s.accessModeSet && o.Class().Class != stmtclass.Write
+		if s.tx.guarded {
+			o.Tx.Begin = strings.Replace(o.Tx.Begin, " "+string(pgx.ReadWrite), "", 1) + " " + string(pgx.ReadOnly)
+		}
+	case o.Tx.Open():
+	case o.lostRead != nil, s.readerOf(o).followsLostRead() && !h.readOnly && !h.idempotent:
 		o.Tx.Guard = decision.Repetition
 	}
+	if s.tx.guarded && o.Tx.Open() {
+		o.Tx.Guard = decision.Repetition
+	}
+}
+
+// readerOf returns the owner of an attempt's reads.
+func (s *Session) readerOf(o *operation) reader {
+	if o.Tx.Open() {
+		return reader{call: s.observers.effects, kind: txOfReads, ofRunTx: s.observers.watch != nil}
+	}
+	return reader{call: o.effects, kind: autocommitRead}
 }
 
 // finish reads the rest of an operation's exchange, once.
@@ -388,6 +410,7 @@ func (s *Session) endAttachedCommit(ctx context.Context, o *operation) {
 		return
 	}
 	commit := o.commitPart() // the statement's own rows have been read
+	commit.Tx.Guard = o.Tx.Guard
 	f := s.newFailure(ctx, commit, o.Result.CommitErr)
 	d := s.decide(ctx, commit, f)
 	err := commit.errorFor(f, d)
@@ -533,6 +556,7 @@ func (s *Session) applyDecision(ctx context.Context, o *operation, f *failure, d
 	if d.NeedsGuard {
 		o.lostRead = f
 	}
+	s.readerOf(o).apply(d.Advice)
 	partial := d.Reason == decision.PartlyCommitted || o.CommitsEarly && !d.Outcome().SafeToRepeat()
 	if partial && f.facts.Request.Scope != decision.Autocommit {
 		s.notePartialCommit()
@@ -577,9 +601,10 @@ func outerContext(ctx context.Context) context.Context {
 // This file reports a session's commits to the Retry or RunTx in whose function they happen; see
 // the type effects.
 
-// recordEffect tells the loops of an attempt that has ended what it has committed.
+// recordEffect tells the loops of an attempt that has ended what it has committed. That replaces
+// the count of countCommit.
 func (s *Session) recordEffect(ctx context.Context, o *operation) {
-	if s.observers.loop == nil && s.observers.streamingIn == nil && loopOf(ctx) == nil {
+	if s.observers.effects == nil && o.effects == nil {
 		return
 	}
 	err, endsTx := o.Result.Err, o.Commit || o.Result.CommitSent
@@ -590,23 +615,30 @@ func (s *Session) recordEffect(ctx context.Context, o *operation) {
 	switch {
 	case err != nil && OutcomeOf(err).SafeToRepeat():
 		if calls != 0 && o.Result.Sent && !o.Tx.Open() && ctx.Err() != nil { // the catalog had little time to answer
-			loopOf(ctx).addCalls(s.committedCalls(o, calls))
+			o.effects.addCalls(s.committedCalls(o, calls))
 		}
 	case err != nil, s.committedWrite(o):
-		loopOf(ctx).addCommits(1)
-		s.observers.loop.addCommits(1)
+		o.effects.addCommits(1)
+		s.observers.effects.addCommits(1)
 	case calls == 0:
 	case !o.Tx.Open():
-		loopOf(ctx).addCalls(s.committedCalls(o, calls))
+		o.effects.addCalls(s.committedCalls(o, calls))
 	case s.observers.watch != nil && endsTx: // RunTx doesn't repeat its own transaction after this
-		if l := s.observers.loop; l != nil {
-			l.outer.addCalls(s.committedCalls(o, calls))
+		if e := s.observers.effects; e != nil {
+			e.outer.addCalls(s.committedCalls(o, calls))
 		}
 	case endsTx, o.Info.Commits:
-		cmp.Or(s.observers.loop, loopOf(ctx)).addCalls(s.committedCalls(o, calls))
+		cmp.Or(s.observers.effects, o.effects).addCalls(s.committedCalls(o, calls))
 	}
-	s.observers.streamingIn.addCommits(-1)
-	s.observers.streamingIn = nil
+	switch o.counted {
+	case countedAsCommit:
+		o.effects.addCommits(-1)
+		s.observers.effects.addCommits(-1)
+	case countedAsRead:
+		r := s.readerOf(o)
+		r.call.addReads(r.kind, -1)
+	}
+	o.counted = notCounted
 }
 
 func (s *Session) committedCalls(o *operation, names stmtclass.Names) committedCalls {
@@ -627,19 +659,48 @@ func (s *Session) committedWrite(o *operation) bool {
 	}
 }
 
-// recordStreaming counts an attempt as a commit while the caller reads its results, because the
-// server may commit it before they are closed.
-func (s *Session) recordStreaming(ctx context.Context, o *operation) {
-	if o.Result.CommitSent || o.Info.EndsTx || o.CommitsEarly || !o.Tx.Open() && o.MayWrite() {
-		s.observers.streamingIn = cmp.Or(loopOf(ctx), s.observers.loop)
-		s.observers.streamingIn.addCommits(1)
+// commitGate implements [exchange.Gate] for a session's open operation.
+type commitGate Session
+
+// Admit calls countCommit.
+func (g *commitGate) Admit() error { return (*Session)(g).countCommit(g.openOp) }
+
+// countCommit counts an attempt that may commit a write before it is sent, because the function of
+// a Retry may return while another goroutine waits for the response, or with the rows still open.
+// If the function has failed by now, the attempt is refused, or guarded if it is an autocommit read.
+func (s *Session) countCommit(o *operation) error {
+	switch {
+	case s.mayMakeDurable(o):
+		o.counted = countedAsCommit
+		ofStatement, ofTx := o.effects.addCommits(1), s.observers.effects.addCommits(1)
+		if !ofStatement || !ofTx {
+			return errCallClosed
+		}
+	case o.Tx.Guard != decision.Unguarded:
+	case !o.Tx.Open() && s.tx.readsByText(o):
+		o.counted = countedAsRead
+		if !o.effects.addReads(autocommitRead, 1) {
+			o.Tx.Guard = decision.Repetition
+		}
+	case o.Commit && s.tx.readsByText(o), o.Tx.CommitAfter && !s.tx.readOnly():
+		o.counted = countedAsRead
+		if !s.observers.effects.addReads(txOfReads, 1) {
+			return errCallClosed
+		}
 	}
+	return nil
 }
 
-// recordRawUse notes that the function of l, which may be nil, gets the server connection. The
-// session doesn't see what it commits there outside a transaction.
-func (s *Session) recordRawUse(l *retryLoop) {
-	if !s.tx.active() {
-		l.addCommits(1)
+// mayMakeDurable is what committedWrite can know before an attempt is sent.
+func (s *Session) mayMakeDurable(o *operation) bool {
+	switch {
+	case o.Commit:
+		return s.committedWrite(o)
+	case !o.Tx.Open():
+		return o.MayWrite() || o.Info.Control == stmtclass.ControlPrepared
+	case o.Tx.CommitAfter, o.CommitsEarly, o.Info.Commits:
+		return s.tx.wrote || o.MayWrite()
 	}
+	profile := o.Conn.Node.Profile()
+	return o.MayWrite() && (o.Info.EndsTx || o.ChangesSchema() && (profile.NonTransactionalDDL || profile.CommitsBeforeSchemaChange))
 }

@@ -59,6 +59,7 @@ type Cluster struct {
 	causality *causal.Checker
 	hedges    bool // hedges is Settings.Hedges.
 	overloads *catalog.Overloads
+	rawUse    anonymousRawUse
 
 	finder finder
 
@@ -129,7 +130,7 @@ func (c *Cluster) topologyConfig() topology.Config {
 		Dial: topology.DialFunc(c.config.DialFunc), Events: &c.events,
 		Hooks: hook.Hooks{
 			Before: c.config.BeforeConnect, After: c.config.AfterConnect, NewError: newHookError,
-			WrapTracer: c.config.pgxFields.TrackStatements,
+			WrapTracer: c.wrapTracer,
 		},
 		Attach: func(conn *topology.Conn) topology.Attachment {
 			return exchange.Attach(conn, &c.fence.Fence, c.config.pgxFields)

@@ -42,6 +42,11 @@ func (driverAPI) QueryInto(ctx context.Context, s *Session, r *Rows, sql string,
 	return s.queryInto(ctx, r, sql, args)
 }
 
+// RecordRawUse calls Session.recordRawUse. checkout is the context that began the checkout.
+func (driverAPI) RecordRawUse(checkout context.Context, s *Session) {
+	s.recordRawUse(effectsOf(checkout))
+}
+
 // DiscardConn calls Session.discardConn.
 func (driverAPI) DiscardConn(s *Session, cause error) { s.discardConn(cause) }
 

@@ -164,6 +164,128 @@ func TestOtherRepetitionsMayWrite(t *testing.T) {
 	assert.Equal(t, "1", takeVisits(t, server))
 }
 
+// The statement isn't repeated by itself here, but with the function of RunTx or Retry.
+func TestHiddenWriteInFunctionThatRunsAgain(t *testing.T) {
+	t.Parallel()
+	server := pgtest.Start(t, pgtest.Options{})
+	runScript(t, server, hiddenWriteSchema)
+	for _, mode := range []string{"cache_statement", "simple_protocol"} {
+		db, proxy := throughProxy(t, drivertest.Patient(server.DSN()), server.Addr(), "default_query_exec_mode="+mode)
+		ctx, pool := t.Context(), drivertest.ClusterOf(t, db)
+		runTx := func(ctx context.Context, opts *driver.TxOptions, text string) error {
+			return driver.RunTx(ctx, db, opts, func(ctx context.Context, tx *sql.Tx) error {
+				return errorOnly(tx.ExecContext(ctx, text, lostValue))
+			})
+		}
+		for way, run := range map[string]func(text string) error{
+			"RunTx": func(text string) error { return runTx(ctx, nil, text) },
+			"WithCommit": func(text string) error {
+				if mode == "simple_protocol" {
+					return runTx(ctx, nil, text) // WithCommit has no effect
+				}
+				return pool.RunTx(ctx, nil, func(ctx context.Context, tx pgx.Tx) error {
+					return errorOnly(tx.Exec(cluster.WithCommit(ctx), text, lostValue))
+				})
+			},
+			"Retry of a transaction": func(text string) error {
+				return pool.Retry(ctx, nil, func(ctx context.Context) error {
+					return pgx.BeginTxFunc(ctx, pool, pgx.TxOptions{AccessMode: pgx.ReadWrite}, func(tx pgx.Tx) error {
+						return errorOnly(tx.Exec(ctx, text, lostValue))
+					})
+				})
+			},
+			"Retry of RunTx": func(text string) error {
+				return driver.Retry(ctx, nil, func(ctx context.Context) error { return runTx(ctx, &driver.TxOptions{MaxAttempts: 1}, text) })
+			},
+			"Retry of a used Conn": func(text string) error {
+				return pool.Retry(ctx, nil, func(ctx context.Context) error {
+					return pool.AcquireFunc(ctx, func(conn *cluster.Conn) error {
+						require.NoError(t, errorOnly(conn.Exec(ctx, "select 1")))
+						return errorOnly(conn.Exec(ctx, text, lostValue))
+					})
+				})
+			},
+		} {
+			lose := loseCommit
+			if way == "Retry of a used Conn" {
+				lose = loseResponse
+			}
+			lose(proxy)
+			err := run(readOf("visit"))
+			assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "%s, %s: %v", mode, way, err)
+			assert.Equal(t, "1", takeVisits(t, server), "%s, %s", mode, way)
+
+			lost := lose(proxy)
+			assert.NoError(t, run(readOf("no_visit")), "%s, %s", mode, way)
+			assert.Equal(t, 1, lost.Fired())
+		}
+		drivertest.CheckIdle(t, db)
+	}
+}
+
+func TestHiddenWriteOfAnotherGoroutine(t *testing.T) {
+	t.Parallel()
+	server := pgtest.Start(t, pgtest.Options{})
+	runScript(t, server, hiddenWriteSchema)
+	db, proxy := throughProxy(t, drivertest.Patient(server.DSN()), server.Addr(), "default_query_exec_mode=exec", "conflict_affinity=off")
+	pool := drivertest.ClusterOf(t, db)
+	for way, read := range map[string]func(context.Context) error{
+		"autocommit": func(ctx context.Context) error { return errorOnly(pool.Exec(ctx, "table visit -- commit")) },
+		"a transaction": func(ctx context.Context) error {
+			return pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error { return errorOnly(tx.Exec(ctx, "table visit")) })
+		},
+	} {
+		var reader sync.WaitGroup
+		held := proxy.MustAdd(atSync("commit\x00", faultproxy.Hold, faultproxy.Before))
+		_, _ = retryOnce(t, pool, func(ctx context.Context, call int) {
+			if call > 1 {
+				assert.Equal(t, driver.CommitSent, driver.OutcomeOf(read(ctx)), way)
+				return
+			}
+			reader.Go(func() { assert.NoError(t, read(ctx), way) }) // ends after Thaw
+			<-held.Done()
+		})
+		held.Thaw()
+		reader.Wait()
+		assert.Equal(t, "1", takeVisits(t, server), "%s in flight", way)
+
+		var first context.Context
+		_, err := retryOnce(t, pool, func(ctx context.Context, call int) {
+			if call == 1 {
+				first = ctx
+				return
+			}
+			assert.NoError(t, errorOnly(pool.Exec(first, "table no_visit")), "a late read isn't refused")
+			assert.Error(t, read(first), way)
+			assert.NoError(t, read(ctx), way)
+		})
+		assert.NoError(t, err, way)
+		assert.Equal(t, "1", takeVisits(t, server), "%s after the function has returned", way)
+	}
+}
+
+func TestTransactionMayWriteAfterLostCommitOfReads(t *testing.T) {
+	t.Parallel()
+	server := pgtest.Start(t, pgtest.Options{})
+	runScript(t, server, hiddenWriteSchema)
+	db, proxy := throughProxy(t, drivertest.Patient(server.DSN()), server.Addr())
+	for _, readsFirst := range []bool{false, true} {
+		calls, lost := 0, loseCommit(proxy)
+		require.NoError(t, driver.RunTx(t.Context(), db, &driver.TxOptions{MaxAttempts: 2}, func(ctx context.Context, tx *sql.Tx) error {
+			calls++
+			if calls == 1 || readsFirst {
+				require.NoError(t, errorOnly(tx.ExecContext(ctx, "table visits")))
+			}
+			if calls == 1 {
+				return nil
+			}
+			return errorOnly(tx.ExecContext(ctx, "insert into visits default values"))
+		}))
+		assert.Equal(t, 1, lost.Fired())
+		assert.Equal(t, "1", takeVisits(t, server))
+	}
+}
+
 func TestHedgeCannotWrite(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []pgx.QueryExecMode{pgx.QueryExecModeCacheStatement, pgx.QueryExecModeSimpleProtocol} {

@@ -93,13 +93,16 @@ func WithIdempotent(ctx context.Context) context.Context {
 // the statement and routes it by read_from, like any other read. A text that contains INSERT,
 // UPDATE, DELETE, MERGE or INTO still counts as a write for its outcome.
 //
-// Without WithReadOnly, a text such as "select log($1, $2)" looks like a read, but may call a
-// function of the application that has a built-in name. Before the driver repeats or hedges
-// such a read, it asks the catalog whether another schema has a function of that name that
-// isn't immutable. If so, the read isn't hedged, and its outcome is unknown after a lost
-// answer. The same holds for the lost COMMIT of a transaction with such a call, also if no
-// node can be asked. For a single statement the catalog's last answer counts then, and
-// without one the outcome is unknown, unless the context has ended.
+// Without WithReadOnly, a text that looks like a read may still write, through a view for example.
+// So after a lost response the driver repeats it in a read-only transaction, and reports an
+// unknown outcome if the server refuses a write there.
+//
+// A text such as "select log($1, $2)" may also call a function of the application that has a
+// built-in name. If no repetition succeeds, the driver asks the catalog whether another schema has
+// a function of that name that isn't immutable. If so, the outcome is unknown. The same holds for
+// the lost COMMIT of a transaction with such a call, also if no node can be asked. For a single
+// statement the catalog's last answer counts then, and without one the outcome is unknown, unless
+// the context has ended.
 //
 // The commit fence doesn't cover such a statement. Name the schema to avoid the doubt:
 // pg_catalog.log is a read, and public.log is a write.

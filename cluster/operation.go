@@ -19,6 +19,8 @@ type operation struct {
 
 	// ctx is the current attempt's context, for the reading of its rows.
 	ctx context.Context
+	// effects belongs to the context of the operation, and may be nil.
+	effects *effects
 	// began is when the current attempt began, or 0 if no listener wants to know.
 	began int64
 	// attempts counts the attempts, the current one included. earlier describes the others.
@@ -37,6 +39,7 @@ type operation struct {
 	stop  Stop
 
 	purpose purpose
+	counted counted
 	// acquired is set if the current attempt has acquired the session's connection, and
 	// acquiredEarly if the operation did so before, for its QueryRewriter.
 	acquired, acquiredEarly bool
@@ -55,6 +58,15 @@ const (
 	toRun     purpose = iota
 	toHedge           // the second attempt of a hedged read
 	toPrepare         // Session.Prepare, which only has the statement described
+)
+
+// counted says how countCommit has counted the attempt that is under way.
+type counted uint8
+
+const (
+	notCounted counted = iota
+	countedAsCommit
+	countedAsRead
 )
 
 // commitPart returns the commit that was sent with the statement as an operation.

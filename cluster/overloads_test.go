@@ -47,7 +47,7 @@ func TestOverloadedBuiltIn(t *testing.T) {
 	}
 }
 
-// The first question to the catalog is lost too, so the next attempt asks before it runs.
+// The repetition shows the write without the catalog.
 func TestOverloadedBuiltInWhileNoNodeAnswers(t *testing.T) {
 	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{})
@@ -77,6 +77,20 @@ func TestOverloadedBuiltInIsNotHedged(t *testing.T) {
 		require.EqualValues(b, 1, b.pool.Stats().Hedges.Sent, "the read was slow enough for a hedge")
 		drivertest.CheckIdle(b, b.db)
 	})
+}
+
+// The repetition is given up before the server could refuse it.
+func TestOverloadedBuiltInWhoseRepetitionFails(t *testing.T) {
+	t.Parallel()
+	server := pgtest.Start(t, pgtest.Options{})
+	drivertest.Control(t, server, "create table entries (way text)")
+	drivertest.Control(t, server, "create function log(text, text) returns int language sql as 'insert into entries values ($1) returning 1'")
+	db, proxy := throughProxy(t, server.DSN(), server.Addr(), "retry_max_attempts=1")
+	for text, want := range map[string]driver.Outcome{"select log('a', $1)": driver.CommitSent, "select lower($1)": driver.DefinitelyAborted} {
+		loseResponse(proxy)
+		_, err := db.Exec(text, lostValue)
+		assert.Equal(t, want, driver.OutcomeOf(err), "%s: %v", text, err)
+	}
 }
 
 // No further attempt follows in a used session, and the catalog has never answered.

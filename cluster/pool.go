@@ -120,7 +120,7 @@ func (c *Cluster) Acquire(ctx context.Context) (*Conn, error) {
 		return nil, err
 	}
 	k.heldByConn = true
-	return &Conn{checkout: k, loop: loopOf(ctx)}, nil
+	return &Conn{checkout: k, acquirer: effectsOf(ctx)}, nil
 }
 
 // AcquireFunc calls fn with a connection, releases that, and returns fn's error.
@@ -148,8 +148,8 @@ func (c *Cluster) checkout() access {
 // another node; after that, a broken connection is ErrSessionLost. It belongs to one
 // goroutine at a time.
 type Conn struct {
-	checkout *checkout  // checkout is nil after Release.
-	loop     *retryLoop // loop is the Retry in whose function it was acquired, or nil.
+	checkout *checkout // checkout is nil after Release.
+	acquirer *effects  // acquirer belongs to the function of Retry that has acquired it, or is nil.
 }
 
 func (c *Conn) access() access {
@@ -218,11 +218,14 @@ func (c *Conn) Ping(ctx context.Context) error {
 
 // Conn returns the server connection itself, as Session.Conn does. What runs on it has no
 // retries and no outcomes. It is closed if no connection can be had, and nil after Release.
+//
+// In the function of [Retry], a call outside a transaction counts as a commit. Acquire c with the
+// function's context: otherwise the call counts for every Retry that is running on the pool.
 func (c *Conn) Conn() *pgx.Conn {
 	if c.checkout == nil {
 		return nil
 	}
-	c.checkout.session.recordRawUse(c.loop)
+	c.checkout.session.recordRawUse(c.acquirer)
 	return c.checkout.raw()
 }
 

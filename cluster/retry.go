@@ -72,7 +72,7 @@ func (s *Session) judgeLostRead(ctx context.Context, o *operation, err error) {
 	}
 	f.facts.Session.LastAttempt = true
 	if errors.As(f.toError(s.decide(ctx, o, f), f.attempt, nil), &o.doubt) {
-		loopOf(ctx).addCommits(1)
+		o.effects.addCommits(1)
 	}
 }
 

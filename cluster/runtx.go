@@ -68,6 +68,7 @@ func RunTx(ctx context.Context, s *Session, opts *RunOptions, fn func(ctx contex
 // ORM for example: fn must run one whole transaction with the context that it is given,
 // and return its error, wrapped or not. Once fn has committed a write with that context, or may
 // have, it isn't called again, and an error of the driver that follows has the outcome CommitSent.
+// Once a call of fn has failed without effect, a later write with its context is refused.
 //
 // The waits and the retry budget are those of the cluster on which a transaction
 // was begun with the context of the attempt. Errors of the driver come back as a
@@ -92,7 +93,6 @@ func retryOn(ctx context.Context, c *Cluster, opts *RetryOptions, fn func(ctx co
 		l.work.MaxWait = opts.AttemptTimeout / 2
 	}
 	l.cluster.Store(c)
-	ctx = context.WithValue(ctx, watchKey{}, &txWatch{loop: l})
 	if h := hintsOf(ctx); c != nil && h.key != "" && !h.readOnly {
 		if err := l.work.AcquireKey(ctx, c.contention, h.key); err != nil {
 			return turnError(err)
@@ -101,7 +101,7 @@ func retryOn(ctx context.Context, c *Cluster, opts *RetryOptions, fn func(ctx co
 	}
 	for {
 		began, lost := time.Now(), l.work.LastConflict()
-		err, timedOut := l.attempt(ctx, fn)
+		err, timedOut := l.attempt(ctx, began, fn)
 		if err == nil {
 			l.work.RecordSuccess()
 			return nil
@@ -147,8 +147,9 @@ type retryLoop struct {
 	// RunTx. commits counts the requests to commit them.
 	begun, commits atomic.Int64
 
-	// effects is what the function has committed. It is never reset: a commit ends the loop.
-	effects effects
+	// lostReads has, for each readKind, the first call of the function that may have committed a
+	// hidden write without seeing the response, or nil.
+	lostReads [readKinds]atomic.Pointer[effects]
 	// ownsTx is set for RunTx. It answers only for its own transaction, and calls the function
 	// again whatever that has done in other sessions.
 	ownsTx atomic.Bool
@@ -165,17 +166,20 @@ type retryLoop struct {
 
 // attempt runs fn once. timedOut reports whether AttemptTimeout expired while the caller's
 // context was still live.
-func (l *retryLoop) attempt(ctx context.Context, fn func(context.Context) error) (err error, timedOut bool) {
+func (l *retryLoop) attempt(ctx context.Context, began time.Time, fn func(context.Context) error) (err error, timedOut bool) {
 	l.attempts++
 	l.begun.Store(0)
 	l.commits.Store(0)
 	l.lostRuns.startAttempt()
 	l.work.StartAttempt()
 	defer l.work.EndAttempt()
-	own := ctx
+	done := &effects{loop: l, outer: effectsOf(ctx), began: began}
+	defer done.returned.Store(true)
+	done.watch.effects = done
+	own := context.WithValue(ctx, watchKey{}, &done.watch)
 	if l.opts.AttemptTimeout > 0 {
 		var cancel context.CancelFunc
-		own, cancel = context.WithTimeout(ctx, l.opts.AttemptTimeout)
+		own, cancel = context.WithTimeout(own, l.opts.AttemptTimeout)
 		defer cancel()
 	}
 	err = fn(own)
@@ -183,7 +187,7 @@ func (l *retryLoop) attempt(ctx context.Context, fn func(context.Context) error)
 	timedOut = own.Err() != nil && ctx.Err() == nil
 	err = l.addOutcome(own, err)
 	if !l.ownsTx.Load() {
-		err = l.effects.amend(ctx, err)
+		err = done.amend(ctx, err)
 	}
 	return err, timedOut
 }
@@ -310,27 +314,6 @@ func (l *retryLoop) lastCancellation() *cancellation {
 	return l.cancelled.Load()
 }
 
-// addCommits adds n to the commits of l and of the loops around it. l may be nil.
-func (l *retryLoop) addCommits(n int64) {
-	for ; l != nil; l = l.outer {
-		l.effects.commits.Add(n)
-	}
-}
-
-// addCalls records a committed read in l and in the loops around it. l may be nil.
-func (l *retryLoop) addCalls(read committedCalls) {
-	for l != nil {
-		all, last := read, l.effects.calls.Load()
-		if last != nil {
-			all = *last
-			all.names |= read.names
-		}
-		if l.effects.calls.CompareAndSwap(last, &all) {
-			l = l.outer
-		}
-	}
-}
-
 // addOutcome wraps the bare error of an ended context as DefinitelyAborted if the attempt has
 // begun transactions and requested no commit.
 func (l *retryLoop) addOutcome(ctx context.Context, err error) error {
@@ -365,15 +348,131 @@ type cancellation struct {
 	times   int
 }
 
-// effects records what the function of a Retry has committed. An error describes only
+// effects records what one call of the function of a Retry has committed. An error describes only
 // the work that has failed, so it can't show that the whole function is safe to call again.
 // Sessions find the record through the context of a statement or of its transaction. It is safe
-// for concurrent use.
+// for concurrent use. A nil *effects stands for work outside of Retry, and records nothing.
 type effects struct {
-	// commits counts the writes that are committed, may be, or are still returning rows.
+	loop *retryLoop
+	// outer belongs to the call in which loop runs, or is nil. It counts all that this one counts.
+	outer *effects
+	began time.Time
+	// watch is the value by which the call's context leads here.
+	watch txWatch
+
+	// commits counts the writes that are committed or may be, from before they are sent. It is
+	// negative after close.
 	commits atomic.Int64
+	// reads counts the reads of each readKind whose commit is in flight.
+	reads [readKinds]atomic.Int64
 	// calls is set once a read that has called a built-in name is committed.
 	calls atomic.Pointer[committedCalls]
+	// cluster is that of the call's latest statement.
+	cluster atomic.Pointer[Cluster]
+	// returned is set when the function has returned. Its goroutines may still be at work.
+	returned atomic.Bool
+}
+
+// readKind tells apart the two kinds of work that look like a read up to their commit.
+type readKind uint8
+
+const (
+	autocommitRead readKind = iota
+	txOfReads
+	readKinds
+)
+
+// addReads adds n to a count of reads. It reports false if this call or one around it is closed.
+func (e *effects) addReads(kind readKind, n int64) (open bool) {
+	open = true
+	for ; e != nil; e = e.outer {
+		e.reads[kind].Add(n)
+		open = open && e.commits.Load() >= 0
+	}
+	return open
+}
+
+// addCommits adds n to the count. It reports false if this call or one around it is closed.
+func (e *effects) addCommits(n int64) (open bool) {
+	open = true
+	for ; e != nil; e = e.outer {
+		open = e.commits.Add(n) >= 0 && open
+	}
+	return open
+}
+
+var errCallClosed = errors.New("the write belongs to a call of Retry's function that has failed and counts as having no effect; " +
+	"let the function wait for its goroutines")
+
+// beforeCommit counts a possible commit whose result won't be seen, or refuses it.
+func (e *effects) beforeCommit() error {
+	if !e.addCommits(1) {
+		return errCallClosed
+	}
+	return nil
+}
+
+// close keeps the goroutines that the call has left behind from committing. It reports false if
+// a commit is counted already. A read that is still in flight counts as lost.
+func (e *effects) close() bool {
+	closed := e.commits.CompareAndSwap(0, math.MinInt64/2)
+	for kind := range readKinds {
+		if e.reads[kind].Load() > 0 {
+			e.loop.lostReads[kind].CompareAndSwap(nil, e)
+		}
+	}
+	return closed
+}
+
+// addCalls records a committed read.
+func (e *effects) addCalls(read committedCalls) {
+	for e != nil {
+		all, last := read, e.calls.Load()
+		if last != nil {
+			all = *last
+			all.names |= read.names
+		}
+		if e.calls.CompareAndSwap(last, &all) {
+			e = e.outer
+		}
+	}
+}
+
+// reader names the call of a Retry's function that some reads belong to.
+type reader struct {
+	call *effects // call is nil outside of Retry.
+	kind readKind
+	// ofRunTx is set if the reads are the transaction of the call's RunTx.
+	ofRunTx bool
+}
+
+// concerns reports whether the loop of a call answers for the reads. RunTx answers only for its own
+// transaction.
+func (r reader) concerns(call *effects) bool {
+	return r.ofRunTx && call == r.call || !call.loop.ownsTx.Load()
+}
+
+// followsLostRead reports whether an earlier call may have committed a hidden write by such reads.
+func (r reader) followsLostRead() bool {
+	for call := r.call; call != nil; call = call.outer {
+		if first := call.loop.lostReads[r.kind].Load(); first != nil && first != call && r.concerns(call) {
+			return true
+		}
+	}
+	return false
+}
+
+// apply records whether later calls must guard such reads.
+func (r reader) apply(advice decision.Advice) {
+	for call := r.call; call != nil; call = call.outer {
+		switch lost := &call.loop.lostReads[r.kind]; {
+		case !r.concerns(call):
+		case advice.NeedsGuard:
+			lost.CompareAndSwap(nil, call)
+		case advice.LiftGuard:
+			lost.Store(nil)
+		}
+	}
 }
 
 // committedCalls are the built-in names that committed reads have called. The application may
@@ -389,9 +488,15 @@ type committedCalls struct {
 var errCommittedEarlier = errors.New("the function isn't called again, because a write that it made before is committed or may be")
 
 // amend replaces an error that allows another attempt by an unknown outcome if the function has
-// committed anything. ctx is the context of Retry's caller.
+// committed anything. Otherwise it makes sure that the error stays true. ctx is the context of
+// Retry's caller.
 func (e *effects) amend(ctx context.Context, err error) error {
-	if !OutcomeOf(err).SafeToRepeat() || e.commits.Load() == 0 && !e.calledOverload(ctx) {
+	if !OutcomeOf(err).SafeToRepeat() {
+		return err
+	}
+	c := e.cluster.Load()
+	usedRaw := c != nil && c.rawUse.since(e.began)
+	if !usedRaw && e.close() && !e.calledOverload(ctx) {
 		return err
 	}
 	return endedError(decision.AfterPartialCommit, err, OpError{Err: withReason(errCommittedEarlier, err)})
@@ -433,9 +538,9 @@ func (e *effects) calledOverload(ctx context.Context) bool {
 // a closure learns the transaction's outcome, whatever the closure returns. It is what
 // RunTx, here and in package driver, is built on.
 type txWatch struct {
-	// loop is the enclosing Retry, or nil.
-	loop *retryLoop
-	// single is set if the watch follows one transaction. Otherwise it only leads to loop.
+	// effects belongs to the enclosing call of a Retry's function, or is nil.
+	effects *effects
+	// single is set if the watch follows one transaction. Otherwise it only leads to effects.
 	single bool
 	// pinned is set if another attempt would use the same session.
 	pinned bool
@@ -459,22 +564,27 @@ type txWatch struct {
 
 type watchKey struct{}
 
+// effectsOf returns the record of the call of a Retry's function to which a context belongs, or nil.
+func effectsOf(ctx context.Context) *effects {
+	if w, ok := ctx.Value(watchKey{}).(*txWatch); ok {
+		return w.effects
+	}
+	return nil
+}
+
 // loopOf returns the Retry to which a context belongs, or nil.
 func loopOf(ctx context.Context) *retryLoop {
-	if w, ok := ctx.Value(watchKey{}).(*txWatch); ok {
-		return w.loop
+	if e := effectsOf(ctx); e != nil {
+		return e.loop
 	}
 	return nil
 }
 
 // watchTx returns a context whose first transaction is followed by the txWatch.
 func watchTx(ctx context.Context) (context.Context, *txWatch) {
-	w := &txWatch{single: true, done: make(chan struct{})}
-	if outer, ok := ctx.Value(watchKey{}).(*txWatch); ok {
-		w.loop = outer.loop
-	}
-	if w.loop != nil {
-		w.loop.ownsTx.Store(true)
+	w := &txWatch{effects: effectsOf(ctx), single: true, done: make(chan struct{})}
+	if w.effects != nil {
+		w.effects.loop.ownsTx.Store(true)
 	}
 	return context.WithValue(ctx, watchKey{}, w), w
 }
@@ -500,8 +610,8 @@ func (w *txWatch) Verdict(ctx context.Context, closure, end error) error {
 	if !w.begun { // a wrapping driver hasn't passed the context on
 		return either(closure, end)
 	}
-	if w.pinned && w.loop != nil {
-		w.loop.lost = w.sessionErr
+	if w.pinned && w.effects != nil {
+		w.effects.loop.lost = w.sessionErr
 	}
 	over := ctx.Err()
 	facts := decision.TxFacts{
@@ -546,8 +656,8 @@ type txObservers struct {
 	loop *retryLoop
 	// counted is set while loop counts the transaction as one without a request to commit.
 	counted bool
-	// streamingIn is the Retry that counts the session's open results as a commit, or nil.
-	streamingIn *retryLoop
+	// effects belongs to the call of loop's function that has begun the transaction.
+	effects *effects
 }
 
 // begin finds the observers of a transaction in the context of its Begin.
@@ -556,13 +666,13 @@ func (t *txObservers) begin(ctx context.Context, c *Cluster) {
 	if w == nil {
 		return
 	}
-	t.loop = w.loop
-	if w.loop != nil {
-		w.loop.cluster.CompareAndSwap(nil, c)
+	if w.effects != nil {
+		t.loop, t.effects = w.effects.loop, w.effects
+		t.loop.cluster.CompareAndSwap(nil, c)
 	}
 	switch {
 	case !w.single:
-		w.loop.begun.Add(1)
+		t.loop.begun.Add(1)
 		t.counted = true
 	case !w.begun:
 		w.begun, t.watch = true, w
@@ -578,4 +688,4 @@ func (t *txObservers) commitRequested() {
 }
 
 // leaveLoop forgets the Retry when the transaction has ended.
-func (t *txObservers) leaveLoop() { t.loop, t.counted = nil, false }
+func (t *txObservers) leaveLoop() { t.loop, t.effects, t.counted = nil, nil, false }

@@ -104,7 +104,11 @@ func (s *Session) run(ctx context.Context, o *operation, rows *Rows) (result err
 		ctx, c = s.cluster.beginCall(ctx, o)
 		defer func() { c.finish(result, s.openOp) }()
 	}
-	o.Mode = s.cluster.execMode
+	s.observeRawTxEnd()
+	o.Mode, o.effects = s.cluster.execMode, effectsOf(ctx)
+	for e := o.effects; e != nil; e = e.outer {
+		e.cluster.Store(s.cluster)
+	}
 	defer func() { s.contention.EndStatement(s.openOp != nil) }()
 	if err := s.waitForTurn(ctx, o); err != nil {
 		return s.recordFailure(o, s.cluster.reportUnsent(ctx, o, err))

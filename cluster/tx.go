@@ -85,6 +85,7 @@ func (s *Session) begin(ctx context.Context, opts *pgx.TxOptions, key string) er
 	if opts.BeginQuery != "" {
 		access = "" // pgx ignores the other options then
 	}
+	s.observeRawTxEnd() // of an earlier transaction
 	s.tx.begin(beginSQL(opts), access)
 	s.accessModeSet = s.accessModeSet || opts.BeginQuery != ""
 	h := hintsOf(ctx)
@@ -142,7 +143,8 @@ func (s *Session) commit(ctx context.Context) error {
 	}
 	o := s.reuseOperation()
 	o.CommitOn(s.conn)
-	o.attempts = 1
+	o.attempts, o.effects = 1, effectsOf(ctx)
+	s.guard(o, hintsOf(ctx))
 	if !s.verifyLease(ctx, o) {
 		return s.cluster.reportUnsent(ctx, o, s.tx.abortedError(s.dropDeadLease(ctx)))
 	}
@@ -151,6 +153,9 @@ func (s *Session) commit(ctx context.Context) error {
 	ctx = o.TraceCommit(ctx)
 	s.openOp = o
 	withRow, err := s.cluster.fence.prepareCommit(ctx, &s.tx, o, sessionModes{set: s.accessModeSet, bound: s.bound})
+	if err == nil {
+		err = s.countCommit(o)
+	}
 	if err == nil {
 		err = o.SendCommit(ctx, withRow)
 	}
@@ -318,11 +323,9 @@ func (s *Session) beforeTxEnd() *txWatch {
 // recordUnseenEnd is called before a transaction ends. It notes a COMMIT that the application may
 // have sent on the server connection itself.
 func (s *Session) recordUnseenEnd() {
-	if s.observers.loop == nil || !s.tx.wrote || s.tx.endedBy != stmtclass.ControlNone {
-		return
-	}
-	if s.txEndedOnServer() || s.lease.Held() && s.openOp == nil && s.conn.PG.IsClosed() {
-		s.observers.loop.addCommits(1)
+	s.observeRawTxEnd()
+	if s.observers.effects != nil && s.tx.wrote && s.tx.endedBy == stmtclass.ControlNone && s.txEndedOnServer() {
+		s.observers.effects.addCommits(1)
 	}
 }
 
@@ -356,7 +359,7 @@ func (s *Session) txEndedByDDL() bool {
 // notePartialCommit records that the server may have committed a part of the open transaction.
 func (s *Session) notePartialCommit() {
 	s.tx.partlyCommitted = true
-	s.observers.loop.addCommits(1)
+	s.observers.effects.addCommits(1)
 	s.observers.commitRequested()
 }
 
@@ -424,6 +427,8 @@ type transaction struct {
 	access   pgx.TxAccessMode
 	// wrote is set once a statement may have changed something.
 	wrote bool
+	// guarded is set if the driver has begun it as read-only; see decision.Guard.
+	guarded bool
 	// queried is set once a statement without WithReadOnly has run a query.
 	queried bool
 	// calls has the built-in names that its statements have called.

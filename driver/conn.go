@@ -22,6 +22,8 @@ type conn struct {
 	onClose func()
 	closed  bool
 	wrapper wrapperState
+	// checkoutCtx is the context with which the checkout began. It is never nil.
+	checkoutCtx context.Context
 
 	// These fields are reused by successive calls, to avoid allocations.
 	tx      tx
@@ -44,13 +46,14 @@ var (
 
 // ResetSession is called at the beginning of each checkout but the handle's first. The
 // previous checkout has ended by IsValid, unless a wrapper doesn't forward that.
-func (c *conn) ResetSession(context.Context) error {
+func (c *conn) ResetSession(ctx context.Context) error {
 	if c.connector.closed.Load() {
 		return driver.ErrBadConn // the application has closed the connector, but not the DB
 	}
 	if c.wrapper.lacksValidator {
 		c.endPreviousCheckout()
 	}
+	c.checkoutCtx = ctx
 	return nil
 }
 
@@ -61,6 +64,7 @@ func (c *conn) IsValid() bool {
 		c.wrapper.sawIsValid()
 	}
 	c.session.Release()
+	c.checkoutCtx = context.Background()
 	return true
 }
 
@@ -253,6 +257,7 @@ func (c *conn) PgxConn(ctx context.Context) (_ *pgx.Conn, err error) {
 // Conn is PgxConn with the signature of pgx's stdlib. It returns nil if it can't acquire a server
 // connection.
 func (c *conn) Conn() *pgx.Conn {
+	internals.RecordRawUse(c.checkoutCtx, c.session)
 	pc, err := c.PgxConn(context.Background())
 	if err != nil {
 		return nil

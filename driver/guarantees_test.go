@@ -26,15 +26,18 @@ var promiseTests = map[string][]string{
 		"TestFailedCopyOnYugabyte", "TestSchemaChangeOnYugabyte", "TestRetryAfterCommitAsText",
 		"TestOutcomesAreProven", "TestDoubtNeverMakesCertain", "TestRetriesAreSafe",
 		"TestOutcomes", "TestCancelDuringCommit", "TestCommandsBetweenStrings", "TestErrorAfterCommitPrepared",
+		"TestHiddenWriteIsNotRepeated", "TestHiddenWriteInFunctionThatRunsAgain", "TestHedgeCannotWrite",
 	},
 	"`Retry` never calls a function again that has committed a write.": {
 		"TestFunctionThatHasCommitted", "TestRetryAfterCommitAndTimeout", "TestEarlyCommitOnCockroachDB", "TestOutcomes",
+		"TestRetryAfterRawWrite", "TestRetryWithWriteOfAnotherGoroutine",
 	},
 	"An acknowledged write is committed.": {
 		"TestCutMatrix", "TestBankInVirtualTime", "TestBankOverTCP", "TestCommitWithoutStandby", "TestFenceWaitsForStandby",
 	},
 	"`RunTx` returns nil only if its transaction was committed exactly once.": {
 		"TestErrorsThatAClosureHides", "TestClosureEndsTheTransaction", "TestConflictAfterCommitAsText", "TestAttemptTimeout",
+		"TestRunTxAfterRawCommit",
 	},
 	"Work that had no effect and failed for a transient reason is retried.": {
 		"TestConflictIsRetried", "TestHotRowGetsThrough", "TestCancelledReadLeavesTheStandby", "TestLostReplyOfRead",

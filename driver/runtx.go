@@ -85,7 +85,8 @@ func (o *TxOptions) retry() *cluster.RetryOptions {
 //     fails. If tx.Commit fails with a conflict, RunTx retries.
 //   - After tx.Rollback, RunTx returns [ErrTxEnded] if fn returns nil.
 //   - After a statement such as COMMIT, RunTx returns an [*OutcomeUnknownError] that wraps
-//     ErrTxEnded, and doesn't retry.
+//     ErrTxEnded, and doesn't retry. That includes a COMMIT on the underlying *pgx.Conn, and the
+//     loss of the connection in a call that may have been one.
 //
 // # Cancellation
 //
@@ -134,6 +135,13 @@ func RunTx(ctx context.Context, db Beginner, opts *TxOptions, fn func(ctx contex
 // The write may be an autocommit statement, a transaction, a nested RunTx, or any use of the
 // underlying *pgx.Conn outside a transaction. A call of the application's own SQL function counts
 // as a write, unless the context has [WithReadOnly].
+//
+// A write counts from before it is sent, also in a goroutine that fn hasn't waited for. Once a call
+// of fn has failed without effect, a later write with that call's context is refused.
+//
+// Acquire a connection inside fn if fn needs its *pgx.Conn. If fn takes the *pgx.Conn of an older
+// [sql.Conn], that counts as a write for every Retry that is running on the DB. Retry doesn't see
+// calls on a *pgconn.PgConn that was taken from an older connection before fn or by another goroutine.
 func Retry(ctx context.Context, opts *TxOptions, fn func(ctx context.Context) error) error {
 	if opts == nil {
 		opts = &TxOptions{}

@@ -4,5 +4,6 @@
 // share a flush with the statement (BEGIN, the commit fence's row, COMMIT), and the record of
 // how far an attempt got. It never picks a node, decides an outcome or retries a statement;
 // it only describes a failed attempt to package decision. Open exchange.go first, then
-// send.go, read.go and commit.go.
+// send.go, read.go and commit.go. guard.go runs a read in a read-only transaction, and raw.go
+// follows the calls that the application makes on the connection itself.
 package exchange

@@ -24,6 +24,8 @@ type Exchange struct {
 	Tx     Tx
 	Fence  commitfence.Plan
 	Result Result
+	// Gate may be nil.
+	Gate Gate
 	// CommitsEarly is set by Send if a command commits the transaction that it finds, although
 	// it isn't COMMIT.
 	CommitsEarly bool
@@ -50,6 +52,12 @@ type Exchange struct {
 	// fenceRowOverLimit is set if the server has refused the fence's row because of a limit.
 	fenceRowOverLimit bool
 	done              bool
+}
+
+// Gate lets the caller act once Send has classified the statement, before any of it is sent.
+type Gate interface {
+	// Admit returns an error if the statement must not be sent.
+	Admit() error
 }
 
 // Reset prepares the exchange for another attempt of its request.

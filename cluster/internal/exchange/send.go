@@ -264,6 +264,8 @@ func (x *Exchange) sendInterpolated(ctx context.Context) (err error) {
 		}
 	}()
 	x.markSent()
+	x.Conn.raw.conn = nil // the call is the driver's own
+	defer func() { x.Conn.raw.conn = x.Conn.Pgx }()
 	if x.Guarded() {
 		return x.sendGuardedText(ctx)
 	}
@@ -298,7 +300,13 @@ func (x *Exchange) SendBegin(ctx context.Context) error {
 }
 
 // checkServer makes sure that the statement runs in the right server session, on the right server.
+// It first asks the Gate.
 func (x *Exchange) checkServer(ctx context.Context) error {
+	if x.Gate != nil {
+		if err := x.Gate.Admit(); err != nil {
+			return err
+		}
+	}
 	if err := x.checkServerSession(ctx); err != nil {
 		return err
 	}

@@ -43,6 +43,7 @@ type ServerConn struct {
 	fence     *commitfence.Fence
 	pgxFields *pgxfield.Fields
 	tracer    trace.Tracer
+	raw       *rawTracer
 	encoder   pgx.ExtendedQueryBuilder
 	bundle    *bundle.Bundle
 
@@ -59,13 +60,15 @@ type ServerConn struct {
 	hooksPrepareNothing bool
 }
 
-// Attach returns the ServerConn of a new connection, for topology.Config.
+// Attach returns the ServerConn of a new connection, for topology.Config. The connection's
+// configuration must have been passed to TraceRawCalls last.
 func Attach(conn *topology.Conn, f *commitfence.Fence, fields *pgxfield.Fields) *ServerConn {
 	config := conn.Node.ConnConfig()
 	stmts := prepared.NewCache(config.StatementCacheCapacity)
 	return &ServerConn{
 		Conn: conn, Stmts: stmts, Preparer: prepared.New(conn.PG, stmts), Causal: causal.NewServer(conn),
 		fence: f, pgxFields: fields, tracer: trace.New(config.Tracer), bundle: bundle.New(conn.PG, fields),
+		raw: conn.Pgx.Config().Tracer.(*rawTracer),
 	}
 }
 
@@ -73,7 +76,17 @@ func Attach(conn *topology.Conn, f *commitfence.Fence, fields *pgxfield.Fields) 
 func Checkout(conn *topology.Conn) *ServerConn {
 	sc := conn.Attachment.(*ServerConn)
 	sc.backendPID, sc.names = "", nil
+	sc.raw.conn, sc.raw.endedTx = sc.Pgx, false
 	return sc
+}
+
+// TakeRawTxEnd reports whether the application may have ended a transaction on the connection
+// itself since the last call: by a command that the tracer has seen, or by a call that has lost
+// the connection. No exchange may be under way.
+func (sc *ServerConn) TakeRawTxEnd() bool {
+	ended := sc.raw.endedTx
+	sc.raw.endedTx = false
+	return ended || sc.PG.IsClosed() && !sc.raw.lostInTx
 }
 
 // Refused implements topology.Attachment.
@@ -189,6 +202,7 @@ func (sc *ServerConn) Resettable() bool { return !sc.Loaded }
 // the login hooks have left, so that the hooks can run again. The driver's own prepared
 // statements stay if possible.
 func (sc *ServerConn) Reset(ctx context.Context) error {
+	sc.raw.conn = nil // the login hooks run next
 	profile := sc.Node.Profile()
 	sc.Prepared = sc.Prepared || profile.AfterReset != ""
 	if sc.Prepared && sc.BehindPooler() {

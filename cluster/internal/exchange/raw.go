@@ -1,0 +1,106 @@
+package exchange
+
+import (
+	"context"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/anywriter/anywriter/cluster/internal/wire/trace"
+	"github.com/anywriter/anywriter/internal/stmtclass"
+)
+
+// TraceRawCalls wraps the tracer of one connection's configuration. beforeCommit is then called
+// with the context of each call that the application makes on the *pgx.Conn itself, unless that
+// call stays inside an open transaction. If beforeCommit fails, the call is cancelled.
+//
+// No tracer sees the calls of a *pgconn.PgConn.
+func TraceRawCalls(config *pgx.ConnConfig, beforeCommit func(context.Context) error) {
+	config.Tracer = &rawTracer{Forwarder: trace.NewForwarder(config.Tracer), beforeCommit: beforeCommit}
+}
+
+// rawTracer follows the application's own calls on one connection. It belongs to the
+// connection's user.
+type rawTracer struct {
+	trace.Forwarder
+	beforeCommit func(context.Context) error
+	// conn is the connection, or nil while its calls are those of the driver or of a login hook.
+	// The application may open other connections with a copy of the configuration.
+	conn *pgx.Conn
+
+	// staysInTx is set during a call that can't end its transaction.
+	staysInTx bool
+	// lostInTx is set if the connection was lost during such a call, so that the server rolls back.
+	lostInTx bool
+	// endedTx is set if a call has had a command that ends a transaction.
+	endedTx bool
+}
+
+// start is called before a call is sent, and returns the call's context.
+func (t *rawTracer) start(ctx context.Context, conn *pgx.Conn, endsTx func() bool) context.Context {
+	if conn != t.conn || conn.IsClosed() {
+		return ctx
+	}
+	inTx := conn.PgConn().TxStatus() != 'I'
+	t.staysInTx = inTx && !endsTx()
+	if t.staysInTx {
+		return ctx
+	}
+	if err := t.beforeCommit(ctx); err != nil {
+		refused, cancel := context.WithCancelCause(ctx)
+		cancel(err)
+		return refused
+	}
+	t.endedTx = t.endedTx || inTx
+	return ctx
+}
+
+func (t *rawTracer) end(conn *pgx.Conn) {
+	if conn == t.conn && t.staysInTx {
+		t.staysInTx, t.lostInTx = false, conn.IsClosed()
+	}
+}
+
+func endsTx(conn *pgx.Conn, sql string) bool {
+	info := stmtclass.Classify(sql)
+	if info.Ambiguous {
+		info = info.In(stmtclass.SyntaxOf(conn.PgConn().ParameterStatus), sql)
+	}
+	return info.EndsTx
+}
+
+// TraceQueryStart implements pgx.QueryTracer.
+func (t *rawTracer) TraceQueryStart(ctx context.Context, conn *pgx.Conn, data pgx.TraceQueryStartData) context.Context {
+	return t.Forwarder.TraceQueryStart(t.start(ctx, conn, func() bool { return endsTx(conn, data.SQL) }), conn, data)
+}
+
+// TraceQueryEnd implements pgx.QueryTracer.
+func (t *rawTracer) TraceQueryEnd(ctx context.Context, conn *pgx.Conn, data pgx.TraceQueryEndData) {
+	t.end(conn)
+	t.Forwarder.TraceQueryEnd(ctx, conn, data)
+}
+
+// TraceBatchStart implements pgx.BatchTracer.
+func (t *rawTracer) TraceBatchStart(ctx context.Context, conn *pgx.Conn, data pgx.TraceBatchStartData) context.Context {
+	ctx = t.start(ctx, conn, func() bool {
+		return slices.ContainsFunc(data.Batch.QueuedQueries, func(q *pgx.QueuedQuery) bool { return endsTx(conn, q.SQL) })
+	})
+	return t.Forwarder.TraceBatchStart(ctx, conn, data)
+}
+
+// TraceBatchEnd implements pgx.BatchTracer.
+func (t *rawTracer) TraceBatchEnd(ctx context.Context, conn *pgx.Conn, data pgx.TraceBatchEndData) {
+	t.end(conn)
+	t.Forwarder.TraceBatchEnd(ctx, conn, data)
+}
+
+// TraceCopyFromStart implements pgx.CopyFromTracer.
+func (t *rawTracer) TraceCopyFromStart(ctx context.Context, conn *pgx.Conn, data pgx.TraceCopyFromStartData) context.Context {
+	return t.Forwarder.TraceCopyFromStart(t.start(ctx, conn, func() bool { return false }), conn, data)
+}
+
+// TraceCopyFromEnd implements pgx.CopyFromTracer.
+func (t *rawTracer) TraceCopyFromEnd(ctx context.Context, conn *pgx.Conn, data pgx.TraceCopyFromEndData) {
+	t.end(conn)
+	t.Forwarder.TraceCopyFromEnd(ctx, conn, data)
+}

@@ -1,0 +1,85 @@
+package cluster
+
+import (
+	"context"
+	"reflect"
+	"runtime"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/anywriter/anywriter/cluster/internal/exchange"
+	"github.com/anywriter/anywriter/internal/stmtclass"
+)
+
+// The driver doesn't know what the application commits on a server connection itself, so every
+// such use outside an open transaction counts as a commit. Three things link a use to a Retry:
+//   - the context of a call on the *pgx.Conn, which pgx shows to a tracer;
+//   - the context with which the connection was acquired or asked for;
+//   - failing that, the goroutine that asks for it; see anonymousRawUse.
+//
+// The last two cover the calls of pgconn, which has no tracer.
+
+// wrapTracer adds the driver's tracers to the configuration of a new connection.
+func (c *Cluster) wrapTracer(config *pgx.ConnConfig) {
+	c.config.pgxFields.TrackStatements(config)
+	exchange.TraceRawCalls(config, func(ctx context.Context) error { return effectsOf(ctx).beforeCommit() })
+}
+
+// recordRawUse notes that the application takes the server connection by a method without a
+// context. acquirer belongs to the context that began the checkout, and may be nil.
+func (s *Session) recordRawUse(acquirer *effects) {
+	if s.tx.active() {
+		return
+	}
+	known := 0
+	if acquirer != nil && !acquirer.returned.Load() {
+		acquirer.addCommits(1)
+		for e := acquirer; e != nil; e = e.outer {
+			known++
+		}
+	}
+	if retryDepth() > known {
+		now := time.Now()
+		s.cluster.rawUse.last.Store(&now)
+	}
+}
+
+// observeRawTxEnd is called before a session uses its connection again. It notes a COMMIT of the
+// session's transaction that the application may have sent on the connection itself.
+func (s *Session) observeRawTxEnd() {
+	if !s.lease.Held() || s.openOp != nil || !s.conn.TakeRawTxEnd() || !s.tx.started() {
+		return
+	}
+	if s.tx.state == txEnded || s.tx.readOnly() && s.conn.PG.IsClosed() {
+		return
+	}
+	s.tx.endedBy, s.tx.committedByStatement = stmtclass.ControlCommit, true
+	s.observers.effects.addCommits(1)
+}
+
+// anonymousRawUse records when the function of some Retry last took a server connection that it
+// hadn't acquired. Nothing says which Retry that was, so the use counts for all that were running
+// on the cluster. It is safe for concurrent use.
+type anonymousRawUse struct{ last atomic.Pointer[time.Time] }
+
+func (u *anonymousRawUse) since(t time.Time) bool {
+	last := u.last.Load()
+	return last != nil && !last.Before(t)
+}
+
+// retryDepth returns the number of functions of Retry and RunTx that the goroutine is inside.
+func retryDepth() (depth int) {
+	attempt := reflect.ValueOf((*retryLoop).attempt).Pointer()
+	var pcs [64]uintptr
+	for skip, n := 0, len(pcs); n == len(pcs); skip += n {
+		n = runtime.Callers(skip, pcs[:])
+		for _, pc := range pcs[:n] {
+			if f := runtime.FuncForPC(pc - 1); f != nil && f.Entry() == attempt {
+				depth++
+			}
+		}
+	}
+	return depth
+}

@@ -1,0 +1,295 @@
+package cluster_test
+
+import (
+	"context"
+	"database/sql"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/pgtest"
+	"github.com/anywriter/anywriter/sqltest/faultproxy"
+)
+
+const addVisit = "insert into visits default values"
+
+// rawWrites each add a visit on a server connection.
+var rawWrites = map[string]func(context.Context, *pgx.Conn) error{
+	"Exec": func(ctx context.Context, conn *pgx.Conn) error { return errorOnly(conn.Exec(ctx, addVisit)) },
+	"CopyFrom": func(ctx context.Context, conn *pgx.Conn) error {
+		return errorOnly(conn.CopyFrom(ctx, pgx.Identifier{"visits"}, []string{"id"}, pgx.CopyFromRows([][]any{{0}})))
+	},
+	"SendBatch": func(ctx context.Context, conn *pgx.Conn) error {
+		var batch pgx.Batch
+		batch.Queue(addVisit)
+		return conn.SendBatch(ctx, &batch).Close()
+	},
+	"PgConn": func(ctx context.Context, conn *pgx.Conn) error {
+		return errorOnly(conn.PgConn().CopyFrom(ctx, strings.NewReader("0\n"), "copy visits from stdin"))
+	},
+}
+
+// visitsServer has a table without a key, so that a second write shows.
+func visitsServer(t *testing.T) (*pgtest.Server, *sql.DB, *faultproxy.Proxy) {
+	server := pgtest.Start(t, pgtest.Options{})
+	runScript(t, server, "create table visits (id int)")
+	db, proxy := throughProxy(t, drivertest.Patient(server.DSN()), server.Addr(), "conflict_affinity=off")
+	return server, db, proxy
+}
+
+// retryOnce runs step in a function of Retry whose first call ends in a conflict.
+func retryOnce(t *testing.T, pool *cluster.Pool, step func(ctx context.Context, call int)) (calls int, err error) {
+	err = driver.Retry(t.Context(), nil, func(ctx context.Context) error {
+		calls++
+		step(ctx, calls)
+		if calls > 1 {
+			return nil
+		}
+		return conflictingTx(ctx, pool)
+	})
+	return calls, err
+}
+
+func onRaw(conn *sql.Conn, use func(*pgx.Conn) error) error {
+	return conn.Raw(func(dc any) error { return use(dc.(interface{ Conn() *pgx.Conn }).Conn()) })
+}
+
+func inGoroutine(f func() error) (err error) {
+	var wg sync.WaitGroup
+	wg.Go(func() { err = f() }) // ends with f
+	wg.Wait()
+	return err
+}
+
+func TestRetryAfterRawWrite(t *testing.T) {
+	t.Parallel()
+	server, db, _ := visitsServer(t)
+	pool := drivertest.ClusterOf(t, db)
+	acquire := func() *cluster.Conn {
+		conn, err := pool.Acquire(t.Context())
+		require.NoError(t, err)
+		t.Cleanup(conn.Release)
+		return conn
+	}
+	earlier, kept, hijacked := acquire(), acquire().Conn(), acquire().Hijack()
+	defer hijacked.Close(t.Context())
+	earlierSQL, err := db.Conn(t.Context())
+	require.NoError(t, err)
+	defer earlierSQL.Close()
+
+	type use = func(*pgx.Conn) error
+	for _, c := range []struct {
+		name string
+		// needsContext is set if only the context of a call links the connection to the function.
+		needsContext bool
+		with         func(context.Context, use) error
+	}{
+		{"sql.Conn.Raw", false, func(ctx context.Context, f use) error {
+			conn, err := db.Conn(ctx)
+			require.NoError(t, err)
+			defer conn.Close()
+			return inGoroutine(func() error { return onRaw(conn, f) })
+		}},
+		{"an earlier sql.Conn", false, func(_ context.Context, f use) error { return onRaw(earlierSQL, f) }},
+		{"an earlier Conn", false, func(_ context.Context, f use) error { return f(earlier.Conn()) }},
+		{"Hijack", false, func(ctx context.Context, f use) error {
+			conn := acquire().Hijack()
+			defer conn.Close(ctx)
+			return f(conn)
+		}},
+		{"an earlier Conn in a goroutine", true, func(_ context.Context, f use) error {
+			return inGoroutine(func() error { return f(earlier.Conn()) })
+		}},
+		{"an earlier *pgx.Conn", true, func(_ context.Context, f use) error { return f(kept) }},
+		{"an earlier Hijack", true, func(_ context.Context, f use) error { return f(hijacked) }},
+		{"Rows.Conn", true, func(ctx context.Context, f use) error {
+			return pool.AcquireFunc(ctx, func(conn *cluster.Conn) error {
+				rows, _ := conn.Query(ctx, "select 1") // without rows there is no connection either
+				rows.Close()
+				return f(rows.Conn())
+			})
+		}},
+	} {
+		for name, write := range rawWrites {
+			if c.needsContext && name == "PgConn" {
+				continue // pgconn shows its contexts to no hook
+			}
+			_, err := retryOnce(t, pool, func(ctx context.Context, _ int) {
+				require.NoError(t, c.with(ctx, func(conn *pgx.Conn) error { return write(ctx, conn) }))
+			})
+			assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "%s, %s: %v", c.name, name, err)
+			assert.Equal(t, "1", takeVisits(t, server), "%s, %s", c.name, name)
+		}
+	}
+
+	require.NoError(t, driver.Retry(t.Context(), nil, func(ctx context.Context) error {
+		return pool.AcquireFunc(ctx, func(conn *cluster.Conn) error {
+			_, err := retryOnce(t, pool, func(ctx context.Context, _ int) { require.NoError(t, rawWrites["PgConn"](ctx, conn.Conn())) })
+			assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "a Conn of the Retry around it: %v", err)
+			return nil
+		})
+	}))
+	assert.Equal(t, "1", takeVisits(t, server))
+
+	for name, write := range rawWrites {
+		calls, err := retryOnce(t, pool, func(ctx context.Context, _ int) {
+			tx, err := pool.Begin(ctx)
+			require.NoError(t, err)
+			require.NoError(t, write(ctx, tx.Conn()))
+			require.NoError(t, tx.Rollback(ctx))
+		})
+		assert.NoError(t, err, "%s in a transaction that is rolled back", name)
+		assert.Equal(t, 2, calls)
+
+		calls, err = retryOnce(t, pool, func(context.Context, int) {
+			require.NoError(t, inGoroutine(func() error { return write(t.Context(), earlier.Conn()) }))
+		})
+		assert.NoError(t, err, "%s by unrelated work", name)
+		assert.Equal(t, 2, calls)
+	}
+}
+
+// waysToWrite returns functions that add a visit. The text that commits ends with "commit".
+func waysToWrite(pool *cluster.Pool, raw *pgx.Conn) map[string]func(context.Context) error {
+	inTx := func(ctx context.Context, write func(pgx.Tx) error) error { return pgx.BeginFunc(ctx, pool, write) }
+	return map[string]func(context.Context) error{
+		"autocommit": func(ctx context.Context) error {
+			return errorOnly(pool.Exec(ctx, addVisit+" -- commit", pgx.QueryExecModeExec))
+		},
+		"a transaction": func(ctx context.Context) error {
+			return inTx(ctx, func(tx pgx.Tx) error { return errorOnly(tx.Exec(ctx, addVisit)) })
+		},
+		"WithCommit": func(ctx context.Context) error {
+			return inTx(ctx, func(tx pgx.Tx) error { return errorOnly(tx.Exec(cluster.WithCommit(ctx), addVisit)) })
+		},
+		"COMMIT as text": func(ctx context.Context) error {
+			return inTx(ctx, func(tx pgx.Tx) error { return errorOnly(tx.Exec(ctx, addVisit+"; commit")) })
+		},
+		"COMMIT on tx.Conn": func(ctx context.Context) error {
+			return inTx(ctx, func(tx pgx.Tx) error { return errorOnly(tx.Conn().Exec(ctx, addVisit+"; commit")) })
+		},
+		"RunTx": func(ctx context.Context) error {
+			return pool.RunTx(ctx, nil, func(ctx context.Context, tx pgx.Tx) error { return errorOnly(tx.Exec(ctx, addVisit)) })
+		},
+		"a raw connection": func(ctx context.Context) error { return errorOnly(raw.Exec(ctx, addVisit+" -- commit")) },
+	}
+}
+
+func TestRetryWithWriteOfAnotherGoroutine(t *testing.T) {
+	t.Parallel()
+	server, db, proxy := visitsServer(t)
+	pool := drivertest.ClusterOf(t, db)
+	conn, err := pool.Acquire(t.Context())
+	require.NoError(t, err)
+	defer conn.Release()
+	for way, write := range waysToWrite(pool, conn.Conn()) {
+		var writer sync.WaitGroup
+		var held *faultproxy.Armed
+		_, err := retryOnce(t, pool, func(ctx context.Context, call int) {
+			if call > 1 {
+				assert.NoError(t, errorOnly(pool.Exec(ctx, addVisit)))
+				return
+			}
+			held = proxy.MustAdd(atSync("commit\x00", faultproxy.Hold, faultproxy.Before))
+			writer.Go(func() { assert.NoError(t, write(ctx), way) }) // ends after Thaw
+			<-held.Done()
+		})
+		held.Thaw()
+		writer.Wait()
+		assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err), "%s in flight: %v", way, err)
+		assert.Equal(t, "1", takeVisits(t, server), "%s in flight", way)
+
+		var first context.Context
+		_, err = retryOnce(t, pool, func(ctx context.Context, call int) {
+			if call == 1 {
+				first = ctx
+				return
+			}
+			assert.Error(t, inGoroutine(func() error { return write(first) }), "%s after the function has returned", way)
+			assert.NoError(t, write(ctx), way)
+		})
+		assert.NoError(t, err, way)
+		assert.Equal(t, "1", takeVisits(t, server), "%s after the function has returned", way)
+	}
+	conn.Release()
+	drivertest.CheckIdle(t, db)
+}
+
+func TestRunTxAfterRawCommit(t *testing.T) {
+	t.Parallel()
+	server, db, proxy := visitsServer(t)
+	pool := drivertest.ClusterOf(t, db)
+	lost := func(commit func(context.Context, *pgx.Conn) error) func(context.Context, *pgx.Conn) {
+		return func(ctx context.Context, conn *pgx.Conn) {
+			loseCommit(proxy)
+			require.Error(t, commit(ctx, conn))
+		}
+	}
+	helpers := map[string]func(context.Context, *pgx.Conn){
+		"a lost COMMIT":           lost(func(ctx context.Context, c *pgx.Conn) error { return errorOnly(c.Exec(ctx, "commit")) }),
+		"a lost COMMIT by PgConn": lost(func(ctx context.Context, c *pgx.Conn) error { return c.PgConn().Exec(ctx, "commit").Close() }),
+		"COMMIT AND CHAIN": func(_ context.Context, c *pgx.Conn) {
+			require.NoError(t, errorOnly(c.Exec(t.Context(), "commit and chain")))
+		},
+		"pgx's Begin and Commit, and BEGIN": func(ctx context.Context, c *pgx.Conn) {
+			require.NoError(t, pgx.BeginFunc(ctx, c, func(pgx.Tx) error { return nil }))
+			require.NoError(t, errorOnly(c.Exec(ctx, "begin")))
+		},
+	}
+	for name, helper := range helpers {
+		for _, next := range []string{"", raiseConflict} {
+			for _, byRows := range []bool{false, true} {
+				calls := 0
+				err := pool.RunTx(t.Context(), nil, func(ctx context.Context, tx pgx.Tx) error {
+					calls++
+					rows, _ := tx.Query(ctx, addVisit) // Err returns the same error
+					rows.Close()
+					require.NoError(t, rows.Err())
+					switch {
+					case calls > 1:
+						return nil
+					case byRows:
+						helper(ctx, rows.Conn())
+					default:
+						helper(ctx, tx.Conn())
+					}
+					if next == "" {
+						return nil
+					}
+					return errorOnly(tx.Exec(ctx, next))
+				})
+				assert.False(t, driver.OutcomeOf(err).SafeToRepeat(), "%s, then %q: %v", name, next, err)
+				assert.Equal(t, "1", takeVisits(t, server), "%s, then %q", name, next)
+			}
+		}
+	}
+
+	calls := 0
+	loseResponse(proxy)
+	assert.NoError(t, pool.RunTx(t.Context(), nil, func(ctx context.Context, tx pgx.Tx) error {
+		calls++
+		require.NoError(t, errorOnly(tx.Exec(ctx, addVisit)))
+		_, _ = tx.Conn().Exec(ctx, "select $1::text", lostValue) // Commit finds the connection closed
+		return nil
+	}), "a raw call that can't commit loses the connection")
+	assert.Equal(t, 2, calls)
+	assert.Equal(t, "1", takeVisits(t, server))
+
+	for name, write := range rawWrites { // the transaction is still open when the next statement loses its connection
+		calls, cut := 0, loseResponse(proxy)
+		assert.NoError(t, pool.RunTx(t.Context(), nil, func(ctx context.Context, tx pgx.Tx) error {
+			calls++
+			require.NoError(t, write(ctx, tx.Conn()))
+			return errorOnly(tx.Exec(ctx, "select $1::text", lostValue))
+		}), name)
+		assert.Equal(t, []int{1, 2}, []int{cut.Fired(), calls}, name)
+		assert.Equal(t, "1", takeVisits(t, server), name)
+	}
+}
