@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	sqldriver "database/sql/driver"
+	"errors"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -17,6 +19,12 @@ import (
 // sender is a pool, a connection or a transaction of either API.
 type sender interface {
 	send(ctx context.Context, req request) error
+}
+
+// rawSender is a connection of either API, or a transaction of pgx's.
+type rawSender interface {
+	// withRaw calls fn with the *pgx.Conn.
+	withRaw(ctx context.Context, fn func(conn sender) error) error
 }
 
 type txFunc func(ctx context.Context, tx sender) error
@@ -37,16 +45,47 @@ type client interface {
 	close()
 }
 
-func openClient(t *testing.T, databaseSQL bool, dsn string) client {
-	if databaseSQL {
-		db, err := sql.Open(driver.Name, dsn)
+func openClient(t *testing.T, s setup, dsn string) client {
+	if s.databaseSQL {
+		config, err := driver.ParseConfig(dsn)
 		require.NoError(t, err)
+		var connector sqldriver.Connector = driver.NewConnector(config)
+		if s.wrapped {
+			connector = wrapper{driver.NewConnector(config)}
+		}
+		db := sql.OpenDB(connector)
 		return sqlClient{sqlSession{sqlSender{db}, db}, db}
 	}
 	pool, err := cluster.New(t.Context(), dsn)
 	require.NoError(t, err)
 	return poolClient{poolSession{poolSender{pool}, pool}, pool}
 }
+
+// wrapper hides driver.Validator and the handle's own methods, as wrappers for tracing do.
+type wrapper struct{ *driver.Connector }
+
+type forwardedMethods interface {
+	sqldriver.Conn
+	sqldriver.ConnBeginTx
+	sqldriver.ConnPrepareContext
+	sqldriver.ExecerContext
+	sqldriver.QueryerContext
+	sqldriver.NamedValueChecker
+	sqldriver.Pinger
+	sqldriver.SessionResetter
+}
+
+func (w wrapper) Connect(ctx context.Context) (sqldriver.Conn, error) {
+	conn, err := w.Connector.Connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return struct{ forwardedMethods }{conn.(forwardedMethods)}, nil
+}
+
+func (w wrapper) Driver() sqldriver.Driver { return struct{ sqldriver.Driver }{w.Connector.Driver()} }
+
+var errNoRawConn = errors.New("there is no raw connection")
 
 type sqlSender struct {
 	to interface {
@@ -103,6 +142,25 @@ func (s sqlSession) transact(ctx context.Context, fn txFunc) error {
 
 func (s sqlSession) runTx(ctx context.Context, opts cluster.RetryOptions, fn txFunc) error {
 	return driver.RunTx(ctx, s.beginner, txOptions(opts), func(ctx context.Context, tx *sql.Tx) error { return fn(ctx, sqlSender{tx}) })
+}
+
+func (s sqlSession) withRaw(ctx context.Context, fn func(sender) error) error {
+	conn, direct := s.beginner.(*sql.Conn), false
+	err := conn.Raw(func(dc any) error {
+		handle, ok := dc.(interface{ Conn() *pgx.Conn })
+		direct = ok
+		if !direct {
+			return nil
+		}
+		if raw := handle.Conn(); raw != nil {
+			return fn(poolSender{raw})
+		}
+		return errNoRawConn
+	})
+	if direct || err != nil {
+		return err
+	}
+	return driver.WithPgx(ctx, conn, func(raw *pgx.Conn) error { return fn(poolSender{raw}) })
 }
 
 func txOptions(opts cluster.RetryOptions) *driver.TxOptions {
@@ -163,6 +221,10 @@ func (s poolSender) send(ctx context.Context, req request) error {
 		_, err := s.to.Exec(ctx, q.sql, q.args...)
 		return err
 	}
+}
+
+func (s poolSender) withRaw(_ context.Context, fn func(sender) error) error {
+	return fn(poolSender{s.to.(interface{ Conn() *pgx.Conn }).Conn()})
 }
 
 func (s poolSender) sendBatch(ctx context.Context, req request) (err error) {

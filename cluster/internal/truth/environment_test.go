@@ -32,8 +32,12 @@ type setup struct {
 	// addresses is the number of listed addresses. All lead to the same server.
 	addresses   int
 	databaseSQL bool
-	execMode    string
-	fence       string
+	// wrapped puts a wrapper between database/sql and the driver.
+	wrapped bool
+	// ordinaryRole is set if the role is no superuser.
+	ordinaryRole bool
+	execMode     string
+	fence        string
 	// params are further keys of the DSN.
 	params []string
 }
@@ -65,6 +69,7 @@ func drawSetup(r *rand.Rand, seed uint64) setup {
 		execMode:     rotate(seed, "cache_statement", "cache_describe", "simple_protocol", "cache_statement", "describe_exec", "exec"),
 		fence:        rotate(seed, "off", "table", "off", "xid", pick(r, "off", "auto")),
 	}
+	s.wrapped, s.ordinaryRole = s.databaseSQL && oneIn(r, 3), oneIn(r, 2)
 	s.crowded = s.poolMode == "transaction" && oneIn(r, 3)
 	s.proxyBehindPooler = s.poolMode != "" && !s.crowded && oneIn(r, 2)
 	if oneIn(r, 2) {
@@ -101,6 +106,8 @@ func (s setup) traits() []string {
 	traits := []string{string(s.server), fmt.Sprint("addresses=", s.addresses), "default_query_exec_mode=" + s.execMode, "commit_fence=" + s.fence}
 	traits = appendIf(traits, s.databaseSQL, "database/sql")
 	traits = appendIf(traits, !s.databaseSQL, "Pool")
+	traits = appendIf(traits, s.wrapped, "wrapper")
+	traits = appendIf(traits, s.ordinaryRole, "ordinary role")
 	traits = appendIf(traits, s.poolMode != "", "pool_mode="+s.poolMode)
 	traits = appendIf(traits, s.crowded, "crowded pooler")
 	traits = appendIf(traits, s.proxyBehindPooler, "proxy behind the pooler")
@@ -123,7 +130,11 @@ type environment struct {
 // startEnvironment has t.Cleanup close the client, the proxy and the pooler.
 func startEnvironment(t *testing.T, srv *server, role string, s setup) *environment {
 	e := &environment{server: srv, role: role}
-	script := fmt.Sprintf("create role %[1]s superuser login; create sequence %[1]s", role)
+	privileges := "superuser"
+	if s.ordinaryRole {
+		privileges = "in role ordinary"
+	}
+	script := fmt.Sprintf("create role %[1]s login %[2]s; create sequence %[1]s", role, privileges)
 	for _, setting := range s.settings {
 		if setting != transactionTimeout || srv.Major() >= 17 {
 			script += fmt.Sprintf("; alter role %s set %s", role, setting)
@@ -147,7 +158,7 @@ func startEnvironment(t *testing.T, srv *server, role string, s setup) *environm
 	if slices.ContainsFunc(s.settings, func(setting string) bool { return strings.Contains(setting, "_timeout=") }) {
 		params = append(params, "acquire_timeout=1s") // on an overloaded machine, the setting may end every login
 	}
-	e.client = openClient(t, s.databaseSQL, e.dsn(addrs...)+"&"+strings.Join(params, "&"))
+	e.client = openClient(t, s, e.dsn(addrs...)+"&"+strings.Join(params, "&"))
 	t.Cleanup(e.client.close)
 	return e
 }
@@ -205,6 +216,9 @@ func (e *environment) run(t *testing.T, w write, base int64, faults faults) (r r
 		_ = e.client.send(ctx, plain(byExec, "select 1")) // or a login would use up the time
 	}
 	r = result{faults: faults, call: newCall(e.client, w, base)}
+	if slices.ContainsFunc(w.statements, statement.hidesWrite) {
+		e.server.exec(t, "insert into numbers select unnest($1::bigint[])", r.call.marks)
+	}
 	counter := e.proxy.MustAdd(faultproxy.Rule{Direction: w.faults.direction(), Action: faultproxy.Observe, Match: e.isWork, Times: -1})
 	defer counter.Remove()
 	disarm := faults.arm(t, e, r.call, cancel)

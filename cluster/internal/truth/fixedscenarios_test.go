@@ -7,7 +7,7 @@ import (
 )
 
 // fixedScenarios are those of the first seeds. No change to the generator takes them out of
-// the quick set. The first three have each shown a bug.
+// the quick set. All but the fourth have shown a bug.
 var fixedScenarios = []scenario{
 	{
 		// The server reports a cancellation after the command tag, when it has committed.
@@ -39,7 +39,18 @@ var fixedScenarios = []scenario{
 			}}, "autocommit", insertReturning),
 			writesWith(faults{cut: &lostResponse}, "autocommit", insertReturning)),
 	},
+	{
+		// Commits that the text or the session doesn't show. Each was once made twice.
+		setup: directSetup(),
+		writes: slices.Concat(
+			writesWith(faults{cut: &lostResponse}, "autocommit", readOfView),
+			writesWith(faults{cut: &lostResponse}, "RunTx", readOfView),
+			writesWith(faults{trap: &trap{stage: "read", action: "40001", times: 6}}, "Retry of an earlier raw connection and a read", insertReturning),
+			writesWith(faults{trap: &trap{stage: "commit", action: "sleep", times: 1}}, "Retry of autocommit in a goroutine", insertReturning)),
+	},
 }
+
+var readOfView = statement{form: "view that writes", method: byQueryRow, texts: []string{"select mark from marking_view where n = @"}}
 
 var insertReturning = statement{form: "INSERT RETURNING", method: byQueryRow, texts: []string{"insert into marks values (@) returning mark"}}
 

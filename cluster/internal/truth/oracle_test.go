@@ -48,6 +48,8 @@ func (r result) violation() string {
 		return "no error, but not written"
 	case outcome == cluster.Committed && !all && (!some || shape.minStatements <= 1):
 		return "Committed, but not written"
+	case some && r.call.write.looksLikeRead() && outcome.SafeToRepeat():
+		return "" // the driver learns of a hidden write only from a repetition
 	case some && (outcome == cluster.NotSent || outcome == cluster.DefinitelyAborted):
 		return outcome.String() + ", but written"
 	case some && (cluster.IsRetryable(r.err) || pgconn.SafeToRetry(r.err)):

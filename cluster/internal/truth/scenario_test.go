@@ -56,10 +56,20 @@ func drawWrite(r *rand.Rand, s setup) write {
 	if w.shape.scope != autocommit {
 		count, w.withCommit = pick(r, 1, 1, 2, 3), oneIn(r, 3)
 	}
-	for range max(count, w.shape.minStatements) {
-		w.statements = append(w.statements, drawStatement(r, s, w.shape.scope))
+	api := s
+	api.databaseSQL = s.databaseSQL && !w.shape.sendsRaw
+	hides := w.shape.hasOneCommit() && oneIn(r, 4)
+	for i := range max(count, w.shape.minStatements) {
+		if hides && (i == 0 || oneIn(r, 2)) {
+			w.statements = append(w.statements, drawHidden(r, api))
+		} else {
+			w.statements = append(w.statements, drawStatement(r, api, w.shape.scope))
+		}
 	}
 	w.faults = drawFaults(r, s, w.shape)
+	if hides && oneIn(r, 2) {
+		w.faults = faults{cut: &lostResponse}
+	}
 	if w.faults.endContext() && (w.shape.scope == autocommit || strings.HasPrefix(w.shape.name, "Retry")) {
 		// The driver takes a built-in name for a read if the context ends and the catalog has
 		// never answered. The comment of WithReadOnly states that limit.
@@ -70,6 +80,15 @@ func drawWrite(r *rand.Rand, s setup) write {
 		}
 	}
 	return w
+}
+
+// looksLikeRead reports whether no statement shows its write. The catalog shows that of a function
+// with a built-in name, but the driver doesn't ask it about work that is still in flight.
+func (w write) looksLikeRead() bool {
+	return len(w.statements) > 0 && !slices.ContainsFunc(w.statements, func(s statement) bool {
+		overloads := !slices.ContainsFunc(s.texts, func(text string) bool { return !strings.HasPrefix(text, "select lower(") && text != "select 1" })
+		return !s.hidesWrite() && !(overloads && w.shape.leavesGoroutine)
+	})
 }
 
 // traits returns the names of the write's choices, except for its faults.

@@ -70,6 +70,14 @@ create view read_marks as select mark, spring(mark, 'read') from marks;
 
 create function add_mark(m bigint) returns bigint language sql as 'insert into marks values (m) returning mark';
 create function lower(m bigint) returns bigint language sql as 'select add_mark(m)';
+
+-- These hide a call of add_mark. numbers has the marks of the calls that use them.
+create table numbers (n bigint primary key);
+create view marking_view as select n, add_mark(n) as mark from numbers;
+alter table numbers enable row level security;
+create policy marking on numbers using (add_mark(n) > 0);
+create operator !! (rightarg = bigint, function = add_mark);
+
 create procedure put_mark(m bigint) language sql as 'insert into marks values (m)';
 create procedure commit_marks(a bigint, b bigint) language plpgsql as $$
 begin
@@ -85,8 +93,19 @@ do $$ begin
 	execute format('create server loopback foreign data wrapper postgres_fdw options (host %L, port %L, dbname %L)',
 		'127.0.0.1', current_setting('port'), current_database());
 end $$;
-create user mapping for public server loopback;
+do $$ begin
+	execute format('create user mapping for public server loopback options (user %L, password_required %L)', current_user, 'false');
+end $$;
 create foreign table remote_marks (mark bigint) server loopback options (table_name 'marks');
+`
+
+// ordinaryGrants are the privileges of the scenarios without a superuser.
+const ordinaryGrants = `
+create role ordinary;
+grant select, insert on all tables in schema public to ordinary;
+alter default privileges grant usage on sequences to ordinary;
+grant usage on schema anywriter to ordinary;
+grant select, insert on all tables in schema anywriter to ordinary;
 `
 
 // hangTimeout ends a wait that takes milliseconds on an idle machine.
@@ -116,6 +135,7 @@ func startServer(t *testing.T, kind serverKind) *server {
 	config, err := cluster.ParseConfig(s.DSN() + "&commit_fence=table&acquire_timeout=" + hangTimeout.String())
 	require.NoError(t, err)
 	require.NoError(t, cluster.InstallFence(t.Context(), config))
+	s.exec(t, ordinaryGrants)
 	return s
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/anywriter/anywriter/cluster"
@@ -29,8 +30,18 @@ type shape struct {
 	readsBack bool
 	// minStatements is above one if each statement commits by itself.
 	minStatements int
+	// sendsRaw is set if the statements are sent on the *pgx.Conn.
+	sendsRaw bool
+	// leavesGoroutine is set if the function of Retry may return before its write.
+	leavesGoroutine bool
+	// neverSucceeds is set if the driver reports an error even without a fault.
+	neverSucceeds bool
 	run           func(c *call, ctx context.Context) error
 }
+
+// hasOneCommit reports whether nothing can fail after the shape's commit. Otherwise Retry would
+// repeat a hidden write that has succeeded.
+func (s shape) hasOneCommit() bool { return !s.readsBack && s.minStatements <= 1 && !s.leavesGoroutine }
 
 // shapes begins with the most common one.
 var shapes = []shape{
@@ -47,6 +58,12 @@ var shapes = []shape{
 	{name: "Retry of SQL's COMMIT and a read", scope: inSQLTx, hasAttempts: true, readsBack: true, run: retried((*call).sqlTransaction, (*call).read)},
 	{name: "Retry of a transaction and a read after its error", scope: inTx, hasAttempts: true, readsBack: true, run: retried((*call).checkedTransaction)},
 	{name: "Retry of several transactions", scope: inTx, hasAttempts: true, minStatements: 2, run: retried((*call).transactionEach)},
+	{name: "Retry of autocommit on a used Conn", hasAttempts: true, run: retried((*call).autocommitOnConn)},
+	{name: "Retry of a raw connection and a read", hasAttempts: true, readsBack: true, sendsRaw: true, run: retried((*call).rawAndRead)},
+	{name: "Retry of an earlier raw connection and a read", hasAttempts: true, readsBack: true, sendsRaw: true, run: (*call).retryOnEarlierConn},
+	{name: "RunTx with COMMIT on its raw connection", scope: inTx, hasAttempts: true, readsBack: true, neverSucceeds: true, run: (*call).runTxWithRawCommit},
+	{name: "Retry of autocommit in a goroutine", hasAttempts: true, leavesGoroutine: true, run: inGoroutine((*call).autocommit)},
+	{name: "Retry of a transaction in a goroutine", scope: inTx, hasAttempts: true, leavesGoroutine: true, run: inGoroutine((*call).transaction)},
 }
 
 // marksPerCall is more than any write needs. The last one is the mark that must never exist.
@@ -163,6 +180,75 @@ func (c *call) readOn(ctx context.Context, on sender) error {
 func (c *call) read(ctx context.Context) error { return c.readOn(ctx, c.client) }
 
 func (c *call) readInTx(ctx context.Context) error { return c.client.transact(ctx, c.readOn) }
+
+// sendRaw sends a request on the *pgx.Conn. Its error is opaque, because the oracle doesn't judge pgx.
+func sendRaw(ctx context.Context, on rawSender, req request) error {
+	return on.withRaw(ctx, func(conn sender) error {
+		if err := conn.send(ctx, req); err != nil {
+			return fmt.Errorf("on the raw connection: %v", err)
+		}
+		return nil
+	})
+}
+
+// rawAndReadOn reads even if the write has failed, and prefers the read's error.
+func (c *call) rawAndReadOn(ctx context.Context, conn session) error {
+	err := sendRaw(ctx, conn.(rawSender), c.requests[0])
+	return cmp.Or(c.read(ctx), err)
+}
+
+func (c *call) rawAndRead(ctx context.Context) error {
+	return c.client.withConn(ctx, func(conn session) error { return c.rawAndReadOn(ctx, conn) })
+}
+
+func (c *call) retryOnEarlierConn(ctx context.Context) error {
+	return c.client.withConn(ctx, func(conn session) error {
+		return c.client.retry(ctx, c.options, func(ctx context.Context) error { return c.rawAndReadOn(ctx, conn) })
+	})
+}
+
+// runTxWithRawCommit has a helper that commits behind RunTx's back, and ignores its error.
+func (c *call) runTxWithRawCommit(ctx context.Context) error {
+	body := func(conn session) txFunc {
+		return func(ctx context.Context, tx sender) error {
+			if err := c.body(c.requests...)(ctx, tx); err != nil {
+				return err
+			}
+			raw, ok := conn.(rawSender)
+			if !ok {
+				raw = tx.(rawSender)
+			}
+			_ = sendRaw(ctx, raw, plain(byExec, "commit"))
+			return c.readOn(ctx, tx)
+		}
+	}
+	if _, databaseSQL := c.client.(sqlClient); databaseSQL { // a sql.Tx has no raw connection
+		return c.client.withConn(ctx, func(conn session) error { return conn.runTx(ctx, c.options, body(conn)) })
+	}
+	return c.client.runTx(ctx, c.options, body(nil))
+}
+
+// inGoroutine returns a shape whose function of Retry runs step in a goroutine. Its first call
+// meets a conflict meanwhile, and returns without waiting.
+func inGoroutine(step func(*call, context.Context) error) func(*call, context.Context) error {
+	conflict := func(ctx context.Context, tx sender) error {
+		return tx.send(ctx, plain(byExec, "do 'begin raise serialization_failure; end'"))
+	}
+	return func(c *call, ctx context.Context) error {
+		var goroutines sync.WaitGroup
+		defer goroutines.Wait()
+		calls := 0
+		return c.client.retry(ctx, c.options, func(ctx context.Context) error {
+			calls++
+			result := make(chan error, 1)
+			goroutines.Go(func() { result <- step(c, ctx) }) // ends with its step
+			if calls == 1 {
+				return c.client.transact(ctx, conflict)
+			}
+			return <-result
+		})
+	}
+}
 
 // retried returns a shape that runs steps in one function of Retry, which wraps their errors.
 func retried(steps ...func(*call, context.Context) error) func(*call, context.Context) error {

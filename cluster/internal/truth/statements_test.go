@@ -19,7 +19,7 @@ type form struct {
 	flags      formFlags
 }
 
-type formFlags uint8
+type formFlags uint16
 
 const (
 	returnsRows formFlags = 1 << iota
@@ -28,6 +28,8 @@ const (
 	commits               // it ends a transaction, or fails inside one
 	needsTx
 	needsForeignTable
+	hidden            // its text looks like a read
+	needsOrdinaryRole // a superuser bypasses policies
 )
 
 const hiddenCTE = "writing CTE between literals"
@@ -41,6 +43,9 @@ var forms = []form{
 	{"function in FROM", "^select * from public.add_mark ^(@)", returnsRows},
 	{"function in VALUES", `(values ("add_mark"(@)))`, returnsRows},
 	{"function with a built-in name", "select lower(@) as mark", returnsRows},
+	{"view that writes", "select mark from marking_view where n = @", returnsRows | hidden},
+	{"policy that writes", "select n as mark from numbers where n = @", returnsRows | hidden | needsOrdinaryRole},
+	{"operator that writes", "select !! @ as mark", returnsRows | hidden},
 	{"EXPLAIN ANALYZE", "explain ^(analyze) insert into marks values (@)", returnsRows},
 	{"CREATE TABLE AS", "create temp table t# on commit drop as select add_mark(@)", noArguments},
 	{"cursor WITH HOLD", "declare c# cursor with hold for select add_mark(@)", noArguments},
@@ -100,6 +105,21 @@ type statement struct {
 	arguments bool
 }
 
+// hidesWrite reports whether the statement has a form that looks like a read.
+func (s statement) hidesWrite() bool {
+	return slices.ContainsFunc(forms, func(f form) bool { return f.name == s.form && f.flags&hidden != 0 })
+}
+
+// drawHidden returns a statement that looks like a read.
+func drawHidden(r *rand.Rand, s setup) statement {
+	f := pickIf(r, forms, func(f form) bool { return f.flags&hidden != 0 && (s.ordinaryRole || f.flags&needsOrdinaryRole == 0) })
+	st := f.draw(r, s)
+	if !s.databaseSQL && oneIn(r, 4) {
+		st.method = byBatch
+	}
+	return st
+}
+
 func drawStatement(r *rand.Rand, s setup, in scope) statement {
 	switch {
 	case !s.databaseSQL && oneIn(r, 6):
@@ -156,6 +176,7 @@ func drawBatch(r *rand.Rand, s setup, in scope) statement {
 
 // drawForm returns a form that fits the setup and the scope, and has none of the given flags.
 func drawForm(r *rand.Rand, s setup, in scope, without formFlags) form {
+	without |= hidden // see drawHidden
 	if in == autocommit {
 		without |= needsTx
 	}

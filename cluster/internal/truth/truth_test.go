@@ -163,9 +163,10 @@ func (c *tally) checkCoverage(t *testing.T) {
 	}
 	if c.counts["scenarios"] >= longSeeds {
 		want = append(want, "fired: cut", "fired: drop reply", "fired: error at the commit", "fired: sleep at the commit",
-			"fired: "+string(terminateBackend), "fired: "+string(cancelContext))
+			"fired: "+string(terminateBackend), "fired: "+string(cancelContext), "succeeded: wrapper", "succeeded: ordinary role",
+			"succeeded: view that writes", "succeeded: policy that writes", "succeeded: operator that writes")
 		for _, s := range shapes {
-			want = append(want, "succeeded: "+s.name)
+			want = appendIf(want, !s.neverSucceeds && !s.leavesGoroutine, "succeeded: "+s.name) // a goroutine usually commits in the first call
 		}
 	}
 	for _, name := range want {
