@@ -131,7 +131,7 @@ func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
 	}
 	o.scope = s.scopeOf(o)
 	s.guard(o, hints)
-	if o.effects != nil || s.observers.effects != nil {
+	if s.needsCounts(o) {
 		o.Gate = (*commitGate)(s)
 	}
 	if s.tokens.Active() {
@@ -604,7 +604,7 @@ func outerContext(ctx context.Context) context.Context {
 // recordEffect tells the loops of an attempt that has ended what it has committed. That replaces
 // the count of countCommit.
 func (s *Session) recordEffect(ctx context.Context, o *operation) {
-	if s.observers.effects == nil && o.effects == nil {
+	if !s.needsCounts(o) && o.counted == notCounted {
 		return
 	}
 	err, endsTx := o.Result.Err, o.Commit || o.Result.CommitSent
@@ -657,6 +657,10 @@ func (s *Session) committedWrite(o *operation) bool {
 	default:
 		return mayCommit(o, true)
 	}
+}
+
+func (s *Session) needsCounts(o *operation) bool {
+	return o.effects.needsCounts() || s.observers.effects.needsCounts()
 }
 
 // commitGate implements [exchange.Gate] for a session's open operation.

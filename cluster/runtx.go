@@ -373,6 +373,9 @@ type effects struct {
 	returned atomic.Bool
 }
 
+// needsCounts reports whether a Retry will read the counts. A RunTx outside of Retry doesn't.
+func (e *effects) needsCounts() bool { return e != nil && (e.outer != nil || !e.loop.ownsTx.Load()) }
+
 // readKind tells apart the two kinds of work that look like a read up to their commit.
 type readKind uint8
 

@@ -106,7 +106,7 @@ func (s *Session) run(ctx context.Context, o *operation, rows *Rows) (result err
 	}
 	s.observeRawTxEnd()
 	o.Mode, o.effects = s.cluster.execMode, effectsOf(ctx)
-	for e := o.effects; e != nil; e = e.outer {
+	for e := o.effects; e.needsCounts(); e = e.outer {
 		e.cluster.Store(s.cluster)
 	}
 	defer func() { s.contention.EndStatement(s.openOp != nil) }()

@@ -153,7 +153,7 @@ func (s *Session) commit(ctx context.Context) error {
 	ctx = o.TraceCommit(ctx)
 	s.openOp = o
 	withRow, err := s.cluster.fence.prepareCommit(ctx, &s.tx, o, sessionModes{set: s.accessModeSet, bound: s.bound})
-	if err == nil {
+	if err == nil && s.needsCounts(o) {
 		err = s.countCommit(o)
 	}
 	if err == nil {
