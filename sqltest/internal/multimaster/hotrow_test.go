@@ -11,19 +11,18 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// BenchmarkHotRow has all workers increment one row. pgx with the list of nodes uses only the first.
+// BenchmarkHotRow has the workers of two programs increment one row. pgx uses only the first node of the list.
 func BenchmarkHotRow(b *testing.B) {
 	_, n := startReal(b)
 	n.exec(b, "create table counter (id int primary key, n int)", "insert into counter values (1, 0)", "grant all on counter to app")
 	for _, p := range []program{
 		{name: "pgx", open: openPgx, run: retryConflicts},
-		{name: "pgx behind one address", open: func(t testing.TB, n nodes) *sql.DB { return openPgx(t, n.behindOneAddress(t)) }, run: retryConflicts},
 		{name: "no keys", open: func(t testing.TB, n nodes) *sql.DB { return n.open(t) }, run: runTx},
 		{name: "behind one address", open: func(t testing.TB, n nodes) *sql.DB { return n.behindOneAddress(t).open(t) }, run: runTx},
 	} {
 		b.Run(p.name, func(b *testing.B) {
 			n.exec(b, "update counter set n = 0")
-			db := p.open(b, n)
+			dbs := []*sql.DB{p.open(b, n), p.open(b, n)}
 			var started, attempts, failed atomic.Int64
 			increment := func(ctx context.Context, tx *sql.Tx) error {
 				attempts.Add(1)
@@ -32,10 +31,10 @@ func BenchmarkHotRow(b *testing.B) {
 			}
 			b.ResetTimer()
 			var all sync.WaitGroup
-			for range workers {
+			for w := range workers {
 				all.Go(func() { // ends after b.N transactions of all workers
 					for started.Add(1) <= int64(b.N) {
-						if p.run(b.Context(), db, increment) != nil {
+						if p.run(b.Context(), dbs[w%2], increment) != nil {
 							failed.Add(1)
 						}
 					}
@@ -44,7 +43,7 @@ func BenchmarkHotRow(b *testing.B) {
 			all.Wait()
 			b.StopTimer()
 			commits := int64(b.N) - failed.Load()
-			assert.Equal(b, fmt.Sprint(commits), value(b, db, "select n from counter"))
+			assert.Equal(b, fmt.Sprint(commits), value(b, dbs[0], "select n from counter"))
 			b.ReportMetric(float64(commits)/b.Elapsed().Seconds(), "commits/s")
 			b.ReportMetric(float64(attempts.Load())/float64(commits), "attempts/commit")
 			b.ReportMetric(float64(failed.Load()), "failed")
