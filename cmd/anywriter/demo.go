@@ -20,6 +20,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/page"
+	"github.com/anywriter/anywriter/cmd/anywriter/internal/verify"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/sqltest/workload"
@@ -210,11 +211,11 @@ func (d *demo) faults() (all []simnode.Fault) {
 	return all
 }
 
-// runTx is runTx for a bank that waits while the storage has no quorum: such a transfer is
+// runTx is driver.RunTx for a bank that waits while the storage has no quorum: such a transfer is
 // refused as not committed, and no other node could do better.
 func (d *demo) runTx(ctx context.Context, db *sql.DB, opts *sql.TxOptions, fn func(ctx context.Context, tx *sql.Tx) error) error {
 	for first := true; ; first = false {
-		err := runTx(ctx, db, opts, fn)
+		err := verify.RunTx(ctx, db, opts, fn)
 		if server := new(pgconn.PgError); !errors.As(err, &server) || server.Code != noQuorum || driver.OutcomeOf(err) != driver.DefinitelyAborted {
 			return err
 		}
@@ -227,15 +228,6 @@ func (d *demo) runTx(ctx context.Context, db *sql.DB, opts *sql.TxOptions, fn fu
 		case <-time.After(quorumPause):
 		}
 	}
-}
-
-// runTx lets the driver retry what certainly left nothing.
-func runTx(ctx context.Context, db *sql.DB, opts *sql.TxOptions, fn func(ctx context.Context, tx *sql.Tx) error) error {
-	var options driver.TxOptions
-	if opts != nil {
-		options.TxOptions = *opts
-	}
-	return driver.RunTx(ctx, db, &options, fn)
 }
 
 // work runs the bank and the faults side by side and shows how it goes.

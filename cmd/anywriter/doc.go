@@ -2,6 +2,7 @@
 //
 //	anywriter status  shows each node, and where the driver would send work
 //	anywriter doctor  explains why a data source name or a cluster doesn't work
+//	anywriter verify  checks the driver's promises on a cluster
 //	anywriter demo    transfers money on a cluster whose nodes are killed, frozen and cut off
 //	anywriter sim     runs a cluster on loopback ports, for psql and your own programs
 //	anywriter explore runs a program with faults and in different orders, and reports what goes wrong

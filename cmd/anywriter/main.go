@@ -22,6 +22,8 @@ const usage = `usage: anywriter <command> [flags]
 commands:
   status  show each node of a cluster, and where the driver would send work
   doctor  explain why a data source name or a cluster doesn't work
+  verify  check the driver's promises on your cluster, in a schema of its own;
+          exit status 1 if one is broken, and 2 if it couldn't judge
   demo    run a bank on a simulated cluster while its nodes are killed, frozen
           and partitioned; exit status 0 only if nothing was lost. With
           --compare, measure a single writer beside it
@@ -37,7 +39,7 @@ Run "anywriter help <command>" for the flags of a command.
 
 // commandNames returns the commands that run knows, for suggestions.
 func commandNames() []string {
-	return []string{"status", "doctor", "demo", "sim", "explore", "fence", "version", "help"}
+	return []string{"status", "doctor", "verify", "demo", "sim", "explore", "fence", "version", "help"}
 }
 
 // The exit statuses, as the flag package and most Unix commands have them.
@@ -79,6 +81,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		err = runStatus(ctx, args[1:], stdout, stderr)
 	case "doctor":
 		err = runDoctor(ctx, args[1:], stdout, stderr)
+	case "verify":
+		err = runVerify(ctx, args[1:], stdout, stderr)
 	case "version", "-version", "--version":
 		err = runVersion(args[1:], stdout, stderr)
 	case "demo":

@@ -12,7 +12,7 @@ import (
 // answerPatience is several times a login across the world, and short enough to wait for.
 const answerPatience = 5 * time.Second
 
-// target is the part of the command line that status and doctor share.
+// target is the part of the command line that status, doctor and verify share.
 type target struct {
 	dsns    []string
 	timeout time.Duration

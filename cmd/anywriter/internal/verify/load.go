@@ -1,0 +1,164 @@
+package verify
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/fence"
+	"github.com/anywriter/anywriter/sqltest/check"
+	"github.com/anywriter/anywriter/sqltest/history"
+	"github.com/anywriter/anywriter/sqltest/workload"
+)
+
+// Four workloads of 2 clients with 15 operations a second make 120 in all. That is small for any
+// server, and a default run still has about 1,000 writes.
+const (
+	clientsPerWorkload = 2
+	clientRate         = 15
+)
+
+// progressInterval is short enough to show that a run is alive.
+const progressInterval = 2 * time.Second
+
+// checkedWorkload is what sqltest's workloads have in common.
+type checkedWorkload interface {
+	Setup(context.Context) error
+	Run(context.Context) error
+	Check(context.Context) (*check.Verdict, error)
+	Teardown(context.Context) error
+	History() []history.Op
+	Stats() workload.Stats
+}
+
+// load is the pool under test with its workloads. It has the user's keys, except that its fence
+// table is in the run's schema.
+type load struct {
+	db        *sql.DB
+	cutter    cutter
+	workloads []checkedWorkload
+	// fenceTable is the zero value unless commit_fence may use a table.
+	fenceTable fence.Table
+
+	mu         sync.Mutex
+	operations map[string]int // by node
+	fence      Fence
+	nodeFailed bool
+}
+
+// newLoad checks the configuration, and prepares a pool that connects at its first use. The
+// workloads create and read their tables through control.
+func newLoad(ctx context.Context, c Config, schema string, control *sql.DB) (*load, error) {
+	config := c.Cluster
+	l := &load{operations: map[string]int{}, fence: Fence{Mode: config.Settings.CommitFence}}
+	if l.fence.Mode == "table" || l.fence.Mode == "auto" {
+		l.fenceTable = fence.Table{Schema: schema, Name: "fence"}
+		config.Settings.FenceTable = l.fenceTable.String()
+	}
+	checked, err := cluster.Open(ctx, config)
+	if err != nil {
+		return nil, err
+	}
+	checked.Close()
+	l.cutter.autocommitPrefix = "insert into " + schema + ".ids "
+	config.Nodes = slices.Clone(config.Nodes)
+	for i := range config.Nodes {
+		config.Nodes[i].Conn = config.Nodes[i].Conn.Copy()
+		l.cutter.install(config.Nodes[i].Conn)
+	}
+	config.Events = cluster.EventListener{Picked: l.countPick, Resolved: l.countResolution, StateChanged: l.recordState}
+	l.db = sql.OpenDB(driver.NewConnector(config))
+	in := func(table string, isolation sql.IsolationLevel) workload.Config {
+		return workload.Config{
+			DB: l.db, Control: control, Table: schema + "." + table, Clients: clientsPerWorkload, Rate: clientRate,
+			Duration: c.Duration, Timeout: c.stepTimeout(), Isolation: isolation, Tx: RunTx,
+		}
+	}
+	// At READ COMMITTED the bank would lock rows, which keeps work on one node of some engines.
+	bank, bankErr := workload.NewBank(workload.BankConfig{Config: in("bank", sql.LevelRepeatableRead)})
+	counter, counterErr := workload.NewCounter(in("counter", sql.LevelDefault))
+	registers, registersErr := workload.NewRegisters(in("registers", sql.LevelDefault))
+	ids, idsErr := workload.NewUniqueIDs(in("ids", sql.LevelDefault), true)
+	l.workloads = []checkedWorkload{bank, counter, registers, ids}
+	return l, errors.Join(bankErr, counterErr, registersErr, idsErr)
+}
+
+// RunTx is driver.RunTx as a [workload.TxFunc].
+func RunTx(ctx context.Context, db *sql.DB, opts *sql.TxOptions, fn func(ctx context.Context, tx *sql.Tx) error) error {
+	var options driver.TxOptions
+	if opts != nil {
+		options.TxOptions = *opts
+	}
+	return driver.RunTx(ctx, db, &options, fn)
+}
+
+func (l *load) countPick(node string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.operations[node]++
+}
+
+func (l *load) countResolution(_ string, outcome cluster.Outcome, _ time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if outcome == cluster.CommitSent {
+		l.fence.Unresolved++
+	} else {
+		l.fence.Resolved++
+	}
+}
+
+func (l *load) recordState(_ string, to health.State, _ health.Reason) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.nodeFailed = l.nodeFailed || to == health.Down
+}
+
+// run returns when all workloads have ended, and calls progress meanwhile.
+func (l *load) run(ctx context.Context, progress func(total workload.Stats)) {
+	running, done := context.WithCancel(ctx)
+	var clients, watcher sync.WaitGroup
+	watcher.Go(func() { // ends with the clients
+		for ticks := time.Tick(progressInterval); ; {
+			select {
+			case <-running.Done():
+				return
+			case <-ticks:
+				progress(l.total())
+			}
+		}
+	})
+	for _, w := range l.workloads {
+		clients.Go(func() { _ = w.Run(ctx) }) // ends with the duration or with ctx, whose error it returns
+	}
+	clients.Wait()
+	done()
+	watcher.Wait()
+}
+
+// total returns the elapsed time and the number of operations of all workloads.
+func (l *load) total() (total workload.Stats) {
+	for _, w := range l.workloads {
+		s := w.Stats()
+		total.Elapsed, total.Ops, total.OK = max(total.Elapsed, s.Elapsed), total.Ops+s.Ops, total.OK+s.OK
+	}
+	return total
+}
+
+// addFacts adds what the clients were told.
+func (l *load) addFacts(f *facts) {
+	for _, w := range l.workloads {
+		f.histories = append(f.histories, w.History())
+	}
+	f.cuts = Cuts{Total: int(l.cutter.cuts.Load()), Commits: int(l.cutter.commitCuts.Load())}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	f.operations, f.fence, f.nodeFailed = maps.Clone(l.operations), l.fence, l.nodeFailed
+}

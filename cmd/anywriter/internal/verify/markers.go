@@ -1,0 +1,167 @@
+package verify
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/anywriter/anywriter/driver"
+	"github.com/anywriter/anywriter/sqltest/workload"
+)
+
+// errAbsent means that a node has responded, and doesn't have a table or a row.
+var errAbsent = errors.New("it hasn't appeared there")
+
+// markers is a table whose rows show whether the nodes act as one database. Its methods add to the
+// facts of a run, and must be called one at a time.
+type markers struct {
+	db      *sql.DB
+	table   string
+	timeout time.Duration
+	facts   *facts
+	lastID  int
+}
+
+// await waits until a node has the row with an ID, or only the table if the ID is 0. promised
+// reports whether the driver has accepted the token. If it has, await reads the row only once.
+func (m *markers) await(ctx context.Context, node string, id int, token *driver.Token) (promised bool, err error) {
+	ctx, cancel := context.WithTimeout(driver.WithNode(ctx, node), m.timeout)
+	defer cancel()
+	for absent := false; ; {
+		var rows int
+		err := m.db.QueryRowContext(driver.WithCausality(ctx, token), "select count(*) from "+m.table+" where id = $1", id).Scan(&rows)
+		switch {
+		case errors.Is(err, driver.ErrNoCausality):
+			token = nil
+		case err == nil && (rows > 0 || id == 0):
+			return token != nil, nil
+		case err == nil && token != nil, absent && ctx.Err() != nil:
+			return token != nil, errAbsent
+		case err == nil, hasCode(err, "42P01", "3F000"): // some engines spread schema changes in the background
+			absent = true
+			pause(ctx)
+		default:
+			return token != nil, err
+		}
+	}
+}
+
+// readEverywhere reads a write of one node on all nodes at once. The ID is as for await.
+func (m *markers) readEverywhere(ctx context.Context, writer string, nodes []string, id int, token *driver.Token) error {
+	promised, errs := make([]bool, len(nodes)), make([]error, len(nodes))
+	var all sync.WaitGroup
+	for i, node := range nodes {
+		all.Go(func() { promised[i], errs[i] = m.await(ctx, node, id, token) }) // ends with the timeout
+	}
+	all.Wait()
+	what := "a row"
+	if id == 0 {
+		what = "the table " + m.table
+	}
+	for i, node := range nodes {
+		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case errors.Is(errs[i], errAbsent) && promised[i]:
+			promise := visible
+			if node == writer {
+				promise = notLost
+			}
+			m.facts.violate(promise, "%s doesn't have %s that %s has committed", node, what, writer)
+			errs[i] = errBroken
+		case errs[i] != nil:
+			errs[i] = fmt.Errorf("reading %s of %s on %s: %w", what, writer, node, errs[i])
+		case promised[i]:
+			m.facts.causal = true
+			fallthrough
+		default:
+			m.facts.reached[node] = true
+			m.facts.reads += min(id, 1)
+		}
+	}
+	if slices.Contains(errs, errBroken) {
+		return errBroken
+	}
+	return errors.Join(errs...)
+}
+
+// exchange inserts a new row on each writer, and reads it on all nodes. After a success the nodes
+// also have the writers' earlier commits.
+func (m *markers) exchange(ctx context.Context, writers, nodes []string) error {
+	for _, writer := range writers {
+		m.lastID++
+		token := new(driver.Token)
+		err := m.exec(ctx, writer, token, "insert into "+m.table+" (id) values ($1)", m.lastID)
+		if err != nil {
+			return fmt.Errorf("writing on %s: %w", writer, err)
+		}
+		if err := m.readEverywhere(ctx, writer, nodes, m.lastID, token); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// exec runs a write on a node, with the token if the engine supports tokens.
+func (m *markers) exec(ctx context.Context, node string, token *driver.Token, query string, args ...any) error {
+	ctx, cancel := context.WithTimeout(driver.WithNode(ctx, node), 2*m.timeout)
+	defer cancel()
+	_, err := m.db.ExecContext(driver.WithCausality(ctx, token), query, args...)
+	if errors.Is(err, driver.ErrNoCausality) { // nothing was sent
+		_, err = m.db.ExecContext(ctx, query, args...)
+	}
+	return err
+}
+
+// overlapTimeout is how long a transaction waits for its rival's insert, beyond four times the
+// duration of its own. The wait must end, because most engines block the second insert.
+const overlapTimeout = 250 * time.Millisecond
+
+// insertTwice inserts one new key on two nodes, in transactions that overlap. Neither commits before
+// both have inserted, so even the fastest asynchronous replication comes too late.
+func (m *markers) insertTwice(ctx context.Context, nodes [2]string) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*m.timeout)
+	defer cancel()
+	m.lastID++
+	inserted := [2]chan struct{}{make(chan struct{}), make(chan struct{})}
+	var errs [2]error
+	var both sync.WaitGroup
+	for i, node := range nodes {
+		insert := func(ctx context.Context, tx *sql.Tx) error {
+			began := time.Now()
+			_, err := tx.ExecContext(ctx, "insert into "+m.table+" (id) values ($1)", m.lastID)
+			close(inserted[i])
+			select {
+			case <-inserted[1-i]:
+			case <-time.After(overlapTimeout + 4*time.Since(began)):
+			case <-ctx.Done():
+			}
+			return err
+		}
+		both.Go(func() { errs[i] = workload.PlainTx(driver.WithNode(ctx, node), m.db, nil, insert) }) // ends with ctx
+	}
+	both.Wait()
+	if errs[0] == nil && errs[1] == nil {
+		m.facts.violate(uniqueKey, "%s and %s have both committed the same primary key", nodes[0], nodes[1])
+		return errBroken
+	}
+	for i, err := range errs {
+		if err != nil && !hasCode(err, "23505", "40001", "40P01", "55P03") {
+			return fmt.Errorf("inserting a contested key on %s: %w", nodes[i], err)
+		}
+	}
+	m.facts.contestedKeys++
+	return nil
+}
+
+// hasCode reports whether err is a server's error with one of the SQLSTATEs.
+func hasCode(err error, codes ...string) bool {
+	var server *pgconn.PgError
+	return errors.As(err, &server) && slices.Contains(codes, server.Code)
+}

@@ -1,0 +1,148 @@
+package verify
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/pgtest"
+)
+
+// generous is a timeout against a hang, for runs in which every node responds.
+const generous = time.Minute
+
+func runOn(t *testing.T, dsn string, timeout time.Duration, at actions) Report {
+	t.Helper()
+	config, err := cluster.ParseConfig(dsn)
+	require.NoError(t, err)
+	return runWith(t.Context(), t, Config{Cluster: config, Duration: time.Second, Timeout: timeout}, at)
+}
+
+func execAll(t *testing.T, s *pgtest.Server, statements string) {
+	t.Helper()
+	drivertest.Control(t, s, "do $all$ begin "+statements+"; end $all$")
+}
+
+func requireNoSchema(t *testing.T, servers ...*pgtest.Server) {
+	t.Helper()
+	for _, s := range servers {
+		require.Empty(t, drivertest.Control(t, s, schemasQuery))
+	}
+}
+
+// The role may only create a schema, and may only log in by TLS. Its search path has a schema of
+// the application, in which it could create tables.
+func TestOrdinaryRoleOverTLS(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	server, dsn, cert := drivertest.StartTLS(t)
+	execAll(t, server, `create role app login; grant create on database postgres to app;
+		create schema shop authorization app; revoke all on schema public from public;
+		revoke execute on function pg_terminate_backend(int, bigint), pg_cancel_backend(int) from public`)
+	dsn = strings.Replace(dsn, "postgres@", "app@", 1) + "&sslmode=verify-full&search_path=shop&commit_fence=table&fence_table=shop.fence"
+	const outside = "select count(*) from pg_class c join pg_namespace n on n.oid = relnamespace where relowner = 'app'::regrole and nspname !~ '^(anywriter_verify_|pg_toast)'"
+	var tables, encrypted string
+	r := runOn(t, dsn+"&sslrootcert="+cert, generous, actions{atCompare: func() {
+		tables = drivertest.Control(t, server, outside)
+		encrypted = drivertest.Control(t, server, "select bool_and(ssl) from pg_stat_ssl join pg_stat_activity using (pid) where usename = 'app' and state = 'idle'")
+	}})
+	require.Equal(t, Held, r.Result, "%v", r)
+	require.Equal(t, "0", tables)
+	require.Equal(t, "true", encrypted)
+	require.Equal(t, r.Cuts.Commits, r.Fence.Resolved)
+	require.Equal(t, "shop", drivertest.Control(t, server, schemasQuery))
+	require.NotContains(t, server.Log(), "permission denied")
+
+	other, _ := drivertest.Certificate(t)
+	r = runOn(t, dsn+"&sslrootcert="+other, generous, nil)
+	require.Equal(t, Unjudged, r.Result)
+	require.Contains(t, r.String(), "certificate")
+
+	drivertest.Control(t, server, "revoke create on database postgres from app")
+	r = runOn(t, dsn+"&sslrootcert="+cert, generous, nil)
+	require.Equal(t, Unjudged, r.Result)
+	require.Len(t, r.Problems, 1)
+	require.Regexp(t, "creating the schema.*permission denied", r.Problems[0])
+}
+
+func TestPrimaryWithStandby(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	primary := pgtest.Start(t, pgtest.Options{})
+	standby := primary.Standby(t)
+	r := runOn(t, drivertest.Listed([]*pgtest.Server{standby, primary}, "read_from=any", "commit_fence=xid"), generous, nil)
+	require.Equal(t, Held, r.Result, "%v", r)
+	require.True(t, r.Nodes[0].Compared && r.Nodes[1].Compared)
+	require.Equal(t, Skipped, promise(r, uniqueKey).Result)
+	requireNoSchema(t, primary)
+}
+
+func TestBehindPgBouncer(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	server := pgtest.Start(t, pgtest.Options{})
+	bouncer := server.Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": "transaction"}})
+	r := runOn(t, bouncer.DSN()+"&commit_fence=table", generous, nil)
+	require.Equal(t, Held, r.Result, "%v", r)
+	requireNoSchema(t, server)
+}
+
+func TestUnrelatedServers(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	servers := []*pgtest.Server{pgtest.Start(t, pgtest.Options{}), pgtest.Start(t, pgtest.Options{})}
+	const timeout = 3 * time.Second // the run waits this long for the table
+	r := runOn(t, drivertest.Listed(servers, "engine=synchronous"), timeout, nil)
+	require.Equal(t, Broken, r.Result, "%v", r)
+	require.Contains(t, promise(r, visible).Violations[0], servers[1].Addr()+" doesn't have the table")
+
+	r = runOn(t, drivertest.Listed(servers, "engine=independent"), timeout, nil)
+	require.Equal(t, Unjudged, r.Result, "%v", r)
+	require.Contains(t, r.Problems[0], "hasn't appeared")
+	requireNoSchema(t, servers...)
+}
+
+// meshSetup makes a server copy CREATE statements and markers to its peer before it commits them, so
+// that no read can see a lag. As in a real mesh, a conflict with the peer doesn't stop the commit.
+const meshSetup = `create extension dblink;
+create function public.on_peer(statement text) returns void language sql as $$
+	select dblink_exec('%s&application_name=peer&options=-clock_timeout%%3D1000', statement, false) $$;
+create function public.copy_row() returns trigger language plpgsql as $$ begin
+	if current_setting('application_name') <> 'peer' then
+		perform on_peer(format('insert into %%I.markers values (%%s)', tg_table_schema, new.id));
+	end if;
+	return null;
+end $$;
+create function public.copy_ddl() returns event_trigger language plpgsql as $$ declare t text; begin
+	if current_setting('application_name') <> 'peer' then perform on_peer(current_query()); end if;
+	for t in select object_identity from pg_event_trigger_ddl_commands() where object_identity like '%%.markers' loop
+		execute 'create constraint trigger copy after insert on ' || t || ' initially deferred for each row execute function copy_row()';
+	end loop;
+end $$;
+create event trigger copy on ddl_command_end when tag in ('CREATE SCHEMA', 'CREATE TABLE') execute function copy_ddl()`
+
+func TestMeshWithoutLag(t *testing.T) {
+	longtest.Skip(t)
+	t.Parallel()
+	servers := []*pgtest.Server{pgtest.Start(t, pgtest.Options{}).NeedExtension(t, "dblink", "1.2"), pgtest.Start(t, pgtest.Options{})}
+	for i, s := range servers {
+		execAll(t, s, fmt.Sprintf(meshSetup, servers[1-i].DSN()))
+	}
+	r := runOn(t, drivertest.Listed(servers, "engine=synchronous"), generous, nil)
+	require.Equal(t, Broken, promise(r, uniqueKey).Result, "%v", r)
+	require.Empty(t, promise(r, visible).Violations)
+	requireNoSchema(t, servers...) // DROP isn't copied
+
+	// The workloads' rows aren't copied either, which only the second node's tables show.
+	r = runOn(t, drivertest.Listed(servers, "engine=mesh"), generous, nil)
+	require.Equal(t, Skipped, promise(r, uniqueKey).Result, "%v", r)
+	require.Equal(t, Broken, promise(r, notLost).Result, "%v", r)
+	require.Contains(t, promise(r, notLost).Violations[0], servers[1].Addr())
+	requireNoSchema(t, servers...)
+}

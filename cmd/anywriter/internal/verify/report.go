@@ -1,0 +1,134 @@
+package verify
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
+)
+
+// jsonVersion grows when a field of Report is removed or changes its meaning.
+const jsonVersion = 1
+
+// Result is the verdict on a promise or on a run.
+type Result string
+
+// The results. Only a promise can be skipped, if the configuration or the engine doesn't make it.
+const (
+	Held     Result = "held"
+	Broken   Result = "broken"
+	Unjudged Result = "unjudged"
+	Skipped  Result = "skipped"
+)
+
+// Report is the result of a run. Its JSON is the output of verify --json.
+type Report struct {
+	Version  int       `json:"version"`
+	Result   Result    `json:"result"`
+	Promises []Promise `json:"promises"`
+	Nodes    []Node    `json:"nodes"`
+	Writes   Writes    `json:"writes"`
+	Cuts     Cuts      `json:"cuts"`
+	Fence    Fence     `json:"fence"`
+	// Problems are what has kept the run from being complete.
+	Problems   []string `json:"problems"`
+	Schema     string   `json:"schema"`
+	SchemaLeft bool     `json:"schema_left"`
+}
+
+// Promise is the verdict on one promise, with its evidence or with examples of its violations.
+type Promise struct {
+	Name       string   `json:"name"`
+	Text       string   `json:"text"`
+	Result     Result   `json:"result"`
+	Detail     string   `json:"detail"`
+	Violations []string `json:"violations"`
+}
+
+// Node is a node at the end of a run.
+type Node struct {
+	Addr   string       `json:"addr"`
+	Engine string       `json:"engine"`
+	Role   cluster.Role `json:"role"`
+	State  string       `json:"state"`
+	Note   string       `json:"note"`
+	// Operations counts the attempts that the node got. Share is their part of all, from 0 to 1.
+	Operations int     `json:"operations"`
+	Share      float64 `json:"share"`
+	// Compared is set if the node's rows were compared with the outcomes.
+	Compared bool `json:"compared"`
+}
+
+// Writes counts the workloads' writes by the outcome that the driver has reported.
+type Writes struct {
+	Acknowledged int `json:"acknowledged"`
+	Failed       int `json:"failed"`
+	Unknown      int `json:"unknown"`
+	// Retries counts how often RunTx ran a function again.
+	Retries int `json:"retries"`
+	// LastError is the error of a failed write.
+	LastError string `json:"last_error,omitempty"`
+
+	transfers int
+}
+
+// Cuts counts the connections that were cut, and those among them that carried a commit.
+type Cuts struct {
+	Total   int `json:"total"`
+	Commits int `json:"commits"`
+}
+
+// Fence has the value of commit_fence, and counts the lost commits that the fence was asked about.
+type Fence struct {
+	Mode       string `json:"mode"`
+	Resolved   int    `json:"resolved"`
+	Unresolved int    `json:"unresolved"`
+}
+
+// String returns the report for a terminal.
+func (r Report) String() string {
+	var text strings.Builder
+	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+	line := func(format string, args ...any) {
+		for i, arg := range args {
+			if s, ok := arg.(string); ok {
+				args[i] = status.Printable(s)
+			}
+		}
+		_, _ = fmt.Fprintf(table, format+"\n", args...)
+	}
+	var notes []string
+	for _, p := range r.Promises {
+		result := string(p.Result)
+		if p.Result == Broken {
+			result = "BROKEN"
+		}
+		line("%s\t%s\t%s", result, p.Text, cmp.Or(p.Detail, strings.Join(p.Violations[:min(1, len(p.Violations))], ""), "-"))
+	}
+	line("\nNODE\tENGINE\tROLE\tSTATE\tOPERATIONS\tSHARE\tROWS")
+	for _, n := range r.Nodes {
+		rows := "not compared"
+		if n.Compared {
+			rows = "compared"
+		} else if n.Note != "" {
+			notes = append(notes, n.Addr+": "+n.Note)
+		}
+		line("%s\t%s\t%v\t%s\t%d\t%.0f %%\t%s", n.Addr, cmp.Or(n.Engine, "-"), n.Role, n.State, n.Operations, 100*n.Share, rows)
+	}
+	line("\n%d connections were cut, %d of them during a commit.", r.Cuts.Total, r.Cuts.Commits)
+	if r.Writes.LastError != "" {
+		line("A failed write: %s", r.Writes.LastError)
+	}
+	for _, note := range notes {
+		line("%s", note)
+	}
+	for _, problem := range r.Problems {
+		line("PROBLEM: %s", problem)
+	}
+	line("%s", map[Result]string{Held: "The promises hold.", Broken: "A promise is broken.", Unjudged: "There is no verdict."}[r.Result])
+	_ = table.Flush() // a strings.Builder doesn't fail
+	return text.String()
+}

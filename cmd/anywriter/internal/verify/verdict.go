@@ -1,0 +1,236 @@
+package verify
+
+import (
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
+	"github.com/anywriter/anywriter/sqltest/check"
+	"github.com/anywriter/anywriter/sqltest/history"
+)
+
+// The names of the promises, as the JSON has them.
+const (
+	notLost      = "not_lost"
+	notTwice     = "not_twice"
+	noEffect     = "no_effect"
+	atomicTx     = "atomic"
+	visible      = "visible"
+	uniqueKey    = "unique_key"
+	fenceDecides = "fence"
+)
+
+// promiseOf returns the promise that a violated invariant breaks, or "" if the driver makes none.
+func promiseOf(invariant check.Invariant) string {
+	switch invariant {
+	case check.Lost:
+		return notLost
+	case check.Double, check.Unique:
+		return notTwice
+	case check.Ghost, check.FutureRead:
+		return noEffect
+	case check.StaleRead: // the workloads read without a causality token
+		return ""
+	default:
+		return atomicTx
+	}
+}
+
+// facts is what a run has seen.
+type facts struct {
+	schema string
+	// schemaLeft is set while the schema may exist. dropErr says why it couldn't be dropped.
+	schemaLeft bool
+	dropErr    error
+	// err says why the run has stopped early, unless that was for a violation.
+	err error
+	// violations holds a few examples for each broken promise.
+	violations map[string][]string
+
+	// nodes are as the driver saw them at the end.
+	nodes []status.Node
+	// reached has the nodes on which the schema was seen, and compared those whose rows were checked.
+	reached, compared map[string]bool
+	// causal is set if the driver has accepted a causality token, and so treats the nodes as one database.
+	causal, severalWriters bool
+	// reads counts the markers that were found, and contestedKeys the keys that were decided once.
+	reads, contestedKeys int
+
+	// histories has the operations of each workload, and operations their number by node.
+	histories  [][]history.Op
+	operations map[string]int
+	cuts       Cuts
+	fence      Fence
+	// nodeFailed is set if a node was down at some time during the load.
+	nodeFailed bool
+}
+
+// maxViolations limits the examples of a promise, because one fault often shows in many rows.
+const maxViolations = 3
+
+func (f *facts) violate(promise, format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	if known := f.violations[promise]; promise != "" && len(known) < maxViolations && !slices.Contains(known, text) {
+		f.violations[promise] = append(known, text)
+	}
+}
+
+// addVerdict adds the result of a workload's Check on a node. It returns an error that proves nothing.
+func (f *facts) addVerdict(node string, verdict *check.Verdict, err error) error {
+	if errors.Is(err, sql.ErrNoRows) {
+		f.violate(notLost, "%s: the counter's row is missing", node)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	for _, v := range verdict.Violations {
+		f.violate(promiseOf(v.Invariant), "%s: %s", node, v.Detail)
+	}
+	return nil
+}
+
+// judge returns the report of a run. A promise holds only if the run could have seen it broken.
+func judge(f *facts) Report {
+	r := Report{Version: jsonVersion, Schema: f.schema, Cuts: f.cuts, Fence: f.fence, Nodes: []Node{}, Problems: []string{}}
+	problem := func(format string, args ...any) {
+		r.Problems = append(r.Problems, strings.NewReplacer("anywriter: ", "", "\n", "; ").Replace(fmt.Sprintf(format, args...)))
+	}
+	if f.err != nil {
+		problem("%v", f.err)
+	}
+	idle := r.Writes.count(f.histories)
+	loadProven := len(f.compared) > 0 && !idle && f.cuts.Commits > 0
+	switch {
+	case len(f.compared) == 0:
+	case idle:
+		problem("a workload had no acknowledged write")
+	case f.cuts.Commits == 0:
+		problem("no cut has hit a commit")
+	}
+	for _, n := range f.nodes {
+		r.Nodes = append(r.Nodes, nodeOf(f, n))
+		if len(f.compared) > 0 && !f.reached[n.Addr] && !f.reached[n.Stats.SameAs] {
+			problem("%s was never reached", n.Addr)
+		}
+	}
+	if r.SchemaLeft = f.schemaLeft || f.dropErr != nil; r.SchemaLeft {
+		problem("the schema %s may be left (%v); remove it with: drop schema %[1]s cascade", f.schema, f.dropErr)
+	}
+	add := func(name, text string, result Result, detail string, args ...any) {
+		p := Promise{Name: name, Text: text, Result: result, Violations: append([]string{}, f.violations[name]...)}
+		switch {
+		case len(p.Violations) > 0:
+			p.Result = Broken
+		case result != Unjudged || len(f.compared) > 0:
+			p.Detail = fmt.Sprintf(detail, args...)
+		}
+		r.Promises = append(r.Promises, p)
+	}
+	add(notLost, "An acknowledged write is committed", heldIf(loadProven), "%d acknowledged", r.Writes.Acknowledged)
+	add(notTwice, "No write is applied twice", heldIf(loadProven), "%d commits cut, %d outcomes unknown", f.cuts.Commits, r.Writes.Unknown)
+	add(noEffect, "A failed write has no effect", heldIf(loadProven), "%d failed, %d retries", r.Writes.Failed, r.Writes.Retries)
+	add(atomicTx, "Transactions are atomic and isolated", heldIf(loadProven), "%d transfers", r.Writes.transfers)
+	result, detail := judgeVisibility(f)
+	add(visible, "Each node's writes can be read on all nodes", result, "%s", detail)
+	result, detail = judgeUniqueKey(f)
+	add(uniqueKey, "Two nodes can't commit the same key", result, "%s", detail)
+	result, detail = judgeFence(f)
+	add(fenceDecides, "The commit fence resolves lost commits", result, "%s", detail)
+
+	has := func(want Result) bool {
+		return slices.ContainsFunc(r.Promises, func(p Promise) bool { return p.Result == want })
+	}
+	if r.Result = heldIf(len(r.Problems) == 0 && !has(Unjudged)); has(Broken) {
+		r.Result = Broken
+	}
+	return r
+}
+
+func heldIf(proven bool) Result {
+	if proven {
+		return Held
+	}
+	return Unjudged
+}
+
+func judgeVisibility(f *facts) (Result, string) {
+	detail := fmt.Sprintf("%d reads", f.reads)
+	if !f.causal {
+		detail += ", which waited for replication"
+	}
+	return heldIf(f.reads > 0 && len(f.compared) > 0), detail
+}
+
+func judgeUniqueKey(f *facts) (Result, string) {
+	switch {
+	case len(f.compared) == 0 && f.contestedKeys < minContestedKeys:
+		return Unjudged, ""
+	case !f.severalWriters:
+		return Skipped, "only one node takes writes"
+	case !f.causal:
+		return Skipped, "each node decides by itself on this engine"
+	}
+	return heldIf(f.contestedKeys > 0), fmt.Sprintf("%d keys", f.contestedKeys)
+}
+
+// judgeFence never finds the promise broken: a wrong resolution breaks another promise, and a
+// missing one may be among the fence's limits.
+func judgeFence(f *facts) (Result, string) {
+	detail := fmt.Sprintf("%d resolved, %d not", f.fence.Resolved, f.fence.Unresolved)
+	switch {
+	case f.fence.Mode == "off":
+		return Skipped, "commit_fence is off"
+	case len(f.compared) == 0:
+		return Unjudged, ""
+	case f.fence.Mode == "auto" && f.fence.Resolved+f.fence.Unresolved == 0 && !f.causal:
+		return Skipped, "commit_fence=auto fences nothing here"
+	case f.fence.Unresolved > 0 && !f.nodeFailed:
+		return Unjudged, detail + ", although no node was down"
+	}
+	return heldIf(f.fence.Resolved > 0), detail
+}
+
+// count adds the writes of the histories. idle reports whether a history has no acknowledged write.
+func (w *Writes) count(histories [][]history.Op) (idle bool) {
+	for _, ops := range histories {
+		before := w.Acknowledged
+		for _, op := range ops {
+			w.add(op)
+		}
+		idle = idle || w.Acknowledged == before
+	}
+	return idle
+}
+
+func (w *Writes) add(op history.Op) {
+	switch {
+	case op.Kind.IsRead():
+		return
+	case op.Outcome == history.OK:
+		w.Acknowledged++
+	case op.Outcome.MayHaveHappened():
+		w.Unknown++
+	default:
+		w.Failed++
+		w.LastError = strings.ReplaceAll(fmt.Sprint(op.Err), "anywriter: ", "")
+	}
+	w.Retries += max(op.Attempts-1, 0)
+	if op.Kind == history.Transfer {
+		w.transfers++
+	}
+}
+
+func nodeOf(f *facts, n status.Node) Node {
+	total := 0
+	for _, operations := range f.operations {
+		total += operations
+	}
+	return Node{
+		Addr: n.Addr, Engine: n.Engine, Role: n.Role, State: n.State, Note: n.Note, Compared: f.compared[n.Addr],
+		Operations: f.operations[n.Addr], Share: float64(f.operations[n.Addr]) / float64(max(total, 1)),
+	}
+}

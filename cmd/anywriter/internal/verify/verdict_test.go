@@ -1,0 +1,102 @@
+package verify
+
+import (
+	"database/sql"
+	"errors"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
+	"github.com/anywriter/anywriter/sqltest/check"
+	"github.com/anywriter/anywriter/sqltest/history"
+)
+
+// completeRun returns the facts of a run on two writers that has found nothing wrong.
+func completeRun() *facts {
+	return &facts{
+		schema: "s", violations: map[string][]string{},
+		nodes:   []status.Node{{Addr: "a", Engine: "simnode", State: "Up"}, {Addr: "b", Engine: "simnode", State: "Up"}},
+		reached: map[string]bool{"a": true, "b": true}, compared: map[string]bool{"a": true, "b": true},
+		causal: true, severalWriters: true, reads: 8, contestedKeys: 3,
+		histories: [][]history.Op{
+			{{Kind: history.Transfer, Outcome: history.OK, Attempts: 2}, {Kind: history.Total, Outcome: history.OK}},
+			{{Kind: history.Insert, Outcome: history.OK}, {Kind: history.Insert, Outcome: history.Unknown}},
+		},
+		operations: map[string]int{"a": 3, "b": 1},
+		cuts:       Cuts{Total: 3, Commits: 2},
+		fence:      Fence{Mode: "table", Resolved: 2},
+	}
+}
+
+func violated(invariant check.Invariant) func(*facts) {
+	return func(f *facts) {
+		_ = f.addVerdict("b", &check.Verdict{Violations: []check.Violation{{Invariant: invariant, Detail: "detail"}}}, nil)
+	}
+}
+
+func TestJudge(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*facts)
+		run    Result
+		// promises has the first letter of each promise's result.
+		promises string
+	}{
+		"complete":                 {func(*facts) {}, Held, "hhhhhhh"},
+		"lost":                     {violated(check.Lost), Broken, "bhhhhhh"},
+		"counter lost":             {func(f *facts) { _ = f.addVerdict("a", nil, sql.ErrNoRows) }, Broken, "bhhhhhh"},
+		"double":                   {violated(check.Double), Broken, "hbhhhhh"},
+		"ghost":                    {violated(check.Ghost), Broken, "hhbhhhh"},
+		"torn read":                {violated(check.TornRead), Broken, "hhhbhhh"},
+		"stale read without token": {violated(check.StaleRead), Held, "hhhhhhh"},
+		"broken and incomplete":    {func(f *facts) { violated(check.Lost)(f); f.err = errNoWriter }, Broken, "bhhhhhh"},
+		"stopped early":            {func(f *facts) { f.err = errNoWriter }, Unjudged, "hhhhhhh"},
+		"nothing ran":              {func(f *facts) { *f = facts{fence: Fence{Mode: "off"}} }, Unjudged, "uuuuuus"},
+		"nothing compared":         {func(f *facts) { f.compared = nil }, Unjudged, "uuuuuhu"},
+		"a workload only read":     {func(f *facts) { f.histories[0] = f.histories[0][1:] }, Unjudged, "uuuuhhh"},
+		"no commit cut":            {func(f *facts) { f.cuts.Commits = 0 }, Unjudged, "uuuuhhh"},
+		"node never reached":       {func(f *facts) { delete(f.reached, "b") }, Unjudged, "hhhhhhh"},
+		"second name of a node":    {func(f *facts) { delete(f.reached, "b"); f.nodes[1].Stats.SameAs = "a" }, Held, "hhhhhhh"},
+		"node down at the end":     {func(f *facts) { delete(f.compared, "b") }, Held, "hhhhhhh"},
+		"schema left":              {func(f *facts) { f.dropErr = errNoWriter }, Unjudged, "hhhhhhh"},
+		"one writer":               {func(f *facts) { f.severalWriters, f.contestedKeys = false, 0 }, Held, "hhhhhsh"},
+		"no key contested":         {func(f *facts) { f.contestedKeys = 0 }, Unjudged, "hhhhhuh"},
+		"mesh":                     {func(f *facts) { f.causal, f.fence = false, Fence{Mode: "auto"} }, Held, "hhhhhss"},
+		"fence never asked":        {func(f *facts) { f.fence.Resolved = 0 }, Unjudged, "hhhhhhu"},
+		"fence gave up":            {func(f *facts) { f.fence.Unresolved = 1 }, Unjudged, "hhhhhhu"},
+		"fence gave up in a fault": {func(f *facts) { f.fence.Unresolved, f.nodeFailed = 1, true }, Held, "hhhhhhh"},
+	} {
+		f := completeRun()
+		c.change(f)
+		r, promises := judge(f), ""
+		for _, p := range r.Promises {
+			promises += string(p.Result[:1])
+		}
+		require.Equal(t, c.run, r.Result, name)
+		require.Equal(t, c.promises, promises, name)
+	}
+}
+
+func TestReportText(t *testing.T) {
+	f := completeRun()
+	violated(check.Double)(f)
+	f.compared["b"], f.nodes[1].State, f.nodes[1].Note = false, "Down", "refused"
+	f.err = errors.New("anywriter: a server's \x1b[2J")
+	require.Equal(t, `held    An acknowledged write is committed           2 acknowledged
+BROKEN  No write is applied twice                    b: detail
+held    A failed write has no effect                 0 failed, 1 retries
+held    Transactions are atomic and isolated         1 transfers
+held    Each node's writes can be read on all nodes  8 reads
+held    Two nodes can't commit the same key          3 keys
+held    The commit fence resolves lost commits       2 resolved, 0 not
+
+NODE  ENGINE   ROLE     STATE  OPERATIONS  SHARE  ROWS
+a     simnode  Unknown  Up     3           75 %   compared
+b     simnode  Unknown  Down   1           25 %   not compared
+
+3 connections were cut, 2 of them during a commit.
+b: refused
+PROBLEM: a server's  [2J
+A promise is broken.
+`, judge(f).String())
+}
