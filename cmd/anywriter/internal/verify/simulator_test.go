@@ -233,6 +233,15 @@ func TestUnreachedNodeIsNoPass(t *testing.T) {
 	})
 }
 
+func TestWriterThatComesLateIsNoPass(t *testing.T) {
+	onSimulator(t, simnode.Config{}, "", func(t *testing.T, s *simulated) {
+		s.config.Cluster = s.parse(strings.Replace(s.DSN(), ","+s.Node(3).Addr(), "", 1))
+		r := s.run(actions{atLoad: s.Node(2).Kill()})
+		require.True(t, r.Nodes[1].Compared, "%v", r)
+		require.Equal(t, Unjudged, promise(r, uniqueKey).Result, "%v", r)
+	})
+}
+
 func TestSchemaThatIsLeftIsNamed(t *testing.T) {
 	onSimulator(t, simnode.Config{Nodes: 1}, "", func(t *testing.T, s *simulated) {
 		var restart simnode.Undo

@@ -274,6 +274,7 @@ func (v *verifier) showLoad(total workload.Stats) {
 
 // compare checks the histories against the rows of each node.
 func (v *verifier) compare(ctx context.Context, writers, nodes []string) error {
+	v.facts.severalWriters = v.facts.severalWriters || len(writers) > 1
 	// A node that lacks a marker is still compared: it has had its time to catch up.
 	if err := v.markers.exchange(ctx, writers, nodes); err != nil && !errors.Is(err, errBroken) {
 		return err
