@@ -173,8 +173,10 @@ func judgeUniqueKey(f *facts) (Result, string) {
 		return Skipped, "only one node takes writes"
 	case !f.causal:
 		return Skipped, "each node decides by itself on this engine"
+	case f.contestedKeys == 0:
+		return Unjudged, "only one writer was up at the start"
 	}
-	return heldIf(f.contestedKeys > 0), fmt.Sprintf("%d keys", f.contestedKeys)
+	return Held, fmt.Sprintf("%d keys", f.contestedKeys)
 }
 
 // judgeFence never finds the promise broken: a wrong resolution breaks another promise, and a
