@@ -26,10 +26,12 @@ type markers struct {
 	timeout time.Duration
 	facts   *facts
 	lastID  int
+	// mayLag is set once nodes may have failed. A failing node can miss a token's writes for some seconds.
+	mayLag bool
 }
 
 // await waits until a node has the row with an ID, or only the table if the ID is 0. promised
-// reports whether the driver has accepted the token. If it has, await reads the row only once.
+// reports whether the driver has accepted the token. If it has, the first read counts, unless mayLag is set.
 func (m *markers) await(ctx context.Context, node string, id int, token *driver.Token) (promised bool, err error) {
 	ctx, cancel := context.WithTimeout(driver.WithNode(ctx, node), m.timeout)
 	defer cancel()
@@ -41,7 +43,7 @@ func (m *markers) await(ctx context.Context, node string, id int, token *driver.
 			token = nil
 		case err == nil && (rows > 0 || id == 0):
 			return token != nil, nil
-		case err == nil && token != nil, absent && ctx.Err() != nil:
+		case err == nil && token != nil && !m.mayLag, absent && ctx.Err() != nil:
 			return token != nil, errAbsent
 		case err == nil, hasCode(err, "42P01", "3F000"): // some engines spread schema changes in the background
 			absent = true

@@ -96,7 +96,7 @@ func (s *simulated) schemas() []string {
 }
 
 const schemasQuery = `select coalesce(string_agg(nspname::text, ' '), '') from pg_namespace
-	where nspname !~ '^(pg_|information_schema$|public$|sys$|simnode$|mtm$)'`
+	where nspname !~ '^(pg_|information_schema$|public$|sys$|simnode$|mtm)'`
 
 func TestDefaultRunOnTheSimulator(t *testing.T) {
 	onSimulator(t, simnode.Config{}, "", func(t *testing.T, s *simulated) {
@@ -220,6 +220,19 @@ func TestFailedNodeBreaksNoPromise(t *testing.T) {
 				require.True(t, r.Nodes[1].Compared)
 				require.Empty(t, s.schemas())
 			})
+		})
+	}
+}
+
+// A node that is failing may miss a token's writes for a moment. Before the load, no node may.
+func TestLagOfADeclaredCluster(t *testing.T) {
+	for step, want := range map[string]Result{atReading: Broken, atCompare: Held} {
+		onSimulator(t, simnode.Config{Mode: simnode.Eventual}, "&engine=synchronous", func(t *testing.T, s *simulated) {
+			_, err := s.Delay(simnode.Commands("select count"), 10*time.Millisecond, 1000) // hides the usual lag
+			require.NoError(t, err)
+			lag := func() { require.NoError(t, s.Node(3).SetLag(200*time.Millisecond)) }
+			r := s.run(actions{step: lag})
+			require.Equal(t, want, promise(r, visible).Result, "%v", r)
 		})
 	}
 }

@@ -115,6 +115,7 @@ func (v *verifier) check(ctx context.Context) error {
 		return err
 	}
 	v.Progress("Running the workloads for %v, with cut connections. You may kill nodes now.", v.Duration)
+	v.markers.mayLag = true
 	v.load.run(ctx, v.showLoad)
 	if ctx.Err() != nil {
 		return ctx.Err()

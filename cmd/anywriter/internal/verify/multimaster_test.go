@@ -1,0 +1,38 @@
+package verify
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
+)
+
+func TestMultimaster(t *testing.T) {
+	longtest.Skip(t)
+	nodes := drivertest.StartMultimaster(t, nil).Nodes
+	execAll(t, nodes[0], "create role app login; grant create on database postgres to app")
+	dsn := strings.Replace(drivertest.Listed(nodes), "postgres@", "app@", 1)
+
+	r := runOn(t, dsn, generous, nil)
+	require.Equal(t, Held, r.Result, "%v", r)
+	require.Equal(t, Held, promise(r, uniqueKey).Result)
+	for _, n := range r.Nodes {
+		require.Equal(t, "multimaster", n.Engine)
+		require.Positive(t, n.Operations)
+	}
+	requireNoSchema(t, nodes...)
+
+	config, err := cluster.ParseConfig(dsn + "&commit_fence=table")
+	require.NoError(t, err)
+	kill := actions{inLoad: func() { assert.NoError(t, nodes[0].Kill()) }}
+	r = runWith(t.Context(), t, Config{Cluster: config, Duration: 6 * time.Second, Timeout: 15 * time.Second}, kill)
+	require.Equal(t, Held, r.Result, "%v", r)
+	require.False(t, r.Nodes[0].Compared)
+	requireNoSchema(t, nodes[1:]...)
+}
