@@ -246,6 +246,22 @@ func TestUnreachedNodeIsNoPass(t *testing.T) {
 	})
 }
 
+func TestNodeThatReturnsLateIsCompared(t *testing.T) {
+	onSimulator(t, simnode.Config{}, "", func(t *testing.T, s *simulated) {
+		var thaw simnode.Undo
+		r := s.run(actions{
+			atLoad: func() { thaw = s.Node(3).Freeze() },
+			atCompare: func() {
+				thaw()
+				_, err := s.Delay(simnode.Statements("select id, op from %"), 4*time.Second, 1)
+				require.NoError(t, err)
+			},
+		})
+		require.Equal(t, Held, r.Result, "%v", r)
+		require.True(t, r.Nodes[2].Compared, "%v", r)
+	})
+}
+
 func TestWriterThatComesLateIsNoPass(t *testing.T) {
 	onSimulator(t, simnode.Config{}, "", func(t *testing.T, s *simulated) {
 		s.config.Cluster = s.parse(strings.Replace(s.DSN(), ","+s.Node(3).Addr(), "", 1))

@@ -292,6 +292,9 @@ func (v *verifier) compare(ctx context.Context, writers, nodes []string) error {
 		}
 		v.facts.compared[node] = true
 	}
+	if now, _ := v.liveNodes(); slices.ContainsFunc(now, func(node string) bool { return !v.facts.compared[node] }) {
+		return errors.New("a node has returned too late for the comparison")
+	}
 	return nil
 }
 
