@@ -156,6 +156,10 @@ func (l *load) total() (total workload.Stats) {
 func (l *load) addFacts(f *facts) {
 	for _, w := range l.workloads {
 		f.histories = append(f.histories, w.History())
+		lacksTable := func(op history.Op) bool { return !op.Kind.IsRead() && isUndefined(op.Err) }
+		if f.causal && slices.ContainsFunc(w.History(), lacksTable) {
+			f.violate(visible, "a write has reached a server that lacks the tables")
+		}
 	}
 	f.cuts = Cuts{Total: int(l.cutter.cuts.Load()), Commits: int(l.cutter.commitCuts.Load())}
 	l.mu.Lock()

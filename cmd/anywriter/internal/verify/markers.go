@@ -45,7 +45,7 @@ func (m *markers) await(ctx context.Context, node string, id int, token *driver.
 			return token != nil, nil
 		case err == nil && token != nil && !m.mayLag, absent && ctx.Err() != nil:
 			return token != nil, errAbsent
-		case err == nil, hasCode(err, "42P01", "3F000"): // some engines spread schema changes in the background
+		case err == nil, isUndefined(err): // some engines spread schema changes in the background
 			absent = true
 			pause(ctx)
 		default:
@@ -161,6 +161,9 @@ func (m *markers) insertTwice(ctx context.Context, nodes [2]string) error {
 	m.facts.contestedKeys++
 	return nil
 }
+
+// isUndefined reports whether a server lacks a table or its schema.
+func isUndefined(err error) bool { return hasCode(err, "42P01", "3F000") }
 
 // hasCode reports whether err is a server's error with one of the SQLSTATEs.
 func hasCode(err error, codes ...string) bool {

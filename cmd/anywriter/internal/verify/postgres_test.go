@@ -21,7 +21,7 @@ func runOn(t *testing.T, dsn string, timeout time.Duration, at actions) Report {
 	t.Helper()
 	config, err := cluster.ParseConfig(dsn)
 	require.NoError(t, err)
-	return runWith(t.Context(), t, Config{Cluster: config, Duration: time.Second, Timeout: timeout}, at)
+	return runWith(t.Context(), t, Config{Cluster: config, Duration: 2 * time.Second, Timeout: timeout}, at)
 }
 
 func execAll(t *testing.T, s *pgtest.Server, statements string) {
@@ -97,7 +97,7 @@ func TestUnrelatedServers(t *testing.T) {
 	longtest.Skip(t)
 	t.Parallel()
 	servers := []*pgtest.Server{pgtest.Start(t, pgtest.Options{}), pgtest.Start(t, pgtest.Options{})}
-	const timeout = 3 * time.Second // the run waits this long for the table
+	const timeout = 5 * time.Second // the default; the run waits this long for the table
 	r := runOn(t, drivertest.Listed(servers, "engine=synchronous"), timeout, nil)
 	require.Equal(t, Broken, r.Result, "%v", r)
 	require.Contains(t, promise(r, visible).Violations[0], servers[1].Addr()+" doesn't have the table")

@@ -14,6 +14,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/internal/longtest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
 )
@@ -124,6 +125,7 @@ func TestDefaultRunOnTheSimulator(t *testing.T) {
 }
 
 func TestKindsOfSimulator(t *testing.T) {
+	longtest.Skip(t)
 	for name, c := range map[string]struct {
 		config simnode.Config
 		keys   string
@@ -152,6 +154,7 @@ func TestKindsOfSimulator(t *testing.T) {
 }
 
 func TestKeysThatChooseNodes(t *testing.T) {
+	longtest.Skip(t)
 	onSimulator(t, simnode.Config{}, "", func(t *testing.T, s *simulated) {
 		seed := strings.Replace(s.DSN(), ","+s.Node(2).Addr()+","+s.Node(3).Addr(), "", 1)
 		s.config.Cluster = s.parse(seed + "&discover=sql&balancer=round_robin")
@@ -203,6 +206,7 @@ func TestCutsExposeARepeatedWrite(t *testing.T) {
 }
 
 func TestFailedNodeBreaksNoPromise(t *testing.T) {
+	longtest.Skip(t)
 	for name, c := range map[string]struct {
 		at    string
 		fault func(*simnode.Node) simnode.Undo
@@ -226,6 +230,7 @@ func TestFailedNodeBreaksNoPromise(t *testing.T) {
 
 // A node that is failing may miss a token's writes for a moment. Before the load, no node may.
 func TestLagOfADeclaredCluster(t *testing.T) {
+	longtest.Skip(t)
 	for step, want := range map[string]Result{atReading: Broken, atCompare: Held} {
 		onSimulator(t, simnode.Config{Mode: simnode.Eventual}, "&engine=synchronous", func(t *testing.T, s *simulated) {
 			_, err := s.Delay(simnode.Commands("select count"), 10*time.Millisecond, 1000) // hides the usual lag
@@ -235,6 +240,18 @@ func TestLagOfADeclaredCluster(t *testing.T) {
 			require.Equal(t, want, promise(r, visible).Result, "%v", r)
 		})
 	}
+}
+
+// Behind one address, some connections may lead to a server that never got the tables.
+func TestOneAddressForADeclaredCluster(t *testing.T) {
+	onSimulator(t, simnode.Config{Nodes: 1}, "&engine=synchronous", func(t *testing.T, s *simulated) {
+		r := s.run(actions{atLoad: func() {
+			_, err := s.Fail(simnode.Statements("insert into %.ids %"), "42P01", 5)
+			require.NoError(t, err)
+		}})
+		require.Equal(t, Broken, promise(r, visible).Result, "%v", r)
+		require.Equal(t, Held, promise(r, uniqueKey).Result, "%v", r)
+	})
 }
 
 func TestUnreachedNodeIsNoPass(t *testing.T) {
@@ -247,6 +264,7 @@ func TestUnreachedNodeIsNoPass(t *testing.T) {
 }
 
 func TestNodeThatReturnsLateIsCompared(t *testing.T) {
+	longtest.Skip(t)
 	onSimulator(t, simnode.Config{}, "", func(t *testing.T, s *simulated) {
 		var thaw simnode.Undo
 		r := s.run(actions{
@@ -287,6 +305,7 @@ func TestSchemaThatIsLeftIsNamed(t *testing.T) {
 }
 
 func TestInterruptionDropsTheSchema(t *testing.T) {
+	longtest.Skip(t)
 	onSimulator(t, simnode.Config{DSQL: true}, "&commit_fence=table", func(t *testing.T, s *simulated) {
 		for _, step := range []string{atCreate, atReading, inLoad, atCompare} {
 			ctx, interrupt := context.WithCancel(t.Context())

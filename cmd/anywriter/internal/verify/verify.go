@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/anywriter/anywriter/cluster"
+	"github.com/anywriter/anywriter/cluster/engine"
 	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/health"
@@ -220,7 +221,11 @@ func (v *verifier) checkNodes(ctx context.Context) error {
 		}
 	}
 	_, writers := v.liveNodes()
-	v.facts.severalWriters = len(writers) > 1
+	// One address of a quorum's cluster may lead to several writers.
+	v.facts.severalWriters = len(writers) > 1 || slices.ContainsFunc(v.cluster.Stats().Nodes, func(n cluster.NodeStats) bool {
+		profile, _ := engine.ByName(n.Engine)
+		return profile.Quorum
+	})
 	if !v.facts.causal || !v.facts.severalWriters {
 		return nil
 	}
