@@ -2,6 +2,7 @@ package verify
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -131,6 +132,8 @@ func TestMeshWithoutLag(t *testing.T) {
 	longtest.Skip(t)
 	t.Parallel()
 	servers := []*pgtest.Server{pgtest.Start(t, pgtest.Options{}).NeedExtension(t, "dblink", "1.2"), pgtest.Start(t, pgtest.Options{})}
+	// A mesh gives all work to the first address in alphabetical order.
+	slices.SortFunc(servers, func(a, b *pgtest.Server) int { return strings.Compare(a.Addr(), b.Addr()) })
 	for i, s := range servers {
 		execAll(t, s, fmt.Sprintf(meshSetup, servers[1-i].DSN()))
 	}
