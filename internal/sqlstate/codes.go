@@ -64,12 +64,6 @@ func ClassOf(code string) Class {
 	return Class(code[:2])
 }
 
-// IsUnsupported reports whether a server that answers a query with code lacks an object or
-// a feature that the query needs, or denies the role its use.
-func IsUnsupported(code string) bool {
-	return ClassOf(code) == ClassSyntaxErrorOrAccessRuleViolation || code == FeatureNotSupported
-}
-
 // IsShutdown reports whether a server that sends code is stopping or starting, or has ended
 // the session on an administrator's behalf.
 func IsShutdown(code string) bool { return len(code) == 5 && code[:3] == "57P" }

@@ -6,5 +6,6 @@ package sqlstate
 // Only such a code may turn one of the driver's checks off. Any other one, even an internal error
 // or an unknown code, may be gone at the next attempt.
 func IsLastingRefusal(code string) bool {
-	return IsUnsupported(code) || ClassOf(code) == ClassInvalidSchemaName
+	class := ClassOf(code)
+	return class == ClassSyntaxErrorOrAccessRuleViolation || class == ClassInvalidSchemaName || code == FeatureNotSupported
 }

@@ -90,7 +90,7 @@ func (v *Overloads) queriedSince(since int64) bool {
 func (v *Overloads) query(ctx context.Context, conn *pgconn.PgConn) error {
 	list := &overloadList{queriedAt: v.clock.Nanos()}
 	result := conn.ExecParams(ctx, overloadsSQL, nil, nil, nil, nil).Read()
-	if result.Err != nil && !sqlstate.IsUnsupported(pgerr.Code(result.Err)) {
+	if result.Err != nil && !sqlstate.IsLastingRefusal(pgerr.Code(result.Err)) {
 		return result.Err
 	}
 	for _, row := range result.Rows {

@@ -105,6 +105,6 @@ func needsCoordinator(e *pgconn.PgError) bool {
 		return false
 	}
 	// The errors of the two routines have no code of their own, and precede any write.
-	return sqlstate.IsUnsupported(e.Code) || e.Code == sqlstate.InvalidSchemaName || e.Code == sqlstate.SequenceGeneratorLimitExceeded ||
+	return sqlstate.IsLastingRefusal(e.Code) || e.Code == sqlstate.SequenceGeneratorLimitExceeded ||
 		e.Routine == "worker_nextval" || e.Routine == "EnsureCoordinator"
 }

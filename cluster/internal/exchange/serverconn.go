@@ -20,6 +20,7 @@ import (
 	"github.com/anywriter/anywriter/cluster/internal/wire/pgxfield"
 	"github.com/anywriter/anywriter/cluster/internal/wire/prepared"
 	"github.com/anywriter/anywriter/cluster/internal/wire/trace"
+	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 
 // ServerConn is a pooled connection with its prepared statements and its encoder. It has
@@ -269,7 +270,7 @@ func (sc *ServerConn) deallocateAll(ctx context.Context) error {
 // its Prepare is idempotent.
 func (sc *ServerConn) deallocateHookStatements(ctx context.Context) error {
 	results, err := sc.PG.Exec(ctx, otherStatementsSQL).ReadAll()
-	if err != nil && (pgerr.Code(err) == "" || !sc.Reusable()) {
+	if err != nil && (!sqlstate.IsLastingRefusal(pgerr.Code(err)) || !sc.Reusable()) {
 		return err
 	}
 	// An engine without the view lists nothing. If a hook then fails, the connection is replaced.

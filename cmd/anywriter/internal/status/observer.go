@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/cluster/engine"
 	"github.com/anywriter/anywriter/health"
+	"github.com/anywriter/anywriter/internal/sqlstate"
 )
 
 // Observer watches a cluster. It is safe for concurrent use and must be closed.
@@ -200,7 +200,7 @@ func (o *Observer) scan(ctx context.Context, s *cluster.Session, node, sql strin
 	rows, err := s.Query(cluster.WithReadOnly(cluster.WithNode(ctx, node)), sql, []any{pgx.QueryExecModeExec})
 	if err != nil {
 		var said *pgconn.PgError
-		if errors.As(err, &said) && (strings.HasPrefix(said.Code, "42") || said.Code == "0A000") {
+		if errors.As(err, &said) && sqlstate.IsLastingRefusal(said.Code) {
 			o.refused.Store(question{node, sql}, err)
 		}
 		return err
