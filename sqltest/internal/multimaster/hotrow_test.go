@@ -9,16 +9,23 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+
+	"github.com/anywriter/anywriter/driver"
 )
 
 // BenchmarkHotRow has the workers of two programs increment one row. pgx uses only the first node of the list.
 func BenchmarkHotRow(b *testing.B) {
 	_, n := startReal(b)
 	n.exec(b, "create table counter (id int primary key, n int)", "insert into counter values (1, 0)", "grant all on counter to app")
+	open := func(t testing.TB, n nodes) *sql.DB { return n.open(t) }
+	withKey := func(ctx context.Context, db *sql.DB, fn func(context.Context, *sql.Tx) error) error {
+		return driver.RunTx(ctx, db, &driver.TxOptions{Key: "counter/1"}, fn)
+	}
 	for _, p := range []program{
 		{name: "pgx", open: openPgx, run: retryConflicts},
-		{name: "no keys", open: func(t testing.TB, n nodes) *sql.DB { return n.open(t) }, run: runTx},
-		{name: "behind one address", open: func(t testing.TB, n nodes) *sql.DB { return n.behindOneAddress(t).open(t) }, run: runTx},
+		{name: "RunTx", open: open, run: runTx},
+		{name: "RunTx with a key", open: open, run: withKey},
+		{name: "RunTx behind one address", open: func(t testing.TB, n nodes) *sql.DB { return n.behindOneAddress(t).open(t) }, run: runTx},
 	} {
 		b.Run(p.name, func(b *testing.B) {
 			n.exec(b, "update counter set n = 0")
