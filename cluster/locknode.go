@@ -28,10 +28,10 @@ const (
 	locks
 )
 
-// lockUseOf classifies an operation of a transaction, which may be inactive. o is nil if the
-// application takes the server connection itself.
-func lockUseOf(o *operation, tx *transaction) lockUse {
-	if tx.pending() && hasWords(tx.beginSQL, "serializable") {
+// lockUse classifies the work.
+func (w *workload) lockUse() lockUse {
+	o := w.op
+	if w.tx.pending() && hasWords(w.tx.beginSQL, "serializable") {
 		return locks
 	}
 	if o == nil {
@@ -44,7 +44,7 @@ func lockUseOf(o *operation, tx *transaction) lockUse {
 		return locks
 	case info.Utility, info.Dirt&stmtclass.DirtUnknownCall != 0:
 		return mayLock
-	case info.ControlsTx, info.Dirties(false):
+	case info.ControlsTx, info.Dirties(w.cluster.settings.ResetsStrictly()):
 		return bindsSession
 	default:
 		return noLocks
@@ -54,12 +54,12 @@ func lockUseOf(o *operation, tx *transaction) lockUse {
 // onlyUnlocks reports whether a text releases an advisory lock, which must happen where the
 // session holds it, and takes none.
 func onlyUnlocks(sql string) bool {
-	return hasWords(sql, "pg_advisory_unlock") && !hasWords(sql, "_lock")
+	return hasWords(sql, "pg_advisory_unlock") && !hasWords(sql, "_advisory_lock") && !hasWords(sql, "_advisory_xact_lock")
 }
 
 // NeedsLockNode implements [topology.Work].
 func (w *workload) NeedsLockNode() bool {
-	return w.tx.active() && w.cluster.txOnLockNode.Load() || lockUseOf(w.op, w.tx) != noLocks
+	return w.tx.active() && w.cluster.txOnLockNode.Load() || w.lockUse() != noLocks
 }
 
 // offLockNode reports whether the session holds a connection to another node than the lock node,
@@ -72,6 +72,16 @@ func (s *Session) offLockNode(h *hints) bool {
 // The nodes have the same rows, so its writes don't keep it; its state and its transaction do.
 func (s *Session) leavesForLockNode(o *operation, h *hints) bool {
 	return s.offLockNode(h) && !s.dirty && !s.tx.started() && s.conn.PG.TxStatus() == 'I' && s.workload(o, h).NeedsLockNode()
+}
+
+// checkExposure is checkLockNode for the server connection itself, whose locks the session doesn't see.
+func (s *Session) checkExposure() {
+	switch {
+	case !s.offLockNode(&hints{}):
+		s.route.wasOnLockNode = true
+	case s.tx.started():
+		s.cluster.txOnLockNode.Store(true)
+	}
 }
 
 // forgetSequences is called when a session that has written gets another connection. currval and
@@ -88,26 +98,31 @@ func (s *Session) forgetSequences(ctx context.Context) error {
 
 const wrongLockNode = "anywriter: locks hold only within one node, and this transaction runs on another node"
 
-var errLockNodeChanged = errors.New("locks hold only within one node, and another node has taken that role since the session began")
+var errTiedToOtherNode = errors.New("locks hold only within one node, and the session's state ties it to another node")
 
 // checkLockNode returns an error if a statement would take a lock that other sessions don't see.
 // A transaction fails as a conflict, and the cluster's later transactions begin on the lock node.
 // A session with state couldn't go there in another attempt either, so it ends as in a failover.
-func (s *Session) checkLockNode(ctx context.Context, o *operation) error {
-	if !s.offLockNode(hintsOf(ctx)) {
+//
+// A session with state on a former lock node may hold locks there. It goes on for as long as it
+// shows no new one.
+func (s *Session) checkLockNode(ctx context.Context, o *operation, h *hints) error {
+	if !s.offLockNode(h) {
+		s.route.wasOnLockNode = true
 		return nil
 	}
-	switch use := lockUseOf(o, &s.tx); {
-	case s.dirty && use == locks:
-		s.conn.Destroy()
-		return errLockNodeChanged
-	case s.dirty, use < mayLock, s.conn.PG.TxStatus() != 'T':
+	use, inTx, mayHoldLocks := s.workload(o, h).lockUse(), s.conn.PG.TxStatus() == 'T', s.dirty && s.route.wasOnLockNode
+	switch {
+	case use < mayLock, use == mayLock && mayHoldLocks, !inTx && !s.dirty:
 		return nil
+	case !inTx, mayHoldLocks:
+		s.conn.Destroy()
+		return errTiedToOtherNode
 	}
 	s.cluster.txOnLockNode.Store(true)
 	// The server's transaction must fail too, so that it can't commit without the statement. SQL has no RAISE.
 	_ = s.conn.PG.Exec(ctx, "select '"+wrongLockNode+"'::pg_catalog.int4").Close()
-	if s.conn.PG.TxStatus() != 'E' {
+	if s.dirty || s.conn.PG.TxStatus() != 'E' {
 		s.conn.Destroy()
 	}
 	return &pgconn.PgError{

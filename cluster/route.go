@@ -108,7 +108,7 @@ func (s *Session) acquire(ctx context.Context, work *workload, r *topology.Reque
 	r.Work = work
 	s.lease, err = s.cluster.topology.Acquire(ctx, r, &s.route.choice)
 	if err == nil {
-		s.conn = exchange.Checkout(s.lease.Conn)
+		s.conn, s.route.wasOnLockNode = exchange.Checkout(s.lease.Conn), false
 	}
 	return err
 }
@@ -184,6 +184,8 @@ type route struct {
 	needsWriter bool
 	// reserving is set while Cluster.Acquire gets a connection for statements that are still unknown.
 	reserving bool
+	// wasOnLockNode is set if the current connection has been used while its node was the lock node.
+	wasOnLockNode bool
 	// choice says how the current connection was chosen.
 	choice topology.Choice
 }

@@ -232,9 +232,7 @@ func (s *Session) Conn(ctx context.Context) (*pgx.Conn, error) {
 // expose notes that the application gets the server connection, and may do anything with it.
 func (s *Session) expose() {
 	s.lease.Pin()
-	if s.tx.started() && s.offLockNode(&hints{}) {
-		s.cluster.txOnLockNode.Store(true) // the session doesn't see the locks that are taken there
-	}
+	s.checkExposure()
 	s.tokens.Expose()
 	s.tx.content.AddUnseen()
 	s.observers.commitRequested()

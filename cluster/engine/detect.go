@@ -90,8 +90,13 @@ func (p Profile) Refine(extensions string) Profile {
 		extension string
 		profile   Profile
 	}{
-		{auroraMarker, aurora()}, {"citus", citus()}, {"multimaster", multimaster()},
-		{"bdr", pgd()}, {"spock", spock()}, {"pglogical", pglogical()}, {"pgactive", pgactive()},
+		{auroraMarker, aurora()},
+		{"citus", citus()},
+		{"multimaster", multimaster()},
+		{"bdr", pgd()},
+		{"spock", spock()},
+		{"pglogical", pglogical()},
+		{"pgactive", pgactive()},
 	} {
 		for _, name := range installed {
 			switch {

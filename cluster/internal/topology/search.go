@@ -629,7 +629,7 @@ func (s *search) timeLeft(ctx context.Context) (left time.Duration, limited bool
 // be resuming, or far away. Without a deadline, a dial that no server has accepted gets only the
 // usual time, because the address may be wrong.
 func (s *search) loginTimeout(hasDeadline bool) (timeout time.Duration) {
-	if s.topology.awaitsDiscovery() {
+	if s.topology.awaitsDiscovery() || s.view.lockNodePending {
 		timeout = s.topology.settings.DialTimeout
 	}
 	nodes := s.suitable()

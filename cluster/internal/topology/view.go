@@ -24,6 +24,8 @@ type view struct {
 	hasWorkers bool
 	// hasLockNode is set if locks belong to one node; see engine.Profile.NodeLocalLocks.
 	hasLockNode bool
+	// lockNodePending is set while the lock node isn't known yet.
+	lockNodePending bool
 	// divided is the result of Topology.Divided.
 	divided error
 	// wrongList, if not nil, is the error of every operation; see nodestate.WrongList.
@@ -335,7 +337,7 @@ func (t *Topology) warning(format string, args ...any) func() {
 
 // buildRoutes gives a view the route of each kind of request. The caller holds t.mu.
 func (t *Topology) buildRoutes(v *view, ranker *nodestate.Ranker) {
-	v.divided = ranker.Divided
+	v.divided, v.lockNodePending = ranker.Divided, ranker.LockNodePending
 	var rankings []nodestate.Ranking
 	var routes []*route
 	for scope := range nodestate.NumScopes {

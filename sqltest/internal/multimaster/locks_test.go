@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/assert"
@@ -14,6 +15,7 @@ import (
 	"github.com/anywriter/anywriter/cluster"
 	"github.com/anywriter/anywriter/driver"
 	"github.com/anywriter/anywriter/internal/drivertest"
+	"github.com/anywriter/anywriter/sqltest/faultproxy"
 )
 
 // lockFixture has a table, a function that locks, and knows the lock node.
@@ -276,8 +278,65 @@ func TestLockNodeFailsOver(t *testing.T) {
 	s.offline[f.index].Store(false)
 	awaitStats(t, db, f.index, func(n cluster.NodeStats) bool { return n.State.String() == "Up" })
 	assert.Equal(t, f.port, value(t, db, lock))
-	assert.Equal(t, "true", value(t, conn, "select pg_advisory_unlock(2)"))
+	assert.Equal(t, "true", value(t, conn, "select pg_advisory_unlock(2) -- job_lock"))
 	_, err = conn.ExecContext(t.Context(), "select pg_advisory_lock(2)")
-	require.ErrorContains(t, err, "another node has taken that role")
+	require.ErrorContains(t, err, "ties it to another node")
 	assert.True(t, driver.OutcomeOf(err).SafeToRepeat())
+}
+
+func TestStateDoesNotHideALateLock(t *testing.T) {
+	t.Parallel()
+	f := newLockFixture(t, startStandIn(t).nodes)
+	for _, change := range []string{"set search_path = public", "select set_config('app.tenant', 'a', false)", "select nextval('t_id_seq')"} {
+		for _, lock := range []string{"select take_lock()", lockingStatements[0]} {
+			db := f.spread(t, "session_reset=strict")
+			tx := f.beginElsewhere(t, db)
+			_, err := tx.Exec(change)
+			require.NoError(t, err)
+			_, err = tx.Exec(lock)
+			drivertest.RequireState(t, err, "40001")
+			require.Error(t, tx.Commit())
+			require.NoError(t, db.Close())
+		}
+	}
+}
+
+func TestRunTxOnAConnRetriesASessionLock(t *testing.T) {
+	t.Parallel()
+	f := newLockFixture(t, startStandIn(t).nodes)
+	db := f.spread(t)
+	for range draws {
+		conn, err := db.Conn(t.Context())
+		require.NoError(t, err)
+		value(t, conn, "select 1")
+		require.NoError(t, driver.RunTx(t.Context(), conn, nil, func(ctx context.Context, tx *sql.Tx) error {
+			value(t, tx, "select 1")
+			_, err := tx.ExecContext(ctx, "select pg_advisory_lock_shared(5)")
+			return err
+		}))
+		assert.Equal(t, f.port, value(t, conn, "select "+portSQL))
+		require.NoError(t, conn.Close())
+	}
+}
+
+// A migration tool takes a lock as its first statement. Here the lock node answers later than the others.
+func TestFirstLockWaitsForTheLockNode(t *testing.T) {
+	t.Parallel()
+	f := newLockFixture(t, startStandIn(t).nodes)
+	proxy := drivertest.StartProxy(t, f.addrs[f.index])
+	proxy.SetLatency(faultproxy.ToServer, 30*time.Millisecond)
+	far := nodes{addrs: slices.Clone(f.addrs)}
+	far.addrs[f.index] = proxy.Addr().String()
+	db := openDB(t, "anywriter", far.dsn("commit_fence=table"))
+	assert.Equal(t, f.port, value(t, db, "select "+portSQL+" from pg_advisory_xact_lock(1)"))
+}
+
+func TestFirstLockDoesNotWaitForAFrozenNode(t *testing.T) {
+	t.Parallel()
+	f := newLockFixture(t, startStandIn(t).nodes)
+	proxy := drivertest.StartProxy(t, f.addrs[f.index])
+	defer proxy.Freeze()()
+	frozen := nodes{addrs: slices.Clone(f.addrs)}
+	frozen.addrs[f.index] = proxy.Addr().String()
+	assert.NotEqual(t, f.port, value(t, openDB(t, "anywriter", frozen.dsn()), "select "+portSQL+" from pg_advisory_xact_lock(1)"))
 }

@@ -71,6 +71,9 @@ func (r Ranking) Equal(other Ranking) bool {
 type Ranker struct {
 	// Divided is not nil if more than one server may decide commits.
 	Divided error
+	// LockNodePending is set while the first probe of a member is running. That member may turn out
+	// to be the lock node, so no other node is.
+	LockNodePending bool
 
 	nodes  []State
 	policy Policy
@@ -89,6 +92,7 @@ func NewRanker(nodes []State, p Policy) *Ranker {
 		}
 	}
 	r.writers = r.filter(r.members, (*State).TakesWrites)
+	r.LockNodePending = r.any(r.writers, isUnprobed) && r.any(r.writers, func(s *State) bool { return s.Profile.NodeLocalLocks })
 	return r
 }
 
@@ -139,6 +143,8 @@ func (r *Ranker) writersFor(scope Scope) []int {
 	switch {
 	case limit > 0 && r.policy.AwaitsDiscovery:
 		return nil // the first writer may not be among the seeds
+	case scope == LockNode && r.LockNodePending:
+		return nil
 	case limit > 0 && limit < len(writers):
 		return r.first(writers, limit)
 	default:
@@ -205,9 +211,7 @@ func (r *Ranker) readGroups(writers []int, scope Scope) [][]int {
 // that was made read-only has the latest data; afterwards it may be an old primary. A node counts
 // as a writer until its first login has ended.
 func (r *Ranker) hasWriter() bool {
-	return r.any(r.writers, func(s *State) bool {
-		return s.Role.Role == role.Writer || s.Health.State == health.Unknown && s.LastError == nil
-	})
+	return r.any(r.writers, func(s *State) bool { return s.Role.Role == role.Writer || isUnprobed(s) })
 }
 
 // overridable returns the read-only servers on which a request may succeed nevertheless.
@@ -228,6 +232,8 @@ func (r *Ranker) overridable(req Request) []int {
 }
 
 func isWorker(s *State) bool { return s.Identity.Worker }
+
+func isUnprobed(s *State) bool { return s.Health.State == health.Unknown && s.LastError == nil }
 
 func isFit(s *State) bool { return s.fitness() != unfit }
 
