@@ -179,7 +179,8 @@ func (s *Session) guard(o *operation, h *hints) {
 	case o.purpose == toHedge:
 		o.Tx.Guard = decision.Hedge
 	case o.Tx.First():
-		s.tx.guarded = s.readerOf(o).followsLostRead() && !s.tx.readOnly() && !s.accessModeSet && o.Class().Class != stmtclass.Write
+		_, forRawUse := o.Task.(exchange.BeginOnly)
+		s.tx.guarded = s.readerOf(o).followsLostRead() && !s.tx.readOnly() && !s.accessModeSet && !forRawUse && !o.Class().Changes
 		if s.tx.guarded {
 			o.Tx.Begin = strings.Replace(o.Tx.Begin, " "+string(pgx.ReadWrite), "", 1) + " " + string(pgx.ReadOnly)
 		}
@@ -303,6 +304,7 @@ func (s *Session) endWithSuccess(ctx context.Context, o *operation, result *topo
 		s.observers.commitRequested()
 	}
 	s.lease.Done(result)
+	conn.ForgetWarning()
 	if !o.Result.CommitSent {
 		o.Result.Err = s.checkReplicated(ctx, o)
 	}

@@ -42,9 +42,10 @@ func (driverAPI) QueryInto(ctx context.Context, s *Session, r *Rows, sql string,
 	return s.queryInto(ctx, r, sql, args)
 }
 
-// RecordRawUse calls Session.recordRawUse. checkout is the context that began the checkout.
-func (driverAPI) RecordRawUse(checkout context.Context, s *Session) {
-	s.recordRawUse(effectsOf(checkout))
+// RecordRawUse calls Session.recordRawUse. checkout is the context that began the checkout, and
+// call is that of the request for the connection.
+func (driverAPI) RecordRawUse(checkout, call context.Context, s *Session) error {
+	return s.recordRawUse(effectsOf(checkout), effectsOf(call))
 }
 
 // DiscardConn calls Session.discardConn.

@@ -332,3 +332,43 @@ func TestRepeatedReadOnTheSimulator(t *testing.T) {
 		}
 	}
 }
+
+// The first statement of these transactions counts as a read, although its text doesn't look like one.
+func TestHiddenWriteAfterAnOpaqueFirstStatement(t *testing.T) {
+	t.Parallel()
+	server := pgtest.Start(t, pgtest.Options{})
+	runScript(t, server, hiddenWriteSchema+"; create function is_ok() returns int language sql as 'select 1'")
+	proxy := drivertest.StartProxy(t, server.Addr())
+	db := drivertest.OpenWith(t, strings.Replace(server.DSN(), server.Addr(), proxy.Addr().String(), 1), func(c *driver.Config) {
+		c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
+			return errorOnly(conn.Prepare(ctx, "get_visit", "select n from visit"))
+		}
+	})
+	require.NoError(t, db.Ping())
+	for name, fn := range map[string]func(context.Context, pgx.Tx) error{
+		"the name of a statement": func(ctx context.Context, tx pgx.Tx) error { return errorOnly(tx.Exec(ctx, "get_visit")) },
+		"a function under WithReadOnly": func(ctx context.Context, tx pgx.Tx) error {
+			require.NoError(t, errorOnly(tx.Exec(cluster.WithReadOnly(ctx), "select public.is_ok()")))
+			return errorOnly(tx.Exec(ctx, "select n from visit"))
+		},
+	} {
+		loseCommit(proxy)
+		err := drivertest.ClusterOf(t, db).RunTx(t.Context(), nil, fn)
+		assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err), name)
+		assert.Equal(t, "1", takeVisits(t, server), name)
+	}
+}
+
+func TestLostReadDoesNotForbidRawWrites(t *testing.T) {
+	t.Parallel()
+	server, db, proxy := visitsServer(t)
+	pool := drivertest.ClusterOf(t, db)
+	loseCommit(proxy)
+	require.NoError(t, pool.Retry(t.Context(), nil, func(ctx context.Context) error {
+		if err := pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error { return errorOnly(tx.Exec(ctx, "table visits")) }); err != nil {
+			return err
+		}
+		return pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error { return rawWrites["PgConn"](ctx, tx.Conn()) })
+	}))
+	assert.Equal(t, "1", takeVisits(t, server))
+}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/anywriter/anywriter/cluster/internal/exchange"
 	"github.com/anywriter/anywriter/cluster/internal/wire/pgxfield"
+	"github.com/anywriter/anywriter/cluster/internal/wire/stubconn"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
 
@@ -225,7 +226,9 @@ func (c *Conn) Conn() *pgx.Conn {
 	if c.checkout == nil {
 		return nil
 	}
-	c.checkout.session.recordRawUse(c.acquirer)
+	if c.checkout.session.recordRawUse(c.acquirer) != nil {
+		return stubconn.Closed()
+	}
 	return c.checkout.raw()
 }
 

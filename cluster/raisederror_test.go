@@ -131,3 +131,10 @@ func TestForeignCommitLost(t *testing.T) {
 		}
 	}
 }
+
+func TestWarningOfAnotherStatementLeavesNoDoubt(t *testing.T) {
+	db := drivertest.OpenShared(t, "max_conns_per_node=1")
+	require.NoError(t, errorOnly(db.Exec("do $$ begin raise warning 'in doubt' using errcode = '08007'; end $$")))
+	err := errorOnly(db.Exec("select 1 / 0 for update"))
+	require.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err), err)
+}

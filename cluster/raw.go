@@ -27,23 +27,32 @@ func (c *Cluster) wrapTracer(config *pgx.ConnConfig) {
 	exchange.TraceRawCalls(config, func(ctx context.Context) error { return effectsOf(ctx).beforeCommit() })
 }
 
-// recordRawUse notes that the application takes the server connection by a method without a
-// context. acquirer belongs to the context that began the checkout, and may be nil.
-func (s *Session) recordRawUse(acquirer *effects) {
+// recordRawUse notes that the application takes the server connection. links belong to the contexts
+// of the checkout and of the request, and may be nil. It refuses a goroutine that a failed call of
+// Retry's function has left behind. A later call may use the checkout of such a call.
+func (s *Session) recordRawUse(links ...*effects) error {
 	if s.tx.active() {
-		return
+		return nil
 	}
-	known := 0
-	if acquirer != nil && !acquirer.returned.Load() {
-		acquirer.addCommits(1)
-		for e := acquirer; e != nil; e = e.outer {
-			known++
+	inside, known := retryDepth(), 0
+	for _, link := range links {
+		if link == nil || link.returned.Load() && inside > 0 {
+			continue
 		}
+		if err := link.beforeCommit(); err != nil {
+			return notSent(err)
+		}
+		depth := 0
+		for e := link; e != nil; e = e.outer {
+			depth++
+		}
+		known = max(known, depth)
 	}
-	if retryDepth() > known {
+	if inside > known {
 		now := time.Now()
 		s.cluster.rawUse.last.Store(&now)
 	}
+	return nil
 }
 
 // observeRawTxEnd is called before a session uses its connection again. It notes a COMMIT of the

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -235,6 +236,10 @@ func TestRunTxAfterRawCommit(t *testing.T) {
 	helpers := map[string]func(context.Context, *pgx.Conn){
 		"a lost COMMIT":           lost(func(ctx context.Context, c *pgx.Conn) error { return errorOnly(c.Exec(ctx, "commit")) }),
 		"a lost COMMIT by PgConn": lost(func(ctx context.Context, c *pgx.Conn) error { return c.PgConn().Exec(ctx, "commit").Close() }),
+		"COMMIT AND CHAIN by name": func(ctx context.Context, c *pgx.Conn) {
+			require.NoError(t, errorOnly(c.Prepare(ctx, "chain", "commit and chain")))
+			require.NoError(t, errorOnly(c.Exec(ctx, "chain")))
+		},
 		"COMMIT AND CHAIN": func(_ context.Context, c *pgx.Conn) {
 			require.NoError(t, errorOnly(c.Exec(t.Context(), "commit and chain")))
 		},
@@ -292,4 +297,69 @@ func TestRunTxAfterRawCommit(t *testing.T) {
 		assert.Equal(t, []int{1, 2}, []int{cut.Fired(), calls}, name)
 		assert.Equal(t, "1", takeVisits(t, server), name)
 	}
+}
+
+func TestRawWriteCountsForTheContextOfItsCheckout(t *testing.T) {
+	t.Parallel()
+	server, db, _ := visitsServer(t)
+	_, err := retryOnce(t, drivertest.ClusterOf(t, db), func(ctx context.Context, _ int) {
+		conn, err := db.Conn(ctx)
+		require.NoError(t, err)
+		defer conn.Close()
+		require.NoError(t, conn.Raw(func(dc any) error {
+			pc, err := dc.(driver.PgxConn).PgxConn(context.Background())
+			require.NoError(t, err)
+			return rawWrites["PgConn"](ctx, pc)
+		}))
+	})
+	assert.Equal(t, driver.CommitSent, driver.OutcomeOf(err))
+	assert.Equal(t, "1", takeVisits(t, server))
+}
+
+// A copy of a connection's configuration has its tracer. The race detector is the judge.
+func TestConnectionFromACopiedConfig(t *testing.T) {
+	t.Parallel()
+	pool := drivertest.ClusterOf(t, drivertest.OpenShared(t, "max_conns_per_node=1"))
+	var config *pgx.ConnConfig
+	require.NoError(t, pool.AcquireFunc(t.Context(), func(c *cluster.Conn) error { config = c.Conn().Config(); return nil }))
+	own, err := pgx.ConnectConfig(t.Context(), config)
+	require.NoError(t, err)
+	defer own.Close(t.Context())
+	var all sync.WaitGroup
+	defer all.Wait()
+	for _, exec := range []func(context.Context, string, ...any) (pgconn.CommandTag, error){own.Exec, pool.Exec} {
+		all.Go(func() { // ends after its statements
+			for range 100 {
+				assert.NoError(t, errorOnly(exec(t.Context(), "select 1")))
+			}
+		})
+	}
+}
+
+// The goroutine asks for the raw connection only after the call that acquired it has failed.
+func TestLateRawUseIsRefused(t *testing.T) {
+	t.Parallel()
+	server, db, _ := visitsServer(t)
+	pool := drivertest.ClusterOf(t, db)
+	var late []func() error
+	calls, err := retryOnce(t, pool, func(ctx context.Context, call int) {
+		if call > 1 {
+			return
+		}
+		native, err := pool.Acquire(ctx)
+		require.NoError(t, err)
+		t.Cleanup(native.Release)
+		conn, err := db.Conn(ctx)
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = conn.Close() })
+		late = append(late, func() error { return rawWrites["PgConn"](ctx, native.Conn()) }, func() error {
+			return conn.Raw(func(dc any) error { return errorOnly(dc.(driver.PgxConn).PgxConn(context.Background())) })
+		})
+	})
+	require.NoError(t, err)
+	require.Equal(t, 2, calls)
+	for _, write := range late {
+		assert.Error(t, write())
+	}
+	assert.Equal(t, "0", takeVisits(t, server))
 }

@@ -251,13 +251,16 @@ func (c *conn) PgxConn(ctx context.Context) (_ *pgx.Conn, err error) {
 	if c.wrapper.lacksValidator {
 		defer c.yieldConn(&err)
 	}
+	// Behind a wrapper that hides the ends of checkouts, checkoutCtx may be an earlier user's.
+	if err := internals.RecordRawUse(c.checkoutCtx, ctx, c.session); err != nil && !c.wrapper.lacksValidator {
+		return nil, err
+	}
 	return c.session.Conn(ctx)
 }
 
 // Conn is PgxConn with the signature of pgx's stdlib. It returns nil if it can't acquire a server
 // connection.
 func (c *conn) Conn() *pgx.Conn {
-	internals.RecordRawUse(c.checkoutCtx, c.session)
 	pc, err := c.PgxConn(context.Background())
 	if err != nil {
 		return nil

@@ -6,6 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/anywriter/anywriter/cluster/internal/wire/pgxfield"
 	"github.com/anywriter/anywriter/cluster/internal/wire/trace"
 	"github.com/anywriter/anywriter/internal/stmtclass"
 )
@@ -24,10 +25,13 @@ func TraceRawCalls(config *pgx.ConnConfig, beforeCommit func(context.Context) er
 type rawTracer struct {
 	trace.Forwarder
 	beforeCommit func(context.Context) error
-	// conn is the connection, or nil while its calls are those of the driver or of a login hook.
-	// The application may open other connections with a copy of the configuration.
-	conn *pgx.Conn
+	// conn is the connection, and doesn't change after Attach. The application may open other
+	// connections with a copy of the configuration, whose calls must not use the fields below.
+	conn      *pgx.Conn
+	pgxFields *pgxfield.Fields
 
+	// active is false while the calls are those of the driver or of a login hook.
+	active bool
 	// staysInTx is set during a call that can't end its transaction.
 	staysInTx bool
 	// lostInTx is set if the connection was lost during such a call, so that the server rolls back.
@@ -38,7 +42,7 @@ type rawTracer struct {
 
 // start is called before a call is sent, and returns the call's context.
 func (t *rawTracer) start(ctx context.Context, conn *pgx.Conn, endsTx func() bool) context.Context {
-	if conn != t.conn || conn.IsClosed() {
+	if conn != t.conn || !t.active || conn.IsClosed() {
 		return ctx
 	}
 	inTx := conn.PgConn().TxStatus() != 'I'
@@ -61,7 +65,11 @@ func (t *rawTracer) end(conn *pgx.Conn) {
 	}
 }
 
-func endsTx(conn *pgx.Conn, sql string) bool {
+// endsTx reports whether a text, or the prepared statement that it names, ends a transaction.
+func (t *rawTracer) endsTx(conn *pgx.Conn, sql string) bool {
+	if text, isName := t.pgxFields.PreparedSQL(conn, sql); isName {
+		sql = text
+	}
 	info := stmtclass.Classify(sql)
 	if info.Ambiguous {
 		info = info.In(stmtclass.SyntaxOf(conn.PgConn().ParameterStatus), sql)
@@ -71,7 +79,7 @@ func endsTx(conn *pgx.Conn, sql string) bool {
 
 // TraceQueryStart implements pgx.QueryTracer.
 func (t *rawTracer) TraceQueryStart(ctx context.Context, conn *pgx.Conn, data pgx.TraceQueryStartData) context.Context {
-	return t.Forwarder.TraceQueryStart(t.start(ctx, conn, func() bool { return endsTx(conn, data.SQL) }), conn, data)
+	return t.Forwarder.TraceQueryStart(t.start(ctx, conn, func() bool { return t.endsTx(conn, data.SQL) }), conn, data)
 }
 
 // TraceQueryEnd implements pgx.QueryTracer.
@@ -83,7 +91,7 @@ func (t *rawTracer) TraceQueryEnd(ctx context.Context, conn *pgx.Conn, data pgx.
 // TraceBatchStart implements pgx.BatchTracer.
 func (t *rawTracer) TraceBatchStart(ctx context.Context, conn *pgx.Conn, data pgx.TraceBatchStartData) context.Context {
 	ctx = t.start(ctx, conn, func() bool {
-		return slices.ContainsFunc(data.Batch.QueuedQueries, func(q *pgx.QueuedQuery) bool { return endsTx(conn, q.SQL) })
+		return slices.ContainsFunc(data.Batch.QueuedQueries, func(q *pgx.QueuedQuery) bool { return t.endsTx(conn, q.SQL) })
 	})
 	return t.Forwarder.TraceBatchStart(ctx, conn, data)
 }

@@ -264,8 +264,8 @@ func (x *Exchange) sendInterpolated(ctx context.Context) (err error) {
 		}
 	}()
 	x.markSent()
-	x.Conn.raw.conn = nil // the call is the driver's own
-	defer func() { x.Conn.raw.conn = x.Conn.Pgx }()
+	x.Conn.raw.active = false // the call is the driver's own
+	defer func() { x.Conn.raw.active = true }()
 	if x.Guarded() {
 		return x.sendGuardedText(ctx)
 	}

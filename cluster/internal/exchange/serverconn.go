@@ -66,10 +66,12 @@ type ServerConn struct {
 func Attach(conn *topology.Conn, f *commitfence.Fence, fields *pgxfield.Fields) *ServerConn {
 	config := conn.Node.ConnConfig()
 	stmts := prepared.NewCache(config.StatementCacheCapacity)
+	raw := conn.Pgx.Config().Tracer.(*rawTracer)
+	raw.conn, raw.pgxFields = conn.Pgx, fields
 	return &ServerConn{
 		Conn: conn, Stmts: stmts, Preparer: prepared.New(conn.PG, stmts), Causal: causal.NewServer(conn),
 		fence: f, pgxFields: fields, tracer: trace.New(config.Tracer), bundle: bundle.New(conn.PG, fields),
-		raw: conn.Pgx.Config().Tracer.(*rawTracer),
+		raw: raw,
 	}
 }
 
@@ -77,7 +79,7 @@ func Attach(conn *topology.Conn, f *commitfence.Fence, fields *pgxfield.Fields) 
 func Checkout(conn *topology.Conn) *ServerConn {
 	sc := conn.Attachment.(*ServerConn)
 	sc.backendPID, sc.names = "", nil
-	sc.raw.conn, sc.raw.endedTx = sc.Pgx, false
+	sc.raw.active, sc.raw.endedTx = true, false
 	return sc
 }
 
@@ -95,6 +97,9 @@ func (sc *ServerConn) Refused(err *pgconn.PgError) {
 	sc.LastError, sc.lastErrorInDoubt = err, hook.TakeInDoubt(sc.PG)
 	sc.bundle.Refused(err)
 }
+
+// ForgetWarning is called after a statement has succeeded. Its warning 08007 says nothing about a later error.
+func (sc *ServerConn) ForgetWarning() { hook.TakeInDoubt(sc.PG) }
 
 // BehindPooler reports whether the connection leads to a pooler. The pooler's mode is unknown,
 // so the next flush may reach another server session.
@@ -203,7 +208,7 @@ func (sc *ServerConn) Resettable() bool { return !sc.Loaded }
 // the login hooks have left, so that the hooks can run again. The driver's own prepared
 // statements stay if possible.
 func (sc *ServerConn) Reset(ctx context.Context) error {
-	sc.raw.conn = nil // the login hooks run next
+	sc.raw.active = false // the login hooks run next
 	profile := sc.Node.Profile()
 	sc.Prepared = sc.Prepared || profile.AfterReset != ""
 	if sc.Prepared && sc.BehindPooler() {

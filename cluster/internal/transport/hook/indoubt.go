@@ -23,6 +23,8 @@ func recordInDoubt(next pgconn.NoticeHandler) pgconn.NoticeHandler {
 // transaction is unknown.
 func TakeInDoubt(conn *pgconn.PgConn) bool {
 	_, warned := conn.CustomData()[inDoubtKey]
-	delete(conn.CustomData(), inDoubtKey)
+	if warned {
+		delete(conn.CustomData(), inDoubtKey)
+	}
 	return warned
 }
