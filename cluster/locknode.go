@@ -20,8 +20,9 @@ type lockUse uint8
 const (
 	// noLocks is work that may run on any node.
 	noLocks lockUse = iota
-	// bindsSession is work after which the session can't move, if a later statement takes a lock.
-	bindsSession
+	// prefersLockNode is work that later statements depend on: it keeps the session from moving, or
+	// reads OIDs, which differ between the nodes.
+	prefersLockNode
 	// mayLock is work whose text doesn't show what it does, such as a call of the application's function.
 	mayLock
 	// locks is work that shows a lock, a notification, a large object or SERIALIZABLE.
@@ -35,7 +36,7 @@ func (w *workload) lockUse() lockUse {
 		return locks
 	}
 	if o == nil {
-		return bindsSession
+		return prefersLockNode
 	}
 	switch info := o.Class(); {
 	case info.LocksRows, info.ServerLocal && !onlyUnlocks(o.SQL):
@@ -44,8 +45,8 @@ func (w *workload) lockUse() lockUse {
 		return locks
 	case info.Utility, info.Dirt&stmtclass.DirtUnknownCall != 0:
 		return mayLock
-	case info.ControlsTx, info.Dirties(w.cluster.settings.ResetsStrictly()):
-		return bindsSession
+	case info.ControlsTx, info.Dirties(w.cluster.settings.ResetsStrictly()), stmtclass.UsesOIDs(o.SQL):
+		return prefersLockNode
 	default:
 		return noLocks
 	}

@@ -160,7 +160,8 @@ type Dialect struct {
 	// may be after the commit of an earlier one.
 	BeginRoutine string
 	// Rejected holds the beginnings of the messages of a commit that was rolled back because another
-	// node has refused it. Such an error is a conflict, whatever its code.
+	// node has refused it. Such an error is a conflict, unless its code says that the node would
+	// refuse the commit again.
 	Rejected []string
 	// Interrupted holds the beginnings of the messages of a commit that was rolled back because
 	// another node has failed.

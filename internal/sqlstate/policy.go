@@ -93,9 +93,14 @@ func quorumRows() []row {
 			document: "the dialect's message of a commit that another node's failure has rolled back: definite abort, retried after a backoff",
 		},
 		{
+			codes: []string{"0A", "22", "25", "3F", "42"}, when: func(f Facts) bool { return f.Dialect.isRejected(f) }, fatal: onlyError,
+			verdict:  Verdict{Kind: Unclassified, Effect: Undone},
+			document: "the dialect's message of a commit that another node can't apply, and would refuse again: definite abort, reported",
+		},
+		{
 			when: func(f Facts) bool { return f.Dialect.isRejected(f) }, fatal: onlyError,
 			verdict:  Verdict{Kind: Conflict, Effect: Undone, Retry: RetryAnyNode},
-			document: "the dialect's message of a commit that another node has refused, with any code: definite abort, conflict",
+			document: "the dialect's message of a commit that another node has refused, with any other code: definite abort, conflict",
 		},
 	}
 }

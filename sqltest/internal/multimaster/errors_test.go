@@ -163,3 +163,16 @@ func TestOneAddressWithANodeThatIsNotOnline(t *testing.T) {
 	}
 	assert.Equal(t, fmt.Sprint(3*workers), value(t, db, "select count(*) from t"))
 }
+
+func TestLastingRejectionIsNotRetried(t *testing.T) {
+	s := startWithTable(t)
+	db := s.open(t)
+	for _, code := range []string{"42P02", "25001"} {
+		for how, write := range writes {
+			s.failCommit(t, commitFault{ErrorResponse: mtmError(code, peerRefusal.Routine, "failed to prepare transaction MTM-2-612-1 at node 1")}, rollBack)
+			err := write(t.Context(), db)
+			drivertest.RequireState(t, err, code)
+			assert.Equal(t, driver.DefinitelyAborted, driver.OutcomeOf(err), how)
+		}
+	}
+}

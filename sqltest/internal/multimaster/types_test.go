@@ -83,12 +83,33 @@ func checkTypes(t *testing.T, dsn string) {
 				var span pgtype.Range[string]
 				var short int
 				var other any
-				var oid uint32
-				row := c.QueryRow(t.Context(), "select $1::diary[], '[sad,glad]'::span, $2::short, 'other'::other, 'mood'::regtype::oid", want, 7)
-				require.NoError(t, row.Scan(&got, &span, &short, &other, &oid))
+				rows, _ := c.Query(t.Context(), "select $1::diary[], '[sad,glad]'::span, $2::short, 'other'::other", want, 7) // Err has the error
+				_, err := pgx.ForEachRow(rows, []any{&got, &span, &short, &other}, func() error {
+					oids[rows.FieldDescriptions()[0].DataTypeOID] = true
+					return nil
+				})
+				require.NoError(t, err)
 				assert.Equal(t, []any{want, "glad", 7, "other"}, []any{got, span.Upper, short, other})
-				oids[oid] = true
 			}
 		})
 	}
+}
+
+func TestOIDsAreReadOnOneNode(t *testing.T) {
+	onBoth(t, func(t *testing.T, n nodes) {
+		f := newLockFixture(t, n)
+		db := f.spread(t)
+		portsOfQuery := func(rest string) []string {
+			return portsOf(func() string { return value(t, db, "select "+portSQL+" "+rest) })
+		}
+		for _, rest := range []string{
+			"where 't'::REGCLASS is not null", "where to_regtype('t') is not null", "from pg_type limit 1",
+			`from pg_catalog."pg_class" c limit 1`, "from t where tableoid > 0", "where pg_typeof(1)::oid > 0",
+		} {
+			assert.Equal(t, []string{f.port}, portsOfQuery(rest), rest)
+		}
+		for _, rest := range []string{"where pg_catalog.pg_backend_pid () > 0", "from t region where 'pg_type' <> ''"} {
+			assert.Len(t, portsOfQuery(rest), 3, rest)
+		}
+	})
 }
