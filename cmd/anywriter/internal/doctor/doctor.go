@@ -55,12 +55,12 @@ func Examine(ctx context.Context, config cluster.Config, limit time.Duration) Di
 	}
 	rivals := e.rivals(ctx, report)
 	all.Wait()
-	return append(d, Section{"cluster", slices.Concat(rivals, e.whole(report), limits(report))})
+	return append(d, Section{"cluster", slices.Concat(rivals, e.whole(report), e.foreignKeys(ctx, report), limits(report))})
 }
 
 // lockLimit is the limit of an engine with NodeLocalLocks.
 const lockLimit = "SERIALIZABLE, locks and NOTIFY hold only within one node, so the driver sends such work to one node. " +
-	"It can't do so for locks in triggers, behind one address for all nodes, or while that node fails or returns."
+	"It can't do so for the locks of triggers, foreign keys and plain UPDATEs, behind one address for all nodes, or while that node fails or returns."
 
 // limits returns the cases in which the nodes' engines break a guarantee of the driver.
 func limits(r status.Report) (out []Finding) {
@@ -80,6 +80,19 @@ func limits(r status.Report) (out []Finding) {
 		}
 	}
 	return out
+}
+
+// foreignKeys warns if writes are spread over nodes that check foreign keys with locks of their own.
+func (e *examination) foreignKeys(ctx context.Context, r status.Report) []Finding {
+	i := slices.IndexFunc(r.Nodes, func(n status.Node) bool {
+		profile, _ := engine.ByName(n.Engine)
+		return profile.NodeLocalLocks && n.Askable()
+	})
+	if i < 0 || len(r.Writes) < 2 || e.count(ctx, r.Nodes[i], "select count(*) from pg_catalog.pg_constraint where contype = 'f'") == 0 {
+		return nil
+	}
+	return []Finding{warning("The database has foreign keys, and several nodes get writes. One node may delete a row while another adds a reference to it.",
+		"Set max_writers=1 in all programs if they delete rows, or change keys, that others refer to.")}
 }
 
 // rivals finds plain PostgreSQL servers that take writes side by side. Their start times tell

@@ -113,3 +113,15 @@ func TestSubscriptionsOfMultimasterAreNoWarning(t *testing.T) {
 	assert.Contains(t, text, "Problems: 0. Warnings: 0.")
 	assert.Contains(t, text, "Locks on multimaster")
 }
+
+func TestForeignKeysOnSeveralWritersAreAWarning(t *testing.T) {
+	t.Parallel()
+	longtest.Skip(t)
+	a, b := pgtest.Start(t, pgtest.Options{}), pgtest.Start(t, pgtest.Options{})
+	const warning = "The database has foreign keys"
+	declared := a.DSN() + patient + "&engine=synchronous"
+	assert.NotContains(t, diagnose(t, nil, declared, b.DSN()), warning)
+	execOn(t, a, "create table t (id int primary key, parent int references t)")
+	assert.Contains(t, diagnose(t, nil, declared, b.DSN()), warning)
+	assert.NotContains(t, diagnose(t, nil, declared+"&max_writers=1", b.DSN()), warning)
+}
