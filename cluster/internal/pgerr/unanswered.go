@@ -22,8 +22,8 @@ type UnansweredError struct {
 
 // Error names the fact, and the remedy for a server that always fails the query.
 func (e *UnansweredError) Error() string {
-	return fmt.Sprintf("the server hasn't told its %s: %v; if it never does, set the key engine to its kind, "+
-		"or set engine=independent to use it unchecked", e.Fact, e.Err)
+	return fmt.Sprintf("the server hasn't told its %s: %v; if it never does, "+
+		"engine=independent uses it unchecked", e.Fact, e.Err)
 }
 
 // Unwrap returns the server's error.
