@@ -7,7 +7,9 @@ import (
 	"net"
 	"strconv"
 	"testing"
+	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/pgtest"
@@ -80,7 +82,10 @@ func startLink(t testing.TB, host string, to *pgtest.Server) *faultproxy.Proxy {
 func (m *Multimaster) AwaitOnline(t testing.TB) {
 	t.Helper()
 	for _, s := range m.Nodes {
-		Replicated(t, s, "select mtm.ping() and cardinality(gen_members_online) = 3 from mtm.status()", "true")
+		require.EventuallyWithT(t, func(c *assert.CollectT) {
+			members, err := TryControl(s, "select cardinality(gen_members_online) from mtm.status() where mtm.ping()")
+			assert.Equal(c, "3", members, "%v\n%s", err, s.Log())
+		}, 2*time.Minute, 100*time.Millisecond) // a node that returns must catch up with the load
 	}
 }
 
