@@ -243,6 +243,11 @@ func TestRunTxAfterRawCommit(t *testing.T) {
 		"COMMIT AND CHAIN": func(_ context.Context, c *pgx.Conn) {
 			require.NoError(t, errorOnly(c.Exec(t.Context(), "commit and chain")))
 		},
+		"a write after ROLLBACK, and BEGIN": func(_ context.Context, c *pgx.Conn) {
+			require.NoError(t, errorOnly(c.Exec(t.Context(), "rollback; "+addVisit)))
+			require.NoError(t, errorOnly(c.Exec(t.Context(), "begin")))
+			require.NoError(t, errorOnly(c.Exec(t.Context(), "rollback and chain")))
+		},
 		"pgx's Begin and Commit, and BEGIN": func(ctx context.Context, c *pgx.Conn) {
 			require.NoError(t, pgx.BeginFunc(ctx, c, func(pgx.Tx) error { return nil }))
 			require.NoError(t, errorOnly(c.Exec(ctx, "begin")))

@@ -36,8 +36,11 @@ type rawTracer struct {
 	staysInTx bool
 	// lostInTx is set if the connection was lost during such a call, so that the server rolls back.
 	lostInTx bool
-	// endedTx is set if a call has had a command that ends a transaction.
+	// endedTx is set if a call may have committed the transaction that it found, or has left none open.
 	endedTx bool
+	// rollsBack is set during a query that ends a transaction without COMMIT, if endedTx wasn't set
+	// before. If it leaves a new transaction open, it has committed nothing.
+	rollsBack bool
 }
 
 // start is called before a call is sent, and returns the call's context.
@@ -65,8 +68,8 @@ func (t *rawTracer) end(conn *pgx.Conn) {
 	}
 }
 
-// endsTx reports whether a text, or the prepared statement that it names, ends a transaction.
-func (t *rawTracer) endsTx(conn *pgx.Conn, sql string) bool {
+// classify classifies a text, or the prepared statement that it names.
+func (t *rawTracer) classify(conn *pgx.Conn, sql string) stmtclass.Info {
 	if text, isName := t.pgxFields.PreparedSQL(conn, sql); isName {
 		sql = text
 	}
@@ -74,24 +77,32 @@ func (t *rawTracer) endsTx(conn *pgx.Conn, sql string) bool {
 	if info.Ambiguous {
 		info = info.In(stmtclass.SyntaxOf(conn.PgConn().ParameterStatus), sql)
 	}
-	return info.EndsTx
+	return info
 }
 
 // TraceQueryStart implements pgx.QueryTracer.
 func (t *rawTracer) TraceQueryStart(ctx context.Context, conn *pgx.Conn, data pgx.TraceQueryStartData) context.Context {
-	return t.Forwarder.TraceQueryStart(t.start(ctx, conn, func() bool { return t.endsTx(conn, data.SQL) }), conn, data)
+	ctx = t.start(ctx, conn, func() bool {
+		info := t.classify(conn, data.SQL)
+		t.rollsBack = info.EndsTx && !info.Commits && !t.endedTx
+		return info.EndsTx
+	})
+	return t.Forwarder.TraceQueryStart(ctx, conn, data)
 }
 
 // TraceQueryEnd implements pgx.QueryTracer.
 func (t *rawTracer) TraceQueryEnd(ctx context.Context, conn *pgx.Conn, data pgx.TraceQueryEndData) {
 	t.end(conn)
+	if conn == t.conn && t.rollsBack {
+		t.rollsBack, t.endedTx = false, t.endedTx && (data.Err != nil || conn.PgConn().TxStatus() != 'T')
+	}
 	t.Forwarder.TraceQueryEnd(ctx, conn, data)
 }
 
 // TraceBatchStart implements pgx.BatchTracer.
 func (t *rawTracer) TraceBatchStart(ctx context.Context, conn *pgx.Conn, data pgx.TraceBatchStartData) context.Context {
 	ctx = t.start(ctx, conn, func() bool {
-		return slices.ContainsFunc(data.Batch.QueuedQueries, func(q *pgx.QueuedQuery) bool { return t.endsTx(conn, q.SQL) })
+		return slices.ContainsFunc(data.Batch.QueuedQueries, func(q *pgx.QueuedQuery) bool { return t.classify(conn, q.SQL).EndsTx })
 	})
 	return t.Forwarder.TraceBatchStart(ctx, conn, data)
 }

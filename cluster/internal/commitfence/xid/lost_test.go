@@ -64,18 +64,23 @@ func TestLostCommits(t *testing.T) {
 	})
 	t.Run("another transaction on pgx's connection", func(t *testing.T) {
 		r := open(t, "", pg)
-		loseCommits(t, r, pg, func() *cluster.Session {
+		chain := func(command string) *cluster.Session {
 			s := r.begin(t)
 			conn, err := s.Conn(t.Context())
 			require.NoError(t, err)
 			_, err = s.Exec(t.Context(), "insert into other values (1)", nil)
 			require.NoError(t, err)
-			_, err = conn.Exec(t.Context(), "commit and chain")
+			_, err = conn.Exec(t.Context(), command+" and chain")
 			require.NoError(t, err)
 			_, err = conn.CopyFrom(t.Context(), pgx.Identifier{"t"}, []string{"id"}, pgx.CopyFromRows([][]any{{1}}))
 			require.NoError(t, err)
 			return s
-		})
+		}
+		loseCommits(t, r, pg, func() *cluster.Session { return chain("rollback") })
+		require.NoError(t, <-r.commit(t.Context(), t, chain("commit"), faultproxy.CutReply))
+		// As above, the first transaction is committed.
+		requireOutcome(t, cluster.CommitSent, <-r.commit(t.Context(), t, chain("commit"), faultproxy.Cut))
+		require.Equal(t, "2", queryValue(t, pg, count))
 	})
 	t.Run("PgBouncer", func(t *testing.T) {
 		r := open(t, "", pg.Bouncer(t, pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": "transaction"}}))
