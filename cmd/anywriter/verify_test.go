@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"encoding/json"
+	"os/signal"
 	"strings"
 	"syscall"
 	"testing"
@@ -66,7 +67,12 @@ func TestVerifyDropsItsSchemaAfterASignal(t *testing.T) {
 	longtest.Skip(t)
 	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{})
-	for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP} {
+	if signal.Ignored(syscall.SIGHUP) {
+		// Under nohup the command would ignore it too. A child doesn't inherit a handler.
+		_, stop := signal.NotifyContext(t.Context(), syscall.SIGHUP)
+		defer stop()
+	}
+	for _, sig := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP} {
 		cmd := newWorkplace(t, nil).shell("exec anywriter verify --duration=1m --timeout=1m " + shellWord(server.DSN()))
 		progress, err := cmd.StderrPipe()
 		require.NoError(t, err)
@@ -75,8 +81,8 @@ func TestVerifyDropsItsSchemaAfterASignal(t *testing.T) {
 			require.True(t, lines.Scan())
 		}
 		require.NoError(t, progress.Close()) // as when Ctrl-C has ended tee
-		require.NoError(t, cmd.Process.Signal(signal))
-		require.EqualError(t, cmd.Wait(), "exit status 2", signal)
-		require.Equal(t, "0", drivertest.Control(t, server, "select count(*) from pg_namespace where nspname like 'anywriter%'"), signal)
+		require.NoError(t, cmd.Process.Signal(sig))
+		require.EqualError(t, cmd.Wait(), "exit status 2", sig)
+		require.Equal(t, "0", drivertest.Control(t, server, "select count(*) from pg_namespace where nspname like 'anywriter%'"), sig)
 	}
 }
