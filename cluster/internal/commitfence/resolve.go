@@ -200,11 +200,7 @@ func (f *Fence) resolveByRow(ctx context.Context, n *topology.Node, conn *pgconn
 	if err := f.markAborted(ctx, n, conn, &tx.ID); err != nil {
 		return outcome.CommitSent, err
 	}
-	sql := f.Table.SelectAborted()
-	if hasStandbys(n) {
-		sql = f.Table.SelectAbortedWithStandbys()
-	}
-	rows, err := query(ctx, conn, sql, tx.ID.param())
+	rows, err := f.readRow(ctx, n, conn, &tx.ID)
 	switch {
 	case err != nil:
 		return outcome.CommitSent, err
@@ -221,6 +217,30 @@ func (f *Fence) resolveByRow(ctx context.Context, n *topology.Node, conn *pgconn
 			return f.awaitStandby(ctx, n, conn, "set local synchronous_commit = on")
 		})
 	}
+}
+
+// readRow reads a transaction's row. It checks the timeline again, because a pooler may give it
+// another server session than markAborted had.
+func (f *Fence) readRow(ctx context.Context, n *topology.Node, conn *pgconn.PgConn, id *ID) ([][][]byte, error) {
+	sql, p := f.Table.SelectAborted(), id.param()
+	if hasStandbys(n) {
+		sql = f.Table.SelectAbortedWithStandbys()
+	}
+	check := n.TimelineCheck()
+	if check == "" {
+		return query(ctx, conn, sql, p)
+	}
+	var batch pgconn.Batch
+	batch.ExecParams(check, nil, nil, nil, nil)
+	batch.ExecParams(sql, p.values[:], p.oids[:], p.formats[:], nil)
+	results, err := conn.ExecBatch(ctx, &batch).ReadAll()
+	switch {
+	case topology.IsOldPrimary(err):
+		return nil, topology.ErrOldPrimary
+	case err != nil || len(results) == 0:
+		return nil, err
+	}
+	return results[len(results)-1].Rows, nil
 }
 
 // awaitIfSynchronous returns the outcome of a transaction that is committed on a server whose

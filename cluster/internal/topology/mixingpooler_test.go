@@ -72,9 +72,11 @@ type pooledPair struct {
 	sawOldPrimary atomic.Bool
 	// atLostCommit, if set, is called once instead of passing on the response to a COMMIT.
 	atLostCommit atomic.Pointer[func()]
+	// atCommit, if set, is called once before the response to a COMMIT is passed on.
+	atCommit atomic.Pointer[func()]
 }
 
-// commitLosingConn implements pooledPair.atLostCommit.
+// commitLosingConn implements pooledPair.atLostCommit and atCommit.
 type commitLosingConn struct {
 	net.Conn
 	pair *pooledPair
@@ -86,6 +88,9 @@ func (c commitLosingConn) Read(p []byte) (int, error) {
 		if f := c.pair.atLostCommit.Swap(nil); f != nil {
 			(*f)()
 			return 0, io.EOF
+		}
+		if f := c.pair.atCommit.Swap(nil); f != nil {
+			(*f)()
 		}
 	}
 	return n, err
@@ -309,20 +314,26 @@ func TestPoolerWithOldPrimary(t *testing.T) {
 	})
 
 	// The old primary would say that the commit hasn't happened, and the write would run again.
-	t.Run("the fence doesn't ask the old primary", func(t *testing.T) {
-		p := openPooledPair(t, old, "commit_fence=table", "fence_table=public.fence")
-		release := p.failOverExceptOneSession(t, old, promoted)
-		id := int(lastID.Add(1))
-		err := p.AcquireFunc(within(t, 20*time.Second), func(c *cluster.Conn) error {
-			tx, err := c.Begin(t.Context())
+	for when, schedule := range map[string]func(p *pooledPair, release func()){
+		"for its marker":   func(_ *pooledPair, release func()) { release() },
+		"after its marker": func(p *pooledPair, release func()) { p.atCommit.Store(&release) },
+	} {
+		t.Run("the fence doesn't ask the old primary "+when, func(t *testing.T) {
+			p := openPooledPair(t, old, "commit_fence=table", "fence_table=public.fence")
+			release := p.failOverExceptOneSession(t, old, promoted)
+			id := int(lastID.Add(1))
+			err := p.AcquireFunc(within(t, 20*time.Second), func(c *cluster.Conn) error {
+				tx, err := c.Begin(t.Context())
+				require.NoError(t, err)
+				_, err = tx.Exec(t.Context(), "insert into ledger values ($1)", id)
+				require.NoError(t, err)
+				lose := func() { schedule(p, release) }
+				p.atLostCommit.Store(&lose)
+				return tx.Commit(within(t, 20*time.Second))
+			})
+			require.Nil(t, p.atLostCommit.Load(), "the response was lost")
 			require.NoError(t, err)
-			_, err = tx.Exec(t.Context(), "insert into ledger values ($1)", id)
-			require.NoError(t, err)
-			p.atLostCommit.Store(&release)
-			return tx.Commit(within(t, 20*time.Second))
+			require.Equal(t, "1", count(t, promoted, id))
 		})
-		require.Nil(t, p.atLostCommit.Load(), "the response was lost")
-		require.NoError(t, err)
-		require.Equal(t, "1", count(t, promoted, id))
-	})
+	}
 }
