@@ -44,6 +44,8 @@ func translate(p pair) (pair, error) {
 		}
 	case "pgbouncer", "binary_parameters": // Prisma, lib/pq: ways around a pooler that we find ourselves
 		return nothing, nil
+	case "supa", "workaround": // Supabase: they only put "-pooler." into the URL, which Vercel's client looks for
+		return nothing, nil
 	case "replication":
 		switch strings.ToLower(p.value) {
 		case "false", "off", "no", "0":
