@@ -68,6 +68,7 @@ func (c *Connector) Prepare(ctx context.Context, config *pgx.ConnConfig) (ended 
 	if c.Configure != nil {
 		c.Configure(&config.Config)
 	}
+	refuseBouncerConsole(&config.Config)
 	config.OnNotice = recordInDoubt(syncrep.Listen(config.OnNotice)) // Before may have replaced it
 	return func(err error) error { return c.recordLogin(err, refused == nil) }, err
 }
