@@ -365,7 +365,7 @@ func (c *Config) readsOnly() bool {
 func database(n NodeConfig) string { return cmp.Or(n.Conn.Database, n.Conn.User) }
 
 // NodeConfig is the address of one node and the configuration of its connections.
-// [ParseConfig] returns one for each host.
+// [ParseConfig] returns one for each host. A NodeConfig is comparable: == holds between copies.
 type NodeConfig struct {
 	// Name is host:port, or the path of a Unix socket. It holds no secret.
 	Name string

@@ -36,8 +36,9 @@ type Node struct {
 	// credentials and roots are the files that Reload reads. Either may be nil.
 	credentials *credentialFiles
 	roots       *rootCerts
-	// passfileHosts is set by WithPassfileHosts.
-	passfileHosts []string
+	// passfileHosts is set by WithPassfileHosts, or nil. A slice would make cluster.NodeConfig
+	// incomparable.
+	passfileHosts *[]string
 	// defaultFuncs are the functions that Parse has put into Conn, if the host is opaque.
 	defaultFuncs dialFuncs
 }

@@ -15,7 +15,11 @@ import (
 // pgx itself reads sslcert and sslkey for each connection. Reload is safe for concurrent use.
 func (n Node) Reload(config *pgx.ConnConfig) {
 	if n.credentials != nil {
-		n.credentials.reload(config, n.passfileHosts)
+		var hosts []string
+		if n.passfileHosts != nil {
+			hosts = *n.passfileHosts
+		}
+		n.credentials.reload(config, hosts)
 	}
 	if n.roots != nil {
 		for _, c := range tlsConfigs(config) {
@@ -105,6 +109,7 @@ func (c *credentialFiles) reload(config *pgx.ConnConfig, ownHosts []string) {
 // WithPassfileHosts returns n, a result of At, with the hosts whose lines of the password file
 // Reload prefers to the line of the data source name's host. "*" stands for the lines for every host.
 func (n Node) WithPassfileHosts(hosts ...string) Node {
-	n.passfileHosts = slices.Clone(hosts)
+	hosts = slices.Clone(hosts)
+	n.passfileHosts = &hosts
 	return n
 }
