@@ -6,21 +6,22 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"os"
 	"time"
 
 	"github.com/anywriter/anywriter/cluster"
 )
 
-// dsnVariable is where fence finds the data source name if no flag gives it: every user
+// dsnVariable is where fence finds the data source name if no argument gives it: every user
 // of the machine can read a command line, but not an environment.
 const dsnVariable = "ANYWRITER_DSN"
 
-const fenceUsage = `usage: anywriter fence <install|status|purge> [flags]
+const fenceUsage = `usage: anywriter fence <install|status|purge> [flags] [DSN]
 
   install  make the schema and the table of the commit fence, unless they exist
   status   ask every node whether the fence can be used there, and count its rows
   purge    delete old rows; may run while the cluster is in use
+
+Without a DSN it takes ` + dsnVariable + `.
 
 flags:
 `
@@ -37,10 +38,8 @@ const fencePatience = 10 * time.Minute
 
 func parseFence(args []string, stderr io.Writer) (action string, f fenceFlags, err error) {
 	flags := flag.NewFlagSet("fence", flag.ContinueOnError)
-	flags.StringVar(&f.dsn, "dsn", os.Getenv(dsnVariable), "data source `name` of the cluster, fence_table included; better given by "+dsnVariable)
 	flags.DurationVar(&f.olderThan, "older-than", 24*time.Hour, "purge: the `age` of the youngest row to delete")
 	flags.DurationVar(&f.timeout, "timeout", fencePatience, "give up after this `time`")
-	flags.Lookup("dsn").DefValue = "" // -h must not print a password
 	flags.Usage = func() {
 		_, _ = io.WriteString(stderr, fenceUsage)
 		flags.PrintDefaults()
@@ -48,14 +47,18 @@ func parseFence(args []string, stderr io.Writer) (action string, f fenceFlags, e
 	if len(args) > 0 && args[0] != "" && args[0][0] != '-' {
 		action, args = args[0], args[1:]
 	}
-	if err := parseFlags(flags, args, stderr); err != nil {
+	dsns, err := parseDSNs(flags, args, stderr)
+	if err != nil {
 		return "", f, err
 	}
+	f.dsn = dsns[0]
 	switch {
 	case action != "install" && action != "status" && action != "purge":
 		return "", f, badUsage(stderr, "fence %q: want install, status or purge", action)
+	case len(dsns) > 1:
+		return "", f, badUsage(stderr, "fence takes one data source name, which may list several hosts")
 	case f.dsn == "":
-		return "", f, badUsage(stderr, "fence needs a data source name: set %s or --dsn", dsnVariable)
+		return "", f, badUsage(stderr, "fence needs a data source name: give it as an argument or in %s", dsnVariable)
 	case f.olderThan < cluster.MinFenceAge:
 		return "", f, badUsage(stderr, "--older-than is %v, allowed are %v and more: younger rows may still be needed", f.olderThan, cluster.MinFenceAge)
 	case f.timeout <= 0:

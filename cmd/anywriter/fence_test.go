@@ -1,9 +1,11 @@
 package main
 
 import (
+	"io"
 	"net"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -35,7 +37,7 @@ func TestFenceCommand(t *testing.T) {
 		`want install, status or purge`: {"fence"},
 		`fence "remove": want install`:  {"fence", "remove"},
 		"allowed are 1h0m0s and more":   {"fence", "purge", "--older-than", "1m"},
-		`takes no argument "now"`:       {"fence", "status", "now"},
+		"takes one data source name":    {"fence", "status", server.DSN(), "now"},
 		"--timeout is 0s":               {"fence", "status", "--timeout", "0"},
 	} {
 		status, _, stderr = command(t, args...)
@@ -53,7 +55,28 @@ func TestFenceCommand(t *testing.T) {
 	t.Setenv(dsnVariable, "")
 	status, _, stderr = command(t, "fence", "status")
 	require.Equal(t, exitUsage, status)
-	require.Contains(t, stderr, "set ANYWRITER_DSN or --dsn")
+	require.Contains(t, stderr, "give it as an argument or in ANYWRITER_DSN")
+}
+
+func TestFenceTakesDSNAsArgument(t *testing.T) {
+	t.Setenv(dsnVariable, "host=environment")
+	for _, args := range [][]string{
+		{"purge", "host=a", "--timeout", "1s"}, {"purge", "--timeout", "1s", "host=a"}, {"purge", "--dsn", "host=a", "--timeout", "1s"},
+	} {
+		action, flags, err := parseFence(args, io.Discard)
+		require.NoError(t, err, args)
+		require.Equal(t, "purge", action)
+		require.Equal(t, "host=a", flags.dsn)
+		require.Equal(t, time.Second, flags.timeout)
+	}
+	for _, args := range [][]string{
+		{"install", "host=a", "password=secret"}, {"install", "--dsn", "host=a", "password=secret"}, {"install", ""},
+	} {
+		var stderr strings.Builder
+		_, _, err := parseFence(args, &stderr)
+		require.ErrorIs(t, err, errUsage, args)
+		require.NotContains(t, stderr.String(), "secret")
+	}
 }
 
 // TestFenceCommandWithoutServer reads what is printed where nothing listens any more: the

@@ -14,7 +14,7 @@ func TestMisplacedNameIsNotShown(t *testing.T) {
 			{dsn},
 			{"sim", dsn},
 			{"fence", dsn},
-			{"fence", "status", dsn},
+			{"fence", "status", dsn, dsn},
 			{"demo", "--duration", dsn},
 			{"sim", "--port=" + dsn},
 			{"sim", "--" + dsn},

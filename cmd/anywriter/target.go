@@ -22,24 +22,13 @@ type target struct {
 func parseTarget(flags *flag.FlagSet, args []string, stderr io.Writer) (target, error) {
 	var t target
 	flags.DurationVar(&t.timeout, "timeout", answerPatience, "how long to wait for a node's answer")
-	flags.Func("dsn", "a data source `name`, as if it were an argument", func(name string) error {
-		t.dsns = append(t.dsns, name)
-		return nil
-	})
 	flags.Usage = func() {
 		_, _ = fmt.Fprintf(stderr, "usage: anywriter %s [flags] [DSN...]\n\nWithout a DSN it takes %s.\n\nflags:\n", flags.Name(), dsnVariable)
 		flags.PrintDefaults()
 	}
-	for len(args) > 0 {
-		if err := parseLeadingFlags(flags, args, stderr); err != nil {
-			return t, err
-		}
-		if args = flags.Args(); len(args) > 0 {
-			t.dsns, args = append(t.dsns, args[0]), args[1:]
-		}
-	}
-	if len(t.dsns) == 0 {
-		t.dsns = []string{os.Getenv(dsnVariable)}
+	var err error
+	if t.dsns, err = parseDSNs(flags, args, stderr); err != nil {
+		return t, err
 	}
 	switch {
 	case slices.Contains(t.dsns, ""):
@@ -48,4 +37,25 @@ func parseTarget(flags *flag.FlagSet, args []string, stderr io.Writer) (target, 
 		return t, badUsage(stderr, "--timeout is %v, it must be positive", t.timeout)
 	}
 	return t, nil
+}
+
+// parseDSNs parses flags, and returns the data source names among the arguments and those of --dsn.
+// If there are none, it returns the value of dsnVariable, which may be empty.
+func parseDSNs(flags *flag.FlagSet, args []string, stderr io.Writer) (dsns []string, err error) {
+	flags.Func("dsn", "a data source `name`, as if it were an argument", func(name string) error {
+		dsns = append(dsns, name)
+		return nil
+	})
+	for len(args) > 0 {
+		if err := parseLeadingFlags(flags, args, stderr); err != nil {
+			return nil, err
+		}
+		if args = flags.Args(); len(args) > 0 {
+			dsns, args = append(dsns, args[0]), args[1:]
+		}
+	}
+	if len(dsns) == 0 {
+		dsns = []string{os.Getenv(dsnVariable)}
+	}
+	return dsns, nil
 }
