@@ -502,10 +502,11 @@ type IdentityError struct {
 	NodeA, ClusterA, NodeB, ClusterB string
 }
 
-// Error names both nodes, and the setting that allows them.
+// Error names both nodes, and the remedies.
 func (e *IdentityError) Error() string {
 	return fmt.Sprintf("anywriter: the nodes don't belong together: node %s belongs to cluster %s, but node %s to cluster %s; "+
-		"if they are meant to be used together, say engine=synchronous (each commit is decided for the whole cluster), "+
+		"if they are nodes of Citus or multimaster, name the database that has the extension; "+
+		"if they are other servers that are meant to be used together, say engine=synchronous (each commit is decided for the whole cluster), "+
 		"engine=mesh (they replicate to each other afterwards) or engine=independent",
 		e.NodeA, e.ClusterA, e.NodeB, e.ClusterB)
 }

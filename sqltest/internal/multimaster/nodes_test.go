@@ -79,6 +79,7 @@ func TestOtherServersAreRefused(t *testing.T) {
 			_, err := openDB(t, "anywriter", nodes{addrs: []string{n.addrs[0], other}}.dsn()).Exec("select 1")
 			require.ErrorAs(t, err, new(*cluster.IdentityError))
 			require.ErrorContains(t, err, "engine=synchronous")
+			require.Regexp(t, "multimaster, name the database that has the extension.*engine=synchronous", err.Error())
 		}
 		plain := pgtest.Start(t, pgtest.Options{})
 		require.NoError(t, plain.Reinitialize())
