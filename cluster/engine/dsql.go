@@ -43,6 +43,7 @@ func dsql() Profile {
 		Fence: Support{
 			Valid: true,
 			Why:   "the adjudicators of a commit decide a key once for all endpoints",
+			Limit: "A transaction with DDL or with 3,000 changed rows isn't fenced, so its outcome stays unknown if the response to its COMMIT is lost.",
 		},
 		Causality: Support{
 			Valid: true,

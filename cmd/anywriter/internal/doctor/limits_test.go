@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/cmd/anywriter/internal/status"
 	"github.com/anywriter/anywriter/internal/drivertest"
 	"github.com/anywriter/anywriter/internal/virtualtime"
 	"github.com/anywriter/anywriter/simnode"
@@ -20,6 +21,12 @@ func TestLimitsOfTheEngineAreNoted(t *testing.T) {
 		assert.Regexp(t, "\ncluster\n.*\n +note +Commit fence on aurora: .*global database.*\n +note +Causality tokens on aurora: .*global database.*\n\n", text)
 		assert.Contains(t, text, "Problems: 0. Warnings: 0.")
 	})
+}
+
+func TestLimitsOfTheFenceOnDSQLAreNoted(t *testing.T) {
+	notes := limits(status.Report{Nodes: []status.Node{{Engine: "dsql"}}})
+	require.Len(t, notes, 1)
+	assert.Regexp(t, "^Commit fence on dsql: .*DDL.*3,000 changed rows", notes[0].What)
 }
 
 func TestNoSubscriptionsAreLookedUpOnDSQL(t *testing.T) {
