@@ -127,7 +127,7 @@ var promiseTests = map[string][]string{
 	"Simulated nodes without a majority still answer reads.": {
 		"TestMajorityLost", "TestANodeThatHearsNoNodeReads",
 	},
-	"Whatever pgx completes, the driver completes at most one probe interval later.": {
+	"Whatever pgx completes, the driver completes with the same result.": {
 		"TestDifferential", "TestServerBehindTwoAddressesIsReplaced", "TestFailoverKeepsNewConnectionToPooler",
 	},
 }
