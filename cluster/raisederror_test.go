@@ -83,9 +83,7 @@ func TestRaisedConnectionError(t *testing.T) {
 func TestForeignCommitLost(t *testing.T) {
 	t.Parallel()
 	server := pgtest.Start(t, pgtest.Options{})
-	if drivertest.Control(t, server, "select count(*) from pg_available_extensions where name = 'postgres_fdw'") == "0" {
-		t.Skip("this PostgreSQL comes without postgres_fdw")
-	}
+	server.NeedContrib(t, "postgres_fdw")
 	proxy := drivertest.StartProxy(t, server.Addr())
 	_, port, _ := strings.Cut(proxy.Addr().String(), ":")
 	for _, text := range []string{

@@ -29,9 +29,7 @@ func runScript(t *testing.T, server *pgtest.Server, script string) {
 // foreign_<table>, with a foreign server of its own.
 func addForeignTable(t *testing.T, server *pgtest.Server, table string) {
 	t.Helper()
-	if drivertest.Control(t, server, "select count(*) from pg_available_extensions where name = 'postgres_fdw'") == "0" {
-		t.Skip("this PostgreSQL comes without postgres_fdw")
-	}
+	server.NeedContrib(t, "postgres_fdw")
 	runScript(t, server, fmt.Sprintf(`create extension if not exists postgres_fdw;
 		create server %[1]s foreign data wrapper postgres_fdw options (host '127.0.0.1', port '%[2]d', dbname 'postgres');
 		create user mapping for postgres server %[1]s;

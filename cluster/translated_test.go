@@ -18,7 +18,7 @@ func startGerman(t *testing.T) string {
 	t.Helper()
 	locales, err := osexec.Command("locale", "-a").Output()
 	if err != nil || !strings.Contains(string(locales), "de_DE.utf8") {
-		t.Skip("no locale de_DE.UTF-8 (localedef -i de_DE -f UTF-8 de_DE.UTF-8)")
+		pgtest.Missing(t, "no locale de_DE.UTF-8 (localedef -i de_DE -f UTF-8 de_DE.UTF-8)")
 	}
 	return pgtest.Start(t, pgtest.Options{Settings: map[string]string{"lc_messages": "de_DE.UTF-8"}}).DSN()
 }
@@ -33,7 +33,7 @@ func TestTranslatedMessages(t *testing.T) {
 	require.NoError(t, err)
 	_, err = db.Exec("keine Anweisung")
 	if !strings.Contains(err.Error(), "FEHLER") {
-		t.Skip("the server has no German messages")
+		pgtest.Missing(t, "the server has no German messages")
 	}
 	texts := map[string][]any{"select * from german": nil, "insert into german (a) values ($1) returning *": {0}}
 	run := func() {

@@ -33,9 +33,7 @@ func TestPgxSuite(t *testing.T) {
 	require.NoError(t, err)
 	plain := strings.Replace(drivertest.SharedDSN(t), "/postgres?", "/pgxsuite?", 1)
 	source, err := os.ReadFile(filepath.Join(pgxDir(t), "stdlib", "sql_test.go"))
-	if err != nil {
-		t.Skipf("the source of pgx isn't in the module cache: %v", err)
-	}
+	require.NoError(t, err, "the source of pgx must be in the module cache")
 	dir := t.TempDir()
 	binary := filepath.Join(dir, "pgxsuite.test")
 	build := exec.Command("go", "test", "-c", "-vet=off", "-o", binary, "-overlay="+overlay(t, rewriteSuite(source)), "./pgxsuite")

@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/anywriter/anywriter/internal/pgtest"
 	"github.com/anywriter/anywriter/simnode"
 	"github.com/anywriter/anywriter/simnode/hook"
 	"github.com/anywriter/anywriter/simnode/internal/simbed"
@@ -551,7 +552,7 @@ func seamCancel(t *testing.T, b *seamBed) {
 func seamPsql(t *testing.T, b *seamBed) {
 	psql, err := exec.LookPath("psql")
 	if err != nil {
-		t.Skip("psql isn't installed")
+		pgtest.Missing(t, "psql isn't installed")
 	}
 	opened := make(chan hook.Session, 1)
 	b.intercept(hook.Set{Open: func(s hook.Session) { opened <- s }})

@@ -3,7 +3,6 @@ package engine
 import (
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 
@@ -54,9 +53,6 @@ var resets = map[string][]left{
 // start starts PostgreSQL, or skips the test where there is none.
 func start(t *testing.T) *pgtest.Server {
 	t.Helper()
-	if _, err := pgtest.Find(); errors.Is(err, pgtest.ErrNotFound) && os.Getenv(pgtest.RequireEnv) == "" {
-		t.Skip(err)
-	}
 	return pgtest.Start(t, pgtest.Options{})
 }
 

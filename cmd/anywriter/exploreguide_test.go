@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/anywriter/anywriter/internal/longtest"
+	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
 // recipe is a shell block of the guide, with the report that the guide shows for it.
@@ -39,7 +40,7 @@ func TestGuideRecipes(t *testing.T) {
 	longtest.Skip(t)
 	dir := newWorkplace(t, nil).dir
 	if status, _, _ := (workplace{t, dir}).run("psql --version && curl --version"); status != exitOK {
-		t.Skip("the recipes need psql and curl")
+		pgtest.Missing(t, "the recipes need psql and curl")
 	}
 	recipes := readRecipes(t)
 	require.Len(t, recipes, 7)

@@ -36,7 +36,7 @@ func serveShop() (status int) {
 
 func requireCurl(t *testing.T) {
 	if _, err := exec.LookPath("curl"); err != nil {
-		t.Skip("curl is not in PATH")
+		pgtest.Missing(t, "curl is not in PATH")
 	}
 }
 

@@ -51,8 +51,8 @@ func Shared(t testing.TB) *pgtest.Server {
 			Settings:       map[string]string{"max_prepared_transactions": "10", "deadlock_timeout": "100ms"},
 		})
 	})
-	if errors.Is(shared.err, pgtest.ErrNotFound) && os.Getenv(pgtest.RequireEnv) == "" {
-		t.Skip(shared.err)
+	if errors.Is(shared.err, pgtest.ErrNotFound) {
+		pgtest.Missing(t, shared.err)
 	}
 	require.NoError(t, shared.err)
 	return shared.server

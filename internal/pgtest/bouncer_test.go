@@ -52,7 +52,7 @@ func TestBouncerThatCantStart(t *testing.T) {
 		server := pgtest.Start(t, pgtest.Options{})
 		_, err := server.OpenBouncer(pgtest.BouncerOptions{Settings: map[string]string{"pool_mode": "nosuch"}})
 		if errors.Is(err, pgtest.ErrNoProgram) {
-			t.Skip(err)
+			pgtest.Missing(t, err)
 		}
 		require.ErrorContains(t, err, "pool_mode")
 	})

@@ -1,13 +1,19 @@
 package pgtest
 
 import (
+	"errors"
+	"fmt"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 )
 
+// invalidLocale is the SQLSTATE of CREATE DATABASE with an unknown locale, wrong_object_type.
+const invalidLocale = "42809"
+
 // AmericanEnglish makes the server's database postgres anew in the locale en_US.UTF-8; it
-// must be empty and unused. On a machine without that locale the test is skipped.
+// must be empty and unused. On a machine without that locale it calls [Missing].
 func (s *Server) AmericanEnglish(t testing.TB) *Server {
 	t.Helper()
 	cfg, err := pgx.ParseConfig(s.DSN())
@@ -20,8 +26,13 @@ func (s *Server) AmericanEnglish(t testing.TB) *Server {
 		t.Fatal(err)
 	}
 	defer func() { _ = conn.Close(t.Context()) }()
-	if _, err := conn.Exec(t.Context(), "create database american template template0 locale 'en_US.UTF-8'"); err != nil {
-		t.Skipf("this machine has no locale en_US.UTF-8: %v", err)
+	_, err = conn.Exec(t.Context(), "create database american template template0 locale 'en_US.UTF-8'")
+	var pgErr *pgconn.PgError
+	if errors.As(err, &pgErr) && pgErr.Code == invalidLocale {
+		Missing(t, fmt.Errorf("this machine has no locale en_US.UTF-8: %w", err))
+	}
+	if err != nil {
+		t.Fatal(err)
 	}
 	for _, sql := range []string{"drop database postgres", "alter database american rename to postgres"} {
 		if _, err := conn.Exec(t.Context(), sql); err != nil {

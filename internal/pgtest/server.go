@@ -102,8 +102,8 @@ func Referee(t testing.TB) *Server {
 // with one line, or fails if ANYWRITER_PG_REQUIRE is set.
 func need(t testing.TB, name string, err error) {
 	t.Helper()
-	if (errors.Is(err, ErrNotFound) || errors.Is(err, ErrNoProgram)) && os.Getenv(RequireEnv) == "" {
-		t.Skip(err)
+	if errors.Is(err, ErrNotFound) || errors.Is(err, ErrNoProgram) {
+		Missing(t, err)
 	}
 	if err != nil {
 		t.Fatalf("start %s: %v", name, err)

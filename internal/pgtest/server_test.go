@@ -123,7 +123,7 @@ func TestStopTellsSessions(t *testing.T) {
 
 func TestBadSettingIsReported(t *testing.T) {
 	if _, err := pgtest.Find(); err != nil {
-		t.Skip(err)
+		pgtest.Missing(t, err)
 	}
 	_, err := pgtest.Open(t.Context(), pgtest.Options{Settings: map[string]string{"no_such_setting": "1"}})
 	require.ErrorContains(t, err, "no_such_setting")
@@ -141,7 +141,7 @@ func TestFindNamesTheVariable(t *testing.T) {
 func TestNothingOutlivesAKilledProcess(t *testing.T) {
 	longtest.Skip(t)
 	if _, err := pgtest.Find(); err != nil {
-		t.Skip(err)
+		pgtest.Missing(t, err)
 	}
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestVictim$", "-test.v")
 	cmd.Env = append(os.Environ(), "PGTEST_VICTIM=1")

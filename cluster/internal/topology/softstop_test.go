@@ -41,7 +41,7 @@ func TestSoftStopOfHAProxy(t *testing.T) {
 	longtest.Skip(t)
 	program, err := exec.LookPath("haproxy")
 	if err != nil {
-		t.Skip("no haproxy found in PATH")
+		pgtest.Missing(t, "no haproxy found in PATH")
 	}
 	server := pgtest.Start(t, pgtest.Options{})
 	drivertest.Control(t, server, "create table rows (id int primary key)")

@@ -3,7 +3,6 @@ package topology_test
 import (
 	"database/sql"
 	"fmt"
-	"os"
 	"testing"
 	"time"
 
@@ -188,9 +187,7 @@ func pglogicalServers(t *testing.T, n int) []*pgtest.Server {
 	servers := logicalServers(t, n)
 	for i, s := range servers {
 		if drivertest.Control(t, s, "select count(*)::text from pg_available_extensions where name = 'pglogical'") == "0" {
-			const missing = "pglogical isn't installed; on Debian it is postgresql-15-pglogical"
-			require.Empty(t, os.Getenv(pgtest.RequireEnv), missing)
-			t.Skip(missing)
+			pgtest.Missing(t, "pglogical isn't installed; on Debian it is postgresql-15-pglogical")
 		}
 		execAll(t, s, "alter system set shared_preload_libraries = pglogical")
 		if drivertest.Control(t, s, "select count(*)::text from pg_settings where name = 'output_plugin_libraries'") != "0" {

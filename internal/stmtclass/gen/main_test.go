@@ -9,6 +9,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/anywriter/anywriter/internal/pgtest"
 )
 
 const bin = "/usr/lib/postgresql/15/bin"
@@ -16,7 +18,7 @@ const bin = "/usr/lib/postgresql/15/bin"
 // TestCommittedFileIsCurrent asks a real PostgreSQL 15 and compares.
 func TestCommittedFileIsCurrent(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(bin, "postgres")); err != nil {
-		t.Skipf("no PostgreSQL 15 in %s: the list of built-in functions isn't compared with a server", bin)
+		pgtest.Missing(t, "no PostgreSQL 15 in "+bin+": the list of built-in functions isn't compared with a server")
 	}
 	want, err := generate(bin)
 	require.NoError(t, err)

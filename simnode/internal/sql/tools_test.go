@@ -92,7 +92,7 @@ func TestClientTools(t *testing.T) {
 // completions types each line of its file into psql, up to the bar, and returns what psql offers there.
 func completions(t *testing.T, psql, dsn string) string {
 	if osexec.CommandContext(t.Context(), "script", "--version").Run() != nil {
-		t.Skip("needs script of util-linux for a terminal")
+		pgtest.Missing(t, "needs script of util-linux for a terminal")
 	}
 	const insertAll, home = "\x1b*", "\x01" // keys of readline
 	var keys strings.Builder

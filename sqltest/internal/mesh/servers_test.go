@@ -3,7 +3,6 @@ package mesh
 import (
 	"database/sql"
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -62,9 +61,7 @@ func start(t *testing.T) *mesh {
 		}})}
 		s.connect(t)
 		if s.number(t, "select count(*) from pg_available_extensions where name = 'pglogical'") == 0 {
-			const missing = "pglogical isn't installed; on Debian it is postgresql-15-pglogical"
-			require.Empty(t, os.Getenv(pgtest.RequireEnv), missing)
-			t.Skip(missing)
+			pgtest.Missing(t, "pglogical isn't installed; on Debian it is postgresql-15-pglogical")
 		}
 		s.exec(t, "alter system set shared_preload_libraries = pglogical")
 		if s.number(t, "select count(*) from pg_settings where name = 'output_plugin_libraries'") > 0 { // newer minor versions

@@ -18,9 +18,7 @@ func TestSlowForeignCommit(t *testing.T) {
 	longtest.Skip(t)
 	t.Parallel()
 	pg := startPostgres(t)
-	if queryValue(t, pg, "select count(*) from pg_available_extensions where name = 'postgres_fdw'") == "0" {
-		t.Skip("this PostgreSQL comes without postgres_fdw")
-	}
+	pg.NeedContrib(t, "postgres_fdw")
 	host, port, err := net.SplitHostPort(pg.Addr())
 	require.NoError(t, err)
 	queryValue(t, pg, `create extension postgres_fdw;

@@ -131,7 +131,7 @@ create event trigger copy on ddl_command_end when tag in ('CREATE SCHEMA', 'CREA
 func TestMeshWithoutLag(t *testing.T) {
 	longtest.Skip(t)
 	t.Parallel()
-	servers := []*pgtest.Server{pgtest.Start(t, pgtest.Options{}).NeedExtension(t, "dblink", "1.2"), pgtest.Start(t, pgtest.Options{})}
+	servers := []*pgtest.Server{pgtest.Start(t, pgtest.Options{}).NeedContrib(t, "dblink"), pgtest.Start(t, pgtest.Options{})}
 	// A mesh gives all work to the first address in alphabetical order.
 	slices.SortFunc(servers, func(a, b *pgtest.Server) int { return strings.Compare(a.Addr(), b.Addr()) })
 	for i, s := range servers {
