@@ -1,0 +1,46 @@
+package stmtclass
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+)
+
+func TestCommandsOfText(t *testing.T) {
+	assert.Empty(t, slices.Collect(Commands(" ; -- nothing")))
+	assert.Equal(t, []string{"set a = ';';", "select 1"}, slices.Collect(Commands("; set a = ';';; /* ; */ select 1")))
+}
+
+func TestIsSetting(t *testing.T) {
+	for command, want := range map[string]bool{
+		"set search_path = app, public;":                       true,
+		"SET SESSION AUTHORIZATION app":                        true,
+		"set session characteristics as transaction read only": true,
+		"reset role": true,
+		"select set_config('a.b', 1::text, false)":                                                   true,
+		"select set_config($1, null, $2::boolean) as x, pg_catalog.set_config('c.d', $$e$$, false);": true,
+
+		"":                                    false,
+		"set local role app":                  false,
+		"set transaction read only":           false,
+		"set constraints all deferred":        false,
+		"set a.b = 1; set c.d = 2":            false,
+		"set a.b = 'open":                     false,
+		"unlisten *":                          false,
+		"select set_config('a.b', 'c', true)": false,
+		"select app.set_config('a.b', 'c', false)":                   false,
+		"select set_config('a.b', audit(), false)":                   false,
+		"select set_config('a.b', 'c' || 'd', false)":                false,
+		"select set_config('a.b', user, false)":                      false,
+		"select set_config('a.b', 'c'::own, false)":                  false,
+		"select set_config('a.b', 'c', false), 1":                    false,
+		"select set_config('a.b', 'c', false) from t":                false,
+		"select set_config('a.b', 'c', false) into t":                false,
+		"insert into t select set_config('a.b', 'c', false)":         false,
+		"update pg_settings set setting = '1' where name = 'x'":      false,
+		`select set_config('a.b', '\', false) -- ', false), audit()`: false,
+	} {
+		assert.Equal(t, want, IsSetting(command), command)
+	}
+}
