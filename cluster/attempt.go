@@ -125,8 +125,16 @@ func (s *Session) send(ctx context.Context, o *operation, rows *Rows) error {
 		o.Info.Dirt = 0 // it hasn't run
 		return s.failAttempt(ctx, o, err)
 	}
+	if s.setup.commands != nil {
+		o.Setup = s.setupToRepeat()
+		if err := s.applySetup(ctx); err != nil {
+			o.Class()
+			return s.failAttempt(ctx, o, err)
+		}
+	}
+	o.Conn.DropOtherStatements(&o.Request)
 	if s.cluster.fence.On {
-		if err := s.cluster.fence.plan(&s.tx, o, sessionModes{set: s.accessModeSet, bound: s.bound}); err != nil {
+		if err := s.cluster.fence.plan(&s.tx, o, sessionModes{set: s.maySetAccessMode(), bound: s.bound}); err != nil {
 			return s.failAttempt(ctx, o, err)
 		}
 	}
@@ -228,6 +236,7 @@ func (s *Session) failAttempt(ctx context.Context, o *operation, err error) erro
 		s.lost = err
 		err = s.lostError()
 	}
+	s.releaseSetupSession(ctx)
 	o.Fail(err)
 	s.openOp = o
 	s.endAttempt(ctx, o)
@@ -504,7 +513,7 @@ func (s *Session) newFailure(ctx context.Context, o *operation, err error) *fail
 // read-only: by its options, by a statement of the session, or by the connection's settings.
 func (s *Session) mayBeReadOnlyByChoice(o *operation) bool {
 	byOptions := s.tx.active() && (s.tx.readOnly() || s.accessModeSet)
-	byStatement := s.bound || s.dirty || o.Info.ControlsTx
+	byStatement := s.bound || s.dirty || o.Info.ControlsTx || s.setup.setsReadOnly
 	return byOptions || byStatement || s.cluster.config.readsOnly() || o.Conn.Node.Role().ClientReadOnly
 }
 

@@ -53,7 +53,8 @@ type Cluster struct {
 	// txOnLockNode is set once a transaction has come to a lock on another node; see checkLockNode.
 	txOnLockNode atomic.Bool
 
-	events events
+	events          events
+	settingWarnings settingWarnings
 
 	hedger    hedge.Hedger
 	causality *causal.Checker

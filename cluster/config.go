@@ -106,7 +106,8 @@ type Config struct {
 	Picker balancer.Picker
 	// Events holds the callbacks for changes of nodes, retries and attempts.
 	Events EventListener
-	// Logger gets warnings and changes of node states; nil means silence.
+	// Logger gets warnings and changes of node states. If it is nil, nothing is logged, except that
+	// slog.Default is told once of settings that have no effect, unless a listener has Warned.
 	Logger *slog.Logger
 	// Seed makes the driver's random choices repeatable; 0 means that of a simulated
 	// cluster (simnode.Config.Seed), or else a random one.

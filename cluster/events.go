@@ -133,10 +133,11 @@ func (r *Role) UnmarshalText(text []byte) error { return word.Read(text, r) }
 // events tells the listeners and the logger, and implements topology.Events.
 // It is ready after init.
 type events struct {
-	log      atomic.Pointer[slog.Logger]
-	panicked sync.Map    // panicked has the names of the functions whose panic was logged.
-	attempts atomic.Bool // attempts is set if a listener has Attempted or Calling.
-	calls    atomic.Bool // calls is set if a listener has Calling.
+	log       atomic.Pointer[slog.Logger]
+	hasLogger atomic.Bool // hasLogger is set once the application has chosen a logger, or none by SetLogger.
+	panicked  sync.Map    // panicked has the names of the functions whose panic was logged.
+	attempts  atomic.Bool // attempts is set if a listener has Attempted or Calling.
+	calls     atomic.Bool // calls is set if a listener has Calling.
 
 	mu        sync.Mutex                       // mu serialises changes of the list.
 	listeners atomic.Pointer[[]*EventListener] // listeners is never nil; what it points to doesn't change.
@@ -145,6 +146,7 @@ type events struct {
 func (e *events) init(to EventListener, log *slog.Logger) {
 	e.publish([]*EventListener{&to})
 	e.setLogger(log)
+	e.hasLogger.Store(log != nil)
 }
 
 func (e *events) setLogger(log *slog.Logger) {
@@ -152,6 +154,7 @@ func (e *events) setLogger(log *slog.Logger) {
 		log = slog.New(slog.DiscardHandler)
 	}
 	e.log.Store(log)
+	e.hasLogger.Store(true)
 }
 
 // updateListeners publishes another list.
@@ -260,6 +263,16 @@ func (e *events) Warn(message string) {
 			l.Warned(message)
 		}
 	})
+}
+
+// warnByDefault is Warn for a mistake of the program that no error shows. If the application
+// receives no warnings, the message goes to slog's default logger.
+func (e *events) warnByDefault(message string) {
+	hasListener := slices.ContainsFunc(*e.listeners.Load(), func(l *EventListener) bool { return l.Warned != nil })
+	if !hasListener && !e.hasLogger.Load() {
+		slog.Warn(pgerr.Prefix + message)
+	}
+	e.Warn(message)
 }
 
 // beginCall tells the listeners that a call begins, and returns the context for its attempts.

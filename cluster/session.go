@@ -26,6 +26,8 @@ import (
 // belongs to one goroutine at a time.
 type Session struct {
 	cluster *Cluster
+	// setup outlives Release.
+	setup handleSetup
 
 	// lease is the server connection, and conn its state. Both are zero while none is held.
 	lease topology.Lease
@@ -35,6 +37,8 @@ type Session struct {
 	used, bound bool
 	// dirty is set if the server session must be reset before its next user.
 	dirty bool
+	// onlySettings is set while the checkout has made settings, and nothing has used them.
+	onlySettings bool
 	// accessModeSet is set if a statement may have changed whether transactions are read-only.
 	accessModeSet bool
 	// admitted is set if the session's call began before Close, which then waits for it.
@@ -105,6 +109,8 @@ func (s *Session) run(ctx context.Context, o *operation, rows *Rows) (result err
 		defer func() { c.finish(result, s.openOp) }()
 	}
 	s.observeRawTxEnd()
+	onlySettings := s.onlySettings || !s.used
+	s.onlySettings = false
 	o.Mode, o.effects = s.cluster.execMode, effectsOf(ctx)
 	for e := o.effects; e.needsCounts(); e = e.outer {
 		e.cluster.Store(s.cluster)
@@ -125,6 +131,7 @@ func (s *Session) run(ctx context.Context, o *operation, rows *Rows) (result err
 	}
 	if err == nil {
 		s.markUsed(o)
+		s.onlySettings = onlySettings && o.Info.Dirt == stmtclass.DirtSetting && o.Task == nil && stmtclass.OnlySets(o.SQL)
 	}
 	return err
 }
@@ -168,6 +175,7 @@ func (s *Session) reuseOperation() *operation {
 // commands, which can't be prepared, or while the session can't run statements. The
 // execution reports mistakes then.
 func (s *Session) Prepare(ctx context.Context, sql string) error {
+	s.onlySettings = false
 	if s.cluster.settings.Prepare == dsn.PrepareLazy || s.checkReady() != nil || s.cluster.checked.Has(sql) {
 		return nil
 	}
@@ -182,10 +190,11 @@ func (s *Session) Prepare(ctx context.Context, sql string) error {
 	checker := s
 	if !s.lease.Held() {
 		// The first execution chooses the node and begins the transaction, not this check.
-		checker = &Session{cluster: s.cluster, route: route{node: s.route.node}, tokens: s.tokens.Fork(), contention: s.contention.Fork()}
+		checker = &Session{cluster: s.cluster, setup: s.setup, route: route{node: s.route.node}, tokens: s.tokens.Fork(), contention: s.contention.Fork()}
 		defer checker.Release()
 	}
 	err := statementCheck{checker, o}.run(ctx)
+	s.setup.refused = checker.setup.refused
 	if err != nil && s.tx.pending() {
 		s.tx.markLost(err)
 	}
@@ -216,6 +225,9 @@ func (s *Session) Conn(ctx context.Context) (*pgx.Conn, error) {
 	if err := conn.CheckExposable(); err != nil && !s.tx.pending() {
 		return nil, asNotSent(s.Node(), err)
 	}
+	if err := s.setUpForRawUse(ctx); err != nil {
+		return nil, err
+	}
 	s.expose()
 	if !s.tx.pending() {
 		return conn.Pgx, nil
@@ -231,6 +243,7 @@ func (s *Session) Conn(ctx context.Context) (*pgx.Conn, error) {
 
 // expose notes that the application gets the server connection, and may do anything with it.
 func (s *Session) expose() {
+	s.onlySettings = false
 	s.lease.Pin()
 	s.checkExposure()
 	s.tokens.Expose()
@@ -252,9 +265,12 @@ func (s *Session) Release() {
 	}
 	s.contention.Release()
 	s.tokens.Release()
-	cluster, exec := s.cluster, s.spareOp
+	cluster, exec, setup, unused := s.cluster, s.spareOp, s.setup, s.onlySettings
 	*s = Session{}
-	s.cluster, s.spareOp = cluster, exec
+	s.cluster, s.spareOp, s.setup = cluster, exec, setup
+	if unused {
+		cluster.warnOfUnusedSetting()
+	}
 }
 
 // Node returns the address of the node whose server connection the session
@@ -376,7 +392,7 @@ func (s *Session) yieldConn(extra *extraConns) (moved bool) {
 		return false
 	}
 	if !s.dirty && l.Conn.Reusable() {
-		next := Session{cluster: c, spareOp: s.spareOp, last: s.last, route: route{choice: s.route.choice}} // Explain may still need them
+		next := Session{cluster: c, setup: s.setup, spareOp: s.spareOp, last: s.last, route: route{choice: s.route.choice}} // Explain may still need them
 		if s.bound {
 			next.route.node = l.Node.Addr()
 		}
@@ -464,6 +480,10 @@ func (k statementCheck) attempt(ctx context.Context) error {
 	if conn.PG.TxStatus() != 'I' {
 		o.Tx.Scope = decision.InTx
 	}
+	if err := s.setUpNextFlush(ctx); err != nil {
+		return s.failAttempt(ctx, o, err)
+	}
+	conn.DropOtherStatements(&o.Request)
 	entry, err := o.Describe(ctx, nil)
 	if err != nil {
 		o.Info.Dirt = 0 // it hasn't run
@@ -478,7 +498,7 @@ func (k statementCheck) attempt(ctx context.Context) error {
 			conn.Stmts.Drop(o.SQL) // it is executed without a description
 		}
 		s.cluster.checked.Add(o.SQL)
-	case !o.Tx.Open() && !s.bound:
+	case !o.Tx.Open() && !s.bound && s.setup.commands == nil:
 		s.cluster.checked.Add(o.SQL)
 	case conn.Stmts.Capacity() > 0: // other sessions may lack the objects that it names
 		conn.Stmts.Put(o.SQL, entry)

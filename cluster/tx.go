@@ -152,7 +152,7 @@ func (s *Session) commit(ctx context.Context) error {
 	s.tokens.Include(hintsOf(ctx).token)
 	ctx = o.TraceCommit(ctx)
 	s.openOp = o
-	withRow, err := s.cluster.fence.prepareCommit(ctx, &s.tx, o, sessionModes{set: s.accessModeSet, bound: s.bound})
+	withRow, err := s.cluster.fence.prepareCommit(ctx, &s.tx, o, sessionModes{set: s.maySetAccessMode(), bound: s.bound})
 	if err == nil && s.needsCounts(o) {
 		err = s.countCommit(o)
 	}

@@ -21,6 +21,8 @@ type conn struct {
 	// onClose is set only for the handles of Driver.Open.
 	onClose func()
 	closed  bool
+	// isNew is set while the caller may be a wrapper that sets the handle up; see calledInConnect.
+	isNew   bool
 	wrapper wrapperState
 	// checkoutCtx is the context with which the checkout began. It is never nil.
 	checkoutCtx context.Context
@@ -50,10 +52,13 @@ func (c *conn) ResetSession(ctx context.Context) error {
 	if c.connector.closed.Load() {
 		return driver.ErrBadConn // the application has closed the connector, but not the DB
 	}
+	if internals.SetupRefused(c.session) {
+		return driver.ErrBadConn // the wrapper may give a new handle other settings
+	}
 	if c.wrapper.lacksValidator {
 		c.endPreviousCheckout()
 	}
-	c.checkoutCtx = ctx
+	c.checkoutCtx, c.isNew = ctx, false
 	return nil
 }
 
@@ -64,7 +69,7 @@ func (c *conn) IsValid() bool {
 		c.wrapper.sawIsValid()
 	}
 	c.session.Release()
-	c.checkoutCtx = context.Background()
+	c.checkoutCtx, c.isNew = context.Background(), false
 	return true
 }
 
@@ -122,10 +127,16 @@ func (c *conn) ExecContext(ctx context.Context, query string, named []driver.Nam
 		}
 		defer c.yieldConn(&err)
 	}
+	before := internals.SessionUse(c.session)
 	tag, err := c.session.Exec(ctx, query, c.argValues(named))
 	clear(c.args)
 	if err != nil {
 		return nil, err
+	}
+	if c.isNew && c.wrapperChangedSession() {
+		if err := internals.KeepSettings(ctx, c.session, query, textArgs(named), before); err != nil {
+			return nil, err
+		}
 	}
 	if tag.String() == cluster.TagResolved {
 		return resolvedResult{}, nil
@@ -147,6 +158,7 @@ func (c *conn) QueryContext(ctx context.Context, query string, named []driver.Na
 		r, values = new(rows), new(scratch)
 	}
 	r.scratch, r.inUse = values, true
+	before := internals.SessionUse(c.session)
 	err = internals.QueryInto(ctx, c.session, &r.rows, query, c.argValues(named))
 	clear(c.args)
 	if err != nil {
@@ -154,6 +166,10 @@ func (c *conn) QueryContext(ctx context.Context, query string, named []driver.Na
 		return nil, err
 	}
 	r.fields = r.rows.Fields()
+	if c.isNew && c.wrapperChangedSession() {
+		args := textArgs(named)
+		return &setupRows{r, c, func() error { return internals.KeepSettings(ctx, c.session, query, args, before) }}, nil
+	}
 	if c.wrapper.lacksValidator {
 		return &yieldingRows{rows: r, conn: c}, nil
 	}
@@ -254,6 +270,9 @@ func (c *conn) PgxConn(ctx context.Context) (_ *pgx.Conn, err error) {
 	// Behind a wrapper that hides the ends of checkouts, checkoutCtx may be an earlier user's.
 	if err := internals.RecordRawUse(c.checkoutCtx, ctx, c.session); err != nil && !c.wrapper.lacksValidator {
 		return nil, err
+	}
+	if c.calledByWrapper() {
+		internals.WarnOfLostSetup(c.cluster)
 	}
 	return c.session.Conn(ctx)
 }

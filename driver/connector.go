@@ -61,7 +61,7 @@ func (c *Connector) Connect(ctx context.Context) (driver.Conn, error) {
 		c.cleanup = runtime.AddCleanup(c, func(cluster *cluster.Cluster) { go cluster.Close() }, opened) // ends within seconds: no lease is left
 	})
 	c.lifetime.connecting()
-	return &conn{cluster: opened, session: opened.NewSession(), connector: c, checkoutCtx: ctx, wrapper: c.forwarded.detectWrapper()}, nil
+	return &conn{cluster: opened, session: opened.NewSession(), connector: c, isNew: true, checkoutCtx: ctx, wrapper: c.forwarded.detectWrapper()}, nil
 }
 
 // Driver returns a driver that knows this connector.

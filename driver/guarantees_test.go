@@ -78,6 +78,10 @@ var promiseTests = map[string][]string{
 	"Session state is removed before the connection is used again.": {
 		"TestSessionState", "TestWhatALoginHookSetsLasts", "TestRawIsReset", "TestStrictResetSeesUnknownFunctions",
 	},
+	"A wrapper's settings hold for its connection, and for no other.": {
+		"TestWrapperSettingsHold", "TestWrapperSettingsReachNoOtherHandle", "TestUsersSettingsAreNoWrapperSettings",
+		"TestWrapperSettingsHoldInRetriesAndHedges", "TestWrapperWritesAreNotRepeated", "TestWrapperSettingsHoldBehindBouncer",
+	},
 	"BEGIN costs no round trip, and neither does COMMIT with `WithCommit`.": {
 		"TestRoundTrips", "TestWithCommit", "TestEmptyTransactionTakesNoConnection",
 	},

@@ -24,6 +24,8 @@ type Exchange struct {
 	Tx     Tx
 	Fence  commitfence.Plan
 	Result Result
+	// Setup, which may be nil, is passed to RepeatSetup before the flushes of Send.
+	Setup *Setup
 	// Gate may be nil.
 	Gate Gate
 	// CommitsEarly is set by Send if a command commits the transaction that it finds, although

@@ -88,7 +88,7 @@ func (x *Exchange) Describe(ctx context.Context, entry *prepared.Entry) (*prepar
 	if x.cachesDescriptions() && x.Conn.Stmts.Capacity() > 0 {
 		x.Conn.Stmts.Put(x.SQL, entry)
 	}
-	return entry, nil
+	return entry, x.Conn.RepeatSetup(ctx, x.Setup)
 }
 
 // sendDescribed runs a statement whose parameter types are known.
@@ -311,6 +311,9 @@ func (x *Exchange) checkServer(ctx context.Context) error {
 		return err
 	}
 	if err := x.checkTimeline(ctx); err != nil {
+		return err
+	}
+	if err := x.Conn.RepeatSetup(ctx, x.Setup); err != nil {
 		return err
 	}
 	return x.sendCheckedBegin(ctx)

@@ -55,6 +55,10 @@ type ServerConn struct {
 	backendPID string
 	// timelineCheck precedes the present autocommit statement if it is due; see checkTimeline.
 	timelineCheck topology.TimelineCheck
+	// stmtsSetup is the key of the Setup under which Stmts was filled.
+	stmtsSetup string
+	// setupRepeatedAt is the socket's position after the last RepeatSetup.
+	setupRepeatedAt topology.Mark
 	// names maps the names of the checkout's Prepare tasks to their texts.
 	names map[string]string
 	// hooksPrepareNothing is set once a reset has found no statement of a login hook to deallocate.

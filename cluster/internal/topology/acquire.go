@@ -30,6 +30,8 @@ type Request struct {
 	Renew   Renewal
 	// MustPing asks for a connection that has answered since the search began.
 	MustPing bool
+	// Setup is the Conn.Setup that the operation accepts. A connection with another one is reset first.
+	Setup string
 	// Spare, if not empty, makes Avoid strict and ends the search where it would join the queue.
 	// It says why the nodes are avoided, for the Choice.
 	Spare string

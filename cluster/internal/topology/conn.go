@@ -30,6 +30,9 @@ type Conn struct {
 	Pgx        *pgx.Conn
 	PG         *pgconn.PgConn
 	Attachment Attachment
+	// Setup identifies the settings that a user has left on the connection for later requests
+	// with the same Request.Setup, or is "".
+	Setup string
 
 	connectedAt time.Time
 	generation  int32

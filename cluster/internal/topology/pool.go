@@ -143,6 +143,8 @@ type connRequest struct {
 	idleOnly bool
 	// trial is set for a trial's request.
 	trial bool
+	// setup is Request.Setup.
+	setup string
 }
 
 // errNoIdleConn is the error of a request with idleOnly.
@@ -176,6 +178,10 @@ func (p *connPool) acquire(ctx context.Context, r connRequest) (conn *pool.Conn[
 		inDoubt := readyAt-c.answeredAt > int64(pingAfter) || c.suspect() || r.mustPing && c.answeredAt <= r.beganAt
 		if alive && inDoubt {
 			alive = p.pingIdle(ctx, c)
+			readyAt = clock.Nanos()
+		}
+		if alive && c.Setup != "" && c.Setup != r.setup {
+			alive = c.removeSetup(ctx)
 			readyAt = clock.Nanos()
 		}
 		if alive {

@@ -105,7 +105,7 @@ func (s *search) leaseFrom(ctx context.Context, n *Node) error {
 	if !ok {
 		return errBreakerOpen
 	}
-	r := connRequest{beganAt: s.pickedAt, waitForBusy: s.waiter != nil, mustPing: lastResort || s.MustPing}
+	r := connRequest{beganAt: s.pickedAt, waitForBusy: s.waiter != nil, mustPing: lastResort || s.MustPing, setup: s.Setup}
 	if n == s.Renew.Node {
 		r.notBefore = s.Renew.Since
 	}

@@ -427,9 +427,7 @@ func (t *Topology) resetInBackground(l Lease) bool {
 			}
 			l.returnToPool()
 		}()
-		// The application sets up again what it sets up on every connection.
-		clean = l.Conn.Attachment.Reset(resetCtx) == nil && l.Node.pool.connector.Rerun(hookCtx, l.Conn.Pgx) == nil
-		l.Conn.sessionChecked = l.Conn.sessionChecked && t.config.Hooks.After == nil
+		clean = l.Conn.reset(resetCtx, hookCtx)
 	})
 }
 

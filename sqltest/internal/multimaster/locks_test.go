@@ -3,6 +3,7 @@ package multimaster
 import (
 	"context"
 	"database/sql"
+	sqldriver "database/sql/driver"
 	"slices"
 	"sync"
 	"testing"
@@ -139,6 +140,30 @@ func TestSerializableByDefaultUsesOneNode(t *testing.T) {
 		}))
 		f.exec(t, "alter role app set default_transaction_isolation = serializable")
 		usesOneNode(f.spread(t))
+	})
+}
+
+// settingConnector is a wrapper that runs a statement on each new connection.
+type settingConnector struct {
+	*driver.Connector
+	statement string
+}
+
+func (c settingConnector) Connect(ctx context.Context) (sqldriver.Conn, error) {
+	conn, err := c.Connector.Connect(ctx)
+	if err == nil {
+		_, err = conn.(sqldriver.ExecerContext).ExecContext(ctx, c.statement, nil)
+	}
+	return conn, err
+}
+
+func TestSerializableByWrapperUsesOneNode(t *testing.T) {
+	onBoth(t, func(t *testing.T, n nodes) {
+		f := newLockFixture(t, n)
+		connector := driver.NewConnector(drivertest.Config(t, drivertest.Patient(f.dsn("balancer=round_robin"))))
+		db := sql.OpenDB(settingConnector{connector, "set default_transaction_isolation = serializable"})
+		defer db.Close()
+		assert.Equal(t, []string{f.port}, portsOf(func() string { return value(t, db, "select "+portSQL) }))
 	})
 }
 
