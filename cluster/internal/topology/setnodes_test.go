@@ -363,5 +363,7 @@ func TestNewCredential(t *testing.T) {
 	var rows int64
 	require.NoError(t, db.QueryRowContext(t.Context(), "select count(*) from rows").Scan(&rows))
 	require.Equal(t, done.Load()+1, rows)
+	// A login that the load has started may still run, and the note reports a slow one.
+	require.Eventually(t, func() bool { return c.Stat().ConstructingConns() == 0 }, time.Minute, 10*time.Millisecond)
 	require.Empty(t, c.Stats().Nodes[0].Note)
 }
