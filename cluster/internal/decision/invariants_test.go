@@ -2,6 +2,7 @@ package decision
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -126,13 +127,18 @@ func answerAll(f *Facts, v sqlstate.Verdict, visit func(*Facts, Reason)) {
 	f.Lookups = asked
 }
 
-// allAttempts calls visit for every combination of the facts that decide the outcome.
+// allAttempts calls visit for every combination of the facts that decide the outcome. The race
+// detector makes that take minutes and has nothing to find in it, so it gets a sample.
 func allAttempts(visit func(f *Facts, v sqlstate.Verdict, reason Reason)) {
 	var f Facts
 	responses := allResponses()
+	random := rand.New(rand.NewPCG(1, 1))
 	for _, profile := range distinctProfiles() {
 		for request := range allRequests {
 			for _, response := range responses {
+				if longtest.Race && random.IntN(20) > 0 {
+					continue
+				}
 				for n := range digits(2 * (ConnInFailedTx + 1)) {
 					response.ContextDone, response.Conn = n.flag(), ConnState(n)
 					f = Facts{Profile: profile, Request: request, Response: response}

@@ -3,6 +3,7 @@
 //
 //	go run ./internal/longtest/list long         tests whose work depends on -long
 //	go run ./internal/longtest/list skipped      those of them that call longtest.Skip
+//	go run ./internal/longtest/list raced        those of them that call longtest.SkipUnlessRace
 //	go run ./internal/longtest/list goroutines   tests that start a goroutine themselves,
 //	                                             or call longtest.SkipUnlessRace
 //

@@ -14,10 +14,10 @@ import (
 func main() {
 	log.SetFlags(0)
 	selectors := map[string]func([]*tidy.File) map[string][]string{
-		"long": longTests, "skipped": skippedTests, "goroutines": goroutineTests,
+		"long": longTests, "skipped": skippedTests, "raced": racedTests, "goroutines": goroutineTests,
 	}
 	if len(os.Args) != 2 || selectors[os.Args[1]] == nil {
-		log.Fatal("usage: list long|skipped|goroutines")
+		log.Fatal("usage: list long|skipped|raced|goroutines")
 	}
 	files, err := tidy.Load(os.DirFS("."))
 	if err != nil {

@@ -39,6 +39,11 @@ func skippedTests(files []*tidy.File) map[string][]string {
 	return newGraph(files).testsReaching(skip)
 }
 
+// racedTests returns, by directory, the tests that call longtest.SkipUnlessRace.
+func racedTests(files []*tidy.File) map[string][]string {
+	return newGraph(files).testsReaching(skipUnlessRace)
+}
+
 // goroutineTests returns, by directory, the tests that start a goroutine in a test file or call
 // longtest.SkipUnlessRace. The goroutines of fixtures and of the code under test don't count. It
 // omits the tests that only call longtest.Skip.

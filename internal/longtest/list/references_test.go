@@ -71,4 +71,5 @@ func TestGoroutineTests(t *testing.T) {
 			func TestSequential(t *testing.T) { Start() }`,
 	})
 	require.Equal(t, map[string][]string{"p": {"TestRaced", "TestStatement", "TestWaitGroup"}}, goroutineTests(files))
+	require.Equal(t, map[string][]string{"p": {"TestRaced"}}, racedTests(files))
 }
