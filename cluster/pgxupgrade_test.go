@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"os"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -138,26 +137,4 @@ func TestSetNodesWithoutPgxCertificateLoaders(t *testing.T) {
 			require.True(t, replaced.Load())
 		})
 	}
-}
-
-// BenchmarkBatchBuffers reports how much longer a batch of five statements takes if its buffers
-// aren't preallocated. The two pools take turns, and the medians are compared.
-func BenchmarkBatchBuffers(b *testing.B) {
-	pools := []*cluster.Cluster{
-		drivertest.ClusterOf(b, drivertest.OpenShared(b)),
-		drivertest.ClusterOf(b, drivertest.OpenWith(b, drivertest.SharedDSN(b), cluster.HidePgxFields)),
-	}
-	times := make([][]time.Duration, len(pools))
-	for b.Loop() {
-		for i, pool := range pools {
-			start := time.Now()
-			require.NoError(b, pool.SendBatch(context.Background(), batchOf("select $1::int", 1, 2, 3, 4, 5)).Close())
-			times[i] = append(times[i], time.Since(start))
-		}
-	}
-	median := func(all []time.Duration) float64 {
-		slices.Sort(all)
-		return float64(all[len(all)/2])
-	}
-	b.ReportMetric(median(times[1])/median(times[0]), "ratio")
 }

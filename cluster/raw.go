@@ -21,10 +21,10 @@ import (
 //
 // The last two cover the calls of pgconn, which has no tracer.
 
-// wrapTracer adds the driver's tracers to the configuration of a new connection.
+// wrapTracer adds the driver's tracers and frontend to the configuration of a new connection.
 func (c *Cluster) wrapTracer(config *pgx.ConnConfig) {
 	c.config.pgxFields.TrackStatements(config)
-	exchange.TraceRawCalls(config, func(ctx context.Context) error { return effectsOf(ctx).beforeCommit() })
+	exchange.Configure(config, func(ctx context.Context) error { return effectsOf(ctx).beforeCommit() })
 }
 
 // recordRawUse notes that the application takes the server connection. links belong to the contexts

@@ -17,10 +17,12 @@ func (x *Exchange) Fields() []pgconn.FieldDescription {
 	switch {
 	case x.simple != nil:
 		return x.simple.FieldDescriptions()
-	case x.rr != nil:
-		return x.rr.FieldDescriptions()
-	default:
+	case x.rr == nil:
 		return nil
+	case x.bundle != nil:
+		return x.bundle.Fields()
+	default:
+		return x.rr.FieldDescriptions()
 	}
 }
 
@@ -32,12 +34,12 @@ func (x *Exchange) NextRow() bool {
 	if x.rr == nil || !x.rr.NextRow() {
 		return false
 	}
-	if values, fields := len(x.rr.Values()), len(x.rr.FieldDescriptions()); values != fields {
+	if values, fields := len(x.rr.Values()), len(x.Fields()); values != fields {
 		x.rowErr = fmt.Errorf("the server has sent a row of %d values for %d columns", values, fields)
 		return false
 	}
 	if !x.formatsChecked {
-		x.formatsChecked = x.readable(x.rr.FieldDescriptions())
+		x.formatsChecked = x.readable(x.Fields())
 		if !x.formatsChecked {
 			x.rowErr = ErrResultTypeChanged
 			return false

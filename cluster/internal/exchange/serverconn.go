@@ -66,15 +66,16 @@ type ServerConn struct {
 }
 
 // Attach returns the ServerConn of a new connection, for topology.Config. The connection's
-// configuration must have been passed to TraceRawCalls last.
+// configuration must have been passed to Configure last.
 func Attach(conn *topology.Conn, f *commitfence.Fence, fields *pgxfield.Fields) *ServerConn {
 	config := conn.Node.ConnConfig()
 	stmts := prepared.NewCache(config.StatementCacheCapacity)
 	raw := conn.Pgx.Config().Tracer.(*rawTracer)
 	raw.conn, raw.pgxFields = conn.Pgx, fields
+	raw.bundle.Attach(conn.PG)
 	return &ServerConn{
 		Conn: conn, Stmts: stmts, Preparer: prepared.New(conn.PG, stmts), Causal: causal.NewServer(conn),
-		fence: f, pgxFields: fields, tracer: trace.New(config.Tracer), bundle: bundle.New(conn.PG, fields),
+		fence: f, pgxFields: fields, tracer: trace.New(config.Tracer), bundle: raw.bundle,
 		raw: raw,
 	}
 }

@@ -7,7 +7,6 @@
 //	pgx.Batch.txOptions                     a batch with BeginTx is refused
 //	pgx.LargeObjects.tx                     the methods of LargeObjects return an error
 //	pgconn.Config.clientCertificateLoaders  the caller reads the certificate's file
-//	three buffers of pgconn.Batch           each batch allocates its buffers
 //
 // No other package reads pgx's unexported state. Open pgxfield.go first.
 package pgxfield

@@ -19,10 +19,6 @@ type Fields struct {
 	txOptions          field[pgx.Batch, *pgx.TxOptions]
 	largeObjectsTx     field[pgx.LargeObjects, pgx.Tx]
 	certificateLoaders field[pgconn.Config, map[*tls.Config]certificateLoader]
-
-	batchBuffer     field[pgconn.Batch, []byte]
-	batchStatements field[pgconn.Batch, []*pgconn.StatementDescription]
-	batchFormats    field[pgconn.Batch, [][]int16]
 }
 
 // certificateLoader reads a client certificate from its files.
@@ -35,9 +31,6 @@ func Find() *Fields {
 	f.txOptions.find("txOptions")
 	f.largeObjectsTx.find("tx")
 	f.certificateLoaders.find("clientCertificateLoaders")
-	f.batchBuffer.find("buf")
-	f.batchStatements.find("statementDescriptions")
-	f.batchFormats.find("resultFormats")
 	return f
 }
 
